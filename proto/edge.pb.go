@@ -154,28 +154,30 @@ func (x *PublishReply) GetSealed() []uint64 {
 	return nil
 }
 
-type Range struct {
+// broker/leader's Span.
+type Span struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	First         uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
 	Last          uint64                 `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
+	Returned      uint32                 `protobuf:"varint,3,opt,name=returned,proto3" json:"returned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Range) Reset() {
-	*x = Range{}
+func (x *Span) Reset() {
+	*x = Span{}
 	mi := &file_edge_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Range) String() string {
+func (x *Span) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Range) ProtoMessage() {}
+func (*Span) ProtoMessage() {}
 
-func (x *Range) ProtoReflect() protoreflect.Message {
+func (x *Span) ProtoReflect() protoreflect.Message {
 	mi := &file_edge_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -187,21 +189,28 @@ func (x *Range) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Range.ProtoReflect.Descriptor instead.
-func (*Range) Descriptor() ([]byte, []int) {
+// Deprecated: Use Span.ProtoReflect.Descriptor instead.
+func (*Span) Descriptor() ([]byte, []int) {
 	return file_edge_proto_rawDescGZIP(), []int{2}
 }
 
-func (x *Range) GetFirst() uint64 {
+func (x *Span) GetFirst() uint64 {
 	if x != nil {
 		return x.First
 	}
 	return 0
 }
 
-func (x *Range) GetLast() uint64 {
+func (x *Span) GetLast() uint64 {
 	if x != nil {
 		return x.Last
+	}
+	return 0
+}
+
+func (x *Span) GetReturned() uint32 {
+	if x != nil {
+		return x.Returned
 	}
 	return 0
 }
@@ -626,7 +635,7 @@ type Resume struct {
 	Queue         uint64                 `protobuf:"varint,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	Consumer      *Consumer              `protobuf:"bytes,3,opt,name=consumer,proto3" json:"consumer,omitempty"`
 	Cancelled     bool                   `protobuf:"varint,4,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
-	Held          []*Range               `protobuf:"bytes,5,rep,name=held,proto3" json:"held,omitempty"`
+	Held          []*Span                `protobuf:"bytes,5,rep,name=held,proto3" json:"held,omitempty"`
 	Get           bool                   `protobuf:"varint,6,opt,name=get,proto3" json:"get,omitempty"`       // what is held came by basic.get
 	Active        bool                   `protobuf:"varint,7,opt,name=active,proto3" json:"active,omitempty"` // of a queue with a single active consumer, as far as the edge knows
 	unknownFields protoimpl.UnknownFields
@@ -691,7 +700,7 @@ func (x *Resume) GetCancelled() bool {
 	return false
 }
 
-func (x *Resume) GetHeld() []*Range {
+func (x *Resume) GetHeld() []*Span {
 	if x != nil {
 		return x.Held
 	}
@@ -714,7 +723,6 @@ func (x *Resume) GetActive() bool {
 
 type Resumed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Told          uint64                 `protobuf:"varint,1,opt,name=told,proto3" json:"told,omitempty"` // the highest number of an answer that was given before
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -747,13 +755,6 @@ func (x *Resumed) ProtoReflect() protoreflect.Message {
 // Deprecated: Use Resumed.ProtoReflect.Descriptor instead.
 func (*Resumed) Descriptor() ([]byte, []int) {
 	return file_edge_proto_rawDescGZIP(), []int{8}
-}
-
-func (x *Resumed) GetTold() uint64 {
-	if x != nil {
-		return x.Told
-	}
-	return 0
 }
 
 type Get struct {
@@ -822,7 +823,7 @@ type Settle struct {
 	Queue         uint64                 `protobuf:"varint,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	Number        uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
 	Answer        uint32                 `protobuf:"varint,4,opt,name=answer,proto3" json:"answer,omitempty"` // broker/leader's Answer
-	Ranges        []*Range               `protobuf:"bytes,5,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	Spans         []*Span                `protobuf:"bytes,5,rep,name=spans,proto3" json:"spans,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -885,9 +886,9 @@ func (x *Settle) GetAnswer() uint32 {
 	return 0
 }
 
-func (x *Settle) GetRanges() []*Range {
+func (x *Settle) GetSpans() []*Span {
 	if x != nil {
-		return x.Ranges
+		return x.Spans
 	}
 	return nil
 }
@@ -2295,10 +2296,11 @@ const file_edge_proto_rawDesc = "" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\rR\x06status\x12\x18\n" +
 	"\arefused\x18\x03 \x03(\rR\arefused\x12\x16\n" +
-	"\x06sealed\x18\x04 \x03(\x04R\x06sealed\"1\n" +
-	"\x05Range\x12\x14\n" +
+	"\x06sealed\x18\x04 \x03(\x04R\x06sealed\"L\n" +
+	"\x04Span\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
-	"\x04last\x18\x02 \x01(\x04R\x04last\"\x81\x02\n" +
+	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x1a\n" +
+	"\breturned\x18\x03 \x01(\rR\breturned\"\x81\x02\n" +
 	"\bConsumer\x12\x10\n" +
 	"\x03tag\x18\x01 \x01(\tR\x03tag\x12\x15\n" +
 	"\x06no_ack\x18\x02 \x01(\bR\x05noAck\x12\x1c\n" +
@@ -2327,27 +2329,26 @@ const file_edge_proto_rawDesc = "" +
 	"\tSubscribe\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12/\n" +
-	"\bconsumer\x18\x03 \x01(\v2\x13.warren.v1.ConsumerR\bconsumer\"\xcf\x01\n" +
+	"\bconsumer\x18\x03 \x01(\v2\x13.warren.v1.ConsumerR\bconsumer\"\xce\x01\n" +
 	"\x06Resume\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12/\n" +
 	"\bconsumer\x18\x03 \x01(\v2\x13.warren.v1.ConsumerR\bconsumer\x12\x1c\n" +
-	"\tcancelled\x18\x04 \x01(\bR\tcancelled\x12$\n" +
-	"\x04held\x18\x05 \x03(\v2\x10.warren.v1.RangeR\x04held\x12\x10\n" +
+	"\tcancelled\x18\x04 \x01(\bR\tcancelled\x12#\n" +
+	"\x04held\x18\x05 \x03(\v2\x0f.warren.v1.SpanR\x04held\x12\x10\n" +
 	"\x03get\x18\x06 \x01(\bR\x03get\x12\x16\n" +
-	"\x06active\x18\a \x01(\bR\x06active\"\x1d\n" +
-	"\aResumed\x12\x12\n" +
-	"\x04told\x18\x01 \x01(\x04R\x04told\"D\n" +
+	"\x06active\x18\a \x01(\bR\x06active\"\t\n" +
+	"\aResumed\"D\n" +
 	"\x03Get\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x15\n" +
-	"\x06no_ack\x18\x03 \x01(\bR\x05noAck\"\x8a\x01\n" +
+	"\x06no_ack\x18\x03 \x01(\bR\x05noAck\"\x87\x01\n" +
 	"\x06Settle\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x16\n" +
 	"\x06number\x18\x03 \x01(\x04R\x06number\x12\x16\n" +
-	"\x06answer\x18\x04 \x01(\rR\x06answer\x12(\n" +
-	"\x06ranges\x18\x05 \x03(\v2\x10.warren.v1.RangeR\x06ranges\"L\n" +
+	"\x06answer\x18\x04 \x01(\rR\x06answer\x12%\n" +
+	"\x05spans\x18\x05 \x03(\v2\x0f.warren.v1.SpanR\x05spans\"L\n" +
 	"\x06Credit\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x12R\bmessages\x12\x14\n" +
@@ -2476,7 +2477,7 @@ var file_edge_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_edge_proto_goTypes = []any{
 	(*PublishRequest)(nil),  // 0: warren.v1.PublishRequest
 	(*PublishReply)(nil),    // 1: warren.v1.PublishReply
-	(*Range)(nil),           // 2: warren.v1.Range
+	(*Span)(nil),            // 2: warren.v1.Span
 	(*Consumer)(nil),        // 3: warren.v1.Consumer
 	(*ConsumeRequest)(nil),  // 4: warren.v1.ConsumeRequest
 	(*Attach)(nil),          // 5: warren.v1.Attach
@@ -2516,8 +2517,8 @@ var file_edge_proto_depIdxs = []int32{
 	13, // 8: warren.v1.ConsumeRequest.release:type_name -> warren.v1.Release
 	3,  // 9: warren.v1.Subscribe.consumer:type_name -> warren.v1.Consumer
 	3,  // 10: warren.v1.Resume.consumer:type_name -> warren.v1.Consumer
-	2,  // 11: warren.v1.Resume.held:type_name -> warren.v1.Range
-	2,  // 12: warren.v1.Settle.ranges:type_name -> warren.v1.Range
+	2,  // 11: warren.v1.Resume.held:type_name -> warren.v1.Span
+	2,  // 12: warren.v1.Settle.spans:type_name -> warren.v1.Span
 	15, // 13: warren.v1.ConsumeEvent.subscribed:type_name -> warren.v1.Subscribed
 	17, // 14: warren.v1.ConsumeEvent.got:type_name -> warren.v1.GotMessage
 	16, // 15: warren.v1.ConsumeEvent.cancelled:type_name -> warren.v1.Outcome

@@ -16,8 +16,7 @@ type attachment struct {
 	subs     map[uint64]*sub
 	before   map[uint64]*sub // of the attachment that this one replaces, until Resumed
 	number   uint64          // of the last settlement taken
-	told     uint64          // those up to it may be told again: they were taken over an earlier stream, or by an earlier engine
-	known    bool            // this engine knows what the edge has answered
+	resuming bool            // between its first Resume and Resumed
 
 	later map[uint64][]Request // by subscription: for the end of the takeover
 }
@@ -40,7 +39,6 @@ func (e *Engine) Attach(edge EdgeID, out Outlet) (*Attachment, error) {
 			return
 		}
 		old.attached = false
-		at.told, at.known = max(old.told, old.number), old.known
 		at.before = old.before
 		if at.before == nil {
 			at.before = old.subs
@@ -87,10 +85,6 @@ func (e *Engine) handle(at *attachment, r Request) {
 	case Resume:
 		e.resume(at, r)
 	case Resumed:
-		if !at.known || r.Told < at.told { // or the edge has begun to count anew
-			at.told = r.Told
-		}
-		at.known = true
 		e.resumed(at)
 	case Get:
 		e.get(at, r)
@@ -258,27 +252,11 @@ func (e *Engine) settle(at *attachment, r Settle) {
 	if s == nil {
 		return
 	}
-	if f, _ := r.Answer.fate(); f.returns() && r.Number <= at.told {
-		e.toldAgain(s, r.Ranges)
-		return // it counts once
-	}
 	if s.q.settings.SingleActive {
 		e.look(s.q) // it may have been all that a better one waited for
 	}
 	e.tell(s.q)
-	for _, rg := range r.Ranges {
-		if rg.Last-rg.First >= uint64(len(s.q.out)) { // wider than all that is out: look at what is held instead
-			for _, seq := range s.q.heldBy(s) {
-				if rg.First <= seq && seq <= rg.Last {
-					e.answer(s.q, s, seq, r.Answer)
-				}
-			}
-			continue
-		}
-		for seq := rg.First; seq <= rg.Last; seq++ {
-			e.answer(s.q, s, seq, r.Answer)
-		}
-	}
+	s.eachHeld(r.Spans, func(seq uint64) { e.answer(s.q, s, seq, r.Answer) })
 }
 
 // answer ends one handing out.

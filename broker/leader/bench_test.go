@@ -29,7 +29,7 @@ func (s *sink) Send(ev leader.Event) {
 	}
 	s.number++
 	_ = s.at.Request(leader.Settle{Sub: ds.Sub, Queue: q1, Number: s.number, Answer: leader.Ack,
-		Ranges: seqs(ds.List[0].Seq, ds.List[len(ds.List)-1].Seq)})
+		Spans: seqs(ds.List[0].Seq, ds.List[len(ds.List)-1].Seq)})
 	_ = s.at.Request(leader.Credit{Sub: ds.Sub, Messages: len(ds.List), Bytes: cost})
 	if s.left -= len(ds.List); s.left == 0 {
 		s.done <- struct{}{}

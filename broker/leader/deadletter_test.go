@@ -30,9 +30,9 @@ func TestDeadLettersOfAllReasons(t *testing.T) {
 		want(t, "its time is over", r.letters.take(), "q1:4 expired")
 		request(t, at, settle(1, 2, leader.Requeue, 2, 2), leader.Credit{Sub: 1, Messages: 10})
 		want(t, "a return does not count", o.take(), "settled 1", "settled 2", "1:2*", "1:3")
-		request(t, at, settle(1, 3, leader.Fail, 2, 2))
+		request(t, at, settleAgain(1, 3, leader.Fail, 2, 1))
 		want(t, "one failure is allowed", o.take(), "settled 3", "1:2*")
-		request(t, at, settle(1, 4, leader.Fail, 2, 2))
+		request(t, at, settleAgain(1, 4, leader.Fail, 2, 2))
 		want(t, "the second is not", r.letters.take(), "q1:2 delivery_limit")
 		want(t, "nothing comes back", o.take(), "settled 4")
 		if c := r.counts(); c.Ready != 0 || c.Unacked != 1 || c.DeadLetters != 0 {

@@ -18,7 +18,7 @@ func TestDeliversWithinCreditAndInOrder(t *testing.T) {
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(2)})
 		r.publish("1", "2", "3", "4")
 		want(t, "two credits", o.take(), "1:subscribed <nil>", "1:1", "1:2")
-		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Ack, Ranges: seqs(1, 1)})
+		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Ack, Spans: seqs(1, 1)})
 		want(t, "an acknowledgement gives no credit", o.take(), "settled 1")
 		request(t, at, leader.Credit{Sub: 1, Messages: 1})
 		want(t, "one credit more", o.take(), "1:3")
@@ -70,8 +70,8 @@ func TestRequeueGoesBackToItsPlaceWithTheFlag(t *testing.T) {
 		r.publish("1", "2", "3")
 		o.take()
 		request(t, at,
-			leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Requeue, Ranges: seqs(1, 1)},
-			leader.Settle{Sub: 1, Queue: q1, Number: 2, Answer: leader.Unseen, Ranges: seqs(2, 2)},
+			leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Requeue, Spans: seqs(1, 1)},
+			leader.Settle{Sub: 1, Queue: q1, Number: 2, Answer: leader.Unseen, Spans: seqs(2, 2)},
 			leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(3)})
 		want(t, "1 was seen, 2 was not", o.take(), "2:subscribed <nil>", "settled 2", "2:1*", "2:2", "2:3")
 	})
@@ -88,7 +88,7 @@ func TestUnseenBehindLaterOnesHasTheFlag(t *testing.T) {
 			leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(2)})
 		r.publish("1", "2", "3", "4")
 		want(t, "in turn", o.take(), "1:subscribed <nil>", "2:subscribed <nil>", "1:1", "1:3", "2:2", "2:4")
-		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Unseen, Ranges: seqs(1, 3)},
+		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Unseen, Spans: seqs(1, 3)},
 			leader.Credit{Sub: 2, Messages: 2})
 		want(t, "1 and 3 go out after 4", o.take(), "2:1*", "2:3*", "settled 1")
 	})
@@ -105,13 +105,13 @@ func TestNothingIsSettledAfterAFailedBatch(t *testing.T) {
 		r.publish("1", "2")
 		o.take()
 		log.hold(true)
-		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Ack, Ranges: seqs(1, 1)})
+		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Ack, Spans: seqs(1, 1)})
 		synctest.Wait()
 		gate := make(chan struct{})
 		go r.engine.Values(t.Context(), false, func(*leader.Figures) float64 { <-gate; return 0 })
 		synctest.Wait() // the engine is busy: the next two reach it together
 		log.fail(r.broken)
-		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 2, Answer: leader.Unseen, Ranges: seqs(2, 2)})
+		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 2, Answer: leader.Unseen, Spans: seqs(2, 2)})
 		close(gate)
 		want(t, "after the failure", o.take())
 	})
@@ -208,11 +208,11 @@ func TestRequeueToldTwiceComesBackOnce(t *testing.T) {
 		r.publish("1")
 		o.take()
 		log.hold(true)
-		requeue := leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Requeue, Ranges: seqs(1, 1)}
+		requeue := leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Requeue, Spans: seqs(1, 1)}
 		request(t, at, requeue)
 		synctest.Wait()
 		at, o = r.attach("a")
-		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(1, 1)}, leader.Resumed{Told: 1}, requeue,
+		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(1, 1)}, leader.Resumed{}, requeue,
 			leader.Subscribe{Sub: 2, Queue: q1, Consumer: leader.Consumer{NoAck: true, Messages: -1, Bytes: 1 << 20}})
 		synctest.Wait()
 		log.hold(false)

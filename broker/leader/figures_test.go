@@ -48,7 +48,7 @@ func TestFiguresOfQueues(t *testing.T) {
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(2)})
 		o.take()
 		check("delivered", "map[/:{3 2}] 1:[5 3 2 5 2 0 2 0 0 0 0 0 0 0]")
-		request(t, at, leader.Settle{Sub: 1, Number: 1, Answer: leader.Ack, Ranges: seqs(1, 1)}, leader.Settle{Sub: 1, Number: 2, Answer: leader.Requeue, Ranges: seqs(2, 2)})
+		request(t, at, leader.Settle{Sub: 1, Number: 1, Answer: leader.Ack, Spans: seqs(1, 1)}, leader.Settle{Sub: 1, Number: 2, Answer: leader.Requeue, Spans: seqs(2, 2)})
 		request(t, at, leader.Credit{Sub: 1, Messages: 1}, leader.Get{Sub: 2, Queue: q1, NoAck: true})
 		o.take()
 		check("acknowledged, redelivered and got", "map[/:{2 1}] 1:[3 2 1 5 3 0 4 0 1 0 1 1 0 0]")
@@ -80,7 +80,7 @@ func TestHowOftenMessagesCameBack(t *testing.T) {
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
 		for n := range uint64(2) {
 			o.take()
-			request(t, at, leader.Settle{Sub: 1, Number: n + 1, Answer: leader.Requeue, Ranges: seqs(1, 1)}, leader.Credit{Sub: 1, Messages: 1})
+			request(t, at, settleAgain(1, n+1, leader.Requeue, 1, uint32(n)), leader.Credit{Sub: 1, Messages: 1})
 		}
 		o.take()
 		for ids, want := range map[int]leader.Returns{1: {2, 0, 1}, 2: {}} { // nobody goes through the messages of all queues of a list
@@ -141,7 +141,7 @@ func TestHeadsOfQueues(t *testing.T) {
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
 		o.take()
 		check("1:a")
-		request(t, at, leader.Settle{Sub: 1, Number: 1, Answer: leader.Ack, Ranges: seqs(1, 1)})
+		request(t, at, leader.Settle{Sub: 1, Number: 1, Answer: leader.Ack, Spans: seqs(1, 1)})
 		check("1:b")
 	})
 }

@@ -43,7 +43,7 @@ func TestGetThatNobodyWaitsForTakesNothing(t *testing.T) {
 				time.Sleep(time.Second)
 				if at2 != nil {
 					want(t, "the one that waits", o2.take(), "1:got true 1 left 1")
-					request(t, at2, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Requeue, Ranges: seqs(1, 1)})
+					request(t, at2, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Requeue, Spans: seqs(1, 1)})
 					time.Sleep(time.Second)
 				}
 				c, err := r.engine.Counts(t.Context(), q1)

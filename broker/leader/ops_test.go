@@ -21,7 +21,7 @@ func TestPurgeKeepsWhatIsOut(t *testing.T) {
 		if n != 2 || err != nil {
 			t.Fatalf("Purge = %d, %v", n, err)
 		}
-		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Requeue, Ranges: seqs(1, 1)}, leader.Credit{Sub: 1, Messages: 1})
+		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Requeue, Spans: seqs(1, 1)}, leader.Credit{Sub: 1, Messages: 1})
 		want(t, "the one that was out is left", o.take(), "settled 1", "1:1*")
 	})
 }

@@ -81,6 +81,14 @@ func (d *Delivery) Cost() int64 {
 	return int64(len(d.Message.Body)+len(d.Message.Properties)) + surroundings
 }
 
+// Span names deliveries: of the messages First to Last, those that went out with this Delivery.Returned. Each logged
+// return raises a message's count, so what is said of a delivery is never taken for a later one, by whichever leader
+// and however often it is said.
+type Span struct {
+	First, Last uint64
+	Returned    uint32
+}
+
 // Answer is what became of a delivery.
 type Answer uint8
 
@@ -211,8 +219,8 @@ type Subscribe struct {
 }
 
 // Resume takes a subscription up again at a new leader or over a new stream.
-// Held is what the edge's channels hold unsettled; every other delivery that
-// the leader remembers for Sub was never seen by a client.
+// Held is what the edge's channels hold, or have answered without a Settled so far;
+// every other delivery that the leader remembers for Sub was never seen by a client.
 type Resume struct {
 	Sub       uint64
 	Queue     queue.ID
@@ -220,12 +228,12 @@ type Resume struct {
 	Cancelled bool     // no further deliveries, but Held is still to be settled
 	Get       bool     // what is held came by basic.get: there never was a consumer
 	Active    bool     // what Subscribed or Active said last
-	Held      []queue.Range
+	Held      []Span
 }
 
-// Resumed ends the Resumes of an attachment. Told is the highest number of a Settle that the edge had for this group
-// before: those that follow up to it are told again.
-type Resumed struct{ Told uint64 }
+// Resumed ends the Resumes of an attachment, and the Settles that follow them with all that is answered
+// without a Settled so far. What was resumed gets no deliveries before.
+type Resumed struct{}
 
 // Get asks for one message; what is delivered is held under Sub.
 type Get struct {
@@ -240,7 +248,7 @@ type Settle struct {
 	Queue  queue.ID
 	Number uint64
 	Answer Answer
-	Ranges []queue.Range
+	Spans  []Span
 }
 
 // Credit lets Sub have that much more, or less where it is negative.

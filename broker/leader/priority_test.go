@@ -117,6 +117,7 @@ func againstAModel(t *testing.T, quorum bool) {
 		type message struct {
 			seq      uint64
 			priority uint8
+			returned uint32
 		}
 		var ready, held []message
 		next, number, sub := uint64(1), uint64(0), uint64(0)
@@ -129,7 +130,7 @@ func againstAModel(t *testing.T, quorum bool) {
 					p = 0
 				}
 				r.send(ranked(fmt.Sprint(next), p))
-				ready = append(ready, message{next, min(p, 4)})
+				ready = append(ready, message{seq: next, priority: min(p, 4)})
 				next++
 			case n < 8:
 				best := -1
@@ -158,7 +159,10 @@ func againstAModel(t *testing.T, quorum bool) {
 				held = append(held[:i], held[i+1:]...)
 				number++
 				answer := []leader.Answer{leader.Ack, leader.Requeue, leader.Unseen, leader.Fail}[rng.IntN(4)]
-				request(t, at, settle(subs[m.seq], number, answer, m.seq, m.seq))
+				request(t, at, settleAgain(subs[m.seq], number, answer, m.seq, m.returned))
+				if answer != leader.Unseen {
+					m.returned++
+				}
 				o.take()
 				if answer != leader.Ack {
 					ready = append(ready, m)

@@ -53,7 +53,7 @@ func BenchmarkRequeueAmongManyUnacknowledged(b *testing.B) {
 	b.ResetTimer()
 	for n := range uint64(b.N) {
 		seq := 1 + n*7919%unacked
-		_ = at.Request(leader.Settle{Sub: 1, Queue: q1, Number: n + 1, Answer: leader.Requeue, Ranges: seqs(seq, seq)})
+		_ = at.Request(settleAgain(1, n+1, leader.Requeue, seq, uint32(n/unacked)))
 		_ = at.Request(leader.Credit{Sub: 1, Messages: 1})
 		<-c.got
 	}

@@ -8,6 +8,7 @@ import (
 
 // resume takes up a subscription from an earlier stream or an earlier leader.
 func (e *Engine) resume(at *attachment, r Resume) {
+	at.resuming = true
 	q := e.served(r.Queue)
 	old := at.before[r.Sub]
 	delete(at.before, r.Sub)
@@ -47,35 +48,36 @@ func (e *Engine) resume(at *attachment, r Resume) {
 }
 
 // handOver gives s what the subscription that it replaces holds, as far as it arrived.
-func (e *Engine) handOver(q *served, old, s *sub, arrived []queue.Range) {
+func (e *Engine) handOver(q *served, old, s *sub, arrived []Span) {
 	q.drop(old)
 	if q.sole == old && !s.active {
 		q.sole = nil
 	}
-	for _, seq := range q.heldBy(old) {
+	old.eachHeld(arrived, func(seq uint64) {
 		h, _ := q.takeBack(old, seq)
-		if heldIn(arrived, seq) {
-			h.s, h.old = s, true
-			q.hold(seq, h)
-		} else {
-			e.unseen(q, seq, h) // no client has seen it
-		}
+		h.s = s
+		q.hold(seq, h)
+	})
+	for _, seq := range q.heldBy(old) {
+		e.answer(q, old, seq, Unseen)
 	}
 }
 
-// claim notes what an edge's channels hold, as far as it is not settled and
-// nobody else has got it meanwhile.
-func (e *Engine) claim(s *sub, named []queue.Range) {
+// claim notes what an edge's channels hold, as far as it is neither settled nor
+// returned and nobody else has got it meanwhile.
+func (e *Engine) claim(s *sub, named []Span) {
 	q := s.q
-	for _, it := range e.live(q, named) {
-		if q.taken(it.Seq) || q.isBack(it) {
-			continue
+	for _, span := range named {
+		for _, it := range e.live(q, []queue.Range{{First: span.First, Last: span.Last}}) {
+			if it.Returned != span.Returned || q.taken(it.Seq) || q.isBack(it) {
+				continue
+			}
+			bytes := unknownBytes
+			if q.settings.MaxLengthBytes.Set {
+				bytes = e.size(it.Ref)
+			}
+			q.handOut(s, it, bytes)
 		}
-		bytes := unknownBytes
-		if q.settings.MaxLengthBytes.Set {
-			bytes = e.size(it.Ref)
-		}
-		q.hold(it.Seq, held{s: s, old: true, bytes: bytes, priority: it.Priority})
 	}
 	e.tell(q)
 }
@@ -89,35 +91,14 @@ func (q *served) isBack(it queue.Item) bool {
 	return slices.Contains(q.back, q.key(it.Seq, 0))
 }
 
-// toldAgain hears once more what s has returned, over a stream that broke before the edge heard that it is done. So the
-// edge has not seen what s got of the same messages since, though it names them among what it holds (edge.cameBack): that
-// goes back, once the edge has heard.
-func (e *Engine) toldAgain(s *sub, returned []queue.Range) {
-	var lost []uint64
-	for _, seq := range s.q.heldBy(s) {
-		if s.q.out[seq].old && heldIn(returned, seq) {
-			lost = append(lost, seq)
-		}
-	}
-	if len(lost) == 0 {
-		return
-	}
-	e.control.then = append(e.control.then, func() {
-		for _, seq := range lost {
-			e.answer(s.q, s, seq, Unseen)
-		}
-	})
-}
-
-func heldIn(held []queue.Range, seq uint64) bool {
-	return slices.ContainsFunc(held, func(r queue.Range) bool { return r.First <= seq && seq <= r.Last })
-}
-
 // resumed ends an edge's Resumes: what it did not take up is gone.
 func (e *Engine) resumed(at *attachment) {
 	for _, s := range at.before {
 		e.release(s)
 	}
-	at.before = nil
+	at.before, at.resuming = nil, false
+	for _, s := range at.subs {
+		e.look(s.q)
+	}
 	e.arrived(at.edge)
 }

@@ -34,7 +34,7 @@ func TestFailedMessagesWait(t *testing.T) {
 			want(t, "before its time", o.take())
 			time.Sleep(time.Millisecond)
 			want(t, "when its time has come", o.take(), "1:1*")
-			request(t, at, settle(1, uint64(i)+2, leader.Fail, 1, 1))
+			request(t, at, settleAgain(1, uint64(i)+2, leader.Fail, 1, uint32(i)+1))
 			o.take()
 		}
 	})

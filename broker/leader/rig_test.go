@@ -337,7 +337,7 @@ func want(t *testing.T, what string, got []string, want ...string) {
 	}
 }
 
-func seqs(first, last uint64) []queue.Range { return []queue.Range{{First: first, Last: last}} }
+func seqs(first, last uint64) []leader.Span { return []leader.Span{{First: first, Last: last}} }
 
 // slowLog is a log without a lease at times, and whose answers take long.
 type slowLog struct {

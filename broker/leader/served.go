@@ -69,8 +69,8 @@ type served struct {
 // held is a message that is out: who has it, its priority, and the bytes of its body.
 type held struct {
 	s        *sub
-	old      bool // it was handed out over an earlier stream
-	bytes    int  // unknownBytes: claimed by an edge, and never read here
+	bytes    int    // unknownBytes: claimed by an edge, and never read here
+	returned uint32 // which of its deliveries this is: see Span
 	priority uint8
 }
 
@@ -146,7 +146,7 @@ func (q *served) key(seq uint64, priority uint8) key {
 
 // handOut notes that s holds it.
 func (q *served) handOut(s *sub, it queue.Item, bytes int) {
-	q.hold(it.Seq, held{s: s, bytes: bytes, priority: it.Priority})
+	q.hold(it.Seq, held{s: s, bytes: bytes, returned: it.Returned, priority: it.Priority})
 }
 
 func (q *served) hold(seq uint64, h held) {

@@ -11,7 +11,14 @@ import (
 )
 
 func settle(sub, number uint64, a leader.Answer, first, last uint64) leader.Settle {
-	return leader.Settle{Sub: sub, Queue: q1, Number: number, Answer: a, Ranges: seqs(first, last)}
+	return leader.Settle{Sub: sub, Queue: q1, Number: number, Answer: a, Spans: seqs(first, last)}
+}
+
+// settleAgain answers the delivery of a message that had come back so often.
+func settleAgain(sub, number uint64, a leader.Answer, seq uint64, returned uint32) leader.Settle {
+	s := settle(sub, number, a, seq, seq)
+	s.Spans[0].Returned = returned
+	return s
 }
 
 func TestSingleActiveConsumer(t *testing.T) {

@@ -23,7 +23,29 @@ type sub struct {
 // hasCredit is false while the edge is away: what it would get it would not see,
 // and a message for a no_ack consumer would be lost.
 func (s *sub) hasCredit() bool {
-	return s.active && !s.standby && s.at.attached && s.bytes > 0 && (s.messages > 0 || s.consumer.Messages < 0)
+	return s.active && !s.standby && s.at.attached && !s.at.resuming && s.bytes > 0 && (s.messages > 0 || s.consumer.Messages < 0)
+}
+
+// eachHeld calls f for those of the deliveries that s holds.
+func (s *sub) eachHeld(spans []Span, f func(seq uint64)) {
+	for _, span := range spans {
+		visit := func(seq uint64) {
+			if h := s.q.out[seq]; h.s == s && h.returned == span.Returned {
+				f(seq)
+			}
+		}
+		if span.Last-span.First < uint64(len(s.q.out)) {
+			for n := range span.Last - span.First + 1 {
+				visit(span.First + n)
+			}
+			continue
+		}
+		for _, seq := range s.q.heldBy(s) { // the span is wider than all that is out
+			if span.First <= seq && seq <= span.Last {
+				visit(seq)
+			}
+		}
+	}
 }
 
 // pick returns the consumer whose turn it is: of the highest priority that

@@ -46,7 +46,7 @@ func TestTakeoverWaitsForEdges(t *testing.T) {
 		request(t, at,
 			leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(1, 3)},
 			leader.Resumed{},
-			leader.Settle{Sub: 1, Queue: q1, Number: 9, Answer: leader.Ack, Ranges: seqs(2, 2)})
+			leader.Settle{Sub: 1, Queue: q1, Number: 9, Answer: leader.Ack, Spans: seqs(2, 2)})
 		want(t, "what a does not hold goes to b", b.take(), "7:4*")
 		want(t, "a hears", o.take(), "settled 9")
 		request(t, at, leader.Release{Sub: 1})
@@ -169,7 +169,7 @@ func TestReturnsThatAreToldAgainCountOnce(t *testing.T) {
 				synctest.Wait()
 				at.Detach()
 				at, o = r.attach("a")
-				request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(1), Held: seqs(1, 1)}, leader.Resumed{Told: 1})
+				request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(1), Held: seqs(1, 1)}, leader.Resumed{})
 				synctest.Wait()
 				request(t, at, settle(1, 1, leader.Fail, 1, 1))
 				synctest.Wait()
@@ -194,8 +194,7 @@ func (r *rig) failed(times uint32) {
 }
 
 // A message that came back, and went out again over a stream that was broken by then, is not taken for one that its edge
-// has: that names it for the return alone. However often streams break, it is delivered, once, and behind the word that
-// the return is done.
+// has: that names it for the return alone. However often streams break, it is delivered, once.
 func TestWhatCameBackIsNotHeldByWhoReturnedIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -206,14 +205,12 @@ func TestWhatCameBackIsNotHeldByWhoReturnedIt(t *testing.T) {
 		want(t, "first", o.take(), "1:subscribed <nil>", "1:1")
 		request(t, at, settle(1, 1, leader.Fail, 1, 1))
 		for range 3 {
-			if got := o.take(); !slices.Equal(got[len(got)-2:], []string{"settled 1", "1:1*"}) { // of which nothing arrives
-				t.Fatalf("%q", got)
-			}
+			want(t, "what does not arrive", slices.Sorted(slices.Values(o.take())), "1:1*", "settled 1")
 			at, o = r.attach("a")
-			request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(1), Held: seqs(1, 1)}, leader.Resumed{Told: 1}, settle(1, 1, leader.Fail, 1, 1))
+			request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(1), Held: seqs(1, 1)}, leader.Resumed{}, settle(1, 1, leader.Fail, 1, 1))
 		}
-		want(t, "again", o.take(), "settled 1", "1:1*")
-		request(t, at, settle(1, 2, leader.Fail, 1, 1))
+		want(t, "again", slices.Sorted(slices.Values(o.take())), "1:1*", "settled 1")
+		request(t, at, settleAgain(1, 2, leader.Fail, 1, 1))
 		want(t, "without credit", o.take(), "settled 2")
 		r.failed(2)
 	})
@@ -247,7 +244,7 @@ func TestReturnsAreToldAgainToWhoDoesNotKnow(t *testing.T) {
 				resume.Consumer = consumer(1)
 				r.attach("a") // breaks before it says anything
 				at, o = r.attach("a")
-				request(t, at, resume, leader.Resumed{Told: 1}, settle(1, 1, leader.Fail, 1, 1))
+				request(t, at, resume, leader.Resumed{}, settle(1, 1, leader.Fail, 1, 1))
 				if got := o.take(); !slices.Contains(got, "1:1*") {
 					t.Errorf("again: %q", got)
 				}
@@ -255,4 +252,51 @@ func TestReturnsAreToldAgainToWhoDoesNotKnow(t *testing.T) {
 			})
 		})
 	}
+}
+
+// An edge has returned a message without hearing that it is done, and another one has got it since. At the next leader
+// both name it, and it stays with the one that has it, though that speaks last.
+func TestAnEarlierDeliveryClaimsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, leader.Config{})
+		r.publish("1")
+		at, a := r.attach("a")
+		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		want(t, "first", a.take(), "1:subscribed <nil>", "1:1")
+		bt, b := r.attach("b")
+		request(t, bt, leader.Resumed{}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(1)})
+		request(t, at, settle(1, 1, leader.Fail, 1, 1))
+		want(t, "second", b.take(), "2:subscribed <nil>", "2:1*")
+
+		r.succeed(resumes, "a", "b")
+		at, a = r.attach("a")
+		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(1), Held: seqs(1, 1)}, settle(1, 1, leader.Fail, 1, 1), leader.Resumed{})
+		bt, _ = r.attach("b")
+		ack := settleAgain(2, 1, leader.Ack, 1, 1)
+		request(t, bt, leader.Resume{Sub: 2, Queue: q1, Consumer: consumer(0), Held: ack.Spans}, leader.Resumed{})
+		want(t, "who returned it", a.take(), "settled 1")
+		r.failed(1)
+		request(t, bt, ack)
+		if n := r.messages(); n != 0 {
+			t.Errorf("%d messages are left", n)
+		}
+	})
+}
+
+// What was returned while the stream was down is back in its place before its consumer gets anything.
+func TestNothingIsDeliveredWhileAnEdgeResumes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, leader.Config{})
+		r.publish("1", "2")
+		at, o := r.attach("a")
+		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		want(t, "first", o.take(), "1:subscribed <nil>", "1:1")
+		at, o = r.attach("a")
+		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(2), Held: seqs(1, 1)})
+		want(t, "before the answers", o.take())
+		request(t, at, settle(1, 1, leader.Requeue, 1, 1))
+		want(t, "among them", o.take(), "settled 1")
+		request(t, at, leader.Resumed{})
+		want(t, "after them", o.take(), "1:1*", "1:2")
+	})
 }

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -9,7 +10,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
-	"github.com/warrenmq/warren/broker/queue"
 )
 
 // attachment is the consuming side of one target: this node's subscriptions to
@@ -122,10 +122,6 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 	a.events.Lock()
 	a.mu.Lock()
 	a.link = link
-	if link.term == a.term {
-		a.numberReturns()
-	}
-	a.giveBack(link.term > a.term)
 	a.term = max(a.term, link.term)
 	requests := a.resumption()
 	a.mu.Unlock()
@@ -158,47 +154,27 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 	}
 }
 
-// giveBack forgets the settlements that need not be said again: what they give back goes
-// back by not being in Held. That is what went back unseen, for to say it again would take it
-// from a client who has got it since; and at the next leader what was returned, for the one
-// before may have logged that, and a failure must not count twice. One that it did not log
-// does not count: better one delivery too many than one too few. The caller holds mu.
-func (a *attachment) giveBack(next bool) {
-	a.unsettled = slices.DeleteFunc(a.unsettled, func(u leader.Settle) bool {
-		return u.Answer == leader.Unseen || next && (u.Answer == leader.Requeue || u.Answer == leader.Fail)
-	})
-	a.progressed()
-}
-
-// numberReturns lets what was returned while there was no link be told with what may have been told before: whoever leads
-// may have given these messages up for lost, and handed them out again. The caller holds mu.
-func (a *attachment) numberReturns() {
-	for _, id := range slices.Sorted(maps.Keys(a.subs)) {
-		s := a.subs[id]
-		for _, kind := range []leader.Answer{leader.Requeue, leader.Fail} {
-			if len(s.answers[kind]) > 0 {
-				s.tell(kind)
-			}
-		}
-	}
-}
-
-// resumption lists what a new link begins with. The caller holds mu.
+// resumption lists what a new link begins with: what is held, and all answers that no leader has confirmed. These name
+// their deliveries (leader.Span), so one that was logged already has no effect. Only what went back unseen is not said
+// again, since the log does not count that, and a client may have got it since: it goes back by not being held.
+// The caller holds mu.
 func (a *attachment) resumption() []leader.Request {
-	ids := make([]uint64, 0, len(a.subs))
-	for id := range a.subs {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
+	a.unsettled = slices.DeleteFunc(a.unsettled, func(u leader.Settle) bool { return u.Answer == leader.Unseen })
+	a.progressed()
 	for _, s := range a.work {
 		s.queued = false
 	}
 	clear(a.work)
 	a.work = a.work[:0]
 	var requests, after []leader.Request
-	for _, id := range ids {
+	for _, id := range slices.Sorted(maps.Keys(a.subs)) {
 		s := a.subs[id]
 		s.answers[leader.Unseen] = nil
+		for kind, spans := range s.answers {
+			if len(spans) > 0 {
+				s.tell(leader.Answer(kind))
+			}
+		}
 		s.told() // credit is in the request, and so is Cancelled
 		s.cancel = false
 		consumer := s.withCredit()
@@ -214,96 +190,36 @@ func (a *attachment) resumption() []leader.Request {
 		requests = append(requests, leader.Resume{
 			Sub: id, Queue: s.queue, Consumer: consumer, Cancelled: s.state != standing, Held: a.heldBy(s),
 			Get: s.sink == nil, Active: s.active && s.state == standing})
-		a.queue(s, true) // answers that were not told yet
+		a.queue(s, true) // it may be due for its release
 	}
-	requests = append(requests, leader.Resumed{Told: a.number})
 	for _, settle := range a.unsettled {
 		requests = append(requests, settle)
 	}
-	return append(requests, after...)
+	return append(append(requests, leader.Resumed{}), after...)
 }
 
 // heldBy lists what the leader must not give to anybody else: what s holds,
 // and what it has answered without a commit so far. The caller holds mu.
-func (a *attachment) heldBy(s *subscription) []queue.Range {
-	seqs := sorted(s.held)
-	for _, list := range s.answers {
-		for _, r := range list {
-			for seq := r.First; seq <= r.Last; seq++ {
-				seqs = append(seqs, seq)
-			}
-		}
+func (a *attachment) heldBy(s *subscription) (spans []leader.Span) {
+	for _, seq := range slices.Sorted(maps.Keys(s.held)) {
+		spans = appendSpan(spans, seq, s.held[seq])
 	}
-	slices.Sort(seqs)
-	ranges := appendRuns(nil, seqs)
 	for _, u := range a.unsettled {
 		if u.Sub == s.id {
-			ranges = append(ranges, u.Ranges...)
+			spans = append(spans, u.Spans...)
 		}
 	}
-	slices.SortFunc(ranges, func(x, y queue.Range) int {
-		switch {
-		case x.First < y.First:
-			return -1
-		case x.First > y.First:
-			return 1
-		}
-		return 0
-	})
-	return ranges
+	slices.SortFunc(spans, func(x, y leader.Span) int { return cmp.Compare(x.First, y.First) })
+	return spans
 }
 
-// cameBack notes that messages come which clients of this node have returned before. So that was done: when the return is
-// told again, they must not be taken from the client who has them by then. The caller holds mu.
-func (a *attachment) cameBack(id queue.ID, list []leader.Delivery) {
-	for i := range list {
-		if !list[i].Redelivered {
-			continue
-		}
-		for n := range a.unsettled {
-			if u := &a.unsettled[n]; u.Queue == id && (u.Answer == leader.Requeue || u.Answer == leader.Fail) {
-				u.Ranges = without(u.Ranges, list[i].Seq)
-			}
-		}
+// appendSpan adds a delivery, to the last span if it follows that.
+func appendSpan(spans []leader.Span, seq uint64, returned uint32) []leader.Span {
+	if n := len(spans); n > 0 && spans[n-1].Last+1 == seq && spans[n-1].Returned == returned {
+		spans[n-1].Last = seq
+		return spans
 	}
-}
-
-// without are the ranges but for one number; requests that are on their way keep theirs.
-func without(ranges []queue.Range, seq uint64) []queue.Range {
-	i := slices.IndexFunc(ranges, func(r queue.Range) bool { return r.First <= seq && seq <= r.Last })
-	if i < 0 {
-		return ranges
-	}
-	rest := slices.Clone(ranges[:i])
-	if r := ranges[i]; r.First < seq {
-		rest = append(rest, queue.Range{First: r.First, Last: seq - 1})
-	}
-	if r := ranges[i]; seq < r.Last {
-		rest = append(rest, queue.Range{First: seq + 1, Last: r.Last})
-	}
-	return append(rest, ranges[i+1:]...)
-}
-
-// sorted lists a set of sequence numbers in order.
-func sorted(set map[uint64]struct{}) []uint64 {
-	seqs := make([]uint64, 0, len(set))
-	for seq := range set {
-		seqs = append(seqs, seq)
-	}
-	slices.Sort(seqs)
-	return seqs
-}
-
-// appendRuns turns ascending numbers into ranges.
-func appendRuns(ranges []queue.Range, seqs []uint64) []queue.Range {
-	for _, seq := range seqs {
-		if n := len(ranges); n > 0 && ranges[n-1].Last+1 == seq {
-			ranges[n-1].Last = seq
-			continue
-		}
-		ranges = append(ranges, queue.Range{First: seq, Last: seq})
-	}
-	return ranges
+	return append(spans, leader.Span{First: seq, Last: seq, Returned: returned})
 }
 
 // flush lists what is to be told now. Settlements gather while earlier ones

@@ -164,18 +164,18 @@ func fromOutcome(o *pb.Outcome) error {
 	return errors.Join(leader.ErrUnavailable, errors.New(o.Text))
 }
 
-func toRanges(rs []queue.Range) []*pb.Range {
-	list := make([]*pb.Range, len(rs))
+func toSpans(rs []leader.Span) []*pb.Span {
+	list := make([]*pb.Span, len(rs))
 	for i, r := range rs {
-		list[i] = &pb.Range{First: r.First, Last: r.Last}
+		list[i] = &pb.Span{First: r.First, Last: r.Last, Returned: r.Returned}
 	}
 	return list
 }
 
-func fromRanges(rs []*pb.Range) []queue.Range {
-	list := make([]queue.Range, len(rs))
+func fromSpans(rs []*pb.Span) []leader.Span {
+	list := make([]leader.Span, len(rs))
 	for i, r := range rs {
-		list[i] = queue.Range{First: r.First, Last: r.Last}
+		list[i] = leader.Span{First: r.First, Last: r.Last, Returned: r.Returned}
 	}
 	return list
 }
@@ -218,14 +218,14 @@ func toRequest(r leader.Request) *pb.ConsumeRequest {
 			Sub: r.Sub, Queue: uint64(r.Queue), Consumer: toConsumer(r.Consumer)}}}
 	case leader.Resume:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Resume{Resume: &pb.Resume{
-			Sub: r.Sub, Queue: uint64(r.Queue), Consumer: toConsumer(r.Consumer), Cancelled: r.Cancelled, Held: toRanges(r.Held), Get: r.Get, Active: r.Active}}}
+			Sub: r.Sub, Queue: uint64(r.Queue), Consumer: toConsumer(r.Consumer), Cancelled: r.Cancelled, Held: toSpans(r.Held), Get: r.Get, Active: r.Active}}}
 	case leader.Resumed:
-		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Resumed{Resumed: &pb.Resumed{Told: r.Told}}}
+		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Resumed{Resumed: &pb.Resumed{}}}
 	case leader.Get:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Get{Get: &pb.Get{Sub: r.Sub, Queue: uint64(r.Queue), NoAck: r.NoAck}}}
 	case leader.Settle:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Settle{Settle: &pb.Settle{
-			Sub: r.Sub, Queue: uint64(r.Queue), Number: r.Number, Answer: uint32(r.Answer), Ranges: toRanges(r.Ranges)}}}
+			Sub: r.Sub, Queue: uint64(r.Queue), Number: r.Number, Answer: uint32(r.Answer), Spans: toSpans(r.Spans)}}}
 	case leader.Credit:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Credit{Credit: &pb.Credit{Sub: r.Sub, Messages: int64(r.Messages), Bytes: r.Bytes}}}
 	case leader.Cancel:
@@ -242,14 +242,14 @@ func fromRequest(r *pb.ConsumeRequest) (leader.Request, bool) {
 		return leader.Subscribe{Sub: r.Subscribe.Sub, Queue: queue.ID(r.Subscribe.Queue), Consumer: fromConsumer(r.Subscribe.Consumer)}, true
 	case *pb.ConsumeRequest_Resume:
 		return leader.Resume{Sub: r.Resume.Sub, Queue: queue.ID(r.Resume.Queue), Consumer: fromConsumer(r.Resume.Consumer),
-			Cancelled: r.Resume.Cancelled, Held: fromRanges(r.Resume.Held), Get: r.Resume.Get, Active: r.Resume.Active}, true
+			Cancelled: r.Resume.Cancelled, Held: fromSpans(r.Resume.Held), Get: r.Resume.Get, Active: r.Resume.Active}, true
 	case *pb.ConsumeRequest_Resumed:
-		return leader.Resumed{Told: r.Resumed.Told}, true
+		return leader.Resumed{}, true
 	case *pb.ConsumeRequest_Get:
 		return leader.Get{Sub: r.Get.Sub, Queue: queue.ID(r.Get.Queue), NoAck: r.Get.NoAck}, true
 	case *pb.ConsumeRequest_Settle:
 		return leader.Settle{Sub: r.Settle.Sub, Queue: queue.ID(r.Settle.Queue), Number: r.Settle.Number,
-			Answer: leader.Answer(r.Settle.Answer), Ranges: fromRanges(r.Settle.Ranges)}, true
+			Answer: leader.Answer(r.Settle.Answer), Spans: fromSpans(r.Settle.Spans)}, true
 	case *pb.ConsumeRequest_Credit:
 		return leader.Credit{Sub: r.Credit.Sub, Messages: int(r.Credit.Messages), Bytes: r.Credit.Bytes}, true
 	case *pb.ConsumeRequest_Cancel:

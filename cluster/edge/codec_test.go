@@ -61,19 +61,19 @@ func FuzzDeliveries(f *testing.F) {
 }
 
 func TestRequestsAndEventsRoundTrip(t *testing.T) {
-	ranges := []queue.Range{{First: 1, Last: 3}, {First: 9, Last: 9}}
+	spans := []leader.Span{{First: 1, Last: 3}, {First: 9, Last: 9, Returned: 4}}
 	c := leader.Consumer{Tag: "t", NoAck: true, Exclusive: true, Priority: -3, Messages: -1, Bytes: 7, Since: time.Unix(1<<33, 5),
 		Start: leader.Start{From: leader.FromTime, Seq: 9, At: time.Unix(1<<33, 6)}}
 	for _, r := range []leader.Request{
 		leader.Subscribe{Sub: 1, Queue: 2, Consumer: c},
 		leader.Subscribe{Sub: 1, Queue: 2},
-		leader.Resume{Sub: 1, Queue: 2, Consumer: c, Active: true, Held: ranges},
-		leader.Resume{Sub: 1, Queue: 2, Cancelled: true, Get: true, Held: ranges},
-		leader.Resume{Sub: 1, Queue: 2, Consumer: c, Cancelled: true, Held: ranges},
+		leader.Resume{Sub: 1, Queue: 2, Consumer: c, Active: true, Held: spans},
+		leader.Resume{Sub: 1, Queue: 2, Cancelled: true, Get: true, Held: spans},
+		leader.Resume{Sub: 1, Queue: 2, Consumer: c, Cancelled: true, Held: spans},
 		leader.Resumed{},
 		leader.Get{Sub: 1, Queue: 2, NoAck: true},
-		leader.Settle{Sub: 1, Queue: 2, Number: 3, Answer: leader.Requeue, Ranges: ranges},
-		leader.Settle{Sub: 1, Queue: 2, Number: 3, Answer: leader.Fail, Ranges: ranges},
+		leader.Settle{Sub: 1, Queue: 2, Number: 3, Answer: leader.Requeue, Spans: spans},
+		leader.Settle{Sub: 1, Queue: 2, Number: 3, Answer: leader.Fail, Spans: spans},
 		leader.Credit{Sub: 1, Messages: 2, Bytes: 3},
 		leader.Cancel{Sub: 1},
 		leader.Release{Sub: 1},
@@ -110,8 +110,8 @@ func TestCountsRoundTrip(t *testing.T) {
 // What another node sends is not trusted to be whole.
 func FuzzRequests(f *testing.F) {
 	for _, r := range []leader.Request{
-		leader.Resume{Sub: 1, Queue: 2, Consumer: leader.Consumer{Tag: "t", Since: time.Unix(7, 0)}, Active: true, Held: []queue.Range{{First: 1, Last: 3}}},
-		leader.Settle{Sub: 1, Queue: 2, Number: 3, Answer: leader.Fail, Ranges: []queue.Range{{First: 9, Last: 9}}},
+		leader.Resume{Sub: 1, Queue: 2, Consumer: leader.Consumer{Tag: "t", Since: time.Unix(7, 0)}, Active: true, Held: []leader.Span{{First: 1, Last: 3}}},
+		leader.Settle{Sub: 1, Queue: 2, Number: 3, Answer: leader.Fail, Spans: []leader.Span{{First: 9, Last: 9}}},
 		leader.Subscribe{Sub: 1, Queue: 2},
 	} {
 		b, err := proto.Marshal(toRequest(r))

@@ -38,8 +38,8 @@ func (s *subscription) settled() bool {
 
 // untold tells whether s has answers that the leader was not told yet. The caller holds a.mu.
 func (s *subscription) untold() bool {
-	for answer, ranges := range s.answers {
-		if len(ranges) > 0 && leader.Answer(answer) != leader.Unseen {
+	for answer, spans := range s.answers {
+		if len(spans) > 0 && leader.Answer(answer) != leader.Unseen {
 			return true
 		}
 	}

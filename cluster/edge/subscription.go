@@ -3,6 +3,8 @@ package edge
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -26,14 +28,14 @@ type subscription struct {
 
 	// guarded by a.mu
 	state    subState
-	messages int   // credit left
-	bytes    int64 // credit left
-	held     map[uint64]struct{}
-	next     uint64 // of a stream: the message that comes next, 0 while nobody knows
-	active   bool   // gets messages: false while another is the single active consumer
+	messages int               // credit left
+	bytes    int64             // credit left
+	held     map[uint64]uint32 // by message: leader.Delivery.Returned
+	next     uint64            // of a stream: the message that comes next, 0 while nobody knows
+	active   bool              // gets messages: false while another is the single active consumer
 	queued   bool
 	asked    bool                             // Subscribe or Get was sent over the present link
-	answers  [leader.Unseen + 1][]queue.Range // not told yet
+	answers  [leader.Unseen + 1][]leader.Span // not told yet
 	credit   leader.Credit                    // not told yet
 	cancel   bool                             // not told yet
 	last     uint64                           // number of its last settlement
@@ -113,7 +115,7 @@ func (e *Edge) begin(id queue.ID, c leader.Consumer, sink Deliveries, state subS
 	}
 	s := &subscription{
 		a: a, id: n, queue: id, consumer: c, sink: sink, state: state,
-		messages: c.Messages, bytes: c.Bytes, held: make(map[uint64]struct{}),
+		messages: c.Messages, bytes: c.Bytes, held: make(map[uint64]uint32),
 		outcome: make(chan error, 1), ended: make(chan struct{}), got: make(chan leader.Got, 1),
 	}
 	return s, a.add(s)
@@ -202,15 +204,14 @@ func (s *subscription) release(held leader.Answer) {
 	if s.state >= releasing {
 		return
 	}
-	seqs := sorted(s.held)
 	if s.state == standing || s.state == asking {
 		s.cancel = true
 	}
-	s.answer(held, appendRuns(nil, seqs))
-	if s.state != releasing { // as what basic.get took is, once it is answered
-		s.state = releasing
-		s.a.releasing++
+	for _, seq := range slices.Sorted(maps.Keys(s.held)) {
+		s.answerOne(held, seq)
 	}
+	s.state = releasing
+	s.a.releasing++
 	s.a.queue(s, true)
 }
 
@@ -218,11 +219,7 @@ func (s *subscription) release(held leader.Answer) {
 func (s *subscription) answer(kind leader.Answer, ranges []queue.Range) {
 	for _, r := range ranges {
 		for seq := r.First; seq <= r.Last; seq++ {
-			if _, ok := s.held[seq]; !ok {
-				continue
-			}
-			delete(s.held, seq)
-			s.answers[kind] = appendRuns(s.answers[kind], []uint64{seq})
+			s.answerOne(kind, seq)
 		}
 	}
 	if s.state == holding && s.sink == nil && len(s.held) == 0 {
@@ -230,6 +227,14 @@ func (s *subscription) answer(kind leader.Answer, ranges []queue.Range) {
 		s.a.releasing++
 	}
 	s.a.queue(s, kind != leader.Ack && s.a.rests) // what goes back is for others
+}
+
+// answerOne notes what became of a message, if s holds it. The caller holds a.mu.
+func (s *subscription) answerOne(kind leader.Answer, seq uint64) {
+	if returned, ok := s.held[seq]; ok {
+		delete(s.held, seq)
+		s.answers[kind] = appendSpan(s.answers[kind], seq, returned)
+	}
 }
 
 // told clears what a Resume or Subscribe says. The caller holds a.mu.
@@ -246,8 +251,8 @@ func (s *subscription) flush(requests []leader.Request) []leader.Request {
 			requests = append(requests, s.ask())
 		}
 	}
-	for kind, ranges := range s.answers {
-		if len(ranges) == 0 {
+	for kind, spans := range s.answers {
+		if len(spans) == 0 {
 			continue
 		}
 		if leader.Answer(kind) == leader.Unseen { // which are ready again at once, and not for s
@@ -274,7 +279,7 @@ func (s *subscription) flush(requests []leader.Request) []leader.Request {
 func (s *subscription) tell(kind leader.Answer) leader.Settle {
 	s.a.number++
 	s.last = s.a.number
-	settle := leader.Settle{Sub: s.id, Queue: s.queue, Number: s.last, Answer: kind, Ranges: s.answers[kind]}
+	settle := leader.Settle{Sub: s.id, Queue: s.queue, Number: s.last, Answer: kind, Spans: s.answers[kind]}
 	s.a.unsettled = append(s.a.unsettled, settle)
 	s.answers[kind] = nil
 	return settle
@@ -320,13 +325,12 @@ func (s *subscription) withCredit() leader.Consumer {
 // delivered takes deliveries in; what no longer may be delivered goes back.
 // The caller holds a.mu.
 func (s *subscription) delivered(list []leader.Delivery) (Deliveries, []leader.Delivery) {
-	s.a.cameBack(s.queue, list)
 	if s.state != standing && s.state != cancelling {
 		if s.consumer.NoAck || s.state == released || s.reads() {
 			return nil, nil
 		}
 		for _, d := range list {
-			s.answers[leader.Unseen] = appendRuns(s.answers[leader.Unseen], []uint64{d.Seq})
+			s.answers[leader.Unseen] = appendSpan(s.answers[leader.Unseen], d.Seq, d.Returned)
 		}
 		s.a.queue(s, true)
 		return nil, nil
@@ -337,7 +341,7 @@ func (s *subscription) delivered(list []leader.Delivery) (Deliveries, []leader.D
 		if s.reads() {
 			s.next = list[i].Seq + 1
 		} else if !s.consumer.NoAck {
-			s.held[list[i].Seq] = struct{}{}
+			s.held[list[i].Seq] = list[i].Returned
 		}
 	}
 	return s.sink, list
@@ -357,11 +361,8 @@ func (s *subscription) subscribed(ev leader.Subscribed) {
 // gotten takes the answer to Get. The caller holds a.mu.
 func (s *subscription) gotten(got leader.Got) {
 	s.state = holding
-	if got.OK {
-		s.a.cameBack(s.queue, []leader.Delivery{got.Delivery})
-	}
 	if got.OK && !s.consumer.NoAck {
-		s.held[got.Delivery.Seq] = struct{}{}
+		s.held[got.Delivery.Seq] = got.Delivery.Returned
 	}
 	s.got <- got
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -88,8 +87,10 @@ func newConsumerRig(t *testing.T) *consumerRig {
 	return r
 }
 
-func (r *consumerRig) lead() {
-	r.stop = r.l.lead(r.log, leader.Config{
+func (r *consumerRig) lead() { r.leadOver(r.log) }
+
+func (r *consumerRig) leadOver(log leader.Log) {
+	r.stop = r.l.lead(log, leader.Config{
 		Edges: func() []leader.EdgeID { return []leader.EdgeID{r.edge.cfg.Self} },
 		Announce: func(context.Context, leader.EdgeID) (bool, error) {
 			_, term, _ := r.l.Engine(1)
@@ -379,59 +380,8 @@ func (r *consumerRig) breakLink() *attachment {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.link.fail()
-	return a
-}
-
-// A message that comes again was returned for good: that is not told again for it, whoever has it now.
-func TestWhatComesAgainWasReturned(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newConsumerRig(t)
-		s, _ := r.subscribe(9)
-		a := s.s.a
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		told := []queue.Range{{First: 1, Last: 1}, {First: 3, Last: 6}}
-		for _, answer := range []leader.Answer{leader.Fail, leader.Ack} {
-			a.unsettled = append(a.unsettled, leader.Settle{Sub: 99, Queue: rigQueue, Number: 1, Answer: answer, Ranges: told})
-		}
-		s.s.delivered([]leader.Delivery{{Seq: 1, Redelivered: true}, {Seq: 4, Redelivered: true}, {Seq: 6}})
-		if got := fmt.Sprint(a.unsettled[0].Ranges, a.unsettled[1].Ranges, told); got != "[{3 3} {5 6}] [{1 1} {3 6}] [{1 1} {3 6}]" {
-			t.Error(got)
-		}
-		a.unsettled = nil
-	})
-}
-
-// What was returned while nobody could hear it is among what may have been told before, for the same leader alone: it may
-// have given the edge up, and handed the messages out again.
-func TestReturnsWithoutALinkAreToldWithTheEarlierOnes(t *testing.T) {
-	for term, want := range map[uint64]string{1: "[told 4] [4 {2 2}]", 2: "[told 3]"} {
-		synctest.Test(t, func(t *testing.T) {
-			r := newConsumerRig(t)
-			s, _ := r.subscribe(9)
-			a := s.s.a
-			a.mu.Lock()
-			defer a.mu.Unlock()
-			a.number = 3
-			s.s.held = map[uint64]struct{}{2: {}}
-			s.s.answer(leader.Fail, one(2))
-			if term == 1 {
-				a.numberReturns()
-			}
-			var got []string
-			for _, request := range a.resumption() {
-				switch request := request.(type) {
-				case leader.Resumed:
-					got = append(got, fmt.Sprintf("[told %d]", request.Told))
-				case leader.Settle:
-					got = append(got, fmt.Sprintf("[%d %v]", request.Number, request.Ranges[0]))
-				}
-			}
-			if text := strings.Join(got, " "); text != want {
-				t.Errorf("%s, want %s", text, want)
-			}
-			a.unsettled, s.s.answers[leader.Fail] = nil, nil
-		})
+	if a.link != nil {
+		a.link.fail()
 	}
+	return a
 }

@@ -52,7 +52,7 @@ func killedLeader(c *client, s *cluster.Set) {
 	c.must(s.Start(c.Context()))
 }
 
-// killedFailures kills the leader while messages fail, each until it may no more.
+// killedFailures kills the leader while messages fail, each until it may no more: three times, not once more or less.
 func killedFailures(c *client, s *cluster.Set) {
 	dying, dead := c.mortal("delivery_limit", amqp.Table{"x-delivery-limit": 2})
 	c.fill(dying)
@@ -63,8 +63,10 @@ func killedFailures(c *client, s *cluster.Set) {
 	}
 	c.must(s.Nodes[0].Kill())
 	ended := make(chan error, 1)
+	deliveries := letters
 	go func() {
 		for m := range d {
+			deliveries++
 			if err := m.Reject(true); err != nil {
 				ended <- err
 				return
@@ -75,6 +77,9 @@ func killedFailures(c *client, s *cluster.Set) {
 	c.all(dead, "delivery_limit", letters)
 	c.must(failing.Close())
 	c.must(<-ended)
+	if deliveries != 3*letters {
+		c.Errorf("%d deliveries of %d messages with a delivery limit of 2, want %d", deliveries, letters, 3*letters)
+	}
 	c.must(s.Start(c.Context()))
 }
 
