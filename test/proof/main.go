@@ -32,6 +32,7 @@ func proofs() []proof {
 		{"restart", "kill -9 of all three under load, started again in each of six orders: every confirmed message is there", 15 * time.Minute, restart},
 		{"minority", "one node left: nothing is confirmed, metadata writes fail clearly, all goes on when the others return", 5 * time.Minute, minority},
 		{"bench", "throughput, confirm latency and CPU a message, beside RabbitMQ in the same run", 15 * time.Minute, benchmark},
+		{"expiry", "messages expire within a second of their time, wherever they are in a long queue", 5 * time.Minute, expiry},
 		{"idle", "an idle cluster: CPU and memory of each node", 3 * time.Minute, idle},
 		{"queues", "20,000 replicated queues: declares a second, a killed node, a cold start, idle CPU and memory (-n: twenty thousands)", 15 * time.Minute, queues},
 		{"lists", "a page of 100,000 queues in 200 ms, a scrape in 100 ms (-n: hundreds of thousands)", 15 * time.Minute, lists},
