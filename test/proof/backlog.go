@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -16,7 +17,7 @@ const (
 	backlogSmall    = 30_000    // what a queue without backlog holds at most
 	backlogRSS      = 300 << 20 // bytes above idle, each node
 	backlogDisk     = 1.2       // times the user bytes, each node
-	backlogSlack    = 256 << 20 // bytes of preallocated segments, each node
+	backlogSlack    = 256 << 20 // bytes of preallocated segments, each node: in the short form, whose backlog is hardly larger
 	backlogDrain    = 0.8       // of the rate without backlog
 	backlogStart    = 10 * time.Second
 	backlogRounds   = 8 // drains of the short form
@@ -149,12 +150,15 @@ func (b *deep) holds(r *run, idle, before []int64, count int) error {
 	if err != nil {
 		return err
 	}
-	user := int64(count) * backlogBody
+	user, slack := int64(count)*backlogBody, int64(0)
+	if r.short {
+		slack = backlogSlack
+	}
 	for i, n := range b.w.Nodes {
 		grown, stored := memory[i]-idle[i], disk[i]-before[i]
 		r.printf("%s: %d MB above idle (limit %d), %d MB on disk, %.2f times the user bytes (limit %.1f and %d MB)",
-			n.Name, grown>>20, int64(backlogRSS)>>20, stored>>20, float64(stored)/float64(user), backlogDisk, int64(backlogSlack)>>20)
-		if grown > backlogRSS || float64(stored) > backlogDisk*float64(user)+backlogSlack {
+			n.Name, grown>>20, int64(backlogRSS)>>20, stored>>20, float64(stored)/float64(user), backlogDisk, slack>>20)
+		if grown > backlogRSS || float64(stored-slack) > backlogDisk*float64(user) {
 			return fmt.Errorf("%s: the backlog costs %d MB of memory and %d MB of disk", n.Name, grown>>20, stored>>20)
 		}
 	}
@@ -179,7 +183,10 @@ func (b *deep) restarts(ctx context.Context, r *run) error {
 		if err := n.AwaitReady(ctx); err != nil {
 			return err
 		}
-		return n.AwaitProbe(ctx, "ready", cluster.Well) // its replicas have caught up
+		if err := n.AwaitProbe(ctx, "ready", cluster.Well); err != nil { // its replicas have caught up
+			return err
+		}
+		return b.turn(ctx, n)
 	})
 	took := time.Since(begin)
 	if err != nil {
@@ -190,4 +197,21 @@ func (b *deep) restarts(ctx context.Context, r *run) error {
 		return fmt.Errorf("%s took %.1f s to start", n.Name, took.Seconds())
 	}
 	return limited(ctx, settleLimit, b.w.AwaitWhole)
+}
+
+// turn takes the first message of the backlog through a node, and publishes one in its stead.
+func (b *deep) turn(ctx context.Context, n *cluster.Node) error {
+	c, ch, err := b.on(ctx, n)
+	if err != nil {
+		return err
+	}
+	defer c.Drop()
+	d, ok, err := ch.Get(b.queue, false)
+	if err != nil || !ok {
+		return fmt.Errorf("get the first message: found %t: %w", ok, err)
+	}
+	if err := errors.Join(b.take(d), d.Ack(false), ch.Close()); err != nil {
+		return err
+	}
+	return b.fill(ctx, n, 1)
 }

@@ -17,6 +17,7 @@ import (
 
 const (
 	elasticRate     = 2000 // messages a second, over all queues
+	elasticKeptUp   = 0.9  // of that rate must be confirmed, in the full form
 	elasticSize     = 512
 	elasticGap      = 2 * time.Second
 	elasticSettle   = 3 * time.Minute  // after a node came, went or lost its disk
@@ -73,6 +74,7 @@ func (e *elasticRun) all(ctx context.Context) error {
 			return err
 		}
 	}
+	begin, before := time.Now(), e.confirmed()
 	if err := e.grow(ctx); err != nil {
 		return err
 	}
@@ -96,7 +98,20 @@ func (e *elasticRun) all(ctx context.Context) error {
 			return err
 		}
 	}
+	rate := float64(e.confirmed()-before) / time.Since(begin).Seconds()
+	e.printf("%.0f confirms a second meanwhile", rate)
+	if rate < elasticKeptUp*elasticRate && !e.short { // a rate wants a machine to itself
+		return fmt.Errorf("%.0f confirms a second, of %d", rate, elasticRate)
+	}
 	return e.settle(ctx)
+}
+
+// confirmed counts the messages of all queues that are.
+func (e *elasticRun) confirmed() (sum int) {
+	for _, l := range e.lanes {
+		sum += l.ledger.Count().Confirmed
+	}
+	return sum
 }
 
 // grow adds nodes, and a queue led by the last.

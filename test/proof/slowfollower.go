@@ -68,7 +68,7 @@ type passed struct {
 func (p passed) rate() float64 { return float64(p.messages) / p.took.Seconds() }
 
 func (f *following) judge(ctx context.Context, r *run) error {
-	var all, without passed
+	var all, without, long passed
 	if err := f.run(ctx, f.plan.short, &passed{}); err != nil { // nothing is new to anybody after that
 		return err
 	}
@@ -84,13 +84,17 @@ func (f *following) judge(ctx context.Context, r *run) error {
 		if err != nil {
 			return err
 		}
+		if i == 0 {
+			long = without
+		}
 		r.printf("%s was stopped for %.0f s and had caught up %.1f s after its return, under load", f.stopped.Name, d.Seconds(), caughtUp.Seconds())
 		if err := f.run(ctx, f.plan.short, &all); err != nil {
 			return err
 		}
 	}
-	share := without.rate() / all.rate()
-	r.printf("%.0f msg/s with all nodes, %.0f with a stopped follower: %.0f %% (at least %.0f %%)", all.rate(), without.rate(), 100*share, 100*f.plan.share)
+	share := min(without.rate(), long.rate()) / all.rate()
+	r.printf("%.0f msg/s with all nodes, %.0f with a stopped follower, %.0f in the long stop: %.0f %% (at least %.0f %%)",
+		all.rate(), without.rate(), long.rate(), 100*share, 100*f.plan.share)
 	if share < f.plan.share {
 		return fmt.Errorf("a stopped follower costs %.0f %% of the throughput", 100-100*share)
 	}
