@@ -206,12 +206,12 @@ func (b *deep) turn(ctx context.Context, n *cluster.Node) error {
 		return err
 	}
 	defer c.Drop()
-	d, ok, err := ch.Get(b.queue, false)
-	if err != nil || !ok {
-		return fmt.Errorf("get the first message: found %t: %w", ok, err)
-	}
-	if err := errors.Join(b.take(d), d.Ack(false), ch.Close()); err != nil {
+	d, err := b.get(ch)
+	if err != nil {
 		return err
+	}
+	if err := errors.Join(d.Ack(false), ch.Close()); err != nil {
+		return fmt.Errorf("acknowledge: %w", err)
 	}
 	return b.fill(ctx, n, 1)
 }

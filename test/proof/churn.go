@@ -98,12 +98,8 @@ func stuck(ctx context.Context, n *cluster.Node, p *pump) (release func() error,
 	if err != nil {
 		return nil, err
 	}
-	d, ok, err := ch.Get(p.queue, false)
-	if err != nil || !ok {
-		c.Drop()
-		return nil, fmt.Errorf("get the message that stays: found %t: %w", ok, err)
-	}
-	if err := p.take(d); err != nil {
+	d, err := p.get(ch)
+	if err != nil {
 		c.Drop()
 		return nil, err
 	}

@@ -130,6 +130,18 @@ func (p *pump) drain(ctx context.Context, n *cluster.Node, count int) error {
 	return ch.Close() // answered after the acknowledgements are taken
 }
 
+// get takes the next message by basic.get, and does not acknowledge it.
+func (p *pump) get(ch *amqp.Channel) (amqp.Delivery, error) {
+	d, ok, err := ch.Get(p.queue, false)
+	switch {
+	case err != nil:
+		return d, fmt.Errorf("get from %s: %w", p.queue, err)
+	case !ok:
+		return d, fmt.Errorf("%s is empty", p.queue)
+	}
+	return d, p.take(d)
+}
+
 func (p *pump) take(d amqp.Delivery) error {
 	if len(d.Body) != p.size {
 		return fmt.Errorf("a delivery of %d bytes instead of message %d", len(d.Body), p.expected)
