@@ -16,7 +16,7 @@ type attachment struct {
 	subs     map[uint64]*sub
 	before   map[uint64]*sub // of the attachment that this one replaces, until Resumed
 	number   uint64          // of the last settlement taken
-	resuming bool            // between its first Resume and Resumed
+	resuming []Request       // from its first Resume on, until Resumed
 
 	later map[uint64][]Request // by subscription: for the end of the takeover
 }
@@ -71,7 +71,13 @@ func (a *Attachment) Detach() {
 // handle runs one request. What comes late over a stream that broke or was
 // replaced is asked again over the next.
 func (e *Engine) handle(at *attachment, r Request) {
-	if !at.attached || at.waits(e, r) {
+	if at.attached && !at.gathers(r) {
+		e.do(at, r)
+	}
+}
+
+func (e *Engine) do(at *attachment, r Request) {
+	if at.waits(e, r) {
 		return
 	}
 	switch r := r.(type) {
@@ -282,6 +288,9 @@ func (e *Engine) answer(q *served, s *sub, seq uint64, a Answer) {
 	}
 	if f == acked {
 		e.countEvent(q, stats.Ack, 1)
+	}
+	if h.claimed {
+		q.gone[seq] = f.returns()
 	}
 	e.end(q, f, seq, h.bytes)
 }

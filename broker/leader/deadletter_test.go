@@ -51,17 +51,19 @@ func TestDeliveriesCountFailures(t *testing.T) {
 		r.publish("1")
 		for i, answer := range []leader.Answer{leader.Requeue, leader.Fail, leader.Fail, leader.Requeue} {
 			o.take()
-			request(t, at, settle(1, uint64(i+1), answer, 1, 1))
+			request(t, at, settleAgain(1, uint64(i+1), answer, 1, uint32(i)))
 		}
 		synctest.Wait()
 		o.mu.Lock()
 		defer o.mu.Unlock()
+		var last leader.Delivery
 		for _, ev := range o.events {
 			if d, ok := ev.(leader.Deliveries); ok {
-				if d := d.List[0]; d.Returned != 4 || d.Failed != 2 {
-					t.Errorf("returned %d times, failed %d times", d.Returned, d.Failed)
-				}
+				last = d.List[0]
 			}
+		}
+		if last.Returned != 4 || last.Failed != 2 {
+			t.Errorf("returned %d times, failed %d times", last.Returned, last.Failed)
 		}
 	})
 }

@@ -212,7 +212,7 @@ func TestRequeueToldTwiceComesBackOnce(t *testing.T) {
 		request(t, at, requeue)
 		synctest.Wait()
 		at, o = r.attach("a")
-		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(1, 1)}, leader.Resumed{}, requeue,
+		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(1, 1)}, requeue, leader.Resumed{},
 			leader.Subscribe{Sub: 2, Queue: q1, Consumer: leader.Consumer{NoAck: true, Messages: -1, Bytes: 1 << 20}})
 		synctest.Wait()
 		log.hold(false)

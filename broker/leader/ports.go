@@ -82,8 +82,8 @@ func (d *Delivery) Cost() int64 {
 }
 
 // Span names deliveries: of the messages First to Last, those that went out with this Delivery.Returned. Each logged
-// return raises a message's count, so what is said of a delivery is never taken for a later one, by whichever leader
-// and however often it is said.
+// return raises a message's count, so a return that has had its effect is not taken for one of a later delivery, by
+// whichever leader and however often it is said.
 type Span struct {
 	First, Last uint64
 	Returned    uint32
@@ -232,7 +232,7 @@ type Resume struct {
 }
 
 // Resumed ends the Resumes of an attachment, and the Settles that follow them with all that is answered
-// without a Settled so far. What was resumed gets no deliveries before.
+// without a Settled so far. They take effect with it, together.
 type Resumed struct{}
 
 // Get asks for one message; what is delivered is held under Sub.

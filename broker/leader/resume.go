@@ -1,14 +1,20 @@
 package leader
 
-import (
-	"slices"
+import "github.com/warrenmq/warren/broker/queue"
 
-	"github.com/warrenmq/warren/broker/queue"
-)
+// gathers keeps what an edge says while it resumes, which is no more than it holds. All of it takes effect at once, so
+// that nothing is delivered, dropped or elected by half of it.
+func (at *attachment) gathers(r Request) bool {
+	_, begins := r.(Resume)
+	if _, ends := r.(Resumed); ends || !begins && at.resuming == nil {
+		return false
+	}
+	at.resuming = append(at.resuming, r)
+	return true
+}
 
 // resume takes up a subscription from an earlier stream or an earlier leader.
 func (e *Engine) resume(at *attachment, r Resume) {
-	at.resuming = true
 	q := e.served(r.Queue)
 	old := at.before[r.Sub]
 	delete(at.before, r.Sub)
@@ -69,36 +75,28 @@ func (e *Engine) claim(s *sub, named []Span) {
 	q := s.q
 	for _, span := range named {
 		for _, it := range e.live(q, []queue.Range{{First: span.First, Last: span.Last}}) {
-			if it.Returned != span.Returned || q.taken(it.Seq) || q.isBack(it) {
+			if it.Returned > span.Returned || q.taken(it.Seq) { // it is less where a group has lost the end of its log
 				continue
 			}
 			bytes := unknownBytes
 			if q.settings.MaxLengthBytes.Set {
 				bytes = e.size(it.Ref)
 			}
-			q.handOut(s, it, bytes)
+			q.hold(it.Seq, held{s: s, bytes: bytes, returned: span.Returned, priority: it.Priority, claimed: true})
 		}
 	}
 	e.tell(q)
 }
 
-// isBack tells whether a message is ready again, for somebody else. In a queue with
-// priorities all that is not in anybody's hands is, once it was looked at.
-func (q *served) isBack(it queue.Item) bool {
-	if q.prioritized() {
-		return it.Seq <= q.cursor
-	}
-	return slices.Contains(q.back, q.key(it.Seq, 0))
-}
-
 // resumed ends an edge's Resumes: what it did not take up is gone.
 func (e *Engine) resumed(at *attachment) {
+	for _, r := range at.resuming {
+		e.do(at, r)
+	}
+	at.resuming = nil
 	for _, s := range at.before {
 		e.release(s)
 	}
-	at.before, at.resuming = nil, false
-	for _, s := range at.subs {
-		e.look(s.q)
-	}
+	at.before = nil
 	e.arrived(at.edge)
 }

@@ -20,7 +20,7 @@ type served struct {
 	next     uint64          // numbers < next were applied when the queue was looked at last
 	cursor   uint64          // every number <= cursor has been handed out, returned or settled once, or is in back
 	out      map[uint64]held // handed out, not answered
-	gone     map[uint64]bool // settled, not applied yet: those that come back (true), all above cursor, and all where messages have a TTL
+	gone     map[uint64]bool // settled, not applied yet: those that come back (true), all above cursor or claimed, and all where messages have a TTL
 	leaving  int             // settled, and not known to be applied
 	ended    uint64          // of those and all before, what does not come back; see away
 	settled  uint64          // how many messages of the queue were settled when ended was 0
@@ -72,6 +72,7 @@ type held struct {
 	bytes    int    // unknownBytes: claimed by an edge, and never read here
 	returned uint32 // which of its deliveries this is: see Span
 	priority uint8
+	claimed  bool // by an edge, not taken from its place here: it may be in back still
 }
 
 const unknownBytes = -1
@@ -293,7 +294,7 @@ func (q *served) take(it queue.Item) {
 		q.cursor = it.Seq
 		return
 	}
-	for len(q.back) > 0 && q.back[0].seq() == it.Seq { // twice when a requeue was told twice, over a stream that broke
+	for len(q.back) > 0 && q.back[0].seq() == it.Seq { // twice when it was claimed from there, and returned
 		q.back.pop()
 	}
 }

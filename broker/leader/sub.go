@@ -23,7 +23,7 @@ type sub struct {
 // hasCredit is false while the edge is away: what it would get it would not see,
 // and a message for a no_ack consumer would be lost.
 func (s *sub) hasCredit() bool {
-	return s.active && !s.standby && s.at.attached && !s.at.resuming && s.bytes > 0 && (s.messages > 0 || s.consumer.Messages < 0)
+	return s.active && !s.standby && s.at.attached && s.bytes > 0 && (s.messages > 0 || s.consumer.Messages < 0)
 }
 
 // eachHeld calls f for those of the deliveries that s holds.

@@ -207,7 +207,7 @@ func TestWhatCameBackIsNotHeldByWhoReturnedIt(t *testing.T) {
 		for range 3 {
 			want(t, "what does not arrive", slices.Sorted(slices.Values(o.take())), "1:1*", "settled 1")
 			at, o = r.attach("a")
-			request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(1), Held: seqs(1, 1)}, leader.Resumed{}, settle(1, 1, leader.Fail, 1, 1))
+			request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(1), Held: seqs(1, 1)}, settle(1, 1, leader.Fail, 1, 1), leader.Resumed{})
 		}
 		want(t, "again", slices.Sorted(slices.Values(o.take())), "1:1*", "settled 1")
 		request(t, at, settleAgain(1, 2, leader.Fail, 1, 1))
@@ -244,7 +244,7 @@ func TestReturnsAreToldAgainToWhoDoesNotKnow(t *testing.T) {
 				resume.Consumer = consumer(1)
 				r.attach("a") // breaks before it says anything
 				at, o = r.attach("a")
-				request(t, at, resume, leader.Resumed{}, settle(1, 1, leader.Fail, 1, 1))
+				request(t, at, resume, settle(1, 1, leader.Fail, 1, 1), leader.Resumed{})
 				if got := o.take(); !slices.Contains(got, "1:1*") {
 					t.Errorf("again: %q", got)
 				}
@@ -280,23 +280,5 @@ func TestAnEarlierDeliveryClaimsNothing(t *testing.T) {
 		if n := r.messages(); n != 0 {
 			t.Errorf("%d messages are left", n)
 		}
-	})
-}
-
-// What was returned while the stream was down is back in its place before its consumer gets anything.
-func TestNothingIsDeliveredWhileAnEdgeResumes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.publish("1", "2")
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
-		want(t, "first", o.take(), "1:subscribed <nil>", "1:1")
-		at, o = r.attach("a")
-		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(2), Held: seqs(1, 1)})
-		want(t, "before the answers", o.take())
-		request(t, at, settle(1, 1, leader.Requeue, 1, 1))
-		want(t, "among them", o.take(), "settled 1")
-		request(t, at, leader.Resumed{})
-		want(t, "after them", o.take(), "1:1*", "1:2")
 	})
 }

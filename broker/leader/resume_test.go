@@ -1,0 +1,92 @@
+package leader_test
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// delivering is a queue whose messages went to a consumer at edge a, as far as its credit goes.
+func delivering(t *testing.T, s queue.Settings, credit int, bodies ...string) *rig {
+	r := newRig(t, leader.Config{})
+	r.configure(s)
+	at, o := r.attach("a")
+	request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(credit)})
+	o.take()
+	r.publish(bodies...)
+	o.take()
+	return r
+}
+
+// resumeSlowly lets edge a come back, and leaves the engine all the time between two of its requests.
+func (r *rig) resumeSlowly(requests ...leader.Request) *recorder {
+	at, o := r.attach("a")
+	for _, each := range append(requests, leader.Resumed{}) {
+		request(r.t, at, each)
+		synctest.Wait()
+	}
+	return o
+}
+
+func TestWhatWasReturnedWithoutAStreamComesFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := delivering(t, queue.Settings{}, 1, "1", "2")
+		o := r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(2), Held: seqs(1, 1)}, settle(1, 1, leader.Requeue, 1, 1))
+		want(t, "in order", o.take(), "settled 1", "1:1*", "1:2")
+	})
+}
+
+func TestTheNextActiveConsumerWaitsForWhatAResumingEdgeReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := delivering(t, queue.Settings{SingleActive: true}, 1, "1", "2")
+		bt, b := r.attach("b")
+		request(t, bt, leader.Resumed{}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(9)})
+		b.take()
+		r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Cancelled: true, Held: seqs(1, 1)}, settle(1, 1, leader.Requeue, 1, 1))
+		want(t, "in order", b.take(), "2:active true", "2:1*", "2:2")
+	})
+}
+
+func TestALimitDropsNothingThatWasLostWithAStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := delivering(t, queue.Settings{MaxLength: limit(1)}, 10, "1", "2", "3")
+		o := r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(10)})
+		want(t, "all again", o.take(), "1:1", "1:2", "1:3")
+	})
+}
+
+// An edge that missed the takeover still answers for what nobody else has got, though that stands in line by then.
+func TestAnswersOfALateEdgeCount(t *testing.T) {
+	for answer, events := range map[leader.Answer][]string{leader.Fail: {"1:1*", "settled 1"}, leader.Ack: {"settled 1"}} {
+		synctest.Test(t, func(t *testing.T) {
+			r := delivering(t, queue.Settings{MaxPriority: 5, MaxLength: limit(100)}, 1, "1")
+			r.succeed(resumes, "a")
+			time.Sleep(time.Minute)
+			for range 2 {
+				o := r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(5), Held: seqs(1, 1)}, settle(1, 1, answer, 1, 1))
+				want(t, "late", slices.Sorted(slices.Values(o.take())), events...)
+				if answer == leader.Fail {
+					r.failed(1)
+				}
+			}
+		})
+	}
+}
+
+// A group that begins again may have lost returns with the end of its log.
+func TestADeliveryThatIsAheadOfTheLogIsHeld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := delivering(t, queue.Settings{}, 1, "1")
+		r.succeed(resumes, "a")
+		ack := settleAgain(1, 1, leader.Ack, 1, 3)
+		o := r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(1), Held: ack.Spans}, ack)
+		want(t, "nothing again", o.take(), "settled 1")
+		if n := r.messages(); n != 0 {
+			t.Errorf("%d messages are left", n)
+		}
+	})
+}
