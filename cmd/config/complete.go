@@ -27,6 +27,9 @@ func (s *Settings) complete(from conf.Sources) error {
 		s.follow("name", host)
 	}
 	s.follow("data", filepath.Join(cmp.Or(s.dataParent, "data"), c.Name))
+	if slices.ContainsFunc(s.table, func(row *Setting) bool { return row.Flag == "name" && row.encrypted }) {
+		s.conceal("data")
+	}
 	s.warnOfVolume(from)
 	host := "127.0.0.1"
 	if c.Secret != "" {

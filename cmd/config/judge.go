@@ -87,9 +87,6 @@ func (s *Settings) look(line conf.Setting) error {
 	}
 	switch {
 	case slices.ContainsFunc(patterns, func(p string) bool { return conf.Matches(p, line.Key) }):
-		if strings.HasPrefix(line.Value, "encrypted:") {
-			return fmt.Errorf("%s: %s is encrypted, which only RabbitMQ can undo: use $(VARIABLE) or $(<file)", line.Place(), line.Key)
-		}
 		return nil
 	case guards(line):
 		return fmt.Errorf("%s: %s = %s is not there, and without it those could come in whom it keeps out", line.Place(), line.Key, line.Value)

@@ -18,7 +18,10 @@ func (s *Settings) Load(from conf.Sources) error {
 	if s.flags != nil {
 		s.flags.Visit(func(f *pflag.Flag) { given[f.Name] = f.Value.String() })
 	}
-	err := errors.Join(s.fromFiles(from), s.fromRabbitMQsVariables(from), s.fromVariables(from), s.fromFlags(given, from))
+	lines, err := s.readFiles(from)
+	decoder, rest := s.rows()
+	err = errors.Join(err, decoder.apply(lines), decoder.fromVariables(from), decoder.fromFlags(given, from))
+	err = errors.Join(err, s.fromFiles(rest, lines), s.fromRabbitMQsVariables(from), rest.fromVariables(from), rest.fromFlags(given, from))
 	if err != nil {
 		return err
 	}
@@ -29,8 +32,8 @@ func (s *Settings) Load(from conf.Sources) error {
 // imageDefaults is what an image has to say, and every other file may say otherwise.
 const imageDefaults = "/usr/share/warren/defaults.conf"
 
-// fromFiles reads the files, and says of each key that nothing here is told by it.
-func (s *Settings) fromFiles(from conf.Sources) (err error) {
+// readFiles finds the files, and the lines of them that count.
+func (s *Settings) readFiles(from conf.Sources) (lines []conf.Setting, err error) {
 	if s.files == "" || !s.changed("config") {
 		s.files, _ = from.Environment("WARREN_CONFIG")
 	}
@@ -38,20 +41,26 @@ func (s *Settings) fromFiles(from conf.Sources) (err error) {
 		s.lenient = v == "true" || v == "1"
 	}
 	if s.Files, err = configFiles(s.files, from); err != nil {
-		return err
+		return nil, err
 	}
 	if err := s.warnOfUnread(from); err != nil {
-		return err
+		return nil, err
 	}
 	brought, errBrought := from.Glob(imageDefaults)
-	settings, err := conf.Merge(append(brought, s.Files...), from)
+	lines, err = conf.Merge(append(brought, s.Files...), from)
+	return lines, errors.Join(err, errBrought)
+}
+
+// fromFiles sets rows by lines of files, and says of each key that nothing here is told by it.
+func (s *Settings) fromFiles(rows table, lines []conf.Setting) error {
+	settings, err := s.decrypt(lines)
 	settings = slices.DeleteFunc(settings, s.passOver)
-	errs := []error{err, errBrought}
+	errs := []error{err}
 	for _, line := range settings {
 		errs = append(errs, s.look(line))
 	}
 	s.discovery = discovery(settings)
-	return errors.Join(append(errs, s.apply(settings))...)
+	return errors.Join(append(errs, rows.apply(settings))...)
 }
 
 func (s *Settings) warn(format string, args ...any) {
@@ -59,9 +68,9 @@ func (s *Settings) warn(format string, args ...any) {
 }
 
 // apply sets what lines of files speak of.
-func (s *Settings) apply(settings []conf.Setting) error {
+func (t table) apply(settings []conf.Setting) error {
 	var errs []error
-	for _, row := range s.table {
+	for _, row := range t {
 		found := row.found(settings)
 		if len(found) == 0 {
 			continue
@@ -86,7 +95,7 @@ func (s *Setting) set(text, source, name string) error {
 	case err == nil:
 		s.source = source
 		return nil
-	case s.Secret:
+	case s.concealed():
 		err = errors.New("is refused")
 	}
 	if source == name {
@@ -97,13 +106,13 @@ func (s *Setting) set(text, source, name string) error {
 
 func (s *Settings) fromRabbitMQsVariables(from conf.Sources) error {
 	settings, err := s.fromRabbitMQ(from)
-	return errors.Join(err, s.apply(settings))
+	return errors.Join(err, s.table.apply(settings))
 }
 
 // fromVariables reads WARREN_*, and where that may be WARREN_*_FILE.
-func (s *Settings) fromVariables(from conf.Sources) error {
+func (t table) fromVariables(from conf.Sources) error {
 	var errs []error
-	for _, row := range s.table {
+	for _, row := range t {
 		if row.Flag == "" {
 			continue
 		}
@@ -124,9 +133,9 @@ func (s *Settings) fromVariables(from conf.Sources) error {
 func (s *Settings) changed(flag string) bool { return s.flags != nil && s.flags.Changed(flag) }
 
 // fromFlags sets once more what flags said.
-func (s *Settings) fromFlags(given map[string]string, from conf.Sources) error {
+func (t table) fromFlags(given map[string]string, from conf.Sources) error {
 	var errs []error
-	for _, row := range s.table {
+	for _, row := range t {
 		flag := "--" + row.Flag
 		text, ok := given[row.Flag]
 		if file, set := given[row.Flag+"-file"]; set && row.mayBeInFile() && !ok {

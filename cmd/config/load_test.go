@@ -333,7 +333,6 @@ func TestWhatIsWrongIsNamedWithItsPlace(t *testing.T) {
 		{with("management.sample_retention_policies.basic.day = 1"), nil, file + ":1: management.sample_retention_policies.basic.day: 86400:1 are 86401 samples of each object, and 1000 are the most"},
 		{with("management.sample_retention_policies.basic.week = 1"), nil, file + `:1: management.sample_retention_policies.basic.week: "week:1" is not an age and the time between samples, both in seconds`},
 		{with("ssl_options.verify = maybe"), nil, file + `:1: ssl_options.verify: "maybe" is none of none, peer, require`},
-		{with("secret = encrypted:abc"), nil, file + ":1: secret is encrypted, which only RabbitMQ can undo: use $(VARIABLE) or $(<file)"},
 		{with("listeners.ssl.default = 5671"), nil, "TLS needs a certificate and its key: ssl_options.certfile and ssl_options.keyfile, or --tls-cert and --tls-key"},
 		{with("credential_validator.validation_backend = rabbit_credential_validator_password_regexp", "credential_validator.regexp = ("), nil, "credential_validator.regexp: missing closing parenthesis at 1"},
 		{with("auth_oauth2.resource_servers.a.verify_aud = maybe"), nil, `auth_oauth2.resource_servers.a.verify_aud: "maybe" is none of true, false`},

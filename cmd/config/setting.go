@@ -18,6 +18,9 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
+// table is all settings, or some.
+type table []*Setting
+
 // Setting is a row of the table.
 type Setting struct {
 	// Keys are patterns of keys, RabbitMQ's where it has one; the first that is set counts.
@@ -32,7 +35,8 @@ type Setting struct {
 	// Read makes the value's text of what the files say; nil: it is that of the first key.
 	Read func([]conf.Setting) string
 
-	source string // where its value comes from
+	source    string // where its value comes from
+	encrypted bool   // a file has it so
 }
 
 // Key is how the setting is called in files.
@@ -44,6 +48,8 @@ func (s *Setting) patterns() []string {
 	}
 	return strings.Fields(s.Keys)
 }
+
+func (s *Setting) concealed() bool { return s.Secret || s.encrypted }
 
 func (s *Setting) mayBeInFile() bool { return s.Secret || s.InFile }
 

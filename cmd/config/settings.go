@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/cmd/encrypted"
 	"github.com/warrenmq/warren/cmd/logs"
 	"github.com/warrenmq/warren/cmd/node"
 )
@@ -49,10 +50,12 @@ type Settings struct {
 	logDir, logFile string
 	dataParent      string // of the data folder, where only that is told; "": data
 
+	key encrypted.Key // of values in files
+
 	files   string // --config
 	lenient bool
 	flags   *pflag.FlagSet // nil without
-	table   []*Setting
+	table   table
 }
 
 // New returns the settings with their defaults.
@@ -95,6 +98,7 @@ func (s *Settings) parts() []part {
 		{"Logins to the management page with such tokens", s.signIn()},
 		{"Memory and disk", s.resources()},
 		{"Logs", s.logs()},
+		{"Encrypted values", s.decoder()},
 	}
 }
 

@@ -32,7 +32,7 @@ func (s *Settings) Effective() []control.Setting {
 	list := make([]control.Setting, len(s.table))
 	for i, row := range s.table {
 		list[i] = control.Setting{Key: row.Key(), Value: passwords.ReplaceAllString(row.Value.String(), "${1}"+masked+"@"), From: row.source}
-		if row.Secret && list[i].Value != "" {
+		if row.concealed() && list[i].Value != "" {
 			list[i].Value = masked
 		}
 	}
@@ -100,8 +100,15 @@ to say stands in ` + "`/usr/share/warren/defaults.conf`" + `, which is always re
 
 Keys of RabbitMQ's that are not below are accepted, with a line in the log that says that they have no effect here. A key that RabbitMQ does not know either
 is an error, unless ` + "`--lenient-config`" + ` is given. So is one that keeps somebody out in a way that is not
-there (` + "`ssl_options.crl_check = true`" + `). Values with ` + "`encrypted:`" + ` are refused, as only RabbitMQ has the key. advanced.config
+there (` + "`ssl_options.crl_check = true`" + `). advanced.config
 and rabbitmq-env.conf are not read; where they stand beside a file that is, a line in the log says what to do instead.
+
+**Any value in a file may be encrypted**, by ` + "`encrypt_conf_value`" + ` of Warren or of RabbitMQ; ` + "`config show`" + ` then keeps it to itself. What RabbitMQ is told in
+advanced.config under ` + "`config_entry_decoder`" + ` are [settings](#encrypted-values) here. The defaults are RabbitMQ's, and one iteration does little for a passphrase that
+can be guessed. Values of old releases may need ` + "`aes_256_cbc`" + `, ` + "`sha512`" + ` and 1000 iterations.
+
+    default_pass = encrypted:K4Ab9cfEOoYDf8I+KCWTa8zrIqqwreBVuziS0IcBPnDNaNGtfmJyQmt0ycBIXa9S
+    config_entry_decoder.passphrase = $(</run/secrets/passphrase)
 
 Of RabbitMQ's variables these are read: %VARIABLES%. Others have no effect, which a line in the log says.
 

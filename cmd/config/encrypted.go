@@ -1,0 +1,90 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/cmd/encrypted"
+)
+
+// decoderKeys is the folder of keys that say what RabbitMQ is told in advanced.config under this name.
+const decoderKeys = "config_entry_decoder."
+
+// decoder is how encrypted values are read.
+func (s *Settings) decoder() []Setting {
+	k := &s.key
+	return []Setting{
+		{Keys: decoderKeys + "passphrase", Flag: "config-entry-decoder-passphrase", Secret: true, Value: text(&k.Passphrase),
+			Meaning: "passphrase of the values in files that begin with encrypted:"},
+		{Keys: decoderKeys + "cipher", Flag: "config-entry-decoder-cipher", Default: encrypted.DefaultCipher, Value: nameOf(&k.Cipher, encrypted.Ciphers()),
+			Meaning: "cipher that they were encrypted with: " + strings.Join(encrypted.Ciphers(), ", ")},
+		{Keys: decoderKeys + "hash", Flag: "config-entry-decoder-hash", Default: encrypted.DefaultHash, Value: nameOf(&k.Hash, encrypted.Hashes()),
+			Meaning: "hash that makes their keys of the passphrase: " + strings.Join(encrypted.Hashes(), ", ")},
+		{Keys: decoderKeys + "iterations", Flag: "config-entry-decoder-iterations", Default: strconv.Itoa(encrypted.DefaultIterations), Value: number(&k.Iterations, 0),
+			Meaning: "how often it is applied"},
+	}
+}
+
+// nameOf reads one of more names than the help has room for beside a flag.
+func nameOf(to *string, names []string) *value[string] {
+	choices := make([]choice[string], len(names))
+	for i, name := range names {
+		choices[i] = choice[string]{name, name}
+	}
+	v := oneOf(to, choices...)
+	v.kind = "name"
+	return v
+}
+
+// rows parts the table into what must be known before a value of a file can be read, and the rest.
+func (s *Settings) rows() (decoder, rest table) {
+	for _, row := range s.table {
+		if strings.HasPrefix(row.Key(), decoderKeys) {
+			decoder = append(decoder, row)
+		} else {
+			rest = append(rest, row)
+		}
+	}
+	return decoder, rest
+}
+
+// decrypt returns the lines with their values in the clear, without those that cannot be read.
+// A key that has no effect here needs no passphrase.
+func (s *Settings) decrypt(lines []conf.Setting) (readable []conf.Setting, err error) {
+	for _, line := range lines {
+		if strings.HasPrefix(line.Value, encrypted.Prefix) && s.conceal(line.Key) {
+			term, why := s.decryptLine(line)
+			if why != nil {
+				err = errors.Join(err, fmt.Errorf("%s: %s cannot be decrypted: %w", line.Place(), line.Key, why))
+				continue
+			}
+			line.Value = term.Text
+		}
+		readable = append(readable, line)
+	}
+	return readable, err
+}
+
+func (s *Settings) decryptLine(line conf.Setting) (encrypted.Term, error) {
+	switch {
+	case strings.HasPrefix(line.Key, decoderKeys):
+		return encrypted.Term{}, errors.New("it is needed to decrypt")
+	case s.key.Passphrase == "":
+		return encrypted.Term{}, errors.New("no passphrase is given: WARREN_CONFIG_ENTRY_DECODER_PASSPHRASE_FILE names a file with it")
+	}
+	return s.key.Decrypt(line.Value)
+}
+
+// conceal makes secrets of the settings that a key speaks of, and says whether there are any.
+func (s *Settings) conceal(key string) (some bool) {
+	for _, row := range s.table {
+		if slices.ContainsFunc(row.patterns(), func(p string) bool { return conf.Matches(p, key) }) {
+			row.encrypted, some = true, true
+		}
+	}
+	return some
+}

@@ -1,0 +1,91 @@
+// Package encrypted reads and writes the values of rabbitmq.conf that begin with "encrypted:".
+//
+// After that word stand, in Base64, 16 bytes of salt, the cipher's initialization vector, and an
+// Erlang term in its external format, padded as in PKCS #7 and encrypted with a key that PBKDF2
+// makes of passphrase and salt. The format is RabbitMQ's and has no checksum: a wrong key shows
+// only in that no term comes out.
+//
+// The package knows no settings and no files. No input makes it panic, and no error repeats a secret.
+package encrypted
+
+import (
+	"bytes"
+	"crypto/cipher"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"slices"
+	"strings"
+)
+
+// Prefix is what an encrypted value begins with.
+const Prefix = "encrypted:"
+
+const saltBytes = 16
+
+// Why a value is not decrypted.
+var (
+	ErrMalformed = errors.New("it is not Base64, is cut short, or is of another cipher")
+	ErrWrongKey  = errors.New("passphrase, cipher, hash or iterations are not those that it was encrypted with, or it is neither text nor number")
+)
+
+// Encrypt makes a value with its Prefix, another each time.
+func (k Key) Encrypt(t Term) (string, error) {
+	salt := random(saltBytes)
+	c, err := k.derive(salt)
+	if err != nil {
+		return "", err
+	}
+	iv, body := random(c.BlockSize()), pad(t.encode(), c.unitBytes())
+	if c.counter {
+		cipher.NewCTR(c.Block, iv).XORKeyStream(body, body)
+	} else {
+		cipher.NewCBCEncrypter(c.Block, iv).CryptBlocks(body, body)
+	}
+	return Prefix + base64.StdEncoding.EncodeToString(slices.Concat(salt, iv, body)), nil
+}
+
+// Decrypt reads a value, with its Prefix or without.
+func (k Key) Decrypt(value string) (Term, error) {
+	b, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(value, Prefix))
+	if err != nil || len(b) < saltBytes {
+		return Term{}, ErrMalformed
+	}
+	c, err := k.derive(b[:saltBytes])
+	if err != nil {
+		return Term{}, err
+	}
+	if b = b[saltBytes:]; len(b) <= c.BlockSize() || len(b)%c.unitBytes() != 0 {
+		return Term{}, ErrMalformed
+	}
+	iv, body := b[:c.BlockSize()], b[c.BlockSize():]
+	if c.counter {
+		cipher.NewCTR(c.Block, iv).XORKeyStream(body, body)
+	} else {
+		cipher.NewCBCDecrypter(c.Block, iv).CryptBlocks(body, body)
+	}
+	t, ok := decodeTerm(unpad(body, c.unitBytes()))
+	if !ok {
+		return Term{}, ErrWrongKey
+	}
+	return t, nil
+}
+
+func random(n int) []byte {
+	b := make([]byte, n)
+	rand.Read(b) // it never fails
+	return b
+}
+
+func pad(b []byte, unitBytes int) []byte { return append(b, padding(unitBytes-len(b)%unitBytes)...) }
+
+// unpad is nil where b, which is not empty, does not end as pad has it.
+func unpad(b []byte, unitBytes int) []byte {
+	n := int(b[len(b)-1])
+	if n == 0 || n > unitBytes || !bytes.HasSuffix(b, padding(n)) {
+		return nil
+	}
+	return b[:len(b)-n]
+}
+
+func padding(n int) []byte { return bytes.Repeat([]byte{byte(n)}, n) }
