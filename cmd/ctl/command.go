@@ -74,6 +74,6 @@ func everything() []*command {
 		helpCommands(), userCommands(), permissionCommands(), vhostCommands(), policyCommands(), limitCommands(), parameterCommands(),
 		queueCommands(), connectionCommands(), listingCommands(), liveCommands(), nodeCommands(), memberCommands(), lifecycleCommands(), awaitCommands(),
 		definitionCommands(), settingCommands(), diagnosticCommands(), logCommands(), attemptCommands(), deprecationCommands(), environmentCommands(), machineCommands(), replicaCommands(), recoveryCommands(), messageCommands(), declareCommands(), foreignCommands(),
-		checkCommands(), listenerCommands(), pluginCommands(),
+		checkCommands(), listenerCommands(), pluginCommands(), encryptionCommands(),
 	)
 }

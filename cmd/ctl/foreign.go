@@ -64,7 +64,7 @@ func explained() []*command {
 	const erlang = "Warren runs no Erlang"
 	const sources = "track_auth_attempt_source, or --track-auth-attempt-source, says at the node's start whether attempts are counted by source"
 	const mirrors = "there are no mirrored classic queues: every durable queue is replicated"
-	const secrets = "values in warren.conf are not encrypted: put secrets in files that only the server may read, and name those with WARREN_..._FILE"
+	const advanced = "it is for advanced.config, which is not read; encrypt_conf_value and decrypt_conf_value are for warren.conf and rabbitmq.conf"
 	refused := func(of programs, use, why string) *command {
 		return &command{
 			use: use, most: -1, section: foreign, of: of, offline: true, short: "Not to be had: " + why,
@@ -83,8 +83,7 @@ func explained() []*command {
 		refused(inCtl, "rename_cluster_node <oldnode1> <newnode1> [oldnode2] [newnode2] ...", "a node keeps its name; a new one joins under another"),
 		refused(inCtl, "eval_file <file path>", erlang),
 		refused(inCtl, "exec <expression> [--offline]", erlang),
-		refused(inCtl, "encode value passphrase", secrets), refused(inCtl, "decode value passphrase", secrets),
-		refused(inCtl, "encrypt_conf_value value passphrase", secrets), refused(inCtl, "decrypt_conf_value value passphrase", secrets),
+		refused(inCtl, "encode value passphrase", advanced), refused(inCtl, "decode value passphrase", advanced),
 		refused(inCtl, "trace_on [--vhost <vhost>]", management.NoTracer),
 		refused(inCtl, "set_channel_interceptor_priorities <interceptor> <priority>", "there are no interceptors"),
 		refused(inDiagnostics, "remote_shell", erlang),
@@ -99,7 +98,6 @@ func explained() []*command {
 		done(inCtl, "remove_classic_queue_mirroring_from_policies", mirrors),
 		done(inBoth, "activate_free_disk_space_monitoring", "free disk space is always watched"),
 		refused(inBoth, "deactivate_free_disk_space_monitoring", "free disk space is always watched; set_disk_free_limit 0 lifts the limit"),
-		done(inBoth, "list_ciphers", "nothing in the configuration is encrypted"), done(inBoth, "list_hashes", "nothing in the configuration is encrypted"),
 		done(inBoth, "list_channel_interceptors [--no-table-headers]", "there are no interceptors"),
 		done(inDiagnostics, "maybe_stuck", "Go's scheduler leaves no process behind; queues that do not answer are in list_unresponsive_queues"),
 		done(inDiagnostics, "erlang_version", erlang), done(inDiagnostics, "erlang_cookie_hash", "nodes know each other by the cluster's secret"),

@@ -1,0 +1,96 @@
+package ctl
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/warrenmq/warren/cmd/encrypted"
+)
+
+// encryptionCommands make and read the encrypted values of files of settings.
+func encryptionCommands() []*command {
+	const arguments = " value passphrase [--cipher <cipher>] [--hash <hash>] [--iterations <iterations>]"
+	const asked = "Arguments that are left out are read from standard input, a line each."
+	var key encrypted.Key
+	flags := func(f *pflag.FlagSet) {
+		f.StringVar(&key.Cipher, "cipher", encrypted.DefaultCipher, "one of list_ciphers")
+		f.StringVar(&key.Hash, "hash", encrypted.DefaultHash, "one of list_hashes")
+		f.IntVar(&key.Iterations, "iterations", encrypted.DefaultIterations, "how often the passphrase is hashed")
+	}
+	return []*command{
+		{
+			use: "encrypt_conf_value" + arguments, most: 2, section: configuration, of: inCtl, offline: true, flags: flags,
+			short: "Encrypts a value for warren.conf or rabbitmq.conf",
+			long:  "The value is the text itself, or as RabbitMQ wants it: `\"text\"` or `<<\"text\">>`. " + asked,
+			run:   func(c *call, args []string) error { return c.encryptValue(args, key) },
+		},
+		{
+			use: "decrypt_conf_value" + arguments, least: 1, most: 2, section: configuration, of: inCtl, offline: true, flags: flags,
+			short: "Decrypts a value of warren.conf or rabbitmq.conf",
+			long:  "Without a passphrase as an argument it is read from standard input.",
+			run:   func(c *call, args []string) error { return c.decryptValue(args, key) },
+		},
+		{
+			use: "list_ciphers", section: configuration, of: inBoth, offline: true, short: "Lists the ciphers of encrypted values",
+			run: func(c *call, _ []string) error { return c.listSupported("ciphers", encrypted.Ciphers()) },
+		},
+		{
+			use: "list_hashes", section: configuration, of: inBoth, offline: true, short: "Lists the hashes of encrypted values",
+			run: func(c *call, _ []string) error { return c.listSupported("hash algorithms", encrypted.Hashes()) },
+		},
+	}
+}
+
+func (c *call) listSupported(what string, names []string) error {
+	c.banner("Listing supported %s ...", what)
+	return c.tell("["+strings.Join(names, ",")+"]", names)
+}
+
+func (c *call) encryptValue(args []string, key encrypted.Key) error {
+	given, err := c.valueAndPassphrase(args, &key)
+	if err != nil {
+		return err
+	}
+	c.banner("Encrypting value to be used in rabbitmq.conf...")
+	value, err := key.Encrypt(given)
+	if err != nil {
+		return fmt.Errorf("encrypt the value: %w", err)
+	}
+	return c.tell(value, value)
+}
+
+func (c *call) decryptValue(args []string, key encrypted.Key) error {
+	given, err := c.valueAndPassphrase(args, &key)
+	if err != nil {
+		return err
+	}
+	c.banner("Decrypting a rabbitmq.conf string value...")
+	plain, err := key.Decrypt(given.Text)
+	if err != nil {
+		return &failure{code: exitUnavailable, text: "Failed to decrypt the value: " + err.Error()}
+	}
+	return c.tell(plain.Literal(), plain.Text)
+}
+
+// valueAndPassphrase returns the first, and completes key with the second.
+func (c *call) valueAndPassphrase(args []string, key *encrypted.Key) (value encrypted.Term, err error) {
+	if err := key.Validate(); err != nil {
+		return value, badArgument("Bad argument: " + err.Error())
+	}
+	for len(args) < 2 {
+		line, err := c.firstLine()
+		if err != nil {
+			return value, err
+		}
+		args = append(args, line)
+	}
+	if key.Passphrase = args[1]; key.Passphrase == "" { // to a node that is none
+		return value, badArgument("Bad argument: the passphrase is empty")
+	}
+	if value, err = encrypted.ParseTerm(args[0]); err != nil {
+		return value, badArgument("Bad argument: " + err.Error())
+	}
+	return value, nil
+}
