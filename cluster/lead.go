@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/cluster/edge"
 )
 
@@ -22,8 +23,9 @@ type Leading struct {
 	Expired  func(queue.ID)
 	// DeadLetter takes dead letters on, as leader.Config says.
 	DeadLetter func(ctx context.Context, s queue.Settings, d leader.Dead, done func(error))
-	// CountReturns is leader.Config's.
+	// CountReturns and VHosts are leader.Config's.
 	CountReturns bool
+	VHosts       *stats.VHosts
 	Logger       *slog.Logger
 
 	underway leader.Underway
@@ -70,7 +72,7 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 	if group == TransientGroup {
 		cfg.Term, cfg.DeadLetter = 0, l.move // nobody else ever leads these
 	} else {
-		cfg.Edges, cfg.Underway = l.Liveness.Edges, &l.underway
+		cfg.Edges, cfg.Underway, cfg.VHosts = l.Liveness.Edges, &l.underway, l.VHosts
 		cfg.Announce = func(ctx context.Context, e leader.EdgeID) (bool, error) {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()

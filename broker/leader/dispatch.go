@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/stats"
 )
 
 // leaseRetry is how long an engine without a lease waits before it asks again.
@@ -165,7 +164,7 @@ func (e *Engine) handTo(q *served, s *sub) (Delivery, bool) {
 		return Delivery{}, false
 	}
 	if fromDisk {
-		e.countEvent(q, stats.DiskRead, 1)
+		e.countRead(q)
 	}
 	if s.consumer.NoAck {
 		q.seen = max(q.seen, it.Seq)

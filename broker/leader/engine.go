@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
 )
 
 // markAhead is how many sequence numbers a Mark reserves (design §5).
@@ -46,6 +47,8 @@ type Config struct {
 	// CountReturns lets every return of a message count against its queue's delivery
 	// limit, as RabbitMQ did before 4.3, and not only those that failed.
 	CountReturns bool
+	// VHosts count the messages that are written to disk and read from it. Nil where the log is in memory.
+	VHosts *stats.VHosts
 	// Grace bounds how long a live edge that cannot be reached is waited for
 	// before what it holds is delivered again. Default 5 s.
 	Grace  time.Duration
@@ -114,6 +117,7 @@ type Engine struct {
 	find    func(*queue.State)                      // found.in
 	bury    func(queue.Settings, Dead, func(error)) // Config.DeadLetter; nil: there is none
 	lengths lengths
+	writes  writes
 	before  map[queue.ID]uint64 // the last message when this leader began, where more numbers were reserved
 	stop    context.CancelFunc
 	err     error
@@ -134,6 +138,9 @@ func New(cfg Config) *Engine {
 		before:  make(map[queue.ID]uint64),
 	}
 	e.find = e.found.in
+	if cfg.VHosts != nil {
+		cfg.Log.Locked(e.writes.begin) // not in Run: Publish does not wait for that
+	}
 	return e
 }
 
@@ -170,6 +177,7 @@ func (e *Engine) Run(ctx context.Context) error {
 		// What entries have brought comes before what is asked: whoever heard of a
 		// commit finds it looked at.
 		posted, touched := e.inbox.take()
+		e.countWrites(touched)
 		for _, id := range touched {
 			e.touched(id)
 		}

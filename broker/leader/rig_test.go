@@ -203,6 +203,8 @@ func (r *rig) start(cfg leader.Config) {
 	switch log := cfg.Log.(type) {
 	case *slowLog:
 		log.Log = r.log
+	case *coldLog:
+		log.Log = r.log
 	case *marks:
 		log.Log = r.log
 	default:

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/stats"
 )
 
 // A stream's consumers read: each has its own place, and what it has got is nobody's
@@ -136,7 +135,7 @@ func (e *Engine) itemsAt(q *served, s *sub, items []queue.Item) []queue.Item {
 func (e *Engine) readItem(q *served, it *queue.Item) (d Delivery, ok bool, err error) {
 	m, fromDisk, err := e.cfg.Log.Message(it.Ref)
 	if fromDisk {
-		e.countEvent(q, stats.DiskRead, 1)
+		e.countRead(q)
 	}
 	if err == nil {
 		return Delivery{Seq: it.Seq, Message: m}, true, nil

@@ -123,6 +123,7 @@ func (w *world) Totals(_ context.Context, r *stats.Ranges) observe.Totals {
 	return observe.Totals{
 		VHosts: []observe.VHost{{
 			Name: "/", Lengths: w.moved(stats.LengthSchema, []uint64{7, 5, 2}, r), Activity: w.moved(stats.VHostSchema, row(stats.VHostSchema), r),
+			Disk: w.moved(stats.DiskSchema, []uint64{20, 30}, r),
 		}},
 		Churn: w.moved(stats.ChurnSchema, row(stats.ChurnSchema), r), Connections: len(w.clients), Consumers: len(w.consumers), Sizes: stats.SizeTally{Classes: [9]uint64{3, 1}},
 	}

@@ -89,7 +89,7 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request, _ params) {
 		a := &activityJSON{ChurnRates: figuresOf(stats.ChurnSchema, &sum.Churn, &asked, stats.Lengths)}
 		all := sum.of(visible)
 		a.QueueTotals = showLengths(stats.LengthSchema, &all.Lengths, &asked)
-		a.MessageStats = figuresOf(stats.VHostSchema, &all.Activity, &asked, stats.Rates)
+		a.MessageStats = messageStats(&all, &asked)
 		o.activityJSON = a
 	}
 	if caller.monitors() {
@@ -139,8 +139,7 @@ func (s *Server) totals(ctx context.Context, asked stats.Ranges) totals {
 		for i := range t.VHosts {
 			v := &t.VHosts[i]
 			if known := sum.VHosts[v.Name]; known != nil {
-				known.Lengths.Add(&v.Lengths)
-				known.Activity.Add(&v.Activity)
+				known.Add(v)
 				continue
 			}
 			sum.VHosts[v.Name] = v
@@ -153,8 +152,7 @@ func (s *Server) totals(ctx context.Context, asked stats.Ranges) totals {
 func (t *totals) of(vhosts []string) (sum observe.VHost) {
 	for _, name := range vhosts {
 		if v := t.VHosts[name]; v != nil {
-			sum.Lengths.Add(&v.Lengths)
-			sum.Activity.Add(&v.Activity)
+			sum.Add(v)
 		}
 	}
 	return sum

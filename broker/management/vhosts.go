@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
@@ -45,12 +47,19 @@ func (s *Server) addActivity(ctx context.Context, list []vhostJSON, asked stats.
 		data := figuresOf(stats.VHostSchema, &v.Activity, &asked, stats.Data)
 		a := vhostActivity{
 			lengthsJSON:  showLengths(stats.LengthSchema, &v.Lengths, &asked),
-			MessageStats: figuresOf(stats.VHostSchema, &v.Activity, &asked, stats.Rates),
+			MessageStats: messageStats(&v, &asked),
 		}
 		a.ReceivedBytes, a.ReceivedMove = data["recv_oct"].(uint64), data["recv_oct_details"].(details)
 		a.SentBytes, a.SentMove = data["send_oct"].(uint64), data["send_oct_details"].(details)
 		list[i].vhostActivity = &a
 	}
+}
+
+// messageStats is message_stats of a vhost, or of the sum of some.
+func messageStats(v *observe.VHost, asked *stats.Ranges) figureMap {
+	m := figuresOf(stats.VHostSchema, &v.Activity, asked, stats.Rates)
+	maps.Copy(m, figuresOf(stats.DiskSchema, &v.Disk, asked, stats.Rates))
+	return m
 }
 
 type vhostMetadata struct {

@@ -162,6 +162,14 @@ type VHost struct {
 	Name     string
 	Lengths  stats.Figures // by stats.LengthSchema: of the queues that are led here
 	Activity stats.Figures // by stats.VHostSchema: of the clients that are connected here
+	Disk     stats.Figures // by stats.DiskSchema
+}
+
+// Add adds the figures of another node, or of another virtual host.
+func (v *VHost) Add(w *VHost) {
+	v.Lengths.Add(&w.Lengths)
+	v.Activity.Add(&w.Activity)
+	v.Disk.Add(&w.Disk)
 }
 
 // Totals are the node's figures that are about no single object.
@@ -184,6 +192,7 @@ func (r *Recorder) Totals(ctx context.Context, ranges *stats.Ranges) (t Totals) 
 				Name:     name,
 				Lengths:  v.Lengths.Figures(stats.LengthSchema, lengthRow(r.lengths[name]), r.second, ranges),
 				Activity: v.History.Figures(stats.VHostSchema, v.Row(), r.second, ranges),
+				Disk:     v.Disk.History.Figures(stats.DiskSchema, v.Disk.Row(), r.second, ranges),
 			})
 		})
 		churns := n.Churns()

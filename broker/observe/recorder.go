@@ -146,6 +146,7 @@ func (r *Recorder) sample(ctx context.Context, second int64) {
 	n.Exchanges.All(func(_ stats.ExchangeName, x *stats.Exchange) { x.History.Add(second, x.Row(), r.detailed) })
 	n.VHosts.All(func(name string, v *stats.VHost) {
 		v.History.Add(second, v.Row(), r.global)
+		v.Disk.History.Add(second, v.Disk.Row(), r.global)
 		v.Lengths.Add(second, lengthRow(r.lengths[name]), r.global)
 	})
 	churns := n.Churns()
@@ -221,6 +222,7 @@ func (r *Recorder) Forget(ctx context.Context) {
 		n.Exchanges.All(func(_ stats.ExchangeName, x *stats.Exchange) { x.History.Forget() })
 		n.VHosts.All(func(name string, v *stats.VHost) {
 			v.History.Forget()
+			v.Disk.History.Forget()
 			v.Lengths.Forget()
 			v.Lengths.Begin(lengthRow(r.lengths[name]))
 		})

@@ -216,7 +216,7 @@ func (n *Node) assembleQueues() (err error) {
 	n.leading = &cluster.Leading{
 		Self: n.self, Meta: n.meta, Edge: n.edge, Engines: n.engines, Liveness: n.liveness,
 		Unused: n.definitions.Unused, Expired: n.definitions.Expired, DeadLetter: n.countLetters(n.letters.DeadLetter),
-		CountReturns: n.cfg.CountReturns, Logger: ofQueues,
+		CountReturns: n.cfg.CountReturns, VHosts: &n.stats.VHosts, Logger: ofQueues,
 	}
 	room, err := n.transientBytes()
 	if err != nil {

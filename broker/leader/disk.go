@@ -1,0 +1,59 @@
+package leader
+
+import (
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// writes finds how many messages the queues of each virtual host take under this leader. Only
+// leaders count, so a message counts once for each of its queues, however many replicas have it.
+type writes struct {
+	counted map[queue.ID]uint64 // queue.Queue.Published as of the last look, where that is not 0
+	fresh   map[string]uint64   // by virtual host; empty between looks
+}
+
+// begin leaves what came before to earlier leaders.
+func (w *writes) begin(s *queue.State) {
+	w.counted, w.fresh = make(map[queue.ID]uint64), make(map[string]uint64)
+	s.Each(func(sq *queue.Queue) {
+		if n := sq.Published(); n > 0 {
+			w.counted[sq.ID()] = n
+		}
+	})
+}
+
+// look notes what has come to a queue. Before its settings are there, that is of no virtual host yet.
+func (w *writes) look(id queue.ID, sq *queue.Queue) {
+	if sq == nil {
+		delete(w.counted, id)
+		return
+	}
+	if n, vhost := less(sq.Published(), w.counted[id]), sq.Settings().VHost; n > 0 && vhost != "" {
+		w.counted[id] = sq.Published()
+		w.fresh[vhost] += n
+	}
+}
+
+// countWrites counts what applied entries have brought.
+func (e *Engine) countWrites(touched []queue.ID) {
+	if e.cfg.VHosts == nil || len(touched) == 0 {
+		return
+	}
+	e.cfg.Log.Locked(func(s *queue.State) {
+		for _, id := range touched {
+			e.writes.look(id, s.Queue(id))
+		}
+	})
+	for vhost, n := range e.writes.fresh {
+		e.cfg.VHosts.Of(vhost).Disk.Writes.Add(n)
+	}
+	clear(e.writes.fresh)
+}
+
+// countRead counts a message that was in memory no more.
+func (e *Engine) countRead(q *served) {
+	e.countEvent(q, stats.DiskRead, 1)
+	if e.cfg.VHosts != nil && q.settings.VHost != "" {
+		e.cfg.VHosts.Of(q.settings.VHost).Disk.Reads.Add(1)
+	}
+}
