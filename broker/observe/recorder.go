@@ -182,16 +182,24 @@ func (r *Recorder) lookAtQueues(ctx context.Context, second int64) {
 		leads[group] = led{e, vhosts}
 	}
 	for vhost, n := range r.leads.look(leads) {
-		h := &r.cfg.Stats.VHosts.Of(vhost).Lengths
-		h.Begin(lengthRow(leader.Length{}))
-		h.Shift(lengthRow(n))
+		r.watch(vhost).Shift(lengthRow(n))
 	}
+}
+
+// watch sees that the lengths of a virtual host are sampled, though it may have no clients here.
+func (r *Recorder) watch(vhost string) *stats.History {
+	h := &r.cfg.Stats.VHosts.Of(vhost).Lengths
+	h.Begin(lengthRow(leader.Length{}))
+	return h
 }
 
 func (r *Recorder) note(group uint64, f *leader.Figures, second int64, keep stats.Retention) {
 	if f.Gone {
 		delete(r.queues, f.Queue)
 		return
+	}
+	if f.VHost != "" && f.Ready+f.Unacked > f.Before.Ready+f.Before.Unacked {
+		r.watch(f.VHost)
 	}
 	q := r.queues[f.Queue]
 	if q == nil {
