@@ -23,7 +23,7 @@ type controlBatch struct {
 	events  []deferred            // sent once it is committed
 	then    []func()              // done once it is committed
 	telling map[queue.ID]struct{} // queues whose log must hear what is out
-	flights int
+	flights [][]settling          // of the batches that are under way, oldest first
 }
 
 type settleKey struct {
@@ -147,12 +147,12 @@ func (c *controlBatch) commands() []queue.Command {
 // flushControl proposes what has gathered, unless enough is under way.
 func (e *Engine) flushControl() {
 	c := &e.control
-	if c.flights >= controlFlights {
+	if len(c.flights) >= controlFlights {
 		return
 	}
 	e.tellHeld()
 	if c.empty() {
-		if c.flights == 0 { // nothing to wait for
+		if len(c.flights) == 0 { // nothing to wait for
 			e.sendDeferred(c.events)
 			e.acknowledge(c.acked)
 			then := c.then
@@ -173,10 +173,10 @@ func (e *Engine) flushControl() {
 		numbers[i] = at.number
 	}
 	c.settles, c.asked, c.acked, c.events, c.then, c.index = nil, nil, nil, nil, nil, nil
-	c.flights++
+	c.flights = append(c.flights, settles)
 	e.cfg.Log.Propose(queue.EncodeCommands(commands...), func(answers []queue.Answer, err error) {
 		e.inbox.post(func() {
-			c.flights--
+			c.flights = slices.Delete(c.flights, 0, 1)
 			if err != nil {
 				// Whether it was committed is not known; the next leader learns from
 				// the edges what they hold and what they have answered.

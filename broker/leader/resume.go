@@ -1,6 +1,10 @@
 package leader
 
-import "github.com/warrenmq/warren/broker/queue"
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
 
 // gathers keeps what an edge says while it resumes, which is no more than it holds. All of it takes effect at once, so
 // that nothing is delivered, dropped or elected by half of it.
@@ -88,8 +92,25 @@ func (e *Engine) claim(s *sub, named []Span) {
 	e.tell(q)
 }
 
+// noteLeaving enters all that is settled and not known to be applied among what is gone, which Engine.end spares most
+// messages: an edge that resumes names them still, and must not claim and settle them a second time.
+func (e *Engine) noteLeaving() {
+	for _, s := range append(slices.Concat(e.control.flights...), e.control.settles...) {
+		q := e.queues[s.queue]
+		if q == nil || s.fate == lettered {
+			continue
+		}
+		for _, r := range s.ranges {
+			for seq := r.First; seq <= r.Last; seq++ {
+				q.gone[seq] = s.fate.returns()
+			}
+		}
+	}
+}
+
 // resumed ends an edge's Resumes: what it did not take up is gone.
 func (e *Engine) resumed(at *attachment) {
+	e.noteLeaving()
 	for _, r := range at.resuming {
 		e.do(at, r)
 	}

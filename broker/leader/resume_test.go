@@ -90,3 +90,28 @@ func TestADeliveryThatIsAheadOfTheLogIsHeld(t *testing.T) {
 		}
 	})
 }
+
+func TestAnAcknowledgementThatIsToldAgainTakesItsBytesOffOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &slowLog{}
+		r := newRig(t, leader.Config{Log: log})
+		r.configure(queue.Settings{MaxLengthBytes: limit(100)})
+		at, o := r.attach("a")
+		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(3)})
+		r.publish("1", "2", "3", "4", "5", "6")
+		o.take()
+		log.hold(true)
+		for n := uint64(1); n <= 3; n++ { // the last waits for the others to be committed
+			request(t, at, settle(1, n, leader.Ack, n, n))
+			synctest.Wait()
+		}
+		r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(1, 3)}, settle(1, 3, leader.Ack, 1, 3))
+		log.hold(false)
+		synctest.Wait()
+		r.state(func(q *queue.Queue) {
+			if q.Messages() != 3 || q.Bytes() != 3 {
+				t.Errorf("%d messages of %d bytes are left, want 3 of 3", q.Messages(), q.Bytes())
+			}
+		})
+	})
+}
