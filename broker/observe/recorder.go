@@ -18,10 +18,11 @@ import (
 
 // Config is what a Recorder watches, and what it keeps.
 type Config struct {
-	Stats   *stats.Node
-	Engines func() map[uint64]*leader.Engine // those that run, by group
-	Clients func() *connection.Listener      // nil while there are none
-	Machine func() []uint64                  // by NodeSchema
+	Stats    *stats.Node
+	Engines  func() map[uint64]*leader.Engine // those that run, by group
+	Clients  func() *connection.Listener      // nil while there are none
+	Machine  func() []uint64                  // by NodeSchema
+	HasVHost func(name string) bool           // nil: all are there
 
 	// Global is what is kept of the node and its virtual hosts, Detailed of single objects:
 	// by default an hour, and ten minutes. What rates need is kept anyway, and no more of
@@ -237,12 +238,23 @@ func (r *Recorder) Forget(ctx context.Context) {
 	})
 }
 
-// sweepEvery is how often what is kept is dropped of queues that others lead now.
+// sweepEvery is how often what is kept is dropped of queues that others lead now, and of virtual hosts that are gone.
 const sweepEvery = 60
 
 func (r *Recorder) sweep() {
 	led := r.cfg.Engines()
 	r.forgetQueues(func(group uint64) bool { return led[group] == nil })
+	if r.cfg.HasVHost == nil {
+		return
+	}
+	// Queues outlive their virtual host by a moment, and what they count then makes its counters anew.
+	var names []string
+	r.cfg.Stats.VHosts.All(func(name string, _ *stats.VHost) { names = append(names, name) })
+	for _, name := range names {
+		if !r.cfg.HasVHost(name) {
+			r.cfg.Stats.VHosts.Forget(name)
+		}
+	}
 }
 
 // forgetQueues drops what is kept of the queues of some groups.

@@ -312,3 +312,26 @@ func TestFirstMessagesAreReadForASecondAtMost(t *testing.T) {
 		}
 	})
 }
+
+func TestWhatIsCountedOfADeletedVirtualHostGoes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var node stats.Node
+		node.VHosts.Of("stays").Disk.Writes.Add(1)
+		node.VHosts.Of("deleted").Disk.Writes.Add(1)
+		r := observe.New(observe.Config{
+			Stats: &node, Clients: func() *connection.Listener { return nil },
+			Engines:  func() map[uint64]*leader.Engine { return nil },
+			HasVHost: func(name string) bool { return name == "stays" },
+		})
+		ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer stop()
+		if err := r.Run(ctx); err != nil {
+			t.Fatal(err)
+		}
+		var left []string
+		node.VHosts.All(func(name string, _ *stats.VHost) { left = append(left, name) })
+		if !slices.Equal(left, []string{"stays"}) {
+			t.Errorf("counters are left of %q", left)
+		}
+	})
+}

@@ -37,7 +37,7 @@ func (n *Node) assembleOperators() (err error) {
 	n.roster.Register(n.server)
 	n.recorder = observe.New(observe.Config{
 		Stats: &n.stats, Engines: n.engines.All, Clients: n.listener.Load, Machine: func() []uint64 { return machineRow(n.alarms.Status(), n.openClients()) },
-		Global: n.cfg.Management.GlobalSamples, Detailed: n.cfg.Management.BasicSamples,
+		HasVHost: n.hasVHost, Global: n.cfg.Management.GlobalSamples, Detailed: n.cfg.Management.BasicSamples,
 	})
 	login, err := n.login()
 	if err != nil {
