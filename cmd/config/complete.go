@@ -16,8 +16,8 @@ import (
 	"github.com/warrenmq/warren/cmd/logs"
 )
 
-// complete fills in what follows from other settings.
-func (s *Settings) complete(from conf.Sources) error {
+// locate fills in the node's name and its data folder.
+func (s *Settings) locate() error {
 	c := &s.Node
 	if c.Name == "" {
 		host, err := HostName()
@@ -30,6 +30,12 @@ func (s *Settings) complete(from conf.Sources) error {
 	if slices.ContainsFunc(s.table, func(row *Setting) bool { return row.Flag == "name" && row.encrypted }) {
 		s.conceal("data")
 	}
+	return nil
+}
+
+// complete fills in what else follows from other settings.
+func (s *Settings) complete(from conf.Sources) error {
+	c := &s.Node
 	s.warnOfVolume(from)
 	host := "127.0.0.1"
 	if c.Secret != "" {

@@ -99,7 +99,7 @@ func fetch(ctx context.Context, address string, over tlsfiles.Client) ([]byte, e
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s answers %s", address, resp.Status)
+		return nil, fmt.Errorf("%s answers %s", bare(address), resp.Status)
 	}
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxDefinitions+1))
 	if err == nil && len(text) > maxDefinitions {

@@ -78,3 +78,9 @@ func TestWhatWasEncryptedIsNotShown(t *testing.T) {
 		}
 	}
 }
+
+func TestTheDataFolderIsFoundWithoutThePassphrase(t *testing.T) {
+	if s, err := with("name = n1", "default_pass = "+encryptedBunnies).load(); err == nil || s.Node.DataDir != "data/n1" {
+		t.Errorf("got %q, %v; want data/n1 and an error", s.Node.DataDir, err)
+	}
+}

@@ -12,7 +12,7 @@ import (
 )
 
 // Load reads files, environment and flags, and completes what they say. All that is wrong
-// is joined.
+// is joined; name and data folder are set even then, for warrenctl, which may lack the server's secrets.
 func (s *Settings) Load(from conf.Sources) error {
 	given := make(map[string]string) // files and environment are read after the flags, and over them
 	if s.flags != nil {
@@ -22,7 +22,7 @@ func (s *Settings) Load(from conf.Sources) error {
 	decoder, rest := s.rows()
 	err = errors.Join(err, decoder.apply(lines), decoder.fromVariables(from), decoder.fromFlags(given, from))
 	err = errors.Join(err, s.fromFiles(rest, lines), s.fromRabbitMQsVariables(from), rest.fromVariables(from), rest.fromFlags(given, from))
-	if err != nil {
+	if err := errors.Join(err, s.locate()); err != nil {
 		return err
 	}
 	s.joins()

@@ -103,7 +103,7 @@ is an error, unless ` + "`--lenient-config`" + ` is given. So is one that keeps 
 there (` + "`ssl_options.crl_check = true`" + `). advanced.config
 and rabbitmq-env.conf are not read; where they stand beside a file that is, a line in the log says what to do instead.
 
-**Any value in a file may be encrypted**, by ` + "`encrypt_conf_value`" + ` of Warren or of RabbitMQ; ` + "`config show`" + ` then keeps it to itself. What RabbitMQ is told in
+**Values of the keys below may be encrypted** in a file, by ` + "`encrypt_conf_value`" + ` of Warren or of RabbitMQ; ` + "`config show`" + ` then keeps it to itself. What RabbitMQ is told in
 advanced.config under ` + "`config_entry_decoder`" + ` are [settings](#encrypted-values) here. The defaults are RabbitMQ's, and one iteration does little for a passphrase that
 can be guessed. Values of old releases may need ` + "`aes_256_cbc`" + `, ` + "`sha512`" + ` and 1000 iterations.
 
