@@ -229,6 +229,7 @@ func (r *reconciler) changes(noted map[queue.ID]struct{}) (p plan) {
 func (r *reconciler) differences(now time.Time) (p plan) {
 	missing, given := r.defined()
 	r.log.Locked(func(s *queue.State) {
+		maps.DeleteFunc(r.sealed, func(id queue.ID, _ time.Time) bool { return s.Queue(id) == nil })
 		for id := range s.Queues() {
 			q := s.Queue(id)
 			want, ok := missing[id]
