@@ -166,7 +166,7 @@ func TestNodeFarBehindIsSentASnapshot(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		time.Sleep(3 * snapshotLook) // snapshots are taken, the log is cut
+		time.Sleep(30 * time.Second) // snapshots are taken, the log is cut
 		first, _ := c.leader().disk.FirstIndex()
 		if first < 10 {
 			t.Fatalf("the log still begins at %d", first)

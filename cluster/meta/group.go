@@ -16,7 +16,7 @@ const (
 	leaseTimeout     = time.Second // followers are heard of every 400 ms: see peer.link
 	commitTimeout    = time.Second // the notice is faster; this is the fallback
 	maxAppend        = 64          // entries of up to 256 KiB in one request
-	snapshotLook     = 10 * time.Second
+	snapshotLook     = time.Second // what comes meanwhile makes the database larger, for good
 )
 
 // attacher is a transport that wants to know whose it is, to keep the lease and to
