@@ -71,6 +71,7 @@ func (l local) Obey(o management.Order, value string) error {
 		return setLimit(value, alarm.ParseDiskFreeLimit, n.alarms.SetDiskFreeLimit)
 	case management.FreeMemory:
 		l.n.log.EmptyCaches()
+		releaseMapped()
 		runtime.GC() // what a sync.Pool keeps outlives one collection
 		debug.FreeOSMemory()
 		return nil
