@@ -55,10 +55,10 @@ type Group struct {
 	latency  atomic.Int64 // of the last batch that was proposed here and applied
 	ledSince atomic.Int64 // in ns since 1970; 0: this node does not lead
 
-	proposing sync.Mutex // keeps proposals in the order of their futures
-	stopping  bool       // Raft takes nothing more
-	ended     bool       // nobody passes answers on any more
-	proposals chan proposal
+	proposing sync.Mutex     // keeps proposals in the order of their futures
+	stopping  bool           // Raft takes nothing more
+	ended     bool           // nobody passes answers on any more
+	proposals chan *proposal // pointers: every replica has room for all, which becomes resident as it leads
 	calls     sync.WaitGroup // what Raft still owes an answer
 	closed    chan struct{}
 }
@@ -84,7 +84,7 @@ func (g *Group) Leader() string {
 // Propose appends a batch; see leader.Log. What cannot be decoded is refused
 // here: in the log it would stop every replica.
 func (g *Group) Propose(batch []byte, done func([]queue.Answer, error)) {
-	p := proposal{done: done}
+	p := &proposal{done: done}
 	if _, err := queue.Decode(batch); err != nil {
 		p.err = fmt.Errorf("group %d: %w: %w", g.id, leader.ErrNotLeading, err)
 	}
@@ -95,7 +95,7 @@ func (g *Group) Propose(batch []byte, done func([]queue.Answer, error)) {
 
 // enqueue puts a proposal in line, for Raft and for its answer; false: the group
 // is closed and nobody would answer.
-func (g *Group) enqueue(p proposal, batch []byte) bool {
+func (g *Group) enqueue(p *proposal, batch []byte) bool {
 	g.proposing.Lock()
 	defer g.proposing.Unlock()
 	switch {
@@ -153,7 +153,7 @@ func (g *Group) answer() {
 	}
 }
 
-func (g *Group) settle(p proposal) {
+func (g *Group) settle(p *proposal) {
 	if p.future == nil {
 		p.done(nil, p.err)
 		return
@@ -167,7 +167,7 @@ func (g *Group) settle(p proposal) {
 	g.calls.Done()
 }
 
-func (p proposal) settle() {
+func (p *proposal) settle() {
 	err := p.future.Error()
 	switch {
 	case err == nil:

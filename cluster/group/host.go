@@ -418,7 +418,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		id: id, host: h, life: life.Number, entries: entries, stable: stable, transport: h.cfg.Transport(id),
 		logger:    h.logger.With("group", id),
 		changes:   make(chan bool, 16),
-		proposals: make(chan proposal, maxProposals),
+		proposals: make(chan *proposal, maxProposals),
 		closed:    make(chan struct{}),
 		homeward:  make(chan struct{}, 1),
 	}
