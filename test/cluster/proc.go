@@ -51,12 +51,18 @@ func usageOf(pid int) (Usage, error) {
 
 // OwnMemory is what the latest start holds of the machine's memory without pages of files, which the system takes back
 // when it has another use for them.
-func (n *Node) OwnMemory() (bytes int64, err error) {
+func (n *Node) OwnMemory() (bytes int64, err error) { return n.memory("RssAnon") }
+
+// Resident is the RSS of the latest start: OwnMemory, and the pages of its program and of the files that it maps.
+func (n *Node) Resident() (bytes int64, err error) { return n.memory("VmRSS") }
+
+// memory reads a field of /proc/<pid>/status.
+func (n *Node) memory(field string) (bytes int64, err error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
 	if err != nil {
 		return 0, fmt.Errorf("memory of %s: %w", n.Name, err)
 	}
-	_, after, _ := strings.Cut(string(status), "\nRssAnon:")
+	_, after, _ := strings.Cut(string(status), "\n"+field+":")
 	if _, err := fmt.Sscanf(after, "%d kB", &bytes); err != nil {
 		return 0, fmt.Errorf("memory of %s: %w", n.Name, err)
 	}

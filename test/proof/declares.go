@@ -14,7 +14,7 @@ import (
 const (
 	redeclared      = 1_000_000
 	redeclaredShort = 5_000
-	redeclarers     = 64     // channels
+	redeclarers     = 192    // channels: the more, the more share an entry
 	warmUp          = 50_000 // queues that come before the start is measured
 	warmUpShort     = 250
 	warmBody        = 16 << 10
@@ -22,10 +22,11 @@ const (
 	calmLook        = 15 * time.Second // longer than a group needs to come to rest
 	calmChange      = 0.01             // of memory and disk between two looks is rest
 	growth          = 1.05
-	growthSlackHeap = 4 << 20  // bytes: a heap keeps whole pages for little that is left in them
-	shortSlackHeap  = 24 << 20 // where nothing was filled before
-	growthSlackDisk = 64 << 20 // bytes: one segment of the log
-	growthSlackFile = 8        // open files
+
+	// The short form begins with nodes in which nothing was filled, and grants so much on top.
+	shortSlackHeap  = 24 << 20 // bytes of anonymous memory
+	shortSlackDisk  = 64 << 20 // bytes: one segment of the log
+	shortSlackFiles = 8
 )
 
 // churnDefinitions declares and deletes replicated queues without end: nothing is left of
@@ -35,7 +36,8 @@ const (
 // bounds: on disk what each group keeps of its log for followers that lag, in memory the last lines of logs, the index
 // of the segments that are written to, and Go's own tables, which are as large as the largest heap has needed them.
 // Messages and queues fill them before anything is measured, so that all that a queue leaves behind comes on top and
-// shows. Memory is measured after warrenctl force_gc, without garbage, caches and pages of files.
+// shows. Memory is the whole resident set, after warrenctl force_gc at the start as at the end. Its anonymous part and
+// the figures of the unused nodes are for information.
 func churnDefinitions(ctx context.Context, r *run) error {
 	count, warm := redeclared, warmUp
 	switch {
@@ -45,6 +47,11 @@ func churnDefinitions(ctx context.Context, r *run) error {
 		count, warm = redeclaredShort, warmUpShort
 	}
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
+		fresh, err := collected(ctx, w)
+		if err != nil {
+			return err
+		}
+		printFootprints(r, w, "unused", fresh)
 		if !r.short { // a few thousand queues fill nothing
 			if err := use(ctx, w); err != nil {
 				return err
@@ -57,7 +64,7 @@ func churnDefinitions(ctx context.Context, r *run) error {
 		if err != nil {
 			return err
 		}
-		r.printf("at rest, after messages and %d queues: memory %d, %d and %d MB", warm, before[0].memory>>20, before[1].memory>>20, before[2].memory>>20)
+		printFootprints(r, w, fmt.Sprintf("the start, at rest after %d queues", warm), before)
 		for _, part := range []string{"first", "second", "third", "last"} {
 			begin := time.Now()
 			if err := redeclare(ctx, w, part, count/4); err != nil {
@@ -68,8 +75,13 @@ func churnDefinitions(ctx context.Context, r *run) error {
 			if err != nil {
 				return err
 			}
-			r.printf("the %s quarter of %d queues declared and deleted in %.0f s, %.0f a second; memory now %d, %d and %d MB", part, count,
-				took.Seconds(), float64(count/4)/took.Seconds(), now[0].memory>>20, now[1].memory>>20, now[2].memory>>20)
+			printFootprints(r, w, fmt.Sprintf("the %s quarter of %d queues declared and deleted in %.0f s, %.0f a second", part, count,
+				took.Seconds(), float64(count/4)/took.Seconds()), now)
+		}
+		if !r.short { // the end is measured as the start was
+			if _, err := calm(ctx, w); err != nil {
+				return err
+			}
 		}
 		return unchanged(ctx, r, w, before)
 	})
@@ -151,7 +163,7 @@ func calm(ctx context.Context, w *cluster.Warren) ([]footprint, error) {
 		}
 		rest := true
 		for i := range now {
-			rest = rest && float64(last[i].memory-now[i].memory) <= calmChange*float64(last[i].memory) &&
+			rest = rest && float64(last[i].anonymous-now[i].anonymous) <= calmChange*float64(last[i].anonymous) &&
 				float64(last[i].disk-now[i].disk) <= calmChange*float64(last[i].disk)
 		}
 		if last = now; rest {
@@ -173,15 +185,25 @@ func collected(ctx context.Context, w *cluster.Warren) ([]footprint, error) {
 
 // footprint is what a node holds of the machine.
 type footprint struct {
-	memory, disk int64
-	files        int
+	rss, anonymous, disk int64 // bytes
+	files                int
+}
+
+func printFootprints(r *run, w *cluster.Warren, when string, all []footprint) {
+	r.printf("%s:", when)
+	for i, f := range all {
+		r.printf("  %s: RSS %d KiB (anonymous %d), disk %d KiB, open files %d", w.Nodes[i].Name, f.rss>>10, f.anonymous>>10, f.disk>>10, f.files)
+	}
 }
 
 func footprints(w *cluster.Warren) ([]footprint, error) {
 	all := make([]footprint, len(w.Nodes))
 	for i, n := range w.Nodes {
 		var err error
-		if all[i].memory, err = n.OwnMemory(); err != nil {
+		if all[i].rss, err = n.Resident(); err != nil {
+			return nil, err
+		}
+		if all[i].anonymous, err = n.OwnMemory(); err != nil {
 			return nil, err
 		}
 		if all[i].disk, err = n.Disk(); err != nil {
@@ -199,9 +221,9 @@ func footprints(w *cluster.Warren) ([]footprint, error) {
 func unchanged(ctx context.Context, r *run, w *cluster.Warren, before []footprint) error {
 	ctx, cancel := context.WithTimeout(ctx, calmWithin)
 	defer cancel()
-	slack := int64(growthSlackHeap)
+	holds := footprint.holds
 	if r.short {
-		slack = shortSlackHeap
+		holds = footprint.holdsUnfilled
 	}
 	look := time.NewTicker(calmLook)
 	defer look.Stop()
@@ -215,7 +237,7 @@ func unchanged(ctx context.Context, r *run, w *cluster.Warren, before []footprin
 		}
 		grown := ""
 		for i, n := range w.Nodes {
-			if !before[i].holds(now[i], slack) {
+			if !holds(before[i], now[i]) {
 				grown = n.Name
 			}
 		}
@@ -227,8 +249,7 @@ func unchanged(ctx context.Context, r *run, w *cluster.Warren, before []footprin
 			continue
 		}
 		for i, n := range w.Nodes {
-			r.printf("%s: memory %d MB (%d before), disk %d MB (%d before), open files %d (%d before)", n.Name,
-				now[i].memory>>20, before[i].memory>>20, now[i].disk>>20, before[i].disk>>20, now[i].files, before[i].files)
+			r.printf("%s: %s", n.Name, before[i].changes(now[i]))
 		}
 		if grown != "" {
 			return fmt.Errorf("%s has grown by more than %.0f %%", grown, 100*(growth-1))
@@ -237,9 +258,26 @@ func unchanged(ctx context.Context, r *run, w *cluster.Warren, before []footprin
 	}
 }
 
-// holds tells whether now is within the bounds of growth, with so many bytes of memory on top.
-func (f footprint) holds(now footprint, slack int64) bool {
-	return float64(now.memory) <= growth*float64(f.memory)+float64(slack) &&
-		float64(now.disk) <= growth*float64(f.disk)+growthSlackDisk &&
-		now.files <= f.files+growthSlackFile
+// holds tells whether now is within the bounds of growth.
+func (f footprint) holds(now footprint) bool {
+	return float64(now.rss) <= growth*float64(f.rss) &&
+		float64(now.disk) <= growth*float64(f.disk) &&
+		float64(now.files) <= growth*float64(f.files)
+}
+
+// holdsUnfilled is holds for the short form.
+func (f footprint) holdsUnfilled(now footprint) bool {
+	return float64(now.anonymous) <= growth*float64(f.anonymous)+shortSlackHeap &&
+		float64(now.disk) <= growth*float64(f.disk)+shortSlackDisk &&
+		now.files <= f.files+shortSlackFiles
+}
+
+// changes says what has become of each figure.
+func (f footprint) changes(now footprint) string {
+	change := func(from, to int64, unit string) string {
+		return fmt.Sprintf("%d -> %d%s (%+.1f %%)", from, to, unit, 100*float64(to-from)/float64(from))
+	}
+	size := func(from, to int64) string { return change(from>>10, to>>10, " KiB") }
+	return fmt.Sprintf("RSS %s, of it anonymous %s; disk %s; open files %s", size(f.rss, now.rss), size(f.anonymous, now.anonymous),
+		size(f.disk, now.disk), change(int64(f.files), int64(now.files), ""))
 }
