@@ -85,7 +85,6 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		touched = append(touched, changed...)
 	}
 	err := f.arrived()
-	totals := f.state.Totals()
 	f.mu.Unlock()
 	f.took.Add(time.Since(begin))
 	if err != nil {
@@ -94,7 +93,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	if len(touched) > 0 {
 		f.applied(f.group, touched)
 	}
-	f.growth.tell(totals.Messages+totals.DeadLetters == 0)
+	f.growth.tell()
 	return answers
 }
 
