@@ -20,7 +20,7 @@ type served struct {
 	next     uint64          // numbers < next were applied when the queue was looked at last
 	cursor   uint64          // every number <= cursor has been handed out, returned or settled once, or is in back
 	out      map[uint64]held // handed out, not answered
-	gone     map[uint64]bool // settled, not applied yet: those that come back (true), all above cursor or claimed, and all where messages have a TTL
+	gone     map[uint64]bool // settled, not applied yet: those that come back (true), all above cursor or claimed, all where messages have a TTL; see noteLeaving
 	leaving  int             // settled, and not known to be applied
 	ended    uint64          // of those and all before, what does not come back; see away
 	settled  uint64          // how many messages of the queue were settled when ended was 0
