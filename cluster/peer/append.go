@@ -212,6 +212,7 @@ func (t *Transport) readAppends(stream pb.Raft_AppendServer, leader string, aske
 			return err
 		}
 		r.RPCHeader = from
+		commitCompared(r)
 		answer := make(chan raft.RPCResponse, 1)
 		select {
 		case t.consumer <- raft.RPC{Command: r, RespChan: answer}:

@@ -1,0 +1,71 @@
+package peer
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/peer/memconn"
+)
+
+// led is a follower whose leaders a test plays. Its log begins with the configuration, as entry 1 of term 1.
+type led struct {
+	*member
+	t    *testing.T
+	from *Transport
+}
+
+func startLed(t *testing.T) led {
+	network := memconn.New()
+	from := startNode(t, network, "a@1", 1).transports.Transport(1)
+	t.Cleanup(func() { from.Close() })
+	return led{t: t, from: from, member: startMember(t, startNode(t, network, "b@1", 1), 1, voters, raft.NewInmemStore(), func(c *raft.Config) {
+		c.HeartbeatTimeout, c.ElectionTimeout = time.Hour, time.Hour
+		c.TrailingLogs = 0
+	})}
+}
+
+// take sends entries of these terms behind the entry prev, and tells whether the follower took them.
+func (l led) take(term, prev, prevTerm, commit uint64, terms ...uint64) bool {
+	l.t.Helper()
+	r := &raft.AppendEntriesRequest{Term: term, PrevLogEntry: prev, PrevLogTerm: prevTerm, LeaderCommitIndex: commit}
+	for i, term := range terms {
+		r.Entries = append(r.Entries, &raft.Log{Index: prev + 1 + uint64(i), Term: term, Data: []byte{byte(term)}})
+	}
+	var resp raft.AppendEntriesResponse
+	if err := l.from.AppendEntries("b@1", "b@1", r, &resp); err != nil {
+		l.t.Fatalf("entries behind %d: %v", prev, err)
+	}
+	synctest.Wait()
+	return resp.Success
+}
+
+// wantApplied compares the terms of the entries that were applied.
+func (l led) wantApplied(terms ...byte) {
+	l.t.Helper()
+	l.fsm.mu.Lock()
+	defer l.fsm.mu.Unlock()
+	var got []byte
+	for _, data := range l.fsm.applied {
+		got = append(got, data...)
+	}
+	if string(got) != string(terms) {
+		l.t.Errorf("entries of the terms %d were applied, want %d", got, terms)
+	}
+}
+
+// The leader's commit index says nothing of entries that were not compared with its log (Raft, figure 2).
+func TestEntriesOfAnEarlierLeaderAreNotCommittedByAProbe(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := startLed(t)
+		f.take(2, 1, 1, 2, 2, 2, 2) // entries 3 and 4 are never committed
+		if !f.take(3, 2, 2, 4) {
+			t.Fatal("the probe was refused")
+		}
+		f.wantApplied(2)
+		f.take(3, 2, 2, 4, 3, 3)
+		f.wantApplied(2, 3, 3)
+	})
+}
