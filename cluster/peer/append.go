@@ -213,6 +213,7 @@ func (t *Transport) readAppends(stream pb.Raft_AppendServer, leader string, aske
 		}
 		r.RPCHeader = from
 		commitCompared(r)
+		t.skipApplied(r)
 		answer := make(chan raft.RPCResponse, 1)
 		select {
 		case t.consumer <- raft.RPC{Command: r, RespChan: answer}:

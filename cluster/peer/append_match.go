@@ -9,3 +9,22 @@ import "github.com/hashicorp/raft"
 func commitCompared(r *raft.AppendEntriesRequest) {
 	r.LeaderCommitIndex = min(r.LeaderCommitIndex, r.PrevLogEntry+uint64(len(r.Entries)))
 }
+
+// skipApplied takes out of a request what this replica has applied, and lets Raft compare nothing before
+// the rest: every leader that it still hears has the same committed entries (Raft, section 5.4).
+//
+// They may have left the log with a snapshot. Raft would refuse the request then, the leader would go back
+// until it sent a snapshot that is too old to be installed, and begin again.
+func (t *Transport) skipApplied(r *raft.AppendEntriesRequest) {
+	follower := t.raft.Load()
+	if follower == nil {
+		return
+	}
+	last := follower.LastIndex()
+	applied := min(follower.AppliedIndex(), last)
+	if r.PrevLogEntry > applied || r.PrevLogEntry == last {
+		return
+	}
+	r.Entries = r.Entries[min(applied-r.PrevLogEntry, uint64(len(r.Entries))):]
+	r.PrevLogEntry, r.PrevLogTerm = 0, 0
+}

@@ -69,3 +69,52 @@ func TestEntriesOfAnEarlierLeaderAreNotCommittedByAProbe(t *testing.T) {
 		f.wantApplied(2, 3, 3)
 	})
 }
+
+// A leader that missed answers goes on from an entry that the follower has let go of with a snapshot.
+func TestEntriesThatWereAppliedNeedNotBeCompared(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		prev  uint64
+		terms []uint64
+		want  []byte
+	}{
+		{"a probe", 2, nil, []byte{2, 2, 2}},
+		{"entries that it has applied", 2, []uint64{2}, []byte{2, 2, 2}},
+		{"entries that go further", 2, []uint64{2, 2, 3, 3}, []byte{2, 2, 2, 3, 3}},
+		{"entries in place of those behind the snapshot", 4, []uint64{3}, []byte{2, 2, 2, 3}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				f := startLed(t)
+				f.take(2, 1, 1, 4, 2, 2, 2)
+				f.fsm.slow = make(chan struct{})
+				close(f.fsm.slow)
+				if err := f.raft.Snapshot().Error(); err != nil {
+					t.Fatal(err)
+				}
+				f.take(2, 4, 2, 4, 2) // entry 5 is never committed
+				if first, err := f.store.FirstIndex(); err != nil || first != 5 {
+					t.Fatalf("the log begins with entry %d, %v", first, err)
+				}
+				if !f.take(3, c.prev, 2, 6, c.terms...) {
+					t.Error("refused")
+				}
+				f.wantApplied(c.want...)
+			})
+		})
+	}
+}
+
+func TestEntriesThatWereNotAppliedAreCompared(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := startLed(t)
+		f.take(2, 1, 1, 2, 2, 2, 2)
+		if f.take(4, 3, 3, 4, 4) {
+			t.Error("an entry was taken behind one of another term")
+		}
+		if f.take(3, 1, 1, 2, 2) {
+			t.Error("a deposed leader was told yes")
+		}
+		f.wantApplied(2)
+	})
+}
