@@ -85,6 +85,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		touched = append(touched, changed...)
 	}
 	err := f.arrived()
+	totals := f.state.Totals()
 	f.mu.Unlock()
 	f.took.Add(time.Since(begin))
 	if err != nil {
@@ -93,7 +94,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	if len(touched) > 0 {
 		f.applied(f.group, touched)
 	}
-	f.growth.tell()
+	f.growth.tell(totals.Messages+totals.DeadLetters == 0)
 	return answers
 }
 

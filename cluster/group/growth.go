@@ -23,6 +23,9 @@ type growth struct {
 	takenAt time.Time // when it was taken; zero: before the start
 	marks   []mark    // now and then, ascending
 	resting bool      // rested will look
+	empty   bool      // the state has no messages
+	calm    mark      // where the group was last found at rest with a log that is spare
+	cleared int64     // end.bytes when it last let go of all its log
 }
 
 // mark is a place in the log: what was applied up to there, since the start.
@@ -41,6 +44,8 @@ const (
 	// stateShare is how many bytes of a snapshot are worth one entry to be read at
 	// the start: a large state is written less often.
 	stateShare = 256
+	// spareBytes of log are worth a snapshot to a group without messages.
+	spareBytes = 256 << 10
 )
 
 func newGrowth(limits SnapshotLimits, cut func(index, atLeast uint64)) *growth {
@@ -59,13 +64,14 @@ func (g *growth) add(index uint64, bytes int) {
 	}
 }
 
-// tell lets the group know when a snapshot is due.
-func (g *growth) tell() {
+// tell lets the group know when a snapshot is due; empty says that its state has no messages.
+func (g *growth) tell(empty bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.empty = empty
+	g.rest()
 	if g.end.bytes-g.last.bytes < max(g.limits.Bytes, int64(g.size)) &&
 		g.end.entries-g.last.entries < max(g.limits.Entries, uint64(g.size/stateShare)) {
-		g.rest()
 		return
 	}
 	g.signal()
@@ -82,7 +88,7 @@ func (g *growth) signal() {
 // rest sees to it that a group which has come to rest lets go of its log: publishers may wait for just
 // that room. What is less than is kept in any case is not worth a snapshot. The caller holds mu.
 func (g *growth) rest() {
-	if g.resting || g.end.bytes-g.last.bytes < max(g.limits.Trailing, int64(g.size)) {
+	if g.resting || g.end.bytes-g.last.bytes < max(g.limits.Trailing, int64(g.size)) && !g.spare() {
 		return
 	}
 	g.resting = true
@@ -90,16 +96,26 @@ func (g *growth) rest() {
 	time.AfterFunc(restTime, func() { g.rested(entries) })
 }
 
+// spare tells whether the log is of no use to a follower that lags: a snapshot has no bodies to
+// bring along, and is less to send. The caller holds mu.
+func (g *growth) spare() bool {
+	return g.empty && g.end.bytes-g.cleared >= max(spareBytes, int64(g.size))
+}
+
 // rested looks whether nothing was applied since there were so many entries.
 func (g *growth) rested(entries uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.resting = false
-	if g.end.entries == entries && g.last.entries < entries {
+	switch {
+	case g.end.entries != entries:
+		g.rest()
+	case g.spare():
+		g.calm = g.end
 		g.signal()
-		return
+	case g.last.entries < entries:
+		g.signal()
 	}
-	g.rest()
 }
 
 // grown tells whether anything was applied since the last snapshot.
@@ -121,6 +137,9 @@ func (g *growth) taken(at mark, size int) {
 	g.mu.Lock()
 	g.last, g.size, g.takenAt = at, size, time.Now()
 	index := g.before(g.limits.Trailing)
+	if g.calm == g.end && at == g.end && g.spare() {
+		index, g.cleared = at.index-1, at.bytes
+	}
 	atLeast := g.before(g.limits.TrailingHeld)
 	for len(g.marks) > 1 && g.marks[1].index <= atLeast {
 		g.marks = g.marks[1:]
@@ -166,4 +185,5 @@ func (g *growth) restored(index uint64, size int) {
 	defer g.mu.Unlock()
 	g.end.index = index
 	g.last, g.size, g.marks = g.end, size, nil
+	g.empty = false // not known until an entry is applied
 }

@@ -3,6 +3,7 @@ package group
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 // Bytes of the log, not numbers of entries, say when a snapshot is due, and how much is kept behind it.
@@ -16,7 +17,7 @@ func TestBytesOfTheLogMakeASnapshotDue(t *testing.T) {
 			for len(g.due) == 0 {
 				entries++
 				g.add(entries, int(size))
-				g.tell()
+				g.tell(true)
 			}
 			size += entryBytes
 			if grown := int64(entries) * size; grown < limits.Bytes || grown >= limits.Bytes+size {
@@ -28,4 +29,39 @@ func TestBytesOfTheLogMakeASnapshotDue(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestALogIsKeptAtRestWhereASnapshotCostsMore(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		entries    uint64 // of 1 KiB
+		empty      bool
+		stateBytes int
+		released   uint64
+	}{
+		{"without messages the last entry is left", 1000, true, 100, 999},
+		{"messages would have to be sent along", 1000, false, 100, 0},
+		{"the state is larger than the log", 1000, true, 2 << 20, 0},
+		{"a little log is not worth a snapshot", 100, true, 100, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				released := uint64(0)
+				g := newGrowth(SnapshotLimits{}.withDefaults(), func(index, _ uint64) { released = index })
+				for i := range c.entries {
+					g.add(i+1, 1<<10)
+					g.tell(c.empty)
+				}
+				select {
+				case <-g.due:
+					g.taken(g.now(), c.stateBytes)
+				case <-time.After(time.Hour):
+				}
+				time.Sleep(time.Hour)
+				if released != c.released || len(g.due) > 0 {
+					t.Errorf("released up to %d with %d more snapshots due, want %d and none", released, len(g.due), c.released)
+				}
+			})
+		})
+	}
 }
