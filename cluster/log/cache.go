@@ -25,7 +25,7 @@ type cache struct {
 	first  uint64              // number of the first slot in blocks
 	head   uint64              // oldest
 	tail   uint64              // next
-	seen   uint64              // tail, when rest was called last
+	seen   uint64              // tail, when rest or age was called last
 }
 
 type cacheKey struct {
@@ -105,6 +105,19 @@ func (c *cache) rest() {
 	c.seen = c.tail
 }
 
+// age lets the entries go that were there when it was called last.
+func (c *cache) age() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.seen == c.tail {
+		c.emptyLocked()
+	}
+	for c.head < c.seen {
+		c.evictLocked()
+	}
+	c.seen = c.tail
+}
+
 func (c *cache) empty() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -112,7 +125,7 @@ func (c *cache) empty() {
 }
 
 func (c *cache) emptyLocked() {
-	if c.head == c.tail {
+	if c.blocks == nil {
 		return
 	}
 	c.slots, c.blocks, c.used = map[cacheKey]uint64{}, nil, 0 // a map that was large stays so

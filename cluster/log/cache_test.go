@@ -68,3 +68,24 @@ func TestACacheAtRestIsEmptied(t *testing.T) {
 		c.remove(1, false, first, first+entries-1)
 	}
 }
+
+// A trickle of entries does not fill the cache: each goes at the second look, whatever came since.
+func TestEntriesAgeOutOfACacheInUse(t *testing.T) {
+	c := newCache(1 << 20)
+	const entries = blockSlots + 10
+	for round := range uint64(4) {
+		first := round*entries + 1
+		for i := range uint64(entries) {
+			c.add(1, false, &raft.Log{Index: first + i})
+		}
+		c.age()
+		_, older := c.get(cacheKey{group: 1, index: first - 1})
+		_, newer := c.get(cacheKey{group: 1, index: first})
+		if older || !newer || c.bytes() != entries*entryCost {
+			t.Fatalf("round %d: %d bytes are held; of the round before: %t, of this: %t", round, c.bytes(), older, newer)
+		}
+	}
+	if c.age(); c.bytes() != 0 || c.blocks != nil {
+		t.Errorf("at rest %d bytes are held, in %d blocks", c.bytes(), len(c.blocks))
+	}
+}

@@ -9,9 +9,13 @@ import (
 	"github.com/warrenmq/warren/cluster/log/internal/watchdog"
 )
 
-// cacheRest is how long at least nothing is written until what was written last, which few will ask for then, is
-// kept on disk alone.
-const cacheRest = 30 * time.Second
+const (
+	// cacheAge is how long at least an entry that was written stays in memory, if there is room. Followers and
+	// consumers that keep up have had it by then; a trickle of small entries would fill the cache for nobody.
+	cacheAge = 10 * time.Second
+	// cacheRest is how long at least nothing is read ahead until what was is let go.
+	cacheRest = 30 * time.Second
+)
 
 // EmptyCaches lets go of all that is on disk anyway.
 func (l *Log) EmptyCaches() {
@@ -67,6 +71,8 @@ func (l *Log) run(ctx context.Context) error {
 	defer tick.Stop()
 	rest := time.NewTicker(cacheRest)
 	defer rest.Stop()
+	age := time.NewTicker(cacheAge)
+	defer age.Stop()
 	fail := func(err error) {
 		l.end(fmt.Errorf("%w: %w", ErrStopped, err))
 		cancel()
@@ -80,8 +86,9 @@ func (l *Log) run(ctx context.Context) error {
 				failed = err
 				fail(failed)
 			}
+		case <-age.C:
+			l.recent.age()
 		case <-rest.C:
-			l.recent.rest()
 			l.ahead.rest()
 			l.dropBuffers()
 		case <-tick.C:
