@@ -25,7 +25,7 @@ const (
 
 	// The short form begins with nodes in which nothing was filled, and grants so much on top.
 	shortSlackHeap  = 24 << 20 // bytes of anonymous memory
-	shortSlackDisk  = 64 << 20 // bytes: one segment of the log
+	shortSlackDisk  = 64 << 20 // bytes: two segments of the log
 	shortSlackFiles = 8
 )
 
@@ -99,6 +99,7 @@ func redeclare(ctx context.Context, w *cluster.Warren, prefix string, count int)
 				return
 			}
 			defer c.Drop()
+			defer context.AfterFunc(ctx, c.Drop)()
 			ch, err := c.Channel()
 			for n := i; n < count && err == nil; n += redeclarers {
 				name := fmt.Sprintf("%s.%d", prefix, n)
