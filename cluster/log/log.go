@@ -15,7 +15,7 @@ import (
 
 // Config of a log. The zero value has the defaults.
 type Config struct {
-	SegmentBytes   int64         // preallocated a segment; 64 MiB
+	SegmentBytes   int64         // preallocated a segment; 32 MiB
 	CacheBytes     int64         // recent entries held in memory, and what was read ahead; 48 MiB
 	ReadAheadBytes int           // read at once when a group is read in order; 1 MiB
 	OpenFiles      int           // sealed segments held open for reading; 128
@@ -39,7 +39,7 @@ type Config struct {
 
 func (c Config) withDefaults() Config {
 	if c.SegmentBytes == 0 {
-		c.SegmentBytes = 64 << 20
+		c.SegmentBytes = 32 << 20
 	}
 	if c.CacheBytes == 0 {
 		c.CacheBytes = 48 << 20

@@ -103,7 +103,7 @@ func (r *reclaimer) discard(name string) error {
 	return errors.Join(err, f.Close())
 }
 
-// shrinkStep is how much of a removed file is given back at once: of 64 MiB a disk may take tens of
+// shrinkStep is how much of a removed file is given back at once: of a whole segment a disk may take tens of
 // milliseconds to take note.
 func (r *reclaimer) shrinkStep() int64 { return min(4<<20, r.l.cfg.SegmentBytes/16) }
 

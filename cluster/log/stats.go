@@ -28,8 +28,8 @@ type Stats struct {
 }
 
 // spareSegments are those that Needs counts: the next one, which is made before it is needed, one
-// that space is reclaimed into, and what comes in until those who publish have heard that they wait.
-const spareSegments = 3
+// that space is reclaimed into, and four for what comes in until those who publish have heard that they wait.
+const spareSegments = 6
 
 // Needs is the free disk below which the log may not be able to go on.
 func (l *Log) Needs() int64 { return spareSegments * l.cfg.SegmentBytes }

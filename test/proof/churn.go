@@ -21,7 +21,7 @@ const (
 	churnTime    = time.Hour         // at most
 	churnChunk   = 1 << 30           // user bytes between looks at the clock
 	churnSlack   = int64(256) << 20  // bytes of disk a node beside twice the live ones
-	churnLook    = time.Second       // between looks at the disk
+	churnLook    = time.Second / 5   // between looks at the disk
 	churnSettled = 500 * churnWindow // bytes that a body's bookkeeping may add to what is live
 )
 
@@ -56,11 +56,7 @@ func churn(ctx context.Context, r *run) error {
 		if err != nil {
 			return err
 		}
-		before, err := eachNode(w, (*cluster.Node).Disk)
-		if err != nil {
-			return err
-		}
-		disks := watchDisks(ctx, w, before)
+		disks := watchDisks(ctx, w)
 		begin := time.Now()
 		moved := int64(0)
 		for moved < int64(gib)<<30 && time.Since(begin) < churnTime {
@@ -80,9 +76,9 @@ func churn(ctx context.Context, r *run) error {
 			moved>>30, took.Seconds(), p.changes(), p.flagged)
 		for i, n := range w.Nodes {
 			most := disks.most[i].Load()
-			r.printf("%s: at most %d MB more on disk than before (limit %d MB)", n.Name, most>>20, limit>>20)
+			r.printf("%s: at most %d MiB in its data folder (limit %d MiB)", n.Name, most>>20, limit>>20)
 			if most > limit {
-				err = errors.Join(err, fmt.Errorf("%s had %d MB more on disk", n.Name, most>>20))
+				err = errors.Join(err, fmt.Errorf("%s had %d MiB on disk", n.Name, most>>20))
 			}
 		}
 		return errors.Join(err, release())
@@ -143,21 +139,21 @@ func flow(ctx context.Context, w *cluster.Warren, p *pump, count int) error {
 	return errors.Join(errs...)
 }
 
-// diskWatch keeps the most that each node's disk held beyond what it began with.
+// diskWatch keeps the most that each node's data folder held.
 type diskWatch struct {
 	most   []atomic.Int64
 	cancel context.CancelFunc
 	ended  chan error
 }
 
-func watchDisks(ctx context.Context, w *cluster.Warren, before []int64) *diskWatch {
+func watchDisks(ctx context.Context, w *cluster.Warren) *diskWatch {
 	ctx, cancel := context.WithCancel(ctx)
 	d := &diskWatch{most: make([]atomic.Int64, len(w.Nodes)), cancel: cancel, ended: make(chan error, 1)}
-	go func() { d.ended <- d.run(ctx, w, before) }()
+	go func() { d.ended <- d.run(ctx, w) }()
 	return d
 }
 
-func (d *diskWatch) run(ctx context.Context, w *cluster.Warren, before []int64) error {
+func (d *diskWatch) run(ctx context.Context, w *cluster.Warren) error {
 	look := time.NewTicker(churnLook)
 	defer look.Stop()
 	for {
@@ -166,7 +162,7 @@ func (d *diskWatch) run(ctx context.Context, w *cluster.Warren, before []int64) 
 			return err
 		}
 		for i := range now {
-			d.most[i].Store(max(d.most[i].Load(), now[i]-before[i]))
+			d.most[i].Store(max(d.most[i].Load(), now[i]))
 		}
 		select {
 		case <-look.C:

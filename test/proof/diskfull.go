@@ -20,7 +20,7 @@ const (
 	fullReturn     = 60 * time.Second // until a node whose disk has room again leads what it should
 	fullAnswer     = 10 * time.Second // until publishers wait, and until they go on
 	bulkBody       = 16 << 10
-	bulkMessages   = 10_000 // more than two segments: the full disk takes no more of it
+	bulkMessages   = 10_000 // several segments: the full disk takes no more of it
 	pileMessages   = 50_000 // more than the disks hold
 	pileAnswer     = 2 * time.Minute
 	stockMessages  = 2000
@@ -143,7 +143,7 @@ func (f *fullRun) short(ctx context.Context) error {
 	return err
 }
 
-// full leaves the node no room at all while more than two segments go by, and then lets
+// full leaves the node no room at all while several segments go by, and then lets
 // it have its room again.
 func (f *fullRun) full(ctx context.Context) error {
 	n := f.w.Nodes[0]
