@@ -25,7 +25,10 @@ func (s *Server) listQueues(w http.ResponseWriter, r *http.Request, p params) {
 	query := r.URL.Query()
 	names := s.queueNames(r.Context(), p)
 	sort, falling := query.Get("sort"), query.Get("sort_reverse") == "true"
-	if query.Get("page") == "" || len(names) <= maxPageSize && costly(sort) {
+	if query.Get("page") == "" {
+		if costly(sort) { // the list itself may not have the column
+			names = s.byDescription(r.Context(), names, sort, asked)
+		}
 		replyList(w, r, s.describeQueues(r.Context(), names, listWish(r, asked)))
 		return
 	}
@@ -45,8 +48,10 @@ func (s *Server) listQueues(w http.ResponseWriter, r *http.Request, p params) {
 		return
 	}
 	switch {
-	case slices.Contains([]string{"", "name", "vhost"}, sort) || costly(sort):
+	case slices.Contains([]string{"", "name", "vhost"}, sort):
 		names = cut(names, page, falling)
+	case costly(sort):
+		names = cut(s.byDescription(r.Context(), names, sort, asked), page, falling)
 	case queueColumns[sort] != nil:
 		names = s.sortedPage(r.Context(), names, page, order)
 	default:
@@ -55,8 +60,7 @@ func (s *Server) listQueues(w http.ResponseWriter, r *http.Request, p params) {
 	replyPage(w, r, page, s.describeQueues(r.Context(), names, listWish(r, asked)))
 }
 
-// costly tells columns for which a message, or all samples, would be read of each queue: only lists that are no longer than a
-// page are sorted by them.
+// costly tells columns for which a message, or all samples, would be read of each queue.
 func costly(column string) bool {
 	return column == "head_message_timestamp" || strings.Contains(column, "_details.avg")
 }

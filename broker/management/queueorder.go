@@ -231,6 +231,23 @@ func byValue(names []queueName, values []leader.Value) []queueName {
 	return sorted(names, func(q queueName) float64 { return of[q.id] }, cmp.Compare[float64])
 }
 
+// byDescription sorts by a costly column. It describes a page of queues at a time and keeps that column alone: so
+// neither the samples of all are held at once, nor does a node run out of the time that it has to read first messages.
+func (s *Server) byDescription(ctx context.Context, names []queueName, column string, asked stats.Ranges) []queueName {
+	w := wish{figures: true, ranges: asked, heads: func(int) bool { return column == "head_message_timestamp" }}
+	keys := make(map[queueName]sortKey, len(names))
+	for some := range slices.Chunk(names, maxPageSize) {
+		if ctx.Err() != nil {
+			break
+		}
+		list := s.describeQueues(ctx, some, w)
+		for i := range list {
+			keys[queueName{vhost: list[i].VHost, name: list[i].Name}] = keyOf(memberAt(reflect.ValueOf(&list[i]), column))
+		}
+	}
+	return sorted(names, func(q queueName) sortKey { return keys[queueName{vhost: q.vhost, name: q.name}] }, sortKey.compare)
+}
+
 // home is where a queue is: those of a group are led together.
 type home struct {
 	group uint64

@@ -170,6 +170,26 @@ func TestPagesAreInEveryOrderThatTheWholeListHas(t *testing.T) {
 	}
 }
 
+// What is read or sampled for each queue orders a list of any length, also one that does not show it.
+func TestLongListsAreSortedByFirstMessagesAndAverages(t *testing.T) {
+	w := newWorld(t)
+	const length = 2*maxPageSize + 1
+	for i := range length { // the first, which alone has a timestamp, is the last by name; later ones have had more messages
+		if _, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: fmt.Sprintf("q%04d", length-i), Durable: true, Group: 1}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const average = "&sort=message_stats.publish_details.avg&msg_rates_age=10&msg_rates_incr=5"
+	w.steps([]step{
+		{"GET /api/queues?columns=name&sort=head_message_timestamp&page=1&page_size=2", 200, `"items":[{"name":"q1001"},{"name":"q0001"}]`},
+		{"GET /api/queues?columns=name&sort=head_message_timestamp&page=1&page_size=2&sort_reverse=true", 200, `"items":[{"name":"q1000"},{"name":"q0999"}]`},
+		{"GET /api/queues?columns=name&sort=head_message_timestamp&page=1&page_size=2&name=q100", 200, `"items":[{"name":"q1001"},{"name":"q1000"}]`},
+		{"GET /api/queues?columns=name&sort=head_message_timestamp", 200, `[{"name":"q1001"},{"name":"q0001"},`},
+		{"GET /api/queues?columns=name&page=1&page_size=2" + average, 200, `"items":[{"name":"q1001"},{"name":"q0999"}]`},
+		{"GET /api/queues?columns=name" + average, 200, `[{"name":"q1001"},{"name":"q0999"},`},
+	})
+}
+
 // First messages are read for one queue, for a page, or for who names the column; a long list costs no reads.
 func TestFirstMessagesAreReadWhereSomebodyAsks(t *testing.T) {
 	w := newWorld(t)
