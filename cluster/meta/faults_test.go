@@ -151,6 +151,40 @@ func snapshotOf(t *testing.T, n *simNode) (b []byte) {
 	return b
 }
 
+// noSnapshots is a store that takes none, and says when it was asked to.
+type noSnapshots struct {
+	simSnapshots
+	asked chan time.Time
+}
+
+func (s *noSnapshots) Create(raft.SnapshotVersion, uint64, uint64, raft.Configuration, uint64, raft.Transport) (raft.SnapshotSink, error) {
+	select {
+	case s.asked <- time.Now():
+	default:
+	}
+	return nil, errCrashed
+}
+
+// Each attempt that fails is an error in the log.
+func TestASnapshotThatFailsIsTriedEveryTenSeconds(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		n := c.add("a", func(cfg *Config) { cfg.Expect, cfg.SnapshotBytes = 1, 1<<20 })
+		store := &noSnapshots{asked: make(chan time.Time, 1)}
+		n.disk.snapshots = store
+		n.start()
+		c.awaitReady(20 * time.Second)
+		var last time.Time
+		for range 3 {
+			n.running().fsm.logBytes.Store(1 << 20) // entries keep coming
+			at := <-store.asked
+			if pause := at.Sub(last); pause < 10*time.Second {
+				t.Errorf("tried again after %v", pause)
+			}
+			last = at
+		}
+	})
+}
+
 func TestNodeFarBehindIsSentASnapshot(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(func(cfg *Config) { cfg.SnapshotBytes, cfg.TrailingEntries = 1000, 2 }, "a", "b", "c")

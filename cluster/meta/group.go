@@ -13,10 +13,11 @@ import (
 
 const (
 	heartbeatTimeout = time.Second
-	leaseTimeout     = time.Second // followers are heard of every 400 ms: see peer.link
-	commitTimeout    = time.Second // the notice is faster; this is the fallback
-	maxAppend        = 64          // entries of up to 256 KiB in one request
-	snapshotLook     = time.Second // what comes meanwhile makes the database larger, for good
+	leaseTimeout     = time.Second      // followers are heard of every 400 ms: see peer.link
+	commitTimeout    = time.Second      // the notice is faster; this is the fallback
+	maxAppend        = 64               // entries of up to 256 KiB in one request
+	snapshotLook     = time.Second      // what comes meanwhile makes the database larger, for good
+	snapshotRetry    = 10 * time.Second // after one that failed, which is an error in the log each time
 )
 
 // attacher is a transport that wants to know whose it is, to keep the lease and to
@@ -103,19 +104,20 @@ func (m *Meta) firstConfiguration(conf *raft.Config) error {
 // snapshots takes one when the entries since the last outgrow both the limit and
 // the state itself.
 func (m *Meta) snapshots(ctx context.Context, r *raft.Raft) {
-	tick := time.NewTicker(snapshotLook)
-	defer tick.Stop()
+	pause := snapshotLook
 	for {
 		select {
-		case <-tick.C:
+		case <-time.After(pause):
 		case <-ctx.Done():
 			return
 		}
+		pause = snapshotLook
 		if m.fsm.logBytes.Load() < max(int64(m.cfg.SnapshotBytes), m.fsm.lastBytes.Load()) {
 			continue
 		}
 		if err := r.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && ctx.Err() == nil {
 			m.log.Error("cannot take a snapshot of the meta group", "error", err)
+			pause = snapshotRetry
 		}
 	}
 }
