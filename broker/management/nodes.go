@@ -113,6 +113,8 @@ type Listener struct {
 	Protocol  string `json:"protocol"` // amqp, amqp/ssl, clustering
 	IPAddress string `json:"ip_address"`
 	Port      int    `json:"port"`
+	// Options are an object, or an empty list where there are none to tell: so RabbitMQ writes them.
+	Options any `json:"socket_opts"`
 
 	CertFile, CACertFile string `json:"-"` // with TLS
 }
@@ -124,7 +126,8 @@ type Context struct {
 	Path        string            `json:"path"`
 	IP          string            `json:"ip"`
 	Port        string            `json:"port"`
-	TLS         map[string]string `json:"ssl_opts"` // its files; none without
+	TLS         map[string]string `json:"ssl_opts"`    // its files; none without
+	Options     string            `json:"cowboy_opts"` // of its server, as an Erlang term
 }
 
 // ownNode is this one, with its samples.

@@ -174,16 +174,35 @@ func (n *Node) listeners() (list []management.Listener) {
 		if err == nil && perr == nil {
 			list = append(list, management.Listener{
 				Node: n.cfg.Name, Protocol: l.protocol, IPAddress: host, Port: number, CertFile: l.cert, CACertFile: l.ca,
+				Options: n.socketOptions(l.protocol, number),
 			})
 		}
 	}
 	return list
 }
 
+// socketOptions are those of a listener, under RabbitMQ's names. What is left to the kernel is left out.
+func (n *Node) socketOptions(protocol string, port int) any {
+	switch protocol {
+	case "clustering":
+		return []any{}
+	case "amqp", "amqp/ssl":
+		s := n.cfg.Sockets
+		options := map[string]any{"nodelay": true, "keepalive": true} // package net sets both on what it accepts
+		for name, value := range map[string]int{"backlog": s.Backlog, "sndbuf": s.SendBuffer, "recbuf": s.ReceiveBuffer} {
+			if value > 0 {
+				options[name] = value
+			}
+		}
+		return options
+	}
+	return map[string]any{"port": port, "cowboy_opts": map[string]bool{"sendfile": false}} // what is served is in memory
+}
+
 // contexts are the listeners that speak HTTP, and what they are for.
 func (n *Node) contexts() (list []management.Context) {
 	for _, l := range n.listeners() {
-		c := management.Context{Node: l.Node, IP: l.IPAddress, Port: strconv.Itoa(l.Port), TLS: map[string]string{}}
+		c := management.Context{Node: l.Node, IP: l.IPAddress, Port: strconv.Itoa(l.Port), TLS: map[string]string{}, Options: "[{sendfile,false}]"}
 		switch l.Protocol {
 		case "http", "https":
 			c.Description, c.Path = "RabbitMQ Management", n.cfg.Management.Front.Prefix+"/"

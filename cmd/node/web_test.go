@@ -43,6 +43,44 @@ func listeners(t testing.TB, n live.Node) map[string]string {
 	return at
 }
 
+func TestTheOverviewHasTheOptionsOfSockets(t *testing.T) {
+	n := live.Start(t, node.Config{Sockets: node.Sockets{Backlog: 77, SendBuffer: 65536}}, "n1")[0]
+	r, err := http.Get("http://guest:guest@" + n.HTTP + "/api/overview")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Body.Close()
+	var overview struct {
+		Listeners []struct {
+			Protocol string
+			Options  json.RawMessage `json:"socket_opts"`
+		}
+		Contexts []struct {
+			Options string `json:"cowboy_opts"`
+		}
+	}
+	if err := json.NewDecoder(r.Body).Decode(&overview); err != nil {
+		t.Fatal(err)
+	}
+	got := make(map[string]string)
+	for _, l := range overview.Listeners {
+		got[l.Protocol] = string(l.Options)
+	}
+	_, port, _ := net.SplitHostPort(n.HTTP)
+	for protocol, want := range map[string]string{
+		"amqp":       `{"backlog":77,"keepalive":true,"nodelay":true,"sndbuf":65536}`,
+		"clustering": `[]`,
+		"http":       `{"cowboy_opts":{"sendfile":false},"port":` + port + `}`,
+	} {
+		if got[protocol] != want {
+			t.Errorf("socket_opts of %s: %s, want %s", protocol, got[protocol], want)
+		}
+	}
+	if len(overview.Contexts) == 0 || overview.Contexts[0].Options != "[{sendfile,false}]" {
+		t.Errorf("contexts: %+v", overview.Contexts)
+	}
+}
+
 func TestHTTPSWantsClientsCertificatesAndTakesNewOnesOfItsOwn(t *testing.T) {
 	ca, dir := tlstest.NewCA(t), t.TempDir()
 	files := tlsfiles.Files{
