@@ -79,8 +79,8 @@ func (c *call) valueAndPassphrase(args []string, key *encrypted.Key) (value encr
 	if err := key.Validate(); err != nil {
 		return value, badArgument("Bad argument: " + err.Error())
 	}
-	for len(args) < 2 {
-		line, err := c.firstLine()
+	for _, what := range []string{"Value", "Passphrase"}[len(args):] {
+		line, err := c.firstLine(what)
 		if err != nil {
 			return value, err
 		}

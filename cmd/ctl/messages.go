@@ -330,7 +330,7 @@ func (c *call) confirm(yes bool, question string, args ...any) error {
 		return &failure{code: exitUsage, text: "This cannot be undone: say --yes, or try it with --dry-run"}
 	}
 	fmt.Fprintf(c.Err, question+" [y/N] ", args...)
-	answer, err := c.firstLine()
+	answer, err := c.firstLine("An answer")
 	if err != nil || !strings.HasPrefix(strings.ToLower(answer), "y") {
 		return &failure{code: exitUsage, text: "Nothing was done"}
 	}

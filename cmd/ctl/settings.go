@@ -129,7 +129,7 @@ func (c *call) hashPassword(args []string, algorithm string) error {
 	password := strings.Join(args, "")
 	if len(args) == 0 {
 		var err error
-		if password, err = c.firstLine(); err != nil {
+		if password, err = c.firstLine("Password"); err != nil {
 			return err
 		}
 	}

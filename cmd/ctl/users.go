@@ -108,11 +108,11 @@ func (c *call) secret(args []string) (string, error) {
 	if len(args) == 2 {
 		return args[1], nil
 	}
-	return c.firstLine()
+	return c.firstLine("Password")
 }
 
-// firstLine reads a secret that was not given as an argument.
-func (c *call) firstLine() (string, error) {
+// firstLine reads a secret that was not given as an argument; what names it when there is none.
+func (c *call) firstLine(what string) (string, error) {
 	var b strings.Builder
 	one := make([]byte, 1)
 	for {
@@ -126,7 +126,7 @@ func (c *call) firstLine() (string, error) {
 			return text, nil
 		}
 		if err != nil {
-			return "", &failure{code: exitData, text: "Password is not provided via argument or stdin"}
+			return "", &failure{code: exitData, text: what + " is not provided via argument or stdin"}
 		}
 	}
 }
