@@ -157,6 +157,24 @@ func TestALogThatWasMovedAwayIsBegunAnew(t *testing.T) {
 	}
 }
 
+func TestSetLogLevelChangesWhatIsLogged(t *testing.T) {
+	data := filepath.Join(t.TempDir(), "data")
+	out, ctx, stop := serve(t, "--config", "none", "--data", data, "--listen", "127.0.0.1:0")
+	client := control.NewClient(data)
+	for _, level := range []string{"error", "info"} {
+		if _, err := client.Put(ctx, control.Path("warren", "nodes", "n", "log", "level"), map[string]string{"value": level}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := client.Put(ctx, control.Path("vhosts", "made-at-"+level), struct{}{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	stop()
+	if got := out.String(); strings.Contains(got, "made-at-error") || !strings.Contains(got, "made-at-info") {
+		t.Errorf("want the virtual host that was made at the level info, and not the other:\n%s", got)
+	}
+}
+
 // serve runs a node until stop is called or the test ends, and returns when it serves.
 func serve(t *testing.T, flags ...string) (out *console, ctx context.Context, stop func()) {
 	t.Helper()
