@@ -175,6 +175,42 @@ func TestSetLogLevelChangesWhatIsLogged(t *testing.T) {
 	}
 }
 
+func TestANackCountsAsADeliveryWithTheSemanticsOf42(t *testing.T) {
+	for semantics, left := range map[string]bool{"4.2": false, "4.3": true} {
+		t.Run(semantics, func(t *testing.T) {
+			must := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			data := filepath.Join(t.TempDir(), "data")
+			_, ctx, _ := serve(t, "--config", "none", "--data", data, "--listen", "127.0.0.1:0", "--delivery-count-semantics", semantics)
+			status, err := control.Get(ctx, data)
+			must(err)
+			c, err := amqp.Dial("amqp://guest:guest@" + status.AMQP + "/")
+			must(err)
+			defer c.Close()
+			ch, err := c.Channel()
+			must(err)
+			_, err = ch.QueueDeclare("q", true, false, false, false, amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 0})
+			must(err)
+			must(ch.Qos(1, 0, false))
+			for _, body := range []string{"first", "second"} {
+				must(ch.PublishWithContext(ctx, "", "q", false, false, amqp.Publishing{Body: []byte(body)}))
+			}
+			deliveries, err := ch.Consume("q", "", false, false, false, false, nil)
+			must(err)
+			must((<-deliveries).Nack(false, true))
+			must((<-deliveries).Ack(false))
+			must(ch.PublishWithContext(ctx, "", "q", false, false, amqp.Publishing{Body: []byte("last")}))
+			if third := string((<-deliveries).Body); (third != "last") != left {
+				t.Errorf("the third delivery is %q", third)
+			}
+		})
+	}
+}
+
 // serve runs a node until stop is called or the test ends, and returns when it serves.
 func serve(t *testing.T, flags ...string) (out *console, ctx context.Context, stop func()) {
 	t.Helper()
