@@ -74,10 +74,11 @@ func connections(ctx context.Context, r *run) error {
 }
 
 // weighCrowd lets clients come, weighs them, breaks all connections, and lets all come
-// back at once.
+// back at once. The limit is for what is in use and, but in the short form, for what is resident:
+// a few hundred clients are too few to share what a process grows by for other reasons.
 func weighCrowd(ctx context.Context, r *run, n *cluster.Node, d dialer, what string, size int, limit int64) error {
 	before, err := inUse(ctx, n)
-	resident, e := n.OwnMemory()
+	resident, e := residentMemory(ctx, n)
 	if err := errors.Join(err, e); err != nil {
 		return err
 	}
@@ -86,7 +87,7 @@ func weighCrowd(ctx context.Context, r *run, n *cluster.Node, d dialer, what str
 		return err
 	}
 	after, err := inUse(ctx, n)
-	top, e := n.OwnMemory()
+	top, e := residentMemory(ctx, n)
 	if err := errors.Join(err, e); err != nil {
 		return err
 	}
@@ -103,14 +104,14 @@ func weighCrowd(ctx context.Context, r *run, n *cluster.Node, d dialer, what str
 	}
 	storm := time.Since(begin)
 	crowd.leave()
-	each := (after - before) / int64(size)
+	each, grown := (after-before)/int64(size), (top-resident)/int64(size)
 	r.printf("%d connections %s: %.1f KiB each (limit %d; the process has grown by %.1f), all back in %.1f s (limit %.0f), %d of them not at once", size, what,
-		float64(each)/1024, limit>>10, float64(top-resident)/1024/float64(size), storm.Seconds(), stormLimit.Seconds(), again.failed.Load())
+		float64(each)/1024, limit>>10, float64(grown)/1024, storm.Seconds(), stormLimit.Seconds(), again.failed.Load())
 	if failed := again.failed.Load(); failed > int64(size/stormFailures) {
 		return fmt.Errorf("%s: %d clients were not let in at once", what, failed)
 	}
-	if each > limit || storm > stormLimit {
-		return fmt.Errorf("%s: %d bytes a connection, all back in %v", what, each, storm)
+	if each > limit || grown > limit && !r.short || storm > stormLimit {
+		return fmt.Errorf("%s: %d bytes a connection in use and %d resident, all back in %v", what, each, grown, storm)
 	}
 	return nil
 }
@@ -285,6 +286,14 @@ func inUse(ctx context.Context, n *cluster.Node) (int64, error) {
 		return 0, errors.New("the node does not say what memory it uses")
 	}
 	return sum, nil
+}
+
+// residentMemory is the RSS of a node after warrenctl force_gc.
+func residentMemory(ctx context.Context, n *cluster.Node) (int64, error) {
+	if err := n.FreeMemory(ctx); err != nil {
+		return 0, err
+	}
+	return n.Resident()
 }
 
 // useTLS starts the node again with a listener for TLS, and says where.
