@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -23,7 +24,7 @@ const (
 const markBlock = 4096
 
 // pump publishes and takes numbered messages of one queue, many of them: all is
-// confirmed, and comes in order and once.
+// confirmed, and comes in order, once, and as it was published.
 type pump struct {
 	queue    string
 	size     int // bytes of a body, at least 8
@@ -80,7 +81,7 @@ func (p *pump) fill(ctx context.Context, n *cluster.Node, count int) error {
 				return err
 			}
 		}
-		binary.BigEndian.PutUint64(body, p.next)
+		stamp(body, p.next)
 		if err := ch.PublishWithContext(ctx, "", p.queue, false, false, amqp.Publishing{Body: body, DeliveryMode: amqp.Persistent}); err != nil {
 			return fmt.Errorf("publish to %s: %w", p.queue, err)
 		}
@@ -158,6 +159,18 @@ func (p *pump) take(d amqp.Delivery) error {
 	if got := binary.BigEndian.Uint64(d.Body); got != p.expected {
 		return fmt.Errorf("message %d instead of %d", got, p.expected)
 	}
+	if !bytes.Equal(d.Body[8:], d.Body[:p.size-8]) { // each byte is the one 8 before it
+		return fmt.Errorf("message %d is not as it was published", p.expected)
+	}
 	p.expected++
 	return nil
+}
+
+// stamp fills a body with its message's number, over and over: so a part of another message shows
+// like a flipped bit does, and neither making nor checking it costs more than a copy.
+func stamp(body []byte, number uint64) {
+	binary.BigEndian.PutUint64(body, number)
+	for done := 8; done < len(body); done *= 2 {
+		copy(body[done:], body[:done])
+	}
 }
