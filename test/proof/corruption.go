@@ -6,10 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"os/exec"
-	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -26,52 +23,190 @@ const (
 	hungDisk       = "1G"
 )
 
-// corruption damages what one node has stored, and lets the disk of another hang.
-func corruption(ctx context.Context, r *run) error {
-	return errors.Join(rotten(ctx, r), hung(ctx, r))
+// What a node tells of damage, in its log and its metrics.
+const (
+	saysRebuilt   = "a replica begins anew"
+	damagesFamily = "warren_log_damages_total"
+	rebuiltFamily = "warren_replicas_rebuilt_total"
+)
+
+// rot is one way to damage a node.
+type rot struct {
+	segment  segmentAge
+	follower bool // when it stores the messages, and when the bit flips
+	restart  bool // finds it, after kill -9; else a read for a consumer does
 }
 
-// rotten flips one bit in a segment of the leader's log: nothing wrong is delivered, nothing is
+// rots begins with that of the short form. A start reads no more than the footer of a sealed segment.
+var rots = []rot{
+	{segment: oldestSegment},
+	{segment: middleSegment},
+	{segment: openSegment},
+	{segment: oldestSegment, follower: true},
+	{segment: middleSegment, follower: true},
+	{segment: openSegment, follower: true, restart: true},
+}
+
+func (d rot) String() string {
+	role, finder := "the leader", "a read"
+	if d.follower {
+		role = "a follower"
+	}
+	if d.restart {
+		finder = "a start"
+	}
+	return fmt.Sprintf("the %s segment of %s, found by %s", d.segment.name, role, finder)
+}
+
+// corruption damages what one node has stored, and lets the disk of another hang.
+func corruption(ctx context.Context, r *run) error {
+	todo := rots
+	if r.short {
+		todo = rots[:1]
+	}
+	var failed []error
+	for _, d := range todo {
+		if err := rotten(ctx, r, d); err != nil {
+			failed = append(failed, fmt.Errorf("%s: %w", d, err))
+		}
+	}
+	return errors.Join(append(failed, hung(ctx, r))...)
+}
+
+// rotten flips one bit in a segment of a node's log: nothing wrong is delivered, nothing is
 // missing, and the replica is made anew, with the messages that still wait.
-func rotten(ctx context.Context, r *run) error {
-	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
+func rotten(ctx context.Context, r *run, d rot) error {
+	var o cluster.Options
+	if d.segment == openSegment {
+		o.Args = []string{"--log-cache", "4MiB"} // the default holds all of it: no read would go to the disk
+	}
+	return withCluster(ctx, r, o, func(w *cluster.Warren) error {
 		p := &pump{queue: "rotten", size: rottenBody, window: 4000, deaths: 1}
-		if err := declare(ctx, w.Nodes[0], p.queue); err != nil {
-			return err
-		}
-		if err := p.fill(ctx, w.Nodes[1], rottenMessages); err != nil {
-			return err
-		}
-		n, err := w.QueueLeader(ctx, p.queue)
+		n, err := stored(ctx, w, p, d.follower)
 		if err != nil {
 			return err
 		}
 		mark := n.Log.Mark()
-		where, err := flip(n)
+		where, err := flip(n, d.segment)
 		if err != nil {
 			return err
 		}
 		begin := time.Now()
-		if err := limited(ctx, 2*rebuiltLimit, func(ctx context.Context) error { return p.drain(ctx, w.Nodes[2], rottenMessages/2) }); err != nil {
-			return fmt.Errorf("drain past the damage: %w", err)
-		}
-		var said string
-		if err := limited(ctx, rebuiltLimit, func(ctx context.Context) (err error) {
-			said, err = n.Log.Await(ctx, mark, "damaged")
+		if err := meet(ctx, w, n, p, d); err != nil {
 			return err
-		}); err != nil {
-			return fmt.Errorf("%s says nothing of its damage: %w", n.Name, err)
 		}
-		r.printf("a bit of %s on %s: %d messages delivered as they were published, %d of them flagged", where, n.Name, rottenMessages/2, p.flagged)
+		said, err := reported(ctx, n, mark, "damaged", damagesFamily)
+		if err != nil {
+			return err
+		}
+		r.printf("%s: a bit of %s on %s: %d messages delivered as they were published, %d of them flagged", d, where, n.Name, p.expected, p.flagged)
 		r.printf("    %s: %s", n.Name, said)
-		if told, err := figure(ctx, n, "warren_log_damages_total"); err != nil || told == 0 {
-			return fmt.Errorf("the metrics of %s tell of %.0f damages: %w", n.Name, told, err)
+		if _, err := reported(ctx, n, mark, saysRebuilt, rebuiltFamily); err != nil {
+			return err
 		}
 		if err := limited(ctx, rebuiltLimit, w.AwaitWhole); err != nil {
 			return fmt.Errorf("the replica was not made anew: %w", err)
 		}
-		r.printf("the cluster is whole again %.1f s after the damage was done (limit %.0f s)", time.Since(begin).Seconds(), rebuiltLimit.Seconds())
+		r.printf("    the cluster is whole again %.1f s after the damage was done (limit %.0f s)", time.Since(begin).Seconds(), rebuiltLimit.Seconds())
 		return mended(ctx, r, w, n, p)
+	})
+}
+
+// stored fills the queue and returns the node to damage, which has all of it. The follower is the
+// node that the group prefers, drained: once revived it leads, and reads what it stored.
+func stored(ctx context.Context, w *cluster.Warren, p *pump, follower bool) (*cluster.Node, error) {
+	n := w.Nodes[0]
+	if err := declare(ctx, n, p.queue); err != nil { // led where it is declared
+		return nil, err
+	}
+	if follower {
+		if err := n.Drain(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if err := p.fill(ctx, w.Nodes[1], rottenMessages); err != nil {
+		return nil, err
+	}
+	if err := limited(ctx, settleLimit, func(ctx context.Context) error { return w.Await(ctx, unapplied) }); err != nil {
+		return nil, err
+	}
+	leader, err := w.QueueLeader(ctx, p.queue)
+	switch {
+	case err != nil || !follower:
+		return leader, err
+	case leader == n:
+		return nil, fmt.Errorf("%s is drained, and leads", n.Name)
+	}
+	return n, nil
+}
+
+// unapplied names a group of which one node has applied more than another.
+func unapplied(all []cluster.Status) string {
+	applied := map[uint64]uint64{}
+	for _, s := range all {
+		for _, g := range s.Groups {
+			if other, seen := applied[g.ID]; seen && other != g.Applied {
+				return fmt.Sprintf("%s has applied %d entries of group %d, another node %d", s.Name, g.Applied, g.ID, other)
+			}
+			applied[g.ID] = g.Applied
+		}
+	}
+	return ""
+}
+
+// meet makes a node come upon its damage.
+func meet(ctx context.Context, w *cluster.Warren, n *cluster.Node, p *pump, d rot) error {
+	if d.follower {
+		if err := n.Revive(ctx); err != nil {
+			return err
+		}
+	}
+	if d.restart {
+		if err := n.Kill(); err != nil {
+			return err
+		}
+		if err := n.Start(); err != nil {
+			return err
+		}
+		return limited(ctx, startLimit, n.AwaitReady)
+	}
+	if err := leads(ctx, w, n, p.queue); err != nil {
+		return err
+	}
+	if err := limited(ctx, 2*rebuiltLimit, func(ctx context.Context) error { return p.drain(ctx, w.Nodes[2], d.segment.past) }); err != nil {
+		return fmt.Errorf("drain past the damage: %w", err)
+	}
+	return nil
+}
+
+// reported waits for a line of a node's log, and wants a family of its metrics to have counted the same.
+func reported(ctx context.Context, n *cluster.Node, mark int, words, family string) (line string, err error) {
+	if err := limited(ctx, rebuiltLimit, func(ctx context.Context) (err error) {
+		line, err = n.Log.Await(ctx, mark, words)
+		return err
+	}); err != nil {
+		return "", fmt.Errorf("%s: %w", n.Name, err)
+	}
+	told, err := figure(ctx, n, family)
+	if err == nil && told == 0 {
+		err = fmt.Errorf("%s of %s is 0, though it says: %s", family, n.Name, line)
+	}
+	return line, err
+}
+
+// leads waits until a node leads a queue.
+func leads(ctx context.Context, w *cluster.Warren, n *cluster.Node, queue string) error {
+	ctx, cancel := context.WithTimeout(ctx, settleLimit)
+	defer cancel()
+	return w.Await(ctx, func([]cluster.Status) string {
+		l, err := w.QueueLeader(ctx, queue)
+		switch {
+		case err != nil:
+			return err.Error()
+		case l != n:
+			return l.Name + " leads the queue, not " + n.Name
+		}
+		return ""
 	})
 }
 
@@ -84,24 +219,15 @@ func mended(ctx context.Context, r *run, w *cluster.Warren, n *cluster.Node, p *
 			}
 		}
 	}
-	led := func([]cluster.Status) string {
-		l, err := w.QueueLeader(ctx, p.queue)
-		switch {
-		case err != nil:
-			return err.Error()
-		case l != n:
-			return l.Name + " leads the queue"
-		}
-		return ""
-	}
-	if err := limited(ctx, settleLimit, func(ctx context.Context) error { return w.Await(ctx, led) }); err != nil {
+	if err := leads(ctx, w, n, p.queue); err != nil {
 		return fmt.Errorf("%s does not lead with what it was given: %w", n.Name, err)
 	}
 	p.deaths++
-	if err := limited(ctx, 2*rebuiltLimit, func(ctx context.Context) error { return p.drain(ctx, n, rottenMessages/2) }); err != nil {
+	rest := int(p.next - p.expected)
+	if err := limited(ctx, 2*rebuiltLimit, func(ctx context.Context) error { return p.drain(ctx, n, rest) }); err != nil {
 		return fmt.Errorf("drain what the replica was given: %w", err)
 	}
-	r.printf("%s delivered the other %d as they were published", n.Name, rottenMessages/2)
+	r.printf("    %s delivered the other %d as they were published", n.Name, rest)
 	return nil
 }
 
@@ -129,33 +255,6 @@ func figure(ctx context.Context, n *cluster.Node, family string) (sum float64, e
 		}
 	}
 	return sum, lines.Err()
-}
-
-// flip changes one bit in the middle of the first segment of a node's log, by
-// way of the file system: the running node sees it.
-func flip(n *cluster.Node) (where string, err error) {
-	segments, err := filepath.Glob(filepath.Join(n.Dir, "log", "*.seg"))
-	if err != nil || len(segments) < 3 {
-		return "", fmt.Errorf("%s has %d segments: %w", n.Name, len(segments), err)
-	}
-	path := slices.Min(segments) // what is drained first is there
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	if err != nil {
-		return "", fmt.Errorf("damage a segment: %w", err)
-	}
-	info, err := f.Stat()
-	if err == nil {
-		b, at := make([]byte, 1), info.Size()/2
-		if _, err = f.ReadAt(b, at); err == nil {
-			b[0] ^= 0x10
-			_, err = f.WriteAt(b, at)
-			where = fmt.Sprintf("%s at %d", filepath.Base(path), at)
-		}
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return "", fmt.Errorf("damage a segment: %w", err)
-	}
-	return where, nil
 }
 
 // hung freezes the file system of the node that leads a queue: another leads soon.

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+// segmentAge is one of the segments that rottenMessages fill.
+type segmentAge struct {
+	name    string
+	message uint64 // whose body is damaged; in the oldest it is whatever stands in the middle of the file
+	past    int    // so many messages are drained to get beyond the damage
+}
+
+var (
+	oldestSegment = segmentAge{name: "oldest", past: rottenMessages / 2}
+	middleSegment = segmentAge{name: "middle", message: 90_001, past: 100_000}
+	openSegment   = segmentAge{name: "open", message: 140_001, past: 150_000}
+)
+
+// flip changes one bit in a segment of a node's log, by way of the file system: the running node sees it.
+func flip(n *cluster.Node, age segmentAge) (where string, err error) {
+	path, at, err := aim(n, age)
+	if err != nil {
+		return "", fmt.Errorf("find the %s segment of %s: %w", age.name, n.Name, err)
+	}
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return "", fmt.Errorf("damage a segment: %w", err)
+	}
+	b := make([]byte, 1)
+	if _, err = f.ReadAt(b, at); err == nil {
+		b[0] ^= 0x10
+		_, err = f.WriteAt(b, at)
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		return "", fmt.Errorf("damage a segment: %w", err)
+	}
+	return fmt.Sprintf("%s at %d", filepath.Base(path), at), nil
+}
+
+// aim finds the byte to damage, and makes sure that its segment is of the age that was asked for.
+func aim(n *cluster.Node, age segmentAge) (path string, at int64, err error) {
+	segments, err := filepath.Glob(filepath.Join(n.Dir, "log", "*.seg")) // the oldest first
+	if err != nil || len(segments) < 3 {
+		return "", 0, errors.Join(fmt.Errorf("there are %d segments", len(segments)), err)
+	}
+	if age == oldestSegment {
+		info, err := os.Stat(segments[0])
+		if err != nil {
+			return "", 0, err
+		}
+		return segments[0], info.Size() / 2, nil
+	}
+	for _, path := range segments[1:] {
+		content, err := os.ReadFile(path)
+		if err != nil {
+			return "", 0, err
+		}
+		at := bodyAt(content, age.message)
+		if at < 0 {
+			continue
+		}
+		if newest := bodyAt(content, rottenMessages-1) >= 0; newest != (age == openSegment) {
+			return "", 0, fmt.Errorf("message %d is in %s, which is not that one", age.message, filepath.Base(path))
+		}
+		return path, int64(at + rottenBody/2), nil
+	}
+	return "", 0, fmt.Errorf("message %d is in none behind the oldest", age.message)
+}
+
+// bodyAt is where the body of a pump's message begins in a segment, or -1.
+func bodyAt(segment []byte, number uint64) int {
+	body := make([]byte, rottenBody)
+	stamp(body, number)
+	return bytes.Index(segment, body)
+}
