@@ -29,7 +29,7 @@ func proofs() []proof {
 	return []proof{
 		{"tutorial", "every shape of the pika tutorials, old and new call style, through any of three nodes", 10 * time.Minute, tutorial},
 		{"failover", "1,000 confirmed msg/s while each node in turn is killed and stopped: nothing lost, doubled or out of order", 30 * time.Minute, failover},
-		{"restart", "kill -9 of all three under load, started again in each of six orders: every confirmed message is there", 15 * time.Minute, restart},
+		{"restart", "kill -9 of all three under load, started again in each of six orders: every start is clean, every confirmed message is there", 15 * time.Minute, restart},
 		{"minority", "one node left: nothing is confirmed, metadata writes fail clearly, all goes on when the others return", 5 * time.Minute, minority},
 		{"bench", "throughput, confirm latency and CPU a message, beside RabbitMQ in the same run", 15 * time.Minute, benchmark},
 		{"expiry", "messages expire within a second of their time, wherever they are in a long queue", 5 * time.Minute, expiry},

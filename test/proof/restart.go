@@ -42,12 +42,34 @@ func restart(ctx context.Context, r *run) error {
 			if err != nil {
 				return fmt.Errorf("order %s: %w", names(w, order), errors.Join(err, ledger.Broken()))
 			}
-			if err := ledger.Settled(); err != nil {
+			if err := errors.Join(ledger.Settled(), startedClean(ctx, w)); err != nil {
 				return fmt.Errorf("order %s: %w", names(w, order), err)
 			}
 		}
+		r.printf("every start was clean: no damage reported, no replica rebuilt")
 		return nil
 	})
+}
+
+// startedClean says which node took what kill -9 left for damage. No message would be missing for
+// that, as long as the others fill its replicas again.
+func startedClean(ctx context.Context, w *cluster.Warren) error {
+	for _, n := range w.Nodes {
+		for _, words := range []string{"damaged", saysRebuilt} {
+			if lines := n.Log.Matching(0, words); len(lines) > 0 {
+				return fmt.Errorf("%s did not start clean: %s", n.Name, lines[0])
+			}
+		}
+		for _, family := range []string{damagesFamily, rebuiltFamily, "warren_replicas_damaged"} {
+			switch told, err := figure(ctx, n, family); {
+			case err != nil:
+				return err
+			case told != 0:
+				return fmt.Errorf("%s did not start clean: %s is %.0f", n.Name, family, told)
+			}
+		}
+	}
+	return nil
 }
 
 func names(w *cluster.Warren, order [3]int) string {
