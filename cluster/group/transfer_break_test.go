@@ -35,7 +35,6 @@ func TestBrokenTransferGoesOnWhereItEnded(t *testing.T) {
 		}
 		var slowest time.Duration
 		next, breaks := uint64(backlog), 0
-		start := time.Now()
 		await(t, "the follower", 5*time.Minute, func() bool {
 			next++
 			began := time.Now()
@@ -56,9 +55,6 @@ func TestBrokenTransferGoesOnWhereItEnded(t *testing.T) {
 		if n := adopts(); n < backlog-60 || n > backlog+2*adoptBytes/(64<<10)+20 {
 			t.Errorf("%d bodies were adopted of %d", n, backlog)
 		}
-		if took, least := time.Since(start), time.Duration(backlog-60)*64<<10*time.Second/(4<<20); took < least {
-			t.Errorf("it took %v, less than %v at the rate", took, least)
-		}
 		if slowest > 500*time.Millisecond {
 			t.Errorf("a proposal took %v meanwhile", slowest)
 		}
@@ -69,6 +65,45 @@ func TestBrokenTransferGoesOnWhereItEnded(t *testing.T) {
 		}
 		if got, want := bodies(t, back), bodies(t, l); !slices.Equal(got, want) || len(got) != int(next) {
 			t.Errorf("%d messages of %d", len(got), next)
+		}
+	})
+}
+
+// A transfer takes as long as its bytes do at the rate. Time is virtual, so nothing else makes it last.
+func TestTransferKeepsToItsRate(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const (
+			rate    = 1 << 20
+			backlog = 320 // of 64 KiB: twenty seconds at the rate
+		)
+		w := often(newWorld(t))
+		w.segments, w.rate = 16<<20, rate
+		ps := w.startThree()
+		l := awaitLeading(t, ps)
+		mustPropose(t, l, configure)
+		away := without(ps, l)[0]
+		away.kill()
+		for i := uint64(1); i <= backlog; i++ {
+			mustPropose(t, l, large(i))
+		}
+		await(t, "a snapshot of the backlog", time.Minute, func() bool { return logOf(l).first() > backlog-60 })
+		back := w.start(away.id, three...)
+		adopted := func() int {
+			entries := logOf(back)
+			entries.mu.Lock()
+			defer entries.mu.Unlock()
+			return entries.bytes
+		}
+		// From the first bodies on: how long the leader takes to notice the follower does not count.
+		await(t, "the first bodies", time.Minute, func() bool { return adopted() > 0 })
+		start, before := time.Now(), adopted()
+		await(t, "the snapshot", 5*time.Minute, func() bool { return back.group.fsm.position() >= backlog })
+		took, sent := time.Since(start), adopted()-before
+		if sent < backlog/2*64<<10 {
+			t.Errorf("only %d bytes came after the first %d, in %v", sent, before, took)
+		}
+		if due := time.Duration(sent) * time.Second / rate; took < due*3/4 || took > due*3/2 {
+			t.Errorf("%d bytes took %v, want about %v", sent, took, due)
 		}
 	})
 }
