@@ -1,10 +1,11 @@
 // Package alarm tells publishers when a node is short of memory or of disk.
 //
-// Each node measures itself once a second and tells the others with its
-// heartbeats, several times a second; what was not repeated for a few seconds,
-// because the node or the way to it is gone, counts no more. A publish waits only
-// when it would make a short node hold more: when its queue is led there, or when
-// a majority of the queue's replicas is short. All other traffic goes on.
+// Each node measures itself once a second, its memory more often when a second
+// could fill it, and tells the others with its heartbeats, several times a second;
+// what was not repeated for a few seconds, because the node or the way to it is
+// gone, counts no more. A publish waits only when it would make a short node hold
+// more: when its queue is led there, or when a majority of the queue's replicas is
+// short. All other traffic goes on.
 //
 // It decides about publishes alone. It frees nothing, moves nothing and refuses
 // nothing; how a client is told is broker/connection's.

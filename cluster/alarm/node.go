@@ -15,6 +15,11 @@ import (
 const (
 	// measureEvery is how often a node measures itself.
 	measureEvery = time.Second
+	// fastestFill is how many bytes a second publishers are taken to add to a node's memory at most. A node
+	// with less room than that could be killed between two measurements, and glances at its memory meanwhile.
+	fastestFill = 2 << 30
+	// glanceLeast is the shortest time between two glances.
+	glanceLeast = 20 * time.Millisecond
 	// forgetAfter is how long another node's word counts. It is repeated once a
 	// second at least; a link that is silent for three is broken.
 	forgetAfter = 4 * time.Second
@@ -118,13 +123,39 @@ func (a *Alarms) Run(ctx context.Context) error {
 	defer ticker.Stop()
 	for {
 		a.look()
-		select {
-		case <-ctx.Done():
+		if !a.awaitLook(ctx, ticker.C) {
 			return nil
-		case <-ticker.C:
-		case <-a.measure:
 		}
 	}
+}
+
+// awaitLook returns when it is time to look, or the memory has passed its watermark; false when ctx has ended.
+func (a *Alarms) awaitLook(ctx context.Context, due <-chan time.Time) bool {
+	s := a.Status()
+	for {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-due:
+			return true
+		case <-a.measure:
+			return true
+		case <-nextGlance(s):
+		}
+		var err error
+		if s.MemoryUsed, _, err = a.cfg.Resources.Memory(); err == nil && s.MemoryUsed > s.MemoryLimit {
+			return true
+		}
+	}
+}
+
+// nextGlance comes before the memory can be full; never if the next look does, or publishers wait already.
+func nextGlance(s Status) <-chan time.Time {
+	room := s.MemoryTotal - min(s.MemoryUsed, s.MemoryTotal)
+	if s.MemoryTotal == 0 || s.Alarms&Memory != 0 || room >= fastestFill {
+		return nil
+	}
+	return time.After(max(time.Duration(room)*time.Second/fastestFill, glanceLeast))
 }
 
 // look measures once, forgets the words that were not repeated, and lets whoever

@@ -94,6 +94,21 @@ func reason(a *Alarms, to ...queue.ID) string {
 	return why
 }
 
+func TestTheAlarmComesBeforeAFastPublisherFillsASmallNode(t *testing.T) {
+	const total, free = 256 << 20, 1 << 40
+	g := &gauge{used: 40 << 20, total: total, free: free}
+	run(t, g, func(t *testing.T, a *Alarms, _ *[]Kind) {
+		for used := uint64(40 << 20); a.Short("self") != Memory; used += 1 << 20 { // 1000 MiB a second
+			if used >= total {
+				t.Error("the memory is full, and there is no alarm")
+				return
+			}
+			g.set(used, free)
+			time.Sleep(time.Millisecond)
+		}
+	})
+}
+
 func TestANodeThatIsShortHoldsBackItsOwnQueues(t *testing.T) {
 	g := &gauge{used: 600, total: 1000, free: 50_000_000}
 	run(t, g, func(t *testing.T, a *Alarms, told *[]Kind) {

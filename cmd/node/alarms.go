@@ -19,8 +19,8 @@ func (n *Node) assembleAlarms() (err error) {
 	return err
 }
 
-// transientBytes is the room for messages in memory. The memory alarm looks once a second, in which a fast
-// publisher could fill a small node.
+// transientBytes is the room for messages in memory. At this bound only their publishers wait; the memory
+// alarm would hold up those of all queues that are led here.
 func (n *Node) transientBytes() (uint64, error) {
 	if n.cfg.TransientBytes > 0 {
 		return n.cfg.TransientBytes, nil
