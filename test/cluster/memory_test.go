@@ -1,10 +1,13 @@
 package cluster
 
 import (
+	"bufio"
 	"context"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -16,21 +19,7 @@ import (
 // A node whose control group has little memory holds publishers up before it is killed, and lets
 // them go on when there is room again.
 func TestPublishersWaitBeforeTheControlGroupIsFull(t *testing.T) {
-	group, events := controlGroup(t, "268435456")
-	w, err := New(Options{Size: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	n := w.Nodes[0]
-	n.argv = append([]string{"/bin/sh", "-c", `echo $$ >` + group + `/cgroup.procs && exec "$0" "$@"`}, n.argv...)
-	if err := w.Start(within(t, time.Minute)); err != nil {
-		t.Fatal(err)
-	}
+	n, events := confined(t)
 	ch := openChannel(t, n)
 	if _, err := ch.QueueDeclare("flood", false, false, false, false, nil); err != nil {
 		t.Fatal(err)
@@ -62,6 +51,111 @@ func TestPublishersWaitBeforeTheControlGroupIsFull(t *testing.T) {
 		t.Errorf("%d messages before the queue was purged, %d after it", before, after)
 	}
 	raiseAlarm(t, n, "flood")
+	nobodyKilled(t, events)
+}
+
+// Where no bound of a queue stops a publisher first, the alarm does, at the watermark that nobody has set.
+func TestTheAlarmIsRaisedBeforeTheControlGroupIsFull(t *testing.T) {
+	n, events := confined(t, "--transient-bytes", "1GiB")
+	ch, told, socket := publisher(t, n)
+	defer socket.Close()
+	if _, err := ch.QueueDeclare("flood", false, false, false, false, nil); err != nil {
+		t.Fatal(err)
+	}
+	hears := func(want amqp.Blocking) {
+		t.Helper()
+		select {
+		case got := <-told:
+			if got == want {
+				return
+			}
+			t.Errorf("the publisher hears %+v, want %+v", got, want)
+		case <-within(t, time.Minute).Done():
+			t.Errorf("the publisher does not hear %+v", want)
+		}
+		nobodyKilled(t, events)
+		t.Fatalf("the node's log ends with:\n%s", n.Log.Tail(5))
+	}
+	floodOn(t, ch, socket, "flood")
+	hears(amqp.Blocking{Active: true, Reason: "low on memory"})
+	line, err := n.Log.Await(within(t, time.Minute), 0, "resource alarm set", "memory", strconv.Itoa(confinedWatermark))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Log(line)
+	if _, err := openChannel(t, n).QueueDelete("flood", false, false, false); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.FreeMemory(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	hears(amqp.Blocking{})
+	nobodyKilled(t, events)
+}
+
+// Go collects its garbage a tenth below the watermark, which is a part of what the control group allows.
+func TestGoMemoryLimitFollowsTheControlGroup(t *testing.T) {
+	n, _ := confined(t)
+	const want = confinedWatermark - confinedWatermark/10
+	ctx, again := within(t, time.Minute), time.NewTicker(pollEvery)
+	defer again.Stop()
+	for got := goMemoryLimit(t, n); got != want; got = goMemoryLimit(t, n) { // it may serve before it has measured
+		select {
+		case <-again.C:
+		case <-ctx.Done():
+			t.Fatalf("Go's memory limit is %.0f in a control group of %d bytes, want %d", got, confinedBytes, want)
+		}
+	}
+}
+
+func goMemoryLimit(t *testing.T, n *Node) float64 {
+	t.Helper()
+	answer, err := (&http.Client{Timeout: time.Minute}).Get("http://" + n.Metrics + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	for lines := bufio.NewScanner(answer.Body); lines.Scan(); {
+		if value, ok := strings.CutPrefix(lines.Text(), "go_gc_gomemlimit_bytes "); ok {
+			limit, err := strconv.ParseFloat(value, 64)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return limit
+		}
+	}
+	t.Fatal("the metrics have no go_gc_gomemlimit_bytes")
+	return 0
+}
+
+const (
+	confinedBytes     = 256 << 20
+	confinedWatermark = confinedBytes * 6 / 10 // the default
+)
+
+// confined starts a node in a control group of confinedBytes, and says which file counts whom that killed.
+func confined(t *testing.T, args ...string) (n *Node, events string) {
+	t.Helper()
+	group, events := controlGroup(t, strconv.Itoa(confinedBytes))
+	w, err := New(Options{Size: 1, Args: args, Env: []string{"GOMEMLIMIT="}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := w.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	n = w.Nodes[0]
+	n.argv = append([]string{"/bin/sh", "-c", `echo $$ >` + group + `/cgroup.procs && exec "$0" "$@"`}, n.argv...)
+	if err := w.Start(within(t, time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+	return n, events
+}
+
+func nobodyKilled(t *testing.T, events string) {
+	t.Helper()
 	if b, err := os.ReadFile(events); err != nil || !strings.Contains(string(b), "oom_kill 0") {
 		t.Errorf("%s: %s, %v", events, b, err)
 	}
@@ -126,6 +220,10 @@ func publisher(t *testing.T, n *Node) (*amqp.Channel, <-chan amqp.Blocking, net.
 func flood(t *testing.T, n *Node, queue string) *atomic.Int64 {
 	t.Helper()
 	ch, _, socket := publisher(t, n)
+	return floodOn(t, ch, socket, queue)
+}
+
+func floodOn(t *testing.T, ch *amqp.Channel, socket net.Conn, queue string) *atomic.Int64 {
 	sent := new(atomic.Int64)
 	ended := make(chan struct{})
 	go func() {
