@@ -33,11 +33,11 @@ const (
 // them. -n gives hundreds of thousands.
 //
 // The start is that of a node in use, not of an empty one. Some things fill up once and stay so, within their
-// bounds: on disk what each group keeps of its log for followers that lag, in memory the last lines of logs, the index
-// of the segments that are written to, and Go's own tables, which are as large as the largest heap has needed them.
+// bounds: the last lines of logs, the index of the segments that are written to, and Go's own tables, which are as
+// large as the largest heap has needed them.
 // Messages and queues fill them before anything is measured, so that all that a queue leaves behind comes on top and
-// shows. Memory is the whole resident set, after warrenctl force_gc at the start as at the end. Its anonymous part and
-// the figures of the unused nodes are for information.
+// shows. Memory is the whole resident set, after warrenctl force_gc at the start as at the end. The figures of
+// the unused nodes are for information.
 func churnDefinitions(ctx context.Context, r *run) error {
 	count, warm := redeclared, warmUp
 	switch {
@@ -259,9 +259,10 @@ func unchanged(ctx context.Context, r *run, w *cluster.Warren, before []footprin
 	}
 }
 
-// holds tells whether now is within the bounds of growth.
+// holds tells whether now is within the bounds of growth. The system may take idle pages of the program away
+// meanwhile, which makes no room for the anonymous part to grow.
 func (f footprint) holds(now footprint) bool {
-	return float64(now.rss) <= growth*float64(f.rss) &&
+	return float64(max(now.rss, f.rss+now.anonymous-f.anonymous)) <= growth*float64(f.rss) &&
 		float64(now.disk) <= growth*float64(f.disk) &&
 		float64(now.files) <= growth*float64(f.files)
 }
