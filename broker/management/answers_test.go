@@ -48,7 +48,7 @@ func inhabited(t *testing.T) *world {
 	w.groups = []GroupPlan{{ID: 1, Replicas: []string{"n1"}, Preferred: "n1"}}
 	w.sight = Sight{Node: "n1", Zone: "z", Sees: []string{"n1"}, Groups: []GroupMember{{Group: 1, Leading: true, Followers: []Follower{}}}}
 	w.node.Listeners = []Listener{{Node: "n1", Protocol: "amqp", IPAddress: "::", Port: 5672, Options: map[string]any{"nodelay": true}}}
-	w.node.Contexts = []Context{{Node: "n1", Description: "RabbitMQ Management", Path: "/", IP: "::", Port: "15672", TLS: map[string]string{}, Options: "[{sendfile,false}]"}}
+	w.node.Contexts = []Context{{Node: "n1", Description: "RabbitMQ Management", Path: "/", IP: "::", Port: "15672", TLS: []any{}, Options: "[{sendfile,false}]"}}
 	w.health = Health{InService: true, MetadataReady: true, MostConnections: 9, Listeners: []Listener{{Node: "n1", Protocol: "amqp", Port: 5672}}}
 	w.browse = func(queue.ID, leader.Browse, string) (leader.Sight, error) { return leader.Sight{}, nil }
 	w.server.cfg.Login = Login{Page: "https://warren/", At: []*oauth2.SignIn{oauth2.NewSignIn(oauth2.SignInConfig{

@@ -121,13 +121,13 @@ type Listener struct {
 
 // Context is something that a node serves over HTTP.
 type Context struct {
-	Node        string            `json:"node"`
-	Description string            `json:"description"`
-	Path        string            `json:"path"`
-	IP          string            `json:"ip"`
-	Port        string            `json:"port"`
-	TLS         map[string]string `json:"ssl_opts"`    // its files; none without
-	Options     string            `json:"cowboy_opts"` // of its server, as an Erlang term
+	Node        string `json:"node"`
+	Description string `json:"description"`
+	Path        string `json:"path"`
+	IP          string `json:"ip"`
+	Port        string `json:"port"`
+	TLS         any    `json:"ssl_opts"`    // an object of its files, or an empty list, as with Listener.Options
+	Options     string `json:"cowboy_opts"` // of its server, as an Erlang term
 }
 
 // ownNode is this one, with its samples.

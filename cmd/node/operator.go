@@ -202,7 +202,7 @@ func (n *Node) socketOptions(protocol string, port int) any {
 // contexts are the listeners that speak HTTP, and what they are for.
 func (n *Node) contexts() (list []management.Context) {
 	for _, l := range n.listeners() {
-		c := management.Context{Node: l.Node, IP: l.IPAddress, Port: strconv.Itoa(l.Port), TLS: map[string]string{}, Options: "[{sendfile,false}]"}
+		c := management.Context{Node: l.Node, IP: l.IPAddress, Port: strconv.Itoa(l.Port), TLS: []any{}, Options: "[{sendfile,false}]"}
 		switch l.Protocol {
 		case "http", "https":
 			c.Description, c.Path = "RabbitMQ Management", n.cfg.Management.Front.Prefix+"/"
@@ -212,10 +212,11 @@ func (n *Node) contexts() (list []management.Context) {
 			continue
 		}
 		if l.CertFile != "" {
-			c.TLS["certfile"] = l.CertFile
-		}
-		if l.CACertFile != "" {
-			c.TLS["cacertfile"] = l.CACertFile
+			files := map[string]string{"certfile": l.CertFile}
+			if l.CACertFile != "" {
+				files["cacertfile"] = l.CACertFile
+			}
+			c.TLS = files
 		}
 		list = append(list, c)
 	}
