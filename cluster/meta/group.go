@@ -52,7 +52,7 @@ func (m *Meta) openRaft() (*raft.Raft, error) {
 			return nil, fmt.Errorf("go on without the other nodes: %w", err)
 		}
 	}
-	r, err := raft.NewRaft(conf, m.fsm, st.Log, st.Stable, st.Snapshots, m.cfg.Transport)
+	r, err := raft.NewRaft(conf, replacing{m.fsm, st}, st.Log, st.Stable, st.Snapshots, m.cfg.Transport)
 	if err != nil {
 		select {
 		case err = <-m.refused: // Raft says only that it has no snapshot

@@ -1,0 +1,49 @@
+package meta
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/hashicorp/raft"
+)
+
+// replacing is the state machine as Raft sees it: a snapshot that it is restored from replaces the log, too.
+type replacing struct {
+	*fsm
+	stores Stores
+}
+
+// Restore is called for a leader's snapshot and at every start, so also after a crash between the two steps.
+func (r replacing) Restore(from io.ReadCloser) error {
+	if err := r.fsm.Restore(from); err != nil {
+		return err
+	}
+	if err := dropReplaced(r.stores); err != nil {
+		return fmt.Errorf("drop the log that a snapshot replaces: %w", err)
+	}
+	return nil
+}
+
+// dropReplaced deletes the entries up to the newest snapshot, unless they lead to it (Raft, figure 13).
+// hashicorp/raft keeps the last ones of any log. Some may never have been committed, and as a leader it
+// would send them to a follower that lags, as if they were.
+func dropReplaced(st Stores) error {
+	taken, err := st.Snapshots.List()
+	if err != nil || len(taken) == 0 {
+		return err
+	}
+	newest := taken[0]
+	first, err := st.Log.FirstIndex()
+	if err != nil || first == 0 || first > newest.Index {
+		return err
+	}
+	var entry raft.Log
+	switch err := st.Log.GetLog(newest.Index, &entry); {
+	case err == nil && entry.Term == newest.Term:
+		return nil
+	case err != nil && !errors.Is(err, raft.ErrLogNotFound):
+		return err
+	}
+	return st.Log.DeleteRange(first, newest.Index)
+}
