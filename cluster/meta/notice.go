@@ -27,7 +27,7 @@ const (
 //     before it equals the leader's, too. It then commits up to
 //     min(LeaderCommit, its last index), which is the entry itself, whatever it has
 //     behind it. hashicorp/raft does not bound the commit by the entry that was
-//     checked, so a notice must never carry a commit index beyond it.
+//     checked; peer's transport does (commitCompared), and a notice carries none beyond it.
 //   - It appends nothing, so the leader's match and next indexes stay true.
 type notifier struct {
 	self raft.ServerID

@@ -21,8 +21,8 @@ func (t *Transport) skipApplied(r *raft.AppendEntriesRequest) {
 		return
 	}
 	last := follower.LastIndex()
-	applied := min(follower.AppliedIndex(), last)
-	if r.PrevLogEntry > applied || r.PrevLogEntry == last {
+	applied := min(follower.AppliedIndex(), last)           // Raft may have forgotten a snapshot: see InstallSnapshot
+	if r.PrevLogEntry > applied || r.PrevLogEntry == last { // it knows the term of the last without its log
 		return
 	}
 	r.Entries = r.Entries[min(applied-r.PrevLogEntry, uint64(len(r.Entries))):]
