@@ -25,10 +25,15 @@ func (s *Server) listQueues(w http.ResponseWriter, r *http.Request, p params) {
 	query := r.URL.Query()
 	names := s.queueNames(r.Context(), p)
 	sort, falling := query.Get("sort"), query.Get("sort_reverse") == "true"
-	if query.Get("page") == "" {
-		if costly(sort) { // the list itself may not have the column
-			names = s.byDescription(r.Context(), names, sort, asked)
+	if query.Get("page") == "" && costly(sort) { // the list itself may not have the column
+		names = s.byDescription(r.Context(), names, sort, asked)
+		if falling {
+			slices.Reverse(names)
 		}
+		reply(w, http.StatusOK, projected(s.describeQueues(r.Context(), names, listWish(r, asked)), query.Get("columns")))
+		return
+	}
+	if query.Get("page") == "" {
 		replyList(w, r, s.describeQueues(r.Context(), names, listWish(r, asked)))
 		return
 	}

@@ -185,6 +185,7 @@ func TestLongListsAreSortedByFirstMessagesAndAverages(t *testing.T) {
 		{"GET /api/queues?columns=name&sort=head_message_timestamp&page=1&page_size=2&sort_reverse=true", 200, `"items":[{"name":"q1000"},{"name":"q0999"}]`},
 		{"GET /api/queues?columns=name&sort=head_message_timestamp&page=1&page_size=2&name=q100", 200, `"items":[{"name":"q1001"},{"name":"q1000"}]`},
 		{"GET /api/queues?columns=name&sort=head_message_timestamp", 200, `[{"name":"q1001"},{"name":"q0001"},`},
+		{"GET /api/queues?columns=name&sort=head_message_timestamp&sort_reverse=true", 200, `[{"name":"q1000"},{"name":"q0999"},`},
 		{"GET /api/queues?columns=name&page=1&page_size=2" + average, 200, `"items":[{"name":"q1001"},{"name":"q0999"}]`},
 		{"GET /api/queues?columns=name" + average, 200, `[{"name":"q1001"},{"name":"q0999"},`},
 	})
