@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	rottenMessages = 160_000 // of which several segments are full
+	rottenMessages = 150_000 // four segments are full of them, and the last 20,000 are in the fifth
 	rottenBody     = 1 << 10
 	rebuiltLimit   = 60 * time.Second
 	hungLimit      = 10 * time.Second // until another leads in place of a node whose disk hangs

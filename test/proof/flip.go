@@ -19,8 +19,8 @@ type segmentAge struct {
 
 var (
 	oldestSegment = segmentAge{name: "oldest", past: rottenMessages / 2}
-	middleSegment = segmentAge{name: "middle", message: 90_001, past: 100_000}
-	openSegment   = segmentAge{name: "open", message: 140_001, past: 150_000}
+	middleSegment = segmentAge{name: "middle", message: 80_001, past: 90_000}
+	openSegment   = segmentAge{name: "open", message: 140_001, past: 145_000}
 )
 
 // flip changes one bit in a segment of a node's log, by way of the file system: the running node sees it.
