@@ -24,7 +24,7 @@ type growth struct {
 	marks   []mark    // now and then, ascending
 	resting bool      // rested will look
 	empty   bool      // the state has no messages
-	calm    mark      // where the group was last found at rest with a log that is spare
+	calm    mark      // where the group was last found at rest with a needless log
 	cleared int64     // end.bytes when it last let go of all its log
 }
 
@@ -44,8 +44,6 @@ const (
 	// stateShare is how many bytes of a snapshot are worth one entry to be read at
 	// the start: a large state is written less often.
 	stateShare = 256
-	// spareBytes of log are worth a snapshot to a group without messages.
-	spareBytes = 256 << 10
 )
 
 func newGrowth(limits SnapshotLimits, cut func(index, atLeast uint64)) *growth {
@@ -88,7 +86,8 @@ func (g *growth) signal() {
 // rest sees to it that a group which has come to rest lets go of its log: publishers may wait for just
 // that room. What is less than is kept in any case is not worth a snapshot. The caller holds mu.
 func (g *growth) rest() {
-	if g.resting || g.end.bytes-g.last.bytes < max(g.limits.Trailing, int64(g.size)) && !g.spare() {
+	worth := g.end.bytes-g.last.bytes >= max(g.limits.Trailing, int64(g.size)) || g.needless()
+	if g.resting || !worth {
 		return
 	}
 	g.resting = true
@@ -96,10 +95,10 @@ func (g *growth) rest() {
 	time.AfterFunc(restTime, func() { g.rested(entries) })
 }
 
-// spare tells whether the log is of no use to a follower that lags: a snapshot has no bodies to
+// needless tells whether the log is of no use to a follower that lags: a snapshot has no bodies to
 // bring along, and is less to send. The caller holds mu.
-func (g *growth) spare() bool {
-	return g.empty && g.end.bytes-g.cleared >= max(spareBytes, int64(g.size))
+func (g *growth) needless() bool {
+	return g.empty && g.end.bytes-g.cleared >= max(g.limits.TrailingEmpty, int64(g.size))
 }
 
 // rested looks whether nothing was applied since there were so many entries.
@@ -110,7 +109,7 @@ func (g *growth) rested(entries uint64) {
 	switch {
 	case g.end.entries != entries:
 		g.rest()
-	case g.spare():
+	case g.needless():
 		g.calm = g.end
 		g.signal()
 	case g.last.entries < entries:
@@ -137,7 +136,7 @@ func (g *growth) taken(at mark, size int) {
 	g.mu.Lock()
 	g.last, g.size, g.takenAt = at, size, time.Now()
 	index := g.before(g.limits.Trailing)
-	if g.calm == g.end && at == g.end && g.spare() {
+	if g.calm == g.end && at == g.end && g.needless() {
 		index, g.cleared = at.index-1, at.bytes
 	}
 	atLeast := g.before(g.limits.TrailingHeld)

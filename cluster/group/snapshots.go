@@ -16,6 +16,8 @@ type SnapshotLimits struct {
 	Bytes    int64  // of log between two; default 32 MiB
 	Entries  uint64 // of log between two, which a start reads; default 16,384
 	Trailing int64  // bytes of log that Raft keeps; default 16 MiB
+	// TrailingEmpty is how many of them a group at rest without messages keeps at most; default 256 KiB.
+	TrailingEmpty int64
 	// TrailingHeld bounds what is kept while a snapshot is on its way to a follower,
 	// which needs what follows it; default 1 GiB.
 	TrailingHeld int64
@@ -30,6 +32,9 @@ func (l SnapshotLimits) withDefaults() SnapshotLimits {
 	}
 	if l.Trailing == 0 {
 		l.Trailing = 16 << 20
+	}
+	if l.TrailingEmpty == 0 {
+		l.TrailingEmpty = 256 << 10
 	}
 	if l.TrailingHeld == 0 {
 		l.TrailingHeld = 1 << 30

@@ -55,8 +55,8 @@ type Cluster struct {
 // wholeLogs are many snapshots, and logs of which nothing goes: they are read at the
 // end. shortLogs keep hardly more than what is live: who lags is sent a snapshot.
 var (
-	wholeLogs = group.SnapshotLimits{Bytes: 256 << 10, Entries: 512, Trailing: math.MaxInt64}
-	shortLogs = group.SnapshotLimits{Bytes: 1 << 10, Entries: 8, Trailing: 256, TrailingHeld: 1 << 20}
+	wholeLogs = group.SnapshotLimits{Bytes: 256 << 10, Entries: 512, Trailing: math.MaxInt64, TrailingEmpty: math.MaxInt64}
+	shortLogs = group.SnapshotLimits{Bytes: 1 << 10, Entries: 8, Trailing: 256, TrailingEmpty: 64, TrailingHeld: 1 << 20}
 )
 
 // NewCluster makes machines with empty disks; none runs. It is called in a bubble.
