@@ -94,6 +94,9 @@ func (l guardedLog) StoreLogs(es []*raft.Log) error {
 }
 
 func (l guardedLog) DeleteRange(first, last uint64) error {
+	if first == 0 { // Raft cuts a log that dropReplaced has emptied
+		return nil
+	}
 	return l.guard.do(func() error { return l.LogStore.DeleteRange(first, last) })
 }
 
