@@ -15,7 +15,7 @@ func TestFirstGroupsHaveAllTheirReplicas(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(nil, "a", "b", "c")
 		c.awaitReady(20 * time.Second)
-		eventually(t, 20*time.Second, "12 groups", func() bool { return len(c.list()[0].running().Groups()) == 12 })
+		eventually(t, 20*time.Second, "12 groups", func() bool { return len(c.list()[2].running().Groups()) == 12 })
 		preferred := map[string]int{}
 		for _, g := range c.list()[2].running().Groups() {
 			preferred[g.Preferred]++
