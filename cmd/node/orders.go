@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"runtime"
-	"runtime/debug"
 	"time"
 
 	"github.com/warrenmq/warren/broker/management"
@@ -72,8 +70,7 @@ func (l local) Obey(o management.Order, value string) error {
 	case management.FreeMemory:
 		l.n.log.EmptyCaches()
 		releaseMapped()
-		runtime.GC() // what a sync.Pool keeps outlives one collection
-		debug.FreeOSMemory()
+		releaseHeap()
 		return nil
 	case management.SuspendListeners:
 		return n.shutDoors()

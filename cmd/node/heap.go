@@ -1,0 +1,30 @@
+package node
+
+import (
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"strings"
+)
+
+const (
+	stirBytes = 256 << 20 // of the idle heap at most, from its beginning
+	stirPiece = 32 << 10  // has pages of its own, and fits between most that are in use
+)
+
+// releaseHeap gives all of the heap that is not in use back to the system.
+//
+// debug.FreeOSMemory alone may keep megabytes. It skips each chunk of 4 MiB that Go's scavenger has called empty,
+// until something in it is freed; and the scavenger looks at no more of a chunk than lies below where it began.
+// So the idle heap is allocated once and freed again. It is not written to, and does not become resident.
+func releaseHeap() {
+	runtime.GC() // what a sync.Pool keeps outlives one collection
+	idle := []metrics.Sample{{Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(idle)
+	pieces := make([]strings.Builder, min(idle[0].Value.Uint64()+idle[1].Value.Uint64(), stirBytes)/stirPiece)
+	for i := range pieces {
+		pieces[i].Grow(stirPiece) // unlike make, it clears nothing
+	}
+	runtime.KeepAlive(pieces)
+	debug.FreeOSMemory()
+}
