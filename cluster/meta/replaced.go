@@ -19,7 +19,9 @@ func (r replacing) Restore(from io.ReadCloser) error {
 	if err := r.fsm.Restore(from); err != nil {
 		return err
 	}
-	if err := dropReplaced(r.stores); err != nil {
+	var applied uint64
+	r.view(func(s *state) { applied = s.applied })
+	if err := dropReplaced(r.stores, applied); err != nil {
 		return fmt.Errorf("drop the log that a snapshot replaces: %w", err)
 	}
 	return nil
@@ -27,10 +29,11 @@ func (r replacing) Restore(from io.ReadCloser) error {
 
 // dropReplaced deletes the entries up to the newest snapshot, unless they lead to it (Raft, figure 13).
 // hashicorp/raft keeps the last ones of any log. Some may never have been committed, and as a leader it
-// would send them to a follower that lags, as if they were.
-func dropReplaced(st Stores) error {
+// would send them to a follower that lags, as if they were. A state that has applied no more than
+// an older snapshot is of that one: Raft has fallen back on it, and needs the log.
+func dropReplaced(st Stores, applied uint64) error {
 	taken, err := st.Snapshots.List()
-	if err != nil || len(taken) == 0 {
+	if err != nil || len(taken) == 0 || len(taken) > 1 && applied <= taken[1].Index {
 		return err
 	}
 	newest := taken[0]

@@ -45,3 +45,37 @@ func TestASnapshotEndsEntriesThatWereNeverCommitted(t *testing.T) {
 		}
 	})
 }
+
+// Raft falls back on an older snapshot when the newest cannot be restored, and needs the log behind that.
+func TestTheLogIsDroppedForTheSnapshotThatWasRestored(t *testing.T) {
+	for _, c := range []struct {
+		name           string
+		applied, first uint64
+	}{
+		{"the older one, which the log leads to", 4, 1},
+		{"the newest one", 19, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			st := Stores{Log: raft.NewInmemStore(), Snapshots: listed{list: []*raft.SnapshotMeta{{Index: 20, Term: 2}, {Index: 5, Term: 1}}}}
+			for i := range uint64(10) {
+				if err := st.Log.StoreLog(&raft.Log{Index: i + 1, Term: 1}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if err := dropReplaced(st, c.applied); err != nil {
+				t.Fatal(err)
+			}
+			if first, err := st.Log.FirstIndex(); err != nil || first != c.first {
+				t.Errorf("the log begins with entry %d, %v; want %d", first, err, c.first)
+			}
+		})
+	}
+}
+
+// listed are snapshots of which nothing is asked but their list.
+type listed struct {
+	raft.SnapshotStore
+	list []*raft.SnapshotMeta
+}
+
+func (l listed) List() ([]*raft.SnapshotMeta, error) { return l.list, nil }
