@@ -20,9 +20,8 @@ func (t *Transport) skipApplied(r *raft.AppendEntriesRequest) {
 	if follower == nil {
 		return
 	}
-	last := follower.LastIndex()
-	applied := min(follower.AppliedIndex(), last)           // Raft may have forgotten a snapshot: see InstallSnapshot
-	if r.PrevLogEntry > applied || r.PrevLogEntry == last { // it knows the term of the last without its log
+	applied := min(follower.AppliedIndex(), follower.LastIndex()) // Raft may have forgotten a snapshot: see InstallSnapshot
+	if r.PrevLogEntry > applied {
 		return
 	}
 	r.Entries = r.Entries[min(applied-r.PrevLogEntry, uint64(len(r.Entries))):]
