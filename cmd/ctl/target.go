@@ -123,8 +123,13 @@ func (t *target) remote(address string) (*control.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	if u, err := url.Parse(address); err == nil && t.username != "" { // it wins over what the URL says
-		u.User = url.UserPassword(t.username, password)
+	if u, err := url.Parse(address); err == nil {
+		switch _, has := u.User.Password(); {
+		case t.username != "": // it wins over what the URL says
+			u.User = url.UserPassword(t.username, password)
+		case u.User != nil && !has:
+			u.User = url.UserPassword(u.User.Username(), password)
+		}
 		address = u.String()
 	}
 	c, err := control.NewRemote(address, secure)
