@@ -3,7 +3,6 @@ package node
 import (
 	"runtime"
 	"runtime/debug"
-	"runtime/metrics"
 	"strings"
 )
 
@@ -19,12 +18,18 @@ const (
 // So the idle heap is allocated once and freed again. It is not written to, and does not become resident.
 func releaseHeap() {
 	runtime.GC() // what a sync.Pool keeps outlives one collection
-	idle := []metrics.Sample{{Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
-	metrics.Read(idle)
-	pieces := make([]strings.Builder, min(idle[0].Value.Uint64()+idle[1].Value.Uint64(), stirBytes)/stirPiece)
+	pieces := make([]strings.Builder, min(roomyHeap(), stirBytes)/stirPiece)
 	for i := range pieces {
 		pieces[i].Grow(stirPiece) // unlike make, it clears nothing
 	}
 	runtime.KeepAlive(pieces)
 	debug.FreeOSMemory()
+}
+
+// roomyHeap is how many bytes of pieces surely fit into the idle heap, which must not grow by them: beside
+// each page in use there may be a gap of three, too small for one.
+func roomyHeap() uint64 {
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return m.HeapIdle - min(m.HeapIdle, 3*(m.HeapInuse+m.StackInuse))
 }

@@ -26,3 +26,29 @@ func TestReleasingTheHeapDoesNotTouchIt(t *testing.T) {
 		t.Errorf("%d bytes were touched, with an idle heap of %d", touched, idle)
 	}
 }
+
+// Go keeps tables for all addresses that the heap ever had.
+func TestReleasingTheHeapDoesNotMakeItLarger(t *testing.T) {
+	pages := make([][]byte, 4096)
+	for i := range pages {
+		pages[i] = make([]byte, 8<<10)
+	}
+	for i := range pages {
+		if i%4 != 0 || i > len(pages)/2 { // leaves gaps that nothing large fits into
+			pages[i] = nil
+		}
+	}
+	size := func() uint64 {
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return m.HeapSys
+	}
+	before := size()
+	for range 10 {
+		releaseHeap()
+	}
+	if after := size(); after > before+16<<20 {
+		t.Errorf("the heap has grown from %d to %d bytes", before, after)
+	}
+	runtime.KeepAlive(pages)
+}
