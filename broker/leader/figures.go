@@ -261,8 +261,9 @@ func (e *Engine) All(ctx context.Context) ([]Figures, error) {
 // called after ctx has ended. When the oldest messages were published is only known if ages are wanted.
 func (e *Engine) Values(ctx context.Context, ages bool, of func(*Figures) float64) ([]Value, error) {
 	return lookAt(ctx, e, nil, func(s *queue.State) (list []Value) {
+		var f Figures // one for all, as it is on the heap: of keeps nothing of it
 		s.Each(func(sq *queue.Queue) {
-			f := e.figuresOf(sq)
+			f = e.figuresOf(sq)
 			if ages {
 				f.OldestReady, f.OldestUnacked = e.oldest(sq, oldestLooksOfAll)
 			}
