@@ -189,9 +189,8 @@ func afterChannelClose() []Scenario {
 			ch.Do(&wire.TxSelect{})
 		}},
 		{Name: "A5/a close-ok that nobody asked for", Run: func(s *S) {
-			ch := s.Connect().Channel()
-			ch.Send(&wire.ChannelCloseOk{})
-			ch.Do(&wire.QueueDeclare{Queue: s.Name("q"), Exclusive: true})
+			// Nothing follows it: RabbitMQ's reader would refuse that with 504, sometimes before the channel has spoken.
+			s.Connect().Channel().Do(&wire.ChannelCloseOk{})
 		}},
 	}
 }
