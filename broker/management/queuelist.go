@@ -70,7 +70,7 @@ func costly(column string) bool {
 	return column == "head_message_timestamp" || strings.Contains(column, "_details.avg")
 }
 
-// queueNames are those that a list shows, by vhost and name.
+// queueNames are those that a list shows, by vhost and name. They are for reading only.
 func (s *Server) queueNames(ctx context.Context, p params) (list []queueName) {
 	visible := s.visible(ctx, p)
 	var all []queueName
@@ -80,6 +80,9 @@ func (s *Server) queueNames(ctx context.Context, p params) (list []queueName) {
 	})
 	if len(visible) == vhosts {
 		return all
+	}
+	if len(visible) == 1 {
+		return of(all, visible[0])
 	}
 	for _, vhost := range visible {
 		list = append(list, of(all, vhost)...)

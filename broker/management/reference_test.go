@@ -68,8 +68,9 @@ curl -fs -u guest:guest 'localhost:15672/api/queues/%2F?columns=name,messages&so
 
 - Names in paths are percent-encoded: the virtual host ` + "`/` is `%2F`" + `.
 - Lists take ` + "`columns`, `sort`, `sort_reverse`, `page`, `page_size` (100, at most 500), `name` and `use_regex`" + `.
-- A page of queues costs what it shows, however many there are, in the order of their names or with those first that have most of something. Any other order
-  looks once at the one value that it goes by of each queue: a tenth of a second for 100,000. Only ` + "`head_message_timestamp`" + ` and the averages of samples
+- A page of queues costs what it shows, however many there are: only its queues are described. The order of the names is kept, and mended once after queues
+  have come or gone. Another order, or a filter, looks once at the one value that it goes by of each queue: a tenth of a second for 100,000.
+  Only ` + "`head_message_timestamp`" + ` and the averages of samples
   (` + "`avg`, `avg_rate`" + `) cost more: to sort by them, the first message or the samples of every queue are read, 500 queues at a time.
 - Rates and samples: ` + "`msg_rates_age` and `msg_rates_incr`, `lengths_age` and `lengths_incr`, `data_rates_age` and `data_rates_incr`" + `, in seconds.
 - What is refused is answered with ` + "`{\"error\": ..., \"reason\": ...}`" + `: 400 for what cannot be understood, 401 for who may not, 404 for what is not there,
