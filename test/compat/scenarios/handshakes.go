@@ -362,11 +362,7 @@ func opens() []Scenario {
 		{Name: "B16,K7/one connection of a virtual host", Run: func(s *S) {
 			v := s.VHost("v")
 			s.HTTP("PUT", "/api/vhost-limits/"+v+"/max-connections", T{"value": 1})
-			first := s.Connect(VHost(v))
-			s.Eventually("the next is refused", func() bool { return s.Connect(VHost(v)).Over() })
-			s.Connect(VHost(v))
-			first.Cut()
-			s.Eventually("another may", func() bool { return !s.Connect(VHost(v)).Over() })
+			oneAtATime(s, func() *Conn { return s.Connect(VHost(v)) })
 		}},
 		{Name: "B16,K8/connections of a user", Run: func(s *S) {
 			u := s.User("u", "", ".*", ".*", ".*")

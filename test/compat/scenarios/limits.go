@@ -90,17 +90,35 @@ func limitsOfVHosts() []Scenario {
 	}
 }
 
+// oneAtATime shows a limit of one connection. RabbitMQ counts a connection a while after its open-ok, so
+// others may come in meanwhile: they go with the first.
+func oneAtATime(s *S, connect func() *Conn) {
+	first := connect()
+	var early []*Conn
+	s.Eventually("the next is refused", func() bool {
+		c := connect()
+		if !c.Over() {
+			early = append(early, c)
+		}
+		return c.Over()
+	})
+	connect()
+	first.Cut()
+	s.Silently(func() {
+		for _, c := range early {
+			c.Cut()
+		}
+	})
+	s.Eventually("another may", func() bool { return !connect().Over() })
+}
+
 // limitsOfUsers is K8: limits of users.
 func limitsOfUsers() []Scenario {
 	return []Scenario{
 		{Name: "K8,B16/a user's connections", Run: func(s *S) {
 			u := s.User("u", "", ".*", ".*", ".*")
 			s.HTTP("PUT", "/api/user-limits/"+u+"/max-connections", T{"value": 1})
-			first := s.Connect(As(u, "secret"))
-			s.Eventually("the next is refused", func() bool { return s.Connect(As(u, "secret")).Over() })
-			s.Connect(As(u, "secret"))
-			first.Cut()
-			s.Eventually("another may", func() bool { return !s.Connect(As(u, "secret")).Over() })
+			oneAtATime(s, func() *Conn { return s.Connect(As(u, "secret")) })
 		}},
 		{Name: "K8,B16/a user's connections at all nodes", Run: func(s *S) {
 			u := s.User("u", "", ".*", ".*", ".*")

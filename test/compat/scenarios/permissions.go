@@ -236,8 +236,9 @@ func changedUsers() []Scenario {
 			s.HTTP("PUT", "/api/users/"+s.Name("u"), T{"tags": ""})
 		}},
 		{Name: "B20,K10/a user that is deleted", Run: func(s *S) {
-			u := s.User("u", "", ".*", ".*", ".*")
-			c := s.Connect(As(u, "secret"))
+			u, name := s.User("u", "", ".*", ".*", ".*"), s.Name("client")
+			c := s.Connect(As(u, "secret"), Property("connection_name", name))
+			s.Eventually("it is listed", func() bool { return connectionOf(s, name) != "" }) // RabbitMQ closes those that it has tracked
 			s.HTTP("DELETE", "/api/users/"+u, nil)
 			c.Within(8 * time.Second)
 			s.Connect(As(u, "secret"))
