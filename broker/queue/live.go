@@ -9,8 +9,8 @@ import (
 
 // LiveEntries calls yield for each entry of [first, last] that holds an unsettled message or a
 // pending dead letter, ascending, with their ordinals, ascending and none twice, in a slice that
-// is used again; yield ends the call with false. It costs O(queues + runs of dead letters), and
-// what it yields; callers who hold a lock ask for few entries at a time.
+// is used again; yield ends the call with false. It costs O(queues that hold any + runs of
+// dead letters), and what it yields; callers who hold a lock ask for few entries at a time.
 func (s *State) LiveEntries(first, last uint64, yield func(index uint64, ordinals []uint32) bool) {
 	found := s.stretches(first, last)
 	byIndex.Init(&found)
@@ -56,7 +56,7 @@ type stretch struct {
 // in the order of their deaths.
 func (s *State) stretches(first, last uint64) stretches {
 	var found stretches
-	for _, q := range s.queues {
+	for _, q := range s.holding {
 		if at, ok := q.list.from(first); ok && at.index <= last {
 			found = append(found, at)
 		}

@@ -36,6 +36,11 @@ func liveRefs(s *State) map[uint64][]uint32 {
 // checkLive compares LiveEntries of [first, last] with what can be read.
 func checkLive(t rapid.TB, s *State, first, last uint64) {
 	t.Helper()
+	for _, q := range s.holding {
+		if s.Queue(q.id) != q || q.Messages()+q.PendingDeadLetters() == 0 {
+			t.Fatalf("queue %d is looked at, and holds nothing", q.id)
+		}
+	}
 	want := liveRefs(s)
 	before := uint64(0)
 	s.LiveEntries(first, last, func(index uint64, ordinals []uint32) bool {
@@ -109,4 +114,15 @@ func BenchmarkLiveEntries(b *testing.B) {
 		g.state.LiveEntries(first, first+999, func(uint64, []uint32) bool { entries++; return true })
 	}
 	b.ReportMetric(float64(entries)/float64(b.N), "entries/op")
+}
+
+func BenchmarkLiveEntriesAmongEmptyQueues(b *testing.B) {
+	g := newGroup(b)
+	for id := range ID(10_000) {
+		g.state.Apply(Entry{Commands: []Command{Configure{Queue: id + 1}}})
+	}
+	g.publish([]ID{1}, "a")
+	for b.Loop() {
+		g.state.LiveEntries(0, math.MaxUint64, func(uint64, []uint32) bool { return true })
+	}
 }

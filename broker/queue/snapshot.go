@@ -250,7 +250,7 @@ func RestoreState(snapshot []byte) (*State, error) {
 			return nil, fmt.Errorf("queue %d: %w", id, err)
 		}
 		s.queues[id] = q
-		s.totals.add(q)
+		s.count(q)
 	}
 	if r.bad || len(r.b) != 0 {
 		return nil, malformed("queues of a snapshot")

@@ -20,6 +20,7 @@ type State struct {
 	sessions map[uint64]progress // by incarnation
 	level    uint64              // that the log has turned on
 	totals   Totals              // of queues
+	holding  holding
 	trial    trial
 
 	frozen *Frozen // the snapshot that is being encoded; nil: none
@@ -136,7 +137,7 @@ func (s *State) on(id ID, command func(*Queue) uint64) Answer {
 	s.totals.remove(q)
 	count := command(q)
 	if s.queues[id] == q { // it may have been forgotten
-		s.totals.add(q)
+		s.count(q)
 	}
 	return Answer{Status: Applied, Count: count}
 }
@@ -185,7 +186,7 @@ func (s *State) publish(m moment, c Publish) Answer {
 			next, died := q.next, q.died
 			s.totals.remove(q)
 			refused = q.publish(m, &s.load, refused)
-			s.totals.add(q)
+			s.count(q)
 			if q.next > next || q.died > died {
 				s.touch(q)
 			}
@@ -214,7 +215,7 @@ func (s *State) configure(c Configure) Answer {
 	if isNew || q.settings != c.Settings {
 		s.totals.remove(q)
 		q.settings = c.Settings
-		s.totals.add(q)
+		s.count(q)
 		s.touch(q)
 	}
 	return Answer{Status: Applied}
@@ -228,7 +229,7 @@ func (s *State) made(id ID) (q *Queue, isNew bool) {
 	}
 	q = newQueue(id)
 	s.queues[id] = q
-	s.totals.add(q)
+	s.count(q)
 	return q, true
 }
 
@@ -310,6 +311,7 @@ func (s *State) unseal(q *Queue) uint64 {
 func (s *State) forget(q *Queue) uint64 {
 	s.touch(q)
 	delete(s.queues, q.id)
+	s.holding.remove(q)
 	return q.messages
 }
 
