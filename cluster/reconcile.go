@@ -21,7 +21,7 @@ const (
 	// reconcileSoon is how often a leader looks at all queues of its group while some are not yet what their
 	// definitions say, or are only coming or going. Those that it hears were deleted or have new settings it looks at at once.
 	reconcileSoon = 5 * time.Second
-	// reconcileEvery is how often it does so besides, for what nobody thinks of: it costs as much as there are queues.
+	// reconcileEvery is how often it does so besides, for what nobody thinks of, unless the group is at rest: it costs as much as there are queues.
 	reconcileEvery = 5 * time.Minute
 	// reconcileAtOnce is how many queues it changes at the same time: the engine puts what is asked of it together into few
 	// entries, so that clients cannot delete queues faster.
@@ -41,6 +41,7 @@ type reconciler struct {
 	logger *slog.Logger
 	sealed map[queue.ID]time.Time // first seen sealed, though defined
 	looked time.Time              // when it looked at all queues last
+	seen   uint64                 // how many entries the group had applied then
 	unsure bool                   // some may not yet be what their definitions say
 
 	wake  chan struct{}
@@ -101,11 +102,19 @@ func (r *reconciler) run(ctx context.Context) {
 			return
 		case <-r.wake:
 		case <-ticker.C:
-			if r.unsure || r.unfinished() || time.Since(r.looked) >= reconcileEvery {
+			if r.unsure || r.unfinished() || r.due(time.Now()) {
 				r.noteAll()
 			}
 		}
 	}
+}
+
+// due tells whether all queues were last looked at long ago, and the group has been in use since.
+func (r *reconciler) due(now time.Time) (yes bool) {
+	if now.Sub(r.looked) >= reconcileEvery {
+		r.log.Locked(func(s *queue.State) { yes = s.Applies() != r.seen })
+	}
+	return yes
 }
 
 // unfinished tells whether queues of the group are only coming or going, at no cost.
@@ -229,6 +238,7 @@ func (r *reconciler) changes(noted map[queue.ID]struct{}) (p plan) {
 func (r *reconciler) differences(now time.Time) (p plan) {
 	missing, given := r.defined()
 	r.log.Locked(func(s *queue.State) {
+		r.seen = s.Applies()
 		maps.DeleteFunc(r.sealed, func(id queue.ID, _ time.Time) bool { return s.Queue(id) == nil })
 		for id := range s.Queues() {
 			q := s.Queue(id)

@@ -78,6 +78,28 @@ func TestAllQueuesAreLookedAtWhileSomeComeOrGo(t *testing.T) {
 	is("another one has no settings", true)
 }
 
+func TestTheQueuesOfAGroupAtRestAreNotLookedAt(t *testing.T) {
+	log := transient.NewLog(1<<20, func([]queue.ID) {})
+	r := newReconciler(7, leader.EdgeID{Node: "a@1", Epoch: 1}, definedHere{topology.New()}, log, nil, slog.New(slog.DiscardHandler))
+	use := func() {
+		log.Propose(queue.EncodeCommands(queue.Unseal{Queue: 1}), func(_ []queue.Answer, err error) {
+			if err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	use()
+	r.differences(r.looked)
+	soon, later := r.looked.Add(reconcileEvery-time.Second), r.looked.Add(reconcileEvery)
+	if r.due(later) {
+		t.Error("a look is due, and nothing has happened since the last")
+	}
+	use()
+	if r.due(soon) || !r.due(later) {
+		t.Errorf("in a group that is used a look is due soon: %v, later: %v", r.due(soon), r.due(later))
+	}
+}
+
 // behind are definitions of a node that has no majority.
 type behind struct{ definedHere }
 
