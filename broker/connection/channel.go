@@ -61,6 +61,7 @@ type channel struct {
 	expired   int    // so many
 	outcomes  outcomes
 	holders   map[*holder]struct{} // subscriptions to be released
+	lost      []*holder            // those of them that the broker has ended since the last basic.consume
 	known     uint64               // publishes whose outcome is known
 	awaited   uint64               // caughtUp is closed when so many are
 	caughtUp  chan struct{}        // nil: nobody waits
@@ -238,7 +239,7 @@ func (ch *channel) shutDown(farewell wire.Method) {
 	for _, k := range ch.consumers {
 		k.delist()
 	}
-	ch.holders, ch.consumers, ch.unacked, ch.outcomes = nil, nil, unacked{}, outcomes{}
+	ch.holders, ch.lost, ch.consumers, ch.unacked, ch.outcomes = nil, nil, nil, unacked{}, outcomes{}
 	o.put(frames)
 	wake := o.rouse()
 	o.mu.Unlock()

@@ -278,17 +278,14 @@ func (ch *channel) stop(ctx context.Context, k *consumer, tell bool) {
 	ch.tidy(&k.holder)
 }
 
-// sweep tidies after consumers that ended from the broker's side.
+// sweep tidies after consumers that ended from the broker's side. One that still holds
+// deliveries is tidied with their last answer.
 func (ch *channel) sweep() {
 	ch.out.mu.Lock()
-	var over []*holder
-	for h := range ch.holders {
-		if h.over {
-			over = append(over, h)
-		}
-	}
+	lost := ch.lost
+	ch.lost = nil
 	ch.out.mu.Unlock()
-	for _, h := range over {
+	for _, h := range lost {
 		ch.tidy(h)
 	}
 }

@@ -1,12 +1,16 @@
 package connection_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/connection"
 	"github.com/warrenmq/warren/broker/connection/conntest"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -238,6 +242,41 @@ func TestH12ConsumerCancelNotification(t *testing.T) {
 		}
 		c.Send(1, &wire.BasicCancel{ConsumerTag: tag}) // H13: unknown by now
 		conntest.Expect[*wire.BasicCancelOk](c, 1)
+	}
+}
+
+// releasing counts the subscriptions that are released.
+type releasing struct {
+	connection.Queues
+	released *atomic.Int64
+}
+
+type releasable struct {
+	connection.Subscription
+	released *atomic.Int64
+}
+
+func (r releasing) Subscribe(ctx context.Context, q queue.ID, c leader.Consumer, sink connection.Deliveries) (connection.Subscription, error) {
+	sub, err := r.Queues.Subscribe(ctx, q, c, sink)
+	return releasable{sub, r.released}, err
+}
+
+func (r releasable) Release(held leader.Answer) {
+	r.released.Add(1)
+	r.Subscription.Release(held)
+}
+
+func TestAChannelLetsGoOfConsumersThatTheBrokerHasEnded(t *testing.T) {
+	var released atomic.Int64
+	_, c := open(t, func(cfg *connection.Config) { cfg.Queues = releasing{cfg.Queues, &released} })
+	for ended := range int64(3) {
+		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
+		c.Consume(1, &wire.BasicConsume{Queue: "q"})
+		if got := released.Load(); got != ended {
+			t.Fatalf("%d of %d are released at the next basic.consume", got, ended)
+		}
+		c.Send(1, &wire.QueueDelete{Queue: "q", NoWait: true})
+		conntest.Expect[*wire.BasicCancel](c, 1)
 	}
 }
 

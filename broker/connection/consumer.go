@@ -227,6 +227,7 @@ func (k *consumer) Cancelled(err error) {
 	if k.started {
 		k.end()
 		k.tell()
+		ch.lost = append(ch.lost, &k.holder)
 		grants = k.inherit()
 	}
 	wake := o.rouse()
