@@ -48,16 +48,9 @@ func (m *Meta) StandAlone(ctx context.Context) error {
 // onlyVoter makes this node the only member of the group.
 func (m *Meta) onlyVoter(self raft.ServerID) error {
 	st := m.cfg.Stores
-	last, err := st.Log.LastIndex()
+	last, err := lastToKeep(st)
 	if err != nil {
 		return err
-	}
-	taken, err := st.Snapshots.List()
-	if err != nil {
-		return err
-	}
-	if len(taken) > 0 {
-		last = max(last, taken[0].Index)
 	}
 	term, err := st.Stable.GetUint64([]byte("CurrentTerm"))
 	if err != nil {
@@ -66,6 +59,28 @@ func (m *Meta) onlyVoter(self raft.ServerID) error {
 	m.log.Error("this node goes on without the others: what only they had is lost")
 	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: self, Address: raft.ServerAddress(self)}}}
 	return st.Log.StoreLog(&raft.Log{Index: last + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)})
+}
+
+// lastToKeep is the index at which the log, or the newest snapshot, ends. It first deletes entries that are behind that
+// snapshot and of an earlier term: a leader would have replaced them with its next, and a node alone would commit them.
+func lastToKeep(st Stores) (uint64, error) {
+	last, err := st.Log.LastIndex()
+	if err != nil {
+		return 0, err
+	}
+	taken, err := st.Snapshots.List()
+	if err != nil || len(taken) == 0 {
+		return last, err
+	}
+	newest := taken[0]
+	if last <= newest.Index {
+		return newest.Index, nil
+	}
+	var next raft.Log
+	if err := st.Log.GetLog(newest.Index+1, &next); err != nil || next.Term >= newest.Term {
+		return last, err
+	}
+	return newest.Index, st.Log.DeleteRange(next.Index, last)
 }
 
 // standAlone says it in the log.

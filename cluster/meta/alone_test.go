@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // The others are lost, and the node that is left was started again: nobody leads, so it has applied nothing of its log.
@@ -34,4 +36,27 @@ func TestANodeThatWasStartedAgainGoesOnAlone(t *testing.T) {
 			t.Error("what was committed is gone")
 		}
 	})
+}
+
+// A deposed leader has got a snapshot, and no entry after it, when the others are lost.
+func TestANodeAloneCommitsNothingThatASnapshotHasReplaced(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		snapshot   raft.SnapshotMeta
+		keep, last uint64
+	}{
+		{"the log goes on from the snapshot", raft.SnapshotMeta{Index: 5, Term: 1}, 10, 10},
+		{"the log ends before it", raft.SnapshotMeta{Index: 20, Term: 2}, 20, 10},
+		{"what follows it is of an earlier term", raft.SnapshotMeta{Index: 5, Term: 2}, 5, 5},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			st := Stores{Log: tenEntries(t), Snapshots: listed{list: []*raft.SnapshotMeta{&c.snapshot}}}
+			if keep, err := lastToKeep(st); err != nil || keep != c.keep {
+				t.Errorf("it goes on behind entry %d, %v; want %d", keep, err, c.keep)
+			}
+			if last, err := st.Log.LastIndex(); err != nil || last != c.last {
+				t.Errorf("the log ends with entry %d, %v; want %d", last, err, c.last)
+			}
+		})
+	}
 }

@@ -46,6 +46,17 @@ func TestASnapshotEndsEntriesThatWereNeverCommitted(t *testing.T) {
 	})
 }
 
+// tenEntries is a log of the first term.
+func tenEntries(tb testing.TB) raft.LogStore {
+	log := raft.NewInmemStore()
+	for i := range uint64(10) {
+		if err := log.StoreLog(&raft.Log{Index: i + 1, Term: 1}); err != nil {
+			tb.Fatal(err)
+		}
+	}
+	return log
+}
+
 // Raft falls back on an older snapshot when the newest cannot be restored, and needs the log behind that.
 func TestTheLogIsDroppedForTheSnapshotThatWasRestored(t *testing.T) {
 	for _, c := range []struct {
@@ -56,12 +67,7 @@ func TestTheLogIsDroppedForTheSnapshotThatWasRestored(t *testing.T) {
 		{"the newest one", 19, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			st := Stores{Log: raft.NewInmemStore(), Snapshots: listed{list: []*raft.SnapshotMeta{{Index: 20, Term: 2}, {Index: 5, Term: 1}}}}
-			for i := range uint64(10) {
-				if err := st.Log.StoreLog(&raft.Log{Index: i + 1, Term: 1}); err != nil {
-					t.Fatal(err)
-				}
-			}
+			st := Stores{Log: tenEntries(t), Snapshots: listed{list: []*raft.SnapshotMeta{{Index: 20, Term: 2}, {Index: 5, Term: 1}}}}
 			if err := dropReplaced(st, c.applied); err != nil {
 				t.Fatal(err)
 			}
