@@ -27,7 +27,7 @@ type Status struct {
 	Meta      Meta     `json:"meta"`
 	Nodes     []Member `json:"nodes"`
 	Groups    []Group  `json:"groups"`
-	Queues    []Queue  `json:"queues"`
+	Queues    []Queue  `json:"queues,omitempty"` // only for who asks the socket for /status?queues=true
 }
 
 // Meta is the meta group.

@@ -101,7 +101,7 @@ func setLimit(text string, parse func(string) (alarm.Limit, error), set func(ala
 }
 
 // Status is what the control socket tells, too.
-func (l local) Status() any { return l.n.Status() }
+func (l local) Status() any { return l.n.outline() }
 
 // answer says how an order went.
 func answer(w http.ResponseWriter, err error) {

@@ -18,8 +18,8 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// Status reports what this node knows.
-func (n *Node) Status() control.Status {
+// outline is Status without the queues: it costs the same however many there are.
+func (n *Node) outline() control.Status {
 	m := n.meta.Status()
 	s := control.Status{
 		Name: n.cfg.Name, ID: n.self.Node, Epoch: n.self.Epoch, Version: n.cfg.Version, ClusterID: m.ClusterID,
@@ -34,7 +34,6 @@ func (n *Node) Status() control.Status {
 	for _, node := range n.meta.Nodes() {
 		s.Nodes = append(s.Nodes, control.Member{ID: node.ID, Name: node.Name, AMQP: node.AMQPAddr, Zone: node.Zone, Alive: alive[node.ID], Drained: node.Drained, Level: node.Level})
 	}
-	leaders := make(map[uint64]string)
 	damaged := n.host.Damaged()
 	for _, g := range n.meta.Groups() {
 		status := control.Group{ID: g.ID, Replicas: g.Replicas, Target: g.Target, Preferred: g.Preferred, Size: g.Size}
@@ -46,8 +45,17 @@ func (n *Node) Status() control.Status {
 		if cause := damaged[g.ID]; cause != nil {
 			status.Damaged = cause.Error()
 		}
-		leaders[g.ID] = status.Leader
 		s.Groups = append(s.Groups, status)
+	}
+	return s
+}
+
+// Status reports what this node knows, and where each queue is led.
+func (n *Node) Status() control.Status {
+	s := n.outline()
+	leaders := make(map[uint64]string)
+	for _, g := range s.Groups {
+		leaders[g.ID] = g.Leader
 	}
 	n.meta.View(func(t *topology.Topology) {
 		for _, vhost := range t.VHosts() {
@@ -78,9 +86,13 @@ func (n *Node) openControl() (func(context.Context) error, error) {
 		return nil, fmt.Errorf("control socket: %w", err)
 	}
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
+	mux.HandleFunc("GET /status", func(w http.ResponseWriter, r *http.Request) {
+		status := n.outline
+		if r.URL.Query().Get("queues") == "true" {
+			status = n.Status
+		}
 		w.Header().Set("Content-Type", "application/json")
-		if err := json.NewEncoder(w).Encode(n.Status()); err != nil {
+		if err := json.NewEncoder(w).Encode(status()); err != nil {
 			n.logger.Debug("status was not read to its end", "error", err)
 		}
 	})

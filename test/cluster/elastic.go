@@ -93,7 +93,7 @@ func (n *Node) order(ctx context.Context, method, path, body string) error {
 // nodes, whose groups have the replicas that they shall have, all caught up, and are led
 // where they should be: nothing is left of a change of nodes.
 func (w *Warren) AwaitSettled(ctx context.Context) error {
-	return w.Await(ctx, func(all []Status) string {
+	return w.await(ctx, (*Node).outline, func(all []Status) string {
 		for _, s := range all {
 			if why := unsettled(s, all); why != "" {
 				return s.Name + " sees " + why

@@ -66,8 +66,15 @@ type QueueStatus struct {
 
 // Status asks the node over its socket.
 func (n *Node) Status(ctx context.Context) (Status, error) {
+	return n.status(ctx, "/status?queues=true")
+}
+
+// outline is Status without the queues, which take a node a while if they are many.
+func (n *Node) outline(ctx context.Context) (Status, error) { return n.status(ctx, "/status") }
+
+func (n *Node) status(ctx context.Context, path string) (Status, error) {
 	var s Status
-	answer, err := n.Ask(ctx, "/status")
+	answer, err := n.Ask(ctx, path)
 	if err != nil {
 		return s, err
 	}

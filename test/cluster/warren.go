@@ -143,7 +143,7 @@ func (w *Warren) Seeds() []string { return w.gossip }
 // are voters of the meta group and every queue group is led: nothing is left
 // of a start or a fault.
 func (w *Warren) AwaitWhole(ctx context.Context) error {
-	return w.Await(ctx, func(all []Status) string {
+	return w.await(ctx, (*Node).outline, func(all []Status) string {
 		var ids []string
 		for _, s := range all {
 			ids = append(ids, s.ID)
@@ -204,6 +204,10 @@ func (w *Warren) AwaitHome(ctx context.Context) error {
 
 // Await asks all running nodes until what is missing is "".
 func (w *Warren) Await(ctx context.Context, missing func([]Status) string) error {
+	return w.await(ctx, (*Node).Status, missing)
+}
+
+func (w *Warren) await(ctx context.Context, ask func(*Node, context.Context) (Status, error), missing func([]Status) string) error {
 	tick := time.NewTicker(pollEvery)
 	defer tick.Stop()
 	why := "nothing answered"
@@ -214,7 +218,7 @@ func (w *Warren) Await(ctx context.Context, missing func([]Status) string) error
 			if !n.Running() || n.paused {
 				continue
 			}
-			s, e := n.Status(ctx)
+			s, e := ask(n, ctx)
 			if e != nil {
 				err = e
 				break
