@@ -17,13 +17,13 @@ const (
 // idle measures a fresh cluster that nobody uses.
 func idle(ctx context.Context, r *run) error {
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
-		return measureIdle(ctx, r, w, idleCPULimit, idleRSSLimit)
+		return measureIdle(ctx, r, w, idleTime, idleCPULimit, idleRSSLimit)
 	})
 }
 
 // measureIdle measures each node for a while: per cent of a core, and bytes. It begins when nothing
 // is left to do of what was before, a start perhaps.
-func measureIdle(ctx context.Context, r *run, w *cluster.Warren, cpuLimit float64, rssLimit int64) error {
+func measureIdle(ctx context.Context, r *run, w *cluster.Warren, while time.Duration, cpuLimit float64, rssLimit int64) error {
 	if err := limited(ctx, elasticSettle, w.AwaitSettled); err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func measureIdle(ctx context.Context, r *run, w *cluster.Warren, cpuLimit float6
 		}
 	}
 	select {
-	case <-time.After(idleTime): // what is measured, not a wait for something
+	case <-time.After(while): // what is measured, not a wait for something
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -44,8 +44,8 @@ func measureIdle(ctx context.Context, r *run, w *cluster.Warren, cpuLimit float6
 		if err != nil {
 			return err
 		}
-		cpu := 100 * (u.CPU - before[i].CPU).Seconds() / idleTime.Seconds()
-		r.printf("%s: %.1f %% of a core, %d MB (limits %.0f %%, %d MB)", n.Name, cpu, u.RSS>>20, cpuLimit, rssLimit>>20)
+		cpu := 100 * (u.CPU - before[i].CPU).Seconds() / while.Seconds()
+		r.printf("%s: %.1f %% of a core over %.0f s, %d MB (limits %.0f %%, %d MB)", n.Name, cpu, while.Seconds(), u.RSS>>20, cpuLimit, rssLimit>>20)
 		if cpu >= cpuLimit || u.RSS >= rssLimit {
 			return fmt.Errorf("%s is not idle: %.1f %% of a core, %d MB", n.Name, cpu, u.RSS>>20)
 		}

@@ -260,9 +260,10 @@ func (f *fleet) served(ctx context.Context, r *run, w *cluster.Warren) error {
 	return nil
 }
 
-// idles measures the nodes while nobody publishes.
+// idles measures the nodes while nobody publishes. That includes what they do once when work has ended, the groups'
+// snapshots and a collection that gives memory back: these grow with the queues, and so does the time measured.
 func (f *fleet) idles(ctx context.Context, r *run, w *cluster.Warren) error {
-	return measureIdle(ctx, r, w, manyCPULimit, int64(f.times)*manyRSSLimit)
+	return measureIdle(ctx, r, w, f.limit(idleTime), manyCPULimit, int64(f.times)*manyRSSLimit)
 }
 
 // outlivesANode kills one of the nodes, on which no client is.
