@@ -97,7 +97,8 @@ func DefaultLoopbackUsers() []string { return []string{"guest"} }
 // Checker logs clients in. It is safe for concurrent use, and a Backend itself: that
 // of the users that Config knows, whose rights are looked at with every use.
 type Checker struct {
-	cfg Config
+	cfg       Config
+	passwords *verified
 
 	mu       sync.Mutex
 	patterns map[string]*pattern.Pattern // by expression; nil for one that is none
@@ -105,7 +106,7 @@ type Checker struct {
 
 // New returns a Checker.
 func New(cfg Config) *Checker {
-	c := &Checker{cfg: cfg, patterns: make(map[string]*pattern.Pattern)}
+	c := &Checker{cfg: cfg, passwords: newVerified(), patterns: make(map[string]*pattern.Pattern)}
 	if c.cfg.Backends == nil {
 		c.cfg.Backends = []Step{{}}
 	}

@@ -103,6 +103,7 @@ func TestLogin(t *testing.T) {
 func TestHashesOfRabbitMQ(t *testing.T) {
 	for _, tt := range []struct{ name, algorithm, hash, password string }{
 		{"the documentation's example", SHA256, "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR", "test12"},
+		{"PBKDF2, as Python's hashlib has it with RabbitMQ's figures", PBKDF2, "AAECAwQFBgcICQoLDA0OD59QWCF6KYjDzF6ZKlPDTtlTVi/D3w1n7IXK5Ut3u81O", "test12"},
 		{"no algorithm is SHA-256", "", "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR", "test12"},
 	} {
 		hash, err := base64.StdEncoding.DecodeString(tt.hash)

@@ -22,6 +22,10 @@ func BenchmarkLogin(b *testing.B) {
 	const password = "correct horse battery staple"
 	user := auth.User{Name: "u", PasswordHash: auth.HashPassword(password, [4]byte{1, 2, 3, 4})}
 	users := auth.New(auth.Config{User: func(name string) (auth.User, bool) { return user, name == user.Name }})
+	slow := auth.User{Name: "u", PasswordHash: auth.NewPasswordHash(auth.PBKDF2, password), HashingAlgorithm: auth.PBKDF2}
+	slowUsers := func() auth.Backend {
+		return auth.New(auth.Config{User: func(string) (auth.User, bool) { return slow, true }})
+	}
 	newTokens, token := tokens(b)
 	asked := service(b)
 	for _, c := range []struct {
@@ -29,7 +33,8 @@ func BenchmarkLogin(b *testing.B) {
 		backend        func() auth.Backend
 	}{
 		{"stored user", password, always(users)},
-		{"stored user, if cached", password, always(&auth.Cache{Of: users})},
+		{"stored user with PBKDF2, new", password, slowUsers},
+		{"stored user with PBKDF2, again", password, always(slowUsers())},
 		{"token, new", token, newTokens},
 		{"token, again", token, always(newTokens())},
 		{"service, asked", password, always(asked)},

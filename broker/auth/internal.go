@@ -9,9 +9,15 @@ import (
 func (c *Checker) Name() string { return "rabbit_auth_backend_internal" }
 
 // Authenticate compares the password.
-func (c *Checker) Authenticate(_ context.Context, claim Credentials) (Account, error) {
+func (c *Checker) Authenticate(ctx context.Context, claim Credentials) (Account, error) {
+	if claim.Proven {
+		return c.Authorize(ctx, claim)
+	}
 	u, known := c.cfg.User(claim.User)
-	match := claim.Proven || u.CheckPassword(claim.Password) // of an unknown user, too: the time taken must not tell
+	match, err := c.passwords.check(ctx, &u, claim.Password) // of an unknown user, too: but for PBKDF2 the time taken does not tell
+	if err != nil {
+		return Account{}, err
+	}
 	if !known || !match {
 		return Account{}, fmt.Errorf("user '%s' - invalid credentials", claim.User)
 	}

@@ -2,6 +2,8 @@ package auth
 
 import (
 	"crypto/md5"
+	"crypto/pbkdf2"
+	"crypto/rand"
 	"crypto/sha256"
 	"crypto/sha512"
 	"crypto/subtle"
@@ -12,33 +14,48 @@ const (
 	SHA256 = "rabbit_password_hashing_sha256"
 	SHA512 = "rabbit_password_hashing_sha512"
 	MD5    = "rabbit_password_hashing_md5"
+	PBKDF2 = "rabbit_password_hashing_pbkdf2_sha256"
 )
 
-const saltBytes = 4
+// The salt stands before the hash. All figures are RabbitMQ's, and none is stored.
+const (
+	saltBytes        = 4
+	pbkdf2SaltBytes  = 16
+	pbkdf2Iterations = 210_000
+)
+
+func saltLength(algorithm string) int {
+	if algorithm == PBKDF2 {
+		return pbkdf2SaltBytes
+	}
+	return saltBytes
+}
+
+// NewPasswordHash makes a PasswordHash with one of the algorithms, "" for SHA256, and a random salt.
+func NewPasswordHash(algorithm, password string) []byte {
+	salt := make([]byte, saltLength(algorithm))
+	rand.Read(salt) // which never fails
+	return append(salt, saltedHash(algorithm, salt, password)...)
+}
 
 // HashPassword makes a PasswordHash with SHA256 from a password and four random bytes.
 func HashPassword(password string, salt [saltBytes]byte) []byte {
-	return HashPasswordWith(SHA256, password, salt)
-}
-
-// HashPasswordWith does the same with one of the algorithms.
-func HashPasswordWith(algorithm, password string, salt [saltBytes]byte) []byte {
-	return append(salt[:], saltedHash(algorithm, salt[:], password)...)
+	return append(salt[:], saltedHash(SHA256, salt[:], password)...)
 }
 
 // CheckPassword compares in constant time. A user without a hash has no password that fits.
 func (u *User) CheckPassword(password string) bool {
-	stored := u.PasswordHash
-	usable := len(stored) > saltBytes
+	stored, salt := u.PasswordHash, saltLength(u.HashingAlgorithm)
+	usable := len(stored) > salt
 	if !usable {
-		stored = make([]byte, saltBytes+sha256.Size)
+		stored = make([]byte, salt+sha256.Size)
 	}
-	hash := saltedHash(u.HashingAlgorithm, stored[:saltBytes], password)
-	return subtle.ConstantTimeCompare(hash, stored[saltBytes:]) == 1 && usable
+	hash := saltedHash(u.HashingAlgorithm, stored[:salt], password)
+	return subtle.ConstantTimeCompare(hash, stored[salt:]) == 1 && usable
 }
 
 func saltedHash(algorithm string, salt []byte, password string) []byte {
-	salted := append(append(make([]byte, 0, saltBytes+len(password)), salt...), password...)
+	salted := append(append(make([]byte, 0, len(salt)+len(password)), salt...), password...)
 	switch algorithm {
 	case "", SHA256:
 		h := sha256.Sum256(salted)
@@ -49,6 +66,12 @@ func saltedHash(algorithm string, salt []byte, password string) []byte {
 	case MD5:
 		h := md5.Sum(salted)
 		return h[:]
+	case PBKDF2:
+		h, err := pbkdf2.Key(sha256.New, password, salt, pbkdf2Iterations, sha256.Size)
+		if err != nil {
+			panic(err) // it refuses lengths alone, and these are fixed
+		}
+		return h
 	default:
 		return nil // equals no stored hash
 	}

@@ -3,7 +3,6 @@ package management
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/base64"
 	"fmt"
 	"maps"
@@ -247,11 +246,7 @@ func secret(f fields, hashing string, u *auth.User) (reason string) {
 		if !ok {
 			return "password should be binary, actually was " + policy.Term(f["password"])
 		}
-		var salt [4]byte
-		if _, err := rand.Read(salt[:]); err != nil {
-			return err.Error()
-		}
-		u.PasswordHash, u.HashingAlgorithm = auth.HashPasswordWith(hashing, password, salt), hashing
+		u.PasswordHash, u.HashingAlgorithm = auth.NewPasswordHash(hashing, password), hashing
 	case hasHash:
 		text, ok := f["password_hash"].(string) // null is none, and must not become an empty one
 		hash, err := base64.StdEncoding.DecodeString(text)
@@ -260,7 +255,7 @@ func secret(f fields, hashing string, u *auth.User) (reason string) {
 		}
 		u.PasswordHash = hash
 		algorithm, ok := f.text("hashing_algorithm")
-		if !ok || !slices.Contains([]string{"", auth.SHA256, auth.SHA512, auth.MD5}, algorithm) {
+		if !ok || !slices.Contains([]string{"", auth.SHA256, auth.SHA512, auth.MD5, auth.PBKDF2}, algorithm) {
 			return "unknown hashing algorithm " + policy.Term(f["hashing_algorithm"])
 		}
 		u.HashingAlgorithm = cmp.Or(algorithm, hashing)

@@ -293,6 +293,7 @@ func TestRabbitMQsFilesMeanTheSame(t *testing.T) {
 		{"none at a provider", []string{"management.oauth_client_id = page"}, func(s *Settings) any { return len(s.Node.Management.SignIn) }, 0},
 		{"nor without its address", []string{"management.oauth_enabled = true", "management.oauth_client_id = page"}, func(s *Settings) any { return len(s.Node.Management.SignIn) }, 0},
 		{"longer hashes", []string{"password_hashing_module = rabbit_password_hashing_sha512"}, func(s *Settings) any { return s.Node.Auth.Passwords.Hashing }, auth.SHA512},
+		{"slow hashes", []string{"password_hashing_module = rabbit_password_hashing_pbkdf2_sha256"}, func(s *Settings) any { return s.Node.Auth.Passwords.Hashing }, auth.PBKDF2},
 		{"the usual ones", []string{"password_hashing_module = rabbit_password_hashing_sha256"}, func(s *Settings) any { return s.Node.Auth.Passwords.Hashing }, ""},
 		{"not asked for", []string{"ssl_options.fail_if_no_peer_cert = true"}, func(s *Settings) any { return s.Node.TLS.ClientCerts }, tlsfiles.NoClientCerts},
 	} {

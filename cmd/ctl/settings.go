@@ -1,12 +1,10 @@
 package ctl
 
 import (
-	"crypto/rand"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -78,7 +76,7 @@ func settingCommands() []*command {
 			use: "hash_password <cleartext_password> [--hashing-algorithm <algorithm>]", most: 1, section: users, of: inCtl, offline: true,
 			short: "Hashes a password, for add_user --pre-hashed-password and for definitions",
 			flags: func(f *pflag.FlagSet) {
-				f.StringVar(&algorithm, "hashing-algorithm", "sha256", "sha256 or sha512")
+				f.StringVar(&algorithm, "hashing-algorithm", "sha256", "sha256, sha512 or pbkdf2_sha256")
 			},
 			run: func(c *call, args []string) error { return c.hashPassword(args, algorithm) },
 		},
@@ -118,8 +116,9 @@ func (c *call) setLogLevel(level string) error {
 }
 
 func (c *call) hashPassword(args []string, algorithm string) error {
-	name := strings.ReplaceAll(strings.ToLower(algorithm), "-", "")
-	if !slices.Contains([]string{"sha256", "sha512"}, name) {
+	names := map[string]string{"sha256": auth.SHA256, "sha512": auth.SHA512, "pbkdf2sha256": auth.PBKDF2}
+	name, known := names[strings.NewReplacer("-", "", "_", "").Replace(strings.ToLower(algorithm))]
+	if !known {
 		return badArgument("Bad argument: unsupported hashing algorithm: " + algorithm)
 	}
 	if len(args) == 1 && args[0] == "" {
@@ -133,10 +132,5 @@ func (c *call) hashPassword(args []string, algorithm string) error {
 			return err
 		}
 	}
-	var salt [4]byte
-	if _, err := rand.Read(salt[:]); err != nil {
-		return err
-	}
-	hash := auth.HashPasswordWith("rabbit_password_hashing_"+name, password, salt)
-	return c.message(base64.StdEncoding.EncodeToString(hash))
+	return c.message(base64.StdEncoding.EncodeToString(auth.NewPasswordHash(name, password)))
 }

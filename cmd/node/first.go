@@ -33,11 +33,7 @@ func (n *Node) first(c *meta.Config) error {
 		c.Definitions = []topology.Command{topology.DeleteVHost{Name: topology.DefaultVHost}}
 		return nil
 	}
-	user, err := newUser(f.User, f.Password, n.cfg.Auth.Passwords.Hashing, f.Tags)
-	if err != nil {
-		return err
-	}
-	c.Users = []auth.User{user}
+	c.Users = []auth.User{newUser(f.User, f.Password, n.cfg.Auth.Passwords.Hashing, f.Tags)}
 	c.Permissions = []auth.Permission{{User: f.User, VHost: f.VHost, Configure: f.Configure, Write: f.Write, Read: f.Read}}
 	vhost := f.vhost()
 	if f.VHost == topology.DefaultVHost {
@@ -51,9 +47,7 @@ func (n *Node) first(c *meta.Config) error {
 		if u.Permission.User == f.User || !fits(u.VHosts, f.VHost) {
 			continue
 		}
-		if user, err = newUser(u.Permission.User, u.Password, n.cfg.Auth.Passwords.Hashing, u.Tags); err != nil {
-			return err
-		}
+		user := newUser(u.Permission.User, u.Password, n.cfg.Auth.Passwords.Hashing, u.Tags)
 		u.Permission.VHost = f.VHost
 		c.Users, c.Permissions = append(c.Users, user), append(c.Permissions, u.Permission)
 	}

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 
@@ -90,10 +89,7 @@ func (n newVHosts) furnish(ctx context.Context, vhost string) error {
 // admit lets a user do something in a virtual host, and notes what that has made.
 func (n *Node) admit(ctx context.Context, u VHostUser, made *management.Made) error {
 	if _, there := n.meta.User(u.Permission.User); !there {
-		user, err := newUser(u.Permission.User, u.Password, n.cfg.Auth.Passwords.Hashing, u.Tags)
-		if err != nil {
-			return err
-		}
+		user := newUser(u.Permission.User, u.Password, n.cfg.Auth.Passwords.Hashing, u.Tags)
 		if err := n.meta.PutUser(ctx, user); err != nil {
 			return err
 		}
@@ -125,15 +121,10 @@ func (g NewVHosts) commands(vhost string) (list []topology.Command) {
 func fits(p *pattern.Pattern, name string) bool { return p == nil || p.Match(name) }
 
 // newUser hashes the password, if there is one.
-func newUser(name, password, hashing string, tags []string) (auth.User, error) {
+func newUser(name, password, hashing string, tags []string) auth.User {
 	u := auth.User{Name: name, Tags: tags}
-	if password == "" {
-		return u, nil
+	if password != "" {
+		u.PasswordHash, u.HashingAlgorithm = auth.NewPasswordHash(hashing, password), hashing
 	}
-	var salt [4]byte
-	if _, err := rand.Read(salt[:]); err != nil {
-		return u, fmt.Errorf("make the salt of a password: %w", err)
-	}
-	u.PasswordHash, u.HashingAlgorithm = auth.HashPasswordWith(hashing, password, salt), hashing
-	return u, nil
+	return u
 }

@@ -26,7 +26,7 @@ var defined = []struct{ request, body string }{
 	{"PUT vhosts/orders", `{"description":"what is ordered","tags":"production","default_queue_type":"quorum"}`},
 	{"PUT vhost-limits/orders/max-queues", `{"value":100}`},
 	{"PUT users/app", `{"password":"app","tags":"management,billing"}`},
-	{"PUT users/long", fmt.Sprintf(`{"password_hash":%q,"hashing_algorithm":%q,"tags":""}`, base64.StdEncoding.EncodeToString(auth.HashPasswordWith(auth.SHA512, "long", [4]byte{1, 2, 3, 4})), auth.SHA512)},
+	{"PUT users/long", fmt.Sprintf(`{"password_hash":%q,"hashing_algorithm":%q,"tags":""}`, base64.StdEncoding.EncodeToString(auth.NewPasswordHash(auth.SHA512, "long")), auth.SHA512)},
 	{"PUT users/machine", `{"password_hash":"","tags":"monitoring"}`},
 	{"PUT user-limits/app/max-connections", `{"value":10}`},
 	{"PUT permissions/orders/app", `{"configure":"^app-","write":".*","read":"^(?!secret).*"}`},
