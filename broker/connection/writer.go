@@ -121,7 +121,7 @@ func (w *writer) encodeAnswer(p *parcel) error {
 func (w *writer) encodeDelivery(p *parcel) error {
 	k, m := p.to, &p.delivery.Message
 	k.written += p.delivery.Cost()
-	if k.written == p.delivery.Cost() {
+	if k.sent == 0 {
 		w.paid = append(w.paid, k)
 	}
 	k.sent++
@@ -183,18 +183,15 @@ func (w *writer) flush() error {
 	if cap(w.buf) > writeBytesKept {
 		w.buf = nil
 	}
-	open := w.paid[:0]
 	for _, k := range w.paid {
 		k.count()
-		if k.written < k.window/4 { // few large grants
-			open = append(open, k)
-			continue
+		if k.written >= k.window/4 { // few large grants
+			k.sub.Credit(0, k.written)
+			k.written = 0
 		}
-		k.sub.Credit(0, k.written)
-		k.written = 0
 	}
-	clear(w.paid[len(open):])
-	w.paid = open
+	clear(w.paid)
+	w.paid = w.paid[:0]
 	return nil
 }
 
