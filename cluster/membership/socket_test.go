@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -89,6 +90,27 @@ func TestRealSockets(t *testing.T) {
 		await(t, n, "the second start", func(alive map[string]Member) bool { return alive["gamma"].Epoch == 2 })
 	}
 	stop()
+}
+
+func TestAProbeSeesAndIsNotSeen(t *testing.T) {
+	a, _ := socketNode(t, "a", '1')
+	b, _ := socketNode(t, "b", '2')
+	at := a.table.me().GossipAddr
+	if s, err := b.Probe(t.Context(), at); err != nil || s.Name != "a" || s.Seed != at || len(s.Members) != 1 {
+		t.Errorf("Probe(%s) = %+v, %v; want a alone", at, s, err)
+	}
+	if len(a.Members()) != 1 || len(b.Members()) != 1 {
+		t.Errorf("after a probe the members are %+v and %+v", a.Members(), b.Members())
+	}
+	for _, key := range [][]byte{nil, make([]byte, 32)} {
+		c, err := New(Config{Name: "c", Incarnation: incarnation('3'), Epoch: 1, BindAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:1", Key: key})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Probe(t.Context(), at); !errors.Is(err, errOtherSecret) {
+			t.Errorf("Probe with key %x: %v, want %v", key, err, errOtherSecret)
+		}
+	}
 }
 
 func TestABusyPortIsToldInOneLine(t *testing.T) {

@@ -1,0 +1,126 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/warrenmq/warren/cluster/security"
+)
+
+// Sight is what a node that was probed knows.
+type Sight struct {
+	Seed      string   // that it was asked at, with the port
+	Name      string   // its own; "" if no member calls that address its own
+	ClusterID string   // "" while it belongs to none
+	Members   []Member // the living ones, itself among them
+}
+
+// Probe asks the node at a seed, host or host:port, whom it knows. Neither side takes the
+// other for a member. The errors are in words for an operator.
+func (m *Membership) Probe(ctx context.Context, seed string) (Sight, error) {
+	port, _ := m.cfg.bindPort() // resolveSeed says so where one is needed
+	addrs, err := m.resolveSeed(ctx, seed)
+	if err != nil {
+		return Sight{}, err
+	}
+	host, port, err := splitSeed(seed, port)
+	if err != nil {
+		return Sight{}, err
+	}
+	err = fmt.Errorf("%s has no address", host)
+	for _, addr := range addrs {
+		var members []Member
+		if members, err = m.probe(ctx, addr); err == nil {
+			return sightOf(net.JoinHostPort(host, port), addr, members), nil
+		}
+		if errors.Is(err, errOtherSecret) {
+			break
+		}
+	}
+	return Sight{}, err
+}
+
+var errOtherSecret = errors.New("it does not have this node's cluster secret")
+
+func sightOf(seed, addr string, members []Member) Sight {
+	s := Sight{Seed: seed, Members: members}
+	for _, member := range members {
+		if member.ClusterID != "" {
+			s.ClusterID = member.ClusterID
+		}
+		if member.GossipAddr == addr || len(members) == 1 {
+			s.Name = member.Name
+		}
+	}
+	return s
+}
+
+// probe exchanges the full state with one address, as a gossip of its own whose only member has left:
+// the other side has nobody to take in, and nobody to refuse.
+func (m *Membership) probe(ctx context.Context, addr string) ([]Member, error) {
+	if security.RequireLoopback(addr) != nil {
+		if len(m.cfg.Key) == 0 {
+			return nil, fmt.Errorf("this node has no cluster secret, so its cluster ports are on loopback only, and %s is not: give all nodes the same secret", addr)
+		}
+		if own := m.table.me().GossipAddr; security.RequireLoopback(own) == nil {
+			return nil, fmt.Errorf("this node gossips on %s, which the node at %s cannot reach", own, addr)
+		}
+	}
+	var seen onlooker
+	g := m.cfg.gossip()
+	g.Name, g.Merge, g.Transport, g.Logger = "probe", &seen, dialOnly(dialer(ctx)), log.New(io.Discard, "", 0)
+	g.ProbeInterval, g.GossipInterval, g.PushPullInterval = 0, 0, 0
+	list, err := memberlist.Create(g)
+	if err != nil {
+		return nil, fmt.Errorf("probe %s: %w", addr, err)
+	}
+	defer list.Shutdown()
+	if err := list.Leave(leaveTimeout); err != nil {
+		return nil, fmt.Errorf("probe %s: %w", addr, err)
+	}
+	_, err = list.Join([]string{addr})
+	switch {
+	case len(seen.members) > 0:
+		return seen.members, nil
+	case wrongSecret(err.Error()):
+		return nil, errOtherSecret
+	}
+	return nil, fmt.Errorf("no node answers at %s (one without a cluster secret listens on loopback only): %w", addr, plain(err))
+}
+
+// onlooker notes whom the other side knows, and merges nothing.
+type onlooker struct{ members []Member }
+
+// NotifyMerge implements memberlist.MergeDelegate. It always fails, and the join with it.
+func (o *onlooker) NotifyMerge(peers []*memberlist.Node) error {
+	for _, n := range peers {
+		if m, err := read(n); err == nil && (n.State == memberlist.StateAlive || n.State == memberlist.StateSuspect) {
+			m.Alive = true
+			o.members = append(o.members, m)
+		}
+	}
+	return errors.New("it knows no member")
+}
+
+// dialOnly is a memberlist.Transport that opens streams and listens nowhere.
+type dialOnly func(addr string, timeout time.Duration) (net.Conn, error)
+
+func (d dialOnly) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+	return d(addr, timeout)
+}
+
+func (dialOnly) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+	return net.IPv4(127, 0, 0, 1), 0, nil
+}
+
+func (dialOnly) WriteTo([]byte, string) (time.Time, error) { return time.Now(), nil }
+func (dialOnly) PacketCh() <-chan *memberlist.Packet       { return nil }
+func (dialOnly) StreamCh() <-chan net.Conn                 { return nil }
+func (dialOnly) Shutdown() error                           { return nil }
