@@ -53,15 +53,18 @@ func (m *Meta) takeVote(r *raft.Raft, id string) (*pb.MetaJoinResponse, error) {
 	var known, forgotten bool
 	m.fsm.view(func(s *state) { _, known = s.nodes[id]; forgotten = slices.Contains(s.forgotten, id) })
 	switch {
-	case forgotten:
+	case forgotten && id == m.cfg.Self.ID:
 		return &pb.MetaJoinResponse{Forgotten: true}, nil
-	case !known: // what it has of queue groups is another cluster's
+	case !known && !forgotten: // what it has of queue groups is another cluster's
 		return nil, fmt.Errorf("%s is no node of this cluster", id)
 	}
 	// Also one that has none: the entry that took it may not be committed yet, and this one comes behind it.
 	change := func() raft.Future { return r.DemoteVoter(raft.ServerID(id), 0, enqueueTimeout) }
 	if err := m.calls.ask(change); err != nil {
 		return nil, fmt.Errorf("take the vote of %s: %w", id, err)
+	}
+	if forgotten { // one that leaves waits for this
+		return &pb.MetaJoinResponse{Forgotten: true, Voteless: true}, nil
 	}
 	m.log.Warn("a node has lost its part of the meta group: it has no vote until it is filled again", "node", id)
 	return &pb.MetaJoinResponse{Voteless: true}, nil

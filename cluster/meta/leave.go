@@ -1,0 +1,104 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/cluster/placement"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// ErrStays says that the others would not be able to go on without a node that wants to leave.
+var ErrStays = errors.New("the cluster cannot do without this node")
+
+// partingTime bounds the last step of a node that leaves, from which there is no way back.
+const partingTime = 8 * time.Second
+
+// Leave takes this node, which is drained, out of its cluster: its replicas move to the others, and
+// only when no group counts on it is it forgotten. Nothing that it has is needed when Leave returns
+// nil. What has moved when it fails stays moved, and it may be called again.
+func (m *Meta) Leave(ctx context.Context) error {
+	for !slices.Contains(m.Forgotten(), m.cfg.Self.ID) {
+		if err := m.Current(ctx); err != nil {
+			return err
+		}
+		held, err := m.shed(ctx)
+		if err != nil {
+			return err
+		}
+		// A leader does not remove itself. Who is drained hands over before long.
+		if leader := m.Leader(); held == 0 && leader != "" && leader != m.cfg.Self.ID {
+			break
+		}
+		if pause(ctx, lookInterval); ctx.Err() != nil {
+			return fmt.Errorf("%d queue groups still have a replica here: %w", held, ctx.Err())
+		}
+	}
+	return m.part(context.WithoutCancel(ctx))
+}
+
+// shed has all groups do without this node, or none if one cannot. It counts those that have a replica here still.
+func (m *Meta) shed(ctx context.Context) (held int, err error) {
+	self, alive, nodes := m.cfg.Self.ID, m.living(), m.placeable()
+	if n, _ := m.Node(self); !n.Drained {
+		return 0, errors.New("the node is not drained")
+	}
+	others := func(ids []string) []string {
+		return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { _, known := m.Node(id); return id == self || !known })
+	}
+	if s := m.Status(); open(nodes) == 0 {
+		return 0, fmt.Errorf("%w: all others are down or drained", ErrStays)
+	} else if voters := others(s.Voters); len(voters) > 0 && !mostLive(voters, alive) {
+		return 0, fmt.Errorf("%w: too few of the others run to be a majority", ErrStays)
+	}
+	groups := slices.DeleteFunc(slices.Clone(m.Groups()), func(g GroupInfo) bool { return !g.Hosts(self) })
+	targets := make([][]string, len(groups))
+	for i, g := range groups {
+		kept := others(g.Target)
+		targets[i] = placement.Choose(nodes, kept, max(g.Size, len(kept)))
+		if !mostLive(g.Replicas, alive) || !mostLive(targets[i], alive) {
+			return 0, fmt.Errorf("%w: too few nodes with a replica of queue group %d run", ErrStays, g.ID)
+		}
+		placement.Hold(nodes, slices.DeleteFunc(slices.Clone(targets[i]), func(id string) bool { return slices.Contains(kept, id) }))
+	}
+	for i, g := range groups {
+		// A replica that is on its way here may have a vote that is not reported yet: it arrives first.
+		if !slices.Contains(g.Target, self) || !slices.Contains(g.Replicas, self) {
+			continue
+		}
+		// The meta leader says who shall lead it where that was this node.
+		if err := m.retarget(ctx, g, targets[i], g.Preferred, false); err != nil && !errors.Is(err, errChanged) {
+			return 0, err
+		}
+	}
+	return len(groups), nil
+}
+
+func mostLive(ids []string, alive map[string]bool) bool {
+	return (&view{alive: alive}).hasMajority(GroupInfo{Replicas: ids})
+}
+
+// part has this node forgotten, and stays until the leader has taken its vote: of two voters, the other
+// could not do that alone.
+func (m *Meta) part(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, partingTime)
+	defer cancel()
+	if _, known := m.Node(m.cfg.Self.ID); known {
+		if err := m.forget(ctx, m.cfg.Self.ID); err != nil {
+			return fmt.Errorf("be forgotten: %w", err)
+		}
+	}
+	req := &pb.MetaJoinRequest{Node: nodeToProto(m.cfg.Self), ClusterId: m.ClusterID(), Lost: true}
+	for slices.Contains(m.Status().Voters, m.cfg.Self.ID) {
+		if resp, err := m.joinThrough(ctx, req, m.liveOthers()); err == nil && resp.GetVoteless() {
+			break
+		}
+		if pause(ctx, lookInterval); ctx.Err() != nil {
+			return fmt.Errorf("this node is forgotten, and still has its vote: %w", ctx.Err())
+		}
+	}
+	return nil
+}
