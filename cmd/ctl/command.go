@@ -72,7 +72,7 @@ func (t *Tool) commands() []*command {
 func everything() []*command {
 	return slices.Concat(
 		helpCommands(), userCommands(), permissionCommands(), vhostCommands(), policyCommands(), limitCommands(), parameterCommands(),
-		queueCommands(), connectionCommands(), listingCommands(), liveCommands(), nodeCommands(), memberCommands(), lifecycleCommands(), awaitCommands(),
+		queueCommands(), connectionCommands(), listingCommands(), liveCommands(), nodeCommands(), memberCommands(), joiningCommands(), lifecycleCommands(), awaitCommands(),
 		definitionCommands(), settingCommands(), diagnosticCommands(), logCommands(), attemptCommands(), deprecationCommands(), environmentCommands(), machineCommands(), replicaCommands(), recoveryCommands(), messageCommands(), declareCommands(), foreignCommands(),
 		checkCommands(), listenerCommands(), pluginCommands(), encryptionCommands(),
 	)

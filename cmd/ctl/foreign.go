@@ -3,10 +3,7 @@ package ctl
 import (
 	"strings"
 
-	"github.com/spf13/pflag"
-
 	"github.com/warrenmq/warren/broker/management"
-	"github.com/warrenmq/warren/cmd/control"
 )
 
 // foreignCommands are those of RabbitMQ's that have no work to do here. Each says in a
@@ -27,33 +24,7 @@ func foreignCommands() []*command {
 				return unsupported("Warren runs no Erlang: there is nothing to evaluate an expression with")
 			},
 		},
-		{
-			use: "join_cluster [--disc | --ram] <existing_cluster_member>", least: 1, most: 1, section: clustering, of: inCtl, short: "Checks that the node is in the cluster of another",
-			long: "A node joins when it starts, by its seeds and the cluster's secret; nothing has to be stopped or reset for that.",
-			flags: func(f *pflag.FlagSet) {
-				f.Bool("disc", false, "it keeps its data on disk, as every node does")
-				f.Bool("ram", false, "the same here")
-			},
-			run: joinCluster,
-		},
-		{
-			use: "reset", section: clustering, of: inCtl, short: "Agrees that a cluster is empty",
-			long: "One that is not stays as it is. To take a node out of its cluster stop it, remove its data folder, and call forget_cluster_node at another.",
-			run:  func(c *call, _ []string) error { return c.reset() },
-		},
 	}, explained()...)
-}
-
-// reset is what scripts call before join_cluster, when there is nothing yet.
-func (c *call) reset() error {
-	var has struct{ Users, VHosts, Policies, Parameters, Exchanges, Queues []any }
-	if err := c.node.Get(c.ctx, control.Path("definitions"), &has); err != nil {
-		return err
-	}
-	if len(has.Users) > 1 || len(has.VHosts) > 1 || len(has.Policies)+len(has.Parameters)+len(has.Exchanges)+len(has.Queues) > 0 {
-		return unsupported("a node's data is not deleted while it runs. To take it out of the cluster stop it, remove its data folder, and call forget_cluster_node at another")
-	}
-	return c.result("Nothing to do: the node has nothing that could be deleted. It stays in its cluster")
 }
 
 // unsupported is what a command says that cannot be had.
@@ -78,7 +49,6 @@ func explained() []*command {
 		}
 	}
 	return []*command{
-		refused(inCtl, "force_reset", "a node's data is not deleted while it runs: stop it and remove its data folder"),
 		refused(inCtl, "force_boot", "a node starts whether the others run or not, and serves its queues as soon as a majority does"),
 		refused(inCtl, "rename_cluster_node <oldnode1> <newnode1> [oldnode2] [newnode2] ...", "a node keeps its name; a new one joins under another"),
 		refused(inCtl, "eval_file <file path>", erlang),
@@ -110,24 +80,4 @@ func explained() []*command {
 		done(inStreams, "restart_stream [--vhost <vhost>] <stream> [--preferred-leader-node <node>]", "a stream needs no restart; transfer_leadership moves its leader"),
 		done(inUpgrade, "post_upgrade", "queues are balanced without being told"),
 	}
-}
-
-// joinCluster says whether what it is there for has come to pass.
-func joinCluster(c *call, args []string) error {
-	name, err := c.nodeName()
-	if err != nil {
-		return err
-	}
-	c.banner("Clustering node %s with %s", name, args[0])
-	nodes, err := c.nodes()
-	if err != nil {
-		return err
-	}
-	for _, n := range nodes {
-		if n.Name != name && management.IsCalled(n.Name, args[0]) {
-			return c.message("The node is already a member of this cluster")
-		}
-	}
-	return unsupported("Node " + name + " is not in the cluster of " + args[0] +
-		". A node joins when it starts: give it --seeds with that node's gossip address, the cluster's secret, and an empty data folder")
 }

@@ -100,10 +100,10 @@ func (n *Node) assemblePeers(peerAddr string) (err error) {
 	}
 	n.members, err = membership.New(membership.Config{
 		Name: n.cfg.Name, Incarnation: n.folder.Incarnation(), Epoch: n.self.Epoch,
-		ClusterID: n.clusterID,
+		ClusterID: n.gossipedCluster,
 		BindAddr:  n.cfg.Gossip, AdvertiseAddr: n.cfg.Advertise,
 		PeerAddr: peerAddr, AMQPAddr: n.clients.Addr().String(), Zone: n.cfg.Zone, Version: n.cfg.Version,
-		Seeds: n.cfg.Seeds, Key: key, Transport: w.Gossip, Logger: n.logger,
+		Seeds: n.course.seeds, Key: key, Transport: w.Gossip, Logger: n.logger,
 	})
 	if err != nil {
 		return err
@@ -148,8 +148,8 @@ func (n *Node) assembleMeta(peerAddr string) (err error) {
 			ID: n.self.Node, Name: n.cfg.Name, Zone: n.cfg.Zone, PeerAddr: peerAddr,
 			AMQPAddr: n.clients.Addr().String(), Version: n.cfg.Version, Epoch: n.self.Epoch,
 		},
-		Expect:    n.cfg.Expect,
-		Seeded:    len(n.cfg.Seeds) > 0,
+		Expect:    n.course.expect,
+		Seeded:    n.course.seeded,
 		Stores:    n.stores,
 		Transport: n.transports.Transport(metaGroup),
 		Conns:     n.conns,

@@ -20,6 +20,8 @@ import (
 //	            (meta.renewed/ is in its place from when it is found damaged until a later start)
 //	log/        the shared log of all queue groups; a disk of its own may be mounted there
 //	groups/     vote and term of the queue groups, their snapshots
+//	last.seeds  where the other nodes were, if the settings name none (seeds.go)
+//	reset.json  from a reset until the folder is emptied (emptying.go)
 const folderFormat = 1
 
 // identity is what a data folder says of its node.
@@ -28,6 +30,14 @@ type identity struct {
 	Name        string `json:"name"`
 	Incarnation string `json:"incarnation"` // 16 hex digits; new with every new folder
 	Epoch       uint64 `json:"epoch"`       // starts of the process
+
+	Begins beginning `json:"begins,omitzero"` // from when the folder is emptied until the node has a cluster
+}
+
+func newIdentity(name string) identity {
+	var random [8]byte
+	rand.Read(random[:]) // it never fails
+	return identity{Format: folderFormat, Name: name, Incarnation: hex.EncodeToString(random[:])}
 }
 
 // Folder is a data folder that this process holds.
@@ -88,11 +98,7 @@ func (f *Folder) start(name string) error {
 				return fmt.Errorf("data folder %s holds data, and no node.json to say whose: restore it, or empty the folder", f.path)
 			}
 		}
-		var random [8]byte
-		if _, err := rand.Read(random[:]); err != nil {
-			return fmt.Errorf("incarnation: %w", err)
-		}
-		f.id = identity{Format: folderFormat, Name: name, Incarnation: hex.EncodeToString(random[:])}
+		f.id = newIdentity(name)
 	case err != nil:
 		return fmt.Errorf("data folder %s: %w", f.path, plain(err))
 	default:
@@ -108,15 +114,22 @@ func (f *Folder) start(name string) error {
 	case f.id.Name != name:
 		return fmt.Errorf("data folder %s belongs to node %q, not %q", f.path, f.id.Name, name)
 	}
-	f.id.Epoch++
-	b, err = json.MarshalIndent(f.id, "", "  ")
-	if err != nil {
-		return err
+	if err := f.finishEmptying(); err != nil {
+		return fmt.Errorf("data folder %s cannot be emptied, as a reset has ordered: %w", f.path, err)
 	}
-	if err := replaceFile(file, append(b, '\n')); err != nil {
+	f.id.Epoch++
+	if err := f.writeIdentity(); err != nil {
 		return fmt.Errorf("data folder %s is not writable: %w", f.path, plain(err))
 	}
 	return nil
+}
+
+func (f *Folder) writeIdentity() error {
+	b, err := json.MarshalIndent(f.id, "", "  ")
+	if err != nil {
+		return err
+	}
+	return replaceFile(filepath.Join(f.path, "node.json"), append(b, '\n'))
 }
 
 // holds tells whether a part of the folder has something. A disk that is mounted there and new has nothing, but

@@ -46,6 +46,15 @@ func (n *Node) Maintain(ctx context.Context, drained bool) error {
 func (n *Node) Revive(ctx context.Context) error {
 	n.logger.Info("this node is being revived from maintenance (drain) mode")
 	n.refuse(maintenance, false)
+	if n.unimported.Load() { // before clients come, and when queues can be placed here
+		if err := n.meta.Maintain(ctx, false); err != nil {
+			return err
+		}
+		if err := n.importDefinitions(ctx); err != nil {
+			return err
+		}
+		n.unimported.Store(false)
+	}
 	return errors.Join(n.openDoors(), n.meta.Maintain(ctx, false))
 }
 

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"net"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -46,6 +47,7 @@ type Node struct {
 
 	keys       *security.Keys // nil without a secret
 	folder     Identity
+	course     course
 	log        *log.Log
 	stores     meta.Stores
 	stable     Stable
@@ -89,18 +91,34 @@ type Node struct {
 	caughtUp   atomic.Bool // see hasCaughtUp
 	refusal    refusal
 	endings    endings
+
+	renewing   sync.Mutex              // held while an order to begin anew is looked at; nobody waits for it
+	renewal    atomic.Pointer[renewal] // nil until one is accepted
+	renewed    bool                    // this start follows one
+	unimported atomic.Bool             // see holdBack
 }
 
-// Run runs a node until ctx ends or a part of it fails.
+// Run runs a node until ctx ends or a part of it fails. A node that is reset, or told to join
+// a cluster, is started again.
 func Run(ctx context.Context, cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
-	ctx, halt := context.WithCancel(ctx)
-	defer halt()
 	_, files := openFiles()
-	n := &Node{cfg: cfg.withDefaults().withinFiles(files), started: time.Now(), halt: halt}
-	n.logger = n.cfg.Logger
+	cfg = cfg.withDefaults().withinFiles(files)
+	for renewed := false; ; renewed = true {
+		n := &Node{cfg: cfg, logger: cfg.Logger, started: time.Now(), renewed: renewed}
+		if err := n.run(ctx); err != nil || n.renewal.Load() == nil || ctx.Err() != nil {
+			return err
+		}
+		n.logger.Info("the node starts again")
+	}
+}
+
+// run is one start of a node, and its end.
+func (n *Node) run(ctx context.Context) error {
+	ctx, n.halt = context.WithCancel(ctx)
+	defer n.halt()
 	peers, err := n.open()
 	if err != nil {
 		return errors.Join(n.advised(err), n.close())
@@ -127,9 +145,14 @@ func Run(ctx context.Context, cfg Config) error {
 		n.tellAlarms(n.alarms.Short(n.self.Node))
 		left = n.handOver(context.WithoutCancel(ctx)) // the others go on at once, and need not find out
 	}
-	p.stopAll(n.cfg.StopTimeout - time.Since(stopping))
+	stopped := p.stopAll(n.cfg.StopTimeout - time.Since(stopping))
 	left.tell(n.logger, n.regret()) // by now the others have said whether they end, too
-	err = n.close()
+	if r := n.renewal.Load(); r != nil && stopped {
+		err = n.concludeRenewal(r)
+	} else if r != nil { // what still runs could write into the new node's folder
+		err = errors.New("the node cannot begin anew in this process, since a part of it has not stopped: start it again")
+	}
+	err = errors.Join(err, n.close())
 	n.logger.Info("stopped")
 	return err
 }
@@ -145,6 +168,9 @@ func (n *Node) open() (peers net.Listener, err error) {
 		return nil, err
 	}
 	n.closers = append(n.closers, n.folder)
+	if err := n.setCourse(); err != nil {
+		return nil, err
+	}
 	if n.cfg.PIDFile != "" { // not before the folder is held: it may be another's, who runs
 		if f, err := writePID(n.cfg.PIDFile); err != nil {
 			n.logger.Warn("no file has the process's number", "error", err)
@@ -326,7 +352,19 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 	if err := p.waitFor(ctx, n.meta.Ready()); err != nil || ctx.Err() != nil {
 		return err
 	}
-	if err := errors.Join(n.remember(n.meta.Groups()), n.importDefinitions(ctx)); err != nil {
+	if f, ok := n.folder.(*Folder); ok {
+		if err := f.begun(); err != nil {
+			return fmt.Errorf("data folder %s is not writable: %w", f.path, plain(err))
+		}
+		if len(n.cfg.Seeds) == 0 || len(n.course.kept) > 0 {
+			p.start("seeds", func(ctx context.Context) error { return n.followSeeds(ctx, f) })
+		}
+	}
+	prepare := n.importDefinitions
+	if n.renewed {
+		prepare = n.holdBack
+	}
+	if err := errors.Join(n.remember(n.meta.Groups()), prepare(ctx)); err != nil {
 		return err
 	}
 	return n.serveClients(p)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"time"
 
@@ -16,6 +17,9 @@ import (
 
 // standAloneTimeout bounds how long a node looks for the others before it goes on without them.
 const standAloneTimeout = 30 * time.Second
+
+// orderBytesMax bounds what an order says.
+const orderBytesMax = 4 << 10
 
 // StandAlone has this node go on without the others, as meta.StandAlone says, and ends it.
 func (n *Node) StandAlone(ctx context.Context) error {
@@ -48,9 +52,44 @@ func (n *Node) orders(mux *http.ServeMux) {
 		}
 		n.end(w)
 	})
+	mux.HandleFunc("POST /reset", n.renewalOrder(func(ctx context.Context, o control.Renewal) (string, error) {
+		n.logger.Info("audit", "who", "local", "what", "node.reset", "force", o.Force)
+		return n.reset(ctx, o.Force)
+	}))
+	mux.HandleFunc("POST /join", n.renewalOrder(func(ctx context.Context, o control.Renewal) (string, error) {
+		n.logger.Info("audit", "who", "local", "what", "node.join", "other", o.Other)
+		return n.join(ctx, o.Other)
+	}))
 }
 
-// end ends the process, which has said before that it does.
+// renewalOrder takes orders to begin anew, one at a time, and ends the node after one that is accepted.
+func (n *Node) renewalOrder(do func(context.Context, control.Renewal) (needless string, err error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var order control.Renewal
+		body, err := io.ReadAll(io.LimitReader(r.Body, orderBytesMax)) // to its end, or a caller that goes is not noticed
+		if err = errors.Join(err, json.Unmarshal(body, &order)); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		if !n.renewing.TryLock() {
+			answer(w, errBusy)
+			return
+		}
+		needless, err := do(r.Context(), order)
+		if err == nil && needless == "" {
+			n.end(w) // and takes no further order
+			return
+		}
+		n.renewing.Unlock()
+		if err != nil {
+			answer(w, err)
+		} else if err := json.NewEncoder(w).Encode(needless); err != nil {
+			n.logger.Debug("who gave an order does not hear that it is needless", "error", err)
+		}
+	}
+}
+
+// end ends the node, which has said before that it does.
 func (n *Node) end(w http.ResponseWriter) {
 	w.WriteHeader(http.StatusNoContent)
 	if err := http.NewResponseController(w).Flush(); err != nil {
@@ -110,6 +149,10 @@ func answer(w http.ResponseWriter, err error) {
 		w.WriteHeader(http.StatusNoContent)
 	case errors.Is(err, meta.ErrNotAlone):
 		http.Error(w, err.Error(), http.StatusConflict)
+	case errors.Is(err, errServes):
+		http.Error(w, err.Error(), http.StatusPreconditionRequired)
+	case errors.Is(err, errNotEmpty), errors.Is(err, errNotAlone):
+		http.Error(w, err.Error(), http.StatusPreconditionFailed)
 	default:
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 	}

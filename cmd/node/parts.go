@@ -62,8 +62,8 @@ func (p *parts) failure() error {
 }
 
 // stopAll stops the parts in reverse and waits for each, within the bound for
-// all of them together.
-func (p *parts) stopAll(within time.Duration) {
+// all of them together. It tells whether all have stopped.
+func (p *parts) stopAll(within time.Duration) bool {
 	deadline := time.NewTimer(within)
 	defer deadline.Stop()
 	for i := len(p.running) - 1; i >= 0; i-- {
@@ -76,9 +76,10 @@ func (p *parts) stopAll(within time.Duration) {
 			for _, rest := range p.running[:i] {
 				rest.stop()
 			}
-			return
+			return false
 		}
 	}
+	return true
 }
 
 // waitFor waits for an event of the start; it fails when ctx ends or a part fails.

@@ -4,6 +4,7 @@ package live
 import (
 	"context"
 	"os"
+	"sync"
 	"testing"
 
 	"github.com/warrenmq/warren/cmd/logs"
@@ -58,7 +59,8 @@ func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 				cfg.Logger = log.Logger()
 			}
 		}
-		cfg.World.Ready = func(*node.Node) { ready <- struct{}{} }
+		first := sync.OnceFunc(func() { ready <- struct{}{} }) // a node that is reset is ready again
+		cfg.World.Ready = func(*node.Node) { first() }
 		nodes = append(nodes, n)
 		go func() { ended <- node.Run(ctx, cfg) }()
 	}

@@ -1,0 +1,189 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/membership"
+	"github.com/warrenmq/warren/cluster/meta"
+)
+
+// RabbitMQ's reset and join_cluster both end in the same way: the node stops, its data folder is emptied, and the
+// same process starts it again as a new server, which is drained until start_app.
+
+var (
+	errServes   = errors.New("the node is not drained")
+	errNotEmpty = errors.New("the node is not empty")
+	errNotAlone = errors.New("the node is in a cluster with others")
+	errBusy     = errors.New("the node is starting, being reset, or joining a cluster")
+)
+
+// reachTimeout bounds the look at the port of a node whose cluster is to be joined.
+const reachTimeout = 3 * time.Second
+
+// renewal is an order to begin anew that has been accepted.
+type renewal struct {
+	folder  *Folder
+	then    beginning
+	ifEmpty bool // the folder is not condemned yet: something may be made until the node has stopped
+}
+
+// reset makes the node a new one, or says why there is nothing to do. A member leaves its cluster first; force
+// deletes what a node has that is alone, or that cannot leave.
+func (n *Node) reset(ctx context.Context, force bool) (needless string, err error) {
+	cutOff := force && n.meta.Leader() == "" && len(n.meta.Status().Voters) != 1 // it cannot be drained
+	switch seeded := len(n.cfg.Seeds) > 0; {
+	case !cutOff && !n.refusal.is(maintenance):
+		return "", errServes
+	case !cutOff && !n.ready.Load():
+		return "", errBusy
+	case n.alone() && force:
+		return "", n.renew(beginning{Alone: true}, false)
+	case n.alone():
+		if has := n.holdings(); has != "" {
+			return "", fmt.Errorf("%w: it has %s, which no other node has. force_reset deletes all that, with all messages", errNotEmpty, has)
+		}
+		return "", n.renew(beginning{Alone: true}, true)
+	case seeded && !force && n.holdings() == "":
+		return "Nothing to do: the node has nothing that could be deleted. It stays in the cluster of its seeds", nil
+	default:
+		err := n.meta.Leave(ctx)
+		if force && ctx.Err() == nil && (errors.Is(err, meta.ErrStays) || errors.Is(err, meta.ErrUnavailable)) {
+			n.logger.Error("this node is reset without leaving its cluster: what only it had is lost, and forget_cluster_node has to remove it there", "reason", err)
+		} else if err != nil {
+			return "", fmt.Errorf("the node has not left its cluster, and nothing is deleted: %w", err)
+		}
+		return "", n.renew(beginning{Alone: !seeded}, false)
+	}
+}
+
+// join makes a node that is alone and empty a member of the cluster of another, or says why there is nothing to do.
+func (n *Node) join(ctx context.Context, other string) (needless string, err error) {
+	if !n.refusal.is(maintenance) {
+		return "", errServes
+	}
+	sight, err := n.members.Probe(ctx, other[strings.LastIndexByte(other, '@')+1:])
+	own := err == nil && sight.ClusterID == n.clusterID()
+	switch {
+	case !n.ready.Load():
+		return "", errBusy
+	case own && n.alone():
+		return "", fmt.Errorf("%s is this node, which cannot be clustered with itself", other)
+	case own:
+		return "The node is already a member of this cluster", nil
+	case !n.alone():
+		return "", fmt.Errorf("%w, of which %s is none: reset takes it out", errNotAlone, other)
+	case err == nil:
+		err = n.fitsInto(ctx, sight)
+	}
+	if err != nil {
+		return "", fmt.Errorf("cannot join %s, and nothing is changed: %w", other, err)
+	}
+	if has := n.holdings(); has != "" {
+		return "", fmt.Errorf("%w: it has %s, which would be lost. force_reset deletes all that, with all messages", errNotEmpty, has)
+	}
+	return "", n.renew(beginning{Cluster: sight.ClusterID, Through: seed{sight.Seed, sight.Name}}, true)
+}
+
+// fitsInto says what would keep this node out of a cluster that gossip has reached.
+func (n *Node) fitsInto(ctx context.Context, sight membership.Sight) (err error) {
+	if sight.ClusterID == "" {
+		return errors.New("it belongs to no cluster yet")
+	}
+	if slices.ContainsFunc(sight.Members, func(m membership.Member) bool { return m.Name == n.cfg.Name }) {
+		return fmt.Errorf("a node named %s runs in its cluster already", n.cfg.Name)
+	}
+	for _, m := range sight.Members {
+		if err = n.reach(ctx, m.PeerAddr); err == nil {
+			return nil
+		}
+	}
+	return fmt.Errorf("it answers gossip, and no node of its cluster at the port for peers: %w", err)
+}
+
+func (n *Node) reach(ctx context.Context, addr string) error {
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	conn, err := n.cfg.World.Dial(ctx, addr)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}
+
+// alone tells whether the cluster has no other node. Raft knows that also where nothing is applied for want of a majority.
+func (n *Node) alone() bool {
+	s := n.meta.Status()
+	return len(n.meta.Nodes()) <= 1 && len(s.Voters)+len(s.NonVoters) <= 1
+}
+
+// holdings names the kinds of things that the cluster has beyond those of a first start; "": none.
+func (n *Node) holdings() string {
+	var kinds []string
+	note := func(kind string, has bool) {
+		if has && !slices.Contains(kinds, kind) {
+			kinds = append(kinds, kind)
+		}
+	}
+	given := n.cfg.NewVHosts
+	for _, u := range n.meta.Users() {
+		note("users", u.Name != n.cfg.First.User && !slices.ContainsFunc(given.Users, func(g VHostUser) bool { return g.Permission.User == u.Name }))
+	}
+	n.meta.View(func(t *topology.Topology) {
+		note("queues", t.QueueCount() > 0)
+		note("parameters", len(t.Parameters()) > 0)
+		for _, vhost := range t.VHosts() {
+			note("virtual hosts", vhost != n.cfg.First.VHost)
+			note("exchanges", slices.ContainsFunc(t.Exchanges(vhost), func(x *topology.Exchange) bool { return x.Name != "" && !strings.HasPrefix(x.Name, "amq.") }))
+			note("bindings", len(t.Bindings(vhost)) > 0)
+			note("policies", len(t.Policies(vhost, false)) > 0)
+			for _, p := range t.Policies(vhost, true) {
+				note("policies", !slices.ContainsFunc(given.Policies, func(g VHostPolicy) bool { return g.Policy.Name == p.Name }))
+			}
+		}
+	})
+	return strings.Join(kinds, ", ")
+}
+
+// renew has Run start the node again when it has ended.
+func (n *Node) renew(then beginning, ifEmpty bool) error {
+	f, ok := n.folder.(*Folder)
+	if !ok {
+		return errors.New("the data folder is not the node's own")
+	}
+	if !ifEmpty {
+		if err := f.condemn(then); err != nil {
+			return err
+		}
+	}
+	n.renewal.Store(&renewal{f, then, ifEmpty})
+	return nil
+}
+
+// concludeRenewal is for a node that has stopped, and still holds its folder.
+func (n *Node) concludeRenewal(r *renewal) error {
+	switch {
+	case !r.ifEmpty:
+		return nil
+	case n.holdings() != "" || !n.alone():
+		n.logger.Warn("the data folder is not emptied: something was made, or a node has joined, while this one stopped")
+		return nil
+	}
+	return r.folder.condemn(r.then)
+}
+
+// holdBack keeps a node that has begun anew as stop_app left it. Its definitions are imported when it is
+// revived: with them it would not be empty, and could join nobody.
+func (n *Node) holdBack(ctx context.Context) error {
+	n.unimported.Store(true)
+	if err := n.meta.Maintain(ctx, true); err != nil {
+		n.logger.Warn("the other nodes do not know that this one is drained", "error", err)
+	}
+	n.refuse(maintenance, true)
+	return n.shutDoors()
+}

@@ -1,0 +1,119 @@
+package cluster
+
+import (
+	"context"
+	"net"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// RabbitMQ's guide to clustering: nodes that were started each on its own are joined, and taken out again.
+func TestTheClusteringTutorial(t *testing.T) {
+	const messages = 10
+	ctx := within(t, 3*time.Minute)
+	w := apart(t)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	fill := func(n *Node, queue string, replicas int) {
+		t.Helper()
+		ch := openChannel(t, n)
+		must(ch.Confirm(false))
+		_, err := ch.QueueDeclare(queue, true, false, false, false, map[string]any{"x-queue-type": "quorum", "x-quorum-initial-group-size": replicas})
+		must(err)
+		publish(ctx, t, ch, queue, messages)
+	}
+	all := slices.Clone(w.Nodes)
+	n1, n2, n3 := all[0], all[1], all[2]
+	must(w.Start(ctx))
+	fill(n1, "before", 3)
+	fill(n3, "own", 3)
+
+	w.script(ctx, t, n2, "stop_app; reset; join_cluster rabbit@localhost; start_app")
+	w.script(ctx, t, n3, "stop_app")
+	if out, err := w.control(ctx, n3, "join_cluster rabbit@localhost"); err == nil || !strings.Contains(out, "force_reset") {
+		t.Fatalf("a node with a queue is told to join: %v, %s", err, out)
+	}
+	w.script(ctx, t, n3, "force_reset; join_cluster "+w.gossip[0]+"; start_app")
+	must(w.AwaitSettled(ctx))
+	fill(n3, "after", 3)
+	fill(n1, "single", 1)
+
+	// The two find each other without the one that they joined through.
+	must(w.Stop(ctx))
+	w.Nodes = all[1:]
+	must(w.Start(ctx))
+	w.Nodes = all
+	must(w.Start(ctx))
+	must(w.AwaitSettled(ctx))
+
+	// Of two voters one can leave, too.
+	for i, n := range all[:2] {
+		pid := n.PID()
+		w.script(ctx, t, n, "stop_app; reset; start_app")
+		if s, err := n.Status(ctx); err != nil || len(s.Nodes) != 1 || len(s.Queues) != 0 || n.PID() != pid || !n.Running() {
+			t.Fatalf("%s after its reset: %+v, %v; want it alone and empty", n.Name, s, err)
+		}
+		w.Nodes = all[i+1:]
+		must(w.AwaitSettled(ctx))
+	}
+	fill(n1, "anew", 3)
+	fill(n3, "last", 3)
+	for _, queue := range []string{"before", "after", "single"} {
+		take(ctx, t, openChannel(t, n3), queue, messages)
+	}
+}
+
+// apart makes three nodes that have a secret and no seeds. They gossip on one port, as on three machines.
+func apart(t *testing.T) *Warren {
+	t.Helper()
+	w, err := New(Options{Secret: "the same on all three of the nodes"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := slices.Clone(w.Nodes)
+	t.Cleanup(func() {
+		w.Nodes = all
+		for _, n := range all {
+			if t.Failed() {
+				t.Logf("%s:\n%s", n.Name, n.Log.Tail(40))
+			}
+		}
+		if err := w.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	_, port, _ := net.SplitHostPort(w.gossip[0])
+	for i, n := range all {
+		at := slices.Index(n.argv, "--seeds")
+		n.argv = slices.Delete(n.argv, at, at+4) // with --expect
+		n.argv[slices.Index(n.argv, "--gossip")+1] = net.JoinHostPort("127.0.0."+strconv.Itoa(i+1), port)
+	}
+	return w
+}
+
+// script runs commands at a node, with semicolons between them; each must succeed.
+func (w *Warren) script(ctx context.Context, t *testing.T, n *Node, commands string) {
+	t.Helper()
+	for command := range strings.SplitSeq(commands, ";") {
+		began := time.Now()
+		if out, err := w.control(ctx, n, command); err != nil {
+			t.Fatalf("%s at %s: %v\n%s", command, n.Name, err, out)
+		}
+		t.Logf("%s at %s: %v", command, n.Name, time.Since(began))
+	}
+}
+
+func (w *Warren) control(ctx context.Context, n *Node, command string) (string, error) {
+	cmd := exec.CommandContext(ctx, w.binary, append([]string{"--data", n.Dir}, strings.Fields(command)...)...)
+	cmd.Args[0], cmd.Env = "rabbitmqctl", environment()
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
