@@ -17,7 +17,7 @@ import (
 // The budgets of a node, as they are configured or built in.
 const (
 	floodTransient = 64 << 20 // --transient-bytes of all nodes
-	logCache       = 64 << 20 // the log's cache
+	logCache       = 48 << 20 // the log's cache
 	sessionBytes   = 16 << 20 // what one node's publishers have unanswered for one group, or for one node's transient queues
 	answerBytes    = 1 << 20  // what a client may have unread
 	windowBytes    = 1 << 20  // what a consumer may have unread
