@@ -6,19 +6,42 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"hash/maphash"
 	"time"
 )
 
 // verified checks the passwords of stored users, and keeps for a while that one was right. It holds no
 // passwords, and what it keeps is about one stored hash: a changed password counts at once.
 type verified struct {
-	salt    [32]byte
-	right   Memory[[sha256.Size]byte, struct{}]
-	hashing chan struct{} // held for a PBKDF2: whoever guesses gets one processor at most
+	salt  [32]byte
+	right Memory[[sha256.Size]byte, struct{}]
+
+	// One PBKDF2 is reckoned at a time: whoever guesses gets one processor at most. Logins wait by their
+	// user's name first, so that guesses at one password hold up few others.
+	hashing turn
+	byName  [64]turn
+	names   maphash.Seed
 }
 
+// turn is held by one at a time, in the order of their coming.
+type turn chan struct{}
+
+func (t turn) take(ctx context.Context) error {
+	select {
+	case t <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("%w: too many passwords wait to be checked: %w", ErrUnavailable, ctx.Err())
+	}
+}
+
+func (t turn) end() { <-t }
+
 func newVerified() *verified {
-	v := &verified{hashing: make(chan struct{}, 1)}
+	v := &verified{hashing: make(turn, 1), names: maphash.MakeSeed()}
+	for i := range v.byName {
+		v.byName[i] = make(turn, 1)
+	}
 	v.right.Max = cachedMax
 	rand.Read(v.salt[:]) // which never fails
 	return v
@@ -31,11 +54,11 @@ func (v *verified) check(ctx context.Context, u *User, password string) (bool, e
 		return true, nil
 	}
 	if u.HashingAlgorithm == PBKDF2 {
-		select {
-		case v.hashing <- struct{}{}:
-			defer func() { <-v.hashing }()
-		case <-ctx.Done():
-			return false, fmt.Errorf("%w: too many passwords wait to be checked: %w", ErrUnavailable, ctx.Err())
+		for _, t := range []turn{v.byName[maphash.String(v.names, u.Name)%uint64(len(v.byName))], v.hashing} {
+			if err := t.take(ctx); err != nil {
+				return false, err
+			}
+			defer t.end()
 		}
 		if _, ok := v.right.Find(key); ok { // of a storm all but the first
 			return true, nil
