@@ -14,6 +14,9 @@ import (
 // ErrStays says that the others would not be able to go on without a node that wants to leave.
 var ErrStays = errors.New("the cluster cannot do without this node")
 
+// ErrParting says that the last step of a node that leaves has not ended. No group counts on it any more.
+var ErrParting = errors.New("this node may be forgotten already")
+
 // partingTime bounds the last step of a node that leaves, from which there is no way back.
 const partingTime = 8 * time.Second
 
@@ -37,7 +40,10 @@ func (m *Meta) Leave(ctx context.Context) error {
 			return fmt.Errorf("%d queue groups still have a replica here: %w", held, ctx.Err())
 		}
 	}
-	return m.part(context.WithoutCancel(ctx))
+	if err := m.part(context.WithoutCancel(ctx)); err != nil {
+		return fmt.Errorf("%w: %w", ErrParting, err)
+	}
+	return nil
 }
 
 // shed has all groups do without this node, or none if one cannot. It counts those that have a replica here still.
@@ -97,7 +103,7 @@ func (m *Meta) part(ctx context.Context) error {
 			break
 		}
 		if pause(ctx, lookInterval); ctx.Err() != nil {
-			return fmt.Errorf("this node is forgotten, and still has its vote: %w", ctx.Err())
+			return fmt.Errorf("it still has its vote: %w", ctx.Err())
 		}
 	}
 	return nil

@@ -27,13 +27,13 @@ func joiningCommands() []*command {
 		},
 		{
 			use: "reset", section: clustering, of: inCtl, patience: 600, short: "Takes the node out of its cluster, and makes it a new one",
-			long: "It stands between stop_app and start_app. The node's replicas move to the others first, so no message is lost; a node that is alone and not empty is refused. " +
-				"One that has seeds joins their cluster again.",
+			long: "It stands between stop_app and start_app. The node's replicas move to the others first, so no message of a durable queue is lost; a node that is alone and not empty is refused. " +
+				"A member that has seeds joins their cluster again.",
 			run: func(c *call, _ []string) error { return c.reset("Resetting node %s ...", false) },
 		},
 		{
 			use: "force_reset", section: clustering, of: inCtl, patience: 600, short: "Resets the node, also where that deletes messages and definitions",
-			long: "A member leaves its cluster as with reset if it can. If it cannot, forget_cluster_node has to remove it there.",
+			long: "A member leaves its cluster as with reset if it can. If it cannot, forget_cluster_node has to remove it there, or force_standalone_khepri_boot where the others are no majority.",
 			run:  func(c *call, _ []string) error { return c.reset("Forcefully resetting node %s ...", true) },
 		},
 	}
@@ -86,6 +86,8 @@ func (c *call) renew(path string, order control.Renewal) error {
 			return false, c.ctx.Err()
 		case now.ID == before.ID:
 			return false, &failure{code: exitUnavailable, text: "Nothing is changed: something was made on the node, or another has joined it, meanwhile"}
+		case order.Other != "" && len(now.Nodes) < 2:
+			return false, &failure{code: exitUnavailable, text: "The node has not found the cluster of " + order.Other + " again, and is on its own: its log says more"}
 		}
 		return true, nil
 	}))

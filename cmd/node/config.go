@@ -221,6 +221,8 @@ type World struct {
 	Ready func(*Node)
 	// NoControl leaves out the control socket.
 	NoControl bool
+
+	JoinTimeout time.Duration // after join_cluster; 0: a minute
 }
 
 // Identity is a held data folder's say on who the node is.

@@ -1,10 +1,17 @@
 package node
 
 import (
+	"context"
+	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/test/ports"
 )
 
 func TestAnEmptyingIsFinishedByTheNextStart(t *testing.T) {
@@ -57,5 +64,49 @@ func TestAnEmptyingIsFinishedByTheNextStart(t *testing.T) {
 		if begins := open().id.Begins; begins != (beginning{}) {
 			t.Errorf("a node with a cluster begins with %+v", begins)
 		}
+	}
+}
+
+// Until it has a cluster no command reaches a node.
+func TestANodeThatDoesNotFindTheClusterToJoinIsOnItsOwnAgain(t *testing.T) {
+	var at [4]string
+	for i := range at {
+		var err error
+		if at[i], err = ports.Address(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cfg := Config{Name: "n", DataDir: t.TempDir(), Expect: 1, Listen: at[0], Gossip: at[1], Peer: at[2], Logger: slog.New(slog.DiscardHandler)}
+	f, err := OpenFolder(cfg.DataDir, cfg.Name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(f.condemn(beginning{Cluster: strings.Repeat("c", 32), Through: seed{at[3], "gone"}}), f.Close()); err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	members := 0
+	cfg.World = World{NoControl: true, JoinTimeout: 100 * time.Millisecond, Ready: func(n *Node) {
+		members = len(n.outline().Nodes)
+		stop()
+	}}
+	if err := Run(ctx, cfg); err != nil || members != 1 {
+		t.Errorf("it has served in a cluster of %d, %v", members, err)
+	}
+}
+
+func TestANewServerKnowsNothingOfTheOthersOfAnOldOne(t *testing.T) {
+	old := Folder{path: t.TempDir()}
+	if err := old.keepSeeds([]seed{{"n1:7946", "n1"}}); err != nil {
+		t.Fatal(err)
+	}
+	f, err := OpenFolder(old.path, "n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if seeds, err := f.readSeeds(); err != nil || len(seeds) > 0 {
+		t.Errorf("seeds %v, %v", seeds, err)
 	}
 }

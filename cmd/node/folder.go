@@ -99,6 +99,9 @@ func (f *Folder) start(name string) error {
 			}
 		}
 		f.id = newIdentity(name)
+		if err := os.Remove(filepath.Join(f.path, seedsFile)); err != nil && !errors.Is(err, os.ErrNotExist) { // of whoever was here before
+			return fmt.Errorf("data folder %s is not writable: %w", f.path, plain(err))
+		}
 	case err != nil:
 		return fmt.Errorf("data folder %s: %w", f.path, plain(err))
 	default:

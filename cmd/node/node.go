@@ -95,6 +95,7 @@ type Node struct {
 	renewing   sync.Mutex              // held while an order to begin anew is looked at; nobody waits for it
 	renewal    atomic.Pointer[renewal] // nil until one is accepted
 	renewed    bool                    // this start follows one
+	stopped    atomic.Bool             // by an order: it does not start again
 	unimported atomic.Bool             // see holdBack
 }
 
@@ -108,7 +109,7 @@ func Run(ctx context.Context, cfg Config) error {
 	cfg = cfg.withDefaults().withinFiles(files)
 	for renewed := false; ; renewed = true {
 		n := &Node{cfg: cfg, logger: cfg.Logger, started: time.Now(), renewed: renewed}
-		if err := n.run(ctx); err != nil || n.renewal.Load() == nil || ctx.Err() != nil {
+		if err := n.run(ctx); err != nil || n.renewal.Load() == nil || n.stopped.Load() || ctx.Err() != nil {
 			return err
 		}
 		n.logger.Info("the node starts again")
@@ -150,7 +151,7 @@ func (n *Node) run(ctx context.Context) error {
 	if r := n.renewal.Load(); r != nil && stopped {
 		err = n.concludeRenewal(r)
 	} else if r != nil { // what still runs could write into the new node's folder
-		err = errors.New("the node cannot begin anew in this process, since a part of it has not stopped: start it again")
+		err = errors.New("the node cannot begin anew in this process, since a part of it has not stopped: start it again, and repeat the command")
 	}
 	err = errors.Join(err, n.close())
 	n.logger.Info("stopped")
@@ -325,7 +326,7 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 	p.start("alarms", n.alarms.Run)
 	p.start("statistics", n.recorder.Run)
 	p.start("meta group", n.meta.Run)
-	if err := p.waitFor(ctx, n.meta.Formed()); err != nil || ctx.Err() != nil {
+	if err := n.awaitCluster(ctx, p); err != nil || ctx.Err() != nil {
 		return err
 	}
 	n.members.UpdateClusterID()

@@ -40,6 +40,7 @@ func (n *Node) orders(mux *http.ServeMux) {
 	})
 	mux.HandleFunc("POST /stop", func(w http.ResponseWriter, _ *http.Request) {
 		n.logger.Info("audit", "who", "local", "what", "node.stop")
+		n.stopped.Store(true)
 		n.end(w)
 	})
 	mux.HandleFunc("POST /standalone", func(w http.ResponseWriter, _ *http.Request) {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,9 @@ var (
 
 // reachTimeout bounds the look at the port of a node whose cluster is to be joined.
 const reachTimeout = 3 * time.Second
+
+// joinTimeout is how long a node that was told to join a cluster looks for it. Nobody can give it orders meanwhile.
+const joinTimeout = time.Minute
 
 // renewal is an order to begin anew that has been accepted.
 type renewal struct {
@@ -54,7 +58,10 @@ func (n *Node) reset(ctx context.Context, force bool) (needless string, err erro
 	default:
 		err := n.meta.Leave(ctx)
 		if force && ctx.Err() == nil && (errors.Is(err, meta.ErrStays) || errors.Is(err, meta.ErrUnavailable)) {
-			n.logger.Error("this node is reset without leaving its cluster: what only it had is lost, and forget_cluster_node has to remove it there", "reason", err)
+			n.logger.Error("this node is reset without leaving its cluster: what only it had is lost. forget_cluster_node has to remove it there; "+
+				"where the others are no majority, force_standalone_khepri_boot has one go on", "reason", err)
+		} else if errors.Is(err, meta.ErrParting) {
+			return "", fmt.Errorf("nothing is deleted, and the cluster needs nothing of it: reset the node again, or empty its data folder if it does not start: %w", err)
 		} else if err != nil {
 			return "", fmt.Errorf("the node has not left its cluster, and nothing is deleted: %w", err)
 		}
@@ -114,6 +121,25 @@ func (n *Node) reach(ctx context.Context, addr string) error {
 		return err
 	}
 	return conn.Close()
+}
+
+// awaitCluster returns when the node belongs to a cluster, or is to end. One that does not find the cluster
+// which it was told to join, and has nothing, begins anew on its own.
+func (n *Node) awaitCluster(ctx context.Context, p *parts) error {
+	if !n.course.told {
+		return p.waitFor(ctx, n.meta.Formed())
+	}
+	patience, cancel := context.WithTimeout(ctx, cmp.Or(n.cfg.World.JoinTimeout, joinTimeout))
+	defer cancel()
+	if err := p.waitFor(patience, n.meta.Formed()); err != nil || ctx.Err() != nil {
+		return err
+	}
+	if n.clusterID() != "" {
+		return p.waitFor(ctx, n.meta.Formed())
+	}
+	n.logger.Error("the cluster that this node was told to join is not found: it is on its own again", "cluster", n.course.cluster)
+	defer n.halt()
+	return n.renew(beginning{Alone: true}, true)
 }
 
 // alone tells whether the cluster has no other node. Raft knows that also where nothing is applied for want of a majority.

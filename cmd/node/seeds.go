@@ -53,6 +53,7 @@ type course struct {
 	seeds  []string
 	expect int
 	seeded bool   // it looks around before it forms a cluster of one
+	told   bool   // by join_cluster
 	kept   []seed // in the folder at the start
 	// cluster is what the node says in gossip until it belongs to one, so that the members of any other, who
 	// may remember its address, do not draw it in.
@@ -70,7 +71,7 @@ func (n *Node) setCourse() (err error) {
 	if c.kept, err = f.readSeeds(); err != nil {
 		return fmt.Errorf("data folder %s: %w", f.path, err)
 	}
-	c.cluster = f.id.Begins.Cluster
+	c.cluster, c.told = f.id.Begins.Cluster, f.id.Begins.Cluster != ""
 	switch {
 	case f.id.Begins.Alone:
 		c.expect, c.seeded, c.cluster = 1, false, strings.Repeat(f.id.Incarnation, 2) // an id that nobody has
