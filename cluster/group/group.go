@@ -46,6 +46,7 @@ type Group struct {
 	changes   chan bool // Raft's NotifyCh
 	transfers transfers
 	learners  learners
+	parting   parting
 	homeward  chan struct{}      // drift looks at once
 	retire    context.CancelFunc // ends run; guarded by the host's mu, nil before it runs
 	openedIn  uint64             // term

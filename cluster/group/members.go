@@ -122,8 +122,8 @@ func (g *Group) learned(id string) bool {
 
 // Move brings the group, which is led here, one step nearer to the replicas target:
 // those that are gone for good are removed, what is missing is added without a vote and
-// gets one once it has caught up, then what is not in target is removed. It returns
-// ErrMoving while there is more to do. Nobody else may call it at the same time.
+// gets one once it has caught up, then what is not in target is removed, if most of the rest answer.
+// It returns ErrMoving while there is more to do. Nobody else may call it at the same time.
 func (g *Group) Move(ctx context.Context, target, gone []string) error {
 	if len(target) == 0 || g.raft.State() != raft.Leader {
 		return nil
@@ -158,11 +158,37 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 		case id == g.host.cfg.Self: // the next leader removes this node
 			to := slices.DeleteFunc(slices.Clone(s.Replicas), func(id string) bool { return !slices.Contains(target, id) })
 			return errors.Join(ErrMoving, g.transfer(ctx, to...))
+		case slices.Contains(s.Replicas, id) && !g.doesWithout(id, &s):
+			return ErrMoving
 		default:
 			return g.remove(id)
 		}
 	}
+	g.parting = parting{}
 	return nil
+}
+
+// parting is a voter that is to be removed, and since when. It belongs to who calls Move.
+type parting struct {
+	id    string
+	term  uint64
+	since time.Time
+}
+
+// doesWithout tells whether most of the other voters have answered since one is to be removed, and lately. Its
+// vote ends when the change is appended: if they cannot commit that, nobody is elected until they can.
+func (g *Group) doesWithout(id string, s *Status) bool {
+	if g.parting.id != id || g.parting.term != s.Term {
+		g.parting = parting{id, s.Term, time.Now()}
+	}
+	answered := 0
+	for _, other := range s.Replicas {
+		_, at := g.transport.LastIndex(other)
+		if other == g.host.cfg.Self || other != id && at.After(g.parting.since) && time.Since(at) < freshTime {
+			answered++
+		}
+	}
+	return answered > (len(s.Replicas)-1)/2
 }
 
 func (g *Group) remove(id string) error {

@@ -149,6 +149,29 @@ func TestAForgottenMemberIsRemovedFirst(t *testing.T) {
 	})
 }
 
+// Whoever chose the target may not have known yet that one of it is dead.
+func TestAVoterStaysWhileTheRestIsNoMajority(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		ps := w.startThree()
+		l := awaitLeading(t, ps)
+		mustPropose(t, l, configure)
+		dead := without(ps, l)[0]
+		dead.kill()
+		target := []string{l.id, dead.id}
+		for range 50 {
+			if err := l.group.Move(t.Context(), target, nil); !errors.Is(err, ErrMoving) || len(l.group.Status().Replicas) != 3 {
+				t.Fatalf("Move: %v, replicas %v", err, l.group.Status().Replicas)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		mustPropose(t, l, numbered(1))
+		w.start(dead.id)
+		await(t, "the move", 30*time.Second, func() bool { return l.group.Move(t.Context(), target, nil) == nil })
+		mustPropose(t, l, numbered(2))
+	})
+}
+
 // Any node may drive a move: the leader dies in the middle of it, and the next goes on.
 func TestAMoveOutlivesItsDriver(t *testing.T) {
 	bubble(t, func(t *testing.T) {
