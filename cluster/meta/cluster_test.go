@@ -40,6 +40,7 @@ type simCluster struct {
 	clusters map[string]bool // every cluster id that any node ever wrote
 	latency  time.Duration   // most of each way of a call, and of a write of the ledger
 	lazy     atomic.Bool     // see obey
+	unaware  atomic.Bool     // gossip takes all for alive
 }
 
 type simNode struct {
@@ -388,7 +389,7 @@ func (c *simCluster) connect() {
 
 func (n *simNode) members() (list []Member) {
 	for _, other := range n.c.list() {
-		alive := other == n || n.c.reaches(n, other) && n.c.reaches(other, n)
+		alive := other == n || n.c.unaware.Load() || n.c.reaches(n, other) && n.c.reaches(other, n)
 		other.mu.Lock()
 		seen := other.seen
 		other.mu.Unlock()

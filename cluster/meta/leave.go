@@ -48,7 +48,8 @@ func (m *Meta) Leave(ctx context.Context) error {
 
 // shed has all groups do without this node, or none if one cannot. It counts those that have a replica here still.
 func (m *Meta) shed(ctx context.Context) (held int, err error) {
-	self, alive, nodes := m.cfg.Self.ID, m.living(), m.placeable()
+	self, alive := m.cfg.Self.ID, m.answering(ctx)
+	nodes := placeable(m.Nodes(), m.Groups(), alive)
 	if n, _ := m.Node(self); !n.Drained {
 		return 0, errors.New("the node is not drained")
 	}
@@ -81,6 +82,15 @@ func (m *Meta) shed(ctx context.Context) (held int, err error) {
 		}
 	}
 	return len(groups), nil
+}
+
+// answering are this node and those that answer it now: gossip takes seconds to know that one has died.
+func (m *Meta) answering(ctx context.Context) map[string]bool {
+	alive := map[string]bool{m.cfg.Self.ID: true}
+	for _, s := range m.survey(ctx) {
+		alive[s.GetServerId()] = true
+	}
+	return alive
 }
 
 func mostLive(ids []string, alive map[string]bool) bool {

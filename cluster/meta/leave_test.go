@@ -42,11 +42,17 @@ func TestNodesLeaveUntilOneIsLeft(t *testing.T) {
 }
 
 func TestANodeThatIsNeededStays(t *testing.T) {
+	t.Run("gossip knows that another is down", func(t *testing.T) { neededStays(t, false) })
+	t.Run("gossip does not know yet", func(t *testing.T) { neededStays(t, true) })
+}
+
+func neededStays(t *testing.T, gossipLags bool) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.obey(t)
 		nodes := c.addAll(nil, "a", "b", "c")
 		c.comes(t, 12, "a", "b", "c")
 		m := drainedToLeave(t, nodes[0])
+		c.unaware.Store(gossipLags)
 		nodes[2].stop()
 		time.Sleep(15 * time.Second)
 		if err := m.Leave(t.Context()); !errors.Is(err, ErrStays) {
