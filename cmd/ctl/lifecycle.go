@@ -66,7 +66,7 @@ func lifecycleCommands() []*command {
 			func(c *call) error { return c.tellNode(http.MethodPost, "", "collection") }),
 		order("drain", inUpgrade, nodes, "Puts the node in maintenance mode: it serves no clients and leads no queues", "Will put node %s into maintenance mode. The node will no longer serve any client traffic!", drain),
 		order("revive", inUpgrade, nodes, "Takes the node out of maintenance mode", "Will put node %s back into regular operating mode. The node will again serve client traffic and host primary queue replicas.", revive),
-		order("stop_app", inCtl, nodes, "Puts the node in maintenance mode, which is what comes next to it: `drain`", "Stopping rabbit application on node %s ...", drain),
+		order("stop_app", inCtl, nodes, "Puts the node in maintenance mode, as `drain` does; it stays a member", "Stopping rabbit application on node %s ...", drain),
 		order("start_app", inCtl, nodes, "Takes the node out of maintenance mode: `revive`", "Starting node %s ...", revive),
 	}
 }

@@ -12,6 +12,9 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
+// stillRuns follows RabbitMQ's words: stop_app only drains a node here.
+const stillRuns = "\nHere its process must have ended, too. While that runs, reset on its machine takes it out after stop_app"
+
 // memberCommands change which nodes there are, and what they do.
 func memberCommands() []*command {
 	var force, offline bool
@@ -103,7 +106,7 @@ func forgetNode(c *call, name string, force bool) error {
 	if r, ok := errors.AsType[*control.Refusal](err); ok {
 		switch r.Code {
 		case http.StatusConflict:
-			err = &failure{code: exitUnavailable, text: fmt.Sprintf("RabbitMQ on node %s must be stopped with 'rabbitmqctl -n %s stop_app' before it can be removed", name, name)}
+			err = &failure{code: exitUnavailable, text: fmt.Sprintf("RabbitMQ on node %s must be stopped with 'rabbitmqctl -n %s stop_app' before it can be removed"+stillRuns, name, name)}
 		case http.StatusNotFound:
 			err = &failure{code: exitUnavailable, text: "The node selected is not in the cluster."}
 		case http.StatusPreconditionFailed:

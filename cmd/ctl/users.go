@@ -26,7 +26,7 @@ func userCommands() []*command {
 			short: "Creates a user, who has no permissions yet",
 			long:  "Without a password as an argument it is read from standard input.",
 			flags: func(f *pflag.FlagSet) {
-				f.BoolVar(&hashed, "pre-hashed-password", false, "the password is a hash, in Base64, as hash_password makes it")
+				f.BoolVar(&hashed, "pre-hashed-password", false, "the password is a hash, in Base64, as hash_password makes it, with the algorithm of the node's password_hashing_module")
 			},
 			run: func(c *call, args []string) error { return c.addUser(args, hashed) },
 		},

@@ -84,7 +84,7 @@ func (n *Node) join(ctx context.Context, other string) (needless string, err err
 	case own:
 		return "The node is already a member of this cluster", nil
 	case !n.alone():
-		return "", fmt.Errorf("%w, of which %s is none: reset takes it out", errNotAlone, other)
+		return "", fmt.Errorf("%w, and %s is not one of them: reset takes it out", errNotAlone, other)
 	case err == nil:
 		err = n.fitsInto(ctx, sight)
 	}
