@@ -243,6 +243,7 @@ func (e *Engine) committed(settles []settling, answers []queue.Answer) {
 		if q == nil {
 			continue
 		}
+		e.jot(q)
 		if s.fate == lettered {
 			if e.refresh(q) {
 				e.look(q)

@@ -117,6 +117,7 @@ type Engine struct {
 	find    func(*queue.State)                      // found.in
 	bury    func(queue.Settings, Dead, func(error)) // Config.DeadLetter; nil: there is none
 	lengths lengths
+	journal *journal // nil while nobody asks for changes
 	writes  writes
 	before  map[queue.ID]uint64 // the last message when this leader began, where more numbers were reserved
 	stop    context.CancelFunc
@@ -208,7 +209,10 @@ func (e *Engine) work() {
 }
 
 // look sees that q is looked at.
-func (e *Engine) look(q *served) { e.dirty[q.id] = struct{}{} }
+func (e *Engine) look(q *served) {
+	e.dirty[q.id] = struct{}{}
+	e.jot(q)
+}
 
 // upToDate looks at q now, so that whoever asks about it finds nothing that
 // should not be there any more.
@@ -222,6 +226,7 @@ func (e *Engine) upToDate(q *served) {
 // serve does what there is to do in a queue. Consumers that wait come first:
 // what they get neither expires nor counts towards a limit.
 func (e *Engine) serve(q *served) {
+	e.jot(q)
 	if !q.parting.IsZero() {
 		e.part(q)
 		return
@@ -257,6 +262,7 @@ func (e *Engine) touched(id queue.ID) {
 	e.lengths.changed(id)
 	q := e.queues[id]
 	if q == nil {
+		e.jotID(id)
 		e.cfg.Log.Locked(func(s *queue.State) {
 			if sq := s.Queue(id); sq != nil && busy(sq) {
 				q = e.newServed(sq)
@@ -321,6 +327,7 @@ func (e *Engine) configured(q *served, before queue.Settings) {
 
 // forget drops a queue that was deleted and tells its consumers.
 func (e *Engine) forget(q *served) {
+	e.jot(q)
 	delete(e.queues, q.id)
 	delete(e.before, q.id) // this leader may have delivered more since
 	delete(e.dirty, q.id)

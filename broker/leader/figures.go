@@ -260,19 +260,29 @@ func (e *Engine) All(ctx context.Context) ([]Figures, error) {
 // Values are what of says of the queues, where that is anything but 0, in no order. It may be
 // called after ctx has ended. When the oldest messages were published is only known if ages are wanted.
 func (e *Engine) Values(ctx context.Context, ages bool, of func(*Figures) float64) ([]Value, error) {
-	return lookAt(ctx, e, nil, func(s *queue.State) (list []Value) {
-		var f Figures // one for all, as it is on the heap: of keeps nothing of it
-		s.Each(func(sq *queue.Queue) {
-			f = e.figuresOf(sq)
-			if ages {
-				f.OldestReady, f.OldestUnacked = e.oldest(sq, oldestLooksOfAll)
-			}
-			if v := of(&f); v != 0 {
-				list = append(list, Value{f.Queue, v})
-			}
-		})
-		return list
+	return lookAt(ctx, e, nil, func(s *queue.State) []Value { return e.values(s, ages, of) })
+}
+
+func (e *Engine) values(s *queue.State, ages bool, of func(*Figures) float64) (list []Value) {
+	value := e.valuer(ages, of)
+	s.Each(func(sq *queue.Queue) {
+		if v := value(sq); v != 0 {
+			list = append(list, Value{sq.ID(), v})
+		}
 	})
+	return list
+}
+
+// valuer is what of says of a queue. Who calls it holds the state's lock.
+func (e *Engine) valuer(ages bool, of func(*Figures) float64) func(*queue.Queue) float64 {
+	var f Figures // one for all, as it is on the heap: of keeps nothing of it
+	return func(sq *queue.Queue) float64 {
+		f = e.figuresOf(sq)
+		if ages {
+			f.OldestReady, f.OldestUnacked = e.oldest(sq, oldestLooksOfAll)
+		}
+		return of(&f)
+	}
 }
 
 // These looks at some queues; those that are not there are left out.
@@ -405,6 +415,7 @@ func (e *Engine) countEvent(q *served, event stats.Event, n int) {
 
 // stir sees that the next look for changes finds q.
 func (e *Engine) stir(q *served) {
+	e.jot(q)
 	if !q.stirred {
 		q.stirred = true
 		e.lengths.changed(q.id)

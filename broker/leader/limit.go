@@ -99,6 +99,7 @@ func (e *Engine) tell(q *served) {
 
 // weigh finds out how long the bodies are of what is out, where that was not needed so far.
 func (e *Engine) weigh(q *served) {
+	e.jot(q)
 	refs := make(map[uint64]queue.Ref)
 	e.cfg.Log.Locked(func(st *queue.State) {
 		sq := st.Queue(q.id)

@@ -63,6 +63,7 @@ type served struct {
 	used    time.Time    // when somebody used the queue last, if it has no consumers
 	events  *stats.Tally // what happened to its messages; nil: nothing yet
 	stirred bool         // is in lengths.touched
+	jotted  uint64       // the end of the journal when it was noted there last
 	parting time.Time    // deleted, and to be forgotten by then; zero: it is not
 }
 
