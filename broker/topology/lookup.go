@@ -73,6 +73,10 @@ func (t *Topology) QueueCount() int { return len(t.byID) }
 // LastID is the highest number that a queue was given.
 func (t *Topology) LastID() queue.ID { return t.lastID }
 
+// Revisions counts the commands that may have changed the arguments or the policies of queues that were
+// there. It is in no snapshot: counts compare only where they are of the same Topology.
+func (t *Topology) Revisions() uint64 { return t.revisions }
+
 // QueuesOf lists the exclusive queues of a connection, by id.
 func (t *Topology) QueuesOf(owner string) []*Queue { return t.owned.sorted(owner) }
 

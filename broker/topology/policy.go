@@ -144,6 +144,7 @@ func (t *Topology) clearPolicy(c ClearPolicy) (Result, error) {
 
 // policiesChanged finds what is in force now, and tells what differs from before.
 func (t *Topology) policiesChanged(v *vhost) []Change {
+	t.revisions++
 	changes := []Change{{Kind: PoliciesChanged, VHost: v.name}}
 	queues := sortedQueues(v.queues)
 	before := make([]queue.Settings, len(queues))

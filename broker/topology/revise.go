@@ -61,5 +61,6 @@ func (t *Topology) reviseQueue(c ReviseQueue) (Result, error) {
 	}
 	t.forget(old) // whoever has the old value keeps it as it was
 	t.keep(v, now)
+	t.revisions++
 	return Result{Queue: now, Changes: []Change{{Kind: QueueChanged, VHost: v.name, Queue: now}}}, nil
 }

@@ -34,6 +34,8 @@ type Topology struct {
 
 	lastID queue.ID
 	serial uint64 // of the last exchange or binding
+
+	revisions uint64 // no part of the state: see Revisions
 }
 
 // New returns the definitions of a new cluster: the vhost "/" with its predeclared exchanges.
