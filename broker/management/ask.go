@@ -20,11 +20,11 @@ type Observer interface {
 	Heads(ctx context.Context, ids []queue.ID) map[queue.ID]int64
 	// Values are what a function says of the queues and their groups, where that is not 0; it is told when
 	// the oldest messages were published if ages are wanted. Rates are how fast a column of stats.QueueSchema
-	// grows; Changes are observe.Queue's Changed, and Capacities its Served.
+	// grows.
 	Values(ctx context.Context, ages bool, of func(group uint64, f *leader.Figures) float64) []leader.Value
 	Rates(ctx context.Context, column int) []leader.Value
-	Changes(ctx context.Context) []leader.Value
-	Capacities(ctx context.Context) []leader.Value
+	// Column tells what has become of one figure of the queues since an earlier answer.
+	Column(ctx context.Context, c observe.Column, since observe.Positions) observe.Changes
 	Totals(ctx context.Context, ranges *stats.Ranges) observe.Totals
 	Exchanges(ctx context.Context, vhost string, ranges *stats.Ranges) []observe.Exchange
 	Second(ctx context.Context) int64
@@ -43,12 +43,13 @@ type question struct {
 	Queues []queue.ID
 	Heads  bool   // of these, too
 	Alone  bool   // there is but one, and its publishers are counted
-	Name   string // of a vhost, a connection, a node or a user
+	Name   string // of a vhost, a connection, a node, a user or a column
 	After  uint64
 	Lines  int
 	Order  ordering
-	Owners []string // ids of connections
-	Tell   Order    // with its Value
+	Since  map[string]observe.Positions // by node: how far the column is known
+	Owners []string                     // ids of connections
+	Tell   Order                        // with its Value
 	Value  string
 }
 
@@ -56,7 +57,7 @@ type question struct {
 const (
 	aboutQueues    = "queues"     // those that are named
 	aboutAllQueues = "all queues" // all that were ever used
-	aboutColumn    = "column"     // one figure of queues, as Order says
+	aboutColumn    = "column"     // the figure Name of queues, as far as it has changed Since
 	aboutTotals    = "totals"
 	aboutExchanges = "exchanges"   // of the vhost Name, or all
 	aboutClients   = "connections" // with the name Name, or all
@@ -83,9 +84,8 @@ type answer struct {
 	Node       string
 	Queues     []observe.Queue
 	Heads      map[queue.ID]int64
-	Publishers int      // channels that have published to the queue that was asked about
-	IDs        []uint64 // of queues, with their Values: of aboutColumn
-	Values     []float64
+	Publishers int // channels that have published to the queue that was asked about
+	Column     observe.Changes
 	Totals     observe.Totals
 	Exchanges  []observe.Exchange
 	JSON       [][]byte // connections, channels, a node: objects as they are listed
@@ -133,8 +133,9 @@ func (s *Server) Answer(ctx context.Context, asked []byte) []byte {
 	case aboutAllQueues:
 		a.Queues = o.AllQueues(ctx)
 	case aboutColumn:
-		a = s.rank(ctx, &q.Order)
-		a.Node = s.cfg.Nodes.Self()
+		if column, ok := queueColumns[q.Name]; ok {
+			a.Column = o.Column(ctx, column, q.Since[a.Node])
+		}
 	case aboutTotals:
 		a.Totals = o.Totals(ctx, &q.Ranges)
 	case aboutExchanges:

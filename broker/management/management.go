@@ -129,6 +129,7 @@ type Server struct {
 	router   router
 	served   []route
 	index    queueIndex
+	orders   keptOrders
 	streams  atomic.Int32 // of events
 	refusals auth.Refusals
 

@@ -111,11 +111,28 @@ func (w *world) values(ctx context.Context, of func(*observe.Queue) float64) (li
 func (w *world) Rates(ctx context.Context, column int) []leader.Value {
 	return w.values(ctx, func(q *observe.Queue) float64 { return q.Sampled.Rate(stats.QueueSchema, column) })
 }
-func (w *world) Changes(ctx context.Context) []leader.Value {
-	return w.values(ctx, func(q *observe.Queue) float64 { return float64(q.Changed) })
-}
-func (w *world) Capacities(ctx context.Context) []leader.Value {
-	return w.values(ctx, func(q *observe.Queue) float64 { return q.Served })
+
+// Column knows nothing of changes, and tells of all queues each time.
+func (w *world) Column(ctx context.Context, c observe.Column, _ observe.Positions) observe.Changes {
+	var values []leader.Value
+	switch c.Kind {
+	case observe.Figure, observe.Age:
+		values = w.Values(ctx, c.Kind == observe.Age, c.Of)
+	case observe.Rate:
+		values = w.Rates(ctx, c.Rate)
+	case observe.IdleSince:
+		values = w.values(ctx, func(q *observe.Queue) float64 { return float64(q.Changed) })
+		values = slices.DeleteFunc(values, func(v leader.Value) bool { return !observe.Idle(int64(v.Value), time.Now()) })
+	case observe.Capacity:
+		values = w.values(ctx, func(q *observe.Queue) float64 { return q.Served })
+	}
+	groups := make(map[uint64]leader.Changes)
+	for _, v := range values {
+		if q := w.top.QueueByID(v.Queue); q != nil {
+			groups[q.Group] = leader.Changes{Values: append(groups[q.Group].Values, v), Whole: true}
+		}
+	}
+	return observe.Changes{Groups: groups}
 }
 
 func (w *world) Totals(_ context.Context, r *stats.Ranges) observe.Totals {

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -39,6 +40,48 @@ func BenchmarkPageByLengths(b *testing.B) {
 				}
 			})
 		}
+	}
+}
+
+// BenchmarkSortedPage asks for a page from the middle of a sorted or filtered list, of queues that engines serve: for the first
+// time, again after a publish to ten queues, and again after a queue has come.
+func BenchmarkSortedPage(b *testing.B) {
+	for _, count := range []int{1000, 100_000} {
+		b.Run(fmt.Sprint(count), func(b *testing.B) {
+			w := newLedWorld(b)
+			queues := w.fill(count)
+			time.Sleep((stats.RateWindow + 3) * time.Second) // then their coming is in no rate
+			changes := 0
+			for _, query := range keptQueries {
+				page := fmt.Sprintf("GET /api/queues?page=%d&page_size=10&%s", count/40, query)
+				run := func(name string, change func()) {
+					b.Run(query+"/"+name, func(b *testing.B) {
+						w.do(page)
+						for b.Loop() {
+							change()
+							if code, body := w.do(page); code != 200 {
+								b.Fatal(body)
+							}
+						}
+					})
+				}
+				run("first", func() {
+					for len(w.server.orders.list) > 0 {
+						w.server.orders.take(w.server.orders.list[0].key)
+					}
+				})
+				run("published", func() {
+					for range 10 {
+						changes++
+						w.publish(queues[changes%100], 1)
+					}
+				})
+				run("declared", func() {
+					changes++
+					w.declare(topology.Queue{VHost: "/", Name: fmt.Sprint("Queue-new-", changes), Group: 1})
+				})
+			}
+		})
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // queueIndex has the names of all queues in order, so that a page of a long list costs no
-// more than the page, and a look at the names where it is filtered.
+// more than the page.
 type queueIndex struct {
 	mu     sync.Mutex
 	list   []queueName // not changed once it was given out
@@ -21,7 +21,10 @@ type queueIndex struct {
 type queueName struct {
 	vhost, name string
 	id          queue.ID
+	group       uint64
 }
+
+func nameOfQueue(q *topology.Queue) queueName { return queueName{q.VHost, q.Name, q.ID, q.Group} }
 
 func (a queueName) compare(b queueName) int {
 	return cmp.Or(cmp.Compare(a.vhost, b.vhost), cmp.Compare(a.name, b.name))
@@ -43,7 +46,7 @@ func (x *queueIndex) names(t *topology.Topology) []queueName {
 	var came []queueName
 	for id := x.lastID + 1; id <= lastID; id++ {
 		if q := t.QueueByID(id); q != nil && !q.Hidden() && !topology.IsReplyQueue(q.Name) {
-			came = append(came, queueName{q.VHost, q.Name, id})
+			came = append(came, nameOfQueue(q))
 		}
 	}
 	slices.SortFunc(came, queueName.compare)
@@ -56,7 +59,7 @@ func allNames(t *topology.Topology) []queueName {
 	for _, vhost := range t.VHosts() {
 		for _, q := range t.Queues(vhost) {
 			if !topology.IsReplyQueue(q.Name) { // no queue to RabbitMQ
-				list = append(list, queueName{vhost, q.Name, q.ID})
+				list = append(list, nameOfQueue(q))
 			}
 		}
 	}
@@ -76,6 +79,22 @@ func merge(t *topology.Topology, old, came []queueName) []queueName {
 		list = append(list, q)
 	}
 	return append(list, came...)
+}
+
+// within are those of some vhosts, which are in order. They are copied unless they are all, or of one.
+func within(all []queueName, vhosts []string) []queueName {
+	parts, length := make([][]queueName, len(vhosts)), 0
+	for i, vhost := range vhosts {
+		parts[i] = of(all, vhost)
+		length += len(parts[i])
+	}
+	switch {
+	case length == len(all):
+		return all
+	case len(parts) == 1:
+		return parts[0]
+	}
+	return slices.Concat(parts...)
 }
 
 // of cuts out those of a vhost.

@@ -15,7 +15,7 @@ import (
 )
 
 // A page of the list of queues is found before anything is made of it: by the names, which
-// are kept in order, and for other orders by one figure of each queue that has any.
+// are kept in order, or by another order that is kept while it is in use (keptorders.go).
 
 func (s *Server) listQueues(w http.ResponseWriter, r *http.Request, p params) {
 	asked, ok := s.rangesOfList(w, r, p)
@@ -23,46 +23,65 @@ func (s *Server) listQueues(w http.ResponseWriter, r *http.Request, p params) {
 		return
 	}
 	query := r.URL.Query()
+	if query.Get("page") != "" {
+		s.pageQueues(w, r, p, asked)
+		return
+	}
 	names := s.queueNames(r.Context(), p)
-	sort, falling := query.Get("sort"), query.Get("sort_reverse") == "true"
-	if query.Get("page") == "" && costly(sort) { // the list itself may not have the column
+	if sort := query.Get("sort"); costly(sort) { // the list itself may not have the column
 		names = s.byDescription(r.Context(), names, sort, asked)
-		if falling {
+		if query.Get("sort_reverse") == "true" {
 			slices.Reverse(names)
 		}
 		reply(w, http.StatusOK, projected(s.describeQueues(r.Context(), names, listWish(r, asked)), query.Get("columns")))
 		return
 	}
-	if query.Get("page") == "" {
-		replyList(w, r, s.describeQueues(r.Context(), names, listWish(r, asked)))
-		return
-	}
-	order := ordering{Column: sort, Falling: falling, VHosts: s.visible(r.Context(), p), Name: query.Get("name"), Regex: query.Get("use_regex") == "true"}
-	match, err := nameFilter(r.Context(), order.Name, order.Regex)
-	if err != nil {
+	replyList(w, r, s.describeQueues(r.Context(), names, listWish(r, asked)))
+}
+
+func (s *Server) pageQueues(w http.ResponseWriter, r *http.Request, p params, asked stats.Ranges) {
+	ctx, query := r.Context(), r.URL.Query()
+	sel := selection{vhosts: s.visible(ctx, p), name: query.Get("name"), regex: query.Get("use_regex") == "true"}
+	var err error
+	if sel.match, err = nameFilter(ctx, sel.name, sel.regex); err != nil {
 		reply(w, http.StatusBadRequest, problem{"invalid_pagination_parameters", err.Error()})
 		return
 	}
-	total := len(names)
-	if match != nil {
-		names = slices.DeleteFunc(slices.Clone(names), func(q queueName) bool { return !match(q.name) })
+	sort, falling := query.Get("sort"), query.Get("sort_reverse") == "true"
+	if sort == "name" || sort == "vhost" {
+		sort = ""
 	}
-	page, refusal := pageOf(query, len(names), total)
+	all, total := s.allQueueNames(), 0
+	for _, vhost := range sel.vhosts {
+		total += len(of(all, vhost))
+	}
+	var (
+		names   []queueName
+		page    pageJSON
+		refusal *problem
+	)
+	switch {
+	case costly(sort):
+		names = sel.filter(within(all, sel.vhosts))
+		if page, refusal = pageOf(query, len(names), total); refusal == nil {
+			names = cut(s.byDescription(ctx, names, sort, asked), page, falling)
+		}
+	case sort == "" && sel.match == nil && (len(sel.vhosts) == 1 || total == len(all)): // a piece of the index
+		if page, refusal = pageOf(query, total, total); refusal == nil {
+			names = cut(within(all, sel.vhosts), page, falling)
+		}
+	default:
+		s.withOrder(ctx, sort, &sel, func(o queueOrder) {
+			if page, refusal = pageOf(query, o.len(), max(total, o.len())); refusal == nil { // queues may have come meanwhile
+				names = o.page(page, falling)
+			}
+		})
+	}
 	if refusal != nil {
 		reply(w, http.StatusBadRequest, refusal)
 		return
 	}
-	switch {
-	case slices.Contains([]string{"", "name", "vhost"}, sort):
-		names = cut(names, page, falling)
-	case costly(sort):
-		names = cut(s.byDescription(r.Context(), names, sort, asked), page, falling)
-	case queueColumns[sort] != nil:
-		names = s.sortedPage(r.Context(), names, page, order)
-	default:
-		names = cut(s.byMember(r.Context(), names, sort), page, falling)
-	}
-	replyPage(w, r, page, s.describeQueues(r.Context(), names, listWish(r, asked)))
+	replyPage(w, r, page, s.describeQueues(ctx, names, listWish(r, asked)))
 }
 
 // costly tells columns for which a message, or all samples, would be read of each queue.
@@ -71,23 +90,14 @@ func costly(column string) bool {
 }
 
 // queueNames are those that a list shows, by vhost and name. They are for reading only.
-func (s *Server) queueNames(ctx context.Context, p params) (list []queueName) {
-	visible := s.visible(ctx, p)
-	var all []queueName
-	vhosts := 0
-	s.cfg.Definitions.View(func(t *topology.Topology) {
-		all, vhosts = s.index.names(t), len(t.VHosts())
-	})
-	if len(visible) == vhosts {
-		return all
-	}
-	if len(visible) == 1 {
-		return of(all, visible[0])
-	}
-	for _, vhost := range visible {
-		list = append(list, of(all, vhost)...)
-	}
-	return list
+func (s *Server) queueNames(ctx context.Context, p params) []queueName {
+	return within(s.allQueueNames(), s.visible(ctx, p))
+}
+
+// allQueueNames are those of all virtual hosts.
+func (s *Server) allQueueNames() (all []queueName) {
+	s.cfg.Definitions.View(func(t *topology.Topology) { all = s.index.names(t) })
+	return all
 }
 
 // wish is what a list is to say of each queue.
@@ -207,15 +217,10 @@ func (j *queueJSON) addFigures(q *observe.Queue, r *stats.Ranges, now time.Time)
 	} else {
 		f.Persistent, f.PersistentSize = lengths.Messages, q.Bytes
 	}
-	if idle(q.Changed, now) {
+	if observe.Idle(q.Changed, now) {
 		f.IdleSince = timestamp(time.Unix(q.Changed, 0))
 	}
 	j.queueFigures = f
-}
-
-// idle tells whether nothing has happened for a while since a second; 0: it is not known.
-func idle(changed int64, now time.Time) bool {
-	return changed > 0 && now.Unix()-changed > stats.RateWindow
 }
 
 // milliseconds is a time since 1970; 0 for none.

@@ -75,10 +75,10 @@ func TestPagesByAFigureMakeTheWholeList(t *testing.T) {
 	}
 }
 
-// A page costs what it shows: queues that are on no page are neither described nor looked at, and
-// nodes tell of no more than come before its end.
+// A page costs what it shows: queues that are on no page are neither described nor asked about. What
+// it costs to find them is in TestAKeptOrderCostsItsChanges.
 func TestAPageCostsTheSameInALongList(t *testing.T) {
-	type cost struct{ placed, looked, told int }
+	type cost struct{ placed, looked int }
 	costs := make(map[string][]cost)
 	for _, length := range []int{100, 5000} {
 		w := newWorld(t)
@@ -96,11 +96,11 @@ func TestAPageCostsTheSameInALongList(t *testing.T) {
 			"&sort=oldest_ready_at", "&sort=idle_since&sort_reverse=true", "&sort=messages_persistent&sort_reverse=true", "&sort=message_bytes_persistent&sort_reverse=true",
 			"&sort=delivery_limit", "&sort=arguments.x-max-length", "&sort=members", "&sort=owner_pid_details.name", "&sort=no_such_column",
 		} {
-			w.placed, w.looked, w.told = 0, 0, 0
+			w.placed, w.looked = 0, 0
 			if code, body := w.do("GET /api/queues?page=2&page_size=10" + order); code != 200 || strings.Count(body, `"vhost"`) != 10 {
 				t.Fatalf("%s: %d %s", order, code, body)
 			}
-			costs[order] = append(costs[order], cost{w.placed, w.looked, w.told / (4 << 10)})
+			costs[order] = append(costs[order], cost{w.placed, w.looked})
 		}
 	}
 	for order, c := range costs {

@@ -75,26 +75,27 @@ func (r *Recorder) Values(ctx context.Context, ages bool, of func(group uint64, 
 }
 
 // Rates is the same for how fast a column of stats.QueueSchema grows.
-func (r *Recorder) Rates(ctx context.Context, column int) []leader.Value {
-	return r.recorded(ctx, func(q *record) float64 { return q.History.Rate(stats.QueueSchema, column, r.second) })
-}
-
-// Changes is the same for Queue.Changed.
-func (r *Recorder) Changes(ctx context.Context) []leader.Value {
-	return r.recorded(ctx, func(q *record) float64 { return float64(q.History.Changed()) })
+func (r *Recorder) Rates(ctx context.Context, column int) (list []leader.Value) {
+	r.with(ctx, func() {
+		led := r.cfg.Engines()
+		for id, q := range r.queues {
+			if led[q.group] == nil {
+				continue
+			}
+			if v := q.History.Rate(stats.QueueSchema, column, r.second); v != 0 {
+				list = append(list, leader.Value{Queue: id, Value: v})
+			}
+		}
+	})
+	return list
 }
 
 // Capacities is the same for Queue.Served.
 func (r *Recorder) Capacities(ctx context.Context) (list []leader.Value) {
-	consumed := r.Values(ctx, false, func(_ uint64, f *leader.Figures) float64 {
-		if f.Consumers == 0 {
-			return 0
-		}
-		return float64(f.Ready) + 1
-	})
+	consumed := r.Values(ctx, false, readyIfConsumed)
 	r.with(ctx, func() {
 		for _, v := range consumed {
-			if served := r.served(r.queues[v.Queue], &leader.Figures{Consumers: 1, Ready: uint64(v.Value) - 1}); served != 0 {
+			if served := r.served(r.queues[v.Queue], true, v.Value > 1); served != 0 {
 				list = append(list, leader.Value{Queue: v.Queue, Value: served})
 			}
 		}
@@ -102,19 +103,12 @@ func (r *Recorder) Capacities(ctx context.Context) (list []leader.Value) {
 	return list
 }
 
-func (r *Recorder) recorded(ctx context.Context, of func(*record) float64) (list []leader.Value) {
-	r.with(ctx, func() {
-		led := r.cfg.Engines()
-		for id, q := range r.queues {
-			if led[q.group] == nil {
-				continue
-			}
-			if v := of(q); v != 0 {
-				list = append(list, leader.Value{Queue: id, Value: v})
-			}
-		}
-	})
-	return list
+// readyIfConsumed is one more than the ready messages of a queue, or 0 if it has no consumers.
+func readyIfConsumed(_ uint64, f *leader.Figures) float64 {
+	if f.Consumers == 0 {
+		return 0
+	}
+	return float64(f.Ready) + 1
 }
 
 // sampled adds what is known of the time before.
@@ -123,7 +117,7 @@ func (r *Recorder) sampled(ctx context.Context, list []leader.Figures, ranges *s
 	r.with(ctx, func() {
 		for i := range list {
 			q := r.queues[list[i].Queue]
-			queues[i].Served = r.served(q, &list[i])
+			queues[i].Served = r.served(q, list[i].Consumers > 0, list[i].Ready > 0)
 			if q == nil && !ranges.Any() {
 				continue
 			}
@@ -145,11 +139,11 @@ func (r *Recorder) sampled(ctx context.Context, list []leader.Figures, ranges *s
 const readyColumn = 1
 
 // served is RabbitMQ's consumer_capacity, from the samples of the time that rates are about.
-func (r *Recorder) served(q *record, f *leader.Figures) float64 {
+func (r *Recorder) served(q *record, consumed, waiting bool) float64 {
 	switch {
-	case f.Consumers == 0:
+	case !consumed:
 		return 0
-	case q == nil && f.Ready > 0:
+	case q == nil && waiting:
 		return 0
 	case q == nil:
 		return 1

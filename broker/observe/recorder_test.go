@@ -109,8 +109,8 @@ func TestQueuesAreSampledEachSecond(t *testing.T) {
 		if len(ages) != 2 || min(ages[0].Value, ages[1].Value) < float64(began-1) {
 			t.Errorf("ages %v, want those of the queues with messages", ages)
 		}
-		if changes := r.Changes(ctx); len(changes) != 1 || changes[0].Queue != 1 || int64(changes[0].Value) != r.Queues(ctx, []queue.ID{1}, &stats.Ranges{})[0].Changed {
-			t.Errorf("changes %v, want that of the busy queue", changes)
+		if idle := r.Column(ctx, observe.Column{Kind: observe.IdleSince}, observe.Positions{}).Groups[1]; !idle.Whole || len(idle.Values) != 0 {
+			t.Errorf("idle since %v, want none: one is busy, and of the others it is not known", idle)
 		}
 		totals := r.Totals(ctx, &stats.Ranges{})
 		if len(totals.VHosts) != 1 || totals.VHosts[0].Lengths.Now[0] != 1067 {

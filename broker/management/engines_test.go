@@ -1,0 +1,175 @@
+package management
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/observe"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/topology"
+	inmemory "github.com/warrenmq/warren/broker/transient"
+)
+
+// ledWorld is a world of two nodes whose figures are those of real engines and recorders. Requests go to n1.
+type ledWorld struct {
+	*world
+	servers map[string]*Server
+	silent  string // a node that does not answer
+	subs    uint64 // the last subscription
+
+	leading sync.Mutex // guards the groups' nodes and engines
+	led     map[uint64]*ledGroup
+}
+
+type ledGroup struct {
+	log     *inmemory.Log
+	applied atomic.Pointer[leader.Engine] // hears of entries
+	node    string
+	engine  *leader.Engine
+	edge    *leader.Attachment
+	stop    func()
+	batch   uint64
+}
+
+const ledGroups = 3
+
+type nodeNamed struct {
+	*world
+	name string
+}
+
+func (n nodeNamed) Self() string { return n.name }
+
+type nowhere struct{}
+
+func (nowhere) Send(leader.Event) {}
+
+func newLedWorld(t testing.TB) *ledWorld {
+	w := &ledWorld{world: newWorld(t), servers: make(map[string]*Server), led: make(map[uint64]*ledGroup)}
+	for group := uint64(1); group <= ledGroups; group++ {
+		g := &ledGroup{stop: func() {}}
+		g.log = inmemory.NewLog(1<<30, func(touched []queue.ID) { g.applied.Load().Applied(touched) })
+		w.led[group] = g
+		w.lead(group, fmt.Sprint("n", 1+group%2))
+		t.Cleanup(func() { g.stop() })
+	}
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	for _, name := range []string{"n1", "n2"} {
+		r := observe.New(observe.Config{
+			Stats: new(stats.Node), Clients: func() *connection.Listener { return nil }, Engines: func() map[uint64]*leader.Engine { return w.engines(name) },
+		})
+		running.Go(func() { _ = r.Run(t.Context()) })
+		cfg := w.server.cfg
+		cfg.Observer, cfg.Nodes, cfg.Clients, cfg.Queues = r, nodeNamed{w.world, name}, w, w
+		s, err := New(cfg)
+		w.must(err)
+		w.servers[name] = s
+	}
+	w.server = w.servers["n1"]
+	return w
+}
+
+func (w *ledWorld) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// lead gives a group a new engine at a node. Its consumers are gone.
+func (w *ledWorld) lead(group uint64, node string) {
+	g := w.led[group]
+	g.stop()
+	e := leader.New(leader.Config{Log: g.log})
+	g.applied.Store(e)
+	ctx, cancel := context.WithCancel(w.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { _ = e.Run(ctx) })
+	edge, err := e.Attach(leader.EdgeID{Node: "n1", Epoch: 1}, nowhere{})
+	w.must(err)
+	w.must(edge.Request(leader.Resumed{}))
+	w.leading.Lock()
+	defer w.leading.Unlock()
+	g.node, g.engine, g.edge, g.stop = node, e, edge, func() { cancel(); running.Wait() }
+}
+
+func (w *ledWorld) engines(node string) map[uint64]*leader.Engine {
+	w.leading.Lock()
+	defer w.leading.Unlock()
+	engines := make(map[uint64]*leader.Engine)
+	for group, g := range w.led {
+		if g.node == node {
+			engines[group] = g.engine
+		}
+	}
+	return engines
+}
+
+func (w *ledWorld) AskAll(ctx context.Context, question []byte) (answers [][]byte) {
+	for name, s := range w.servers {
+		if name != w.silent {
+			answers = append(answers, s.Answer(ctx, question))
+		}
+	}
+	return answers
+}
+
+func (w *ledWorld) Place(q *topology.Queue) Place {
+	return Place{Leader: w.led[q.Group].node, Members: []string{"n1", "n2"}, Online: []string{"n1", "n2"}}
+}
+
+// declare makes a queue, or finds it.
+func (w *ledWorld) declare(q topology.Queue) *topology.Queue {
+	q.Durable = true
+	r, err := w.Apply(w.t.Context(), topology.DeclareQueue{Queue: q})
+	w.must(err)
+	w.must(w.led[r.Queue.Group].engine.Configure(w.t.Context(), r.Queue.ID, w.top.Settings(r.Queue)))
+	return r.Queue
+}
+
+func (w *ledWorld) publish(q *topology.Queue, messages int) {
+	var b queue.Builder
+	for range messages {
+		b.Add([]queue.ID{q.ID}, &queue.Message{Body: []byte(q.Name), TTL: queue.NoTTL})
+	}
+	g := w.led[q.Group]
+	g.batch++
+	g.engine.Publish(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, g.batch), func(queue.Answer, error) {})
+}
+
+func (w *ledWorld) request(q *topology.Queue, r leader.Request) {
+	w.must(w.led[q.Group].edge.Request(r))
+}
+
+// consume adds a consumer that takes so many messages.
+func (w *ledWorld) consume(q *topology.Queue, messages int) (sub uint64) {
+	w.subs++
+	w.request(q, leader.Subscribe{Sub: w.subs, Queue: q.ID, Consumer: leader.Consumer{Messages: messages, Bytes: 1 << 20}})
+	return w.subs
+}
+
+// fill declares queues, not in the order of their names. Each has a consumer that takes nothing, and half of them have messages.
+func (w *ledWorld) fill(count int) (queues []*topology.Queue) {
+	w.do(`PUT /api/policies/%2F/p {"pattern":"7$","definition":{"max-length":1000000}}`)
+	for i := range count {
+		q := w.declare(topology.Queue{VHost: "/", Name: fmt.Sprintf("Queue-%06d", i*7919%count), Group: uint64(1 + i%ledGroups)})
+		if w.consume(q, 0); i%2 == 0 {
+			w.publish(q, 1+i%7)
+		}
+		queues = append(queues, q)
+	}
+	return queues
+}
+
+// keptQueries are orders of the queues that fill makes.
+var keptQueries = []string{
+	"sort=messages&sort_reverse=true", "sort=messages", "sort=consumers", "sort=oldest_ready_at", "sort=message_stats.publish_details.rate&sort_reverse=true",
+	"sort=idle_since", "sort=consumer_capacity", "name=queue-", "name=[0-4]$&use_regex=true&sort=messages", "sort=policy", "sort=node", "sort=state",
+}

@@ -1,0 +1,127 @@
+package management
+
+import (
+	"context"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// memberOrder sorts by what is no figure: by what the definitions say of queues, where these are, or whose.
+// It is made anew when any of that may be different for a queue that it has.
+type memberOrder struct {
+	selected[sortKey]
+	column, member string // the member is what the column begins with
+
+	// What the keys were made of.
+	definitions *topology.Topology // a snapshot brings other ones; they are not read through this
+	revisions   uint64
+	places      map[home]placed // for the members that tell of them
+	answered    map[string]bool // nodes, for the state
+}
+
+// home is where a queue is: those of a group are led together.
+type home struct {
+	group uint64
+	node  string
+}
+
+// placed is where all queues of a home are, and one of them to ask about.
+type placed struct {
+	Place
+	one *topology.Queue
+}
+
+func newMemberOrder(column string) *memberOrder {
+	o := &memberOrder{column: column, places: make(map[home]placed)}
+	o.member, _, _ = strings.Cut(column, ".")
+	o.compare = sortKey.compare
+	return o
+}
+
+func (o *memberOrder) update(ctx context.Context, s *Server, sel *selection) {
+	if o.outdated(ctx, s) {
+		o.forget()
+		clear(o.places)
+	}
+	o.follow(s.allQueueNames(), sel, func(came []queueName) []sortKey { return o.keys(ctx, s, came) })
+}
+
+// outdated looks at all that keys are made of, which does not take a look at each queue.
+func (o *memberOrder) outdated(ctx context.Context, s *Server) (outdated bool) {
+	s.cfg.Definitions.View(func(t *topology.Topology) {
+		outdated = t != o.definitions || t.Revisions() != o.revisions
+		o.definitions, o.revisions = t, t.Revisions()
+	})
+	if o.member == "state" {
+		answered := make(map[string]bool)
+		for _, a := range s.ask(ctx, question{About: aboutColumn}) {
+			answered[a.Node] = true
+		}
+		outdated = outdated || !maps.Equal(answered, o.answered)
+		o.answered = answered
+	}
+	for _, p := range o.places {
+		outdated = outdated || !reflect.DeepEqual(s.cfg.Queues.Place(p.one), p.Place)
+	}
+	return outdated || o.member == "owner_pid_details" // nobody tells when a connection is no more to be found
+}
+
+func (o *memberOrder) keys(ctx context.Context, s *Server, names []queueName) []sortKey {
+	var owners map[string]*ConnectionDetails
+	switch o.member {
+	case "state", "node", "leader", "members", "online":
+		o.place(s, names)
+	case "owner_pid_details":
+		owners = s.ownersOf(ctx, names)
+	}
+	keys := make([]sortKey, len(names))
+	var j queueJSON // one for all
+	s.cfg.Definitions.View(func(t *topology.Topology) {
+		for i, n := range names {
+			q := t.QueueByID(n.id)
+			if q == nil {
+				continue
+			}
+			j = describeQueue(t, q, o.member)
+			j.at(q, o.places[home{q.Group, q.Home}].Place)
+			if o.member == "state" && !o.answered[j.Node] {
+				j.State = "down"
+			}
+			j.Owner = owners[q.Owner]
+			keys[i] = keyOf(memberAt(reflect.ValueOf(&j), o.column))
+		}
+	})
+	return keys
+}
+
+// place finds out where queues are, as far as that is not known.
+func (o *memberOrder) place(s *Server, names []queueName) {
+	var others []*topology.Queue
+	s.cfg.Definitions.View(func(t *topology.Topology) {
+		for _, n := range names {
+			if q := t.QueueByID(n.id); q != nil && o.places[home{q.Group, q.Home}].one == nil {
+				o.places[home{q.Group, q.Home}], others = placed{one: q}, append(others, q)
+			}
+		}
+	})
+	for _, q := range others {
+		o.places[home{q.Group, q.Home}] = placed{s.cfg.Queues.Place(q), q}
+	}
+}
+
+// ownersOf are whose the exclusive queues of a list are, by what these have of them.
+func (s *Server) ownersOf(ctx context.Context, names []queueName) map[string]*ConnectionDetails {
+	ids := make(map[string]bool)
+	s.cfg.Definitions.View(func(t *topology.Topology) {
+		for _, n := range names {
+			if q := t.QueueByID(n.id); q != nil && q.Owner != "" {
+				ids[q.Owner] = true
+			}
+		}
+	})
+	return s.owners(ctx, slices.Collect(maps.Keys(ids)))
+}
