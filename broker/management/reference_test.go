@@ -69,9 +69,12 @@ curl -fs -u guest:guest 'localhost:15672/api/queues/%2F?columns=name,messages&so
 - Names in paths are percent-encoded: the virtual host ` + "`/` is `%2F`" + `.
 - Lists take ` + "`columns`, `sort`, `sort_reverse`, `page`, `page_size` (100, at most 500), `name` and `use_regex`" + `.
 - A page of queues costs what it shows, however many there are: only its queues are described. The order of the names is kept, and mended once after queues
-  have come or gone. Another order, or a filter, looks once at the one value that it goes by of each queue: a tenth of a second for 100,000.
-  Only ` + "`head_message_timestamp`" + ` and the averages of samples
-  (` + "`avg`, `avg_rate`" + `) cost more: to sort by them, the first message or the samples of every queue are read, 500 queues at a time.
+  have come or gone. Another order, or a filter, looks at one value of each queue when it is first asked for. The node that was asked then keeps it
+  until a minute after its last use (16 orders at most, some 10 MB each for 100,000 queues), and any page of it, rising or falling, costs that page and the
+  queues that have changed since. It is never out of date. All queues are looked at again when an eighth of them has changed; those of a group when it has another
+  leader; and for an order by what is no figure, when a policy or a queue's arguments have changed, or the nodes that it goes by.
+- Three orders look at every queue each time: by ` + "`owner_pid_details`" + `, by ` + "`head_message_timestamp`" + ` and by the averages of samples
+  (` + "`avg`, `avg_rate`" + `). For the last two the first message or the samples of every queue are read, 500 queues at a time.
 - Rates and samples: ` + "`msg_rates_age` and `msg_rates_incr`, `lengths_age` and `lengths_incr`, `data_rates_age` and `data_rates_incr`" + `, in seconds.
 - What is refused is answered with ` + "`{\"error\": ..., \"reason\": ...}`" + `: 400 for what cannot be understood, 401 for who may not, 404 for what is not there,
   503 for what this node cannot know or do now.
