@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -39,35 +40,42 @@ func lists(ctx context.Context, r *run) error {
 			return err
 		}
 		r.printf("%d queues are imported in %.1f s", count, time.Since(begin).Seconds())
-		api := "http://guest:guest@" + n.HTTP + "/api/"
+		var slow error
+		api := func(path string) (urls []string) {
+			for _, n := range w.Nodes {
+				urls = append(urls, "http://guest:guest@"+n.HTTP+"/api/"+path)
+			}
+			return urls
+		}
 		for _, c := range []struct {
-			what, url string
-			limit     time.Duration
+			what  string
+			urls  []string
+			limit time.Duration
 		}{
-			{"the first page of the list of queues", api + "queues?page=1&page_size=100", pageLimit},
-			{"the one in its middle", api + fmt.Sprintf("queues?page=%d&page_size=100", count/200), pageLimit},
-			{"the longest queues", api + "queues?page=1&page_size=100&sort=messages&sort_reverse=true", pageLimit},
-			{"the oldest messages", api + "queues?page=1&page_size=100&sort=oldest_ready_at", pageLimit},
-			{"the most messages on disk", api + "queues?page=1&page_size=100&sort=messages_persistent&sort_reverse=true", pageLimit},
-			{"the shortest queues on disk", api + fmt.Sprintf("queues?page=%d&page_size=100&sort=message_bytes_persistent", count/200), pageLimit},
-			{"who is idle for long", api + "queues?page=1&page_size=100&sort=idle_since", pageLimit},
-			{"those that a policy limits", api + "queues?page=1&page_size=100&sort=effective_policy_definition.max-length", pageLimit},
-			{"those with a delivery limit", api + "queues?page=1&page_size=100&sort=delivery_limit", pageLimit},
-			{"those with a name", api + "queues?page=1&page_size=100&name=-0000", pageLimit},
-			{"the overview", api + "overview", pageLimit},
-			{"a scrape", "http://" + n.Metrics + "/metrics", scrapeLimit},
+			{"the first page of the list of queues", api("queues?page=1&page_size=100"), pageLimit},
+			{"the one in its middle", api(fmt.Sprintf("queues?page=%d&page_size=100", count/200)), pageLimit},
+			{"the longest queues", api("queues?page=1&page_size=100&sort=messages&sort_reverse=true"), pageLimit},
+			{"the oldest messages", api("queues?page=1&page_size=100&sort=oldest_ready_at"), pageLimit},
+			{"the most messages on disk", api("queues?page=1&page_size=100&sort=messages_persistent&sort_reverse=true"), pageLimit},
+			{"the shortest queues on disk", api(fmt.Sprintf("queues?page=%d&page_size=100&sort=message_bytes_persistent", count/200)), pageLimit},
+			{"who is idle for long", api("queues?page=1&page_size=100&sort=idle_since"), pageLimit},
+			{"those that a policy limits", api("queues?page=1&page_size=100&sort=effective_policy_definition.max-length"), pageLimit},
+			{"those with a delivery limit", api("queues?page=1&page_size=100&sort=delivery_limit"), pageLimit},
+			{"those with a name", api("queues?page=1&page_size=100&name=-0000"), pageLimit},
+			{"the overview", api("overview"), pageLimit},
+			{"a scrape", []string{"http://" + n.Metrics + "/metrics"}, scrapeLimit},
 		} {
-			took, err := timed(ctx, c.url)
+			first, again, err := timed(ctx, c.urls)
 			if err != nil {
 				return fmt.Errorf("%s: %w", c.what, err)
 			}
 			limit := c.limit * patience
-			r.printf("%-38s %4d ms (limit %d)", c.what, took.Milliseconds(), limit.Milliseconds())
-			if took > limit {
-				return fmt.Errorf("%s of %d queues takes %v, more than %v", c.what, count, took.Round(time.Millisecond), limit)
+			r.printf("%-38s %4d ms at first, then %3d (limit %d)", c.what, first.Milliseconds(), again.Milliseconds(), limit.Milliseconds())
+			if took := max(first, again); took > limit {
+				slow = errors.Join(slow, fmt.Errorf("%s of %d queues takes %v, more than %v", c.what, count, took.Round(time.Millisecond), limit))
 			}
 		}
-		return nil
+		return slow
 	})
 }
 
@@ -90,18 +98,21 @@ func define(ctx context.Context, n *cluster.Node, count int) error {
 	return err
 }
 
-// timed is how long an answer takes, but for the slowest ones.
-func timed(ctx context.Context, url string) (time.Duration, error) {
-	times := make([]time.Duration, listAsks)
-	for i := range times {
+// timed is how long the first answer takes, for which a node may have to make an order, in the median of the nodes; and
+// how long those of one node take after that, but for the slowest ones.
+func timed(ctx context.Context, urls []string) (first, again time.Duration, err error) {
+	var times []time.Duration
+	for _, url := range slices.Concat(urls, slices.Repeat(urls[:1], listAsks)) {
 		begin := time.Now()
 		if _, err := asked(ctx, http.MethodGet, url, nil); err != nil {
-			return 0, err
+			return 0, 0, err
 		}
-		times[i] = time.Since(begin)
+		times = append(times, time.Since(begin))
 	}
-	slices.Sort(times)
-	return times[len(times)-3], nil
+	firsts, others := times[:len(urls)], times[len(urls):]
+	slices.Sort(firsts)
+	slices.Sort(others)
+	return firsts[len(firsts)/2], others[len(others)-3], nil
 }
 
 // asked sends a request, and reads the answer to its end.
