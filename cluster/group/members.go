@@ -152,7 +152,8 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 	if waits {
 		return ErrMoving
 	}
-	for _, id := range slices.Concat(s.Learners, s.Replicas) {
+	silent := slices.DeleteFunc(slices.Clone(s.Replicas), g.answers) // go first: the rest may need the others' votes until then
+	for _, id := range slices.Concat(s.Learners, silent, s.Replicas) {
 		switch {
 		case slices.Contains(target, id):
 		case id == g.host.cfg.Self: // the next leader removes this node
@@ -166,6 +167,12 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 	}
 	g.parting = parting{}
 	return nil
+}
+
+// answers tells whether a member is this node, or has answered lately.
+func (g *Group) answers(id string) bool {
+	_, at := g.transport.LastIndex(id)
+	return id == g.host.cfg.Self || time.Since(at) < freshTime
 }
 
 // parting is a voter that is to be removed, and since when. It belongs to who calls Move.
@@ -184,7 +191,7 @@ func (g *Group) doesWithout(id string, s *Status) bool {
 	answered := 0
 	for _, other := range s.Replicas {
 		_, at := g.transport.LastIndex(other)
-		if other == g.host.cfg.Self || other != id && at.After(g.parting.since) && time.Since(at) < freshTime {
+		if other == g.host.cfg.Self || other != id && at.After(g.parting.since) && g.answers(other) {
 			answered++
 		}
 	}

@@ -172,6 +172,19 @@ func TestAVoterStaysWhileTheRestIsNoMajority(t *testing.T) {
 	})
 }
 
+func TestADeadVoterIsRemovedBeforeOneThatIsNeededUntilThen(t *testing.T) {
+	for i := range 2 {
+		bubble(t, func(t *testing.T) {
+			ps := newWorld(t).startThree()
+			l := awaitLeading(t, ps)
+			mustPropose(t, l, configure)
+			without(ps, l)[i].kill()
+			await(t, "the move", 30*time.Second, func() bool { return l.group.Move(t.Context(), []string{l.id}, nil) == nil })
+			mustPropose(t, l, numbered(1))
+		})
+	}
+}
+
 // Any node may drive a move: the leader dies in the middle of it, and the next goes on.
 func TestAMoveOutlivesItsDriver(t *testing.T) {
 	bubble(t, func(t *testing.T) {
