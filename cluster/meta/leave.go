@@ -17,6 +17,9 @@ var ErrStays = errors.New("the cluster cannot do without this node")
 // ErrParting says that the last step of a node that leaves has not ended. No group counts on it any more.
 var ErrParting = errors.New("this node may be forgotten already")
 
+// staysTime is how long the cluster must have needed a node before that stays: one late answer is no reason.
+const staysTime = 5 * time.Second
+
 // partingTime bounds the last step of a node that leaves, from which there is no way back.
 const partingTime = 8 * time.Second
 
@@ -24,14 +27,19 @@ const partingTime = 8 * time.Second
 // only when no group counts on it is it forgotten. Nothing that it has is needed when Leave returns
 // nil. What has moved when it fails stays moved, and it may be called again.
 func (m *Meta) Leave(ctx context.Context) error {
-	for !slices.Contains(m.Forgotten(), m.cfg.Self.ID) {
+	for well := time.Now(); !slices.Contains(m.Forgotten(), m.cfg.Self.ID); {
 		if err := m.Current(ctx); err != nil {
 			return err
 		}
 		held, err := m.shed(ctx)
+		if errors.Is(err, ErrStays) && time.Since(well) < staysTime {
+			pause(ctx, lookInterval)
+			continue
+		}
 		if err != nil {
 			return err
 		}
+		well = time.Now()
 		// A leader does not remove itself. Who is drained hands over before long.
 		if leader := m.Leader(); held == 0 && leader != "" && leader != m.cfg.Self.ID {
 			break

@@ -61,7 +61,8 @@ func (n *Node) reset(ctx context.Context, force bool) (needless string, err erro
 			n.logger.Error("this node is reset without leaving its cluster: what only it had is lost. forget_cluster_node has to remove it there; "+
 				"where the others are no majority, force_standalone_khepri_boot has one go on", "reason", err)
 		} else if errors.Is(err, meta.ErrParting) {
-			return "", fmt.Errorf("nothing is deleted, and the cluster needs nothing of it: reset the node again, or empty its data folder if it does not start: %w", err)
+			return "", fmt.Errorf("nothing is deleted, and no queue needs this node: reset it again, or empty its data folder if it does not start; "+
+				"where the others are no majority without it, force_standalone_khepri_boot has one go on: %w", err)
 		} else if err != nil {
 			return "", fmt.Errorf("the node has not left its cluster, and nothing is deleted: %w", err)
 		}
@@ -196,7 +197,7 @@ func (n *Node) concludeRenewal(r *renewal) error {
 	switch {
 	case !r.ifEmpty:
 		return nil
-	case n.holdings() != "" || !n.alone():
+	case n.holdings() != "" || !n.alone(), !n.ready.Load() && n.clusterID() != "": // the latter has found its cluster at last
 		n.logger.Warn("the data folder is not emptied: something was made, or a node has joined, while this one stopped")
 		return nil
 	}
