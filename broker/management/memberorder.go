@@ -79,7 +79,8 @@ func (o *memberOrder) keys(ctx context.Context, s *Server, names []queueName) []
 		owners = s.ownersOf(ctx, names)
 	}
 	keys := make([]sortKey, len(names))
-	var j queueJSON // one for all
+	var j queueJSON                  // one for all
+	words := make(map[string]string) // many queues have the same, and those of a policy may be long
 	s.cfg.Definitions.View(func(t *topology.Topology) {
 		for i, n := range names {
 			q := t.QueueByID(n.id)
@@ -93,6 +94,11 @@ func (o *memberOrder) keys(ctx context.Context, s *Server, names []queueName) []
 			}
 			j.Owner = owners[q.Owner]
 			keys[i] = keyOf(memberAt(reflect.ValueOf(&j), o.column))
+			if same, ok := words[keys[i].words]; ok {
+				keys[i].words = same
+			} else {
+				words[keys[i].words] = keys[i].words
+			}
 		}
 	})
 	return keys

@@ -72,7 +72,7 @@ curl -fs -u guest:guest 'localhost:15672/api/queues/%2F?columns=name,messages&so
   have come or gone. Another order, or a filter, looks at one value of each queue when it is first asked for. The node that was asked then keeps it
   until a minute after its last use (16 orders at most, some 10 MB each for 100,000 queues), and any page of it, rising or falling, costs that page and the
   queues that have changed since. It is never out of date. All queues are looked at again when an eighth of them has changed; those of a group when it has another
-  leader; and for an order by what is no figure, when a policy or a queue's arguments have changed, or the nodes that it goes by.
+  leader, or after 65,536 changes; and for an order by what is no figure, when a policy or a queue's arguments have changed, or the nodes that it goes by.
 - Three orders look at every queue each time: by ` + "`owner_pid_details`" + `, by ` + "`head_message_timestamp`" + ` and by the averages of samples
   (` + "`avg`, `avg_rate`" + `). For the last two the first message or the samples of every queue are read, 500 queues at a time.
 - Rates and samples: ` + "`msg_rates_age` and `msg_rates_incr`, `lengths_age` and `lengths_incr`, `data_rates_age` and `data_rates_incr`" + `, in seconds.

@@ -61,17 +61,19 @@ func (r *Recorder) Column(ctx context.Context, c Column, since Positions) (all C
 	if c.Kind == Figure || c.Kind == Age {
 		return Changes{Groups: r.valuesSince(ctx, since.Groups, nil, c.Kind == Age, c.Of)}
 	}
+	var noted map[uint64][]queue.ID
 	r.with(ctx, func() {
-		noted, known := r.readJournal(since.Samples)
-		if !known {
+		var known bool
+		if noted, known = r.readJournal(since.Samples); !known {
 			since.Groups = nil
 		}
-		if all.Samples = r.journal.unsettled(r.second); c.Kind == Capacity {
-			all.Groups = r.capacities(ctx, since.Groups, noted)
-		} else {
+		if all.Samples = r.journal.unsettled(r.second); c.Kind != Capacity {
 			all.Groups = r.recorded(&c, since.Groups, noted)
 		}
 	})
+	if c.Kind == Capacity { // Run does not wait for engines
+		all.Groups = r.capacities(ctx, since.Groups, noted)
+	}
 	return all
 }
 
@@ -89,10 +91,15 @@ func (r *Recorder) valuesSince(ctx context.Context, positions map[uint64]uint64,
 // capacities is a column of Capacity: engines say which queues have consumers, and whether messages wait.
 func (r *Recorder) capacities(ctx context.Context, positions map[uint64]uint64, noted map[uint64][]queue.ID) map[uint64]leader.Changes {
 	groups := r.valuesSince(ctx, positions, noted, false, readyIfConsumed)
-	for _, g := range groups {
-		for i, v := range g.Values {
-			g.Values[i].Value = r.served(r.queues[v.Queue], v.Value > 0, v.Value > 1)
+	sampled := r.with(ctx, func() {
+		for _, g := range groups {
+			for i, v := range g.Values {
+				g.Values[i].Value = r.served(r.queues[v.Queue], v.Value > 0, v.Value > 1)
+			}
 		}
+	})
+	if !sampled {
+		return nil
 	}
 	return groups
 }
