@@ -23,6 +23,12 @@ func manyQueues(b *testing.B, count int) *world {
 	return w
 }
 
+func (w *world) forgetOrders() {
+	for len(w.server.orders.list) > 0 {
+		w.server.orders.take(w.server.orders.list[0].key)
+	}
+}
+
 // BenchmarkPageByLengths shows that the time goes with the length of the page, not with that of the list.
 func BenchmarkPageByLengths(b *testing.B) {
 	for _, count := range []int{1000, 100_000} {
@@ -65,11 +71,7 @@ func BenchmarkSortedPage(b *testing.B) {
 						}
 					})
 				}
-				run("first", func() {
-					for len(w.server.orders.list) > 0 {
-						w.server.orders.take(w.server.orders.list[0].key)
-					}
-				})
+				run("first", w.forgetOrders)
 				run("published", func() {
 					for range 10 {
 						changes++
@@ -85,8 +87,8 @@ func BenchmarkSortedPage(b *testing.B) {
 	}
 }
 
-// BenchmarkPageOf100000Queues is what a page of a long list costs, in several orders, and with
-// a queue that comes and goes each time.
+// BenchmarkPageOf100000Queues is what the first page of a long list costs, in several orders, after
+// a queue has come, and when the names are not in order yet.
 func BenchmarkPageOf100000Queues(b *testing.B) {
 	w := manyQueues(b, 100_000)
 	for id := range queue.ID(100_000) {
@@ -94,12 +96,16 @@ func BenchmarkPageOf100000Queues(b *testing.B) {
 	}
 	for name, query := range map[string]string{
 		"ByName": "", "Filtered": "&name=-0000", "ByMessages": "&sort=messages&sort_reverse=true", "FewestMessages": "&sort=messages", "ByType": "&sort=type", "ByAge": "&sort=oldest_ready_at",
-		"ByPolicy": "&sort=effective_policy_definition.max-length", "ByDeliveryLimit": "&sort=delivery_limit", "ByArgument": "&sort=arguments.x-max-length", "Changed": "&sort=name",
+		"ByPolicy": "&sort=effective_policy_definition.max-length", "ByDeliveryLimit": "&sort=delivery_limit", "ByArgument": "&sort=arguments.x-max-length", "Changed": "&sort=name", "Anew": "",
 	} {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
 			w.do("GET /api/queues?page=1") // the names are in order from now on
 			for i := 0; b.Loop(); i++ {
+				w.forgetOrders()
+				if name == "Anew" {
+					w.server.index = queueIndex{}
+				}
 				if name == "Changed" {
 					q := topology.Queue{VHost: "/", Name: fmt.Sprint("new", i), Durable: true, Group: 1}
 					if _, err := w.top.Apply(topology.DeclareQueue{Queue: q}); err != nil {
