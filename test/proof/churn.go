@@ -56,6 +56,7 @@ func churn(ctx context.Context, r *run) error {
 		if err != nil {
 			return err
 		}
+		p.ahead = make(chan struct{}, churnWindow) // or a consumer that falls behind leaves more alive than is reckoned with
 		disks := watchDisks(ctx, w)
 		begin := time.Now()
 		moved := int64(0)

@@ -34,6 +34,8 @@ type pump struct {
 	deaths   int        // of leaders
 	changes  func() int // of leaders that live, on a machine that is too busy; nil: none are expected
 	flagged  int
+	// ahead has a token for each message that is published and not acknowledged, and so bounds them. Nil: nothing does.
+	ahead chan struct{}
 }
 
 // on opens a channel through a node.
@@ -81,6 +83,13 @@ func (p *pump) fill(ctx context.Context, n *cluster.Node, count int) error {
 				return err
 			}
 		}
+		if p.ahead != nil {
+			select {
+			case p.ahead <- struct{}{}:
+			case <-ctx.Done():
+				return fmt.Errorf("waiting for the consumer: %w", ctx.Err())
+			}
+		}
 		stamp(body, p.next)
 		if err := ch.PublishWithContext(ctx, "", p.queue, false, false, amqp.Publishing{Body: body, DeliveryMode: amqp.Persistent}); err != nil {
 			return fmt.Errorf("publish to %s: %w", p.queue, err)
@@ -122,6 +131,9 @@ func (p *pump) drain(ctx context.Context, n *cluster.Node, count int) error {
 			if (i+1)%ackEvery == 0 || i+1 == count {
 				if err := d.Ack(true); err != nil {
 					return fmt.Errorf("acknowledge: %w", err)
+				}
+				for n := i%ackEvery + 1; n > 0 && p.ahead != nil; n-- {
+					<-p.ahead
 				}
 			}
 		case <-ctx.Done():
