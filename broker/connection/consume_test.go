@@ -280,6 +280,31 @@ func TestAChannelLetsGoOfConsumersThatTheBrokerHasEnded(t *testing.T) {
 	}
 }
 
+// failingCounts fails as often as there are errors.
+type failingCounts struct {
+	connection.Queues
+	errs chan error
+}
+
+func (f failingCounts) Counts(ctx context.Context, q queue.ID) (uint64, int, error) {
+	select {
+	case err := <-f.errs:
+		return 0, 0, err
+	default:
+		return f.Queues.Counts(ctx, q)
+	}
+}
+
+// The queue's leader may have dropped it before this node hears that it is deleted.
+func TestDeclareOutlivesAQueueThatIsDyingAndThenGone(t *testing.T) {
+	errs := make(chan error, 2)
+	_, c := open(t, func(cfg *connection.Config) { cfg.Queues = failingCounts{cfg.Queues, errs} })
+	c.Declare(1, &wire.QueueDeclare{Queue: "q", AutoDelete: true})
+	errs <- leader.ErrDying
+	errs <- leader.ErrNoQueue
+	c.Declare(1, &wire.QueueDeclare{Queue: "q", AutoDelete: true})
+}
+
 // H13: what a cancelled consumer holds stays with the channel.
 func TestH13Cancel(t *testing.T) {
 	b, c := open(t)

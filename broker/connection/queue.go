@@ -104,7 +104,7 @@ func (ch *channel) declareQueue(ctx context.Context, m *wire.QueueDeclare) error
 	}
 	var ok wire.QueueDeclareOk
 	var q *topology.Queue
-	for tries := 0; ; tries++ {
+	for tries, missed := 0, false; ; tries++ {
 		var created bool
 		var err error
 		if q, created, err = find(ctx, m); err != nil {
@@ -113,7 +113,8 @@ func (ch *channel) declareQueue(ctx context.Context, m *wire.QueueDeclare) error
 		if !created && (!m.NoWait || q.AutoDelete) { // an auto-delete one may be on its way out
 			err = ch.count(ctx, q, &ok)
 		}
-		if errors.Is(err, leader.ErrNoQueue) && tries == 0 && ch.current(ctx) {
+		if errors.Is(err, leader.ErrNoQueue) && !missed && ch.current(ctx) {
+			missed = true
 			continue // deleted, which this node had not heard of
 		}
 		if errors.Is(err, leader.ErrDying) && tries < dyingTries && ch.outlive(ctx) {
