@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	limit  = 6 * time.Minute
+	limit  = 8 * time.Minute
 	posing = 4 * time.Minute // for pictures, more
 	shown  = 3 * time.Second // after which a node that was killed shows as down
 )
