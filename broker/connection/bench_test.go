@@ -134,6 +134,7 @@ func (f *fountain) Cancel(context.Context) error        { return nil }
 func (f *fountain) Release(leader.Answer)               {}
 func (f *fountain) Active() bool                        { return true }
 func (f *fountain) Settled(context.Context) error       { return nil }
+func (f *fountain) Released(context.Context) error      { return nil }
 func (f *fountain) Credit(messages int, bytes int64) {
 	f.mu.Lock()
 	f.messages += messages

@@ -47,7 +47,7 @@ type channel struct {
 	window confirmWindow
 
 	// Guarded by the outbox.
-	shut      bool // nothing goes out any more
+	shut      bool // nothing but its farewell goes out any more
 	paused    bool // by channel.flow
 	mode      mode // for listings
 	tag       uint64
@@ -141,10 +141,7 @@ func (ch *channel) method(ctx context.Context, m wire.Method) error {
 	case *wire.ChannelOpen:
 		return fault(wire.ChannelError, "second 'channel.open' seen")
 	case *wire.ChannelClose:
-		asked, cancel := ch.call(ctx)
-		ch.leaveQueues(asked)
-		cancel()
-		ch.shutDown(&wire.ChannelCloseOk{})
+		ch.end(ctx, &wire.ChannelCloseOk{})
 		ch.c.forget(ch)
 		return nil
 	case *wire.ChannelFlow:
@@ -214,24 +211,26 @@ func (ch *channel) closingFrame(f wire.Frame) error {
 func (ch *channel) fail(ctx context.Context, e *wire.Error) {
 	_, m := e.Close(ch.id)
 	ch.closing = true
+	ch.end(ctx, m)
+}
+
+// end ends the channel, and says farewell once its queues know of it.
+func (ch *channel) end(ctx context.Context, farewell wire.Method) {
 	asked, cancel := ch.call(ctx)
 	defer cancel()
 	ch.leaveQueues(asked)
-	ch.shutDown(m)
+	ch.c.awaitReleased(asked, ch.shutDown())
+	ch.send(farewell)
 }
 
-// shutDown ends the channel: farewell, if any, is its last frame, and what it
-// still holds is requeued.
-func (ch *channel) shutDown(farewell wire.Method) {
+// shutDown lets nothing more of the channel go out. What it still holds is
+// requeued; it returns the subscriptions that are released for that.
+func (ch *channel) shutDown() (released []Subscription) {
 	ch.c.settle()
 	ch.c.count()
 	ch.retire()
 	ch.c.letGo(ch.content.held + ch.tx.size())
 	ch.content, ch.tx = content{}, nil
-	var frames []byte
-	if farewell != nil {
-		frames = wire.AppendMethodFrame(nil, ch.id, farewell)
-	}
 	o := ch.out
 	o.mu.Lock()
 	ch.shut = true
@@ -240,10 +239,7 @@ func (ch *channel) shutDown(farewell wire.Method) {
 		k.delist()
 	}
 	ch.holders, ch.lost, ch.consumers, ch.unacked, ch.outcomes = nil, nil, nil, unacked{}, outcomes{}
-	o.put(frames)
-	wake := o.rouse()
 	o.mu.Unlock()
-	o.signal(wake)
 	held := leader.Fail // the client may have died of a message
 	if ch.c.leaving.Load() && !ch.c.lost.Load() {
 		held = leader.Requeue
@@ -253,7 +249,9 @@ func (ch *channel) shutDown(farewell wire.Method) {
 			ch.c.consumers--
 		}
 		h.sub.Release(held)
+		released = append(released, h.sub)
 	}
+	return released
 }
 
 // confirmSelect turns on publisher confirms.

@@ -453,17 +453,18 @@ func (c *conn) fail(ctx context.Context, channel uint16, err error) {
 }
 
 // endChannels ends what the connection's channels had: what they held is
-// requeued, their consumers go.
-func (c *conn) endChannels() {
+// requeued, their consumers go. It returns the subscriptions that are released.
+func (c *conn) endChannels() (released []Subscription) {
 	c.down = true
 	for _, ch := range c.channels {
-		ch.shutDown(nil)
+		released = append(released, ch.shutDown()...)
 	}
 	c.cfg.Stats.AddChurn(stats.ChannelClosed, len(c.channels))
 	c.l.removeChannels(c.user, len(c.channels))
 	clear(c.channels)
 	c.channelCount.Store(0)
 	c.conceal(nil)
+	return released
 }
 
 // dropOwned deletes the connection's exclusive queues, or leaves that to the listener.

@@ -60,7 +60,7 @@ type Deliveries interface {
 	Cancelled(err error)
 }
 
-// Subscription is a consumer's hold on its queue. All but Settled and Cancel never block.
+// Subscription is a consumer's hold on its queue. All but Settled, Cancel and Released never block.
 type Subscription interface {
 	// Settle answers deliveries. It takes over ranges.
 	Settle(answer leader.Answer, ranges []queue.Range)
@@ -77,6 +77,9 @@ type Subscription interface {
 	// Release ends the subscription: what it still holds goes back with that answer. The last
 	// consumer of an auto-delete queue takes the queue with it, as with Cancel.
 	Release(held leader.Answer)
+	// Released returns when the queue's leader has heard of Release, and so hands this
+	// consumer nothing that is published from then on.
+	Released(ctx context.Context) error
 }
 
 // Authenticator knows who clients are. Refusals are *auth.Error, with RabbitMQ's text.

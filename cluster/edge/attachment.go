@@ -34,9 +34,10 @@ type attachment struct {
 	unsettled []leader.Settle // told or to be told, not committed, by number
 	rests     bool            // acknowledgements gather, see settleRest
 	link      *consumeLink
-	term      uint64        // the highest that a leader has shown
-	releasing int           // subscriptions in that state
-	progress  chan struct{} // see progressing
+	parting   map[uint64]struct{} // released consumers whose end link's engine has not answered
+	term      uint64              // the highest that a leader has shown
+	releasing int                 // subscriptions in that state
+	progress  chan struct{}       // see progressing
 }
 
 // consumeLink is one way to an engine.
@@ -56,7 +57,10 @@ const settleRest = 5 * time.Millisecond
 func (l *consumeLink) fail() { l.once.Do(func() { close(l.broken) }) }
 
 func newAttachment(e *Edge, t Target) *attachment {
-	return &attachment{e: e, target: t, wake: make(chan struct{}, 1), subs: make(map[uint64]*subscription)}
+	return &attachment{
+		e: e, target: t, wake: make(chan struct{}, 1),
+		subs: make(map[uint64]*subscription), parting: make(map[uint64]struct{}),
+	}
 }
 
 func (a *attachment) poke() {
@@ -130,6 +134,8 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 		a.events.Lock()
 		a.mu.Lock()
 		a.link = nil
+		clear(a.parting)
+		a.progressed()
 		a.mu.Unlock()
 		a.events.Unlock()
 	}()
@@ -268,6 +274,7 @@ func (a *attachment) event(link *consumeLink, ev leader.Event) {
 		if s := a.subs[ev.Sub]; s != nil {
 			sink, gone = s.cancelled(ev.Err)
 		}
+		a.parted(ev.Sub)
 	case leader.Active:
 		if s := a.subs[ev.Sub]; s != nil {
 			s.active = ev.Active
@@ -281,6 +288,14 @@ func (a *attachment) event(link *consumeLink, ev leader.Event) {
 		sink.Cancelled(gone)
 	case sink != nil:
 		sink.Deliver(list)
+	}
+}
+
+// parted wakes who waits for the end of a consumer. The caller holds mu.
+func (a *attachment) parted(sub uint64) {
+	if _, waits := a.parting[sub]; waits {
+		delete(a.parting, sub)
+		a.progressed()
 	}
 }
 

@@ -199,6 +199,27 @@ func (h *Subscription) Release(held leader.Answer) {
 	s.release(held)
 }
 
+// Released returns when no leader hands the subscription anything any more, after
+// Release: when the present one has answered, or when the way to it is broken. A leader
+// serves no edge that is away, and the next link begins by telling of the end.
+func (h *Subscription) Released(ctx context.Context) error {
+	a := h.s.a
+	for {
+		a.mu.Lock()
+		if _, waits := a.parting[h.s.id]; !waits {
+			a.mu.Unlock()
+			return nil
+		}
+		progress := a.progressing()
+		a.mu.Unlock()
+		select {
+		case <-progress:
+		case <-ctx.Done():
+			return errors.Join(leader.ErrUnavailable, ctx.Err())
+		}
+	}
+}
+
 // release gives back all that is held. The caller holds a.mu.
 func (s *subscription) release(held leader.Answer) {
 	if s.state >= releasing {
@@ -206,6 +227,9 @@ func (s *subscription) release(held leader.Answer) {
 	}
 	if s.state == standing || s.state == asking {
 		s.cancel = true
+	}
+	if s.state == standing && s.a.link != nil {
+		s.a.parting[s.id] = struct{}{}
 	}
 	for _, seq := range slices.Sorted(maps.Keys(s.held)) {
 		s.answerOne(held, seq)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -384,4 +385,66 @@ func (r *consumerRig) breakLink() *attachment {
 		a.link.fail()
 	}
 	return a
+}
+
+// busy keeps the leader from hearing anything until the function that it returns is called.
+func (r *consumerRig) busy() (goOn func()) {
+	log := &stalledLog{Log: r.log}
+	r.stop()
+	r.leadOver(log)
+	time.Sleep(time.Second)
+	stalled := make(chan struct{})
+	log.until.Store(&stalled)
+	r.publish("stall")
+	synctest.Wait()
+	return func() { close(stalled) }
+}
+
+type stalledLog struct {
+	leader.Log
+	until atomic.Pointer[chan struct{}]
+}
+
+func (l *stalledLog) Locked(f func(*queue.State)) {
+	if until := l.until.Load(); until != nil {
+		<-*until
+	}
+	l.Log.Locked(f)
+}
+
+func TestReleasedWaitsForTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newConsumerRig(t)
+		s, _ := r.subscribe(2)
+		goOn := r.busy()
+		s.Release(leader.Requeue)
+		brief, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := s.Released(brief); !errors.Is(err, leader.ErrUnavailable) {
+			t.Errorf("before the leader has heard of it: %v", err)
+		}
+		goOn()
+		if err := s.Released(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// Whoever leads next hears of the end before it hands out anything.
+func TestReleasedWaitsForNoLeaderThatIsGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newConsumerRig(t)
+		during, _ := r.subscribe(2)
+		after, _ := r.subscribe(2)
+		r.stop()
+		during.Release(leader.Requeue)
+		synctest.Wait()
+		after.Release(leader.Requeue)
+		brief, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := errors.Join(during.Released(brief), after.Released(brief)); err != nil {
+			t.Error(err)
+		}
+		r.lead()
+	})
 }

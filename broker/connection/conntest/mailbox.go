@@ -287,3 +287,6 @@ func (h handle) Release(held leader.Answer) {
 	s.q.unused()
 	s.q.dispatch()
 }
+
+// Released: a Broker hears of Release at once.
+func (h handle) Released(context.Context) error { return nil }
