@@ -199,9 +199,9 @@ func (h *Subscription) Release(held leader.Answer) {
 	s.release(held)
 }
 
-// Released returns when no leader hands the subscription anything any more, after
-// Release: when the present one has answered, or when the way to it is broken. A leader
-// serves no edge that is away, and the next link begins by telling of the end.
+// Released returns when the leader has answered Release, and so hands the subscription
+// nothing any more, or when the way to it is broken: a leader serves no edge that it
+// knows to be away, and the next link begins by telling of the end.
 func (h *Subscription) Released(ctx context.Context) error {
 	a := h.s.a
 	for {
