@@ -14,6 +14,7 @@ type PropertyView struct {
 	Headers      []byte // the table with its length; nil when there is none
 	ReplyTo      []byte
 	Expiration   []byte
+	Timestamp    int64 // seconds since 1970
 	UserID       []byte
 }
 
@@ -65,7 +66,7 @@ func (v *PropertyView) parse(raw []byte) error {
 	v.Expiration = d.octetsIf(flags&HasExpiration != 0)
 	d.skipStrings(flags, HasMessageID, 0)
 	if flags&HasTimestamp != 0 {
-		d.take(8)
+		v.Timestamp = int64(d.longlong())
 	}
 	d.skipStrings(flags, HasType, 0)
 	v.UserID = d.octetsIf(flags&HasUserID != 0)
