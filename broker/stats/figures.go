@@ -1,5 +1,7 @@
 package stats
 
+import "slices"
+
 // Range asks for samples: Count of them, Step seconds apart, the last at second Last.
 // Its zero value asks for none.
 type Range struct {
@@ -89,6 +91,39 @@ func (h *History) Rate(s Schema, column int, second int64) float64 {
 		return 0
 	}
 	return s[column].rate(h.at(second-RateWindow, column), h.at(second, column))
+}
+
+// Averages are what a Range of samples comes to.
+type Averages struct {
+	Value float64
+	Rate  float64 // a second, from the oldest sample to the newest
+	Moves bool    // those of a later Range may be different, though nothing is added
+}
+
+// Averages are those of the samples that Figures has of a column, at the cost of the rows that are kept of their
+// time, however many are asked for. The History is not empty, and r asks for some.
+func (h *History) Averages(column int, r Range) Averages {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	span := int64(r.Count-1) * r.Step
+	oldest := h.at(r.Last-span, column)
+	var a Averages
+	sum, counted := 0.0, 0 // from the newest sample on
+	if i := slices.Index(h.changed, column); i >= 0 {
+		for row := len(h.times) - 1; row >= 0 && h.times[row] > r.Last-span; row-- {
+			v := h.values[row*len(h.changed)+i]
+			a.Moves = a.Moves || v != oldest
+			if h.times[row] <= r.Last {
+				since := int((r.Last-h.times[row])/r.Step) + 1
+				sum, counted = sum+float64(v)*float64(since-counted), since
+			}
+		}
+	}
+	a.Value = (sum + float64(oldest)*float64(r.Count-counted)) / float64(r.Count)
+	if span > 0 {
+		a.Rate = (float64(h.at(r.Last, column)) - float64(oldest)) / float64(span)
+	}
+	return a
 }
 
 func (c *Column) rate(from, to uint64) float64 {

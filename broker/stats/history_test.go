@@ -99,3 +99,36 @@ func TestRates(t *testing.T) {
 		t.Errorf("anew: %v and %v, want 0 and -10", f.Rate(schema, 0), f.Rate(schema, 1))
 	}
 }
+
+// Averages are those of the samples, and stay when they say so.
+func TestAveragesAreThoseOfTheSamples(t *testing.T) {
+	rng := rand.New(rand.NewPCG(3, 4))
+	schema := make(Schema, 3) // the last column never changes
+	var h History
+	row := []uint64{0, 7, 9}
+	for second := range int64(300) {
+		if second == 0 || rng.IntN(6) == 0 {
+			row[rng.IntN(2)] = uint64(rng.IntN(4))
+			h.Add(second, row, Retention{{20, 1}, {100, 10}})
+		}
+		r := Range{Last: second + int64(rng.IntN(9)) - 4, Step: 1 + int64(rng.IntN(5)), Count: 1 + rng.IntN(40)}
+		for column, samples := range h.Figures(schema, row, second, &Ranges{r}).Samples {
+			var want Averages
+			for _, v := range samples {
+				want.Value += float64(v)
+			}
+			if want.Value /= float64(r.Count); r.Count > 1 {
+				want.Rate = (float64(samples[0]) - float64(samples[r.Count-1])) / float64(int64(r.Count-1)*r.Step)
+			}
+			got := h.Averages(column, r)
+			if got.Value != want.Value || got.Rate != want.Rate || column == 2 && got.Moves {
+				t.Fatalf("second %d, column %d, %+v: %+v, want %+v of %v", second, column, r, got, want, samples)
+			}
+			for later := r; !got.Moves && later.Last < second+200; later.Last++ {
+				if then := h.Averages(column, later); then != got {
+					t.Fatalf("second %d, column %d: %+v for %+v, but %+v for %+v", second, column, got, r, then, later)
+				}
+			}
+		}
+	}
+}

@@ -56,6 +56,9 @@ var QueueSchema = slices.Concat(LengthSchema, MessageSchema[:1], MessageSchema[o
 // ofPublishers is how many columns of MessageSchema come before those of deliveries.
 const ofPublishers = 4
 
+// Publishes is the column of QueueSchema that counts what has come to a queue.
+var Publishes = len(LengthSchema)
+
 // DeadLetters is the column of QueueSchema that says how many wait to leave.
 var DeadLetters = len(QueueSchema) - 1
 
