@@ -20,7 +20,8 @@ type memberOrder struct {
 	definitions *topology.Topology // a snapshot brings other ones; they are not read through this
 	revisions   uint64
 	places      map[home]placed // for the members that tell of them
-	answered    map[string]bool // nodes, for the state
+	answered    map[string]bool // nodes, for the state and for owners
+	orphans     bool            // the owner of a queue was not found
 }
 
 // home is where a queue is: those of a group are led together.
@@ -46,6 +47,7 @@ func (o *memberOrder) update(ctx context.Context, s *Server, sel *selection) {
 	if o.outdated(ctx, s) {
 		o.forget()
 		clear(o.places)
+		o.orphans = false
 	}
 	o.follow(s.allQueueNames(), sel, func(came []queueName) []sortKey { return o.keys(ctx, s, came) })
 }
@@ -56,7 +58,7 @@ func (o *memberOrder) outdated(ctx context.Context, s *Server) (outdated bool) {
 		outdated = t != o.definitions || t.Revisions() != o.revisions
 		o.definitions, o.revisions = t, t.Revisions()
 	})
-	if o.member == "state" {
+	if o.member == "state" || o.member == "owner_pid_details" {
 		answered := make(map[string]bool)
 		for _, a := range s.ask(ctx, question{About: aboutColumn}) {
 			answered[a.Node] = true
@@ -67,7 +69,7 @@ func (o *memberOrder) outdated(ctx context.Context, s *Server) (outdated bool) {
 	for _, p := range o.places {
 		outdated = outdated || !reflect.DeepEqual(s.cfg.Queues.Place(p.one), p.Place)
 	}
-	return outdated || o.member == "owner_pid_details" // nobody tells when a connection is no more to be found
+	return outdated || o.orphans
 }
 
 func (o *memberOrder) keys(ctx context.Context, s *Server, names []queueName) []sortKey {
@@ -76,7 +78,9 @@ func (o *memberOrder) keys(ctx context.Context, s *Server, names []queueName) []
 	case "state", "node", "leader", "members", "online":
 		o.place(s, names)
 	case "owner_pid_details":
-		owners = s.ownersOf(ctx, names)
+		var missing bool // an owner that was found stays as it is, and its queues end with it
+		owners, missing = s.ownersOf(ctx, names)
+		o.orphans = o.orphans || missing
 	}
 	keys := make([]sortKey, len(names))
 	var j queueJSON                  // one for all
@@ -119,8 +123,8 @@ func (o *memberOrder) place(s *Server, names []queueName) {
 	}
 }
 
-// ownersOf are whose the exclusive queues of a list are, by what these have of them.
-func (s *Server) ownersOf(ctx context.Context, names []queueName) map[string]*ConnectionDetails {
+// ownersOf are whose the exclusive queues of a list are, by what these have of them, and whether any is missing.
+func (s *Server) ownersOf(ctx context.Context, names []queueName) (owners map[string]*ConnectionDetails, missing bool) {
 	ids := make(map[string]bool)
 	s.cfg.Definitions.View(func(t *topology.Topology) {
 		for _, n := range names {
@@ -129,5 +133,6 @@ func (s *Server) ownersOf(ctx context.Context, names []queueName) map[string]*Co
 			}
 		}
 	})
-	return s.owners(ctx, slices.Collect(maps.Keys(ids)))
+	owners = s.owners(ctx, slices.Collect(maps.Keys(ids)))
+	return owners, len(owners) < len(ids)
 }
