@@ -65,6 +65,12 @@ func (f *Figures) AppendRow(row []uint64) []uint64 {
 	return stats.AppendQueueRow(row, f.Ready, f.Unacked, f.DeadLetters, &t)
 }
 
+// At is one column of it.
+func (f *Figures) At(column int) float64 {
+	var row [16]uint64 // on the stack: there are many queues
+	return float64(f.AppendRow(row[:0])[column])
+}
+
 // Value is one figure of a queue.
 type Value struct {
 	Queue queue.ID

@@ -32,11 +32,12 @@ type journal struct {
 type Changes struct {
 	Values   []Value
 	Whole    bool
-	Position uint64 // to ask with next time
+	Position uint64     // to ask with next time
+	Again    []queue.ID // to ask about next time, though nothing may have happened to them
 }
 
 // jot sees that the next question about changes finds q. It is due wherever anything changes that
-// figuresOf or oldest read, in the same turn of the engine.
+// figuresOf, oldest or firstOf read, in the same turn of the engine.
 func (e *Engine) jot(q *served) {
 	if j := e.journal; j != nil && q.jotted != j.end {
 		q.jotted = j.end
@@ -81,20 +82,29 @@ func (e *Engine) readJournal(position uint64) (ids []queue.ID, known bool) {
 	return nil, false
 }
 
+// changedSince begins an answer. Unless that is Whole, it is about ids.
+func (e *Engine) changedSince(position uint64, also []queue.ID) (c Changes, ids []queue.ID) {
+	ids, known := e.readJournal(position)
+	if c = (Changes{Whole: !known, Position: e.journal.end}); c.Whole {
+		return c, nil
+	}
+	ids = slices.Concat(ids, also)
+	slices.Sort(ids)
+	return c, slices.Compact(ids)
+}
+
 // ValuesSince is Values for the queues that have changed since an earlier answer had that
 // position, and for those named by also. Who has no position asks with 0.
 func (e *Engine) ValuesSince(ctx context.Context, position uint64, also []queue.ID, ages bool, of func(*Figures) float64) (Changes, error) {
 	return lookAt(ctx, e, nil, func(s *queue.State) Changes {
-		ids, known := e.readJournal(position)
-		c := Changes{Whole: !known, Position: e.journal.end}
+		c, ids := e.changedSince(position, also)
 		if c.Whole {
 			c.Values = e.values(s, ages, of)
 			return c
 		}
-		ids = slices.Concat(ids, also)
-		slices.Sort(ids)
 		value := e.valuer(ages, of)
-		for _, id := range slices.Compact(ids) {
+		c.Values = slices.Grow(c.Values, len(ids))
+		for _, id := range ids {
 			v := Value{Queue: id}
 			if sq := s.Queue(id); sq != nil {
 				v.Value = value(sq)

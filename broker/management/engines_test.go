@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/broker/connection"
 	"github.com/warrenmq/warren/broker/leader"
@@ -14,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	inmemory "github.com/warrenmq/warren/broker/transient"
+	"github.com/warrenmq/warren/broker/wire"
 )
 
 // ledWorld is a world of two nodes whose figures are those of real engines and recorders. Requests go to n1.
@@ -35,6 +37,18 @@ type ledGroup struct {
 	edge    *leader.Attachment
 	stop    func()
 	batch   uint64
+	reading atomic.Int64 // how long it takes to read a message, in ns
+}
+
+// ledLog is the log of a group as its engines have it.
+type ledLog struct {
+	*inmemory.Log
+	reading *atomic.Int64
+}
+
+func (l ledLog) Message(ref queue.Ref) (queue.Message, bool, error) {
+	time.Sleep(time.Duration(l.reading.Load()))
+	return l.Log.Message(ref)
 }
 
 const ledGroups = 3
@@ -87,7 +101,7 @@ func (w *ledWorld) must(err error) {
 func (w *ledWorld) lead(group uint64, node string) {
 	g := w.led[group]
 	g.stop()
-	e := leader.New(leader.Config{Log: g.log})
+	e := leader.New(leader.Config{Log: ledLog{g.log, &g.reading}})
 	g.applied.Store(e)
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var running sync.WaitGroup
@@ -136,10 +150,16 @@ func (w *ledWorld) declare(q topology.Queue) *topology.Queue {
 
 func (w *ledWorld) publish(q *topology.Queue, messages int) {
 	var b queue.Builder
-	for range messages {
-		b.Add([]queue.ID{q.ID}, &queue.Message{Body: []byte(q.Name), TTL: queue.NoTTL})
-	}
 	g := w.led[q.Group]
+	for i := range messages {
+		var p wire.Properties
+		if n := (int(g.batch) + i) * 7 % 11; n < 9 { // in no order, from before 1970 on; some have none
+			p.Timestamp = time.Unix(int64(n-2), 0)
+		}
+		properties, err := p.Append(nil)
+		w.must(err)
+		b.Add([]queue.ID{q.ID}, &queue.Message{Properties: properties, Body: []byte(q.Name), TTL: queue.NoTTL})
+	}
 	g.batch++
 	g.engine.Publish(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, g.batch), func(queue.Answer, error) {})
 }
@@ -172,4 +192,6 @@ func (w *ledWorld) fill(count int) (queues []*topology.Queue) {
 var keptQueries = []string{
 	"sort=messages&sort_reverse=true", "sort=messages", "sort=consumers", "sort=oldest_ready_at", "sort=message_stats.publish_details.rate&sort_reverse=true",
 	"sort=idle_since", "sort=consumer_capacity", "name=queue-", "name=[0-4]$&use_regex=true&sort=messages", "sort=policy", "sort=node", "sort=state",
+	"sort=head_message_timestamp", "sort=messages_details.avg&lengths_age=4&lengths_incr=2", "sort=message_stats.publish_details.avg_rate&msg_rates_age=4&msg_rates_incr=1",
+	"sort=owner_pid_details.name",
 }

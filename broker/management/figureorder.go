@@ -3,6 +3,7 @@ package management
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -36,15 +37,14 @@ type moved struct {
 func newFigureOrder(column string) *figureOrder {
 	o := &figureOrder{column: column, told: make(map[uint64][]*told)}
 	o.compare = cmp.Compare[float64]
+	if column == headColumn { // a queue without a timestamp comes after all others
+		o.compare = func(a, b float64) int { return cmp.Compare(cmp.Or(a, math.Inf(1)), cmp.Or(b, math.Inf(1))) }
+	}
 	return o
 }
 
 func (o *figureOrder) update(ctx context.Context, s *Server, sel *selection) {
-	moves := o.hear(s.ask(ctx, question{About: aboutColumn, Name: o.column, Since: o.positions}))
-	if len(moves) > len(o.all)/anewPart {
-		o.forget()
-		moves = nil
-	}
+	moves := o.ask(ctx, s, sel)
 	s.cfg.Definitions.View(func(t *topology.Topology) {
 		for _, m := range moves {
 			if q := t.QueueByID(m.queue); q != nil { // else it is about to be swept out, or to come
@@ -61,6 +61,24 @@ func (o *figureOrder) update(ctx context.Context, s *Server, sel *selection) {
 	})
 }
 
+// ask asks the nodes what has changed. They read first messages for a while only: those that they have not come to are
+// asked for at once, as long as they become fewer.
+func (o *figureOrder) ask(ctx context.Context, s *Server, sel *selection) (moves []moved) {
+	for before := math.MaxInt; ; {
+		moves = o.hear(moves, s.ask(ctx, question{About: aboutColumn, Name: o.column, Ranges: sel.ranges, Since: o.positions}))
+		left := 0
+		for _, p := range o.positions {
+			for _, ids := range p.Again {
+				left += len(ids)
+			}
+		}
+		if o.column != headColumn || left == 0 || left >= before {
+			return moves
+		}
+		before = left
+	}
+}
+
 // value is 0 for a queue of which nobody has told.
 func (o *figureOrder) value(group uint64, id queue.ID) float64 {
 	for _, t := range o.told[group] {
@@ -72,7 +90,8 @@ func (o *figureOrder) value(group uint64, id queue.ID) float64 {
 }
 
 // hear takes over what nodes answer, and forgets what they have said of groups that they do not answer for any more.
-func (o *figureOrder) hear(answers []answer) (moves []moved) {
+// It appends what that means for the list.
+func (o *figureOrder) hear(moves []moved, answers []answer) []moved {
 	o.positions = make(map[string]observe.Positions, len(answers))
 	for i := range answers {
 		a := &answers[i]
@@ -106,7 +125,7 @@ func (o *figureOrder) hear(answers []answer) (moves []moved) {
 	return moves
 }
 
-// set takes over one figure, and appends what that means for the list.
+// set takes over one figure, and appends what that means for the list. When that is too much, the list is to be made anew.
 func (o *figureOrder) set(moves []moved, group uint64, t *told, v leader.Value) []moved {
 	var from float64
 	if o.length > 0 {
@@ -119,8 +138,12 @@ func (o *figureOrder) set(moves []moved, group uint64, t *told, v leader.Value) 
 	}
 	if o.length > 0 {
 		if to := o.value(group, v.Queue); to != from {
-			return append(moves, moved{v.Queue, from, to})
+			moves = append(moves, moved{v.Queue, from, to})
 		}
+	}
+	if len(moves) > len(o.all)/anewPart {
+		o.forget()
+		return nil
 	}
 	return moves
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
 )
 
 // A list of queues that is sorted or filtered is kept by the node that was asked for a page of
@@ -29,6 +30,7 @@ type selection struct {
 	name   string   // as the query filters names
 	regex  bool
 	match  func(string) bool // by these two; nil: all
+	ranges stats.Ranges      // of the samples that it shows
 }
 
 // filter leaves the names that match. They are for reading only.
@@ -46,7 +48,7 @@ func (sel *selection) filter(names []queueName) (left []queueName) {
 
 // queueOrder is a selection of queues, sorted by a column from its least value on.
 type queueOrder interface {
-	// update makes it what it would be if it were made now. sel is the same each time.
+	// update makes it what it would be if it were made now. sel is the same each time, but for the time that its samples end.
 	update(ctx context.Context, s *Server, sel *selection)
 	len() int
 	page(p pageJSON, reverse bool) []queueName
@@ -67,7 +69,8 @@ type keptOrder struct {
 
 // orderKey names an order. The virtual hosts are part of it: an order has no queue that its caller may not see.
 func orderKey(column string, sel *selection) string {
-	return fmt.Sprintf("%q %q %t %q", column, sel.name, sel.regex, sel.vhosts)
+	samples := samplesOf(column, &sel.ranges)
+	return fmt.Sprintf("%q %d %d %q %t %q", column, samples.Count, samples.Step, sel.name, sel.regex, sel.vhosts)
 }
 
 // take returns nil if there is none.

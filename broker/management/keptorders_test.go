@@ -125,6 +125,9 @@ func TestKeptOrdersAreAsIfTheyWereMadeNow(t *testing.T) {
 			paths, filters := make([]string, len(some)), make([]string, len(some))
 			for i, column := range some {
 				paths[i], filters[i] = "GET /api/queues"+[]string{"", "/%2F"}[rng.IntN(2)]+"?columns=vhost,name&sort="+column, []string{"", "", "^[ab]"}[rng.IntN(3)]
+				if c := queueColumns[column]; c.Averages() {
+					paths[i] += fmt.Sprintf("&lengths_age=%d&lengths_incr=%d&msg_rates_age=%d&msg_rates_incr=%d", 1+rng.IntN(20), 1+rng.IntN(4), 1+rng.IntN(20), 1+rng.IntN(4))
+				}
 			}
 			for step := range 60 {
 				for range 1 + rng.IntN(5) {
@@ -140,13 +143,36 @@ func TestKeptOrdersAreAsIfTheyWereMadeNow(t *testing.T) {
 	}
 }
 
+type listed struct{ VHost, Name string }
+
+// byHeads sorts a list by the timestamps that it shows. Who asks for that order gets the kept one, also without a page.
+func (w *ledWorld) byHeads(path string) (names []listed) {
+	type stamped struct {
+		listed
+		Stamp any `json:"head_message_timestamp"`
+	}
+	var all []stamped
+	list, _, _ := strings.Cut(path, "?")
+	_, body := w.do(list + "?columns=vhost,name," + headColumn)
+	w.must(json.Unmarshal([]byte(body), &all))
+	for _, q := range sorted(all, func(q stamped) sortKey { return keyOf(q.Stamp) }, sortKey.compare) {
+		names = append(names, q.listed)
+	}
+	if strings.Contains(path, "sort_reverse=true") {
+		slices.Reverse(names)
+	}
+	return names
+}
+
 func (s *shaker) comparePage(step int, path, filter string) {
-	type listed struct{ VHost, Name string }
 	var want []listed
-	if s.silent == "" {
+	switch {
+	case s.silent == "" && strings.Contains(path, headColumn):
+		want = s.byHeads(path)
+	case s.silent == "":
 		_, body := s.do(path)
 		s.must(json.Unmarshal([]byte(body), &want))
-	} else { // the figures of a queue that is down are 0 to pages alone: so ask a server that has kept nothing
+	default: // the figures of a queue that is down are 0 to pages alone: so ask a server that has kept nothing
 		kept := s.server
 		fresh, err := New(kept.cfg)
 		s.must(err)
@@ -166,6 +192,53 @@ func (s *shaker) comparePage(step int, path, filter string) {
 	if !slices.Equal(got.Items, want) || got.FilteredCount != len(want) || got.TotalCount != total {
 		s.t.Fatalf("step %d, %s, names %q: %d of %d\n%v\nwant %d of %d\n%v", step, path, filter, got.FilteredCount, got.TotalCount, got.Items, len(want), total, want)
 	}
+}
+
+// A node reads first messages for a second, and is asked again for the rest.
+func TestAnOrderHasTheFirstMessagesOfASlowDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newLedWorld(t)
+		w.fill(300)
+		synctest.Wait()
+		const path = "GET /api/queues?columns=vhost,name&sort=" + headColumn
+		want := w.byHeads(path)
+		for _, g := range w.led {
+			g.reading.Store(int64(70 * time.Millisecond)) // for each of 50
+		}
+		var got []listed
+		_, body := w.do(path)
+		w.must(json.Unmarshal([]byte(body), &got))
+		if !slices.Equal(got, want) {
+			t.Errorf("%v\nwant\n%v", got, want)
+		}
+		began := time.Now()
+		if w.do(path); time.Since(began) > 0 {
+			t.Errorf("the second time, messages are read for %v", time.Since(began))
+		}
+	})
+}
+
+// Averages of other samples are another order.
+func TestAnOrderByAveragesIsThatOfItsSamples(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newLedWorld(t)
+		early, late := w.declare(topology.Queue{VHost: "/", Name: "early", Group: 1}), w.declare(topology.Queue{VHost: "/", Name: "late", Group: 2})
+		time.Sleep(1500 * time.Millisecond)
+		w.publish(early, 2)
+		time.Sleep(30 * time.Second)
+		w.publish(late, 3)
+		time.Sleep(10 * time.Second)
+		const page = "GET /api/queues?columns=name&page=1&sort=messages_details.avg&sort_reverse=true"
+		earlyFirst, lateFirst := `[{"name":"early"},{"name":"late"}]`, `[{"name":"late"},{"name":"early"}]`
+		w.steps([]step{
+			{page + "&lengths_age=5&lengths_incr=1", 200, lateFirst},
+			{page + "&lengths_age=40&lengths_incr=1", 200, earlyFirst},
+			{page + "&lengths_age=40&lengths_incr=1&sort_reverse=true&msg_rates_age=5&msg_rates_incr=1", 200, earlyFirst},
+			{page, 200, lateFirst}, // without samples there are no averages: by name
+		})
+		time.Sleep(30 * time.Second) // in which nothing happens
+		w.steps([]step{{page + "&lengths_age=40&lengths_incr=1", 200, lateFirst}})
+	})
 }
 
 // A list of many blocks has the pages of a plain one.
@@ -265,6 +338,27 @@ func TestAKeptOrderCostsItsChanges(t *testing.T) {
 	}
 }
 
+// An owner is asked about once, unless it is not found or a node is not heard.
+func TestAnOrderByOwnersIsKeptWhileAllAreKnown(t *testing.T) {
+	w := newWorld(t)
+	for i, owner := range []string{"b", "a", "c"} {
+		q := topology.Queue{VHost: "/", Name: fmt.Sprint("q", i), Home: "n1", Exclusive: true, Owner: owner}
+		if _, err := w.top.Apply(topology.DeclareQueue{Queue: q}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, c := range []struct {
+		when, lost, first string
+		asked             int
+	}{{"at first", "c", "q2", 3}, {"when all are found", "", "q1", 3}, {"from then on", "", "q1", 0}} {
+		w.lostOwner, w.ownersAsked = c.lost, 0
+		w.steps([]step{{"GET /api/queues?page=1&page_size=1&columns=name&disable_stats=true&sort=owner_pid_details.name", 200, `"items":[{"name":"` + c.first + `"}]`}})
+		if w.ownersAsked != c.asked {
+			t.Errorf("%s: %d owners are asked about, want %d", c.when, w.ownersAsked, c.asked)
+		}
+	}
+}
+
 func TestOrdersAreFewAndGoWhenNobodyAsks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLedWorld(t)
@@ -322,9 +416,9 @@ func TestFiguresOutlastADeposedLeader(t *testing.T) {
 		return answer{Node: node, Column: observe.Changes{Groups: map[uint64]leader.Changes{1: c}}}
 	}
 	o := newFigureOrder("messages")
-	o.hear([]answer{says("n1", leader.Changes{Whole: true, Values: []leader.Value{{Queue: 1, Value: 5}, {Queue: 2, Value: 5}}})})
-	o.hear([]answer{says("n2", leader.Changes{Whole: true, Values: []leader.Value{{Queue: 1, Value: 7}}}), says("n1", leader.Changes{})})
-	o.hear([]answer{says("n2", leader.Changes{})})
+	o.hear(nil, []answer{says("n1", leader.Changes{Whole: true, Values: []leader.Value{{Queue: 1, Value: 5}, {Queue: 2, Value: 5}}})})
+	o.hear(nil, []answer{says("n2", leader.Changes{Whole: true, Values: []leader.Value{{Queue: 1, Value: 7}}}), says("n1", leader.Changes{})})
+	o.hear(nil, []answer{says("n2", leader.Changes{})})
 	if one, two := o.value(1, 1), o.value(1, 2); one != 7 || two != 0 {
 		t.Errorf("the figures are %v and %v, want 7 and 0", one, two)
 	}

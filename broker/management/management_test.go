@@ -60,7 +60,9 @@ type world struct {
 	described            int // how many connections were
 	placed, looked, told int // how many queues were placed, and looked at for their figures, and how many bytes nodes answered
 	heads                int // first messages that were read
-	rebalanced           int // how often it was told to
+	ownersAsked          int
+	lostOwner            string // one that is not found
+	rebalanced           int    // how often it was told to
 }
 
 func newWorld(t testing.TB) *world {

@@ -119,12 +119,16 @@ func (w *world) Column(ctx context.Context, c observe.Column, _ observe.Position
 	case observe.Figure, observe.Age:
 		values = w.Values(ctx, c.Kind == observe.Age, c.Of)
 	case observe.Rate:
-		values = w.Rates(ctx, c.Rate)
+		values = w.Rates(ctx, c.Sampled)
 	case observe.IdleSince:
 		values = w.values(ctx, func(q *observe.Queue) float64 { return float64(q.Changed) })
 		values = slices.DeleteFunc(values, func(v leader.Value) bool { return !observe.Idle(int64(v.Value), time.Now()) })
 	case observe.Capacity:
 		values = w.values(ctx, func(q *observe.Queue) float64 { return q.Served })
+	case observe.Average:
+		values = w.values(ctx, func(q *observe.Queue) float64 { return q.At(c.Sampled) })
+	case observe.HeadTimestamp:
+		values = []leader.Value{{Queue: 1, Value: 1700000000}}
 	}
 	groups := make(map[uint64]leader.Changes)
 	for _, v := range values {
@@ -167,8 +171,11 @@ func (w local) Connections(name string, _ int64, _ *stats.Ranges) []Connection {
 	return list
 }
 func (w local) Owners(ids []string) (list []Owner) {
+	w.ownersAsked += len(ids)
 	for _, id := range ids {
-		list = append(list, Owner{ID: id, ConnectionDetails: ConnectionDetails{Name: "connection " + id}})
+		if id != w.lostOwner {
+			list = append(list, Owner{ID: id, ConnectionDetails: ConnectionDetails{Name: "connection " + id}})
+		}
 	}
 	return list
 }

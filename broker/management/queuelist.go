@@ -27,21 +27,20 @@ func (s *Server) listQueues(w http.ResponseWriter, r *http.Request, p params) {
 		s.pageQueues(w, r, p, asked)
 		return
 	}
-	names := s.queueNames(r.Context(), p)
-	if sort := query.Get("sort"); costly(sort) { // the list itself may not have the column
-		names = s.byDescription(r.Context(), names, sort, asked)
-		if query.Get("sort_reverse") == "true" {
-			slices.Reverse(names)
-		}
-		reply(w, http.StatusOK, projected(s.describeQueues(r.Context(), names, listWish(r, asked)), query.Get("columns")))
+	if query.Get("sort") != headColumn {
+		replyList(w, r, s.describeQueues(r.Context(), s.queueNames(r.Context(), p), listWish(r, asked)))
 		return
 	}
-	replyList(w, r, s.describeQueues(r.Context(), names, listWish(r, asked)))
+	var names []queueName // the list itself may not have the column
+	s.withOrder(r.Context(), headColumn, &selection{vhosts: s.visible(r.Context(), p)}, func(o queueOrder) {
+		names = o.page(pageJSON{Page: 1, PageSize: o.len()}, query.Get("sort_reverse") == "true")
+	})
+	reply(w, http.StatusOK, projected(s.describeQueues(r.Context(), names, listWish(r, asked)), query.Get("columns")))
 }
 
 func (s *Server) pageQueues(w http.ResponseWriter, r *http.Request, p params, asked stats.Ranges) {
 	ctx, query := r.Context(), r.URL.Query()
-	sel := selection{vhosts: s.visible(ctx, p), name: query.Get("name"), regex: query.Get("use_regex") == "true"}
+	sel := selection{vhosts: s.visible(ctx, p), name: query.Get("name"), regex: query.Get("use_regex") == "true", ranges: asked}
 	var err error
 	if sel.match, err = nameFilter(ctx, sel.name, sel.regex); err != nil {
 		reply(w, http.StatusBadRequest, problem{"invalid_pagination_parameters", err.Error()})
@@ -60,17 +59,11 @@ func (s *Server) pageQueues(w http.ResponseWriter, r *http.Request, p params, as
 		page    pageJSON
 		refusal *problem
 	)
-	switch {
-	case costly(sort):
-		names = sel.filter(within(all, sel.vhosts))
-		if page, refusal = pageOf(query, len(names), total); refusal == nil {
-			names = cut(s.byDescription(ctx, names, sort, asked), page, falling)
-		}
-	case sort == "" && sel.match == nil && (len(sel.vhosts) == 1 || total == len(all)): // a piece of the index
+	if sort == "" && sel.match == nil && (len(sel.vhosts) == 1 || total == len(all)) { // a piece of the index
 		if page, refusal = pageOf(query, total, total); refusal == nil {
 			names = cut(within(all, sel.vhosts), page, falling)
 		}
-	default:
+	} else {
 		s.withOrder(ctx, sort, &sel, func(o queueOrder) {
 			if page, refusal = pageOf(query, o.len(), max(total, o.len())); refusal == nil { // queues may have come meanwhile
 				names = o.page(page, falling)
@@ -82,11 +75,6 @@ func (s *Server) pageQueues(w http.ResponseWriter, r *http.Request, p params, as
 		return
 	}
 	replyPage(w, r, page, s.describeQueues(ctx, names, listWish(r, asked)))
-}
-
-// costly tells columns for which a message, or all samples, would be read of each queue.
-func costly(column string) bool {
-	return column == "head_message_timestamp" || strings.Contains(column, "_details.avg")
 }
 
 // queueNames are those that a list shows, by vhost and name. They are for reading only.
@@ -115,7 +103,7 @@ type wish struct {
 // queues when all is, but not again and again for who watches it.
 func readsHeads(r *http.Request, queues int) bool {
 	columns := r.URL.Query().Get("columns")
-	return columns == "" && queues <= maxPageSize && !callerOf(r.Context()).watching || slices.Contains(strings.Split(columns, ","), "head_message_timestamp")
+	return columns == "" && queues <= maxPageSize && !callerOf(r.Context()).watching || slices.Contains(strings.Split(columns, ","), headColumn)
 }
 
 func listWish(r *http.Request, asked stats.Ranges) wish {
@@ -188,7 +176,7 @@ func (s *Server) addFigures(ctx context.Context, list []queueJSON, ids []queue.I
 			continue
 		}
 		if q == nil {
-			q = &observe.Queue{}
+			q = unused(&ask.Ranges)
 		}
 		list[i].addFigures(q, &ask.Ranges, now)
 		list[i].publishers = publishers
@@ -196,6 +184,15 @@ func (s *Server) addFigures(ctx context.Context, list []queueJSON, ids []queue.I
 			list[i].HeadTimestamp = &stamp
 		}
 	}
+}
+
+// unused is a queue whose figures have always been 0.
+func unused(r *stats.Ranges) *observe.Queue {
+	q := new(observe.Queue)
+	if r.Any() {
+		q.Sampled = new(stats.History).Figures(stats.QueueSchema, q.Row(), 0, r)
+	}
+	return q
 }
 
 func (j *queueJSON) addFigures(q *observe.Queue, r *stats.Ranges, now time.Time) {
@@ -211,7 +208,7 @@ func (j *queueJSON) addFigures(q *observe.Queue, r *stats.Ranges, now time.Time)
 	}
 	f.Messages["disk_writes"], f.Messages["disk_writes_details"] = f.Messages["publish"], f.Messages["publish_details"]
 	if j.Leader == "" { // in the memory of one node
-		f.Messages["disk_writes"], f.Messages["disk_writes_details"] = 0, details{}
+		f.Messages["disk_writes"], f.Messages["disk_writes_details"] = 0, detail(stats.QueueSchema, &unused(r).Sampled, r, stats.Publishes)
 		f.InMemory, f.InMemoryReady, f.InMemoryOut, f.InMemorySize = lengths.Messages, lengths.Ready, lengths.Unacked, q.Bytes
 		f.Memory += q.Bytes
 	} else {

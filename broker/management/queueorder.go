@@ -3,7 +3,6 @@ package management
 import (
 	"cmp"
 	"context"
-	"reflect"
 	"slices"
 	"time"
 
@@ -43,10 +42,14 @@ func (o *ordering) early(value float64) bool { return value != 0 && value > 0 ==
 // figure is what a queue is sorted by. A queue of which there is none counts as 0.
 type figure func(group uint64, f *leader.Figures) float64
 
+// headColumn is the one for which a message of each queue is read.
+const headColumn = "head_message_timestamp"
+
 // queueColumns are the figures that lists of queues can be sorted by.
 var queueColumns = func() map[string]observe.Column {
 	columns := map[string]observe.Column{
 		"idle_since": {Kind: observe.IdleSince}, "consumer_capacity": {Kind: observe.Capacity}, "consumer_utilisation": {Kind: observe.Capacity},
+		headColumn:                 {Kind: observe.HeadTimestamp},
 		"oldest_ready_at":          {Kind: observe.Age, Of: func(_ uint64, f *leader.Figures) float64 { return since(f.OldestReady) }},
 		"oldest_unacknowledged_at": {Kind: observe.Age, Of: func(_ uint64, f *leader.Figures) float64 { return since(f.OldestUnacked) }},
 	}
@@ -65,19 +68,34 @@ var queueColumns = func() map[string]observe.Column {
 	now("memory", func(group uint64, f *leader.Figures) float64 {
 		return float64(f.Memory()) + where(true, bytesOf)(group, f)
 	})
+	sampled := func(name string, column int, onDisk bool) {
+		of := figure(func(_ uint64, f *leader.Figures) float64 { return f.At(column) })
+		if onDisk {
+			of = where(false, of)
+		}
+		now(name, of)
+		for detail, kind := range map[string]observe.ColumnKind{"rate": observe.Rate, "avg": observe.Average, "avg_rate": observe.AverageRate} {
+			columns[name+"_details."+detail] = observe.Column{Kind: kind, Sampled: column, OnDisk: onDisk}
+		}
+	}
 	for i, c := range stats.QueueSchema {
 		name := c.Name
 		if c.Family == stats.Rates {
 			name = "message_stats." + name
 		}
-		now(name, func(_ uint64, f *leader.Figures) float64 {
-			var row [16]uint64 // on the stack: there are many queues
-			return float64(f.AppendRow(row[:0])[i])
-		})
-		columns[name+"_details.rate"] = observe.Column{Kind: observe.Rate, Rate: i}
+		sampled(name, i, false)
 	}
+	sampled("message_stats.disk_writes", stats.Publishes, true)
 	return columns
 }()
+
+// samplesOf are the samples, of those that are asked for, that a column is an average of.
+func samplesOf(column string, asked *stats.Ranges) stats.Range {
+	if c := queueColumns[column]; c.Averages() {
+		return asked[stats.QueueSchema[c.Sampled].Family]
+	}
+	return stats.Range{}
+}
 
 func bytesOf(_ uint64, f *leader.Figures) float64    { return float64(f.Bytes) }
 func messagesOf(_ uint64, f *leader.Figures) float64 { return float64(f.Ready + f.Unacked) }
@@ -140,21 +158,4 @@ func (o *ordering) prune(list []ranked) []ranked {
 		return twice
 	})
 	return list[:min(o.Most, len(list))]
-}
-
-// byDescription sorts by a costly column. It describes a page of queues at a time and keeps that column alone: so
-// neither the samples of all are held at once, nor does a node run out of the time that it has to read first messages.
-func (s *Server) byDescription(ctx context.Context, names []queueName, column string, asked stats.Ranges) []queueName {
-	w := wish{figures: true, ranges: asked, heads: func(int) bool { return column == "head_message_timestamp" }}
-	keys := make(map[queueName]sortKey, len(names))
-	for some := range slices.Chunk(names, maxPageSize) {
-		if ctx.Err() != nil {
-			break
-		}
-		list := s.describeQueues(ctx, some, w)
-		for i := range list {
-			keys[queueName{vhost: list[i].VHost, name: list[i].Name}] = keyOf(memberAt(reflect.ValueOf(&list[i]), column))
-		}
-	}
-	return sorted(names, func(q queueName) sortKey { return keys[queueName{vhost: q.vhost, name: q.name}] }, sortKey.compare)
 }

@@ -146,7 +146,7 @@ func TestPagesAreInEveryOrderThatTheWholeListHas(t *testing.T) {
 		}
 		w.all = append(w.all, observe.Queue{Figures: f, Served: float64(min(f.Consumers, 1)) / float64(1+rng.IntN(3)), Changed: now.Unix() - int64(rng.IntN(3)*1000)})
 	}
-	columns := []string{"arguments.x-delivery-limit", "effective_policy_definition.max-length", "owner_pid_details.name", "message_stats.publish", "messages_ready_details.rate", "none"}
+	columns := []string{"arguments.x-delivery-limit", "effective_policy_definition.max-length", "owner_pid_details.name", "message_stats.publish", "message_stats.disk_writes", "messages_ready_details.rate", "none"}
 	for column := range membersOf(reflect.TypeFor[queueJSON]()) {
 		if column != "message_stats" { // which is no value
 			columns = append(columns, column)
@@ -186,7 +186,7 @@ func TestLongListsAreSortedByFirstMessagesAndAverages(t *testing.T) {
 		{"GET /api/queues?columns=name&sort=head_message_timestamp&page=1&page_size=2&name=q100", 200, `"items":[{"name":"q1001"},{"name":"q1000"}]`},
 		{"GET /api/queues?columns=name&sort=head_message_timestamp", 200, `[{"name":"q1001"},{"name":"q0001"},`},
 		{"GET /api/queues?columns=name&sort=head_message_timestamp&sort_reverse=true", 200, `[{"name":"q1000"},{"name":"q0999"},`},
-		{"GET /api/queues?columns=name&page=1&page_size=2" + average, 200, `"items":[{"name":"q1001"},{"name":"q0999"}]`},
+		{"GET /api/queues?columns=name&page=1&page_size=2&sort_reverse=true" + average, 200, `"items":[{"name":"q0001"},{"name":"q0003"}]`},
 		{"GET /api/queues?columns=name" + average, 200, `[{"name":"q1001"},{"name":"q0999"},`},
 	})
 }

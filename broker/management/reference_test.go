@@ -73,8 +73,8 @@ curl -fs -u guest:guest 'localhost:15672/api/queues/%2F?columns=name,messages&so
   until a minute after its last use (16 orders at most, some 10 MB each for 100,000 queues), and any page of it, rising or falling, costs that page and the
   queues that have changed since. It is never out of date. All queues are looked at again when an eighth of them has changed; those of a group when it has another
   leader, or after 65,536 changes; and for an order by what is no figure, when a policy or a queue's arguments have changed, or the nodes that it goes by.
-- Three orders look at every queue each time: by ` + "`owner_pid_details`" + `, by ` + "`head_message_timestamp`" + ` and by the averages of samples
-  (` + "`avg`, `avg_rate`" + `). For the last two the first message or the samples of every queue are read, 500 queues at a time: among 100,000 queues such a page takes 2 to 4 s, where others take less than 200 ms.
+- For the order by ` + "`head_message_timestamp`" + ` the look at a queue is a read of its first message, so the first page takes as long as the disk does where
+  these are not in memory. For one by averages of samples (` + "`avg`, `avg_rate`" + `), each step of the samples is a change of the queues that have moved in their time.
 - Rates and samples: ` + "`msg_rates_age` and `msg_rates_incr`, `lengths_age` and `lengths_incr`, `data_rates_age` and `data_rates_incr`" + `, in seconds.
 - What is refused is answered with ` + "`{\"error\": ..., \"reason\": ...}`" + `: 400 for what cannot be understood, 401 for who may not, 404 for what is not there,
   503 for what this node cannot know or do now.

@@ -228,7 +228,7 @@ func (s *Server) ownStuck(ctx context.Context, user string, o *ordering) (j stuc
 func (s *Server) addStuckQueues(ctx context.Context, j *stuckJSON, o *ordering) {
 	moving := func(what string) map[queue.ID]bool {
 		ids := make(map[queue.ID]bool)
-		for _, v := range s.cfg.Observer.Rates(ctx, queueColumns["message_stats."+what+"_details.rate"].Rate) {
+		for _, v := range s.cfg.Observer.Rates(ctx, queueColumns["message_stats."+what+"_details.rate"].Sampled) {
 			ids[v.Queue] = true
 		}
 		return ids

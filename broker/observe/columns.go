@@ -13,9 +13,11 @@ import (
 
 // Column is one figure of each queue, which a list is sorted by.
 type Column struct {
-	Kind ColumnKind
-	Of   func(group uint64, f *leader.Figures) float64 // of Figure and Age
-	Rate int                                           // of Rate: a column of stats.QueueSchema
+	Kind    ColumnKind
+	Of      func(group uint64, f *leader.Figures) float64 // of Figure and Age
+	Sampled int                                           // of Rate and the averages: a column of stats.QueueSchema
+	Samples stats.Range                                   // of the averages; without any they are 0
+	OnDisk  bool                                          // of these three: it is 0 for the queues of group 0, which are in memory
 }
 
 // ColumnKind says where a Column comes from.
@@ -23,12 +25,18 @@ type ColumnKind uint8
 
 // The kinds of columns.
 const (
-	Figure    ColumnKind = iota // what Of says
-	Age                         // likewise, and Of is told when the oldest messages were published
-	Rate                        // how fast something grows
-	IdleSince                   // Queue.Changed, of those that are Idle
-	Capacity                    // Queue.Served
+	Figure        ColumnKind = iota // what Of says
+	Age                             // likewise, and Of is told when the oldest messages were published
+	Rate                            // how fast something grows
+	IdleSince                       // Queue.Changed, of those that are Idle
+	Capacity                        // Queue.Served
+	Average                         // of some samples
+	AverageRate                     // how fast they grow
+	HeadTimestamp                   // what Heads says; 0 stands for none, and the least number above it for a timestamp of 0
 )
+
+// Averages tells whether the column depends on Samples.
+func (c *Column) Averages() bool { return c.Kind == Average || c.Kind == AverageRate }
 
 // Idle tells whether nothing has happened for a while since a second; 0: it is not known.
 func Idle(changed int64, now time.Time) bool {
@@ -37,36 +45,43 @@ func Idle(changed int64, now time.Time) bool {
 
 // Positions say how far somebody knows a Column of this node. The zero value knows nothing.
 type Positions struct {
-	Groups  map[uint64]uint64 // see leader.Changes
-	Samples uint64            // in the Recorder's journal
+	Groups  map[uint64]uint64     // see leader.Changes
+	Again   map[uint64][]queue.ID // likewise
+	Samples uint64                // in the Recorder's journal
+	Last    int64                 // of Column.Samples
 }
 
 // Changes are what has become of a Column.
 type Changes struct {
 	Groups  map[uint64]leader.Changes // all that are led here
 	Samples uint64
+	Last    int64
 }
 
 // Positions are what to ask with next time.
 func (c *Changes) Positions() Positions {
-	p := Positions{make(map[uint64]uint64, len(c.Groups)), c.Samples}
+	p := Positions{make(map[uint64]uint64, len(c.Groups)), make(map[uint64][]queue.ID), c.Samples, c.Last}
 	for group, g := range c.Groups {
-		p.Groups[group] = g.Position
+		p.Groups[group], p.Again[group] = g.Position, g.Again
 	}
 	return p
 }
 
 // Column tells what has become of a column since an earlier answer.
 func (r *Recorder) Column(ctx context.Context, c Column, since Positions) (all Changes) {
-	if c.Kind == Figure || c.Kind == Age {
+	switch {
+	case c.Kind == Figure || c.Kind == Age:
 		return Changes{Groups: r.valuesSince(ctx, since.Groups, nil, c.Kind == Age, c.Of)}
+	case c.Kind == HeadTimestamp:
+		return Changes{Groups: r.headsSince(ctx, &since)}
+	case c.Averages() && c.Samples.Count < 1:
+		return Changes{}
+	case c.Averages():
+		return r.averages(ctx, &c, since)
 	}
 	var noted map[uint64][]queue.ID
 	r.with(ctx, func() {
-		var known bool
-		if noted, known = r.readJournal(since.Samples); !known {
-			since.Groups = nil
-		}
+		noted = r.readJournal(&since)
 		if all.Samples = r.journal.unsettled(r.second); c.Kind != Capacity {
 			all.Groups = r.recorded(&c, since.Groups, noted)
 		}
@@ -111,8 +126,7 @@ func (r *Recorder) recorded(c *Column, positions map[uint64]uint64, noted map[ui
 		_, known := positions[group]
 		g := leader.Changes{Whole: !known}
 		if known {
-			slices.Sort(noted[group])
-			for _, id := range slices.Compact(noted[group]) {
+			for _, id := range distinct(noted[group]) {
 				g.Values = append(g.Values, leader.Value{Queue: id, Value: c.of(r.queues[id], r.second, now)})
 			}
 		}
@@ -130,17 +144,25 @@ func (r *Recorder) recorded(c *Column, positions map[uint64]uint64, noted map[ui
 	return groups
 }
 
+// distinct sorts ids, and leaves one of each.
+func distinct(ids []queue.ID) []queue.ID {
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
 // of is a queue's Rate or IdleSince.
 func (c *Column) of(q *record, second int64, now time.Time) float64 {
 	switch {
-	case q == nil:
+	case q == nil || c.leavesOut(q.group):
 	case c.Kind == Rate:
-		return q.History.Rate(stats.QueueSchema, c.Rate, second)
+		return q.History.Rate(stats.QueueSchema, c.Sampled, second)
 	case Idle(q.History.Changed(), now):
 		return float64(q.History.Changed())
 	}
 	return 0
 }
+
+func (c *Column) leavesOut(group uint64) bool { return c.OnDisk && group == 0 }
 
 // journalMost is how many samples a journal lists. Then it is dropped, and its readers are told of all queues.
 const journalMost = 1 << 19
@@ -168,8 +190,8 @@ func (r *Recorder) jot(n noted) {
 	}
 }
 
-// readJournal lists by group what was noted from a position on; false when that is not known.
-func (r *Recorder) readJournal(position uint64) (ids map[uint64][]queue.ID, known bool) {
+// readJournal lists by group what was noted since a position. When that is not known, those of the groups are void as well.
+func (r *Recorder) readJournal(since *Positions) (ids map[uint64][]queue.ID) {
 	if r.journal == nil {
 		r.journal = &journal{first: rand.Uint64()}
 		for id, q := range r.queues {
@@ -180,15 +202,18 @@ func (r *Recorder) readJournal(position uint64) (ids map[uint64][]queue.ID, know
 	}
 	j := r.journal
 	j.asked = time.Now()
-	if position-j.first > uint64(len(j.list)) {
-		return nil, false
+	if since.Samples-j.first > uint64(len(j.list)) {
+		since.Groups = nil
+		return nil
 	}
 	ids = make(map[uint64][]queue.ID)
-	for _, n := range j.list[position-j.first:] {
+	for _, n := range j.list[since.Samples-j.first:] {
 		ids[n.group] = append(ids[n.group], n.queue)
 	}
-	return ids, true
+	return ids
 }
+
+func (j *journal) end() uint64 { return j.first + uint64(len(j.list)) }
 
 // unsettled is the position from which samples are in the window that ends with a second.
 func (j *journal) unsettled(second int64) uint64 {

@@ -7,7 +7,6 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
-	"github.com/warrenmq/warren/broker/wire"
 )
 
 // Queue is how a queue stands that is led here.
@@ -27,29 +26,6 @@ func (r *Recorder) Queues(ctx context.Context, ids []queue.ID, ranges *stats.Ran
 		}
 	}
 	return r.sampled(ctx, list, ranges)
-}
-
-// headsTime bounds how long messages are read for one question about the first ones: a node whose answer takes long is left out.
-const headsTime = time.Second
-
-// Heads are the timestamps, in seconds since 1970, that publishers have given the first messages of queues that are led here,
-// as far as they are read in a while: each is a read of the log.
-func (r *Recorder) Heads(ctx context.Context, ids []queue.ID) map[queue.ID]int64 {
-	ctx, cancel := context.WithTimeout(ctx, headsTime)
-	defer cancel()
-	stamps := make(map[queue.ID]int64)
-	for _, e := range r.cfg.Engines() {
-		heads, err := e.Heads(ctx, ids)
-		if err != nil {
-			continue // it leads no more, or the time is over
-		}
-		for _, h := range heads {
-			if p, err := wire.ParseProperties(h.Properties); err == nil && p.Present&wire.HasTimestamp != 0 {
-				stamps[h.Queue] = p.Timestamp.Unix()
-			}
-		}
-	}
-	return stamps
 }
 
 // AllQueues are the figures of all queues that are led here and were ever used.

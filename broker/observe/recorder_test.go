@@ -275,6 +275,37 @@ func TestAQueueThatComesBackHasNoRate(t *testing.T) {
 	})
 }
 
+// What is in memory is not written to disk, however much is published to it.
+func TestColumnsOfTheDiskLeaveOutQueuesInMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		groups := []*group{newGroup(t, ctx, 1, 2), newGroup(t, ctx, 3)}
+		groups[0].publish(2, 5) // before any sample
+		synctest.Wait()
+		r := observe.New(observe.Config{
+			Stats: new(stats.Node), Clients: func() *connection.Listener { return nil },
+			Engines: func() map[uint64]*leader.Engine {
+				return map[uint64]*leader.Engine{0: groups[0].engine, 1: groups[1].engine}
+			},
+		})
+		go r.Run(ctx)
+		time.Sleep(1500 * time.Millisecond)
+		groups[0].publish(1, 5)
+		groups[1].publish(3, 5)
+		time.Sleep(2 * time.Second)
+		for _, kind := range []observe.ColumnKind{observe.Rate, observe.Average, observe.AverageRate} {
+			for _, onDisk := range []bool{false, true} {
+				column := observe.Column{Kind: kind, Sampled: stats.Publishes, Samples: stats.Range{Last: time.Now().Unix(), Step: 1, Count: 5}, OnDisk: onDisk}
+				c := r.Column(ctx, column, observe.Positions{})
+				if len(c.Groups[0].Values) == 0 != onDisk || len(c.Groups[1].Values) != 1 {
+					t.Errorf("%+v: %+v", column, c.Groups)
+				}
+			}
+		}
+	})
+}
+
 // tardy is a log whose disk takes 10 ms to read a message.
 type tardy struct{ *transient.Log }
 

@@ -1,0 +1,70 @@
+package observe
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// headsTime bounds how long messages are read for one question about the first ones: a node whose answer takes long is left out.
+const headsTime = time.Second
+
+// Heads are the timestamps, in seconds since 1970, that publishers have given the first messages of queues that are led here,
+// as far as they are read in a while: each is a read of the log.
+func (r *Recorder) Heads(ctx context.Context, ids []queue.ID) map[queue.ID]int64 {
+	ctx, cancel := context.WithTimeout(ctx, headsTime)
+	defer cancel()
+	stamps := make(map[queue.ID]int64)
+	for _, e := range r.cfg.Engines() {
+		heads, err := e.Heads(ctx, ids)
+		if err != nil {
+			continue // it leads no more, or the time is over
+		}
+		for _, h := range heads {
+			if stamp, ok := timestampOf(h.Properties); ok {
+				stamps[h.Queue] = stamp
+			}
+		}
+	}
+	return stamps
+}
+
+func timestampOf(properties []byte) (seconds int64, ok bool) {
+	v, err := wire.ViewProperties(properties)
+	return v.Timestamp, err == nil && v.Present&wire.HasTimestamp != 0
+}
+
+// headsSince is a column of HeadTimestamp. The groups read side by side, as they may wait for the disk.
+func (r *Recorder) headsSince(ctx context.Context, since *Positions) map[uint64]leader.Changes {
+	var (
+		reading sync.WaitGroup
+		mu      sync.Mutex
+		groups  = make(map[uint64]leader.Changes)
+	)
+	for group, e := range r.cfg.Engines() {
+		reading.Go(func() {
+			c, err := e.HeadsSince(ctx, since.Groups[group], since.Again[group], headsTime, headValue)
+			if err != nil {
+				return // it leads no more
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			groups[group] = c
+		})
+	}
+	reading.Wait()
+	return groups
+}
+
+func headValue(properties []byte) float64 {
+	if stamp, ok := timestampOf(properties); ok {
+		return cmp.Or(float64(stamp), math.SmallestNonzeroFloat64)
+	}
+	return 0
+}
