@@ -11,11 +11,13 @@ import (
 	"slices"
 	"time"
 
+	amqp "github.com/rabbitmq/amqp091-go"
+
 	"github.com/warrenmq/warren/test/cluster"
 )
 
 const (
-	listed      = 100_000 // queues, of which each tenth has a message
+	listed      = 100_000 // queues
 	listedShort = 10_000
 	pageLimit   = 200 * time.Millisecond
 	scrapeLimit = 100 * time.Millisecond
@@ -23,8 +25,8 @@ const (
 	listAsks    = 20 // of which the two slowest do not count
 )
 
-// lists asks for what operators' pages and Prometheus ask for again and again, where there are very many
-// queues. -n gives hundreds of thousands.
+// lists asks for what operators' pages and Prometheus ask for again and again, where there are very many queues: when
+// each tenth has a message, and right after all others have got one. -n gives hundreds of thousands.
 func lists(ctx context.Context, r *run) error {
 	count, patience := listed, time.Duration(1)
 	switch {
@@ -34,82 +36,118 @@ func lists(ctx context.Context, r *run) error {
 		count, patience = listedShort, besides
 	}
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
-		n := w.Nodes[0]
+		var some, others fleet
+		for i := range count {
+			part := &others
+			if i%10 == 0 {
+				part = &some
+			}
+			part.names = append(part.names, fmt.Sprintf("queue-%06d", i))
+		}
 		begin := time.Now()
-		if err := define(ctx, n, count); err != nil {
+		if err := define(ctx, w.Nodes[0], slices.Concat(some.names, others.names)); err != nil {
 			return err
 		}
 		r.printf("%d queues are imported in %.1f s", count, time.Since(begin).Seconds())
 		var slow error
-		api := func(path string) (urls []string) {
-			for _, n := range w.Nodes {
-				urls = append(urls, "http://guest:guest@"+n.HTTP+"/api/"+path)
+		for round, part := range []*fleet{&some, &others} {
+			oldest := len(part.names) / 2 // of all so far; before it by name are the youngest
+			if err := part.publish(ctx, w.Addrs(), func(i int) amqp.Publishing {
+				age := (round+1)*count - (len(part.names)+i-oldest)%len(part.names)
+				return amqp.Publishing{Timestamp: begin.Add(-time.Duration(age) * time.Second), Body: []byte("m")}
+			}); err != nil {
+				return err
 			}
-			return urls
-		}
-		for _, c := range []struct {
-			what  string
-			urls  []string
-			limit time.Duration
-		}{
-			{"the first page of the list of queues", api("queues?page=1&page_size=100"), pageLimit},
-			{"the one in its middle", api(fmt.Sprintf("queues?page=%d&page_size=100", count/200)), pageLimit},
-			{"the longest queues", api("queues?page=1&page_size=100&sort=messages&sort_reverse=true"), pageLimit},
-			{"the oldest messages", api("queues?page=1&page_size=100&sort=oldest_ready_at"), pageLimit},
-			{"the most messages on disk", api("queues?page=1&page_size=100&sort=messages_persistent&sort_reverse=true"), pageLimit},
-			{"the shortest queues on disk", api(fmt.Sprintf("queues?page=%d&page_size=100&sort=message_bytes_persistent", count/200)), pageLimit},
-			{"who is idle for long", api("queues?page=1&page_size=100&sort=idle_since"), pageLimit},
-			{"those that a policy limits", api("queues?page=1&page_size=100&sort=effective_policy_definition.max-length"), pageLimit},
-			{"those with a delivery limit", api("queues?page=1&page_size=100&sort=delivery_limit"), pageLimit},
-			{"those with a name", api("queues?page=1&page_size=100&name=-0000"), pageLimit},
-			{"the overview", api("overview"), pageLimit},
-			{"a scrape", []string{"http://" + n.Metrics + "/metrics"}, scrapeLimit},
-		} {
-			first, again, err := timed(ctx, c.urls)
-			if err != nil {
-				return fmt.Errorf("%s: %w", c.what, err)
-			}
-			limit := c.limit * patience
-			r.printf("%-38s %4d ms at first, then %3d (limit %d)", c.what, first.Milliseconds(), again.Milliseconds(), limit.Milliseconds())
-			if took := max(first, again); took > limit {
-				slow = errors.Join(slow, fmt.Errorf("%s of %d queues takes %v, more than %v", c.what, count, took.Round(time.Millisecond), limit))
+			r.printf("%d of them have just got a message", len(part.names))
+			for _, l := range listings(w, count, part.names[oldest]) {
+				slow = errors.Join(slow, l.try(ctx, r, patience))
 			}
 		}
 		return slow
 	})
 }
 
-// define makes queues, and gives each tenth a message.
-func define(ctx context.Context, n *cluster.Node, count int) error {
-	type object = map[string]any
-	queues, bindings := make([]object, count), []object{}
-	for i := range queues {
-		name := fmt.Sprintf("queue-%06d", i)
-		queues[i] = object{"name": name, "vhost": "/", "durable": true, "auto_delete": false, "arguments": object{}}
-		if i%10 == 0 {
-			bindings = append(bindings, object{"source": "amq.fanout", "vhost": "/", "destination": name, "destination_type": "queue", "routing_key": "", "arguments": object{}})
+// listing is a request to some nodes.
+type listing struct {
+	what  string
+	urls  []string
+	limit time.Duration
+	has   string // in its answer
+}
+
+// listings are those of so many queues, of which one has the oldest timestamp.
+func listings(w *cluster.Warren, count int, oldest string) []listing {
+	api := func(what, path, has string) listing {
+		l := listing{what: what, limit: pageLimit, has: has}
+		for _, n := range w.Nodes {
+			l.urls = append(l.urls, "http://guest:guest@"+n.HTTP+"/api/"+path)
 		}
+		return l
 	}
-	api := "http://guest:guest@" + n.HTTP + "/api/"
-	if _, err := asked(ctx, http.MethodPost, api+"definitions", object{"queues": queues, "bindings": bindings}); err != nil {
-		return err
+	page := func(what string, number int, query string) listing {
+		return api(what, fmt.Sprintf("queues?page=%d&page_size=100%s", number, query), `"item_count":100,`)
 	}
-	_, err := asked(ctx, http.MethodPost, api+"exchanges/%2F/amq.fanout/publish", object{"properties": object{}, "routing_key": "", "payload": "m", "payload_encoding": "string"})
+	return []listing{
+		page("the first page of the list of queues", 1, ""),
+		page("the one in its middle", count/200, ""),
+		page("the longest queues of the last minute", 1, "&sort=messages_details.avg&sort_reverse=true&lengths_age=60&lengths_incr=1"),
+		page("the busiest of the last ten", 1, "&sort=message_stats.publish_details.avg_rate&sort_reverse=true&msg_rates_age=600&msg_rates_incr=60"),
+		api("the oldest timestamps", "queues?page=1&page_size=100&sort=head_message_timestamp", `"items":[{"name":"`+oldest+`"`),
+		page("the longest queues", 1, "&sort=messages&sort_reverse=true"),
+		page("the oldest messages", 1, "&sort=oldest_ready_at"),
+		page("the most messages on disk", 1, "&sort=messages_persistent&sort_reverse=true"),
+		page("the shortest queues on disk", count/200, "&sort=message_bytes_persistent"),
+		page("who is idle for long", 1, "&sort=idle_since"),
+		page("those that a policy limits", 1, "&sort=effective_policy_definition.max-length"),
+		page("those with a delivery limit", 1, "&sort=delivery_limit"),
+		page("those with an owner", 1, "&sort=owner_pid_details.name"),
+		page("those with a name", 1, "&name=-0000"),
+		api("the overview", "overview", fmt.Sprintf(`"queues":%d`, count)),
+		{"a scrape", []string{"http://" + w.Nodes[0].Metrics + "/metrics"}, scrapeLimit, "rabbitmq_queues"},
+	}
+}
+
+// try says how long it takes, and fails if that is too long.
+func (l listing) try(ctx context.Context, r *run, patience time.Duration) error {
+	first, again, err := l.timed(ctx)
+	if err != nil {
+		return fmt.Errorf("%s: %w", l.what, err)
+	}
+	limit := l.limit * patience
+	r.printf("%-38s %4d ms at first, then %3d (limit %d)", l.what, first.Milliseconds(), again.Milliseconds(), limit.Milliseconds())
+	if took := max(first, again); took > limit {
+		return fmt.Errorf("%s takes %v, more than %v", l.what, took.Round(time.Millisecond), limit)
+	}
+	return nil
+}
+
+// define makes queues.
+func define(ctx context.Context, n *cluster.Node, names []string) error {
+	type object = map[string]any
+	queues := make([]object, len(names))
+	for i, name := range names {
+		queues[i] = object{"name": name, "vhost": "/", "durable": true, "auto_delete": false, "arguments": object{}}
+	}
+	_, err := asked(ctx, http.MethodPost, "http://guest:guest@"+n.HTTP+"/api/definitions", object{"queues": queues})
 	return err
 }
 
 // timed is how long the first answer takes, for which a node may have to make an order, in the median of the nodes; and
 // how long those of one node take after that, but for the slowest ones.
-func timed(ctx context.Context, urls []string) (first, again time.Duration, err error) {
+func (l listing) timed(ctx context.Context) (first, again time.Duration, err error) {
 	var times []time.Duration
-	for _, url := range slices.Concat(urls, slices.Repeat(urls[:1], listAsks)) {
+	for _, url := range slices.Concat(l.urls, slices.Repeat(l.urls[:1], listAsks)) {
 		begin := time.Now()
-		if _, err := asked(ctx, http.MethodGet, url, nil); err != nil {
+		answer, err := asked(ctx, http.MethodGet, url, nil)
+		if err != nil {
 			return 0, 0, err
 		}
 		times = append(times, time.Since(begin))
+		if !bytes.Contains(answer, []byte(l.has)) {
+			return 0, 0, fmt.Errorf("there is no %s in %.200s", l.has, answer)
+		}
 	}
-	firsts, others := times[:len(urls)], times[len(urls):]
+	firsts, others := times[:len(l.urls)], times[len(l.urls):]
 	slices.Sort(firsts)
 	slices.Sort(others)
 	return firsts[len(firsts)/2], others[len(others)-3], nil

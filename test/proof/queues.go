@@ -194,7 +194,24 @@ func (f *fleet) drop() {
 func (f *fleet) deliverAll(ctx context.Context, addrs []string) error {
 	f.round++
 	body := binary.BigEndian.AppendUint64(nil, f.round)
-	err := f.spread(ctx, addrs, fleetSize, func(ctx context.Context, c *traffic.Conn, from, to int) error {
+	if err := f.publish(ctx, addrs, func(int) amqp.Publishing { return amqp.Publishing{Body: body} }); err != nil {
+		return err
+	}
+	look := time.NewTicker(5 * time.Millisecond)
+	defer look.Stop()
+	for missing := f.missing(); missing > 0; missing = f.missing() {
+		select {
+		case <-look.C:
+		case <-ctx.Done():
+			return fmt.Errorf("%d queues have not delivered: %w", missing, ctx.Err())
+		}
+	}
+	return nil
+}
+
+// publish gives every queue a message, by its number, and waits for the confirms.
+func (f *fleet) publish(ctx context.Context, addrs []string, message func(queue int) amqp.Publishing) error {
+	return f.spread(ctx, addrs, fleetSize, func(ctx context.Context, c *traffic.Conn, from, to int) error {
 		ch, err := c.Channel()
 		if err != nil {
 			return fmt.Errorf("channel to publish on: %w", err)
@@ -203,8 +220,8 @@ func (f *fleet) deliverAll(ctx context.Context, addrs []string) error {
 			return fmt.Errorf("confirms: %w", err)
 		}
 		confirms := ch.NotifyPublish(make(chan amqp.Confirmation, to-from))
-		for _, name := range f.names[from:to] {
-			if err := ch.PublishWithContext(ctx, "", name, true, false, amqp.Publishing{Body: body}); err != nil {
+		for i, name := range f.names[from:to] {
+			if err := ch.PublishWithContext(ctx, "", name, true, false, message(from+i)); err != nil {
 				return fmt.Errorf("publish to %s: %w", name, err)
 			}
 		}
@@ -220,19 +237,6 @@ func (f *fleet) deliverAll(ctx context.Context, addrs []string) error {
 		}
 		return nil
 	})
-	if err != nil {
-		return err
-	}
-	look := time.NewTicker(5 * time.Millisecond)
-	defer look.Stop()
-	for missing := f.missing(); missing > 0; missing = f.missing() {
-		select {
-		case <-look.C:
-		case <-ctx.Done():
-			return fmt.Errorf("%d queues have not delivered: %w", missing, ctx.Err())
-		}
-	}
-	return nil
 }
 
 func (f *fleet) missing() (n int) {
