@@ -117,7 +117,8 @@ type Engine struct {
 	find    func(*queue.State)                      // found.in
 	bury    func(queue.Settings, Dead, func(error)) // Config.DeadLetter; nil: there is none
 	lengths lengths
-	journal *journal // nil while nobody asks for changes
+	journal *journal    // nil while nobody asks for changes
+	heads   *headValues // likewise for those of first messages
 	writes  writes
 	before  map[queue.ID]uint64 // the last message when this leader began, where more numbers were reserved
 	stop    context.CancelFunc

@@ -33,7 +33,7 @@ type Changes struct {
 	Values   []Value
 	Whole    bool
 	Position uint64     // to ask with next time
-	Again    []queue.ID // to ask about next time, though nothing may have happened to them
+	Again    []queue.ID // to ask about again, though nothing may have happened to them
 }
 
 // jot sees that the next question about changes finds q. It is due wherever anything changes that

@@ -134,7 +134,7 @@ func (s *Server) Answer(ctx context.Context, asked []byte) []byte {
 		a.Queues = o.AllQueues(ctx)
 	case aboutColumn:
 		if column, ok := queueColumns[q.Name]; ok {
-			column.Samples = samplesOf(q.Name, &q.Ranges)
+			column.Samples, column.VHosts = samplesOf(q.Name, &q.Ranges), q.Order.VHosts
 			a.Column = o.Column(ctx, column, q.Since[a.Node])
 		}
 	case aboutTotals:

@@ -2,6 +2,7 @@ package management
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -24,6 +25,8 @@ type ledWorld struct {
 	servers map[string]*Server
 	silent  string // a node that does not answer
 	subs    uint64 // the last subscription
+	disk    ledDisk
+	said    atomic.Int64 // bytes of questions and answers
 
 	leading sync.Mutex // guards the groups' nodes and engines
 	led     map[uint64]*ledGroup
@@ -37,17 +40,26 @@ type ledGroup struct {
 	edge    *leader.Attachment
 	stop    func()
 	batch   uint64
-	reading atomic.Int64 // how long it takes to read a message, in ns
+}
+
+// ledDisk is how the messages of a ledWorld are read.
+type ledDisk struct {
+	takes  atomic.Int64 // ns each
+	reads  atomic.Int64
+	broken atomic.Bool
 }
 
 // ledLog is the log of a group as its engines have it.
 type ledLog struct {
 	*inmemory.Log
-	reading *atomic.Int64
+	disk *ledDisk
 }
 
 func (l ledLog) Message(ref queue.Ref) (queue.Message, bool, error) {
-	time.Sleep(time.Duration(l.reading.Load()))
+	l.disk.reads.Add(1)
+	if time.Sleep(time.Duration(l.disk.takes.Load())); l.disk.broken.Load() {
+		return queue.Message{}, true, errors.New("the disk is broken")
+	}
 	return l.Log.Message(ref)
 }
 
@@ -101,7 +113,7 @@ func (w *ledWorld) must(err error) {
 func (w *ledWorld) lead(group uint64, node string) {
 	g := w.led[group]
 	g.stop()
-	e := leader.New(leader.Config{Log: ledLog{g.log, &g.reading}})
+	e := leader.New(leader.Config{Log: ledLog{g.log, &w.disk}})
 	g.applied.Store(e)
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var running sync.WaitGroup
@@ -130,6 +142,7 @@ func (w *ledWorld) AskAll(ctx context.Context, question []byte) (answers [][]byt
 	for name, s := range w.servers {
 		if name != w.silent {
 			answers = append(answers, s.Answer(ctx, question))
+			w.said.Add(int64(len(question) + len(answers[len(answers)-1])))
 		}
 	}
 	return answers

@@ -3,6 +3,7 @@ package management
 import (
 	"cmp"
 	"context"
+	"maps"
 	"math"
 	"slices"
 
@@ -19,13 +20,15 @@ type figureOrder struct {
 	column    string
 	positions map[string]observe.Positions // by node
 	told      map[uint64][]*told           // by group; for a while two nodes may think that they lead one
+	last      int64                        // of the samples that averages are of
 }
 
 // told is what a node has said of the queues of a group, where that is not 0.
 type told struct {
 	node    string
 	values  map[queue.ID]float64
-	current bool // its last answer was about the group, and builds on this
+	again   map[queue.ID]struct{} // to be asked about
+	current bool                  // its last answer was about the group, and builds on this
 }
 
 // moved is a figure that has changed.
@@ -61,22 +64,47 @@ func (o *figureOrder) update(ctx context.Context, s *Server, sel *selection) {
 	})
 }
 
-// ask asks the nodes what has changed. They read first messages for a while only: those that they have not come to are
-// asked for at once, as long as they become fewer.
+// ask asks the nodes what has changed. Averages that move on with time are asked for again when it has made a step. First
+// messages are read for a while only, and the rest is asked for at once: each answer leaves fewer, until ctx ends at the latest.
 func (o *figureOrder) ask(ctx context.Context, s *Server, sel *selection) (moves []moved) {
-	for before := math.MaxInt; ; {
-		moves = o.hear(moves, s.ask(ctx, question{About: aboutColumn, Name: o.column, Ranges: sel.ranges, Since: o.positions}))
-		left := 0
-		for _, p := range o.positions {
-			for _, ids := range p.Again {
-				left += len(ids)
-			}
-		}
-		if o.column != headColumn || left == 0 || left >= before {
-			return moves
-		}
-		before = left
+	q := question{About: aboutColumn, Name: o.column, Ranges: sel.ranges}
+	if o.column == headColumn {
+		q.Order.VHosts = sel.vhosts
 	}
+	if last := samplesOf(o.column, &sel.ranges).Last; last != o.last {
+		o.last = last
+		o.askAgain(false)
+	}
+	for more := true; more; more = o.column == headColumn && ctx.Err() == nil && o.askAgain(true) {
+		q.Since = o.positions
+		moves = o.hear(moves, s.ask(ctx, q))
+	}
+	return moves
+}
+
+// askAgain puts what nodes want to be asked about again into the next question, and says whether there is any.
+func (o *figureOrder) askAgain(alone bool) bool {
+	again := make(map[string]map[uint64][]queue.ID)
+	for group, list := range o.told {
+		for _, t := range list {
+			if len(t.again) == 0 {
+				continue
+			}
+			if again[t.node] == nil {
+				again[t.node] = make(map[uint64][]queue.ID)
+			}
+			again[t.node][group] = slices.AppendSeq(make([]queue.ID, 0, len(t.again)), maps.Keys(t.again))
+			clear(t.again)
+		}
+	}
+	if len(again) == 0 {
+		return false
+	}
+	for node, p := range o.positions {
+		p.Again, p.Rest = again[node], alone
+		o.positions[node] = p
+	}
+	return true
 }
 
 // value is 0 for a queue of which nobody has told.
@@ -100,10 +128,15 @@ func (o *figureOrder) hear(moves []moved, answers []answer) []moved {
 			at := slices.IndexFunc(o.told[group], func(t *told) bool { return t.node == a.Node })
 			if at < 0 || changes.Whole {
 				at = len(o.told[group])
-				o.told[group] = append(o.told[group], &told{node: a.Node, values: make(map[queue.ID]float64, len(changes.Values))})
+				o.told[group] = append(o.told[group], &told{
+					node: a.Node, values: make(map[queue.ID]float64, len(changes.Values)), again: make(map[queue.ID]struct{}, len(changes.Again)),
+				})
 			}
 			t := o.told[group][at]
 			t.current = true
+			for _, id := range changes.Again {
+				t.again[id] = struct{}{}
+			}
 			for _, v := range changes.Values {
 				moves = o.set(moves, group, t, v)
 			}

@@ -108,18 +108,20 @@ func (k *keptOrders) remove(i int) {
 	k.list = slices.Delete(k.list, i, i+1)
 }
 
-// withOrder shows use an order as it is now.
-func (s *Server) withOrder(ctx context.Context, column string, sel *selection, use func(queueOrder)) {
+// withOrder shows use an order as it is now, unless ctx ends before.
+func (s *Server) withOrder(ctx context.Context, column string, sel *selection, use func(queueOrder)) error {
 	key := orderKey(column, sel)
 	order := s.orders.take(key)
 	if order == nil {
 		order = newOrder(column)
 	}
 	order.update(ctx, s, sel)
-	use(order)
-	if ctx.Err() == nil { // else an expression has not seen all names
-		s.orders.keep(key, order)
+	if err := ctx.Err(); err != nil { // nodes have not told all, or an expression has not seen all names
+		return fmt.Errorf("the queues are not sorted yet: %w", err)
 	}
+	use(order)
+	s.orders.keep(key, order)
+	return nil
 }
 
 func newOrder(column string) queueOrder {

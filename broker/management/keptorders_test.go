@@ -194,53 +194,6 @@ func (s *shaker) comparePage(step int, path, filter string) {
 	}
 }
 
-// A node reads first messages for a second, and is asked again for the rest.
-func TestAnOrderHasTheFirstMessagesOfASlowDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newLedWorld(t)
-		w.fill(300)
-		synctest.Wait()
-		const path = "GET /api/queues?columns=vhost,name&sort=" + headColumn
-		want := w.byHeads(path)
-		for _, g := range w.led {
-			g.reading.Store(int64(70 * time.Millisecond)) // for each of 50
-		}
-		var got []listed
-		_, body := w.do(path)
-		w.must(json.Unmarshal([]byte(body), &got))
-		if !slices.Equal(got, want) {
-			t.Errorf("%v\nwant\n%v", got, want)
-		}
-		began := time.Now()
-		if w.do(path); time.Since(began) > 0 {
-			t.Errorf("the second time, messages are read for %v", time.Since(began))
-		}
-	})
-}
-
-// Averages of other samples are another order.
-func TestAnOrderByAveragesIsThatOfItsSamples(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newLedWorld(t)
-		early, late := w.declare(topology.Queue{VHost: "/", Name: "early", Group: 1}), w.declare(topology.Queue{VHost: "/", Name: "late", Group: 2})
-		time.Sleep(1500 * time.Millisecond)
-		w.publish(early, 2)
-		time.Sleep(30 * time.Second)
-		w.publish(late, 3)
-		time.Sleep(10 * time.Second)
-		const page = "GET /api/queues?columns=name&page=1&sort=messages_details.avg&sort_reverse=true"
-		earlyFirst, lateFirst := `[{"name":"early"},{"name":"late"}]`, `[{"name":"late"},{"name":"early"}]`
-		w.steps([]step{
-			{page + "&lengths_age=5&lengths_incr=1", 200, lateFirst},
-			{page + "&lengths_age=40&lengths_incr=1", 200, earlyFirst},
-			{page + "&lengths_age=40&lengths_incr=1&sort_reverse=true&msg_rates_age=5&msg_rates_incr=1", 200, earlyFirst},
-			{page, 200, lateFirst}, // without samples there are no averages: by name
-		})
-		time.Sleep(30 * time.Second) // in which nothing happens
-		w.steps([]step{{page + "&lengths_age=40&lengths_incr=1", 200, lateFirst}})
-	})
-}
-
 // A list of many blocks has the pages of a plain one.
 func TestARankedListIsASortedOne(t *testing.T) {
 	rng := seeded(t)
@@ -338,27 +291,6 @@ func TestAKeptOrderCostsItsChanges(t *testing.T) {
 	}
 }
 
-// An owner is asked about once, unless it is not found or a node is not heard.
-func TestAnOrderByOwnersIsKeptWhileAllAreKnown(t *testing.T) {
-	w := newWorld(t)
-	for i, owner := range []string{"b", "a", "c"} {
-		q := topology.Queue{VHost: "/", Name: fmt.Sprint("q", i), Home: "n1", Exclusive: true, Owner: owner}
-		if _, err := w.top.Apply(topology.DeclareQueue{Queue: q}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, c := range []struct {
-		when, lost, first string
-		asked             int
-	}{{"at first", "c", "q2", 3}, {"when all are found", "", "q1", 3}, {"from then on", "", "q1", 0}} {
-		w.lostOwner, w.ownersAsked = c.lost, 0
-		w.steps([]step{{"GET /api/queues?page=1&page_size=1&columns=name&disable_stats=true&sort=owner_pid_details.name", 200, `"items":[{"name":"` + c.first + `"}]`}})
-		if w.ownersAsked != c.asked {
-			t.Errorf("%s: %d owners are asked about, want %d", c.when, w.ownersAsked, c.asked)
-		}
-	}
-}
-
 func TestOrdersAreFewAndGoWhenNobodyAsks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLedWorld(t)
@@ -406,7 +338,9 @@ func TestAnOrderOfARequestThatEndedIsNotKept(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	match, _ := nameFilter(ctx, "q", true)
-	w.server.withOrder(ctx, "", &selection{vhosts: []string{"/"}, name: "q", regex: true, match: match}, func(queueOrder) {})
+	if w.server.withOrder(ctx, "", &selection{vhosts: []string{"/"}, name: "q", regex: true, match: match}, func(queueOrder) {}) == nil {
+		t.Error("the order was used")
+	}
 	w.steps([]step{{"GET /api/queues?page=1&name=q&use_regex=true", 200, `"filtered_count":1`}})
 }
 

@@ -21,7 +21,7 @@ type memberOrder struct {
 	revisions   uint64
 	places      map[home]placed // for the members that tell of them
 	answered    map[string]bool // nodes, for the state and for owners
-	orphans     bool            // the owner of a queue was not found
+	lost        map[string]bool // owners that were not found; one that was stays as it is, and its queues end with it
 }
 
 // home is where a queue is: those of a group are led together.
@@ -37,7 +37,7 @@ type placed struct {
 }
 
 func newMemberOrder(column string) *memberOrder {
-	o := &memberOrder{column: column, places: make(map[home]placed)}
+	o := &memberOrder{column: column, places: make(map[home]placed), lost: make(map[string]bool)}
 	o.member, _, _ = strings.Cut(column, ".")
 	o.compare = sortKey.compare
 	return o
@@ -47,7 +47,7 @@ func (o *memberOrder) update(ctx context.Context, s *Server, sel *selection) {
 	if o.outdated(ctx, s) {
 		o.forget()
 		clear(o.places)
-		o.orphans = false
+		clear(o.lost)
 	}
 	o.follow(s.allQueueNames(), sel, func(came []queueName) []sortKey { return o.keys(ctx, s, came) })
 }
@@ -69,7 +69,8 @@ func (o *memberOrder) outdated(ctx context.Context, s *Server) (outdated bool) {
 	for _, p := range o.places {
 		outdated = outdated || !reflect.DeepEqual(s.cfg.Queues.Place(p.one), p.Place)
 	}
-	return outdated || o.orphans
+	// Those that are lost for good outlast their queues, until there are more of them than of these.
+	return outdated || len(o.lost) > len(o.all) || len(s.owners(ctx, slices.Collect(maps.Keys(o.lost)))) > 0
 }
 
 func (o *memberOrder) keys(ctx context.Context, s *Server, names []queueName) []sortKey {
@@ -78,9 +79,7 @@ func (o *memberOrder) keys(ctx context.Context, s *Server, names []queueName) []
 	case "state", "node", "leader", "members", "online":
 		o.place(s, names)
 	case "owner_pid_details":
-		var missing bool // an owner that was found stays as it is, and its queues end with it
-		owners, missing = s.ownersOf(ctx, names)
-		o.orphans = o.orphans || missing
+		owners = o.owners(ctx, s, names)
 	}
 	keys := make([]sortKey, len(names))
 	var j queueJSON                  // one for all
@@ -123,8 +122,8 @@ func (o *memberOrder) place(s *Server, names []queueName) {
 	}
 }
 
-// ownersOf are whose the exclusive queues of a list are, by what these have of them, and whether any is missing.
-func (s *Server) ownersOf(ctx context.Context, names []queueName) (owners map[string]*ConnectionDetails, missing bool) {
+// owners are whose the exclusive queues of a list are, by what these have of them. It notes those that are lost.
+func (o *memberOrder) owners(ctx context.Context, s *Server, names []queueName) map[string]*ConnectionDetails {
 	ids := make(map[string]bool)
 	s.cfg.Definitions.View(func(t *topology.Topology) {
 		for _, n := range names {
@@ -133,6 +132,11 @@ func (s *Server) ownersOf(ctx context.Context, names []queueName) (owners map[st
 			}
 		}
 	})
-	owners = s.owners(ctx, slices.Collect(maps.Keys(ids)))
-	return owners, len(owners) < len(ids)
+	owners := s.owners(ctx, slices.Collect(maps.Keys(ids)))
+	for id := range ids {
+		if owners[id] == nil {
+			o.lost[id] = true
+		}
+	}
+	return owners
 }

@@ -27,15 +27,20 @@ func (s *Server) listQueues(w http.ResponseWriter, r *http.Request, p params) {
 		s.pageQueues(w, r, p, asked)
 		return
 	}
-	if query.Get("sort") != headColumn {
-		replyList(w, r, s.describeQueues(r.Context(), s.queueNames(r.Context(), p), listWish(r, asked)))
+	ctx, sort, shown := r.Context(), query.Get("sort"), listWish(r, asked)
+	if _, figure := queueColumns[sort]; !figure || shown.figures && sort != headColumn {
+		replyList(w, r, s.describeQueues(ctx, s.queueNames(ctx, p), shown))
 		return
 	}
 	var names []queueName // the list itself may not have the column
-	s.withOrder(r.Context(), headColumn, &selection{vhosts: s.visible(r.Context(), p)}, func(o queueOrder) {
+	err := s.withOrder(ctx, sort, &selection{vhosts: s.visible(ctx, p), ranges: asked}, func(o queueOrder) {
 		names = o.page(pageJSON{Page: 1, PageSize: o.len()}, query.Get("sort_reverse") == "true")
 	})
-	reply(w, http.StatusOK, projected(s.describeQueues(r.Context(), names, listWish(r, asked)), query.Get("columns")))
+	if err != nil {
+		failed(w, err)
+		return
+	}
+	reply(w, http.StatusOK, projected(s.describeQueues(ctx, names, shown), query.Get("columns")))
 }
 
 func (s *Server) pageQueues(w http.ResponseWriter, r *http.Request, p params, asked stats.Ranges) {
@@ -64,17 +69,20 @@ func (s *Server) pageQueues(w http.ResponseWriter, r *http.Request, p params, as
 			names = cut(within(all, sel.vhosts), page, falling)
 		}
 	} else {
-		s.withOrder(ctx, sort, &sel, func(o queueOrder) {
+		err = s.withOrder(ctx, sort, &sel, func(o queueOrder) {
 			if page, refusal = pageOf(query, o.len(), max(total, o.len())); refusal == nil { // queues may have come meanwhile
 				names = o.page(page, falling)
 			}
 		})
 	}
-	if refusal != nil {
+	switch {
+	case err != nil:
+		failed(w, err)
+	case refusal != nil:
 		reply(w, http.StatusBadRequest, refusal)
-		return
+	default:
+		replyPage(w, r, page, s.describeQueues(ctx, names, listWish(r, asked)))
 	}
-	replyPage(w, r, page, s.describeQueues(ctx, names, listWish(r, asked)))
 }
 
 // queueNames are those that a list shows, by vhost and name. They are for reading only.
@@ -189,8 +197,12 @@ func (s *Server) addFigures(ctx context.Context, list []queueJSON, ids []queue.I
 // unused is a queue whose figures have always been 0.
 func unused(r *stats.Ranges) *observe.Queue {
 	q := new(observe.Queue)
-	if r.Any() {
-		q.Sampled = new(stats.History).Figures(stats.QueueSchema, q.Row(), 0, r)
+	if !r.Any() {
+		return q
+	}
+	zeros := make([]uint64, max(r[stats.Lengths].Count, r[stats.Rates].Count)) // for all columns
+	for _, c := range stats.QueueSchema {
+		q.Sampled.Samples = append(q.Sampled.Samples, zeros[:r[c.Family].Count])
 	}
 	return q
 }

@@ -187,6 +187,7 @@ func TestLongListsAreSortedByFirstMessagesAndAverages(t *testing.T) {
 		{"GET /api/queues?columns=name&sort=head_message_timestamp", 200, `[{"name":"q1001"},{"name":"q0001"},`},
 		{"GET /api/queues?columns=name&sort=head_message_timestamp&sort_reverse=true", 200, `[{"name":"q1000"},{"name":"q0999"},`},
 		{"GET /api/queues?columns=name&page=1&page_size=2&sort_reverse=true" + average, 200, `"items":[{"name":"q0001"},{"name":"q0003"}]`},
+		{"GET /api/queues?columns=name&sort_reverse=true&disable_stats=true" + average, 200, `[{"name":"q0001"},{"name":"q0003"},`},
 		{"GET /api/queues?columns=name" + average, 200, `[{"name":"q1001"},{"name":"q0999"},`},
 	})
 }

@@ -67,14 +67,15 @@ curl -fs -u guest:guest 'localhost:15672/api/queues/%2F?columns=name,messages&so
 ` + "```" + `
 
 - Names in paths are percent-encoded: the virtual host ` + "`/` is `%2F`" + `.
-- Lists take ` + "`columns`, `sort`, `sort_reverse`, `page`, `page_size` (100, at most 500), `name` and `use_regex`" + `.
+- Lists take ` + "`columns`, `sort`, `sort_reverse`, `page`, `page_size` (100, at most 500), `name` and `use_regex`" + `; the last three count with ` + "`page`" + ` alone.
 - A page of queues costs what it shows, however many there are: only its queues are described. The order of the names is kept, and mended once after queues
   have come or gone. Another order, or a filter, looks at one value of each queue when it is first asked for. The node that was asked then keeps it
   until a minute after its last use (16 orders at most, some 10 MB each for 100,000 queues), and any page of it, rising or falling, costs that page and the
-  queues that have changed since. It is never out of date. All queues are looked at again when an eighth of them has changed; those of a group when it has another
-  leader, or after 65,536 changes; and for an order by what is no figure, when a policy or a queue's arguments have changed, or the nodes that it goes by.
-- For the order by ` + "`head_message_timestamp`" + ` the look at a queue is a read of its first message, so the first page takes as long as the disk does where
-  these are not in memory. For one by averages of samples (` + "`avg`, `avg_rate`" + `), each step of the samples is a change of the queues that have moved in their time.
+  queues that have changed since. It is that of the moment of the request; the figures of its page are read a moment later. All queues are looked at again when an eighth of them has changed; those of a group when it has another
+  leader, or after 65,536 changes; and for an order by what is no figure, when a policy or a queue's arguments have changed, or the nodes that it goes by, or an owner turns up that was not found.
+- For the order by ` + "`head_message_timestamp`" + ` the look at a queue is a read of its first message, unless that was read lately: a page waits for
+  the disk where many are new and not in memory, and is refused with 503 if that takes more than 10 s; the next request goes on from there. Queues without a timestamp come last in a rising order, and first in a falling one.
+  For one by averages of samples (` + "`avg`, `avg_rate`" + `), each step of the samples is a change of the queues that have moved in their time.
 - Rates and samples: ` + "`msg_rates_age` and `msg_rates_incr`, `lengths_age` and `lengths_incr`, `data_rates_age` and `data_rates_incr`" + `, in seconds.
 - What is refused is answered with ` + "`{\"error\": ..., \"reason\": ...}`" + `: 400 for what cannot be understood, 401 for who may not, 404 for what is not there,
   503 for what this node cannot know or do now.

@@ -15,22 +15,18 @@ func (r *Recorder) averages(ctx context.Context, c *Column, since Positions) (al
 	r.with(ctx, func() {
 		noted = r.readJournal(&since)
 		forgotten = r.withoutSamples(noted)
-		all.Samples, all.Last = r.journal.end(), c.Samples.Last
+		all.Samples = r.journal.end()
 	})
 	groups := r.valuesSince(ctx, since.Groups, forgotten, false, c.unsampled) // Run does not wait for engines
 	r.with(ctx, func() {
 		due := r.sampledOfWhole(groups)
 		for group, g := range groups {
-			switch {
-			case c.leavesOut(group):
-				continue
-			case g.Whole:
-			case since.Last == all.Last:
-				due[group], g.Again = noted[group], slices.Clone(since.Again[group])
-			default:
+			if !g.Whole {
 				due[group] = slices.Concat(noted[group], since.Again[group])
 			}
-			groups[group] = r.average(c, g, due[group])
+			if !c.leavesOut(group) {
+				groups[group] = r.average(c, g, due[group])
+			}
 		}
 		all.Groups = groups
 	})
@@ -104,6 +100,5 @@ func (r *Recorder) average(c *Column, g leader.Changes, due []queue.ID) leader.C
 			g.Values = append(g.Values, leader.Value{Queue: id, Value: a.Value})
 		}
 	}
-	g.Again = distinct(g.Again)
 	return g
 }

@@ -18,6 +18,7 @@ type Column struct {
 	Sampled int                                           // of Rate and the averages: a column of stats.QueueSchema
 	Samples stats.Range                                   // of the averages; without any they are 0
 	OnDisk  bool                                          // of these three: it is 0 for the queues of group 0, which are in memory
+	VHosts  []string                                      // of HeadTimestamp: no message of another is read
 }
 
 // ColumnKind says where a Column comes from.
@@ -45,24 +46,24 @@ func Idle(changed int64, now time.Time) bool {
 
 // Positions say how far somebody knows a Column of this node. The zero value knows nothing.
 type Positions struct {
-	Groups  map[uint64]uint64     // see leader.Changes
-	Again   map[uint64][]queue.ID // likewise
-	Samples uint64                // in the Recorder's journal
-	Last    int64                 // of Column.Samples
+	Groups  map[uint64]uint64 // see leader.Changes
+	Samples uint64            // in the Recorder's journal
+	// Again is, by group, what answers have named so and is due: of averages when their samples end later, of first messages at once.
+	Again map[uint64][]queue.ID
+	Rest  bool // of first messages: these alone, so that there is an end to them
 }
 
 // Changes are what has become of a Column.
 type Changes struct {
 	Groups  map[uint64]leader.Changes // all that are led here
 	Samples uint64
-	Last    int64
 }
 
-// Positions are what to ask with next time.
+// Positions are what to ask with next time, but for what is to be asked Again.
 func (c *Changes) Positions() Positions {
-	p := Positions{make(map[uint64]uint64, len(c.Groups)), make(map[uint64][]queue.ID), c.Samples, c.Last}
+	p := Positions{Groups: make(map[uint64]uint64, len(c.Groups)), Samples: c.Samples}
 	for group, g := range c.Groups {
-		p.Groups[group], p.Again[group] = g.Position, g.Again
+		p.Groups[group] = g.Position
 	}
 	return p
 }
@@ -73,7 +74,7 @@ func (r *Recorder) Column(ctx context.Context, c Column, since Positions) (all C
 	case c.Kind == Figure || c.Kind == Age:
 		return Changes{Groups: r.valuesSince(ctx, since.Groups, nil, c.Kind == Age, c.Of)}
 	case c.Kind == HeadTimestamp:
-		return Changes{Groups: r.headsSince(ctx, &since)}
+		return Changes{Groups: r.headsSince(ctx, &c, &since)}
 	case c.Averages() && c.Samples.Count < 1:
 		return Changes{}
 	case c.Averages():

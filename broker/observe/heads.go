@@ -41,7 +41,11 @@ func timestampOf(properties []byte) (seconds int64, ok bool) {
 }
 
 // headsSince is a column of HeadTimestamp. The groups read side by side, as they may wait for the disk.
-func (r *Recorder) headsSince(ctx context.Context, since *Positions) map[uint64]leader.Changes {
+func (r *Recorder) headsSince(ctx context.Context, c *Column, since *Positions) map[uint64]leader.Changes {
+	vhosts := make(map[string]bool, len(c.VHosts))
+	for _, vhost := range c.VHosts {
+		vhosts[vhost] = true
+	}
 	var (
 		reading sync.WaitGroup
 		mu      sync.Mutex
@@ -49,13 +53,15 @@ func (r *Recorder) headsSince(ctx context.Context, since *Positions) map[uint64]
 	)
 	for group, e := range r.cfg.Engines() {
 		reading.Go(func() {
-			c, err := e.HeadsSince(ctx, since.Groups[group], since.Again[group], headsTime, headValue)
+			g, err := e.HeadsSince(ctx, leader.HeadQuestion{
+				Position: since.Groups[group], Again: since.Again[group], Rest: since.Rest, VHosts: vhosts, Patience: headsTime, Of: headValue,
+			})
 			if err != nil {
 				return // it leads no more
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			groups[group] = c
+			groups[group] = g
 		})
 	}
 	reading.Wait()

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"slices"
 	"time"
 
@@ -72,7 +73,8 @@ type listing struct {
 	what  string
 	urls  []string
 	limit time.Duration
-	has   string // in its answer
+	has   string        // an expression that its answer matches
+	pause time.Duration // between two requests
 }
 
 // listings are those of so many queues, of which one has the oldest timestamp.
@@ -87,12 +89,15 @@ func listings(w *cluster.Warren, count int, oldest string) []listing {
 	page := func(what string, number int, query string) listing {
 		return api(what, fmt.Sprintf("queues?page=%d&page_size=100%s", number, query), `"item_count":100,`)
 	}
+	// Those that got their message first lead, and each request finds that the averages of all queues have made a step.
+	moving := api("the longest queues of the last minute", "queues?page=1&page_size=100&sort=messages_details.avg&sort_reverse=true&lengths_age=60&lengths_incr=1",
+		`"items":\[{"name":"queue-\d+0"`)
+	moving.pause = time.Second
 	return []listing{
 		page("the first page of the list of queues", 1, ""),
 		page("the one in its middle", count/200, ""),
-		page("the longest queues of the last minute", 1, "&sort=messages_details.avg&sort_reverse=true&lengths_age=60&lengths_incr=1"),
-		page("the busiest of the last ten", 1, "&sort=message_stats.publish_details.avg_rate&sort_reverse=true&msg_rates_age=600&msg_rates_incr=60"),
-		api("the oldest timestamps", "queues?page=1&page_size=100&sort=head_message_timestamp", `"items":[{"name":"`+oldest+`"`),
+		page("the busiest of the last ten minutes", 1, "&sort=message_stats.publish_details.avg_rate&sort_reverse=true&msg_rates_age=600&msg_rates_incr=60"),
+		api("the oldest timestamps", "queues?page=1&page_size=100&sort=head_message_timestamp", `"items":\[{"name":"`+oldest+`"`),
 		page("the longest queues", 1, "&sort=messages&sort_reverse=true"),
 		page("the oldest messages", 1, "&sort=oldest_ready_at"),
 		page("the most messages on disk", 1, "&sort=messages_persistent&sort_reverse=true"),
@@ -103,7 +108,8 @@ func listings(w *cluster.Warren, count int, oldest string) []listing {
 		page("those with an owner", 1, "&sort=owner_pid_details.name"),
 		page("those with a name", 1, "&name=-0000"),
 		api("the overview", "overview", fmt.Sprintf(`"queues":%d`, count)),
-		{"a scrape", []string{"http://" + w.Nodes[0].Metrics + "/metrics"}, scrapeLimit, "rabbitmq_queues"},
+		{what: "a scrape", urls: []string{"http://" + w.Nodes[0].Metrics + "/metrics"}, limit: scrapeLimit, has: "rabbitmq_queues"},
+		moving,
 	}
 }
 
@@ -135,17 +141,20 @@ func define(ctx context.Context, n *cluster.Node, names []string) error {
 // timed is how long the first answer takes, for which a node may have to make an order, in the median of the nodes; and
 // how long those of one node take after that, but for the slowest ones.
 func (l listing) timed(ctx context.Context) (first, again time.Duration, err error) {
-	var times []time.Duration
+	var (
+		times  []time.Duration
+		answer []byte
+	)
 	for _, url := range slices.Concat(l.urls, slices.Repeat(l.urls[:1], listAsks)) {
 		begin := time.Now()
-		answer, err := asked(ctx, http.MethodGet, url, nil)
-		if err != nil {
+		if answer, err = asked(ctx, http.MethodGet, url, nil); err != nil {
 			return 0, 0, err
 		}
 		times = append(times, time.Since(begin))
-		if !bytes.Contains(answer, []byte(l.has)) {
-			return 0, 0, fmt.Errorf("there is no %s in %.200s", l.has, answer)
-		}
+		time.Sleep(time.Until(begin.Add(l.pause)))
+	}
+	if !regexp.MustCompile(l.has).Match(answer) {
+		return 0, 0, fmt.Errorf("there is no %s in %.200s", l.has, answer)
 	}
 	firsts, others := times[:len(l.urls)], times[len(l.urls):]
 	slices.Sort(firsts)

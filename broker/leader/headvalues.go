@@ -1,0 +1,117 @@
+package leader
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// HeadQuestion asks for one value of the Head of each queue, as far as that may have changed.
+type HeadQuestion struct {
+	Position uint64     // of an earlier answer
+	Again    []queue.ID // what that has left
+	Rest     bool       // these alone: changes wait for the next question
+	VHosts   map[string]bool
+	Patience time.Duration // for so long messages are read, and one at least
+	// Of is the value of a message. It is the same in all questions, as values are kept.
+	Of func(properties []byte) float64
+}
+
+// headValues are those that were read, so that a message is read once while it is the first of its queue, whoever
+// asks and whatever else happens to the queue. They go when nobody has asked for JournalKept.
+type headValues struct {
+	of   map[queue.ID]headValue
+	drop alarm
+}
+
+type headValue struct {
+	ref   queue.Ref
+	value float64
+}
+
+// headLook is an answer but for the messages that are still to be read.
+type headLook struct {
+	Changes
+	unread []first
+}
+
+// HeadsSince is ValuesSince for the queues of some virtual hosts. One without a Head has 0, as has one whose
+// Head cannot be read. Those that it has not come to are named as Again.
+func (e *Engine) HeadsSince(ctx context.Context, q HeadQuestion) (Changes, error) {
+	l, err := lookAt(ctx, e, nil, func(s *queue.State) headLook { return e.lookAtHeads(s, &q) })
+	if len(l.unread) == 0 {
+		return l.Changes, err
+	}
+	inLogOrder(l.unread)
+	ctx, cancel := context.WithTimeout(ctx, q.Patience)
+	defer cancel()
+	read := make(map[queue.ID]headValue, len(l.unread))
+	for i, f := range l.unread {
+		if i > 0 && ctx.Err() != nil {
+			l.Again = append(l.Again, f.queue)
+			continue
+		}
+		var value float64
+		if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // else as in Heads
+			value = q.Of(m.Properties)
+			read[f.queue] = headValue{f.ref, value}
+		}
+		l.tell(f.queue, value)
+	}
+	e.inbox.post(func() { e.keepHeads(read) })
+	return l.Changes, nil
+}
+
+// lookAtHeads tells what is known without a read. The caller holds the state's lock.
+func (e *Engine) lookAtHeads(s *queue.State, q *HeadQuestion) (l headLook) {
+	e.keepHeads(nil)
+	known := e.heads.of
+	look := func(id queue.ID, sq *queue.Queue) {
+		if sq != nil && !q.VHosts[sq.Settings().VHost] {
+			return
+		}
+		f, ok := firstOf(sq)
+		if !ok {
+			delete(known, id)
+			l.tell(id, 0)
+		} else if v, ok := known[id]; ok && v.ref == f.ref {
+			l.tell(id, v.value)
+		} else {
+			l.unread = append(l.unread, f)
+		}
+	}
+	var ids []queue.ID
+	if l.Changes, ids = e.changedSince(q.Position, q.Again); l.Whole {
+		maps.DeleteFunc(known, func(id queue.ID, _ headValue) bool { return s.Queue(id) == nil })
+		s.Each(func(sq *queue.Queue) { look(sq.ID(), sq) })
+		return l
+	}
+	if q.Rest {
+		l.Position, ids = q.Position, q.Again
+	}
+	for _, id := range ids {
+		look(id, s.Queue(id))
+	}
+	return l
+}
+
+func (l *headLook) tell(id queue.ID, value float64) {
+	if value != 0 || !l.Whole {
+		l.Values = append(l.Values, Value{id, value})
+	}
+}
+
+// keepHeads takes over values that were read, and keeps all for another while.
+func (e *Engine) keepHeads(read map[queue.ID]headValue) {
+	if e.heads == nil {
+		e.heads = &headValues{drop: alarm{do: func() { e.heads = nil }}}
+	}
+	if len(e.heads.of) == 0 {
+		e.heads.of = read
+	} else {
+		maps.Copy(e.heads.of, read)
+	}
+	e.clock.at(&e.heads.drop, time.Now().Add(JournalKept))
+}
