@@ -24,6 +24,8 @@ import (
 type Definitions interface {
 	View(func(*topology.Topology))
 	Apply(ctx context.Context, c topology.Command) (topology.Result, error)
+	// Current makes View, and Access, show all that any node has shown before. It fails without a majority.
+	Current(ctx context.Context) error
 }
 
 // Access is the cluster's users and what they may do. A change is visible on

@@ -60,6 +60,7 @@ type world struct {
 	described            int // how many connections were
 	placed, looked, told int // how many queues were placed, and looked at for their figures, and how many bytes nodes answered
 	heads                int // first messages that were read
+	elsewhere            func() error
 	ownersAsked          int
 	lostOwner            string // one that is not found
 	rebalanced           int    // how often it was told to
@@ -113,6 +114,14 @@ func (w *world) Apply(_ context.Context, c topology.Command) (topology.Result, e
 	defer w.mu.Unlock()
 	r, err := w.top.Apply(c)
 	return r, cmp.Or(err, w.unready)
+}
+
+// Current hears of what has happened elsewhere.
+func (w *world) Current(context.Context) error {
+	if w.elsewhere == nil {
+		return nil
+	}
+	return w.elsewhere()
 }
 
 func (w *world) Users() (list []auth.User) {

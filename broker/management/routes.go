@@ -18,7 +18,7 @@ func (s *Server) handleUnless(closed, method, pattern string, need right, h hand
 	if strings.Contains(pattern, "{node}") {
 		h = s.ofNode(h)
 	}
-	s.router.handle(method, pattern, s.restricted(closed, need, s.allowed(need, h)))
+	s.router.handle(method, pattern, s.restricted(closed, need, s.caughtUp(method, pattern, need, h)))
 }
 
 // routes are all that is served. What each is for, reference.txt says.
@@ -185,7 +185,7 @@ func (s *Server) policyRoutes() {
 
 // definitionRoutes are for all definitions at once.
 func (s *Server) definitionRoutes() {
-	for _, path := range []string{"/api/definitions", "/api/definitions/{vhost}", "/api/all-configuration"} {
+	for _, path := range exportPaths {
 		s.handle(get, path, administrator, s.exportDefinitions)
 		s.handle(post, path, administrator, s.importDefinitions)
 	}
