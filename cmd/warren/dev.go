@@ -282,6 +282,9 @@ func (d *dev) failure(n *devNode) error {
 	if why, ok := strings.CutPrefix(n.output.last, "warren: "); ok {
 		return fmt.Errorf("%s ended: %s (log: %s)", n.name, why, n.log)
 	}
+	if n.err == nil { // it was told to
+		return fmt.Errorf("%s ended (log: %s)", n.name, n.log)
+	}
 	return fmt.Errorf("%s ended: %w (log: %s)", n.name, n.err, n.log)
 }
 

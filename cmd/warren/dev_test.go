@@ -53,4 +53,7 @@ func TestWhyANodeEnded(t *testing.T) {
 			t.Errorf("after %q: %s, want %s", wrote, got, want)
 		}
 	}
+	if got := d.failure(&devNode{name: "n", log: "n.log", output: &follower{}}).Error(); got != "n ended (log: n.log)" {
+		t.Errorf("of one that ended in good order: %s", got)
+	}
 }
