@@ -102,7 +102,7 @@ func (s *Settings) look(line conf.Setting) error {
 	}
 	text := fmt.Sprintf("%s: unknown key %s", line.Place(), line.Key)
 	if near := conf.Nearest(line.Key, append(patterns, conf.RabbitMQ()...)); near != "" {
-		text += "; did you mean " + near + "?"
+		text += "; did you mean " + strings.ReplaceAll(near, "$", "*") + "?"
 	}
 	if s.lenient {
 		s.warn("%s", text)

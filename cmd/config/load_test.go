@@ -312,6 +312,7 @@ func TestWhatIsWrongIsNamedWithItsPlace(t *testing.T) {
 		want  string
 	}{
 		{with("", "heart_beat = 1"), nil, file + ":2: unknown key heart_beat; did you mean heartbeat?"},
+		{with("listener.tcp.1 = 5672"), nil, file + ":1: unknown key listener.tcp.1; did you mean listeners.tcp.*?"},
 		{with("x = 1"), nil, file + ":1: unknown key x"},
 		{with("", "cluster_formation.dns.hostname = all.local"), nil,
 			file + ":2: cluster_formation.dns.hostname = all.local needs cluster_formation.target_cluster_size_hint, how many nodes begin the cluster: without it each begins one of its own"},

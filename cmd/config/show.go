@@ -8,6 +8,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cmd/control"
 )
 
@@ -31,12 +32,20 @@ var passwords = regexp.MustCompile(`(://[^/@:\s]*:)[^/@\s]*@`)
 func (s *Settings) Effective() []control.Setting {
 	list := make([]control.Setting, len(s.table))
 	for i, row := range s.table {
-		list[i] = control.Setting{Key: row.Key(), Value: passwords.ReplaceAllString(row.Value.String(), "${1}"+masked+"@"), From: row.source}
+		list[i] = control.Setting{Key: row.shownKey(), Value: passwords.ReplaceAllString(row.Value.String(), "${1}"+masked+"@"), From: row.source}
 		if row.concealed() && list[i].Value != "" {
 			list[i].Value = masked
 		}
 	}
 	return list
+}
+
+// shownKey is the one that its value goes with.
+func (s *Setting) shownKey() string {
+	if v, ok := s.Value.(*value[alarm.Limit]); ok && v.to.Relative {
+		return strings.Replace(s.Key(), ".absolute", ".relative", 1)
+	}
+	return s.Key()
 }
 
 // Reference writes the table for people to read, in Markdown.

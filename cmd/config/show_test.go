@@ -2,8 +2,11 @@ package config
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/cmd/control"
 )
 
 func TestTheReferenceIsWhatIsCommitted(t *testing.T) {
@@ -43,6 +46,19 @@ func TestShowSaysWhereValuesComeFrom(t *testing.T) {
 	} {
 		if shown[key] != want {
 			t.Errorf("%s: %q, want %q", key, shown[key], want)
+		}
+	}
+}
+
+func TestALimitIsShownUnderTheKeyOfItsKind(t *testing.T) {
+	for _, line := range []string{"vm_memory_high_watermark.relative = 0.4", "vm_memory_high_watermark.absolute = 2GB", "disk_free_limit.relative = 1.5", "disk_free_limit.absolute = 1GB"} {
+		s, err := with(line).load()
+		if err != nil {
+			t.Fatal(err)
+		}
+		key, _, _ := strings.Cut(line, " = ")
+		if !slices.ContainsFunc(s.Effective(), func(e control.Setting) bool { return e.Key == key && strings.HasSuffix(e.From, ":1") }) {
+			t.Errorf("%s is not shown so", line)
 		}
 	}
 }
