@@ -273,6 +273,9 @@ func TestWhatFailsHasRabbitMQsExitCode(t *testing.T) {
 		{"set_vm_memory_high_watermark absolute", nil, exitUsage, "not enough arguments"},
 		{"set_vm_memory_high_watermark absolute 1TB", nil, exitData, "The threshold should be an integer"},
 		{"set_disk_free_limit much", nil, exitData, "Bad argument"},
+		{"check_certificate_expiration", map[string]string{"GET /api/health/checks/certificate-expiration/4/weeks": `503 {"reason":"Certificates expiring",` +
+			`"expired":[{"protocol":"https","certfile":"a.pem","cacertfile":"ca.pem","certfile_expires_on":["soon"],"cacertfile_expires_on":[]}]}`},
+			exitUnavailable, "Certificates expiring\nhttps, a.pem: soon\n"},
 	} {
 		r := run(t, (&fake{answers: c.answers}).serve(t), strings.Fields(c.args)...)
 		if r.code != c.code || !strings.Contains(r.err, c.want) {

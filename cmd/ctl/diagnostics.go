@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -23,13 +24,36 @@ func (c *call) healthy(path ...string) (ok bool, reason string, err error) {
 	return err == nil, "", err
 }
 
+// expiringCertificates are the files that a failed check names, a line each; none if it has failed for another reason.
+func expiringCertificates(body []byte) (lines string) {
+	var check struct {
+		Expired []struct {
+			Protocol, CertFile, CACertFile string
+			Ends                           []string `json:"certfile_expires_on"`
+			CAEnds                         []string `json:"cacertfile_expires_on"`
+		}
+	}
+	if json.Unmarshal(body, &check) != nil {
+		return ""
+	}
+	for _, l := range check.Expired {
+		if len(l.Ends) > 0 {
+			lines += fmt.Sprintf("\n%s, %s: %s", l.Protocol, l.CertFile, strings.Join(l.Ends, ", "))
+		}
+		if len(l.CAEnds) > 0 {
+			lines += fmt.Sprintf("\n%s, %s: %s", l.Protocol, l.CACertFile, strings.Join(l.CAEnds, ", "))
+		}
+	}
+	return lines
+}
+
 // diagnosticCommands are further ones of rabbitmq-diagnostics.
 func diagnosticCommands() []*command {
 	var within int
 	var unit string
 	var allVHosts bool
 	return []*command{
-		healthCheck("has_reached_target_cluster_size", inUpgrade, "Checks that as many nodes run as there should be", "Checking if the cluster has reached its target size on node %s ...",
+		healthCheck("has_reached_target_cluster_size", inUpgrade, "Checks that the cluster has as many nodes as it should, whether they run or not", "Checking if the cluster has reached its target size on node %s ...",
 			"Target cluster size has been reached on node %s", "reached-target-cluster-size"),
 		healthCheck("check_if_metadata_store_is_initialized", inDiagnostics, "Checks that the node knows the definitions", "Checking if metadata store on node %s has completed its initialization ...",
 			"Metadata store on node %s has completed its initialization", "metadata-store", "initialized"),
@@ -50,12 +74,12 @@ func diagnosticCommands() []*command {
 					return err
 				}
 				c.banner("Checking certificate expiration for all certificates on node %s ...", name)
-				ok, reason, err := c.healthy("certificate-expiration", strconv.Itoa(within), unit)
+				_, err = c.node.Read(c.ctx, control.Path("health", "checks", "certificate-expiration", strconv.Itoa(within), unit))
+				if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusServiceUnavailable {
+					return c.failed(r.Reason+expiringCertificates(r.Body), map[string]any{"node": name})
+				}
 				if err != nil {
 					return err
-				}
-				if !ok {
-					return c.failed(reason, map[string]any{"node": name})
 				}
 				if within == 1 {
 					unit = strings.TrimSuffix(unit, "s")
