@@ -38,7 +38,7 @@ type headLook struct {
 }
 
 // HeadsSince is ValuesSince for the queues of some virtual hosts. One without a Head has 0, as has one whose
-// Head cannot be read. Those that it has not come to are named as Again.
+// Head cannot be read: that counts as a change. Those that it has not come to are named as Again.
 func (e *Engine) HeadsSince(ctx context.Context, q HeadQuestion) (Changes, error) {
 	l, err := lookAt(ctx, e, nil, func(s *queue.State) headLook { return e.lookAtHeads(s, &q) })
 	if len(l.unread) == 0 {
@@ -48,19 +48,27 @@ func (e *Engine) HeadsSince(ctx context.Context, q HeadQuestion) (Changes, error
 	ctx, cancel := context.WithTimeout(ctx, q.Patience)
 	defer cancel()
 	read := make(map[queue.ID]headValue, len(l.unread))
+	var failed []queue.ID // settled meanwhile, or not to be read now
 	for i, f := range l.unread {
 		if i > 0 && ctx.Err() != nil {
 			l.Again = append(l.Again, f.queue)
 			continue
 		}
 		var value float64
-		if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // else as in Heads
+		if m, _, err := e.cfg.Log.Message(f.ref); err == nil {
 			value = q.Of(m.Properties)
 			read[f.queue] = headValue{f.ref, value}
+		} else {
+			failed = append(failed, f.queue)
 		}
 		l.tell(f.queue, value)
 	}
-	e.inbox.post(func() { e.keepHeads(read) })
+	e.inbox.post(func() {
+		e.keepHeads(read)
+		for _, id := range failed {
+			e.jotID(id)
+		}
+	})
 	return l.Changes, nil
 }
 

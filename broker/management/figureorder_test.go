@@ -92,6 +92,9 @@ func TestFirstMessagesAreReadOnce(t *testing.T) {
 		time.Sleep(orderKept + time.Second)
 		w.disk.broken.Store(true)
 		reads("when nobody has asked for long, and none can be read", byHead, 56)
+		w.disk.broken.Store(false)
+		reads("when they can again", byHead, 56)
+		reads("from then on", byHead, 0)
 	})
 }
 
