@@ -74,7 +74,7 @@ type listing struct {
 	urls  []string
 	limit time.Duration
 	has   string        // an expression that its answer matches
-	pause time.Duration // between two requests
+	pause time.Duration // between two requests; if there is one, the answer goes by samples, and the last alone has to match
 }
 
 // listings are those of so many queues, of which one has the oldest timestamp.
@@ -141,20 +141,19 @@ func define(ctx context.Context, n *cluster.Node, names []string) error {
 // timed is how long the first answer takes, for which a node may have to make an order, in the median of the nodes; and
 // how long those of one node take after that, but for the slowest ones.
 func (l listing) timed(ctx context.Context) (first, again time.Duration, err error) {
-	var (
-		times  []time.Duration
-		answer []byte
-	)
-	for _, url := range slices.Concat(l.urls, slices.Repeat(l.urls[:1], listAsks)) {
+	var times []time.Duration
+	has, urls := regexp.MustCompile(l.has), slices.Concat(l.urls, slices.Repeat(l.urls[:1], listAsks))
+	for i, url := range urls {
 		begin := time.Now()
-		if answer, err = asked(ctx, http.MethodGet, url, nil); err != nil {
+		answer, err := asked(ctx, http.MethodGet, url, nil)
+		if err != nil {
 			return 0, 0, err
 		}
 		times = append(times, time.Since(begin))
+		if settled := l.pause == 0 || i == len(urls)-1; settled && !has.Match(answer) {
+			return 0, 0, fmt.Errorf("there is no %s in %.200s", l.has, answer)
+		}
 		time.Sleep(time.Until(begin.Add(l.pause)))
-	}
-	if !regexp.MustCompile(l.has).Match(answer) {
-		return 0, 0, fmt.Errorf("there is no %s in %.200s", l.has, answer)
 	}
 	firsts, others := times[:len(l.urls)], times[len(l.urls):]
 	slices.Sort(firsts)
