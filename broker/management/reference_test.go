@@ -81,8 +81,8 @@ curl -fs -u guest:guest 'localhost:15672/api/queues/%2F?columns=name,messages&so
   503 for what this node cannot know or do now.
 - Who may, in the last column, is a tag of the user, or more than it: ` + "`management`, `policymaker`, `monitoring`, `administrator`" + `. Beside it a path with a virtual host
   needs access to that, and reading, writing or declaring needs the same permissions as over AMQP. Four health checks are all that is for anyone.
-- Before a change of users, permissions or other definitions, and before an export, the node catches up with the cluster: so rights that were taken away count no more,
-  however far behind it was. Without a majority the change is refused with 503, and the export has what the node knows. All other requests go by what it has heard so far.
+- Before a change of users, permissions or other definitions, and before an export, the node catches up with the cluster and looks at the caller's rights once more.
+  Without a majority the change is refused with 503, and the export has what the node knows. All other requests go by what the node has heard so far: one that is cut off knows nothing of rights that were taken away since.
 `
 
 // who is the least tag that a right needs.

@@ -18,7 +18,7 @@ func (s *Server) handleUnless(closed, method, pattern string, need right, h hand
 	if strings.Contains(pattern, "{node}") {
 		h = s.ofNode(h)
 	}
-	s.router.handle(method, pattern, s.restricted(closed, need, s.caughtUp(method, pattern, need, h)))
+	s.router.handle(method, pattern, s.restricted(closed, need, s.allowed(need, s.caughtUp(method, pattern, need, h))))
 }
 
 // routes are all that is served. What each is for, reference.txt says.
