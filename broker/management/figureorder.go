@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"math"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -40,10 +39,21 @@ type moved struct {
 func newFigureOrder(column string) *figureOrder {
 	o := &figureOrder{column: column, told: make(map[uint64][]*told)}
 	o.compare = cmp.Compare[float64]
-	if column == headColumn { // a queue without a timestamp comes after all others
-		o.compare = func(a, b float64) int { return cmp.Compare(cmp.Or(a, math.Inf(1)), cmp.Or(b, math.Inf(1))) }
+	if column == headColumn {
+		o.compare = noneLast
 	}
 	return o
+}
+
+// noneLast orders figures of which 0 says that there is none.
+func noneLast(a, b float64) int {
+	switch {
+	case a == b:
+		return 0
+	case b == 0 || a != 0 && a < b:
+		return -1
+	}
+	return 1
 }
 
 func (o *figureOrder) update(ctx context.Context, s *Server, sel *selection) {

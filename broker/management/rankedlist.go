@@ -1,7 +1,6 @@
 package management
 
 import (
-	"cmp"
 	"slices"
 	"sort"
 )
@@ -29,7 +28,12 @@ func (l *rankedList[K]) fill(names []queueName, keys []K) {
 	for i := range order {
 		order[i] = i
 	}
-	slices.SortFunc(order, func(a, b int) int { return cmp.Or(l.compare(keys[a], keys[b]), a-b) })
+	slices.SortFunc(order, func(a, b int) int {
+		if c := l.compare(keys[a], keys[b]); c != 0 {
+			return c
+		}
+		return a - b
+	})
 	l.blocks, l.length = nil, len(names)
 	for some := range slices.Chunk(order, blockLength) {
 		block := make([]keyed[K], len(some))
