@@ -74,7 +74,7 @@ curl -fs -u guest:guest 'localhost:15672/api/queues/%2F?columns=name,messages&so
   queues that have changed since. It is that of the moment of the request; the figures of its page are read a moment later. All queues are looked at again when an eighth of them has changed; those of a group when it has another
   leader, or after 65,536 changes; and for an order by what is no figure, when a policy or a queue's arguments have changed, or the nodes that it goes by, or an owner turns up that was not found.
 - For the order by ` + "`head_message_timestamp`" + ` the look at a queue is a read of its first message, unless that was read lately: a page waits for
-  the disk where many are new and not in memory (0.5 to 0.7 s, once, for 100,000 messages of 1 KB in as many entries of the log), and is refused with 503 if that takes more than 10 s; the next request goes on from there. Queues without a timestamp come last in a rising order, and first in a falling one.
+  the disk where many are new and not in memory (0.4 to 0.6 s, once, for 100,000 messages of 1 KB in as many entries of the log), and is refused with 503 if that takes more than 10 s; the next request goes on from there. Queues without a timestamp come last in a rising order, and first in a falling one.
   For one by averages of samples (` + "`avg`, `avg_rate`" + `), each step of the samples is a change of the queues that have moved in their time.
 - Rates and samples: ` + "`msg_rates_age` and `msg_rates_incr`, `lengths_age` and `lengths_incr`, `data_rates_age` and `data_rates_incr`" + `, in seconds.
 - What is refused is answered with ` + "`{\"error\": ..., \"reason\": ...}`" + `: 400 for what cannot be understood, 401 for who may not, 404 for what is not there,
