@@ -372,8 +372,9 @@ func TestDeadLettersAreNotOvertakenWhenThereIsRoomAgain(t *testing.T) {
 		}
 		r.publish("1")
 		synctest.Wait()
-		under[0].done(&leader.Full{Target: 9, Err: errors.New("full")})
-		under = nil
+		refused := under[0]
+		under = nil // before the engine goes on
+		refused.done(&leader.Full{Target: 9, Err: errors.New("full")})
 		time.Sleep(time.Second)
 		r.publish("2")
 		first, second := next(), next()
