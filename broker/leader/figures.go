@@ -98,7 +98,8 @@ type lengths struct {
 type counted struct {
 	Length
 	vhost  string
-	oldest int64 // when its first message was published, in ns since 1970; 0 for none, and for a stream, which keeps them
+	oldest int64     // when its first message was published, in ns since 1970; 0 for none, and for a stream, which keeps them
+	head   queue.Ref // where that lies
 }
 
 func (l *lengths) changed(id queue.ID) {
@@ -115,7 +116,7 @@ func (l *lengths) note(sq *queue.Queue, f *Figures) {
 	if s := sq.Settings(); s.Delays == "" && !strings.HasPrefix(s.Name, "amq.history.") {
 		now := counted{Length: Length{f.Ready, f.Unacked}, vhost: f.VHost}
 		if first, ok := sq.After(0); ok && !s.Stream {
-			now.oldest = first.At.UnixNano()
+			now.oldest, now.head = first.At.UnixNano(), first.Ref
 		}
 		l.set(f.Queue, now)
 	}

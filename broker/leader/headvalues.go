@@ -3,6 +3,7 @@ package leader
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -76,33 +77,58 @@ func (e *Engine) HeadsSince(ctx context.Context, q HeadQuestion) (Changes, error
 func (e *Engine) lookAtHeads(s *queue.State, q *HeadQuestion) (l headLook) {
 	e.keepHeads(nil)
 	known := e.heads.of
-	look := func(id queue.ID, sq *queue.Queue) {
-		if sq != nil && !q.VHosts[sq.Settings().VHost] {
-			return
-		}
-		f, ok := firstOf(sq)
+	var ids []queue.ID
+	switch l.Changes, ids = e.changedSince(q.Position, q.Again); {
+	case l.Whole:
+		maps.DeleteFunc(known, func(id queue.ID, _ headValue) bool { return s.Queue(id) == nil })
+		ids = e.lengths.mayHaveMessages(s)
+	case q.Rest:
+		l.Position, ids = q.Position, q.Again
+	}
+	l.Values = make([]Value, 0, len(ids))
+	for _, id := range ids {
+		f, vhost, ok := e.lengths.firstOf(s, id)
 		if !ok {
 			delete(known, id)
 			l.tell(id, 0)
-		} else if v, ok := known[id]; ok && v.ref == f.ref {
+			continue
+		}
+		switch v, read := known[id]; {
+		case !q.VHosts[vhost]:
+		case read && v.ref == f.ref:
 			l.tell(id, v.value)
-		} else {
+		default:
 			l.unread = append(l.unread, f)
 		}
 	}
-	var ids []queue.ID
-	if l.Changes, ids = e.changedSince(q.Position, q.Again); l.Whole {
-		maps.DeleteFunc(known, func(id queue.ID, _ headValue) bool { return s.Queue(id) == nil })
-		s.Each(func(sq *queue.Queue) { look(sq.ID(), sq) })
-		return l
-	}
-	if q.Rest {
-		l.Position, ids = q.Position, q.Again
-	}
-	for _, id := range ids {
-		look(id, s.Queue(id))
-	}
 	return l
+}
+
+// mayHaveMessages are all queues that have any, and some more. The caller holds the state's lock.
+func (l *lengths) mayHaveMessages(s *queue.State) []queue.ID {
+	if !l.known {
+		return slices.Collect(s.Queues())
+	}
+	ids := slices.AppendSeq(make([]queue.ID, 0, len(l.of)+len(l.touched)), maps.Keys(l.of))
+	for id := range l.touched {
+		if _, listed := l.of[id]; !listed {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// firstOf looks at a queue only if it has changed since it was counted: that is slow, as its
+// parts lie far apart. The caller holds the state's lock.
+func (l *lengths) firstOf(s *queue.State, id queue.ID) (f first, vhost string, ok bool) {
+	if _, changed := l.touched[id]; l.known && !changed {
+		c := l.of[id]
+		return first{id, c.head}, c.vhost, c.oldest != 0
+	}
+	if f, ok = firstOf(s.Queue(id)); ok {
+		vhost = s.Queue(id).Settings().VHost
+	}
+	return f, vhost, ok
 }
 
 func (l *headLook) tell(id queue.ID, value float64) {
