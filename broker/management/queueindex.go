@@ -3,6 +3,7 @@ package management
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -27,7 +28,10 @@ type queueName struct {
 func nameOfQueue(q *topology.Queue) queueName { return queueName{q.VHost, q.Name, q.ID, q.Group} }
 
 func (a queueName) compare(b queueName) int {
-	return cmp.Or(cmp.Compare(a.vhost, b.vhost), cmp.Compare(a.name, b.name))
+	if a.vhost != b.vhost {
+		return strings.Compare(a.vhost, b.vhost)
+	}
+	return strings.Compare(a.name, b.name)
 }
 
 // names are the queues that operators know of, by vhost and name. A queue that came has a new
@@ -43,7 +47,7 @@ func (x *queueIndex) names(t *topology.Topology) []queueName {
 		x.list, x.count, x.lastID = allNames(t), count, lastID
 		return x.list
 	}
-	var came []queueName
+	came := make([]queueName, 0, lastID-x.lastID)
 	for id := x.lastID + 1; id <= lastID; id++ {
 		if q := t.QueueByID(id); q != nil && !q.Hidden() && !topology.IsReplyQueue(q.Name) {
 			came = append(came, nameOfQueue(q))
