@@ -34,6 +34,7 @@ type Changes struct {
 	Whole    bool
 	Position uint64     // to ask with next time
 	Again    []queue.ID // to ask about again, though nothing may have happened to them
+	Many     bool       // these are too many to be named
 }
 
 // jot sees that the next question about changes finds q. It is due wherever anything changes that

@@ -86,6 +86,7 @@ type answer struct {
 	Heads      map[queue.ID]int64
 	Publishers int // channels that have published to the queue that was asked about
 	Column     observe.Changes
+	Values     map[uint64]packed // of the Column's groups, on their way
 	Totals     observe.Totals
 	Exchanges  []observe.Exchange
 	JSON       [][]byte // connections, channels, a node: objects as they are listed
@@ -136,6 +137,7 @@ func (s *Server) Answer(ctx context.Context, asked []byte) []byte {
 		if column, ok := queueColumns[q.Name]; ok {
 			column.Samples, column.VHosts = samplesOf(q.Name, &q.Ranges), q.Order.VHosts
 			a.Column = o.Column(ctx, column, q.Since[a.Node])
+			a.pack()
 		}
 	case aboutTotals:
 		a.Totals = o.Totals(ctx, &q.Ranges)
@@ -219,6 +221,7 @@ func (s *Server) ask(ctx context.Context, q question) []answer {
 			s.logger.Warn("a node answers what this one cannot read", "error", err)
 			continue
 		}
+		a.unpack()
 		all = append(all, a)
 	}
 	return all

@@ -27,6 +27,7 @@ type told struct {
 	node    string
 	values  map[queue.ID]float64
 	again   map[queue.ID]struct{} // to be asked about
+	many    bool                  // likewise, but not named
 	current bool                  // its last answer was about the group, and builds on this
 }
 
@@ -94,24 +95,27 @@ func (o *figureOrder) ask(ctx context.Context, s *Server, sel *selection) (moves
 
 // askAgain puts what nodes want to be asked about again into the next question, and says whether there is any.
 func (o *figureOrder) askAgain(alone bool) bool {
-	again := make(map[string]map[uint64][]queue.ID)
+	due := make(map[string]observe.Positions)
 	for group, list := range o.told {
 		for _, t := range list {
-			if len(t.again) == 0 {
+			if len(t.again) == 0 && !t.many {
 				continue
 			}
-			if again[t.node] == nil {
-				again[t.node] = make(map[uint64][]queue.ID)
+			if _, begun := due[t.node]; !begun {
+				due[t.node] = observe.Positions{Again: make(map[uint64][]queue.ID), Many: make(map[uint64]bool)}
 			}
-			again[t.node][group] = slices.AppendSeq(make([]queue.ID, 0, len(t.again)), maps.Keys(t.again))
+			if due[t.node].Many[group] = t.many; !t.many {
+				due[t.node].Again[group] = slices.Collect(maps.Keys(t.again))
+			}
 			clear(t.again)
+			t.many = false
 		}
 	}
-	if len(again) == 0 {
+	if len(due) == 0 {
 		return false
 	}
 	for node, p := range o.positions {
-		p.Again, p.Rest = again[node], alone
+		p.Again, p.Many, p.Rest = due[node].Again, due[node].Many, alone
 		o.positions[node] = p
 	}
 	return true
@@ -143,7 +147,7 @@ func (o *figureOrder) hear(moves []moved, answers []answer) []moved {
 				})
 			}
 			t := o.told[group][at]
-			t.current = true
+			t.current, t.many = true, t.many || changes.Many
 			for _, id := range changes.Again {
 				t.again[id] = struct{}{}
 			}

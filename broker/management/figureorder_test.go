@@ -141,3 +141,29 @@ func TestAveragesCostNothingBetweenTwoSteps(t *testing.T) {
 		t.Errorf("nodes say %d bytes about a short list, and %d about a long one", said[0], said[1])
 	}
 }
+
+// So many move that nodes do not name them.
+func TestManyAveragesMoveOn(t *testing.T) {
+	for _, column := range []string{"avg", "avg_rate"} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newLedWorld(t)
+			time.Sleep(1500 * time.Millisecond)
+			queues := w.fill(2400)
+			path := "GET /api/queues?columns=vhost,name&lengths_age=6&lengths_incr=2&sort_reverse=true&sort=messages_details." + column
+			for second := range 14 {
+				if second == 3 {
+					for _, q := range queues[1000:] {
+						w.publish(q, 2)
+					}
+				}
+				time.Sleep(time.Second)
+				synctest.Wait()
+				var got struct{ Items []listed }
+				_, body := w.do(path + "&page=1&page_size=500")
+				if w.must(json.Unmarshal([]byte(body), &got)); !slices.Equal(got.Items, w.list(path)[:500]) {
+					t.Fatalf("by %s, after %d s: the page is not the beginning of the list", column, second+1)
+				}
+			}
+		})
+	}
+}

@@ -50,7 +50,8 @@ type Positions struct {
 	Samples uint64            // in the Recorder's journal
 	// Again is, by group, what answers have named so and is due: of averages when their samples end later, of first messages at once.
 	Again map[uint64][]queue.ID
-	Rest  bool // of first messages: these alone, so that there is an end to them
+	Many  map[uint64]bool // likewise
+	Rest  bool            // of first messages: these alone, so that there is an end to them
 }
 
 // Changes are what has become of a Column.
