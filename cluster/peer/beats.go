@@ -10,7 +10,10 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-var errNotOpen = errors.New("the peer has not opened the group")
+var (
+	errNotFollowing = errors.New("the peer has not opened the group or is not yet a follower in this term")
+	errStaleTerm    = errors.New("the peer is in a newer term")
+)
 
 // isHeartbeat is hashicorp/raft's own test: such a request needs no disk.
 func isHeartbeat(r *raft.AppendEntriesRequest) bool {
@@ -41,7 +44,9 @@ func (t *Transport) beat(id raft.ServerID, r *raft.AppendEntriesRequest, resp *r
 		case o.err != nil:
 			return o.err
 		case !o.answer.Known:
-			return fmt.Errorf("%w: group %d, %s", errNotOpen, t.group, id)
+			return fmt.Errorf("%w: group %d, %s", errNotFollowing, t.group, id)
+		case o.answer.Term > r.Term: // Raft would count the response as contact and keep leading
+			return fmt.Errorf("%w: group %d, %s", errStaleTerm, t.group, id)
 		}
 		resp.RPCHeader, resp.Term, resp.LastLog, resp.Success = header(string(id)), o.answer.Term, o.answer.LastLog, o.answer.Success
 		if resp.Success && resp.Term == r.Term {
@@ -55,25 +60,54 @@ func (t *Transport) beat(id raft.ServerID, r *raft.AppendEntriesRequest, resp *r
 	}
 }
 
-// serveBeat answers a heartbeat of a leader here and now, past the disk: only
-// the first one of a term that this node has not voted in makes it write.
+// serveBeat responds to a heartbeat without waiting for Raft, because the link carries the heartbeats
+// of all groups and this group's main loop may be blocked on its disk.
+//
+// It does not use hashicorp/raft's heartbeat handler. That handler changes the term and the state
+// concurrently with the main loop, which may then store a proposal under another leader's term.
+// Checking the term first would not help: the main loop can start an election right after the check.
+// So only the main loop processes heartbeats, and the transport acknowledges those that can change
+// nothing: heartbeats of the current term at a follower. The leader repeats any other.
 func (t *Transport) serveBeat(leader string, b *pb.RaftBeat) *pb.RaftBeatAnswer {
-	handler := t.heartbeat.Load()
-	if handler == nil || t.lived(b.Term) != nil {
+	r := t.raft.Load()
+	if r == nil || t.lived(b.Term) != nil {
 		return &pb.RaftBeatAnswer{}
+	}
+	if term := r.CurrentTerm(); b.Term < term {
+		return &pb.RaftBeatAnswer{Known: true, Term: term, LastLog: r.LastIndex()}
 	}
 	t.follows(leader)
-	from := header(leader)
-	answer := make(chan raft.RPCResponse, 1)
-	(*handler)(raft.RPC{RespChan: answer, Command: &raft.AppendEntriesRequest{RPCHeader: from, Term: b.Term}})
-	select {
-	case a := <-answer:
-		resp, ok := a.Response.(*raft.AppendEntriesResponse)
-		if !ok || a.Error != nil {
-			return &pb.RaftBeatAnswer{}
-		}
-		return &pb.RaftBeatAnswer{Known: true, Success: resp.Success, Term: resp.Term, LastLog: resp.LastLog}
-	default: // Raft is stopping
+	acknowledged := t.voteDelay.extendIf(t.all.cfg.Lease, func() bool {
+		return r.State() == raft.Follower && r.CurrentTerm() == b.Term
+	})
+	t.forwardBeat(leader, b.Term)
+	if !acknowledged {
 		return &pb.RaftBeatAnswer{}
 	}
+	return &pb.RaftBeatAnswer{Known: true, Success: true, Term: b.Term, LastLog: r.LastIndex()}
+}
+
+// forwardBeat passes a heartbeat to Raft's main loop without blocking. While the loop is busy, one
+// heartbeat waits for it and later ones are dropped.
+func (t *Transport) forwardBeat(leader string, term uint64) {
+	if !t.beatWaiting.CompareAndSwap(false, true) {
+		return
+	}
+	rpc := raft.RPC{
+		Command:  &raft.AppendEntriesRequest{RPCHeader: header(leader), Term: term},
+		RespChan: make(chan raft.RPCResponse, 1), // never read
+	}
+	select {
+	case t.consumer <- rpc:
+		t.beatWaiting.Store(false)
+		return
+	default:
+	}
+	go func() {
+		defer t.beatWaiting.Store(false)
+		select {
+		case t.consumer <- rpc:
+		case <-t.life.Done():
+		}
+	}()
 }

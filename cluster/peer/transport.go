@@ -24,19 +24,22 @@ type Transport struct {
 	consumer chan raft.RPC
 	// life ends with Close. It is a field because the methods of raft.Transport
 	// bring no context.
-	life      context.Context
-	end       context.CancelFunc
-	raft      atomic.Pointer[raft.Raft] // nil before Attach
-	entries   raft.LogStore             // Raft's; set before it
-	heartbeat atomic.Pointer[func(raft.RPC)]
-	followed  atomic.Pointer[string] // the leader last heard
-	yields    atomic.Bool            // leadership is not to be handed to this node
-	lives     atomic.Uint64          // the life that the replica is of: see Live
-	lease     lease
-	progress  progress
-	received  atomic.Uint64                      // bytes of snapshots
-	bodies    atomic.Pointer[Bodies]             // nil: snapshots are the state alone
-	expel     atomic.Pointer[func(string) error] // nil: nobody is expelled
+	life     context.Context
+	end      context.CancelFunc
+	raft     atomic.Pointer[raft.Raft] // nil before Attach
+	entries  raft.LogStore             // Raft's; set before it
+	open     atomic.Bool               // Raft has started, so requests for the group are served
+	followed atomic.Pointer[string]    // the leader last heard
+	yields   atomic.Bool               // leadership is not to be handed to this node
+	lives    atomic.Uint64             // the life that the replica is of: see Live
+	lease    lease
+	progress progress
+	received atomic.Uint64                      // bytes of snapshots
+	bodies   atomic.Pointer[Bodies]             // nil: snapshots are the state alone
+	expel    atomic.Pointer[func(string) error] // nil: nobody is expelled
+
+	beatWaiting atomic.Bool // a heartbeat is waiting for Raft's main loop
+	voteDelay   voteDelay
 }
 
 func newTransport(all *Transports, group uint64) *Transport {
@@ -45,12 +48,13 @@ func newTransport(all *Transports, group uint64) *Transport {
 		all: all, group: group,
 		consumer: make(chan raft.RPC),
 		life:     life, end: end,
-		progress: progress{peers: make(map[string]Progress)},
+		progress:  progress{peers: make(map[string]Progress)},
+		voteDelay: voteDelay{until: time.Now().Add(all.cfg.Lease)},
 	}
 }
 
 // Attach tells the transport whose it is, right after raft.NewRaft, and what log Raft keeps.
-// Without it there is no lease and no quick succession, and the end of a burst waits.
+// Without it no heartbeat is acknowledged, there is no lease and no fast failover, and the end of a burst waits.
 func (t *Transport) Attach(r *raft.Raft, entries raft.LogStore) {
 	t.entries = entries
 	t.raft.Store(r)
@@ -73,8 +77,9 @@ func (t *Transport) EncodePeer(id raft.ServerID, _ raft.ServerAddress) []byte { 
 // DecodePeer is the inverse of EncodePeer.
 func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// SetHeartbeatHandler takes the function that answers heartbeats past the disk.
-func (t *Transport) SetHeartbeatHandler(f func(raft.RPC)) { t.heartbeat.Store(&f) }
+// SetHeartbeatHandler is Raft's last call before it starts, and opens the group to peers. The handler
+// is unsafe and never called: see serveBeat.
+func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) { t.open.Store(true) }
 
 // Close ends everything under way; the group is no longer served here.
 func (t *Transport) Close() error {
@@ -122,6 +127,9 @@ func (t *Transport) client(peer raft.ServerID) (pb.RaftClient, *conn, error) {
 
 // RequestVote asks a peer for its vote.
 func (t *Transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, r *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	if !r.LeadershipTransfer && t.voteDelay.wait(t.life) != nil { // the request implies this node's own vote
+		return ErrTransportClosed
+	}
 	a, err := t.vote(id, &pb.RaftVoteRequest{
 		Group: t.group, Term: r.Term, LastLogIndex: r.LastLogIndex, LastLogTerm: r.LastLogTerm,
 		LeadershipTransfer: r.LeadershipTransfer,
@@ -205,6 +213,11 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 		return nil, err
 	}
 	a := resp.(*raft.RequestVoteResponse)
+	if a.Granted && !r.LeadershipTransfer {
+		if err := t.voteDelay.wait(ctx); err != nil {
+			return nil, status.FromContextError(err).Err()
+		}
+	}
 	return &pb.RaftVoteAnswer{Term: a.Term, Granted: a.Granted}, nil
 }
 

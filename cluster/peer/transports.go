@@ -110,7 +110,7 @@ func (ts *Transports) Transport(group uint64) *Transport {
 func (ts *Transports) find(group uint64) (*Transport, error) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	if t := ts.groups[group]; t != nil && t.heartbeat.Load() != nil {
+	if t := ts.groups[group]; t != nil && t.open.Load() {
 		return t, nil
 	}
 	return nil, status.Errorf(codes.NotFound, "group %d is not open on %s", group, ts.cfg.Identity.ServerID)
