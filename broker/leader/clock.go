@@ -9,7 +9,8 @@ import (
 // thousand queues that wait for something cost one. It belongs to Run's goroutine.
 type clock struct {
 	timer *time.Timer
-	rings time.Time // when the timer goes off; zero: it does not
+	armed bool      // the timer is running
+	rings time.Time // when it fires, if armed
 	set   alarms
 }
 
@@ -26,9 +27,11 @@ func newClock() clock {
 	return clock{timer: t}
 }
 
-// at sets a, or moves it.
+// at sets a, or moves it. Any time is valid: one in the past, including the zero time, means now.
+// The deadline is converted to the monotonic clock, so a step of the wall clock cannot reorder the heap.
 func (c *clock) at(a *alarm, at time.Time) {
-	a.at = at
+	now := time.Now()
+	a.at = now.Add(max(at.Sub(now), 0))
 	if a.place == 0 {
 		heap.Push(&c.set, a)
 		return
@@ -54,21 +57,22 @@ func (c *clock) stop(a *alarm) {
 func (c *clock) arm() {
 	switch {
 	case len(c.set) == 0:
-		if !c.rings.IsZero() {
+		if c.armed {
 			c.timer.Stop()
-			c.rings = time.Time{}
+			c.armed = false
 		}
-	case !c.set[0].at.Equal(c.rings):
-		c.rings = c.set[0].at
+	case !c.armed || !c.set[0].at.Equal(c.rings):
+		c.armed, c.rings = true, c.set[0].at
 		c.timer.Reset(time.Until(c.rings))
 	}
 }
 
-// ring does what is due.
+// ring runs the alarms that are due. It runs at most as many as were set when it began,
+// so an alarm that keeps setting itself cannot block the engine.
 func (c *clock) ring() {
-	c.rings = time.Time{}
+	c.armed = false
 	now := time.Now()
-	for len(c.set) > 0 && !c.set[0].at.After(now) {
+	for n := len(c.set); n > 0 && len(c.set) > 0 && !c.set[0].at.After(now); n-- {
 		a := heap.Pop(&c.set).(*alarm)
 		a.do()
 	}
