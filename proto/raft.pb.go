@@ -629,9 +629,11 @@ func (x *RaftVoteRequest) GetLeadershipTransfer() bool {
 }
 
 type RaftVoteAnswer struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
-	Granted       bool                   `protobuf:"varint,2,opt,name=granted,proto3" json:"granted,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Term    uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
+	Granted bool                   `protobuf:"varint,2,opt,name=granted,proto3" json:"granted,omitempty"`
+	// The voter led the term before the requested one and has stepped down, and no older lease is valid.
+	LeaseReleased bool `protobuf:"varint,3,opt,name=lease_released,json=leaseReleased,proto3" json:"lease_released,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -676,6 +678,13 @@ func (x *RaftVoteAnswer) GetTerm() uint64 {
 func (x *RaftVoteAnswer) GetGranted() bool {
 	if x != nil {
 		return x.Granted
+	}
+	return false
+}
+
+func (x *RaftVoteAnswer) GetLeaseReleased() bool {
+	if x != nil {
+		return x.LeaseReleased
 	}
 	return false
 }
@@ -1398,10 +1407,11 @@ const file_raft_proto_rawDesc = "" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12$\n" +
 	"\x0elast_log_index\x18\x04 \x01(\x04R\flastLogIndex\x12\"\n" +
 	"\rlast_log_term\x18\x05 \x01(\x04R\vlastLogTerm\x12/\n" +
-	"\x13leadership_transfer\x18\x06 \x01(\bR\x12leadershipTransfer\">\n" +
+	"\x13leadership_transfer\x18\x06 \x01(\bR\x12leadershipTransfer\"e\n" +
 	"\x0eRaftVoteAnswer\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x18\n" +
-	"\agranted\x18\x02 \x01(\bR\agranted\"-\n" +
+	"\agranted\x18\x02 \x01(\bR\agranted\x12%\n" +
+	"\x0elease_released\x18\x03 \x01(\bR\rleaseReleased\"-\n" +
 	"\x15RaftTimeoutNowRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\"\x16\n" +
 	"\x14RaftTimeoutNowAnswer\"\x9c\x02\n" +

@@ -18,6 +18,7 @@ type lease struct {
 	acked map[string]time.Time // by voter: when the latest request it answered was sent
 	until time.Time
 	after time.Time // nothing counts that was sent earlier: the leadership was handed over
+	wait  leaseWait
 }
 
 // leaseStep is what an answer must be able to add to a lease to be worth a look at who votes: under load there
@@ -34,6 +35,7 @@ func (l *lease) acknowledge(term uint64, peer string, sent time.Time, length tim
 	}
 	if term > l.term || l.acked == nil {
 		l.term, l.acked, l.until, l.after = term, make(map[string]time.Time), time.Time{}, time.Time{}
+		l.wait.ends = sent.Add(length)
 	}
 	if sent.Before(l.after) || !sent.After(l.acked[peer]) {
 		return false
@@ -79,9 +81,13 @@ func (l *lease) giveUp(d time.Duration) {
 	clear(l.acked)
 }
 
+// read returns the lease; until is zero while an older lease may still be valid.
 func (l *lease) read() (term uint64, until time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.waiting() {
+		return l.term, time.Time{}
+	}
 	return l.term, l.until
 }
 

@@ -130,12 +130,19 @@ func (t *Transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, r *raft.
 	if !r.LeadershipTransfer && t.voteDelay.wait(t.life) != nil { // the request implies this node's own vote
 		return ErrTransportClosed
 	}
+	if r.LeadershipTransfer {
+		t.lease.noteForced(r.Term)
+		t.delayVotes()
+	}
 	a, err := t.vote(id, &pb.RaftVoteRequest{
 		Group: t.group, Term: r.Term, LastLogIndex: r.LastLogIndex, LastLogTerm: r.LastLogTerm,
 		LeadershipTransfer: r.LeadershipTransfer,
 	})
 	if err != nil {
 		return fmt.Errorf("request vote of %s: %w", id, err)
+	}
+	if a.LeaseReleased {
+		t.lease.noteReleased(r.Term)
 	}
 	resp.RPCHeader, resp.Term, resp.Granted = header(string(id)), a.Term, a.Granted
 	return nil
@@ -205,6 +212,10 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 		a := resp.(*raft.RequestPreVoteResponse)
 		return &pb.RaftVoteAnswer{Term: a.Term, Granted: a.Granted}, nil
 	}
+	if r.LeadershipTransfer { // before and after: Raft may be slow to process the request
+		t.delayVotes()
+		defer t.delayVotes()
+	}
 	resp, err := t.ask(ctx, raft.RPC{Command: &raft.RequestVoteRequest{
 		RPCHeader: from, Term: r.Term, LastLogIndex: r.LastLogIndex, LastLogTerm: r.LastLogTerm,
 		LeadershipTransfer: r.LeadershipTransfer,
@@ -218,7 +229,7 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 			return nil, status.FromContextError(err).Err()
 		}
 	}
-	return &pb.RaftVoteAnswer{Term: a.Term, Granted: a.Granted}, nil
+	return &pb.RaftVoteAnswer{Term: a.Term, Granted: a.Granted, LeaseReleased: a.Term >= r.Term && t.lease.releases(r.Term)}, nil
 }
 
 // TimeoutNow serves a leader that hands its leadership to this node.
