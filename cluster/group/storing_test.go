@@ -1,0 +1,163 @@
+package group
+
+import (
+	"errors"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/log"
+)
+
+// rejecting is a log that fails the appends that a test selects.
+type rejecting struct {
+	Entries
+	rejects func(*raft.Log) bool
+}
+
+func (r rejecting) IsMonotonic() bool { return true }
+
+func (r rejecting) StoreLogs(entries []*raft.Log) error {
+	if slices.ContainsFunc(entries, r.rejects) {
+		return log.ErrNoSpace
+	}
+	return r.Entries.StoreLogs(entries)
+}
+
+// rejectOnce makes the node stored in the result fail one append of an entry of that type.
+func (w *world) rejectOnce(kind raft.LogType) *atomic.Pointer[process] {
+	full := new(atomic.Pointer[process])
+	w.wrap = func(id string, e Entries) Entries {
+		return rejecting{e, func(entry *raft.Log) bool {
+			p := full.Load()
+			return p != nil && p.id == id && entry.Type == kind && full.CompareAndSwap(p, nil)
+		}}
+	}
+	return full
+}
+
+// awaitOpen points p at its current replica, which may have been reopened.
+func awaitOpen(t *testing.T, p *process) {
+	t.Helper()
+	synctest.Wait()
+	await(t, "an open replica", 30*time.Second, func() (open bool) {
+		p.group, open = p.host.Group(theGroup)
+		return open
+	})
+}
+
+func TestMembershipChangeThatWasNotStoredHasNoEffect(t *testing.T) {
+	for name, change := range map[string]func(g *Group, follower string) error{
+		"remove": (*Group).remove,
+		"expel":  (*Group).expel,
+		"add":    func(g *Group, _ string) error { return g.Move(t.Context(), []string{"d@1"}, nil) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				w := newWorld(t)
+				full := w.rejectOnce(raft.LogConfiguration)
+				ps := w.startThree()
+				a := awaitLeading(t, ps)
+				b, c := without(ps, a)[0], without(ps, a)[1]
+				mustPropose(t, a, configure)
+				mustPropose(t, a, numbered(1))
+				full.Store(a)
+				if err := change(a.group, c.id); !errors.Is(err, log.ErrNoSpace) {
+					t.Fatalf("the change: %v", err)
+				}
+				awaitOpen(t, a)
+				if s := a.group.Status(); len(s.Replicas) != 3 || len(s.Learners) != 0 {
+					t.Errorf("voters %v and non-voters %v after a change that failed", s.Replicas, s.Learners)
+				}
+				b.kill()
+				next := awaitLeading(t, []*process{a, c})
+				mustPropose(t, next, numbered(2))
+				if got := bodies(t, next); !slices.Equal(got, []uint64{1, 2}) {
+					t.Errorf("messages %v", got)
+				}
+			})
+		})
+	}
+}
+
+// Without the stored entry, the leader of two would take itself for the only voter and commit alone.
+func TestFailedRemovalMakesNoSingleVoter(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		full := w.rejectOnce(raft.LogConfiguration)
+		ps := []*process{w.start(three[0], three[:2]...), w.start(three[1], three[:2]...)}
+		a := awaitLeading(t, ps)
+		b := without(ps, a)[0]
+		b.kill()
+		full.Store(a)
+		if err := a.group.remove(b.id); !errors.Is(err, log.ErrNoSpace) {
+			t.Fatalf("remove: %v", err)
+		}
+		time.Sleep(10 * time.Second)
+		awaitOpen(t, a)
+		if propose(t, a, configure).err == nil {
+			t.Error("one of two voters committed an entry")
+		}
+	})
+}
+
+func TestFollowerAppliesMembershipChangeOnlyOnceStored(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		var full atomic.Pointer[process]
+		w.wrap = func(id string, e Entries) Entries {
+			return rejecting{e, func(*raft.Log) bool { p := full.Load(); return p != nil && p.id == id }}
+		}
+		ps := w.startThree()
+		a := awaitLeading(t, ps)
+		b := without(ps, a)[0]
+		full.Store(b)
+		if err := a.group.Move(t.Context(), []string{"d@1"}, nil); !errors.Is(err, ErrMoving) {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * time.Second)
+		if s := b.group.Status(); len(s.Learners) != 0 {
+			t.Errorf("non-voters %v at a follower that could not store the change", s.Learners)
+		}
+		full.Store(nil)
+		await(t, "the change", 30*time.Second, func() bool { return len(b.group.Status().Learners) == 1 })
+	})
+}
+
+// Raft keeps the old end of the log in memory when the entries that replace a conflict are not stored.
+func TestFailedAppendAfterTruncationReopensTheReplica(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		full := w.rejectOnce(raft.LogNoop)
+		ps := w.startThree()
+		a := awaitLeading(t, ps)
+		mustPropose(t, a, configure)
+		rest := without(ps, a)
+		for i, p := range rest {
+			p.kill()
+			rest[i] = nil
+		}
+		for n := range uint64(5) {
+			a.group.Propose(numbered(n+1), func([]queue.Answer, error) {}) // never committed
+		}
+		time.Sleep(3 * time.Second)
+		a.kill()
+		for i, p := range without(ps, a) {
+			rest[i] = w.start(p.id)
+		}
+		mustPropose(t, awaitLeading(t, rest), numbered(1))
+		full.Store(a)
+		a = w.start(a.id)
+		time.Sleep(20 * time.Second)
+		awaitOpen(t, a)
+		if full.Load() != nil {
+			t.Fatal("no append failed")
+		}
+		awaitEqual(t, append(rest, a))
+	})
+}
