@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
 	"github.com/warrenmq/warren/cluster/log"
@@ -60,7 +59,7 @@ func OpenStores(dir string) (Stores, io.Closer, error) {
 }
 
 // check finds damage to what the group would go on with: votes and terms, and the log behind the newest whole snapshot.
-func check(dir string, db *raftboltdb.BoltStore) error {
+func check(dir string, db *database) error {
 	whole, damaged, err := snapshots.Reach(dir)
 	if err != nil {
 		return err
@@ -76,10 +75,10 @@ func check(dir string, db *raftboltdb.BoltStore) error {
 }
 
 // verifyVotes reads what is beside the log, and returns where that ends.
-func verifyVotes(db *raftboltdb.BoltStore) (last uint64, err error) {
+func verifyVotes(db *database) (last uint64, err error) {
 	err = readable(func() (err error) {
 		for _, key := range []string{ledgerKey, "CurrentTerm", "LastVoteTerm", "LastVoteCand"} {
-			if _, err := (checkedStable{db}).Get([]byte(key)); err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
+			if _, err := (checkedStable{db}).Get([]byte(key)); err != nil && !errors.Is(err, stable.ErrNotFound) {
 				return err
 			}
 		}
@@ -159,7 +158,7 @@ func readable(look func() error) (err error) {
 }
 
 // openDatabase opens BoltDB, which would panic over some damage, and over some go back to what was before.
-func openDatabase(path string, options *bbolt.Options) (db *raftboltdb.BoltStore, err error) {
+func openDatabase(path string, options *bbolt.Options) (db *database, err error) {
 	if info, err := os.Stat(path); err == nil && info.Size() > 0 {
 		err := stable.CheckMetas(path)
 		if errors.Is(err, log.ErrCorrupt) {
@@ -170,7 +169,7 @@ func openDatabase(path string, options *bbolt.Options) (db *raftboltdb.BoltStore
 		}
 	}
 	err = readable(func() (err error) {
-		db, err = raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: options})
+		db, err = newDatabase(path, options)
 		return err
 	})
 	return db, err
@@ -213,15 +212,15 @@ func logChecksum(e *raft.Log, data []byte) uint32 {
 }
 
 // checkedStable does the same for votes, terms and the ledger.
-type checkedStable struct{ raft.StableStore }
+type checkedStable struct{ db *database }
 
 func (c checkedStable) Set(key, value []byte) error {
 	b := append(make([]byte, 0, len(value)+crcBytes), value...)
-	return c.StableStore.Set(key, binary.BigEndian.AppendUint32(b, stableChecksum(key, value)))
+	return c.db.Set(key, binary.BigEndian.AppendUint32(b, stableChecksum(key, value)))
 }
 
 func (c checkedStable) Get(key []byte) ([]byte, error) {
-	b, err := c.StableStore.Get(key)
+	b, err := c.db.Get(key)
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 // releaseMapped gives back the pages of files that are mapped to be read, as BoltDB's are: each page that was ever
 // looked at stays resident, also one that is free by now. Where the system refuses, they stay.
 //
-// raft-boltdb does not say where its mapping is, which may also move meanwhile. So the advice is
+// BoltDB may move its mapping at any time. So the advice is
 // MADV_PAGEOUT, which unlike MADV_DONTNEED loses nothing of whatever is at that address.
 func releaseMapped() {
 	mappings, err := os.ReadFile("/proc/self/maps")

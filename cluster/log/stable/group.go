@@ -14,9 +14,16 @@ type group struct {
 	id    uint64
 }
 
-// Set returns when the value is on disk.
+// Set returns when the value is on disk. The term of a vote is written together with its candidate.
 func (g group) Set(key, value []byte) error {
-	return g.store.change(&change{group: g.id, key: append([]byte{}, key...), value: append([]byte{}, value...)})
+	var changes []*change
+	for _, p := range g.store.votes.Writes(g.id, key, value) {
+		changes = append(changes, &change{group: g.id, key: p.Key, value: p.Value})
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	return g.store.change(changes...)
 }
 
 // Get returns ErrNotFound for a key that was never set.

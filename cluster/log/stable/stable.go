@@ -38,6 +38,7 @@ type Store struct {
 	lock  io.Closer
 	stall time.Duration
 	pulse watchdog.Pulse
+	votes VoteBuffer
 
 	mu      sync.Mutex
 	values  values
@@ -100,22 +101,25 @@ func (s *Store) Groups() []uint64 {
 // DropGroup forgets all values of a group, durably.
 func (s *Store) DropGroup(id uint64) error { return s.change(&change{group: id}) }
 
-// change puts c in line and waits until it is on disk.
-func (s *Store) change(c *change) error {
-	c.done = make(chan error, 1)
+// change queues changes for one transaction and waits until they are on disk.
+func (s *Store) change(changes ...*change) error {
+	done := make(chan error, len(changes))
+	for _, c := range changes {
+		c.done = done
+	}
 	s.mu.Lock()
 	if s.err != nil {
 		s.mu.Unlock()
 		return s.err
 	}
-	s.queue = append(s.queue, c)
+	s.queue = append(s.queue, changes...)
 	if !s.writing {
 		s.writing = true
 		s.idle.Go(s.write)
 	}
 	s.mu.Unlock()
 	select {
-	case err := <-c.done:
+	case err := <-done:
 		return err
 	case <-s.ended: // the disk may hang
 		return s.err
