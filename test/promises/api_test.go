@@ -1,0 +1,158 @@
+package promises
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+// A node of each build gets the same objects and clients. Whatever the released node documents or
+// returns over HTTP, as metrics or as command output, the current node must document or return too.
+func TestReleasedRoutesFieldsAndMetricsExist(t *testing.T) {
+	eachRelease(t, func(t *testing.T, released, current build) {
+		old, now := startSample(t, released), startSample(t, current)
+		doc := openAPI(object(call(t, old.node, "GET", "/warren/openapi.json", "")))
+		compare := func(name string, collect func(*testing.T, sample) names, samples ...string) {
+			t.Run(name, func(t *testing.T) {
+				want, got := collect(t, old), make(names)
+				want.require(t, samples...)
+				eventually(t, func() error { // some fields appear only after statistics were sampled
+					maps.Copy(got, collect(t, now))
+					return want.missing(got)
+				})
+			})
+		}
+		compare("OpenAPI", func(t *testing.T, s sample) names {
+			return openAPI(object(call(t, s.node, "GET", "/warren/openapi.json", ""))).names()
+		}, "DELETE /api/queues/{}/{} ?if-empty", "PUT /api/queues/{}/{} request .durable", "GET /api/queues 200 [].messages_ready")
+		compare("HTTP responses", func(t *testing.T, s sample) names { return s.responses(t, doc) },
+			"GET /api/overview: 200", "GET /api/queues/{vhost}/{queue}: .consumer_details[].prefetch_count", "GET /healthz/ready: 200")
+		compare("metrics", func(t *testing.T, s sample) names { return s.metrics(t, metricFamilies(t, released)) },
+			"/metrics: rabbitmq_connections", "/metrics/per-object: rabbitmq_queue_messages{queue}", "/metrics/detailed: rabbitmq_cluster_vhost_status")
+		reports := reportCommands(t, released)
+		compare("command output", func(t *testing.T, s sample) names { return s.commandOutput(t, reports) },
+			"list_queues: [].name", "list_queues with all columns: [].messages_ready", "cluster_status: .running_nodes")
+	})
+}
+
+const sampleFixture fixture = "sample"
+
+// sample is a running node with objects, connections and consumers of every kind.
+type sample struct {
+	build
+	node       *cluster.Node
+	connection string // the name of one connection
+}
+
+func startSample(t *testing.T, b build) sample {
+	w := newCluster(t, b, cluster.Options{Size: 1, Args: []string{"--groups-per-node", "1", "--track-auth-attempt-source=true"}})
+	check(t, w.Serve(within(t, time.Minute)))
+	s := sample{build: b, node: w.Nodes[0]}
+	c := sampleFixture.write(t, s.node)
+	check(t, c.Qos(2, 0, false))
+	for queue, args := range map[string]amqp.Table{"quorum": nil, "stream": {"x-stream-offset": "first"}} {
+		deliveries, err := c.Consume(sampleFixture.name(queue), queue, false, false, false, false, args)
+		check(t, err)
+		<-deliveries
+	}
+	eventually(t, func() error {
+		if object(call(t, s.node, "GET", "/queues/%2F/sample-quorum", ""))["message_stats"] == nil {
+			return fmt.Errorf("the node reports no message statistics")
+		}
+		return nil
+	})
+	s.connection = object(list(call(t, s.node, "GET", "/connections", ""))[0])["name"].(string)
+	return s
+}
+
+// responses requests every GET route of doc and returns the successful statuses and the fields.
+func (s sample) responses(t *testing.T, doc openAPI) names {
+	found := make(names)
+	node := object(list(call(t, s.node, "GET", "/nodes", ""))[0])["name"].(string)
+	connection := strings.NewReplacer(" ", "%20", ">", "%3E").Replace(s.connection)
+	fill := strings.NewReplacer( // the first match wins
+		"/api/connections/{name}", "/api/connections/"+connection, "/api/channels/{name}", "/api/channels/"+connection+"%20(1)",
+		"/policies/{vhost}/{name}", "/policies/%2F/sample-policy", "/operator-policies/{vhost}/{name}", "/operator-policies/%2F/sample-operator",
+		"/global-parameters/{name}", "/global-parameters/sample-global", "{component}/{vhost}/{name}", "federation-upstream-set/%2F/sample-parameter",
+		"permissions/{vhost}/{user}", "permissions/sample-vhost/sample-user", "{source}/e/{destination}", "sample-topic/e/sample-direct",
+		"{vhost}", "%2F", "{queue}", "sample-quorum", "{exchange}", "sample-delayed", "{user}", "sample-user", "{node}", node,
+		"{source}", "sample-fanout", "{destination}", "sample-routed", "{props}", "~", "{component}", "federation-upstream-set",
+	)
+	for path, methods := range object(doc["paths"]) {
+		get := object(methods)["get"]
+		if get == nil || strings.Contains(encode(t, get), "text/event-stream") {
+			continue
+		}
+		code, body := request(t, s.node.HTTP, "GET", pathParameter.ReplaceAllString(fill.Replace(path), "1"), "")
+		if code != 200 {
+			continue
+		}
+		found["GET "+path+": 200"] = true
+		var value any
+		if !strings.HasSuffix(path, "/openapi.json") && json.Unmarshal(body, &value) == nil {
+			found.addFields("GET "+path+": ", value)
+		}
+	}
+	// Whether a queue counts as idle depends on timing. The OpenAPI comparison covers the field.
+	maps.DeleteFunc(found, func(name string, _ bool) bool { return strings.HasSuffix(name, ".idle_since") })
+	for _, path := range []string{"/healthz/live", "/healthz/ready", "/healthz/startup"} {
+		code, _ := request(t, s.node.Metrics, "GET", path, "")
+		found[fmt.Sprintf("GET %s: %d", path, code)] = true
+	}
+	return found
+}
+
+// readOnlyCommand matches the commands that only report and that end by themselves.
+var readOnlyCommand = regexp.MustCompile(`^(list_|check_|is_)|(status|version|versions|_stats)$|` +
+	`^(alarms|certificates|cipher_suites|environment|listeners|log_location|memory_breakdown|ping|peek|export_definitions|hash_password)$`)
+
+// reportArguments are the arguments of the read-only commands that need some.
+var reportArguments = map[string]string{
+	"quorum_status": "sample-quorum", "stream_status": "sample-stream", "list_messages": "sample-classic", "peek": "sample-classic 1",
+	"list_user_permissions": "sample-user", "list_user_topic_permissions": "sample-user", "list_topic_permissions": "-p sample-vhost",
+	"list_user_limits": "--global", "list_vhost_limits": "--global", "list_policies_that_match": "sample-limited",
+	"check_protocol_listener": "amqp", "export_definitions": "-", "hash_password": "secret",
+}
+
+// reportCommands returns the arguments of each read-only command of a release, by a label.
+func reportCommands(t *testing.T, b build) map[string][]string {
+	reports := make(map[string][]string)
+	for _, command := range b.subcommands(t, "warrenctl") {
+		if !readOnlyCommand.MatchString(command) {
+			continue
+		}
+		reports[command] = strings.Fields(command + " " + reportArguments[command])
+		if strings.HasPrefix(command, "list_") {
+			if columns, _ := b.complete(t, "warrenctl "+strings.Join(reports[command], " "), ""); len(columns) > 0 {
+				reports[command+" with all columns"] = slices.Concat(reports[command], columns)
+			}
+		}
+	}
+	return reports
+}
+
+// commandOutput returns the commands that succeed and the fields of their JSON output.
+func (s sample) commandOutput(t *testing.T, reports map[string][]string) names {
+	found := make(names)
+	for label, args := range reports {
+		out := s.run(t, "warrenctl", []string{"WARREN_DATA=" + s.node.Dir}, slices.Concat(args, []string{"--formatter", "json"})...)
+		if out.code != 0 {
+			continue
+		}
+		found[label+": exit code 0"] = true
+		var value any
+		if json.Unmarshal([]byte(out.stdout), &value) == nil {
+			found.addFields(label+": ", value)
+		}
+	}
+	return found
+}

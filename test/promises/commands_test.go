@@ -1,0 +1,110 @@
+package promises
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// rabbitTools are the program names under which the binary offers a subset of the commands.
+var rabbitTools = []string{"rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-queues", "rabbitmq-streams", "rabbitmq-plugins", "rabbitmq-upgrade"}
+
+// Shell completion lists neither aliases nor hidden names, so these released ones are listed here.
+var (
+	hiddenCommands = []string{"warren config reference", "warren rabbitmq-server", "warrenctl list_node_auth_attempts"}
+	hiddenFlags    = map[string][]string{"warrenctl help": {"--markdown"}, "warrenctl status": {"-l", "--longnames", "--print-stacktrace", "--erlang-cookie", "--rabbitmq-home", "--script-name", "--file", "--printer", "--data-dir", "--mnesia-dir"}}
+)
+
+// Names come from the release's shell completion. A name that the current build no longer
+// completes is tried on its parser, so hidden and deprecated names count as present.
+func TestReleasedCommandsAndFlagsExist(t *testing.T) {
+	eachRelease(t, func(t *testing.T, released, current build) {
+		want, got := make(names), make(names)
+		var visit func(command string)
+		visit = func(command string) {
+			want[command] = true
+			flags, name := current.complete(t, command, "-")
+			if got[command] = current.isCommand(t, command, name); !got[command] {
+				return
+			}
+			releasedFlags, _ := released.complete(t, command, "-")
+			for _, flag := range slices.Concat(releasedFlags, hiddenFlags[command]) {
+				want[command+" "+flag] = true
+				got[command+" "+flag] = slices.Contains(flags, flag) || current.hasFlag(t, command, flag)
+			}
+			for _, sub := range released.subcommands(t, command) {
+				visit(command + " " + sub)
+			}
+		}
+		for _, command := range slices.Concat([]string{"warren", "warrenctl"}, hiddenCommands) {
+			visit(command)
+		}
+		for _, tool := range slices.Concat(rabbitTools, []string{"warren ctl"}) {
+			listed, _ := current.complete(t, tool, "")
+			for _, sub := range released.subcommands(t, tool) {
+				command := tool + " " + sub
+				want[command] = true
+				if got[command] = slices.Contains(listed, sub); !got[command] {
+					_, name := current.complete(t, command, "-")
+					got[command] = current.isCommand(t, command, name)
+				}
+			}
+		}
+		want.require(t, "warren server --seeds", "warren log verify", "warrenctl list_queues -p", "warrenctl plugins list --enabled", "rabbitmq-queues grow")
+		check(t, want.missing(got))
+	})
+}
+
+// helpFlag matches the description that cobra generates for the help flag.
+var helpFlag = regexp.MustCompile(`(?m)^--help\thelp for (.*)$`)
+
+// complete returns the completions of prefix after a command line. When it completes flags, it also
+// returns the name of the command that the line resolved to.
+func (b build) complete(t *testing.T, command, prefix string) (words []string, resolved string) {
+	line := strings.Fields(command)
+	args := slices.Concat([]string{"__complete"}, line[1:], []string{prefix})
+	if command == "warren ctl" || strings.HasPrefix(command, "warren ctl ") {
+		args[0], args[1] = args[1], args[0]
+	}
+	// Completion may ask a node for names; the data directory points it at none.
+	out := b.run(t, line[0], []string{"WARREN_DATA=/nonexistent"}, args...).stdout
+	for entry := range strings.Lines(out) {
+		if word, _, _ := strings.Cut(strings.TrimSpace(entry), "\t"); word != "" && word[0] != ':' {
+			words = append(words, word)
+		}
+	}
+	if m := helpFlag.FindStringSubmatch(out); m != nil {
+		resolved = m[1]
+	}
+	return words, resolved
+}
+
+// commandGroups are the commands that have subcommands.
+var commandGroups = regexp.MustCompile(`^(warren( ctl| config| log)?|warrenctl( plugins)?|rabbitmq[a-z-]*)$`)
+
+func (b build) subcommands(t *testing.T, command string) []string {
+	if !commandGroups.MatchString(command) {
+		return nil
+	}
+	words, _ := b.complete(t, command, "")
+	return words
+}
+
+// isCommand reports whether a command line that resolved to name is a command of its own. An
+// alias resolves to another name; an unknown word resolves to its parent or to nothing.
+func (b build) isCommand(t *testing.T, command, resolved string) bool {
+	last := strings.LastIndexByte(command, ' ')
+	if last < 0 || resolved == command[last+1:] {
+		return true
+	}
+	_, parent := b.complete(t, command[:last], "-")
+	return resolved != "" && resolved != parent
+}
+
+// hasFlag asks the parser. With --help first, the command itself never runs.
+func (b build) hasFlag(t *testing.T, command, flag string) bool {
+	line := strings.Fields(command)
+	out := b.run(t, line[0], nil, append(line[1:], "--help", flag)...)
+	return out.code == 0 || strings.Contains(out.stderr, "flag needs an argument") // pflag's text
+}

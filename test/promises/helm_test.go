@@ -1,0 +1,70 @@
+package promises
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestReleasedHelmValuesExist(t *testing.T) {
+	eachRelease(t, func(t *testing.T, released, current build) {
+		want := helmValues(t, released)
+		want.require(t, "replicas", "image.tag", "resources.limits.memory", "metrics.dashboards.labels.grafana_dashboard")
+		check(t, want.missing(helmValues(t, current)))
+	})
+}
+
+var (
+	yamlToken = regexp.MustCompile(`"[^"]*"|#.*|[{}]|[\w./-]+:(?:\s|$)`)
+	valueUse  = regexp.MustCompile(`\.Values\.([\w.]+)`)
+)
+
+// helmValues returns the keys of values.yaml and the values that templates read. The latter include
+// deprecated names that values.yaml no longer shows. It understands block and single-line flow mappings.
+func helmValues(t *testing.T, b build) names {
+	chart := filepath.Join(b.source, "deploy", "helm", "warren")
+	values, err := os.ReadFile(filepath.Join(chart, "values.yaml"))
+	check(t, err)
+	type key struct {
+		path   string
+		indent int
+	}
+	found, blocks := make(names), []key{{indent: -1}}
+	for line := range strings.Lines(string(values)) {
+		indent := len(line) - len(strings.TrimLeft(line, " "))
+		var flow []string // the paths of the open braces
+		var path string
+		for _, token := range yamlToken.FindAllString(line, -1) {
+			name, isKey := strings.CutSuffix(strings.TrimSpace(token), ":")
+			switch {
+			case token == "{":
+				flow = append(flow, path)
+			case token == "}":
+				flow = flow[:len(flow)-1]
+			case !isKey || token[0] == '#':
+			case len(flow) > 0:
+				path = flow[len(flow)-1] + "." + name
+				found[path[1:]] = true
+			default:
+				for blocks[len(blocks)-1].indent >= indent {
+					blocks = blocks[:len(blocks)-1]
+				}
+				path = blocks[len(blocks)-1].path + "." + name
+				blocks = append(blocks, key{path, indent})
+				found[path[1:]] = true
+			}
+		}
+	}
+	templates, err := filepath.Glob(filepath.Join(chart, "templates", "*"))
+	check(t, err)
+	for _, file := range templates {
+		template, err := os.ReadFile(file)
+		check(t, err)
+		for _, m := range valueUse.FindAllSubmatch(template, -1) {
+			found[string(m[1])] = true
+		}
+	}
+	return found
+}

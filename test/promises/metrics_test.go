@@ -1,0 +1,67 @@
+package promises
+
+import (
+	"bytes"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var (
+	familyEntry = regexp.MustCompile(`(?m)^\t\{"(\w+)", (?:func\(s \*scrape|\(\*scrape)`)
+	metricLine  = regexp.MustCompile(`(?m)^(\w+)(\{.*\})? `)
+	labelName   = regexp.MustCompile(`[{,](\w+)="`)
+)
+
+// metricFamilies returns the values of the family parameter of /metrics/detailed. No endpoint lists them.
+func metricFamilies(t *testing.T, b build) (families []string) {
+	source, err := os.ReadFile(filepath.Join(b.source, "broker", "metrics", "objects.go"))
+	check(t, err)
+	for _, m := range familyEntry.FindAllSubmatch(source, -1) {
+		families = append(families, string(m[1]))
+	}
+	return families
+}
+
+// metrics returns the metric names and their label names for each endpoint.
+func (s sample) metrics(t *testing.T, families []string) names {
+	found := make(names)
+	for _, path := range []string{"/metrics", "/metrics/per-object", "/metrics/memory-breakdown", "/metrics/detailed?family=" + strings.Join(families, "&family=")} {
+		_, body := request(t, s.node.Metrics, "GET", path, "")
+		endpoint, _, _ := strings.Cut(path, "?")
+		for _, m := range metricLine.FindAllStringSubmatch(string(body), -1) {
+			found[endpoint+": "+m[1]] = true
+			for _, label := range labelName.FindAllStringSubmatch(m[2], -1) {
+				found[endpoint+": "+m[1]+"{"+label[1]+"}"] = true
+			}
+		}
+	}
+	return found
+}
+
+var metricLiteral = regexp.MustCompile(`\.(?:Gauge|Counter|Histogram)\("(\w+)"`)
+
+// A healthy single node does not export every metric: some need followers, snapshots or faults.
+// So every metric name in the release's sources must also occur in the current binary.
+func TestReleasedConditionalMetricsExist(t *testing.T) {
+	eachRelease(t, func(t *testing.T, released, current build) {
+		binary, err := os.ReadFile(current.binary)
+		check(t, err)
+		want, got := make(names), make(names)
+		check(t, filepath.WalkDir(released.source, func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+				return err
+			}
+			source, err := os.ReadFile(path)
+			for _, m := range metricLiteral.FindAllSubmatch(source, -1) {
+				want[string(m[1])], got[string(m[1])] = true, bytes.Contains(binary, m[1])
+			}
+			return err
+		}))
+		want.require(t, "warren_raft_snapshot_bytes", "warren_log_damages_total")
+		check(t, want.missing(got))
+	})
+}

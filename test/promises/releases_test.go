@@ -1,0 +1,81 @@
+package promises
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+// releases lists every released commit by its full hash. Add one line per release.
+var releases = []string{
+	"820c1b98065a99f3cd4d798db662f620a23b6ca8",
+}
+
+// build is one version of Warren.
+type build struct {
+	binary string // the warren executable, which also runs the warrenctl commands
+	source string // the root of its source tree
+}
+
+// eachRelease runs test once per release, as a subtest named after the commit.
+func eachRelease(t *testing.T, test func(t *testing.T, released, current build)) {
+	t.Parallel()
+	root, err := cluster.Root()
+	check(t, err)
+	binary, err := cluster.Binary()
+	check(t, err)
+	for _, commit := range releases {
+		t.Run(commit[:7], func(t *testing.T) {
+			released, err := buildRelease(root, commit)
+			check(t, err)
+			test(t, released, build{binary: binary, source: root})
+		})
+	}
+}
+
+// building keeps parallel tests from building the same release.
+var building sync.Mutex
+
+// buildRelease builds a commit of the repository at root, unless it is already cached.
+func buildRelease(root, commit string) (build, error) {
+	building.Lock()
+	defer building.Unlock()
+	cache := filepath.Join(root, "bin", "releases")
+	dir := filepath.Join(cache, commit)
+	// The underscore keeps the go command from treating the sources as packages of this module.
+	b := build{binary: filepath.Join(dir, "warren"), source: filepath.Join(dir, "_source")}
+	if _, err := os.Stat(b.binary); err == nil {
+		return b, nil
+	}
+	if out, err := exec.Command("git", "-C", root, "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
+		return build{}, fmt.Errorf("release %s is not in the git history of %s (%w: %s); "+
+			"run `git fetch --unshallow` in a shallow clone, or test in a full clone", commit[:7], root, err, out)
+	}
+	if err := os.MkdirAll(cache, 0o755); err != nil {
+		return build{}, err
+	}
+	// Build elsewhere and rename, so that an interrupted run leaves no partial cache entry.
+	work, err := os.MkdirTemp(cache, "_building-")
+	if err != nil {
+		return build{}, err
+	}
+	defer os.RemoveAll(work)
+	script := `mkdir _source && git -C "$0" archive "$1" | tar -x -C _source && cd _source &&
+		CGO_ENABLED=0 go build -trimpath -buildvcs=false -o ../warren ./cmd/warren`
+	cmd := exec.Command("bash", "-o", "pipefail", "-c", script, root, commit)
+	cmd.Dir = work
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return build{}, fmt.Errorf("build release %s: %w\n%s", commit[:7], err, out)
+	}
+	if err := os.Rename(work, dir); err != nil {
+		if _, missing := os.Stat(b.binary); missing != nil { // otherwise a concurrent run finished first
+			return build{}, fmt.Errorf("cache release %s (remove %s and retry): %w", commit[:7], dir, err)
+		}
+	}
+	return b, nil
+}

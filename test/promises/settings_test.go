@@ -1,0 +1,117 @@
+package promises
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var (
+	referenceRow = regexp.MustCompile("(?m)^\\| (`[^|]*`) \\| (?:`--([a-z0-9-]+)`)? \\|")
+	variableName = regexp.MustCompile(`\b(?:WARREN|RABBITMQ)_[A-Z0-9_]+\b`)
+)
+
+// Candidates come from the release's settings reference. Each build is then given all of them, and
+// a name counts as read if `config show` names it as the source of a value or of an invalid value.
+func TestReleasedSettingsAndVariablesAreRead(t *testing.T) {
+	eachRelease(t, func(t *testing.T, released, current build) {
+		reference := released.run(t, "warren", nil, "config", "reference").stdout
+		var keys []string
+		variables := variableName.FindAllString(reference, -1)
+		for _, row := range referenceRow.FindAllStringSubmatch(reference, -1) {
+			keys = append(keys, strings.Split(strings.NewReplacer("`", "", "*", "1").Replace(row[1]), ", ")...)
+			if row[2] != "" {
+				variables = append(variables, "WARREN_"+strings.ToUpper(strings.ReplaceAll(row[2], "-", "_")))
+			}
+		}
+		for _, v := range slices.Clone(variables) {
+			variables = append(variables, v+"_FILE")
+		}
+		// These select the files to read, and their errors would hide all other names.
+		variables = slices.DeleteFunc(variables, func(v string) bool { return strings.Contains(v, "_CONFIG") && !strings.Contains(v, "DECODER") })
+
+		keys, variables = slices.Compact(slices.Sorted(slices.Values(keys))), slices.Compact(slices.Sorted(slices.Values(variables)))
+
+		want, got := released.readSettings(t, keys, variables), current.readSettings(t, keys, variables)
+		want.require(t, "heartbeat", "listeners.tcp", "listeners.tcp.1", "WARREN_SEEDS", "WARREN_SECRET_FILE", "RABBITMQ_DEFAULT_USER")
+		// Settings that ignore unknown list items, such as ssl_options.ciphers, cannot be observed this way.
+		t.Logf("not observable in the release: %v", slices.DeleteFunc(slices.Concat(keys, variables), func(name string) bool {
+			return want[name] || strings.HasSuffix(name, "_FILE")
+		}))
+		check(t, want.missing(got))
+	})
+}
+
+func (b build) readSettings(t *testing.T, keys, variables []string) names {
+	dir := t.TempDir()
+	file, valueFile := filepath.Join(dir, "probe.conf"), filepath.Join(dir, "value")
+	check(t, os.WriteFile(valueFile, []byte(probeValue), 0o600))
+	read := make(names)
+	probe(read, keys, func(keys []string) (sources []string, out output) {
+		var lines strings.Builder
+		for i, key := range keys {
+			fmt.Fprintf(&lines, "%s = %s\n", key, probeValue)
+			sources = append(sources, fmt.Sprintf("probe.conf:%d", i+1))
+		}
+		check(t, os.WriteFile(file, []byte(lines.String()), 0o600))
+		return sources, b.run(t, "warren", nil, "config", "show", "--config", file, "--lenient-config")
+	})
+	probe(read, variables, func(variables []string) ([]string, output) {
+		var env []string
+		for _, v := range variables {
+			if strings.HasSuffix(v, "_FILE") {
+				env = append(env, v+"="+valueFile)
+			} else {
+				env = append(env, v+"="+probeValue)
+			}
+		}
+		return variables, b.run(t, "warren", env, "config", "show", "--config", "none")
+	})
+
+	// The variables that select configuration files.
+	check(t, os.WriteFile(file, []byte("heartbeat = 7\n"), 0o600))
+	for _, v := range []string{"WARREN_CONFIG", "RABBITMQ_CONFIG_FILE", "RABBITMQ_CONFIG_FILES"} {
+		if strings.Contains(b.run(t, "warren", []string{v + "=" + file}, "config", "show").stdout, "probe.conf:1") {
+			read[v] = true
+		}
+	}
+	return read
+}
+
+// probeValue is long enough for a cluster secret. It does not matter that most settings reject it.
+const probeValue = "probe-probe-probe-probe-probe-probe"
+
+var sourceName = regexp.MustCompile(`probe\.conf:\d+|` + variableName.String())
+
+// probe adds the candidates that a build reads. show gives it the candidates, and returns how the
+// output would name the source of each. One name can hide another: an alias of the same setting
+// wins, or an error ends the command. So probe tries the unseen names again, in halves if needed.
+func probe(read names, candidates []string, show func([]string) (sources []string, out output)) {
+	if len(candidates) == 0 {
+		return
+	}
+	sources, out := show(candidates)
+	mentioned := sourceName.FindAllString(out.stdout+out.stderr, -1)
+	var rest []string
+	for i, name := range candidates {
+		if slices.Contains(mentioned, sources[i]) {
+			read[name] = true
+		} else {
+			rest = append(rest, name)
+		}
+	}
+	switch {
+	case len(rest) < len(candidates):
+		probe(read, rest, show)
+	case out.code == 0 && !strings.Contains(out.stdout, probeValue): // none of them has an effect
+	case len(rest) == 1: // it has an effect, although the output does not name it
+		read[rest[0]] = true
+	default:
+		probe(read, rest[:len(rest)/2], show)
+		probe(read, rest[len(rest)/2:], show)
+	}
+}

@@ -1,0 +1,231 @@
+package promises
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+// patience bounds each wait for something that should happen promptly.
+const patience = 30 * time.Second
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func within(t *testing.T, limit time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// eventually retries try until it succeeds, and fails the test with its last error otherwise.
+func eventually(t *testing.T, try func() error) {
+	t.Helper()
+	deadline := time.Now().Add(patience)
+	for pause := 20 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+		err := try()
+		if err == nil {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatal(err)
+		}
+		time.Sleep(pause)
+	}
+}
+
+// names is a set of public names, such as "GET /api/queues: [].name".
+type names map[string]bool
+
+// missing returns an error that lists the names that current lacks.
+func (released names) missing(current names) error {
+	lost := slices.DeleteFunc(slices.Sorted(maps.Keys(released)), func(name string) bool { return current[name] })
+	if len(lost) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%d of %d released names are missing from the current build:\n\t%s", len(lost), len(released), strings.Join(lost, "\n\t"))
+}
+
+// require guards against a collector that silently stops finding names.
+func (n names) require(t *testing.T, samples ...string) {
+	t.Helper()
+	for _, name := range samples {
+		if !n[name] {
+			t.Fatalf("%q is not among the %d names collected from the release; the test cannot read this release", name, len(n))
+		}
+	}
+	t.Logf("%d released names", len(n))
+}
+
+// addFields adds the path of every field in a decoded JSON value.
+func (n names) addFields(path string, value any) {
+	switch v := value.(type) {
+	case map[string]any:
+		for key, field := range v {
+			n[path+"."+key] = true
+			n.addFields(path+"."+key, field)
+		}
+	case []any:
+		for _, element := range v {
+			n.addFields(path+"[]", element)
+		}
+	}
+}
+
+// output is the result of a command.
+type output struct {
+	stdout, stderr string
+	code           int
+}
+
+// run executes the build under a program name, with only the given environment.
+func (b build) run(t *testing.T, program string, env []string, args ...string) output {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	var stdout, stderr strings.Builder
+	cmd := exec.CommandContext(ctx, b.binary, args...)
+	cmd.Args[0], cmd.Env, cmd.Dir = program, append([]string{"PATH=" + os.Getenv("PATH")}, env...), os.TempDir()
+	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	err := cmd.Run()
+	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited || ctx.Err() != nil {
+		t.Fatalf("%s %q: %v", program, args, errors.Join(err, ctx.Err()))
+	}
+	return output{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
+}
+
+// newCluster prepares nodes that run b. It does not start them.
+func newCluster(t *testing.T, b build, o cluster.Options) *cluster.Warren {
+	w, err := cluster.New(o)
+	check(t, err)
+	t.Cleanup(func() {
+		if t.Failed() {
+			for _, n := range w.Nodes {
+				t.Logf("log of %s:\n%s", n.Name, n.Log.Tail(15))
+			}
+		}
+		check(t, w.Close())
+	})
+	for _, n := range w.Nodes {
+		n.Become(b.binary)
+	}
+	return w
+}
+
+// request sends an HTTP request as guest and returns the status and the body.
+func request(t *testing.T, addr, method, path, body string) (int, []byte) {
+	t.Helper()
+	req, err := http.NewRequestWithContext(within(t, patience), method, "http://"+addr+path, strings.NewReader(body))
+	check(t, err)
+	req.SetBasicAuth("guest", "guest")
+	req.Header.Set("Content-Type", "application/json")
+	req.Close = true // nodes restart between requests
+	resp, err := http.DefaultClient.Do(req)
+	check(t, err)
+	defer resp.Body.Close()
+	answer, err := io.ReadAll(resp.Body)
+	check(t, err)
+	return resp.StatusCode, answer
+}
+
+// call sends an API request that must succeed and returns the decoded response, if any.
+func call(t *testing.T, n *cluster.Node, method, path, body string) (response any) {
+	t.Helper()
+	code, answer := request(t, n.HTTP, method, "/api"+path, body)
+	if code/100 != 2 {
+		t.Fatalf("%s %s on %s: %d %s", method, path, n.Name, code, answer)
+	}
+	if len(bytes.TrimSpace(answer)) > 0 {
+		check(t, json.Unmarshal(answer, &response))
+	}
+	return response
+}
+
+// client is an AMQP channel in confirm mode, on a connection of its own.
+type client struct {
+	*amqp.Channel
+	conn *amqp.Connection
+	t    *testing.T
+}
+
+func connect(t *testing.T, n *cluster.Node) client {
+	t.Helper()
+	conn, err := amqp.Dial("amqp://guest:guest@" + n.AMQP)
+	check(t, err)
+	t.Cleanup(func() { conn.Close() })
+	ch, err := conn.Channel()
+	check(t, err)
+	check(t, ch.Confirm(false))
+	return client{ch, conn, t}
+}
+
+// publish waits for the confirm.
+func (c client) publish(exchange, key string, m amqp.Publishing) {
+	c.t.Helper()
+	confirm, err := c.PublishWithDeferredConfirm(exchange, key, false, false, m)
+	check(c.t, err)
+	acked, err := confirm.WaitContext(within(c.t, patience))
+	if err != nil || !acked {
+		c.t.Fatalf("publish to exchange %q with key %q was not confirmed (%v)", exchange, key, err)
+	}
+}
+
+// get waits for the next message of a queue and leaves it unacknowledged.
+func (c client) get(queue string) (d amqp.Delivery) {
+	c.t.Helper()
+	eventually(c.t, func() error {
+		var found bool
+		var err error
+		d, found, err = c.Get(queue, false)
+		check(c.t, err)
+		if !found {
+			return fmt.Errorf("queue %q is empty", queue)
+		}
+		return nil
+	})
+	return d
+}
+
+// drain removes and returns all ready messages of a queue.
+func (c client) drain(queue string) (all []amqp.Delivery) {
+	c.t.Helper()
+	for {
+		d, found, err := c.Get(queue, true)
+		check(c.t, err)
+		if !found {
+			return all
+		}
+		all = append(all, d)
+	}
+}
+
+func text(body string) amqp.Publishing {
+	return amqp.Publishing{DeliveryMode: amqp.Persistent, Body: []byte(body)}
+}
+
+func bodies(deliveries []amqp.Delivery) string {
+	var all []string
+	for _, d := range deliveries {
+		all = append(all, string(d.Body))
+	}
+	return strings.Join(all, " ")
+}

@@ -1,0 +1,158 @@
+package promises
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/proof/traffic"
+)
+
+// Three nodes move to the current build one at a time while clients publish with confirms and
+// consume. One node also returns to the release before the upgrade is complete.
+func TestRollingUpgradeFromRelease(t *testing.T) {
+	eachRelease(t, func(t *testing.T, released, current build) {
+		ctx := within(t, 4*time.Minute)
+		u := &upgrade{Warren: newCluster(t, released, cluster.Options{Args: []string{"--groups-per-node", "1"}}), t: t}
+		check(t, u.Serve(ctx))
+		stopPublishing := u.startLoad(ctx)
+		u.changeDefinitions()
+		for _, step := range []struct {
+			node int
+			to   build
+		}{{0, current}, {1, current}, {0, released}, {2, current}, {0, current}} {
+			n := u.Nodes[step.node]
+			t.Logf("restarting %s as %s", n.Name, step.to.binary)
+			check(t, n.Stop(ctx))
+			u.awaitConfirms(ctx) // the two others form the majority, whichever builds they run
+			n.Become(step.to.binary)
+			check(t, n.Start())
+			check(t, n.AwaitReady(ctx))
+			check(t, u.AwaitWhole(ctx))
+			u.changeDefinitions()
+			u.awaitConfirms(ctx)
+		}
+		stopPublishing()
+		for _, l := range u.ledgers {
+			check(t, l.AllDelivered(ctx))
+			check(t, l.Settled())
+		}
+		c := connect(t, u.Nodes[0])
+		for _, queue := range u.queues {
+			if got, want := bodies(c.drain(queue)), "n1 n2 n3"; got != want {
+				t.Errorf("queue %s has messages %q, want %q", queue, got, want)
+			}
+		}
+		eventually(t, func() error { return u.replicasAgree(ctx) })
+	})
+}
+
+type upgrade struct {
+	*cluster.Warren
+	t       *testing.T
+	ledgers []*traffic.Ledger // one per queue under load
+	queues  []string          // declared by changeDefinitions
+}
+
+// startLoad runs a publisher at each node and a consumer of its queue at the next node.
+func (u *upgrade) startLoad(ctx context.Context) (stopPublishing func()) {
+	publishing, endPublishing := context.WithCancel(ctx)
+	consuming, endConsuming := context.WithCancel(ctx)
+	var publishers, consumers sync.WaitGroup
+	u.t.Cleanup(func() { endPublishing(); endConsuming(); publishers.Wait(); consumers.Wait() })
+	addrs := slices.Repeat(u.Addrs(), 2)
+	for i, n := range u.Nodes {
+		queue, ledger := "load-"+n.Name, traffic.NewLedger()
+		call(u.t, n, "PUT", "/queues/%2F/"+queue, `{"durable":true}`)
+		u.ledgers = append(u.ledgers, ledger)
+		p := traffic.NewPublisher(traffic.Publisher{Ledger: ledger, Addrs: addrs[i : i+3], Queue: queue, Rate: 100, Window: 100, Size: 200})
+		c := traffic.NewConsumer(traffic.Consumer{Ledger: ledger, Addrs: addrs[i+1 : i+4], Queue: queue, Prefetch: 50})
+		publishers.Go(func() { u.reportEarlyExit(publishing, p.Run(publishing)) })
+		consumers.Go(func() { u.reportEarlyExit(consuming, c.Run(consuming)) })
+	}
+	return func() { endPublishing(); publishers.Wait() }
+}
+
+func (u *upgrade) reportEarlyExit(ctx context.Context, err error) {
+	if ctx.Err() == nil {
+		u.t.Errorf("a client stopped early: %v", err)
+	}
+}
+
+func (u *upgrade) awaitConfirms(ctx context.Context) {
+	u.t.Helper()
+	for _, l := range u.ledgers {
+		check(u.t, l.MoreConfirmed(ctx, 20))
+		check(u.t, l.Broken())
+	}
+}
+
+// changeDefinitions creates and deletes definitions through every node, and checks right away that
+// every node has each change. The queues keep their messages until the upgrade is complete.
+func (u *upgrade) changeDefinitions() {
+	t := u.t
+	var clients []client
+	for _, n := range u.Nodes {
+		c := connect(t, n)
+		defer c.conn.Close()
+		clients = append(clients, c)
+	}
+	for i, n := range u.Nodes {
+		name, next := fmt.Sprintf("mixed-%d", len(u.queues)), (i+1)%len(u.Nodes)
+		u.queues = append(u.queues, name)
+		check(t, clients[i].ExchangeDeclare(name, "direct", true, false, false, false, nil))
+		_, err := clients[i].QueueDeclare(name, true, false, false, false, nil)
+		check(t, err)
+		check(t, clients[i].QueueBind(name, "key", name, false, nil))
+		for j, c := range clients {
+			c.publish(name, "key", text(u.Nodes[j].Name))
+		}
+		check(t, clients[next].QueueUnbind(name, "key", name, nil))
+		for _, c := range clients {
+			c.publish(name, "key", text("unbound"))
+		}
+		for path, body := range map[string]string{
+			"/users/" + name:        `{"password":"secret","tags":""}`,
+			"/vhosts/" + name:       `{}`,
+			"/policies/%2F/" + name: `{"pattern":"^` + name + `$","definition":{"max-length":100}}`,
+		} {
+			call(t, n, "PUT", path, body)
+			u.expectEverywhere(path, 200)
+			call(t, u.Nodes[next], "DELETE", path, "")
+			u.expectEverywhere(path, 404)
+		}
+	}
+}
+
+func (u *upgrade) expectEverywhere(path string, want int) {
+	u.t.Helper()
+	for _, n := range u.Nodes {
+		if code, body := request(u.t, n.HTTP, "GET", "/api"+path, ""); code != want {
+			u.t.Errorf("GET %s on %s: %d %s, want %d", path, n.Name, code, body, want)
+		}
+	}
+}
+
+// replicasAgree compares the digests of all replicas, which were written by both builds.
+func (u *upgrade) replicasAgree(ctx context.Context) error {
+	var all []string
+	for _, n := range u.Nodes {
+		digests, err := n.Digests(ctx)
+		if err != nil {
+			return err
+		}
+		if len(digests) == 0 {
+			return fmt.Errorf("%s has no replicas", n.Name)
+		}
+		all = append(all, fmt.Sprintf("%+v", digests))
+	}
+	if len(slices.Compact(slices.Clone(all))) > 1 {
+		return fmt.Errorf("replicas differ:\n%s", strings.Join(all, "\n"))
+	}
+	return nil
+}
