@@ -56,6 +56,9 @@ type Group struct {
 	latency  atomic.Int64 // of the last batch that was proposed here and applied
 	ledSince atomic.Int64 // in ns since 1970; 0: this node does not lead
 
+	leadership    atomic.Pointer[leadership] // the latest; nil before the first
+	steppedDownIn atomic.Uint64              // term; see stepDown
+
 	proposing sync.Mutex     // keeps proposals in the order of their futures
 	stopping  bool           // Raft takes nothing more
 	ended     bool           // nobody passes answers on any more
@@ -77,10 +80,7 @@ var errStopping = fmt.Errorf("%w: its replica here is stopping", leader.ErrNotLe
 func (g *Group) ID() uint64 { return g.id }
 
 // Leader is the ServerID of the leader as this replica sees it, or "".
-func (g *Group) Leader() string {
-	_, id := g.raft.LeaderWithID()
-	return string(id)
-}
+func (g *Group) Leader() string { return g.transport.Leader() }
 
 // Propose appends a batch; see leader.Log. What cannot be decoded is refused
 // here: in the log it would stop every replica.
@@ -95,12 +95,12 @@ func (g *Group) Propose(batch []byte, done func([]queue.Answer, error)) {
 }
 
 // enqueue puts a proposal in line, for Raft and for its answer; false: the group
-// is closed and nobody would answer.
+// is closed, or has stepped down with a stalled disk, and nobody would answer.
 func (g *Group) enqueue(p *proposal, batch []byte) bool {
 	g.proposing.Lock()
 	defer g.proposing.Unlock()
 	switch {
-	case g.ended:
+	case g.ended, g.steppedDown():
 		return false
 	case p.err != nil:
 	case g.stopping:
@@ -108,7 +108,7 @@ func (g *Group) enqueue(p *proposal, batch []byte) bool {
 	default:
 		g.calls.Add(1)
 		p.at = time.Now()
-		p.future = g.raft.ApplyLog(raft.Log{Data: batch}, proposeTimeout)
+		p.future = g.submit(batch)
 	}
 	g.proposals <- p
 	return true
@@ -262,6 +262,7 @@ func (g *Group) run(ctx context.Context) {
 // whether a new term of leading begins.
 func (g *Group) leadUntilChange(ctx context.Context) (again bool) {
 	leading, stop := context.WithCancel(ctx)
+	g.leadership.Store(&leadership{term: g.raft.CurrentTerm(), ended: leading.Done(), end: stop})
 	var lead sync.WaitGroup
 	lead.Go(func() { g.lead(leading) })
 	defer lead.Wait()
@@ -297,6 +298,8 @@ func (g *Group) lead(ctx context.Context) {
 		}
 	}
 	switch err := g.fsm.caughtUp(); {
+	case g.steppedDown():
+		return
 	case errors.Is(err, level.ErrUnknown), log.NoDescriptor(err):
 		return // it is being closed
 	case err != nil:

@@ -53,6 +53,10 @@ type Transport interface {
 	// Live says of which life the replica is, before raft.NewRaft: nobody of another is heard.
 	Live(life uint64)
 	OnExpel(func(serverID string) error)
+	// Leader is the group's leader or "". It stays current while Raft is blocked on the disk.
+	Leader() string
+	// OnStepDown sets a function that is called when the transport gives up leadership during a disk stall.
+	OnStepDown(func(term uint64))
 }
 
 // Config is what a Host needs. Fields without a default are required.
@@ -438,6 +442,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	g.transport.Live(life.Number)
 	g.transport.Carry(&cargo{group: g})
 	g.transport.OnExpel(g.expel)
+	g.transport.OnStepDown(g.stepDown)
 	if err := g.start(h.raftConfig(g), watched{snapshots, func(err error) { h.fail(id, err) }}); err != nil {
 		g.hush()
 		return nil, err

@@ -72,7 +72,7 @@ func (h *Host) raftConfig(g *Group) *raft.Config {
 	// A commit index travels with the next entries; when there are none, the
 	// followers have time. Shorter, it would cost every idle group a message.
 	conf.CommitTimeout = 2 * h.cfg.HeartbeatTimeout
-	conf.MaxAppendEntries = 64 // of batches up to 256 KiB
+	conf.MaxAppendEntries = maxAppendEntries // of batches up to 256 KiB
 	conf.BatchApplyCh = true
 	conf.SnapshotInterval = never // the group asks for them
 	conf.SnapshotThreshold = math.MaxUint64

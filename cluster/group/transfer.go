@@ -56,6 +56,9 @@ func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 	if g.isCutOff.Load() {
 		return errNobodyToLead // Raft would try without a pause to send what it cannot read
 	}
+	if g.steppedDown() {
+		return errNobodyToLead // the transport has handed it over, and Raft may be blocked
+	}
 	term := g.raft.CurrentTerm()
 	for _, well := range []bool{true, false} { // rather one that follows
 		for _, to := range candidates {

@@ -111,6 +111,8 @@ type Log struct {
 	files *files
 	stats stats
 
+	activity activity
+
 	recent *cache // what was stored
 	ahead  *cache // what was read from disk
 

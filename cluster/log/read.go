@@ -37,7 +37,9 @@ func (l *Log) fetch(p place) (e raft.Log, fromDisk bool, err error) {
 		return e, true, nil
 	}
 	l.stats.misses.Add(1)
+	l.activity.reads.Begin()
 	e, err = l.read(p, inOrder)
+	l.activity.reads.End()
 	switch {
 	case err == raft.ErrLogNotFound, err == errReclaimed, err == errGone: // Raft compares the first
 		return raft.Log{}, false, err

@@ -46,8 +46,8 @@ func (l *Log) Run(ctx context.Context) error {
 func (l *Log) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	w := &writer{l: l, pulse: &watchdog.Pulse{}}
-	k := &keeper{l: l, pulse: &watchdog.Pulse{}}
+	w := &writer{l: l, pulse: &l.activity.writer}
+	k := &keeper{l: l, pulse: &l.activity.keeper}
 	c := &reclaimer{l: l, pulse: &watchdog.Pulse{}}
 	l.start.hand(w, k)
 	s := &scrubber{l: l, pulse: &watchdog.Pulse{}}
@@ -96,7 +96,7 @@ func (l *Log) run(ctx context.Context) error {
 			// always, until the log is to stop.
 			stopping := ctx.Err() != nil
 			kept, reclaimed, scrubbed := keeping.Stalled(), reclaiming.Stalled(), scrubbing.Stalled()
-			if writing.Stalled() || kept && (w.waits.Load() || stopping) || (reclaimed || scrubbed) && stopping {
+			if writing.Stalled() || kept && (l.activity.awaitsSegment.Load() || stopping) || (reclaimed || scrubbed) && stopping {
 				err := fmt.Errorf("log did not get on for %v: %w", l.cfg.StallTimeout, ErrStalled)
 				fail(err)
 				return errors.Join(failed, err)

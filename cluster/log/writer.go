@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/cluster/log/internal/watchdog"
@@ -20,7 +19,6 @@ const writeMax = 4 << 20
 type writer struct {
 	l     *Log
 	pulse *watchdog.Pulse
-	waits atomic.Bool // for the keeper
 
 	seg    *segment // nil before the first
 	file   File
@@ -222,8 +220,8 @@ func (w *writer) await(ctx context.Context) error {
 	if w.ready != nil {
 		return nil
 	}
-	w.waits.Store(true)
-	defer w.waits.Store(false)
+	w.l.activity.awaitsSegment.Store(true)
+	defer w.l.activity.awaitsSegment.Store(false)
 	select {
 	case o := <-w.l.offers:
 		w.ready = o.seg

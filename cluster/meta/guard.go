@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/log/stall"
 )
 
 // guard watches the disk of the group. hashicorp/raft writes its log in the main
@@ -18,6 +20,7 @@ import (
 type guard struct {
 	limit  time.Duration
 	failed chan error // buffered
+	writes stall.Tracker
 
 	mu    sync.Mutex
 	last  uint64
@@ -32,6 +35,10 @@ func newGuard(limit time.Duration) *guard {
 	return &guard{limit: limit, failed: make(chan error, 1), ticks: make(map[uint64]int)}
 }
 
+// WriteProgress reports on writes to the group's log, stable store and ledger, as
+// stall.Source.Progress describes.
+func (m *Meta) WriteProgress() (completed uint64, pending bool) { return m.guard.writes.Progress() }
+
 // do runs a write.
 func (g *guard) do(write func() error) error {
 	g.mu.Lock()
@@ -39,7 +46,9 @@ func (g *guard) do(write func() error) error {
 	id := g.last
 	g.ticks[id] = 0
 	g.mu.Unlock()
+	g.writes.Begin()
 	err := write()
+	g.writes.End()
 	g.mu.Lock()
 	delete(g.ticks, id)
 	g.mu.Unlock()

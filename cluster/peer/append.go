@@ -28,6 +28,9 @@ const absentCheck = 200 * time.Millisecond
 // holding on to the entries: the request becomes a probe with none, whose
 // success makes Raft send them.
 func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, r *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if err := t.checkLeading(r.Term); err != nil {
+		return err
+	}
 	if isHeartbeat(r) {
 		return t.beat(id, r, resp)
 	}
@@ -211,6 +214,7 @@ func (t *Transport) readAppends(stream pb.Raft_AppendServer, leader string, aske
 		if err := t.lived(r.Term); err != nil {
 			return err
 		}
+		t.noteLeader(leader, r.Term)
 		r.RPCHeader = from
 		commitCompared(r)
 		t.skipApplied(r)

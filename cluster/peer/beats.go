@@ -77,6 +77,7 @@ func (t *Transport) serveBeat(leader string, b *pb.RaftBeat) *pb.RaftBeatAnswer 
 		return &pb.RaftBeatAnswer{Known: true, Term: term, LastLog: r.LastIndex()}
 	}
 	t.follows(leader)
+	t.noteLeader(leader, b.Term)
 	acknowledged := t.voteDelay.extendIf(t.all.cfg.Lease, func() bool {
 		return r.State() == raft.Follower && r.CurrentTerm() == b.Term
 	})

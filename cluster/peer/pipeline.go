@@ -60,6 +60,9 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 // request; it is told once of all that came while it was busy here. The rest would wait for the
 // next proposal or the CommitTimeout, and confirms with it.
 func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	if err := p.t.checkLeading(r.Term); err != nil {
+		return nil, err
+	}
 	var end uint64 // of later entries Raft is told again
 	if t := p.t.raft.Load(); t != nil && len(r.Entries) >= pipelineLag {
 		end = t.LastIndex()

@@ -40,6 +40,7 @@ type Transport struct {
 
 	beatWaiting atomic.Bool // a heartbeat is waiting for Raft's main loop
 	voteDelay   voteDelay
+	stepDown    stepDown
 }
 
 func newTransport(all *Transports, group uint64) *Transport {

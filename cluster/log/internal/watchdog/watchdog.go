@@ -25,6 +25,12 @@ func (p *Pulse) Begin() { p.n.Add(1) }
 // End says that it has ended.
 func (p *Pulse) End() { p.n.Add(1) }
 
+// Progress returns a number that changes with every operation, and whether one is in progress.
+func (p *Pulse) Progress() (n uint64, pending bool) {
+	n = p.n.Load()
+	return n, n%2 == 1
+}
+
 // Each does operations one after another, up to the first that fails.
 func (p *Pulse) Each(operations ...func() error) error {
 	for _, do := range operations {

@@ -1,0 +1,72 @@
+package group
+
+import (
+	"context"
+
+	"github.com/hashicorp/raft"
+)
+
+// The transport gives up leadership while the disk is stalled, when Raft's main loop cannot. The group
+// then stops serving at once: an engine that kept running would see its consumers leave for the new
+// leader and delete their queues as unused.
+
+// maxAppendEntries is Raft's batch size, and also the capacity of its queue of proposals.
+const maxAppendEntries = 64
+
+// leadership is one term in which this node leads the group.
+type leadership struct {
+	term  uint64
+	ended <-chan struct{}
+	end   context.CancelFunc
+}
+
+// stepDown is called by the transport when it has given up the leadership of term.
+func (g *Group) stepDown(term uint64) {
+	g.steppedDownIn.Store(term)
+	if l := g.leadership.Load(); l != nil && l.term == term {
+		l.end()
+	}
+}
+
+// steppedDown reports whether the transport has given up the leadership of Raft's current term.
+func (g *Group) steppedDown() bool {
+	term := g.steppedDownIn.Load()
+	return term != 0 && term == g.raft.CurrentTerm()
+}
+
+// submit passes a batch to Raft. That blocks while Raft's queue is full, so under a backlog the
+// caller is released when leadership ends and can turn to the new leader. The caller holds proposing.
+func (g *Group) submit(batch []byte) raft.ApplyFuture {
+	if len(g.proposals) < maxAppendEntries/2 { // the other half is for barriers
+		return g.raft.ApplyLog(raft.Log{Data: batch}, proposeTimeout)
+	}
+	var ended <-chan struct{}
+	if l := g.leadership.Load(); l != nil && l.term == g.raft.CurrentTerm() {
+		ended = l.ended
+	}
+	f := &pendingFuture{submitted: make(chan struct{})}
+	go func() {
+		defer close(f.submitted)
+		f.ApplyFuture = g.raft.ApplyLog(raft.Log{Data: batch}, proposeTimeout)
+	}()
+	select {
+	case <-f.submitted:
+	case <-ended:
+		if !g.steppedDown() { // later proposals are still accepted, and must not overtake this one
+			<-f.submitted
+		}
+	}
+	return f
+}
+
+// pendingFuture is the future of a proposal that Raft may not have accepted yet.
+type pendingFuture struct {
+	raft.ApplyFuture
+	submitted chan struct{}
+}
+
+// Error waits for the outcome. As with any future, it must be called before the other methods.
+func (f *pendingFuture) Error() error {
+	<-f.submitted
+	return f.ApplyFuture.Error()
+}

@@ -1,0 +1,134 @@
+// Package stall detects a disk that has stopped responding, without touching the disk.
+//
+// A source of disk operations is stalled when it has an operation pending and completes none for
+// a while. A disk that is slow but makes progress is not stalled. The monitor counts its own
+// polls instead of reading the clock, so a paused process does not mistake the pause for a stall.
+package stall
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// DefaultTimeout is how long a node survives a stall.
+	DefaultTimeout = 60 * time.Second
+	// DefaultThreshold is how long a source may make no progress before it counts as stalled. It is
+	// well above a slow fsync and leaves time for an election within two seconds.
+	DefaultThreshold = time.Second
+
+	pollInterval = 200 * time.Millisecond
+	// recoveryTime is how long the state stays Recovering. It keeps leadership from returning
+	// to a disk that stalls repeatedly.
+	recoveryTime = 10 * time.Second
+)
+
+// State is the condition of a node's disk.
+type State uint32
+
+// The states, in the order in which a stall passes through them.
+const (
+	Healthy State = iota
+	Stalled
+	Recovering // responds again, but was stalled a few seconds ago
+)
+
+// Source is one kind of disk operation.
+type Source struct {
+	Name string
+	// Progress returns a number that changes whenever an operation completes, and whether an
+	// operation is pending. It must not block.
+	Progress  func() (completed uint64, pending bool)
+	Threshold time.Duration // default DefaultThreshold
+}
+
+// Config configures a Monitor.
+type Config struct {
+	Sources []Source
+	Timeout time.Duration // a longer stall ends Run; default DefaultTimeout
+	Changed func(State)   // called from Run; must not block
+	Logger  *slog.Logger
+}
+
+// Monitor watches the sources of one node. The zero value reports Healthy until Run is called.
+type Monitor struct {
+	state  atomic.Uint32
+	stalls atomic.Uint64
+}
+
+// State returns the result of the latest poll.
+func (m *Monitor) State() State { return State(m.state.Load()) }
+
+// Stalls returns how many stalls have begun.
+func (m *Monitor) Stalls() uint64 { return m.stalls.Load() }
+
+// watch is what the monitor knows about one source.
+type watch struct {
+	Source
+	completed uint64
+	pending   bool
+	blocked   time.Duration // polls without progress, as a duration
+}
+
+func (w *watch) poll() {
+	completed, pending := w.Progress()
+	if pending && w.pending && completed == w.completed {
+		w.blocked += pollInterval
+	} else {
+		w.blocked = 0
+	}
+	w.completed, w.pending = completed, pending
+}
+
+// Run polls the sources until ctx ends. It returns an error when a stall exceeds the timeout,
+// and the process must then exit.
+func (m *Monitor) Run(ctx context.Context, cfg Config) error {
+	timeout := cmp.Or(cfg.Timeout, DefaultTimeout)
+	watches := make([]watch, len(cfg.Sources))
+	for i, s := range cfg.Sources {
+		s.Threshold = cmp.Or(s.Threshold, DefaultThreshold)
+		watches[i].Source = s
+	}
+	set := func(s State) {
+		m.state.Store(uint32(s))
+		cfg.Changed(s)
+	}
+	tick := time.NewTicker(pollInterval)
+	defer tick.Stop()
+	var began, ended time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		var stalled *watch
+		for i := range watches {
+			w := &watches[i]
+			w.poll()
+			if w.blocked > timeout {
+				return fmt.Errorf("disk stalled for more than %v (%s); check the volume, or raise stall_timeout", timeout, w.Name)
+			}
+			if w.blocked >= w.Threshold {
+				stalled = w
+			}
+		}
+		switch state := m.State(); {
+		case stalled != nil && state != Stalled:
+			began = time.Now().Add(-stalled.blocked)
+			m.stalls.Add(1)
+			set(Stalled)
+			cfg.Logger.Warn("disk stalled; moving leadership to other nodes where possible", "operation", stalled.Name, "exit_after", timeout)
+		case stalled == nil && state == Stalled:
+			ended = time.Now()
+			set(Recovering)
+			cfg.Logger.Info("disk stall ended", "duration", ended.Sub(began).Round(pollInterval))
+		case state == Recovering && time.Since(ended) >= recoveryTime:
+			set(Healthy)
+		}
+	}
+}

@@ -1,0 +1,197 @@
+package peer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// When a node's disk stalls, Raft's main loop blocks in a write while its heartbeats continue. It can
+// neither transfer leadership nor notice a new leader, so the transport does both in its place.
+//
+// Stepping down is final for the term. The transport gives up the lease, sends no more heartbeats or
+// entries, and tells the most up-to-date follower to start an election. If that request is lost or
+// refused, the followers' own timers elect a leader. Raft steps down when its disk responds again.
+
+const (
+	stepDownInterval = 100 * time.Millisecond // between checks for groups that can be handed over
+	// followerSilence is how long a follower may be silent and still be expected to vote.
+	followerSilence = 2*beatInterval + 200*time.Millisecond
+	// electionRequests bounds how often followers are told to start an election.
+	electionRequests = 3
+)
+
+var errSteppedDown = errors.New("this node gave up leadership because its disk stalled")
+
+// stepDown is a transport's state for disk stalls.
+type stepDown struct {
+	stalled  atomic.Bool
+	term     atomic.Uint64 // the latest term in which this node stepped down
+	listener atomic.Pointer[func(term uint64)]
+	latest   atomic.Pointer[termLeader] // the sender of the request with the highest term
+}
+
+type termLeader struct {
+	term uint64
+	id   string
+}
+
+// OnStepDown sets a function that is called when this node gives up its leadership of term
+// without Raft's knowledge. The function must not block.
+func (t *Transport) OnStepDown(f func(term uint64)) { t.stepDown.listener.Store(&f) }
+
+// Leader returns the ServerID of the group's leader, or "" if it is unknown. Unlike Raft's own
+// value, it stays current while the main loop is blocked.
+func (t *Transport) Leader() string {
+	r := t.raft.Load()
+	if r == nil {
+		return ""
+	}
+	_, id := r.LeaderWithID()
+	term, latest := r.CurrentTerm(), t.stepDown.latest.Load()
+	switch {
+	case latest != nil && (latest.term > term || latest.term == term && id == "" && t.stepDown.stalled.Load()):
+		return latest.id
+	case t.stepDown.term.Load() == term:
+		return ""
+	}
+	return string(id)
+}
+
+// noteLeader records the sender of a heartbeat or an append request.
+func (t *Transport) noteLeader(id string, term uint64) {
+	for {
+		latest := t.stepDown.latest.Load()
+		if latest != nil && latest.term >= term || t.stepDown.latest.CompareAndSwap(latest, &termLeader{term, id}) {
+			return
+		}
+	}
+}
+
+// checkLeading fails for a request of a term in which this node has stepped down. It first waits until
+// Raft has stepped down too, because Raft would log every failure and retry at once.
+func (t *Transport) checkLeading(term uint64) error {
+	if term == 0 || t.stepDown.term.Load() != term {
+		return nil
+	}
+	for r := t.raft.Load(); r.State() == raft.Leader && r.CurrentTerm() == term && t.life.Err() == nil; {
+		pause(t.life, absentCheck)
+	}
+	return errSteppedDown
+}
+
+// StepDown runs while this node's disk is stalled, which ends with ctx. It gives up the leadership of
+// every group whose other voters can elect a leader without this node. Any other group keeps its
+// leader and waits. stalled reports whether a peer's disk is known to be stalled too.
+func (ts *Transports) StepDown(ctx context.Context, stalled func(serverID string) bool) {
+	var elections sync.WaitGroup
+	defer elections.Wait()
+	for ; ctx.Err() == nil; pause(ctx, stepDownInterval) {
+		for _, t := range ts.list() {
+			t.stepDown.stalled.Store(true)
+			if term, successors := t.successors(stalled); successors != nil {
+				t.giveUpLeadership(term)
+				elections.Go(func() { t.requestElection(term, successors) })
+			}
+		}
+	}
+	for _, t := range ts.list() {
+		t.stepDown.stalled.Store(false)
+	}
+}
+
+func (ts *Transports) list() []*Transport {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	return slices.Collect(maps.Values(ts.groups))
+}
+
+// successors returns the healthy voters of a group that this node leads, or nil unless they are a majority.
+func (t *Transport) successors(stalled func(serverID string) bool) (term uint64, healthy []string) {
+	r := t.raft.Load()
+	if r == nil {
+		return 0, nil
+	}
+	term = r.CurrentTerm()
+	if r.State() != raft.Leader || r.CurrentTerm() != term || t.stepDown.term.Load() == term {
+		return 0, nil
+	}
+	voters := t.voters(r)
+	for _, id := range voters {
+		if id != t.all.cfg.Identity.ServerID && !stalled(id) && time.Since(t.Progress(id).At) < followerSilence {
+			healthy = append(healthy, id)
+		}
+	}
+	if len(healthy) <= len(voters)/2 {
+		return 0, nil
+	}
+	first := t.group % uint64(len(healthy)) // spreads the groups over equally good successors
+	return term, slices.Concat(healthy[first:], healthy[:first])
+}
+
+func (t *Transport) giveUpLeadership(term uint64) {
+	t.stepDown.term.Store(term)
+	t.lease.giveUp(4 * t.all.cfg.Lease)
+	if f := t.stepDown.listener.Load(); f != nil {
+		(*f)(term)
+	}
+}
+
+// requestElection tells the successor with the longest log to start an election. It checks again a
+// few times, because entries that were still in flight can make another successor's log longer.
+func (t *Transport) requestElection(term uint64, successors []string) {
+	for range electionRequests {
+		replicas := t.replicasByLog(successors)
+		if slices.ContainsFunc(replicas, func(r namedReplica) bool { return r.State == "leader" }) {
+			return
+		}
+		for _, r := range replicas {
+			if r.State == "candidate" && r.Term > term {
+				break // its election is in progress
+			}
+			err := t.TimeoutNow(raft.ServerID(r.id), "", nil, new(raft.TimeoutNowResponse))
+			if err == nil {
+				t.all.cfg.Logger.Info("transferring leadership", "group", t.group, "to", r.id, "reason", "disk stalled")
+				break
+			}
+			t.all.cfg.Logger.Debug("leadership transfer failed", "group", t.group, "to", r.id, "error", err)
+		}
+		pause(t.life, successionPause)
+		if latest := t.stepDown.latest.Load(); latest != nil && latest.term > term {
+			return
+		}
+	}
+}
+
+type namedReplica struct {
+	Replica
+	id string
+}
+
+// replicasByLog returns the replicas that respond in time, the most up-to-date first.
+func (t *Transport) replicasByLog(ids []string) []namedReplica {
+	ctx, cancel := context.WithTimeout(t.life, positionTimeout)
+	defer cancel()
+	replicas := make([]namedReplica, len(ids))
+	var requests sync.WaitGroup
+	for i, id := range ids {
+		requests.Go(func() {
+			if r, err := t.all.Replica(ctx, id, t.group); err == nil {
+				replicas[i] = namedReplica{r, id}
+			}
+		})
+	}
+	requests.Wait()
+	replicas = slices.DeleteFunc(replicas, func(r namedReplica) bool { return r.id == "" })
+	slices.SortStableFunc(replicas, func(a, b namedReplica) int {
+		return cmp.Or(cmp.Compare(b.LastTerm, a.LastTerm), cmp.Compare(b.Last, a.Last))
+	})
+	return replicas
+}
