@@ -24,6 +24,103 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type MetaLeasesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MetaLeasesRequest) Reset() {
+	*x = MetaLeasesRequest{}
+	mi := &file_meta_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MetaLeasesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MetaLeasesRequest) ProtoMessage() {}
+
+func (x *MetaLeasesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MetaLeasesRequest.ProtoReflect.Descriptor instead.
+func (*MetaLeasesRequest) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *MetaLeasesRequest) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+// MetaLeasesResponse has durations that count from when it is received.
+type MetaLeasesResponse struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	InheritedNanos int64                  `protobuf:"varint,1,opt,name=inherited_nanos,json=inheritedNanos,proto3" json:"inherited_nanos,omitempty"`                                                                     // for leases that earlier leaders may have granted to any node
+	GrantedNanos   map[string]int64       `protobuf:"bytes,2,rep,name=granted_nanos,json=grantedNanos,proto3" json:"granted_nanos,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // for leases of this leader, by ServerID
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *MetaLeasesResponse) Reset() {
+	*x = MetaLeasesResponse{}
+	mi := &file_meta_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MetaLeasesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MetaLeasesResponse) ProtoMessage() {}
+
+func (x *MetaLeasesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MetaLeasesResponse.ProtoReflect.Descriptor instead.
+func (*MetaLeasesResponse) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *MetaLeasesResponse) GetInheritedNanos() int64 {
+	if x != nil {
+		return x.InheritedNanos
+	}
+	return 0
+}
+
+func (x *MetaLeasesResponse) GetGrantedNanos() map[string]int64 {
+	if x != nil {
+		return x.GrantedNanos
+	}
+	return nil
+}
+
 type MetaStatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -32,7 +129,7 @@ type MetaStatusRequest struct {
 
 func (x *MetaStatusRequest) Reset() {
 	*x = MetaStatusRequest{}
-	mi := &file_meta_proto_msgTypes[0]
+	mi := &file_meta_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -44,7 +141,7 @@ func (x *MetaStatusRequest) String() string {
 func (*MetaStatusRequest) ProtoMessage() {}
 
 func (x *MetaStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[0]
+	mi := &file_meta_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -57,7 +154,7 @@ func (x *MetaStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaStatusRequest.ProtoReflect.Descriptor instead.
 func (*MetaStatusRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{0}
+	return file_meta_proto_rawDescGZIP(), []int{2}
 }
 
 type MetaStatusResponse struct {
@@ -76,7 +173,7 @@ type MetaStatusResponse struct {
 
 func (x *MetaStatusResponse) Reset() {
 	*x = MetaStatusResponse{}
-	mi := &file_meta_proto_msgTypes[1]
+	mi := &file_meta_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -88,7 +185,7 @@ func (x *MetaStatusResponse) String() string {
 func (*MetaStatusResponse) ProtoMessage() {}
 
 func (x *MetaStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[1]
+	mi := &file_meta_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -101,7 +198,7 @@ func (x *MetaStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaStatusResponse.ProtoReflect.Descriptor instead.
 func (*MetaStatusResponse) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{1}
+	return file_meta_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *MetaStatusResponse) GetServerId() string {
@@ -164,7 +261,7 @@ type MetaAttempt struct {
 
 func (x *MetaAttempt) Reset() {
 	*x = MetaAttempt{}
-	mi := &file_meta_proto_msgTypes[2]
+	mi := &file_meta_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -176,7 +273,7 @@ func (x *MetaAttempt) String() string {
 func (*MetaAttempt) ProtoMessage() {}
 
 func (x *MetaAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[2]
+	mi := &file_meta_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -189,7 +286,7 @@ func (x *MetaAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaAttempt.ProtoReflect.Descriptor instead.
 func (*MetaAttempt) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{2}
+	return file_meta_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *MetaAttempt) GetEpoch() uint64 {
@@ -216,7 +313,7 @@ type MetaPromiseRequest struct {
 
 func (x *MetaPromiseRequest) Reset() {
 	*x = MetaPromiseRequest{}
-	mi := &file_meta_proto_msgTypes[3]
+	mi := &file_meta_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -228,7 +325,7 @@ func (x *MetaPromiseRequest) String() string {
 func (*MetaPromiseRequest) ProtoMessage() {}
 
 func (x *MetaPromiseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[3]
+	mi := &file_meta_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -241,7 +338,7 @@ func (x *MetaPromiseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaPromiseRequest.ProtoReflect.Descriptor instead.
 func (*MetaPromiseRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{3}
+	return file_meta_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *MetaPromiseRequest) GetCandidate() string {
@@ -269,7 +366,7 @@ type MetaPromiseResponse struct {
 
 func (x *MetaPromiseResponse) Reset() {
 	*x = MetaPromiseResponse{}
-	mi := &file_meta_proto_msgTypes[4]
+	mi := &file_meta_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -281,7 +378,7 @@ func (x *MetaPromiseResponse) String() string {
 func (*MetaPromiseResponse) ProtoMessage() {}
 
 func (x *MetaPromiseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[4]
+	mi := &file_meta_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -294,7 +391,7 @@ func (x *MetaPromiseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaPromiseResponse.ProtoReflect.Descriptor instead.
 func (*MetaPromiseResponse) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{4}
+	return file_meta_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *MetaPromiseResponse) GetGranted() bool {
@@ -330,7 +427,7 @@ type MetaJoinRequest struct {
 
 func (x *MetaJoinRequest) Reset() {
 	*x = MetaJoinRequest{}
-	mi := &file_meta_proto_msgTypes[5]
+	mi := &file_meta_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -342,7 +439,7 @@ func (x *MetaJoinRequest) String() string {
 func (*MetaJoinRequest) ProtoMessage() {}
 
 func (x *MetaJoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[5]
+	mi := &file_meta_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -355,7 +452,7 @@ func (x *MetaJoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaJoinRequest.ProtoReflect.Descriptor instead.
 func (*MetaJoinRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{5}
+	return file_meta_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *MetaJoinRequest) GetNode() *MetaNode {
@@ -398,7 +495,7 @@ type MetaJoinResponse struct {
 
 func (x *MetaJoinResponse) Reset() {
 	*x = MetaJoinResponse{}
-	mi := &file_meta_proto_msgTypes[6]
+	mi := &file_meta_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -410,7 +507,7 @@ func (x *MetaJoinResponse) String() string {
 func (*MetaJoinResponse) ProtoMessage() {}
 
 func (x *MetaJoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[6]
+	mi := &file_meta_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -423,7 +520,7 @@ func (x *MetaJoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaJoinResponse.ProtoReflect.Descriptor instead.
 func (*MetaJoinResponse) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{6}
+	return file_meta_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *MetaJoinResponse) GetIndex() uint64 {
@@ -463,7 +560,7 @@ type MetaForwardRequest struct {
 
 func (x *MetaForwardRequest) Reset() {
 	*x = MetaForwardRequest{}
-	mi := &file_meta_proto_msgTypes[7]
+	mi := &file_meta_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -475,7 +572,7 @@ func (x *MetaForwardRequest) String() string {
 func (*MetaForwardRequest) ProtoMessage() {}
 
 func (x *MetaForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[7]
+	mi := &file_meta_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -488,7 +585,7 @@ func (x *MetaForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaForwardRequest.ProtoReflect.Descriptor instead.
 func (*MetaForwardRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{7}
+	return file_meta_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *MetaForwardRequest) GetBatch() *MetaBatch {
@@ -507,7 +604,7 @@ type MetaForwardResponse struct {
 
 func (x *MetaForwardResponse) Reset() {
 	*x = MetaForwardResponse{}
-	mi := &file_meta_proto_msgTypes[8]
+	mi := &file_meta_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -519,7 +616,7 @@ func (x *MetaForwardResponse) String() string {
 func (*MetaForwardResponse) ProtoMessage() {}
 
 func (x *MetaForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[8]
+	mi := &file_meta_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -532,7 +629,7 @@ func (x *MetaForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaForwardResponse.ProtoReflect.Descriptor instead.
 func (*MetaForwardResponse) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{8}
+	return file_meta_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *MetaForwardResponse) GetCommitted() bool {
@@ -551,7 +648,7 @@ type MetaAwaitAppliedRequest struct {
 
 func (x *MetaAwaitAppliedRequest) Reset() {
 	*x = MetaAwaitAppliedRequest{}
-	mi := &file_meta_proto_msgTypes[9]
+	mi := &file_meta_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -563,7 +660,7 @@ func (x *MetaAwaitAppliedRequest) String() string {
 func (*MetaAwaitAppliedRequest) ProtoMessage() {}
 
 func (x *MetaAwaitAppliedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[9]
+	mi := &file_meta_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -576,7 +673,7 @@ func (x *MetaAwaitAppliedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaAwaitAppliedRequest.ProtoReflect.Descriptor instead.
 func (*MetaAwaitAppliedRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{9}
+	return file_meta_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *MetaAwaitAppliedRequest) GetIndex() uint64 {
@@ -595,7 +692,7 @@ type MetaAwaitAppliedResponse struct {
 
 func (x *MetaAwaitAppliedResponse) Reset() {
 	*x = MetaAwaitAppliedResponse{}
-	mi := &file_meta_proto_msgTypes[10]
+	mi := &file_meta_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -607,7 +704,7 @@ func (x *MetaAwaitAppliedResponse) String() string {
 func (*MetaAwaitAppliedResponse) ProtoMessage() {}
 
 func (x *MetaAwaitAppliedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[10]
+	mi := &file_meta_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -620,7 +717,7 @@ func (x *MetaAwaitAppliedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaAwaitAppliedResponse.ProtoReflect.Descriptor instead.
 func (*MetaAwaitAppliedResponse) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{10}
+	return file_meta_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *MetaAwaitAppliedResponse) GetApplied() uint64 {
@@ -632,13 +729,14 @@ func (x *MetaAwaitAppliedResponse) GetApplied() uint64 {
 
 type MetaReadIndexRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	LeaseHolder   string                 `protobuf:"bytes,1,opt,name=lease_holder,json=leaseHolder,proto3" json:"lease_holder,omitempty"` // ServerID of the node that uses the response as a lease; empty: no lease
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MetaReadIndexRequest) Reset() {
 	*x = MetaReadIndexRequest{}
-	mi := &file_meta_proto_msgTypes[11]
+	mi := &file_meta_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +748,7 @@ func (x *MetaReadIndexRequest) String() string {
 func (*MetaReadIndexRequest) ProtoMessage() {}
 
 func (x *MetaReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[11]
+	mi := &file_meta_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +761,14 @@ func (x *MetaReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*MetaReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{11}
+	return file_meta_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *MetaReadIndexRequest) GetLeaseHolder() string {
+	if x != nil {
+		return x.LeaseHolder
+	}
+	return ""
 }
 
 type MetaReadIndexResponse struct {
@@ -675,7 +780,7 @@ type MetaReadIndexResponse struct {
 
 func (x *MetaReadIndexResponse) Reset() {
 	*x = MetaReadIndexResponse{}
-	mi := &file_meta_proto_msgTypes[12]
+	mi := &file_meta_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -687,7 +792,7 @@ func (x *MetaReadIndexResponse) String() string {
 func (*MetaReadIndexResponse) ProtoMessage() {}
 
 func (x *MetaReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[12]
+	mi := &file_meta_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -700,7 +805,7 @@ func (x *MetaReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*MetaReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{12}
+	return file_meta_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *MetaReadIndexResponse) GetIndex() uint64 {
@@ -718,7 +823,7 @@ type MetaTermRequest struct {
 
 func (x *MetaTermRequest) Reset() {
 	*x = MetaTermRequest{}
-	mi := &file_meta_proto_msgTypes[13]
+	mi := &file_meta_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -730,7 +835,7 @@ func (x *MetaTermRequest) String() string {
 func (*MetaTermRequest) ProtoMessage() {}
 
 func (x *MetaTermRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[13]
+	mi := &file_meta_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -743,7 +848,7 @@ func (x *MetaTermRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaTermRequest.ProtoReflect.Descriptor instead.
 func (*MetaTermRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{13}
+	return file_meta_proto_rawDescGZIP(), []int{15}
 }
 
 type MetaTermResponse struct {
@@ -755,7 +860,7 @@ type MetaTermResponse struct {
 
 func (x *MetaTermResponse) Reset() {
 	*x = MetaTermResponse{}
-	mi := &file_meta_proto_msgTypes[14]
+	mi := &file_meta_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -767,7 +872,7 @@ func (x *MetaTermResponse) String() string {
 func (*MetaTermResponse) ProtoMessage() {}
 
 func (x *MetaTermResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[14]
+	mi := &file_meta_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -780,7 +885,7 @@ func (x *MetaTermResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaTermResponse.ProtoReflect.Descriptor instead.
 func (*MetaTermResponse) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{14}
+	return file_meta_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *MetaTermResponse) GetTerm() uint64 {
@@ -802,7 +907,7 @@ type MetaEntry struct {
 
 func (x *MetaEntry) Reset() {
 	*x = MetaEntry{}
-	mi := &file_meta_proto_msgTypes[15]
+	mi := &file_meta_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -814,7 +919,7 @@ func (x *MetaEntry) String() string {
 func (*MetaEntry) ProtoMessage() {}
 
 func (x *MetaEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[15]
+	mi := &file_meta_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -827,7 +932,7 @@ func (x *MetaEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaEntry.ProtoReflect.Descriptor instead.
 func (*MetaEntry) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{15}
+	return file_meta_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *MetaEntry) GetProposer() string {
@@ -857,7 +962,7 @@ type MetaBatch struct {
 
 func (x *MetaBatch) Reset() {
 	*x = MetaBatch{}
-	mi := &file_meta_proto_msgTypes[16]
+	mi := &file_meta_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -869,7 +974,7 @@ func (x *MetaBatch) String() string {
 func (*MetaBatch) ProtoMessage() {}
 
 func (x *MetaBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[16]
+	mi := &file_meta_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -882,7 +987,7 @@ func (x *MetaBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaBatch.ProtoReflect.Descriptor instead.
 func (*MetaBatch) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{16}
+	return file_meta_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *MetaBatch) GetOrigin() string {
@@ -947,7 +1052,7 @@ type MetaCommand struct {
 
 func (x *MetaCommand) Reset() {
 	*x = MetaCommand{}
-	mi := &file_meta_proto_msgTypes[17]
+	mi := &file_meta_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -959,7 +1064,7 @@ func (x *MetaCommand) String() string {
 func (*MetaCommand) ProtoMessage() {}
 
 func (x *MetaCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[17]
+	mi := &file_meta_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -972,7 +1077,7 @@ func (x *MetaCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaCommand.ProtoReflect.Descriptor instead.
 func (*MetaCommand) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{17}
+	return file_meta_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *MetaCommand) GetNumber() uint64 {
@@ -1337,7 +1442,7 @@ type MetaForm struct {
 
 func (x *MetaForm) Reset() {
 	*x = MetaForm{}
-	mi := &file_meta_proto_msgTypes[18]
+	mi := &file_meta_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1349,7 +1454,7 @@ func (x *MetaForm) String() string {
 func (*MetaForm) ProtoMessage() {}
 
 func (x *MetaForm) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[18]
+	mi := &file_meta_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1362,7 +1467,7 @@ func (x *MetaForm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaForm.ProtoReflect.Descriptor instead.
 func (*MetaForm) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{18}
+	return file_meta_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *MetaForm) GetClusterId() string {
@@ -1411,7 +1516,7 @@ type MetaRegister struct {
 
 func (x *MetaRegister) Reset() {
 	*x = MetaRegister{}
-	mi := &file_meta_proto_msgTypes[19]
+	mi := &file_meta_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1423,7 +1528,7 @@ func (x *MetaRegister) String() string {
 func (*MetaRegister) ProtoMessage() {}
 
 func (x *MetaRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[19]
+	mi := &file_meta_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1436,7 +1541,7 @@ func (x *MetaRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaRegister.ProtoReflect.Descriptor instead.
 func (*MetaRegister) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{19}
+	return file_meta_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MetaRegister) GetNode() *MetaNode {
@@ -1463,7 +1568,7 @@ type MetaProcess struct {
 
 func (x *MetaProcess) Reset() {
 	*x = MetaProcess{}
-	mi := &file_meta_proto_msgTypes[20]
+	mi := &file_meta_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1475,7 +1580,7 @@ func (x *MetaProcess) String() string {
 func (*MetaProcess) ProtoMessage() {}
 
 func (x *MetaProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[20]
+	mi := &file_meta_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1488,7 +1593,7 @@ func (x *MetaProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaProcess.ProtoReflect.Descriptor instead.
 func (*MetaProcess) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{20}
+	return file_meta_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *MetaProcess) GetId() string {
@@ -1515,7 +1620,7 @@ type MetaOverlap struct {
 
 func (x *MetaOverlap) Reset() {
 	*x = MetaOverlap{}
-	mi := &file_meta_proto_msgTypes[21]
+	mi := &file_meta_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1527,7 +1632,7 @@ func (x *MetaOverlap) String() string {
 func (*MetaOverlap) ProtoMessage() {}
 
 func (x *MetaOverlap) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[21]
+	mi := &file_meta_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1540,7 +1645,7 @@ func (x *MetaOverlap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaOverlap.ProtoReflect.Descriptor instead.
 func (*MetaOverlap) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{21}
+	return file_meta_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *MetaOverlap) GetProcesses() []*MetaProcess {
@@ -1571,7 +1676,7 @@ type MetaNode struct {
 
 func (x *MetaNode) Reset() {
 	*x = MetaNode{}
-	mi := &file_meta_proto_msgTypes[22]
+	mi := &file_meta_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1583,7 +1688,7 @@ func (x *MetaNode) String() string {
 func (*MetaNode) ProtoMessage() {}
 
 func (x *MetaNode) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[22]
+	mi := &file_meta_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1596,7 +1701,7 @@ func (x *MetaNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaNode.ProtoReflect.Descriptor instead.
 func (*MetaNode) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{22}
+	return file_meta_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MetaNode) GetId() string {
@@ -1694,7 +1799,7 @@ type MetaMaintain struct {
 
 func (x *MetaMaintain) Reset() {
 	*x = MetaMaintain{}
-	mi := &file_meta_proto_msgTypes[23]
+	mi := &file_meta_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1706,7 +1811,7 @@ func (x *MetaMaintain) String() string {
 func (*MetaMaintain) ProtoMessage() {}
 
 func (x *MetaMaintain) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[23]
+	mi := &file_meta_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1719,7 +1824,7 @@ func (x *MetaMaintain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaMaintain.ProtoReflect.Descriptor instead.
 func (*MetaMaintain) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{23}
+	return file_meta_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *MetaMaintain) GetProcess() *MetaProcess {
@@ -1748,7 +1853,7 @@ type MetaEnsureGroups struct {
 
 func (x *MetaEnsureGroups) Reset() {
 	*x = MetaEnsureGroups{}
-	mi := &file_meta_proto_msgTypes[24]
+	mi := &file_meta_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1760,7 +1865,7 @@ func (x *MetaEnsureGroups) String() string {
 func (*MetaEnsureGroups) ProtoMessage() {}
 
 func (x *MetaEnsureGroups) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[24]
+	mi := &file_meta_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1773,7 +1878,7 @@ func (x *MetaEnsureGroups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaEnsureGroups.ProtoReflect.Descriptor instead.
 func (*MetaEnsureGroups) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{24}
+	return file_meta_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *MetaEnsureGroups) GetNode() string {
@@ -1806,7 +1911,7 @@ type MetaReplicas struct {
 
 func (x *MetaReplicas) Reset() {
 	*x = MetaReplicas{}
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1818,7 +1923,7 @@ func (x *MetaReplicas) String() string {
 func (*MetaReplicas) ProtoMessage() {}
 
 func (x *MetaReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1831,7 +1936,7 @@ func (x *MetaReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaReplicas.ProtoReflect.Descriptor instead.
 func (*MetaReplicas) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{25}
+	return file_meta_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *MetaReplicas) GetIds() []string {
@@ -1856,7 +1961,7 @@ type MetaSetTarget struct {
 
 func (x *MetaSetTarget) Reset() {
 	*x = MetaSetTarget{}
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1868,7 +1973,7 @@ func (x *MetaSetTarget) String() string {
 func (*MetaSetTarget) ProtoMessage() {}
 
 func (x *MetaSetTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1881,7 +1986,7 @@ func (x *MetaSetTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaSetTarget.ProtoReflect.Descriptor instead.
 func (*MetaSetTarget) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{26}
+	return file_meta_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MetaSetTarget) GetGroup() uint64 {
@@ -1933,7 +2038,7 @@ type MetaSetReplicas struct {
 
 func (x *MetaSetReplicas) Reset() {
 	*x = MetaSetReplicas{}
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1945,7 +2050,7 @@ func (x *MetaSetReplicas) String() string {
 func (*MetaSetReplicas) ProtoMessage() {}
 
 func (x *MetaSetReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1958,7 +2063,7 @@ func (x *MetaSetReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaSetReplicas.ProtoReflect.Descriptor instead.
 func (*MetaSetReplicas) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{27}
+	return file_meta_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MetaSetReplicas) GetGroup() uint64 {
@@ -2003,7 +2108,7 @@ type MetaRenew struct {
 
 func (x *MetaRenew) Reset() {
 	*x = MetaRenew{}
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2015,7 +2120,7 @@ func (x *MetaRenew) String() string {
 func (*MetaRenew) ProtoMessage() {}
 
 func (x *MetaRenew) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2028,7 +2133,7 @@ func (x *MetaRenew) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaRenew.ProtoReflect.Descriptor instead.
 func (*MetaRenew) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{28}
+	return file_meta_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MetaRenew) GetGroup() uint64 {
@@ -2070,7 +2175,7 @@ type MetaStand struct {
 
 func (x *MetaStand) Reset() {
 	*x = MetaStand{}
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2082,7 +2187,7 @@ func (x *MetaStand) String() string {
 func (*MetaStand) ProtoMessage() {}
 
 func (x *MetaStand) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2095,7 +2200,7 @@ func (x *MetaStand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaStand.ProtoReflect.Descriptor instead.
 func (*MetaStand) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{29}
+	return file_meta_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *MetaStand) GetClusterId() string {
@@ -2124,7 +2229,7 @@ type MetaUser struct {
 
 func (x *MetaUser) Reset() {
 	*x = MetaUser{}
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2136,7 +2241,7 @@ func (x *MetaUser) String() string {
 func (*MetaUser) ProtoMessage() {}
 
 func (x *MetaUser) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2149,7 +2254,7 @@ func (x *MetaUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaUser.ProtoReflect.Descriptor instead.
 func (*MetaUser) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{30}
+	return file_meta_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *MetaUser) GetName() string {
@@ -2193,7 +2298,7 @@ type MetaPermission struct {
 
 func (x *MetaPermission) Reset() {
 	*x = MetaPermission{}
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2205,7 +2310,7 @@ func (x *MetaPermission) String() string {
 func (*MetaPermission) ProtoMessage() {}
 
 func (x *MetaPermission) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2218,7 +2323,7 @@ func (x *MetaPermission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaPermission.ProtoReflect.Descriptor instead.
 func (*MetaPermission) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{31}
+	return file_meta_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *MetaPermission) GetUser() string {
@@ -2269,7 +2374,7 @@ type MetaTopicPermission struct {
 
 func (x *MetaTopicPermission) Reset() {
 	*x = MetaTopicPermission{}
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2281,7 +2386,7 @@ func (x *MetaTopicPermission) String() string {
 func (*MetaTopicPermission) ProtoMessage() {}
 
 func (x *MetaTopicPermission) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2294,7 +2399,7 @@ func (x *MetaTopicPermission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaTopicPermission.ProtoReflect.Descriptor instead.
 func (*MetaTopicPermission) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{32}
+	return file_meta_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *MetaTopicPermission) GetUser() string {
@@ -2342,7 +2447,7 @@ type MetaUserLimits struct {
 
 func (x *MetaUserLimits) Reset() {
 	*x = MetaUserLimits{}
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2354,7 +2459,7 @@ func (x *MetaUserLimits) String() string {
 func (*MetaUserLimits) ProtoMessage() {}
 
 func (x *MetaUserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2367,7 +2472,7 @@ func (x *MetaUserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaUserLimits.ProtoReflect.Descriptor instead.
 func (*MetaUserLimits) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{33}
+	return file_meta_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *MetaUserLimits) GetUser() string {
@@ -2404,7 +2509,7 @@ type MetaGroup struct {
 
 func (x *MetaGroup) Reset() {
 	*x = MetaGroup{}
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2416,7 +2521,7 @@ func (x *MetaGroup) String() string {
 func (*MetaGroup) ProtoMessage() {}
 
 func (x *MetaGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2429,7 +2534,7 @@ func (x *MetaGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaGroup.ProtoReflect.Descriptor instead.
 func (*MetaGroup) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{34}
+	return file_meta_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MetaGroup) GetId() uint64 {
@@ -2528,7 +2633,7 @@ type MetaOrigin struct {
 
 func (x *MetaOrigin) Reset() {
 	*x = MetaOrigin{}
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2540,7 +2645,7 @@ func (x *MetaOrigin) String() string {
 func (*MetaOrigin) ProtoMessage() {}
 
 func (x *MetaOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2553,7 +2658,7 @@ func (x *MetaOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaOrigin.ProtoReflect.Descriptor instead.
 func (*MetaOrigin) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{35}
+	return file_meta_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *MetaOrigin) GetId() string {
@@ -2608,7 +2713,7 @@ type MetaSnapshot struct {
 
 func (x *MetaSnapshot) Reset() {
 	*x = MetaSnapshot{}
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2620,7 +2725,7 @@ func (x *MetaSnapshot) String() string {
 func (*MetaSnapshot) ProtoMessage() {}
 
 func (x *MetaSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2633,7 +2738,7 @@ func (x *MetaSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaSnapshot.ProtoReflect.Descriptor instead.
 func (*MetaSnapshot) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{36}
+	return file_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *MetaSnapshot) GetApplied() uint64 {
@@ -2757,7 +2862,7 @@ type MetaLedger struct {
 
 func (x *MetaLedger) Reset() {
 	*x = MetaLedger{}
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2769,7 +2874,7 @@ func (x *MetaLedger) String() string {
 func (*MetaLedger) ProtoMessage() {}
 
 func (x *MetaLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2782,7 +2887,7 @@ func (x *MetaLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaLedger.ProtoReflect.Descriptor instead.
 func (*MetaLedger) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{37}
+	return file_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *MetaLedger) GetClusterId() string {
@@ -2839,7 +2944,15 @@ var File_meta_proto protoreflect.FileDescriptor
 const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"meta.proto\x12\twarren.v1\"\x13\n" +
+	"meta.proto\x12\twarren.v1\")\n" +
+	"\x11MetaLeasesRequest\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\"\xd4\x01\n" +
+	"\x12MetaLeasesResponse\x12'\n" +
+	"\x0finherited_nanos\x18\x01 \x01(\x03R\x0einheritedNanos\x12T\n" +
+	"\rgranted_nanos\x18\x02 \x03(\v2/.warren.v1.MetaLeasesResponse.GrantedNanosEntryR\fgrantedNanos\x1a?\n" +
+	"\x11GrantedNanosEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x13\n" +
 	"\x11MetaStatusRequest\"\xe6\x01\n" +
 	"\x12MetaStatusResponse\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x12\n" +
@@ -2880,8 +2993,9 @@ const file_meta_proto_rawDesc = "" +
 	"\x17MetaAwaitAppliedRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"4\n" +
 	"\x18MetaAwaitAppliedResponse\x12\x18\n" +
-	"\aapplied\x18\x01 \x01(\x04R\aapplied\"\x16\n" +
-	"\x14MetaReadIndexRequest\"-\n" +
+	"\aapplied\x18\x01 \x01(\x04R\aapplied\"9\n" +
+	"\x14MetaReadIndexRequest\x12!\n" +
+	"\flease_holder\x18\x01 \x01(\tR\vleaseHolder\"-\n" +
 	"\x15MetaReadIndexResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"\x11\n" +
 	"\x0fMetaTermRequest\"&\n" +
@@ -3063,7 +3177,10 @@ const file_meta_proto_rawDesc = "" +
 	"\aForward\x12\x1d.warren.v1.MetaForwardRequest\x1a\x1e.warren.v1.MetaForwardResponse\x12W\n" +
 	"\fAwaitApplied\x12\".warren.v1.MetaAwaitAppliedRequest\x1a#.warren.v1.MetaAwaitAppliedResponse\x12N\n" +
 	"\tReadIndex\x12\x1f.warren.v1.MetaReadIndexRequest\x1a .warren.v1.MetaReadIndexResponse\x12?\n" +
-	"\x04Term\x12\x1a.warren.v1.MetaTermRequest\x1a\x1b.warren.v1.MetaTermResponseB%Z#github.com/warrenmq/warren/proto;pbb\x06proto3"
+	"\x04Term\x12\x1a.warren.v1.MetaTermRequest\x1a\x1b.warren.v1.MetaTermResponse2V\n" +
+	"\n" +
+	"MetaLeases\x12H\n" +
+	"\tRemaining\x12\x1c.warren.v1.MetaLeasesRequest\x1a\x1d.warren.v1.MetaLeasesResponseB%Z#github.com/warrenmq/warren/proto;pbb\x06proto3"
 
 var (
 	file_meta_proto_rawDescOnce sync.Once
@@ -3077,106 +3194,112 @@ func file_meta_proto_rawDescGZIP() []byte {
 	return file_meta_proto_rawDescData
 }
 
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_meta_proto_goTypes = []any{
-	(*MetaStatusRequest)(nil),        // 0: warren.v1.MetaStatusRequest
-	(*MetaStatusResponse)(nil),       // 1: warren.v1.MetaStatusResponse
-	(*MetaAttempt)(nil),              // 2: warren.v1.MetaAttempt
-	(*MetaPromiseRequest)(nil),       // 3: warren.v1.MetaPromiseRequest
-	(*MetaPromiseResponse)(nil),      // 4: warren.v1.MetaPromiseResponse
-	(*MetaJoinRequest)(nil),          // 5: warren.v1.MetaJoinRequest
-	(*MetaJoinResponse)(nil),         // 6: warren.v1.MetaJoinResponse
-	(*MetaForwardRequest)(nil),       // 7: warren.v1.MetaForwardRequest
-	(*MetaForwardResponse)(nil),      // 8: warren.v1.MetaForwardResponse
-	(*MetaAwaitAppliedRequest)(nil),  // 9: warren.v1.MetaAwaitAppliedRequest
-	(*MetaAwaitAppliedResponse)(nil), // 10: warren.v1.MetaAwaitAppliedResponse
-	(*MetaReadIndexRequest)(nil),     // 11: warren.v1.MetaReadIndexRequest
-	(*MetaReadIndexResponse)(nil),    // 12: warren.v1.MetaReadIndexResponse
-	(*MetaTermRequest)(nil),          // 13: warren.v1.MetaTermRequest
-	(*MetaTermResponse)(nil),         // 14: warren.v1.MetaTermResponse
-	(*MetaEntry)(nil),                // 15: warren.v1.MetaEntry
-	(*MetaBatch)(nil),                // 16: warren.v1.MetaBatch
-	(*MetaCommand)(nil),              // 17: warren.v1.MetaCommand
-	(*MetaForm)(nil),                 // 18: warren.v1.MetaForm
-	(*MetaRegister)(nil),             // 19: warren.v1.MetaRegister
-	(*MetaProcess)(nil),              // 20: warren.v1.MetaProcess
-	(*MetaOverlap)(nil),              // 21: warren.v1.MetaOverlap
-	(*MetaNode)(nil),                 // 22: warren.v1.MetaNode
-	(*MetaMaintain)(nil),             // 23: warren.v1.MetaMaintain
-	(*MetaEnsureGroups)(nil),         // 24: warren.v1.MetaEnsureGroups
-	(*MetaReplicas)(nil),             // 25: warren.v1.MetaReplicas
-	(*MetaSetTarget)(nil),            // 26: warren.v1.MetaSetTarget
-	(*MetaSetReplicas)(nil),          // 27: warren.v1.MetaSetReplicas
-	(*MetaRenew)(nil),                // 28: warren.v1.MetaRenew
-	(*MetaStand)(nil),                // 29: warren.v1.MetaStand
-	(*MetaUser)(nil),                 // 30: warren.v1.MetaUser
-	(*MetaPermission)(nil),           // 31: warren.v1.MetaPermission
-	(*MetaTopicPermission)(nil),      // 32: warren.v1.MetaTopicPermission
-	(*MetaUserLimits)(nil),           // 33: warren.v1.MetaUserLimits
-	(*MetaGroup)(nil),                // 34: warren.v1.MetaGroup
-	(*MetaOrigin)(nil),               // 35: warren.v1.MetaOrigin
-	(*MetaSnapshot)(nil),             // 36: warren.v1.MetaSnapshot
-	(*MetaLedger)(nil),               // 37: warren.v1.MetaLedger
-	nil,                              // 38: warren.v1.MetaUserLimits.LimitsEntry
+	(*MetaLeasesRequest)(nil),        // 0: warren.v1.MetaLeasesRequest
+	(*MetaLeasesResponse)(nil),       // 1: warren.v1.MetaLeasesResponse
+	(*MetaStatusRequest)(nil),        // 2: warren.v1.MetaStatusRequest
+	(*MetaStatusResponse)(nil),       // 3: warren.v1.MetaStatusResponse
+	(*MetaAttempt)(nil),              // 4: warren.v1.MetaAttempt
+	(*MetaPromiseRequest)(nil),       // 5: warren.v1.MetaPromiseRequest
+	(*MetaPromiseResponse)(nil),      // 6: warren.v1.MetaPromiseResponse
+	(*MetaJoinRequest)(nil),          // 7: warren.v1.MetaJoinRequest
+	(*MetaJoinResponse)(nil),         // 8: warren.v1.MetaJoinResponse
+	(*MetaForwardRequest)(nil),       // 9: warren.v1.MetaForwardRequest
+	(*MetaForwardResponse)(nil),      // 10: warren.v1.MetaForwardResponse
+	(*MetaAwaitAppliedRequest)(nil),  // 11: warren.v1.MetaAwaitAppliedRequest
+	(*MetaAwaitAppliedResponse)(nil), // 12: warren.v1.MetaAwaitAppliedResponse
+	(*MetaReadIndexRequest)(nil),     // 13: warren.v1.MetaReadIndexRequest
+	(*MetaReadIndexResponse)(nil),    // 14: warren.v1.MetaReadIndexResponse
+	(*MetaTermRequest)(nil),          // 15: warren.v1.MetaTermRequest
+	(*MetaTermResponse)(nil),         // 16: warren.v1.MetaTermResponse
+	(*MetaEntry)(nil),                // 17: warren.v1.MetaEntry
+	(*MetaBatch)(nil),                // 18: warren.v1.MetaBatch
+	(*MetaCommand)(nil),              // 19: warren.v1.MetaCommand
+	(*MetaForm)(nil),                 // 20: warren.v1.MetaForm
+	(*MetaRegister)(nil),             // 21: warren.v1.MetaRegister
+	(*MetaProcess)(nil),              // 22: warren.v1.MetaProcess
+	(*MetaOverlap)(nil),              // 23: warren.v1.MetaOverlap
+	(*MetaNode)(nil),                 // 24: warren.v1.MetaNode
+	(*MetaMaintain)(nil),             // 25: warren.v1.MetaMaintain
+	(*MetaEnsureGroups)(nil),         // 26: warren.v1.MetaEnsureGroups
+	(*MetaReplicas)(nil),             // 27: warren.v1.MetaReplicas
+	(*MetaSetTarget)(nil),            // 28: warren.v1.MetaSetTarget
+	(*MetaSetReplicas)(nil),          // 29: warren.v1.MetaSetReplicas
+	(*MetaRenew)(nil),                // 30: warren.v1.MetaRenew
+	(*MetaStand)(nil),                // 31: warren.v1.MetaStand
+	(*MetaUser)(nil),                 // 32: warren.v1.MetaUser
+	(*MetaPermission)(nil),           // 33: warren.v1.MetaPermission
+	(*MetaTopicPermission)(nil),      // 34: warren.v1.MetaTopicPermission
+	(*MetaUserLimits)(nil),           // 35: warren.v1.MetaUserLimits
+	(*MetaGroup)(nil),                // 36: warren.v1.MetaGroup
+	(*MetaOrigin)(nil),               // 37: warren.v1.MetaOrigin
+	(*MetaSnapshot)(nil),             // 38: warren.v1.MetaSnapshot
+	(*MetaLedger)(nil),               // 39: warren.v1.MetaLedger
+	nil,                              // 40: warren.v1.MetaLeasesResponse.GrantedNanosEntry
+	nil,                              // 41: warren.v1.MetaUserLimits.LimitsEntry
 }
 var file_meta_proto_depIdxs = []int32{
-	2,  // 0: warren.v1.MetaStatusResponse.attempt:type_name -> warren.v1.MetaAttempt
-	2,  // 1: warren.v1.MetaPromiseRequest.attempt:type_name -> warren.v1.MetaAttempt
-	22, // 2: warren.v1.MetaJoinRequest.node:type_name -> warren.v1.MetaNode
-	16, // 3: warren.v1.MetaForwardRequest.batch:type_name -> warren.v1.MetaBatch
-	16, // 4: warren.v1.MetaEntry.batches:type_name -> warren.v1.MetaBatch
-	17, // 5: warren.v1.MetaBatch.commands:type_name -> warren.v1.MetaCommand
-	18, // 6: warren.v1.MetaCommand.form:type_name -> warren.v1.MetaForm
-	19, // 7: warren.v1.MetaCommand.register:type_name -> warren.v1.MetaRegister
-	24, // 8: warren.v1.MetaCommand.ensure_groups:type_name -> warren.v1.MetaEnsureGroups
-	26, // 9: warren.v1.MetaCommand.set_target:type_name -> warren.v1.MetaSetTarget
-	27, // 10: warren.v1.MetaCommand.set_replicas:type_name -> warren.v1.MetaSetReplicas
-	30, // 11: warren.v1.MetaCommand.put_user:type_name -> warren.v1.MetaUser
-	31, // 12: warren.v1.MetaCommand.put_permission:type_name -> warren.v1.MetaPermission
-	31, // 13: warren.v1.MetaCommand.delete_permission:type_name -> warren.v1.MetaPermission
-	32, // 14: warren.v1.MetaCommand.put_topic_permission:type_name -> warren.v1.MetaTopicPermission
-	32, // 15: warren.v1.MetaCommand.delete_topic_permission:type_name -> warren.v1.MetaTopicPermission
-	33, // 16: warren.v1.MetaCommand.set_user_limits:type_name -> warren.v1.MetaUserLimits
-	21, // 17: warren.v1.MetaCommand.overlap:type_name -> warren.v1.MetaOverlap
-	20, // 18: warren.v1.MetaCommand.end:type_name -> warren.v1.MetaProcess
-	23, // 19: warren.v1.MetaCommand.maintain:type_name -> warren.v1.MetaMaintain
-	28, // 20: warren.v1.MetaCommand.renew:type_name -> warren.v1.MetaRenew
-	29, // 21: warren.v1.MetaCommand.stand:type_name -> warren.v1.MetaStand
-	30, // 22: warren.v1.MetaForm.users:type_name -> warren.v1.MetaUser
-	31, // 23: warren.v1.MetaForm.permissions:type_name -> warren.v1.MetaPermission
-	22, // 24: warren.v1.MetaRegister.node:type_name -> warren.v1.MetaNode
-	20, // 25: warren.v1.MetaRegister.alive:type_name -> warren.v1.MetaProcess
-	20, // 26: warren.v1.MetaOverlap.processes:type_name -> warren.v1.MetaProcess
-	20, // 27: warren.v1.MetaMaintain.process:type_name -> warren.v1.MetaProcess
-	25, // 28: warren.v1.MetaEnsureGroups.sets:type_name -> warren.v1.MetaReplicas
-	38, // 29: warren.v1.MetaUserLimits.limits:type_name -> warren.v1.MetaUserLimits.LimitsEntry
-	30, // 30: warren.v1.MetaSnapshot.users:type_name -> warren.v1.MetaUser
-	31, // 31: warren.v1.MetaSnapshot.permissions:type_name -> warren.v1.MetaPermission
-	22, // 32: warren.v1.MetaSnapshot.nodes:type_name -> warren.v1.MetaNode
-	34, // 33: warren.v1.MetaSnapshot.groups:type_name -> warren.v1.MetaGroup
-	35, // 34: warren.v1.MetaSnapshot.origins:type_name -> warren.v1.MetaOrigin
-	32, // 35: warren.v1.MetaSnapshot.topic_permissions:type_name -> warren.v1.MetaTopicPermission
-	33, // 36: warren.v1.MetaSnapshot.user_limits:type_name -> warren.v1.MetaUserLimits
-	2,  // 37: warren.v1.MetaLedger.attempt:type_name -> warren.v1.MetaAttempt
-	0,  // 38: warren.v1.Bootstrap.Status:input_type -> warren.v1.MetaStatusRequest
-	3,  // 39: warren.v1.Bootstrap.Promise:input_type -> warren.v1.MetaPromiseRequest
-	5,  // 40: warren.v1.Bootstrap.Join:input_type -> warren.v1.MetaJoinRequest
-	7,  // 41: warren.v1.Meta.Forward:input_type -> warren.v1.MetaForwardRequest
-	9,  // 42: warren.v1.Meta.AwaitApplied:input_type -> warren.v1.MetaAwaitAppliedRequest
-	11, // 43: warren.v1.Meta.ReadIndex:input_type -> warren.v1.MetaReadIndexRequest
-	13, // 44: warren.v1.Meta.Term:input_type -> warren.v1.MetaTermRequest
-	1,  // 45: warren.v1.Bootstrap.Status:output_type -> warren.v1.MetaStatusResponse
-	4,  // 46: warren.v1.Bootstrap.Promise:output_type -> warren.v1.MetaPromiseResponse
-	6,  // 47: warren.v1.Bootstrap.Join:output_type -> warren.v1.MetaJoinResponse
-	8,  // 48: warren.v1.Meta.Forward:output_type -> warren.v1.MetaForwardResponse
-	10, // 49: warren.v1.Meta.AwaitApplied:output_type -> warren.v1.MetaAwaitAppliedResponse
-	12, // 50: warren.v1.Meta.ReadIndex:output_type -> warren.v1.MetaReadIndexResponse
-	14, // 51: warren.v1.Meta.Term:output_type -> warren.v1.MetaTermResponse
-	45, // [45:52] is the sub-list for method output_type
-	38, // [38:45] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	40, // 0: warren.v1.MetaLeasesResponse.granted_nanos:type_name -> warren.v1.MetaLeasesResponse.GrantedNanosEntry
+	4,  // 1: warren.v1.MetaStatusResponse.attempt:type_name -> warren.v1.MetaAttempt
+	4,  // 2: warren.v1.MetaPromiseRequest.attempt:type_name -> warren.v1.MetaAttempt
+	24, // 3: warren.v1.MetaJoinRequest.node:type_name -> warren.v1.MetaNode
+	18, // 4: warren.v1.MetaForwardRequest.batch:type_name -> warren.v1.MetaBatch
+	18, // 5: warren.v1.MetaEntry.batches:type_name -> warren.v1.MetaBatch
+	19, // 6: warren.v1.MetaBatch.commands:type_name -> warren.v1.MetaCommand
+	20, // 7: warren.v1.MetaCommand.form:type_name -> warren.v1.MetaForm
+	21, // 8: warren.v1.MetaCommand.register:type_name -> warren.v1.MetaRegister
+	26, // 9: warren.v1.MetaCommand.ensure_groups:type_name -> warren.v1.MetaEnsureGroups
+	28, // 10: warren.v1.MetaCommand.set_target:type_name -> warren.v1.MetaSetTarget
+	29, // 11: warren.v1.MetaCommand.set_replicas:type_name -> warren.v1.MetaSetReplicas
+	32, // 12: warren.v1.MetaCommand.put_user:type_name -> warren.v1.MetaUser
+	33, // 13: warren.v1.MetaCommand.put_permission:type_name -> warren.v1.MetaPermission
+	33, // 14: warren.v1.MetaCommand.delete_permission:type_name -> warren.v1.MetaPermission
+	34, // 15: warren.v1.MetaCommand.put_topic_permission:type_name -> warren.v1.MetaTopicPermission
+	34, // 16: warren.v1.MetaCommand.delete_topic_permission:type_name -> warren.v1.MetaTopicPermission
+	35, // 17: warren.v1.MetaCommand.set_user_limits:type_name -> warren.v1.MetaUserLimits
+	23, // 18: warren.v1.MetaCommand.overlap:type_name -> warren.v1.MetaOverlap
+	22, // 19: warren.v1.MetaCommand.end:type_name -> warren.v1.MetaProcess
+	25, // 20: warren.v1.MetaCommand.maintain:type_name -> warren.v1.MetaMaintain
+	30, // 21: warren.v1.MetaCommand.renew:type_name -> warren.v1.MetaRenew
+	31, // 22: warren.v1.MetaCommand.stand:type_name -> warren.v1.MetaStand
+	32, // 23: warren.v1.MetaForm.users:type_name -> warren.v1.MetaUser
+	33, // 24: warren.v1.MetaForm.permissions:type_name -> warren.v1.MetaPermission
+	24, // 25: warren.v1.MetaRegister.node:type_name -> warren.v1.MetaNode
+	22, // 26: warren.v1.MetaRegister.alive:type_name -> warren.v1.MetaProcess
+	22, // 27: warren.v1.MetaOverlap.processes:type_name -> warren.v1.MetaProcess
+	22, // 28: warren.v1.MetaMaintain.process:type_name -> warren.v1.MetaProcess
+	27, // 29: warren.v1.MetaEnsureGroups.sets:type_name -> warren.v1.MetaReplicas
+	41, // 30: warren.v1.MetaUserLimits.limits:type_name -> warren.v1.MetaUserLimits.LimitsEntry
+	32, // 31: warren.v1.MetaSnapshot.users:type_name -> warren.v1.MetaUser
+	33, // 32: warren.v1.MetaSnapshot.permissions:type_name -> warren.v1.MetaPermission
+	24, // 33: warren.v1.MetaSnapshot.nodes:type_name -> warren.v1.MetaNode
+	36, // 34: warren.v1.MetaSnapshot.groups:type_name -> warren.v1.MetaGroup
+	37, // 35: warren.v1.MetaSnapshot.origins:type_name -> warren.v1.MetaOrigin
+	34, // 36: warren.v1.MetaSnapshot.topic_permissions:type_name -> warren.v1.MetaTopicPermission
+	35, // 37: warren.v1.MetaSnapshot.user_limits:type_name -> warren.v1.MetaUserLimits
+	4,  // 38: warren.v1.MetaLedger.attempt:type_name -> warren.v1.MetaAttempt
+	2,  // 39: warren.v1.Bootstrap.Status:input_type -> warren.v1.MetaStatusRequest
+	5,  // 40: warren.v1.Bootstrap.Promise:input_type -> warren.v1.MetaPromiseRequest
+	7,  // 41: warren.v1.Bootstrap.Join:input_type -> warren.v1.MetaJoinRequest
+	9,  // 42: warren.v1.Meta.Forward:input_type -> warren.v1.MetaForwardRequest
+	11, // 43: warren.v1.Meta.AwaitApplied:input_type -> warren.v1.MetaAwaitAppliedRequest
+	13, // 44: warren.v1.Meta.ReadIndex:input_type -> warren.v1.MetaReadIndexRequest
+	15, // 45: warren.v1.Meta.Term:input_type -> warren.v1.MetaTermRequest
+	0,  // 46: warren.v1.MetaLeases.Remaining:input_type -> warren.v1.MetaLeasesRequest
+	3,  // 47: warren.v1.Bootstrap.Status:output_type -> warren.v1.MetaStatusResponse
+	6,  // 48: warren.v1.Bootstrap.Promise:output_type -> warren.v1.MetaPromiseResponse
+	8,  // 49: warren.v1.Bootstrap.Join:output_type -> warren.v1.MetaJoinResponse
+	10, // 50: warren.v1.Meta.Forward:output_type -> warren.v1.MetaForwardResponse
+	12, // 51: warren.v1.Meta.AwaitApplied:output_type -> warren.v1.MetaAwaitAppliedResponse
+	14, // 52: warren.v1.Meta.ReadIndex:output_type -> warren.v1.MetaReadIndexResponse
+	16, // 53: warren.v1.Meta.Term:output_type -> warren.v1.MetaTermResponse
+	1,  // 54: warren.v1.MetaLeases.Remaining:output_type -> warren.v1.MetaLeasesResponse
+	47, // [47:55] is the sub-list for method output_type
+	39, // [39:47] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -3184,7 +3307,7 @@ func file_meta_proto_init() {
 	if File_meta_proto != nil {
 		return
 	}
-	file_meta_proto_msgTypes[17].OneofWrappers = []any{
+	file_meta_proto_msgTypes[19].OneofWrappers = []any{
 		(*MetaCommand_Topology)(nil),
 		(*MetaCommand_Form)(nil),
 		(*MetaCommand_Register)(nil),
@@ -3214,9 +3337,9 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   42,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_meta_proto_goTypes,
 		DependencyIndexes: file_meta_proto_depIdxs,

@@ -442,3 +442,111 @@ var Meta_ServiceDesc = grpc.ServiceDesc{
 	Streams:  []grpc.StreamDesc{},
 	Metadata: "meta.proto",
 }
+
+const (
+	MetaLeases_Remaining_FullMethodName = "/warren.v1.MetaLeases/Remaining"
+)
+
+// MetaLeasesClient is the client API for MetaLeases service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// MetaLeases is served by the meta leader.
+type MetaLeasesClient interface {
+	// Remaining reports how long metadata leases that lack a committed index can last.
+	Remaining(ctx context.Context, in *MetaLeasesRequest, opts ...grpc.CallOption) (*MetaLeasesResponse, error)
+}
+
+type metaLeasesClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewMetaLeasesClient(cc grpc.ClientConnInterface) MetaLeasesClient {
+	return &metaLeasesClient{cc}
+}
+
+func (c *metaLeasesClient) Remaining(ctx context.Context, in *MetaLeasesRequest, opts ...grpc.CallOption) (*MetaLeasesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MetaLeasesResponse)
+	err := c.cc.Invoke(ctx, MetaLeases_Remaining_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// MetaLeasesServer is the server API for MetaLeases service.
+// All implementations must embed UnimplementedMetaLeasesServer
+// for forward compatibility.
+//
+// MetaLeases is served by the meta leader.
+type MetaLeasesServer interface {
+	// Remaining reports how long metadata leases that lack a committed index can last.
+	Remaining(context.Context, *MetaLeasesRequest) (*MetaLeasesResponse, error)
+	mustEmbedUnimplementedMetaLeasesServer()
+}
+
+// UnimplementedMetaLeasesServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedMetaLeasesServer struct{}
+
+func (UnimplementedMetaLeasesServer) Remaining(context.Context, *MetaLeasesRequest) (*MetaLeasesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Remaining not implemented")
+}
+func (UnimplementedMetaLeasesServer) mustEmbedUnimplementedMetaLeasesServer() {}
+func (UnimplementedMetaLeasesServer) testEmbeddedByValue()                    {}
+
+// UnsafeMetaLeasesServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to MetaLeasesServer will
+// result in compilation errors.
+type UnsafeMetaLeasesServer interface {
+	mustEmbedUnimplementedMetaLeasesServer()
+}
+
+func RegisterMetaLeasesServer(s grpc.ServiceRegistrar, srv MetaLeasesServer) {
+	// If the following call panics, it indicates UnimplementedMetaLeasesServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&MetaLeases_ServiceDesc, srv)
+}
+
+func _MetaLeases_Remaining_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MetaLeasesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MetaLeasesServer).Remaining(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MetaLeases_Remaining_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MetaLeasesServer).Remaining(ctx, req.(*MetaLeasesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// MetaLeases_ServiceDesc is the grpc.ServiceDesc for MetaLeases service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var MetaLeases_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "warren.v1.MetaLeases",
+	HandlerType: (*MetaLeasesServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Remaining",
+			Handler:    _MetaLeases_Remaining_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "meta.proto",
+}

@@ -174,14 +174,11 @@ func checkExpressions(expressions ...string) error {
 	return nil
 }
 
-// change carries out a command and returns when every live node has applied it, so
-// that a right that was taken away is gone everywhere.
+// change carries out a command and returns when it is visible on every node (AwaitVisible),
+// so that a revoked permission is gone everywhere.
 func (m *Meta) change(ctx context.Context, c *pb.MetaCommand) error {
 	out := m.propose(ctx, c)
-	if out.err == nil {
-		m.AwaitVisible(ctx, out.index)
-	}
-	return out.err
+	return cmp.Or(m.AwaitVisible(ctx, out.index), out.err)
 }
 
 // User finds a user.

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,16 +15,12 @@ import (
 
 const deposedLook = 100 * time.Millisecond
 
-// Apply carries out a definition and returns when every live node has applied it,
-// or after VisibleTimeout. A refusal is topology's; ErrUnavailable (ErrNoQuorum
-// among them) leaves open whether it was or will be applied.
+// Apply carries out a definition and returns when its outcome is visible on every node
+// (AwaitVisible). A refusal is topology's; ErrUnavailable (ErrNoQuorum among them) leaves
+// open whether it was or will be applied.
 func (m *Meta) Apply(ctx context.Context, c topology.Command) (topology.Result, error) {
 	result, index, err := m.Propose(ctx, c)
-	if err != nil {
-		return result, err
-	}
-	m.AwaitVisible(ctx, index)
-	return result, nil
+	return result, cmp.Or(m.AwaitVisible(ctx, index), err)
 }
 
 // Propose is Apply that returns when this node has applied the definition, with
@@ -31,22 +28,6 @@ func (m *Meta) Apply(ctx context.Context, c topology.Command) (topology.Result, 
 func (m *Meta) Propose(ctx context.Context, c topology.Command) (topology.Result, uint64, error) {
 	out := m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Topology{Topology: topology.EncodeCommand(m.cfg.Limits.Attach(c))}})
 	return out.result, out.index, out.err
-}
-
-// AwaitVisible returns when every live node has applied the index, or after
-// VisibleTimeout. A node that did not answer in time is passed over until it has
-// answered again.
-func (m *Meta) AwaitVisible(ctx context.Context, index uint64) {
-	var others []process
-	members := m.cfg.Members()
-	m.fsm.view(func(s *state) {
-		for _, mem := range members {
-			if n, joined := s.nodes[mem.ID]; joined && mem.Alive && mem.ID != m.cfg.Self.ID {
-				others = append(others, process{mem.ID, n.Epoch})
-			}
-		}
-	})
-	m.visibility.await(ctx, index, others)
 }
 
 // SetReplicas reports, by a group's leader, which replicas the group has, and term and

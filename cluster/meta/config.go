@@ -82,7 +82,7 @@ type Config struct {
 	MaxVoters     int // of the meta group; default 5
 
 	ApplyTimeout    time.Duration // until a command fails; default 4.5 s, inside the 5 s that clients are promised
-	VisibleTimeout  time.Duration // until a node that does not answer is not waited for; default 1 s
+	VisibleTimeout  time.Duration // the longest wait for other nodes to apply a change; default and minimum 1 s, the bound of a lease
 	StallTimeout    time.Duration // a disk operation that takes longer ends Run; default 3 s
 	DropAfter       time.Duration // a silent node's transient queues are dropped; default 10 s
 	ReplaceAfter    time.Duration // a dead voter is replaced; default 30 s
@@ -120,7 +120,7 @@ func (c *Config) withDefaults() Config {
 	orElse(&d.Replicas, 3)
 	orElse(&d.MaxVoters, 5)
 	orElse(&d.ApplyTimeout, 4500*time.Millisecond)
-	orElse(&d.VisibleTimeout, time.Second)
+	d.VisibleTimeout = max(d.VisibleTimeout, leaseBound)
 	orElse(&d.StallTimeout, 3*time.Second)
 	orElse(&d.DropAfter, 10*time.Second)
 	orElse(&d.ReplaceAfter, 30*time.Second)

@@ -19,7 +19,8 @@ const barrierEvery = 5 * time.Millisecond
 // barriers let readers be sure that they see what others have seen. Those that
 // come while one is under way share the next.
 type barriers struct {
-	wake chan struct{}
+	wake  chan struct{}
+	index uint64 // in the leader's latest response; owned by run
 
 	mu   sync.Mutex
 	next *barrier // not begun; nil: nobody waits for it
@@ -86,27 +87,45 @@ func (m *Meta) Current(ctx context.Context) error {
 	}
 }
 
-// catchUp asks the leader how far the log is committed, and waits for that.
+// catchUp asks the leader how far the log is committed, waits until that is applied, and
+// extends the lease.
 func (m *Meta) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.ApplyTimeout)
 	defer cancel()
 	var err error
 	for ctx.Err() == nil {
+		holder, sent := m.leaseHolder(), time.Now()
 		var index uint64
-		if index, err = m.askIndex(ctx); err == nil {
-			m.fsm.progress.await(ctx, index)
-			if ctx.Err() == nil {
-				return nil
-			}
+		if index, err = m.askIndex(ctx, holder); err != nil {
+			pause(ctx, retryPause)
+			m.lease.leaderFailed(time.Since(sent))
+			continue
+		}
+		m.lease.leaderResponded()
+		m.barriers.index = index
+		if m.fsm.progress.await(ctx, index) < index {
 			break
 		}
-		pause(ctx, retryPause)
+		if holder != "" {
+			m.lease.extend(sent)
+		}
+		return nil
 	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, errors.Join(err, ctx.Err()))
 }
 
+// leaseHolder is this node's ID if it may request a lease, and otherwise "". Changes wait only
+// for registered nodes. A node that has not applied the previous barrier's index, perhaps
+// because its disk is stalled, could not use a lease and would only make changes wait.
+func (m *Meta) leaseHolder() string {
+	if !m.registered() || m.fsm.progress.now() < m.barriers.index {
+		return ""
+	}
+	return m.cfg.Self.ID
+}
+
 // askIndex finds out, wherever the leader is, how far the log is committed.
-func (m *Meta) askIndex(ctx context.Context) (uint64, error) {
+func (m *Meta) askIndex(ctx context.Context, leaseHolder string) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	leader := m.Leader()
@@ -114,15 +133,29 @@ func (m *Meta) askIndex(ctx context.Context) (uint64, error) {
 	case "":
 		return 0, ErrNoQuorum
 	case m.cfg.Self.ID:
-		return m.committedIndex(ctx)
+		return m.readIndex(ctx, leaseHolder)
 	}
 	conn, err := m.cfg.Conns.Conn(leader)
 	if err != nil {
 		return 0, err
 	}
 	go m.cancelWhenDeposed(ctx, cancel, leader)
-	resp, err := pb.NewMetaClient(conn).ReadIndex(ctx, &pb.MetaReadIndexRequest{})
+	resp, err := pb.NewMetaClient(conn).ReadIndex(ctx, &pb.MetaReadIndexRequest{LeaseHolder: leaseHolder})
 	return resp.GetIndex(), err
+}
+
+// readIndex serves a read barrier at the leader, and records the lease that comes with it.
+func (m *Meta) readIndex(ctx context.Context, leaseHolder string) (uint64, error) {
+	r, term, err := m.leaderTerm()
+	if err != nil {
+		return 0, err
+	}
+	m.grants.record(term, leaseHolder)
+	index, err := m.committedIndex(ctx)
+	if err == nil && r.CurrentTerm() != term {
+		return 0, errNotLeader
+	}
+	return index, err
 }
 
 // committedIndex is the last committed entry that changed anything, as surely as

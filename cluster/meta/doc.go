@@ -9,9 +9,9 @@
 //     that were expected has promised it so on disk (bootstrap.go);
 //   - that a command is applied at most once however often it is retried, since
 //     it carries the (origin, epoch, number) that the state machine remembers
-//     (origins.go, propose.go);
-//   - that Apply returns when its command is visible on every live node, within
-//     a second, and fails within five when there is no majority.
+//     (origins.go, proposals.go);
+//   - that Apply returns only when every node has applied its command or lost its
+//     lease (lease.go), and fails within five seconds when there is no majority.
 //
 // # Entries
 //

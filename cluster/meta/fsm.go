@@ -26,6 +26,7 @@ type fsm struct {
 	refused   func(error)                               // nothing is applied any more; must not block
 	progress  progress
 	changed   atomic.Uint64 // the last entry of commands that is applied
+	defined   atomic.Uint64 // the last entry that changed definitions; stored before View shows it
 	logBytes  atomic.Int64  // of entries since the last snapshot
 	lastBytes atomic.Int64  // of the last snapshot
 
@@ -55,6 +56,9 @@ func (f *fsm) Apply(l *raft.Log) any {
 	f.order.Lock()
 	f.mu.Lock()
 	eff := f.state.apply(l.Index, &e)
+	if len(eff.changes) > 0 {
+		f.defined.Store(l.Index)
+	}
 	beyond := f.state.beyond
 	f.mu.Unlock()
 	if f.halt(beyond) {
@@ -156,6 +160,7 @@ func (f *fsm) Restore(from io.ReadCloser) error {
 	f.order.Lock()
 	f.mu.Lock()
 	f.state = s
+	f.defined.Store(s.applied)
 	f.mu.Unlock()
 	f.tell(effects{changes: s.topology.Contents(), groups: true, permitted: []string{""}})
 	f.order.Unlock()

@@ -27,6 +27,8 @@ type Meta struct {
 	notifier   *notifier
 	visibility *visibility
 	barriers   *barriers
+	lease      *Lease
+	grants     grants
 	calls      calls
 	began      time.Time     // to look for a cluster
 	kick       chan struct{} // housekeeping has something to do
@@ -56,6 +58,7 @@ func New(cfg Config) (*Meta, error) {
 		ready:      make(chan struct{}),
 		refused:    make(chan error, 1),
 	}
+	m.lease = newLease(func(ctx context.Context) error { return m.AwaitVisible(ctx, m.fsm.defined.Load()) })
 	m.appender = newAppender(cfg.Self.ID, &m.calls)
 	m.fsm = &fsm{
 		state: newState(), committed: m.committed, finish: m.proposals.finish, restored: m.proposals.restored,
@@ -118,6 +121,8 @@ func (m *Meta) run(ctx context.Context) error {
 	parts.Go(func() { m.notifier.run(ctx, r, m.cfg.Transport) })
 	parts.Go(func() { m.visibility.run(ctx) })
 	parts.Go(func() { m.barriers.run(ctx, m.catchUp) })
+	parts.Go(func() { m.lease.run(ctx, m.Current, m.log) })
+	parts.Go(func() { m.watchElections(ctx, r) })
 	parts.Go(func() { m.snapshots(ctx, r) })
 	parts.Go(func() { m.lead(ctx, r) })
 	parts.Go(func() {
@@ -225,11 +230,14 @@ type Status struct {
 	Voters    []string
 	NonVoters []string
 	Lost      bool // what the node had of the group: it is silent until it has no vote
+
+	LeaseFailing bool // the metadata lease is needed and cannot be renewed
 }
 
 // Status reports what this node knows of the group.
 func (m *Meta) Status() Status {
 	s := Status{ClusterID: m.ClusterID(), Level: m.Level(), Leader: m.Leader(), Applied: m.fsm.progress.now(), Lost: m.ledger.lost()}
+	s.LeaseFailing = m.lease.failing.Load()
 	r := m.raft.Load()
 	if r == nil {
 		return s

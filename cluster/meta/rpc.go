@@ -10,11 +10,12 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Register adds the services Bootstrap and Meta to the server of the node. The
+// Register adds the services Bootstrap, Meta and MetaLeases to the server of the node. The
 // calls of Bootstrap come from nodes of no cluster, too.
 func (m *Meta) Register(s grpc.ServiceRegistrar) {
 	pb.RegisterBootstrapServer(s, bootstrapService{m: m})
 	pb.RegisterMetaServer(s, metaService{m: m})
+	pb.RegisterMetaLeasesServer(s, leasesService{m: m})
 }
 
 type bootstrapService struct {
@@ -81,8 +82,8 @@ func (s metaService) Forward(ctx context.Context, req *pb.MetaForwardRequest) (*
 	return nil, status.Error(codes.Unavailable, err.Error())
 }
 
-func (s metaService) ReadIndex(ctx context.Context, _ *pb.MetaReadIndexRequest) (*pb.MetaReadIndexResponse, error) {
-	index, err := s.m.committedIndex(ctx)
+func (s metaService) ReadIndex(ctx context.Context, req *pb.MetaReadIndexRequest) (*pb.MetaReadIndexResponse, error) {
+	index, err := s.m.readIndex(ctx, req.GetLeaseHolder())
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}

@@ -2,21 +2,20 @@ package meta
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"sync"
 	"time"
 
 	pb "github.com/warrenmq/warren/proto"
 )
 
-var errSilent = errors.New("a node did not answer in time")
-
 // visibility knows what other nodes have applied. However many wait for a node,
 // one question to it is under way.
 type visibility struct {
-	timeout   time.Duration
-	conns     Conns
-	questions chan question
+	timeout    time.Duration
+	conns      Conns
+	questions  chan question
+	everywhere progress // no lease lacks this index
 
 	mu    sync.Mutex
 	nodes map[process]*remote
@@ -40,7 +39,7 @@ type remote struct {
 	applied uint64
 	want    uint64
 	asking  bool
-	silent  bool          // did not answer in time: not waited for until it does
+	silent  bool          // did not answer in time: only its lease is waited for until it does
 	news    chan struct{} // closed and replaced when an answer came
 }
 
@@ -48,34 +47,82 @@ func newVisibility(conns Conns, timeout time.Duration) *visibility {
 	return &visibility{timeout: timeout, conns: conns, questions: make(chan question), nodes: make(map[process]*remote)}
 }
 
-// await returns when all of them have applied the index. One that does not answer
-// in time is not waited for, then or later, until it has answered again.
-func (v *visibility) await(ctx context.Context, index uint64, all []process) {
-	ctx, cancel := context.WithTimeoutCause(ctx, v.timeout, errSilent)
-	defer cancel()
-	remotes := v.remotes(all)
-	for i, r := range remotes {
-		v.ask(ctx, all[i].id, r, index) // all at once
+// AwaitVisible returns when every other registered node has applied a committed index or holds
+// no lease that lacks it. That takes VisibleTimeout at most, after which all such leases have
+// expired (see Lease). It fails with ErrUnavailable if ctx ends first.
+func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
+	v := m.visibility
+	if index <= v.everywhere.now() {
+		return nil
 	}
+	expired := time.Now().Add(v.timeout)
+	bounded, cancel := context.WithDeadline(ctx, expired)
+	defer cancel()
+	others, running := m.otherProcesses()
+	remotes := v.remotes(others)
 	for i, r := range remotes {
-		for !r.seen(index) {
-			r.mu.Lock()
-			news := r.news
-			r.mu.Unlock()
-			if r.seen(index) {
-				break
+		if running[others[i].id] {
+			v.ask(bounded, others[i].id, r, index) // all at once
+		}
+	}
+	expiries := sync.OnceValues(func() (leaseExpiries, error) { return m.leaseExpiries(bounded, index) })
+	for i, r := range remotes {
+		id := others[i].id
+		applied, silent, _ := r.state()
+		if applied >= index {
+			continue
+		}
+		// A node that responds is waited for even without a lease, so that listings through it show
+		// the change. The others are waited for only as long as their leases last.
+		deadline := expired
+		if silent || !running[id] {
+			if e, err := expiries(); err == nil { // otherwise the full timeout is safe
+				deadline = e.of(id)
 			}
-			v.ask(ctx, all[i].id, r, index)
-			select {
-			case <-news:
-			case <-ctx.Done():
-				if context.Cause(ctx) != errSilent {
-					return // the caller's own end says nothing of the node
-				}
-				r.mu.Lock()
-				r.silent = r.silent || r.applied < index
-				r.mu.Unlock()
+		}
+		if !v.await(bounded, id, r, index, deadline) {
+			if ctx.Err() != nil {
+				return fmt.Errorf("%w: node %s has not applied the change yet (%w)", ErrUnavailable, id, ctx.Err())
 			}
+			r.missed(index)
+		}
+	}
+	v.everywhere.reach(index)
+	return nil
+}
+
+// otherProcesses lists the other registered nodes, and those that appear to be running.
+func (m *Meta) otherProcesses() (others []process, running map[string]bool) {
+	running = make(map[string]bool)
+	for _, mem := range m.cfg.Members() {
+		running[mem.ID] = running[mem.ID] || mem.Alive && !mem.Ended
+	}
+	m.fsm.view(func(s *state) {
+		for id, n := range s.nodes {
+			if id != m.cfg.Self.ID {
+				others = append(others, process{id, n.Epoch})
+			}
+		}
+	})
+	return others, running
+}
+
+// await reports whether a node applies the index before the deadline and the end of ctx.
+func (v *visibility) await(ctx context.Context, id string, r *remote, index uint64, deadline time.Time) bool {
+	for {
+		applied, _, news := r.state()
+		if applied >= index {
+			return true
+		}
+		if !time.Now().Before(deadline) {
+			return false
+		}
+		v.ask(ctx, id, r, index)
+		select {
+		case <-news:
+		case <-time.After(time.Until(deadline)):
+		case <-ctx.Done():
+			return false
 		}
 	}
 }
@@ -101,11 +148,17 @@ func (v *visibility) remotes(all []process) []*remote {
 	return list
 }
 
-// seen reports whether there is nothing to wait for.
-func (r *remote) seen(index uint64) bool {
+func (r *remote) state() (applied uint64, silent bool, news <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.silent || r.applied >= index
+	return r.applied, r.silent, r.news
+}
+
+// missed notes that the node did not apply the index in time.
+func (r *remote) missed(index uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.silent = r.silent || r.applied < index
 }
 
 // ask sees to it that a question for the index, or a later one, is under way.

@@ -1,0 +1,148 @@
+package meta
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// grants is the meta leader's record of the leases that it has granted. It only shortens
+// waits: without it, every change would wait leaseBound for a node that is down.
+type grants struct {
+	mu     sync.Mutex
+	term   uint64
+	since  time.Time            // leases of earlier terms were requested before this time
+	latest map[string]time.Time // the latest request of each node
+}
+
+// begin notes that this node leads in term. The caller holds mu.
+func (g *grants) begin(term uint64) {
+	if term > g.term {
+		g.term, g.since, g.latest = term, time.Now(), make(map[string]time.Time)
+	}
+}
+
+// record notes a node's lease request. It must precede the reading of the commit index: a
+// request that remaining does not see then gets an index that is at least as new.
+func (g *grants) record(term uint64, id string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.begin(term)
+	if id != "" {
+		g.latest[id] = time.Now()
+	}
+}
+
+// remaining reports how long the leases requested so far can last.
+func (g *grants) remaining(term uint64) *pb.MetaLeasesResponse {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.begin(term)
+	maps.DeleteFunc(g.latest, func(_ string, at time.Time) bool { return time.Since(at) >= leaseBound })
+	resp := &pb.MetaLeasesResponse{InheritedNanos: int64(leaseBound - time.Since(g.since)), GrantedNanos: make(map[string]int64)}
+	for id, at := range g.latest {
+		resp.GrantedNanos[id] = int64(leaseBound - time.Since(at))
+	}
+	return resp
+}
+
+// leaderTerm is the term in which this node leads.
+func (m *Meta) leaderTerm() (*raft.Raft, uint64, error) {
+	r := m.raft.Load()
+	if r == nil {
+		return nil, 0, errNotLeader
+	}
+	term := r.CurrentTerm()
+	if r.State() != raft.Leader || r.CurrentTerm() != term {
+		return nil, 0, errNotLeader
+	}
+	return r, term, nil
+}
+
+// watchElections starts the record of grants as soon as this node is elected, so that the
+// leases of earlier terms have usually expired by the time a change has to wait for them.
+func (m *Meta) watchElections(ctx context.Context, r *raft.Raft) {
+	events := make(chan raft.Observation, 1)
+	observer := raft.NewObserver(events, false, func(o *raft.Observation) bool { return o.Data == raft.Leader })
+	r.RegisterObserver(observer)
+	defer r.DeregisterObserver(observer)
+	for {
+		if _, term, err := m.leaderTerm(); err == nil {
+			m.grants.record(term, "")
+		}
+		select {
+		case <-events:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// grantedLeases reports, at the leader, how long leases that lack the index can last. The
+// leadership need not be verified: every later leader has a committed index, too.
+func (m *Meta) grantedLeases(index uint64) (*pb.MetaLeasesResponse, error) {
+	r, term, err := m.leaderTerm()
+	if err != nil {
+		return nil, err
+	}
+	if r.CommitIndex() < index || r.CurrentTerm() != term {
+		return nil, errNotLeader
+	}
+	return m.grants.remaining(term), nil
+}
+
+// leaseExpiries tells by when the leases that lack an index have expired.
+type leaseExpiries struct {
+	received time.Time
+	leases   *pb.MetaLeasesResponse
+}
+
+func (e leaseExpiries) of(id string) time.Time {
+	return e.received.Add(time.Duration(max(e.leases.GetInheritedNanos(), e.leases.GetGrantedNanos()[id])))
+}
+
+// leaseExpiries asks the meta leader about the leases that lack a committed index.
+func (m *Meta) leaseExpiries(ctx context.Context, index uint64) (leaseExpiries, error) {
+	leases, err := m.requestLeases(ctx, index)
+	return leaseExpiries{time.Now(), leases}, err
+}
+
+func (m *Meta) requestLeases(ctx context.Context, index uint64) (*pb.MetaLeasesResponse, error) {
+	leader := m.Leader()
+	switch leader {
+	case "":
+		return nil, ErrNoQuorum
+	case m.cfg.Self.ID:
+		return m.grantedLeases(index)
+	}
+	conn, err := m.cfg.Conns.Conn(leader)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := pb.NewMetaLeasesClient(conn).Remaining(ctx, &pb.MetaLeasesRequest{Index: index})
+	if status.Code(err) == codes.Unimplemented {
+		// The leader runs a version without leases. Their guarantee starts when every node is upgraded.
+		return &pb.MetaLeasesResponse{}, nil
+	}
+	return resp, err
+}
+
+type leasesService struct {
+	pb.UnimplementedMetaLeasesServer
+	m *Meta
+}
+
+func (s leasesService) Remaining(_ context.Context, req *pb.MetaLeasesRequest) (*pb.MetaLeasesResponse, error) {
+	resp, err := s.m.grantedLeases(req.GetIndex())
+	if err != nil {
+		return nil, status.Error(codes.Unavailable, err.Error())
+	}
+	return resp, nil
+}

@@ -1,0 +1,162 @@
+package meta
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// All nodes of a cluster must agree on leaseTerm and leaseBound, so they are not settings.
+const (
+	// leaseTerm is how long a lease lasts, counted by its holder from when it sent the request.
+	leaseTerm = 900 * time.Millisecond
+	// leaseBound is how long other nodes assume that it lasts. The difference allows for clock drift.
+	leaseBound = time.Second
+	// leaseRenewal is the age at which a lease is renewed. What remains covers a failover of the meta leader.
+	leaseRenewal = 200 * time.Millisecond
+	// leaseIdle is how long an unused lease is still renewed.
+	leaseIdle = 10 * time.Second
+	// offlineAfter is how long requests to the meta leader must fail before the node counts as offline.
+	offlineAfter = 1500 * time.Millisecond
+)
+
+// Lease lets a node use its own copy of the metadata without a round trip.
+//
+// A node that sends a read barrier (Current) at time t and applies up to the index in the
+// response has every change that was committed before t. A change committed after t is
+// acknowledged only when this node has applied it or leaseBound has passed (AwaitVisible).
+// So until t+leaseTerm the node's copy has every acknowledged change. The argument does not
+// depend on who leads, so a lease outlasts an election. It assumes that monotonic clocks
+// run at about the same rate and keep running while a process is paused.
+//
+// The lease is renewed only while it is in use, so an idle node sends nothing.
+type Lease struct {
+	origin  time.Time
+	until   atomic.Int64 // the end of the lease, as a duration since origin
+	used    atomic.Bool  // since the last renewal
+	waiters atomic.Int32
+	failing atomic.Bool // the last renewal failed
+	wake    chan struct{}
+	visible func(context.Context) error
+
+	mu          sync.Mutex
+	unreachable time.Duration // spent on failed requests since the meta leader last responded
+	changed     chan struct{} // closed and replaced when the lease is extended or the node goes offline
+}
+
+func newLease(visible func(context.Context) error) *Lease {
+	return &Lease{origin: time.Now(), visible: visible, wake: make(chan struct{}, 1), changed: make(chan struct{})}
+}
+
+// Lease returns this node's metadata lease.
+func (m *Meta) Lease() *Lease { return m.lease }
+
+// Covers reports whether this node has applied every change that any node acknowledged
+// before t. It takes no lock and reads no clock.
+func (l *Lease) Covers(t time.Time) bool {
+	if !l.used.Load() {
+		l.used.Store(true)
+	}
+	return int64(t.Sub(l.origin)) < l.until.Load()
+}
+
+// Await waits until Covers(t). It fails with ErrUnavailable when ctx ends first.
+func (l *Lease) Await(ctx context.Context, t time.Time) error { return l.await(ctx, t, false) }
+
+// AwaitUnlessOffline is Await for operations that continue without a majority. It also
+// returns nil while the meta leader is unreachable. A node that reaches the leader and is
+// merely behind still waits.
+func (l *Lease) AwaitUnlessOffline(ctx context.Context, t time.Time) error {
+	return l.await(ctx, t, true)
+}
+
+// AwaitVisible waits until no node with a lease has older definitions than this node has
+// now. A read that waits for it before responding cannot be followed by an older one.
+func (l *Lease) AwaitVisible(ctx context.Context) error { return l.visible(ctx) }
+
+func (l *Lease) await(ctx context.Context, t time.Time, unlessOffline bool) error {
+	if l.Covers(t) {
+		return nil
+	}
+	l.waiters.Add(1)
+	defer l.waiters.Add(-1)
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+	for {
+		l.mu.Lock()
+		changed, offline := l.changed, l.unreachable >= offlineAfter
+		l.mu.Unlock()
+		if l.Covers(t) || unlessOffline && offline {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return fmt.Errorf("%w: this node cannot verify that its definitions are current (%w)", ErrUnavailable, ctx.Err())
+		}
+	}
+}
+
+// extend records a completed read barrier that was sent at the given time.
+func (l *Lease) extend(sent time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.until.Store(max(l.until.Load(), int64(sent.Sub(l.origin)+leaseTerm)))
+	l.signal()
+}
+
+// leaderResponded records a successful request to the meta leader.
+func (l *Lease) leaderResponded() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.unreachable = 0
+}
+
+// leaderFailed records a failed request. One request counts for a third of offlineAfter at
+// most, so a process that was paused in the middle of one does not wake up offline.
+func (l *Lease) leaderFailed(took time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.unreachable >= offlineAfter {
+		return
+	}
+	if l.unreachable += min(took, offlineAfter/3); l.unreachable >= offlineAfter {
+		l.signal()
+	}
+}
+
+// signal wakes the waiters. The caller holds mu.
+func (l *Lease) signal() {
+	close(l.changed)
+	l.changed = make(chan struct{})
+}
+
+// run renews the lease by calling barrier while the lease is in use, until ctx ends.
+func (l *Lease) run(ctx context.Context, barrier func(context.Context) error, log *slog.Logger) {
+	var lastUse time.Time
+	for ctx.Err() == nil {
+		if l.used.Swap(false) || l.waiters.Load() > 0 {
+			lastUse = time.Now()
+		}
+		if time.Since(lastUse) > leaseIdle && !l.failing.Load() {
+			select {
+			case <-l.wake:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		err := barrier(ctx)
+		switch failed := l.failing.Swap(err != nil); {
+		case err != nil && !failed && ctx.Err() == nil:
+			log.Warn("metadata lease cannot be renewed; this node delays confirms and rejects declares until it catches up with a majority", "error", err)
+		case err == nil && failed:
+			log.Info("metadata lease renewed")
+		}
+		pause(ctx, time.Duration(l.until.Load())-leaseTerm+leaseRenewal-time.Since(l.origin))
+	}
+}

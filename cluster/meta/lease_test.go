@@ -1,0 +1,205 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"time"
+)
+
+func threeNodes(c *simCluster) {
+	c.addAll(nil, "a", "b", "c")
+	c.awaitReady(20 * time.Second)
+	c.awaitVoters(3)
+	time.Sleep(5 * time.Second)
+}
+
+// cutOff is isolate that leaves the other links alone, so the majority commits without delay.
+func (c *simCluster) cutOff(n *simNode) {
+	for _, other := range c.list() {
+		if other == n {
+			continue
+		}
+		c.mu.Lock()
+		c.cut[[2]string{n.id(), other.id()}], c.cut[[2]string{other.id(), n.id()}] = true, true
+		c.mu.Unlock()
+		n.transport.Disconnect(other.transport.LocalAddr())
+		other.transport.Disconnect(n.transport.LocalAddr())
+	}
+}
+
+// useLease keeps a node's lease in use until the returned function is called.
+func useLease(t *testing.T, n *simNode) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	lease := n.running().Lease()
+	if err := lease.Await(ctx, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	var user sync.WaitGroup
+	user.Go(func() {
+		for ctx.Err() == nil {
+			lease.Await(ctx, time.Now())
+			pause(ctx, 50*time.Millisecond)
+		}
+	})
+	return func() { cancel(); user.Wait() }
+}
+
+// The safety property: under random partitions, and whatever gossip believes, no node has a
+// lease without a change that Apply has acknowledged.
+func TestNoLeaseLacksAnAcknowledgedChange(t *testing.T) {
+	for seed := range uint64(3) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			simulate(t, func(t *testing.T, c *simCluster) {
+				threeNodes(c)
+				c.setLatency(10 * time.Millisecond)
+				defer time.Sleep(time.Second) // lets delayed renewals finish
+				defer c.setLatency(0)
+				for _, n := range c.list() {
+					defer useLease(t, n)()
+				}
+				rng := rand.New(rand.NewPCG(seed, 1))
+				acknowledged, behind := 0, 0
+				for round := range 40 {
+					c.isolate()
+					time.Sleep(time.Duration(rng.IntN(5)) * time.Second)
+					if rng.IntN(4) == 0 {
+						c.cutRandomly(rng, 0.3)
+					} else {
+						c.cutOff(c.list()[rng.IntN(3)])
+					}
+					time.Sleep(time.Duration(rng.IntN(3)) * 200 * time.Millisecond)
+					name := fmt.Sprint("q", round)
+					if _, err := c.list()[rng.IntN(3)].running().Apply(t.Context(), declare(name)); err != nil {
+						continue
+					}
+					acknowledged++
+					for _, n := range c.list() {
+						leased := n.running().Lease().Covers(time.Now())
+						if n.has(name) {
+							continue
+						}
+						behind++
+						if leased {
+							t.Fatalf("%s has a lease but lacks %s", n.id(), name)
+						}
+					}
+				}
+				if acknowledged < 10 || behind < 5 {
+					t.Errorf("the schedule shows too little: %d changes acknowledged, a node behind %d times", acknowledged, behind)
+				}
+			})
+		})
+	}
+}
+
+// A read of a change that is still in flight must not be followed by an older read elsewhere.
+func TestAReadWaitsForLeasesThatLackWhatItSaw(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		threeNodes(c)
+		leader, stale := c.leader(), c.follower()
+		defer useLease(t, stale)()
+		c.cutOff(stale)
+		if _, _, err := leader.running().Propose(t.Context(), declare("q")); err != nil {
+			t.Fatal(err)
+		}
+		if !stale.running().Lease().Covers(time.Now()) {
+			t.Fatal("the isolated node lost its lease too early for this test")
+		}
+		if err := leader.running().Lease().AwaitVisible(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if stale.running().Lease().Covers(time.Now()) {
+			t.Error("the isolated node still has a lease")
+		}
+	})
+}
+
+func TestAChangeIsNotAcknowledgedWhenItsCallerGivesUpWaiting(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		threeNodes(c)
+		leader, stale := c.leader(), c.follower()
+		defer useLease(t, stale)()
+		c.cutOff(stale)
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		if _, err := leader.running().Apply(ctx, declare("q")); !errors.Is(err, ErrUnavailable) {
+			t.Errorf("got %v, want ErrUnavailable", err)
+		}
+	})
+}
+
+func TestALeaseOutlastsItsLeader(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		threeNodes(c)
+		follower := c.follower()
+		defer useLease(t, follower)()
+		time.Sleep(time.Second + leaseRenewal - time.Millisecond)
+		c.leader().stop()
+		if !follower.running().Lease().Covers(time.Now().Add(600 * time.Millisecond)) {
+			t.Error("the lease ends before a failover can complete")
+		}
+	})
+}
+
+func TestANodeThatIsDownDelaysChangesOnlyOnce(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		threeNodes(c)
+		down := c.follower()
+		useLease(t, down)()
+		down.stop()
+		if _, err := c.leader().running().Apply(t.Context(), declare("first")); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(leaseBound)
+		for i, n := range c.list() {
+			if n == down {
+				continue
+			}
+			began := time.Now()
+			if _, err := n.running().Apply(t.Context(), declare(fmt.Sprint("q", i))); err != nil || time.Since(began) > 100*time.Millisecond {
+				t.Errorf("through %s: %v after %v", n.id(), err, time.Since(began))
+			}
+		}
+	})
+}
+
+func TestAnIsolatedNodeGoesOfflineAndRecovers(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		threeNodes(c)
+		n := c.follower()
+		lease := n.running().Lease()
+		c.isolate(n)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		if err := lease.AwaitUnlessOffline(ctx, time.Now()); err != nil {
+			t.Errorf("AwaitUnlessOffline: %v", err)
+		}
+		if err := lease.Await(ctx, time.Now()); !errors.Is(err, ErrUnavailable) {
+			t.Errorf("Await: got %v, want ErrUnavailable", err)
+		}
+		if !n.running().Status().LeaseFailing {
+			t.Error("the status does not show the failure")
+		}
+		c.isolate()
+		eventually(t, 20*time.Second, "a lease", func() bool { return lease.Covers(time.Now()) && !n.running().Status().LeaseFailing })
+	})
+}
+
+func TestAnUnusedLeaseIsNotRenewed(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		threeNodes(c)
+		lease := c.follower().running().Lease()
+		useLease(t, c.follower())()
+		time.Sleep(leaseIdle + 2*leaseBound)
+		if lease.Covers(time.Now()) {
+			t.Error("an idle node keeps renewing its lease")
+		}
+		if err := lease.Await(t.Context(), time.Now()); err != nil {
+			t.Error(err)
+		}
+	})
+}
