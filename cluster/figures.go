@@ -89,6 +89,7 @@ func (c *Figures) addMeta(f *metrics.Families) {
 	s := c.Meta.Status()
 	raft(f, s.Term, s.Committed, s.Last, s.Applied, "ra_system", "coordination", "queue", "meta group")
 	f.Gauge("warren_meta_leader_known", "1 while this node knows who leads the meta group.", one(s.Leader != ""))
+	f.Gauge("warren_meta_lease_failing", "1 while this node cannot renew its metadata lease and therefore confirms no publishes.", one(s.LeaseFailing))
 	f.Gauge("warren_meta_leading", "1 on the node that leads the meta group.", one(s.Leader == c.Self))
 	f.Gauge("warren_meta_voters", "Voters of the meta group.", float64(len(s.Voters)))
 	f.Gauge("warren_level", "Level of the cluster's state machines.", float64(s.Level))

@@ -148,8 +148,8 @@ const publishableMax = 256
 func (ch *channel) mayPublish(name string) error {
 	p := &ch.publishable
 	switch {
-	case p.at != ch.c.readAt || len(p.known) >= publishableMax:
-		p.at = ch.c.readAt
+	case p.at != ch.c.receivedAt || len(p.known) >= publishableMax:
+		p.at = ch.c.receivedAt
 		clear(p.known)
 	case len(p.known) > 0 && p.last == name:
 		return nil

@@ -25,6 +25,7 @@ type Config struct {
 	Queues        Queues
 	Authenticator Authenticator
 	Routes        *routing.Table // kept up with Definitions by whoever made it
+	Lease         Lease          // nil: Definitions are always current
 	Alarms        Alarms         // nil: never short of room
 	Admission     Admission      // nil: no limits of vhosts and users
 	Stats         *stats.Node    // what clients do is counted there; nil: for nobody
@@ -62,6 +63,7 @@ type Config struct {
 	ShutdownTimeout  time.Duration // the same when the listener stops: 5 s
 	WriteTimeout     time.Duration // of a write to a client that does not read: 30 s
 	CallTimeout      time.Duration // of what is asked of Definitions and Queues: 5 s
+	PublishTimeout   time.Duration // until a publish that waits for the Lease is nacked: 30 s; < 0: never
 
 	MaxConnections int // open ones: 50,000
 	MaxHandshakes  int // clients that are not logged in; others wait: 1,000
@@ -122,6 +124,8 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.ShutdownTimeout, 5*time.Second)
 	setDefault(&c.WriteTimeout, 30*time.Second)
 	setDefault(&c.CallTimeout, 5*time.Second)
+	setDefault(&c.PublishTimeout, 30*time.Second)
+	setDefault[Lease](&c.Lease, standalone{})
 	setDefault(&c.MaxConnections, 50_000)
 	setDefault(&c.MaxHandshakes, 1_000)
 	setDefault(&c.MaxHandshakesPerAddress, c.MaxHandshakes+1+c.MaxHandshakes/8)

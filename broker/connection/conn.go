@@ -80,17 +80,18 @@ type conn struct {
 	timer *time.Timer
 	due   int64 // when it rings, by clock; 0: it is not set
 
-	revised      atomic.Bool // its user's permissions have changed
-	nudged       atomic.Bool
-	bell         chan struct{} // rings with nudged, for a reader that does not read
-	attended     bool          // the last read ended for a nudge: silence is counted from before
-	silent       time.Time     // when the client was waited for
-	looked       bool          // once more, since then
-	readAt       time.Time     // when the socket was read last
-	handshakeEnd time.Time     // read deadline until the connection is open
-	leaving      atomic.Bool   // the broker ends it, for no fault of the client's
-	lost         atomic.Bool   // its socket failed before
-	closing      atomic.Int64  // read deadline once connection.close was sent, in Unix nanoseconds
+	revised       atomic.Bool // its user's permissions have changed
+	nudged        atomic.Bool
+	bell          chan struct{} // rings with nudged, for a reader that does not read
+	attended      bool          // the last read ended for a nudge: silence is counted from before
+	silent        time.Time     // when the client was waited for
+	looked        bool          // once more, since then
+	receivedAt    time.Time     // when data last arrived; the client sent the current frame before that
+	leaseTimedOut time.Time     // when a publish last gave up waiting for the lease
+	handshakeEnd  time.Time     // read deadline until the connection is open
+	leaving       atomic.Bool   // the broker ends it, for no fault of the client's
+	lost          atomic.Bool   // its socket failed before
+	closing       atomic.Int64  // read deadline once connection.close was sent, in Unix nanoseconds
 }
 
 func newConn(l *Listener, nc net.Conn) *conn {
@@ -122,9 +123,8 @@ func (s source) Read(p []byte) (int, error) {
 	c := s.c
 	c.settle() // nothing more to gather
 	c.count()
-	c.readAt = time.Now()
 	if !c.attended {
-		c.silent, c.looked = c.readAt, false
+		c.silent, c.looked = time.Now(), false
 	}
 	c.attended = false
 	if err := c.nc.SetReadDeadline(c.readDeadline()); err != nil {
@@ -141,6 +141,7 @@ func (s source) Read(p []byte) (int, error) {
 		n, err = c.nc.Read(p)
 	}
 	if n > 0 {
+		c.receivedAt = time.Now()
 		c.received(n)
 	}
 	return n, err

@@ -314,6 +314,9 @@ func (ch *channel) readable(ctx context.Context, name string) (*topology.Queue, 
 	if err != nil {
 		return nil, err
 	}
+	if err := ch.preferLease(ctx); err != nil {
+		return nil, err
+	}
 	if err := ch.allow(auth.Read, false, name); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package connection
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -11,6 +12,13 @@ import (
 )
 
 func (ch *channel) exchangeMethod(ctx context.Context, m wire.Method) error {
+	await := ch.requireLease
+	if d, ok := m.(*wire.ExchangeDeclare); ok && isPermanent(d) {
+		await = ch.preferLease
+	}
+	if err := await(ctx); err != nil {
+		return err
+	}
 	switch m := m.(type) {
 	case *wire.ExchangeDeclare:
 		return ch.declareExchange(ctx, m)
@@ -32,6 +40,12 @@ func (ch *channel) exchangeMethod(ctx context.Context, m wire.Method) error {
 	return nil
 }
 
+// isPermanent reports whether m is a passive declare of a built-in exchange. Its result never
+// changes, and clients use it as a health check, so it works without a majority.
+func isPermanent(m *wire.ExchangeDeclare) bool {
+	return m.Passive && strings.HasPrefix(m.Exchange, "amq.")
+}
+
 func (ch *channel) exchangeBinding(source, destination, key string, args wire.Table) topology.Binding {
 	return topology.Binding{
 		VHost: ch.c.vhost, Source: topology.CleanName(source), Destination: topology.CleanName(destination),
@@ -46,24 +60,27 @@ func (ch *channel) declareExchange(ctx context.Context, m *wire.ExchangeDeclare)
 		VHost: ch.c.vhost, Name: topology.CleanName(m.Exchange), Type: m.Type,
 		Durable: m.Durable, AutoDelete: m.AutoDelete, Internal: m.Internal, Arguments: m.Arguments,
 	}
-	if err := ch.declaredExchange(ctx, &x, m.Passive); err != nil {
+	if err := ch.declaredExchange(ctx, &x, m); err != nil {
 		return err
 	}
 	ch.answer(m.NoWait, &wire.ExchangeDeclareOk{})
 	return nil
 }
 
-func (ch *channel) declaredExchange(ctx context.Context, x *topology.Exchange, passive bool) error {
-	if passive {
+func (ch *channel) declaredExchange(ctx context.Context, x *topology.Exchange, m *wire.ExchangeDeclare) error {
+	if m.Passive {
 		if x.Name != "" { // that one is refused in the definitions' words
 			if err := ch.allowAny(true, x.Name); err != nil {
 				return err
 			}
 		}
-		return ch.surely(ctx, func(t *topology.Topology) error {
+		if err := ch.surely(ctx, func(t *topology.Topology) error {
 			_, err := t.FindExchange(ch.c.vhost, x.Name)
 			return err
-		})
+		}); err != nil || isPermanent(m) {
+			return err
+		}
+		return ch.vouch(ctx)
 	}
 	if err := topology.CheckDeclared(x); err != nil {
 		return err
@@ -77,8 +94,11 @@ func (ch *channel) declaredExchange(ctx context.Context, x *topology.Exchange, p
 			return nil
 		}
 		return topology.CheckExchangeEquivalent(old, x)
-	}); err != nil || old != nil {
+	}); err != nil {
 		return err
+	}
+	if old != nil {
+		return ch.vouch(ctx)
 	}
 	if err := topology.CheckNewExchange(x); err != nil {
 		return err
@@ -118,16 +138,26 @@ func (ch *channel) bind(ctx context.Context, b topology.Binding, c topology.Comm
 	return ch.apply(ctx, c)
 }
 
-// surely looks at the definitions. This node's copy may lag behind what the client
-// has seen of other nodes: a refusal is given only after a second look, at a copy
-// that is current. Without a majority the first look has to do.
+// surely reads the definitions and makes sure that a refusal is not stale. The lease covers
+// acknowledged changes only, and a client can see others (its queue's leader reports a
+// deletion, for example), so the refusal is checked again after a read barrier.
 func (ch *channel) surely(ctx context.Context, look func(*topology.Topology) error) error {
 	err := ch.view(look)
-	stale := errors.Is(err, topology.ErrNotFound) || errors.Is(err, topology.ErrResourceLocked) || errors.Is(err, topology.ErrPreconditionFailed)
-	if !stale || !ch.current(ctx) {
+	if !dependsOnDefinitions(err) {
 		return err
 	}
-	return ch.view(look)
+	if err := ch.requireLease(ctx); err != nil {
+		return err
+	}
+	ch.current(ctx) // if this fails, the lease is enough
+	if err = ch.view(look); !dependsOnDefinitions(err) {
+		return err
+	}
+	return cmp.Or(ch.vouch(ctx), err)
+}
+
+func dependsOnDefinitions(err error) bool {
+	return errors.Is(err, topology.ErrNotFound) || errors.Is(err, topology.ErrResourceLocked) || errors.Is(err, topology.ErrPreconditionFailed)
 }
 
 // current makes this node's copy of the definitions current, if that can be done.

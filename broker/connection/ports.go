@@ -29,8 +29,8 @@ type Definitions interface {
 	// Current returns when View shows all that any node's has shown before. It is
 	// asked before a refusal that rests on View, and fails without a majority.
 	Current(ctx context.Context) error
-	// Apply changes the definitions; it returns when that is visible on every
-	// live node. It gives a new queue its place. Without a majority it fails with
+	// Apply changes the definitions; it returns when no node with a Lease lacks
+	// the change. It gives a new queue its place. Without a majority it fails with
 	// leader.ErrUnavailable, at the latest when ctx ends.
 	Apply(ctx context.Context, c topology.Command) (topology.Result, error)
 }

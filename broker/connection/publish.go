@@ -24,6 +24,15 @@ func (ch *channel) publish(ctx context.Context, body []byte) error {
 		HasPriority: c.header.View.Present&wire.HasPriority != 0,
 		TTL:         queue.NoTTL,
 	}
+	if !ch.c.cfg.Lease.Covers(ch.c.receivedAt) {
+		if err := ch.awaitPublishLease(ctx); err != nil {
+			if !ch.confirms || ctx.Err() != nil {
+				return err
+			}
+			ch.refuse(ch.nextReceipt(), err)
+			return nil
+		}
+	}
 	if err := ch.mayPublish(m.Exchange); err != nil {
 		return err
 	}
@@ -111,9 +120,14 @@ func (ch *channel) deliver(ctx context.Context, to []queue.ID, m *queue.Message,
 	if !r.MayFail {
 		return err
 	}
-	ch.c.l.unpublished.Log(ch.logger(), "publish refused", "error", err)
-	r.Tell(err) // the client learns it where it looks for it
+	ch.refuse(r, err)
 	return nil
+}
+
+// refuse reports a failed publish through its receipt, which is where the client looks for it.
+func (ch *channel) refuse(r confirm.Receipt, err error) {
+	ch.c.l.unpublished.Log(ch.logger(), "publish refused", "error", err)
+	r.Tell(err)
 }
 
 // giveBack returns an unroutable message to its publisher.

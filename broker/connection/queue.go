@@ -15,6 +15,12 @@ import (
 )
 
 func (ch *channel) queueMethod(ctx context.Context, m wire.Method) error {
+	if m, ok := m.(*wire.QueuePurge); ok {
+		return ch.purge(ctx, m)
+	}
+	if err := ch.requireLease(ctx); err != nil {
+		return err
+	}
 	switch m := m.(type) {
 	case *wire.QueueDeclare:
 		return ch.declareQueue(ctx, m)
@@ -36,8 +42,6 @@ func (ch *channel) queueMethod(ctx context.Context, m wire.Method) error {
 			return err
 		}
 		ch.send(&wire.QueueUnbindOk{})
-	case *wire.QueuePurge:
-		return ch.purge(ctx, m)
 	case *wire.QueueDelete:
 		return ch.deleteQueue(ctx, m)
 	}
@@ -109,6 +113,11 @@ func (ch *channel) declareQueue(ctx context.Context, m *wire.QueueDeclare) error
 		var err error
 		if q, created, err = find(ctx, m); err != nil {
 			return err
+		}
+		if !created {
+			if err := ch.vouch(ctx); err != nil {
+				return err
+			}
 		}
 		if !created && (!m.NoWait || q.AutoDelete) { // an auto-delete one may be on its way out
 			err = ch.count(ctx, q, &ok)

@@ -18,10 +18,6 @@ import (
 // patience is how long a target may take to answer before its queue's other letters go on without it.
 const patience = 2 * time.Second
 
-// currentFor is how long this node counts as knowing all definitions once that
-// was found out. One that is cut off leads nothing sooner.
-const currentFor = time.Second
-
 // errStopped: the node stops; a new leader sends again.
 var errStopped = errors.New("dead letters: stopped")
 
@@ -53,8 +49,8 @@ type Config struct {
 	// Ready is closed when this node knows the definitions that there were when it
 	// started; nil: it does. Before, nothing is routed.
 	Ready <-chan struct{}
-	// Current returns nil once this node knows all definitions that there were when it
-	// was called. A dead letter that has no target is dropped only then. Nil: it does.
+	// Current returns nil once this node has every definition that was acknowledged before the
+	// call. It precedes the routing of each message, so it must be cheap. Nil: it always has.
 	Current func(ctx context.Context) error
 	// Name tells the name of a queue; false when it is gone.
 	Name   func(queue.ID) (string, bool)
@@ -65,9 +61,6 @@ type Config struct {
 type Router struct {
 	cfg    Config
 	logger *slog.Logger
-
-	checking chan struct{} // a token: who has it may ask Current
-	checked  time.Time     // when Current was asked last and said yes: with the token
 
 	mu      sync.Mutex
 	stopped bool
@@ -98,7 +91,7 @@ type job struct {
 // New makes a Router; Run ends what it starts.
 func New(cfg Config) *Router {
 	r := &Router{
-		cfg: cfg, logger: cfg.Logger, checking: make(chan struct{}, 1),
+		cfg: cfg, logger: cfg.Logger,
 		lanes: make(map[source]*lane), told: make(map[string]struct{}),
 	}
 	if r.logger == nil {
@@ -175,13 +168,6 @@ func (r *Router) send(j *job) {
 		return
 	}
 	m, now, later, delay, err := r.route(j)
-	if err == nil && len(now)+len(later) == 0 {
-		if err := r.current(j.ctx); err != nil {
-			j.done(err)
-			return
-		}
-		m, now, later, delay, err = r.route(j)
-	}
 	if j.dead.To != nil && (err != nil || len(now)+len(later) == 0) { // an operator's mistake must not cost the message
 		j.done(fmt.Errorf("%w: %w", leader.ErrNotMoved, cmp.Or(err, errNowhere)))
 		return
@@ -216,7 +202,7 @@ func (r *Router) send(j *job) {
 	}
 }
 
-// ready waits until the node can route at all.
+// ready waits until the routing table is current. A stale one could miss a target, even where it finds others.
 func (r *Router) ready(ctx context.Context) error {
 	if r.cfg.Ready != nil {
 		select {
@@ -224,30 +210,10 @@ func (r *Router) ready(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	}
-	return ctx.Err()
-}
-
-// current makes sure that the routing table is not behind: a message must not be
-// dropped because its dead-letter exchange is not known here yet.
-func (r *Router) current(ctx context.Context) error {
-	if r.cfg.Current == nil {
-		return nil
-	}
-	select {
-	case r.checking <- struct{}{}:
-	case <-ctx.Done():
+	if ctx.Err() != nil || r.cfg.Current == nil {
 		return ctx.Err()
 	}
-	defer func() { <-r.checking }()
-	if time.Since(r.checked) < currentFor {
-		return nil
-	}
-	begin := time.Now()
-	if err := r.cfg.Current(ctx); err != nil {
-		return err
-	}
-	r.checked = begin
-	return nil
+	return r.cfg.Current(ctx)
 }
 
 // missing are those of the targets that do not have it yet.

@@ -46,7 +46,7 @@ func (n *Node) assembleOperators() (err error) {
 	n.penalties = newPenalties(managementPenalties)
 	n.management, err = management.New(management.Config{
 		Definitions: newVHosts{n.definitions, n}, Access: n.meta, Queues: operatorsQueues{queues{n.edge, n.definitions}, n},
-		Clients: n.roster, Nodes: operatorsNodes{n}, Replicas: operatorsReplicas{n.meta, n}, Door: operatorsDoor{n}, Messages: n.edge, Health: n.health, Authenticator: n.apiChecker,
+		Clients: n.roster, Nodes: operatorsNodes{n}, Replicas: operatorsReplicas{n.meta, n}, Door: operatorsDoor{n}, Messages: n.edge, Health: n.health, Authenticator: leasedLogins{n.apiChecker, n},
 		Penalty: n.penalties.serve, Login: login, Restrictions: n.cfg.Management.Restrictions, Attempts: &n.attempts, Passwords: n.cfg.Auth.Passwords, Settings: managementSettings(n.cfg.Settings),
 		Observer: n.recorder, Local: local{n},
 		DefaultQueueType: n.cfg.First.QueueType, ReviseQueues: n.cfg.ReviseQueues, ClusterTags: n.cfg.Management.ClusterTags, NodeTags: n.cfg.Management.NodeTags,
