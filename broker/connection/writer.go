@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
@@ -13,6 +14,7 @@ const (
 	writeBytes     = 64 << 10  // gathered before a write
 	writeBytesKept = 256 << 10 // a buffer that grew beyond is not kept
 	wholeBodyMax   = 32 << 10  // larger bodies are encoded frame by frame
+	deadlineBytes  = 256 << 10 // the most that a client must read within one write timeout
 
 	trimAfter = 30 * time.Second // of silence, where no heartbeats count it
 )
@@ -195,12 +197,15 @@ func (w *writer) flush() error {
 	return nil
 }
 
+// write gives each part of b its own deadline, so that a large message needs no faster client than a small one.
 func (w *writer) write(b []byte) error {
-	if err := w.nc.SetWriteDeadline(time.Now().Add(w.timeout)); err != nil {
-		return fmt.Errorf("set write deadline: %w", err)
-	}
-	if _, err := w.nc.Write(b); err != nil {
-		return fmt.Errorf("write %d bytes: %w", len(b), err)
+	for part := range slices.Chunk(b, deadlineBytes) {
+		if err := w.nc.SetWriteDeadline(time.Now().Add(w.timeout)); err != nil {
+			return fmt.Errorf("set write deadline: %w", err)
+		}
+		if _, err := w.nc.Write(part); err != nil {
+			return fmt.Errorf("write %d bytes: %w", len(b), err)
+		}
 	}
 	w.spoke = true
 	w.sent(len(b))

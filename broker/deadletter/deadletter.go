@@ -31,6 +31,10 @@ import (
 // are left out beyond it, and a message whose headers no client could take is not made.
 const maxDeaths = 100
 
+// maxDeathBytes bounds the size of x-death in the same way. Each entry repeats the CC keys, so with a
+// large frame_max a message could otherwise outgrow what a log can store. The default never reaches it.
+const maxDeathBytes = 16 << 20
+
 // Letter is a message on its way out of the queue in which it died.
 type Letter struct {
 	Message queue.Message // as it is published; its exchange is the dead-letter exchange
@@ -82,7 +86,13 @@ func record(headers []wire.Entry, s *queue.Settings, reason queue.Reason, died t
 		this.entry = entry(&this, died, m, cc)
 	}
 	deaths := append([]Death{this}, earlier...)
-	return deaths[:min(len(deaths), maxDeaths)]
+	size := 0
+	for i, d := range deaths {
+		if size += len(d.entry); i == maxDeaths || i > 0 && size > maxDeathBytes {
+			return deaths[:i]
+		}
+	}
+	return deaths
 }
 
 // entry is the first entry of a queue and reason: a table as a value (J5).

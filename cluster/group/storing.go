@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/log"
 )
 
 var errCutOff = errors.New("the replica is being closed and stores no more entries")
@@ -20,16 +22,31 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	if g.isCutOff.Load() {
 		return errCutOff
 	}
-	err := l.Entries.StoreLogs(entries)
-	if err == nil {
-		return nil
+	for stored := 0; stored < len(entries); {
+		part := firstAppend(entries[stored:])
+		if err := l.Entries.StoreLogs(part); err != nil {
+			if r := l.raft.Load(); r != nil && (stored > 0 || divergesFromDisk(r, entries)) {
+				g.isCutOff.Store(true)
+				g.hush()
+				go g.host.reopen(g, "entries that Raft depends on were not stored: "+err.Error()) // stops Raft, which waits for this call
+			}
+			return err
+		}
+		stored += len(part)
 	}
-	if r := l.raft.Load(); r != nil && divergesFromDisk(r, entries) {
-		g.isCutOff.Store(true)
-		g.hush()
-		go g.host.reopen(g, "entries that Raft depends on were not stored: "+err.Error()) // stops Raft, which waits for this call
+	return nil
+}
+
+// firstAppend returns the entries that fit into one append to the log, at least one. A leader passes
+// all waiting proposals at once, and several of the largest messages exceed the log's limit.
+func firstAppend(entries []*raft.Log) []*raft.Log {
+	size := 0
+	for i, e := range entries {
+		if size += len(e.Data); i > 0 && size > log.MaxEntryBytes {
+			return entries[:i]
+		}
 	}
-	return err
+	return entries
 }
 
 // divergesFromDisk reports whether hashicorp/raft continues with wrong state after it failed to store
@@ -39,5 +56,5 @@ func divergesFromDisk(r *raft.Raft, entries []*raft.Log) bool {
 	if r.State() == raft.Leader {
 		return slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type == raft.LogConfiguration })
 	}
-	return len(entries) > 0 && entries[0].Index <= r.LastIndex()
+	return entries[0].Index <= r.LastIndex()
 }

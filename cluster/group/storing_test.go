@@ -161,3 +161,53 @@ func TestFailedAppendAfterTruncationReopensTheReplica(t *testing.T) {
 		awaitEqual(t, append(rest, a))
 	})
 }
+
+// counting is a log that records the sizes of its appends, and fails after some of them.
+type counting struct {
+	Entries
+	sizes     []int
+	next      uint64
+	failAfter int
+}
+
+func (c *counting) StoreLogs(entries []*raft.Log) error {
+	if len(c.sizes) == c.failAfter {
+		return log.ErrNoSpace
+	}
+	size := 0
+	for _, e := range entries {
+		if size += len(e.Data); e.Index != c.next {
+			return log.ErrOrder
+		}
+		c.next++
+	}
+	c.sizes = append(c.sizes, size)
+	return nil
+}
+
+// Raft appends all waiting proposals at once, however large they are.
+func TestLargeProposalsAreStoredInSeveralAppends(t *testing.T) {
+	data := make([]byte, 64<<20) // shared, and never touched
+	var entries []*raft.Log
+	for i := range uint64(40) {
+		entries = append(entries, &raft.Log{Index: i, Data: data})
+	}
+	c := &counting{failAfter: -1}
+	if err := (&raftLog{Entries: c, group: &Group{}}).StoreLogs(entries); err != nil || c.next != 40 || slices.Max(c.sizes) > log.MaxEntryBytes {
+		t.Errorf("%d entries in appends of %v bytes: %v", c.next, c.sizes, err)
+	}
+
+	// After a partial failure the disk has entries that Raft does not know about.
+	bubble(t, func(t *testing.T) {
+		p := newWorld(t).start(three[0], three[0])
+		g := awaitLeading(t, []*process{p}).group
+		l := &raftLog{Entries: &counting{failAfter: 1}, group: g}
+		l.raft.Store(g.raft)
+		if err := l.StoreLogs(entries); !errors.Is(err, log.ErrNoSpace) {
+			t.Errorf("StoreLogs: %v", err)
+		}
+		if awaitOpen(t, p); p.group == g {
+			t.Error("the replica was not reopened")
+		}
+	})
+}

@@ -16,8 +16,10 @@ import (
 
 // Limits and timings of all connections between nodes.
 const (
-	maxMessageBytes  = 256 << 20 // a batch with the largest message, and its head
-	maxStreams       = 8192      // of one connection: a few a group
+	// maxMessageBytes admits whatever a log can store: an entry of 1 GiB and the fields around it. That
+	// is a body of 512 MiB, the highest max_message_size, with room for its properties and its batch.
+	maxMessageBytes  = 1<<30 + 1<<20
+	maxStreams       = 8192 // of one connection: a few a group
 	maxHeaderBytes   = 16 << 10
 	handshakeTimeout = 5 * time.Second
 	streamWindow     = 4 << 20 // unread bytes of one stream

@@ -183,7 +183,7 @@ func (s *Settings) cluster() []Setting {
 func (s *Settings) clients() []Setting {
 	c := &s.Node
 	return []Setting{
-		{Keys: "max_message_size", Flag: "max-message-size", Default: "16MiB", Value: size(&c.MaxMessageBytes), Meaning: "the largest message that is taken"},
+		{Keys: "max_message_size", Flag: "max-message-size", Default: "16MiB", Value: size(&c.MaxMessageBytes), Meaning: "the largest message body that is accepted, up to 512 MiB; above 32 MiB, this size is added to the minimum of disk_free_limit"},
 		{Keys: "max_channels_per_connection channel_max", Flag: "channel-max", Default: "2047", Value: channels(&c.ChannelMax), Meaning: "channels of a connection; 0: 65535"},
 		{Keys: "frame_max", Flag: "frame-max", Default: "131072", Value: binarySize(&c.FrameMax), Meaning: "bytes of a frame"},
 		{Keys: "heartbeat", Flag: "heartbeat", Default: "60s", Value: orNever(&c.Heartbeat, time.Second), Meaning: "heartbeat that clients are asked for, in seconds; 0: none"},

@@ -13,7 +13,7 @@ import (
 func (n *Node) assembleAlarms() (err error) {
 	n.alarms, err = alarm.New(alarm.Config{
 		Self: n.self.Node, Resources: n.resources(),
-		Watermark: n.cfg.Watermark, DiskFreeLimit: n.cfg.DiskFreeLimit, DiskNeeded: uint64(n.log.Needs()), MemoryLimit: n.cfg.MemoryLimit,
+		Watermark: n.cfg.Watermark, DiskFreeLimit: n.cfg.DiskFreeLimit, DiskNeeded: uint64(n.log.NeedsFor(int64(n.cfg.MaxMessageBytes))), MemoryLimit: n.cfg.MemoryLimit,
 		Tell: n.tellAlarms, Locate: n.storedAt, Logger: n.logger,
 	})
 	return err

@@ -1,0 +1,25 @@
+package deadletter
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// Every x-death entry repeats the CC keys, so a large header would grow until no log could store the message.
+func TestDeathsDoNotGrowAMessageWithoutBound(t *testing.T) {
+	const headerBytes = 3 << 20
+	m := queue.Message{TTL: queue.NoTTL, Properties: properties0(t, wire.Properties{
+		Headers: wire.Table{"CC": []any{strings.Repeat("k", headerBytes)}},
+	})}
+	for i := range 8 {
+		name := strconv.Itoa(i)
+		l := write(t, queue.Settings{Name: name, DeadLetters: true}, queue.Rejected, died, m)
+		if m = l.Message; len(m.Properties) > headerBytes+16<<20 || l.Deaths[0].Queue != name || len(l.Deaths) != min(i+1, 5) {
+			t.Fatalf("after %d deaths: %d bytes of properties, %d entries, the first of queue %s", i+1, len(m.Properties), len(l.Deaths), l.Deaths[0].Queue)
+		}
+	}
+}

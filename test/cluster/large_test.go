@@ -1,0 +1,110 @@
+package cluster
+
+import (
+	"bytes"
+	"flag"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+var largeMiB = flag.Int("large-message", 0, "run the large-message test with a body of this many MiB, up to 512")
+
+// One message of max_message_size takes every path between nodes: forwarding to the leader, appends,
+// delivery through another node, dead-lettering, and a snapshot for a replica that was down.
+func TestLargestMessageIsReplicated(t *testing.T) {
+	if *largeMiB == 0 {
+		t.Skip("needs -large-message=MiB and about 20 times that much memory")
+	}
+	ctx := within(t, 8*time.Minute)
+	body := make([]byte, *largeMiB<<20)
+	rand.NewChaCha8([32]byte{}).Read(body)
+	w, err := Run(ctx, Options{Args: []string{"--max-message-size", strconv.Itoa(len(body))}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	began := time.Now()
+	step := func(what string, err error) {
+		t.Helper()
+		if err != nil {
+			for _, n := range w.Nodes {
+				t.Logf("%s:\n%s", n.Name, n.Log.Tail(25))
+			}
+			t.Fatalf("%s: %v", what, err)
+		}
+		t.Logf("%s: %v", what, time.Since(began).Round(time.Millisecond))
+		began = time.Now()
+	}
+	confirming := func(n *Node) *amqp.Channel {
+		ch := openChannel(t, n)
+		if err := ch.Confirm(false); err != nil {
+			t.Fatal(err)
+		}
+		return ch
+	}
+	receive := func(ch *amqp.Channel, queue string) (d amqp.Delivery) {
+		t.Helper()
+		deliveries, err := ch.Consume(queue, "", false, false, false, false, nil)
+		if err == nil {
+			select {
+			case d = <-deliveries:
+			case <-ctx.Done():
+				err = ctx.Err()
+			}
+		}
+		step("receive from "+queue, err)
+		if !bytes.Equal(d.Body, body) {
+			t.Fatalf("%s delivered a different body, of %d bytes", queue, len(d.Body))
+		}
+		return d
+	}
+
+	ch := openChannel(t, w.Nodes[0])
+	_, err = ch.QueueDeclare("dead", true, false, false, false, nil)
+	step("declare dead", err)
+	_, err = ch.QueueDeclare("q", true, false, false, false, amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+	step("declare q", err)
+	leader, err := w.QueueLeader(ctx, "q")
+	step("find the leader", err)
+	followers := slices.DeleteFunc(slices.Clone(w.Nodes), func(n *Node) bool { return n == leader })
+	edge, lagging := followers[0], followers[1]
+	step("stop a follower", lagging.Kill())
+
+	ch = confirming(edge)
+	confirm, err := ch.PublishWithDeferredConfirm("", "q", false, false, amqp.Publishing{Body: body})
+	if err == nil {
+		var acked bool
+		if acked, err = confirm.WaitContext(ctx); err == nil && !acked {
+			t.Fatal("the message was nacked")
+		}
+	}
+	step("publish", err)
+	step("reject", receive(ch, "q").Reject(false))
+	receive(ch, "dead")
+	step("requeue", ch.Close())
+
+	// More than Raft's trailing log follows the message, so that the follower needs a snapshot.
+	ch = confirming(edge)
+	for range 48 {
+		if err := ch.Publish("", "dead", false, false, amqp.Publishing{Body: body[:1<<20]}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	publish(ctx, t, ch, "dead", 1)
+	step("restart the follower", w.Start(ctx))
+	step("catch up", w.AwaitSettled(ctx))
+	if !slices.ContainsFunc(w.Nodes, func(n *Node) bool { return len(n.Log.Matching(0, "snapshot sent")) > 0 }) {
+		t.Error("the follower caught up without a snapshot")
+	}
+
+	step("kill all", w.Kill())
+	step("start all", w.Serve(ctx))
+	ch = openChannel(t, lagging)
+	step("prefetch", ch.Qos(1, 0, false))
+	receive(ch, "dead")
+}
