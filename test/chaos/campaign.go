@@ -1,0 +1,252 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/test/chaos/history"
+	"github.com/warrenmq/warren/test/chaos/testbed"
+	"github.com/warrenmq/warren/test/chaos/workload"
+)
+
+const (
+	// recoveryLimit is how long the cluster may take to become healthy, and how long clients
+	// may then wait for their messages. It only has to separate slow from stuck.
+	recoveryLimit = 60 * time.Second
+	// drainLimit also covers the backlogs, which grow with the length of the campaign.
+	drainLimit = 90 * time.Second
+	// quietPeriod separates a recovery from the next fault.
+	quietPeriod = time.Second
+	pollPeriod  = 200 * time.Millisecond
+)
+
+// errOverdue ends the faults early. The history already holds the missed checkpoint.
+var errOverdue = errors.New("a checkpoint was missed")
+
+// campaign injects faults one at a time and lets the cluster recover after each.
+type campaign struct {
+	rec     *history.Recorder
+	bed     *testbed.Testbed
+	clients *workload.Clients
+	// mayExit is set by node number while a disk fault allows the process to stop itself.
+	mayExit [testbed.Size + 1]atomic.Bool
+}
+
+func runCampaign(ctx context.Context, cfg childConfig) (err error) {
+	file, err := os.Create(filepath.Join(cfg.Out, historyFile))
+	if err != nil {
+		return err
+	}
+	c := &campaign{rec: history.NewRecorder(file)}
+	defer func() { err = errors.Join(err, c.rec.Flush(), file.Close()) }()
+	c.rec.Record(history.Event{Type: history.Start, Detail: cfg.Replay, Name: time.Now().UTC().Format(time.RFC3339Nano)})
+	if c.bed, err = testbed.New(testbed.Config{Binary: cfg.Warren, Scratch: cfg.Scratch, Logs: cfg.Out, OnExit: c.recordExit}); err != nil {
+		return err
+	}
+	var addresses []string
+	for _, n := range c.bed.Nodes {
+		addresses = append(addresses, testbed.AMQPAddress(n.ID))
+	}
+	c.clients = workload.New(c.rec, addresses, cfg.Seed)
+	c.abortOn(c.run(ctx, cfg.Config))
+	err = c.bed.Close()
+	c.rec.Record(history.Event{Type: history.End})
+	return err
+}
+
+func (c *campaign) run(ctx context.Context, cfg Config) error {
+	if err := c.awaitHealthy(ctx); err != nil {
+		return err
+	}
+	if err := c.clients.Declare(ctx); err != nil {
+		return err
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	clientCtx, stopClients := context.WithCancel(ctx)
+	defer stopClients()
+	running.Go(func() { c.clients.Run(clientCtx) })
+
+	err := c.injectFaults(ctx, cfg)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	c.abortOn(err)
+	return c.drain(ctx)
+}
+
+func (c *campaign) abortOn(err error) {
+	if err != nil && !errors.Is(err, errOverdue) {
+		c.rec.Record(history.Event{Type: history.Aborted, Detail: err.Error()})
+	}
+}
+
+func (c *campaign) recordExit(e testbed.Exit) {
+	c.rec.Record(history.Event{Type: history.Exit, Node: e.Node, Detail: e.Detail, Explained: !e.Panicked && c.mayExit[e.Node].Load()})
+}
+
+func (c *campaign) injectFaults(ctx context.Context, cfg Config) error {
+	kinds, err := selectFaults(cfg.Faults)
+	if err != nil {
+		return err
+	}
+	if err := c.recover(ctx); err != nil {
+		return err
+	}
+	end := c.rec.Now() + cfg.Duration
+	for planned := range plan(cfg.Seed, kinds) {
+		if err := sleep(ctx, quietPeriod); err != nil || c.rec.Now() >= end {
+			return err
+		}
+		began := c.rec.Now()
+		fmt.Printf("%7.1fs %s", began.Seconds(), planned)
+		err := c.inject(ctx, planned)
+		healed := c.rec.Now()
+		if err == nil {
+			err = c.recover(ctx)
+		}
+		if err != nil {
+			fmt.Printf(": %v\n", err)
+			return fmt.Errorf("%s: %w", planned, err)
+		}
+		fmt.Printf(": took %.1fs, recovered %.1fs later\n", (healed - began).Seconds(), (c.rec.Now() - healed).Seconds())
+	}
+	return nil
+}
+
+// recover waits until the cluster is healthy and has caught up with the clients.
+func (c *campaign) recover(ctx context.Context) error {
+	if err := c.awaitHealthy(ctx); err != nil {
+		return err
+	}
+	if err := c.checkpoint(ctx, recoveryLimit, history.Event{}); err != nil {
+		return err
+	}
+	for i := range c.mayExit {
+		c.mayExit[i].Store(false)
+	}
+	replicas, err := c.digests(ctx)
+	if err != nil {
+		return err
+	}
+	c.rec.Record(history.Event{Type: history.Digests, Replicas: replicas})
+	c.rec.Record(history.Event{Type: history.Recovered})
+	return c.rec.Flush()
+}
+
+// awaitHealthy restarts stopped nodes, as a service manager would, until the cluster is healthy.
+func (c *campaign) awaitHealthy(ctx context.Context) error {
+	err := poll(ctx, recoveryLimit, func() error {
+		for _, n := range c.bed.Nodes {
+			if err := n.Start(); err != nil {
+				return err
+			}
+		}
+		return c.bed.Healthy(ctx)
+	})
+	if err != nil {
+		return fmt.Errorf("the cluster is not healthy after %s: %w", recoveryLimit, err)
+	}
+	return nil
+}
+
+// checkpoint waits for the work that clients have begun so far, and then records the deadline.
+func (c *campaign) checkpoint(ctx context.Context, limit time.Duration, e history.Event) error {
+	e.Type, e.Since = history.Checkpoint, c.rec.Now()
+	err := poll(ctx, limit, func() error {
+		if len(c.rec.Overdue(e)) > 0 {
+			return errOverdue
+		}
+		return nil
+	})
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	c.rec.Record(e)
+	if err != nil && len(c.rec.Overdue(e)) == 0 {
+		return nil // the work was finished just after the last poll
+	}
+	return err
+}
+
+// drain stops the load, and records what is left in the queues and the final digests.
+func (c *campaign) drain(ctx context.Context) error {
+	c.clients.Drain()
+	c.abortOn(c.checkpoint(ctx, drainLimit, history.Event{Final: true}))
+
+	// When these polls time out, the recorded sample shows the violation.
+	errUnsettled := errors.New("not settled")
+	var depths map[string]int
+	err := poll(ctx, recoveryLimit, func() (err error) {
+		depths, err = c.clients.Depths(ctx)
+		for _, count := range depths {
+			if count > 0 {
+				return errUnsettled
+			}
+		}
+		return err
+	})
+	if err != nil && !errors.Is(err, errUnsettled) {
+		return err
+	}
+	for queue, count := range depths {
+		c.rec.Record(history.Event{Type: history.Depth, Queue: queue, Count: count})
+	}
+	var replicas []history.Replica
+	err = poll(ctx, recoveryLimit, func() (err error) {
+		replicas, err = c.digests(ctx)
+		index := map[uint64]uint64{}
+		for _, r := range replicas {
+			if other, ok := index[r.Group]; ok && other != r.Index {
+				return errUnsettled
+			}
+			index[r.Group] = r.Index
+		}
+		return err
+	})
+	if err != nil && !errors.Is(err, errUnsettled) {
+		return err
+	}
+	c.rec.Record(history.Event{Type: history.Digests, Replicas: replicas, Final: true})
+	return nil
+}
+
+func (c *campaign) digests(ctx context.Context) (replicas []history.Replica, err error) {
+	for _, n := range c.bed.Nodes {
+		digests, err := n.Digests(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, d := range digests {
+			replicas = append(replicas, history.Replica{Node: n.ID, Group: d.ID, Index: d.Last, Hash: d.Hash})
+		}
+	}
+	return replicas, nil
+}
+
+// poll calls try until it succeeds, and returns its last error when the limit is reached.
+func poll(ctx context.Context, limit time.Duration, try func() error) error {
+	for deadline := time.Now().Add(limit); ; {
+		if err := try(); err == nil || time.Now().After(deadline) {
+			return err
+		}
+		if err := sleep(ctx, pollPeriod); err != nil {
+			return err
+		}
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

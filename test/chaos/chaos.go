@@ -1,0 +1,174 @@
+// Package chaos runs a black-box fault campaign against three real Warren processes.
+//
+// The seed fixes the sequence of faults with their victims and durations. It does not fix the
+// timing of the nodes, so a replay repeats the faults but not every race. Package testbed
+// provides the nodes, package workload the clients, and package history the verdict.
+// See docs/chaos.md.
+package chaos
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/warrenmq/warren/test/chaos/history"
+	"github.com/warrenmq/warren/test/chaos/testbed"
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+const (
+	historyFile = "history.jsonl"
+	// childVariable carries the childConfig to the process that runs the campaign.
+	childVariable = "CHAOS_CAMPAIGN"
+)
+
+// Config describes a campaign.
+type Config struct {
+	Duration time.Duration // no fault begins after this time
+	Seed     uint64
+	Warren   string   // the program under test; empty means $WARREN_BIN, or a build of this tree
+	Faults   []string // the kinds of faults; empty means all
+	// Out is the directory for the history and the node logs. If it is empty, a temporary
+	// directory is used, and removed when the campaign passes.
+	Out string
+}
+
+type childConfig struct {
+	Config
+	Replay, Scratch string
+}
+
+func (c Config) replay() string {
+	command := fmt.Sprintf("go run ./test/chaos/cmd -duration %s -seed %d", c.Duration, c.Seed)
+	if len(c.Faults) > 0 {
+		command += " -faults " + strings.Join(c.Faults, ",")
+	}
+	if c.Warren != "" {
+		command += " -warren " + c.Warren
+	}
+	return command
+}
+
+// Run runs a campaign and judges it, writing one line per fault to progress. The error wraps
+// testbed.ErrUnsupported if the machine cannot run campaigns.
+//
+// Run starts the current program again in new namespaces, so the program must call RunIfChild.
+func Run(ctx context.Context, cfg Config, progress io.Writer) (*history.Report, error) {
+	if _, err := selectFaults(cfg.Faults); err != nil {
+		return nil, err
+	}
+	if err := testbed.Supported(); err != nil {
+		return nil, err
+	}
+	child, err := prepare(cfg)
+	if err != nil {
+		return nil, err
+	}
+	defer os.Remove(child.Scratch)
+	fmt.Fprintf(progress, "%s\nwriting to %s\n", child.Replay, child.Out)
+	if err := runChild(ctx, child, progress); err != nil {
+		return nil, fmt.Errorf("the campaign in %s did not finish: %w", child.Out, err)
+	}
+	report, err := Judge(child.Out)
+	if err != nil || !report.Passed || cfg.Out != "" {
+		return report, err
+	}
+	report.Directory = ""
+	return report, os.RemoveAll(child.Out)
+}
+
+// prepare finds the program under test and creates the directories.
+func prepare(cfg Config) (child childConfig, err error) {
+	if cfg.Warren == "" {
+		cfg.Warren = os.Getenv("WARREN_BIN")
+	}
+	child = childConfig{Config: cfg, Replay: cfg.replay()}
+	if cfg.Warren == "" {
+		if child.Warren, err = cluster.Binary(); err != nil {
+			return child, err
+		}
+	}
+	if child.Warren, err = exec.LookPath(child.Warren); err != nil {
+		return child, err
+	}
+	if cfg.Out == "" {
+		child.Out, err = os.MkdirTemp("", "warren-chaos-")
+	} else if _, err = os.Stat(filepath.Join(cfg.Out, historyFile)); err == nil {
+		err = fmt.Errorf("%s already holds a history; choose another output directory", cfg.Out)
+	} else {
+		err = os.MkdirAll(cfg.Out, 0o755)
+	}
+	if err != nil {
+		return child, err
+	}
+	child.Scratch, err = os.MkdirTemp("", "warren-chaos-")
+	return child, err
+}
+
+func runChild(ctx context.Context, child childConfig, progress io.Writer) error {
+	encoded, err := json.Marshal(child)
+	if err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, "/proc/self/exe")
+	// The short environment keeps proxies and Warren settings away from clients and nodes.
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), childVariable + "=" + string(encoded)}
+	cmd.Stdout, cmd.Stderr = progress, progress
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	testbed.Isolate(cmd)
+	if err := cmd.Run(); err != nil && !errors.Is(err, ctx.Err()) {
+		return err
+	}
+	return nil
+}
+
+// RunIfChild runs the campaign and exits if this process was started by Run. Call it first
+// in main or TestMain.
+func RunIfChild() {
+	encoded, ok := os.LookupEnv(childVariable)
+	if !ok {
+		return
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGPIPE)
+	var cfg childConfig
+	err := json.Unmarshal([]byte(encoded), &cfg)
+	if err == nil {
+		err = runCampaign(ctx, cfg)
+	}
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	os.Exit(0)
+}
+
+// Judge reads the history in a campaign's output directory and returns the verdict.
+func Judge(dir string) (*history.Report, error) {
+	f, err := os.Open(filepath.Join(dir, historyFile))
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	events, err := history.Read(f)
+	if err != nil {
+		return nil, err
+	}
+	report := history.Judge(events)
+	report.Directory = dir
+	for i, stats := range report.Kinds {
+		if kind, ok := findFault(stats.Name); ok {
+			report.Kinds[i].Target = kind.target
+		}
+	}
+	return report, nil
+}

@@ -1,0 +1,109 @@
+package chaos
+
+import (
+	"errors"
+	"flag"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/test/chaos/history"
+	"github.com/warrenmq/warren/test/chaos/testbed"
+)
+
+var (
+	duration = flag.Duration("campaign", 0, "run TestCampaign for this long")
+	seed     = flag.Uint64("seed", 1, "seed of TestCampaign")
+	released = flag.String("released", "", "run TestCatchesKnownBugs against the program at this absolute `path`, built from commit 820c1b9")
+)
+
+func TestMain(m *testing.M) {
+	RunIfChild()
+	os.Exit(m.Run())
+}
+
+func runOrSkip(t *testing.T, cfg Config) *history.Report {
+	t.Helper()
+	report, err := Run(t.Context(), cfg, t.Output())
+	if errors.Is(err, testbed.ErrUnsupported) {
+		t.Skip(err)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Log("\n" + report.String())
+	return report
+}
+
+func TestCampaign(t *testing.T) {
+	if *duration == 0 {
+		t.Skip("pass -campaign 2m to run a campaign")
+	}
+	if report := runOrSkip(t, Config{Duration: *duration, Seed: *seed}); !report.Passed {
+		t.Errorf("the campaign found %d violations", len(report.Violations))
+	}
+}
+
+// TestCatchesKnownBugs shows that the campaign can fail, using bugs of the first release.
+func TestCatchesKnownBugs(t *testing.T) {
+	if *released == "" {
+		t.Skip("pass -released with a build of commit 820c1b9")
+	}
+	tests := []struct {
+		name, fault string
+		want        history.Kind
+	}{
+		{"a node with stale definitions drops confirmed messages", "partition-14s", history.Lost},
+		{"a resumed node delivers duplicates without the flag", "pause-14s", history.Duplicate},
+		{"a wiped node is ready before it has its replicas", "wipe-then-stop", history.Stuck},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			t.Parallel()
+			report := runOrSkip(t, Config{Duration: time.Minute, Seed: 1, Warren: *released, Faults: []string{test.fault}, Out: t.TempDir()})
+			if !slices.ContainsFunc(report.Violations, func(v history.Violation) bool { return v.Kind == test.want }) {
+				t.Errorf("the campaign found no violation of kind %q", test.want)
+			}
+		})
+	}
+}
+
+// firstDeck returns the faults that a seed plans until the deck is shuffled again.
+func firstDeck(seed uint64) (faults []plannedFault) {
+	size := 0
+	for _, k := range faultKinds() {
+		size += k.weight
+	}
+	for p := range plan(seed, faultKinds()) {
+		if faults = append(faults, p); len(faults) == size {
+			break
+		}
+	}
+	return faults
+}
+
+func TestPlanDependsOnlyOnTheSeed(t *testing.T) {
+	same := func(a, b plannedFault) bool { return a.String() == b.String() && a.seed == b.seed }
+	if !slices.EqualFunc(firstDeck(7), firstDeck(7), same) {
+		t.Error("one seed gave two plans")
+	}
+	if slices.EqualFunc(firstDeck(7), firstDeck(8), same) {
+		t.Error("two seeds gave the same plan")
+	}
+}
+
+func TestOneDeckHasEveryFault(t *testing.T) {
+	deck := firstDeck(7)
+	for _, name := range FaultNames() {
+		if !slices.ContainsFunc(deck, func(p plannedFault) bool { return p.kind.name == name }) {
+			t.Errorf("%s is not planned", name)
+		}
+	}
+}
+
+func TestUnknownFaultIsRefused(t *testing.T) {
+	if _, err := selectFaults([]string{"kill", "flood"}); err == nil {
+		t.Error("selectFaults accepted an unknown name")
+	}
+}

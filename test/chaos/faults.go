@@ -1,0 +1,264 @@
+package chaos
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/test/chaos/history"
+	"github.com/warrenmq/warren/test/chaos/testbed"
+)
+
+// faultKind is a fault that a cluster with three replicas must survive without losing a
+// confirmed message. At most one node loses synced data at a time.
+type faultKind struct {
+	name              string
+	weight            int           // copies in the deck
+	shortest, longest time.Duration // bounds of plannedFault.hold
+	// victims is how many of the nodes a, b and c may lose their transient queues.
+	victims int
+	target  history.Gaps
+	script  func(*injection)
+}
+
+func faultKinds() []faultKind {
+	const s = time.Second
+	var (
+		killed = history.Gaps{Confirm: 0.3}
+		frozen = history.Gaps{Confirm: 2}
+		silent = history.Gaps{Confirm: 3, Delivery: 5}
+		none   history.Gaps
+	)
+	return []faultKind{
+		{"kill", 8, s / 2, 2 * s, 1, killed, killOne},
+		{"kill-two", 1, s / 2, 2 * s, 3, none, killTwo},
+		{"kill-all", 1, 0, s, 3, none, killAll},
+		{"pause", 3, s, 5 * s, 1, silent, pauseOne},
+		{"pause-14s", 1, 14 * s, 14 * s, 1, silent, pauseOne},
+		{"pause-35s", 1, 35 * s, 35 * s, 1, silent, pauseOne},
+		{"partition-drop", 2, 3 * s, 7 * s, 1, silent, partition(false)},
+		{"partition-reject", 2, 2 * s, 6 * s, 1, silent, partition(true)},
+		{"partition-14s", 1, 14 * s, 14 * s, 1, silent, partition(false)},
+		{"one-way-drop", 1, 3 * s, 7 * s, 3, silent, oneWay(false)},
+		{"one-way-reject", 1, 3 * s, 7 * s, 3, silent, oneWay(true)},
+		{"bridge-drop", 1, 5 * s, 12 * s, 2, none, bridge(false)},
+		{"bridge-reject", 1, 5 * s, 12 * s, 2, none, bridge(true)},
+		{"brief-reject", 3, 3 * s / 10, 8 * s / 10, 0, none, bridge(true)},
+		{"flapping", 1, s / 2, 3 * s / 2, 1, none, flapping},
+		{"power-loss", 3, 2 * s, 5 * s, 1, silent, powerLoss},
+		{"power-loss-all", 2, 0, s, 3, none, powerLossAll},
+		{"disk-freeze", 2, 2 * s, 8 * s, 1, frozen, diskFreeze},
+		{"disk-failure", 2, s, 3 * s, 1, silent, diskFailure},
+		{"disk-full", 1, 4 * s, 8 * s, 1, none, diskFull},
+		{"bit-flip", 2, 0, s, 1, killed, bitFlip("log/*.seg")},
+		{"bit-flip-metadata", 1, 0, s, 1, killed, bitFlip("meta/*.db")},
+		{"wipe", 1, 0, 2 * s, 1, killed, wipe},
+		{"wipe-then-stop", 1, 3 * s, 3 * s, 2, none, wipeThenStop},
+		{"rolling-restart", 1, 0, s / 2, 3, none, rollingRestart},
+		{"partition-and-kill", 1, s, 3 * s, 3, none, partitionAndKill},
+		{"pause-and-power-loss", 1, s, 3 * s, 3, none, pauseAndPowerLoss},
+		{"freeze-and-kill", 1, s, 2 * s, 3, none, freezeAndKill},
+	}
+}
+
+func killNodes(f *injection, nodes ...int) {
+	f.kill(nodes...)
+	f.wait(f.hold)
+	f.heal()
+	f.start(nodes...)
+}
+
+func killOne(f *injection) {
+	f.outage(f.a)
+	killNodes(f, f.a)
+}
+
+func killTwo(f *injection) { killNodes(f, f.a, f.b) }
+
+func killAll(f *injection) { killNodes(f, f.a, f.b, f.c) }
+
+func pauseOne(f *injection) {
+	f.outage(f.a)
+	f.pause(f.a)
+	f.wait(f.hold)
+	f.heal()
+	f.resume(f.a)
+}
+
+func holdFirewall(f *injection, blocks []testbed.Block) {
+	f.firewall(blocks...)
+	f.wait(f.hold)
+	f.heal()
+	f.firewall()
+}
+
+// partition separates a from the other nodes. Clients still reach it.
+func partition(reject bool) func(*injection) {
+	return func(f *injection) {
+		f.outage(f.a)
+		holdFirewall(f, cut(reject, f.a, f.b, f.c))
+	}
+}
+
+// oneWay blocks either what a sends or what it receives: all packets, or only its requests.
+func oneWay(reject bool) func(*injection) {
+	return func(f *injection) {
+		outbound, requestsOnly := f.rng.IntN(2) == 0, f.rng.IntN(2) == 0
+		var blocks []testbed.Block
+		for _, other := range []int{f.b, f.c} {
+			block := testbed.Block{From: other, To: f.a, Reject: reject, RequestsOnly: requestsOnly}
+			if outbound {
+				block.From, block.To = f.a, other
+			}
+			blocks = append(blocks, block)
+		}
+		f.outage(f.a)
+		holdFirewall(f, blocks)
+	}
+}
+
+// bridge separates a from b. Both still reach c, so every node is part of a majority.
+func bridge(reject bool) func(*injection) {
+	return func(f *injection) {
+		f.outage()
+		holdFirewall(f, cut(reject, f.a, f.b))
+	}
+}
+
+func flapping(f *injection) {
+	f.outage(f.a)
+	for range 2 {
+		f.firewall(cut(f.rng.IntN(2) == 0, f.a, f.b, f.c)...)
+		f.wait(f.hold)
+		f.firewall()
+		f.wait(f.hold)
+	}
+	holdFirewall(f, cut(false, f.a, f.b, f.c))
+}
+
+func cutPower(f *injection, nodes ...int) {
+	f.powerOff(nodes...)
+	f.wait(f.hold)
+	f.heal()
+	f.firewall()
+	f.start(nodes...)
+}
+
+func powerLoss(f *injection) {
+	f.outage(f.a)
+	cutPower(f, f.a)
+}
+
+func powerLossAll(f *injection) { cutPower(f, f.a, f.b, f.c) }
+
+func diskFreeze(f *injection) {
+	f.allowExit(f.a)
+	f.outage(f.a)
+	f.disks((*testbed.Disk).Freeze, f.a)
+	f.wait(f.hold)
+	f.heal()
+	f.disks((*testbed.Disk).Thaw, f.a)
+}
+
+// diskFailure fails all I/O under the running process, and then reboots the node.
+func diskFailure(f *injection) {
+	f.allowExit(f.a)
+	f.outage(f.a)
+	f.disks((*testbed.Disk).Fail, f.a)
+	f.wait(f.hold)
+	f.kill(f.a)
+	f.disks((*testbed.Disk).Remount, f.a)
+	f.heal()
+	f.start(f.a)
+}
+
+func diskFull(f *injection) {
+	f.allowExit(f.a)
+	f.outage(f.a)
+	f.disks((*testbed.Disk).Fill, f.a)
+	f.wait(f.hold)
+	f.heal()
+	f.disks((*testbed.Disk).Free, f.a)
+}
+
+// bitFlip corrupts a stopped node. The start verifies its files, so the corruption does not
+// stay hidden until a later fault hits another replica.
+func bitFlip(pattern string) func(*injection) {
+	return func(f *injection) {
+		f.outage(f.a)
+		f.kill(f.a)
+		f.flipBit(f.a, pattern)
+		f.wait(f.hold)
+		f.heal()
+		f.start(f.a)
+	}
+}
+
+func wipe(f *injection) {
+	f.outage(f.a)
+	f.wipe(f.a)
+	f.wait(f.hold)
+	f.heal()
+	f.start(f.a)
+}
+
+// wipeThenStop replaces a, and stops b as soon as a says that it is ready.
+func wipeThenStop(f *injection) {
+	f.outage(f.a)
+	f.wipe(f.a)
+	f.wait(f.hold)
+	f.start(f.a)
+	f.awaitReady(f.a)
+	f.outage(f.b)
+	f.stop(f.b)
+	f.requireService(f.b)
+	f.heal()
+	f.start(f.b)
+}
+
+func rollingRestart(f *injection) {
+	for _, id := range []int{f.a, f.b, f.c} {
+		f.outage(id)
+		f.stop(id)
+		f.wait(f.hold)
+		f.start(id)
+		f.awaitReady(id)
+	}
+	f.heal()
+}
+
+// partitionAndKill lets a fall behind, and then makes the cluster depend on it.
+func partitionAndKill(f *injection) {
+	f.firewall(cut(f.rng.IntN(2) == 0, f.a, f.b, f.c)...)
+	f.wait(f.hold)
+	f.kill(f.b)
+	f.firewall()
+	f.requireService(f.b)
+	f.heal()
+	f.start(f.b)
+}
+
+// pauseAndPowerLoss leaves the newest entries only on b's disk: a misses them, b loses power,
+// and c is paused while a and b form the majority.
+func pauseAndPowerLoss(f *injection) {
+	f.pause(f.a)
+	f.wait(f.hold)
+	f.pause(f.c)
+	f.powerOff(f.b)
+	f.firewall()
+	f.start(f.b)
+	f.resume(f.a)
+	f.wait(3 * time.Second)
+	f.heal()
+	f.resume(f.c)
+}
+
+// freezeAndKill kills b while a cannot write.
+func freezeAndKill(f *injection) {
+	f.allowExit(f.a)
+	f.disks((*testbed.Disk).Freeze, f.a)
+	f.wait(f.hold)
+	f.kill(f.b)
+	f.wait(f.hold)
+	f.heal()
+	f.disks((*testbed.Disk).Thaw, f.a)
+	f.start(f.b)
+}

@@ -1,0 +1,146 @@
+package history
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Kind classifies a violation.
+type Kind string
+
+// The kinds of violations.
+const (
+	Lost            Kind = "lost"
+	Stuck           Kind = "stuck"
+	Reordered       Kind = "reordered"
+	Duplicate       Kind = "unflagged-duplicate"
+	Unexpected      Kind = "unexpected-message"
+	ExpiredEarly    Kind = "expired-early"
+	TwoActive       Kind = "two-active-consumers"
+	StreamOffset    Kind = "stream-offset"
+	QueueDropped    Kind = "transient-queue-dropped"
+	NotLinearizable Kind = "not-linearizable"
+	Diverged        Kind = "digests-differ"
+	Crashed         Kind = "unexplained-exit"
+	Incomplete      Kind = "incomplete"
+)
+
+// Violation is one broken guarantee.
+type Violation struct {
+	Kind   Kind          `json:"kind"`
+	At     time.Duration `json:"at_ns"`
+	Detail string        `json:"detail"`
+
+	copy copyID // the message that is overdue, if any
+}
+
+func violation(kind Kind, e Event, format string, args ...any) Violation {
+	return Violation{Kind: kind, At: e.At, Detail: fmt.Sprintf(format, args...)}
+}
+
+// Check returns all violations in a history, earliest first.
+func Check(events []Event) []Violation {
+	final := NewLedger()
+	for _, e := range events {
+		final.Apply(e)
+	}
+	found := slices.Concat(
+		checkDeadlines(events, final), checkOrigins(events, final), checkDuplicates(events, final),
+		checkOrder(events, final), checkStreams(events, final), checkSingleActive(events, final),
+		checkTransientQueues(events), checkMetadata(events), checkDigests(events), checkCampaign(events),
+	)
+	slices.SortFunc(found, func(a, b Violation) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Detail, b.Detail)) })
+	return found
+}
+
+// checkDeadlines finds work that missed a checkpoint. A message that never arrived is lost,
+// unless its queue still held messages at the end. Everything else is stuck.
+func checkDeadlines(events []Event, final *Ledger) (found []Violation) {
+	nonEmpty := map[string]bool{}
+	for _, e := range events {
+		if e.Type == Depth && e.Count > 0 {
+			nonEmpty[e.Queue] = true
+			found = append(found, violation(Stuck, e, "%s still holds %d messages after the final drain", e.Queue, e.Count))
+		}
+	}
+	l, reported := NewLedger(), map[string]bool{}
+	for _, e := range events {
+		l.Apply(e)
+		if e.Type != Checkpoint {
+			continue
+		}
+		for _, v := range l.Overdue(e) {
+			if final.owed[v.copy] && !nonEmpty[v.copy.queue] {
+				v.Kind = Lost
+			}
+			if !reported[v.Detail] {
+				reported[v.Detail] = true
+				found = append(found, v)
+			}
+		}
+	}
+	return found
+}
+
+// dropGrace is how long after a recovery a client may still learn that its queue is gone.
+const dropGrace = 5 * time.Second
+
+// checkTransientQueues finds transient queues that were dropped although no fault hit their node.
+func checkTransientQueues(events []Event) (found []Violation) {
+	var hit []int
+	excusedUntil := map[int]time.Duration{}
+	for _, e := range events {
+		switch e.Type {
+		case Fault:
+			hit = e.Nodes
+		case Recovered:
+			for _, n := range hit {
+				excusedUntil[n] = e.At + dropGrace
+			}
+			hit = nil
+		case QueueLost:
+			if !slices.Contains(hit, e.Node) && e.At > excusedUntil[e.Node] {
+				found = append(found, violation(QueueDropped, e, "%s on n%d was dropped, and no fault explains it: %s", e.Queue, e.Node, e.Detail))
+			}
+		}
+	}
+	return found
+}
+
+// checkDigests finds replicas with different states at the same log index, and replicas that
+// do not reach the same index after the load has stopped.
+func checkDigests(events []Event) (found []Violation) {
+	for _, e := range events {
+		for i, a := range e.Replicas {
+			for _, b := range e.Replicas[:i] {
+				switch {
+				case a.Group != b.Group:
+				case a.Index == b.Index && a.Hash != b.Hash:
+					found = append(found, violation(Diverged, e, "group %d at index %d has digest %x on n%d and %x on n%d", a.Group, a.Index, b.Hash, b.Node, a.Hash, a.Node))
+				case a.Index != b.Index && e.Final:
+					found = append(found, violation(Diverged, e, "group %d stays at index %d on n%d and %d on n%d", a.Group, b.Index, b.Node, a.Index, a.Node))
+				}
+			}
+		}
+	}
+	return found
+}
+
+// checkCampaign finds unexplained exits, and campaigns that did not run to their end.
+func checkCampaign(events []Event) (found []Violation) {
+	var last Event
+	for _, last = range events {
+		switch {
+		case last.Type == Exit && !last.Explained:
+			found = append(found, violation(Crashed, last, "n%d: %s", last.Node, last.Detail))
+		case last.Type == Aborted:
+			found = append(found, violation(Incomplete, last, "%s", last.Detail))
+		}
+	}
+	if last.Type != End {
+		found = append(found, violation(Incomplete, last, "the history is truncated"))
+	}
+	return found
+}

@@ -1,0 +1,154 @@
+package history
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// readDelay is how long a delivery may wait in a socket buffer before its client records
+	// it. Two consumers can record their deliveries in the wrong order by this much.
+	readDelay = 2 * time.Second
+	// clockResolution covers the broker's rounding of timestamps.
+	clockResolution = 10 * time.Millisecond
+)
+
+// checkOrigins finds deliveries that no publish accounts for, and TTLs that expired early.
+func checkOrigins(events []Event, l *Ledger) (found []Violation) {
+	for _, e := range events {
+		m := l.messages[e.message()]
+		switch {
+		case e.Type == Corrupt:
+			found = append(found, violation(Unexpected, e, "%s delivered a corrupt body: %s", e.Queue, e.Detail))
+		case e.Type != Deliver:
+		case m == nil || !slices.Contains(m.queues, e.Queue):
+			found = append(found, violation(Unexpected, e, "%s delivered %s, which was not published to it", e.Queue, e.message()))
+		case e.At+clockResolution < m.sent+l.rules[e.Queue].Delay:
+			found = append(found, violation(ExpiredEarly, e, "%s reached %s after %s, and its TTL is %s", e.message(), e.Queue, seconds(e.At-m.sent), l.rules[e.Queue].Delay))
+		}
+	}
+	return found
+}
+
+// checkDuplicates finds deliveries without the redelivered flag of messages that a consumer
+// had already received.
+//
+// Two unflagged deliveries are always wrong. An unflagged delivery after a flagged one can be
+// the original that was overtaken on its way to another consumer. That is accepted within
+// readDelay. It is also accepted if the message was published before its node was paused,
+// because a process can be suspended between its last check and its write to the socket.
+func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
+	type seen struct {
+		first     Event
+		unflagged bool
+	}
+	copies := map[copyID]*seen{}
+	pausedAt := map[int]time.Duration{}
+	for _, e := range events {
+		if e.Type == Paused {
+			pausedAt[e.Node] = e.At
+		}
+		if e.Type != Deliver || l.rules[e.Queue].DeadLetters {
+			continue
+		}
+		s, m := copies[e.copy()], l.messages[e.message()]
+		if s == nil {
+			copies[e.copy()] = &seen{first: e, unflagged: !e.Redelivered}
+			continue
+		}
+		if e.Redelivered || m == nil {
+			continue
+		}
+		suspended := m.sent <= pausedAt[e.Node] && pausedAt[e.Node] <= s.first.At
+		overtaken := e.Subscription != s.first.Subscription && (e.At-s.first.At <= readDelay || suspended)
+		if s.unflagged || !overtaken {
+			found = append(found, violation(Duplicate, e, "%s delivered %s through n%d without the redelivered flag, %s after delivering it through n%d",
+				e.Queue, e.message(), e.Node, seconds(e.At-s.first.At), s.first.Node))
+		}
+		s.unflagged = true
+	}
+	return found
+}
+
+// checkOrder finds confirmed messages that a subscription received after a later message of
+// the same publisher. A flagged message may have been requeued behind later ones, so it is
+// exempt, except on its first delivery from a deferred queue, which had no earlier consumer.
+func checkOrder(events []Event, l *Ledger) (found []Violation) {
+	type flow struct {
+		subscription int
+		client       string
+	}
+	highest := map[flow]int{}
+	firstSubscription := map[string]int{}
+	seen := map[copyID]bool{}
+	for _, e := range events {
+		rules, m := l.rules[e.Queue], l.messages[e.message()]
+		if e.Type != Deliver || !rules.Ordered || m == nil {
+			continue
+		}
+		if _, ok := firstSubscription[e.Queue]; !ok {
+			firstSubscription[e.Queue] = e.Subscription
+		}
+		f := flow{e.Subscription, e.Client}
+		neverRequeued := !e.Redelivered || rules.Deferred && !seen[e.copy()] && firstSubscription[e.Queue] == e.Subscription
+		if m.confirmed && neverRequeued && e.Seq < highest[f] {
+			found = append(found, violation(Reordered, e, "%s delivered %s after #%d", e.Queue, e.message(), highest[f]))
+		}
+		highest[f], seen[e.copy()] = max(highest[f], e.Seq), true
+	}
+	return found
+}
+
+// checkStreams requires that each reader gets consecutive offsets from 0, across reconnects,
+// and that all readers get the same message at an offset.
+func checkStreams(events []Event, l *Ledger) (found []Violation) {
+	type position struct {
+		stream string
+		offset int64
+	}
+	next := map[string]int64{}
+	content := map[position]messageID{}
+	for _, e := range events {
+		stream := l.rules[e.Queue].Stream
+		if e.Type != Deliver || stream == "" {
+			continue
+		}
+		if e.Offset != next[e.Queue] {
+			found = append(found, violation(StreamOffset, e, "%s got offset %d instead of %d", e.Queue, e.Offset, next[e.Queue]))
+		}
+		next[e.Queue] = e.Offset + 1
+		p := position{stream, e.Offset}
+		if other, ok := content[p]; ok && other != e.message() {
+			found = append(found, violation(StreamOffset, e, "%s got %s at offset %d, where %s was read before", e.Queue, e.message(), e.Offset, other))
+		}
+		content[p] = e.message()
+	}
+	return found
+}
+
+// checkSingleActive finds consumers that take turns between a recovery and the next fault.
+// During a fault, clients cannot tell two active consumers from repeated failovers.
+func checkSingleActive(events []Event, l *Ledger) (found []Violation) {
+	var healthy bool
+	var since time.Duration
+	turns := map[string][]int{}
+	for _, e := range events {
+		switch m := l.messages[e.message()]; {
+		case e.Type == Fault:
+			healthy = false
+		case e.Type == Recovered:
+			healthy, since = true, e.At
+			clear(turns)
+		case e.Type == Deliver && healthy && l.rules[e.Queue].SingleActive && m != nil && m.sent > since:
+			earlier := turns[e.Queue]
+			if len(earlier) > 0 && earlier[len(earlier)-1] == e.Subscription {
+				continue
+			}
+			if slices.Contains(earlier, e.Subscription) {
+				found = append(found, violation(TwoActive, e, "%s alternates between consumers: %s went back to the consumer on n%d", e.Queue, e.message(), e.Node))
+			}
+			turns[e.Queue] = append(earlier, e.Subscription)
+		}
+	}
+	return found
+}

@@ -1,0 +1,121 @@
+// Package history records what the clients of a chaos campaign observed, and judges it.
+//
+// Every check is a pure function of the recorded events, so a history file can be judged
+// again later. An operation whose outcome the client did not learn may or may not have taken
+// effect, and the checks accept both.
+package history
+
+import "time"
+
+// Type says what an Event records, and therefore which of its fields are set.
+type Type string
+
+// Events of the clients.
+const (
+	// Declare sets the Rules for Queue. A queue without this event has the zero Rules.
+	Declare Type = "declare"
+	// Publisher announces a Client on Node that publishes until the campaign ends.
+	Publisher Type = "publisher"
+	// Publish is recorded before Client sends message Seq through Node. If the message is
+	// confirmed, it must arrive in all Queues.
+	Publish Type = "publish"
+	// Confirm is the basic.ack for message Seq of Client.
+	Confirm Type = "confirm"
+	// Unconfirmed is a basic.nack or a closed channel. The message may still arrive.
+	Unconfirmed Type = "unconfirmed"
+	// Deliver is message Seq of Client, received from Queue by Subscription on Node.
+	Deliver Type = "deliver"
+	// Corrupt is a delivery from Queue with a body that no client published.
+	Corrupt Type = "corrupt"
+	// QueueLost means that the broker ended the subscription to a transient Queue on Node.
+	QueueLost Type = "queue-lost"
+	// Metadata is an Operation through Node that began at Since.
+	Metadata Type = "metadata"
+	// Depth is the Count of messages left in Queue after the final drain.
+	Depth Type = "depth"
+)
+
+// Events of the fault injector.
+const (
+	// Start opens a history. Detail is the replay command and Name is the wall-clock time.
+	Start Type = "start"
+	// Fault begins a fault of kind Name. It may destroy the transient queues of Nodes.
+	Fault Type = "fault"
+	// Outage is recorded just before a fault takes Nodes out of service, or out of the
+	// majority. It replaces the previous outage of the same fault.
+	Outage Type = "outage"
+	// Paused is recorded after Node's process was suspended.
+	Paused Type = "paused"
+	// Note is a Detail for the reader of a history. No check uses it.
+	Note Type = "note"
+	// Heal is recorded when the cause of a fault is removed.
+	Heal Type = "heal"
+	// Checkpoint is the deadline for work that was begun before Since. See Ledger.Overdue.
+	Checkpoint Type = "checkpoint"
+	// Recovered means that the cluster is fully replicated again after a fault.
+	Recovered Type = "recovered"
+	// Exit is the end of Node's process, when the injector did not kill it.
+	Exit Type = "exit"
+	// Digests holds one sample of the Replicas of all nodes.
+	Digests Type = "digests"
+	// Aborted means that the campaign could not continue, for the reason in Detail.
+	Aborted Type = "aborted"
+	// End closes a complete history.
+	End Type = "end"
+)
+
+// Event is one line of a history. Nodes are numbered from 1.
+type Event struct {
+	At    time.Duration `json:"at"` // since the campaign began
+	Type  Type          `json:"type"`
+	Since time.Duration `json:"since,omitempty"`
+	Node  int           `json:"node,omitempty"`
+	Nodes []int         `json:"nodes,omitempty"`
+
+	Client       string   `json:"client,omitempty"`
+	Seq          int      `json:"seq,omitempty"`
+	Queue        string   `json:"queue,omitempty"`
+	Queues       []string `json:"queues,omitempty"`
+	Subscription int      `json:"subscription,omitempty"`
+	Redelivered  bool     `json:"redelivered,omitempty"`
+	Offset       int64    `json:"offset,omitempty"`
+	Count        int      `json:"count,omitempty"`
+
+	Name      string `json:"name,omitempty"`
+	Detail    string `json:"detail,omitempty"`
+	Explained bool   `json:"explained,omitempty"` // Exit: a fault allows it, and it was no panic
+	Final     bool   `json:"final,omitempty"`     // Checkpoint, Digests: publishing has stopped
+
+	Rules     *Rules     `json:"rules,omitempty"`
+	Operation *Operation `json:"operation,omitempty"`
+	Replicas  []Replica  `json:"replicas,omitempty"`
+}
+
+// Rules are the guarantees of one queue, or of one reader's view of a stream. The zero value
+// requires that every confirmed message arrives, and that duplicates are flagged.
+type Rules struct {
+	// Ordered queues have one consumer at a time, which gets each publisher's messages in order.
+	Ordered bool `json:"ordered,omitempty"`
+	// Deferred queues are not consumed until the final drain.
+	Deferred bool `json:"deferred,omitempty"`
+	// DeadLetters arrive at least once, so a duplicate need not be flagged.
+	DeadLetters bool `json:"dead_letters,omitempty"`
+	// SingleActive queues have several consumers, of which one is active.
+	SingleActive bool `json:"single_active,omitempty"`
+	// Delay is the TTL that must pass between a publish and the delivery from this queue.
+	Delay time.Duration `json:"delay,omitempty"`
+	// Stream names the stream that this reader reads from its first offset.
+	Stream string `json:"stream,omitempty"`
+	// Measured queues count for confirm and delivery gaps. Their clients use these two nodes.
+	Measured      bool `json:"measured,omitempty"`
+	PublisherNode int  `json:"publisher_node,omitempty"`
+	ConsumerNode  int  `json:"consumer_node,omitempty"`
+}
+
+// Replica is the digest of one node's replica of a queue group after applying entry Index.
+type Replica struct {
+	Node  int    `json:"node"`
+	Group uint64 `json:"group"`
+	Index uint64 `json:"index"`
+	Hash  uint64 `json:"hash,string"`
+}

@@ -1,0 +1,144 @@
+package history
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// messageID identifies a message. No message is published twice.
+type messageID struct {
+	client string
+	seq    int
+}
+
+func (id messageID) String() string { return fmt.Sprintf("%s#%d", id.client, id.seq) }
+
+func (e Event) message() messageID { return messageID{e.Client, e.Seq} }
+
+// copyID identifies a message in one of the queues that it was routed to.
+type copyID struct {
+	messageID
+	queue string
+}
+
+func (e Event) copy() copyID { return copyID{e.message(), e.Queue} }
+
+type message struct {
+	node      int
+	sent      time.Duration
+	queues    []string
+	confirmed bool
+}
+
+// progress holds the send times of a publisher's newest confirmed and delivered messages.
+type progress struct {
+	node                 int
+	confirmed, delivered time.Duration
+	consumed             bool // at least one of its queues has a consumer during the faults
+}
+
+// Ledger tracks the work that the broker still owes. A running campaign uses it to know when
+// to stop waiting, and Check replays the history through it.
+type Ledger struct {
+	rules      map[string]Rules
+	publishers map[string]*progress
+	messages   map[messageID]*message
+	unanswered map[messageID]bool
+	delivered  map[copyID]bool
+	owed       map[copyID]bool // confirmed and not delivered
+	lostQueues map[string]bool
+}
+
+// NewLedger returns an empty ledger.
+func NewLedger() *Ledger {
+	return &Ledger{
+		rules: map[string]Rules{}, publishers: map[string]*progress{}, messages: map[messageID]*message{},
+		unanswered: map[messageID]bool{}, delivered: map[copyID]bool{}, owed: map[copyID]bool{}, lostQueues: map[string]bool{},
+	}
+}
+
+// Apply accounts for the next event.
+func (l *Ledger) Apply(e Event) {
+	m, p := l.messages[e.message()], l.publishers[e.Client]
+	switch e.Type {
+	case Declare:
+		if e.Rules != nil {
+			l.rules[e.Queue] = *e.Rules
+		}
+	case Publisher:
+		l.publishers[e.Client] = &progress{node: e.Node}
+	case Publish:
+		l.messages[e.message()] = &message{node: e.Node, sent: e.At, queues: e.Queues}
+		l.unanswered[e.message()] = true
+		if p != nil {
+			p.consumed = slices.ContainsFunc(e.Queues, func(q string) bool { return !l.rules[q].Deferred })
+		}
+	case Unconfirmed:
+		delete(l.unanswered, e.message())
+	case Confirm:
+		if m == nil {
+			return
+		}
+		delete(l.unanswered, e.message())
+		m.confirmed = true
+		for _, q := range m.queues {
+			if c := (copyID{e.message(), q}); !l.delivered[c] {
+				l.owed[c] = true
+			}
+		}
+		if p != nil {
+			p.confirmed = max(p.confirmed, m.sent)
+		}
+	case Deliver:
+		l.delivered[e.copy()] = true
+		delete(l.owed, e.copy())
+		if p != nil && m != nil {
+			p.delivered = max(p.delivered, m.sent)
+		}
+	case QueueLost:
+		l.lostQueues[e.Queue] = true
+	}
+}
+
+// Overdue lists the work that is not done at a checkpoint:
+//
+//   - Every publisher needs a confirm for a message that it sent after Since, and a delivery
+//     of such a message. This does not apply to the Final checkpoint.
+//   - Every message sent before Since needs an answer, and a delivery if it was confirmed.
+//     Deferred queues owe their deliveries only at the Final checkpoint.
+//
+// While the checkpoint's Nodes are down, only the confirms on the other nodes are required.
+func (l *Ledger) Overdue(checkpoint Event) []Violation {
+	var found []Violation
+	add := func(c copyID, format string, args ...any) {
+		found = append(found, Violation{Kind: Stuck, At: checkpoint.At, Detail: fmt.Sprintf(format, args...), copy: c})
+	}
+	degraded := len(checkpoint.Nodes) > 0
+	for name, p := range l.publishers {
+		switch {
+		case checkpoint.Final || slices.Contains(checkpoint.Nodes, p.node):
+		case p.confirmed < checkpoint.Since:
+			add(copyID{}, "publisher %s on n%d got no confirm for any message sent after %s", name, p.node, seconds(checkpoint.Since))
+		case !degraded && p.consumed && p.delivered < checkpoint.Since:
+			add(copyID{}, "no message that %s sent after %s was delivered", name, seconds(checkpoint.Since))
+		}
+	}
+	if degraded {
+		return found
+	}
+	for id := range l.unanswered {
+		if m := l.messages[id]; m.sent < checkpoint.Since {
+			add(copyID{}, "%s, sent through n%d at %s, was neither confirmed nor rejected", id, m.node, seconds(m.sent))
+		}
+	}
+	for c := range l.owed {
+		m := l.messages[c.messageID]
+		if m.sent < checkpoint.Since && !l.lostQueues[c.queue] && (checkpoint.Final || !l.rules[c.queue].Deferred) {
+			add(c, "%s, sent through n%d at %s and confirmed, was not delivered from %s", c.messageID, m.node, seconds(m.sent), c.queue)
+		}
+	}
+	return found
+}
+
+func seconds(d time.Duration) string { return fmt.Sprintf("%.3fs", d.Seconds()) }

@@ -1,0 +1,72 @@
+package history
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+)
+
+// Recorder timestamps events and writes them as JSON lines. It is safe for concurrent use.
+type Recorder struct {
+	began time.Time
+
+	mu     sync.Mutex
+	out    *bufio.Writer
+	ledger *Ledger
+	err    error
+}
+
+// NewRecorder starts the clock of a history that is written to w.
+func NewRecorder(w io.Writer) *Recorder {
+	return &Recorder{began: time.Now(), out: bufio.NewWriter(w), ledger: NewLedger()}
+}
+
+// Now is the current time on the history's clock.
+func (r *Recorder) Now() time.Duration { return time.Since(r.began) }
+
+// Record appends an event. Flush reports write errors.
+func (r *Recorder) Record(e Event) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e.At = r.Now()
+	r.ledger.Apply(e)
+	if r.err == nil {
+		r.err = json.NewEncoder(r.out).Encode(e)
+	}
+}
+
+// Overdue returns the violations that a checkpoint would cause if it were recorded now.
+func (r *Recorder) Overdue(checkpoint Event) []Violation {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.ledger.Overdue(checkpoint)
+}
+
+// Flush writes buffered events and returns the first error of any write.
+func (r *Recorder) Flush() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.err == nil {
+		r.err = r.out.Flush()
+	}
+	return r.err
+}
+
+// Read parses a history. It ignores a truncated last line, which a killed campaign leaves.
+func Read(r io.Reader) ([]Event, error) {
+	var events []Event
+	for d := json.NewDecoder(r); ; {
+		var e Event
+		switch err := d.Decode(&e); {
+		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+			return events, nil
+		case err != nil:
+			return nil, fmt.Errorf("read event %d of the history: %w", len(events)+1, err)
+		}
+		events = append(events, e)
+	}
+}

@@ -1,0 +1,139 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"github.com/warrenmq/warren/test/chaos/history"
+	"github.com/warrenmq/warren/test/chaos/testbed"
+)
+
+// injection carries out one fault as a series of steps. After the first step that fails,
+// the later steps do nothing, so a fault reads as a plain script.
+type injection struct {
+	*campaign
+	plannedFault
+	rng *rand.Rand
+	// step runs one step unless an earlier one has failed.
+	step func(func(context.Context) error)
+}
+
+// inject runs a fault to its end. Afterward the network, the disks and the processes are
+// back to normal, even if a step failed.
+func (c *campaign) inject(ctx context.Context, p plannedFault) (err error) {
+	f := &injection{campaign: c, plannedFault: p, rng: rand.New(rand.NewPCG(p.seed, 0))}
+	f.step = func(step func(context.Context) error) {
+		if err == nil {
+			err = step(ctx)
+		}
+	}
+	c.rec.Record(history.Event{Type: history.Fault, Name: p.kind.name, Nodes: []int{p.a, p.b, p.c}[:p.kind.victims], Detail: p.String()})
+	p.kind.script(f)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	c.abortOn(c.bed.SetFirewall())
+	for _, n := range c.bed.Nodes {
+		c.abortOn(errors.Join(n.Disk.Thaw(), n.Resume(), n.Start()))
+	}
+	return err
+}
+
+func (f *injection) node(id int) *testbed.Node { return f.bed.Nodes[id-1] }
+
+// each runs an action on nodes, one after the other.
+func (f *injection) each(action func(*testbed.Node) error, nodes ...int) {
+	for _, id := range nodes {
+		f.step(func(context.Context) error { return action(f.node(id)) })
+	}
+}
+
+func (f *injection) disks(action func(*testbed.Disk) error, nodes ...int) {
+	f.each(func(n *testbed.Node) error { return action(n.Disk) }, nodes...)
+}
+
+func (f *injection) record(e history.Event) {
+	f.step(func(context.Context) error { f.rec.Record(e); return nil })
+}
+
+// outage starts the measurement of gaps for the clients of all other nodes.
+func (f *injection) outage(nodes ...int) { f.record(history.Event{Type: history.Outage, Nodes: nodes}) }
+
+func (f *injection) heal() { f.record(history.Event{Type: history.Heal}) }
+
+func (f *injection) wait(d time.Duration) {
+	f.step(func(ctx context.Context) error { return sleep(ctx, d) })
+}
+
+func (f *injection) start(nodes ...int) { f.each((*testbed.Node).Start, nodes...) }
+
+func (f *injection) kill(nodes ...int) { f.each((*testbed.Node).Kill, nodes...) }
+
+func (f *injection) stop(id int) { f.step(f.node(id).Stop) }
+
+func (f *injection) pause(id int) {
+	f.each((*testbed.Node).Pause, id)
+	f.record(history.Event{Type: history.Paused, Node: id})
+}
+
+func (f *injection) resume(id int) { f.each((*testbed.Node).Resume, id) }
+
+// allowExit excuses an exit of the node without a panic, until the cluster has recovered.
+func (f *injection) allowExit(id int) { f.mayExit[id].Store(true) }
+
+// firewall replaces all rules. Without arguments it heals the network.
+func (f *injection) firewall(blocks ...testbed.Block) {
+	f.step(func(context.Context) error { return f.bed.SetFirewall(blocks...) })
+}
+
+// cut blocks both directions between one node and others.
+func cut(reject bool, node int, others ...int) (blocks []testbed.Block) {
+	for _, other := range others {
+		blocks = append(blocks, testbed.Block{From: node, To: other, Reject: reject}, testbed.Block{From: other, To: node, Reject: reject})
+	}
+	return blocks
+}
+
+// powerOff stops nodes without a sign to their peers and discards their unsynced writes.
+// The firewall stays closed until the next call of firewall.
+func (f *injection) powerOff(nodes ...int) {
+	var blocks []testbed.Block
+	for _, id := range nodes {
+		f.pause(id)
+		blocks = append(blocks, cut(false, id, id%testbed.Size+1, (id+1)%testbed.Size+1)...)
+	}
+	f.firewall(blocks...)
+	f.disks((*testbed.Disk).Fail, nodes...)
+	f.kill(nodes...)
+	f.disks((*testbed.Disk).Remount, nodes...)
+}
+
+// wipe kills a node and gives it an empty disk.
+func (f *injection) wipe(id int) {
+	f.kill(id)
+	f.disks((*testbed.Disk).Format, id)
+}
+
+func (f *injection) flipBit(id int, pattern string) {
+	f.step(func(context.Context) error {
+		where, err := f.node(id).Disk.FlipBit(f.rng, pattern)
+		f.rec.Record(history.Event{Type: history.Note, Node: id, Detail: "flipped " + where})
+		return err
+	})
+}
+
+// awaitReady waits for the readiness probe and nothing else, as Kubernetes does.
+func (f *injection) awaitReady(id int) {
+	f.step(func(ctx context.Context) error {
+		return poll(ctx, recoveryLimit, func() error { return f.node(id).Ready(ctx) })
+	})
+}
+
+// requireService requires that all queues confirm messages while a node is down.
+func (f *injection) requireService(down int) {
+	f.step(func(ctx context.Context) error {
+		return f.checkpoint(ctx, recoveryLimit, history.Event{Nodes: []int{down}})
+	})
+}

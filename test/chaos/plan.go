@@ -1,0 +1,78 @@
+package chaos
+
+import (
+	"fmt"
+	"iter"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/test/chaos/testbed"
+)
+
+// plannedFault is one fault with all its random choices.
+type plannedFault struct {
+	kind faultKind
+	// a, b and c are the nodes in random order. Node a is the victim.
+	a, b, c int
+	hold    time.Duration
+	seed    uint64 // for any further choices
+}
+
+func (p plannedFault) String() string {
+	return fmt.Sprintf("%s (a=n%d b=n%d, %.1fs)", p.kind.name, p.a, p.b, p.hold.Seconds())
+}
+
+// plan yields an endless sequence of faults that depends only on its arguments. It deals from
+// a shuffled deck, so every kind occurs before the deck is used again.
+func plan(seed uint64, kinds []faultKind) iter.Seq[plannedFault] {
+	return func(yield func(plannedFault) bool) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		var deck []faultKind
+		for _, k := range kinds {
+			deck = append(deck, slices.Repeat([]faultKind{k}, k.weight)...)
+		}
+		for {
+			rng.Shuffle(len(deck), func(i, j int) { deck[i], deck[j] = deck[j], deck[i] })
+			for _, k := range deck {
+				order := rng.Perm(testbed.Size)
+				hold := k.shortest + time.Duration(rng.Float64()*float64(k.longest-k.shortest))
+				if !yield(plannedFault{kind: k, a: order[0] + 1, b: order[1] + 1, c: order[2] + 1, hold: hold, seed: rng.Uint64()}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// FaultNames lists the kinds of faults.
+func FaultNames() (names []string) {
+	for _, k := range faultKinds() {
+		names = append(names, k.name)
+	}
+	return names
+}
+
+func findFault(name string) (faultKind, bool) {
+	for _, k := range faultKinds() {
+		if k.name == name {
+			return k, true
+		}
+	}
+	return faultKind{}, false
+}
+
+func selectFaults(names []string) (kinds []faultKind, err error) {
+	if len(names) == 0 {
+		return faultKinds(), nil
+	}
+	for _, name := range names {
+		k, ok := findFault(name)
+		if !ok {
+			return nil, fmt.Errorf("unknown fault %q; choose from %s", name, strings.Join(FaultNames(), ", "))
+		}
+		kinds = append(kinds, k)
+	}
+	return kinds, nil
+}

@@ -1,0 +1,196 @@
+package testbed
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+// diskBytes leaves room for several log segments above Warren's minimum of 192 MiB free.
+const diskBytes = 640 << 20
+
+// Requests and flags from linux/fs.h and linux/ext4.h.
+const (
+	ioctlFreeze        = 0xc0045877 // FIFREEZE
+	ioctlThaw          = 0xc0045878 // FITHAW
+	ioctlShutdown      = 0x8004587d // EXT4_IOC_SHUTDOWN
+	shutdownNoLogFlush = 2          // EXT4_GOING_FLAGS_NOLOGFLUSH
+)
+
+// Disk is an ext4 file system on a loop device over a sparse image.
+type Disk struct {
+	image, dir string
+	// root is open while the disk is mounted. Every ioctl goes through it, so none can reach
+	// another file system.
+	root   *os.File
+	frozen bool
+}
+
+// DataDir is the node's data directory.
+func (d *Disk) DataDir() string { return filepath.Join(d.dir, "data") }
+
+// Format replaces the disk with an empty one. The node must not be running.
+func (d *Disk) Format() error {
+	if err := errors.Join(d.unmount(), os.RemoveAll(d.image), os.MkdirAll(d.dir, 0o700)); err != nil {
+		return err
+	}
+	if err := errors.Join(os.WriteFile(d.image, nil, 0o600), os.Truncate(d.image, diskBytes)); err != nil {
+		return err
+	}
+	if err := run("mkfs.ext4", "-q", "-m", "0", "-b", "4096", "-N", "4096", "-J", "size=8", d.image); err != nil {
+		return err
+	}
+	return d.mount()
+}
+
+func (d *Disk) mount() error {
+	if err := run("mount", "-t", "ext4", "-o", "loop,discard", d.image, d.dir); err != nil {
+		return err
+	}
+	root, err := os.Open(d.dir)
+	if err != nil {
+		return err
+	}
+	var own, parent unix.Stat_t
+	if err := errors.Join(unix.Fstat(int(root.Fd()), &own), unix.Stat(filepath.Dir(d.dir), &parent)); err != nil {
+		return errors.Join(err, root.Close())
+	}
+	if own.Dev == parent.Dev {
+		return errors.Join(fmt.Errorf("%s is not a mount point after mounting it", d.dir), root.Close())
+	}
+	d.root = root
+	return nil
+}
+
+func (d *Disk) unmount() error {
+	if d.root == nil {
+		return nil
+	}
+	err := d.root.Close()
+	d.root = nil
+	return errors.Join(err, run("umount", d.dir))
+}
+
+// Remount replays the journal, as a reboot does. The node must not be running.
+func (d *Disk) Remount() error {
+	if err := d.unmount(); err != nil {
+		return err
+	}
+	return d.mount()
+}
+
+func (d *Disk) requireMounted() error {
+	if d.root == nil {
+		return fmt.Errorf("%s is not mounted", d.dir)
+	}
+	return nil
+}
+
+func (d *Disk) ioctl(name string, request uint, value int) error {
+	if err := d.requireMounted(); err != nil {
+		return err
+	}
+	if err := unix.IoctlSetPointerInt(int(d.root.Fd()), request, value); err != nil {
+		return fmt.Errorf("%s %s: %w", name, d.dir, err)
+	}
+	return nil
+}
+
+// Fail discards everything that is not synced and makes all I/O fail until Remount.
+func (d *Disk) Fail() error { return d.ioctl("shut down", ioctlShutdown, shutdownNoLogFlush) }
+
+// Freeze blocks all writes until Thaw.
+func (d *Disk) Freeze() error {
+	err := d.ioctl("freeze", ioctlFreeze, 0)
+	d.frozen = d.frozen || err == nil
+	return err
+}
+
+// Thaw lets writes continue. It does nothing if the disk is not frozen.
+func (d *Disk) Thaw() error {
+	if !d.frozen {
+		return nil
+	}
+	d.frozen = false
+	return d.ioctl("thaw", ioctlThaw, 0)
+}
+
+func (d *Disk) filler() string { return filepath.Join(d.dir, "filler") }
+
+// Fill allocates all free space, without writing to it.
+func (d *Disk) Fill() error {
+	if err := d.requireMounted(); err != nil {
+		return err
+	}
+	f, err := os.Create(d.filler())
+	if err != nil {
+		return err
+	}
+	for offset, size := int64(0), int64(64<<20); size >= 4096; {
+		switch err := unix.Fallocate(int(f.Fd()), 0, offset, size); {
+		case err == nil:
+			offset += size
+		case errors.Is(err, unix.ENOSPC):
+			size /= 2
+		case !errors.Is(err, unix.EINTR):
+			return errors.Join(fmt.Errorf("fill %s: %w", d.dir, err), f.Close())
+		}
+	}
+	return f.Close()
+}
+
+// Free releases the space that Fill took.
+func (d *Disk) Free() error { return os.Remove(d.filler()) }
+
+// FlipBit inverts one bit in a random non-zero byte of the files that match a pattern in the
+// data directory, and returns the location. Zeros are skipped because most are preallocated space.
+func (d *Disk) FlipBit(rng *rand.Rand, pattern string) (string, error) {
+	if err := d.requireMounted(); err != nil {
+		return "", err
+	}
+	names, err := fs.Glob(os.DirFS(d.DataDir()), pattern)
+	if err != nil {
+		return "", err
+	}
+	rng.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+	for _, name := range names {
+		path := filepath.Join(d.DataDir(), name)
+		content, err := os.ReadFile(path)
+		if errors.Is(err, unix.EISDIR) {
+			continue
+		}
+		if err != nil {
+			return "", err
+		}
+		offset, ok := randomNonZero(rng, content)
+		if !ok {
+			continue
+		}
+		f, err := os.OpenFile(path, os.O_WRONLY, 0)
+		if err != nil {
+			return "", err
+		}
+		bit := rng.IntN(8)
+		_, err = f.WriteAt([]byte{content[offset] ^ 1<<bit}, int64(offset))
+		return fmt.Sprintf("%s, byte %d, bit %d", name, offset, bit), errors.Join(err, f.Sync(), f.Close())
+	}
+	return "", fmt.Errorf("no file with data matches %s in %s", pattern, d.DataDir())
+}
+
+func randomNonZero(rng *rand.Rand, content []byte) (offset int, ok bool) {
+	seen := 0
+	for i, b := range content {
+		if b == 0 {
+			continue
+		}
+		if seen++; rng.IntN(seen) == 0 { // reservoir sampling
+			offset = i
+		}
+	}
+	return offset, seen > 0
+}

@@ -1,0 +1,109 @@
+package testbed
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+const requestLimit = 5 * time.Second
+
+func (n *Node) control() *cluster.Node {
+	return &cluster.Node{Name: nodeName(n.ID), Dir: n.Disk.DataDir()}
+}
+
+// Digests returns the digests of the node's replicas.
+func (n *Node) Digests(ctx context.Context) ([]cluster.Digest, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestLimit)
+	defer cancel()
+	return n.control().Digests(ctx)
+}
+
+// Status returns the node's view of the cluster.
+func (n *Node) Status(ctx context.Context) (cluster.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestLimit)
+	defer cancel()
+	return n.control().Status(ctx)
+}
+
+// Ready returns nil if the readiness probe succeeds.
+func (n *Node) Ready(ctx context.Context) error { return n.get(ctx, metricsPort, "/healthz/ready") }
+
+func (n *Node) get(ctx context.Context, port, path string) error {
+	ctx, cancel := context.WithTimeout(ctx, requestLimit)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://guest:guest@"+nodeIP(n.ID)+":"+port+path, nil)
+	if err != nil {
+		return err
+	}
+	req.Close = true
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, 300))
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("n%d answers %s with %s: %s", n.ID, path, resp.Status, body)
+	}
+	return err
+}
+
+// Healthy returns nil if the cluster can take another fault: all nodes are ready and see each
+// other, every group has a leader and a replica on each node, and no node is critical for a quorum.
+func (t *Testbed) Healthy(ctx context.Context) error {
+	var views []cluster.Status
+	var ids []string
+	for _, n := range t.Nodes {
+		if err := n.Ready(ctx); err != nil {
+			return err
+		}
+		s, err := n.Status(ctx)
+		if err != nil {
+			return err
+		}
+		views, ids = append(views, s), append(ids, s.ID)
+	}
+	for _, s := range views {
+		if err := fullyReplicated(s, ids); err != nil {
+			return fmt.Errorf("%s reports: %w", s.Name, err)
+		}
+	}
+	for _, n := range t.Nodes {
+		if err := n.get(ctx, managementPort, "/api/health/checks/node-is-quorum-critical"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func fullyReplicated(s cluster.Status, ids []string) error {
+	complete := func(members []string) bool {
+		return slices.Equal(slices.Sorted(slices.Values(members)), slices.Sorted(slices.Values(ids)))
+	}
+	var alive []string
+	for _, n := range s.Nodes {
+		if n.Alive {
+			alive = append(alive, n.ID)
+		}
+	}
+	switch {
+	case !complete(alive):
+		return fmt.Errorf("the live nodes are %v", alive)
+	case s.Meta.Leader == "" || !complete(s.Meta.Voters):
+		return fmt.Errorf("the meta group has leader %q and voters %v", s.Meta.Leader, s.Meta.Voters)
+	case len(s.Groups) < Size:
+		return fmt.Errorf("there are %d queue groups", len(s.Groups))
+	}
+	for _, g := range s.Groups {
+		if g.Leader == "" || !complete(g.Replicas) {
+			return fmt.Errorf("group %d has leader %q and replicas %v", g.ID, g.Leader, g.Replicas)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,150 @@
+package testbed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+// stopLimit is twice the time in which Warren promises to exit after SIGTERM.
+const stopLimit = 40 * time.Second
+
+// Node is one Warren server. Its methods must be called from one goroutine.
+type Node struct {
+	ID   int
+	Disk *Disk
+
+	binary, netns, log string
+	onExit             func(Exit)
+	process            *process
+}
+
+// Exit describes a process that ended by itself, or that failed or panicked while it was stopped.
+type Exit struct {
+	Node     int
+	Panicked bool
+	Detail   string // the exit status and the most relevant log line
+}
+
+type process struct {
+	cmd              *exec.Cmd
+	killed, stopping atomic.Bool
+	done             chan struct{}
+}
+
+// Start starts the node unless it is running.
+func (n *Node) Start() error {
+	if n.Running() {
+		return nil
+	}
+	log, err := os.OpenFile(n.log, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		return err
+	}
+	logStart, err := log.Seek(0, io.SeekEnd)
+	if err != nil {
+		return errors.Join(err, log.Close())
+	}
+	var seeds []string
+	for id := 1; id <= Size; id++ {
+		seeds = append(seeds, nodeIP(id)+":"+gossipPort)
+	}
+	cmd := exec.Command("nsenter", "--net="+n.netns, n.binary, "server", "--config", "none", "--name", nodeName(n.ID),
+		"--data", n.Disk.DataDir(), "--advertise", nodeIP(n.ID), "--seeds", strings.Join(seeds, ","), "--expect", fmt.Sprint(Size),
+		"--secret", "secret of the chaos testbed", "--loopback-users", "none")
+	cmd.Stdout, cmd.Stderr = log, log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
+	if err := cmd.Start(); err != nil {
+		return errors.Join(fmt.Errorf("start n%d: %w", n.ID, err), log.Close())
+	}
+	p := &process{cmd: cmd, done: make(chan struct{})}
+	n.process = p
+	go func() {
+		defer close(p.done)
+		defer log.Close()
+		status := cmd.Wait()
+		line, panicked := causeOfExit(io.NewSectionReader(log, logStart, 1<<40))
+		if requested := p.killed.Load() || p.stopping.Load() && status == nil; panicked || !requested {
+			n.onExit(Exit{Node: n.ID, Panicked: panicked, Detail: fmt.Sprintf("%s: %s", cmd.ProcessState, line)})
+		}
+	}()
+	return nil
+}
+
+var panicLine = regexp.MustCompile(`(?m)^(panic: |fatal error: ).*`)
+
+// causeOfExit returns the panic message in a process's log, or else the last line.
+func causeOfExit(log io.Reader) (line string, panicked bool) {
+	text, err := io.ReadAll(log)
+	if err != nil {
+		return "cannot read the log: " + err.Error(), false
+	}
+	if found := panicLine.Find(text); found != nil {
+		return string(found), true
+	}
+	lines := strings.TrimSpace(string(text))
+	return lines[strings.LastIndexByte(lines, '\n')+1:], false
+}
+
+// Running reports whether the process exists, paused or not.
+func (n *Node) Running() bool {
+	if n.process == nil {
+		return false
+	}
+	select {
+	case <-n.process.done:
+		return false
+	default:
+		return true
+	}
+}
+
+func (n *Node) signal(s syscall.Signal) error {
+	if err := n.process.cmd.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
+		return fmt.Errorf("signal n%d: %w", n.ID, err)
+	}
+	return nil
+}
+
+// Pause suspends the process.
+func (n *Node) Pause() error { return n.signal(syscall.SIGSTOP) }
+
+// Resume continues a paused process.
+func (n *Node) Resume() error { return n.signal(syscall.SIGCONT) }
+
+// Kill sends SIGKILL and waits for the exit. The disk must not be frozen.
+func (n *Node) Kill() error {
+	if !n.Running() {
+		return nil
+	}
+	n.process.killed.Store(true)
+	if err := n.signal(syscall.SIGKILL); err != nil {
+		return err
+	}
+	<-n.process.done
+	return nil
+}
+
+// Stop sends SIGTERM and waits for the exit.
+func (n *Node) Stop(ctx context.Context) error {
+	n.process.stopping.Store(true)
+	if err := n.signal(syscall.SIGTERM); err != nil {
+		return err
+	}
+	select {
+	case <-n.process.done:
+		return nil
+	case <-time.After(stopLimit):
+		return errors.Join(fmt.Errorf("n%d did not exit within %s of SIGTERM", n.ID, stopLimit), n.Kill())
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

@@ -1,0 +1,161 @@
+// Package testbed runs three Warren processes, each with its own network namespace and its
+// own loop-mounted ext4 file system, and provides the primitives that faults are made of.
+//
+// It must be used from a process that was started with Isolate. The bridge, the firewall
+// rules, the mounts and the disk images then exist only in that process's namespaces, and the
+// kernel releases them when the last process in there exits.
+package testbed
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// Size is the number of nodes.
+const Size = 3
+
+// ErrUnsupported means that this machine cannot run a testbed.
+var ErrUnsupported = errors.New("the chaos testbed cannot run here")
+
+// Isolate makes cmd start in new network and mount namespaces. The command gets its own
+// session, so that it can clean up when its parent's process group is killed.
+func Isolate(cmd *exec.Cmd) {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS, Setsid: true, Pdeathsig: unix.SIGTERM}
+}
+
+// Supported tries each kernel feature and program that a testbed needs, in throwaway namespaces.
+func Supported() error {
+	if os.Geteuid() != 0 {
+		return fmt.Errorf("%w: network namespaces and loop mounts require root", ErrUnsupported)
+	}
+	dir, err := os.MkdirTemp("", "warren-chaos-")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(dir)
+	probe := exec.Command("sh", "-ec", `
+		mount -t tmpfs tmpfs "$0"; cd "$0"; mkdir disk; touch net
+		command -v fsfreeze mountpoint iptables-restore >/dev/null
+		truncate -s 8M image; mkfs.ext4 -q image; mount -o loop image disk
+		unshare --net=net true; ip link add name br0 type bridge; ip link add name v0 type veth peer name v1
+		nsenter --net=net iptables -A INPUT -p tcp -j REJECT --reject-with tcp-reset`, dir)
+	Isolate(probe)
+	if out, err := probe.CombinedOutput(); err != nil {
+		return fmt.Errorf("%w (it needs iproute2, iptables, e2fsprogs, util-linux, namespaces and loop devices): %v: %s", ErrUnsupported, err, bytes.TrimSpace(out))
+	}
+	return nil
+}
+
+// Config describes a testbed.
+type Config struct {
+	Binary  string // the warren program
+	Scratch string // an empty directory, on which a tmpfs is mounted
+	Logs    string // the directory for the nodes' logs
+	// OnExit is called when a process ends that was not killed.
+	OnExit func(Exit)
+}
+
+// Testbed is a cluster whose nodes are not started yet.
+type Testbed struct {
+	Nodes []*Node
+
+	thawer     *exec.Cmd
+	thawerPipe io.Closer
+}
+
+// New creates the network and the disks.
+func New(cfg Config) (*Testbed, error) {
+	if err := requireIsolation(); err != nil {
+		return nil, err
+	}
+	// Images in memory keep the latency of the host's disk out of the results.
+	if err := unix.Mount("tmpfs", cfg.Scratch, "tmpfs", 0, "mode=0700"); err != nil {
+		return nil, fmt.Errorf("mount a tmpfs on %s: %w", cfg.Scratch, err)
+	}
+	// The copy keeps a rebuild from changing the program in the middle of a campaign.
+	binary := filepath.Join(cfg.Scratch, "warren")
+	if err := errors.Join(run("cp", cfg.Binary, binary), createBridge()); err != nil {
+		return nil, err
+	}
+	t := &Testbed{}
+	for id := 1; id <= Size; id++ {
+		base := filepath.Join(cfg.Scratch, nodeName(id))
+		n := &Node{
+			ID: id, Disk: &Disk{image: base + ".img", dir: base}, netns: base + ".net",
+			binary: binary, log: filepath.Join(cfg.Logs, nodeName(id)+".log"), onExit: cfg.OnExit,
+		}
+		t.Nodes = append(t.Nodes, n)
+		if err := errors.Join(n.connect(), n.Disk.Format()); err != nil {
+			return nil, errors.Join(err, t.Close())
+		}
+	}
+	if err := t.startThawer(); err != nil {
+		return nil, errors.Join(err, t.Close())
+	}
+	return t, nil
+}
+
+// requireIsolation refuses to change namespaces that are shared with the parent process.
+func requireIsolation() error {
+	for _, kind := range []string{"net", "mnt"} {
+		own, err1 := os.Readlink("/proc/self/ns/" + kind)
+		parent, err2 := os.Readlink(fmt.Sprintf("/proc/%d/ns/%s", os.Getppid(), kind))
+		if err := errors.Join(err1, err2); err != nil {
+			return fmt.Errorf("compare namespaces: %w", err)
+		}
+		if own == parent {
+			return fmt.Errorf("this process shares its %s namespace with its parent; start it with Isolate", kind)
+		}
+	}
+	return nil
+}
+
+// startThawer starts a process that thaws the disks when this one ends. Even SIGKILL cannot
+// end a node that waits for a frozen disk.
+func (t *Testbed) startThawer() error {
+	cmd := exec.Command("sh", "-c", `read -r _; for d; do mountpoint -q "$d" && fsfreeze -u "$d"; done; exit 0`, "thawer")
+	for _, n := range t.Nodes {
+		cmd.Args = append(cmd.Args, n.Disk.dir)
+	}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	pipe, err := cmd.StdinPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		return fmt.Errorf("start the cleanup process: %w", err)
+	}
+	t.thawer, t.thawerPipe = cmd, pipe
+	return nil
+}
+
+// Close kills the nodes and unmounts their disks, which releases the loop devices.
+func (t *Testbed) Close() (err error) {
+	for _, n := range t.Nodes {
+		err = errors.Join(err, n.Disk.Thaw(), n.Kill(), n.Disk.unmount())
+	}
+	if t.thawer != nil {
+		err = errors.Join(err, t.thawerPipe.Close(), t.thawer.Wait())
+	}
+	return err
+}
+
+func run(argv ...string) error { return runWithInput("", argv...) }
+
+func runWithInput(input string, argv ...string) error {
+	cmd := exec.Command(argv[0], argv[1:]...)
+	cmd.Stdin = strings.NewReader(input)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", strings.Join(argv, " "), err, bytes.TrimSpace(out))
+	}
+	return nil
+}

@@ -1,0 +1,116 @@
+package workload
+
+import (
+	"context"
+	"errors"
+	"net"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+const (
+	// heartbeat is long enough for a connection to outlive the longest pause of its node.
+	heartbeat = time.Minute
+	// handshakeLimit bounds a connect, because the kernel of a paused node still accepts.
+	handshakeLimit = 3 * time.Second
+	// requestLimit is longer than the 5 s after which Warren fails a metadata write.
+	requestLimit = 8 * time.Second
+	retryDelay   = 100 * time.Millisecond
+)
+
+// session is a connection with one channel.
+type session struct {
+	*amqp.Channel
+	conn   *amqp.Connection
+	socket net.Conn
+	detach func() bool
+}
+
+// dial opens a session whose socket is closed when ctx ends.
+func (c *Clients) dial(ctx context.Context, node int) (*session, error) {
+	dialer := net.Dialer{Timeout: handshakeLimit}
+	socket, err := dialer.DialContext(ctx, "tcp", c.addresses[node-1])
+	if err != nil {
+		return nil, err
+	}
+	s := &session{socket: socket, detach: context.AfterFunc(ctx, func() { socket.Close() })}
+	defer time.AfterFunc(handshakeLimit, func() { socket.Close() }).Stop()
+	s.conn, err = amqp.Open(socket, amqp.Config{
+		SASL: []amqp.Authentication{&amqp.PlainAuth{Username: "guest", Password: "guest"}}, Vhost: "/", Locale: "en_US", Heartbeat: heartbeat,
+	})
+	if err == nil {
+		s.Channel, err = s.conn.Channel()
+	}
+	if err != nil {
+		s.drop()
+		return nil, err
+	}
+	return s, nil
+}
+
+// drop closes the socket without the AMQP handshake, which a faulty node would not answer.
+func (s *session) drop() {
+	s.detach()
+	s.socket.Close()
+}
+
+// do runs synchronous methods, and drops the session if they take longer than requestLimit.
+func (s *session) do(methods func(*amqp.Channel) error) error {
+	defer time.AfterFunc(requestLimit, s.drop).Stop()
+	return methods(s.Channel)
+}
+
+// close ends the session with the AMQP handshake if the node answers in time.
+func (s *session) close() {
+	defer s.drop()
+	s.conn.CloseDeadline(time.Now().Add(time.Second)) // the socket is dropped either way
+}
+
+// request runs synchronous methods on a new connection.
+func (c *Clients) request(ctx context.Context, node int, methods func(*amqp.Channel) error) error {
+	s, err := c.dial(ctx, node)
+	if err != nil {
+		return err
+	}
+	defer s.close()
+	return s.do(methods)
+}
+
+// reconnecting calls use with one session after another until ctx ends.
+func (c *Clients) reconnecting(ctx context.Context, node int, use func(*session)) {
+	for ok := true; ok; ok = sleep(ctx, retryDelay) {
+		if s, err := c.dial(ctx, node); err == nil {
+			use(s)
+			s.drop()
+		}
+	}
+}
+
+// sleep reports false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return ctx.Err() == nil
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// pace waits before the next piece of work, and reports false if there must be none.
+func (c *Clients) pace(ctx context.Context, d time.Duration) bool {
+	ok := sleep(ctx, d)
+	select {
+	case <-c.stopping:
+		return false
+	default:
+		return ok
+	}
+}
+
+func brokerError(err error) *amqp.Error {
+	if e, ok := errors.AsType[*amqp.Error](err); ok && e.Server {
+		return e
+	}
+	return &amqp.Error{}
+}

@@ -1,0 +1,172 @@
+package workload
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/chaos/history"
+)
+
+// Prefetch counts. A small one makes the consumers of a shared queue take turns.
+const (
+	prefetch      = 20
+	drainPrefetch = 500
+)
+
+// body names a message and carries a checksum of that name.
+func body(client string, seq int) []byte {
+	name := fmt.Appendf(nil, "%s %d ", client, seq)
+	return fmt.Appendf(name, "%x", sha256.Sum256(name))
+}
+
+// publisher publishes with confirms through one node, and reconnects when it has to.
+type publisher struct {
+	*Clients
+	name string
+	node int
+
+	mu      sync.Mutex // keeps sequence numbers in the order of sending
+	session *session
+	seq     int
+	waiters sync.WaitGroup
+}
+
+// receipt is the pending answer to a publish.
+type receipt struct {
+	seq       int
+	done      chan struct{}
+	confirmed atomic.Bool
+}
+
+// wait reports whether the message was confirmed. The answer comes at the latest when the
+// publisher's connection closes.
+func (r *receipt) wait() bool {
+	<-r.done
+	return r.confirmed.Load()
+}
+
+// connect opens the publisher's connection unless it is open.
+func (p *publisher) connect(ctx context.Context) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.session != nil {
+		if !p.session.IsClosed() {
+			return nil
+		}
+		p.session.drop()
+		p.session = nil
+	}
+	s, err := p.dial(ctx, p.node)
+	if err != nil {
+		return err
+	}
+	if err := s.do(func(ch *amqp.Channel) error { return ch.Confirm(false) }); err != nil {
+		s.drop()
+		return err
+	}
+	p.session = s
+	return nil
+}
+
+// publish sends one message on the open connection and does not wait for the confirm.
+func (p *publisher) publish(exchange, key string, destinations ...string) *receipt {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.seq++
+	r := &receipt{seq: p.seq, done: make(chan struct{})}
+	if p.session == nil {
+		close(r.done)
+		return r
+	}
+	p.rec.Record(history.Event{Type: history.Publish, Client: p.name, Seq: r.seq, Node: p.node, Queues: destinations})
+	answer, err := p.session.PublishWithDeferredConfirm(exchange, key, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body(p.name, r.seq)})
+	p.waiters.Go(func() {
+		defer close(r.done)
+		outcome := history.Unconfirmed
+		if err == nil && answer.Wait() {
+			outcome = history.Confirm
+			r.confirmed.Store(true)
+		}
+		p.rec.Record(history.Event{Type: outcome, Client: p.name, Seq: r.seq})
+	})
+	return r
+}
+
+func (c *Clients) publishSteadily(ctx context.Context, q queue) {
+	p := &publisher{Clients: c, name: q.name, node: q.publisher}
+	defer p.waiters.Wait()
+	for c.pace(ctx, q.period) {
+		if p.connect(ctx) == nil {
+			p.publish("", q.name, q.destinations()...)
+		}
+	}
+}
+
+// subscription is one basic.consume.
+type subscription struct {
+	*Clients
+	id, node   int
+	name       string // of the queue in the history
+	deliveries <-chan amqp.Delivery
+}
+
+func (c *Clients) subscribe(s *session, node int, queue, name string, prefetch int, args amqp.Table) (*subscription, error) {
+	sub := &subscription{Clients: c, id: int(c.subscriptions.Add(1)), node: node, name: name}
+	return sub, s.do(func(ch *amqp.Channel) (err error) {
+		if err = ch.Qos(prefetch, 0, false); err == nil {
+			sub.deliveries, err = ch.Consume(queue, "", false, false, false, false, args)
+		}
+		return err
+	})
+}
+
+// record adds a delivery to the history and returns the event.
+func (s *subscription) record(d amqp.Delivery) history.Event {
+	e := history.Event{Type: history.Deliver, Queue: s.name, Node: s.node, Subscription: s.id, Redelivered: d.Redelivered}
+	e.Offset, _ = d.Headers["x-stream-offset"].(int64)
+	if _, err := fmt.Sscan(string(d.Body), &e.Client, &e.Seq); err != nil || !bytes.Equal(d.Body, body(e.Client, e.Seq)) {
+		e.Type, e.Detail = history.Corrupt, fmt.Sprintf("%.200q", d.Body)
+	}
+	s.rec.Record(e)
+	return e
+}
+
+func (c *Clients) consumeSteadily(ctx context.Context, queue string, r reader, node int) {
+	credit := prefetch
+	if r.rules.Deferred {
+		credit = drainPrefetch
+		select {
+		case <-c.stopping:
+		case <-ctx.Done():
+			return
+		}
+	}
+	var nextOffset int64
+	c.reconnecting(ctx, node, func(s *session) {
+		var args amqp.Table
+		if r.rules.Stream != "" {
+			args = amqp.Table{"x-stream-offset": nextOffset}
+		}
+		sub, err := c.subscribe(s, node, queue, r.name, credit, args)
+		if err != nil {
+			return
+		}
+		for d := range sub.deliveries {
+			nextOffset = sub.record(d).Offset + 1
+			if r.reject {
+				err = d.Reject(false)
+			} else {
+				err = d.Ack(false)
+			}
+			if err != nil {
+				return
+			}
+		}
+	})
+}

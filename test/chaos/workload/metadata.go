@@ -1,0 +1,97 @@
+package workload
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/chaos/history"
+)
+
+const (
+	metadataPeriod = 400 * time.Millisecond
+	// objectLifetime is how long all clients use the same queue and exchange. Moving on to new
+	// names bounds the unknown outcomes per object, and with them the cost of the check.
+	objectLifetime = 30 * time.Second
+)
+
+// changeMetadata declares, inspects and deletes the same objects as the clients on the other nodes.
+func (c *Clients) changeMetadata(ctx context.Context, node int) {
+	rng := rand.New(rand.NewPCG(c.seed, uint64(node)))
+	verbs := []history.Verb{history.Create, history.Create, history.Inspect, history.Inspect, history.Delete}
+	c.reconnecting(ctx, node, func(s *session) {
+		for c.pace(ctx, time.Duration(rng.Int64N(int64(2*metadataPeriod)))) {
+			if s.IsClosed() && s.reopenChannel() != nil {
+				return
+			}
+			began := c.rec.Now()
+			op := history.Operation{Verb: verbs[rng.IntN(len(verbs))], Variant: 1 + rng.IntN(2)}
+			kind, send := "queue", queueOperation
+			if rng.IntN(3) == 0 {
+				kind, send = "exchange", exchangeOperation
+			}
+			op.Object = fmt.Sprintf("%s-%d", kind, began/objectLifetime)
+			err := s.do(func(ch *amqp.Channel) error { return send(ch, op) })
+			e := history.Event{Type: history.Metadata, Node: node, Since: began, Operation: &op}
+			if op.Outcome = outcome(err); op.Outcome == history.Unknown {
+				e.Detail = err.Error()
+			}
+			c.rec.Record(e)
+			if op.Outcome == history.Unknown {
+				sleep(ctx, time.Second)
+				return
+			}
+		}
+		<-ctx.Done()
+	})
+}
+
+func (s *session) reopenChannel() error {
+	return s.do(func(*amqp.Channel) error {
+		ch, err := s.conn.Channel()
+		if err == nil {
+			s.Channel = ch
+		}
+		return err
+	})
+}
+
+func queueOperation(ch *amqp.Channel, op history.Operation) (err error) {
+	switch op.Verb {
+	case history.Create:
+		_, err = ch.QueueDeclare(op.Object, true, false, false, false, amqp.Table{queueType: "quorum", "x-max-length": int32(op.Variant)})
+	case history.Inspect:
+		_, err = ch.QueueDeclarePassive(op.Object, true, false, false, false, nil)
+	case history.Delete:
+		_, err = ch.QueueDelete(op.Object, false, false, false)
+	}
+	return err
+}
+
+func exchangeOperation(ch *amqp.Channel, op history.Operation) error {
+	kind := []string{amqp.ExchangeDirect, amqp.ExchangeFanout}[op.Variant-1]
+	switch op.Verb {
+	case history.Create:
+		return ch.ExchangeDeclare(op.Object, kind, true, false, false, false, nil)
+	case history.Inspect:
+		return ch.ExchangeDeclarePassive(op.Object, kind, true, false, false, false, nil)
+	}
+	return ch.ExchangeDelete(op.Object, false, false)
+}
+
+// outcome looks at the reply text too, because 404 and 406 also report unavailable queues.
+func outcome(err error) history.Outcome {
+	switch e := brokerError(err); {
+	case err == nil:
+		return history.OK
+	case e.Code == amqp.NotFound && strings.HasPrefix(e.Reason, "NOT_FOUND - no "):
+		return history.NotFound
+	case e.Code == amqp.PreconditionFailed && strings.Contains(e.Reason, "inequivalent"):
+		return history.Conflict
+	}
+	return history.Unknown
+}

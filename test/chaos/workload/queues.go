@@ -1,0 +1,105 @@
+package workload
+
+import (
+	"fmt"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/chaos/history"
+)
+
+const (
+	// measuredPeriod is also the resolution of the reported gaps.
+	measuredPeriod = 100 * time.Millisecond
+	slowPeriod     = 300 * time.Millisecond
+	messageTTL     = 300 * time.Millisecond
+
+	queueType     = "x-queue-type"
+	topicExchange = "amq.topic"
+	// olderQueue is bound for the whole campaign, with a pattern that also matches messages
+	// for newer bindings.
+	olderQueue = "older-binding"
+)
+
+// queue is a permanent queue and its clients.
+type queue struct {
+	name string
+	args amqp.Table
+	home int // the node that it is declared through, which Warren prefers as its leader
+
+	publisher int           // the publisher's node
+	period    time.Duration // between publishes; 0 means no publisher
+	alsoIn    string        // the dead-letter queue that its messages must reach
+	readers   []reader
+}
+
+// reader is a set of consumers that must together receive every message of a queue.
+type reader struct {
+	name   string // the queue's name in the history
+	nodes  []int  // one consumer on each
+	rules  history.Rules
+	reject bool
+}
+
+func (c *Clients) permanentQueues() (all []queue) {
+	add := func(q queue, args amqp.Table) {
+		q.args = amqp.Table{queueType: "quorum"}
+		for k, v := range args {
+			q.args[k] = v
+		}
+		for i := range q.readers {
+			if q.readers[i].name == "" {
+				q.readers[i].name = q.name
+			}
+		}
+		all = append(all, q)
+	}
+	on := func(rules history.Rules, nodes ...int) []reader { return []reader{{nodes: nodes, rules: rules}} }
+	everywhere := []int{1, 2, 3}
+
+	for _, home := range everywhere {
+		// Whichever node fails, some clients on other nodes lose a leader and some lose a follower.
+		for i, kind := range []string{"quorum", "classic"} {
+			publisher, consumer := c.after(home, 1+i), c.after(home, 2)
+			rules := history.Rules{Ordered: true, Measured: true, PublisherNode: publisher, ConsumerNode: consumer}
+			add(queue{name: fmt.Sprintf("%s-%d", kind, home), home: home, publisher: publisher, period: measuredPeriod, readers: on(rules, consumer)},
+				amqp.Table{queueType: kind})
+		}
+		// A backlog has to survive every fault of the campaign.
+		add(queue{name: fmt.Sprintf("backlog-%d", home), home: home, publisher: home, period: slowPeriod,
+			readers: on(history.Rules{Ordered: true, Deferred: true}, home)}, nil)
+	}
+	for _, home := range []int{1, 2} {
+		add(queue{name: fmt.Sprintf("shared-%d", home), home: home, publisher: home, period: slowPeriod, readers: on(history.Rules{}, everywhere...)}, nil)
+	}
+	add(queue{name: olderQueue, home: 3, readers: on(history.Rules{}, 1)}, nil)
+	add(queue{name: "single-active", home: 3, publisher: 1, period: slowPeriod, readers: on(history.Rules{Ordered: true, SingleActive: true}, everywhere...)},
+		amqp.Table{"x-single-active-consumer": true})
+
+	add(queue{name: "rejected", home: 2, readers: on(history.Rules{DeadLetters: true}, 1)}, nil)
+	add(queue{name: "to-reject", home: 1, publisher: 2, period: slowPeriod, alsoIn: "rejected", readers: []reader{{nodes: []int{3}, reject: true}}},
+		amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "rejected", "x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"})
+	add(queue{name: "expired", home: 3, readers: on(history.Rules{DeadLetters: true, Delay: messageTTL}, 2)}, nil)
+	add(queue{name: "to-expire", home: 2, publisher: 3, period: slowPeriod, alsoIn: "expired"},
+		amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "expired", "x-message-ttl": messageTTL.Milliseconds()})
+
+	stream := queue{name: "stream", home: 3, publisher: 2, period: slowPeriod}
+	for _, node := range everywhere {
+		rules := history.Rules{Ordered: true, Stream: stream.name, Deferred: node == 2}
+		stream.readers = append(stream.readers, reader{name: fmt.Sprintf("stream@n%d", node), nodes: []int{node}, rules: rules})
+	}
+	add(stream, amqp.Table{queueType: "stream"})
+	return all
+}
+
+// destinations lists where a message that is published to q must arrive.
+func (q queue) destinations() (names []string) {
+	for _, r := range q.readers {
+		names = append(names, r.name)
+	}
+	if q.alsoIn != "" {
+		names = append(names, q.alsoIn)
+	}
+	return names
+}
