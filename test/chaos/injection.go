@@ -78,7 +78,10 @@ func (f *injection) pause(id int) {
 	f.record(history.Event{Type: history.Paused, Node: id})
 }
 
-func (f *injection) resume(id int) { f.each((*testbed.Node).Resume, id) }
+func (f *injection) resume(id int) {
+	f.record(history.Event{Type: history.Resuming, Node: id})
+	f.each((*testbed.Node).Resume, id)
+}
 
 // allowExit excuses an exit of the node without a panic, until the cluster has recovered.
 func (f *injection) allowExit(id int) { f.mayExit[id].Store(true) }

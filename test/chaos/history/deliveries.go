@@ -1,6 +1,7 @@
 package history
 
 import (
+	"math"
 	"slices"
 	"time"
 )
@@ -35,18 +36,22 @@ func checkOrigins(events []Event, l *Ledger) (found []Violation) {
 //
 // Two unflagged deliveries are always wrong. An unflagged delivery after a flagged one can be
 // the original that was overtaken on its way to another consumer. That is accepted within
-// readDelay. It is also accepted if the message was published before its node was paused,
-// because a process can be suspended between its last check and its write to the socket.
+// readDelay, unless the original's node was paused at the time of the flagged delivery. In that
+// case it is accepted only for a message that was published before the pause, because a process
+// can be suspended between its last check and its write to the socket.
 func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 	type seen struct {
 		first     Event
 		unflagged bool
 	}
 	copies := map[copyID]*seen{}
-	pausedAt := map[int]time.Duration{}
+	pausedAt, resumedAt := map[int]time.Duration{}, map[int]time.Duration{}
 	for _, e := range events {
-		if e.Type == Paused {
-			pausedAt[e.Node] = e.At
+		switch e.Type {
+		case Paused:
+			pausedAt[e.Node], resumedAt[e.Node] = e.At, math.MaxInt64
+		case Resuming:
+			resumedAt[e.Node] = e.At
 		}
 		if e.Type != Deliver || l.rules[e.Queue].DeadLetters {
 			continue
@@ -59,9 +64,11 @@ func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 		if e.Redelivered || m == nil {
 			continue
 		}
-		suspended := m.sent <= pausedAt[e.Node] && pausedAt[e.Node] <= s.first.At
-		overtaken := e.Subscription != s.first.Subscription && (e.At-s.first.At <= readDelay || suspended)
-		if s.unflagged || !overtaken {
+		overtaken := e.At-s.first.At <= readDelay
+		if pausedAt[e.Node] <= s.first.At && s.first.At < resumedAt[e.Node] {
+			overtaken = m.sent <= pausedAt[e.Node]
+		}
+		if s.unflagged || !overtaken || e.Subscription == s.first.Subscription {
 			found = append(found, violation(Duplicate, e, "%s delivered %s through n%d without the redelivered flag, %s after delivering it through n%d",
 				e.Queue, e.message(), e.Node, seconds(e.At-s.first.At), s.first.Node))
 		}

@@ -46,6 +46,8 @@ const (
 	Outage Type = "outage"
 	// Paused is recorded after Node's process was suspended.
 	Paused Type = "paused"
+	// Resuming is recorded before Node's process is continued.
+	Resuming Type = "resuming"
 	// Note is a Detail for the reader of a history. No check uses it.
 	Note Type = "note"
 	// Heal is recorded when the cause of a fault is removed.
