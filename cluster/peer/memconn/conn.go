@@ -19,6 +19,7 @@ type Conn struct {
 	local, remote Addr
 	in, out       *flow
 	deadlines     [2]*deadline // reading, writing
+	dialed        bool         // this end opened the connection
 	closed        bool
 }
 
@@ -47,13 +48,14 @@ type segment struct {
 	data []byte
 	due  time.Time
 	end  error
+	held bool // written during a pause of the writer
 }
 
 // pair makes both ends; n.mu is held.
 func (n *Network) pair(near, far Addr) (*Conn, *Conn) {
 	there := &flow{cond: sync.NewCond(&n.mu), from: hostOf(string(near)), to: hostOf(string(far))}
 	back := &flow{cond: sync.NewCond(&n.mu), from: there.to, to: there.from}
-	a := &Conn{network: n, local: near, remote: far, in: back, out: there}
+	a := &Conn{network: n, local: near, remote: far, in: back, out: there, dialed: true}
 	b := &Conn{network: n, local: far, remote: near, in: there, out: back}
 	for _, c := range []*Conn{a, b} {
 		c.deadlines = [2]*deadline{{flow: c.in}, {flow: c.out}}
@@ -74,7 +76,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 		case c.deadlines[0].passed():
 			return 0, c.fail("read", os.ErrDeadlineExceeded)
 		}
-		if len(c.in.segments) > 0 && n.open(c.in.from, c.in.to) {
+		if len(c.in.segments) > 0 && n.passes(c.in, &c.in.segments[0]) {
 			first := &c.in.segments[0]
 			wait := time.Until(first.due)
 			switch {
@@ -142,11 +144,12 @@ func (c *Conn) Write(b []byte) (int, error) {
 // the instant on at which reads do, not before.
 func (c *Conn) told() bool {
 	k := len(c.in.segments)
-	return k > 0 && c.in.segments[k-1].end != nil && !time.Now().Before(c.in.segments[k-1].due) && c.network.open(c.in.from, c.in.to)
+	return k > 0 && c.in.segments[k-1].end != nil && !time.Now().Before(c.in.segments[k-1].due) && c.network.passes(c.in, &c.in.segments[k-1])
 }
 
 func (c *Conn) push(s segment) {
 	s.due = time.Now().Add(c.network.path(c.out.from, c.out.to).latency)
+	s.held = c.network.paused[c.out.from]
 	c.out.segments = append(c.out.segments, s)
 	c.out.cond.Broadcast()
 }

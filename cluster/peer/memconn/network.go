@@ -1,6 +1,6 @@
 // Package memconn is a network in memory for tests: listeners, dialers and
-// stream connections between named hosts, with latency, partitions, killed and
-// vanished hosts.
+// stream connections between named hosts, with latency, partitions, refused
+// connections, and killed, paused and vanished hosts.
 //
 // It behaves as TCP does where tests depend on it: bytes written into a cut
 // path are held back and arrive when the path heals, a killed host resets its
@@ -31,6 +31,7 @@ type Network struct {
 	paths     map[[2]string]*path
 	conns     map[*Conn]struct{}
 	gone      map[string]bool // vanished hosts: silent until Return
+	paused    map[string]bool
 	nextPort  int
 }
 
@@ -38,6 +39,7 @@ type Network struct {
 type path struct {
 	latency time.Duration
 	cut     bool
+	refused int           // calls of Refuse that are in effect
 	healed  chan struct{} // closed when the cut ends
 }
 
@@ -48,6 +50,7 @@ func New() *Network {
 		paths:     make(map[[2]string]*path),
 		conns:     make(map[*Conn]struct{}),
 		gone:      make(map[string]bool),
+		paused:    make(map[string]bool),
 		nextPort:  40000,
 	}
 }
@@ -199,7 +202,7 @@ func (n *Network) dial(ctx context.Context, from, addr string) (net.Conn, error)
 	}
 	n.mu.Lock()
 	l := n.listeners[addr]
-	if l == nil || n.gone[from] {
+	if l == nil || n.gone[from] || n.path(from, to).refused > 0 {
 		n.mu.Unlock()
 		return nil, opError("dial", addr, syscall.ECONNREFUSED)
 	}
@@ -219,12 +222,12 @@ func (n *Network) dial(ctx context.Context, from, addr string) (net.Conn, error)
 }
 
 // roundTrip waits as long as a handshake between the hosts takes: for ever
-// while one direction is cut.
+// while one direction is cut, unless a firewall refuses it first.
 func (n *Network) roundTrip(ctx context.Context, from, to string) error {
 	for {
 		n.mu.Lock()
 		there, back := n.path(from, to), n.path(to, from)
-		if n.open(from, to) && n.open(to, from) {
+		if !n.paused[from] && (there.refused > 0 || n.open(from, to) && n.open(to, from)) {
 			delay := there.latency + back.latency
 			n.mu.Unlock()
 			return pause(ctx, delay)
