@@ -3,6 +3,7 @@
 package logs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -56,9 +57,10 @@ type Logs struct {
 	level    slog.LevelVar // of all outputs together, once SetLevel has been called
 	set      atomic.Bool
 	outs     []slog.Handler
-	file     *rotating // nil without
-	syslog   *syslog   // likewise
-	exchange *exchange // likewise
+	queued   []*nonblocking // the console and the file
+	file     *rotating      // nil without
+	syslog   *syslog        // likewise
+	exchange *exchange      // likewise
 	recent   recent
 
 	console bool // is one of them
@@ -110,7 +112,7 @@ func Open(cfg Config) (*Logs, error) {
 	l := &Logs{categories: cfg.Categories}
 	var outputs []Output
 	if cfg.Console != nil {
-		l.add(cfg.Console, cfg.OnConsole)
+		l.addNonblocking(cfg.Console, cfg.OnConsole)
 		outputs = append(outputs, cfg.OnConsole)
 		l.console = true
 	}
@@ -120,7 +122,7 @@ func Open(cfg Config) (*Logs, error) {
 			return nil, fmt.Errorf("log file: %w", err)
 		}
 		l.file = file
-		l.add(file, cfg.InFile)
+		l.addNonblocking(file, cfg.InFile)
 		outputs = append(outputs, cfg.InFile)
 	}
 	if cfg.Syslog.Address != "" {
@@ -137,7 +139,14 @@ func Open(cfg Config) (*Logs, error) {
 	return l, nil
 }
 
-func (l *Logs) add(w io.Writer, o Output) {
+// addNonblocking adds an output whose writes may block.
+func (l *Logs) addNonblocking(w io.Writer, o Output) {
+	n := &nonblocking{w: w}
+	n.lost = &l.add(n, o).lost
+	l.queued = append(l.queued, n)
+}
+
+func (l *Logs) add(w io.Writer, o Output) *sink {
 	options := &slog.HandlerOptions{Level: slog.LevelDebug} // the output's own is asked first
 	var h slog.Handler = slog.NewTextHandler(w, options)
 	if o.JSON {
@@ -146,7 +155,9 @@ func (l *Logs) add(w io.Writer, o Output) {
 	if to, is := w.(interface{ current() *record }); is {
 		h = leveled{h, to.current()}
 	}
-	l.outs = append(l.outs, output{Handler: h, sink: &sink{logs: l, level: o.Level}})
+	s := &sink{logs: l, level: o.Level}
+	l.outs = append(l.outs, output{Handler: h, sink: s})
+	return s
 }
 
 // Logger writes to all outputs.
@@ -177,6 +188,13 @@ func (l *Logs) Reopen() error {
 func (l *Logs) Close() error {
 	if l.syslog != nil {
 		l.syslog.close()
+	}
+	var stalled error
+	for _, n := range l.queued {
+		stalled = cmp.Or(n.flush(), stalled)
+	}
+	if stalled != nil {
+		return stalled // closing the file would block too
 	}
 	if l.file == nil {
 		return nil

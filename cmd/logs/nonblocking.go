@@ -1,0 +1,112 @@
+package logs
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// writeWait is how long a caller waits for its line to be written.
+	writeWait = 100 * time.Millisecond
+	// backlogBytes bounds the lines that wait for a stalled output. Further lines are lost and counted.
+	backlogBytes = 1 << 20
+	// flushWait is how long Close waits for a stalled output.
+	flushWait = time.Second
+)
+
+var errStalled = errors.New("the log output does not respond")
+
+// nonblocking keeps an output that stalls, such as a file on a frozen disk or a full pipe, from
+// blocking the goroutines that log. Normally Write returns when the line is written. Once a line
+// takes longer than writeWait, lines are queued in order until the output has caught up.
+type nonblocking struct {
+	w    io.Writer
+	lost *atomic.Uint64 // counts lines that could not be written after Write had returned
+
+	mu      sync.Mutex
+	queue   []*queuedLine
+	bytes   int           // of queue and the line being written
+	drained chan struct{} // closed when the queue is empty again; nil while it is empty
+}
+
+type queuedLine struct {
+	text    []byte
+	result  chan error // buffered
+	awaited bool       // Write still waits for result; guarded by nonblocking.mu
+}
+
+func (n *nonblocking) Write(text []byte) (int, error) {
+	n.mu.Lock()
+	idle := n.drained == nil
+	if !idle && n.bytes+len(text) > backlogBytes {
+		n.mu.Unlock()
+		return 0, errStalled
+	}
+	line := &queuedLine{text: bytes.Clone(text), result: make(chan error, 1), awaited: idle}
+	n.queue, n.bytes = append(n.queue, line), n.bytes+len(text)
+	if idle {
+		n.drained = make(chan struct{})
+		go n.drain()
+	}
+	n.mu.Unlock()
+	if !idle {
+		return len(text), nil
+	}
+	timer := time.NewTimer(writeWait)
+	defer timer.Stop()
+	select {
+	case err := <-line.result:
+		return len(text), err
+	case <-timer.C:
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	line.awaited = false
+	select {
+	case err := <-line.result:
+		return len(text), err
+	default:
+		return len(text), nil
+	}
+}
+
+// drain writes lines until the queue is empty.
+func (n *nonblocking) drain() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for len(n.queue) > 0 {
+		line := n.queue[0]
+		n.queue[0], n.queue = nil, n.queue[1:]
+		n.mu.Unlock()
+		_, err := n.w.Write(line.text)
+		n.mu.Lock()
+		n.bytes -= len(line.text)
+		if line.awaited {
+			line.result <- err
+		} else if err != nil {
+			n.lost.Add(1)
+		}
+	}
+	close(n.drained)
+	n.drained = nil
+}
+
+// flush waits for the queued lines, at most flushWait.
+func (n *nonblocking) flush() error {
+	n.mu.Lock()
+	drained := n.drained
+	n.mu.Unlock()
+	if drained == nil {
+		return nil
+	}
+	select {
+	case <-drained:
+		return nil
+	case <-time.After(flushWait):
+		return errStalled
+	}
+}
