@@ -42,6 +42,11 @@ func (m *Meta) Leave(ctx context.Context) error {
 		well = time.Now()
 		// A leader does not remove itself. Who is drained hands over before long.
 		if leader := m.Leader(); held == 0 && leader != "" && leader != m.cfg.Self.ID {
+			// The vote goes first. A forgotten node cannot rejoin, so if it crashed as one of two voters,
+			// the other would never have a majority again.
+			if _, err := m.demoteSelf(ctx); err != nil {
+				return fmt.Errorf("%w: %w", ErrUnavailable, err)
+			}
 			break
 		}
 		if pause(ctx, lookInterval); ctx.Err() != nil {
@@ -105,24 +110,39 @@ func mostLive(ids []string, alive map[string]bool) bool {
 	return (&view{alive: alive}).hasMajority(GroupInfo{Replicas: ids})
 }
 
-// part has this node forgotten, and stays until the leader has taken its vote: of two voters, the other
-// could not do that alone.
+// part has this node forgotten. Its vote is already gone, unless a leader of an older version has
+// returned it in the meantime, so part gives it up again if necessary.
 func (m *Meta) part(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, partingTime)
 	defer cancel()
 	if _, known := m.Node(m.cfg.Self.ID); known {
 		if err := m.forget(ctx, m.cfg.Self.ID); err != nil {
-			return fmt.Errorf("be forgotten: %w", err)
+			// The leader no longer needs this node to commit, and may have removed it before it saw the outcome.
+			if resp, demoteErr := m.demoteSelf(ctx); demoteErr != nil || !resp.GetForgotten() {
+				return fmt.Errorf("be forgotten: %w", err)
+			}
+			return nil
 		}
 	}
-	req := &pb.MetaJoinRequest{Node: nodeToProto(m.cfg.Self), ClusterId: m.ClusterID(), Lost: true}
-	for slices.Contains(m.Status().Voters, m.cfg.Self.ID) {
-		if resp, err := m.joinThrough(ctx, req, m.liveOthers()); err == nil && resp.GetVoteless() {
-			break
-		}
-		if pause(ctx, lookInterval); ctx.Err() != nil {
-			return fmt.Errorf("it still has its vote: %w", ctx.Err())
-		}
+	if slices.Contains(m.Status().Voters, m.cfg.Self.ID) {
+		_, err := m.demoteSelf(ctx)
+		return err
 	}
 	return nil
+}
+
+// demoteSelf returns when the leader has committed a configuration in which this node does not vote.
+func (m *Meta) demoteSelf(ctx context.Context) (*pb.MetaJoinResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, partingTime)
+	defer cancel()
+	req := &pb.MetaJoinRequest{Node: nodeToProto(m.cfg.Self), ClusterId: m.ClusterID(), Lost: true}
+	for {
+		resp, err := m.joinThrough(ctx, req, m.liveOthers())
+		if err == nil && resp.GetVoteless() {
+			return resp, nil
+		}
+		if pause(ctx, lookInterval); ctx.Err() != nil {
+			return nil, fmt.Errorf("this node is still a voter of the meta group: %w", errors.Join(err, ctx.Err()))
+		}
+	}
 }

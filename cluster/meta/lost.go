@@ -66,6 +66,10 @@ func (m *Meta) takeVote(r *raft.Raft, id string) (*pb.MetaJoinResponse, error) {
 	if forgotten { // one that leaves waits for this
 		return &pb.MetaJoinResponse{Forgotten: true, Voteless: true}, nil
 	}
+	if n, _ := m.Node(id); n.Drained {
+		m.log.Info("drained node demoted to non-voter", "node", id)
+		return &pb.MetaJoinResponse{Voteless: true}, nil
+	}
 	m.log.Warn("a node has lost its part of the meta group: it has no vote until it is filled again", "node", id)
 	return &pb.MetaJoinResponse{Voteless: true}, nil
 }

@@ -108,7 +108,8 @@ func (t *tenure) remove(id string) *memberChange {
 func (t *tenure) spare(ctx context.Context, v view, voters, others []string) (string, bool) {
 	applied := t.m.fsm.progress.now()
 	for _, id := range v.nextVoters(voters, others) {
-		if !v.alive[id] {
+		// A drained node may be leaving, and as the second voter it would take the majority with it.
+		if !v.alive[id] || len(voters) == 1 && v.node(id).Drained {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(ctx, t.m.cfg.VisibleTimeout)
