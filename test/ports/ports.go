@@ -26,10 +26,15 @@ var (
 )
 
 // Address finds a loopback address that is free for TCP and UDP, and that it has not returned before.
+// Other test processes do not get the address while this process runs.
 func Address() (string, error) {
-	for range 200 {
-		addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(firstPort+int((begin+handedOut.Add(1))%(lastPort-firstPort))))
-		if free(addr) {
+	for range lastPort - firstPort {
+		port := firstPort + int((begin+handedOut.Add(1))%(lastPort-firstPort))
+		reserved, err := reserve(port)
+		if err != nil {
+			return "", err
+		}
+		if addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(port)); reserved && free(addr) {
 			return addr, nil
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 // event is one line of go test -json.
@@ -87,6 +88,14 @@ func run(args []string, in io.Reader, out io.Writer) (failed bool, err error) {
 
 // keep adds counts to a suite in the file.
 func keep(file, name string, c counts) error {
+	lock, err := os.Create(file + ".lock") // suites run concurrently
+	if err != nil {
+		return fmt.Errorf("counts: %w", err)
+	}
+	defer lock.Close()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		return fmt.Errorf("lock %s: %w", lock.Name(), err)
+	}
 	suites, err := read(file)
 	if err != nil {
 		return err
