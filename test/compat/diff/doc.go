@@ -67,6 +67,9 @@
 // where many scenarios would have the same Delta. Want is a whole transcript, for what 3.10 does
 // not have at all. An expectation is never taken from what Warren does.
 //
+// RabbitMQ's transcripts are committed as Recordings, and the tests replay them
+// by default. After adding or changing a scenario, run `make compat-record`.
+//
 // Authors look at one broker alone with WARREN_COMPAT_ONLY=rabbitmq (or warren)
 // and go test -v, and share one RabbitMQ: see the command test/compat/rabbitmq.
 package diff

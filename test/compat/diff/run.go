@@ -14,6 +14,8 @@ import (
 // Runner runs scenarios on both brokers.
 type Runner struct {
 	RabbitMQ, Warren *Broker
+	// Recordings, if set, stores RabbitMQ's transcripts, or replays them when RabbitMQ is nil.
+	Recordings *Recordings
 
 	run  string // makes names of this process unique
 	runs atomic.Uint32
@@ -29,14 +31,13 @@ func NewRunner(rabbit, warren *Broker) *Runner {
 func (r *Runner) Try(ctx context.Context, sc *Scenario) []string {
 	var all sync.WaitGroup
 	references := make(map[Kind]*[]string)
-	if sc.Want == "" {
-		for _, k := range sc.kinds() {
-			ref := k.reference()
-			if references[ref] == nil {
-				lines := new([]string)
-				references[ref] = lines
-				all.Go(func() { *lines = r.transcript(ctx, r.RabbitMQ, sc, ref) })
-			}
+	for _, k := range sc.referenceKinds() {
+		lines := new([]string)
+		references[k] = lines
+		if r.RabbitMQ != nil {
+			all.Go(func() { *lines = r.record(ctx, sc, k) })
+		} else if *lines = r.Recordings.get(recordingKey(sc, k)); *lines == nil {
+			return []string{fmt.Sprintf("no RabbitMQ transcript is recorded for %q; run `%s`", recordingKey(sc, k), RecordCommand)}
 		}
 	}
 	got := make([][]string, len(sc.kinds()))
@@ -49,11 +50,30 @@ func (r *Runner) Try(ctx context.Context, sc *Scenario) []string {
 	var wrong []string
 	for i, k := range sc.kinds() {
 		why := sc.judge(references[k.reference()], got[i])
-		if why != "" {
-			wrong = append(wrong, fmt.Sprintf("queues: %s\n%s", k, why))
+		if why == "" {
+			continue
 		}
+		if r.RabbitMQ == nil && sc.Want == "" {
+			why += "\n  RabbitMQ's lines are from a recording; if the scenario has changed, run `" + RecordCommand + "`"
+		}
+		wrong = append(wrong, fmt.Sprintf("queues: %s\n%s", k, why))
 	}
 	return wrong
+}
+
+// Record runs a scenario on RabbitMQ alone and stores its transcripts in Recordings.
+func (r *Runner) Record(ctx context.Context, sc *Scenario) {
+	for _, k := range sc.referenceKinds() {
+		r.record(ctx, sc, k)
+	}
+}
+
+func (r *Runner) record(ctx context.Context, sc *Scenario, k Kind) []string {
+	lines := r.transcript(ctx, r.RabbitMQ, sc, k)
+	if r.Recordings != nil {
+		r.Recordings.set(recordingKey(sc, k), lines)
+	}
+	return lines
 }
 
 // Show is the transcripts of one broker, where the other was not started.

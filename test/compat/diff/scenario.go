@@ -2,6 +2,7 @@ package diff
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -104,6 +105,19 @@ func (sc *Scenario) kinds() []Kind {
 		return []Kind{Classic}
 	}
 	return sc.Kinds
+}
+
+// referenceKinds lists the kinds of queue that the scenario runs with on RabbitMQ.
+func (sc *Scenario) referenceKinds() (kinds []Kind) {
+	if sc.Want != "" {
+		return nil
+	}
+	for _, k := range sc.kinds() {
+		if !slices.Contains(kinds, k.reference()) {
+			kinds = append(kinds, k.reference())
+		}
+	}
+	return kinds
 }
 
 func (sc *Scenario) limit() time.Duration {

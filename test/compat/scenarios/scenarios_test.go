@@ -30,7 +30,8 @@ func TestMain(m *testing.M) {
 // "rabbitmq" or "warren": for whoever writes a scenario.
 func only() string { return os.Getenv("WARREN_COMPAT_ONLY") }
 
-// brokers starts one RabbitMQ and three Warren nodes, which end with the test.
+// brokers starts three Warren nodes and, unless its transcripts are replayed, one RabbitMQ node.
+// They stop when the test ends.
 func brokers(t *testing.T) *diff.Runner {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -39,7 +40,7 @@ func brokers(t *testing.T) *diff.Runner {
 	var errs [2]error
 	var both sync.WaitGroup
 	start := func(name string, do func()) {
-		if only() == "" || only() == name {
+		if only() == name || only() == "" && (name == "warren" || *record) {
 			both.Go(do)
 		}
 	}
@@ -90,16 +91,23 @@ func healthy(t *testing.T, w *cluster.Warren) {
 	}
 }
 
-// TestScenarios is the differential test. A row's scenarios alone:
+// TestScenarios is the differential test. It compares Warren with RabbitMQ's recorded
+// transcripts, or with a running RabbitMQ if -record is set. To run the scenarios of one row:
 //
 //	go test ./test/compat/scenarios -run 'TestScenarios/./E2'
+//	go test ./test/compat/scenarios -run 'TestScenarios/./E2' -record
 //	WARREN_COMPAT_ONLY=rabbitmq go test ./test/compat/scenarios -v -run 'TestScenarios/./E2'
 func TestScenarios(t *testing.T) {
 	r := brokers(t)
+	r.Recordings = loadRecordings(t)
 	try := func(sc diff.Scenario) func(*testing.T) {
 		return func(t *testing.T) {
 			if !sc.Alone {
 				t.Parallel()
+			}
+			if *record && only() == "rabbitmq" {
+				r.Record(t.Context(), &sc)
+				return
 			}
 			if only() != "" {
 				t.Log(r.Show(t.Context(), &sc))
@@ -124,6 +132,9 @@ func TestScenarios(t *testing.T) {
 			}
 		}
 	})
+	if *record {
+		saveRecordings(t, r.Recordings)
+	}
 }
 
 // TestFaults runs the scenarios in which nodes are killed, one after the other, on a cluster of their own.
