@@ -1,4 +1,4 @@
-# Warren. `make run` starts a three-node cluster here, `make test` runs all tests.
+# Warren. `make run` starts a three-node cluster here, `make test` runs the tests (docs/testing.md).
 GO      ?= go
 BIN     := $(CURDIR)/bin
 TOOLS   := $(BIN)/tools
@@ -9,11 +9,13 @@ SCHEDULES ?= 200
 CHECKS  ?= 100000
 IMAGE   ?= warren
 OFFSET  ?= 0
+SUITES  ?= fast slow
+CHAOS_FLAGS ?=
 
 export CGO_ENABLED ?= 0
 export PATH := $(TOOLS):$(PATH)
 
-.PHONY: all build run test test-compose test-kubernetes kubernetes check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench proof proto tools rootfs image release release-tools charts manifests deps clean
+.PHONY: all build run test test-full chaos compat-record test-compose test-kubernetes kubernetes check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench proof proto tools rootfs image release release-tools charts manifests deps clean
 
 all: build
 
@@ -33,8 +35,15 @@ release: $(TOOLS)/cyclonedx-gomod ## archives, Debian packages, bills of materia
 run: build ## a three-node cluster on this machine, data in ./data; OFFSET is added to its ports
 	@exec $(BIN)/warren dev --nodes 3 --data ./data --offset $(OFFSET)
 
-test: deps ## everything that must pass, on a bare machine
-	@./test/all
+test: ## the fast suites, which CI runs; installs their dependencies
+	@./test/all fast
+
+test-full: ## the fast and the slow suites, or a selection: make test-full SUITES="compose kubernetes"
+	@./test/all $(SUITES)
+
+chaos: build ## a 30-minute fault campaign on real processes; uses sudo when not run as root
+	@./test/deps
+	WARREN_BIN="$${WARREN_BIN:-$(BIN)/warren}" $(GO) run -exec $(CURDIR)/test/as-root ./test/chaos/cmd -duration 30m $(CHAOS_FLAGS)
 
 test-compose: deps ## the compose file on a Docker engine, whose nodes are killed and cut off
 	$(GO) test ./test/compose -count=1 -v -engine
@@ -55,12 +64,10 @@ $(BIN)/kubernetes/.made: test/kubernetes/programs.yaml
 
 check: lint generated race fuzz ## format, vet, staticcheck, generated files, race detector, fuzz
 
-lint: tools
-	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); echo 'not gofmt-ed'; exit 1; }
-	$(GO) vet ./...
-	staticcheck ./...
+lint: ## gofmt, go vet, staticcheck, and the JavaScript and Python linters
+	@./test/all lint
 
-generated: deps proto compat-docs config-docs cli-docs
+generated: proto compat-docs config-docs cli-docs
 	$(GO) generate ./broker/wire/...
 	@git diff --exit-code --stat -- proto broker/wire docs || { echo 'generated files differ from what is committed'; exit 1; }
 
@@ -78,6 +85,10 @@ model: ## random command sequences against the model of the queues: make model C
 
 compat: build deps
 	$(GO) test ./test/compat/... -count=1
+
+compat-record: ## record RabbitMQ's transcripts of the scenarios, which make test replays
+	@./test/deps rabbitmq
+	WARREN_COMPAT_ONLY=rabbitmq $(GO) test ./test/compat/scenarios -count=1 -timeout 15m -run '^TestScenarios$$' -record
 
 compat-latest: deps $(BIN)/rabbitmq/.made ## all scenarios beside the newest RabbitMQ that conda-forge has; what differs is known
 	$(GO) run ./test/compat/latest -prefix $(BIN)/rabbitmq
@@ -104,6 +115,7 @@ proof: build ## make proof P=<name>; without P: the list
 	@$(GO) run ./test/proof $(P)
 
 proto: tools
+	@command -v protoc >/dev/null || ./test/deps
 	protoc -I proto --go_out=. --go_opt=module=github.com/warrenmq/warren \
 		--go-grpc_out=. --go-grpc_opt=module=github.com/warrenmq/warren proto/*.proto
 
@@ -137,8 +149,8 @@ charts: release-tools ## the Helm chart and the plain manifests, validated
 manifests: ## deploy/kubernetes/warren.yaml, from the Helm chart, and the chart's copies of alerts and dashboard
 	cd test/charts && $(GO) test -count=1 -vet=off -run 'TestPlainManifests|TestCopiesInTheChart' . -update
 
-deps: ## what the tests need of Debian
-	@./test/deps
+deps: ## the Debian and npm packages of all suites
+	@./test/deps all
 
 clean:
 	rm -rf $(BIN) data

@@ -53,7 +53,7 @@ func proofs() []proof {
 
 // run is what a proof is told and where it prints.
 type run struct {
-	short bool // as in make test
+	short bool // as in make test-full
 	times int  // repetitions; 0: the proof's own
 	keep  bool // leave folders of failed clusters
 	out   io.Writer
@@ -91,7 +91,7 @@ var errFailed = errors.New("proof failed")
 func command(ctx context.Context, args []string, out io.Writer) error {
 	r := &run{out: out}
 	flags := flag.NewFlagSet("proof", flag.ContinueOnError)
-	flags.BoolVar(&r.short, "short", false, "the short form that make test runs")
+	flags.BoolVar(&r.short, "short", false, "the short form that make test-full runs")
 	flags.IntVar(&r.times, "n", 0, "how many times to repeat, or how much, as the list says (default: the proof's own)")
 	flags.BoolVar(&r.keep, "keep", false, "leave logs and data of a cluster behind after a failure")
 	var names []string
