@@ -59,7 +59,7 @@ func TestImportsGoOneWay(t *testing.T) {
 		}
 		rel, _ := filepath.Rel(root, path)
 		if d.IsDir() {
-			if name := d.Name(); rel != "." && (strings.HasPrefix(name, ".") || name == "tools" || name == "testdata" || name == "node_modules") {
+			if name := d.Name(); rel != "." && (strings.HasPrefix(name, ".") || rel == "bin" || name == "tools" || name == "testdata" || name == "node_modules") {
 				return filepath.SkipDir
 			}
 			return nil
