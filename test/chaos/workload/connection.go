@@ -29,8 +29,9 @@ type session struct {
 
 // dial opens a session whose socket is closed when ctx ends.
 func (c *Clients) dial(ctx context.Context, node int) (*session, error) {
-	dialer := net.Dialer{Timeout: handshakeLimit}
-	socket, err := dialer.DialContext(ctx, "tcp", c.addresses[node-1])
+	dialing, cancel := context.WithTimeout(ctx, handshakeLimit)
+	defer cancel()
+	socket, err := c.Dial(dialing, "tcp", c.addresses[node-1])
 	if err != nil {
 		return nil, err
 	}

@@ -51,16 +51,11 @@ func (r *receipt) wait() bool {
 	return r.confirmed.Load()
 }
 
-// connect opens the publisher's connection unless it is open.
+// connect opens the publisher's connection unless it is open. Only one goroutine calls it. It
+// dials without the lock, because the simulator's clock stops while a goroutine waits for a mutex.
 func (p *publisher) connect(ctx context.Context) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.session != nil {
-		if !p.session.IsClosed() {
-			return nil
-		}
-		p.session.drop()
-		p.session = nil
+	if p.isOpen() {
+		return nil
 	}
 	s, err := p.dial(ctx, p.node)
 	if err != nil {
@@ -70,8 +65,21 @@ func (p *publisher) connect(ctx context.Context) error {
 		s.drop()
 		return err
 	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	p.session = s
 	return nil
+}
+
+// isOpen reports whether the connection is open, and drops it if it has closed.
+func (p *publisher) isOpen() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.session != nil && p.session.IsClosed() {
+		p.session.drop()
+		p.session = nil
+	}
+	return p.session != nil
 }
 
 // publish sends one message on the open connection and does not wait for the confirm.

@@ -6,6 +6,7 @@ package workload
 import (
 	"context"
 	"fmt"
+	"net"
 	"sync"
 	"sync/atomic"
 
@@ -16,6 +17,9 @@ import (
 
 // Clients is the set of all workloads.
 type Clients struct {
+	// Dial opens a socket to a node. The simulator replaces it before it calls Declare.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+
 	rec       *history.Recorder
 	addresses []string
 	seed      uint64
@@ -27,7 +31,7 @@ type Clients struct {
 
 // New returns clients for the nodes at these addresses. Node 1 has the first address.
 func New(rec *history.Recorder, addresses []string, seed uint64) *Clients {
-	c := &Clients{rec: rec, addresses: addresses, seed: seed, stopping: make(chan struct{})}
+	c := &Clients{Dial: new(net.Dialer).DialContext, rec: rec, addresses: addresses, seed: seed, stopping: make(chan struct{})}
 	c.queues = c.permanentQueues()
 	return c
 }
