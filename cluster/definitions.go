@@ -114,10 +114,13 @@ func (d *Definitions) Current(ctx context.Context) error {
 func (d *Definitions) Apply(ctx context.Context, c topology.Command) (topology.Result, error) {
 	switch c := c.(type) {
 	case topology.DeclareQueue:
-		return d.declareQueue(ctx, c)
+		return d.redeclareQueue(ctx, &c.Queue, func() (topology.Result, error) { return d.declareQueue(ctx, c) })
 	case topology.ReviseQueue:
-		return d.reviseQueue(ctx, c)
+		return d.redeclareQueue(ctx, &c.Queue, func() (topology.Result, error) { return d.reviseQueue(ctx, c) })
 	case topology.DeclareExchange:
+		if err := d.AwaitExchangeCleanup(ctx, c.Exchange.VHost, c.Exchange.Name); err != nil {
+			return topology.Result{}, err
+		}
 		return d.declareExchange(ctx, c)
 	case topology.Bind:
 		return d.bind(ctx, c)
@@ -356,26 +359,37 @@ func (d *Definitions) Unused(id queue.ID) { d.unused.add(id, false) }
 // Expired hears that nobody has used a queue for as long as it may live so: it goes. It never blocks.
 func (d *Definitions) Expired(id queue.ID) { d.unused.add(id, true) }
 
-// deleteUnused deletes a queue that goes when nobody uses it, if nobody does: one that
-// is auto-delete with its last consumer, others when their time is over. Of these the
-// engine tells again, so that one that is used meanwhile is not deleted by a late try.
+// deleteUnused deletes an auto-delete queue that has lost its last consumer, or a queue that has
+// expired, unless it is in use again.
 func (d *Definitions) deleteUnused(ctx context.Context, id queue.ID, expired bool) error {
-	var (
-		q    *topology.Queue
-		goes bool
-	)
-	d.View(func(t *topology.Topology) {
-		if q = t.QueueByID(id); q != nil {
-			goes = q.AutoDelete || expired && t.Settings(q).Expires.Set
+	var q *topology.Queue
+	d.View(func(t *topology.Topology) { q = t.QueueByID(id) })
+	switch {
+	case q == nil:
+	case expired:
+		if err := d.deleteExpired(ctx, q); err != nil {
+			d.logger.Debug("expired queue not deleted; its leader will report it again", "queue", id, "error", err)
 		}
-	})
-	if !goes {
+	case q.AutoDelete:
+		if _, err := d.Delete(ctx, *q, true, false, q.Owner); !errors.Is(err, topology.ErrPreconditionFailed) {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteExpired deletes a queue if its leader confirms that it is still expired.
+func (d *Definitions) deleteExpired(ctx context.Context, q *topology.Queue) error {
+	if !settingsOf(d.cfg.Meta, q).Expires.Set {
 		return nil
 	}
-	_, err := d.Delete(ctx, *q, true, false, q.Owner)
-	if errors.Is(err, topology.ErrPreconditionFailed) || !q.AutoDelete {
-		return nil // somebody consumes again, or the engine tells again
+	switch err := d.cfg.Edge.SealExpired(ctx, q.ID); {
+	case errors.Is(err, leader.ErrInUse):
+		return nil
+	case err != nil && !errors.Is(err, leader.ErrNoQueue):
+		return err
 	}
+	_, err := d.apply(ctx, topology.DeleteQueue{VHost: q.VHost, Name: q.Name, ID: q.ID, Connection: q.Owner})
 	return err
 }
 

@@ -21,6 +21,7 @@ type Leading struct {
 	Liveness *Liveness
 	Unused   func(queue.ID)
 	Expired  func(queue.ID)
+	Stopping func() bool // reports whether this process is stopping
 	// DeadLetter takes dead letters on, as leader.Config says.
 	DeadLetter func(ctx context.Context, s queue.Settings, d leader.Dead, done func(error))
 	// CountReturns and VHosts are leader.Config's.
@@ -71,6 +72,7 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 	}
 	if group == TransientGroup {
 		cfg.Term, cfg.DeadLetter = 0, l.move // nobody else ever leads these
+		cfg.Stopping = l.Stopping
 	} else {
 		cfg.Edges, cfg.Underway, cfg.VHosts = l.Liveness.Edges, &l.underway, l.VHosts
 		cfg.Announce = func(ctx context.Context, e leader.EdgeID) (bool, error) {

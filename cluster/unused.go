@@ -20,7 +20,7 @@ const (
 // seldom: without a majority there may be many.
 //
 // Having lost its last consumer is one thing, having been unused for as long as its
-// settings allow another: expired says that the latter was told.
+// settings allow another: expired says that the latter was reported last.
 type unused struct {
 	try    func(ctx context.Context, id queue.ID, expired bool) error
 	logger *slog.Logger
@@ -54,7 +54,7 @@ func (u *unused) add(id queue.ID, expired bool) {
 		u.known[id] = d
 	}
 	d.again = d.flying
-	d.expired = d.expired || expired
+	d.expired = expired
 	u.mu.Unlock()
 	if first {
 		u.push(id)

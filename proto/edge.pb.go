@@ -1406,7 +1406,10 @@ type CallRequest struct {
 	//	*CallRequest_Observe
 	//	*CallRequest_Browse
 	//	*CallRequest_Operate
-	Call          isCallRequest_Call `protobuf_oneof:"call"`
+	Call isCallRequest_Call `protobuf_oneof:"call"`
+	// With observe: reply with removal_pending and abandoned instead of the counts. Older nodes reply with neither.
+	Removal       bool `protobuf:"varint,20,opt,name=removal,proto3" json:"removal,omitempty"`
+	AutoDelete    bool `protobuf:"varint,21,opt,name=auto_delete,json=autoDelete,proto3" json:"auto_delete,omitempty"` // with removal: check whether the queue is abandoned
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1532,6 +1535,20 @@ func (x *CallRequest) GetOperate() *OperateCall {
 		}
 	}
 	return nil
+}
+
+func (x *CallRequest) GetRemoval() bool {
+	if x != nil {
+		return x.Removal
+	}
+	return false
+}
+
+func (x *CallRequest) GetAutoDelete() bool {
+	if x != nil {
+		return x.AutoDelete
+	}
+	return false
 }
 
 type isCallRequest_Call interface {
@@ -1926,6 +1943,7 @@ type SealCall struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	IfUnused      bool                   `protobuf:"varint,1,opt,name=if_unused,json=ifUnused,proto3" json:"if_unused,omitempty"`
 	IfEmpty       bool                   `protobuf:"varint,2,opt,name=if_empty,json=ifEmpty,proto3" json:"if_empty,omitempty"`
+	IfExpired     bool                   `protobuf:"varint,3,opt,name=if_expired,json=ifExpired,proto3" json:"if_expired,omitempty"` // sent with if_unused, which is all that older nodes check
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1974,21 +1992,30 @@ func (x *SealCall) GetIfEmpty() bool {
 	return false
 }
 
+func (x *SealCall) GetIfExpired() bool {
+	if x != nil {
+		return x.IfExpired
+	}
+	return false
+}
+
 type CallReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Outcome       *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	Ready         uint64                 `protobuf:"varint,2,opt,name=ready,proto3" json:"ready,omitempty"`
-	Unacked       uint64                 `protobuf:"varint,3,opt,name=unacked,proto3" json:"unacked,omitempty"`
-	Consumers     uint64                 `protobuf:"varint,4,opt,name=consumers,proto3" json:"consumers,omitempty"`
-	Active        uint64                 `protobuf:"varint,5,opt,name=active,proto3" json:"active,omitempty"`
-	DeadLetters   uint64                 `protobuf:"varint,6,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
-	Browsed       []*Browsed             `protobuf:"bytes,7,rep,name=browsed,proto3" json:"browsed,omitempty"`
-	Next          uint64                 `protobuf:"varint,8,opt,name=next,proto3" json:"next,omitempty"` // of browse: after to go on with
-	Held          uint64                 `protobuf:"varint,9,opt,name=held,proto3" json:"held,omitempty"` // of operate, as the next two
-	Failed        uint64                 `protobuf:"varint,10,opt,name=failed,proto3" json:"failed,omitempty"`
-	Cause         string                 `protobuf:"bytes,11,opt,name=cause,proto3" json:"cause,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Outcome        *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	Ready          uint64                 `protobuf:"varint,2,opt,name=ready,proto3" json:"ready,omitempty"`
+	Unacked        uint64                 `protobuf:"varint,3,opt,name=unacked,proto3" json:"unacked,omitempty"`
+	Consumers      uint64                 `protobuf:"varint,4,opt,name=consumers,proto3" json:"consumers,omitempty"`
+	Active         uint64                 `protobuf:"varint,5,opt,name=active,proto3" json:"active,omitempty"`
+	DeadLetters    uint64                 `protobuf:"varint,6,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	RemovalPending bool                   `protobuf:"varint,20,opt,name=removal_pending,json=removalPending,proto3" json:"removal_pending,omitempty"`
+	Abandoned      bool                   `protobuf:"varint,21,opt,name=abandoned,proto3" json:"abandoned,omitempty"`
+	Browsed        []*Browsed             `protobuf:"bytes,7,rep,name=browsed,proto3" json:"browsed,omitempty"`
+	Next           uint64                 `protobuf:"varint,8,opt,name=next,proto3" json:"next,omitempty"` // of browse: after to go on with
+	Held           uint64                 `protobuf:"varint,9,opt,name=held,proto3" json:"held,omitempty"` // of operate, as the next two
+	Failed         uint64                 `protobuf:"varint,10,opt,name=failed,proto3" json:"failed,omitempty"`
+	Cause          string                 `protobuf:"bytes,11,opt,name=cause,proto3" json:"cause,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CallReply) Reset() {
@@ -2061,6 +2088,20 @@ func (x *CallReply) GetDeadLetters() uint64 {
 		return x.DeadLetters
 	}
 	return 0
+}
+
+func (x *CallReply) GetRemovalPending() bool {
+	if x != nil {
+		return x.RemovalPending
+	}
+	return false
+}
+
+func (x *CallReply) GetAbandoned() bool {
+	if x != nil {
+		return x.Abandoned
+	}
+	return false
 }
 
 func (x *CallReply) GetBrowsed() []*Browsed {
@@ -2384,7 +2425,7 @@ const file_edge_proto_rawDesc = "" +
 	"GotMessage\x12,\n" +
 	"\aoutcome\x18\x01 \x01(\v2\x12.warren.v1.OutcomeR\aoutcome\x12\x1a\n" +
 	"\bdelivery\x18\x02 \x01(\fR\bdelivery\x12\x1c\n" +
-	"\tremaining\x18\x03 \x01(\x04R\tremaining\"\xd9\x02\n" +
+	"\tremaining\x18\x03 \x01(\x04R\tremaining\"\x94\x03\n" +
 	"\vCallRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x18\n" +
@@ -2396,7 +2437,10 @@ const file_edge_proto_rawDesc = "" +
 	"\aobserve\x18\b \x01(\bH\x00R\aobserve\x12/\n" +
 	"\x06browse\x18\t \x01(\v2\x15.warren.v1.BrowseCallH\x00R\x06browse\x122\n" +
 	"\aoperate\x18\n" +
-	" \x01(\v2\x16.warren.v1.OperateCallH\x00R\aoperateB\x06\n" +
+	" \x01(\v2\x16.warren.v1.OperateCallH\x00R\aoperate\x12\x18\n" +
+	"\aremoval\x18\x14 \x01(\bR\aremoval\x12\x1f\n" +
+	"\vauto_delete\x18\x15 \x01(\bR\n" +
+	"autoDeleteB\x06\n" +
 	"\x04call\"\x94\x01\n" +
 	"\n" +
 	"BrowseCall\x12\x14\n" +
@@ -2428,17 +2472,21 @@ const file_edge_proto_rawDesc = "" +
 	"\bexchange\x18\x02 \x01(\tR\bexchange\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x17\n" +
 	"\ahas_key\x18\x04 \x01(\bR\x06hasKey\x12\x12\n" +
-	"\x04back\x18\x05 \x01(\bR\x04back\"B\n" +
+	"\x04back\x18\x05 \x01(\bR\x04back\"a\n" +
 	"\bSealCall\x12\x1b\n" +
 	"\tif_unused\x18\x01 \x01(\bR\bifUnused\x12\x19\n" +
-	"\bif_empty\x18\x02 \x01(\bR\aifEmpty\"\xc6\x02\n" +
+	"\bif_empty\x18\x02 \x01(\bR\aifEmpty\x12\x1d\n" +
+	"\n" +
+	"if_expired\x18\x03 \x01(\bR\tifExpired\"\x8d\x03\n" +
 	"\tCallReply\x12,\n" +
 	"\aoutcome\x18\x01 \x01(\v2\x12.warren.v1.OutcomeR\aoutcome\x12\x14\n" +
 	"\x05ready\x18\x02 \x01(\x04R\x05ready\x12\x18\n" +
 	"\aunacked\x18\x03 \x01(\x04R\aunacked\x12\x1c\n" +
 	"\tconsumers\x18\x04 \x01(\x04R\tconsumers\x12\x16\n" +
 	"\x06active\x18\x05 \x01(\x04R\x06active\x12!\n" +
-	"\fdead_letters\x18\x06 \x01(\x04R\vdeadLetters\x12,\n" +
+	"\fdead_letters\x18\x06 \x01(\x04R\vdeadLetters\x12'\n" +
+	"\x0fremoval_pending\x18\x14 \x01(\bR\x0eremovalPending\x12\x1c\n" +
+	"\tabandoned\x18\x15 \x01(\bR\tabandoned\x12,\n" +
 	"\abrowsed\x18\a \x03(\v2\x12.warren.v1.BrowsedR\abrowsed\x12\x12\n" +
 	"\x04next\x18\b \x01(\x04R\x04next\x12\x12\n" +
 	"\x04held\x18\t \x01(\x04R\x04held\x12\x16\n" +

@@ -35,6 +35,7 @@ type Config struct {
 	// Changed hears of each change that a client made of definitions, but for those of exclusive queues
 	// that the server named. Nil: nobody does.
 	Changed func(*Info, topology.Change)
+	Cleanup Cleanup      // nil: declares do not wait for pending removals
 	Logger  *slog.Logger // slog.Default()
 
 	// TLS says how to speak on TLSListen, which the listener takes over. Both or none.

@@ -73,6 +73,9 @@ func (ch *channel) declaredExchange(ctx context.Context, x *topology.Exchange, m
 			if err := ch.allowAny(true, x.Name); err != nil {
 				return err
 			}
+			if err := ch.awaitCleanup(ctx, Cleanup.AwaitExchangeCleanup, x.Name); err != nil {
+				return err
+			}
 		}
 		if err := ch.surely(ctx, func(t *topology.Topology) error {
 			_, err := t.FindExchange(ch.c.vhost, x.Name)
@@ -86,6 +89,9 @@ func (ch *channel) declaredExchange(ctx context.Context, x *topology.Exchange, m
 		return err
 	}
 	if err := ch.allow(auth.Configure, true, x.Name); err != nil {
+		return err
+	}
+	if err := ch.awaitCleanup(ctx, Cleanup.AwaitExchangeCleanup, x.Name); err != nil {
 		return err
 	}
 	var old *topology.Exchange

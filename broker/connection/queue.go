@@ -108,7 +108,7 @@ func (ch *channel) declareQueue(ctx context.Context, m *wire.QueueDeclare) error
 	}
 	var ok wire.QueueDeclareOk
 	var q *topology.Queue
-	for tries, missed := 0, false; ; tries++ {
+	for began, missed := time.Now(), false; ; {
 		var created bool
 		var err error
 		if q, created, err = find(ctx, m); err != nil {
@@ -119,14 +119,14 @@ func (ch *channel) declareQueue(ctx context.Context, m *wire.QueueDeclare) error
 				return err
 			}
 		}
-		if !created && (!m.NoWait || q.AutoDelete) { // an auto-delete one may be on its way out
+		if !created && (!m.NoWait || q.AutoDelete || ch.expires(q)) { // these may be on their way out
 			err = ch.count(ctx, q, &ok)
 		}
 		if errors.Is(err, leader.ErrNoQueue) && !missed && ch.current(ctx) {
 			missed = true
 			continue // deleted, which this node had not heard of
 		}
-		if errors.Is(err, leader.ErrDying) && tries < dyingTries && ch.outlive(ctx) {
+		if mayBeRemoved(err, began) && ch.outlive(ctx) {
 			continue
 		}
 		if err != nil {
@@ -140,10 +140,7 @@ func (ch *channel) declareQueue(ctx context.Context, m *wire.QueueDeclare) error
 }
 
 // A queue that is being deleted is gone in a moment, or is found to stay within seconds.
-const (
-	dyingTries = 100
-	dyingPause = 30 * time.Millisecond
-)
+const dyingPause = 30 * time.Millisecond
 
 // outlive lets a queue go that is being deleted, as an auto-delete one when its only client connects again: who declares
 // it gets a new one.
@@ -161,14 +158,15 @@ func (ch *channel) outlive(ctx context.Context) bool {
 const countTimeout = 3 * time.Second
 
 // count fills in what declare-ok says of a queue that was there. One that nobody leads is there, too: its counts
-// are 0 then, as in RabbitMQ, or an application could not start for one of its many queues.
+// are 0 then, as in RabbitMQ, or an application could not start for one of its many queues. The exceptions are a
+// transient queue, which is lost with its node, and a queue that expires unless its leader records the declare.
 func (ch *channel) count(ctx context.Context, q *topology.Queue, ok *wire.QueueDeclareOk) error {
 	ch.catchUp(ctx)
 	asked, cancel := context.WithTimeout(ctx, min(countTimeout, ch.c.cfg.CallTimeout))
 	defer cancel()
 	ready, consumers, err := ch.c.cfg.Queues.Counts(asked, q.ID)
 	ok.MessageCount, ok.ConsumerCount = clip(ready), clip(consumers)
-	if errors.Is(err, leader.ErrUnavailable) && ctx.Err() == nil {
+	if errors.Is(err, leader.ErrUnavailable) && ctx.Err() == nil && (q.Group != 0 || topology.IsReplyQueue(q.Name)) && !ch.expires(q) {
 		return nil
 	}
 	return err
@@ -178,6 +176,9 @@ func (ch *channel) count(ctx context.Context, q *topology.Queue, ok *wire.QueueD
 func (ch *channel) passiveQueue(ctx context.Context, m *wire.QueueDeclare) (*topology.Queue, bool, error) {
 	name := topology.CleanName(m.Queue)
 	if err := ch.allowAny(false, name); err != nil {
+		return nil, false, err
+	}
+	if err := ch.awaitCleanup(ctx, Cleanup.AwaitQueueCleanup, name); err != nil {
 		return nil, false, err
 	}
 	q, err := ch.queueNamed(ctx, name)
@@ -209,6 +210,9 @@ func (ch *channel) declaredQueue(ctx context.Context, m *wire.QueueDeclare) (*to
 		return nil, false, fault(wire.AccessRefused, "queue name '%s' contains reserved prefix 'amq.*'", q.Name)
 	}
 	if err := ch.allow(auth.Configure, false, q.Name); err != nil {
+		return nil, false, err
+	}
+	if err := ch.awaitCleanup(ctx, Cleanup.AwaitQueueCleanup, q.Name); err != nil {
 		return nil, false, err
 	}
 	ch.c.cfg.Stats.AddChurn(stats.QueueDeclared, 1)

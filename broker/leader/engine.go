@@ -35,6 +35,8 @@ type Config struct {
 	// Expired hears that a queue was unused for as long as its settings allow, and
 	// hears it again while it stays so. It must not block.
 	Expired func(queue.ID)
+	// Stopping reports whether the queues are about to be lost because their process is stopping. Nil: they outlive it.
+	Stopping func() bool
 	// DeadLetter takes one dead letter to where s says. done is called once, from
 	// any goroutine: nil when it is safe in every target, or has none (then it is
 	// dropped); a Full when one does not take it; another error when it should be tried

@@ -19,9 +19,10 @@ type Counts struct {
 
 // reply is what becomes of an operation.
 type reply struct {
-	answer queue.Answer
-	counts Counts
-	err    error
+	answer  queue.Answer
+	counts  Counts
+	removal Removal
+	err     error
 }
 
 // call runs f on the engine's goroutine and waits until it has replied, once.
@@ -65,8 +66,8 @@ func (e *Engine) handedOut(id queue.ID, f func()) {
 	f()
 }
 
-// Counts counts the messages and consumers of a queue, for queue.declare: that
-// the queue is used, unless it is a quorum queue, as in RabbitMQ. It waits for the end of a takeover, before which nobody knows.
+// Counts counts the messages and consumers of a queue, for queue.declare, which counts
+// as use of the queue. It waits for the end of a takeover, before which nobody knows.
 func (e *Engine) Counts(ctx context.Context, id queue.ID) (Counts, error) {
 	r := e.call(ctx, func(done func(reply)) { e.takenOver(func() { e.handedOut(id, func() { e.count(id, true, done) }) }) })
 	return r.counts, r.err
@@ -80,18 +81,17 @@ func (e *Engine) Observe(ctx context.Context, id queue.ID) (Counts, error) {
 
 func (e *Engine) count(id queue.ID, use bool, done func(reply)) {
 	q := e.served(id)
-	switch {
-	case q == nil:
+	if q == nil {
 		done(reply{err: ErrNoQueue})
 		return
-	case use && time.Now().Before(q.dying):
-		done(reply{err: ErrDying})
-		return
+	}
+	if use {
+		if err := e.declared(q); err != nil {
+			done(reply{err: err})
+			return
+		}
 	}
 	e.upToDate(q)
-	if use && !q.settings.Quorum {
-		q.used = time.Now()
-	}
 	if use && q.returning > 0 || // who has closed a channel finds again what it held
 		q.limited() && q.leaving > 0 { // only then is it known how much there is room for
 		e.control.then = append(e.control.then, func() { e.countNow(id, done) })

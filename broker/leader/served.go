@@ -53,18 +53,19 @@ type served struct {
 	sealing    bool      // a delete with if-unused is under way: no new consumers
 	dying      time.Time // until then somebody is about to delete it: nobody is let in that would stay
 
-	retries retries      // what waits before it is ready again
-	since   time.Time    // when this leader began
-	look    alarm        // the next look without anything else happening
-	ends    lifetimes    // of messages
-	head    head         // of a stream
-	told    told         // what the log knows of what is out
-	letters letters      // dead ones, on their way
-	used    time.Time    // when somebody used the queue last, if it has no consumers
-	events  *stats.Tally // what happened to its messages; nil: nothing yet
-	stirred bool         // is in lengths.touched
-	jotted  uint64       // the end of the journal when it was noted there last
-	parting time.Time    // deleted, and to be forgotten by then; zero: it is not
+	retries  retries      // what waits before it is ready again
+	since    time.Time    // when this leader began
+	look     alarm        // the next look without anything else happening
+	ends     lifetimes    // of messages
+	head     head         // of a stream
+	told     told         // what the log knows of what is out
+	letters  letters      // dead ones, on their way
+	used     time.Time    // when somebody used the queue last, if it has no consumers
+	reported time.Time    // when Config.Expired was last called for it
+	events   *stats.Tally // what happened to its messages; nil: nothing yet
+	stirred  bool         // is in lengths.touched
+	jotted   uint64       // the end of the journal when it was noted there last
+	parting  time.Time    // deleted, and to be forgotten by then; zero: it is not
 }
 
 // held is a message that is out: who has it, its priority, and the bytes of its body.

@@ -1,6 +1,12 @@
 package leader
 
-import "time"
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
 
 // expiredAgain is how long after Config.Expired an unused queue that is still
 // there is told of again: its deletion may have failed.
@@ -11,11 +17,89 @@ func (e *Engine) lookUnused(q *served) {
 	if !q.settings.Expires.Set || q.consumers() > 0 {
 		return
 	}
-	lives := milliseconds(q.settings.Expires)
-	now := time.Now()
-	if !now.Before(q.used.Add(lives)) {
-		e.cfg.Expired(q.id)
-		q.used = now.Add(expiredAgain - lives)
+	due := q.used.Add(milliseconds(q.settings.Expires))
+	if q.reported.After(q.used) {
+		due = q.reported.Add(expiredAgain)
 	}
-	e.lookBy(q, q.used.Add(lives))
+	if now := time.Now(); !now.Before(due) {
+		e.cfg.Expired(q.id)
+		q.reported, due = now, now.Add(expiredAgain)
+	}
+	e.lookBy(q, due)
+}
+
+// expired reports whether the queue has been unused for as long as its settings allow.
+func (q *served) expired() bool {
+	return q.settings.Expires.Set && q.consumers() == 0 && time.Since(q.used) >= milliseconds(q.settings.Expires)
+}
+
+// SealExpired is Seal for a queue that Config.Expired has reported. It returns ErrInUse if the
+// queue was used since, so that either a declare or the expiry wins, never both.
+func (e *Engine) SealExpired(ctx context.Context, id queue.ID) error {
+	return e.call(ctx, func(done func(reply)) {
+		e.takenOver(func() {
+			if q := e.served(id); q != nil && !q.expired() {
+				done(reply{err: ErrInUse})
+				return
+			}
+			e.seal(ctx, id, true, false, done)
+		})
+	}).err
+}
+
+// declared records a declare as use of the queue. For a queue that can expire, success promises
+// that the queue stays for its whole expiry period.
+func (e *Engine) declared(q *served) error {
+	expires := q.settings.Expires.Set
+	switch {
+	case time.Now().Before(q.dying), expires && e.deleting(q):
+		return ErrDying
+	case expires && !e.cfg.Log.Leased(): // a newer leader would not know of this use
+		return ErrUnavailable
+	}
+	q.used = time.Now()
+	return nil
+}
+
+// deleting reports whether the deletion of the queue has begun, under this leader or an earlier one.
+func (e *Engine) deleting(q *served) (sealed bool) {
+	e.cfg.Log.Locked(func(s *queue.State) {
+		sq := s.Queue(q.id)
+		sealed = sq != nil && sq.Sealed()
+	})
+	return sealed || q.sealing || time.Now().Before(q.dying)
+}
+
+// Removal says whether a queue is about to be removed.
+type Removal struct {
+	// Pending is set if the deletion has begun, or if the queue lives in a process that is stopping.
+	Pending bool
+	// Abandoned is set if the queue has had consumers and none of them is still connected.
+	// An auto-delete queue is deleted then, unless a consumer's node reconnects.
+	Abandoned bool
+	// Consumer is the edge of one connected consumer, or zero if there is none.
+	Consumer EdgeID
+}
+
+// Removal reports whether the queue is about to be removed. It does not count as use.
+func (e *Engine) Removal(ctx context.Context, id queue.ID) (Removal, error) {
+	r := e.call(ctx, func(done func(reply)) {
+		e.takenOver(func() {
+			if e.cfg.Stopping != nil && e.cfg.Stopping() {
+				done(reply{removal: Removal{Pending: true}})
+				return
+			}
+			q := e.served(id)
+			if q == nil {
+				done(reply{err: ErrNoQueue})
+				return
+			}
+			removal := Removal{Pending: e.deleting(q), Abandoned: q.had}
+			if i := slices.IndexFunc(q.subs, func(s *sub) bool { return s.active && s.at.attached }); i >= 0 {
+				removal.Abandoned, removal.Consumer = false, q.subs[i].at.edge
+			}
+			done(reply{removal: removal})
+		})
+	})
+	return r.removal, r.err
 }

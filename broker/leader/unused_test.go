@@ -1,6 +1,7 @@
 package leader_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -63,14 +64,68 @@ func TestUnusedQueueExpires(t *testing.T) {
 	})
 }
 
-func TestADeclareIsNoUseOfAQuorumQueue(t *testing.T) {
+func TestADeclareIsUseOfAQuorumQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{Quorum: true, Expires: limit(10_000)})
 		time.Sleep(9 * time.Second)
 		r.counts()
 		time.Sleep(1100 * time.Millisecond)
-		r.tellsExpired("declared again", 1)
+		r.tellsExpired("declared again", 0)
+		time.Sleep(9 * time.Second)
+		r.tellsExpired("unused since", 1)
+	})
+}
+
+func TestADeclareAfterTheReportPreventsTheExpiry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, leader.Config{})
+		r.configure(queue.Settings{Expires: limit(10_000)})
+		time.Sleep(10100 * time.Millisecond)
+		r.tellsExpired("unused", 1)
+		r.counts()
+		if err := r.engine.SealExpired(t.Context(), q1); !errors.Is(err, leader.ErrInUse) {
+			t.Errorf("SealExpired after a declare: %v, want ErrInUse", err)
+		}
+	})
+}
+
+// The definition may be deleted long after the seal, even under another leader.
+func TestAnExpiredQueueRefusesDeclaresWhileItIsSealed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, leader.Config{})
+		r.configure(queue.Settings{Expires: limit(10_000)})
+		time.Sleep(10100 * time.Millisecond)
+		if err := r.engine.SealExpired(t.Context(), q1); err != nil {
+			t.Fatal(err)
+		}
+		refused := func(when string) {
+			t.Helper()
+			if _, err := r.engine.Counts(t.Context(), q1); !errors.Is(err, leader.ErrDying) {
+				t.Errorf("Counts %s: %v, want ErrDying", when, err)
+			}
+		}
+		time.Sleep(4 * time.Second)
+		refused("4 s after the seal")
+		r.succeed(resumes)
+		refused("at the next leader")
+		if err := r.engine.Unseal(t.Context(), q1); err != nil {
+			t.Fatal(err)
+		}
+		r.counts()
+	})
+}
+
+// A leader without a lease may have a successor that would expire the queue without knowing of the declare.
+func TestADeclareOfAnExpiringQueueNeedsTheLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &slowLog{}
+		r := newRig(t, leader.Config{Log: log})
+		r.configure(queue.Settings{Expires: limit(10_000)})
+		log.leased(func() bool { return false })
+		if _, err := r.engine.Counts(t.Context(), q1); !errors.Is(err, leader.ErrUnavailable) {
+			t.Errorf("Counts: %v, want ErrUnavailable", err)
+		}
 	})
 }
 

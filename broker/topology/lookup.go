@@ -2,6 +2,7 @@ package topology
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 
@@ -129,6 +130,16 @@ func (t *Topology) BindingsFrom(vhost, exchange string) []*Binding {
 		return v.from[exchange].sorted()
 	}
 	return nil
+}
+
+// EachBindingFrom yields the bindings from an exchange in no particular order, without copying them.
+// The definitions must not change during the iteration.
+func (t *Topology) EachBindingFrom(vhost, exchange string) iter.Seq[*Binding] {
+	var from bindings
+	if v := t.vhosts[vhost]; v != nil {
+		from = v.from[exchange]
+	}
+	return maps.Values(from)
 }
 
 // BindingsTo lists the bindings that lead to a queue or an exchange.

@@ -49,6 +49,12 @@ func (e *Edge) Seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool) (u
 	return r.GetReady(), err
 }
 
+// SealExpired is Seal for a queue that has expired. It returns leader.ErrInUse if the queue was used since.
+func (e *Edge) SealExpired(ctx context.Context, id queue.ID) error {
+	_, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Seal{Seal: &pb.SealCall{IfUnused: true, IfExpired: true}}})
+	return err
+}
+
 // Configure creates a queue in its group.
 func (e *Edge) Configure(ctx context.Context, id queue.ID, settings queue.Settings) error {
 	_, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Configure{Configure: queue.EncodeCommands(queue.Configure{Queue: id, Settings: settings})}})
@@ -133,12 +139,20 @@ func (e *Edge) callEngine(ctx context.Context, engine *leader.Engine, r *pb.Call
 		c, err = engine.Counts(ctx, id)
 		reply = toCounts(c)
 	case *pb.CallRequest_Observe:
+		if r.Removal {
+			reply, err = e.removal(ctx, engine, r)
+			break
+		}
 		var c leader.Counts
 		c, err = engine.Observe(ctx, id)
 		reply = toCounts(c)
 	case *pb.CallRequest_Purge:
 		reply.Ready, err = engine.Purge(ctx, id)
 	case *pb.CallRequest_Seal:
+		if call.Seal.GetIfExpired() {
+			err = engine.SealExpired(ctx, id)
+			break
+		}
 		reply.Ready, err = engine.Seal(ctx, id, call.Seal.GetIfUnused(), call.Seal.GetIfEmpty())
 	case *pb.CallRequest_Configure:
 		err = configure(ctx, engine, call.Configure)

@@ -27,6 +27,7 @@ func Differences() []Difference {
 		{"B5", "drops the socket after three seconds when a mechanism is unknown or its response malformed", "tells with 503 or 502"},
 		{"B21", "drops the socket after three seconds when a method comes before its turn in the handshake", "tells with 504, or 505 for a frame of a channel"},
 		{"E13", "refuses classic queues the arguments of quorum queues, such as x-delivery-limit and x-dead-letter-strategy", "accepts them on every queue, where they mean the same"},
+		{"E17", "a redeclare does not renew x-expires of a quorum queue, so a queue that clients keep declaring is deleted with its messages", "counts every declare as use, for every queue type"},
 		{"H11", "4.3 has a consumer timeout for quorum queues alone", "has it on every queue, as 4.3 on quorum queues"},
 		{"J9", "a queue that is deleted, expires or is purged takes the dead letters with it that wait for their targets", "waits half a minute for them before it goes; a purge leaves them, as they have left the queue"},
 		{"K14", "a permission that was revoked works on as long as a channel remembers it, and for the consumers that are there", "is revoked at once, and ends such consumers"},

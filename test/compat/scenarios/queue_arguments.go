@@ -31,12 +31,12 @@ func queueArguments() []Scenario {
 			})
 			ch.Do(&wire.QueueDeclare{Queue: q, Passive: true})
 		}},
-		{Name: "E17/a redeclare does not renew x-expires of a quorum queue", Kinds: []Kind{Quorum}, Source: "rabbit_fifo.erl: only consumers and basic.get set last_active (4.3)", Run: func(s *S) {
+		{Name: "E17/a redeclare renews x-expires of a quorum queue", Kinds: []Kind{Quorum}, Differs: "E17", Run: func(s *S) {
 			ch := s.Connect().Channel()
 			q := ch.Queue("q", T{"x-expires": int32(6000)})
-			s.Pause(2500 * time.Millisecond)
+			s.Pause(4 * time.Second)
 			ch.Queue("q", T{"x-expires": int32(6000)})
-			s.Pause(5500 * time.Millisecond) // two seconds after its end, and before it would be had it been renewed
+			s.Pause(4 * time.Second) // 2 s after the original deadline, 2 s before the renewed one
 			ch.Do(&wire.QueueDeclare{Queue: q, Passive: true})
 		}, Want: `c1 connects
 c1.1 > queue q arguments={x-expires=I:6000}
@@ -44,7 +44,7 @@ c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0
 c1.1 > queue q arguments={x-expires=I:6000}
 c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0
 c1.1 > queue.declare queue=q passive
-c1.1 < channel.close 404 "NOT_FOUND - no queue 'q' in vhost '/'" (50,10)`},
+c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0`},
 		{Name: "E17,J15/a queue that nobody uses expires, and its messages are not dead-lettered", Kinds: Everywhere(), Run: func(s *S) {
 			ch, dead, q := grave(s, T{"x-expires": int32(500)})
 			s.Put(q, "goes with it")

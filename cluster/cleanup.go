@@ -1,0 +1,190 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/edge"
+	"github.com/warrenmq/warren/cluster/meta"
+)
+
+// A client that has lost its node reconnects and declares its queues and exchanges again, often
+// before the cluster has cleaned up after that node. A declare that found the old object would
+// succeed, and the cleanup would then remove what the client relies on. So a declare waits until
+// the old object is either known to stay or is gone, in which case the declare creates a new one.
+//
+// The declaring node does not run the cleanup early. It cannot tell a dead node from an
+// unreachable one, whose queues may hold confirmed messages.
+
+const (
+	// probeTimeout bounds one request to a queue's leader.
+	probeTimeout = 2 * time.Second
+	// barrierTimeout bounds the read barrier between two probes. Together they are 5 s, after
+	// which a node without a majority returns an error.
+	barrierTimeout = 3 * time.Second
+	// The pause between probes doubles from the first to the second of these.
+	firstCleanupPause = 5 * time.Millisecond
+	lastCleanupPause  = 250 * time.Millisecond
+	// maxScannedBindings and maxProbes bound the search for a binding that keeps an auto-delete
+	// exchange. If it finds none, the declare waits for the deletion of the queues that it saw.
+	maxScannedBindings = 64
+	maxProbes          = 4
+)
+
+// AwaitQueueCleanup returns when the named queue does not exist or is not about to be removed.
+// It fails with leader.ErrUnavailable when ctx ends first, or without a majority.
+func (d *Definitions) AwaitQueueCleanup(ctx context.Context, vhost, name string) error {
+	return d.awaitCleanup(ctx, "queue", name, func() bool {
+		var q *topology.Queue
+		d.View(func(t *topology.Topology) { q = t.Queue(vhost, name) })
+		return q != nil && d.removable(q) && d.removalPending(ctx, q)
+	})
+}
+
+// AwaitExchangeCleanup is AwaitQueueCleanup for an exchange.
+func (d *Definitions) AwaitExchangeCleanup(ctx context.Context, vhost, name string) error {
+	return d.awaitCleanup(ctx, "exchange", name, func() bool {
+		var (
+			x      *topology.Exchange
+			search keeperSearch
+		)
+		d.View(func(t *topology.Topology) {
+			if x = t.Exchange(vhost, name); x != nil {
+				search.from(d, t, x)
+			}
+		})
+		switch {
+		case x == nil:
+			return false
+		case d.predatesRestart(x):
+			return true
+		case search.kept:
+			return false
+		}
+		for _, q := range search.queues {
+			if !d.removalPending(ctx, q) {
+				return false
+			}
+		}
+		return len(search.queues) > 0
+	})
+}
+
+func (d *Definitions) awaitCleanup(ctx context.Context, kind, name string, pending func() bool) error {
+	for pause := firstCleanupPause; pending(); pause = min(2*pause, lastCleanupPause) {
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("%s %q is about to be removed, or the node that holds it does not respond: %w", kind, name, leader.ErrUnavailable)
+		case <-time.After(pause):
+		}
+		bounded, cancel := context.WithTimeout(ctx, barrierTimeout)
+		err := d.Current(bounded)
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removable reports whether a failure elsewhere can remove the queue: it lives in the memory of
+// another process, or it is deleted with its last consumer.
+func (d *Definitions) removable(q *topology.Queue) bool {
+	return q.AutoDelete || q.Group == TransientGroup && !here(q, d.cfg.Self)
+}
+
+// removalPending asks the queue's leader whether the queue is about to be removed.
+func (d *Definitions) removalPending(ctx context.Context, q *topology.Queue) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	r, err := d.cfg.Edge.Removal(ctx, q.ID, q.AutoDelete)
+	if err != nil {
+		// A transient queue is lost with its process. A replicated queue outlives its leader,
+		// and the next leader does not delete it because of consumers that it never saw.
+		return q.Group == TransientGroup
+	}
+	return r.Pending || r.Abandoned
+}
+
+// predatesRestart reports whether a transient exchange was declared before the whole cluster
+// restarted. It is removed when the last node has restarted or was given up (meta/lifetime.go).
+func (d *Definitions) predatesRestart(x *topology.Exchange) bool {
+	return !x.Durable && slices.ContainsFunc(d.cfg.Meta.Nodes(), func(n meta.Node) bool {
+		return n.ID == d.cfg.Self.Node && x.Serial <= n.Since
+	})
+}
+
+// keeperSearch looks for a binding that keeps an exchange from being auto-deleted.
+type keeperSearch struct {
+	kept    bool              // the exchange stays, whichever node has failed
+	queues  []*topology.Queue // otherwise it stays if one of these does; at most one per leader
+	targets []edge.Target     // of queues
+	scanned int               // bindings
+	visited []*topology.Exchange
+}
+
+// from follows the bindings of x, and those of the auto-delete exchanges that they lead to.
+func (s *keeperSearch) from(d *Definitions, t *topology.Topology, x *topology.Exchange) {
+	if !x.AutoDelete || slices.Contains(s.visited, x) { // a cycle of bindings keeps itself
+		s.kept = true
+		return
+	}
+	s.visited = append(s.visited, x)
+	defer func() { s.visited = s.visited[:len(s.visited)-1] }()
+	bound := false
+	for b := range t.EachBindingFrom(x.VHost, x.Name) {
+		if s.scanned++; s.kept || s.scanned > maxScannedBindings {
+			return
+		}
+		bound = true
+		if b.ToExchange {
+			s.from(d, t, t.Exchange(x.VHost, b.Destination))
+			continue
+		}
+		q := t.Queue(x.VHost, b.Destination)
+		s.kept = !d.removable(q)
+		if target := targetOf(q); len(s.queues) < maxProbes && !slices.Contains(s.targets, target) {
+			s.queues, s.targets = append(s.queues, q), append(s.targets, target)
+		}
+	}
+	s.kept = s.kept || !bound // only the loss of a binding deletes it
+}
+
+// renewExpiry makes a declare count as use of an existing queue that can expire. It returns false
+// if the queue has expired already, so that the declare has to be repeated.
+func (d *Definitions) renewExpiry(ctx context.Context, q *topology.Queue) (renewed bool, err error) {
+	if !settingsOf(d.cfg.Meta, q).Expires.Set {
+		return true, nil
+	}
+	_, err = d.Counts(ctx, q.ID)
+	if errors.Is(err, leader.ErrDying) || errors.Is(err, leader.ErrNoQueue) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// redeclareQueue runs a declare so that the queue which it returns is not about to be removed.
+func (d *Definitions) redeclareQueue(ctx context.Context, q *topology.Queue, declare func() (topology.Result, error)) (topology.Result, error) {
+	for pause := firstCleanupPause; ; pause = min(2*pause, lastCleanupPause) {
+		if err := d.AwaitQueueCleanup(ctx, q.VHost, q.Name); err != nil {
+			return topology.Result{}, err
+		}
+		r, err := declare()
+		if err != nil || r.Created {
+			return r, err
+		}
+		if renewed, err := d.renewExpiry(ctx, r.Queue); renewed || err != nil {
+			return r, err
+		}
+		select {
+		case <-ctx.Done():
+			return topology.Result{}, fmt.Errorf("queue %q has expired and is not deleted yet: %w", q.Name, leader.ErrUnavailable)
+		case <-time.After(pause):
+		}
+	}
+}

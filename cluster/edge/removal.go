@@ -1,0 +1,44 @@
+package edge
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// pingTimeout is shorter than tryTimeout, so that the node that asked still gets a reply.
+const pingTimeout = time.Second
+
+// Removal asks a queue's leader whether the queue is about to be removed. Abandoned is set only
+// for an auto-delete queue.
+func (e *Edge) Removal(ctx context.Context, id queue.ID, autoDelete bool) (leader.Removal, error) {
+	r, err := e.call(ctx, id, removalRequest(autoDelete))
+	return leader.Removal{Pending: r.GetRemovalPending(), Abandoned: r.GetAbandoned()}, err
+}
+
+func removalRequest(autoDelete bool) *pb.CallRequest {
+	return &pb.CallRequest{Call: &pb.CallRequest_Observe{Observe: true}, Removal: true, AutoDelete: autoDelete}
+}
+
+// removal serves Removal. The engine learns of a node's failure later than that node's clients
+// may, so a consumer counts only if its node responds now.
+func (e *Edge) removal(ctx context.Context, engine *leader.Engine, r *pb.CallRequest) (*pb.CallReply, error) {
+	removal, err := engine.Removal(ctx, queue.ID(r.Queue))
+	reply := &pb.CallReply{RemovalPending: removal.Pending}
+	if r.AutoDelete {
+		reply.Abandoned = removal.Abandoned || removal.Consumer.Node != "" && !e.responds(ctx, removal.Consumer)
+	}
+	return reply, err
+}
+
+// responds reports whether a process replies and is not stopping. It asks the engine of the
+// process's transient queues about queue 0, which never exists.
+func (e *Edge) responds(ctx context.Context, process leader.EdgeID) bool {
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	defer cancel()
+	reply, err := e.try(ctx, Target{Home: process.Node, Epoch: process.Epoch}, removalRequest(false))
+	return err == nil && !reply.GetRemovalPending()
+}
