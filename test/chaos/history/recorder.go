@@ -46,6 +46,13 @@ func (r *Recorder) Overdue(checkpoint Event) []Violation {
 	return r.ledger.Overdue(checkpoint)
 }
 
+// Delivered reports whether a message was delivered from a queue.
+func (r *Recorder) Delivered(client string, seq int, queue string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.ledger.delivered[copyID{messageID{client, seq}, queue}]
+}
+
 // Flush writes buffered events and returns the first error of any write.
 func (r *Recorder) Flush() error {
 	r.mu.Lock()

@@ -110,8 +110,12 @@ func (c *Clients) publishSteadily(ctx context.Context, q queue) {
 	p := &publisher{Clients: c, name: q.name, node: q.publisher}
 	defer p.waiters.Wait()
 	for c.pace(ctx, q.period) {
-		if p.connect(ctx) == nil {
-			p.publish("", q.name, q.destinations()...)
+		if p.connect(ctx) != nil {
+			continue
+		}
+		r := p.publish("", q.name, q.destinations()...)
+		for waiting := q.oneAtATime && r.wait(); waiting && sleep(ctx, retryDelay); {
+			waiting = !c.rec.Delivered(q.name, r.seq, q.alsoIn)
 		}
 	}
 }

@@ -32,6 +32,9 @@ type queue struct {
 	period    time.Duration // between publishes; 0 means no publisher
 	alsoIn    string        // the dead-letter queue that its messages must reach
 	readers   []reader
+	// oneAtATime waits for each message to reach alsoIn. A publish makes the broker look for
+	// expired messages, so only an otherwise idle queue shows that timers have stopped.
+	oneAtATime bool
 }
 
 // reader is a set of consumers that must together receive every message of a queue.
@@ -81,8 +84,9 @@ func (c *Clients) permanentQueues() (all []queue) {
 	add(queue{name: "to-reject", home: 1, publisher: 2, period: slowPeriod, alsoIn: "rejected", readers: []reader{{nodes: []int{3}, reject: true}}},
 		amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "rejected", "x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"})
 	add(queue{name: "expired", home: 3, readers: on(history.Rules{DeadLetters: true, Delay: messageTTL}, 2)}, nil)
-	add(queue{name: "to-expire", home: 2, publisher: 3, period: slowPeriod, alsoIn: "expired"},
-		amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "expired", "x-message-ttl": messageTTL.Milliseconds()})
+	expiring := amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "expired", "x-message-ttl": messageTTL.Milliseconds()}
+	add(queue{name: "to-expire", home: 2, publisher: 3, period: slowPeriod, alsoIn: "expired"}, expiring)
+	add(queue{name: "to-expire-idle", home: 1, publisher: 1, period: retryDelay, alsoIn: "expired", oneAtATime: true}, expiring)
 
 	stream := queue{name: "stream", home: 3, publisher: 2, period: slowPeriod}
 	for _, node := range everywhere {
