@@ -35,7 +35,7 @@ func TestHangingDiskEndsTheLog(t *testing.T) {
 			t.Errorf("run: %v", err)
 		}
 		callers.Wait()
-		if took := time.Since(began); took < 3*time.Second || took > 3500*time.Millisecond {
+		if took := time.Since(began); took < time.Minute || took > 70*time.Second {
 			t.Errorf("after %v", took)
 		}
 		var e raft.Log

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/warrenmq/warren/cluster/log/stall"
 )
 
 // Config of a log. The zero value has the defaults.
@@ -19,7 +21,7 @@ type Config struct {
 	CacheBytes     int64         // recent entries held in memory, and what was read ahead; 48 MiB
 	ReadAheadBytes int           // read at once when a group is read in order; 1 MiB
 	OpenFiles      int           // sealed segments held open for reading; 128
-	StallTimeout   time.Duration // a write or sync that takes longer ends Run; 3 s
+	StallTimeout   time.Duration // a write or sync that takes longer ends Run; 60 s
 	ReclaimBytes   int64         // read and written a second to reclaim space, about; 64 MiB
 	ScrubBytes     int64         // read a second, about, to look for damage in what nobody reads; 4 MiB; negative: none
 	Logger         *slog.Logger
@@ -51,7 +53,7 @@ func (c Config) withDefaults() Config {
 		c.OpenFiles = 128
 	}
 	if c.StallTimeout == 0 {
-		c.StallTimeout = 3 * time.Second
+		c.StallTimeout = stall.DefaultTimeout
 	}
 	if c.ReclaimBytes == 0 {
 		c.ReclaimBytes = 64 << 20

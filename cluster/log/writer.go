@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log/internal/watchdog"
 )
 
-// writeMax is the most that is written before a sync: what a slow disk does within the stall
-// timeout. One request may be larger; it is synced in parts.
+// writeMax is the most that is written before a sync: a slow disk then still shows progress
+// and is not taken for a stalled one. One request may be larger; it is synced in parts.
 const writeMax = 4 << 20
 
 // writer is the one goroutine that appends: it gathers requests, writes them at once, syncs, makes

@@ -102,10 +102,10 @@ func (m *Meta) cancelWhenDeposed(ctx context.Context, cancel context.CancelFunc,
 	}
 }
 
-// leads reports whether this node's Raft believes to lead.
+// leads fails unless this node's Raft is the leader and has not stepped down with a stalled disk.
 func (m *Meta) leads() (*raft.Raft, error) {
 	r := m.raft.Load()
-	if r == nil || r.State() != raft.Leader {
+	if r == nil || r.State() != raft.Leader || m.Leader() != m.cfg.Self.ID {
 		return nil, errNotLeader
 	}
 	return r, nil

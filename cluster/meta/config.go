@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/log/stall"
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
@@ -83,7 +84,7 @@ type Config struct {
 
 	ApplyTimeout    time.Duration // until a command fails; default 4.5 s, inside the 5 s that clients are promised
 	VisibleTimeout  time.Duration // the longest wait for other nodes to apply a change; default and minimum 1 s, the bound of a lease
-	StallTimeout    time.Duration // a disk operation that takes longer ends Run; default 3 s
+	StallTimeout    time.Duration // a disk operation that takes longer ends Run; default 60 s
 	DropAfter       time.Duration // a silent node's transient queues are dropped; default 10 s
 	ReplaceAfter    time.Duration // a dead voter is replaced; default 30 s
 	RebuildAfter    time.Duration // a dead node's replicas are made elsewhere; default 10 min; negative: never
@@ -121,7 +122,7 @@ func (c *Config) withDefaults() Config {
 	orElse(&d.MaxVoters, 5)
 	orElse(&d.ApplyTimeout, 4500*time.Millisecond)
 	d.VisibleTimeout = max(d.VisibleTimeout, leaseBound)
-	orElse(&d.StallTimeout, 3*time.Second)
+	orElse(&d.StallTimeout, stall.DefaultTimeout)
 	orElse(&d.DropAfter, 10*time.Second)
 	orElse(&d.ReplaceAfter, 30*time.Second)
 	orElse(&d.RebuildAfter, 10*time.Minute)

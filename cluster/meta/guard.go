@@ -12,11 +12,9 @@ import (
 	"github.com/warrenmq/warren/cluster/log/stall"
 )
 
-// guard watches the disk of the group. hashicorp/raft writes its log in the main
-// loop while heartbeats go on elsewhere: a leader whose disk hangs would lead for
-// ever. So an operation that hangs, or a write that fails, ends Run: the process
-// stops, and others take over. A failed write is never tried again, since the
-// kernel may have dropped the pages.
+// guard watches the disk of the group. A write that fails, or takes longer than the
+// limit, ends Run and with it the process. A failed write is never retried, because
+// the kernel may have dropped the pages. Shorter stalls show in WriteProgress.
 type guard struct {
 	limit  time.Duration
 	failed chan error // buffered

@@ -213,6 +213,9 @@ func (m *Meta) Leader() string {
 	if r == nil {
 		return ""
 	}
+	if t, ok := m.cfg.Transport.(interface{ Leader() string }); ok {
+		return t.Leader() // stays current while Raft is blocked on a stalled disk
+	}
 	_, id := r.LeaderWithID()
 	return string(id)
 }

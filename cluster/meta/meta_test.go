@@ -195,14 +195,18 @@ func TestHangingDiskEndsRun(t *testing.T) {
 		l.disk.mu.Unlock()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
+		began := time.Now()
 		l.running().Apply(ctx, declare("stalled"))
 		select {
 		case err := <-l.ended:
 			if err == nil {
 				t.Error("Run ended without an error over a hanging disk")
 			}
+			if took := time.Since(began); took < time.Minute {
+				t.Errorf("Run ended after a stall of only %v", took)
+			}
 			l.ended <- err
-		case <-time.After(5 * time.Second):
+		case <-time.After(70 * time.Second):
 			t.Error("Run goes on over a hanging disk")
 		}
 		l.disk.mu.Lock()

@@ -226,7 +226,7 @@ func (s *Settings) resources() []Setting {
 		{Flag: "delivery-budget", Default: "16MiB", Value: size(&c.DeliveryBudget), Meaning: "the same for all consumers of a connection; beyond it each further one has a small window"},
 		{Flag: "publish-timeout", Default: "30s", Value: orNever(&c.PublishTimeout, time.Second),
 			Meaning: "how long a message may wait for somebody to lead its queue until a publisher with confirms has a basic.nack; 0: for ever, as in RabbitMQ"},
-		{Flag: "stall-timeout", Default: "3s", Value: duration(&c.StallTimeout, time.Second), Meaning: "how long the disk may take for one operation; then the node exits, and others take over"},
+		{Flag: "stall-timeout", Default: "60s", Value: duration(&c.StallTimeout, time.Second), Meaning: "how long the disk may stall before the node exits. Leadership moves to other nodes after one second"},
 		{Flag: "snapshot-rate", Default: "128MiB", Value: size(&c.SnapshotRate), Meaning: "what a node sends of snapshots a second, with the messages of queues that move or lag"},
 		{Flag: "scrub-rate", Default: "4MiB", Value: rate(&c.ScrubRate), Meaning: "how much of the log is read a second, once a day, to find damage before it matters; 0: nothing"},
 	}

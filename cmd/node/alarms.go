@@ -51,13 +51,14 @@ func (n *Node) tellAlarms(k alarm.Kind) {
 	if n.refusal.is(ending) {
 		told |= ends
 	}
-	n.conns.TellAlarms(told)
+	n.announce(&told)
 	n.refuse(shortOfDisk, k&alarm.Disk != 0)
 }
 
 // heardAlarms takes in what another node is short of, and whether it ends.
 func (n *Node) heardAlarms(serverID string, alarms uint32) {
 	n.endings.note(serverID, alarms&ends != 0)
+	n.disk.peers.Store(serverID, alarms)
 	n.alarms.Heard(serverID, alarm.Kind(alarms))
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/cluster/log/stall"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/control"
@@ -114,7 +115,7 @@ type Config struct {
 	DiskFreeLimit alarm.Limit
 	MemoryLimit   func(bytes uint64)
 
-	// StallTimeout is how long the disk may take for one operation: 3 s. Then the node exits, and others take over.
+	// StallTimeout is how long the disk may stall before the node exits: 60 s. Leadership moves away after 1 s.
 	StallTimeout time.Duration
 
 	// CacheBytes of the log are in memory: 48 MiB.
@@ -254,6 +255,9 @@ func (c Config) withDefaults() Config {
 	c.First = c.First.withDefaults()
 	if c.LoopbackUsers == nil {
 		c.LoopbackUsers = auth.DefaultLoopbackUsers()
+	}
+	if c.StallTimeout == 0 {
+		c.StallTimeout = stall.DefaultTimeout
 	}
 	if c.StopTimeout == 0 {
 		c.StopTimeout = 18 * time.Second

@@ -153,7 +153,7 @@ func (n *Node) wanted(group uint64) string {
 // yields tells whether a node is known to take no leadership now.
 func (n *Node) yields(serverID string) bool {
 	node, _ := n.meta.Node(serverID)
-	return node.Drained || n.alarms.Short(serverID)&alarm.Disk != 0
+	return node.Drained || n.alarms.Short(serverID)&alarm.Disk != 0 || n.disk.peerHas(serverID, flagDiskStalled|flagDiskRecovering)
 }
 
 // Forget removes another node from the cluster, as meta.Forget says.

@@ -48,7 +48,7 @@ func (n *Node) startMetrics(p *parts) error {
 		Health: metrics.Health{Live: p.failure, Ready: n.fit, Started: n.hasStarted},
 		Queues: n.queuesLed, Heads: n.recorder.Heads, View: n.meta.View,
 		Connections: n.connectionFigures, Channels: n.channelFigures, Attempts: &n.attempts,
-		Replication: replication.Add,
+		Replication: func(f *metrics.Families) { replication.Add(f); n.disk.addMetrics(f) },
 		Path:        n.cfg.MetricsPath, PerObject: n.cfg.MetricsPerObject,
 		Logger: n.logger,
 	})
@@ -85,6 +85,8 @@ func (n *Node) fit() error {
 		return errStopping
 	case n.refusal.is(maintenance):
 		return errDrained
+	case n.disk.stalled():
+		return errDiskStalled
 	case n.meta.Leader() == "":
 		return errMetaWithout
 	case !n.hasCaughtUp():

@@ -90,6 +90,7 @@ type Node struct {
 	ready      atomic.Bool
 	caughtUp   atomic.Bool // see hasCaughtUp
 	refusal    refusal
+	disk       diskHealth
 	endings    endings
 
 	renewing   sync.Mutex              // held while an order to begin anew is looked at; nobody waits for it
@@ -147,6 +148,9 @@ func (n *Node) run(ctx context.Context) error {
 		left = n.handOver(context.WithoutCancel(ctx)) // the others go on at once, and need not find out
 	}
 	stopped := p.stopAll(n.cfg.StopTimeout - time.Since(stopping))
+	if !stopped && n.disk.stalled() {
+		return fmt.Errorf("stopped without closing the data directory: %w", errDiskStalled) // closing would block
+	}
 	left.tell(n.logger, n.regret()) // by now the others have said whether they end, too
 	if r := n.renewal.Load(); r != nil && stopped {
 		err = n.concludeRenewal(r)
@@ -319,6 +323,7 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 	if watched, ok := n.stable.(interface{ Run(context.Context) error }); ok {
 		p.start("votes and terms", watched.Run) // a hanging disk ends the node here, too
 	}
+	p.start("disk stall monitor", n.watchDisk)
 	p.start("membership", n.members.Run)
 	p.start("connections to nodes", n.conns.Run)
 	p.start("server for nodes", func(ctx context.Context) error { return n.server.Run(ctx, peers) })

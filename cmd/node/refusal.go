@@ -10,6 +10,7 @@ const (
 	maintenance reason = 1 << iota
 	shortOfDisk
 	ending
+	diskStalled
 )
 
 // refusal is this node's reasons.

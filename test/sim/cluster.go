@@ -45,7 +45,8 @@ type Cluster struct {
 	running sync.WaitGroup // processes that have been started
 	limits  group.SnapshotLimits
 
-	replicateTransient bool // the nodes are told so
+	replicateTransient bool          // the nodes are told so
+	stallTimeout       time.Duration // of the nodes; 0: their default
 
 	mu       sync.Mutex
 	cuts     map[[2]int]int // from, to: how many faults cut it

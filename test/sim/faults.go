@@ -182,8 +182,11 @@ func (w *Workload) oneWay(f Fault) {
 	}
 }
 
+// scheduleStallTimeout is short, so that a hanging disk ends its process within a schedule.
+const scheduleStallTimeout = 3 * time.Second
+
 // dyingTime is what a process may take to end when its disk hangs or fails.
-const dyingTime = 8 * time.Second
+const dyingTime = scheduleStallTimeout + 5*time.Second
 
 // dying lets a disk hang or fail: the process must end by itself. It notices by what
 // it writes: one that is cut off too may have nothing to write.

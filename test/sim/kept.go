@@ -275,35 +275,35 @@ func (w *writes) begin() (done func()) {
 	}
 }
 
-// stallTime is what a write may take before the process ends, as in the real stores.
-const stallTime = 3 * time.Second
-
 // stable holds votes and terms, and watches over their writes as the real one does.
-type stable struct{ p *process }
+type stable struct {
+	p       *process
+	timeout time.Duration
+}
 
 func (s stable) Group(id uint64) raft.StableStore { return s.p.group(id) }
 func (s stable) Close() error                     { return nil }
 
 func (s stable) Run(ctx context.Context) error {
-	tick := time.NewTicker(stallTime / 6)
+	tick := time.NewTicker(s.timeout / 6)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			if s.p.writes.stalled() {
+			if s.p.writes.stalled(s.timeout) {
 				return errors.New("a vote is not written in time")
 			}
 		}
 	}
 }
 
-func (w *writes) stalled() bool {
+func (w *writes) stalled(timeout time.Duration) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, at := range w.since {
-		if time.Since(at) > stallTime {
+		if time.Since(at) > timeout {
 			return true
 		}
 	}

@@ -261,7 +261,7 @@ func (m *Machine) BreakDisk(hang bool) (ended <-chan struct{}) {
 func (m *Machine) config(p *process) node.Config {
 	cfg := node.Config{
 		Name: m.Name, DataDir: "/data", Listen: m.host + amqpPort, Gossip: m.host + gossipPort, Peer: m.host + peerPort,
-		Expect: len(m.c.Machines), LoopbackUsers: []string{}, StopTimeout: 10 * time.Second,
+		Expect: len(m.c.Machines), LoopbackUsers: []string{}, StopTimeout: 10 * time.Second, StallTimeout: m.c.stallTimeout,
 		TransientBytes: transientBytes, ReplicateTransient: m.c.replicateTransient,
 		Logger: slog.New(&nodeHandler{m.c.log, m.Name, p}),
 		World: node.World{
@@ -279,7 +279,7 @@ func (m *Machine) config(p *process) node.Config {
 				s := p.store(name)
 				return meta.Stores{Log: s, Stable: s, Snapshots: s}, nothing{}, nil
 			},
-			Stable:    func(string, time.Duration) (node.Stable, error) { return stable{p}, nil },
+			Stable:    func(_ string, timeout time.Duration) (node.Stable, error) { return stable{p, timeout}, nil },
 			Snapshots: func(_ string, group uint64) (raft.SnapshotStore, error) { return p.group(group), nil },
 			DropSnapshots: func(_ string, group uint64) error {
 				p.group(group).drop()

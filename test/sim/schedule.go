@@ -19,6 +19,7 @@ const load = 10 * time.Second
 func Schedule(tb testing.TB, seed uint64, trace bool) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	c := NewCluster(tb, seed, 3)
+	c.stallTimeout = scheduleStallTimeout
 	if seed%2 == 0 {
 		c.limits = shortLogs
 	}

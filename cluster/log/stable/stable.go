@@ -27,6 +27,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/log/internal/watchdog"
+	"github.com/warrenmq/warren/cluster/log/stall"
 )
 
 // ErrNotFound is what Raft expects for a key that was never set: it compares the text.
@@ -62,13 +63,13 @@ type change struct {
 
 // Open opens the file or makes it. It returns log.ErrLocked when another process has it open,
 // log.ErrNewer when a newer version has written it, and log.ErrCorrupt when it is damaged. When
-// the disk takes longer than stall for a write, all fails with log.ErrStalled; 0: 3 s.
-func Open(path string, stall time.Duration) (_ *Store, err error) {
+// the disk takes longer than timeout for a write, all fails with log.ErrStalled; 0: 60 s.
+func Open(path string, timeout time.Duration) (_ *Store, err error) {
 	lock, err := log.OSFS().Lock(path + ".lock")
 	if err != nil {
 		return nil, fmt.Errorf("lock votes and terms: %w", err)
 	}
-	s := &Store{lock: lock, stall: cmp.Or(stall, 3*time.Second), ended: make(chan struct{})}
+	s := &Store{lock: lock, stall: cmp.Or(timeout, stall.DefaultTimeout), ended: make(chan struct{})}
 	if s.values, s.sum, err = readFile(path); err == nil {
 		s.db, err = writeFile(path, s.values, s.sum)
 	}

@@ -196,7 +196,7 @@ func TestHangingWriteEndsTheStore(t *testing.T) {
 		if err := <-result; !errors.Is(err, log.ErrStalled) {
 			t.Fatalf("run: %v", err)
 		}
-		if took := time.Since(began); took < 3*time.Second || took > 3500*time.Millisecond {
+		if took := time.Since(began); took < time.Minute || took > 70*time.Second {
 			t.Fatalf("after %v", took)
 		}
 		if err := s.Group(1).Set([]byte("x"), nil); !errors.Is(err, log.ErrStalled) {

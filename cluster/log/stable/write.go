@@ -19,7 +19,7 @@ import (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Run watches the disk until ctx ends. It returns an error when a write fails or takes longer than
-// three seconds: the process must stop then. Nothing else depends on it.
+// the timeout: the process must stop then. Nothing else depends on it.
 func (s *Store) Run(ctx context.Context) error {
 	watch := watchdog.On(&s.pulse)
 	tick := time.NewTicker(watchdog.Interval(s.stall))
