@@ -34,6 +34,9 @@ func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, r *raf
 	if isHeartbeat(r) {
 		return t.beat(id, r, resp)
 	}
+	if err := t.checkTerm(r); err != nil {
+		return err
+	}
 	for waited := false; ; waited = true {
 		err := t.appendOnce(id, r, resp)
 		if err == nil && waited {

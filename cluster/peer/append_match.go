@@ -1,6 +1,23 @@
 package peer
 
-import "github.com/hashicorp/raft"
+import (
+	"fmt"
+
+	"github.com/hashicorp/raft"
+)
+
+// checkTerm refuses to send entries once this node has left the request's term.
+//
+// Raft's replication goroutines outlive the term and read the log without a lock, so the next leader may
+// have rewritten it between two reads. A follower still in the old term would then append entries of one
+// history to another. Raft raises its term before it changes the log, so an unchanged term after the
+// reads proves that they were consistent.
+func (t *Transport) checkTerm(r *raft.AppendEntriesRequest) error {
+	if local := t.raft.Load(); local != nil && len(r.Entries) > 0 && local.CurrentTerm() > r.Term {
+		return fmt.Errorf("group %d: entries of term %d not sent: %w", t.group, r.Term, raft.ErrLeadershipLost)
+	}
+	return nil
+}
 
 // commitCompared lets a request commit no entry behind its own last one (Raft, figure 2).
 //

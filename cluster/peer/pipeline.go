@@ -63,6 +63,9 @@ func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.Append
 	if err := p.t.checkLeading(r.Term); err != nil {
 		return nil, err
 	}
+	if err := p.t.checkTerm(r); err != nil {
+		return nil, err
+	}
 	var end uint64 // of later entries Raft is told again
 	if t := p.t.raft.Load(); t != nil && len(r.Entries) >= pipelineLag {
 		end = t.LastIndex()

@@ -244,9 +244,7 @@ func (ts *Transports) InstallSnapshot(stream pb.Raft_InstallSnapshotServer) erro
 	if err := t.receiveBodies(stream, head); err != nil {
 		return err
 	}
-	if r := t.raft.Load(); r != nil && r.AppliedIndex() >= head.LastLogIndex && r.LastIndex() >= head.LastLogIndex {
-		// Raft would go back to it, and let go of acknowledged entries behind it. Where its log ends before
-		// it, it has forgotten this one for an older one of its own, which was written meanwhile.
+	if r := t.raft.Load(); r != nil && t.hasSnapshot(r, head) {
 		if _, err := io.Copy(io.Discard, &snapshotReader{stream: stream}); err != nil {
 			return err
 		}
@@ -267,6 +265,22 @@ func (ts *Transports) InstallSnapshot(stream pb.Raft_InstallSnapshotServer) erro
 	}
 	a := resp.(*raft.InstallSnapshotResponse)
 	return stream.Send(&pb.RaftSnapshotAnswer{Term: a.Term, Success: a.Success})
+}
+
+// hasSnapshot reports whether this replica already has everything in a snapshot, which must then not be
+// installed. Raft would go back to the snapshot's state and configuration, and either drop the
+// acknowledged entries after it or keep them without their configuration changes.
+func (t *Transport) hasSnapshot(r *raft.Raft, head *pb.RaftSnapshotHead) bool {
+	switch {
+	case r.LastIndex() < head.LastLogIndex:
+		return false // also if Raft has replaced this snapshot with an older local one that finished later
+	case r.AppliedIndex() >= head.LastLogIndex:
+		return true
+	case t.bodies.Load() != nil:
+		return false // a queue group has adopted the bodies, and is reopened after the installation
+	}
+	var last raft.Log // the log leads to the snapshot if it has its last entry (Raft, figure 13)
+	return t.entries.GetLog(head.LastLogIndex, &last) == nil && last.Term == head.LastLogTerm
 }
 
 // countedSnapshot counts what comes: the replica shows nothing of it before all is there.
