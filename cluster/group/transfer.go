@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -20,6 +21,8 @@ const refusedPause = 3 * time.Second
 // refuse all proposals (raft.go, leadershipTransfer). One that refused at once may
 // take it a little later.
 type transfers struct {
+	running atomic.Bool // Raft is working on one
+
 	mu     sync.Mutex
 	term   uint64
 	failed map[string]time.Time // until when; the zero Time: for the term
@@ -66,23 +69,37 @@ func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 				continue
 			}
 			stay := g.host.cfg.Resign(ctx, g.id)
-			began := time.Now()
-			err := g.ask(func() raft.Future {
-				return g.raft.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to))
-			})
+			err := g.transferTo(to)
 			if err != nil {
 				stay()
-			}
-			if err != nil && !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-				var until time.Time
-				if time.Since(began) < g.host.cfg.HeartbeatTimeout { // Raft's election timeout, too
-					until = time.Now().Add(refusedPause)
-				}
-				g.transfers.fail(term, to, until)
-				err = fmt.Errorf("hand the leadership to %s: %w", to, err)
 			}
 			return err
 		}
 	}
 	return errNobodyToLead
+}
+
+// transferTo asks Raft for one transfer and records a failure. Another transfer may have failed since
+// the caller chose this follower, so the choice is checked again while no other can run.
+func (g *Group) transferTo(to string) error {
+	if !g.transfers.running.CompareAndSwap(false, true) {
+		return raft.ErrLeadershipTransferInProgress
+	}
+	defer g.transfers.running.Store(false)
+	term, began := g.raft.CurrentTerm(), time.Now()
+	if !g.transfers.mayTry(term, to) {
+		return fmt.Errorf("transfer leadership to %s: another transfer to it has just failed", to)
+	}
+	err := g.ask(func() raft.Future {
+		return g.raft.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to))
+	})
+	if err == nil || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+		return err
+	}
+	var until time.Time
+	if time.Since(began) < g.host.cfg.HeartbeatTimeout { // Raft's election timeout, too
+		until = time.Now().Add(refusedPause)
+	}
+	g.transfers.fail(term, to, until)
+	return fmt.Errorf("transfer leadership to %s: %w", to, err)
 }
