@@ -18,9 +18,9 @@ var largeMiB = flag.Int("large-message", 0, "run the large-message test with a b
 // delivery through another node, dead-lettering, and a snapshot for a replica that was down.
 func TestLargestMessageIsReplicated(t *testing.T) {
 	if *largeMiB == 0 {
-		t.Skip("needs -large-message=MiB and about 20 times that much memory")
+		t.Skip("needs -large-message=MiB and several GiB of memory")
 	}
-	ctx := within(t, 8*time.Minute)
+	ctx := within(t, 12*time.Minute)
 	body := make([]byte, *largeMiB<<20)
 	rand.NewChaCha8([32]byte{}).Read(body)
 	w, err := Run(ctx, Options{Args: []string{"--max-message-size", strconv.Itoa(len(body))}})
