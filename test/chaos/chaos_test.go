@@ -54,7 +54,7 @@ func TestCatchesKnownBugs(t *testing.T) {
 		name, fault string
 		want        history.Kind
 	}{
-		{"a node with stale definitions drops confirmed messages", "partition-14s", history.Lost},
+		{"a node with stale definitions drops confirmed messages", "partition-drop", history.Lost},
 		{"a resumed node delivers duplicates without the flag", "pause-14s", history.Duplicate},
 		{"a wiped node is ready before it has its replicas", "wipe-then-stop", history.Stuck},
 	}
