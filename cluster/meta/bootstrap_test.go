@@ -17,7 +17,11 @@ import (
 var seeds = flag.Int("seeds", 25, "schedules of faults for each test that is driven by a seed")
 
 func forSeeds(t *testing.T, f func(t *testing.T, c *simCluster, rng *rand.Rand)) {
-	for seed := range *seeds {
+	count := *seeds
+	if testing.Short() {
+		count = min(count, 5)
+	}
+	for seed := range count {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			simulate(t, func(t *testing.T, c *simCluster) { f(t, c, rand.New(rand.NewPCG(uint64(seed), 1))) })
 		})

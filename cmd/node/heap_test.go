@@ -1,3 +1,7 @@
+// The race detector's shadow memory would count as touched pages.
+
+//go:build !race
+
 package node
 
 import (

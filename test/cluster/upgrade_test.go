@@ -26,11 +26,11 @@ type upgrade struct {
 // Two builds in one cluster: nothing changes for good before all nodes run the new one, then the
 // level rises by itself, and the old build is refused in clear words.
 func TestARollingUpgradeRaisesTheLevelAndIsFinal(t *testing.T) {
-	ctx := within(t, 4*time.Minute)
-	next, err := NextBinary()
+	next, err := NextBinary() // before the timeout starts: the build is slow on a busy machine
 	if err != nil {
 		t.Fatal(err)
 	}
+	ctx := within(t, 4*time.Minute)
 	w, err := Run(ctx, Options{})
 	if err != nil {
 		t.Fatal(err)
