@@ -3,7 +3,9 @@ package peer
 import (
 	"context"
 	"crypto/tls"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 
 	"google.golang.org/grpc/codes"
@@ -26,6 +28,7 @@ type admission struct {
 	self      Identity
 	checkPeer func(state tls.ConnectionState, serverID string) error // nil: no certificates
 	openCall  func(method string) bool                               // served before there is a cluster id
+	conns     *Conns                                                 // this node's outgoing connections; nil without transports
 
 	mu     sync.Mutex
 	byName map[string]*holder // as many as there are nodes: callers hold the cluster's secret
@@ -36,7 +39,7 @@ type holder struct {
 	serverID string
 	epoch    uint64
 	process  string
-	conns    int // open connections on which it has called
+	conns    map[*inbound]struct{} // open connections on which it has called
 }
 
 // admit checks one call. A connection's first good call binds it to its caller.
@@ -65,42 +68,66 @@ func (a *admission) admit(ctx context.Context, method string) (Caller, error) {
 			return caller, refusal("%v", err)
 		}
 	}
-	return caller, a.bind(in, caller, c.process)
+	replaced, err := a.bind(in, caller, c.process)
+	if err != nil {
+		return caller, err
+	}
+	if replaced && a.conns != nil {
+		a.conns.dropOlder(caller.ServerID, caller.Epoch)
+	}
+	return caller, a.checkCallee(c)
 }
 
-// bind gives the connection to its caller, unless the name is someone else's.
-func (a *admission) bind(in *inbound, caller Caller, process string) error {
+// accepted returns the process that may call as serverID.
+func (a *admission) accepted(serverID string) accepted {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if in.caller == caller {
-		return nil
+	h := a.byName[security.NodeName(serverID)]
+	if h == nil || h.serverID != serverID {
+		return accepted{}
 	}
-	if in.caller != (Caller{}) {
-		return refusal("one connection, two nodes: %s and %s", in.caller.ServerID, caller.ServerID)
+	return accepted{epoch: h.epoch, process: h.process, connected: len(h.conns) > 0}
+}
+
+// bind gives the connection to its caller, unless the name is someone else's. If the caller replaces
+// another process, bind closes that process's connections and reports true.
+func (a *admission) bind(in *inbound, caller Caller, process string) (replaced bool, err error) {
+	var stale []*inbound
+	defer func() { // after the unlock
+		for _, old := range stale {
+			old.raw.Close()
+		}
+	}()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if in.caller != caller && in.caller != (Caller{}) {
+		return false, refusal("one connection, two nodes: %s and %s", in.caller.ServerID, caller.ServerID)
 	}
 	name := security.NodeName(caller.ServerID)
-	if err := a.clash(name, caller, process); err != nil {
-		return err
+	if err := a.clash(name, caller, process); err != nil || in.caller == caller {
+		return false, err
 	}
 	h := a.byName[name]
-	if h == nil || h.serverID != caller.ServerID {
-		h = &holder{serverID: caller.ServerID}
+	if replaced = h == nil || h.serverID != caller.ServerID || h.epoch != caller.Epoch || h.process != process; replaced {
+		if h != nil {
+			stale = slices.Collect(maps.Keys(h.conns))
+		}
+		h = &holder{serverID: caller.ServerID, epoch: caller.Epoch, process: process, conns: make(map[*inbound]struct{})}
 		a.byName[name] = h
 	}
-	h.epoch, h.process = caller.Epoch, process
 	in.caller = caller
 	if !in.closed {
 		in.holder = h
-		h.conns++
+		h.conns[in] = struct{}{}
 	}
-	return nil
+	return replaced, nil
 }
 
 // clash says why caller cannot have its name.
 func (a *admission) clash(name string, caller Caller, process string) error {
 	self := a.self
 	if caller == (Caller{self.ServerID, self.Epoch}) && process != self.processText() {
-		return refusal("a second process of node %s: is there a copy of its data folder?", self.ServerID)
+		return fencing("a second process of node %s: is there a copy of its data directory?", self.ServerID)
 	}
 	if name == security.NodeName(self.ServerID) && (caller.ServerID != self.ServerID || caller.Epoch != self.Epoch) {
 		return refusal("a second node with the name %q: %s is running and %s wants to", name, self.ServerID, caller.ServerID)
@@ -109,12 +136,12 @@ func (a *admission) clash(name string, caller Caller, process string) error {
 	switch {
 	case h == nil:
 		return nil
-	case h.serverID != caller.ServerID && h.conns > 0:
+	case h.serverID != caller.ServerID && len(h.conns) > 0:
 		return refusal("a second node with the name %q: %s is connected and %s wants to", name, h.serverID, caller.ServerID)
-	case h.serverID == caller.ServerID && caller.Epoch == h.epoch && process != h.process && h.conns > 0:
-		return refusal("a second process of node %s: is there a copy of its data folder?", h.serverID)
+	case h.serverID == caller.ServerID && caller.Epoch == h.epoch && process != h.process && len(h.conns) > 0:
+		return fencing("a second process of node %s: is there a copy of its data directory?", h.serverID)
 	case h.serverID == caller.ServerID && caller.Epoch < h.epoch:
-		return refusal("node %s has been started again since: epoch %d is over", caller.ServerID, caller.Epoch)
+		return fencing("node %s has been started again since: epoch %d is over", caller.ServerID, caller.Epoch)
 	}
 	return nil
 }

@@ -2,13 +2,12 @@ package peer
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"google.golang.org/grpc"
@@ -29,12 +28,19 @@ type conn struct {
 	id     string
 	grpc   *grpc.ClientConn
 	link   *link
-	cancel context.CancelFunc // ends hold; nil before Run
-	wasUp  atomic.Bool        // and nobody was told of its death since
-	epoch  string             // of the process that the latest link led to; for hold
+	cancel context.CancelFunc // ends hold and route; nil before Run
 
-	mu  sync.Mutex
-	raw net.Conn // the latest one dialled
+	epoch   atomic.Uint64 // of the process that the latest link led to
+	trusted atomic.Bool   // the link has been up since the peer was last reported as a suspect
+
+	reporting sync.Mutex         // orders the reports that the link is up and that the peer is dead
+	wasUp     bool               // the link has been up since the peer was last reported dead
+	unwatch   context.CancelFunc // ends the watchProcess of the latest link
+
+	mu         sync.Mutex
+	via        string             // the relay's ServerID, or direct
+	cancelDial context.CancelFunc // of the latest dial
+	raw        net.Conn           // the latest one dialled
 }
 
 func (c *conn) close() {
@@ -45,31 +51,72 @@ func (c *conn) close() {
 	c.link.down(ErrClosed)
 }
 
-// died tells, once, that the process which the link led to is gone.
-func (c *conn) died() {
-	if c.wasUp.CompareAndSwap(true, false) {
-		c.conns.tellDead(c.id)
-	}
-}
-
-// dial is how gRPC reaches the peer. A refusal right after the link broke means
-// that the process is gone, not the network.
+// dial is how gRPC reaches the peer, over the path that the router has chosen.
 func (c *conn) dial(ctx context.Context, _ string) (net.Conn, error) {
-	addr, ok := c.conns.cfg.Resolver.Address(c.id)
-	if !ok {
-		return nil, fmt.Errorf("no address is known for node %s", c.id)
-	}
-	raw, err := c.conns.cfg.Dial(ctx, addr)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c.mu.Lock()
+	via := c.via
+	c.cancelDial = cancel
+	c.mu.Unlock()
+	raw, err := c.dialPath(ctx, via)
 	if err != nil {
-		if errors.Is(err, syscall.ECONNREFUSED) {
-			c.died()
-		}
-		return nil, fmt.Errorf("dial node %s at %s: %w", c.id, addr, err)
+		return nil, err
 	}
 	c.mu.Lock()
+	defer c.mu.Unlock()
+	if via != c.via {
+		raw.Close()
+		return nil, fmt.Errorf("the path to node %s changed while connecting", c.id)
+	}
 	c.raw = raw
-	c.mu.Unlock()
 	return raw, nil
+}
+
+func (c *conn) dialPath(ctx context.Context, relayID string) (net.Conn, error) {
+	if relayID == direct {
+		return c.conns.dialDirect(ctx, c.id)
+	}
+	c.conns.mu.Lock()
+	relay := c.conns.peers[relayID]
+	c.conns.mu.Unlock()
+	if relay == nil {
+		return nil, fmt.Errorf("relay %s is no longer a member", relayID)
+	}
+	return relay.tunnel(ctx, c.id)
+}
+
+func (cs *Conns) dialDirect(ctx context.Context, serverID string) (net.Conn, error) {
+	addr, ok := cs.cfg.Resolver.Address(serverID)
+	if !ok {
+		return nil, fmt.Errorf("no address is known for node %s", serverID)
+	}
+	raw, err := cs.cfg.Dial(ctx, addr)
+	if err != nil {
+		return nil, fmt.Errorf("dial node %s at %s: %w", serverID, addr, err)
+	}
+	return raw, nil
+}
+
+func (c *conn) relayID() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.via
+}
+
+// switchPath makes gRPC reconnect over another path. Calls in flight fail.
+func (c *conn) switchPath(relayID string) {
+	c.mu.Lock()
+	c.via = relayID
+	if c.cancelDial != nil {
+		c.cancelDial()
+	}
+	raw := c.raw
+	c.mu.Unlock()
+	if raw != nil {
+		raw.Close()
+	}
+	c.grpc.ResetConnectBackoff()
 }
 
 // breakConn drops the current network connection, so that gRPC dials again.
@@ -87,7 +134,7 @@ func (c *conn) handshakeFailed(err error) {
 }
 
 func (c *conn) unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-	err := invoke(c.conns.cfg.Identity.attach(ctx, c.id), method, req, reply, cc, opts...)
+	err := invoke(c.outgoing(ctx), method, req, reply, cc, opts...)
 	c.conns.noteRefusal(c.id, err)
 	return err
 }
@@ -95,7 +142,7 @@ func (c *conn) unary(ctx context.Context, method string, req, reply any, cc *grp
 // Refusals of streams are seen by those who hold them; the link is refused too
 // and notes it.
 func (c *conn) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	return open(c.conns.cfg.Identity.attach(ctx, c.id), desc, cc, method, opts...)
+	return open(c.outgoing(ctx), desc, cc, method, opts...)
 }
 
 // hold keeps a link to the peer as long as ctx lives.
@@ -120,8 +167,8 @@ func (c *conn) hold(ctx context.Context) {
 }
 
 // linkOnce holds the link until it breaks; it reports how long it stood.
-func (c *conn) linkOnce(ctx context.Context) (stood time.Duration, err error) {
-	ctx, cancel := context.WithCancel(ctx)
+func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error) {
+	ctx, cancel := context.WithCancel(running)
 	defer cancel()
 	stream, err := pb.NewRaftClient(c.grpc).Link(ctx, grpc.WaitForReady(true))
 	if err != nil {
@@ -136,24 +183,52 @@ func (c *conn) linkOnce(ctx context.Context) (stood time.Duration, err error) {
 	if len(header.Get(keyNode)) == 0 { // not let in: the status says why
 		_, err = stream.Recv()
 		if other := stream.Trailer().Get(keyNode); len(other) == 1 && other[0] != c.id && security.NodeName(other[0]) == security.NodeName(c.id) {
+			c.reporting.Lock()
 			c.died() // and came back with a new disk before it was missed
+			c.reporting.Unlock()
+		}
+		if epoch, _ := strconv.ParseUint(strings.Join(stream.Trailer().Get(keyEpoch), ""), 10, 64); Refused(err) && epoch < c.conns.knownProcess(c.id).epoch {
+			c.breakConn() // a fenced process: the newer one has another address
 		}
 		return 0, err
 	}
-	if epoch := strings.Join(header.Get(keyEpoch), ""); epoch != c.epoch {
-		c.died()
-		c.epoch = epoch
+	epoch, err := strconv.ParseUint(strings.Join(header.Get(keyEpoch), ""), 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("epoch of node %s: %w", c.id, err)
+	}
+	if newest := c.conns.knownProcess(c.id).epoch; epoch < newest {
+		c.breakConn() // an older version does not refuse such a link itself
+		return 0, refusal("the process of node %s at this address has epoch %d, but epoch %d is running", c.id, epoch, newest)
 	}
 	began := time.Now()
-	c.wasUp.Store(true)
-	c.link.up()
-	c.conns.cfg.Logger.Debug("link up", "peer", c.id)
-	c.conns.tellUp(c.id, true)
+	c.linkUp(running, epoch)
 	err = c.link.run(ctx, cancel, stream, c.breakConn)
 	c.link.down(err)
 	c.conns.cfg.Logger.Info("link down", "peer", c.id, "reason", err)
 	c.conns.tellUp(c.id, false)
 	return time.Since(began), err
+}
+
+// linkUp reports a new link to the process with that epoch, and starts to watch that process.
+func (c *conn) linkUp(ctx context.Context, epoch uint64) {
+	c.reporting.Lock()
+	defer c.reporting.Unlock()
+	if c.unwatch != nil {
+		c.unwatch()
+	}
+	restarted := c.epoch.Swap(epoch) != epoch
+	c.link.up() // first, so that watchers can tell a restart from a node that is down
+	if restarted {
+		c.died()
+	}
+	c.wasUp = true
+	c.trusted.Store(true)
+	c.conns.cfg.Logger.Debug("link up", "peer", c.id)
+	c.conns.tellUp(c.id, true)
+	if c.relayID() == direct {
+		ctx, c.unwatch = context.WithCancel(ctx)
+		c.conns.loops.Go(func() { c.watchProcess(ctx) })
+	}
 }
 
 func pause(ctx context.Context, d time.Duration) {

@@ -8,12 +8,15 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
+
+	pb "github.com/warrenmq/warren/proto"
 )
 
 // ErrClosed is returned for what is asked of connections after their end.
@@ -32,8 +35,11 @@ type ConnsConfig struct {
 	// the peer is the one meant; default plain text, for loopback alone.
 	TLS func(serverID string) *tls.Config
 	// Dial opens a stream connection; default TCP.
-	Dial   func(ctx context.Context, hostPort string) (net.Conn, error)
-	Logger *slog.Logger // default slog.Default()
+	Dial func(ctx context.Context, hostPort string) (net.Conn, error)
+	// Responds, if set, reports whether a peer answers over another channel, such as gossip. A peer that
+	// does is not reported dead. It should return within 700 ms, or it delays that report.
+	Responds func(ctx context.Context, serverID string) bool
+	Logger   *slog.Logger // default slog.Default()
 }
 
 // Validate reports what is missing.
@@ -48,10 +54,13 @@ func (c *ConnsConfig) Validate() error {
 }
 
 // Conns holds one connection to each peer, and keeps it: a broken one is dialled
-// again at once, then after 50 ms to 1 s.
+// again at once, then after 50 ms to 1 s. A peer that cannot be reached directly is
+// reached through another member (route.go).
 type Conns struct {
-	cfg     ConnsConfig
-	notices *notices
+	cfg       ConnsConfig
+	notices   *notices
+	fence     fence
+	admission atomic.Pointer[admission] // of this node's server; nil before serve
 
 	mu     sync.Mutex
 	peers  map[string]*conn
@@ -62,8 +71,9 @@ type Conns struct {
 
 	watchers struct {
 		sync.Mutex
-		up   []func(serverID string, up bool)
-		dead []func(serverID string)
+		up      []func(serverID string, up bool)
+		dead    []func(serverID string)
+		suspect []func(serverID string)
 	}
 }
 
@@ -82,8 +92,19 @@ func NewConns(cfg ConnsConfig) (*Conns, error) {
 			return dialer.DialContext(ctx, "tcp", addr)
 		}
 	}
-	return &Conns{cfg: cfg, notices: newNotices(cfg.Logger), peers: make(map[string]*conn)}, nil
+	return &Conns{cfg: cfg, notices: newNotices(cfg.Logger), fence: fence{done: make(chan struct{})}, peers: make(map[string]*conn)}, nil
 }
+
+// serve lets the node relay for other members, and ties its outgoing connections to the admission of
+// incoming ones. It is called before the server runs.
+func (cs *Conns) serve(server *Server) {
+	pb.RegisterRelayServer(server, &relay{conns: cs, slots: make(chan struct{}, maxTunnels)})
+	server.admission.conns = cs
+	cs.admission.Store(server.admission)
+}
+
+// grpcTarget is a placeholder: the dialer decides where a connection goes.
+const grpcTarget = "passthrough:///peer"
 
 // connectTimeout bounds one attempt: dialling, TLS and HTTP/2 together.
 const connectTimeout = 3 * time.Second
@@ -119,6 +140,7 @@ func (cs *Conns) start(c *conn) {
 	ctx, cancel := context.WithCancel(cs.run)
 	c.cancel = cancel
 	cs.loops.Go(func() { c.hold(ctx) })
+	cs.loops.Go(func() { c.route(ctx) })
 }
 
 // Conn returns the connection to a peer, which may be down: calls on it fail
@@ -146,7 +168,7 @@ func (cs *Conns) conn(serverID string) (*conn, error) {
 	c := &conn{conns: cs, id: serverID}
 	c.link = newLink()
 	c.link.alarms = cs.alarms
-	cc, err := grpc.NewClient("passthrough:///peer", cs.options(c)...)
+	cc, err := grpc.NewClient(grpcTarget, cs.options(c)...)
 	if err != nil {
 		return nil, fmt.Errorf("connection to %s: %w", serverID, err)
 	}
@@ -158,15 +180,25 @@ func (cs *Conns) conn(serverID string) (*conn, error) {
 	return c, nil
 }
 
-func (cs *Conns) options(c *conn) []grpc.DialOption {
+// baseOptions are shared by a peer's main connection and its probes.
+func (cs *Conns) baseOptions(serverID string, dial func(context.Context, string) (net.Conn, error), handshakeFailed func(error)) []grpc.DialOption {
 	var config *tls.Config
 	if cs.cfg.TLS != nil {
-		config = cs.cfg.TLS(c.id)
+		config = cs.cfg.TLS(serverID)
 	}
 	return []grpc.DialOption{
 		grpc.WithAuthority("warren"),
-		grpc.WithContextDialer(c.dial),
-		grpc.WithTransportCredentials(newClientCredentials(config, c.handshakeFailed)),
+		grpc.WithContextDialer(dial),
+		grpc.WithTransportCredentials(newClientCredentials(config, handshakeFailed)),
+		grpc.WithDisableServiceConfig(),
+		grpc.WithDisableRetry(),
+		grpc.WithIdleTimeout(0),
+		grpc.WithNoProxy(),
+	}
+}
+
+func (cs *Conns) options(c *conn) []grpc.DialOption {
+	return append(cs.baseOptions(c.id, c.dial, c.handshakeFailed),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
 			MinConnectTimeout: connectTimeout,
@@ -182,11 +214,7 @@ func (cs *Conns) options(c *conn) []grpc.DialOption {
 		grpc.WithStaticConnWindowSize(connWindow),
 		grpc.WithReadBufferSize(ioBufferBytes),
 		grpc.WithWriteBufferSize(ioBufferBytes),
-		grpc.WithDisableServiceConfig(),
-		grpc.WithDisableRetry(),
-		grpc.WithIdleTimeout(0),
-		grpc.WithNoProxy(),
-	}
+	)
 }
 
 // Up says whether the link to a peer stands.
@@ -226,12 +254,28 @@ func (cs *Conns) Watch(f func(serverID string, up bool)) {
 	cs.watchers.up = append(cs.watchers.up, f)
 }
 
-// WatchDead calls f when a peer's process is known to be gone: its link broke
-// and dialling it was refused, or another process answers there. f must not block.
+// WatchDead calls f when a peer's process is known to be gone; death.go lists the evidence. If the
+// peer has already restarted, Up is true during the call. f must not block.
 func (cs *Conns) WatchDead(f func(serverID string)) {
 	cs.watchers.Lock()
 	defer cs.watchers.Unlock()
 	cs.watchers.dead = append(cs.watchers.dead, f)
+}
+
+// watchSuspect calls f as soon as a peer refuses connections, which proves nothing. f must not block.
+func (cs *Conns) watchSuspect(f func(serverID string)) {
+	cs.watchers.Lock()
+	defer cs.watchers.Unlock()
+	cs.watchers.suspect = append(cs.watchers.suspect, f)
+}
+
+func (cs *Conns) tellSuspect(serverID string) {
+	cs.watchers.Lock()
+	watchers := cs.watchers.suspect
+	cs.watchers.Unlock()
+	for _, f := range watchers {
+		f(serverID)
+	}
 }
 
 func (cs *Conns) tellUp(serverID string, up bool) {
@@ -253,7 +297,12 @@ func (cs *Conns) tellDead(serverID string) {
 }
 
 func (cs *Conns) noteRefusal(serverID string, err error) {
-	if Refused(err) {
-		cs.notices.warn("refused by node", serverID, status.Convert(err).Message())
+	if !Refused(err) {
+		return
+	}
+	reason := status.Convert(err).Message()
+	cs.notices.warn("refused by node", serverID, reason)
+	if isFencing(err) {
+		cs.Fence(fmt.Sprintf("refused by %s: %s", serverID, reason))
 	}
 }

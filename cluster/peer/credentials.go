@@ -3,8 +3,12 @@ package peer
 import (
 	"context"
 	"crypto/tls"
+	"errors"
+	"io"
 	"net"
+	"os"
 	"sync"
+	"syscall"
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
@@ -22,6 +26,7 @@ func (a *authInfo) GetCommonAuthInfo() credentials.CommonAuthInfo { return a.Com
 // inbound is a connection that another node opened to this one.
 type inbound struct {
 	state *tls.ConnectionState // nil without TLS
+	raw   net.Conn
 
 	// Guarded by the admission's mutex.
 	caller Caller
@@ -47,10 +52,12 @@ func newServerCredentials(cfg *tls.Config, a *admission, failed func(net.Addr, e
 func (c *serverCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn, info, err := c.TransportCredentials.ServerHandshake(raw)
 	if err != nil {
-		c.failed(raw.RemoteAddr(), err)
+		if !interrupted(err) {
+			c.failed(raw.RemoteAddr(), err)
+		}
 		return nil, nil, err
 	}
-	in := &inbound{}
+	in := &inbound{raw: raw}
 	common := credentials.CommonAuthInfo{SecurityLevel: credentials.NoSecurity}
 	if t, ok := info.(credentials.TLSInfo); ok {
 		in.state = &t.State
@@ -66,13 +73,24 @@ func (c *serverCredentials) Clone() credentials.TransportCredentials {
 	return &clone
 }
 
+// interrupted reports whether a handshake failed because its connection ended or stalled, as happens to
+// abandoned probes and dying peers. That says nothing about certificates.
+func interrupted(err error) bool {
+	for _, cause := range []error{io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed, os.ErrDeadlineExceeded, syscall.ECONNRESET, syscall.EPIPE} {
+		if errors.Is(err, cause) {
+			return true
+		}
+	}
+	return false
+}
+
 // closed frees the name that a connection's caller held through it.
 func (a *admission) closed(in *inbound) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	in.closed = true
 	if in.holder != nil {
-		in.holder.conns--
+		delete(in.holder.conns, in)
 		in.holder = nil
 	}
 }
@@ -105,7 +123,7 @@ func newClientCredentials(cfg *tls.Config, failed func(error)) *clientCredential
 
 func (c *clientCredentials) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn, info, err := c.TransportCredentials.ClientHandshake(ctx, authority, raw)
-	if err != nil && ctx.Err() == nil {
+	if err != nil && ctx.Err() == nil && !interrupted(err) {
 		c.failed(err)
 	}
 	return conn, info, err

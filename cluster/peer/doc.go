@@ -8,8 +8,11 @@
 // sides. Handlers find the caller with CallerOf and may believe it.
 //
 // A link, one stream to each peer, carries the heartbeats of all groups and
-// tells within seconds that a silent peer is gone, and at once that its process
-// is: then the survivors agree who stands for election (succession.go).
+// shows within seconds that a peer is silent. If only the path to the peer is
+// broken, the connection moves to a tunnel through a third member (route.go,
+// relay.go). If the peer refuses that member too, the survivors hold elections
+// at once (succession.go). Declaring it dead takes more evidence (death.go).
+// A second process that runs as the same node is fenced (fence.go).
 //
 // The package holds no queue, no definition and nothing of AMQP; other services
 // register themselves on Server and dial through Conns.

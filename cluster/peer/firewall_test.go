@@ -2,7 +2,6 @@ package peer
 
 import (
 	"context"
-	"errors"
 	"net"
 	"strings"
 	"sync"
@@ -59,8 +58,10 @@ func (f *firewall) option(id *Identity, _ *ServerConfig, c *ConnsConfig, _ *Tran
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.conns[path] = append(f.conns[path], raw)
-		return &filteredConn{Conn: raw, firewall: f, path: path}, nil
+		closed := make(chan struct{})
+		conn := &filteredConn{Conn: &trackedConn{Conn: raw, closed: func() { close(closed) }}, firewall: f, path: path, closed: closed}
+		f.conns[path] = append(f.conns[path], conn)
+		return conn, nil
 	}
 }
 
@@ -95,6 +96,7 @@ type filteredConn struct {
 	net.Conn
 	firewall *firewall
 	path     [2]string
+	closed   chan struct{}
 }
 
 func (c *filteredConn) Write(p []byte) (int, error) {
@@ -116,9 +118,7 @@ func (c *filteredConn) Read(p []byte) (int, error) {
 			return n, err
 		}
 		if err != nil { // the end of the connection does not pass the firewall either
-			for i := 0; i < 100 && c.firewall.rule(c.path) != allow && !errors.Is(err, net.ErrClosed); i++ {
-				time.Sleep(100 * time.Millisecond)
-			}
+			<-c.closed
 			return 0, err
 		}
 	}

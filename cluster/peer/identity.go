@@ -45,6 +45,10 @@ type claim struct {
 	epoch   uint64
 	process string
 	to      string // whom the caller means to reach
+
+	// The process of that node which the caller accepts; zero if it knows none.
+	toEpoch   uint64
+	toProcess string
 }
 
 func (id *Identity) attach(ctx context.Context, to string) context.Context {
@@ -73,5 +77,9 @@ func claimed(ctx context.Context) (claim, bool) {
 	}
 	epoch, err := strconv.ParseUint(one(keyEpoch), 10, 64)
 	c := claim{cluster: one(keyCluster), node: one(keyNode), epoch: epoch, process: one(keyProcess), to: one(keyTo)}
+	if text := one(keyToEpoch); text != "" && err == nil {
+		c.toEpoch, err = strconv.ParseUint(text, 10, 64)
+		c.toProcess = one(keyToProcess)
+	}
 	return c, err == nil && c.node != ""
 }

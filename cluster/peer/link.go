@@ -20,6 +20,7 @@ const (
 	beatInterval = 400 * time.Millisecond
 	pingInterval = time.Second     // an idle link is heard of this often
 	linkTimeout  = 3 * time.Second // a link whose beats are not answered is broken
+	slowTimeout  = time.Second     // a link that is silent for this long makes the router look for another path
 	maxUnheard   = 512             // batches of beats without an answer
 )
 
@@ -30,7 +31,8 @@ var (
 
 // link gathers the heartbeats of all groups towards one peer.
 type link struct {
-	wake chan struct{} // the first beat waits
+	wake    chan struct{} // the first beat waits
+	trouble chan struct{} // signals the router that the link is down or slow
 
 	mu      sync.Mutex
 	isOpen  bool
@@ -41,6 +43,8 @@ type link struct {
 	urgent  bool   // the alarms changed since the last one
 	number  uint64
 	unheard []beatBatch // sent, in order, not yet answered
+	slow    *time.Timer // fires when the oldest of unheard is overdue
+	failing time.Time   // since when the link is down or slow; zero while it is healthy
 }
 
 // beat is a heartbeat of one group.
@@ -59,7 +63,54 @@ type beatBatch struct {
 }
 
 func newLink() *link {
-	return &link{wake: make(chan struct{}, 1), cause: errDown}
+	l := &link{wake: make(chan struct{}, 1), trouble: make(chan struct{}, 1), cause: errDown, failing: time.Now()}
+	l.slow = time.AfterFunc(slowTimeout, func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.checkHealth()
+	})
+	l.slow.Stop()
+	return l
+}
+
+// checkHealth updates failing, and signals the router or sets the timer. l.mu is held.
+func (l *link) checkHealth() {
+	l.slow.Stop()
+	left := slowTimeout
+	if len(l.unheard) > 0 {
+		left -= time.Since(l.unheard[0].sent)
+	}
+	if l.isOpen && left > 0 {
+		l.failing = time.Time{}
+		if len(l.unheard) > 0 {
+			l.slow.Reset(left)
+		}
+		return
+	}
+	if l.failing.IsZero() {
+		l.failing = time.Now()
+	}
+	select {
+	case l.trouble <- struct{}{}:
+	default:
+	}
+}
+
+// healthy reports whether the link is up and the peer answers in time.
+func (l *link) healthy() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.failing.IsZero()
+}
+
+// unhealthyFor returns how long the link has been down or slow.
+func (l *link) unhealthyFor() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.failing.IsZero() {
+		return 0
+	}
+	return time.Since(l.failing)
 }
 
 func (l *link) isUp() bool {
@@ -72,6 +123,7 @@ func (l *link) up() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.isOpen, l.cause = true, nil
+	l.checkHealth()
 	l.urgent = l.alarms != 0
 	if l.opened != nil {
 		close(l.opened)
@@ -101,6 +153,7 @@ func (l *link) down(cause error) {
 		lost = append(lost, batch.beats...)
 	}
 	l.waiting, l.unheard = nil, nil
+	l.checkHealth()
 	cause = l.cause
 	l.mu.Unlock()
 	for _, b := range lost {
@@ -235,6 +288,9 @@ func (l *link) take(idle bool) (*pb.RaftBeats, error) {
 	}
 	l.unheard = append(l.unheard, beatBatch{number: l.number, sent: now, beats: l.waiting})
 	l.waiting = nil
+	if len(l.unheard) == 1 {
+		l.checkHealth()
+	}
 	return msg, nil
 }
 
@@ -263,5 +319,6 @@ func (l *link) answered(answers *pb.RaftBeatAnswers) (beatBatch, error) {
 	batch := l.unheard[0]
 	l.unheard[0] = beatBatch{}
 	l.unheard = l.unheard[1:]
+	l.checkHealth()
 	return batch, nil
 }

@@ -54,8 +54,8 @@ func (t *Transport) follows(leader string) {
 	}
 }
 
-// succeed gets a group whose leader's process is gone a new one, without waiting
-// for the heartbeat timeout. Every survivor runs it: they ask each other how far
+// succeed gets a group whose leader's process is probably gone a new one, without
+// waiting for the heartbeat timeout. Every survivor runs it: they ask each other how far
 // their logs reach, the one who is furthest (among equals the first of the
 // configuration) stands for election at once, the next a little later if that
 // was in vain. Standing for election is always safe; the order only keeps them

@@ -47,7 +47,7 @@ type Transports struct {
 	pb.UnimplementedRaftServer
 	cfg      TransportsConfig
 	started  time.Time
-	dead     chan string // peers whose process is gone
+	dead     chan string // peers whose process is probably gone
 	throttle throttle
 
 	mu     sync.Mutex
@@ -84,12 +84,15 @@ func NewTransports(cfg TransportsConfig, server *Server) (*Transports, error) {
 		groups:   make(map[uint64]*Transport),
 	}
 	pb.RegisterRaftServer(server, expelService{ts})
-	cfg.Conns.WatchDead(func(serverID string) {
+	cfg.Conns.serve(server)
+	failOver := func(serverID string) {
 		select {
 		case ts.dead <- serverID:
 		default: // many nodes at once: the followers' timers are the fallback
 		}
-	})
+	}
+	cfg.Conns.watchSuspect(failOver)
+	cfg.Conns.WatchDead(failOver)
 	return ts, nil
 }
 

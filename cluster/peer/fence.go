@@ -1,0 +1,128 @@
+package peer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// Two processes that run on copies of one data directory share a ServerID, so they could vote twice in
+// one term. Each node accepts one of them: the one with the higher epoch or, for equal epochs, the one
+// that is already connected. The other process is fenced in both directions. Its connections are closed
+// and its calls refused. Calls to the ServerID name the accepted process, so the other one refuses to
+// answer them. Either way it learns that it must stop.
+
+// ErrFenced is returned by AwaitFenced.
+var ErrFenced = errors.New("another process is running as this node")
+
+// The metadata that names the process a call is meant for.
+const (
+	keyToEpoch   = "warren-to-epoch"
+	keyToProcess = "warren-to-process"
+)
+
+// fence records that this process must stop.
+type fence struct {
+	once  sync.Once
+	done  chan struct{}
+	cause error // set before done is closed
+}
+
+// Fence records that another process is running as this node; reason says how that is known.
+func (cs *Conns) Fence(reason string) {
+	cs.fence.once.Do(func() {
+		cs.fence.cause = fmt.Errorf("%w: %s", ErrFenced, reason)
+		close(cs.fence.done)
+	})
+}
+
+// AwaitFenced returns ErrFenced when this process must stop, or nil when ctx ends.
+func (cs *Conns) AwaitFenced(ctx context.Context) error {
+	select {
+	case <-cs.fence.done:
+		return cs.fence.cause
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+// fencing is a refusal that tells the caller to stop.
+func fencing(format string, args ...any) error {
+	s := status.Newf(codes.PermissionDenied, format, args...)
+	detailed, err := s.WithDetails(&pb.ProcessFenced{})
+	if err != nil {
+		return errors.Join(s.Err(), err)
+	}
+	return detailed.Err()
+}
+
+func isFencing(err error) bool {
+	for _, detail := range status.Convert(err).Details() {
+		if _, ok := detail.(*pb.ProcessFenced); ok {
+			return true
+		}
+	}
+	return false
+}
+
+// accepted is the process that this node accepts for a ServerID; zero if none has called.
+type accepted struct {
+	epoch     uint64
+	process   string
+	connected bool
+}
+
+func (cs *Conns) knownProcess(serverID string) accepted {
+	if a := cs.admission.Load(); a != nil {
+		return a.accepted(serverID)
+	}
+	return accepted{}
+}
+
+// outgoing adds the caller's identity and the intended callee to the metadata of a call.
+func (c *conn) outgoing(ctx context.Context) context.Context {
+	ctx = c.conns.cfg.Identity.attach(ctx, c.id)
+	known := c.conns.knownProcess(c.id)
+	switch epoch := strconv.FormatUint(known.epoch, 10); {
+	case known.connected:
+		return metadata.AppendToOutgoingContext(ctx, keyToEpoch, epoch, keyToProcess, known.process)
+	case known.epoch > 0:
+		return metadata.AppendToOutgoingContext(ctx, keyToEpoch, epoch)
+	}
+	return ctx
+}
+
+// checkCallee refuses an authenticated call that is meant for another process of this node.
+func (a *admission) checkCallee(c claim) error {
+	var reason string
+	switch own := a.self.Epoch; {
+	case c.toEpoch > own:
+		reason = fmt.Sprintf("node %s knows a newer process of %s (epoch %d, this process has %d)", c.node, c.to, c.toEpoch, own)
+	case c.toEpoch == own && c.toProcess != "" && c.toProcess != a.self.processText():
+		reason = fmt.Sprintf("node %s is connected to another process of %s with the same epoch, %d", c.node, c.to, own)
+	default:
+		return nil
+	}
+	if a.conns != nil {
+		a.conns.Fence(reason)
+	}
+	return refusal("%s", reason)
+}
+
+// dropOlder breaks the connection to a peer if it leads to a process before epoch.
+func (cs *Conns) dropOlder(serverID string, epoch uint64) {
+	cs.mu.Lock()
+	c := cs.peers[serverID]
+	cs.mu.Unlock()
+	if c != nil && c.link.isUp() && c.epoch.Load() < epoch {
+		c.breakConn()
+	}
+}

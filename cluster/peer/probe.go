@@ -1,0 +1,172 @@
+package peer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/status"
+)
+
+const (
+	// headStart is how long a survey waits for a preferred path: before it tries relays, and again after
+	// one of them has connected.
+	headStart = 250 * time.Millisecond
+	maxRelays = 3 // tried in one survey
+)
+
+// direct is the relay ID of the path without a relay.
+const direct = ""
+
+// connect opens a separate, idle connection to the peer. It completes the TLS and HTTP/2 handshakes,
+// because a proxy may accept connections that it cannot forward.
+func (c *conn) connect(ctx context.Context, relayID string) (*grpc.ClientConn, error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	failed := make(chan error, 1)
+	fail := func(err error) {
+		select {
+		case failed <- err:
+		default:
+		}
+	}
+	dial := func(ctx context.Context, _ string) (net.Conn, error) {
+		raw, err := c.dialPath(ctx, relayID)
+		if err != nil {
+			fail(err)
+		}
+		return raw, err
+	}
+	cc, err := grpc.NewClient(grpcTarget, append(c.conns.baseOptions(c.id, dial, fail), grpc.WithReadBufferSize(0), grpc.WithWriteBufferSize(0))...)
+	if err != nil {
+		return nil, err
+	}
+	cc.Connect()
+	for state := cc.GetState(); state != connectivity.Ready; state = cc.GetState() {
+		if state == connectivity.TransientFailure || !cc.WaitForStateChange(ctx, state) {
+			cc.Close()
+			fail(fmt.Errorf("node %s did not complete the handshake", c.id))
+			return nil, <-failed
+		}
+	}
+	return cc, nil
+}
+
+// probe reports whether a path to the peer works.
+func (c *conn) probe(ctx context.Context, relayID string) error {
+	cc, err := c.connect(ctx, relayID)
+	if err != nil {
+		return err
+	}
+	return cc.Close()
+}
+
+// relaysTo picks members that could relay to c's peer: those with a healthy, direct link.
+// The current relay comes first.
+func (cs *Conns) relaysTo(c *conn) []string {
+	var ids []string
+	cs.mu.Lock()
+	for id, other := range cs.peers {
+		if other != c && id != cs.cfg.Identity.ServerID && other.link.healthy() && other.relayID() == direct {
+			ids = append(ids, id)
+		}
+	}
+	cs.mu.Unlock()
+	rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
+	if i := slices.Index(ids, c.relayID()); i > 0 {
+		ids[0], ids[i] = ids[i], ids[0]
+	}
+	return ids[:min(len(ids), maxRelays)]
+}
+
+// survey holds the outcome of each probe that has finished, by relay ID.
+type survey map[string]error
+
+// best returns the working path to use: the direct one, else the current one, else any.
+func (s survey) best(current string) (relayID string, ok bool) {
+	for _, id := range []string{direct, current} {
+		if err, done := s[id]; done && err == nil {
+			return id, true
+		}
+	}
+	for id, err := range s {
+		if err == nil {
+			return id, true
+		}
+	}
+	return "", false
+}
+
+// refused reports whether no path works and the peer's address refuses both this node and a second
+// witness, a relay whose error satisfies agrees.
+func (s survey) refused(agrees func(error) bool) bool {
+	if _, works := s.best(direct); works || !errors.Is(s[direct], syscall.ECONNREFUSED) {
+		return false
+	}
+	for _, err := range s {
+		if agrees(err) {
+			return true
+		}
+	}
+	return false
+}
+
+func refusedAtRelay(err error) bool { return errors.Is(err, errRefusedAtRelay) }
+
+// refusedOrUnknown also accepts a member whose version cannot act as a witness.
+func refusedOrUnknown(err error) bool {
+	return refusedAtRelay(err) || status.Code(err) == codes.Unimplemented
+}
+
+// survey probes the direct path, and the relays if that fails or is slow. It calls progress after each
+// probe, and returns when the best path is known or all have failed.
+func (c *conn) survey(ctx context.Context, relays []string, progress func(survey)) survey {
+	type outcome struct {
+		relayID string
+		err     error
+	}
+	var probes sync.WaitGroup
+	defer probes.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	outcomes := make(chan outcome, 1+len(relays))
+	start := func(ids ...string) {
+		for _, id := range ids {
+			probes.Go(func() { outcomes <- outcome{id, c.probe(ctx, id)} })
+		}
+	}
+	start(direct)
+	startRelays := sync.OnceFunc(func() { start(relays...) })
+	slow := time.After(headStart)
+	var enough <-chan time.Time
+	s, current := make(survey), c.relayID()
+	for len(s) < 1+len(relays) {
+		select {
+		case <-slow:
+		case <-enough:
+			return s
+		case o := <-outcomes:
+			s[o.relayID] = o.err
+			progress(s)
+			if best, ok := s.best(current); ok {
+				if best == direct || s[direct] != nil && (best == current || s[current] != nil) {
+					return s
+				}
+				if enough == nil {
+					enough = time.After(headStart)
+				}
+			}
+		}
+		startRelays()
+	}
+	return s
+}

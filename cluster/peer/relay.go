@@ -1,0 +1,133 @@
+package peer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"syscall"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/warrenmq/warren/proto"
+)
+
+const (
+	maxTunnels       = 256      // that a node carries at once; more are refused
+	tunnelChunkBytes = 32 << 10 // of one message
+)
+
+// errRefusedAtRelay is returned when the target refused the relay's connection.
+var errRefusedAtRelay = errors.New("the relay's connection was refused")
+
+// relay carries connections between other members. It only copies bytes, so TLS and admission stay
+// between the two ends. It always dials the target directly, so a tunnel has one hop.
+type relay struct {
+	pb.UnimplementedRelayServer
+	conns *Conns
+	slots chan struct{}
+}
+
+// Tunnel serves one relayed connection. Admission has already checked that the caller is a member.
+func (r *relay) Tunnel(stream pb.Relay_TunnelServer) error {
+	select {
+	case r.slots <- struct{}{}:
+		defer func() { <-r.slots }()
+	default:
+		return status.Errorf(codes.ResourceExhausted, "this node already relays %d connections", maxTunnels)
+	}
+	first, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	ctx := stream.Context()
+	if caller, _ := CallerOf(ctx); first.Target == caller.ServerID || first.Target == r.conns.cfg.Identity.ServerID {
+		return status.Errorf(codes.InvalidArgument, "the target of a tunnel must be a third node, not %s", first.Target)
+	}
+	dialing, cancel := context.WithTimeout(ctx, connectTimeout)
+	target, err := r.conns.dialDirect(dialing, first.Target)
+	cancel()
+	switch {
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return stream.Send(&pb.RelayResponse{Refused: true})
+	case err != nil:
+		return status.Error(codes.Unavailable, err.Error())
+	}
+	defer target.Close()
+	if err := stream.Send(&pb.RelayResponse{}); err != nil {
+		return err
+	}
+	go copyToConn(target, stream.Recv) // ends with the stream, when this handler returns
+	defer context.AfterFunc(ctx, func() { target.Close() })()
+	err = copyFromConn(target, func(data []byte) error { return stream.Send(&pb.RelayResponse{Data: data}) })
+	return status.Errorf(codes.Unavailable, "tunnel to %s closed: %v", first.Target, err)
+}
+
+// tunnel opens a connection to target through c's peer. ctx bounds only the opening.
+func (c *conn) tunnel(ctx context.Context, target string) (net.Conn, error) {
+	if c.relayID() != "" {
+		return nil, fmt.Errorf("node %s is itself reached through a relay", c.id)
+	}
+	streaming, cancel := context.WithCancel(context.Background())
+	stop := context.AfterFunc(ctx, cancel)
+	stream, err := c.openTunnel(streaming, target)
+	stop()
+	if err != nil {
+		cancel()
+		return nil, fmt.Errorf("connect to node %s through %s: %w", target, c.id, err)
+	}
+	near, far := net.Pipe() // supplies the deadlines that gRPC and TLS need
+	go copyToConn(far, stream.Recv)
+	go func() {
+		defer cancel()
+		defer far.Close()
+		// The user of near sees a failure as a closed connection.
+		_ = copyFromConn(far, func(data []byte) error { return stream.Send(&pb.RelayRequest{Data: data}) })
+	}()
+	return &trackedConn{Conn: near, closed: cancel}, nil
+}
+
+func (c *conn) openTunnel(ctx context.Context, target string) (pb.Relay_TunnelClient, error) {
+	stream, err := pb.NewRelayClient(c.grpc).Tunnel(ctx)
+	if err != nil {
+		return nil, err
+	}
+	_ = stream.Send(&pb.RelayRequest{Target: target}) // if it fails, Recv returns the reason
+	first, err := stream.Recv()
+	switch {
+	case err != nil:
+		return nil, err
+	case first.Refused:
+		return nil, errRefusedAtRelay
+	}
+	return stream, nil
+}
+
+// copyToConn writes the data of received messages to conn until either side fails, then closes conn.
+func copyToConn[M interface{ GetData() []byte }](conn net.Conn, recv func() (M, error)) {
+	defer conn.Close()
+	for {
+		m, err := recv()
+		if err != nil {
+			return
+		}
+		if _, err := conn.Write(m.GetData()); err != nil {
+			return
+		}
+	}
+}
+
+// copyFromConn sends what it reads from conn until either side fails. send must not keep its argument.
+func copyFromConn(conn net.Conn, send func([]byte) error) error {
+	buf := make([]byte, tunnelChunkBytes)
+	for {
+		n, err := conn.Read(buf)
+		if n > 0 {
+			err = errors.Join(err, send(buf[:n]))
+		}
+		if err != nil {
+			return err
+		}
+	}
+}

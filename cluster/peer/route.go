@@ -1,0 +1,112 @@
+package peer
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc/connectivity"
+)
+
+const (
+	maxSurveyPause = time.Second // between surveys while a link stays down
+	// A relayed connection moves back once the direct path has passed a probe every directProbeInterval
+	// for minStableTime. If the path then fails again soon, the time doubles, up to maxStableTime.
+	directProbeInterval = 2 * time.Second
+	minStableTime       = 10 * time.Second
+	maxStableTime       = 5 * time.Minute
+)
+
+// router chooses the path of one connection: direct, or through another member while the direct path
+// does not work. It belongs to one goroutine.
+type router struct {
+	*conn
+	stableTime  time.Duration // how long the direct path must work before it is used again
+	directSince time.Time     // since when it has passed every probe; zero if the last one failed
+	restored    time.Time     // when it was last taken back into use
+}
+
+// route runs the connection's router until ctx ends.
+func (c *conn) route(ctx context.Context) {
+	r := &router{conn: c}
+	for backoff := retryPause; ctx.Err() == nil; {
+		var next <-chan time.Time
+		switch {
+		case !c.link.healthy():
+			// A working connection whose link stays down was not admitted, and no other path changes that.
+			if backoff == retryPause || c.link.isUp() || c.grpc.GetState() != connectivity.Ready {
+				r.findPath(ctx)
+			}
+			next, backoff = time.After(backoff), min(2*backoff, maxSurveyPause)
+		case c.relayID() != direct:
+			r.probeDirect(ctx)
+			next = time.After(directProbeInterval)
+		}
+		select {
+		case <-next:
+		case <-c.link.trouble:
+			backoff = retryPause
+		case <-ctx.Done():
+		}
+	}
+}
+
+// findPath looks for a working path for a link that is down or does not answer.
+func (r *router) findPath(ctx context.Context) {
+	r.directSince = time.Time{}
+	current, relays := r.relayID(), r.conns.relaysTo(r.conn)
+	if current == direct && len(relays) == 0 {
+		return
+	}
+	s := r.survey(ctx, relays, func(s survey) {
+		if s.refused(refusedOrUnknown) {
+			r.suspect()
+		}
+	})
+	best, ok := s.best(current)
+	switch {
+	case !ok || r.link.healthy():
+	case best == current:
+		r.grpc.ResetConnectBackoff()
+	case best == direct:
+		r.useDirect()
+	default:
+		r.useRelay(best, s[direct])
+	}
+}
+
+// probeDirect moves a relayed connection back when the direct path is stable.
+func (r *router) probeDirect(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, slowTimeout) // the router must stay free for the link
+	defer cancel()
+	switch {
+	case r.probe(ctx, direct) != nil:
+		r.directSince = time.Time{}
+	case r.directSince.IsZero():
+		r.directSince = time.Now()
+	case time.Since(r.directSince) >= r.stableTime:
+		r.useDirect()
+	}
+}
+
+func (r *router) useDirect() {
+	r.conns.cfg.Logger.Info("direct connection to peer restored", "peer", r.id)
+	r.restored = time.Now()
+	r.switchPath(direct)
+}
+
+func (r *router) useRelay(relayID string, directErr error) {
+	if r.relayID() == direct {
+		if time.Since(r.restored) < maxStableTime {
+			r.stableTime = min(2*r.stableTime, maxStableTime)
+		} else {
+			r.stableTime = minStableTime
+		}
+	}
+	reason := "no response"
+	if directErr != nil {
+		reason = directErr.Error()
+	}
+	r.conns.cfg.Logger.Warn("peer is not reachable directly, relaying through another node; check the network between the two nodes",
+		"peer", r.id, "relay", relayID, "reason", reason)
+	r.switchPath(relayID)
+}
