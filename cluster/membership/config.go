@@ -46,6 +46,10 @@ type Config struct {
 	// it has one. It is called by New, Run and UpdateClusterID; nil means "".
 	ClusterID func() string
 
+	// Superseded, if set, is called when gossip shows a running process of this node with a higher
+	// epoch. It may be called repeatedly and must not block.
+	Superseded func(reason string)
+
 	BindAddr      string // host:port to listen on, UDP and TCP; port 0 picks one
 	AdvertiseAddr string // host or host:port that others reach; "": found from BindAddr
 

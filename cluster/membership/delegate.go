@@ -11,8 +11,9 @@ import (
 // delegate is what memberlist asks and tells. Most of its methods run under
 // memberlist's lock, so they touch nothing but the table and the log.
 type delegate struct {
-	table   *table
-	remarks *remarks
+	table      *table
+	remarks    *remarks
+	superseded func(reason string) // may be nil
 }
 
 var (
@@ -49,6 +50,9 @@ func (d *delegate) examine(n *memberlist.Node) (Member, error) {
 	}
 	if why := d.table.judge(m); why != nil {
 		d.remarks.refused(why)
+		if why.reason == ownIdentity && d.superseded != nil {
+			d.superseded(fmt.Sprintf("%s runs at %s with epoch %d, this process has epoch %d", m.ID, m.GossipAddr, m.Epoch, why.known.Epoch))
+		}
 		return m, why
 	}
 	return m, nil

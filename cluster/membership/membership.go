@@ -35,6 +35,7 @@ type Membership struct {
 	started  chan struct{}
 	announce chan struct{} // capacity 1: the metadata changed
 	list     atomic.Pointer[memberlist.Memberlist]
+	silent   atomic.Bool // see SkipFarewell
 
 	mu       sync.Mutex
 	watchers []*watcher // never changed in place
@@ -85,7 +86,9 @@ func (m *Membership) Run(ctx context.Context) error {
 	<-ctx.Done()
 	stop()
 	hangUp()
-	m.leave(list)
+	if !m.silent.Load() {
+		m.leave(list)
+	}
 	err = list.Shutdown()
 	running.Wait()
 	if err != nil {
@@ -98,7 +101,7 @@ func (m *Membership) Run(ctx context.Context) error {
 func (m *Membership) create(streams context.Context) (*memberlist.Memberlist, error) {
 	g := m.cfg.gossip()
 	g.Logger = log.New(&logBridge{remarks: m.remarks}, "", 0)
-	d := &delegate{table: m.table, remarks: m.remarks}
+	d := &delegate{table: m.table, remarks: m.remarks, superseded: m.cfg.Superseded}
 	g.Delegate, g.Events, g.Merge, g.Alive, g.Conflict, g.Ping = d, d, d, d, d, d
 	if m.cfg.Transport != nil {
 		g.Transport = m.cfg.Transport
@@ -137,6 +140,10 @@ func (m *Membership) announcements(ctx context.Context, list *memberlist.Memberl
 		}
 	}
 }
+
+// SkipFarewell makes Run end without announcing it. A process that shares its name and epoch with
+// another one must not announce that one's departure.
+func (m *Membership) SkipFarewell() { m.silent.Store(true) }
 
 // leave says farewell to everybody, and then to gossip.
 func (m *Membership) leave(list *memberlist.Memberlist) {
