@@ -128,6 +128,10 @@ func (c *campaign) recover(ctx context.Context) error {
 	if err := c.checkpoint(ctx, recoveryLimit, history.Event{}); err != nil {
 		return err
 	}
+	// A node can look healthy before the others have noticed that it must rebuild a replica.
+	if err := c.awaitHealthy(ctx); err != nil {
+		return err
+	}
 	for i := range c.mayExit {
 		c.mayExit[i].Store(false)
 	}

@@ -138,7 +138,9 @@ func RunIfChild() {
 	if !ok {
 		return
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGPIPE)
+	// Progress output must not kill this process when its parent is gone: it has to clean up.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	var cfg childConfig
 	err := json.Unmarshal([]byte(encoded), &cfg)
 	if err == nil {
