@@ -78,7 +78,7 @@ fuzz: ## $(FUZZTIME) of each fuzz target
 	@./test/fuzz $(FUZZTIME)
 
 sim: ## more fault schedules: make sim SCHEDULES=5000
-	$(GO) test ./test/sim -count=1 -timeout 0 -schedules=$(SCHEDULES) -elastics=$$(($(SCHEDULES) / 10))
+	$(GO) test ./test/sim -count=1 -timeout 0 -schedules=$(SCHEDULES) -campaigns=$$(($(SCHEDULES) / 2)) -elastics=$$(($(SCHEDULES) / 10))
 
 model: ## random command sequences against the model of the queues: make model CHECKS=1000000
 	$(GO) test ./broker/queue -count=1 -timeout 0 -run 'TestReplicasAgree' -rapid.checks=$(CHECKS)

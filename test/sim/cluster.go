@@ -50,7 +50,10 @@ type Cluster struct {
 
 	mu       sync.Mutex
 	cuts     map[[2]int]int // from, to: how many faults cut it
+	silenced map[[2]int]int // the same for gossip, which some faults cut by itself
 	failures []string
+
+	delays rpcDelays
 }
 
 // wholeLogs are many snapshots, and logs of which nothing goes: they are read at the
@@ -64,7 +67,7 @@ var (
 func NewCluster(tb testing.TB, seed uint64, machines int) *Cluster {
 	c := &Cluster{
 		tb: tb, network: memconn.New(), gossip: memnet.New(seed), log: &record{began: time.Now()}, cuts: make(map[[2]int]int),
-		limits: wholeLogs,
+		silenced: make(map[[2]int]int), limits: wholeLogs,
 	}
 	c.logger = slog.New(&nodeHandler{record: c.log, name: "sim"})
 	c.gossip.SetDelay(linkLatency, linkLatency)
@@ -135,7 +138,7 @@ func (c *Cluster) Cut(from, to int) {
 	all := c.all()
 	c.cuts[[2]int{from, to}]++
 	c.network.Cut(all[from].host, all[to].host)
-	c.gossip.Cut(all[from].host, all[to].host)
+	c.cutGossip(from, to, 1)
 }
 
 // Mend takes a Cut back.
@@ -143,12 +146,18 @@ func (c *Cluster) Mend(from, to int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := c.all()
-	if c.cuts[[2]int{from, to}]--; c.cuts[[2]int{from, to}] > 0 {
-		return
+	if c.cuts[[2]int{from, to}]--; c.cuts[[2]int{from, to}] == 0 {
+		c.network.Heal(all[from].host, all[to].host)
 	}
-	c.network.Heal(all[from].host, all[to].host)
+	c.cutGossip(from, to, -1)
+}
+
+// cutGossip changes the number of faults that drop gossip on a link. The caller holds mu.
+func (c *Cluster) cutGossip(from, to, change int) {
+	all := c.all()
+	c.silenced[[2]int{from, to}] += change
 	c.gossip.Heal()
-	for link, n := range c.cuts {
+	for link, n := range c.silenced {
 		if n > 0 {
 			c.gossip.Cut(all[link[0]].host, all[link[1]].host)
 		}

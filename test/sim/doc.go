@@ -1,14 +1,23 @@
-// Package sim runs whole nodes in virtual time, breaks what they stand on, and
-// checks what must always hold (design §7).
+// Package sim runs whole nodes in virtual time, injects faults, and checks the guarantees that must
+// always hold.
 //
-// A Cluster is three machines in one testing/synctest bubble: real nodes of
-// cmd/node over a network, gossip and disks in memory. Machines are cut off,
-// lose power, lose processes, get slow or hanging disks and slow links, by hand
-// or by a schedule drawn from a seed. Publishers, consumers and others who change
-// definitions use them meanwhile through AMQP, and a History notes what they were
-// told. When all is whole again everything must drain; then the nodes' logs are
-// read back and held against what the clients saw.
+// A Cluster is three machines in one testing/synctest bubble: real nodes of cmd/node over a network,
+// gossip and disks in memory. Directed tests inject faults by hand. Three kinds of runs draw them
+// from a seed:
 //
-// A seed fixes the faults and what the clients want to do, not the order of
-// goroutines: a seed that failed once may need several runs to fail again.
+//   - Schedule runs publishers, consumers and definition changes under overlapping faults. It then
+//     replays the nodes' logs and compares them with what the clients saw.
+//   - Campaign runs the clients and checks of test/chaos under the same faults, and adds wiped disks
+//     and rolling restarts. The cluster must recover after each episode of faults.
+//   - Elastic adds, replaces and removes nodes under load.
+//
+// The faults are listed in faults.go. They include killed and paused processes, power loss, partitions
+// that drop or reject, slow, frozen, failing and full disks, bit flips, and separate delays for
+// heartbeats, appends and all other calls.
+//
+// A seed fixes the faults and the clients' choices, but not the order of goroutines. A seed that
+// failed once may need several runs to fail again:
+//
+//	go test ./test/sim -run TestCampaigns -seed 7 -v   # one seed, with the logs of all nodes
+//	go test ./test/sim -run TestCampaigns -campaigns 50 -fault pause
 package sim

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"time"
 )
 
@@ -16,19 +17,21 @@ type Fault struct {
 }
 
 func (f Fault) String() string {
-	s := fmt.Sprintf("%6.2fs %-9s n%d for %.2fs", f.At.Seconds(), f.Kind, f.On+1, f.For.Seconds())
+	s := fmt.Sprintf("%6.2fs %-12s n%d for %.2fs", f.At.Seconds(), f.Kind, f.On+1, f.For.Seconds())
 	if f.With > 0 {
 		s += fmt.Sprintf(" by %v", f.With)
 	}
 	return s
 }
 
-// kinds are the faults by how often they are drawn.
-var kinds = []struct {
+type faultKind struct {
 	name   string
 	weight int
 	longly time.Duration // at most
-}{
+}
+
+// kinds are the faults by how often they are drawn.
+var kinds = []faultKind{
 	{"kill", 20, 4 * time.Second},
 	{"powercut", 16, 5 * time.Second},
 	{"restart", 8, 2 * time.Second},
@@ -47,37 +50,65 @@ var kinds = []struct {
 	{"flap", 3, 3 * time.Second},
 	{"flip", 5, time.Second},
 	{"full", 5, 4 * time.Second},
+	{"pause", 8, 5 * time.Second},
+	{"longpause", 3, 10 * time.Second},
+	{"longisolate", 3, 10 * time.Second},
+	{"longbridge", 2, 10 * time.Second},
+	{"reject", 5, 6 * time.Second},
+	{"rejectout", 3, 5 * time.Second},
+	{"rejectin", 3, 5 * time.Second},
+	{"rejectbridge", 4, 6 * time.Second},
+	{"proxy", 6, 600 * time.Millisecond},
+	{"freeze", 6, 8 * time.Second},
+	{"slowbeats", 5, 5 * time.Second},
+	{"slowappends", 5, 5 * time.Second},
+	{"slowcalls", 4, 5 * time.Second},
+	{"overtake", 6, 2 * time.Second},
 }
+
+// longFault is added to the duration of the long kinds. It exceeds the timeouts after which the
+// cluster gives up on a node's consumers and transient queues.
+const longFault = 12 * time.Second
 
 // Draw makes a schedule: a few faults within the time of the load. They may overlap.
 func Draw(rng *rand.Rand, load time.Duration, machines int) []Fault {
+	var faults []Fault
+	at := time.Duration(rng.Int64N(int64(2 * time.Second)))
+	for at < load {
+		faults = append(faults, drawFault(rng, drawKind(rng), at, machines))
+		at += 300*time.Millisecond + time.Duration(rng.Int64N(int64(6*time.Second)))
+	}
+	return faults
+}
+
+// drawKind picks an index into kinds, by weight.
+func drawKind(rng *rand.Rand) (kind int) {
 	total := 0
 	for _, k := range kinds {
 		total += k.weight
 	}
-	var faults []Fault
-	at := time.Duration(rng.Int64N(int64(2 * time.Second)))
-	for at < load {
-		n := rng.IntN(total)
-		for _, k := range kinds {
-			if n -= k.weight; n >= 0 {
-				continue
-			}
-			f := Fault{Kind: k.name, At: at, On: rng.IntN(machines), For: 200*time.Millisecond + time.Duration(rng.Int64N(int64(k.longly)))}
-			switch f.Kind {
-			case "flip":
-				f.On = machines - 1 // damage is mended from a majority that is whole, and the first one's log is read at the end
-			case "slowdisk":
-				f.With = 20*time.Millisecond + time.Duration(rng.Int64N(int64(400*time.Millisecond)))
-			case "slowlinks":
-				f.With = 5*time.Millisecond + time.Duration(rng.Int64N(int64(200*time.Millisecond)))
-			}
-			faults = append(faults, f)
-			break
-		}
-		at += 300*time.Millisecond + time.Duration(rng.Int64N(int64(6*time.Second)))
+	for n := rng.IntN(total); n >= kinds[kind].weight; kind++ {
+		n -= kinds[kind].weight
 	}
-	return faults
+	return kind
+}
+
+func drawFault(rng *rand.Rand, kind int, at time.Duration, machines int) Fault {
+	k := kinds[kind]
+	f := Fault{Kind: k.name, At: at, On: rng.IntN(machines), For: 200*time.Millisecond + time.Duration(rng.Int64N(int64(k.longly)))}
+	switch f.Kind {
+	case "flip":
+		f.On = machines - 1 // damage is mended from a majority that is whole, and the first one's log is read at the end
+	case "slowdisk":
+		f.With = 20*time.Millisecond + time.Duration(rng.Int64N(int64(400*time.Millisecond)))
+	case "slowlinks":
+		f.With = 5*time.Millisecond + time.Duration(rng.Int64N(int64(200*time.Millisecond)))
+	case "slowbeats", "slowappends", "slowcalls", "overtake":
+		f.With = 100*time.Millisecond + time.Duration(rng.Int64N(int64(3*time.Second)))
+	case "longpause", "longisolate", "longbridge":
+		f.For += longFault
+	}
+	return f
 }
 
 // Suffer lets one fault come and go.
@@ -85,8 +116,10 @@ func (w *Workload) Suffer(f Fault) {
 	c := w.c
 	m := c.Machines[f.On]
 	defer w.h.trouble()()
+	f.Kind = strings.TrimPrefix(f.Kind, "long")
 	switch f.Kind { // what may keep a leader from a consumer's node for longer than it waits
-	case "isolate", "mute", "deaf", "bridge", "slowlinks", "hang", "eio":
+	case "isolate", "mute", "deaf", "bridge", "slowlinks", "hang", "eio",
+		"pause", "reject", "rejectout", "rejectin", "rejectbridge", "freeze", "slowbeats", "slowappends", "slowcalls", "overtake":
 		defer w.h.unreached(w.touched(f)...)()
 	}
 	switch f.Kind {
@@ -110,6 +143,20 @@ func (w *Workload) Suffer(f Fault) {
 		mend()
 	case "bridge", "mute", "deaf":
 		w.oneWay(f)
+	case "reject", "rejectout", "rejectin", "rejectbridge", "proxy":
+		w.reject(f)
+	case "slowbeats", "slowappends", "slowcalls":
+		w.delayRPCs(f)
+	case "overtake":
+		w.overtake(f)
+	case "pause":
+		resume := c.Pause(f.On)
+		time.Sleep(f.For)
+		resume()
+	case "freeze":
+		thaw := m.FreezeDisk()
+		time.Sleep(f.For)
+		thaw()
 	case "slowdisk":
 		c.logger.Info("-- disk is slow", "node", m.Name, "sync", f.With)
 		m.SlowDisk(f.With)
@@ -145,7 +192,7 @@ func (w *Workload) Suffer(f Fault) {
 
 // touched are the machines whose links a fault concerns.
 func (w *Workload) touched(f Fault) []*Machine {
-	if f.Kind == "bridge" {
+	if strings.HasSuffix(f.Kind, "bridge") {
 		return []*Machine{w.c.Machines[f.On], w.c.Machines[w.c.other(f.On)]}
 	}
 	return []*Machine{w.c.Machines[f.On]}
@@ -158,32 +205,28 @@ func (c *Cluster) other(i int) int { return (i + 1) % len(c.Machines) }
 func (w *Workload) oneWay(f Fault) {
 	c := w.c
 	c.logger.Info("-- "+f.Kind, "node", c.Machines[f.On].Name)
-	type link [2]int
 	var links []link
-	for j := range c.Machines {
-		switch {
-		case j == f.On:
-		case f.Kind == "mute":
-			links = append(links, link{f.On, j})
-		case f.Kind == "deaf":
-			links = append(links, link{j, f.On})
-		}
-	}
-	if f.Kind == "bridge" {
+	switch f.Kind {
+	case "mute":
+		links = c.linksFrom(f.On)
+	case "deaf":
+		links = c.linksTo(f.On)
+	case "bridge":
 		links = []link{{f.On, c.other(f.On)}, {c.other(f.On), f.On}}
 	}
 	for _, l := range links {
-		c.Cut(l[0], l[1])
+		c.Cut(l.from, l.to)
 	}
 	time.Sleep(f.For)
 	c.logger.Info("-- no more "+f.Kind, "node", c.Machines[f.On].Name)
 	for _, l := range links {
-		c.Mend(l[0], l[1])
+		c.Mend(l.from, l.to)
 	}
 }
 
-// scheduleStallTimeout is short, so that a hanging disk ends its process within a schedule.
-const scheduleStallTimeout = 3 * time.Second
+// scheduleStallTimeout is short, so that a hanging disk ends its process within a schedule. It is
+// longer than any freeze, which the process must survive.
+const scheduleStallTimeout = 10 * time.Second
 
 // dyingTime is what a process may take to end when its disk hangs or fails.
 const dyingTime = scheduleStallTimeout + 5*time.Second

@@ -28,6 +28,7 @@ type History struct {
 	crowd      time.Time // when two things were broken at once last
 	stolen     []theft
 	cutOff     map[*Machine]time.Time // until when a machine may not have been reached by all others
+	cutBy      map[*Machine]int       // the number of faults that currently cause this
 	confirmed  int
 }
 
@@ -77,7 +78,7 @@ type island struct {
 }
 
 func newHistory(c *Cluster) *History {
-	return &History{c: c, messages: make(map[string]*message), calm: time.Now(), cutOff: make(map[*Machine]time.Time)}
+	return &History{c: c, messages: make(map[string]*message), calm: time.Now(), cutOff: make(map[*Machine]time.Time), cutBy: make(map[*Machine]int)}
 }
 
 func (h *History) newChannel() int {
@@ -171,15 +172,18 @@ func (h *History) returned(queue string, m *message, by *Client) {
 
 // unreached notes that others may not reach a machine; over is called when they do.
 func (h *History) unreached(ms ...*Machine) (over func()) {
-	set := func(until time.Time) {
+	count := func(change int) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		for _, m := range ms {
-			h.cutOff[m] = until
+			h.cutOff[m] = time.Now().Add(recoveryTime)
+			if h.cutBy[m] += change; h.cutBy[m] > 0 {
+				h.cutOff[m] = time.Now().Add(time.Hour)
+			}
 		}
 	}
-	set(time.Now().Add(time.Hour))
-	return func() { set(time.Now().Add(recoveryTime)) }
+	count(1)
+	return func() { count(-1) }
 }
 
 // reached tells whether all others can reach a machine, and could lately.

@@ -332,7 +332,10 @@ func (p *process) dial(ctx context.Context, addr string) (net.Conn, error) {
 		nc.Close()
 		return nil, errDead
 	}
-	return nc, err
+	if err != nil {
+		return nil, err
+	}
+	return newRPCConn(nc, &p.machine.c.delays), nil
 }
 
 type nothing struct{}

@@ -2,4 +2,4 @@
 
 package sim
 
-const defaultSchedules = 200
+const defaultSchedules, defaultCampaigns = 10, 6

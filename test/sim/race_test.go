@@ -3,4 +3,4 @@
 package sim
 
 // The race detector makes everything ten times as slow.
-const defaultSchedules = 10
+const defaultSchedules, defaultCampaigns = 2, 1

@@ -1,0 +1,223 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/test/chaos/history"
+	"github.com/warrenmq/warren/test/chaos/workload"
+)
+
+const (
+	// campaignEpisodes is the number of episodes in a campaign.
+	campaignEpisodes = 3
+	// catchUpTime is how long clients may wait for confirms and messages once the cluster is healthy.
+	catchUpTime = time.Minute
+)
+
+// episode is one fault, or several that overlap. The cluster recovers after each episode.
+type episode []Fault
+
+// drawEpisodes returns the episodes of a campaign. If kind is not empty, each begins with that fault.
+func drawEpisodes(rng *rand.Rand, machines int, kind string) (episodes []episode, err error) {
+	for range campaignEpisodes {
+		first := kind
+		if first == "" {
+			first = kinds[drawKind(rng)].name
+			if n := rng.IntN(16); n < len(exclusiveKinds) {
+				first = exclusiveKinds[n]
+			}
+		}
+		if slices.Contains(exclusiveKinds, first) {
+			episodes = append(episodes, episode{{Kind: first, On: rng.IntN(machines), For: time.Duration(rng.Int64N(int64(2 * time.Second)))}})
+			continue
+		}
+		index := slices.IndexFunc(kinds, func(k faultKind) bool { return k.name == first })
+		if index < 0 {
+			return nil, fmt.Errorf("unknown fault kind %q", kind)
+		}
+		e := episode{drawFault(rng, index, 0, machines)}
+		for len(e) < 3 && rng.IntN(3) == 0 {
+			last := e[len(e)-1]
+			e = append(e, drawFault(rng, drawKind(rng), last.At+time.Duration(rng.Int64N(int64(last.For))), machines))
+		}
+		episodes = append(episodes, e)
+	}
+	return episodes, nil
+}
+
+// exclusiveKinds are never combined with other faults. Losing a disk uses up the tolerance of three
+// replicas, and a rolling restart waits for a healthy cluster between its steps.
+var exclusiveKinds = []string{"wipe", "rolling"}
+
+// victims returns the nodes, numbered from 1, that may lose their transient queues in an episode.
+func (e episode) victims() []int {
+	if len(e) == 1 {
+		switch strings.TrimPrefix(e[0].Kind, "long") {
+		case "proxy", "slowdisk", "slowlinks", "full":
+			return nil
+		case "kill", "powercut", "restart", "flap", "hang", "eio", "flip", "freeze", "wipe", "pause", "isolate", "reject", "overtake":
+			return []int{e[0].On + 1}
+		}
+	}
+	return []int{1, 2, 3}
+}
+
+// campaign runs the clients and the checks of test/chaos against a simulated cluster.
+type campaign struct {
+	c       *Cluster
+	faults  *Workload // without clients: it only injects faults
+	events  bytes.Buffer
+	rec     *history.Recorder
+	clients *workload.Clients
+}
+
+// Campaign runs the episodes of a seed under the workloads of test/chaos. It is called in a bubble.
+// If kind is not empty, every episode begins with that kind of fault.
+func Campaign(tb testing.TB, seed uint64, kind string, trace bool) {
+	c := NewCluster(tb, seed, 3)
+	c.stallTimeout = scheduleStallTimeout
+	defer c.Close()
+	if seed%2 == 0 {
+		c.limits = shortLogs
+	}
+	episodes, err := drawEpisodes(rand.New(rand.NewPCG(seed, 3)), len(c.Machines), kind)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	summary := c.campaign(seed, episodes)
+	failures := c.Failed()
+	if len(failures) > 0 || trace {
+		tb.Logf("seed %d: %s, episodes %v", seed, summary, episodes)
+	}
+	if len(failures) > 0 {
+		tb.Errorf("seed %d fails:\n%s", seed, strings.Join(failures, "\n"))
+	}
+	if trace {
+		tb.Log("\n" + c.log.String())
+	}
+}
+
+// campaign reports violations through c.failure and returns a summary.
+func (c *Cluster) campaign(seed uint64, episodes []episode) string {
+	k := &campaign{c: c, faults: &Workload{c: c, h: newHistory(c)}}
+	k.rec = history.NewRecorder(&k.events) // its clock equals that of the log
+	var addresses []string
+	for _, m := range c.Machines {
+		addresses = append(addresses, m.host+amqpPort)
+	}
+	k.clients = workload.New(k.rec, addresses, seed)
+	k.clients.Dial = func(ctx context.Context, _, addr string) (net.Conn, error) {
+		return c.network.Dialer("clients")(ctx, addr)
+	}
+
+	c.Start()
+	if !c.awaitShared() {
+		return "the cluster did not form"
+	}
+	if err := k.clients.Declare(context.Background()); err != nil {
+		c.failure("%v", err)
+		return "no queues"
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { k.clients.Run(ctx) })
+	healthy := k.recover()
+	for _, e := range episodes {
+		healthy = healthy && k.inject(e) && k.recover()
+	}
+	k.drain(ctx)
+	stop()
+	running.Wait()
+	k.rec.Record(history.Event{Type: history.End})
+	flushErr := k.rec.Flush()
+	events, err := history.Read(&k.events)
+	if err = errors.Join(flushErr, err); err != nil {
+		c.failure("the history is unreadable: %v", err)
+	}
+	for _, v := range history.Check(events) {
+		c.failure("%.4f %s: %s", v.At.Seconds(), v.Kind, v.Detail)
+	}
+	return fmt.Sprintf("%d events in %v", len(events), k.rec.Now())
+}
+
+func (k *campaign) inject(e episode) bool {
+	time.Sleep(time.Second)
+	k.rec.Record(history.Event{Type: history.Fault, Name: e[0].Kind, Nodes: e.victims()})
+	switch f := e[0]; f.Kind {
+	case "wipe":
+		m := k.c.Machines[f.On]
+		m.Kill()
+		time.Sleep(f.For)
+		m.Wipe()
+		m.Start()
+	case "rolling":
+		return k.faults.rolling(rand.New(rand.NewPCG(uint64(f.For), 0)))
+	default:
+		k.faults.SufferAll(e)
+	}
+	return true
+}
+
+// recover waits until the cluster is healthy and has caught up with the clients.
+func (k *campaign) recover() bool {
+	if !k.c.awaitShared() || !k.checkpoint(false) {
+		return false
+	}
+	k.rec.Record(history.Event{Type: history.Digests, Replicas: k.digests()})
+	k.rec.Record(history.Event{Type: history.Recovered})
+	return true
+}
+
+// checkpoint waits for the work that clients have begun so far, and then records the deadline.
+func (k *campaign) checkpoint(final bool) (met bool) {
+	e := history.Event{Type: history.Checkpoint, Since: k.rec.Now(), Final: final}
+	for !met && k.rec.Now() < e.Since+catchUpTime {
+		time.Sleep(200 * time.Millisecond)
+		met = len(k.rec.Overdue(e)) == 0
+	}
+	k.rec.Record(e)
+	return met
+}
+
+func (k *campaign) drain(ctx context.Context) {
+	k.clients.Drain()
+	k.checkpoint(true)
+	var depths map[string]int
+	var err error
+	empty := k.c.Await(catchUpTime, "the queues are empty", func() bool {
+		time.Sleep(200 * time.Millisecond)
+		depths, err = k.clients.Depths(ctx)
+		for _, count := range depths {
+			if count > 0 {
+				return false
+			}
+		}
+		return err == nil
+	})
+	if !empty {
+		k.c.failure("messages left: %v, error: %v", depths, err)
+	}
+	k.c.VerifyReplicas()
+}
+
+func (k *campaign) digests() (replicas []history.Replica) {
+	for i, m := range k.c.Machines {
+		if n := m.Node(); n != nil {
+			for _, g := range n.Replicas() {
+				d := g.Digest()
+				replicas = append(replicas, history.Replica{Node: i + 1, Group: d.ID, Index: d.Last, Hash: d.Hash})
+			}
+		}
+	}
+	return replicas
+}

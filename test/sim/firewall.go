@@ -1,0 +1,64 @@
+package sim
+
+import "time"
+
+// link is one direction between two machines, by their numbers.
+type link struct{ from, to int }
+
+func (c *Cluster) linksFrom(i int) (links []link) {
+	for j := range c.Machines {
+		if j != i {
+			links = append(links, link{i, j})
+		}
+	}
+	return links
+}
+
+func (c *Cluster) linksTo(i int) (links []link) {
+	for _, l := range c.linksFrom(i) {
+		links = append(links, link{l.to, l.from})
+	}
+	return links
+}
+
+// dropGossip drops gossip on the links and leaves the other traffic alone.
+func (c *Cluster) dropGossip(links []link) (restore func()) {
+	count := func(change int) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		for _, l := range links {
+			c.cutGossip(l.from, l.to, change)
+		}
+	}
+	count(1)
+	return func() { count(-1) }
+}
+
+// reject resets and refuses connections between running nodes, which looks like a dead process.
+// The kind "proxy" is a proxy restarting in front of one peer port, so gossip still passes.
+func (w *Workload) reject(f Fault) {
+	c, m := w.c, w.c.Machines[f.On]
+	var links []link
+	switch f.Kind {
+	case "reject":
+		links = append(c.linksFrom(f.On), c.linksTo(f.On)...)
+	case "rejectout":
+		links = c.linksFrom(f.On)
+	case "rejectin", "proxy":
+		links = c.linksTo(f.On)
+	case "rejectbridge":
+		links = []link{{f.On, c.other(f.On)}, {c.other(f.On), f.On}}
+	}
+	c.logger.Info("-- "+f.Kind+" begins", "node", m.Name)
+	defer c.logger.Info("-- "+f.Kind+" ends", "node", m.Name)
+	for _, l := range links {
+		defer c.network.Refuse(c.Machines[l.from].host, c.Machines[l.to].host)()
+	}
+	if f.Kind != "proxy" {
+		defer c.dropGossip(links)()
+	}
+	if f.Kind == "reject" {
+		defer w.h.isolated(m)()
+	}
+	time.Sleep(f.For)
+}

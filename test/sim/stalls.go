@@ -1,0 +1,30 @@
+package sim
+
+// Pause imitates SIGSTOP until resume is called. The node receives nothing and sends nothing, and
+// its connections stay open, including those of clients. Goroutines cannot be stopped in a
+// bubble, so its timers keep firing; a real process would see them all expire when it wakes.
+func (c *Cluster) Pause(i int) (resume func()) {
+	m := c.Machines[i]
+	c.logger.Info("-- paused", "node", m.Name)
+	c.network.Pause(m.host)
+	restoreGossip := c.dropGossip(append(c.linksFrom(i), c.linksTo(i)...))
+	return func() {
+		c.logger.Info("-- resumed", "node", m.Name)
+		restoreGossip()
+		c.network.Resume(m.host)
+	}
+}
+
+// FreezeDisk blocks all writes and syncs until thaw is called. The process must survive it.
+func (m *Machine) FreezeDisk() (thaw func()) {
+	p := m.running()
+	if p == nil {
+		return func() {}
+	}
+	m.c.logger.Info("-- disk frozen", "node", m.Name)
+	p.files.Hang()
+	return func() {
+		m.c.logger.Info("-- disk thawed", "node", m.Name)
+		p.files.Release()
+	}
+}
