@@ -19,6 +19,12 @@ func (ch *channel) queueMethod(ctx context.Context, m wire.Method) error {
 		return ch.purge(ctx, m)
 	}
 	if err := ch.requireLease(ctx); err != nil {
+		switch m := m.(type) {
+		case *wire.QueueDeclare:
+			return about(ch.c.vhost, m.Queue, err)
+		case *wire.QueueDelete:
+			return about(ch.c.vhost, m.Queue, err)
+		}
 		return err
 	}
 	switch m := m.(type) {
@@ -116,7 +122,7 @@ func (ch *channel) declareQueue(ctx context.Context, m *wire.QueueDeclare) error
 		}
 		if !created {
 			if err := ch.vouch(ctx); err != nil {
-				return err
+				return about(q.VHost, q.Name, err)
 			}
 		}
 		if !created && (!m.NoWait || q.AutoDelete || ch.expires(q)) { // these may be on their way out

@@ -153,28 +153,31 @@ func faults() []Scenario {
 			again.Confirms(1)
 			again.GetNoAck(q)
 		}},
-		{Name: "Q2,Q7/a queue in a node's memory needs no majority", Faults: true, Limit: limit, Differs: "Q7", Want: `
+		{Name: "Q2,Q7/a queue in a node's memory needs a majority only for confirms", Faults: true, Limit: limit, Differs: "Q7", Want: `
 		c1 connects
 		c1.1 > queue.declare queue=q
 		c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0
 		n2 is killed
 		n3 is killed
+		c1.1 > basic.publish exchange="" routing-key=q "a"
+		c1.1 > basic.get queue=q no-ack
+		c1.1 < basic.get-ok delivery-tag=1 exchange="" routing-key=q message-count=0 "a"
 		c1.1 > confirm.select
 		c1.1 < confirm.select-ok
-		c1.1 > basic.publish exchange="" routing-key=q "a"
-		c1.1 < confirms 1:ack
-		c1.1 > basic.get queue=q no-ack
-		c1.1 < basic.get-ok delivery-tag=1 exchange="" routing-key=q message-count=0 "a"`, Run: func(s *S) {
+		c1.1 > basic.publish exchange="" routing-key=q "b"
+		c1.1 < confirms 1:nack`, Run: func(s *S) {
 			ch := s.Connect(Node(1)).Channel()
 			q := s.Name("q")
 			ch.Do(&wire.QueueDeclare{Queue: q})
 			s.Kill(2, 3)
-			ch.Confirm()
+			s.Pause(time.Second) // until the metadata lease has expired
 			ch.Publish("", q, P{}, "a")
-			ch.Confirms(1)
 			ch.GetNoAck(q)
+			ch.Confirm()
+			ch.Publish("", q, P{}, "b")
+			ch.Confirms(1)
 		}},
-		{Name: "E37,L6,Q7/without a majority declares are refused, and what is there is told", Faults: true, Limit: limit, Differs: "Q7", Want: `
+		{Name: "E37,L6,Q7/without a majority declares are refused, also of what exists", Faults: true, Limit: limit, Differs: "Q7", Want: `
 		c1 connects
 		c1.1 > exchange.declare exchange=x type=fanout durable
 		c1.1 < exchange.declare-ok
@@ -183,21 +186,28 @@ func faults() []Scenario {
 		put exchange="" key=q "a"
 		n2 is killed
 		n3 is killed
-		c1.1 > exchange.declare exchange=x type=fanout passive
+		c1.1 > exchange.declare exchange=amq.fanout type=fanout passive
 		c1.1 < exchange.declare-ok
-		c1.1 > queue q
-		c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0
 		c1.1 > queue.declare queue=new durable
 		c1 < connection.close 541 "INTERNAL_ERROR - failed to perform operation on queue 'new' in vhost '/' due to timeout" (50,10)
-		c1 < socket closed`, Run: func(s *S) {
+		c1 < socket closed
+		c2 connects
+		c2.1 > queue q
+		c2 < connection.close 541 "INTERNAL_ERROR - failed to perform operation on queue 'q' in vhost '/' due to timeout" (50,10)
+		c2 < socket closed
+		c3 connects
+		c3.1 > exchange.declare exchange=x type=fanout passive
+		c3 < connection.close 541 "INTERNAL_ERROR - failed to perform operation on the cluster's definitions due to timeout" (40,10)
+		c3 < socket closed`, Run: func(s *S) {
 			ch := s.Connect(Node(1)).Channel()
 			x := ch.Exchange("x", "fanout", nil)
 			s.Put(ch.Queue("q", nil), "a")
 			s.Kill(2, 3)
-			ch.Do(&wire.ExchangeDeclare{Exchange: x, Type: "fanout", Passive: true})
-			s.Pause(3 * time.Second) // until the leader has given up
-			ch.Queue("q", nil)       // its count is not known
+			s.Pause(time.Second) // until the metadata lease has expired
+			ch.Do(&wire.ExchangeDeclare{Exchange: "amq.fanout", Type: "fanout", Passive: true})
 			ch.Do(&wire.QueueDeclare{Queue: s.Name("new"), Durable: true})
+			s.Connect(Node(1)).Channel().Queue("q", nil)
+			s.Connect(Node(1)).Channel().Do(&wire.ExchangeDeclare{Exchange: x, Type: "fanout", Passive: true})
 		}},
 		{Name: "L6,Q7/without a majority publishes are refused in time", Faults: true, Limit: limit, Differs: "Q7", Want: `
 		c1 connects
