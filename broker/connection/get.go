@@ -56,7 +56,7 @@ func (ch *channel) get(ctx context.Context, m *wire.BasicGet) error {
 			ch.c.expect(now, now+timeout)
 		}
 	}
-	o.put(wire.AppendMethodFrame(nil, ch.id, &wire.BasicGetOk{
+	o.putGetOk(&d, wire.AppendMethodFrame(nil, ch.id, &wire.BasicGetOk{
 		DeliveryTag:  ch.tag,
 		Redelivered:  d.Redelivered,
 		Exchange:     d.Message.Exchange,

@@ -30,9 +30,10 @@ type writer struct {
 
 	load    load
 	buf     []byte
-	answers int         // bytes of frames in buf or written since the last take
-	paid    []*consumer // whose deliveries are in buf
-	spoke   bool        // since the last tick
+	answers int             // bytes of frames in buf or written since the last take
+	paid    []*consumer     // whose deliveries are in buf
+	fresh   []freshDelivery // those in buf without the redelivered flag
+	spoke   bool            // since the last tick
 }
 
 // run writes until the outbox has ended and is empty, or the socket fails.
@@ -73,7 +74,7 @@ func (w *writer) quiet() error {
 		return nil
 	}
 	w.out.trim(&w.load)
-	w.buf = nil
+	w.buf, w.fresh = nil, nil
 	if w.heartbeat == 0 {
 		return nil
 	}
@@ -111,6 +112,7 @@ func (w *writer) encode() error {
 func (w *writer) encodeAnswer(p *parcel) error {
 	w.answers += len(p.frames)
 	if len(p.frames) < writeBytes {
+		w.noteFresh(&p.delivery, getOkFlagOffset)
 		w.buf = append(w.buf, p.frames...)
 		return nil
 	}
@@ -136,6 +138,7 @@ func (w *writer) encodeDelivery(p *parcel) error {
 	if k.stream {
 		m.Properties = withOffset(m.Properties, p.delivery.Seq)
 	}
+	w.noteFresh(&p.delivery, deliverFlagOffset+len(k.tag))
 	w.buf = wire.AppendDeliver(w.buf, k.ch.id, k.tag, p.tag, p.delivery.Redelivered, m.Exchange, m.RoutingKey)
 	if len(m.Body) > wholeBodyMax {
 		return w.encodeLarge(k.ch.id, m.Properties, m.Body)
@@ -178,6 +181,7 @@ func (w *writer) flush() error {
 	if len(w.buf) == 0 {
 		return nil
 	}
+	w.flagStale()
 	if err := w.write(w.buf); err != nil {
 		return err
 	}

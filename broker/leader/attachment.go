@@ -17,6 +17,7 @@ type attachment struct {
 	before   map[uint64]*sub // of the attachment that this one replaces, until Resumed
 	number   uint64          // of the last settlement taken
 	resuming []Request       // from its first Resume on, until Resumed
+	watchdog watchdog
 
 	later map[uint64][]Request // by subscription: for the end of the takeover
 }
@@ -39,6 +40,9 @@ func (e *Engine) Attach(edge EdgeID, out Outlet) (*Attachment, error) {
 			return
 		}
 		old.attached = false
+		if old.watchdog.on {
+			e.watch(at)
+		}
 		at.before = old.before
 		if at.before == nil {
 			at.before = old.subs
@@ -63,7 +67,7 @@ func (a *Attachment) Request(r Request) error {
 }
 
 // Detach says that the stream is broken. What the edge holds stays its own
-// until its process is known to be gone, or for Config.Grace.
+// until its process is known to be gone, until it is evicted, or for Config.Grace.
 func (a *Attachment) Detach() {
 	a.e.inbox.post(func() { a.e.detached(a.at) })
 }
@@ -71,6 +75,7 @@ func (a *Attachment) Detach() {
 // handle runs one request. What comes late over a stream that broke or was
 // replaced is asked again over the next.
 func (e *Engine) handle(at *attachment, r Request) {
+	at.watchdog.missed = 0 // a ping may be waiting behind many other requests
 	if at.attached && !at.gathers(r) {
 		e.do(at, r)
 	}
@@ -88,6 +93,8 @@ func (e *Engine) do(at *attachment, r Request) {
 			return
 		}
 		at.out.Send(Subscribed{Sub: r.Sub, Active: !s.standby, Next: s.next})
+	case Ping:
+		e.ping(at)
 	case Resume:
 		e.resume(at, r)
 	case Resumed:
@@ -195,8 +202,13 @@ func (e *Engine) detached(at *attachment) {
 	if e.edges[at.edge] != at || !at.attached {
 		return
 	}
+	e.awaitReturn(at, e.cfg.Grace)
+}
+
+// awaitReturn stops serving at, and ends its subscriptions unless the edge attaches again in time.
+func (e *Engine) awaitReturn(at *attachment, within time.Duration) {
 	at.attached = false
-	deadline := time.Now().Add(e.cfg.Grace)
+	deadline := time.Now().Add(within)
 	var again alarm
 	again.do = func() {
 		switch {
@@ -240,12 +252,16 @@ func (e *Engine) abandoned(q *served) {
 
 // release ends s; what it holds is requeued, as a logged return.
 func (e *Engine) release(s *sub) {
-	q := s.q
-	for _, seq := range q.heldBy(s) {
-		e.answer(q, s, seq, Requeue)
-	}
-	q.drop(s)
+	e.requeueHeld(s)
+	s.q.drop(s)
 	e.deactivate(s)
+}
+
+// requeueHeld requeues the unacknowledged messages of s.
+func (e *Engine) requeueHeld(s *sub) {
+	for _, seq := range s.q.heldBy(s) {
+		e.answer(s.q, s, seq, Requeue)
+	}
 }
 
 // settle takes an edge's answers to what it was handed.

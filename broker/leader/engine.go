@@ -22,14 +22,19 @@ type Config struct {
 	Log Log
 	// Term is that of this leadership, 0 where there is never another.
 	Term uint64
-	// Edges lists the live edges that may hold deliveries of this group from
+	// Edges lists the edges that may hold deliveries of this group from
 	// before: each is asked by Announce. Nil where there can be none.
 	Edges func() []EdgeID
 	// Announce tells an edge that this node now leads. attached says whether
 	// the edge will Resume subscriptions; an error means that it could not be asked.
 	Announce func(ctx context.Context, edge EdgeID) (attached bool, err error)
-	// EdgeGone tells whether an edge's process is known to have ended.
+	// EdgeGone tells whether an edge's process is known to have ended. A suspicion is not enough:
+	// its messages are requeued at once, without waiting for its delivery lease to expire.
 	EdgeGone func(EdgeID) bool
+	// NetworkStable reports that this node's connections have not been recovering from an outage, so an
+	// edge that does not respond is probably down. A takeover then waits for that edge only until its
+	// delivery lease has expired. Nil: it always waits for Grace.
+	NetworkStable func() bool
 	// Unused hears that a queue has lost its last consumer. It must not block.
 	Unused func(queue.ID)
 	// Expired hears that a queue was unused for as long as its settings allow, and
@@ -86,6 +91,9 @@ func (c Config) withDefaults() Config {
 	if c.EdgeGone == nil {
 		c.EdgeGone = func(EdgeID) bool { return false }
 	}
+	if c.NetworkStable == nil {
+		c.NetworkStable = func() bool { return false }
+	}
 	if c.Unused == nil {
 		c.Unused = func(queue.ID) {}
 	}
@@ -108,7 +116,7 @@ type Engine struct {
 	edges   map[EdgeID]*attachment
 	dirty   map[queue.ID]struct{} // to be looked at
 	looking map[queue.ID]struct{} // while they are looked at: an empty one for those that become dirty
-	pending map[EdgeID]struct{}   // edges that are still to resume; no deliveries while there are any
+	pending map[EdgeID]bool       // edges that are still to resume, true once they have responded; no deliveries while there are any
 	serving bool                  // the takeover is over
 	resigns bool                  // the leadership is being handed over: nothing goes out
 	waiting []func()              // what cannot be said before
@@ -138,7 +146,7 @@ func New(cfg Config) *Engine {
 		edges:   make(map[EdgeID]*attachment),
 		dirty:   make(map[queue.ID]struct{}),
 		looking: make(map[queue.ID]struct{}),
-		pending: make(map[EdgeID]struct{}),
+		pending: make(map[EdgeID]bool),
 		before:  make(map[queue.ID]uint64),
 	}
 	e.find = e.found.in

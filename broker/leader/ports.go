@@ -71,6 +71,9 @@ type Delivery struct {
 	Returned    uint32 // times it was requeued before
 	Failed      uint32 // those of them that count against the delivery limit
 	Message     queue.Message
+	// Lease is set by the edge on deliveries that need an acknowledgement. Once it has expired,
+	// the delivery must carry the redelivered flag.
+	Lease *Lease
 }
 
 // Cost is what the delivery takes of its subscription's byte credit: body and
@@ -201,6 +204,14 @@ type Active struct {
 // Settled says that every settlement up to and including Number is committed.
 type Settled struct{ Number uint64 }
 
+// Pong is the response to a Ping. Leased is false when another node may be leading the group.
+type Pong struct{ Leased bool }
+
+// Evicted is the last event of an attachment whose pings have stopped. Its stream must be closed.
+type Evicted struct{}
+
+func (Pong) event()       {}
+func (Evicted) event()    {}
 func (Deliveries) event() {}
 func (Subscribed) event() {}
 func (Got) event()        {}
@@ -264,6 +275,10 @@ type Cancel struct{ Sub uint64 }
 // Release ends Sub: what it holds is requeued.
 type Release struct{ Sub uint64 }
 
+// Ping renews the edge's delivery lease. An edge that has sent one must keep sending them, or it is evicted.
+type Ping struct{}
+
+func (Ping) request()      {}
 func (Subscribe) request() {}
 func (Resume) request()    {}
 func (Resumed) request()   {}

@@ -2,31 +2,53 @@ package leader
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// takeOver asks every live edge what it holds, before anything is delivered:
+// takeOver asks every edge what it holds, before anything is delivered:
 // messages that an earlier leader may have handed out must not go to another
 // consumer while the first one lives and can answer.
 func (e *Engine) takeOver(ctx context.Context, asking *sync.WaitGroup) {
 	e.takeUpBusy()
 	for _, edge := range e.cfg.Edges() {
-		e.pending[edge] = struct{}{}
+		e.pending[edge] = false
 		asking.Go(func() { e.askEdge(ctx, edge) })
 	}
 	if len(e.pending) == 0 {
 		e.serving = true
 		return
 	}
-	e.clock.at(&alarm{do: func() {
-		for edge := range e.pending {
-			e.logger.Warn("an edge did not say what it holds in time", "edge", edge.Node)
-			e.arrived(edge)
+	e.limitTakeover()
+}
+
+// takeoverPoll is how often a takeover checks whether it can stop waiting for an edge.
+const takeoverPoll = 50 * time.Millisecond
+
+// limitTakeover stops waiting for all edges after Config.Grace. It stops earlier for an edge that appears
+// to be down, but not before the delivery lease from the previous leader has expired.
+func (e *Engine) limitTakeover() {
+	began := time.Now()
+	var check alarm
+	check.do = func() {
+		waited := time.Since(began)
+		for edge, responded := range e.pending {
+			down := waited >= leaseWait && !responded && e.edges[edge] == nil && e.cfg.NetworkStable()
+			if down || waited >= e.cfg.Grace {
+				e.logger.Warn("node did not report its unacknowledged messages to the new leader, they will be redelivered", "node", edge.Node, "waited", waited)
+				e.arrived(edge)
+			} else if e.cfg.EdgeGone(edge) {
+				e.arrived(edge)
+			}
 		}
-	}}, time.Now().Add(e.cfg.Grace))
+		if len(e.pending) > 0 {
+			e.clock.at(&check, time.Now().Add(takeoverPoll))
+		}
+	}
+	e.clock.at(&check, began.Add(takeoverPoll))
 }
 
 // takeUpBusy takes up the queues that may have something to do by themselves, and notes how far
@@ -54,6 +76,11 @@ func (e *Engine) askEdge(ctx context.Context, edge EdgeID) {
 	for ctx.Err() == nil {
 		attached, err := e.cfg.Announce(ctx, edge)
 		if err == nil && attached {
+			e.inbox.post(func() {
+				if _, waits := e.pending[edge]; waits {
+					e.pending[edge] = true
+				}
+			})
 			return // it resumes by itself
 		}
 		if err == nil || e.cfg.EdgeGone(edge) {
@@ -69,7 +96,9 @@ func (e *Engine) askEdge(ctx context.Context, edge EdgeID) {
 
 // arrived notes that edge has said what it holds, or never will.
 func (e *Engine) arrived(edge EdgeID) {
-	delete(e.pending, edge)
+	maps.DeleteFunc(e.pending, func(p EdgeID, _ bool) bool { // an earlier process of the node has exited
+		return p.Node == edge.Node && p.Epoch <= edge.Epoch
+	})
 	if len(e.pending) > 0 || e.serving {
 		return
 	}

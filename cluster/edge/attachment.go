@@ -48,6 +48,8 @@ type consumeLink struct {
 	close  func()
 	broken chan struct{}
 	once   sync.Once
+	lease  *leader.Lease // of the deliveries that came over this link
+	pings  []time.Time   // when the unanswered pings were sent; guarded by the attachment's mu
 }
 
 // settleRest is how long acknowledgements gather once earlier ones are committed. Each commit costs a write and a
@@ -139,6 +141,9 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 		a.mu.Unlock()
 		a.events.Unlock()
 	}()
+	renew := time.NewTicker(leader.PingInterval)
+	defer renew.Stop()
+	requests = append(a.renewLease(link), requests...)
 	for {
 		for _, r := range requests {
 			if link.send(r) != nil {
@@ -147,6 +152,11 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 		}
 		requests = a.flush()
 		if len(requests) > 0 {
+			select {
+			case <-renew.C: // a link that is never idle needs its lease too
+				requests = append(requests, a.renewLease(link)...)
+			default:
+			}
 			continue
 		}
 		select {
@@ -154,6 +164,8 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 			return
 		case <-link.broken:
 			return
+		case <-renew.C:
+			requests = a.renewLease(link)
 		case <-a.wake:
 			requests = a.flush()
 		}
@@ -260,7 +272,7 @@ func (a *attachment) event(link *consumeLink, ev leader.Event) {
 	switch ev := ev.(type) {
 	case leader.Deliveries:
 		if s := a.subs[ev.Sub]; s != nil {
-			sink, list = s.delivered(ev.List)
+			sink, list = s.delivered(ev.List, link.lease)
 		}
 	case leader.Subscribed:
 		if s := a.subs[ev.Sub]; s != nil && s.state == asking {
@@ -268,7 +280,7 @@ func (a *attachment) event(link *consumeLink, ev leader.Event) {
 		}
 	case leader.Got:
 		if s := a.subs[ev.Sub]; s != nil && s.state == getting {
-			s.gotten(ev)
+			s.gotten(ev, link.lease)
 		}
 	case leader.Cancelled:
 		if s := a.subs[ev.Sub]; s != nil {
@@ -281,6 +293,8 @@ func (a *attachment) event(link *consumeLink, ev leader.Event) {
 		}
 	case leader.Settled:
 		a.settled(ev.Number)
+	case leader.Pong:
+		link.pong(ev)
 	}
 	a.mu.Unlock()
 	switch {

@@ -210,6 +210,10 @@ func fromConsumer(c *pb.Consumer) leader.Consumer {
 	return l
 }
 
+// pingSub is a subscription number that no edge assigns. A Ping travels as a Cancel of it and a Pong
+// as the Cancelled that follows, because leaders that predate pings respond to that in the same way.
+const pingSub = 0
+
 // toRequest and fromRequest carry broker/leader's requests over the wire.
 func toRequest(r leader.Request) *pb.ConsumeRequest {
 	switch r := r.(type) {
@@ -230,6 +234,8 @@ func toRequest(r leader.Request) *pb.ConsumeRequest {
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Credit{Credit: &pb.Credit{Sub: r.Sub, Messages: int64(r.Messages), Bytes: r.Bytes}}}
 	case leader.Cancel:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Cancel{Cancel: &pb.Cancel{Sub: r.Sub}}}
+	case leader.Ping:
+		return toRequest(leader.Cancel{Sub: pingSub})
 	case leader.Release:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Release{Release: &pb.Release{Sub: r.Sub}}}
 	}
@@ -253,6 +259,9 @@ func fromRequest(r *pb.ConsumeRequest) (leader.Request, bool) {
 	case *pb.ConsumeRequest_Credit:
 		return leader.Credit{Sub: r.Credit.Sub, Messages: int(r.Credit.Messages), Bytes: r.Credit.Bytes}, true
 	case *pb.ConsumeRequest_Cancel:
+		if r.Cancel.Sub == pingSub {
+			return leader.Ping{}, true
+		}
 		return leader.Cancel{Sub: r.Cancel.Sub}, true
 	case *pb.ConsumeRequest_Release:
 		return leader.Release{Sub: r.Release.Sub}, true
@@ -284,6 +293,11 @@ func toEvent(term uint64, ev leader.Event) *pb.ConsumeEvent {
 		return &pb.ConsumeEvent{Term: term, Sub: ev.Sub, Event: &pb.ConsumeEvent_Got{Got: got}}
 	case leader.Cancelled:
 		return &pb.ConsumeEvent{Term: term, Sub: ev.Sub, Event: &pb.ConsumeEvent_Cancelled{Cancelled: toOutcome(ev.Err)}}
+	case leader.Pong:
+		if !ev.Leased {
+			return toEvent(term, leader.Cancelled{Sub: pingSub, Err: leader.ErrNotLeading})
+		}
+		return toEvent(term, leader.Cancelled{Sub: pingSub})
 	case leader.Active:
 		return &pb.ConsumeEvent{Term: term, Sub: ev.Sub, Event: &pb.ConsumeEvent_Active{Active: ev.Active}}
 	case leader.Settled:
@@ -311,6 +325,9 @@ func fromEvent(e *pb.ConsumeEvent) (leader.Event, error) {
 		got.OK, got.Delivery = true, list[0]
 		return got, nil
 	case *pb.ConsumeEvent_Cancelled:
+		if e.Sub == pingSub {
+			return leader.Pong{Leased: fromOutcome(ev.Cancelled) == nil}, nil
+		}
 		return leader.Cancelled{Sub: e.Sub, Err: fromOutcome(ev.Cancelled)}, nil
 	case *pb.ConsumeEvent_Active:
 		return leader.Active{Sub: e.Sub, Active: ev.Active}, nil

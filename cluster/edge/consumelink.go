@@ -3,6 +3,10 @@ package edge
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/warrenmq/warren/broker/leader"
 	pb "github.com/warrenmq/warren/proto"
@@ -31,7 +35,9 @@ func (a *attachment) connectLocal(node string) (*consumeLink, error) {
 	if !ok {
 		return nil, leader.ErrNotLeading
 	}
-	link := &consumeLink{node: node, term: term, broken: make(chan struct{})}
+	link := &consumeLink{node: node, term: term, broken: make(chan struct{}), lease: newLease()}
+	var detached atomic.Bool
+	link.lease.Leading = func() bool { return engine.Leased() && !detached.Load() }
 	at, err := engine.Attach(a.e.cfg.Self, outletFunc(func(ev leader.Event) { a.event(link, ev) }))
 	if err != nil {
 		return nil, err
@@ -39,6 +45,7 @@ func (a *attachment) connectLocal(node string) (*consumeLink, error) {
 	link.send = at.Request
 	closed := make(chan struct{})
 	link.close = func() {
+		detached.Store(true)
 		close(closed)
 		at.Detach()
 	}
@@ -58,6 +65,7 @@ func (a *attachment) connectRemote(ctx context.Context, node string) (*consumeLi
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", node, err)
 	}
+	lease := newLease()
 	ctx, cancel := context.WithCancel(ctx)
 	stream, err := pb.NewEdgeClient(conn).Consume(ctx)
 	if err == nil {
@@ -71,13 +79,18 @@ func (a *attachment) connectRemote(ctx context.Context, node string) (*consumeLi
 		cancel()
 		return nil, fmt.Errorf("consume stream to %s: %w", node, err)
 	}
-	link := &consumeLink{node: node, term: first.Term, broken: make(chan struct{}), close: cancel}
+	link := &consumeLink{node: node, term: first.Term, broken: make(chan struct{}), close: cancel, lease: lease}
 	link.send = func(r leader.Request) error { return stream.Send(toRequest(r)) }
 	a.e.running.Go(func() {
 		defer link.fail()
 		for {
 			m, err := stream.Recv()
 			if err != nil {
+				if status.Code(err) == codes.Unavailable {
+					// The connection broke. The leader may take that for the end of this
+					// process, and then it does not wait for the lease.
+					lease.Revoke()
+				}
 				return
 			}
 			ev, err := fromEvent(m)

@@ -10,7 +10,8 @@
 //
 // Consuming side: one attachment for each group, which remembers what this
 // node's channels hold and takes its subscriptions up again wherever the group
-// is led next.
+// is led next. It also renews a delivery lease (leader.Lease), without which a
+// delivery goes to its client with the redelivered flag.
 //
 // The other half of the package is the server: the same requests arriving from
 // other nodes for the groups that are led here.

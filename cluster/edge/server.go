@@ -2,6 +2,7 @@ package edge
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -79,6 +80,8 @@ func (s *Server) batches(stream grpc.BidiStreamingServer[pb.PublishRequest, pb.P
 	}
 }
 
+var errEvicted = errors.New("the edge was evicted")
+
 // Consume attaches one edge to a group's engine.
 func (s *Server) Consume(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.ConsumeEvent]) error {
 	caller, ok := s.edge.cfg.Caller(stream.Context())
@@ -99,11 +102,22 @@ func (s *Server) Consume(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.C
 	}
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	events := newOutbox[*pb.ConsumeEvent](ctx, cancel, stream.Send)
+	events := newOutbox(ctx, cancel, func(ev *pb.ConsumeEvent) error {
+		if ev == nil {
+			return errEvicted // ends the stream behind the events that came before
+		}
+		return stream.Send(ev)
+	})
 	defer events.wait()
 	defer cancel()
 	events.put(&pb.ConsumeEvent{Term: term, Event: &pb.ConsumeEvent_Attached{Attached: true}})
-	at, err := engine.Attach(caller, outletFunc(func(ev leader.Event) { events.put(toEvent(term, ev)) }))
+	at, err := engine.Attach(caller, outletFunc(func(ev leader.Event) {
+		if _, evicted := ev.(leader.Evicted); evicted {
+			events.put(nil)
+			return
+		}
+		events.put(toEvent(term, ev))
+	}))
 	if err != nil {
 		return notLeading(attach.Group)
 	}

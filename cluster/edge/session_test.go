@@ -90,6 +90,7 @@ func newEdge(t *testing.T, l *local) *Edge {
 		Session: queue.Session{Incarnation: 7, Epoch: 1},
 		Local:   l,
 		Locate:  func(queue.ID) (Target, bool) { return Target{Group: 1}, true },
+		Caller:  func(context.Context) (leader.EdgeID, bool) { return leader.EdgeID{Node: "other", Epoch: 1}, true },
 	})
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan struct{})

@@ -348,7 +348,7 @@ func (s *subscription) withCredit() leader.Consumer {
 
 // delivered takes deliveries in; what no longer may be delivered goes back.
 // The caller holds a.mu.
-func (s *subscription) delivered(list []leader.Delivery) (Deliveries, []leader.Delivery) {
+func (s *subscription) delivered(list []leader.Delivery, lease *leader.Lease) (Deliveries, []leader.Delivery) {
 	if s.state != standing && s.state != cancelling {
 		if s.consumer.NoAck || s.state == released || s.reads() {
 			return nil, nil
@@ -366,6 +366,7 @@ func (s *subscription) delivered(list []leader.Delivery) (Deliveries, []leader.D
 			s.next = list[i].Seq + 1
 		} else if !s.consumer.NoAck {
 			s.held[list[i].Seq] = list[i].Returned
+			list[i].Lease = lease
 		}
 	}
 	return s.sink, list
@@ -383,10 +384,11 @@ func (s *subscription) subscribed(ev leader.Subscribed) {
 }
 
 // gotten takes the answer to Get. The caller holds a.mu.
-func (s *subscription) gotten(got leader.Got) {
+func (s *subscription) gotten(got leader.Got, lease *leader.Lease) {
 	s.state = holding
 	if got.OK && !s.consumer.NoAck {
 		s.held[got.Delivery.Seq] = got.Delivery.Returned
+		got.Delivery.Lease = lease
 	}
 	s.got <- got
 }

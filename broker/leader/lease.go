@@ -1,0 +1,63 @@
+package leader
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// An edge may send a delivery to its client without the redelivered flag only while no leader can have
+// given the message to another consumer. The delivery lease establishes that without comparing clocks:
+//
+//   - The edge sends a Ping every PingInterval. A Pong from a leader that held its Raft lease extends the
+//     delivery lease to LeaseDuration after the Ping was sent, by the edge's clock.
+//   - A leader requeues an edge's messages no sooner than leaseWait after it has received the last Ping,
+//     or after its own takeover began. Only proof that the edge's process has exited ends the wait earlier.
+//
+// Both events follow the sending of the Ping, so the lease always expires first.
+const (
+	// PingInterval is how often an edge renews its delivery lease.
+	PingInterval = 500 * time.Millisecond
+	// LeaseDuration is how long a delivery lease lasts. An election after a silent failure takes up to
+	// 3 s and is followed by leaseWait, so this is the longest lease that restores deliveries within 5 s.
+	LeaseDuration = 1750 * time.Millisecond
+	// leaseWait is LeaseDuration plus a margin for clocks that run at different rates.
+	leaseWait = LeaseDuration + 50*time.Millisecond
+)
+
+// Lease is the delivery lease of one attachment. It is safe for concurrent use.
+// The zero value has expired, and a nil Lease never expires.
+type Lease struct {
+	// Leading reports that the attachment's engine runs in this process and holds its Raft lease, which
+	// is as good as an unexpired delivery lease. It is nil for a remote engine.
+	Leading func() bool
+
+	until   atomic.Pointer[time.Time]
+	revoked atomic.Bool
+}
+
+// Extend makes the lease last until LeaseDuration after from.
+func (l *Lease) Extend(from time.Time) {
+	until := from.Add(LeaseDuration)
+	l.until.Store(&until)
+}
+
+// Revoke ends the lease permanently.
+func (l *Lease) Revoke() { l.revoked.Store(true) }
+
+// Expired reports whether the deliveries under this lease may have gone to another consumer by now.
+func (l *Lease) Expired(now time.Time) bool {
+	if l == nil {
+		return false
+	}
+	if l.revoked.Load() {
+		return true
+	}
+	// The wall clock is checked too, because the monotonic clock stops while a machine is suspended.
+	if until := l.until.Load(); until != nil && now.Before(*until) && now.UnixNano() < until.UnixNano() {
+		return false
+	}
+	return l.Leading == nil || !l.Leading()
+}
+
+// Leased reports whether the engine is running and no other node can be leading its group.
+func (e *Engine) Leased() bool { return e.cfg.Log.Leased() && !e.inbox.ended() }

@@ -1,0 +1,47 @@
+package edge
+
+import (
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+)
+
+// pingsMax bounds the unanswered pings of a link. Beyond it the edge stops sending them, and the leader evicts it.
+const pingsMax = 1024
+
+// newLease starts the delivery lease of a link. It must be called before the link attaches to its engine.
+func newLease() *leader.Lease {
+	lease := new(leader.Lease)
+	lease.Extend(time.Now())
+	return lease
+}
+
+// renewLease extends the delivery lease of a local link, or returns the Ping that does so for a remote one.
+func (a *attachment) renewLease(link *consumeLink) []leader.Request {
+	now := time.Now()
+	if leading := link.lease.Leading; leading != nil {
+		if leading() {
+			link.lease.Extend(now)
+		}
+		return nil
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(link.pings) >= pingsMax {
+		return nil
+	}
+	link.pings = append(link.pings, now)
+	return []leader.Request{leader.Ping{}}
+}
+
+// pong handles the response to the oldest unanswered ping. The caller holds the attachment's mu.
+func (l *consumeLink) pong(p leader.Pong) {
+	if len(l.pings) == 0 {
+		return
+	}
+	if p.Leased {
+		l.lease.Extend(l.pings[0])
+	}
+	l.pings = slices.Delete(l.pings, 0, 1)
+}

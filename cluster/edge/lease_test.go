@@ -1,0 +1,114 @@
+package edge
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/transient"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// deposable is a log that can lose its Raft lease.
+type deposable struct {
+	*transient.Log
+	deposed atomic.Bool
+}
+
+func (l *deposable) Leased() bool { return !l.deposed.Load() }
+
+// leaseRig is a consumerRig with a log that can lose its Raft lease, and an edge on the leader's node or another.
+func leaseRig(t *testing.T, remote bool) (*consumerRig, *deposable, *Edge) {
+	r := newConsumerRig(t)
+	log := &deposable{Log: r.log}
+	r.stop()
+	r.leadOver(log)
+	if !remote {
+		return r, log, r.edge
+	}
+	return r, log, remoteEdge(t, r.edge)
+}
+
+func TestDeliveryLeaseLastsWhileTheLeaderLeads(t *testing.T) {
+	for name, remote := range map[string]bool{"local": false, "remote": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r, log, e := leaseRig(t, remote)
+				r.publish("1", "2")
+				synctest.Wait()
+				got, _, err := e.Get(t.Context(), rigQueue, false)
+				if err != nil || !got.OK {
+					t.Fatalf("Get = %+v, %v", got, err)
+				}
+				h := &hold{}
+				if _, err := e.Subscribe(t.Context(), rigQueue, leader.Consumer{Messages: 1, Bytes: 1 << 20}, h); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(time.Minute) // a slow client alone causes no flag
+				deliveries := append(h.take(), got.Delivery)
+				wantBodies(t, "deliveries", deliveries, "2", "1")
+				wantExpired := func(want bool) {
+					t.Helper()
+					for _, d := range deliveries {
+						if got := d.Lease.Expired(time.Now()); got != want {
+							t.Errorf("lease of message %s expired: %v, want %v", d.Message.Body, got, want)
+						}
+					}
+				}
+				wantExpired(false)
+				synctest.Wait()
+				log.deposed.Store(true)
+				time.Sleep(leader.LeaseDuration)
+				wantExpired(true)
+			})
+		})
+	}
+}
+
+// A no-ack delivery is settled before it is sent, so no other consumer can get it.
+func TestNoAckDeliveriesNeedNoLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, log, e := leaseRig(t, true)
+		h := &hold{}
+		if _, err := e.Subscribe(t.Context(), rigQueue, leader.Consumer{NoAck: true, Messages: -1, Bytes: 1 << 20}, h); err != nil {
+			t.Fatal(err)
+		}
+		r.publish("1")
+		got := h.take()
+		log.deposed.Store(true)
+		time.Sleep(time.Minute)
+		if len(got) != 1 || got[0].Lease.Expired(time.Now()) {
+			t.Errorf("got %+v, want one delivery that never expires", got)
+		}
+	})
+}
+
+// A pong that waited in a socket buffer extends the lease from the time of its ping.
+func TestLatePongDoesNotRenewTheLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, link := &attachment{}, &consumeLink{lease: newLease()}
+		a.renewLease(link)
+		time.Sleep(14 * time.Second)
+		a.renewLease(link)
+		if link.pong(leader.Pong{Leased: true}); !link.lease.Expired(time.Now()) {
+			t.Error("the response to a ping of 14 s ago renewed the lease")
+		}
+		if link.pong(leader.Pong{Leased: true}); link.lease.Expired(time.Now()) {
+			t.Error("the response to the latest ping did not renew the lease")
+		}
+	})
+}
+
+// Leaders that predate pings respond to the Cancel of an unknown subscription with a plain Cancelled.
+func TestPingsWorkWithOlderLeaders(t *testing.T) {
+	cancel := toRequest(leader.Ping{}).GetCancel()
+	if cancel == nil {
+		t.Fatal("a ping is not sent as a Cancel")
+	}
+	ev, err := fromEvent(&pb.ConsumeEvent{Sub: cancel.Sub, Event: &pb.ConsumeEvent_Cancelled{Cancelled: &pb.Outcome{}}})
+	if err != nil || ev != (leader.Pong{Leased: true}) {
+		t.Errorf("the response is read as %#v, %v", ev, err)
+	}
+}
