@@ -62,7 +62,7 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 	cfg := leader.Config{
 		Log:        log,
 		Term:       term,
-		EdgeGone:   l.Liveness.Gone,
+		EdgeGone:   l.Liveness.Exited,
 		Unused:     l.Unused,
 		Expired:    l.Expired,
 		DeadLetter: l.DeadLetter,
@@ -74,7 +74,8 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 		cfg.Term, cfg.DeadLetter = 0, l.move // nobody else ever leads these
 		cfg.Stopping = l.Stopping
 	} else {
-		cfg.Edges, cfg.Underway, cfg.VHosts = l.Liveness.Edges, &l.underway, l.VHosts
+		cfg.Edges, cfg.Underway, cfg.VHosts = l.Liveness.Holders, &l.underway, l.VHosts
+		cfg.NetworkStable = l.Liveness.Stable
 		cfg.Announce = func(ctx context.Context, e leader.EdgeID) (bool, error) {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()

@@ -1,7 +1,10 @@
 package cluster
 
 import (
+	"cmp"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
 )
@@ -12,16 +15,23 @@ type Peer struct {
 	Alive bool
 }
 
-// Liveness knows which processes can still hold deliveries. A process is gone
-// when its connections broke and dialling it is refused, when membership has
-// given it up, or when its node has started anew.
+// Liveness knows which processes can still hold deliveries.
+//
+// Gossip can report a live process as dead, above all while a partition heals. Gone and Edges
+// follow gossip and are hints. Decisions about messages use Exited and Holders.
 type Liveness struct {
 	Self leader.EdgeID
 	// Peers lists what membership knows.
 	Peers func() []Peer
+	// Registered lists the processes in the meta group. Alive is false for those that it has given up.
+	Registered func() []Peer
+	// Connected reports whether the link to a node is up.
+	Connected func(serverID string) bool
 
 	mu   sync.Mutex
 	dead map[string]uint64 // ServerID to the epoch whose process was seen to end
+	left map[string]uint64 // ServerID to the epoch whose process announced its shutdown
+	up   time.Time         // when a link last came up
 }
 
 // Dead notes that the process behind serverID was seen to end.
@@ -46,6 +56,60 @@ func (l *Liveness) Up(serverID string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.dead, serverID)
+	l.up = time.Now()
+}
+
+// Left notes that a process has announced its shutdown, which it does after closing its client connections.
+func (l *Liveness) Left(e leader.EdgeID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.left == nil {
+		l.left = make(map[string]uint64)
+	}
+	l.left[e.Node] = max(l.left[e.Node], e.Epoch)
+}
+
+// recoveryTime is how long the remaining connections may take to recover once the first one has.
+const recoveryTime = 5 * time.Second
+
+// Stable reports that no link has come up recently. Otherwise a partition may be healing,
+// and a node that does not respond yet may do so in a moment.
+func (l *Liveness) Stable() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Since(l.up) >= recoveryTime
+}
+
+// Exited reports that a process can no longer serve clients: it was seen to end, it announced
+// its shutdown, or its node has restarted.
+func (l *Liveness) Exited(e leader.EdgeID) bool {
+	if e.Node == l.Self.Node {
+		return e != l.Self
+	}
+	l.mu.Lock()
+	epoch, left := l.left[e.Node]
+	l.mu.Unlock()
+	return left && e.Epoch <= epoch || l.Ended(e) ||
+		slices.ContainsFunc(l.Peers(), func(p Peer) bool { return p.ID.Node == e.Node && p.ID.Epoch > e.Epoch })
+}
+
+// Holders lists the processes that a new leader must wait for, this one included. A process is left
+// out only if it has exited, or if the meta group has given it up and this node cannot see it either.
+func (l *Liveness) Holders() []leader.EdgeID {
+	newest := make(map[string]Peer)
+	for _, p := range slices.Concat(l.Registered(), l.Peers()) {
+		if known, ok := newest[p.ID.Node]; !ok || p.ID.Epoch > known.ID.Epoch || p.ID == known.ID && p.Alive {
+			newest[p.ID.Node] = p
+		}
+	}
+	holders := []leader.EdgeID{l.Self}
+	for _, p := range newest {
+		if p.ID.Node != l.Self.Node && (p.Alive || l.Connected(p.ID.Node)) && !l.Exited(p.ID) {
+			holders = append(holders, p.ID)
+		}
+	}
+	slices.SortFunc(holders, func(a, b leader.EdgeID) int { return cmp.Compare(a.Node, b.Node) })
+	return holders
 }
 
 // Ended tells whether a process was seen to end, which is surer than that
@@ -57,7 +121,7 @@ func (l *Liveness) Ended(e leader.EdgeID) bool {
 	return dead && e.Epoch <= epoch && e != l.Self
 }
 
-// Gone tells whether a process is known to have ended.
+// Gone reports that a process has ended, or that gossip does not see it.
 func (l *Liveness) Gone(e leader.EdgeID) bool {
 	if e == l.Self {
 		return false
@@ -76,7 +140,7 @@ func (l *Liveness) Gone(e leader.EdgeID) bool {
 	return true
 }
 
-// Edges lists the processes that may hold deliveries, this one included.
+// Edges lists the processes that gossip sees, this one included.
 func (l *Liveness) Edges() []leader.EdgeID {
 	edges := []leader.EdgeID{l.Self}
 	for _, p := range l.Peers() {

@@ -83,6 +83,7 @@ func (t *tenure) keepHouse(ctx context.Context) error {
 		t.renewals(ctx, v),
 		t.groups(ctx, v),
 		t.transients(ctx, v),
+		t.reinstate(ctx, v),
 		t.lifetimes(ctx, v),
 	)
 }

@@ -186,7 +186,7 @@ func (n *Node) metaMembers() []meta.Member {
 }
 
 func (n *Node) assembleQueues() (err error) {
-	n.liveness = &cluster.Liveness{Self: n.self, Peers: n.peers}
+	n.liveness = n.newLiveness()
 	n.conns.WatchDead(n.liveness.Dead)
 	n.conns.WatchDead(func(string) { n.meta.Look() })
 	n.conns.WatchDead(n.alarms.Gone)
