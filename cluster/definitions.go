@@ -164,10 +164,24 @@ func (d *Definitions) declareQueue(ctx context.Context, c topology.DeclareQueue)
 	}
 	// Until this is done the queue's group knows nothing of it but what is
 	// published to it; the reconciler does it if this fails.
-	if err := d.cfg.Edge.Configure(ctx, r.Queue.ID, settingsOf(d.cfg.Meta, r.Queue)); err != nil {
+	if err := d.configure(ctx, r.Queue); err != nil {
 		return r, fmt.Errorf("queue %q is defined, and not ready yet: %w", r.Queue.Name, err)
 	}
 	return r, nil
+}
+
+// configure sends a queue's settings to its group. A queue that has been deleted meanwhile
+// is no error: the change that is being completed came before the deletion.
+func (d *Definitions) configure(ctx context.Context, q *topology.Queue) error {
+	err := d.cfg.Edge.Configure(ctx, q.ID, settingsOf(d.cfg.Meta, q))
+	if errors.Is(err, leader.ErrNoQueue) {
+		d.View(func(t *topology.Topology) {
+			if t.QueueByID(q.ID) == nil {
+				err = nil
+			}
+		})
+	}
+	return err
 }
 
 // reviseQueue changes a queue's arguments. They are in force when it returns.
@@ -177,7 +191,7 @@ func (d *Definitions) reviseQueue(ctx context.Context, c topology.ReviseQueue) (
 		return r, err
 	}
 	for q := r.Queue; q != nil; {
-		if err := d.cfg.Edge.Configure(ctx, q.ID, settingsOf(d.cfg.Meta, q)); err != nil {
+		if err := d.configure(ctx, q); err != nil {
 			return r, fmt.Errorf("queue %q has other arguments, which are not in force yet: %w", q.Name, err)
 		}
 		told := q
@@ -208,7 +222,7 @@ func (d *Definitions) declareExchange(ctx context.Context, c topology.DeclareExc
 	if hidden == nil {
 		return r, nil // deleted again
 	}
-	if err := d.cfg.Edge.Configure(ctx, hidden.ID, settingsOf(d.cfg.Meta, hidden)); err != nil {
+	if err := d.configure(ctx, hidden); err != nil {
 		return r, fmt.Errorf("exchange %q is defined, and what it keeps has no place yet: %w", r.Exchange.Name, err)
 	}
 	return r, nil

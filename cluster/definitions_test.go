@@ -91,3 +91,29 @@ func TestAQueueThatNobodyLeadsCanBeDeleted(t *testing.T) {
 		}
 	})
 }
+
+// deletedAtOnce is metadata in which another client deletes each queue right after it is declared.
+type deletedAtOnce struct{ definedHere }
+
+func (d deletedAtOnce) Apply(ctx context.Context, c topology.Command) (topology.Result, error) {
+	r, err := d.definedHere.Apply(ctx, c)
+	if err != nil {
+		return r, err
+	}
+	_, err = d.definedHere.Apply(ctx, topology.DeleteQueue{VHost: r.Queue.VHost, Name: r.Queue.Name})
+	return r, err
+}
+
+func TestADeclareSucceedsWhenADeleteFollowsAtOnce(t *testing.T) {
+	top := topology.New()
+	if _, err := top.Apply(topology.DeclareVHost{VHost: topology.VHost{Name: "v"}}); err != nil {
+		t.Fatal(err)
+	}
+	d := NewDefinitions(DefinitionsConfig{
+		Self: leader.EdgeID{Node: "a", Epoch: 1}, Meta: deletedAtOnce{definedHere{top}},
+		Edge: edge.New(edge.Config{Locate: func(queue.ID) (edge.Target, bool) { return edge.Target{}, false }}),
+	})
+	if r, err := d.Apply(t.Context(), topology.DeclareQueue{Queue: topology.Queue{VHost: "v", Name: "q"}}); err != nil || !r.Created {
+		t.Errorf("created: %t, error: %v; want a created queue", r.Created, err)
+	}
+}

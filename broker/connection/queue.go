@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
@@ -114,7 +115,7 @@ func (ch *channel) declareQueue(ctx context.Context, m *wire.QueueDeclare) error
 	}
 	var ok wire.QueueDeclareOk
 	var q *topology.Queue
-	for began, missed := time.Now(), false; ; {
+	for began, missed := time.Now(), queue.ID(0); ; {
 		var created bool
 		var err error
 		if q, created, err = find(ctx, m); err != nil {
@@ -128,8 +129,8 @@ func (ch *channel) declareQueue(ctx context.Context, m *wire.QueueDeclare) error
 		if !created && (!m.NoWait || q.AutoDelete || ch.expires(q)) { // these may be on their way out
 			err = ch.count(ctx, q, &ok)
 		}
-		if errors.Is(err, leader.ErrNoQueue) && !missed && ch.current(ctx) {
-			missed = true
+		if errors.Is(err, leader.ErrNoQueue) && q.ID != missed && ch.current(ctx) {
+			missed = q.ID
 			continue // deleted, which this node had not heard of
 		}
 		if mayBeRemoved(err, began) && ch.outlive(ctx) {
