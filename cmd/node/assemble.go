@@ -100,8 +100,9 @@ func (n *Node) assemblePeers(peerAddr string) (err error) {
 	}
 	n.members, err = membership.New(membership.Config{
 		Name: n.cfg.Name, Incarnation: n.folder.Incarnation(), Epoch: n.self.Epoch,
-		ClusterID: n.gossipedCluster,
-		BindAddr:  n.cfg.Gossip, AdvertiseAddr: n.cfg.Advertise,
+		ClusterID:  n.gossipedCluster,
+		Superseded: func(reason string) { n.conns.Fence(reason) },
+		BindAddr:   n.cfg.Gossip, AdvertiseAddr: n.cfg.Advertise,
 		PeerAddr: peerAddr, AMQPAddr: n.clients.Addr().String(), Zone: n.cfg.Zone, Version: n.cfg.Version,
 		Seeds: n.course.seeds, Key: key, Transport: w.Gossip, Logger: n.logger,
 	})
@@ -110,7 +111,7 @@ func (n *Node) assemblePeers(peerAddr string) (err error) {
 	}
 	identity := peer.Identity{ServerID: n.self.Node, Epoch: n.self.Epoch, Process: rand.Uint64(), ClusterID: n.clusterID}
 	server := peer.ServerConfig{Identity: identity, Open: openCall, Logger: n.logger}
-	conns := peer.ConnsConfig{Identity: identity, Resolver: n.members, Dial: w.Dial, Logger: n.logger}
+	conns := peer.ConnsConfig{Identity: identity, Resolver: n.members, Dial: w.Dial, Responds: n.members.Responds, Logger: n.logger}
 	if n.keys != nil {
 		serverTLS, clientTLS, err := n.keys.NodeTLS(n.self.Node)
 		if err != nil {
@@ -187,7 +188,11 @@ func (n *Node) metaMembers() []meta.Member {
 
 func (n *Node) assembleQueues() (err error) {
 	n.liveness = n.newLiveness()
-	n.conns.WatchDead(n.liveness.Dead)
+	n.conns.WatchDead(func(id string) {
+		if !n.conns.Up(id) { // otherwise it has restarted, and Dead would mark the new process
+			n.liveness.Dead(id)
+		}
+	})
 	n.conns.WatchDead(func(string) { n.meta.Look() })
 	n.conns.WatchDead(n.alarms.Gone)
 	n.conns.Watch(func(id string, up bool) {

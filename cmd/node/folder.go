@@ -21,6 +21,7 @@ import (
 //	log/        the shared log of all queue groups; a disk of its own may be mounted there
 //	groups/     vote and term of the queue groups, their snapshots
 //	last.seeds  where the other nodes were, if the settings name none (seeds.go)
+//	fenced      after another process was found running as this node (fenced.go)
 //	reset.json  from a reset until the folder is emptied (emptying.go)
 const folderFormat = 1
 
@@ -119,6 +120,9 @@ func (f *Folder) start(name string) error {
 	}
 	if err := f.finishEmptying(); err != nil {
 		return fmt.Errorf("data folder %s cannot be emptied, as a reset has ordered: %w", f.path, err)
+	}
+	if err := checkFenced(f.path); err != nil {
+		return err
 	}
 	f.id.Epoch++
 	if err := f.writeIdentity(); err != nil {
