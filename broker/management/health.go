@@ -15,10 +15,13 @@ import (
 
 // Health is a node's own state, for which it asks nobody.
 type Health struct {
-	InService       bool // clients are let in: the node has started and is not in maintenance
-	MetadataReady   bool // the definitions are known, also those that the node was to import
-	MetadataAtEdge  bool // without this node the cluster's metadata would have no majority
-	Connections     int  // of AMQP, open
+	InService       bool     // clients are let in: the node has started and is not in maintenance
+	MetadataReady   bool     // the definitions are known, also those that the node was to import
+	MetadataAtEdge  bool     // without this node the cluster's metadata would have no majority
+	MetadataVoters  int      // voters in the meta group's configuration
+	MetadataNodes   []string // their names, without servers that were replaced or forgotten
+	FirstStart      bool     // this is the first process on its data directory
+	Connections     int      // of AMQP, open
 	MostConnections int
 	Listeners       []Listener
 	Members         int // nodes of the cluster
@@ -213,7 +216,8 @@ func (s *Server) quorumCritical(w http.ResponseWriter, r *http.Request, _ params
 		return
 	}
 	var critical []uint64
-	for _, g := range s.standing(s.sightsOf(r.Context())) {
+	sights := s.sightsOf(r.Context())
+	for _, g := range s.standing(sights) {
 		if g.needs(self) {
 			critical = append(critical, g.ID)
 		}
@@ -229,7 +233,7 @@ func (s *Server) quorumCritical(w http.ResponseWriter, r *http.Request, _ params
 			list = append(list, troubled{name, name, "(not applicable)", "process"})
 		}
 	}
-	if h.MetadataAtEdge {
+	if h.MetadataAtEdge || metadataNeeds(self, h, sights) {
 		list = append(list, troubled{"rabbitmq_metadata", "rabbitmq_metadata", "(not applicable)", "process"})
 	}
 	if len(list) > 0 {

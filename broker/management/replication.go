@@ -20,13 +20,16 @@ type Sight struct {
 	RoundTrips map[string]float64 `json:"round_trips"` // ms that others took to answer it
 	SyncTime   float64            `json:"sync_time"`   // ms that 99 of 100 syncs of the log take at most
 	Groups     []GroupMember      `json:"groups"`
+
+	MetadataLost bool `json:"metadata_lost"` // its replica of the meta group is being rebuilt and does not vote
 }
 
 // GroupMember is a node's replica of a group.
 type GroupMember struct {
 	Group         uint64     `json:"group"`
 	Leading       bool       `json:"leading"`
-	Damaged       bool       `json:"damaged"` // it is being rebuilt
+	Damaged       bool       `json:"damaged"`   // it is being rebuilt
+	NoLeader      bool       `json:"no_leader"` // it knows of no leader, as after a restart
 	Term          uint64     `json:"term"`
 	LedSince      int64      `json:"led_since"` // ms since 1970; 0: it does not lead
 	Elections     uint64     `json:"elections"` // since the replica was opened
@@ -47,12 +50,17 @@ type Follower struct {
 	Bytes int64  `json:"bytes"` // that it lacks, about
 	Since int64  `json:"since"` // when the first entry that it lacks was written, ms since 1970; 0: not known
 	Heard int64  `json:"heard"` // when it answered last, likewise; 0: a moment ago
+
+	Overdue bool `json:"overdue"` // it lacks an entry that was written seconds ago, by the leader's clock
 }
 
 // GroupPlan is what shall be of a group, and who has it.
 type GroupPlan struct {
 	ID        uint64
 	Replicas  []string // names of nodes
+	Replaced  []string // those of Replicas whose server is gone for good, even if a new node has the name
+	Target    []string // names of the nodes that should have replicas
+	Size      int      // how many replicas it should have
 	Preferred string   // who shall lead it
 	Chosen    bool     // an operator has said so, and it stays until a rebalance
 }
@@ -86,10 +94,15 @@ type replicaLook struct {
 	Bytes   int64  `json:"behind_bytes"` // of these, about
 	Since   int64  `json:"behind_since"` // when the first of them was written, ms since 1970; 0: not known
 	Heard   int64  `json:"last_contact"` // when it answered its leader last, likewise; 0: a moment ago
+
+	catchingUp bool // it has not heard from the leader yet, or lacks old entries
 }
 
+// live reports whether the replica counts toward a majority.
+func (r *replicaLook) live() bool { return r.Alive && r.Voter && !r.Damaged && r.Heard == 0 }
+
 // follows tells whether a majority with this replica in it need not wait for it.
-func (r *replicaLook) follows() bool { return r.Alive && r.Voter && !r.Damaged && r.Behind <= lagging }
+func (r *replicaLook) follows() bool { return r.live() && !r.catchingUp && r.Behind <= lagging }
 
 // groupStates are how a group may be, the worst first.
 var groupStates = []string{"no leader", "damaged", "under-replicated", "lagging", "ok"}
@@ -117,6 +130,7 @@ type sightsJSON struct {
 	Nodes      []sightJSON                   `json:"nodes"`
 	Sight      map[string]map[string]bool    `json:"sight"`       // of a node: which others it sees
 	RoundTrips map[string]map[string]float64 `json:"round_trips"` // of a node: how many ms others took to answer it
+	Tolerance  toleranceJSON                 `json:"failure_tolerance"`
 }
 
 type sightJSON struct {
@@ -129,7 +143,9 @@ type sightJSON struct {
 
 func (s *Server) sights(w http.ResponseWriter, r *http.Request, _ params) {
 	all := sightsJSON{Nodes: []sightJSON{}, Sight: make(map[string]map[string]bool), RoundTrips: make(map[string]map[string]float64)}
-	for _, n := range s.sightsOf(r.Context()) {
+	sights := s.sightsOf(r.Context())
+	all.Tolerance = tolerance(s.cfg.Health(), sights, s.standing(sights))
+	for _, n := range sights {
 		leads := 0
 		for _, g := range n.Groups {
 			if g.Leading {
@@ -188,25 +204,6 @@ func (g *groupJSON) needs(node string) bool {
 	return here && len(g.Replicas) > 1 && (g.Leader == "" || others <= len(g.Replicas)/2)
 }
 
-// CaughtUp tells whether this node's replicas have what their leaders have. It waits for a leader
-// only where one can be elected: a cluster that has lost some of its nodes must start without them.
-func (s *Server) CaughtUp(ctx context.Context) bool {
-	sights := s.sightsOf(ctx)
-	if len(sights) < s.cfg.Health().Online {
-		return false // who has not answered may lead
-	}
-	return !slices.ContainsFunc(s.standing(sights), func(g groupJSON) bool { return g.awaits(s.cfg.Nodes.Self()) })
-}
-
-// awaits tells whether a node has a replica of the group that will catch up, and has not yet.
-func (g *groupJSON) awaits(node string) bool {
-	i := slices.IndexFunc(g.Replicas, func(r replicaLook) bool { return r.Node == node })
-	if i < 0 || g.Leader != "" {
-		return i >= 0 && !g.Replicas[i].follows()
-	}
-	return len(g.electors()) > len(g.Replicas)/2
-}
-
 // electors are the nodes whose replicas can elect a leader, if they are most of all.
 func (g *groupJSON) electors() []string {
 	nodes := []string{}
@@ -239,12 +236,19 @@ func groupOf(plan GroupPlan, sights []Sight) groupJSON {
 	g.Term, g.LeaderSince, g.Elections, g.Last, g.Bytes = leader.Term, leader.LedSince, leader.Elections, leader.Last, leader.Bytes
 	g.Snapshot, g.SnapshotBytes, g.SnapshotAt = leader.Snapshot, leader.SnapshotBytes, leader.SnapshotAt
 	damaged, missing, behind := false, false, false
-	for _, node := range plan.Replicas {
+	replaced := slices.Clone(plan.Replaced)
+	for _, node := range voterNames(plan, leader) {
+		if i := slices.Index(replaced, node); i >= 0 { // what a new node of that name reports is about another replica
+			replaced, missing = slices.Delete(replaced, i, i+1), true
+			g.Replicas = append(g.Replicas, replicaLook{Node: node, Voter: true})
+			continue
+		}
 		m, alive := members[node]
-		look := replicaLook{Node: node, Alive: alive, Voter: true, Damaged: m.Damaged}
+		look := replicaLook{Node: node, Alive: alive, Voter: g.Leader == "" || g.Leader == node, Damaged: m.Damaged}
 		if i := slices.IndexFunc(leader.Followers, func(f Follower) bool { return f.Node == node }); i >= 0 {
 			f := leader.Followers[i]
 			look.Voter, look.Behind, look.Bytes, look.Since, look.Heard = f.Voter, leader.Last-min(f.Last, leader.Last), f.Bytes, f.Since, f.Heard
+			look.catchingUp = m.NoLeader || f.Overdue
 		}
 		damaged, missing, behind = damaged || look.Damaged, missing || !alive || !look.Voter, behind || look.Behind > lagging
 		g.Replicas = append(g.Replicas, look)
@@ -262,6 +266,17 @@ func groupOf(plan GroupPlan, sights []Sight) groupJSON {
 		g.State = "ok"
 	}
 	return g
+}
+
+// voterNames lists the group's replicas, and voters that its leader has not reported to the meta group yet.
+func voterNames(plan GroupPlan, leader GroupMember) []string {
+	names := slices.Clone(plan.Replicas)
+	for _, f := range leader.Followers {
+		if f.Voter && !slices.Contains(names, f.Node) {
+			names = append(names, f.Node)
+		}
+	}
+	return names
 }
 
 // groupNamed is the group that the path names; it answers the request if there is none.

@@ -20,6 +20,15 @@ func (t *tenure) groups(ctx context.Context, v view) error {
 	if early := open(nodes) < min(v.expect, t.m.cfg.Replicas); early && len(v.groups) == 0 && time.Since(t.since) < firstWait {
 		return nil
 	}
+	if v.replacing() {
+		// The old server still counts as holding its replicas, and its successor looks empty.
+		// Balancing now would move intact replicas to the successor instead of repairing the lost ones.
+		// Its own groups wait until it is forgotten, so that they keep preferring the successor.
+		v.groups = slices.DeleteFunc(slices.Clone(v.groups), func(g GroupInfo) bool {
+			return slices.ContainsFunc(g.Target, func(id string) bool { return superseded(v.nodes, id) })
+		})
+		return t.targets(ctx, v, nodes)
+	}
 	return errors.Join(t.newGroups(ctx, v, nodes), t.targets(ctx, v, nodes), t.balance(ctx, v, nodes))
 }
 

@@ -38,6 +38,19 @@ func checkCommands() []*command {
 				return c.message(fmt.Sprintf("RabbitMQ on node %s is fully booted and running", self.Name))
 			},
 		},
+		{
+			use: "check_ready", section: observability, of: inDiagnostics, short: "Checks that the node is ready, like /healthz/ready: it serves clients and its replicas have caught up",
+			run: func(c *call, _ []string) error {
+				_, err := c.node.Read(c.ctx, "/ready")
+				if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusServiceUnavailable {
+					return &failure{code: exitUnavailable, text: "Node is not ready: " + r.Reason}
+				}
+				if err != nil {
+					return err
+				}
+				return c.message("Node is ready")
+			},
+		},
 		isCommand("is_running", "Tells whether the node has started and serves clients", "Asking node %s for its status ...",
 			func(s *control.Self) (bool, string) {
 				if s.Ready {

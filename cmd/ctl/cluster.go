@@ -16,6 +16,8 @@ type clusterStatus struct {
 	nodes   []nodeJSON
 	flags   []row
 	control *control.Status // nil: who asks is no administrator
+
+	tolerance *failureTolerance // nil: not known
 }
 
 func clusterCommand() *command {
@@ -36,6 +38,9 @@ func clusterCommand() *command {
 				return err
 			}
 			if s.control, err = c.ownStatus(); err != nil {
+				return err
+			}
+			if s.tolerance, err = c.failureTolerance(); err != nil {
 				return err
 			}
 			s.agree()
@@ -97,13 +102,15 @@ func (s *clusterStatus) text() string {
 		fmt.Fprintf(&b, "%s\n\n%s\n\n", section.head, orNone(section.lines))
 	}
 	if s.control != nil {
-		writeReplication(&b, s.control)
+		writeReplication(&b, s.control, s.tolerance)
+	} else {
+		b.WriteString(s.tolerance.text())
 	}
 	return strings.TrimSuffix(b.String(), "\n")
 }
 
 // writeReplication shows the meta group, the members and the queue groups.
-func writeReplication(b *strings.Builder, s *control.Status) {
+func writeReplication(b *strings.Builder, s *control.Status, tolerance *failureTolerance) {
 	names := make(map[string]string)
 	for _, n := range s.Nodes {
 		names[n.ID] = n.Name
@@ -115,7 +122,7 @@ func writeReplication(b *strings.Builder, s *control.Status) {
 		return id
 	}
 	w := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "Replication\n\nCluster %s, level %d, meta leader %s\n\nNODE\tAMQP\tALIVE\tLEVEL\tZONE\tID\n", s.ClusterID, s.Level, name(s.Meta.Leader))
+	fmt.Fprintf(w, "Replication\n\nCluster %s, level %d, meta leader %s\n\n%sNODE\tAMQP\tALIVE\tLEVEL\tZONE\tID\n", s.ClusterID, s.Level, name(s.Meta.Leader), tolerance.text())
 	for _, n := range s.Nodes {
 		fmt.Fprintf(w, "%s\t%s\t%v\t%d\t%s\t%s\n", n.Name, n.AMQP, n.Alive, n.Level, n.Zone, n.ID)
 	}
@@ -146,10 +153,11 @@ func (s *clusterStatus) document() any {
 		Listeners    map[string][]map[string]any `json:"listeners"`
 		Maintenance  map[string]string           `json:"maintenance_status"`
 		Flags        []row                       `json:"feature_flags"`
+		Tolerance    *failureTolerance           `json:"failure_tolerance,omitempty"`
 	}{
 		Status: s.control, ClusterName: s.ClusterName, ClusterTags: s.ClusterTags, DiskNodes: []string{}, RAMNodes: []string{}, RunningNodes: []string{}, Alarms: alarms(s.nodes),
 		Versions: map[string]map[string]any{}, Cores: map[string]int{}, Partitions: map[string]any{}, Listeners: map[string][]map[string]any{}, Maintenance: map[string]string{},
-		Flags: append([]row{}, s.flags...),
+		Flags: append([]row{}, s.flags...), Tolerance: s.tolerance,
 	}
 	for _, n := range s.nodes {
 		all.DiskNodes = append(all.DiskNodes, n.Name)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/cluster/security"
 )
 
 // health is what this node knows of its own state, for checks that must not wait for others.
@@ -11,7 +12,12 @@ func (n *Node) health() management.Health {
 	h := management.Health{
 		InService: n.inService(), MetadataReady: n.ready.Load(), MetadataAtEdge: n.metadataAtEdge(),
 		MostConnections: n.cfg.MaxConnections, Listeners: n.listeners(),
-		Members: len(operatorsNodes{n}.Names()), Target: n.cfg.Expect,
+		Members: len(operatorsNodes{n}.Names()), Target: n.cfg.Expect, FirstStart: n.self.Epoch <= 1,
+	}
+	for _, id := range n.meta.Status().Voters {
+		if h.MetadataVoters++; !n.meta.Replaced(id) {
+			h.MetadataNodes = append(h.MetadataNodes, security.NodeName(id))
+		}
 	}
 	if l := n.listener.Load(); l != nil {
 		h.Connections, h.MostConnections = l.Open(), l.MaxOpen()

@@ -45,7 +45,7 @@ func (n *Node) startMetrics(p *parts) error {
 		},
 		Node:   n.figures,
 		Stats:  &n.stats,
-		Health: metrics.Health{Live: p.failure, Ready: n.fit, Started: n.hasStarted},
+		Health: metrics.Health{Live: p.failure, Ready: n.Readiness, Started: n.hasStarted},
 		Queues: n.queuesLed, Heads: n.recorder.Heads, View: n.meta.View,
 		Connections: n.connectionFigures, Channels: n.channelFigures, Attempts: &n.attempts,
 		Replication: func(f *metrics.Families) { replication.Add(f); n.disk.addMetrics(f) },
@@ -66,7 +66,7 @@ var (
 	errDrained     = errors.New("the node is in maintenance")
 	errStopping    = errors.New("the node is stopping")
 	errMetaWithout = errors.New("no leader of the meta group is known")
-	errBehind      = errors.New("the node's replicas have not caught up since it started")
+	errBehind      = errors.New("the node is not yet a caught-up voter in every group that it should hold")
 )
 
 func (n *Node) hasStarted() error {
@@ -76,8 +76,9 @@ func (n *Node) hasStarted() error {
 	return nil
 }
 
-// fit tells whether clients may be sent here.
-func (n *Node) fit() error {
+// Readiness is the check behind /healthz/ready. It returns nil if clients may be sent to this node
+// and a rolling restart may go on to the next node.
+func (n *Node) Readiness() error {
 	switch {
 	case !n.ready.Load():
 		return errStarting
@@ -103,7 +104,7 @@ func (n *Node) hasCaughtUp() bool {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), replicaTimeout)
 	defer cancel()
-	if !n.management.CaughtUp(ctx) {
+	if n.meta.AwaitsVote() || !n.management.CaughtUp(ctx) {
 		return false
 	}
 	n.caughtUp.Store(true)

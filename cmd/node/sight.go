@@ -12,6 +12,7 @@ import (
 func (l local) Sight() management.Sight {
 	n := l.n
 	s := management.Sight{Node: n.cfg.Name, Zone: n.cfg.Zone, Sees: []string{}, RoundTrips: make(map[string]float64), SyncTime: milliseconds(n.log.Stats().CommitP99)}
+	s.MetadataLost = n.meta.Status().Lost
 	for _, m := range n.members.Members() {
 		if m.Alive {
 			s.Sees = append(s.Sees, m.Name)
@@ -25,13 +26,17 @@ func (l local) Sight() management.Sight {
 		f := g.Figures()
 		m := management.GroupMember{
 			Group: f.Group, Leading: f.Leading, Term: f.Term, LedSince: sinceEpoch(f.LedSince), Elections: f.Elections, Lately: f.Lately,
-			Last: f.Last, Bytes: sizes[f.Group],
+			Last: f.Last, Bytes: sizes[f.Group], NoLeader: f.Leader == "",
 			Snapshot: f.Snapshot, SnapshotBytes: f.SnapshotBytes, SnapshotAt: sinceEpoch(f.SnapshotAt), Followers: []management.Follower{},
 		}
 		for _, other := range f.Followers {
+			if n.meta.Replaced(other.ServerID) { // followers go by name, and a new node may have this one
+				continue
+			}
 			bytes, since := g.Lacks(other.Last)
 			m.Followers = append(m.Followers, management.Follower{
 				Node: security.NodeName(other.ServerID), Voter: other.Voter, Last: other.Last, Bytes: bytes, Since: sinceEpoch(since), Heard: silentSince(other.Heard, f.LedSince),
+				Overdue: other.Last < f.Last && time.Since(since) > silence,
 			})
 		}
 		s.Groups = append(s.Groups, m)
@@ -73,9 +78,15 @@ func (l local) Rebalance() { l.n.host.Rebalance() }
 // Groups are the queue groups, by the names of their nodes.
 func (n operatorsNodes) Groups() (list []management.GroupPlan) {
 	for _, g := range n.meta.Groups() {
-		plan := management.GroupPlan{ID: g.ID, Preferred: security.NodeName(g.Preferred), Chosen: g.Chosen}
+		plan := management.GroupPlan{ID: g.ID, Preferred: security.NodeName(g.Preferred), Chosen: g.Chosen, Size: max(g.Size, len(g.Target))}
 		for _, id := range g.Replicas {
 			plan.Replicas = append(plan.Replicas, security.NodeName(id))
+			if n.meta.Replaced(id) {
+				plan.Replaced = append(plan.Replaced, security.NodeName(id))
+			}
+		}
+		for _, id := range g.Target {
+			plan.Target = append(plan.Target, security.NodeName(id))
 		}
 		slices.Sort(plan.Replicas)
 		list = append(list, plan)

@@ -102,6 +102,11 @@ func (n *Node) openControl() (func(context.Context) error, error) {
 			n.logger.Debug("who the node is was not read", "error", err)
 		}
 	})
+	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, _ *http.Request) {
+		if err := n.Readiness(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		}
+	})
 	// Digests of the groups' states, to compare replicas by: it takes time.
 	mux.HandleFunc("GET /digests", func(w http.ResponseWriter, _ *http.Request) {
 		digests := []group.Digest{}

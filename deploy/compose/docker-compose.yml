@@ -15,7 +15,7 @@ x-node: &node
     # your own into a file .env beside this one: WARREN_SECRET=... (openssl rand -hex 32)
     WARREN_SECRET: "${WARREN_SECRET:-to try it out on one machine}"
   healthcheck:
-    test: ["CMD", "rabbitmq-diagnostics", "-q", "check_running"]
+    test: ["CMD", "rabbitmq-diagnostics", "-q", "check_ready"]
     interval: 5s
     timeout: 10s
     retries: 24

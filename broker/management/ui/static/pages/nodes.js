@@ -12,6 +12,7 @@ import { ask, destroy } from "../parts/dialog.js";
 import { Badge, Facts, Meter, Section, Trouble } from "../parts/small.js";
 import { Log } from "../parts/log.js";
 import { Table } from "../parts/table.js";
+import { Tolerance } from "../parts/tolerance.js";
 
 export function Nodes() {
   const { data: nodes, error } = useWatched("nodes");
@@ -20,6 +21,7 @@ export function Nodes() {
   return html`
     <h1>Cluster</h1>
     <${Trouble} error=${error || unknown} />
+    ${cluster?.failure_tolerance && html`<${Tolerance} of=${cluster.failure_tolerance} />`}
     <div class="cards">${[...(nodes || [])].sort((a, b) => !unwell(a) - !unwell(b)).map((n) => html`<${Card} key=${n.name} node=${n} more=${seen.get(n.name)} />`)}</div>
     ${cluster?.sight && html`<${Section} title="Who sees whom"><${Sight} sight=${cluster.sight} trips=${cluster.round_trips} /><//>`}`;
 }

@@ -1,0 +1,50 @@
+package management
+
+import (
+	"context"
+	"slices"
+)
+
+// CaughtUp reports whether this node is a caught-up voter in every queue group that it should
+// hold. It skips groups that cannot elect a leader, because a cluster that has lost some of its
+// nodes must be able to start without them.
+func (s *Server) CaughtUp(ctx context.Context) bool {
+	sights, h, self := s.sightsOf(ctx), s.cfg.Health(), s.cfg.Nodes.Self()
+	if len(sights) < h.Online {
+		return false // a node that has not responded may be a leader
+	}
+	return !slices.ContainsFunc(s.cfg.Nodes.Groups(), func(plan GroupPlan) bool {
+		g := groupOf(plan, sights)
+		return g.awaits(self) || g.awaitsNewReplica(self, plan, h)
+	})
+}
+
+// awaits reports whether the node has a replica of the group that can catch up and has not yet.
+func (g *groupJSON) awaits(node string) bool {
+	if g.Leader == "" {
+		return g.lists(node) && g.electable()
+	}
+	return slices.ContainsFunc(g.Replicas, func(r replicaLook) bool { return r.Node == node && !r.follows() })
+}
+
+// awaitsNewReplica reports whether the group is short of replicas and a node that has none should
+// wait for the repair. A replica that only moves for balance leaves the group its full size.
+func (g *groupJSON) awaitsNewReplica(node string, plan GroupPlan, h Health) bool {
+	if g.lists(node) || g.Leader == "" && !g.electable() {
+		return false
+	}
+	if slices.Contains(plan.Target, node) {
+		return g.liveVoters() < plan.Size
+	}
+	// Only a few groups are assigned new replicas at a time. A new server waits for all of them,
+	// because it may replace the server that they lost. After a restart, a node waits only if the
+	// cluster is so small that the replica has to come to it.
+	return len(plan.Replicas)-len(plan.Replaced) < plan.Size && (h.FirstStart || h.Members <= plan.Size)
+}
+
+// lists reports whether the group has a replica under the node's name.
+func (g *groupJSON) lists(node string) bool {
+	return slices.ContainsFunc(g.Replicas, func(r replicaLook) bool { return r.Node == node })
+}
+
+func (g *groupJSON) electable() bool { return len(g.electors()) > len(g.Replicas)/2 }

@@ -1,0 +1,91 @@
+package management
+
+import (
+	"reflect"
+	"testing"
+)
+
+// ledByN1 is what the nodes report of group 7, which n1 leads with the given followers.
+func ledByN1(followers ...Follower) []Sight {
+	sights := []Sight{{Node: "n1", Groups: []GroupMember{{Group: 7, Leading: true, Term: 2, Last: 50, Followers: followers}}}}
+	for _, f := range followers {
+		sights = append(sights, Sight{Node: f.Node, Groups: []GroupMember{{Group: 7}}})
+	}
+	return sights
+}
+
+func voting(node string) Follower { return Follower{Node: node, Voter: true, Last: 50} }
+
+func TestWhatReadinessWaitsFor(t *testing.T) {
+	all, others := []string{"n1", "n2", "n3"}, []string{"n1", "n3"}
+	elsewhere := []string{"n1", "n3", "n4"}
+	restarted := ledByN1(voting("n2"), voting("n3"))
+	restarted[1].Groups[0].NoLeader = true
+	five := Health{Members: 5}
+	for _, tc := range []struct {
+		name   string
+		plan   GroupPlan
+		sights []Sight
+		health Health
+		waits  bool // n2 does
+	}{
+		{"it is a voter", GroupPlan{Replicas: all, Target: all}, ledByN1(voting("n2"), voting("n3")), five, false},
+		{"another node is down", GroupPlan{Replicas: all, Target: all}, ledByN1(voting("n2"), voting("n3"))[:2], five, false},
+		{"it has not heard from the leader since its restart", GroupPlan{Replicas: all, Target: all}, restarted, five, true},
+		{"it lacks a few old entries", GroupPlan{Replicas: all, Target: all}, ledByN1(Follower{Node: "n2", Voter: true, Last: 40, Overdue: true}, voting("n3")), five, true},
+		{"the vote is that of its predecessor", GroupPlan{Replicas: all, Replaced: []string{"n2"}, Target: all}, ledByN1(voting("n2"), voting("n3")), five, true},
+		{"the leader has removed it", GroupPlan{Replicas: all, Target: all}, append(ledByN1(voting("n3")), Sight{Node: "n2", Groups: []GroupMember{{Group: 7}}}), five, true},
+		{"its predecessor was removed", GroupPlan{Replicas: others, Target: all}, ledByN1(voting("n3")), five, true},
+		{"no node is assigned yet, and only it can be", GroupPlan{Replicas: others, Target: others}, ledByN1(voting("n3")), Health{Members: 3}, true},
+		{"it is new, and another node gets the replica", GroupPlan{Replicas: others, Target: elsewhere}, ledByN1(voting("n3")), Health{Members: 5, FirstStart: true}, true},
+		{"it has restarted, and another node gets the replica", GroupPlan{Replicas: others, Target: elsewhere}, ledByN1(voting("n3")), five, false},
+		{"a replica moves to it for balance", GroupPlan{Replicas: elsewhere, Target: all}, ledByN1(voting("n3"), voting("n4")), Health{Members: 5, FirstStart: true}, false},
+		{"the group cannot elect a leader", GroupPlan{Replicas: others, Target: all}, []Sight{{Node: "n3", Groups: []GroupMember{{Group: 7}}}}, five, false},
+	} {
+		tc.plan.ID, tc.plan.Size = 7, 3
+		g := groupOf(tc.plan, tc.sights)
+		if waits := g.awaits("n2") || g.awaitsNewReplica("n2", tc.plan, tc.health); waits != tc.waits {
+			t.Errorf("%s: waits = %t, want %t", tc.name, waits, tc.waits)
+		}
+	}
+}
+
+// The new n2 responds and has an empty replica, while the groups still list the server it replaces.
+func TestQuorumCheckDoesNotCountAReplacedServer(t *testing.T) {
+	all, sights := []string{"n1", "n2", "n3"}, ledByN1(voting("n2"), voting("n3"))
+	if g := groupOf(GroupPlan{ID: 7, Replicas: all, Replaced: []string{"n2"}}, sights); !g.needs("n3") {
+		t.Error("the queue group does not need n3")
+	}
+	if !metadataNeeds("n3", Health{MetadataVoters: 3, MetadataNodes: []string{"n1", "n3"}}, sights) {
+		t.Error("the meta group does not need n3")
+	}
+	if metadataNeeds("n3", Health{MetadataVoters: 3, MetadataNodes: all}, sights) {
+		t.Error("an intact meta group needs n3")
+	}
+}
+
+func TestFailureTolerance(t *testing.T) {
+	five := []string{"n1", "n2", "n3", "n4", "n5"}
+	health := Health{MetadataVoters: 5, MetadataNodes: five}
+	whole := ledByN1(voting("n2"), voting("n3"), voting("n4"), voting("n5"))
+	three := append(ledByN1(voting("n2"), voting("n3")), Sight{Node: "n4"}, Sight{Node: "n5"})
+	none, group := []uint64{}, []uint64{7}
+	for _, tc := range []struct {
+		name   string
+		plan   GroupPlan
+		sights []Sight
+		want   toleranceJSON
+	}{
+		{"five replicas", GroupPlan{Replicas: five}, whole, toleranceJSON{2, 2, group, none}},
+		{"five replicas, one down", GroupPlan{Replicas: five}, whole[:4], toleranceJSON{1, 1, group, none}},
+		{"three replicas on five nodes", GroupPlan{Replicas: five[:3]}, three, toleranceJSON{1, 2, group, none}},
+		{"one of three was wiped", GroupPlan{Replicas: five[:3], Replaced: five[1:2]}, three, toleranceJSON{0, 2, group, none}},
+		{"two of three are down", GroupPlan{Replicas: five[:3]}, three[2:], toleranceJSON{0, 0, none, group}},
+		{"no majority at all", GroupPlan{Replicas: five[:3]}, three[4:], toleranceJSON{0, -1, none, group}},
+	} {
+		tc.plan.ID = 7
+		if got := tolerance(health, tc.sights, []groupJSON{groupOf(tc.plan, tc.sights)}); !reflect.DeepEqual(got, tc.want) {
+			t.Errorf("%s: %+v, want %+v", tc.name, got, tc.want)
+		}
+	}
+}

@@ -1,0 +1,51 @@
+package ctl
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+// failureTolerance is the member of that name in /api/warren/cluster.
+type failureTolerance struct {
+	NodeFailures      int      `json:"node_failures"`
+	Metadata          int      `json:"metadata"`
+	LimitingGroups    []uint64 `json:"limiting_groups"`
+	UnavailableGroups []uint64 `json:"unavailable_groups"`
+}
+
+// failureTolerance returns nil if the node is too old to report it or the user may not monitor.
+func (c *call) failureTolerance() (*failureTolerance, error) {
+	var cluster struct {
+		Tolerance *failureTolerance `json:"failure_tolerance"`
+	}
+	err := c.node.Get(c.ctx, control.Path("warren", "cluster"), &cluster)
+	if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusUnauthorized || isMissing(err) {
+		return nil, nil
+	}
+	return cluster.Tolerance, err
+}
+
+// text is a paragraph of cluster_status; it is empty if t is nil.
+func (t *failureTolerance) text() string {
+	if t == nil {
+		return ""
+	}
+	lines := []string{fmt.Sprintf("Node failures tolerated now: %d", t.NodeFailures)}
+	switch {
+	case t.Metadata < 0:
+		lines = append(lines, "The meta group has no majority")
+	case t.Metadata == t.NodeFailures:
+		lines = append(lines, "Limited by the meta group")
+	}
+	if len(t.LimitingGroups) > 0 {
+		lines = append(lines, fmt.Sprintf("Limited by queue groups: %v", t.LimitingGroups))
+	}
+	if len(t.UnavailableGroups) > 0 {
+		lines = append(lines, fmt.Sprintf("Queue groups without a majority: %v", t.UnavailableGroups))
+	}
+	return strings.Join(lines, "\n") + "\n\n"
+}
