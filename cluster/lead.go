@@ -21,7 +21,7 @@ type Leading struct {
 	Liveness *Liveness
 	Unused   func(queue.ID)
 	Expired  func(queue.ID)
-	Stopping func() bool // reports whether this process is stopping
+	Stopping func() bool // reports whether this process is stopping; used for transient queues only
 	// DeadLetter takes dead letters on, as leader.Config says.
 	DeadLetter func(ctx context.Context, s queue.Settings, d leader.Dead, done func(error))
 	// CountReturns and VHosts are leader.Config's.

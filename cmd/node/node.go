@@ -339,6 +339,7 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 	p.start("queue groups", n.host.Run)
 	p.start("edge", n.edge.Run)
 	p.start("definitions", n.definitions.Run)
+	n.leading.Stopping = func() bool { return n.refusal.is(ending) }
 	p.start("transient queues", func(ctx context.Context) error {
 		n.leading.Lead(ctx, cluster.TransientGroup, n.self.Epoch, n.transient)
 		return nil
@@ -389,6 +390,7 @@ func (n *Node) serveClients(p *parts) error {
 	cfg := connection.Config{
 		Publisher:         n.edge,
 		Definitions:       n.definitions,
+		Cleanup:           n.definitions,
 		Queues:            queues{n.edge, n.definitions},
 		Authenticator:     leasedLogins{n.checker, n},
 		Lease:             n.meta.Lease(),
