@@ -326,6 +326,7 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 	p.start("disk stall monitor", n.watchDisk)
 	p.start("membership", n.members.Run)
 	p.start("connections to nodes", n.conns.Run)
+	p.start("fencing", n.stopWhenFenced)
 	p.start("server for nodes", func(ctx context.Context) error { return n.server.Run(ctx, peers) })
 	p.start("raft transports", n.transports.Run)
 	p.start("alarms", n.alarms.Run)
