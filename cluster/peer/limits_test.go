@@ -5,13 +5,12 @@ import (
 
 	"google.golang.org/grpc/mem"
 
-	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// largestEntry is the largest body with the largest properties, before and after dead-lettering (two
+// largestEntry is the largest body (wire.BodySizeMax) with the largest properties, before and after dead-lettering (two
 // frames of 64 MiB), and 64 MiB for the rest of its batch.
-const largestEntry = wire.BodySizeMax + 3*64<<20
+const largestEntry = 512<<20 + 3*64<<20
 
 func TestLimitsAdmitTheLargestMessage(t *testing.T) {
 	for name, limit := range map[string]int{
