@@ -15,6 +15,9 @@ const (
 	aheadEntries = 256
 
 	readBuffersMax = 16
+
+	// readMax is the most that is read of an entry at once.
+	readMax = 4 << 20
 )
 
 var (
@@ -185,11 +188,13 @@ func (s *segment) entry(f File, b []byte, offset int64, p place, limit int64) (r
 		return raft.Log{}, errShort
 	}
 	body := make([]byte, h.bodyBytes)
-	n := copy(body, have)
-	if n < len(body) {
-		if err := readWritten(f, body[n:], offset+headBytes+int64(n)); err != nil {
+	for n := copy(body, have); n < len(body); n += readMax {
+		if err := readWritten(f, body[n:min(n+readMax, len(body))], offset+headBytes+int64(n)); err != nil {
 			return raft.Log{}, fmt.Errorf("read segment %d: %w", s.number, err)
 		}
+		// Each part counts as a completed read, or a large entry would look like a stalled disk.
+		p.group.log.activity.reads.Begin()
+		p.group.log.activity.reads.End()
 	}
 	if checksum(body) != h.bodyCRC {
 		return raft.Log{}, fmt.Errorf("segment %d at %d: checksum: %w", s.number, offset, ErrCorrupt)
