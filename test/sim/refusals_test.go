@@ -73,3 +73,17 @@ func TestConfirmsResumeAtOnceAfterAKill(t *testing.T) {
 		}
 	})
 }
+
+func TestExclusiveQueueOfAKilledNodeCanBeRedeclaredPromptly(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		declare := &wire.QueueDeclare{Queue: "exclusive", Exclusive: true}
+		c.Connect("before", c.Machines[2]).Must(declare)
+		c.Machines[2].Kill()
+		killed := time.Now()
+		c.Connect("after", c.Machines[0]).Must(declare)
+		t.Logf("redeclared after %v", time.Since(killed))
+		if took := time.Since(killed); took > 3*time.Second {
+			t.Errorf("redeclared after %v", took)
+		}
+	})
+}
