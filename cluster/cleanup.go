@@ -24,9 +24,6 @@ import (
 const (
 	// probeTimeout bounds one request to a queue's leader.
 	probeTimeout = 2 * time.Second
-	// barrierTimeout bounds the read barrier between two probes. Together they are 5 s, after
-	// which a node without a majority returns an error.
-	barrierTimeout = 3 * time.Second
 	// The pause between probes doubles from the first to the second of these.
 	firstCleanupPause = 5 * time.Millisecond
 	lastCleanupPause  = 250 * time.Millisecond
@@ -66,30 +63,33 @@ func (d *Definitions) AwaitExchangeCleanup(ctx context.Context, vhost, name stri
 		case search.kept:
 			return false
 		}
-		for _, q := range search.queues {
-			if !d.removalPending(ctx, q) {
-				return false
-			}
-		}
-		return len(search.queues) > 0
+		ctx, cancel := context.WithTimeout(ctx, probeTimeout) // for all probes together
+		defer cancel()
+		return len(search.queues) > 0 && !slices.ContainsFunc(search.queues, func(q *topology.Queue) bool {
+			return ctx.Err() == nil && !d.removalPending(ctx, q)
+		})
 	})
 }
 
 func (d *Definitions) awaitCleanup(ctx context.Context, kind, name string, pending func() bool) error {
-	for pause := firstCleanupPause; pending(); pause = min(2*pause, lastCleanupPause) {
+	for pause := firstCleanupPause; ; pause = min(2*pause, lastCleanupPause) {
+		// Without a majority the declare fails as soon as any other change of definitions would.
+		deadline := time.Now().Add(metadataTimeout)
+		if !pending() {
+			return nil
+		}
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%s %q is about to be removed, or the node that holds it does not respond: %w", kind, name, leader.ErrUnavailable)
 		case <-time.After(pause):
 		}
-		bounded, cancel := context.WithTimeout(ctx, barrierTimeout)
+		bounded, cancel := context.WithDeadline(ctx, deadline)
 		err := d.Current(bounded)
 		cancel()
 		if err != nil {
 			return err
 		}
 	}
-	return nil
 }
 
 // removable reports whether a failure elsewhere can remove the queue: it lives in the memory of
