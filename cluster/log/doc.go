@@ -6,7 +6,7 @@
 // still needed, and which messages of them, it asks a Live. Its promise: what was
 // acknowledged and is needed is there after a crash, what was made void or
 // reclaimed does not come back, and what was damaged is reported and never
-// served. Run ends with an error when a write or a sync fails or hangs; the
+// served. Run ends with an error when a write or a sync fails or exceeds the stall timeout; the
 // process must stop then, and nothing is retried. Only a file that cannot be opened for
 // want of a descriptor is no failure of the disk: the log waits for one, a read fails.
 //

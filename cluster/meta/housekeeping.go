@@ -46,7 +46,7 @@ func (m *Meta) lead(ctx context.Context, r *raft.Raft) {
 		case <-ctx.Done():
 			return
 		}
-		if r.State() != raft.Leader {
+		if _, err := m.leads(); err != nil {
 			t = nil
 			continue
 		}

@@ -147,8 +147,11 @@ func (t *Transport) giveUpLeadership(term uint64) {
 // requestElection tells the successor with the longest log to start an election. It checks again a
 // few times, because entries that were still in flight can make another successor's log longer.
 func (t *Transport) requestElection(term uint64, successors []string) {
-	for range electionRequests {
+	for attempt := range electionRequests {
 		replicas := t.replicasByLog(successors)
+		if attempt > 0 { // one that did not respond may be winning the election
+			replicas = slices.DeleteFunc(replicas, func(r namedReplica) bool { return r.State == "" })
+		}
 		if slices.ContainsFunc(replicas, func(r namedReplica) bool { return r.State == "leader" }) {
 			return
 		}
@@ -175,21 +178,22 @@ type namedReplica struct {
 	id string
 }
 
-// replicasByLog returns the replicas that respond in time, the most up-to-date first.
+// replicasByLog returns the replicas, the most up-to-date first. Those that do not respond in time
+// come last and have only their id.
 func (t *Transport) replicasByLog(ids []string) []namedReplica {
 	ctx, cancel := context.WithTimeout(t.life, positionTimeout)
 	defer cancel()
 	replicas := make([]namedReplica, len(ids))
 	var requests sync.WaitGroup
 	for i, id := range ids {
+		replicas[i].id = id
 		requests.Go(func() {
 			if r, err := t.all.Replica(ctx, id, t.group); err == nil {
-				replicas[i] = namedReplica{r, id}
+				replicas[i].Replica = r
 			}
 		})
 	}
 	requests.Wait()
-	replicas = slices.DeleteFunc(replicas, func(r namedReplica) bool { return r.id == "" })
 	slices.SortStableFunc(replicas, func(a, b namedReplica) int {
 		return cmp.Or(cmp.Compare(b.LastTerm, a.LastTerm), cmp.Compare(b.Last, a.Last))
 	})

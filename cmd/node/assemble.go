@@ -164,6 +164,7 @@ func (n *Node) assembleMeta(peerAddr string) (err error) {
 
 		Logger: n.logger,
 	}
+	cfg.Stores.Snapshots = n.disk.snapshots.Snapshots(n.stores.Snapshots)
 	if err := n.first(&cfg); err != nil {
 		return err
 	}
@@ -231,8 +232,8 @@ func (n *Node) assembleQueues() (err error) {
 	n.host, err = group.NewHost(group.Config{
 		Self:      n.self.Node,
 		Entries:   func(id uint64) (group.Entries, error) { return n.log.Group(id), nil },
-		Stable:    func(id uint64) (raft.StableStore, error) { return n.stable.Group(id), nil },
-		Snapshots: func(id uint64) (raft.SnapshotStore, error) { return n.cfg.World.Snapshots(n.path("groups"), id) },
+		Stable:    func(id uint64) (raft.StableStore, error) { return n.disk.stable.Stable(n.stable.Group(id)), nil },
+		Snapshots: n.openSnapshots,
 		Transport: func(id uint64) group.Transport { return groupTransport{n.transports.Transport(id)} },
 		Lead:      n.lead,
 		Life:      n.life,

@@ -94,12 +94,27 @@ type leftover struct {
 	meta   error
 }
 
-// handOver gives all leaderships to others, as far as there are others.
+// handOver gives all leaderships to others, as far as there are others. Raft does not respond while
+// the disk is stalled, so handOver then returns at once and leaves the work to watchDisk.
 func (n *Node) handOver(ctx context.Context) leftover {
 	ctx, cancel := context.WithTimeout(ctx, handOverTime)
 	defer cancel()
-	groups := n.host.HandOver(ctx)
-	return leftover{groups, n.meta.HandOver()}
+	if n.disk.stalled() {
+		return leftover{}
+	}
+	done := make(chan leftover, 1)
+	go func() {
+		groups := n.host.HandOver(ctx)
+		done <- leftover{groups, n.meta.HandOver()}
+	}()
+	for check := time.Tick(stallCheck); !n.disk.stalled(); {
+		select {
+		case left := <-done:
+			return left
+		case <-check:
+		}
+	}
+	return leftover{}
 }
 
 func (l leftover) tell(logger *slog.Logger, level slog.Level) {

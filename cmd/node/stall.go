@@ -23,6 +23,9 @@ const (
 // take seconds on a healthy disk, and no confirm waits for it.
 const snapshotStallThreshold = 10 * time.Second
 
+// stallCheck is how often a wait for Raft checks whether the disk has stalled.
+const stallCheck = 200 * time.Millisecond
+
 var errDiskStalled = errors.New("the node's disk is stalled")
 
 // diskHealth is what a node knows about stalls of its own disk and of its peers' disks.

@@ -63,7 +63,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Writes to the log of {{ $labels.instance }} take {{ $value | humanizeDuration }}"
-          description: Every confirm waits for them. After 3 s without an answer from the disk the node stops.
+          description: Every confirm waits for them. If the disk stalls for 1 s, leadership moves to other nodes. After 60 s the node exits.
       - alert: WarrenMemoryAlarm
         expr: rabbitmq_alarms_memory_used_watermark == 1
         for: 1m

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
@@ -153,6 +154,49 @@ func TestASlowDiskCausesNoElections(t *testing.T) {
 		}
 		if n := electionsSoFar(c) - before; before == 0 || n != 0 {
 			t.Errorf("%d elections at the start and %d with a slow disk, want some and none", before, n)
+		}
+	})
+}
+
+// The leader cannot be replaced, so its Raft is still the leader, and blocked, when the node is told to stop.
+func TestANodeStopsWhileItsDiskIsStalled(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		durable(c, "q", 0)
+		p := publishersOnAllNodes(c)[0]
+		c.Machines[2].Kill()
+		time.Sleep(10 * time.Second)
+		stallDisk(c.Machines[0])
+		p.PublishTo("q", "m")
+		time.Sleep(100 * time.Millisecond)
+		began := time.Now()
+		defer time.AfterFunc(30*time.Second, c.Machines[0].Kill).Stop() // ends a node that would wait forever
+		c.Machines[0].Stop()
+		if took := time.Since(began); took > 11*time.Second {
+			t.Errorf("stopping took %v with a stop timeout of 10s", took)
+		}
+	})
+}
+
+// With five nodes and three replicas, two nodes have to ask the replicas who leads, the stalled one among them.
+func TestNodesWithoutAReplicaFindTheSuccessorOfAStalledLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := NewCluster(t, *seed, 5)
+		defer c.finish(t)
+		c.Start()
+		if !c.AwaitReady(time.Minute) {
+			return
+		}
+		time.Sleep(15 * time.Second) // until the groups exist and are led by their preferred nodes
+		durable(c, "q", 0)
+		publishers := publishersOnAllNodes(c)
+		var sent []string
+		publishRound(publishers, "q", &sent)
+		resume := stallDisk(c.Machines[0])
+		defer resume()
+		for range 5 {
+			if took := publishRound(publishers, "q", &sent); took > 2*time.Second {
+				t.Errorf("confirms took %v, want at most 2s", took)
+			}
 		}
 	})
 }
