@@ -64,6 +64,11 @@ func (c *campaign) run(ctx context.Context, cfg Config) error {
 	if err := c.awaitHealthy(ctx); err != nil {
 		return err
 	}
+	// A new queue joins a group that its client's node leads. Once leaders are balanced, every
+	// node gets its share of the measured queues.
+	if err := poll(ctx, recoveryLimit, func() error { return c.bed.Balanced(ctx) }); err != nil {
+		return err
+	}
 	if err := c.clients.Declare(ctx); err != nil {
 		return err
 	}

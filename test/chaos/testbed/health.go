@@ -82,6 +82,22 @@ func (t *Testbed) Healthy(ctx context.Context) error {
 	return nil
 }
 
+// Balanced returns nil if every queue group is led by its preferred node.
+func (t *Testbed) Balanced(ctx context.Context) error {
+	for _, n := range t.Nodes {
+		s, err := n.Status(ctx)
+		if err != nil {
+			return err
+		}
+		for _, g := range s.Groups {
+			if g.Leader != g.Preferred {
+				return fmt.Errorf("%s reports that group %d is led by %q instead of %s", s.Name, g.ID, g.Leader, g.Preferred)
+			}
+		}
+	}
+	return nil
+}
+
 func fullyReplicated(s cluster.Status, ids []string) error {
 	complete := func(members []string) bool {
 		return slices.Equal(slices.Sorted(slices.Values(members)), slices.Sorted(slices.Values(ids)))
