@@ -953,6 +953,8 @@ func (x *Credit) GetBytes() int64 {
 	return 0
 }
 
+// Cancel with sub 0 is a ping, which renews the edge's delivery lease. The response is
+// `cancelled` with sub 0, whose outcome is an error if the leader does not hold its Raft lease.
 type Cancel struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sub           uint64                 `protobuf:"varint,1,opt,name=sub,proto3" json:"sub,omitempty"`
