@@ -84,7 +84,8 @@ func (d *database) StoreLog(e *raft.Log) error { return d.StoreLogs([]*raft.Log{
 
 // StoreLogs writes entries in one transaction.
 func (d *database) StoreLogs(entries []*raft.Log) error {
-	format := &codec.MsgpackHandle{BasicHandle: codec.BasicHandle{TimeNotBuiltin: true}}
+	format := new(codec.MsgpackHandle)
+	format.TimeNotBuiltin = true
 	return d.bolt.Update(func(tx *bbolt.Tx) error {
 		for _, e := range entries {
 			var value bytes.Buffer
