@@ -38,10 +38,11 @@ func TestReleasedSettingsAndVariablesAreRead(t *testing.T) {
 
 		want, got := released.readSettings(t, keys, variables), current.readSettings(t, keys, variables)
 		want.require(t, "heartbeat", "listeners.tcp", "listeners.tcp.1", "WARREN_SEEDS", "WARREN_SECRET_FILE", "RABBITMQ_DEFAULT_USER")
-		// Settings that ignore unknown list items, such as ssl_options.ciphers, cannot be observed this way.
-		t.Logf("not observable in the release: %v", slices.DeleteFunc(slices.Concat(keys, variables), func(name string) bool {
-			return want[name] || strings.HasSuffix(name, "_FILE")
-		}))
+		for _, name := range slices.Concat(keys, variables) {
+			if !want[name] && !strings.HasSuffix(name, "_FILE") { // only secrets have a _FILE variable
+				t.Errorf("the release shows no effect of %s; add a value that it accepts to valueFor", name)
+			}
+		}
 		check(t, want.missing(got))
 	})
 }
@@ -54,7 +55,7 @@ func (b build) readSettings(t *testing.T, keys, variables []string) names {
 	probe(read, keys, func(keys []string) (sources []string, out output) {
 		var lines strings.Builder
 		for i, key := range keys {
-			fmt.Fprintf(&lines, "%s = %s\n", key, probeValue)
+			fmt.Fprintf(&lines, "%s = %s\n", key, valueFor(key))
 			sources = append(sources, fmt.Sprintf("probe.conf:%d", i+1))
 		}
 		check(t, os.WriteFile(file, []byte(lines.String()), 0o600))
@@ -66,7 +67,7 @@ func (b build) readSettings(t *testing.T, keys, variables []string) names {
 			if strings.HasSuffix(v, "_FILE") {
 				env = append(env, v+"="+valueFile)
 			} else {
-				env = append(env, v+"="+probeValue)
+				env = append(env, v+"="+valueFor(v))
 			}
 		}
 		return variables, b.run(t, "warren", env, "config", "show", "--config", "none")
@@ -84,6 +85,19 @@ func (b build) readSettings(t *testing.T, keys, variables []string) names {
 
 // probeValue is long enough for a cluster secret. It does not matter that most settings reject it.
 const probeValue = "probe-probe-probe-probe-probe-probe"
+
+// valueFor returns probeValue, except for the settings that would ignore it with a warning.
+func valueFor(name string) string {
+	switch {
+	case strings.HasSuffix(name, ".versions.1"):
+		return "tlsv1.2"
+	case strings.HasSuffix(name, ".ciphers.1"):
+		return "ECDHE-RSA-AES128-GCM-SHA256"
+	case name == "RABBITMQ_LOG":
+		return "debug"
+	}
+	return probeValue
+}
 
 var sourceName = regexp.MustCompile(`probe\.conf:\d+|` + variableName.String())
 
