@@ -16,8 +16,11 @@ import (
 )
 
 const (
-	// recoveryLimit is how long the cluster may take to become healthy, and how long clients
-	// may then wait for their messages. It only has to separate slow from stuck.
+	// healthLimit is how long the cluster may take to become healthy. On an overloaded machine,
+	// rebuilding all replicas of a wiped node takes more than a minute.
+	healthLimit = 5 * time.Minute
+	// recoveryLimit is how long clients of a healthy cluster may wait for their messages. It
+	// only has to separate slow from stuck.
 	recoveryLimit = 60 * time.Second
 	// drainLimit also covers the backlogs, which grow with the length of the campaign.
 	drainLimit = 90 * time.Second
@@ -151,7 +154,7 @@ func (c *campaign) recover(ctx context.Context) error {
 
 // awaitHealthy restarts stopped nodes, as a service manager would, until the cluster is healthy.
 func (c *campaign) awaitHealthy(ctx context.Context) error {
-	err := poll(ctx, recoveryLimit, func() error {
+	err := poll(ctx, healthLimit, func() error {
 		for _, n := range c.bed.Nodes {
 			if err := n.Start(); err != nil {
 				return err
@@ -160,7 +163,7 @@ func (c *campaign) awaitHealthy(ctx context.Context) error {
 		return c.bed.Healthy(ctx)
 	})
 	if err != nil {
-		return fmt.Errorf("the cluster is not healthy after %s: %w", recoveryLimit, err)
+		return fmt.Errorf("the cluster is not healthy after %s: %w", healthLimit, err)
 	}
 	return nil
 }

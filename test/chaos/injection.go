@@ -130,7 +130,7 @@ func (f *injection) flipBit(id int, pattern string) {
 // awaitReady waits for the readiness probe and nothing else, as Kubernetes does.
 func (f *injection) awaitReady(id int) {
 	f.step(func(ctx context.Context) error {
-		return poll(ctx, recoveryLimit, func() error { return f.node(id).Ready(ctx) })
+		return poll(ctx, healthLimit, func() error { return f.node(id).Ready(ctx) })
 	})
 }
 
