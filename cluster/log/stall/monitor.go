@@ -110,8 +110,8 @@ func (m *Monitor) Run(ctx context.Context, cfg Config) error {
 		for i := range watches {
 			w := &watches[i]
 			w.poll()
-			if w.blocked > timeout {
-				return fmt.Errorf("disk stalled for more than %v (%s); check the volume, or raise stall_timeout", timeout, w.Name)
+			if limit := max(timeout, w.Threshold); w.blocked > limit { // below its threshold, a source is only slow
+				return fmt.Errorf("disk stalled for more than %v (%s); check the volume, or raise stall_timeout", limit, w.Name)
 			}
 			if w.blocked >= w.Threshold {
 				stalled = w

@@ -63,6 +63,26 @@ func TestMonitor(t *testing.T) {
 	}
 }
 
+// A short stall_timeout must not end a node whose healthy disk needs a few seconds to sync a snapshot.
+func TestTimeoutIsNeverShorterThanTheThreshold(t *testing.T) {
+	for operation, fatal := range map[time.Duration]bool{9 * time.Second: false, 11 * time.Second: true} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			var tracker Tracker
+			tracker.Begin()
+			defer time.AfterFunc(operation, tracker.End).Stop()
+			err := new(Monitor).Run(ctx, Config{
+				Sources: []Source{{Progress: tracker.Progress, Threshold: 10 * time.Second}}, Timeout: 3 * time.Second,
+				Changed: func(State) {}, Logger: slog.New(slog.DiscardHandler),
+			})
+			if (err != nil) != fatal {
+				t.Errorf("an operation of %v: error %v, want fatal=%v", operation, err, fatal)
+			}
+		})
+	}
+}
+
 func TestAProcessPauseIsNotAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		polls := 0
