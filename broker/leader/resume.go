@@ -52,7 +52,7 @@ func (e *Engine) resume(at *attachment, r Resume) {
 		}
 	}
 	e.look(q)
-	if r.Cancelled && old != nil && old.active { // cancelled while the stream was down
+	if r.Cancelled && !r.Get && (old == nil || old.active) { // cancelled while the stream was down
 		e.abandoned(q)
 	}
 }
