@@ -42,3 +42,11 @@ func (ch *channel) expires(q *topology.Queue) (expires bool) {
 func mayBeRemoved(err error, began time.Time) bool {
 	return (errors.Is(err, leader.ErrDying) || errors.Is(err, leader.ErrUnavailable)) && time.Since(began) < cleanupTimeout
 }
+
+// stillLeased reports whether this node has the lease now, or gets it within the call timeout of a
+// failed attempt. A declare that arrived just after a partition began must not be retried in the minority.
+func (ch *channel) stillLeased(ctx context.Context, attempt time.Time) bool {
+	ctx, cancel := context.WithDeadline(ctx, attempt.Add(ch.c.cfg.CallTimeout*9/10))
+	defer cancel()
+	return ch.c.cfg.Lease.Await(ctx, time.Now()) == nil
+}

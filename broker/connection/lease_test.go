@@ -9,6 +9,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/connection"
 	"github.com/warrenmq/warren/broker/connection/conntest"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 )
@@ -189,4 +191,48 @@ func TestAnOfflineNodeStillServesItsQueues(t *testing.T) {
 	c.Publish(1, &wire.BasicPublish{RoutingKey: "q"}, wire.Properties{}, "m")
 	c.Send(1, &wire.BasicGet{Queue: "q", NoAck: true})
 	conntest.Expect[*wire.BasicGetOk](c, 1)
+}
+
+// partitionLease covers what was received before the node was cut off, and is never renewed.
+type partitionLease struct {
+	connection.Queues
+	cut atomic.Pointer[time.Time]
+}
+
+func (l *partitionLease) Covers(t time.Time) bool {
+	cut := l.cut.Load()
+	return cut == nil || !t.After(*cut)
+}
+
+func (l *partitionLease) Await(ctx context.Context, t time.Time) error {
+	if l.Covers(t) {
+		return nil
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func (l *partitionLease) AwaitUnlessOffline(context.Context, time.Time) error { return nil }
+func (l *partitionLease) AwaitVisible(context.Context) error                  { return nil }
+
+// Counts cuts the node off. It reaches the queue's leader only when it is called again.
+func (l *partitionLease) Counts(ctx context.Context, id queue.ID) (uint64, int, error) {
+	if now := time.Now(); l.cut.CompareAndSwap(nil, &now) {
+		return 0, 0, leader.ErrUnavailable
+	}
+	return l.Queues.Counts(ctx, id)
+}
+
+// The lease still covers a declare that arrives just after a partition begins.
+func TestADeclareIsNotRetriedWithoutAMajority(t *testing.T) {
+	_, c := open(t, func(cfg *connection.Config) {
+		l := &partitionLease{Queues: cfg.Queues}
+		cfg.Lease, cfg.Queues, cfg.CallTimeout = l, l, 200*time.Millisecond
+	})
+	declare := &wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-expires": int32(60_000)}}
+	c.Declare(1, declare)
+	c.Send(1, declare)
+	if closed := conntest.Expect[*wire.ConnectionClose](c, 0); closed.ReplyCode != wire.InternalError {
+		t.Errorf("got %+v, want INTERNAL_ERROR", closed)
+	}
 }

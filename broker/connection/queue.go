@@ -126,6 +126,7 @@ func (ch *channel) declareQueue(ctx context.Context, m *wire.QueueDeclare) error
 				return about(q.VHost, q.Name, err)
 			}
 		}
+		attempt := time.Now()
 		if !created && (!m.NoWait || q.AutoDelete || ch.expires(q)) { // these may be on their way out
 			err = ch.count(ctx, q, &ok)
 		}
@@ -133,7 +134,7 @@ func (ch *channel) declareQueue(ctx context.Context, m *wire.QueueDeclare) error
 			missed = q.ID
 			continue // deleted, which this node had not heard of
 		}
-		if mayBeRemoved(err, began) && ch.outlive(ctx) {
+		if mayBeRemoved(err, began) && ch.stillLeased(ctx, attempt) && ch.outlive(ctx) {
 			continue
 		}
 		if err != nil {
@@ -156,7 +157,7 @@ func (ch *channel) outlive(ctx context.Context) bool {
 	case <-ctx.Done():
 		return false
 	case <-time.After(dyingPause):
-		ch.current(ctx) // without a majority the queue lives on, and is counted as soon as nobody is about to delete it
+		ch.current(ctx) // if this fails, the lease is enough
 		return ctx.Err() == nil
 	}
 }
