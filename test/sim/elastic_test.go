@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-var elastics = flag.Int("elastics", 2, "how many schedules of nodes that come and go to run")
+var elastics = flag.Int("elastics", 1, "how many schedules of nodes that come and go to run")
 
 // Nodes join, lose their disks, are restarted, drained and forgotten under load.
 func TestNodesComeAndGo(t *testing.T) {

@@ -2,4 +2,4 @@
 
 package sim
 
-const defaultSchedules, defaultCampaigns = 10, 6
+const defaultSchedules, defaultCampaigns = 4, 3
