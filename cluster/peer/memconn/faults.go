@@ -24,8 +24,8 @@ func (n *Network) Refuse(from, to string) (admit func()) {
 	}
 }
 
-// Pause makes a host look like a stopped process until Resume. It reads nothing and dials
-// nobody, and its writes are held back. Its kernel still delivers earlier writes and accepts
+// Pause makes a host look like a stopped process until Resume. It neither reads nor
+// dials, and its writes are held back. Its kernel still delivers earlier writes and accepts
 // connections.
 func (n *Network) Pause(host string) {
 	n.mu.Lock()
