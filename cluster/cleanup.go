@@ -74,7 +74,7 @@ func (d *Definitions) AwaitExchangeCleanup(ctx context.Context, vhost, name stri
 func (d *Definitions) awaitCleanup(ctx context.Context, kind, name string, pending func() bool) error {
 	for pause := firstCleanupPause; ; pause = min(2*pause, lastCleanupPause) {
 		// Without a majority the declare fails as soon as any other change of definitions would.
-		deadline := time.Now().Add(metadataTimeout)
+		deadline := time.Now().Add(metadataTimeout * 9 / 10)
 		if !pending() {
 			return nil
 		}

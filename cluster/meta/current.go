@@ -106,7 +106,7 @@ func (m *Meta) catchUp(ctx context.Context) error {
 		if m.fsm.progress.await(ctx, index) < index {
 			break
 		}
-		if holder != "" {
+		if holder != "" && m.registered() {
 			m.lease.extend(sent)
 		}
 		return nil

@@ -6,6 +6,7 @@ import (
 	"io"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -37,7 +38,8 @@ type fsm struct {
 
 	mu     sync.RWMutex
 	state  *state
-	halted error // of Raft's goroutine
+	shrunk time.Time // when a node was last removed from the state; it may still have held a lease
+	halted error     // of Raft's goroutine
 }
 
 // Apply is called by Raft for each committed entry. An entry that cannot be read
@@ -55,7 +57,11 @@ func (f *fsm) Apply(l *raft.Log) any {
 
 	f.order.Lock()
 	f.mu.Lock()
+	forgotten := lastForgotten(f.state)
 	eff := f.state.apply(l.Index, &e)
+	if lastForgotten(f.state) != forgotten {
+		f.shrunk = time.Now()
+	}
 	if len(eff.changes) > 0 {
 		f.defined.Store(l.Index)
 	}
@@ -73,6 +79,13 @@ func (f *fsm) Apply(l *raft.Log) any {
 	f.changed.Store(l.Index)
 	f.finish(eff.answers)
 	return nil
+}
+
+func lastForgotten(s *state) string {
+	if len(s.forgotten) == 0 {
+		return ""
+	}
+	return s.forgotten[len(s.forgotten)-1]
 }
 
 // halt stops applying, for good, if there is a reason: what is behind an entry that needs a newer
@@ -159,6 +172,9 @@ func (f *fsm) Restore(from io.ReadCloser) error {
 
 	f.order.Lock()
 	f.mu.Lock()
+	if lastForgotten(s) != lastForgotten(f.state) {
+		f.shrunk = time.Now()
+	}
 	f.state = s
 	f.defined.Store(s.applied)
 	f.mu.Unlock()

@@ -83,10 +83,7 @@ func (l *Lease) await(ctx context.Context, t time.Time, unlessOffline bool) erro
 	}
 	l.waiters.Add(1)
 	defer l.waiters.Add(-1)
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	l.resume()
 	for {
 		l.mu.Lock()
 		changed, offline := l.changed, l.unreachable >= offlineAfter
@@ -127,6 +124,16 @@ func (l *Lease) leaderFailed(took time.Duration) {
 	}
 	if l.unreachable += min(took, offlineAfter/3); l.unreachable >= offlineAfter {
 		l.signal()
+		l.resume() // only a renewal would notice that the node is online again
+	}
+}
+
+// resume makes run renew the lease, if it has stopped doing so.
+func (l *Lease) resume() {
+	l.used.Store(true)
+	select {
+	case l.wake <- struct{}{}:
+	default:
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	pb "github.com/warrenmq/warren/proto"
 )
 
 func threeNodes(c *simCluster) {
@@ -200,6 +202,41 @@ func TestAnUnusedLeaseIsNotRenewed(t *testing.T) {
 		}
 		if err := lease.Await(t.Context(), time.Now()); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+func TestAChangeWaitsForTheLeaseOfAForgottenNode(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		threeNodes(c)
+		leader, forgotten := c.leader().running(), c.follower()
+		defer useLease(t, forgotten)()
+		c.cutOff(forgotten)
+		if out := leader.propose(t.Context(), &pb.MetaCommand{Body: &pb.MetaCommand_Forget{Forget: forgotten.id()}}); out.err != nil {
+			t.Fatal(out.err)
+		}
+		if _, err := leader.Apply(t.Context(), declare("q")); err != nil {
+			t.Fatal(err)
+		}
+		if forgotten.running().Lease().Covers(time.Now()) {
+			t.Error("the forgotten node has a lease but lacks the queue")
+		}
+	})
+}
+
+func TestAnIdleNodeDoesNotStayOffline(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		threeNodes(c)
+		n := c.follower()
+		c.isolate(n)
+		if err := n.running().Current(t.Context()); err == nil {
+			t.Fatal("an isolated node completed a read barrier")
+		}
+		c.isolate()
+		time.Sleep(time.Minute)
+		lease, now := n.running().Lease(), time.Now()
+		if err := lease.AwaitUnlessOffline(t.Context(), now); err != nil || !lease.Covers(now) {
+			t.Errorf("proceeded without a lease (error: %v)", err)
 		}
 	})
 }

@@ -87,7 +87,24 @@ func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
 			r.missed(index)
 		}
 	}
+	if err := m.awaitForgottenLeases(ctx); err != nil {
+		return err
+	}
 	v.everywhere.reach(index)
+	return nil
+}
+
+// awaitForgottenLeases waits until the lease of a node that has just been forgotten has
+// expired. Such a node may still be running, but it cannot get another lease.
+func (m *Meta) awaitForgottenLeases(ctx context.Context) error {
+	var expiry time.Time
+	m.fsm.view(func(*state) { expiry = m.fsm.shrunk.Add(leaseBound) })
+	if !time.Now().Before(expiry) {
+		return nil
+	}
+	if pause(ctx, time.Until(expiry)); ctx.Err() != nil {
+		return fmt.Errorf("%w: a forgotten node may still hold a lease (%w)", ErrUnavailable, ctx.Err())
+	}
 	return nil
 }
 
