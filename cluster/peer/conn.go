@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 
 	"github.com/warrenmq/warren/cluster/security"
 	pb "github.com/warrenmq/warren/proto"
@@ -116,7 +117,15 @@ func (c *conn) switchPath(relayID string) {
 	if raw != nil {
 		raw.Close()
 	}
-	c.grpc.ResetConnectBackoff()
+	c.redial()
+}
+
+// redial ends the pause after a failed dial. In any other state there is no pause, and gRPC may still be
+// filling a map that ResetConnectBackoff reads without a lock, which would crash the process.
+func (c *conn) redial() {
+	if c.grpc.GetState() == connectivity.TransientFailure {
+		c.grpc.ResetConnectBackoff()
+	}
 }
 
 // breakConn drops the current network connection, so that gRPC dials again.

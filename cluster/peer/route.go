@@ -66,7 +66,7 @@ func (r *router) findPath(ctx context.Context) {
 	switch {
 	case !ok || r.link.healthy():
 	case best == current:
-		r.grpc.ResetConnectBackoff()
+		r.redial()
 	case best == direct:
 		r.useDirect()
 	default:
