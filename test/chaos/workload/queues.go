@@ -86,7 +86,8 @@ func (c *Clients) permanentQueues() (all []queue) {
 	add(queue{name: "expired", home: 3, readers: on(history.Rules{DeadLetters: true, Delay: messageTTL}, 2)}, nil)
 	expiring := amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "expired", "x-message-ttl": messageTTL.Milliseconds()}
 	add(queue{name: "to-expire", home: 2, publisher: 3, period: slowPeriod, alsoIn: "expired"}, expiring)
-	add(queue{name: "to-expire-idle", home: 1, publisher: 1, period: retryDelay, alsoIn: "expired", oneAtATime: true}, expiring)
+	// This publisher waits for the reader of "expired", so both must be on one node and go down together.
+	add(queue{name: "to-expire-idle", home: 1, publisher: 2, period: retryDelay, alsoIn: "expired", oneAtATime: true}, expiring)
 
 	stream := queue{name: "stream", home: 3, publisher: 2, period: slowPeriod}
 	for _, node := range everywhere {
