@@ -29,6 +29,12 @@ func (l *lines) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
+func (l *lines) count() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.n
+}
+
 // A process without a file descriptor to spare can open no segment: that read fails, and may be tried again.
 func TestAReadWithoutADescriptorFailsAlone(t *testing.T) {
 	w := writeGroups(t, 150, 700)
@@ -145,8 +151,8 @@ func TestTheLogWaitsForADescriptor(t *testing.T) {
 					t.Fatalf("the log has ended: %v", err)
 				default:
 				}
-				if said.n == 0 || said.n > 30 {
-					t.Errorf("%d lines were logged", said.n)
+				if n := said.count(); n == 0 || n > 30 {
+					t.Errorf("%d lines were logged", n)
 				}
 				disk.FailOpens(nil)
 				if err := <-stored; err != nil {
