@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -401,6 +402,7 @@ func TestRetiredAtTheEndIsStopped(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
 		awaitLeading(t, []*process{p})
+		synctest.Wait() // the leader's goroutines read host.ctx without the lock when they start
 		p.host.mu.Lock()
 		ended, end := context.WithCancel(p.host.ctx)
 		end()
