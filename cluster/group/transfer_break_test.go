@@ -8,9 +8,26 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// A transfer that breaks goes on where it ended, the group goes on meanwhile, and the
-// follower, who hears its leader all the time, does not stand for election.
+// An interrupted transfer resumes where it ended. The group keeps its leader and term and commits meanwhile.
 func TestBrokenTransferGoesOnWhereItEnded(t *testing.T) {
+	interruptTransfer(t, []int{200, 400}, func(w *world, follower, _ *process) {
+		cut(w.network, follower)    // from both nodes, or the third would relay the transfer
+		time.Sleep(8 * time.Second) // until the silent connection is given up
+		w.network.HealAll()
+	})
+}
+
+// If only the path between the leader and the follower fails, the transfer resumes through the third node.
+func TestBrokenTransferResumesThroughARelay(t *testing.T) {
+	interruptTransfer(t, []int{200}, func(w *world, follower, leader *process) {
+		w.network.Partition([]string{follower.id[:1]}, []string{leader.id[:1]})
+	})
+}
+
+// interruptTransfer sends a backlog to a follower, and calls interrupt each time the number of messages
+// received passes one of the thresholds.
+func interruptTransfer(t *testing.T, thresholds []int, interrupt func(w *world, follower, leader *process)) {
+	t.Helper()
 	bubble(t, func(t *testing.T) {
 		w := often(newWorld(t))
 		w.segments, w.rate = 16<<20, 4<<20
@@ -41,15 +58,13 @@ func TestBrokenTransferGoesOnWhereItEnded(t *testing.T) {
 			mustPropose(t, l, numbered(next))
 			slowest = max(slowest, time.Since(began))
 			time.Sleep(20 * time.Millisecond)
-			if n := adopts(); breaks == 0 && n > 200 || breaks == 1 && n > 400 {
+			if breaks < len(thresholds) && adopts() > thresholds[breaks] {
 				breaks++
-				w.network.Partition([]string{back.id[:1]}, []string{l.id[:1]})
-				time.Sleep(8 * time.Second) // until the silent connection is given up
-				w.network.HealAll()
+				interrupt(w, back, l)
 			}
 			return logOf(back).first() > 0 && back.group.fsm.position() >= backlog
 		})
-		if breaks != 2 {
+		if breaks != len(thresholds) {
 			t.Errorf("the transfer was broken %d times", breaks)
 		}
 		if n := adopts(); n < backlog-60 || n > backlog+2*adoptBytes/(64<<10)+20 {
