@@ -123,6 +123,7 @@ func TestNoOlderSnapshotIsTakenForWantOfADescriptor(t *testing.T) {
 		if first := firstIndex(t, short); len(taken) < 2 || first <= taken[1].Index+1 {
 			t.Fatalf("%d snapshots, and a log from %d on", len(taken), first)
 		}
+		shelf.mu.Lock()
 		shelf.opened = 0
 		shelf.refuse = func(opened int) error {
 			if opened == 2 { // it was there a moment ago
@@ -130,6 +131,7 @@ func TestNoOlderSnapshotIsTakenForWantOfADescriptor(t *testing.T) {
 			}
 			return nil
 		}
+		shelf.mu.Unlock()
 		if err := short.host.Ensure(theGroup, three); !errors.Is(err, syscall.EMFILE) || len(short.host.Damaged()) > 0 {
 			t.Errorf("ensure: %v, damaged: %v", err, short.host.Damaged())
 		}

@@ -1,6 +1,7 @@
 package log_test
 
 import (
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -37,20 +38,19 @@ func (f failingFile) ReadAt(b []byte, off int64) (int, error) {
 func TestDamageToWhatWasDroppedIsNone(t *testing.T) {
 	w := writeGroups(t, 150, 700)
 	var l *running
-	fail := false
+	var fail atomic.Bool // the log's own goroutines also read segments
 	cfg := small
 	cfg.OnCorrupt = func(group uint64, err error) { t.Errorf("group %d: %v", group, err) }
 	l = start(t, failing{w.disk, func(string) error {
-		if !fail {
+		if !fail.Swap(false) {
 			return nil
 		}
-		fail = false
 		if err := l.DropGroup(2); err != nil {
 			t.Error(err)
 		}
 		return syscall.EIO
 	}}, dir, cfg)
-	fail = true
+	fail.Store(true)
 	if err := l.Group(2).GetLog(9, new(raft.Log)); err != raft.ErrLogNotFound {
 		t.Errorf("entry 9: %v", err)
 	}

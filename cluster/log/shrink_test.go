@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -98,12 +99,11 @@ func TestRemovedSegmentsBecomeNewOnes(t *testing.T) {
 func TestWhatIsReadIsNotCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l *running
-		reading := false
+		var reading atomic.Bool // the log's own goroutines also read segments
 		disk := failing{memfs.New(1), func(string) error {
-			if !reading {
+			if !reading.Swap(false) {
 				return nil
 			}
-			reading = false
 			if err := l.Group(1).DeleteRange(1, 590); err != nil {
 				t.Error(err)
 			}
@@ -122,7 +122,7 @@ func TestWhatIsReadIsNotCutOff(t *testing.T) {
 		for i := range es {
 			store(t, l.Log, 1, es[i:i+1])
 		}
-		reading = true
+		reading.Store(true)
 		var e raft.Log
 		if err := l.Group(1).GetLog(9, &e); err != nil || !same(&e, es[8]) {
 			t.Errorf("%s, %v, want %s", brief(&e), err, brief(es[8]))
