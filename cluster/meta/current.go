@@ -111,7 +111,13 @@ func (m *Meta) catchUp(ctx context.Context) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("%w: %w", ErrUnavailable, errors.Join(err, ctx.Err()))
+	switch {
+	case err == nil:
+		return fmt.Errorf("%w: this node is behind the meta leader (%w)", ErrUnavailable, ctx.Err())
+	case errors.Is(err, ErrUnavailable):
+		return fmt.Errorf("%w (%w)", err, ctx.Err())
+	}
+	return fmt.Errorf("%w: %w (%w)", ErrUnavailable, err, ctx.Err())
 }
 
 // leaseHolder is this node's ID if it may request a lease, and otherwise "". Changes wait only
