@@ -101,7 +101,9 @@ func Verify(dir string, renewed bool) (entries, whole int, err error) {
 		return 0, 0, fmt.Errorf("open the meta group's store in %s: %w", dir, err)
 	}
 	reach, _, unread := snapshots.Reach(dir)
-	_, err = verifyVotes(db)
+	if err = stable.CheckPages(path); err == nil {
+		_, err = verifyVotes(db)
+	}
 	var first uint64
 	if err == nil {
 		first, err = db.FirstIndex()
@@ -161,6 +163,9 @@ func readable(look func() error) (err error) {
 func openDatabase(path string, options *bbolt.Options) (db *database, err error) {
 	if info, err := os.Stat(path); err == nil && info.Size() > 0 {
 		err := stable.CheckMetas(path)
+		if err == nil && !options.ReadOnly { // only a writable open walks all pages
+			err = stable.CheckPages(path)
+		}
 		if errors.Is(err, log.ErrCorrupt) {
 			err = fmt.Errorf("%w: %w", ErrCorrupt, err)
 		}

@@ -65,6 +65,9 @@ func readFile(path string) (v values, s sum, err error) {
 		return nil, sum{}, err
 	}
 	err = db.View(func(tx *bbolt.Tx) error {
+		if err := CheckPages(path); err != nil {
+			return err
+		}
 		if err := checkVersion(tx); err != nil {
 			return err
 		}

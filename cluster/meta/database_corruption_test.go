@@ -1,0 +1,65 @@
+package meta
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/hashicorp/raft"
+)
+
+// bbolt walks the page tree on a goroutine of its own, where a panic would end the process at every start.
+func TestACorruptPageTreeIsReportedWithoutACrash(t *testing.T) {
+	dir := t.TempDir()
+	stores, closer, err := OpenStores(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var entries []*raft.Log
+	for i := range uint64(24) {
+		entries = append(entries, &raft.Log{Index: i + 1, Term: 1, Data: bytes.Repeat([]byte{byte(i)}, 600)})
+	}
+	if err := errors.Join(stores.Log.StoreLogs(entries), closer.Close()); err != nil {
+		t.Fatal(err)
+	}
+	name := filepath.Join(dir, storeName)
+	intact, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pageSize, reported := os.Getpagesize(), 0
+	for page := 2 * pageSize; page < len(intact); page += pageSize {
+		if intact[page] == 0 {
+			continue // never written
+		}
+		for _, at := range []int{0, 8, 11, 13, 19, 23, 24, 31} { // in the header and the first element
+			file := bytes.Clone(intact)
+			file[page+at] ^= 0x20
+			if err := os.WriteFile(name, file, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			stores, closer, err := OpenStores(dir)
+			if errors.Is(err, ErrCorrupt) {
+				reported++
+				continue
+			}
+			if err != nil {
+				t.Fatalf("byte %d of page %d: %v", at, page/pageSize, err)
+			}
+			for _, want := range entries {
+				var got raft.Log
+				if err := stores.Log.GetLog(want.Index, &got); err != nil || !bytes.Equal(got.Data, want.Data) {
+					t.Errorf("byte %d of page %d: the store opened without entry %d: %v", at, page/pageSize, want.Index, err)
+				}
+			}
+			if err := closer.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if reported == 0 {
+		t.Error("no corruption was reported")
+	}
+}
