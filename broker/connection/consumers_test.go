@@ -47,8 +47,7 @@ func TestH21ConsumersAreListed(t *testing.T) {
 	c.Send(1, &wire.BasicCancel{ConsumerTag: "a"})
 	conntest.Expect[*wire.BasicCancelOk](c, 1)
 	c.Send(1, &wire.QueueDelete{Queue: "x"})
-	conntest.Expect[*wire.QueueDeleteOk](c, 1)
-	conntest.Expect[*wire.BasicCancel](c, 2)
+	conntest.ExpectBoth[*wire.QueueDeleteOk, *wire.BasicCancel](c, 1, 2)
 	if found = byTag(); len(found) != 1 || found["b"].Tag == "" {
 		t.Errorf("after a cancel and a delete: %+v", found)
 	}

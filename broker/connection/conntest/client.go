@@ -146,6 +146,20 @@ func Expect[M wire.Method](c *Client, channel uint16) M {
 	return want
 }
 
+// ExpectBoth reads an A on channel a and a B on channel b, in either order.
+func ExpectBoth[A, B wire.Method](c *Client, a, b uint16) (A, B) {
+	c.tb.Helper()
+	on, m := c.Method()
+	if first, ok := m.(A); ok && on == a {
+		return first, Expect[B](c, b)
+	}
+	second, ok := m.(B)
+	if !ok || on != b {
+		c.tb.Fatalf("got %s on channel %d, want %v on channel %d or %v on channel %d", describe(m), on, reflect.TypeFor[A](), a, reflect.TypeFor[B](), b)
+	}
+	return Expect[A](c, a), second
+}
+
 func describe(m wire.Method) string { return fmt.Sprintf("%s %+v", m.Name(), m) }
 
 // Message reads the content that follows a method.
