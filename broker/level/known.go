@@ -1,6 +1,6 @@
-//go:build !level2
+//go:build !level3
 
 package level
 
 // Known is the highest level that this build knows.
-const Known = 1
+const Known = Second

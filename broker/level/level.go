@@ -13,6 +13,18 @@ import (
 // First is the level of everything that says nothing else.
 const First = 1
 
+// Second corrects which arguments a redeclaration compares and how patterns match. It adds the
+// default queue type stream and the policy key delivery-limit-counts.
+const Second = 2
+
+// Require refuses a feature while the cluster is below the level that introduces it.
+func Require(feature string, needed, cluster uint64) error {
+	if cluster >= needed {
+		return nil
+	}
+	return fmt.Errorf("%s needs cluster level %d, but the cluster is at level %d: finish upgrading all nodes, then try again", feature, needed, cluster)
+}
+
 // ErrUnknown says that something was written at a level that this build does not know:
 // it must not be guessed at, and a newer build reads it.
 var ErrUnknown = errors.New("a newer build is needed")

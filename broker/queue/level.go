@@ -7,7 +7,7 @@ import (
 )
 
 // trialLevel is the level that turns trial on.
-const trialLevel = 2
+const trialLevel = 3
 
 // Level is the level that the group's log has turned on.
 func (s *State) Level() uint64 { return s.level }

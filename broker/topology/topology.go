@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -35,6 +36,7 @@ type Topology struct {
 	lastID queue.ID
 	serial uint64 // of the last exchange or binding
 
+	level     uint64 // stored by the owner: see SetLevel
 	revisions uint64 // no part of the state: see Revisions
 }
 
@@ -54,6 +56,7 @@ func empty() *Topology {
 		groups: make(index),
 
 		parameters: make(map[parameterKey]Parameter),
+		level:      level.Known,
 	}
 }
 

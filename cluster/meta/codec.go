@@ -81,6 +81,7 @@ func restoreState(b []byte, known uint64) (*state, error) {
 	if err != nil {
 		return nil, fmt.Errorf("restore definitions: %w", err)
 	}
+	t.SetLevel(p.GetLevel())
 	s := newState()
 	s.applied, s.clusterID, s.expect = p.GetApplied(), p.GetClusterId(), int(p.GetExpect())
 	s.topology, s.lastGroup, s.origins = t, p.GetLastGroup(), originsFromProto(p.GetOrigins())

@@ -67,6 +67,13 @@ func (m *Meta) lead(ctx context.Context, r *raft.Raft) {
 func (t *tenure) keepHouse(ctx context.Context) error {
 	v := t.look(ctx)
 	if v.clusterID == "" {
+		// The level is raised first, so that the first definitions and clients get the newest rules.
+		if v.expect = t.m.cfg.Expect; t.awaitsNodes(v) {
+			return nil
+		}
+		if err := t.raise(ctx, v); err != nil {
+			return err
+		}
 		if err := t.form(ctx); err != nil {
 			return err
 		}

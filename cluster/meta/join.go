@@ -63,6 +63,7 @@ func (m *Meta) insist(ctx context.Context, done func() bool) error {
 		}
 		err := m.joinOnce(ctx)
 		if err == nil {
+			m.awaitFormed(ctx)
 			continue
 		}
 		if errors.Is(err, ErrForgotten) {
@@ -78,6 +79,21 @@ func (m *Meta) insist(ctx context.Context, done func() bool) error {
 		pause(ctx, lookInterval)
 	}
 	return nil
+}
+
+// awaitFormed waits until the leader of a new cluster has written the first definitions, which it
+// does once the expected nodes have registered.
+func (m *Meta) awaitFormed(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	defer cancel()
+	for ctx.Err() == nil {
+		applied, formed := m.fsm.progress.now(), false
+		m.fsm.view(func(s *state) { formed = s.clusterID != "" })
+		if formed || m.ledger.lost() {
+			return
+		}
+		m.fsm.progress.await(ctx, applied+1)
+	}
 }
 
 func (m *Meta) registered() (ok bool) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/topology"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -32,25 +33,26 @@ func (s *state) admits(n Node) error { return tooOld(s.level, n.Level) }
 
 // raise turns a level on. Who proposed it may not have seen the newest registration, so an entry that
 // names a level means nothing yet: also a build that does not know it goes on if another does not.
-func (s *state) raise(to uint64) error {
+func (s *state) raise(to uint64) (r topology.Result, err error) {
 	if len(s.nodes) == 0 {
-		return fmt.Errorf("level %d: %w: there is none", to, errLevel)
+		return r, fmt.Errorf("level %d: %w: there is none", to, errLevel)
 	}
 	for _, n := range s.sortedNodes() {
 		if n.Level < to {
-			return fmt.Errorf("level %d: %w: %s knows %d", to, errLevel, n.ID, n.Level)
+			return r, fmt.Errorf("level %d: %w: %s knows %d", to, errLevel, n.ID, n.Level)
 		}
 	}
-	if s.beyond = level.Check("the log of the meta group", to, s.known); s.beyond == nil {
-		s.level = max(s.level, to)
+	if s.beyond = level.Check("the log of the meta group", to, s.known); s.beyond == nil && to > s.level {
+		s.level = to
+		r.Changes = s.topology.SetLevel(to)
 	}
-	return s.beyond
+	return r, s.beyond
 }
 
 // raise turns on what every node knows, once those are there that are expected: a cluster that is
 // being formed of different builds must not shut some of them out.
 func (t *tenure) raise(ctx context.Context, v view) error {
-	if len(v.nodes) == 0 || len(v.nodes) < v.expect && time.Since(t.since) < firstWait {
+	if t.awaitsNodes(v) {
 		return nil
 	}
 	to := slices.MinFunc(v.nodes, func(a, b Node) int { return cmp.Compare(a.Level, b.Level) }).Level
@@ -62,6 +64,11 @@ func (t *tenure) raise(ctx context.Context, v view) error {
 		return fmt.Errorf("raise the level to %d: %w", to, err)
 	}
 	return nil
+}
+
+// awaitsNodes reports whether expected nodes may still register.
+func (t *tenure) awaitsNodes(v view) bool {
+	return len(v.nodes) == 0 || len(v.nodes) < v.expect && time.Since(t.since) < firstWait
 }
 
 // Level is the cluster's level, as this node has applied it.

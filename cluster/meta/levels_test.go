@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/topology"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -202,5 +203,24 @@ func TestAClusterFormsOfDifferentBuilds(t *testing.T) {
 		c.comesTo(t, 1)
 		time.Sleep(time.Minute)
 		c.comesTo(t, 1)
+	})
+}
+
+// The first definitions and the first clients must never meet the rules of an older level.
+func TestANewClusterRaisesItsLevelBeforeItForms(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		formedAt := make(chan uint64, 3)
+		for _, n := range c.addAll(knows(level.Second), "a", "b", "c") {
+			m := n.running()
+			go func() {
+				<-m.Ready()
+				m.View(func(defs *topology.Topology) { formedAt <- defs.Level() })
+			}()
+		}
+		for range 3 {
+			if at := <-formedAt; at != level.Second {
+				t.Errorf("a node was ready at level %d", at)
+			}
+		}
 	})
 }

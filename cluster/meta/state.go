@@ -45,8 +45,10 @@ type permissionKey struct{ user, vhost string }
 type topicKey struct{ user, vhost, exchange string }
 
 func newState() *state {
+	definitions := topology.New()
+	definitions.SetLevel(level.First)
 	return &state{
-		topology:    topology.New(),
+		topology:    definitions,
 		users:       make(map[string]auth.User),
 		permissions: make(map[permissionKey]auth.Permission),
 		topics:      make(map[topicKey]auth.TopicPermission),
@@ -133,7 +135,7 @@ func (s *state) command(index uint64, c *pb.MetaCommand, eff *effects) (topology
 		return topology.Result{}, nil
 	case *pb.MetaCommand_Raise:
 		eff.groups = true
-		return topology.Result{}, s.raise(body.Raise)
+		return s.raise(body.Raise)
 	case *pb.MetaCommand_EnsureGroups:
 		eff.groups = true
 		return topology.Result{}, s.ensureGroups(body.EnsureGroups)

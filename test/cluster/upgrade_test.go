@@ -12,7 +12,7 @@ import (
 )
 
 // tooOldText is what an older build says on what a newer one wrote.
-const tooOldText = "was written at level 2, this build knows 1"
+const tooOldText = "was written at level 3, this build knows 2"
 
 // upgrade is a cluster under load whose nodes change between two builds.
 type upgrade struct {
@@ -45,24 +45,24 @@ func TestARollingUpgradeRaisesTheLevelAndIsFinal(t *testing.T) {
 	defer stop()
 	a, b, c := w.Nodes[0], w.Nodes[1], w.Nodes[2]
 
-	u.stays(ctx, 1, 1, 1)
+	u.stays(ctx, 2, 2, 2)
 	u.restart(ctx, a, u.new)
-	u.stays(ctx, 2, 1, 1)
+	u.stays(ctx, 3, 2, 2)
 	u.restart(ctx, b, u.new)
-	u.stays(ctx, 2, 2, 1)
+	u.stays(ctx, 3, 3, 2)
 	u.restart(ctx, a, u.old) // nothing was written that it could not read
-	u.stays(ctx, 1, 2, 1)
+	u.stays(ctx, 2, 3, 2)
 	u.restart(ctx, c, u.new)
-	u.stays(ctx, 1, 2, 2)
-	u.equal(ctx, func(d Digest) bool { return d.Level == 1 && d.Batches == 0 })
+	u.stays(ctx, 2, 3, 3)
+	u.equal(ctx, func(d Digest) bool { return d.Level == 2 && d.Batches == 0 })
 	u.restart(ctx, a, u.new)
 	u.await(w.Await(ctx, func(all []Status) string {
 		for _, s := range all {
-			if s.Level != 2 {
+			if s.Level != 3 {
 				return fmt.Sprintf("%s sees level %d", s.Name, s.Level)
 			}
 			for _, g := range s.Groups {
-				if g.Level != 2 {
+				if g.Level != 3 {
 					return fmt.Sprintf("group %d at level %d on %s", g.ID, g.Level, s.Name)
 				}
 			}
@@ -92,9 +92,9 @@ func TestARollingUpgradeRaisesTheLevelAndIsFinal(t *testing.T) {
 		u.await(l.AllDelivered(ctx))
 		u.await(l.Settled())
 	}
-	u.equal(ctx, func(d Digest) bool { return d.Level == 2 })
+	u.equal(ctx, func(d Digest) bool { return d.Level == 3 })
 	if all := u.digests(ctx); !slices.ContainsFunc(all[0], func(d Digest) bool { return d.Batches > 0 }) {
-		t.Errorf("level 2 does nothing: %+v", all[0])
+		t.Errorf("level 3 does nothing: %+v", all[0])
 	}
 }
 
@@ -139,13 +139,13 @@ func (u *upgrade) confirms(ctx context.Context) {
 	}
 }
 
-// stays looks that all nodes see the levels that their builds know, and that the cluster stays at 1.
+// stays looks that all nodes see the levels that their builds know, and that the cluster stays at 2.
 func (u *upgrade) stays(ctx context.Context, knows ...uint64) {
 	u.t.Helper()
 	u.confirms(ctx)
 	u.await(u.Await(ctx, func(all []Status) string {
 		for _, s := range all {
-			if len(s.Nodes) != len(knows) || s.Level != 1 {
+			if len(s.Nodes) != len(knows) || s.Level != 2 {
 				u.t.Fatalf("%s sees level %d of %d nodes", s.Name, s.Level, len(s.Nodes))
 			}
 			for i, n := range u.Nodes {
@@ -155,7 +155,7 @@ func (u *upgrade) stays(ctx context.Context, knows ...uint64) {
 				}
 			}
 			for _, g := range s.Groups {
-				if g.Level != 1 {
+				if g.Level != 2 {
 					u.t.Fatalf("group %d is at level %d on %s", g.ID, g.Level, s.Name)
 				}
 			}

@@ -1,0 +1,23 @@
+package topology
+
+import "github.com/warrenmq/warren/broker/level"
+
+// Level is the cluster's level (broker/level), which selects the rules that Apply follows.
+// New and RestoreTopology return a Topology at level.Known.
+func (t *Topology) Level() uint64 { return t.level }
+
+// SetLevel selects the rules for the commands that follow. The level is not part of the snapshot:
+// the owner stores it, and all replicas must set it at the same log entry.
+// SetLevel returns the changes that the new rules make to existing definitions.
+func (t *Topology) SetLevel(n uint64) []Change {
+	t.level = n
+	return nil
+}
+
+// RequireLevel refuses a feature until the cluster has reached the level that introduces it.
+func (t *Topology) RequireLevel(needed uint64, feature string) error {
+	if err := level.Require(feature, needed, t.level); err != nil {
+		return &Error{Kind: ErrPreconditionFailed, Text: err.Error()}
+	}
+	return nil
+}
