@@ -47,7 +47,7 @@ type Group struct {
 	transfers transfers
 	learners  learners
 	parting   parting
-	homeward  chan struct{}      // drift looks at once
+	homeward  chan string        // wakes drift with a transfer target; "": the preferred node
 	retire    context.CancelFunc // ends run; guarded by the host's mu, nil before it runs
 	openedIn  uint64             // term
 	elections elections          // of the last hour

@@ -424,7 +424,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		changes:   make(chan bool, 16),
 		proposals: make(chan *proposal, maxProposals),
 		closed:    make(chan struct{}),
-		homeward:  make(chan struct{}, 1),
+		homeward:  make(chan string, 1),
 	}
 	h.mu.Lock()
 	h.opening[id] = g // who finds it damaged from now on reports it

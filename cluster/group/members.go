@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,16 +34,17 @@ func (g *Group) drift(ctx context.Context) {
 	timer := time.NewTimer(settleTime)
 	defer timer.Stop()
 	for {
+		var requested string
 		select {
 		case <-ctx.Done():
 			return
 		case <-g.host.ctx.Done():
 			return // it hands over all that it leads
 		case <-timer.C:
-		case <-g.homeward:
+		case requested = <-g.homeward:
 		}
 		timer.Reset(driftEvery)
-		preferred := g.host.cfg.Preferred(g.id)
+		preferred := cmp.Or(requested, g.host.cfg.Preferred(g.id))
 		if preferred == "" || preferred == g.host.cfg.Self || !g.isVoter(preferred) || !g.follows(preferred) {
 			continue
 		}
@@ -61,10 +63,23 @@ func (g *Group) drift(ctx context.Context) {
 // Rebalance has this node give what it leads to the preferred nodes now, and not at its next look.
 func (h *Host) Rebalance() {
 	for _, g := range h.Groups() {
-		select {
-		case g.homeward <- struct{}{}:
-		default: // it will look anyway
-		}
+		g.requestTransfer("")
+	}
+}
+
+// Transfer starts one attempt to move the leadership of a group to another voter. It does nothing unless
+// this node leads the group. Leadership returns to the preferred node when that node can lead.
+func (h *Host) Transfer(group uint64, to string) {
+	if g, ok := h.Group(group); ok && g.raft.State() == raft.Leader {
+		g.requestTransfer(to)
+	}
+}
+
+// requestTransfer wakes drift. An empty target stands for the preferred node.
+func (g *Group) requestTransfer(to string) {
+	select {
+	case g.homeward <- to:
+	default: // a request is already waiting
 	}
 }
 

@@ -11,21 +11,32 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// refusedPause is how long a follower that takes no leadership is not asked again.
-const refusedPause = 3 * time.Second
+const (
+	// refusedPause is how long a follower that refused the leadership is not asked again.
+	refusedPause = 3 * time.Second
+	// maxRetryPause bounds the backoff between transfers that time out.
+	maxRetryPause = time.Minute
+)
 
-// transfers remembers to whom the leadership could not be handed in this term. A
-// follower that let the time pass must not be tried again: hashicorp/raft leaves the
-// question that it gave up on in the follower's channel, which has one place, and a
-// second transfer would wait for ever to put its own there, while the leader would
-// refuse all proposals (raft.go, leadershipTransfer). One that refused at once may
-// take it a little later.
+// transfers records the leadership transfers that failed in the current term.
+//
+// A follower that refused is retried after a pause. A follower that timed out must not be retried until it
+// has caught up: hashicorp/raft leaves the abandoned request in the follower's channel, which holds one
+// request, until replication makes progress. A second transfer would block on that channel while the
+// leader refuses all proposals (raft.go, leadershipTransfer).
 type transfers struct {
 	running atomic.Bool // Raft is working on one
 
-	mu     sync.Mutex
-	term   uint64
-	failed map[string]time.Time // until when; the zero Time: for the term
+	mu       sync.Mutex
+	term     uint64
+	failed   map[string]time.Time // when to retry; the zero Time: not before the follower has caught up
+	timeouts map[string]timeout
+}
+
+// timeout describes the transfers to one follower that timed out.
+type timeout struct {
+	index uint64        // the leader's last index when the latest one did
+	pause time.Duration // before the next attempt; doubles with each timeout
 }
 
 func (t *transfers) mayTry(term uint64, to string) bool {
@@ -46,9 +57,27 @@ func (t *transfers) fail(term uint64, to string, until time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.term != term {
-		t.term, t.failed = term, make(map[string]time.Time)
+		t.term, t.failed, t.timeouts = term, make(map[string]time.Time), make(map[string]timeout)
 	}
 	t.failed[to] = until
+}
+
+// timedOut records a transfer that timed out while the leader's log ended at index.
+func (t *transfers) timedOut(term uint64, to string, index uint64) {
+	t.fail(term, to, time.Time{})
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.timeouts[to] = timeout{index, min(max(2*t.timeouts[to].pause, refusedPause), maxRetryPause)}
+}
+
+// progressed schedules the retry of a transfer that timed out, if the follower now has the entries that the
+// transfer waited for. The pause also lets replication take the abandoned request from its channel.
+func (t *transfers) progressed(term uint64, to string, index uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if last, ok := t.timeouts[to]; ok && t.term == term && t.failed[to].IsZero() && index >= last.index {
+		t.failed[to] = time.Now().Add(last.pause)
+	}
 }
 
 var errNobodyToLead = errors.New("nobody to hand the leadership to")
@@ -76,6 +105,11 @@ func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 			return err
 		}
 	}
+	for _, to := range candidates {
+		if index, at := g.transport.LastIndex(to); time.Since(at) < freshTime {
+			g.transfers.progressed(term, to, index)
+		}
+	}
 	return errNobodyToLead
 }
 
@@ -96,10 +130,10 @@ func (g *Group) transferTo(to string) error {
 	if err == nil || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		return err
 	}
-	var until time.Time
 	if time.Since(began) < g.host.cfg.HeartbeatTimeout { // Raft's election timeout, too
-		until = time.Now().Add(refusedPause)
+		g.transfers.fail(term, to, time.Now().Add(refusedPause))
+	} else {
+		g.transfers.timedOut(term, to, g.raft.LastIndex())
 	}
-	g.transfers.fail(term, to, until)
 	return fmt.Errorf("transfer leadership to %s: %w", to, err)
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A follower that the leadership could not be handed to is tried again in another term alone.
+// A follower whose transfer timed out is not retried in that term while it makes no progress.
 func TestATransferThatFailedIsNotTriedAgainInItsTerm(t *testing.T) {
 	var tried transfers
 	may := func(term uint64, to string, want bool) {
