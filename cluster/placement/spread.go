@@ -1,0 +1,240 @@
+package placement
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Mobility says how Spread may change the leader of a group.
+type Mobility int
+
+const (
+	// Fixed groups keep their leader. Their queues count toward its load.
+	Fixed Mobility = iota
+	// Swappable groups change leaders in exchange for each other, so every node keeps its number of them.
+	// The new leader need not hold a replica yet.
+	Swappable
+	// AmongReplicas groups move to any node that holds a replica, without an exchange.
+	AmongReplicas
+)
+
+// Leadership is a group as Spread sees it.
+type Leadership struct {
+	Leader   string   // one of the nodes given to Spread
+	Replicas []string // nodes that can lead the group without copying it
+	Selected int      // queues that count toward the balance
+	Queues   int      // all queues, which a leader change interrupts
+	Mobility Mobility
+}
+
+const (
+	// searchSteps bounds the exhaustive search, which is exponential in the number of groups.
+	searchSteps = 200_000
+	// copyCost is how many leadership transfers are preferable to copying one replica.
+	copyCost = 1000
+)
+
+// Spread returns a leader for each group, such that the nodes lead the selected queues as evenly as whole
+// groups allow: the sum of the squares of their loads is minimal. Among equally even results it prefers
+// those that copy few replicas and interrupt few queues. It changes nothing unless that is more even.
+//
+// If the search exceeds searchSteps, the result is the best one found, and no single move or swap improves it.
+func Spread(nodes []string, groups []Leadership) []string {
+	s := spread{nodes: nodes, groups: groups, at: make([]int, len(groups))}
+	for i, g := range groups {
+		s.at[i] = slices.Index(nodes, g.Leader)
+	}
+	s.improve()
+	s.search()
+	s.improve()
+	leaders := make([]string, len(groups))
+	for i, node := range s.at {
+		leaders[i] = nodes[node]
+	}
+	return leaders
+}
+
+// spread is an assignment of groups to nodes. Both are addressed by index.
+type spread struct {
+	nodes  []string
+	groups []Leadership
+	at     []int // the node of each group
+}
+
+func (s *spread) loads() []int {
+	loads := make([]int, len(s.nodes))
+	for i, g := range s.groups {
+		loads[s.at[i]] += g.Selected
+	}
+	return loads
+}
+
+func (s *spread) hasReplica(group, node int) bool {
+	return slices.Contains(s.groups[group].Replicas, s.nodes[node])
+}
+
+// cost is the disruption of letting a node lead a group.
+func (s *spread) cost(group, node int) int {
+	g := &s.groups[group]
+	switch {
+	case g.Leader == s.nodes[node]:
+		return 0
+	case s.hasReplica(group, node):
+		return 1 + g.Queues
+	}
+	return copyCost * (1 + g.Queues)
+}
+
+// change moves a group to a node and, in a swap, another group the opposite way.
+type change struct {
+	group, to, other int // other < 0: no swap
+	squares, cost    int // differences from the current assignment
+}
+
+// improve applies the best single move or swap until none makes the assignment more even or cheaper.
+func (s *spread) improve() {
+	for {
+		loads := s.loads()
+		var best change
+		consider := func(group, to, other int) {
+			from := s.at[group]
+			c := change{group: group, to: to, other: other, cost: s.cost(group, to) - s.cost(group, from)}
+			shift := s.groups[group].Selected
+			if other >= 0 {
+				shift -= s.groups[other].Selected
+				c.cost += s.cost(other, from) - s.cost(other, to)
+			}
+			c.squares = 2 * shift * (shift - loads[from] + loads[to])
+			if to != from && cmp.Or(cmp.Compare(c.squares, best.squares), cmp.Compare(c.cost, best.cost)) < 0 {
+				best = c
+			}
+		}
+		for i, g := range s.groups {
+			for j := range i {
+				if g.Mobility == Swappable && s.groups[j].Mobility == Swappable {
+					consider(i, s.at[j], j)
+				}
+			}
+			for node := range s.nodes {
+				if g.Mobility == AmongReplicas && s.hasReplica(i, node) {
+					consider(i, node, -1)
+				}
+			}
+		}
+		if best == (change{}) {
+			return
+		}
+		if best.other >= 0 {
+			s.at[best.other] = s.at[best.group]
+		}
+		s.at[best.group] = best.to
+	}
+}
+
+// search looks for a more even assignment by branch and bound. It finds those that take several swaps at once.
+func (s *spread) search() {
+	b := branching{
+		spread: s, best: squares(s.loads()), steps: searchSteps,
+		trial: slices.Clone(s.at), load: make([]int, len(s.nodes)), slots: make([]int, len(s.nodes)),
+	}
+	remaining := 0
+	for i, g := range s.groups {
+		if g.Mobility == Swappable {
+			b.slots[s.at[i]]++
+		}
+		switch {
+		case g.Mobility == Fixed:
+			b.load[s.at[i]] += g.Selected
+		case g.Selected > 0:
+			b.order = append(b.order, i)
+			remaining += g.Selected
+		case g.Mobility == Swappable:
+			b.fillers = append(b.fillers, i)
+		}
+	}
+	// Swappable groups come last, so that nodes with equal loads and slots are interchangeable for the rest.
+	slices.SortStableFunc(b.order, func(i, j int) int {
+		x, y := &s.groups[i], &s.groups[j]
+		return cmp.Or(cmp.Compare(y.Mobility, x.Mobility), cmp.Compare(y.Selected, x.Selected))
+	})
+	b.assign(0, remaining)
+}
+
+// branching is the state of search.
+type branching struct {
+	*spread
+	order   []int // the groups to assign
+	fillers []int // swappable groups without selected queues, which take the slots that are left
+	best    int   // the sum of squares of spread.at
+	steps   int   // left
+
+	trial []int // the node of each group
+	load  []int // of each node in the trial
+	slots []int // how many more swappable groups each node takes
+}
+
+// assign tries every node for the group at a position of order. remaining counts the queues from there on.
+func (b *branching) assign(position, remaining int) {
+	if b.steps--; b.steps < 0 || lowerBound(b.load, remaining) >= b.best {
+		return
+	}
+	if position == len(b.order) {
+		b.accept()
+		return
+	}
+	group := b.order[position]
+	g := &b.groups[group]
+	var tried [][2]int
+	for offset := range b.nodes {
+		node := (slices.Index(b.nodes, g.Leader) + offset) % len(b.nodes) // its current leader first
+		slot := 0
+		if g.Mobility == Swappable {
+			state := [2]int{b.load[node], b.slots[node]}
+			if b.slots[node] == 0 || slices.Contains(tried, state) {
+				continue
+			}
+			tried, slot = append(tried, state), 1
+		} else if !b.hasReplica(group, node) {
+			continue
+		}
+		b.trial[group] = node
+		b.load[node] += g.Selected
+		b.slots[node] -= slot
+		b.assign(position+1, remaining-g.Selected)
+		b.load[node] -= g.Selected
+		b.slots[node] += slot
+	}
+}
+
+// accept makes the trial the best assignment.
+func (b *branching) accept() {
+	b.best = squares(b.load)
+	copy(b.at, b.trial)
+	fillers := b.fillers
+	for node, free := range b.slots {
+		for _, group := range fillers[:free] {
+			b.at[group] = node
+		}
+		fillers = fillers[free:]
+	}
+}
+
+// lowerBound is the smallest sum of squares that loads can have after adding more queues one by one.
+func lowerBound(loads []int, more int) int {
+	sorted := slices.Clone(loads)
+	slices.Sort(sorted)
+	count, total := 1, sorted[0]+more // the least loaded nodes are filled to one level
+	for count < len(sorted) && sorted[count]*count < total {
+		total += sorted[count]
+		count++
+	}
+	level, higher := total/count, total%count
+	return higher*(level+1)*(level+1) + (count-higher)*level*level + squares(sorted[count:])
+}
+
+func squares(loads []int) (sum int) {
+	for _, load := range loads {
+		sum += load * load
+	}
+	return sum
+}
