@@ -45,7 +45,9 @@ func (a *Attempts) Count(protocol string, peer net.Addr, user string, ok bool) {
 	}
 	add(a.protocols, Source{Protocol: protocol}, ok)
 	// A name may be a part of what holds the password, too, and longer than any user's.
-	source := Source{protocol, (Credentials{Peer: peer}).Address(), strings.Clone(user[:min(len(user), userNameMax)])}
+	// It becomes a Prometheus label, so names that would be shown alike are counted together.
+	user = strings.ToValidUTF8(user[:min(len(user), userNameMax)], "\uFFFD")
+	source := Source{protocol, (Credentials{Peer: peer}).Address(), strings.Clone(user)}
 	if !a.Sources || source.Address == "" && user == "" {
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // Attempt is what a client shows to log in.
@@ -65,6 +66,9 @@ func (c *Checker) identify(ctx context.Context, claim Credentials) (*Identity, e
 		if err != nil {
 			refusals = append(refusals, err.Error())
 			continue
+		}
+		if !utf8.ValidString(account.User) { // it could be neither listed nor sent to other nodes
+			return nil, fmt.Errorf("user name %q is not valid UTF-8", account.User)
 		}
 		if slices.Contains(c.cfg.LoopbackUsers, account.User) && !isLoopback(claim.Peer) {
 			return nil, &Error{Kind: ErrLoopbackOnly, Text: fmt.Sprintf("user '%s' can only connect via localhost", account.User)}

@@ -1,9 +1,6 @@
 package auth
 
-import (
-	"regexp"
-	"strings"
-)
+import "strings"
 
 func (p *TopicPermission) expression(a Access) string {
 	if a == Write {
@@ -17,5 +14,5 @@ func expand(expression, user, vhost string) string {
 	if !strings.Contains(expression, "{") {
 		return expression
 	}
-	return strings.NewReplacer("{username}", regexp.QuoteMeta(user), "{vhost}", regexp.QuoteMeta(vhost)).Replace(expression)
+	return FillExpression(expression, "{username}", user, "{vhost}", vhost)
 }

@@ -19,6 +19,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	goldap "github.com/go-ldap/ldap/v3"
 
@@ -157,6 +158,8 @@ func (b *Backend) find(ctx context.Context, c auth.Credentials) (*user, error) {
 	switch {
 	case c.User == "":
 		return nil, errors.New("a client without a name cannot be found in a directory")
+	case !utf8.ValidString(c.User) || strings.Contains(c.User, "\x00"):
+		return nil, fmt.Errorf("user %q: %w", c.User, errUserName)
 	case c.Proven && b.cfg.AskAs.isClient():
 		return nil, errors.New("the directory can only be asked about a client without a password if auth_ldap.other_bind is not as_user")
 	case !c.Proven && c.Password == "": // which directories take for no login at all (RFC 4513, section 5.1.2)
@@ -190,6 +193,9 @@ func (b *Backend) find(ctx context.Context, c auth.Credentials) (*user, error) {
 	}
 	return u, nil
 }
+
+// errUserName refuses a name that a directory could truncate or alter, and so take for another user's.
+var errUserName = errors.New("an LDAP user name must be valid UTF-8 without NUL characters")
 
 // errRefused is for a login that failed because of what was said, not because nobody listened.
 var errRefused = errors.New("the directory refuses name or password")

@@ -36,8 +36,8 @@ type tagQuery struct {
 }
 
 const (
-	entryItself = "objectClass" // each has one
-	groupsMost  = 1000          // that a client may be in by way of others
+	anyEntry   = "(objectClass=*)" // a filter that every entry matches
+	groupsMost = 1000              // that a client may be in by way of others
 )
 
 // errNoEntry is neither yes nor no: directories say it, too, of an entry that who asks may not see, and
@@ -117,12 +117,12 @@ func toCheck(t any) (check, error) {
 	case (kind == "and" || kind == "or") && len(args) == 1:
 		return toAll(args[0], kind == "or")
 	case (kind == "equals" || kind == "match") && len(args) == 2:
-		a, errA := toText(args[0])
-		b, errB := toText(args[1])
-		compare := equal
+		compare, fillSecond := equal, fill
 		if kind == "match" {
-			compare = match
+			compare, fillSecond = match, fillExpression
 		}
+		a, errA := toText(args[0], fill)
+		b, errB := toText(args[1], fillSecond)
 		return func(q *question) (bool, error) {
 			x, errX := a(q)
 			y, errY := b(q)
@@ -146,9 +146,9 @@ func toCheck(t any) (check, error) {
 	scope, known := scopes[terms[2]]
 	switch {
 	case kind == "exists" && len(args) == 1:
-		return func(q *question) (bool, error) { return q.has(dn, entryItself, anyValue) }, nil
+		return func(q *question) (bool, error) { return q.has(dn, anyEntry) }, nil
 	case kind == "in_group" && len(args) <= 2:
-		return func(q *question) (bool, error) { return q.has(dn, member, q.variables["user_dn"]) }, nil
+		return func(q *question) (bool, error) { return q.has(dn, equality(member, q.variables["user_dn"])) }, nil
 	case kind == "in_group_nested" && known:
 		return func(q *question) (bool, error) { return q.inNested(dn, member, scope) }, nil
 	}
@@ -233,9 +233,10 @@ func graver(a, b error) error {
 	return a
 }
 
-func toText(t any) (text, error) {
+// toText reads a query for a string, whose variables are replaced by substitute.
+func toText(t any, substitute func(string, map[string]string) string) (text, error) {
 	if s, ok := t.(str); ok {
-		return func(q *question) ([]string, error) { return []string{fill(string(s), q.variables)}, nil }, nil
+		return func(q *question) ([]string, error) { return []string{substitute(string(s), q.variables)}, nil }, nil
 	}
 	of, _ := t.(tuple)
 	words := make([]string, len(of))
@@ -244,7 +245,7 @@ func toText(t any) (text, error) {
 	}
 	switch {
 	case len(of) == 2 && of[0] == atom("string"):
-		return toText(of[1])
+		return toText(of[1], substitute)
 	case len(of) == 3 && of[0] == atom("attribute"):
 		return func(q *question) ([]string, error) { return q.attribute(words[1], words[2]) }, nil
 	}
@@ -281,14 +282,14 @@ func match(texts, expressions []string) (bool, error) {
 	return false, nil
 }
 
-// has tells whether an entry has an attribute with a value.
-func (q *question) has(dn, attribute, value string) (bool, error) {
-	found, err := search(q, fillDN(dn, q.variables), goldap.ScopeBaseObject, attribute, value)
+// has tells whether an entry matches a filter.
+func (q *question) has(dn, filter string) (bool, error) {
+	found, err := searchFilter(q, fillDN(dn, q.variables), goldap.ScopeBaseObject, filter)
 	return len(found) > 0, err
 }
 
 func (q *question) attribute(dn, name string) ([]string, error) {
-	found, err := search(q, fillDN(dn, q.variables), goldap.ScopeBaseObject, entryItself, anyValue, name)
+	found, err := searchFilter(q, fillDN(dn, q.variables), goldap.ScopeBaseObject, anyEntry, name)
 	if err != nil || len(found) == 0 {
 		return nil, err
 	}
@@ -322,19 +323,22 @@ func (q *question) inNested(group, member string, scope int) (bool, error) {
 	return false, nil
 }
 
-// anyValue is a value that no name or attribute has.
-const anyValue = "\x00"
+// equality is the filter for entries whose attribute has exactly this value.
+func equality(attribute, value string) string {
+	return "(" + attribute + "=" + goldap.EscapeFilter(value) + ")"
+}
 
 // search finds entries that have an attribute with a value.
-func search(in searcher, base string, scope int, attribute, value string, wanted ...string) ([]*goldap.Entry, error) {
-	condition := goldap.EscapeFilter(value)
-	if value == anyValue {
-		condition = "*"
-	}
+func search(in searcher, base string, scope int, attribute, value string) ([]*goldap.Entry, error) {
+	return searchFilter(in, base, scope, equality(attribute, value))
+}
+
+// searchFilter finds the entries that match a filter, with the wanted attributes.
+func searchFilter(in searcher, base string, scope int, filter string, wanted ...string) ([]*goldap.Entry, error) {
 	if wanted == nil {
 		wanted = []string{"1.1"} // none (RFC 4511, section 4.5.1.8)
 	}
-	found, err := in.Search(goldap.NewSearchRequest(base, scope, goldap.NeverDerefAliases, 0, 0, false, "("+attribute+"="+condition+")", wanted, nil))
+	found, err := in.Search(goldap.NewSearchRequest(base, scope, goldap.NeverDerefAliases, 0, 0, false, filter, wanted, nil))
 	switch {
 	case goldap.IsErrorWithCode(err, goldap.LDAPResultNoSuchObject):
 		return nil, fmt.Errorf("%s: %w", base, errNoEntry)
@@ -350,38 +354,4 @@ func canonical(dn string) string {
 		dn = parsed.String()
 	}
 	return strings.ToLower(dn)
-}
-
-// named are the variables of a client's name, which in Active Directory may have its domain: DOMAIN\user.
-func named(user string) map[string]string {
-	v := map[string]string{"username": user}
-	if domain, name, two := strings.Cut(user, `\`); two && domain != "" && name != "" && !strings.Contains(name, `\`) {
-		v["ad_domain"], v["ad_user"] = domain, name
-	}
-	return v
-}
-
-// fill puts values where their variables stand. What a value has of them stays as it is.
-func fill(pattern string, variables map[string]string) string {
-	pairs := make([]string, 0, 2*len(variables))
-	for name, value := range variables {
-		pairs = append(pairs, "${"+name+"}", value)
-	}
-	return strings.NewReplacer(pairs...).Replace(pattern)
-}
-
-// fillDN does so in a name of the directory, where a value is one of its pieces (RFC 4514) but
-// for user_dn, which is a whole one. A pattern without pieces is a name for logging in alone.
-func fillDN(pattern string, variables map[string]string) string {
-	if !strings.Contains(pattern, "=") {
-		return fill(pattern, variables)
-	}
-	safe := make(map[string]string, len(variables))
-	for name, value := range variables {
-		if name != "user_dn" {
-			value = goldap.EscapeDN(value)
-		}
-		safe[name] = value
-	}
-	return fill(pattern, safe)
 }

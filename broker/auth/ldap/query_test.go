@@ -157,16 +157,34 @@ func TestNamesOfClientsAreValues(t *testing.T) {
 }
 
 func FuzzQuery(f *testing.F) {
-	for _, s := range []string{`{for, [{permission, write, {in_group, "cn=a"}}]}.`, `[{administrator, {'or', [{constant, true}]}}]`, `{match, <<"a">>, "\\" % x`} {
-		f.Add(s)
+	queries := []string{
+		`{for, [{permission, write, {in_group, "cn=a"}}]}.`, `[{administrator, {'or', [{constant, true}]}}]`, `{match, <<"a">>, "\\" % x`,
+		`{'and', [{'not', {exists, "cn=${username},dc=d"}}, {in_group_nested, "cn=a", "member", subtree}]}`,
+		`{match, {attribute, "${user_dn}", "mail"}, {string, "^(?!x)[${username}]\\Q${username}"}}`, `{equals, "${username}", <<"a">>}`,
 	}
-	f.Fuzz(func(t *testing.T, s string) {
-		query, err := parseQuery(s)
-		if err != nil {
+	for i, value := range awkwardValues {
+		f.Add(queries[i%len(queries)], value)
+	}
+	f.Fuzz(func(t *testing.T, s, user string) {
+		if len(user) > 255 {
 			return
 		}
-		if granted, err := query(&question{searcher: &tree{}, variables: map[string]string{}}); granted && err != nil {
-			t.Errorf("%q is granted with %v", s, err)
+		checkValue(t, user)
+		var checks []check
+		if query, err := parseQuery(s); err == nil {
+			checks = append(checks, query)
+		}
+		if tags, err := parseTags(s); err == nil {
+			for _, tag := range tags {
+				checks = append(checks, tag.query)
+			}
+		}
+		variables := named(user)
+		variables["user_dn"], variables["permission"] = user, "write"
+		for _, query := range checks {
+			if granted, err := query(&question{searcher: &tree{}, variables: variables}); granted && err != nil {
+				t.Errorf("%q is granted with %v", s, err)
+			}
 		}
 	})
 }

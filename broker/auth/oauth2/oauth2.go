@@ -11,10 +11,12 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
@@ -28,6 +30,7 @@ type Config struct {
 	Servers []Server
 	// Providers sign tokens; Servers know them by these names.
 	Providers map[string]Provider
+	Logger    *slog.Logger // slog.Default()
 }
 
 // Server is a name of this broker, and what tokens grant that are for it: RabbitMQ's resource server.
@@ -37,9 +40,12 @@ type Server struct {
 	Provider    string              // its name: "" is one, too
 	Aliases     map[string][]string // scopes that stand for others
 	ScopePrefix string              // of the scopes that are meant for this broker: ID and a dot
-	AnyAudience bool                // also tokens that are for none of the Servers
-	Endless     bool                // tokens need have no end
-	Expressions bool                // names in scopes are Perl's expressions, and not patterns with asterisks
+	// NoScopePrefix makes an empty ScopePrefix mean no prefix instead of the default.
+	NoScopePrefix bool
+	VerifyIssuer  bool // refuse tokens whose iss claim is not the provider's Issuer
+	AnyAudience   bool // also tokens that are for none of the Servers
+	Endless       bool // tokens need have no end
+	Expressions   bool // names in scopes are Perl's expressions, and not patterns with asterisks
 	// ScopesClaim is one more claim with scopes, besides "scope", or several with spaces between them; dots lead into it.
 	ScopesClaim string
 	// UsernameClaims name the user, the first that is there; before "sub" and "client_id".
@@ -89,6 +95,8 @@ func (c Config) Validate() error {
 			return fmt.Errorf("OAuth 2: nothing is known of the provider %q, which signs tokens for %q", s.Provider, s.ID)
 		case p.Issuer == "" && p.KeysURL == "" && len(p.Keys) == 0:
 			return fmt.Errorf("OAuth 2: of tokens for %q there are no signing keys, and neither their issuer nor the address of its keys is known", s.ID)
+		case s.VerifyIssuer && p.Issuer == "":
+			return fmt.Errorf("OAuth 2: auth_oauth2.verify_issuer is set for %q, but its provider has no issuer; set auth_oauth2.issuer", s.ID)
 		}
 		for _, name := range p.Algorithms {
 			if !slices.Contains(methods, name) {
@@ -105,6 +113,8 @@ const (
 	scopesMax  = 2048 // of a token
 	latelyTime = 15 * time.Second
 	latelyMax  = 10_000 // tokens
+	// clockSkew is how far the provider's clock may be ahead: a token is accepted this long before its nbf.
+	clockSkew = time.Minute
 )
 
 // methods are those that tokens may be signed with.
@@ -115,6 +125,7 @@ type Backend struct {
 	servers map[string]*server // by their IDs
 	open    []*server          // that take tokens which are for none
 	parser  *jwt.Parser
+	logger  *slog.Logger
 	lately  auth.Memory[[sha256.Size]byte, *token] // found good
 }
 
@@ -122,6 +133,8 @@ type server struct {
 	Server
 	signer *signer
 	syntax *syntax
+
+	issuerWarned atomic.Pointer[time.Time] // when an issuer mismatch was last logged
 }
 
 // New returns a Backend. Keys are fetched when the first token comes.
@@ -133,13 +146,16 @@ func New(cfg Config) (*Backend, error) {
 	for name, p := range cfg.Providers {
 		signers[name] = newSigner(p)
 	}
-	b := &Backend{servers: make(map[string]*server), parser: jwt.NewParser(jwt.WithValidMethods(methods))}
+	b := &Backend{
+		servers: make(map[string]*server), logger: cmp.Or(cfg.Logger, slog.Default()),
+		parser: jwt.NewParser(jwt.WithValidMethods(methods), jwt.WithLeeway(clockSkew)),
+	}
 	b.lately.Max = latelyMax
 	for _, s := range cfg.Servers {
-		if s.ScopePrefix == "" {
+		if s.ScopePrefix == "" && !s.NoScopePrefix {
 			s.ScopePrefix = s.ID + "."
 		}
-		one := &server{s, signers[s.Provider], wildcards}
+		one := &server{Server: s, signer: signers[s.Provider], syntax: wildcards}
 		if s.Expressions {
 			one.syntax = expressions
 		}
@@ -225,10 +241,15 @@ func (b *Backend) read(ctx context.Context, text string) (*token, error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case end != nil && !time.Now().Before(end.Time): // the parser's leeway is meant for nbf only
+		return nil, fmt.Errorf("%w: %w", jwt.ErrTokenInvalidClaims, jwt.ErrTokenExpired)
 	case end != nil:
 		t.expires = end.Time
 	case !s.Endless:
 		return nil, fmt.Errorf("%w: exp", jwt.ErrTokenRequiredClaimMissing)
+	}
+	if err := b.checkIssuer(s, claims); err != nil {
+		return nil, err
 	}
 	scopes := s.scopes(claims)
 	for _, alias := range scopes {

@@ -2,7 +2,6 @@ package oauth2
 
 import (
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -28,9 +27,7 @@ type syntax struct {
 
 var (
 	wildcards   = &syntax{func(text string) (matcher, bool) { return parsePattern(text) }, url.QueryEscape}
-	expressions = &syntax{parseExpression, func(value string) string {
-		return strings.ReplaceAll(regexp.QuoteMeta(value), "/", `\x2F`) // a slash would end the part
-	}}
+	expressions = &syntax{parseExpression, auth.QuoteExpression} // which also escapes the slash that would end a part
 )
 
 // scope reads one whose prefix is off. Others than these three kinds grant nothing.

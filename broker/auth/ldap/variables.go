@@ -1,0 +1,68 @@
+package ldap
+
+import (
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	goldap "github.com/go-ldap/ldap/v3"
+
+	"github.com/warrenmq/warren/broker/auth"
+)
+
+// named are the variables of a client's name, which in Active Directory may have its domain: DOMAIN\user.
+func named(user string) map[string]string {
+	v := map[string]string{"username": user}
+	if domain, name, two := strings.Cut(user, `\`); two && domain != "" && name != "" && !strings.Contains(name, `\`) {
+		v["ad_domain"], v["ad_user"] = domain, name
+	}
+	return v
+}
+
+// fill puts values where their variables stand. What a value has of them stays as it is.
+func fill(pattern string, variables map[string]string) string {
+	return strings.NewReplacer(placeholders(variables)...).Replace(pattern)
+}
+
+// fillExpression is fill for a regular expression, in which each value matches only itself.
+func fillExpression(expression string, variables map[string]string) string {
+	return auth.FillExpression(expression, placeholders(variables)...)
+}
+
+// placeholders lists each variable's placeholder, followed by its value.
+func placeholders(variables map[string]string) []string {
+	pairs := make([]string, 0, 2*len(variables))
+	for name, value := range variables {
+		pairs = append(pairs, "${"+name+"}", value)
+	}
+	return pairs
+}
+
+// fillDN does so in a name of the directory, where a value is one of its pieces (RFC 4514) but
+// for user_dn, which is a whole one. A pattern without pieces is a name for logging in alone.
+func fillDN(pattern string, variables map[string]string) string {
+	if !strings.Contains(pattern, "=") {
+		return fill(pattern, variables)
+	}
+	safe := make(map[string]string, len(variables))
+	for name, value := range variables {
+		if name != "user_dn" {
+			value = escapeDN(value)
+		}
+		safe[name] = value
+	}
+	return fill(pattern, safe)
+}
+
+// escapeDN escapes an attribute value. goldap.EscapeDN would replace each byte that is not UTF-8
+// with U+FFFD, which gives different values the same DN.
+func escapeDN(value string) string {
+	if utf8.ValidString(value) {
+		return goldap.EscapeDN(value)
+	}
+	var b strings.Builder
+	for _, c := range []byte(value) {
+		fmt.Fprintf(&b, `\%02x`, c)
+	}
+	return b.String()
+}

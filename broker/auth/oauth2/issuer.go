@@ -1,0 +1,32 @@
+package oauth2
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+)
+
+// issuerWarningInterval is the shortest time between two issuer warnings for one resource server.
+const issuerWarningInterval = time.Minute
+
+// checkIssuer compares the iss claim of a token whose signature is valid with the configured issuer,
+// ignoring a trailing slash. A provider that signs for several tenants with the same keys makes iss
+// the only claim that tells them apart. RabbitMQ does not check it, so by default a mismatch is only logged.
+func (b *Backend) checkIssuer(s *server, claims jwt.MapClaims) error {
+	want := s.signer.Issuer
+	got, _ := claims["iss"].(string)
+	if want == "" || strings.TrimSuffix(got, "/") == strings.TrimSuffix(want, "/") {
+		return nil
+	}
+	if s.VerifyIssuer {
+		return fmt.Errorf("%w: iss is %.200q, but auth_oauth2.verify_issuer requires %q", jwt.ErrTokenInvalidIssuer, got, want)
+	}
+	now, last := time.Now(), s.issuerWarned.Load()
+	if (last == nil || now.Sub(*last) >= issuerWarningInterval) && s.issuerWarned.CompareAndSwap(last, &now) {
+		b.logger.Warn("OAuth 2 token accepted although its iss claim differs from the configured issuer; set auth_oauth2.verify_issuer = true to refuse such tokens",
+			"iss", fmt.Sprintf("%.200s", got), "issuer", want, "resource_server", s.ID)
+	}
+	return nil
+}
