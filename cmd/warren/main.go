@@ -13,16 +13,17 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/warrenmq/warren/cmd/buildinfo"
 	"github.com/warrenmq/warren/cmd/ctl"
 )
 
-// version is set by the linker.
-var version = "dev"
+// version may be set by the linker. Read it through buildinfo.Version.
+var version string
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	if program, args, ok := asTool(os.Args); ok {
-		tool := ctl.Tool{Program: program, Version: version, In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
+		tool := ctl.Tool{Program: program, Version: buildinfo.Version(version), In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
 		code := tool.Run(ctx, args)
 		stop()
 		os.Exit(code)
@@ -56,7 +57,7 @@ func command() *cobra.Command {
 		Use:           "warren",
 		Short:         "Warren is a clustered message broker that speaks AMQP 0-9-1",
 		Long:          "Warren is a clustered message broker that speaks AMQP 0-9-1.\n\n`warren ctl` asks a running node and changes it: `warren ctl help` lists how.\nIts commands work without ctl before them, too: `warren status`, `warren drain`.",
-		Version:       version,
+		Version:       buildinfo.Version(version),
 		SilenceUsage:  true,
 		SilenceErrors: true,
 

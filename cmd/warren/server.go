@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/warrenmq/warren/cmd/buildinfo"
 	"github.com/warrenmq/warren/cmd/config"
 	"github.com/warrenmq/warren/cmd/logs"
 	"github.com/warrenmq/warren/cmd/node"
@@ -43,7 +44,7 @@ those over the default. "warren config show" tells what is in force.`,
 			log.Logger().Warn("configuration", "warning", w)
 		}
 		cfg := settings.Node
-		cfg.Version, cfg.Logger, cfg.Log, cfg.ConfigFiles, cfg.MemoryLimit = version, log.Logger(), log, settings.Files, collectBefore
+		cfg.Version, cfg.Logger, cfg.Log, cfg.ConfigFiles, cfg.MemoryLimit = buildinfo.Version(version), log.Logger(), log, settings.Files, collectBefore
 		cfg.Settings = settings.Effective()
 		calm, end := context.WithCancel(cmd.Context())
 		var giving sync.WaitGroup

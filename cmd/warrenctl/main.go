@@ -7,17 +7,19 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"strings"
 	"syscall"
 
+	"github.com/warrenmq/warren/cmd/buildinfo"
 	"github.com/warrenmq/warren/cmd/ctl"
 )
 
-// version is set by the linker.
-var version = "dev"
+// version may be set by the linker. Read it through buildinfo.Version.
+var version string
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	tool := ctl.Tool{Program: filepath.Base(os.Args[0]), Version: version, In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
+	tool := ctl.Tool{Program: strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe"), Version: buildinfo.Version(version), In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
 	code := tool.Run(ctx, os.Args[1:])
 	stop()
 	os.Exit(code)
