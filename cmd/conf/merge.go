@@ -81,13 +81,18 @@ func (m *merger) file(file string, depth int) {
 }
 
 func (m *merger) include(s Setting, depth int) {
-	files, err := m.from.Glob(beside(s.File, s.Include))
+	files, err := m.from.Glob(beside(Literal(s.File), s.Include))
 	if err != nil {
 		m.errs = append(m.errs, &Error{s.File, s.Line, fmt.Errorf("include %s: %w", s.Include, err)})
 	}
 	for _, file := range files {
 		m.file(file, depth+1)
 	}
+}
+
+// Literal returns the pattern for Sources.Glob that matches only the given path.
+func Literal(file string) string {
+	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(file)
 }
 
 // beside is name as seen from a file.

@@ -50,10 +50,7 @@ func readDefinitions(where string, over tlsfiles.Client, from conf.Sources) func
 			text, err := fetch(ctx, where, over)
 			return []node.Definitions{{Name: bare(where), Text: text}}, err
 		}
-		names, err := from.Glob(where)
-		if err == nil && len(names) == 0 {
-			names, err = from.Glob(where + "/*.json")
-		}
+		names, err := find(where, from, "", "/*.json")
 		if err != nil {
 			return nil, err
 		}

@@ -44,6 +44,11 @@ func configFiles(given string, from conf.Sources) ([]string, error) {
 	case "":
 		return usualFiles(from)
 	}
+	if strings.Contains(given, ",") {
+		if found, err := named(given, from); err == nil { // the comma is part of a path
+			return found, nil
+		}
+	}
 	var all []string
 	for _, name := range split(given) {
 		some, err := named(name, from)
@@ -65,18 +70,22 @@ func usualFiles(from conf.Sources) ([]string, error) {
 			return own, err
 		}
 	}
-	if !moreGiven {
-		more = rabbitmqFolder + "/conf.d/*.conf"
+	rest, err := from.Glob(rabbitmqFolder + "/conf.d/*.conf")
+	if moreGiven {
+		rest, err = find(more, from, "", "/*")
+	}
+	if err != nil {
+		return nil, err
 	}
 	if !mainGiven {
-		return pair(rabbitmqFolder+"/rabbitmq.conf", more, from)
+		first, err := from.Glob(rabbitmqFolder + "/rabbitmq.conf")
+		return slices.Compact(append(first, rest...)), err
 	}
 	first, err := named(main, from)
 	if err != nil {
 		return nil, fmt.Errorf("RABBITMQ_CONFIG_FILE: %w", err)
 	}
-	rest, err := pair(more, more+"/*", from)
-	return append(first, rest...), err
+	return append(first, rest...), nil
 }
 
 // unread are files of RabbitMQ's that stand beside those that are read, with what does the same here.
@@ -110,7 +119,7 @@ func (s *Settings) warnOfUnread(from conf.Sources) error {
 	slices.Sort(folders)
 	for _, folder := range slices.Compact(folders) {
 		for _, file := range unread {
-			found, err := from.Glob(filepath.Join(folder, file.name))
+			found, err := from.Glob(conf.Literal(filepath.Join(folder, file.name)))
 			if err != nil {
 				return err
 			}
@@ -134,16 +143,30 @@ func named(name string, from conf.Sources) ([]string, error) {
 	if strings.HasSuffix(name, ".config") {
 		return nil, fmt.Errorf("%s: files of Erlang terms are not read, only those like rabbitmq.conf", name)
 	}
-	for _, pattern := range []string{name, name + ".conf", name + "/*.conf"} {
-		found, err := from.Glob(pattern)
-		if pattern != name { // in RabbitMQ's own folder there is one that only looks like the others
-			found = slices.DeleteFunc(found, func(file string) bool { return filepath.Base(file) == "rabbitmq-env.conf" })
-		}
-		if err != nil || len(found) > 0 {
-			return found, err
+	found, err := find(name, from, "", ".conf", "/*.conf")
+	// RabbitMQ's directory has a shell script with the same extension.
+	found = slices.DeleteFunc(found, func(file string) bool { return file != name && filepath.Base(file) == "rabbitmq-env.conf" })
+	if err == nil && len(found) == 0 {
+		err = fmt.Errorf("%s: no such file, nor a folder with files *.conf", name)
+	}
+	return found, err
+}
+
+// find returns the files that match name followed by the first suffix pattern that has matches.
+// The name is taken literally, and as a pattern only if that finds nothing.
+func find(name string, from conf.Sources, suffixes ...string) ([]string, error) {
+	if name == "" {
+		return nil, nil
+	}
+	for _, base := range []string{conf.Literal(name), name} {
+		for _, suffix := range suffixes {
+			found, err := from.Glob(base + suffix)
+			if len(found) > 0 || err != nil && !errors.Is(err, filepath.ErrBadPattern) {
+				return found, err
+			}
 		}
 	}
-	return nil, fmt.Errorf("%s: no such file, nor a folder with files *.conf", name)
+	return nil, nil
 }
 
 // rabbitmqVariables are those of RabbitMQ's that say what a key does.

@@ -12,7 +12,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"path/filepath"
 	"strings"
 )
 
@@ -47,7 +46,7 @@ func NewClient(dir string) *Client {
 	return &Client{place: dir, base: localBase, http: http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, "unix", filepath.Join(dir, Socket))
+			return dial(ctx, dir)
 		},
 	}}}
 }

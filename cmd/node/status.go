@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/pprof"
 	"os"
@@ -73,16 +72,8 @@ func (n *Node) Status() control.Status {
 
 // openControl opens the control socket: HTTP for whoever may open the data folder.
 func (n *Node) openControl() (func(context.Context) error, error) {
-	path := n.path(control.Socket)
-	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("control socket: %w", err)
-	}
-	ln, err := net.Listen("unix", path)
+	ln, err := control.Listen(n.cfg.DataDir)
 	if err != nil {
-		return nil, fmt.Errorf("control socket: %w", err)
-	}
-	if err := os.Chmod(path, 0o600); err != nil { // whoever may open it may do everything
-		ln.Close()
 		return nil, fmt.Errorf("control socket: %w", err)
 	}
 	mux := http.NewServeMux()

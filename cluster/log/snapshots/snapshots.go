@@ -132,8 +132,9 @@ func (s *Store) Create(v raft.SnapshotVersion, index, term uint64, c raft.Config
 // remove removes unfinished snapshots whose IDs match: on a full disk they would keep it full. Their
 // files are emptied first: one that was not closed would keep its space.
 func (s *Store) remove(ids string) error {
-	folders, err := filepath.Glob(filepath.Join(s.dir, ids+unfinished))
-	for _, folder := range folders {
+	names, err := fs.Glob(os.DirFS(s.dir), ids+unfinished) // the directory's path is not part of the pattern
+	for _, name := range names {
+		folder := filepath.Join(s.dir, name)
 		if e := os.Truncate(filepath.Join(folder, stateName), 0); !errors.Is(e, fs.ErrNotExist) {
 			err = errors.Join(err, e)
 		}

@@ -1,0 +1,92 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+)
+
+// socketPathMax is the longest path of a Unix socket on macOS. Linux allows 107 bytes.
+const socketPathMax = 103
+
+// Listen creates the control socket in a data directory. Closing the listener removes it.
+func Listen(dir string) (net.Listener, error) {
+	path := filepath.Join(dir, Socket)
+	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
+	}
+	address, release, err := socketAddress(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: address, Net: "unix"})
+	if err != nil {
+		return nil, err
+	}
+	ln.SetUnlinkOnClose(false) // the address may be a temporary alias
+	l := &listener{Listener: ln, remove: sync.OnceValue(func() error { return os.Remove(path) })}
+	if err := os.Chmod(path, 0o600); err != nil { // the socket grants full access without a password
+		return nil, errors.Join(err, l.Close())
+	}
+	return l, nil
+}
+
+type listener struct {
+	net.Listener
+	remove func() error
+}
+
+func (l *listener) Close() error { return errors.Join(l.remove(), l.Listener.Close()) }
+
+func dial(ctx context.Context, dir string) (net.Conn, error) {
+	address, release, err := socketAddress(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	return (&net.Dialer{}).DialContext(ctx, "unix", address)
+}
+
+// socketAddress returns a path to the socket in dir that fits in a socket address. It is valid until
+// release is called.
+func socketAddress(dir string) (address string, release func(), err error) {
+	address = filepath.Join(dir, Socket)
+	if strings.HasPrefix(address, "@") { // Linux would make it an abstract socket, which has no permissions
+		address = "./" + address
+	}
+	if len(address) <= socketPathMax {
+		return address, func() {}, nil
+	}
+	f, err := os.Open(dir)
+	if err != nil {
+		return "", nil, err
+	}
+	alias := fmt.Sprintf("/proc/self/fd/%d", f.Fd())
+	if _, err := os.Stat(alias); err == nil {
+		return filepath.Join(alias, Socket), func() { f.Close() }, nil
+	}
+	f.Close()
+	return linkedAddress(dir)
+}
+
+// linkedAddress reaches the socket through a symbolic link in a private temporary directory.
+func linkedAddress(dir string) (address string, release func(), err error) {
+	if dir, err = filepath.Abs(dir); err != nil {
+		return "", nil, err
+	}
+	temp, err := os.MkdirTemp("/tmp", "warren") // $TMPDIR can itself be too long
+	if err != nil {
+		return "", nil, fmt.Errorf("path %s is too long for a socket, and no shorter link can be created: %w", dir, err)
+	}
+	link := filepath.Join(temp, "data")
+	if err := os.Symlink(dir, link); err != nil {
+		return "", nil, errors.Join(err, os.Remove(temp))
+	}
+	return filepath.Join(link, Socket), func() { os.RemoveAll(temp) }, nil
+}
