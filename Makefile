@@ -20,11 +20,11 @@ export PATH := $(TOOLS):$(PATH)
 all: build
 
 build: ## bin/warren and bin/warrenctl, static
-	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/warren ./cmd/warrenctl
+	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o '$(BIN)/' ./cmd/warren ./cmd/warrenctl
 
 rootfs: ## the files of the image, in bin/rootfs
-	CGO_ENABLED=0 GOOS=linux $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN)/linux/warren ./cmd/warren
-	@./deploy/docker/rootfs $(BIN)/linux/warren $(BIN)/rootfs
+	CGO_ENABLED=0 GOOS=linux $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o '$(BIN)/linux/warren' ./cmd/warren
+	@./deploy/docker/rootfs '$(BIN)/linux/warren' '$(BIN)/rootfs'
 
 image: rootfs ## the image $(IMAGE), without any registry
 	sed -f deploy/docker/prebuilt.sed deploy/docker/Dockerfile | docker build -t $(IMAGE) -f - .
@@ -33,7 +33,7 @@ release: $(TOOLS)/cyclonedx-gomod ## archives, Debian packages, bills of materia
 	./deploy/release '$(VERSION)' $(PLATFORMS)
 
 run: build ## a three-node cluster on this machine, data in ./data; OFFSET is added to its ports
-	@exec $(BIN)/warren dev --nodes 3 --data ./data --offset $(OFFSET)
+	@exec '$(BIN)/warren' dev --nodes 3 --data ./data --offset $(OFFSET)
 
 test: ## the fast suites, which CI runs; installs their dependencies
 	@./test/all fast
@@ -64,7 +64,7 @@ $(BIN)/kubernetes/.made: test/kubernetes/programs.yaml
 
 check: lint generated race fuzz ## format, vet, staticcheck, generated files, race detector, fuzz
 
-lint: ## gofmt, go vet, staticcheck, and the JavaScript and Python linters
+lint: ## gofmt, go vet (also for macOS and Windows), staticcheck, and the JavaScript and Python linters
 	@./test/all lint
 
 generated: proto compat-docs config-docs cli-docs
@@ -153,4 +153,4 @@ deps: ## the Debian and npm packages of all suites
 	@./test/deps all
 
 clean:
-	rm -rf $(BIN) data
+	rm -rf '$(BIN)' data

@@ -245,10 +245,7 @@ func unread(nc net.Conn) (waits bool) {
 	if err != nil {
 		return false
 	}
-	err = raw.Control(func(fd uintptr) {
-		n, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
-		waits = err == nil && n > 0
-	})
+	err = raw.Control(func(fd uintptr) { waits = readable(fd) })
 	return waits && err == nil
 }
 

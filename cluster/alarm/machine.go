@@ -8,6 +8,8 @@ import (
 	"math"
 	"os"
 	"path"
+	"runtime"
+	"runtime/metrics"
 	"strconv"
 	"strings"
 	"time"
@@ -30,33 +32,72 @@ const totalEvery = 10 * time.Second
 // NewMachine measures this process and the file systems of its folders.
 func NewMachine(folders ...string) *Machine { return &Machine{Root: os.DirFS("/"), Folders: folders} }
 
-// Memory is the resident set of the process, and the least of the memory of the
-// machine and the limits of the control groups that it is in.
+// Memory returns the resident set size of the process and the memory that it may use: the lowest of
+// the machine's memory and the cgroup limits. Without /proc, as on macOS, it uses the Go runtime's
+// own count and asks the kernel for the machine's memory.
 func (m *Machine) Memory() (used, total uint64, err error) {
-	statm, err := fs.ReadFile(m.Root, "proc/self/statm")
-	if err != nil {
-		return 0, 0, err
+	if used, err = m.resident(); err != nil {
+		used = runtimeMemory()
 	}
-	fields := bytes.Fields(statm)
-	if len(fields) < 2 {
-		return 0, 0, fmt.Errorf("/proc/self/statm has %d fields", len(fields))
-	}
-	pages, err := strconv.ParseUint(string(fields[1]), 10, 64)
-	if err != nil {
-		return 0, 0, fmt.Errorf("/proc/self/statm: %w", err)
-	}
-	used = pages * uint64(os.Getpagesize())
 	if m.Total != 0 {
 		return used, m.Total, nil
 	}
 	if m.measured.IsZero() || time.Since(m.measured) >= totalEvery {
 		machine, err := m.machineMemory()
 		if err != nil {
-			return 0, 0, err
+			if machine, err = physicalMemory(); err != nil {
+				return 0, 0, fmt.Errorf("read the machine's memory size: %w; set it with --memory", err)
+			}
 		}
 		m.total, m.measured = min(machine, m.groupLimit()), time.Now()
 	}
 	return used, m.total, nil
+}
+
+// CheckProc returns an error if this is Linux and /proc cannot be read. Other systems have no /proc.
+func (m *Machine) CheckProc() error {
+	if runtime.GOOS != "linux" {
+		return nil
+	}
+	_, err := m.resident()
+	return err
+}
+
+func (m *Machine) resident() (uint64, error) {
+	statm, err := fs.ReadFile(m.Root, "proc/self/statm")
+	if err != nil {
+		return 0, err
+	}
+	fields := bytes.Fields(statm)
+	if len(fields) < 2 {
+		return 0, fmt.Errorf("/proc/self/statm has %d fields", len(fields))
+	}
+	pages, err := strconv.ParseUint(string(fields[1]), 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("/proc/self/statm: %w", err)
+	}
+	return pages * uint64(os.Getpagesize()), nil
+}
+
+// runtimeMemory is the memory that the Go runtime has mapped and not released. Unlike the resident
+// set, it excludes the executable and mapped files.
+func runtimeMemory() uint64 {
+	s := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(s)
+	return s[0].Value.Uint64() - s[1].Value.Uint64()
+}
+
+// DiskFree returns how many bytes an unprivileged process can still write to the fullest of the folders.
+func (m *Machine) DiskFree() (uint64, error) {
+	least := uint64(math.MaxUint64)
+	for _, folder := range m.Folders {
+		free, err := diskFree(folder)
+		if err != nil {
+			return 0, fmt.Errorf("free disk of %s: %w", folder, err)
+		}
+		least = min(least, free)
+	}
+	return least, nil
 }
 
 var errNoTotal = errors.New("/proc/meminfo has no MemTotal")

@@ -1,21 +1,25 @@
 package alarm
 
 import (
-	"fmt"
-	"math"
+	"cmp"
 
 	"golang.org/x/sys/unix"
 )
 
-// DiskFree is what an unprivileged process can still write to each of the folders.
-func (m *Machine) DiskFree() (uint64, error) {
-	least := uint64(math.MaxUint64)
-	for _, folder := range m.Folders {
-		var s unix.Statfs_t
-		if err := unix.Statfs(folder, &s); err != nil {
-			return 0, fmt.Errorf("free disk of %s: %w", folder, err)
-		}
-		least = min(least, s.Bavail*uint64(s.Bsize))
-	}
-	return least, nil
+func physicalMemory() (uint64, error) {
+	var info unix.Sysinfo_t
+	err := unix.Sysinfo(&info)
+	return uint64(info.Totalram) * uint64(info.Unit), err
+}
+
+func diskFree(dir string) (uint64, error) {
+	var s unix.Statfs_t
+	err := unix.Statfs(dir, &s)
+	return availableBytes(&s), err
+}
+
+// availableBytes counts blocks in units of Frsize. Bsize is the preferred I/O size, which is
+// 256 times as large on some file systems, such as Docker Desktop's shared folders.
+func availableBytes(s *unix.Statfs_t) uint64 {
+	return s.Bavail * uint64(cmp.Or(s.Frsize, s.Bsize))
 }

@@ -1,10 +1,8 @@
-//go:build unix && !linux
+//go:build !linux && !darwin
 
 package alarm
 
 import "errors"
 
-// DiskFree is not known here: Warren runs on Linux; elsewhere it is for development.
-func (m *Machine) DiskFree() (uint64, error) {
-	return 0, errors.New("free disk is measured on Linux alone")
-}
+func physicalMemory() (uint64, error) { return 0, errors.ErrUnsupported }
+func diskFree(string) (uint64, error) { return 0, errors.ErrUnsupported }

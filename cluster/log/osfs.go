@@ -105,6 +105,15 @@ func (f *osFile) Size() (int64, error) {
 	return info.Size(), nil
 }
 
+// extend replaces fallocate where it is missing. It reserves no blocks, and it never shrinks the file.
+func (f *osFile) extend(size int64) error {
+	has, err := f.Size()
+	if err != nil || has >= size {
+		return err
+	}
+	return f.Truncate(size)
+}
+
 // Reserve gives a file that others write, a database's, blocks of the disk for all that it has
 // grown to, and for size bytes at least: so much of it can be written when the disk is full.
 func Reserve(name string, size int64) (err error) {

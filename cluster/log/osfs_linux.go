@@ -47,7 +47,7 @@ func (f *osFile) Allocate(size int64) error {
 		case errors.Is(err, unix.EINTR):
 			continue
 		case errors.Is(err, unix.EOPNOTSUPP): // a file system without it: the size alone
-			return f.Truncate(size)
+			return f.extend(size)
 		}
 		return err
 	}

@@ -2,6 +2,8 @@
 
 package log
 
+// Sync is that of os.File, which uses F_FULLFSYNC on macOS and so flushes the drive's cache.
+
 func (f *osFile) WriteV(bufs [][]byte, off int64) error {
 	for _, b := range bufs {
 		if _, err := f.WriteAt(b, off); err != nil {
@@ -12,4 +14,4 @@ func (f *osFile) WriteV(bufs [][]byte, off int64) error {
 	return nil
 }
 
-func (f *osFile) Allocate(size int64) error { return f.Truncate(size) }
+func (f *osFile) Allocate(size int64) error { return f.extend(size) }

@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/logs"
 )
 
@@ -66,14 +65,7 @@ func (s *Settings) complete(from conf.Sources) error {
 }
 
 // HostName is this machine's name without its domain.
-func HostName() (string, error) {
-	host, err := os.Hostname()
-	if err != nil {
-		return "", fmt.Errorf("the host has no name: %w", err)
-	}
-	host, _, _ = strings.Cut(host, ".")
-	return host, nil
-}
+func HostName() (string, error) { return control.HostName() }
 
 // placeLog says where the log's file is, if there shall be one.
 func (s *Settings) placeLog() {

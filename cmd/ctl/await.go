@@ -5,7 +5,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/pflag"
 
@@ -98,7 +97,7 @@ func (c *call) wait(pid int, file []string) error {
 	}
 	c.banner("Waiting for the node while OS process '%d' is running", pid)
 	return c.succeeded(c.until(func() (bool, error) {
-		if err := syscall.Kill(pid, 0); errors.Is(err, syscall.ESRCH) {
+		if !processExists(pid) {
 			return false, &failure{code: exitSoftware, text: "Error: process is not running.", bare: true}
 		}
 		return c.isReady()

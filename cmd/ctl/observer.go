@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
-	"golang.org/x/sys/unix"
 
 	"github.com/warrenmq/warren/cmd/control"
 )
@@ -53,8 +52,8 @@ const headLines = 12
 // screen is the size of a terminal; other outputs have no columns, and room for a page.
 func screen(out any) (columns, lines int) {
 	if f, ok := out.(*os.File); ok {
-		if size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ); err == nil {
-			return max(int(size.Col), 40), max(int(size.Row), headLines+6)
+		if columns, lines, ok := terminalSize(f); ok {
+			return max(columns, 40), max(lines, headLines+6)
 		}
 	}
 	return 0, 40

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 const (
@@ -21,8 +19,8 @@ func isTerminal(stream any) bool {
 	if !ok {
 		return false
 	}
-	_, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ) // what is no terminal has none
-	return err == nil
+	_, _, ok = terminalSize(f)
+	return ok
 }
 
 // working shows how far long work has come, while the node does it: how much count has

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/url"
 	"os"
@@ -16,7 +17,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/broker/management"
-	"github.com/warrenmq/warren/cmd/config"
 	"github.com/warrenmq/warren/cmd/control"
 )
 
@@ -59,12 +59,13 @@ func (t *target) find() (*control.Client, error) {
 	if wanted == "" || isNamed(local, wanted) {
 		return control.NewClient(local), nil
 	}
-	beside, err := filepath.Glob(filepath.Join(filepath.Dir(local), "*", "node.json")) // a cluster on one machine
+	parent := filepath.Dir(filepath.Clean(local))
+	beside, err := fs.Glob(os.DirFS(parent), "*/node.json") // a cluster on one machine
 	if err != nil {
 		return nil, fmt.Errorf("nodes beside %s: %w", local, err)
 	}
 	for _, file := range beside {
-		if dir := filepath.Dir(file); isNamed(dir, wanted) {
+		if dir := filepath.Join(parent, filepath.Dir(file)); isNamed(dir, wanted) {
 			return control.NewClient(dir), nil
 		}
 	}
@@ -85,11 +86,9 @@ func (t *target) folder() string {
 	if t.data != "" {
 		return t.data
 	}
-	settings := config.New()
-	_ = settings.Load(config.Machine()) // what cannot be read here may say nothing of it
-	first := settings.Node.DataDir
+	first := configuredDataDir()
 	if first == "" {
-		host, _ := config.HostName()
+		host, _ := control.HostName()
 		first = filepath.Join("data", cmp.Or(t.env("WARREN_NAME"), host))
 	}
 	for _, file := range []string{control.Socket, "node.json"} {
@@ -110,7 +109,7 @@ func isNamed(dir, name string) bool {
 	if err != nil || json.Unmarshal(b, &node) != nil {
 		return false
 	}
-	host, err := config.HostName()
+	host, err := control.HostName()
 	return management.IsCalled(node.Name, name) || err == nil && node.Name == name+"@"+host // hare is hare@ this machine
 }
 

@@ -11,6 +11,11 @@ import (
 // assembleAlarms makes what watches over this node's memory and disk. The other
 // nodes hear of it with the heartbeats of the links to them.
 func (n *Node) assembleAlarms() (err error) {
+	if m, ok := n.resources().(*alarm.Machine); ok {
+		if err := m.CheckProc(); err != nil {
+			n.logger.Warn("/proc is not readable, so memory use is estimated and cgroup limits are unknown; mount /proc or set --memory", "error", err)
+		}
+	}
 	n.alarms, err = alarm.New(alarm.Config{
 		Self: n.self.Node, Resources: n.resources(),
 		Watermark: n.cfg.Watermark, DiskFreeLimit: n.cfg.DiskFreeLimit, DiskNeeded: uint64(n.log.NeedsFor(int64(n.cfg.MaxMessageBytes))), MemoryLimit: n.cfg.MemoryLimit,
@@ -21,19 +26,29 @@ func (n *Node) assembleAlarms() (err error) {
 
 // transientBytes is the room for messages in memory. At this bound only their publishers wait; the memory
 // alarm would hold up those of all queues that are led here.
-func (n *Node) transientBytes() (uint64, error) {
+func (n *Node) transientBytes() uint64 {
 	if n.cfg.TransientBytes > 0 {
-		return n.cfg.TransientBytes, nil
+		return n.cfg.TransientBytes
 	}
-	_, total, err := n.resources().Memory()
-	return min(total/4, 1<<30), err
+	return min(n.usableMemory()/4, 1<<30)
+}
+
+// assumedMemory sizes the buffers of a node that cannot measure its memory.
+const assumedMemory = 4 << 30
+
+// usableMemory is how much memory the node may use. The alarms log a warning if it cannot be measured.
+func (n *Node) usableMemory() uint64 {
+	if _, total, err := n.resources().Memory(); err == nil {
+		return total
+	}
+	return assumedMemory
 }
 
 // unfinishedBytes is the room of one connection for messages that it has sent a part of and for its transactions,
 // and that of all connections.
 // RabbitMQ has no bound: applications that send on many channels at once must not come to know this one.
-func (n *Node) unfinishedBytes() (one, all uint64, err error) {
-	_, total, err := n.resources().Memory()
+func (n *Node) unfinishedBytes() (one, all uint64) {
+	total := n.usableMemory()
 	if one = n.cfg.UnfinishedBytes; one == 0 {
 		one = max(min(total/32, 256<<20), 4*n.cfg.MaxMessageBytes)
 	}
@@ -41,7 +56,7 @@ func (n *Node) unfinishedBytes() (one, all uint64, err error) {
 		all = total / 4
 	}
 	one = max(one, n.cfg.MaxMessageBytes)
-	return one, max(all, one), err
+	return one, max(all, one)
 }
 
 // tellAlarms lets all know what this node is short of. While that is disk it leads

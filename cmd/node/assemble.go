@@ -224,11 +224,7 @@ func (n *Node) assembleQueues() (err error) {
 		Unused: n.definitions.Unused, Expired: n.definitions.Expired, DeadLetter: n.countLetters(n.letters.DeadLetter),
 		CountReturns: n.cfg.CountReturns, VHosts: &n.stats.VHosts, Logger: ofQueues,
 	}
-	room, err := n.transientBytes()
-	if err != nil {
-		return err
-	}
-	n.transient = transient.NewLog(room, func(touched []queue.ID) { n.engines.Applied(cluster.TransientGroup, touched) })
+	n.transient = transient.NewLog(n.transientBytes(), func(touched []queue.ID) { n.engines.Applied(cluster.TransientGroup, touched) })
 	n.host, err = group.NewHost(group.Config{
 		Self:      n.self.Node,
 		Entries:   func(id uint64) (group.Entries, error) { return n.log.Group(id), nil },

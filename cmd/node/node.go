@@ -348,7 +348,7 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 	p.start("groups", cluster.NewGroups(n.self.Node, n.meta, n.host, n.logger).Run)
 	if !n.cfg.World.NoControl {
 		serve, err := n.openControl()
-		if err != nil { // the path may be too long for a socket
+		if err != nil { // some file systems cannot hold a socket
 			n.logger.Warn("no control socket: warrenctl cannot ask this node", "error", err)
 		} else {
 			p.start("control socket", serve)
@@ -384,10 +384,7 @@ func (n *Node) serveClients(p *parts) error {
 	if n.clientsTLS != nil {
 		overTLS = n.clientsTLS
 	}
-	unfinished, ofAll, err := n.unfinishedBytes()
-	if err != nil {
-		return err
-	}
+	unfinished, ofAll := n.unfinishedBytes()
 	cfg := connection.Config{
 		Publisher:         n.edge,
 		Definitions:       n.definitions,

@@ -203,6 +203,9 @@ func (d *dev) address(port int) string { return "127.0.0.1:" + strconv.Itoa(port
 
 func (d *dev) start(i int) error {
 	self, err := os.Executable()
+	if err != nil { // on Linux it needs /proc
+		self, err = exec.LookPath(os.Args[0])
+	}
 	if err != nil {
 		return err
 	}

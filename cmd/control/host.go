@@ -1,0 +1,17 @@
+package control
+
+import (
+	"fmt"
+	"os"
+	"strings"
+)
+
+// HostName returns this machine's name without its domain, which is the default node name.
+func HostName() (string, error) {
+	host, err := os.Hostname()
+	if err != nil {
+		return "", fmt.Errorf("the host has no name: %w", err)
+	}
+	host, _, _ = strings.Cut(host, ".")
+	return host, nil
+}

@@ -1,0 +1,30 @@
+//go:build unix
+
+package ctl
+
+import (
+	"errors"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/warrenmq/warren/cmd/config"
+)
+
+// configuredDataDir returns the data directory that `warren server` would use here, or "".
+func configuredDataDir() string {
+	settings := config.New()
+	_ = settings.Load(config.Machine()) // the directory is set even if other settings are invalid or unreadable
+	return settings.Node.DataDir
+}
+
+// terminalSize returns the size of f if it is a terminal.
+func terminalSize(f *os.File) (columns, lines int, ok bool) {
+	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
+	if err != nil {
+		return 0, 0, false
+	}
+	return int(size.Col), int(size.Row), true
+}
+
+func processExists(pid int) bool { return !errors.Is(unix.Kill(pid, 0), unix.ESRCH) }

@@ -1,0 +1,14 @@
+package ctl
+
+import "os"
+
+// configuredDataDir returns "" because no node runs on Windows.
+func configuredDataDir() string { return "" }
+
+// terminalSize treats a console like a file, because it may not interpret escape sequences.
+func terminalSize(*os.File) (columns, lines int, ok bool) { return 0, 0, false }
+
+func processExists(pid int) bool {
+	p, err := os.FindProcess(pid)
+	return err == nil && p.Release() == nil
+}
