@@ -26,6 +26,7 @@ type Figures struct {
 	DeadBytes   uint64 // of their bodies
 	Bytes       uint64 // of the bodies of all messages
 	OutBytes    uint64 // of those that are handed out, as far as known
+	Spilled     uint64 // messages of a transient queue that are on disk; an estimate
 	Consumers   int
 	Starved     bool   // somebody consumes, and messages wait all the same
 	Unread      uint64 // of a stream: what the consumer that is behind most has not got
@@ -169,6 +170,7 @@ func (e *Engine) figuresOf(sq *queue.Queue) Figures {
 	f := Figures{
 		Queue: sq.ID(), VHost: sq.Settings().VHost,
 		Ready: sq.Messages(), DeadLetters: sq.PendingDeadLetters(), DeadBytes: sq.PendingDeadLetterBytes(), Bytes: sq.Bytes(), Published: sq.Published(),
+		Spilled: e.spilled(sq),
 	}
 	q := e.queues[f.Queue]
 	if q == nil {

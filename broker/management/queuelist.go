@@ -221,8 +221,9 @@ func (j *queueJSON) addFigures(q *observe.Queue, r *stats.Ranges, now time.Time)
 	f.Messages["disk_writes"], f.Messages["disk_writes_details"] = f.Messages["publish"], f.Messages["publish_details"]
 	if j.Leader == "" { // in the memory of one node
 		f.Messages["disk_writes"], f.Messages["disk_writes_details"] = 0, detail(stats.QueueSchema, &unused(r).Sampled, r, stats.Publishes)
-		f.InMemory, f.InMemoryReady, f.InMemoryOut, f.InMemorySize = lengths.Messages, lengths.Ready, lengths.Unacked, q.Bytes
-		f.Memory += q.Bytes
+		resident := q.Resident()
+		f.InMemory, f.InMemoryReady, f.InMemoryOut, f.InMemorySize = resident.Ready+resident.Unacked, resident.Ready, resident.Unacked, resident.Bytes
+		f.Memory += resident.Bytes
 	} else {
 		f.Persistent, f.PersistentSize = lengths.Messages, q.Bytes
 	}

@@ -34,6 +34,8 @@ type Queue struct {
 	Capacity       float64     // the part of the last seconds in which nothing waited for them
 	Memory         uint64      // that it takes
 	InMemory       bool        // its messages are in the memory of one node
+	Spilled        uint64      // of an InMemory queue: messages that were moved to disk
+	SpilledBytes   uint64      // their size
 	Oldest         time.Time   // when its first message was published; zero without one
 	Unread         uint64      // of a stream: what the consumer that is behind most has not got
 	Published      uint64      // messages that ever came into it
@@ -252,8 +254,8 @@ func (s *scrape) stored(how, help string, is func(*Queue) bool) {
 			return float64(value(q))
 		}
 	}
-	s.perQueue("rabbitmq_queue_messages_"+how, help+".", only(func(q *Queue) uint64 { return q.Ready + q.Unacked }))
-	s.perQueue("rabbitmq_queue_messages_"+how+"_bytes", help+", their size.", only(func(q *Queue) uint64 { return q.Bytes }))
+	s.perQueue("rabbitmq_queue_messages_"+how, help+".", only(func(q *Queue) uint64 { return q.Ready + q.Unacked - q.Spilled }))
+	s.perQueue("rabbitmq_queue_messages_"+how+"_bytes", help+", their size.", only(func(q *Queue) uint64 { return q.Bytes - q.SpilledBytes }))
 }
 
 func (s *scrape) streamConsumers() {

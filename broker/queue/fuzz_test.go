@@ -139,6 +139,10 @@ func FuzzReadMessage(f *testing.F) {
 		if n, err := MessageCount(in); err != nil || int(ordinal) >= n {
 			t.Fatalf("message %d of %d, %v", ordinal, n, err)
 		}
+		encoded, err := EncodedMessage(in, ordinal)
+		if alone, decodeErr := DecodeMessage(encoded); err != nil || decodeErr != nil || !equalMessages(&alone, &m) {
+			t.Fatalf("%+v is %+v without its batch: %v, %v", m, alone, err, decodeErr)
+		}
 		var b Builder
 		b.Add([]ID{1}, &m)
 		got, err := ReadMessage(b.Seal(Session{1, 1}, 1), 0)

@@ -154,8 +154,18 @@ func (p *publishBatch) message(ordinal uint32) (rawMessage, error) {
 	if offset < publishHead || offset > p.trailer {
 		return rawMessage{}, malformed("offset of a message")
 	}
-	r := reader{b: p.batch[offset:p.trailer]}
-	m := rawMessage{Message: Message{TTL: NoTTL}, flags: r.u8()}
+	m, ok := parseMessage(p.batch[offset:p.trailer])
+	if !ok {
+		return rawMessage{}, fmt.Errorf("%w: message %d", ErrMalformed, ordinal)
+	}
+	m.end += offset
+	return m, nil
+}
+
+// parseMessage parses the message at the start of b.
+func parseMessage(b []byte) (m rawMessage, ok bool) {
+	r := reader{b: b}
+	m = rawMessage{Message: Message{TTL: NoTTL}, flags: r.u8()}
 	if m.flags&hasTTL != 0 {
 		ttl := r.uvarint()
 		if ttl > math.MaxInt64 {
@@ -177,11 +187,8 @@ func (p *publishBatch) message(ordinal uint32) (rawMessage, error) {
 	m.key = r.take(r.uvarint())
 	m.Properties = r.take(r.uvarint())
 	m.Body = r.take(r.uvarint())
-	if r.bad || m.flags > allFlags {
-		return rawMessage{}, fmt.Errorf("%w: message %d", ErrMalformed, ordinal)
-	}
-	m.end = p.trailer - len(r.b)
-	return m, nil
+	m.end = len(b) - len(r.b)
+	return m, !r.bad && m.flags <= allFlags
 }
 
 // keys reads routing keys. Each takes a byte at least, so that a count costs no more than its batch.

@@ -1,28 +1,29 @@
-// Package transient keeps queues in the memory of one node: those that are not
-// durable, and exclusive ones. It is the same state machine and the same engine
-// as for replicated queues, over a log that is a map of batches.
+// Package transient holds the queues that live on one node: non-durable and exclusive ones. They
+// use the same state machine and engine as replicated queues, over a log that is a map of batches.
+// As in RabbitMQ, they end with their node.
 //
-// It promises no more than RabbitMQ for such queues: they end with their node.
-// Memory is that of the live messages: what is settled is reclaimed whatever stays
-// unsettled in between. It is bounded: at the limit publishes wait, and with them
-// the publishers, until consumers have made room. Messages that have died count until
-// they have arrived where they belong.
+// Memory holds only live messages, including dead-lettered ones that have not reached their
+// targets, and it is limited. When half of it is in use, a Spiller moves the oldest messages to
+// disk. The limit is therefore reached only while the disk is slower than the publishers, full or
+// failing. Publishes then wait in order until there is room.
 //
-// Dead letters out of memory never wait in that line, for they may be what it waits for.
-// Those that stay in this memory leave as much room as they take, unless they go to several
-// queues: they are taken up to twice the limit and what is said below, and refused beyond.
-// Those out of another node's memory are refused at the limit itself: they stay there and count
-// there, until that node's publishers wait as well. So that nodes whose queues
-// dead-letter into each other do not refuse each other for ever, a letter may go a step
-// beyond the limit for each time that it was passed on. What fills a step was passed on as
-// often as that: if it wants to go on, there is a step more for it, and so to the last one;
-// if it does not, it is for a consumer to make room.
+// Dead-lettered messages from transient queues never wait, because their own memory may be what
+// they would wait for. They are refused instead and stay in their source queue:
+//
+//   - A message that stays on this node frees as much memory as it takes, unless it goes to several
+//     queues. It is accepted up to twice the limit.
+//   - A message from another node is accepted up to the limit. If refused, it keeps counting on
+//     that node until the publishers there wait too.
+//   - Each time that a message was dead-lettered raises both bounds by one step. Otherwise, full
+//     nodes whose queues dead-letter into each other would refuse each other forever. The messages
+//     that fill a step either move on into the next one, or wait for a consumer.
 package transient
 
 import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -47,6 +48,9 @@ const entryBytes = 128
 type Log struct {
 	onApply func(touched []queue.ID)
 	limit   uint64 // bytes kept, beyond which publishes wait
+
+	spiller *Spiller      // nil: all messages stay in memory
+	spilled atomic.Uint64 // the live messages of all entries up to this one are on disk; written under mu
 
 	mu      sync.Mutex
 	state   *queue.State
@@ -208,6 +212,9 @@ func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Answer, []q
 	}
 	l.settled += returned - min(l.returned(commands), returned) // no answer tells what died of its returns
 	l.tidy(0)
+	if l.spiller != nil && l.filling() {
+		l.spiller.signal()
+	}
 	return append([]queue.Answer(nil), answers...), append([]queue.ID(nil), touched...)
 }
 
@@ -260,11 +267,15 @@ func stored(commands []queue.Command, answers []queue.Answer) bool {
 	return publish && !c.Refuse && answers[0].Status == queue.Applied
 }
 
-// Message reads a message from memory.
+// Message reads a message from memory, or from disk if it was spilled.
 func (l *Log) Message(ref queue.Ref) (m queue.Message, fromDisk bool, err error) {
 	l.mu.Lock()
 	batch := l.batches[ref.Index]
 	l.mu.Unlock()
+	if ref.Index <= l.spilled.Load() && batch == nil && l.spiller != nil {
+		m, err = l.spiller.read(ref)
+		return m, true, err
+	}
 	if batch == nil {
 		return m, false, fmt.Errorf("transient queues: no entry %d", ref.Index)
 	}
@@ -304,7 +315,7 @@ func (l *Log) sweep() {
 		l.live += q.Messages() + q.PendingDeadLetters()
 	}
 	batches := make(map[uint64][]byte)
-	l.state.LiveEntries(0, l.index, func(index uint64, ordinals []uint32) bool {
+	l.state.LiveEntries(l.spilled.Load()+1, l.index, func(index uint64, ordinals []uint32) bool {
 		batch := l.batches[index]
 		if n, err := queue.MessageCount(batch); err != nil || n > len(ordinals) {
 			batch = queue.Thin(batch, ordinals)

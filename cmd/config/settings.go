@@ -216,7 +216,7 @@ func (s *Settings) resources() []Setting {
 		{Keys: "total_memory_available_override_value", Flag: "memory", Default: "0", Value: size(&c.MemoryTotal), Meaning: "memory that the node may use; 0: that of the machine, or of its control group"},
 		{Keys: "disk_free_limit.absolute disk_free_limit.relative", Flag: "disk-free-limit", Default: "50MB", Read: diskFree, Value: limit(&c.DiskFreeLimit, alarm.ParseDiskFreeLimit),
 			Meaning: "free disk below which publishers wait, 192 MiB at the least: a size, or a multiple of the memory as in 1.0; 0: no limit"},
-		{Flag: "transient-bytes", Default: "0", Value: size(&c.TransientBytes), Meaning: "memory for messages of queues that are not durable; beyond it their publishers wait; 0: a quarter of what the node may use, at most 1 GiB"},
+		{Flag: "transient-bytes", Default: "0", Value: size(&c.TransientBytes), Meaning: "memory limit for the messages of non-durable and exclusive queues; from half of it on, the oldest messages are spilled to disk; 0: an eighth of the node's memory, at most 64 MiB"},
 		{Flag: "log-cache", Default: "48MiB", Value: size(&c.CacheBytes), Meaning: "memory for what was written last, and for what is read ahead"},
 		{Flag: "unconfirmed-bytes", Default: "16MiB", Value: size(&c.UnconfirmedBytes), Meaning: "what a node may have under way to the leader of one queue group; beyond it publishers wait"},
 		{Flag: "unfinished-bytes", Default: "0", Value: size(&c.UnfinishedBytes),

@@ -24,15 +24,6 @@ func (n *Node) assembleAlarms() (err error) {
 	return err
 }
 
-// transientBytes is the room for messages in memory. At this bound only their publishers wait; the memory
-// alarm would hold up those of all queues that are led here.
-func (n *Node) transientBytes() uint64 {
-	if n.cfg.TransientBytes > 0 {
-		return n.cfg.TransientBytes
-	}
-	return min(n.usableMemory()/4, 1<<30)
-}
-
 // assumedMemory sizes the buffers of a node that cannot measure its memory.
 const assumedMemory = 4 << 30
 
@@ -117,7 +108,7 @@ func (n *Node) leaderOf(group uint64) string {
 
 // resources measure what the node may use, unless it is told how much memory that is.
 func (n *Node) resources() alarm.Resources {
-	r := n.cfg.World.Resources(n.cfg.DataDir, n.path("log"))
+	r := n.cfg.World.Resources(n.cfg.DataDir, n.path("log"), n.path(spillDirectory))
 	if m, ok := r.(*alarm.Machine); ok {
 		m.Total = n.cfg.MemoryTotal
 	}

@@ -20,7 +20,6 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/broker/transient"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/cluster/group"
@@ -224,7 +223,9 @@ func (n *Node) assembleQueues() (err error) {
 		Unused: n.definitions.Unused, Expired: n.definitions.Expired, DeadLetter: n.countLetters(n.letters.DeadLetter),
 		CountReturns: n.cfg.CountReturns, VHosts: &n.stats.VHosts, Logger: ofQueues,
 	}
-	n.transient = transient.NewLog(n.transientBytes(), func(touched []queue.ID) { n.engines.Applied(cluster.TransientGroup, touched) })
+	if err := n.assembleTransient(); err != nil {
+		return err
+	}
 	n.host, err = group.NewHost(group.Config{
 		Self:      n.self.Node,
 		Entries:   func(id uint64) (group.Entries, error) { return n.log.Group(id), nil },

@@ -139,8 +139,8 @@ type Config struct {
 	// basic.nack, if it hears of that: 30 s. Negative: for ever.
 	PublishTimeout time.Duration
 
-	// TransientBytes bounds the messages of the queues in this node's memory: a quarter of what
-	// the node may use, and 1 GiB at the most. At the bound their publishers wait.
+	// TransientBytes limits the memory for the messages of this node's transient queues. From half of
+	// it on, the oldest are spilled to disk. Default: an eighth of the node's memory, at most 64 MiB.
 	TransientBytes uint64
 
 	// SnapshotRate bounds the bytes a second of snapshots that this node sends to others,

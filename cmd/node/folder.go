@@ -20,6 +20,7 @@ import (
 //	            (meta.renewed/ is in its place from when it is found damaged until a later start)
 //	log/        the shared log of all queue groups; a disk of its own may be mounted there
 //	groups/     vote and term of the queue groups, their snapshots
+//	transient/  spilled messages of transient queues; emptied at every start
 //	last.seeds  where the other nodes were, if the settings name none (seeds.go)
 //	fenced      after another process was found running as this node (fenced.go)
 //	reset.json  from a reset until the folder is emptied (emptying.go)

@@ -48,7 +48,7 @@ func (n *Node) startMetrics(p *parts) error {
 		Health: metrics.Health{Live: p.failure, Ready: n.Readiness, Started: n.hasStarted},
 		Queues: n.queuesLed, Heads: n.recorder.Heads, View: n.meta.View,
 		Connections: n.connectionFigures, Channels: n.channelFigures, Attempts: &n.attempts,
-		Replication: func(f *metrics.Families) { replication.Add(f); n.disk.addMetrics(f) },
+		Replication: func(f *metrics.Families) { replication.Add(f); n.disk.addMetrics(f); n.addTransientMetrics(f) },
 		Path:        n.cfg.MetricsPath, PerObject: n.cfg.MetricsPerObject,
 		Logger: n.logger,
 	})
@@ -165,7 +165,9 @@ func (n *Node) queuesLed(ctx context.Context) (list []metrics.Queue) {
 				Published: f.Published, Events: f.Events, Unread: f.Unread,
 			}
 			if one.InMemory {
-				one.Memory += f.Bytes
+				resident := f.Resident().Bytes
+				one.Memory += resident
+				one.Spilled, one.SpilledBytes = f.Spilled, f.Bytes-resident
 			}
 			if !q.Stream() { // which keeps what was read
 				one.Oldest = f.Oldest()

@@ -64,6 +64,7 @@ type Node struct {
 	definitions *cluster.Definitions
 	leading     *cluster.Leading
 	transient   *transient.Log
+	spiller     *transient.Spiller
 	routes      *routing.Table
 	letters     *deadletter.Router
 	checker     *auth.Checker
@@ -336,6 +337,7 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 		return err
 	}
 	n.members.UpdateClusterID()
+	p.start("spilling of transient messages", n.spiller.Run)
 	p.start("dead letters", n.letters.Run)
 	p.start("queue groups", n.host.Run)
 	p.start("edge", n.edge.Run)

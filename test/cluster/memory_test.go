@@ -16,39 +16,27 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// A node whose control group has little memory holds publishers up before it is killed, and lets
-// them go on when there is room again.
-func TestPublishersWaitBeforeTheControlGroupIsFull(t *testing.T) {
+// A node in a small cgroup spills a transient backlog of twice that size to disk and is not killed.
+func TestATransientBacklogLargerThanTheControlGroupIsSpilled(t *testing.T) {
 	n, events := confined(t)
 	ch := openChannel(t, n)
 	if _, err := ch.QueueDeclare("flood", false, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}
-	sent := flood(t, n, "flood")
-	pause := func(d time.Duration) int64 {
+	publishing, _, socket := publisher(t, n)
+	sent, deadline := floodOn(t, publishing, socket, "flood"), within(t, 3*time.Minute)
+	for sent.Load()*floodBodyBytes < 2*confinedBytes {
 		select {
-		case <-time.After(d):
+		case <-time.After(pollEvery):
+		case <-deadline.Done():
+			t.Fatalf("the publisher is held up after %d messages; the node's log ends with:\n%s", sent.Load(), n.Log.Tail(5))
 		case <-n.proc.done:
 			t.Fatalf("the node has ended: %v; its log ends with:\n%s", n.proc.err, n.Log.Tail(5))
 		}
-		return sent.Load()
 	}
-	held := func() int64 {
-		t.Helper()
-		last, begin := int64(-1), time.Now()
-		for now := pause(time.Second); now != last; now = pause(time.Second) {
-			if last = now; time.Since(begin) > time.Minute {
-				t.Fatal("nobody has to wait")
-			}
-		}
-		return last
-	}
-	before := held()
-	if _, err := ch.QueuePurge("flood", false); err != nil {
-		t.Fatal(err)
-	}
-	if after := held(); after <= before {
-		t.Errorf("%d messages before the queue was purged, %d after it", before, after)
+	socket.Close()
+	if purged, err := ch.QueuePurge("flood", false); err != nil || purged*floodBodyBytes < confinedBytes {
+		t.Fatalf("purged %d of %d messages: %v", purged, sent.Load(), err)
 	}
 	raiseAlarm(t, n, "flood")
 	nobodyKilled(t, events)
@@ -161,14 +149,14 @@ func nobodyKilled(t *testing.T, events string) {
 	}
 }
 
-// raiseAlarm puts the watermark below what the messages of a node in the control group take alone, and
+// raiseAlarm puts the watermark below what an idle node uses, and
 // back to more than it can ever use: a publisher is told of both.
 func raiseAlarm(t *testing.T, n *Node, queue string) {
 	t.Helper()
 	ch, told, socket := publisher(t, n)
 	defer socket.Close()
 	mark := n.Log.Mark()
-	if err := n.LimitMemory(t.Context(), "0.2"); err != nil {
+	if err := n.LimitMemory(t.Context(), "0.01"); err != nil {
 		t.Fatal(err)
 	}
 	// The flood may have raised it before.
@@ -216,19 +204,15 @@ func publisher(t *testing.T, n *Node) (*amqp.Channel, <-chan amqp.Blocking, net.
 	return ch, c.NotifyBlocked(make(chan amqp.Blocking, 2)), socket
 }
 
-// flood publishes to a queue as fast as it can until the test ends, and counts.
-func flood(t *testing.T, n *Node, queue string) *atomic.Int64 {
-	t.Helper()
-	ch, _, socket := publisher(t, n)
-	return floodOn(t, ch, socket, queue)
-}
+const floodBodyBytes = 64 << 10
 
+// floodOn publishes to a queue as fast as it can until the socket is closed, and counts.
 func floodOn(t *testing.T, ch *amqp.Channel, socket net.Conn, queue string) *atomic.Int64 {
 	sent := new(atomic.Int64)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		for body := make([]byte, 64<<10); ; sent.Add(1) {
+		for body := make([]byte, floodBodyBytes); ; sent.Add(1) {
 			if err := ch.PublishWithContext(context.Background(), "", queue, false, false, amqp.Publishing{Body: body}); err != nil {
 				return // the test has ended, or finds the node dead
 			}

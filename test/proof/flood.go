@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
@@ -72,7 +74,7 @@ func floods() []flooded {
 					f.client(1, floodPublisher{queue: "pool", confirms: true}), f.client(2, floodPublisher{queue: "pool", confirms: true}),
 				}
 			},
-			judge: func(_ *flooding, cs []*floodClient) error { return waits(cs, floodTransient+3*sessionBytes) },
+			judge: (*flooding).spills,
 			after: func(ctx context.Context, f *flooding) error { return f.drain(ctx, "pool") },
 		},
 		{
@@ -81,7 +83,7 @@ func floods() []flooded {
 			clients: func(f *flooding) []*floodClient {
 				return []*floodClient{f.client(0, floodPublisher{queue: "mortal"}), f.client(1, floodPublisher{queue: "mortal", confirms: true})}
 			},
-			judge: func(_ *flooding, cs []*floodClient) error { return waits(cs, floodTransient+2*sessionBytes) },
+			judge: (*flooding).spills,
 			after: func(ctx context.Context, f *flooding) error { return f.discard(ctx, "brim", "mortal") },
 		},
 		{
@@ -90,7 +92,7 @@ func floods() []flooded {
 			clients: func(f *flooding) []*floodClient {
 				return []*floodClient{f.client(0, floodPublisher{queue: "passing"}), f.client(1, floodPublisher{queue: "passing", confirms: true})}
 			},
-			judge: func(_ *flooding, cs []*floodClient) error { return waits(cs, 2*floodTransient*5/4+2*sessionBytes) },
+			judge: (*flooding).spills,
 			after: func(ctx context.Context, f *flooding) error { return f.discard(ctx, "passing", "far") },
 		},
 		{
@@ -124,6 +126,16 @@ func waits(cs []*floodClient, most int64) error {
 		return fmt.Errorf("publishers that had to wait sent %d MB, at most %d are right", sent>>20, most>>20)
 	}
 	return nil
+}
+
+// spills checks that the flood went to disk and not into memory.
+func (f *flooding) spills([]*floodClient) error {
+	for _, n := range f.w.Nodes {
+		if files, err := os.ReadDir(filepath.Join(n.Dir, "transient")); err != nil || len(files) > 0 {
+			return err
+		}
+	}
+	return errors.New("no node has spilled transient messages to disk")
 }
 
 // flooding is one run of the proof.
@@ -210,7 +222,7 @@ func (f *flooding) one(ctx context.Context, kind flooded) error {
 	beside := &neighbour{addr: f.w.Nodes[1].AMQP, queue: "neighbour"}
 	rushing := inBackground(ctx, append(parts, beside.run)...)
 	defer rushing.stop()
-	peaks := f.watch(ctx)
+	peaks := watchMemory(ctx, f.w)
 	defer peaks.stop()
 	select {
 	case <-time.After(f.span()): // what is measured, not a wait for something
@@ -262,13 +274,13 @@ type watcher struct {
 	err   error
 }
 
-func (f *flooding) watch(ctx context.Context) *watcher {
-	w := &watcher{peaks: make([]int64, len(f.w.Nodes))}
+func watchMemory(ctx context.Context, c *cluster.Warren) *watcher {
+	w := &watcher{peaks: make([]int64, len(c.Nodes))}
 	w.background = inBackground(ctx, func(ctx context.Context) error {
 		tick := time.NewTicker(sampleEvery)
 		defer tick.Stop()
 		for {
-			for i, n := range f.w.Nodes {
+			for i, n := range c.Nodes {
 				u, err := n.Usage()
 				w.mu.Lock()
 				w.peaks[i], w.err = max(w.peaks[i], u.RSS), errors.Join(w.err, err)

@@ -119,13 +119,23 @@ type neighbour struct {
 }
 
 func (b *neighbour) run(ctx context.Context) error {
-	err := b.publish(ctx)
+	b.ended(ctx, b.publish(ctx))
+	return nil
+}
+
+// ended records why the traffic ended, unless it was stopped.
+func (b *neighbour) ended(ctx context.Context, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if ctx.Err() == nil {
 		b.err = err
 	}
-	return nil
+}
+
+func (b *neighbour) record(took time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.took = append(b.took, took)
 }
 
 func (b *neighbour) publish(ctx context.Context) error {
@@ -151,9 +161,7 @@ func (b *neighbour) publish(ctx context.Context) error {
 		if err != nil && time.Since(begin) < neighbourWorst {
 			return err // the flood is over
 		}
-		b.mu.Lock()
-		b.took = append(b.took, time.Since(begin))
-		b.mu.Unlock()
+		b.record(time.Since(begin))
 		if err != nil || !ok {
 			return errors.Join(errors.New("no confirm"), err)
 		}

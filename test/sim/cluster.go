@@ -46,6 +46,7 @@ type Cluster struct {
 	limits  group.SnapshotLimits
 
 	replicateTransient bool          // the nodes are told so
+	spillFails         bool          // no file can be created for transient messages
 	stallTimeout       time.Duration // of the nodes; 0: their default
 
 	mu       sync.Mutex

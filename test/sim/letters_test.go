@@ -19,9 +19,9 @@ func (s *Script) distinct() int {
 	return len(seen)
 }
 
-// What dies in one node's memory and belongs into another's finds only as much room there as
-// there is, and then its publishers wait; also where each of two nodes is full of what the other
-// has no room for. Once somebody consumes, everything arrives.
+// While nodes cannot spill to disk, dead-lettered messages fill the target node's memory and then
+// their publishers wait, also if two nodes are full of messages for each other. Everything arrives
+// once the queues are consumed.
 func TestDeadLettersBetweenFullMemories(t *testing.T) {
 	for name, publishing := range map[string]int{"one way": 1, "to and fro": 2} {
 		t.Run(name, func(t *testing.T) {
@@ -57,7 +57,7 @@ func TestDeadLettersBetweenFullMemories(t *testing.T) {
 				c.Await(5*time.Minute, "all messages are confirmed and arrive", func() bool {
 					return confirmed() == publishing*n && consumers[0].distinct()+consumers[1].distinct() == publishing*n
 				})
-			})
+			}, func(c *Cluster) { c.spillFails = true })
 		})
 	}
 }

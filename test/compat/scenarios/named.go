@@ -13,7 +13,7 @@ func Differences() []Difference {
 	return []Difference{
 		{"Q1", "4.x refuses a quorum queue that is exclusive, auto-delete, not durable, named by the server or has priorities, and if-unused, if-empty, exclusive consumers and global prefetch of it",
 			"accepts all of it, with the meaning that it has for classic queues"},
-		{"Q2", "4.3 closes the connection of whoever declares a queue that is neither durable nor exclusive, with 541", "accepts it; it lives in the memory of one node, or has replicas with --replicate-transient"},
+		{"Q2", "4.3 closes the connection of whoever declares a queue that is neither durable nor exclusive, with 541", "accepts it; it lives on one node, or has replicas with --replicate-transient"},
 		{"Q3", "4.3 takes basic.qos with global for one without", "limits all consumers of the channel together"},
 		{"Q4", "basic.recover without requeue and channel.flow off close the connection with 540", "implements both"},
 		{"Q5", "an alarm at one node stops all publishers of the cluster", "stops those whose queues are short of room"},

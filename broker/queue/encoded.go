@@ -1,0 +1,24 @@
+package queue
+
+// EncodedMessage returns the bytes of one message of a publish batch, for storing the message
+// without its batch. The result points into batch.
+func EncodedMessage(batch []byte, ordinal uint32) ([]byte, error) {
+	p, err := openPublish(batch)
+	if err != nil {
+		return nil, err
+	}
+	m, err := p.message(ordinal)
+	if err != nil {
+		return nil, err
+	}
+	return batch[p.offset(ordinal):m.end], nil
+}
+
+// DecodeMessage decodes a result of EncodedMessage. The slices of the message point into encoded.
+func DecodeMessage(encoded []byte) (Message, error) {
+	m, ok := parseMessage(encoded)
+	if !ok || m.end != len(encoded) {
+		return Message{}, malformed("encoded message")
+	}
+	return m.whole(), nil
+}

@@ -1,0 +1,43 @@
+package spill
+
+import "sync"
+
+// cacheBlocks is the capacity of the cache: 8 MiB at most.
+const cacheBlocks = 128
+
+type cacheKey struct {
+	file   string
+	offset int64
+}
+
+// cache keeps the blocks that were loaded last. Queues are read in order, so the oldest block is
+// the least likely to be needed again.
+type cache struct {
+	mu     sync.Mutex
+	blocks map[cacheKey][]byte
+	order  [cacheBlocks]cacheKey // a ring
+	next   int
+}
+
+func (c *cache) get(key cacheKey) []byte {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.blocks[key]
+}
+
+func (c *cache) put(key cacheKey, data []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.blocks == nil {
+		c.blocks = make(map[cacheKey][]byte)
+	}
+	delete(c.blocks, c.order[c.next])
+	c.blocks[key], c.order[c.next] = data, key
+	c.next = (c.next + 1) % cacheBlocks
+}
+
+func (c *cache) clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.blocks = nil
+}

@@ -1,0 +1,200 @@
+package transient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/transient/spill"
+)
+
+const (
+	// fileBytesMax limits how much is spilled to one file, apart from its last entry.
+	fileBytesMax = 16 << 20
+	// checkEvery is how often a failed spill is retried, and the pause between reclaiming passes.
+	checkEvery = time.Second
+	// reclaimRest is the pause after a file was examined, as a multiple of the time for which that
+	// locked the log. A large backlog therefore costs other queues at most 2% of their time.
+	reclaimRest = 50
+)
+
+// SpillConfig configures a Spiller.
+type SpillConfig struct {
+	Disk spill.Disk
+	// CheckSpace returns an error if the disk is too full for another file.
+	CheckSpace func() error
+	Logger     *slog.Logger
+}
+
+// Spiller moves the oldest messages of a Log to disk whenever half of the Log's memory is in use,
+// and reclaims the disk space of settled messages. It holds no lock of the Log while it writes.
+type Spiller struct {
+	cfg     SpillConfig
+	log     *Log
+	store   *spill.Store
+	wake    chan struct{}
+	fatal   chan error
+	stalled atomic.Bool // the last attempt to spill failed
+
+	// Used only by Run.
+	examined uint64    // the log's index when the last reclaiming pass began; 0 to repeat the pass
+	cursor   uint64    // the entry at which the current pass continues; 0 between passes
+	warned   time.Time // when a reclaiming error was last logged
+}
+
+// NewSpiller attaches a Spiller to a Log that is not in use yet.
+func NewSpiller(l *Log, cfg SpillConfig) *Spiller {
+	l.spiller = &Spiller{cfg: cfg, log: l, store: spill.New(cfg.Disk), wake: make(chan struct{}, 1), fatal: make(chan error, 1)}
+	return l.spiller
+}
+
+// SpillStats describes where the messages of transient queues are.
+type SpillStats struct {
+	MemoryBytes, MemoryLimit, DiskBytes uint64
+	Stalled                             bool // messages should be spilled, but the disk is full or failing
+}
+
+// Stats returns the current statistics.
+func (s *Spiller) Stats() SpillStats {
+	s.log.mu.Lock()
+	defer s.log.mu.Unlock()
+	return SpillStats{MemoryBytes: s.log.kept, MemoryLimit: s.log.limit, DiskBytes: s.store.Bytes(), Stalled: s.stalled.Load()}
+}
+
+// Run spills and reclaims until ctx ends, and then removes all files. It returns an error if a
+// spilled message cannot be read back. The node must then stop: the message can be neither
+// delivered nor skipped without notice.
+func (s *Spiller) Run(ctx context.Context) error {
+	defer func() {
+		if err := s.store.Clear(); err != nil {
+			s.cfg.Logger.Warn("cannot remove spill files; they are removed at the next start", "error", err)
+		}
+	}()
+	var check <-chan time.Time // nil while there is nothing to check
+	for {
+		wake := s.wake
+		if s.stalled.Load() {
+			wake = nil // retry at the next check, not for every publish
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case err := <-s.fatal:
+			return err
+		case <-wake:
+			s.spill()
+		case <-check:
+			if check = s.reclaim(); s.stalled.Load() {
+				s.spill()
+			}
+		}
+		if check == nil && (s.stalled.Load() || s.store.Bytes() > 0) {
+			check = time.After(checkEvery)
+		}
+	}
+}
+
+// signal tells the spiller that memory is filling up. It does not block.
+func (s *Spiller) signal() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// spill writes one file if memory is filling up. If it fails, the messages stay in memory.
+func (s *Spiller) spill() {
+	var err error
+	if entries := s.log.oldest(); len(entries) > 0 {
+		if err = s.cfg.CheckSpace(); err == nil {
+			err = s.store.Append(func(add spill.Add) error { return addEntries(entries, add) })
+		}
+		if err == nil {
+			s.log.evict(entries)
+		}
+	}
+	s.log.resume()
+	switch was := s.stalled.Swap(err != nil); {
+	case err != nil && !was:
+		s.cfg.Logger.Warn("cannot spill transient messages to disk; their publishers wait when the memory limit is reached",
+			"transient_bytes", s.log.limit, "error", err)
+	case err == nil && was:
+		s.cfg.Logger.Info("spilling of transient messages resumed")
+	}
+}
+
+func addEntries(entries []liveEntry, add spill.Add) error {
+	for _, e := range entries {
+		for _, ordinal := range e.ordinals {
+			message, err := queue.EncodedMessage(e.batch, ordinal)
+			if err == nil {
+				err = add(queue.Ref{Index: e.index, Ordinal: ordinal}, message)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// reclaim removes consumed files from the head and examines one more file. It returns a timer for
+// the next step, or nil if the pass over all files is complete.
+func (s *Spiller) reclaim() <-chan time.Time {
+	if s.cursor == 0 {
+		index := s.log.lastIndex()
+		if index == s.examined {
+			return nil
+		}
+		s.examined, s.cursor = index, 1
+	}
+	var locked time.Duration
+	live := func(first, last uint64, yield func(uint64, []uint32) bool) {
+		s.log.Locked(func(state *queue.State) {
+			began := time.Now()
+			state.LiveEntries(first, last, yield)
+			locked += time.Since(began)
+		})
+	}
+	trimErr := s.store.TrimHead(live)
+	var err error
+	s.cursor, err = s.store.Reclaim(s.cursor, live)
+	if err = errors.Join(trimErr, err); err != nil && !s.readFailed(err) {
+		s.examined = 0
+		if time.Since(s.warned) >= time.Minute {
+			s.warned = time.Now()
+			s.cfg.Logger.Warn("cannot reclaim the disk space of settled transient messages", "error", err)
+		}
+	}
+	if s.cursor == 0 {
+		return nil
+	}
+	return time.After(reclaimRest * locked)
+}
+
+// read returns a spilled message.
+func (s *Spiller) read(ref queue.Ref) (queue.Message, error) {
+	encoded, err := s.store.Read(ref)
+	if err != nil {
+		s.readFailed(err)
+		return queue.Message{}, fmt.Errorf("transient queues: entry %d: %w", ref.Index, err)
+	}
+	return queue.DecodeMessage(encoded)
+}
+
+// readFailed ends Run if err means that stored messages are lost, and reports whether it does.
+func (s *Spiller) readFailed(err error) bool {
+	if _, ok := errors.AsType[*spill.ReadError](err); !ok || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+		return false
+	}
+	select {
+	case s.fatal <- fmt.Errorf("messages of transient queues are lost; check the disk, and that no other program removes files from the data directory: %w", err):
+	default:
+	}
+	return true
+}

@@ -1,0 +1,19 @@
+package alarm
+
+import "fmt"
+
+// CheckDisk measures the free disk space now, and returns an error if it is below the limit or
+// below what the log needs. It is for writers that could fill the disk between two regular
+// measurements. Like the alarm, it ignores a disk that cannot be measured.
+func (a *Alarms) CheckDisk() error {
+	free, err := a.cfg.Resources.DiskFree()
+	s := a.Status()
+	limit := max(s.DiskFreeLimit, a.cfg.DiskNeeded)
+	if err != nil || free >= limit {
+		return nil
+	}
+	if s.Alarms&Disk == 0 {
+		a.set(func(*Status) {}) // raise the alarm without waiting for the next measurement
+	}
+	return fmt.Errorf("free disk space is %d bytes, below the limit of %d; free some space, or consume or purge queues", free, limit)
+}
