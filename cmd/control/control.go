@@ -50,7 +50,7 @@ type Member struct {
 	Level   uint64 `json:"level"` // the highest that its build knows
 }
 
-// Group is a queue group, as the node's replica knows it.
+// Group is a queue group, as the node's replica knows it. Without a replica on the node, Term, Last, Applied and Level are 0.
 type Group struct {
 	ID        uint64   `json:"id"`
 	Leader    string   `json:"leader"`

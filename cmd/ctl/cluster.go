@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -119,7 +120,7 @@ func writeReplication(b *strings.Builder, s *control.Status, tolerance *failureT
 		if n := names[id]; n != "" {
 			return n
 		}
-		return id
+		return cmp.Or(id, "(none)")
 	}
 	w := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "Replication\n\nCluster %s, level %d, meta leader %s\n\n%sNODE\tAMQP\tALIVE\tLEVEL\tZONE\tID\n", s.ClusterID, s.Level, name(s.Meta.Leader), tolerance.text())
@@ -132,7 +133,11 @@ func writeReplication(b *strings.Builder, s *control.Status, tolerance *failureT
 		for i, id := range g.Replicas {
 			replicas[i] = name(id)
 		}
-		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%d\n", g.ID, name(g.Leader), name(g.Preferred), strings.Join(replicas, " "), g.Applied)
+		applied := "-" // the queried node has no replica
+		if g.Applied > 0 || slices.Contains(g.Replicas, s.ID) {
+			applied = fmt.Sprint(g.Applied)
+		}
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", g.ID, name(g.Leader), name(g.Preferred), strings.Join(replicas, " "), applied)
 	}
 	w.Flush() // into memory
 }

@@ -1,12 +1,15 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/pprof"
+	"net/netip"
 	"os"
 	"strings"
 	"time"
@@ -31,9 +34,14 @@ func (n *Node) outline() control.Status {
 		alive[member.ID] = member.Alive
 	}
 	for _, node := range n.meta.Nodes() {
-		s.Nodes = append(s.Nodes, control.Member{ID: node.ID, Name: node.Name, AMQP: node.AMQPAddr, Zone: node.Zone, Alive: alive[node.ID], Drained: node.Drained, Level: node.Level})
+		gossiped, _ := n.members.Member(node.ID)
+		address := reachable(node.AMQPAddr, gossiped.PeerAddr, node.PeerAddr)
+		if node.ID == n.self.Node {
+			s.AMQP = reachable(s.AMQP, gossiped.PeerAddr, node.PeerAddr)
+		}
+		s.Nodes = append(s.Nodes, control.Member{ID: node.ID, Name: node.Name, AMQP: address, Zone: node.Zone, Alive: alive[node.ID], Drained: node.Drained, Level: node.Level})
 	}
-	damaged := n.host.Damaged()
+	damaged, remote := n.host.Damaged(), n.remoteLeaders()
 	for _, g := range n.meta.Groups() {
 		status := control.Group{ID: g.ID, Replicas: g.Replicas, Target: g.Target, Preferred: g.Preferred, Size: g.Size}
 		if r, ok := n.host.Group(g.ID); ok {
@@ -41,12 +49,29 @@ func (n *Node) outline() control.Status {
 			status.Leader, status.Term, status.Last, status.Applied = here.Leader, here.Term, here.Last, here.Applied
 			status.Level = here.Level
 		}
+		status.Leader = cmp.Or(remote[g.ID], status.Leader)
 		if cause := damaged[g.ID]; cause != nil {
 			status.Damaged = cause.Error()
 		}
 		s.Groups = append(s.Groups, status)
 	}
 	return s
+}
+
+// reachable replaces the wildcard host of a listener's address with the first specific host among the node's
+// other addresses. It returns the address unchanged if there is none.
+func reachable(listener string, others ...string) string {
+	_, port, err := net.SplitHostPort(listener)
+	if err != nil {
+		return listener
+	}
+	for _, address := range append([]string{listener}, others...) {
+		host, _, _ := net.SplitHostPort(address) // "" if the address is unknown
+		if ip, err := netip.ParseAddr(host); host != "" && (err != nil || !ip.IsUnspecified()) {
+			return net.JoinHostPort(host, port)
+		}
+	}
+	return listener
 }
 
 // Status reports what this node knows, and where each queue is led.
