@@ -51,6 +51,8 @@ type question struct {
 	Owners []string                     // ids of connections
 	Tell   Order                        // with its Value
 	Value  string
+
+	Leaders map[uint64]string // by group: the node that a rebalance has assigned it to
 }
 
 // What a question may be about.
@@ -172,7 +174,7 @@ func (s *Server) Answer(ctx context.Context, asked []byte) []byte {
 		}
 		a.JSON = objects(s, []obeyed{s.obey(q.Tell, q.Value)})
 	case aboutRebalance:
-		s.cfg.Local.Rebalance()
+		s.transferLeaders(q.Leaders)
 	case aboutFiguresAnew:
 		if q.Name == "" || q.Name == a.Node {
 			o.Forget(ctx)

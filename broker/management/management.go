@@ -92,6 +92,7 @@ type Config struct {
 	Clients     Clients
 	Nodes       Nodes
 	Replicas    Replicas
+	Balancer    Balancer
 	Door        Door
 	Messages    Messages
 	Health      func() Health // of this node
@@ -148,9 +149,9 @@ type route struct {
 
 // New makes a Server.
 func New(cfg Config) (*Server, error) {
-	if cfg.Definitions == nil || cfg.Access == nil || cfg.Queues == nil || cfg.Clients == nil || cfg.Nodes == nil || cfg.Replicas == nil ||
+	if cfg.Definitions == nil || cfg.Access == nil || cfg.Queues == nil || cfg.Clients == nil || cfg.Nodes == nil || cfg.Replicas == nil || cfg.Balancer == nil ||
 		cfg.Door == nil || cfg.Messages == nil || cfg.Health == nil || cfg.Authenticator == nil || cfg.Observer == nil || cfg.Local == nil {
-		return nil, errors.New("management: definitions, access, queues, clients, nodes, replicas, door, messages, health, authenticator, observer and what is local must be set")
+		return nil, errors.New("management: definitions, access, queues, clients, nodes, replicas, balancer, door, messages, health, authenticator, observer and what is local must be set")
 	}
 	cfg.Version = cmp.Or(cfg.Version, "dev")
 	cfg.RabbitMQVersion = cmp.Or(cfg.RabbitMQVersion, RabbitMQVersion)

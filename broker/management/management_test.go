@@ -63,7 +63,8 @@ type world struct {
 	elsewhere            func() error
 	ownersAsked          int
 	lostOwner            string // one that is not found
-	rebalanced           int    // how often it was told to
+	balancer             fakeBalancer
+	rebalanced           int // how often it was told to
 }
 
 func newWorld(t testing.TB) *world {
@@ -93,7 +94,7 @@ func newWorld(t testing.TB) *world {
 	})
 	var err error
 	w.server, err = New(Config{
-		Definitions: w, Access: w, Queues: w, Clients: w, Nodes: w, Door: w, Messages: w, Replicas: &w.replicas, Authenticator: checker, Local: local{w}, Observer: w,
+		Definitions: w, Access: w, Queues: w, Clients: w, Nodes: w, Door: w, Messages: w, Replicas: &w.replicas, Balancer: &w.balancer, Authenticator: checker, Local: local{w}, Observer: w,
 		Health: func() Health { return w.health }, Logger: slog.New(slog.NewTextHandler(&w.log, nil)),
 	})
 	if err != nil {

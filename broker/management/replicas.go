@@ -76,7 +76,8 @@ func (s *Server) replicaRoutes() {
 	s.handleUnless(closed, post, "/api/queues/quorum/replicas/on/{node}/grow", administrator, s.growReplicas)
 	s.handleUnless(closed, del, "/api/queues/quorum/replicas/on/{node}/shrink", administrator, s.shrinkReplicas)
 	s.handleUnless(closed, post, "/api/warren/replicas/grow", administrator, s.growToCount)
-	s.handle(post, "/api/rebalance/queues", administrator, s.rebalance)
+	s.handle(post, "/api/rebalance/queues", administrator, s.rebalanceAll)
+	s.handle(post, "/api/warren/rebalance", administrator, s.rebalanceSelected)
 }
 
 // failure is how RabbitMQ says here that something is not.
@@ -250,16 +251,4 @@ func (s *Server) shrinkReplicas(w http.ResponseWriter, r *http.Request, p params
 	}
 	s.audit(r, "replicas.shrink", "node", p["node"])
 	w.WriteHeader(http.StatusAccepted)
-}
-
-// rebalance has leaderships go back at once to where they are spread evenly. They do so by themselves
-// within seconds, and replicas follow nodes that come and go; but leaders that were chosen stay until now.
-func (s *Server) rebalance(w http.ResponseWriter, r *http.Request, _ params) {
-	if err := s.cfg.Replicas.Rebalance(r.Context()); err != nil {
-		unavailable(w, err)
-		return
-	}
-	s.ask(r.Context(), question{About: aboutRebalance})
-	s.audit(r, "queues.rebalance")
-	done(w, false)
 }

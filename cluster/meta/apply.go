@@ -45,6 +45,11 @@ func (m *Meta) propose(ctx context.Context, c *pb.MetaCommand) outcome {
 	if err != nil {
 		return outcome{err: err}
 	}
+	return m.await(ctx, prop)
+}
+
+// await waits for the outcome of a proposal, and abandons the proposal when ctx ends.
+func (m *Meta) await(ctx context.Context, prop *proposal) outcome {
 	select {
 	case out := <-prop.done:
 		return out

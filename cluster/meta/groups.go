@@ -235,9 +235,14 @@ func (t *tenure) surplus(v view, have map[string]int, to string) (best GroupInfo
 	return best, ok
 }
 
-// handOn lets another node lead a group. If it has no replica it gets that of a node in its zone, so that the zones stay
-// as they are, else that of the one that should lead until now.
+// handOn lets another node lead a group.
 func (t *tenure) handOn(ctx context.Context, v view, g GroupInfo, to string) error {
+	return t.setTarget(ctx, v, g, v.targetWith(g, to), to)
+}
+
+// targetWith returns the replicas that a group needs to be led by a node. A node without a replica takes over one
+// from its own zone, which keeps the zones as they are, or else the replica of the preferred node.
+func (v *view) targetWith(g GroupInfo, to string) []string {
 	target := slices.Clone(g.Target)
 	if !slices.Contains(target, to) {
 		leaves := slices.Index(target, g.Preferred)
@@ -248,7 +253,7 @@ func (t *tenure) handOn(ctx context.Context, v view, g GroupInfo, to string) err
 		}
 		target[leaves] = to
 	}
-	return t.setTarget(ctx, v, g, target, to)
+	return target
 }
 
 // settled tells whether the group has the replicas that it shall have.

@@ -45,12 +45,31 @@ func newProposals(origin string, epoch uint64) *proposals {
 }
 
 func (p *proposals) add(c *pb.MetaCommand) (*proposal, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.enqueue(c)
+}
+
+// addAll adds commands so that no batch is taken between them. After an error it returns those that it added.
+func (p *proposals) addAll(commands []*pb.MetaCommand) (props []*proposal, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, c := range commands {
+		prop, err := p.enqueue(c)
+		if err != nil {
+			return props, err
+		}
+		props = append(props, prop)
+	}
+	return props, nil
+}
+
+// enqueue adds a command. The caller holds mu.
+func (p *proposals) enqueue(c *pb.MetaCommand) (*proposal, error) {
 	size := proto.Size(c)
 	if size > maxCommandBytes {
 		return nil, fmt.Errorf("a command of %d bytes is over the limit of %d", size, maxCommandBytes)
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	if len(p.waiting) >= maxWaiting {
 		return nil, fmt.Errorf("%w: %d commands wait already", ErrUnavailable, maxWaiting)
 	}

@@ -46,17 +46,23 @@ func (c *call) awaitReplicas() error {
 	})
 }
 
-// awaitLeaders is for leaderships that go to the nodes that shall have them, as far as those take any.
-func (c *call) awaitLeaders() error {
-	return c.awaitGroups("moving leaderships", func() (done, all int, err error) {
-		nodes, err := c.nodes()
-		if err != nil {
-			return 0, 0, err
+// movingLeaders shows how many groups are led by their preferred node, or cannot be, until ended is called.
+func (c *call) movingLeaders() (ended func()) {
+	if !isTerminal(c.Err) || c.dryRun {
+		return func() {}
+	}
+	nodes, err := c.nodes()
+	var groups []struct{ Leader, Preferred string }
+	if err != nil || c.node.Get(c.ctx, control.Path("warren", "groups"), &groups) != nil {
+		return func() {} // the rebalance itself reports the error
+	}
+	first := true
+	return c.working("moving leaderships", func() (done int, err error) {
+		if first { // the bar starts from the first count, and the plan is not made yet
+			first = false
+			return 0, nil
 		}
-		var groups []struct{ Leader, Preferred string }
-		if err := c.node.Get(c.ctx, control.Path("warren", "groups"), &groups); err != nil {
-			return 0, 0, err
-		}
+		err = c.node.Get(c.ctx, control.Path("warren", "groups"), &groups)
 		for _, g := range groups {
 			takes := slices.ContainsFunc(nodes, func(n nodeJSON) bool {
 				return n.Name == g.Preferred && n.Running && !n.BeingDrained && !n.DiskFreeAlarm
@@ -65,8 +71,8 @@ func (c *call) awaitLeaders() error {
 				done++
 			}
 		}
-		return done, len(groups), nil
-	})
+		return done, err
+	}, len(groups))
 }
 
 // handingOver shows how a node that is drained gives its leaderships away, until ended is called.

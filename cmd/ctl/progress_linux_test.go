@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -42,9 +43,14 @@ func terminal(t *testing.T) (side *os.File, written func() string) {
 }
 
 // moving is a node whose leaderships and replicas are on their way: each look finds one more that has arrived.
-type moving struct{ home int }
+type moving struct {
+	mu   sync.Mutex
+	home int
+}
 
 func (m *moving) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	switch r.URL.EscapedPath() {
 	case "/self":
 		fmt.Fprint(w, `{"name":"n1","ready":true}`)
@@ -55,7 +61,12 @@ func (m *moving) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/api/warren/groups":
 		leader := func(n int) string { return map[bool]string{true: "n1", false: "n2"}[m.home > n] }
 		fmt.Fprintf(w, `[{"leader":%q,"preferred":"n1"},{"leader":%q,"preferred":"n1"},{"leader":"n1","preferred":"n3"}]`, leader(0), leader(1))
-		m.home++
+	case "/api/warren/rebalance":
+		if m.home++; m.home < 3 {
+			fmt.Fprint(w, `{"pending":[{"group":1,"target":"n1"}]}`)
+		} else {
+			fmt.Fprint(w, `{"complete":true}`)
+		}
 	case "/status":
 		replicas := func(n int) string { return map[bool]string{true: `["a","b"]`, false: `["a"]`}[m.home > n] }
 		fmt.Fprintf(w, `{"groups":[{"replicas":%s,"target":["b","a"]},{"replicas":%s,"target":["b","a"]}]}`, replicas(0), replicas(1))

@@ -223,14 +223,20 @@ type placed struct {
 	Members             []string
 }
 
-func (c *call) replicated(m matching) ([]placed, error) {
-	inVHosts, err := pattern.Compile(m.vhosts)
-	if err != nil {
-		return nil, misuse("--vhost-pattern: " + err.Error())
+func (m matching) compile() (vhosts, queues *pattern.Pattern, err error) {
+	if vhosts, err = pattern.Compile(m.vhosts); err != nil {
+		return nil, nil, misuse("--vhost-pattern: " + err.Error())
 	}
-	named, err := pattern.Compile(m.queues)
+	if queues, err = pattern.Compile(m.queues); err != nil {
+		return nil, nil, misuse("--queue-pattern: " + err.Error())
+	}
+	return vhosts, queues, nil
+}
+
+func (c *call) replicated(m matching) ([]placed, error) {
+	inVHosts, named, err := m.compile()
 	if err != nil {
-		return nil, misuse("--queue-pattern: " + err.Error())
+		return nil, err
 	}
 	var found []placed
 	if err := c.node.Get(c.ctx, control.Path("queues", "detailed")+"?columns=vhost,name,leader,members", &found); err != nil {
@@ -239,43 +245,4 @@ func (c *call) replicated(m matching) ([]placed, error) {
 	return slices.DeleteFunc(found, func(q placed) bool {
 		return len(q.Members) == 0 || !inVHosts.Match(q.VHost) || !named.Match(q.Name)
 	}), nil
-}
-
-func rebalanceCommand() *command {
-	var m matching
-	return &command{
-		use: "rebalance < all | quorum | stream > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]", least: 1, most: 1, section: replication, of: inQueues,
-		format: "pretty_table", short: "Ends choices of leaders, and shows how many queues each node leads; leaderships spread evenly by themselves", flags: m.flags,
-		run: func(c *call, args []string) error {
-			if !slices.Contains([]string{"all", "quorum", "stream", "classic"}, args[0]) {
-				return &failure{code: exitUnavailable, text: fmt.Sprintf("type %s is not supported. Try one of all, quorum, stream.", args[0])}
-			}
-			c.banner("Re-balancing leaders of %s queues...", args[0])
-			if err := c.node.Post(c.ctx, control.Path("rebalance", "queues"), nil, nil); err != nil {
-				return err
-			}
-			if err := c.awaitLeaders(); err != nil {
-				return err
-			}
-			found, err := c.replicated(m)
-			if err != nil {
-				return err
-			}
-			nodes, err := c.nodes()
-			if err != nil {
-				return err
-			}
-			var rows []row
-			for _, n := range nodes {
-				led := 0
-				for _, q := range found {
-					if q.Leader == n.Name {
-						led++
-					}
-				}
-				rows = append(rows, row{"Node name": n.Name, "Number of quorum queues": led})
-			}
-			return c.rows([]string{"Node name", "Number of quorum queues"}, rows)
-		},
-	}
 }

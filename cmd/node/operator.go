@@ -45,10 +45,10 @@ func (n *Node) assembleOperators() (err error) {
 	}
 	n.penalties = newPenalties(managementPenalties)
 	n.management, err = management.New(management.Config{
-		Definitions: newVHosts{n.definitions, n}, Access: n.meta, Queues: operatorsQueues{queues{n.edge, n.definitions}, n},
+		Definitions: newVHosts{n.definitions, n}, Access: n.meta, Queues: operatorsQueues{queues{n.edge, n.definitions}, n, &leaderCache{node: n}},
 		Clients: n.roster, Nodes: operatorsNodes{n}, Replicas: operatorsReplicas{n.meta, n}, Door: operatorsDoor{n}, Messages: n.edge, Health: n.health, Authenticator: leasedLogins{n.apiChecker, n},
 		Penalty: n.penalties.serve, Login: login, Restrictions: n.cfg.Management.Restrictions, Attempts: &n.attempts, Passwords: n.cfg.Auth.Passwords, Settings: managementSettings(n.cfg.Settings),
-		Observer: n.recorder, Local: local{n},
+		Observer: n.recorder, Local: local{n}, Balancer: balancer{n},
 		DefaultQueueType: n.cfg.First.QueueType, ReviseQueues: n.cfg.ReviseQueues, ClusterTags: n.cfg.Management.ClusterTags, NodeTags: n.cfg.Management.NodeTags,
 		MaxBodyBytes: n.cfg.Management.MaxBodyBytes, SessionTimeout: n.cfg.Management.SessionTimeout,
 		Version: n.cfg.Version, RabbitMQVersion: n.cfg.ProductVersion, ClusterName: n.cfg.ClusterName, Logger: n.logger,
@@ -226,7 +226,8 @@ func (n *Node) contexts() (list []management.Context) {
 // operatorsQueues is management.Queues.
 type operatorsQueues struct {
 	queues
-	node *Node
+	node    *Node
+	leaders *leaderCache
 }
 
 // Place says where a queue is, in names of nodes.
@@ -235,7 +236,7 @@ func (q operatorsQueues) Place(d *topology.Queue) (p management.Place) {
 		return management.Place{Leader: security.NodeName(d.Home)}
 	}
 	g, _ := q.node.meta.Group(d.Group)
-	p.Leader = security.NodeName(q.node.leaderOf(d.Group))
+	p.Leader = security.NodeName(q.leaders.leader(d.Group))
 	for _, id := range g.Replicas {
 		p.Members = append(p.Members, security.NodeName(id))
 		if q.node.alive(id) {

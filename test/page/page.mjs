@@ -689,7 +689,7 @@ await test("a_node_is_drained_and_revived", async () => {
   await page.getByText("should be n2").first().waitFor();
   await page.getByRole("button", { name: "Rebalance" }).click();
   await dialog.getByText("waits: n2 is drained").first().waitFor();
-  if (await dialog.getByRole("button", { name: "Rebalance" }).isEnabled()) throw new Error("a drained node can be given leaders");
+  if (await dialog.getByText(/n2 leads \d+, then/).count()) throw new Error("a drained node can be given leaders");
   await dialog.getByRole("button", { name: "Cancel" }).click();
   await goto("nodes/n2");
   await page.getByRole("button", { name: "Revive" }).click();

@@ -52,21 +52,23 @@ const rebalance = (groups, reload) => {
   const [now, then] = [shares(groups), shares(groups, moving)];
   ask({
     title: "Rebalance the leaders",
-    text: moving.length
-      ? "These groups get another leader. Clients notice a pause of some milliseconds."
-      : astray.length ? "No leader moves now: those that should lead more cannot." : "No leader moves: every group is led where it should be.",
+    text: "Spreads the queues across the nodes as evenly as whole groups allow. Clients notice a pause of some milliseconds when a group moves."
+      + (astray.length ? " In addition, these groups are not led by their preferred node." : ""),
     body: html`
       ${astray.length > 0 && html`<${Table} caption="What moves" rows=${astray} columns=${[
         { name: "Group", number: true, show: (g) => g.id }, { name: "Queues", number: true, show: (g) => count(g.queues) },
         { name: "From", show: (g) => g.leader || "nobody" }, { name: "To", show: (g) => g.preferred },
         { name: "", show: (g) => obstacle(g) && html`<${Badge} is="warn">waits: ${g.preferred} ${obstacle(g)}<//>` },
       ]} />`}
-      ${chosen.length > 0 && html`<p>${chosen.length === 1 ? `The leader of group ${chosen[0].id} was chosen by hand. It counts` : `The leaders of ${chosen.length} groups were chosen by hand. They count`} for the balance again from now on, and may move later.</p>`}
+      ${chosen.length > 0 && html`<p>${chosen.length === 1 ? `The leader of group ${chosen[0].id} was chosen by hand. It counts` : `The leaders of ${chosen.length} groups were chosen by hand. They count`} for the balance again from now on, and may move.</p>`}
       <p>${[...now].sort().map(([node, n]) => `${node} leads ${n}${then.get(node) === n ? "" : `, then ${then.get(node)}`}`).join(" · ")}</p>`,
     button: "Rebalance",
-    idle: !moving.length && !chosen.length,
     command: ctl("rebalance", "all"),
-    action: async () => (await post("rebalance/queues"), reload()),
+    action: async () => {
+      const report = await post("rebalance/queues"); // empty if the rebalance is complete
+      reload();
+      if (report) throw new Error(`The rebalance has not finished. ${report.pending.map((p) => `Group ${p.group}: ${p.reason}.`).join(" ")}`);
+    },
   });
 };
 

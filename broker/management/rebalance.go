@@ -1,0 +1,242 @@
+package management
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Balancer moves the leaders of queue groups. Nodes are identified by name.
+type Balancer interface {
+	// SpreadLeaders assigns groups to nodes so that the selected queues are led evenly. It returns the leader
+	// of every group that has selected queues or that it reassigned, unless no eligible node can lead the group.
+	SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad) (map[uint64]string, error)
+	// Transfer starts one attempt to move the leadership of a group, if this node leads it.
+	Transfer(group uint64, to string)
+	// Ineligible says why a node cannot lead, such as "down" or "drained". It returns "" if the node can.
+	Ineligible(node string) string
+}
+
+// GroupLoad is a queue group before a rebalance.
+type GroupLoad struct {
+	Selected int    // its queues that the request selects
+	Leader   string // "": none
+}
+
+// rebalanceJSON is the outcome of a rebalance. All counts are of the selected queues.
+type rebalanceJSON struct {
+	Complete     bool              `json:"complete"`
+	LargestGroup int               `json:"largest_group"` // the most queues that can only move together
+	Nodes        []leaderShareJSON `json:"nodes"`
+	Pending      []pendingMoveJSON `json:"pending"`
+}
+
+type leaderShareJSON struct {
+	Name         string `json:"name"`
+	Queues       int    `json:"queues"`
+	QueuesBefore int    `json:"queues_before"`
+	Ineligible   string `json:"ineligible"` // why the node cannot lead; "": it can
+}
+
+// pendingMoveJSON is a group that is not led by the node it was assigned to.
+type pendingMoveJSON struct {
+	Group  uint64 `json:"group"`
+	Queues int    `json:"queues"`
+	Leader string `json:"leader"` // "": none
+	Target string `json:"target"` // "": no eligible node can lead it, so waiting does not help
+	Reason string `json:"reason"`
+}
+
+const (
+	// rebalancePoll is how often a rebalance checks the leaders and repeats its transfer requests.
+	rebalancePoll = 200 * time.Millisecond
+	// reportTime is the part of a request's timeout that is reserved for the report. An unresponsive node delays it by 2 s.
+	reportTime = 2500 * time.Millisecond
+)
+
+// queueSelection is the set of replicated queues that a rebalance evens out.
+type queueSelection struct {
+	kind           string // a queue type, or "all"
+	vhosts, queues string // regular expressions
+	matches        func(*topology.Queue) bool
+}
+
+// everyQueue selects all replicated queues.
+func everyQueue() queueSelection {
+	return queueSelection{kind: "all", vhosts: ".*", queues: ".*", matches: func(*topology.Queue) bool { return true }}
+}
+
+func (x queueSelection) isEverything() bool {
+	return x.kind == "all" && x.vhosts == ".*" && x.queues == ".*"
+}
+
+// selectionIn reads the selection from a request body. Every key is optional.
+func selectionIn(f fields) (x queueSelection, reason string) {
+	x = everyQueue()
+	for _, member := range []struct {
+		key   string
+		value *string
+	}{{"type", &x.kind}, {"vhost_pattern", &x.vhosts}, {"queue_pattern", &x.queues}} {
+		text, ok := f.text(member.key)
+		if !ok {
+			return x, member.key + " must be a string"
+		}
+		*member.value = cmp.Or(text, *member.value)
+	}
+	if !slices.Contains([]string{"all", "classic", "quorum", "stream"}, x.kind) {
+		return x, fmt.Sprintf("type %q is not supported; use all, classic, quorum or stream", x.kind)
+	}
+	vhosts, err := pattern.Compile(x.vhosts)
+	if err != nil {
+		return x, "vhost_pattern: " + err.Error()
+	}
+	queues, err := pattern.Compile(x.queues)
+	if err != nil {
+		return x, "queue_pattern: " + err.Error()
+	}
+	if kind := x.kind; !x.isEverything() {
+		x.matches = func(q *topology.Queue) bool {
+			return (kind == "all" || q.Type() == kind) && vhosts.Match(q.VHost) && queues.Match(q.Name)
+		}
+	}
+	return x, ""
+}
+
+// rebalanceAll serves RabbitMQ's route: 204 when the leaders have moved, else 202 with the report.
+func (s *Server) rebalanceAll(w http.ResponseWriter, r *http.Request, _ params) {
+	switch report, err := s.rebalance(r, everyQueue()); {
+	case err != nil:
+		unavailable(w, err)
+	case report.Complete:
+		done(w, false)
+	default:
+		reply(w, http.StatusAccepted, report)
+	}
+}
+
+// rebalanceSelected takes a queue type and patterns, and always responds with the report.
+func (s *Server) rebalanceSelected(w http.ResponseWriter, r *http.Request, _ params) {
+	f, ok := body(w, r)
+	if !ok {
+		return
+	}
+	x, reason := selectionIn(f)
+	if reason != "" {
+		badRequest(w, reason)
+		return
+	}
+	report, err := s.rebalance(r, x)
+	if err != nil {
+		unavailable(w, err)
+		return
+	}
+	reply(w, http.StatusOK, report)
+}
+
+// rebalance evens out the leaders of the selected queues, and waits for that as long as the request may take.
+func (s *Server) rebalance(r *http.Request, x queueSelection) (rebalanceJSON, error) {
+	ctx := r.Context()
+	waiting, cancel := context.WithTimeout(ctx, s.cfg.Timeout-min(reportTime, s.cfg.Timeout/2))
+	defer cancel()
+	loads, err := s.groupLoads(waiting, x)
+	if err == nil && x.isEverything() {
+		err = s.cfg.Replicas.Rebalance(ctx)
+	}
+	if err != nil {
+		return rebalanceJSON{}, err
+	}
+	targets, err := s.cfg.Balancer.SpreadLeaders(ctx, loads)
+	if err != nil {
+		return rebalanceJSON{}, err
+	}
+	s.audit(r, "queues.rebalance", "type", x.kind, "vhosts", x.vhosts, "queues", x.queues)
+	for {
+		s.ask(waiting, question{About: aboutRebalance, Leaders: targets})
+		report := s.rebalanceReport(s.standing(s.sightsOf(ctx)), loads, targets)
+		if !slices.ContainsFunc(report.Pending, func(p pendingMoveJSON) bool { return p.Target != "" }) {
+			return report, nil
+		}
+		select {
+		case <-waiting.Done():
+			return report, nil
+		case <-time.After(rebalancePoll):
+		}
+	}
+}
+
+// groupLoads finds the leader of every group and counts its selected queues.
+func (s *Server) groupLoads(ctx context.Context, x queueSelection) (map[uint64]GroupLoad, error) {
+	barrier, cancel := context.WithTimeout(ctx, catchUpTime)
+	defer cancel()
+	if err := s.cfg.Definitions.Current(barrier); err != nil {
+		return nil, fmt.Errorf("a rebalance needs a majority of the nodes: %w", err)
+	}
+	selected := make(map[uint64]int)
+	s.cfg.Definitions.View(func(t *topology.Topology) {
+		for _, vhost := range t.VHosts() {
+			for _, q := range t.Queues(vhost) {
+				if q.Group != 0 && x.matches(q) {
+					selected[q.Group]++
+				}
+			}
+		}
+	})
+	loads := make(map[uint64]GroupLoad)
+	for _, g := range s.standing(s.sightsOf(ctx)) {
+		loads[g.ID] = GroupLoad{Selected: selected[g.ID], Leader: g.Leader}
+	}
+	return loads, nil
+}
+
+// transferLeaders is a node's part of a rebalance. Groups that are not listed go to their preferred nodes.
+func (s *Server) transferLeaders(targets map[uint64]string) {
+	for _, group := range slices.Sorted(maps.Keys(targets)) {
+		s.cfg.Balancer.Transfer(group, targets[group])
+	}
+	s.cfg.Local.Rebalance()
+}
+
+func (s *Server) rebalanceReport(groups []groupJSON, loads map[uint64]GroupLoad, targets map[uint64]string) rebalanceJSON {
+	report := rebalanceJSON{Nodes: []leaderShareJSON{}, Pending: []pendingMoveJSON{}}
+	before, now := make(map[string]int), make(map[string]int)
+	for _, g := range groups {
+		load := loads[g.ID]
+		before[load.Leader] += load.Selected
+		now[g.Leader] += load.Selected
+		report.LargestGroup = max(report.LargestGroup, load.Selected)
+		target := targets[g.ID]
+		if target != "" && target != g.Leader || target == "" && load.Selected > 0 {
+			report.Pending = append(report.Pending, pendingMoveJSON{g.ID, load.Selected, g.Leader, target, whyPending(&g, target)})
+		}
+	}
+	for _, name := range s.cfg.Nodes.Names() {
+		report.Nodes = append(report.Nodes, leaderShareJSON{name, now[name], before[name], s.cfg.Balancer.Ineligible(name)})
+	}
+	report.Complete = len(report.Pending) == 0
+	return report
+}
+
+// whyPending explains why target does not lead a group.
+func whyPending(g *groupJSON, target string) string {
+	i := slices.IndexFunc(g.Replicas, func(r replicaLook) bool { return r.Node == target })
+	switch {
+	case g.Leader == "":
+		return "the group has no leader"
+	case target == "":
+		return "no node with a replica of the group is eligible to lead"
+	case i < 0:
+		return "the group is still being copied to " + target
+	case !g.Replicas[i].Alive:
+		return target + " is not responding"
+	case !g.Replicas[i].follows():
+		return "the replica on " + target + " is catching up"
+	}
+	return "the leadership transfer to " + target + " has not succeeded yet"
+}

@@ -1,0 +1,167 @@
+package meta
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/warrenmq/warren/cluster/placement"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// GroupLoad is what the caller of SpreadLeaders knows about a group.
+type GroupLoad struct {
+	Selected int    // its queues that count toward the balance
+	Leader   string // ServerID of its current leader; "": none
+}
+
+// SpreadLeaders assigns groups to the running nodes for which eligible is true, so that these lead the
+// selected queues as evenly as whole groups allow. It returns the leader of every group that has selected
+// queues or that it reassigned, and omits groups that no eligible node can lead.
+//
+// It stores the assignment as the groups' preferred nodes; the current leaders carry it out. A group whose
+// preferred node is not eligible keeps that preference, so it returns when the node does. The caller must
+// request the transfer of such a group.
+func (m *Meta) SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad, eligible func(serverID string) bool) (map[uint64]string, error) {
+	v := view{alive: m.living(), queues: make(map[uint64]int)}
+	m.fsm.view(func(s *state) {
+		v.nodes, v.groups = s.sortedNodes(), s.sortedGroups()
+		for _, g := range v.groups {
+			v.queues[g.ID] = s.topology.CountIn(g.ID)
+		}
+	})
+	plan := leaderPlan{view: v, loads: loads, usualSize: m.cfg.Replicas}
+	for _, n := range v.nodes {
+		if v.alive[n.ID] && !n.Drained && eligible(n.ID) {
+			plan.eligible = append(plan.eligible, n.ID)
+		}
+	}
+	before := slices.Clone(v.groups)
+	leaders := plan.spread()
+	plan.pin()
+	var commands []*pb.MetaCommand
+	for i, g := range plan.groups {
+		if old := before[i]; g.Preferred != old.Preferred || g.Chosen != old.Chosen {
+			commands = append(commands, &pb.MetaCommand{Body: &pb.MetaCommand_SetTarget{
+				SetTarget: &pb.MetaSetTarget{Group: g.ID, From: old.Target, Target: g.Target, Preferred: g.Preferred, Chosen: g.Chosen}}})
+		}
+	}
+	if err := m.changeTogether(ctx, commands); err != nil {
+		return nil, fmt.Errorf("assign the leaders of queue groups: %w", err)
+	}
+	return leaders, nil
+}
+
+// changeTogether proposes commands in one batch, as far as they fit, and waits until they are visible on every
+// node. If the meta leader saw half of a swap, it would give the node that lacks a group another one.
+func (m *Meta) changeTogether(ctx context.Context, commands []*pb.MetaCommand) error {
+	if len(commands) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.cfg.ApplyTimeout)
+	defer cancel()
+	props, err := m.proposals.addAll(commands)
+	var last uint64
+	for _, prop := range props {
+		out := m.await(ctx, prop)
+		if last = max(last, out.index); err == nil {
+			err = out.err
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return m.AwaitVisible(ctx, last)
+}
+
+// leaderPlan computes a rebalance by editing the groups of its view.
+type leaderPlan struct {
+	view
+	loads     map[uint64]GroupLoad
+	eligible  []string // ServerIDs of the nodes that can lead
+	usualSize int      // replicas of the groups of which every node leads the same number
+}
+
+func (p *leaderPlan) spread() map[uint64]string {
+	var (
+		groups      []*GroupInfo
+		leaderships []placement.Leadership
+	)
+	for i, g := range p.groups {
+		if l, ok := p.leadership(g); ok {
+			groups, leaderships = append(groups, &p.groups[i]), append(leaderships, l)
+		}
+	}
+	leaders := make(map[uint64]string)
+	if len(groups) == 0 {
+		return leaders
+	}
+	for i, to := range placement.Spread(p.eligible, leaderships) {
+		g, moves := groups[i], to != leaderships[i].Leader
+		if moves || leaderships[i].Selected > 0 {
+			leaders[g.ID] = to
+		}
+		if moves && p.preferredCanLead(*g) {
+			g.Target, g.Preferred, g.Chosen = p.targetWith(*g, to), to, false
+		}
+	}
+	return leaders
+}
+
+func (p *leaderPlan) preferredCanLead(g GroupInfo) bool {
+	return slices.Contains(p.eligible, g.Preferred) && slices.Contains(g.Target, g.Preferred)
+}
+
+// leadership describes a group to placement.Spread. It reports false if no eligible node can lead the group.
+func (p *leaderPlan) leadership(g GroupInfo) (placement.Leadership, bool) {
+	load := p.loads[g.ID]
+	l := placement.Leadership{Leader: g.Preferred, Replicas: g.Target, Selected: load.Selected, Queues: p.queues[g.ID], Mobility: placement.AmongReplicas}
+	switch {
+	case !p.hasMajority(g):
+		return l, false
+	case !p.preferredCanLead(g):
+		l.Replicas = slices.DeleteFunc(slices.Clone(g.Target), func(id string) bool {
+			return !slices.Contains(p.eligible, id) || !slices.Contains(g.Replicas, id)
+		})
+		if len(l.Replicas) == 0 {
+			return l, false
+		}
+		l.Leader = l.Replicas[max(slices.Index(l.Replicas, load.Leader), 0)]
+	case g.Chosen && load.Selected == 0:
+		l.Mobility = placement.Fixed
+	case g.Size == p.usualSize:
+		l.Mobility = placement.Swappable
+	}
+	return l, true
+}
+
+// pin marks the groups with selected queues as chosen that automatic balancing (tenure.even) would move again.
+// That happens when it counts other queues: it knows no patterns, and ignores groups of an unusual size and
+// those of unavailable nodes.
+func (p *leaderPlan) pin() {
+	var (
+		infos  []*GroupInfo
+		groups []placement.Group
+	)
+	for i, g := range p.groups {
+		if g.Size == p.usualSize && p.hasMajority(g) {
+			groups = append(groups, placement.Group{ID: uint64(len(infos)), Replicas: g.Target, Preferred: g.Preferred, Queues: p.queues[g.ID], Chosen: g.Chosen})
+			infos = append(infos, &p.groups[i])
+		}
+	}
+	nodes := placeable(p.nodes, p.groups, p.alive)
+	for {
+		a, b, ok := placement.Exchange(nodes, groups)
+		if !ok {
+			return
+		}
+		for _, i := range []uint64{a, b} {
+			if p.loads[infos[i].ID].Selected > 0 {
+				infos[i].Chosen, groups[i].Chosen = true, true
+			}
+		}
+		if !groups[a].Chosen && !groups[b].Chosen { // harmless, but it decides which exchange comes next
+			groups[a].Preferred, groups[b].Preferred = groups[b].Preferred, groups[a].Preferred
+		}
+	}
+}

@@ -1,0 +1,136 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+// rebalanced is a node's report of a rebalance.
+type rebalanced struct {
+	Complete     bool `json:"complete"`
+	LargestGroup int  `json:"largest_group"`
+	Nodes        []leaderShare
+	Pending      []pendingMove
+}
+
+type leaderShare struct {
+	Name, Ineligible string
+	Queues           int
+	Before           int `json:"queues_before"`
+}
+
+type pendingMove struct {
+	Group          uint64
+	Queues         int
+	Target, Reason string // no Target: waiting does not help
+}
+
+func rebalanceCommand() *command {
+	var m matching
+	return &command{
+		use: "rebalance < all | quorum | stream > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]", least: 1, most: 1, section: replication, of: inQueues,
+		format: "pretty_table", short: "Spreads queue leaders evenly across the nodes, waits for them to move, and shows how many queues each node leads", flags: m.flags,
+		long: "The type and the patterns select the queues to balance and count. Queues move in whole groups, so the counts can differ and other queues can move too. " +
+			"It overrides `transfer_leadership` for the selected queues. It exits with 75 if leaders are still moving at the timeout, and with 69 if a selected queue cannot be assigned to any node.",
+		run: func(c *call, args []string) error {
+			if !slices.Contains([]string{"all", "quorum", "stream", "classic"}, args[0]) {
+				return &failure{code: exitUnavailable, text: fmt.Sprintf("type %s is not supported. Try one of all, quorum, stream.", args[0])}
+			}
+			if _, _, err := m.compile(); err != nil {
+				return err
+			}
+			c.banner("Re-balancing leaders of %s queues...", args[0])
+			report, err := c.rebalance(map[string]string{"type": args[0], "vhost_pattern": m.vhosts, "queue_pattern": m.queues})
+			if err != nil {
+				return err
+			}
+			return c.showRebalanced(report)
+		},
+	}
+}
+
+// rebalance repeats its request, which waits for a few seconds, until no leader is moving or the command times out.
+func (c *call) rebalance(request map[string]string) (*rebalanced, error) {
+	defer c.movingLeaders()()
+	var last *rebalanced
+	err := c.until(func() (bool, error) {
+		var report rebalanced
+		if err := c.node.Post(c.ctx, control.Path("warren", "rebalance"), request, &report); err != nil {
+			return false, err
+		}
+		for i, n := range report.Nodes {
+			if last != nil && i < len(last.Nodes) && last.Nodes[i].Name == n.Name {
+				report.Nodes[i].Before = last.Nodes[i].Before
+			}
+		}
+		last = &report
+		return !report.moving(), nil
+	})
+	switch {
+	case isMissing(err):
+		return nil, &failure{code: exitUnavailable, text: "the node runs an older version that cannot even out leaders; run the command on an upgraded node"}
+	case last != nil && err != nil && errors.Is(c.ctx.Err(), context.DeadlineExceeded):
+		return last, nil // the report says what is unfinished
+	}
+	return last, err
+}
+
+func (r *rebalanced) moving() bool {
+	return slices.ContainsFunc(r.Pending, func(p pendingMove) bool { return p.Target != "" })
+}
+
+// showRebalanced prints the outcome per node, and fails if the rebalance is incomplete.
+func (c *call) showRebalanced(r *rebalanced) error {
+	columns := []string{"Node name", "Number of quorum queues"}
+	if c.formatted() == "json" {
+		columns = append(columns, "queues_before", "ineligible")
+	}
+	var rows []row
+	for _, n := range r.Nodes {
+		rows = append(rows, row{"Node name": n.Name, "Number of quorum queues": n.Queues, "queues_before": n.Before, "ineligible": n.Ineligible})
+	}
+	if err := c.rows(columns, rows); err != nil {
+		return err
+	}
+	for _, note := range r.notes() {
+		c.banner("%s", note)
+	}
+	if len(r.Pending) == 0 {
+		return nil
+	}
+	f := &failure{code: exitUnavailable, text: "The rebalance is incomplete."}
+	if r.moving() {
+		f = &failure{code: exitTempFail, text: "The rebalance did not finish in time. Run the command again, with a longer --timeout if necessary."}
+	}
+	for _, p := range r.Pending {
+		f.text += fmt.Sprintf("\nGroup %d (selected queues: %d): %s", p.Group, p.Queues, p.Reason)
+	}
+	return f
+}
+
+// notes explain the table: what changed, and why the counts are not equal.
+func (r *rebalanced) notes() (notes []string) {
+	var before []string
+	var counts []int
+	changed := false
+	for _, n := range r.Nodes {
+		before, changed = append(before, fmt.Sprintf("%s %d", n.Name, n.Before)), changed || n.Before != n.Queues
+		if n.Ineligible != "" {
+			notes = append(notes, fmt.Sprintf("Node %s is not eligible to lead: %s.", n.Name, n.Ineligible))
+		} else {
+			counts = append(counts, n.Queues)
+		}
+	}
+	if changed {
+		notes = slices.Insert(notes, 0, "Before: "+strings.Join(before, ", ")+".")
+	}
+	if r.Complete && len(counts) > 0 && slices.Max(counts)-slices.Min(counts) > 1 {
+		notes = append(notes, fmt.Sprintf("The counts differ because queues move in whole groups. The largest group has %d of these queues.", r.LargestGroup))
+	}
+	return notes
+}

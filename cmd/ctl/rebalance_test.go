@@ -1,0 +1,45 @@
+package ctl
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+func TestRebalanceReportsItsOutcome(t *testing.T) {
+	const nodes = `"largest_group":5,"nodes":[{"name":"n1","queues":10,"queues_before":18},{"name":"n2","queues":8},{"name":"n3","ineligible":"drained"}]`
+	for _, tc := range []struct {
+		args, report string
+		code         int
+		want         []string
+	}{
+		{"all", `"complete":true`, 0, []string{"│ n1        │ 10 ", "Before: n1 18, n2 0, n3 0.", "Node n3 is not eligible to lead: drained.", "The largest group has 5"}},
+		{"all --formatter json", `"complete":true`, 0, []string{`"Node name":"n1","Number of quorum queues":10,"queues_before":18`}},
+		{"stream --vhost-pattern ^v --queue-pattern q$", `"complete":true`, 0, []string{`{"queue_pattern":"q$","type":"stream","vhost_pattern":"^v"}`}},
+		{"all --queue-pattern (", `"complete":true`, exitUsage, []string{"--queue-pattern: "}},
+		{"all", `"pending":[{"group":3,"queues":4,"reason":"no leader"}]`, exitUnavailable, []string{"│ n2 ", "incomplete", "Group 3 (selected queues: 4): no leader"}},
+		{"all --timeout 2", `"pending":[{"group":3,"target":"n2","reason":"copying"}]`, exitTempFail, []string{"│ n2 ", "did not finish in time", ": copying"}},
+	} {
+		requests := make(chan string, 1)
+		dir := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			if r.URL.Path == "/api/warren/rebalance" && len(requests) == 0 {
+				requests <- string(body)
+			}
+			fmt.Fprintf(w, "{%s,%s}", tc.report, nodes)
+		}))
+		var out strings.Builder
+		tool := Tool{Program: "warrenctl", Out: &out, Err: &out}
+		code := tool.Run(t.Context(), append([]string{"--data", dir, "rebalance"}, strings.Fields(tc.args)...))
+		if len(requests) > 0 {
+			out.WriteString(<-requests)
+		}
+		for _, want := range tc.want {
+			if code != tc.code || !strings.Contains(out.String(), want) {
+				t.Errorf("%s: exit code %d, want %d and %q in\n%s", tc.args, code, tc.code, want, &out)
+			}
+		}
+	}
+}

@@ -1,0 +1,194 @@
+package sim
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// fiveNodes is an option of directed.
+func fiveNodes(c *Cluster) {
+	for len(c.Machines) < 5 {
+		m := c.machine(len(c.Machines))
+		c.Machines = append(c.Machines, m)
+		c.delay(m, linkLatency)
+	}
+}
+
+// mustCall sends a request to a node's HTTP API, and decodes the response into result unless that is nil.
+func mustCall(t *testing.T, m *Machine, method, path, body string, code int, result any) {
+	t.Helper()
+	response := httptest.NewRecorder()
+	m.Node().API().ServeHTTP(response, httptest.NewRequest(method, path, strings.NewReader(body)))
+	if response.Code != code {
+		t.Fatalf("%s %s: %d %s, want %d", method, path, response.Code, response.Body, code)
+	}
+	if result != nil {
+		if err := json.Unmarshal(response.Body.Bytes(), result); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func declareThrough(c *Cluster, m *Machine, prefix string, count int) {
+	client := c.Connect("declarer", m)
+	for i := range count {
+		client.Must(&wire.QueueDeclare{Queue: fmt.Sprint(prefix, i), Durable: true})
+	}
+}
+
+// mustLead checks the sorted numbers of queues with a prefix that the running nodes lead, by their own account.
+func mustLead(t *testing.T, c *Cluster, prefix string, want ...int) {
+	t.Helper()
+	var got []int
+	for _, m := range c.Machines {
+		if n := m.Node(); n != nil {
+			status, count := n.Status(), 0
+			for _, q := range status.Queues {
+				if q.Leader == status.ID && strings.HasPrefix(q.Name, prefix) {
+					count++
+				}
+			}
+			got = append(got, count)
+		}
+	}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		t.Fatalf("the nodes lead %v queues, want %v", got, want)
+	}
+}
+
+// mustKeepLeading checks the same now, and after automatic balancing has had the time to interfere.
+func mustKeepLeading(t *testing.T, c *Cluster, prefix string, want ...int) {
+	t.Helper()
+	groups := len(c.Machines[0].Node().Status().Groups)
+	mustLead(t, c, prefix, want...)
+	time.Sleep(30 * time.Second)
+	mustLead(t, c, prefix, want...)
+	if now := len(c.Machines[0].Node().Status().Groups); now != groups {
+		t.Errorf("there were %d groups, and now there are %d", groups, now)
+	}
+}
+
+func rebalanceAll(t *testing.T, m *Machine) {
+	t.Helper()
+	mustCall(t, m, http.MethodPost, "/api/rebalance/queues", "", http.StatusNoContent, nil)
+}
+
+// The 18 queues of these tests are in groups of 5, 5, 4 and 4.
+func TestRebalanceSpreadsQueuesDeclaredThroughOneNode(t *testing.T) {
+	t.Run("three nodes", func(t *testing.T) {
+		directed(t, func(t *testing.T, c *Cluster) {
+			declareThrough(c, c.Machines[0], "q", 18)
+			mustLead(t, c, "q", 0, 0, 18)
+			rebalanceAll(t, c.Machines[1])
+			mustKeepLeading(t, c, "q", 5, 5, 8)
+		})
+	})
+	t.Run("five nodes", func(t *testing.T) {
+		directed(t, func(t *testing.T, c *Cluster) {
+			declareThrough(c, c.Machines[0], "q", 18)
+			rebalanceAll(t, c.Machines[4])
+			mustKeepLeading(t, c, "q", 0, 4, 4, 5, 5)
+		}, fiveNodes)
+	})
+}
+
+func TestRebalanceSkipsUnavailableNodes(t *testing.T) {
+	t.Run("down", func(t *testing.T) {
+		directed(t, func(t *testing.T, c *Cluster) {
+			for i, m := range c.Machines {
+				declareThrough(c, m, fmt.Sprint("q", i, "."), []int{18, 0, 12}[i])
+			}
+			c.Machines[2].Kill()
+			time.Sleep(8 * time.Second)
+			rebalanceAll(t, c.Machines[0])
+			mustKeepLeading(t, c, "q", 15, 15)
+		})
+	})
+	t.Run("drained", func(t *testing.T) {
+		directed(t, func(t *testing.T, c *Cluster) {
+			declareThrough(c, c.Machines[0], "q", 18)
+			if err := c.Machines[0].Node().Maintain(t.Context(), true); err != nil {
+				t.Fatal(err)
+			}
+			var report struct {
+				Complete bool
+				Nodes    []struct {
+					Name, Ineligible string
+					Queues           int
+				}
+			}
+			mustCall(t, c.Machines[1], http.MethodPost, "/api/warren/rebalance", "", http.StatusOK, &report)
+			if got, want := fmt.Sprint(report), "{true [{n1 drained 0} {n2  9} {n3  9}]}"; got != want {
+				t.Errorf("the report is %s, want %s", got, want)
+			}
+			mustKeepLeading(t, c, "q", 0, 9, 9)
+		})
+	})
+}
+
+// The selected queues are even afterwards and all queues together are not, which automatic balancing must accept.
+func TestRebalanceOfSomeQueuesIsNotUndone(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		declareThrough(c, c.Machines[0], "big", 80)
+		declareThrough(c, c.Machines[1], "small", 4)
+		mustCall(t, c.Machines[0], http.MethodPost, "/api/warren/rebalance", `{"vhost_pattern":"^other$"}`, http.StatusOK, nil)
+		mustLead(t, c, "big", 0, 0, 80)
+		mustCall(t, c.Machines[0], http.MethodPost, "/api/warren/rebalance", `{"queue_pattern":"^small|^big[01]$"}`, http.StatusOK, nil)
+		mustLead(t, c, "small", 0, 2, 2)
+		leaders := func() (selected []string) {
+			for _, q := range c.Machines[0].Node().Status().Queues {
+				if strings.HasPrefix(q.Name, "small") || q.Name == "big0" || q.Name == "big1" {
+					selected = append(selected, q.Leader)
+				}
+			}
+			return selected
+		}
+		time.Sleep(time.Second)
+		before := leaders()
+		time.Sleep(40 * time.Second)
+		if after := leaders(); !slices.Equal(after, before) {
+			t.Errorf("the leaders were %v, and now are %v", before, after)
+		}
+	})
+}
+
+// Every node reports the actual leader of every queue, also without a replica and when that is not the preferred node.
+func TestEveryNodeKnowsAllLeaders(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		declareThrough(c, c.Machines[0], "q", 4)
+		c.Machines[0].Kill()
+		time.Sleep(8 * time.Second)
+		var groups []struct {
+			ID     uint64
+			Leader string
+		}
+		mustCall(t, c.Machines[1], http.MethodGet, "/api/warren/groups", "", http.StatusOK, &groups)
+		leaders := make(map[uint64]string)
+		for _, g := range groups {
+			leaders[g.ID] = g.Leader
+		}
+		for _, m := range c.Machines[1:] {
+			status := m.Node().Status()
+			for _, g := range status.Groups {
+				if !strings.HasPrefix(g.Leader, leaders[g.ID]+"@") {
+					t.Errorf("%s reports %q as the leader of group %d, want %s", m.Name, g.Leader, g.ID, leaders[g.ID])
+				}
+			}
+			for _, q := range status.Queues {
+				var listed struct{ Leader, State string }
+				mustCall(t, m, http.MethodGet, "/api/queues/%2F/"+q.Name, "", http.StatusOK, &listed)
+				if listed.Leader != leaders[q.Group] || listed.State == "down" {
+					t.Errorf("%s lists %s as %+v, want the leader %s", m.Name, q.Name, listed, leaders[q.Group])
+				}
+			}
+		}
+	}, fiveNodes)
+}
