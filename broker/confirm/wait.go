@@ -11,6 +11,20 @@ import (
 type Wait struct {
 	First func()                    // what is to be done before it waits, on the publisher's goroutine; may be nil
 	since atomic.Pointer[time.Time] // nil: it does not wait
+
+	// Of the waits that have ended since the last Take.
+	waits, nanoseconds atomic.Int64
+}
+
+// Totals sum up waits that have ended.
+type Totals struct {
+	Waits int64
+	Time  time.Duration
+}
+
+// Take returns the waits that have ended since the last call. Any goroutine may call it.
+func (w *Wait) Take() Totals {
+	return Totals{w.waits.Swap(0), time.Duration(w.nanoseconds.Swap(0))}
 }
 
 type waitKey struct{}
@@ -39,8 +53,12 @@ func (w *Wait) Begin(since *time.Time) {
 
 // End notes that it goes on.
 func (w *Wait) End() {
-	if w != nil {
-		w.since.Store(nil)
+	if w == nil {
+		return
+	}
+	if since := w.since.Swap(nil); since != nil {
+		w.waits.Add(1)
+		w.nanoseconds.Add(int64(time.Since(*since)))
 	}
 }
 

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/wire"
 )
@@ -71,7 +70,7 @@ type conn struct {
 	written      chan struct{}      // closed when the writer has ended; nil in the handshake
 	channelCount atomic.Int32
 	blocked      atomic.Pointer[string] // by an alarm: why
-	wait         confirm.Wait           // of the publish that the reader is at
+	flow         flow
 
 	consuming map[*consumer]struct{} // for listings; guarded by the outbox, as is
 	shown     []*channel             // the open channels, for listings
@@ -110,7 +109,8 @@ func newConn(l *Listener, nc net.Conn) *conn {
 		consuming: make(map[*consumer]struct{}),
 		bell:      make(chan struct{}, 1),
 	}
-	c.wait.First = c.settle // the room may come from what the client has answered
+	c.flow.queue.First = c.settle // the room may come from what the client has answered
+	c.flow.metadata.First = c.settle
 	c.frames = wire.NewReader(source{c}, l.cfg.InitialFrameMax-wire.FrameOverhead)
 	return c
 }
@@ -213,7 +213,7 @@ func (c *conn) serve(ctx context.Context, p *place) {
 	}
 	c.handshakeEnd = time.Time{}
 
-	ctx, cancel := context.WithCancel(c.wait.Context(ctx))
+	ctx, cancel := context.WithCancel(c.flow.queue.Context(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, c.forceClose)()
 	c.end = cancel

@@ -27,8 +27,8 @@ type Info struct {
 	Heartbeat        time.Duration
 
 	// At the time of the listing.
-	State         string // "running", "blocked", "flow" while a publish waits for its queue's leader, or "closing"
-	Blocked       string // why it is, as the client was told
+	State         string // "running", "blocked" by an alarm, "flow" while publishes wait for another cause, or "closing"
+	Blocked       string // the reason for "blocked" or "flow"
 	Channels      int
 	Traffic       []uint64 // by stats.ConnectionSchema
 	Reads, Writes uint64
@@ -110,10 +110,6 @@ func (l *Listener) leave(c *conn) {
 	}
 }
 
-// flowAfter is how long a publish has waited whose connection is said to be in flow control. Whoever publishes
-// as fast as can be waits for moments all the time.
-const flowAfter = 500 * time.Millisecond
-
 // look is the connection as it stands. Any goroutine may call it once the connection is open.
 func (c *conn) look() Info {
 	i := c.info
@@ -126,8 +122,8 @@ func (c *conn) look() Info {
 		i.State = "closing"
 	} else if why := c.blocked.Load(); why != nil {
 		i.State, i.Blocked = "blocked", *why
-	} else if c.wait.Long(flowAfter) {
-		i.State = "flow"
+	} else if reason := flowReasons[c.waitCause()]; reason != "" {
+		i.State, i.Blocked = "flow", reason
 	}
 	return i
 }

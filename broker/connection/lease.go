@@ -68,8 +68,8 @@ func (ch *channel) vouch(ctx context.Context) error {
 // needs the lease and fails after PublishTimeout; any other proceeds without a majority.
 func (ch *channel) awaitPublishLease(ctx context.Context) error {
 	c, began := ch.c, time.Now()
-	c.wait.Begin(&began)
-	defer c.wait.End()
+	c.flow.metadata.Begin(&began)
+	defer c.flow.metadata.End()
 	clear(ch.publishable.known) // may have been filled without a lease
 	if !ch.confirms && ch.tx == nil {
 		return unavailable(c.cfg.Lease.AwaitUnlessOffline(ctx, c.receivedAt))

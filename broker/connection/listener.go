@@ -25,6 +25,7 @@ type Listener struct {
 	open        atomic.Int64  // connections
 	unfinished  atomic.Int64  // about how many bytes they keep of what is not complete
 	stirred     stirred
+	flows       flowMonitor
 	orphans     chan string   // connections that ended while their queues could not be deleted
 	revising    chan struct{} // rings when users are in revised
 
@@ -43,7 +44,7 @@ func NewListener(ln net.Listener, cfg Config) (*Listener, error) {
 	cfg = cfg.withDefaults()
 	cfg.Logger = cfg.Logger.With("category", "connection")
 	return &Listener{
-		ln: ln, cfg: cfg, lobby: newLobby(&cfg),
+		ln: ln, cfg: cfg, lobby: newLobby(&cfg), flows: flowMonitor{wake: make(chan struct{}, 1)},
 		orphans: make(chan string, orphansMax), conns: make(map[string]*conn), channels: make(map[string]int),
 		revised: make(map[string]bool), revising: make(chan struct{}, 1),
 	}, nil
@@ -79,6 +80,7 @@ func (l *Listener) Run(ctx context.Context) error {
 	keeping, stopKeeping := context.WithCancel(context.WithoutCancel(ctx))
 	keeper.Go(func() { l.bury(keeping) })
 	keeper.Go(func() { l.revise(keeping) })
+	keeper.Go(func() { l.flows.run(keeping) })
 	defer keeper.Wait()
 	defer stopKeeping()
 	defer conns.Wait()

@@ -24,6 +24,7 @@ func (ch *channel) publish(ctx context.Context, body []byte) error {
 		HasPriority: c.header.View.Present&wire.HasPriority != 0,
 		TTL:         queue.NoTTL,
 	}
+	ch.c.watchFlow()
 	if !ch.c.cfg.Lease.Covers(ch.c.receivedAt) {
 		if err := ch.awaitPublishLease(ctx); err != nil {
 			if !ch.confirms || ctx.Err() != nil {

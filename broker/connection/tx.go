@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/leader"
@@ -138,6 +139,7 @@ func (ch *channel) rollback(tx *transaction) {
 
 // commit publishes and waits until all is safe, then passes the answers on.
 func (ch *channel) commit(ctx context.Context, tx *transaction) error {
+	ch.c.watchFlow()
 	waiting := &txConfirms{c: ch.c, outcomes: make(chan error, len(tx.publishes))}
 	waiting.open.Store(int64(len(tx.publishes)))
 	for i := range tx.publishes {
@@ -147,6 +149,9 @@ func (ch *channel) commit(ctx context.Context, tx *transaction) error {
 			return err
 		}
 	}
+	began := time.Now()
+	ch.c.flow.commit.Begin(&began)
+	defer ch.c.flow.commit.End()
 	early := ch.early(tx)
 	var failed error
 	for range tx.publishes {

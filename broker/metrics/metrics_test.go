@@ -103,6 +103,7 @@ func TestScrapes(t *testing.T) {
 			`rabbitmq_message_size_bytes_bucket{protocol="amqp091",le="100"} 1`, `rabbitmq_message_size_bytes_bucket{protocol="amqp091",le="1e+08"} 2`,
 			`rabbitmq_message_size_bytes_bucket{protocol="amqp091",le="+Inf"} 3`, `rabbitmq_message_size_bytes_count{protocol="amqp091"} 3`,
 			`erlang_vm_dist_node_state{peer="n2"} 3`, "warren_connections_refused_total 3", "warren_connections_blocked 2",
+			`warren_publishers_waiting{cause="queue"} 0`, `warren_publisher_wait_seconds_total{cause="client"} 0`,
 		}},
 		// What RabbitMQ's dashboards ask for.
 		{openMetrics, []string{

@@ -96,6 +96,11 @@ func (f *Families) state(n *Node) {
 func (f *Families) totals(n *Node, s *stats.Node) {
 	f.Gauge("rabbitmq_connections", "Open connections.", float64(n.Connections))
 	f.Gauge("warren_connections_blocked", "Open connections whose publishes wait, since queues they publish to are short of memory or disk.", float64(s.Blocked.Load()))
+	for cause := stats.WaitAlarm; cause < stats.WaitCauses; cause++ {
+		waits := &s.Waits[cause]
+		f.Gauge("warren_publishers_waiting", "Connections in the state blocked or flow, by cause.", float64(waits.Connections.Load()), "cause", cause.String())
+		f.Seconds("warren_publisher_wait_seconds_total", "Time that publishing connections have waited, by cause.", time.Duration(waits.Nanoseconds.Load()).Seconds(), "cause", cause.String())
+	}
 	f.Gauge("rabbitmq_channels", "Open channels.", float64(n.Channels))
 	f.Gauge("rabbitmq_consumers", "Consumers.", float64(s.Consumers.Load()))
 	f.Gauge("rabbitmq_queues", "Queues that this node leads.", float64(n.Queues.Count))

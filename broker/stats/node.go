@@ -35,6 +35,7 @@ type Node struct {
 	Consumers  atomic.Int64  // open ones
 	Blocked    atomic.Int64  // connections whose publishes wait for the end of an alarm
 	Crowded    atomic.Uint64 // connections that were refused, since too many of their address had not logged in
+	Waits      [WaitCauses]Waits
 	Exchanges  Exchanges
 	VHosts     VHosts
 }

@@ -30,7 +30,7 @@ export function Stuck() {
         why=${html`${short.map((n) => html`<${Node} name=${n.name} /> is short of ${n.mem_alarm ? "memory" : "disk"}. `)} Publishers to queues that a short node leads wait until there is room: consume or purge, or give it more. So do publishers to a queue whose leader does not keep up, or that has none.`}>
         <${Table} rows=${data.blocked} columns=${[
           { name: "Connection", show: client }, { name: "User", show: (c) => c.user },
-          { name: "Node", show: (c) => html`<${Node} name=${c.node} />` }, { name: "Why", show: (c) => html`<${Badge} is="bad">${c.state === "flow" ? "its queue's leader does not keep up" : c.blocked_reason || c.state}<//>` },
+          { name: "Node", show: (c) => html`<${Node} name=${c.node} />` }, { name: "Why", show: (c) => html`<${Badge} is="bad">${c.blocked_reason || (c.state === "flow" ? "its queue's leader does not keep up" : c.state)}<//>` },
         ]} />
       <//>
       <${Finding} title="Queues without a leader" count=${data.leaderless.length} fine="Every queue has a leader."
