@@ -55,6 +55,8 @@ func (s *Settings) complete(from conf.Sources) error {
 	if err := s.completeSignIn(); err != nil {
 		return err
 	}
+	s.completeEmpty()
+	s.warnOfCleartext()
 	switch given := c.TLS.Cert != "" || c.TLS.Key != ""; {
 	case c.TLSListen != "" && (c.TLS.Cert == "" || c.TLS.Key == ""):
 		return errors.New("TLS needs a certificate and its key: ssl_options.certfile and ssl_options.keyfile, or --tls-cert and --tls-key")

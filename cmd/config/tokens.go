@@ -164,6 +164,8 @@ func (p *tokenProvider) readKeys(folder string, from conf.Sources) error {
 	return errors.Join(errs...)
 }
 
+func isScopePrefix(line conf.Setting) bool { return line.Key == "auth_oauth2.scope_prefix" }
+
 // completeTokens makes the names of the broker, and their providers, of what is said of all and of each.
 func (s *Settings) completeTokens(from conf.Sources) error {
 	auth := &s.Node.Auth
@@ -179,6 +181,7 @@ func (s *Settings) completeTokens(from conf.Sources) error {
 		errs = append(errs, one.tell(p.rows()))
 		add(one.name, one.folder, p)
 	}
+	s.server.NoScopePrefix = s.server.ScopePrefix == "" && s.told("oauth2-scope-prefix")
 	if s.server.ID != "" {
 		auth.OAuth2.Servers = append(auth.OAuth2.Servers, s.server)
 	}
@@ -186,6 +189,7 @@ func (s *Settings) completeTokens(from conf.Sources) error {
 		server := s.server
 		server.ID = one.name
 		errs = append(errs, one.tell(append(onlyOfServer(&server), tokenServer(&server)...)))
+		server.NoScopePrefix = server.ScopePrefix == "" && (s.told("oauth2-scope-prefix") || slices.ContainsFunc(one.says, isScopePrefix))
 		auth.OAuth2.Servers = append(slices.DeleteFunc(auth.OAuth2.Servers, func(o oauth2.Server) bool { return o.ID == server.ID }), server)
 	}
 	return errors.Join(errs...)

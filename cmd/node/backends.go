@@ -48,21 +48,21 @@ type Service struct {
 // connectionsMax bounds the connections to a service: what is more waits for its turn.
 const connectionsMax = 64
 
-func (s *Service) client() (*http.Client, error) {
+func (s *Service) client(logger *slog.Logger) (*http.Client, error) {
 	secure, err := s.TLS.Config()
 	if err != nil {
 		return nil, err
 	}
-	return &http.Client{Transport: &http.Transport{
+	return &http.Client{Transport: auth.WarnOfCleartext(&http.Transport{
 		Proxy: http.ProxyFromEnvironment, TLSClientConfig: secure, ForceAttemptHTTP2: true,
 		DialContext: (&net.Dialer{Timeout: s.Connect}).DialContext, TLSHandshakeTimeout: s.Connect,
 		MaxConnsPerHost: connectionsMax, MaxIdleConnsPerHost: connectionsMax, IdleConnTimeout: time.Minute,
-	}}, nil
+	}, logger.With("category", "user"))}, nil
 }
 
 // providerClient reaches an identity provider.
-func (a *Auth) providerClient(name string) (*http.Client, error) {
-	return (&Service{TLS: a.ProviderTLS[name]}).client()
+func (a *Auth) providerClient(name string, logger *slog.Logger) (*http.Client, error) {
+	return (&Service{TLS: a.ProviderTLS[name]}).client(logger)
 }
 
 // Validate says what a backend lacks that is asked.
@@ -159,9 +159,10 @@ func (b *backends) one(which Backend) (made auth.Backend, err error) {
 	switch which {
 	case OAuth2:
 		cfg := b.auth.OAuth2
+		cfg.Logger = b.logger.With("category", "user")
 		cfg.Providers = maps.Clone(cfg.Providers)
 		for name, p := range cfg.Providers {
-			if p.Client, err = b.auth.providerClient(name); err != nil {
+			if p.Client, err = b.auth.providerClient(name, b.logger); err != nil {
 				return nil, err
 			}
 			cfg.Providers[name] = p
@@ -170,7 +171,7 @@ func (b *backends) one(which Backend) (made auth.Backend, err error) {
 	case HTTP:
 		cfg := b.auth.HTTP
 		cfg.Logger = b.logger.With("category", "user")
-		if cfg.Client, err = b.auth.HTTPService.client(); err == nil {
+		if cfg.Client, err = b.auth.HTTPService.client(b.logger); err == nil {
 			made, err = remote.New(cfg)
 		}
 	case LDAP:

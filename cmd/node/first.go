@@ -22,6 +22,8 @@ type First struct {
 	VHost                  string   // "/"
 	QueueType              string   // of queues there that are declared without one
 	Configure, Write, Read string   // ".*"
+	// KeepEmpty makes an empty Password, Configure, Write or Read grant nothing instead of selecting the default.
+	KeepEmpty bool
 }
 
 // first fills in what the cluster begins with. Where definitions are imported it begins
@@ -64,8 +66,12 @@ func (f First) withDefaults() First {
 	for _, field := range []struct {
 		to    *string
 		value string
-	}{{&f.User, "guest"}, {&f.Password, "guest"}, {&f.VHost, topology.DefaultVHost}, {&f.Configure, ".*"}, {&f.Write, ".*"}, {&f.Read, ".*"}} {
-		if *field.to == "" {
+		keep  bool
+	}{
+		{&f.User, "guest", false}, {&f.VHost, topology.DefaultVHost, false}, {&f.Password, "guest", f.KeepEmpty},
+		{&f.Configure, ".*", f.KeepEmpty}, {&f.Write, ".*", f.KeepEmpty}, {&f.Read, ".*", f.KeepEmpty},
+	} {
+		if *field.to == "" && !field.keep {
 			*field.to = field.value
 		}
 	}

@@ -67,7 +67,7 @@ func (n *Node) login() (l management.Login, err error) {
 				provider = s.Provider
 			}
 		}
-		if at.Client, err = auth.providerClient(provider); err != nil {
+		if at.Client, err = auth.providerClient(provider, n.logger); err != nil {
 			return l, err
 		}
 		l.At = append(l.At, oauth2.NewSignIn(at))

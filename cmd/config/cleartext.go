@@ -1,0 +1,56 @@
+package config
+
+import (
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/auth"
+)
+
+// warnOfCleartext warns about every authentication service that is configured without TLS on another machine.
+func (s *Settings) warnOfCleartext() {
+	a := &s.Node.Auth
+	const keys, logins = "replace the signing keys and log in as any user", "read passwords and log in as any user"
+	for _, name := range slices.Sorted(maps.Keys(a.OAuth2.Providers)) {
+		prefix := "auth_oauth2."
+		if name != "" {
+			prefix = tokenProviders + name + "."
+		}
+		s.warnOfPlainHTTP(prefix+"issuer", a.OAuth2.Providers[name].Issuer, keys)
+		s.warnOfPlainHTTP(prefix+"jwks_uri", a.OAuth2.Providers[name].KeysURL, keys)
+	}
+	s.warnOfPlainHTTP("management.oauth_provider_url", s.login.Provider, logins)
+	s.warnOfPlainHTTP("management.oauth_metadata_url", s.login.MetadataURL, logins)
+	for _, line := range s.logins {
+		if key := last(line.Key); key == "oauth_provider_url" || key == "oauth_metadata_url" {
+			s.warnOfPlainHTTP(line.Key, line.Value, logins)
+		}
+	}
+	s.warnOfPlainHTTP("auth_http.user_path", a.HTTP.User, logins)
+	s.warnOfPlainHTTP("auth_http.vhost_path", a.HTTP.VHost, "grant access to any virtual host")
+	s.warnOfPlainHTTP("auth_http.resource_path", a.HTTP.Resource, "grant access to any queue or exchange")
+	s.warnOfPlainHTTP("auth_http.topic_path", a.HTTP.Topic, "grant access to any topic")
+	for _, server := range a.LDAP.Servers {
+		if !a.LDAP.OverTLS && !a.LDAP.StartTLS && !auth.IsLoopbackHost(server) {
+			s.warn("INSECURE: auth_ldap.servers uses LDAP without TLS to %s, so an attacker on the network can %s; set auth_ldap.use_ssl or auth_ldap.use_starttls to true",
+				s.unlessEncrypted(server), logins)
+		}
+	}
+}
+
+// warnOfPlainHTTP names only the host, because the rest of an address can contain a password.
+func (s *Settings) warnOfPlainHTTP(key, address, risk string) {
+	if u, err := url.Parse(address); err == nil && auth.IsCleartext(u) {
+		s.warn("INSECURE: %s uses plain HTTP to http://%s, so an attacker on the network can %s; use https", key, s.unlessEncrypted(u.Host), risk)
+	}
+}
+
+// unlessEncrypted masks a text that is part of an encrypted value.
+func (s *Settings) unlessEncrypted(text string) string {
+	if slices.ContainsFunc(s.table, func(row *Setting) bool { return row.encrypted && strings.Contains(row.Value.String(), text) }) {
+		return masked
+	}
+	return text
+}
