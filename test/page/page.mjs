@@ -383,6 +383,31 @@ await test("several_queues_are_purged_by_a_command_each", async () => {
   await see("There is none.");
 });
 
+await test("names_stay_text_in_urls_commands_and_csv", async () => {
+  const names = ["contents", "-q", "a;b", "=1+1"];
+  for (const name of names) await api("PUT", "queues/%2F/" + encodeURIComponent(name), { durable: true });
+  const values = ["-q", "--", "it's $HOME `x` \\", "=a", "", "a\nb", "a\x1b\r\t\u009b1"];
+  const { refusals, commands } = await page.evaluate(async (values) => {
+    const [{ del, path }, { ctl, inVHost }] = await Promise.all(["lib/api.js", "lib/shell.js"].map((name) => import(new URL(name, document.querySelector("script[type=module]").src))));
+    return {
+      refusals: await Promise.all([".", ".."].map((name) => del(path("queues", "/", name, "contents")).then(() => "sent", (e) => e.message))),
+      commands: values.map((v) => ctl("purge_queue", v, ...inVHost("-v"))),
+    };
+  }, values);
+  if (refusals.some((text) => !text.includes("Use warrenctl"))) throw new Error(refusals.join("; "));
+  await api("GET", "queues/%2F/contents");
+  values.forEach((v, i) => {
+    const got = execFileSync("bash", ["-c", commands[i].replace(/^warrenctl purge_queue/, "printf '%s\\0'")], { encoding: "utf8" });
+    const want = v.startsWith("-") ? ["-p", "-v", "--", v] : [v, "-p", "-v"];
+    if (got !== want.join("\0") + "\0" || /[^\P{Cc}\n]/u.test(commands[i])) throw new Error(`${JSON.stringify(commands[i])} passes ${JSON.stringify(got)}`);
+  });
+  await goto("queues");
+  await page.getByRole("link", { name: "a;b" }).waitFor();
+  const csv = await download("CSV");
+  if (!csv.includes('\r\n"a;b",') || !csv.includes("\r\n'=1+1,") || csv.includes('""""')) throw new Error(`saved as ${csv}`);
+  for (const name of names) await api("DELETE", "queues/%2F/" + encodeURIComponent(name));
+});
+
 await test("a_queue_is_published_to_and_purged", async () => {
   await goto("queues/%2F/orders.eu");
   await page.getByRole("button", { name: "Publish" }).click();

@@ -24,6 +24,9 @@ export class Refusal extends Error {
 export const refusalIn = ({ status, body }) => (status < 300 ? undefined : new Refusal(status, body?.reason || `The answer was ${status}.`));
 
 export async function request(method, target, body, { headers = {}, signal } = {}) {
+  // Browsers resolve the segments . and .., escaped or not, so the request would reach another object.
+  const dots = target.split("?")[0].split("/").find((segment) => segment === "." || segment === "..");
+  if (dots) throw new Refusal(400, `Browsers cannot send the name "${dots}" in a URL. Use warrenctl for this action.`);
   const init = { method, signal, credentials: "omit", headers: { ...headers, authorization: session.value?.authorization || "" } };
   if (body !== undefined) {
     init.body = JSON.stringify(body);

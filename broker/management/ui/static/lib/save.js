@@ -15,9 +15,9 @@ export const today = () => new Date().toISOString().slice(0, 10);
 const memberOf = (row, key) => key.split(".").reduce((v, name) => v?.[name], row);
 
 function cell(v) {
-  let text = typeof v === "object" ? JSON.stringify(v ?? "") : String(v ?? "");
-  if (typeof v === "string" && /^[=+@\t\r-]/.test(text)) text = "'" + text; // a spreadsheet would reckon with it
-  return /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+  let text = v && typeof v === "object" ? JSON.stringify(v) : String(v ?? "");
+  if (typeof v === "string" && /^([\t\r\n]|\s*[=+@-])/.test(text)) text = "'" + text; // a spreadsheet would reckon with it
+  return /[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }
 
 const csv = (rows, keys) => [keys, ...rows.map((row) => keys.map((key) => memberOf(row, key)))].map((line) => line.map(cell).join(",") + "\r\n").join("");

@@ -3,7 +3,7 @@ import { path, query, put, del } from "../lib/api.js";
 import { link, go, route } from "../lib/route.js";
 import { useWatched } from "../lib/watch.js";
 import { count, rate, trend } from "../lib/format.js";
-import { ctl, given, inVHost } from "../lib/shell.js";
+import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { bind, unbind } from "../parts/binding.js";
 import { ask, destroy } from "../parts/dialog.js";
 import { Arguments, Badge, Facts, Section, Trouble } from "../parts/small.js";
@@ -28,7 +28,7 @@ const add = (vhosts, done) =>
       { name: "arguments", label: "Arguments", type: "textarea", hint: 'JSON, such as {"alternate-exchange": "unrouted"}' },
     ],
     button: "Add",
-    command: (v) => ctl("declare_exchange", ...inVHost(v.vhost), "--type", v.type, ...living(v), ...(v.internal ? ["--internal"] : []), ...given("--arguments", v.arguments), v.name || "NAME"),
+    command: (v) => ctl("declare_exchange", ...inVHost(v.vhost), ...option("--type", v.type), ...living(v), ...(v.internal ? option("--internal") : []), ...given("--arguments", v.arguments), v.name || "NAME"),
     action: async ({ vhost, name, ...v }) => (await put(path("exchanges", vhost, name), { ...v, arguments: JSON.parse(v.arguments.trim() || "{}") }), done()),
   });
 

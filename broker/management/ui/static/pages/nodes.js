@@ -6,7 +6,7 @@ import { path, put, del } from "../lib/api.js";
 import { link, go, route } from "../lib/route.js";
 import { bytes, duration, count, percent } from "../lib/format.js";
 import { may } from "../lib/session.js";
-import { ctl } from "../lib/shell.js";
+import { ctl, option } from "../lib/shell.js";
 import { Chart } from "../parts/chart.js";
 import { ask, destroy } from "../parts/dialog.js";
 import { Badge, Facts, Meter, Section, Trouble } from "../parts/small.js";
@@ -73,12 +73,12 @@ export function OneNode({ name: [name] }) {
   const drain = () =>
     destroy({
       title: `Drain ${name}`, name, what: "Its clients are disconnected, and other nodes lead what it led. It keeps its data and its votes.", button: "Drain",
-      command: ctl("drain", "--node", name), action: async () => (await put(maintenance), reload()),
+      command: ctl("drain", ...option("--node", name)), action: async () => (await put(maintenance), reload()),
     });
   const revive = () =>
     ask({
       title: `Let ${name} serve again`, text: "It takes clients and leaderships again.", button: "Revive",
-      command: ctl("revive", "--node", name), action: async () => (await del(maintenance), reload()),
+      command: ctl("revive", ...option("--node", name)), action: async () => (await del(maintenance), reload()),
     });
   return html`
     <h1>${name} ${state(n)}</h1>

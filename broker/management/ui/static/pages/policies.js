@@ -1,7 +1,7 @@
 import { html } from "../lib/html.js";
 import { path, put, del } from "../lib/api.js";
 import { link, route } from "../lib/route.js";
-import { ctl, inVHost } from "../lib/shell.js";
+import { ctl, inVHost, option } from "../lib/shell.js";
 import { may } from "../lib/session.js";
 import { ask, destroy } from "../parts/dialog.js";
 import { Arguments, Trouble } from "../parts/small.js";
@@ -26,7 +26,7 @@ const change = (kind, vhosts, p, done) => {
       { name: "priority", label: "Priority", type: "number", value: p?.priority ?? 0 },
       { name: "definition", label: "Settings", type: "textarea", value: p ? JSON.stringify(p.definition, null, 1) : '{"max-length": 10000}', hint: "JSON: message-ttl, max-length, max-length-bytes, overflow, expires, dead-letter-exchange, delivery-limit …" },
     ],
-    command: (v) => ctl(set, ...inVHost(p?.vhost ?? v.vhost), "--apply-to", v.apply, "--priority", v.priority, p?.name ?? (v.name || "NAME"), v.pattern, v.definition.replace(/\s+/g, " ")),
+    command: (v) => ctl(set, ...inVHost(p?.vhost ?? v.vhost), ...option("--apply-to", v.apply), ...option("--priority", v.priority), p?.name ?? (v.name || "NAME"), v.pattern, v.definition.replace(/\s+/g, " ")),
     action: async (v) => {
       await put(path(kind, p?.vhost ?? v.vhost, p?.name ?? v.name), { pattern: v.pattern, "apply-to": v.apply, priority: Number(v.priority), definition: JSON.parse(v.definition) });
       done();

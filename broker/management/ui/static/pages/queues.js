@@ -3,7 +3,7 @@ import { del, path, put } from "../lib/api.js";
 import { link, route, adjust } from "../lib/route.js";
 import { useWatched } from "../lib/watch.js";
 import { count, rate } from "../lib/format.js";
-import { ctl, given, inVHost } from "../lib/shell.js";
+import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { ask, destroyAll } from "../parts/dialog.js";
 import { Age, Badge, Node, Trouble } from "../parts/small.js";
 import { Listing } from "../parts/table.js";
@@ -33,7 +33,7 @@ export const life = [
   { name: "durable", label: "Durable: it outlives restarts", type: "checkbox", value: true },
   { name: "auto_delete", label: "Auto-delete: it goes with the last that uses it", type: "checkbox" },
 ];
-export const living = (v) => [...(v.durable ? [] : ["--transient"]), ...(v.auto_delete ? ["--auto-delete"] : [])];
+export const living = (v) => [...(v.durable ? [] : option("--transient")), ...(v.auto_delete ? option("--auto-delete") : [])];
 
 export const addQueue = (vhosts, done) =>
   ask({
@@ -46,7 +46,7 @@ export const addQueue = (vhosts, done) =>
       { name: "arguments", label: "Arguments", type: "textarea", hint: 'JSON, such as {"x-max-length": 1000, "x-dead-letter-exchange": "dead"}' },
     ],
     button: "Add",
-    command: (v) => ctl("declare_queue", ...inVHost(v.vhost), "--type", v.type, ...living(v), ...given("--arguments", v.arguments), v.name || "NAME"),
+    command: (v) => ctl("declare_queue", ...inVHost(v.vhost), ...option("--type", v.type), ...living(v), ...given("--arguments", v.arguments), v.name || "NAME"),
     action: async ({ durable, auto_delete, ...v }) => {
       await put(path("queues", v.vhost, v.name), { durable, auto_delete, arguments: { ...parseArguments(v.arguments), "x-queue-type": v.type } });
       done?.();

@@ -5,7 +5,7 @@ import { cluster } from "../lib/figures.js";
 import { useWatched } from "../lib/watch.js";
 import { bytes, count } from "../lib/format.js";
 import { may } from "../lib/session.js";
-import { ctl } from "../lib/shell.js";
+import { ctl, option } from "../lib/shell.js";
 import { ask } from "../parts/dialog.js";
 import { Age, Badge, Figure, Node, Section, Trouble } from "../parts/small.js";
 import { Table } from "../parts/table.js";
@@ -20,7 +20,7 @@ const transfer = (g, reload) =>
     text: "It leads the group from now on, and the node that did so gets another one in exchange. Clients notice a pause of some milliseconds.",
     fields: [{ name: "node", label: "Node", options: heirs(g) }],
     button: "Hand over",
-    command: ({ node }) => ctl("transfer_leadership", "--group", g.id, node),
+    command: ({ node }) => ctl("transfer_leadership", ...option("--group"), g.id, node),
     action: async ({ node }) => (await put(path("warren", "groups", g.id, "leader"), { node }), reload()),
   });
 

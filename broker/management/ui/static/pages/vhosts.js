@@ -3,7 +3,7 @@ import { path, put, del } from "../lib/api.js";
 import { link } from "../lib/route.js";
 import { useWatched } from "../lib/watch.js";
 import { count } from "../lib/format.js";
-import { ctl, given, inVHost } from "../lib/shell.js";
+import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { ask, destroy } from "../parts/dialog.js";
 import { Arguments, Trouble } from "../parts/small.js";
 import { Listing } from "../parts/table.js";
@@ -12,7 +12,7 @@ const types = [["", "as a client asks"], "quorum", "classic", "stream"];
 
 const change = (v, done) => {
   const type = v?.default_queue_type && v.default_queue_type !== "undefined" ? v.default_queue_type : "";
-  const said = v ? (option, value) => [option, value] : given; // an empty one takes away what there was
+  const said = v ? option : given; // an empty one takes away what there was
   ask({
     title: v ? `Change ${v.name}` : "Add a virtual host",
     fields: [

@@ -1,10 +1,10 @@
 // Bindings are made and taken away from both ends: an exchange's page and a queue's.
 import { del, path, post } from "../lib/api.js";
-import { ctl, given, inVHost } from "../lib/shell.js";
+import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { ask, destroy } from "./dialog.js";
 
 const command = (vhost, { verb, source, destination, kind, key, args }) =>
-  ctl(verb, ...inVHost(vhost), ...(kind === "e" ? ["--to-exchange"] : []), ...given("--routing-key", key), ...given("--arguments", args), source || "NAME", destination || "NAME");
+  ctl(verb, ...inVHost(vhost), ...(kind === "e" ? option("--to-exchange") : []), ...given("--routing-key", key), ...given("--arguments", args), source || "NAME", destination || "NAME");
 
 /** Asks for the end that is not known yet: known is {source}, or {destination, kind}. */
 export const bind = (vhost, known, done) =>
@@ -34,6 +34,6 @@ export const unbind = (b, other, done) => {
     title: `Unbind ${other}`, name: other, button: "Unbind",
     what: `Messages with ${key ? `the key ${key}` : "an empty key"} no longer go from ${source} to ${destination} by this binding.`,
     command: command(vhost, { verb: "delete_binding", source, destination, kind, key, args: Object.keys(b.arguments).length ? JSON.stringify(b.arguments) : "" }),
-    action: async () => (await del(path("bindings", vhost, "e", source, kind, destination, b.properties_key)), done()),
+    action: async () => (await del(path("bindings", vhost, "e", source, kind, destination, b.properties_key.replaceAll(".", "%2E"))), done()),
   });
 };

@@ -3,7 +3,7 @@ import { html, useEffect, useLayoutEffect, useRef, useState } from "../lib/html.
 import { path, query, refusalIn } from "../lib/api.js";
 import { follow } from "../lib/live.js";
 import { adjust, route } from "../lib/route.js";
-import { ctl } from "../lib/shell.js";
+import { ctl, option } from "../lib/shell.js";
 import { Command, Section, Trouble } from "./small.js";
 
 const kept = 2000; // lines, as many as are asked for at once
@@ -32,6 +32,6 @@ export function Log({ node }) {
     <pre class="log" ref=${box} tabindex="0" role="log" aria-label="Log of ${node}" onScroll=${({ target: b }) => (atEnd.current = b.scrollHeight - b.scrollTop - b.clientHeight < 30)}>
       ${lines.map((line) => html`<div class=${grave.exec(line)?.[1]}>${line}</div>`)}
     </pre>
-    <${Command}>${ctl("log_tail_stream", "--node", node)}<//>
+    <${Command}>${ctl("log_tail_stream", ...option("--node", node))}<//>
   <//>`;
 }

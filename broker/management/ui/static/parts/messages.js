@@ -4,7 +4,7 @@ import { html, useState } from "../lib/html.js";
 import { path, post, query } from "../lib/api.js";
 import { bytes, count, when } from "../lib/format.js";
 import { adjust, route } from "../lib/route.js";
-import { ctl, given, inVHost } from "../lib/shell.js";
+import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { useWatched } from "../lib/watch.js";
 import { ask, destroy } from "./dialog.js";
 import { Age, Arguments, Badge, Command, Empty, Section, Trouble } from "./small.js";
@@ -41,7 +41,7 @@ export function Messages({ q, vhost, name, reload }) {
   const these = () => (all ? { filter: words, state } : { numbers, state });
   const sought = all ? words : {};
   const meant = [
-    ...inVHost(vhost), ...(delayed ? ["--delayed"] : []), ...(letters ? ["--dead-lettered"] : []), ...given("--numbers", numbers.join(",")),
+    ...inVHost(vhost), ...(delayed ? option("--delayed") : []), ...(letters ? option("--dead-lettered") : []), ...given("--numbers", numbers.join(",")),
     ...given("--text", sought.text), ...given("--routing-key", sought.routing_key), ...given("--header", sought.header), name
   ];
   const operate = async (action, say, more = {}) => {
@@ -102,7 +102,7 @@ export function Messages({ q, vhost, name, reload }) {
     <${Trouble} error=${error} />
     ${(data?.messages || []).map((m) => html`<${Message} key=${m.number} m=${m} ticked=${chosen.has(m.number)} tick=${() => tick(m.number)} />`)}
     ${data && !data.messages.length && html`<${Empty}>${data.next ? "None so far: there may be some later." : `There is none${after ? " from there on" : ""}.`}<//>`}
-    <${Command}>${ctl("list_messages", ...(held ? ["--unacknowledged"] : []), ...meant)}<//>
+    <${Command}>${ctl("list_messages", ...(held ? option("--unacknowledged") : []), ...meant)}<//>
   <//>`;
 }
 
