@@ -21,7 +21,7 @@ type call struct {
 // banner says what is being done, unless that would be in a script's way.
 func (c *call) banner(format string, args ...any) {
 	if !c.terse() && !c.forMachines() {
-		fmt.Fprintf(c.Out, format+"\n", args...)
+		fmt.Fprintln(c.Out, printable(fmt.Sprintf(format, args...)))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -20,7 +21,7 @@ const completionTime = 2 * time.Second
 func (t *Tool) completions(root *cobra.Command) {
 	for flag, kind := range map[string]string{"vhost": "vhost", "node": "node"} {
 		_ = root.RegisterFlagCompletionFunc(flag, func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-			return t.known(kind, nil, ""), cobra.ShellCompDirectiveNoFileComp
+			return completable(t.known(kind, nil, "")), cobra.ShellCompDirectiveNoFileComp
 		})
 	}
 	_ = root.RegisterFlagCompletionFunc("formatter", cobra.FixedCompletions(
@@ -41,8 +42,13 @@ func (t *Tool) completer(c *command) cobra.CompletionFunc {
 		if strings.Contains(kind, "file") {
 			return nil, cobra.ShellCompDirectiveDefault
 		}
-		return t.known(kind, c, begun), cobra.ShellCompDirectiveNoFileComp
+		return completable(t.known(kind, c, begun)), cobra.ShellCompDirectiveNoFileComp
 	}
+}
+
+// completable drops names with control characters, which the shell would print or split.
+func completable(names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return strings.ContainsFunc(name, unicode.IsControl) })
 }
 
 // arguments are the placeholders of a usage that are no option's.

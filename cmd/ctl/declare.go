@@ -1,11 +1,13 @@
 package ctl
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"net/http"
 	"net/url"
 	"reflect"
+	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 
@@ -212,9 +214,13 @@ func publishCommand() *command {
 			if err != nil {
 				return err
 			}
+			payload, encoding := args[1], "string"
+			if !utf8.ValidString(payload) { // JSON would alter it
+				payload, encoding = base64.StdEncoding.EncodeToString([]byte(payload)), "base64"
+			}
 			var answer struct{ Routed bool }
 			err = c.node.Post(c.ctx, control.Path("exchanges", c.vhost, exchange, "publish"),
-				map[string]any{"routing_key": args[0], "payload": args[1], "payload_encoding": "string", "properties": given}, &answer)
+				map[string]any{"routing_key": args[0], "payload": payload, "payload_encoding": encoding, "properties": given}, &answer)
 			if err != nil || c.dryRun {
 				return c.undeclared(err)
 			}

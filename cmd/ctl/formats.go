@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -43,7 +45,7 @@ func encode(v any) ([]byte, error) {
 	if err := e.Encode(v); err != nil {
 		return nil, err
 	}
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), nil
+	return []byte(printableJSON(strings.TrimSuffix(b.String(), "\n"))), nil
 }
 
 func csvRows(columns []string, rows []row) string {
@@ -53,7 +55,7 @@ func csvRows(columns []string, rows []row) string {
 			if i > 0 {
 				b.WriteByte(',')
 			}
-			b.WriteString(`"` + strings.ReplaceAll(text, `"`, `""`) + `"`)
+			b.WriteString(`"` + strings.ReplaceAll(withoutFormula(text), `"`, `""`) + `"`)
 		}
 		b.WriteByte('\n')
 	}
@@ -64,6 +66,19 @@ func csvRows(columns []string, rows []row) string {
 		line(cells(columns, r))
 	}
 	return b.String()
+}
+
+var (
+	formulaStart = regexp.MustCompile(`^\s*[-+=@]`)
+	plainNumber  = regexp.MustCompile(`^-\d+(\.\d+)?$`)
+)
+
+// withoutFormula puts an apostrophe before a cell that a spreadsheet would evaluate. Negative numbers stay numbers.
+func withoutFormula(text string) string {
+	if formulaStart.MatchString(text) && !plainNumber.MatchString(text) {
+		return "'" + text
+	}
+	return text
 }
 
 // erlangLine is how long a line of Erlang's gets before it is broken.
@@ -90,14 +105,15 @@ func prettyRows(columns []string, rows []row) string {
 	if len(rows) == 0 {
 		return ""
 	}
-	lines := [][]string{columns}
+	lines := [][]string{slices.Clone(columns)}
 	for _, r := range rows {
 		lines = append(lines, cells(columns, r))
 	}
 	widths := make([]int, len(columns))
 	for _, line := range lines {
 		for i, text := range line {
-			widths[i] = max(widths[i], utf8.RuneCountInString(text))
+			line[i] = printable(text)
+			widths[i] = max(widths[i], utf8.RuneCountInString(line[i]))
 		}
 	}
 	rule := func(left, middle, right string) string {

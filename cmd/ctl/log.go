@@ -107,7 +107,7 @@ func (c *call) followLog(node string, d time.Duration) error {
 			break
 		}
 		for _, line := range last.Lines {
-			if _, err := fmt.Fprintln(c.Out, line); err != nil {
+			if _, err := fmt.Fprintln(c.Out, printable(line)); err != nil {
 				return err
 			}
 		}

@@ -329,7 +329,7 @@ func (c *call) confirm(yes bool, question string, args ...any) error {
 	if !isTerminal(c.In) {
 		return &failure{code: exitUsage, text: "This cannot be undone: say --yes, or try it with --dry-run"}
 	}
-	fmt.Fprintf(c.Err, question+" [y/N] ", args...)
+	fmt.Fprint(c.Err, printable(fmt.Sprintf(question+" [y/N] ", args...)))
 	answer, err := c.firstLine("An answer")
 	if err != nil || !strings.HasPrefix(strings.ToLower(answer), "y") {
 		return &failure{code: exitUsage, text: "Nothing was done"}

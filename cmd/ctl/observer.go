@@ -35,7 +35,7 @@ func observerCommand() *command {
 				case columns == 0:
 					return c.tell(o.text(), o)
 				}
-				if _, err := fmt.Fprint(c.Out, redraw(o.text(), columns, lines)); err != nil {
+				if _, err := fmt.Fprint(c.Out, redraw(printable(o.text()), columns, lines)); err != nil {
 					return err
 				}
 				if err := c.pause(time.Duration(interval) * time.Second); err != nil {
@@ -174,11 +174,11 @@ func (o *observed) text() string {
 	t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprint(t, "\nqueue\tmessages\tpublished/s\tdelivered/s\tconsumers\n")
 	for _, q := range o.Queues {
-		fmt.Fprintf(t, "%s\t%d\t%.1f\t%.1f\t%d\n", escape(q.VHost+" "+q.Name), q.Messages, q.Traffic.Published.Rate, q.Traffic.Delivered.Rate, q.Consumers)
+		fmt.Fprintf(t, "%s\t%d\t%.1f\t%.1f\t%d\n", printable(escape(q.VHost+" "+q.Name)), q.Messages, q.Traffic.Published.Rate, q.Traffic.Delivered.Rate, q.Consumers)
 	}
 	fmt.Fprint(t, "\nconnection\tuser\tchannels\tkB/s from it\tkB/s to it\n")
 	for _, conn := range o.Connections {
-		fmt.Fprintf(t, "%s\t%s\t%d\t%.1f\t%.1f\n", escape(conn.Name), escape(conn.User), conn.Channels, conn.From.Rate/1000, conn.To.Rate/1000)
+		fmt.Fprintf(t, "%s\t%s\t%d\t%.1f\t%.1f\n", escape(conn.Name), printable(escape(conn.User)), conn.Channels, conn.From.Rate/1000, conn.To.Rate/1000)
 	}
 	t.Flush() // a Builder takes all
 	return b.String()

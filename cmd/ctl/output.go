@@ -42,6 +42,9 @@ func (c *call) rows(columns []string, rows []row) error {
 	if err != nil {
 		return err
 	}
+	if c.formatted() != "csv" || isTerminal(c.Out) { // programs read exact values from CSV
+		text = printable(text)
+	}
 	_, err = fmt.Fprint(c.Out, text)
 	return err
 }
@@ -58,7 +61,7 @@ func (c *call) tell(text string, v any) error {
 		}
 		text = term(plain)
 	}
-	_, err := fmt.Fprintln(c.Out, strings.TrimSuffix(text, "\n"))
+	_, err := fmt.Fprintln(c.Out, printable(strings.TrimSuffix(text, "\n")))
 	return err
 }
 
