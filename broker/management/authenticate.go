@@ -26,10 +26,16 @@ func (s *Server) Operator() http.Handler {
 	})
 }
 
-// allowed lets a request through to h when its caller has the right.
+// allowed lets a request through to h when its caller has the right and its names are valid.
 func (s *Server) allowed(need right, h handler) handler {
 	if need <= newcomer {
-		return h
+		return func(w http.ResponseWriter, r *http.Request, p params) {
+			if reason := s.checkNames(r, &Caller{}, p); reason != "" {
+				badRequest(w, reason)
+				return
+			}
+			h(w, r, p)
+		}
 	}
 	return func(w http.ResponseWriter, r *http.Request, p params) {
 		c := callerOf(r.Context())
@@ -41,12 +47,17 @@ func (s *Server) allowed(need right, h handler) handler {
 			}
 			r = r.WithContext(withCaller(r.Context(), c))
 		}
+		invalid := s.checkNames(r, c, p) // first, because it may resolve the names that rights depend on
 		refusal := s.grants(c, need, r.Method, p)
 		if login {
 			s.countAttempt(r, refusal == "")
 		}
 		if refusal != "" {
 			s.refuse(w, c, refusal)
+			return
+		}
+		if invalid != "" {
+			badRequest(w, invalid)
 			return
 		}
 		h(w, r, p)

@@ -26,6 +26,10 @@ func body(w http.ResponseWriter, r *http.Request, keys ...string) (f fields, ok 
 		badRequest(w, "Exceeded HTTP request body size limit")
 		return nil, false
 	}
+	if err := checkUnicode(raw); err != nil {
+		reply(w, http.StatusBadRequest, detailedProblem{problem{"bad_request", "not_json"}, err.Error()})
+		return nil, false
+	}
 	f, reason := parseFields(raw)
 	if reason != "" {
 		badRequest(w, reason)

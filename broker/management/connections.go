@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/connection"
 	"github.com/warrenmq/warren/broker/stats"
@@ -171,7 +172,7 @@ func (s *Server) getConnection(w http.ResponseWriter, r *http.Request, p params)
 // reason is what the client of a connection that is closed will be told.
 func reason(r *http.Request) string {
 	if text := r.Header.Get("X-Reason"); text != "" {
-		return text
+		return strings.ToValidUTF8(text, "\uFFFD") // it travels to other nodes in a protobuf string
 	}
 	return "Closed via management plugin"
 }

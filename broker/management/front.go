@@ -111,7 +111,7 @@ func (s *Server) share(h http.Header, r *http.Request, f *Front) {
 	if r.Method != http.MethodOptions {
 		return
 	}
-	if found, _ := s.router.find(r.URL.EscapedPath()); found != nil {
+	if found, _ := s.router.find(sentPath(r)); found != nil {
 		h.Set("Access-Control-Allow-Methods", found.allow())
 	}
 	if asked := r.Header.Get("Access-Control-Request-Headers"); asked != "" {

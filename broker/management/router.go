@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"net/http"
 	"net/url"
 	"slices"
@@ -14,6 +15,7 @@ type handler func(w http.ResponseWriter, r *http.Request, p params)
 
 // router finds handlers by the segments of a path as it was sent, still escaped:
 // the vhost "/" is the segment %2F, which net/http's own mux cannot tell from a slash.
+// The segments . and .. are names like any other.
 type router struct{ resources []*resource }
 
 // resource is what answers on one pattern.
@@ -59,6 +61,10 @@ func (rt *router) find(escapedPath string) (*resource, params) {
 	return best, found
 }
 
+// sentPath is the path as the client sent it. URL.EscapedPath encodes a partly escaped path again
+// after decoding it, which turns the %2F in a name into a separator.
+func sentPath(r *http.Request) string { return cmp.Or(r.URL.RawPath, r.URL.EscapedPath()) }
+
 func unescape(segment string) (string, bool) {
 	s, err := url.PathUnescape(segment)
 	return s, err == nil
@@ -94,7 +100,7 @@ func (r *resource) allow() string {
 
 // ServeHTTP answers 404 and 405 as RabbitMQ does.
 func (rt *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	res, p := rt.find(r.URL.EscapedPath())
+	res, p := rt.find(sentPath(r))
 	if res == nil {
 		missing(w)
 		return

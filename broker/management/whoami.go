@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"time"
+	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker/auth"
 )
@@ -54,6 +55,10 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request, _ params) {
 		return
 	}
 	f := r.PostForm
+	if !utf8.ValidString(f.Get("username")) {
+		badRequest(w, "the user name is not valid UTF-8")
+		return
+	}
 	if s.cfg.Restrictions.Passwords && !f.Has("code") {
 		s.refuse(w, &Caller{From: r.RemoteAddr}, basicAuthDisabled)
 		return

@@ -31,7 +31,7 @@ func (f *Families) add(kind dto.MetricType, name, help string, labels []string) 
 		pairs := make([]dto.LabelPair, len(labels)/2)
 		m.Label = make([]*dto.LabelPair, len(pairs))
 		for i := range pairs {
-			value := strings.ToValidUTF8(labels[2*i+1], "\uFFFD") // names in AMQP are octets
+			value := labels[2*i+1]
 			pairs[i].Name, pairs[i].Value = &labels[2*i], &value
 			m.Label[i] = &pairs[i]
 		}
@@ -83,6 +83,7 @@ func (f *Families) Histogram(name, help string, bounds []float64, counts []uint6
 
 // sorted are the families by name.
 func (f *Families) sorted() []*dto.MetricFamily {
+	repairLabels(f.labelValues)
 	list := make([]*dto.MetricFamily, 0, len(f.byName))
 	for _, family := range f.byName {
 		list = append(list, family)

@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -149,6 +150,7 @@ func (t *Tracer) send(ctx context.Context, batch []*trace.Span) {
 }
 
 func text(key, value string) *common.KeyValue {
+	value = strings.ToValidUTF8(value, "\uFFFD") // a routing key can be any bytes, and one invalid string fails the whole export
 	return &common.KeyValue{Key: key, Value: &common.AnyValue{Value: &common.AnyValue_StringValue{StringValue: value}}}
 }
 

@@ -81,6 +81,15 @@ func (d *decoder) shortstr() string {
 	return d.interner.String(b)
 }
 
+// messageKey reads the routing key of a message, the one short string that RabbitMQ does not check for UTF-8.
+func (d *decoder) messageKey() string {
+	b := d.take(int(d.octet()))
+	if len(b) == 0 {
+		return ""
+	}
+	return d.interner.String(b)
+}
+
 func (d *decoder) longOctets() []byte {
 	n := d.long()
 	if uint64(n) > uint64(len(d.b)) { // before n becomes an int

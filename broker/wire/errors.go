@@ -35,7 +35,24 @@ func (e *Error) ReplyText() string {
 	if e.Text != "" {
 		text += " - " + e.Text
 	}
-	return cutReplyText(text)
+	return cutReplyText(validText(text))
+}
+
+// validText reads each byte that is not UTF-8 as Latin-1, as RabbitMQ does: an explanation can quote
+// an argument or a routing key, and clients decode reply texts as UTF-8.
+func validText(text string) string {
+	if utf8.ValidString(text) {
+		return text
+	}
+	var valid []byte
+	for text != "" {
+		r, size := utf8.DecodeRuneInString(text)
+		if size == 1 {
+			r = rune(text[0])
+		}
+		valid, text = utf8.AppendRune(valid, r), text[size:]
+	}
+	return string(valid)
 }
 
 // Close returns the method that tells the error to a client, and the channel it

@@ -1323,7 +1323,7 @@ func (*BasicPublish) Name() string { return "basic.publish" }
 func (m *BasicPublish) decode(d *decoder) {
 	m.Reserved1 = d.short()
 	m.Exchange = d.shortstr()
-	m.RoutingKey = d.shortstr()
+	m.RoutingKey = d.messageKey()
 	bits := d.octet()
 	m.Mandatory = bits&1 != 0
 	m.Immediate = bits&2 != 0
@@ -1355,7 +1355,7 @@ func (m *BasicReturn) decode(d *decoder) {
 	m.ReplyCode = d.short()
 	m.ReplyText = d.shortstr()
 	m.Exchange = d.shortstr()
-	m.RoutingKey = d.shortstr()
+	m.RoutingKey = d.messageKey()
 }
 
 func (m *BasicReturn) append(b []byte) []byte {
@@ -1386,7 +1386,7 @@ func (m *BasicDeliver) decode(d *decoder) {
 	m.DeliveryTag = d.longlong()
 	m.Redelivered = d.octet()&1 != 0
 	m.Exchange = d.shortstr()
-	m.RoutingKey = d.shortstr()
+	m.RoutingKey = d.messageKey()
 }
 
 func (m *BasicDeliver) append(b []byte) []byte {
@@ -1443,7 +1443,7 @@ func (m *BasicGetOk) decode(d *decoder) {
 	m.DeliveryTag = d.longlong()
 	m.Redelivered = d.octet()&1 != 0
 	m.Exchange = d.shortstr()
-	m.RoutingKey = d.shortstr()
+	m.RoutingKey = d.messageKey()
 	m.MessageCount = d.long()
 }
 

@@ -70,7 +70,7 @@ func operate(ctx context.Context, engine *leader.Engine, id queue.ID, call *pb.O
 		o.To = &leader.Destination{Queue: d.Queue, Exchange: d.Exchange, Key: d.Key, HasKey: d.HasKey, Back: d.Back}
 	}
 	done, err := engine.Operate(ctx, id, o)
-	return &pb.CallReply{Ready: done.Done, Held: done.Held, Failed: done.Failed, Cause: done.Cause}, err
+	return &pb.CallReply{Ready: done.Done, Held: done.Held, Failed: done.Failed, Cause: validText(done.Cause)}, err
 }
 
 func toBrowsed(m *leader.Browsed) *pb.Browsed {

@@ -148,10 +148,10 @@ func toOutcome(err error) *pb.Outcome {
 	}
 	for code, known := range outcomes {
 		if known != nil && errors.Is(err, known) {
-			return &pb.Outcome{Code: uint32(code), Text: err.Error()}
+			return &pb.Outcome{Code: uint32(code), Text: validText(err.Error())}
 		}
 	}
-	return &pb.Outcome{Code: 3, Text: err.Error()}
+	return &pb.Outcome{Code: 3, Text: validText(err.Error())}
 }
 
 func fromOutcome(o *pb.Outcome) error {

@@ -78,7 +78,11 @@ func writeMethod(w *bytes.Buffer, c class, m method) {
 	}
 	fmt.Fprintf(w, "func (m *%s) decode(d *decoder) {\n", name)
 	writeFields(w, m.Fields, writeDecodeBits, func(f field) {
-		fmt.Fprintf(w, "m.%s = d.%s()\n", goName(f.Name), f.kind())
+		read := f.kind()
+		if c.Name == "basic" && f.Name == "routing-key" {
+			read = "messageKey"
+		}
+		fmt.Fprintf(w, "m.%s = d.%s()\n", goName(f.Name), read)
 	})
 	fmt.Fprintf(w, "}\n\nfunc (m *%s) append(b []byte) []byte {\n", name)
 	writeFields(w, m.Fields, writeAppendBits, func(f field) {

@@ -1,0 +1,70 @@
+package metrics
+
+import (
+	"fmt"
+	"iter"
+	"strings"
+	"unicode/utf8"
+)
+
+// repairLabels makes label values valid UTF-8 and keeps different values different, because Prometheus rejects
+// duplicate series. The first release stored names that are not UTF-8. Their invalid bytes become U+FFFD,
+// followed by the byte in hexadecimal if two values would otherwise be equal.
+func repairLabels(values iter.Seq[*string]) {
+	var suspect []*string
+	first, ambiguous := make(map[string]string), make(map[string]bool) // by repaired value
+	for v := range values {
+		if !strings.ContainsRune(*v, utf8.RuneError) { // which also finds invalid bytes
+			continue
+		}
+		suspect = append(suspect, v)
+		repaired := strings.ToValidUTF8(*v, "\uFFFD")
+		if other, seen := first[repaired]; !seen {
+			first[repaired] = *v
+		} else if other != *v {
+			ambiguous[repaired] = true
+		}
+	}
+	for _, v := range suspect {
+		repaired := strings.ToValidUTF8(*v, "\uFFFD")
+		if ambiguous[repaired] {
+			repaired = withHexBytes(*v)
+		}
+		*v = repaired
+	}
+}
+
+func withHexBytes(value string) string {
+	var b strings.Builder
+	for i, r := range value {
+		b.WriteRune(r)
+		if r == utf8.RuneError && !strings.HasPrefix(value[i:], "\uFFFD") {
+			fmt.Fprintf(&b, "%02X", value[i])
+		}
+	}
+	return b.String()
+}
+
+// queueNames yields the label values of queues.
+func queueNames(queues []Queue) iter.Seq[*string] {
+	return func(yield func(*string) bool) {
+		for i := range queues {
+			if !yield(&queues[i].VHost) || !yield(&queues[i].Name) {
+				return
+			}
+		}
+	}
+}
+
+// labelValues yields the label values of all metrics.
+func (f *Families) labelValues(yield func(*string) bool) {
+	for _, family := range f.byName {
+		for _, m := range family.Metric {
+			for _, label := range m.Label {
+				if !yield(label.Value) {
+					return
+				}
+			}
+		}
+	}
+}
