@@ -1,8 +1,52 @@
 package topology
 
-// comparedArguments are those that a redeclaration must repeat, in RabbitMQ's order:
-// those of classic queues before those of quorum queues and those of streams.
-var comparedArguments = [...]string{
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
+)
+
+// typeArguments are the arguments that RabbitMQ 4.2 compares when a queue of each type is redeclared.
+// The order decides which difference is reported.
+var typeArguments = map[string][]string{
+	classic: {
+		"x-expires", "x-message-ttl", deadLetterExchange, "x-dead-letter-routing-key", "x-max-length", "x-max-length-bytes", "x-max-priority",
+		"x-overflow", "x-queue-mode", "x-queue-version", "x-single-active-consumer", queueType, "x-queue-master-locator", "x-queue-leader-locator",
+	},
+	quorum: {
+		deadLetterExchange, "x-dead-letter-routing-key", "x-dead-letter-strategy", "x-expires", "x-max-length", "x-max-length-bytes",
+		"x-max-in-memory-length", "x-max-in-memory-bytes", "x-overflow", "x-single-active-consumer", queueType, "x-quorum-initial-group-size",
+		"x-delivery-limit", "x-message-ttl", "x-queue-leader-locator",
+	},
+	stream: {"x-max-length-bytes", queueType, "x-max-age", segmentSize, "x-initial-cluster-size", "x-queue-leader-locator"},
+}
+
+// comparedArguments lists the arguments that a redeclaration of q must repeat at a level.
+// Unlike RabbitMQ, Warren lets classic and quorum queues use each other's arguments.
+// Those are compared only if q was created with them.
+func comparedArguments(q *Queue, at uint64) []string {
+	lacks := func(name string) bool {
+		_, has := q.Arguments[name]
+		return !has
+	}
+	if at < level.Second {
+		return slices.DeleteFunc(slices.Clone(knownArguments[:]), func(name string) bool {
+			return lacks(name) && slices.Contains(optionalAtLevel1[q.Type()], name)
+		})
+	}
+	names := slices.Clip(typeArguments[q.Type()])
+	for _, kind := range [...]string{classic, quorum} {
+		for _, name := range typeArguments[kind] {
+			if !lacks(name) && !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
+}
+
+// knownArguments are the queue arguments that Revise considers and that level 1 compares, in this order.
+var knownArguments = [...]string{
 	"x-expires", "x-message-ttl", deadLetterExchange, "x-dead-letter-routing-key", "x-max-length",
 	"x-max-length-bytes", "x-max-priority", "x-overflow", "x-queue-mode", "x-queue-version",
 	"x-single-active-consumer", queueType, "x-queue-master-locator", "x-queue-leader-locator",
@@ -12,9 +56,8 @@ var comparedArguments = [...]string{
 	"x-max-age", segmentSize, filterSize, "x-initial-cluster-size",
 }
 
-// uncompared are the arguments that RabbitMQ does not compare for a queue of that type, as the type does not know them.
-// Here some have a meaning all the same: they count where the queue has them.
-var uncompared = map[string][]string{
+// optionalAtLevel1 are the arguments that level 1 compares only if the queue was created with them.
+var optionalAtLevel1 = map[string][]string{
 	quorum: {"x-max-priority", "x-queue-mode", "x-queue-version", "x-queue-master-locator", "x-max-age", segmentSize, filterSize, "x-initial-cluster-size"},
 	classic: {
 		"x-dead-letter-strategy", "x-max-in-memory-length", "x-max-in-memory-bytes", "x-quorum-initial-group-size", "x-member-placement-tag",

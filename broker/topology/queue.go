@@ -2,7 +2,8 @@ package topology
 
 import (
 	"maps"
-	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
 func (t *Topology) declareQueue(c DeclareQueue) (Result, error) {
@@ -18,7 +19,7 @@ func (t *Topology) declareQueue(c DeclareQueue) (Result, error) {
 	q.Delays, q.Keeps = "", "" // these are made with their exchanges alone
 	t.Complete(&q)
 	if old := v.queues[q.Name]; old != nil {
-		if err := CheckQueueEquivalent(old, &q); err != nil {
+		if err := checkQueueEquivalent(old, &q, t.level); err != nil {
 			return Result{}, err
 		}
 		return Result{Queue: old}, nil
@@ -86,6 +87,10 @@ func checkNewQueue(q *Queue, serverNamed bool) error {
 // CheckQueueEquivalent compares a queue with a declaration under its name; the
 // declared owner is the connection that declares an exclusive queue.
 func CheckQueueEquivalent(old, declared *Queue) error {
+	return checkQueueEquivalent(old, declared, level.Known)
+}
+
+func checkQueueEquivalent(old, declared *Queue, at uint64) error {
 	r := queueNamed(old.VHost, old.Name)
 	if old.Exclusive != declared.Exclusive || old.Exclusive && old.Owner != declared.Owner {
 		return locked(r)
@@ -96,13 +101,15 @@ func CheckQueueEquivalent(old, declared *Queue) error {
 	if declared.AutoDelete != old.AutoDelete {
 		return inequivalent("auto_delete", r, quoted(declared.AutoDelete), quoted(old.AutoDelete))
 	}
-	for _, name := range comparedArguments {
-		if _, had := old.Arguments[name]; !had && slices.Contains(uncompared[old.Type()], name) {
+	for _, name := range comparedArguments(old, at) {
+		err := checkArgumentEquivalent(name, r, old.Arguments, declared.Arguments)
+		if err == nil {
 			continue
 		}
-		if err := checkArgumentEquivalent(name, r, old.Arguments, declared.Arguments); err != nil {
-			return err
+		if at < level.Second && checkQueueEquivalent(old, declared, level.Second) == nil {
+			return refuse(ErrPreconditionFailed, "%v; %v", err, level.Require("ignoring this difference", level.Second, at))
 		}
+		return err
 	}
 	return nil
 }

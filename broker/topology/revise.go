@@ -3,9 +3,11 @@ package topology
 import (
 	"maps"
 	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
-// fixedArguments hold as long as their queue lives; the others that are compared may change.
+// fixedArguments hold as long as their queue lives; the other known arguments may change.
 var fixedArguments = []string{
 	queueType, "x-max-priority", "x-single-active-consumer", "x-quorum-initial-group-size", "x-initial-cluster-size", "x-member-placement-tag", filterSize,
 }
@@ -13,12 +15,14 @@ var fixedArguments = []string{
 // Revise is what a queue becomes when a declaration may change it: old with the arguments that
 // the declaration has otherwise, without those that are void there, and with those that it does
 // not name. It is old itself where nothing differs. What cannot change is refused as by CheckQueueEquivalent.
-func Revise(old, declared *Queue) (*Queue, error) {
+func Revise(old, declared *Queue) (*Queue, error) { return revise(old, declared, level.Known) }
+
+func revise(old, declared *Queue, at uint64) (*Queue, error) {
 	now, same := *old, *declared // same is the declaration as far as nothing may change
 	now.Arguments, same.Arguments = make(Arguments), make(Arguments)
 	maps.Copy(now.Arguments, old.Arguments)
 	maps.Copy(same.Arguments, declared.Arguments)
-	for _, name := range comparedArguments {
+	for _, name := range knownArguments {
 		if slices.Contains(fixedArguments, name) {
 			continue
 		}
@@ -33,7 +37,7 @@ func Revise(old, declared *Queue) (*Queue, error) {
 			same.Arguments[name] = value
 		}
 	}
-	if err := CheckQueueEquivalent(&now, &same); err != nil {
+	if err := checkQueueEquivalent(&now, &same, at); err != nil {
 		return nil, err
 	}
 	if sameJSON(old.Arguments, now.Arguments) {
@@ -52,7 +56,7 @@ func (t *Topology) reviseQueue(c ReviseQueue) (Result, error) {
 		return Result{}, notFound(queueNamed(c.Queue.VHost, c.Queue.Name))
 	}
 	t.Complete(&c.Queue)
-	now, err := Revise(old, &c.Queue)
+	now, err := revise(old, &c.Queue, t.level)
 	if err != nil {
 		return Result{}, err
 	}

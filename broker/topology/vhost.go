@@ -1,6 +1,10 @@
 package topology
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
+)
 
 // vhost holds what a vhost contains. Bindings are found from both ends: by their
 // source for listing and if-unused, by their destination when that goes.
@@ -46,7 +50,7 @@ func (t *Topology) vhost(name string) (*vhost, error) {
 }
 
 func (t *Topology) declareVHost(c DeclareVHost) (Result, error) {
-	if err := checkVHost(&c.VHost); err != nil {
+	if err := t.checkVHost(&c.VHost); err != nil {
 		return Result{}, err
 	}
 	if t.vhosts[c.VHost.Name] != nil {
@@ -58,12 +62,16 @@ func (t *Topology) declareVHost(c DeclareVHost) (Result, error) {
 	return Result{Created: true, Changes: t.addVHost(c.VHost, nil)}, nil
 }
 
-func checkVHost(v *VHost) error {
+func (t *Topology) checkVHost(v *VHost) error {
 	if v.Name == "" {
 		return refuse(ErrPreconditionFailed, "vhost name cannot be empty")
 	}
 	switch v.DefaultQueueType {
 	case "", classic, quorum:
+	case stream:
+		if err := t.RequireLevel(level.Second, "default queue type 'stream'"); err != nil {
+			return err
+		}
 	default:
 		return refuse(ErrPreconditionFailed, "unsupported queue type '%s'", v.DefaultQueueType)
 	}
@@ -75,7 +83,7 @@ func (t *Topology) updateVHost(c UpdateVHost) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if err := checkVHost(&c.VHost); err != nil {
+	if err := t.checkVHost(&c.VHost); err != nil {
 		return Result{}, err
 	}
 	if v.def.same(&c.VHost) {
