@@ -296,7 +296,7 @@ func (e *Engine) answer(q *served, s *sub, seq uint64, a Answer) {
 		return
 	}
 	q.seen = max(q.seen, seq)
-	if f == requeued && e.cfg.CountReturns {
+	if f == requeued && e.countsReturns(q) {
 		f = failed
 	}
 	if f.returns() {
@@ -309,6 +309,11 @@ func (e *Engine) answer(q *served, s *sub, seq uint64, a Answer) {
 		q.gone[seq] = f.returns()
 	}
 	e.end(q, f, seq, h.bytes)
+}
+
+// countsReturns reports whether every return counts as a failed delivery in q.
+func (e *Engine) countsReturns(q *served) bool {
+	return q.settings.Counting == queue.CountReturns || q.settings.Counting == queue.CountByDefault && e.cfg.CountReturns
 }
 
 // unseen puts back what was lost on its way.

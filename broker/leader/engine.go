@@ -53,6 +53,7 @@ type Config struct {
 	Underway *Underway
 	// CountReturns lets every return of a message count against its queue's delivery
 	// limit, as RabbitMQ did before 4.3, and not only those that failed.
+	// queue.Settings.Counting overrides it.
 	CountReturns bool
 	// VHosts count the messages that are written to disk and read from it. Nil where the log is in memory.
 	VHosts *stats.VHosts

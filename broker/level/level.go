@@ -14,7 +14,7 @@ import (
 const First = 1
 
 // Second corrects which arguments a redeclaration compares and how patterns match. It adds the
-// default queue type stream and the policy key delivery-limit-counts.
+// default queue type stream and the policy key delivery-count-semantics.
 const Second = 2
 
 // Require refuses a feature while the cluster is below the level that introduces it.

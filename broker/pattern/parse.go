@@ -6,126 +6,243 @@ import (
 )
 
 const (
-	maxDepth  = 100
+	maxDepth  = 250
 	maxRepeat = 65535
 )
 
-// parser turns an expression into nodes.
+// flags are the options that (?i) and the like switch until the end of the enclosing group.
+type flags struct{ fold, dotAll, multiline, extended, ungreedy, duplicateNames, strictEscapes bool }
+
 type parser struct {
-	s      string
-	at     int
-	depth  int
-	groups int
-	fold   bool // (?i)
-	dotAll bool // (?s)
-	lines  bool // (?m)
+	tree
+	flags
+	s       string
+	at      int
+	depth   int
+	quoting bool // between \Q and \E
+	names   map[string][]int
+	pending []reference
 }
 
-func (p *parser) parse() (node, error) {
-	n, err := p.alternatives()
-	if err == nil && p.at < len(p.s) {
-		err = p.fault("unmatched closing parenthesis")
+// reference is a backreference, which is resolved at the end because it may precede its group.
+type reference struct {
+	node *node
+	name string // "" if node.group is set
+	at   int
+}
+
+func parse(expression string) (*tree, error) {
+	p := parser{s: expression, names: make(map[string][]int)}
+	var err error
+	if p.root, err = p.alternatives(false); err != nil {
+		return nil, err
 	}
-	return n, err
+	if p.more() {
+		return nil, p.fault("unmatched closing parenthesis")
+	}
+	for _, r := range p.pending {
+		groups := p.names[r.name]
+		if p.at = r.at; len(groups) > 1 {
+			return nil, p.unsupported("a reference to a name that several groups have")
+		} else if len(groups) == 1 {
+			r.node.group = groups[0]
+		}
+		if r.node.group < 1 || r.node.group > p.groups {
+			return nil, p.fault("reference to non-existent subpattern")
+		}
+	}
+	t := p.tree
+	return &t, nil
 }
 
 func (p *parser) fault(text string) error { return &Error{Text: text, At: p.at} }
 
-// take moves over prefix if it is there.
-func (p *parser) take(prefix string) bool {
-	if strings.HasPrefix(p.s[p.at:], prefix) {
-		p.at += len(prefix)
-		return true
-	}
-	return false
+// unsupported refuses a construct that is valid in PCRE.
+func (p *parser) unsupported(construct string) error {
+	return p.fault(construct + " is not supported by Warren, rewrite the pattern without it")
 }
 
-func (p *parser) alternatives() (node, error) {
+func (p *parser) more() bool { return p.at < len(p.s) }
+
+func (p *parser) sees(prefix string) bool { return strings.HasPrefix(p.s[p.at:], prefix) }
+
+// take skips prefix if it comes next.
+func (p *parser) take(prefix string) bool {
+	ok := p.sees(prefix)
+	if ok {
+		p.at += len(prefix)
+	}
+	return ok
+}
+
+func (p *parser) next() byte {
+	p.at++
+	return p.s[p.at-1]
+}
+
+// takeRun takes up to limit bytes of a set.
+func (p *parser) takeRun(set byteSet, limit int) string {
+	from := p.at
+	for p.more() && p.at-from < limit && set.has(p.s[p.at]) {
+		p.at++
+	}
+	return p.s[from:p.at]
+}
+
+// takeQuoteMark skips a \Q or \E.
+func (p *parser) takeQuoteMark() bool {
+	switch {
+	case p.take(`\E`):
+		p.quoting = false
+	case !p.quoting && p.take(`\Q`):
+		p.quoting = true
+	default:
+		return false
+	}
+	return true
+}
+
+// skipIgnored skips quote marks, comments, and white space in extended mode.
+func (p *parser) skipIgnored() error {
+	for p.more() {
+		switch {
+		case p.takeQuoteMark():
+		case p.quoting:
+			return nil
+		case p.take("(?#"):
+			if p.takeRun(spans(')', ')').not(), len(p.s)); !p.take(")") {
+				return p.fault("missing ) after (?# comment")
+			}
+		case p.extended && space.has(p.s[p.at]):
+			p.at++
+		case p.extended && p.take("#"):
+			p.takeRun(newline.not(), len(p.s))
+		default:
+			return nil
+		}
+	}
+	return nil
+}
+
+// alternatives parses up to the end of a group. With resetGroups, as in (?|a|b), all alternatives use the same group numbers.
+func (p *parser) alternatives(resetGroups bool) (*node, error) {
 	if p.depth++; p.depth > maxDepth {
 		return nil, p.fault("parentheses are too deeply nested")
 	}
 	defer func() { p.depth-- }()
-	all, err := p.sequence()
-	for err == nil && p.take("|") {
-		var next node
-		next, err = p.sequence()
-		all = either(all, next)
+	either, first, last := wrap(opEither), p.groups, p.groups
+	for more := true; more; more = p.take("|") {
+		if resetGroups {
+			p.groups = first
+		}
+		n, err := p.sequence()
+		if err != nil {
+			return nil, err
+		}
+		either.sub, last = append(either.sub, n), max(last, p.groups)
 	}
-	return all, err
+	if p.groups = last; len(either.sub) == 1 {
+		return either.sub[0], nil
+	}
+	return either, nil
 }
 
-func (p *parser) sequence() (node, error) {
-	var all node = empty
-	for p.at < len(p.s) && p.s[p.at] != '|' && p.s[p.at] != ')' {
-		n, repeatable, err := p.atom()
-		if err == nil && repeatable {
+func (p *parser) sequence() (*node, error) {
+	all := wrap(opSequence)
+	for {
+		if err := p.skipIgnored(); err != nil {
+			return nil, err
+		}
+		if !p.more() || !p.quoting && (p.sees("|") || p.sees(")")) {
+			return all, nil
+		}
+		n, err := p.atom()
+		if err == nil && n != nil && n.op != opAnchor {
 			n, err = p.quantified(n)
 		}
 		if err != nil {
 			return nil, err
 		}
-		all = sequence(all, n)
+		if n != nil {
+			all.sub = append(all.sub, n)
+		}
 	}
-	return all, nil
 }
 
-// atom parses what a quantifier may follow, or an assertion, which none may.
-func (p *parser) atom() (n node, repeatable bool, err error) {
-	c := p.s[p.at]
-	p.at++
-	switch c {
-	case '(':
+// atom returns nil for items that match nothing themselves, such as (?i).
+func (p *parser) atom() (*node, error) {
+	if p.quoting {
+		return p.literal(p.next()), nil
+	}
+	from := p.at
+	if _, _, found, err := p.quantifier(); found || err != nil {
+		p.at = from
+		return nil, p.fault("quantifier does not follow a repeatable item")
+	}
+	switch c := p.next(); {
+	case c == '(':
 		return p.group()
-	case '[':
-		in, err := p.class()
-		return one(in), true, err
-	case '.':
-		dotAll := p.dotAll
-		return one(func(b byte) bool { return dotAll || b != '\n' }), true, nil
-	case '^':
-		lines := p.lines
-		return assert(func(s string, at int) bool { return at == 0 || lines && s[at-1] == '\n' }), true, nil
-	case '$':
-		lines := p.lines
-		return assert(func(s string, at int) bool {
-			return at == len(s) || s[at] == '\n' && (lines || at == len(s)-1)
-		}), true, nil
-	case '*', '+', '?':
-		p.at--
-		return nil, false, p.fault("quantifier does not follow a repeatable item")
-	case '\\':
+	case c == '[':
+		return p.class()
+	case c == '\\':
 		return p.escape()
+	case c == '.' && p.dotAll:
+		return oneOf(byteSet{}.not()), nil
+	case c == '.':
+		return oneOf(newline.not()), nil
+	case c == '^' && p.multiline:
+		return p.anchor(lineStart), nil
+	case c == '^':
+		return p.anchor(textStart), nil
+	case c == '$' && p.multiline:
+		return p.anchor(lineEnd), nil
+	case c == '$':
+		return p.anchor(lastLineEnd), nil
 	default:
-		return one(p.literal(c)), true, nil
+		return p.literal(c), nil
 	}
 }
 
-func (p *parser) literal(c byte) func(byte) bool {
-	if p.fold {
-		lower := toLower(c)
-		return func(b byte) bool { return toLower(b) == lower }
-	}
-	return func(b byte) bool { return b == c }
+func (p *parser) anchor(a anchor) *node {
+	p.lineEdges = p.lineEdges || a == lastLineEnd || a == lineStart || a == lineEnd
+	p.wordEdges = p.wordEdges || a == wordEdge || a == notWordEdge
+	return &node{op: opAnchor, anchor: a}
 }
 
-func toLower(b byte) byte {
-	if b >= 'A' && b <= 'Z' {
-		b += 'a' - 'A'
+func (p *parser) literal(c byte) *node { return oneOf(p.span(c, c)) }
+
+// span is the set of the bytes from first to last, in both cases under (?i).
+func (p *parser) span(first, last byte) byteSet {
+	set := spans(first, last)
+	for c := int(first); p.fold && c <= int(last); c++ {
+		set.add(otherCase(byte(c)))
 	}
-	return b
+	return set
 }
 
 // quantified parses the quantifiers that follow n.
-func (p *parser) quantified(n node) (node, error) {
-	least, most, ok, err := p.quantifier()
-	if !ok || err != nil {
+func (p *parser) quantified(n *node) (*node, error) {
+	if err := p.skipIgnored(); err != nil || p.quoting {
 		return n, err
 	}
+	least, most, found, err := p.quantifier()
+	if !found || err != nil {
+		return n, err
+	}
+	if err := p.skipIgnored(); err != nil {
+		return nil, err
+	}
+	n = &node{op: opRepeat, sub: []*node{n}, least: least, most: most, lazy: p.ungreedy}
 	switch {
+	case p.quoting:
 	case p.take("+"):
-		n = atomic(repeat(n, least, most, false))
-	default:
-		n = repeat(n, least, most, p.take("?"))
+		n.lazy = false
+		n = wrap(opAtomic, n)
+	case p.take("?"):
+		n.lazy = !n.lazy
+	}
+	if err := p.skipIgnored(); err != nil || p.quoting {
+		return n, err
 	}
 	if _, _, again, err := p.quantifier(); again || err != nil {
 		return nil, p.fault("quantifier does not follow a repeatable item")
@@ -133,44 +250,43 @@ func (p *parser) quantified(n node) (node, error) {
 	return n, nil
 }
 
-func (p *parser) quantifier() (least, most int, ok bool, err error) {
+func (p *parser) quantifier() (least, most int, found bool, err error) {
+	from := p.at
 	switch {
 	case p.take("*"):
-		return 0, -1, true, nil
+		return 0, unbounded, true, nil
 	case p.take("+"):
-		return 1, -1, true, nil
+		return 1, unbounded, true, nil
 	case p.take("?"):
 		return 0, 1, true, nil
-	case p.at < len(p.s) && p.s[p.at] == '{':
-		return p.counts()
-	}
-	return 0, 0, false, nil
-}
-
-// counts parses {n}, {n,} and {n,m}; any other brace is a literal one.
-func (p *parser) counts() (least, most int, ok bool, err error) {
-	text, _, closed := strings.Cut(p.s[p.at+1:], "}")
-	from, to, ranged := strings.Cut(text, ",")
-	if !closed || !digits(from) || to != "" && !digits(to) {
+	case !p.take("{"):
 		return 0, 0, false, nil
 	}
-	p.at += len(text) + 2
-	least, err = strconv.Atoi(from)
-	switch most = least; {
-	case ranged && to == "":
-		most = -1
-	case ranged && err == nil:
-		most, err = strconv.Atoi(to)
+	least, found = p.number()
+	if most = least; p.take(",") {
+		var bounded bool
+		if most, bounded = p.number(); !bounded {
+			most = unbounded
+		}
 	}
 	switch {
-	case err != nil || least > maxRepeat || most > maxRepeat:
+	case !found || !p.take("}"): // the brace is a literal
+		p.at = from
+		return 0, 0, false, nil
+	case least > maxRepeat || most > maxRepeat:
 		return 0, 0, false, p.fault("number too big in {} quantifier")
-	case most >= 0 && most < least:
+	case most != unbounded && most < least:
 		return 0, 0, false, p.fault("numbers out of order in {} quantifier")
 	}
 	return least, most, true, nil
 }
 
-func digits(s string) bool {
-	return s != "" && strings.Trim(s, "0123456789") == ""
+// number takes decimal digits. A number above maxRepeat is returned as maxRepeat+1.
+func (p *parser) number() (n int, found bool) {
+	text := p.takeRun(digit, len(p.s))
+	n, err := strconv.Atoi(text)
+	if err != nil || n > maxRepeat {
+		n = maxRepeat + 1
+	}
+	return n, text != ""
 }

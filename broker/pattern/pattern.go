@@ -1,21 +1,21 @@
-// Package pattern matches names against the regular expressions of policies and
-// permissions, which are Perl's to those who write them.
+// Package pattern matches names against the regular expressions of policies and permissions,
+// with the syntax and meaning that they have in RabbitMQ: PCRE 8 on bytes, with ISO 8859-1 character classes.
 //
-// Go's own engine takes all that it knows, in time linear in the name. What it
-// has no word for - lookahead and lookbehind, atomic groups, possessive
-// quantifiers, backreferences - goes to a matcher that tries one way after the
-// other, so that ^(?!amq\.) means here what it means to RabbitMQ. Its promise: no
-// pattern makes a match cost more than MaxSteps; one that would does not match,
-// as there.
+// An expression is parsed into a tree. If Go's regexp package can express the tree, it matches in time
+// linear in the name. Lookahead, lookbehind, atomic groups, possessive quantifiers and backreferences
+// need the backtracking matcher, which reports no match after MaxSteps. Recursion, conditional groups,
+// callouts and backtracking verbs are refused by name.
 package pattern
 
 import (
+	"errors"
 	"fmt"
-	"regexp"
 	"regexp/syntax"
+
+	"github.com/warrenmq/warren/broker/pattern/internal/level1"
 )
 
-// MaxSteps bounds a match; RabbitMQ's limit is the same.
+// MaxSteps bounds the work of the backtracking matcher for one name.
 const MaxSteps = 50_000
 
 // Bounds of an expression that clients may give. Matching may look at all of it for each byte of each name, which
@@ -27,7 +27,16 @@ const (
 
 // TooLarge tells whether an expression is beyond the bounds.
 func TooLarge(expression string) bool {
-	return len(expression) > maxBytes || instructions(expression) > max(maxSize, 2*len(expression))
+	if len(expression) > maxBytes {
+		return true
+	}
+	n := instructions(expression) // as level 1 compiles it
+	if t, err := parse(expression); err == nil {
+		if text, ok := goSyntax(t.root); ok {
+			n = max(n, instructions(text))
+		}
+	}
+	return n > max(maxSize, 2*len(expression))
 }
 
 // instructions is about how many an expression compiles to, without compiling it: (a{10}){100} has 1,000. 0 is what
@@ -55,11 +64,7 @@ func size(re *syntax.Regexp) int {
 }
 
 // Pattern is a compiled expression. It is safe for concurrent use.
-type Pattern struct {
-	linear *regexp.Regexp
-	search node // when linear is nil
-	groups int
-}
+type Pattern struct{ match func(name string) bool }
 
 // Error says what is wrong with an expression, and at which byte.
 type Error struct {
@@ -73,31 +78,28 @@ func (e *Error) Error() string { return fmt.Sprintf("%s at %d", e.Text, e.At) }
 func (e *Error) Term() string { return fmt.Sprintf("{%q,%d}", e.Text, e.At) }
 
 // Compile parses an expression. Its errors are *Error.
+//
+// An expression that PCRE refuses but level 1 accepted, such as \x{20ac}, keeps its level 1 meaning,
+// because stored policies and permissions may use it.
 func Compile(expression string) (*Pattern, error) {
-	if re, err := regexp.Compile(expression); err == nil {
-		return &Pattern{linear: re}, nil
+	t, err := parse(expression)
+	if err == nil {
+		return &Pattern{t.matcher()}, nil
 	}
-	p := parser{s: expression}
-	n, err := p.parse()
-	if err != nil {
-		return nil, err
+	if old, oldErr := CompileLevel1(expression); oldErr == nil {
+		return old, nil
 	}
-	return &Pattern{search: n, groups: p.groups}, nil
+	return nil, err
+}
+
+// CompileLevel1 is Compile as it was at cluster level 1. A replicated state machine uses it until the level is raised.
+func CompileLevel1(expression string) (*Pattern, error) {
+	match, err := level1.Compile(expression)
+	if e, ok := errors.AsType[*level1.Error](err); ok {
+		return nil, (*Error)(e)
+	}
+	return &Pattern{match}, nil
 }
 
 // Match says whether the expression matches anywhere in name.
-func (p *Pattern) Match(name string) bool {
-	if p.linear != nil {
-		return p.linear.MatchString(name)
-	}
-	m := matcher{s: name, captures: make([]span, p.groups+1)}
-	for at := 0; at <= len(name); at++ {
-		if p.search(&m, at, func(int) bool { return true }) {
-			return true
-		}
-		if m.steps > MaxSteps {
-			return false
-		}
-	}
-	return false
-}
+func (p *Pattern) Match(name string) bool { return p.match(name) }

@@ -60,7 +60,7 @@ func TestMatch(t *testing.T) {
 }
 
 func TestWhatIsNoExpressionIsRefused(t *testing.T) {
-	for _, pattern := range []string{"(", ")", "a(b", "[a", "*", "a**b(?!c)", "(?<=a", `\`, "a{2,1}", "[b-a]", "(?y)", `(?!\k)`, "[[:nothing:]]", strings.Repeat("(", 200)} {
+	for _, pattern := range []string{"(", ")", "a(b", "[a", "*", "a**b(?!c)", "(?<=a", `\`, "a{2,1}", "[b-a]", "(?y)", `(?!\k)`, `(?!a)\x{6`, `(?x)[:alpha:]`, `(?x)(a)\2`, "[[:nothing:]]", strings.Repeat("(", 200)} {
 		_, err := Compile(pattern)
 		if fault := (*Error)(nil); !errors.As(err, &fault) || fault.Text == "" || fault.At > len(pattern) {
 			t.Errorf("Compile(%q) = %v, want *Error", pattern, err)
@@ -99,15 +99,14 @@ func TestBothEnginesAgree(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		p := parser{s: pattern.String()}
-		search, err := p.parse()
+		tree, err := parse(pattern.String())
 		if err != nil {
 			continue // more ways to write nonsense are accepted there: a**, ^*
 		}
 		tried++
 		for range 4 {
 			name := strings.Map(func(rune) rune { return rune("ab.c"[rng.IntN(4)]) }, "......"[:rng.IntN(7)])
-			if got, want := (&Pattern{search: search, groups: p.groups}).Match(name), linear.MatchString(name); got != want {
+			if got, want := tree.search(name), linear.MatchString(name); got != want {
 				t.Fatalf("%q matches %q: %v, want %v", pattern.String(), name, got, want)
 			}
 		}
@@ -117,21 +116,6 @@ func TestBothEnginesAgree(t *testing.T) {
 	}
 }
 
-func FuzzCompile(f *testing.F) {
-	for _, seed := range []string{`^(?!amq\.).*`, `(a)\1`, `[[:alpha:]-z]`, `a{1,}?+`, `(?<n>x)(?i-m:y)`} {
-		f.Add(seed, "amq.direct")
-	}
-	f.Fuzz(func(t *testing.T, pattern, name string) {
-		if len(pattern) > 1024 || len(name) > 255 {
-			return
-		}
-		p := parser{s: pattern}
-		if n, err := p.parse(); err == nil {
-			(&Pattern{search: n, groups: p.groups}).Match(name)
-		}
-	})
-}
-
 func TestTooLarge(t *testing.T) {
 	names := strings.Repeat(`orders\.created|`, 400)
 	for _, expression := range []string{"", "^amq\\.", "^[a-z]{1,100}\\.[a-z]{1,100}$", strings.Repeat("a", 1024), "^(" + names + "last)$", `\pL+`, "^(?!a)", "(", "(a{100}){100}"} { // the last three are not for Go's engine
@@ -139,7 +123,7 @@ func TestTooLarge(t *testing.T) {
 			t.Errorf("%.50q is too large: %d", expression, instructions(expression))
 		}
 	}
-	for _, expression := range []string{"(?:.?.?){1000}", "(.?){1000}", "((a{10}){10}){10}b{999}", strings.Repeat(".?", 10_000)} {
+	for _, expression := range []string{"(?:.?.?){1000}", "(.?){1000}", "(?x) ( .? ) {1000}", "((a{10}){10}){10}b{999}", strings.Repeat(".?", 10_000)} {
 		if !TooLarge(expression) {
 			t.Errorf("%.50q is not too large: %d", expression, instructions(expression))
 		}

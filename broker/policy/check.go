@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/pattern"
 )
 
@@ -26,6 +27,20 @@ func Check(p *Policy, operator bool) error {
 		return nil
 	}
 	return fault("Validation failed\n\n" + strings.Join(faults, ""))
+}
+
+// CheckLevel refuses a policy that passes Check but uses a key or pattern syntax that the
+// cluster's level does not have yet.
+func CheckLevel(p *Policy, cluster uint64) error {
+	for _, name := range slices.Sorted(maps.Keys(p.Definition)) {
+		if err := level.Require("policy key '"+name+"'", keys[name].level, cluster); err != nil {
+			return err
+		}
+	}
+	if _, err := compileAt(cluster, p.Pattern); err != nil {
+		return level.Require("pattern '"+p.Pattern+"'", level.Second, cluster)
+	}
+	return nil
 }
 
 // fault is an error whose text is RabbitMQ's, capitals and line ends included.

@@ -1,8 +1,14 @@
 package policy
 
+import (
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
 // key is one that a definition may have.
 type key struct {
-	operator bool // operator policies may have it, too
+	operator bool   // operator policies may have it, too
+	level    uint64 // the cluster level that introduces it, if not the first
 	// noClassic, noQuorum, noStream: a policy with it is not for queues of that type, as in RabbitMQ: a limit of
 	// deliveries for all queues must not drop what classic ones got back. Their arguments may say the same. Only
 	// target-group-size is for them, too: they are replicated.
@@ -55,6 +61,9 @@ var keys = map[string]key{
 	"delayed-retry-type":   {operator: true, check: retryType},
 	"delayed-retry-min":    {operator: true, check: retryDelay("minimum")},
 	"delayed-retry-max":    {operator: true, check: retryDelay("maximum")},
+
+	// Warren's own. It excludes no queue type, so adding it never changes which queues a policy applies to.
+	deliveryCountSemantics: {operator: true, level: level.Second, check: countSemantics},
 
 	"federation-upstream":         {},
 	"federation-upstream-pattern": {},
@@ -126,6 +135,13 @@ func placementTag(v any) string {
 		return ""
 	}
 	return notValid(v, "member-placement-tag value. Must be a non-empty string")
+}
+
+func countSemantics(v any) string {
+	if counting(v) != queue.CountByDefault {
+		return ""
+	}
+	return notValid(v, deliveryCountSemantics+` value. Must be one of: "4.2", "4.3"`)
 }
 
 func retryType(v any) string {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/pattern"
 )
 
@@ -18,10 +19,13 @@ type compiled struct {
 
 // NewSet makes a Set of policies in any order. One whose pattern is no regular
 // expression, which Check refuses, matches nothing.
-func NewSet(policies []*Policy) Set {
+func NewSet(policies []*Policy) Set { return NewSetAt(level.Known, policies) }
+
+// NewSetAt is NewSet with the pattern rules of a cluster level.
+func NewSetAt(cluster uint64, policies []*Policy) Set {
 	s := Set{ranked: make([]compiled, 0, len(policies))}
 	for _, p := range policies {
-		if re, err := pattern.Compile(p.Pattern); err == nil {
+		if re, err := compileAt(cluster, p.Pattern); err == nil {
 			s.ranked = append(s.ranked, compiled{p, re})
 		}
 	}
@@ -29,6 +33,13 @@ func NewSet(policies []*Policy) Set {
 		return cmp.Or(cmp.Compare(b.policy.Priority, a.policy.Priority), cmp.Compare(a.policy.Name, b.policy.Name))
 	})
 	return s
+}
+
+func compileAt(cluster uint64, expression string) (*pattern.Pattern, error) {
+	if cluster < level.Second {
+		return pattern.CompileLevel1(expression)
+	}
+	return pattern.Compile(expression)
 }
 
 // Match returns the policy that is in force for what has that kind and name, nil

@@ -1,7 +1,7 @@
 package policy
 
 import (
-	"maps"
+	"cmp"
 	"slices"
 )
 
@@ -155,8 +155,11 @@ func Explain(args map[string]any, user, operator *Policy) []Effect {
 	o := origin{args, user, operator}
 	resolves := resolvesFor(KindOf(args))
 	var effects []Effect
-	for _, key := range slices.Sorted(maps.Keys(resolves)) {
-		v := o.value(key, "x-"+key, resolves[key])
+	if v := o.policy(deliveryCountSemantics); v.source != "" {
+		effects = append(effects, Effect{deliveryCountSemantics, v.value, v.source})
+	}
+	for key, resolve := range resolves {
+		v := o.value(key, "x-"+key, resolve)
 		if key == "delivery-limit" {
 			v = deliveryLimit(v, KindOf(args))
 		}
@@ -164,5 +167,6 @@ func Explain(args map[string]any, user, operator *Policy) []Effect {
 			effects = append(effects, Effect{key, v.value, v.source})
 		}
 	}
+	slices.SortFunc(effects, func(a, b Effect) int { return cmp.Compare(a.Key, b.Key) })
 	return effects
 }

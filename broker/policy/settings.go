@@ -80,6 +80,7 @@ func Settings(base queue.Settings, args map[string]any, user, operator *Policy) 
 	s.MaxLengthBytes = limit(value("max-length-bytes"))
 	s.ConsumerTimeout = limit(value("consumer-timeout"))
 	s.DeliveryLimit = limit(deliveryLimit(value("delivery-limit"), kind))
+	s.Counting = counting(o.policy(deliveryCountSemantics).value)
 	s.Overflow = overflow(o.value("overflow", "x-overflow", resolvesFor(kind)["overflow"]))
 	if s.DeadLetterExchange, s.DeadLetters = value("dead-letter-exchange").value.(string); s.DeadLetters {
 		s.DeadLetterKey, s.HasDeadLetterKey = value("dead-letter-routing-key").value.(string)
@@ -128,6 +129,22 @@ func deliveryLimit(v sourced, k Kind) sourced {
 		return v
 	}
 	return sourced{int64(DefaultDeliveryLimit), Default}
+}
+
+// deliveryCountSemantics is the key that names the RabbitMQ version whose rule for counting deliveries
+// a queue follows. It has no queue argument.
+const deliveryCountSemantics = "delivery-count-semantics"
+
+// counting also accepts the versions as numbers, which is what an unquoted 4.2 in JSON or YAML is.
+func counting(v any) queue.Counting {
+	switch v {
+	case "4.2", 4.2:
+		return queue.CountReturns
+	case "4.3", 4.3:
+		return queue.CountFailures
+	default:
+		return queue.CountByDefault
+	}
 }
 
 // retry is none unless both a type and a minimum say something of use, as in RabbitMQ.

@@ -56,6 +56,10 @@ type Settings struct {
 	MaxAge       Limit // milliseconds
 	SegmentBytes Limit // of the bodies that go from the head together
 
+	// Counting says which returns count toward the delivery limit of a quorum queue. Only the
+	// leader reads it: the log records each return as failed or not.
+	Counting Counting
+
 	unknown string // fields of newer versions, well formed
 }
 
@@ -105,6 +109,16 @@ const (
 	RetryAll                   // all that are returned
 	RetryFailed                // those that were returned as failed
 	RetryReturned              // those that were not
+)
+
+// Counting says which returned messages count as failed deliveries.
+type Counting uint8
+
+// The rules for counting.
+const (
+	CountByDefault Counting = iota // the setting of the leader's node decides
+	CountFailures                  // only deliveries that failed, as in RabbitMQ 4.3
+	CountReturns                   // every return, as in RabbitMQ 4.2 and earlier
 )
 
 // priority is that of a message that names this one, in the encoding of details.
@@ -164,6 +178,7 @@ const (
 	fieldRetryMax
 	fieldDefaultPriority
 	fieldAgeless
+	fieldCounting
 	fieldsKnown
 )
 
@@ -195,6 +210,7 @@ func (s *Settings) append(dst []byte) []byte {
 	dst = appendLimit(dst, fieldRetryMax, s.RetryMax)
 	dst = appendByte(dst, fieldDefaultPriority, s.DefaultPriority)
 	dst = appendFlag(dst, fieldAgeless, s.Ageless)
+	dst = appendByte(dst, fieldCounting, byte(s.Counting))
 	dst = append(dst, s.unknown...)
 	binary.LittleEndian.PutUint32(dst[at:], uint32(len(dst)-at-4))
 	return dst
@@ -321,6 +337,10 @@ func (s *Settings) field(tag byte, v *reader) {
 		s.DefaultPriority = v.nonzero()
 	case fieldAgeless:
 		s.Ageless = true
+	case fieldCounting:
+		if s.Counting = Counting(v.nonzero()); s.Counting > CountReturns {
+			v.fail()
+		}
 	}
 }
 

@@ -9,9 +9,15 @@ func (t *Topology) Level() uint64 { return t.level }
 // SetLevel selects the rules for the commands that follow. The level is not part of the snapshot:
 // the owner stores it, and all replicas must set it at the same log entry.
 // SetLevel returns the changes that the new rules make to existing definitions.
-func (t *Topology) SetLevel(n uint64) []Change {
+func (t *Topology) SetLevel(n uint64) (changes []Change) {
+	rematch := (t.level < level.Second) != (n < level.Second) // patterns match differently
 	t.level = n
-	return nil
+	for _, name := range t.VHosts() {
+		if v := t.vhosts[name]; rematch && len(v.policies.user.byName)+len(v.policies.operator.byName) > 0 {
+			changes = append(changes, t.policiesChanged(v)...)
+		}
+	}
+	return changes
 }
 
 // RequireLevel refuses a feature until the cluster has reached the level that introduces it.

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/policy"
 )
 
 func atLevel(n uint64) *Topology {
@@ -90,6 +91,8 @@ func TestLevel1RefusesWhatLevel2Adds(t *testing.T) {
 		"another consumer timeout":   durable("q", timeout(2)),
 		"no consumer timeout":        durable("q", Arguments{queueType: quorum}),
 		"another placement tag":      ReviseQueue{Queue: durable("q", Arguments{queueType: quorum, "x-member-placement-tag": "ssd"}).Queue},
+		"new pattern syntax":         SetPolicy{VHost: "/", Policy: policy.Policy{Name: "p", Pattern: "(?x) a", Definition: map[string]any{"max-length": int64(1)}}},
+		"new policy key":             SetPolicy{VHost: "/", Policy: policy.Policy{Name: "p", Definition: map[string]any{"delivery-count-semantics": "4.2"}}},
 		"new vhost with streams":     DeclareVHost{VHost: VHost{Name: "v", DefaultQueueType: stream}},
 		"changed vhost with streams": UpdateVHost{VHost: VHost{Name: "/", DefaultQueueType: stream}},
 	} {
@@ -104,5 +107,24 @@ func TestLevel1RefusesWhatLevel2Adds(t *testing.T) {
 		if _, err := top.Apply(c); err != nil {
 			t.Errorf("%s at level 2: %v", name, err)
 		}
+	}
+}
+
+func TestRaisingTheLevelMatchesStoredPoliciesAgain(t *testing.T) {
+	top := atLevel(level.First)
+	limit := SetPolicy{VHost: "/", Policy: policy.Policy{Name: "p", Pattern: "^.$", Definition: map[string]any{"max-length": int64(1)}}}
+	must(t, top, limit, durable("a", nil), durable("é", nil))
+	twoBytes := top.Queue("/", "é")
+	restored, err := RestoreTopology(top.AppendSnapshot(nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	restored.SetLevel(level.First)
+	if !top.Settings(twoBytes).MaxLength.Set || !restored.Settings(twoBytes).MaxLength.Set {
+		t.Error("at level 1, a dot must match a character")
+	}
+	changes := top.SetLevel(level.Second)
+	if len(changes) != 2 || changes[1].Queue != twoBytes || top.Settings(twoBytes).MaxLength.Set || !top.Settings(top.Queue("/", "a")).MaxLength.Set {
+		t.Errorf("at level 2, a dot must match a byte; changes: %+v", changes)
 	}
 }

@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -45,9 +46,9 @@ func (p *policies) add(operator bool, one *policy.Policy) bool {
 }
 
 // rank makes the policies ready to be matched.
-func (p *policies) rank() {
+func (p *policies) rank(level uint64) {
 	for _, r := range [...]*rules{&p.user, &p.operator} {
-		r.set = policy.NewSet(r.sorted())
+		r.set = policy.NewSetAt(level, r.sorted())
 	}
 }
 
@@ -112,7 +113,7 @@ func (t *Topology) setPolicy(c SetPolicy) (Result, error) {
 	if !valid(p.Definition, 0) {
 		return Result{}, refuse(ErrPreconditionFailed, "policy '%s' has a definition that is no JSON", p.Name)
 	}
-	if err := policy.Check(&p, c.Operator); err != nil {
+	if err := cmp.Or(policy.Check(&p, c.Operator), policy.CheckLevel(&p, t.level)); err != nil {
 		return Result{}, &Error{Kind: ErrPreconditionFailed, Text: err.Error()}
 	}
 	if old := v.policies.rules(c.Operator).byName[p.Name]; old != nil {
@@ -151,7 +152,7 @@ func (t *Topology) policiesChanged(v *vhost) []Change {
 	for i, q := range queues {
 		before[i] = t.Settings(q)
 	}
-	v.policies.rank()
+	v.policies.rank(t.level)
 	for i, q := range queues {
 		v.policies.enter(q)
 		if t.Settings(q) != before[i] {

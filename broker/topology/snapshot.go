@@ -92,7 +92,7 @@ func (t *Topology) restoreVHost(r *reader) {
 			}
 		}
 	}
-	v.policies.rank()
+	v.policies.rank(t.level)
 	t.restoreExchanges(v, r)
 	t.restoreQueues(v, r)
 	t.restoreBindings(v, r)

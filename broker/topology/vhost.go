@@ -62,6 +62,17 @@ func (t *Topology) declareVHost(c DeclareVHost) (Result, error) {
 	return Result{Created: true, Changes: t.addVHost(c.VHost, nil)}, nil
 }
 
+// QueueTypeName translates the Erlang module name of a queue type, which RabbitMQ also accepts as
+// a default queue type, to the type's name. It returns any other text unchanged.
+func QueueTypeName(text string) string {
+	for _, name := range [...]string{classic, quorum, stream} {
+		if text == "rabbit_"+name+"_queue" {
+			return name
+		}
+	}
+	return text
+}
+
 func (t *Topology) checkVHost(v *VHost) error {
 	if v.Name == "" {
 		return refuse(ErrPreconditionFailed, "vhost name cannot be empty")

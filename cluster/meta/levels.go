@@ -60,8 +60,18 @@ func (t *tenure) raise(ctx context.Context, v view) error {
 		return nil
 	}
 	t.m.log.Info("raises the cluster's level, which every node knows: no node can go back to an older build", "from", v.level, "to", to)
-	if err := t.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Raise{Raise: to}}).err; err != nil {
-		return fmt.Errorf("raise the level to %d: %w", to, err)
+	out := t.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Raise{Raise: to}})
+	if out.err != nil {
+		return fmt.Errorf("raise the level to %d: %w", to, out.err)
+	}
+	for _, c := range out.result.Changes {
+		const changed = "effective policy changed because patterns now match as in RabbitMQ"
+		switch c.Kind {
+		case topology.QueueChanged:
+			t.m.log.Warn(changed, "vhost", c.VHost, "queue", c.Queue.Name)
+		case topology.ExchangeChanged:
+			t.m.log.Warn(changed, "vhost", c.VHost, "exchange", c.Exchange.Name)
+		}
 	}
 	return nil
 }

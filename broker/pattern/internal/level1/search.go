@@ -1,4 +1,4 @@
-package pattern
+package level1
 
 // node matches from at, and calls then with where it ended, again with the next
 // way when then says no. It reports whether then said yes.
@@ -19,7 +19,7 @@ type span struct {
 // spent counts a step, and says whether it was one too many.
 func (m *matcher) spent() bool {
 	m.steps++
-	return m.steps > MaxSteps
+	return m.steps > maxSteps
 }
 
 func empty(_ *matcher, at int, then func(int) bool) bool { return then(at) }
@@ -109,7 +109,7 @@ func atomic(n node) node {
 func ahead(n node, want bool) node {
 	return func(m *matcher, at int, then func(int) bool) bool {
 		found := n(m, at, func(int) bool { return true })
-		return m.steps <= MaxSteps && found == want && then(at)
+		return m.steps <= maxSteps && found == want && then(at)
 	}
 }
 
@@ -120,6 +120,6 @@ func behind(n node, want bool) node {
 		for from := at; from >= 0 && !found && !m.spent(); from-- {
 			found = n(m, from, func(end int) bool { return end == at })
 		}
-		return m.steps <= MaxSteps && found == want && then(at)
+		return m.steps <= maxSteps && found == want && then(at)
 	}
 }

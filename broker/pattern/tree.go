@@ -1,0 +1,128 @@
+package pattern
+
+import "strings"
+
+// tree is a parsed expression.
+type tree struct {
+	root       *node
+	groups     int  // capturing groups
+	references bool // there are backreferences
+	lineEdges  bool // there are anchors that a newline in the name can satisfy
+	wordEdges  bool // there is \b or \B
+}
+
+type op uint8
+
+const (
+	opByte      op = iota // one byte of set
+	opSequence            // all of sub in order; none: the empty string
+	opEither              // the first of sub that leads to a match
+	opRepeat              // sub[0], least to most times
+	opCapture             // sub[0], recorded as group
+	opReference           // the text that group recorded
+	opAnchor              // a position
+	opAtomic              // the first match of sub[0], without backtracking into it
+	opAhead               // sub[0] matches from here, or does not
+	opBehind              // sub[0], least to most bytes long, matches up to here, or does not
+)
+
+// unbounded is the most of a repetition or a length without a limit.
+const unbounded = -1
+
+type node struct {
+	op          op
+	sub         []*node
+	set         byteSet
+	anchor      anchor
+	least, most int
+	group       int
+	lazy        bool // opRepeat
+	negated     bool // opAhead, opBehind
+	fold        bool // opReference
+}
+
+func wrap(op op, sub ...*node) *node { return &node{op: op, sub: sub} }
+
+func oneOf(set byteSet) *node { return &node{op: opByte, set: set} }
+
+type anchor uint8
+
+const (
+	textStart   anchor = iota // \A
+	textEnd                   // \z
+	lastLineEnd               // $ and \Z
+	lineStart                 // (?m)^
+	lineEnd                   // (?m)$
+	wordEdge                  // \b
+	notWordEdge               // \B
+)
+
+func (a anchor) holds(s string, at int) bool {
+	switch a {
+	case textStart:
+		return at == 0
+	case textEnd:
+		return at == len(s)
+	case lastLineEnd:
+		return at == len(s) || s[at:] == "\n"
+	case lineStart:
+		return at == 0 || at < len(s) && s[at-1] == '\n'
+	case lineEnd:
+		return at == len(s) || s[at] == '\n'
+	default:
+		edge := (at > 0 && word.has(s[at-1])) != (at < len(s) && word.has(s[at]))
+		return edge == (a == wordEdge)
+	}
+}
+
+// length returns bounds for the number of bytes that n matches.
+func (n *node) length() (least, most int) {
+	const long = 1 << 14 // treated as unbounded, so that no product overflows
+	switch n.op {
+	case opByte:
+		return 1, 1
+	case opAnchor, opAhead, opBehind:
+		return 0, 0
+	case opReference:
+		return 0, unbounded
+	}
+	for i, sub := range n.sub {
+		l, m := sub.length()
+		if m == unbounded {
+			m = long
+		}
+		switch {
+		case n.op == opEither && i > 0:
+			least, most = min(least, l), max(most, m)
+		case n.op == opRepeat && n.most == unbounded:
+			least, most = l*n.least, long
+		case n.op == opRepeat:
+			least, most = l*n.least, m*n.most
+		default:
+			least, most = least+l, most+m
+		}
+	}
+	if most >= long {
+		most = unbounded
+	}
+	return min(least, long), most
+}
+
+// matcher returns the fastest matching function that is exact for t.
+func (t *tree) matcher() func(name string) bool {
+	re := linear(t.root)
+	if re == nil {
+		return t.search
+	}
+	return func(name string) bool {
+		ascii := isASCII(name)
+		switch {
+		case t.wordEdges && !ascii, t.lineEdges && strings.Contains(name, "\n"):
+			return t.search(name) // Go's anchors differ from PCRE's for these names
+		case ascii:
+			return re.MatchString(name)
+		default:
+			return re.MatchString(latin1(name))
+		}
+	}
+}
