@@ -263,7 +263,7 @@ func (ch *channel) equivalent(ctx context.Context, q *topology.Queue) (known, no
 		}
 		t.Complete(q)
 		now, err = known, check(known, q)
-		if ch.c.cfg.ReviseQueues && (err != nil || !ch.c.cfg.RelaxedRedeclare) {
+		if relaxed := err == nil && ch.c.cfg.RelaxedRedeclare && known.Type() != q.Type(); ch.c.cfg.ReviseQueues && !relaxed {
 			now, err = topology.Revise(known, q)
 		}
 		return err

@@ -206,6 +206,7 @@ func readVHost(name string, f fields, old topology.VHost) (v topology.VHost, rea
 	for _, key := range []string{"defaultqueuetype", "default_queue_type"} { // the first is of RabbitMQ 3.11
 		if kind := f[key]; kind != nil && kind != "undefined" {
 			text, ok := kind.(string)
+			text = topology.QueueTypeName(text)
 			switch {
 			case !ok:
 				return v, policy.Term(kind) + " is not a valid default_queue_type value"
