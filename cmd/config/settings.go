@@ -175,7 +175,7 @@ func (s *Settings) cluster() []Setting {
 		{Keys: "cluster_exchange_limit", Flag: "cluster-exchange-limit", Default: "0", Value: number(&c.ClusterLimits.Exchanges, 0),
 			Meaning: "exchanges of the cluster, with the predeclared ones; 0: no limit; the same on all nodes"},
 		{Flag: "delivery-count-semantics", Default: "4.3", Value: oneOf(&c.CountReturns, choice[bool]{"4.3", false}, choice[bool]{"4.2", true}),
-			Meaning: "which returns count against delivery limits: those that were rejected (4.3), or all (4.2); the same on all nodes"},
+			Meaning: "which returns count toward the delivery limit of a quorum queue: basic.reject and closed channels (4.3), or all, including basic.nack (4.2, as in RabbitMQ 3.x to 4.2); the policy key delivery-count-semantics overrides it; use the same value on all nodes"},
 	}
 }
 

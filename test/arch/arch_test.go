@@ -23,11 +23,11 @@ var mayImport = map[string][]string{
 	"broker/level":    {},
 	"broker/queue":    {"broker/level"},
 	"broker/auth":     {"broker/auth", "broker/pattern", "broker/wire"},
-	"broker/pattern":  {},
+	"broker/pattern":  {"broker/pattern"},
 	"broker/stats":    {},
 	"broker/topology": {"broker/queue", "broker/policy", "broker/level"},
 	"broker/routing":  {"broker/topology", "broker/queue"},
-	"broker/policy":   {"broker/queue", "broker/pattern"},
+	"broker/policy":   {"broker/queue", "broker/pattern", "broker/level"},
 	"broker/leader":   {"broker/queue", "broker/stats"},
 	"broker/transient": {
 		"broker/queue", "broker/leader", "broker/transient",

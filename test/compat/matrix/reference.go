@@ -114,11 +114,27 @@ most of them, too, without the ` + "`x-`" + `.
 | x-dead-letter-exchange, x-dead-letter-routing-key, x-dead-letter-strategy | where messages go that are rejected, expire or are pushed out (E20, E21) |
 | x-max-priority | so many priorities, up to 255 (E22); a quorum queue has 31 by itself (J11) |
 | x-single-active-consumer | one consumer at a time, the others wait (E23) |
-| x-delivery-limit | failed attempts until a message is dropped or dead-lettered (E30) |
+| x-delivery-limit | failed attempts until a message is dropped or dead-lettered (E30); see [Delivery limits](delivery-limits.md) |
 | x-delayed-retry-type, x-delayed-retry-min, x-delayed-retry-max | which returned messages wait before they come again (all, failed or returned), ms for each failed attempt, ms at most (E32) |
 | x-consumer-timeout | ms that a consumer may take to answer (E31) |
 | x-quorum-initial-group-size, x-queue-leader-locator | replicas, and where the leader is (E27, E26) |
 | x-max-age, x-stream-max-segment-size-bytes | what a stream keeps (E34) |
+
+## Redeclaring
+
+A redeclaration must repeat the flags and the arguments below, or it fails with 406. As in RabbitMQ 4.2, other arguments, such as x-consumer-timeout,
+are not compared, and the queue keeps its original values. To change them, use a policy.
+
+| Type | Compared arguments |
+| --- | --- |
+| Every queue | x-queue-type, x-max-length-bytes, x-queue-leader-locator |
+| Classic and quorum | x-expires, x-message-ttl, x-max-length, x-overflow, x-dead-letter-exchange, x-dead-letter-routing-key, x-single-active-consumer |
+| Classic | x-max-priority, x-queue-mode, x-queue-version, x-queue-master-locator |
+| Quorum | x-delivery-limit, x-dead-letter-strategy, x-quorum-initial-group-size, x-max-in-memory-length, x-max-in-memory-bytes |
+| Stream | x-max-age, x-stream-max-segment-size-bytes, x-initial-cluster-size |
+| Every exchange | alternate-exchange |
+
+Unlike RabbitMQ, Warren accepts the arguments of the classic row on quorum queues, and the reverse. They are compared if the queue was created with them.
 
 ## Further extensions
 
