@@ -139,7 +139,7 @@ func (c *conn) breakConn() {
 }
 
 func (c *conn) handshakeFailed(err error) {
-	c.conns.notices.warn("node refused: handshake failed, is its cluster secret another?", c.id, err.Error())
+	c.conns.notices.handshakeFailed(c.id, err)
 }
 
 func (c *conn) unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {

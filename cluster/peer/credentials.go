@@ -81,7 +81,8 @@ func interrupted(err error) bool {
 			return true
 		}
 	}
-	return false
+	_, socketError := errors.AsType[*os.SyscallError](err)
+	return socketError
 }
 
 // closed frees the name that a connection's caller held through it.

@@ -23,8 +23,18 @@ func newNotices(log *slog.Logger) *notices {
 }
 
 func (n *notices) warn(text, who, why string) {
+	n.warnOnce(text+"\x00"+who+"\x00"+why, text, who, why)
+}
+
+// handshakeFailed is limited per peer and not per error, whose text can contain a time or a port.
+func (n *notices) handshakeFailed(who string, err error) {
+	const text = "TLS handshake failed; check that all nodes have the same cluster secret and valid cluster certificates"
+	n.warnOnce(text+"\x00"+who, text, who, err.Error())
+}
+
+// warnOnce logs unless it has logged for the same key within noticeEvery.
+func (n *notices) warnOnce(key, text, who, why string) {
 	now := time.Now()
-	key := text + "\x00" + who + "\x00" + why
 	n.mu.Lock()
 	last, known := n.seen[key]
 	fresh := !known || now.Sub(last) >= noticeEvery

@@ -118,7 +118,7 @@ func (s *Server) Run(ctx context.Context, l net.Listener) error {
 }
 
 func (s *Server) handshakeFailed(remote net.Addr, err error) {
-	s.notices.warn("node refused: handshake failed, is its cluster secret another?", hostOf(remote), err.Error())
+	s.notices.handshakeFailed(hostOf(remote), err)
 }
 
 func (s *Server) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
