@@ -12,6 +12,7 @@ type Sources struct {
 	Read        func(file string) ([]byte, error)
 	Glob        func(pattern string) ([]string, error) // in lexical order
 	Environment func(name string) (string, bool)
+	Variables   func() []string // the environment as NAME=value; nil if it cannot be listed
 }
 
 const (
@@ -24,7 +25,7 @@ const (
 // and what their values refer to. A setting keeps the place where it stands. What is wrong
 // is joined; the rest is returned all the same.
 func Merge(files []string, from Sources) ([]Setting, error) {
-	m := merger{from: from, at: make(map[string]int)}
+	m := merger{from: from, at: make(map[string]int), reading: make(map[string]bool)}
 	for _, file := range files {
 		m.file(file, 0)
 	}
@@ -46,17 +47,20 @@ func Merge(files []string, from Sources) ([]Setting, error) {
 type merger struct {
 	from     Sources
 	settings []Setting
-	at       map[string]int // by key
-	expanded []string       // values, as settings still has those that were written
-	used     int            // values that the one at hand refers to
+	at       map[string]int  // by key
+	expanded []string        // values, as settings still has those that were written
+	used     int             // values that the one at hand refers to
+	reading  map[string]bool // the current file and the files that include it
 	errs     []error
 }
 
 func (m *merger) file(file string, depth int) {
-	if depth > maxDepth {
+	if depth > maxDepth || m.reading[file] {
 		m.errs = append(m.errs, fmt.Errorf("%s: files include each other", file))
 		return
 	}
+	m.reading[file] = true
+	defer delete(m.reading, file)
 	text, err := m.from.Read(file)
 	if err != nil {
 		m.errs = append(m.errs, err)

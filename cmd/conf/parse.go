@@ -50,7 +50,7 @@ var (
 
 const (
 	multiline = "'''"
-	blank     = " \t\r"
+	blank     = " \t\u00a0" // text copied from a web page has no-break spaces
 )
 
 // Parse reads a file. It returns the settings that are right and, joined, an *Error for
@@ -59,6 +59,7 @@ func Parse(file string, text []byte) ([]Setting, error) {
 	var settings []Setting
 	var errs []error
 	rest := strings.TrimPrefix(string(text), "\ufeff")
+	rest = strings.ReplaceAll(strings.ReplaceAll(rest, "\r\n", "\n"), "\r", "\n")
 	for line := 1; rest != ""; {
 		var current string
 		current, rest = cutLine(rest)
@@ -110,11 +111,11 @@ func parseLine(line string) (s Setting, ok bool, err error) {
 	if !found {
 		return s, false, fmt.Errorf("%q %w", shorten(line), errNoEquals)
 	}
-	s.Key = strings.TrimRight(key, " \t")
+	s.Key = strings.TrimRight(key, blank)
 	if !isKey(s.Key) {
 		return s, false, fmt.Errorf("%q %w", shorten(s.Key), errKey)
 	}
-	if s.Value, err = parseValue(strings.TrimLeft(value, " \t")); err != nil {
+	if s.Value, err = parseValue(strings.TrimLeft(value, blank)); err != nil {
 		return s, false, fmt.Errorf("%s %w", s.Key, err)
 	}
 	return s, true, nil
@@ -147,7 +148,7 @@ func parseValue(text string) (string, error) {
 		case after != "" && after[0] != '#':
 			return "", errAfter
 		case q.quote == multiline:
-			value = strings.Trim(value, "\r\n")
+			value = strings.Trim(value, "\n")
 		}
 		return value, nil
 	}

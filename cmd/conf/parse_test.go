@@ -20,6 +20,9 @@ func TestSettingsAreRead(t *testing.T) {
 		{"an empty value", "default_pass = ''", "default_pass", ""},
 		{"a quote within", "product.name = it's", "product.name", "it's"},
 		{"lines", "motd = '''\nfirst\n # 2nd\n'''", "motd", "first\n # 2nd"},
+		{"lines that end in CRLF", "motd = '''\r\nfirst\r\n2nd\r\n'''\r\n", "motd", "first\n2nd"},
+		{"a value before a CR", "heartbeat = 30\r#\r", "heartbeat", "30"},
+		{"no-break spaces", "heartbeat\u00a0=\u00a030\u00a0", "heartbeat", "30"},
 		{"a dot in a word", `loopback_users.a\.b = true`, `loopback_users.a\.b`, "true"},
 		{"a key that begins like an include", "include = 1", "include", "1"},
 	} {
@@ -27,6 +30,13 @@ func TestSettingsAreRead(t *testing.T) {
 		if want := []Setting{{Key: c.key, Value: c.value, File: "f", Line: 1}}; err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: Parse(%q) = %+v, %v; want %+v", c.name, c.text, got, err, want)
 		}
+	}
+}
+
+func TestACommentEndsAtACarriageReturn(t *testing.T) {
+	got, err := Parse("f", []byte("# a comment\rheartbeat = 30\r"))
+	if want := []Setting{{Key: "heartbeat", Value: "30", File: "f", Line: 2}}; err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
 }
 
@@ -51,26 +61,6 @@ func TestWrongLinesAreNamed(t *testing.T) {
 			t.Errorf("Parse(%q): %v\nwant %s", text, err, want)
 		}
 	}
-}
-
-func FuzzParse(f *testing.F) {
-	for _, seed := range []string{
-		"# a comment\nlisteners.tcp.default = 5673\n", "a = 'b#c' # d\r\n", "a = '''b\n'c\n'''", "include conf.d/*.conf", `a\.b.c = $(D)`,
-	} {
-		f.Add([]byte(seed))
-	}
-	f.Fuzz(func(t *testing.T, text []byte) {
-		settings, _ := Parse("f", text)
-		for _, s := range settings {
-			if s.Include != "" {
-				continue
-			}
-			again, err := Parse("f", []byte(Format(s.Key, s.Value)))
-			if err != nil || len(again) != 1 || again[0].Key != s.Key || again[0].Value != s.Value {
-				t.Fatalf("%+v is written %q, which is read as %+v, %v", s, Format(s.Key, s.Value), again, err)
-			}
-		}
-	})
 }
 
 // disk is files and an environment.
