@@ -14,6 +14,9 @@ import (
 // Load reads files, environment and flags, and completes what they say. All that is wrong
 // is joined; name and data folder are set even then, for warrenctl, which may lack the server's secrets.
 func (s *Settings) Load(from conf.Sources) error {
+	used := make(map[string]bool)
+	defer s.warnOfUnusedVariables(from, used)
+	from = recordLookups(from, used)
 	given := make(map[string]string) // files and environment are read after the flags, and over them
 	if s.flags != nil {
 		s.flags.Visit(func(f *pflag.Flag) { given[f.Name] = f.Value.String() })

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -9,13 +8,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
 // Machine is this machine's files and environment.
 func Machine() conf.Sources {
-	return conf.Sources{Read: os.ReadFile, Glob: files, Environment: os.LookupEnv}
+	return conf.Sources{Read: os.ReadFile, Glob: files, Environment: os.LookupEnv, Variables: os.Environ}
 }
 
 // files are those that a pattern stands for, without folders.
@@ -167,114 +165,4 @@ func find(name string, from conf.Sources, suffixes ...string) ([]string, error) 
 		}
 	}
 	return nil, nil
-}
-
-// rabbitmqVariables are those of RabbitMQ's that say what a key does.
-var rabbitmqVariables = []struct{ name, key string }{
-	{"RABBITMQ_NODENAME", "name"},
-	{"RABBITMQ_PRODUCT_NAME", "product.name"},
-	{"RABBITMQ_PRODUCT_VERSION", "product.version"},
-	{"RABBITMQ_MNESIA_DIR", "data"},
-	{"RABBITMQ_PID_FILE", "pid_file"},
-	{"RABBITMQ_LOG_BASE", "log.dir"},
-	{"RABBITMQ_LOGS", "log.file"},
-	{"RABBITMQ_LOG", "log.default.level"},
-	{"RABBITMQ_ERLANG_COOKIE", "secret"},
-	{"RABBITMQ_DEFAULT_USER", "default_user"},
-	{"RABBITMQ_DEFAULT_PASS", "default_pass"},
-	{"RABBITMQ_DEFAULT_VHOST", "default_vhost"},
-	{"RABBITMQ_USERNAME", "default_user"}, // of Bitnami's image, as the next two
-	{"RABBITMQ_PASSWORD", "default_pass"},
-	{"RABBITMQ_VHOST", "default_vhost"},
-}
-
-// idleVariables are those that a node of RabbitMQ's reads, or its image did once, and that say
-// nothing here.
-func idleVariables() []string {
-	names := strings.Fields(`ADVANCED_CONFIG_FILE CONF_ENV_FILE DIST_PORT ENABLED_PLUGINS ENABLED_PLUGINS_FILE FEATURE_FLAGS FEATURE_FLAGS_FILE
-		KEEP_PID_FILE_ON_EXIT LOAD_DEFINITIONS MOTD_FILE PLUGINS_DIR PLUGINS_EXPAND_DIR QUORUM_DIR SERVER_ADDITIONAL_ERL_ARGS SERVER_ERL_ARGS
-		USE_LONGNAME VM_MEMORY_HIGH_WATERMARK`)
-	for _, listener := range []string{"SSL_", "MANAGEMENT_SSL_"} {
-		for _, name := range strings.Fields("CACERTFILE CERTFILE DEPTH FAIL_IF_NO_PEER_CERT KEYFILE VERIFY") {
-			names = append(names, listener+name)
-		}
-	}
-	for i := range names {
-		names[i] = "RABBITMQ_" + names[i]
-	}
-	return names
-}
-
-// fromRabbitMQ makes settings of RabbitMQ's variables, each of which may name a file, as
-// in RABBITMQ_DEFAULT_PASS_FILE.
-func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err error) {
-	add := func(key, value, variable string) {
-		settings = append(settings, conf.Setting{Key: key, Value: value, File: variable})
-	}
-	for _, v := range rabbitmqVariables {
-		value, name, one := variable(v.name, from)
-		if err = errors.Join(err, one); value == "" {
-			continue
-		}
-		switch v.name {
-		case "RABBITMQ_NODENAME":
-			if !strings.Contains(value, "@") { // rabbit means rabbit@ this machine
-				host, err := HostName()
-				if err != nil {
-					return nil, fmt.Errorf("%s: %w", name, err)
-				}
-				value += "@" + host
-			}
-		case "RABBITMQ_LOGS":
-			if value == "-" {
-				value = "false" // the console alone
-			}
-		case "RABBITMQ_LOG":
-			settings = append(settings, s.fromLogVariable(value, name)...)
-			continue
-		case "RABBITMQ_ERLANG_COOKIE":
-			if len(value) < security.MinSecretBytes {
-				s.warn("%s is not taken as the cluster's secret, which has %d bytes at least", name, security.MinSecretBytes)
-				continue
-			}
-		}
-		add(v.key, value, name)
-	}
-	for _, name := range idleVariables() {
-		if value, _ := from.Environment(name); value != "" {
-			s.warn("%s has no effect here", name)
-		}
-	}
-	if service, _ := from.Environment("K8S_SERVICE_NAME"); service != "" && s.findsPods() && len(s.Node.Seeds) == 0 {
-		add("cluster_formation.k8s.service_name", service, "K8S_SERVICE_NAME") // RabbitMQ's operator sets it
-	}
-	s.dataParent, _ = from.Environment("RABBITMQ_MNESIA_BASE")
-	ip, _ := from.Environment("RABBITMQ_NODE_IP_ADDRESS")
-	if ip == "auto" { // RabbitMQ's word for all
-		ip = ""
-	}
-	port, _ := from.Environment("RABBITMQ_NODE_PORT")
-	if ip != "" || port != "" {
-		add("listeners.tcp.default", ip+":"+cmp.Or(port, "5672"), "RABBITMQ_NODE_PORT")
-	}
-	return settings, err
-}
-
-// variable reads one of the environment, or the file that it names, and says which it was.
-func variable(name string, from conf.Sources) (value, found string, err error) {
-	value, ok := from.Environment(name)
-	file, _ := from.Environment(name + "_FILE")
-	switch {
-	case value == "" && file != "": // compose makes empty ones of what is not set
-		name += "_FILE"
-	case ok:
-		return value, name, nil
-	default:
-		return "", "", nil
-	}
-	text, err := from.Read(file)
-	if err != nil {
-		return "", name, fmt.Errorf("%s: %w", name, err)
-	}
-	return strings.TrimSpace(string(text)), name, nil
 }

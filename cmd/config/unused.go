@@ -1,0 +1,96 @@
+package config
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/cmd/conf"
+)
+
+// recordLookups returns sources that add the name of each variable that is read to used.
+func recordLookups(from conf.Sources, used map[string]bool) conf.Sources {
+	lookup := from.Environment
+	from.Environment = func(name string) (string, bool) {
+		used[name] = true
+		return lookup(name)
+	}
+	return from
+}
+
+// warnOfUnusedVariables names each RABBITMQ_* variable that was not read. It never prints a value,
+// which may be a secret.
+func (s *Settings) warnOfUnusedVariables(from conf.Sources, used map[string]bool) {
+	names := idleVariables()
+	if from.Variables != nil {
+		for _, entry := range slices.Sorted(slices.Values(from.Variables())) {
+			if name, _, _ := strings.Cut(entry, "="); strings.HasPrefix(name, "RABBITMQ_") && !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	for _, name := range names {
+		if used[name] {
+			continue
+		}
+		if value, _ := from.Environment(name); value != "" && !isServiceLink(name, value) {
+			s.warn("%s has no effect here%s", name, replacement(name))
+		}
+	}
+}
+
+// idleVariables are those that a node of RabbitMQ's reads, or its image did once, and that say
+// nothing here.
+func idleVariables() []string {
+	names := strings.Fields(`ADVANCED_CONFIG_FILE CONF_ENV_FILE DIST_PORT ENABLED_PLUGINS ENABLED_PLUGINS_FILE FEATURE_FLAGS FEATURE_FLAGS_FILE
+		KEEP_PID_FILE_ON_EXIT LOAD_DEFINITIONS MOTD_FILE PLUGINS_DIR PLUGINS_EXPAND_DIR QUORUM_DIR SERVER_ADDITIONAL_ERL_ARGS SERVER_ERL_ARGS
+		USE_LONGNAME VM_MEMORY_HIGH_WATERMARK`)
+	for _, listener := range []string{"SSL_", "MANAGEMENT_SSL_"} {
+		for _, name := range strings.Fields("CACERTFILE CERTFILE DEPTH FAIL_IF_NO_PEER_CERT KEYFILE VERIFY") {
+			names = append(names, listener+name)
+		}
+	}
+	for i := range names {
+		names[i] = "RABBITMQ_" + names[i]
+	}
+	return names
+}
+
+var (
+	serviceLinkName = regexp.MustCompile(`_SERVICE_(HOST|PORT(_\w+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_ADDR|_PORT|_PROTO)?$`)
+	serviceLinkURL  = regexp.MustCompile(`^(tcp|udp|sctp)://`)
+)
+
+// isServiceLink recognizes the variables that Kubernetes adds to a pod for each Service in its
+// namespace. They are not settings.
+func isServiceLink(name, value string) bool {
+	return serviceLinkName.MatchString(name) || strings.HasSuffix(name, "_PORT") && serviceLinkURL.MatchString(value)
+}
+
+// replacements has advice for unused variables, by the prefixes of their names after RABBITMQ_. Most are
+// Bitnami's. Applying them would change the name, the secret or the cluster of an existing node.
+var replacements = []struct{ prefixes, advice string }{
+	{"CLUSTER_NODE_NAME NODE_TYPE", "to join a cluster, set WARREN_SEEDS to the hosts of the other nodes and WARREN_SECRET to the same secret on all nodes"},
+	{"ERL_COOKIE", "use WARREN_SECRET"},
+	{"NODE_NAME", "use WARREN_NAME"},
+	{"NODE_PORT_NUMBER", "use WARREN_LISTEN"},
+	{"NODE_SSL_PORT_NUMBER", "use WARREN_TLS_LISTEN"},
+	{"MANAGEMENT_PORT_NUMBER MANAGER_PORT_NUMBER MANAGEMENT_BIND_IP", "use WARREN_MANAGEMENT"},
+	{"MANAGEMENT_SSL_PORT_NUMBER", "use WARREN_MANAGEMENT_TLS"},
+	{"SSL_", "use the ssl_options keys in the configuration file"},
+	{"ENABLE_LDAP LDAP_", "use auth_backends and the auth_ldap keys in the configuration file"},
+	{"DISK_FREE_", "use WARREN_DISK_FREE_LIMIT"},
+	{"VM_MEMORY_HIGH_WATERMARK", "use WARREN_MEMORY_WATERMARK"},
+	{"LOAD_DEFINITIONS DEFINITIONS_FILE", "use WARREN_DEFINITIONS"},
+}
+
+func replacement(name string) string {
+	for _, r := range replacements {
+		for prefix := range strings.FieldsSeq(r.prefixes) {
+			if strings.HasPrefix(name, "RABBITMQ_"+prefix) {
+				return "; " + r.advice
+			}
+		}
+	}
+	return ""
+}
