@@ -148,6 +148,15 @@ func setDefault[T comparable](field *T, value T) {
 
 // Validate says what is wrong with a Config, defaults filled in.
 func (c Config) Validate() error {
+	var errs []error
+	if c.Publisher == nil || c.Definitions == nil || c.Queues == nil || c.Authenticator == nil || c.Routes == nil {
+		errs = append(errs, errors.New("publisher, definitions, queues, authenticator and routes must be set"))
+	}
+	return errors.Join(append(errs, c.ValidateLimits())...)
+}
+
+// ValidateLimits is the part of Validate that needs no running node.
+func (c Config) ValidateLimits() error {
 	c = c.withDefaults()
 	var errs []error
 	check := func(ok bool, format string, args ...any) {
@@ -155,8 +164,6 @@ func (c Config) Validate() error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	check(c.Publisher != nil && c.Definitions != nil && c.Queues != nil && c.Authenticator != nil && c.Routes != nil,
-		"publisher, definitions, queues, authenticator and routes must be set")
 	check(c.FrameMax >= wire.FrameMinSize && c.FrameMax <= 64<<20, "frame max %d is not in %d..%d", c.FrameMax, wire.FrameMinSize, 64<<20)
 	check(c.InitialFrameMax >= wire.FrameMinSize && c.InitialFrameMax <= c.FrameMax, "initial frame max %d is not in %d..%d", c.InitialFrameMax, wire.FrameMinSize, c.FrameMax)
 	check(c.Heartbeat <= heartbeatMax, "heartbeat %v is above %v", c.Heartbeat, heartbeatMax)

@@ -105,6 +105,11 @@ func (c *Config) validateAddrs() error {
 	if err != nil {
 		return fmt.Errorf("gossip address %q: %w", c.BindAddr, err)
 	}
+	if c.AdvertiseAddr != "" {
+		if _, _, err := splitSeed(c.AdvertiseAddr, "1"); err != nil {
+			return fmt.Errorf("advertised gossip address %q: %w", c.AdvertiseAddr, err)
+		}
+	}
 	if len(c.Key) > 0 {
 		return nil
 	}

@@ -47,7 +47,7 @@ const (
 // readDefinitions reads a file, the files of a folder in their order, or an address.
 func readDefinitions(where string, over tlsfiles.Client, from conf.Sources) func(context.Context) ([]node.Definitions, error) {
 	return func(ctx context.Context) (files []node.Definitions, err error) {
-		if strings.HasPrefix(where, "https://") || strings.HasPrefix(where, "http://") {
+		if isURL(where) {
 			text, err := fetch(ctx, where, over)
 			return []node.Definitions{{Name: bare(where), Text: text}}, err
 		}
@@ -67,6 +67,10 @@ func readDefinitions(where string, over tlsfiles.Client, from conf.Sources) func
 		}
 		return files, nil
 	}
+}
+
+func isURL(where string) bool {
+	return strings.HasPrefix(where, "https://") || strings.HasPrefix(where, "http://")
 }
 
 // bare is an address without what only its server should know.

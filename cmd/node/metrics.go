@@ -8,7 +8,6 @@ import (
 	"github.com/warrenmq/warren/broker/metrics"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
-	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/alarm"
@@ -17,12 +16,9 @@ import (
 // metricsConns bounds who is let in at the same time.
 const metricsConns = 100
 
-// openMetrics listens for Prometheus and for probes. AMQP clients may have to show certificates,
-// and these only if they were told to.
+// openMetrics listens for Prometheus and for probes.
 func (n *Node) openMetrics() (err error) {
-	amqp := n.cfg.TLS
-	amqp.ClientCerts = tlsfiles.NoClientCerts
-	n.scraped, err = n.listenWeb(n.cfg.Metrics, n.cfg.MetricsTLS, filesOver(n.cfg.MetricsFiles, amqp))
+	n.scraped, err = n.listenWeb(n.cfg.Metrics, n.cfg.MetricsTLS, n.cfg.metricsTLS())
 	return err
 }
 

@@ -386,8 +386,7 @@ func (n *Node) serveClients(p *parts) error {
 	if n.clientsTLS != nil {
 		overTLS = n.clientsTLS
 	}
-	unfinished, ofAll := n.unfinishedBytes()
-	cfg := connection.Config{
+	cfg := n.withClientLimits(connection.Config{
 		Publisher:         n.edge,
 		Definitions:       n.definitions,
 		Cleanup:           n.definitions,
@@ -411,15 +410,8 @@ func (n *Node) serveClients(p *parts) error {
 		ClusterName: n.cfg.ClusterName,
 		Information: "Warren " + n.cfg.Version,
 
-		MaxHandshakes: n.cfg.Auth.MaxHandshakes, MaxHandshakesPerAddress: n.cfg.Auth.MaxHandshakesPerAddress, Proxy: n.cfg.Auth.Proxy,
-
-		ChannelMax: n.cfg.ChannelMax, FrameMax: n.cfg.FrameMax, Heartbeat: n.cfg.Heartbeat,
-		MaxConnections: n.cfg.MaxConnections, MaxChannels: n.cfg.MaxChannels, MaxConsumers: n.cfg.MaxConsumers,
-		MaxMessageBytes: n.cfg.MaxMessageBytes, AssemblyBytes: unfinished, AssemblyTotal: ofAll, DeliveryWindow: n.cfg.DeliveryWindow, DeliveryBudget: n.cfg.DeliveryBudget,
-		Prefetch: n.cfg.Prefetch, ConsumerTimeout: n.cfg.ConsumerTimeout, RelaxedRedeclare: n.cfg.RelaxedRedeclare,
-		ReviseQueues:     n.cfg.ReviseQueues,
-		HandshakeTimeout: n.cfg.HandshakeTimeout, TLSTimeout: n.cfg.TLSTimeout, InitialFrameMax: n.cfg.InitialFrameMax,
-	}
+		Proxy: n.cfg.Auth.Proxy, RelaxedRedeclare: n.cfg.RelaxedRedeclare, ReviseQueues: n.cfg.ReviseQueues,
+	})
 	if err := n.trace(p, &cfg); err != nil {
 		return err
 	}

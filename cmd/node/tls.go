@@ -33,3 +33,11 @@ func filesOver(own, amqp tlsfiles.Files) tlsfiles.Files {
 	}
 	return own
 }
+
+// metricsTLS returns the metrics listener's certificate. It does not inherit the AMQP listener's
+// requirement for client certificates.
+func (c *Config) metricsTLS() tlsfiles.Files {
+	amqp := c.TLS
+	amqp.ClientCerts = tlsfiles.NoClientCerts
+	return filesOver(c.MetricsFiles, amqp)
+}

@@ -41,7 +41,7 @@ func configCheck() *cobra.Command {
 		}
 		err := settings.Load(config.Machine())
 		if err == nil {
-			err = settings.Node.Validate()
+			err = settings.Check()
 		}
 		out := cmd.OutOrStdout()
 		for _, w := range settings.Warnings {
@@ -68,6 +68,9 @@ func configShow() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := settings.Load(config.Machine()); err != nil {
 			return err
+		}
+		for _, w := range settings.Warnings {
+			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
 		}
 		return settings.Show(cmd.OutOrStdout())
 	}

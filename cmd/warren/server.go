@@ -34,6 +34,9 @@ those over the default. "warren config show" tells what is in force.`,
 		if err := settings.Load(config.Machine()); err != nil {
 			return err
 		}
+		if err := settings.Check(); err != nil {
+			return err
+		}
 		log, err := settings.OpenLogs(cmd.OutOrStdout(), cmd.ErrOrStderr())
 		if err != nil {
 			return err

@@ -1,0 +1,115 @@
+package config
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// Check reports the loaded settings that would stop the server during startup. Both `warren server` and
+// `warren config check` call it. It does not detect ports in use or problems inside the data directory,
+// and it does not download definitions.
+func (s *Settings) Check() error {
+	syslog := s.log.Syslog
+	errs := []error{s.Node.Check(), s.reachSyslog(&syslog), s.checkDefinitions()}
+	// The default is relative to the working directory, which differs between a check and the server.
+	if s.told("data") || s.dataParent != "" {
+		if err := writableDir(s.Node.DataDir); err != nil {
+			errs = append(errs, fmt.Errorf("data directory %s cannot be created or written: %w", s.Node.DataDir, err))
+		}
+	}
+	if name := s.log.File.Name; name != "" {
+		if err := writableFile(name); err != nil {
+			errs = append(errs, fmt.Errorf("log file %s cannot be created or written: %w", name, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (s *Settings) checkDefinitions() error {
+	switch {
+	case s.definitions == "":
+		return nil
+	case isURL(s.definitions):
+		if u, err := url.Parse(s.definitions); err != nil || u.Host == "" { // the error would repeat a password
+			return errors.New("definitions: invalid URL; use the form https://host/path")
+		}
+		if _, err := s.definitionsTLS.Config(); err != nil {
+			return fmt.Errorf("definitions: %w", err)
+		}
+		return nil
+	}
+	files, err := s.Node.Definitions(context.Background())
+	if err != nil {
+		return fmt.Errorf("definitions: %w", err)
+	}
+	for _, f := range files {
+		if err := json.Unmarshal([]byte(strings.TrimPrefix(string(f.Text), "\ufeff")), new(struct{})); err != nil {
+			return fmt.Errorf("definitions: %s: %w", f.Name, err)
+		}
+	}
+	return nil
+}
+
+// nameMax is the longest file name on the supported file systems.
+const nameMax = 255
+
+// writableDir checks that a directory can be written, or created if it does not exist.
+func writableDir(dir string) error {
+	info, err := os.Stat(dir)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && filepath.Dir(dir) != dir:
+		if target, err := os.Readlink(dir); err == nil {
+			return fmt.Errorf("%s is a link to %s, which does not exist", dir, target)
+		}
+		return creatable(dir)
+	case err != nil:
+		return err
+	case !info.IsDir():
+		return fmt.Errorf("%s is not a directory", dir)
+	}
+	if err := unix.Access(dir, unix.W_OK|unix.X_OK); err != nil {
+		return fmt.Errorf("%s: %w", dir, err)
+	}
+	return nil
+}
+
+func writableFile(name string) error {
+	info, err := os.Stat(name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return creatable(name)
+	case err != nil:
+		return err
+	case info.IsDir():
+		return errors.New("it is a directory")
+	}
+	return unix.Access(name, unix.W_OK)
+}
+
+// creatable checks that a file or directory can be created, with its missing parents.
+func creatable(name string) error {
+	if len(filepath.Base(name)) > nameMax {
+		return unix.ENAMETOOLONG
+	}
+	parent := filepath.Dir(name)
+	if err := writableDir(parent); err != nil {
+		return err
+	}
+	probe, err := os.CreateTemp(parent, ".warren-check") // permissions do not tell, for example in /proc
+	if err == nil {
+		return errors.Join(probe.Close(), os.Remove(probe.Name()))
+	}
+	if _, missing := os.Stat(parent); missing != nil { // writableDir has checked that it can be created
+		return nil
+	}
+	return fmt.Errorf("%s: %w", parent, errors.Unwrap(err))
+}

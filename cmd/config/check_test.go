@@ -1,0 +1,140 @@
+package config
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/cmd/node"
+)
+
+// isolated keeps a node on loopback, alone and in its own directories, and prevents failures under load.
+// TestCheckRefuses covers these settings.
+var isolated = map[string]string{
+	"name": "n", "listen": "127.0.0.1:0", "gossip": "127.0.0.1:0", "peer": "127.0.0.1:0", "management": "127.0.0.1:0", "metrics": "127.0.0.1:0",
+	"tls-listen": "none", "management-tls": "none", "metrics-tls": "none", "advertise": "", "seeds": "", "expect": "1",
+	"traces": "", "log-syslog": "false", "stall-timeout": "10m", "data": "data", "pid-file": "", "log-dir": "", "log-file": "",
+}
+
+// trial is a set of flags, and of lines for the settings that have no flag.
+type trial struct{ flags, lines map[string]string }
+
+func (c trial) check() (*Settings, error) {
+	var flags, lines []string
+	for flag, value := range c.flags {
+		flags = append(flags, "--"+flag+"="+value)
+	}
+	for key, value := range c.lines {
+		lines = append(lines, conf.Format(key, value))
+	}
+	s, err := with(lines...).load(flags...)
+	if err != nil {
+		return nil, err
+	}
+	return s, s.Check()
+}
+
+// Each value is given to every setting for which Check accepts it. One node then starts with all of them.
+func TestANodeStartsWithAllThatCheckAccepts(t *testing.T) {
+	for _, value := range []string{"", "0", "1", "65536", "2147483647", "9223372036854775807", "infinity", "1ns", "true", "none", "/a {b}/(", strings.Repeat("x", 300)} {
+		t.Run(value[:min(len(value), 20)], func(t *testing.T) {
+			t.Parallel()
+			c := trial{maps.Clone(isolated), map[string]string{}}
+			c.flags["data"], c.flags["log-dir"] = t.TempDir(), t.TempDir()
+			for _, row := range New().table {
+				values, name := c.flags, row.Flag
+				if name == "" {
+					values, name = c.lines, strings.ReplaceAll(row.Key(), "$", "1")
+				}
+				if _, fixed := isolated[name]; fixed || row.Flag != "" && row.Value.Set(value) != nil {
+					continue
+				}
+				values[name] = value
+				if _, err := c.check(); err != nil {
+					delete(values, name)
+				}
+			}
+			s, err := c.check()
+			if err == nil {
+				err = startAndStop(t.Context(), s)
+			}
+			if err != nil {
+				t.Errorf("%v\nflags %v\nkeys %v", err, slices.Sorted(maps.Keys(c.flags)), slices.Sorted(maps.Keys(c.lines)))
+			}
+		})
+	}
+}
+
+func startAndStop(ctx context.Context, s *Settings) error {
+	log, err := s.OpenLogs(io.Discard, io.Discard)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	cfg := s.Node
+	cfg.Logger, cfg.Log, cfg.World.Ready = log.Logger(), log, func(*node.Node) { cancel() }
+	err = node.Run(ctx, cfg)
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		err = errors.Join(err, errors.New("the node did not become ready"))
+	}
+	return errors.Join(err, log.Close())
+}
+
+func TestCheckRefuses(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := errors.Join(os.WriteFile("file", nil, 0o600), os.Symlink("missing", "link")); err != nil {
+		t.Fatal(err)
+	}
+	const secret = "secret=0123456789abcdef "
+	for flags, want := range map[string]string{
+		"heartbeat=86400":                          "heartbeat 24h0m0s is above",
+		"frame-max=100":                            "frame max 100",
+		"max-message-size=1GiB":                    "max message size",
+		"default-prefetch=65536":                   "prefetch 65536",
+		"replicas=100":                             "--replicas is 100",
+		"groups-per-node=1000000":                  "--groups-per-node is 1000000",
+		"stall-timeout=1ms":                        "--stall-timeout is 1ms",
+		"management-prefix=rabbit":                 "path prefix",
+		"name=a/b":                                 "cannot be a node's name",
+		"expect=3":                                 "needs seeds",
+		"seeds=127.0.0.1:x":                        `"x" is not a port`,
+		"secret=short":                             "at least 16",
+		"gossip=7946":                              "--gossip: cannot listen on 7946",
+		"peer=127.0.0.1:99999":                     "--peer: cannot listen",
+		"peer=:0":                                  "not a loopback address",
+		secret + "advertise=127.0.0.1:x":           `"x" is not a port`,
+		secret + "cluster-cert=file":               "three files",
+		"listen=5672 metrics=127.0.0.1:5672":       "--metrics: address 127.0.0.1:5672 is also used by --listen",
+		"listen=5672,5672":                         "is also used by --listen",
+		"tls-listen=0 tls-cert=file tls-key=file":  "AMQP with TLS: ",
+		"management-tls=127.0.0.1:0":               "management: ",
+		"metrics-tls=127.0.0.1:0":                  "metrics: ",
+		"data=file/data":                           "data directory file/data",
+		"data=link":                                "link to missing",
+		"log-file=new/" + strings.Repeat("x", 256): "file name too long",
+		"data=/proc/warren/data":                   "data directory /proc/warren/data",
+		"log-dir=file":                             "log file file/n.log",
+		"definitions=missing.json":                 "definitions: missing.json",
+		"definitions=https://":                     "definitions: invalid URL",
+
+		"definitions=/etc/rabbitmq/rabbitmq.conf":                     "definitions: /etc/rabbitmq/rabbitmq.conf",
+		"log-syslog=true log-syslog-transport=tls log-syslog-ca=file": "log.syslog: ",
+	} {
+		c := trial{flags: maps.Clone(isolated)}
+		for flag := range strings.FieldsSeq(flags) {
+			name, value, _ := strings.Cut(flag, "=")
+			c.flags[name] = value
+		}
+		if _, err := c.check(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want an error with %q", flags, err, want)
+		}
+	}
+}
