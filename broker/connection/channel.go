@@ -28,6 +28,7 @@ type channel struct {
 	replies     string         // queue of the direct reply-to consumer
 	prefetch    int            // of consumers to come; 0: no limit
 	answered    []Subscription // returned messages since the channel looked at a queue last
+	lastSettled []*holder      // for each queue, the holder of the latest settlement
 	confirms    bool           // in confirm mode
 	published   uint64
 	unconfirmed uint64 // of those: before confirm.select
@@ -57,6 +58,7 @@ type channel struct {
 	counted   int    // consumers that acknowledge
 	limit     int    // prefetch that they share; 0: none
 	limited   int    // of their deliveries that are unacknowledged
+	gatesShut bool   // gated consumers were last told that the limit is used up
 	nobody    holder // has the deliveries that were not answered in time; late answers are fine
 	expired   int    // so many
 	outcomes  outcomes
@@ -141,8 +143,7 @@ func (ch *channel) method(ctx context.Context, m wire.Method) error {
 	case *wire.ChannelOpen:
 		return fault(wire.ChannelError, "second 'channel.open' seen")
 	case *wire.ChannelClose:
-		ch.end(ctx, &wire.ChannelCloseOk{})
-		ch.c.forget(ch)
+		ch.close(ctx)
 		return nil
 	case *wire.ChannelFlow:
 		ch.flow(m.Active)
@@ -180,8 +181,8 @@ func (ch *channel) basicMethod(ctx context.Context, m wire.Method) error {
 	case *wire.BasicNack:
 		return ch.nack(m)
 	case *wire.BasicRecover:
+		ch.send(&wire.BasicRecoverOk{}) // before the redeliveries, as in RabbitMQ
 		ch.recover()
-		ch.send(&wire.BasicRecoverOk{})
 		return nil
 	case *wire.BasicRecoverAsync:
 		ch.recover()
@@ -205,22 +206,6 @@ func (ch *channel) closingFrame(f wire.Frame) error {
 		return of(new(wire.ChannelOpen), fault(wire.ChannelError, "second 'channel.open' seen"))
 	}
 	return nil
-}
-
-// fail closes the channel from this side.
-func (ch *channel) fail(ctx context.Context, e *wire.Error) {
-	_, m := e.Close(ch.id)
-	ch.closing = true
-	ch.end(ctx, m)
-}
-
-// end ends the channel, and says farewell once its queues know of it.
-func (ch *channel) end(ctx context.Context, farewell wire.Method) {
-	asked, cancel := ch.call(ctx)
-	defer cancel()
-	ch.leaveQueues(asked)
-	ch.c.awaitReleased(asked, ch.shutDown())
-	ch.send(farewell)
 }
 
 // shutDown lets nothing more of the channel go out. What it still holds is

@@ -1,9 +1,7 @@
 package connection
 
 import (
-	"context"
 	"slices"
-	"time"
 
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/wire"
@@ -54,48 +52,6 @@ func (ch *channel) arrived(n int) {
 	if ch.caughtUp != nil && ch.known >= ch.awaited {
 		close(ch.caughtUp)
 		ch.caughtUp = nil
-	}
-}
-
-// catchUpMax is how long a method waits for what was published and returned before it.
-const catchUpMax = time.Second
-
-// behind reports whether the outcome of a publish is not known yet.
-func (ch *channel) behind() bool {
-	ch.out.mu.Lock()
-	defer ch.out.mu.Unlock()
-	return ch.known < ch.published
-}
-
-// catchUp waits until what the channel has published is in its queues, and what
-// it returned back there: who does so and then looks expects to see it (C5). What
-// takes long, for want of a majority, is not waited for.
-func (ch *channel) catchUp(ctx context.Context) {
-	if len(ch.answered) == 0 && !ch.behind() {
-		return // as nearly always: no timer for that
-	}
-	ctx, cancel := context.WithTimeout(ctx, catchUpMax)
-	defer cancel()
-	for _, sub := range ch.answered {
-		if sub.Settled(ctx) != nil {
-			break
-		}
-	}
-	clear(ch.answered)
-	ch.answered = ch.answered[:0]
-	var caughtUp chan struct{}
-	ch.out.mu.Lock()
-	if ch.known < ch.published {
-		caughtUp = make(chan struct{})
-		ch.awaited, ch.caughtUp = ch.published, caughtUp
-	}
-	ch.out.mu.Unlock()
-	if caughtUp == nil {
-		return
-	}
-	select {
-	case <-caughtUp:
-	case <-ctx.Done():
 	}
 }
 

@@ -55,6 +55,7 @@ type conn struct {
 	counting []*channel    // have counted something since the last read
 
 	channels   map[uint16]*channel
+	closeOks   pendingCloseOks
 	settling   []*holder    // have answers that are not passed on
 	turned     []settlement // of them, before the client changed its kind of answer
 	grants     []grant      // scratch
@@ -189,9 +190,9 @@ func (c *conn) readDeadline() time.Time {
 }
 
 // serve runs the connection to its end. The client's place is free when it has logged in, or
-// never will.
-func (c *conn) serve(ctx context.Context, p *place) {
-	defer c.nc.Close()
+// never will. The caller closes socket, which is c.nc without TLS. graceful reports that an open
+// connection ended with connection.close, from either side.
+func (c *conn) serve(ctx context.Context, p *place, socket net.Conn) (graceful bool) {
 	c.connectedAt = time.Now()
 	c.handshakeEnd = c.connectedAt.Add(c.cfg.HandshakeTimeout)
 	stop := context.AfterFunc(ctx, func() { c.nc.Close() })
@@ -209,11 +210,12 @@ func (c *conn) serve(ctx context.Context, p *place) {
 		if err != nil {
 			c.notConnected(err)
 		}
-		return
+		return false
 	}
 	c.handshakeEnd = time.Time{}
 
 	ctx, cancel := context.WithCancel(c.flow.queue.Context(ctx))
+	defer c.closeOks.awaitAll()
 	defer cancel()
 	defer context.AfterFunc(ctx, c.forceClose)()
 	c.end = cancel
@@ -240,7 +242,8 @@ func (c *conn) serve(ctx context.Context, p *place) {
 	c.stopTimer()
 	c.dropOwned()
 	c.out.end(nil)
-	<-c.written
+	c.l.linger.discardUntil(c.written, socket)
+	return err == nil
 }
 
 // notConnected logs why a client did not come in: as a warning if it was refused.

@@ -76,12 +76,13 @@ func (ch *channel) consume(ctx context.Context, m *wire.BasicConsume) error {
 // newConsumer is what basic.consume asks for.
 func (ch *channel) newConsumer(m *wire.BasicConsume, q *topology.Queue, settings *queue.Settings, args consumeArguments) *consumer {
 	k := &consumer{
-		holder: holder{ch: ch, timeout: ch.answerTime(settings), queues: queuesLike(settings)},
-		tag:    m.ConsumerTag, queue: q.Name, id: q.ID, noAck: m.NoAck, prefetch: ch.prefetch, counts: counted(settings),
+		holder: holder{ch: ch, id: q.ID, timeout: ch.answerTime(settings), queues: queuesLike(settings)},
+		tag:    m.ConsumerTag, queue: q.Name, noAck: m.NoAck, prefetch: ch.prefetch, counts: counted(settings),
 		exclusive: m.Exclusive, arguments: m.Arguments, stream: q.Stream(),
 		window: min(ch.c.cfg.DeliveryWindow, max(ch.c.cfg.DeliveryBudget-int64(ch.c.consumers)*ch.c.cfg.DeliveryWindow, deliveryWindowMin)),
 	}
 	k.holder.consumer, k.priority = k, args.priority
+	k.gated = m.NoAck && !settings.Quorum && m.Queue != topology.ReplyTo
 	if args.timeout.Set {
 		k.timeout = args.timeout.N
 	}
@@ -168,8 +169,11 @@ func (ch *channel) handBack(k *consumer, unseen []queue.Range, bytes int64) {
 		k.returns--
 	}
 	more := k.topUp()
+	bytes += k.allowance()
+	gates := ch.updateGates()
 	ch.out.mu.Unlock()
 	k.credit(more, bytes)
+	give(gates)
 }
 
 // consumer finds a consumer by its tag.

@@ -12,6 +12,7 @@ import (
 type holder struct {
 	ch       *channel
 	sub      Subscription
+	id       queue.ID
 	consumer *consumer // nil: of basic.get
 	timeout  int64     // for an answer, in milliseconds; 0: none
 	queues   stats.QueueType
@@ -31,13 +32,13 @@ type consumer struct {
 	holder
 	tag      string
 	queue    string // its name
-	id       queue.ID
 	noAck    bool
 	prefetch int
 	counts   bool  // redelivered messages say how often they came
 	stream   bool  // messages say where in the stream they are
 	window   int64 // byte credit
 	priority int32
+	gated    bool // no-ack, and held back while the global prefetch is used up
 
 	exclusive bool
 	arguments map[string]any // as the client sent them; not to be changed
@@ -50,6 +51,7 @@ type consumer struct {
 	pool     *pool             // nil without acknowledgements, and at streams: no common limit is for it
 	granted  int               // message credit that the queue's leader has
 	waiting  []leader.Delivery // came before consume-ok, or, without a pool, while the channel is paused
+	stopped  bool              // its byte credit is withdrawn
 	started  bool              // consume-ok is sent
 	returns  int               // calls of Deliver that are handing back messages
 	refusing bool              // hands all back until no credit is left, to keep the order
@@ -97,8 +99,10 @@ func (k *consumer) Deliver(ds []leader.Delivery) {
 		k.returns++
 	}
 	more := k.topUp()
+	gates := k.ch.updateGates()
 	wake := o.rouse()
 	o.mu.Unlock()
+	give(gates) // before the client can react to the delivery
 	o.signal(wake)
 	if unseen != nil {
 		k.sub.Settle(leader.Unseen, unseen)
@@ -116,7 +120,7 @@ func (k *consumer) flowing() bool { return k.started && !k.ch.paused }
 
 // full tells whether the channel's common prefetch is used up.
 func (k *consumer) full() bool {
-	return k.pool != nil && k.ch.limit > 0 && k.ch.limited >= k.ch.limit
+	return k.pool != nil && k.ch.prefetchUsedUp()
 }
 
 // put gives a delivery its tag and hands it to the writer.
@@ -197,7 +201,7 @@ func (k *consumer) topUp() grant {
 		return grant{}
 	}
 	k.granted += more
-	return grant{k, more}
+	return grant{to: k, messages: more}
 }
 
 // credit passes on what topUp granted, and byte credit of k's own.
@@ -233,9 +237,7 @@ func (k *consumer) Cancelled(err error) {
 	wake := o.rouse()
 	o.mu.Unlock()
 	o.signal(wake)
-	for _, g := range grants {
-		g.to.sub.Credit(g.messages, 0)
-	}
+	give(grants)
 }
 
 // inherit grants the credit that k had to those with which it shared a limit.

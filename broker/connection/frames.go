@@ -15,6 +15,7 @@ func (c *conn) frame(ctx context.Context, f wire.Frame) (done bool, err error) {
 	case f.Channel != 0:
 		ch := c.channels[f.Channel]
 		if ch == nil {
+			c.closeOks.await(f.Channel)
 			return false, c.openChannel(ctx, f)
 		}
 		return false, ch.frame(ctx, f)
@@ -34,37 +35,12 @@ func (c *conn) frame(ctx context.Context, f wire.Frame) (done bool, err error) {
 func (c *conn) method(ctx context.Context, m wire.Method) (done bool, err error) {
 	switch m := m.(type) {
 	case *wire.ConnectionClose:
-		c.leaveQueues(ctx)
-		c.dropOwned() // before the client goes on, maybe to declare them again
-		c.out.end(wire.AppendMethodFrame(nil, 0, &wire.ConnectionCloseOk{}))
+		c.close(ctx)
 		return true, nil
 	case *wire.ConnectionUpdateSecret:
 		return false, c.updateSecret(ctx, m.NewSecret)
 	default:
 		return false, fault(wire.ChannelError, "unexpected method in connection state running")
-	}
-}
-
-// leaveQueues deletes the auto-delete queues that only this connection consumes from,
-// ends its channels, and waits until their queues know of it.
-func (c *conn) leaveQueues(ctx context.Context) {
-	asked, cancel := context.WithTimeout(ctx, c.cfg.CallTimeout)
-	defer cancel()
-	for _, ch := range c.channels {
-		ch.leaveQueues(asked)
-	}
-	c.awaitReleased(asked, c.endChannels())
-}
-
-// awaitReleased comes before a client hears that its consumers are gone, as in RabbitMQ:
-// what is published after that must not go to them, where it would be flagged as
-// redelivered or, without acknowledgements, lost.
-func (c *conn) awaitReleased(ctx context.Context, released []Subscription) {
-	for _, sub := range released {
-		if err := sub.Released(ctx); err != nil {
-			c.logger.Warn("consumers ended without their queue's answer", "error", err)
-			return
-		}
 	}
 }
 

@@ -28,7 +28,7 @@ func (ch *channel) get(ctx context.Context, m *wire.BasicGet) error {
 	}
 	asked, cancel := ch.call(ctx)
 	defer cancel()
-	ch.catchUp(asked)
+	ch.catchUp(asked, q.ID)
 	d, remaining, held, ok, err := ch.c.cfg.Queues.Get(asked, q.ID, m.NoAck)
 	if err != nil {
 		return about(ch.c.vhost, q.Name, err)
@@ -49,7 +49,7 @@ func (ch *channel) get(ctx context.Context, m *wire.BasicGet) error {
 	o.mu.Lock()
 	ch.tag++
 	if held != nil {
-		h := &holder{ch: ch, sub: held, outstanding: 1, over: true, timeout: timeout, queues: queuesLike(&settings)}
+		h := &holder{ch: ch, sub: held, id: q.ID, outstanding: 1, over: true, timeout: timeout, queues: queuesLike(&settings)}
 		ch.holders[h] = struct{}{}
 		ch.unacked.add(ch.tag, d.Seq, h, now)
 		if timeout > 0 {

@@ -27,7 +27,6 @@ func (c *conn) handshake(ctx context.Context, p *place) error {
 	}
 	if g := wire.ParseGreeting(greeting); g != wire.GreetingAMQP091 {
 		err := c.say([]byte(g.Refusal()))
-		c.linger()
 		return errors.Join(fmt.Errorf("protocol header % x: %v", greeting, g), err)
 	}
 	if err := c.shakeHands(ctx, p); err != nil {
@@ -217,21 +216,6 @@ func (c *conn) awaitCloseOk() {
 			return
 		}
 	}
-}
-
-// lingerTime is how long a client that does not speak AMQP 0-9-1 may take to hang up.
-const lingerTime = time.Second
-
-// linger lets the client read what was said: a socket that is closed with unread
-// data in it takes that back.
-func (c *conn) linger() {
-	if half, ok := c.nc.(interface{ CloseWrite() error }); ok && half.CloseWrite() != nil {
-		return
-	}
-	if end := time.Now().Add(lingerTime); end.Before(c.handshakeEnd) {
-		c.handshakeEnd = end
-	}
-	c.drain()
 }
 
 // tune agrees on limits (B14): the client may lower what is proposed, and its

@@ -22,12 +22,15 @@ type Listener struct {
 	lobby       *lobby
 	refusals    auth.Refusals // of clients
 	unpublished auth.Refusals // of what they publish
+	slowCloses  auth.Refusals // of closes that timed out
 	open        atomic.Int64  // connections
 	unfinished  atomic.Int64  // about how many bytes they keep of what is not complete
 	stirred     stirred
 	flows       flowMonitor
 	orphans     chan string   // connections that ended while their queues could not be deleted
 	revising    chan struct{} // rings when users are in revised
+
+	linger, shortLinger *linger // see newLingers
 
 	mu           sync.Mutex
 	conns        map[string]*conn // open ones by name
@@ -43,8 +46,10 @@ func NewListener(ln net.Listener, cfg Config) (*Listener, error) {
 	}
 	cfg = cfg.withDefaults()
 	cfg.Logger = cfg.Logger.With("category", "connection")
+	linger, shortLinger := newLingers(&cfg)
 	return &Listener{
 		ln: ln, cfg: cfg, lobby: newLobby(&cfg), flows: flowMonitor{wake: make(chan struct{}, 1)},
+		linger: linger, shortLinger: shortLinger,
 		orphans: make(chan string, orphansMax), conns: make(map[string]*conn), channels: make(map[string]int),
 		revised: make(map[string]bool), revising: make(chan struct{}, 1),
 	}, nil
@@ -139,21 +144,21 @@ func (l *Listener) accept(ctx context.Context, d door, conns *sync.WaitGroup) er
 
 // receive serves a client to its end.
 func (l *Listener) receive(ctx context.Context, d door, nc net.Conn, p *place) {
+	client, linger := nc, l.shortLinger
+	defer func() { linger.close(ctx, client, nc) }()
 	defer p.leave()
 	p.advance()
-	client := nc
 	if l.cfg.Proxy.expects(nc) {
 		stop := context.AfterFunc(ctx, func() { nc.Close() })
-		defer stop()
-		var err error
-		if client, err = behindProxy(nc, l.cfg.TLSTimeout); err != nil {
-			nc.Close()
+		behind, err := behindProxy(nc, l.cfg.TLSTimeout)
+		stop()
+		if err != nil {
 			l.cfg.Logger.Info("client not connected", "peer", nc.RemoteAddr(), "error", err)
 			return
 		}
+		client = behind
 	}
 	if !p.admit(client.RemoteAddr()) {
-		client.Close()
 		l.cfg.Stats.Crowded.Add(1)
 		l.refusals.Log(l.cfg.Logger, "client not connected", "peer", client.RemoteAddr(),
 			"error", "too many clients of its address are not logged in yet (handshakes_max_per_address; behind a balancer, proxy_protocol)")
@@ -162,7 +167,9 @@ func (l *Listener) receive(ctx context.Context, d door, nc net.Conn, p *place) {
 	if d.tls != nil {
 		client = tls.Server(p.turns(client), d.tls)
 	}
-	newConn(l, client).serve(ctx, p)
+	if newConn(l, client).serve(ctx, p, nc) {
+		linger = l.linger
+	}
 }
 
 // wait sleeps for d, or until ctx ends.

@@ -82,5 +82,5 @@ func (p *pool) topUp() grant {
 	next.refusing = false
 	more := min(free, next.room()) - next.granted
 	next.granted += more
-	return grant{next, more}
+	return grant{to: next, messages: more}
 }

@@ -18,16 +18,12 @@ func (ch *channel) flow(active bool) {
 	var backs []back
 	o := ch.out
 	o.mu.Lock()
-	change := ch.paused == active
 	ch.paused = !active
 	if active {
 		o.put(wire.AppendMethodFrame(nil, ch.id, &wire.ChannelFlowOk{Active: true}))
 	}
 	for _, k := range ch.consumers {
 		unseen, bytes := k.flush()
-		if change {
-			bytes += k.allowance()
-		}
 		backs = append(backs, back{k, unseen, bytes})
 	}
 	wake := o.rouse()
@@ -41,21 +37,50 @@ func (ch *channel) flow(active bool) {
 	}
 }
 
+// prefetchUsedUp reports whether the channel has as many unacknowledged deliveries as its global
+// prefetch allows. The outbox is locked.
+func (ch *channel) prefetchUsedUp() bool { return ch.limit > 0 && ch.limited >= ch.limit }
+
+// mustStop reports whether the consumer is to have no byte credit. As in RabbitMQ, the deliveries of a
+// no-ack consumer do not count against the global prefetch, but they stop while it is used up. Those
+// already in flight are still sent, because their queue no longer has them. The outbox is locked.
+func (k *consumer) mustStop() bool { return k.ch.paused || k.gated && k.ch.prefetchUsedUp() }
+
 // firstBytes is the byte credit that a consumer starts with.
 func (k *consumer) firstBytes() int64 {
-	if k.ch.paused {
+	k.ch.out.mu.Lock()
+	defer k.ch.out.mu.Unlock()
+	if k.stopped = k.mustStop(); k.stopped {
 		return 0
 	}
 	return k.window
 }
 
-// allowance is the byte credit that a consumer gets, or loses, when its channel goes
-// on or is paused. The outbox is locked.
+// allowance is the byte credit that a consumer gains or loses because mustStop has changed. The caller
+// passes it on. The outbox is locked.
 func (k *consumer) allowance() int64 {
-	if k.ch.paused {
+	if k.sub == nil || k.stopped == k.mustStop() {
+		return 0
+	}
+	if k.stopped = !k.stopped; k.stopped {
 		return -k.window
 	}
 	return k.window
+}
+
+// updateGates returns the credit that stops or resumes gated consumers, if prefetchUsedUp has changed.
+// The outbox is locked.
+func (ch *channel) updateGates() (grants []grant) {
+	if ch.gatesShut == ch.prefetchUsedUp() {
+		return nil
+	}
+	ch.gatesShut = !ch.gatesShut
+	for _, k := range ch.consumers {
+		if bytes := k.allowance(); bytes != 0 {
+			grants = append(grants, grant{to: k, bytes: bytes})
+		}
+	}
+	return grants
 }
 
 // qos sets a prefetch: for consumers to come, or for all of the channel together (H14).
@@ -80,7 +105,7 @@ func (ch *channel) qos(m *wire.BasicQos) error {
 // grant gives all consumers of the channel the credit that they are to have.
 func (ch *channel) grant() {
 	ch.out.mu.Lock()
-	ch.c.grants = ch.c.grants[:0]
+	ch.c.grants = append(ch.c.grants[:0], ch.updateGates()...)
 	for _, k := range ch.consumers {
 		if g := k.topUp(); g.to != nil {
 			ch.c.grants = append(ch.c.grants, g)
@@ -90,15 +115,20 @@ func (ch *channel) grant() {
 	ch.c.giveGrants()
 }
 
-// grant is message credit on its way to a queue's leader.
+// grant is credit on its way to a queue's leader.
 type grant struct {
 	to       *consumer
 	messages int
+	bytes    int64
+}
+
+func give(grants []grant) {
+	for _, g := range grants {
+		g.to.sub.Credit(g.messages, g.bytes)
+	}
 }
 
 func (c *conn) giveGrants() {
-	for _, g := range c.grants {
-		g.to.sub.Credit(g.messages, 0)
-	}
+	give(c.grants)
 	clear(c.grants)
 }

@@ -41,14 +41,6 @@ type proxied struct {
 func (p *proxied) RemoteAddr() net.Addr { return p.remote }
 func (p *proxied) LocalAddr() net.Addr  { return p.local }
 
-// CloseWrite is what linger asks for.
-func (p *proxied) CloseWrite() error {
-	if half, ok := p.Conn.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
-	}
-	return nil
-}
-
 // behindProxy reads the header of a proxy, which comes before all else, and not an octet
 // more.
 func behindProxy(nc net.Conn, timeout time.Duration) (net.Conn, error) {

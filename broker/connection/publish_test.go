@@ -404,7 +404,7 @@ func TestC5LooksSeePublishes(t *testing.T) {
 			}
 		}
 		publish("")
-		look(time.Second)
+		look(3 * time.Second)
 	})
 }
 

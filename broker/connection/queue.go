@@ -169,8 +169,10 @@ const countTimeout = 3 * time.Second
 // are 0 then, as in RabbitMQ, or an application could not start for one of its many queues. The exceptions are a
 // transient queue, which is lost with its node, and a queue that expires unless its leader records the declare.
 func (ch *channel) count(ctx context.Context, q *topology.Queue, ok *wire.QueueDeclareOk) error {
-	ch.catchUp(ctx)
-	asked, cancel := context.WithTimeout(ctx, min(countTimeout, ch.c.cfg.CallTimeout))
+	both, cancel := context.WithTimeout(ctx, catchUpMax+countTimeout)
+	defer cancel()
+	ch.catchUp(both, q.ID)
+	asked, cancel := context.WithTimeout(both, min(countTimeout, ch.c.cfg.CallTimeout))
 	defer cancel()
 	ready, consumers, err := ch.c.cfg.Queues.Counts(asked, q.ID)
 	ok.MessageCount, ok.ConsumerCount = clip(ready), clip(consumers)
@@ -298,7 +300,7 @@ func (ch *channel) purge(ctx context.Context, m *wire.QueuePurge) error {
 	}
 	asked, cancel := ch.call(ctx)
 	defer cancel()
-	ch.catchUp(asked)
+	ch.catchUp(asked, q.ID)
 	purged, err := ch.c.cfg.Queues.Purge(asked, q.ID)
 	if err != nil {
 		return about(q.VHost, q.Name, err)
@@ -329,7 +331,7 @@ func (ch *channel) deleteQueue(ctx context.Context, m *wire.QueueDelete) error {
 	default:
 		asked, cancel := ch.call(ctx)
 		defer cancel()
-		ch.catchUp(asked)
+		ch.catchUp(asked, q.ID)
 		stream := q.Stream() // goes whoever reads it, and counts nothing, as in RabbitMQ
 		deleted, err = ch.c.cfg.Queues.Delete(asked, *q, m.IfUnused && !stream, m.IfEmpty && !stream, ch.c.id)
 		switch {

@@ -119,6 +119,7 @@ func (c *conn) settle() {
 	for _, h := range c.settling {
 		h.sub.Settle(h.answer, inOrder(h.ranges))
 		h.ch.remember(h, h.answer)
+		h.ch.noteSettlement(h)
 		h.ranges, h.listed = nil, false
 	}
 	c.refill()
@@ -164,6 +165,7 @@ func (c *conn) refill() {
 			continue
 		}
 		shared = k.ch
+		c.grants = append(c.grants, shared.updateGates()...)
 		for _, other := range shared.consumers {
 			if g := other.topUp(); g.to != nil {
 				c.grants = append(c.grants, g)
