@@ -4,11 +4,13 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/broker/connection/conntest"
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -44,6 +46,23 @@ func FuzzConnection(f *testing.F) {
 		&wire.BasicAck{DeliveryTag: 1, Multiple: true}, &wire.BasicCancel{ConsumerTag: "t"}, &wire.BasicNack{Multiple: true, Requeue: true}, &wire.ChannelClose{}))
 	f.Add(false, frames(1, &wire.ChannelOpen{}, &wire.TxSelect{}, &wire.BasicGet{Queue: "full"}, &wire.BasicAck{DeliveryTag: 1}, &wire.TxRollback{}, &wire.TxCommit{}))
 	f.Add(false, frames(1, &wire.ChannelOpen{}, &wire.ChannelFlow{}, &wire.BasicConsume{Queue: "full"}, &wire.QueueDelete{Queue: "full"}, &wire.BasicRecover{}, &wire.ChannelFlow{Active: true}))
+	publish := func(exchange, key string, p wire.Properties) []byte {
+		properties, err := p.Append(nil)
+		if err != nil {
+			f.Fatal(err)
+		}
+		return wire.AppendContent(frames(1, &wire.BasicPublish{Exchange: exchange, RoutingKey: key}), 1, 4096, wire.ClassBasic, properties, []byte("body"))
+	}
+	opened := frames(1, &wire.ChannelOpen{})
+	f.Add(false, slices.Concat(opened, publish("", "full", wire.Properties{Expiration: "1", UserID: "guest", Headers: wire.Table{"CC": []any{"a"}, "BCC": []any{"full"}}}),
+		frames(1, &wire.BasicGet{Queue: "full"}, &wire.ChannelClose{}, &wire.ChannelOpen{}), frames(0, &wire.ConnectionClose{}), content))
+	f.Add(false, slices.Concat(opened, frames(1, &wire.ExchangeDeclare{Exchange: "x", Type: "headers"}, &wire.ExchangeBind{Destination: "amq.topic", Source: "x"},
+		&wire.QueueBind{Queue: "full", Exchange: "x", Arguments: wire.Table{"x-match": "any", "k": true}}), publish("x", "a.b", wire.Properties{Headers: wire.Table{"k": true}}),
+		frames(1, &wire.QueuePurge{Queue: "full"}, &wire.QueueUnbind{Queue: "full", Exchange: "x"}, &wire.ExchangeDelete{Exchange: "x"})))
+	f.Add(false, slices.Concat(opened, frames(1, &wire.BasicConsume{Queue: topology.ReplyTo, NoAck: true}), publish("", "full", wire.Properties{ReplyTo: topology.ReplyTo}),
+		frames(0, &wire.ConnectionUpdateSecret{NewSecret: "guest"})))
+	f.Add(false, frames(1, &wire.ChannelOpen{}, &wire.BasicQos{PrefetchCount: 1, Global: true}, &wire.BasicConsume{Queue: "full"}, &wire.BasicConsume{Queue: "full", NoAck: true},
+		&wire.QueueDeclare{Exclusive: true, AutoDelete: true, Arguments: wire.Table{"x-max-priority": int32(3)}}, &wire.BasicConsume{}, &wire.BasicReject{DeliveryTag: 1}))
 	f.Add(true, []byte{1, 1, 4, 0, 20, 0, 10, 2, 1, 14, 0, 60, 0, 0})
 	f.Fuzz(func(t *testing.T, cut bool, in []byte) {
 		b := conntest.New(t)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
@@ -34,6 +35,9 @@ func (ch *channel) checkProperties(m *queue.Message, x *topology.Exchange) (extr
 		return nil, fault(wire.PreconditionFailed, "invalid message: {delivery_mode_unknown,%d}", view.DeliveryMode)
 	}
 	if len(view.Headers) > emptyTable {
+		if err := ch.checkHeaderCount(); err != nil {
+			return nil, err
+		}
 		if extra, err = ch.senderSelected(m); err != nil {
 			return nil, err
 		}
@@ -45,6 +49,16 @@ func (ch *channel) checkProperties(m *queue.Message, x *topology.Exchange) (extr
 		return nil, fault(wire.PreconditionFailed, "user_id property set to '%s' but authenticated user was '%s'", view.UserID, ch.c.user)
 	}
 	return extra, nil
+}
+
+// checkHeaderCount refuses a message that a node of an older release could not decode.
+func (ch *channel) checkHeaderCount() error {
+	if !ch.content.header.View.ExceedsTableEntries() {
+		return nil
+	}
+	return ch.view(func(t *topology.Topology) error {
+		return t.RequireLevel(level.Second, fmt.Sprintf("a message with more than %d headers", wire.TableEntriesMax))
+	})
 }
 
 const (

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"io"
 	"net"
+	"reflect"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 )
 
@@ -93,6 +95,9 @@ func TestB23NobodyElsewhereIsOnThisMachine(t *testing.T) {
 func FuzzProxyHeader(f *testing.F) {
 	f.Add([]byte("PROXY TCP4 192.0.2.1 198.51.100.1 56324 5672\r\n"))
 	f.Add([]byte("PROXY UNKNOWN\r\n"))
+	f.Add([]byte("PROXY TCP6 2001:db8::1 ::ffff:192.0.2.1 65535 0\r\nAMQP"))
+	f.Add([]byte(header2(f, "20 00 0003 040000")))
+	f.Add([]byte(header2(f, "21 21 0027 20010db8000000000000000000000001 20010db8000000000000000000000002 dc04 1628 040000")))
 	f.Add([]byte(header2(f, "21 11 000c c0000201 c6336401 dc04 1628")))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		r := bytes.NewReader(in)
@@ -105,6 +110,9 @@ func FuzzProxyHeader(f *testing.F) {
 			return
 		case (ends.client == nil) != (ends.server == nil):
 			t.Fatalf("% x gave %+v", in, ends)
+		}
+		if again, err := readProxyHeader(iotest.OneByteReader(bytes.NewReader(in[:read]))); err != nil || !reflect.DeepEqual(again, ends) {
+			t.Fatalf("% x gave %+v, and byte by byte %+v, %v", in, ends, again, err)
 		}
 		if _, err := readProxyHeader(bytes.NewReader(in[:read-1])); !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Fatalf("% x: the header ends before %d: %v", in, read, err)

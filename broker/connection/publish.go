@@ -153,7 +153,7 @@ func (r routed) Headers() topology.Arguments {
 
 // Property decodes one of the properties that a hash exchange may be told to look at.
 func (r routed) Property(name string) (string, bool) {
-	p, err := wire.ParseProperties(r.ch.content.header.Properties)
+	p, err := wire.ParseAcceptedProperties(r.ch.content.header.Properties)
 	if err != nil {
 		return "", false // cannot be, either
 	}

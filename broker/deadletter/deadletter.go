@@ -109,6 +109,7 @@ func entry(d *Death, died time.Time, m *queue.Message, cc []string) []byte {
 	text("queue", d.Queue)
 	fields = append(fields, wire.Entry{Key: "time", Value: binary.BigEndian.AppendUint64([]byte{'T'}, uint64(died.Unix()))})
 	text("exchange", m.Exchange)
+	cc = cc[:min(len(cc), wire.ArrayEntriesMax-1)] // the routing key takes one place in the array
 	keys := make([][]byte, 0, 1+len(cc))
 	for _, key := range append([]string{m.RoutingKey}, cc...) {
 		keys = append(keys, wire.AppendLongstr(nil, key))
@@ -177,7 +178,7 @@ func headers(old []wire.Entry, deaths []Death, m *queue.Message, s *queue.Settin
 	if !m.Died {
 		tell("x-first-death-")
 	}
-	all = append(all, old[:min(len(old), wire.TableEntriesMax-len(all))]...) // so many headers leave no room for all
+	all = append(all, old...)
 	slices.SortStableFunc(all, func(a, b wire.Entry) int { return cmp.Compare(a.Key, b.Key) })
 	return slices.CompactFunc(all, func(a, b wire.Entry) bool { return a.Key == b.Key })
 }

@@ -3,6 +3,7 @@ package deadletter
 import (
 	"bytes"
 	"encoding/hex"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -212,13 +213,14 @@ func TestWaited(t *testing.T) {
 }
 
 // FuzzWrite: whatever properties a message has, its death can be written into them,
-// and all but headers and expiration stay as they were.
+// again and again. Only the expiration and the headers that dead-lettering owns may change.
 func FuzzWrite(f *testing.F) {
 	f.Add([]byte{0, 0}, true, "k", true)
 	f.Add(properties0(f, wire.Properties{Headers: wire.Table{"CC": []any{"a"}, "x-death": []any{wire.Table{"queue": "q", "reason": "expired", "count": int64(3)}}}, Expiration: "5", MessageID: "m", ClusterID: "c"}), true, "k", false)
 	f.Add(properties0(f, wire.Properties{ContentType: "t", ReplyTo: "r", UserID: "u"}), false, "", true)
+	f.Add(properties0(f, wire.Properties{Headers: numberedHeaders(wire.TableEntriesMax)}), false, "k", false)
 	f.Fuzz(func(t *testing.T, raw []byte, before bool, key string, keyed bool) {
-		p, err := wire.ParseProperties(raw)
+		p, err := wire.ParseAcceptedProperties(raw)
 		if err != nil || len(key) > 255 {
 			return
 		}
@@ -232,9 +234,13 @@ func FuzzWrite(f *testing.F) {
 		if !bytes.Equal(in, raw) {
 			t.Fatalf("% x was changed to % x", in, raw)
 		}
-		got, err := wire.ParseProperties(l.Message.Properties)
+		got, err := wire.ParseAcceptedProperties(l.Message.Properties)
 		if err != nil {
 			t.Fatalf("% x became % x: %v", raw, l.Message.Properties, err)
+		}
+		again := write(t, queue.Settings{Name: "other"}, queue.Rejected, died, l.Message)
+		if sent, kept := publisherHeaders(t, raw, keyed), publisherHeaders(t, again.Message.Properties, keyed); !maps.Equal(sent, kept) {
+			t.Fatalf("headers %q became %q", sent, kept)
 		}
 		p.Headers, got.Headers, p.Expiration = nil, nil, ""
 		p.Present = p.Present&^wire.HasExpiration | wire.HasHeaders

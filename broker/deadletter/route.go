@@ -2,11 +2,13 @@ package deadletter
 
 import (
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/topology"
@@ -34,6 +36,15 @@ func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay t
 		return m, nil, nil, 0, nil
 	}
 	return m, r.withoutCycles(l, way.Queues), way.Delayed, way.Delay, nil
+}
+
+// readable refuses a message that a node of an older release could not decode, and would drop when it dies again.
+func (r *Router) readable(m *queue.Message) error {
+	view, err := wire.ViewProperties(m.Properties)
+	if err != nil || r.cfg.Level == nil || !view.ExceedsTableEntries() {
+		return err
+	}
+	return level.Require(fmt.Sprintf("a message with more than %d headers", wire.TableEntriesMax), level.Second, r.cfg.Level())
 }
 
 // fate says what becomes of the dead letters of a queue that have no route.
@@ -127,7 +138,7 @@ type content struct{ properties []byte }
 
 // Headers decodes the message's headers.
 func (c *content) Headers() topology.Arguments {
-	p, err := wire.ParseProperties(c.properties)
+	p, err := wire.ParseAcceptedProperties(c.properties)
 	if err != nil {
 		return nil // cannot be: Write made them
 	}
@@ -136,7 +147,7 @@ func (c *content) Headers() topology.Arguments {
 
 // Property decodes one of the properties that a hash exchange may be told to look at.
 func (c *content) Property(name string) (string, bool) {
-	p, err := wire.ParseProperties(c.properties)
+	p, err := wire.ParseAcceptedProperties(c.properties)
 	if err != nil {
 		return "", false
 	}

@@ -53,7 +53,9 @@ type Config struct {
 	// call. It precedes the routing of each message, so it must be cheap. Nil: it always has.
 	Current func(ctx context.Context) error
 	// Name tells the name of a queue; false when it is gone.
-	Name   func(queue.ID) (string, bool)
+	Name func(queue.ID) (string, bool)
+	// Level returns the cluster's level (broker/level). Nil: the highest.
+	Level  func() uint64
 	Logger *slog.Logger
 }
 
@@ -168,6 +170,13 @@ func (r *Router) send(j *job) {
 		return
 	}
 	m, now, later, delay, err := r.route(j)
+	if err == nil && j.dead.To == nil && len(now)+len(later) > 0 {
+		if err := r.readable(m); err != nil {
+			r.once("dead letters wait for the upgrade to finish", "vhost", j.settings.VHost, "queue", j.settings.Name, "error", err.Error())
+			j.done(err) // its queue sends it again
+			return
+		}
+	}
 	if j.dead.To != nil && (err != nil || len(now)+len(later) == 0) { // an operator's mistake must not cost the message
 		j.done(fmt.Errorf("%w: %w", leader.ErrNotMoved, cmp.Or(err, errNowhere)))
 		return

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"time"
 
@@ -77,7 +78,7 @@ func (c *Client) shakeHands(vhost string) error {
 		return err
 	}
 	c.frameMax = tune.FrameMax
-	c.frames.SetPayloadMax(tune.FrameMax - wire.FrameOverhead)
+	c.frames.SetPayloadMax(math.MaxInt32) // the headers that the broker adds can outgrow frame_max
 	if err := c.send(0, &wire.ConnectionTuneOk{ChannelMax: 1, FrameMax: tune.FrameMax}); err != nil {
 		return err
 	}

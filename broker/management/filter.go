@@ -47,7 +47,7 @@ func MatchMessages(filter string) (func(*queue.Message) bool, error) {
 }
 
 func hasHeader(m *queue.Message, name, want string, valued bool) bool {
-	p, err := wire.ParseProperties(m.Properties)
+	p, err := wire.ParseAcceptedProperties(m.Properties)
 	if err != nil {
 		return false // cannot be: they were checked when it was published
 	}

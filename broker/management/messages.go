@@ -201,7 +201,7 @@ func contentOf(properties, payload []byte, most int64, encoding string) content 
 
 // showProperties are those that a message has; where there are none RabbitMQ says [].
 func showProperties(raw []byte) any {
-	p, err := wire.ParseProperties(raw)
+	p, err := wire.ParseAcceptedProperties(raw)
 	if err != nil {
 		return []any{} // cannot be: they were checked when it was published
 	}

@@ -18,7 +18,7 @@ func parentOf(properties []byte) (parent, bool) {
 	if !bytes.Contains(properties, []byte(header)) { // most have none, and need not be decoded
 		return parent{}, false
 	}
-	p, err := wire.ParseProperties(properties)
+	p, err := wire.ParseAcceptedProperties(properties)
 	if err != nil {
 		return parent{}, false
 	}

@@ -150,6 +150,7 @@ func FuzzTable(f *testing.F) {
 func FuzzParseHeader(f *testing.F) {
 	seedGolden(f, FrameHeader)
 	f.Add(payloadOf(AppendContent(nil, 1, 0, ClassBasic, mustProperties(f, fullProperties), nil)))
+	f.Add(payloadOf(AppendContent(nil, 1, 0, ClassBasic, rawHeaders(TableEntriesMax, brokerHeaders[:]...), nil)))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		var h ContentHeader
 		var err error
@@ -166,6 +167,7 @@ func FuzzParseHeader(f *testing.F) {
 				t.Fatalf("% x came back as % x", in, out)
 			}
 		}
+		checkAccepted(t, h.Properties)
 		var p Properties
 		frugal(t, len(in), func() { p, err = ParseProperties(h.Properties) })
 		if err != nil { // headers that are sound but too much for memory

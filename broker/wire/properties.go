@@ -95,7 +95,16 @@ func (p *Properties) shortString(flag PropertyFlags) *string {
 }
 
 // ParseProperties decodes property flags and list as they are on the wire.
-func ParseProperties(raw []byte) (Properties, error) {
+// It refuses headers that take far more memory than their encoding.
+func ParseProperties(raw []byte) (Properties, error) { return parseProperties(raw, tableSlack) }
+
+// ParseAcceptedProperties is ParseProperties for a message that the broker has accepted, and so has to
+// route and show. It allows the headers several MiB of memory.
+func ParseAcceptedProperties(raw []byte) (Properties, error) {
+	return parseProperties(raw, acceptedSlack)
+}
+
+func parseProperties(raw []byte, slack int) (Properties, error) {
 	if _, err := ViewProperties(raw); err != nil {
 		return Properties{}, err
 	}
@@ -107,7 +116,12 @@ func ParseProperties(raw []byte) (Properties, error) {
 		}
 		switch flag {
 		case HasHeaders:
-			p.Headers = d.table()
+			if entries := d.longOctets(); len(entries) > 0 {
+				var err error
+				if p.Headers, err = parseHeaderEntries(entries, slack); err != nil {
+					return Properties{}, propertiesFault(err)
+				}
+			}
 		case HasDeliveryMode:
 			p.DeliveryMode = d.octet()
 		case HasPriority:
@@ -148,7 +162,7 @@ func (p *Properties) flags() PropertyFlags {
 }
 
 // Append appends property flags and list as they travel. It refuses strings beyond
-// 255 octets and headers that AppendTable refuses; on an error it returns nil.
+// 255 octets and headers that ViewProperties would refuse; on an error it returns nil.
 func (p Properties) Append(dst []byte) ([]byte, error) {
 	flags := p.flags()
 	dst = appendShort(dst, uint16(flags))
@@ -158,8 +172,12 @@ func (p Properties) Append(dst []byte) ([]byte, error) {
 		}
 		switch flag {
 		case HasHeaders:
+			start := len(dst)
 			var err error
-			if dst, err = AppendTable(dst, p.Headers); err != nil {
+			if dst, err = appendSorted(dst, p.Headers, 1); err == nil {
+				err = checkWrittenHeaders(dst[start:], len(p.Headers))
+			}
+			if err != nil {
 				return nil, fmt.Errorf("headers: %w", err)
 			}
 		case HasDeliveryMode:

@@ -44,7 +44,7 @@ func SplitProperties(raw []byte) (PropertyPieces, error) {
 	if p.flags&HasHeaders != 0 {
 		p.hadHeaders = true
 		table := take(4 + int(binary.BigEndian.Uint32(rest)))
-		if p.Headers, err = SplitTable(table); err != nil {
+		if p.Headers, err = splitEntries(table[4:]); err != nil {
 			return PropertyPieces{}, err
 		}
 	}
@@ -68,7 +68,7 @@ func SplitProperties(raw []byte) (PropertyPieces, error) {
 	return p, nil
 }
 
-// Join appends them, put together again. It refuses headers that JoinTable refuses.
+// Join appends them, put together again. It refuses names beyond 255 octets and too many headers.
 func (p *PropertyPieces) Join(dst []byte) ([]byte, error) {
 	flags := p.flags &^ (HasHeaders | HasReplyTo | HasExpiration)
 	if p.hadHeaders || len(p.Headers) > 0 {
@@ -83,8 +83,12 @@ func (p *PropertyPieces) Join(dst []byte) ([]byte, error) {
 	dst = binary.BigEndian.AppendUint16(dst, uint16(flags))
 	dst = append(dst, p.before...)
 	if flags&HasHeaders != 0 {
+		start := len(dst)
 		var err error
-		if dst, err = JoinTable(dst, p.Headers); err != nil {
+		if dst, err = joinEntries(dst, p.Headers); err == nil {
+			err = checkWrittenHeaders(dst[start:], len(p.Headers))
+		}
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -26,7 +26,11 @@ func (v *PropertyView) HeaderTable() (Table, error) {
 	if v.Headers == nil {
 		return nil, nil
 	}
-	return ParseTable(v.Headers)
+	content, err := longContent(v.Headers)
+	if err != nil {
+		return nil, err
+	}
+	return parseHeaderEntries(content, acceptedSlack)
 }
 
 // ViewProperties walks over property flags and list and checks all of them,
@@ -85,7 +89,7 @@ func (v *PropertyView) parseHeaders(d *decoder) error {
 	}
 	v.Headers = from[:4+len(content)]
 	var s scan
-	return s.table(content, 1)
+	return s.headers(content)
 }
 
 // SignLongs gives the integers of 64 bits in a table with its length the type l, in place. py-amqp
@@ -96,7 +100,7 @@ func SignLongs(table []byte) {
 		return
 	}
 	s := scan{signing: true}
-	s.table(table[4:], 1)
+	s.headers(table[4:])
 }
 
 // skipStrings goes over the short strings of flags a and b as far as they are there.

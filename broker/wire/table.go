@@ -41,7 +41,12 @@ func parseEntries(b []byte) (Table, error) {
 	if err := s.table(b, 1); err != nil {
 		return nil, err
 	}
-	if err := s.affordable(len(b)); err != nil {
+	return s.build(b, tableSlack)
+}
+
+// build decodes the entries that s has checked and counted.
+func (s *scan) build(b []byte, slack int) (Table, error) {
+	if err := s.affordable(len(b), slack); err != nil {
 		return nil, err
 	}
 	build := builder{s: string(b), counts: s.counts}
@@ -50,8 +55,7 @@ func parseEntries(b []byte) (Table, error) {
 
 // affordable holds the memory of values against the size of their encoding: an
 // empty table takes 5 octets on the wire and 300 in memory.
-func (s *scan) affordable(size int) error {
-	const slack = 62 << 10
+func (s *scan) affordable(size, slack int) error {
 	if s.cost+len(s.counts)*12+size > 4*size+slack {
 		return errTableCost
 	}
@@ -87,7 +91,7 @@ func LookupTable(b []byte, key string) (any, bool) {
 // parseValue decodes one value of a table whose entries have the given size.
 func parseValue(b []byte, whole int) (any, bool) {
 	s := scan{counting: true}
-	if _, err := s.value(b, 1); err != nil || s.affordable(whole) != nil {
+	if _, err := s.value(b, 1); err != nil || s.affordable(whole, acceptedSlack) != nil {
 		return nil, false
 	}
 	build := builder{s: string(b), counts: s.counts}

@@ -19,6 +19,11 @@ func appendEntries(dst []byte, t Table, depth int) ([]byte, error) {
 	if err := checkTable(len(t), depth); err != nil {
 		return nil, err
 	}
+	return appendSorted(dst, t, depth)
+}
+
+// appendSorted appends a table without checking how many entries it has.
+func appendSorted(dst []byte, t Table, depth int) ([]byte, error) {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
 	for _, key := range slices.Sorted(maps.Keys(t)) {

@@ -11,7 +11,7 @@ import (
 // Bounds of a field table.
 const (
 	TableDepthMax   = 32             // tables and arrays in each other, the outermost counted
-	TableEntriesMax = 1024           // of one table
+	TableEntriesMax = 1024           // of one table; message headers have room for brokerHeaders too
 	ArrayEntriesMax = math.MaxUint16 // of one array: a message may have thousands of keys in CC
 )
 
@@ -52,27 +52,32 @@ func fixedSize(kind byte) int {
 
 // table checks the entries of a table: keys and values to the end of b.
 func (s *scan) table(b []byte, depth int) error {
+	_, err := s.entries(b, depth, TableEntriesMax)
+	return err
+}
+
+// entries checks up to limit entries, and counts them.
+func (s *scan) entries(b []byte, depth, limit int) (n int, err error) {
 	if depth > TableDepthMax {
-		return errTableDepth
+		return 0, errTableDepth
 	}
 	slot := s.begin()
-	n := 0
 	for len(b) > 0 {
-		if n++; n > TableEntriesMax {
-			return errTableEntries
+		if n++; n > limit {
+			return 0, errTableEntries
 		}
 		key := 1 + int(b[0])
 		if key > len(b) {
-			return errShort
+			return 0, errShort
 		}
 		size, err := s.value(b[key:], depth)
 		if err != nil {
-			return err
+			return 0, err
 		}
 		b = b[key+size:]
 	}
 	s.finish(slot, n, mapCost(n))
-	return nil
+	return n, nil
 }
 
 // array checks the values of an array to the end of b.

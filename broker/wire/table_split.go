@@ -26,6 +26,12 @@ func SplitTable(b []byte) ([]Entry, error) {
 	if err := check.table(content, 1); err != nil {
 		return nil, err
 	}
+	return splitEntries(content)
+}
+
+// splitEntries takes apart the entries of a table that scan has checked.
+func splitEntries(content []byte) ([]Entry, error) {
+	var check scan
 	var entries []Entry
 	for len(content) > 0 {
 		key := 1 + int(content[0])
@@ -45,6 +51,11 @@ func JoinTable(dst []byte, entries []Entry) ([]byte, error) {
 	if err := checkTable(len(entries), 1); err != nil {
 		return nil, err
 	}
+	return joinEntries(dst, entries)
+}
+
+// joinEntries appends a table without checking how many entries it has.
+func joinEntries(dst []byte, entries []Entry) ([]byte, error) {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
 	for _, e := range entries {

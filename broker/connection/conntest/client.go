@@ -173,7 +173,7 @@ func (c *Client) Message() (wire.Properties, string) {
 	if f.Type != wire.FrameHeader || err != nil {
 		c.tb.Fatalf("frame of type %d, want a header (%v)", f.Type, err)
 	}
-	p, err := wire.ParseProperties(h.Properties)
+	p, err := wire.ParseAcceptedProperties(h.Properties)
 	if err != nil {
 		c.tb.Fatal(err)
 	}

@@ -1,0 +1,86 @@
+package deadletter
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+func numberedHeaders(n int) wire.Table {
+	headers := wire.Table{}
+	for i := range n {
+		headers[fmt.Sprint(i)] = int32(i)
+	}
+	return headers
+}
+
+func TestRepeatedDeathsKeepEveryHeader(t *testing.T) {
+	for _, n := range []int{1017, 1018, 1020, wire.TableEntriesMax} {
+		sent := numberedHeaders(n)
+		m := queue.Message{TTL: queue.NoTTL, Properties: properties0(t, wire.Properties{Headers: sent})}
+		for death := range maxDeaths + 1 {
+			m = write(t, queue.Settings{Name: fmt.Sprint("q", death), DeadLetters: true}, queue.Rejected, died, m).Message
+		}
+		got := (&content{properties: m.Properties}).Headers() // what a headers exchange routes by
+		if deaths, _ := got["x-death"].([]any); len(got) != n+7 || len(deaths) != maxDeaths || got["x-first-death-queue"] != "q0" {
+			t.Fatalf("%d headers became %d, with %d deaths, the first in %v", n, len(got), len(deaths), got["x-first-death-queue"])
+		}
+		for name, want := range sent {
+			if got[name] != want {
+				t.Fatalf("header %s of %d is %v, want %v", name, n, got[name], want)
+			}
+		}
+	}
+}
+
+// The routing-keys of a death are the routing key and all CC keys, which is one more than an array may hold.
+func TestAFullCCHeaderSurvivesADeath(t *testing.T) {
+	cc := slices.Repeat([]any{"k"}, wire.ArrayEntriesMax)
+	m := queue.Message{TTL: queue.NoTTL, Properties: properties0(t, wire.Properties{Headers: wire.Table{"CC": cc}})}
+	for range 2 {
+		l := write(t, queue.Settings{Name: "q", DeadLetters: true}, queue.Rejected, died, m)
+		if m = l.Message; len(l.Keys) != len(cc) {
+			t.Fatalf("%d keys, want %d", len(l.Keys), len(cc))
+		}
+	}
+}
+
+// A level 1 node would drop a message with more than 1,024 headers when it dies again.
+func TestALetterBeyondTheOldHeaderLimitWaitsForLevel2(t *testing.T) {
+	tests := []struct {
+		headers int
+		level   uint64
+		sent    bool
+	}{{1017, level.First, true}, {1018, level.First, false}, {1018, level.Second, true}}
+	for _, test := range tests {
+		d, p := expired, &fakePublisher{}
+		d.Message.Properties = properties0(t, wire.Properties{Headers: numberedHeaders(test.headers)})
+		heard := routed(t, &fakeRoutes{queues: []queue.ID{2}}, p, letters, d, 0, func(c *Config) {
+			c.Level = func() uint64 { return test.level }
+		})
+		if len(heard) != 1 || (heard[0] == nil) != test.sent || (len(p.got) == 1) != test.sent {
+			t.Errorf("%+v: %d published, done heard %v", test, len(p.got), heard)
+		}
+	}
+}
+
+// publisherHeaders returns the first encoded value of each header that dead-lettering has to keep.
+func publisherHeaders(t *testing.T, properties []byte, dropsCC bool) map[string]string {
+	p, err := wire.SplitProperties(properties)
+	if err != nil {
+		t.Fatalf("% x: %v", properties, err)
+	}
+	headers := map[string]string{}
+	for _, e := range slices.Backward(p.Headers) {
+		owned := e.Key == xDeath || strings.HasPrefix(e.Key, "x-first-death-") || strings.HasPrefix(e.Key, "x-last-death-")
+		if !owned && !(dropsCC && e.Key == "CC") {
+			headers[e.Key] = string(e.Value)
+		}
+	}
+	return headers
+}

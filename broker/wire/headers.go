@@ -1,0 +1,85 @@
+package wire
+
+import "slices"
+
+// brokerHeaders are the headers that the broker adds to a message. One entry of each name does not
+// count against TableEntriesMax. So a full table has room for them, and a client can republish
+// any message that it has received.
+var brokerHeaders = [...]string{
+	"x-death",
+	"x-first-death-exchange", "x-first-death-queue", "x-first-death-reason",
+	"x-last-death-exchange", "x-last-death-queue", "x-last-death-reason",
+	"x-acquired-count", "x-delivery-count", "x-stream-offset",
+}
+
+// How much memory a decoded table may take beyond four times its encoded size.
+const (
+	tableSlack = 62 << 10
+	// acceptedSlack covers any headers that fit in a frame of the default size. A message is accepted
+	// without decoding its headers, so they must not turn out to be too costly when it is routed or shown.
+	acceptedSlack = 8 << 20
+)
+
+// countEntries counts the entries of a table that scan has checked, and the distinct brokerHeaders among them.
+func countEntries(b []byte) (all, ofBroker int) {
+	var s scan
+	var seen [len(brokerHeaders)]bool
+	for ; len(b) > 0; all++ {
+		key := 1 + int(b[0])
+		if i := slices.Index(brokerHeaders[:], string(b[1:key])); i >= 0 && !seen[i] {
+			seen[i] = true
+			ofBroker++
+		}
+		size, err := s.value(b[key:], 1)
+		if err != nil {
+			break
+		}
+		b = b[key+size:]
+	}
+	return all, ofBroker
+}
+
+// headers checks the entries of a message's header table.
+func (s *scan) headers(b []byte) error {
+	n, err := s.entries(b, 1, TableEntriesMax+len(brokerHeaders))
+	if err != nil || n <= TableEntriesMax {
+		return err
+	}
+	return checkHeaderCount(b)
+}
+
+// checkHeaderCount refuses well-formed entries that are too many for a header table.
+func checkHeaderCount(b []byte) error {
+	if all, ofBroker := countEntries(b); all-ofBroker > TableEntriesMax {
+		return errTableEntries
+	}
+	return nil
+}
+
+// parseHeaderEntries decodes the entries of a header table.
+func parseHeaderEntries(b []byte, slack int) (Table, error) {
+	s := scan{counting: true}
+	if err := s.headers(b); err != nil {
+		return nil, err
+	}
+	return s.build(b, slack)
+}
+
+// checkWrittenHeaders checks a header table of n entries that was just written, with its length.
+func checkWrittenHeaders(table []byte, n int) error {
+	if n <= TableEntriesMax {
+		return nil
+	}
+	return checkHeaderCount(table[4:])
+}
+
+// ExceedsTableEntries reports whether there are more than TableEntriesMax headers, counting those that the
+// broker adds. Nodes at level 1 cannot decode the properties of such a message.
+func (v *PropertyView) ExceedsTableEntries() bool {
+	const entryMin = 2 // an empty name and a void value
+	if len(v.Headers) <= entryMin*TableEntriesMax {
+		return false
+	}
+	all, _ := countEntries(v.Headers[4:])
+	return all > TableEntriesMax
+}
