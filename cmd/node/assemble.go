@@ -216,7 +216,8 @@ func (n *Node) assembleQueues() (err error) {
 	n.routes = routing.NewTable(routing.Config{Local: n.definitions.Led, Random: rand.IntN})
 	ofQueues := n.logger.With("category", "queue")
 	n.letters = deadletter.New(deadletter.Config{
-		Routes: n.routes, Publisher: letterPublisher{n.edge}, Ready: n.meta.Ready(), Current: n.current, Name: n.queueName, Logger: ofQueues,
+		Routes: n.routes, Publisher: letterPublisher{n.edge}, Ready: n.meta.Ready(), Current: n.current, Level: n.meta.Level,
+		Name: n.queueName, Logger: ofQueues,
 	})
 	n.leading = &cluster.Leading{
 		Self: n.self, Meta: n.meta, Edge: n.edge, Engines: n.engines, Liveness: n.liveness,
