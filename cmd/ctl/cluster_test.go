@@ -45,3 +45,10 @@ func TestClusterStatusNamesWhatIsMissing(t *testing.T) {
 		}
 	}
 }
+
+func TestClusterStatusAbbreviatesLongGroupLists(t *testing.T) {
+	text := (&failureTolerance{LimitingGroups: make([]uint64, 20), UnavailableGroups: []uint64{3, 4}}).text()
+	if !strings.Contains(text, "0 0] and 8 more\n") || !strings.Contains(text, "majority: [3 4]\n") {
+		t.Error(text)
+	}
+}

@@ -42,10 +42,19 @@ func (t *failureTolerance) text() string {
 		lines = append(lines, "Limited by the meta group")
 	}
 	if len(t.LimitingGroups) > 0 {
-		lines = append(lines, fmt.Sprintf("Limited by queue groups: %v", t.LimitingGroups))
+		lines = append(lines, "Limited by queue groups: "+groupList(t.LimitingGroups))
 	}
 	if len(t.UnavailableGroups) > 0 {
-		lines = append(lines, fmt.Sprintf("Queue groups without a majority: %v", t.UnavailableGroups))
+		lines = append(lines, "Queue groups without a majority: "+groupList(t.UnavailableGroups))
 	}
 	return strings.Join(lines, "\n") + "\n\n"
+}
+
+// groupList formats group IDs, and abbreviates a long list. The JSON output has all of them.
+func groupList(ids []uint64) string {
+	const shown = 12
+	if len(ids) <= shown {
+		return fmt.Sprint(ids)
+	}
+	return fmt.Sprintf("%v and %d more", ids[:shown], len(ids)-shown)
 }
