@@ -22,6 +22,8 @@ func TestTopicVariablesMatchOnlyThemselves(t *testing.T) {
 		{`^\Q{username}\E$`, `\E|`, "other", false},
 		{`^\\{username}$`, "d", `\d`, true},
 		{`^(?!x){username}$`, "é #", "é #", true},
+		{`(?x) ^ {username} $`, "a #b", "a #b", true},
+		{`(?x) ^ {username} $`, "a #b", "a", false},
 	} {
 		p, err := pattern.Compile(expand(c.expression, c.user, "/"))
 		if err != nil || p.Match(c.key) != c.want {
