@@ -30,7 +30,7 @@ func (s *Settings) tokens() []Setting {
 // tokenServer is what can be said of each name of the broker.
 func tokenServer(o *oauth2.Server) []Setting {
 	return []Setting{
-		{Keys: "auth_oauth2.scope_prefix", Flag: "oauth2-scope-prefix", Value: text(&o.ScopePrefix), Meaning: "how scopes begin that are meant for the broker (default: its id and a dot)"},
+		{Keys: "auth_oauth2.scope_prefix", Flag: "oauth2-scope-prefix", Value: text(&o.ScopePrefix), Meaning: "how scopes begin that are meant for the broker (default: its id and a dot; '' means no prefix)"},
 		{Keys: "auth_oauth2.additional_scopes_key", Flag: "oauth2-additional-scopes-key", Value: text(&o.ScopesClaim), Meaning: "more claims of tokens with scopes, with spaces between them; dots lead into one"},
 		{Keys: "auth_oauth2.scope_pattern_syntax", Flag: "oauth2-scope-syntax", Default: "wildcard", Value: oneOf(&o.Expressions, choice[bool]{"wildcard", false}, choice[bool]{"regex", true}),
 			Meaning: "how names are matched in scopes: by patterns with asterisks, or by regular expressions for the whole name"},
@@ -39,6 +39,8 @@ func tokenServer(o *oauth2.Server) []Setting {
 			Meaning: "claims that name the user, before sub and client_id"},
 		{Keys: "auth_oauth2.verify_aud", Flag: "oauth2-verify-aud", Default: "true", Value: oneOf(&o.AnyAudience, choice[bool]{"true", false}, choice[bool]{"false", true}),
 			Meaning: "tokens must name the broker as their audience"},
+		{Keys: "auth_oauth2.verify_issuer", Flag: "oauth2-verify-issuer", Default: "false", Value: boolean(&o.VerifyIssuer),
+			Meaning: "refuse tokens whose iss claim differs from the configured issuer of their provider; when false, they are accepted and a warning is logged"},
 		{Keys: "auth_oauth2.require_exp", Flag: "oauth2-require-exp", Default: "true", Value: oneOf(&o.Endless, choice[bool]{"true", false}, choice[bool]{"false", true}),
 			Meaning: "tokens must have an end (exp); one without counts for as long as its connection lasts"},
 		{Keys: "auth_oauth2.scope_aliases.$ auth_oauth2.scope_aliases.$.alias auth_oauth2.scope_aliases.$.scope", Flag: "oauth2-scope-aliases", Value: parsed(&o.Aliases, "object", aliases), Read: aliased,
