@@ -4,6 +4,7 @@ import (
 	"context"
 	"debug/elf"
 	"debug/macho"
+	"debug/pe"
 	"fmt"
 	"os"
 	"os/exec"
@@ -24,7 +25,7 @@ var emulators = map[string]string{"amd64": "qemu-x86_64", "arm64": "qemu-aarch64
 
 func TestOtherPlatforms(t *testing.T) {
 	// Of what is made for Macs one will do: it takes a minute to compile.
-	others := slices.DeleteFunc([]string{"linux/amd64", "linux/arm64", "darwin/arm64"}, func(p string) bool { return p == "linux/"+runtime.GOARCH })
+	others := slices.DeleteFunc([]string{"linux/amd64", "linux/arm64", "darwin/arm64", "windows/amd64"}, func(p string) bool { return p == "linux/"+runtime.GOARCH })
 	root, folder := sources(t), t.TempDir()
 	release(t, root, folder, nil, others...)
 	if t.Failed() {
@@ -34,6 +35,10 @@ func TestOtherPlatforms(t *testing.T) {
 	for _, platform := range others {
 		t.Run(platform, func(t *testing.T) {
 			system, processor, _ := strings.Cut(platform, "/")
+			if system == "windows" {
+				forWindows(t, filepath.Join(unpacked(t, made, platform), "warrenctl.exe"))
+				return
+			}
 			program := filepath.Join(unpacked(t, made, platform), "warren")
 			// The tests of the packages, which are in no release, are compiled for it, too.
 			command(t, root, "env", "CGO_ENABLED=0", "GOOS="+system, "GOARCH="+processor, "go", "vet", "-trimpath", "./cmd/...")
@@ -77,6 +82,18 @@ func forMac(t *testing.T, program string) {
 	const codeSignature = 0x1d // LC_CODE_SIGNATURE: macOS kills a program for arm64 that has none
 	if !slices.ContainsFunc(f.Loads, func(l macho.Load) bool { return f.ByteOrder.Uint32(l.Raw()) == codeSignature }) {
 		t.Error("it is not signed")
+	}
+}
+
+func forWindows(t *testing.T, program string) {
+	t.Helper()
+	f, err := pe.Open(program)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if f.Machine != pe.IMAGE_FILE_MACHINE_AMD64 {
+		t.Errorf("machine type is %#x, want amd64", f.Machine)
 	}
 }
 

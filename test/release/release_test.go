@@ -47,6 +47,11 @@ func TestRelease(t *testing.T) {
 	t.Run("bill of materials", func(t *testing.T) { materials(t, made[0], "linux/"+runtime.GOARCH) })
 	pkg := debianPackage(made[0], runtime.GOARCH)
 	t.Run("Debian package", func(t *testing.T) { debian(t, pkg, runtime.GOARCH) })
+	t.Run("the package reports its version and passes a message", func(t *testing.T) {
+		root := t.TempDir()
+		command(t, root, "dpkg-deb", "-x", pkg, root)
+		installed(t, filepath.Join(root, "usr/bin"))
+	})
 	t.Run("its way on a machine", func(t *testing.T) { onACopy(t, "lifecycle.sh", pkg) })
 	t.Run("its service", func(t *testing.T) { onACopy(t, "service.sh", pkg) })
 }

@@ -1,6 +1,7 @@
 # Nodes of the cluster. More of them take their share by themselves; before there are fewer, see docs/deploying.md.
 replicas: 3
 
+# Set these first. The project publishes no image: build one with `make image IMAGE=...` and push it to your registry.
 image:
   repository: warrenmq/warren
   tag: "" # the chart's appVersion

@@ -1,0 +1,97 @@
+package release
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+// Git is redirected to a local repository with the current sources, and may use no other protocol.
+func TestGoInstall(t *testing.T) {
+	const module = "github.com/warrenmq/warren"
+	repository, bin := t.TempDir(), t.TempDir()
+	if err := cluster.CopySources(repository); err != nil {
+		t.Fatal(err)
+	}
+	command(t, repository, "env", "GIT_CONFIG_GLOBAL="+os.DevNull, "sh", "-ec",
+		`git init -q && git add -A && git -c user.name=test -c user.email=test@example.org commit -qm sources && git tag "$0"`, version)
+	goEnv := func(name string) string { return strings.TrimSpace(command(t, ".", "go", "env", name)) }
+	command(t, t.TempDir(), "env", "GOBIN="+bin, "CGO_ENABLED=0", "GOFLAGS=-trimpath -modcacherw", "GOPRIVATE=github.com/warrenmq", "GOSUMDB=off",
+		// A separate module cache keeps the test version out of the real one, which supplies the dependencies.
+		"GOMODCACHE="+t.TempDir(), "GOPROXY=file://"+goEnv("GOMODCACHE")+"/cache/download,"+goEnv("GOPROXY"),
+		"GIT_ALLOW_PROTOCOL=file", "GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://"+repository+".insteadOf", "GIT_CONFIG_VALUE_0=https://"+module,
+		"go", "install", module+"/cmd/warren@"+version, module+"/cmd/warrenctl@"+version)
+	installed(t, bin)
+}
+
+// installed checks that the programs in bin report the version everywhere and pass a message.
+func installed(t *testing.T, bin string) {
+	for _, args := range [][]string{{"warren", "version"}, {"warren", "--version"}, {"warrenctl", "version"}} {
+		if out := command(t, bin, "./"+args[0], args[1]); !strings.HasSuffix(out, version+"\n") {
+			t.Errorf("%v prints %q, want %s", args, out, version)
+		}
+	}
+	w, err := cluster.New(cluster.Options{Size: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := w.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	n := w.Nodes[0]
+	n.Become(filepath.Join(bin, "warren"))
+	if err := w.Serve(ctx); err != nil {
+		t.Fatal(err)
+	}
+	for url, want := range map[string]string{
+		"http://guest:guest@" + n.HTTP + "/api/overview": `"product_version":"` + version + `"`,
+		"http://" + n.Metrics + "/metrics":               `product_version="` + version + `"`,
+	} {
+		if body := get(t, url); !strings.Contains(body, want) {
+			t.Errorf("%s lacks %s", url, want)
+		}
+	}
+	conn, err := amqp.Dial("amqp://guest:guest@" + n.AMQP)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if got := conn.Properties["information"]; got != "Warren "+version {
+		t.Errorf("server property information is %q, want Warren %s", got, version)
+	}
+	ctl := func(args ...string) string {
+		return command(t, bin, "./warrenctl", append([]string{"--url", "http://guest:guest@" + n.HTTP}, args...)...)
+	}
+	ctl("declare_queue", "installed")
+	ctl("publish", "installed", "hello")
+	if m, ok, err := channel(t, n).Get("installed", true); err != nil || !ok || string(m.Body) != "hello" {
+		t.Errorf("basic.get returns %q, %v, %v; want hello", m.Body, ok, err)
+	}
+}
+
+func get(t *testing.T, url string) string {
+	t.Helper()
+	resp, err := http.Get(url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(body)
+}
