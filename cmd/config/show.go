@@ -94,6 +94,10 @@ warren config check    # what is wrong, and what has no effect; exit code 1 if s
 warren config show     # the value of each setting and where it comes from
 ` + "```" + `
 
+The server runs the same validation as ` + "`config check`" + ` when it starts. The check reads certificates, keys and definitions files, resolves the node's
+own addresses, and tests that the data directory and the log file are writable, so run it on the node's machine and as the node's user.
+It does not detect ports in use or problems inside the data directory, and it does not download definitions from a URL.
+
 Each setting has a variable: ` + "`--cluster-name` is `WARREN_CLUSTER_NAME`" + `. Secrets may also stand in a file that ` + "`--secret-file` or `WARREN_SECRET_FILE`" + ` names.
 
 **Files** have the grammar of rabbitmq.conf, and a rabbitmq.conf is one. Those of ` + "`--config`" + ` are read (files and folders, comma separated; ` + "`none`" + ` for no
@@ -119,7 +123,8 @@ can be guessed. Values of old releases may need ` + "`aes_256_cbc`" + `, ` + "`s
     default_pass = encrypted:K4Ab9cfEOoYDf8I+KCWTa8zrIqqwreBVuziS0IcBPnDNaNGtfmJyQmt0ycBIXa9S
     config_entry_decoder.passphrase = $(</run/secrets/passphrase)
 
-Of RabbitMQ's variables these are read: %VARIABLES%. Others have no effect, which a line in the log says.
+Of RabbitMQ's variables these are read: %VARIABLES%. Every other ` + "`RABBITMQ_*`" + ` variable has no effect, unless a file refers to it. The log and ` + "`config check`" + ` name each one in a warning, without its value.
+The variables that Kubernetes adds for a Service, such as ` + "`RABBITMQ_SERVICE_HOST` and `RABBITMQ_PORT=tcp://...`" + `, are ignored without a warning.
 
 A * in a key is a number or a name of yours. Sizes may have RabbitMQ's units (` + "`kB`, `KiB`, `MB`, `MiB`" + ` and so on), times Go's and days and weeks (` + "`30s`, `10m`, `7d`" + `); a bare number is in the unit of RabbitMQ's key.
 `
