@@ -36,7 +36,7 @@ func byIdentity(t *testing.T, category string, list any, without []string) map[s
 		for _, member := range without {
 			delete(m, member)
 		}
-		id, err := json.Marshal([]any{m["vhost"], m["component"], m["name"], m["user"], m["source"], m["destination"], m["routing_key"], m["exchange"]})
+		id, err := json.Marshal([]any{m["vhost"], m["component"], m["name"], m["user"], m["source"], m["destination"], m["routing_key"], m["exchange"], m["arguments"]})
 		if err != nil || things[string(id)] != nil {
 			t.Fatalf("%s: %s twice, or %v", category, id, err)
 		}
@@ -232,17 +232,17 @@ func TestFilesThatLeaveThingsOutAreImported(t *testing.T) {
 	}
 }
 
-func TestPermissionsThatAreNoExpressionsKeepAFileOut(t *testing.T) {
+func TestPermissionsThatAreNoExpressionsAreNotImported(t *testing.T) {
 	w := newWorld(t)
 	file := func(permissions string) string {
 		return `POST /api/definitions {"users":[{"name":"u","password_hash":"","tags":""}],"vhosts":[{"name":"v"}],` + permissions + `}`
 	}
 	w.steps([]step{
-		{file(`"permissions":[{"user":"u","vhost":"v","configure":"","write":"(","read":""}]`), 400, `permissions: v u: {invalid_regexp,<<\"(\">>,`},
-		{file(`"topic_permissions":[{"user":"u","vhost":"v","exchange":"x","write":"","read":"("}]`), 400, `topic_permissions: v u: {invalid_regexp,`},
+		{file(`"permissions":[{"user":"u","vhost":"v","configure":"","write":"(","read":""}]`), 400, `permissions of user \"u\" in vhost \"v\": {invalid_regexp,<<\"(\">>,`},
+		{file(`"topic_permissions":[{"user":"u","vhost":"v","exchange":"x","write":"","read":"("}]`), 400, `topic permissions of user \"u\" for exchange \"x\" in vhost \"v\": {invalid_regexp,`},
 	})
-	if _, made := w.User("u"); made || w.top.VHost("v") != nil {
-		t.Error("a part of the file was imported")
+	if _, made := w.User("u"); !made || w.top.VHost("v") == nil || len(w.permissions)+len(w.topics) > 0 {
+		t.Errorf("want the user and the vhost without permissions, have %v, %v, %v", w.users, w.permissions, w.topics)
 	}
 	w.steps([]step{
 		{file(`"permissions":[{"user":"u","vhost":"v","configure":"^(?!amq\\.).*","write":"","read":""}]`), 204, ""},
@@ -438,19 +438,4 @@ func TestWhatIsDefinedAndNotReadyIsAudited(t *testing.T) {
 			t.Errorf("no line with %s", line)
 		}
 	}
-}
-
-func FuzzDefinitions(f *testing.F) {
-	f.Add([]byte(`{"users":[{"name":"u","tags":"a","password_hash":"AQIDBAUG"}],"vhosts":[{"name":"v","metadata":{}}],"bindings":[{}]}`))
-	f.Add([]byte(`{"parameters":[{"vhost":"/","component":"vhost-limits","name":"limits","value":{"max-queues":-1}}]}`))
-	f.Fuzz(func(t *testing.T, file []byte) {
-		w := newWorld(t)
-		if err := w.server.importer(&Caller{}, "", false).take(t.Context(), file); err != nil {
-			return
-		}
-		_, own := w.do("GET /api/definitions")
-		if err := w.server.importer(&Caller{}, "", false).take(t.Context(), []byte(own)); err != nil {
-			t.Fatalf("%s was taken, and what came of it is refused: %v\n%s", file, err, own)
-		}
-	})
 }

@@ -168,10 +168,12 @@ func (w *world) TopicPermissions() []auth.TopicPermission {
 	defer w.mu.RUnlock()
 	return slices.Clone(w.topics)
 }
-func (w *world) SetTopicPermission(ctx context.Context, p auth.TopicPermission) error {
-	_ = w.ClearTopicPermission(ctx, p.User, p.VHost, p.Exchange)
+func (w *world) SetTopicPermission(_ context.Context, p auth.TopicPermission) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.topics = slices.DeleteFunc(w.topics, func(x auth.TopicPermission) bool {
+		return x.User == p.User && x.VHost == p.VHost && x.Exchange == p.Exchange
+	})
 	w.topics = append(w.topics, p)
 	return nil
 }
@@ -322,7 +324,8 @@ func TestUsersComeWithWhatTheyMay(t *testing.T) {
 		{"GET /api/permissions/%2F/v", 200, `"read":".*"`},
 		{`POST /api/definitions {"users":[{"name":"x","password":"p","tags":"","permissions":{"new":` + all + `}}],"vhosts":[{"name":"new"}]}`, 204, ""},
 		{`POST /api/definitions {"users":[{"name":"y","password":"p","tags":"","permissions":{"/":{"configure":"("}}}],"vhosts":[{"name":"newer"}]}`, 400, "permissions: "},
-		{"GET /api/vhosts/newer", 404, objectNotFound},
+		{"GET /api/users/y", 404, objectNotFound},
+		{"GET /api/vhosts/newer", 200, `"name":"newer"`},
 	})
 }
 

@@ -31,9 +31,6 @@ const (
 	limitsOfVHost    = "vhost-limits"
 )
 
-// foreignComponents are those of RabbitMQ's plugins: what they say is kept, and does nothing here.
-var foreignComponents = []string{"shovel", "federation-upstream", "federation-upstream-set"}
-
 const (
 	clusterName = "cluster_name"
 	clusterTags = "cluster_tags"
@@ -115,11 +112,11 @@ func parameterCommand(x parameterJSON) (topology.Command, string) {
 	case x.Component == limitsOfVHost && isObject:
 		limits, reason := readLimits(value, limitsOfVHosts, limitsOfVHost)
 		return topology.SetVHostLimits{VHost: x.VHost, Limits: limits}, reason
-	case !slices.Contains(append([]string{operatorPolicies, limitsOfVHost}, foreignComponents...), x.Component):
+	case x.Component != operatorPolicies && x.Component != limitsOfVHost && inactiveComponents[x.Component] == "":
 		return nil, "Validation failed\n\ncomponent " + x.Component + " not found\n"
 	case x.Component == "federation-upstream" && isObject && !hasURI(value["uri"]):
 		return nil, "Validation failed\n\nKey \"uri\" not found in " + x.Name + "\n"
-	case !isObject && x.Component != "federation-upstream-set":
+	case !isObject && x.Component != "federation-upstream-set" && x.Component != "federation":
 		return nil, "Validation failed\n\n" + x.Name + " should be an object, actually was " + policy.Term(x.Value) + "\n"
 	}
 	return topology.SetParameter{Parameter: topology.Parameter{VHost: x.VHost, Component: x.Component, Name: x.Name, Value: x.Value}}, ""
@@ -142,7 +139,8 @@ func (s *Server) putParameter(w http.ResponseWriter, r *http.Request, p params) 
 	if !s.maySet(w, r, p["component"], administrators) {
 		return
 	}
-	c, reason := parameterCommand(parameterJSON{f["value"], p["vhost"], p["component"], p["name"]})
+	x := parameterJSON{f["value"], p["vhost"], p["component"], p["name"]}
+	c, reason := parameterCommand(x)
 	if reason != "" {
 		badRequest(w, reason)
 		return
@@ -152,6 +150,7 @@ func (s *Server) putParameter(w http.ResponseWriter, r *http.Request, p params) 
 		return
 	}
 	s.audit(r, "parameter.set", "vhost", p["vhost"], "component", p["component"], "name", p["name"]) // its value may hold a password
+	s.warnCaller(w, fmt.Sprintf("%s parameter %q in vhost %q", x.Component, x.Name, x.VHost), parameterWarnings(x))
 	done(w, !known)
 }
 
@@ -243,6 +242,7 @@ func (s *Server) putGlobal(w http.ResponseWriter, r *http.Request, p params) {
 		return
 	}
 	s.audit(r, "parameter.set", "component", "global", "name", p["name"])
+	s.warnCaller(w, fmt.Sprintf("global parameter %q", p["name"]), globalWarnings(p["name"]))
 	done(w, !known)
 }
 

@@ -1,5 +1,7 @@
 package management
 
+import "strings"
+
 // Plugin is one of RabbitMQ's whose work Warren does by itself.
 type Plugin struct{ Name, Description string }
 
@@ -20,9 +22,37 @@ func Plugins() []Plugin {
 		{"rabbitmq_prometheus", "Metrics for Prometheus"},
 		{"rabbitmq_random_exchange", "Exchange type x-random"},
 		{"rabbitmq_recent_history_exchange", "Exchange type x-recent-history"},
-		{"rabbitmq_sharding", "Exchange type x-modulus-hash"},
 		{"rabbitmq_web_dispatch", "Listeners for HTTP"},
 	}
+}
+
+// ShardingPlugin is not among Plugins, because Warren has only its exchange type.
+const ShardingPlugin = "rabbitmq_sharding"
+
+// UnsupportedPlugins are the plugins that ship with RabbitMQ and that Warren lacks. Each
+// description says what is missing, or what to use instead.
+func UnsupportedPlugins() (list []Plugin) {
+	for _, group := range []struct{ names, reason string }{
+		{"amqp1_0", "AMQP 1.0 is not supported"},
+		{"auth_backend_internal_loopback", "use loopback_users"},
+		{"aws peer_discovery_aws peer_discovery_consul peer_discovery_etcd", "use seed addresses, DNS or Kubernetes for peer discovery"},
+		{"event_exchange", "there is no amq.rabbitmq.event exchange; use the audit log"},
+		{"exchange_federation federation federation_common federation_management federation_prometheus queue_federation", noFederation},
+		{"jms_topic_exchange", "the exchange type x-jms-topic is not supported"},
+		{"mqtt web_mqtt web_mqtt_examples", noMQTT},
+		{"sharding", noSharding},
+		{"shovel shovel_management shovel_prometheus", noShovels},
+		{"stomp web_stomp web_stomp_examples", "STOMP is not supported"},
+		{"stream stream_common stream_management", "the stream protocol is not supported; use streams over AMQP 0-9-1"},
+		{"top", "there are no Erlang processes"},
+		{"tracing", NoTracer},
+		{"trust_store", "client certificates are verified only against ssl_options.cacertfile"},
+	} {
+		for name := range strings.FieldsSeq(group.names) {
+			list = append(list, Plugin{"rabbitmq_" + name, group.reason})
+		}
+	}
+	return list
 }
 
 // PluginNames are how RabbitMQ calls them.

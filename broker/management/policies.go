@@ -3,6 +3,7 @@ package management
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 
@@ -99,7 +100,7 @@ func (s policies) put(w http.ResponseWriter, r *http.Request, p params) {
 	if _, ok := s.apply(w, r, topology.SetPolicy{VHost: p["vhost"], Operator: s.operator, Policy: x}); !ok {
 		return
 	}
-	s.warnOfOthers(p["vhost"], &x)
+	s.warnCaller(w, fmt.Sprintf("policy %q in vhost %q", x.Name, p["vhost"]), policyWarnings(x.Definition))
 	s.audit(r, s.kind()+".set", policyAttrs(p["vhost"], &x)...)
 	done(w, !known)
 }

@@ -3,18 +3,26 @@ package management
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"mime"
 	"mime/multipart"
 	"net/http"
 	"net/url"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
-
-	"github.com/warrenmq/warren/broker/leader"
 )
 
-// importTime bounds an import, with its upload.
-const importTime = 10 * time.Minute
+const (
+	// importTime bounds an import, with its upload.
+	importTime = 10 * time.Minute
+	// maxLocalImportBytes limits a definitions file that arrives on the control socket.
+	maxLocalImportBytes = 256 << 20
+	// maxWarningBytes limits the Warning headers of a response. Proxies often allow 4 KiB for all headers.
+	maxWarningBytes = 2 << 10
+)
 
 // importDefinitions takes definitions as a body of JSON, or as the part "file" of a form.
 func (s *Server) importDefinitions(w http.ResponseWriter, r *http.Request, p params) {
@@ -36,21 +44,58 @@ func (s *Server) importDefinitions(w http.ResponseWriter, r *http.Request, p par
 		badRequest(w, err.Error())
 		return
 	}
-	switch err := s.importFor(ctx, s.importer(callerOf(ctx), p["vhost"], false), file); {
-	case errors.Is(err, leader.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
-		failed(w, err)
-	case err != nil:
+	i := s.importer(callerOf(ctx), p["vhost"], false)
+	err = s.importFor(ctx, i, file)
+	incomplete, isIncomplete := errors.AsType[*ImportError](err)
+	_, unreadable := errors.AsType[Unfit](err)
+	switch {
+	case isIncomplete:
+		reply(w, http.StatusBadRequest, importProblem{problem{"bad_request", incomplete.Error()}, incomplete.ImportReport})
+	case unreadable:
 		badRequest(w, err.Error())
+	case err != nil:
+		failed(w, err)
 	case redirect != "":
+		addImportWarnings(w, &i.report)
 		w.Header().Set("Location", redirect)
 		w.WriteHeader(http.StatusSeeOther)
+	case i.report.SkippedCount > 0, r.Header.Get("Prefer") == "return=representation":
+		reply(w, http.StatusOK, i.report)
 	default:
+		addImportWarnings(w, &i.report)
 		done(w, false)
 	}
 }
 
-// ImportFrom imports a file that the node's configuration names. If it only adds, it leaves what
-// the cluster has as it is.
+// importProblem is the response to an import in which some entries failed.
+type importProblem struct {
+	problem
+	ImportReport
+}
+
+// addImportWarnings adds a report to a response that has no body.
+func addImportWarnings(w http.ResponseWriter, r *ImportReport) {
+	size := 0
+	for n, note := range slices.Concat(r.Skipped, r.Warnings) {
+		if size += len(strconv.QuoteToASCII(note.String())); size > maxWarningBytes {
+			addWarning(w, fmt.Sprintf("%d more warning(s) are in the node's log", r.SkippedCount+r.WarningCount-n))
+			return
+		}
+		addWarning(w, note.String())
+	}
+}
+
+// bodyLimit returns the maximum size of a request's body. As in RabbitMQ, the limit of the
+// HTTP API does not apply to an import with the command line on the node's own host.
+func (s *Server) bodyLimit(r *http.Request) int64 {
+	if callerOf(r.Context()).operator && strings.HasPrefix(r.URL.Path, "/api/definitions") {
+		return max(s.cfg.MaxBodyBytes, maxLocalImportBytes)
+	}
+	return s.cfg.MaxBodyBytes
+}
+
+// ImportFrom imports a file that the node's configuration names. With adds, existing objects are
+// left unchanged. If some entries fail, each is logged, and the error is an *ImportError.
 func (s *Server) ImportFrom(ctx context.Context, name string, file []byte, adds bool) error {
 	return s.importFor(ctx, s.importer(configuration(name), "", adds), file)
 }
@@ -65,7 +110,12 @@ func (s *Server) importFor(ctx context.Context, i *importer, file []byte) error 
 	if i.kept > 0 {
 		attrs = append(attrs, "left_as_they_are", i.kept)
 	}
-	if err != nil {
+	if i.report.SkippedCount > 0 {
+		attrs = append(attrs, "skipped", i.report.SkippedCount)
+	}
+	if incomplete, ok := errors.AsType[*ImportError](err); ok { // each failure has its own log line
+		attrs = append(attrs, "error", incomplete.Summary())
+	} else if err != nil {
 		attrs = append(attrs, "error", err)
 	}
 	s.auditCaller(i.caller, "definitions.import", attrs...)

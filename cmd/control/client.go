@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 )
 
@@ -39,6 +40,8 @@ type Client struct {
 
 	// Dry, if set, is told of every request that could change something, instead of the node.
 	Dry func(method, path string)
+	// Warn, if set, receives the warnings that the node attaches to a response.
+	Warn func(text string)
 }
 
 // NewClient makes a client of the node that runs on the data folder dir of this machine.
@@ -128,6 +131,12 @@ func (c *Client) Post(ctx context.Context, path string, v, into any) error {
 	return nil
 }
 
+// Upload posts JSON text, and returns the node's report on it. A node that has none returns no body.
+func (c *Client) Upload(ctx context.Context, path string, text []byte) ([]byte, error) {
+	b, _, err := c.do(ctx, http.MethodPost, path, text, http.Header{"Prefer": {"return=representation"}})
+	return b, err
+}
+
 // Send sends a JSON value with any method.
 func (c *Client) Send(ctx context.Context, method, path string, v any) error {
 	body, err := json.Marshal(v)
@@ -179,6 +188,11 @@ func (c *Client) do(ctx context.Context, method, path string, body []byte, heade
 	b, err := io.ReadAll(resp.Body)
 	if err != nil {
 		return nil, 0, fmt.Errorf("answer of the node in %s: %w", c.place, err)
+	}
+	for _, warning := range resp.Header.Values("Warning") {
+		if text, err := strconv.Unquote(strings.TrimPrefix(warning, "299 - ")); err == nil && c.Warn != nil { // other forms come from proxies
+			c.Warn(text)
+		}
 	}
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		return nil, resp.StatusCode, &Refusal{resp.StatusCode, refusalText(resp.StatusCode, b), b}

@@ -25,6 +25,9 @@ func (c *call) banner(format string, args ...any) {
 	}
 }
 
+// warn writes a warning to standard error, even with --quiet.
+func (c *call) warn(text string) { fmt.Fprintln(c.Err, "Warning:", printable(text)) }
+
 // terse: no informational lines.
 func (c *call) terse() bool { return c.quiet || c.silent }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/cmd/control"
 )
 
@@ -106,13 +107,51 @@ func (c *call) importFrom(path, vhost string) error {
 		return &failure{code: exitData, text: "Could not read the definitions: " + err.Error()}
 	case len(b) == 0:
 		return &failure{code: exitData, text: fmt.Sprintf("File %s is zero-sized", path)}
-	case !json.Valid(b):
-		return &failure{code: exitData, text: "Failed to deserialise input (format: JSON)"}
+	}
+	if b, err = management.DefinitionsText(b); err != nil {
+		return &failure{code: exitData, text: "Failed to deserialise input (format: JSON): " + err.Error()}
 	}
 	done := c.working("importing", c.countQueues, queuesIn(b))
-	err = c.node.Post(c.ctx, definitionsPath(vhost), json.RawMessage(b), nil)
+	response, err := c.node.Upload(c.ctx, definitionsPath(vhost), b)
 	done()
-	return c.succeeded(err)
+	return c.reportImport(response, err)
+}
+
+// reportImport prints what the node skipped or warns of, and fails with the list of what it could not import.
+func (c *call) reportImport(response []byte, err error) error {
+	if refusal, ok := errors.AsType[*control.Refusal](err); ok {
+		response = refusal.Body
+	}
+	var report management.ImportReport
+	if json.Unmarshal(response, &report) != nil { // older nodes and proxies send no report
+		return c.succeeded(err)
+	}
+	for _, line := range noteLines(report.Warnings, report.WarningCount) {
+		c.warn(line)
+	}
+	for _, line := range noteLines(report.Skipped, report.SkippedCount) {
+		c.warn("skipped " + line)
+	}
+	if err == nil || report.FailedCount == 0 {
+		return c.succeeded(err)
+	}
+	summary, _, _ := strings.Cut(err.Error(), "\n")
+	return &failure{
+		code: exitUnavailable,
+		text: summary + "\n * " + strings.Join(noteLines(report.Failed, report.FailedCount), "\n * "),
+		json: map[string]any{"result": "error", "message": summary, "failed": report.Failed},
+	}
+}
+
+// noteLines formats one list of a report, of which the node may have sent only the start.
+func noteLines(notes []management.ImportNote, count int) (lines []string) {
+	for _, note := range notes {
+		lines = append(lines, note.String())
+	}
+	if count > len(notes) {
+		lines = append(lines, fmt.Sprintf("%d more, which are not listed", count-len(notes)))
+	}
+	return lines
 }
 
 // queuesIn counts the queues of a file of definitions: they take the time.

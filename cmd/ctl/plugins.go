@@ -95,6 +95,7 @@ func pluginCommands() []*command {
 			short: "Checks that plugins are there",
 			run: func(c *call, args []string) error {
 				if absent := absentPlugins(args); len(absent) > 0 {
+					c.warnOfUnsupported(func(name string) bool { return slices.Contains(absent, name) })
 					text := fmt.Sprintf("%s not enabled. Enabled plugins and dependencies: %s", pluginOrPlugins(absent), strings.Join(management.PluginNames(), ", "))
 					return &failure{code: exitUnavailable, text: text, json: map[string]any{"result": "error", "message": text}}
 				}
@@ -153,8 +154,20 @@ func absentPlugins(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(management.PluginNames(), name) })
 }
 
+// warnOfUnsupported explains each plugin that the caller asked about and that Warren lacks.
+func (c *call) warnOfUnsupported(asked func(name string) bool) {
+	for _, p := range management.UnsupportedPlugins() {
+		if asked(p.Name) && !c.forMachines() {
+			c.warn("plugin " + p.Name + " is not available: " + p.Description)
+		}
+	}
+}
+
 func (c *call) enabled(names, chosen []string) error {
-	if absent := absentPlugins(names); len(absent) > 0 {
+	c.warnOfUnsupported(func(name string) bool { return slices.Contains(names, name) })
+	// Scripts enable the sharding plugin to get x-modulus-hash, which is built in.
+	absent := slices.DeleteFunc(absentPlugins(names), func(name string) bool { return name == management.ShardingPlugin })
+	if len(absent) > 0 {
 		return &failure{code: exitData, text: "The following plugins were not found: " + strings.Join(absent, ", ")}
 	}
 	if err := c.choose(chosen); err != nil {
@@ -195,6 +208,9 @@ func listPlugins() *command {
 			found := slices.DeleteFunc(management.Plugins(), func(p management.Plugin) bool {
 				return !matches.MatchString(p.Name) || explicit && !implicit && !slices.Contains(chosen, p.Name)
 			})
+			if len(found) == 0 && !explicit {
+				c.warnOfUnsupported(matches.MatchString)
+			}
 			return c.showPlugins(found, chosen, verbose, minimal)
 		},
 	}

@@ -111,6 +111,7 @@ func (t *Tool) carryOut(cmd *cobra.Command, c *command, args []string) error {
 		if run.node, err = t.find(); err != nil {
 			return err
 		}
+		run.node.Warn = run.warn
 		if t.dryRun {
 			run.node.Dry = func(method, path string) { fmt.Fprintf(t.Err, "Would ask for %s %s\n", method, path) }
 		}

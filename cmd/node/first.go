@@ -96,7 +96,7 @@ const (
 )
 
 // importDefinitions imports what the node was told to, unless the cluster has it already.
-// A node that cannot does not start.
+// An error stops the node; importFiles says which failures are errors.
 func (n *Node) importDefinitions(ctx context.Context) error {
 	if n.cfg.Definitions == nil {
 		return nil
@@ -115,15 +115,16 @@ func (n *Node) importDefinitions(ctx context.Context) error {
 		n.logger.Info("the definitions are those that the cluster has imported before", "files", len(files))
 		return nil
 	}
+	if files, err = decodeDefinitions(files); err != nil {
+		return err
+	}
 	if err := n.somewhere(ctx, files); err != nil {
 		return err
 	}
 	again := n.meta.Imported() != "" // an import that broke off is done as a whole
-	for _, f := range files {
-		if err := n.management.ImportFrom(ctx, f.Name, f.Text, again); err != nil {
-			return fmt.Errorf("definitions: %s: %w", f.Name, err)
-		}
-		n.logger.Info("definitions are imported", "from", f.Name)
+	err = importFiles(n.logger, files, func(f Definitions) error { return n.management.ImportFrom(ctx, f.Name, f.Text, again) })
+	if err != nil {
+		return err
 	}
 	return n.meta.SetImported(ctx, digest)
 }
@@ -135,8 +136,8 @@ func (n *Node) somewhere(ctx context.Context, files []Definitions) error {
 		var brings struct {
 			VHosts []json.RawMessage `json:"vhosts"`
 		}
-		if err := json.Unmarshal(f.Text, &brings); err != nil || len(brings.VHosts) > 0 {
-			return nil // what is no JSON is refused by the import, in its own words
+		if err := json.Unmarshal(f.Text, &brings); err == nil && len(brings.VHosts) > 0 { // the import reports a malformed file
+			return nil
 		}
 	}
 	has := false

@@ -1,0 +1,196 @@
+package management
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/md5"
+	"crypto/sha256"
+	"crypto/sha512"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/auth"
+)
+
+// user imports a user with its limits, or neither.
+func (i *importer) user(ctx context.Context, e entry) error {
+	name, err := e.texts("name")
+	if err != nil {
+		return err
+	}
+	if name[0] == "" {
+		return unfit("name must not be empty")
+	}
+	i.normalizeUser(e.fields)
+	u, refusal := readUser(name[0], e.fields, i.cfg.Passwords)
+	if refusal != nil {
+		return unfit(userRemedy(refusal))
+	}
+	old, known := i.cfg.Access.User(u.Name)
+	g, err := i.readGrants(u.Name, known, e.fields)
+	if err != nil || i.keeps(known) {
+		return err
+	}
+	algorithm := cmp.Or(u.HashingAlgorithm, auth.SHA256)
+	if size, salted := saltedHashBytes[algorithm]; salted && len(u.PasswordHash) > 0 && len(u.PasswordHash) != size {
+		i.warn(e, fmt.Sprintf("no password matches: the hash has %d bytes, and %s needs %d; set one with change_password", len(u.PasswordHash), algorithm, size))
+	}
+	if !known || !sameUser(&old, &u, e.fields) {
+		if err := i.cfg.Access.PutUser(ctx, u); err != nil {
+			return err
+		}
+		i.changed(putEvent("user", known), userAttrs(&u)...)
+	}
+	i.mu.Lock()
+	i.inline = append(i.inline, g.permissions...)
+	i.mu.Unlock()
+	return i.grant(ctx, u.Name, grants{limits: g.limits}, i.changed)
+}
+
+// saltedHashBytes is the size of a password hash, including its 4-byte salt.
+var saltedHashBytes = map[string]int{auth.MD5: 4 + md5.Size, auth.SHA256: 4 + sha256.Size, auth.SHA512: 4 + sha512.Size}
+
+// normalizeUser rewrites the forms that only definitions files have into those of PUT /api/users.
+func (i *importer) normalizeUser(f fields) {
+	f["limits"] = asLimits(f["limits"])
+	switch hash := f["password_hash"].(type) {
+	case nil:
+		delete(f, "password_hash")
+	case string:
+		f["password_hash"] = strings.Join(strings.Fields(hash), "")
+	}
+	if f["password_hash"] == "" && !slices.Contains([]string{auth.SHA256, auth.SHA512, auth.MD5, auth.PBKDF2}, f.str("hashing_algorithm")) {
+		delete(f, "hashing_algorithm") // without a password it does not matter
+	}
+	if f["hashing_algorithm"] == nil || f["hashing_algorithm"] == "undefined" {
+		f["hashing_algorithm"] = i.file.defaultHashing()
+	}
+}
+
+// userRemedy adds to RabbitMQ's terse refusals what to do about them.
+func userRemedy(refusal *detailedProblem) string {
+	switch reason := refusal.Reason; {
+	case refusal.Detail != "":
+		return reason + ": " + refusal.Detail
+	case reason == "tags_not_present":
+		return reason + `: add "tags": []`
+	case strings.HasPrefix(reason, "{not_base64"): // the value may be a plain password, so it is not repeated
+		return `not_base64: password_hash must be Base64; use "password" for a plain password`
+	case strings.HasPrefix(reason, "password should be"):
+		return "password should be a string"
+	case strings.HasPrefix(reason, "unknown hashing algorithm"):
+		return reason + `; replace password_hash with "password", or create the user with add_user and remove it from the file`
+	default:
+		return reason
+	}
+}
+
+// sameUser compares a user with that of a file, which may have the password itself.
+func sameUser(old, u *auth.User, f fields) bool {
+	if !slices.Equal(old.Tags, u.Tags) || cmp.Or(old.HashingAlgorithm, auth.SHA256) != cmp.Or(u.HashingAlgorithm, auth.SHA256) {
+		return false
+	}
+	if password, plain := f["password"].(string); plain {
+		return old.CheckPassword(password)
+	}
+	return bytes.Equal(old.PasswordHash, u.PasswordHash)
+}
+
+// permissionEntries returns the file's permissions, and those inside user entries that they do not replace.
+func (i *importer) permissionEntries() []entry {
+	entries := i.entries("permissions")
+	listed := make(map[[2]string]bool, len(entries))
+	for _, e := range entries {
+		listed[[2]string{e.str("user"), e.str("vhost")}] = true
+	}
+	for _, p := range i.inline {
+		if !listed[[2]string{p.User, p.VHost}] {
+			f := fields{"user": p.User, "vhost": p.VHost, "configure": p.Configure, "write": p.Write, "read": p.Read}
+			entries = append(entries, entry{f, "permissions", -1})
+		}
+	}
+	return entries
+}
+
+// grantee returns the user and the vhost of a permission or a topic permission.
+func (i *importer) grantee(e entry) (user, vhost string, err error) {
+	name, err := e.texts("user")
+	if err != nil {
+		return "", "", err
+	}
+	user = name[0]
+	if i.hasFailed(objectID{kind: "users", name: user}) { // an existing user of that name has other credentials or limits
+		return "", "", unfit("the user was not imported")
+	}
+	if _, known := i.cfg.Access.User(user); !known {
+		return "", "", unfit("the user does not exist; add it to the file, or create it and import again")
+	}
+	vhost, err = i.within(e)
+	return user, vhost, err
+}
+
+// checkRestrictions withholds a permission that would allow more than it did where the file was exported.
+func (i *importer) checkRestrictions(user, vhost string) error {
+	const topics = "topic_permissions"
+	// A topic permission that lacks its user or vhost could have been meant for any.
+	if i.hasFailed(objectID{topics, vhost, user}, objectID{topics, "", user}, objectID{topics, vhost, ""}, objectID{topics, "", ""}) {
+		return unfit("withheld, because a topic permission that restricts them was not imported")
+	}
+	if i.hasFailed(objectID{kind: "limits", vhost: vhost}) {
+		return unfit("withheld, because a limit or an operator policy of the virtual host was not imported")
+	}
+	return nil
+}
+
+func (i *importer) permission(ctx context.Context, e entry) error {
+	user, vhost, err := i.grantee(e)
+	if err != nil {
+		return err
+	}
+	rules, err := e.expressions("configure", "write", "read")
+	if err != nil {
+		return err
+	}
+	p := auth.Permission{User: user, VHost: vhost, Configure: rules[0], Write: rules[1], Read: rules[2]}
+	all := i.cfg.Access.Permissions()
+	if slices.Contains(all, p) || i.keeps(slices.ContainsFunc(all, func(x auth.Permission) bool { return x.User == p.User && x.VHost == p.VHost })) {
+		return nil
+	}
+	if err := i.checkRestrictions(user, vhost); err != nil {
+		return err
+	}
+	if err := i.cfg.Access.SetPermission(ctx, p); err != nil {
+		return err
+	}
+	i.changed("permission.created", permissionAttrs(&p)...)
+	return nil
+}
+
+func (i *importer) topicPermission(ctx context.Context, e entry) error {
+	user, vhost, err := i.grantee(e)
+	if err != nil {
+		return err
+	}
+	exchange, err := e.texts("exchange")
+	if err != nil {
+		return err
+	}
+	rules, err := e.expressions("write", "read")
+	if err != nil {
+		return err
+	}
+	p := auth.TopicPermission{User: user, VHost: vhost, Exchange: exchange[0], Write: rules[0], Read: rules[1]}
+	all := i.cfg.Access.TopicPermissions()
+	if slices.Contains(all, p) || i.keeps(slices.ContainsFunc(all, func(x auth.TopicPermission) bool {
+		return x.User == p.User && x.VHost == p.VHost && x.Exchange == p.Exchange
+	})) {
+		return nil
+	}
+	if err := i.cfg.Access.SetTopicPermission(ctx, p); err != nil {
+		return err
+	}
+	i.changed("topic.permission.created", topicPermissionAttrs(&p)...)
+	return nil
+}

@@ -1,0 +1,190 @@
+package management
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/warrenmq/warren/broker/auth"
+)
+
+// The lists of a definitions file. A single-vhost import reads only vhostCategories.
+var (
+	clusterCategories = []string{"vhosts", "users", "permissions", "topic_permissions", "global_parameters"}
+	vhostCategories   = []string{"exchanges", "policies", "parameters", "queues", "bindings"}
+)
+
+// DefinitionsText returns a definitions file as UTF-8 without a byte order mark. It also accepts
+// UTF-16, which is what redirection in Windows PowerShell writes. If the file is not valid JSON,
+// the error gives the line and column.
+func DefinitionsText(file []byte) ([]byte, error) {
+	text := bytes.TrimPrefix(fromUTF16(file), []byte("\ufeff"))
+	if at := invalidUTF8(text); at >= 0 { // the JSON decoder would silently change the name that contains it
+		return nil, errorAt(text, at, fmt.Sprintf("byte 0x%02X is not valid UTF-8; save the file as UTF-8", text[at]))
+	}
+	if json.Valid(text) {
+		return text, nil
+	}
+	// The appended space moves the offset of a truncated file past its last byte.
+	err := json.Unmarshal(append(slices.Clip(text), ' '), new(json.RawMessage))
+	syntax, ok := errors.AsType[*json.SyntaxError](err)
+	switch {
+	case !ok:
+		return nil, err
+	case syntax.Offset > int64(len(text)):
+		return nil, errorAt(text, len(bytes.TrimRight(text, " \t\r\n")), "unexpected end of the file")
+	}
+	return nil, errorAt(text, max(int(syntax.Offset)-1, 0), syntax.Error())
+}
+
+// fromUTF16 converts UTF-16 to UTF-8, and returns other input unchanged. JSON starts with an
+// ASCII character, so a zero byte shows the byte order if there is no byte order mark.
+func fromUTF16(file []byte) []byte {
+	var order binary.ByteOrder
+	switch {
+	case len(file) < 2 || len(file)%2 != 0:
+		return file
+	case file[0] == 0xFF && file[1] == 0xFE, file[1] == 0:
+		order = binary.LittleEndian
+	case file[0] == 0xFE && file[1] == 0xFF, file[0] == 0:
+		order = binary.BigEndian
+	default:
+		return file
+	}
+	units := make([]uint16, len(file)/2)
+	for n := range units {
+		units[n] = order.Uint16(file[2*n:])
+	}
+	return []byte(string(utf16.Decode(units)))
+}
+
+// invalidUTF8 returns the offset of the first byte that is not valid UTF-8, or -1.
+func invalidUTF8(text []byte) int {
+	for at := 0; at < len(text); {
+		r, size := utf8.DecodeRune(text[at:])
+		if r == utf8.RuneError && size == 1 {
+			return at
+		}
+		at += size
+	}
+	return -1
+}
+
+// errorAt adds the position of a byte to a message. Columns count characters, from 1.
+func errorAt(text []byte, offset int, message string) error {
+	before := text[:offset]
+	line := bytes.Count(before, []byte("\n")) + 1
+	column := utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:]) + 1
+	return fmt.Errorf("line %d, column %d: %s", line, column, message)
+}
+
+// definitionsFile is a parsed definitions file of any RabbitMQ version.
+type definitionsFile struct {
+	fields
+	fromCtl bool // written by RabbitMQ's rabbitmqctl
+}
+
+func parseDefinitions(file []byte) (definitionsFile, error) {
+	if len(file) == 0 { // RabbitMQ accepts an empty body
+		return definitionsFile{}, nil
+	}
+	text, err := DefinitionsText(file)
+	if err != nil {
+		return definitionsFile{}, Unfit("failed_to_parse_json: " + err.Error())
+	}
+	f, reason := parseFields(text)
+	if reason != "" {
+		return definitionsFile{}, Unfit("failed_to_parse_json: a definitions file must contain one JSON object")
+	}
+	d := definitionsFile{fields: f}
+	// Unlike the HTTP API, rabbitmqctl names no product, and gives each vhost its limits.
+	vhosts, _ := d.list("vhosts")
+	d.fromCtl = f["rabbitmq_version"] != nil && f["product_name"] == nil && len(vhosts) > 0 &&
+		!slices.ContainsFunc(vhosts, func(v any) bool { return anyObject(v)["limits"] == nil })
+	return d, nil
+}
+
+// list returns a category. A missing category, null and {} are empty lists.
+func (d definitionsFile) list(category string) (list []any, ok bool) {
+	switch v := d.fields[category].(type) {
+	case nil:
+		return nil, true
+	case []any:
+		return v, true
+	case map[string]any:
+		return nil, len(v) == 0
+	}
+	return nil, false
+}
+
+var md5Versions = regexp.MustCompile(`^3\.[0-5]\.`)
+
+// defaultHashing returns the algorithm of password hashes that name none, or "" for the configured one.
+func (d definitionsFile) defaultHashing() string {
+	for _, version := range []string{d.str("rabbitmq_version"), d.str("rabbit_version")} {
+		switch {
+		case md5Versions.MatchString(version):
+			return auth.MD5
+		case version == "3.6.0": // its exports omit the algorithm
+			return auth.SHA256
+		}
+	}
+	return ""
+}
+
+// asObject converts the forms in which RabbitMQ exports an Erlang property list to an object:
+// an empty list, a list of [key, value] pairs, and a list of objects. It returns other values unchanged.
+func asObject(v any) any {
+	list, ok := v.([]any)
+	if !ok {
+		return v
+	}
+	object := make(map[string]any, len(list))
+	for _, element := range list {
+		switch element := element.(type) {
+		case map[string]any:
+			for key, value := range element {
+				object[key] = value
+			}
+		case []any:
+			if len(element) != 2 {
+				return v
+			}
+			key, ok := element[0].(string)
+			if !ok {
+				return v
+			}
+			object[key] = element[1]
+		default:
+			return v
+		}
+	}
+	return object
+}
+
+// warnOfUnread reports lists that the import does not read, and a file that has no definitions.
+func (i *importer) warnOfUnread() {
+	empty := true
+	for _, key := range sortedKeys(i.file.fields) {
+		list, _ := i.file.list(key)
+		ofCluster := slices.Contains(clusterCategories, key)
+		known := ofCluster || slices.Contains(vhostCategories, key)
+		empty = empty && !known
+		switch {
+		case len(list) == 0 || key == "limits": // a single-vhost export repeats its limits parameter there
+		case !known:
+			i.warn(entry{category: key, index: -1}, "ignored: it is not a section of a definitions file")
+		case ofCluster && i.vhost != "":
+			i.warn(entry{category: key, index: -1}, "ignored: the import is limited to one virtual host")
+		}
+	}
+	if empty && len(i.file.fields) > 0 { // for example, a saved error response
+		i.warn(entry{category: "file", index: -1}, "it contains no definitions")
+	}
+}

@@ -1,0 +1,193 @@
+package management
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// vhostItself imports a vhost. Files have its properties in the entry, in its metadata, or in both.
+func (i *importer) vhostItself(ctx context.Context, e entry) error {
+	name, err := e.texts("name")
+	if err != nil {
+		return err
+	}
+	properties := fields{}
+	for _, from := range []fields{anyObject(asObject(e.fields["metadata"])), e.fields} {
+		for _, key := range []string{"description", "tags", "default_queue_type", "protected_from_deletion"} {
+			switch v := from[key]; {
+			case v == nil, v == "undefined" && key != "description":
+			case v == "" && (properties[key] != nil || key == "default_queue_type"):
+			case key == "default_queue_type":
+				properties[key] = queueTypeName(v)
+			default:
+				properties[key] = v
+			}
+		}
+	}
+	old, known := i.findVHost(name[0])
+	v, reason := readVHost(name[0], properties, old)
+	if reason != "" {
+		return unfit(reason)
+	}
+	if traced, _ := e.flag("tracing"); traced {
+		i.warn(e, "tracing has no effect: "+NoTracer)
+	}
+	if i.keeps(known) {
+		return nil
+	}
+	var command topology.Command = topology.DeclareVHost{VHost: v}
+	if known {
+		command = topology.UpdateVHost{VHost: v}
+	}
+	if err := i.change(ctx, command); err != nil {
+		return err
+	}
+	limits := asLimits(e.fields["limits"]) // exports repeat them among the parameters
+	if object, ok := limits.(map[string]any); limits == nil || limits == "undefined" || ok && len(object) == 0 {
+		return nil
+	}
+	p := entry{fields{"vhost": v.Name, "component": limitsOfVHost, "name": "limits", "value": limits}, "parameters", -1}
+	return i.record(p, i.parameter(ctx, p))
+}
+
+// asLimits converts exported limits to an object of integers. RabbitMQ accepts any number as a limit.
+func asLimits(v any) any {
+	v = asObject(v)
+	limits := anyObject(v)
+	for name, limit := range limits {
+		if n, ok := limit.(float64); ok && math.Abs(n) < 1<<62 {
+			limits[name] = int64(math.Floor(n))
+		}
+	}
+	return v
+}
+
+func (i *importer) global(ctx context.Context, e entry) error {
+	name, err := e.texts("name")
+	if err != nil || i.keeps(i.hasParameter("", "", name[0])) {
+		return err
+	}
+	value := e.fields["value"]
+	if list, _ := value.([]any); i.file.fromCtl && len(list) > 0 && !slices.ContainsFunc(list, func(v any) bool { return anyObject(v) != nil }) {
+		value = asObject(value) // rabbitmqctl exports an object as a list of pairs
+	}
+	if err := i.change(ctx, topology.SetParameter{Parameter: topology.Parameter{Name: name[0], Value: value}}); err != nil {
+		return err
+	}
+	i.warn(e, globalWarnings(name[0])...)
+	return nil
+}
+
+func (i *importer) hasParameter(vhost, component, name string) (known bool) {
+	i.cfg.Definitions.View(func(t *topology.Topology) { _, known = t.Parameter(vhost, component, name) })
+	return known
+}
+
+func (i *importer) hasPolicy(vhost string, operator bool, name string) (known bool) {
+	i.cfg.Definitions.View(func(t *topology.Topology) { known = t.Policy(vhost, operator, name) != nil })
+	return known
+}
+
+// asPolicy converts an exported policy to the form of PUT /api/policies.
+func asPolicy(v any) any {
+	v = asObject(v)
+	if p := anyObject(v); p != nil {
+		p["definition"] = asObject(p["definition"])
+		if n, ok := p["priority"].(float64); ok && n == float64(int64(n)) {
+			p["priority"] = int64(n)
+		}
+	}
+	return v
+}
+
+func (i *importer) policy(ctx context.Context, e entry) error {
+	return i.setPolicy(ctx, e, map[string]any(e.fields))
+}
+
+// setPolicy imports the policy that an entry names, with the pattern and definition in value.
+func (i *importer) setPolicy(ctx context.Context, e entry, value any) error {
+	vhost, err := i.within(e)
+	if err != nil {
+		return err
+	}
+	name, err := e.texts("name")
+	if err != nil {
+		return err
+	}
+	p, reason := readPolicy(name[0], anyObject(asPolicy(value)))
+	if reason != "" || i.keeps(i.hasPolicy(vhost, false, p.Name)) {
+		return unfit(reason)
+	}
+	if err := i.change(ctx, topology.SetPolicy{VHost: vhost, Policy: p}); err != nil {
+		return err
+	}
+	i.warn(e, policyWarnings(p.Definition)...)
+	return nil
+}
+
+// internalComponents hold RabbitMQ's own bookkeeping, which some versions export.
+var internalComponents = []string{"exchange-delete-in-progress", "imported_definition_hash"}
+
+// errDeferred marks an entry that a later step imports and reports.
+var errDeferred = errors.New("deferred")
+
+func (i *importer) parameter(ctx context.Context, e entry) error {
+	switch component := e.str("component"); {
+	case component == "policy":
+		return i.setPolicy(ctx, e, e.fields["value"])
+	case slices.Contains(internalComponents, component):
+		return skipped("it is internal state of RabbitMQ")
+	case component == limitsOfVHost && !i.hasQueueLimit(i.vhostOf(e)):
+		// A vhost can have more queues than a limit that was set later, and its export then has too.
+		i.mu.Lock()
+		defer i.mu.Unlock()
+		i.limits = append(i.limits, e)
+		return errDeferred
+	}
+	return i.setParameter(ctx, e)
+}
+
+func (i *importer) hasQueueLimit(vhost string) (limited bool) {
+	i.cfg.Definitions.View(func(t *topology.Topology) { _, limited = t.Limits(vhost)[topology.MaxQueues] })
+	return limited
+}
+
+func (i *importer) setParameter(ctx context.Context, e entry) error {
+	vhost, err := i.within(e)
+	if err != nil {
+		return err
+	}
+	text, err := e.texts("component", "name")
+	if err != nil {
+		return err
+	}
+	x := parameterJSON{e.fields["value"], vhost, text[0], text[1]}
+	exists := false
+	switch x.Component {
+	case operatorPolicies:
+		x.Value, exists = asPolicy(x.Value), i.hasPolicy(vhost, true, x.Name)
+	case limitsOfVHost:
+		if x.Value = asLimits(x.Value); x.Value == nil {
+			x.Value = map[string]any{}
+		}
+		i.cfg.Definitions.View(func(t *topology.Topology) { exists = len(t.Limits(vhost)) > 0 })
+	case "shovel", "federation-upstream":
+		x.Value = asObject(x.Value)
+		fallthrough
+	default:
+		exists = i.hasParameter(vhost, x.Component, x.Name)
+	}
+	c, reason := parameterCommand(x)
+	if reason != "" || i.keeps(exists) {
+		return unfit(reason)
+	}
+	if err := i.change(ctx, c); err != nil {
+		return err
+	}
+	i.warn(e, parameterWarnings(x)...)
+	return nil
+}

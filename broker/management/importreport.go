@@ -1,0 +1,175 @@
+package management
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+const (
+	// maxImportNotes limits each list of a report. Further entries are only counted.
+	maxImportNotes = 10_000
+	// maxNoteBytes limits a name or a reason, both of which can quote the file.
+	maxNoteBytes = 1000
+	// reasonNotes is the number of failures that an error message lists.
+	reasonNotes = 50
+)
+
+// ImportReport lists the entries of a definitions file that need the operator's attention.
+type ImportReport struct {
+	// Failed are the entries that could not be imported.
+	Failed      []ImportNote `json:"failed"`
+	FailedCount int          `json:"failed_count"`
+	// Skipped are the entries that have no use here, such as duplicates and bindings of exclusive queues.
+	Skipped      []ImportNote `json:"skipped"`
+	SkippedCount int          `json:"skipped_count"`
+	// Warnings are about entries that RabbitMQ ignores too, or that are stored and have no effect.
+	Warnings     []ImportNote `json:"warnings"`
+	WarningCount int          `json:"warning_count"`
+
+	// Accepted counts the entries that were imported or already existed.
+	Accepted int `json:"-"`
+	// LostRestriction is set if a limit, an operator policy or a topic permission failed. The
+	// permissions that it restricts were withheld, but only those in the same file.
+	LostRestriction bool `json:"-"`
+}
+
+// ImportNote names an entry of a definitions file and says what happened to it.
+type ImportNote struct {
+	Category string `json:"category"` // the list in the file, such as "queues"
+	Index    int    `json:"index"`    // the position in that list; -1 for the whole list
+	Object   string `json:"object"`   // such as: queue "orders" in vhost "/"
+	Reason   string `json:"reason"`
+}
+
+func (n ImportNote) String() string { return n.Object + ": " + n.Reason }
+
+// sort puts the notes in a stable order, and makes empty lists appear as [] in JSON.
+func (r *ImportReport) sort() {
+	order := slices.Concat(clusterCategories, vhostCategories)
+	for _, list := range []*[]ImportNote{&r.Failed, &r.Skipped, &r.Warnings} {
+		*list = append([]ImportNote{}, *list...)
+		slices.SortStableFunc(*list, func(a, b ImportNote) int {
+			return cmp.Or(cmp.Compare(slices.Index(order, a.Category), slices.Index(order, b.Category)), cmp.Compare(a.Index, b.Index))
+		})
+	}
+}
+
+// ImportError is the result of an import that processed the whole file and could not import some entries.
+type ImportError struct{ ImportReport }
+
+// Summary counts the failures without listing them.
+func (e *ImportError) Summary() string {
+	if e.Accepted == 0 {
+		return fmt.Sprintf("nothing was imported: %d definition(s) failed", e.FailedCount)
+	}
+	return fmt.Sprintf("the import is incomplete: %d definition(s) failed, and the rest was imported", e.FailedCount)
+}
+
+func (e *ImportError) Error() string {
+	lines := []string{e.Summary()}
+	for _, note := range e.Failed[:min(len(e.Failed), reasonNotes)] {
+		lines = append(lines, note.String())
+	}
+	if more := e.FailedCount - reasonNotes; more > 0 {
+		lines = append(lines, fmt.Sprintf("and %d more; see the node's log", more))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// fail reports an entry that could not be imported, and remembers it for the entries that depend on it.
+func (i *importer) fail(e entry, reason string) {
+	i.note(&i.report.Failed, &i.report.FailedCount, slog.LevelError, "definition not imported", e, reason)
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	switch vhost := i.vhostOf(e); {
+	case e.category == "topic_permissions":
+		i.failed[objectID{e.category, vhost, e.str("user")}], i.report.LostRestriction = true, true
+	case e.category == "parameters" && slices.Contains(administrators, e.str("component")):
+		i.failed[objectID{kind: "limits", vhost: vhost}], i.report.LostRestriction = true, true
+	default:
+		i.failed[objectID{e.category, vhost, e.str("name")}] = true
+	}
+}
+
+func (i *importer) hasFailed(objects ...objectID) bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return slices.ContainsFunc(objects, func(o objectID) bool { return i.failed[o] })
+}
+
+func (i *importer) skip(e entry, reason string) {
+	i.note(&i.report.Skipped, &i.report.SkippedCount, slog.LevelWarn, "definition skipped", e, reason)
+}
+
+func (i *importer) warn(e entry, reasons ...string) {
+	for _, reason := range reasons {
+		i.note(&i.report.Warnings, &i.report.WarningCount, slog.LevelWarn, "definition import warning", e, reason)
+	}
+}
+
+// note adds an entry to a list of the report, and logs it.
+func (i *importer) note(list *[]ImportNote, count *int, level slog.Level, message string, e entry, reason string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if *count++; *count > maxImportNotes {
+		return
+	}
+	n := ImportNote{shorten(e.category), e.index, oneLine(i.title(e)), oneLine(reason)}
+	*list = append(*list, n)
+	attrs := []any{"object", n.Object, "reason", n.Reason}
+	if e.category == "policies" {
+		attrs = append(attrs, "policy", shorten(e.str("name")))
+	}
+	i.logger.Log(context.Background(), level, message, attrs...)
+}
+
+// oneLine joins the lines of RabbitMQ's validation errors, and replaces other control characters.
+func oneLine(text string) string {
+	text = strings.ReplaceAll(strings.TrimSpace(shorten(text)), "\n\n", ": ")
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, text)
+}
+
+func shorten(text string) string {
+	if len(text) <= maxNoteBytes {
+		return text
+	}
+	return strings.ToValidUTF8(text[:maxNoteBytes], "") + "..."
+}
+
+var entryKinds = map[string]string{
+	"vhosts": "vhost", "users": "user", "global_parameters": "global parameter", "policies": "policy", "exchanges": "exchange", "queues": "queue",
+}
+
+// title names an entry for a report.
+func (i *importer) title(e entry) (title string) {
+	switch {
+	case e.fields == nil && e.index < 0:
+		return e.category
+	case e.category == "bindings" && e.str("destination") != "":
+		title = fmt.Sprintf("binding from %q to %s %q with key %q", e.str("source"), cmp.Or(e.str("destination_type"), "queue"), e.str("destination"), e.str("routing_key"))
+	case e.category == "permissions" && e.str("user") != "":
+		title = fmt.Sprintf("permissions of user %q", e.str("user"))
+	case e.category == "topic_permissions" && e.str("user") != "":
+		title = fmt.Sprintf("topic permissions of user %q for exchange %q", e.str("user"), e.str("exchange"))
+	case e.category == "parameters" && e.str("name") != "":
+		title = fmt.Sprintf("%s parameter %q", e.str("component"), e.str("name"))
+	case e.str("name") != "" && entryKinds[e.category] != "":
+		title = fmt.Sprintf("%s %q", entryKinds[e.category], e.str("name"))
+	default:
+		title = fmt.Sprintf("%s[%d]", e.category, e.index)
+	}
+	if vhost := i.vhostOf(e); vhost != "" {
+		title += fmt.Sprintf(" in vhost %q", vhost)
+	}
+	return title
+}

@@ -1,0 +1,248 @@
+package management
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Names that RabbitMQ and its plugins give to their own objects.
+const (
+	federationLinkType   = "x-federation-upstream"
+	federationLinkPrefix = "federation: "
+	eventExchange        = "amq.rabbitmq.event"
+	traceExchange        = "amq.rabbitmq.trace"
+)
+
+// reserved reports whether only the broker may give a name. RabbitMQ does not import such objects either.
+func reserved(name string) bool { return name == "" || strings.HasPrefix(name, "amq.") }
+
+// durable returns the flag of a queue or an exchange. In a definitions file it defaults to true.
+func (e entry) durable() bool {
+	durable, _ := e.flag("durable")
+	return durable || e.fields["durable"] == nil
+}
+
+// takeArguments removes the arguments from an entry and returns them. Unlike a PUT, it accepts
+// null values, because that is how Warren exports a void field.
+func (e entry) takeArguments() (topology.Arguments, error) {
+	v := asObject(e.fields["arguments"])
+	arguments, ok := v.(map[string]any)
+	if !ok && v != nil {
+		return nil, unfit("arguments should be an object, actually was " + policy.Term(v))
+	}
+	delete(e.fields, "arguments")
+	return arguments, nil
+}
+
+// declaration returns what queue and exchange entries have in common.
+func (i *importer) declaration(e entry) (vhost, name string, arguments topology.Arguments, err error) {
+	if vhost, err = i.within(e); err != nil {
+		return "", "", nil, err
+	}
+	text, err := e.texts("name")
+	if err != nil {
+		return "", "", nil, err
+	}
+	arguments, err = e.takeArguments()
+	return vhost, text[0], arguments, err
+}
+
+// warnOfDifference reports an existing queue or exchange that is not what the file defines.
+func (i *importer) warnOfDifference(e entry, difference error) {
+	if difference != nil {
+		i.warn(e, "it exists with other properties and is left unchanged: "+difference.Error())
+	}
+}
+
+func (i *importer) exchange(ctx context.Context, e entry) error {
+	vhost, name, arguments, err := i.declaration(e)
+	if err != nil {
+		return err
+	}
+	x, reason := readExchange(vhost, name, e.fields)
+	x.Durable, x.Arguments = e.durable(), arguments
+	var old *topology.Exchange
+	i.cfg.Definitions.View(func(t *topology.Topology) { old = t.Exchange(vhost, x.Name) })
+	switch {
+	case reserved(name):
+		if old == nil && name != topology.LogExchange {
+			i.warn(e, "ignored, as in RabbitMQ: names that start with amq. are reserved")
+		}
+		return nil
+	case reason != "":
+		return unfit(reason)
+	case old != nil:
+		i.warnOfDifference(e, topology.CheckExchangeEquivalent(old, &x))
+		return nil
+	case x.Type == federationLinkType:
+		return skipped("it belongs to a federation link, and federation is not supported")
+	case !slices.Contains(topology.ExchangeTypes(), x.Type):
+		return fmt.Errorf("%w; the supported types are %s", topology.CheckDeclared(&x), strings.Join(topology.ExchangeTypes(), ", "))
+	}
+	return i.declare(ctx, topology.DeclareExchange{Exchange: x})
+}
+
+// queues returns the queue entries, after finding the vhosts whose limit they would exceed.
+// As in RabbitMQ, such a vhost gets none of its new queues.
+func (i *importer) queues() []entry {
+	entries := i.entries("queues")
+	i.full = make(map[string]string)
+	i.cfg.Definitions.View(func(t *topology.Topology) {
+		more := make(map[string]int)
+		for _, e := range entries {
+			if vhost, name := i.vhostOf(e), e.str("name"); !reserved(name) && t.Queue(vhost, name) == nil {
+				more[vhost]++
+			}
+		}
+		for vhost, n := range more {
+			limit, limited := t.Limits(vhost)[topology.MaxQueues]
+			if !limited || limit < 0 {
+				continue
+			}
+			have := len(slices.DeleteFunc(t.Queues(vhost), func(q *topology.Queue) bool { return topology.IsReplyQueue(q.Name) }))
+			if int64(have+n) > limit {
+				i.full[vhost] = fmt.Sprintf("Adding %d queue(s) to virtual host \"%s\" would exceed the limit of %d queue(s). "+
+					"This virtual host currently has %d queue(s) defined. Raise max-queues and import again.", n, vhost, limit, have)
+			}
+		}
+	})
+	return entries
+}
+
+// queueTypeName converts the Erlang module that some versions export as a queue type to its name.
+func queueTypeName(v any) any {
+	for _, name := range []string{"classic", "quorum", "stream"} {
+		if v == "rabbit_"+name+"_queue" {
+			return name
+		}
+	}
+	return v
+}
+
+func (i *importer) queue(ctx context.Context, e entry) error {
+	const typeArgument = "x-queue-type"
+	vhost, name, arguments, err := i.declaration(e)
+	if err != nil {
+		return err
+	}
+	if reserved(name) {
+		i.warn(e, "ignored, as in RabbitMQ: names that are empty or start with amq. are reserved")
+		return nil
+	}
+	q, reason := readQueue(vhost, name, e.fields)
+	if reason != "" {
+		return unfit(reason)
+	}
+	q.Durable, q.Arguments, q.User = e.durable(), arguments, callerOf(ctx).user()
+	kind, typed := arguments[typeArgument]
+	if typed {
+		arguments[typeArgument] = queueTypeName(kind)
+	}
+	var old *topology.Queue
+	i.cfg.Definitions.View(func(t *topology.Topology) {
+		old = t.Queue(vhost, name)
+		t.Complete(&q)
+	})
+	exported := queueTypeName(e.fields["type"])
+	if !typed && exported == "classic" && q.Type() != exported { // it is older than the vhost's default type
+		q.Arguments[typeArgument] = exported
+	}
+	switch {
+	case old != nil:
+		i.warnOfDifference(e, topology.CheckQueueEquivalent(old, &q))
+		return nil
+	case i.full[vhost] != "":
+		return unfit(i.full[vhost])
+	}
+	if err := i.declare(ctx, topology.DeclareQueue{Queue: q}); err != nil {
+		return err
+	}
+	if exported != nil && exported != q.Type() {
+		i.warn(e, fmt.Sprintf(`it is a %s queue: as in RabbitMQ, "type" is ignored and the argument %s sets the type`, q.Type(), typeArgument))
+	}
+	if deduplicates, _ := fields(arguments).flag("x-message-deduplication"); deduplicates {
+		i.warn(e, "x-message-deduplication has no effect: the deduplication plugin is not supported")
+	}
+	return nil
+}
+
+func (i *importer) binding(ctx context.Context, e entry) error {
+	vhost, err := i.within(e)
+	if err != nil {
+		return err
+	}
+	text, err := e.texts("source", "destination", "destination_type")
+	if err != nil {
+		return err
+	}
+	if text[2] != "queue" && text[2] != "exchange" {
+		return unfit(fmt.Sprintf(`destination_type should be "queue" or "exchange", actually was %q`, text[2]))
+	}
+	arguments, err := e.takeArguments()
+	if err != nil {
+		return err
+	}
+	b, reason := readBinding(topology.Binding{VHost: vhost, Source: text[0], Destination: text[1], ToExchange: text[2] == "exchange"}, e.fields)
+	if reason != "" || b.Source == "" { // bindings of the default exchange are implicit
+		return unfit(reason)
+	}
+	b.Arguments = arguments
+	var bound, hasSource, hasDestination bool
+	i.cfg.Definitions.View(func(t *topology.Topology) {
+		bound, hasSource = t.Bound(&b), t.Exchange(vhost, b.Source) != nil
+		hasDestination = b.ToExchange && t.Exchange(vhost, b.Destination) != nil || !b.ToExchange && t.Queue(vhost, b.Destination) != nil
+	})
+	switch {
+	case bound:
+		return nil
+	case !hasDestination && b.ToExchange:
+		return i.missingExchange(vhost, b.Destination)
+	case !hasDestination && reserved(b.Destination):
+		i.warn(e, "a binding is passed over if its queue is server-named, because the queue is not imported")
+		return nil
+	case !hasDestination:
+		return i.missingQueue(vhost, b.Destination)
+	case !hasSource && b.Source != topology.LogExchange:
+		return i.missingExchange(vhost, b.Source)
+	case !hasSource: // exports have the bindings of the log exchange, but not the exchange
+		if err := i.declare(ctx, topology.DeclareExchange{Exchange: topology.NewLogExchange(vhost)}); err != nil {
+			return err
+		}
+	case b.Source == traceExchange:
+		i.warn(e, "it receives no messages: "+NoTracer)
+	}
+	return i.declare(ctx, topology.Bind{Binding: b})
+}
+
+// missingExchange explains why a binding to or from an exchange cannot be imported.
+func (i *importer) missingExchange(vhost, name string) error {
+	missing := fmt.Sprintf("no exchange '%s' in vhost '%s'", name, vhost)
+	switch {
+	case i.hasFailed(objectID{"exchanges", vhost, name}):
+		return unfit(fmt.Sprintf("exchange %q was not imported", name))
+	case strings.HasPrefix(name, federationLinkPrefix):
+		return skipped("it belongs to a federation link, and federation is not supported")
+	case name == eventExchange:
+		return unfit(missing + ": the event exchange plugin is not supported; remove the binding from the file")
+	case reserved(name):
+		return unfit(missing + ": names that start with amq. are reserved; use another name")
+	}
+	return unfit(missing + ". RabbitMQ's rabbitmqctl export_definitions omits internal exchanges and keeps their bindings: " +
+		"export with the HTTP API (GET /api/definitions) or the management UI instead, or declare the exchange and import again")
+}
+
+// missingQueue explains why a binding to a queue cannot be imported.
+func (i *importer) missingQueue(vhost, name string) error {
+	switch {
+	case i.hasFailed(objectID{"queues", vhost, name}):
+		return unfit(fmt.Sprintf("queue %q was not imported", name))
+	case i.file.fromCtl:
+		return skipped("its queue is not in the file; rabbitmqctl export_definitions omits exclusive queues and keeps their bindings")
+	}
+	return unfit(fmt.Sprintf("no queue '%s' in vhost '%s'; add the queue to the file, or declare it and import again", name, vhost))
+}

@@ -1,0 +1,50 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/warrenmq/warren/broker/management"
+)
+
+// decodeDefinitions converts the files to UTF-8 and checks their syntax, so that a broken file
+// stops the node before any file is imported.
+func decodeDefinitions(files []Definitions) ([]Definitions, error) {
+	var decoded []Definitions
+	for _, f := range files {
+		if len(f.Text) > 0 { // RabbitMQ accepts an empty file
+			var err error
+			if f.Text, err = management.DefinitionsText(f.Text); err != nil {
+				return nil, fmt.Errorf("definitions: %s: invalid JSON: %w", f.Name, err)
+			}
+		}
+		decoded = append(decoded, f)
+	}
+	return decoded, nil
+}
+
+// importFiles imports the files in order. Entries that fail are logged and do not stop the node,
+// unless nothing was usable, or another file could grant the access that a failed entry restricts.
+func importFiles(logger *slog.Logger, files []Definitions, importFile func(Definitions) error) error {
+	var unusable []error
+	for _, f := range files {
+		err := importFile(f)
+		incomplete, ok := errors.AsType[*management.ImportError](err)
+		switch {
+		case err == nil:
+			logger.Info("definitions are imported", "from", f.Name)
+		case !ok, incomplete.LostRestriction && len(files) > 1:
+			return fmt.Errorf("definitions: %s: %w", f.Name, err)
+		default:
+			logger.Error("definitions import incomplete; fix the logged entries and import the file again", "from", f.Name, "failed", incomplete.FailedCount)
+			if incomplete.Accepted == 0 {
+				unusable = append(unusable, fmt.Errorf("definitions: %s: %w", f.Name, err))
+			}
+		}
+	}
+	if len(unusable) < len(files) {
+		return nil
+	}
+	return errors.Join(unusable...)
+}

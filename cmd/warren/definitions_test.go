@@ -1,0 +1,29 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+func TestANodeStartsWithTheDefinitionsThatCanBeImported(t *testing.T) {
+	dir, data := t.TempDir(), t.TempDir()
+	const file = "\ufeff" + `{"exchanges":[{"vhost":"/","name":"jms","type":"x-jms-topic"}],"queues":[{"vhost":"/","name":"q"}],
+		"permissions":[{"user":"absent","vhost":"/","configure":"","write":"","read":""}],
+		"parameters":[{"vhost":"/","component":"shovel","name":"s","value":{}}]}`
+	if err := os.WriteFile(filepath.Join(dir, "definitions.json"), []byte(file), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	out, ctx, _ := serve(t, "--config", "none", "--data", data, "--listen", "127.0.0.1:0", "--definitions", dir)
+	for _, want := range []string{`exchange \"jms\"`, `user \"absent\"`, "shovels are not supported", "definitions import incomplete"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("the log lacks %s:\n%s", want, out)
+		}
+	}
+	if _, err := control.NewClient(data).Read(ctx, control.Path("queues", "/", "q")); err != nil {
+		t.Error(err)
+	}
+}
