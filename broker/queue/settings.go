@@ -17,6 +17,10 @@ type Settings struct {
 	// only those that were returned as failed come nearer to the delivery limit.
 	Quorum bool
 
+	// Counting says which returns count toward the delivery limit of a quorum queue. Only the
+	// leader reads it: the log records each return as failed or not.
+	Counting Counting
+
 	MessageTTL     Limit // milliseconds
 	Expires        Limit // milliseconds unused, after which the queue is deleted
 	MaxLength      Limit // ready messages
@@ -55,10 +59,6 @@ type Settings struct {
 	Stream       bool
 	MaxAge       Limit // milliseconds
 	SegmentBytes Limit // of the bodies that go from the head together
-
-	// Counting says which returns count toward the delivery limit of a quorum queue. Only the
-	// leader reads it: the log records each return as failed or not.
-	Counting Counting
 
 	unknown string // fields of newer versions, well formed
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
 )
 
@@ -26,7 +27,7 @@ type argument struct {
 	check func(v any, all Arguments) string
 }
 
-// kinds says which queues may carry an argument.
+// kinds says which queues an argument is meant for.
 type kinds uint8
 
 const (
@@ -77,7 +78,7 @@ const (
 )
 
 // checkQueueArguments refuses what RabbitMQ refuses when a queue is made.
-func checkQueueArguments(q *Queue) error {
+func checkQueueArguments(q *Queue, at uint64) error {
 	r := queueNamed(q.VHost, q.Name)
 	if err := checkNameArgument(deadLetterExchange, q.Arguments, r); err != nil {
 		return err
@@ -100,7 +101,7 @@ func checkQueueArguments(q *Queue) error {
 		v, ok := q.Arguments[a.name]
 		switch {
 		case !ok:
-		case a.of&kind == 0:
+		case a.of&kind == 0 && (at < level.Second || belongsToAType(a.name)):
 			if foreign == "" {
 				foreign = a.name
 			}
@@ -111,12 +112,21 @@ func checkQueueArguments(q *Queue) error {
 		}
 	}
 	if foreign != "" {
-		return refuse(ErrPreconditionFailed, "invalid arg '%s' for %v of queue type rabbit_%s_queue", foreign, r, q.Type())
+		err := refuse(ErrPreconditionFailed, "invalid arg '%s' for %v of queue type rabbit_%s_queue", foreign, r, q.Type())
+		if at < level.Second && checkQueueArguments(q, level.Second) == nil {
+			return untilUpgraded(err, "accepting it", at)
+		}
+		return err
 	}
 	if kind == streams {
 		return checkStream(q, r)
 	}
 	return nil
+}
+
+// belongsToAType reports whether RabbitMQ 4.2 knows an argument. It accepts unknown ones on queues of every type.
+func belongsToAType(name string) bool {
+	return slices.Contains(typeArguments[classic], name) || slices.Contains(typeArguments[quorum], name) || slices.Contains(typeArguments[stream], name)
 }
 
 // checkStream refuses what no stream can be.

@@ -27,3 +27,8 @@ func (t *Topology) RequireLevel(needed uint64, feature string) error {
 	}
 	return nil
 }
+
+// untilUpgraded adds the remedy to a refusal that level 2 would not make.
+func untilUpgraded(refusal error, feature string, at uint64) error {
+	return refuse(ErrPreconditionFailed, "%v; %v", refusal, level.Require(feature, level.Second, at))
+}

@@ -46,6 +46,9 @@ func TestRedeclareComparesTheArgumentsOfTheQueueType(t *testing.T) {
 			check := func(first, again Arguments, wantRefused bool) {
 				top := New()
 				if _, err := top.Apply(durable("q", first)); err != nil {
+					if slices.Contains(never, name[2:]) {
+						t.Errorf("%v: %v", first, err)
+					}
 					return // this type cannot have the argument
 				}
 				r, err := top.Apply(durable("q", again))
@@ -91,6 +94,7 @@ func TestLevel1RefusesWhatLevel2Adds(t *testing.T) {
 		"another consumer timeout":   durable("q", timeout(2)),
 		"no consumer timeout":        durable("q", Arguments{queueType: quorum}),
 		"another placement tag":      ReviseQueue{Queue: durable("q", Arguments{queueType: quorum, "x-member-placement-tag": "ssd"}).Queue},
+		"stream with a timeout":      durable("s", Arguments{queueType: stream, "x-consumer-timeout": int64(1)}),
 		"new pattern syntax":         SetPolicy{VHost: "/", Policy: policy.Policy{Name: "p", Pattern: "(?x) a", Definition: map[string]any{"max-length": int64(1)}}},
 		"new policy key":             SetPolicy{VHost: "/", Policy: policy.Policy{Name: "p", Definition: map[string]any{"delivery-count-semantics": "4.2"}}},
 		"new vhost with streams":     DeclareVHost{VHost: VHost{Name: "v", DefaultQueueType: stream}},

@@ -24,7 +24,7 @@ func (t *Topology) declareQueue(c DeclareQueue) (Result, error) {
 		}
 		return Result{Queue: old}, nil
 	}
-	if err := checkNewQueue(&q, c.ServerNamed); err != nil {
+	if err := checkNewQueue(&q, c.ServerNamed, t.level); err != nil {
 		return Result{}, err
 	}
 	if err := t.checkQueueLimits(v, c); err != nil {
@@ -64,7 +64,7 @@ func (t *Topology) Complete(q *Queue) {
 }
 
 // checkNewQueue is what a queue must meet to be made.
-func checkNewQueue(q *Queue, serverNamed bool) error {
+func checkNewQueue(q *Queue, serverNamed bool, at uint64) error {
 	check := checkName
 	if serverNamed {
 		check = checkLength
@@ -81,7 +81,7 @@ func checkNewQueue(q *Queue, serverNamed bool) error {
 	if serverNamed && q.Type() == stream {
 		return refuse(ErrPreconditionFailed, "Cannot declare a server-named queue for type rabbit_stream_queue")
 	}
-	return checkQueueArguments(q)
+	return checkQueueArguments(q, at)
 }
 
 // CheckQueueEquivalent compares a queue with a declaration under its name; the
@@ -107,7 +107,7 @@ func checkQueueEquivalent(old, declared *Queue, at uint64) error {
 			continue
 		}
 		if at < level.Second && checkQueueEquivalent(old, declared, level.Second) == nil {
-			return refuse(ErrPreconditionFailed, "%v; %v", err, level.Require("ignoring this difference", level.Second, at))
+			return untilUpgraded(err, "ignoring this difference", at)
 		}
 		return err
 	}

@@ -43,7 +43,7 @@ func revise(old, declared *Queue, at uint64) (*Queue, error) {
 	if sameJSON(old.Arguments, now.Arguments) {
 		return old, nil
 	}
-	return &now, checkQueueArguments(&now)
+	return &now, checkQueueArguments(&now, at)
 }
 
 func (t *Topology) reviseQueue(c ReviseQueue) (Result, error) {

@@ -62,7 +62,7 @@ func (t *Topology) declareVHost(c DeclareVHost) (Result, error) {
 	return Result{Created: true, Changes: t.addVHost(c.VHost, nil)}, nil
 }
 
-// QueueTypeName translates the Erlang module name of a queue type, which RabbitMQ also accepts as
+// QueueTypeName translates the Erlang module name of a queue type, which RabbitMQ also stores as
 // a default queue type, to the type's name. It returns any other text unchanged.
 func QueueTypeName(text string) string {
 	for _, name := range [...]string{classic, quorum, stream} {
