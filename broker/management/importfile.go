@@ -25,8 +25,8 @@ var (
 // the error gives the line and column.
 func DefinitionsText(file []byte) ([]byte, error) {
 	text := bytes.TrimPrefix(fromUTF16(file), []byte("\ufeff"))
-	if at := invalidUTF8(text); at >= 0 { // the JSON decoder would silently change the name that contains it
-		return nil, errorAt(text, at, fmt.Sprintf("byte 0x%02X is not valid UTF-8; save the file as UTF-8", text[at]))
+	if err := checkUnicode(text); err != nil {
+		return nil, err
 	}
 	if json.Valid(text) {
 		return text, nil

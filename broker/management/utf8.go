@@ -1,7 +1,6 @@
 package management
 
 import (
-	"bytes"
 	"fmt"
 	"maps"
 	"net/http"
@@ -114,14 +113,8 @@ func (s *Server) storedNames(r *http.Request, c *Caller, p params, key string) (
 // checkUnicode refuses JSON that encoding/json would silently alter by inserting U+FFFD: invalid
 // UTF-8, and escapes of unpaired surrogates.
 func checkUnicode(text []byte) error {
-	if !utf8.Valid(text) {
-		for at := 0; ; {
-			r, size := utf8.DecodeRune(text[at:])
-			if r == utf8.RuneError && size == 1 {
-				return fmt.Errorf("the JSON text is not valid UTF-8 at byte %d (line %d); encode it as UTF-8", at, lineAt(text, at))
-			}
-			at += size
-		}
+	if at := invalidUTF8(text); at >= 0 {
+		return errorAt(text, at, fmt.Sprintf("byte 0x%02X is not valid UTF-8; encode the JSON as UTF-8", text[at]))
 	}
 	const size = len(`\uD800`)
 	for at := 0; at < len(text); at++ {
@@ -132,7 +125,7 @@ func checkUnicode(text []byte) error {
 		case !utf16.IsSurrogate(r):
 			at++ // the escaped character may be a backslash
 		case utf16.DecodeRune(r, unicodeEscape(text[at+size:])) == utf8.RuneError:
-			return fmt.Errorf("the JSON text has the unpaired surrogate %s at byte %d (line %d), which UTF-8 cannot represent; remove it", text[at:at+size], at, lineAt(text, at))
+			return errorAt(text, at, fmt.Sprintf("%s is an unpaired surrogate, which UTF-8 cannot represent; remove it", text[at:at+size]))
 		default:
 			at += 2*size - 1
 		}
@@ -151,5 +144,3 @@ func unicodeEscape(text []byte) rune {
 	}
 	return rune(n)
 }
-
-func lineAt(text []byte, at int) int { return 1 + bytes.Count(text[:at], []byte("\n")) }

@@ -30,12 +30,14 @@ func TestEveryRouteRefusesNamesThatAreNotUTF8(t *testing.T) {
 
 func TestBodiesMustBeUTF8(t *testing.T) {
 	newWorld(t).steps([]step{
-		{"PUT /api/vhosts/v {\"description\":\"\xff\"}", 400, "not valid UTF-8 at byte 16"},
+		{"PUT /api/vhosts/v {\"description\":\"\xff\"}", 400, "byte 0xFF is not valid UTF-8"},
 		{`PUT /api/vhosts/v {"description":"\ud800"}`, 400, "unpaired surrogate"},
 		{`PUT /api/vhosts/v {"description":"\ud800\u0041"}`, 400, "unpaired surrogate"},
 		{`PUT /api/vhosts/v {"description":"\udc00\ud800"}`, 400, "unpaired surrogate"},
 		{`PUT /api/vhosts/v {"description":"\ud8`, 400, "not_json"},
 		{`PUT /api/vhosts/v {"description":"\ud83d\ude00 \\ud800 \ufffd"}`, 201, ""},
+		{"POST /api/definitions {\"vhosts\":[{\"name\":\"a\xff\"}]}", 400, "UTF-8"},
+		{`POST /api/definitions {"vhosts":[{"name":"a\udfff"}]}`, 400, "surrogate"},
 		{"GET /api/vhosts/a%EF%BF%BD", 404, objectNotFound},
 	})
 }

@@ -82,7 +82,11 @@ func Path(segments ...string) string {
 	b.WriteString("/api")
 	for _, s := range segments {
 		b.WriteByte('/')
-		b.WriteString(url.PathEscape(s))
+		if s == "." || s == ".." { // a name here, not a step in the path
+			b.WriteString(strings.Repeat("%2E", len(s)))
+		} else {
+			b.WriteString(url.PathEscape(s))
+		}
 	}
 	return b.String()
 }

@@ -81,7 +81,7 @@ func (c *call) export(path, vhost string) error {
 		return err
 	}
 	if path == "-" {
-		_, err = fmt.Fprintln(c.Out, strings.TrimSpace(string(b)))
+		_, err = fmt.Fprintln(c.Out, printableJSON(strings.TrimSpace(string(b))))
 		return err
 	}
 	if err := os.WriteFile(path, b, 0o600); err != nil { // there are hashes of passwords in it

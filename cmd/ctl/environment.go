@@ -99,7 +99,7 @@ func (c *call) environment() error {
 		if err != nil {
 			return err
 		}
-		_, err = c.Out.Write(text)
+		_, err = fmt.Fprint(c.Out, printable(string(text)))
 		return err
 	}
 	var settings []control.Setting

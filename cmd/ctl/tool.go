@@ -34,7 +34,7 @@ func (t *Tool) Run(ctx context.Context, args []string) int {
 	}
 	f := t.failureOf(err)
 	if text := f.said(t.formatter); text != "" {
-		fmt.Fprintln(t.Err, text)
+		fmt.Fprintln(t.Err, printable(text))
 	}
 	return f.code
 }
@@ -116,7 +116,9 @@ func (t *Tool) carryOut(cmd *cobra.Command, c *command, args []string) error {
 			run.node.Dry = func(method, path string) { fmt.Fprintf(t.Err, "Would ask for %s %s\n", method, path) }
 		}
 	}
-	err = c.run(run, args)
+	if err = c.checkUTF8(cmd.LocalNonPersistentFlags(), args); err == nil {
+		err = c.run(run, args)
+	}
 	if bad, ok := errors.AsType[badArgument](err); ok {
 		f := t.misused(cmd, string(bad))
 		f.code = exitData

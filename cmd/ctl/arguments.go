@@ -1,0 +1,37 @@
+package ctl
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/pflag"
+)
+
+// storingVerbs begin the names of the commands that send their arguments in a JSON body.
+var storingVerbs = []string{"add", "authenticate", "change", "declare", "move", "publish", "set", "update"}
+
+// checkUTF8 refuses arguments that JSON encoding would silently alter. Other commands take any bytes,
+// so that they can name files, and objects that the first release stored under such names.
+func (c *command) checkUTF8(flags *pflag.FlagSet, args []string) (err error) {
+	verb, _, _ := strings.Cut(c.name(), "_")
+	if !slices.Contains(storingVerbs, verb) {
+		return nil
+	}
+	if c.name() == "publish" {
+		args = args[:1] // the payload may be binary
+	}
+	const remedy = "is not valid UTF-8; check the encoding of your terminal or script"
+	for i, arg := range args {
+		if !utf8.ValidString(arg) {
+			return badArgument(fmt.Sprintf("argument %d %s", i+1, remedy))
+		}
+	}
+	flags.VisitAll(func(f *pflag.Flag) {
+		if !utf8.ValidString(f.Value.String()) {
+			err = badArgument("--" + f.Name + " " + remedy)
+		}
+	})
+	return err
+}
