@@ -41,7 +41,7 @@ func (n *Node) first(c *meta.Config) error {
 	if f.VHost == topology.DefaultVHost {
 		c.Definitions = []topology.Command{topology.UpdateVHost{VHost: vhost}}
 	} else {
-		c.Definitions = []topology.Command{topology.DeclareVHost{VHost: vhost}, topology.DeleteVHost{Name: topology.DefaultVHost}}
+		c.Definitions = []topology.Command{topology.DeleteVHost{Name: topology.DefaultVHost}, topology.DeclareVHost{VHost: vhost}} // in this order for vhost_max = 1
 	}
 	given := n.cfg.NewVHosts.commands(f.VHost)
 	c.Definitions = append(c.Definitions, given...)

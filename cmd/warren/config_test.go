@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/cmd/control"
 )
 
 func TestConfigCheckSaysAllThatIsWrong(t *testing.T) {
@@ -28,5 +30,13 @@ error: F/2.conf:2: frame_max: not a limit: "x" is not a size as in 50MB
 	out, err = run("config", "check", filepath.Join(folder, "1.conf"))
 	if err != nil || out != "in order: "+filepath.Join(folder, "1.conf")+"\n" {
 		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+func TestTheFirstVHostFitsInALimitOfOne(t *testing.T) {
+	data := filepath.Join(t.TempDir(), "data")
+	_, ctx, _ := serve(t, "--config", "none", "--data", data, "--listen", "127.0.0.1:0", "--vhost-max", "1", "--default-vhost", "orders")
+	if _, err := control.NewClient(data).Read(ctx, control.Path("permissions", "orders", "guest")); err != nil {
+		t.Error(err)
 	}
 }
