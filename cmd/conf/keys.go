@@ -18,6 +18,9 @@ var RabbitMQ = sync.OnceValue(func() []string { return strings.Fields(rabbitmqKe
 
 // Matches tells whether a key is one of a pattern's, whose $ stands for any word.
 func Matches(pattern, key string) bool {
+	if fixed, _, _ := strings.Cut(pattern, "$"); !strings.HasPrefix(key, fixed) { // rejects most keys without allocating
+		return false
+	}
 	want, words := strings.Split(pattern, "."), Words(key)
 	return len(want) == len(words) && !slices.ContainsFunc(want, func(w string) bool {
 		word := words[0]

@@ -2,21 +2,21 @@ package config
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net/url"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/warrenmq/warren/cmd/node"
 )
 
 // Check reports the loaded settings that would stop the server during startup. Both `warren server` and
 // `warren config check` call it. It does not detect ports in use or problems inside the data directory,
-// and it does not download definitions.
+// and it neither downloads definitions nor checks their entries.
 func (s *Settings) Check() error {
 	syslog := s.log.Syslog
 	errs := []error{s.Node.Check(), s.reachSyslog(&syslog), s.checkDefinitions()}
@@ -51,12 +51,7 @@ func (s *Settings) checkDefinitions() error {
 	if err != nil {
 		return fmt.Errorf("definitions: %w", err)
 	}
-	for _, f := range files {
-		if err := json.Unmarshal([]byte(strings.TrimPrefix(string(f.Text), "\ufeff")), new(struct{})); err != nil {
-			return fmt.Errorf("definitions: %s: %w", f.Name, err)
-		}
-	}
-	return nil
+	return node.CheckDefinitions(files)
 }
 
 // nameMax is the longest file name on the supported file systems.

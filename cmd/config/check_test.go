@@ -125,7 +125,6 @@ func TestCheckRefuses(t *testing.T) {
 		"definitions=missing.json":                 "definitions: missing.json",
 		"definitions=https://":                     "definitions: invalid URL",
 
-		"definitions=/etc/rabbitmq/rabbitmq.conf":                     "definitions: /etc/rabbitmq/rabbitmq.conf",
 		"log-syslog=true log-syslog-transport=tls log-syslog-ca=file": "log.syslog: ",
 	} {
 		c := trial{flags: maps.Clone(isolated)}
@@ -135,6 +134,18 @@ func TestCheckRefuses(t *testing.T) {
 		}
 		if _, err := c.check(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want an error with %q", flags, err, want)
+		}
+	}
+}
+
+func TestCheckReadsDefinitionsAsTheImportDoes(t *testing.T) {
+	for text, valid := range map[string]bool{"{}": true, "": true, "\ufeff {}": true, "\xff\xfe{\x00}\x00": true, "{": false, "[]": false} {
+		s, err := machine{files: map[string]string{"/d.json": text}}.load("--definitions", "/d.json")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := s.checkDefinitions(); (err == nil) != valid {
+			t.Errorf("%q: %v, want valid = %v", text, err, valid)
 		}
 	}
 }

@@ -96,7 +96,7 @@ warren config show     # the value of each setting and where it comes from
 
 The server runs the same validation as ` + "`config check`" + ` when it starts. The check reads certificates, keys and definitions files, resolves the node's
 own addresses, and tests that the data directory and the log file are writable, so run it on the node's machine and as the node's user.
-It does not detect ports in use or problems inside the data directory, and it does not download definitions from a URL.
+It does not detect ports in use or problems inside the data directory, and it neither downloads definitions nor checks their entries.
 
 Each setting has a variable: ` + "`--cluster-name` is `WARREN_CLUSTER_NAME`" + `. Secrets may also stand in a file that ` + "`--secret-file` or `WARREN_SECRET_FILE`" + ` names.
 

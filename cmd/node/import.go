@@ -1,12 +1,24 @@
 package node
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"log/slog"
 
 	"github.com/warrenmq/warren/broker/management"
 )
+
+// CheckDefinitions reports a file that is not a JSON object. It does not check the entries.
+func CheckDefinitions(files []Definitions) error {
+	files, err := decodeDefinitions(files)
+	for _, f := range files {
+		if len(f.Text) > 0 && !bytes.HasPrefix(bytes.TrimSpace(f.Text), []byte("{")) {
+			return fmt.Errorf("definitions: %s: not a JSON object; use a file written by export_definitions", f.Name)
+		}
+	}
+	return err
+}
 
 // decodeDefinitions converts the files to UTF-8 and checks their syntax, so that a broken file
 // stops the node before any file is imported.
