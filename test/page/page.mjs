@@ -626,6 +626,26 @@ await test("what_a_user_may_do_is_searched", async () => {
   await page.getByRole("button", { name: "Keep out" }).waitFor();
 });
 
+await test("settings_without_effect_and_failed_imports_are_shown", async () => {
+  await goto("policies");
+  await page.getByRole("button", { name: "Add", exact: true }).click();
+  await dialog.getByLabel("Name", { exact: true }).fill("fédéré");
+  await dialog.getByLabel("Names that match").fill("^federated$");
+  await dialog.getByLabel("Settings").fill('{"federation-upstream-set": "all"}');
+  await dialog.getByRole("button", { name: "Save" }).click();
+  await page.getByText(/^Warning: policy "fédéré" .* federation is not supported/).waitFor();
+  await api("DELETE", `policies/%2F/${encodeURIComponent("fédéré")}`);
+
+  await goto("definitions");
+  const partial = { exchanges: [{ vhost: "/", name: "amq.topic" }, { vhost: "/", name: "jms", type: "x-jms-topic" }] };
+  await page.getByLabel("File with definitions").setInputFiles({ name: "partial.json", mimeType: "application/json", buffer: Buffer.from(JSON.stringify(partial), "utf16le") });
+  await page.getByRole("button", { name: "Import" }).click();
+  await confirm("partial.json", "Import");
+  await page.getByText(/^partial.json: the import is incomplete/).waitFor();
+  await page.getByText(/^exchange "jms" in vhost "\/": unknown exchange type/).waitFor();
+  complaints.length = 0; // the browser logs the status 400
+});
+
 await test("definitions_go_out_and_in", async () => {
   for (const [of, vhost] of [["the whole cluster", "/"], ["shop", "shop"]]) {
     await goto("definitions");

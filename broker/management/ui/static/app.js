@@ -1,5 +1,6 @@
 // The page's frame: who is logged in, where one can go, and what is shown.
 import { html, render, useEffect, useState, useRef } from "./lib/html.js";
+import { warnings } from "./lib/api.js";
 import { session, logout, may } from "./lib/session.js";
 import { route } from "./lib/route.js";
 import { connected } from "./lib/live.js";
@@ -44,6 +45,7 @@ const allowed = ([, , , , who]) => !who || who.value;
 function App() {
   const { segments } = route.value;
   useEffect(() => {
+    warnings.value = [];
     scrollTo(0, 0); // another page is read from its beginning
     document.querySelector(".side [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" }); // on a phone there is room for some of them
   }, [segments.join("/"), session.value]);
@@ -65,9 +67,12 @@ function App() {
     <nav class="side" aria-label="Pages">
       ${places.filter(allowed).map(([name, where]) => html`<a href=${"#/" + where} aria-current=${where === at ? "page" : undefined}>${name}</a>`)}
     </nav>
-    <main id="main" tabindex="-1">${Page ? html`<${Page} key=${segments.join("/")} name=${rest} />` : html`<h1>There is no such page</h1>`}</main>
+    <main id="main" tabindex="-1"><${Warnings} />${Page ? html`<${Page} key=${segments.join("/")} name=${rest} />` : html`<h1>There is no such page</h1>`}</main>
     <${Dialogs} />`;
 }
+
+/** Shows the warnings of the latest change, until the next change or another page. */
+const Warnings = () => warnings.value.map((text) => html`<p class="trouble warn" role="alert">Warning: ${text}</p>`);
 
 const Mark = () => html`<svg viewBox="0 0 32 32" width="22" height="22" aria-hidden="true"><rect width="32" height="32" rx="7" fill="var(--accent)" /><path d="M9 10 16 22 23 10M9 10h14" fill="none" stroke="#fff" stroke-width="2.4" /><circle cx="9" cy="10" r="3.6" fill="#fff" /><circle cx="23" cy="10" r="3.6" fill="#fff" /><circle cx="16" cy="22" r="3.6" fill="#fff" /></svg>`;
 

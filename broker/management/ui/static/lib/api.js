@@ -1,5 +1,16 @@
 // The way to the HTTP API: the public one, which any other tool may use as well.
+import { signal } from "./html.js";
 import { session, logout } from "./session.js";
+
+/** The warnings that came with the latest successful change, such as a policy key that has no effect.
+ * @type {{ value: string[] }} */
+export const warnings = signal([]);
+
+/** Returns the texts of a Warning header, which are quoted as Go strings.
+ * @param {string | null} header */
+const warningsIn = (header) =>
+  [...(header ?? "").matchAll(/299 - "((?:[^"\\]|\\.)*)"/g)].map(([, text]) =>
+    text.replace(/\\(?:u(\w{4})|U(\w{8})|(.))/g, (_, short, long, char) => char ?? String.fromCodePoint(parseInt(short ?? long, 16))));
 
 /** A path under api/ of segments, each escaped: path("queues", "/", "a b"). */
 export const path = (...segments) => segments.map(encodeURIComponent).join("/");
@@ -29,7 +40,7 @@ export async function request(method, target, body, { headers = {}, signal } = {
   if (dots) throw new Refusal(400, `Browsers cannot send the name "${dots}" in a URL. Use warrenctl for this action.`);
   const init = { method, signal, credentials: "omit", headers: { ...headers, authorization: session.value?.authorization || "" } };
   if (body !== undefined) {
-    init.body = JSON.stringify(body);
+    init.body = body instanceof Blob ? body : JSON.stringify(body);
     init.headers["content-type"] = "application/json";
   }
   let answer;
@@ -42,7 +53,8 @@ export async function request(method, target, body, { headers = {}, signal } = {
   const text = await answer.text();
   const value = text && answer.headers.get("content-type")?.includes("json") ? JSON.parse(text) : text;
   if (answer.status === 401 && value?.error !== "not_authorised") logout(); // "not_authorised" is known, and may not
-  if (!answer.ok) throw new Refusal(answer.status, value?.reason || value?.error || answer.statusText);
+  if (!answer.ok) throw Object.assign(new Refusal(answer.status, value?.reason || value?.error || answer.statusText), { body: value });
+  if (method !== "GET") warnings.value = warningsIn(answer.headers.get("warning"));
   return value;
 }
 

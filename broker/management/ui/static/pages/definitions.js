@@ -1,5 +1,5 @@
 import { html, useState } from "../lib/html.js";
-import { get, post, path } from "../lib/api.js";
+import { get, path, request } from "../lib/api.js";
 import { save, today } from "../lib/save.js";
 import { ctl, given } from "../lib/shell.js";
 import { destroy } from "../parts/dialog.js";
@@ -9,6 +9,22 @@ import { useVHosts } from "./queues.js";
 const kinds = ["users", "vhosts", "permissions", "topic_permissions", "parameters", "policies", "queues", "exchanges", "bindings"];
 
 const replaces = "Users with their passwords, permissions and policies become what the file says of them; queues, exchanges and bindings that are there stay as they are.";
+
+/** Counts the entries of a definitions file, if the browser can parse it.
+ * @param {string} text */
+function contentsOf(text) {
+  try {
+    const content = JSON.parse(text);
+    return kinds.filter((k) => content[k]?.length).map((k) => `${content[k].length} ${k.replace("_", " ")}`).join(", ") || "nothing to import";
+  } catch {
+    return "no preview, because it is not valid UTF-8 JSON";
+  }
+}
+
+/** One list of an import report.
+ * @param {{ title: string, notes?: { object: string, reason: string }[], count?: number }} props */
+const Notes = ({ title, notes = [], count = 0 }) =>
+  count > 0 && html`<${Section} title=${`${title} (${count})`}><ul>${notes.map((n) => html`<li>${n.object}: ${n.reason}</li>`)}</ul><//>`;
 
 export function Definitions() {
   const [vhosts, unknown] = useVHosts();
@@ -26,17 +42,23 @@ export function Definitions() {
   const pick = async (e) => {
     const file = e.target.files[0];
     if (!file) return;
+    // The node gets the file unchanged: it also reads UTF-16, and reports the position of a syntax error.
+    const bytes = new Blob([await file.arrayBuffer()]);
+    set({ file: file.name, bytes, contents: contentsOf(await bytes.text()) });
+  };
+  const upload = async () => {
     try {
-      set({ file: file.name, content: JSON.parse(await file.text()) });
-    } catch {
-      set({ error: new Error(`${file.name} is not JSON.`) });
+      set({ done: state.file, report: await request("POST", where, state.bytes, { headers: { prefer: "return=representation" } }) });
+    } catch (error) {
+      if (!error.body?.failed) throw error;
+      set({ error: new Error(`${state.file}: ${error.message.split("\n")[0]}.`), report: error.body });
     }
   };
   const load = () =>
     destroy({
       title: `Import ${state.file}`, name: state.file, what: replaces, button: "Import",
       command: ctl("import_definitions", ...given("--only-vhost", vhost), state.file),
-      action: async () => (await post(where, state.content), set({ done: state.file })),
+      action: upload,
     });
   return html`
     <h1>Definitions</h1>
@@ -49,10 +71,13 @@ export function Definitions() {
     <${Section} title="Import">
       <p>What is new is made. ${replaces}</p>
       <input type="file" accept="application/json,.json" aria-label="File with definitions" onClick=${(e) => (e.target.value = "")} onChange=${pick} />
-      ${state.content && html`<p>${state.file}: ${kinds.filter((k) => state.content[k]?.length).map((k) => `${state.content[k].length} ${k.replace("_", " ")}`).join(", ") || "nothing to import"}</p>
+      ${state.bytes && html`<p>${state.file}: ${state.contents}</p>
         <button type="button" class="main" onClick=${load}>Import</button>`}
       ${state.done && html`<p role="status">${state.done} is imported.</p>`}
       <${Command}>${ctl("import_definitions", ...given("--only-vhost", vhost), "definitions.json")}<//>
     <//>
-    <${Trouble} error=${state.error || unknown} />`;
+    <${Trouble} error=${state.error || unknown} />
+    <${Notes} title="Not imported" notes=${state.report?.failed} count=${state.report?.failed_count} />
+    <${Notes} title="Skipped" notes=${state.report?.skipped} count=${state.report?.skipped_count} />
+    <${Notes} title="Warnings" notes=${state.report?.warnings} count=${state.report?.warning_count} />`;
 }
