@@ -7,8 +7,10 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"path/filepath"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/conf"
@@ -51,19 +53,26 @@ func readDefinitions(where string, over tlsfiles.Client, from conf.Sources) func
 			text, err := fetch(ctx, where, over)
 			return []node.Definitions{{Name: bare(where), Text: text}}, err
 		}
-		names, err := find(where, from, "", "/*.json")
+		names, err := find(where, from, "", "/*")
 		if err != nil {
 			return nil, err
 		}
-		if len(names) == 0 {
-			return nil, fmt.Errorf("%s: no such file, nor a folder with files *.json", where)
-		}
 		for _, name := range names {
+			// RabbitMQ imports every file of a directory. Files that are clearly something else are left out.
+			optional := filepath.Dir(name) == filepath.Clean(where) && filepath.Ext(name) != ".json"
+			if base := filepath.Base(name); optional && (strings.HasPrefix(base, ".") || strings.Contains(base, ".json")) {
+				continue
+			}
 			text, err := from.Read(name)
 			if err != nil {
 				return nil, err
 			}
-			files = append(files, node.Definitions{Name: name, Text: text})
+			if !optional || startsAnObject(text) {
+				files = append(files, node.Definitions{Name: name, Text: text})
+			}
+		}
+		if len(files) == 0 {
+			return nil, fmt.Errorf("%s: no such file, and no directory with JSON files", where)
 		}
 		return files, nil
 	}
@@ -71,6 +80,16 @@ func readDefinitions(where string, over tlsfiles.Client, from conf.Sources) func
 
 func isURL(where string) bool {
 	return strings.HasPrefix(where, "https://") || strings.HasPrefix(where, "http://")
+}
+
+// startsAnObject reports whether the first character after byte order marks and white space is {, in UTF-8 or UTF-16.
+func startsAnObject(text []byte) bool {
+	for _, b := range text {
+		if b > ' ' && b < utf8.RuneSelf {
+			return b == '{'
+		}
+	}
+	return false
 }
 
 // bare is an address without what only its server should know.

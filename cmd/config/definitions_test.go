@@ -25,7 +25,8 @@ func TestDefinitionsComeFromFilesFoldersAndAddresses(t *testing.T) {
 		w.Write([]byte("{}"))
 	}))
 	defer server.Close()
-	m := machine{files: map[string]string{"/d/2.json": "2", "/d/10.json": "10", "/d/x": "x"}}
+	m := machine{files: map[string]string{"/d/2.json": "2", "/d/10.json": "10", "/d/x": "x",
+		"/e/users": "\ufeff {}", "/e/README": "text", "/e/.hidden": "{}", "/e/a.json.bak": "{}"}}
 	for _, c := range []struct {
 		line string
 		want []node.Definitions
@@ -33,6 +34,7 @@ func TestDefinitionsComeFromFilesFoldersAndAddresses(t *testing.T) {
 		{"load_definitions = /d/x", []node.Definitions{{Name: "/d/x", Text: []byte("x")}}},
 		{"definitions.local.path = /d", []node.Definitions{{Name: "/d/10.json", Text: []byte("10")}, {Name: "/d/2.json", Text: []byte("2")}}},
 		{"definitions.https.url = " + server.URL + "/d.json", []node.Definitions{{Name: server.URL + "/d.json", Text: []byte("{}")}}},
+		{"load_definitions = /e", []node.Definitions{{Name: "/e/users", Text: []byte("\ufeff {}")}}},
 		{"load_definitions = /nowhere", nil},
 		{"definitions.https.url = " + server.URL, nil},
 	} {
