@@ -85,7 +85,7 @@ func unexpected(notes []ImportNote, known ...string) []ImportNote {
 func TestEveryEntryOfARealExportIsImportedOrReported(t *testing.T) {
 	file := read(t, "definitions-plugins-http-4.2.5.json")
 	unsupported := []string{
-		`vhost "streams"`, `"x-jms-topic"`, `"amq.rabbitmq.event"`, `key "#.a.#.b.#"`,
+		`"x-jms-topic"`, `"amq.rabbitmq.event"`, `key "#.a.#.b.#"`,
 		`queue "lax-timeout"`, `queue "lax-tag"`, // invalid values of arguments that RabbitMQ 4.2 does not read
 	}
 	w := newWorld(t)

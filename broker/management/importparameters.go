@@ -21,8 +21,6 @@ func (i *importer) vhostItself(ctx context.Context, e entry) error {
 			switch v := from[key]; {
 			case v == nil, v == "undefined" && key != "description":
 			case v == "" && (properties[key] != nil || key == "default_queue_type"):
-			case key == "default_queue_type":
-				properties[key] = queueTypeName(v)
 			default:
 				properties[key] = v
 			}

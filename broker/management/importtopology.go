@@ -116,10 +116,8 @@ func (i *importer) queues() []entry {
 
 // queueTypeName converts the Erlang module that some versions export as a queue type to its name.
 func queueTypeName(v any) any {
-	for _, name := range []string{"classic", "quorum", "stream"} {
-		if v == "rabbit_"+name+"_queue" {
-			return name
-		}
+	if text, ok := v.(string); ok {
+		return topology.QueueTypeName(text)
 	}
 	return v
 }

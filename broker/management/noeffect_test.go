@@ -30,6 +30,7 @@ func TestSettingsWithoutEffectAreWarnedOf(t *testing.T) {
 		`PUT /api/policies/%2F/p {"pattern":"","definition":{"federation-upstream-pattern":"a","max-length":1}}`:              noFederation,
 		`PUT /api/policies/%2F/p {"pattern":"","definition":{"shards-per-node":2}}`:                                           noSharding,
 		`PUT /api/global-parameters/mqtt_default_vhosts {"value":{}}`:                                                         noMQTT,
+		`PUT /api/vhosts/v {"tracing":true}`:                                                                                  NoTracer,
 		`POST /api/definitions {"parameters":[{"vhost":"/","component":"shovel","name":"s","value":{"src-uri":"secret"}}]}`:   noShovels,
 		`POST /api/definitions {"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"federation-upstream":"u"}}]}`: noFederation,
 		`PUT /api/policies/%2F/p {"pattern":"","definition":{"max-length":1}}`:                                                "",

@@ -3,7 +3,6 @@ package management
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"net/http"
 	"slices"
@@ -147,7 +146,10 @@ func (s *Server) putVHost(w http.ResponseWriter, r *http.Request, p params) {
 	if !ok {
 		return
 	}
-	warnOfTracing(s.logger, v.Name, f)
+	if traced, _ := f.flag("tracing"); traced { // not an error: tools such as rabbitmqadmin ask for it, and still need the vhost
+		s.logger.Warn("a virtual host is not traced", "vhost", v.Name, "reason", NoTracer)
+		addWarning(w, "tracing has no effect: "+NoTracer)
+	}
 	if maker := callerOf(r.Context()); !known && !maker.operator { // who makes a vhost may use it
 		if _, stored := s.cfg.Access.User(maker.name()); stored {
 			all := auth.Permission{User: maker.name(), VHost: v.Name, Configure: ".*", Write: ".*", Read: ".*"}
@@ -163,13 +165,6 @@ func (s *Server) putVHost(w http.ResponseWriter, r *http.Request, p params) {
 
 // NoTracer is said to who wants the messages of a vhost traced.
 const NoTracer = "there is no firehose tracer: bind a queue to the exchange in question, or browse the queue"
-
-// warnOfTracing says so in the log: tools that ask for a traced vhost, as rabbitmqadmin does, get one all the same.
-func warnOfTracing(log *slog.Logger, name string, f fields) {
-	if traced, _ := f.flag("tracing"); traced {
-		log.Warn("a virtual host is not traced", "vhost", name, "reason", NoTracer)
-	}
-}
 
 // readVHost reads what a vhost says of itself; what is not said stays as it was.
 func readVHost(name string, f fields, old topology.VHost) (v topology.VHost, reason string) {

@@ -89,6 +89,16 @@ func TestRabbitMQTakesWhatWarrenExports(t *testing.T) {
 			t.Errorf("RabbitMQ has made %s", thing)
 		}
 	}
+	back := asked{T: t, http: live.Start(t, node.Config{}, "n2")[0].HTTP}
+	if code, answer := back.send("guest", http.MethodPost, "/api/definitions", other.definitions()); code != http.StatusNoContent {
+		t.Errorf("Warren's response to RabbitMQ's export: %d %s", code, answer)
+	}
+	imported := things(t, back.definitions())
+	for thing := range got {
+		if !imported[thing] {
+			t.Errorf("Warren has not imported %s", thing)
+		}
+	}
 	for _, user := range []string{"app", "long"} {
 		c, err := amqp.Dial("amqp://" + user + ":" + user + "@" + n.AMQP + "/orders")
 		if err != nil {
