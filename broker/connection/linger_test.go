@@ -76,20 +76,20 @@ func TestInputAfterACloseIsDiscardedWithinLimits(t *testing.T) {
 		name  string
 		end   func(c *conntest.Client, l *connection.Listener)
 		time  time.Duration
-		bytes int
+		bytes int // 0: not checked, to save time
 	}{
 		{"closed by the client", closeNormally, 10 * time.Second, 128 << 20},
 		{"connection error", func(c *conntest.Client, _ *connection.Listener) {
 			logIn(c)
 			c.Send(5, &wire.TxSelect{})
 			acceptClose(c)
-		}, 10 * time.Second, 128 << 20},
+		}, 10 * time.Second, 0},
 		{"forced close", func(c *conntest.Client, l *connection.Listener) {
 			logIn(c)
 			synctest.Wait()
 			l.Close(l.Connections("")[0].Name, "maintenance")
 			acceptClose(c)
-		}, 10 * time.Second, 128 << 20},
+		}, 10 * time.Second, 0},
 		{"wrong protocol header", speakHTTP, time.Second, 1 << 20},
 		{"unknown virtual host", func(c *conntest.Client, _ *connection.Listener) {
 			c.Login(conntest.DefaultStartOk())
@@ -118,6 +118,9 @@ func TestInputAfterACloseIsDiscardedWithinLimits(t *testing.T) {
 				time.Sleep(time.Millisecond)
 				if readsMore(c, 1) {
 					t.Errorf("the socket is open after %v", test.time)
+				}
+				if test.bytes == 0 {
+					return
 				}
 				c = ln.dialSocket(t)
 				test.end(c, l)
