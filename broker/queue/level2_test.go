@@ -22,3 +22,11 @@ func TestLevel2ChangesOnlyTheLevelInASnapshot(t *testing.T) {
 		t.Errorf("%d batches counted at level 2", s.Batches())
 	}
 }
+
+func TestCountingRuleSurvivesTheLogAndASnapshot(t *testing.T) {
+	s, want := NewState(), Settings{Quorum: true, Counting: CountReturns}
+	s.Apply(decoded(t, 1, time.Time{}, EncodeCommands(Configure{1, want})))
+	if got := restored(t, s).Queue(1).settings; got != want {
+		t.Errorf("settings are %+v, want %+v", got, want)
+	}
+}

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Until level 3 is on, a build that knows it keeps and writes what level 1 does.
+// Until level 3 is on, a build that knows it keeps and writes what the lower levels do.
 func TestLevel3AddsNothingBeforeItIsOn(t *testing.T) {
 	var b Builder
 	s, seq := NewState(), uint64(0)

@@ -132,3 +132,11 @@ func TestRaisingTheLevelMatchesStoredPoliciesAgain(t *testing.T) {
 		t.Errorf("at level 2, a dot must match a byte; changes: %+v", changes)
 	}
 }
+
+func TestQueueTypeName(t *testing.T) {
+	for text, want := range map[string]string{"rabbit_quorum_queue": quorum, "rabbit_stream_queue": stream, classic: classic, "rabbit_x_queue": "rabbit_x_queue"} {
+		if got := QueueTypeName(text); got != want {
+			t.Errorf("QueueTypeName(%q) = %q, want %q", text, got, want)
+		}
+	}
+}
