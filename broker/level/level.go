@@ -14,7 +14,8 @@ import (
 const First = 1
 
 // Second corrects which arguments a redeclaration compares and how patterns match. It adds the
-// default queue type stream and the policy key delivery-count-semantics.
+// default queue type stream and the policy key delivery-count-semantics, and lets the headers
+// that the broker adds to a message exceed the limit on table entries.
 const Second = 2
 
 // Require refuses a feature while the cluster is below the level that introduces it.
