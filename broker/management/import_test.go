@@ -297,6 +297,7 @@ func FuzzDefinitions(f *testing.F) {
 		"bindings":[{"vhost":"/","source":"x","destination":"q","destination_type":"queue","routing_key":"#","arguments":{"a":[1.5]}}]}`))
 	f.Add([]byte(`{"users":[{"name":"u","tags":[],"password":"p"}],"permissions":[{"user":"u","vhost":"/","configure":"","write":"a","read":".*"}],
 		"topic_permissions":[{"user":"u","vhost":"/","exchange":"x","write":"","read":"^a"}]}`))
+	f.Add([]byte(`{"users":[{"name":"u","tags":" ","password":""}],"global_parameters":[{"name":"g","value":[-0.0,1e999,1e21]}]}`))
 	f.Add([]byte(inUTF16(binary.LittleEndian, "\ufeff"+`{"vhosts":[{"name":"é"}]}`)))
 	for _, c := range acceptedForms {
 		f.Add([]byte("{" + c.file + "}"))
@@ -334,9 +335,9 @@ func FuzzDefinitions(f *testing.F) {
 // exportedEntries returns the entries of an export as a set.
 func exportedEntries(t *testing.T, w *world) map[string]bool {
 	_, text := w.do("GET /api/definitions")
-	var f map[string]any
-	if err := json.Unmarshal([]byte(text), &f); err != nil {
-		t.Fatal(err)
+	f, reason := parseFields([]byte(text))
+	if reason != "" {
+		t.Fatal(reason, text)
 	}
 	all := make(map[string]bool)
 	for category, v := range f {
