@@ -1,7 +1,6 @@
 package config
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -47,11 +46,18 @@ func (s *Settings) checkDefinitions() error {
 		}
 		return nil
 	}
-	files, err := s.Node.Definitions(context.Background())
+	files, ignored, err := localDefinitions(s.definitions, s.definitionsFrom)
 	if err != nil {
 		return fmt.Errorf("definitions: %w", err)
 	}
-	return node.CheckDefinitions(files)
+	for _, reason := range ignored {
+		s.warn("a file in the definitions directory is not imported; fix it or move it elsewhere: %v", reason)
+	}
+	if err = node.CheckDefinitions(files); err != nil && node.MayHaveImported(s.Node.DataDir, files) {
+		s.warn("%v; the node starts only if its cluster has already imported these exact definitions", err)
+		return nil
+	}
+	return err
 }
 
 // nameMax is the longest file name on the supported file systems.

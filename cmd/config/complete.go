@@ -44,7 +44,7 @@ func (s *Settings) complete(from conf.Sources) error {
 	s.follow("peer", host+":7947")
 	s.placeLog()
 	if s.definitions != "" {
-		c.Definitions = readDefinitions(s.definitions, s.definitionsTLS, from)
+		c.Definitions, s.definitionsFrom = readDefinitions(s.definitions, s.definitionsTLS, from), from
 	}
 	if err := s.completeTokens(from); err != nil {
 		return err

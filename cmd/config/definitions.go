@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -53,29 +55,53 @@ func readDefinitions(where string, over tlsfiles.Client, from conf.Sources) func
 			text, err := fetch(ctx, where, over)
 			return []node.Definitions{{Name: bare(where), Text: text}}, err
 		}
-		names, err := find(where, from, "", "/*")
-		if err != nil {
-			return nil, err
+		files, _, err = localDefinitions(where, from)
+		return files, err
+	}
+}
+
+// localDefinitions reads a file or the files of a directory. RabbitMQ imports every file of a directory;
+// here, those that are clearly something else are left out. Beside *.json files, a file with another
+// name is also left out if it is unreadable or malformed, and ignored says why.
+func localDefinitions(where string, from conf.Sources) (files []node.Definitions, ignored []error, err error) {
+	names, err := find(where, from, "", "/*")
+	if err != nil {
+		return nil, nil, err
+	}
+	isJSON := func(name string) bool { return filepath.Ext(name) == ".json" }
+	hasJSON := slices.ContainsFunc(names, isJSON)
+	for _, name := range names {
+		optional := !isJSON(name) && inDirectory(where, name)
+		if base := filepath.Base(name); optional && (strings.HasPrefix(base, ".") || strings.Contains(base, ".json")) {
+			continue
 		}
-		for _, name := range names {
-			// RabbitMQ imports every file of a directory. Files that are clearly something else are left out.
-			optional := filepath.Dir(name) == filepath.Clean(where) && filepath.Ext(name) != ".json"
-			if base := filepath.Base(name); optional && (strings.HasPrefix(base, ".") || strings.Contains(base, ".json")) {
+		text, err := from.Read(name)
+		if optional && err == nil && !startsAnObject(text) {
+			continue
+		}
+		file := node.Definitions{Name: name, Text: text}
+		if optional && hasJSON {
+			if err := cmp.Or(err, node.CheckDefinitions([]node.Definitions{file})); err != nil {
+				ignored = append(ignored, err)
 				continue
 			}
-			text, err := from.Read(name)
-			if err != nil {
-				return nil, err
-			}
-			if !optional || startsAnObject(text) {
-				files = append(files, node.Definitions{Name: name, Text: text})
-			}
 		}
-		if len(files) == 0 {
-			return nil, fmt.Errorf("%s: no such file, and no directory with JSON files", where)
+		if err != nil {
+			return nil, nil, err
 		}
-		return files, nil
+		files = append(files, file)
 	}
+	if len(files) == 0 {
+		return nil, nil, fmt.Errorf("%s: no such file, and no directory with JSON files", where)
+	}
+	return files, ignored, nil
+}
+
+// inDirectory reports whether where is the directory of a file, or a pattern for it.
+func inDirectory(where, name string) bool {
+	where, dir := filepath.Clean(where), filepath.Dir(name)
+	matches, err := filepath.Match(where, dir)
+	return where == dir || err == nil && matches
 }
 
 func isURL(where string) bool {

@@ -36,8 +36,9 @@ type Settings struct {
 
 	discovery conf.Setting // the line that asks for it, if any
 
-	definitions    string
-	definitionsTLS tlsfiles.Client
+	definitions     string
+	definitionsTLS  tlsfiles.Client
+	definitionsFrom conf.Sources
 
 	server             oauth2.Server // what is said of all of them
 	provider           tokenProvider // that which has no name

@@ -2,9 +2,13 @@ package node
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/management"
 )
@@ -18,6 +22,18 @@ func CheckDefinitions(files []Definitions) error {
 		}
 	}
 	return err
+}
+
+// MayHaveImported reports whether an existing node could have imported files that CheckDefinitions refuses.
+// The first release accepted invalid Unicode, and unchanged files are not imported again.
+func MayHaveImported(dataDir string, files []Definitions) bool {
+	if _, err := os.Stat(filepath.Join(dataDir, "node.json")); err != nil {
+		return false
+	}
+	return !slices.ContainsFunc(files, func(f Definitions) bool {
+		text := bytes.TrimPrefix(f.Text, []byte("\ufeff"))
+		return len(text) > 0 && json.Unmarshal(text, new(struct{})) != nil
+	})
 }
 
 // decodeDefinitions converts the files to UTF-8 and checks their syntax, so that a broken file
