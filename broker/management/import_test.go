@@ -203,6 +203,7 @@ func TestAnImportGrantsNothingWithoutItsRestrictions(t *testing.T) {
 		"limit parameter": {user, vhost, `"parameters":[{"vhost":"v","component":"vhost-limits","name":"limits","value":{"max-bytes":1}}]`},
 		"operator policy": {user, vhost, `"parameters":[{"vhost":"v","component":"operator_policy","name":"p","value":{"pattern":"(","definition":{"expires":1}}}]`},
 		"topic":           {user, vhost, `"topic_permissions":[{"user":"u","vhost":"v","exchange":"x","write":"(","read":""}]`},
+		"limits, no list": {user, vhost, `"parameters":"vhost-limits"`},
 		"topic, no vhost": {user, vhost, `"topic_permissions":[{"user":"u","exchange":"x","write":"","read":""}]`},
 		"topics, no list": {`"users":[{"name":"u","tags":""},{"name":"inline","tags":"","permissions":{"v":{` + rules + `}}}]`, vhost, `"topic_permissions":{"user":"u"}`},
 	} {

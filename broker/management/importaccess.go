@@ -138,7 +138,7 @@ func (i *importer) checkRestrictions(user, vhost string) error {
 	if i.hasFailed(objectID{topics, vhost, user}, objectID{topics, "", user}, objectID{topics, vhost, ""}, objectID{topics, "", ""}) {
 		return unfit("withheld, because a topic permission that restricts them was not imported")
 	}
-	if i.hasFailed(objectID{kind: "limits", vhost: vhost}) {
+	if i.hasFailed(objectID{kind: "limits", vhost: vhost}, objectID{kind: "limits"}) {
 		return unfit("withheld, because a limit or an operator policy of the virtual host was not imported")
 	}
 	return nil

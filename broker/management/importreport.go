@@ -89,7 +89,7 @@ func (i *importer) fail(e entry, reason string) {
 	switch vhost := i.vhostOf(e); {
 	case e.category == "topic_permissions":
 		i.failed[objectID{e.category, vhost, e.str("user")}], i.report.LostRestriction = true, true
-	case e.category == "parameters" && slices.Contains(administrators, e.str("component")):
+	case e.category == "parameters" && (e.fields == nil || slices.Contains(administrators, e.str("component"))): // an unreadable list or entry may hold limits
 		i.failed[objectID{kind: "limits", vhost: vhost}], i.report.LostRestriction = true, true
 	default:
 		i.failed[objectID{e.category, vhost, e.str("name")}] = true

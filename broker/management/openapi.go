@@ -110,9 +110,6 @@ func (r *route) responses(x *usage, named schemas) object {
 		list[strconv.Itoa(code)] = object{"$ref": "#/components/responses/" + strconv.Itoa(code)}
 	}
 	done := func(code int, text string) { list[strconv.Itoa(code)] = object{"description": text} }
-	if x.pending != nil {
-		list["202"] = object{"description": "not finished yet", "content": inMedia("", named.of(reflect.TypeOf(x.pending)))}
-	}
 	switch {
 	case x.answer != nil:
 		t := reflect.TypeOf(x.answer)

@@ -109,16 +109,19 @@ func selectionIn(f fields) (x queueSelection, reason string) {
 	return x, ""
 }
 
-// rebalanceAll serves RabbitMQ's route: 204 when the leaders have moved, else 202 with the report.
+// rebalanceAll serves RabbitMQ's route. Its clients expect 204 even while leaders are still moving,
+// so unfinished groups are reported in Warning headers.
 func (s *Server) rebalanceAll(w http.ResponseWriter, r *http.Request, _ params) {
-	switch report, err := s.rebalance(r, everyQueue()); {
-	case err != nil:
+	report, err := s.rebalance(r, everyQueue())
+	if err != nil {
 		unavailable(w, err)
-	case report.Complete:
-		done(w, false)
-	default:
-		reply(w, http.StatusAccepted, report)
+		return
 	}
+	const maxWarnings = 10
+	for _, p := range report.Pending[:min(len(report.Pending), maxWarnings)] {
+		addWarning(w, fmt.Sprintf("the rebalance is not finished (pending groups: %d); group %d: %s", len(report.Pending), p.Group, p.Reason))
+	}
+	done(w, false)
 }
 
 // rebalanceSelected takes a queue type and patterns, and always responds with the report.

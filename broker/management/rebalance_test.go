@@ -66,17 +66,18 @@ func TestRebalanceReportsWhatIsUnfinished(t *testing.T) {
 		w := rebalanceWorld(t)
 		w.balancer.targets[7] = "n2"
 		want := `"pending":[{"group":7,"queues":3,"leader":"n1","target":"n2","reason":"the group is still being copied to n2"}]`
-		for path, wantCode := range map[string]int{"/api/rebalance/queues": 202, "/api/warren/rebalance": 200} {
-			if code, answer := w.do("POST " + path); code != wantCode || !strings.Contains(answer, want) || !strings.Contains(answer, `"complete":false`) {
-				t.Errorf("%s: %d %s, want %d with %s", path, code, answer, wantCode, want)
-			}
+		if code, answer := w.do("POST /api/warren/rebalance"); code != 200 || !strings.Contains(answer, want) || !strings.Contains(answer, `"complete":false`) {
+			t.Errorf("%d %s, want 200 with %s", code, answer, want)
+		}
+		if got := w.warnings("POST /api/rebalance/queues {}"); !strings.Contains(got, "group 7: the group is still being copied to n2") {
+			t.Errorf("warnings of the RabbitMQ route: %q", got)
 		}
 		if w.balancer.transfers < 10 {
 			t.Errorf("the transfer was requested %d times", w.balancer.transfers)
 		}
 		w.balancer.targets, w.sight = nil, Sight{Node: "n1"}
-		if code, answer := w.do("POST /api/rebalance/queues"); code != 202 || !strings.Contains(answer, "the group has no leader") {
-			t.Errorf("without a leader: %d %s", code, answer)
+		if got := w.warnings("POST /api/rebalance/queues {}"); !strings.Contains(got, "the group has no leader") {
+			t.Errorf("warnings without a leader: %q", got)
 		}
 		w.elsewhere = func() error { return leader.ErrUnavailable }
 		if code, answer := w.do("POST /api/rebalance/queues"); code != 503 {

@@ -11,7 +11,6 @@ type usage struct {
 	form   string // media type of the body, when it is not JSON
 	later  bool   // it is done after the answer
 
-	pending any // the body of a 202 response, if the operation may not finish in time
 }
 
 // Parameters that go together.
@@ -52,7 +51,6 @@ var usages = []usage{
 	{routes: "GET /api/warren/cluster", answer: sightsJSON{}},
 	{routes: "GET /api/warren/groups", query: listing, answer: []groupJSON{}},
 	{routes: "PUT /api/warren/groups/{group}/leader", body: "node:string!"},
-	{routes: "POST /api/rebalance/queues", pending: rebalanceJSON{}},
 	{routes: "POST /api/warren/rebalance", body: "type:string vhost_pattern:string queue_pattern:string", answer: rebalanceJSON{}},
 	{routes: "GET /api/warren/recovery", query: listing, answer: []Remains{}},
 	{routes: "POST /api/warren/recovery/{group}", answer: Remains{}},

@@ -62,7 +62,8 @@ func readDefinitions(where string, over tlsfiles.Client, from conf.Sources) func
 
 // localDefinitions reads a file or the files of a directory. RabbitMQ imports every file of a directory;
 // here, those that are clearly something else are left out. Beside *.json files, a file with another
-// name is also left out if it is unreadable or malformed, and ignored says why.
+// extension is also left out, since it may be a backup that would bring back deleted users, and so is
+// one that is unreadable or malformed. ignored says why.
 func localDefinitions(where string, from conf.Sources) (files []node.Definitions, ignored []error, err error) {
 	names, err := find(where, from, "", "/*")
 	if err != nil {
@@ -81,6 +82,9 @@ func localDefinitions(where string, from conf.Sources) (files []node.Definitions
 		}
 		file := node.Definitions{Name: name, Text: text}
 		if optional && hasJSON {
+			if err == nil && filepath.Ext(name) != "" {
+				err = fmt.Errorf("%s: rename it to *.json if it holds definitions", name)
+			}
 			if err := cmp.Or(err, node.CheckDefinitions([]node.Definitions{file})); err != nil {
 				ignored = append(ignored, err)
 				continue

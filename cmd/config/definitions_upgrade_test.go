@@ -19,7 +19,7 @@ func TestOtherFilesBesideDefinitionsDoNotStopANode(t *testing.T) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for name, text := range map[string]string{"a.json": "{}", "b": "{}", "README": "text", "a.tmpl": `{"users": {{ .Users }}}`, "key.pem": ""} {
+	for name, text := range map[string]string{"a.json": "{}", "b": "{}", "README": "text", "a.tmpl": `{"users": {{ .Users }}}`, "key.pem": "", "users.bak": "{}"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +42,7 @@ func TestOtherFilesBesideDefinitionsDoNotStopANode(t *testing.T) {
 	}
 	for _, where := range []string{dir, dir + "/", dir + "*"} {
 		s := load(where)
-		if err := s.checkDefinitions(); err != nil || !warned(s, "a.tmpl") || !warned(s, "key.pem") || warned(s, "README") {
+		if err := s.checkDefinitions(); err != nil || !warned(s, "a.tmpl") || !warned(s, "key.pem") || !warned(s, "users.bak") || warned(s, "README") {
 			t.Errorf("%s: %v, warnings %q", where, err, s.Warnings)
 		}
 		if got, err := s.Node.Definitions(t.Context()); err != nil || len(got) != 2 {

@@ -16,6 +16,7 @@ type rebalanced struct {
 	LargestGroup int  `json:"largest_group"`
 	Nodes        []leaderShare
 	Pending      []pendingMove
+	oldVersion   bool // the node did not try to even out the counts
 }
 
 type leaderShare struct {
@@ -46,6 +47,9 @@ func rebalanceCommand() *command {
 			}
 			c.banner("Re-balancing leaders of %s queues...", args[0])
 			report, err := c.rebalance(map[string]string{"type": args[0], "vhost_pattern": m.vhosts, "queue_pattern": m.queues})
+			if isMissing(err) {
+				report, err = c.rebalanceFirstRelease(m)
+			}
 			if err != nil {
 				return err
 			}
@@ -71,13 +75,32 @@ func (c *call) rebalance(request map[string]string) (*rebalanced, error) {
 		last = &report
 		return !report.moving(), nil
 	})
-	switch {
-	case isMissing(err):
-		return nil, &failure{code: exitUnavailable, text: "the node runs an older version that cannot even out leaders; run the command on an upgraded node"}
-	case last != nil && err != nil && errors.Is(c.ctx.Err(), context.DeadlineExceeded):
+	if last != nil && err != nil && errors.Is(c.ctx.Err(), context.DeadlineExceeded) {
 		return last, nil // the report says what is unfinished
 	}
 	return last, err
+}
+
+// rebalanceFirstRelease uses the route of the first release, which only undoes manual leadership transfers.
+func (c *call) rebalanceFirstRelease(m matching) (*rebalanced, error) {
+	c.warn("this node runs an older version that does not even out leaders; run the command on an upgraded node")
+	if err := c.node.Post(c.ctx, control.Path("rebalance", "queues"), nil, nil); err != nil {
+		return nil, err
+	}
+	queues, err := c.replicated(m)
+	if err != nil {
+		return nil, err
+	}
+	led := make(map[string]int)
+	for _, q := range queues {
+		led[q.Leader]++
+	}
+	nodes, err := c.nodes()
+	report := &rebalanced{oldVersion: true}
+	for _, n := range nodes {
+		report.Nodes = append(report.Nodes, leaderShare{Name: n.Name, Queues: led[n.Name], Before: led[n.Name]})
+	}
+	return report, err
 }
 
 func (r *rebalanced) moving() bool {
@@ -115,6 +138,9 @@ func (c *call) showRebalanced(r *rebalanced) error {
 
 // notes explain the table: what changed, and why the counts are not equal.
 func (r *rebalanced) notes() (notes []string) {
+	if r.oldVersion {
+		return nil
+	}
 	var before []string
 	var counts []int
 	changed := false

@@ -20,7 +20,7 @@ func TestRebalanceReportsItsOutcome(t *testing.T) {
 		{"stream --vhost-pattern ^v --queue-pattern q$", `"complete":true`, 0, []string{`{"queue_pattern":"q$","type":"stream","vhost_pattern":"^v"}`}},
 		{"all --queue-pattern (", `"complete":true`, exitUsage, []string{"--queue-pattern: "}},
 		{"all", `"pending":[{"group":3,"queues":4,"reason":"no leader"}]`, exitUnavailable, []string{"│ n2 ", "incomplete", "Group 3 (selected queues: 4): no leader"}},
-		{"all --timeout 2", `"pending":[{"group":3,"target":"n2","reason":"copying"}]`, exitTempFail, []string{"│ n2 ", "did not finish in time", ": copying"}},
+		{"all --timeout 4", `"pending":[{"group":3,"target":"n2","reason":"copying"}]`, exitTempFail, []string{"│ n2 ", "did not finish in time", ": copying"}},
 	} {
 		requests := make(chan string, 1)
 		dir := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -41,5 +41,26 @@ func TestRebalanceReportsItsOutcome(t *testing.T) {
 				t.Errorf("%s: exit code %d, want %d and %q in\n%s", tc.args, code, tc.code, want, &out)
 			}
 		}
+	}
+}
+
+func TestRebalanceWorksAgainstTheFirstRelease(t *testing.T) {
+	dir := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/api/warren/rebalance":
+			http.Error(w, `{"error":"Object Not Found","reason":"Not Found"}`, http.StatusNotFound)
+		case "/api/rebalance/queues":
+			w.WriteHeader(http.StatusNoContent)
+		case "/api/nodes":
+			fmt.Fprint(w, `[{"name":"n1"}]`)
+		default:
+			fmt.Fprint(w, `[{"name":"q","vhost":"/","type":"quorum","leader":"n1","members":["n1"]}]`)
+		}
+	}))
+	var out, warnings strings.Builder
+	tool := Tool{Program: "warrenctl", Out: &out, Err: &warnings}
+	code := tool.Run(t.Context(), []string{"--data", dir, "rebalance", "all"})
+	if code != 0 || !strings.Contains(out.String(), "│ n1        │ 1 ") || !strings.Contains(warnings.String(), "older version") {
+		t.Errorf("exit code %d, output:\n%s\nwarnings:\n%s", code, &out, &warnings)
 	}
 }

@@ -860,7 +860,7 @@ await test("what_a_rebalance_moves_is_shown_before", async () => {
   const asked = reader.locator("dialog");
   await asked.getByRole("row", { name: "2 5 n1 n3" }).waitFor();
   await see("n1 leads 2, then 1 · n2 leads 0 · n3 leads 0, then 1", asked);
-  const done = reader.waitForResponse(/api\/rebalance\/queues/);
+  const done = reader.waitForResponse(/api\/warren\/rebalance/);
   await asked.getByRole("button", { name: "Rebalance" }).click();
   if (!(await done).ok()) throw new Error(`it is refused: ${(await done).status()}`);
   await reader.close();

@@ -65,9 +65,9 @@ const rebalance = (groups, reload) => {
     button: "Rebalance",
     command: ctl("rebalance", "all"),
     action: async () => {
-      const report = await post("rebalance/queues"); // empty if the rebalance is complete
+      const report = await post("warren/rebalance", {});
       reload();
-      if (report) throw new Error(`The rebalance has not finished. ${report.pending.map((p) => `Group ${p.group}: ${p.reason}.`).join(" ")}`);
+      if (!report.complete) throw new Error(`The rebalance has not finished. ${report.pending.map((p) => `Group ${p.group}: ${p.reason}.`).join(" ")}`);
     },
   });
 };
