@@ -1,5 +1,6 @@
-# Alerts on a cluster of Warren, for Prometheus's rule_files. critical: messages are not taken, not
-# delivered, or may be lost with the next failure. warning: somebody should look in working hours.
+# Prometheus alerting rules for a Warren cluster. Add this file to rule_files. docs/monitoring.md explains each alert.
+# critical: messages are not being accepted or delivered, or the next failure could lose messages.
+# warning: can wait until working hours.
 groups:
   - name: warren
     rules:
@@ -8,108 +9,115 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} of the cluster's nodes are down"
-          description: Queues go on while a majority of their replicas runs. Start the node again, or remove it with forget_cluster_node.
+          summary: "Cluster nodes down: {{ $value }}"
+          description: Each queue stays available while a majority of its replicas is running. Start the node, or remove it with forget_cluster_node.
       - alert: WarrenNobodyAnswers
         expr: group by (job) (last_over_time(warren_nodes[1d])) unless group by (job) (warren_nodes)
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "No node of {{ $labels.job }} answers Prometheus"
-          description: All of them are down, or Prometheus does not reach them. What was confirmed is on their disks.
+          summary: "Prometheus cannot scrape any node of {{ $labels.job }}"
+          description: All nodes are down, or Prometheus cannot reach them. Confirmed messages are safe on disk. Start the nodes, or check access to the metrics port.
       - alert: WarrenNoMetaLeader
         expr: warren_meta_leader_known == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} knows no leader of the meta group"
-          description: Nothing can be declared or changed through it. It may be cut off from the majority of the nodes.
+          summary: "{{ $labels.instance }} knows no meta group leader"
+          description: Clients of this node cannot declare or change anything, and get no publisher confirms. Check that a majority of the nodes is running and that this node can reach them.
       - alert: WarrenGroupsLeaderless
         expr: warren_groups_leaderless > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} queue groups have no leader that {{ $labels.instance }} knows"
-          description: Their queues neither take nor deliver messages there. A majority of the replicas must run and reach each other.
+          summary: "{{ $value }} queue groups on {{ $labels.instance }} have no known leader"
+          description: Clients of this node cannot publish to or consume from the queues in these groups. Start the missing nodes, and check the network between the nodes.
       - alert: WarrenGroupsDegraded
         expr: warren_groups_degraded > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} queue groups that {{ $labels.instance }} leads lack a replica"
-          description: They work, and one more loss may stop them. Start the node that is missing; where there are others, its replicas are rebuilt on them.
+          summary: "{{ $value }} queue groups led by {{ $labels.instance }} are missing a replica"
+          description: The groups are available, but one more failure may stop them. Start the missing node. If the cluster has other nodes to use, the replicas are rebuilt there automatically.
       - alert: WarrenReplicaDamaged
         expr: increase(warren_log_damages_total[1h]) > 0 or warren_replicas_damaged > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has read damaged data from its disk"
-          description: The replicas concerned are rebuilt from the others. The disk should not be trusted any more.
+          summary: "{{ $labels.instance }} read corrupt data from its disk"
+          description: The affected replicas are resynchronized from other nodes. Replace the disk.
       - alert: WarrenFollowerBehind
         expr: max by (instance, group, follower) (warren_raft_follower_lag_entries) > 10000
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.follower }} is {{ $value }} entries behind in group {{ $labels.group }}"
-          description: While it catches up, the loss of another replica stops the group. Look at the disk, the processors and the network of that node.
+          description: If another replica fails before this one catches up, the group stops. Check the disk, CPU and network of the lagging node.
       - alert: WarrenManyElections
         expr: sum by (instance) (increase(warren_raft_elections_total[10m])) > 50
         labels: {severity: warning}
         annotations:
-          summary: "Leaders change often, as {{ $labels.instance }} sees it"
-          description: The network between the nodes loses packets, or a node is overloaded.
+          summary: "{{ $labels.instance }} reports frequent leader elections"
+          description: Check for packet loss between the nodes, and for an overloaded node.
       - alert: WarrenSlowDisk
         expr: histogram_quantile(0.99, sum by (le, instance) (rate(warren_log_commit_seconds_bucket[5m]))) > 0.25
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Writes to the log of {{ $labels.instance }} take {{ $value | humanizeDuration }}"
-          description: Every confirm waits for them. If the disk stalls for 1 s, leadership moves to other nodes. After 60 s the node exits.
+          summary: "p99 disk write latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
+          description: Slow writes delay publisher confirms. Use SSDs, and check what else uses the disk. If the disk stalls for 1 s, leadership moves to other nodes. After stall_timeout (60 s by default), the node exits.
       - alert: WarrenMemoryAlarm
         expr: rabbitmq_alarms_memory_used_watermark == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} is short of memory: publishers to its queues wait"
-          description: Consumers go on. Look for consumers that do not acknowledge and for large transient queues, or give the node more memory.
+          summary: "Memory alarm on {{ $labels.instance }}: publishers to its queues are blocked"
+          description: Consumers continue. Look for consumers with many unacknowledged messages and for large non-durable queues, or add memory.
       - alert: WarrenDiskAlarm
         expr: rabbitmq_alarms_free_disk_space_watermark == 1 or warren_log_full == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} is short of disk: it leads nothing, and publishers may wait"
-          description: Other nodes lead what it led; where all are short, publishers wait. Consume, purge or make room; it recovers by itself.
+          summary: "Disk alarm on {{ $labels.instance }}: publishers may be blocked"
+          description: Leadership moves to other nodes. Publishers are blocked if a majority of a queue's replicas have an alarm. Consume or purge queues, or free disk space. The alarm clears automatically.
       - alert: WarrenDiskFillsUp
         expr: predict_linear(rabbitmq_disk_space_available_bytes[6h], 24 * 3600) < rabbitmq_disk_space_available_limit_bytes
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full within a day if this goes on"
-          description: Look for queues that nobody consumes, limit their length with a policy, or give the node a larger disk.
+          summary: "{{ $labels.instance }} is predicted to run out of disk space within a day"
+          description: Look for queues without consumers, limit queue length with a policy, or use a larger disk.
+      - alert: WarrenTransientSpillStalled
+        expr: warren_transient_spill_stalled == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot spill non-durable queues to disk"
+          description: The disk is full or failing, so the messages stay in memory. Free disk space, and check the node's log for write errors.
       - alert: WarrenFewFileDescriptors
         expr: rabbitmq_process_open_fds > 0.9 * rabbitmq_process_max_fds
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has few file descriptors left for clients"
-          description: Without any, clients cannot connect and the log waits for its next file. Look for clients that do not close their connections, or allow more (LimitNOFILE).
+          summary: "{{ $labels.instance }} uses more than 90% of its file descriptors"
+          description: At the limit, clients cannot connect and publishes can stall. Look for clients that leak connections, or raise the limit (LimitNOFILE, ulimit -n).
       - alert: WarrenUnroutableMessages
         expr: sum by (job) (rate(rabbitmq_global_messages_unroutable_dropped_total[5m]) + rate(rabbitmq_global_messages_unroutable_returned_total[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Messages are published that no queue is bound for
-          description: They are dropped, or returned to publishers that ask for it. Look for a binding that is missing or a routing key that is misspelt.
+          summary: "Published messages match no queue"
+          description: The messages are dropped, or returned if they are mandatory. Look for a missing binding or a misspelled routing key.
       - alert: WarrenQueuesGrow
         expr: sum by (job) (rabbitmq_queue_messages_ready) > 100000 and deriv(sum by (job) (rabbitmq_queue_messages_ready)[30m:1m]) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} messages wait, and there are ever more: consumers do not keep up"
-          description: Start more consumers, or find out why those that are there are slow or stuck. A policy can limit the length of queues.
+          summary: "{{ $value }} messages are ready, and the backlog is growing"
+          description: Consumers are not keeping up. Add consumers, or find out why they are slow or stuck. A policy can limit queue length.
       - alert: WarrenOldMessages
         expr: warren_oldest_message_age_seconds > 86400
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A message in a queue that {{ $labels.instance }} leads is {{ $value | humanizeDuration }} old"
-          description: Nobody consumes it, or whoever has it never answers. `list_queues name oldest_message_age` finds the queue.
+          summary: "A queue led by {{ $labels.instance }} has a message that is {{ $value | humanizeDuration }} old"
+          description: The message has not been consumed or not been acknowledged. Find the queue with `warrenctl list_queues name oldest_message_age`.
