@@ -32,6 +32,7 @@ type Node struct {
 	MemWatermark   string     `json:"mem_watermark"` // as it was set
 	MemTotal       uint64     `json:"mem_total"`
 	DiskFree       uint64     `json:"disk_free"`
+	DiskTotal      uint64     `json:"disk_total,omitempty"` // used plus free bytes
 	DiskFreeLimit  uint64     `json:"disk_free_limit"`
 	DiskFreeAlarm  bool       `json:"disk_free_alarm"`
 	RatesMode      string     `json:"rates_mode"`

@@ -91,7 +91,7 @@ func runtimeMemory() uint64 {
 func (m *Machine) DiskFree() (uint64, error) {
 	least := uint64(math.MaxUint64)
 	for _, folder := range m.Folders {
-		free, err := diskFree(folder)
+		_, free, err := diskUsage(folder)
 		if err != nil {
 			return 0, fmt.Errorf("free disk of %s: %w", folder, err)
 		}

@@ -12,10 +12,10 @@ func physicalMemory() (uint64, error) {
 	return uint64(info.Totalram) * uint64(info.Unit), err
 }
 
-func diskFree(dir string) (uint64, error) {
+func diskUsage(dir string) (used, free uint64, err error) {
 	var s unix.Statfs_t
-	err := unix.Statfs(dir, &s)
-	return availableBytes(&s), err
+	err = unix.Statfs(dir, &s)
+	return (s.Blocks - s.Bfree) * uint64(cmp.Or(s.Frsize, s.Bsize)), availableBytes(&s), err
 }
 
 // availableBytes counts blocks in units of Frsize. Bsize is the preferred I/O size, which is

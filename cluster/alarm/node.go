@@ -58,7 +58,7 @@ type Config struct {
 // Status is what a node last measured, and where it draws the line.
 type Status struct {
 	MemoryUsed, MemoryTotal, MemoryLimit uint64
-	DiskFree, DiskFreeLimit              uint64
+	DiskFree, DiskTotal, DiskFreeLimit   uint64
 	Watermark, DiskLimit                 Limit // as they were set
 	Alarms                               Kind
 }
@@ -162,6 +162,7 @@ func nextGlance(s Status) <-chan time.Time {
 // waits look again: a queue may be led by another node now.
 func (a *Alarms) look() {
 	used, total, memoryErr := a.cfg.Resources.Memory()
+	size := diskTotal(a.cfg.Resources)
 	free, diskErr := a.cfg.Resources.DiskFree()
 	a.remark("memory", memoryErr)
 	a.remark("free disk", diskErr)
@@ -169,7 +170,7 @@ func (a *Alarms) look() {
 	a.mu.Lock()
 	before := a.status
 	s := &a.status
-	s.MemoryUsed, s.MemoryTotal, s.DiskFree = used, total, free
+	s.MemoryUsed, s.MemoryTotal, s.DiskFree, s.DiskTotal = used, total, free, size
 	s.MemoryLimit, s.DiskFreeLimit = s.Watermark.Of(total), s.DiskLimit.Of(total)
 	if s.DiskFreeLimit > 0 {
 		s.DiskFreeLimit = max(s.DiskFreeLimit, a.cfg.DiskNeeded)

@@ -110,7 +110,7 @@ func (l local) Node() (management.Node, []uint64) {
 		Uptime: time.Since(n.started).Milliseconds(), Processors: runtime.GOMAXPROCS(0), RunQueue: int(read(runnable)),
 		ProcUsed: runtime.NumGoroutine(), ProcTotal: 1 << 20, FDUsed: files, FDTotal: most, SocketsTotal: most,
 		MemUsed: s.MemoryUsed, MemLimit: s.MemoryLimit, MemTotal: s.MemoryTotal, MemWatermark: s.Watermark.String(), MemAlarm: s.Alarms&alarm.Memory != 0,
-		DiskFree: s.DiskFree, DiskFreeLimit: s.DiskFreeLimit, DiskFreeAlarm: s.Alarms&alarm.Disk != 0,
+		DiskFree: s.DiskFree, DiskTotal: s.DiskTotal, DiskFreeLimit: s.DiskFreeLimit, DiskFreeAlarm: s.Alarms&alarm.Disk != 0,
 		RatesMode: "basic", Version: n.cfg.Version, DataDir: n.cfg.DataDir, DBDir: n.cfg.DataDir,
 		Connections: clients, Listeners: n.listeners(), Contexts: n.contexts(), BeingDrained: n.refusal.is(maintenance),
 		MemStrategy: "rss", ConfigFiles: n.cfg.ConfigFiles, LogFiles: n.logPlaces(),

@@ -1,0 +1,15 @@
+package alarm
+
+import "testing"
+
+func TestDiskTotalIsThatOfTheFullestDisk(t *testing.T) {
+	m := NewMachine(t.TempDir())
+	if free, err := m.DiskFree(); err != nil || diskTotal(m) <= free {
+		t.Errorf("%d bytes free of %d, %v", free, diskTotal(m), err)
+	}
+	for _, other := range []string{"/proc", "/nowhere"} { // has no blocks; cannot be measured
+		if total := NewMachine(t.TempDir(), other).DiskTotal(); total != 0 {
+			t.Errorf("with %s: total %d, want 0", other, total)
+		}
+	}
+}
