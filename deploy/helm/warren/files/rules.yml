@@ -120,4 +120,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A queue led by {{ $labels.instance }} has a message that is {{ $value | humanizeDuration }} old"
-          description: The message has not been consumed or not been acknowledged. Find the queue with `warrenctl list_queues name oldest_message_age`.
+          description: No consumer has received the message, or its consumer has not acknowledged it. Find the queue with `warrenctl list_queues name oldest_message_age`.
