@@ -4,10 +4,12 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/warrenmq/warren/test/compat/scenarios"
 )
 
-// What is committed is what `make compat-docs` writes, and both documents can be written: every method
-// that a client may send is told of, and every row that is cited is there.
+// The committed pages equal the output of `make compat-docs`. Generating them also checks that
+// every method has a note and that every cited row exists.
 func TestDocumentsAreThoseOfTheTable(t *testing.T) {
 	t.Chdir("../../..")
 	folder := t.TempDir()
@@ -21,7 +23,26 @@ func TestDocumentsAreThoseOfTheTable(t *testing.T) {
 		}
 		got, err := os.ReadFile(filepath.Join("docs", name))
 		if err != nil || string(got) != string(want) {
-			t.Errorf("docs/%s is another, %v: make compat-docs", name, err)
+			t.Errorf("docs/%s is out of date (%v); run make compat-docs", name, err)
 		}
+	}
+}
+
+// Every required row appears on the page as tested.
+func TestRequiredRowsAreListedAsTested(t *testing.T) {
+	byRow, _ := coverages()
+	for _, s := range scenarios.Sections() {
+		for _, r := range s.Rows {
+			if got := byRow[r.ID].status(r); r.Need == scenarios.Must && got != tested {
+				t.Errorf("row %s has status %q, want %q", r.ID, got, tested)
+			}
+		}
+	}
+}
+
+func TestCellsListEachDirectoryAndSourceOnce(t *testing.T) {
+	c := coverage{scenarios: 3, directories: []string{"b", "a", "b"}, sources: []int{10, 2, 10}}
+	if got, want := c.cells(), "3 | a, b | [2] [10]"; got != want {
+		t.Errorf("cells() = %q, want %q", got, want)
 	}
 }

@@ -55,8 +55,8 @@ func (m *method) arguments() string {
 	return strings.Join(names, ", ")
 }
 
-// writeProtocol writes the reference for authors of clients. It fails where the specification, the
-// contract's rows and what is told here do not fit together.
+// writeProtocol writes the reference for client authors. It fails if the notes in reference.go
+// do not match the methods and reply codes of the specification.
 func writeProtocol(out io.Writer) error {
 	text, err := os.ReadFile(specification)
 	if err != nil {
@@ -67,9 +67,10 @@ func writeProtocol(out io.Writer) error {
 		return fmt.Errorf("%s: %w", specification, err)
 	}
 	told := make(map[string]bool)
-	fmt.Fprint(out, protocolHead, "\n## Methods\n\nIn each class, what a client sends, then what it is sent. Where *no-wait* is set there is no answer.\n", permissionsHead)
+	fmt.Fprint(out, protocolHead, "\n## Methods\n\nEach table lists the methods that a client sends, followed by the methods that only the server sends, which are marked *(server)*.\n"+
+		"The server sends no response if *no-wait* is set.\n", permissionsHead)
 	for _, c := range s.Classes {
-		fmt.Fprintf(out, "\n### %s\n\n| Method | Arguments | Permission | Answer | |\n| --- | --- | --- | --- | --- |\n", c.Name)
+		fmt.Fprintf(out, "\n### %s\n\n| Method | Arguments | Permission | Response | Notes |\n| --- | --- | --- | --- | --- |\n", c.Name)
 		for _, taker := range []string{"server", "client"} {
 			for _, m := range c.Methods {
 				name := c.Name + "." + m.Name
@@ -78,7 +79,7 @@ func writeProtocol(out io.Writer) error {
 					continue
 				}
 				if !ok {
-					return fmt.Errorf("nothing is said of %s", name)
+					return fmt.Errorf("methodNotes has no entry for %s", name)
 				}
 				told[name] = true
 				answer := "–"
@@ -90,17 +91,17 @@ func writeProtocol(out io.Writer) error {
 				case taker == "client":
 					name, permissions = name+" (server)", "–"
 				case !ok:
-					return fmt.Errorf("nothing is said of the permissions that %s needs", name)
+					return fmt.Errorf("scenarios.Permissions has no entry for %s", name)
 				}
 				fmt.Fprintf(out, "| %s | %s | %s | %s | %s |\n", name, m.arguments(), permissions, answer, cell(note))
 			}
 		}
 	}
 	if len(told) != len(methodNotes) {
-		return fmt.Errorf("%d methods are in the specification, and %d are told of", len(told), len(methodNotes))
+		return fmt.Errorf("the specification has %d methods, but methodNotes has %d", len(told), len(methodNotes))
 	}
-	fmt.Fprint(out, "\n## Reply codes\n\nA soft error closes the channel, a hard one the connection. 403 closes the connection where a login is refused.\n"+
-		"The text begins with the code's name and ` - `, and goes on in RabbitMQ's words.\n\n| Code | Name | Closes | When |\n| --- | --- | --- | --- |\n")
+	fmt.Fprint(out, "\n## Reply codes\n\nA soft error closes the channel, and a hard error closes the connection. As an exception, 403 closes the connection when a login fails.\n"+
+		"The reply text consists of the code's name, ` - `, and RabbitMQ's wording of the error.\n\n| Code | Name | Closes | Cause |\n| --- | --- | --- | --- |\n")
 	for _, c := range s.Constants {
 		what := map[string]string{"soft-error": "channel", "hard-error": "connection"}[c.Class]
 		if what == "" {
@@ -108,14 +109,11 @@ func writeProtocol(out io.Writer) error {
 		}
 		note, ok := codeNotes[c.Value]
 		if !ok {
-			return fmt.Errorf("nothing is said of code %d", c.Value)
+			return fmt.Errorf("codeNotes has no entry for %d", c.Value)
 		}
 		fmt.Fprintf(out, "| %d | %s | %s | %s |\n", c.Value, wire.Name(c.Value), what, cell(note))
 	}
-	fmt.Fprint(out, protocolTail, "\n## Where Warren differs from RabbitMQ 4\n\n| RabbitMQ | Warren | |\n| --- | --- | --- |\n")
-	for _, d := range slices.Concat(scenarios.Differences(), scenarios.Kept()) {
-		fmt.Fprintf(out, "| %s | %s | (%s) |\n", cell(d.RabbitMQ), cell(d.Warren), d.Row)
-	}
+	fmt.Fprint(out, protocolTail)
 	return nil
 }
 
@@ -135,7 +133,7 @@ func linked(text string) (string, error) {
 		links := strings.Split(strings.Trim(rows, "()"), ", ")
 		for i, id := range links {
 			if anchors[id] == "" {
-				unknown = fmt.Errorf("the contract has no row %s", id)
+				unknown = fmt.Errorf("compatibility.md has no row %s", id)
 			}
 			links[i] = fmt.Sprintf("[%s](compatibility.md#%s)", id, anchors[id])
 		}

@@ -1,7 +1,7 @@
 package scenarios
 
-// Elsewhere is what shows a row beside scenarios, or instead of them if it is no must or its section is not Compared, where a broker
-// has to be stopped, cut off or looked into: folder and test, or a proof.
+// Elsewhere lists, by row, the tests outside this package, as "directory test" or "test/proof name". They cover what needs a broker
+// to be stopped, partitioned or inspected. They can replace scenarios only if the row is not a Must or its section is not Compared.
 func Elsewhere() map[string][]string {
 	return map[string][]string{
 		"A4":  {"broker/connection TestA4AFaultInsideEndsOneConnection"},

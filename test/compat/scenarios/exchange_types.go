@@ -289,7 +289,7 @@ func randomAndHistory() []Scenario {
 		}, Want: `eventually queue q has 1 ready, 0 consumers
 c1.1 > queue.bind queue=q exchange=x routing-key=key
 c1.1 < channel.close 406 "PRECONDITION_FAILED - Non empty binding 'key' key not permitted" (50,20)`,
-			Source: "rabbit_exchange_type_local_random.erl (v4.x); Debian's 3.10 has no such type"},
+			Source: "rabbit_exchange_type_local_random.erl (v4.x); 3.10 does not have this type"},
 		{Name: "D21/modulus hash keeps a key at its queue", Run: func(s *S) {
 			ch := s.Connect().Channel()
 			x := ch.Exchange("x", "x-modulus-hash", nil)

@@ -56,7 +56,7 @@ func starts() []Scenario {
 			s.Record("product %v", serverProperties(it)["product"])
 		}},
 		{Name: "B2/the version is one of RabbitMQ 4.x",
-			Source: "RabbitMQ 4.x's own version begins with 4, at which kombu and clients of AMQP 1.0 look",
+			Source: "RabbitMQ 4.x reports a version that begins with 4, which kombu and AMQP 1.0 clients check",
 			Delta: `
 			- 3 . three numbers: true
 			+ 4 . three numbers: true`,

@@ -154,7 +154,7 @@ func vhostsThatGo() []Scenario {
 	return []Scenario{
 		{Name: "K6,B15/a virtual host comes and goes", Upgrade: func(line string) string {
 			return strings.Replace(line, "vhost 'v' is down", "vhost 'v' is deleted", 1)
-		}, Source: "rabbit_connection_tracking.erl and rabbit_reader.erl (3.10): is deleted, or is down, whichever the connection hears of first", Run: func(s *S) {
+		}, Source: "rabbit_connection_tracking.erl and rabbit_reader.erl (3.10): the virtual host is reported as deleted or as down, depending on which event reaches the connection first", Run: func(s *S) {
 			v := s.VHost("v")
 			c := s.Connect(VHost(v))
 			c.Channel().Do(&wire.QueueDeclare{Queue: "q", Durable: true})

@@ -1,49 +1,75 @@
 package scenarios
 
-// Difference is what Warren does otherwise than every RabbitMQ, 3.10 and 4.x, on
-// purpose. Whatever else a transcript differs in is a fault.
+// Difference is a deliberate difference between Warren and RabbitMQ. Any other
+// difference between two transcripts is a bug.
 type Difference struct {
-	Row              string // which asks for it
+	Row              string // the row that requires it
 	RabbitMQ, Warren string
 }
 
-// Differences are all of them: those of section Q, and those that another row
-// asks for by itself.
+// Differences lists where Warren differs from both RabbitMQ 3.10 and 4.x: the rows
+// of section Q, and the differences that belong to other rows.
 func Differences() []Difference {
 	return []Difference{
-		{"Q1", "4.x refuses a quorum queue that is exclusive, auto-delete, not durable, named by the server or has priorities, and if-unused, if-empty, exclusive consumers and global prefetch of it",
-			"accepts all of it, with the meaning that it has for classic queues"},
-		{"Q2", "4.3 closes the connection of whoever declares a queue that is neither durable nor exclusive, with 541", "accepts it; it lives on one node, or has replicas with --replicate-transient"},
-		{"Q3", "4.3 takes basic.qos with global for one without", "limits all consumers of the channel together"},
-		{"Q4", "basic.recover without requeue and channel.flow off close the connection with 540", "implements both"},
-		{"Q5", "an alarm at one node stops all publishers of the cluster", "stops those whose queues are short of room"},
-		{"Q6", "a message expires only at the head of its queue", "messages expire wherever they are"},
-		{"Q7", "without a majority publishers wait for ever, and declares for 30 s", "answers after a bounded time, with a nack or with 541 and the reason"},
-		{"Q8", "dead letters may get lost unless x-dead-letter-strategy and x-overflow ask otherwise", "keeps a message in its queue until all targets have its dead letter; a queue that drops from its head refuses new ones while more letters wait than its limit allows, and than 10,000 or 64 MiB"},
-		{"Q9", "counts every return against a delivery limit before 4.3, rejections alone since", "has both by --delivery-count-semantics, for x-queue-type=quorum as 4.3 does by default"},
-		{"Q10", "4.1 and later refuse a frame_max below 8192", "accepts 4096 and more"},
-		{"A8", "drops the socket when a frame before tune is larger than 8192 octets", "tells with 501 before"},
-		{"A10", "drops the socket, or tells something else, when a method is unknown or its table cannot be read", "tells with 503 which method it does not know, with 501 what it cannot read"},
-		{"B5", "drops the socket after three seconds when a mechanism is unknown or its response malformed", "tells with 503 or 502"},
-		{"B21", "drops the socket after three seconds when a method comes before its turn in the handshake", "tells with 504, or 505 for a frame of a channel"},
-		{"E13", "refuses classic queues the arguments of quorum queues, such as x-delivery-limit and x-dead-letter-strategy", "accepts them on every queue, where they mean the same"},
-		{"E17", "a redeclare does not renew x-expires of a quorum queue, so a queue that clients keep declaring is deleted with its messages", "counts every declare as use, for every queue type"},
-		{"H11", "4.3 has a consumer timeout for quorum queues alone", "has it on every queue, as 4.3 on quorum queues"},
-		{"J9", "a queue that is deleted, expires or is purged takes the dead letters with it that wait for their targets", "waits half a minute for them before it goes; a purge leaves them, as they have left the queue"},
-		{"K14", "a permission that was revoked works on as long as a channel remembers it, and for the consumers that are there", "is revoked at once, and ends such consumers"},
+		{"Q1", "4.x refuses quorum queues that are exclusive, auto-delete, non-durable or server-named, or that have x-max-priority. It also refuses if-unused, if-empty, exclusive consumers and global prefetch on quorum queues",
+			"Accepts all of these, with the same meaning as for classic queues"},
+		{"Q2", "4.3 closes the connection with 541 when a client declares a queue that is neither durable nor exclusive",
+			"Accepts the queue. It lives on one node, or is replicated with --replicate-transient"},
+		{"Q3", "4.3 ignores the global flag of basic.qos",
+			"Applies a global prefetch limit to all consumers of the channel together"},
+		{"Q4", "Closes the connection with 540 on basic.recover without requeue, and on channel.flow with active=false",
+			"Implements both"},
+		{"Q5", "An alarm on one node blocks all publishers in the cluster",
+			"Blocks a publisher only if its queue's leader, or a majority of the queue's replicas, has an alarm"},
+		{"Q6", "A message expires only at the head of its queue",
+			"A message expires at any position in its queue"},
+		{"Q7", "Without a majority, publishers wait indefinitely and declarations wait for 30 s",
+			"Responds within a time limit: with basic.nack to a publish, and with 541 and the reason to a declaration"},
+		{"Q8", "Dead-lettered messages can be lost, unless x-dead-letter-strategy and x-overflow are set to prevent it",
+			"Keeps a dead-lettered message until all target queues have it. A drop-head queue refuses new messages once the pending dead-lettered messages exceed both its own limit and 10,000 messages or 64 MiB"},
+		{"Q9", "Before 4.3, every requeue counts toward the delivery limit. Since 4.3, basic.nack does not count",
+			"Supports both rules, selected by --delivery-count-semantics. Quorum queues use the 4.3 rule by default"},
+		{"Q10", "4.1 and later refuse a frame_max below 8192",
+			"Accepts a frame_max of 4096 or more"},
+		{"A8", "Closes the socket when a frame before connection.tune is larger than 8192 bytes",
+			"Sends error 501 before closing the socket"},
+		{"A10", "Closes the socket or sends an unrelated error when a method is unknown or its table cannot be decoded",
+			"Sends 503 for an unknown method and 501 for a decoding error, with details"},
+		{"B5", "Closes the socket after 3 s when the SASL mechanism is unknown or the response is malformed",
+			"Sends 503 for an unknown mechanism and 502 for a malformed response"},
+		{"B21", "Closes the socket after 3 s when a handshake method arrives out of order",
+			"Sends 504, or 505 if the frame is on a channel other than 0"},
+		{"E13", "Refuses quorum queue arguments, such as x-delivery-limit and x-dead-letter-strategy, on classic queues",
+			"Accepts them on classic queues, with the same meaning"},
+		{"E17", "Redeclaring a quorum queue does not reset x-expires, so the queue and its messages are deleted even if clients keep declaring it",
+			"Counts every declaration as use, for every queue type"},
+		{"H11", "4.3 applies the consumer timeout only to quorum queues",
+			"Applies the same timeout behavior to classic queues too"},
+		{"J9", "Deleting or purging a queue, or its expiry, discards its pending dead-lettered messages",
+			"A deleted or expired queue keeps forwarding them for up to 30 s. A purge does not affect them"},
+		{"K14", "A revoked permission keeps working while a channel has it cached, and for existing consumers",
+			"Revokes the permission immediately, and cancels the affected consumers"},
 	}
 }
 
-// Kept is what RabbitMQ 4.x does otherwise than 3.10, whom Warren follows in it.
+// Kept lists where RabbitMQ 4.x differs from 3.10, and Warren keeps the behavior of 3.10.
 func Kept() []Difference {
 	return []Difference{
-		{"D15", "4.x finds no timestamp equal to another in a headers exchange", "compares them"},
-		{"G5", "4.x sorts headers by their names, and keeps one of each", "leaves them as they were sent"},
-		{"G6", "4.x takes a delivery mode above 2", "refuses the message with 406"},
-		{"G7", "4.x writes an expiration such as 060000 anew, as 60000", "leaves it as it was sent"},
-		{"H21", "4.2 names the type of a queue with a single active consumer in Erlang's way when it refuses basic.get", "says quorum"},
-		{"J8", "4.x leaves the header CC in a dead letter that has a routing key of its own", "takes it out"},
-		{"N1", "4.x gives messages that it reads from a stream a delivery mode of 1 where they had none", "leaves them as they were sent"},
-		{"O2", "4.x refuses a policy with the keys of mirrored queues", "takes them, without effect"},
+		{"D15", "In 4.x, timestamps never match in a headers exchange",
+			"Equal timestamps match"},
+		{"G5", "4.x sorts headers by name and drops duplicates",
+			"Delivers headers as they were published"},
+		{"G6", "4.x accepts a delivery mode above 2",
+			"Refuses the message with 406"},
+		{"G7", "4.x normalizes the expiration property, for example from 060000 to 60000",
+			"Delivers the property as it was published"},
+		{"H21", "When 4.2 refuses basic.get on a queue with a single active consumer, the error text gives the queue type as an Erlang module name",
+			"The error text says quorum"},
+		{"J8", "4.x keeps the CC header of a message that is dead-lettered with x-dead-letter-routing-key",
+			"Removes the header"},
+		{"N1", "4.x sets delivery mode 1 on stream messages that were published without a delivery mode",
+			"Delivers them as they were published"},
+		{"O2", "4.x refuses a policy with queue mirroring keys such as ha-mode",
+			"Accepts the keys and ignores them"},
 	}
 }

@@ -91,7 +91,7 @@ func declaredQueues() []Scenario {
 	}
 }
 
-const typeSource = "RabbitMQ 4.2.5, asked (test/compat/latest): a queue that names no type is classic"
+const typeSource = "observed on RabbitMQ 4.2.5 (test/compat/latest): a queue declared without a type is classic"
 
 // exclusiveQueues is E3: exclusive queues.
 func exclusiveQueues() []Scenario {

@@ -19,7 +19,7 @@ func secure() []Scenario {
 	}
 	return []Scenario{
 		{Name: "B22/versions of TLS", Run: greet(Greeting{}, Greeting{Version: tls.VersionTLS13}, Greeting{Version: tls.VersionTLS12})},
-		{Name: "B22/versions of TLS that are too old", Source: "the versions that are on by default in the ssl application of Erlang 26, which RabbitMQ 4.x needs", Delta: `
+		{Name: "B22/versions of TLS that are too old", Source: "the default TLS versions of Erlang 26, which RabbitMQ 4.x requires", Delta: `
 			- TLS, TLS 1.1: TLS 1.1
 			- TLS, TLS 1.0: TLS 1.0
 			+ TLS, TLS 1.1: refused
