@@ -16,7 +16,7 @@ import (
 // the last one.
 const adoptBytes = 4 << 20
 
-var errSuperseded = errors.New("another snapshot is being received")
+var errSuperseded = errors.New("snapshot transfer was superseded by a newer transfer")
 
 // cargo is what this group's snapshots carry beside the state. It implements
 // peer.Bodies.
@@ -47,7 +47,7 @@ func (b *cargo) Send(serverID string, have, through uint64, to func(index, term 
 	for w.more() {
 		for _, e := range g.fsm.liveIn(&w) {
 			if err := b.send(e, to); err != nil {
-				return 0, fmt.Errorf("body of entry %d: %w", e.index, err)
+				return 0, fmt.Errorf("send snapshot payload for entry %d: %w", e.index, err)
 			}
 		}
 	}
@@ -101,7 +101,7 @@ func (s *cargoSink) Adopt(index, term uint64, payload []byte) error {
 		return err
 	}
 	if index <= s.last {
-		return fmt.Errorf("group %d: body of entry %d after %d", s.cargo.group.id, index, s.last)
+		return fmt.Errorf("group %d: snapshot payload is out of order: received entry %d after entry %d", s.cargo.group.id, index, s.last)
 	}
 	if err := s.cargo.group.entries.Adopt(index, term, payload); err != nil {
 		return err

@@ -17,7 +17,7 @@ func (h *Host) fail(group uint64, err error) {
 	}
 	h.failing.Store(true)
 	select {
-	case h.failed <- fmt.Errorf("group %d: write a snapshot: %w", group, err):
+	case h.failed <- fmt.Errorf("group %d: write snapshot: %w", group, err):
 	default: // it ends already
 	}
 }

@@ -84,7 +84,7 @@ func (g *Group) Lacks(last uint64) (bytes int64, since time.Time) {
 		err = g.entries.GetLog(max(first, last+1), &next) // what was released is older still
 	}
 	if err != nil {
-		g.logger.Debug("it is not known how old an entry is", "entry", last+1, "error", err)
+		g.logger.Debug("cannot determine the age of a log entry", "index", last+1, "error", err)
 	}
 	return g.growth.behind(last), next.AppendedAt
 }

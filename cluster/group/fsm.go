@@ -107,7 +107,7 @@ func (f *fsm) decode(l *raft.Log) ([]queue.Command, error) {
 	if err != nil && !errors.Is(err, level.ErrUnknown) {
 		// Every replica has this entry: going on without it would make them differ
 		// from those of a version that can read it.
-		panic(fmt.Sprintf("group %d: entry %d: %v", f.group, l.Index, err))
+		panic(fmt.Sprintf("group %d: cannot decode committed entry %d: %v", f.group, l.Index, err))
 	}
 	return commands, err
 }
@@ -155,7 +155,7 @@ func (f *fsm) complete() error {
 	f.awaited = awaited{}
 	for _, index := range missing {
 		if f.lives(index) {
-			return fmt.Errorf("group %d: %w: entry %d has messages and no body", f.group, errSnapshot, index)
+			return fmt.Errorf("group %d: %w: entry %d has unsettled messages but is missing from the log", f.group, errSnapshot, index)
 		}
 	}
 	return nil
@@ -289,7 +289,7 @@ func (f *fsm) restore(r io.Reader) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(missing) > 0 && f.awaited.settledBy <= last {
-		return fmt.Errorf("group %d: %w: it needs entry %d, and %d others that are not in the log",
+		return fmt.Errorf("group %d: %w: the log is missing required entry %d and %d more",
 			f.group, errSnapshot, missing[0], len(missing)-1)
 	}
 	f.state, f.last, f.awaited.entries = state, last, missing
@@ -315,14 +315,14 @@ func readSnapshot(r io.Reader) (state *queue.State, last uint64, bytes int, err 
 	last = binary.LittleEndian.Uint64(head[len(snapshotMagic):])
 	size := binary.LittleEndian.Uint64(head[snapshotHead-8:])
 	if string(head[:len(snapshotMagic)]) != snapshotMagic || size > maxStateBytes {
-		return nil, 0, 0, fmt.Errorf("%w: not of version 2", errSnapshot)
+		return nil, 0, 0, fmt.Errorf("%w: invalid header (expected format version 2)", errSnapshot)
 	}
 	b, err := io.ReadAll(io.LimitReader(r, int64(size)))
 	if err != nil {
 		return nil, 0, 0, fmt.Errorf("%w: %w", errSnapshot, err)
 	}
 	if uint64(len(b)) != size {
-		return nil, 0, 0, fmt.Errorf("%w: %d bytes of %d", errSnapshot, len(b), size)
+		return nil, 0, 0, fmt.Errorf("%w: truncated after %d of %d bytes", errSnapshot, len(b), size)
 	}
 	if state, err = queue.RestoreState(b); err != nil {
 		return nil, 0, 0, fmt.Errorf("%w: %w", errSnapshot, err)

@@ -74,7 +74,7 @@ type proposal struct {
 	done   func([]queue.Answer, error)
 }
 
-var errStopping = fmt.Errorf("%w: its replica here is stopping", leader.ErrNotLeading)
+var errStopping = fmt.Errorf("%w: the replica on this node is stopping", leader.ErrNotLeading)
 
 // ID is the group's number.
 func (g *Group) ID() uint64 { return g.id }
@@ -178,7 +178,7 @@ func (p *proposal) settle() {
 		case error: // committed, and applied by others
 			p.done(nil, fmt.Errorf("%w: %w", leader.ErrUnavailable, r))
 		default:
-			panic(fmt.Sprintf("group: the state machine answered a %T", r))
+			panic(fmt.Sprintf("group: unexpected state machine response of type %T", r))
 		}
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		p.done(nil, fmt.Errorf("%w: %w", leader.ErrNotLeading, err))
@@ -290,7 +290,7 @@ func (g *Group) lead(ctx context.Context) {
 		}
 		// A transfer of the leadership is under way, or nothing can be committed:
 		// it ends in another leader, or goes on here.
-		g.logger.Warn("a new leader cannot commit yet", "error", err)
+		g.logger.Warn("new leader cannot commit yet; retrying", "error", err)
 		select {
 		case <-ctx.Done():
 			return
@@ -307,10 +307,10 @@ func (g *Group) lead(ctx context.Context) {
 		return
 	}
 	term := g.raft.CurrentTerm()
-	g.logger.Info("leading", "term", term)
+	g.logger.Info("became queue group leader", "term", term)
 	g.ledSince.Store(time.Now().UnixNano())
 	defer g.ledSince.Store(0)
-	defer g.logger.Info("leading no more", "term", term)
+	defer g.logger.Info("no longer queue group leader", "term", term)
 	var drift sync.WaitGroup
 	defer drift.Wait()
 	drift.Go(func() { g.drift(ctx) })
@@ -328,7 +328,7 @@ func (g *Group) stop() error {
 	g.transport.Yield(true)
 	if g.raft.State() == raft.Leader {
 		if err := g.handOver(context.Background()); err != nil { // the host's has ended; what is waited for is bounded
-			g.logger.Debug("leadership was not handed over", "error", err)
+			g.logger.Debug("leadership transfer failed", "error", err)
 		}
 	}
 	g.host.mu.Lock()

@@ -101,11 +101,11 @@ type Config struct {
 func (c *Config) Validate() error {
 	switch {
 	case c.Self == "":
-		return errors.New("group: a host needs a ServerID")
+		return errors.New("group: Config.Self is required")
 	case c.Entries == nil || c.Stable == nil || c.Snapshots == nil || c.Transport == nil:
-		return errors.New("group: stores or transport are missing")
+		return errors.New("group: Config.Entries, Stable, Snapshots and Transport are required")
 	case c.Lead == nil || c.Applied == nil:
-		return errors.New("group: lead or applied is missing")
+		return errors.New("group: Config.Lead and Config.Applied are required")
 	}
 	return nil
 }
@@ -279,7 +279,7 @@ func (h *Host) Leader(id uint64) (serverID string, hosted bool) {
 // up and rebuilt by the others. One of an earlier life of its group is opened anew, in the present one.
 func (h *Host) Ensure(id uint64, initial []string) error {
 	if g, open := h.Group(id); open && !g.Lives() {
-		h.reopen(g, "its group begins again")
+		h.reopen(g, "the queue group was force-recovered")
 		return nil
 	}
 	h.mu.Lock()
@@ -351,9 +351,9 @@ func (h *Host) close(id uint64, cause error) {
 	h.mu.Lock()
 	h.unknown[id] = cause
 	h.mu.Unlock()
-	h.logger.Error("a queue group's replica on this node stops: this build is too old for it", "group", id, "error", cause)
+	h.logger.Error("stopping queue group replica because its data requires a newer version of Warren; upgrade this node", "group", id, "error", cause)
 	if err := h.Retire(id); err != nil {
-		h.logger.Error("a replica did not stop in good order", "group", id, "error", err)
+		h.logger.Error("replica did not stop cleanly", "group", id, "error", err)
 	}
 }
 
@@ -396,7 +396,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	case err != nil:
 		return nil, err
 	case step == stepMarked || step == stepExpelled:
-		return nil, fmt.Errorf("%w: it is being given up", errDamaged)
+		return nil, fmt.Errorf("%w: it is marked to be discarded", errDamaged)
 	case step == stepWiped:
 		initial = nil
 	}

@@ -31,8 +31,8 @@ type Life struct {
 var keyLife = []byte("Life")
 
 var (
-	errOutlived = errors.New("it is of an earlier life of its group")
-	errHeir     = errors.New("its group was to go on with it: say with which one instead, or that nothing is left")
+	errOutlived = errors.New("replica is stale: it belongs to an earlier recovery epoch of its queue group")
+	errHeir     = errors.New("this replica is the recovery source of its queue group but is corrupt; force recovery again from another replica, or with empty queues")
 )
 
 // outlived tells whether this node's replica of a group is of an earlier life than the present one, as far
@@ -108,9 +108,9 @@ func (g *Group) beginLife(life Life, snapshots raft.SnapshotStore) error {
 		{Index: last + 2, Term: term, Type: raft.LogCommand, Data: queue.EncodeCommands(commands...), AppendedAt: now},
 	})
 	if err != nil {
-		return fmt.Errorf("begin life %d: %w", life.Number, err)
+		return fmt.Errorf("start recovery epoch %d: %w", life.Number, err)
 	}
-	g.logger.Error("a queue group begins again: what only its lost replicas had is gone", "life", life.Number, "with entries up to", last)
+	g.logger.Error("queue group force-recovered; data stored only on the lost replicas is gone", "recovery_epoch", life.Number, "last_index", last)
 	return g.host.enter(g.stable, life)
 }
 
@@ -129,7 +129,7 @@ func (g *Group) settleLost(ctx context.Context) error {
 		return err
 	}
 	if len(commands) > 0 {
-		g.logger.Warn("messages are gone whose bodies this replica was never sent: they had been settled, as only its lost replicas knew", "queues", len(commands))
+		g.logger.Warn("removing messages that have no body on this replica; they were already settled on the lost replicas", "queues", len(commands))
 		err := g.ask(func() raft.Future {
 			return g.raft.ApplyLog(raft.Log{Data: queue.EncodeCommands(commands...)}, proposeTimeout)
 		})

@@ -55,7 +55,7 @@ func (g *Group) drift(ctx context.Context) {
 		err := g.transfer(ctx, g.drifts(preferred)...)
 		g.host.moving.Unlock()
 		if err != nil && ctx.Err() == nil {
-			g.logger.Debug("leadership was not handed to the preferred node", "to", preferred, "error", err)
+			g.logger.Debug("leadership transfer to the preferred node failed", "to", preferred, "error", err)
 		}
 	}
 }
@@ -159,7 +159,7 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 				return g.raft.AddNonvoter(id, raft.ServerAddress(id), 0, changeTimeout)
 			})
 		case g.learned(id):
-			return g.change("give a vote to", id, func(id raft.ServerID) raft.Future { return peer.AddVoter(g.raft, id, changeTimeout) })
+			return g.change("promote", id, func(id raft.ServerID) raft.Future { return peer.AddVoter(g.raft, id, changeTimeout) })
 		default:
 			waits = true
 		}
@@ -219,7 +219,7 @@ func (g *Group) remove(id string) error {
 
 // change makes one change of the group's members.
 func (g *Group) change(what, id string, how func(raft.ServerID) raft.Future) error {
-	g.logger.Info("changes a group's members", "change", what, "node", id)
+	g.logger.Info("changing queue group membership", "change", what, "node", id)
 	err := g.ask(func() raft.Future { return how(raft.ServerID(id)) })
 	if err != nil {
 		return fmt.Errorf("group %d: %s %s: %w", g.id, what, id, err)

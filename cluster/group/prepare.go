@@ -11,7 +11,7 @@ import (
 )
 
 // errDamaged says that what is kept of a group cannot be used, or not all of it.
-var errDamaged = errors.New("damaged replica")
+var errDamaged = errors.New("corrupt replica")
 
 // prepare makes sure that log and snapshots are such that Raft can start with
 // them: it panics otherwise, or waits for entries that can never be stored.
@@ -39,21 +39,21 @@ func (g *Group) prepare(snapshots raft.SnapshotStore, initial []string) error {
 	case err != nil:
 		return orDamaged(err)
 	case len(taken) == 0 && first > 1:
-		return fmt.Errorf("%w: its log begins with entry %d, and there is no snapshot", errDamaged, first)
+		return fmt.Errorf("%w: the log starts at entry %d and no snapshot covers the earlier entries", errDamaged, first)
 	case len(taken) == 0:
 		return nil
 	}
 	newest := taken[0]
 	_, content, err := snapshots.Open(newest.ID)
 	if err != nil {
-		return orDamaged(fmt.Errorf("its snapshot up to entry %d: %w", newest.Index, err))
+		return orDamaged(fmt.Errorf("open snapshot at index %d: %w", newest.Index, err))
 	}
 	content.Close()
 	switch {
 	case last == 0:
 		return nil
 	case first > newest.Index+1:
-		return fmt.Errorf("%w: its log begins with entry %d, its snapshot ends with %d", errDamaged, first, newest.Index)
+		return fmt.Errorf("%w: entries are missing: the log starts at entry %d but the snapshot ends at entry %d", errDamaged, first, newest.Index)
 	case last < newest.Index:
 		// The process ended between a leader's snapshot and the end of the log that it replaces.
 		return g.entries.DeleteRange(first, last)

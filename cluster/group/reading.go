@@ -41,7 +41,7 @@ func (l *raftLog) GetLog(index uint64, entry *raft.Log) error {
 		time.Sleep(readPause)
 		return err // for a follower, or to compare: Raft can do without
 	}
-	err = fmt.Errorf("entry %d, to be applied: %w", index, err)
+	err = fmt.Errorf("read committed entry %d: %w", index, err)
 	l.cut.Do(func() {
 		l.lost.Store(&err)
 		l.group.cutOff(err)
@@ -69,7 +69,7 @@ func (l *raftLog) await(index uint64, entry *raft.Log, err error) error {
 			g.hush() // nothing may come of what is read here
 			g.fsm.stop(err)
 			if leads { // the others hear it, and would wait with it
-				go g.host.reopen(g, "there is no file descriptor to read its log")
+				go g.host.reopen(g, "no file descriptor is available to read the log")
 			}
 			*entry = raft.Log{Index: index, Type: raft.LogNoop}
 			return nil
@@ -88,7 +88,7 @@ func (l *raftLog) await(index uint64, entry *raft.Log, err error) error {
 func (l *raftLog) DeleteRange(first, last uint64) error {
 	if r := l.raft.Load(); r != nil && first <= r.AppliedIndex() && r.AppliedIndex() < last {
 		l.group.hush()
-		go l.group.host.reopen(l.group, "a snapshot has replaced the end of its log") // Raft, which waits for this, is stopped by it
+		go l.group.host.reopen(l.group, "a snapshot replaced the end of the log") // Raft, which waits for this, is stopped by it
 		return nil
 	}
 	return l.Entries.DeleteRange(first, last)

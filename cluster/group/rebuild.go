@@ -30,10 +30,10 @@ const (
 var keyLeaving = []byte("Leaving")
 
 var (
-	errCannotWipe = errors.New("group: this host cannot wipe replicas")
-	errAlone      = errors.New("no other replica could be asked")
-	errOpening    = errors.New("it is not closed yet")
-	errLastVoter  = errors.New("it is the only replica that votes")
+	errCannotWipe = errors.New("group: cannot delete replica data because Config.Wipe is not set")
+	errAlone      = errors.New("no other replica of the queue group is known")
+	errOpening    = errors.New("the replica is still being opened or closed")
+	errLastVoter  = errors.New("cannot remove the only voter of the queue group")
 )
 
 const (
@@ -93,7 +93,7 @@ func (h *Host) Spares(id uint64, alive func(serverID string) bool) bool {
 // another replica.
 func (h *Host) lose(g *Group, cause error) {
 	if err := h.give(g.id, g, &leaving{cause: cause, reopen: true}); err != nil {
-		g.logger.Error("a damaged replica did not stop in good order", "error", err)
+		g.logger.Error("corrupt replica did not stop cleanly", "error", err)
 	}
 }
 
@@ -177,9 +177,9 @@ func (h *Host) give(id uint64, only *Group, l *leaving) error {
 	h.mu.Unlock()
 	switch {
 	case errors.Is(l.cause, errOutlived):
-		h.logger.Warn("a queue group's replica on this node is given up, and filled by the others: the group has begun again without it", "group", id)
+		h.logger.Warn("discarding and resynchronizing stale replica; its queue group was force-recovered without it", "group", id)
 	case l.cause != nil:
-		h.logger.Error("a queue group's replica on this node is damaged: it is closed, and rebuilt from the others", "group", id, "error", l.cause)
+		h.logger.Error("queue group replica is corrupt; closing it to resynchronize from the other replicas", "group", id, "error", l.cause)
 	}
 	var err error
 	if !errors.Is(l.cause, errOutlived) && (l.cause == nil || !h.alone(id)) {
@@ -227,7 +227,7 @@ func (h *Host) leave(id uint64, l *leaving) {
 	l.runs = true
 	ctx := h.ctx
 	h.lives.Go(func() {
-		err := h.insist(ctx, id, "a replica cannot be given up yet; it stays closed until then", func() error { return h.leaveSteps(ctx, id) })
+		err := h.insist(ctx, id, "cannot discard replica yet; keeping it closed and retrying", func() error { return h.leaveSteps(ctx, id) })
 		if err != nil {
 			return // the next start goes on
 		}
@@ -238,13 +238,13 @@ func (h *Host) leave(id uint64, l *leaving) {
 		h.gone[id] = !reopen
 		h.mu.Unlock()
 		if !reopen {
-			h.logger.Info("a replica was removed from this node", "group", id)
+			h.logger.Info("replica removed from this node", "group", id)
 			return
 		}
 		h.rebuilt.Add(1)
-		h.logger.Info("a replica begins anew", "group", id)
+		h.logger.Info("reopening replica after recovery or reset", "group", id)
 		if err := h.Ensure(id, nil); err != nil && ctx.Err() == nil {
-			h.logger.Error("a replica that begins anew cannot be opened", "group", id, "error", err)
+			h.logger.Error("cannot reopen replica after recovery or reset", "group", id, "error", err)
 		}
 	})
 }
@@ -266,7 +266,7 @@ func (h *Host) leaveSteps(ctx context.Context, id uint64) error {
 	}
 	if step != stepExpelled {
 		heir := false
-		err := h.insist(ctx, id, "nobody takes this node's replica out of its group yet", func() (err error) {
+		err := h.insist(ctx, id, "cannot remove this node's replica from its queue group yet; retrying", func() (err error) {
 			heir, err = h.release(ctx, id, stable, step == stepMarked)
 			return err
 		})
@@ -278,7 +278,7 @@ func (h *Host) leaveSteps(ctx context.Context, id uint64) error {
 		}
 	}
 	if err := h.cfg.Wipe(id); err != nil {
-		return fmt.Errorf("wipe: %w", err)
+		return fmt.Errorf("delete replica data: %w", err)
 	}
 	if err := stable.SetUint64(keySettledBy, 0); err != nil {
 		return err
@@ -345,7 +345,7 @@ func (g *Group) expel(serverID string) error {
 	s := g.Status()
 	switch {
 	case serverID == g.host.cfg.Self:
-		return errors.New("it leads the group")
+		return errors.New("cannot remove the leader of the queue group")
 	case slices.Contains(s.Replicas, serverID) && len(s.Replicas) < 2:
 		return errLastVoter
 	case slices.Contains(s.Replicas, serverID) || slices.Contains(s.Learners, serverID):
@@ -353,7 +353,7 @@ func (g *Group) expel(serverID string) error {
 		if err != nil {
 			return fmt.Errorf("group %d: remove %s: %w", g.id, serverID, err)
 		}
-		g.logger.Warn("a damaged or discarded replica was taken out of its group", "node", serverID)
+		g.logger.Warn("corrupt or discarded replica removed from its queue group", "node", serverID)
 		return nil
 	}
 	// It may have been removed by an entry that is not committed yet.
@@ -361,7 +361,7 @@ func (g *Group) expel(serverID string) error {
 		return fmt.Errorf("group %d: %w", g.id, err)
 	}
 	if s := g.Status(); slices.Contains(s.Replicas, serverID) {
-		return fmt.Errorf("group %d: %s was added meanwhile", g.id, serverID)
+		return fmt.Errorf("group %d: %s was added again while it was being removed", g.id, serverID)
 	}
 	return nil
 }

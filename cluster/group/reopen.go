@@ -12,15 +12,15 @@ func (h *Host) reopen(g *Group, why string) {
 	}
 	h.opening[g.id] = g // nobody else opens it before it is closed
 	h.mu.Unlock()
-	g.logger.Warn("a replica is closed and opened anew", "reason", why)
+	g.logger.Warn("reopening replica", "reason", why)
 	err := h.Retire(g.id)
 	h.mu.Lock()
 	h.endOpening(g.id)
 	h.mu.Unlock()
 	if err != nil {
-		g.logger.Error("a replica did not stop in good order", "error", err)
+		g.logger.Error("replica did not stop cleanly", "error", err)
 	}
 	if err := h.Ensure(g.id, nil); err != nil {
-		g.logger.Error("a replica cannot be opened again", "error", err)
+		g.logger.Error("cannot reopen replica", "error", err)
 	}
 }

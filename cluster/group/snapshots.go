@@ -68,7 +68,7 @@ func (g *Group) takeSnapshots(ctx context.Context) {
 		if err == nil || errors.Is(err, errStopping) || errors.Is(err, raft.ErrNothingNewToSnapshot) {
 			continue
 		}
-		g.logger.Warn("a snapshot could not be taken", "error", err)
+		g.logger.Warn("cannot take snapshot", "error", err)
 		select {
 		case <-ctx.Done():
 			return
@@ -87,7 +87,7 @@ func (g *Group) lastSnapshot() {
 		return
 	}
 	if err := g.snapshot(); err != nil {
-		g.logger.Debug("no snapshot at the end", "error", err)
+		g.logger.Debug("cannot take final snapshot before stopping", "error", err)
 	}
 }
 
@@ -103,7 +103,7 @@ func (g *Group) trail(index, atLeast uint64) {
 	c := g.raft.ReloadableConfig()
 	c.TrailingLogs = keep
 	if err := g.raft.ReloadConfig(c); err != nil {
-		g.logger.Error("raft takes no configuration", "error", err)
+		g.logger.Error("cannot update Raft's log retention setting", "error", err)
 	}
 }
 

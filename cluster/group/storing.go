@@ -28,7 +28,7 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 			if r := l.raft.Load(); r != nil && (stored > 0 || divergesFromDisk(r, entries)) {
 				g.isCutOff.Store(true)
 				g.hush()
-				go g.host.reopen(g, "entries that Raft depends on were not stored: "+err.Error()) // stops Raft, which waits for this call
+				go g.host.reopen(g, "failed to store entries that Raft depends on: "+err.Error()) // stops Raft, which waits for this call
 			}
 			return err
 		}

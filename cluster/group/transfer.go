@@ -80,7 +80,7 @@ func (t *transfers) progressed(term uint64, to string, index uint64) {
 	}
 }
 
-var errNobodyToLead = errors.New("nobody to hand the leadership to")
+var errNobodyToLead = errors.New("no replica is eligible for leadership transfer")
 
 // transfer hands the leadership to one of these followers, the first that is well,
 // takes leaderships and was not tried in vain. It takes an election timeout at most.

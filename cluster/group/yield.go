@@ -42,7 +42,7 @@ func (h *Host) HandOver(ctx context.Context) (left int) {
 				if errors.Is(err, errNobodyToLead) {
 					vain.Add(1)
 				} else if err != nil {
-					g.logger.Debug("leadership was not handed over", "error", err)
+					g.logger.Debug("leadership transfer failed", "error", err)
 				}
 			})
 		}

@@ -161,7 +161,7 @@ func (g *Group) storeAdoptedLocked() error {
 	r := g.log.request(g)
 	if err := r.encode(requestAdopt, logs); err != nil {
 		g.log.recycle(r)
-		return fmt.Errorf("group %d: adopt: %w", g.id, err)
+		return fmt.Errorf("group %d: store snapshot payload: %w", g.id, err)
 	}
 	return g.log.submit(r)
 }

@@ -38,6 +38,6 @@ func (l *Log) patient(ctx context.Context, do func() error) error {
 func (l *Log) crowded(err error) {
 	last, now := l.warned.Load(), time.Now().UnixNano()
 	if now-last >= int64(descriptorWarns) && l.warned.CompareAndSwap(last, now) {
-		l.cfg.Logger.Warn("the log waits for a file descriptor: the process may open more files, or clients must go", "error", err)
+		l.cfg.Logger.Warn("log storage is waiting for a free file descriptor; raise the open file limit (ulimit -n) or reduce the number of connections", "error", err)
 	}
 }

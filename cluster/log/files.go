@@ -7,7 +7,7 @@ import (
 )
 
 // errGone says that a segment was rewritten since it was looked up.
-var errGone = errors.New("segment was rewritten")
+var errGone = errors.New("segment was replaced by compaction")
 
 // files holds segments open. The one that is written to is held by the writer; of the others no
 // more than max stay open beyond those in use.

@@ -21,7 +21,7 @@ type found struct {
 func (l *Log) find() ([]found, error) {
 	names, err := l.fs.ReadDir(l.dir)
 	if err != nil {
-		return nil, fmt.Errorf("read log folder: %w", err)
+		return nil, fmt.Errorf("read log directory: %w", err)
 	}
 	current, old, err := survey(l.fs, l.dir, names)
 	if err != nil {
@@ -35,7 +35,7 @@ func (l *Log) find() ([]found, error) {
 	}
 	for _, name := range old {
 		if err := l.fs.Remove(path.Join(l.dir, name)); err != nil {
-			return nil, fmt.Errorf("remove what is not needed: %w", err)
+			return nil, fmt.Errorf("remove obsolete log file: %w", err)
 		}
 	}
 	var all []found
@@ -44,12 +44,12 @@ func (l *Log) find() ([]found, error) {
 		if errors.Is(err, ErrCorrupt) && i == len(current)-1 && l.blank(f.seg) {
 			l.files.retire(f.seg)
 			if err := l.fs.Remove(f.seg.name); err != nil {
-				return nil, fmt.Errorf("remove a segment that was never used: %w", err)
+				return nil, fmt.Errorf("remove unused segment: %w", err)
 			}
 			continue
 		}
 		if errors.Is(err, ErrCorrupt) {
-			l.cfg.Logger.Error("nothing can be told of a log segment: all groups may have lost something", "file", c.name, "error", err)
+			l.cfg.Logger.Error("log segment is unreadable; any group may have lost entries", "file", c.name, "error", err)
 		} else if err != nil {
 			return nil, fmt.Errorf("segment %d: %w", c.number, err)
 		}
@@ -152,9 +152,9 @@ func load(fs FS, dir string, number uint64, generation uint32) (out found, err e
 	case err != nil:
 		return out, fmt.Errorf("%s: %w", name, err)
 	case seg.number != number || seg.generation != generation:
-		return out, fmt.Errorf("it says that it is %d, rewritten %d times: %w", seg.number, seg.generation, ErrCorrupt)
+		return out, fmt.Errorf("header (segment %d, generation %d) does not match the file name: %w", seg.number, seg.generation, ErrCorrupt)
 	case size > maxFileBytes:
-		return out, fmt.Errorf("%d bytes: %w", size, ErrCorrupt)
+		return out, fmt.Errorf("file size of %d bytes exceeds the maximum for a segment: %w", size, ErrCorrupt)
 	}
 	out = found{seg: seg}
 	begin := make([]byte, max(0, min(size-blockBytes, headBytes)))

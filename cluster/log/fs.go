@@ -39,4 +39,4 @@ type File interface {
 }
 
 // ErrLocked says that another process has the folder open.
-var ErrLocked = errors.New("log folder is in use by another process")
+var ErrLocked = errors.New("log directory is in use by another process")

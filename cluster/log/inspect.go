@@ -48,7 +48,7 @@ func (k kind) String() string {
 	return []string{"", "entries", "truncate", "release", "drop", "mark", "begin", "footer", "span", "adopted"}[k]
 }
 
-var errNoLog = errors.New("there is no log segment in this folder")
+var errNoLog = errors.New("no log segments found in this directory")
 
 // Inspect explains a folder without changing anything in it, and without its lock: while a node
 // runs on it, files may vanish, be cut down or written to again, and what is being written may look torn.
@@ -59,7 +59,7 @@ func Inspect(fs FS, dir string, verify bool) (*Report, error) {
 	defer l.files.close() // only read from
 	names, err := fs.ReadDir(dir)
 	if err != nil {
-		return nil, fmt.Errorf("read log folder: %w", err)
+		return nil, fmt.Errorf("read log directory: %w", err)
 	}
 	slices.Sort(names)
 	r := &Report{}

@@ -218,7 +218,7 @@ func within(pairs []pair, first, last uint64) []pair {
 	return pairs[from:max(from, to)]
 }
 
-var errFixed = errors.New("cannot be judged now")
+var errFixed = errors.New("cannot determine yet which entries are live")
 
 // survivors returns what must stay of a group's entries in the segments, by index; the adopted
 // bodies behind the others. files are the segments' files.

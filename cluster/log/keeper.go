@@ -75,7 +75,7 @@ func (k *keeper) make(ctx context.Context) (offer, error) {
 		if err != nil {
 			if err = spaceError(err); errors.Is(err, ErrNoSpace) {
 				if !k.l.stats.full.Swap(true) {
-					k.l.cfg.Logger.Error("no space for the next log segment", "error", err)
+					k.l.cfg.Logger.Error("no disk space for the next log segment; free space in the data directory", "error", err)
 				}
 				return offer{err: err}, nil
 			}
@@ -84,7 +84,7 @@ func (k *keeper) make(ctx context.Context) (offer, error) {
 		k.next++
 	}
 	if k.l.stats.full.Swap(false) {
-		k.l.cfg.Logger.Info("space for the next log segment again")
+		k.l.cfg.Logger.Info("disk space for the next log segment is available again")
 	}
 	return offer{seg: seg}, nil
 }
@@ -97,7 +97,7 @@ func (k *keeper) create(number uint64) (*segment, error) {
 	s := newSegment(l.dir, number, binary.LittleEndian.Uint64(nonce[:]), l.cfg.SegmentBytes)
 	name, f, err := k.vacant(s.allocated)
 	if err != nil {
-		return nil, fmt.Errorf("make segment %d: %w", number, err)
+		return nil, fmt.Errorf("create segment %d: %w", number, err)
 	}
 	s.size = s.allocated
 	err = errors.Join(k.pulse.Each(
@@ -105,14 +105,14 @@ func (k *keeper) create(number uint64) (*segment, error) {
 		f.Sync,
 	), f.Close())
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("make segment %d: %w", number, err), l.fs.Remove(name))
+		return nil, errors.Join(fmt.Errorf("create segment %d: %w", number, err), l.fs.Remove(name))
 	}
 	err = k.pulse.Each(
 		func() error { return l.fs.Rename(name, s.name) },
 		func() error { return l.fs.SyncDir(l.dir) },
 	)
 	if err != nil {
-		return nil, fmt.Errorf("name segment %d: %w", number, err)
+		return nil, fmt.Errorf("rename new segment %d: %w", number, err)
 	}
 	return s, nil
 }

@@ -82,11 +82,11 @@ func (c Config) Validate() error {
 	case c.CacheBytes < 0:
 		return fmt.Errorf("cache size %d is negative", c.CacheBytes)
 	case c.ReadAheadBytes < blockBytes || c.ReadAheadBytes > 64<<20:
-		return fmt.Errorf("read-ahead %d is not between %d and %d", c.ReadAheadBytes, blockBytes, 64<<20)
+		return fmt.Errorf("read-ahead size %d is not between %d and %d", c.ReadAheadBytes, blockBytes, 64<<20)
 	case c.OpenFiles < 1:
-		return fmt.Errorf("open files %d is less than 1", c.OpenFiles)
+		return fmt.Errorf("open segment limit %d is less than 1", c.OpenFiles)
 	case c.ReclaimBytes < 0:
-		return fmt.Errorf("%d bytes a second to reclaim space is negative", c.ReclaimBytes)
+		return fmt.Errorf("compaction rate of %d bytes per second is negative", c.ReclaimBytes)
 	case c.StallTimeout < 0:
 		return fmt.Errorf("stall timeout %v is negative", c.StallTimeout)
 	}
@@ -97,7 +97,7 @@ var (
 	// ErrStopped says that the log does not run any more.
 	ErrStopped = errors.New("log has stopped")
 	// ErrStalled says that the disk has not answered in time. The process must stop.
-	ErrStalled = errors.New("disk does not answer")
+	ErrStalled = errors.New("disk is not responding")
 	// ErrNoSpace says that an entry was not stored because the disk is full. The log goes on.
 	ErrNoSpace = errors.New("no space for a new log segment")
 	// ErrOrder says that entries do not follow the group's last one.
@@ -148,11 +148,11 @@ func Open(fs FS, dir string, cfg Config) (*Log, error) {
 	}
 	cfg = cfg.withDefaults()
 	if err := fs.MkdirAll(dir); err != nil {
-		return nil, fmt.Errorf("make log folder: %w", err)
+		return nil, fmt.Errorf("create log directory: %w", err)
 	}
 	lock, err := fs.Lock(path.Join(dir, lockName))
 	if err != nil {
-		return nil, fmt.Errorf("lock log folder: %w", err)
+		return nil, fmt.Errorf("lock log directory: %w", err)
 	}
 	l := &Log{
 		fs: fs, dir: dir, cfg: cfg, lock: lock,
@@ -173,8 +173,11 @@ func Open(fs FS, dir string, cfg Config) (*Log, error) {
 	}
 	corrupt := len(l.Corrupt())
 	l.stats.damages.Store(uint64(corrupt))
-	cfg.Logger.Info("log opened", "folder", dir, "segments", len(l.segments),
-		"groups", len(l.Groups()), "corrupt", corrupt, "took", time.Since(began))
+	attrs := []any{"directory", dir, "segments", len(l.segments), "groups", len(l.Groups()), "duration", time.Since(began)}
+	if corrupt > 0 { // a search of the log for "corrupt" must not match a clean start
+		attrs = append(attrs, "corrupt_groups", corrupt)
+	}
+	cfg.Logger.Info("log opened", attrs...)
 	return l, nil
 }
 

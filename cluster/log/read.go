@@ -21,10 +21,10 @@ const (
 )
 
 var (
-	errShort = errors.New("record reaches beyond what was read")
+	errShort = errors.New("record extends past the read buffer")
 	// errReclaimed says that an entry is not here any more.
-	errReclaimed = fmt.Errorf("entry was reclaimed: %w", raft.ErrLogNotFound)
-	errPair      = fmt.Errorf("footer: %w", ErrCorrupt)
+	errReclaimed = fmt.Errorf("entry was removed by compaction: %w", raft.ErrLogNotFound)
+	errPair      = fmt.Errorf("checksum mismatch in segment footer: %w", ErrCorrupt)
 )
 
 // fetch returns an entry from memory or from disk, of which it may have been read ahead.
@@ -167,7 +167,7 @@ func (s *segment) event(p place) (e event, next uint64, ok bool) {
 
 func checkOffset(offset uint32, limit int64) error {
 	if offset < blockBytes || int64(offset)+headBytes > limit {
-		return fmt.Errorf("offset %d outside of the segment: %w", offset, ErrCorrupt)
+		return fmt.Errorf("offset %d is outside the segment: %w", offset, ErrCorrupt)
 	}
 	return nil
 }
@@ -181,7 +181,7 @@ func (s *segment) entry(f File, b []byte, offset int64, p place, limit int64) (r
 	}
 	if !ok || h.kind != want || h.group != p.group.id || h.index != p.index ||
 		offset+headBytes+int64(h.bodyBytes) > limit {
-		return raft.Log{}, fmt.Errorf("segment %d at %d: %w", s.number, offset, ErrCorrupt)
+		return raft.Log{}, fmt.Errorf("invalid record in segment %d at offset %d: %w", s.number, offset, ErrCorrupt)
 	}
 	have := b[headBytes:min(int64(len(b)), headBytes+int64(h.bodyBytes))]
 	if f == nil && len(have) < int(h.bodyBytes) {
@@ -197,7 +197,7 @@ func (s *segment) entry(f File, b []byte, offset int64, p place, limit int64) (r
 		p.group.log.activity.reads.End()
 	}
 	if checksum(body) != h.bodyCRC {
-		return raft.Log{}, fmt.Errorf("segment %d at %d: checksum: %w", s.number, offset, ErrCorrupt)
+		return raft.Log{}, fmt.Errorf("checksum mismatch in segment %d at offset %d: %w", s.number, offset, ErrCorrupt)
 	}
 	return h.entry(body), nil
 }
@@ -217,7 +217,7 @@ func (l *Log) damage(p place, err error) error {
 	}
 	if first {
 		l.stats.damages.Add(1)
-		l.cfg.Logger.Error("log entry is damaged", "group", p.group.id, "index", p.index, "error", err)
+		l.cfg.Logger.Error("corrupt log entry detected", "group", p.group.id, "index", p.index, "error", err)
 		l.cfg.OnCorrupt(p.group.id, err)
 	}
 	return err
@@ -230,7 +230,7 @@ func (l *Log) blame(p place, err error) error {
 	if !errors.Is(err, ErrCorrupt) || p.group.check() != nil || l.cfg.Spare(p.group.id) {
 		return l.damage(p, err)
 	}
-	l.cfg.Logger.Error("a log entry is damaged, and its group cannot do without this replica now: it goes on",
+	l.cfg.Logger.Error("corrupt log entry detected; keeping the replica in service because its group currently needs it for a majority",
 		"group", p.group.id, "index", p.index, "error", err)
 	p.seg.faulty.Store(true)
 	p.seg.mu.Lock()

@@ -261,7 +261,7 @@ func (r *reclaimer) measureAll(ctx context.Context, candidates []candidate) ([]c
 			c.fixed = true
 			continue
 		case err != nil:
-			r.l.cfg.Logger.Error("cannot judge a log segment", "segment", c.number, "error", err)
+			r.l.cfg.Logger.Error("cannot measure the live data in a log segment", "segment", c.number, "error", err)
 			c.fixed = true
 			continue
 		}
@@ -356,5 +356,5 @@ func (r *reclaimer) prepare() error {
 	if err = spaceError(err); errors.Is(err, ErrNoSpace) {
 		return nil
 	}
-	return fmt.Errorf("make a file to rewrite segments: %w", err)
+	return fmt.Errorf("create temporary file for compaction: %w", err)
 }

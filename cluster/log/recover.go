@@ -83,7 +83,7 @@ func (g *Group) whole() {
 	}
 	for _, x := range g.extents {
 		if x.span && x.last > g.released {
-			g.damage(fmt.Errorf("entries %d to %d in segment %d are reclaimed, Raft needs those from %d on: %w",
+			g.damage(fmt.Errorf("entries %d to %d in segment %d were compacted, but Raft needs all entries from index %d: %w",
 				x.first, x.last, x.seg.number, g.released+1, ErrCorrupt))
 			return
 		}
@@ -136,7 +136,7 @@ func (l *Log) settle(all []found, i int) error {
 	}
 	proven := sc.synced
 	if sc.cut() {
-		l.cfg.Logger.Info("torn tail cut", "segment", seg.number, "at", sc.end)
+		l.cfg.Logger.Info("discarded an incomplete write at the end of a log segment", "segment", seg.number, "offset", sc.end)
 	}
 	seg.end = sc.end
 	switch {
@@ -169,8 +169,8 @@ func (l *Log) settleTail(seg *segment, sc *scan, proven int64) error {
 	}
 	l.start.end = max(sc.end, sc.bound())
 	if len(sc.unread) > 0 {
-		l.cfg.Logger.Error("the disk cannot read all of the last log segment: it is written to no more",
-			"file", seg.name, "places", len(sc.unread), "bytes", len(sc.unread)*blockBytes)
+		l.cfg.Logger.Error("last log segment has unreadable pages; new entries will go to a new segment",
+			"file", seg.name, "unreadable_pages", len(sc.unread), "bytes", len(sc.unread)*blockBytes)
 		return nil
 	}
 	if sc.stray {
@@ -252,11 +252,11 @@ func (l *Log) replay(f found) {
 		switch {
 		case it.state == noHead:
 			f.seg.lost = true
-			l.damageAll(fmt.Errorf("segment %d at %d, %d bytes: %w", f.seg.number, it.at, it.size, ErrCorrupt))
+			l.damageAll(fmt.Errorf("invalid data in segment %d at offset %d (%d bytes): %w", f.seg.number, it.at, it.size, ErrCorrupt))
 		case it.kind == kindEntry, it.kind == kindAdopted:
 			g := l.groupLocked(it.group)
 			if it.state == badBody {
-				g.damage(fmt.Errorf("entry %d in segment %d at %d: checksum: %w", it.index, f.seg.number, it.at, ErrCorrupt))
+				g.damage(fmt.Errorf("checksum mismatch for entry %d in segment %d at offset %d: %w", it.index, f.seg.number, it.at, ErrCorrupt))
 			}
 			if it.kind == kindAdopted {
 				f.seg.index.group(it.group).adopt(it.index, uint32(it.at), it.size)
@@ -277,9 +277,9 @@ func (l *Log) replay(f found) {
 	}
 	switch sc := f.scan; {
 	case sc.end < sc.bound():
-		l.damageAll(fmt.Errorf("segment %d: records end at %d before %d: %w", f.seg.number, sc.end, sc.bound(), ErrCorrupt))
+		l.damageAll(fmt.Errorf("segment %d: records end at offset %d instead of offset %d: %w", f.seg.number, sc.end, sc.bound(), ErrCorrupt))
 	case sc.short:
-		l.damageAll(fmt.Errorf("segment %d is not whole: %w", f.seg.number, ErrCorrupt))
+		l.damageAll(fmt.Errorf("segment %d is incomplete: %w", f.seg.number, ErrCorrupt))
 	}
 }
 
@@ -292,7 +292,7 @@ func (g *Group) replay(seg *segment, k kind, first, last uint64) {
 		g.doubt = nil
 	}
 	if (k == kindEntry || k == kindSpan) && first != g.last+1 {
-		g.damage(fmt.Errorf("segment %d goes on at entry %d after %d: %w", seg.number, first, g.last, ErrCorrupt))
+		g.damage(fmt.Errorf("segment %d has entry %d directly after entry %d: %w", seg.number, first, g.last, ErrCorrupt))
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()

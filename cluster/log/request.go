@@ -84,7 +84,7 @@ func (r *request) encode(kind requestKind, logs []*raft.Log) error {
 			return fmt.Errorf("entry %d after %d: %w", e.Index, logs[0].Index, ErrOrder)
 		}
 		if len(e.Data) > maxBodyBytes || len(e.Extensions) > maxBodyBytes-len(e.Data) {
-			return fmt.Errorf("entry %d has %d bytes, more than %d", e.Index, len(e.Data)+len(e.Extensions), maxBodyBytes)
+			return fmt.Errorf("entry %d has %d bytes, which exceeds the limit of %d", e.Index, len(e.Data)+len(e.Extensions), maxBodyBytes)
 		}
 		h := entryHead(r.group.id, e)
 		if kind == requestAdopt {
@@ -92,7 +92,7 @@ func (r *request) encode(kind requestKind, logs []*raft.Log) error {
 		}
 		f := frame{head: len(r.buf), bytes: h.size()}
 		if r.bytes += f.bytes; r.bytes > maxRequestBytes {
-			return fmt.Errorf("entries to %d have more than %d bytes at once", e.Index, maxRequestBytes)
+			return fmt.Errorf("entries up to index %d exceed the limit of %d bytes per append", e.Index, maxRequestBytes)
 		}
 		var b [headBytes]byte
 		h.put(b[:])

@@ -83,7 +83,7 @@ func (r *reclaimer) giveBack() error {
 				continue
 			}
 			if err := r.discard(u.name); err != nil {
-				return fmt.Errorf("remove a used segment: %w", err)
+				return fmt.Errorf("remove recycled segment file: %w", err)
 			}
 		default: // the keeper was faster
 		}
@@ -112,7 +112,7 @@ func (r *reclaimer) shrink(f File, name string, size int64) {
 	step := r.shrinkStep()
 	for size -= step; size > 0 && r.pace.ctx.Err() == nil; size -= step {
 		if err := r.pulse.Each(func() error { return f.Truncate(size) }, f.Sync); err != nil {
-			r.l.cfg.Logger.Warn("a removed log segment cannot be freed in steps", "file", name, "error", err)
+			r.l.cfg.Logger.Warn("cannot truncate a removed log segment gradually; its space is freed when the file is closed", "file", name, "error", err)
 			return
 		}
 	}

@@ -62,7 +62,7 @@ func (r *reclaimer) rewrite(ctx context.Context, from []candidate) (*segment, er
 		return nil, err
 	}
 	if r.spare == nil {
-		return nil, fmt.Errorf("rewrite segments: %w", ErrNoSpace)
+		return nil, fmt.Errorf("compact segments: %w", ErrNoSpace)
 	}
 	w.file, w.pos, w.from = r.spare, blockBytes, blockBytes
 	if err := w.write(ctx); err != nil {
@@ -74,8 +74,8 @@ func (r *reclaimer) rewrite(ctx context.Context, from []candidate) (*segment, er
 	w.swap()
 	r.l.stats.reclaimed.Add(uint64(len(w.segs)))
 	r.l.stats.rewritten.Add(uint64(w.out.size))
-	r.l.cfg.Logger.Debug("log segments rewritten", "first", first.number, "through", last.through, "segments", len(w.segs),
-		"bytes", freed, "left", w.out.size)
+	r.l.cfg.Logger.Debug("log segments compacted", "first_segment", first.number, "last_segment", last.through, "segments", len(w.segs),
+		"bytes_before", freed, "bytes_after", w.out.size)
 	if err := r.remove(w.segs, w.files); err != nil {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ func (w *rewriting) abandon(err error) error {
 	failed := errors.Join(r.spare.Close(), r.l.fs.Remove(name))
 	r.spare = nil
 	if failed != nil {
-		return fmt.Errorf("give up a rewritten segment: %w", errors.Join(failed, err))
+		return fmt.Errorf("clean up after failed compaction: %w", errors.Join(failed, err))
 	}
 	if again := r.prepare(); !NoDescriptor(again) { // it is tried again; err may be worse
 		err = errors.Join(err, again)
@@ -233,7 +233,7 @@ func (w *rewriting) entry(ctx context.Context, g *Group, c *survivor) error {
 	}
 	at := w.pos
 	if at+h.size() > maxFileBytes/2 {
-		return fmt.Errorf("rewritten segment %d becomes too large: %w", w.out.number, errFixed)
+		return fmt.Errorf("compacted segment %d would be too large: %w", w.out.number, errFixed)
 	}
 	w.control(h)
 	w.buf = append(append(w.buf, e.Extensions...), e.Data...)
@@ -288,7 +288,7 @@ func (w *rewriting) name() error {
 		err = w.r.syncNames()
 	}
 	if err != nil {
-		return fmt.Errorf("name rewritten segment %d: %w", w.out.number, err)
+		return fmt.Errorf("rename compacted segment %d: %w", w.out.number, err)
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func (l *Log) dropBuffers() {
 // does not answer, Run returns ErrStalled and leaves the goroutine behind that waits for it.
 func (l *Log) Run(ctx context.Context) error {
 	if l.running.Swap(true) {
-		return errors.New("log runs already")
+		return errors.New("log is already running")
 	}
 	err := l.run(ctx)
 	l.end(ErrStopped)
@@ -62,8 +62,8 @@ func (l *Log) run(ctx context.Context) error {
 		}()
 	}
 	work("write log", w.run)
-	work("keep log", k.run)
-	work("reclaim space of the log", c.run)
+	work("preallocate or seal log segment", k.run)
+	work("compact log", c.run)
 	work("scrub log", func(ctx context.Context) error { s.run(ctx); return nil })
 
 	writing, keeping, reclaiming, scrubbing := watchdog.On(w.pulse), watchdog.On(k.pulse), watchdog.On(c.pulse), watchdog.On(s.pulse)
@@ -97,7 +97,7 @@ func (l *Log) run(ctx context.Context) error {
 			stopping := ctx.Err() != nil
 			kept, reclaimed, scrubbed := keeping.Stalled(), reclaiming.Stalled(), scrubbing.Stalled()
 			if writing.Stalled() || kept && (l.activity.awaitsSegment.Load() || stopping) || (reclaimed || scrubbed) && stopping {
-				err := fmt.Errorf("log did not get on for %v: %w", l.cfg.StallTimeout, ErrStalled)
+				err := fmt.Errorf("log made no progress for %v: %w", l.cfg.StallTimeout, ErrStalled)
 				fail(err)
 				return errors.Join(failed, err)
 			}

@@ -76,7 +76,7 @@ func (s *scrubber) check(ctx context.Context, seg *segment) {
 	f, err := s.l.files.acquire(seg)
 	if err != nil {
 		if !errors.Is(err, errGone) && ctx.Err() == nil {
-			s.l.cfg.Logger.Error("cannot open a log segment to check it", "segment", seg.number, "error", err)
+			s.l.cfg.Logger.Error("cannot open log segment for scrubbing", "segment", seg.number, "error", err)
 		}
 		return
 	}
@@ -85,7 +85,7 @@ func (s *scrubber) check(ctx context.Context, seg *segment) {
 		return
 	}
 	seg.faulty.Store(true)
-	s.l.cfg.Logger.Warn("a log segment is damaged", "segment", seg.number, "file", seg.name)
+	s.l.cfg.Logger.Warn("scrub found a corrupt log segment", "segment", seg.number, "file", seg.name)
 	seg.mu.RLock()
 	groups := slices.Sorted(maps.Keys(seg.index))
 	seg.mu.RUnlock()
@@ -127,7 +127,7 @@ func (s *scrubber) examine(f File, seg *segment, g *Group) {
 	v := g.view()
 	needed, err := v.survivors([]*segment{seg}, []File{f})
 	if err != nil && !errors.Is(err, ErrCorrupt) {
-		s.l.cfg.Logger.Warn("cannot tell now whether a group needs what is damaged", "segment", seg.number, "group", g.id, "error", err)
+		s.l.cfg.Logger.Warn("cannot determine whether the group needs the corrupt data", "segment", seg.number, "group", g.id, "error", err)
 	}
 	read := reclaimer{l: s.l, pace: s.pace}
 	for i := range needed {

@@ -30,7 +30,7 @@ const (
 var segmentMagic = []byte("WARRENLG")
 
 // ErrNewer says that a newer version of Warren has written the folder.
-var ErrNewer = errors.New("log folder was written by a newer version")
+var ErrNewer = errors.New("log directory was written by a newer version")
 
 // ErrCorrupt says that entries which were once on disk are damaged or gone.
 var ErrCorrupt = errors.New("log is corrupt")
@@ -136,7 +136,7 @@ func (s *segment) headerBlock() []byte {
 // parseHeaderBlock makes a segment of whichever copy of the header is whole.
 func parseHeaderBlock(dir string, b []byte) (*segment, error) {
 	if len(b) < headerCopy+headerBytes {
-		return nil, fmt.Errorf("header block: %w", ErrCorrupt)
+		return nil, fmt.Errorf("invalid segment header: %w", ErrCorrupt)
 	}
 	le := binary.LittleEndian
 	for _, h := range [][]byte{b[:headerBytes], b[headerCopy : headerCopy+headerBytes]} {
@@ -144,7 +144,7 @@ func parseHeaderBlock(dir string, b []byte) (*segment, error) {
 			continue
 		}
 		if v := le.Uint32(h[8:]); v > formatVersion {
-			return nil, fmt.Errorf("format %d, this is %d: %w", v, formatVersion, ErrNewer)
+			return nil, fmt.Errorf("found format version %d, but this node supports up to %d: %w", v, formatVersion, ErrNewer)
 		}
 		number, through := le.Uint64(h[12:]), le.Uint64(h[32:])
 		if through < number {
@@ -152,5 +152,5 @@ func parseHeaderBlock(dir string, b []byte) (*segment, error) {
 		}
 		return newRewritten(dir, number, through, le.Uint32(h[40:]), le.Uint64(h[20:]), int64(le.Uint32(h[28:]))), nil
 	}
-	return nil, fmt.Errorf("header block: %w", ErrCorrupt)
+	return nil, fmt.Errorf("invalid segment header: %w", ErrCorrupt)
 }

@@ -159,7 +159,7 @@ func (r *request) plan() (kind, uint64, error) {
 		case last == t.last:
 			return kindTruncate, first, nil
 		}
-		return 0, 0, fmt.Errorf("group %d: delete %d to %d of %d to %d: neither end: %w",
+		return 0, 0, fmt.Errorf("group %d: cannot delete entries %d to %d from the middle of the log (entries %d to %d): %w",
 			r.group.id, r.min, r.max, t.released+1, t.last, ErrOrder)
 	}
 	first := r.logs[0].Index
@@ -171,7 +171,7 @@ func (r *request) plan() (kind, uint64, error) {
 	case empty:
 		return kindTruncate, first, nil // all was deleted, and it had been a conflict
 	}
-	return 0, 0, fmt.Errorf("group %d: entry %d after %d: %w", r.group.id, first, t.last, ErrOrder)
+	return 0, 0, fmt.Errorf("group %d: cannot append entry %d after entry %d: %w", r.group.id, first, t.last, ErrOrder)
 }
 
 // controlRoom is what entries leave free in a segment: on a full disk, what Raft releases must still

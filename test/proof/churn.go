@@ -48,7 +48,7 @@ func churn(ctx context.Context, r *run) error {
 		}
 		p.changes = func() (sum int) {
 			for i, n := range w.Nodes {
-				sum += len(n.Log.Matching(marks[i], "leading no more"))
+				sum += len(n.Log.Matching(marks[i], "no longer queue group leader"))
 			}
 			return sum
 		}

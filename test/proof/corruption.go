@@ -25,7 +25,7 @@ const (
 
 // What a node tells of damage, in its log and its metrics.
 const (
-	saysRebuilt   = "a replica begins anew"
+	saysRebuilt   = "reopening replica after recovery or reset"
 	damagesFamily = "warren_log_damages_total"
 	rebuiltFamily = "warren_replicas_rebuilt_total"
 )
@@ -95,7 +95,7 @@ func rotten(ctx context.Context, r *run, d rot) error {
 		if err := meet(ctx, w, n, p, d); err != nil {
 			return err
 		}
-		said, err := reported(ctx, n, mark, "damaged", damagesFamily)
+		said, err := reported(ctx, n, mark, "replica is corrupt", damagesFamily)
 		if err != nil {
 			return err
 		}

@@ -55,7 +55,7 @@ func restart(ctx context.Context, r *run) error {
 // that, as long as the others fill its replicas again.
 func startedClean(ctx context.Context, w *cluster.Warren) error {
 	for _, n := range w.Nodes {
-		for _, words := range []string{"damaged", saysRebuilt} {
+		for _, words := range []string{"damaged", "corrupt", saysRebuilt} {
 			if lines := n.Log.Matching(0, words); len(lines) > 0 {
 				return fmt.Errorf("%s did not start clean: %s", n.Name, lines[0])
 			}

@@ -96,7 +96,7 @@ func (s *Store) meta(id string) (*raft.SnapshotMeta, error) {
 		return nil, judge(id, err)
 	}
 	if meta.Version > raft.SnapshotVersionMax {
-		return nil, fmt.Errorf("snapshot %s has version %d, this build knows %d", id, meta.Version, raft.SnapshotVersionMax)
+		return nil, fmt.Errorf("snapshot %s has format version %d, but this node supports up to %d; upgrade this node", id, meta.Version, raft.SnapshotVersionMax)
 	}
 	return meta, nil
 }

@@ -54,7 +54,7 @@ func each(dir string, tell func(index uint64, wrong error)) error {
 		}
 		var term, index uint64
 		if _, err := fmt.Sscanf(f.Name(), "%d-%d-", &term, &index); err != nil {
-			return fmt.Errorf("%s is no snapshot: %w", filepath.Join(dir, "snapshots", f.Name()), err)
+			return fmt.Errorf("%s is not a valid snapshot directory name: %w", filepath.Join(dir, "snapshots", f.Name()), err)
 		}
 		wrong := verify(filepath.Join(dir, "snapshots", f.Name()))
 		if wrong != nil {
@@ -85,7 +85,7 @@ func verify(dir string) error {
 		return err
 	}
 	if !bytes.Equal(sum.Sum(nil), meta.CRC) {
-		return errors.New("its checksum is wrong")
+		return errors.New("checksum mismatch")
 	}
 	return nil
 }

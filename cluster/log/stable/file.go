@@ -97,7 +97,7 @@ func CheckMetas(path string) error {
 	for at, size := int64(0), int64(0); at <= size; at += size {
 		n, err := f.ReadAt(page, at)
 		if errors.Is(err, syscall.EIO) { // a sector that the disk cannot read
-			return fmt.Errorf("meta page at %d: %w: %w", at, log.ErrCorrupt, err)
+			return fmt.Errorf("read meta page at offset %d: %w: %w", at, log.ErrCorrupt, err)
 		}
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
@@ -109,11 +109,11 @@ func CheckMetas(path string) error {
 		h := fnv.New64a()
 		h.Write(meta[:metaBytes-8])
 		if h.Sum64() != binary.NativeEndian.Uint64(meta[metaBytes-8:]) {
-			return fmt.Errorf("meta page at %d: checksum: %w", at, log.ErrCorrupt)
+			return fmt.Errorf("checksum mismatch in meta page at offset %d: %w", at, log.ErrCorrupt)
 		}
 		size = int64(binary.NativeEndian.Uint32(meta[pageSizeFrom:]))
 		if size < metaOffset+metaBytes {
-			return fmt.Errorf("page size %d: %w", size, log.ErrCorrupt)
+			return fmt.Errorf("invalid page size %d: %w", size, log.ErrCorrupt)
 		}
 	}
 	return nil
@@ -122,13 +122,13 @@ func CheckMetas(path string) error {
 func checkVersion(tx *bbolt.Tx) error {
 	format := tx.Bucket(formatBucket)
 	if format == nil || tx.Bucket(valuesBucket) == nil {
-		return fmt.Errorf("no buckets: %w", log.ErrCorrupt)
+		return fmt.Errorf("required bbolt buckets are missing: %w", log.ErrCorrupt)
 	}
 	switch v := format.Get(versionKey); {
 	case len(v) != 1 || v[0] == 0:
-		return fmt.Errorf("no version: %w", log.ErrCorrupt)
+		return fmt.Errorf("format version is missing: %w", log.ErrCorrupt)
 	case v[0] > version:
-		return fmt.Errorf("format %d, this is %d: %w", v[0], version, log.ErrNewer)
+		return fmt.Errorf("found format version %d, but this node supports up to %d: %w", v[0], version, log.ErrNewer)
 	}
 	return nil
 }
@@ -186,7 +186,7 @@ func readAll(tx *bbolt.Tx) (values, sum, error) {
 	var total sum
 	err := tx.Bucket(valuesBucket).ForEach(func(key, record []byte) error {
 		if len(key) < 8 || len(record) < 4 || binary.LittleEndian.Uint32(record) != recordCRC(key, record[4:]) {
-			return fmt.Errorf("value of % x: %w", key, log.ErrCorrupt)
+			return fmt.Errorf("invalid value for key % x: %w", key, log.ErrCorrupt)
 		}
 		total.count++
 		total.crc ^= binary.LittleEndian.Uint32(record)

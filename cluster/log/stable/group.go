@@ -49,7 +49,7 @@ func (g group) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(value) != 8 {
-		return 0, fmt.Errorf("%s of group %d has %d bytes, not 8: %w", key, g.id, len(value), log.ErrCorrupt)
+		return 0, fmt.Errorf("value of %s in group %d has %d bytes instead of 8: %w", key, g.id, len(value), log.ErrCorrupt)
 	}
 	return binary.BigEndian.Uint64(value), nil
 }

@@ -51,7 +51,7 @@ func checkPages(file io.ReaderAt, size uint64) error {
 		return err
 	}
 	if t.pageSize = uint64(binary.NativeEndian.Uint32(meta[pageSizeFrom:])); t.pageSize < pageHeaderBytes {
-		return fmt.Errorf("page size %d: %w", t.pageSize, log.ErrCorrupt)
+		return fmt.Errorf("invalid page size %d: %w", t.pageSize, log.ErrCorrupt)
 	}
 	second, err := t.read(t.pageSize+metaOffset, metaBytes)
 	if err != nil {
@@ -86,7 +86,7 @@ func (t *pageTree) read(at, n uint64) ([]byte, error) {
 // to is nil, less than to.
 func (t *pageTree) checkPage(id uint64, from, to []byte, depth int) error {
 	if id < 2 || id >= t.pages {
-		return fmt.Errorf("reference to page %d of %d: %w", id, t.pages, log.ErrCorrupt)
+		return fmt.Errorf("invalid reference to page %d in a file of %d pages: %w", id, t.pages, log.ErrCorrupt)
 	}
 	header, err := t.read(id*t.pageSize, pageHeaderBytes)
 	if err != nil {
@@ -94,7 +94,7 @@ func (t *pageTree) checkPage(id uint64, from, to []byte, depth int) error {
 	}
 	span := 1 + uint64(binary.NativeEndian.Uint32(header[12:]))
 	if binary.NativeEndian.Uint64(header) != id || span > t.pages-id {
-		return fmt.Errorf("header of page %d: %w", id, log.ErrCorrupt)
+		return fmt.Errorf("invalid header in page %d: %w", id, log.ErrCorrupt)
 	}
 	for i := range span {
 		if t.seen[id+i] {
@@ -112,7 +112,7 @@ func (t *pageTree) checkPage(id uint64, from, to []byte, depth int) error {
 func (t *pageTree) checkElements(id uint64, page, from, to []byte, depth int) error {
 	elements, ok := parseElements(page)
 	if !ok || depth > maxTreeDepth {
-		return fmt.Errorf("elements of page %d: %w", id, log.ErrCorrupt)
+		return fmt.Errorf("invalid elements in page %d: %w", id, log.ErrCorrupt)
 	}
 	for i, e := range elements {
 		next := to
@@ -122,7 +122,7 @@ func (t *pageTree) checkElements(id uint64, page, from, to []byte, depth int) er
 		var err error
 		switch {
 		case bytes.Compare(e.key, from) < 0 || next != nil && bytes.Compare(e.key, next) >= 0:
-			err = fmt.Errorf("key order in page %d: %w", id, log.ErrCorrupt)
+			err = fmt.Errorf("keys out of order in page %d: %w", id, log.ErrCorrupt)
 		case e.branch:
 			err = t.checkPage(e.child, e.key, next, depth+1)
 		case e.bucket == nil:

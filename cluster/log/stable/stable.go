@@ -67,7 +67,7 @@ type change struct {
 func Open(path string, timeout time.Duration) (_ *Store, err error) {
 	lock, err := log.OSFS().Lock(path + ".lock")
 	if err != nil {
-		return nil, fmt.Errorf("lock votes and terms: %w", err)
+		return nil, fmt.Errorf("lock Raft stable store: %w", err)
 	}
 	s := &Store{lock: lock, stall: cmp.Or(timeout, stall.DefaultTimeout), ended: make(chan struct{})}
 	if s.values, s.sum, err = readFile(path); err == nil {

@@ -35,7 +35,7 @@ func (s *Store) Run(ctx context.Context) error {
 			return s.err
 		case <-tick.C:
 			if watch.Stalled() {
-				s.end(fmt.Errorf("votes and terms were not written for %v: %w", s.stall, log.ErrStalled))
+				s.end(fmt.Errorf("write to the Raft stable store made no progress for %v: %w", s.stall, log.ErrStalled))
 			}
 		}
 	}
@@ -56,7 +56,7 @@ func (s *Store) write() {
 		s.mu.Unlock()
 		err := s.pulse.Each(func() error { return s.commit(changes, after) })
 		if err != nil {
-			s.end(fmt.Errorf("write votes and terms: %w", err)) // and nothing is tried again
+			s.end(fmt.Errorf("write Raft stable store: %w", err)) // and nothing is tried again
 			return
 		}
 		s.mu.Lock()
