@@ -183,7 +183,7 @@ func (d *Definitions) redeclareQueue(ctx context.Context, q *topology.Queue, dec
 		}
 		select {
 		case <-ctx.Done():
-			return topology.Result{}, fmt.Errorf("queue %q has expired and is not deleted yet: %w", q.Name, leader.ErrUnavailable)
+			return topology.Result{}, fmt.Errorf("queue %q has expired and is still being deleted: %w", q.Name, leader.ErrUnavailable)
 		case <-time.After(pause):
 		}
 	}

@@ -165,7 +165,7 @@ func (d *Definitions) declareQueue(ctx context.Context, c topology.DeclareQueue)
 	// Until this is done the queue's group knows nothing of it but what is
 	// published to it; the reconciler does it if this fails.
 	if err := d.configure(ctx, r.Queue); err != nil {
-		return r, fmt.Errorf("queue %q is defined, and not ready yet: %w", r.Queue.Name, err)
+		return r, fmt.Errorf("queue %q was declared but is not ready yet: %w", r.Queue.Name, err)
 	}
 	return r, nil
 }
@@ -192,7 +192,7 @@ func (d *Definitions) reviseQueue(ctx context.Context, c topology.ReviseQueue) (
 	}
 	for q := r.Queue; q != nil; {
 		if err := d.configure(ctx, q); err != nil {
-			return r, fmt.Errorf("queue %q has other arguments, which are not in force yet: %w", q.Name, err)
+			return r, fmt.Errorf("the arguments of queue %q were changed but have not taken effect yet: %w", q.Name, err)
 		}
 		told := q
 		d.View(func(t *topology.Topology) { q = t.QueueByID(told.ID) })
@@ -223,7 +223,7 @@ func (d *Definitions) declareExchange(ctx context.Context, c topology.DeclareExc
 		return r, nil // deleted again
 	}
 	if err := d.configure(ctx, hidden); err != nil {
-		return r, fmt.Errorf("exchange %q is defined, and what it keeps has no place yet: %w", r.Exchange.Name, err)
+		return r, fmt.Errorf("exchange %q was declared but its message storage is not ready yet: %w", r.Exchange.Name, err)
 	}
 	return r, nil
 }
@@ -277,7 +277,7 @@ func (d *Definitions) placeReplicated(ctx context.Context, locator string, size 
 		}
 		if size != d.cfg.GroupSize && len(led) == 0 && (len(all) == 0 || !anywhere && !own) {
 			if err := d.cfg.EnsureGroup(ctx, size); err != nil {
-				return 0, fmt.Errorf("no queue group of %d replicas: %w: %w", size, leader.ErrUnavailable, err)
+				return 0, fmt.Errorf("cannot create a queue group with %d replicas: %w: %w", size, leader.ErrUnavailable, err)
 			}
 			continue
 		}

@@ -93,7 +93,7 @@ func (g *Groups) pass(ctx context.Context) (again bool) {
 			err := g.lead(ctx, r, info)
 			again = again || err != nil
 			if err != nil && !errors.Is(err, group.ErrMoving) && ctx.Err() == nil {
-				g.logger.Warn("replicas could not be moved", "group", info.ID, "error", err)
+				g.logger.Warn("failed to move queue group replicas; will retry", "group", info.ID, "error", err)
 			}
 		}
 	}
@@ -118,7 +118,7 @@ func (g *Groups) hold(ctx context.Context, info meta.GroupInfo) bool {
 	}
 	if text := err.Error(); g.failed[info.ID] != text {
 		g.failed[info.ID] = text
-		g.logger.Error("a replica of a queue group cannot be opened or given up", "group", info.ID, "wanted", hosts, "error", err)
+		g.logger.Error("failed to open or delete this node's replica of a queue group", "group", info.ID, "assigned_to_node", hosts, "error", err)
 	}
 	return false
 }

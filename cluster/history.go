@@ -47,7 +47,7 @@ func (d *Definitions) bind(ctx context.Context, c topology.Bind) (topology.Resul
 		return r, nil
 	}
 	if err := d.replay(ctx, history, to, &c.Binding); err != nil {
-		d.logger.Warn("a history was not replayed to a new binding", "vhost", c.Binding.VHost,
+		d.logger.Warn("failed to replay the messages of an x-recent-history exchange to a new binding", "vhost", c.Binding.VHost,
 			"exchange", c.Binding.Source, "destination", c.Binding.Destination, "error", err)
 	}
 	return r, nil

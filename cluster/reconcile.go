@@ -95,7 +95,7 @@ func (r *reconciler) run(ctx context.Context) {
 	defer ticker.Stop()
 	for {
 		if err := r.pass(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, leader.ErrNotLeading) {
-			r.logger.Warn("queues are not yet what their definitions say", "group", r.group, "error", err)
+			r.logger.Warn("failed to apply queue definitions to a queue group; will retry", "group", r.group, "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -200,9 +200,9 @@ func (r *reconciler) raise(ctx context.Context) error {
 	select {
 	case err := <-done:
 		if err != nil {
-			return fmt.Errorf("raise the level to %d: %w", want, err)
+			return fmt.Errorf("raise the queue group to cluster level %d: %w", want, err)
 		}
-		r.logger.Info("the level of a group is raised", "group", r.group, "from", have, "to", want)
+		r.logger.Info("queue group raised to a new cluster level", "group", r.group, "from", have, "to", want)
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

@@ -141,6 +141,6 @@ func (u *unused) attend(ctx context.Context, id queue.ID) {
 	}
 	pause := min(firstUnusedPause<<min(d.failures, 10), lastUnusedPause)
 	*d = deletion{failures: d.failures + 1, expired: d.expired}
-	u.logger.Debug("a queue that nobody uses is deleted later", "queue", id, "error", err)
+	u.logger.Debug("failed to delete an unused queue; will retry", "queue", id, "error", err)
 	time.AfterFunc(pause, func() { u.push(id) })
 }

@@ -41,7 +41,7 @@ func (l Limit) String() string {
 	return strconv.FormatUint(l.Bytes, 10)
 }
 
-var errLimit = errors.New("not a limit")
+var errLimit = errors.New("invalid limit")
 
 // ParseWatermark reads a fraction of the memory from 0 to 1, or a number of bytes with a unit.
 func ParseWatermark(s string) (Limit, error) {
@@ -51,7 +51,7 @@ func ParseWatermark(s string) (Limit, error) {
 	if b, err := ParseBytes(s); err == nil {
 		return Limit{Bytes: b}, nil
 	}
-	return Limit{}, fmt.Errorf("%w: %q is neither a fraction between 0.0 and 1.0 nor a size as in 2GB", errLimit, s)
+	return Limit{}, fmt.Errorf("%w: %q must be a fraction between 0.0 and 1.0, or a size such as 2GB", errLimit, s)
 }
 
 // ParseDiskFreeLimit reads a number of bytes, or a multiple of the memory, which has a decimal point.
@@ -64,7 +64,7 @@ func ParseDiskFreeLimit(s string) (Limit, error) {
 	if f, err := strconv.ParseFloat(s, 64); err == nil && f >= 0 && f <= 1<<20 && strings.Contains(s, ".") {
 		return Limit{Relative: true, Fraction: f}, nil
 	}
-	return Limit{}, fmt.Errorf("%w: %q is neither a size as in 50MB nor a multiple of the memory as in 1.0", errLimit, s)
+	return Limit{}, fmt.Errorf("%w: %q must be a size such as 50MB, or a multiple of total memory such as 1.0", errLimit, s)
 }
 
 // units are those of RabbitMQ's configuration, in lower case: since its version
@@ -82,7 +82,7 @@ func ParseBytes(s string) (uint64, error) {
 	unit, ok := units[strings.ToLower(s[len(digits):])]
 	n, err := strconv.ParseUint(digits, 10, 64)
 	if err != nil || !ok || n > math.MaxInt64/unit {
-		return 0, fmt.Errorf("%w: %q is not a size as in 50MB", errLimit, s)
+		return 0, fmt.Errorf("%w: %q must be a size such as 50MB", errLimit, s)
 	}
 	return n * unit, nil
 }

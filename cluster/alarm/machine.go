@@ -70,7 +70,7 @@ func (m *Machine) resident() (uint64, error) {
 	}
 	fields := bytes.Fields(statm)
 	if len(fields) < 2 {
-		return 0, fmt.Errorf("/proc/self/statm has %d fields", len(fields))
+		return 0, fmt.Errorf("/proc/self/statm has %d fields, expected at least 2", len(fields))
 	}
 	pages, err := strconv.ParseUint(string(fields[1]), 10, 64)
 	if err != nil {
@@ -93,7 +93,7 @@ func (m *Machine) DiskFree() (uint64, error) {
 	for _, folder := range m.Folders {
 		_, free, err := diskUsage(folder)
 		if err != nil {
-			return 0, fmt.Errorf("free disk of %s: %w", folder, err)
+			return 0, fmt.Errorf("measure free disk space in %s: %w", folder, err)
 		}
 		least = min(least, free)
 	}

@@ -91,7 +91,7 @@ type short struct {
 // New makes Alarms; Run measures.
 func New(cfg Config) (*Alarms, error) {
 	if cfg.Self == "" || cfg.Resources == nil || cfg.Locate == nil {
-		return nil, errors.New("alarm: the node, its resources and the queues' places are needed")
+		return nil, errors.New("alarm: Self, Resources and Locate are required")
 	}
 	if cfg.Watermark == (Limit{}) {
 		cfg.Watermark = DefaultWatermark
@@ -185,7 +185,7 @@ func (a *Alarms) look() {
 	for id, w := range a.others {
 		if time.Since(w.at) >= forgetAfter {
 			delete(a.others, id)
-			a.cfg.Logger.Info("alarms of a node that is gone count no more", "node", id, "alarms", w.kind.String())
+			a.cfg.Logger.Info("cleared the resource alarms of a node that stopped reporting", "node", id, "alarms", w.kind.String())
 		}
 	}
 	now := *s
@@ -205,7 +205,7 @@ func (a *Alarms) announce(s Status, before Kind) {
 	for _, k := range []Kind{Memory, Disk} {
 		switch {
 		case s.Alarms&k != 0 && before&k == 0:
-			a.cfg.Logger.Warn("resource alarm set: publishers to queues of this node wait", "resource", k.String(),
+			a.cfg.Logger.Warn("resource alarm set; blocking publishers to queues led by this node", "resource", k.String(),
 				"memory_used", s.MemoryUsed, "memory_limit", s.MemoryLimit, "disk_free", s.DiskFree, "disk_free_limit", s.DiskFreeLimit)
 		case s.Alarms&k == 0 && before&k != 0:
 			a.cfg.Logger.Warn("resource alarm cleared", "resource", k.String())
@@ -224,7 +224,7 @@ func (a *Alarms) remark(what string, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if text != "" && a.failed[what] == "" {
-		a.cfg.Logger.Warn("a resource cannot be measured: it raises no alarm", "resource", what, "error", err)
+		a.cfg.Logger.Warn("cannot measure a resource; its alarm is disabled until measuring succeeds", "resource", what, "error", err)
 	}
 	a.failed[what] = text
 }
@@ -264,7 +264,7 @@ func (a *Alarms) Heard(serverID string, k Kind) {
 		a.others[serverID] = word{k, time.Now()}
 	}
 	if k != old.kind {
-		a.cfg.Logger.Info("alarms of another node", "node", serverID, "alarms", k.String(), "before", old.kind.String())
+		a.cfg.Logger.Info("resource alarms changed on another node", "node", serverID, "alarms", k.String(), "previous_alarms", old.kind.String())
 	}
 	if known || k != None {
 		a.publish(false)

@@ -80,7 +80,7 @@ func (c *Config) Validate() error {
 	switch len(c.Key) {
 	case 0, 16, 24, 32:
 	default:
-		return fmt.Errorf("gossip key of %d bytes, want 32", len(c.Key))
+		return fmt.Errorf("the gossip key is %d bytes long, expected 32", len(c.Key))
 	}
 	if c.Transport == nil {
 		if err := c.validateAddrs(); err != nil {
@@ -192,7 +192,7 @@ func loopbackNets() []net.IPNet {
 func (c *Config) bindPort() (string, error) {
 	_, port, err := net.SplitHostPort(c.BindAddr)
 	if err != nil || port == "" || port == "0" {
-		return "", errors.New("it has no port, and the gossip address gives none")
+		return "", errors.New("no port is given, and the gossip address has no fixed port to use as the default")
 	}
 	return port, nil
 }

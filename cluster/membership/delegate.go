@@ -45,13 +45,13 @@ func (d *delegate) examine(n *memberlist.Node) (Member, error) {
 	m, err := read(n)
 	if err != nil {
 		host := n.Addr.String()
-		d.remarks.warn("unreadable "+host, "refused: a node that this version cannot read", "node", n.Name, "address", n.Address(), "error", err)
+		d.remarks.warn("refused a node whose gossip data this version cannot read"+host, "refused: a node that this version cannot read", "node", n.Name, "address", n.Address(), "error", err)
 		return m, fmt.Errorf("%s%q: %w", refusalMark, n.Name, err)
 	}
 	if why := d.table.judge(m); why != nil {
 		d.remarks.refused(why)
 		if why.reason == ownIdentity && d.superseded != nil {
-			d.superseded(fmt.Sprintf("%s runs at %s with epoch %d, this process has epoch %d", m.ID, m.GossipAddr, m.Epoch, why.known.Epoch))
+			d.superseded(fmt.Sprintf("%s is running at %s with epoch %d, but this process has epoch %d", m.ID, m.GossipAddr, m.Epoch, why.known.Epoch))
 		}
 		return m, why
 	}
@@ -111,7 +111,7 @@ func (d *delegate) NotifyMerge(peers []*memberlist.Node) error {
 // NotifyConflict hears of one process name at two addresses.
 func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 	d.remarks.warn("conflict "+existing.Name,
-		"refused: one node at two addresses; is a copy of its data folder in use?",
+		"refused a node that is already running at another address; check whether a copy of its data directory is in use",
 		"node", existing.Name, "address", existing.Address(), "refused_address", other.Address())
 }
 
@@ -146,7 +146,7 @@ func (d *delegate) AckPayload() []byte { return nil }
 func (d *delegate) NodeMeta(limit int) []byte {
 	b, err := encodeMeta(d.table.me())
 	if err != nil || len(b) > limit {
-		d.remarks.warn("own metadata", "cannot tell other nodes about this one", "error", err, "bytes", len(b))
+		d.remarks.warn("cannot encode this node's metadata for gossip", "cannot tell other nodes about this one", "error", err, "bytes", len(b))
 		return []byte{metaVersion}
 	}
 	return b

@@ -66,7 +66,7 @@ func (m *Membership) listen(ctx context.Context, g *memberlist.Config, logger *l
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("gossip on %s: %w", m.cfg.BindAddr, err)
+		return fmt.Errorf("listen for gossip on %s: %w", m.cfg.BindAddr, err)
 	}
 	ended := make(chan struct{})
 	t := &socketTransport{NetTransport: sockets, dial: dialer(ctx), streams: make(chan net.Conn), end: sync.OnceFunc(func() { close(ended) })}
@@ -112,7 +112,7 @@ func (m *Membership) bindAddr(ctx context.Context) (netip.Addr, int, error) {
 	}
 	port, err := strconv.ParseUint(portText, 10, 16)
 	if err != nil {
-		return netip.Addr{}, 0, fmt.Errorf("gossip address %q: %q is not a port", m.cfg.BindAddr, portText)
+		return netip.Addr{}, 0, fmt.Errorf("gossip address %q: invalid port %q", m.cfg.BindAddr, portText)
 	}
 	if host == "" {
 		return netip.IPv4Unspecified(), int(port), nil
@@ -166,7 +166,7 @@ func (m *Membership) oneAddr(ctx context.Context, host string) (netip.Addr, erro
 		}
 	}
 	if len(ips) == 0 {
-		return netip.Addr{}, fmt.Errorf("%s has no address", host)
+		return netip.Addr{}, fmt.Errorf("host %s has no IP address", host)
 	}
 	return ips[0], nil
 }
@@ -190,7 +190,7 @@ func interfaceAddr() (netip.Addr, error) {
 		}
 	}
 	if rank == 0 {
-		return netip.Addr{}, errors.New("this machine has no address that other nodes could reach: set the advertised gossip address")
+		return netip.Addr{}, errors.New("this machine has no IP address that other nodes can reach; set one with --advertise")
 	}
 	return best, nil
 }

@@ -33,7 +33,7 @@ const (
 	clusterIDBytes   = 32
 )
 
-var errNodeName = errors.New("not a node's name")
+var errNodeName = errors.New("invalid node name")
 
 // nodeName is what a process is called in gossip: ServerID#epoch. Each start of a
 // process is a member of its own, so a node that returns, even at another address,
@@ -47,13 +47,13 @@ func parseNodeName(s string) (Member, error) {
 	id, number, ok := strings.Cut(s, "#")
 	name, incarnation, ok2 := security.SplitServerID(id)
 	if !ok || !ok2 {
-		return Member{}, fmt.Errorf("%w: want name@incarnation#epoch", errNodeName)
+		return Member{}, fmt.Errorf("%w: expected name@incarnation#epoch", errNodeName)
 	}
 	if err := checkName(name); err != nil {
 		return Member{}, err
 	}
 	if len(incarnation) != incarnationBytes || strings.Trim(incarnation, "0123456789abcdef") != "" {
-		return Member{}, fmt.Errorf("%w: an incarnation is %d lower-case hex digits", errNodeName, incarnationBytes)
+		return Member{}, fmt.Errorf("%w: the incarnation must be %d lowercase hex digits", errNodeName, incarnationBytes)
 	}
 	epoch, err := strconv.ParseUint(number, 10, 64)
 	if err != nil || nodeName(id, epoch) != s { // one spelling only: no +1, no 01
@@ -64,13 +64,13 @@ func parseNodeName(s string) (Member, error) {
 
 func checkName(name string) error {
 	if name == "" || len(name) > maxNameBytes {
-		return fmt.Errorf("%w: it needs 1 to %d characters", errNodeName, maxNameBytes)
+		return fmt.Errorf("%w: it must be 1 to %d characters long", errNodeName, maxNameBytes)
 	}
 	for _, r := range name {
 		switch {
 		case r >= 'a' && r <= 'z', r >= 'A' && r <= 'Z', r >= '0' && r <= '9', r == '-', r == '_', r == '.', r == '@':
 		default:
-			return fmt.Errorf("%w: %q may not be in it (letters, digits, '-', '_', '.' and '@' may)", errNodeName, r)
+			return fmt.Errorf("%w: character %q is not allowed; use letters, digits, '-', '_', '.' and '@'", errNodeName, r)
 		}
 	}
 	return nil

@@ -136,7 +136,7 @@ func (m *Membership) announcements(ctx context.Context, list *memberlist.Memberl
 		case <-m.announce:
 		}
 		if err := list.UpdateNode(announceTimeout); err != nil {
-			m.cfg.Logger.Debug("announcement of this node's data is slow", "error", err)
+			m.cfg.Logger.Debug("gossip of this node's updated metadata is slow", "error", err)
 		}
 	}
 }
@@ -154,11 +154,11 @@ func (m *Membership) leave(list *memberlist.Memberlist) {
 		}
 		to := memberlist.Address{Addr: e.member.GossipAddr, Name: nodeName(e.member.ID, e.member.Epoch)}
 		if err := list.SendToAddress(to, farewell); err != nil {
-			m.cfg.Logger.Debug("farewell not sent", "node", to.Name, "error", err)
+			m.cfg.Logger.Debug("failed to send a shutdown notice to a node", "node", to.Name, "error", err)
 		}
 	}
 	if err := list.Leave(leaveTimeout); err != nil {
-		m.cfg.Logger.Debug("left the gossip without an answer", "error", err)
+		m.cfg.Logger.Debug("left the gossip cluster without an acknowledgment", "error", err)
 	}
 }
 

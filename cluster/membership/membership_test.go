@@ -373,7 +373,7 @@ func TestALoneNodeSaysSoOnceAMinute(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a := start(t, net, "10.0.0.1", "alpha", 'a', nil)
 		time.Sleep(59 * time.Second)
-		if got := a.log.count("level=WARN", "no seed answers yet"); got != 1 {
+		if got := a.log.count("level=WARN", "no seed node has responded yet"); got != 1 {
 			t.Errorf("%d lines, want 1:\n%s", got, a.log)
 		}
 	})

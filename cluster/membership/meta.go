@@ -55,16 +55,16 @@ func encodeMeta(m Member) ([]byte, error) {
 			continue
 		}
 		if len(field) > 255 {
-			return nil, fmt.Errorf("%q is too long to tell other nodes: %d bytes, at most 255", field, len(field))
+			return nil, fmt.Errorf("node metadata value %q is %d bytes long; the limit is 255", field, len(field))
 		}
 		if !printable(field) {
-			return nil, fmt.Errorf("%q cannot be told to other nodes: not printable", field)
+			return nil, fmt.Errorf("node metadata value %q contains unprintable characters", field)
 		}
 		b = append(b, tag, byte(len(field)))
 		b = append(b, field...)
 	}
 	if len(b) > memberlist.MetaMaxSize {
-		return nil, fmt.Errorf("addresses, zone and version of the node take %d bytes, at most %d can be told to other nodes",
+		return nil, fmt.Errorf("the node's addresses, zone and version total %d bytes; the limit is %d",
 			len(b), memberlist.MetaMaxSize)
 	}
 	return b, nil
@@ -73,20 +73,20 @@ func encodeMeta(m Member) ([]byte, error) {
 // decodeMeta fills m's fields. Strings are copies.
 func decodeMeta(b []byte, m *Member) error {
 	if len(b) == 0 || len(b) > memberlist.MetaMaxSize {
-		return fmt.Errorf("%w: %d bytes", errMeta, len(b))
+		return fmt.Errorf("%w: invalid length of %d bytes", errMeta, len(b))
 	}
 	if b[0] != metaVersion {
-		return fmt.Errorf("%w: version %d, this node knows %d", errMeta, b[0], metaVersion)
+		return fmt.Errorf("%w: it has format version %d, but this node supports version %d", errMeta, b[0], metaVersion)
 	}
 	var seen [256]bool
 	for b = b[1:]; len(b) > 0; {
 		if len(b) < 2 || len(b)-2 < int(b[1]) {
-			return fmt.Errorf("%w: a field is cut off", errMeta)
+			return fmt.Errorf("%w: a field is truncated", errMeta)
 		}
 		tag, value := b[0], string(b[2:2+int(b[1])])
 		b = b[2+len(value):]
 		if seen[tag] {
-			return fmt.Errorf("%w: field %d is there twice", errMeta, tag)
+			return fmt.Errorf("%w: duplicate field %d", errMeta, tag)
 		}
 		seen[tag] = true
 		field := metaField(m, tag)
@@ -94,7 +94,7 @@ func decodeMeta(b []byte, m *Member) error {
 			continue
 		}
 		if !printable(value) {
-			return fmt.Errorf("%w: field %d is not printable", errMeta, tag)
+			return fmt.Errorf("%w: field %d contains unprintable characters", errMeta, tag)
 		}
 		*field = value
 	}

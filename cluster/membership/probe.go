@@ -34,7 +34,7 @@ func (m *Membership) Probe(ctx context.Context, seed string) (Sight, error) {
 	if err != nil {
 		return Sight{}, err
 	}
-	err = fmt.Errorf("%s has no address", host)
+	err = fmt.Errorf("host %s has no IP address", host)
 	for _, addr := range addrs {
 		var members []Member
 		if members, err = m.probe(ctx, addr); err == nil {
@@ -47,7 +47,7 @@ func (m *Membership) Probe(ctx context.Context, seed string) (Sight, error) {
 	return Sight{}, err
 }
 
-var errOtherSecret = errors.New("it does not have this node's cluster secret")
+var errOtherSecret = errors.New("the other node has a different cluster secret; give all nodes the same secret")
 
 func sightOf(seed, addr string, members []Member) Sight {
 	s := Sight{Seed: seed, Members: members}
@@ -67,10 +67,10 @@ func sightOf(seed, addr string, members []Member) Sight {
 func (m *Membership) probe(ctx context.Context, addr string) ([]Member, error) {
 	if security.RequireLoopback(addr) != nil {
 		if len(m.cfg.Key) == 0 {
-			return nil, fmt.Errorf("this node has no cluster secret, so its cluster ports are on loopback only, and %s is not: give all nodes the same secret", addr)
+			return nil, fmt.Errorf("cannot reach %s: this node has no cluster secret, so it uses only loopback addresses; give all nodes the same secret", addr)
 		}
 		if own := m.table.me().GossipAddr; security.RequireLoopback(own) == nil {
-			return nil, fmt.Errorf("this node gossips on %s, which the node at %s cannot reach", own, addr)
+			return nil, fmt.Errorf("this node's gossip address %s is a loopback address, which the node at %s cannot reach", own, addr)
 		}
 	}
 	var seen onlooker
@@ -92,7 +92,7 @@ func (m *Membership) probe(ctx context.Context, addr string) ([]Member, error) {
 	case wrongSecret(err.Error()):
 		return nil, errOtherSecret
 	}
-	return nil, fmt.Errorf("no node answers at %s (one without a cluster secret listens on loopback only): %w", addr, plain(err))
+	return nil, fmt.Errorf("no node responds at %s (a node without a cluster secret listens only on loopback): %w", addr, plain(err))
 }
 
 // onlooker notes whom the other side knows, and merges nothing.
@@ -106,7 +106,7 @@ func (o *onlooker) NotifyMerge(peers []*memberlist.Node) error {
 			o.members = append(o.members, m)
 		}
 	}
-	return errors.New("it knows no member")
+	return errors.New("the probed node reported no members")
 }
 
 // dialOnly is a memberlist.Transport that opens streams and listens nowhere.

@@ -34,18 +34,18 @@ func (r *refusal) Error() string {
 	text := refusalMark
 	switch r.reason {
 	case otherCluster:
-		text += fmt.Sprintf("%s belongs to another cluster (%s, this one is %s)", r.node.ID, r.node.ClusterID, r.known.ClusterID)
+		text += fmt.Sprintf("%s belongs to another cluster (%s; this cluster is %s)", r.node.ID, r.node.ClusterID, r.known.ClusterID)
 	case nameTaken:
-		text += fmt.Sprintf("the name of %s is taken by %s at %s, which is alive", r.node.ID, r.known.ID, r.known.GossipAddr)
+		text += fmt.Sprintf("%s has the same name as the running node %s at %s", r.node.ID, r.known.ID, r.known.GossipAddr)
 	case ownName:
-		text += fmt.Sprintf("%s has the name of this node, %s", r.node.ID, r.known.ID)
+		text += fmt.Sprintf("%s has the same name as this node, %s", r.node.ID, r.known.ID)
 	case ownIdentity:
-		text += fmt.Sprintf("%s was started elsewhere, or later (start %d, here %d): is a copy of this data folder in use, or an old one restored?",
+		text += fmt.Sprintf("a newer process of %s exists (epoch %d; this process has epoch %d); check whether this data directory was copied or restored from an old backup",
 			r.node.ID, r.node.Epoch, r.known.Epoch)
 	case predecessor:
-		text += fmt.Sprintf("%s has been restarted since (start %d, now %d)", r.node.ID, r.node.Epoch, r.known.Epoch)
+		text += fmt.Sprintf("%s has restarted (stale epoch %d, current epoch %d)", r.node.ID, r.node.Epoch, r.known.Epoch)
 	case tooMany:
-		text += fmt.Sprintf("%s would be one node more than %d", r.node.ID, maxMembers)
+		text += fmt.Sprintf("%s would exceed the limit of %d nodes", r.node.ID, maxMembers)
 	}
 	return text
 }

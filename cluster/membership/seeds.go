@@ -26,7 +26,7 @@ const (
 func validateSeed(seed string) error {
 	if path, ok := strings.CutPrefix(seed, seedFilePrefix); ok {
 		if path == "" {
-			return errors.New(`seed "file:" names no file`)
+			return errors.New(`seed "file:" needs a path, such as file:/etc/warren/seeds`)
 		}
 		return nil // the file may come later
 	}
@@ -46,10 +46,10 @@ func splitSeed(seed, defaultPort string) (host, port string, err error) {
 		}
 	}
 	if host == "" || strings.ContainsAny(host, " \t/@") {
-		return "", "", errors.New("want host:port")
+		return "", "", errors.New("expected host:port")
 	}
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
-		return "", "", fmt.Errorf("%q is not a port", port)
+		return "", "", fmt.Errorf("invalid port %q", port)
 	}
 	return host, port, nil
 }

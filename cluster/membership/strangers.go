@@ -13,7 +13,7 @@ const (
 	strangerBytesMax = 1 << 20
 )
 
-var errTooLong = errors.New("a stream says more than members have to say")
+var errTooLong = errors.New("gossip stream exceeds the size limit")
 
 // admit passes streams on until done is closed, at most strangersMax at a time. The others are closed: gossip tries again.
 func admit(in <-chan net.Conn, out chan<- net.Conn, done <-chan struct{}) {

@@ -46,7 +46,7 @@ func (s *state) access(index uint64, c *pb.MetaCommand, eff *effects) error {
 	case *pb.MetaCommand_SetUserLimits:
 		return s.setUserLimits(body.SetUserLimits)
 	default:
-		panic(fmt.Sprintf("meta: entry %d has a command of unknown kind %T", index, body)) // a replica that skipped it would diverge
+		panic(fmt.Sprintf("meta: log entry %d contains an unknown command type %T", index, body)) // a replica that skipped it would diverge
 	}
 }
 
@@ -114,7 +114,7 @@ var ErrInvalid = errors.New("invalid")
 // PutUser creates a user or replaces one, but for its limits.
 func (m *Meta) PutUser(ctx context.Context, u auth.User) error {
 	if u.Name == "" {
-		return fmt.Errorf("a user needs a name: %w", ErrInvalid)
+		return fmt.Errorf("the user name must not be empty: %w", ErrInvalid)
 	}
 	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_PutUser{PutUser: userToProto(u)}})
 }
@@ -156,7 +156,7 @@ func (m *Meta) ClearTopicPermission(ctx context.Context, user, vhost, exchange s
 func (m *Meta) SetUserLimits(ctx context.Context, user string, limits map[string]int64) error {
 	for name := range limits {
 		if name != MaxConnections && name != MaxChannels {
-			return fmt.Errorf("a user has no limit %q: %w", name, ErrInvalid)
+			return fmt.Errorf("unknown user limit %q (use max-connections or max-channels): %w", name, ErrInvalid)
 		}
 	}
 	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetUserLimits{

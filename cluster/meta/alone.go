@@ -20,7 +20,7 @@ import (
 // begins the queue groups again with what this node has of them.
 
 // ErrNotAlone says that a node has no need to go on without the others.
-var ErrNotAlone = errors.New("the cluster has a majority of its nodes")
+var ErrNotAlone = errors.New("force recovery is not needed because a majority of the cluster's nodes is reachable")
 
 // aloneTime is how long a node must have seen no leader to be let go on alone: longer than an election takes.
 const aloneTime = 5 * time.Second
@@ -56,7 +56,7 @@ func (m *Meta) onlyVoter(self raft.ServerID) error {
 	if err != nil {
 		return err
 	}
-	m.log.Error("this node goes on without the others: what only they had is lost")
+	m.log.Error("force recovery: this node is restarting as a single-node cluster; data stored only on the other nodes is lost")
 	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: self, Address: raft.ServerAddress(self)}}}
 	return st.Log.StoreLog(&raft.Log{Index: last + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)})
 }
@@ -87,7 +87,7 @@ func lastToKeep(st Stores) (uint64, error) {
 func (t *tenure) standAlone(ctx context.Context) error {
 	out := t.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Stand{Stand: &pb.MetaStand{ClusterId: t.m.ClusterID(), Server: t.m.cfg.Self.ID}}})
 	if out.err != nil {
-		return fmt.Errorf("go on without the other nodes: %w", out.err)
+		return fmt.Errorf("force recovery as a single-node cluster: %w", out.err)
 	}
 	t.m.nudge()
 	return t.m.ledger.stood()

@@ -19,7 +19,7 @@ const (
 )
 
 // errNotLeader says that nothing was appended.
-var errNotLeader = errors.New("not the leader of the meta group")
+var errNotLeader = errors.New("this node is not the meta group leader")
 
 // appender makes log entries at the leader: what arrives while one entry is being
 // committed goes into the next.
@@ -61,11 +61,11 @@ func (a *appender) append(ctx context.Context, b *pb.MetaBatch) error {
 // checkBatch refuses what replicas could not apply: after the append it is too late.
 func checkBatch(b *pb.MetaBatch) error {
 	if b.GetOrigin() == "" || len(b.GetCommands()) == 0 || len(b.GetCommands()) > maxBatchLength {
-		return fmt.Errorf("a batch of %d commands from %q cannot be appended", len(b.GetCommands()), b.GetOrigin())
+		return fmt.Errorf("invalid batch of %d commands from node %q", len(b.GetCommands()), b.GetOrigin())
 	}
 	for _, c := range b.GetCommands() {
 		if c.GetBody() == nil {
-			return fmt.Errorf("command %d from %s is of a kind that this version does not know", c.GetNumber(), b.GetOrigin())
+			return fmt.Errorf("command %d from node %s has a type that this version of Warren does not support", c.GetNumber(), b.GetOrigin())
 		}
 	}
 	return nil

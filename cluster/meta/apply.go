@@ -64,7 +64,7 @@ func (m *Meta) await(ctx context.Context, prop *proposal) outcome {
 	if m.Leader() == "" {
 		return outcome{err: fmt.Errorf("%w (%w)", ErrNoQuorum, ctx.Err())}
 	}
-	return outcome{err: fmt.Errorf("%w: its leader does not answer (%w)", ErrUnavailable, ctx.Err())}
+	return outcome{err: fmt.Errorf("%w: the meta group leader is not responding (%w)", ErrUnavailable, ctx.Err())}
 }
 
 // send hands a batch to the leader, wherever that is.

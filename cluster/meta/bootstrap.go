@@ -33,9 +33,9 @@ func (m *Meta) bind(ctx context.Context) error {
 		seen := m.survey(ctx)
 		if time.Since(reported) >= waitReport {
 			if m.cfg.Expect == 0 {
-				m.log.Info("looks for a cluster to join, and begins none without expect", "sees", len(seen)+1)
+				m.log.Info("waiting for an existing cluster to join; set --expect to form a new cluster", "visible_nodes", len(seen)+1)
 			} else {
-				m.log.Info("looks for its cluster", "sees", len(seen)+1, "expects", m.cfg.Expect, "promised", m.ledger.promisedTo())
+				m.log.Info("waiting for other nodes to form or join a cluster", "visible_nodes", len(seen)+1, "expected_nodes", m.cfg.Expect, "bootstrap_candidate", m.ledger.promisedTo())
 			}
 			reported = time.Now()
 		}
@@ -62,7 +62,7 @@ func newClusterID() string {
 func (m *Meta) bindOnce(ctx context.Context, seen []*pb.MetaStatusResponse) (bool, error) {
 	if id, err := formedCluster(seen); id != "" || err != nil {
 		if err != nil {
-			m.log.Error("cannot join", "error", err)
+			m.log.Error("cannot join a cluster", "error", err)
 			return false, nil
 		}
 		m.log.Info("joining the cluster", "cluster", id)
@@ -133,7 +133,7 @@ func formedCluster(seen []*pb.MetaStatusResponse) (string, error) {
 	id := ""
 	for _, s := range seen {
 		if other := s.GetClusterId(); other != "" && id != "" && other != id {
-			return "", fmt.Errorf("two clusters are in sight, %s and %s", id, other)
+			return "", fmt.Errorf("the discovered nodes belong to two different clusters, %s and %s; check --seeds", id, other)
 		}
 		id = cmp.Or(s.GetClusterId(), id)
 	}

@@ -16,12 +16,12 @@ import (
 // formatVersion is the first byte of entries and snapshots.
 const formatVersion = 1
 
-var errFormat = errors.New("not an entry or snapshot of the meta group that this version knows")
+var errFormat = errors.New("unrecognized format of meta group data; it is corrupt or was written by a newer version of Warren")
 
 func encode(m proto.Message) ([]byte, error) {
 	b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend([]byte{formatVersion}, m)
 	if err != nil {
-		return nil, fmt.Errorf("encode for the meta group: %w", err)
+		return nil, fmt.Errorf("encode meta group data: %w", err)
 	}
 	return b, nil
 }

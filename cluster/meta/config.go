@@ -23,7 +23,7 @@ var ErrUnavailable = errors.New("cluster metadata is not available")
 
 // ErrNoQuorum is the ErrUnavailable of a node that sees no meta leader: too few
 // nodes can be reached.
-var ErrNoQuorum = fmt.Errorf("%w: no majority of its nodes can be reached", ErrUnavailable)
+var ErrNoQuorum = fmt.Errorf("%w: no majority of nodes is reachable", ErrUnavailable)
 
 // ErrNotFound says that a command named what does not exist.
 var ErrNotFound = errors.New("not found")
@@ -99,17 +99,17 @@ type Config struct {
 func (c *Config) Validate() error {
 	switch {
 	case c.Self.ID == "" || c.Self.Name == "":
-		return errors.New("meta: a node needs a name and a ServerID")
+		return errors.New("meta: the node name and ServerID are required")
 	case c.Self.Epoch == 0:
-		return errors.New("meta: the epoch of a process starts at 1")
+		return errors.New("meta: the process epoch must be at least 1")
 	case c.Replicas < 0 || c.Replicas > MaxReplicas:
-		return fmt.Errorf("meta: %d replicas of a group, at most %d can be had", c.Replicas, MaxReplicas)
+		return fmt.Errorf("meta: invalid replica count %d; the maximum is %d", c.Replicas, MaxReplicas)
 	case c.Expect < 0:
-		return fmt.Errorf("meta: %d nodes expected", c.Expect)
+		return fmt.Errorf("meta: the expected number of nodes is %d; it must not be negative", c.Expect)
 	case c.Stores.Log == nil || c.Stores.Stable == nil || c.Stores.Snapshots == nil:
-		return errors.New("meta: stores are missing")
+		return errors.New("meta: the log, stable and snapshot stores are required")
 	case c.Transport == nil || c.Conns == nil || c.Members == nil:
-		return errors.New("meta: transport, connections or members are missing")
+		return errors.New("meta: Transport, Conns and Members are required")
 	}
 	return nil
 }

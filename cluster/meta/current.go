@@ -113,7 +113,7 @@ func (m *Meta) catchUp(ctx context.Context) error {
 	}
 	switch {
 	case err == nil:
-		return fmt.Errorf("%w: this node is behind the meta leader (%w)", ErrUnavailable, ctx.Err())
+		return fmt.Errorf("%w: this node has not caught up with the meta group leader (%w)", ErrUnavailable, ctx.Err())
 	case errors.Is(err, ErrUnavailable):
 		return fmt.Errorf("%w (%w)", err, ctx.Err())
 	}

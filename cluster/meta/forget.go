@@ -13,14 +13,14 @@ import (
 
 // ErrForgotten says that the cluster has forgotten a server for ever: its node can
 // join again only with an empty data folder, as another server.
-var ErrForgotten = errors.New("the cluster has forgotten it")
+var ErrForgotten = errors.New("the node was removed from the cluster")
 
 // ErrAlive says that a node runs.
 var ErrAlive = errors.New("the node is running")
 
 // ErrNeeded says that groups have no majority of their replicas without a node: only when
 // it comes back can what they hold be had again.
-var ErrNeeded = errors.New("queue groups have no majority of their replicas without it")
+var ErrNeeded = errors.New("removing the node would leave queue groups without a majority of their replicas")
 
 // needed lists the groups that a server has a replica of and that have no majority of
 // living ones without it.
@@ -85,7 +85,7 @@ func (s *state) dropEnded(node string, before uint64) (topology.Result, error) {
 func (s *state) maintain(c *pb.MetaMaintain) error {
 	n, known := s.nodes[c.GetProcess().GetId()]
 	if !known || n.Epoch != c.GetProcess().GetEpoch() {
-		return fmt.Errorf("node %s, start %d: %w", c.GetProcess().GetId(), c.GetProcess().GetEpoch(), ErrNotFound)
+		return fmt.Errorf("node %s with process epoch %d: %w", c.GetProcess().GetId(), c.GetProcess().GetEpoch(), ErrNotFound)
 	}
 	n.Drained = c.GetDrained()
 	s.nodes[n.ID] = n
@@ -111,7 +111,7 @@ func (m *Meta) Forget(ctx context.Context, name string, force bool) error {
 			return fmt.Errorf("%s: %w: groups %v", name, ErrNeeded, groups)
 		}
 		if err := m.forget(ctx, n.ID); err != nil {
-			return fmt.Errorf("forget %s: %w", name, err)
+			return fmt.Errorf("remove node %s: %w", name, err)
 		}
 	}
 	if !found {
@@ -153,7 +153,7 @@ func (m *Meta) HandOver() error {
 		return nil
 	}
 	if err := r.LeadershipTransfer().Error(); err != nil {
-		return fmt.Errorf("hand the leadership of the meta group over: %w", err)
+		return fmt.Errorf("transfer meta group leadership: %w", err)
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ type fsm struct {
 func (f *fsm) Apply(l *raft.Log) any {
 	var e pb.MetaEntry
 	if err := decode(l.Data, &e); err != nil {
-		panic(fmt.Sprintf("meta: entry %d: %v", l.Index, err))
+		panic(fmt.Sprintf("meta: cannot decode log entry %d: %v", l.Index, err))
 	}
 	if f.halted != nil {
 		return nil

@@ -49,7 +49,7 @@ func (m *Meta) openRaft() (*raft.Raft, error) {
 	}
 	if m.ledger.stands() {
 		if err := m.onlyVoter(conf.LocalID); err != nil {
-			return nil, fmt.Errorf("go on without the other nodes: %w", err)
+			return nil, fmt.Errorf("force recovery as a single-node cluster: %w", err)
 		}
 	}
 	r, err := raft.NewRaft(conf, replacing{m.fsm, st}, st.Log, st.Stable, st.Snapshots, m.cfg.Transport)
@@ -116,7 +116,7 @@ func (m *Meta) snapshots(ctx context.Context, r *raft.Raft) {
 			continue
 		}
 		if err := r.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && ctx.Err() == nil {
-			m.log.Error("cannot take a snapshot of the meta group", "error", err)
+			m.log.Error("failed to take a snapshot of the meta group; will retry", "error", err)
 			pause = snapshotRetry
 		}
 	}

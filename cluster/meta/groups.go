@@ -212,7 +212,7 @@ func (t *tenure) newGroups(ctx context.Context, v view, nodes []placement.Node) 
 		}
 		out := t.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_EnsureGroups{EnsureGroups: c}})
 		if out.err != nil {
-			errs = errors.Join(errs, fmt.Errorf("create groups of %s: %w", n.ID, out.err))
+			errs = errors.Join(errs, fmt.Errorf("create queue groups for node %s: %w", n.ID, out.err))
 		}
 	}
 	return errs
@@ -322,7 +322,7 @@ func (t *tenure) tellWanting(group uint64, want, have int) {
 		delete(t.wanting, group)
 	case t.wanting[group] != want:
 		t.wanting[group] = want
-		t.m.log.Warn("a policy's target-group-size cannot be had: there are too few nodes, or it is more than a group may have", "id", group, "wanted", want, "replicas", have, "most", MaxReplicas)
+		t.m.log.Warn("queue group has fewer replicas than a policy's target-group-size; add nodes, or lower the value if it exceeds max_replicas", "queue_group", group, "target_group_size", want, "replicas", have, "max_replicas", MaxReplicas)
 	}
 }
 
@@ -386,11 +386,11 @@ func (t *tenure) setTarget(ctx context.Context, v view, g GroupInfo, target []st
 	if slices.ContainsFunc(target, func(id string) bool { return !slices.Contains(g.Replicas, id) }) && !v.growing(g) && v.full() {
 		return nil
 	}
-	t.m.log.Info("places a queue group", "id", g.ID, "on", target, "instead of", g.Target, "led by", preferred)
+	t.m.log.Info("updating queue group placement", "queue_group", g.ID, "replicas", target, "previous_replicas", g.Target, "preferred_leader", preferred)
 	out := t.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetTarget{
 		SetTarget: &pb.MetaSetTarget{Group: g.ID, From: g.Target, Target: target, Preferred: preferred}}})
 	if out.err != nil {
-		return fmt.Errorf("set the replicas of group %d: %w", g.ID, out.err)
+		return fmt.Errorf("set the replicas of queue group %d: %w", g.ID, out.err)
 	}
 	i := slices.IndexFunc(v.groups, func(other GroupInfo) bool { return other.ID == g.ID })
 	v.groups[i].Target, v.groups[i].Preferred = target, preferred

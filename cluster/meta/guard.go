@@ -52,7 +52,7 @@ func (g *guard) do(write func() error) error {
 	g.mu.Unlock()
 	if err != nil {
 		select {
-		case g.failed <- fmt.Errorf("write of the meta group failed: %w", err):
+		case g.failed <- fmt.Errorf("disk I/O for the meta group failed: %w", err):
 		default:
 		}
 	}
@@ -69,7 +69,7 @@ func (g *guard) run(ctx context.Context) error {
 			return err
 		case <-tick.C:
 			if g.hangs() {
-				return fmt.Errorf("a write of the meta group takes longer than %v", g.limit)
+				return fmt.Errorf("disk stalled: a meta group write took longer than %v", g.limit)
 			}
 		case <-ctx.Done():
 			return nil

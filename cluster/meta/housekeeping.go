@@ -54,11 +54,11 @@ func (m *Meta) lead(ctx context.Context, r *raft.Raft) {
 			if m.calls.ask(func() raft.Future { return r.Barrier(enqueueTimeout) }) != nil {
 				continue
 			}
-			m.log.Info("leads the meta group", "term", term)
+			m.log.Info("this node is now the meta group leader", "term", term)
 			t = &tenure{m: m, raft: r, term: term, since: time.Now(), dead: make(map[string]time.Time), wanting: make(map[uint64]int), steps: make(map[uint64]step)}
 		}
 		if err := t.keepHouse(ctx); err != nil && ctx.Err() == nil && !isNotLeader(err) && !errors.Is(err, raft.ErrLeadershipLost) {
-			m.log.Warn("housekeeping of the cluster", "error", err)
+			m.log.Warn("cluster housekeeping failed; will retry", "error", err)
 		}
 	}
 }
@@ -152,7 +152,7 @@ func (t *tenure) forget(ctx context.Context, v view) error {
 		if v.alive[n.ID] || !lost && !late {
 			continue
 		}
-		t.m.log.Warn("forgets a node", "node", n.ID, "another has its name", lost)
+		t.m.log.Warn("removing a node that was replaced or has been down for too long", "node", n.ID, "replaced", lost)
 		errs = errors.Join(errs, t.m.forget(ctx, n.ID))
 	}
 	return errs
@@ -197,7 +197,7 @@ func (t *tenure) transients(ctx context.Context, v view) error {
 		if left == 0 {
 			continue
 		}
-		t.m.log.Info("drops the transient queues of a dead node", "node", n.ID, "queues", left)
+		t.m.log.Info("deleting the transient queues of a node that is down", "node", n.ID, "queues", left)
 		_, _, err := t.m.Propose(ctx, topology.DropTransient{Home: n.ID, BeforeEpoch: n.Epoch + 1})
 		errs = errors.Join(errs, err)
 	}

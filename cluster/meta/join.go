@@ -29,7 +29,7 @@ func (m *Meta) register(ctx context.Context) error {
 	var id string
 	m.fsm.view(func(s *state) { id = s.clusterID })
 	if id != m.ClusterID() {
-		return fmt.Errorf("this node belongs to cluster %s, but the log is of cluster %s", m.ClusterID(), id)
+		return fmt.Errorf("cluster ID mismatch: this node belongs to cluster %s, but its meta group log belongs to cluster %s", m.ClusterID(), id)
 	}
 	close(m.ready)
 	return m.heed(ctx)
@@ -51,7 +51,7 @@ func (m *Meta) heed(ctx context.Context) error {
 }
 
 func (m *Meta) errSelfForgotten() error {
-	return fmt.Errorf("this node cannot come back as %s: %w; with an empty data folder it joins as a new one", m.cfg.Self.ID, ErrForgotten)
+	return fmt.Errorf("cannot rejoin as %s: %w; empty the data directory to join as a new node", m.cfg.Self.ID, ErrForgotten)
 }
 
 // insist asks to join until that is done, or refused for ever.
@@ -70,10 +70,10 @@ func (m *Meta) insist(ctx context.Context, done func() bool) error {
 			return m.errSelfForgotten()
 		}
 		if errors.Is(err, level.ErrUnknown) {
-			return fmt.Errorf("this node cannot join: %w", err)
+			return fmt.Errorf("this node cannot join the cluster: %w", err)
 		}
 		if time.Since(reported) >= waitReport {
-			m.log.Warn("not joined yet", "error", err)
+			m.log.Warn("this node has not joined the cluster yet; still trying", "error", err)
 			reported = time.Now()
 		}
 		pause(ctx, lookInterval)
@@ -119,7 +119,7 @@ func (m *Meta) joinOnce(ctx context.Context) error {
 	}
 	if req.Lost {
 		if !resp.GetVoteless() {
-			return errors.New("the leader's build takes no vote away")
+			return errors.New("the meta group leader runs an older version that cannot demote this node to a non-voter; upgrade the leader")
 		}
 		return m.ledger.voteless()
 	}
@@ -140,7 +140,7 @@ func (m *Meta) join(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoinR
 }
 
 func (m *Meta) joinThrough(ctx context.Context, req *pb.MetaJoinRequest, ids []string) (*pb.MetaJoinResponse, error) {
-	err := errors.New("no other node is in sight")
+	err := errors.New("no other node has been discovered")
 	rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 	for _, id := range ids {
 		conn, connErr := m.cfg.Conns.Conn(id)
@@ -171,11 +171,11 @@ func (m *Meta) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoin
 	out := m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Register{
 		Register: &pb.MetaRegister{Node: req.GetNode(), Alive: m.alive()}}})
 	if errors.Is(out.err, ErrForgotten) {
-		m.log.Warn("refused a node that was forgotten", "node", req.GetNode().GetId())
+		m.log.Warn("refused a join request from a node that was removed from the cluster", "node", req.GetNode().GetId())
 		return &pb.MetaJoinResponse{Forgotten: true}, nil
 	}
 	if errors.Is(out.err, level.ErrUnknown) {
-		m.log.Warn("refused a node whose build is too old", "node", req.GetNode().GetId(), "version", req.GetNode().GetVersion(), "reason", out.err)
+		m.log.Warn("refused a join request from a node whose version is too old; upgrade that node", "node", req.GetNode().GetId(), "version", req.GetNode().GetVersion(), "reason", out.err)
 		return &pb.MetaJoinResponse{Level: m.Level()}, nil
 	}
 	if out.err != nil {

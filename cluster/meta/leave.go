@@ -12,10 +12,10 @@ import (
 )
 
 // ErrStays says that the others would not be able to go on without a node that wants to leave.
-var ErrStays = errors.New("the cluster cannot do without this node")
+var ErrStays = errors.New("this node cannot leave the cluster")
 
 // ErrParting says that the last step of a node that leaves has not ended. No group counts on it any more.
-var ErrParting = errors.New("this node may be forgotten already")
+var ErrParting = errors.New("this node may already have been removed from the cluster")
 
 // staysTime is how long the cluster must have needed a node before that stays: one late answer is no reason.
 const staysTime = 5 * time.Second
@@ -50,7 +50,7 @@ func (m *Meta) Leave(ctx context.Context) error {
 			break
 		}
 		if pause(ctx, lookInterval); ctx.Err() != nil {
-			return fmt.Errorf("%d queue groups still have a replica here: %w", held, ctx.Err())
+			return fmt.Errorf("%d queue groups still have a replica on this node: %w", held, ctx.Err())
 		}
 	}
 	if err := m.part(context.WithoutCancel(ctx)); err != nil {
@@ -64,15 +64,15 @@ func (m *Meta) shed(ctx context.Context) (held int, err error) {
 	self, alive := m.cfg.Self.ID, m.answering(ctx)
 	nodes := placeable(m.Nodes(), m.Groups(), alive)
 	if n, _ := m.Node(self); !n.Drained {
-		return 0, errors.New("the node is not drained")
+		return 0, errors.New("the node is not in maintenance mode")
 	}
 	others := func(ids []string) []string {
 		return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { _, known := m.Node(id); return id == self || !known })
 	}
 	if s := m.Status(); open(nodes) == 0 {
-		return 0, fmt.Errorf("%w: all others are down or drained", ErrStays)
+		return 0, fmt.Errorf("%w: all other nodes are down or in maintenance mode", ErrStays)
 	} else if voters := others(s.Voters); len(voters) > 0 && !mostLive(voters, alive) {
-		return 0, fmt.Errorf("%w: too few of the others run to be a majority", ErrStays)
+		return 0, fmt.Errorf("%w: too few other nodes are running to form a majority", ErrStays)
 	}
 	groups := slices.DeleteFunc(slices.Clone(m.Groups()), func(g GroupInfo) bool { return !g.Hosts(self) })
 	targets := make([][]string, len(groups))
@@ -80,7 +80,7 @@ func (m *Meta) shed(ctx context.Context) (held int, err error) {
 		kept := others(g.Target)
 		targets[i] = placement.Choose(nodes, kept, max(g.Size, len(kept)))
 		if !mostLive(g.Replicas, alive) || !mostLive(targets[i], alive) {
-			return 0, fmt.Errorf("%w: too few nodes with a replica of queue group %d run", ErrStays, g.ID)
+			return 0, fmt.Errorf("%w: too few nodes with a replica of queue group %d are running", ErrStays, g.ID)
 		}
 		placement.Hold(nodes, slices.DeleteFunc(slices.Clone(targets[i]), func(id string) bool { return slices.Contains(kept, id) }))
 	}
@@ -119,7 +119,7 @@ func (m *Meta) part(ctx context.Context) error {
 		if err := m.forget(ctx, m.cfg.Self.ID); err != nil {
 			// The leader no longer needs this node to commit, and may have removed it before it saw the outcome.
 			if resp, demoteErr := m.demoteSelf(ctx); demoteErr != nil || !resp.GetForgotten() {
-				return fmt.Errorf("be forgotten: %w", err)
+				return fmt.Errorf("remove this node from the cluster: %w", err)
 			}
 			return nil
 		}

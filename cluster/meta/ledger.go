@@ -48,7 +48,7 @@ func openLedger(stable raft.StableStore, epoch, known uint64) (*ledger, error) {
 		return l, err
 	}
 	l.kept = kept
-	if err := level.Check("the data folder", l.kept.GetLevel(), known); err != nil {
+	if err := level.Check("the data directory", l.kept.GetLevel(), known); err != nil {
 		return nil, err
 	}
 	return l, nil
@@ -65,7 +65,7 @@ func readLedger(store raft.StableStore) (*pb.MetaLedger, error) {
 		err = decode(b, kept)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the ledger of the meta group: %w", err)
+		return nil, fmt.Errorf("read the meta group's bootstrap state: %w", err)
 	}
 	return kept, nil
 }
@@ -80,7 +80,7 @@ func (l *ledger) keep(next *pb.MetaLedger) error {
 		return err
 	}
 	if err := l.stable.Set([]byte(ledgerKey), b); err != nil {
-		return fmt.Errorf("write the ledger of the meta group: %w", err)
+		return fmt.Errorf("write the meta group's bootstrap state: %w", err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -184,7 +184,7 @@ func (l *ledger) stop() {
 func (l *ledger) form(clusterID string) error {
 	defer l.take()()
 	if !l.running || l.kept.GetClusterId() != "" || l.kept.GetPromisedTo() != "" {
-		return fmt.Errorf("no attempt to form a cluster is under way")
+		return fmt.Errorf("no attempt to form a cluster is in progress")
 	}
 	return l.keep(&pb.MetaLedger{ClusterId: clusterID, Forming: true})
 }
@@ -193,7 +193,7 @@ func (l *ledger) form(clusterID string) error {
 func (l *ledger) join(clusterID string) error {
 	defer l.take()()
 	if have := l.kept.GetClusterId(); have != "" && have != clusterID {
-		return fmt.Errorf("node of cluster %s cannot join cluster %s", have, clusterID)
+		return fmt.Errorf("this node belongs to cluster %s and cannot join cluster %s", have, clusterID)
 	}
 	next := &pb.MetaLedger{ClusterId: clusterID, Forming: l.kept.GetForming(), Level: l.kept.GetLevel(), Lost: l.kept.GetLost()}
 	if next.Lost { // it may be another's: on disk once it has taken the vote away

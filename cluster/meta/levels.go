@@ -21,11 +21,11 @@ import (
 // level, by its own replicas when they meet the entry.
 
 // errLevel says that a level cannot be turned on.
-var errLevel = errors.New("not every node knows the level")
+var errLevel = errors.New("not supported by every node")
 
 // tooOld is the word to a node that does not know what the cluster has turned on.
 func tooOld(cluster, known uint64) error {
-	return level.Check("the state of the cluster", cluster, known)
+	return level.Check("the cluster state", cluster, known)
 }
 
 // admits refuses processes that do not know the cluster's level.
@@ -35,14 +35,14 @@ func (s *state) admits(n Node) error { return tooOld(s.level, n.Level) }
 // names a level means nothing yet: also a build that does not know it goes on if another does not.
 func (s *state) raise(to uint64) (r topology.Result, err error) {
 	if len(s.nodes) == 0 {
-		return r, fmt.Errorf("level %d: %w: there is none", to, errLevel)
+		return r, fmt.Errorf("cluster level %d: %w: no node is registered", to, errLevel)
 	}
 	for _, n := range s.sortedNodes() {
 		if n.Level < to {
-			return r, fmt.Errorf("level %d: %w: %s knows %d", to, errLevel, n.ID, n.Level)
+			return r, fmt.Errorf("cluster level %d: %w: node %s supports only level %d", to, errLevel, n.ID, n.Level)
 		}
 	}
-	if s.beyond = level.Check("the log of the meta group", to, s.known); s.beyond == nil && to > s.level {
+	if s.beyond = level.Check("the meta group log", to, s.known); s.beyond == nil && to > s.level {
 		s.level = to
 		r.Changes = s.topology.SetLevel(to)
 	}
@@ -59,10 +59,10 @@ func (t *tenure) raise(ctx context.Context, v view) error {
 	if to <= v.level || to > t.m.cfg.Self.Level {
 		return nil
 	}
-	t.m.log.Info("raises the cluster's level, which every node knows: no node can go back to an older build", "from", v.level, "to", to)
+	t.m.log.Info("raising the cluster level because all nodes support it; nodes can no longer be downgraded to a version without this level", "from", v.level, "to", to)
 	out := t.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Raise{Raise: to}})
 	if out.err != nil {
-		return fmt.Errorf("raise the level to %d: %w", to, out.err)
+		return fmt.Errorf("raise the cluster level to %d: %w", to, out.err)
 	}
 	for _, c := range out.result.Changes {
 		const changed = "effective policy changed because patterns now match as in RabbitMQ"
@@ -90,7 +90,7 @@ func (m *Meta) Level() (n uint64) {
 // reached notes the cluster's level in the data folder.
 func (m *Meta) reached(n uint64) error {
 	if err := m.ledger.reach(n); err != nil {
-		return fmt.Errorf("note the cluster's level: %w", err)
+		return fmt.Errorf("store the cluster level: %w", err)
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ func (m *Meta) giveUpVote(ctx context.Context) error {
 	if !m.ledger.lost() {
 		return nil
 	}
-	m.log.Error("this node's part of the meta group is lost: it is filled by the others, once they have taken its vote away")
+	m.log.Error("this node's meta group replica is lost; it will resynchronize from the other nodes after the leader demotes it to a non-voter")
 	return m.insist(ctx, func() bool { return !m.ledger.lost() })
 }
 
@@ -56,20 +56,20 @@ func (m *Meta) takeVote(r *raft.Raft, id string) (*pb.MetaJoinResponse, error) {
 	case forgotten && id == m.cfg.Self.ID:
 		return &pb.MetaJoinResponse{Forgotten: true}, nil
 	case !known && !forgotten: // what it has of queue groups is another cluster's
-		return nil, fmt.Errorf("%s is no node of this cluster", id)
+		return nil, fmt.Errorf("node %s is not a member of this cluster", id)
 	}
 	// Also one that has none: the entry that took it may not be committed yet, and this one comes behind it.
 	change := func() raft.Future { return r.DemoteVoter(raft.ServerID(id), 0, enqueueTimeout) }
 	if err := m.calls.ask(change); err != nil {
-		return nil, fmt.Errorf("take the vote of %s: %w", id, err)
+		return nil, fmt.Errorf("demote node %s to non-voter: %w", id, err)
 	}
 	if forgotten { // one that leaves waits for this
 		return &pb.MetaJoinResponse{Forgotten: true, Voteless: true}, nil
 	}
 	if n, _ := m.Node(id); n.Drained {
-		m.log.Info("drained node demoted to non-voter", "node", id)
+		m.log.Info("node in maintenance mode demoted to non-voter", "node", id)
 		return &pb.MetaJoinResponse{Voteless: true}, nil
 	}
-	m.log.Warn("a node has lost its part of the meta group: it has no vote until it is filled again", "node", id)
+	m.log.Warn("node lost its meta group replica; demoted to non-voter until it has resynchronized", "node", id)
 	return &pb.MetaJoinResponse{Voteless: true}, nil
 }

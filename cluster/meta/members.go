@@ -21,9 +21,9 @@ func (t *tenure) members(ctx context.Context, v view) error {
 	if err != nil || step == nil {
 		return err
 	}
-	t.m.log.Info("changes the meta group", "node", step.node, "change", step.what)
+	t.m.log.Info("changing meta group membership", "node", step.node, "change", step.what)
 	if err := t.m.calls.ask(step.change); err != nil {
-		return fmt.Errorf("%s: %s: %w", step.node, step.what, err)
+		return fmt.Errorf("node %s: %s: %w", step.node, step.what, err)
 	}
 	t.m.nudge()
 	return nil
@@ -60,7 +60,7 @@ func (t *tenure) nextChange(ctx context.Context, v view) (*memberChange, error) 
 		}
 	}
 	if len(voters) > t.m.cfg.MaxVoters {
-		return t.demote(v.needless(voters, t.m.cfg.Self.ID), "no vote, there are enough"), nil
+		return t.demote(v.needless(voters, t.m.cfg.Self.ID), "demote to non-voter (too many voters)"), nil
 	}
 	spare, ok := t.spare(ctx, v, voters, others)
 	if !ok {
@@ -71,7 +71,7 @@ func (t *tenure) nextChange(ctx context.Context, v view) (*memberChange, error) 
 	}
 	for _, id := range voters {
 		if t.deadFor(id, t.m.cfg.ReplaceAfter) {
-			return t.demote(id, "no vote, it is dead"), nil
+			return t.demote(id, "demote to non-voter (node is down)"), nil
 		}
 	}
 	if v.crowded(voters, spare) {
@@ -81,13 +81,13 @@ func (t *tenure) nextChange(ctx context.Context, v view) (*memberChange, error) 
 }
 
 func (t *tenure) enter(id string) *memberChange {
-	return &memberChange{id, "member", func() raft.Future {
+	return &memberChange{id, "add as non-voter", func() raft.Future {
 		return t.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, enqueueTimeout)
 	}}
 }
 
 func (t *tenure) promote(id string) *memberChange {
-	return &memberChange{id, "voter", func() raft.Future {
+	return &memberChange{id, "promote to voter", func() raft.Future {
 		return peer.AddVoter(t.raft, raft.ServerID(id), enqueueTimeout)
 	}}
 }
@@ -99,7 +99,7 @@ func (t *tenure) demote(id, what string) *memberChange {
 }
 
 func (t *tenure) remove(id string) *memberChange {
-	return &memberChange{id, "no member, it is forgotten", func() raft.Future {
+	return &memberChange{id, "remove (node was removed from the cluster)", func() raft.Future {
 		return t.raft.RemoveServer(raft.ServerID(id), 0, enqueueTimeout)
 	}}
 }

@@ -196,7 +196,7 @@ func (m *Meta) Group(id uint64) (g GroupInfo, ok bool) {
 func (m *Meta) existing(id uint64) (GroupInfo, error) {
 	g, ok := m.Group(id)
 	if !ok {
-		return g, fmt.Errorf("group %d: %w", id, ErrNotFound)
+		return g, fmt.Errorf("queue group %d: %w", id, ErrNotFound)
 	}
 	return g, nil
 }

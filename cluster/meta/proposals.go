@@ -68,10 +68,10 @@ func (p *proposals) addAll(commands []*pb.MetaCommand) (props []*proposal, err e
 func (p *proposals) enqueue(c *pb.MetaCommand) (*proposal, error) {
 	size := proto.Size(c)
 	if size > maxCommandBytes {
-		return nil, fmt.Errorf("a command of %d bytes is over the limit of %d", size, maxCommandBytes)
+		return nil, fmt.Errorf("the metadata change is %d bytes, which exceeds the limit of %d", size, maxCommandBytes)
 	}
 	if len(p.waiting) >= maxWaiting {
-		return nil, fmt.Errorf("%w: %d commands wait already", ErrUnavailable, maxWaiting)
+		return nil, fmt.Errorf("%w: %d changes are already pending", ErrUnavailable, maxWaiting)
 	}
 	p.last++
 	c.Number = p.last
@@ -111,7 +111,7 @@ func (p *proposals) restored(o origins) {
 	for number, prop := range p.waiting {
 		if o.applied(p.origin, p.epoch, number) {
 			delete(p.waiting, number)
-			prop.done <- outcome{err: fmt.Errorf("%w: applied, but the answer is lost", ErrUnavailable)}
+			prop.done <- outcome{err: fmt.Errorf("%w: the change was applied, but its result is unknown", ErrUnavailable)}
 		}
 	}
 }

@@ -22,7 +22,7 @@ import (
 // which nothing can come back, nor is anything left: all servers that had it are forgotten.
 
 // ErrNotLost says that a group needs nobody's help.
-var ErrNotLost = errors.New("the group has a majority of its replicas")
+var ErrNotLost = errors.New("the queue group still has a majority of its replicas")
 
 // extentTimeout bounds the question to one replica.
 const extentTimeout = 2 * time.Second
@@ -75,7 +75,7 @@ func (m *Meta) renew(ctx context.Context, r Remains) error {
 	err := m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Renew{Renew: &pb.MetaRenew{
 		Group: r.Group, Life: r.life + 1, Heir: heir, Empty: r.Heir == ""}}})
 	if err != nil {
-		return fmt.Errorf("begin group %d again: %w", r.Group, err)
+		return fmt.Errorf("force recovery of queue group %d: %w", r.Group, err)
 	}
 	if now, _ := m.Group(r.Group); now.Life != r.life+1 || now.Heir != heir {
 		return errChanged
@@ -91,7 +91,7 @@ func (m *Meta) remains(ctx context.Context, g GroupInfo) (Remains, error) {
 		gone := errors.Is(e.err, ErrNotRunning) || status.Code(e.err) == codes.NotFound
 		switch {
 		case e.err != nil && !gone:
-			return r, fmt.Errorf("%s runs, and does not say what it has of group %d: %w", id, g.ID, e.err)
+			return r, fmt.Errorf("node %s is running but did not report the state of its replica of queue group %d: %w", id, g.ID, e.err)
 		case gone && slices.Contains(g.Replicas, id):
 			r.Missing = append(r.Missing, id)
 		case e.State == "leader":
@@ -152,7 +152,7 @@ func (s *state) renew(c *pb.MetaRenew) error {
 	g, known := s.groups[c.GetGroup()]
 	switch {
 	case !known:
-		return fmt.Errorf("group %d: %w", c.GetGroup(), ErrNotFound)
+		return fmt.Errorf("queue group %d: %w", c.GetGroup(), ErrNotFound)
 	case c.GetLife() != g.Life+1:
 		return nil // it has begun again already
 	}
@@ -191,7 +191,7 @@ func (t *tenure) renewals(ctx context.Context, v view) error {
 			err = t.m.renew(ctx, r)
 		}
 		if err == nil {
-			t.m.log.Error("a queue group begins again with nothing: no server that had its messages can come back", "id", g.ID, "had", g.Replicas)
+			t.m.log.Error("queue group re-created empty and its messages are lost: every node that had a replica was removed from the cluster", "queue_group", g.ID, "lost_replicas", g.Replicas)
 			t.m.log.Info("audit", "who", "cluster", "what", "group.renewed", "id", g.ID, "lost", g.Replicas)
 		}
 		errs = errors.Join(errs, err)

@@ -22,7 +22,7 @@ func (r replacing) Restore(from io.ReadCloser) error {
 	var applied uint64
 	r.view(func(s *state) { applied = s.applied })
 	if err := dropReplaced(r.stores, applied); err != nil {
-		return fmt.Errorf("drop the log that a snapshot replaces: %w", err)
+		return fmt.Errorf("delete the log entries replaced by a snapshot: %w", err)
 	}
 	return nil
 }

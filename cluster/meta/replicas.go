@@ -15,15 +15,15 @@ import (
 
 var (
 	// ErrNotRunning says that a node can take no replica now.
-	ErrNotRunning = errors.New("the node is not running, or drained")
+	ErrNotRunning = errors.New("the node is down or in maintenance mode")
 	// ErrTooMany says that a group has as many replicas as it may.
-	ErrTooMany = fmt.Errorf("a group has %d replicas at most", MaxReplicas)
+	ErrTooMany = fmt.Errorf("a queue group can have at most %d replicas", MaxReplicas)
 	// ErrNoOther says that a group would have fewer replicas than it should.
-	ErrNoOther = errors.New("no other node could take the replica's place")
+	ErrNoOther = errors.New("no other node is available to take over the replica")
 	// ErrNoExchange says that one node would lead more groups than its share.
-	ErrNoExchange = errors.New("the node leads no other group that could be led in exchange")
+	ErrNoExchange = errors.New("the node leads no other queue group that it could give to the current leader in exchange")
 
-	errChanged = errors.New("the group's replicas were changed at the same time")
+	errChanged = errors.New("the queue group's replicas were changed by a concurrent operation; try again")
 )
 
 // AddReplica gives a group one more replica, on the node of that name. It stays until it is removed,
@@ -107,7 +107,7 @@ func (m *Meta) Lead(ctx context.Context, group uint64, name string) error {
 	case g.Preferred == id:
 		return m.retarget(ctx, g, g.Target, id, true)
 	case !slices.Contains(g.Replicas, id) || !slices.Contains(g.Target, id):
-		return fmt.Errorf("%s has no replica of it: %w", name, ErrNotFound)
+		return fmt.Errorf("node %s has no replica of the queue group: %w", name, ErrNotFound)
 	case !open:
 		return fmt.Errorf("%s: %w", name, ErrNotRunning)
 	}
@@ -123,7 +123,7 @@ func (m *Meta) Rebalance(ctx context.Context) error {
 		return nil
 	}
 	if err := m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Rebalance{Rebalance: true}}); err != nil {
-		return fmt.Errorf("end the choices of leaders: %w", err)
+		return fmt.Errorf("clear the manually chosen leaders: %w", err)
 	}
 	return nil
 }
@@ -152,7 +152,7 @@ func (m *Meta) retarget(ctx context.Context, g GroupInfo, target []string, prefe
 	err := m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetTarget{
 		SetTarget: &pb.MetaSetTarget{Group: g.ID, From: g.Target, Target: target, Preferred: preferred, Chosen: chosen}}})
 	if err != nil {
-		return fmt.Errorf("set the replicas of group %d: %w", g.ID, err)
+		return fmt.Errorf("set the replicas of queue group %d: %w", g.ID, err)
 	}
 	if now, _ := m.Group(g.ID); !slices.Equal(now.Target, target) || now.Preferred != preferred {
 		return errChanged

@@ -41,19 +41,19 @@ func (b bootstrapService) Promise(_ context.Context, req *pb.MetaPromiseRequest)
 func (b bootstrapService) Join(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoinResponse, error) {
 	n := req.GetNode()
 	if n.GetId() == "" || n.GetName() == "" || n.GetEpoch() == 0 {
-		return nil, status.Error(codes.InvalidArgument, "a node that joins needs a ServerID, a name and an epoch")
+		return nil, status.Error(codes.InvalidArgument, "a join request must include a ServerID, a node name and an epoch")
 	}
 	own := b.m.ClusterID()
 	if own == "" { // it has promised to be of one, whose first member has asked others before
-		return nil, status.Error(codes.Unavailable, "this node is of no cluster yet")
+		return nil, status.Error(codes.Unavailable, "this node does not belong to a cluster yet")
 	}
 	if own != req.GetClusterId() {
-		b.m.log.Warn("refused a node of another cluster", "node", n.GetId(), "cluster", req.GetClusterId())
-		return nil, status.Errorf(codes.FailedPrecondition, "this node is of cluster %q, not %q", own, req.GetClusterId())
+		b.m.log.Warn("refused a join request from a node that belongs to another cluster", "node", n.GetId(), "cluster", req.GetClusterId())
+		return nil, status.Errorf(codes.FailedPrecondition, "this node belongs to cluster %q, not %q", own, req.GetClusterId())
 	}
 	leader := b.m.Leader()
 	if leader != b.m.cfg.Self.ID && (req.GetHandedOn() || leader == "") {
-		return nil, status.Error(codes.Unavailable, "this node does not lead the meta group")
+		return nil, status.Error(codes.Unavailable, "this node is not the meta group leader")
 	}
 	req.HandedOn = true
 	resp, err := b.m.join(ctx, req)
@@ -93,7 +93,7 @@ func (s metaService) ReadIndex(ctx context.Context, req *pb.MetaReadIndexRequest
 func (s metaService) Term(context.Context, *pb.MetaTermRequest) (*pb.MetaTermResponse, error) {
 	r := s.m.raft.Load()
 	if r == nil {
-		return nil, status.Error(codes.Unavailable, "the meta group is not open yet")
+		return nil, status.Error(codes.Unavailable, "the meta group has not started on this node yet")
 	}
 	return &pb.MetaTermResponse{Term: r.CurrentTerm()}, nil
 }

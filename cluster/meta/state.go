@@ -211,7 +211,7 @@ func (s *state) register(index uint64, n Node, alive []*pb.MetaProcess) (topolog
 	}
 	old, known := s.nodes[n.ID]
 	if known && n.Epoch < old.Epoch {
-		return topology.Result{}, fmt.Errorf("epoch %d of %s is over", n.Epoch, n.ID)
+		return topology.Result{}, fmt.Errorf("stale process epoch %d: node %s has restarted since", n.Epoch, n.ID)
 	}
 	n.Joined = old.Joined
 	if !known {
@@ -240,7 +240,7 @@ func (s *state) ensureGroups(c *pb.MetaEnsureGroups) error {
 	have := 0
 	size := int(c.GetSize())
 	if size < 1 || size > MaxReplicas {
-		return fmt.Errorf("a group cannot have %d replicas", size)
+		return fmt.Errorf("a queue group cannot have %d replicas", size)
 	}
 	for _, g := range s.groups {
 		if g.Preferred == c.GetNode() && g.Size == size {
@@ -261,7 +261,7 @@ func (s *state) ensureGroups(c *pb.MetaEnsureGroups) error {
 func (s *state) setTarget(c *pb.MetaSetTarget) error {
 	g, known := s.groups[c.GetGroup()]
 	if !known {
-		return fmt.Errorf("group %d: %w", c.GetGroup(), ErrNotFound)
+		return fmt.Errorf("queue group %d: %w", c.GetGroup(), ErrNotFound)
 	}
 	if !slices.Equal(g.Target, c.GetFrom()) {
 		return nil // decided on an older state
@@ -281,10 +281,10 @@ func (s *state) setTarget(c *pb.MetaSetTarget) error {
 func (s *state) setReplicas(c *pb.MetaSetReplicas) error {
 	g, known := s.groups[c.GetGroup()]
 	if !known {
-		return fmt.Errorf("group %d: %w", c.GetGroup(), ErrNotFound)
+		return fmt.Errorf("queue group %d: %w", c.GetGroup(), ErrNotFound)
 	}
 	if n := len(c.GetReplicas()); n == 0 || n > maxReported {
-		return fmt.Errorf("a group cannot have %d replicas", n)
+		return fmt.Errorf("a queue group cannot have %d replicas", n)
 	}
 	if cmp.Or(cmp.Compare(c.GetTerm(), g.Term), cmp.Compare(c.GetIndex(), g.Index)) < 0 {
 		return nil // of an earlier leader, or late
@@ -296,7 +296,7 @@ func (s *state) setReplicas(c *pb.MetaSetReplicas) error {
 
 func (s *state) checkReplicas(ids []string) error {
 	if len(ids) == 0 || len(ids) > MaxReplicas {
-		return fmt.Errorf("a group cannot have %d replicas", len(ids))
+		return fmt.Errorf("a queue group cannot have %d replicas", len(ids))
 	}
 	for _, id := range ids {
 		if _, known := s.nodes[id]; !known {

@@ -122,7 +122,7 @@ func Verify(dir string, renewed bool) (entries, whole int, err error) {
 func verifyFilled(stable raft.StableStore, renewed bool) error {
 	kept, err := readLedger(stable)
 	if err == nil && (kept.GetLost() || renewed && kept == nil) {
-		err = errors.New("the other nodes have not begun to fill it")
+		err = errors.New("the meta group's store was reset and has not started to resynchronize from the other nodes")
 	}
 	return err
 }

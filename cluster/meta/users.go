@@ -14,7 +14,7 @@ import (
 func firstUsers() ([]auth.User, []auth.Permission, error) {
 	var salt [4]byte
 	if _, err := rand.Read(salt[:]); err != nil {
-		return nil, nil, fmt.Errorf("make the salt of a password: %w", err)
+		return nil, nil, fmt.Errorf("generate a password salt: %w", err)
 	}
 	const guest, all = "guest", ".*"
 	return []auth.User{{Name: guest, PasswordHash: auth.HashPassword(guest, salt), Tags: []string{"administrator"}}},

@@ -103,7 +103,7 @@ func (m *Meta) awaitForgottenLeases(ctx context.Context) error {
 		return nil
 	}
 	if pause(ctx, time.Until(expiry)); ctx.Err() != nil {
-		return fmt.Errorf("%w: a forgotten node may still hold a lease (%w)", ErrUnavailable, ctx.Err())
+		return fmt.Errorf("%w: a removed node may still hold a metadata lease (%w)", ErrUnavailable, ctx.Err())
 	}
 	return nil
 }

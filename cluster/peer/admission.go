@@ -46,7 +46,7 @@ type holder struct {
 func (a *admission) admit(ctx context.Context, method string) (Caller, error) {
 	c, ok := claimed(ctx)
 	if !ok {
-		return Caller{}, refusal("the call names no node: is this another program?")
+		return Caller{}, refusal("the request has no node identity; the caller may not be a Warren node")
 	}
 	caller := Caller{ServerID: c.node, Epoch: c.epoch}
 	if c.to != a.self.ServerID {
@@ -55,13 +55,13 @@ func (a *admission) admit(ctx context.Context, method string) (Caller, error) {
 	own := a.self.ClusterID()
 	switch {
 	case own != "" && c.cluster != "" && own != c.cluster:
-		return caller, refusal("node %s belongs to cluster %s, %s to cluster %s", c.node, c.cluster, a.self.ServerID, own)
+		return caller, refusal("node %s belongs to cluster %s, but node %s belongs to cluster %s", c.node, c.cluster, a.self.ServerID, own)
 	case (own == "" || c.cluster == "") && !a.openCall(method):
-		return caller, status.Errorf(codes.FailedPrecondition, "not yet in one cluster: %s and %s", c.node, a.self.ServerID)
+		return caller, status.Errorf(codes.FailedPrecondition, "nodes %s and %s have not both joined the cluster yet", c.node, a.self.ServerID)
 	}
 	in := inboundOf(ctx)
 	if in == nil {
-		return caller, refusal("a connection of unknown kind")
+		return caller, refusal("unknown connection type")
 	}
 	if in.state != nil && a.checkPeer != nil {
 		if err := a.checkPeer(*in.state, c.node); err != nil {
@@ -101,7 +101,7 @@ func (a *admission) bind(in *inbound, caller Caller, process string) (replaced b
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if in.caller != caller && in.caller != (Caller{}) {
-		return false, refusal("one connection, two nodes: %s and %s", in.caller.ServerID, caller.ServerID)
+		return false, refusal("the connection belongs to node %s and cannot be used by node %s", in.caller.ServerID, caller.ServerID)
 	}
 	name := security.NodeName(caller.ServerID)
 	if err := a.clash(name, caller, process); err != nil || in.caller == caller {
@@ -127,21 +127,21 @@ func (a *admission) bind(in *inbound, caller Caller, process string) (replaced b
 func (a *admission) clash(name string, caller Caller, process string) error {
 	self := a.self
 	if caller == (Caller{self.ServerID, self.Epoch}) && process != self.processText() {
-		return fencing("a second process of node %s: is there a copy of its data directory?", self.ServerID)
+		return fencing("a second process is running as node %s; check whether a copy of its data directory is in use", self.ServerID)
 	}
 	if name == security.NodeName(self.ServerID) && (caller.ServerID != self.ServerID || caller.Epoch != self.Epoch) {
-		return refusal("a second node with the name %q: %s is running and %s wants to", name, self.ServerID, caller.ServerID)
+		return refusal("duplicate node name %q: %s is already running, so %s is refused", name, self.ServerID, caller.ServerID)
 	}
 	h := a.byName[name]
 	switch {
 	case h == nil:
 		return nil
 	case h.serverID != caller.ServerID && len(h.conns) > 0:
-		return refusal("a second node with the name %q: %s is connected and %s wants to", name, h.serverID, caller.ServerID)
+		return refusal("duplicate node name %q: %s is already connected, so %s is refused", name, h.serverID, caller.ServerID)
 	case h.serverID == caller.ServerID && caller.Epoch == h.epoch && process != h.process && len(h.conns) > 0:
-		return fencing("a second process of node %s: is there a copy of its data directory?", h.serverID)
+		return fencing("a second process is running as node %s; check whether a copy of its data directory is in use", h.serverID)
 	case h.serverID == caller.ServerID && caller.Epoch < h.epoch:
-		return fencing("node %s has been started again since: epoch %d is over", caller.ServerID, caller.Epoch)
+		return fencing("node %s has restarted, so the process with epoch %d is stale", caller.ServerID, caller.Epoch)
 	}
 	return nil
 }

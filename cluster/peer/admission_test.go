@@ -38,12 +38,12 @@ func TestStrangersAreRefusedWithOneLineOnBothSides(t *testing.T) {
 		options       []nodeOption
 		want          string
 	}{
-		{"a node of another cluster", "x@1", "a@1", 1, []nodeOption{inCluster("c2")}, "node x@1 belongs to cluster c2, a@1 to cluster c1"},
-		{"a second node with the name of the one called", "a@2", "a@1", 1, nil, `a second node with the name "a"`},
-		{"a second node with the name of one connected", "b@9", "a@1", 1, nil, `a second node with the name "b"`},
-		{"an older start of a node", "b@1", "a@1", 4, nil, "epoch 4 is over"},
-		{"a copy of a node that is connected", "b@1", "a@1", 5, []nodeOption{asProcess(2)}, "a second process of node b@1"},
-		{"a copy of the node called", "a@1", "a@1", 1, []nodeOption{asProcess(2)}, "a second process of node a@1"},
+		{"a node of another cluster", "x@1", "a@1", 1, []nodeOption{inCluster("c2")}, "node x@1 belongs to cluster c2, but node a@1 belongs to cluster c1"},
+		{"a second node with the name of the one called", "a@2", "a@1", 1, nil, `duplicate node name "a"`},
+		{"a second node with the name of one connected", "b@9", "a@1", 1, nil, `duplicate node name "b"`},
+		{"an older start of a node", "b@1", "a@1", 4, nil, "epoch 4 is stale"},
+		{"a copy of a node that is connected", "b@1", "a@1", 5, []nodeOption{asProcess(2)}, "a second process is running as node b@1"},
+		{"a copy of the node called", "a@1", "a@1", 1, []nodeOption{asProcess(2)}, "a second process is running as node a@1"},
 		{"a node that means another at this address", "x@1", "a@0", 1, nil, "this is node a@1, not a@0"},
 	}
 	for _, test := range tests {
@@ -63,10 +63,10 @@ func TestStrangersAreRefusedWithOneLineOnBothSides(t *testing.T) {
 					}
 				}
 				time.Sleep(time.Minute) // its link is tried again and again meanwhile
-				if n := a.log.count("node refused"); n != 1 {
+				if n := a.log.count("refused a request from a peer"); n != 1 {
 					t.Errorf("%d lines where the stranger was refused, want 1:\n%s", n, a.log)
 				}
-				if n := stranger.log.count("refused by node"); n != 1 {
+				if n := stranger.log.count("peer refused a request from this node"); n != 1 {
 					t.Errorf("%d lines at the stranger, want 1:\n%s", n, stranger.log)
 				}
 				if stranger.conns.Up(test.meant) {

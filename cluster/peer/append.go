@@ -156,7 +156,7 @@ var errNotStored = errors.New("the entries could not be stored")
 // for the difference ever further back, until it sent a snapshot of what the follower has.
 func (t *Transport) fill(id raft.ServerID, r *raft.AppendEntriesRequest, sent time.Time, a *pb.RaftAppendAnswer, resp *raft.AppendEntriesResponse) error {
 	if a.Error != "" {
-		return fmt.Errorf("%s answers: %s", id, a.Error)
+		return fmt.Errorf("node %s returned an error: %s", id, a.Error)
 	}
 	resp.RPCHeader = header(string(id))
 	resp.Term, resp.LastLog, resp.Success, resp.NoRetryBackoff = a.Term, a.LastLog, a.Success, a.NoRetryBackoff
@@ -168,7 +168,7 @@ func (t *Transport) fill(id raft.ServerID, r *raft.AppendEntriesRequest, sent ti
 		t.acknowledged(r.Term, id, sent, reached)
 	}
 	if !a.Success && a.Term == r.Term && !a.NoRetryBackoff { // Raft sets that where logs differ
-		return fmt.Errorf("%s answers: %w", id, errNotStored)
+		return fmt.Errorf("node %s returned an error: %w", id, errNotStored)
 	}
 	return nil
 }
@@ -180,11 +180,11 @@ func (ts *Transports) Append(stream pb.Raft_AppendServer) error {
 	md, _ := metadata.FromIncomingContext(ctx)
 	name := md.Get(keyGroup)
 	if len(name) != 1 {
-		return status.Error(codes.InvalidArgument, "an append stream without a group")
+		return status.Error(codes.InvalidArgument, "the append stream has no group ID")
 	}
 	group, err := strconv.ParseUint(name[0], 10, 64)
 	if err != nil {
-		return status.Errorf(codes.InvalidArgument, "an append stream of group %q", name[0])
+		return status.Errorf(codes.InvalidArgument, "the append stream has an invalid group ID %q", name[0])
 	}
 	t, err := ts.find(group)
 	if err != nil {
@@ -267,7 +267,7 @@ func appendAnswer(a raft.RPCResponse) *pb.RaftAppendAnswer {
 	}
 	resp, ok := a.Response.(*raft.AppendEntriesResponse)
 	if !ok {
-		return &pb.RaftAppendAnswer{Error: fmt.Sprintf("an answer of type %T", a.Response)}
+		return &pb.RaftAppendAnswer{Error: fmt.Sprintf("unexpected response type %T", a.Response)}
 	}
 	return &pb.RaftAppendAnswer{Term: resp.Term, LastLog: resp.LastLog, Success: resp.Success, NoRetryBackoff: resp.NoRetryBackoff}
 }

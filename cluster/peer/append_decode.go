@@ -54,7 +54,7 @@ func (c *appendChunk) UnmarshalFrame(buffers mem.BufferSlice) error {
 			}
 			c.more = v != 0
 		default:
-			return fmt.Errorf("%w: field %d of a chunk", errMalformed, number)
+			return fmt.Errorf("%w: invalid field %d in a chunk", errMalformed, number)
 		}
 	}
 	return nil
@@ -127,7 +127,7 @@ func decodeAppend(data mem.BufferSlice) (*raft.AppendEntriesRequest, error) {
 			continue
 		}
 		if kind != protowire.VarintType {
-			return nil, fmt.Errorf("%w: field %d", errMalformed, number)
+			return nil, fmt.Errorf("%w: invalid field %d", errMalformed, number)
 		}
 		v, err := r.varint()
 		if err != nil {
@@ -143,7 +143,7 @@ func decodeAppend(data mem.BufferSlice) (*raft.AppendEntriesRequest, error) {
 		case 4:
 			req.LeaderCommitIndex = v
 		default:
-			return nil, fmt.Errorf("%w: field %d", errMalformed, number)
+			return nil, fmt.Errorf("%w: invalid field %d", errMalformed, number)
 		}
 	}
 	return req, nil
@@ -179,7 +179,7 @@ func (f fieldReader) length(limit int) (int, error) {
 		return 0, err
 	}
 	if v > uint64(limit) || v > uint64(f.r.Remaining()) {
-		return 0, fmt.Errorf("%w: a length of %d", errMalformed, v)
+		return 0, fmt.Errorf("%w: invalid length %d", errMalformed, v)
 	}
 	return int(v), nil
 }
@@ -235,7 +235,7 @@ func (f fieldReader) entryField(e *raft.Log, limit int) error {
 		e.AppendedAt = time.Unix(0, int64(binary.LittleEndian.Uint64(b[:]))).UTC()
 		return nil
 	case kind != protowire.VarintType || number > 3:
-		return fmt.Errorf("%w: field %d of an entry", errMalformed, number)
+		return fmt.Errorf("%w: invalid field %d in an entry", errMalformed, number)
 	}
 	v, err := f.varint()
 	if err != nil {
@@ -248,7 +248,7 @@ func (f fieldReader) entryField(e *raft.Log, limit int) error {
 		e.Term = v
 	case 3:
 		if v > uint64(raft.LogConfiguration) {
-			return fmt.Errorf("%w: an entry of type %d", errMalformed, v)
+			return fmt.Errorf("%w: invalid entry type %d", errMalformed, v)
 		}
 		e.Type = raft.LogType(v)
 	}
@@ -263,7 +263,7 @@ func checkEntry(e *raft.Log) error {
 	case raft.LogConfiguration:
 		return checkConfiguration(e.Data)
 	default:
-		return fmt.Errorf("%w: an entry of type %v", errMalformed, e.Type)
+		return fmt.Errorf("%w: invalid entry type %v", errMalformed, e.Type)
 	}
 }
 

@@ -54,7 +54,7 @@ func (t *Transport) beat(id raft.ServerID, r *raft.AppendEntriesRequest, resp *r
 		}
 		return nil
 	case <-timeout.C:
-		return fmt.Errorf("%w: heartbeat of group %d, %s", errUnanswered, t.group, id)
+		return fmt.Errorf("%w: heartbeat for group %d to node %s", errUnanswered, t.group, id)
 	case <-t.life.Done():
 		return ErrTransportClosed
 	}

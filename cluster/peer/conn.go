@@ -207,7 +207,7 @@ func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error
 	}
 	if newest := c.conns.knownProcess(c.id).epoch; epoch < newest {
 		c.breakConn() // an older version does not refuse such a link itself
-		return 0, refusal("the process of node %s at this address has epoch %d, but epoch %d is running", c.id, epoch, newest)
+		return 0, refusal("stale process of node %s at this address: it has epoch %d, but the current epoch is %d", c.id, epoch, newest)
 	}
 	began := time.Now()
 	c.linkUp(running, epoch)

@@ -46,9 +46,9 @@ type ConnsConfig struct {
 func (c *ConnsConfig) Validate() error {
 	switch {
 	case c.Identity.ServerID == "" || c.Identity.ClusterID == nil:
-		return errors.New("peer: connections need an identity")
+		return errors.New("peer: ConnsConfig.Identity is required")
 	case c.Resolver == nil:
-		return errors.New("peer: connections need a resolver")
+		return errors.New("peer: ConnsConfig.Resolver is required")
 	}
 	return nil
 }
@@ -163,7 +163,7 @@ func (cs *Conns) conn(serverID string) (*conn, error) {
 	case cs.closed:
 		return nil, ErrClosed
 	case serverID == "":
-		return nil, errors.New("peer: a connection to nobody")
+		return nil, errors.New("peer: cannot connect to an empty ServerID")
 	}
 	c := &conn{conns: cs, id: serverID}
 	c.link = newLink()
@@ -301,7 +301,7 @@ func (cs *Conns) noteRefusal(serverID string, err error) {
 		return
 	}
 	reason := status.Convert(err).Message()
-	cs.notices.warn("refused by node", serverID, reason)
+	cs.notices.warn("peer refused a request from this node", serverID, reason)
 	if isFencing(err) {
 		cs.Fence(fmt.Sprintf("refused by %s: %s", serverID, reason))
 	}

@@ -105,7 +105,7 @@ func (a *admission) checkCallee(c claim) error {
 	var reason string
 	switch own := a.self.Epoch; {
 	case c.toEpoch > own:
-		reason = fmt.Sprintf("node %s knows a newer process of %s (epoch %d, this process has %d)", c.node, c.to, c.toEpoch, own)
+		reason = fmt.Sprintf("node %s has seen a newer process of %s (epoch %d; this process has epoch %d)", c.node, c.to, c.toEpoch, own)
 	case c.toEpoch == own && c.toProcess != "" && c.toProcess != a.self.processText():
 		reason = fmt.Sprintf("node %s is connected to another process of %s with the same epoch, %d", c.node, c.to, own)
 	default:

@@ -25,7 +25,7 @@ func (t *Transport) Live(life uint64) { t.lives.Store(life) }
 // lived refuses a request of another life.
 func (t *Transport) lived(term uint64) error {
 	if life := t.lives.Load(); LifeOf(term) != life {
-		return status.Errorf(codes.FailedPrecondition, "group %d: the replica on %s is of life %d, the request of life %d",
+		return status.Errorf(codes.FailedPrecondition, "group %d: the replica on %s is in recovery epoch %d, but the request is from recovery epoch %d",
 			t.group, t.all.cfg.Identity.ServerID, life, LifeOf(term))
 	}
 	return nil

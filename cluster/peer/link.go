@@ -25,8 +25,8 @@ const (
 )
 
 var (
-	errDown       = errors.New("the link to the peer is down")
-	errUnanswered = errors.New("the peer does not answer")
+	errDown       = errors.New("the connection to the peer is down")
+	errUnanswered = errors.New("the peer is not responding")
 )
 
 // link gathers the heartbeats of all groups towards one peer.
@@ -314,7 +314,7 @@ func (l *link) answered(answers *pb.RaftBeatAnswers) (beatBatch, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.unheard) == 0 || l.unheard[0].number != answers.Number || len(l.unheard[0].beats) != len(answers.Answers) {
-		return beatBatch{}, fmt.Errorf("an answer to beats that were not sent: number %d", answers.Number)
+		return beatBatch{}, fmt.Errorf("unexpected response to heartbeat batch %d", answers.Number)
 	}
 	batch := l.unheard[0]
 	l.unheard[0] = beatBatch{}

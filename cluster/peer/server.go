@@ -45,9 +45,9 @@ type ServerConfig struct {
 func (c *ServerConfig) Validate() error {
 	switch {
 	case c.Identity.ServerID == "" || c.Identity.ClusterID == nil:
-		return errors.New("peer: a server needs an identity")
+		return errors.New("peer: ServerConfig.Identity is required")
 	case c.TLS != nil && c.CheckPeer == nil:
-		return errors.New("peer: certificates without a check")
+		return errors.New("peer: ServerConfig.CheckPeer is required with TLS")
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 func (s *Server) admit(ctx context.Context, method string) (Caller, error) {
 	caller, err := s.admission.admit(ctx, method)
 	if Refused(err) {
-		s.notices.warn("node refused", describe(ctx, caller), status.Convert(err).Message())
+		s.notices.warn("refused a request from a peer", describe(ctx, caller), status.Convert(err).Message())
 	}
 	return caller, err
 }

@@ -48,8 +48,8 @@ const (
 )
 
 var (
-	errReturned = errors.New("the peer was away and is back: to be sent the newest snapshot")
-	errDeposed  = errors.New("the leader of another term sends now")
+	errReturned = errors.New("the peer has reconnected; retrying with the newest snapshot")
+	errDeposed  = errors.New("the snapshot was canceled because the leader changed")
 )
 
 // InstallSnapshot streams a snapshot and its bodies to a follower. It takes as long
@@ -85,8 +85,8 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, r *r
 	if err != nil {
 		return fmt.Errorf("send snapshot to %s: %w", id, err)
 	}
-	t.all.cfg.Logger.Info("snapshot sent", "group", t.group, "to", string(id), "entry", r.LastLogIndex,
-		"state", r.Size, "bodies", s.bodies, "bytes", s.bytes, "took", time.Since(began), "taken", answer.Success)
+	t.all.cfg.Logger.Info("snapshot sent", "group", t.group, "to", string(id), "last_index", r.LastLogIndex,
+		"state_bytes", r.Size, "payloads", s.bodies, "payload_bytes", s.bytes, "duration", time.Since(began), "accepted", answer.Success)
 	resp.RPCHeader, resp.Term, resp.Success = header(string(id)), answer.Term, answer.Success
 	return nil
 }
@@ -228,7 +228,7 @@ func (ts *Transports) InstallSnapshot(stream pb.Raft_InstallSnapshotServer) erro
 	}
 	head := first.Head
 	if head == nil {
-		return status.Error(codes.InvalidArgument, "a snapshot without a head")
+		return status.Error(codes.InvalidArgument, "the snapshot has no header")
 	}
 	if err := checkConfiguration(head.Configuration); err != nil {
 		return status.Error(codes.InvalidArgument, err.Error())
@@ -320,7 +320,7 @@ func (t *Transport) receiveBodies(stream pb.Raft_InstallSnapshotServer, head *pb
 		}
 		for _, b := range chunk.Bodies {
 			if len(whole)+len(b.Data) > maxBodyBytes || sink == nil {
-				return status.Error(codes.InvalidArgument, "a body that nobody can take")
+				return status.Error(codes.InvalidArgument, "the snapshot payload is too large, or this group does not accept payloads")
 			}
 			if whole == nil && !b.More {
 				whole = b.Data

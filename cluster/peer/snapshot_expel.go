@@ -12,7 +12,7 @@ import (
 )
 
 // ErrNotExpelled says that a replica could not be taken out of its group now.
-var ErrNotExpelled = errors.New("not expelled")
+var ErrNotExpelled = errors.New("this node was not demoted to non-voter")
 
 // OnExpel takes the function that takes a replica out of the group's voters, if this
 // node leads the group, and returns when that is committed.
@@ -28,9 +28,9 @@ func (ts *Transports) Expel(ctx context.Context, peer string, group uint64) erro
 	a, err := pb.NewRaftClient(c.grpc).Expel(ctx, &pb.RaftExpelRequest{Group: group})
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w from group %d by %s: %w", ErrNotExpelled, group, peer, err)
+		return fmt.Errorf("%w in group %d by node %s: %w", ErrNotExpelled, group, peer, err)
 	case !a.Expelled:
-		return fmt.Errorf("%w from group %d by %s: led by %q", ErrNotExpelled, group, peer, a.Leader)
+		return fmt.Errorf("%w in group %d by node %s: the leader is %q", ErrNotExpelled, group, peer, a.Leader)
 	}
 	return nil
 }
@@ -46,7 +46,7 @@ func (s expelService) Expel(ctx context.Context, r *pb.RaftExpelRequest) (*pb.Ra
 	f := t.expel.Load()
 	attached := t.raft.Load()
 	if f == nil || attached == nil {
-		return nil, status.Errorf(codes.Unimplemented, "group %d expels nobody", r.Group)
+		return nil, status.Errorf(codes.Unimplemented, "group %d does not accept demotion requests", r.Group)
 	}
 	if _, leader := attached.LeaderWithID(); string(leader) != s.cfg.Identity.ServerID {
 		return &pb.RaftExpelAnswer{Leader: string(leader)}, nil

@@ -80,9 +80,9 @@ func (t *Transport) succeed(ctx context.Context, leader string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.all.cfg.CallTimeout)
 	defer cancel()
-	t.all.cfg.Logger.Info("the leader's process is gone, standing for election", "group", t.group, "leader", leader)
+	t.all.cfg.Logger.Info("leader process appears to have exited; starting an election", "group", t.group, "leader", leader)
 	if _, err := t.ask(ctx, raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header(self)}}); err != nil {
-		t.all.cfg.Logger.Debug("could not stand for election", "group", t.group, "error", err)
+		t.all.cfg.Logger.Debug("failed to start an election", "group", t.group, "error", err)
 	}
 }
 
@@ -125,7 +125,7 @@ func (ts *Transports) Position(_ context.Context, r *pb.RaftPositionRequest) (*p
 	t, err := ts.find(r.Group)
 	if err != nil {
 		if ts.cfg.Comes != nil && ts.cfg.Comes(r.Group) {
-			return nil, status.Errorf(codes.Unavailable, "group %d is being opened on %s", r.Group, ts.cfg.Identity.ServerID)
+			return nil, status.Errorf(codes.Unavailable, "group %d is still starting on node %s", r.Group, ts.cfg.Identity.ServerID)
 		}
 		return nil, err
 	}
@@ -164,7 +164,7 @@ func (ts *Transports) Replica(ctx context.Context, serverID string, group uint64
 	}
 	a, err := ask(ctx, &pb.RaftPositionRequest{Group: group})
 	if err != nil {
-		return Replica{}, fmt.Errorf("ask %s about group %d: %w", serverID, group, err)
+		return Replica{}, fmt.Errorf("get the replica status from node %s for group %d: %w", serverID, group, err)
 	}
 	return Replica{State: a.State, Term: a.Term, Last: a.LastLogIndex, LastTerm: a.LastLogTerm, Committed: a.Committed, Applied: a.Applied, Snapshot: a.Snapshot, Received: a.Received}, nil
 }

@@ -140,7 +140,7 @@ func (t *Transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, r *raft.
 		LeadershipTransfer: r.LeadershipTransfer,
 	})
 	if err != nil {
-		return fmt.Errorf("request vote of %s: %w", id, err)
+		return fmt.Errorf("request vote from %s: %w", id, err)
 	}
 	if a.LeaseReleased {
 		t.lease.noteReleased(r.Term)
@@ -155,7 +155,7 @@ func (t *Transport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, r *ra
 		Group: t.group, PreVote: true, Term: r.Term, LastLogIndex: r.LastLogIndex, LastLogTerm: r.LastLogTerm,
 	})
 	if err != nil {
-		return fmt.Errorf("request pre-vote of %s: %w", id, err)
+		return fmt.Errorf("request pre-vote from %s: %w", id, err)
 	}
 	resp.RPCHeader, resp.Term, resp.Granted = header(string(id)), a.Term, a.Granted
 	return nil
@@ -182,7 +182,7 @@ func (t *Transport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *raft.T
 	ctx, cancel := context.WithTimeout(t.life, t.all.cfg.CallTimeout)
 	defer cancel()
 	if _, err := client.TimeoutNow(ctx, &pb.RaftTimeoutNowRequest{Group: t.group}); err != nil {
-		return fmt.Errorf("hand the leadership of group %d to %s: %w", t.group, id, err)
+		return fmt.Errorf("transfer leadership of group %d to %s: %w", t.group, id, err)
 	}
 	resp.RPCHeader = header(string(id))
 	return nil
@@ -240,7 +240,7 @@ func (ts *Transports) TimeoutNow(ctx context.Context, r *pb.RaftTimeoutNowReques
 		return nil, err
 	}
 	if t.yields.Load() {
-		return nil, status.Errorf(codes.FailedPrecondition, "%s takes no leadership now", ts.cfg.Identity.ServerID)
+		return nil, status.Errorf(codes.FailedPrecondition, "node %s is not accepting leadership transfers", ts.cfg.Identity.ServerID)
 	}
 	caller, _ := CallerOf(ctx)
 	if _, err := t.ask(ctx, raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header(caller.ServerID)}}); err != nil {

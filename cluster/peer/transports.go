@@ -57,7 +57,7 @@ type Transports struct {
 // NewTransports makes the transports and registers their service.
 func NewTransports(cfg TransportsConfig, server *Server) (*Transports, error) {
 	if cfg.Identity.ServerID == "" || cfg.Conns == nil || server == nil {
-		return nil, errors.New("peer: transports need an identity, connections and a server")
+		return nil, errors.New("peer: transports require Identity, Conns and a server")
 	}
 	if cfg.Lease == 0 {
 		cfg.Lease = 500 * time.Millisecond

@@ -70,7 +70,7 @@ type Roster struct {
 // New makes a Roster.
 func New(cfg Config) (*Roster, error) {
 	if cfg.Conns == nil || cfg.Others == nil || cfg.Limits == nil || cfg.Local == nil {
-		return nil, errors.New("roster: connections, nodes, limits and what is local must be set")
+		return nil, errors.New("roster: Conns, Others, Limits and Local are required")
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
@@ -195,7 +195,7 @@ func (r *Roster) MaintainNode(ctx context.Context, serverID string, drained bool
 		_, err = pb.NewRosterClient(conn).Maintain(ctx, &pb.RosterMaintainRequest{Drained: drained})
 	}
 	if err != nil {
-		return fmt.Errorf("maintenance of node %s: %w", serverID, err)
+		return fmt.Errorf("change the maintenance mode of node %s: %w", serverID, err)
 	}
 	return nil
 }
@@ -218,7 +218,7 @@ func ask[T any](ctx context.Context, r *Roster, question func(context.Context, p
 			}
 			if err != nil {
 				answers[i] = nil
-				r.cfg.Logger.Debug("a node was asked about its clients and did not answer", "node", id, "error", err)
+				r.cfg.Logger.Debug("node did not respond to a cluster-wide query", "node", id, "error", err)
 			}
 		})
 	}

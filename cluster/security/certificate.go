@@ -37,11 +37,11 @@ func authority(key ed25519.PrivateKey) (*x509.Certificate, error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("make the cluster's certificate authority: %w", err)
+		return nil, fmt.Errorf("create the cluster's CA certificate: %w", err)
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("read back the cluster's certificate authority: %w", err)
+		return nil, fmt.Errorf("parse the cluster's CA certificate: %w", err)
 	}
 	return cert, nil
 }
@@ -51,11 +51,11 @@ func authority(key ed25519.PrivateKey) (*x509.Certificate, error) {
 func (k *Keys) issue(serverID string) (*tls.Certificate, error) {
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make a key for %s: %w", serverID, err)
+		return nil, fmt.Errorf("generate a key for %s: %w", serverID, err)
 	}
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
 	if err != nil {
-		return nil, fmt.Errorf("make a serial number for %s: %w", serverID, err)
+		return nil, fmt.Errorf("generate a certificate serial number for %s: %w", serverID, err)
 	}
 	notBefore, notAfter := validity()
 	template := &x509.Certificate{
@@ -73,7 +73,7 @@ func (k *Keys) issue(serverID string) (*tls.Certificate, error) {
 	}
 	leaf, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("read back the certificate of %s: %w", serverID, err)
+		return nil, fmt.Errorf("parse the certificate of %s: %w", serverID, err)
 	}
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private, Leaf: leaf}, nil
 }

@@ -47,7 +47,7 @@ type fileStamp [3]struct {
 // in place of those made from the secret. The gossip stays under the secret.
 func (k *Keys) WithFiles(files Files) (*Keys, error) {
 	if files.Cert == "" || files.Key == "" || files.CA == "" {
-		return nil, errors.New("own certificates need three files: certificate, key and authority")
+		return nil, errors.New("--cluster-cert, --cluster-key and --cluster-ca must be set together")
 	}
 	if files.Logger == nil {
 		files.Logger = slog.Default()
@@ -76,7 +76,7 @@ func (o *ownFiles) latest() *credentials {
 	}
 	renewed, err := o.files.load()
 	if err != nil {
-		o.files.Logger.Warn("the renewed node certificate cannot be used, the earlier one stays", "error", err)
+		o.files.Logger.Warn("cannot load the renewed node certificate; still using the previous one", "error", err)
 		return pair
 	}
 	o.current.Store(renewed)
@@ -97,11 +97,11 @@ func (f Files) load() (*credentials, error) {
 	}
 	pem, err := os.ReadFile(f.CA)
 	if err != nil {
-		return nil, fmt.Errorf("read certificate authority: %w", err)
+		return nil, fmt.Errorf("read CA certificate: %w", err)
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("read certificate authority: %s holds no certificate", f.CA)
+		return nil, fmt.Errorf("read CA certificate: %s contains no PEM certificate", f.CA)
 	}
 	if err := usable(&cert, roots); err != nil {
 		return nil, fmt.Errorf("node certificate %s: %w", f.Cert, err)
@@ -115,7 +115,7 @@ func usable(cert *tls.Certificate, roots *x509.CertPool) error {
 	for _, der := range cert.Certificate[1:] {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
-			return fmt.Errorf("its chain: %w", err)
+			return fmt.Errorf("parse the certificate chain: %w", err)
 		}
 		intermediates.AddCert(c)
 	}
@@ -126,7 +126,7 @@ func usable(cert *tls.Certificate, roots *x509.CertPool) error {
 			KeyUsages:     []x509.ExtKeyUsage{usage},
 		})
 		if err != nil {
-			return fmt.Errorf("not usable between nodes (it must be signed by the given authority, for server and client): %w", err)
+			return fmt.Errorf("not valid for inter-node TLS (it must be signed by the configured CA and allow both server and client authentication): %w", err)
 		}
 	}
 	return nil
@@ -137,7 +137,7 @@ func (f Files) stamp() (fileStamp, error) {
 	for i, name := range []string{f.Cert, f.Key, f.CA} {
 		info, err := os.Stat(name)
 		if err != nil {
-			return stamp, fmt.Errorf("own certificates: %w", err)
+			return stamp, fmt.Errorf("read the inter-node TLS files: %w", err)
 		}
 		stamp[i].modified, stamp[i].bytes = info.ModTime(), info.Size()
 	}

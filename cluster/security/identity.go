@@ -11,7 +11,7 @@ import (
 
 // ErrIdentity is wrapped when a peer's certificate is not that of the node it
 // claims to be or that was dialled.
-var ErrIdentity = errors.New("peer is not who it should be")
+var ErrIdentity = errors.New("peer identity mismatch")
 
 // A node's ServerID stands in its certificate as warren://node/<ServerID>.
 const (
@@ -51,7 +51,7 @@ func PeerID(state tls.ConnectionState) (string, error) {
 	if id, ok := certificateID(leaf); ok {
 		return id, nil
 	}
-	return "", fmt.Errorf("%w: its certificate names no Warren node", ErrIdentity)
+	return "", fmt.Errorf("%w: the certificate contains no Warren node ID", ErrIdentity)
 }
 
 // CheckPeer says whether the certificate of the other side entitles it to be
@@ -64,21 +64,21 @@ func CheckPeer(state tls.ConnectionState, serverID string) error {
 	}
 	if id, ok := certificateID(leaf); ok {
 		if id != serverID {
-			return fmt.Errorf("%w: its certificate is that of %s, expected %s", ErrIdentity, id, serverID)
+			return fmt.Errorf("%w: the certificate belongs to %s, expected %s", ErrIdentity, id, serverID)
 		}
 		return nil
 	}
 	name := NodeName(serverID)
 	host := name[strings.IndexByte(name, '@')+1:]
 	if err := leaf.VerifyHostname(host); err != nil {
-		return fmt.Errorf("%w: its certificate does not cover node name %q: %w", ErrIdentity, name, err)
+		return fmt.Errorf("%w: the certificate is not valid for node name %q: %w", ErrIdentity, name, err)
 	}
 	return nil
 }
 
 func peerLeaf(state tls.ConnectionState) (*x509.Certificate, error) {
 	if len(state.PeerCertificates) == 0 {
-		return nil, fmt.Errorf("%w: it showed no certificate", ErrIdentity)
+		return nil, fmt.Errorf("%w: the peer presented no certificate", ErrIdentity)
 	}
 	return state.PeerCertificates[0], nil
 }

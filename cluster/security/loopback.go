@@ -8,7 +8,7 @@ import (
 )
 
 // ErrNotLoopback is wrapped by RequireLoopback.
-var ErrNotLoopback = errors.New("a cluster address that other machines can reach needs a cluster secret")
+var ErrNotLoopback = errors.New("a cluster secret is required for a cluster address that other machines can reach")
 
 // RequireLoopback is the rule for nodes without a secret: addr (host or
 // host:port) must be loopback. Of names only localhost is taken, since what
@@ -25,5 +25,5 @@ func RequireLoopback(addr string) error {
 	if err == nil && ip.Unmap().IsLoopback() {
 		return nil
 	}
-	return fmt.Errorf("%w: %q is not a loopback address; set a secret, or listen on 127.0.0.1", ErrNotLoopback, addr)
+	return fmt.Errorf("%w: %q is not a loopback address; set --secret or --secret-file, or listen on 127.0.0.1", ErrNotLoopback, addr)
 }

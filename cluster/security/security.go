@@ -29,7 +29,7 @@ const MinSecretBytes = 16
 const gossipKeyBytes = 32
 
 // ErrSecret is wrapped by New when the secret cannot be used.
-var ErrSecret = errors.New("unusable cluster secret")
+var ErrSecret = errors.New("invalid cluster secret")
 
 // Keys is what is derived from a cluster's secret: equal secrets give equal keys
 // on every node, and no key tells anything about another. It is immutable and
@@ -49,7 +49,7 @@ func New(secret string) (*Keys, error) {
 		return nil, fmt.Errorf("%w: it is empty", ErrSecret)
 	}
 	if len(secret) < MinSecretBytes {
-		return nil, fmt.Errorf("%w: %d bytes, at least %d are needed (openssl rand -hex 32 makes a good one)",
+		return nil, fmt.Errorf("%w: it is %d bytes long, but at least %d are required; generate one with: openssl rand -hex 32",
 			ErrSecret, len(secret), MinSecretBytes)
 	}
 	gossip, err := derive(secret, "gossip", gossipKeyBytes)

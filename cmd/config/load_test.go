@@ -346,7 +346,7 @@ func TestWhatIsWrongIsNamedWithItsPlace(t *testing.T) {
 		{machine{}, []string{"--config", "/nowhere"}, "/nowhere: no such file, nor a folder with files *.conf"},
 		{machine{environment: map[string]string{"RABBITMQ_CONFIG_FILE": "/x/rabbitmq.config"}}, nil,
 			"RABBITMQ_CONFIG_FILE: /x/rabbitmq.config: files of Erlang terms are not read, only those like rabbitmq.conf"},
-		{machine{}, []string{"--memory-watermark", "1.5"}, `invalid argument "1.5" for "--memory-watermark" flag: not a limit: "1.5" is neither a fraction between 0.0 and 1.0 nor a size as in 2GB`},
+		{machine{}, []string{"--memory-watermark", "1.5"}, `invalid argument "1.5" for "--memory-watermark" flag: invalid limit: "1.5" must be a fraction between 0.0 and 1.0, or a size such as 2GB`},
 	} {
 		if _, err := c.m.load(c.flags...); err == nil || err.Error() != c.want {
 			t.Errorf("%v\nwant %s", err, c.want)

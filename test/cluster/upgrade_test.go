@@ -80,7 +80,7 @@ func TestARollingUpgradeRaisesTheLevelAndIsFinal(t *testing.T) {
 	fresh, err := w.Stranger("n4", Options{Args: []string{"--expect", "0"}}, w.Seeds())
 	u.await(err)
 	u.refused(ctx, fresh)
-	u.said(ctx, marks, "refused a node whose build is too old", "n4@", tooOldText)
+	u.said(ctx, marks, "refused a join request from a node whose version is too old", "n4@", tooOldText)
 
 	b.Become(u.new)
 	u.await(b.Start())
