@@ -31,8 +31,8 @@ func TestAClusterBeginsWithWhatItsFirstVHostIsGiven(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []topology.Command{
-		topology.DeclareVHost{VHost: topology.VHost{Name: "prod-1", Description: "Default virtual host", DefaultQueueType: "quorum"}},
 		topology.DeleteVHost{Name: "/"},
+		topology.DeclareVHost{VHost: topology.VHost{Name: "prod-1", Description: "Default virtual host", DefaultQueueType: "quorum"}},
 		topology.SetVHostLimits{VHost: "prod-1", Limits: few},
 		topology.SetPolicy{VHost: "prod-1", Operator: true, Policy: p},
 	}
