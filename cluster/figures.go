@@ -57,9 +57,9 @@ func (c *Figures) addLog(f *metrics.Families) {
 	times(f, "warren_log_commit_seconds", "Time of a write to the log with its fsync, which all that wait share.", s.Commits)
 	f.Counter("warren_log_entries_total", "Entries written to the log.", s.Entries)
 	f.Counter("warren_log_written_bytes_total", "Bytes written to the log, without what reclaiming space rewrites.", s.Bytes)
-	f.Counter("warren_log_rewritten_bytes_total", "Bytes written to reclaim space.", s.Rewritten)
-	f.Counter("warren_log_reclaimed_segments_total", "Segments that were deleted, or rewritten without what was dead.", s.Reclaimed)
-	f.Counter("warren_log_damages_total", "Groups whose entries were found damaged on disk.", s.Damages)
+	f.Counter("warren_log_compaction_written_bytes_total", "Bytes written to reclaim space.", s.Rewritten)
+	f.Counter("warren_log_compacted_segments_total", "Segments that were deleted, or rewritten without what was dead.", s.Reclaimed)
+	f.Counter("warren_log_corruptions_total", "Groups whose entries were found damaged on disk.", s.Damages)
 	f.Gauge("warren_log_segments", "Files of the log.", float64(u.Segments))
 	f.Gauge("warren_log_bytes", "Size of the log on disk.", float64(u.Bytes))
 	f.Gauge("warren_log_live_bytes", "What of it is still needed, as estimated last.", float64(u.LiveBytes))
@@ -92,7 +92,7 @@ func (c *Figures) addMeta(f *metrics.Families) {
 	f.Gauge("warren_meta_lease_failing", "1 while this node cannot renew its metadata lease and therefore confirms no publishes.", one(s.LeaseFailing))
 	f.Gauge("warren_meta_leading", "1 on the node that leads the meta group.", one(s.Leader == c.Self))
 	f.Gauge("warren_meta_voters", "Voters of the meta group.", float64(len(s.Voters)))
-	f.Gauge("warren_level", "Level of the cluster's state machines.", float64(s.Level))
+	f.Gauge("warren_cluster_level", "Level of the cluster's state machines.", float64(s.Level))
 	alive := map[bool]int{}
 	for _, n := range c.Meta.Nodes() {
 		alive[c.Alive(n.ID)]++
@@ -123,7 +123,7 @@ func (c *Figures) addGroups(f *metrics.Families) {
 	f.Gauge("warren_groups_leaderless", "Queue groups whose replica on this node knows no leader.", float64(leaderless))
 	f.Gauge("warren_groups_degraded", "Queue groups that this node leads while another replica's node is down.", float64(degraded))
 	h := c.Host.Figures()
-	f.Gauge("warren_replicas_damaged", "Replicas on this node that are closed because their data is damaged.", float64(h.Damaged)+one(c.Meta.Status().Lost))
+	f.Gauge("warren_replicas_corrupt", "Replicas on this node that are closed because their data is damaged.", float64(h.Damaged)+one(c.Meta.Status().Lost))
 	f.Counter("warren_replicas_rebuilt_total", "Replicas on this node that have begun anew for that reason.", h.Rebuilt)
 	times(f, "warren_batch_commit_seconds", "Time from proposing a batch here until a majority has it and it is applied.", h.Answers)
 	times(f, "warren_batch_apply_seconds", "Time of applying the batches that were committed together, by any replica on this node.", h.Applied)
@@ -175,7 +175,7 @@ func (c *Figures) addPublishing(f *metrics.Families) {
 		f.Counter("warren_published_batches_total", "Batches of them.", w.Batches, leader...)
 		f.Seconds("warren_published_seconds_total", "Time that these batches waited for their answer.", w.Waited.Seconds(), leader...)
 	}
-	f.Gauge("warren_unanswered_bytes", "Messages that this node keeps until the leaders of their queues have answered.", float64(c.Edge.UnansweredBytes()))
+	f.Gauge("warren_unconfirmed_bytes", "Messages that this node keeps until the leaders of their queues have answered.", float64(c.Edge.UnansweredBytes()))
 }
 
 func (c *Figures) addGossip(f *metrics.Families) {

@@ -37,8 +37,8 @@ type browsedMessage struct {
 	State        string `json:"state"`
 	Consumer     string `json:"consumer_tag,omitempty"`
 	Redelivered  bool   `json:"redelivered"`
-	Returned     uint32 `json:"returned"` // times
-	Failed       uint32 `json:"failed"`   // those that count against the delivery limit
+	Returned     uint32 `json:"returned" renamed:"requeue_count"` // times
+	Failed       uint32 `json:"failed"`                           // those that count against the delivery limit
 	PublishedAt  int64  `json:"published_at"`
 	ExpiresAt    int64  `json:"expires_at,omitempty"`
 	Reason       string `json:"reason,omitempty"` // of its death
@@ -239,8 +239,8 @@ func (s *Server) operateMessages(what string) handler {
 
 type operatedJSON struct {
 	Done   uint64  `json:"done"`
-	Held   uint64  `json:"held"`   // consumers have them
-	Failed uint64  `json:"failed"` // could not be moved
+	Held   uint64  `json:"held" renamed:"unacknowledged"` // consumers have them
+	Failed uint64  `json:"failed"`                        // could not be moved
 	Reason string  `json:"reason,omitempty"`
 	Next   *uint64 `json:"next"` // after which a filter has not looked yet; null: it has looked at all
 }

@@ -15,7 +15,8 @@ import (
 type jsonMember struct {
 	index     []int
 	omitEmpty bool
-	optional  bool // left out with the struct that has it, or when empty
+	optional  bool   // left out with the struct that has it, or when empty
+	renamed   string // the current name, if the name of this member is deprecated
 }
 
 // others is the name of a figureMap whose members stand beside the struct's own.
@@ -40,11 +41,17 @@ func membersOf(t reflect.Type) map[string]jsonMember {
 			}
 			for name, m := range membersOf(inner) {
 				if _, own := members[name]; !own {
-					members[name] = jsonMember{append([]int{i}, m.index...), m.omitEmpty, m.optional || pointer}
+					m.index, m.optional = append([]int{i}, m.index...), m.optional || pointer
+					members[name] = m
 				}
 			}
 		case f.IsExported() && (name != others || f.Type == reflect.TypeFor[figureMap]()):
-			members[cmp.Or(name, f.Name)] = jsonMember{f.Index, options == "omitempty", options == "omitempty"}
+			m := jsonMember{index: f.Index, omitEmpty: options == "omitempty", optional: options == "omitempty"}
+			if current := f.Tag.Get("renamed"); current != "" {
+				members[current] = m
+				m.renamed = current
+			}
+			members[cmp.Or(name, f.Name)] = m
 		}
 	}
 	knownMembers.Store(t, members)

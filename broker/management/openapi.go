@@ -79,6 +79,9 @@ func (r *route) operation(x *usage, named schemas) object {
 		"parameters":  r.parameters(x),
 		"responses":   r.responses(x, named),
 	}
+	if current := deprecatedRoutes[r.method+" "+r.pattern]; current != "" {
+		o["deprecated"], o["summary"] = true, "Deprecated: use "+current+"."
+	}
 	if r.need <= newcomer {
 		o["security"] = []any{}
 	}

@@ -32,7 +32,8 @@ func (s *Server) orderRoutes() {
 	order(post, "log/rotation", RotateLog, false)
 	order(put, "limits/memory", SetWatermark, true)
 	order(put, "limits/disk", SetDiskFreeLimit, true)
-	order(post, "collection", FreeMemory, false)
+	order(post, "gc", FreeMemory, false)
+	order(post, "collection", FreeMemory, false) // see deprecatedRoutes
 	order(put, "suspension", SuspendListeners, false)
 	order(del, "suspension", ResumeListeners, false)
 	s.handle(get, "/api/warren/message-sizes", monitor, s.messageSizes)

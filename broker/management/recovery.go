@@ -10,8 +10,8 @@ import (
 type Remains struct {
 	Group   uint64   `json:"group"`
 	Queues  int      `json:"queues"`
-	Missing []string `json:"missing"` // nodes that have replicas and do not run, or cannot open theirs
-	Heir    string   `json:"heir"`    // the node with the longest log of those that are left; "": nothing is left
+	Missing []string `json:"missing"`                        // nodes that have replicas and do not run, or cannot open theirs
+	Heir    string   `json:"heir" renamed:"recovery_source"` // the node with the longest log of those that are left; "": nothing is left
 }
 
 func (s *Server) count(r *Remains) {

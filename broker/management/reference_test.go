@@ -17,7 +17,7 @@ func TestTheReferenceHasAllRoutesAndNoOthers(t *testing.T) {
 	left := maps.Clone(words)
 	for _, r := range s.served {
 		key := r.method + " " + r.pattern
-		if left[key] == "" {
+		if left[key] == "" && deprecatedRoutes[key] == "" {
 			t.Errorf("reference.txt lacks %q", key)
 		}
 		delete(left, key)

@@ -71,13 +71,13 @@ type groupJSON struct {
 	State         string        `json:"state"` // see groupStates
 	Leader        string        `json:"leader"`
 	Preferred     string        `json:"preferred"`
-	Chosen        bool          `json:"chosen"`       // an operator prefers it, whatever the balance
-	LeaderSince   int64         `json:"leader_since"` // ms since 1970; 0: it begins to
+	Chosen        bool          `json:"chosen" renamed:"leader_pinned"` // an operator prefers it, whatever the balance
+	LeaderSince   int64         `json:"leader_since"`                   // ms since 1970; 0: it begins to
 	Queues        int           `json:"queues"`
 	Term          uint64        `json:"term"`
 	Elections     uint64        `json:"elections"`
 	Lately        uint64        `json:"elections_last_hour"`
-	Last          uint64        `json:"last"`
+	Last          uint64        `json:"last" renamed:"last_index"`
 	Bytes         int64         `json:"log_bytes"`
 	Snapshot      uint64        `json:"snapshot"`
 	SnapshotBytes int           `json:"snapshot_bytes"`
@@ -89,11 +89,11 @@ type replicaLook struct {
 	Node    string `json:"node"`
 	Alive   bool   `json:"alive"`
 	Voter   bool   `json:"voter"`
-	Damaged bool   `json:"damaged"`      // it is being rebuilt
-	Behind  uint64 `json:"behind"`       // entries that the leader has and it has not
-	Bytes   int64  `json:"behind_bytes"` // of these, about
-	Since   int64  `json:"behind_since"` // when the first of them was written, ms since 1970; 0: not known
-	Heard   int64  `json:"last_contact"` // when it answered its leader last, likewise; 0: a moment ago
+	Damaged bool   `json:"damaged" renamed:"corrupt"` // it is being rebuilt
+	Behind  uint64 `json:"behind"`                    // entries that the leader has and it has not
+	Bytes   int64  `json:"behind_bytes"`              // of these, about
+	Since   int64  `json:"behind_since"`              // when the first of them was written, ms since 1970; 0: not known
+	Heard   int64  `json:"last_contact"`              // when it answered its leader last, likewise; 0: a moment ago
 
 	catchingUp bool // it has not heard from the leader yet, or lacks old entries
 }
@@ -128,15 +128,15 @@ func (s *Server) sightsOf(ctx context.Context) []Sight {
 // sightsJSON is the cluster as its nodes see it.
 type sightsJSON struct {
 	Nodes      []sightJSON                   `json:"nodes"`
-	Sight      map[string]map[string]bool    `json:"sight"`       // of a node: which others it sees
-	RoundTrips map[string]map[string]float64 `json:"round_trips"` // of a node: how many ms others took to answer it
+	Sight      map[string]map[string]bool    `json:"sight" renamed:"reachability"` // of a node: which others it sees
+	RoundTrips map[string]map[string]float64 `json:"round_trips"`                  // of a node: how many ms others took to answer it
 	Tolerance  toleranceJSON                 `json:"failure_tolerance"`
 }
 
 type sightJSON struct {
 	Name     string  `json:"name"`
 	Zone     string  `json:"zone"`
-	Leads    int     `json:"leads"`
+	Leads    int     `json:"leads" renamed:"groups_led"`
 	Groups   int     `json:"groups"`
 	SyncTime float64 `json:"fsync_p99"` // ms
 }

@@ -58,7 +58,12 @@ func (s schemas) named(t reflect.Type) object {
 			schema["additionalProperties"] = s.figure()
 			continue
 		}
-		if properties[key] = s.of(t.FieldByIndex(members[key].index).Type); !members[key].optional {
+		m := members[key]
+		property := s.of(t.FieldByIndex(m.index).Type)
+		if m.renamed != "" {
+			property["deprecated"], property["description"] = true, "Deprecated: use "+m.renamed+"."
+		}
+		if properties[key] = property; !m.optional {
 			required = append(required, key)
 		}
 	}

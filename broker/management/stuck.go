@@ -33,8 +33,8 @@ type stuckJSON struct {
 	Undelivered    []stuckQueue      `json:"undelivered"`    // with both, and nothing moves
 	Unroutable     []stuckChannel    `json:"unroutable"`     // that publish what no queue is bound for
 	Transactional  []stuckChannel    `json:"transactional"`
-	Turnover       float64           `json:"turnover"` // connections a second that are opened and closed again; 0: few
-	Newcomers      []arrival         `json:"newcomers"`
+	Turnover       float64           `json:"turnover" renamed:"connection_churn_rate"` // connections a second that are opened and closed again; 0: few
+	Newcomers      []arrival         `json:"newcomers" renamed:"recent_connections"`
 }
 
 type stuckClient struct {

@@ -108,7 +108,7 @@ func (s *Server) importFor(ctx context.Context, i *importer, file []byte) error 
 		attrs = append(attrs, category, i.counts[category])
 	}
 	if i.kept > 0 {
-		attrs = append(attrs, "left_as_they_are", i.kept)
+		attrs = append(attrs, "unchanged", i.kept, "left_as_they_are", i.kept) // the second name is deprecated
 	}
 	if i.report.SkippedCount > 0 {
 		attrs = append(attrs, "skipped", i.report.SkippedCount)

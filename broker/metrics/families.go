@@ -84,6 +84,7 @@ func (f *Families) Histogram(name, help string, bounds []float64, counts []uint6
 // sorted are the families by name.
 func (f *Families) sorted() []*dto.MetricFamily {
 	repairLabels(f.labelValues)
+	f.addDeprecated()
 	list := make([]*dto.MetricFamily, 0, len(f.byName))
 	for _, family := range f.byName {
 		list = append(list, family)

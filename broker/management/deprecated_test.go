@@ -1,0 +1,91 @@
+package management
+
+import (
+	"encoding/json"
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+// Every renamed field of a response type is encoded under both names, and is documented.
+func TestRenamedFieldsHaveBothNames(t *testing.T) {
+	doc, err := os.ReadFile("../../docs/deprecated-names.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	documents := func(old, current string) {
+		if row := "| `" + old + "` | `" + current + "` |"; !strings.Contains(string(doc), row) {
+			t.Errorf("deprecated-names.md lacks %s", row)
+		}
+	}
+	for old, current := range deprecatedRoutes {
+		documents(old, current)
+	}
+	structs := make(map[reflect.Type]bool)
+	for _, u := range usages {
+		if u.answer != nil {
+			collectStructs(reflect.TypeOf(u.answer), structs)
+		}
+	}
+	for typ := range structs {
+		for old, m := range membersOf(typ) {
+			if m.renamed == "" {
+				continue
+			}
+			documents(old, m.renamed)
+			var object map[string]json.RawMessage
+			raw, err := json.Marshal(reflect.Zero(typ).Interface())
+			if err != nil || json.Unmarshal(raw, &object) != nil || object[old] == nil || string(object[old]) != string(object[m.renamed]) {
+				t.Errorf("%s must have %s and %s: %s, %v", typ, old, m.renamed, raw, err)
+			}
+		}
+	}
+}
+
+func collectStructs(t reflect.Type, found map[reflect.Type]bool) {
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Map:
+		collectStructs(t.Elem(), found)
+	case reflect.Struct:
+		if found[t] {
+			return
+		}
+		found[t] = true
+		for _, m := range membersOf(t) {
+			collectStructs(t.FieldByIndex(m.index).Type, found)
+		}
+	}
+}
+
+func TestRequestsAcceptDeprecatedAndCurrentNames(t *testing.T) {
+	w := inhabited(t)
+	w.steps([]step{
+		{"GET /api/warren/recovery?columns=heir&sort=heir", 200, `[{"heir":"n1"}]`},
+		{"GET /api/warren/recovery?columns=recovery_source&sort=recovery_source", 200, `[{"recovery_source":"n1"}]`},
+		{"POST /api/warren/nodes/n1/collection", 204, ""},
+		{"POST /api/warren/nodes/n1/gc", 204, ""},
+	})
+	d := documented(t, w)
+	for _, c := range []struct {
+		path []string
+		want any
+	}{
+		{[]string{"components", "schemas", "Remains", "properties", "heir", "deprecated"}, true},
+		{[]string{"components", "schemas", "Remains", "properties", "recovery_source", "deprecated"}, nil},
+		{[]string{"paths", "/api/warren/nodes/{node}/collection", "post", "deprecated"}, true},
+		{[]string{"paths", "/api/warren/nodes/{node}/gc", "post", "deprecated"}, nil},
+	} {
+		if got := d.at(c.path...); got != c.want {
+			t.Errorf("OpenAPI %v is %v, want %v", c.path, got, c.want)
+		}
+	}
+}
+
+// A node of the first release sends only the deprecated names.
+func TestResponsesOfOlderNodesAreDecoded(t *testing.T) {
+	var part stuckJSON
+	if err := json.Unmarshal([]byte(`{"turnover":2,"newcomers":[{"user":"u"}]}`), &part); err != nil || part.Turnover != 2 || len(part.Newcomers) != 1 {
+		t.Errorf("decoded %+v, %v", part, err)
+	}
+}
