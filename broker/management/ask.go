@@ -119,7 +119,7 @@ type Local interface {
 func (s *Server) Answer(ctx context.Context, asked []byte) []byte {
 	var q question
 	if err := gob.NewDecoder(bytes.NewReader(asked)).Decode(&q); err != nil {
-		s.logger.Warn("a node asks what this one cannot read", "error", err)
+		s.logger.Warn("cannot decode management request from another node", "error", err)
 		return nil
 	}
 	a := answer{Node: s.cfg.Nodes.Self()}
@@ -203,7 +203,7 @@ func objects[T any](s *Server, list []T) (all [][]byte) {
 	for i := range list {
 		b, err := json.Marshal(&list[i])
 		if err != nil {
-			s.logger.Warn("an object cannot be described", "error", err)
+			s.logger.Warn("cannot encode object as JSON; omitting it from the response", "error", err)
 			continue
 		}
 		all = append(all, b)
@@ -220,7 +220,7 @@ func (s *Server) ask(ctx context.Context, q question) []answer {
 			continue
 		}
 		if err := gob.NewDecoder(bytes.NewReader(raw)).Decode(&a); err != nil {
-			s.logger.Warn("a node answers what this one cannot read", "error", err)
+			s.logger.Warn("cannot decode management response from another node", "error", err)
 			continue
 		}
 		a.unpack()
@@ -236,7 +236,7 @@ func described[T any](ctx context.Context, s *Server, q question) []T {
 		for _, raw := range a.JSON {
 			var v T
 			if err := json.Unmarshal(raw, &v); err != nil {
-				s.logger.Warn("a node describes something in a way that this one cannot read", "about", q.About, "error", err)
+				s.logger.Warn("cannot decode object from another node; omitting it from the response", "request", q.About, "error", err)
 				continue
 			}
 			list = append(list, v)

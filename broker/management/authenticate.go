@@ -77,7 +77,7 @@ func (s *Server) authenticate(w http.ResponseWriter, r *http.Request) *Caller {
 		s.refuseLogin(w, r, err)
 		reply(w, http.StatusUnauthorized, problem{"not_authorised", "User can only log in via localhost"})
 	case err != nil && !s.cfg.Health().MetadataReady: // a new cluster's first user, perhaps
-		reply(w, http.StatusServiceUnavailable, problem{"service_unavailable", "this node is starting and does not know all users yet"})
+		reply(w, http.StatusServiceUnavailable, problem{"service_unavailable", "this node is starting and has not loaded all users yet; try again shortly"})
 	case err != nil:
 		s.refuseLogin(w, r, err)
 		w.Header().Set("WWW-Authenticate", realm)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/connection"
-	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -99,7 +98,7 @@ func (s between) get(w http.ResponseWriter, _ *http.Request, p params) {
 func readBinding(b topology.Binding, f fields) (topology.Binding, string) {
 	var ok bool
 	if b.RoutingKey, ok = f.text("routing_key"); !ok {
-		return b, "routing_key should be binary, actually was " + policy.Term(f["routing_key"])
+		return b, f.notString("routing_key")
 	}
 	var reason string
 	b.Arguments, reason = f.arguments()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"strconv"
@@ -76,7 +77,7 @@ func parseJSON(raw []byte) (any, error) {
 		return nil, err
 	}
 	if _, err := d.Token(); err != io.EOF {
-		return nil, errors.New("something follows the JSON value")
+		return nil, errors.New("unexpected data after the JSON value")
 	}
 	return numbers(v), nil
 }
@@ -114,6 +115,16 @@ func (f fields) text(key string) (string, bool) {
 	}
 	return "", false
 }
+
+// notString returns the reason for refusing a field that must be a string.
+func (f fields) notString(key string) string {
+	if _, given := f[key]; !given {
+		return missingField(key)
+	}
+	return key + " must be a string, not " + written(f[key])
+}
+
+func missingField(key string) string { return fmt.Sprintf("the required field %q is missing", key) }
 
 // integer is a member that is a whole number, or a string of one, as rabbitmqadmin sends them.
 func (f fields) integer(key string) (n int64, ok bool) {

@@ -133,7 +133,7 @@ func queryNumber(query url.Values, name string, usual, most uint64) (uint64, str
 	}
 	n, err := strconv.ParseUint(query.Get(name), 10, 64)
 	if err != nil || n > most {
-		return 0, fmt.Sprintf("%s must be a whole number of at most %d", name, most)
+		return 0, fmt.Sprintf("%s must be a whole number from 0 to %d", name, most)
 	}
 	return n, ""
 }
@@ -154,7 +154,7 @@ func (s *Server) browseMessages(w http.ResponseWriter, r *http.Request, p params
 		badRequest(w, cmp.Or(wrong1, wrong2, wrong3))
 		return
 	case state != "" && state != stateUnacked && state != stateDead:
-		badRequest(w, "state must be unacknowledged or dead_lettered, or left out")
+		badRequest(w, "state must be unacknowledged or dead_lettered, or be omitted")
 		return
 	case encoding == "":
 		encoding = "auto"
@@ -265,7 +265,7 @@ func (s *Server) mayMove(w http.ResponseWriter, r *http.Request, vhost string, t
 		case to.HasKey:
 			err = c.id.CheckTopicAccess(auth.Write, exchange, to.Key)
 		case !c.id.AnyTopic(exchange):
-			err = fmt.Errorf("user '%s' may not use all topics of exchange '%s' in vhost '%s': to must have a routing_key", c.name(), to.Exchange, vhost)
+			err = fmt.Errorf("topic permissions restrict user '%s' on exchange '%s' in vhost '%s', so to.routing_key is required", c.name(), to.Exchange, vhost)
 		}
 	}
 	if err != nil {
@@ -293,15 +293,15 @@ func operationOf(f fields) (o leader.Operation, reason string) {
 	case stateDead:
 		o.Letters = true
 	default:
-		return o, "state must be dead_lettered, or left out"
+		return o, "state must be dead_lettered, or be omitted"
 	}
 	list, given := f["numbers"].([]any)
 	_, filtered := f["filter"].(map[string]any)
 	if given == filtered {
-		return o, "either numbers or a filter must say which messages"
+		return o, "select the messages with either numbers or filter, but not both"
 	}
 	if len(list) > leader.MaxOperated {
-		return o, fmt.Sprintf("at most %d numbers are possible", leader.MaxOperated)
+		return o, fmt.Sprintf("numbers must not have more than %d elements", leader.MaxOperated)
 	}
 	if given {
 		o.Numbers = []uint64{}
@@ -309,7 +309,7 @@ func operationOf(f fields) (o leader.Operation, reason string) {
 	for _, v := range list {
 		n, ok := v.(int64)
 		if !ok || n <= 0 {
-			return o, "numbers must be whole and positive"
+			return o, "numbers must contain only positive integers"
 		}
 		o.Numbers = append(o.Numbers, uint64(n))
 	}
@@ -326,7 +326,7 @@ func destinationOf(f fields) (*leader.Destination, string) {
 	key, ok3 := to.text("routing_key")
 	_, toExchange := to["exchange"]
 	if !ok1 || !ok2 || !ok3 || (queue == "") == !toExchange {
-		return nil, `to must name a queue, or an exchange`
+		return nil, `the field "to" must be an object with either "queue" or "exchange"`
 	}
 	return &leader.Destination{Queue: queue, Exchange: exchange, Key: key, HasKey: to["routing_key"] != nil}, ""
 }

@@ -57,7 +57,7 @@ func TestMessagesAreBrowsed(t *testing.T) {
 		{path + "?text=body+7", 200, `{"messages":[{"number":7,`},
 		{path + "?after=9", 200, `{"messages":[],"next":null}`},
 		{path + "?state=unacknowledged", 200, `"payload":"body 1","payload_encoding":"string"}],"next":null}`},
-		{path + "?limit=501", 400, "limit must be a whole number of at most 500"},
+		{path + "?limit=501", 400, "limit must be a whole number from 0 to 500"},
 		{path + "?state=ready", 400, "state must be"},
 		{path + "?encoding=hex", 400, "Unsupported encoding"},
 		{"GET /api/warren/queues/%2F/none/messages", 404, objectNotFound},
@@ -117,11 +117,11 @@ func TestSingleMessagesAreOperated(t *testing.T) {
 	}
 	w.operated = nil
 	w.steps([]step{
-		{path + `delete {}`, 400, "either numbers or a filter"},
-		{path + `delete {"numbers":[1],"filter":{}}`, 400, "either numbers or a filter"},
-		{path + `delete {"numbers":["1"]}`, 400, "numbers must be whole and positive"},
-		{path + `move {"numbers":[1]}`, 400, "to must name a queue, or an exchange"},
-		{path + `move {"numbers":[1],"to":{"queue":"q","exchange":"x"}}`, 400, "to must name a queue, or an exchange"},
+		{path + `delete {}`, 400, "either numbers or filter"},
+		{path + `delete {"numbers":[1],"filter":{}}`, 400, "either numbers or filter"},
+		{path + `delete {"numbers":["1"]}`, 400, "numbers must contain only positive integers"},
+		{path + `move {"numbers":[1]}`, 400, `must be an object with either \"queue\" or \"exchange\"`},
+		{path + `move {"numbers":[1],"to":{"queue":"q","exchange":"x"}}`, 400, `must be an object with either \"queue\" or \"exchange\"`},
 	})
 	if w.operated != nil {
 		t.Errorf("%+v", w.operated)
@@ -147,7 +147,7 @@ func TestMessagesAreMovedWhereTheCallerMayPublish(t *testing.T) {
 		{`"exchange":"inner"`, 401, "cannot publish to internal exchange 'inner'"},
 		{`"exchange":"confined","routing_key":"a.b"`, 200, `"done":1`},
 		{`"exchange":"confined","routing_key":"b.a"`, 401, "write access to topic 'b.a'"},
-		{`"exchange":"confined"`, 401, "to must have a routing_key"},
+		{`"exchange":"confined"`, 401, "to.routing_key is required"},
 		{`"exchange":"free"`, 200, `"done":1`},
 	} {
 		w.operated = nil

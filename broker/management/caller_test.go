@@ -71,7 +71,7 @@ func TestNobodyIsRefusedBeforeTheUsersAreKnown(t *testing.T) {
 	w.addUser("m", "management")
 	for user, want := range map[string]int{"": 401, "guest": 503, "m": 200} {
 		if got := w.as(user, "GET /api/whoami"); got.Code != want || got.Code == 503 && got.Body.String() !=
-			`{"error":"service_unavailable","reason":"this node is starting and does not know all users yet"}` {
+			`{"error":"service_unavailable","reason":"this node is starting and has not loaded all users yet; try again shortly"}` {
 			t.Errorf("%q: %d %s, want %d", user, got.Code, got.Body, want)
 		}
 	}
@@ -136,8 +136,8 @@ func TestNobodyGetsBeyondItsRights(t *testing.T) {
 		{"maker", "DELETE /api/global-parameters/cluster_name", 401, "Not administrator user"},
 		{"maker", `PUT /api/global-parameters/own {"value":"x"}`, 201, ""},
 		{"maker", `PUT /api/policies/v/p {"pattern":"(?:.?.?){1000}#","definition":{"max-length":1}}`, 400, "pattern is too large"},
-		{"m", "GET /api/queues?page=1&use_regex=true&name=(.%3F){1000}", 400, "the expression is too large"},
-		{"adm", `PUT /api/permissions/v/m {"configure":"(.?){1000}","write":"","read":""}`, 400, "the expression is too large"},
+		{"m", "GET /api/queues?page=1&use_regex=true&name=(.%3F){1000}", 400, "the regular expression is too large"},
+		{"adm", `PUT /api/permissions/v/m {"configure":"(.?){1000}","write":"","read":""}`, 400, "the regular expression is too large"},
 		{"m", "DELETE /api/queues/v/mine", 400, locked},
 		{"m", "DELETE /api/queues/v/mine/contents", 400, locked},
 		{"m", "GET /api/warren/queues/v/mine/messages", 400, locked},

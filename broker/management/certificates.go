@@ -100,7 +100,7 @@ func readCertificates(file string) (certs []*x509.Certificate, err error) {
 		certs = append(certs, c)
 	}
 	if len(certs) == 0 {
-		return nil, fmt.Errorf("%s holds no certificate", file)
+		return nil, fmt.Errorf("%s contains no PEM certificate", file)
 	}
 	return certs, nil
 }

@@ -50,7 +50,7 @@ func (s *Server) caughtUp(method, pattern string, need right, h handler) handler
 				failed(w, err)
 				return
 			}
-			s.logger.Warn("definitions are exported that may not be current", "error", err)
+			s.logger.Warn("exporting definitions that may be stale: this node could not catch up with the cluster", "error", err)
 		}
 		if c = s.stillAllowed(w, r, need, p); c != nil {
 			h(w, r.WithContext(withCaller(r.Context(), c)), p)

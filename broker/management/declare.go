@@ -108,7 +108,7 @@ func readExchange(vhost, name string, f fields) (x topology.Exchange, reason str
 	if kind, given := f["type"]; given {
 		var ok bool
 		if x.Type, ok = kind.(string); !ok {
-			return x, "type should be binary, actually was " + policy.Term(kind)
+			return x, f.notString("type")
 		}
 	}
 	if reason = f.flags(map[string]*bool{"durable": &x.Durable, "auto_delete": &x.AutoDelete, "internal": &x.Internal}); reason == "" {

@@ -200,7 +200,7 @@ func TestDefinitionsThatCannotBeAreRefused(t *testing.T) {
 	w.steps([]step{
 		{"POST /api/definitions {", 400, "failed_to_parse_json"},
 		{`POST /api/definitions {"queues":1}`, 400, "queues should be a list"},
-		{`POST /api/definitions {"queues":[1]}`, 400, "queues[0] is no object"},
+		{`POST /api/definitions {"queues":[1]}`, 400, "queues[0]: the entry must be a JSON object"},
 		{`POST /api/definitions {"queues":[{"vhost":"v","name":"q"}]}`, 400, `Please create virtual host \"v\" prior to importing definitions.`},
 		{`POST /api/definitions {"queues":[{"vhost":"/","name":"q","durable":3}]}`, 400, "not_boolean"},
 		{`POST /api/definitions {"bindings":[{"vhost":"/","source":"amq.topic","destination":"q","destination_type":"queue"}]}`, 400, "no queue 'q' in vhost '/'"},
@@ -227,7 +227,7 @@ func TestFilesThatLeaveThingsOutAreImported(t *testing.T) {
 		{"GET /api/queues/%2F/brief?columns=durable", 200, `{"durable":false}`},
 		{"GET /api/queues/%2F/q/bindings?columns=routing_key", 200, `[{"routing_key":"q"},{"routing_key":"kept"}]`},
 	})
-	if log := w.log.String(); !strings.Contains(log, "a binding is passed over") {
+	if log := w.log.String(); !strings.Contains(log, "its queue is server-named") {
 		t.Errorf("the binding is not mentioned: %s", log)
 	}
 }
@@ -346,7 +346,7 @@ func TestAFileAtTheStartOnlyAdds(t *testing.T) {
 		{"GET /api/operator-policies/v/o", 200, `{"max-length":1}`},
 		{"GET /api/vhost-limits/v", 200, `{"max-queues":1}`},
 	})
-	if log := w.log.String(); !strings.Contains(log, "left_as_they_are=8") {
+	if log := w.log.String(); !strings.Contains(log, "unchanged=8 left_as_they_are=8") {
 		t.Errorf("the audit does not say what was left: %s", log)
 	}
 }

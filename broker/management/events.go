@@ -59,7 +59,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request, _ params) {
 	}
 	if s.streams.Add(1) > streamsMost {
 		s.streams.Add(-1)
-		reply(w, http.StatusServiceUnavailable, problem{"service_unavailable", fmt.Sprintf("more than %d streams of events on this node", streamsMost)})
+		reply(w, http.StatusServiceUnavailable, problem{"service_unavailable", fmt.Sprintf("this node has reached its limit of %d event streams; close one or use another node", streamsMost)})
 		return
 	}
 	defer s.streams.Add(-1)
@@ -100,19 +100,19 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request, _ params) {
 func eventsAsked(q url.Values) (paths []string, interval time.Duration, reason string) {
 	paths = q["watch"]
 	if len(paths) == 0 || len(paths) > watchedMost {
-		return nil, 0, fmt.Sprintf("watch names the paths of this API that are looked at: 1 to %d", watchedMost)
+		return nil, 0, fmt.Sprintf("pass 1 to %d watch parameters, each with a path of this API", watchedMost)
 	}
 	for _, path := range paths {
 		u, err := url.ParseRequestURI(path)
 		if err != nil || !strings.HasPrefix(u.Path, "/api/") || strings.HasPrefix(u.Path, eventsPath) {
-			return nil, 0, fmt.Sprintf("%q is no path of this API that can be watched", path)
+			return nil, 0, fmt.Sprintf("cannot watch %q: the path must start with /api/ and must not be the event stream itself", path)
 		}
 	}
 	seconds := 1
 	if text := q.Get("interval"); text != "" {
 		var err error
 		if seconds, err = strconv.Atoi(text); err != nil || seconds < 1 || seconds > 3600 {
-			return nil, 0, "interval is a number of seconds from 1 to 3600"
+			return nil, 0, "interval must be a number of seconds from 1 to 3600"
 		}
 	}
 	return paths, time.Duration(seconds) * time.Second, ""
@@ -155,13 +155,13 @@ func (s *Server) look(r *http.Request, c *Caller, at *watched) []byte {
 	switch {
 	case answer.body.Len() > updateMost:
 		u.Status = http.StatusRequestEntityTooLarge
-		u.Body = []byte(fmt.Sprintf(`{"error":"too_large","reason":"more than %d bytes: ask for a page, or for columns"}`, updateMost))
+		u.Body = []byte(fmt.Sprintf(`{"error":"too_large","reason":"the response exceeds %d bytes; reduce it with the page or columns parameter"}`, updateMost))
 	case !json.Valid(u.Body):
 		u.Body = []byte("null")
 	}
 	data, err := json.Marshal(u)
 	if err != nil { // its body is valid, and a path is text
-		s.logger.Error("an update cannot be told", "watch", at.path, "error", err)
+		s.logger.Error("cannot encode event stream update", "watch", at.path, "error", err)
 	}
 	if bytes.Equal(data, at.told) {
 		return nil

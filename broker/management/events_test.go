@@ -127,9 +127,9 @@ func TestEventsFollowALog(t *testing.T) {
 
 func TestEventsAreRefused(t *testing.T) {
 	newWorld(t).steps([]step{
-		{"GET /api/warren/events", 400, `{"error":"bad_request","reason":"watch names the paths`},
-		{"GET /api/warren/events?watch=/metrics", 400, `is no path of this API that can be watched`},
-		{"GET /api/warren/events?watch=/api/warren/events%3Fwatch%3Dx", 400, `is no path of this API that can be watched`},
-		{"GET /api/warren/events?watch=/api/overview&interval=0", 400, `interval is a number of seconds`},
+		{"GET /api/warren/events", 400, `{"error":"bad_request","reason":"pass 1 to 16 watch parameters`},
+		{"GET /api/warren/events?watch=/metrics", 400, `must start with /api/ and must not be the event stream itself`},
+		{"GET /api/warren/events?watch=/api/warren/events%3Fwatch%3Dx", 400, `must start with /api/ and must not be the event stream itself`},
+		{"GET /api/warren/events?watch=/api/overview&interval=0", 400, `interval must be a number of seconds`},
 	})
 }

@@ -18,29 +18,29 @@ type featureJSON struct {
 
 // features are those whose behaviour Warren always has: clients look for them by name, and scripts enable them.
 var features = [...]struct{ name, desc string }{
-	{"classic_mirrored_queue_version", "nothing: durable queues are always replicated"},
-	{"classic_queue_type_delivery_support", "deliveries of queues of every type"},
-	{"detailed_queues_endpoint", "all of every queue at /api/queues/detailed"},
-	{"direct_exchange_routing_v2", "bindings are found by their key"},
-	{"drop_unroutable_metric", "messages without a queue are counted"},
-	{"empty_basic_get_metric", "basic.get from an empty queue is counted"},
-	{"feature_flags_v2", "nodes agree on what all of them can"},
-	{"implicit_default_bindings", "every queue is bound to the default exchange"},
-	{"khepri_db", "definitions are replicated by Raft"},
-	{"listener_records_in_ets", "every node tells its own listeners"},
-	{"maintenance_mode_status", "nodes can be drained"},
-	{"message_containers", "messages keep what they came with"},
-	{"message_containers_deaths_v2", "deaths in their order"},
-	{"quorum_queue", "replicated queues"},
-	{"quorum_queue_non_voters", "replicas learn before they vote"},
-	{"rabbitmq_4.0.0", "all of that release"},
-	{"rabbitmq_4.1.0", "all of that release"},
-	{"rabbitmq_4.2.0", "all of that release"},
-	{"restart_streams", "streams can be led elsewhere"},
-	{"stream_queue", "streams"},
-	{"tracking_records_in_ets", "every node counts its own connections"},
-	{"user_limits", "limits of users"},
-	{"virtual_host_metadata", "virtual hosts describe themselves"},
+	{"classic_mirrored_queue_version", "No effect, because durable queues are always replicated"},
+	{"classic_queue_type_delivery_support", "Message delivery works the same way for all queue types"},
+	{"detailed_queues_endpoint", "Detailed queue list at /api/queues/detailed"},
+	{"direct_exchange_routing_v2", "Direct exchanges look up bindings by routing key"},
+	{"drop_unroutable_metric", "Dropped unroutable messages are counted"},
+	{"empty_basic_get_metric", "basic.get calls on an empty queue are counted"},
+	{"feature_flags_v2", "Nodes agree on the features that all of them support"},
+	{"implicit_default_bindings", "Every queue is implicitly bound to the default exchange"},
+	{"khepri_db", "Definitions are replicated with Raft"},
+	{"listener_records_in_ets", "Each node reports its own listeners"},
+	{"maintenance_mode_status", "Nodes can be put into maintenance mode"},
+	{"message_containers", "Messages keep their original properties"},
+	{"message_containers_deaths_v2", "Dead-lettering events are recorded in order"},
+	{"quorum_queue", "Quorum queues"},
+	{"quorum_queue_non_voters", "New replicas catch up before they vote"},
+	{"rabbitmq_4.0.0", "Required by tools that expect RabbitMQ 4.0"},
+	{"rabbitmq_4.1.0", "Required by tools that expect RabbitMQ 4.1"},
+	{"rabbitmq_4.2.0", "Required by tools that expect RabbitMQ 4.2"},
+	{"restart_streams", "The leader of a stream can move to another node"},
+	{"stream_queue", "Streams"},
+	{"tracking_records_in_ets", "Each node tracks its own connections"},
+	{"user_limits", "Per-user connection and channel limits"},
+	{"virtual_host_metadata", "Virtual hosts have a description and tags"},
 }
 
 func (s *Server) featureFlags(w http.ResponseWriter, r *http.Request, _ params) {
@@ -76,9 +76,9 @@ var deprecated = [...]struct {
 	deprecatedJSON
 	used func(*topology.Topology, string) bool // in a vhost; nil: the definitions do not tell
 }{
-	{deprecatedJSON{"classic_queue_mirroring", "policies with ha-mode, which do nothing: durable queues are always replicated", "removed", "", "rabbit"}, mirrors},
-	{deprecatedJSON{"global_qos", "a prefetch for all consumers of a channel together", "permitted_by_default", "", "rabbit"}, nil},
-	{deprecatedJSON{"transient_nonexcl_queues", "queues that are neither durable nor exclusive", "permitted_by_default", "", "rabbit"}, transient},
+	{deprecatedJSON{"classic_queue_mirroring", "Policies with ha-mode. They have no effect, because durable queues are always replicated", "removed", "", "rabbit"}, mirrors},
+	{deprecatedJSON{"global_qos", "A prefetch limit shared by all consumers of a channel", "permitted_by_default", "", "rabbit"}, nil},
+	{deprecatedJSON{"transient_nonexcl_queues", "Queues that are neither durable nor exclusive", "permitted_by_default", "", "rabbit"}, transient},
 }
 
 func mirrors(t *topology.Topology, vhost string) bool {

@@ -62,7 +62,7 @@ func TestAnOrderThatIsNotReadyIsRefused(t *testing.T) {
 			w.fill(300)
 			synctest.Wait()
 			w.disk.takes.Store(int64(150 * time.Millisecond)) // 15 s: the two nodes are asked in turn
-			w.steps([]step{{byHead + page, 503, "the queues are not sorted yet"}, {byHead + page, 200, `"Queue-000000"`}})
+			w.steps([]step{{byHead + page, 503, "sorting the queues did not finish in time"}, {byHead + page, 200, `"Queue-000000"`}})
 		})
 	}
 }

@@ -36,7 +36,7 @@ func MatchMessages(filter string) (func(*queue.Message) bool, error) {
 	}
 	for word := range words {
 		if word != filterKey && word != filterHeader && word != filterText {
-			return nil, fmt.Errorf("a filter by %s is not known", word)
+			return nil, fmt.Errorf("unknown message filter %q; use routing_key, header or text", word)
 		}
 	}
 	key, text := words.Get(filterKey), []byte(words.Get(filterText))

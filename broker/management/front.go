@@ -29,7 +29,7 @@ type Front struct {
 // Validate reports what cannot be.
 func (f Front) Validate() error {
 	if f.Prefix != "" && (!strings.HasPrefix(f.Prefix, "/") || strings.HasSuffix(f.Prefix, "/") || strings.Contains(f.Prefix, "%")) {
-		return fmt.Errorf("a path prefix begins with a slash, ends without one and needs no escapes: %q", f.Prefix)
+		return fmt.Errorf("invalid path prefix %q: it must start with a slash, and must not end with a slash or contain a percent sign", f.Prefix)
 	}
 	return nil
 }
@@ -43,7 +43,7 @@ func (s *Server) Handler(f Front) http.Handler {
 	ours := http.NewCrossOriginProtection() // a browser remembers who logged in, whatever page asks
 	for _, origin := range f.Origins {
 		if err := ours.AddTrustedOrigin(origin); err != nil && origin != "*" {
-			s.logger.Warn("what is no origin of web pages lets none at the HTTP API", "origin", origin, "error", err)
+			s.logger.Warn("invalid CORS origin; it grants no access to the HTTP API", "origin", origin, "error", err)
 		}
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

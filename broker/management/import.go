@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -120,7 +119,7 @@ func (i *importer) run(ctx context.Context, step importStep) error {
 		adding.Go(func() {
 			defer func() { <-free }()
 			if err := i.record(e, step.add(ctx, e)); err != nil {
-				cancel(fmt.Errorf("import stopped at %s, and can be repeated: %w", i.title(e), err))
+				cancel(fmt.Errorf("import stopped at %s (it is safe to repeat the import): %w", i.title(e), err))
 			}
 		})
 	}
@@ -182,9 +181,10 @@ func (i *importer) entries(category string) []entry {
 	for n, one := range list {
 		e := entry{anyObject(one), category, n}
 		if e.fields == nil {
-			i.fail(e, fmt.Sprintf("%s[%d] is no object", category, n))
+			i.fail(e, "the entry must be a JSON object")
 			continue
 		}
+		i.warnOfUnknownFields(e)
 		id := [4]string{i.vhostOf(e), e.str("name") + e.str("user"), e.str("component"), e.str("exchange")}
 		if at, twice := seen[id]; twice && id[1] != "" {
 			entries[at] = i.choose(entries[at], e)
@@ -222,7 +222,7 @@ func (i *importer) vhostOf(e entry) string {
 func (i *importer) within(e entry) (string, error) {
 	switch vhost := i.vhostOf(e); {
 	case vhost == "":
-		return "", unfit("it names no virtual host; import the export of a single virtual host with " +
+		return "", unfit("the entry names no virtual host; if the file is an export of a single virtual host, import it with " +
 			"POST /api/definitions/{vhost} or import_definitions --only-vhost")
 	case i.hasVHost(vhost):
 		return vhost, nil
@@ -258,7 +258,7 @@ func (f fields) texts(keys ...string) (list []string, err error) {
 	for _, key := range keys {
 		text, ok := f[key].(string)
 		if !ok {
-			return nil, unfit(key + " should be binary, actually was " + policy.Term(f[key]))
+			return nil, unfit(f.notString(key))
 		}
 		list = append(list, text)
 	}

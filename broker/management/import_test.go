@@ -173,7 +173,19 @@ func TestOneOfTwoDefinitionsIsUsed(t *testing.T) {
 		{"GET /api/users/u", 200, `"tags":["monitoring"]`},
 	})
 	_, report := w.post("/api/definitions", `{"queues":[{"vhost":"/","name":"a","durable":false}]}`)
-	wantNotes(t, "warnings", report.Warnings, `queue "a" in vhost "/": it exists with other properties`)
+	wantNotes(t, "warnings", report.Warnings, `queue "a" in vhost "/": it already exists with different properties`)
+}
+
+func TestUnknownFieldsAreReported(t *testing.T) {
+	_, report := newWorld(t).post("/api/definitions", `{"queues":[{"vhost":"/","name":"a","argumnets":{"x-max-length":5}},{"vhost":"/","name":"b","arguments":{}}]}`)
+	wantNotes(t, "failed", report.Failed)
+	wantNotes(t, "warnings", report.Warnings, `queue "a" in vhost "/": unknown field "argumnets" is ignored; the known fields are name, `)
+}
+
+func TestMissingFieldsAreNamed(t *testing.T) {
+	_, report := newWorld(t).post("/api/definitions", `{"users":[{"name":"u","tags":""}],"permissions":[{"user":"u","vhost":"/","configure":"","write":""}],
+		"policies":[{"vhost":"/","name":"p","definition":{"max-length":1}}]}`)
+	wantNotes(t, "failed", report.Failed, `the required field "read" is missing`, `the required field "pattern" is missing`)
 }
 
 func TestEntriesAfterABadOneAreImported(t *testing.T) {
@@ -188,7 +200,7 @@ func TestEntriesAfterABadOneAreImported(t *testing.T) {
 		t.Errorf("an incomplete import returns %d", code)
 	}
 	wantNotes(t, "failed", report.Failed, `vhost "bad": x is not`, "global_parameters should be a list", `exchange "bad" in vhost "v"`, `policy "bad" in vhost "v"`,
-		"queues[0] is no object", "its virtual host was not imported", `queue "bad" in vhost "v": invalid arg`, `queue "bad" was not imported`, "destination_type should be")
+		"queues[0]: the entry must be a JSON object", "its virtual host was not imported", `queue "bad" in vhost "v": invalid arg`, `queue "bad" was not imported`, "destination_type should be")
 	w.steps([]step{{"GET /api/policies/v/p", 200, "expires"}, {"GET /api/exchanges/v/x/bindings/source?columns=destination", 200, `[{"destination":"q"}]`}})
 }
 
@@ -224,7 +236,7 @@ func TestAnImportGrantsNothingWithoutItsRestrictions(t *testing.T) {
 
 func TestAHashThatMatchesNoPasswordIsReported(t *testing.T) {
 	_, report := newWorld(t).post("/api/definitions", `{"users":[{"name":"u","tags":"","password_hash":"c2FsdPZ74g4rxkiIODsozJoil3c="}]}`)
-	wantNotes(t, "warnings", report.Warnings, `user "u": no password matches: the hash has 20 bytes`)
+	wantNotes(t, "warnings", report.Warnings, `user "u": no password matches this hash: it has 20 bytes`)
 }
 
 func TestSectionsThatAreNotReadAreReported(t *testing.T) {

@@ -35,7 +35,7 @@ func (i *importer) user(ctx context.Context, e entry) error {
 	}
 	algorithm := cmp.Or(u.HashingAlgorithm, auth.SHA256)
 	if size, salted := saltedHashBytes[algorithm]; salted && len(u.PasswordHash) > 0 && len(u.PasswordHash) != size {
-		i.warn(e, fmt.Sprintf("no password matches: the hash has %d bytes, and %s needs %d; set one with change_password", len(u.PasswordHash), algorithm, size))
+		i.warn(e, fmt.Sprintf("no password matches this hash: it has %d bytes, but %s needs %d; set a password with change_password", len(u.PasswordHash), algorithm, size))
 	}
 	if !known || !sameUser(&old, &u, e.fields) {
 		if err := i.cfg.Access.PutUser(ctx, u); err != nil {
@@ -78,8 +78,6 @@ func userRemedy(refusal *detailedProblem) string {
 		return reason + `: add "tags": []`
 	case strings.HasPrefix(reason, "{not_base64"): // the value may be a plain password, so it is not repeated
 		return `not_base64: password_hash must be Base64; use "password" for a plain password`
-	case strings.HasPrefix(reason, "password should be"):
-		return "password should be a string"
 	case strings.HasPrefix(reason, "unknown hashing algorithm"):
 		return reason + `; replace password_hash with "password", or create the user with add_user and remove it from the file`
 	default:
@@ -136,7 +134,7 @@ func (i *importer) checkRestrictions(user, vhost string) error {
 	const topics = "topic_permissions"
 	// A topic permission that lacks its user or vhost could have been meant for any.
 	if i.hasFailed(objectID{topics, vhost, user}, objectID{topics, "", user}, objectID{topics, vhost, ""}, objectID{topics, "", ""}) {
-		return unfit("withheld, because a topic permission that restricts them was not imported")
+		return unfit("withheld, because a topic permission of this user was not imported")
 	}
 	if i.hasFailed(objectID{kind: "limits", vhost: vhost}, objectID{kind: "limits"}) {
 		return unfit("withheld, because a limit or an operator policy of the virtual host was not imported")

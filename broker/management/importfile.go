@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 
@@ -166,6 +167,30 @@ func asObject(v any) any {
 		}
 	}
 	return object
+}
+
+// entryFields lists, for each category, the fields that some RabbitMQ version exports or that an import reads.
+var entryFields = map[string]string{
+	"vhosts":            "name description tags metadata limits default_queue_type defaultqueuetype protected_from_deletion tracing",
+	"users":             "name password password_hash hashing_algorithm tags administrator limits permissions",
+	"permissions":       "user vhost configure write read",
+	"topic_permissions": "user vhost exchange write read",
+	"global_parameters": "name value",
+	"parameters":        "name vhost component value",
+	"policies":          "name vhost pattern apply-to definition priority",
+	"exchanges":         "name vhost type durable auto_delete internal arguments",
+	"queues":            "name vhost type durable auto_delete arguments",
+	"bindings":          "source vhost destination destination_type routing_key arguments properties_key",
+}
+
+// warnOfUnknownFields reports the fields of an entry that are ignored, which usually means that they are misspelled.
+func (i *importer) warnOfUnknownFields(e entry) {
+	known := strings.Fields(entryFields[e.category])
+	for _, key := range sortedKeys(e.fields) {
+		if !slices.Contains(known, key) {
+			i.warn(e, fmt.Sprintf("unknown field %q is ignored; the known fields are %s", key, strings.Join(known, ", ")))
+		}
+	}
 }
 
 // warnOfUnread reports lists that the import does not read, and a file that has no definitions.

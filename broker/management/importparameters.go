@@ -116,7 +116,13 @@ func (i *importer) setPolicy(ctx context.Context, e entry, value any) error {
 	if err != nil {
 		return err
 	}
-	p, reason := readPolicy(name[0], anyObject(asPolicy(value)))
+	f := anyObject(asPolicy(value))
+	for _, key := range []string{"pattern", "definition"} {
+		if f[key] == nil {
+			return unfit(missingField(key))
+		}
+	}
+	p, reason := readPolicy(name[0], f)
 	if reason != "" || i.keeps(i.hasPolicy(vhost, false, p.Name)) {
 		return unfit(reason)
 	}

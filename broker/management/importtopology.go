@@ -55,7 +55,7 @@ func (i *importer) declaration(e entry) (vhost, name string, arguments topology.
 // warnOfDifference reports an existing queue or exchange that is not what the file defines.
 func (i *importer) warnOfDifference(e entry, difference error) {
 	if difference != nil {
-		i.warn(e, "it exists with other properties and is left unchanged: "+difference.Error())
+		i.warn(e, "it already exists with different properties and is left unchanged: "+difference.Error())
 	}
 }
 
@@ -201,7 +201,7 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 	case !hasDestination && b.ToExchange:
 		return i.missingExchange(vhost, b.Destination)
 	case !hasDestination && reserved(b.Destination):
-		i.warn(e, "a binding is passed over if its queue is server-named, because the queue is not imported")
+		i.warn(e, "ignored: its queue is server-named, and server-named queues are not imported")
 		return nil
 	case !hasDestination:
 		return i.missingQueue(vhost, b.Destination)

@@ -117,7 +117,7 @@ func (s *Server) withOrder(ctx context.Context, column string, sel *selection, u
 	}
 	order.update(ctx, s, sel)
 	if err := ctx.Err(); err != nil { // nodes have not told all, or an expression has not seen all names
-		return fmt.Errorf("the queues are not sorted yet: %w", err)
+		return fmt.Errorf("sorting the queues did not finish in time; repeat the request: %w", err)
 	}
 	use(order)
 	s.orders.keep(key, order)

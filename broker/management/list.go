@@ -105,7 +105,7 @@ func nameFilter(ctx context.Context, name string, expression bool) (func(string)
 		return func(s string) bool { return strings.Contains(strings.ToLower(s), name) }, nil
 	}
 	if fault := tooCostly(name); fault != "" {
-		return nil, unfit("the expression " + fault)
+		return nil, unfit("the regular expression " + fault)
 	}
 	p, err := pattern.Compile("(?i)" + name)
 	if err != nil {
@@ -122,7 +122,7 @@ func pageOf(q url.Values, n, total int) (pageJSON, *problem) {
 		size, err = strconv.Atoi(s)
 	}
 	if err != nil || page < 1 || size < 1 || size > maxPageSize {
-		return pageJSON{}, &problem{"invalid_pagination_parameters", fmt.Sprintf("page and page_size must be positive, page_size at most %d", maxPageSize)}
+		return pageJSON{}, &problem{"invalid_pagination_parameters", fmt.Sprintf("page and page_size must be positive integers, and page_size must not exceed %d", maxPageSize)}
 	}
 	pages := max(1, (n+size-1)/size)
 	if page > pages {

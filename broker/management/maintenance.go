@@ -28,7 +28,7 @@ func (s *Server) maintainNode(drained bool) handler {
 // Why a node is not forgotten, and what can be done about it.
 var (
 	ErrRuns   = errors.New("stop it first")
-	ErrNeeded = errors.New("start it again, or give up by force what only it has")
+	ErrNeeded = errors.New("restart it, or force the removal and lose the data that only this node has")
 )
 
 // forgetNode removes a node that is down from the cluster; its replicas are made elsewhere.

@@ -61,7 +61,7 @@ func TestOrders(t *testing.T) {
 	w.steps([]step{
 		{`PUT /api/warren/nodes/n1/log/level {"value":"debug"}`, 204, ""},
 		{`PUT /api/warren/nodes/n1/log/level {"value":"loud"}`, 400, `{"error":"bad_request","reason":"\"loud\" is not a level"}`},
-		{`PUT /api/warren/nodes/n1/log/level {"value":7}`, 400, "value should be binary, actually was 7"},
+		{`PUT /api/warren/nodes/n1/log/level {"value":7}`, 400, "value must be a string, not 7"},
 		{`PUT /api/warren/nodes/n1/limits/disk {}`, 400, "key_missing,value"},
 		{"PUT /api/warren/nodes/n1/suspension", 204, ""},
 		{"DELETE /api/warren/nodes/n1/suspension", 204, ""},

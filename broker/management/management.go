@@ -1,8 +1,8 @@
-// Package management is RabbitMQ's HTTP API: its paths, its JSON, its status
-// codes and the texts of its refusals, over interfaces that it declares itself.
+// Package management implements RabbitMQ's HTTP API: its paths, JSON, status codes and error texts.
 //
-// It knows nothing of sockets or of replication. Every route names the right that its
-// caller needs; whoever comes through Operator's handler has them all.
+// It reaches the rest of the broker only through the interfaces in Config, and knows nothing about
+// sockets or replication. Every route declares the access level that its caller needs. Requests that
+// arrive through the Operator handler have full access.
 package management
 
 import (
@@ -151,7 +151,7 @@ type route struct {
 func New(cfg Config) (*Server, error) {
 	if cfg.Definitions == nil || cfg.Access == nil || cfg.Queues == nil || cfg.Clients == nil || cfg.Nodes == nil || cfg.Replicas == nil || cfg.Balancer == nil ||
 		cfg.Door == nil || cfg.Messages == nil || cfg.Health == nil || cfg.Authenticator == nil || cfg.Observer == nil || cfg.Local == nil {
-		return nil, errors.New("management: definitions, access, queues, clients, nodes, replicas, balancer, door, messages, health, authenticator, observer and what is local must be set")
+		return nil, errors.New("management: Config requires Definitions, Access, Queues, Clients, Nodes, Replicas, Balancer, Door, Messages, Health, Authenticator, Observer and Local")
 	}
 	cfg.Version = cmp.Or(cfg.Version, "dev")
 	cfg.RabbitMQVersion = cmp.Or(cfg.RabbitMQVersion, RabbitMQVersion)

@@ -310,7 +310,7 @@ func TestUsersComeWithWhatTheyMay(t *testing.T) {
 	w := newWorld(t)
 	const all = `{"configure":".*","write":".*","read":".*"}`
 	w.steps([]step{
-		{`PUT /api/users/u {"password":"p","tags":"","permissions":{"nowhere":` + all + `}}`, 400, "there is no virtual host"},
+		{`PUT /api/users/u {"password":"p","tags":"","permissions":{"nowhere":` + all + `}}`, 400, `virtual host \"nowhere\" does not exist`},
 		{`PUT /api/users/u {"password":"p","tags":"","permissions":{"/":{"configure":"("}}}`, 400, "permissions: "},
 		{`PUT /api/users/u {"password":"p","tags":"","limits":{"max-queues":1}}`, 400, "Unrecognised terms"},
 		{"GET /api/users/u", 404, objectNotFound},
@@ -341,7 +341,7 @@ func TestUsers(t *testing.T) {
 		{`PUT /api/users/x {"password":"p"}`, 400, `{"error":"bad_request","reason":"tags_not_present"}`},
 		{`PUT /api/users/x {"password":"p","password_hash":"","tags":""}`, 400, "both_password_and_password_hash_are_provided"},
 		{`PUT /api/users/x {"password_hash":"%","tags":""}`, 400, `{not_base64,<<\"%\">>}`},
-		{`PUT /api/users/x {"password":"p","tags":[1]}`, 400, "tags should be strings"},
+		{`PUT /api/users/x {"password":"p","tags":[1]}`, 400, "every tag must be a string"},
 		{`PUT /api/users/x {"password":"p","tags":"` + strings.Repeat("t,", 33) + `"}`, 400, "A user can have at most 32 tags (received 33)"},
 		{"GET /api/users/x", 404, objectNotFound},
 		{"DELETE /api/users/x", 404, objectNotFound},

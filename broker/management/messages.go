@@ -83,7 +83,7 @@ func notPublished(w http.ResponseWriter, r *http.Request, err error) {
 
 func unanswered(w http.ResponseWriter, r *http.Request, err error) {
 	if r.Context().Err() != nil {
-		reply(w, http.StatusServiceUnavailable, problem{"service_unavailable", "no answer in time: what was asked may or may not have happened"})
+		reply(w, http.StatusServiceUnavailable, problem{"service_unavailable", "the request timed out; the operation may or may not have been performed"})
 		return
 	}
 	failed(w, err)

@@ -24,8 +24,8 @@ func (s *Server) openAPI(w http.ResponseWriter, _ *http.Request, _ params) {
 	reply(w, http.StatusOK, object{
 		"openapi": "3.1.0",
 		"info": object{
-			"title": "Warren's HTTP API", "version": s.cfg.Version,
-			"description": "RabbitMQ's management API, answered by every node for the whole cluster, and what Warren adds to it under /api/warren.",
+			"title": "Warren HTTP API", "version": s.cfg.Version,
+			"description": "RabbitMQ's management HTTP API, with Warren's additions under /api/warren. Every node responds for the whole cluster.",
 		},
 		"security": []any{object{"basic": []any{}}, object{"token": []any{}}},
 		"components": object{
@@ -51,10 +51,10 @@ func usageByRoute() map[string]usage {
 
 // anyRefusal has what may be the answer to any request.
 var anyRefusal = map[int]string{
-	http.StatusBadRequest:         "it cannot be understood, or not be done",
-	http.StatusUnauthorized:       "who asks may not; without a body: who is it?",
-	http.StatusNotFound:           "there is none",
-	http.StatusServiceUnavailable: "not now, or not on this node",
+	http.StatusBadRequest:         "The request is malformed or invalid.",
+	http.StatusUnauthorized:       "The credentials are missing or wrong, or the user lacks a tag or a permission.",
+	http.StatusNotFound:           "The object does not exist.",
+	http.StatusServiceUnavailable: "This node cannot perform the request now.",
 }
 
 func refusalsIn(named schemas) object {
@@ -97,7 +97,7 @@ func (r *route) parameters(x *usage) []any {
 		if name, variable := strings.CutPrefix(segment, "{"); variable {
 			list = append(list, object{
 				"name": strings.TrimSuffix(name, "}"), "in": "path", "required": true, "schema": object{"type": "string"},
-				"description": "percent-encoded: the virtual host / is %2F",
+				"description": "Percent-encoded value. The default virtual host / is written %2F.",
 			})
 		}
 	}
@@ -120,16 +120,16 @@ func (r *route) responses(x *usage, named schemas) object {
 		if strings.HasPrefix(x.query, listing) {
 			schema = object{"anyOf": []any{schema, named.page(t)}}
 		}
-		list["200"] = object{"description": "the answer", "content": inMedia(x.media, schema)}
+		list["200"] = object{"description": "The request succeeded.", "content": inMedia(x.media, schema)}
 		if t == reflect.TypeFor[status]() {
-			list["503"] = object{"description": "the check fails", "content": inMedia("", schema)}
+			list["503"] = object{"description": "The health check failed.", "content": inMedia("", schema)}
 		}
 	case x.later:
-		done(http.StatusAccepted, "it is under way")
+		done(http.StatusAccepted, "The operation has started and continues in the background.")
 	default:
-		done(http.StatusNoContent, "done")
+		done(http.StatusNoContent, "The request succeeded.")
 		if r.method != http.MethodDelete {
-			done(http.StatusCreated, "made")
+			done(http.StatusCreated, "The object was created.")
 		}
 	}
 	return list
@@ -166,42 +166,42 @@ type parameter struct{ kind, text string }
 
 // queryWords are all parameters by name.
 var queryWords = map[string]parameter{
-	"columns":      {"string", "the members that are wanted, with commas between them; a.b is b within a"},
-	"sort":         {"string", "the member by which the list is sorted"},
-	"sort_reverse": {"boolean", "the last comes first"},
-	"page":         {"integer", "the list comes in pages, and this is the one that is wanted; the first is 1"},
-	"page_size":    {"integer", "how many there are on a page: 100, and at most 500"},
-	"name":         {"string", "with page: only what has this in its name; of bindings, in their source, destination or routing key"},
-	"use_regex":    {"boolean", "name is a regular expression"},
+	"columns":      {"string", "Comma-separated fields to return. Use dots for nested fields."},
+	"sort":         {"string", "Field to sort the list by."},
+	"sort_reverse": {"boolean", "Sorts in descending order."},
+	"page":         {"integer", "Page number, starting at 1. Without it, the whole list is returned."},
+	"page_size":    {"integer", "Items per page: 100 by default, 500 at most. Requires page."},
+	"name":         {"string", "Returns only items whose name contains this text. Bindings match by source, destination or routing key. Requires page."},
+	"use_regex":    {"boolean", "Treats name as a regular expression."},
 
-	"disable_stats":       {"boolean", "no figures"},
-	"enable_queue_totals": {"boolean", "how many messages there are, in spite of disable_stats"},
-	"lengths_age":         {"integer", "samples of the numbers of messages: so many seconds of them"},
-	"lengths_incr":        {"integer", "seconds between two of these samples"},
-	"msg_rates_age":       {"integer", "samples of what happened to messages: so many seconds of them"},
-	"msg_rates_incr":      {"integer", "seconds between two of these samples"},
-	"data_rates_age":      {"integer", "samples of the traffic: so many seconds of them"},
-	"data_rates_incr":     {"integer", "seconds between two of these samples"},
-	"node_stats_age":      {"integer", "samples of nodes' figures: so many seconds of them"},
-	"node_stats_incr":     {"integer", "seconds between two of these samples"},
+	"disable_stats":       {"boolean", "Omits statistics."},
+	"enable_queue_totals": {"boolean", "Includes message counts even if disable_stats is set."},
+	"lengths_age":         {"integer", "Period to return queue length samples for, in seconds."},
+	"lengths_incr":        {"integer", "Interval between queue length samples, in seconds."},
+	"msg_rates_age":       {"integer", "Period to return message rate samples for, in seconds."},
+	"msg_rates_incr":      {"integer", "Interval between message rate samples, in seconds."},
+	"data_rates_age":      {"integer", "Period to return network traffic samples for, in seconds."},
+	"data_rates_incr":     {"integer", "Interval between network traffic samples, in seconds."},
+	"node_stats_age":      {"integer", "Period to return samples of node statistics for, in seconds."},
+	"node_stats_incr":     {"integer", "Interval between samples of node statistics, in seconds."},
 
-	"if-empty":  {"boolean", "only without messages"},
-	"if-unused": {"boolean", "only when nobody uses it"},
-	"force":     {"boolean", "also a queue that nobody leads, or a node that others need"},
-	"download":  {"string", "the name of the file as which a browser saves the answer"},
-	"watch":     {"array", "a path of this API; each has a parameter of its own"},
-	"interval":  {"integer", "seconds between two looks"},
-	"X-Reason":  {"string", "what the client is told"},
+	"if-empty":  {"boolean", "Deletes the queue only if it has no messages."},
+	"if-unused": {"boolean", "Deletes a queue only if it has no consumers, and an exchange only if it is not the source of any binding."},
+	"force":     {"boolean", "Removes a node even if it seems to be running or messages would be lost. Has no effect when deleting a queue."},
+	"download":  {"string", "File name under which a browser saves the response."},
+	"watch":     {"array", "Path of this API to watch. Repeat the parameter for up to 16 paths."},
+	"interval":  {"integer", "Interval between checks for changes, in seconds. The default is 1."},
+	"X-Reason":  {"string", "Reason that is sent to the client when its connection is closed."},
 
-	"after":       {"integer", "the number of the message, or of the line, after which to begin"},
-	"lines":       {"integer", "how many at most"},
-	"limit":       {"integer", "how many messages: 50, and at most 500"},
-	"truncate":    {"integer", "bytes of each payload: 4096"},
-	"state":       {"string", "unacknowledged: only messages that consumers have; dead_lettered: the dead letters that are on their way"},
-	"encoding":    {"string", "of payloads: auto, or base64"},
-	"routing_key": {"string", "only messages with this one"},
-	"header":      {"string", "only messages with this header; name=value: which says that"},
-	"text":        {"string", "only what has this in it"},
+	"after":       {"integer", "Returns only messages or log lines after this number. Use the next field of the previous response."},
+	"lines":       {"integer", "Maximum number of log lines: 50 by default, 10,000 at most."},
+	"limit":       {"integer", "Maximum number of messages: 50 by default, 500 at most."},
+	"truncate":    {"integer", "Maximum number of bytes to return of each payload. The default is 4096."},
+	"state":       {"string", "unacknowledged returns only delivered messages that are not yet acknowledged. dead_lettered returns the dead-lettered messages that their target queues have not accepted yet."},
+	"encoding":    {"string", "Payload encoding: auto or base64."},
+	"routing_key": {"string", "Returns only messages with this routing key."},
+	"header":      {"string", "Returns only messages that have this header. Use name=value to match its value too."},
+	"text":        {"string", "Returns only messages whose payload contains this text, or audit events that contain it."},
 }
 
 func describedWords() object {

@@ -87,7 +87,7 @@ func (s *Server) tell(ctx context.Context, node string, o Order, value string) (
 	for _, a := range described[obeyed](ctx, s, question{About: aboutOrder, Name: node, Tell: o, Value: value}) {
 		return a.Refusal, nil
 	}
-	return "", errors.New("node " + node + " does not answer")
+	return "", errors.New("node " + node + " is not responding")
 }
 
 func (s *Server) obey(o Order, value string) (a obeyed) {

@@ -301,7 +301,7 @@ func (s *Server) putClusterName(w http.ResponseWriter, r *http.Request, _ params
 	}
 	name, ok := f["name"].(string)
 	if !ok {
-		badRequest(w, "name should be binary, actually was "+policy.Term(f["name"]))
+		badRequest(w, f.notString("name"))
 		return
 	}
 	if _, ok := s.apply(w, r, topology.SetParameter{Parameter: topology.Parameter{Name: clusterName, Value: name}}); !ok {

@@ -141,7 +141,7 @@ func (f fields) expressions(keys ...string) ([]string, error) {
 	}
 	for _, text := range list {
 		if fault := tooCostly(text); fault != "" {
-			return nil, unfit("the expression " + fault)
+			return nil, unfit("the regular expression " + fault)
 		}
 		if fault, is := errors.AsType[*pattern.Error](auth.CheckExpression(text)); is {
 			return nil, unfit("{invalid_regexp," + policy.Term(text) + "," + fault.Term() + "}")
@@ -174,7 +174,7 @@ func (s *Server) putTopicPermission(w http.ResponseWriter, r *http.Request, p pa
 	}
 	exchange, isText := f["exchange"].(string)
 	if !isText {
-		badRequest(w, "exchange should be binary, actually was "+policy.Term(f["exchange"]))
+		badRequest(w, f.notString("exchange"))
 		return
 	}
 	rules, err := f.expressions("write", "read")

@@ -8,21 +8,21 @@ type Plugin struct{ Name, Description string }
 // Plugins are those that are there and running, always.
 func Plugins() []Plugin {
 	return []Plugin{
-		{"rabbitmq_auth_backend_cache", "Answers of other authentication backends, remembered"},
-		{"rabbitmq_auth_backend_http", "Users that a service knows"},
-		{"rabbitmq_auth_backend_ldap", "Users of a directory"},
-		{"rabbitmq_auth_backend_oauth2", "Users with tokens"},
-		{"rabbitmq_auth_mechanism_ssl", "Users with certificates"},
+		{"rabbitmq_auth_backend_cache", "Cache for the results of other authentication backends"},
+		{"rabbitmq_auth_backend_http", "Authentication and authorization with an HTTP service"},
+		{"rabbitmq_auth_backend_ldap", "Authentication and authorization with LDAP"},
+		{"rabbitmq_auth_backend_oauth2", "Authentication and authorization with OAuth 2 tokens"},
+		{"rabbitmq_auth_mechanism_ssl", "Authentication with TLS client certificates"},
 		{"rabbitmq_consistent_hash_exchange", "Exchange type x-consistent-hash"},
 		{"rabbitmq_delayed_message_exchange", "Exchange type x-delayed-message"},
 		{"rabbitmq_management", "HTTP API and management UI"},
-		{"rabbitmq_management_agent", "What the HTTP API tells of a node"},
-		{"rabbitmq_peer_discovery_common", "Nodes that find each other"},
-		{"rabbitmq_peer_discovery_k8s", "Pods that find each other"},
-		{"rabbitmq_prometheus", "Metrics for Prometheus"},
+		{"rabbitmq_management_agent", "Node statistics for the HTTP API"},
+		{"rabbitmq_peer_discovery_common", "Peer discovery"},
+		{"rabbitmq_peer_discovery_k8s", "Peer discovery on Kubernetes"},
+		{"rabbitmq_prometheus", "Prometheus metrics"},
 		{"rabbitmq_random_exchange", "Exchange type x-random"},
 		{"rabbitmq_recent_history_exchange", "Exchange type x-recent-history"},
-		{"rabbitmq_web_dispatch", "Listeners for HTTP"},
+		{"rabbitmq_web_dispatch", "HTTP listeners"},
 	}
 }
 

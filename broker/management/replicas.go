@@ -167,7 +167,7 @@ func (s *Server) growToCount(w http.ResponseWriter, r *http.Request, _ params) {
 	}
 	count, ok := f.integer("count")
 	if !ok || count <= 0 {
-		badRequest(w, "count must be a number of replicas")
+		badRequest(w, "count must be a positive integer")
 		return
 	}
 	s.grow(w, r, f, []any{"count", count}, func(group uint64, members int) error {

@@ -31,7 +31,7 @@ func reply(w http.ResponseWriter, code int, body any) {
 	if err := e.Encode(body); err != nil {
 		code = http.StatusInternalServerError
 		b.Reset()
-		b.WriteString(`{"error":"internal_server_error","reason":"the answer cannot be said in JSON"}`)
+		b.WriteString(`{"error":"internal_server_error","reason":"cannot encode the response as JSON"}`)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)

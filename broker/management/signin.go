@@ -104,9 +104,9 @@ func comeBack(w http.ResponseWriter, r *http.Request) {
 }
 
 var (
-	errElsewhere = errors.New("this is not the address of the page here; if it is, management_url has to say so")
-	errUnproven  = errors.New("this node cannot tell whether that is its address: management_url has to say so, " +
-		"since the identity provider trusts it with a secret (management.oauth_client_secret)")
+	errElsewhere = errors.New("the login did not start at an HTTPS or localhost address of this management UI; if the address is correct, set management_url to it")
+	errUnproven  = errors.New("cannot verify the address of the management UI; set management_url, " +
+		"which is required with management.oauth_client_secret unless the node's TLS certificate covers the host name")
 )
 
 // back is where an identity provider sends a browser from a page: to this one, so that nobody else gets a code. Whoever

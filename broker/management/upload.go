@@ -124,7 +124,7 @@ func (s *Server) importFor(ctx context.Context, i *importer, file []byte) error 
 
 var (
 	errTooLarge = errors.New("Exceeded HTTP request body size limit") //lint:ignore ST1005 it is RabbitMQ's text
-	errNoFile   = errors.New("the form has no part named file")
+	errNoFile   = errors.New("the multipart form has no part named file")
 )
 
 // upload reads a file of definitions, and where a browser goes from there.

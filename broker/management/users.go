@@ -130,7 +130,7 @@ func (s *Server) readGrants(user string, known bool, f fields) (g grants, err er
 // readPermission reads what a user may do in a virtual host.
 func (s *Server) readPermission(user, vhost string, permissions fields) (p auth.Permission, err error) {
 	if !s.hasVHost(vhost) {
-		return p, unfit(fmt.Sprintf("there is no virtual host %q", vhost))
+		return p, unfit(fmt.Sprintf("virtual host %q does not exist", vhost))
 	}
 	f, err := permissions.object(vhost)
 	if err != nil {
@@ -220,7 +220,7 @@ func tags(f fields) (list []string, reason string) {
 		for _, tag := range v {
 			text, ok := tag.(string)
 			if !ok {
-				return nil, "tags should be strings, one was " + policy.Term(tag)
+				return nil, "every tag must be a string, not " + written(tag)
 			}
 			list = append(list, strings.TrimSpace(text))
 		}
@@ -244,7 +244,7 @@ func secret(f fields, hashing string, u *auth.User) (reason string) {
 	case hasPassword:
 		password, ok := f["password"].(string)
 		if !ok {
-			return "password should be binary, actually was " + policy.Term(f["password"])
+			return "password must be a string" // the value is not repeated, because imports log this text
 		}
 		u.PasswordHash, u.HashingAlgorithm = auth.NewPasswordHash(hashing, password), hashing
 	case hasHash:

@@ -49,7 +49,7 @@ func (s *Server) checkNames(r *http.Request, c *Caller, p params) (reason string
 				stored[i] = escaped(stored[i])
 			}
 			slices.Sort(stored)
-			return fmt.Sprintf("%s stands for several names that are not valid UTF-8; use one of these in the path: %s", pathValue(key, name), strings.Join(stored, ", "))
+			return fmt.Sprintf("%s matches several names that are not valid UTF-8; use one of these in the path: %s", pathValue(key, name), strings.Join(stored, ", "))
 		}
 		if len(stored) == 1 {
 			p[key] = stored[0]

@@ -147,7 +147,7 @@ func (s *Server) putVHost(w http.ResponseWriter, r *http.Request, p params) {
 		return
 	}
 	if traced, _ := f.flag("tracing"); traced { // not an error: tools such as rabbitmqadmin ask for it, and still need the vhost
-		s.logger.Warn("a virtual host is not traced", "vhost", v.Name, "reason", NoTracer)
+		s.logger.Warn("virtual host tracing has no effect", "vhost", v.Name, "reason", NoTracer)
 		addWarning(w, "tracing has no effect: "+NoTracer)
 	}
 	if maker := callerOf(r.Context()); !known && !maker.operator { // who makes a vhost may use it
@@ -164,7 +164,7 @@ func (s *Server) putVHost(w http.ResponseWriter, r *http.Request, p params) {
 }
 
 // NoTracer is said to who wants the messages of a vhost traced.
-const NoTracer = "there is no firehose tracer: bind a queue to the exchange in question, or browse the queue"
+const NoTracer = "the firehose tracer is not supported; bind a queue to the exchange that you want to trace, or browse the queue"
 
 // readVHost reads what a vhost says of itself; what is not said stays as it was.
 func readVHost(name string, f fields, old topology.VHost) (v topology.VHost, reason string) {
@@ -173,7 +173,7 @@ func readVHost(name string, f fields, old topology.VHost) (v topology.VHost, rea
 	if _, given := f["description"]; given {
 		text, ok := f.text("description")
 		if !ok {
-			return v, "description should be binary, actually was " + policy.Term(f["description"])
+			return v, f.notString("description")
 		}
 		v.Description = text
 	}
@@ -191,7 +191,7 @@ func readVHost(name string, f fields, old topology.VHost) (v topology.VHost, rea
 		for _, tag := range tags {
 			text, ok := tag.(string)
 			if !ok {
-				return v, "tags should be strings, one was " + policy.Term(tag)
+				return v, "every tag must be a string, not " + written(tag)
 			}
 			v.Tags = append(v.Tags, text)
 		}

@@ -51,7 +51,7 @@ type tokenJSON struct {
 func (s *Server) login(w http.ResponseWriter, r *http.Request, _ params) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	if err := r.ParseForm(); err != nil {
-		badRequest(w, "not a form")
+		badRequest(w, "the request body must be a URL-encoded form of at most 64 KiB")
 		return
 	}
 	f := r.PostForm

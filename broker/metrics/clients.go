@@ -27,22 +27,22 @@ func (s *scrape) perConnection() {
 	add := func(name, help string, value func(*Connection) float64) {
 		addColumn(s, s.connections, func(line []byte, c *Connection) []byte { return appendLabel(line, "channel", c.Name) }, name, help, value)
 	}
-	add("rabbitmq_connection_incoming_packets_total", "Reads from a connection.", func(c *Connection) float64 { return float64(c.Reads) })
-	add("rabbitmq_connection_outgoing_packets_total", "Writes to a connection.", func(c *Connection) float64 { return float64(c.Writes) })
-	add("rabbitmq_connection_channels", "Channels on a connection.", func(c *Connection) float64 { return float64(c.Channels) })
+	add("rabbitmq_connection_incoming_packets_total", "Socket reads on the connection.", func(c *Connection) float64 { return float64(c.Reads) })
+	add("rabbitmq_connection_outgoing_packets_total", "Socket writes on the connection.", func(c *Connection) float64 { return float64(c.Writes) })
+	add("rabbitmq_connection_channels", "Open channels on the connection.", func(c *Connection) float64 { return float64(c.Channels) })
 }
 
 func (s *scrape) channelLengths() {
 	add := func(name, help string, value func(*Channel) float64) {
 		addColumn(s, s.channels, func(line []byte, c *Channel) []byte { return appendLabel(line, "channel", c.Name) }, name, help, value)
 	}
-	add("rabbitmq_channel_consumers", "Consumers on a channel.", func(c *Channel) float64 { return float64(c.Consumers) })
-	add("rabbitmq_channel_messages_unacked", "Messages that a channel's client has and has not acknowledged.", func(c *Channel) float64 { return float64(c.Unacked) })
-	add("rabbitmq_channel_messages_unconfirmed", "Published messages that are not confirmed yet.", func(c *Channel) float64 { return float64(c.Unconfirmed) })
-	add("rabbitmq_channel_messages_uncommitted", "Messages of the open transaction.", func(c *Channel) float64 { return float64(c.Uncommitted) })
-	add("rabbitmq_channel_acks_uncommitted", "Acknowledgements of the open transaction.", func(c *Channel) float64 { return float64(c.UncommittedAcks) })
-	add("rabbitmq_consumer_prefetch", "How many unacknowledged messages each consumer may have.", func(c *Channel) float64 { return float64(c.Prefetch) })
-	add("rabbitmq_channel_prefetch", "How many all consumers of a channel may have together.", func(c *Channel) float64 { return float64(c.SharedPrefetch) })
+	add("rabbitmq_channel_consumers", "Consumers on the channel.", func(c *Channel) float64 { return float64(c.Consumers) })
+	add("rabbitmq_channel_messages_unacked", "Messages delivered on the channel and not yet acknowledged.", func(c *Channel) float64 { return float64(c.Unacked) })
+	add("rabbitmq_channel_messages_unconfirmed", "Messages published on the channel and not yet confirmed.", func(c *Channel) float64 { return float64(c.Unconfirmed) })
+	add("rabbitmq_channel_messages_uncommitted", "Messages published in the channel's uncommitted transaction.", func(c *Channel) float64 { return float64(c.Uncommitted) })
+	add("rabbitmq_channel_acks_uncommitted", "Acknowledgements in the channel's uncommitted transaction.", func(c *Channel) float64 { return float64(c.UncommittedAcks) })
+	add("rabbitmq_consumer_prefetch", "Prefetch limit of each consumer on the channel.", func(c *Channel) float64 { return float64(c.Prefetch) })
+	add("rabbitmq_channel_prefetch", "Prefetch limit shared by all consumers on the channel.", func(c *Channel) float64 { return float64(c.SharedPrefetch) })
 }
 
 // channelEvents is what became of the messages of each channel. RabbitMQ tells them apart by exchange or queue,
@@ -74,8 +74,8 @@ func (f *Families) tallies(name string, list []auth.SourceTally, sources bool) {
 		if sources {
 			labels = append(labels, "remote_address", t.Address, "username", t.User)
 		}
-		f.Counter(name+"_total", "Attempts to log in.", t.Succeeded+t.Failed, labels...)
-		f.Counter(name+"_succeeded_total", "Attempts to log in that succeeded.", t.Succeeded, labels...)
-		f.Counter(name+"_failed_total", "Attempts to log in that failed.", t.Failed, labels...)
+		f.Counter(name+"_total", "Authentication attempts.", t.Succeeded+t.Failed, labels...)
+		f.Counter(name+"_succeeded_total", "Successful authentication attempts.", t.Succeeded, labels...)
+		f.Counter(name+"_failed_total", "Failed authentication attempts.", t.Failed, labels...)
 	}
 }

@@ -12,8 +12,8 @@ func (s *Server) memory(f *Families) {
 	}
 	rtm.Read(samples)
 	size := func(i int) float64 { return float64(samples[i].Value.Uint64()) }
-	f.Gauge("rabbitmq_memory_binary_heap_bytes", "Objects on the heap.", size(0))
-	f.Gauge("rabbitmq_memory_runtime_allocated_unused_bytes", "Room on the heap between them.", size(1))
-	f.Gauge("rabbitmq_memory_runtime_reserved_unallocated_bytes", "Heap that is free, and not given back to the machine yet.", size(2))
-	f.Gauge("rabbitmq_memory_other_system_bytes", "Stacks and the runtime's own.", size(4)-size(3)-size(2)-size(1)-size(0))
+	f.Gauge("rabbitmq_memory_binary_heap_bytes", "Memory used by objects on the Go heap.", size(0))
+	f.Gauge("rabbitmq_memory_runtime_allocated_unused_bytes", "Heap memory that is reserved for objects but not in use.", size(1))
+	f.Gauge("rabbitmq_memory_runtime_reserved_unallocated_bytes", "Free heap memory that has not been returned to the operating system yet.", size(2))
+	f.Gauge("rabbitmq_memory_other_system_bytes", "Memory used by goroutine stacks and the Go runtime.", size(4)-size(3)-size(2)-size(1)-size(0))
 }

@@ -15,25 +15,25 @@ type event struct {
 // incoming are those of publishing, outgoing those by type of queue.
 var (
 	incoming = []event{
-		{stats.Publish, "received", []string{"channel_messages_published", "exchange_messages_published"}, "Messages taken from clients."},
-		{stats.PublishConfirm, "received_confirm", nil, "Messages taken on channels with confirms."},
-		{stats.Routed, "routed", nil, "Messages routed to a queue at least."},
+		{stats.Publish, "received", []string{"channel_messages_published", "exchange_messages_published"}, "Messages received from publishers."},
+		{stats.PublishConfirm, "received_confirm", nil, "Messages received on channels with publisher confirms enabled."},
+		{stats.Routed, "routed", nil, "Messages routed to at least one queue."},
 		{stats.Drop, "unroutable_dropped", []string{"channel_messages_unroutable_dropped", "exchange_messages_unroutable_dropped"},
-			"Messages that no queue was bound for, and that were not mandatory."},
+			"Unroutable messages that were dropped because they were not mandatory."},
 		{stats.Return, "unroutable_returned", []string{"channel_messages_unroutable_returned", "exchange_messages_unroutable_returned"},
-			"Mandatory messages that no queue was bound for."},
+			"Unroutable mandatory messages that were returned to their publishers."},
 		{stats.Confirm, "confirmed", []string{"channel_messages_confirmed", "exchange_messages_confirmed"}, "Messages confirmed to their publishers."},
 	}
 	outgoing = []event{
 		{stats.Deliver, "delivered_consume_manual_ack", []string{"channel_messages_delivered_ack", "queue_messages_delivered_ack"},
-			"Messages sent to consumers that acknowledge."},
+			"Messages delivered to consumers in manual acknowledgement mode."},
 		{stats.DeliverNoAck, "delivered_consume_auto_ack", []string{"channel_messages_delivered", "queue_messages_delivered"},
-			"Messages sent to consumers that do not acknowledge."},
-		{stats.Get, "delivered_get_manual_ack", []string{"channel_get_ack", "queue_get_ack"}, "Messages taken by basic.get, to be acknowledged."},
-		{stats.GetNoAck, "delivered_get_auto_ack", []string{"channel_get", "queue_get"}, "Messages taken by basic.get without acknowledgement."},
-		{stats.GetEmpty, "get_empty", []string{"channel_get_empty", "queue_get_empty"}, "basic.get that found nothing."},
-		{stats.Redeliver, "redelivered", []string{"channel_messages_redelivered", "queue_messages_redelivered"}, "Messages sent once more."},
-		{stats.Ack, "acknowledged", []string{"channel_messages_acked", "queue_messages_acked"}, "Messages that clients acknowledged."},
+			"Messages delivered to consumers in automatic acknowledgement mode."},
+		{stats.Get, "delivered_get_manual_ack", []string{"channel_get_ack", "queue_get_ack"}, "Messages fetched with basic.get in manual acknowledgement mode."},
+		{stats.GetNoAck, "delivered_get_auto_ack", []string{"channel_get", "queue_get"}, "Messages fetched with basic.get in automatic acknowledgement mode."},
+		{stats.GetEmpty, "get_empty", []string{"channel_get_empty", "queue_get_empty"}, "basic.get calls that found the queue empty."},
+		{stats.Redeliver, "redelivered", []string{"channel_messages_redelivered", "queue_messages_redelivered"}, "Messages redelivered to consumers."},
+		{stats.Ack, "acknowledged", []string{"channel_messages_acked", "queue_messages_acked"}, "Messages acknowledged by consumers."},
 	}
 )
 
@@ -52,10 +52,10 @@ func (f *Families) messages(s *stats.Node) {
 		for _, e := range outgoing {
 			f.Counter("rabbitmq_global_messages_"+e.global+"_total", e.help, out[e.event], labels...)
 		}
-		f.Counter("rabbitmq_global_messages_delivered_total", "Messages sent to clients.", out.DeliverGet(), labels...)
+		f.Counter("rabbitmq_global_messages_delivered_total", "Messages delivered to consumers or fetched with basic.get.", out.DeliverGet(), labels...)
 	}
-	f.Gauge("rabbitmq_global_publishers", "Channels that have published.", float64(s.Publishers.Load()), "protocol", protocol)
-	f.Gauge("rabbitmq_global_consumers", "Consumers.", float64(s.Consumers.Load()), "protocol", protocol)
+	f.Gauge("rabbitmq_global_publishers", "Open channels that have published at least one message.", float64(s.Publishers.Load()), "protocol", protocol)
+	f.Gauge("rabbitmq_global_consumers", "Consumers connected to this node.", float64(s.Consumers.Load()), "protocol", protocol)
 	f.sizes(s)
 	f.deadLetters(s)
 }
@@ -66,7 +66,15 @@ func (f *Families) sizes(s *stats.Node) {
 	for i, b := range stats.SizeBounds {
 		bounds[i] = float64(b)
 	}
-	f.Histogram("rabbitmq_message_size_bytes", "Size of the messages taken from clients.", bounds, sizes.Classes[:], float64(sizes.Bytes), "protocol", protocol)
+	f.Histogram("rabbitmq_message_size_bytes", "Size of the messages received from publishers.", bounds, sizes.Classes[:], float64(sizes.Bytes), "protocol", protocol)
+}
+
+var deadLetterHelp = map[stats.Death]string{
+	stats.MaxLen:        "Messages dead-lettered because their queue exceeded its length limit.",
+	stats.Expired:       "Messages dead-lettered because their TTL expired.",
+	stats.Rejected:      "Messages dead-lettered because a consumer rejected them.",
+	stats.DeliveryLimit: "Messages dead-lettered because they exceeded the delivery limit.",
+	stats.Arrived:       "Dead-lettered messages that their target queues have confirmed.",
 }
 
 // deadLetters adds the deaths that a type of queue can have, as RabbitMQ does. All of
@@ -74,7 +82,7 @@ func (f *Families) sizes(s *stats.Node) {
 func (f *Families) deadLetters(s *stats.Node) {
 	for _, t := range []stats.QueueType{stats.Classic, stats.Quorum} {
 		for _, d := range []stats.Death{stats.MaxLen, stats.Expired, stats.Rejected, stats.DeliveryLimit, stats.Arrived} {
-			f.Counter("rabbitmq_global_messages_dead_lettered_"+d.String()+"_total", "Dead letters: "+d.String()+".",
+			f.Counter("rabbitmq_global_messages_dead_lettered_"+d.String()+"_total", deadLetterHelp[d],
 				s.DeadLetters(t, stats.AtLeastOnce, d), "queue_type", queueTypeLabel(t), "dead_letter_strategy", stats.AtLeastOnce.String())
 		}
 	}
@@ -82,11 +90,11 @@ func (f *Families) deadLetters(s *stats.Node) {
 
 // What is said of a queue, and of all together.
 const (
-	helpReady     = "Messages that wait for a consumer."
-	helpUnacked   = "Messages that consumers have, and have not acknowledged."
-	helpMessages  = "Ready and unacknowledged messages."
+	helpReady     = "Messages ready for delivery to consumers."
+	helpUnacked   = "Messages delivered to consumers and not yet acknowledged."
+	helpMessages  = "Sum of ready and unacknowledged messages."
 	helpBytes     = "Size of ready and unacknowledged messages."
-	helpConsumers = "Consumers of queues."
+	helpConsumers = "Number of queue consumers."
 )
 
 // traffic adds what went over the sockets of clients, by virtual host: a sum over all would fall
@@ -114,5 +122,5 @@ func (f *Families) sums(n *Node, s *stats.Node) {
 	f.Gauge("rabbitmq_queue_messages", helpMessages, float64(q.Ready+q.Unacked))
 	f.Gauge("rabbitmq_queue_messages_bytes", helpBytes, float64(q.Bytes))
 	f.Gauge("rabbitmq_queue_consumers", helpConsumers, float64(s.Consumers.Load()))
-	f.Gauge("warren_oldest_message_age_seconds", "How long ago the oldest message of all queues that this node leads was published.", age(q.Oldest))
+	f.Gauge("warren_oldest_message_age_seconds", "Age of the oldest message in the queues that this node leads.", age(q.Oldest))
 }

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/stats"
@@ -53,9 +54,9 @@ func flag(b bool) float64 {
 
 // identity is what all panels of RabbitMQ's dashboards are joined with.
 func (f *Families) identity(i Identity, endpoint string) {
-	f.Gauge("rabbitmq_identity_info", "Which node of which cluster this is.", 1,
+	f.Gauge("rabbitmq_identity_info", "Node and cluster identity, in the labels. The value is always 1.", 1,
 		"rabbitmq_node", i.Node, "rabbitmq_cluster", i.Cluster, "rabbitmq_cluster_permanent_id", i.ClusterID, "rabbitmq_endpoint", endpoint)
-	f.Gauge("rabbitmq_build_info", "Versions, as RabbitMQ names them; there is no Erlang.", 1,
+	f.Gauge("rabbitmq_build_info", "Warren version and compatible RabbitMQ version, in the labels. The value is always 1.", 1,
 		"rabbitmq_version", i.RabbitMQVersion, "prometheus_plugin_version", i.RabbitMQVersion, "prometheus_client_version", "n/a",
 		"erlang_version", "n/a", "product_name", "Warren", "product_version", i.Version)
 }
@@ -63,57 +64,57 @@ func (f *Families) identity(i Identity, endpoint string) {
 // usage adds what a node uses of its machine.
 func (f *Families) usage(n *Node) {
 	f.Gauge("rabbitmq_process_open_fds", "Open file descriptors.", float64(n.OpenFiles))
-	f.Gauge("rabbitmq_process_resident_memory_bytes", "Memory in use, as compared with the watermark.", float64(n.MemoryUsed))
-	f.Gauge("rabbitmq_disk_space_available_bytes", "Free disk of the data folder.", float64(n.DiskFree))
+	f.Gauge("rabbitmq_process_resident_memory_bytes", "Memory in use. This value is compared with the memory alarm threshold.", float64(n.MemoryUsed))
+	f.Gauge("rabbitmq_disk_space_available_bytes", "Free space on the file system of the data directory.", float64(n.DiskFree))
 }
 
 // limits adds how much it may use.
 func (f *Families) limits(n *Node) {
-	f.Gauge("rabbitmq_process_max_fds", "How many file descriptors may be open.", float64(n.MaxFiles))
-	f.Gauge("rabbitmq_resident_memory_limit_bytes", "Memory beyond which publishers wait.", float64(n.MemoryLimit))
-	f.Gauge("rabbitmq_disk_space_available_limit_bytes", "Free disk below which publishers wait.", float64(n.DiskFreeLimit))
-	f.Gauge("rabbitmq_erlang_uptime_seconds", "How long the node has run.", time.Since(n.Started).Seconds())
+	f.Gauge("rabbitmq_process_max_fds", "Limit on open file descriptors.", float64(n.MaxFiles))
+	f.Gauge("rabbitmq_resident_memory_limit_bytes", "Memory alarm threshold. Publishers are blocked when memory use exceeds it.", float64(n.MemoryLimit))
+	f.Gauge("rabbitmq_disk_space_available_limit_bytes", "Disk alarm threshold. Publishers are blocked when free disk space falls below it.", float64(n.DiskFreeLimit))
+	f.Gauge("rabbitmq_erlang_uptime_seconds", "Node uptime.", time.Since(n.Started).Seconds())
 }
 
 // disk adds what was written to the log.
 func (f *Families) disk(n *Node) {
-	f.Counter("rabbitmq_io_write_bytes_total", "Bytes written to the log.", n.LogBytes)
-	f.Counter("rabbitmq_io_sync_ops_total", "Writes to the log that were synced.", n.LogSyncs)
+	f.Counter("rabbitmq_io_write_bytes_total", "Bytes written to the Raft log.", n.LogBytes)
+	f.Counter("rabbitmq_io_sync_ops_total", "Writes to the Raft log that were synced to disk.", n.LogSyncs)
 }
 
 // state adds what a node is short of, and which others it sees.
 func (f *Families) state(n *Node) {
-	f.Gauge("rabbitmq_alarms_memory_used_watermark", "1 while the node is short of memory.", flag(n.MemoryAlarm))
-	f.Gauge("rabbitmq_alarms_free_disk_space_watermark", "1 while the node is short of disk.", flag(n.DiskAlarm))
-	f.Gauge("rabbitmq_alarms_file_descriptor_limit", "1 while no file descriptor is left.", flag(n.MaxFiles > 0 && n.OpenFiles >= n.MaxFiles))
-	f.Gauge("rabbitmq_unreachable_cluster_peers_count", "Nodes of the cluster that do not run, or cannot be reached.", float64(n.Unreachable))
+	f.Gauge("rabbitmq_alarms_memory_used_watermark", "1 if the memory alarm is in effect, otherwise 0.", flag(n.MemoryAlarm))
+	f.Gauge("rabbitmq_alarms_free_disk_space_watermark", "1 if the disk alarm is in effect, otherwise 0.", flag(n.DiskAlarm))
+	f.Gauge("rabbitmq_alarms_file_descriptor_limit", "1 if the file descriptor limit is reached, otherwise 0.", flag(n.MaxFiles > 0 && n.OpenFiles >= n.MaxFiles))
+	f.Gauge("rabbitmq_unreachable_cluster_peers_count", "Cluster nodes that are down or unreachable from this node.", float64(n.Unreachable))
 	for _, peer := range n.Peers {
-		f.Gauge("erlang_vm_dist_node_state", "3 for each other node that this one sees alive.", 3, "peer", peer)
+		f.Gauge("erlang_vm_dist_node_state", "3 (up) for each peer that this node can reach.", 3, "peer", peer)
 	}
 }
 
 // totals adds what there is on a node.
 func (f *Families) totals(n *Node, s *stats.Node) {
 	f.Gauge("rabbitmq_connections", "Open connections.", float64(n.Connections))
-	f.Gauge("warren_connections_blocked", "Open connections whose publishes wait, since queues they publish to are short of memory or disk.", float64(s.Blocked.Load()))
+	f.Gauge("warren_connections_blocked", "Connections that are blocked because a queue that they publish to is affected by a memory or disk alarm.", float64(s.Blocked.Load()))
 	for cause := stats.WaitAlarm; cause < stats.WaitCauses; cause++ {
 		waits := &s.Waits[cause]
-		f.Gauge("warren_publishers_waiting", "Connections in the state blocked or flow, by cause.", float64(waits.Connections.Load()), "cause", cause.String())
+		f.Gauge("warren_publishers_waiting", "Connections in the blocked or flow state, by cause.", float64(waits.Connections.Load()), "cause", cause.String())
 		f.Seconds("warren_publisher_wait_seconds_total", "Time that publishing connections have waited, by cause.", time.Duration(waits.Nanoseconds.Load()).Seconds(), "cause", cause.String())
 	}
 	f.Gauge("rabbitmq_channels", "Open channels.", float64(n.Channels))
-	f.Gauge("rabbitmq_consumers", "Consumers.", float64(s.Consumers.Load()))
+	f.Gauge("rabbitmq_consumers", "Consumers connected to this node.", float64(s.Consumers.Load()))
 	f.Gauge("rabbitmq_queues", "Queues that this node leads.", float64(n.Queues.Count))
 }
 
 // churn adds what has come and gone.
 func (f *Families) churn(s *stats.Node) {
-	for c, help := range map[stats.Churn]string{
+	for c, name := range map[stats.Churn]string{
 		stats.ConnectionCreated: "connections_opened", stats.ConnectionClosed: "connections_closed",
 		stats.ChannelCreated: "channels_opened", stats.ChannelClosed: "channels_closed",
 		stats.QueueDeclared: "queues_declared", stats.QueueCreated: "queues_created", stats.QueueDeleted: "queues_deleted",
 	} {
-		f.Counter("rabbitmq_"+help+"_total", "Since the node has started: "+c.String()+".", s.Churn(c))
+		f.Counter("rabbitmq_"+name+"_total", "Number of "+strings.ReplaceAll(name, "_", " ")+" since the node started.", s.Churn(c))
 	}
-	f.Counter("warren_connections_refused_total", "Connections that were refused, since too many of their address were not logged in yet.", s.Crowded.Load())
+	f.Counter("warren_connections_refused_total", "Connections refused because their client address had too many unauthenticated connections.", s.Crowded.Load())
 }

@@ -208,15 +208,15 @@ func (s *scrape) queueSizes() {
 	s.queueConsumers()
 	s.perQueue("rabbitmq_queue_messages_bytes", helpBytes, func(q *Queue) float64 { return float64(q.Bytes) })
 	s.perQueue("rabbitmq_queue_messages_ready_bytes", "Size of ready messages.", func(q *Queue) float64 { return float64(q.Bytes - min(q.OutBytes, q.Bytes)) })
-	s.perQueue("rabbitmq_queue_messages_unacked_bytes", "Size of the messages that consumers have.", func(q *Queue) float64 { return float64(q.OutBytes) })
-	s.perQueue("rabbitmq_queue_consumer_capacity", "The part of the last seconds in which no message waited for its consumers.", func(q *Queue) float64 { return q.Capacity })
-	s.perQueue("rabbitmq_queue_consumer_utilisation", "The same as the capacity of its consumers.", func(q *Queue) float64 { return q.Capacity })
-	s.perQueue("rabbitmq_queue_process_memory_bytes", "Memory of a queue, with its messages if they are nowhere else.", func(q *Queue) float64 { return float64(q.Memory) })
-	s.stored("ram", "Messages in the memory of one node", func(q *Queue) bool { return q.InMemory })
-	s.stored("persistent", "Messages on the disks of a queue's replicas", func(q *Queue) bool { return !q.InMemory })
-	addColumn(s, s.heads, func(line []byte, h *head) []byte { return queueLabels(line, h.of) }, "rabbitmq_queue_head_message_timestamp", "Timestamp of the first message of a queue, if it has one.",
+	s.perQueue("rabbitmq_queue_messages_unacked_bytes", "Size of unacknowledged messages.", func(q *Queue) float64 { return float64(q.OutBytes) })
+	s.perQueue("rabbitmq_queue_consumer_capacity", "Fraction of the last few seconds in which the queue could deliver messages to its consumers immediately.", func(q *Queue) float64 { return q.Capacity })
+	s.perQueue("rabbitmq_queue_consumer_utilisation", "Same as consumer capacity: the fraction of the last few seconds in which the queue could deliver messages immediately.", func(q *Queue) float64 { return q.Capacity })
+	s.perQueue("rabbitmq_queue_process_memory_bytes", "Memory used by the queue. For a transient queue, this includes the messages in memory.", func(q *Queue) float64 { return float64(q.Memory) })
+	s.stored("ram", "messages that a transient queue holds in memory", func(q *Queue) bool { return q.InMemory })
+	s.stored("persistent", "messages that a replicated queue stores on disk", func(q *Queue) bool { return !q.InMemory })
+	addColumn(s, s.heads, func(line []byte, h *head) []byte { return queueLabels(line, h.of) }, "rabbitmq_queue_head_message_timestamp", "Timestamp property of the first message in the queue, if the property is set.",
 		func(h *head) float64 { return float64(h.stamp) })
-	s.perQueue("warren_queue_oldest_message_age_seconds", "How long ago the oldest message of a queue was published.", func(q *Queue) float64 { return age(q.Oldest) })
+	s.perQueue("warren_queue_oldest_message_age_seconds", "Age of the oldest message in the queue.", func(q *Queue) float64 { return age(q.Oldest) })
 }
 
 // maxHeads is how many queues a scrape may be about for their first messages to be read.
@@ -255,15 +255,15 @@ func (s *scrape) stored(how, help string, is func(*Queue) bool) {
 			return float64(value(q))
 		}
 	}
-	s.perQueue("rabbitmq_queue_messages_"+how, help+".", only(func(q *Queue) uint64 { return q.Ready + q.Unacked - q.Spilled }))
-	s.perQueue("rabbitmq_queue_messages_"+how+"_bytes", help+", their size.", only(func(q *Queue) uint64 { return q.Bytes - q.SpilledBytes }))
+	s.perQueue("rabbitmq_queue_messages_"+how, "Number of "+help+".", only(func(q *Queue) uint64 { return q.Ready + q.Unacked - q.Spilled }))
+	s.perQueue("rabbitmq_queue_messages_"+how+"_bytes", "Size of the "+help+".", only(func(q *Queue) uint64 { return q.Bytes - q.SpilledBytes }))
 }
 
 func (s *scrape) streamConsumers() {
 	read := sync.OnceValue(func() []Queue {
 		return slices.DeleteFunc(slices.Clone(s.queues()), func(q Queue) bool { return q.Type != stats.Stream || q.Consumers == 0 })
 	})
-	addColumn(s, read, queueLabels, "rabbitmq_stream_consumer_max_offset_lag", "Messages that the consumer of a stream which is behind most has not got yet.",
+	addColumn(s, read, queueLabels, "rabbitmq_stream_consumer_max_offset_lag", "Offset lag of the stream's slowest consumer, in messages.",
 		func(q *Queue) float64 { return float64(q.Unread) })
 }
 
@@ -277,14 +277,14 @@ func (s *scrape) queueInfo() {
 	addColumn(s, s.queues, func(line []byte, q *Queue) []byte {
 		line = appendLabel(appendLabel(line, "membership", "leader"), "queue", q.Name)
 		return appendLabel(appendLabel(line, "queue_type", queueTypeLabel(q.Type)), "vhost", q.VHost)
-	}, "rabbitmq_queue_info", "A queue that is led here.", func(*Queue) float64 { return 1 })
+	}, "rabbitmq_queue_info", "1 for each queue that this node leads.", func(*Queue) float64 { return 1 })
 }
 
 // published is how many messages came into each queue. RabbitMQ tells them apart by exchange, too.
 func (s *scrape) published(name string) {
 	addColumn(s, s.queues, func(line []byte, q *Queue) []byte {
 		return appendLabel(appendLabel(line, "queue", q.Name), "queue_vhost", q.VHost)
-	}, name, "Messages that came into a queue.", func(q *Queue) float64 { return float64(q.Published) })
+	}, name, "Messages published to the queue.", func(q *Queue) float64 { return float64(q.Published) })
 }
 
 func (s *scrape) exchanges() {
@@ -298,7 +298,7 @@ func (s *scrape) exchanges() {
 func (s *scrape) vhostStatus() {
 	s.s.cfg.View(func(t *topology.Topology) {
 		for _, vhost := range t.VHosts() {
-			s.Gauge("rabbitmq_vhost_status", "1 for each virtual host: none can be down by itself.", 1, "vhost", vhost)
+			s.Gauge("rabbitmq_vhost_status", "1 for each virtual host. A virtual host cannot be down on a running node.", 1, "vhost", vhost)
 		}
 	})
 }
@@ -318,7 +318,7 @@ func (s *scrape) named(f func(t *topology.Topology, x *topology.Exchange, labels
 
 func (s *scrape) exchangeBindings() {
 	s.named(func(t *topology.Topology, x *topology.Exchange, labels []string) {
-		s.Gauge("rabbitmq_exchange_bindings", "Bindings that lead from an exchange.", float64(len(t.BindingsFrom(x.VHost, x.Name))), labels...)
+		s.Gauge("rabbitmq_exchange_bindings", "Bindings in which the exchange is the source.", float64(len(t.BindingsFrom(x.VHost, x.Name))), labels...)
 	})
 }
 
@@ -335,7 +335,7 @@ func (s *Server) single(fill func(*scrape, url.Values) error) http.Handler {
 		case s.singles <- struct{}{}:
 			defer func() { <-s.singles }()
 		default:
-			http.Error(w, "other scrapes of single objects are under way", http.StatusServiceUnavailable)
+			http.Error(w, "too many concurrent per-object scrapes; try again later", http.StatusServiceUnavailable)
 			return
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), scrapeTime)

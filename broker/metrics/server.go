@@ -1,8 +1,8 @@
-// Package metrics tells monitoring systems how a node is: RabbitMQ's Prometheus endpoints
-// with its names, labels and types, and the paths that Kubernetes' probes ask.
+// Package metrics serves RabbitMQ's Prometheus endpoints, with the same names, labels and types, and
+// the paths for Kubernetes probes.
 //
-// It says only what is true of Warren: a name of RabbitMQ's that has no meaning here is
-// absent, not zero. A scrape of /metrics costs the same however many queues there are.
+// A RabbitMQ metric that has no meaning in Warren is omitted, not reported as zero. The cost of
+// scraping /metrics does not depend on the number of queues.
 package metrics
 
 import (
@@ -81,7 +81,7 @@ type Server struct {
 func New(cfg Config) (*Server, error) {
 	if cfg.Identity == nil || cfg.Node == nil || cfg.Stats == nil || cfg.Queues == nil || cfg.Connections == nil || cfg.Channels == nil ||
 		cfg.Attempts == nil || cfg.View == nil || cfg.Health.Live == nil || cfg.Health.Ready == nil || cfg.Health.Started == nil {
-		return nil, errors.New("metrics: identity, node, stats, queues, clients, attempts, definitions and health must be set")
+		return nil, errors.New("metrics: Config requires Identity, Node, Stats, Queues, Connections, Channels, Attempts, View and Health")
 	}
 	if cfg.Replication == nil {
 		cfg.Replication = func(*Families) {}
@@ -131,7 +131,9 @@ func (s *Server) serve(g prometheus.Gatherer) http.Handler {
 
 type errorLog struct{ logger *slog.Logger }
 
-func (l errorLog) Println(v ...any) { l.logger.Warn("a scrape failed", "error", fmt.Sprint(v...)) }
+func (l errorLog) Println(v ...any) {
+	l.logger.Warn("metrics scrape failed", "error", fmt.Sprint(v...))
+}
 
 // aggregated is /metrics.
 func (s *Server) aggregated(f *Families) {

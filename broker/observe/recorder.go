@@ -1,9 +1,9 @@
-// Package observe knows how the objects that a node serves stand, and how they stood: its
-// queues, virtual hosts, exchanges and clients.
+// Package observe samples the statistics of the queues, virtual hosts, exchanges and clients on one
+// node, and keeps their recent history.
 //
-// Once a second the Recorder notes what has changed. It asks nothing of what is idle, and
-// keeps nothing of what was never used. How figures are shown, and what other nodes have,
-// is none of its business.
+// Once a second, the Recorder records what has changed. It does not poll idle objects, and stores
+// nothing for objects that were never used. Presenting statistics and combining them across nodes
+// is left to the caller.
 package observe
 
 import (

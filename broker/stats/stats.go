@@ -1,8 +1,8 @@
-// Package stats counts what a node does: messages, connections, channels, queues.
+// Package stats counts a node's messages, connections, channels and queues.
 //
-// Whoever does the work adds to counters in batches, without locks; others read them
-// at any time. The package holds no clock, starts nothing, and knows nothing of how
-// its figures are shown. Counters only grow, until their owner goes.
+// The goroutine that does the work adds to the counters in batches, without locks, and any goroutine
+// may read them at any time. Counters only increase until their owner is deleted. The package reads
+// no clock, starts no goroutines and does not format its statistics.
 package stats
 
 import "sync/atomic"

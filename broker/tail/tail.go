@@ -1,5 +1,5 @@
-// Package tail keeps the newest lines of something, in one piece of memory. By themselves, each made
-// among what thousands of others leave behind, they would keep megabytes of nearly empty pages.
+// Package tail keeps the most recent lines of a log in one contiguous buffer. If each line were
+// allocated separately among short-lived garbage, the lines would pin megabytes of nearly empty pages.
 package tail
 
 import "bytes"

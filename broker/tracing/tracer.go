@@ -1,9 +1,9 @@
-// Package tracing sends OpenTelemetry spans of messages to a collector: from taking one until its
-// queues have it, and of handing one out.
+// Package tracing exports OpenTelemetry spans for messages to a collector. One span lasts from
+// receiving a message until its queues have stored it, and another covers each delivery.
 //
-// It joins traces and begins none: only messages whose traceparent header says that they are
-// sampled have spans, as their sender decided. It stands around the interfaces of
-// broker/connection, so that a node that does not trace has nothing of it on a message's way.
+// It continues existing traces and never starts one: a message gets spans only if its publisher
+// marked it as sampled in the traceparent header. The package wraps the interfaces of
+// broker/connection, so it adds nothing to the message path when tracing is off.
 package tracing
 
 import (
@@ -65,7 +65,7 @@ type Tracer struct {
 func ParseEndpoint(endpoint string) (address string, secure bool, err error) {
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.Path != "" && u.Path != "/" {
-		return "", false, fmt.Errorf("%q is no endpoint: want http://host:4317, or https", endpoint)
+		return "", false, fmt.Errorf("invalid OTLP endpoint %q: use http://host:4317 or https://host:4317", endpoint)
 	}
 	if u.Port() == "" {
 		return u.Host + ":4317", u.Scheme == "https", nil
@@ -76,7 +76,7 @@ func ParseEndpoint(endpoint string) (address string, secure bool, err error) {
 // New makes a Tracer; it connects when there is something to send.
 func New(cfg Config) (*Tracer, error) {
 	if cfg.QueueName == nil {
-		return nil, errors.New("tracing: names of queues must be set")
+		return nil, errors.New("tracing: Config requires a function that resolves queue names")
 	}
 	address, secure, err := ParseEndpoint(cfg.Endpoint)
 	if err != nil {
@@ -131,7 +131,7 @@ func (t *Tracer) Run(ctx context.Context) error {
 // send exports a batch. One that the collector does not take is lost: spans are no messages.
 func (t *Tracer) send(ctx context.Context, batch []*trace.Span) {
 	if dropped := t.dropped.Swap(0); dropped > 0 {
-		t.cfg.Logger.Warn("spans were dropped: there are more than the collector takes", "count", dropped)
+		t.cfg.Logger.Warn("trace spans dropped: the collector cannot keep up", "count", dropped)
 	}
 	if len(batch) == 0 {
 		return
@@ -145,7 +145,7 @@ func (t *Tracer) send(ctx context.Context, batch []*trace.Span) {
 		ScopeSpans: []*trace.ScopeSpans{{Scope: &common.InstrumentationScope{Name: "github.com/warrenmq/warren"}, Spans: batch}},
 	}}}
 	if err := t.conn.Invoke(ctx, export, request, &collector.ExportTraceServiceResponse{}); err != nil {
-		t.cfg.Logger.Warn("spans did not reach the collector", "endpoint", t.cfg.Endpoint, "count", len(batch), "error", err)
+		t.cfg.Logger.Warn("cannot export trace spans to the collector", "endpoint", t.cfg.Endpoint, "count", len(batch), "error", err)
 	}
 }
 
