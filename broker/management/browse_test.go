@@ -51,12 +51,12 @@ func TestMessagesAreBrowsed(t *testing.T) {
 	const path = "GET /api/warren/queues/%2F/q/messages"
 	w.steps([]step{
 		{path + "?limit=2", 200, `{"messages":[{"number":1,"state":"unacknowledged","redelivered":false,"returned":0,"failed":0,"published_at":1,"exchange":"","routing_key":"k1",` +
-			`"payload_bytes":6,"properties":[],"payload":"body 1","payload_encoding":"string"},{"number":2,"state":"ready",`},
+			`"payload_bytes":6,"properties":[],"payload":"body 1","payload_encoding":"string","requeue_count":0},{"number":2,"state":"ready",`},
 		{path + "?limit=2", 200, `"next":2}`},
 		{path + "?after=7&routing_key=k0", 200, `"next":null}`},
 		{path + "?text=body+7", 200, `{"messages":[{"number":7,`},
 		{path + "?after=9", 200, `{"messages":[],"next":null}`},
-		{path + "?state=unacknowledged", 200, `"payload":"body 1","payload_encoding":"string"}],"next":null}`},
+		{path + "?state=unacknowledged", 200, `"payload":"body 1","payload_encoding":"string","requeue_count":0}],"next":null}`},
 		{path + "?limit=501", 400, "limit must be a whole number from 0 to 500"},
 		{path + "?state=ready", 400, "state must be"},
 		{path + "?encoding=hex", 400, "Unsupported encoding"},
@@ -99,7 +99,7 @@ func TestSingleMessagesAreOperated(t *testing.T) {
 		request, want string
 		o             leader.Operation
 	}{
-		{path + `delete {"numbers":[3,4]}`, `{"done":2,"held":1,"failed":0,"next":null}`, leader.Operation{Numbers: []uint64{3, 4}}},
+		{path + `delete {"numbers":[3,4]}`, `{"done":2,"held":1,"failed":0,"next":null,"unacknowledged":1}`, leader.Operation{Numbers: []uint64{3, 4}}},
 		{path + `delete {"numbers":[3],"state":"dead_lettered"}`, `"done":1`, leader.Operation{Numbers: []uint64{3}, Letters: true}},
 		{path + `move {"numbers":[3],"to":{"queue":"p"}}`, `"done":1`, leader.Operation{Numbers: []uint64{3}, To: &leader.Destination{Queue: "p"}}},
 		{path + `move {"numbers":[3],"to":{"exchange":"x","routing_key":""}}`, `"done":1`, leader.Operation{Numbers: []uint64{3}, To: &leader.Destination{Exchange: "x", HasKey: true}}},

@@ -34,7 +34,7 @@ func TestNodesAreForgotten(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{"DELETE /api/warren/nodes/n1", 409, `{"error":"conflict","reason":"stop it first"}`},
-		{"DELETE /api/warren/nodes/n2", 412, `{"error":"precondition_failed","reason":"start it again`},
+		{"DELETE /api/warren/nodes/n2", 412, `{"error":"precondition_failed","reason":"restart it`},
 		{"DELETE /api/warren/nodes/n2?force=true", 204, ""},
 		{"DELETE /api/warren/nodes/n3", 404, objectNotFound},
 	})
@@ -65,7 +65,7 @@ func TestOrders(t *testing.T) {
 		{`PUT /api/warren/nodes/n1/limits/disk {}`, 400, "key_missing,value"},
 		{"PUT /api/warren/nodes/n1/suspension", 204, ""},
 		{"DELETE /api/warren/nodes/n1/suspension", 204, ""},
-		{"PUT /api/warren/nodes/n2/suspension", 503, "node n2 does not answer"},
+		{"PUT /api/warren/nodes/n2/suspension", 503, "node n2 is not responding"},
 		{"PUT /api/warren/nodes/n3/suspension", 404, objectNotFound},
 		{`PUT /api/users/u {"password":"p","tags":""}`, 201, ""},
 		{`POST /api/warren/authenticate {"username":"u","password":"p"}`, 204, ""},
