@@ -164,7 +164,7 @@ func (s *Server) putVHost(w http.ResponseWriter, r *http.Request, p params) {
 }
 
 // NoTracer is said to who wants the messages of a vhost traced.
-const NoTracer = "the firehose tracer is not supported; bind a queue to the exchange that you want to trace, or browse the queue"
+const NoTracer = "there is no firehose tracer: bind a queue to the exchange in question, or browse the queue"
 
 // readVHost reads what a vhost says of itself; what is not said stays as it was.
 func readVHost(name string, f fields, old topology.VHost) (v topology.VHost, reason string) {
