@@ -17,7 +17,7 @@ import (
 )
 
 // ErrUnreachable says that no node answers.
-var ErrUnreachable = errors.New("no node answers")
+var ErrUnreachable = errors.New("cannot reach the node")
 
 // Refusal is an answer that is not a success: what RabbitMQ's API says.
 type Refusal struct {
@@ -59,10 +59,10 @@ func NewClient(dir string) *Client {
 func NewRemote(address string, secure *tls.Config) (*Client, error) {
 	u, err := url.Parse(address)
 	if err != nil {
-		return nil, errors.New("node's URL is malformed") // more would repeat the password
+		return nil, errors.New("the node URL is malformed; expected http://host:15672 or https://host:15671") // more would repeat the password
 	}
 	if u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return nil, fmt.Errorf("node's URL %s: want http://host:15672 or https://host:15671", u.Redacted())
+		return nil, fmt.Errorf("invalid node URL %s; expected http://host:15672 or https://host:15671", u.Redacted())
 	}
 	user := u.User
 	u.User, u.RawQuery, u.Fragment = nil, "", ""
@@ -75,6 +75,9 @@ func NewRemote(address string, secure *tls.Config) (*Client, error) {
 
 // Place is where the node is: its data folder, or its URL without credentials.
 func (c *Client) Place() string { return c.place }
+
+// IsLocal reports whether the client uses the control socket of a node on this machine.
+func (c *Client) IsLocal() bool { return c.base == localBase }
 
 // Path escapes the segments of a path under /api.
 func Path(segments ...string) string {
@@ -98,7 +101,7 @@ func (c *Client) Get(ctx context.Context, path string, into any) error {
 		return err
 	}
 	if err := json.Unmarshal(b, into); err != nil {
-		return fmt.Errorf("answer of the node in %s: %w", c.place, err)
+		return fmt.Errorf("invalid response from the node at %s: %w", c.place, err)
 	}
 	return nil
 }
@@ -130,7 +133,7 @@ func (c *Client) Post(ctx context.Context, path string, v, into any) error {
 		return err
 	}
 	if err := json.Unmarshal(b, into); err != nil {
-		return fmt.Errorf("answer of the node in %s: %w", c.place, err)
+		return fmt.Errorf("invalid response from the node at %s: %w", c.place, err)
 	}
 	return nil
 }
@@ -162,8 +165,8 @@ func (c *Client) Delete(ctx context.Context, path, reason string) error {
 }
 
 func (c *Client) do(ctx context.Context, method, path string, body []byte, header http.Header) ([]byte, int, error) {
-	if c.base != localBase && !strings.HasPrefix(path, "/api/") {
-		return nil, 0, &Refusal{Code: http.StatusNotFound, Reason: "a node takes this on its own socket alone: run the command on its machine"}
+	if !c.IsLocal() && !strings.HasPrefix(path, "/api/") {
+		return nil, 0, &Refusal{Code: http.StatusNotFound, Reason: "this command works only over the node's control socket; run it on the node's machine, without --url"}
 	}
 	if c.Dry != nil && method != http.MethodGet {
 		c.Dry(method, path)
@@ -186,12 +189,12 @@ func (c *Client) do(ctx context.Context, method, path string, body []byte, heade
 		if errors.As(err, &addressed) {
 			err = addressed.Err
 		}
-		return nil, 0, fmt.Errorf("%w in %s: %w", ErrUnreachable, c.place, err)
+		return nil, 0, fmt.Errorf("%w at %s: %w", ErrUnreachable, c.place, err)
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
 	if err != nil {
-		return nil, 0, fmt.Errorf("answer of the node in %s: %w", c.place, err)
+		return nil, 0, fmt.Errorf("invalid response from the node at %s: %w", c.place, err)
 	}
 	for _, warning := range resp.Header.Values("Warning") {
 		if text, err := strconv.Unquote(strings.TrimPrefix(warning, "299 - ")); err == nil && c.Warn != nil { // other forms come from proxies

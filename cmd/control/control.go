@@ -3,6 +3,7 @@ package control
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"time"
 )
@@ -65,6 +66,16 @@ type Group struct {
 	Damaged   string   `json:"damaged"` // why the replica here is closed, to be rebuilt by the others; "": it is not
 }
 
+// MarshalJSON adds standard names beside the deprecated "damaged" and "last".
+func (g Group) MarshalJSON() ([]byte, error) {
+	type plain Group
+	return json.Marshal(struct {
+		plain
+		Corruption string `json:"corruption"`
+		LastIndex  uint64 `json:"last_index"`
+	}{plain(g), g.Damaged, g.Last})
+}
+
 // Queue is a queue and where it is led.
 type Queue struct {
 	VHost  string `json:"vhost"`
@@ -110,7 +121,7 @@ func (c *Client) Status(ctx context.Context) (*Status, error) {
 	defer cancel()
 	var s Status
 	path := "/status"
-	if c.base != localBase {
+	if !c.IsLocal() {
 		path = Path("warren", "status")
 	}
 	if err := c.Get(ctx, path, &s); err != nil {

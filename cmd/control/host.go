@@ -10,7 +10,7 @@ import (
 func HostName() (string, error) {
 	host, err := os.Hostname()
 	if err != nil {
-		return "", fmt.Errorf("the host has no name: %w", err)
+		return "", fmt.Errorf("cannot determine the hostname: %w", err)
 	}
 	host, _, _ = strings.Cut(host, ".")
 	return host, nil

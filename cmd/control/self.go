@@ -16,7 +16,7 @@ type Self struct {
 // Self asks the node who it is.
 func (c *Client) Self(ctx context.Context) (*Self, error) {
 	var s Self
-	if c.base == localBase {
+	if c.IsLocal() {
 		err := c.Get(ctx, "/self", &s)
 		return &s, err
 	}

@@ -82,7 +82,7 @@ func linkedAddress(dir string) (address string, release func(), err error) {
 	}
 	temp, err := os.MkdirTemp("/tmp", "warren") // $TMPDIR can itself be too long
 	if err != nil {
-		return "", nil, fmt.Errorf("path %s is too long for a socket, and no shorter link can be created: %w", dir, err)
+		return "", nil, fmt.Errorf("path %s is too long for a Unix socket, and creating a shorter link in /tmp failed: %w", dir, err)
 	}
 	link := filepath.Join(temp, "data")
 	if err := os.Symlink(dir, link); err != nil {

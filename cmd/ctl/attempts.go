@@ -12,14 +12,14 @@ func attemptCommands() []*command {
 	return []*command{
 		{
 			use: "list_node_auth_attempt_stats [--by-source]", also: "list_node_auth_attempts", section: observability, of: inDiagnostics,
-			short: "Counts how often clients tried to log in on the node, by protocol",
+			short: "Shows the number of login attempts on the node, by protocol",
 			flags: func(f *pflag.FlagSet) {
-				f.BoolVar(&bySource, "by-source", false, "by address and user, if the node has track_auth_attempt_source")
+				f.BoolVar(&bySource, "by-source", false, "group by client address and username (requires the track_auth_attempt_source setting)")
 			},
 			run: func(c *call, _ []string) error { return c.listAttempts(bySource) },
 		},
 		{
-			use: "reset_node_auth_attempt_metrics", section: configuration, of: inDiagnostics, short: "Counts clients that try to log in anew",
+			use: "reset_node_auth_attempt_metrics", section: observability, of: inDiagnostics, short: "Resets the node's login attempt counters",
 			run: func(c *call, _ []string) error {
 				name, err := c.nodeName()
 				if err != nil {

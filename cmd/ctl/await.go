@@ -16,11 +16,11 @@ func awaitCommands() []*command {
 	var process int
 	return []*command{
 		{
-			use: "await_startup", section: nodes, of: inCtl, patience: 300, short: "Waits until the node serves clients",
+			use: "await_startup", section: nodes, of: inCtl, patience: 300, short: "Waits until the node has started and is serving clients",
 			run: func(c *call, _ []string) error { return c.succeeded(c.until(c.isReady)) },
 		},
 		{
-			use: "await_online_nodes <count>", least: 1, most: 1, section: clustering, of: inCtl, patience: 300, short: "Waits until so many nodes of the cluster run",
+			use: "await_online_nodes <count>", least: 1, most: 1, section: clustering, of: inCtl, patience: 300, short: "Waits until at least <count> cluster nodes are running",
 			run: func(c *call, args []string) error {
 				count, err := strconv.Atoi(args[0])
 				if err != nil || count < 1 {
@@ -45,8 +45,8 @@ func awaitCommands() []*command {
 		},
 		{
 			use: "wait [<pidfile>] [--pid|-P <pid>]", most: 1, section: nodes, of: inBoth, patience: 10,
-			short: "Waits until the node serves clients, as long as a process runs",
-			flags: func(f *pflag.FlagSet) { f.IntVarP(&process, "pid", "P", 0, "the process") },
+			short: "Waits until the node is serving clients, and fails if the given process exits first",
+			flags: func(f *pflag.FlagSet) { f.IntVarP(&process, "pid", "P", 0, "process ID of the node") },
 			run: func(c *call, args []string) error {
 				switch {
 				case process != 0 && len(args) == 1:

@@ -14,7 +14,7 @@ import (
 func checkCommands() []*command {
 	return []*command{
 		{
-			use: "ping", section: observability, of: inBoth, short: "Checks that the node's process answers",
+			use: "ping", section: healthChecks, of: inBoth, short: "Checks that the node's process responds",
 			run: func(c *call, _ []string) error {
 				name, err := c.nodeName()
 				if err != nil {
@@ -25,7 +25,7 @@ func checkCommands() []*command {
 			},
 		},
 		{
-			use: "check_running", section: observability, of: inDiagnostics, short: "Checks that the node has started and serves clients",
+			use: "check_running", section: healthChecks, of: inDiagnostics, short: "Checks that the node has started and is serving clients",
 			run: func(c *call, _ []string) error {
 				self, err := c.node.Self(c.ctx)
 				if err != nil {
@@ -39,7 +39,7 @@ func checkCommands() []*command {
 			},
 		},
 		{
-			use: "check_ready", section: observability, of: inDiagnostics, short: "Checks that the node is ready, like /healthz/ready: it serves clients and its replicas have caught up",
+			use: "check_ready", section: healthChecks, of: inDiagnostics, short: "Checks that the node is serving clients and its replicas have caught up (same as /healthz/ready)",
 			run: func(c *call, _ []string) error {
 				_, err := c.node.Read(c.ctx, "/ready")
 				if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusServiceUnavailable {
@@ -51,24 +51,24 @@ func checkCommands() []*command {
 				return c.message("Node is ready")
 			},
 		},
-		isCommand("is_running", "Tells whether the node has started and serves clients", "Asking node %s for its status ...",
+		isCommand("is_running", "Reports whether the node has started and is serving clients", "Asking node %s for its status ...",
 			func(s *control.Self) (bool, string) {
 				if s.Ready {
 					return true, fmt.Sprintf("RabbitMQ on node %s is fully booted and running", s.Name)
 				}
 				return false, notBooted(s.Name)
 			}),
-		isCommand("is_booting", "Tells whether the node is still starting", "Asking node %s for its boot status ...",
+		isCommand("is_booting", "Reports whether the node is still starting", "Asking node %s for its boot status ...",
 			func(s *control.Self) (bool, string) {
 				if s.Ready {
 					return false, fmt.Sprintf("RabbitMQ on node %s is fully booted (check with is_running), stopped or has not started booting yet", s.Name)
 				}
 				return true, fmt.Sprintf("RabbitMQ on node %s is booting", s.Name)
 			}),
-		alarmsCheck("check_alarms", "Checks that no node of the cluster is short of memory or disk", "no alarms, local or clusterwide", false),
-		alarmsCheck("check_local_alarms", "Checks that the node is not short of memory or disk", "no local alarms", true),
+		alarmsCheck("check_alarms", "Checks that no node in the cluster has a memory or disk alarm", "no alarms, local or clusterwide", false),
+		alarmsCheck("check_local_alarms", "Checks that the node has no memory or disk alarm", "no local alarms", true),
 		{
-			use: "alarms", section: observability, of: inDiagnostics, short: "Lists which nodes are short of memory or disk",
+			use: "alarms", section: observability, of: inDiagnostics, short: "Lists the memory and disk alarms in the cluster",
 			run: func(c *call, _ []string) error {
 				name, list, err := c.alarms(false)
 				if err != nil {
@@ -83,7 +83,7 @@ func checkCommands() []*command {
 			},
 		},
 		{
-			use: "check_virtual_hosts", section: observability, of: inDiagnostics, short: "Checks that all virtual hosts run; here they always do",
+			use: "check_virtual_hosts", section: healthChecks, of: inDiagnostics, short: "Checks that all virtual hosts are running (always true in Warren)",
 			run: func(c *call, _ []string) error {
 				name, err := c.nodeName()
 				if err != nil {
@@ -94,18 +94,18 @@ func checkCommands() []*command {
 			},
 		},
 		{
-			use: "check_if_node_is_quorum_critical", section: replication, of: inQueues, short: "Checks that every queue would keep its quorum without the node",
+			use: "check_if_node_is_quorum_critical", section: healthChecks, of: inQueues, short: "Checks that every queue would keep its quorum if the node stopped",
 			run: quorumCritical,
 		},
 		{
-			use: "node_health_check", section: observability, of: inBoth, short: "Checks nothing, as in RabbitMQ: use check_running and check_alarms",
+			use: "node_health_check", section: healthChecks, of: inBoth, short: "Deprecated and does nothing, as in RabbitMQ; use check_running and check_alarms",
 			run: func(c *call, _ []string) error {
 				c.banner("This command is DEPRECATED and is a no-op. It will be removed in a future version. \nUse check_running, check_alarms and check_port_connectivity instead.")
 				return c.succeeded(nil)
 			},
 		},
 		{
-			use: "server_version", section: observability, of: inDiagnostics, short: "Shows the version of RabbitMQ that the node stands for",
+			use: "server_version", section: observability, of: inDiagnostics, short: "Shows the RabbitMQ version that the node reports for compatibility",
 			run: func(c *call, _ []string) error {
 				var overview struct {
 					Version string `json:"rabbitmq_version"`
@@ -146,7 +146,7 @@ func (c *call) failed(text string, v map[string]any) error {
 
 func isCommand(name, short, banner string, is func(*control.Self) (bool, string)) *command {
 	return &command{
-		use: name, section: observability, of: inDiagnostics, short: short,
+		use: name, section: healthChecks, of: inDiagnostics, short: short,
 		run: func(c *call, _ []string) error {
 			self, err := c.node.Self(c.ctx)
 			if err != nil {
@@ -193,7 +193,7 @@ func texts(list []alarm) []string {
 
 func alarmsCheck(name, short, none string, local bool) *command {
 	return &command{
-		use: name, section: observability, of: inDiagnostics, short: short,
+		use: name, section: healthChecks, of: inDiagnostics, short: short,
 		run: func(c *call, _ []string) error {
 			node, list, err := c.alarms(local)
 			if err != nil {

@@ -24,7 +24,7 @@ type clusterStatus struct {
 func clusterCommand() *command {
 	return &command{
 		use: "cluster_status", section: clustering, of: inBoth, format: "string",
-		short: "Shows the cluster: nodes, alarms, listeners, queue groups and their leaders",
+		short: "Shows the cluster's nodes, alarms, listeners, queue groups and leaders",
 		run: func(c *call, _ []string) error {
 			var s clusterStatus
 			err := c.node.Get(c.ctx, control.Path("overview"), &s.overview)
@@ -81,7 +81,7 @@ func (s *clusterStatus) text() string {
 		}
 		total += n.Processors
 		running = append(running, n.Name)
-		versions = append(versions, fmt.Sprintf("%s: Warren %s for RabbitMQ %s", n.Name, n.Version, s.RabbitMQ))
+		versions = append(versions, fmt.Sprintf("%s: Warren %s (compatible with RabbitMQ %s)", n.Name, n.Version, s.RabbitMQ))
 		cores = append(cores, fmt.Sprintf("Node: %s, available CPU cores: %d", n.Name, n.Processors))
 		maintained = append(maintained, fmt.Sprintf("Node: %s, status: %s", n.Name, n.maintenance()))
 	}
@@ -159,10 +159,14 @@ func (s *clusterStatus) document() any {
 		Maintenance  map[string]string           `json:"maintenance_status"`
 		Flags        []row                       `json:"feature_flags"`
 		Tolerance    *failureTolerance           `json:"failure_tolerance,omitempty"`
+		KnownLevel   uint64                      `json:"known_level,omitempty"` // the standard name of Status.Known
 	}{
 		Status: s.control, ClusterName: s.ClusterName, ClusterTags: s.ClusterTags, DiskNodes: []string{}, RAMNodes: []string{}, RunningNodes: []string{}, Alarms: alarms(s.nodes),
 		Versions: map[string]map[string]any{}, Cores: map[string]int{}, Partitions: map[string]any{}, Listeners: map[string][]map[string]any{}, Maintenance: map[string]string{},
 		Flags: append([]row{}, s.flags...), Tolerance: s.tolerance,
+	}
+	if s.control != nil {
+		all.KnownLevel = s.control.Known
 	}
 	for _, n := range s.nodes {
 		all.DiskNodes = append(all.DiskNodes, n.Name)

@@ -32,36 +32,45 @@ func (c *command) name() string {
 	return name
 }
 
-// section is what help lists commands under.
+// selectsColumns reports whether the command's arguments name the columns to show.
+func (c *command) selectsColumns() bool { return c.columns != nil && c.most < 0 }
+
+// section is the topic under which the help lists a command.
 type section string
 
 const (
 	help          section = "Help"
 	nodes         section = "Nodes"
 	clustering    section = "Cluster"
-	replication   section = "Replication"
+	replication   section = "Queue replicas and leaders"
 	users         section = "Users"
-	access        section = "Access control"
-	observability section = "Monitoring, observability and health checks"
-	parameters    section = "Parameters"
-	policies      section = "Policies"
+	access        section = "Permissions"
 	vhosts        section = "Virtual hosts"
-	configuration section = "Configuration"
+	queues        section = "Queues, exchanges and bindings"
+	messages      section = "Messages"
+	connections   section = "Connections, channels and consumers"
+	policies      section = "Policies"
+	parameters    section = "Runtime parameters"
 	definitions   section = "Definitions"
-	featureFlags  section = "Feature flags"
-	operations    section = "Operations"
-	queues        section = "Queues"
+	healthChecks  section = "Health checks"
+	observability section = "Monitoring and diagnostics"
+	configuration section = "Configuration"
+	featureFlags  section = "Feature flags and deprecated features"
 	plugins       section = "Plugins"
-	foreign       section = "What Warren has no use for"
+	noEffect      section = "RabbitMQ commands that succeed but do nothing"
+	notSupported  section = "RabbitMQ commands that are not supported"
 )
 
-// sections in the order of help.
+// sections returns the sections in the order in which the help shows them.
 func sections() []section {
 	return []section{
-		help, nodes, clustering, replication, users, access, observability, parameters, policies, vhosts,
-		configuration, definitions, featureFlags, operations, queues, plugins, foreign,
+		help, nodes, clustering, replication, users, access, vhosts, queues, messages, connections, policies, parameters,
+		definitions, healthChecks, observability, configuration, featureFlags, plugins, noEffect, notSupported,
 	}
 }
+
+// hasStubs reports whether the section's commands only print an explanation.
+func (s section) hasStubs() bool { return s == noEffect || s == notSupported }
 
 // commands makes all that the tool has under its name, each with flags of its own.
 func (t *Tool) commands() []*command {

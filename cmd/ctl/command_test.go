@@ -178,6 +178,7 @@ func TestCommandsAskWhatTheyShould(t *testing.T) {
 func TestListsAskForTheirColumnsAlone(t *testing.T) {
 	for args, want := range map[string]string{
 		"list_queues name oldest_message_age": "name,state,leader,name,oldest_ready_at,oldest_unacknowledged_at",
+		"list_queues messages_paged_out":      "name,state,leader,messages,messages_ram",
 		"list_unresponsive_queues":            "state,messages,name",
 		"list_connections pid user":           "name,node,pid,user",
 		"list_channels connection":            "name,node,connection_details,connection",
@@ -228,6 +229,14 @@ func TestListings(t *testing.T) {
 		{"list_bindings -q", map[string]string{"GET /api/bindings/%2F": `[{"source":"","destination":"q","destination_type":"queue","routing_key":"q","arguments":{}}]`},
 			"source_name\tsource_kind\tdestination_name\tdestination_kind\trouting_key\targuments\n\texchange\tq\tqueue\tq\t[]\n"},
 		{"list_connections -q pid user", map[string]string{"GET /api/connections": `[{"name":"a -> b","node":"n1","user":"u"}]`}, "pid\tuser\n<n1.2218078632.2907304301.0>\tu\n"},
+		{"list_connections -s state blocked_reason", map[string]string{"GET /api/connections": `[{"state":"blocked","blocked_reason":"low on disk"},{"state":"running"}]`},
+			"blocked\tlow on disk\nrunning\t\n"},
+		{"list_queues -s name messages_paged_out messages_dlx", map[string]string{"GET /api/queues/%2F": `[{"name":"transient","messages":10,"messages_ram":3,"messages_dlx":0},` +
+			`{"name":"durable","leader":"n1","messages":10,"messages_ram":0,"messages_dlx":2},{"name":"down","state":"down"}]`}, "transient\t7\t0\ndurable\t0\t2\ndown\t\t\n"},
+		// These responses have only the field names of the first release.
+		{"list_messages -s q requeue_count returned", map[string]string{"GET /api/warren/queues/%2F/q/messages": `{"messages":[{"returned":2}]}`}, "2\t2\n"},
+		{"recover_queues --formatter json", map[string]string{"GET /api/warren/recovery": `[{"group":7,"queues":1,"missing":["n2"],"heir":"n1"}]`},
+			"[\n" + `{"group":7,"queues":1,"missing":"n2","goes_on_with":"n1","recovery_source":"n1"}` + "\n]\n"},
 		{"list_vhost_limits -q", map[string]string{"GET /api/vhost-limits/%2F": `[{"vhost":"/","value":{"max-queues":1}}]`}, "{\"max-queues\":1}\n"},
 	} {
 		r := run(t, (&fake{answers: c.answers}).serve(t), strings.Fields(c.args)...)
@@ -282,10 +291,10 @@ func TestWhatFailsHasRabbitMQsExitCode(t *testing.T) {
 			t.Errorf("%s: %d %s (said %q), want %d, %s", c.args, r.code, r.err, r.out, c.code, c.want)
 		}
 	}
-	if r := run(t, "/nowhere", "forget_cluster_node", "--offline", "n2"); r.code != exitUnavailable || !strings.Contains(r.err, "--offline has no meaning in Warren") {
+	if r := run(t, "/nowhere", "forget_cluster_node", "--offline", "n2"); r.code != exitUnavailable || !strings.Contains(r.err, "--offline is not supported") {
 		t.Errorf("a stopped node: %+v", r)
 	}
-	if r := run(t, "/nowhere", "list_users"); r.code != exitUnavailable || !strings.Contains(r.err, "no node answers in /nowhere") {
+	if r := run(t, "/nowhere", "list_users"); r.code != exitUnavailable || !strings.Contains(r.err, "cannot reach the node at /nowhere") {
 		t.Errorf("no node: %+v", r)
 	}
 }
@@ -301,7 +310,7 @@ func TestFlagsOfUsageAreThere(t *testing.T) {
 			c.flags(known)
 		}
 		for _, name := range flag.FindAllStringSubmatch(c.use, -1) {
-			if checked++; known.Lookup(name[1]) == nil && c.section != foreign { // where any flag is passed over
+			if checked++; known.Lookup(name[1]) == nil && !c.section.hasStubs() { // where any flag is passed over
 				t.Errorf("%s: no flag %s", c.use, name[0])
 			}
 		}

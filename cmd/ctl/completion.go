@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -48,7 +47,7 @@ func (t *Tool) completer(c *command) cobra.CompletionFunc {
 
 // completable drops names with control characters, which the shell would print or split.
 func completable(names []string) []string {
-	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return strings.ContainsFunc(name, unicode.IsControl) })
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return strings.ContainsFunc(name, isControl) })
 }
 
 // arguments are the placeholders of a usage that are no option's.

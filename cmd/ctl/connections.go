@@ -13,9 +13,9 @@ func connectionCommands() []*command {
 	var o closing
 	return []*command{
 		{
-			use: "close_connection <connection pid> <explanation>", least: 2, most: 2, section: operations, of: inCtl,
-			short: "Closes a connection, whose client is told why",
-			long:  "The connection is named by its pid, or by its name: list_connections pid name.",
+			use: "close_connection <connection pid> <explanation>", least: 2, most: 2, section: connections, of: inCtl,
+			short: "Closes a connection and sends the explanation to the client",
+			long:  "Identify the connection by its pid or its name. `list_connections pid name` shows both.",
 			run: func(c *call, args []string) error {
 				c.banner("Closing connection %s, reason: %s...", args[0], args[1])
 				name, err := c.connectionName(args[0])
@@ -30,17 +30,17 @@ func connectionCommands() []*command {
 		},
 		{
 			use:   "close_all_connections [--vhost <vhost> --limit <limit>] [-n <node> --global] [--per-connection-delay <delay>] <explanation>",
-			least: 1, most: 1, section: operations, of: inCtl, short: "Closes all connections of a virtual host or, with --global, of the node",
+			least: 1, most: 1, section: connections, of: inCtl, short: "Closes all connections in a virtual host, or all connections to the node with --global",
 			flags: func(f *pflag.FlagSet) {
-				f.BoolVar(&o.global, "global", false, "those of the node, whatever their virtual host")
-				f.IntVar(&o.limit, "limit", 0, "close so many at most")
-				f.IntVar(&o.delay, "per-connection-delay", 0, "milliseconds between two")
+				f.BoolVar(&o.global, "global", false, "close the node's connections in all virtual hosts")
+				f.IntVar(&o.limit, "limit", 0, "maximum number of connections to close; 0 means no limit (ignored with --global)")
+				f.IntVar(&o.delay, "per-connection-delay", 0, "milliseconds to wait after closing each connection")
 			},
 			run: func(c *call, args []string) error { return c.closeAll(args[0], o) },
 		},
 		{
-			use: "close_all_user_connections <username> <explanation>", least: 2, most: 2, section: operations, of: inCtl,
-			short: "Closes all connections of a user",
+			use: "close_all_user_connections <username> <explanation>", least: 2, most: 2, section: connections, of: inCtl,
+			short: "Closes all of a user's connections",
 			run: func(c *call, args []string) error {
 				c.banner("Closing connections of user %s, reason: %s...", args[0], args[1])
 				return c.succeeded(c.node.Delete(c.ctx, control.Path("connections", "username", args[0]), args[1]))

@@ -26,9 +26,9 @@ type declared struct {
 }
 
 func (d *declared) flags(f *pflag.FlagSet) {
-	f.BoolVar(&d.transient, "transient", false, "it does not outlive the nodes")
-	f.BoolVar(&d.autoDelete, "auto-delete", false, "it goes with the last that uses it")
-	f.StringVar(&d.arguments, "arguments", "{}", "arguments, as a JSON object")
+	f.BoolVar(&d.transient, "transient", false, "declare as non-durable")
+	f.BoolVar(&d.autoDelete, "auto-delete", false, "delete automatically when the last consumer (of a queue) or binding (of an exchange) is removed")
+	f.StringVar(&d.arguments, "arguments", "{}", "optional arguments (x-arguments), as a JSON object")
 }
 
 // body is what the API takes, with the given arguments after those of the command line.
@@ -68,10 +68,10 @@ func declareQueue() *command {
 	var kind string
 	return &command{
 		use: "declare_queue [--vhost <vhost>] [--type <quorum|classic|stream>] [--arguments <json>] [--auto-delete] [--transient] <queue>", least: 1, most: 1, section: queues, of: 0,
-		short: "Makes a queue, unless it is there already as it is wanted",
+		short: "Declares a queue; succeeds if an equivalent queue already exists",
 		flags: func(f *pflag.FlagSet) {
 			d.flags(f)
-			f.StringVar(&kind, "type", "", "quorum, classic or stream; without it the virtual host's default")
+			f.StringVar(&kind, "type", "", "queue type: quorum, classic or stream (default: the virtual host's default queue type)")
 		},
 		run: func(c *call, args []string) error {
 			c.banner("Declaring queue '%s' in vhost '%s' ...", args[0], c.vhost)
@@ -95,11 +95,11 @@ func declareExchange() *command {
 	kind := "direct"
 	return &command{
 		use: "declare_exchange [--vhost <vhost>] [--type <type>] [--arguments <json>] [--auto-delete] [--transient] [--internal] <exchange>", least: 1, most: 1, section: queues, of: 0,
-		short: "Makes an exchange, unless it is there already as it is wanted",
+		short: "Declares an exchange; succeeds if an equivalent exchange already exists",
 		flags: func(f *pflag.FlagSet) {
 			d.flags(f)
-			f.StringVar(&kind, "type", kind, "direct, fanout, topic, headers or one of those that begin with x-")
-			f.BoolVar(&internal, "internal", false, "only other exchanges publish to it")
+			f.StringVar(&kind, "type", kind, "exchange type: direct, fanout, topic, headers, or a built-in plugin type such as x-consistent-hash")
+			f.BoolVar(&internal, "internal", false, "accept messages only from other exchanges, not from publishers")
 		},
 		run: func(c *call, args []string) error {
 			c.banner("Declaring exchange '%s' in vhost '%s' ...", args[0], c.vhost)
@@ -117,8 +117,10 @@ func declareExchange() *command {
 func deleteExchange() *command {
 	var ifUnused bool
 	return &command{
-		use: "delete_exchange [--vhost <vhost>] [--if-unused] <exchange>", least: 1, most: 1, section: queues, of: 0, short: "Deletes an exchange with its bindings",
-		flags: func(f *pflag.FlagSet) { f.BoolVar(&ifUnused, "if-unused", false, "only if nothing is bound to it") },
+		use: "delete_exchange [--vhost <vhost>] [--if-unused] <exchange>", least: 1, most: 1, section: queues, of: 0, short: "Deletes an exchange and its bindings",
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVar(&ifUnused, "if-unused", false, "delete the exchange only if nothing is bound to it")
+		},
 		run: func(c *call, args []string) error {
 			c.banner("Deleting exchange '%s' in vhost '%s' ...", args[0], c.vhost)
 			path := control.Path("exchanges", c.vhost, args[0])
@@ -137,9 +139,9 @@ type binding struct {
 }
 
 func (b *binding) flags(f *pflag.FlagSet) {
-	f.StringVar(&b.key, "routing-key", "", "its routing key")
-	f.StringVar(&b.arguments, "arguments", "{}", "its arguments, as a JSON object")
-	f.BoolVar(&b.toExchange, "to-exchange", false, "the destination is an exchange, not a queue")
+	f.StringVar(&b.key, "routing-key", "", "routing key of the binding")
+	f.StringVar(&b.arguments, "arguments", "{}", "arguments of the binding, as a JSON object")
+	f.BoolVar(&b.toExchange, "to-exchange", false, "treat <destination> as an exchange instead of a queue")
 }
 
 // path is where the bindings between the two ends are.
@@ -157,7 +159,7 @@ func declareBinding() *command {
 	var b binding
 	return &command{
 		use: "declare_binding" + bindingUse, least: 2, most: 2, section: queues, of: 0,
-		short: "Binds a queue, or an exchange, to an exchange", flags: b.flags,
+		short: "Binds a queue or an exchange to a source exchange", flags: b.flags,
 		run: func(c *call, args []string) error {
 			c.banner("Binding '%s' to exchange '%s' in vhost '%s' ...", args[1], args[0], c.vhost)
 			arguments, err := parseObject(b.arguments)
@@ -174,7 +176,7 @@ func deleteBinding() *command {
 	var b binding
 	return &command{
 		use: "delete_binding" + bindingUse, least: 2, most: 2, section: queues, of: 0,
-		short: "Takes away the binding that has this routing key and these arguments", flags: b.flags,
+		short: "Deletes the binding that has the given routing key and arguments", flags: b.flags,
 		run: func(c *call, args []string) error {
 			c.banner("Unbinding '%s' from exchange '%s' in vhost '%s' ...", args[1], args[0], c.vhost)
 			var arguments map[string]any
@@ -202,11 +204,11 @@ func deleteBinding() *command {
 func publishCommand() *command {
 	var exchange, properties string
 	return &command{
-		use: "publish [--vhost <vhost>] [--exchange <exchange>] [--properties <json>] <routing key> <payload>", least: 2, most: 2, section: queues, of: 0,
-		short: "Publishes a message, and says whether a queue took it",
+		use: "publish [--vhost <vhost>] [--exchange <exchange>] [--properties <json>] <routing key> <payload>", least: 2, most: 2, section: messages, of: 0,
+		short: "Publishes a message and reports whether it was routed to a queue",
 		flags: func(f *pflag.FlagSet) {
-			f.StringVar(&exchange, "exchange", "amq.default", "where to; the default one routes to the queue that the key names")
-			f.StringVar(&properties, "properties", `{"delivery_mode":2}`, "the message's properties, as a JSON object")
+			f.StringVar(&exchange, "exchange", "amq.default", "exchange to publish to; the default exchange routes to the queue named by the routing key")
+			f.StringVar(&properties, "properties", `{"delivery_mode":2}`, "message properties, as a JSON object")
 		},
 		run: func(c *call, args []string) error {
 			c.banner("Publishing to exchange '%s' in vhost '%s' ...", exchange, c.vhost)

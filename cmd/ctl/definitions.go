@@ -19,13 +19,13 @@ func definitionCommands() []*command {
 	var format, vhost string
 	var skip bool
 	shared := func(f *pflag.FlagSet) {
-		f.StringVar(&format, "format", "json", "json; RabbitMQ's erlang is of no use here")
-		f.StringVar(&vhost, "only-vhost", "", "the exchanges, queues, bindings, policies and parameters of this virtual host") // RabbitMQ ignores --vhost here
+		f.StringVar(&format, "format", "json", "file format; only json is supported")
+		f.StringVar(&vhost, "only-vhost", "", "use the single-virtual-host format, which has only the exchanges, queues, bindings, policies and parameters of this virtual host") // RabbitMQ ignores --vhost here
 	}
 	return []*command{
 		{
 			use: "export_definitions <file_path | \"-\"> [--format <json | erlang>]", least: 1, most: 1, section: definitions, of: inCtl, patience: 300,
-			short: "Writes users, virtual hosts, permissions, policies, queues, exchanges and bindings to a file, or with - to the standard output",
+			short: "Exports users, virtual hosts, permissions, policies, queues, exchanges and bindings to a JSON file (- for standard output)",
 			flags: shared,
 			run: func(c *call, args []string) error {
 				if err := checkFormat(format); err != nil {
@@ -36,10 +36,10 @@ func definitionCommands() []*command {
 		},
 		{
 			use: "import_definitions <file_path> [--format <json | erlang>] [--skip-if-unchanged]", most: 1, section: definitions, of: inCtl, patience: 3600,
-			short: "Makes what a file of definitions describes; without a path it is read from standard input",
+			short: "Imports definitions from a JSON file, or from standard input if no path is given",
 			flags: func(f *pflag.FlagSet) {
 				shared(f)
-				f.BoolVar(&skip, "skip-if-unchanged", false, "accepted: what is there already costs little")
+				f.BoolVar(&skip, "skip-if-unchanged", false, "ignored; importing unchanged definitions is already fast")
 			},
 			run: func(c *call, args []string) error {
 				if err := checkFormat(format); err != nil {
@@ -56,7 +56,7 @@ func checkFormat(format string) error {
 	case "json":
 		return nil
 	case "erlang":
-		return &failure{code: exitUsage, text: "Warren reads and writes definitions as JSON alone: export them from RabbitMQ with --format json"}
+		return &failure{code: exitUsage, text: "The erlang format is not supported. Use --format json, including when you export definitions from RabbitMQ."}
 	}
 	return badArgument("Bad argument: Format should be either json or erlang")
 }
@@ -111,6 +111,9 @@ func (c *call) importFrom(path, vhost string) error {
 	if b, err = management.DefinitionsText(b); err != nil {
 		return &failure{code: exitData, text: "Failed to deserialise input (format: JSON): " + err.Error()}
 	}
+	if json.Unmarshal(b, new(struct{})) != nil {
+		return &failure{code: exitData, text: "Failed to deserialise input (format: JSON): a definitions file must contain one JSON object"}
+	}
 	done := c.working("importing", c.countQueues, queuesIn(b))
 	response, err := c.node.Upload(c.ctx, definitionsPath(vhost), b)
 	done()
@@ -149,7 +152,7 @@ func noteLines(notes []management.ImportNote, count int) (lines []string) {
 		lines = append(lines, note.String())
 	}
 	if count > len(notes) {
-		lines = append(lines, fmt.Sprintf("%d more, which are not listed", count-len(notes)))
+		lines = append(lines, fmt.Sprintf("%d more (not listed)", count-len(notes)))
 	}
 	return lines
 }

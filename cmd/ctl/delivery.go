@@ -18,10 +18,10 @@ const leftFor = 10 * time.Minute
 // deliveryCommand is the one that comes to the broker as applications do.
 func deliveryCommand() *command {
 	return &command{
-		use: "check_delivery <amqp address>", least: 1, most: 1, section: observability, of: 0, patience: 30, offline: true,
-		short: "Checks that a message gets into a queue and out of it again, as clients have it",
-		long: "The address is a client's: amqp://host:5672, amqps://host:5671 or amqp://user:password@host/vhost. " +
-			"The message is confirmed and acknowledged, and its queue, a replicated one, is deleted.",
+		use: "check_delivery <amqp address>", least: 1, most: 1, section: healthChecks, of: 0, patience: 30, offline: true,
+		short: "Checks end-to-end delivery by publishing and consuming a test message over AMQP",
+		long: "The address is an AMQP URI, such as amqp://host:5672, amqps://host:5671 or amqp://user:password@host/vhost. " +
+			"The command declares a temporary quorum queue, publishes a message with publisher confirms, consumes and acknowledges the message, and deletes the queue.",
 		run: func(c *call, args []string) error { return c.checkDelivery(args[0]) },
 	}
 }
@@ -33,22 +33,22 @@ func (c *call) checkDelivery(address string) error {
 	}
 	at := net.JoinHostPort(uri.Host, strconv.Itoa(uri.Port))
 	if c.dryRun {
-		_, err := fmt.Fprintf(c.Err, "Would send a message to a queue of its own at %s, and get it back\n", at)
+		_, err := fmt.Fprintf(c.Err, "Dry run: would publish and consume a test message at %s\n", at)
 		return err
 	}
-	c.banner("Sending a message to %s and getting it back ...", at)
+	c.banner("Publishing and consuming a test message at %s ...", at)
 	took, err := c.sendAndGet(address)
 	refusal, refused := errors.AsType[*amqp.Error](err)
 	switch {
 	case err == nil:
 		ms := took.Milliseconds()
-		return c.passed(fmt.Sprintf("A message to %s came back after %d ms", at, ms), map[string]any{"address": at, "milliseconds": ms})
+		return c.passed(fmt.Sprintf("Test message delivered through %s in %d ms", at, ms), map[string]any{"address": at, "milliseconds": ms})
 	case c.ctx.Err() != nil: // which closed the connection
 		return c.ctx.Err()
 	case refused && refusal.Code == amqp.AccessRefused:
 		return &failure{code: exitNoPerm, text: refusal.Reason}
 	}
-	return c.failed(fmt.Sprintf("No message came back from %s: %v", at, err), map[string]any{"address": at})
+	return c.failed(fmt.Sprintf("Delivery check failed at %s: %v", at, err), map[string]any{"address": at})
 }
 
 // dial connects as the user of the options, if there is one, else of the address. The connection ends with the command's time.
@@ -86,7 +86,7 @@ func (c *call) sendAndGet(address string) (time.Duration, error) {
 	defer conn.Close()
 	ch, err := conn.Channel()
 	if err != nil {
-		return 0, fmt.Errorf("channel: %w", err)
+		return 0, fmt.Errorf("open a channel: %w", err)
 	}
 	text := rand.Text()
 	queue := "warren-check-" + text
@@ -112,7 +112,7 @@ func (c *call) sendAndGet(address string) (time.Duration, error) {
 	delivery, came := <-deliveries
 	took := time.Since(begin)
 	if !came || string(delivery.Body) != text {
-		return 0, fmt.Errorf("the consumer got %q", delivery.Body)
+		return 0, fmt.Errorf("the consumer did not receive the test message (received %q)", delivery.Body)
 	}
 	if err := delivery.Ack(false); err != nil {
 		return 0, fmt.Errorf("acknowledge: %w", err)

@@ -53,17 +53,17 @@ func diagnosticCommands() []*command {
 	var unit string
 	var allVHosts bool
 	return []*command{
-		healthCheck("has_reached_target_cluster_size", inUpgrade, "Checks that the cluster has as many nodes as it should, whether they run or not", "Checking if the cluster has reached its target size on node %s ...",
+		healthCheck("has_reached_target_cluster_size", inUpgrade, "Checks that the cluster has reached its target size, counting both running and stopped nodes", "Checking if the cluster has reached its target size on node %s ...",
 			"Target cluster size has been reached on node %s", "reached-target-cluster-size"),
-		healthCheck("check_if_metadata_store_is_initialized", inDiagnostics, "Checks that the node knows the definitions", "Checking if metadata store on node %s has completed its initialization ...",
+		healthCheck("check_if_metadata_store_is_initialized", inDiagnostics, "Checks that the node's metadata store is initialized", "Checking if metadata store on node %s has completed its initialization ...",
 			"Metadata store on node %s has completed its initialization", "metadata-store", "initialized"),
-		healthCheck("check_if_metadata_store_is_initialized_with_data", inDiagnostics, "Checks that the node knows the definitions, and that there are some", "Checking if metadata store on node %s has completed its initialization ...",
+		healthCheck("check_if_metadata_store_is_initialized_with_data", inDiagnostics, "Checks that the node's metadata store is initialized and contains data", "Checking if metadata store on node %s has completed its initialization ...",
 			"Metadata store on node %s has completed its initialization", "metadata-store", "initialized", "with-data"),
 		{
-			use: "check_certificate_expiration [--within <period>] [--unit <unit>]", section: observability, of: inDiagnostics, short: "Checks that no certificate of the node's listeners expires soon",
+			use: "check_certificate_expiration [--within <period>] [--unit <unit>]", section: healthChecks, of: inDiagnostics, short: "Checks that none of the node's listener certificates expires within a given period",
 			flags: func(f *pflag.FlagSet) {
-				f.IntVar(&within, "within", 4, "how soon")
-				f.StringVar(&unit, "unit", "weeks", "days, weeks, months or years")
+				f.IntVar(&within, "within", 4, "length of the period, in the unit given by --unit")
+				f.StringVar(&unit, "unit", "weeks", "unit of --within: days, weeks, months or years")
 			},
 			run: func(c *call, _ []string) error {
 				if !slices.Contains([]string{"days", "weeks", "months", "years"}, unit) {
@@ -88,9 +88,11 @@ func diagnosticCommands() []*command {
 			},
 		},
 		{
-			use: "check_for_quorum_queues_without_an_elected_leader [--vhost <vhost>] [--across-all-vhosts] <pattern>", least: 1, most: 1, section: observability, of: inDiagnostics,
-			short: "Checks that the queues whose names match have a leader",
-			flags: func(f *pflag.FlagSet) { f.BoolVar(&allVHosts, "across-all-vhosts", false, "in all virtual hosts") },
+			use: "check_for_quorum_queues_without_an_elected_leader [--vhost <vhost>] [--across-all-vhosts] <pattern>", least: 1, most: 1, section: healthChecks, of: inDiagnostics,
+			short: "Checks that every queue matching a pattern has a leader",
+			flags: func(f *pflag.FlagSet) {
+				f.BoolVar(&allVHosts, "across-all-vhosts", false, "check the queues in all virtual hosts")
+			},
 			run: func(c *call, args []string) error {
 				scope, where := []string{"vhost", c.vhost}, "vhost "+c.vhost
 				if allVHosts {
@@ -114,10 +116,10 @@ func diagnosticCommands() []*command {
 		resetStatistics(),
 		{
 			use: "resolve_hostname <hostname> [--address-family <ipv4 | ipv6>]", least: 1, most: 1, section: observability, of: inDiagnostics, offline: true,
-			short: "Resolves a name as a node on this machine would",
+			short: "Resolves a hostname with this machine's resolver",
 			flags: func(f *pflag.FlagSet) {
-				f.StringP("address-family", "a", "", "accepted: all addresses are shown")
-				f.Bool("offline", false, "accepted: no node is asked")
+				f.StringP("address-family", "a", "", "ignored; IPv4 and IPv6 addresses are always shown")
+				f.Bool("offline", false, "ignored; this command never contacts a node")
 			},
 			run: func(c *call, args []string) error {
 				c.banner("Will resolve hostname %s using the system's resolver", args[0])
@@ -134,7 +136,7 @@ func diagnosticCommands() []*command {
 // healthCheck makes a command of one of the API's.
 func healthCheck(name string, of programs, short, banner, passed string, path ...string) *command {
 	return &command{
-		use: name, section: observability, of: of, short: short,
+		use: name, section: healthChecks, of: of, short: short,
 		run: func(c *call, _ []string) error {
 			node, err := c.nodeName()
 			if err != nil {
@@ -156,8 +158,8 @@ func healthCheck(name string, of programs, short, banner, passed string, path ..
 func resetStatistics() *command {
 	var all bool
 	return &command{
-		use: "reset_stats_db [--all]", section: observability, of: inCtl, short: "Lets the node forget how things stood before: rates and samples begin anew",
-		flags: func(f *pflag.FlagSet) { f.BoolVar(&all, "all", false, "all nodes") },
+		use: "reset_stats_db [--all]", section: observability, of: inCtl, short: "Clears the node's collected rates and samples",
+		flags: func(f *pflag.FlagSet) { f.BoolVar(&all, "all", false, "clear the statistics on all nodes") },
 		run: func(c *call, _ []string) error {
 			if all {
 				c.banner("Resetting statistics database in all nodes")

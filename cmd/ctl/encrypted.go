@@ -12,32 +12,32 @@ import (
 // encryptionCommands make and read the encrypted values of files of settings.
 func encryptionCommands() []*command {
 	const arguments = " value passphrase [--cipher <cipher>] [--hash <hash>] [--iterations <iterations>]"
-	const asked = "Arguments that are left out are read from standard input, a line each."
+	const asked = "Omitted arguments are read from standard input, one per line."
 	var key encrypted.Key
 	flags := func(f *pflag.FlagSet) {
-		f.StringVar(&key.Cipher, "cipher", encrypted.DefaultCipher, "one of list_ciphers")
-		f.StringVar(&key.Hash, "hash", encrypted.DefaultHash, "one of list_hashes")
-		f.IntVar(&key.Iterations, "iterations", encrypted.DefaultIterations, "how often the passphrase is hashed")
+		f.StringVar(&key.Cipher, "cipher", encrypted.DefaultCipher, "cipher to use; list_ciphers shows the choices")
+		f.StringVar(&key.Hash, "hash", encrypted.DefaultHash, "hash function to use; list_hashes shows the choices")
+		f.IntVar(&key.Iterations, "iterations", encrypted.DefaultIterations, "number of hash iterations used to derive the key from the passphrase")
 	}
 	return []*command{
 		{
 			use: "encrypt_conf_value" + arguments, most: 2, section: configuration, of: inCtl, offline: true, flags: flags,
 			short: "Encrypts a value for warren.conf or rabbitmq.conf",
-			long:  "The value is the text itself, or as RabbitMQ wants it: `\"text\"` or `<<\"text\">>`. " + asked,
+			long:  "Give the value as plain text, or in RabbitMQ's Erlang syntax: `\"text\"` or `<<\"text\">>`. " + asked,
 			run:   func(c *call, args []string) error { return c.encryptValue(args, key) },
 		},
 		{
 			use: "decrypt_conf_value" + arguments, least: 1, most: 2, section: configuration, of: inCtl, offline: true, flags: flags,
-			short: "Decrypts a value of warren.conf or rabbitmq.conf",
-			long:  "Without a passphrase as an argument it is read from standard input.",
+			short: "Decrypts a value from warren.conf or rabbitmq.conf",
+			long:  "If you omit the passphrase, it is read from standard input.",
 			run:   func(c *call, args []string) error { return c.decryptValue(args, key) },
 		},
 		{
-			use: "list_ciphers", section: configuration, of: inBoth, offline: true, short: "Lists the ciphers of encrypted values",
+			use: "list_ciphers", section: configuration, of: inBoth, offline: true, short: "Lists the ciphers supported for encrypted configuration values",
 			run: func(c *call, _ []string) error { return c.listSupported("ciphers", encrypted.Ciphers()) },
 		},
 		{
-			use: "list_hashes", section: configuration, of: inBoth, offline: true, short: "Lists the hashes of encrypted values",
+			use: "list_hashes", section: configuration, of: inBoth, offline: true, short: "Lists the hash functions supported for encrypted configuration values",
 			run: func(c *call, _ []string) error { return c.listSupported("hash algorithms", encrypted.Hashes()) },
 		},
 	}

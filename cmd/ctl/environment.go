@@ -16,8 +16,8 @@ import (
 func environmentCommands() []*command {
 	return []*command{
 		{
-			use: "environment", section: configuration, of: inBoth, format: "erlang", short: "Shows the settings that the node was started with, without secrets",
-			long: "As a table, or as JSON, it also tells where each one comes from.",
+			use: "environment", section: configuration, of: inBoth, format: "erlang", short: "Shows the settings that the node started with, with secrets hidden",
+			long: "With `--formatter table` or `--formatter json`, the output also shows the source of each setting.",
 			run: func(c *call, _ []string) error {
 				name, err := c.nodeName()
 				if err != nil {
@@ -28,11 +28,11 @@ func environmentCommands() []*command {
 			},
 		},
 		{
-			use: "report", section: observability, of: inBoth, patience: 300, short: "Shows all that there is to know about the node and its cluster, for who helps",
+			use: "report", section: observability, of: inBoth, patience: 300, short: "Prints a full status report of the node and its cluster, for troubleshooting",
 			run: func(c *call, _ []string) error { return c.report() },
 		},
 		{
-			use: "tls_versions", section: observability, of: inDiagnostics, offline: true, short: "Lists the versions of TLS that listeners speak",
+			use: "tls_versions", section: observability, of: inDiagnostics, offline: true, short: "Lists the supported TLS versions",
 			run: func(c *call, _ []string) error {
 				versions := []string{"tlsv1.3", "tlsv1.2"}
 				return c.tell(strings.Join(versions, "\n"), versions)
@@ -40,7 +40,7 @@ func environmentCommands() []*command {
 		},
 		cipherSuites(),
 		{
-			use: "metadata_store_status", section: observability, of: inDiagnostics, format: "pretty_table", short: "Shows the replicas of the definitions",
+			use: "metadata_store_status", section: observability, of: inDiagnostics, format: "pretty_table", short: "Shows the members of the meta group, which replicates the cluster's definitions",
 			run: func(c *call, _ []string) error {
 				s, err := c.node.Status(c.ctx)
 				if err != nil {
@@ -56,11 +56,11 @@ func environmentCommands() []*command {
 func cipherSuites() *command {
 	var format string
 	return &command{
-		use: "cipher_suites [--format <openssl | erlang | map>] [--all]", section: observability, of: inDiagnostics, offline: true, short: "Lists the cipher suites that listeners speak",
-		long: "They are the same with --all: none that is not secure can be switched on.",
+		use: "cipher_suites [--format <openssl | erlang | map>] [--all]", section: observability, of: inDiagnostics, offline: true, short: "Lists the supported TLS cipher suites",
+		long: "Insecure cipher suites cannot be enabled.",
 		flags: func(f *pflag.FlagSet) {
-			f.StringVar(&format, "format", "erlang", "names in OpenSSL, as rabbitmq.conf has them, Erlang's terms, or its maps")
-			f.Bool("all", false, "")
+			f.StringVar(&format, "format", "erlang", "name format: openssl (as used in rabbitmq.conf), erlang or map")
+			f.Bool("all", false, "ignored; the list is always complete")
 		},
 		run: func(c *call, _ []string) error {
 			format = strings.ToLower(format)

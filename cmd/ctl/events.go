@@ -18,10 +18,10 @@ func eventCommand() *command {
 	var pattern string
 	return &command{
 		use: "consume_event_stream [--duration|-d <seconds>] [--pattern <pattern>]", section: observability, of: inDiagnostics, patience: year,
-		short: "Shows who changes what from now on, on all nodes, each change as a line of JSON",
+		short: "Streams audit events from all nodes, one JSON object per line",
 		flags: func(f *pflag.FlagSet) {
-			f.IntVarP(&duration, "duration", "d", year, "how long, in seconds")
-			f.StringVar(&pattern, "pattern", ".*", "an expression for the names of events, such as ^queue")
+			f.IntVarP(&duration, "duration", "d", year, "number of seconds to stream")
+			f.StringVar(&pattern, "pattern", ".*", "regular expression that event names must match, such as ^queue")
 		},
 		run: func(c *call, _ []string) error {
 			matches, err := regexp.Compile(pattern)
@@ -112,7 +112,7 @@ func (c *call) showEvent(line json.RawMessage, wanted *regexp.Regexp) error {
 // decode reads JSON that a node has sent.
 func decode(b []byte, into any) error {
 	if err := json.Unmarshal(b, into); err != nil {
-		return fmt.Errorf("answer of the node: %w", err)
+		return fmt.Errorf("cannot parse the node's response: %w", err)
 	}
 	return nil
 }

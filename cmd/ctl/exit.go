@@ -63,15 +63,15 @@ func (t *Tool) failureOf(err error) *failure {
 	}
 	switch {
 	case errors.Is(err, context.Canceled):
-		return &failure{code: exitInterrupted, text: "Interrupted: what was begun may go on", bare: true}
+		return &failure{code: exitInterrupted, text: "Interrupted. An operation that has already started may continue on the node.", bare: true}
 	case errors.Is(err, context.DeadlineExceeded):
 		return &failure{code: exitTempFail, text: fmt.Sprintf("Error: operation timed out. Timeout value used: %v seconds", t.timeout), bare: true}
 	case errors.Is(err, control.ErrUnreachable):
 		return &failure{code: exitUnavailable, bare: true, text: "Error: unable to perform an operation on the node. Please see diagnostics information and suggestions below.\n\n" +
 			err.Error() + "\n\n" +
 			" * Is the node running?\n" +
-			" * Is --data, or WARREN_DATA, its data folder, and may this user open it?\n" +
-			" * A node on another machine is reached with --url"}
+			" * Does --data or WARREN_DATA point to the node's data directory, and can this user access it?\n" +
+			" * To reach a node on another machine, use --url."}
 	}
 	if r, ok := errors.AsType[*control.Refusal](err); ok {
 		if r.Code == http.StatusUnauthorized || r.Code == http.StatusForbidden {

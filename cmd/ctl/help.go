@@ -12,11 +12,12 @@ import (
 	"github.com/warrenmq/warren/broker/management"
 )
 
-// overview is the usage with a list of the commands.
+// overview returns the tool's usage and its commands, grouped by topic.
 func (t *Tool) overview() string {
-	return "\nUsage\n\n" + t.Program + " [--node <node>] [--timeout <timeout>] [--quiet] <command> [<command options>]\n\n" +
-		"Available commands:\n" + t.list() +
-		"\nUse '" + t.Program + " help <command>' to learn more about a specific command"
+	intro := "Commands go to the node on this machine. To reach a remote node, use --url."
+	outro := "Run '" + t.Program + " help <command>' to see a command's options and examples, or why it is not supported."
+	return "\nUsage\n\n" + wrapUsage(t.Program+commonUsage+"<command> [<command options>]") + "\n" + wrap(intro, "", "") +
+		"\nAvailable commands:\n" + t.list(false) + "\n" + strings.TrimSuffix(wrap(outro, "", ""), "\n")
 }
 
 // inSection are those of a section, by name.
@@ -26,56 +27,97 @@ func inSection(all []*command, s section) []*command {
 	return in
 }
 
-// list has all commands, by section.
-func (t *Tool) list() string {
-	var b strings.Builder
-	all := t.commands()
-	width := 0
-	for _, c := range all {
-		width = max(width, len(c.name()))
+// list returns the commands by section. Stubs are only named, unless explainStubs is set.
+func (t *Tool) list(explainStubs bool) string {
+	all := append(t.commands(), &command{use: "help", section: help, short: helpSummary}, &command{use: "completion", section: help, short: completionSummary})
+	prefix := ""
+	if programOf(t.Program) == 0 {
+		all, prefix = append(all, pluginCommands()...), "plugins "
 	}
+	var b strings.Builder
 	for _, s := range sections() {
 		in := inSection(all, s)
 		if len(in) == 0 {
 			continue
 		}
 		fmt.Fprintf(&b, "\n%s:\n\n", s)
+		var names []string
 		for _, c := range in {
-			fmt.Fprintf(&b, "   %-*s  %s\n", width, c.name(), c.short)
+			switch {
+			case s.hasStubs() && !explainStubs:
+				names = append(names, c.name())
+			case s == plugins:
+				b.WriteString(listEntry(prefix+c.name(), c.short))
+			default:
+				b.WriteString(listEntry(c.name(), c.short))
+			}
+		}
+		if names != nil {
+			b.WriteString(wrap(strings.Join(names, ", "), indent, indent))
 		}
 	}
 	return b.String()
 }
 
-// helpOn is the help of one command, or of the tool.
+// helpOn returns the help of one command, or the overview for the root.
 func (t *Tool) helpOn(cmd *cobra.Command) string {
 	if !cmd.HasParent() {
 		return t.overview() + "\n"
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "\nUsage\n\n%s\n\n%s.\n", t.usage(cmd), cmd.Short)
-	if cmd.Long != "" {
+	fmt.Fprintf(&b, "\nUsage\n\n%s\n%s", wrapUsage(t.usage(cmd)), wrap(cmd.Short+".", "", ""))
+	c := findCommand(cmd)
+	switch {
+	case c == nil && cmd.Long != "": // cobra's own help, which is already formatted
 		fmt.Fprintf(&b, "\n%s\n", cmd.Long)
+	case cmd.Long != "":
+		for paragraph := range strings.SplitSeq(cmd.Long, "\n\n") {
+			b.WriteString("\n" + wrap(paragraph, "", ""))
+		}
 	}
 	if cmd.HasAvailableSubCommands() {
 		b.WriteString("\nCommands\n\n")
 		for _, sub := range cmd.Commands() {
-			fmt.Fprintf(&b, "   %-12s  %s\n", sub.Name(), sub.Short)
+			b.WriteString(listEntry(sub.Name(), sub.Short))
 		}
+	}
+	if c != nil && c.selectsColumns() {
+		b.WriteString("\nColumns\n\n" + wrap(strings.Join(c.columns, ", "), indent, indent))
 	}
 	own := cmd.LocalNonPersistentFlags()
 	own.VisitAll(func(f *pflag.Flag) { f.Hidden = f.Hidden || f.Name == "help" })
 	if own.HasAvailableFlags() {
-		b.WriteString("\nOptions\n\n" + own.FlagUsages())
+		b.WriteString("\nOptions\n\n" + own.FlagUsagesWrapped(helpWidth))
 	}
-	b.WriteString("\nGeneral options\n\n" + cmd.InheritedFlags().FlagUsages())
+	if c != nil && len(c.examples()) > 0 {
+		b.WriteString("\nExamples\n\n")
+		for _, example := range c.examples() {
+			b.WriteString(indent + t.invocation(cmd) + " " + example + "\n")
+		}
+	}
+	b.WriteString("\nGeneral options\n\n" + cmd.InheritedFlags().FlagUsagesWrapped(helpWidth))
 	return b.String()
 }
+
+// findCommand returns the table entry of cmd, or nil for a command that is not in the table.
+func findCommand(cmd *cobra.Command) *command {
+	for _, c := range everything() {
+		if c.use == cmd.Use {
+			return c
+		}
+	}
+	return nil
+}
+
+const (
+	helpSummary       = "Shows the list of commands, or the help for one command"
+	completionSummary = "Prints a completion script for bash, zsh, fish or powershell"
+)
 
 func (t *Tool) helpCommand() *cobra.Command {
 	var list, markdown bool
 	cmd := &cobra.Command{
-		Use: "help [<command>] [--list-commands]", Short: "Shows how a command is used",
+		Use: "help [<command>] [--list-commands]", Short: helpSummary,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			root := cmd.Root()
 			switch {
@@ -83,7 +125,7 @@ func (t *Tool) helpCommand() *cobra.Command {
 				fmt.Fprint(t.Out, t.document())
 				return nil
 			case list:
-				fmt.Fprint(t.Out, t.list())
+				fmt.Fprint(t.Out, t.list(true))
 				return nil
 			case len(args) == 0:
 				fmt.Fprintln(t.Out, t.overview())
@@ -97,8 +139,8 @@ func (t *Tool) helpCommand() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&list, "list-commands", false, "list the commands alone")
-	cmd.Flags().BoolVar(&markdown, "markdown", false, "all of it, as docs/cli.md has it")
+	cmd.Flags().BoolVar(&list, "list-commands", false, "list every command with its description, including unsupported commands")
+	cmd.Flags().BoolVar(&markdown, "markdown", false, "print the full reference as Markdown (docs/cli.md)")
 	cmd.Flags().Lookup("markdown").Hidden = true
 	cmd.ValidArgsFunction = func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {
@@ -124,7 +166,7 @@ func (t *Tool) commandNames(prefix string) []string {
 func helpCommands() []*command {
 	return []*command{
 		{
-			use: "version", section: help, of: inBoth | inPlugins, short: "Shows the tool's version", offline: true,
+			use: "version", section: help, of: inBoth | inPlugins, short: "Shows the version of this tool", offline: true,
 			run: func(c *call, _ []string) error {
 				version := c.Version
 				if IsProgram(c.Program) { // scripts compare it with RabbitMQ's
@@ -135,7 +177,7 @@ func helpCommands() []*command {
 		},
 		{
 			use: "autocomplete [prefix]", most: 1, section: help, of: inBoth | inPlugins | inQueues, offline: true,
-			short: "Lists the commands that begin with a prefix; see also `completion`",
+			short: "Lists the commands that start with a prefix",
 			run: func(c *call, args []string) error {
 				for _, name := range c.commandNames(strings.Join(args, "")) {
 					fmt.Fprintln(c.Out, name)

@@ -16,24 +16,24 @@ func joiningCommands() []*command {
 	return []*command{
 		{
 			use: "join_cluster [--disc | --ram] <existing_cluster_member>", least: 1, most: 1, section: clustering, of: inCtl, patience: 120,
-			short: "Makes a node that is alone and empty a member of the cluster of another",
-			long: "It stands between stop_app and start_app. The other is named as rabbit@host or host, if it gossips on the same port, or as host:port, and must have the same secret. " +
-				"Nothing is changed unless it answers. A node that has seeds joins by itself.",
+			short: "Joins an empty standalone node to another node's cluster",
+			long: "Run stop_app before this command and start_app after it. Name the cluster member as rabbit@host or host if it uses the same gossip port as this node, and as host:port otherwise. Both nodes must have the same cluster secret. " +
+				"Nothing changes if the member is unreachable.\n\nA node that is configured with seeds joins automatically and does not need this command.",
 			flags: func(f *pflag.FlagSet) {
-				f.Bool("disc", false, "it keeps its data on disk, as every node does")
-				f.Bool("ram", false, "the same here")
+				f.Bool("disc", false, "ignored; every node stores its data on disk")
+				f.Bool("ram", false, "ignored; there are no RAM nodes")
 			},
 			run: joinCluster,
 		},
 		{
-			use: "reset", section: clustering, of: inCtl, patience: 600, short: "Takes the node out of its cluster, and makes it a new one",
-			long: "It stands between stop_app and start_app. The node's replicas move to the others first, so no message of a durable queue is lost; a node that is alone and not empty is refused. " +
-				"A member that has seeds joins their cluster again.",
+			use: "reset", section: clustering, of: inCtl, patience: 600, short: "Removes the node from its cluster and resets it to an empty node",
+			long: "Run stop_app before this command and start_app after it. The node's replicas move to other nodes first, so durable queues lose no messages. The command refuses to reset a standalone node that has data; use force_reset for that.\n\n" +
+				"A node that is configured with seeds rejoins their cluster after the reset.",
 			run: func(c *call, _ []string) error { return c.reset("Resetting node %s ...", false) },
 		},
 		{
-			use: "force_reset", section: clustering, of: inCtl, patience: 600, short: "Resets the node, also where that deletes messages and definitions",
-			long: "A member leaves its cluster as with reset if it can. If it cannot, forget_cluster_node has to remove it there, or force_standalone_khepri_boot where the others are no majority.",
+			use: "force_reset", section: clustering, of: inCtl, patience: 600, short: "Resets the node even if that deletes messages and definitions",
+			long: "A cluster member first tries to leave its cluster, as it does with reset. If it cannot leave, run forget_cluster_node on a remaining node afterward. If the remaining nodes have no majority, run force_standalone_khepri_boot on one of them instead.",
 			run:  func(c *call, _ []string) error { return c.reset("Forcefully resetting node %s ...", true) },
 		},
 	}
@@ -85,9 +85,9 @@ func (c *call) renew(path string, order control.Renewal) error {
 		case err != nil || !now.Ready || now.ID == before.ID && now.Epoch == before.Epoch:
 			return false, c.ctx.Err()
 		case now.ID == before.ID:
-			return false, &failure{code: exitUnavailable, text: "Nothing is changed: something was made on the node, or another has joined it, meanwhile"}
+			return false, &failure{code: exitUnavailable, text: "Nothing was changed, because definitions were added to the node or another node joined it while the command was running."}
 		case order.Other != "" && len(now.Nodes) < 2:
-			return false, &failure{code: exitUnavailable, text: "The node has not found the cluster of " + order.Other + " again, and is on its own: its log says more"}
+			return false, &failure{code: exitUnavailable, text: "The node could not join the cluster of " + order.Other + " and is running standalone. See the node's log for details."}
 		}
 		return true, nil
 	}))

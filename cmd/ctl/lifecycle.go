@@ -17,9 +17,9 @@ func lifecycleCommands() []*command {
 	wait := true
 	return []*command{
 		{
-			use: "stop [--idempotent] [<pidfile>]", most: 1, section: nodes, of: inCtl, patience: 120, short: "Stops the node, which hands over what it leads first",
+			use: "stop [--idempotent] [<pidfile>]", most: 1, section: nodes, of: inCtl, patience: 120, short: "Transfers the node's leaderships to other nodes, then stops the node",
 			flags: func(f *pflag.FlagSet) {
-				f.BoolVar(&idempotent, "idempotent", false, "succeed if the node does not run")
+				f.BoolVar(&idempotent, "idempotent", false, "succeed even if the node is not running")
 			},
 			run: func(c *call, _ []string) error {
 				name, err := c.nodeName()
@@ -34,10 +34,10 @@ func lifecycleCommands() []*command {
 			},
 		},
 		{
-			use: "shutdown [--wait]", section: nodes, of: inCtl, patience: 120, short: "Stops the node, and waits until it has ended",
+			use: "shutdown [--wait]", section: nodes, of: inCtl, patience: 120, short: "Stops the node and waits for it to exit",
 			flags: func(f *pflag.FlagSet) {
-				f.BoolVar(&wait, "wait", true, "wait until the node has ended")
-				f.Bool("no-wait", false, "do not wait")
+				f.BoolVar(&wait, "wait", true, "wait for the node to exit")
+				f.Bool("no-wait", false, "return without waiting for the node to exit")
 			},
 			run: func(c *call, _ []string) error {
 				self, err := c.node.Self(c.ctx)
@@ -56,18 +56,18 @@ func lifecycleCommands() []*command {
 					map[string]any{"result": "ok", "node": self.Name})
 			},
 		},
-		order("suspend_listeners", inCtl, operations, "Takes no new clients; those that are connected stay", "Will suspend client connection listeners on node %s. The node will no longer accept client connections!",
+		order("suspend_listeners", inCtl, connections, "Stops accepting client connections; existing connections stay open", "Will suspend client connection listeners on node %s. The node will no longer accept client connections!",
 			func(c *call) error { return c.tellNode(http.MethodPut, "", "suspension") }),
-		order("resume_listeners", inCtl, operations, "Takes new clients again", "Will resume client connection listeners on node %s. The node will now accept client connections",
+		order("resume_listeners", inCtl, connections, "Resumes accepting client connections", "Will resume client connection listeners on node %s. The node will now accept client connections",
 			func(c *call) error { return c.tellNode(http.MethodDelete, "", "suspension") }),
-		order("rotate_logs", inCtl, nodes, "Begins the log's file anew, for whoever has moved the old one away, as a signal HUP does", "Rotating logs for node %s ...",
+		order("rotate_logs", inCtl, nodes, "Reopens the log file after external rotation (same as SIGHUP)", "Rotating logs for node %s ...",
 			func(c *call) error { return c.tellNode(http.MethodPost, "", "log", "rotation") }),
-		order("force_gc", inCtl, operations, "Collects garbage, and gives free memory back to the system", "Will ask all processes on node %s to schedule a full sweep GC",
+		order("force_gc", inCtl, nodes, "Runs garbage collection and returns free memory to the operating system", "Will ask all processes on node %s to schedule a full sweep GC",
 			func(c *call) error { return c.tellNode(http.MethodPost, "", "collection") }),
-		order("drain", inUpgrade, nodes, "Puts the node in maintenance mode: it serves no clients and leads no queues", "Will put node %s into maintenance mode. The node will no longer serve any client traffic!", drain),
+		order("drain", inUpgrade, nodes, "Puts the node in maintenance mode, in which it serves no clients and leads no queues", "Will put node %s into maintenance mode. The node will no longer serve any client traffic!", drain),
 		order("revive", inUpgrade, nodes, "Takes the node out of maintenance mode", "Will put node %s back into regular operating mode. The node will again serve client traffic and host primary queue replicas.", revive),
-		order("stop_app", inCtl, nodes, "Puts the node in maintenance mode, as `drain` does; it stays a member", "Stopping rabbit application on node %s ...", drain),
-		order("start_app", inCtl, nodes, "Takes the node out of maintenance mode: `revive`", "Starting node %s ...", revive),
+		order("stop_app", inCtl, nodes, "Puts the node in maintenance mode (same as drain); the node remains a cluster member", "Stopping rabbit application on node %s ...", drain),
+		order("start_app", inCtl, nodes, "Takes the node out of maintenance mode (same as revive)", "Starting node %s ...", revive),
 	}
 }
 
@@ -129,7 +129,7 @@ func (c *call) meant() (string, error) {
 			return n.Name, nil
 		}
 	}
-	return "", &failure{code: exitUnavailable, text: fmt.Sprintf("The cluster has no node %s", c.target.node)}
+	return "", &failure{code: exitUnavailable, text: fmt.Sprintf("Node %s is not a member of the cluster. cluster_status lists the members.", c.target.node)}
 }
 
 // stop tells the node to end, and waits until nobody answers any more.

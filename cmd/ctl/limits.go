@@ -18,14 +18,15 @@ func limitCommands() []*command {
 	return []*command{
 		{
 			use: "set_vhost_limits [--vhost <vhost>] <definition>", least: 1, most: 1, section: vhosts, of: inCtl,
-			short: `Limits a virtual host, as in {"max-connections":100,"max-queues":1000}`,
+			short: "Sets a virtual host's connection and queue limits",
+			long:  "The definition is a JSON object with the keys max-connections and max-queues. A limit that you omit is cleared.",
 			run: func(c *call, args []string) error {
 				c.banner("Setting vhost limits to \"%s\" for vhost %q ...", args[0], c.vhost)
 				return c.setLimits(args[0], "vhost-limits", c.vhost, vhostLimits(), noVHost(c.vhost))
 			},
 		},
 		{
-			use: "clear_vhost_limits [--vhost <vhost>]", section: vhosts, of: inCtl, short: "Lifts a virtual host's limits",
+			use: "clear_vhost_limits [--vhost <vhost>]", section: vhosts, of: inCtl, short: "Clears a virtual host's limits",
 			run: func(c *call, _ []string) error {
 				c.banner("Clearing vhost %q limits ...", c.vhost)
 				return c.clearLimits("vhost-limits", c.vhost, vhostLimits(), noVHost(c.vhost))
@@ -34,7 +35,8 @@ func limitCommands() []*command {
 		listLimits("list_vhost_limits [--vhost <vhost>] [--global] [--no-table-headers]", "vhost", vhosts),
 		{
 			use: "set_user_limits <username> <definition>", least: 2, most: 2, section: users, of: inCtl,
-			short: `Limits a user, as in {"max-connections":10,"max-channels":100}`,
+			short: "Sets a user's connection and channel limits",
+			long:  "The definition is a JSON object with the keys max-connections and max-channels. A limit that you omit keeps its value.",
 			run: func(c *call, args []string) error {
 				c.banner("Setting user limits to \"%s\" for user %q ...", args[1], args[0])
 				return c.setLimits(args[1], "user-limits", args[0], nil, noUser(args[0]))
@@ -42,7 +44,7 @@ func limitCommands() []*command {
 		},
 		{
 			use: "clear_user_limits <username> <limit_type> | all", least: 2, most: 2, section: users, of: inCtl,
-			short: "Lifts a user's limit of that name, or all",
+			short: "Clears one of a user's limits, or all of them",
 			run: func(c *call, args []string) error {
 				names := []string{args[1]}
 				if args[1] == "all" {
@@ -94,11 +96,11 @@ func listLimits(use, of string, in section) *command {
 	var global bool
 	name := "guest"
 	return &command{
-		use: use, section: in, of: inBoth, short: "Shows the limits of a " + of + ", or with --global of all that have some",
+		use: use, section: in, of: inBoth, short: "Lists the limits of one " + of + ", or of all " + of + "s with --global",
 		flags: func(f *pflag.FlagSet) {
-			f.BoolVar(&global, "global", false, "of all that have limits")
+			f.BoolVar(&global, "global", false, "list the limits of all "+of+"s")
 			if of == "user" {
-				f.StringVar(&name, "user", name, "the user")
+				f.StringVar(&name, "user", name, "user whose limits to list")
 			}
 		},
 		run: func(c *call, _ []string) error {

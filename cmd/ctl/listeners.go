@@ -18,7 +18,7 @@ func listenerCommands() []*command {
 	var address string
 	return []*command{
 		{
-			use: "listeners", section: observability, of: inDiagnostics, short: "Lists where the node listens, and for what",
+			use: "listeners", section: observability, of: inDiagnostics, short: "Lists the node's listeners with their addresses and protocols",
 			run: func(c *call, _ []string) error {
 				name, list, err := c.listeners()
 				if err != nil {
@@ -40,16 +40,16 @@ func listenerCommands() []*command {
 			},
 		},
 		{
-			use: "check_port_connectivity [--address <target address>]", section: observability, of: inDiagnostics, patience: 30,
-			short: "Checks that every port that the node listens on takes connections",
+			use: "check_port_connectivity [--address <target address>]", section: healthChecks, of: inDiagnostics, patience: 30,
+			short: "Checks that each of the node's listeners accepts TCP connections",
 			flags: func(f *pflag.FlagSet) {
-				f.StringVarP(&address, "address", "a", "", "connect to this address, not to those that the node listens on")
+				f.StringVarP(&address, "address", "a", "", "connect to this host instead of each listener's own address")
 			},
 			run: func(c *call, _ []string) error { return c.checkPorts(address) },
 		},
 		deliveryCommand(),
 		{
-			use: "check_port_listener <port>", least: 1, most: 1, section: observability, of: inDiagnostics, short: "Checks that the node listens on a port",
+			use: "check_port_listener <port>", least: 1, most: 1, section: healthChecks, of: inDiagnostics, short: "Checks that the node has a listener on a port",
 			run: func(c *call, args []string) error {
 				name, list, err := c.listeners()
 				if err != nil {
@@ -65,7 +65,7 @@ func listenerCommands() []*command {
 			},
 		},
 		{
-			use: "check_protocol_listener <protocol>", least: 1, most: 1, section: observability, of: inDiagnostics, short: "Checks that the node listens for a protocol",
+			use: "check_protocol_listener <protocol>", least: 1, most: 1, section: healthChecks, of: inDiagnostics, short: "Checks that the node has a listener for a protocol",
 			run: func(c *call, args []string) error {
 				name, list, err := c.listeners()
 				if err != nil {

@@ -40,11 +40,11 @@ func listingCommands() []*command {
 			columns: columns("user tags"),
 		}),
 		listing{path: func(c *call, _ []string) []string { return []string{"vhosts", c.vhost, "permissions"} }, banner: says("Listing permissions for vhost %q ...", itsVHost)}.lists(command{
-			use: "list_permissions [--vhost <vhost>] [--no-table-headers]", short: "Lists what users may do in a virtual host", section: access, of: inBoth,
+			use: "list_permissions [--vhost <vhost>] [--no-table-headers]", short: "Lists the permissions of all users in a virtual host", section: access, of: inBoth,
 			columns: columns("user configure write read"),
 		}),
 		listing{path: func(_ *call, args []string) []string { return []string{"users", args[0], "permissions"} }, banner: says("Listing permissions for user %q ...", itsUser)}.lists(command{
-			use: "list_user_permissions [--no-table-headers] <username>", short: "Lists what a user may do in all virtual hosts", section: access, of: inBoth,
+			use: "list_user_permissions [--no-table-headers] <username>", short: "Lists a user's permissions in all virtual hosts", section: access, of: inBoth,
 			least: 1, most: 1, columns: columns("vhost configure write read"),
 		}),
 		listing{path: func(c *call, _ []string) []string { return []string{"vhosts", c.vhost, "topic-permissions"} }, banner: says("Listing topic permissions for vhost %q ...", itsVHost)}.lists(command{
@@ -56,13 +56,13 @@ func listingCommands() []*command {
 			least: 1, most: 1, columns: columns("vhost exchange write read"),
 		}),
 		listing{path: inVHost("policies"), shape: asJSON("definition"), banner: says("Listing policies for vhost %q ...", itsVHost)}.lists(command{
-			use: "list_policies [--vhost <vhost>] [--no-table-headers]", short: "Lists the policies of a virtual host", section: policies, of: inBoth, columns: policy,
+			use: "list_policies [--vhost <vhost>] [--no-table-headers]", short: "Lists the policies in a virtual host", section: policies, of: inBoth, columns: policy,
 		}),
 		listing{path: inVHost("operator-policies"), shape: asJSON("definition"), banner: says("Listing operator policy overrides for vhost %q ...", itsVHost)}.lists(command{
-			use: "list_operator_policies [--vhost <vhost>] [--no-table-headers]", short: "Lists the operator policies of a virtual host", section: policies, of: inBoth, columns: policy,
+			use: "list_operator_policies [--vhost <vhost>] [--no-table-headers]", short: "Lists the operator policies in a virtual host", section: policies, of: inBoth, columns: policy,
 		}),
 		listing{path: inVHost("exchanges"), defaults: columns("name type"), banner: says("Listing exchanges for vhost %s ...", itsVHost)}.lists(command{
-			use: "list_exchanges [--vhost <vhost>] [--no-table-headers] [<column> ...]", short: "Lists exchanges", section: observability, of: inBoth,
+			use: "list_exchanges [--vhost <vhost>] [--no-table-headers] [<column> ...]", short: "Lists exchanges", section: queues, of: inBoth,
 			columns: columns("name type durable auto_delete internal arguments policy"),
 		}),
 		listing{
@@ -70,7 +70,7 @@ func listingCommands() []*command {
 			from:  map[string]string{"source_name": "source", "destination_name": "destination", "destination_kind": "destination_type"},
 			shape: func(r row) { r["source_kind"] = "exchange" },
 		}.lists(command{
-			use: "list_bindings [--vhost <vhost>] [--no-table-headers] [<column> ...]", short: "Lists bindings", section: observability, of: inBoth,
+			use: "list_bindings [--vhost <vhost>] [--no-table-headers] [<column> ...]", short: "Lists bindings", section: queues, of: inBoth,
 			columns: columns(bindingColumns),
 		}),
 	}

@@ -22,19 +22,19 @@ func liveCommands() []*command {
 			keep: func(_ *call, r row) bool { return r["state"] == "down" || r["messages"] == nil },
 		}.lists(command{
 			use:   "list_unresponsive_queues [--local] [--queue-timeout <seconds>] [<column> ...] [--no-table-headers]",
-			short: "Lists the queues that do not answer", section: observability, of: inBoth, columns: columns("name durable auto_delete arguments"),
+			short: "Lists the queues that are down or do not respond", section: queues, of: inBoth, columns: columns("name durable auto_delete arguments"),
 			flags: func(f *pflag.FlagSet) {
-				f.Bool("local", false, "accepted: all queues are asked")
-				f.Int("queue-timeout", 15, "accepted: the node waits as long as it does for any list")
+				f.Bool("local", false, "ignored; queues on all nodes are checked")
+				f.Int("queue-timeout", 15, "ignored; the node uses its normal timeout for listings")
 			},
 		}),
 		listing{
 			path: at("connections"), defaults: columns("user peer_host peer_port state"), banner: says("Listing connections ...", nil), query: asking("name node", nil),
 			shape: func(r row) { r["pid"] = pid(r["node"], r["name"]) },
 		}.lists(command{
-			use: "list_connections [--no-table-headers] [<column> ...]", short: "Lists the AMQP connections of all nodes", section: observability, of: inBoth,
+			use: "list_connections [--no-table-headers] [<column> ...]", short: "Lists the AMQP connections on all nodes", section: connections, of: inBoth,
 			columns: columns(`pid name port host peer_port peer_host ssl ssl_protocol ssl_key_exchange ssl_cipher ssl_hash
-				peer_cert_subject peer_cert_issuer peer_cert_serial_number peer_cert_validity state channels protocol auth_mechanism
+				peer_cert_subject peer_cert_issuer peer_cert_serial_number peer_cert_validity state blocked_reason channels protocol auth_mechanism
 				user vhost container_id timeout frame_max channel_max client_properties recv_oct recv_cnt send_oct send_cnt
 				send_pend connected_at node`),
 		}),
@@ -44,7 +44,7 @@ func liveCommands() []*command {
 				r["pid"], r["connection"] = pid(r["node"], r["name"]), pid(r["node"], nameIn(r["connection_details"]))
 			},
 		}.lists(command{
-			use: "list_channels [--no-table-headers] [<column> ...]", short: "Lists the channels of all connections", section: observability, of: inBoth,
+			use: "list_channels [--no-table-headers] [<column> ...]", short: "Lists the channels of all connections", section: connections, of: inBoth,
 			columns: columns(`pid connection name number user vhost transactional confirm consumer_count messages_unacknowledged
 				messages_uncommitted acks_uncommitted messages_unconfirmed prefetch_count node`),
 		}),
@@ -55,7 +55,7 @@ func liveCommands() []*command {
 				r["queue_name"], r["channel_pid"] = nameIn(r["queue"]), channelPID(r)
 			},
 		}.lists(command{
-			use: "list_consumers [--vhost <vhost>] [--no-table-headers] [<column> ...]", short: "Lists the consumers of a virtual host", section: observability, of: inBoth,
+			use: "list_consumers [--vhost <vhost>] [--no-table-headers] [<column> ...]", short: "Lists the consumers in a virtual host", section: connections, of: inBoth,
 			columns: columns("queue_name channel_pid consumer_tag ack_required prefetch_count active activity_status arguments"),
 		}),
 	}
@@ -78,7 +78,9 @@ func listQueues() *command {
 	exclusive := make(map[any]row) // consumers that let no other have messages of a queue, by its name
 	l := listing{
 		path: inVHost("queues"), defaults: columns("name messages"),
-		query: asking("name state leader", map[string]string{"owner_pid": "owner_pid_details,node", "oldest_message_age": "oldest_ready_at,oldest_unacknowledged_at"}),
+		query: asking("name state leader", map[string]string{
+			"owner_pid": "owner_pid_details,node", "oldest_message_age": "oldest_ready_at,oldest_unacknowledged_at", "messages_paged_out": "messages,messages_ram",
+		}),
 		banner: func(c *call, _ []string) {
 			c.banner("Timeout: %.1f seconds ...\nListing queues for vhost %s ...", c.timeout, c.vhost)
 		},
@@ -91,6 +93,7 @@ func listQueues() *command {
 		},
 		shape: func(r row) {
 			r["pid"], r["oldest_message_age"] = pid(r["leader"], r["name"]), oldestAge(r)
+			r["messages_paged_out"] = pagedOut(r)
 			if owner := nameIn(r["owner_pid_details"]); owner != nil {
 				r["owner_pid"] = pid(r["node"], owner)
 			}
@@ -101,16 +104,16 @@ func listQueues() *command {
 	}
 	cmd := l.lists(command{
 		use:   "list_queues [--vhost <vhost>] [--online] [--offline] [--local] [--no-table-headers] [<column>, ...]",
-		short: "Lists queues and their properties", section: observability, of: inBoth,
+		short: "Lists queues and their properties", section: queues, of: inBoth,
 		columns: columns(`name durable auto_delete arguments policy operator_policy effective_policy_definition pid owner_pid exclusive
 			exclusive_consumer_pid exclusive_consumer_tag messages_ready messages_unacknowledged messages messages_ready_ram
-			messages_unacknowledged_ram messages_ram messages_persistent message_bytes message_bytes_ready message_bytes_unacknowledged
+			messages_unacknowledged_ram messages_ram messages_paged_out messages_dlx messages_persistent message_bytes message_bytes_ready message_bytes_unacknowledged
 			message_bytes_ram message_bytes_persistent head_message_timestamp disk_reads disk_writes consumers consumer_utilisation
 			consumer_capacity memory state type leader members online oldest_message_age`),
 		flags: func(f *pflag.FlagSet) {
-			f.BoolVar(&online, "online", false, "those that a node leads")
-			f.BoolVar(&offline, "offline", false, "those that no node leads")
-			f.BoolVar(&local, "local", false, "those that the node leads")
+			f.BoolVar(&online, "online", false, "list only queues that have a leader")
+			f.BoolVar(&offline, "offline", false, "list only queues that have no leader")
+			f.BoolVar(&local, "local", false, "list only queues whose leader is the target node")
 		},
 	})
 	list := cmd.run
@@ -140,6 +143,20 @@ func listQueues() *command {
 func channelPID(consumer row) any {
 	channel, _ := consumer["channel_details"].(map[string]any)
 	return pid(channel["node"], channel["name"])
+}
+
+// pagedOut returns how many messages a transient queue has moved from memory to disk, or nil if the queue did
+// not report its counts. A replicated queue, which has a leader, keeps all messages on disk and pages none out.
+func pagedOut(r row) any {
+	all, hasAll := r["messages"].(float64)
+	inMemory, hasInMemory := r["messages_ram"].(float64)
+	switch {
+	case !hasAll || !hasInMemory:
+		return nil
+	case r["leader"] != nil:
+		return 0.0
+	}
+	return max(0, all-inMemory)
 }
 
 // oldestAge is how many seconds ago the oldest message of a queue was published; nil without one.

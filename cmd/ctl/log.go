@@ -25,7 +25,7 @@ func logCommands() []*command {
 		eventCommand(), observerCommand(),
 		{
 			use: "log_tail [--number|-N <number>]", section: observability, of: inDiagnostics, short: "Shows the last lines of the node's log",
-			flags: func(f *pflag.FlagSet) { f.IntVarP(&lines, "number", "N", 10, "of lines") },
+			flags: func(f *pflag.FlagSet) { f.IntVarP(&lines, "number", "N", 10, "number of lines to show") },
 			run: func(c *call, _ []string) error {
 				if lines < 1 {
 					return misuse("--number must be positive")
@@ -43,8 +43,8 @@ func logCommands() []*command {
 			},
 		},
 		{
-			use: "log_tail_stream [--duration|-d <seconds>]", section: observability, of: inDiagnostics, patience: year, short: "Shows what the node logs from now on",
-			flags: func(f *pflag.FlagSet) { f.IntVarP(&duration, "duration", "d", year, "how long, in seconds") },
+			use: "log_tail_stream [--duration|-d <seconds>]", section: observability, of: inDiagnostics, patience: year, short: "Streams new lines from the node's log",
+			flags: func(f *pflag.FlagSet) { f.IntVarP(&duration, "duration", "d", year, "number of seconds to stream") },
 			run: func(c *call, _ []string) error {
 				name, err := c.meant()
 				if err != nil {
@@ -55,8 +55,8 @@ func logCommands() []*command {
 			},
 		},
 		{
-			use: "log_location [--all|-a]", section: configuration, of: inDiagnostics, short: "Shows where the node's log goes",
-			flags: func(f *pflag.FlagSet) { f.BoolP("all", "a", false, "accepted: all are always shown") },
+			use: "log_location [--all|-a]", section: configuration, of: inDiagnostics, short: "Shows where the node writes its log",
+			flags: func(f *pflag.FlagSet) { f.BoolP("all", "a", false, "ignored; all locations are always shown") },
 			run: func(c *call, _ []string) error {
 				name, err := c.meant()
 				if err != nil {

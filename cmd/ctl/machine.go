@@ -16,7 +16,7 @@ import (
 func machineCommands() []*command {
 	return []*command{
 		{
-			use: "os_env", section: configuration, of: inDiagnostics, short: "Lists the variables of the environment that settings come from",
+			use: "os_env", section: configuration, of: inDiagnostics, short: "Lists the environment variables that configure the node",
 			run: func(c *call, _ []string) error {
 				return c.settingsFrom("Listing environment variables that node %s was started with ...", "variables", func(from string) bool {
 					return strings.HasPrefix(from, "WARREN_") || strings.HasPrefix(from, "RABBITMQ_")
@@ -24,18 +24,18 @@ func machineCommands() []*command {
 			},
 		},
 		{
-			use: "command_line_arguments", section: configuration, of: inDiagnostics, short: "Lists the flags that settings come from",
+			use: "command_line_arguments", section: configuration, of: inDiagnostics, short: "Lists the command-line flags that configure the node",
 			run: func(c *call, _ []string) error {
 				return c.settingsFrom("Listing flags that node %s was started with ...", "flags", func(from string) bool { return strings.HasPrefix(from, "--") })
 			},
 		},
 		{
-			use: "list_network_interfaces", section: observability, of: inDiagnostics, offline: true, short: "Lists the network interfaces of this machine, and their addresses",
-			flags: func(f *pflag.FlagSet) { f.Bool("offline", false, "accepted: no node is asked") },
+			use: "list_network_interfaces", section: observability, of: inDiagnostics, offline: true, short: "Lists this machine's network interfaces and their addresses",
+			flags: func(f *pflag.FlagSet) { f.Bool("offline", false, "ignored; this command never contacts a node") },
 			run:   func(c *call, _ []string) error { return c.interfaces() },
 		},
 		{
-			use: "discover_peers", section: clustering, of: inDiagnostics, short: "Lists the nodes that have found each other",
+			use: "discover_peers", section: clustering, of: inDiagnostics, short: "Lists the nodes in the cluster",
 			run: func(c *call, _ []string) error {
 				c.banner("Discovering peers nodes ...")
 				names, err := c.names("nodes")
@@ -46,11 +46,11 @@ func machineCommands() []*command {
 			},
 		},
 		{
-			use: "certificates", section: configuration, of: inDiagnostics, short: "Lists the certificates of the node's listeners, and when they end",
+			use: "certificates", section: configuration, of: inDiagnostics, short: "Lists the node's listener certificates and their expiration dates",
 			run: func(c *call, _ []string) error { return c.certificates() },
 		},
 		{
-			use: "message_size_stats", section: observability, of: inDiagnostics, format: "pretty_table", short: "Shows how large the messages are that clients have published, on all nodes",
+			use: "message_size_stats", section: observability, of: inDiagnostics, format: "pretty_table", short: "Shows the size distribution of published messages across all nodes",
 			run: func(c *call, _ []string) error {
 				c.banner("Gathering message size statistics across the cluster ...")
 				var classes []row
@@ -90,14 +90,14 @@ func (c *call) settingsFrom(banner, what string, there func(from string) bool) e
 		}
 	}
 	if len(lines) == 0 {
-		lines = []string{fmt.Sprintf("Node %s was given no %s.", name, what)}
+		lines = []string{fmt.Sprintf("Node %s was started with no configuration %s.", name, what)}
 	}
 	return c.tell(strings.Join(lines, "\n"), map[string]any{"result": "ok", "node": name, what: given})
 }
 
 func (c *call) interfaces() error {
 	if c.url != "" {
-		return unsupported("those of another machine are not told: run the command there")
+		return unsupported("list_network_interfaces does not work with --url. Run it on the node's machine.")
 	}
 	c.banner("Listing the network interfaces of this machine ...")
 	all, err := net.Interfaces()
@@ -109,7 +109,7 @@ func (c *call) interfaces() error {
 	for _, one := range all {
 		addresses, err := one.Addrs()
 		if err != nil {
-			return fmt.Errorf("addresses of %s: %w", one.Name, err)
+			return fmt.Errorf("list the addresses of interface %s: %w", one.Name, err)
 		}
 		list := []string{}
 		for _, a := range addresses {

@@ -13,7 +13,7 @@ import (
 )
 
 // stillRuns follows RabbitMQ's words: stop_app only drains a node here.
-const stillRuns = "\nHere its process must have ended, too. While that runs, reset on its machine takes it out after stop_app"
+const stillRuns = "\nIn Warren, stop_app is not enough: the node's process must have exited. To remove a running node, run stop_app and then reset on its machine."
 
 // memberCommands change which nodes there are, and what they do.
 func memberCommands() []*command {
@@ -21,23 +21,23 @@ func memberCommands() []*command {
 	return []*command{
 		{
 			use: "forget_cluster_node [--force] [--offline] <existing_cluster_member_node>", least: 1, most: 1, section: clustering, of: inCtl,
-			short: "Removes a node that is down from the cluster; its replicas are made elsewhere",
+			short: "Removes a stopped node from the cluster and re-creates its replicas on other nodes",
 			flags: func(f *pflag.FlagSet) {
-				f.BoolVar(&force, "force", false, "also a node that seems to run, or that alone has some replicas")
-				f.BoolVar(&offline, "offline", false, "accepted: the node that is asked must run all the same, as a majority decides")
+				f.BoolVar(&force, "force", false, "remove the node even if it appears to be running or holds the only replica of some queues")
+				f.BoolVar(&offline, "offline", false, "ignored; the target node must be running, because removing a node requires a majority")
 			},
 			run: func(c *call, args []string) error {
 				err := forgetNode(c, args[0], force)
 				if offline && errors.Is(err, control.ErrUnreachable) { // RabbitMQ would change the files of the node here
-					return &failure{code: exitUnavailable, text: "--offline has no meaning in Warren: a majority of the nodes decides who belongs to the cluster, and no stopped one. " +
-						"Start this node, which waits for no other, or ask one that runs"}
+					return &failure{code: exitUnavailable, text: "--offline is not supported: removing a node requires a running majority of the cluster. " +
+						"Start this node (it does not wait for its peers), or run the command on a running node."}
 				}
 				return err
 			},
 		},
 		{
 			use: "await_online_quorum_plus_one", section: clustering, of: inUpgrade, patience: 120,
-			short: "Waits until every queue would keep its quorum without the node, and no replica has to catch up for it",
+			short: "Waits until every queue would keep a quorum of up-to-date replicas if the node stopped",
 			run: func(c *call, _ []string) error {
 				c.banner("Will wait for a quorum + 1 of nodes to be online for all quorum queues and streams for %v seconds...", c.timeout)
 				nodes, err := c.nodes()
@@ -110,7 +110,7 @@ func forgetNode(c *call, name string, force bool) error {
 		case http.StatusNotFound:
 			err = &failure{code: exitUnavailable, text: "The node selected is not in the cluster."}
 		case http.StatusPreconditionFailed:
-			err = &failure{code: exitSoftware, text: r.Reason + " (--force)"}
+			err = &failure{code: exitSoftware, text: r.Reason + " (use --force to remove the node anyway)"}
 		case http.StatusServiceUnavailable:
 			err = &failure{code: exitUnavailable, text: r.Reason}
 		}

@@ -80,7 +80,7 @@ func TestDrainAndRevive(t *testing.T) {
 	} else if !strings.Contains(out, fmt.Sprintf(", level %d, meta leader", level.Known)) {
 		t.Errorf("cluster_status says no level: %s", out)
 	}
-	if out := a.do(t, "status"); !strings.Contains(out, fmt.Sprintf("Level of the cluster: %d, known to the node: %d\n", level.Known, level.Known)) {
+	if out := a.do(t, "status"); !strings.Contains(out, fmt.Sprintf("Cluster level: %d (this node supports up to %d)\n", level.Known, level.Known)) {
 		t.Errorf("status says no level: %s", out)
 	}
 	var status struct {

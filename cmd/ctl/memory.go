@@ -18,7 +18,7 @@ func (c *call) memory(node string) (parts map[string]uint64, total uint64, err e
 	}
 	var values map[string]any
 	if err := json.Unmarshal(answer.Memory, &values); err != nil {
-		return nil, 0, fmt.Errorf("memory of %s: %w", node, err)
+		return nil, 0, fmt.Errorf("cannot parse the memory breakdown of node %s: %w", node, err)
 	}
 	parts = make(map[string]uint64)
 	for name, v := range values {
@@ -39,8 +39,10 @@ func (c *call) memory(node string) (parts map[string]uint64, total uint64, err e
 func memoryCommand() *command {
 	unit := "gb"
 	return &command{
-		use: "memory_breakdown [--unit <unit>]", section: observability, of: inDiagnostics, short: "Shows what the node uses memory for",
-		flags: func(f *pflag.FlagSet) { f.StringVar(&unit, "unit", unit, "bytes, mb, mib, gb, gib, ...") },
+		use: "memory_breakdown [--unit <unit>]", section: observability, of: inDiagnostics, short: "Shows the node's memory use by category",
+		flags: func(f *pflag.FlagSet) {
+			f.StringVar(&unit, "unit", unit, "unit for sizes: bytes, kb, kib, mb, mib, gb, gib, tb or tib")
+		},
 		run: func(c *call, _ []string) error {
 			if err := checkUnit(unit); err != nil {
 				return err

@@ -20,13 +20,16 @@ type selection struct {
 	numbers             []uint
 }
 
+// selectionHelp is part of the help of every command that changes selected messages.
+const selectionHelp = "Use the options to select messages. Without a selection, the command applies to all ready messages. It always skips unacknowledged messages."
+
 func (s *selection) flags(f *pflag.FlagSet) {
-	f.UintSliceVar(&s.numbers, "numbers", nil, "those with these numbers, as list_messages shows them: 7,9")
-	f.StringVar(&s.key, "routing-key", "", "those with this routing key")
-	f.StringVar(&s.header, "header", "", "those with this header: a name, or name=value")
-	f.StringVar(&s.text, "text", "", "those with this text in their payload")
-	f.BoolVar(&s.dead, "dead-lettered", false, "the queue's dead letters that are still on their way")
-	f.BoolVar(&s.delayed, "delayed", false, "those that an exchange delays: its name stands for the queue's")
+	f.UintSliceVar(&s.numbers, "numbers", nil, "select messages by the numbers that list_messages shows, such as 7,9")
+	f.StringVar(&s.key, "routing-key", "", "select messages with this routing key")
+	f.StringVar(&s.header, "header", "", "select messages with this header, given as name or name=value")
+	f.StringVar(&s.text, "text", "", "select messages whose payload contains this text")
+	f.BoolVar(&s.dead, "dead-lettered", false, "select dead-lettered messages that have not yet reached their target queues")
+	f.BoolVar(&s.delayed, "delayed", false, "select the messages waiting in a delayed-message exchange; pass the exchange name as <queue>")
 }
 
 func (s *selection) words() map[string]string {
@@ -52,7 +55,7 @@ func (s *selection) state() string {
 // check refuses what contradicts itself.
 func (s *selection) check() error {
 	if len(s.numbers) > 0 && len(s.words()) > 0 {
-		return misuse("--numbers says already which messages are meant")
+		return misuse("--numbers cannot be combined with --routing-key, --header or --text")
 	}
 	return nil
 }
@@ -131,8 +134,8 @@ func (c *call) browse(queue string, s selection, limit int, see func(row) (more 
 
 func peekCommand() *command {
 	return &command{
-		use: "peek [--vhost <vhost>] <queue> <position>", least: 2, most: 2, section: queues, of: inQueues, format: "pretty_table",
-		short: "Shows the message at a position of a queue, and leaves it there",
+		use: "peek [--vhost <vhost>] <queue> <position>", least: 2, most: 2, section: messages, of: inQueues, format: "pretty_table",
+		short: "Shows the message at a given position in a queue without removing it",
 		run: func(c *call, args []string) error {
 			position, err := strconv.Atoi(args[1])
 			if err != nil || position < 1 {
@@ -172,13 +175,13 @@ func listMessages() *command {
 	var s selection
 	limit := 50
 	return &command{
-		use: "list_messages [--vhost <vhost>] [--limit <limit>] <queue> [<column> ...]", least: 1, most: -1, section: queues, of: 0,
-		short:   "Lists the messages of a queue, and leaves them there",
-		columns: columns("number state consumer_tag redelivered returned failed published_at expires_at reason died_at exchange routing_key payload_bytes payload payload_encoding properties"),
+		use: "list_messages [--vhost <vhost>] [--limit <limit>] <queue> [<column> ...]", least: 1, most: -1, section: messages, of: 0,
+		short:   "Lists the messages in a queue without removing them",
+		columns: columns("number state consumer_tag redelivered requeue_count failed published_at expires_at reason died_at exchange routing_key payload_bytes payload payload_encoding properties"),
 		flags: func(f *pflag.FlagSet) {
 			s.flags(f)
-			f.BoolVar(&s.held, "unacknowledged", false, "those that consumers have")
-			f.IntVar(&limit, "limit", limit, "so many at most")
+			f.BoolVar(&s.held, "unacknowledged", false, "select messages that have been delivered but not acknowledged")
+			f.IntVar(&limit, "limit", limit, "maximum number of messages to list")
 		},
 		run: func(c *call, args []string) error {
 			if err := s.check(); err != nil {
@@ -189,13 +192,14 @@ func listMessages() *command {
 				shown = args[1:]
 			}
 			for _, column := range shown {
-				if !slices.Contains(c.columns, column) {
+				if !slices.Contains(c.columns, column) && column != "returned" { // the deprecated name of requeue_count
 					return misuse("Info key(s) " + column + " are not supported")
 				}
 			}
-			c.banner("Listing messages of queue '%s' in vhost '%s' ...", args[0], c.vhost)
+			c.banner("Listing messages in queue '%s' in vhost '%s' ...", args[0], c.vhost)
 			var rows []row
 			err := c.browse(args[0], s, limit, func(m row) bool {
+				m["requeue_count"] = m["returned"] // every version sends the deprecated name
 				rows = append(rows, m)
 				return len(rows) < limit
 			})
@@ -216,7 +220,7 @@ type operated struct {
 
 // operate deals with what is selected, piece by piece. It ends after as many messages as there were
 // at first: those that come back to the queue are not taken again and again.
-func (c *call) operate(what, queue string, s selection, to map[string]any) error {
+func (c *call) operate(what, pastTense, queue string, s selection, to map[string]any) error {
 	if err := s.check(); err != nil {
 		return err
 	}
@@ -240,18 +244,25 @@ func (c *call) operate(what, queue string, s selection, to map[string]any) error
 		sum.Done, sum.Held, sum.Failed = sum.Done+one.Done, sum.Held+one.Held, sum.Failed+one.Failed
 		seen.Store(int64(sum.Done + sum.Held))
 		if one.Failed > 0 {
-			return &failure{code: exitUnavailable, text: fmt.Sprintf("%d messages are dealt with, %d are not: %s", sum.Done, sum.Failed, one.Reason)}
+			return &failure{code: exitUnavailable, text: fmt.Sprintf("%s %s, but failed to %s %d: %s", pastTense, messageCount(sum.Done), what, sum.Failed, one.Reason)}
 		}
 		if one.Next == nil || int(seen.Load()) >= total {
 			break
 		}
 		after = *one.Next
 	}
-	text := fmt.Sprintf("%d messages", sum.Done)
+	text := pastTense + " " + messageCount(sum.Done)
 	if sum.Held > 0 {
-		text += fmt.Sprintf("; consumers hold %d more", sum.Held)
+		text += fmt.Sprintf("; skipped %d unacknowledged", sum.Held)
 	}
-	return c.tell(text, map[string]any{"result": "ok", "done": sum.Done, "held": sum.Held})
+	return c.tell(text, map[string]any{"result": "ok", "done": sum.Done, "unacknowledged": sum.Held, "held": sum.Held}) // held is deprecated
+}
+
+func messageCount(n uint64) string {
+	if n == 1 {
+		return "1 message"
+	}
+	return fmt.Sprintf("%d messages", n)
 }
 
 // messagesIn is how many there are of the kind that is selected.
@@ -270,7 +281,7 @@ func (c *call) messagesIn(name string, s *selection) (int, error) {
 	case s.delayed:
 		return in.Delayed, nil
 	case in.Messages == nil:
-		return 0, &failure{code: exitUnavailable, text: fmt.Sprintf("The leader of queue '%s' does not say how many messages it has", name)}
+		return 0, &failure{code: exitUnavailable, text: fmt.Sprintf("The leader of queue '%s' did not report a message count. Check the queue with quorum_status, then try again.", name)}
 	case s.dead:
 		return in.Dead, nil
 	}
@@ -281,18 +292,18 @@ func deleteMessages() *command {
 	var s selection
 	var yes bool
 	return &command{
-		use: "delete_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] [--yes] <queue>", least: 1, most: 1, section: queues, of: 0, patience: 3600,
-		short: "Deletes the messages of a queue that match, or all that nobody holds",
+		use: "delete_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] [--yes] <queue>", least: 1, most: 1, section: messages, of: 0, patience: 3600,
+		short: "Deletes messages from a queue", long: selectionHelp,
 		flags: func(f *pflag.FlagSet) {
 			s.flags(f)
-			f.BoolVar(&yes, "yes", false, "do not ask")
+			f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
 		},
 		run: func(c *call, args []string) error {
-			if err := c.confirm(yes, "Delete messages of queue '%s' for good?", args[0]); err != nil {
+			if err := c.confirm(yes, "Permanently delete messages from queue '%s'?", args[0]); err != nil {
 				return err
 			}
-			c.banner("Deleting messages of queue '%s' in vhost '%s' ...", args[0], c.vhost)
-			return c.operate("delete", args[0], s, nil)
+			c.banner("Deleting messages from queue '%s' in vhost '%s' ...", args[0], c.vhost)
+			return c.operate("delete", "Deleted", args[0], s, nil)
 		},
 	}
 }
@@ -300,11 +311,11 @@ func deleteMessages() *command {
 func moveMessages() *command {
 	var s selection
 	return &command{
-		use: "move_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] <queue> <destination queue>", least: 2, most: 2, section: queues, of: 0, patience: 3600,
-		short: "Moves the messages of a queue that match, or all that nobody holds, to another", flags: s.flags,
+		use: "move_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] <queue> <destination queue>", least: 2, most: 2, section: messages, of: 0, patience: 3600,
+		short: "Moves messages from one queue to another", long: selectionHelp, flags: s.flags,
 		run: func(c *call, args []string) error {
-			c.banner("Moving messages of queue '%s' to '%s' in vhost '%s' ...", args[0], args[1], c.vhost)
-			return c.operate("move", args[0], s, map[string]any{"queue": args[1]})
+			c.banner("Moving messages from queue '%s' to '%s' in vhost '%s' ...", args[0], args[1], c.vhost)
+			return c.operate("move", "Moved", args[0], s, map[string]any{"queue": args[1]})
 		},
 	}
 }
@@ -312,11 +323,13 @@ func moveMessages() *command {
 func requeueMessages() *command {
 	var s selection
 	return &command{
-		use: "requeue_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] <queue>", least: 1, most: 1, section: queues, of: 0, patience: 3600,
-		short: "Puts the messages of a queue that match, or all that nobody holds, back into the queues in which they died", flags: s.flags,
+		use: "requeue_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] <queue>", least: 1, most: 1, section: messages, of: 0, patience: 3600,
+		short: "Moves dead-lettered messages back to the queues that they came from",
+		long:  "<queue> is the dead-letter queue. Each message returns to the queue that most recently dead-lettered it. With --delayed, the selected messages are released from the exchange immediately.\n\n" + selectionHelp,
+		flags: s.flags,
 		run: func(c *call, args []string) error {
-			c.banner("Requeueing messages of queue '%s' in vhost '%s' ...", args[0], c.vhost)
-			return c.operate("requeue", args[0], s, nil)
+			c.banner("Requeueing messages from queue '%s' in vhost '%s' ...", args[0], c.vhost)
+			return c.operate("requeue", "Requeued", args[0], s, nil)
 		},
 	}
 }
@@ -327,12 +340,12 @@ func (c *call) confirm(yes bool, question string, args ...any) error {
 		return nil
 	}
 	if !isTerminal(c.In) {
-		return &failure{code: exitUsage, text: "This cannot be undone: say --yes, or try it with --dry-run"}
+		return &failure{code: exitUsage, text: "This operation cannot be undone. Pass --yes to confirm, or --dry-run to preview the request."}
 	}
 	fmt.Fprint(c.Err, printable(fmt.Sprintf(question+" [y/N] ", args...)))
 	answer, err := c.firstLine("An answer")
 	if err != nil || !strings.HasPrefix(strings.ToLower(answer), "y") {
-		return &failure{code: exitUsage, text: "Nothing was done"}
+		return &failure{code: exitUsage, text: "Canceled. Nothing was changed."}
 	}
 	return nil
 }

@@ -57,7 +57,7 @@ func (c *call) movingLeaders() (ended func()) {
 		return func() {} // the rebalance itself reports the error
 	}
 	first := true
-	return c.working("moving leaderships", func() (done int, err error) {
+	return c.working("moving leaders", func() (done int, err error) {
 		if first { // the bar starts from the first count, and the plan is not made yet
 			first = false
 			return 0, nil
@@ -99,5 +99,5 @@ func (c *call) handingOver(node string) (ended func()) {
 	if err != nil {
 		return func() {}
 	}
-	return c.working("handing over", given, -before)
+	return c.working("transferring leadership", given, -before)
 }

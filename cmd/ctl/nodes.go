@@ -11,7 +11,7 @@ func nodeCommands() []*command {
 		clusterCommand(), statusCommand(), memoryCommand(),
 		{
 			use: "set_vm_memory_high_watermark <fraction> | absolute <value>", least: 1, most: 2, section: configuration, of: inCtl,
-			short: "Sets how much memory the node may use before publishers wait, until it restarts",
+			short: "Sets the memory use at which publishers are blocked (until the node restarts)",
 			run: func(c *call, args []string) error {
 				value, err := watermark(args)
 				if err != nil {
@@ -27,7 +27,7 @@ func nodeCommands() []*command {
 		},
 		{
 			use: "set_disk_free_limit <disk_limit> | mem_relative <fraction>", least: 1, most: 2, section: configuration, of: inCtl,
-			short: "Sets how much disk must be free before publishers wait, until the node restarts",
+			short: "Sets the free disk space below which publishers are blocked (until the node restarts)",
 			run: func(c *call, args []string) error {
 				value, err := diskFreeLimit(args)
 				if err != nil {
@@ -66,6 +66,7 @@ func (a alarm) String() string {
 type nodeJSON struct {
 	Name          string     `json:"name"`
 	Running       bool       `json:"running"`
+	OS            string     `json:"os"` // as in GOOS; the first release does not send it
 	OSPid         string     `json:"os_pid"`
 	Processors    int        `json:"processors"`
 	Uptime        int64      `json:"uptime"`

@@ -20,8 +20,8 @@ func observerCommand() *command {
 	var interval int
 	return &command{
 		use: "observer [--interval|-i <seconds>]", section: observability, of: inDiagnostics, patience: year,
-		short: "Shows the node, the busiest queues and the busiest connections, again and again", long: "Ctrl-C ends it. Where its output is no terminal it shows them once.",
-		flags: func(f *pflag.FlagSet) { f.IntVarP(&interval, "interval", "i", 5, "seconds between two looks") },
+		short: "Shows a live view of the node and the busiest queues and connections", long: "Press Ctrl-C to exit. If the output is not a terminal, the command prints the view once and exits.",
+		flags: func(f *pflag.FlagSet) { f.IntVarP(&interval, "interval", "i", 5, "seconds between refreshes") },
 		run: func(c *call, _ []string) error {
 			if interval < 1 {
 				return misuse("--interval must be positive")
@@ -165,18 +165,18 @@ func (o *observed) text() string {
 	var b strings.Builder
 	mib := func(n uint64) string { return fmt.Sprintf("%.0f MiB", float64(n)/(1<<20)) }
 	all, flow := &o.Cluster, &o.Cluster.Traffic
-	fmt.Fprintf(&b, "%s  node %s of %s, up %v\n", o.At, o.Node, all.Name, time.Duration(o.Uptime)*time.Second)
+	fmt.Fprintf(&b, "%s  node %s in cluster %s, up %v\n", o.At, o.Node, all.Name, time.Duration(o.Uptime)*time.Second)
 	fmt.Fprintf(&b, "memory %s of %s, disk free %s, file descriptors %d\n", mib(o.Memory), mib(o.Limit), mib(o.Disk), o.Files)
 	fmt.Fprintf(&b, "alarms: %s\n\n", cmp.Or(strings.Join(texts(o.Alarms), ", "), "none"))
 	fmt.Fprintf(&b, "%d connections, %d channels, %d consumers, %d queues\n", all.Totals["connections"], all.Totals["channels"], all.Totals["consumers"], all.Totals["queues"])
 	fmt.Fprintf(&b, "%d messages: %d ready, %d unacknowledged\n", all.Queues.Messages, all.Queues.Ready, all.Queues.Out)
-	fmt.Fprintf(&b, "a second: %.1f published, %.1f confirmed, %.1f delivered, %.1f acknowledged\n", flow.Published.Rate, flow.Confirmed.Rate, flow.Delivered.Rate, flow.Acked.Rate)
+	fmt.Fprintf(&b, "messages/s: %.1f published, %.1f confirmed, %.1f delivered, %.1f acknowledged\n", flow.Published.Rate, flow.Confirmed.Rate, flow.Delivered.Rate, flow.Acked.Rate)
 	t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprint(t, "\nqueue\tmessages\tpublished/s\tdelivered/s\tconsumers\n")
 	for _, q := range o.Queues {
 		fmt.Fprintf(t, "%s\t%d\t%.1f\t%.1f\t%d\n", printable(escape(q.VHost+" "+q.Name)), q.Messages, q.Traffic.Published.Rate, q.Traffic.Delivered.Rate, q.Consumers)
 	}
-	fmt.Fprint(t, "\nconnection\tuser\tchannels\tkB/s from it\tkB/s to it\n")
+	fmt.Fprint(t, "\nconnection\tuser\tchannels\tkB/s from client\tkB/s to client\n")
 	for _, conn := range o.Connections {
 		fmt.Fprintf(t, "%s\t%s\t%d\t%.1f\t%.1f\n", escape(conn.Name), printable(escape(conn.User)), conn.Channels, conn.From.Rate/1000, conn.To.Rate/1000)
 	}

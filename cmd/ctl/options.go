@@ -20,13 +20,13 @@ type options struct {
 
 func (o *options) flags(f *pflag.FlagSet) {
 	o.target.flags(f, os.Getenv)
-	f.StringVarP(&o.vhost, "vhost", "p", "/", "virtual host")
-	f.StringVar(&o.formatter, "formatter", "", "table, pretty_table, json, csv or erlang")
-	f.BoolVarP(&o.quiet, "quiet", "q", false, "no informational lines")
-	f.BoolVarP(&o.silent, "silent", "s", false, "no informational lines, no table headers")
-	f.BoolVar(&o.noHeaders, "no-table-headers", false, "no table headers")
-	f.Float64VarP(&o.timeout, "timeout", "t", 60, "seconds to wait for the node")
-	f.BoolVar(&o.dryRun, "dry-run", false, "change nothing, and say what the node would be asked for")
+	f.StringVarP(&o.vhost, "vhost", "p", "/", "virtual host to operate on")
+	f.StringVar(&o.formatter, "formatter", "", "output format: table, pretty_table, json, csv or erlang")
+	f.BoolVarP(&o.quiet, "quiet", "q", false, "suppress informational messages")
+	f.BoolVarP(&o.silent, "silent", "s", false, "suppress informational messages and table headers")
+	f.BoolVar(&o.noHeaders, "no-table-headers", false, "suppress table headers")
+	f.Float64VarP(&o.timeout, "timeout", "t", 60, "seconds to wait for the command to finish; some slow commands have a longer default")
+	f.BoolVar(&o.dryRun, "dry-run", false, "print the requests that would change something, without sending them")
 	f.BoolP("longnames", "l", false, "")
 	f.Bool("print-stacktrace", false, "")
 	for _, ignored := range ignored() {

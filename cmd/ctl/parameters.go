@@ -10,16 +10,16 @@ func parameterCommands() []*command {
 	return []*command{
 		listing{path: func(c *call, _ []string) []string { return []string{"parameters"} }, shape: asJSON("value"), banner: says("Listing runtime parameters for vhost %q ...", itsVHost),
 			keep: func(c *call, r row) bool { return r["vhost"] == c.vhost }}.lists(command{
-			use: "list_parameters [--vhost <vhost>] [--no-table-headers]", section: parameters, of: inBoth, short: "Lists the runtime parameters of a virtual host",
+			use: "list_parameters [--vhost <vhost>] [--no-table-headers]", section: parameters, of: inBoth, short: "Lists the runtime parameters in a virtual host",
 			columns: columns("component name value"),
 		}),
 		listing{path: at("global-parameters"), shape: asJSON("value"), banner: says("Listing global runtime parameters ...", nil)}.lists(command{
-			use: "list_global_parameters [--no-table-headers]", section: parameters, of: inBoth, short: "Lists the runtime parameters of the cluster",
+			use: "list_global_parameters [--no-table-headers]", section: parameters, of: inBoth, short: "Lists the global runtime parameters",
 			columns: columns("name value"),
 		}),
 		{
 			use: "set_parameter [--vhost <vhost>] <component_name> <name> <value>", least: 3, most: 3, section: parameters, of: inCtl,
-			short: "Sets a runtime parameter of a virtual host to a JSON value",
+			short: "Sets a runtime parameter in a virtual host to a JSON value",
 			run: func(c *call, args []string) error {
 				c.banner("Setting runtime parameter %q for component %q to \"%s\" in vhost %q ...", args[1], args[0], args[2], c.vhost)
 				return c.setParameter(args[2], map[string]any{"component": args[0], "vhost": c.vhost, "name": args[1]}, "parameters", args[0], c.vhost, args[1])
@@ -27,7 +27,7 @@ func parameterCommands() []*command {
 		},
 		{
 			use: "clear_parameter [--vhost <vhost>] <component_name> <name>", least: 2, most: 2, section: parameters, of: inCtl,
-			short: "Removes a runtime parameter of a virtual host",
+			short: "Removes a runtime parameter from a virtual host",
 			run: func(c *call, args []string) error {
 				c.banner("Clearing runtime parameter %q for component %q on vhost %q ...", args[1], args[0], c.vhost)
 				return c.clearParameter("parameters", args[0], c.vhost, args[1])
@@ -35,7 +35,7 @@ func parameterCommands() []*command {
 		},
 		{
 			use: "set_global_parameter <name> <value>", least: 2, most: 2, section: parameters, of: inCtl,
-			short: "Sets a runtime parameter of the cluster to a JSON value",
+			short: "Sets a global runtime parameter to a JSON value",
 			run: func(c *call, args []string) error {
 				c.banner("Setting global runtime parameter %q to \"%s\" ...", args[0], args[1])
 				return c.setParameter(args[1], map[string]any{"name": args[0]}, "global-parameters", args[0])
@@ -43,7 +43,7 @@ func parameterCommands() []*command {
 		},
 		{
 			use: "clear_global_parameter <name>", least: 1, most: 1, section: parameters, of: inCtl,
-			short: "Removes a runtime parameter of the cluster",
+			short: "Removes a global runtime parameter",
 			run: func(c *call, args []string) error {
 				c.banner("Clearing global runtime parameter %q ...", args[0])
 				return c.clearParameter("global-parameters", args[0])

@@ -13,7 +13,8 @@ func permissionCommands() []*command {
 	return []*command{
 		{
 			use: "authenticate_user <username> <password>", least: 1, most: 2, section: users, of: inCtl,
-			short: "Tries whether a user can log in with a password",
+			short: "Checks whether a user can log in with a password",
+			long:  "If you omit the password, it is read from standard input.",
 			run: func(c *call, args []string) error {
 				c.banner("Authenticating user %q ...", args[0])
 				password, err := c.secret(args)
@@ -25,7 +26,8 @@ func permissionCommands() []*command {
 		},
 		{
 			use: "set_permissions [--vhost <vhost>] <username> <conf> <write> <read>", least: 4, most: 4, section: access, of: inCtl,
-			short: "Grants a user permissions in a virtual host, as three patterns of names",
+			short: "Sets a user's configure, write and read permissions in a virtual host",
+			long:  "Each permission is a regular expression that is matched against queue and exchange names.",
 			run: func(c *call, args []string) error {
 				c.banner("Setting permissions for user %q in vhost %q ...", args[0], c.vhost)
 				return c.succeeded(c.permit(args[0], c.vhost, args[1:]))
@@ -33,7 +35,7 @@ func permissionCommands() []*command {
 		},
 		{
 			use: "set_permissions_globally <username> <conf> <write> <read>", least: 4, most: 4, section: access, of: inCtl,
-			short: "Grants a user permissions in every virtual host that there is now",
+			short: "Sets a user's permissions in all existing virtual hosts",
 			run: func(c *call, args []string) error {
 				c.banner("Setting permissions for user %q in all virtual hosts ...", args[0])
 				names, err := c.names("vhosts")
@@ -50,7 +52,7 @@ func permissionCommands() []*command {
 		},
 		{
 			use: "clear_permissions [--vhost <vhost>] <username>", least: 1, most: 1, section: access, of: inCtl,
-			short: "Takes a user's permissions in a virtual host away",
+			short: "Revokes a user's permissions in a virtual host",
 			run: func(c *call, args []string) error {
 				c.banner("Clearing permissions for user %q in vhost %q ...", args[0], c.vhost)
 				return c.succeeded(c.cleared(c.node.Delete(c.ctx, control.Path("permissions", c.vhost, args[0]), ""), args[0]))
@@ -58,7 +60,7 @@ func permissionCommands() []*command {
 		},
 		{
 			use: "set_topic_permissions [--vhost <vhost>] <username> <exchange> <write> <read>", least: 4, most: 4, section: access, of: inCtl,
-			short: "Limits a user's routing keys at a topic exchange",
+			short: "Sets the routing keys that a user can publish and bind with on a topic exchange",
 			run: func(c *call, args []string) error {
 				c.banner("Setting topic permissions on %q for user %q in vhost %q ...", args[1], args[0], c.vhost)
 				_, err := c.node.Put(c.ctx, control.Path("topic-permissions", c.vhost, args[0]),
@@ -68,7 +70,7 @@ func permissionCommands() []*command {
 		},
 		{
 			use: "clear_topic_permissions [--vhost <vhost>] <username> [<exchange>]", least: 1, most: 2, section: access, of: inCtl,
-			short: "Lifts the limits of a user's routing keys, at one exchange or at all",
+			short: "Clears a user's topic permissions for one exchange or for all exchanges",
 			run: func(c *call, args []string) error {
 				if len(args) == 2 {
 					c.banner("Clearing topic permissions on %q for user %q in vhost %q ...", args[1], args[0], c.vhost)

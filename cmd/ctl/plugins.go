@@ -19,7 +19,7 @@ import (
 
 // pluginCommand has rabbitmq-plugins' commands below one of its own.
 func (t *Tool) pluginCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "plugins <command>", Short: "What rabbitmq-plugins does: list, enable, disable, is_enabled, set, directories", Args: cobra.NoArgs}
+	cmd := &cobra.Command{Use: "plugins <command>", Short: "Runs a rabbitmq-plugins command", Args: cobra.NoArgs}
 	for _, c := range everything() {
 		if c.of == inPlugins {
 			cmd.AddCommand(t.cobra(c))
@@ -31,12 +31,12 @@ func (t *Tool) pluginCommand() *cobra.Command {
 func pluginCommands() []*command {
 	var all bool
 	mode := func(f *pflag.FlagSet) { // there is no difference
-		f.Bool("online", false, "accepted: what is built in needs no node")
-		f.Bool("offline", false, "accepted: what is built in needs no node")
+		f.Bool("online", false, "ignored; plugins are built in, so this command never contacts a node")
+		f.Bool("offline", false, "ignored; plugins are built in, so this command never contacts a node")
 	}
 	modeOrAll := func(f *pflag.FlagSet) {
 		mode(f)
-		f.BoolVar(&all, "all", false, "all plugins")
+		f.BoolVar(&all, "all", false, "apply to all plugins")
 	}
 	named := func(args []string) error {
 		if len(args) == 0 && !all {
@@ -48,7 +48,7 @@ func pluginCommands() []*command {
 		listPlugins(),
 		{
 			use: "enable <plugin1> [ <plugin2>] | --all [--offline] [--online]", most: -1, section: plugins, of: inPlugins, offline: true, flags: modeOrAll,
-			short: "Makes sure that plugins are there: those that Warren has are built in, and always on",
+			short: "Marks plugins as explicitly enabled; built-in plugins are always active",
 			run: func(c *call, args []string) error {
 				if err := named(args); err != nil {
 					return err
@@ -66,7 +66,7 @@ func pluginCommands() []*command {
 		},
 		{
 			use: "set <plugin1> [ <plugin2>] [--offline] [--online]", most: -1, section: plugins, of: inPlugins, offline: true, flags: mode,
-			short: "Does the same: nothing that is built in is turned off",
+			short: "Replaces the list of explicitly enabled plugins; built-in plugins stay active",
 			run: func(c *call, args []string) error {
 				c.banner("Enabling plugins:\n%s", strings.Join(args, "\n"))
 				return c.enabled(args, slices.Clone(args))
@@ -74,7 +74,8 @@ func pluginCommands() []*command {
 		},
 		{
 			use: "disable <plugin1> [ <plugin2>] | --all [--offline] [--online]", most: -1, section: plugins, of: inPlugins, offline: true, flags: modeOrAll,
-			short: "Changes nothing: what is built in stays on, unless its listener is turned off in the configuration",
+			short: "Removes plugins from the list of explicitly enabled plugins; built-in plugins stay active",
+			long:  "To turn off the management or Prometheus endpoint, disable its listener in the configuration.",
 			run: func(c *call, args []string) error {
 				if err := named(args); err != nil {
 					return err
@@ -92,7 +93,7 @@ func pluginCommands() []*command {
 		},
 		{
 			use: "is_enabled <plugin1> [ <plugin2>] [--offline] [--online]", least: 1, most: -1, section: plugins, of: inPlugins, offline: true, flags: mode,
-			short: "Checks that plugins are there",
+			short: "Checks that the named plugins are available",
 			run: func(c *call, args []string) error {
 				if absent := absentPlugins(args); len(absent) > 0 {
 					c.warnOfUnsupported(func(name string) bool { return slices.Contains(absent, name) })
@@ -104,9 +105,9 @@ func pluginCommands() []*command {
 		},
 		{
 			use: "directories [--offline] [--online]", section: plugins, of: inPlugins, offline: true, flags: mode,
-			short: "Says that there are none: nothing is loaded from a folder",
+			short: "Reports that Warren has no plugin directories",
 			run: func(c *call, _ []string) error {
-				return c.result("Warren loads no plugins from folders: those it has are built in")
+				return c.result("Warren has no plugin directories, because its plugins are built in")
 			},
 		},
 	}
@@ -181,12 +182,12 @@ func listPlugins() *command {
 	var verbose, minimal, explicit, implicit bool
 	return &command{
 		use: "list [pattern] [--verbose] [--minimal] [--enabled] [--implicitly-enabled]", most: 1, section: plugins, of: inPlugins, offline: true,
-		short: "Lists the plugins that are built in",
+		short: "Lists the built-in plugins",
 		flags: func(f *pflag.FlagSet) {
-			f.BoolVarP(&verbose, "verbose", "v", false, "with what they are for")
-			f.BoolVarP(&minimal, "minimal", "m", false, "names alone")
-			f.BoolVarP(&explicit, "enabled", "E", false, "those alone that were enabled by name")
-			f.BoolVarP(&implicit, "implicitly-enabled", "e", false, "those that are on: all are")
+			f.BoolVarP(&verbose, "verbose", "v", false, "include descriptions")
+			f.BoolVarP(&minimal, "minimal", "m", false, "show only plugin names")
+			f.BoolVarP(&explicit, "enabled", "E", false, "show only explicitly enabled plugins")
+			f.BoolVarP(&implicit, "implicitly-enabled", "e", false, "include implicitly enabled plugins (all built-in plugins)")
 		},
 		run: func(c *call, args []string) error {
 			if verbose && minimal {

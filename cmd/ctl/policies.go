@@ -22,9 +22,9 @@ func parseObject(text string) (map[string]json.RawMessage, error) {
 
 func policyCommands() []*command {
 	return []*command{
-		setPolicy("policies", "set_policy", "Sets a policy: settings of the queues or exchanges whose names match", "Setting policy"),
+		setPolicy("policies", "set_policy", "Sets a policy for the queues or exchanges whose names match a pattern", "Setting policy"),
 		clearPolicy("policies", "clear_policy", "Removes a policy", "Clearing policy"),
-		setPolicy("operator-policies", "set_operator_policy", "Sets an operator policy, whose limits no other policy lifts", "Setting operator policy override"),
+		setPolicy("operator-policies", "set_operator_policy", "Sets an operator policy, which enforces limits that regular policies cannot raise", "Setting operator policy override"),
 		matchingPolicies(),
 		clearPolicy("operator-policies", "clear_operator_policy", "Removes an operator policy", "Clearing operator policy"),
 	}
@@ -37,8 +37,8 @@ func setPolicy(path, name, short, setting string) *command {
 		use:   name + " [--vhost <vhost>] [--priority <priority>] [--apply-to <apply-to>] <name> <pattern> <definition>",
 		least: 3, most: 3, section: policies, of: inCtl, short: short,
 		flags: func(f *pflag.FlagSet) {
-			f.Int64Var(&priority, "priority", 0, "of several that match, the one with the highest counts")
-			f.StringVar(&applyTo, "apply-to", "all", "queues, classic_queues, quorum_queues, streams, exchanges or all")
+			f.Int64Var(&priority, "priority", 0, "policy priority; if several policies match, the one with the highest priority applies")
+			f.StringVar(&applyTo, "apply-to", "all", "objects that the policy applies to: queues, classic_queues, quorum_queues, streams, exchanges or all")
 		},
 		run: func(c *call, args []string) error {
 			c.banner("%s %q for pattern %q to \"%s\" with priority \"%d\" for vhost %q ...", setting, args[0], args[1], args[2], priority, c.vhost)
@@ -79,8 +79,10 @@ func matchingPolicies() *command {
 	}
 	return &command{
 		use: "list_policies_that_match [--object-type <type>] <name>", least: 1, most: 1, section: policies, of: inDiagnostics, format: "pretty_table",
-		short: "Lists the policies that match a queue or an exchange, the one in force first",
-		flags: func(f *pflag.FlagSet) { f.StringVar(&kind, "object-type", kind, "queue or exchange") },
+		short: "Lists the policies that match a queue or exchange name, highest priority first",
+		flags: func(f *pflag.FlagSet) {
+			f.StringVar(&kind, "object-type", kind, "type of the named object: queue or exchange")
+		},
 		run: func(c *call, args []string) error {
 			found, err := l.find(c, args, l.defaults)
 			if err != nil {

@@ -8,7 +8,8 @@ import (
 )
 
 // printable escapes everything that a terminal would interpret, except newlines and tabs: control characters
-// and bytes that are not UTF-8. Names come from any client of the broker, so all output for people passes through it.
+// and bytes that are not UTF-8.
+// Names come from any client of the broker, so all output for people passes through it.
 func printable(text string) string {
 	var b strings.Builder
 	for text != "" {
@@ -18,7 +19,7 @@ func printable(text string) string {
 			b.WriteRune(r)
 		case size == 1 && (r == utf8.RuneError || unicode.IsControl(r)):
 			fmt.Fprintf(&b, `\x%02x`, text[0])
-		case unicode.IsControl(r):
+		case isControl(r):
 			fmt.Fprintf(&b, `\u%04x`, r)
 		default:
 			b.WriteRune(r)
@@ -28,11 +29,15 @@ func printable(text string) string {
 	return b.String()
 }
 
-// printableJSON escapes the control characters that JSON allows unescaped, DEL and C1. The value stays the same.
+// isControl includes the bidirectional controls such as U+202E, which reorder the text around them.
+func isControl(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
+
+// printableJSON escapes the control characters that JSON allows unescaped: DEL, C1 and the bidirectional
+// controls. The value stays the same.
 func printableJSON(text string) string {
 	var b strings.Builder
 	for _, r := range text {
-		if r >= 0x7f && unicode.IsControl(r) {
+		if r >= 0x7f && isControl(r) {
 			fmt.Fprintf(&b, `\u%04x`, r)
 		} else {
 			b.WriteRune(r)

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-const hostileName = "a\x1b[2J\a\b\x7f\u009b\rz"
+const hostileName = "a\x1b[2J\a\b\x7f\u009b\r\u202e\u2066\u200f\u061cz"
 
 func TestControlCharactersDoNotReachTheTerminal(t *testing.T) {
 	name, err := json.Marshal(hostileName)
@@ -26,7 +26,7 @@ func TestControlCharactersDoNotReachTheTerminal(t *testing.T) {
 	} {
 		got := run(t, dir, args...)
 		text := got.out + got.err
-		if !strings.Contains(text, "[2J") || !utf8.ValidString(text) || strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\t' }) {
+		if !strings.Contains(text, "[2J") || !utf8.ValidString(text) || strings.ContainsFunc(text, func(r rune) bool { return unicode.In(r, unicode.Cc, unicode.Bidi_Control) && r != '\n' && r != '\t' }) {
 			t.Errorf("%q writes %q", args, text)
 		}
 	}

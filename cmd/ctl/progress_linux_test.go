@@ -84,7 +84,7 @@ func (m *moving) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func TestWhoWatchesSeesHowFarItIs(t *testing.T) {
 	for args, want := range map[string]string{
-		"rebalance all": "moving leaderships [", "drain": "handing over [", "grow n2 all": "moving replicas [", "shrink n2": "moving replicas [",
+		"rebalance all": "moving leaders [", "drain": "transferring leadership [", "grow n2 all": "moving replicas [", "shrink n2": "moving replicas [",
 		"import_definitions": "importing [", "move_messages q r": "move [",
 	} {
 		m := &moving{}

@@ -16,16 +16,16 @@ func queueCommands() []*command {
 	return []*command{
 		{
 			use:   "delete_queue [--vhost <vhost>] <queue_name> [--if-empty|-e] [--if-unused|-u] [--force|-f]",
-			least: 1, most: 1, section: queues, of: inCtl, short: "Deletes a queue with its messages",
+			least: 1, most: 1, section: queues, of: inCtl, short: "Deletes a queue and its messages",
 			flags: func(f *pflag.FlagSet) {
-				f.BoolVarP(&ifEmpty, "if-empty", "e", false, "only if it has no messages")
-				f.BoolVarP(&ifUnused, "if-unused", "u", false, "only if it has no consumers")
-				f.BoolVarP(&force, "force", "f", false, "accepted: a queue that has no leader goes as well, and what is left of it when it has one again")
+				f.BoolVarP(&ifEmpty, "if-empty", "e", false, "delete the queue only if it has no messages")
+				f.BoolVarP(&ifUnused, "if-unused", "u", false, "delete the queue only if it has no consumers")
+				f.BoolVarP(&force, "force", "f", false, "ignored; a queue that has no leader is deleted even without this option")
 			},
 			run: func(c *call, args []string) error { return c.deleteQueue(args[0], ifEmpty, ifUnused, force) },
 		},
 		{
-			use: "purge_queue <queue>", least: 1, most: 1, section: queues, of: inCtl, short: "Removes a queue's ready messages",
+			use: "purge_queue <queue>", least: 1, most: 1, section: queues, of: inCtl, short: "Deletes all ready messages from a queue",
 			run: func(c *call, args []string) error {
 				c.banner("Purging queue '%s' in vhost '%s' ...", args[0], c.vhost)
 				err := c.node.Delete(c.ctx, control.Path("queues", c.vhost, args[0], "contents"), "")

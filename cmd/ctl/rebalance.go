@@ -34,10 +34,10 @@ type pendingMove struct {
 func rebalanceCommand() *command {
 	var m matching
 	return &command{
-		use: "rebalance < all | quorum | stream > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]", least: 1, most: 1, section: replication, of: inQueues,
-		format: "pretty_table", short: "Spreads queue leaders evenly across the nodes, waits for them to move, and shows how many queues each node leads", flags: m.flags,
-		long: "The type and the patterns select the queues to balance and count. Queues move in whole groups, so the counts can differ and other queues can move too. " +
-			"It overrides `transfer_leadership` for the selected queues. It exits with 75 if leaders are still moving at the timeout, and with 69 if a selected queue cannot be assigned to any node.",
+		use: "rebalance < all | classic | quorum | stream > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]", least: 1, most: 1, section: replication, of: inQueues,
+		format: "pretty_table", short: "Spreads queue leaders evenly across the nodes", flags: m.flags,
+		long: "The command waits for the leaders to move, then shows how many queues each node leads. The queue type and the patterns select the queues to balance and count. All queues in a queue group share one leader, so the final counts can differ, and queues that you did not select can move too.\n\n" +
+			"Rebalancing overrides `transfer_leadership` for the selected queues. The exit code is 75 if leaders are still moving at the timeout, and 69 if a selected queue cannot be assigned to any node.",
 		run: func(c *call, args []string) error {
 			if !slices.Contains([]string{"all", "quorum", "stream", "classic"}, args[0]) {
 				return &failure{code: exitUnavailable, text: fmt.Sprintf("type %s is not supported. Try one of all, quorum, stream.", args[0])}
@@ -83,7 +83,7 @@ func (c *call) rebalance(request map[string]string) (*rebalanced, error) {
 
 // rebalanceFirstRelease uses the route of the first release, which only undoes manual leadership transfers.
 func (c *call) rebalanceFirstRelease(m matching) (*rebalanced, error) {
-	c.warn("this node runs an older version that does not even out leaders; run the command on an upgraded node")
+	c.warn("this node runs an older version that cannot spread leaders evenly; run the command on an upgraded node")
 	if err := c.node.Post(c.ctx, control.Path("rebalance", "queues"), nil, nil); err != nil {
 		return nil, err
 	}

@@ -23,39 +23,41 @@ func recoveryCommands() []*command {
 	var force bool
 	return []*command{{
 		use: "recover_queues [--force]", section: replication, of: inCtl | inQueues,
-		short: "Lets queues go on that have lost the majority of their replicas for good",
-		long: "Without --force it only lists them, by the groups that they share, and the nodes that have what would be lost. First try to start those: with a majority everything goes on by itself, " +
-			"and nothing is lost. With --force each group goes on with the longest log that is left. Messages that only the missing nodes had are lost, " +
-			"others may come once more, and the missing nodes, should they come back, give up what they have. See to it that they do not run where this node cannot see them.",
-		flags: func(f *pflag.FlagSet) { f.BoolVar(&force, "force", false, "go on with what is left") },
-		run:   func(c *call, _ []string) error { return c.recoverQueues(force) },
+		short: "Lists or recovers queues that have permanently lost a majority of their replicas",
+		long: "Without --force, the command only lists the affected queue groups and their missing nodes. Try to restart those nodes first: once a majority of replicas is running, the queues recover automatically and lose nothing.\n\n" +
+			"With --force, each group continues from the surviving replica that has the longest log. Messages stored only on the missing nodes are lost, and some other messages may be delivered again.\n\n" +
+			"If a missing node returns, it discards its replicas of these queues. Do not let it run partitioned from the cluster: messages published to it would be lost.",
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVar(&force, "force", false, "recover the queues from their surviving replicas, which can lose messages")
+		},
+		run: func(c *call, _ []string) error { return c.recoverQueues(force) },
 	}, {
 		use: "force_standalone_khepri_boot", section: clustering, of: inCtl,
-		short: "Has the node go on without the others, when most of the cluster is lost for good",
-		long: "For a cluster that has lost the majority of its nodes: it takes no decisions any more. Run it at the node that has most, and nowhere else. The node ends; once it is started again " +
-			"it is a cluster of its own, with all definitions and the messages that it has. What only the others had is lost. They are refused from then on: empty their data folders, " +
-			"and they join as new nodes. Never start them as they are, for a majority of them would go on as the old cluster.",
+		short: "Turns the node into a single-node cluster after a majority of nodes is permanently lost",
+		long: "A cluster that has lost its majority cannot accept changes. Run this command on the surviving node with the most recent data, and on no other node. The node exits. When you start it again, " +
+			"it forms a single-node cluster with the definitions and messages that it has. Data stored only on other nodes is lost.\n\nThe new cluster rejects the other nodes until you empty their data directories. " +
+			"They then join as new nodes. Never start them with their old data: a majority of them would continue as the old cluster.",
 		run: func(c *call, _ []string) error {
 			name, err := c.nodeName()
 			if err != nil {
 				return err
 			}
-			c.banner("Node %s is to go on without the others ...", name)
+			c.banner("Converting node %s to a single-node cluster ...", name)
 			err = c.node.Post(c.ctx, "/standalone", nil, nil)
 			if r, ok := errors.AsType[*control.Refusal](err); ok && r.Code == http.StatusConflict {
-				return &failure{code: exitUnavailable, text: "The cluster has a majority of its nodes. forget_cluster_node removes those that are lost, recover_queues helps the queues that only they had."}
+				return &failure{code: exitUnavailable, text: "The cluster still has a majority of its nodes, so this command is not needed. Use forget_cluster_node to remove lost nodes, and recover_queues to recover queues that have lost their majority."}
 			}
 			if err != nil {
 				return err
 			}
-			return c.result("Node %s ends. Start it again: it goes on without the others.", name)
+			return c.result("Node %s is stopping. Start it again to run it as a single-node cluster.", name)
 		},
 	}}
 }
 
 func (c *call) recoverQueues(force bool) error {
 	if force {
-		c.banner("Queues go on without the replicas that are missing ...")
+		c.banner("Recovering queues from their surviving replicas ...")
 	} else {
 		c.banner("Listing queues that have lost the majority of their replicas ...")
 	}
@@ -71,7 +73,13 @@ func (c *call) recoverQueues(force bool) error {
 				return err
 			}
 		}
-		rows[i] = row{"group": g.Group, "queues": g.Queues, "missing": strings.Join(g.Missing, " "), "goes_on_with": g.Heir}
+		rows[i] = row{"group": g.Group, "queues": g.Queues, "missing": strings.Join(g.Missing, " "), "recovery_source": g.Heir, "goes_on_with": g.Heir}
 	}
-	return c.rows(columns("group queues missing goes_on_with"), rows)
+	switch c.formatted() { // goes_on_with is the deprecated name of recovery_source
+	case "json":
+		return c.rows(columns("group queues missing goes_on_with recovery_source"), rows)
+	case "csv", "erlang":
+		return c.rows(columns("group queues missing goes_on_with"), rows)
+	}
+	return c.rows(columns("group queues missing recovery_source"), rows)
 }

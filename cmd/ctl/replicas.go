@@ -19,22 +19,22 @@ func statusColumns() []string {
 }
 
 // groupsShared is said in the help of whatever changes replicas.
-const groupsShared = "Queues share groups: what is changed for one is changed for all of its group."
+const groupsShared = "Queues are replicated in queue groups, so the change applies to every queue in the same group."
 
 // replicaCommands are rabbitmq-queues', and rabbitmq-streams': a stream is a queue like any.
 func replicaCommands() []*command {
 	return []*command{
-		quorumStatus("quorum_status [--vhost <vhost>] <queue>", inQueues, "Shows the replicas of a queue, and how far each one is"),
-		quorumStatus("stream_status [--vhost <vhost>] [--tracking] <stream>", inStreams, "Shows the replicas of a stream, and how far each one is"),
-		changeReplica("add_member [--vhost <vhost>] <queue> <node> [--membership <promotable|voter>]", inQueues, http.MethodPost, "replicas/add", "Gives a node a replica of a queue", "Adding a replica for queue %s on node %s..."),
-		changeReplica("add_replica [--vhost <vhost>] <stream> <node>", inStreams, http.MethodPost, "replicas/add", "Gives a node a replica of a stream", "Adding a replica for queue %s on node %s..."),
-		changeReplica("delete_member [--vhost <vhost>] <queue> <node>", inQueues, http.MethodDelete, "replicas/delete", "Takes a node's replica of a queue away", "Removing a replica of queue %s on node %s..."),
-		changeReplica("delete_replica [--vhost <vhost>] <queue> <node>", inStreams, http.MethodDelete, "replicas/delete", "Takes a node's replica of a stream away", "Removing a replica of queue %s on node %s..."),
+		quorumStatus("quorum_status [--vhost <vhost>] <queue>", inQueues, "Shows the Raft state and log position of each replica of a queue"),
+		quorumStatus("stream_status [--vhost <vhost>] [--tracking] <stream>", inStreams, "Shows the Raft state and log position of each replica of a stream"),
+		changeReplica("add_member [--vhost <vhost>] <queue> <node> [--membership <promotable|voter>]", inQueues, http.MethodPost, "replicas/add", "Adds a replica of a queue on a node", "Adding a replica for queue %s on node %s..."),
+		changeReplica("add_replica [--vhost <vhost>] <stream> <node>", inStreams, http.MethodPost, "replicas/add", "Adds a replica of a stream on a node", "Adding a replica for queue %s on node %s..."),
+		changeReplica("delete_member [--vhost <vhost>] <queue> <node>", inQueues, http.MethodDelete, "replicas/delete", "Removes a queue's replica from a node", "Removing a replica of queue %s on node %s..."),
+		changeReplica("delete_replica [--vhost <vhost>] <queue> <node>", inStreams, http.MethodDelete, "replicas/delete", "Removes a stream's replica from a node", "Removing a replica of queue %s on node %s..."),
 		transferLeadership(),
 		growCommand(), growToCountCommand(), shrinkCommand(), rebalanceCommand(),
 		{
-			use: "check_if_new_quorum_queue_replicas_have_finished_initial_sync", section: replication, of: inQueues,
-			short: "Checks that the node's replicas have caught up, and have a vote",
+			use: "check_if_new_quorum_queue_replicas_have_finished_initial_sync", section: healthChecks, of: inQueues,
+			short: "Checks that the node's new replicas have caught up and become voters",
 			run: func(c *call, _ []string) error {
 				s, err := c.node.Status(c.ctx)
 				if err != nil {
@@ -73,7 +73,7 @@ func quorumStatus(use string, of programs, short string) *command {
 		},
 	}
 	if of == inStreams {
-		cmd.flags = func(f *pflag.FlagSet) { f.Bool("tracking", false, "accepted: offsets are not tracked here") }
+		cmd.flags = func(f *pflag.FlagSet) { f.Bool("tracking", false, "ignored; Warren does not track consumer offsets") }
 	}
 	return cmd
 }
@@ -85,7 +85,7 @@ func (c *call) replicaFailure(err error, queue string) error {
 	case isMissing(err):
 		return &failure{code: exitData, text: fmt.Sprintf("queue '%s' was not found in virtual host '%s'", queue, c.vhost), bare: true}
 	case ok && r.Reason == "classic_queue_not_supported":
-		return &failure{code: exitUnavailable, text: "The queue is not replicated: it lives in the memory of one node"}
+		return &failure{code: exitUnavailable, text: "The queue has no replicas, because it is a non-durable or exclusive queue that exists on one node only"}
 	}
 	return err
 }
@@ -101,18 +101,18 @@ func changeReplica(use string, of programs, method, path, short, banner string) 
 	}
 	if of == inQueues && method == http.MethodPost {
 		cmd.flags = func(f *pflag.FlagSet) {
-			f.String("membership", "promotable", "accepted: a replica gets its vote when it has caught up")
+			f.String("membership", "promotable", "ignored; a new replica becomes a voter once it has caught up")
 		}
 	}
 	return cmd
 }
 
 func transferLeadership() *command {
-	cmd := changeReplica("transfer_leadership [--vhost <vhost>] [--group] <queue> <node>", inQueues|inStreams, http.MethodPut, "leader", "Lets a node lead a queue from now on", "Transferring leadership of queue %s to node %s...")
-	cmd.long = "It does so until `rebalance`, however many queues it leads then. " + groupsShared
+	cmd := changeReplica("transfer_leadership [--vhost <vhost>] [--group] <queue> <node>", inQueues|inStreams, http.MethodPut, "leader", "Moves a queue's leader to a node", "Transferring leadership of queue %s to node %s...")
+	cmd.long = "The node remains the preferred leader until the next `rebalance`, even if it leads more queues than other nodes. " + groupsShared
 	ofQueue, group := cmd.run, false
 	cmd.flags = func(f *pflag.FlagSet) {
-		f.BoolVar(&group, "group", false, "the number of a queue group stands for the queue's name")
+		f.BoolVar(&group, "group", false, "treat <queue> as a queue group ID instead of a queue name")
 	}
 	cmd.run = func(c *call, args []string) error {
 		if !group {
@@ -121,7 +121,7 @@ func transferLeadership() *command {
 		c.banner("Transferring leadership of group %s to node %s...", args[0], args[1])
 		err := c.node.Send(c.ctx, http.MethodPut, control.Path("warren", "groups", args[0], "leader"), map[string]string{"node": args[1]})
 		if isMissing(err) {
-			return &failure{code: exitData, text: fmt.Sprintf("there is no queue group '%s'", args[0])}
+			return &failure{code: exitData, text: fmt.Sprintf("Queue group '%s' was not found. cluster_status lists the queue groups.", args[0])}
 		}
 		return c.succeeded(err)
 	}
@@ -132,12 +132,12 @@ func transferLeadership() *command {
 type matching struct{ vhosts, queues string }
 
 func (m *matching) flags(f *pflag.FlagSet) {
-	f.StringVar(&m.vhosts, "vhost-pattern", ".*", "virtual hosts, by an expression")
-	f.StringVar(&m.queues, "queue-pattern", ".*", "queues, by an expression")
+	f.StringVar(&m.vhosts, "vhost-pattern", ".*", "regular expression that virtual host names must match")
+	f.StringVar(&m.queues, "queue-pattern", ".*", "regular expression that queue names must match")
 }
 
 func growCommand() *command {
-	return growing("grow <node>", inQueues|inStreams, "Gives a node replicas of all queues, or of those with an even number of them",
+	return growing("grow <node>", inQueues|inStreams, "Adds a replica on a node to all matching queues, or only to those with an even replica count",
 		func(c *call, node, _ string, body map[string]any) (path string, err error) {
 			c.banner("Growing queues on node %s...", node)
 			return control.Path("queues", "quorum", "replicas", "on", node, "grow"), nil
@@ -145,7 +145,7 @@ func growCommand() *command {
 }
 
 func growToCountCommand() *command {
-	return growing("grow_to_count <node_count>", inQueues, "Gives all queues replicas until they have so many, or one more to those with an even number of them",
+	return growing("grow_to_count <node_count>", inQueues, "Grows matching queues to <node_count> replicas (all), or adds one replica where the count is even (even)",
 		func(c *call, nodes, strategy string, body map[string]any) (path string, err error) {
 			count, err := strconv.Atoi(nodes)
 			if err != nil || count <= 0 {
@@ -165,8 +165,8 @@ func growing(use string, of programs, short string, begin func(c *call, to, stra
 		least: 2, most: 2, section: replication, of: of, short: short, long: groupsShared,
 		flags: func(f *pflag.FlagSet) {
 			m.flags(f)
-			f.String("membership", "promotable", "accepted: a replica gets its vote when it has caught up")
-			f.Bool("errors-only", false, "accepted: all or none")
+			f.String("membership", "promotable", "ignored; a new replica becomes a voter once it has caught up")
+			f.Bool("errors-only", false, "ignored; the operation succeeds or fails as a whole")
 		},
 		run: func(c *call, args []string) error {
 			if args[1] != "all" && args[1] != "even" {
@@ -184,8 +184,10 @@ func growing(use string, of programs, short string, begin func(c *call, to, stra
 
 func shrinkCommand() *command {
 	return &command{
-		use: "shrink <node> [--errors-only]", least: 1, most: 1, section: replication, of: inQueues | inStreams, short: "Takes all replicas from a node", long: groupsShared,
-		flags: func(f *pflag.FlagSet) { f.Bool("errors-only", false, "accepted: all or none") },
+		use: "shrink <node> [--errors-only]", least: 1, most: 1, section: replication, of: inQueues | inStreams, short: "Removes all queue replicas from a node", long: groupsShared,
+		flags: func(f *pflag.FlagSet) {
+			f.Bool("errors-only", false, "ignored; the operation succeeds or fails as a whole")
+		},
 		run: func(c *call, args []string) error {
 			c.banner("Shrinking queues on %s...", args[0])
 			err := c.node.Delete(c.ctx, control.Path("queues", "quorum", "replicas", "on", args[0], "shrink"), "")

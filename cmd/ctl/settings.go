@@ -37,19 +37,21 @@ func settingCommands() []*command {
 	}
 	return []*command{
 		flags.lists(command{
-			use: "list_feature_flags [<column> ...]", section: featureFlags, of: inBoth, short: "Lists feature flags, which are all on",
+			use: "list_feature_flags [<column> ...]", section: featureFlags, of: inBoth, short: "Lists the feature flags (all are always enabled)",
 			columns: columns("name state stability provided_by desc doc_url"),
 		}),
 		deprecated.lists(command{
 			use: "list_deprecated_features [--used] [<column> ...]", section: featureFlags, of: inBoth, format: "pretty_table",
-			short: "Lists features that RabbitMQ is giving up", columns: columns("name deprecation_phase state provided_by desc doc_url"),
-			flags: func(f *pflag.FlagSet) { f.BoolVar(&used, "used", false, "those in use") },
+			short: "Lists the features that RabbitMQ has deprecated", columns: columns("name deprecation_phase state provided_by desc doc_url"),
+			flags: func(f *pflag.FlagSet) {
+				f.BoolVar(&used, "used", false, "list only the deprecated features that are in use")
+			},
 		}),
 		{
-			use: "enable_feature_flag [--opt-in] <all | feature_flag>", least: 1, most: 1, section: featureFlags, of: inCtl, short: "Turns a feature flag on",
+			use: "enable_feature_flag [--opt-in] <all | feature_flag>", least: 1, most: 1, section: featureFlags, of: inCtl, short: "Checks that a feature flag is supported (all supported flags are always enabled)",
 			flags: func(f *pflag.FlagSet) {
-				f.BoolP("opt-in", "o", false, "accepted: nothing is on trial")
-				f.BoolP("experimental", "e", false, "accepted: nothing is on trial")
+				f.BoolP("opt-in", "o", false, "ignored; there are no experimental feature flags")
+				f.BoolP("experimental", "e", false, "ignored; there are no experimental feature flags")
 			},
 			run: func(c *call, args []string) error {
 				if args[0] == "all" {
@@ -61,7 +63,7 @@ func settingCommands() []*command {
 			},
 		},
 		{
-			use: "set_cluster_name <name>", least: 1, most: 1, section: configuration, of: inCtl, short: "Names the cluster",
+			use: "set_cluster_name <name>", least: 1, most: 1, section: configuration, of: inCtl, short: "Sets the cluster name",
 			run: func(c *call, args []string) error {
 				c.banner("Setting cluster name to %s ...", args[0])
 				_, err := c.node.Put(c.ctx, control.Path("cluster-name"), map[string]string{"name": args[0]})
@@ -69,14 +71,14 @@ func settingCommands() []*command {
 			},
 		},
 		{
-			use: "set_log_level <log_level>", least: 1, most: 1, section: configuration, of: inCtl, short: "Sets how much the node logs, until it restarts",
+			use: "set_log_level <log_level>", least: 1, most: 1, section: configuration, of: inCtl, short: "Sets the node's log level (until the node restarts)",
 			run: func(c *call, args []string) error { return c.setLogLevel(args[0]) },
 		},
 		{
 			use: "hash_password <cleartext_password> [--hashing-algorithm <algorithm>]", most: 1, section: users, of: inCtl, offline: true,
-			short: "Hashes a password, for add_user --pre-hashed-password and for definitions",
+			short: "Hashes a password for use in a definitions file or with add_user --pre-hashed-password",
 			flags: func(f *pflag.FlagSet) {
-				f.StringVar(&algorithm, "hashing-algorithm", "sha256", "sha256, sha512 or pbkdf2_sha256")
+				f.StringVar(&algorithm, "hashing-algorithm", "sha256", "hashing algorithm: sha256, sha512 or pbkdf2_sha256")
 			},
 			run: func(c *call, args []string) error { return c.hashPassword(args, algorithm) },
 		},

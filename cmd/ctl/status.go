@@ -1,9 +1,11 @@
 package ctl
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
+	"runtime"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -30,8 +32,10 @@ type overview struct {
 func statusCommand() *command {
 	unit := "gb"
 	return &command{
-		use: "status [--unit <unit>]", section: observability, of: inBoth, format: "string", short: "Shows the state of the node",
-		flags: func(f *pflag.FlagSet) { f.StringVar(&unit, "unit", unit, "bytes, mb, mib, gb, gib, ...") },
+		use: "status [--unit <unit>]", section: observability, of: inBoth, format: "string", short: "Shows the node's status, including its version, alarms, memory, disk space and listeners",
+		flags: func(f *pflag.FlagSet) {
+			f.StringVar(&unit, "unit", unit, "unit for sizes: bytes, kb, kib, mb, mib, gb, gib, tb or tib")
+		},
 		run: func(c *call, _ []string) error {
 			if err := checkUnit(unit); err != nil {
 				return err
@@ -70,6 +74,9 @@ func (c *call) status() (*nodeStatus, error) {
 			s.node = n
 		}
 	}
+	if s.node.OS == "" && c.node.IsLocal() {
+		s.node.OS = runtime.GOOS
+	}
 	s.alarms = alarms(nodes)
 	names, err := c.names("vhosts")
 	if err != nil {
@@ -106,10 +113,10 @@ func (s *nodeStatus) own() (list []listener) {
 func (s *nodeStatus) text(unit string) string {
 	var b strings.Builder
 	n := s.node
-	fmt.Fprintf(&b, "Runtime\n\nOS PID: %s\nOS: Linux\nUptime (seconds): %d\nIs under maintenance?: %v\nProduct name: %s\nProduct version: %s\nRabbitMQ version: %s\nNode name: %s\n",
-		n.OSPid, n.Uptime/1000, n.BeingDrained, s.ProductName, s.ProductVersion, s.RabbitMQ, n.Name)
+	fmt.Fprintf(&b, "Runtime\n\nOS PID: %s\nOS: %s\nUptime (seconds): %d\nIs under maintenance?: %v\nProduct name: %s\nProduct version: %s\nRabbitMQ version: %s\nNode name: %s\n",
+		n.OSPid, osName(n.OS), n.Uptime/1000, n.BeingDrained, s.ProductName, s.ProductVersion, s.RabbitMQ, n.Name)
 	if s.control != nil {
-		fmt.Fprintf(&b, "Level of the cluster: %d, known to the node: %d\n", s.control.Level, s.control.Known)
+		fmt.Fprintf(&b, "Cluster level: %d (this node supports up to %d)\n", s.control.Level, s.control.Known)
 	}
 	fmt.Fprintf(&b, "\nPlugins\n\nEnabled plugins:\n\n * %s\n", strings.Join(management.PluginNames(), "\n * "))
 	fmt.Fprintf(&b, "\nData directory\n\nNode data directory: %s\n", n.DataDir)
@@ -145,7 +152,7 @@ func (s *nodeStatus) document() map[string]any {
 		"active_plugins": management.PluginNames(), "alarms": s.alarms, "data_directory": n.DataDir, "config_files": n.ConfigFiles, "log_files": n.LogFiles,
 		"disk_free": n.DiskFree, "disk_free_limit": n.DiskFreeLimit,
 		"file_descriptors":     map[string]any{"total_limit": n.FDTotal, "total_used": n.FDUsed},
-		"is_under_maintenance": n.BeingDrained, "listeners": described(s.own()), "os": "Linux", "pid": n.OSPid, "memory": memory,
+		"is_under_maintenance": n.BeingDrained, "listeners": described(s.own()), "os": osName(n.OS), "pid": n.OSPid, "memory": memory,
 		"product_name": s.ProductName, "product_version": s.ProductVersion, "rabbitmq_version": s.RabbitMQ,
 		"totals":                         map[string]any{"virtual_host_count": s.vhosts, "connection_count": s.Totals.Connections, "queue_count": s.Totals.Queues},
 		"uptime":                         n.Uptime / 1000,
@@ -155,6 +162,11 @@ func (s *nodeStatus) document() map[string]any {
 		d["level"], d["known_level"] = s.control.Level, s.control.Known
 	}
 	return d
+}
+
+// osName converts a GOOS value to the name that rabbitmqctl prints.
+func osName(goos string) string {
+	return cmp.Or(map[string]string{"linux": "Linux", "darwin": "macOS", "freebsd": "FreeBSD"}[goos], goos, "unknown")
 }
 
 // watermarkText says of a fraction what it is one of.

@@ -37,16 +37,19 @@ type target struct {
 
 func (t *target) flags(f *pflag.FlagSet, env func(string) string) {
 	t.env = env
-	f.StringVarP(&t.node, "node", "n", "", "name of the node to ask, also as rabbit@host; without it the one of this machine")
-	f.StringVar(&t.data, "data", env("WARREN_DATA"), "data folder of a node on this machine (WARREN_DATA)")
-	f.StringVar(&t.url, "url", env("WARREN_URL"), "HTTP address of a node, http(s)://user:password@host:15672 (WARREN_URL)")
-	f.StringVar(&t.username, "username", env("WARREN_USERNAME"), "user for --url (WARREN_USERNAME)")
-	f.StringVar(&t.password, "password", "", "its password; better in WARREN_PASSWORD or a file")
-	f.StringVar(&t.passwordFile, "password-file", env("WARREN_PASSWORD_FILE"), "file with its password (WARREN_PASSWORD_FILE)")
-	f.StringVar(&t.ca, "cacert", env("WARREN_CACERT"), "PEM file of the authorities that may have signed the node's certificate (WARREN_CACERT)")
-	f.StringVar(&t.cert, "cert", env("WARREN_CERT"), "PEM file of a client certificate (WARREN_CERT)")
-	f.StringVar(&t.key, "key", env("WARREN_KEY"), "PEM file of its key (WARREN_KEY)")
-	f.BoolVar(&t.insecure, "insecure", false, "take any certificate of the node")
+	f.StringVarP(&t.node, "node", "n", "", "name of the target node, such as n1 or rabbit@host (default: the local node)")
+	f.StringVar(&t.data, "data", env("WARREN_DATA"), "data directory of the local node, which contains its control socket (env WARREN_DATA)")
+	f.StringVar(&t.url, "url", env("WARREN_URL"), "HTTP API address of a node, such as https://user:password@host:15671 (env WARREN_URL)")
+	f.StringVar(&t.username, "username", env("WARREN_USERNAME"), "username for a remote node (env WARREN_USERNAME)")
+	f.StringVar(&t.password, "password", "", "password for a remote node; prefer --password-file or WARREN_PASSWORD, because other users can see command lines")
+	f.StringVar(&t.passwordFile, "password-file", env("WARREN_PASSWORD_FILE"), "file that contains the password for a remote node (env WARREN_PASSWORD_FILE)")
+	f.StringVar(&t.ca, "cacert", env("WARREN_CACERT"), "PEM file of CA certificates used to verify the node's certificate (env WARREN_CACERT)")
+	f.StringVar(&t.cert, "cert", env("WARREN_CERT"), "PEM file of the TLS client certificate (env WARREN_CERT)")
+	f.StringVar(&t.key, "key", env("WARREN_KEY"), "PEM file of the private key for --cert (env WARREN_KEY)")
+	f.BoolVar(&t.insecure, "insecure", false, "do not verify the node's TLS certificate")
+	for _, name := range []string{"data", "url", "username", "password-file", "cacert", "cert", "key"} {
+		f.Lookup(name).DefValue = "" // keep the environment out of the help: WARREN_URL can contain a password
+	}
 }
 
 // find chooses the node and makes a client of it.
@@ -62,7 +65,7 @@ func (t *target) find() (*control.Client, error) {
 	parent := filepath.Dir(filepath.Clean(local))
 	beside, err := fs.Glob(os.DirFS(parent), "*/node.json") // a cluster on one machine
 	if err != nil {
-		return nil, fmt.Errorf("nodes beside %s: %w", local, err)
+		return nil, fmt.Errorf("look for other data directories next to %s: %w", local, err)
 	}
 	for _, file := range beside {
 		if dir := filepath.Join(parent, filepath.Dir(file)); isNamed(dir, wanted) {
@@ -75,7 +78,7 @@ func (t *target) find() (*control.Client, error) {
 		return control.NewClient(local), nil // rabbit@ this machine
 	case t.username == "":
 		return nil, &failure{code: exitUnavailable, text: fmt.Sprintf(
-			"No node %s runs on this machine. One elsewhere is asked over HTTP: give --username and its password, or --url", wanted)}
+			"Node %s was not found on this machine. To reach a remote node over HTTP, pass --url, or pass --username and a password.", wanted)}
 	}
 	return t.remote("http://" + net.JoinHostPort(cmp.Or(host, wanted), "15672"))
 }
@@ -144,7 +147,7 @@ func (t *target) userPassword() (string, error) {
 	if password == "" && t.passwordFile != "" {
 		b, err := os.ReadFile(t.passwordFile)
 		if err != nil {
-			return "", fmt.Errorf("password file: %w", err)
+			return "", fmt.Errorf("cannot read --password-file: %w", err)
 		}
 		password = strings.TrimRight(string(b), "\r\n")
 	}
@@ -156,20 +159,20 @@ func (t *target) tls() (*tls.Config, error) {
 	if t.ca != "" {
 		b, err := os.ReadFile(t.ca)
 		if err != nil {
-			return nil, fmt.Errorf("--cacert: %w", err)
+			return nil, fmt.Errorf("cannot read --cacert: %w", err)
 		}
 		cfg.RootCAs = x509.NewCertPool()
 		if !cfg.RootCAs.AppendCertsFromPEM(b) {
-			return nil, fmt.Errorf("--cacert: %s holds no certificate", t.ca)
+			return nil, fmt.Errorf("--cacert: %s contains no PEM certificate", t.ca)
 		}
 	}
 	if (t.cert == "") != (t.key == "") {
-		return nil, errors.New("--cert and --key go together")
+		return nil, errors.New("--cert and --key must be used together")
 	}
 	if t.cert != "" {
 		pair, err := tls.LoadX509KeyPair(t.cert, t.key)
 		if err != nil {
-			return nil, fmt.Errorf("client certificate: %w", err)
+			return nil, fmt.Errorf("cannot load the client certificate from --cert and --key: %w", err)
 		}
 		cfg.Certificates = []tls.Certificate{pair}
 	}

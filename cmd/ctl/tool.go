@@ -42,7 +42,7 @@ func (t *Tool) Run(ctx context.Context, args []string) int {
 // root is the tree of commands that the tool has under its name.
 func (t *Tool) root() *cobra.Command {
 	root := &cobra.Command{
-		Use: t.Program, Short: "Asks a running node about itself and its cluster, and changes them",
+		Use: t.Program, Short: "Inspects and manages a running Warren node and its cluster",
 		SilenceUsage: true, SilenceErrors: true, SuggestionsMinimumDistance: 2,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -94,7 +94,7 @@ func (t *Tool) cobra(c *command) *cobra.Command {
 	if c.flags != nil {
 		c.flags(cmd.Flags())
 	}
-	cmd.FParseErrWhitelist.UnknownFlags = c.section == foreign // it only says something, whatever RabbitMQ's is told
+	cmd.FParseErrWhitelist.UnknownFlags = c.section.hasStubs() // a stub accepts any flag of the RabbitMQ command
 	cmd.ValidArgsFunction = t.completer(c)
 	return cmd
 }
@@ -113,7 +113,7 @@ func (t *Tool) carryOut(cmd *cobra.Command, c *command, args []string) error {
 		}
 		run.node.Warn = run.warn
 		if t.dryRun {
-			run.node.Dry = func(method, path string) { fmt.Fprintf(t.Err, "Would ask for %s %s\n", method, path) }
+			run.node.Dry = func(method, path string) { fmt.Fprintf(t.Err, "Dry run: would send %s %s\n", method, path) }
 		}
 	}
 	if err = c.checkUTF8(cmd.LocalNonPersistentFlags(), args); err == nil {
@@ -136,8 +136,24 @@ func (t *Tool) misused(cmd *cobra.Command, why string) *failure {
 		why, strings.Join(t.typed, " "), t.usage(cmd))}
 }
 
+// commonUsage is the part of every usage line between the program and the command.
+const commonUsage = " [--node <node>] [--timeout <timeout>] [--quiet] "
+
 func (t *Tool) usage(cmd *cobra.Command) string {
-	return t.Program + " [--node <node>] [--timeout <timeout>] [--quiet] " + cmd.Use
+	return t.Program + commonUsage + parentPrefix(cmd) + cmd.Use
+}
+
+// invocation returns what the user types to run cmd, such as "warrenctl plugins list".
+func (t *Tool) invocation(cmd *cobra.Command) string {
+	return t.Program + " " + parentPrefix(cmd) + cmd.Name()
+}
+
+// parentPrefix returns "plugins " or "completion " for their subcommands, and "" for other commands.
+func parentPrefix(cmd *cobra.Command) string {
+	if cmd.HasParent() && cmd.Parent().HasParent() {
+		return cmd.Parent().Name() + " "
+	}
+	return ""
 }
 
 // unknown is what is said of a name that no command has.

@@ -23,16 +23,16 @@ func userCommands() []*command {
 	return []*command{
 		{
 			use: "add_user <username> [<password>] [<password_hash> --pre-hashed-password]", least: 1, most: 2, section: users, of: inCtl,
-			short: "Creates a user, who has no permissions yet",
-			long:  "Without a password as an argument it is read from standard input.",
+			short: "Creates a user with no permissions",
+			long:  "If you omit the password, it is read from standard input.",
 			flags: func(f *pflag.FlagSet) {
-				f.BoolVar(&hashed, "pre-hashed-password", false, "the password is a hash, in Base64, as hash_password makes it, with the algorithm of the node's password_hashing_module")
+				f.BoolVar(&hashed, "pre-hashed-password", false, "treat the password as a Base64 hash from hash_password; the algorithm must match the node's password_hashing_module")
 			},
 			run: func(c *call, args []string) error { return c.addUser(args, hashed) },
 		},
 		{
 			use: "delete_user <username>", least: 1, most: 1, section: users, of: inCtl,
-			short: "Removes a user and closes its connections",
+			short: "Deletes a user and closes the user's connections",
 			run: func(c *call, args []string) error {
 				c.banner("Deleting user %q ...", args[0])
 				err := c.node.Delete(c.ctx, control.Path("users", args[0]), "")
@@ -45,7 +45,7 @@ func userCommands() []*command {
 		{
 			use: "change_password <username> <password>", least: 1, most: 2, section: users, of: inCtl,
 			short: "Changes a user's password",
-			long:  "Without a password as an argument it is read from standard input.",
+			long:  "If you omit the password, it is read from standard input.",
 			run: func(c *call, args []string) error {
 				c.banner("Changing password for user %q ...", args[0])
 				password, err := c.secret(args)
@@ -57,7 +57,7 @@ func userCommands() []*command {
 		},
 		{
 			use: "clear_password <username>", least: 1, most: 1, section: users, of: inCtl,
-			short: "Takes a user's password away: it cannot log in with one any more",
+			short: "Removes a user's password, which disables password login for that user",
 			run: func(c *call, args []string) error {
 				c.banner("Clearing password for user %q ...", args[0])
 				none := ""
@@ -66,7 +66,7 @@ func userCommands() []*command {
 		},
 		{
 			use: "set_user_tags <username> <tag> [...]", least: 1, most: -1, section: users, of: inCtl,
-			short: "Sets a user's tags: administrator, monitoring, policymaker, management or others",
+			short: "Sets a user's tags, such as administrator, monitoring, policymaker or management",
 			run: func(c *call, args []string) error {
 				c.banner("Setting tags for user %q to [%s] ...", args[0], strings.Join(args[1:], ", "))
 				return c.changeUser(args[0], func(u user) user {

@@ -21,9 +21,9 @@ type vhostMetadata struct {
 }
 
 func (m *vhostMetadata) flags(f *pflag.FlagSet) {
-	f.StringVarP(&m.description, "description", "d", "", "description")
-	f.StringVar(&m.tags, "tags", "", "tags, comma separated")
-	f.StringVar(&m.queueType, "default-queue-type", "", "type of queues that are declared without one: quorum, classic or stream")
+	f.StringVarP(&m.description, "description", "d", "", "description of the virtual host")
+	f.StringVar(&m.tags, "tags", "", "comma-separated list of tags")
+	f.StringVar(&m.queueType, "default-queue-type", "", "type of the queues that are declared without x-queue-type: quorum, classic or stream")
 }
 
 // given is what of it was on the command line, as the API takes it.
@@ -61,10 +61,10 @@ func vhostCommands() []*command {
 		},
 		{
 			use:   "update_vhost_metadata <vhost> [--description=<description>] [--tags=\"<tag1>,<tag2>,<...>\"] [--default-queue-type=<quorum|classic|stream>] [--protected-from-deletion=<true|false>]",
-			least: 1, most: 1, section: vhosts, of: inCtl, short: "Changes what describes a virtual host",
+			least: 1, most: 1, section: vhosts, of: inCtl, short: "Updates a virtual host's description, tags, default queue type or deletion protection",
 			flags: func(f *pflag.FlagSet) {
 				updated.flags(f)
-				f.BoolVar(&updated.protected, "protected-from-deletion", false, "whether delete_vhost is refused")
+				f.BoolVar(&updated.protected, "protected-from-deletion", false, "protect the virtual host from deletion")
 			},
 			run: func(c *call, args []string) error {
 				v, err := updated.given(c)
@@ -85,13 +85,13 @@ func vhostCommands() []*command {
 				return c.changeVHost(args[0], map[string]any{"tags": strings.Join(args[1:], ",")})
 			},
 		},
-		protection("enable_vhost_deletion_protection", "Protects a virtual host from delete_vhost",
+		protection("enable_vhost_deletion_protection", "Protects a virtual host from deletion",
 			"Protecting virtual host %q from removal by updating its metadata...", true),
-		protection("disable_vhost_deletion_protection", "Lifts the protection from delete_vhost",
+		protection("disable_vhost_deletion_protection", "Removes a virtual host's deletion protection",
 			"Removing deletion protection from virtual host %q by updating its metadata...", false),
 		{
 			use: "delete_vhost <vhost>", least: 1, most: 1, section: vhosts, of: inCtl,
-			short: "Deletes a virtual host with its queues and their messages",
+			short: "Deletes a virtual host, including its queues and messages",
 			run: func(c *call, args []string) error {
 				c.banner("Deleting vhost %q ...", args[0])
 				err := c.node.Delete(c.ctx, control.Path("vhosts", args[0]), "")
