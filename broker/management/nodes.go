@@ -17,6 +17,7 @@ type Node struct {
 	Name           string     `json:"name"`
 	Type           string     `json:"type"`
 	Running        bool       `json:"running"`
+	OS             string     `json:"os,omitempty"` // as in GOOS
 	Partitions     []string   `json:"partitions"`
 	OSPid          string     `json:"os_pid"`
 	Uptime         int64      `json:"uptime"` // milliseconds

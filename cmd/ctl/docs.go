@@ -3,6 +3,7 @@ package ctl
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -41,7 +42,7 @@ names of queues, virtual hosts, users and nodes.
 
 ## General options
 
-Every command accepts these options.
+Every command accepts these options. Some commands have a different default timeout, and commands that stream output run until you stop them.
 
 `
 
@@ -78,6 +79,9 @@ func (c *command) document(b *strings.Builder) {
 			b.WriteString("\n" + wrap(quotePlaceholders(paragraph), "", ""))
 		}
 	}
+	if c.patience > 0 && c.patience != year {
+		fmt.Fprintf(b, "\nThe default timeout is %d seconds.\n", c.patience)
+	}
 	if names := c.of.names(); names != "" {
 		fmt.Fprintf(b, "\nAlso available in %s.\n", names)
 	}
@@ -112,6 +116,10 @@ func writeFlags(b *strings.Builder, f *pflag.FlagSet) {
 		if f.Shorthand != "" {
 			name = "-" + f.Shorthand + ", " + name
 		}
-		fmt.Fprintf(b, "- `%s`: %s\n", name, quotePlaceholders(f.Usage))
+		usage := quotePlaceholders(f.Usage)
+		if !slices.Contains([]string{"", "0", "false", "[]"}, f.DefValue) {
+			usage += " (default `" + f.DefValue + "`)"
+		}
+		fmt.Fprintf(b, "- `%s`: %s\n", name, usage)
 	})
 }

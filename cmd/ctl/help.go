@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,7 +15,7 @@ import (
 
 // overview returns the tool's usage and its commands, grouped by topic.
 func (t *Tool) overview() string {
-	intro := "Commands go to the node on this machine. To reach a remote node, use --url."
+	intro := "By default, commands run against the local node. To reach a remote node, use --url."
 	outro := "Run '" + t.Program + " help <command>' to see a command's options and examples, or why it is not supported."
 	return "\nUsage\n\n" + wrapUsage(t.Program+commonUsage+"<command> [<command options>]") + "\n" + wrap(intro, "", "") +
 		"\nAvailable commands:\n" + t.list(false) + "\n" + strings.TrimSuffix(wrap(outro, "", ""), "\n")
@@ -94,6 +95,9 @@ func (t *Tool) helpOn(cmd *cobra.Command) string {
 		for _, example := range c.examples() {
 			b.WriteString(indent + t.invocation(cmd) + " " + example + "\n")
 		}
+	}
+	if c != nil && c.patience > 0 {
+		cmd.Flag("timeout").DefValue = strconv.Itoa(c.patience)
 	}
 	b.WriteString("\nGeneral options\n\n" + cmd.InheritedFlags().FlagUsagesWrapped(helpWidth))
 	return b.String()

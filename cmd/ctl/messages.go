@@ -135,7 +135,7 @@ func (c *call) browse(queue string, s selection, limit int, see func(row) (more 
 func peekCommand() *command {
 	return &command{
 		use: "peek [--vhost <vhost>] <queue> <position>", least: 2, most: 2, section: messages, of: inQueues, format: "pretty_table",
-		short: "Shows the message at a given position in a queue without removing it",
+		short: "Shows one message of a queue, by position, without removing it",
 		run: func(c *call, args []string) error {
 			position, err := strconv.Atoi(args[1])
 			if err != nil || position < 1 {
@@ -324,7 +324,7 @@ func requeueMessages() *command {
 	var s selection
 	return &command{
 		use: "requeue_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] <queue>", least: 1, most: 1, section: messages, of: 0, patience: 3600,
-		short: "Moves dead-lettered messages back to the queues that they came from",
+		short: "Moves dead-lettered messages back to their source queues",
 		long:  "<queue> is the dead-letter queue. Each message returns to the queue that most recently dead-lettered it. With --delayed, the selected messages are released from the exchange immediately.\n\n" + selectionHelp,
 		flags: s.flags,
 		run: func(c *call, args []string) error {

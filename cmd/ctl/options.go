@@ -25,7 +25,7 @@ func (o *options) flags(f *pflag.FlagSet) {
 	f.BoolVarP(&o.quiet, "quiet", "q", false, "suppress informational messages")
 	f.BoolVarP(&o.silent, "silent", "s", false, "suppress informational messages and table headers")
 	f.BoolVar(&o.noHeaders, "no-table-headers", false, "suppress table headers")
-	f.Float64VarP(&o.timeout, "timeout", "t", 60, "seconds to wait for the command to finish; some slow commands have a longer default")
+	f.Float64VarP(&o.timeout, "timeout", "t", 60, "seconds to wait for the command to finish")
 	f.BoolVar(&o.dryRun, "dry-run", false, "print the requests that would change something, without sending them")
 	f.BoolP("longnames", "l", false, "")
 	f.Bool("print-stacktrace", false, "")

@@ -137,7 +137,7 @@ func (m *matching) flags(f *pflag.FlagSet) {
 }
 
 func growCommand() *command {
-	return growing("grow <node>", inQueues|inStreams, "Adds a replica on a node to all matching queues, or only to those with an even replica count",
+	return growing("grow <node>", inQueues|inStreams, "Adds a replica of each matching queue on a node",
 		func(c *call, node, _ string, body map[string]any) (path string, err error) {
 			c.banner("Growing queues on node %s...", node)
 			return control.Path("queues", "quorum", "replicas", "on", node, "grow"), nil
@@ -145,7 +145,7 @@ func growCommand() *command {
 }
 
 func growToCountCommand() *command {
-	return growing("grow_to_count <node_count>", inQueues, "Grows matching queues to <node_count> replicas (all), or adds one replica where the count is even (even)",
+	return growing("grow_to_count <node_count>", inQueues, "Adds replicas to matching queues, up to <node_count> replicas per queue",
 		func(c *call, nodes, strategy string, body map[string]any) (path string, err error) {
 			count, err := strconv.Atoi(nodes)
 			if err != nil || count <= 0 {
@@ -162,7 +162,8 @@ func growing(use string, of programs, short string, begin func(c *call, to, stra
 	var m matching
 	return &command{
 		use:   use + " <all | even> [--vhost-pattern <pattern>] [--queue-pattern <pattern>] [--membership <promotable|voter>]",
-		least: 2, most: 2, section: replication, of: of, short: short, long: groupsShared,
+		least: 2, most: 2, section: replication, of: of, short: short,
+		long: "The strategy `all` grows every matching queue. The strategy `even` adds one replica to each matching queue that has an even number of replicas.\n\n" + groupsShared,
 		flags: func(f *pflag.FlagSet) {
 			m.flags(f)
 			f.String("membership", "promotable", "ignored; a new replica becomes a voter once it has caught up")
