@@ -54,7 +54,7 @@ type node struct {
 // New makes a Balancer.
 func New(cfg Config) (*Balancer, error) {
 	if len(cfg.Nodes) == 0 {
-		return nil, errors.New("balance: there are no nodes to forward to")
+		return nil, errors.New("balance: no nodes to forward connections to; list them with --nodes")
 	}
 	if cfg.Dial == nil {
 		cfg.Dial = (&net.Dialer{Timeout: dialTimeout}).DialContext
@@ -91,7 +91,7 @@ func (b *Balancer) Run(ctx context.Context, ln net.Listener) error {
 			return fmt.Errorf("accept on %s: %w", ln.Addr(), err)
 		case err != nil: // out of file descriptors, perhaps: those who are here go on
 			<-b.places
-			b.cfg.Logger.Warn("a client cannot be let in", "error", err)
+			b.cfg.Logger.Warn("cannot accept a client connection", "error", err)
 			select {
 			case <-time.After(acceptPause):
 			case <-ctx.Done():
@@ -109,7 +109,7 @@ func (b *Balancer) serve(ctx context.Context, client net.Conn) {
 	defer client.Close()
 	server, i, err := b.dial(ctx)
 	if err != nil {
-		b.cfg.Logger.Warn("no node takes a client", "client", client.RemoteAddr().String(), "error", err)
+		b.cfg.Logger.Warn("client connection closed because no node is reachable", "client", client.RemoteAddr().String(), "error", err)
 		return
 	}
 	defer b.ended(i)

@@ -56,7 +56,7 @@ type merger struct {
 
 func (m *merger) file(file string, depth int) {
 	if depth > maxDepth || m.reading[file] {
-		m.errs = append(m.errs, fmt.Errorf("%s: files include each other", file))
+		m.errs = append(m.errs, fmt.Errorf("%s: include directives form a cycle or are nested too deeply", file))
 		return
 	}
 	m.reading[file] = true
@@ -114,7 +114,7 @@ func (m *merger) expand(value, file string, depth int) (string, error) {
 		return strings.TrimSuffix(strings.TrimSuffix(string(text), "\n"), "\r"), err
 	}
 	if m.used++; depth > maxDepth || m.used > maxUsed {
-		return "", errors.New("values refer to each other")
+		return "", errors.New("$(...) references form a cycle or are nested too deeply")
 	}
 	var out strings.Builder
 	for {
@@ -130,7 +130,7 @@ func (m *merger) expand(value, file string, depth int) (string, error) {
 			return "", err
 		}
 		if out.Len()+len(with) > maxValue {
-			return "", fmt.Errorf("the value has more than %d bytes", maxValue)
+			return "", fmt.Errorf("the value is longer than the maximum of %d bytes", maxValue)
 		}
 		out.WriteString(with)
 		value = after
@@ -145,5 +145,5 @@ func (m *merger) lookup(name string, depth int) (string, error) {
 	if value, ok := m.from.Environment(name); ok {
 		return value, nil
 	}
-	return "", fmt.Errorf("$(%s) is neither in the environment nor a key that is set", name)
+	return "", fmt.Errorf("$(%s) is undefined; set an environment variable or a key with that name", name)
 }

@@ -38,14 +38,14 @@ func (e *Error) Error() string { return fmt.Sprintf("%s:%d: %v", e.File, e.Line,
 func (e *Error) Unwrap() error { return e.Err }
 
 var (
-	errText      = errors.New("is not UTF-8")
-	errNoEquals  = errors.New("is not a setting: want key = value")
-	errKey       = errors.New("is not a key: letters, digits, - and _ are, with dots between words")
-	errNoValue   = errors.New("has no value ('' is an empty one)")
+	errText      = errors.New("the line is not valid UTF-8")
+	errNoEquals  = errors.New("is not a valid setting; use the form key = value")
+	errKey       = errors.New("is not a valid key; use letters, digits, - and _, with dots between words")
+	errNoValue   = errors.New("has no value; use '' for an empty value")
 	errQuote     = errors.New("has a single quote that is not closed")
-	errAfter     = errors.New("has something after the closing quote")
-	errInclude   = errors.New("include wants one pattern of files")
-	errMultiline = errors.New("begins a value with ''' that does not end")
+	errAfter     = errors.New("has extra text after the closing quote")
+	errInclude   = errors.New("include takes exactly one file name or pattern")
+	errMultiline = errors.New("has an opening triple quote that is never closed")
 )
 
 const (

@@ -42,19 +42,19 @@ func TestACommentEndsAtACarriageReturn(t *testing.T) {
 
 func TestWrongLinesAreNamed(t *testing.T) {
 	for text, want := range map[string]string{
-		"\n\nheartbeat":        `f:3: "heartbeat" is not a setting: want key = value`,
-		"a = 1\nb =":           "f:2: b has no value ('' is an empty one)",
-		"a = # 1":              "f:1: a has no value ('' is an empty one)",
-		"a..b = 1":             `f:1: "a..b" is not a key: letters, digits, - and _ are, with dots between words`,
-		"a b = 1":              `f:1: "a b" is not a key: letters, digits, - and _ are, with dots between words`,
+		"\n\nheartbeat":        `f:3: "heartbeat" is not a valid setting; use the form key = value`,
+		"a = 1\nb =":           "f:2: b has no value; use '' for an empty value",
+		"a = # 1":              "f:1: a has no value; use '' for an empty value",
+		"a..b = 1":             `f:1: "a..b" is not a valid key; use letters, digits, - and _, with dots between words`,
+		"a b = 1":              `f:1: "a b" is not a valid key; use letters, digits, - and _, with dots between words`,
 		"a = 'x\nb = 2":        "f:1: a has a single quote that is not closed",
-		"a = 'x'y":             "f:1: a has something after the closing quote",
-		"a = '''x\n\nb = 2":    "f:1: a begins a value with ''' that does not end",
-		"a = '''x\ny'''\nb":    `f:3: "b" is not a setting: want key = value`,
-		"include":              "f:1: include wants one pattern of files",
-		"# \xff\na = \xff\n":   "f:2: is not UTF-8",
-		"[{rabbit, []}].":      `f:1: "[{rabbit, []}]." is not a setting: want key = value`,
-		"a = 1\nb\nc = 3\nd\n": "f:2: \"b\" is not a setting: want key = value\nf:4: \"d\" is not a setting: want key = value",
+		"a = 'x'y":             "f:1: a has extra text after the closing quote",
+		"a = '''x\n\nb = 2":    "f:1: a has an opening triple quote that is never closed",
+		"a = '''x\ny'''\nb":    `f:3: "b" is not a valid setting; use the form key = value`,
+		"include":              "f:1: include takes exactly one file name or pattern",
+		"# \xff\na = \xff\n":   "f:2: the line is not valid UTF-8",
+		"[{rabbit, []}].":      `f:1: "[{rabbit, []}]." is not a valid setting; use the form key = value`,
+		"a = 1\nb\nc = 3\nd\n": "f:2: \"b\" is not a valid setting; use the form key = value\nf:4: \"d\" is not a valid setting; use the form key = value",
 	} {
 		_, err := Parse("f", []byte(text))
 		if err == nil || err.Error() != want {
@@ -118,13 +118,13 @@ func TestValuesReferToOthers(t *testing.T) {
 
 func TestWhatCannotBeMergedIsSaid(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
-		"a name that is nowhere": {"a = 1\nb = $(NOWHERE)", "/f:2: b: $(NOWHERE) is neither in the environment nor a key that is set"},
-		"a circle":               {"a = $(b)\nb = $(a)", "/f:1: a: values refer to each other"},
+		"a name that is nowhere": {"a = 1\nb = $(NOWHERE)", "/f:2: b: $(NOWHERE) is undefined; set an environment variable or a key with that name"},
+		"a circle":               {"a = $(b)\nb = $(a)", "/f:1: a: $(...) references form a cycle or are nested too deeply"},
 		"a bomb": {"a = $(b)$(b)$(b)$(b)\nb = $(c)$(c)$(c)$(c)\nc = $(d)$(d)$(d)$(d)\nd = $(e)$(e)$(e)$(e)\ne = $(f)$(f)$(f)$(f)\nf = $(g)$(g)$(g)$(g)\ng = ''",
-			"/f:1: a: values refer to each other"},
+			"/f:1: a: $(...) references form a cycle or are nested too deeply"},
 		"a file that is missing":  {"a = $(<b)", "/f:1: a: no /b"},
-		"a file in itself":        {"include f", "/f: files include each other"},
-		"a line that is no value": {"a", `/f:1: "a" is not a setting`},
+		"a file in itself":        {"include f", "/f: include directives form a cycle or are nested too deeply"},
+		"a line that is no value": {"a", `/f:1: "a" is not a valid setting`},
 	} {
 		s := disk{files: map[string]string{"/f": c.text}}.sources()
 		s.Glob = func(pattern string) ([]string, error) { return []string{pattern}, nil }

@@ -7,9 +7,12 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cmd/node"
 )
 
@@ -18,7 +21,10 @@ import (
 // and it neither downloads definitions nor checks their entries.
 func (s *Settings) Check() error {
 	syslog := s.log.Syslog
-	errs := []error{s.Node.Check(), s.reachSyslog(&syslog), s.checkDefinitions()}
+	cfg := s.Node
+	cfg.Origins = s.origins()
+	s.warnOfTransientLimit()
+	errs := []error{cfg.Check(), s.reachSyslog(&syslog), s.checkDefinitions()}
 	// The default is relative to the working directory, which differs between a check and the server.
 	if s.told("data") || s.dataParent != "" {
 		if err := writableDir(s.Node.DataDir); err != nil {
@@ -31,6 +37,52 @@ func (s *Settings) Check() error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// origins returns where each setting was set, by flag name.
+func (s *Settings) origins() map[string]node.Origin {
+	origins := make(map[string]node.Origin)
+	for _, row := range s.table {
+		switch row.source {
+		case "default":
+			origins[row.Flag] = node.Origin{Name: strings.ReplaceAll(row.Key(), "$", "default"), Default: true}
+		case row.setAs:
+			origins[row.Flag] = node.Origin{Name: row.setAs}
+		default:
+			origins[row.Flag] = node.Origin{Name: row.setAs, Place: row.source}
+		}
+	}
+	return origins
+}
+
+// warnOfInvalidPermissions warns about permission patterns that do not compile. They are not errors,
+// because earlier releases started with them.
+func (s *Settings) warnOfInvalidPermissions() {
+	check := func(setting, expression string) {
+		if _, err := pattern.Compile(expression); err != nil {
+			s.warn("%s: %q is not a valid regular expression (%v), so it grants no access; correct the pattern", setting, s.unlessEncrypted(expression), err)
+		}
+	}
+	first, origins := &s.Node.First, s.origins()
+	check(origins["default-configure"].Prefix(), first.Configure)
+	check(origins["default-write"].Prefix(), first.Write)
+	check(origins["default-read"].Prefix(), first.Read)
+	for _, user := range s.Node.NewVHosts.Users {
+		p := user.Permission
+		check("default_users."+p.User+".configure", p.Configure)
+		check("default_users."+p.User+".write", p.Write)
+		check("default_users."+p.User+".read", p.Read)
+	}
+}
+
+// warnOfTransientLimit warns if transient messages may use more memory than the node has.
+func (s *Settings) warnOfTransientLimit() {
+	machine := alarm.NewMachine()
+	machine.Total = s.Node.MemoryTotal
+	if _, total, err := machine.Memory(); err == nil && s.Node.TransientBytes > total {
+		s.warn("%s: %d MiB is more than the node's memory (%d MiB), so the memory alarm can block publishers before messages are moved to disk; "+
+			"lower the value or remove the setting", s.origins()["transient-bytes"].Prefix(), s.Node.TransientBytes>>20, total>>20)
+	}
 }
 
 func (s *Settings) checkDefinitions() error {

@@ -15,13 +15,13 @@ import (
 	"github.com/warrenmq/warren/cmd/logs"
 )
 
-// locate fills in the node's name and its data folder.
+// locate fills in the node's name and its data directory.
 func (s *Settings) locate() error {
 	c := &s.Node
 	if c.Name == "" {
 		host, err := HostName()
 		if err != nil {
-			return fmt.Errorf("no name is set: %w", err)
+			return fmt.Errorf("the node name is not set, and the host name is unavailable: %w; set the name with --name", err)
 		}
 		s.follow("name", host)
 	}
@@ -57,11 +57,12 @@ func (s *Settings) complete(from conf.Sources) error {
 	}
 	s.completeEmpty()
 	s.warnOfCleartext()
+	s.warnOfInvalidPermissions()
 	switch given := c.TLS.Cert != "" || c.TLS.Key != ""; {
 	case c.TLSListen != "" && (c.TLS.Cert == "" || c.TLS.Key == ""):
-		return errors.New("TLS needs a certificate and its key: ssl_options.certfile and ssl_options.keyfile, or --tls-cert and --tls-key")
+		return errors.New("the TLS listener needs a certificate and a private key; set ssl_options.certfile and ssl_options.keyfile, or --tls-cert and --tls-key")
 	case c.TLSListen == "" && c.Management.TLSListen == "" && c.MetricsTLS == "" && given:
-		s.warn("there is a certificate for AMQP, and no listener with TLS: listeners.ssl.default or --tls-listen adds one")
+		s.warn("a TLS certificate is configured, but no listener uses TLS; add one with listeners.ssl.default or --tls-listen")
 	}
 	return nil
 }
@@ -119,7 +120,7 @@ func (s *Settings) passwordRule() (err error) {
 	rule := &s.Node.Auth.Passwords
 	switch {
 	case rule.By == auth.AcceptEverything && (s.told("password-min-length") || s.told("password-regexp")):
-		s.warn("what new passwords must be like has no effect without credential_validator.validation_backend, or --password-rule")
+		s.warn("the minimum length and the pattern for passwords have no effect unless you also set credential_validator.validation_backend or --password-rule")
 	case rule.By == auth.PasswordPattern && s.passwordRegexp != "":
 		if rule.Pattern, err = pattern.Compile(s.passwordRegexp); err != nil {
 			return fmt.Errorf("credential_validator.regexp: %w", err)

@@ -23,23 +23,33 @@ import (
 func (s *Settings) first() []Setting {
 	f, t := &s.Node.First, &s.definitionsTLS
 	return []Setting{
-		{Keys: "default_user", Flag: "default-user", Default: "guest", InFile: true, Value: text(&f.User), Meaning: "the first user; its name may stand in a file, too"},
-		{Keys: "default_pass", Flag: "default-pass", Default: "guest", Secret: true, Value: text(&f.Password), Meaning: "its password"},
-		{Keys: "default_user_tags.$", Flag: "default-user-tags", Default: "administrator", Read: switched, Value: wordsOrNone(&f.Tags), Meaning: "its tags, comma separated"},
-		{Keys: "default_vhost", Flag: "default-vhost", Default: "/", Value: text(&f.VHost), Meaning: "the first virtual host"},
+		{Keys: "default_user", Flag: "default-user", Default: "guest", InFile: true, Value: text(&f.User), Meaning: "Name of the default user, which is created with a new cluster."},
+		{Keys: "default_pass", Flag: "default-pass", Default: "guest", Secret: true, Value: text(&f.Password), Meaning: "Password of the default user."},
+		{Keys: "default_user_tags.$", Flag: "default-user-tags", Default: "administrator", Read: switched, Value: wordsOrNone(&f.Tags),
+			Meaning: "Tags of the default user, comma separated."},
+		{Keys: "default_vhost", Flag: "default-vhost", Default: "/", Value: text(&f.VHost), Meaning: "Name of the default virtual host, which is created with a new cluster."},
 		{Keys: "default_queue_type", Flag: "default-queue-type", Value: oneOf(&f.QueueType, choice[string]{"", ""}, choice[string]{"classic", "classic"}, choice[string]{"quorum", "quorum"},
 			choice[string]{"stream", "stream"}, choice[string]{"rabbit_classic_queue", "classic"}, choice[string]{"rabbit_quorum_queue", "quorum"},
-			choice[string]{"rabbit_stream_queue", "stream"}), Meaning: "type of queues in it that are declared without one (default: classic)"},
-		{Keys: "default_permissions.configure", Flag: "default-configure", Default: ".*", Value: text(&f.Configure), Meaning: "what the first user may configure there"},
-		{Keys: "default_permissions.write", Flag: "default-write", Default: ".*", Value: text(&f.Write), Meaning: "where it may write"},
-		{Keys: "default_permissions.read", Flag: "default-read", Default: ".*", Value: text(&f.Read), Meaning: "where it may read"},
+			choice[string]{"rabbit_stream_queue", "stream"}),
+			Meaning: "Default queue type of new virtual hosts: classic, quorum or stream. It applies to queues declared without a type (default: classic)."},
+		{Keys: "default_permissions.configure", Flag: "default-configure", Default: ".*", Value: text(&f.Configure),
+			Meaning: "Configure permission of the default user in the default virtual host, as a regular expression."},
+		{Keys: "default_permissions.write", Flag: "default-write", Default: ".*", Value: text(&f.Write),
+			Meaning: "Write permission of the default user in the default virtual host, as a regular expression."},
+		{Keys: "default_permissions.read", Flag: "default-read", Default: ".*", Value: text(&f.Read),
+			Meaning: "Read permission of the default user in the default virtual host, as a regular expression."},
 		{Keys: "load_definitions definitions.local.path management.load_definitions definitions.https.url", Flag: "definitions", Value: text(&s.definitions),
-			Meaning: "file, folder or https address of definitions as RabbitMQ exports them: imported once a cluster, and again if they have changed, when only what is missing is added; there is no first user then, and no virtual host but theirs"},
-		{Keys: "definitions.tls.cacertfile", Flag: "definitions-ca", Value: text(&t.CA), Meaning: "PEM file with the authorities of that address (default: the system's)"},
-		{Keys: "definitions.tls.verify", Flag: "definitions-verify", Default: "verify_peer", Value: unverified(&t.Unverified), Meaning: "whether its certificate is checked: verify_peer or verify_none"},
-		{Keys: "definitions.tls.certfile", Flag: "definitions-cert", Value: text(&t.Cert), Meaning: "PEM file with the certificate that it is shown"},
-		{Keys: "definitions.tls.keyfile", Flag: "definitions-key", Value: text(&t.Key), Meaning: "PEM file with its key"},
-		{Keys: "definitions.tls.password", Flag: "definitions-key-password", Secret: true, Value: text(&t.Password), Meaning: "password of the key, if it is encrypted"},
+			Meaning: "File, directory or HTTPS URL with definitions to import at startup, in RabbitMQ's export format. A cluster imports them once. " +
+				"If they change later, it adds only the missing objects. " +
+				"With this setting, the default user is not created, and the default virtual host is created only if the definitions contain no virtual host."},
+		{Keys: "definitions.tls.cacertfile", Flag: "definitions-ca", Value: text(&t.CA),
+			Meaning: "PEM file with the CA certificates that verify the server of the definitions URL (default: the system's CA certificates)."},
+		{Keys: "definitions.tls.verify", Flag: "definitions-verify", Default: "verify_peer", Value: unverified(&t.Unverified),
+			Meaning: "Whether to verify the server certificate when downloading definitions: verify_peer or verify_none."},
+		{Keys: "definitions.tls.certfile", Flag: "definitions-cert", Value: text(&t.Cert), Meaning: "PEM file with the client certificate presented when downloading definitions."},
+		{Keys: "definitions.tls.keyfile", Flag: "definitions-key", Value: text(&t.Key), Meaning: "PEM file with the private key of the client certificate for downloading definitions."},
+		{Keys: "definitions.tls.password", Flag: "definitions-key-password", Secret: true, Value: text(&t.Password),
+			Meaning: "Password of the private key in definitions.tls.keyfile, if the key is encrypted."},
 	}
 }
 
@@ -96,7 +106,7 @@ func localDefinitions(where string, from conf.Sources) (files []node.Definitions
 		files = append(files, file)
 	}
 	if len(files) == 0 {
-		return nil, nil, fmt.Errorf("%s: no such file, and no directory with JSON files", where)
+		return nil, nil, fmt.Errorf("%s: no such file, or the directory contains no JSON files", where)
 	}
 	return files, ignored, nil
 }
@@ -126,7 +136,7 @@ func startsAnObject(text []byte) bool {
 func bare(address string) string {
 	u, err := url.Parse(address)
 	if err != nil {
-		return "an address"
+		return "(invalid URL)"
 	}
 	u.User, u.RawQuery = nil, ""
 	return u.String()
@@ -150,11 +160,11 @@ func fetch(ctx context.Context, address string, over tlsfiles.Client) ([]byte, e
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s answers %s", bare(address), resp.Status)
+		return nil, fmt.Errorf("%s returned HTTP status %s", bare(address), resp.Status)
 	}
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxDefinitions+1))
 	if err == nil && len(text) > maxDefinitions {
-		err = errors.New("the definitions are too large")
+		err = errors.New("the definitions are larger than the maximum of 256 MiB")
 	}
 	return text, err
 }

@@ -42,9 +42,9 @@ func (s *Settings) discovers() error {
 	case s.discovery.Key == "":
 		return nil
 	case !s.told("expect"):
-		lacks = "cluster_formation.target_cluster_size_hint, how many nodes begin the cluster: without it each begins one of its own"
+		lacks = "cluster_formation.target_cluster_size_hint; set it to the number of nodes that form the cluster, or each node will form its own cluster"
 	case s.Node.Expect > 1 && len(s.Node.Seeds) == 0:
-		lacks = "seeds, where other nodes are, as in rabbitmq-headless:" + gossipPort + ": it finds none here"
+		lacks = "seeds to find the other nodes; set seeds to an address such as rabbitmq-headless:" + gossipPort
 	default:
 		return nil
 	}

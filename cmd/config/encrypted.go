@@ -19,13 +19,13 @@ func (s *Settings) decoder() []Setting {
 	k := &s.key
 	return []Setting{
 		{Keys: decoderKeys + "passphrase", Flag: "config-entry-decoder-passphrase", Secret: true, Value: text(&k.Passphrase),
-			Meaning: "passphrase of the values in files that begin with encrypted:"},
+			Meaning: "Passphrase that decrypts configuration values with the prefix \"encrypted:\"."},
 		{Keys: decoderKeys + "cipher", Flag: "config-entry-decoder-cipher", Default: encrypted.DefaultCipher, Value: nameOf(&k.Cipher, encrypted.Ciphers()),
-			Meaning: "cipher that they were encrypted with: " + strings.Join(encrypted.Ciphers(), ", ")},
+			Meaning: "Cipher of encrypted configuration values: " + strings.Join(encrypted.Ciphers(), ", ") + "."},
 		{Keys: decoderKeys + "hash", Flag: "config-entry-decoder-hash", Default: encrypted.DefaultHash, Value: nameOf(&k.Hash, encrypted.Hashes()),
-			Meaning: "hash that makes their keys of the passphrase: " + strings.Join(encrypted.Hashes(), ", ")},
+			Meaning: "Hash function that derives the decryption key from the passphrase: " + strings.Join(encrypted.Hashes(), ", ") + "."},
 		{Keys: decoderKeys + "iterations", Flag: "config-entry-decoder-iterations", Default: strconv.Itoa(encrypted.DefaultIterations), Value: number(&k.Iterations, 0),
-			Meaning: "how often it is applied"},
+			Meaning: "Number of PBKDF2 iterations that derive the decryption key from the passphrase."},
 	}
 }
 
@@ -72,9 +72,9 @@ func (s *Settings) decrypt(lines []conf.Setting) (readable []conf.Setting, err e
 func (s *Settings) decryptLine(line conf.Setting) (encrypted.Term, error) {
 	switch {
 	case strings.HasPrefix(line.Key, decoderKeys):
-		return encrypted.Term{}, errors.New("it is needed to decrypt")
+		return encrypted.Term{}, errors.New("the decryption settings themselves must not be encrypted")
 	case s.key.Passphrase == "":
-		return encrypted.Term{}, errors.New("no passphrase is given: WARREN_CONFIG_ENTRY_DECODER_PASSPHRASE_FILE names a file with it")
+		return encrypted.Term{}, errors.New("no passphrase is set; set WARREN_CONFIG_ENTRY_DECODER_PASSPHRASE_FILE to a file that contains the passphrase")
 	}
 	return s.key.Decrypt(line.Value)
 }

@@ -45,12 +45,12 @@ func TestCipherHashAndIterationsCanBeTold(t *testing.T) {
 
 func TestWhatCannotBeDecryptedIsRefusedOnceWithItsLine(t *testing.T) {
 	for _, c := range []struct{ first, second, want string }{
-		{"", "heartbeat = " + encryptedBunnies, "heartbeat cannot be decrypted: no passphrase is given"},
-		{passphrase + "x", "default_pass = " + encryptedBunnies, "default_pass cannot be decrypted: passphrase, cipher, hash or iterations are not"},
-		{passphrase, "default_pass = encrypted:abc", "default_pass cannot be decrypted: it is not Base64"},
-		{passphrase, "heartbeat = " + encryptedBunnies, "heartbeat: is refused"},
-		{"", "config_entry_decoder.passphrase = " + encryptedBunnies, "config_entry_decoder.passphrase cannot be decrypted: it is needed"},
-		{"", "config_entry_decoder.cipher = rc4", `config_entry_decoder.cipher: "rc4" is none of`},
+		{"", "heartbeat = " + encryptedBunnies, "heartbeat cannot be decrypted: no passphrase is set"},
+		{passphrase + "x", "default_pass = " + encryptedBunnies, "default_pass cannot be decrypted: the passphrase, cipher, hash or iteration count is wrong"},
+		{passphrase, "default_pass = encrypted:abc", "default_pass cannot be decrypted: the value is not valid Base64"},
+		{passphrase, "heartbeat = " + encryptedBunnies, "heartbeat: invalid value (not shown"},
+		{"", "config_entry_decoder.passphrase = " + encryptedBunnies, "config_entry_decoder.passphrase cannot be decrypted: the decryption settings themselves"},
+		{"", "config_entry_decoder.cipher = rc4", `config_entry_decoder.cipher: invalid value "rc4"`},
 	} {
 		_, err := with(c.first, c.second).load()
 		if want := "/etc/rabbitmq/rabbitmq.conf:2: " + c.want; err == nil || !strings.HasPrefix(err.Error(), want) || strings.Contains(err.Error(), "\n") {

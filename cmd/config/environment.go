@@ -58,7 +58,7 @@ func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err
 			continue
 		case "RABBITMQ_ERLANG_COOKIE":
 			if len(value) < security.MinSecretBytes {
-				s.warn("%s is not taken as the cluster's secret, which has %d bytes at least", name, security.MinSecretBytes)
+				s.warn("%s is too short to be the cluster secret and is ignored; use at least %d bytes", name, security.MinSecretBytes)
 				continue
 			}
 		}

@@ -8,7 +8,7 @@ import (
 
 // overHTTPS says how a listener for HTTP speaks TLS. Its keys are in folders of RabbitMQ's, of
 // which the first counts that has one; its flags begin with the listener's.
-func overHTTPS(flag string, f *tlsfiles.Files, folders ...string) []Setting {
+func overHTTPS(flag, listener string, f *tlsfiles.Files, folders ...string) []Setting {
 	keys := func(names ...string) string {
 		var all []string
 		for _, name := range names {
@@ -19,15 +19,21 @@ func overHTTPS(flag string, f *tlsfiles.Files, folders ...string) []Setting {
 		return strings.Join(all, " ")
 	}
 	return []Setting{
-		{Keys: keys("certfile"), Flag: flag + "-cert", Value: text(&f.Cert), Meaning: "PEM file with its certificate (default: that of --tls-cert)"},
-		{Keys: keys("keyfile"), Flag: flag + "-key", Value: text(&f.Key), Meaning: "PEM file with its key"},
-		{Keys: keys("password"), Flag: flag + "-key-password", Secret: true, Value: text(&f.Password), Meaning: "password of the key, if it is encrypted"},
-		{Keys: keys("cacertfile"), Flag: flag + "-ca", Value: text(&f.CA), Meaning: "PEM file with the authorities of its clients' certificates"},
+		{Keys: keys("certfile"), Flag: flag + "-cert", Value: text(&f.Cert),
+			Meaning: "PEM file with the server certificate of the " + listener + " (default: the AMQP certificate in ssl_options.certfile)."},
+		{Keys: keys("keyfile"), Flag: flag + "-key", Value: text(&f.Key), Meaning: "PEM file with the private key of the " + listener + "."},
+		{Keys: keys("password"), Flag: flag + "-key-password", Secret: true, Value: text(&f.Password),
+			Meaning: "Password of the private key of the " + listener + ", if the key is encrypted."},
+		{Keys: keys("cacertfile"), Flag: flag + "-ca", Value: text(&f.CA), Meaning: "PEM file with the CA certificates that verify client certificates on the " + listener + "."},
 		{Keys: keys("verify", "fail_if_no_peer_cert"), Flag: flag + "-verify", Default: "none", Read: verify, Value: clientCerts(&f.ClientCerts),
-			Meaning: "its clients' certificates: checked if shown (peer), or required"},
-		{Keys: keys("depth"), Flag: flag + "-depth", Value: parsed(&f.Depth, "number", depth), Meaning: "as --tls-depth, for its clients"},
-		{Keys: keys("versions.$"), Flag: flag + "-versions", Read: items, Value: versions(&f.Versions), Meaning: "versions of TLS that it speaks (default: tlsv1.2,tlsv1.3)"},
-		{Keys: keys("ciphers.$"), Flag: flag + "-ciphers", Read: items, Value: ciphers(&f.Ciphers), Meaning: "as --tls-ciphers, for its clients"},
+			Meaning: "Verification of client certificates on the " + listener + ": none, peer (verify a certificate if the client presents one) or require. " +
+				"In a configuration file, use verify_none or verify_peer, and set fail_if_no_peer_cert to true to require a certificate."},
+		{Keys: keys("depth"), Flag: flag + "-depth", Value: parsed(&f.Depth, "number", depth),
+			Meaning: "Maximum number of intermediate CA certificates in a client's chain on the " + listener + "."},
+		{Keys: keys("versions.$"), Flag: flag + "-versions", Read: items, Value: versions(&f.Versions),
+			Meaning: "TLS versions that the " + listener + " accepts (default: tlsv1.2,tlsv1.3)."},
+		{Keys: keys("ciphers.$"), Flag: flag + "-ciphers", Read: items, Value: ciphers(&f.Ciphers),
+			Meaning: "TLS 1.2 cipher suites that the " + listener + " accepts, by their OpenSSL names."},
 	}
 }
 

@@ -26,9 +26,9 @@ var implied = map[string]string{
 
 // missing says of settings of RabbitMQ's that somebody may count on why they have no effect.
 var missing = map[string]string{
-	"ranch_connection_max":         "clients beyond it would wait; max_connections refuses them",
-	"tcp_listen_options.nodelay":   "nothing that is sent waits for more",
-	"tcp_listen_options.keepalive": "clients that are gone without a word are always looked for",
+	"ranch_connection_max":         "use max_connections, which refuses connections above the limit instead of making them wait",
+	"tcp_listen_options.nodelay":   "TCP_NODELAY is always enabled",
+	"tcp_listen_options.keepalive": "TCP keepalive is always enabled",
 }
 
 // guarding are settings of RabbitMQ's that keep somebody out, and the values that do not.
@@ -65,16 +65,16 @@ func (s *Settings) passOver(line conf.Setting) bool {
 	var why error
 	switch {
 	case strings.HasPrefix(line.Key, "listeners.") && (strings.HasPrefix(line.Value, "unix:") || strings.HasPrefix(line.Value, "local:")):
-		why = errors.New("there are no listeners at Unix sockets here")
+		why = errors.New("listeners on Unix sockets are not supported")
 	case line.Key == "password_hashing_module" && line.Value == auth.MD5:
-		why = errors.New("MD5 is only read here, of users that are imported")
+		why = errors.New("MD5 is supported only for the password hashes of imported users")
 	case ofListener(line.Key, "ciphers.$"):
 		_, why = tlsfiles.ParseCiphers([]string{line.Value})
 	case ofListener(line.Key, "versions.$"):
 		_, why = tlsfiles.ParseVersions([]string{line.Value})
 	}
 	if why != nil {
-		s.warn("%s: %s is passed over: %v", line.Place(), line.Key, why)
+		s.warn("%s: %s is ignored: %v", line.Place(), line.Key, why)
 	}
 	return why != nil
 }
@@ -89,7 +89,7 @@ func (s *Settings) look(line conf.Setting) error {
 	case slices.ContainsFunc(patterns, func(p string) bool { return conf.Matches(p, line.Key) }):
 		return nil
 	case guards(line):
-		return fmt.Errorf("%s: %s = %s is not there, and without it those could come in whom it keeps out", line.Place(), line.Key, line.Value)
+		return fmt.Errorf("%s: %s = %s is not supported, and ignoring it would weaken security; remove the setting to start without this check", line.Place(), line.Key, line.Value)
 	case implied[line.Key] != "" && slices.Contains(strings.Fields(implied[line.Key]), line.Value):
 		return nil
 	case conf.Known(line.Key):

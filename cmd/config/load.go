@@ -12,12 +12,12 @@ import (
 )
 
 // Load reads files, environment and flags, and completes what they say. All that is wrong
-// is joined; name and data folder are set even then, for warrenctl, which may lack the server's secrets.
+// is joined; name and data directory are set even then, for warrenctl, which may lack the server's secrets.
 func (s *Settings) Load(from conf.Sources) error {
 	used := make(map[string]bool)
 	defer s.warnOfUnusedVariables(from, used)
 	from = recordLookups(from, used)
-	given := make(map[string]string) // files and environment are read after the flags, and over them
+	given := make(map[string]string) // saved, because reading files and variables overwrites the values
 	if s.flags != nil {
 		s.flags.Visit(func(f *pflag.Flag) { given[f.Name] = f.Value.String() })
 	}
@@ -96,10 +96,10 @@ func (s *Setting) set(text, source, name string) error {
 	err := s.Value.Set(text)
 	switch {
 	case err == nil:
-		s.source = source
+		s.source, s.setAs = source, name
 		return nil
 	case s.concealed():
-		err = errors.New("is refused")
+		err = errors.New("invalid value (not shown because it is secret)")
 	}
 	if source == name {
 		return fmt.Errorf("%s: %w", name, err)
@@ -112,47 +112,54 @@ func (s *Settings) fromRabbitMQsVariables(from conf.Sources) error {
 	return errors.Join(err, s.table.apply(settings))
 }
 
-// fromVariables reads WARREN_*, and where that may be WARREN_*_FILE.
+// fromVariables reads the WARREN_* variables, and WARREN_*_FILE for settings that can be read from a file.
 func (t table) fromVariables(from conf.Sources) error {
 	var errs []error
 	for _, row := range t {
-		if row.Flag == "" {
-			continue
-		}
-		name := row.variable()
-		text, ok := from.Environment(name)
-		if row.mayBeInFile() && text == "" {
-			var err error
-			text, name, err = variable(name, from)
-			errs, ok = append(errs, err), err == nil && name != ""
-		}
-		if ok {
-			errs = append(errs, row.set(text, name, name))
+		for _, flag := range row.flags() {
+			errs = append(errs, row.fromVariable(variableOf(flag), from))
 		}
 	}
 	return errors.Join(errs...)
 }
 
+func (s *Setting) fromVariable(name string, from conf.Sources) (err error) {
+	text, ok := from.Environment(name)
+	if s.mayBeInFile() && text == "" {
+		text, name, err = variable(name, from)
+		ok = err == nil && name != ""
+	}
+	if !ok {
+		return err
+	}
+	return s.set(text, name, name)
+}
+
 func (s *Settings) changed(flag string) bool { return s.flags != nil && s.flags.Changed(flag) }
 
-// fromFlags sets once more what flags said.
+// fromFlags applies the flags again, so that they override files and variables.
 func (t table) fromFlags(given map[string]string, from conf.Sources) error {
 	var errs []error
 	for _, row := range t {
-		flag := "--" + row.Flag
-		text, ok := given[row.Flag]
-		if file, set := given[row.Flag+"-file"]; set && row.mayBeInFile() && !ok {
-			flag += "-file"
-			b, err := from.Read(file)
-			if err != nil {
-				errs = append(errs, fmt.Errorf("%s: %w", flag, err))
-				continue
-			}
-			text, ok = strings.TrimSpace(string(b)), true
-		}
-		if ok {
-			errs = append(errs, row.set(text, flag, flag))
+		for _, flag := range row.flags() {
+			errs = append(errs, row.fromFlag(flag, given, from))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+func (s *Setting) fromFlag(flag string, given map[string]string, from conf.Sources) error {
+	if text, ok := given[flag]; ok {
+		return s.set(text, "--"+flag, "--"+flag)
+	}
+	file, ok := given[flag+"-file"]
+	if !ok || !s.mayBeInFile() {
+		return nil
+	}
+	name := "--" + flag + "-file"
+	text, err := from.Read(file)
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return s.set(strings.TrimSpace(string(text)), name, name)
 }

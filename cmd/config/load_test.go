@@ -315,37 +315,37 @@ func TestWhatIsWrongIsNamedWithItsPlace(t *testing.T) {
 		{with("listener.tcp.1 = 5672"), nil, file + ":1: unknown key listener.tcp.1; did you mean listeners.tcp.*?"},
 		{with("x = 1"), nil, file + ":1: unknown key x"},
 		{with("", "cluster_formation.dns.hostname = all.local"), nil,
-			file + ":2: cluster_formation.dns.hostname = all.local needs cluster_formation.target_cluster_size_hint, how many nodes begin the cluster: without it each begins one of its own"},
+			file + ":2: cluster_formation.dns.hostname = all.local needs cluster_formation.target_cluster_size_hint; set it to the number of nodes that form the cluster, or each node will form its own cluster"},
 		{with("cluster_formation.peer_discovery_backend = k8s"), []string{"--seeds", "all.local:7946"},
-			file + ":1: cluster_formation.peer_discovery_backend = k8s needs cluster_formation.target_cluster_size_hint, how many nodes begin the cluster: without it each begins one of its own"},
+			file + ":1: cluster_formation.peer_discovery_backend = k8s needs cluster_formation.target_cluster_size_hint; set it to the number of nodes that form the cluster, or each node will form its own cluster"},
 		{with("cluster_formation.peer_discovery_backend = k8s", "cluster_formation.target_cluster_size_hint = 3"), nil,
-			file + ":1: cluster_formation.peer_discovery_backend = k8s needs seeds, where other nodes are, as in rabbitmq-headless:7946: it finds none here"},
-		{with("prometheus.path = /healthz"), nil, file + `:1: prometheus.path: "/healthz" is no path as in /metrics`},
-		{with("prometheus.path = /a/{b}"), nil, file + `:1: prometheus.path: "/a/{b}" is no path as in /metrics`},
-		{with("heartbeat = soon"), nil, file + `:1: heartbeat: "soon" is not a time as in 30s`},
-		{with("channel_max = 70000"), nil, file + `:1: channel_max: "70000" is not a number that fits`},
-		{with("auth_backends.1.authn = amqp"), nil, file + `:1: auth_backends.1.authn: "amqp" is none of internal, oauth2, http, ldap, cache`},
-		{with("definitions.tls.crl_check = true"), nil, file + ":1: definitions.tls.crl_check = true is not there, and without it those could come in whom it keeps out"},
-		{with("auth_http.ssl_options.crl_check = peer"), nil, file + ":1: auth_http.ssl_options.crl_check = peer is not there, and without it those could come in whom it keeps out"},
-		{with("http_dispatch.auth_backends.1.authn = amqp"), nil, file + `:1: http_dispatch.auth_backends.1.authn: "amqp" is none of internal, oauth2, http, ldap, cache`},
+			file + ":1: cluster_formation.peer_discovery_backend = k8s needs seeds to find the other nodes; set seeds to an address such as rabbitmq-headless:7946"},
+		{with("prometheus.path = /healthz"), nil, file + `:1: prometheus.path: "/healthz" is not a valid metrics path; use a path such as /metrics that is not under /healthz`},
+		{with("prometheus.path = /a/{b}"), nil, file + `:1: prometheus.path: "/a/{b}" is not a valid metrics path; use a path such as /metrics that is not under /healthz`},
+		{with("heartbeat = soon"), nil, file + `:1: heartbeat: "soon" is not a valid duration; use a value such as 30s, 10m or 7d`},
+		{with("channel_max = 70000"), nil, file + `:1: channel_max: "70000" is not a whole number in the allowed range`},
+		{with("auth_backends.1.authn = amqp"), nil, file + `:1: auth_backends.1.authn: unknown authentication backend "amqp"; use one of: internal, oauth2, http, ldap, cache`},
+		{with("definitions.tls.crl_check = true"), nil, file + ":1: definitions.tls.crl_check = true is not supported, and ignoring it would weaken security; remove the setting to start without this check"},
+		{with("auth_http.ssl_options.crl_check = peer"), nil, file + ":1: auth_http.ssl_options.crl_check = peer is not supported, and ignoring it would weaken security; remove the setting to start without this check"},
+		{with("http_dispatch.auth_backends.1.authn = amqp"), nil, file + `:1: http_dispatch.auth_backends.1.authn: unknown authentication backend "amqp"; use one of: internal, oauth2, http, ldap, cache`},
 		{with("auth_ldap.queries.vhost_access = {constant, maybe}"), nil, file + ":1: auth_ldap.queries.vhost_access: {constant, maybe} is no query"},
 		{with("auth_ldap.queries.tags = {constant, true}"), nil, file + ":1: auth_ldap.queries.tags: {constant, true} is no list as in [{administrator, {constant, false}}]"},
-		{with("auth_ldap.ssl_options.crl_check = true"), nil, file + ":1: auth_ldap.ssl_options.crl_check = true is not there, and without it those could come in whom it keeps out"},
+		{with("auth_ldap.ssl_options.crl_check = true"), nil, file + ":1: auth_ldap.ssl_options.crl_check = true is not supported, and ignoring it would weaken security; remove the setting to start without this check"},
 		{with("default_limits.vhosts.a.pattern = ("), nil, file + ":1: default_limits.vhosts.a.pattern: a: missing closing parenthesis at 1"},
-		{with("management.sample_retention_policies.basic.day = 1"), nil, file + ":1: management.sample_retention_policies.basic.day: 86400:1 are 86401 samples of each object, and 1000 are the most"},
-		{with("management.sample_retention_policies.basic.week = 1"), nil, file + `:1: management.sample_retention_policies.basic.week: "week:1" is not an age and the time between samples, both in seconds`},
-		{with("ssl_options.verify = maybe"), nil, file + `:1: ssl_options.verify: "maybe" is none of none, peer, require`},
-		{with("listeners.ssl.default = 5671"), nil, "TLS needs a certificate and its key: ssl_options.certfile and ssl_options.keyfile, or --tls-cert and --tls-key"},
+		{with("management.sample_retention_policies.basic.day = 1"), nil, file + ":1: management.sample_retention_policies.basic.day: 86400:1 would keep 86401 samples per object, and the maximum is 1000; use a longer interval or a shorter period"},
+		{with("management.sample_retention_policies.basic.week = 1"), nil, file + `:1: management.sample_retention_policies.basic.week: "week:1" is not a valid retention policy; give the retention period and the sampling interval as positive numbers of seconds`},
+		{with("ssl_options.verify = maybe"), nil, file + `:1: ssl_options.verify: invalid value "maybe"; use one of: none, peer, require`},
+		{with("listeners.ssl.default = 5671"), nil, "the TLS listener needs a certificate and a private key; set ssl_options.certfile and ssl_options.keyfile, or --tls-cert and --tls-key"},
 		{with("credential_validator.validation_backend = rabbit_credential_validator_password_regexp", "credential_validator.regexp = ("), nil, "credential_validator.regexp: missing closing parenthesis at 1"},
-		{with("auth_oauth2.resource_servers.a.verify_aud = maybe"), nil, `auth_oauth2.resource_servers.a.verify_aud: "maybe" is none of true, false`},
+		{with("auth_oauth2.resource_servers.a.verify_aud = maybe"), nil, `auth_oauth2.resource_servers.a.verify_aud: invalid value "maybe"; use one of: true, false`},
 		{with("auth_oauth2.oauth_providers.p.signing_keys.k = /nokey.pem"), nil, "auth_oauth2.oauth_providers.p.signing_keys.k: /nokey.pem: open /nokey.pem: file does not exist"},
-		{machine{}, []string{"--management-url", "rabbit.example.com"}, `invalid argument "rabbit.example.com" for "--management-url" flag: "rabbit.example.com" is no address as in https://rabbit.example.com/`},
+		{machine{}, []string{"--management-url", "rabbit.example.com"}, `invalid argument "rabbit.example.com" for "--management-url" flag: "rabbit.example.com" is not a valid URL; use the form https://rabbit.example.com/`},
 		{with("auth_oauth2.signing_keys.k = /nokey.pem"), nil, "auth_oauth2.signing_keys.k: /nokey.pem: open /nokey.pem: file does not exist"},
-		{machine{environment: map[string]string{"WARREN_EXPECT": "many"}}, nil, `WARREN_EXPECT: "many" is not a number that fits`},
-		{machine{environment: map[string]string{"RABBITMQ_NODE_PORT": "amqp"}}, nil, `RABBITMQ_NODE_PORT: listeners.tcp.default: ":amqp" is neither host:port nor a port`},
-		{machine{}, []string{"--config", "/nowhere"}, "/nowhere: no such file, nor a folder with files *.conf"},
+		{machine{environment: map[string]string{"WARREN_EXPECT": "many"}}, nil, `WARREN_EXPECT: "many" is not a whole number in the allowed range`},
+		{machine{environment: map[string]string{"RABBITMQ_NODE_PORT": "amqp"}}, nil, `RABBITMQ_NODE_PORT: listeners.tcp.default: ":amqp" is not a valid address; use host:port or a port number`},
+		{machine{}, []string{"--config", "/nowhere"}, "/nowhere: no such file, or the directory contains no *.conf files"},
 		{machine{environment: map[string]string{"RABBITMQ_CONFIG_FILE": "/x/rabbitmq.config"}}, nil,
-			"RABBITMQ_CONFIG_FILE: /x/rabbitmq.config: files of Erlang terms are not read, only those like rabbitmq.conf"},
+			"RABBITMQ_CONFIG_FILE: /x/rabbitmq.config: the Erlang term format is not supported; use the rabbitmq.conf format"},
 		{machine{}, []string{"--memory-watermark", "1.5"}, `invalid argument "1.5" for "--memory-watermark" flag: invalid limit: "1.5" must be a fraction between 0.0 and 1.0, or a size such as 2GB`},
 	} {
 		if _, err := c.m.load(c.flags...); err == nil || err.Error() != c.want {
@@ -454,7 +454,7 @@ func TestTokensOfSeveralProviders(t *testing.T) {
 		t.Errorf("logins: %+v\nwant %+v", got, want)
 	}
 	if want := []string{
-		"management.oauth_resource_servers.other has no effect: tokens know no resource server of that name",
+		"management.oauth_resource_servers.other has no effect, because auth_oauth2 has no resource server with that ID",
 	}; !reflect.DeepEqual(s.Warnings, want) {
 		t.Errorf("warnings: %q", s.Warnings)
 	}
@@ -464,12 +464,12 @@ func TestWhatHasNoMeaningHereIsWarnedOf(t *testing.T) {
 	s, err := with("raft.wal_max_size_bytes = 1", "heartbeat = 1", "nonsense = 1", "log.connection.level = debug", "log.mirroring.level = debug",
 		"management.disable_stats = true", "password_hashing_module = rabbit_password_hashing_md5", "ranch_connection_max = 5").load("--lenient-config")
 	want := []string{
-		"/etc/rabbitmq/rabbitmq.conf:7: password_hashing_module is passed over: MD5 is only read here, of users that are imported",
+		"/etc/rabbitmq/rabbitmq.conf:7: password_hashing_module is ignored: MD5 is supported only for the password hashes of imported users",
 		"/etc/rabbitmq/rabbitmq.conf:1: raft.wal_max_size_bytes has no effect here",
 		"/etc/rabbitmq/rabbitmq.conf:3: unknown key nonsense",
 		"/etc/rabbitmq/rabbitmq.conf:5: log.mirroring.level has no effect here",
 		"/etc/rabbitmq/rabbitmq.conf:6: management.disable_stats has no effect here",
-		"/etc/rabbitmq/rabbitmq.conf:8: ranch_connection_max has no effect here: clients beyond it would wait; max_connections refuses them",
+		"/etc/rabbitmq/rabbitmq.conf:8: ranch_connection_max has no effect here: use max_connections, which refuses connections above the limit instead of making them wait",
 	}
 	if err != nil || !reflect.DeepEqual(s.Warnings, want) {
 		t.Errorf("%q, %v", s.Warnings, err)
@@ -505,8 +505,8 @@ func TestWhichFilesAreRead(t *testing.T) {
 }
 
 func TestFilesOfRabbitMQsThatAreNotReadAreNamed(t *testing.T) {
-	const terms, variables = " is not read, and nothing of it counts: what it says is said with keys in a file like rabbitmq.conf",
-		" is not read, and nothing of it counts: its variables count in the environment, with RABBITMQ_ before their names"
+	const terms, variables = " is ignored: move its settings to a file in the rabbitmq.conf format",
+		" is ignored: set its variables in the environment instead, with the prefix RABBITMQ_"
 	m := machine{files: map[string]string{
 		"/etc/rabbitmq/advanced.config": "[].", "/etc/rabbitmq/rabbitmq.config": "[].", "/etc/rabbitmq/rabbitmq-env.conf": "NODENAME=n",
 		"/my/rabbit.conf": "", "/my/advanced.config": "[].", "/other/rabbit.conf": "", "/other/rabbitmq-env.conf": "NODENAME=n",
@@ -580,7 +580,7 @@ func TestRabbitMQsVariablesMeanTheSame(t *testing.T) {
 		!maps.Equal(s.log.Categories, map[string]slog.Level{"connection": slog.LevelError, "channel": slog.LevelInfo, "queue": logs.None}) {
 		t.Errorf("%+v\n%+v", n, s.log)
 	}
-	if len(s.Warnings) != 2 || s.Warnings[0] != "RABBITMQ_LOG: raft=debug has no effect here" || !strings.HasPrefix(s.Warnings[1], "RABBITMQ_ERLANG_COOKIE is not taken") {
+	if len(s.Warnings) != 2 || s.Warnings[0] != "RABBITMQ_LOG: raft=debug has no effect here" || !strings.HasPrefix(s.Warnings[1], "RABBITMQ_ERLANG_COOKIE is too short") {
 		t.Errorf("%q", s.Warnings)
 	}
 }

@@ -14,25 +14,32 @@ import (
 func (s *Settings) logs() []Setting {
 	c := &s.log
 	rows := []Setting{
-		{Keys: "log.console", Flag: "log-console", Default: "true", Value: boolean(&s.console), Meaning: "write the log to the console"},
+		{Keys: "log.console", Flag: "log-console", Default: "true", Value: boolean(&s.console), Meaning: "Write the log to the console."},
 		{Keys: "log.console.level log.default.level", Flag: "log-level", Default: "info", Value: level(&c.OnConsole.Level),
-			Meaning: "debug, info, warning, error or none; set_log_level changes it while the node runs"},
-		{Keys: "log.console.formatter", Flag: "log-format", Default: "text", Value: oneOf(&c.OnConsole.JSON, formats()...), Meaning: "text or json"},
-		{Keys: "log.console.stdio", Flag: "log-stdio", Default: "stdout", Value: oneOf(&s.stderr, choice[bool]{"stdout", false}, choice[bool]{"stderr", true}), Meaning: "which console: stdout or stderr"},
-		{Keys: "log.file", Flag: "log-file", Value: text(&s.logFile), Meaning: "write the log to this file, too; SIGHUP or rotate_logs opens it anew"},
-		{Keys: "log.dir", Flag: "log-dir", Value: text(&s.logDir), Meaning: "folder of the log file, which is <name>.log there if it has no name"},
-		{Keys: "log.file.level log.default.level", Flag: "log-file-level", Default: "info", Value: level(&c.InFile.Level), Meaning: "as --log-level, for the file"},
-		{Keys: "log.file.formatter", Flag: "log-file-format", Default: "text", Value: oneOf(&c.InFile.JSON, formats()...), Meaning: "as --log-format, for the file"},
-		{Keys: "log.file.rotation.size", Flag: "log-file-size", Default: "0", Value: size(&c.File.Size), Meaning: "size at which the next file begins; 0: none"},
-		{Keys: "log.file.rotation.date", Flag: "log-file-date", Value: schedule(&c.File.Each), Meaning: "when the next file begins: $D0 every midnight, $W0D23 Sundays at 23, $M1D0 the first of a month"},
-		{Keys: "log.file.rotation.count", Flag: "log-file-count", Default: "5", Value: number(&c.File.Keep, 0), Meaning: "older files that are kept"},
+			Meaning: "Log level of the console: debug, info, warning, error or none. warrenctl set_log_level changes the level while the node runs."},
+		{Keys: "log.console.formatter", Flag: "log-format", Default: "text", Value: oneOf(&c.OnConsole.JSON, formats()...), Meaning: "Log format of the console: text or json."},
+		{Keys: "log.console.stdio", Flag: "log-stdio", Default: "stdout", Value: oneOf(&s.stderr, choice[bool]{"stdout", false}, choice[bool]{"stderr", true}),
+			Meaning: "Stream for the console log: stdout or stderr."},
+		{Keys: "log.file", Flag: "log-file", Value: text(&s.logFile),
+			Meaning: "Also write the log to this file. SIGHUP or warrenctl rotate_logs reopens the file after external rotation."},
+		{Keys: "log.dir", Flag: "log-dir", Value: text(&s.logDir), Meaning: "Directory of the log file. If log.file is not set, the file is named after the node: <name>.log."},
+		{Keys: "log.file.level log.default.level", Flag: "log-file-level", Default: "info", Value: level(&c.InFile.Level),
+			Meaning: "Log level of the log file: debug, info, warning, error or none."},
+		{Keys: "log.file.formatter", Flag: "log-file-format", Default: "text", Value: oneOf(&c.InFile.JSON, formats()...), Meaning: "Log format of the log file: text or json."},
+		{Keys: "log.file.rotation.size", Flag: "log-file-size", Default: "0", Value: size(&c.File.Size),
+			Meaning: "Rotate the log file when it reaches this size. 0 disables rotation by size."},
+		{Keys: "log.file.rotation.date", Flag: "log-file-date", Value: schedule(&c.File.Each),
+			Meaning: "Rotate the log file on a schedule, such as $D0 (every midnight), $W0D23 (Sundays at 23:00) or $M1D0 (the first day of each month)."},
+		{Keys: "log.file.rotation.count", Flag: "log-file-count", Default: "5", Value: number(&c.File.Keep, 0), Meaning: "Number of rotated log files to keep."},
 	}
 	rows = append(rows, s.syslog()...)
 	rows = append(rows,
 		Setting{Keys: "log.exchange", Flag: "log-exchange", Default: "false", Value: boolean(&c.Publish),
-			Meaning: "publish the log, too, to the topic exchange amq.rabbitmq.log of the first virtual host, with a line's level as its routing key: debug, info, warning or error"},
-		Setting{Keys: "log.exchange.level log.default.level", Flag: "log-exchange-level", Default: "info", Value: level(&c.InExchange.Level), Meaning: "as --log-level, for that exchange"},
-		Setting{Keys: "log.exchange.formatter", Flag: "log-exchange-format", Default: "text", Value: oneOf(&c.InExchange.JSON, formats()...), Meaning: "as --log-format, for that exchange"})
+			Meaning: "Also publish the log to the topic exchange amq.rabbitmq.log in the default virtual host. The routing key is the level of the line: debug, info, warning or error."},
+		Setting{Keys: "log.exchange.level log.default.level", Flag: "log-exchange-level", Default: "info", Value: level(&c.InExchange.Level),
+			Meaning: "Log level of the amq.rabbitmq.log exchange: debug, info, warning, error or none."},
+		Setting{Keys: "log.exchange.formatter", Flag: "log-exchange-format", Default: "text", Value: oneOf(&c.InExchange.JSON, formats()...),
+			Meaning: "Log format of the amq.rabbitmq.log exchange: text or json."})
 	for _, category := range logs.Categories() {
 		rows = append(rows, Setting{Keys: "log." + category + ".level", Value: categoryLevel(c.Categories, category), Meaning: aboutCategories[category]})
 	}
@@ -43,23 +50,28 @@ func (s *Settings) logs() []Setting {
 func (s *Settings) syslog() []Setting {
 	c, to := &s.log, &s.log.Syslog
 	return []Setting{
-		{Keys: "log.syslog", Flag: "log-syslog", Default: "false", Value: boolean(&s.toSyslog), Meaning: "write the log to a syslog server, too"},
-		{Keys: "log.syslog.level log.default.level", Flag: "log-syslog-level", Default: "info", Value: level(&c.InSyslog.Level), Meaning: "as --log-level, for that server"},
-		{Keys: "log.syslog.formatter", Flag: "log-syslog-format", Default: "text", Value: oneOf(&c.InSyslog.JSON, formats()...), Meaning: "as --log-format, for that server"},
+		{Keys: "log.syslog", Flag: "log-syslog", Default: "false", Value: boolean(&s.toSyslog), Meaning: "Also send the log to a syslog server."},
+		{Keys: "log.syslog.level log.default.level", Flag: "log-syslog-level", Default: "info", Value: level(&c.InSyslog.Level),
+			Meaning: "Log level for syslog: debug, info, warning, error or none."},
+		{Keys: "log.syslog.formatter", Flag: "log-syslog-format", Default: "text", Value: oneOf(&c.InSyslog.JSON, formats()...), Meaning: "Log format for syslog: text or json."},
 		{Keys: "log.syslog.host log.syslog.ip log.syslog.port", Flag: "log-syslog-address", Default: "localhost:514", Value: text(&to.Address), Read: syslogAddress,
-			Meaning: "where it is, or the path of a Unix socket as in /dev/log"},
+			Meaning: "Address of the syslog server, or the path of a Unix socket such as /dev/log."},
 		{Keys: "log.syslog.transport", Flag: "log-syslog-transport", Default: "udp", Value: oneOf(&s.syslogTransport, choice[string]{"udp", "udp"}, choice[string]{"tcp", "tcp"},
-			choice[string]{"tls", "tls"}, choice[string]{"ssl", "tls"}), Meaning: "how it is reached, unless over a socket"},
+			choice[string]{"tls", "tls"}, choice[string]{"ssl", "tls"}), Meaning: "Transport to the syslog server: udp, tcp or tls. It is ignored for a Unix socket."},
 		{Keys: "log.syslog.protocol", Flag: "log-syslog-protocol", Default: "rfc3164", Value: oneOf(&to.RFC5424, choice[bool]{"rfc3164", false}, choice[bool]{"rfc5424", true}),
-			Meaning: "what lines look like"},
-		{Keys: "log.syslog.identity", Flag: "log-syslog-identity", Default: "warren", Value: text(&to.Identity), Meaning: "what it knows the node by"},
-		{Keys: "log.syslog.facility", Flag: "log-syslog-facility", Default: "daemon", Value: parsed(&to.Facility, "facility", logs.ParseFacility), Meaning: "and as what kind of program"},
-		{Keys: "log.syslog.ssl_options.cacertfile", Flag: "log-syslog-ca", Value: text(&s.syslogTLS.CA), Meaning: "PEM file with the authorities of its certificate (default: the system's)"},
-		{Keys: "log.syslog.ssl_options.certfile", Flag: "log-syslog-cert", Value: text(&s.syslogTLS.Cert), Meaning: "PEM file with a certificate to show it"},
-		{Keys: "log.syslog.ssl_options.keyfile", Flag: "log-syslog-key", Value: text(&s.syslogTLS.Key), Meaning: "PEM file with its key"},
-		{Keys: "log.syslog.ssl_options.password", Flag: "log-syslog-key-password", Secret: true, Value: text(&s.syslogTLS.Password), Meaning: "password of the key, if it is encrypted"},
+			Meaning: "Syslog message format: rfc3164 or rfc5424."},
+		{Keys: "log.syslog.identity", Flag: "log-syslog-identity", Default: "warren", Value: text(&to.Identity), Meaning: "Program name in syslog messages."},
+		{Keys: "log.syslog.facility", Flag: "log-syslog-facility", Default: "daemon", Value: parsed(&to.Facility, "facility", logs.ParseFacility),
+			Meaning: "Facility of syslog messages, such as daemon or local0."},
+		{Keys: "log.syslog.ssl_options.cacertfile", Flag: "log-syslog-ca", Value: text(&s.syslogTLS.CA),
+			Meaning: "PEM file with the CA certificates that verify the syslog server (default: the system's CA certificates)."},
+		{Keys: "log.syslog.ssl_options.certfile", Flag: "log-syslog-cert", Value: text(&s.syslogTLS.Cert),
+			Meaning: "PEM file with the client certificate presented to the syslog server."},
+		{Keys: "log.syslog.ssl_options.keyfile", Flag: "log-syslog-key", Value: text(&s.syslogTLS.Key), Meaning: "PEM file with the private key of the syslog client certificate."},
+		{Keys: "log.syslog.ssl_options.password", Flag: "log-syslog-key-password", Secret: true, Value: text(&s.syslogTLS.Password),
+			Meaning: "Password of the private key in log.syslog.ssl_options.keyfile, if the key is encrypted."},
 		{Keys: "log.syslog.ssl_options.verify", Flag: "log-syslog-verify", Default: "verify_peer", Value: unverified(&s.syslogTLS.Unverified),
-			Meaning: "whether its certificate is checked: verify_peer or verify_none"},
+			Meaning: "Whether to verify the certificate of the syslog server: verify_peer or verify_none."},
 	}
 }
 
@@ -83,15 +95,16 @@ func formats() []choice[bool] {
 	return []choice[bool]{{"text", false}, {"plaintext", false}, {"json", true}}
 }
 
-// aboutCategories says which lines have a level of their own.
+// aboutCategories describes the log categories that can have their own level.
 var aboutCategories = map[string]string{
-	"connection": "level of lines with `category=connection`: who comes, who is refused, who is lost; debug tells of every client. It counts before that of the console and the file",
-	"channel":    "the same for `category=channel`: errors of channels, consumers that are cancelled",
-	"queue":      "the same for `category=queue`: queues where they are led, and their dead letters",
-	"user":       "the same for `category=user`: what a service or a directory says that knows clients",
-	"ra":         "the same for `category=ra`: Raft's own lines",
-
-	"definitions": "the same for `category=definitions`: the audit of what AMQP clients declare, delete, bind and unbind. warning leaves it out; what operators change stays",
+	"connection": "Log level for `category=connection`: opened, refused and lost connections. The debug level logs every client. " +
+		"The level of a category overrides the levels of the console and the log file.",
+	"channel": "Log level for `category=channel`: channel errors and canceled consumers.",
+	"queue":   "Log level for `category=queue`: events on queue leaders, including dead-lettering.",
+	"user":    "Log level for `category=user`: the HTTP, LDAP and OAuth 2 authentication backends.",
+	"ra":      "Log level for `category=ra`: messages from Raft.",
+	"definitions": "Log level for `category=definitions`: the audit log of declarations, deletions, binds and unbinds by AMQP clients. " +
+		"Set it to warning to omit these lines. Changes made by operators are still logged.",
 }
 
 // categoryLevel is the level that a category has for itself; "": it has none.

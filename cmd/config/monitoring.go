@@ -15,23 +15,27 @@ func (s *Settings) monitoring() []Setting {
 	return slices.Concat([]Setting{
 		{Keys: "prometheus.tcp.port prometheus.tcp.ip prometheus.tcp.listener prometheus.ssl.port prometheus.ssl.ip prometheus.ssl.certfile", Flag: "metrics", Default: ":15692",
 			Value: addressOrNone(&c.Metrics), Read: plainMetrics,
-			Meaning: "address for Prometheus (/metrics) and for probes (/healthz/live, /healthz/ready, /healthz/startup); none: nobody listens. In files those of prometheus.ssl close it, if they stand alone"},
+			Meaning: "HTTP address for Prometheus metrics (/metrics) and health probes (/healthz/live, /healthz/ready, /healthz/startup). Use none to disable the listener. " +
+				"A configuration file that sets only the prometheus.ssl keys also disables it."},
 		{Keys: "prometheus.ssl.port prometheus.ssl.ip prometheus.ssl.certfile", Flag: "metrics-tls", Default: "none", Value: addressOrNone(&c.MetricsTLS), Read: portAndIP("15691"),
-			Meaning: "likewise with TLS, such as :15691"},
-	}, overHTTPS("metrics-tls", &c.MetricsFiles, "prometheus.ssl"), []Setting{
-		{Keys: "prometheus.path", Flag: "metrics-path", Default: "/metrics", Value: parsed(&c.MetricsPath, "path", metricsPath), Meaning: "where Prometheus asks there; probes ask where they do"},
+			Meaning: "HTTPS address for Prometheus metrics and health probes, such as :15691."},
+	}, overHTTPS("metrics-tls", "metrics HTTPS listener", &c.MetricsFiles, "prometheus.ssl"), []Setting{
+		{Keys: "prometheus.path", Flag: "metrics-path", Default: "/metrics", Value: parsed(&c.MetricsPath, "path", metricsPath),
+			Meaning: "URL path of the Prometheus metrics. It does not affect the paths of the health probes."},
 		{Keys: "prometheus.return_per_object_metrics", Flag: "metrics-per-object", Default: "false", Value: boolean(&c.MetricsPerObject),
-			Meaning: "answer there with what there is at .../per-object, which is more the more queues there are"},
-		{Keys: "prometheus.authentication.enabled", Flag: "metrics-login", Default: "false", Value: boolean(&c.MetricsForUsers), Meaning: "only users with the tag monitoring or administrator see metrics; probes need none"},
+			Meaning: "Serve per-object metrics at /metrics, the same as at /metrics/per-object. The response grows with the number of queues."},
+		{Keys: "prometheus.authentication.enabled", Flag: "metrics-login", Default: "false", Value: boolean(&c.MetricsForUsers),
+			Meaning: "Require a user with the monitoring or administrator tag to read metrics. Health probes never require a login."},
 		{Flag: "traces", Value: text(&c.Traces),
-			Meaning: "OTLP collector over gRPC, such as http://host:4317, that gets spans of messages whose traceparent header says so; none without it"},
+			Meaning: "Address of an OpenTelemetry collector (OTLP over gRPC), such as http://host:4317. " +
+				"The node sends spans for messages whose traceparent header requests tracing (default: no tracing)."},
 	})
 }
 
 // metricsPath is a path that leaves the probes theirs.
 func metricsPath(s string) (string, error) {
 	if !plainPath.MatchString(s) || strings.HasPrefix(s+"/", "/healthz/") {
-		return "", fmt.Errorf("%q is no path as in /metrics", s)
+		return "", fmt.Errorf("%q is not a valid metrics path; use a path such as /metrics that is not under /healthz", s)
 	}
 	return s, nil
 }

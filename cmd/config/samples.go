@@ -35,13 +35,13 @@ func retention(to *stats.Retention) *value[stats.Retention] {
 			a, errAge := strconv.ParseUint(age, 10, 31)
 			s, errStep := strconv.ParseUint(step, 10, 31)
 			if errAge != nil || errStep != nil || a == 0 || s == 0 {
-				return nil, fmt.Errorf("%q is not an age and the time between samples, both in seconds", item)
+				return nil, fmt.Errorf("%q is not a valid retention policy; give the retention period and the sampling interval as positive numbers of seconds", item)
 			}
 			keep = append(keep, stats.Span{Age: int64(a), Step: int64(s)})
 		}
 		slices.SortFunc(keep, func(a, b stats.Span) int { return cmp.Compare(a.Age, b.Age) })
 		if n := keep.Rows(); n > samplesMax {
-			return nil, fmt.Errorf("%s are %d samples of each object, and %d are the most", text, n, samplesMax)
+			return nil, fmt.Errorf("%s would keep %d samples per object, and the maximum is %d; use a longer interval or a shorter period", text, n, samplesMax)
 		}
 		return keep, nil
 	}}

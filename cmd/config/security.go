@@ -10,48 +10,49 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// security is who is let in, and how.
+// security returns the settings for client logins and passwords.
 func (s *Settings) security() []Setting {
 	c := &s.Node
 	return []Setting{
 		{Keys: "auth_mechanisms.$ auth_mechanisms", Flag: "auth-mechanisms", Default: "PLAIN,AMQPLAIN", Value: parsed(&c.Auth.Mechanisms, "list", mechanisms), Read: items,
-			Meaning: "SASL mechanisms that clients are offered: PLAIN, AMQPLAIN, EXTERNAL, ANONYMOUS"},
+			Meaning: "SASL mechanisms offered to clients, comma separated: PLAIN, AMQPLAIN, EXTERNAL or ANONYMOUS."},
+		{Keys: "loopback_users.$ loopback_users", Flag: "loopback-users", Default: "guest", Value: wordsOrNone(&c.LoopbackUsers), Read: switched,
+			Meaning: "Users that can connect only from localhost, comma separated. Use none to let every user connect remotely."},
 		{Keys: "anonymous_login_user", Flag: "anonymous-login-user", Default: "none", Value: parsed(&c.Auth.AnonymousUser, "text", orNone),
-			Meaning: "who clients are that log in with ANONYMOUS; none: nobody can"},
+			Meaning: "User that clients are logged in as when they use the ANONYMOUS mechanism. Use none to refuse anonymous logins."},
 		{Keys: "ssl_cert_login_from", Flag: "ssl-cert-login-from", Default: "distinguished_name", Value: oneOf(&c.Auth.CertLogin.From,
 			choice[auth.CertField]{"distinguished_name", auth.DistinguishedName}, choice[auth.CertField]{"common_name", auth.CommonName},
 			choice[auth.CertField]{"subject_alternative_name", auth.SubjectAltName}, choice[auth.CertField]{"subject_alt_name", auth.SubjectAltName}),
-			Meaning: "what in a client's certificate is its user's name, for EXTERNAL"},
+			Meaning: "Field of the client certificate that provides the username for the EXTERNAL mechanism."},
 		{Keys: "ssl_cert_login_san_type", Flag: "ssl-cert-login-san-type", Default: "dns", Value: oneOf(&c.Auth.CertLogin.SANType,
 			choice[auth.SANType]{"dns", auth.SANDNS}, choice[auth.SANType]{"email", auth.SANEmail},
 			choice[auth.SANType]{"uri", auth.SANURI}, choice[auth.SANType]{"ip", auth.SANIP}),
-			Meaning: "kind of subject alternative name that is meant"},
+			Meaning: "Type of the subject alternative name that provides the username, if ssl_cert_login_from is subject_alternative_name."},
 		{Keys: "ssl_cert_login_san_index", Flag: "ssl-cert-login-san-index", Default: "0", Value: number(&c.Auth.CertLogin.SANIndex, 0),
-			Meaning: "which of that kind, counted from 0"},
-		{Keys: "ssl_options.password", Flag: "tls-key-password", Secret: true, Value: text(&c.TLS.Password), Meaning: "password of the TLS key, if it is encrypted"},
-		{Keys: "ssl_options.depth", Flag: "tls-depth", Value: parsed(&c.TLS.Depth, "number", depth),
-			Meaning: "authorities that may stand between a client's certificate and a trusted one (default: any number)"},
-		{Keys: "ssl_options.versions.$", Flag: "tls-versions", Default: "tlsv1.2,tlsv1.3", Read: items, Value: versions(&c.TLS.Versions), Meaning: "versions of TLS that are spoken"},
-		{Keys: "ssl_options.ciphers.$", Flag: "tls-ciphers", Read: items, Value: ciphers(&c.TLS.Ciphers), Meaning: "cipher suites of TLS 1.2, by OpenSSL's names (default: all that are secure)"},
+			Meaning: "Which subject alternative name provides the username if the certificate has several of the selected type. The first is 0."},
 		{Keys: "credential_validator.validation_backend", Flag: "password-rule", Default: "accept_everything", Value: validator(&c.Auth.Passwords.By),
-			Meaning: "what new passwords must have: min_password_length or password_regexp, which the next two say"},
-		{Keys: "credential_validator.min_length", Flag: "password-min-length", Default: "5", Value: number(&c.Auth.Passwords.MinLength, math.MaxInt32), Meaning: "bytes of a new password at least"},
-		{Keys: "credential_validator.regexp", Flag: "password-regexp", Value: text(&s.passwordRegexp), Meaning: "what is found in every new password"},
+			Meaning: "Rule for new passwords: accept_everything, min_password_length (see credential_validator.min_length) or password_regexp (see credential_validator.regexp)."},
+		{Keys: "credential_validator.min_length", Flag: "password-min-length", Default: "5", Value: number(&c.Auth.Passwords.MinLength, math.MaxInt32),
+			Meaning: "Minimum length of a new password in bytes, for the min_password_length rule."},
+		{Keys: "credential_validator.regexp", Flag: "password-regexp", Value: text(&s.passwordRegexp),
+			Meaning: "Regular expression that a new password must match, for the password_regexp rule."},
 		{Keys: "password_hashing_module", Flag: "password-hashing", Default: "sha256", Value: oneOf(&c.Auth.Passwords.Hashing,
 			choice[string]{"sha256", ""}, choice[string]{"sha512", auth.SHA512}, choice[string]{auth.SHA256, ""}, choice[string]{auth.SHA512, auth.SHA512},
 			choice[string]{"pbkdf2_sha256", auth.PBKDF2}, choice[string]{auth.PBKDF2, auth.PBKDF2}),
-			Meaning: "how new passwords are hashed, with a salt: sha256, sha512, or pbkdf2_sha256, which is slow to guess"},
+			Meaning: "Salted hash function for new passwords: sha256, sha512 or pbkdf2_sha256. pbkdf2_sha256 is slow by design, which resists brute-force attacks."},
 		{Flag: "track-auth-attempt-source", Default: "false", Value: boolean(&c.Auth.TrackSources),
-			Meaning: "count attempts to log in by address and user, too (/api/auth/attempts/<node>/source)"},
+			Meaning: "Also count login attempts by client address and user. The counts are at /api/auth/attempts/<node>/source."},
 		{Flag: "handshakes-max", Default: "1000", Value: number(&c.Auth.MaxHandshakes, math.MaxInt32),
-			Meaning: "clients that log in at the same time; others wait, and who takes long gives up his place"},
+			Meaning: "Maximum number of connections that can be logging in at the same time. Additional connections wait, and a slow connection loses its slot to them."},
 		{Flag: "handshakes-max-per-address", Value: orAny(&c.Auth.MaxHandshakesPerAddress),
-			Meaning: "those of one address, with the PROXY protocol the client's own; others are refused. 0: any number (default: an eighth more than handshakes_max, " +
-				"so that all get in that come back at once behind one load balancer, while who guesses passwords leaves room for others)"},
+			Meaning: "Maximum number of connections from one IP address that can be logging in or waiting to log in. Additional connections are refused. " +
+				"With the PROXY protocol, the limit applies to the original client address. 0 means no limit. " +
+				"The default is 1/8 more than handshakes_max: clients behind one load balancer can reconnect together, but a brute-force attack from one address cannot lock out other clients."},
 		{Keys: "proxy_protocol", Flag: "proxy-protocol", Default: "false", Value: oneOf(&c.Auth.Proxy.On, choice[bool]{"false", false}, choice[bool]{"true", true}),
-			Meaning: "AMQP clients come through proxies that say who they are, by version 1 or 2 of the PROXY protocol; true: connections without its header are refused"},
+			Meaning: "Require a PROXY protocol header (version 1 or 2) on AMQP connections, so that the node sees the original client address. Connections without the header are refused."},
 		{Flag: "proxy-sources", Value: parsed(&c.Auth.Proxy.Sources, "list", prefixes),
-			Meaning: "addresses of these proxies, as in 10.0.0.0/8,192.0.2.1; others are clients themselves (default: all are proxies)"},
+			Meaning: "Addresses or networks of the proxies that send a PROXY protocol header, such as 10.0.0.0/8,192.0.2.1. " +
+				"Connections from other addresses are treated as direct clients (default: every address is a proxy)."},
 	}
 }
 
@@ -75,7 +76,7 @@ func prefixes(s string) (list []netip.Prefix, err error) {
 		}
 		network, err := netip.ParsePrefix(item)
 		if err != nil {
-			return nil, fmt.Errorf("%q is neither an address nor a network as in 10.0.0.0/8", item)
+			return nil, fmt.Errorf("%q is not an IP address or a network such as 10.0.0.0/8", item)
 		}
 		list = append(list, network)
 	}
@@ -111,5 +112,8 @@ func depth(s string) (*int, error) {
 		return nil, nil
 	}
 	n, err := strconv.Atoi(s)
-	return &n, err
+	if err != nil {
+		return nil, fmt.Errorf("%q is not a whole number", s)
+	}
+	return &n, nil
 }

@@ -1,10 +1,10 @@
-// Package config is what a node can be told, and where it is told: one table of settings,
-// each with its key in warren.conf and rabbitmq.conf, its flag, its variable of the
-// environment, its default and what it means.
+// Package config loads a node's settings. One table defines each setting: its key in warren.conf
+// and rabbitmq.conf, its flag, its environment variable, its default and its description. The
+// help topics and docs/configuration.md are generated from that table.
 //
-// A flag wins over WARREN_*, that over RABBITMQ_*, that over the files, a later file over
-// an earlier one, and any of them over the default. What is not right is an error that
-// says where it stands; keys of RabbitMQ's that have no meaning here are only warned of.
+// The order of precedence is: flags, WARREN_* variables, RABBITMQ_* variables, files (a later
+// file overrides an earlier one), defaults. An invalid value is an error that names its source.
+// A RabbitMQ key that has no effect in Warren only causes a warning.
 package config
 
 import (
@@ -23,40 +23,55 @@ type table []*Setting
 
 // Setting is a row of the table.
 type Setting struct {
-	// Keys are patterns of keys, RabbitMQ's where it has one; the first that is set counts.
-	// A setting without one has its flag's name, with _ for -.
-	Keys    string
-	Flag    string // "": it stands in files alone
+	// Keys are key patterns, separated by spaces, with RabbitMQ's names where they exist. The first
+	// key that is set applies. Without Keys, the key is the flag's name with _ for -.
+	Keys string
+	Flag string // "": the setting exists only in files
+	// OldFlag is a released name that still works but is not documented, as do the variable and the
+	// key derived from it. Flag takes precedence.
+	OldFlag string
 	Default string
-	Secret  bool // it is shown to nobody, and may come from a file
-	InFile  bool // it may come from a file, too: one that lies beside a secret's
+	Secret  bool // the value is never shown, and can be read from a file
+	InFile  bool // the value is not secret, but can be read from a file
 	Value   pflag.Value
 	Meaning string
-	// Read makes the value's text of what the files say; nil: it is that of the first key.
+	// Read builds the value from the matching lines. If it is nil, the first line provides the value.
 	Read func([]conf.Setting) string
 
-	source    string // where its value comes from
-	encrypted bool   // a file has it so
+	source    string // file and line, variable, flag, or "default"
+	setAs     string // the key, variable or flag that set the value
+	encrypted bool   // the value is encrypted in a file
 }
 
-// Key is how the setting is called in files.
-func (s *Setting) Key() string { return s.patterns()[0] }
+// Key is the setting's name in configuration files.
+func (s *Setting) Key() string { return s.documentedKeys()[0] }
 
-func (s *Setting) patterns() []string {
+func (s *Setting) documentedKeys() []string {
 	if s.Keys == "" {
-		return []string{strings.ReplaceAll(s.Flag, "-", "_")}
+		return []string{keyOf(s.Flag)}
 	}
 	return strings.Fields(s.Keys)
 }
+
+// patterns returns all keys that set the value, including a deprecated one.
+func (s *Setting) patterns() []string {
+	if s.Keys == "" && s.OldFlag != "" {
+		return []string{keyOf(s.Flag), keyOf(s.OldFlag)}
+	}
+	return s.documentedKeys()
+}
+
+// flags returns the setting's flag names, lowest precedence first.
+func (s *Setting) flags() []string { return strings.Fields(s.OldFlag + " " + s.Flag) }
+
+func keyOf(flag string) string { return strings.ReplaceAll(flag, "-", "_") }
 
 func (s *Setting) concealed() bool { return s.Secret || s.encrypted }
 
 func (s *Setting) mayBeInFile() bool { return s.Secret || s.InFile }
 
-// variable is the setting's in the environment.
-func (s *Setting) variable() string {
-	return "WARREN_" + strings.ToUpper(strings.ReplaceAll(s.Flag, "-", "_"))
-}
+// variableOf returns the environment variable that corresponds to a flag.
+func variableOf(flag string) string { return "WARREN_" + strings.ToUpper(keyOf(flag)) }
 
 // found are the lines that speak of the setting: in the order of its keys, then in that of
 // the words that are the operator's.

@@ -49,7 +49,7 @@ type Settings struct {
 	passwordRegexp     string // which need not be one unless it counts
 
 	logDir, logFile string
-	dataParent      string // of the data folder, where only that is told; "": data
+	dataParent      string // of the data directory, where only that is told; "": data
 
 	key encrypted.Key // of values in files
 
@@ -70,113 +70,153 @@ func New() *Settings {
 	for _, row := range s.table {
 		row.source = "default"
 		if err := row.Value.Set(row.Default); err != nil {
-			panic(row.Key() + ": its default is refused: " + err.Error()) // New is called by every test
+			panic(row.Key() + ": invalid default: " + err.Error()) // New is called by every test
 		}
 	}
 	return s
 }
 
-// part is a chapter of the table.
+// part is a section of the settings reference.
 type part struct {
+	topic string // the help topic that lists it
 	title string
 	rows  []Setting
 }
 
 func (s *Settings) parts() []part {
 	return []part{
-		{"The node", s.node()},
-		{"The HTTP API", s.management()},
-		{"Metrics and probes", s.monitoring()},
-		{"The cluster", s.cluster()},
-		{"What a cluster begins with", s.first()},
-		{"New virtual hosts", s.vhosts()},
-		{"Clients", s.clients()},
-		{"Who is let in", s.security()},
-		{"Who knows clients", s.backends()},
-		{"A service that knows clients", s.service()},
-		{"A directory that knows clients", s.directory()},
-		{"Tokens of an identity provider", s.tokens()},
-		{"Logins to the management page with such tokens", s.signIn()},
-		{"Memory and disk", s.resources()},
-		{"Logs", s.logs()},
-		{"Encrypted values", s.decoder()},
+		{"node", "Node", s.node()},
+		{"cluster", "Cluster", s.cluster()},
+		{"tls", "TLS for AMQP clients", s.amqpTLS()},
+		{"management", "Management UI and HTTP API", s.management()},
+		{"metrics", "Metrics, health probes and tracing", s.monitoring()},
+		{"definitions", "Default user and definitions", s.first()},
+		{"definitions", "Defaults for new virtual hosts", s.vhosts()},
+		{"limits", "Client connections and limits", s.clients()},
+		{"auth", "Logins and passwords", s.security()},
+		{"auth", "Authentication backends", s.backends()},
+		{"auth-http", "HTTP authentication backend", s.service()},
+		{"ldap", "LDAP", s.directory()},
+		{"oauth2", "OAuth 2", s.tokens()},
+		{"oauth2", "OAuth 2 login to the management UI", s.signIn()},
+		{"resources", "Memory and disk", s.resources()},
+		{"logging", "Logging", s.logs()},
+		{"settings", "Encrypted values", s.decoder()},
 	}
 }
 
-// Flags adds a flag for each setting, and those that say where the others are.
+// Descriptions of the two flags that control how configuration files are read.
+const (
+	configMeaning  = "Configuration files or directories, comma separated. Use none to read no file (default: /etc/warren, or /etc/rabbitmq if /etc/warren has no configuration)."
+	lenientMeaning = "Treat unknown keys in configuration files as warnings instead of errors."
+)
+
+// Flags adds a flag for each setting, and the flags that select configuration files.
 func (s *Settings) Flags(f *pflag.FlagSet) {
 	s.flags = f
-	f.StringVar(&s.files, "config", "", "files and folders of settings, comma separated; none: no file (default: /etc/warren, else /etc/rabbitmq)")
-	f.BoolVar(&s.lenient, "lenient-config", false, "only warn of keys in files that nobody knows")
+	f.StringVar(&s.files, "config", "", configMeaning)
+	f.BoolVar(&s.lenient, "lenient-config", false, lenientMeaning)
 	for _, row := range s.table {
-		if row.Flag == "" {
-			continue
-		}
-		f.Var(row.Value, row.Flag, row.Meaning)
-		if row.mayBeInFile() {
-			f.String(row.Flag+"-file", "", "file that holds it")
+		for _, flag := range row.flags() {
+			f.Var(row.Value, flag, row.Meaning)
+			f.Lookup(flag).Hidden = flag == row.OldFlag
+			if row.mayBeInFile() {
+				f.String(flag+"-file", "", fileMeaning(flag))
+				f.Lookup(flag + "-file").Hidden = flag == row.OldFlag
+			}
 		}
 	}
 }
+
+func fileMeaning(flag string) string { return "Read the value of --" + flag + " from a file." }
 
 // node is who and where the node is.
 func (s *Settings) node() []Setting {
 	c := &s.Node
 	return []Setting{
-		{Flag: "name", Value: text(&c.Name), Meaning: "the node's name, stable and unique in the cluster (default: the host's name)"},
-		{Flag: "data", Value: text(&c.DataDir), Meaning: "data folder (default: data/<name>)"},
-		{Flag: "pid-file", Value: text(&c.PIDFile), Meaning: "file that has the number of the node's process while it runs, as `rabbitmqctl wait` looks for"},
+		{Flag: "name", Value: text(&c.Name), Meaning: "Node name. It must be unique in the cluster and must not change between restarts (default: the host name)."},
+		{Flag: "data", Value: text(&c.DataDir), Meaning: "Data directory (default: data/<name>)."},
+		{Flag: "pid-file", Value: text(&c.PIDFile), Meaning: "File that holds the process ID while the node runs, as `rabbitmqctl wait` expects."},
 		{Keys: "listeners.tcp.$ listeners.tcp", Flag: "listen", Default: ":5672", Value: addresses(&c.Listen, node.Nowhere), Read: items,
-			Meaning: "addresses for AMQP clients, comma separated; none: they only come with TLS"},
-		{Keys: "listeners.ssl.$ listeners.ssl", Flag: "tls-listen", Value: addresses(&c.TLSListen, ""), Read: items, Meaning: "addresses for AMQP clients with TLS, such as :5671 (default: none)"},
-		{Keys: "ssl_options.certfile", Flag: "tls-cert", Value: text(&c.TLS.Cert), Meaning: "PEM file with the certificate for TLS; it may change while the node runs"},
-		{Keys: "ssl_options.keyfile", Flag: "tls-key", Value: text(&c.TLS.Key), Meaning: "PEM file with its key"},
-		{Keys: "ssl_options.cacertfile", Flag: "tls-ca", Value: text(&c.TLS.CA), Meaning: "PEM file with the authorities of clients' certificates"},
-		{Keys: "ssl_options.verify ssl_options.fail_if_no_peer_cert", Flag: "tls-verify", Default: "none", Read: verify, Value: clientCerts(&c.TLS.ClientCerts),
-			Meaning: "clients' certificates: checked if shown (peer), or required"},
-		{Keys: "loopback_users.$ loopback_users", Flag: "loopback-users", Default: "guest", Value: wordsOrNone(&c.LoopbackUsers), Read: switched,
-			Meaning: "users that may connect from this machine only, comma separated; none lifts it"},
-		{Keys: "product.name", Flag: "product", Default: "RabbitMQ", Value: text(&c.Product), Meaning: "product name that clients are told"},
-		{Keys: "product.version", Flag: "product-version", Default: "4.2.0", Value: text(&c.ProductVersion), Meaning: "version of the product that clients are told"},
+			Meaning: "Addresses of the AMQP listeners without TLS, comma separated. Use none to accept only TLS connections."},
+		{Keys: "product.name", Flag: "product", Default: "RabbitMQ", Value: text(&c.Product), Meaning: "Product name reported to clients."},
+		{Keys: "product.version", Flag: "product-version", Default: "4.2.0", Value: text(&c.ProductVersion), Meaning: "Product version reported to clients."},
 	}
 }
 
-// cluster is how the node finds the others, and what they do together.
+// amqpTLS returns the settings for AMQP over TLS.
+func (s *Settings) amqpTLS() []Setting {
+	c := &s.Node
+	return []Setting{
+		{Keys: "listeners.ssl.$ listeners.ssl", Flag: "tls-listen", Value: addresses(&c.TLSListen, ""), Read: items,
+			Meaning: "Addresses of the AMQP listeners with TLS, comma separated, such as :5671 (default: none)."},
+		{Keys: "ssl_options.certfile", Flag: "tls-cert", Value: text(&c.TLS.Cert),
+			Meaning: "PEM file with the server certificate for AMQP over TLS. You can replace the file while the node runs."},
+		{Keys: "ssl_options.keyfile", Flag: "tls-key", Value: text(&c.TLS.Key), Meaning: "PEM file with the private key of the AMQP server certificate."},
+		{Keys: "ssl_options.password", Flag: "tls-key-password", Secret: true, Value: text(&c.TLS.Password),
+			Meaning: "Password of the private key in ssl_options.keyfile, if the key is encrypted."},
+		{Keys: "ssl_options.cacertfile", Flag: "tls-ca", Value: text(&c.TLS.CA), Meaning: "PEM file with the CA certificates that verify AMQP client certificates."},
+		{Keys: "ssl_options.verify ssl_options.fail_if_no_peer_cert", Flag: "tls-verify", Default: "none", Read: verify, Value: clientCerts(&c.TLS.ClientCerts),
+			Meaning: "Verification of AMQP client certificates: none, peer (verify a certificate if the client presents one) or require. " +
+				"In a configuration file, use verify_none or verify_peer, and set fail_if_no_peer_cert to true to require a certificate."},
+		{Keys: "ssl_options.depth", Flag: "tls-depth", Value: parsed(&c.TLS.Depth, "number", depth),
+			Meaning: "Maximum number of intermediate CA certificates in an AMQP client's chain (default: no limit)."},
+		{Keys: "ssl_options.versions.$", Flag: "tls-versions", Default: "tlsv1.2,tlsv1.3", Read: items, Value: versions(&c.TLS.Versions),
+			Meaning: "TLS versions that the AMQP listeners accept."},
+		{Keys: "ssl_options.ciphers.$", Flag: "tls-ciphers", Read: items, Value: ciphers(&c.TLS.Ciphers),
+			Meaning: "TLS 1.2 cipher suites that the AMQP listeners accept, by their OpenSSL names (default: all secure suites)."},
+		{Keys: "ssl_handshake_timeout", Flag: "tls-handshake-timeout", Default: "5s", Value: duration(&c.TLSTimeout, time.Millisecond),
+			Meaning: "Time limit for an AMQP client to complete the TLS handshake. A number without a unit is in milliseconds."},
+	}
+}
+
+// cluster returns the settings for cluster formation and replication.
 func (s *Settings) cluster() []Setting {
 	c := &s.Node
 	return []Setting{
-		{Keys: "cluster_name", Flag: "cluster-name", Default: "warren", Value: text(&c.ClusterName), Meaning: "cluster name that clients are told"},
-		{Flag: "gossip", Value: text(&c.Gossip), Meaning: "address for gossip between nodes (default: 127.0.0.1:7946, with a secret :7946)"},
-		{Flag: "peer", Value: text(&c.Peer), Meaning: "address for RPC between nodes (default: 127.0.0.1:7947, with a secret :7947)"},
-		{Flag: "advertise", Value: text(&c.Advertise), Meaning: "host that other nodes reach this one at (default: found)"},
+		{Keys: "cluster_name", Flag: "cluster-name", Default: "warren", Value: text(&c.ClusterName), Meaning: "Cluster name reported to clients."},
+		{Flag: "gossip", Value: text(&c.Gossip),
+			Meaning: "Listen address for gossip, which nodes use to discover each other and detect failures (default: 127.0.0.1:7946, or :7946 if a cluster secret is set)."},
+		{Flag: "peer", Value: text(&c.Peer), Meaning: "Listen address for replication and other requests between nodes (default: 127.0.0.1:7947, or :7947 if a cluster secret is set)."},
+		{Flag: "advertise", Value: text(&c.Advertise), Meaning: "Host name or IP address that other nodes use to reach this node (default: detected automatically)."},
 		{Keys: "seeds cluster_formation.classic_config.nodes.$ cluster_formation.dns.hostname cluster_formation.k8s.service_name", Flag: "seeds", Value: words(&c.Seeds), Read: seeds,
-			Meaning: "where other nodes' gossip is found: host:port, DNS names or file:/path, comma separated"},
+			Meaning: "Gossip addresses of other nodes, comma separated. Each entry is host:port, a DNS name, or file:/path for a file that lists addresses."},
 		{Keys: "expect cluster_formation.target_cluster_size_hint cluster_formation.classic_config.nodes.$", Flag: "expect", Default: "1", Value: number(&c.Expect, 0), Read: expect,
-			Meaning: "how many fresh nodes form the cluster together; 0, as where seeds are named without it: only ever join one"},
-		{Flag: "secret", Secret: true, Value: text(&c.Secret), Meaning: "secret of the cluster, at least 16 bytes; without one nodes speak over loopback only"},
-		{Flag: "cluster-cert", Value: text(&c.PeerFiles.Cert), Meaning: "PEM file with this node's certificate for the others, by its name; it may change while the node runs (default: one made from the secret)"},
-		{Flag: "cluster-key", Value: text(&c.PeerFiles.Key), Meaning: "PEM file with its key"},
-		{Flag: "cluster-ca", Value: text(&c.PeerFiles.CA), Meaning: "PEM file with the authority of all nodes' certificates"},
-		{Flag: "zone", Value: text(&c.Zone), Meaning: "failure zone: replicas are spread over zones"},
-		{Flag: "groups-per-node", Default: "4", Value: number(&c.GroupsPerNode, 0), Meaning: "queue groups that a node brings; the same on all nodes"},
+			Meaning: "Number of new nodes that form the cluster together. With 0, the node only joins an existing cluster. The default is 0 if seeds are set."},
+		{Flag: "secret", Secret: true, Value: text(&c.Secret),
+			Meaning: "Shared secret of the cluster, at least 16 bytes long. Without a secret, nodes communicate only over the loopback interface."},
+		{Flag: "cluster-cert", Value: text(&c.PeerFiles.Cert),
+			Meaning: "PEM file with this node's certificate for connections between nodes, issued for the node name. " +
+				"You can replace the file while the node runs (default: a certificate derived from the cluster secret)."},
+		{Flag: "cluster-key", Value: text(&c.PeerFiles.Key), Meaning: "PEM file with the private key of this node's cluster certificate."},
+		{Flag: "cluster-ca", Value: text(&c.PeerFiles.CA), Meaning: "PEM file with the CA certificate that signed the cluster certificates of all nodes."},
+		{Flag: "zone", Value: text(&c.Zone), Meaning: "Availability zone of this node. Replicas are spread across zones."},
+		{Flag: "groups-per-node", Default: "4", Value: number(&c.GroupsPerNode, 0),
+			Meaning: "Number of queue groups that each node adds to the cluster. A queue group is a Raft group that replicates many queues. Use the same value on all nodes."},
 		{Keys: "quorum_queue.initial_cluster_size", Flag: "replicas", Default: "3", Value: number(&c.Replicas, 0),
-			Meaning: "replicas of a queue group that no queue asks another number for; the same on all nodes"},
+			Meaning: "Number of replicas of each queue, unless the queue requests a different number. Use the same value on all nodes."},
 		{Flag: "replicate-transient", Default: "false", Value: boolean(&c.ReplicateTransient),
-			Meaning: "replicas for queues that are neither durable nor exclusive, too, which then outlive their node, and restarts of the cluster; the same on all nodes"},
-		{Flag: "rebuild-after", Default: "10m", Value: orNever(&c.RebuildAfter, time.Second), Meaning: "how long a node may be down until its replicas are made elsewhere; 0: for ever"},
+			Meaning: "Also replicate non-durable queues, except exclusive ones. These queues then survive node failures and cluster restarts. Use the same value on all nodes."},
+		{Flag: "rebuild-after", Default: "10m", Value: orNever(&c.RebuildAfter, time.Second),
+			Meaning: "How long a node can be down before its replicas are re-created on other nodes. 0 means never."},
 		{Flag: "forget-after", Default: "0", Value: duration(&c.ForgetAfter, time.Second),
-			Meaning: "how long a node may be down until the cluster forgets it, as forget_cluster_node does; 0: for ever"},
-		{Flag: "meta-voters", Default: "5", Value: number(&c.MetaVoters, 0), Meaning: "how many nodes vote on definitions and members, an odd number; the same on all nodes"},
+			Meaning: "How long a node can be down before it is removed from the cluster, as with forget_cluster_node. 0 means never."},
+		{Flag: "meta-voters", Default: "5", Value: number(&c.MetaVoters, 0),
+			Meaning: "Number of voters in the meta group, the Raft group that stores definitions and cluster membership. Use the same odd number on all nodes."},
 		{Keys: "queue_leader_locator queue_master_locator", Flag: "queue-leader-locator", Default: "client-local", Value: oneOf(&c.LeaderLocator,
 			choice[string]{"client-local", "client-local"}, choice[string]{"balanced", "balanced"}, choice[string]{"random", "balanced"},
 			choice[string]{"least-leaders", "balanced"}, choice[string]{"min-masters", "balanced"}),
-			Meaning: "where queues are led that do not say: client-local, on the node of the client that declares them, or balanced over all"},
-		{Keys: "vhost_max", Flag: "vhost-max", Default: "0", Value: number(&c.ClusterLimits.VHosts, 0), Meaning: "virtual hosts of the cluster; 0: no limit; the same on all nodes"},
-		{Keys: "cluster_queue_limit", Flag: "cluster-queue-limit", Default: "0", Value: number(&c.ClusterLimits.Queues, 0), Meaning: "queues of the cluster; 0: no limit; the same on all nodes"},
+			Meaning: "Where the leader of a new queue is placed, unless an argument or policy overrides it. client-local uses the node that the declaring client is connected to. balanced spreads leaders across all nodes."},
+		{Keys: "vhost_max", Flag: "vhost-max", Default: "0", Value: number(&c.ClusterLimits.VHosts, 0),
+			Meaning: "Maximum number of virtual hosts in the cluster. 0 means no limit. Use the same value on all nodes."},
+		{Keys: "cluster_queue_limit", Flag: "cluster-queue-limit", Default: "0", Value: number(&c.ClusterLimits.Queues, 0),
+			Meaning: "Maximum number of queues in the cluster. 0 means no limit. Use the same value on all nodes."},
 		{Keys: "cluster_exchange_limit", Flag: "cluster-exchange-limit", Default: "0", Value: number(&c.ClusterLimits.Exchanges, 0),
-			Meaning: "exchanges of the cluster, with the predeclared ones; 0: no limit; the same on all nodes"},
+			Meaning: "Maximum number of exchanges in the cluster, including predeclared exchanges. 0 means no limit. Use the same value on all nodes."},
 		{Flag: "delivery-count-semantics", Default: "4.3", Value: oneOf(&c.CountReturns, choice[bool]{"4.3", false}, choice[bool]{"4.2", true}),
-			Meaning: "which returns count toward the delivery limit of a quorum queue: basic.reject and closed channels (4.3), or all, including basic.nack (4.2, as in RabbitMQ 3.x to 4.2); the policy key delivery-count-semantics overrides it; use the same value on all nodes"},
+			Meaning: "Which requeues count toward the delivery limit of a quorum queue. With 4.3, basic.reject and closed channels count. " +
+				"With 4.2, every requeue counts, including basic.nack, as in RabbitMQ 3.x to 4.2. The policy key delivery-count-semantics overrides this setting. " +
+				"Use the same value on all nodes."},
 	}
 }
 
@@ -184,27 +224,39 @@ func (s *Settings) cluster() []Setting {
 func (s *Settings) clients() []Setting {
 	c := &s.Node
 	return []Setting{
-		{Keys: "max_message_size", Flag: "max-message-size", Default: "16MiB", Value: size(&c.MaxMessageBytes), Meaning: "the largest message body that is accepted, up to 512 MiB; above 32 MiB, this size is added to the minimum of disk_free_limit"},
-		{Keys: "max_channels_per_connection channel_max", Flag: "channel-max", Default: "2047", Value: channels(&c.ChannelMax), Meaning: "channels of a connection; 0: 65535"},
-		{Keys: "frame_max", Flag: "frame-max", Default: "131072", Value: binarySize(&c.FrameMax), Meaning: "bytes of a frame"},
-		{Keys: "heartbeat", Flag: "heartbeat", Default: "60s", Value: orNever(&c.Heartbeat, time.Second), Meaning: "heartbeat that clients are asked for, in seconds; 0: none"},
+		{Keys: "max_message_size", Flag: "max-message-size", Default: "16MiB", Value: size(&c.MaxMessageBytes),
+			Meaning: "Maximum size of a message body, up to 512 MiB. A value above 32 MiB is added to the minimum free disk space (see disk_free_limit)."},
+		{Keys: "max_channels_per_connection channel_max", Flag: "channel-max", Default: "2047", Value: channels(&c.ChannelMax),
+			Meaning: "Maximum number of channels per connection. 0 means 65535."},
+		{Keys: "frame_max", Flag: "frame-max", Default: "131072", Value: binarySize(&c.FrameMax),
+			Meaning: "Maximum AMQP frame size in bytes, from 4096 to 64 MiB. It must not be smaller than initial_frame_max."},
+		{Keys: "heartbeat", Flag: "heartbeat", Default: "60s", Value: orNever(&c.Heartbeat, time.Second),
+			Meaning: "Heartbeat timeout proposed to clients. A number without a unit is in seconds. 0 proposes no heartbeats."},
 		{Keys: "consumer_timeout", Flag: "consumer-timeout", Default: "30m", Value: orNever(&c.ConsumerTimeout, time.Millisecond),
-			Meaning: "how long a delivery may stay unanswered, in milliseconds; 0: for ever"},
-		{Keys: "handshake_timeout", Flag: "handshake-timeout", Default: "10s", Value: duration(&c.HandshakeTimeout, time.Millisecond), Meaning: "until a client is logged in, in milliseconds"},
-		{Keys: "ssl_handshake_timeout", Flag: "tls-handshake-timeout", Default: "5s", Value: duration(&c.TLSTimeout, time.Millisecond), Meaning: "of the TLS handshake before it, in milliseconds"},
-		{Keys: "initial_frame_max", Flag: "initial-frame-max", Default: "8192", Value: binarySize(&c.InitialFrameMax), Meaning: "bytes of a frame of a client that is not logged in"},
-		{Keys: "max_connections connection_max", Flag: "connection-max", Default: "50000", Value: number(&c.MaxConnections, math.MaxInt), Meaning: "connections of this node; fewer when it may not open so many files"},
-		{Keys: "tcp_listen_options.backlog", Flag: "tcp-backlog", Default: "0", Value: number(&c.Sockets.Backlog, 0), Meaning: "clients that may wait until they are accepted; 0: as many as the kernel allows"},
-		{Keys: "tcp_listen_options.sndbuf", Flag: "tcp-sndbuf", Default: "0", Value: size(&c.Sockets.SendBuffer), Meaning: "the kernel's buffer for what a client is sent; 0: it grows as needed"},
-		{Keys: "tcp_listen_options.recbuf", Flag: "tcp-recbuf", Default: "0", Value: size(&c.Sockets.ReceiveBuffer), Meaning: "the same for what a client sends"},
-		{Keys: "channel_max_per_node", Flag: "channel-max-per-node", Default: "0", Value: number(&c.MaxChannels, 0), Meaning: "channels of all connections of this node; 0: no limit"},
-		{Keys: "consumer_max_per_channel", Flag: "consumer-max-per-channel", Default: "0", Value: number(&c.MaxConsumers, 0), Meaning: "consumers of a channel; 0: no limit"},
+			Meaning: "How long a delivery can stay unacknowledged. A number without a unit is in milliseconds. 0 means no limit."},
+		{Keys: "handshake_timeout", Flag: "handshake-timeout", Default: "10s", Value: duration(&c.HandshakeTimeout, time.Millisecond),
+			Meaning: "Time limit for a client to complete the AMQP handshake and log in. A number without a unit is in milliseconds."},
+		{Keys: "initial_frame_max", Flag: "initial-frame-max", Default: "8192", Value: binarySize(&c.InitialFrameMax),
+			Meaning: "Maximum AMQP frame size in bytes before a client has logged in."},
+		{Keys: "max_connections connection_max", Flag: "connection-max", Default: "50000", Value: number(&c.MaxConnections, math.MaxInt),
+			Meaning: "Maximum number of client connections to this node. The node lowers this limit if the open file limit is too low for it."},
+		{Keys: "tcp_listen_options.backlog", Flag: "tcp-backlog", Default: "0", Value: number(&c.Sockets.Backlog, 0),
+			Meaning: "Maximum number of AMQP connections waiting to be accepted (the TCP listen backlog). 0 uses the kernel's maximum."},
+		{Keys: "tcp_listen_options.sndbuf", Flag: "tcp-sndbuf", Default: "0", Value: size(&c.Sockets.SendBuffer),
+			Meaning: "Size of the TCP send buffer of each AMQP connection. 0 lets the kernel adjust the size."},
+		{Keys: "tcp_listen_options.recbuf", Flag: "tcp-recbuf", Default: "0", Value: size(&c.Sockets.ReceiveBuffer),
+			Meaning: "Size of the TCP receive buffer of each AMQP connection. 0 lets the kernel adjust the size."},
+		{Keys: "channel_max_per_node", Flag: "channel-max-per-node", Default: "0", Value: number(&c.MaxChannels, 0),
+			Meaning: "Maximum number of channels on this node, across all connections. 0 means no limit."},
+		{Keys: "consumer_max_per_channel", Flag: "consumer-max-per-channel", Default: "0", Value: number(&c.MaxConsumers, 0),
+			Meaning: "Maximum number of consumers per channel. 0 means no limit."},
 		{Keys: "quorum_queue.property_equivalence.relaxed_checks_on_redeclaration", Flag: "relaxed-redeclare", Default: "false", Value: boolean(&c.RelaxedRedeclare),
-			Meaning: "let clients declare a classic queue that is a quorum queue by now, with other properties"},
+			Meaning: "Let clients redeclare an existing quorum queue as a classic queue, even with different properties."},
 		{Flag: "on-mismatch", Default: "refuse", Value: oneOf(&c.ReviseQueues, choice[bool]{"refuse", false}, choice[bool]{"update", true}),
-			Meaning: "what becomes of a declaration of a queue that is there with other arguments: refuse, or update the queue. Arguments that it does not name stay, and one that is void in it goes; " +
-				"another type, priority, single active consumer or number of replicas is refused all the same"},
-		{Flag: "default-prefetch", Default: "0", Value: number(&c.Prefetch, 0), Meaning: "prefetch of channels whose clients set none; 0: none"},
+			Meaning: "What happens when a client redeclares a queue with different arguments: refuse the declaration, or update the queue. " +
+				"An update keeps omitted arguments and removes arguments whose value is void. " +
+				"A change of queue type, priorities, single active consumer or replica count is always refused."},
+		{Flag: "default-prefetch", Default: "0", Value: number(&c.Prefetch, 0), Meaning: "Prefetch count for channels whose client does not set one. 0 means no limit."},
 	}
 }
 
@@ -213,23 +265,36 @@ func (s *Settings) resources() []Setting {
 	c := &s.Node
 	return []Setting{
 		{Keys: "vm_memory_high_watermark.absolute vm_memory_high_watermark.relative", Flag: "memory-watermark", Default: "0.6", Value: limit(&c.Watermark, alarm.ParseWatermark),
-			Meaning: "memory beyond which publishers wait: a part of what the node may use, or a size as in 2GB"},
-		{Keys: "total_memory_available_override_value", Flag: "memory", Default: "0", Value: size(&c.MemoryTotal), Meaning: "memory that the node may use; 0: that of the machine, or of its control group"},
+			Meaning: "Memory use at which the memory alarm blocks publishers. Give a fraction of the node's available memory, or a size such as 2GB."},
+		{Keys: "total_memory_available_override_value", Flag: "memory", Default: "0", Value: size(&c.MemoryTotal),
+			Meaning: "Memory available to the node. 0 uses the machine's memory or the cgroup limit, whichever is lower."},
 		{Keys: "disk_free_limit.absolute disk_free_limit.relative", Flag: "disk-free-limit", Default: "50MB", Read: diskFree, Value: limit(&c.DiskFreeLimit, alarm.ParseDiskFreeLimit),
-			Meaning: "free disk below which publishers wait, 192 MiB at the least: a size, or a multiple of the memory as in 1.0; 0: no limit"},
-		{Flag: "transient-bytes", Default: "0", Value: size(&c.TransientBytes), Meaning: "memory limit for the messages of non-durable and exclusive queues; from half of it on, the oldest messages are spilled to disk; 0: an eighth of the node's memory, at most 64 MiB"},
-		{Flag: "log-cache", Default: "48MiB", Value: size(&c.CacheBytes), Meaning: "memory for what was written last, and for what is read ahead"},
-		{Flag: "unconfirmed-bytes", Default: "16MiB", Value: size(&c.UnconfirmedBytes), Meaning: "what a node may have under way to the leader of one queue group; beyond it publishers wait"},
-		{Flag: "unfinished-bytes", Default: "0", Value: size(&c.UnfinishedBytes),
-			Meaning: "what one connection may have sent of messages and transactions that are not complete; 0: a thirty-second part of what the node may use, at most 256 MiB, and four messages at the least"},
-		{Flag: "unfinished-total", Default: "0", Value: size(&c.UnfinishedTotal), Meaning: "the same for all connections together; beyond it one ends that has more than its part and sends more; 0: a quarter of what the node may use"},
-		{Flag: "delivery-window", Default: "1MiB", Value: size(&c.DeliveryWindow), Meaning: "what may be on its way to one consumer, until it is written to the socket"},
-		{Flag: "delivery-budget", Default: "16MiB", Value: size(&c.DeliveryBudget), Meaning: "the same for all consumers of a connection; beyond it each further one has a small window"},
+			Meaning: "Free disk space below which the disk alarm blocks publishers. Give a size, or a multiple of the node's memory such as 1.0. The effective limit is at least 192 MiB. " +
+				"0 disables the limit."},
+		{Flag: "transient-bytes", Default: "0", Value: size(&c.TransientBytes),
+			Meaning: "Memory limit for messages in non-durable and exclusive queues. When half of it is used, the oldest messages are moved to disk. " +
+				"0 uses 1/8 of the node's memory, up to 64 MiB."},
+		{Flag: "log-cache", Default: "48MiB", Value: size(&c.CacheBytes), Meaning: "Size of the memory cache for recently written messages and for messages read ahead from disk."},
+		{Flag: "unconfirmed-bytes", Default: "16MiB", Value: size(&c.UnconfirmedBytes),
+			Meaning: "Maximum size of the published messages in flight from this node to the leader of one queue group. Publishers wait when the limit is reached."},
+		{Flag: "partial-message-buffer", OldFlag: "unfinished-bytes", Default: "0", Value: size(&c.UnfinishedBytes),
+			Meaning: "Memory limit per connection for partially received messages and uncommitted transactions. A connection that exceeds it is closed. " +
+				"0 uses 1/32 of the node's memory, up to 256 MiB, but at least 4 times max_message_size."},
+		{Flag: "partial-message-buffer-total", OldFlag: "unfinished-total", Default: "0", Value: size(&c.UnfinishedTotal),
+			Meaning: "Memory limit across all connections for partially received messages and uncommitted transactions. " +
+				"Above the limit, a connection is closed if it holds more than an equal share and keeps sending. 0 uses 1/4 of the node's memory."},
+		{Flag: "delivery-window", Default: "1MiB", Value: size(&c.DeliveryWindow),
+			Meaning: "Maximum size of the messages in flight to one consumer. A message is in flight until it is written to the socket."},
+		{Flag: "delivery-budget", Default: "16MiB", Value: size(&c.DeliveryBudget),
+			Meaning: "Maximum size of the messages in flight to all consumers on one connection. When this budget is used up, each additional consumer gets only a small delivery window."},
 		{Flag: "publish-timeout", Default: "30s", Value: orNever(&c.PublishTimeout, time.Second),
-			Meaning: "how long a message may wait for somebody to lead its queue until a publisher with confirms has a basic.nack; 0: for ever, as in RabbitMQ"},
-		{Flag: "stall-timeout", Default: "60s", Value: duration(&c.StallTimeout, time.Second), Meaning: "how long the disk may stall before the node exits. Leadership moves to other nodes after one second"},
-		{Flag: "snapshot-rate", Default: "128MiB", Value: size(&c.SnapshotRate), Meaning: "what a node sends of snapshots a second, with the messages of queues that move or lag"},
-		{Flag: "scrub-rate", Default: "4MiB", Value: rate(&c.ScrubRate), Meaning: "how much of the log is read a second, once a day, to find damage before it matters; 0: nothing"},
+			Meaning: "How long a published message waits for its queue to have a leader. After that, a publisher that uses confirms receives basic.nack. 0 waits indefinitely, as RabbitMQ does."},
+		{Flag: "stall-timeout", Default: "60s", Value: duration(&c.StallTimeout, time.Second),
+			Meaning: "How long the disk can stall before the node exits. Leadership moves to other nodes after 1 second of a stall."},
+		{Flag: "snapshot-rate", Default: "128MiB", Value: size(&c.SnapshotRate),
+			Meaning: "Maximum bytes per second that this node sends in snapshots. Snapshots copy messages to new or lagging replicas."},
+		{Flag: "scrub-rate", Default: "4MiB", Value: rate(&c.ScrubRate),
+			Meaning: "Maximum bytes per second read by the daily scrub, which checks stored messages for corruption. 0 disables the scrub."},
 	}
 }
 
@@ -246,7 +311,7 @@ func verify(found []conf.Setting) string {
 		case last(s.Key) == "verify" && s.Value == "verify_peer":
 			how = "peer"
 		case last(s.Key) == "verify" && s.Value != "verify_none":
-			return s.Value // which is refused
+			return s.Value // invalid, and reported as such
 		case s.Value == "true" && how == "peer":
 			how = "require"
 		}

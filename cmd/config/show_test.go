@@ -42,6 +42,7 @@ func TestShowSaysWhereValuesComeFrom(t *testing.T) {
 	for key, want := range map[string]string{
 		"name": "n --name", "heartbeat": "30 /etc/rabbitmq/rabbitmq.conf:1", "zone": "a WARREN_ZONE", "secret": "******** WARREN_SECRET",
 		"gossip": ":7946 default", "data": "data/n default", "frame_max": "131072 default", "advertise": "- default",
+		"partial_message_buffer": "0 default", "unfinished_bytes": "0 default",
 		"load_definitions": "https://u:********@host/d.json /etc/rabbitmq/rabbitmq.conf:2",
 	} {
 		if shown[key] != want {

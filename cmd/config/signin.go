@@ -14,27 +14,36 @@ import (
 func (s *Settings) signIn() []Setting {
 	login := logIn(&s.login)
 	return slices.Concat([]Setting{
-		{Keys: "management.oauth_enabled", Flag: "management-oauth", Default: "false", Value: boolean(&s.signsIn), Meaning: "people log in to the page at the identity provider (needs the backend oauth2)"},
+		{Keys: "management.oauth_enabled", Flag: "management-oauth", Default: "false", Value: boolean(&s.signsIn),
+			Meaning: "Let users log in to the management UI through the identity provider. This requires the oauth2 backend in auth_backends."},
 		{Keys: "management.oauth_disable_basic_auth", Flag: "management-oauth-only", Default: "true", Value: oneOf(&s.Node.Management.Passwords, choice[bool]{"true", false}, choice[bool]{"false", true}),
-			Meaning: "the page asks for no passwords then; the HTTP API takes them all the same"},
-		{Flag: "management-url", Value: parsed(&s.Node.Management.URL, "address", webAddress), Meaning: "address of the page as browsers know it, such as https://rabbit.example.com/, where the provider sends people back to. " +
-			"It is needed behind a proxy that changes the Host of requests, or that speaks TLS for the node where there is a client secret (default: what browsers say)"},
+			Meaning: "Hide the password form of the management UI when OAuth 2 login is enabled. The HTTP API still accepts passwords."},
+		{Flag: "management-url", Value: parsed(&s.Node.Management.URL, "address", webAddress),
+			Meaning: "Public URL of the management UI, such as https://rabbit.example.com/. The identity provider redirects users to it after login. " +
+				"Set it if a proxy rewrites the Host header, or if a proxy terminates TLS and you use a client secret (default: taken from the browser's request)."},
 	}, login, []Setting{
 		{Keys: keysIn(loginServers, append(onlyOfLogin(new(place)), login...)), Secret: true, Read: lines, Value: parsed(&s.logins, "lines", listed),
-			Meaning: "the same for single resource servers (auth_oauth2.resource_servers), among which the page lets people choose: what is not said of one is as above. label is what the page calls it, and disabled leaves it out"},
+			Meaning: "Login settings for each resource server in auth_oauth2.resource_servers. " +
+				"Users choose a resource server on the login page. label is its display name, and disabled hides it. Omitted keys inherit the corresponding management.oauth_* setting."},
 	})
 }
 
 // logIn is what can be said of each place to log in.
 func logIn(in *oauth2.SignInConfig) []Setting {
 	return []Setting{
-		{Keys: "management.oauth_client_id", Flag: "management-oauth-client-id", Value: text(&in.ClientID), Meaning: "what the provider knows the page by"},
-		{Keys: "management.oauth_client_secret", Flag: "management-oauth-client-secret", Secret: true, Value: text(&in.ClientSecret), Meaning: "its secret, if it has one; it stays on the node"},
-		{Keys: "management.oauth_scopes", Flag: "management-oauth-scopes", Default: "openid profile", Value: text(&in.Scopes), Meaning: "scopes that the page asks for, with spaces between them"},
-		{Keys: "management.oauth_provider_url", Flag: "management-oauth-provider", Value: text(&in.Provider), Meaning: "address of the provider (default: that of the issuer of tokens)"},
-		{Keys: "management.oauth_metadata_url", Flag: "management-oauth-metadata", Value: text(&in.MetadataURL), Meaning: "where it says what it is (default: /.well-known/openid-configuration there)"},
-		{Keys: "management.oauth_authorization_endpoint_params.$", Value: tags(&in.AuthorizationParams), Read: lines, Meaning: "what the provider wants to hear besides when people log in"},
-		{Keys: "management.oauth_token_endpoint_params.$", Value: tags(&in.TokenParams), Read: lines, Meaning: "and when a code is traded for a token"},
+		{Keys: "management.oauth_client_id", Flag: "management-oauth-client-id", Value: text(&in.ClientID), Meaning: "OAuth 2 client ID of the management UI."},
+		{Keys: "management.oauth_client_secret", Flag: "management-oauth-client-secret", Secret: true, Value: text(&in.ClientSecret),
+			Meaning: "OAuth 2 client secret of the management UI, if the identity provider requires one. It is never sent to the browser."},
+		{Keys: "management.oauth_scopes", Flag: "management-oauth-scopes", Default: "openid profile", Value: text(&in.Scopes),
+			Meaning: "Scopes that the management UI requests, separated by spaces."},
+		{Keys: "management.oauth_provider_url", Flag: "management-oauth-provider", Value: text(&in.Provider),
+			Meaning: "URL of the identity provider for management UI logins (default: the value of auth_oauth2.issuer)."},
+		{Keys: "management.oauth_metadata_url", Flag: "management-oauth-metadata", Value: text(&in.MetadataURL),
+			Meaning: "URL of the OpenID Connect discovery document for management UI logins (default: /.well-known/openid-configuration under the provider URL)."},
+		{Keys: "management.oauth_authorization_endpoint_params.$", Value: tags(&in.AuthorizationParams), Read: lines,
+			Meaning: "Extra parameters sent to the identity provider's authorization endpoint when a user logs in."},
+		{Keys: "management.oauth_token_endpoint_params.$", Value: tags(&in.TokenParams), Read: lines,
+			Meaning: "Extra parameters sent to the identity provider's token endpoint when an authorization code is exchanged for a token."},
 	}
 }
 
@@ -51,7 +60,7 @@ func onlyOfLogin(p *place) []Setting {
 
 func webAddress(s string) (string, error) {
 	if u, err := url.Parse(s); s != "" && (err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "") {
-		return "", fmt.Errorf("%q is no address as in https://rabbit.example.com/", s)
+		return "", fmt.Errorf("%q is not a valid URL; use the form https://rabbit.example.com/", s)
 	}
 	return s, nil
 }
@@ -80,7 +89,7 @@ func (s *Settings) completeSignIn() error {
 	for _, p := range places {
 		i := slices.IndexFunc(tokens.Servers, func(o oauth2.Server) bool { return o.ID == p.Server })
 		if i < 0 {
-			s.warn("%s%s has no effect: tokens know no resource server of that name", loginServers, p.Server)
+			s.warn("%s%s has no effect, because auth_oauth2 has no resource server with that ID", loginServers, p.Server)
 			continue
 		}
 		if provider := tokens.Providers[tokens.Servers[i].Provider]; p.Provider == "" {
@@ -91,7 +100,7 @@ func (s *Settings) completeSignIn() error {
 		}
 	}
 	if len(s.Node.Management.SignIn) == 0 {
-		s.warn("management.oauth_enabled has no effect without auth_oauth2.resource_server_id, management.oauth_client_id, and auth_oauth2.issuer or management.oauth_provider_url")
+		s.warn("management.oauth_enabled has no effect without these settings: auth_oauth2.resource_server_id, management.oauth_client_id, and either auth_oauth2.issuer or management.oauth_provider_url")
 	}
 	return errors.Join(errs...)
 }

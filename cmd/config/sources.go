@@ -88,9 +88,9 @@ func usualFiles(from conf.Sources) ([]string, error) {
 
 // unread are files of RabbitMQ's that stand beside those that are read, with what does the same here.
 var unread = []struct{ name, instead string }{
-	{"advanced.config", "what it says is said with keys in a file like rabbitmq.conf"},
-	{"rabbitmq.config", "what it says is said with keys in a file like rabbitmq.conf"},
-	{"rabbitmq-env.conf", "its variables count in the environment, with RABBITMQ_ before their names"},
+	{"advanced.config", "move its settings to a file in the rabbitmq.conf format"},
+	{"rabbitmq.config", "move its settings to a file in the rabbitmq.conf format"},
+	{"rabbitmq-env.conf", "set its variables in the environment instead, with the prefix RABBITMQ_"},
 }
 
 // warnOfVolume is for who has put this image in the place of RabbitMQ's.
@@ -101,7 +101,7 @@ func (s *Settings) warnOfVolume(from conf.Sources) {
 		return
 	}
 	if strings.Contains(string(mounts), " "+usual+" ") && !strings.HasPrefix(filepath.Clean(s.Node.DataDir)+"/", usual+"/") {
-		s.warn("the volume at %s is not used: the data is in %s, and lost with the container unless a volume is there", usual, s.Node.DataDir)
+		s.warn("the volume at %s is not used, because the data directory is %s; mount a volume there, or the data will be lost when the container is removed", usual, s.Node.DataDir)
 	}
 }
 
@@ -122,7 +122,7 @@ func (s *Settings) warnOfUnread(from conf.Sources) error {
 				return err
 			}
 			for _, name := range found {
-				s.warn("%s is not read, and nothing of it counts: %s", name, file.instead)
+				s.warn("%s is ignored: %s", name, file.instead)
 			}
 		}
 	}
@@ -139,13 +139,13 @@ func pair(main, more string, from conf.Sources) ([]string, error) {
 // the files of a folder.
 func named(name string, from conf.Sources) ([]string, error) {
 	if strings.HasSuffix(name, ".config") {
-		return nil, fmt.Errorf("%s: files of Erlang terms are not read, only those like rabbitmq.conf", name)
+		return nil, fmt.Errorf("%s: the Erlang term format is not supported; use the rabbitmq.conf format", name)
 	}
 	found, err := find(name, from, "", ".conf", "/*.conf")
 	// RabbitMQ's directory has a shell script with the same extension.
 	found = slices.DeleteFunc(found, func(file string) bool { return file != name && filepath.Base(file) == "rabbitmq-env.conf" })
 	if err == nil && len(found) == 0 {
-		err = fmt.Errorf("%s: no such file, nor a folder with files *.conf", name)
+		err = fmt.Errorf("%s: no such file, or the directory contains no *.conf files", name)
 	}
 	return found, err
 }

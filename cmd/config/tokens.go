@@ -17,34 +17,39 @@ import (
 func (s *Settings) tokens() []Setting {
 	server, provider := tokenServer(&s.server), s.provider.rows()
 	return slices.Concat(
-		[]Setting{{Keys: "auth_oauth2.resource_server_id", Flag: "oauth2-resource-server-id", Value: text(&s.server.ID), Meaning: "what the broker is called in tokens"}},
+		[]Setting{{Keys: "auth_oauth2.resource_server_id", Flag: "oauth2-resource-server-id", Value: text(&s.server.ID),
+			Meaning: "Resource server ID that identifies the broker in tokens. It is the expected audience and the default scope prefix."}},
 		provider, server,
 		[]Setting{
 			{Keys: keysIn(tokenServers, append(onlyOfServer(&s.server), server...)), Read: lines, Value: parsed(&s.servers, "lines", listed),
-				Meaning: "further names of the broker in tokens, each with rules of its own: what is not said of one is as above. A token is for the one that its audience names"},
-			{Keys: keysIn(tokenProviders, provider), Read: lines, Value: parsed(&s.providers, "lines", listed), Meaning: "further identity providers, by names of yours"},
-			{Keys: "auth_oauth2.default_oauth_provider", Value: text(&s.server.Provider), Meaning: "which of them signs tokens, unless a resource server has its own (default: what is said above)"},
+				Meaning: "Additional resource servers, each with its own settings. A token's audience selects the resource server. Omitted keys inherit the corresponding auth_oauth2.* setting."},
+			{Keys: keysIn(tokenProviders, provider), Read: lines, Value: parsed(&s.providers, "lines", listed), Meaning: "Additional identity providers, each under a name that you choose."},
+			{Keys: "auth_oauth2.default_oauth_provider", Value: text(&s.server.Provider),
+				Meaning: "Name of the identity provider in auth_oauth2.oauth_providers that signs tokens, unless a resource server sets its own (default: the provider configured by the top-level auth_oauth2 keys)."},
 		})
 }
 
 // tokenServer is what can be said of each name of the broker.
 func tokenServer(o *oauth2.Server) []Setting {
 	return []Setting{
-		{Keys: "auth_oauth2.scope_prefix", Flag: "oauth2-scope-prefix", Value: text(&o.ScopePrefix), Meaning: "how scopes begin that are meant for the broker (default: its id and a dot; '' means no prefix)"},
-		{Keys: "auth_oauth2.additional_scopes_key", Flag: "oauth2-additional-scopes-key", Value: text(&o.ScopesClaim), Meaning: "more claims of tokens with scopes, with spaces between them; dots lead into one"},
+		{Keys: "auth_oauth2.scope_prefix", Flag: "oauth2-scope-prefix", Value: text(&o.ScopePrefix),
+			Meaning: "Prefix of the scopes that apply to the broker. Use '' for no prefix (default: the resource server ID followed by a dot)."},
+		{Keys: "auth_oauth2.additional_scopes_key", Flag: "oauth2-additional-scopes-key", Value: text(&o.ScopesClaim),
+			Meaning: "Additional token claims that contain scopes, separated by spaces. Use dots to refer to a nested claim."},
 		{Keys: "auth_oauth2.scope_pattern_syntax", Flag: "oauth2-scope-syntax", Default: "wildcard", Value: oneOf(&o.Expressions, choice[bool]{"wildcard", false}, choice[bool]{"regex", true}),
-			Meaning: "how names are matched in scopes: by patterns with asterisks, or by regular expressions for the whole name"},
-		{Keys: "auth_oauth2.resource_server_type", Flag: "oauth2-resource-server-type", Value: text(&o.Type), Meaning: "type of rich authorization requests in tokens (RFC 9396) that are meant for the broker"},
+			Meaning: "Syntax of the name patterns in scopes: wildcard (* matches any text) or regex (a regular expression that must match the whole name)."},
+		{Keys: "auth_oauth2.resource_server_type", Flag: "oauth2-resource-server-type", Value: text(&o.Type),
+			Meaning: "Type of the rich authorization requests (RFC 9396) in a token that apply to the broker."},
 		{Keys: "auth_oauth2.preferred_username_claims.$", Flag: "oauth2-username-claims", Read: items, Value: words(&o.UsernameClaims),
-			Meaning: "claims that name the user, before sub and client_id"},
+			Meaning: "Token claims that provide the username, comma separated. They are tried in order, before sub and client_id."},
 		{Keys: "auth_oauth2.verify_aud", Flag: "oauth2-verify-aud", Default: "true", Value: oneOf(&o.AnyAudience, choice[bool]{"true", false}, choice[bool]{"false", true}),
-			Meaning: "tokens must name the broker as their audience"},
+			Meaning: "Require the token's audience (aud) to include the resource server ID."},
 		{Keys: "auth_oauth2.verify_issuer", Flag: "oauth2-verify-issuer", Default: "false", Value: boolean(&o.VerifyIssuer),
-			Meaning: "refuse tokens whose iss claim differs from the configured issuer of their provider; when false, they are accepted and a warning is logged"},
+			Meaning: "Refuse a token whose iss claim differs from the configured issuer of its identity provider. When false, the token is accepted and a warning is logged."},
 		{Keys: "auth_oauth2.require_exp", Flag: "oauth2-require-exp", Default: "true", Value: oneOf(&o.Endless, choice[bool]{"true", false}, choice[bool]{"false", true}),
-			Meaning: "tokens must have an end (exp); one without counts for as long as its connection lasts"},
+			Meaning: "Require tokens to have an expiration time (exp). When false, a token without one stays valid until its connection closes."},
 		{Keys: "auth_oauth2.scope_aliases.$ auth_oauth2.scope_aliases.$.alias auth_oauth2.scope_aliases.$.scope", Flag: "oauth2-scope-aliases", Value: parsed(&o.Aliases, "object", aliases), Read: aliased,
-			Meaning: "scopes that stand for others, which have spaces between them"},
+			Meaning: "Scope aliases. Each alias expands to a list of scopes separated by spaces."},
 	}
 }
 
@@ -62,17 +67,23 @@ type tokenProvider struct {
 
 func (p *tokenProvider) rows() []Setting {
 	return []Setting{
-		{Keys: "auth_oauth2.issuer", Flag: "oauth2-issuer", Value: text(&p.Issuer), Meaning: "address of the identity provider, which says there where its keys are"},
-		{Keys: "auth_oauth2.discovery_endpoint_path", Flag: "oauth2-discovery-path", Value: text(&p.MetadataPath), Meaning: "where it does so (default: .well-known/openid-configuration)"},
-		{Keys: "auth_oauth2.discovery_endpoint_params.$", Value: parsed(&p.MetadataParams, "object", object), Read: namedTexts, Meaning: "what it wants to hear for that"},
-		{Keys: "auth_oauth2.jwks_uri auth_oauth2.jwks_url", Flag: "oauth2-jwks-uri", Value: text(&p.KeysURL), Meaning: "address of its keys (default: what the issuer says)"},
+		{Keys: "auth_oauth2.issuer", Flag: "oauth2-issuer", Value: text(&p.Issuer),
+			Meaning: "URL of the identity provider. The node finds the signing keys through the provider's OpenID Connect discovery document."},
+		{Keys: "auth_oauth2.discovery_endpoint_path", Flag: "oauth2-discovery-path", Value: text(&p.MetadataPath),
+			Meaning: "Path of the discovery document under the issuer URL (default: .well-known/openid-configuration)."},
+		{Keys: "auth_oauth2.discovery_endpoint_params.$", Value: parsed(&p.MetadataParams, "object", object), Read: namedTexts,
+			Meaning: "Extra query parameters sent with the request for the discovery document."},
+		{Keys: "auth_oauth2.jwks_uri auth_oauth2.jwks_url", Flag: "oauth2-jwks-uri", Value: text(&p.KeysURL),
+			Meaning: "URL of the identity provider's signing keys (default: taken from the discovery document)."},
 		{Keys: "auth_oauth2.signing_keys.$", Flag: "oauth2-signing-keys", Value: parsed(&p.signingKeys, "object", object), Read: namedTexts,
-			Meaning: "files with keys that tokens may be signed with, by their ids: public keys or certificates in PEM, or keys in JSON, which may be secrets (HS256)"},
-		{Keys: "auth_oauth2.default_key", Flag: "oauth2-default-key", Value: text(&p.DefaultKey), Meaning: "id of the key of tokens that name none"},
-		{Keys: "auth_oauth2.algorithms.$", Flag: "oauth2-algorithms", Read: items, Value: parsed(&p.Algorithms, "list", someOrNil), Meaning: "how tokens may be signed, such as RS256 (default: in every way that fits a key)"},
-		{Keys: "auth_oauth2.https.cacertfile", Flag: "oauth2-ca", Value: text(&p.tls.CA), Meaning: "PEM file with the authorities of the provider's certificate (default: the system's)"},
+			Meaning: "Files with token signing keys, by key ID. A file holds a PEM public key, a PEM certificate or a JSON key. A JSON key can be a shared secret (HS256)."},
+		{Keys: "auth_oauth2.default_key", Flag: "oauth2-default-key", Value: text(&p.DefaultKey), Meaning: "ID of the signing key for tokens that have no key ID."},
+		{Keys: "auth_oauth2.algorithms.$", Flag: "oauth2-algorithms", Read: items, Value: parsed(&p.Algorithms, "list", someOrNil),
+			Meaning: "Accepted token signature algorithms, such as RS256 (default: every algorithm that fits the signing key)."},
+		{Keys: "auth_oauth2.https.cacertfile", Flag: "oauth2-ca", Value: text(&p.tls.CA),
+			Meaning: "PEM file with the CA certificates that verify the identity provider (default: the system's CA certificates)."},
 		{Keys: "auth_oauth2.https.verify auth_oauth2.https.peer_verification", Flag: "oauth2-verify", Default: "verify_peer", Value: unverified(&p.tls.Unverified),
-			Meaning: "whether that certificate is checked: verify_peer or verify_none"},
+			Meaning: "Whether to verify the TLS certificate of the identity provider: verify_peer or verify_none."},
 	}
 }
 
@@ -82,7 +93,7 @@ func object(s string) (texts map[string]string, err error) {
 		return nil, nil
 	}
 	if json.Unmarshal([]byte(s), &texts) != nil {
-		return nil, fmt.Errorf(`%q is no object of texts as in {"name":"text"}`, s)
+		return nil, fmt.Errorf(`%q is not a JSON object with string values, such as {"name":"text"}`, s)
 	}
 	return texts, nil
 }

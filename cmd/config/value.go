@@ -51,7 +51,7 @@ func number[T integer](to *T, unlimited T) *value[T] {
 		}
 		n, err := strconv.ParseUint(s, 10, 63)
 		if err != nil || uint64(T(n)) != n {
-			return 0, fmt.Errorf("%q is not a number that fits", s)
+			return 0, fmt.Errorf("%q is not a whole number in the allowed range", s)
 		}
 		return T(n), nil
 	}}
@@ -61,7 +61,7 @@ func size[T integer](to *T) *value[T] {
 	return &value[T]{to: to, kind: "size", parse: func(s string) (T, error) {
 		n, err := alarm.ParseBytes(s)
 		if err == nil && (uint64(T(n)) != n || T(n) < 0) {
-			err = fmt.Errorf("%q is too much", s)
+			err = fmt.Errorf("%q is too large", s)
 		}
 		return T(n), err
 	}}
@@ -75,7 +75,7 @@ func rate(to *int64) *value[int64] {
 		case err != nil:
 			return 0, err
 		case n > math.MaxInt64:
-			return 0, fmt.Errorf("%q is too much", s)
+			return 0, fmt.Errorf("%q is too large", s)
 		case n == 0:
 			return -1, nil
 		}
@@ -114,7 +114,7 @@ func duration(to *time.Duration, unit time.Duration) *value[time.Duration] {
 		}
 		d, err := parseTime(s)
 		if err != nil || d < 0 {
-			return 0, fmt.Errorf("%q is not a time as in 30s", s)
+			return 0, fmt.Errorf("%q is not a valid duration; use a value such as 30s, 10m or 7d", s)
 		}
 		return min(d, forEver), nil
 	}}
@@ -214,9 +214,11 @@ type choice[T any] struct {
 }
 
 func oneOf[T any](to *T, choices ...choice[T]) *value[T] {
-	list := make([]string, len(choices))
-	for i, c := range choices {
-		list[i] = c.word
+	var list []string // for help and errors, which omit the empty default and RabbitMQ's module names
+	for _, c := range choices {
+		if c.word != "" && !strings.HasPrefix(c.word, "rabbit_") {
+			list = append(list, c.word)
+		}
 	}
 	return &value[T]{to: to, kind: strings.Join(list, "|"), parse: func(s string) (T, error) {
 		for _, c := range choices {
@@ -225,7 +227,7 @@ func oneOf[T any](to *T, choices ...choice[T]) *value[T] {
 			}
 		}
 		var none T
-		return none, fmt.Errorf("%q is none of %s", s, strings.Join(list, ", "))
+		return none, fmt.Errorf("invalid value %q; use one of: %s", s, strings.Join(list, ", "))
 	}}
 }
 
@@ -288,7 +290,7 @@ func address(to *string) *value[string] {
 			host = "[" + host + "]"
 		}
 		if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-			return "", fmt.Errorf("%q is neither host:port nor a port", s)
+			return "", fmt.Errorf("%q is not a valid address; use host:port or a port number", s)
 		}
 		return host + ":" + port, nil
 	}}

@@ -20,13 +20,14 @@ func (s *Settings) vhosts() []Setting {
 	v := &s.Node.NewVHosts
 	return []Setting{
 		{Keys: "default_limits.vhosts.$.pattern default_limits.vhosts.$.max_connections default_limits.vhosts.$.max_queues", Read: lines, Value: things(&v.Limits, limitsOf),
-			Meaning: "limits of new virtual hosts whose names match the pattern; the first that does counts"},
+			Meaning: "Limits for new virtual hosts whose names match the pattern. The first matching entry applies."},
 		{Keys: "default_policies.operator.$.vhost_pattern default_policies.operator.$.queue_pattern default_policies.operator.$.apply_to " +
 			"default_policies.operator.$.expires default_policies.operator.$.message_ttl default_policies.operator.$.max_length " +
 			"default_policies.operator.$.max_length_bytes default_policies.operator.$.delivery_limit", Read: lines, Value: things(&v.Policies, policyOf),
-			Meaning: "operator policies that new virtual hosts get"},
+			Meaning: "Operator policies added to new virtual hosts whose names match vhost_pattern."},
 		{Keys: "default_users.$.vhost_pattern default_users.$.password default_users.$.tags default_users.$.configure default_users.$.write default_users.$.read",
-			Secret: true, Read: lines, Value: things(&v.Users, userOf), Meaning: "users that may do something in new virtual hosts; they are made if they are not there"},
+			Secret: true, Read: lines, Value: things(&v.Users, userOf),
+			Meaning: "Users that get permissions in new virtual hosts whose names match vhost_pattern. A user that does not exist is created."},
 	}
 }
 

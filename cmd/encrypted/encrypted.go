@@ -25,8 +25,8 @@ const saltBytes = 16
 
 // Why a value is not decrypted.
 var (
-	ErrMalformed = errors.New("it is not Base64, is cut short, or is of another cipher")
-	ErrWrongKey  = errors.New("passphrase, cipher, hash or iterations are not those that it was encrypted with, or it is neither text nor number")
+	ErrMalformed = errors.New("the value is not valid Base64, is truncated, or was encrypted with a different cipher")
+	ErrWrongKey  = errors.New("the passphrase, cipher, hash or iteration count is wrong, or the encrypted value is not a string or a number")
 )
 
 // Encrypt makes a value with its Prefix, another each time.

@@ -60,7 +60,7 @@ func (k Key) Validate() error {
 	case hashes[k.Hash] == nil:
 		return fmt.Errorf("the hash %q is not supported", k.Hash)
 	case k.Iterations < 1:
-		return fmt.Errorf("%d iterations are too few", k.Iterations)
+		return fmt.Errorf("the iteration count is %d; use at least 1", k.Iterations)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ type exchange struct {
 	lines chan Line
 }
 
-var errUnpublished = errors.New("lines are published too slowly")
+var errUnpublished = errors.New("log lines are written faster than they can be published to the log exchange")
 
 // Write takes a line of the record that leveled handles.
 func (x *exchange) Write(line []byte) (int, error) {

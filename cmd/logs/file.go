@@ -96,7 +96,7 @@ func (r *rotating) numbered(i int) string { return r.Name + "." + strconv.Itoa(i
 func (r *rotating) again() error {
 	old := r.file
 	if err := r.open(); err != nil {
-		return fmt.Errorf("open the log again: %w", err)
+		return fmt.Errorf("reopen the log file: %w", err)
 	}
 	return old.Close()
 }

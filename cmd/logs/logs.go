@@ -26,7 +26,7 @@ var levels = map[string]slog.Level{
 func ParseLevel(name string) (slog.Level, error) {
 	l, ok := levels[strings.ToLower(name)]
 	if !ok {
-		return 0, fmt.Errorf("%q is not a level: debug, info, warning, error and none are", name)
+		return 0, fmt.Errorf("%q is not a log level; use debug, info, warning, error or none", name)
 	}
 	return l, nil
 }
@@ -98,7 +98,7 @@ func (o output) Handle(ctx context.Context, r slog.Record) error {
 	if n == 0 {
 		return nil
 	}
-	r = slog.NewRecord(time.Now(), slog.LevelWarn, "lines of the log could not be written and are lost", 0)
+	r = slog.NewRecord(time.Now(), slog.LevelWarn, "log lines were dropped because they could not be written", 0)
 	r.AddAttrs(slog.Uint64("lines", n))
 	err := o.Handler.Handle(ctx, r)
 	if err != nil {

@@ -34,12 +34,12 @@ func ParseSchedule(text string) (Schedule, error) {
 		end := len(digits) - len(strings.TrimLeft(digits, "0123456789"))
 		n, err := strconv.Atoi(digits[:end])
 		if err != nil || n < part.least || n > part.most {
-			return Schedule{}, fmt.Errorf("%q: %s wants a number from %d to %d", text, part.letter, part.least, part.most)
+			return Schedule{}, fmt.Errorf("invalid rotation schedule %q: %s must be followed by a number from %d to %d", text, part.letter, part.least, part.most)
 		}
 		*part.to, rest = n, digits[end:]
 	}
 	if !ok || rest != "" || text == "$" {
-		return Schedule{}, fmt.Errorf("%q is no time of rotation as in $D0", text)
+		return Schedule{}, fmt.Errorf("invalid rotation schedule %q; use a value such as $D0 (every midnight)", text)
 	}
 	if s.hour < 0 && (s.month >= 0 || s.week >= 0) {
 		s.hour = 0

@@ -39,7 +39,7 @@ func ParseFacility(name string) (Facility, error) {
 			return Facility(i), nil
 		}
 	}
-	return 0, fmt.Errorf("%q is no facility of syslog: %s", name, strings.Join(facilities, ", "))
+	return 0, fmt.Errorf("%q is not a syslog facility; use one of: %s", name, strings.Join(facilities, ", "))
 }
 
 const (
@@ -96,7 +96,7 @@ func (h leveled) WithAttrs(attrs []slog.Attr) slog.Handler {
 }
 func (h leveled) WithGroup(name string) slog.Handler { return leveled{h.Handler.WithGroup(name), h.to} }
 
-var errSyslogBehind = errors.New("the syslog server does not keep up, or is away")
+var errSyslogBehind = errors.New("the syslog server is too slow or unreachable")
 
 // Write takes a line of the record that leveled handles.
 func (s *syslog) Write(line []byte) (int, error) {

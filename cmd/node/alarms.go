@@ -77,7 +77,7 @@ func (n *Node) linkTo(e membership.Event) {
 		n.conns.Forget(id)
 	}
 	if _, err := n.conns.Conn(e.Member.ID); err != nil {
-		n.logger.Debug("no link to a member", "node", e.Member.ID, "error", err)
+		n.logger.Debug("cannot connect to cluster member", "node", e.Member.ID, "error", err)
 	}
 }
 

@@ -142,7 +142,7 @@ func (b *backends) get(which, cached Backend) (auth.Backend, error) {
 		return cache, nil
 	}
 	if cached == Cached {
-		return nil, errors.New("a cache of backends needs one that is none itself")
+		return nil, errors.New("auth_cache.cached_backend cannot be cache; use internal, oauth2, http or ldap")
 	}
 	of, err := b.one(cached)
 	if err != nil {
@@ -181,7 +181,7 @@ func (b *backends) one(which Backend) (made auth.Backend, err error) {
 			made, err = ldap.New(cfg)
 		}
 	default:
-		err = fmt.Errorf("there is no backend %d", which)
+		err = fmt.Errorf("unknown authentication backend %d", which)
 	}
 	if err != nil {
 		return nil, err

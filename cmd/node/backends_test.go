@@ -42,7 +42,7 @@ func TestBackendsThatCannotBeAsked(t *testing.T) {
 	for what, a := range map[string]Auth{
 		"resource server's id": {Backends: []Step{{Internal, OAuth2}}},
 		"is no address":        {Backends: []Step{{Cached, Cached}}, Cache: Cache{Of: Step{HTTP, Internal}}},
-		"a cache of backends":  {Backends: []Step{{Cached, Cached}}, Cache: Cache{Of: Step{Cached, Cached}}},
+		"cannot be cache":      {Backends: []Step{{Cached, Cached}}, Cache: Cache{Of: Step{Cached, Cached}}},
 	} {
 		err := a.Validate()
 		if err == nil {

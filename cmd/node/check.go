@@ -3,16 +3,18 @@ package node
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/connection"
 	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/cluster/membership"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cluster/security"
 )
 
 const (
@@ -35,7 +37,7 @@ func (c Config) Check() error {
 	_, _, errBackends := c.Auth.steps(c.Logger)
 	_, errLogin := n.login()
 	return errors.Join(
-		c.checkLimits(), n.withClientLimits(connection.Config{}).ValidateLimits(), c.Management.Front.Validate(),
+		c.checkLimits(), cmp.Or(c.checkClientLimits(), n.withClientLimits(connection.Config{}).ValidateLimits()), c.checkPathPrefix(),
 		c.checkCertificates(), cmp.Or(errBackends, errLogin), cmp.Or(c.checkListeners(), n.checkPeering()),
 	)
 }
@@ -53,32 +55,72 @@ func (n *Node) withClientLimits(to connection.Config) connection.Config {
 	return to
 }
 
-func (c *Config) checkLimits() (err error) {
+func (c *Config) checkLimits() error {
+	var errs []error
 	if c.Replicas > meta.MaxReplicas {
-		err = fmt.Errorf("--replicas is %d; the maximum is %d", c.Replicas, meta.MaxReplicas)
+		errs = append(errs, c.invalid("replicas", "%d is above the maximum of %d", c.Replicas, meta.MaxReplicas))
 	}
 	if c.GroupsPerNode > groupsPerNodeMax {
-		err = errors.Join(err, fmt.Errorf("--groups-per-node is %d; the maximum is %d", c.GroupsPerNode, groupsPerNodeMax))
+		errs = append(errs, c.invalid("groups-per-node", "%d is above the maximum of %d", c.GroupsPerNode, groupsPerNodeMax))
 	}
 	if c.StallTimeout < stallTimeoutMin {
-		err = errors.Join(err, fmt.Errorf("--stall-timeout is %v; the minimum is %v", c.StallTimeout, stallTimeoutMin))
+		errs = append(errs, c.invalid("stall-timeout", "%v is below the minimum of %v", c.StallTimeout, stallTimeoutMin))
 	}
-	return err
+	return errors.Join(errs...)
+}
+
+// checkClientLimits repeats the checks of connection.Config.ValidateLimits that a setting can fail, in
+// order to name that setting.
+func (c *Config) checkClientLimits() error {
+	errs := []error{c.checkFrameSizes()}
+	if limit := math.MaxUint16 * time.Second; c.Heartbeat > limit {
+		errs = append(errs, c.invalid("heartbeat", "%.0f seconds is above the maximum of %.0f seconds", c.Heartbeat.Seconds(), limit.Seconds()))
+	}
+	if c.MaxMessageBytes > wire.BodySizeMax {
+		errs = append(errs, c.invalid("max-message-size", "%d bytes is above the maximum of %d bytes (%d MiB)", c.MaxMessageBytes, wire.BodySizeMax, wire.BodySizeMax>>20))
+	}
+	if c.Prefetch > math.MaxUint16 {
+		errs = append(errs, c.invalid("default-prefetch", "%d is above the maximum of %d", c.Prefetch, math.MaxUint16))
+	}
+	return errors.Join(errs...)
+}
+
+func (c *Config) checkFrameSizes() error {
+	const largest = 64 << 20
+	frame, initial := c.FrameMax, c.InitialFrameMax // 0 selects the default, which ValidateLimits checks
+	switch {
+	case frame != 0 && (frame < wire.FrameMinSize || frame > largest):
+		return c.invalid("frame-max", "%d is out of range; use %d to %d bytes", frame, max(initial, wire.FrameMinSize), largest)
+	case initial != 0 && initial < wire.FrameMinSize:
+		return c.invalid("initial-frame-max", "%d is below the minimum of %d bytes", initial, wire.FrameMinSize)
+	case frame == 0 || initial <= frame:
+		return nil
+	case c.origin("initial-frame-max").Default:
+		return c.invalid("frame-max", "%d is below initial_frame_max, which defaults to %d; raise frame_max or lower initial_frame_max", frame, initial)
+	}
+	return c.invalid("initial-frame-max", "%d is above frame_max, which is %d; lower initial_frame_max or raise frame_max", initial, frame)
+}
+
+func (c *Config) checkPathPrefix() error {
+	if err := c.Management.Front.Validate(); err != nil {
+		return c.invalid("management-prefix", "%w", err)
+	}
+	return nil
 }
 
 func (c *Config) checkCertificates() error {
 	var errs []error
 	for _, l := range []struct {
-		name, address string
+		flag, address string
 		files         tlsfiles.Files
 	}{
-		{"AMQP with TLS", c.TLSListen, c.TLS}, {"management", c.Management.TLSListen, c.managementTLS()}, {"metrics", c.MetricsTLS, c.metricsTLS()},
+		{"tls-listen", c.TLSListen, c.TLS}, {"management-tls", c.Management.TLSListen, c.managementTLS()}, {"metrics-tls", c.MetricsTLS, c.metricsTLS()},
 	} {
 		if l.address == "" {
 			continue
 		}
 		if _, err := l.files.Config(); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", l.name, err))
+			errs = append(errs, c.invalid(l.flag, "cannot set up TLS: %w", err))
 		}
 	}
 	return errors.Join(errs...)
@@ -87,30 +129,36 @@ func (c *Config) checkCertificates() error {
 // checkListeners checks that each address belongs to this machine and that no two listeners share a port.
 func (c *Config) checkListeners() error {
 	type bound struct {
-		flag string
+		flag, address string
 		*net.TCPAddr
 	}
 	var all []bound
 	var errs []error
 	for _, l := range []struct{ flag, addresses string }{
-		{"--listen", c.Listen}, {"--tls-listen", c.TLSListen}, {"--management", c.Management.Listen}, {"--management-tls", c.Management.TLSListen},
-		{"--metrics", c.Metrics}, {"--metrics-tls", c.MetricsTLS}, {"--peer", c.Peer}, {"--gossip", c.Gossip},
+		{"listen", c.Listen}, {"tls-listen", c.TLSListen}, {"management", c.Management.Listen}, {"management-tls", c.Management.TLSListen},
+		{"metrics", c.Metrics}, {"metrics-tls", c.MetricsTLS}, {"peer", c.Peer}, {"gossip", c.Gossip},
 	} {
-		if l.addresses == "" || l.flag == "--listen" && l.addresses == Nowhere {
+		if l.addresses == "" || l.flag == "listen" && l.addresses == Nowhere {
 			continue
 		}
 		for address := range strings.SplitSeq(l.addresses, ",") {
 			a, err := localAddress(address)
 			if err != nil {
-				errs = append(errs, fmt.Errorf("%s: cannot listen on %s: %w", l.flag, address, err))
+				errs = append(errs, c.invalid(l.flag, "cannot listen on %s: %w", address, err))
 				continue
 			}
+			this := bound{l.flag, address, a}
 			for _, other := range all {
-				if overlap(a, other.TCPAddr) {
-					errs = append(errs, fmt.Errorf("%s: address %s is also used by %s; give each listener its own port", l.flag, address, other.flag))
+				if !overlap(a, other.TCPAddr) {
+					continue
 				}
+				blamed := this
+				if c.origin(this.flag).Default { // point to the setting that the operator wrote
+					blamed, other = other, this
+				}
+				errs = append(errs, c.invalid(blamed.flag, "address %s is also used by %s; give each listener its own port", blamed.address, c.origin(other.flag)))
 			}
-			all = append(all, bound{l.flag, a})
+			all = append(all, this)
 		}
 	}
 	return errors.Join(errs...)
@@ -137,10 +185,13 @@ func overlap(a, b *net.TCPAddr) bool {
 
 // checkPeering checks the secret, the node's certificate and the gossip settings.
 func (n *Node) checkPeering() error {
+	c := &n.cfg
+	if c.Secret != "" && len(c.Secret) < security.MinSecretBytes {
+		return c.invalid("secret", "the cluster secret is %d bytes long; use at least %d bytes", len(c.Secret), security.MinSecretBytes)
+	}
 	if err := n.secure(); err != nil {
 		return err
 	}
-	c := &n.cfg
 	gossip := membership.Config{
 		Name: c.Name, Incarnation: newIdentity(c.Name).Incarnation, Epoch: 1, Zone: c.Zone, Version: c.Version,
 		BindAddr: c.Gossip, AdvertiseAddr: c.Advertise, Seeds: c.Seeds,
@@ -159,7 +210,7 @@ func (n *Node) checkPeering() error {
 		host = strings.Trim(c.Advertise, "[]")
 	}
 	if _, err := net.LookupHost(host); err != nil {
-		return fmt.Errorf("advertised gossip address %q: %w", c.Advertise, err)
+		return c.invalid("advertise", "cannot resolve %q: %w", c.Advertise, err)
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -169,6 +168,9 @@ type Config struct {
 	ConfigFiles []string
 	// Settings are what the node was told and by whom, for operators; there are no secrets in them.
 	Settings []control.Setting
+	// Origins lets Check and Validate name a setting the way the operator wrote it. It is indexed by flag
+	// name. A setting without an entry is named by its flag.
+	Origins map[string]Origin
 
 	World World
 }
@@ -202,7 +204,7 @@ const Nowhere = "none"
 // World is all that a node touches outside its process; a simulation brings its
 // own. Zero values are the real ones.
 type World struct {
-	// Identity opens the data folder.
+	// Identity opens the data directory.
 	Identity func(dir, name string) (Identity, error)
 	FS       log.FS
 	Segments int64 // bytes of a segment of the shared log; 0: its default
@@ -226,7 +228,7 @@ type World struct {
 	JoinTimeout time.Duration // after join_cluster; 0: a minute
 }
 
-// Identity is a held data folder's say on who the node is.
+// Identity is a held data directory's say on who the node is.
 type Identity interface {
 	Incarnation() string
 	Epoch() uint64
@@ -277,21 +279,21 @@ var nodeNames = regexp.MustCompile(`^([A-Za-z0-9._-]+@)?[A-Za-z0-9._-]+$`)
 func (c Config) Validate() error {
 	switch {
 	case c.Name == "":
-		return errors.New("a node needs a name")
+		return errors.New("the node name is empty; set it with --name")
 	case !nodeNames.MatchString(c.Name) || len(c.Name) > 128:
-		return fmt.Errorf("%q cannot be a node's name: letters, digits, dots, hyphens and underscores can, also as rabbit@host", c.Name)
+		return c.invalid("name", "%q is not a valid node name; use up to 128 letters, digits, dots, hyphens and underscores, optionally in the form rabbit@host", c.Name)
 	case c.DataDir == "":
-		return errors.New("a node needs a data folder")
+		return errors.New("the data directory is not set; set it with --data")
 	case c.Listen == Nowhere && c.TLSListen == "":
-		return errors.New("a node without any address for AMQP clients is none: one without TLS, or with it, is needed")
+		return c.invalid("listen", "the node has no AMQP listener; set an address, or add a TLS listener with listeners.ssl.default or --tls-listen")
 	case c.Traces != "" && badEndpoint(c.Traces) != nil:
-		return badEndpoint(c.Traces)
+		return c.invalid("traces", "%w", badEndpoint(c.Traces))
 	case c.Expect < 0:
-		return fmt.Errorf("expect %d is negative", c.Expect)
+		return c.invalid("expect", "%d is negative; use the number of nodes that form the cluster", c.Expect)
 	case c.Expect == 0 && len(c.Seeds) == 0:
-		return errors.New("a node that only joins a cluster needs seeds: where is it?")
+		return c.invalid("expect", "with 0, the node only joins an existing cluster and needs seeds; set seeds to the gossip addresses of that cluster")
 	case c.Expect > 1 && len(c.Seeds) == 0:
-		return fmt.Errorf("a cluster of %d needs seeds: where are the other nodes?", c.Expect)
+		return c.invalid("expect", "a cluster of %d nodes needs seeds; set seeds to the gossip addresses of the other nodes", c.Expect)
 	}
 	return c.Auth.Validate()
 }

@@ -23,7 +23,7 @@ func TestValidate(t *testing.T) {
 		"a name of RabbitMQ's":      {Config{Name: "rabbit@a.b", DataDir: "d", Expect: 1}, ""},
 		"a name without a host":     {Config{Name: "rabbit@", DataDir: "d", Expect: 1}, "name"},
 		"no name":                   {Config{DataDir: "d", Expect: 1}, "name"},
-		"no data folder":            {Config{Name: "n", Expect: 1}, "data folder"},
+		"no data folder":            {Config{Name: "n", Expect: 1}, "data directory"},
 	} {
 		err := c.cfg.Validate()
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
@@ -89,7 +89,7 @@ func TestFolderKeepsItsIdentityAndCountsStarts(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		`{"format": 2, "name": "n", "incarnation": "0123456789abcdef", "epoch": 1}`: "newer version",
-		`{"format": 1, "name": "n", "incarnation": "x", "epoch": 1}`:                "not one of Warren's",
+		`{"format": 1, "name": "n", "incarnation": "x", "epoch": 1}`:                "not a valid Warren node identity",
 		`{"format"`: "node.json",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, "node.json"), []byte(text), 0o600); err != nil {

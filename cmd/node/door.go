@@ -89,7 +89,7 @@ func (d *door) Open() error {
 	}
 	ln, _, err := listenAll(again, d.listen)
 	if err != nil {
-		return fmt.Errorf("listen again: %w", err)
+		return fmt.Errorf("reopen the listener: %w", err)
 	}
 	return d.change(ln)
 }

@@ -29,7 +29,7 @@ func (f *Folder) condemn(then beginning) error {
 		err = replaceFile(filepath.Join(f.path, emptyingFile), append(b, '\n'))
 	}
 	if err != nil {
-		return fmt.Errorf("data folder %s is not writable: %w", f.path, plain(err))
+		return fmt.Errorf("data directory %s is not writable: %w", f.path, plain(err))
 	}
 	return nil
 }

@@ -39,8 +39,8 @@ func (c Config) withinFiles(most uint64) Config {
 	handshakes := min(uint64(c.Auth.MaxHandshakes), clients/4)
 	connections := min(uint64(c.MaxConnections), clients-handshakes)
 	if connections < uint64(c.MaxConnections) {
-		c.Logger.Warn("this process may open few files: it takes fewer connections than it is set to",
-			"files", most, "connections", connections, "set", c.MaxConnections)
+		c.Logger.Warn("connection limit lowered because the open file limit is too low; raise it with ulimit -n or LimitNOFILE",
+			"open_file_limit", most, "max_connections", connections, "configured_max_connections", c.MaxConnections)
 	}
 	c.Auth.MaxHandshakes, c.MaxConnections = int(handshakes), int(connections)
 	return c

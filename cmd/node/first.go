@@ -112,7 +112,7 @@ func (n *Node) importDefinitions(ctx context.Context) error {
 	}
 	digest := hex.EncodeToString(h.Sum(nil))
 	if n.leaveImport(ctx); n.meta.Imported() == digest {
-		n.logger.Info("the definitions are those that the cluster has imported before", "files", len(files))
+		n.logger.Info("definitions import skipped; the cluster has already imported these definitions", "files", len(files))
 		return nil
 	}
 	if files, err = decodeDefinitions(files); err != nil {
@@ -147,7 +147,7 @@ func (n *Node) somewhere(ctx context.Context, files []Definitions) error {
 	}
 	first := topology.DeclareVHost{VHost: n.cfg.First.vhost()}
 	if _, err := (newVHosts{n.definitions, n}).Apply(ctx, first); err != nil {
-		return fmt.Errorf("the first virtual host: %w", err)
+		return fmt.Errorf("create the default virtual host: %w", err)
 	}
 	n.management.Configured(management.Made{Definitions: []topology.Command{first}})
 	return nil

@@ -70,7 +70,7 @@ func TestNodesThatStartAtOnceImportDefinitionsOnce(t *testing.T) {
 			return []node.Definitions{{Name: "file", Text: []byte(file)}}, nil
 		},
 	}, "a", "b", "c")
-	if imported, known := log.count("definitions are imported"), log.count("the definitions are those that the cluster has imported before"); imported != 1 || known != 2 {
+	if imported, known := log.count("definitions imported"), log.count("definitions import skipped; the cluster has already imported these definitions"); imported != 1 || known != 2 {
 		t.Errorf("%d nodes have imported, and %d have found it done; want 1 and 2", imported, known)
 	}
 	for _, n := range nodes {

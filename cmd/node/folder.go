@@ -12,7 +12,7 @@ import (
 	"syscall"
 )
 
-// folderFormat is the version of the data folder's layout:
+// folderFormat is the version of the data directory's layout:
 //
 //	node.json   this file's identity: format, name, incarnation, epoch
 //	lock        held by the process that uses the folder, which writes its number there
@@ -26,7 +26,7 @@ import (
 //	reset.json  from a reset until the folder is emptied (emptying.go)
 const folderFormat = 1
 
-// identity is what a data folder says of its node.
+// identity is what a data directory says of its node.
 type identity struct {
 	Format      int    `json:"format"`
 	Name        string `json:"name"`
@@ -42,30 +42,30 @@ func newIdentity(name string) identity {
 	return identity{Format: folderFormat, Name: name, Incarnation: hex.EncodeToString(random[:])}
 }
 
-// Folder is a data folder that this process holds.
+// Folder is a data directory that this process holds.
 type Folder struct {
 	path string
 	lock *os.File
 	id   identity
 }
 
-// OpenFolder takes hold of a data folder, makes it when it is not there, and
+// OpenFolder takes hold of a data directory, makes it when it is not there, and
 // counts this start.
 func OpenFolder(path, name string) (*Folder, error) {
 	if err := os.MkdirAll(path, 0o750); err != nil {
-		return nil, fmt.Errorf("data folder %s cannot be made: %w", path, plain(err))
+		return nil, fmt.Errorf("data directory %s cannot be created: %w", path, plain(err))
 	}
 	lock, err := os.OpenFile(filepath.Join(path, "lock"), os.O_CREATE|os.O_RDWR, 0o640)
 	if err != nil {
-		return nil, fmt.Errorf("data folder %s is not writable: %w", path, plain(err))
+		return nil, fmt.Errorf("data directory %s is not writable: %w", path, plain(err))
 	}
 	f := &Folder{path: path, lock: lock}
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		lock.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, fmt.Errorf("data folder %s is in use by another process", path)
+			return nil, fmt.Errorf("data directory %s is in use by another process; stop that process or use a different directory", path)
 		}
-		return nil, fmt.Errorf("data folder %s cannot be locked: %w", path, err)
+		return nil, fmt.Errorf("data directory %s cannot be locked: %w", path, err)
 	}
 	if err = f.start(name); err == nil {
 		err = f.sign()
@@ -84,7 +84,7 @@ func (f *Folder) sign() error {
 		_, err = fmt.Fprintln(f.lock, os.Getpid())
 	}
 	if err != nil {
-		return fmt.Errorf("data folder %s is not writable: %w", f.path, plain(err))
+		return fmt.Errorf("data directory %s is not writable: %w", f.path, plain(err))
 	}
 	return nil
 }
@@ -97,37 +97,37 @@ func (f *Folder) start(name string) error {
 	case errors.Is(err, os.ErrNotExist):
 		for _, data := range []string{"log", "meta", "groups.db"} {
 			if holds(filepath.Join(f.path, data)) {
-				return fmt.Errorf("data folder %s holds data, and no node.json to say whose: restore it, or empty the folder", f.path)
+				return fmt.Errorf("data directory %s contains data but no node.json, which identifies the node; restore node.json or empty the directory", f.path)
 			}
 		}
 		f.id = newIdentity(name)
 		if err := os.Remove(filepath.Join(f.path, seedsFile)); err != nil && !errors.Is(err, os.ErrNotExist) { // of whoever was here before
-			return fmt.Errorf("data folder %s is not writable: %w", f.path, plain(err))
+			return fmt.Errorf("data directory %s is not writable: %w", f.path, plain(err))
 		}
 	case err != nil:
-		return fmt.Errorf("data folder %s: %w", f.path, plain(err))
+		return fmt.Errorf("data directory %s: %w", f.path, plain(err))
 	default:
 		if err := json.Unmarshal(b, &f.id); err != nil {
-			return fmt.Errorf("data folder %s: node.json: %w", f.path, err)
+			return fmt.Errorf("data directory %s: node.json: %w", f.path, err)
 		}
 	}
 	switch {
 	case f.id.Format > folderFormat:
-		return fmt.Errorf("data folder %s was written by a newer version of Warren (format %d; this one knows %d)", f.path, f.id.Format, folderFormat)
+		return fmt.Errorf("data directory %s was written by a newer version of Warren (format %d; this version supports format %d); upgrade Warren", f.path, f.id.Format, folderFormat)
 	case f.id.Format < 1 || len(f.id.Incarnation) != 16:
-		return fmt.Errorf("data folder %s: node.json is not one of Warren's", f.path)
+		return fmt.Errorf("data directory %s: node.json is not a valid Warren node identity file", f.path)
 	case f.id.Name != name:
-		return fmt.Errorf("data folder %s belongs to node %q, not %q", f.path, f.id.Name, name)
+		return fmt.Errorf("data directory %s belongs to node %q, not %q; use the original node name or a different directory", f.path, f.id.Name, name)
 	}
 	if err := f.finishEmptying(); err != nil {
-		return fmt.Errorf("data folder %s cannot be emptied, as a reset has ordered: %w", f.path, err)
+		return fmt.Errorf("data directory %s cannot be emptied to complete the reset: %w", f.path, err)
 	}
 	if err := checkFenced(f.path); err != nil {
 		return err
 	}
 	f.id.Epoch++
 	if err := f.writeIdentity(); err != nil {
-		return fmt.Errorf("data folder %s is not writable: %w", f.path, plain(err))
+		return fmt.Errorf("data directory %s is not writable: %w", f.path, plain(err))
 	}
 	return nil
 }

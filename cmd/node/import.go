@@ -61,7 +61,7 @@ func importFiles(logger *slog.Logger, files []Definitions, importFile func(Defin
 		incomplete, ok := errors.AsType[*management.ImportError](err)
 		switch {
 		case err == nil:
-			logger.Info("definitions are imported", "from", f.Name)
+			logger.Info("definitions imported", "from", f.Name)
 		case !ok, incomplete.LostRestriction && len(files) > 1:
 			return fmt.Errorf("definitions: %s: %w", f.Name, err)
 		default:

@@ -59,7 +59,7 @@ func (n *Node) makeLogExchange(ctx context.Context, vhost string) {
 		return
 	}
 	if _, err := n.definitions.Apply(ctx, topology.DeclareExchange{Exchange: topology.NewLogExchange(vhost)}); err != nil && ctx.Err() == nil {
-		n.logger.Debug("the exchange of the log is declared later", "error", err)
+		n.logger.Debug("cannot declare the log exchange; will retry", "error", err)
 	}
 }
 

@@ -19,7 +19,7 @@ func (n *Node) openMeta() error {
 	renewed := path + ".renewed"
 	if _, err := os.Stat(renewed); !errors.Is(err, fs.ErrNotExist) {
 		if err := n.replaceMeta(path, renewed); err != nil {
-			return fmt.Errorf("data folder %s: %w", n.cfg.DataDir, err)
+			return fmt.Errorf("data directory %s: %w", n.cfg.DataDir, err)
 		}
 	}
 	err := n.openStores(path)
@@ -29,8 +29,8 @@ func (n *Node) openMeta() error {
 	case !errors.Is(err, meta.ErrCorrupt) && !errors.Is(err, log.ErrCorrupt):
 		return err
 	}
-	n.logger.Error("this node's part of the meta group, the cluster's definitions and the votes on them, is damaged: the other nodes fill it again. "+
-		"A node that is alone waits in vain, and needs a copy of its data folder from before", "folder", path, "error", err)
+	n.logger.Error("meta group data (the cluster's definitions) is corrupt on this node; resynchronizing from the other nodes. "+
+		"A single-node cluster cannot resynchronize: restore its data directory from a backup", "directory", path, "error", err)
 	if err := n.openStores(renewed); err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ func (n *Node) Drain(ctx context.Context) error {
 	n.refuse(maintenance, true)
 	err := n.shutDoors()
 	n.withdraw(ctx)
-	n.logger.Info("drained: ready to be shut down for maintenance or upgrade")
+	n.logger.Info("node is in maintenance mode and can be shut down or upgraded")
 	return err
 }
 
@@ -119,10 +119,10 @@ func (n *Node) handOver(ctx context.Context) leftover {
 
 func (l leftover) tell(logger *slog.Logger, level slog.Level) {
 	if l.groups > 0 {
-		logger.Log(context.Background(), level, "nobody takes over some of the queue groups that are led here", "count", l.groups)
+		logger.Log(context.Background(), level, "leadership of some queue groups could not be transferred to another node", "count", l.groups)
 	}
 	if l.meta != nil {
-		logger.Log(context.Background(), level, "the meta group is still led here", "error", l.meta)
+		logger.Log(context.Background(), level, "leadership of the meta group could not be transferred to another node", "error", l.meta)
 	}
 }
 

@@ -59,10 +59,10 @@ func (n *Node) startMetrics(p *parts) error {
 
 var (
 	errStarting    = errors.New("the node is starting")
-	errDrained     = errors.New("the node is in maintenance")
+	errDrained     = errors.New("the node is in maintenance mode")
 	errStopping    = errors.New("the node is stopping")
-	errMetaWithout = errors.New("no leader of the meta group is known")
-	errBehind      = errors.New("the node is not yet a caught-up voter in every group that it should hold")
+	errMetaWithout = errors.New("the meta group has no known leader")
+	errBehind      = errors.New("some replicas on this node have not caught up or are not voters yet")
 )
 
 func (n *Node) hasStarted() error {

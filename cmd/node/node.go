@@ -114,7 +114,7 @@ func Run(ctx context.Context, cfg Config) error {
 		if err := n.run(ctx); err != nil || n.renewal.Load() == nil || n.stopped.Load() || ctx.Err() != nil {
 			return err
 		}
-		n.logger.Info("the node starts again")
+		n.logger.Info("restarting the node")
 	}
 }
 
@@ -156,7 +156,7 @@ func (n *Node) run(ctx context.Context) error {
 	if r := n.renewal.Load(); r != nil && stopped {
 		err = n.concludeRenewal(r)
 	} else if r != nil { // what still runs could write into the new node's folder
-		err = errors.New("the node cannot begin anew in this process, since a part of it has not stopped: start it again, and repeat the command")
+		err = errors.New("the reset or join was not completed, because a component did not stop in time; restart the node and repeat the command")
 	}
 	err = errors.Join(err, n.close())
 	n.logger.Info("stopped")
@@ -179,7 +179,7 @@ func (n *Node) open() (peers net.Listener, err error) {
 	}
 	if n.cfg.PIDFile != "" { // not before the folder is held: it may be another's, who runs
 		if f, err := writePID(n.cfg.PIDFile); err != nil {
-			n.logger.Warn("no file has the process's number", "error", err)
+			n.logger.Warn("cannot write the PID file", "error", err)
 		} else {
 			n.closers = append(n.closers, f)
 		}
@@ -229,7 +229,7 @@ func (n *Node) secure() (err error) {
 		return err
 	}
 	if own.Cert+own.Key+own.CA != "" {
-		return errors.New("certificates between nodes need the cluster's secret, too: gossip is sealed with it")
+		return errors.New("cluster certificates also require a cluster secret, which encrypts gossip; set one with --secret-file")
 	}
 	for _, addr := range []string{n.cfg.Peer, n.cfg.Gossip} {
 		if err := security.RequireLoopback(addr); err != nil {
@@ -253,7 +253,7 @@ func (n *Node) openDisk() (err error) {
 	}
 	n.closers = append(n.closers, n.log)
 	if err := n.log.Damaged(); err != nil && len(n.log.Corrupt()) > 0 {
-		n.logger.Error("the log is damaged, and nobody knows whose entries were: all queue groups' replicas on this node are rebuilt", "error", err)
+		n.logger.Error("log corruption detected, affected groups unknown; resynchronizing all queue group replicas on this node", "error", err)
 	}
 	if err := n.openMeta(); err != nil {
 		return err
@@ -269,11 +269,11 @@ func (n *Node) advised(err error) error {
 	if !errors.Is(err, meta.ErrCorrupt) && !errors.Is(err, log.ErrCorrupt) {
 		return err
 	}
-	return fmt.Errorf("data folder %s is damaged. Start the node again, and the others fill it; if it says so once more, empty the whole folder before. "+
-		"A node that is alone needs a copy from before: %w", n.cfg.DataDir, err)
+	return fmt.Errorf("data directory %s is corrupt. Restart the node to resynchronize it from the other nodes. If this error repeats, empty the directory and restart. "+
+		"For a single-node cluster, restore the directory from a backup instead. Cause: %w", n.cfg.DataDir, err)
 }
 
-// checkParts refuses a data folder that lacks a part, as where a disk is not mounted: a replica that has forgotten
+// checkParts refuses a data directory that lacks a part, as where a disk is not mounted: a replica that has forgotten
 // its log or its votes must not vote.
 func (n *Node) checkParts() error {
 	votes, ok := n.stable.(interface{ Groups() []uint64 })
@@ -295,7 +295,7 @@ func (n *Node) checkParts() error {
 	default:
 		return nil
 	}
-	return fmt.Errorf("data folder %s holds data, and nothing is in %s: restore it, or mount it, or empty the whole folder", n.cfg.DataDir, n.path(lacks))
+	return fmt.Errorf("data directory %s is incomplete: %s is missing or empty; restore or mount it, or empty the whole data directory", n.cfg.DataDir, n.path(lacks))
 }
 
 func (n *Node) close() error {
@@ -326,9 +326,9 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 	}
 	p.start("disk stall monitor", n.watchDisk)
 	p.start("membership", n.members.Run)
-	p.start("connections to nodes", n.conns.Run)
+	p.start("outgoing cluster connections", n.conns.Run)
 	p.start("fencing", n.stopWhenFenced)
-	p.start("server for nodes", func(ctx context.Context) error { return n.server.Run(ctx, peers) })
+	p.start("cluster listener", func(ctx context.Context) error { return n.server.Run(ctx, peers) })
 	p.start("raft transports", n.transports.Run)
 	p.start("alarms", n.alarms.Run)
 	p.start("statistics", n.recorder.Run)
@@ -338,7 +338,7 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 	}
 	n.members.UpdateClusterID()
 	p.start("spilling of transient messages", n.spiller.Run)
-	p.start("dead letters", n.letters.Run)
+	p.start("dead-lettering", n.letters.Run)
 	p.start("queue groups", n.host.Run)
 	p.start("edge", n.edge.Run)
 	p.start("definitions", n.definitions.Run)
@@ -351,7 +351,7 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 	if !n.cfg.World.NoControl {
 		serve, err := n.openControl()
 		if err != nil { // some file systems cannot hold a socket
-			n.logger.Warn("no control socket: warrenctl cannot ask this node", "error", err)
+			n.logger.Warn("cannot open the control socket; warrenctl cannot reach this node locally", "error", err)
 		} else {
 			p.start("control socket", serve)
 		}
@@ -364,7 +364,7 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 	}
 	if f, ok := n.folder.(*Folder); ok {
 		if err := f.begun(); err != nil {
-			return fmt.Errorf("data folder %s is not writable: %w", f.path, plain(err))
+			return fmt.Errorf("data directory %s is not writable: %w", f.path, plain(err))
 		}
 		if len(n.cfg.Seeds) == 0 || len(n.course.kept) > 0 {
 			p.start("seeds", func(ctx context.Context) error { return n.followSeeds(ctx, f) })
@@ -427,9 +427,9 @@ func (n *Node) serveClients(p *parts) error {
 	n.inner.Store(inner)
 	n.meta.WatchPermissions(l.Revise)
 	p.start("AMQP", l.Run)
-	p.start("AMQP within the node", inner.Run)
+	p.start("internal AMQP client", inner.Run)
 	if n.cfg.Log != nil && n.cfg.Log.Published() != nil {
-		p.start("published log", n.publishLog)
+		p.start("log exchange", n.publishLog)
 	}
 	p.start("maintenance", n.maintain)
 	n.ready.Store(true)

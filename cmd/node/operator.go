@@ -283,7 +283,7 @@ func (n operatorsNodes) Maintain(ctx context.Context, name string, drained bool)
 	others := n.others()
 	i := slices.IndexFunc(others, func(id string) bool { return security.NodeName(id) == name })
 	if i < 0 {
-		return fmt.Errorf("node %s does not run, or is not reached from here", name)
+		return fmt.Errorf("node %s is not running or is unreachable from this node", name)
 	}
 	return n.roster.MaintainNode(ctx, others[i], drained)
 }

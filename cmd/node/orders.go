@@ -35,7 +35,7 @@ func (n *Node) orders(mux *http.ServeMux) {
 	mux.HandleFunc("GET /settings", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		if err := json.NewEncoder(w).Encode(append([]control.Setting{}, n.cfg.Settings...)); err != nil {
-			n.logger.Debug("the settings were not read to their end", "error", err)
+			n.logger.Debug("cannot send the settings response", "error", err)
 		}
 	})
 	mux.HandleFunc("POST /stop", func(w http.ResponseWriter, _ *http.Request) {
@@ -85,7 +85,7 @@ func (n *Node) renewalOrder(do func(context.Context, control.Renewal) (needless 
 		if err != nil {
 			answer(w, err)
 		} else if err := json.NewEncoder(w).Encode(needless); err != nil {
-			n.logger.Debug("who gave an order does not hear that it is needless", "error", err)
+			n.logger.Debug("cannot send the response to an admin command", "error", err)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func (n *Node) renewalOrder(do func(context.Context, control.Renewal) (needless 
 func (n *Node) end(w http.ResponseWriter) {
 	w.WriteHeader(http.StatusNoContent)
 	if err := http.NewResponseController(w).Flush(); err != nil {
-		n.logger.Debug("who told the node to end does not hear that it does", "error", err)
+		n.logger.Debug("cannot send the response to a stop command", "error", err)
 	}
 	n.halt()
 }
@@ -116,19 +116,19 @@ func (l local) Obey(o management.Order, value string) error {
 		return n.shutDoors()
 	case management.ResumeListeners:
 		if n.refusal.is(maintenance) {
-			return errors.New("the node is in maintenance: revive it")
+			return errors.New("the node is in maintenance mode; run warrenctl revive first")
 		}
 		return n.openDoors()
 	}
 	switch {
 	case n.cfg.Log == nil:
-		return errors.New("the log is not the node's own")
+		return errors.New("the log is managed by the program that embeds this node")
 	case o == management.SetLogLevel:
 		return n.cfg.Log.SetLevel(value)
 	case o == management.RotateLog:
 		return n.cfg.Log.Reopen()
 	}
-	return fmt.Errorf("this node does not know the order %s", o)
+	return fmt.Errorf("this node does not support the admin command %s", o)
 }
 
 // setLimit sets one of memory or disk.

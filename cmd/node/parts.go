@@ -39,7 +39,7 @@ func (p *parts) start(name string, run func(context.Context) error) {
 			return
 		}
 		if err == nil {
-			err = fmt.Errorf("%s ended", name)
+			err = fmt.Errorf("%s stopped unexpectedly", name)
 		} else {
 			err = fmt.Errorf("%s: %w", name, err)
 		}
@@ -47,7 +47,7 @@ func (p *parts) start(name string, run func(context.Context) error) {
 		select {
 		case p.failed <- err:
 		default:
-			p.logger.Debug("a part ended with an error while the node was ending", "error", err)
+			p.logger.Debug("component failed during shutdown", "error", err)
 		}
 	}()
 }
@@ -72,7 +72,7 @@ func (p *parts) stopAll(within time.Duration) bool {
 		select {
 		case <-one.done:
 		case <-deadline.C:
-			p.logger.Warn("a part did not stop in time", "part", one.name)
+			p.logger.Warn("component did not stop in time", "component", one.name)
 			for _, rest := range p.running[:i] {
 				rest.stop()
 			}

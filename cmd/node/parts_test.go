@@ -21,7 +21,7 @@ func TestADataFolderThatLacksAPartIsRefused(t *testing.T) {
 		defer stop()
 		complaint = ""
 		log := writer(func(line string) { // a node that waits for others to mend it has nobody here
-			if strings.Contains(line, "the other nodes fill it again") {
+			if strings.Contains(line, "resynchronizing from the other nodes") {
 				complaint = line
 				stop()
 			}
@@ -48,7 +48,7 @@ func TestADataFolderThatLacksAPartIsRefused(t *testing.T) {
 		if err := os.Rename(path, path+".away"); err != nil {
 			t.Fatal(err)
 		}
-		if err := run(); err == nil || !strings.Contains(err.Error(), "nothing is in "+path) {
+		if err := run(); err == nil || !strings.Contains(err.Error(), path+" is missing or empty") {
 			t.Errorf("without %s: %v", part, err)
 		}
 		if err := os.RemoveAll(path); err != nil {

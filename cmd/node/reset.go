@@ -14,13 +14,13 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// RabbitMQ's reset and join_cluster both end in the same way: the node stops, its data folder is emptied, and the
+// RabbitMQ's reset and join_cluster both end in the same way: the node stops, its data directory is emptied, and the
 // same process starts it again as a new server, which is drained until start_app.
 
 var (
-	errServes   = errors.New("the node is not drained")
+	errServes   = errors.New("the node is not in maintenance mode")
 	errNotEmpty = errors.New("the node is not empty")
-	errNotAlone = errors.New("the node is in a cluster with others")
+	errNotAlone = errors.New("the node is already a member of a cluster")
 	errBusy     = errors.New("the node is starting, being reset, or joining a cluster")
 )
 
@@ -50,21 +50,21 @@ func (n *Node) reset(ctx context.Context, force bool) (needless string, err erro
 		return "", n.renew(beginning{Alone: true}, false)
 	case n.alone():
 		if has := n.holdings(); has != "" {
-			return "", fmt.Errorf("%w: it has %s, which no other node has. force_reset deletes all that, with all messages", errNotEmpty, has)
+			return "", fmt.Errorf("%w: it has %s that exist on no other node. To delete them and all messages, use force_reset", errNotEmpty, has)
 		}
 		return "", n.renew(beginning{Alone: true}, true)
 	case seeded && !force && n.holdings() == "":
-		return "Nothing to do: the node has nothing that could be deleted. It stays in the cluster of its seeds", nil
+		return "Nothing to do: the node has no data to delete. It remains a member of the cluster that its seeds point to", nil
 	default:
 		err := n.meta.Leave(ctx)
 		if force && ctx.Err() == nil && (errors.Is(err, meta.ErrStays) || errors.Is(err, meta.ErrUnavailable)) {
-			n.logger.Error("this node is reset without leaving its cluster: what only it had is lost. forget_cluster_node has to remove it there; "+
-				"where the others are no majority, force_standalone_khepri_boot has one go on", "reason", err)
+			n.logger.Error("node reset without leaving its cluster; data stored only on this node is lost. Run forget_cluster_node on another node. "+
+				"If the remaining nodes have no majority, run force_standalone_khepri_boot on one of them", "reason", err)
 		} else if errors.Is(err, meta.ErrParting) {
-			return "", fmt.Errorf("nothing is deleted, and no queue needs this node: reset it again, or empty its data folder if it does not start; "+
-				"where the others are no majority without it, force_standalone_khepri_boot has one go on: %w", err)
+			return "", fmt.Errorf("the reset is incomplete: nothing was deleted, and no queue depends on this node. Repeat the reset, or empty the data directory if the node does not start. "+
+				"If the remaining nodes have no majority, run force_standalone_khepri_boot on one of them. Cause: %w", err)
 		} else if err != nil {
-			return "", fmt.Errorf("the node has not left its cluster, and nothing is deleted: %w", err)
+			return "", fmt.Errorf("the node could not leave its cluster, and nothing was deleted: %w", err)
 		}
 		return "", n.renew(beginning{Alone: !seeded}, false)
 	}
@@ -85,15 +85,15 @@ func (n *Node) join(ctx context.Context, other string) (needless string, err err
 	case own:
 		return "The node is already a member of this cluster", nil
 	case !n.alone():
-		return "", fmt.Errorf("%w, and %s is not one of them: reset takes it out", errNotAlone, other)
+		return "", fmt.Errorf("%w that does not include %s; run reset to leave that cluster first", errNotAlone, other)
 	case err == nil:
 		err = n.fitsInto(ctx, sight)
 	}
 	if err != nil {
-		return "", fmt.Errorf("cannot join %s, and nothing is changed: %w", other, err)
+		return "", fmt.Errorf("cannot join %s (nothing was changed): %w", other, err)
 	}
 	if has := n.holdings(); has != "" {
-		return "", fmt.Errorf("%w: it has %s, which would be lost. force_reset deletes all that, with all messages", errNotEmpty, has)
+		return "", fmt.Errorf("%w: it has %s, which would be lost. To delete them and all messages, use force_reset", errNotEmpty, has)
 	}
 	return "", n.renew(beginning{Cluster: sight.ClusterID, Through: seed{sight.Seed, sight.Name}}, true)
 }
@@ -101,17 +101,17 @@ func (n *Node) join(ctx context.Context, other string) (needless string, err err
 // fitsInto says what would keep this node out of a cluster that gossip has reached.
 func (n *Node) fitsInto(ctx context.Context, sight membership.Sight) (err error) {
 	if sight.ClusterID == "" {
-		return errors.New("it belongs to no cluster yet")
+		return errors.New("that node does not belong to a cluster yet")
 	}
 	if slices.ContainsFunc(sight.Members, func(m membership.Member) bool { return m.Name == n.cfg.Name }) {
-		return fmt.Errorf("a node named %s runs in its cluster already", n.cfg.Name)
+		return fmt.Errorf("a node named %s is already running in that cluster", n.cfg.Name)
 	}
 	for _, m := range sight.Members {
 		if err = n.reach(ctx, m.PeerAddr); err == nil {
 			return nil
 		}
 	}
-	return fmt.Errorf("it answers gossip, and no node of its cluster at the port for peers: %w", err)
+	return fmt.Errorf("its gossip port responds, but no node of its cluster is reachable on the peer port: %w", err)
 }
 
 func (n *Node) reach(ctx context.Context, addr string) error {
@@ -138,7 +138,7 @@ func (n *Node) awaitCluster(ctx context.Context, p *parts) error {
 	if n.clusterID() != "" {
 		return p.waitFor(ctx, n.meta.Formed())
 	}
-	n.logger.Error("the cluster that this node was told to join is not found: it is on its own again", "cluster", n.course.cluster)
+	n.logger.Error("join failed because the cluster was not found; restarting as a single-node cluster", "cluster", n.course.cluster)
 	defer n.halt()
 	return n.renew(beginning{Alone: true}, true)
 }
@@ -181,7 +181,7 @@ func (n *Node) holdings() string {
 func (n *Node) renew(then beginning, ifEmpty bool) error {
 	f, ok := n.folder.(*Folder)
 	if !ok {
-		return errors.New("the data folder is not the node's own")
+		return errors.New("the data directory is managed by the program that embeds this node")
 	}
 	if !ifEmpty {
 		if err := f.condemn(then); err != nil {
@@ -198,7 +198,7 @@ func (n *Node) concludeRenewal(r *renewal) error {
 	case !r.ifEmpty:
 		return nil
 	case n.holdings() != "" || !n.alone(), !n.ready.Load() && n.clusterID() != "": // the latter has found its cluster at last
-		n.logger.Warn("the data folder is not emptied: something was made, or a node has joined, while this one stopped")
+		n.logger.Warn("reset or join canceled and data kept, because definitions or cluster membership changed while the node was stopping")
 		return nil
 	}
 	return r.folder.condemn(r.then)
@@ -209,7 +209,7 @@ func (n *Node) concludeRenewal(r *renewal) error {
 func (n *Node) holdBack(ctx context.Context) error {
 	n.unimported.Store(true)
 	if err := n.meta.Maintain(ctx, true); err != nil {
-		n.logger.Warn("the other nodes do not know that this one is drained", "error", err)
+		n.logger.Warn("cannot notify the other nodes that this node is in maintenance mode", "error", err)
 	}
 	n.refuse(maintenance, true)
 	return n.shutDoors()

@@ -48,7 +48,7 @@ func (f *Folder) keepSeeds(seeds []seed) error {
 	return replaceFile(filepath.Join(f.path, seedsFile), b)
 }
 
-// course is how a node finds its cluster: by its settings, and by what its data folder says.
+// course is how a node finds its cluster: by its settings, and by what its data directory says.
 type course struct {
 	seeds  []string
 	expect int
@@ -69,7 +69,7 @@ func (n *Node) setCourse() (err error) {
 		return nil
 	}
 	if c.kept, err = f.readSeeds(); err != nil {
-		return fmt.Errorf("data folder %s: %w", f.path, err)
+		return fmt.Errorf("data directory %s: %w", f.path, err)
 	}
 	c.cluster, c.told = f.id.Begins.Cluster, f.id.Begins.Cluster != ""
 	switch {
@@ -110,7 +110,7 @@ func (n *Node) followSeeds(ctx context.Context, f *Folder) error {
 		}
 		if now := currentSeeds(kept, others); !slices.Equal(now, kept) {
 			if err := f.keepSeeds(now); err != nil {
-				n.logger.Warn("where the other nodes are is not kept for the next start", "error", err)
+				n.logger.Warn("cannot save the addresses of the other nodes for the next start", "error", err)
 				continue
 			}
 			kept = now

@@ -114,5 +114,5 @@ func (d *diskHealth) addMetrics(f *metrics.Families) {
 		stalled = 1
 	}
 	f.Gauge("warren_disk_stalled", "1 while the node's disk does not respond.", stalled)
-	f.Counter("warren_disk_stalls_total", "Times that the node's disk has not responded for a second or more.", d.Stalls())
+	f.Counter("warren_disk_stalls_total", "Number of times the node's disk did not respond for 1 second or longer.", d.Stalls())
 }

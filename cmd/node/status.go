@@ -95,7 +95,7 @@ func (n *Node) Status() control.Status {
 	return s
 }
 
-// openControl opens the control socket: HTTP for whoever may open the data folder.
+// openControl opens the control socket: HTTP for whoever may open the data directory.
 func (n *Node) openControl() (func(context.Context) error, error) {
 	ln, err := control.Listen(n.cfg.DataDir)
 	if err != nil {
@@ -109,13 +109,13 @@ func (n *Node) openControl() (func(context.Context) error, error) {
 		}
 		w.Header().Set("Content-Type", "application/json")
 		if err := json.NewEncoder(w).Encode(status()); err != nil {
-			n.logger.Debug("status was not read to its end", "error", err)
+			n.logger.Debug("cannot send the status response", "error", err)
 		}
 	})
 	mux.HandleFunc("GET /self", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		if err := json.NewEncoder(w).Encode(control.Self{Name: n.cfg.Name, Ready: n.ready.Load(), PID: os.Getpid()}); err != nil {
-			n.logger.Debug("who the node is was not read", "error", err)
+			n.logger.Debug("cannot send the node identity response", "error", err)
 		}
 	})
 	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, _ *http.Request) {
@@ -131,10 +131,10 @@ func (n *Node) openControl() (func(context.Context) error, error) {
 		}
 		w.Header().Set("Content-Type", "application/json")
 		if err := json.NewEncoder(w).Encode(digests); err != nil {
-			n.logger.Debug("digests were not read to their end", "error", err)
+			n.logger.Debug("cannot send the digests response", "error", err)
 		}
 	})
-	// Profiles, for whoever may open the data folder: go tool pprof over the socket.
+	// Profiles, for whoever may open the data directory: go tool pprof over the socket.
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)

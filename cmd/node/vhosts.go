@@ -60,7 +60,7 @@ func (n newVHosts) Apply(ctx context.Context, c topology.Command) (topology.Resu
 		return r, err
 	}
 	if err := n.furnish(ctx, declare.VHost.Name); err != nil {
-		return r, fmt.Errorf("virtual host %s is made, and lacks some of what new ones are given: %w", declare.VHost.Name, err)
+		return r, fmt.Errorf("virtual host %s was created, but some of its default limits, policies or users could not be applied: %w", declare.VHost.Name, err)
 	}
 	return r, nil
 }

@@ -30,7 +30,7 @@ func (n *Node) openVotes() (err error) {
 		if e = errors.Join(e, e2); e != nil || (alone || !whole) && n.log.Damaged() != nil {
 			return errors.Join(err, e)
 		}
-		n.logger.Error("the votes of the queue groups are damaged: the others fill this node's replicas again, and those that nobody else has go on", "error", err)
+		n.logger.Error("Raft state of the queue groups (groups.db) is corrupt; resynchronizing this node's replicas from other nodes. Groups with no other replica keep their local data", "error", err)
 		if err = n.renewVotes(path); err == nil {
 			n.stable, err = open(path, n.cfg.StallTimeout)
 		}
@@ -81,7 +81,7 @@ func (n *Node) renewVotes(path string) error {
 			err = group.VotesLost(n.self.Node, votes.Group(id), n.log.Group(id), taken)
 		}
 		if err != nil {
-			return errors.Join(fmt.Errorf("votes of group %d: %w", id, err), votes.Close())
+			return errors.Join(fmt.Errorf("Raft state of group %d: %w", id, err), votes.Close())
 		}
 	}
 	if n.log.Damaged() != nil {

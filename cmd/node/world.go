@@ -68,14 +68,14 @@ func listenTCP(addr string) (net.Listener, error) {
 	ln, err := net.Listen("tcp", addr)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return nil, fmt.Errorf("address %s is in use by another process", addr)
+		return nil, fmt.Errorf("address %s is in use by another process; stop that process or configure a different port", addr)
 	case err != nil:
 		return nil, fmt.Errorf("cannot listen on %s: %w", addr, err)
 	}
 	return ln, nil
 }
 
-// Incarnation is as old as the data folder.
+// Incarnation is as old as the data directory.
 func (f *Folder) Incarnation() string { return f.id.Incarnation }
 
 // Epoch is the number of this start.

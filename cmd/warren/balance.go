@@ -17,14 +17,16 @@ func balanceCommand() *cobra.Command {
 	var nodes, ports []string
 	cmd := &cobra.Command{
 		Use:   "balance",
-		Short: "Spread clients' connections over the nodes, where there is no other balancer",
+		Short: "Run a simple TCP load balancer in front of the nodes",
+		Long: `Run a simple TCP load balancer in front of the nodes, for setups that have no other load balancer.
+Each new connection goes to the reachable node with the fewest connections.`,
 		Example: `  warren balance --nodes node1,node2,node3 --port 5672 --port 15672
   warren balance --nodes 10.0.0.1,10.0.0.2 --port 80=15672`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runBalancers(cmd.Context(), nodes, ports) },
 	}
-	cmd.Flags().StringSliceVar(&nodes, "nodes", nil, "hosts of the nodes, comma separated")
-	cmd.Flags().StringSliceVar(&ports, "port", []string{"5672"}, "port to listen on, and, behind =, the nodes' port if it is another")
+	cmd.Flags().StringSliceVar(&nodes, "nodes", nil, "Host names or IP addresses of the nodes, comma separated")
+	cmd.Flags().StringSliceVar(&ports, "port", []string{"5672"}, "Port to forward: PORT or LISTEN_PORT=NODE_PORT; repeatable")
 	return cmd
 }
 
@@ -47,7 +49,7 @@ func runBalancers(ctx context.Context, nodes, ports []string) error {
 		if err != nil {
 			cancel()
 			running.Wait()
-			return fmt.Errorf("port %s: %w", here, err)
+			return fmt.Errorf("cannot listen on port %s: %w", here, err)
 		}
 		running.Go(func() {
 			defer cancel() // one that fails ends all

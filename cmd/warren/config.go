@@ -13,10 +13,10 @@ import (
 
 // configCommand explains settings without a running node.
 func configCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "config", Short: "Check and show what a node is told"}
+	cmd := &cobra.Command{Use: "config", Short: "Validate or print the configuration"}
 	cmd.AddCommand(configCheck(), configShow(), &cobra.Command{
 		Use:    "reference",
-		Short:  "Write the table of all settings in Markdown",
+		Short:  "Print the settings reference in Markdown",
 		Args:   cobra.NoArgs,
 		Hidden: true,
 		RunE:   func(cmd *cobra.Command, _ []string) error { return config.Reference(cmd.OutOrStdout()) },
@@ -24,15 +24,16 @@ func configCommand() *cobra.Command {
 	return cmd
 }
 
-var errSettings = errors.New("these settings are refused")
+var errSettings = errors.New("the configuration is invalid")
 
 func configCheck() *cobra.Command {
 	settings := config.New()
 	cmd := &cobra.Command{
-		Use:   "check [FILE|FOLDER]...",
-		Short: "Say what is wrong with the settings, in these files or in those that a node would read; exit code 1 if something is",
+		Use:   "check [FILE|DIRECTORY]...",
+		Short: "Validate the configuration without starting a node",
 	}
 	settings.Flags(cmd.Flags())
+	setHelp(cmd, configCheckHelp)
 	cmd.RunE = func(cmd *cobra.Command, files []string) error {
 		if len(files) > 0 {
 			if err := cmd.Flags().Set("config", strings.Join(files, ",")); err != nil {
@@ -51,7 +52,7 @@ func configCheck() *cobra.Command {
 			fmt.Fprintln(out, "error:", strings.ReplaceAll(err.Error(), "\n", "\nerror: "))
 			return errSettings
 		}
-		_, err = fmt.Fprintln(out, "in order:", cmp.Or(strings.Join(settings.Files, ", "), "no files"))
+		_, err = fmt.Fprintln(out, "configuration is valid:", cmp.Or(strings.Join(settings.Files, ", "), "no configuration files found"))
 		return err
 	}
 	return cmd
@@ -61,10 +62,11 @@ func configShow() *cobra.Command {
 	settings := config.New()
 	cmd := &cobra.Command{
 		Use:   "show",
-		Short: "Show the value of each setting, with the flags of server, and where it comes from",
+		Short: "Print the effective value of each setting and its source",
 		Args:  cobra.NoArgs,
 	}
 	settings.Flags(cmd.Flags())
+	setHelp(cmd, configShowHelp)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := settings.Load(config.Machine()); err != nil {
 			return err

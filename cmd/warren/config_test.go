@@ -19,7 +19,7 @@ func TestConfigCheckSaysAllThatIsWrong(t *testing.T) {
 	out, err := run("config", "check", folder)
 	want := strings.ReplaceAll(`warning: F/1.conf:2: raft.data_dir has no effect here
 error: F/1.conf:1: unknown key heart_beat; did you mean heartbeat?
-error: F/2.conf:2: frame_max: not a limit: "x" is not a size as in 50MB
+error: F/2.conf:2: frame_max: invalid limit: "x" must be a size such as 50MB
 `, "F", folder)
 	if err == nil || out != want {
 		t.Errorf("%v\n%s\nwant\n%s", err, out, want)
@@ -28,7 +28,7 @@ error: F/2.conf:2: frame_max: not a limit: "x" is not a size as in 50MB
 		t.Fatal(err)
 	}
 	out, err = run("config", "check", filepath.Join(folder, "1.conf"))
-	if err != nil || out != "in order: "+filepath.Join(folder, "1.conf")+"\n" {
+	if err != nil || out != "configuration is valid: "+filepath.Join(folder, "1.conf")+"\n" {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -63,26 +63,30 @@ func devCommand() *cobra.Command {
 	d := &dev{}
 	cmd := &cobra.Command{
 		Use:   "dev",
-		Short: "Run a cluster on this machine, for development",
-		Args:  cobra.NoArgs,
+		Short: "Run a development cluster on this machine",
+		Long: `Run a development cluster on this machine. Each node is a separate process that listens on
+localhost. A node that exits is restarted, so you can kill one to try failover.`,
+		Example: `  warren dev
+  warren dev --nodes 5 --offset 100`,
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			d.out = cmd.OutOrStdout()
 			return d.run(cmd.Context())
 		},
 	}
-	cmd.Flags().IntVar(&d.nodes, "nodes", 3, "number of nodes")
-	cmd.Flags().StringVar(&d.data, "data", "data", "folder for the nodes' data folders")
-	cmd.Flags().IntVar(&d.offset, "offset", 0, "added to every port, where something else has the usual ones")
+	cmd.Flags().IntVar(&d.nodes, "nodes", 3, "Number of nodes, from 1 to 9")
+	cmd.Flags().StringVar(&d.data, "data", "data", "Directory for the data and logs of all nodes")
+	cmd.Flags().IntVar(&d.offset, "offset", 0, "Number to add to every port, if the default ports are in use")
 	return cmd
 }
 
 // run starts the nodes, waits until they serve, follows them until ctx ends, and stops them.
 func (d *dev) run(ctx context.Context) error {
 	if d.nodes < 1 || d.nodes > 9 {
-		return fmt.Errorf("%d nodes: want 1 to 9", d.nodes)
+		return fmt.Errorf("--nodes is %d; use 1 to 9", d.nodes)
 	}
 	if d.offset < 0 || d.offset > devMaxOffset {
-		return fmt.Errorf("offset %d: want 0 to %d", d.offset, devMaxOffset)
+		return fmt.Errorf("--offset is %d; use 0 to %d", d.offset, devMaxOffset)
 	}
 	lock, err := hold(d.data, d.address(devManagement))
 	if err != nil {
@@ -120,12 +124,12 @@ func (d *dev) follow(ctx context.Context) error {
 		case <-tick.C:
 			for n, since := range ended {
 				if n.serves(ctx) {
-					fmt.Fprintf(d.out, "%s serves again, %.1f s after it ended\n", n.name, time.Since(since).Seconds())
+					fmt.Fprintf(d.out, "%s is ready again, %.1f s after it exited\n", n.name, time.Since(since).Seconds())
 					delete(ended, n)
 				}
 			}
 		case n := <-d.ended:
-			fmt.Fprintf(d.out, "%v; starting it again\n", d.failure(n))
+			fmt.Fprintf(d.out, "%v; restarting it\n", d.failure(n))
 			delete(ended, n)
 			since := time.Now()
 			select {
@@ -162,7 +166,7 @@ func sign(lock *os.File, data, page string) error {
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		written, err := io.ReadAll(lock)
 		pid, at, _ := strings.Cut(strings.TrimSpace(string(written)), " ")
-		return errors.Join(fmt.Errorf("process %s runs a cluster in %s already: its page is http://%s, and Ctrl-C stops it", pid, data, at), err)
+		return errors.Join(fmt.Errorf("process %s is already running a cluster in %s (management UI: http://%s); stop it with Ctrl-C, or use a different --data and --offset", pid, data, at), err)
 	}
 	if err != nil {
 		return fmt.Errorf("lock %s: %w", data, err)
@@ -264,7 +268,7 @@ func (d *dev) waitReady(ctx context.Context) error {
 		case n := <-d.ended:
 			return d.failure(n)
 		case <-slow:
-			fmt.Fprintf(d.out, "%d of %d nodes serve after 20 s; see the logs in %s\n", ready, d.nodes, d.data)
+			fmt.Fprintf(d.out, "only %d of %d nodes are ready after 20 s; see the logs in %s\n", ready, d.nodes, d.data)
 		case <-tick.C:
 		}
 	}
@@ -283,12 +287,12 @@ func (n *devNode) serves(ctx context.Context) bool {
 // failure says in a line why a node ended.
 func (d *dev) failure(n *devNode) error {
 	if why, ok := strings.CutPrefix(n.output.last, "warren: "); ok {
-		return fmt.Errorf("%s ended: %s (log: %s)", n.name, why, n.log)
+		return fmt.Errorf("%s exited: %s (log: %s)", n.name, why, n.log)
 	}
 	if n.err == nil { // it was told to
-		return fmt.Errorf("%s ended (log: %s)", n.name, n.log)
+		return fmt.Errorf("%s exited (log: %s)", n.name, n.log)
 	}
-	return fmt.Errorf("%s ended: %w (log: %s)", n.name, n.err, n.log)
+	return fmt.Errorf("%s exited: %w (log: %s)", n.name, n.err, n.log)
 }
 
 // table prints where the cluster is.
@@ -303,7 +307,7 @@ func (d *dev) table(ctx context.Context) error {
 		fmt.Fprintf(w, "%s\tamqp://guest:guest@%s\thttp://%s\thttp://%s/metrics\t%s\t%d of %d groups\t%s\n",
 			n.name, s.AMQP, d.address(devManagement+n.index), d.address(devMetrics+n.index), s.Role(), s.Leads(), len(s.Groups), n.log)
 	}
-	fmt.Fprintln(w, "\nCtrl-C stops the cluster; its messages are there at the next start.")
+	fmt.Fprintln(w, "\nPress Ctrl-C to stop the cluster. Its data is kept for the next start.")
 	return w.Flush()
 }
 
@@ -318,7 +322,7 @@ func (d *dev) stop() {
 			select {
 			case <-n.done:
 			case <-time.After(devStopTimeout):
-				fmt.Fprintf(d.out, "%s does not stop and is killed\n", n.name)
+				fmt.Fprintf(d.out, "%s did not stop in time; killing it\n", n.name)
 				if err := n.cmd.Process.Kill(); err == nil {
 					<-n.done
 				}

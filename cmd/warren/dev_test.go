@@ -22,7 +22,7 @@ func TestAFolderHasOneCluster(t *testing.T) {
 	}
 	var out strings.Builder
 	second := dev{nodes: 1, data: data, out: &out}
-	want := fmt.Sprintf("process %d runs a cluster in %s already: its page is http://127.0.0.1:15772, and Ctrl-C stops it", os.Getpid(), data)
+	want := fmt.Sprintf("process %d is already running a cluster in %s (management UI: http://127.0.0.1:15772); stop it with Ctrl-C, or use a different --data and --offset", os.Getpid(), data)
 	if err := second.run(t.Context()); err == nil || err.Error() != want || out.Len() > 0 {
 		t.Errorf("the second says %q and %v, want the error %q", out.String(), err, want)
 	}
@@ -40,10 +40,10 @@ func TestAFolderHasOneCluster(t *testing.T) {
 func TestWhyANodeEnded(t *testing.T) {
 	d := dev{out: io.Discard}
 	for wrote, want := range map[string]string{
-		"":                                    "n ended: killed (log: n.log)",
-		"msg=started\n":                       "n ended: killed (log: n.log)",
-		"msg=started\nwarren: no room\n":      "n ended: no room (log: n.log)",
-		"warren: no room\nand another line\n": "n ended: killed (log: n.log)",
+		"":                                    "n exited: killed (log: n.log)",
+		"msg=started\n":                       "n exited: killed (log: n.log)",
+		"msg=started\nwarren: no room\n":      "n exited: no room (log: n.log)",
+		"warren: no room\nand another line\n": "n exited: killed (log: n.log)",
 	} {
 		n := &devNode{name: "n", log: "n.log", err: errors.New("killed"), output: &follower{d: &d, file: closer{io.Discard}}}
 		if _, err := io.WriteString(n.output, wrote); err != nil {
@@ -53,7 +53,7 @@ func TestWhyANodeEnded(t *testing.T) {
 			t.Errorf("after %q: %s, want %s", wrote, got, want)
 		}
 	}
-	if got := d.failure(&devNode{name: "n", log: "n.log", output: &follower{}}).Error(); got != "n ended (log: n.log)" {
+	if got := d.failure(&devNode{name: "n", log: "n.log", output: &follower{}}).Error(); got != "n exited (log: n.log)" {
 		t.Errorf("of one that ended in good order: %s", got)
 	}
 }

@@ -19,19 +19,19 @@ import (
 
 // logCommand explains a node's log without a running node.
 func logCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "log", Short: "Explain the log in a data folder, offline"}
+	cmd := &cobra.Command{Use: "log", Short: "Inspect or verify the message log of a stopped node"}
 	inspect := &cobra.Command{
-		Use:   "inspect FOLDER",
-		Short: "Show segments, groups and what footers and records say of them; exit code 1 when something is damaged",
+		Use:   "inspect DATA_DIRECTORY",
+		Short: "List log segments and queue groups; exit with status 1 on corruption",
 		Args:  cobra.ExactArgs(1),
 	}
-	ranges := inspect.Flags().Bool("ranges", false, "show what each segment holds of each group")
+	ranges := inspect.Flags().Bool("ranges", false, "Also list the entries of each queue group in each segment")
 	inspect.RunE = func(cmd *cobra.Command, args []string) error {
 		return explain(cmd.OutOrStdout(), args[0], false, *ranges)
 	}
 	verify := &cobra.Command{
-		Use:   "verify FOLDER",
-		Short: "Read every entry, vote and snapshot and compare it with its checksum; exit code 1 when something is damaged",
+		Use:   "verify DATA_DIRECTORY",
+		Short: "Verify the checksums of all stored data; exit with status 1 on corruption",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			err := explain(cmd.OutOrStdout(), args[0], true, false)
@@ -45,9 +45,9 @@ func logCommand() *cobra.Command {
 	return cmd
 }
 
-var errDamaged = errors.New("the log is damaged")
+var errDamaged = errors.New("the log is corrupt")
 
-// explain writes what is in the log of a data folder, or in a log's own folder.
+// explain writes what is in the log of a data directory, or in a log's own folder.
 func explain(out io.Writer, folder string, verify, ranges bool) error {
 	if below := filepath.Join(folder, "log"); isFolder(below) {
 		folder = below
@@ -63,12 +63,12 @@ func explain(out io.Writer, folder string, verify, ranges bool) error {
 		return errDamaged
 	}
 	if verify {
-		_, err = fmt.Fprintln(out, "every entry is what was written")
+		_, err = fmt.Fprintln(out, "all log entries match their checksums")
 	}
 	return err
 }
 
-// verifyRest reads what a data folder has beside the log.
+// verifyRest reads what a data directory has beside the log.
 func verifyRest(out io.Writer, folder string) error {
 	voted, err := stable.Verify(filepath.Join(folder, "groups.db"))
 	if err == nil {
@@ -108,32 +108,32 @@ func isFolder(name string) bool {
 
 func writeReport(out io.Writer, r *log.Report, ranges bool) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(w, "segment\tstands for\trewritten\tbytes\tstate")
+	fmt.Fprintln(w, "segment\tcovers segments\tcompactions\tbytes\tstate")
 	for _, s := range r.Segments {
 		state := "open"
 		switch {
 		case s.Sealed:
 			state = "sealed"
 		case s.Torn:
-			state = "open, torn tail"
+			state = "open, last write incomplete"
 		}
 		fmt.Fprintf(w, "%s\t%d to %d\t%d\t%d\t%s\n", s.Name, s.First, s.Through, s.Generation, s.Bytes, state)
 		if !ranges {
 			continue
 		}
 		for _, x := range s.Ranges {
-			fmt.Fprintf(w, "  group %d\t%s\t%d to %d\t%d here\t\n", x.Group, x.Kind, x.First, x.Last, x.Count)
+			fmt.Fprintf(w, "  group %d\t%s\t%d to %d\t%d entries\t\n", x.Group, x.Kind, x.First, x.Last, x.Count)
 		}
 	}
-	fmt.Fprintln(w, "\ngroup\treleased to\tlast\treleased and kept\tadopted\tbytes")
+	fmt.Fprintln(w, "\ngroup\treleased to\tlast index\treleased but retained\tsnapshot payloads\tbytes")
 	for _, g := range r.Groups {
 		fmt.Fprintf(w, "%d\t%d\t%d\t%d\t%d\t%d\n", g.ID, g.Released, g.Last, g.Kept, g.Adopted, g.Bytes)
 	}
 	for _, name := range r.Removed {
-		fmt.Fprintf(w, "\nnot needed, removed at the next start: %s\n", name)
+		fmt.Fprintf(w, "\nobsolete file, will be removed at the next start: %s\n", name)
 	}
 	for _, d := range r.Damage {
-		fmt.Fprintf(w, "\ndamage: %s\n", d)
+		fmt.Fprintf(w, "\ncorruption: %s\n", d)
 	}
 	return w.Flush()
 }

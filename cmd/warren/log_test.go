@@ -93,7 +93,7 @@ func TestLogCommandsExplainAFolder(t *testing.T) {
 		}
 	}
 	out, err := run("log", "verify", folder)
-	const rest = "every entry is what was written\ngroups.db: votes and terms of 1 groups\n" +
+	const rest = "all log entries match their checksums\ngroups.db: votes and terms of 1 groups\n" +
 		"meta: 1 entries, 0 snapshots of the cluster's definitions\ngroups: 1 snapshots of 1 groups\n"
 	if err != nil || !strings.HasSuffix(out, rest) {
 		t.Fatalf("%v\n%s", err, out)
@@ -151,7 +151,7 @@ func TestLogCommandsFailOnDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, err := run("log", "verify", folder)
-	if !errors.Is(err, errDamaged) || !strings.Contains(out, "damage: group 3") {
+	if !errors.Is(err, errDamaged) || !strings.Contains(out, "corruption: group 3") {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	if err := os.Remove(name); err != nil {

@@ -48,6 +48,8 @@ func asTool(args []string) (program string, rest []string, ok bool) {
 		return "warren ctl", args[2:], true
 	case len(args) > 1 && ctl.Knows(args[1]):
 		return "warren", args[1:], true
+	case len(args) > 2 && args[1] == "help" && ctl.Knows(args[2]):
+		return "warren", args[1:], true
 	}
 	return "", nil, false
 }
@@ -56,7 +58,7 @@ func command() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "warren",
 		Short:         "Warren is a clustered message broker that speaks AMQP 0-9-1",
-		Long:          "Warren is a clustered message broker that speaks AMQP 0-9-1.\n\n`warren ctl` asks a running node and changes it: `warren ctl help` lists how.\nIts commands work without ctl before them, too: `warren status`, `warren drain`.",
+		Long:          "Warren is a clustered message broker that speaks AMQP 0-9-1.\n\nTo inspect or manage a running node, use \"warren ctl\". Run \"warren ctl help\" to list its commands.\nYou can omit \"ctl\", as in \"warren status\" or \"warren drain\".",
 		Version:       buildinfo.Version(version),
 		SilenceUsage:  true,
 		SilenceErrors: true,
@@ -64,5 +66,6 @@ func command() *cobra.Command {
 		DisableSuggestions: true, // an error is one line
 	}
 	root.AddCommand(serverCommand(), devCommand(), logCommand(), configCommand(), balanceCommand())
+	addHelpTopics(root)
 	return root
 }

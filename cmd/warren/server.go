@@ -21,15 +21,11 @@ func serverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "server",
 		Aliases: []string{"rabbitmq-server"}, // what RabbitMQ's image is told to run
-		Short:   "Run a node; without any setting, a good single-node broker",
-		Long: `Run a node; without any setting, a good single-node broker.
-
-Each flag is also an environment variable, --secret-file WARREN_SECRET_FILE, and a key in
-warren.conf or rabbitmq.conf. A flag wins over the environment, that over the files, and
-those over the default. "warren config show" tells what is in force.`,
-		Args: cobra.NoArgs,
+		Short:   "Run a node",
+		Args:    cobra.NoArgs,
 	}
 	settings.Flags(cmd.Flags())
+	setHelp(cmd, serverHelp+topicList())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if err := settings.Load(config.Machine()); err != nil {
 			return err
@@ -69,7 +65,7 @@ func reopenOnHangup(log *logs.Logs) (stop func()) {
 		defer close(done)
 		for range hangups {
 			if err := log.Reopen(); err != nil {
-				log.Logger().Error("the log goes on in its old file", "error", err)
+				log.Logger().Error("cannot reopen the log file; still writing to the old file", "error", err)
 			}
 		}
 	}()

@@ -258,7 +258,7 @@ func TestDefinitionsAreImportedOnce(t *testing.T) {
 		text, says string
 	}{
 		{first, "what=definitions.import"},
-		{first, "the definitions are those that the cluster has imported before"},
+		{first, "the cluster has already imported these definitions"},
 		{strings.Replace(first, `"name":"q"`, `"name":"r"`, 1), "msg=audit who=configuration from=" + file + " what=definitions.import"},
 	} {
 		write(start.text)

@@ -69,7 +69,7 @@ func TestReadinessNeedsAMajorityAndNotAll(t *testing.T) {
 	if err := other.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	if err := left.AwaitProbe(ctx, "ready", "503 Service Unavailable: no leader of the meta group is known"); err != nil {
+	if err := left.AwaitProbe(ctx, "ready", "503 Service Unavailable: the meta group has no known leader"); err != nil {
 		t.Fatal(err)
 	}
 	if live, started := left.Probe(ctx, "live"), left.Probe(ctx, "startup"); live != Well || started != Well {

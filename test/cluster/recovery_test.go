@@ -117,7 +117,7 @@ func TestACopyMendsTheDefinitionsOfMostNodes(t *testing.T) {
 			}
 		}
 		for _, n := range damaged {
-			if _, err := n.Log.Await(ctx, n.mark, "part of the meta group", "is damaged"); err != nil {
+			if _, err := n.Log.Await(ctx, n.mark, "meta group data", "is corrupt"); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -97,7 +97,7 @@ func makeRun(ctx context.Context, t *testing.T, folder string, offset int) (stop
 
 	said := bufio.NewReader(out)
 	var before strings.Builder
-	for !strings.Contains(before.String(), "Ctrl-C stops the cluster") {
+	for !strings.Contains(before.String(), "Ctrl-C to stop the cluster") {
 		line, err := said.ReadString('\n')
 		before.WriteString(line)
 		if err != nil {
@@ -111,7 +111,7 @@ func makeRun(ctx context.Context, t *testing.T, folder string, offset int) (stop
 		}
 		after, err := io.ReadAll(said) // to the end of the last process
 		_ = cmd.Wait()                 // make says that it was interrupted
-		if err != nil || !strings.Contains(string(after), "stopping\n") || strings.Contains(string(after), "is killed") {
+		if err != nil || !strings.Contains(string(after), "stopping\n") || strings.Contains(string(after), "killing it") {
 			t.Errorf("after Ctrl-C: %s%s, %v", after, wrong.String(), err)
 		}
 	}

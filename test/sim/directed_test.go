@@ -306,7 +306,7 @@ func TestWhoStopsWarnsOfWhatMatters(t *testing.T) {
 				}
 			}
 			c.Machines[0].Stop()
-			if got := warnings(c); len(got) == 0 || !strings.Contains(got[0], "nobody takes over") {
+			if got := warnings(c); len(got) == 0 || !strings.Contains(got[0], "queue groups could not be transferred") {
 				t.Errorf("a node that nobody follows warns: %q", got)
 			}
 		})

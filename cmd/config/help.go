@@ -1,0 +1,116 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// HelpWidth is the maximum length of a line of help.
+const HelpWidth = 100
+
+// Topic is a page of `warren help`. Each setting is listed in exactly one topic.
+type Topic struct {
+	Name, Summary string
+
+	introduction string // paragraphs, one per line; an indented line is not wrapped
+}
+
+// Topics returns the help topics in the order in which they are listed.
+func Topics() []Topic {
+	return []Topic{
+		{"settings", "Configuration files, environment variables and encrypted values",
+			"You can set each setting with a flag, an environment variable or a key in a configuration file. " +
+				"Flags override WARREN_* variables, which override RABBITMQ_* variables, which override files. " +
+				"To get the variable from a flag, add WARREN_ and use capitals and underscores: --cluster-name is WARREN_CLUSTER_NAME.\n\n" +
+				"Configuration files use the rabbitmq.conf format. Sizes accept units such as MB and MiB. Durations accept units such as 30s, 10m and 7d."},
+		{"node", "Node name, data directory and AMQP listeners", ""},
+		{"cluster", "Cluster formation, replication and cluster-wide limits",
+			"To form a cluster of three nodes, run this command on each node, with the same secret:\n\n" +
+				"  warren server --seeds n1:7946,n2:7946,n3:7946 --expect 3 --secret-file /etc/warren/secret"},
+		{"tls", "TLS for AMQP clients",
+			"To accept AMQP connections over TLS:\n\n" +
+				"  warren server --tls-listen :5671 --tls-cert server.pem --tls-key server.key\n\n" +
+				"For HTTPS, see the management and metrics topics. For TLS between nodes, see the cluster topic."},
+		{"auth", "Logins, passwords and authentication backends", "The external backends have their own topics: auth-http, ldap and oauth2."},
+		{"auth-http", "Authentication through an HTTP service", "To enable this backend, add http to --auth-backends."},
+		{"ldap", "Authentication through LDAP", "To enable this backend, add ldap to --auth-backends."},
+		{"oauth2", "Authentication with OAuth 2 tokens", "To enable this backend, add oauth2 to --auth-backends."},
+		{"definitions", "Default user, default virtual host and definitions import", ""},
+		{"limits", "Limits and timeouts for connections, channels and messages", ""},
+		{"resources", "Memory and disk alarms, buffers and rate limits", ""},
+		{"management", "Management UI and HTTP API", ""},
+		{"metrics", "Prometheus metrics, health probes and tracing", ""},
+		{"logging", "Log levels, log files and syslog", ""},
+	}
+}
+
+// Help returns the text of the topic, with all of its settings.
+func (t Topic) Help() string {
+	var b strings.Builder
+	b.WriteString(t.Summary + "\n")
+	if t.introduction != "" {
+		b.WriteString("\n")
+	}
+	for line := range strings.Lines(t.introduction) {
+		if strings.HasPrefix(line, " ") {
+			b.WriteString(line)
+		} else {
+			b.WriteString(wrap("", line))
+		}
+	}
+	if !strings.HasSuffix(b.String(), "\n") {
+		b.WriteString("\n")
+	}
+	if t.Name == "settings" {
+		b.WriteString("\nConfiguration files:\n\n  --config list\n" + wrap(descriptionIndent, configMeaning))
+		b.WriteString("\n  --lenient-config\n" + wrap(descriptionIndent, lenientMeaning))
+	}
+	parts := slices.DeleteFunc(New().parts(), func(p part) bool { return p.topic != t.Name })
+	for _, part := range parts {
+		if len(parts) > 1 || t.Name == "settings" {
+			fmt.Fprintf(&b, "\n%s:\n", part.title)
+		}
+		for _, row := range part.rows {
+			b.WriteString("\n" + row.help())
+		}
+	}
+	return b.String()
+}
+
+const descriptionIndent = "      "
+
+// help returns the setting's entry in its topic.
+func (s *Setting) help() string {
+	keys := strings.ReplaceAll(strings.Join(s.documentedKeys(), ", "), "$", "*")
+	text := wrap(descriptionIndent, strings.ReplaceAll(s.Meaning, "`", ""))
+	if s.Default != "" {
+		text += wrap(descriptionIndent, "Default: "+s.Default)
+	}
+	if s.Flag == "" {
+		return wrap("  ", keys+" (configuration file only)") + text
+	}
+	text = "  --" + s.Flag + " " + s.Value.Type() + "\n" + text + wrap(descriptionIndent, "Configuration file: "+keys)
+	if s.mayBeInFile() {
+		text += "\n  --" + s.Flag + "-file path\n" + wrap(descriptionIndent, fileMeaning(s.Flag))
+	}
+	return text
+}
+
+// wrap breaks text into indented lines of at most HelpWidth columns.
+func wrap(indent, text string) string {
+	var lines strings.Builder
+	line := indent
+	for word := range strings.FieldsSeq(text) {
+		switch {
+		case line == indent:
+			line += word
+		case len(line)+1+len(word) <= HelpWidth:
+			line += " " + word
+		default:
+			lines.WriteString(line + "\n")
+			line = indent + word
+		}
+	}
+	return lines.String() + line + "\n"
+}
