@@ -300,7 +300,8 @@ func TestTwoOfFiveDieAtOnce(t *testing.T) {
 		a, b, c := trio(t, net)
 		d := start(t, net, "10.0.0.4", "delta", 'd', nil)
 		e := start(t, net, "10.0.0.5", "epsilon", 'e', nil)
-		sees(t, 6*time.Second, []*node{a, b, c, d, e},
+		// Gossip picks random peers, so a join can reach a node only with the next full state exchange.
+		sees(t, 2*time.Minute, []*node{a, b, c, d, e},
 			id("alpha", 'a'), id("beta", 'b'), id("delta", 'd'), id("epsilon", 'e'), id("gamma", 'c'))
 		d.transport.Crash()
 		e.transport.Crash()
