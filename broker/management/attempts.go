@@ -39,7 +39,7 @@ func (s *Server) ownAttempts(about string) [][]byte {
 		return objects(s, describeAttempts(s.cfg.Attempts.Protocols(), false))
 	case aboutSources:
 		return objects(s, describeAttempts(s.cfg.Attempts.BySource(), true))
-	case aboutAttemptsAnew:
+	case aboutResetAttempts:
 		s.cfg.Attempts.Reset()
 	}
 	return nil
@@ -52,7 +52,7 @@ func (s *Server) attempts(about string) handler {
 			missing(w)
 			return
 		}
-		for _, a := range s.ask(r.Context(), question{About: about, Name: p["node"]}) {
+		for _, a := range s.queryNodes(r.Context(), nodeRequest{About: about, Name: p["node"]}) {
 			if a.Node != p["node"] {
 				continue
 			}
@@ -69,7 +69,7 @@ func (s *Server) attempts(about string) handler {
 
 // forgetAttempts lets a node count anew, sources as well.
 func (s *Server) forgetAttempts(w http.ResponseWriter, r *http.Request, p params) {
-	for _, a := range s.ask(r.Context(), question{About: aboutAttemptsAnew, Name: p["node"]}) {
+	for _, a := range s.queryNodes(r.Context(), nodeRequest{About: aboutResetAttempts, Name: p["node"]}) {
 		if a.Node == p["node"] {
 			s.audit(r, "attempts.reset", "node", p["node"])
 			done(w, false)

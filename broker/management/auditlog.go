@@ -227,7 +227,7 @@ func (l *auditLine) has(text string) bool {
 func (s *Server) listAudit(w http.ResponseWriter, r *http.Request, _ params) {
 	text := r.URL.Query().Get("text")
 	list := []auditLine{}
-	for _, l := range described[auditLine](r.Context(), s, question{About: aboutAudit}) {
+	for _, l := range collect[auditLine](r.Context(), s, nodeRequest{About: aboutAudit}) {
 		if l.has(text) {
 			list = append(list, l)
 		}

@@ -27,8 +27,8 @@ func (s *Server) Operator() http.Handler {
 }
 
 // allowed lets a request through to h when its caller has the right and its names are valid.
-func (s *Server) allowed(need right, h handler) handler {
-	if need <= newcomer {
+func (s *Server) allowed(need accessLevel, h handler) handler {
+	if need <= loggingIn {
 		return func(w http.ResponseWriter, r *http.Request, p params) {
 			if reason := s.checkNames(r, &Caller{}, p); reason != "" {
 				badRequest(w, reason)

@@ -70,7 +70,7 @@ func wholeCharacters(text []byte) []byte {
 	return text
 }
 
-func showBrowsed(m *leader.Browsed, letters bool, encoding string) browsedMessage {
+func showBrowsed(m *leader.Browsed, deadLettered bool, encoding string) browsedMessage {
 	body := m.Message.Body
 	if len(body) < m.BodyBytes {
 		body = wholeCharacters(body)
@@ -84,7 +84,7 @@ func showBrowsed(m *leader.Browsed, letters bool, encoding string) browsedMessag
 		j.ExpiresAt = m.Deadline.UnixMilli()
 	}
 	switch {
-	case letters:
+	case deadLettered:
 		j.State, j.Reason, j.DiedAt = stateDead, m.Reason.String(), m.Died.UnixMilli()
 	case m.Held:
 		j.State = stateUnacked
@@ -92,9 +92,9 @@ func showBrowsed(m *leader.Browsed, letters bool, encoding string) browsedMessag
 	return j
 }
 
-// kept finds the queue whose messages the path means, for a caller that may read them: one
-// by its name, or that in which a delayed-message exchange keeps them.
-func (s *Server) kept(w http.ResponseWriter, r *http.Request, p params) (q topology.Queue, ok bool) {
+// messageQueue finds the queue that holds the messages in the path, if the caller may read them. That is either the
+// named queue or the hidden queue of a delayed message exchange.
+func (s *Server) messageQueue(w http.ResponseWriter, r *http.Request, p params) (q topology.Queue, ok bool) {
 	name, ofExchange := p["exchange"]
 	if ofExchange {
 		s.cfg.Definitions.View(func(t *topology.Topology) {
@@ -140,7 +140,7 @@ func queryNumber(query url.Values, name string, usual, most uint64) (uint64, str
 
 // browseMessages shows what is in a queue, page by page, and leaves it as it is.
 func (s *Server) browseMessages(w http.ResponseWriter, r *http.Request, p params) {
-	q, ok := s.kept(w, r, p)
+	q, ok := s.messageQueue(w, r, p)
 	if !ok {
 		return
 	}
@@ -195,7 +195,7 @@ const operateTime = 3 * time.Second
 // the request names, or that its filter finds.
 func (s *Server) operateMessages(what string) handler {
 	return func(w http.ResponseWriter, r *http.Request, p params) {
-		q, ok := s.kept(w, r, p)
+		q, ok := s.messageQueue(w, r, p)
 		if !ok {
 			return
 		}
@@ -276,11 +276,11 @@ func (s *Server) mayMove(w http.ResponseWriter, r *http.Request, vhost string, t
 
 // backFor is where requeued messages go: dead letters that are on their way into the queue
 // again, delayed messages to where they would go later, others to the queue in which they died.
-func backFor(q *topology.Queue, letters bool) *leader.Destination {
+func backFor(q *topology.Queue, deadLettered bool) *leader.Destination {
 	switch {
 	case q.Delays != "":
 		return &leader.Destination{}
-	case letters:
+	case deadLettered:
 		return &leader.Destination{Queue: q.Name}
 	default:
 		return &leader.Destination{Back: true}
@@ -333,7 +333,7 @@ func destinationOf(f fields) (*leader.Destination, string) {
 
 // find finds the numbers of the messages that a request's filter means, up to its limit,
 // and from where on it has not looked.
-func (s *Server) find(ctx context.Context, id queue.ID, f fields, letters bool) (numbers []uint64, more uint64, err error) {
+func (s *Server) find(ctx context.Context, id queue.ID, f fields, deadLettered bool) (numbers []uint64, more uint64, err error) {
 	filter := fields(f["filter"].(map[string]any))
 	limit, given := f.integer("limit")
 	if !given || limit > leader.MaxOperated {
@@ -343,7 +343,7 @@ func (s *Server) find(ctx context.Context, id queue.ID, f fields, letters bool) 
 	words := filterOf(func(word string) string { v, _ := filter.text(word); return v })
 	numbers, more = []uint64{}, uint64(max(after, 0))
 	for end := time.Now().Add(operateTime); ; {
-		look := leader.Browse{After: more, Limit: int(limit) - len(numbers), Letters: letters}
+		look := leader.Browse{After: more, Limit: int(limit) - len(numbers), Letters: deadLettered}
 		sight, err := s.cfg.Messages.Browse(ctx, id, look, words)
 		if err != nil {
 			return nil, 0, err

@@ -33,7 +33,7 @@ type Channel struct {
 	UncommittedAcks   int64             `json:"acks_uncommitted"`
 	PendingRaft       int               `json:"pending_raft_commands"` // none waits here: publishes that do are unconfirmed
 	IdleSince         string            `json:"idle_since,omitempty"`
-	MessageStats      figureMap         `json:"message_stats"`
+	MessageStats      statsMap          `json:"message_stats"`
 	erlangProcess
 	*channelDetails
 }
@@ -64,7 +64,7 @@ func DescribeChannel(node string, i *connection.ChannelInfo, second int64, r *st
 	}
 	c.ConnectionDetails.PeerHost, c.ConnectionDetails.PeerPort = hostPort(i.Connection.Peer)
 	f := i.History.Figures(stats.MessageSchema, i.Messages.Row(), second, r)
-	c.MessageStats = figuresOf(stats.MessageSchema, &f, r, stats.Rates)
+	c.MessageStats = statsOf(stats.MessageSchema, &f, r, stats.Rates)
 	if used := max(i.History.Changed(), i.OpenedAt.Unix()); second-used > stats.RateWindow {
 		c.IdleSince = timestamp(time.Unix(used, 0))
 	}
@@ -73,7 +73,7 @@ func DescribeChannel(node string, i *connection.ChannelInfo, second int64, r *st
 
 // channels are those of a connection, or of all (""), by connection and number.
 func (s *Server) channels(ctx context.Context, connection string, asked stats.Ranges) []Channel {
-	list := described[Channel](ctx, s, question{About: aboutChannels, Name: connection, Ranges: asked})
+	list := collect[Channel](ctx, s, nodeRequest{About: aboutChannels, Name: connection, Ranges: asked})
 	slices.SortFunc(list, func(a, b Channel) int {
 		return cmp.Or(cmp.Compare(a.ConnectionDetails.Name, b.ConnectionDetails.Name), cmp.Compare(a.Number, b.Number))
 	})

@@ -124,7 +124,7 @@ func (s *Server) connections(ctx context.Context, p params) []Connection {
 }
 
 func (s *Server) sampledConnections(ctx context.Context, p params, asked stats.Ranges) []Connection {
-	list := described[Connection](ctx, s, question{About: aboutClients, Ranges: asked})
+	list := collect[Connection](ctx, s, nodeRequest{About: aboutClients, Ranges: asked})
 	list = slices.DeleteFunc(list, func(c Connection) bool { return !inScope(p, c.VHost, c.User) })
 	slices.SortFunc(list, func(a, b Connection) int { return cmp.Compare(a.Name, b.Name) })
 	return list
@@ -150,7 +150,7 @@ func (s *Server) findConnection(w http.ResponseWriter, r *http.Request, p params
 	if !ok {
 		return c, false
 	}
-	list := described[Connection](r.Context(), s, question{About: aboutClients, Name: p["name"], Ranges: asked})
+	list := collect[Connection](r.Context(), s, nodeRequest{About: aboutClients, Name: p["name"], Ranges: asked})
 	i := slices.IndexFunc(list, func(c Connection) bool { return c.Name == p["name"] }) // a node of an earlier version tells all
 	if i < 0 {
 		missing(w)

@@ -72,7 +72,7 @@ func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *conn
 // consumers are those of the vhost that the path names, or of all, by queue, in the
 // order of their channels and tags.
 func (s *Server) consumers(ctx context.Context, p params) []Consumer {
-	list := described[Consumer](ctx, s, question{About: aboutConsumers, Name: p["vhost"]})
+	list := collect[Consumer](ctx, s, nodeRequest{About: aboutConsumers, Name: p["vhost"]})
 	slices.SortFunc(list, func(a, b Consumer) int {
 		x, y := a.ChannelDetails, b.ChannelDetails
 		return cmp.Or(cmp.Compare(a.Queue.VHost, b.Queue.VHost), cmp.Compare(a.Queue.Name, b.Queue.Name),

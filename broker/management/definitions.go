@@ -154,24 +154,24 @@ func defineVHost(t *topology.Topology, v *topology.VHost) vhostDefinition {
 	return d
 }
 
-// add puts in what is in a vhost; told is its name in a file of a cluster, "" in one of
-// itself. What belongs to the broker or to a connection is left out.
-func (d *definitionsJSON) add(t *topology.Topology, vhost, told string) {
+// add puts in what is in a vhost; exportedName is its name in a cluster export, and "" in an export of
+// the vhost alone. What belongs to the broker or to a connection is left out.
+func (d *definitionsJSON) add(t *topology.Topology, vhost, exportedName string) {
 	for _, x := range parametersOf(t, vhost) {
-		x.VHost = told
+		x.VHost = exportedName
 		d.Parameters = append(d.Parameters, x)
 	}
 	for _, x := range t.Policies(vhost, false) {
-		d.Policies = append(d.Policies, showPolicy(told, x))
+		d.Policies = append(d.Policies, showPolicy(exportedName, x))
 	}
 	for _, q := range t.Queues(vhost) {
 		if !q.Exclusive && !topology.IsReplyQueue(q.Name) {
-			d.Queues = append(d.Queues, queueDefinition{q.Name, told, q.Type(), q.Durable, q.AutoDelete, table(q.Arguments)})
+			d.Queues = append(d.Queues, queueDefinition{q.Name, exportedName, q.Type(), q.Durable, q.AutoDelete, table(q.Arguments)})
 		}
 	}
 	for _, x := range t.Exchanges(vhost) {
 		if x.Name != "" && !strings.HasPrefix(x.Name, "amq.") {
-			d.Exchanges = append(d.Exchanges, exchangeDefinition{x.Name, told, x.Type, x.Durable, x.AutoDelete, x.Internal, table(x.Arguments)})
+			d.Exchanges = append(d.Exchanges, exchangeDefinition{x.Name, exportedName, x.Type, x.Durable, x.AutoDelete, x.Internal, table(x.Arguments)})
 		}
 	}
 	for _, b := range t.Bindings(vhost) {
@@ -179,6 +179,6 @@ func (d *definitionsJSON) add(t *topology.Topology, vhost, told string) {
 			continue
 		}
 		j := showBinding(b)
-		d.Bindings = append(d.Bindings, bindingDefinition{j.Source, told, j.Destination, j.DestinationType, j.RoutingKey, j.Arguments})
+		d.Bindings = append(d.Bindings, bindingDefinition{j.Source, exportedName, j.Destination, j.DestinationType, j.RoutingKey, j.Arguments})
 	}
 }

@@ -51,13 +51,13 @@ func (r Remains) MarshalJSON() ([]byte, error) {
 	return marshalRenamed(plain(r))
 }
 
-func (j sightsJSON) MarshalJSON() ([]byte, error) {
-	type plain sightsJSON
+func (j clusterJSON) MarshalJSON() ([]byte, error) {
+	type plain clusterJSON
 	return marshalRenamed(plain(j))
 }
 
-func (j sightJSON) MarshalJSON() ([]byte, error) {
-	type plain sightJSON
+func (j clusterNodeJSON) MarshalJSON() ([]byte, error) {
+	type plain clusterNodeJSON
 	return marshalRenamed(plain(j))
 }
 
@@ -66,8 +66,8 @@ func (g groupJSON) MarshalJSON() ([]byte, error) {
 	return marshalRenamed(plain(g))
 }
 
-func (r replicaLook) MarshalJSON() ([]byte, error) {
-	type plain replicaLook
+func (r groupReplicaJSON) MarshalJSON() ([]byte, error) {
+	type plain groupReplicaJSON
 	return marshalRenamed(plain(r))
 }
 

@@ -39,9 +39,9 @@ const following = `>; rel="next"`
 
 // watched is a path that a stream looks at.
 type watched struct {
-	path string
-	next string // where the last answer goes on; "": it is whole
-	told []byte
+	path     string
+	next     string // where the last answer goes on; "": it is whole
+	lastSent []byte
 }
 
 // update is what an event says.
@@ -81,7 +81,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request, _ params) {
 			return
 		}
 		for i := range looks {
-			if news := s.look(r, c, &looks[i]); news != nil && !out.write("event: update\ndata: "+string(news)+"\n\n") {
+			if news := s.poll(r, c, &looks[i]); news != nil && !out.write("event: update\ndata: "+string(news)+"\n\n") {
 				return
 			}
 		}
@@ -134,14 +134,15 @@ func (s *Server) watcher(r *http.Request) *Caller {
 	return &c
 }
 
-// look asks this API for a path as the client would, and returns the data of an update; nil: nothing is new.
-func (s *Server) look(r *http.Request, c *Caller, at *watched) []byte {
+// poll requests a path from this API on behalf of the client. It returns the data of an update, or nil if nothing
+// changed.
+func (s *Server) poll(r *http.Request, c *Caller, at *watched) []byte {
 	ctx, cancel := context.WithTimeout(withCaller(r.Context(), c), s.cfg.Timeout)
 	defer cancel()
 	asked := r.Clone(ctx)
 	asked.Method, asked.RequestURI, asked.Body = http.MethodGet, cmp.Or(at.next, at.path), http.NoBody
 	asked.URL, _ = url.ParseRequestURI(asked.RequestURI) // eventsAsked has seen to it
-	answer := kept{header: make(http.Header), status: http.StatusOK}
+	answer := bufferedResponse{header: make(http.Header), status: http.StatusOK}
 	s.router.ServeHTTP(&answer, asked)
 	next := ""
 	if link, more := strings.CutSuffix(answer.header.Get("Link"), following); more {
@@ -163,23 +164,23 @@ func (s *Server) look(r *http.Request, c *Caller, at *watched) []byte {
 	if err != nil { // its body is valid, and a path is text
 		s.logger.Error("cannot encode event stream update", "watch", at.path, "error", err)
 	}
-	if bytes.Equal(data, at.told) {
+	if bytes.Equal(data, at.lastSent) {
 		return nil
 	}
-	at.told = data
+	at.lastSent = data
 	return data
 }
 
-// kept is an answer that is not sent.
-type kept struct {
+// bufferedResponse records a response without sending it.
+type bufferedResponse struct {
 	header http.Header
 	status int
 	body   bytes.Buffer
 }
 
-func (k *kept) Header() http.Header         { return k.header }
-func (k *kept) WriteHeader(status int)      { k.status = status }
-func (k *kept) Write(b []byte) (int, error) { return k.body.Write(b) }
+func (k *bufferedResponse) Header() http.Header         { return k.header }
+func (k *bufferedResponse) WriteHeader(status int)      { k.status = status }
+func (k *bufferedResponse) Write(b []byte) (int, error) { return k.body.Write(b) }
 
 // eventWriter sends events one by one.
 type eventWriter struct {

@@ -22,7 +22,7 @@ type exchangeJSON struct {
 	Arguments  map[string]any `json:"arguments"`
 	Policy     *string        `json:"policy,omitempty"`
 
-	MessageStats figureMap `json:"message_stats,omitempty"`
+	MessageStats statsMap `json:"message_stats,omitempty"`
 	*exchangeDetails
 }
 
@@ -69,7 +69,7 @@ func (s *Server) listExchanges(w http.ResponseWriter, r *http.Request, p params)
 // addTraffic adds up what went through exchanges on all nodes.
 func (s *Server) addTraffic(ctx context.Context, list []exchangeJSON, vhost string, asked stats.Ranges) {
 	sums := make(map[stats.ExchangeName]*stats.Figures)
-	for _, a := range s.ask(ctx, question{About: aboutExchanges, Name: vhost, Ranges: asked}) {
+	for _, a := range s.queryNodes(ctx, nodeRequest{About: aboutExchanges, Name: vhost, Ranges: asked}) {
 		for i := range a.Exchanges {
 			x := &a.Exchanges[i]
 			if sum := sums[x.ExchangeName]; sum != nil {
@@ -84,7 +84,7 @@ func (s *Server) addTraffic(ctx context.Context, list []exchangeJSON, vhost stri
 		if sum == nil {
 			sum = new(stats.Figures)
 		}
-		list[i].MessageStats = figuresOf(stats.ExchangeSchema, sum, &asked, stats.Rates)
+		list[i].MessageStats = statsOf(stats.ExchangeSchema, sum, &asked, stats.Rates)
 	}
 }
 

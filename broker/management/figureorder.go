@@ -78,7 +78,7 @@ func (o *figureOrder) update(ctx context.Context, s *Server, sel *selection) {
 // ask asks the nodes what has changed. Averages that move on with time are asked for again when it has made a step. First
 // messages are read for a while only, and the rest is asked for at once: each answer leaves fewer, until ctx ends at the latest.
 func (o *figureOrder) ask(ctx context.Context, s *Server, sel *selection) (moves []moved) {
-	q := question{About: aboutColumn, Name: o.column, Ranges: sel.ranges}
+	q := nodeRequest{About: aboutColumn, Name: o.column, Ranges: sel.ranges}
 	if o.column == headColumn {
 		q.Order.VHosts = sel.vhosts
 	}
@@ -88,7 +88,7 @@ func (o *figureOrder) ask(ctx context.Context, s *Server, sel *selection) (moves
 	}
 	for more := true; more; more = o.column == headColumn && ctx.Err() == nil && o.askAgain(true) {
 		q.Since = o.positions
-		moves = o.hear(moves, s.ask(ctx, q))
+		moves = o.hear(moves, s.queryNodes(ctx, q))
 	}
 	return moves
 }
@@ -133,7 +133,7 @@ func (o *figureOrder) value(group uint64, id queue.ID) float64 {
 
 // hear takes over what nodes answer, and forgets what they have said of groups that they do not answer for any more.
 // It appends what that means for the list.
-func (o *figureOrder) hear(moves []moved, answers []answer) []moved {
+func (o *figureOrder) hear(moves []moved, answers []nodeResponse) []moved {
 	o.positions = make(map[string]observe.Positions, len(answers))
 	for i := range answers {
 		a := &answers[i]

@@ -216,8 +216,8 @@ func (s *Server) quorumCritical(w http.ResponseWriter, r *http.Request, _ params
 		return
 	}
 	var critical []uint64
-	sights := s.sightsOf(r.Context())
-	for _, g := range s.standing(sights) {
+	sights := s.clusterViews(r.Context())
+	for _, g := range s.groupStatuses(sights) {
 		if g.needs(self) {
 			critical = append(critical, g.ID)
 		}

@@ -71,8 +71,8 @@ type importStep struct {
 	add     func(context.Context, entry) error
 }
 
-// take imports a file. It returns an *ImportError if it reached the end and some entries failed.
-func (i *importer) take(ctx context.Context, text []byte) (err error) {
+// importFile imports a file. It returns an *ImportError if it reached the end and some entries failed.
+func (i *importer) importFile(ctx context.Context, text []byte) (err error) {
 	if i.file, err = parseDefinitions(text); err != nil {
 		return err
 	}

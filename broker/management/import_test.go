@@ -318,7 +318,7 @@ func FuzzDefinitions(f *testing.F) {
 	f.Fuzz(func(t *testing.T, file []byte) {
 		w := newWorld(t)
 		take := func(w *world, file []byte) error {
-			return w.server.importer(&Caller{}, "", false).take(t.Context(), file)
+			return w.server.importer(&Caller{}, "", false).importFile(t.Context(), file)
 		}
 		switch err := take(w, file).(type) {
 		case nil, *ImportError:

@@ -346,13 +346,13 @@ func TestAnOrderOfARequestThatEndedIsNotKept(t *testing.T) {
 
 // Of two nodes that think they lead a group, what the one says outlasts the other.
 func TestFiguresOutlastADeposedLeader(t *testing.T) {
-	says := func(node string, c leader.Changes) answer {
-		return answer{Node: node, Column: observe.Changes{Groups: map[uint64]leader.Changes{1: c}}}
+	says := func(node string, c leader.Changes) nodeResponse {
+		return nodeResponse{Node: node, Column: observe.Changes{Groups: map[uint64]leader.Changes{1: c}}}
 	}
 	o := newFigureOrder("messages")
-	o.hear(nil, []answer{says("n1", leader.Changes{Whole: true, Values: []leader.Value{{Queue: 1, Value: 5}, {Queue: 2, Value: 5}}})})
-	o.hear(nil, []answer{says("n2", leader.Changes{Whole: true, Values: []leader.Value{{Queue: 1, Value: 7}}}), says("n1", leader.Changes{})})
-	o.hear(nil, []answer{says("n2", leader.Changes{})})
+	o.hear(nil, []nodeResponse{says("n1", leader.Changes{Whole: true, Values: []leader.Value{{Queue: 1, Value: 5}, {Queue: 2, Value: 5}}})})
+	o.hear(nil, []nodeResponse{says("n2", leader.Changes{Whole: true, Values: []leader.Value{{Queue: 1, Value: 7}}}), says("n1", leader.Changes{})})
+	o.hear(nil, []nodeResponse{says("n2", leader.Changes{})})
 	if one, two := o.value(1, 1), o.value(1, 2); one != 7 || two != 0 {
 		t.Errorf("the figures are %v and %v, want 7 and 0", one, two)
 	}

@@ -80,7 +80,7 @@ func TestOrders(t *testing.T) {
 		}
 	}
 	// Another node's question, as it arrives.
-	if answers := described[obeyed](t.Context(), w.server, question{About: aboutOrder, Name: "n1", Tell: RotateLog}); len(answers) != 1 || answers[0].Refusal != "" {
+	if answers := collect[adminCommandResult](t.Context(), w.server, nodeRequest{About: aboutAdminCommand, Name: "n1", Tell: RotateLog}); len(answers) != 1 || answers[0].Refusal != "" {
 		t.Errorf("%+v", answers)
 	}
 }

@@ -144,7 +144,7 @@ type Server struct {
 // route is a method of a pattern, and the right that it needs.
 type route struct {
 	method, pattern string
-	need            right
+	need            accessLevel
 }
 
 // New makes a Server.

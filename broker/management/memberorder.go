@@ -60,7 +60,7 @@ func (o *memberOrder) outdated(ctx context.Context, s *Server) (outdated bool) {
 	})
 	if o.member == "state" || o.member == "owner_pid_details" {
 		answered := make(map[string]bool)
-		for _, a := range s.ask(ctx, question{About: aboutColumn}) {
+		for _, a := range s.queryNodes(ctx, nodeRequest{About: aboutColumn}) {
 			answered[a.Node] = true
 		}
 		outdated = outdated || !maps.Equal(answered, o.answered)

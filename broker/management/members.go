@@ -19,7 +19,7 @@ type jsonMember struct {
 	renamed   string // the current name, if the name of this member is deprecated
 }
 
-// others is the name of a figureMap whose members stand beside the struct's own.
+// others is the name of a statsMap whose members stand beside the struct's own.
 const others = "-"
 
 var knownMembers sync.Map // map[string]jsonMember by reflect.Type
@@ -45,7 +45,7 @@ func membersOf(t reflect.Type) map[string]jsonMember {
 					members[name] = m
 				}
 			}
-		case f.IsExported() && (name != others || f.Type == reflect.TypeFor[figureMap]()):
+		case f.IsExported() && (name != others || f.Type == reflect.TypeFor[statsMap]()):
 			m := jsonMember{index: f.Index, omitEmpty: options == "omitempty", optional: options == "omitempty"}
 			if current := f.Tag.Get("renamed"); current != "" {
 				members[current] = m

@@ -40,7 +40,7 @@ func (m *Memory) classes() map[string]any {
 // nodeMemory is /api/nodes/{node}/memory, in bytes or in parts of a hundred.
 func (s *Server) nodeMemory(relative bool) handler {
 	return func(w http.ResponseWriter, r *http.Request, p params) {
-		for _, m := range described[Memory](r.Context(), s, question{About: aboutMemory}) {
+		for _, m := range collect[Memory](r.Context(), s, nodeRequest{About: aboutMemory}) {
 			if m.Node != p["node"] {
 				continue
 			}

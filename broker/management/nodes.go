@@ -56,7 +56,7 @@ type Node struct {
 	Contexts       []Context `json:"contexts"`
 	ClusterLinks   []any     `json:"cluster_links"`
 
-	More figureMap `json:"-"` // sampled figures, beside the others
+	More statsMap `json:"-"` // sampled figures, beside the others
 }
 
 // named is something that a node can do.
@@ -74,7 +74,7 @@ func (n Node) MarshalJSON() ([]byte, error) {
 	if err != nil || len(n.More) == 0 {
 		return b, err
 	}
-	more := make(figureMap, len(n.More))
+	more := make(statsMap, len(n.More))
 	for name, value := range n.More {
 		if !slices.Contains(alsoInNode, name) {
 			more[name] = value
@@ -92,11 +92,11 @@ func (n *Node) UnmarshalJSON(b []byte) error {
 	if err := json.Unmarshal(b, (*plainNode)(n)); err != nil {
 		return err
 	}
-	var all figureMap
+	var all statsMap
 	if err := json.Unmarshal(b, &all); err != nil {
 		return err
 	}
-	n.More = make(figureMap)
+	n.More = make(statsMap)
 	for _, schema := range []stats.Schema{observe.NodeSchema, stats.ChurnSchema} {
 		for _, c := range schema {
 			for _, name := range []string{c.Name, c.Name + "_details"} {
@@ -142,8 +142,8 @@ func (s *Server) ownNode(ctx context.Context, r *stats.Ranges) Node {
 	n.fill()
 	machine := s.cfg.Observer.Machine(ctx, now, r)
 	churn := s.cfg.Observer.Totals(ctx, r).Churn
-	n.More = figuresOf(observe.NodeSchema, &machine, r, stats.NodeStats)
-	for name, value := range figuresOf(stats.ChurnSchema, &churn, r, stats.Lengths) {
+	n.More = statsOf(observe.NodeSchema, &machine, r, stats.NodeStats)
+	for name, value := range statsOf(stats.ChurnSchema, &churn, r, stats.Lengths) {
 		n.More[name] = value
 	}
 	return n
@@ -170,7 +170,7 @@ func fillList[T any](lists ...*[]T) {
 func (s *Server) nodes(ctx context.Context) []Node { return s.sampledNodes(ctx, stats.Ranges{}) }
 
 func (s *Server) sampledNodes(ctx context.Context, asked stats.Ranges) []Node {
-	list := described[Node](ctx, s, question{About: aboutNode, Ranges: asked})
+	list := collect[Node](ctx, s, nodeRequest{About: aboutNode, Ranges: asked})
 	for _, name := range s.cfg.Nodes.Names() {
 		if !slices.ContainsFunc(list, func(n Node) bool { return n.Name == name }) {
 			n := Node{Name: name, Type: "disc"}

@@ -30,7 +30,7 @@ func (s *Server) openAPI(w http.ResponseWriter, _ *http.Request, _ params) {
 		"security": []any{object{"basic": []any{}}, object{"token": []any{}}},
 		"components": object{
 			"securitySchemes": object{"basic": object{"type": "http", "scheme": "basic"}, "token": object{"type": "http", "scheme": "bearer"}},
-			"parameters":      describedWords(),
+			"parameters":      describeParameters(),
 			"responses":       refusalsIn(named),
 			"schemas":         named,
 		},
@@ -74,7 +74,7 @@ var notWord = regexp.MustCompile(`\W+`)
 func (r *route) operation(x *usage, named schemas) object {
 	o := object{
 		"operationId": strings.ToLower(r.method) + strings.TrimSuffix(notWord.ReplaceAllString(strings.TrimPrefix(r.pattern, "/api"), "_"), "_"),
-		"summary":     words[r.method+" "+r.pattern],
+		"summary":     routeSummaries[r.method+" "+r.pattern],
 		"tags":        []string{r.tag()},
 		"parameters":  r.parameters(x),
 		"responses":   r.responses(x, named),
@@ -82,7 +82,7 @@ func (r *route) operation(x *usage, named schemas) object {
 	if current := deprecatedRoutes[r.method+" "+r.pattern]; current != "" {
 		o["deprecated"], o["summary"] = true, "Deprecated: use "+current+"."
 	}
-	if r.need <= newcomer {
+	if r.need <= loggingIn {
 		o["security"] = []any{}
 	}
 	if schema := x.members(); schema != nil {
@@ -164,8 +164,8 @@ func (x *usage) members() object {
 // parameter is a word of a query, or of the header.
 type parameter struct{ kind, text string }
 
-// queryWords are all parameters by name.
-var queryWords = map[string]parameter{
+// queryParameters are all parameters, by name.
+var queryParameters = map[string]parameter{
 	"columns":      {"string", "Comma-separated fields to return. Use dots for nested fields."},
 	"sort":         {"string", "Field to sort the list by."},
 	"sort_reverse": {"boolean", "Sorts in descending order."},
@@ -204,9 +204,9 @@ var queryWords = map[string]parameter{
 	"text":        {"string", "Returns only messages whose payload contains this text, or audit events that contain it."},
 }
 
-func describedWords() object {
+func describeParameters() object {
 	list := make(object)
-	for name, p := range queryWords {
+	for name, p := range queryParameters {
 		where, schema := "query", object{"type": p.kind}
 		switch {
 		case strings.HasPrefix(name, "X-"):

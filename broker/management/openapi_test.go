@@ -158,7 +158,7 @@ func TestTheDocumentIsOpenAPIAndHasEveryRoute(t *testing.T) {
 	for _, r := range slices.Sorted(maps.Keys(of)) {
 		t.Errorf("usages has %s, which is not served", r)
 	}
-	for name := range queryWords {
+	for name := range queryParameters {
 		if !used["query "+name] && !used["header "+name] {
 			t.Errorf("no route takes %s", name)
 		}

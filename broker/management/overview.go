@@ -38,8 +38,8 @@ type overviewJSON struct {
 
 // activityJSON is left out of an overview without statistics.
 type activityJSON struct {
-	MessageStats figureMap   `json:"message_stats"`
-	ChurnRates   figureMap   `json:"churn_rates"`
+	MessageStats statsMap    `json:"message_stats"`
+	ChurnRates   statsMap    `json:"churn_rates"`
 	QueueTotals  lengthsJSON `json:"queue_totals"`
 	EventQueue   int         `json:"statistics_db_event_queue"` // nothing waits to be counted
 }
@@ -86,7 +86,7 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request, _ params) {
 	sum := s.totals(ctx, asked)
 	o.ObjectTotals = s.countObjects(ctx, visible, &sum)
 	if !o.DisableStats {
-		a := &activityJSON{ChurnRates: figuresOf(stats.ChurnSchema, &sum.Churn, &asked, stats.Lengths)}
+		a := &activityJSON{ChurnRates: statsOf(stats.ChurnSchema, &sum.Churn, &asked, stats.Lengths)}
 		all := sum.of(visible)
 		a.QueueTotals = showLengths(stats.LengthSchema, &all.Lengths, &asked)
 		a.MessageStats = messageStats(&all, &asked)
@@ -129,7 +129,7 @@ type totals struct {
 // totals adds up what the nodes say.
 func (s *Server) totals(ctx context.Context, asked stats.Ranges) totals {
 	sum := totals{VHosts: make(map[string]*observe.VHost)}
-	for _, a := range s.ask(ctx, question{About: aboutTotals, Ranges: asked}) {
+	for _, a := range s.queryNodes(ctx, nodeRequest{About: aboutTotals, Ranges: asked}) {
 		t := &a.Totals
 		sum.Churn.Add(&t.Churn)
 		sum.Connections += t.Connections

@@ -26,7 +26,7 @@ func (s *Server) owners(ctx context.Context, ids []string) map[string]*Connectio
 		return nil
 	}
 	owners := make(map[string]*ConnectionDetails, len(ids))
-	for _, o := range described[Owner](ctx, s, question{About: aboutOwners, Owners: ids}) {
+	for _, o := range collect[Owner](ctx, s, nodeRequest{About: aboutOwners, Owners: ids}) {
 		owners[o.ID] = &o.ConnectionDetails
 	}
 	return owners

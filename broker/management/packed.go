@@ -12,7 +12,7 @@ type packed struct {
 }
 
 // pack moves the values of a's Column to its Values.
-func (a *answer) pack() {
+func (a *nodeResponse) pack() {
 	a.Values = make(map[uint64]packed, len(a.Column.Groups))
 	for group, g := range a.Column.Groups {
 		p := packed{make([]uint64, len(g.Values)), make([]float64, len(g.Values))}
@@ -25,7 +25,7 @@ func (a *answer) pack() {
 }
 
 // unpack moves them back.
-func (a *answer) unpack() {
+func (a *nodeResponse) unpack() {
 	for group, g := range a.Column.Groups {
 		p, ok := a.Values[group]
 		if !ok {

@@ -27,7 +27,7 @@ func (s *Server) listQueues(w http.ResponseWriter, r *http.Request, p params) {
 		s.pageQueues(w, r, p, asked)
 		return
 	}
-	ctx, sort, shown := r.Context(), query.Get("sort"), listWish(r, asked)
+	ctx, sort, shown := r.Context(), query.Get("sort"), listOptionsOf(r, asked)
 	if _, figure := queueColumns[sort]; !figure || shown.figures && sort != headColumn {
 		replyList(w, r, s.describeQueues(ctx, s.queueNames(ctx, p), shown))
 		return
@@ -81,7 +81,7 @@ func (s *Server) pageQueues(w http.ResponseWriter, r *http.Request, p params, as
 	case refusal != nil:
 		reply(w, http.StatusBadRequest, refusal)
 	default:
-		replyPage(w, r, page, s.describeQueues(ctx, names, listWish(r, asked)))
+		replyPage(w, r, page, s.describeQueues(ctx, names, listOptionsOf(r, asked)))
 	}
 }
 
@@ -96,8 +96,8 @@ func (s *Server) allQueueNames() (all []queueName) {
 	return all
 }
 
-// wish is what a list is to say of each queue.
-type wish struct {
+// listOptions selects what a list reports about each queue.
+type listOptions struct {
 	figures bool // all of them; else none, or
 	lengths bool // how many messages there are
 	ranges  stats.Ranges
@@ -114,9 +114,9 @@ func readsHeads(r *http.Request, queues int) bool {
 	return columns == "" && queues <= maxPageSize && !callerOf(r.Context()).watching || slices.Contains(strings.Split(columns, ","), headColumn)
 }
 
-func listWish(r *http.Request, asked stats.Ranges) wish {
+func listOptionsOf(r *http.Request, asked stats.Ranges) listOptions {
 	q := r.URL.Query()
-	return wish{
+	return listOptions{
 		figures: q.Get("disable_stats") != "true", lengths: q.Get("enable_queue_totals") == "true", ranges: asked,
 		detailed: q.Get("columns") != "" || strings.TrimSuffix(r.URL.Path, "/") == "/api/queues/detailed",
 		heads:    func(queues int) bool { return readsHeads(r, queues) },
@@ -124,7 +124,7 @@ func listWish(r *http.Request, asked stats.Ranges) wish {
 }
 
 // describeQueues makes what a list shows. One that was deleted meanwhile is left out.
-func (s *Server) describeQueues(ctx context.Context, names []queueName, w wish) []queueJSON {
+func (s *Server) describeQueues(ctx context.Context, names []queueName, w listOptions) []queueJSON {
 	list, queues := make([]queueJSON, 0, len(names)), make([]topology.Queue, 0, len(names))
 	s.cfg.Definitions.View(func(t *topology.Topology) {
 		for _, n := range names {
@@ -141,26 +141,26 @@ func (s *Server) describeQueues(ctx context.Context, names []queueName, w wish) 
 	if !w.figures && !w.lengths {
 		return list
 	}
-	ask := question{About: aboutQueues, Ranges: w.ranges, Heads: w.figures && w.heads(len(ids))}
+	ask := nodeRequest{About: aboutQueues, Ranges: w.ranges, Heads: w.figures && w.heads(len(ids))}
 	if len(ids) > maxPageSize && !w.ranges.Any() && !ask.Heads {
 		ask.About = aboutAllQueues
 	}
-	s.addFigures(ctx, list, ids, ask)
+	s.addStats(ctx, list, ids, ask)
 	s.addOwners(ctx, list, queues)
 	for i := range list {
 		switch {
 		case !w.figures:
-			list[i].queueFigures = nil
-		case !w.detailed && list[i].queueFigures != nil:
+			list[i].queueStats = nil
+		case !w.detailed && list[i].queueStats != nil:
 			list[i].IdleSince = ""
 		}
 	}
 	return list
 }
 
-// addFigures asks the leaders of all queues at once. A queue whose leader does not answer is
-// down; one of which it has nothing to tell is empty.
-func (s *Server) addFigures(ctx context.Context, list []queueJSON, ids []queue.ID, ask question) {
+// addStats queries the leaders of all queues at once. A queue whose leader does not respond is down. A queue that its
+// leader does not report is empty.
+func (s *Server) addStats(ctx context.Context, list []queueJSON, ids []queue.ID, ask nodeRequest) {
 	if ask.About == aboutQueues {
 		ask.Queues = ids
 	}
@@ -168,7 +168,7 @@ func (s *Server) addFigures(ctx context.Context, list []queueJSON, ids []queue.I
 	heads := make(map[queue.ID]int64)
 	publishers := 0
 	answered := make(map[string]bool)
-	for _, a := range s.ask(ctx, ask) {
+	for _, a := range s.queryNodes(ctx, ask) {
 		answered[a.Node] = true
 		maps.Copy(heads, a.Heads)
 		publishers += a.Publishers
@@ -186,7 +186,7 @@ func (s *Server) addFigures(ctx context.Context, list []queueJSON, ids []queue.I
 		if q == nil {
 			q = unused(&ask.Ranges)
 		}
-		list[i].addFigures(q, &ask.Ranges, now)
+		list[i].setStats(q, &ask.Ranges, now)
 		list[i].publishers = publishers
 		if stamp, has := heads[ids[i]]; has {
 			list[i].HeadTimestamp = &stamp
@@ -207,15 +207,15 @@ func unused(r *stats.Ranges) *observe.Queue {
 	return q
 }
 
-func (j *queueJSON) addFigures(q *observe.Queue, r *stats.Ranges, now time.Time) {
+func (j *queueJSON) setStats(q *observe.Queue, r *stats.Ranges, now time.Time) {
 	q.Sampled.Now = q.Row()
 	lengths := showLengths(stats.QueueSchema, &q.Sampled, r)
 	j.lengthsJSON = &lengths
-	f := &queueFigures{
+	f := &queueStats{
 		DeadLetters: q.DeadLetters, LettersMove: detail(stats.QueueSchema, &q.Sampled, r, stats.DeadLetters), DeadBytes: q.DeadBytes,
 		Bytes: q.Bytes, ReadyBytes: q.Bytes - q.OutBytes, UnackedBytes: q.OutBytes,
 		Consumers: q.Consumers, Capacity: q.Served, Utilisation: q.Served, Memory: q.Memory(),
-		Messages:    figuresOf(stats.QueueSchema, &q.Sampled, r, stats.Rates),
+		Messages:    statsOf(stats.QueueSchema, &q.Sampled, r, stats.Rates),
 		OldestReady: milliseconds(q.OldestReady), OldestUnacked: milliseconds(q.OldestUnacked), from: q,
 	}
 	f.Messages["disk_writes"], f.Messages["disk_writes_details"] = f.Messages["publish"], f.Messages["publish_details"]
@@ -230,7 +230,7 @@ func (j *queueJSON) addFigures(q *observe.Queue, r *stats.Ranges, now time.Time)
 	if observe.Idle(q.Changed, now) {
 		f.IdleSince = timestamp(time.Unix(q.Changed, 0))
 	}
-	j.queueFigures = f
+	j.queueStats = f
 }
 
 // milliseconds is a time since 1970; 0 for none.
@@ -259,5 +259,5 @@ func (s *Server) userQueues(w http.ResponseWriter, r *http.Request, p params) {
 			}
 		}
 	})
-	replyList(w, r, s.describeQueues(r.Context(), declared, listWish(r, asked)))
+	replyList(w, r, s.describeQueues(r.Context(), declared, listOptionsOf(r, asked)))
 }

@@ -37,33 +37,33 @@ type queueJSON struct {
 
 	Owner *ConnectionDetails `json:"owner_pid_details,omitempty"` // the connection that an exclusive queue belongs to
 	*lengthsJSON
-	*queueFigures
+	*queueStats
 	*queueDetails
 }
 
-// queueFigures are left out when the queue's leader does not answer, or nobody wants them.
-type queueFigures struct {
-	Persistent     uint64    `json:"messages_persistent"`
-	InMemory       uint64    `json:"messages_ram"`
-	InMemoryReady  uint64    `json:"messages_ready_ram"`
-	InMemoryOut    uint64    `json:"messages_unacknowledged_ram"`
-	DeadLetters    uint64    `json:"messages_dlx"`
-	LettersMove    details   `json:"messages_dlx_details"`
-	DeadBytes      uint64    `json:"message_bytes_dlx"`
-	Bytes          uint64    `json:"message_bytes"`
-	ReadyBytes     uint64    `json:"message_bytes_ready"`
-	UnackedBytes   uint64    `json:"message_bytes_unacknowledged"`
-	PersistentSize uint64    `json:"message_bytes_persistent"`
-	InMemorySize   uint64    `json:"message_bytes_ram"`
-	Consumers      int       `json:"consumers"`
-	Capacity       float64   `json:"consumer_capacity"`
-	Utilisation    float64   `json:"consumer_utilisation"`
-	Memory         uint64    `json:"memory"`
-	IdleSince      string    `json:"idle_since,omitempty"`
-	HeadTimestamp  *int64    `json:"head_message_timestamp"`    // of the first message, in seconds; see readsHeads
-	OldestReady    int64     `json:"oldest_ready_at,omitempty"` // when it was published, ms since 1970; 0: there is none
-	OldestUnacked  int64     `json:"oldest_unacknowledged_at,omitempty"`
-	Messages       figureMap `json:"message_stats"`
+// queueStats are omitted when the queue's leader does not respond or the request disables statistics.
+type queueStats struct {
+	Persistent     uint64   `json:"messages_persistent"`
+	InMemory       uint64   `json:"messages_ram"`
+	InMemoryReady  uint64   `json:"messages_ready_ram"`
+	InMemoryOut    uint64   `json:"messages_unacknowledged_ram"`
+	DeadLetters    uint64   `json:"messages_dlx"`
+	LettersMove    details  `json:"messages_dlx_details"`
+	DeadBytes      uint64   `json:"message_bytes_dlx"`
+	Bytes          uint64   `json:"message_bytes"`
+	ReadyBytes     uint64   `json:"message_bytes_ready"`
+	UnackedBytes   uint64   `json:"message_bytes_unacknowledged"`
+	PersistentSize uint64   `json:"message_bytes_persistent"`
+	InMemorySize   uint64   `json:"message_bytes_ram"`
+	Consumers      int      `json:"consumers"`
+	Capacity       float64  `json:"consumer_capacity"`
+	Utilisation    float64  `json:"consumer_utilisation"`
+	Memory         uint64   `json:"memory"`
+	IdleSince      string   `json:"idle_since,omitempty"`
+	HeadTimestamp  *int64   `json:"head_message_timestamp"`    // of the first message, in seconds; see readsHeads
+	OldestReady    int64    `json:"oldest_ready_at,omitempty"` // when it was published, ms since 1970; 0: there is none
+	OldestUnacked  int64    `json:"oldest_unacknowledged_at,omitempty"`
+	Messages       statsMap `json:"message_stats"`
 
 	from       *observe.Queue
 	publishers int // of one that was asked about alone
@@ -102,7 +102,7 @@ func (s *Server) delayed(ctx context.Context, hidden []queue.ID, asked stats.Ran
 		return nil
 	}
 	list := make([]queueJSON, len(hidden))
-	s.addFigures(ctx, list, hidden, question{About: aboutQueues, Ranges: asked})
+	s.addStats(ctx, list, hidden, nodeRequest{About: aboutQueues, Ranges: asked})
 	sum := new(delayedJSON)
 	for _, q := range list {
 		if l := q.lengthsJSON; l != nil { // else its leader does not answer
@@ -208,7 +208,7 @@ func (s *Server) getQueue(w http.ResponseWriter, r *http.Request, p params) {
 		return
 	}
 	list := []queueJSON{j}
-	s.addFigures(r.Context(), list, []queue.ID{q.ID}, question{About: aboutQueues, Ranges: asked, Heads: readsHeads(r, 1), Alone: true})
+	s.addStats(r.Context(), list, []queue.ID{q.ID}, nodeRequest{About: aboutQueues, Ranges: asked, Heads: readsHeads(r, 1), Alone: true})
 	details := queueDetails{ConsumerDetails: s.consumersOf(r.Context(), &q), Incoming: []any{}, Deliveries: []any{}, OpenFiles: make(map[string]int),
 		delayedJSON: s.delayed(r.Context(), s.delaysFor(&q), asked)}
 	for _, c := range details.ConsumerDetails {
@@ -219,7 +219,7 @@ func (s *Server) getQueue(w http.ResponseWriter, r *http.Request, p params) {
 			details.Exclusive = &c.Tag
 		}
 	}
-	if f := list[0].queueFigures; f != nil {
+	if f := list[0].queueStats; f != nil {
 		details.Returns, details.Latency = classesOf(f.from.Returns[:], leader.ReturnBounds[:]), float64(f.from.Latency)/float64(time.Millisecond)
 		details.Publishers, details.ReadyAgain, details.ByPriority = f.publishers, f.from.Returned, f.from.Priorities
 		details.NextRetry, details.LastRetry = milliseconds(f.from.NextRetry), milliseconds(f.from.LastRetry)

@@ -9,7 +9,7 @@ import (
 // hold. It skips groups that cannot elect a leader, because a cluster that has lost some of its
 // nodes must be able to start without them.
 func (s *Server) CaughtUp(ctx context.Context) bool {
-	sights, h, self := s.sightsOf(ctx), s.cfg.Health(), s.cfg.Nodes.Self()
+	sights, h, self := s.clusterViews(ctx), s.cfg.Health(), s.cfg.Nodes.Self()
 	if len(sights) < h.Online {
 		return false // a node that has not responded may be a leader
 	}
@@ -24,7 +24,7 @@ func (g *groupJSON) awaits(node string) bool {
 	if g.Leader == "" {
 		return g.lists(node) && g.electable()
 	}
-	return slices.ContainsFunc(g.Replicas, func(r replicaLook) bool { return r.Node == node && !r.follows() })
+	return slices.ContainsFunc(g.Replicas, func(r groupReplicaJSON) bool { return r.Node == node && !r.follows() })
 }
 
 // awaitsNewReplica reports whether the group is short of replicas and a node that has none should
@@ -44,7 +44,7 @@ func (g *groupJSON) awaitsNewReplica(node string, plan GroupPlan, h Health) bool
 
 // lists reports whether the group has a replica under the node's name.
 func (g *groupJSON) lists(node string) bool {
-	return slices.ContainsFunc(g.Replicas, func(r replicaLook) bool { return r.Node == node })
+	return slices.ContainsFunc(g.Replicas, func(r groupReplicaJSON) bool { return r.Node == node })
 }
 
 func (g *groupJSON) electable() bool { return len(g.electors()) > len(g.Replicas)/2 }

@@ -161,8 +161,8 @@ func (s *Server) rebalance(r *http.Request, x queueSelection) (rebalanceJSON, er
 	}
 	s.audit(r, "queues.rebalance", "type", x.kind, "vhosts", x.vhosts, "queues", x.queues)
 	for {
-		s.ask(waiting, question{About: aboutRebalance, Leaders: targets})
-		report := s.rebalanceReport(s.standing(s.sightsOf(ctx)), loads, targets)
+		s.queryNodes(waiting, nodeRequest{About: aboutRebalance, Leaders: targets})
+		report := s.rebalanceReport(s.groupStatuses(s.clusterViews(ctx)), loads, targets)
 		if !slices.ContainsFunc(report.Pending, func(p pendingMoveJSON) bool { return p.Target != "" }) {
 			return report, nil
 		}
@@ -192,7 +192,7 @@ func (s *Server) groupLoads(ctx context.Context, x queueSelection) (map[uint64]G
 		}
 	})
 	loads := make(map[uint64]GroupLoad)
-	for _, g := range s.standing(s.sightsOf(ctx)) {
+	for _, g := range s.groupStatuses(s.clusterViews(ctx)) {
 		loads[g.ID] = GroupLoad{Selected: selected[g.ID], Leader: g.Leader}
 	}
 	return loads, nil
@@ -228,7 +228,7 @@ func (s *Server) rebalanceReport(groups []groupJSON, loads map[uint64]GroupLoad,
 
 // whyPending explains why target does not lead a group.
 func whyPending(g *groupJSON, target string) string {
-	i := slices.IndexFunc(g.Replicas, func(r replicaLook) bool { return r.Node == target })
+	i := slices.IndexFunc(g.Replicas, func(r groupReplicaJSON) bool { return r.Node == target })
 	switch {
 	case g.Leader == "":
 		return "the group has no leader"

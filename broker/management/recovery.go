@@ -6,12 +6,12 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Remains is what is left of a queue group that has lost the majority of its replicas.
+// Remains describes the surviving replicas of a queue group that has lost its majority.
 type Remains struct {
 	Group   uint64   `json:"group"`
 	Queues  int      `json:"queues"`
 	Missing []string `json:"missing"`                        // nodes that have replicas and do not run, or cannot open theirs
-	Heir    string   `json:"heir" renamed:"recovery_source"` // the node with the longest log of those that are left; "": nothing is left
+	Heir    string   `json:"heir" renamed:"recovery_source"` // the recovery source: the surviving replica with the longest log; "" if none survives
 }
 
 func (s *Server) count(r *Remains) {

@@ -11,8 +11,8 @@ import (
 //go:embed reference.txt
 var reference string
 
-// words are what reference says of a route.
-var words = func() map[string]string {
+// routeSummaries maps each route to its description in reference.
+var routeSummaries = func() map[string]string {
 	list := make(map[string]string)
 	for line := range strings.Lines(reference) {
 		if r, text, ok := strings.Cut(strings.TrimSpace(line), ": "); ok {

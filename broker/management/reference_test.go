@@ -14,7 +14,7 @@ var writeDocs = flag.Bool("docs", false, "write docs/http-api.md")
 
 func TestTheReferenceHasAllRoutesAndNoOthers(t *testing.T) {
 	s := newWorld(t).server
-	left := maps.Clone(words)
+	left := maps.Clone(routeSummaries)
 	for _, r := range s.served {
 		key := r.method + " " + r.pattern
 		if left[key] == "" && deprecatedRoutes[key] == "" {
@@ -44,7 +44,7 @@ func TestTheReferenceHasAllRoutesAndNoOthers(t *testing.T) {
 
 // routeTables returns the generated part of docs/http-api.md.
 func routeTables(s *Server) string {
-	needs := make(map[string]right)
+	needs := make(map[string]accessLevel)
 	for _, r := range s.served {
 		needs[r.method+" "+r.pattern] = r.need
 	}
@@ -64,7 +64,7 @@ func routeTables(s *Server) string {
 const generatedMark = "<!-- The rest is generated from broker/management/reference.txt: go test ./broker/management -run Reference -docs -->\n"
 
 // requiredTag returns the user tag that a route requires.
-func requiredTag(route string, r right) string {
+func requiredTag(route string, r accessLevel) string {
 	switch r {
 	case anyone:
 		return "none"

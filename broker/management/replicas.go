@@ -69,7 +69,7 @@ const notReplicated = "classic_queue_not_supported"
 
 func (s *Server) replicaRoutes() {
 	closed := s.cfg.Restrictions.replicas()
-	s.handle(get, "/api/queues/quorum/{vhost}/{queue}/status", visitor, s.quorumStatus)
+	s.handle(get, "/api/queues/quorum/{vhost}/{queue}/status", vhostUser, s.quorumStatus)
 	s.handleUnless(closed, post, "/api/queues/quorum/{vhost}/{queue}/replicas/add", administrator, s.changeReplicas("add", Replicas.AddReplica))
 	s.handleUnless(closed, del, "/api/queues/quorum/{vhost}/{queue}/replicas/delete", administrator, s.changeReplicas("delete", Replicas.RemoveReplica))
 	s.handle(put, "/api/queues/quorum/{vhost}/{queue}/leader", administrator, s.changeReplicas("lead", Replicas.Lead))

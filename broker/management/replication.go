@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Sight is what a node knows of the cluster by itself: whom it sees, how its disk does, and
+// Sight is a node's local view of the cluster: the nodes that it can reach, its disk latency, and
 // the queue groups that it has replicas of.
 type Sight struct {
 	Node       string             `json:"node"`
@@ -67,25 +67,25 @@ type GroupPlan struct {
 
 // groupJSON is a queue group as it stands.
 type groupJSON struct {
-	ID            uint64        `json:"id"`
-	State         string        `json:"state"` // see groupStates
-	Leader        string        `json:"leader"`
-	Preferred     string        `json:"preferred"`
-	Chosen        bool          `json:"chosen" renamed:"leader_pinned"` // an operator prefers it, whatever the balance
-	LeaderSince   int64         `json:"leader_since"`                   // ms since 1970; 0: it begins to
-	Queues        int           `json:"queues"`
-	Term          uint64        `json:"term"`
-	Elections     uint64        `json:"elections"`
-	Lately        uint64        `json:"elections_last_hour"`
-	Last          uint64        `json:"last" renamed:"last_index"`
-	Bytes         int64         `json:"log_bytes"`
-	Snapshot      uint64        `json:"snapshot"`
-	SnapshotBytes int           `json:"snapshot_bytes"`
-	SnapshotAt    int64         `json:"snapshot_at"`
-	Replicas      []replicaLook `json:"replicas"`
+	ID            uint64             `json:"id"`
+	State         string             `json:"state"` // see groupStates
+	Leader        string             `json:"leader"`
+	Preferred     string             `json:"preferred"`
+	Chosen        bool               `json:"chosen" renamed:"leader_pinned"` // an operator prefers it, whatever the balance
+	LeaderSince   int64              `json:"leader_since"`                   // ms since 1970; 0: it begins to
+	Queues        int                `json:"queues"`
+	Term          uint64             `json:"term"`
+	Elections     uint64             `json:"elections"`
+	Lately        uint64             `json:"elections_last_hour"`
+	Last          uint64             `json:"last" renamed:"last_index"`
+	Bytes         int64              `json:"log_bytes"`
+	Snapshot      uint64             `json:"snapshot"`
+	SnapshotBytes int                `json:"snapshot_bytes"`
+	SnapshotAt    int64              `json:"snapshot_at"`
+	Replicas      []groupReplicaJSON `json:"replicas"`
 }
 
-type replicaLook struct {
+type groupReplicaJSON struct {
 	Node    string `json:"node"`
 	Alive   bool   `json:"alive"`
 	Voter   bool   `json:"voter"`
@@ -99,10 +99,10 @@ type replicaLook struct {
 }
 
 // live reports whether the replica counts toward a majority.
-func (r *replicaLook) live() bool { return r.Alive && r.Voter && !r.Damaged && r.Heard == 0 }
+func (r *groupReplicaJSON) live() bool { return r.Alive && r.Voter && !r.Damaged && r.Heard == 0 }
 
 // follows tells whether a majority with this replica in it need not wait for it.
-func (r *replicaLook) follows() bool { return r.live() && !r.catchingUp && r.Behind <= lagging }
+func (r *groupReplicaJSON) follows() bool { return r.live() && !r.catchingUp && r.Behind <= lagging }
 
 // groupStates are how a group may be, the worst first.
 var groupStates = []string{"no leader", "damaged", "under-replicated", "lagging", "ok"}
@@ -112,7 +112,7 @@ var groupStates = []string{"no leader", "damaged", "under-replicated", "lagging"
 const lagging = 1000
 
 func (s *Server) replicationRoutes() {
-	s.handle(get, "/api/warren/cluster", monitor, s.sights)
+	s.handle(get, "/api/warren/cluster", monitor, s.getCluster)
 	s.handle(get, "/api/warren/groups", monitor, s.listGroups)
 	s.handle(put, "/api/warren/groups/{group}/leader", administrator, s.leadGroup)
 	s.handle(get, "/api/warren/recovery", monitor, s.listLost)
@@ -120,20 +120,20 @@ func (s *Server) replicationRoutes() {
 	s.handle(get, "/api/warren/audit", administrator, s.listAudit)
 }
 
-// sightsOf asks all nodes what they know of the cluster.
-func (s *Server) sightsOf(ctx context.Context) []Sight {
-	return described[Sight](ctx, s, question{About: aboutSight})
+// clusterViews asks every node for its view of the cluster.
+func (s *Server) clusterViews(ctx context.Context) []Sight {
+	return collect[Sight](ctx, s, nodeRequest{About: aboutClusterView})
 }
 
-// sightsJSON is the cluster as its nodes see it.
-type sightsJSON struct {
-	Nodes      []sightJSON                   `json:"nodes"`
+// clusterJSON is the cluster as its nodes see it.
+type clusterJSON struct {
+	Nodes      []clusterNodeJSON             `json:"nodes"`
 	Sight      map[string]map[string]bool    `json:"sight" renamed:"reachability"` // of a node: which others it sees
 	RoundTrips map[string]map[string]float64 `json:"round_trips"`                  // of a node: how many ms others took to answer it
 	Tolerance  toleranceJSON                 `json:"failure_tolerance"`
 }
 
-type sightJSON struct {
+type clusterNodeJSON struct {
 	Name     string  `json:"name"`
 	Zone     string  `json:"zone"`
 	Leads    int     `json:"leads" renamed:"groups_led"`
@@ -141,10 +141,10 @@ type sightJSON struct {
 	SyncTime float64 `json:"fsync_p99"` // ms
 }
 
-func (s *Server) sights(w http.ResponseWriter, r *http.Request, _ params) {
-	all := sightsJSON{Nodes: []sightJSON{}, Sight: make(map[string]map[string]bool), RoundTrips: make(map[string]map[string]float64)}
-	sights := s.sightsOf(r.Context())
-	all.Tolerance = tolerance(s.cfg.Health(), sights, s.standing(sights))
+func (s *Server) getCluster(w http.ResponseWriter, r *http.Request, _ params) {
+	all := clusterJSON{Nodes: []clusterNodeJSON{}, Sight: make(map[string]map[string]bool), RoundTrips: make(map[string]map[string]float64)}
+	sights := s.clusterViews(r.Context())
+	all.Tolerance = tolerance(s.cfg.Health(), sights, s.groupStatuses(sights))
 	for _, n := range sights {
 		leads := 0
 		for _, g := range n.Groups {
@@ -152,7 +152,7 @@ func (s *Server) sights(w http.ResponseWriter, r *http.Request, _ params) {
 				leads++
 			}
 		}
-		all.Nodes = append(all.Nodes, sightJSON{n.Node, n.Zone, leads, len(n.Groups), n.SyncTime})
+		all.Nodes = append(all.Nodes, clusterNodeJSON{n.Node, n.Zone, leads, len(n.Groups), n.SyncTime})
 		all.Sight[n.Node], all.RoundTrips[n.Node] = make(map[string]bool), make(map[string]float64)
 		maps.Copy(all.RoundTrips[n.Node], n.RoundTrips)
 		for _, other := range s.cfg.Nodes.Names() {
@@ -171,7 +171,7 @@ func (s *Server) listGroups(w http.ResponseWriter, r *http.Request, _ params) {
 			}
 		}
 	})
-	list := s.standing(s.sightsOf(r.Context()))
+	list := s.groupStatuses(s.clusterViews(r.Context()))
 	for i := range list {
 		list[i].Queues = queues[list[i].ID]
 	}
@@ -181,8 +181,8 @@ func (s *Server) listGroups(w http.ResponseWriter, r *http.Request, _ params) {
 	replyList(w, r, list)
 }
 
-// standing is how all queue groups stand, by what the nodes say.
-func (s *Server) standing(sights []Sight) []groupJSON {
+// groupStatuses returns the status of every queue group, based on the nodes' views.
+func (s *Server) groupStatuses(sights []Sight) []groupJSON {
 	list := []groupJSON{}
 	for _, plan := range s.cfg.Nodes.Groups() {
 		list = append(list, groupOf(plan, sights))
@@ -240,11 +240,11 @@ func groupOf(plan GroupPlan, sights []Sight) groupJSON {
 	for _, node := range voterNames(plan, leader) {
 		if i := slices.Index(replaced, node); i >= 0 { // what a new node of that name reports is about another replica
 			replaced, missing = slices.Delete(replaced, i, i+1), true
-			g.Replicas = append(g.Replicas, replicaLook{Node: node, Voter: true})
+			g.Replicas = append(g.Replicas, groupReplicaJSON{Node: node, Voter: true})
 			continue
 		}
 		m, alive := members[node]
-		look := replicaLook{Node: node, Alive: alive, Voter: g.Leader == "" || g.Leader == node, Damaged: m.Damaged}
+		look := groupReplicaJSON{Node: node, Alive: alive, Voter: g.Leader == "" || g.Leader == node, Damaged: m.Damaged}
 		if i := slices.IndexFunc(leader.Followers, func(f Follower) bool { return f.Node == node }); i >= 0 {
 			f := leader.Followers[i]
 			look.Voter, look.Behind, look.Bytes, look.Since, look.Heard = f.Voter, leader.Last-min(f.Last, leader.Last), f.Bytes, f.Since, f.Heard

@@ -122,7 +122,7 @@ func TestWhatReplicasLackIsSaid(t *testing.T) {
 		}}},
 		{Node: "n3", Groups: []GroupMember{{Group: 7, Lately: 3, Bytes: 8000}}},
 	})
-	if want := (replicaLook{Node: "n2", Voter: true, Behind: 30, Bytes: 4096, Since: 1700, Heard: 1699}); g.Replicas[1] != want {
+	if want := (groupReplicaJSON{Node: "n2", Voter: true, Behind: 30, Bytes: 4096, Since: 1700, Heard: 1699}); g.Replicas[1] != want {
 		t.Errorf("%+v, want %+v", g.Replicas[1], want)
 	}
 	if g.LeaderSince != 1600 || g.Lately != 3 || g.Bytes != 9000 {

@@ -21,7 +21,7 @@ func (s *Server) resetStatistics(w http.ResponseWriter, r *http.Request, p param
 	if !s.hasNode(w, p) {
 		return
 	}
-	s.ask(r.Context(), question{About: aboutFiguresAnew, Name: p["node"]})
+	s.queryNodes(r.Context(), nodeRequest{About: aboutResetStats, Name: p["node"]})
 	s.audit(r, "statistics.reset", "node", p["node"])
 	done(w, false)
 }

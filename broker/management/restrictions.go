@@ -29,8 +29,8 @@ func (x *Restrictions) replicas() string {
 }
 
 // restricted lets a request through to h unless a restriction is in its way; closed says why one is in everybody's.
-func (s *Server) restricted(closed string, need right, h handler) handler {
-	if closed == "" && (need <= newcomer || !s.cfg.Restrictions.Passwords) {
+func (s *Server) restricted(closed string, need accessLevel, h handler) handler {
+	if closed == "" && (need <= loggingIn || !s.cfg.Restrictions.Passwords) {
 		return h
 	}
 	return func(w http.ResponseWriter, r *http.Request, p params) {

@@ -8,12 +8,12 @@ import (
 const get, put, post, del = http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete
 
 // handle adds a method of a pattern for callers that have a right.
-func (s *Server) handle(method, pattern string, need right, h handler) {
+func (s *Server) handle(method, pattern string, need accessLevel, h handler) {
 	s.handleUnless("", method, pattern, need, h)
 }
 
 // handleUnless is handle for what a restriction may close to all: closed says why it does; "": it does not.
-func (s *Server) handleUnless(closed, method, pattern string, need right, h handler) {
+func (s *Server) handleUnless(closed, method, pattern string, need accessLevel, h handler) {
 	s.served = append(s.served, route{method, pattern, need})
 	if strings.Contains(pattern, "{node}") {
 		h = s.ofNode(h)
@@ -24,7 +24,7 @@ func (s *Server) handleUnless(closed, method, pattern string, need right, h hand
 // routes are all that is served. What each is for, reference.txt says.
 func (s *Server) routes() {
 	s.clusterRoutes()
-	s.orderRoutes()
+	s.adminCommandRoutes()
 	s.replicaRoutes()
 	s.replicationRoutes()
 	s.healthRoutes()
@@ -65,7 +65,9 @@ func (s *Server) clusterRoutes() {
 }
 
 func (s *Server) healthRoutes() {
-	h := func(path string, need right, check handler) { s.handle(get, "/api/health/checks/"+path, need, check) }
+	h := func(path string, need accessLevel, check handler) {
+		s.handle(get, "/api/health/checks/"+path, need, check)
+	}
 	h("is-in-service", anyone, s.inService)
 	h("below-node-connection-limit", anyone, s.belowConnectionLimit)
 	h("ready-to-serve-clients", anyone, s.readyToServe)
@@ -87,7 +89,7 @@ func (s *Server) healthRoutes() {
 
 	s.handle(get, "/api/healthchecks/node", manager, s.nodeCheck)
 	s.handle(get, "/api/healthchecks/node/{node}", manager, s.nodeCheck)
-	s.handle(get, "/api/aliveness-test/{vhost}", visitor, s.aliveness)
+	s.handle(get, "/api/aliveness-test/{vhost}", vhostUser, s.aliveness)
 }
 
 func (s *Server) vhostRoutes() {
@@ -144,7 +146,7 @@ func (s *Server) userRoutes() {
 func (s *Server) callerRoutes() {
 	h := s.handle
 	h(get, "/api/whoami", manager, s.whoami)
-	h(post, "/api/login", newcomer, s.login)
+	h(post, "/api/login", loggingIn, s.login)
 	h(del, "/api/login", manager, s.logout)
 	h(get, "/api/auth", manager, s.authSettings)
 	h(get, "/api/auth/hash_password/{password}", administrator, s.hashPassword)
@@ -161,9 +163,9 @@ func (s *Server) callerRoutes() {
 
 func (s *Server) policyRoutes() {
 	h := s.handle
-	of := func(path, closed string, maker right, x policies) {
-		h(get, path, visitor, scoped(s, x.all))
-		h(get, path+"/{vhost}", visitor, scoped(s, x.all))
+	of := func(path, closed string, maker accessLevel, x policies) {
+		h(get, path, vhostUser, scoped(s, x.all))
+		h(get, path+"/{vhost}", vhostUser, scoped(s, x.all))
 		s.handleUnless(closed, get, path+"/{vhost}/{name}", maker, x.get)
 		s.handleUnless(closed, put, path+"/{vhost}/{name}", maker, x.put)
 		s.handleUnless(closed, del, path+"/{vhost}/{name}", maker, x.del)
@@ -193,41 +195,41 @@ func (s *Server) definitionRoutes() {
 
 func (s *Server) queueRoutes() {
 	h := s.handle
-	h(get, "/api/queues", visitor, s.listQueues)
-	h(get, "/api/queues/detailed", visitor, s.listQueues)
-	h(get, "/api/queues/{vhost}", visitor, s.listQueues)
-	h(get, "/api/queues/{vhost}/{queue}", visitor, s.getQueue)
-	h(put, "/api/queues/{vhost}/{queue}", visitor, s.putQueue)
-	h(del, "/api/queues/{vhost}/{queue}", visitor, s.deleteQueue)
-	h(get, "/api/queues/{vhost}/{queue}/bindings", visitor, s.queueBindings)
-	h(del, "/api/queues/{vhost}/{queue}/contents", visitor, s.purgeQueue)
-	h(post, "/api/queues/{vhost}/{queue}/get", visitor, s.getMessages)
+	h(get, "/api/queues", vhostUser, s.listQueues)
+	h(get, "/api/queues/detailed", vhostUser, s.listQueues)
+	h(get, "/api/queues/{vhost}", vhostUser, s.listQueues)
+	h(get, "/api/queues/{vhost}/{queue}", vhostUser, s.getQueue)
+	h(put, "/api/queues/{vhost}/{queue}", vhostUser, s.putQueue)
+	h(del, "/api/queues/{vhost}/{queue}", vhostUser, s.deleteQueue)
+	h(get, "/api/queues/{vhost}/{queue}/bindings", vhostUser, s.queueBindings)
+	h(del, "/api/queues/{vhost}/{queue}/contents", vhostUser, s.purgeQueue)
+	h(post, "/api/queues/{vhost}/{queue}/get", vhostUser, s.getMessages)
 	h(post, "/api/queues/{vhost}/{queue}/actions", administrator, s.queueAction)
-	h(get, "/api/users/{user}/queues", visitor, s.userQueues)
-	h(get, "/api/warren/queues/{vhost}/{queue}/explain", visitor, s.explain)
-	h(get, "/api/warren/queues/{vhost}/{queue}/consumers", visitor, s.queueConsumers)
+	h(get, "/api/users/{user}/queues", vhostUser, s.userQueues)
+	h(get, "/api/warren/queues/{vhost}/{queue}/explain", vhostUser, s.explain)
+	h(get, "/api/warren/queues/{vhost}/{queue}/consumers", vhostUser, s.queueConsumers)
 }
 
 // exchangeRoutes are for exchanges and bindings.
 func (s *Server) exchangeRoutes() {
 	h := s.handle
-	h(get, "/api/exchanges", visitor, s.listExchanges)
-	h(get, "/api/exchanges/{vhost}", visitor, s.listExchanges)
-	h(get, "/api/exchanges/{vhost}/{exchange}", visitor, s.getExchange)
-	h(put, "/api/exchanges/{vhost}/{exchange}", visitor, s.putExchange)
-	h(del, "/api/exchanges/{vhost}/{exchange}", visitor, s.deleteExchange)
-	h(get, "/api/exchanges/{vhost}/{exchange}/bindings/source", visitor, scoped(s, s.ofExchange(true)))
-	h(get, "/api/exchanges/{vhost}/{exchange}/bindings/destination", visitor, scoped(s, s.ofExchange(false)))
-	h(post, "/api/exchanges/{vhost}/{exchange}/publish", visitor, s.publishMessage)
-	h(post, "/api/exchanges/{vhost}//publish", visitor, s.publishMessage) // to the default exchange
+	h(get, "/api/exchanges", vhostUser, s.listExchanges)
+	h(get, "/api/exchanges/{vhost}", vhostUser, s.listExchanges)
+	h(get, "/api/exchanges/{vhost}/{exchange}", vhostUser, s.getExchange)
+	h(put, "/api/exchanges/{vhost}/{exchange}", vhostUser, s.putExchange)
+	h(del, "/api/exchanges/{vhost}/{exchange}", vhostUser, s.deleteExchange)
+	h(get, "/api/exchanges/{vhost}/{exchange}/bindings/source", vhostUser, scoped(s, s.ofExchange(true)))
+	h(get, "/api/exchanges/{vhost}/{exchange}/bindings/destination", vhostUser, scoped(s, s.ofExchange(false)))
+	h(post, "/api/exchanges/{vhost}/{exchange}/publish", vhostUser, s.publishMessage)
+	h(post, "/api/exchanges/{vhost}//publish", vhostUser, s.publishMessage) // to the default exchange
 
-	h(get, "/api/bindings", visitor, scoped(s, s.bindings))
-	h(get, "/api/bindings/{vhost}", visitor, scoped(s, s.bindings))
+	h(get, "/api/bindings", vhostUser, scoped(s, s.bindings))
+	h(get, "/api/bindings/{vhost}", vhostUser, scoped(s, s.bindings))
 	of := func(ends string, x between) {
-		h(get, ends, visitor, scoped(s, x.all))
-		h(post, ends, visitor, x.post)
-		h(get, ends+"/{props}", visitor, x.get)
-		h(del, ends+"/{props}", visitor, x.del)
+		h(get, ends, vhostUser, scoped(s, x.all))
+		h(post, ends, vhostUser, x.post)
+		h(get, ends+"/{props}", vhostUser, x.get)
+		h(del, ends+"/{props}", vhostUser, x.del)
 	}
 	of("/api/bindings/{vhost}/e/{source}/q/{destination}", between{s, false})
 	of("/api/bindings/{vhost}/e/{source}/e/{destination}", between{s, true})
@@ -237,9 +239,9 @@ func (s *Server) exchangeRoutes() {
 func (s *Server) messageRoutes() {
 	for _, of := range []string{"queues/{vhost}/{queue}", "exchanges/{vhost}/{exchange}"} {
 		path := "/api/warren/" + of + "/messages"
-		s.handle(get, path, visitor, s.browseMessages)
+		s.handle(get, path, vhostUser, s.browseMessages)
 		for _, what := range []string{"delete", "move", "requeue"} {
-			s.handle(post, path+"/"+what, visitor, s.operateMessages(what))
+			s.handle(post, path+"/"+what, vhostUser, s.operateMessages(what))
 		}
 	}
 }
@@ -254,11 +256,11 @@ func (s *Server) clientRoutes() {
 	h(get, "/api/connections/{name}/sessions", manager, s.connectionSessions)
 	h(get, "/api/connections/username/{user}", owner, s.listConnections)
 	h(del, "/api/connections/username/{user}", owner, s.deleteConnectionsOf)
-	h(get, "/api/vhosts/{vhost}/connections", visitor, s.listConnections)
+	h(get, "/api/vhosts/{vhost}/connections", vhostUser, s.listConnections)
 
 	h(get, "/api/channels", manager, s.listChannels)
 	h(get, "/api/channels/{name}", manager, s.getChannel)
-	h(get, "/api/vhosts/{vhost}/channels", visitor, s.listChannels)
+	h(get, "/api/vhosts/{vhost}/channels", vhostUser, s.listChannels)
 
 	h(get, "/api/consumers", manager, s.listConsumers)
 	h(get, "/api/consumers/{vhost}", manager, s.listConsumers)

@@ -95,11 +95,11 @@ func detail(s stats.Schema, f *stats.Figures, r *stats.Ranges, column int) detai
 	return d
 }
 
-// figureMap shows the columns of a family as name and name_details.
-type figureMap map[string]any
+// statsMap holds each column of a family under the keys name and name_details.
+type statsMap map[string]any
 
-func figuresOf(s stats.Schema, f *stats.Figures, r *stats.Ranges, family stats.Family) figureMap {
-	m := make(figureMap, 2*len(s))
+func statsOf(s stats.Schema, f *stats.Figures, r *stats.Ranges, family stats.Family) statsMap {
+	m := make(statsMap, 2*len(s))
 	for c := range s {
 		if s[c].Family != family {
 			continue

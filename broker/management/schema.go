@@ -16,7 +16,7 @@ type object = map[string]any
 type schemas object
 
 func (s schemas) of(t reflect.Type) object {
-	if t == reflect.TypeFor[figureMap]() {
+	if t == reflect.TypeFor[statsMap]() {
 		return object{"type": "object", "additionalProperties": s.figure()}
 	}
 	switch t.Kind() {
@@ -40,7 +40,7 @@ func (s schemas) of(t reflect.Type) object {
 	return object{"type": "integer"}
 }
 
-// figure is what a name has beside others in figureMap: a number, and how it moves.
+// figure is what a name has beside others in statsMap: a number, and how it moves.
 func (s schemas) figure() object {
 	return object{"anyOf": []any{object{"type": "integer"}, s.named(reflect.TypeFor[details]())}}
 }

@@ -53,8 +53,8 @@ func (s *Server) authSettings(w http.ResponseWriter, _ *http.Request, _ params) 
 
 // What the page needs before anybody has logged in lies beside its files, not in the API, which wants to know who asks.
 const (
-	waysFile = "login.json" // how people log in
-	wayOut   = "login"      // to an identity provider
+	loginMethodsFile = "login.json" // how people log in
+	providerRedirect = "login"      // to an identity provider
 	// callback is where RabbitMQ's page has identity providers send people back to, who may know no other.
 	callback = "js/oidc-oauth/login-callback.html"
 )
@@ -64,7 +64,7 @@ func (s *Server) beside(page http.Handler) http.HandlerFunc {
 	if page == nil {
 		return func(w http.ResponseWriter, _ *http.Request) { missing(w) }
 	}
-	own := map[string]http.HandlerFunc{"/" + waysFile: s.waysIn, "/" + wayOut: s.signIn, "/" + callback: comeBack}
+	own := map[string]http.HandlerFunc{"/" + loginMethodsFile: s.loginMethods, "/" + providerRedirect: s.signIn, "/" + callback: comeBack}
 	return func(w http.ResponseWriter, r *http.Request) {
 		h, ok := own[r.URL.Path]
 		if !ok {
@@ -77,21 +77,21 @@ func (s *Server) beside(page http.Handler) http.HandlerFunc {
 	}
 }
 
-// waysInJSON is all that strangers are told: what they have to know to log in.
-type waysInJSON struct {
-	Passwords bool        `json:"passwords"`
-	Providers []wayInJSON `json:"providers"` // in their order on the page
+// loginMethodsJSON is all that an unauthenticated client learns: what it needs in order to log in.
+type loginMethodsJSON struct {
+	Passwords bool                `json:"passwords"`
+	Providers []loginProviderJSON `json:"providers"` // in their order on the page
 }
 
-type wayInJSON struct {
+type loginProviderJSON struct {
 	Resource string `json:"resource"` // as the login there is asked for
 	Label    string `json:"label"`
 }
 
-func (s *Server) waysIn(w http.ResponseWriter, _ *http.Request) {
-	ways := waysInJSON{Passwords: s.cfg.Login.Passwords || len(s.cfg.Login.At) == 0, Providers: []wayInJSON{}}
+func (s *Server) loginMethods(w http.ResponseWriter, _ *http.Request) {
+	ways := loginMethodsJSON{Passwords: s.cfg.Login.Passwords || len(s.cfg.Login.At) == 0, Providers: []loginProviderJSON{}}
 	for _, at := range s.cfg.Login.At {
-		ways.Providers = append(ways.Providers, wayInJSON{at.Server, cmp.Or(at.Label, at.Server)})
+		ways.Providers = append(ways.Providers, loginProviderJSON{at.Server, cmp.Or(at.Label, at.Server)})
 	}
 	reply(w, http.StatusOK, ways)
 }
@@ -161,8 +161,9 @@ func (s *Server) signIn(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, to, http.StatusFound)
 }
 
-// trade gets the token for the code in the form of a browser that comes back from the provider. If there is none, it answers.
-func (s *Server) trade(w http.ResponseWriter, r *http.Request) (tokenJSON, bool) {
+// exchangeCode exchanges the authorization code in a login form for a token. If that fails, it responds to the
+// request.
+func (s *Server) exchangeCode(w http.ResponseWriter, r *http.Request) (tokenJSON, bool) {
 	f := r.PostForm
 	at, back := s.at(w, r, f.Get("resource"), f.Get("page_url"))
 	if at == nil {

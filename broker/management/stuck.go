@@ -18,23 +18,23 @@ import (
 )
 
 const (
-	stuckMost = 100         // of each kind: a list of thousands would explain nothing
-	young     = time.Minute // how long a connection is new
-	restless  = 0.2         // connections a second, opened and closed again, that are worth a word
+	maxStuck            = 100         // of each kind: a list of thousands would explain nothing
+	recentConnectionAge = time.Minute // how long a connection counts as recent
+	minChurnRate        = 0.2         // the lowest connection churn that is reported, in connections per second
 )
 
 // stuckJSON is what usually holds messages up, the worst of each kind first. Each node finds its own part, so that what
 // travels is as little as what is wrong; queues that nobody leads are nobody's part, and found by who is asked.
 type stuckJSON struct {
-	Blocked        []stuckClient     `json:"blocked"`        // publishers that wait
-	Leaderless     []leaderlessQueue `json:"leaderless"`     // that take and deliver nothing
-	Unacknowledged []stuckQueue      `json:"unacknowledged"` // whose consumers have messages and answer none
-	Unconsumed     []stuckQueue      `json:"unconsumed"`     // with messages, without consumers
-	Undelivered    []stuckQueue      `json:"undelivered"`    // with both, and nothing moves
-	Unroutable     []stuckChannel    `json:"unroutable"`     // that publish what no queue is bound for
-	Transactional  []stuckChannel    `json:"transactional"`
-	Turnover       float64           `json:"turnover" renamed:"connection_churn_rate"` // connections a second that are opened and closed again; 0: few
-	Newcomers      []arrival         `json:"newcomers" renamed:"recent_connections"`
+	Blocked        []stuckClient       `json:"blocked"`        // publishers that wait
+	Leaderless     []leaderlessQueue   `json:"leaderless"`     // that take and deliver nothing
+	Unacknowledged []stuckQueue        `json:"unacknowledged"` // whose consumers have messages and answer none
+	Unconsumed     []stuckQueue        `json:"unconsumed"`     // with messages, without consumers
+	Undelivered    []stuckQueue        `json:"undelivered"`    // with both, and nothing moves
+	Unroutable     []stuckChannel      `json:"unroutable"`     // that publish what no queue is bound for
+	Transactional  []stuckChannel      `json:"transactional"`
+	Turnover       float64             `json:"turnover" renamed:"connection_churn_rate"` // connections opened and closed per second; 0 if below minChurnRate
+	Newcomers      []recentConnections `json:"newcomers" renamed:"recent_connections"`
 }
 
 type stuckClient struct {
@@ -72,8 +72,8 @@ type stuckChannel struct {
 	UncommittedAcks int64       `json:"acks_uncommitted"`
 }
 
-// arrival is whose connections are new.
-type arrival struct {
+// recentConnections counts the new connections of one user from one host.
+type recentConnections struct {
 	User             string `json:"user"`
 	PeerHost         string `json:"peer_host"`
 	UserProvidedName string `json:"user_provided_name,omitempty"` // of one of them
@@ -83,15 +83,15 @@ type arrival struct {
 // stuck answers with what the caller may know of it.
 func (s *Server) stuck(w http.ResponseWriter, r *http.Request, _ params) {
 	caller := callerOf(r.Context())
-	ask := question{About: aboutStuck, Order: ordering{Falling: true, Most: stuckMost, VHosts: s.visible(r.Context(), nil)}}
+	ask := nodeRequest{About: aboutStuck, Order: ordering{Falling: true, Most: maxStuck, VHosts: s.visible(r.Context(), nil)}}
 	if !caller.monitors() {
 		ask.Name = caller.user()
 	}
 	var sum stuckJSON
-	for _, part := range described[stuckJSON](r.Context(), s, ask) {
+	for _, part := range collect[stuckJSON](r.Context(), s, ask) {
 		sum.add(&part)
 	}
-	if sum.Turnover < restless {
+	if sum.Turnover < minChurnRate {
 		sum.Turnover, sum.Newcomers = 0, nil
 	}
 	sum.Leaderless = s.leaderlessQueues(r.Context(), ask.Order.VHosts)
@@ -121,8 +121,8 @@ func (j *stuckJSON) cut() {
 }
 
 // together counts the connections of one user and host as one.
-func together(list []arrival) []arrival {
-	of := make(map[[2]string]arrival)
+func together(list []recentConnections) []recentConnections {
+	of := make(map[[2]string]recentConnections)
 	for _, n := range list {
 		key := [2]string{n.User, n.PeerHost}
 		n.Connections += of[key].Connections
@@ -132,7 +132,7 @@ func together(list []arrival) []arrival {
 	return slices.Collect(maps.Values(of))
 }
 
-// worst keeps the first stuckMost of each list, by how bad they are, then by name.
+// worst keeps the first maxStuck of each list, by how bad they are, then by name.
 func worst[T interface{ bad() (float64, string) }](lists ...*[]T) {
 	for _, list := range lists {
 		slices.SortFunc(*list, func(a, b T) int {
@@ -140,7 +140,7 @@ func worst[T interface{ bad() (float64, string) }](lists ...*[]T) {
 			y, second := b.bad()
 			return cmp.Or(cmp.Compare(y, x), cmp.Compare(first, second))
 		})
-		*list = (*list)[:min(stuckMost, len(*list))]
+		*list = (*list)[:min(maxStuck, len(*list))]
 		fillList(list)
 	}
 }
@@ -154,14 +154,16 @@ func (q leaderlessQueue) bad() (float64, string) {
 func (q stuckQueue) bad() (float64, string) {
 	return float64(q.Ready + q.Unacked), q.VHost + "/" + q.Name
 }
-func (n arrival) bad() (float64, string) { return float64(n.Connections), n.User + "@" + n.PeerHost }
+func (n recentConnections) bad() (float64, string) {
+	return float64(n.Connections), n.User + "@" + n.PeerHost
+}
 func (c stuckChannel) bad() (float64, string) {
 	return c.Returned + c.Dropped + float64(c.Uncommitted+c.UncommittedAcks), fmt.Sprintf("%s %5d", c.Connection.Name, c.Number)
 }
 
 // leaderlessQueues are those of some vhosts whose groups nobody leads.
 func (s *Server) leaderlessQueues(ctx context.Context, vhosts []string) (list []leaderlessQueue) {
-	sights, like := s.sightsOf(ctx), make(map[uint64]leaderlessQueue) // by group: its queues share all but their names
+	sights, like := s.clusterViews(ctx), make(map[uint64]leaderlessQueue) // by group: its queues share all but their names
 	for _, plan := range s.cfg.Nodes.Groups() {
 		if g := groupOf(plan, sights); g.Leader == "" {
 			like[plan.ID] = leaderlessQueue{Members: plan.Replicas, Online: g.electors()}
@@ -196,8 +198,8 @@ func (s *Server) ownStuck(ctx context.Context, user string, o *ordering) (j stuc
 		if c.State == "blocked" || c.State == "blocking" || c.State == "flow" {
 			j.Blocked = append(j.Blocked, client)
 		}
-		if now.Sub(time.UnixMilli(c.ConnectedAt)) < young {
-			j.Newcomers = append(j.Newcomers, arrival{c.User, c.PeerHost, c.UserProvidedName, 1})
+		if now.Sub(time.UnixMilli(c.ConnectedAt)) < recentConnectionAge {
+			j.Newcomers = append(j.Newcomers, recentConnections{c.User, c.PeerHost, c.UserProvidedName, 1})
 		}
 	}
 	for _, c := range s.cfg.Local.Channels("", second, &stats.Ranges{}) {

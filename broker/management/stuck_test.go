@@ -28,7 +28,7 @@ func stalled(t *testing.T) *world {
 	}
 	w.channels = []Channel{
 		{Number: 1, User: "boss", ConnectionDetails: ConnectionDetails{Name: "b"}, Transactional: true, Uncommitted: 3, UncommittedAcks: 1},
-		{Number: 2, User: "clerk", ConnectionDetails: ConnectionDetails{Name: "a"}, MessageStats: figureMap{"return_unroutable_details": details{Rate: 2}, "drop_unroutable_details": details{Rate: 1.5}}},
+		{Number: 2, User: "clerk", ConnectionDetails: ConnectionDetails{Name: "a"}, MessageStats: statsMap{"return_unroutable_details": details{Rate: 2}, "drop_unroutable_details": details{Rate: 1.5}}},
 	}
 	for i, f := range []leader.Figures{
 		{Ready: 9},                            // nobody consumes
@@ -103,14 +103,14 @@ func TestQueuesThatNobodyLeadsAreFound(t *testing.T) {
 // However much is wrong, a node tells the others no more than is shown.
 func TestWhatHoldsMessagesUpIsTheWorst(t *testing.T) {
 	w := newWorld(t)
-	for i := range 3 * stuckMost {
+	for i := range 3 * maxStuck {
 		w.clients = append(w.clients, Connection{Name: fmt.Sprintf("c%03d", i), State: "blocked"})
 	}
 	code, got := w.do("GET /api/warren/stuck")
-	if n := strings.Count(got, `"state":"blocked"`); code != http.StatusOK || n != stuckMost || !strings.HasPrefix(got, `{"blocked":[{"name":"c000"`) {
+	if n := strings.Count(got, `"state":"blocked"`); code != http.StatusOK || n != maxStuck || !strings.HasPrefix(got, `{"blocked":[{"name":"c000"`) {
 		t.Errorf("%d with %d: %.200s", code, n, got)
 	}
-	if perClient := w.told / (3 * stuckMost); perClient > 60 {
+	if perClient := w.told / (3 * maxStuck); perClient > 60 {
 		t.Errorf("nodes told %d bytes", w.told)
 	}
 }

@@ -101,7 +101,7 @@ func (s *Server) ImportFrom(ctx context.Context, name string, file []byte, adds 
 }
 
 func (s *Server) importFor(ctx context.Context, i *importer, file []byte) error {
-	err := i.take(ctx, file)
+	err := i.importFile(ctx, file)
 	i.rememberShared()
 	attrs := []any{"vhost", i.vhost}
 	for _, category := range sortedKeys(i.counts) {

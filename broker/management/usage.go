@@ -48,7 +48,7 @@ var usages = []usage{
 	{routes: "GET /api/warren/status", answer: map[string]any{}},
 	{routes: "POST /api/warren/authenticate", body: "username:string! password:string!"},
 	{routes: "GET /api/config/effective", answer: "", media: "text/plain"},
-	{routes: "GET /api/warren/cluster", answer: sightsJSON{}},
+	{routes: "GET /api/warren/cluster", answer: clusterJSON{}},
 	{routes: "GET /api/warren/groups", query: listing, answer: []groupJSON{}},
 	{routes: "PUT /api/warren/groups/{group}/leader", body: "node:string!"},
 	{routes: "POST /api/warren/rebalance", body: "type:string vhost_pattern:string queue_pattern:string", answer: rebalanceJSON{}},

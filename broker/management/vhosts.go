@@ -31,11 +31,11 @@ type vhostJSON struct {
 // vhostActivity is what goes on in a vhost.
 type vhostActivity struct {
 	lengthsJSON
-	ReceivedBytes uint64    `json:"recv_oct"`
-	ReceivedMove  details   `json:"recv_oct_details"`
-	SentBytes     uint64    `json:"send_oct"`
-	SentMove      details   `json:"send_oct_details"`
-	MessageStats  figureMap `json:"message_stats"`
+	ReceivedBytes uint64   `json:"recv_oct"`
+	ReceivedMove  details  `json:"recv_oct_details"`
+	SentBytes     uint64   `json:"send_oct"`
+	SentMove      details  `json:"send_oct_details"`
+	MessageStats  statsMap `json:"message_stats"`
 }
 
 // addActivity says of vhosts what goes on there, all over the cluster.
@@ -43,7 +43,7 @@ func (s *Server) addActivity(ctx context.Context, list []vhostJSON, asked stats.
 	all := s.totals(ctx, asked)
 	for i := range list {
 		v := all.of([]string{list[i].Name})
-		data := figuresOf(stats.VHostSchema, &v.Activity, &asked, stats.Data)
+		data := statsOf(stats.VHostSchema, &v.Activity, &asked, stats.Data)
 		a := vhostActivity{
 			lengthsJSON:  showLengths(stats.LengthSchema, &v.Lengths, &asked),
 			MessageStats: messageStats(&v, &asked),
@@ -55,9 +55,9 @@ func (s *Server) addActivity(ctx context.Context, list []vhostJSON, asked stats.
 }
 
 // messageStats is message_stats of a vhost, or of the sum of some.
-func messageStats(v *observe.VHost, asked *stats.Ranges) figureMap {
-	m := figuresOf(stats.VHostSchema, &v.Activity, asked, stats.Rates)
-	maps.Copy(m, figuresOf(stats.DiskSchema, &v.Disk, asked, stats.Rates))
+func messageStats(v *observe.VHost, asked *stats.Ranges) statsMap {
+	m := statsOf(stats.VHostSchema, &v.Activity, asked, stats.Rates)
+	maps.Copy(m, statsOf(stats.DiskSchema, &v.Disk, asked, stats.Rates))
 	return m
 }
 

@@ -66,7 +66,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request, _ params) {
 	given := tokenJSON{Scheme: "basic", Value: base64.StdEncoding.EncodeToString([]byte(f.Get("username") + ":" + f.Get("password")))}
 	if f.Has("code") {
 		var ok bool
-		if given, ok = s.trade(w, r); !ok {
+		if given, ok = s.exchangeCode(w, r); !ok {
 			return
 		}
 	}

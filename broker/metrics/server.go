@@ -31,7 +31,7 @@ const (
 	scrapeTime = 30 * time.Second
 	// singlesAtOnce bounds those of single objects.
 	singlesAtOnce = 2
-	// headerTime and headerBytes bound what a stranger may send.
+	// headerTime and headerBytes limit what an unauthenticated client may send.
 	headerTime  = 5 * time.Second
 	headerBytes = 16 << 10
 	idleTime    = 2 * time.Minute
@@ -167,7 +167,7 @@ func probe(check func() error) http.HandlerFunc {
 // ServeHTTP answers one request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
 
-// HTTP is how a network is answered: what a stranger may send, and how long he may take.
+// HTTP returns a server that limits how much an unauthenticated client may send and how long it may take.
 func (s *Server) HTTP() *http.Server {
 	return &http.Server{
 		Handler: s, ReadHeaderTimeout: headerTime, ReadTimeout: headerTime, WriteTimeout: 2 * scrapeTime, IdleTimeout: idleTime, MaxHeaderBytes: headerBytes,

@@ -35,9 +35,9 @@ type Observer interface {
 	Forget(ctx context.Context)
 }
 
-// question is what a node asks all others when a listing is asked of it: one for everything
-// that the listing needs.
-type question struct {
+// nodeRequest is what a node sends to all nodes to serve one HTTP request. A single nodeRequest asks for everything
+// that a listing needs. Its field names are part of the gob encoding between nodes.
+type nodeRequest struct {
 	About  string // one of the kinds below
 	Ranges stats.Ranges
 	Queues []queue.ID
@@ -55,34 +55,35 @@ type question struct {
 	Leaders map[uint64]string // by group: the node that a rebalance has assigned it to
 }
 
-// What a question may be about.
+// What a nodeRequest may be about. The values are sent between nodes, so they must not change.
 const (
-	aboutQueues    = "queues"     // those that are named
-	aboutAllQueues = "all queues" // all that were ever used
-	aboutColumn    = "column"     // the figure Name of queues, as far as it has changed Since
-	aboutTotals    = "totals"
-	aboutExchanges = "exchanges"   // of the vhost Name, or all
-	aboutClients   = "connections" // with the name Name, or all
-	aboutOwners    = "owners"
-	aboutChannels  = "channels"  // of the connection Name, or all
-	aboutConsumers = "consumers" // of the vhost Name, or all
-	aboutMemory    = "memory"
-	aboutNode      = "node"
-	aboutSight     = "sight"
-	aboutAudit     = "audit"
-	aboutLog       = "log"   // of the node Name: the newest Lines of those after the first After
-	aboutOrder     = "order" // to the node Name
-	aboutStuck     = "stuck" // of the clients of the user Name, or of all, and of the queues that Order leaves
-	aboutRebalance = "leaders, where they shall be"
+	aboutQueues       = "queues"     // those that are named
+	aboutAllQueues    = "all queues" // all that were ever used
+	aboutColumn       = "column"     // the figure Name of queues, as far as it has changed Since
+	aboutTotals       = "totals"
+	aboutExchanges    = "exchanges"   // of the vhost Name, or all
+	aboutClients      = "connections" // with the name Name, or all
+	aboutOwners       = "owners"
+	aboutChannels     = "channels"  // of the connection Name, or all
+	aboutConsumers    = "consumers" // of the vhost Name, or all
+	aboutMemory       = "memory"
+	aboutNode         = "node"
+	aboutClusterView  = "sight"
+	aboutAudit        = "audit"
+	aboutLog          = "log"   // of the node Name: the newest Lines of those after the first After
+	aboutAdminCommand = "order" // to the node Name
+	aboutStuck        = "stuck" // of the clients of the user Name, or of all, and of the queues that Order leaves
+	aboutRebalance    = "leaders, where they shall be"
 
-	aboutAttempts     = "attempts" // to log in on the node Name
-	aboutSources      = "sources"  // of these attempts
-	aboutAttemptsAnew = "attempts, counted anew"
-	aboutFiguresAnew  = "figures, sampled anew" // of the node Name, or of all
+	aboutAttempts      = "attempts" // to log in on the node Name
+	aboutSources       = "sources"  // of these attempts
+	aboutResetAttempts = "attempts, counted anew"
+	aboutResetStats    = "figures, sampled anew" // of the node Name, or of all
 )
 
-// answer is a node's part of a listing. Only what was asked about is set.
-type answer struct {
+// nodeResponse is one node's part of a listing. Only the fields that were requested are set. Its field names are part
+// of the gob encoding between nodes.
+type nodeResponse struct {
 	Node       string
 	Queues     []observe.Queue
 	Heads      map[queue.ID]int64
@@ -117,12 +118,12 @@ type Local interface {
 
 // Answer answers what another node's Server asks; nothing when it does not know the question.
 func (s *Server) Answer(ctx context.Context, asked []byte) []byte {
-	var q question
+	var q nodeRequest
 	if err := gob.NewDecoder(bytes.NewReader(asked)).Decode(&q); err != nil {
 		s.logger.Warn("cannot decode management request from another node", "error", err)
 		return nil
 	}
-	a := answer{Node: s.cfg.Nodes.Self()}
+	a := nodeResponse{Node: s.cfg.Nodes.Self()}
 	o := s.cfg.Observer
 	switch q.About {
 	case aboutQueues:
@@ -157,7 +158,7 @@ func (s *Server) Answer(ctx context.Context, asked []byte) []byte {
 		a.JSON = objects(s, []Memory{s.cfg.Local.Memory()})
 	case aboutNode:
 		a.JSON = objects(s, []Node{s.ownNode(ctx, &q.Ranges)})
-	case aboutSight:
+	case aboutClusterView:
 		a.JSON = objects(s, []Sight{s.cfg.Local.Sight()})
 	case aboutAudit:
 		a.JSON = append(s.changes.all(), s.byClients.all()...)
@@ -168,18 +169,18 @@ func (s *Server) Answer(ctx context.Context, asked []byte) []byte {
 		a.JSON = objects(s, []logJSON{s.ownLog(q.After, q.Lines)})
 	case aboutStuck:
 		a.JSON = objects(s, []stuckJSON{s.ownStuck(ctx, q.Name, &q.Order)})
-	case aboutOrder:
+	case aboutAdminCommand:
 		if q.Name != a.Node {
 			return nil
 		}
-		a.JSON = objects(s, []obeyed{s.obey(q.Tell, q.Value)})
+		a.JSON = objects(s, []adminCommandResult{s.runAdminCommand(q.Tell, q.Value)})
 	case aboutRebalance:
 		s.transferLeaders(q.Leaders)
-	case aboutFiguresAnew:
+	case aboutResetStats:
 		if q.Name == "" || q.Name == a.Node {
 			o.Forget(ctx)
 		}
-	case aboutAttempts, aboutSources, aboutAttemptsAnew:
+	case aboutAttempts, aboutSources, aboutResetAttempts:
 		if q.Name != a.Node {
 			return nil
 		}
@@ -211,11 +212,11 @@ func objects[T any](s *Server, list []T) (all [][]byte) {
 	return all
 }
 
-// ask puts a question to all nodes, this one included, and returns the answers that came.
-func (s *Server) ask(ctx context.Context, q question) []answer {
-	var all []answer
+// queryNodes sends a request to all nodes, including this one, and returns the responses that arrived.
+func (s *Server) queryNodes(ctx context.Context, q nodeRequest) []nodeResponse {
+	var all []nodeResponse
 	for _, raw := range s.cfg.Clients.AskAll(ctx, encode(q)) {
-		var a answer
+		var a nodeResponse
 		if len(raw) == 0 { // a node of an earlier version
 			continue
 		}
@@ -229,10 +230,10 @@ func (s *Server) ask(ctx context.Context, q question) []answer {
 	return all
 }
 
-// described are the objects of all nodes' answers to a question.
-func described[T any](ctx context.Context, s *Server, q question) []T {
+// collect returns the JSON objects in all nodes' responses to a request.
+func collect[T any](ctx context.Context, s *Server, q nodeRequest) []T {
 	list := []T{}
-	for _, a := range s.ask(ctx, q) {
+	for _, a := range s.queryNodes(ctx, q) {
 		for _, raw := range a.JSON {
 			var v T
 			if err := json.Unmarshal(raw, &v); err != nil {

@@ -9,11 +9,11 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// Order is what an operator may tell a node's process to do, as the audit has it. What it changes
+// Order is an admin command for a node's process, named as in the audit log. Its effect
 // lasts until the node restarts.
 type Order string
 
-// The orders; some have a value.
+// The admin commands. Some take a value.
 const (
 	SetLogLevel      Order = "log.level"
 	RotateLog        Order = "log.rotate"
@@ -24,9 +24,9 @@ const (
 	ResumeListeners  Order = "listeners.resume"
 )
 
-func (s *Server) orderRoutes() {
+func (s *Server) adminCommandRoutes() {
 	order := func(method, path string, o Order, valued bool) {
-		s.handle(method, "/api/warren/nodes/{node}/"+path, administrator, s.order(o, valued))
+		s.handle(method, "/api/warren/nodes/{node}/"+path, administrator, s.adminCommand(o, valued))
 	}
 	order(put, "log/level", SetLogLevel, true)
 	order(post, "log/rotation", RotateLog, false)
@@ -41,13 +41,14 @@ func (s *Server) orderRoutes() {
 	s.handle(post, "/api/warren/authenticate", administrator, s.tryLogin)
 }
 
-// obeyed is a node's answer to an order.
-type obeyed struct {
+// adminCommandResult is a node's response to an admin command.
+type adminCommandResult struct {
 	Refusal string `json:"refusal"` // "": it is done
 }
 
-// order has the node that the path names carry one out: it does so itself, whichever node was asked.
-func (s *Server) order(o Order, valued bool) handler {
+// adminCommand returns a handler that runs an admin command on the node in the path, whichever node received the
+// request.
+func (s *Server) adminCommand(o Order, valued bool) handler {
 	return func(w http.ResponseWriter, r *http.Request, p params) {
 		if !s.hasNode(w, p) {
 			return
@@ -67,7 +68,7 @@ func (s *Server) order(o Order, valued bool) handler {
 			attrs = append(attrs, "value", value)
 		}
 		s.audit(r, string(o), attrs...) // first: it may be done although nobody hears of that
-		refusal, err := s.tell(r.Context(), p["node"], o, value)
+		refusal, err := s.sendAdminCommand(r.Context(), p["node"], o, value)
 		switch {
 		case err != nil:
 			unavailable(w, err)
@@ -79,18 +80,18 @@ func (s *Server) order(o Order, valued bool) handler {
 	}
 }
 
-// tell gives a node an order, and says why it refuses.
-func (s *Server) tell(ctx context.Context, node string, o Order, value string) (refusal string, err error) {
+// sendAdminCommand runs an admin command on a node, and returns the node's reason if it refuses.
+func (s *Server) sendAdminCommand(ctx context.Context, node string, o Order, value string) (refusal string, err error) {
 	if node == s.cfg.Nodes.Self() {
-		return s.obey(o, value).Refusal, nil
+		return s.runAdminCommand(o, value).Refusal, nil
 	}
-	for _, a := range described[obeyed](ctx, s, question{About: aboutOrder, Name: node, Tell: o, Value: value}) {
+	for _, a := range collect[adminCommandResult](ctx, s, nodeRequest{About: aboutAdminCommand, Name: node, Tell: o, Value: value}) {
 		return a.Refusal, nil
 	}
 	return "", errors.New("node " + node + " is not responding")
 }
 
-func (s *Server) obey(o Order, value string) (a obeyed) {
+func (s *Server) runAdminCommand(o Order, value string) (a adminCommandResult) {
 	if err := s.cfg.Local.Obey(o, value); err != nil {
 		a.Refusal = err.Error()
 	}

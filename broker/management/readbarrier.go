@@ -32,7 +32,7 @@ const catchUpTime = 4 * time.Second
 
 // caughtUp lets a caller who was allowed through to h when this node has caught up, where the route calls for that, and if
 // he is still allowed then. Without a majority a change is refused, and an export has what this node knows.
-func (s *Server) caughtUp(method, pattern string, need right, h handler) handler {
+func (s *Server) caughtUp(method, pattern string, need accessLevel, h handler) handler {
 	exports := method == get && slices.Contains(exportPaths, pattern)
 	if !exports && !changesDefinitions(method, pattern) {
 		return h
@@ -59,7 +59,7 @@ func (s *Server) caughtUp(method, pattern string, need right, h handler) handler
 }
 
 // stillAllowed judges the caller of a request once more, which is no other attempt. Where it refuses it answers, and returns nil.
-func (s *Server) stillAllowed(w http.ResponseWriter, r *http.Request, need right, p params) *Caller {
+func (s *Server) stillAllowed(w http.ResponseWriter, r *http.Request, need accessLevel, p params) *Caller {
 	c := callerOf(r.Context())
 	if c.operator {
 		return c

@@ -8,30 +8,30 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// right is what a route asks of its caller.
-type right int
+// accessLevel is what a route requires of its caller.
+type accessLevel int
 
-// The rights, from none to all. Where a path names no vhost, access to it is not asked.
+// The access levels, from none to all. Access to a vhost is checked only if the path names one.
 const (
-	anyone        right = iota // also who does not say who it is
-	newcomer                   // a tag of the HTTP API; the credentials are in the body, and the handler checks them
-	manager                    // a tag of the HTTP API
-	visitor                    // likewise, and access to the vhost
-	observer                   // likewise, or monitoring
-	policymaker                // policymaker, and access to the vhost
-	owner                      // being the user that the path names; else monitoring to look and administrator to change
-	monitor                    // monitoring
-	administrator              // administrator
+	anyone        accessLevel = iota // including unauthenticated clients
+	loggingIn                        // a tag of the HTTP API; the credentials are in the body, and the handler checks them
+	manager                          // a tag of the HTTP API
+	vhostUser                        // a tag of the HTTP API, and access to the vhost
+	observer                         // the same as vhostUser, or monitoring
+	policymaker                      // policymaker, and access to the vhost
+	owner                            // being the user that the path names; else monitoring to look and administrator to change
+	monitor                          // monitoring
+	administrator                    // administrator
 )
 
 // grants says whether a caller that may use the HTTP API at all has a right on what
 // the path names; if not, why.
-func (s *Server) grants(c *Caller, need right, method string, p params) (refusal string) {
+func (s *Server) grants(c *Caller, need accessLevel, method string, p params) (refusal string) {
 	vhost, named := p["vhost"]
 	named = named && s.hasVHost(vhost) // what does not exist is not found later
 	ok := true
 	switch need {
-	case visitor:
+	case vhostUser:
 		ok, refusal = !named || c.visits(vhost), "User not authorised to access virtual host"
 	case observer:
 		ok, refusal = !named || c.learnsOf(vhost), "User not authorised to access virtual host"
