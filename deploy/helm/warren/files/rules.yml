@@ -40,7 +40,7 @@ groups:
           summary: "{{ $value }} queue groups led by {{ $labels.instance }} are missing a replica"
           description: The groups are available, but one more failure may stop them. Start the missing node. If the cluster has other nodes to use, the replicas are rebuilt there automatically.
       - alert: WarrenReplicaDamaged
-        expr: increase(warren_log_damages_total[1h]) > 0 or warren_replicas_damaged > 0
+        expr: increase(warren_log_corruptions_total[1h]) > 0 or warren_replicas_corrupt > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} read corrupt data from its disk"
