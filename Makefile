@@ -1,4 +1,4 @@
-# Warren. `make run` starts a three-node cluster here, `make test` runs the tests (docs/testing.md).
+# `make run` starts a local three-node cluster. `make test` runs the tests (see docs/testing.md).
 GO      ?= go
 BIN     := $(CURDIR)/bin
 TOOLS   := $(BIN)/tools
@@ -19,42 +19,42 @@ export PATH := $(TOOLS):$(PATH)
 
 all: build
 
-build: ## bin/warren and bin/warrenctl, static
+build: ## build the static binaries bin/warren and bin/warrenctl
 	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o '$(BIN)/' ./cmd/warren ./cmd/warrenctl
 
-rootfs: ## the files of the image, in bin/rootfs
+rootfs: ## lay out the container image's files in bin/rootfs
 	CGO_ENABLED=0 GOOS=linux $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o '$(BIN)/linux/warren' ./cmd/warren
 	@./deploy/docker/rootfs '$(BIN)/linux/warren' '$(BIN)/rootfs'
 
-image: rootfs ## the image $(IMAGE), without any registry
+image: rootfs ## build the container image $(IMAGE) without pulling a base image
 	sed -f deploy/docker/prebuilt.sed deploy/docker/Dockerfile | docker build -t $(IMAGE) -f - .
 
-release: $(TOOLS)/cyclonedx-gomod ## archives, Debian packages, bills of materials and checksums, in bin/release
+release: $(TOOLS)/cyclonedx-gomod ## build archives, Debian packages, bills of materials and checksums in bin/release
 	./deploy/release '$(VERSION)' $(PLATFORMS)
 
-run: build ## a three-node cluster on this machine, data in ./data; OFFSET is added to its ports
+run: build ## start a local three-node cluster with its data in ./data; OFFSET is added to every port
 	@exec '$(BIN)/warren' dev --nodes 3 --data ./data --offset $(OFFSET)
 
-test: ## the fast suites, which CI runs; installs their dependencies
+test: ## run the fast suites, as CI does, and install their dependencies
 	@./test/all fast
 
-test-full: ## the fast and the slow suites, or a selection: make test-full SUITES="compose kubernetes"
+test-full: ## run the fast and slow suites, or a selection: make test-full SUITES="compose kubernetes"
 	@./test/all $(SUITES)
 
-chaos: build ## a 30-minute fault campaign on real processes; uses sudo when not run as root
+chaos: build ## run a 30-minute fault campaign on real processes; uses sudo when not run as root
 	@./test/deps
 	WARREN_BIN="$${WARREN_BIN:-$(BIN)/warren}" $(GO) run -exec $(CURDIR)/test/as-root ./test/chaos/cmd -duration 30m $(CHAOS_FLAGS)
 
-test-compose: deps ## the compose file on a Docker engine, whose nodes are killed and cut off
+test-compose: deps ## test the Compose file on a Docker engine, killing and partitioning nodes
 	$(GO) test ./test/compose -count=1 -v -engine
 
-test-kubernetes: deps kubernetes ## what docs/deploying.md says of Kubernetes, on a real one
+test-kubernetes: deps kubernetes ## run the Kubernetes commands of docs/deploying.md on a real cluster; needs root
 	$(GO) test ./test/kubernetes -count=1 -v -cluster
 
-kubernetes: $(BIN)/kubernetes/.made ## its programs, for the test
+kubernetes: $(BIN)/kubernetes/.made ## install the Kubernetes programs that test-kubernetes needs
 
 define from-conda-forge
-@command -v micromamba >/dev/null || { echo 'Programs for tests come from conda-forge by micromamba, which is missing: https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html'; exit 1; }
+@command -v micromamba >/dev/null || { echo 'micromamba not found. It installs test programs from conda-forge; see https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html'; exit 1; }
 micromamba create --quiet --yes --prefix $(@D) --file $<
 @touch $@
 endef
@@ -62,56 +62,56 @@ endef
 $(BIN)/kubernetes/.made: test/kubernetes/programs.yaml
 	$(from-conda-forge)
 
-check: lint generated race fuzz ## format, vet, staticcheck, generated files, race detector, fuzz
+check: lint generated race fuzz ## run the linters, the check of generated files, the race detector and the fuzz targets
 
-lint: ## gofmt, go vet (also for macOS and Windows), staticcheck, and the JavaScript and Python linters
+lint: ## run gofmt, go vet (also for macOS), a Windows build, staticcheck, and the JavaScript and Python linters
 	@./test/all lint
 
 generated: proto compat-docs config-docs cli-docs
 	$(GO) generate ./broker/wire/...
-	@git diff --exit-code --stat -- proto broker/wire docs || { echo 'generated files differ from what is committed'; exit 1; }
+	@git diff --exit-code --stat -- proto broker/wire docs || { echo 'generated files are out of date; review and commit the changes listed above'; exit 1; }
 
 race:
 	CGO_ENABLED=1 $(GO) test -race ./...
 
-fuzz: ## $(FUZZTIME) of each fuzz target
+fuzz: ## run each fuzz target for $(FUZZTIME)
 	@./test/fuzz $(FUZZTIME)
 
-sim: ## more fault schedules: make sim SCHEDULES=5000
+sim: ## simulate more fault schedules: make sim SCHEDULES=5000
 	$(GO) test ./test/sim -count=1 -timeout 0 -schedules=$(SCHEDULES) -campaigns=$$(($(SCHEDULES) / 2)) -elastics=$$(($(SCHEDULES) / 10))
 
-model: ## random command sequences against the model of the queues: make model CHECKS=1000000
+model: ## check random command sequences against the queue model: make model CHECKS=1000000
 	$(GO) test ./broker/queue -count=1 -timeout 0 -run 'TestReplicasAgree' -rapid.checks=$(CHECKS)
 
 compat: build deps
 	$(GO) test ./test/compat/... -count=1
 
-compat-record: ## record RabbitMQ's transcripts of the scenarios, which make test replays
+compat-record: ## record RabbitMQ's transcripts of the compatibility scenarios, which make test compares against
 	@./test/deps rabbitmq
 	WARREN_COMPAT_ONLY=rabbitmq $(GO) test ./test/compat/scenarios -count=1 -timeout 15m -run '^TestScenarios$$' -record
 
-compat-latest: deps $(BIN)/rabbitmq/.made ## all scenarios beside the newest RabbitMQ that conda-forge has; what differs is known
+compat-latest: deps $(BIN)/rabbitmq/.made ## compare all scenarios with the newest RabbitMQ on conda-forge, allowing the known differences
 	$(GO) run ./test/compat/latest -prefix $(BIN)/rabbitmq
 
 $(BIN)/rabbitmq/.made: test/compat/latest/rabbitmq.yaml
 	$(from-conda-forge)
 
-compat-docs: ## docs/compatibility.md and docs/protocol.md, from the table of scenarios and the specification
+compat-docs: ## generate docs/compatibility.md and docs/protocol.md
 	@$(GO) run ./test/compat/matrix docs
 
-pictures: build deps ## of the management page, for docs/
+pictures: build deps ## retake the screenshots of the management UI in docs/images
 	$(GO) test ./test/page -count=1 -timeout 15m -pictures $(CURDIR)/docs/images
 
-cli-docs: ## docs/cli.md, from the table of commands
+cli-docs: ## generate docs/cli.md
 	@$(GO) run ./cmd/warrenctl help --markdown >docs/cli.md
 
-config-docs: ## docs/configuration.md, from the table of settings
+config-docs: ## generate docs/configuration.md
 	@$(GO) run ./cmd/warren config reference >docs/configuration.md
 
-bench: build ## Warren beside RabbitMQ in one run
+bench: build ## benchmark Warren and, if it is installed, RabbitMQ
 	@./test/bench/run
 
-proof: build ## make proof P=<name>; without P: the list
+proof: build ## run one long end-to-end test: make proof P=<name>; without P, list them
 	@$(GO) run ./test/proof $(P)
 
 proto: tools
@@ -126,7 +126,7 @@ $(TOOLS)/.made: tools/go.mod tools/go.sum
 	cd tools && GOBIN=$(TOOLS) $(GO) install tool
 	@touch $@
 
-# Apart from the others, as their requirements would not go together.
+# These tools are not in tools/go.mod, because their dependencies conflict.
 release-tools: $(TOOLS)/cyclonedx-gomod $(TOOLS)/kube-score $(TOOLS)/kubectl-validate
 
 $(TOOLS)/cyclonedx-gomod:
@@ -143,13 +143,13 @@ $(TOOLS)/kube-network-policies:
 $(TOOLS)/kubectl-validate:
 	GOBIN=$(TOOLS) $(GO) install -trimpath sigs.k8s.io/kubectl-validate@v0.0.4
 
-charts: release-tools ## the Helm chart and the plain manifests, validated
+charts: release-tools ## validate the Helm chart and the Kubernetes manifests
 	cd test/charts && $(GO) test -count=1 -vet=off .
 
-manifests: ## deploy/kubernetes/warren.yaml, from the Helm chart, and the chart's copies of alerts and dashboard
+manifests: ## generate deploy/kubernetes/warren.yaml, and copy the alert rules and the dashboard into the chart
 	cd test/charts && $(GO) test -count=1 -vet=off -run 'TestPlainManifests|TestCopiesInTheChart' . -update
 
-deps: ## the Debian and npm packages of all suites
+deps: ## install the Debian and npm packages of all suites
 	@./test/deps all
 
 clean:

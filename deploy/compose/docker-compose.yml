@@ -1,18 +1,18 @@
-# Three nodes behind a balancer:
+# Three nodes behind a load balancer:
 #
 #   docker compose up
 #
-# AMQP is on port 5672, the management page on 15672, user guest, password guest. The
-# image is built from the sources, unless `make image` has made one. With --profile monitoring,
-# Prometheus is on port 9090 and Grafana, with the dashboard, on 3000.
+# AMQP is on port 5672 and the management UI on port 15672 (user guest, password guest).
+# The image is built from source unless `make image` has already built it.
+# --profile monitoring adds Prometheus on port 9090 and Grafana on port 3000.
 
 x-node: &node
   image: &image "${WARREN_IMAGE:-warren}"
   environment:
     WARREN_EXPECT: "3"
     WARREN_SEEDS: node1:7946,node2:7946,node3:7946
-    # Everybody knows this one. Where others may start containers in this network, put
-    # your own into a file .env beside this one: WARREN_SECRET=... (openssl rand -hex 32)
+    # The default secret is public. If other users can start containers on this network, set
+    # WARREN_SECRET in a .env file in this directory. Generate a value with: openssl rand -hex 32
     WARREN_SECRET: "${WARREN_SECRET:-to try it out on one machine}"
   healthcheck:
     test: ["CMD", "rabbitmq-diagnostics", "-q", "check_ready"]
@@ -23,8 +23,8 @@ x-node: &node
   stop_grace_period: 60s
 
 services:
-  # It alone builds the image: two that build the same one at once disturb each other. The
-  # others never look for it elsewhere, and name node1, so that it is built for them, too.
+  # Only node1 builds the image, because concurrent builds of one image conflict. The other
+  # services never pull it. They depend on node1, so the image is built before they start.
   node1:
     <<: *node
     build:

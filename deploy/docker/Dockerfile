@@ -1,7 +1,7 @@
-# One static binary under all its names, and the certificates of the usual authorities.
+# The image contains the static binary, links with the names of RabbitMQ's tools, and the public CA certificates.
 #
-#   docker build -t warren -f deploy/docker/Dockerfile .    of the sources
-#   make image                                              of what is built here; needs no registry
+#   docker build -t warren -f deploy/docker/Dockerfile .    compiles in a container
+#   make image                                              compiles on the host and pulls no base image
 
 FROM golang:1.26 AS source
 WORKDIR /warren
@@ -11,7 +11,7 @@ RUN make rootfs VERSION=${VERSION}
 
 FROM scratch
 ENV PATH=/usr/local/bin WARREN_DATA=/var/lib/warren
-# AMQP, with TLS; management, with TLS; metrics; gossip and RPC between nodes
+# AMQP, AMQPS, management HTTP and HTTPS, metrics, gossip, and RPC between nodes
 EXPOSE 5672 5671 15672 15671 15692 7946/tcp 7946/udp 7947
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s CMD ["rabbitmq-diagnostics", "-q", "ping"]
 ENTRYPOINT ["/usr/local/bin/warren"]

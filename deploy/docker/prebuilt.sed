@@ -1,4 +1,4 @@
-# Makes of the Dockerfile one that takes bin/rootfs as it is, and needs no compiler's image.
+# Rewrites the Dockerfile to copy a prebuilt bin/rootfs, so that the golang image is not needed.
 /^FROM golang/,/^RUN/d
 s, --from=source,,
 s, /warren/bin/, bin/,

@@ -1,3 +1,3 @@
-# What the plain manifests differ in from the chart's defaults: their Secrets are made by hand.
+# Chart values used to generate warren.yaml. Unlike the chart's defaults, they expect you to create the Secrets.
 auth: {existingSecret: warren-auth}
 cluster: {existingSecret: warren-cluster}

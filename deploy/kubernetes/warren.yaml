@@ -1,4 +1,4 @@
-# Made of deploy/helm/warren by "make manifests".
+# Generated from deploy/helm/warren by "make manifests".
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -33,7 +33,7 @@ spec:
       app.kubernetes.io/name: warren
       app.kubernetes.io/instance: warren
 ---
-# The nodes speak among themselves; clients reach what is for clients.
+# Only Warren nodes may reach the gossip and peer ports. Other pods may reach AMQP, management and metrics.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -68,7 +68,7 @@ spec:
     - ports:
         - {port: prometheus}
 ---
-# What clients connect to.
+# The Service that clients connect to.
 apiVersion: v1
 kind: Service
 metadata:
@@ -91,7 +91,7 @@ spec:
     - {name: management, port: 15672, targetPort: management, appProtocol: http}
     - {name: prometheus, port: 15692, targetPort: prometheus, appProtocol: http}
 ---
-# Every node, also before it serves: the nodes find each other by it, and Prometheus them.
+# Lists every node, including those that are not ready. Used for peer discovery and by Prometheus.
 apiVersion: v1
 kind: Service
 metadata:
@@ -130,7 +130,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: warren-headless
-  podManagementPolicy: Parallel # any order of starting works
+  podManagementPolicy: Parallel # nodes can start in any order
   minReadySeconds: 10
   updateStrategy: {type: RollingUpdate}
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
@@ -180,13 +180,13 @@ spec:
           env:
             - name: WARREN_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            # Kubernetes has the zone there from version 1.35 on; before, all nodes are in one.
+            # Kubernetes 1.35 and later set this pod label. On older versions, all nodes are in the same zone.
             - name: WARREN_ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - {name: WARREN_EXPECT, value: "3"}
             - {name: WARREN_SEEDS, value: "warren-headless:7946"}
             - {name: WARREN_SECRET_FILE, value: /etc/warren/cluster/secret}
-            # Probes ask there, whatever the settings say of metrics with TLS.
+            # The probes use this plain HTTP port, even if metrics are also configured with TLS.
             - {name: WARREN_METRICS, value: ":15692"}
             - name: WARREN_DEFAULT_USER
               valueFrom: {secretKeyRef: {name: warren-auth, key: username}}
@@ -199,24 +199,24 @@ spec:
             - {name: gossip, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
             - {name: peer, containerPort: 7947}
-          # Reads its disk. What it waits for then is other nodes, which killing it would not bring.
+          # Allows time to read the data directory. It does not wait for other nodes, because a restart would not help with that.
           startupProbe:
             httpGet: {path: /healthz/live, port: prometheus}
             periodSeconds: 2
             failureThreshold: 300
-          # Not before its replicas have caught up: a rollout leaves the next node alone until then.
+          # Succeeds once the node's replicas have caught up. A rollout does not stop the next node before then.
           readinessProbe:
             httpGet: {path: /healthz/ready, port: prometheus}
             periodSeconds: 5
-          # Whether the process works, never whether there is a majority.
+          # Checks only this process. Losing the majority must not restart the pod.
           livenessProbe:
             httpGet: {path: /healthz/live, port: prometheus}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           lifecycle:
-            # Waits, but not for ever, until no queue needs this node for its majority. SIGTERM, which
-            # comes next, drains it: others lead what it led, and its clients are sent away.
+            # Waits, up to the timeout, until every queue would keep its majority without this node.
+            # On the SIGTERM that follows, the node transfers its leaderships and closes its client connections.
             preStop:
               exec: {command: [warrenctl, await_online_quorum_plus_one, --timeout, "60"]}
           resources:

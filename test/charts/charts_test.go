@@ -316,7 +316,7 @@ func TestPlainManifests(t *testing.T) {
 		t.Fatal(err)
 	}
 	objects = slices.DeleteFunc(objects, func(o string) bool { return strings.Contains(o, "helm.sh/hook") })
-	want := "# Made of deploy/helm/warren by \"make manifests\".\n" + strings.Join(objects, "---\n")
+	want := "# Generated from deploy/helm/warren by \"make manifests\".\n" + strings.Join(objects, "---\n")
 	if *update {
 		if err := os.WriteFile(plain, []byte(want), 0o644); err != nil {
 			t.Fatal(err)

@@ -1,4 +1,4 @@
-# For a cluster that others depend on: helm install -f values-production.yaml
+# Values for a production cluster: helm install -f values-production.yaml
 resources:
   requests: {cpu: "2", memory: 4Gi, ephemeral-storage: 64Mi}
   limits: {memory: 4Gi, ephemeral-storage: 1Gi}

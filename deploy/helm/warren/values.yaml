@@ -1,92 +1,91 @@
-# Nodes of the cluster. More of them take their share by themselves; before there are fewer, see docs/deploying.md.
+# Number of nodes. New nodes take over a share of the queues automatically. Before you lower it, read docs/deploying.md.
 replicas: 3
 
 # Set these first. The project publishes no image: build one with `make image IMAGE=...` and push it to your registry.
 image:
   repository: warrenmq/warren
-  tag: "" # the chart's appVersion
+  tag: "" # defaults to the chart's appVersion
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Who renders the chart without a cluster to look at, as Argo CD does, gets other Secrets each time: make them yourself,
-# and name them in auth.existingSecret and cluster.existingSecret.
+# Tools that render the chart without access to the cluster, such as Argo CD, generate new Secrets on every render.
+# With those tools, create the Secrets yourself and set auth.existingSecret and cluster.existingSecret.
 
-# The first user, made with the cluster. existingSecret has the keys username and password.
+# The administrator that is created when the cluster first starts.
 auth:
   username: admin
-  password: "" # made up, and kept in the Secret <name>-auth
-  existingSecret: ""
+  password: "" # if empty, a password is generated and stored in the Secret <name>-auth
+  existingSecret: "" # a Secret with the keys username and password
 
 cluster:
-  # So many fresh nodes form the cluster together. It is more than half of replicas, so that never two do:
-  # from 6 nodes on raise it, too. Else leave it when you scale, as a change restarts every node, one after another.
+  # Number of new nodes that form the cluster together. It must be more than half of replicas, so that two clusters cannot form.
+  # Raise it for 6 or more nodes. Otherwise leave it unchanged when you scale, because a change causes a rolling restart.
   expect: 3
-  # The nodes know each other by this secret, and encrypt what they say. existingSecret has the key secret.
+  # A Secret whose key "secret" holds the cluster secret, which authenticates and encrypts traffic between nodes. If empty, one is generated.
   existingSecret: ""
-  # How long a node may be gone until the cluster forgets it, as in 1h; empty: until somebody says so.
+  # How long a node may be down before it is removed from the cluster, such as 1h. If empty, nodes are never removed automatically.
   forgetAfter: ""
 
-# Lines of warren.conf, in rabbitmq.conf's grammar: docs/configuration.md.
+# Extra lines for warren.conf, in rabbitmq.conf syntax. See docs/configuration.md.
 config: ""
-# More environment of the container.
+# Extra environment variables for the container.
 env: []
-# More files, and where they are: definitions to import, say (load_definitions), or whose certificates to trust.
+# Extra volumes and mounts, for example for a definitions file (load_definitions) or CA certificates.
 volumes: []
 volumeMounts: []
 
-# The user and group that the nodes run as. RabbitMQ's image has 999 as well, so that its volumes can be used;
-# where a policy asks for one above 10000, name that.
+# User and group ID of the nodes. The default matches RabbitMQ's image. Change it if a security policy requires an ID above 10000.
 user: 999
 
-# No limit of processor time: being throttled looks like being dead to the other nodes.
+# There is no CPU limit, because a throttled node looks dead to the other nodes.
 resources:
   requests: {cpu: 500m, memory: 1Gi, ephemeral-storage: 64Mi}
   limits: {memory: 1Gi, ephemeral-storage: 1Gi}
 
 persistence:
   size: 10Gi
-  storageClass: "" # the cluster's default
-  # With a size the log, which has all messages, is on a volume of its own, a fast one perhaps. Of the other
-  # 1Gi will do. It is decided with the installation, as Kubernetes adds no volumes to nodes that are there.
+  storageClass: "" # if empty, the default storage class
+  # Set log.size to put the message log on a separate volume. 1Gi is then enough for persistence.size.
+  # You can set this only at installation, because Kubernetes cannot add volumes to an existing StatefulSet.
   log: {size: "", storageClass: ""}
 
-# Certificates for clients and for the management page: a Secret with tls.crt and tls.key, or one that
-# cert-manager makes. A new one counts without a restart.
+# The TLS certificate for AMQP and the management UI. Name a Secret with tls.crt and tls.key, or enable cert-manager.
+# The nodes load a renewed certificate without a restart.
 tls:
   existingSecret: ""
   certManager:
     enabled: false
     issuerRef: {name: "", kind: ClusterIssuer}
-    dnsNames: [] # beside those of the Services
+    dnsNames: [] # in addition to the DNS names of the Services
 
-# What clients connect to.
+# The Service that clients connect to.
 service:
   type: ClusterIP
   annotations: {}
-  externalTrafficPolicy: "" # of a LoadBalancer or NodePort; Local: the nodes see the clients' own addresses
-  # One more for each node, named like its pod, for who wants to reach a certain one. In the annotations $(NODE) is its name.
+  externalTrafficPolicy: "" # for a LoadBalancer or NodePort; Local preserves client IP addresses
+  # An additional Service for each node, named after its pod. In the annotations, $(NODE) is replaced with that name.
   perNode: {enabled: false, type: ClusterIP, annotations: {}, externalTrafficPolicy: ""}
 
-# How strictly nodes are kept apart; hosts: required needs as many machines as there are nodes.
+# How strictly the pods are spread across machines and zones.
 spread:
-  hosts: preferred
-  zones: ScheduleAnyway
+  hosts: preferred # or required, which needs one machine per node
+  zones: ScheduleAnyway # or DoNotSchedule
 
 podAnnotations: {}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
-# A minute less is how long a pod that is deleted waits until no queue needs it for its majority.
+# A terminating pod waits until every queue would keep its majority without it. The wait is limited to this value minus 60 s.
 terminationGracePeriodSeconds: 120
 
-# Others are named as in a NetworkPolicy: {namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}
+# Each list holds NetworkPolicy peers, such as {namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}
 networkPolicy:
   enabled: true
-  clients: [] # who may reach AMQP; empty: everybody
-  management: [] # who may reach the management page and the HTTP API; empty: those of clients
-  metrics: [] # who may reach the metrics; empty: everybody
+  clients: [] # peers that may use AMQP; if empty, all
+  management: [] # peers that may use the management UI and the HTTP API; if empty, the same as clients
+  metrics: [] # peers that may scrape metrics; if empty, all
 
-# For the Prometheus operator, and Grafana's sidecar.
+# A ServiceMonitor and alert rules for the Prometheus Operator, and a dashboard for Grafana's sidecar.
 metrics:
   serviceMonitor: {enabled: false, interval: 15s, labels: {}}
   rules: {enabled: false, labels: {}}

@@ -15,7 +15,7 @@ app.kubernetes.io/part-of: warren
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
-{{- /* Of the pod of helm test, which the NetworkPolicy lets in. */ -}}
+{{- /* Labels of the helm test pod, which the NetworkPolicy admits. */ -}}
 {{- define "warren.testLabels" -}}
 {app.kubernetes.io/name: warren-test, app.kubernetes.io/instance: {{ .Release.Name }}}
 {{- end }}
@@ -36,7 +36,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- if .Values.tls.certManager.enabled }}{{ include "warren.name" . }}-tls{{ else }}{{ .Values.tls.existingSecret }}{{ end }}
 {{- end }}
 
-{{- /* A Service that clients connect to: name, service (as in the values), pod ("": all), root. */ -}}
+{{- /* A Service for clients. Arguments: name, service (as in values.yaml), pod ("" selects all pods), root. */ -}}
 {{- define "warren.service" -}}
 apiVersion: v1
 kind: Service
@@ -67,7 +67,7 @@ spec:
     {{- end }}
 {{- end }}
 
-{{- /* The names by which others in the cluster know a Service: name, root. */ -}}
+{{- /* The in-cluster DNS names of a Service. Arguments: name, root. */ -}}
 {{- define "warren.dnsNames" -}}
 - {{ .name }}
 - {{ .name }}.{{ .root.Release.Namespace }}
@@ -75,7 +75,7 @@ spec:
 - {{ .name }}.{{ .root.Release.Namespace }}.svc.cluster.local
 {{- end }}
 
-{{- /* A volume of each node: name, of (size and storageClass). */ -}}
+{{- /* A volume claim template. Arguments: name, of (a map with size and storageClass). */ -}}
 {{- define "warren.claim" -}}
 - metadata: {name: {{ .name }}}
   spec:
@@ -86,7 +86,7 @@ spec:
     resources: {requests: {storage: {{ .of.size }}}}
 {{- end }}
 
-{{- /* What was made up once stays: a value of a Secret that is there already, or a new one. */ -}}
+{{- /* Keeps a Secret's value across upgrades: returns the existing value, else the given one, else a random one. */ -}}
 {{- define "warren.kept" -}}
 {{- $there := lookup "v1" "Secret" .root.Release.Namespace .secret }}
 {{- if and $there (hasKey ($there.data | default dict) .key) }}{{ index $there.data .key }}{{ else }}{{ .value | default (randAlphaNum 32) | b64enc }}{{ end }}

@@ -9,7 +9,7 @@ spec:
     matchLabels: {{- include "warren.selector" . | nindent 6 }}
 {{- if .Values.networkPolicy.enabled }}
 ---
-# The nodes speak among themselves; clients reach what is for clients.
+# Only Warren nodes may reach the gossip and peer ports. Other pods may reach AMQP, management and metrics.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

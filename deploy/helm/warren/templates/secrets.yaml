@@ -4,7 +4,7 @@ kind: Secret
 metadata:
   name: {{ include "warren.authSecret" . }}
   labels: {{- include "warren.labels" . | nindent 4 }}
-  annotations: {helm.sh/resource-policy: keep} # as the volumes are, whose nodes know these and no others
+  annotations: {helm.sh/resource-policy: keep} # kept like the volumes, whose data needs the same credentials
 type: Opaque
 data:
   username: {{ .Values.auth.username | b64enc }}
@@ -17,7 +17,7 @@ kind: Secret
 metadata:
   name: {{ include "warren.clusterSecret" . }}
   labels: {{- include "warren.labels" . | nindent 4 }}
-  annotations: {helm.sh/resource-policy: keep} # as the volumes are, whose nodes know these and no others
+  annotations: {helm.sh/resource-policy: keep} # kept like the volumes, whose data needs the same credentials
 type: Opaque
 data:
   secret: {{ include "warren.kept" (dict "root" . "secret" (include "warren.clusterSecret" .) "key" "secret" "value" "") }}

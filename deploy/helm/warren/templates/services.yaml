@@ -1,4 +1,4 @@
-# What clients connect to.
+# The Service that clients connect to.
 {{- $name := include "warren.name" . }}
 {{ include "warren.service" (dict "root" . "name" $name "pod" "" "service" .Values.service) }}
 {{- if .Values.service.perNode.enabled }}
@@ -9,7 +9,7 @@
 {{- end }}
 {{- end }}
 ---
-# Every node, also before it serves: the nodes find each other by it, and Prometheus them.
+# Lists every node, including those that are not ready. Used for peer discovery and by Prometheus.
 apiVersion: v1
 kind: Service
 metadata:

@@ -2,11 +2,11 @@
 {{- $tls := include "warren.tlsSecret" . }}
 {{- $expect := min .Values.cluster.expect .Values.replicas }}
 {{- if le (mul 2 $expect) (int .Values.replicas) }}
-{{- fail (printf "cluster.expect must be more than half of the %v replicas, or two clusters could form: set it, too" .Values.replicas) }}
+{{- fail (printf "cluster.expect is %v, but must be more than half of replicas (%v) so that two clusters cannot form; raise cluster.expect" .Values.cluster.expect .Values.replicas) }}
 {{- end }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- if gt (int .spec.replicas) (int (add 1 $.Values.replicas)) }}
-{{- fail (printf "replicas: %v nodes are there: take them away one by one, as docs/deploying.md says, or queues may lose most of their replicas at once" .spec.replicas) }}
+{{- fail (printf "cannot lower replicas from %v to %v, because queues could lose their majority; remove one node at a time, as described in docs/deploying.md" .spec.replicas $.Values.replicas) }}
 {{- end }}
 {{- end }}
 apiVersion: apps/v1
@@ -17,7 +17,7 @@ metadata:
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}-headless
-  podManagementPolicy: Parallel # any order of starting works
+  podManagementPolicy: Parallel # nodes can start in any order
   minReadySeconds: 10
   updateStrategy: {type: RollingUpdate}
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
@@ -75,13 +75,13 @@ spec:
           env:
             - name: WARREN_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            # Kubernetes has the zone there from version 1.35 on; before, all nodes are in one.
+            # Kubernetes 1.35 and later set this pod label. On older versions, all nodes are in the same zone.
             - name: WARREN_ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - {name: WARREN_EXPECT, value: {{ $expect | quote }}}
             - {name: WARREN_SEEDS, value: "{{ $name }}-headless:7946"}
             - {name: WARREN_SECRET_FILE, value: /etc/warren/cluster/secret}
-            # Probes ask there, whatever the settings say of metrics with TLS.
+            # The probes use this plain HTTP port, even if metrics are also configured with TLS.
             - {name: WARREN_METRICS, value: ":15692"}
             {{- with .Values.cluster.forgetAfter }}
             - {name: WARREN_FORGET_AFTER, value: {{ . | quote }}}
@@ -108,24 +108,24 @@ spec:
             - {name: amqps, containerPort: 5671}
             - {name: management-tls, containerPort: 15671}
             {{- end }}
-          # Reads its disk. What it waits for then is other nodes, which killing it would not bring.
+          # Allows time to read the data directory. It does not wait for other nodes, because a restart would not help with that.
           startupProbe:
             httpGet: {path: /healthz/live, port: prometheus}
             periodSeconds: 2
             failureThreshold: 300
-          # Not before its replicas have caught up: a rollout leaves the next node alone until then.
+          # Succeeds once the node's replicas have caught up. A rollout does not stop the next node before then.
           readinessProbe:
             httpGet: {path: /healthz/ready, port: prometheus}
             periodSeconds: 5
-          # Whether the process works, never whether there is a majority.
+          # Checks only this process. Losing the majority must not restart the pod.
           livenessProbe:
             httpGet: {path: /healthz/live, port: prometheus}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           lifecycle:
-            # Waits, but not for ever, until no queue needs this node for its majority. SIGTERM, which
-            # comes next, drains it: others lead what it led, and its clients are sent away.
+            # Waits, up to the timeout, until every queue would keep its majority without this node.
+            # On the SIGTERM that follows, the node transfers its leaderships and closes its client connections.
             preStop:
               exec: {command: [warrenctl, await_online_quorum_plus_one, --timeout, {{ sub (max 61 (int .Values.terminationGracePeriodSeconds)) 60 | quote }}]}
           resources: {{- toYaml .Values.resources | nindent 12 }}

@@ -1,4 +1,4 @@
-# helm test, also right after an installation: all nodes run, and a client that comes through the Service gets a message into a queue and out of it again.
+# helm test waits for all nodes, then publishes and consumes a message through the Service. It can run right after installation.
 {{- $root := . }}
 {{- define "warren.command" }}
 - name: {{ .name }}
@@ -20,14 +20,14 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: {{ include "warren.name" . }}-test
-  labels: {{ include "warren.testLabels" . }} # no Service leads to it
+  labels: {{ include "warren.testLabels" . }} # not selected by any Service
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false
-  initContainers: # one after another
+  initContainers: # run in sequence
     {{- range list
       (dict "name" "serves" "args" (list "await_startup"))
       (dict "name" "nodes" "args" (list "await_online_nodes" (toString .Values.replicas) "--timeout" "60"))
@@ -35,6 +35,6 @@ spec:
     {{- include "warren.command" (set . "root" $root) | nindent 4 }}
     {{- end }}
   containers:
-    {{- /* With a certificate there may be no other way in. Whose it is, clients know. */}}
+    {{- /* With a certificate, plain AMQP may be disabled, so use TLS. The test does not verify the certificate. */}}
     {{- $address := printf "%s://%s" (empty (include "warren.tlsSecret" .) | ternary "amqp" "amqps") (include "warren.name" .) }}
     {{- include "warren.command" (dict "root" . "name" "delivery" "args" (list "check_delivery" "--insecure" $address)) | nindent 4 }}
