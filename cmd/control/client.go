@@ -16,10 +16,10 @@ import (
 	"strings"
 )
 
-// ErrUnreachable says that no node answers.
+// ErrUnreachable means that the request got no response from the node.
 var ErrUnreachable = errors.New("cannot reach the node")
 
-// Refusal is an answer that is not a success: what RabbitMQ's API says.
+// Refusal is an error response from the node.
 type Refusal struct {
 	Code   int
 	Reason string
@@ -31,22 +31,22 @@ func (r *Refusal) Error() string { return r.Reason }
 // localBase is where a node's own socket is, to package http.
 const localBase = "http://node"
 
-// Client asks one node: over the socket in its data folder, or at its HTTP address.
+// Client sends requests to one node, over its control socket or its HTTP API.
 type Client struct {
-	place string // where the node is, as an error tells it
-	base  string // what paths are added to
-	user  *url.Userinfo
-	http  http.Client
+	location string // data directory or URL, for error messages
+	base     string // what paths are added to
+	user     *url.Userinfo
+	http     http.Client
 
-	// Dry, if set, is told of every request that could change something, instead of the node.
+	// Dry, if set, receives every request that could change something. The request is not sent.
 	Dry func(method, path string)
 	// Warn, if set, receives the warnings that the node attaches to a response.
 	Warn func(text string)
 }
 
-// NewClient makes a client of the node that runs on the data folder dir of this machine.
+// NewClient makes a client of the node that runs on the data directory dir of this machine.
 func NewClient(dir string) *Client {
-	return &Client{place: dir, base: localBase, http: http.Client{Transport: &http.Transport{
+	return &Client{location: dir, base: localBase, http: http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return dial(ctx, dir)
@@ -67,14 +67,14 @@ func NewRemote(address string, secure *tls.Config) (*Client, error) {
 	user := u.User
 	u.User, u.RawQuery, u.Fragment = nil, "", ""
 	base := strings.TrimSuffix(strings.TrimSuffix(u.String(), "/"), "/api")
-	return &Client{place: base, base: base, user: user, http: http.Client{
+	return &Client{location: base, base: base, user: user, http: http.Client{
 		Transport:     &http.Transport{TLSClientConfig: secure, DisableKeepAlives: true, Proxy: http.ProxyFromEnvironment},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // a password goes nowhere else
 	}}, nil
 }
 
-// Place is where the node is: its data folder, or its URL without credentials.
-func (c *Client) Place() string { return c.place }
+// Place returns the node's data directory, or its URL without credentials.
+func (c *Client) Place() string { return c.location }
 
 // IsLocal reports whether the client uses the control socket of a node on this machine.
 func (c *Client) IsLocal() bool { return c.base == localBase }
@@ -101,7 +101,7 @@ func (c *Client) Get(ctx context.Context, path string, into any) error {
 		return err
 	}
 	if err := json.Unmarshal(b, into); err != nil {
-		return fmt.Errorf("invalid response from the node at %s: %w", c.place, err)
+		return fmt.Errorf("invalid response from the node at %s: %w", c.location, err)
 	}
 	return nil
 }
@@ -133,7 +133,7 @@ func (c *Client) Post(ctx context.Context, path string, v, into any) error {
 		return err
 	}
 	if err := json.Unmarshal(b, into); err != nil {
-		return fmt.Errorf("invalid response from the node at %s: %w", c.place, err)
+		return fmt.Errorf("invalid response from the node at %s: %w", c.location, err)
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (c *Client) Send(ctx context.Context, method, path string, v any) error {
 	return err
 }
 
-// Delete deletes; reason, if not "", is what clients that are closed by it are told.
+// Delete sends a DELETE request. Clients that it disconnects receive reason, unless that is empty.
 func (c *Client) Delete(ctx context.Context, path, reason string) error {
 	header := http.Header{}
 	if reason != "" {
@@ -185,16 +185,16 @@ func (c *Client) do(ctx context.Context, method, path string, body []byte, heade
 	}
 	resp, err := c.http.Do(r)
 	if err != nil {
-		var addressed *url.Error // its text would tell of a URL that nobody gave
+		var addressed *url.Error // its text names a URL that the user did not give
 		if errors.As(err, &addressed) {
 			err = addressed.Err
 		}
-		return nil, 0, fmt.Errorf("%w at %s: %w", ErrUnreachable, c.place, err)
+		return nil, 0, fmt.Errorf("%w at %s: %w", ErrUnreachable, c.location, err)
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
 	if err != nil {
-		return nil, 0, fmt.Errorf("invalid response from the node at %s: %w", c.place, err)
+		return nil, 0, fmt.Errorf("invalid response from the node at %s: %w", c.location, err)
 	}
 	for _, warning := range resp.Header.Values("Warning") {
 		if text, err := strconv.Unquote(strings.TrimPrefix(warning, "299 - ")); err == nil && c.Warn != nil { // other forms come from proxies

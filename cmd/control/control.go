@@ -1,4 +1,6 @@
-// Package control asks a running node about itself over the socket in its data folder.
+// Package control is the HTTP client for a running node. It connects to the control socket in the node's data
+// directory, or to the node's HTTP API. The package also creates that socket for the node, and defines the
+// status types that both sides share.
 package control
 
 import (
@@ -8,7 +10,7 @@ import (
 	"time"
 )
 
-// Socket is the file in a data folder that a running node answers on.
+// Socket is the file in a data directory that a running node answers on.
 const Socket = "warren.sock"
 
 // timeout bounds one question.
@@ -112,7 +114,7 @@ func (s *Status) Leads() (n int) {
 	return n
 }
 
-// Get asks the node that runs on the data folder dir.
+// Get asks the node that runs on the data directory dir.
 func Get(ctx context.Context, dir string) (*Status, error) { return NewClient(dir).Status(ctx) }
 
 // Status asks the node about itself.

@@ -52,8 +52,8 @@ type Setting struct {
 	From  string `json:"from"` // a file and its line, a variable, a flag, or default
 }
 
-// Renewal is what /reset and /join are told. They answer with nothing if the node begins anew, and
-// with a text for people if there is nothing to do.
+// Renewal is the request body of /reset and /join. The response is empty if the node restarts, and is a
+// human-readable message if there is nothing to do.
 type Renewal struct {
 	Force bool   `json:"force,omitempty"` // of a reset
 	Other string `json:"other,omitempty"` // the node whose cluster is joined

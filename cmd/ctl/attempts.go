@@ -11,7 +11,7 @@ func attemptCommands() []*command {
 	var bySource bool
 	return []*command{
 		{
-			use: "list_node_auth_attempt_stats [--by-source]", also: "list_node_auth_attempts", section: observability, of: inDiagnostics,
+			use: "list_node_auth_attempt_stats [--by-source]", alias: "list_node_auth_attempts", section: observability, tools: inDiagnostics,
 			short: "Shows the number of login attempts on the node, by protocol",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolVar(&bySource, "by-source", false, "group by client address and username (requires the track_auth_attempt_source setting)")
@@ -19,7 +19,7 @@ func attemptCommands() []*command {
 			run: func(c *call, _ []string) error { return c.listAttempts(bySource) },
 		},
 		{
-			use: "reset_node_auth_attempt_metrics", section: observability, of: inDiagnostics, short: "Resets the node's login attempt counters",
+			use: "reset_node_auth_attempt_metrics", section: observability, tools: inDiagnostics, short: "Resets the node's login attempt counters",
 			run: func(c *call, _ []string) error {
 				name, err := c.nodeName()
 				if err != nil {
@@ -48,7 +48,7 @@ func (c *call) listAttempts(bySource bool) error {
 	}
 	switch {
 	case c.formatter == "json":
-		return c.show(map[string]any{"result": "ok", "node": name, "attempts": attempts})
+		return c.printJSON(map[string]any{"result": "ok", "node": name, "attempts": attempts})
 	case len(attempts) == 0:
 		return c.message("Node " + name + " reported no authentication attempt stats")
 	}

@@ -16,11 +16,11 @@ func awaitCommands() []*command {
 	var process int
 	return []*command{
 		{
-			use: "await_startup", section: nodes, of: inCtl, patience: 300, short: "Waits until the node has started and is serving clients",
+			use: "await_startup", section: nodes, tools: inCtl, defaultTimeout: 300, short: "Waits until the node has started and is serving clients",
 			run: func(c *call, _ []string) error { return c.succeeded(c.until(c.isReady)) },
 		},
 		{
-			use: "await_online_nodes <count>", least: 1, most: 1, section: clustering, of: inCtl, patience: 300, short: "Waits until at least <count> cluster nodes are running",
+			use: "await_online_nodes <count>", minArgs: 1, maxArgs: 1, section: clustering, tools: inCtl, defaultTimeout: 300, short: "Waits until at least <count> cluster nodes are running",
 			run: func(c *call, args []string) error {
 				count, err := strconv.Atoi(args[0])
 				if err != nil || count < 1 {
@@ -44,7 +44,7 @@ func awaitCommands() []*command {
 			},
 		},
 		{
-			use: "wait [<pidfile>] [--pid|-P <pid>]", most: 1, section: nodes, of: inBoth, patience: 10,
+			use: "wait [<pidfile>] [--pid|-P <pid>]", maxArgs: 1, section: nodes, tools: inBoth, defaultTimeout: 10,
 			short: "Waits until the node is serving clients, and fails if the given process exits first",
 			flags: func(f *pflag.FlagSet) { f.IntVarP(&process, "pid", "P", 0, "process ID of the node") },
 			run: func(c *call, args []string) error {
@@ -60,8 +60,8 @@ func awaitCommands() []*command {
 	}
 }
 
-// isReady asks a node that may not even listen on its socket yet. Until it does nobody can tell which data
-// folder is its own, so that is found out each time.
+// isReady queries a node that may not be listening on its socket yet. Its data directory is uncertain
+// until it is, so each call looks for the node again.
 func (c *call) isReady() (bool, error) {
 	node, err := c.find()
 	if err != nil {

@@ -20,7 +20,7 @@ type call struct {
 
 // banner says what is being done, unless that would be in a script's way.
 func (c *call) banner(format string, args ...any) {
-	if !c.terse() && !c.forMachines() {
+	if !c.terse() && !c.machineReadable() {
 		fmt.Fprintln(c.Out, printable(fmt.Sprintf(format, args...)))
 	}
 }
@@ -52,5 +52,5 @@ func (c *call) succeeded(err error) error {
 	if err != nil {
 		return err
 	}
-	return c.show(map[string]any{"result": "ok", "node": name})
+	return c.printJSON(map[string]any{"result": "ok", "node": name})
 }

@@ -14,7 +14,7 @@ import (
 func checkCommands() []*command {
 	return []*command{
 		{
-			use: "ping", section: healthChecks, of: inBoth, short: "Checks that the node's process responds",
+			use: "ping", section: healthChecks, tools: inBoth, short: "Checks that the node's process responds",
 			run: func(c *call, _ []string) error {
 				name, err := c.nodeName()
 				if err != nil {
@@ -25,7 +25,7 @@ func checkCommands() []*command {
 			},
 		},
 		{
-			use: "check_running", section: healthChecks, of: inDiagnostics, short: "Checks that the node has started and is serving clients",
+			use: "check_running", section: healthChecks, tools: inDiagnostics, short: "Checks that the node has started and is serving clients",
 			run: func(c *call, _ []string) error {
 				self, err := c.node.Self(c.ctx)
 				if err != nil {
@@ -39,7 +39,7 @@ func checkCommands() []*command {
 			},
 		},
 		{
-			use: "check_ready", section: healthChecks, of: inDiagnostics, short: "Checks that the node is serving clients and its replicas have caught up (same as /healthz/ready)",
+			use: "check_ready", section: healthChecks, tools: inDiagnostics, short: "Checks that the node is serving clients and its replicas have caught up (same as /healthz/ready)",
 			run: func(c *call, _ []string) error {
 				_, err := c.node.Read(c.ctx, "/ready")
 				if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusServiceUnavailable {
@@ -68,7 +68,7 @@ func checkCommands() []*command {
 		alarmsCheck("check_alarms", "Checks that no node in the cluster has a memory or disk alarm", "no alarms, local or clusterwide", false),
 		alarmsCheck("check_local_alarms", "Checks that the node has no memory or disk alarm", "no local alarms", true),
 		{
-			use: "alarms", section: observability, of: inDiagnostics, short: "Lists the memory and disk alarms in the cluster",
+			use: "alarms", section: observability, tools: inDiagnostics, short: "Lists the memory and disk alarms in the cluster",
 			run: func(c *call, _ []string) error {
 				name, list, err := c.alarms(false)
 				if err != nil {
@@ -79,11 +79,11 @@ func checkCommands() []*command {
 				if len(list) > 0 {
 					text = strings.Join(texts(list), "\n")
 				}
-				return c.tell(text, map[string]any{"result": "ok", "node": name, "alarms": list})
+				return c.printResult(text, map[string]any{"result": "ok", "node": name, "alarms": list})
 			},
 		},
 		{
-			use: "check_virtual_hosts", section: healthChecks, of: inDiagnostics, short: "Checks that all virtual hosts are running (always true in Warren)",
+			use: "check_virtual_hosts", section: healthChecks, tools: inDiagnostics, short: "Checks that all virtual hosts are running (always true in Warren)",
 			run: func(c *call, _ []string) error {
 				name, err := c.nodeName()
 				if err != nil {
@@ -94,18 +94,18 @@ func checkCommands() []*command {
 			},
 		},
 		{
-			use: "check_if_node_is_quorum_critical", section: healthChecks, of: inQueues, short: "Checks that every queue would keep its quorum if the node stopped",
+			use: "check_if_node_is_quorum_critical", section: healthChecks, tools: inQueues, short: "Checks that every queue would keep its quorum if the node stopped",
 			run: quorumCritical,
 		},
 		{
-			use: "node_health_check", section: healthChecks, of: inBoth, short: "Deprecated and does nothing, as in RabbitMQ; use check_running and check_alarms",
+			use: "node_health_check", section: healthChecks, tools: inBoth, short: "Deprecated and does nothing, as in RabbitMQ; use check_running and check_alarms",
 			run: func(c *call, _ []string) error {
 				c.banner("This command is DEPRECATED and is a no-op. It will be removed in a future version. \nUse check_running, check_alarms and check_port_connectivity instead.")
 				return c.succeeded(nil)
 			},
 		},
 		{
-			use: "server_version", section: observability, of: inDiagnostics, short: "Shows the RabbitMQ version that the node reports for compatibility",
+			use: "server_version", section: observability, tools: inDiagnostics, short: "Shows the RabbitMQ version that the node reports for compatibility",
 			run: func(c *call, _ []string) error {
 				var overview struct {
 					Version string `json:"rabbitmq_version"`
@@ -113,7 +113,7 @@ func checkCommands() []*command {
 				if err := c.node.Get(c.ctx, control.Path("overview")+"?columns=rabbitmq_version", &overview); err != nil {
 					return err
 				}
-				return c.tell(overview.Version, map[string]any{"result": "ok", "value": overview.Version})
+				return c.printResult(overview.Version, map[string]any{"result": "ok", "value": overview.Version})
 			},
 		},
 	}
@@ -132,7 +132,7 @@ func (c *call) passed(text string, v map[string]any) error {
 	if c.silent && c.formatter != "json" {
 		return nil
 	}
-	return c.tell(text, v)
+	return c.printResult(text, v)
 }
 
 // failed ends a check that did not pass.
@@ -146,7 +146,7 @@ func (c *call) failed(text string, v map[string]any) error {
 
 func isCommand(name, short, banner string, is func(*control.Self) (bool, string)) *command {
 	return &command{
-		use: name, section: healthChecks, of: inDiagnostics, short: short,
+		use: name, section: healthChecks, tools: inDiagnostics, short: short,
 		run: func(c *call, _ []string) error {
 			self, err := c.node.Self(c.ctx)
 			if err != nil {
@@ -154,7 +154,7 @@ func isCommand(name, short, banner string, is func(*control.Self) (bool, string)
 			}
 			c.banner(banner, self.Name)
 			holds, text := is(self)
-			return c.tell(text, map[string]any{"result": holds, "message": text})
+			return c.printResult(text, map[string]any{"result": holds, "message": text})
 		},
 	}
 }
@@ -193,7 +193,7 @@ func texts(list []alarm) []string {
 
 func alarmsCheck(name, short, none string, local bool) *command {
 	return &command{
-		use: name, section: healthChecks, of: inDiagnostics, short: short,
+		use: name, section: healthChecks, tools: inDiagnostics, short: short,
 		run: func(c *call, _ []string) error {
 			node, list, err := c.alarms(local)
 			if err != nil {

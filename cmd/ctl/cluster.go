@@ -23,7 +23,7 @@ type clusterStatus struct {
 
 func clusterCommand() *command {
 	return &command{
-		use: "cluster_status", section: clustering, of: inBoth, format: "string",
+		use: "cluster_status", section: clustering, tools: inBoth, format: "string",
 		short: "Shows the cluster's nodes, alarms, listeners, queue groups and leaders",
 		run: func(c *call, _ []string) error {
 			var s clusterStatus
@@ -44,15 +44,15 @@ func clusterCommand() *command {
 			if s.tolerance, err = c.failureTolerance(); err != nil {
 				return err
 			}
-			s.agree()
-			return c.tell(s.text(), s.document())
+			s.reconcileLiveness()
+			return c.printResult(s.text(), s.document())
 		},
 	}
 }
 
-// agree has every section go by one look at which nodes run: gossip takes a moment longer to
-// miss one.
-func (s *clusterStatus) agree() {
+// reconcileLiveness makes every section use the same view of which nodes are running. Gossip takes slightly longer
+// than the node list to notice a stopped node.
+func (s *clusterStatus) reconcileLiveness() {
 	s.overview.Listeners = nil
 	runs := make(map[string]bool)
 	for _, n := range s.nodes {
@@ -86,7 +86,7 @@ func (s *clusterStatus) text() string {
 		maintained = append(maintained, fmt.Sprintf("Node: %s, status: %s", n.Name, n.maintenance()))
 	}
 	for _, l := range s.overview.Listeners {
-		listeners = append(listeners, fmt.Sprintf("Node: %s, interface: %s, port: %d, protocol: %s, purpose: %s", l.Node, l.face(), l.Port, l.Protocol, l.purpose()))
+		listeners = append(listeners, fmt.Sprintf("Node: %s, interface: %s, port: %d, protocol: %s, purpose: %s", l.Node, l.interfaceAddress(), l.Port, l.Protocol, l.purpose()))
 	}
 	for _, f := range s.flags {
 		flags = append(flags, fmt.Sprintf("Flag: %v, state: %v", f["name"], f["state"]))

@@ -17,7 +17,7 @@ func TestClusterStatusDoesNotContradictItself(t *testing.T) {
 		nodes:    []nodeJSON{{Name: "here", Running: true, Listeners: at("here")}, {Name: "killed"}},
 		control:  &control.Status{Nodes: []control.Member{{ID: "1", Name: "here", Alive: true}, {ID: "2", Name: "killed", Alive: true}}},
 	}
-	s.agree()
+	s.reconcileLiveness()
 	text := s.text()
 	for section, want := range map[string]bool{"Running Nodes": false, "Disk Nodes": true, "Listeners": false} {
 		_, rest, _ := strings.Cut(text, section+"\n\n")

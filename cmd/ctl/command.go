@@ -9,18 +9,18 @@ import (
 
 // command is one command, under the name that RabbitMQ's tools have for it.
 type command struct {
-	use     string // its usage, which begins with its name
-	also    string // another name of it
-	short   string // what it does, in a line
-	long    string // what else there is to know
+	use     string // usage line, which starts with the name
+	alias   string
+	short   string // one-sentence description
+	long    string // further paragraphs, separated by blank lines
 	section section
-	of      programs
+	tools   programs // the RabbitMQ tools that have the command
 
-	least, most int // arguments; most < 0: any number
-	patience    int // seconds that it may take without --timeout; 0: a minute
-	columns     []string
-	offline     bool   // it asks no node
-	format      string // that it shows its result in without --formatter; "": a table, or text
+	minArgs, maxArgs int // a negative maxArgs means no limit
+	defaultTimeout   int // seconds, used without --timeout; 0 means one minute
+	columns          []string
+	offline          bool   // the command does not contact a node
+	format           string // default for --formatter; "" means a table or text
 
 	flags func(f *pflag.FlagSet)
 	run   func(c *call, args []string) error
@@ -33,7 +33,7 @@ func (c *command) name() string {
 }
 
 // selectsColumns reports whether the command's arguments name the columns to show.
-func (c *command) selectsColumns() bool { return c.columns != nil && c.most < 0 }
+func (c *command) selectsColumns() bool { return c.columns != nil && c.maxArgs < 0 }
 
 // section is the topic under which the help lists a command.
 type section string
@@ -74,15 +74,15 @@ func (s section) hasStubs() bool { return s == noEffect || s == notSupported }
 
 // commands makes all that the tool has under its name, each with flags of its own.
 func (t *Tool) commands() []*command {
-	return slices.DeleteFunc(everything(), func(c *command) bool { return !t.has(c) })
+	return slices.DeleteFunc(allCommands(), func(c *command) bool { return !t.has(c) })
 }
 
-// everything is the table of all commands.
-func everything() []*command {
+// allCommands returns the commands of every tool.
+func allCommands() []*command {
 	return slices.Concat(
 		helpCommands(), userCommands(), permissionCommands(), vhostCommands(), policyCommands(), limitCommands(), parameterCommands(),
 		queueCommands(), connectionCommands(), listingCommands(), liveCommands(), nodeCommands(), memberCommands(), joiningCommands(), lifecycleCommands(), awaitCommands(),
-		definitionCommands(), settingCommands(), diagnosticCommands(), logCommands(), attemptCommands(), deprecationCommands(), environmentCommands(), machineCommands(), replicaCommands(), recoveryCommands(), messageCommands(), declareCommands(), foreignCommands(),
+		definitionCommands(), settingCommands(), diagnosticCommands(), logCommands(), attemptCommands(), deprecationCommands(), environmentCommands(), machineCommands(), replicaCommands(), recoveryCommands(), messageCommands(), declareCommands(), stubCommands(),
 		checkCommands(), listenerCommands(), pluginCommands(), encryptionCommands(),
 	)
 }

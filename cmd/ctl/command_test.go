@@ -49,13 +49,13 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, answer)
 }
 
-// serve lets f be the node of a data folder.
+// serve lets f be the node of a data directory.
 func (f *fake) serve(t *testing.T) (dir string) {
 	t.Helper()
 	return serve(t, f)
 }
 
-// serve lets h be the node of a data folder.
+// serve lets h be the node of a data directory.
 func serve(t *testing.T, h http.Handler) (dir string) {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "ctl") // a socket's path must be short
@@ -83,7 +83,7 @@ type result struct {
 	code     int
 }
 
-// run runs the tool at the node of a data folder.
+// run runs the tool at the node of a data directory.
 func run(t *testing.T, dir string, args ...string) result {
 	t.Helper()
 	return runAs(t, "warrenctl", append([]string{"--data", dir}, args...)...)
@@ -303,7 +303,7 @@ func TestWhatFailsHasRabbitMQsExitCode(t *testing.T) {
 func TestFlagsOfUsageAreThere(t *testing.T) {
 	flag := regexp.MustCompile(`--([a-z-]+)`)
 	checked := 0
-	for _, c := range everything() {
+	for _, c := range allCommands() {
 		known := pflag.NewFlagSet("", pflag.ContinueOnError)
 		new(options).flags(known)
 		if c.flags != nil {

@@ -13,7 +13,7 @@ func connectionCommands() []*command {
 	var o closing
 	return []*command{
 		{
-			use: "close_connection <connection pid> <explanation>", least: 2, most: 2, section: connections, of: inCtl,
+			use: "close_connection <connection pid> <explanation>", minArgs: 2, maxArgs: 2, section: connections, tools: inCtl,
 			short: "Closes a connection and sends the explanation to the client",
 			long:  "Identify the connection by its pid or its name. `list_connections pid name` shows both.",
 			run: func(c *call, args []string) error {
@@ -29,8 +29,8 @@ func connectionCommands() []*command {
 			},
 		},
 		{
-			use:   "close_all_connections [--vhost <vhost> --limit <limit>] [-n <node> --global] [--per-connection-delay <delay>] <explanation>",
-			least: 1, most: 1, section: connections, of: inCtl, short: "Closes all connections in a virtual host, or all connections to the node with --global",
+			use:     "close_all_connections [--vhost <vhost> --limit <limit>] [-n <node> --global] [--per-connection-delay <delay>] <explanation>",
+			minArgs: 1, maxArgs: 1, section: connections, tools: inCtl, short: "Closes all connections in a virtual host, or all connections to the node with --global",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolVar(&o.global, "global", false, "close the node's connections in all virtual hosts")
 				f.IntVar(&o.limit, "limit", 0, "maximum number of connections to close; 0 means no limit (ignored with --global)")
@@ -39,7 +39,7 @@ func connectionCommands() []*command {
 			run: func(c *call, args []string) error { return c.closeAll(args[0], o) },
 		},
 		{
-			use: "close_all_user_connections <username> <explanation>", least: 2, most: 2, section: connections, of: inCtl,
+			use: "close_all_user_connections <username> <explanation>", minArgs: 2, maxArgs: 2, section: connections, tools: inCtl,
 			short: "Closes all of a user's connections",
 			run: func(c *call, args []string) error {
 				c.banner("Closing connections of user %s, reason: %s...", args[0], args[1])
@@ -62,7 +62,7 @@ func (c *call) closeAll(explanation string, o closing) error {
 	switch {
 	case o.global:
 		var err error
-		if self, err = c.meant(); err != nil {
+		if self, err = c.targetNodeName(); err != nil {
 			return err
 		}
 		path = control.Path("connections")
@@ -89,7 +89,7 @@ func (c *call) closeAll(explanation string, o closing) error {
 			return err
 		}
 	}
-	return c.tellValue(fmt.Sprintf("Closed %d connections", closed))
+	return c.printValue(fmt.Sprintf("Closed %d connections", closed))
 }
 
 // pause waits, unless the command's time ends first.

@@ -47,8 +47,8 @@ func (d *declared) body(more map[string]any) (map[string]any, error) {
 	return map[string]any{"durable": !d.transient, "auto_delete": d.autoDelete, "arguments": arguments}, nil
 }
 
-// undeclared gives words to what is refused of a declaration.
-func (c *call) undeclared(err error) error {
+// declareError maps the node's error responses to messages and exit codes.
+func (c *call) declareError(err error) error {
 	r, refused := errors.AsType[*control.Refusal](err)
 	switch {
 	case !refused:
@@ -67,7 +67,7 @@ func declareQueue() *command {
 	var d declared
 	var kind string
 	return &command{
-		use: "declare_queue [--vhost <vhost>] [--type <quorum|classic|stream>] [--arguments <json>] [--auto-delete] [--transient] <queue>", least: 1, most: 1, section: queues, of: 0,
+		use: "declare_queue [--vhost <vhost>] [--type <quorum|classic|stream>] [--arguments <json>] [--auto-delete] [--transient] <queue>", minArgs: 1, maxArgs: 1, section: queues, tools: 0,
 		short: "Declares a queue; succeeds if an equivalent queue already exists",
 		flags: func(f *pflag.FlagSet) {
 			d.flags(f)
@@ -84,7 +84,7 @@ func declareQueue() *command {
 				return err
 			}
 			_, err = c.node.Put(c.ctx, control.Path("queues", c.vhost, args[0]), body)
-			return c.succeeded(c.undeclared(err))
+			return c.succeeded(c.declareError(err))
 		},
 	}
 }
@@ -94,7 +94,7 @@ func declareExchange() *command {
 	var internal bool
 	kind := "direct"
 	return &command{
-		use: "declare_exchange [--vhost <vhost>] [--type <type>] [--arguments <json>] [--auto-delete] [--transient] [--internal] <exchange>", least: 1, most: 1, section: queues, of: 0,
+		use: "declare_exchange [--vhost <vhost>] [--type <type>] [--arguments <json>] [--auto-delete] [--transient] [--internal] <exchange>", minArgs: 1, maxArgs: 1, section: queues, tools: 0,
 		short: "Declares an exchange; succeeds if an equivalent exchange already exists",
 		flags: func(f *pflag.FlagSet) {
 			d.flags(f)
@@ -109,7 +109,7 @@ func declareExchange() *command {
 			}
 			body["type"], body["internal"] = kind, internal
 			_, err = c.node.Put(c.ctx, control.Path("exchanges", c.vhost, args[0]), body)
-			return c.succeeded(c.undeclared(err))
+			return c.succeeded(c.declareError(err))
 		},
 	}
 }
@@ -117,7 +117,7 @@ func declareExchange() *command {
 func deleteExchange() *command {
 	var ifUnused bool
 	return &command{
-		use: "delete_exchange [--vhost <vhost>] [--if-unused] <exchange>", least: 1, most: 1, section: queues, of: 0, short: "Deletes an exchange and its bindings",
+		use: "delete_exchange [--vhost <vhost>] [--if-unused] <exchange>", minArgs: 1, maxArgs: 1, section: queues, tools: 0, short: "Deletes an exchange and its bindings",
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&ifUnused, "if-unused", false, "delete the exchange only if nothing is bound to it")
 		},
@@ -127,7 +127,7 @@ func deleteExchange() *command {
 			if ifUnused {
 				path += "?if-unused=true"
 			}
-			return c.succeeded(c.undeclared(orMissing(c.node.Delete(c.ctx, path, ""), noObject())))
+			return c.succeeded(c.declareError(orMissing(c.node.Delete(c.ctx, path, ""), noObject())))
 		},
 	}
 }
@@ -158,7 +158,7 @@ const bindingUse = " [--vhost <vhost>] [--routing-key <key>] [--arguments <json>
 func declareBinding() *command {
 	var b binding
 	return &command{
-		use: "declare_binding" + bindingUse, least: 2, most: 2, section: queues, of: 0,
+		use: "declare_binding" + bindingUse, minArgs: 2, maxArgs: 2, section: queues, tools: 0,
 		short: "Binds a queue or an exchange to a source exchange", flags: b.flags,
 		run: func(c *call, args []string) error {
 			c.banner("Binding '%s' to exchange '%s' in vhost '%s' ...", args[1], args[0], c.vhost)
@@ -167,7 +167,7 @@ func declareBinding() *command {
 				return err
 			}
 			err = c.node.Post(c.ctx, b.path(c.vhost, args), map[string]any{"routing_key": b.key, "arguments": arguments}, nil)
-			return c.succeeded(c.undeclared(err))
+			return c.succeeded(c.declareError(err))
 		},
 	}
 }
@@ -175,7 +175,7 @@ func declareBinding() *command {
 func deleteBinding() *command {
 	var b binding
 	return &command{
-		use: "delete_binding" + bindingUse, least: 2, most: 2, section: queues, of: 0,
+		use: "delete_binding" + bindingUse, minArgs: 2, maxArgs: 2, section: queues, tools: 0,
 		short: "Deletes the binding that has the given routing key and arguments", flags: b.flags,
 		run: func(c *call, args []string) error {
 			c.banner("Unbinding '%s' from exchange '%s' in vhost '%s' ...", args[1], args[0], c.vhost)
@@ -204,7 +204,7 @@ func deleteBinding() *command {
 func publishCommand() *command {
 	var exchange, properties string
 	return &command{
-		use: "publish [--vhost <vhost>] [--exchange <exchange>] [--properties <json>] <routing key> <payload>", least: 2, most: 2, section: messages, of: 0,
+		use: "publish [--vhost <vhost>] [--exchange <exchange>] [--properties <json>] <routing key> <payload>", minArgs: 2, maxArgs: 2, section: messages, tools: 0,
 		short: "Publishes a message and reports whether it was routed to a queue",
 		flags: func(f *pflag.FlagSet) {
 			f.StringVar(&exchange, "exchange", "amq.default", "exchange to publish to; the default exchange routes to the queue named by the routing key")
@@ -220,13 +220,13 @@ func publishCommand() *command {
 			if !utf8.ValidString(payload) { // JSON would alter it
 				payload, encoding = base64.StdEncoding.EncodeToString([]byte(payload)), "base64"
 			}
-			var answer struct{ Routed bool }
+			var response struct{ Routed bool }
 			err = c.node.Post(c.ctx, control.Path("exchanges", c.vhost, exchange, "publish"),
-				map[string]any{"routing_key": args[0], "payload": payload, "payload_encoding": encoding, "properties": given}, &answer)
+				map[string]any{"routing_key": args[0], "payload": payload, "payload_encoding": encoding, "properties": given}, &response)
 			if err != nil || c.dryRun {
-				return c.undeclared(err)
+				return c.declareError(err)
 			}
-			if !answer.Routed {
+			if !response.Routed {
 				return &failure{code: exitUnavailable, text: "Message published but NOT routed"}
 			}
 			return c.message("Message published")

@@ -24,7 +24,7 @@ func definitionCommands() []*command {
 	}
 	return []*command{
 		{
-			use: "export_definitions <file_path | \"-\"> [--format <json | erlang>]", least: 1, most: 1, section: definitions, of: inCtl, patience: 300,
+			use: "export_definitions <file_path | \"-\"> [--format <json | erlang>]", minArgs: 1, maxArgs: 1, section: definitions, tools: inCtl, defaultTimeout: 300,
 			short: "Exports users, virtual hosts, permissions, policies, queues, exchanges and bindings to a JSON file (- for standard output)",
 			flags: shared,
 			run: func(c *call, args []string) error {
@@ -35,7 +35,7 @@ func definitionCommands() []*command {
 			},
 		},
 		{
-			use: "import_definitions <file_path> [--format <json | erlang>] [--skip-if-unchanged]", most: 1, section: definitions, of: inCtl, patience: 3600,
+			use: "import_definitions <file_path> [--format <json | erlang>] [--skip-if-unchanged]", maxArgs: 1, section: definitions, tools: inCtl, defaultTimeout: 3600,
 			short: "Imports definitions from a JSON file, or from standard input if no path is given",
 			flags: func(f *pflag.FlagSet) {
 				shared(f)
@@ -114,7 +114,7 @@ func (c *call) importFrom(path, vhost string) error {
 	if json.Unmarshal(b, new(struct{})) != nil {
 		return &failure{code: exitData, text: "Failed to deserialise input (format: JSON): a definitions file must contain one JSON object"}
 	}
-	done := c.working("importing", c.countQueues, queuesIn(b))
+	done := c.showProgress("importing", c.countQueues, queuesIn(b))
 	response, err := c.node.Upload(c.ctx, definitionsPath(vhost), b)
 	done()
 	return c.reportImport(response, err)

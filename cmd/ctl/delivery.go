@@ -12,13 +12,13 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// leftFor is how long the queue of a check stays that could not delete it.
-const leftFor = 10 * time.Minute
+// checkQueueTTL is when the test queue expires if check_delivery fails to delete it.
+const checkQueueTTL = 10 * time.Minute
 
 // deliveryCommand is the one that comes to the broker as applications do.
 func deliveryCommand() *command {
 	return &command{
-		use: "check_delivery <amqp address>", least: 1, most: 1, section: healthChecks, of: 0, patience: 30, offline: true,
+		use: "check_delivery <amqp address>", minArgs: 1, maxArgs: 1, section: healthChecks, tools: 0, defaultTimeout: 30, offline: true,
 		short: "Checks end-to-end delivery by publishing and consuming a test message over AMQP",
 		long: "The address is an AMQP URI, such as amqp://host:5672, amqps://host:5671 or amqp://user:password@host/vhost. " +
 			"The command declares a temporary quorum queue, publishes a message with publisher confirms, consumes and acknowledges the message, and deletes the queue.",
@@ -90,7 +90,7 @@ func (c *call) sendAndGet(address string) (time.Duration, error) {
 	}
 	text := rand.Text()
 	queue := "warren-check-" + text
-	args := amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum, amqp.QueueTTLArg: leftFor.Milliseconds()}
+	args := amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum, amqp.QueueTTLArg: checkQueueTTL.Milliseconds()}
 	if _, err := ch.QueueDeclare(queue, true, false, false, false, args); err != nil {
 		return 0, fmt.Errorf("declare a queue: %w", err)
 	}

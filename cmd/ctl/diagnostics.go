@@ -60,7 +60,7 @@ func diagnosticCommands() []*command {
 		healthCheck("check_if_metadata_store_is_initialized_with_data", inDiagnostics, "Checks that the node's metadata store is initialized and contains data", "Checking if metadata store on node %s has completed its initialization ...",
 			"Metadata store on node %s has completed its initialization", "metadata-store", "initialized", "with-data"),
 		{
-			use: "check_certificate_expiration [--within <period>] [--unit <unit>]", section: healthChecks, of: inDiagnostics, short: "Checks that none of the node's listener certificates expires within a given period",
+			use: "check_certificate_expiration [--within <period>] [--unit <unit>]", section: healthChecks, tools: inDiagnostics, short: "Checks that none of the node's listener certificates expires within a given period",
 			flags: func(f *pflag.FlagSet) {
 				f.IntVar(&within, "within", 4, "length of the period, in the unit given by --unit")
 				f.StringVar(&unit, "unit", "weeks", "unit of --within: days, weeks, months or years")
@@ -84,11 +84,11 @@ func diagnosticCommands() []*command {
 				if within == 1 {
 					unit = strings.TrimSuffix(unit, "s")
 				}
-				return c.tell(fmt.Sprintf("No certificates are expiring within %d %s.", within, unit), map[string]any{"result": "ok"})
+				return c.printResult(fmt.Sprintf("No certificates are expiring within %d %s.", within, unit), map[string]any{"result": "ok"})
 			},
 		},
 		{
-			use: "check_for_quorum_queues_without_an_elected_leader [--vhost <vhost>] [--across-all-vhosts] <pattern>", least: 1, most: 1, section: healthChecks, of: inDiagnostics,
+			use: "check_for_quorum_queues_without_an_elected_leader [--vhost <vhost>] [--across-all-vhosts] <pattern>", minArgs: 1, maxArgs: 1, section: healthChecks, tools: inDiagnostics,
 			short: "Checks that every queue matching a pattern has a leader",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolVar(&allVHosts, "across-all-vhosts", false, "check the queues in all virtual hosts")
@@ -115,7 +115,7 @@ func diagnosticCommands() []*command {
 		},
 		resetStatistics(),
 		{
-			use: "resolve_hostname <hostname> [--address-family <ipv4 | ipv6>]", least: 1, most: 1, section: observability, of: inDiagnostics, offline: true,
+			use: "resolve_hostname <hostname> [--address-family <ipv4 | ipv6>]", minArgs: 1, maxArgs: 1, section: observability, tools: inDiagnostics, offline: true,
 			short: "Resolves a hostname with this machine's resolver",
 			flags: func(f *pflag.FlagSet) {
 				f.StringP("address-family", "a", "", "ignored; IPv4 and IPv6 addresses are always shown")
@@ -127,7 +127,7 @@ func diagnosticCommands() []*command {
 				if err != nil {
 					return &failure{code: exitUnavailable, text: err.Error()}
 				}
-				return c.tell(strings.Join(addresses, "\n"), map[string]any{"result": "ok", "addresses": addresses})
+				return c.printResult(strings.Join(addresses, "\n"), map[string]any{"result": "ok", "addresses": addresses})
 			},
 		},
 	}
@@ -136,7 +136,7 @@ func diagnosticCommands() []*command {
 // healthCheck makes a command of one of the API's.
 func healthCheck(name string, of programs, short, banner, passed string, path ...string) *command {
 	return &command{
-		use: name, section: healthChecks, of: of, short: short,
+		use: name, section: healthChecks, tools: of, short: short,
 		run: func(c *call, _ []string) error {
 			node, err := c.nodeName()
 			if err != nil {
@@ -158,14 +158,14 @@ func healthCheck(name string, of programs, short, banner, passed string, path ..
 func resetStatistics() *command {
 	var all bool
 	return &command{
-		use: "reset_stats_db [--all]", section: observability, of: inCtl, short: "Clears the node's collected rates and samples",
+		use: "reset_stats_db [--all]", section: observability, tools: inCtl, short: "Clears the node's collected rates and samples",
 		flags: func(f *pflag.FlagSet) { f.BoolVar(&all, "all", false, "clear the statistics on all nodes") },
 		run: func(c *call, _ []string) error {
 			if all {
 				c.banner("Resetting statistics database in all nodes")
 				return c.succeeded(c.node.Delete(c.ctx, control.Path("reset"), ""))
 			}
-			name, err := c.meant()
+			name, err := c.targetNodeName()
 			if err != nil {
 				return err
 			}

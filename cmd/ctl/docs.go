@@ -54,7 +54,7 @@ func (t *Tool) document() string {
 	var plain options
 	plain.flags(global)
 	writeFlags(&b, global)
-	all := everything()
+	all := allCommands()
 	for _, s := range sections() {
 		in := inSection(all, s)
 		if len(in) == 0 {
@@ -70,7 +70,7 @@ func (t *Tool) document() string {
 
 func (c *command) document(b *strings.Builder) {
 	prefix := ""
-	if c.of == inPlugins {
+	if c.tools == inPlugins {
 		prefix = "plugins "
 	}
 	fmt.Fprintf(b, "\n### %s\n\n    %s\n\n%s", c.name(), prefix+c.use, wrap(quotePlaceholders(c.short)+".", "", ""))
@@ -79,10 +79,10 @@ func (c *command) document(b *strings.Builder) {
 			b.WriteString("\n" + wrap(quotePlaceholders(paragraph), "", ""))
 		}
 	}
-	if c.patience > 0 && c.patience != year {
-		fmt.Fprintf(b, "\nThe default timeout is %d seconds.\n", c.patience)
+	if c.defaultTimeout > 0 && c.defaultTimeout != year {
+		fmt.Fprintf(b, "\nThe default timeout is %d seconds.\n", c.defaultTimeout)
 	}
-	if names := c.of.names(); names != "" {
+	if names := c.tools.names(); names != "" {
 		fmt.Fprintf(b, "\nAlso available in %s.\n", names)
 	}
 	if c.selectsColumns() {

@@ -21,23 +21,23 @@ func encryptionCommands() []*command {
 	}
 	return []*command{
 		{
-			use: "encrypt_conf_value" + arguments, most: 2, section: configuration, of: inCtl, offline: true, flags: flags,
+			use: "encrypt_conf_value" + arguments, maxArgs: 2, section: configuration, tools: inCtl, offline: true, flags: flags,
 			short: "Encrypts a value for warren.conf or rabbitmq.conf",
 			long:  "Give the value as plain text, or in RabbitMQ's Erlang syntax: `\"text\"` or `<<\"text\">>`. " + asked,
 			run:   func(c *call, args []string) error { return c.encryptValue(args, key) },
 		},
 		{
-			use: "decrypt_conf_value" + arguments, least: 1, most: 2, section: configuration, of: inCtl, offline: true, flags: flags,
+			use: "decrypt_conf_value" + arguments, minArgs: 1, maxArgs: 2, section: configuration, tools: inCtl, offline: true, flags: flags,
 			short: "Decrypts a value from warren.conf or rabbitmq.conf",
 			long:  "If you omit the passphrase, it is read from standard input.",
 			run:   func(c *call, args []string) error { return c.decryptValue(args, key) },
 		},
 		{
-			use: "list_ciphers", section: configuration, of: inBoth, offline: true, short: "Lists the ciphers supported for encrypted configuration values",
+			use: "list_ciphers", section: configuration, tools: inBoth, offline: true, short: "Lists the ciphers supported for encrypted configuration values",
 			run: func(c *call, _ []string) error { return c.listSupported("ciphers", encrypted.Ciphers()) },
 		},
 		{
-			use: "list_hashes", section: configuration, of: inBoth, offline: true, short: "Lists the hash functions supported for encrypted configuration values",
+			use: "list_hashes", section: configuration, tools: inBoth, offline: true, short: "Lists the hash functions supported for encrypted configuration values",
 			run: func(c *call, _ []string) error { return c.listSupported("hash algorithms", encrypted.Hashes()) },
 		},
 	}
@@ -45,7 +45,7 @@ func encryptionCommands() []*command {
 
 func (c *call) listSupported(what string, names []string) error {
 	c.banner("Listing supported %s ...", what)
-	return c.tell("["+strings.Join(names, ",")+"]", names)
+	return c.printResult("["+strings.Join(names, ",")+"]", names)
 }
 
 func (c *call) encryptValue(args []string, key encrypted.Key) error {
@@ -58,7 +58,7 @@ func (c *call) encryptValue(args []string, key encrypted.Key) error {
 	if err != nil {
 		return fmt.Errorf("encrypt the value: %w", err)
 	}
-	return c.tell(value, value)
+	return c.printResult(value, value)
 }
 
 func (c *call) decryptValue(args []string, key encrypted.Key) error {
@@ -71,7 +71,7 @@ func (c *call) decryptValue(args []string, key encrypted.Key) error {
 	if err != nil {
 		return &failure{code: exitUnavailable, text: "Failed to decrypt the value: " + err.Error()}
 	}
-	return c.tell(plain.Literal(), plain.Text)
+	return c.printResult(plain.Literal(), plain.Text)
 }
 
 // valueAndPassphrase returns the first, and completes key with the second.

@@ -16,7 +16,7 @@ import (
 func environmentCommands() []*command {
 	return []*command{
 		{
-			use: "environment", section: configuration, of: inBoth, format: "erlang", short: "Shows the settings that the node started with, with secrets hidden",
+			use: "environment", section: configuration, tools: inBoth, format: "erlang", short: "Shows the settings that the node started with, with secrets hidden",
 			long: "With `--formatter table` or `--formatter json`, the output also shows the source of each setting.",
 			run: func(c *call, _ []string) error {
 				name, err := c.nodeName()
@@ -28,19 +28,19 @@ func environmentCommands() []*command {
 			},
 		},
 		{
-			use: "report", section: observability, of: inBoth, patience: 300, short: "Prints a full status report of the node and its cluster, for troubleshooting",
+			use: "report", section: observability, tools: inBoth, defaultTimeout: 300, short: "Prints a full status report of the node and its cluster, for troubleshooting",
 			run: func(c *call, _ []string) error { return c.report() },
 		},
 		{
-			use: "tls_versions", section: observability, of: inDiagnostics, offline: true, short: "Lists the supported TLS versions",
+			use: "tls_versions", section: observability, tools: inDiagnostics, offline: true, short: "Lists the supported TLS versions",
 			run: func(c *call, _ []string) error {
 				versions := []string{"tlsv1.3", "tlsv1.2"}
-				return c.tell(strings.Join(versions, "\n"), versions)
+				return c.printResult(strings.Join(versions, "\n"), versions)
 			},
 		},
 		cipherSuites(),
 		{
-			use: "metadata_store_status", section: observability, of: inDiagnostics, format: "pretty_table", short: "Shows the members of the meta group, which replicates the cluster's definitions",
+			use: "metadata_store_status", section: observability, tools: inDiagnostics, format: "pretty_table", short: "Shows the members of the meta group, which replicates the cluster's definitions",
 			run: func(c *call, _ []string) error {
 				s, err := c.node.Status(c.ctx)
 				if err != nil {
@@ -56,7 +56,7 @@ func environmentCommands() []*command {
 func cipherSuites() *command {
 	var format string
 	return &command{
-		use: "cipher_suites [--format <openssl | erlang | map>] [--all]", section: observability, of: inDiagnostics, offline: true, short: "Lists the supported TLS cipher suites",
+		use: "cipher_suites [--format <openssl | erlang | map>] [--all]", section: observability, tools: inDiagnostics, offline: true, short: "Lists the supported TLS cipher suites",
 		long: "Insecure cipher suites cannot be enabled.",
 		flags: func(f *pflag.FlagSet) {
 			f.StringVar(&format, "format", "erlang", "name format: openssl (as used in rabbitmq.conf), erlang or map")
@@ -74,9 +74,9 @@ func cipherSuites() *command {
 				suites = append(suites, suiteText(suite, format))
 			}
 			if format == "openssl" {
-				return c.tell(strings.Join(suites, "\n"), suites)
+				return c.printResult(strings.Join(suites, "\n"), suites)
 			}
-			return c.tell("["+strings.Join(suites, ",\n ")+"]", suites)
+			return c.printResult("["+strings.Join(suites, ",\n ")+"]", suites)
 		},
 	}
 }
@@ -134,14 +134,14 @@ func (c *call) report() error {
 	if err != nil {
 		return err
 	}
-	all := everything()
+	all := allCommands()
 	show := func(name string) error {
 		for _, cmd := range all {
 			if cmd.name() != name {
 				continue
 			}
 			var args []string
-			if cmd.most < 0 {
+			if cmd.maxArgs < 0 {
 				args = cmd.columns
 			}
 			one := *c

@@ -17,7 +17,7 @@ func eventCommand() *command {
 	var duration int
 	var pattern string
 	return &command{
-		use: "consume_event_stream [--duration|-d <seconds>] [--pattern <pattern>]", section: observability, of: inDiagnostics, patience: year,
+		use: "consume_event_stream [--duration|-d <seconds>] [--pattern <pattern>]", section: observability, tools: inDiagnostics, defaultTimeout: year,
 		short: "Streams audit events from all nodes, one JSON object per line",
 		flags: func(f *pflag.FlagSet) {
 			f.IntVarP(&duration, "duration", "d", year, "number of seconds to stream")
@@ -48,8 +48,8 @@ func (c *call) changes() (list []json.RawMessage, err error) {
 func (c *call) followEvents(wanted *regexp.Regexp, d time.Duration) error {
 	over := time.NewTimer(d)
 	defer over.Stop()
-	look := time.NewTicker(logEvery)
-	defer look.Stop()
+	poll := time.NewTicker(logEvery)
+	defer poll.Stop()
 	before := make(map[string]bool)
 	for first := true; ; first = false {
 		list, err := c.changes()
@@ -72,7 +72,7 @@ func (c *call) followEvents(wanted *regexp.Regexp, d time.Duration) error {
 			return nil
 		case <-c.ctx.Done():
 			return c.ctx.Err()
-		case <-look.C:
+		case <-poll.C:
 		}
 	}
 }
@@ -102,7 +102,7 @@ func (c *call) showEvent(line json.RawMessage, wanted *regexp.Regexp) error {
 				event[name] = value
 			}
 		}
-		if err := c.show(event); err != nil {
+		if err := c.printJSON(event); err != nil {
 			return err
 		}
 	}

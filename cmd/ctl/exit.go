@@ -11,7 +11,7 @@ import (
 
 // The exit codes of rabbitmqctl, which are sysexits(3)'s.
 const (
-	exitUsage       = 64 // what was asked for cannot be understood, or is not to be had
+	exitUsage       = 64 // invalid usage, or an unsupported command
 	exitData        = 65 // it names what does not exist
 	exitNoUser      = 67 // it names a user that does not exist
 	exitUnavailable = 69 // no node answers, it refuses, or a check fails
@@ -32,8 +32,8 @@ type failure struct {
 
 func (f *failure) Error() string { return f.text }
 
-// said is what the failure writes.
-func (f *failure) said(formatter string) string {
+// output returns the text to write to standard error.
+func (f *failure) output(formatter string) string {
 	switch {
 	case formatter == "json" && f.json != nil:
 		if b, err := encode(f.json); err == nil {

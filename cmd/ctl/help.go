@@ -96,8 +96,8 @@ func (t *Tool) helpOn(cmd *cobra.Command) string {
 			b.WriteString(indent + t.invocation(cmd) + " " + example + "\n")
 		}
 	}
-	if c != nil && c.patience > 0 {
-		cmd.Flag("timeout").DefValue = strconv.Itoa(c.patience)
+	if c != nil && c.defaultTimeout > 0 {
+		cmd.Flag("timeout").DefValue = strconv.Itoa(c.defaultTimeout)
 	}
 	b.WriteString("\nGeneral options\n\n" + cmd.InheritedFlags().FlagUsagesWrapped(helpWidth))
 	return b.String()
@@ -105,7 +105,7 @@ func (t *Tool) helpOn(cmd *cobra.Command) string {
 
 // findCommand returns the table entry of cmd, or nil for a command that is not in the table.
 func findCommand(cmd *cobra.Command) *command {
-	for _, c := range everything() {
+	for _, c := range allCommands() {
 		if c.use == cmd.Use {
 			return c
 		}
@@ -170,17 +170,17 @@ func (t *Tool) commandNames(prefix string) []string {
 func helpCommands() []*command {
 	return []*command{
 		{
-			use: "version", section: help, of: inBoth | inPlugins, short: "Shows the version of this tool", offline: true,
+			use: "version", section: help, tools: inBoth | inPlugins, short: "Shows the version of this tool", offline: true,
 			run: func(c *call, _ []string) error {
 				version := c.Version
 				if IsProgram(c.Program) { // scripts compare it with RabbitMQ's
 					version = management.RabbitMQVersion
 				}
-				return c.tell(version, map[string]any{"version": version})
+				return c.printResult(version, map[string]any{"version": version})
 			},
 		},
 		{
-			use: "autocomplete [prefix]", most: 1, section: help, of: inBoth | inPlugins | inQueues, offline: true,
+			use: "autocomplete [prefix]", maxArgs: 1, section: help, tools: inBoth | inPlugins | inQueues, offline: true,
 			short: "Lists the commands that start with a prefix",
 			run: func(c *call, args []string) error {
 				for _, name := range c.commandNames(strings.Join(args, "")) {

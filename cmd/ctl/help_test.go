@@ -11,7 +11,7 @@ import (
 
 func programNames() []string {
 	names := []string{"warrenctl", "warren ctl"}
-	for _, r := range rabbits {
+	for _, r := range rabbitMQTools {
 		names = append(names, r.name)
 	}
 	return names
@@ -58,7 +58,7 @@ func TestHelpListsEveryCommandUnderItsTopic(t *testing.T) {
 }
 
 func TestStubsAreListedByTheirExitCode(t *testing.T) {
-	for _, c := range everything() {
+	for _, c := range allCommands() {
 		if !c.section.hasStubs() {
 			continue
 		}
@@ -70,7 +70,7 @@ func TestStubsAreListedByTheirExitCode(t *testing.T) {
 }
 
 func TestEveryFlagIsDescribed(t *testing.T) {
-	for _, c := range everything() {
+	for _, c := range allCommands() {
 		if c.flags == nil {
 			continue
 		}
@@ -103,7 +103,7 @@ func TestExamplesAreValidAndShown(t *testing.T) {
 				t.Fatalf("%s %s: %v", name, example, err)
 			}
 			if c := findCommand(cmd); c.selectsColumns() {
-				for _, column := range cmd.Flags().Args()[c.least:] {
+				for _, column := range cmd.Flags().Args()[c.minArgs:] {
 					if !slices.Contains(c.columns, column) {
 						t.Errorf("%s has no column %s", name, column)
 					}

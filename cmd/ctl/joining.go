@@ -15,7 +15,7 @@ import (
 func joiningCommands() []*command {
 	return []*command{
 		{
-			use: "join_cluster [--disc | --ram] <existing_cluster_member>", least: 1, most: 1, section: clustering, of: inCtl, patience: 120,
+			use: "join_cluster [--disc | --ram] <existing_cluster_member>", minArgs: 1, maxArgs: 1, section: clustering, tools: inCtl, defaultTimeout: 120,
 			short: "Joins an empty standalone node to another node's cluster",
 			long: "Run stop_app before this command and start_app after it. Name the cluster member as rabbit@host or host if it uses the same gossip port as this node, and as host:port otherwise. Both nodes must have the same cluster secret. " +
 				"Nothing changes if the member is unreachable.\n\nA node that is configured with seeds joins automatically and does not need this command.",
@@ -26,13 +26,13 @@ func joiningCommands() []*command {
 			run: joinCluster,
 		},
 		{
-			use: "reset", section: clustering, of: inCtl, patience: 600, short: "Removes the node from its cluster and resets it to an empty node",
+			use: "reset", section: clustering, tools: inCtl, defaultTimeout: 600, short: "Removes the node from its cluster and resets it to an empty node",
 			long: "Run stop_app before this command and start_app after it. The node's replicas move to other nodes first, so durable queues lose no messages. The command refuses to reset a standalone node that has data; use force_reset for that.\n\n" +
 				"A node that is configured with seeds rejoins their cluster after the reset.",
 			run: func(c *call, _ []string) error { return c.reset("Resetting node %s ...", false) },
 		},
 		{
-			use: "force_reset", section: clustering, of: inCtl, patience: 600, short: "Resets the node even if that deletes messages and definitions",
+			use: "force_reset", section: clustering, tools: inCtl, defaultTimeout: 600, short: "Resets the node even if that deletes messages and definitions",
 			long: "A cluster member first tries to leave its cluster, as it does with reset. If it cannot leave, run forget_cluster_node on a remaining node afterward. If the remaining nodes have no majority, run force_standalone_khepri_boot on one of them instead.",
 			run:  func(c *call, _ []string) error { return c.reset("Forcefully resetting node %s ...", true) },
 		},
@@ -45,7 +45,7 @@ func (c *call) reset(banner string, force bool) error {
 		return err
 	}
 	c.banner(banner, name)
-	return c.renew("/reset", control.Renewal{Force: force})
+	return c.reinitialize("/reset", control.Renewal{Force: force})
 }
 
 func joinCluster(c *call, args []string) error {
@@ -63,11 +63,11 @@ func joinCluster(c *call, args []string) error {
 			return c.message("The node is already a member of this cluster")
 		}
 	}
-	return c.renew("/join", control.Renewal{Other: args[0]})
+	return c.reinitialize("/join", control.Renewal{Other: args[0]})
 }
 
-// renew tells the node to begin anew, and waits until it has.
-func (c *call) renew(path string, order control.Renewal) error {
+// reinitialize requests a reset or a join, and waits until the node has restarted.
+func (c *call) reinitialize(path string, order control.Renewal) error {
 	before, err := c.node.Status(c.ctx)
 	if err != nil {
 		return err
@@ -75,7 +75,7 @@ func (c *call) renew(path string, order control.Renewal) error {
 	var needless string
 	switch err := c.node.Post(c.ctx, path, order, &needless); {
 	case err != nil || c.dryRun:
-		return c.notRenewed(err)
+		return c.reinitializeError(err)
 	case needless != "":
 		return c.message(needless)
 	}
@@ -93,13 +93,13 @@ func (c *call) renew(path string, order control.Renewal) error {
 	}))
 }
 
-// notRenewed gives the node's refusals their exit codes.
-func (c *call) notRenewed(err error) error {
+// reinitializeError maps the node's error responses to exit codes.
+func (c *call) reinitializeError(err error) error {
 	r, refused := errors.AsType[*control.Refusal](err)
 	switch {
 	case refused && r.Code == http.StatusPreconditionRequired:
 		return &failure{code: exitUsage, bare: true, text: "Error: this command requires the 'rabbit' app to be stopped on the target node. Stop it with 'rabbitmqctl stop_app'.\n" +
-			"Arguments given:\n\t" + strings.Join(c.typed, " ")}
+			"Arguments given:\n\t" + strings.Join(c.rawArgs, " ")}
 	case refused && r.Code == http.StatusPreconditionFailed:
 		return unsupported(r.Reason)
 	}

@@ -17,14 +17,14 @@ func lifecycleCommands() []*command {
 	wait := true
 	return []*command{
 		{
-			use: "stop [--idempotent] [<pidfile>]", most: 1, section: nodes, of: inCtl, patience: 120, short: "Transfers the node's leaderships to other nodes, then stops the node",
+			use: "stop [--idempotent] [<pidfile>]", maxArgs: 1, section: nodes, tools: inCtl, defaultTimeout: 120, short: "Transfers the node's leaderships to other nodes, then stops the node",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolVar(&idempotent, "idempotent", false, "succeed even if the node is not running")
 			},
 			run: func(c *call, _ []string) error {
 				name, err := c.nodeName()
 				if errors.Is(err, control.ErrUnreachable) && idempotent {
-					return c.tellValue("The node is no longer running")
+					return c.printValue("The node is no longer running")
 				}
 				if err != nil {
 					return err
@@ -34,7 +34,7 @@ func lifecycleCommands() []*command {
 			},
 		},
 		{
-			use: "shutdown [--wait]", section: nodes, of: inCtl, patience: 120, short: "Stops the node and waits for it to exit",
+			use: "shutdown [--wait]", section: nodes, tools: inCtl, defaultTimeout: 120, short: "Stops the node and waits for it to exit",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolVar(&wait, "wait", true, "wait for the node to exit")
 				f.Bool("no-wait", false, "return without waiting for the node to exit")
@@ -52,31 +52,31 @@ func lifecycleCommands() []*command {
 				if err := c.stop(wait); err != nil || !wait {
 					return c.stopped(err)
 				}
-				return c.tell(fmt.Sprintf("RabbitMQ node %s running at PID %d successfully shut down", self.Name, self.PID),
+				return c.printResult(fmt.Sprintf("RabbitMQ node %s running at PID %d successfully shut down", self.Name, self.PID),
 					map[string]any{"result": "ok", "node": self.Name})
 			},
 		},
-		order("suspend_listeners", inCtl, connections, "Stops accepting client connections; existing connections stay open", "Will suspend client connection listeners on node %s. The node will no longer accept client connections!",
-			func(c *call) error { return c.tellNode(http.MethodPut, "", "suspension") }),
-		order("resume_listeners", inCtl, connections, "Resumes accepting client connections", "Will resume client connection listeners on node %s. The node will now accept client connections",
-			func(c *call) error { return c.tellNode(http.MethodDelete, "", "suspension") }),
-		order("rotate_logs", inCtl, nodes, "Reopens the log file after external rotation (same as SIGHUP)", "Rotating logs for node %s ...",
-			func(c *call) error { return c.tellNode(http.MethodPost, "", "log", "rotation") }),
-		order("force_gc", inCtl, nodes, "Runs garbage collection and returns free memory to the operating system", "Will ask all processes on node %s to schedule a full sweep GC",
-			func(c *call) error { return c.tellNode(http.MethodPost, "", "collection") }),
-		order("drain", inUpgrade, nodes, "Puts the node in maintenance mode, in which it serves no clients and leads no queues", "Will put node %s into maintenance mode. The node will no longer serve any client traffic!", drain),
-		order("revive", inUpgrade, nodes, "Takes the node out of maintenance mode", "Will put node %s back into regular operating mode. The node will again serve client traffic and host primary queue replicas.", revive),
-		order("stop_app", inCtl, nodes, "Puts the node in maintenance mode (same as drain); the node remains a cluster member", "Stopping rabbit application on node %s ...", drain),
-		order("start_app", inCtl, nodes, "Takes the node out of maintenance mode (same as revive)", "Starting node %s ...", revive),
+		adminCommand("suspend_listeners", inCtl, connections, "Stops accepting client connections; existing connections stay open", "Will suspend client connection listeners on node %s. The node will no longer accept client connections!",
+			func(c *call) error { return c.sendAdminCommand(http.MethodPut, "", "suspension") }),
+		adminCommand("resume_listeners", inCtl, connections, "Resumes accepting client connections", "Will resume client connection listeners on node %s. The node will now accept client connections",
+			func(c *call) error { return c.sendAdminCommand(http.MethodDelete, "", "suspension") }),
+		adminCommand("rotate_logs", inCtl, nodes, "Reopens the log file after external rotation (same as SIGHUP)", "Rotating logs for node %s ...",
+			func(c *call) error { return c.sendAdminCommand(http.MethodPost, "", "log", "rotation") }),
+		adminCommand("force_gc", inCtl, nodes, "Runs garbage collection and returns free memory to the operating system", "Will ask all processes on node %s to schedule a full sweep GC",
+			func(c *call) error { return c.sendAdminCommand(http.MethodPost, "", "collection") }),
+		adminCommand("drain", inUpgrade, nodes, "Puts the node in maintenance mode, in which it serves no clients and leads no queues", "Will put node %s into maintenance mode. The node will no longer serve any client traffic!", drain),
+		adminCommand("revive", inUpgrade, nodes, "Takes the node out of maintenance mode", "Will put node %s back into regular operating mode. The node will again serve client traffic and host primary queue replicas.", revive),
+		adminCommand("stop_app", inCtl, nodes, "Puts the node in maintenance mode (same as drain); the node remains a cluster member", "Stopping rabbit application on node %s ...", drain),
+		adminCommand("start_app", inCtl, nodes, "Takes the node out of maintenance mode (same as revive)", "Starting node %s ...", revive),
 	}
 }
 
-// order makes a command that tells the node one thing.
-func order(name string, of programs, in section, short, banner string, do func(*call) error) *command {
+// adminCommand returns a command that takes no arguments and performs one action on the target node.
+func adminCommand(name string, of programs, in section, short, banner string, do func(*call) error) *command {
 	return &command{
-		use: name, section: in, of: of, short: short,
+		use: name, section: in, tools: of, short: short,
 		run: func(c *call, _ []string) error {
-			node, err := c.meant()
+			node, err := c.targetNodeName()
 			if err != nil {
 				return err
 			}
@@ -92,19 +92,19 @@ func revive(c *call) error { return c.maintain(http.MethodDelete) }
 // maintain asks for the maintenance of the node that --node names in the cluster of --url, or of
 // the one that is asked.
 func (c *call) maintain(method string) error {
-	name, err := c.meant()
+	name, err := c.targetNodeName()
 	if err != nil {
 		return err
 	}
 	if method == http.MethodPut {
-		defer c.handingOver(name)()
+		defer c.showDrainProgress(name)()
 	}
 	return c.node.Send(c.ctx, method, control.Path("warren", "nodes", name, "maintenance"), nil)
 }
 
-// tellNode has the node that a command is about do something, with a value if that has one.
-func (c *call) tellNode(method, value string, what ...string) error {
-	name, err := c.meant()
+// sendAdminCommand sends a request to /api/warren/nodes/{target node}/{what}. A non-empty value is sent in the body.
+func (c *call) sendAdminCommand(method, value string, what ...string) error {
+	name, err := c.targetNodeName()
 	if err != nil {
 		return err
 	}
@@ -115,9 +115,9 @@ func (c *call) tellNode(method, value string, what ...string) error {
 	return c.node.Send(c.ctx, method, control.Path(append([]string{"warren", "nodes", name}, what...)...), body)
 }
 
-// meant is the node that a command is about.
-func (c *call) meant() (string, error) {
-	if c.url == "" || c.target.node == "" || c.target.node == usual {
+// targetNodeName returns the node that a command acts on. With --url, --node can name any member of the cluster.
+func (c *call) targetNodeName() (string, error) {
+	if c.url == "" || c.target.node == "" || c.target.node == defaultNodeName {
 		return c.nodeName()
 	}
 	all, err := c.nodes()
@@ -132,7 +132,7 @@ func (c *call) meant() (string, error) {
 	return "", &failure{code: exitUnavailable, text: fmt.Sprintf("Node %s is not a member of the cluster. cluster_status lists the members.", c.target.node)}
 }
 
-// stop tells the node to end, and waits until nobody answers any more.
+// stop asks the node to exit and, if wait is set, waits until it no longer responds.
 func (c *call) stop(wait bool) error {
 	err := c.node.Post(c.ctx, "/stop", nil, nil)
 	if errors.Is(err, control.ErrUnreachable) && c.ctx.Err() == nil {
@@ -152,5 +152,5 @@ func (c *call) stopped(err error) error {
 	if err != nil || c.formatter != "json" {
 		return err
 	}
-	return c.show(map[string]any{"result": "ok", "node": c.name})
+	return c.printJSON(map[string]any{"result": "ok", "node": c.name})
 }

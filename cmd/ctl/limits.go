@@ -17,7 +17,7 @@ func userLimits() []string  { return []string{"max-connections", "max-channels"}
 func limitCommands() []*command {
 	return []*command{
 		{
-			use: "set_vhost_limits [--vhost <vhost>] <definition>", least: 1, most: 1, section: vhosts, of: inCtl,
+			use: "set_vhost_limits [--vhost <vhost>] <definition>", minArgs: 1, maxArgs: 1, section: vhosts, tools: inCtl,
 			short: "Sets a virtual host's connection and queue limits",
 			long:  "The definition is a JSON object with the keys max-connections and max-queues. A limit that you omit is cleared.",
 			run: func(c *call, args []string) error {
@@ -26,7 +26,7 @@ func limitCommands() []*command {
 			},
 		},
 		{
-			use: "clear_vhost_limits [--vhost <vhost>]", section: vhosts, of: inCtl, short: "Clears a virtual host's limits",
+			use: "clear_vhost_limits [--vhost <vhost>]", section: vhosts, tools: inCtl, short: "Clears a virtual host's limits",
 			run: func(c *call, _ []string) error {
 				c.banner("Clearing vhost %q limits ...", c.vhost)
 				return c.clearLimits("vhost-limits", c.vhost, vhostLimits(), noVHost(c.vhost))
@@ -34,7 +34,7 @@ func limitCommands() []*command {
 		},
 		listLimits("list_vhost_limits [--vhost <vhost>] [--global] [--no-table-headers]", "vhost", vhosts),
 		{
-			use: "set_user_limits <username> <definition>", least: 2, most: 2, section: users, of: inCtl,
+			use: "set_user_limits <username> <definition>", minArgs: 2, maxArgs: 2, section: users, tools: inCtl,
 			short: "Sets a user's connection and channel limits",
 			long:  "The definition is a JSON object with the keys max-connections and max-channels. A limit that you omit keeps its value.",
 			run: func(c *call, args []string) error {
@@ -43,7 +43,7 @@ func limitCommands() []*command {
 			},
 		},
 		{
-			use: "clear_user_limits <username> <limit_type> | all", least: 2, most: 2, section: users, of: inCtl,
+			use: "clear_user_limits <username> <limit_type> | all", minArgs: 2, maxArgs: 2, section: users, tools: inCtl,
 			short: "Clears one of a user's limits, or all of them",
 			run: func(c *call, args []string) error {
 				names := []string{args[1]}
@@ -96,7 +96,7 @@ func listLimits(use, of string, in section) *command {
 	var global bool
 	name := "guest"
 	return &command{
-		use: use, section: in, of: inBoth, short: "Lists the limits of one " + of + ", or of all " + of + "s with --global",
+		use: use, section: in, tools: inBoth, short: "Lists the limits of one " + of + ", or of all " + of + "s with --global",
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&global, "global", false, "list the limits of all "+of+"s")
 			if of == "user" {
@@ -129,13 +129,13 @@ func listLimits(use, of string, in section) *command {
 				return c.rows([]string{of, "limits"}, rows)
 			}
 			if len(found) == 0 && of == "user" {
-				return c.tell("{}", map[string]any{})
+				return c.printResult("{}", map[string]any{})
 			}
 			if len(found) == 0 { // an empty line, which Ansible's module reads
-				return c.tell("", []any{})
+				return c.printResult("", []any{})
 			}
 			for _, f := range found {
-				if err := c.tell(string(f.Value), f.Value); err != nil {
+				if err := c.printResult(string(f.Value), f.Value); err != nil {
 					return err
 				}
 			}

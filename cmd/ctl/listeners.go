@@ -18,7 +18,7 @@ func listenerCommands() []*command {
 	var address string
 	return []*command{
 		{
-			use: "listeners", section: observability, of: inDiagnostics, short: "Lists the node's listeners with their addresses and protocols",
+			use: "listeners", section: observability, tools: inDiagnostics, short: "Lists the node's listeners with their addresses and protocols",
 			run: func(c *call, _ []string) error {
 				name, list, err := c.listeners()
 				if err != nil {
@@ -36,11 +36,11 @@ func listenerCommands() []*command {
 				for _, l := range list {
 					lines = append(lines, l.String())
 				}
-				return c.tell(strings.Join(lines, "\n"), map[string]any{"result": "ok", "node": name, "listeners": described(list)})
+				return c.printResult(strings.Join(lines, "\n"), map[string]any{"result": "ok", "node": name, "listeners": described(list)})
 			},
 		},
 		{
-			use: "check_port_connectivity [--address <target address>]", section: healthChecks, of: inDiagnostics, patience: 30,
+			use: "check_port_connectivity [--address <target address>]", section: healthChecks, tools: inDiagnostics, defaultTimeout: 30,
 			short: "Checks that each of the node's listeners accepts TCP connections",
 			flags: func(f *pflag.FlagSet) {
 				f.StringVarP(&address, "address", "a", "", "connect to this host instead of each listener's own address")
@@ -49,7 +49,7 @@ func listenerCommands() []*command {
 		},
 		deliveryCommand(),
 		{
-			use: "check_port_listener <port>", least: 1, most: 1, section: healthChecks, of: inDiagnostics, short: "Checks that the node has a listener on a port",
+			use: "check_port_listener <port>", minArgs: 1, maxArgs: 1, section: healthChecks, tools: inDiagnostics, short: "Checks that the node has a listener on a port",
 			run: func(c *call, args []string) error {
 				name, list, err := c.listeners()
 				if err != nil {
@@ -57,7 +57,7 @@ func listenerCommands() []*command {
 				}
 				c.banner("Asking node %s if there's an active listener on port %s ...", name, args[0])
 				if slices.ContainsFunc(list, func(l listener) bool { return strconv.Itoa(l.Port) == args[0] }) {
-					return c.tell(fmt.Sprintf("A listener for port %s is running on node %s.", args[0], name),
+					return c.printResult(fmt.Sprintf("A listener for port %s is running on node %s.", args[0], name),
 						map[string]any{"result": "ok", "node": name, "port": args[0]})
 				}
 				return c.failed(fmt.Sprintf("No listener for port %s is active on node %s. Found listeners that use the following ports: %s", args[0], name, ports(list)),
@@ -65,7 +65,7 @@ func listenerCommands() []*command {
 			},
 		},
 		{
-			use: "check_protocol_listener <protocol>", least: 1, most: 1, section: healthChecks, of: inDiagnostics, short: "Checks that the node has a listener for a protocol",
+			use: "check_protocol_listener <protocol>", minArgs: 1, maxArgs: 1, section: healthChecks, tools: inDiagnostics, short: "Checks that the node has a listener for a protocol",
 			run: func(c *call, args []string) error {
 				name, list, err := c.listeners()
 				if err != nil {
@@ -78,7 +78,7 @@ func listenerCommands() []*command {
 					found = append(found, l.Protocol)
 				}
 				if slices.Contains(found, wanted) {
-					return c.tell(fmt.Sprintf("A listener for protocol %s is running on node %s.", wanted, name),
+					return c.printResult(fmt.Sprintf("A listener for protocol %s is running on node %s.", wanted, name),
 						map[string]any{"result": "ok", "node": name, "protocol": wanted})
 				}
 				slices.Sort(found)
@@ -100,11 +100,11 @@ type listener struct {
 }
 
 func (l listener) String() string {
-	return fmt.Sprintf("Interface: %s, port: %d, protocol: %s, purpose: %s", l.face(), l.Port, l.Protocol, l.purpose())
+	return fmt.Sprintf("Interface: %s, port: %d, protocol: %s, purpose: %s", l.interfaceAddress(), l.Port, l.Protocol, l.purpose())
 }
 
-// face is the interface, in brackets if it is one of IPv6.
-func (l listener) face() string {
+// interfaceAddress returns the listener's IP address, in brackets if it is IPv6.
+func (l listener) interfaceAddress() string {
 	if strings.Contains(l.IPAddress, ":") {
 		return "[" + l.IPAddress + "]"
 	}
@@ -132,7 +132,7 @@ func (l listener) purpose() string {
 func described(list []listener) []map[string]any {
 	out := make([]map[string]any, len(list))
 	for i, l := range list {
-		out[i] = map[string]any{"node": l.Node, "protocol": l.Protocol, "interface": l.face(), "port": l.Port, "purpose": l.purpose()}
+		out[i] = map[string]any{"node": l.Node, "protocol": l.Protocol, "interface": l.interfaceAddress(), "port": l.Port, "purpose": l.purpose()}
 	}
 	return out
 }
@@ -179,7 +179,7 @@ func (c *call) checkPorts(address string) error {
 		conn.Close()
 	}
 	if len(unreachable) == 0 {
-		return c.tell(fmt.Sprintf("Successfully connected to ports %s on node %s.", ports(list), name),
+		return c.printResult(fmt.Sprintf("Successfully connected to ports %s on node %s.", ports(list), name),
 			map[string]any{"result": "ok", "node": name, "listeners": described(list)})
 	}
 	text := "Connection to ports of the following listeners on node " + name + " failed: "

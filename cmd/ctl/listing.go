@@ -22,7 +22,7 @@ type listing struct {
 // lists makes a command of it, whose arguments name columns if there is a choice.
 func (l listing) lists(c command) *command {
 	if l.defaults != nil {
-		c.most = -1
+		c.maxArgs = -1
 	}
 	c.run = func(c *call, args []string) error { return l.run(c, args) }
 	return &c

@@ -18,52 +18,52 @@ func liveCommands() []*command {
 	return []*command{
 		listQueues(),
 		listing{
-			path: inVHost("queues"), defaults: columns("name"), banner: says("Listing unresponsive queues for vhost %s ...", itsVHost), query: asking("state messages", nil),
+			path: inVHost("queues"), defaults: columns("name"), banner: bannerFunc("Listing unresponsive queues for vhost %s ...", itsVHost), query: columnsQuery("state messages", nil),
 			keep: func(_ *call, r row) bool { return r["state"] == "down" || r["messages"] == nil },
 		}.lists(command{
 			use:   "list_unresponsive_queues [--local] [--queue-timeout <seconds>] [<column> ...] [--no-table-headers]",
-			short: "Lists the queues that are down or do not respond", section: queues, of: inBoth, columns: columns("name durable auto_delete arguments"),
+			short: "Lists the queues that are down or do not respond", section: queues, tools: inBoth, columns: columns("name durable auto_delete arguments"),
 			flags: func(f *pflag.FlagSet) {
 				f.Bool("local", false, "ignored; queues on all nodes are checked")
 				f.Int("queue-timeout", 15, "ignored; the node uses its normal timeout for listings")
 			},
 		}),
 		listing{
-			path: at("connections"), defaults: columns("user peer_host peer_port state"), banner: says("Listing connections ...", nil), query: asking("name node", nil),
+			path: at("connections"), defaults: columns("user peer_host peer_port state"), banner: bannerFunc("Listing connections ...", nil), query: columnsQuery("name node", nil),
 			shape: func(r row) { r["pid"] = pid(r["node"], r["name"]) },
 		}.lists(command{
-			use: "list_connections [--no-table-headers] [<column> ...]", short: "Lists the AMQP connections on all nodes", section: connections, of: inBoth,
+			use: "list_connections [--no-table-headers] [<column> ...]", short: "Lists the AMQP connections on all nodes", section: connections, tools: inBoth,
 			columns: columns(`pid name port host peer_port peer_host ssl ssl_protocol ssl_key_exchange ssl_cipher ssl_hash
 				peer_cert_subject peer_cert_issuer peer_cert_serial_number peer_cert_validity state blocked_reason channels protocol auth_mechanism
 				user vhost container_id timeout frame_max channel_max client_properties recv_oct recv_cnt send_oct send_cnt
 				send_pend connected_at node`),
 		}),
 		listing{
-			path: at("channels"), defaults: columns("pid user consumer_count messages_unacknowledged"), banner: says("Listing channels ...", nil), query: asking("name node connection_details", nil),
+			path: at("channels"), defaults: columns("pid user consumer_count messages_unacknowledged"), banner: bannerFunc("Listing channels ...", nil), query: columnsQuery("name node connection_details", nil),
 			shape: func(r row) {
 				r["pid"], r["connection"] = pid(r["node"], r["name"]), pid(r["node"], nameIn(r["connection_details"]))
 			},
 		}.lists(command{
-			use: "list_channels [--no-table-headers] [<column> ...]", short: "Lists the channels of all connections", section: connections, of: inBoth,
+			use: "list_channels [--no-table-headers] [<column> ...]", short: "Lists the channels of all connections", section: connections, tools: inBoth,
 			columns: columns(`pid connection name number user vhost transactional confirm consumer_count messages_unacknowledged
 				messages_uncommitted acks_uncommitted messages_unconfirmed prefetch_count node`),
 		}),
 		listing{
 			path: inVHost("consumers"), defaults: columns("queue_name channel_pid consumer_tag ack_required prefetch_count active arguments"),
-			banner: says("Listing consumers in vhost %s ...", itsVHost),
+			banner: bannerFunc("Listing consumers in vhost %s ...", itsVHost),
 			shape: func(r row) {
 				r["queue_name"], r["channel_pid"] = nameIn(r["queue"]), channelPID(r)
 			},
 		}.lists(command{
-			use: "list_consumers [--vhost <vhost>] [--no-table-headers] [<column> ...]", short: "Lists the consumers in a virtual host", section: connections, of: inBoth,
+			use: "list_consumers [--vhost <vhost>] [--no-table-headers] [<column> ...]", short: "Lists the consumers in a virtual host", section: connections, tools: inBoth,
 			columns: columns("queue_name channel_pid consumer_tag ack_required prefetch_count active activity_status arguments"),
 		}),
 	}
 }
 
-// asking names the API's columns that make up those asked for, and some that are always wanted: the
-// others of 100,000 queues take gigabytes. madeOf are those of columns that it has not.
-func asking(always string, madeOf map[string]string) func(asked []string) string {
+// columnsQuery returns a function that builds the ?columns= query from the requested columns and the fields in always.
+// Fetching every field of 100,000 queues would take gigabytes. madeOf maps each computed column to its API fields.
+func columnsQuery(always string, madeOf map[string]string) func(asked []string) string {
 	return func(asked []string) string {
 		wanted := columns(always)
 		for _, column := range asked {
@@ -78,7 +78,7 @@ func listQueues() *command {
 	exclusive := make(map[any]row) // consumers that let no other have messages of a queue, by its name
 	l := listing{
 		path: inVHost("queues"), defaults: columns("name messages"),
-		query: asking("name state leader", map[string]string{
+		query: columnsQuery("name state leader", map[string]string{
 			"owner_pid": "owner_pid_details,node", "oldest_message_age": "oldest_ready_at,oldest_unacknowledged_at", "messages_paged_out": "messages,messages_ram",
 		}),
 		banner: func(c *call, _ []string) {
@@ -104,7 +104,7 @@ func listQueues() *command {
 	}
 	cmd := l.lists(command{
 		use:   "list_queues [--vhost <vhost>] [--online] [--offline] [--local] [--no-table-headers] [<column>, ...]",
-		short: "Lists queues and their properties", section: queues, of: inBoth,
+		short: "Lists queues and their properties", section: queues, tools: inBoth,
 		columns: columns(`name durable auto_delete arguments policy operator_policy effective_policy_definition pid owner_pid exclusive
 			exclusive_consumer_pid exclusive_consumer_tag messages_ready messages_unacknowledged messages messages_ready_ram
 			messages_unacknowledged_ram messages_ram messages_paged_out messages_dlx messages_persistent message_bytes message_bytes_ready message_bytes_unacknowledged

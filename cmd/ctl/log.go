@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	logEvery  = 500 * time.Millisecond // a look at what is new
-	logAtOnce = 10_000                 // lines in one look: more than a node remembers
+	logEvery  = 500 * time.Millisecond // interval between polls
+	logAtOnce = 10_000                 // lines per poll; more than a node keeps
 	year      = 365 * 24 * 60 * 60     // seconds
 )
 
@@ -24,13 +24,13 @@ func logCommands() []*command {
 	return []*command{
 		eventCommand(), observerCommand(),
 		{
-			use: "log_tail [--number|-N <number>]", section: observability, of: inDiagnostics, short: "Shows the last lines of the node's log",
+			use: "log_tail [--number|-N <number>]", section: observability, tools: inDiagnostics, short: "Shows the last lines of the node's log",
 			flags: func(f *pflag.FlagSet) { f.IntVarP(&lines, "number", "N", 10, "number of lines to show") },
 			run: func(c *call, _ []string) error {
 				if lines < 1 {
 					return misuse("--number must be positive")
 				}
-				name, err := c.meant()
+				name, err := c.targetNodeName()
 				if err != nil {
 					return err
 				}
@@ -39,14 +39,14 @@ func logCommands() []*command {
 				if err != nil {
 					return err
 				}
-				return c.tell(strings.Join(end.Lines, "\n"), map[string]any{"result": "ok", "value": end.Lines})
+				return c.printResult(strings.Join(end.Lines, "\n"), map[string]any{"result": "ok", "value": end.Lines})
 			},
 		},
 		{
-			use: "log_tail_stream [--duration|-d <seconds>]", section: observability, of: inDiagnostics, patience: year, short: "Streams new lines from the node's log",
+			use: "log_tail_stream [--duration|-d <seconds>]", section: observability, tools: inDiagnostics, defaultTimeout: year, short: "Streams new lines from the node's log",
 			flags: func(f *pflag.FlagSet) { f.IntVarP(&duration, "duration", "d", year, "number of seconds to stream") },
 			run: func(c *call, _ []string) error {
-				name, err := c.meant()
+				name, err := c.targetNodeName()
 				if err != nil {
 					return err
 				}
@@ -55,10 +55,10 @@ func logCommands() []*command {
 			},
 		},
 		{
-			use: "log_location [--all|-a]", section: configuration, of: inDiagnostics, short: "Shows where the node writes its log",
+			use: "log_location [--all|-a]", section: configuration, tools: inDiagnostics, short: "Shows where the node writes its log",
 			flags: func(f *pflag.FlagSet) { f.BoolP("all", "a", false, "ignored; all locations are always shown") },
 			run: func(c *call, _ []string) error {
-				name, err := c.meant()
+				name, err := c.targetNodeName()
 				if err != nil {
 					return err
 				}
@@ -69,7 +69,7 @@ func logCommands() []*command {
 				if err := c.node.Get(c.ctx, control.Path("nodes", name), &node); err != nil {
 					return err
 				}
-				return c.tell(strings.Join(node.Files, "\n"), map[string]any{"result": "ok", "node": name, "paths": node.Files})
+				return c.printResult(strings.Join(node.Files, "\n"), map[string]any{"result": "ok", "node": name, "paths": node.Files})
 			},
 		},
 	}
@@ -81,7 +81,7 @@ type logged struct {
 	Next  uint64
 }
 
-// log asks for the newest lines of a node's log, at most so many, of those after the first ones.
+// log returns up to most of the newest lines of a node's log, skipping the lines before the position after.
 func (c *call) log(node string, after uint64, most int) (part logged, err error) {
 	query := url.Values{"after": {strconv.FormatUint(after, 10)}, "lines": {strconv.Itoa(most)}}
 	err = c.node.Get(c.ctx, control.Path("warren", "nodes", node, "log")+"?"+query.Encode(), &part)
@@ -92,8 +92,8 @@ func (c *call) log(node string, after uint64, most int) (part logged, err error)
 func (c *call) followLog(node string, d time.Duration) error {
 	over := time.NewTimer(d)
 	defer over.Stop()
-	look := time.NewTicker(logEvery)
-	defer look.Stop()
+	poll := time.NewTicker(logEvery)
+	defer poll.Stop()
 	last, err := c.log(node, 0, 0)
 	for err == nil {
 		select {
@@ -101,7 +101,7 @@ func (c *call) followLog(node string, d time.Duration) error {
 			return nil
 		case <-c.ctx.Done():
 			return c.ctx.Err()
-		case <-look.C:
+		case <-poll.C:
 		}
 		if last, err = c.log(node, last.Next, logAtOnce); err != nil {
 			break

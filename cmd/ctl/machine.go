@@ -16,7 +16,7 @@ import (
 func machineCommands() []*command {
 	return []*command{
 		{
-			use: "os_env", section: configuration, of: inDiagnostics, short: "Lists the environment variables that configure the node",
+			use: "os_env", section: configuration, tools: inDiagnostics, short: "Lists the environment variables that configure the node",
 			run: func(c *call, _ []string) error {
 				return c.settingsFrom("Listing environment variables that node %s was started with ...", "variables", func(from string) bool {
 					return strings.HasPrefix(from, "WARREN_") || strings.HasPrefix(from, "RABBITMQ_")
@@ -24,33 +24,33 @@ func machineCommands() []*command {
 			},
 		},
 		{
-			use: "command_line_arguments", section: configuration, of: inDiagnostics, short: "Lists the command-line flags that configure the node",
+			use: "command_line_arguments", section: configuration, tools: inDiagnostics, short: "Lists the command-line flags that configure the node",
 			run: func(c *call, _ []string) error {
 				return c.settingsFrom("Listing flags that node %s was started with ...", "flags", func(from string) bool { return strings.HasPrefix(from, "--") })
 			},
 		},
 		{
-			use: "list_network_interfaces", section: observability, of: inDiagnostics, offline: true, short: "Lists this machine's network interfaces and their addresses",
+			use: "list_network_interfaces", section: observability, tools: inDiagnostics, offline: true, short: "Lists this machine's network interfaces and their addresses",
 			flags: func(f *pflag.FlagSet) { f.Bool("offline", false, "ignored; this command never contacts a node") },
 			run:   func(c *call, _ []string) error { return c.interfaces() },
 		},
 		{
-			use: "discover_peers", section: clustering, of: inDiagnostics, short: "Lists the nodes in the cluster",
+			use: "discover_peers", section: clustering, tools: inDiagnostics, short: "Lists the nodes in the cluster",
 			run: func(c *call, _ []string) error {
 				c.banner("Discovering peers nodes ...")
 				names, err := c.names("nodes")
 				if err != nil {
 					return err
 				}
-				return c.tell(strings.Join(names, "\n"), names)
+				return c.printResult(strings.Join(names, "\n"), names)
 			},
 		},
 		{
-			use: "certificates", section: configuration, of: inDiagnostics, short: "Lists the node's listener certificates and their expiration dates",
+			use: "certificates", section: configuration, tools: inDiagnostics, short: "Lists the node's listener certificates and their expiration dates",
 			run: func(c *call, _ []string) error { return c.certificates() },
 		},
 		{
-			use: "message_size_stats", section: observability, of: inDiagnostics, format: "pretty_table", short: "Shows the size distribution of published messages across all nodes",
+			use: "message_size_stats", section: observability, tools: inDiagnostics, format: "pretty_table", short: "Shows the size distribution of published messages across all nodes",
 			run: func(c *call, _ []string) error {
 				c.banner("Gathering message size statistics across the cluster ...")
 				var classes []row
@@ -92,7 +92,7 @@ func (c *call) settingsFrom(banner, what string, there func(from string) bool) e
 	if len(lines) == 0 {
 		lines = []string{fmt.Sprintf("Node %s was started with no configuration %s.", name, what)}
 	}
-	return c.tell(strings.Join(lines, "\n"), map[string]any{"result": "ok", "node": name, what: given})
+	return c.printResult(strings.Join(lines, "\n"), map[string]any{"result": "ok", "node": name, what: given})
 }
 
 func (c *call) interfaces() error {
@@ -118,11 +118,11 @@ func (c *call) interfaces() error {
 		found[one.Name] = list
 		lines = append(lines, "Interface "+one.Name+": "+strings.Join(list, ", "))
 	}
-	return c.tell(strings.Join(lines, "\n"), map[string]any{"result": "ok", "interfaces": found})
+	return c.printResult(strings.Join(lines, "\n"), map[string]any{"result": "ok", "interfaces": found})
 }
 
-// everExpiring is so long that the check for certificates that end soon finds all.
-const everExpiring = "250"
+// allCertificatesYears is a period so long that the expiration check reports every certificate.
+const allCertificatesYears = "250"
 
 func (c *call) certificates() error {
 	name, err := c.nodeName()
@@ -140,7 +140,7 @@ func (c *call) certificates() error {
 			CACertExpires []string `json:"cacertfile_expires_on"`
 		}
 	}{}
-	_, err = c.node.Read(c.ctx, control.Path("health", "checks", "certificate-expiration", everExpiring, "years"))
+	_, err = c.node.Read(c.ctx, control.Path("health", "checks", "certificate-expiration", allCertificatesYears, "years"))
 	if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusServiceUnavailable {
 		err = decode(r.Body, &found)
 	}

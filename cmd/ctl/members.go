@@ -12,15 +12,15 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// stillRuns follows RabbitMQ's words: stop_app only drains a node here.
-const stillRuns = "\nIn Warren, stop_app is not enough: the node's process must have exited. To remove a running node, run stop_app and then reset on its machine."
+// stillRunningHint is appended to RabbitMQ's error text, because in Warren stop_app only enters maintenance mode.
+const stillRunningHint = "\nIn Warren, stop_app is not enough: the node's process must have exited. To remove a running node, run stop_app and then reset on its machine."
 
 // memberCommands change which nodes there are, and what they do.
 func memberCommands() []*command {
 	var force, offline bool
 	return []*command{
 		{
-			use: "forget_cluster_node [--force] [--offline] <existing_cluster_member_node>", least: 1, most: 1, section: clustering, of: inCtl,
+			use: "forget_cluster_node [--force] [--offline] <existing_cluster_member_node>", minArgs: 1, maxArgs: 1, section: clustering, tools: inCtl,
 			short: "Removes a stopped node from the cluster and re-creates its replicas on other nodes",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolVar(&force, "force", false, "remove the node even if it appears to be running or holds the only replica of some queues")
@@ -36,7 +36,7 @@ func memberCommands() []*command {
 			},
 		},
 		{
-			use: "await_online_quorum_plus_one", section: clustering, of: inUpgrade, patience: 120,
+			use: "await_online_quorum_plus_one", section: clustering, tools: inUpgrade, defaultTimeout: 120,
 			short: "Waits until every queue would keep a quorum of up-to-date replicas if the node stopped",
 			run: func(c *call, _ []string) error {
 				c.banner("Will wait for a quorum + 1 of nodes to be online for all quorum queues and streams for %v seconds...", c.timeout)
@@ -106,7 +106,7 @@ func forgetNode(c *call, name string, force bool) error {
 	if r, ok := errors.AsType[*control.Refusal](err); ok {
 		switch r.Code {
 		case http.StatusConflict:
-			err = &failure{code: exitUnavailable, text: fmt.Sprintf("RabbitMQ on node %s must be stopped with 'rabbitmqctl -n %s stop_app' before it can be removed"+stillRuns, name, name)}
+			err = &failure{code: exitUnavailable, text: fmt.Sprintf("RabbitMQ on node %s must be stopped with 'rabbitmqctl -n %s stop_app' before it can be removed"+stillRunningHint, name, name)}
 		case http.StatusNotFound:
 			err = &failure{code: exitUnavailable, text: "The node selected is not in the cluster."}
 		case http.StatusPreconditionFailed:

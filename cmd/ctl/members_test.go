@@ -109,8 +109,8 @@ func TestForgetRefuses(t *testing.T) {
 		node, want string
 		code       int
 	}{
-		{"b", "RabbitMQ on node b must be stopped with 'rabbitmqctl -n b stop_app' before it can be removed" + stillRuns, exitUnavailable},
-		{"a", "RabbitMQ on node a must be stopped with 'rabbitmqctl -n a stop_app' before it can be removed" + stillRuns, exitUnavailable},
+		{"b", "RabbitMQ on node b must be stopped with 'rabbitmqctl -n b stop_app' before it can be removed" + stillRunningHint, exitUnavailable},
+		{"a", "RabbitMQ on node a must be stopped with 'rabbitmqctl -n a stop_app' before it can be removed" + stillRunningHint, exitUnavailable},
 		{"x", "The node selected is not in the cluster.", exitUnavailable},
 	} {
 		if r := run(t, nodes[0].dir, "forget_cluster_node", tt.node); r.err != "Error:\n"+tt.want+"\n" || r.code != tt.code {

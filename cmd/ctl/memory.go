@@ -12,12 +12,12 @@ import (
 
 // memory is what the node uses memory for, and how much in all.
 func (c *call) memory(node string) (parts map[string]uint64, total uint64, err error) {
-	var answer struct{ Memory json.RawMessage }
-	if err := c.node.Get(c.ctx, control.Path("nodes", node, "memory"), &answer); err != nil {
+	var response struct{ Memory json.RawMessage }
+	if err := c.node.Get(c.ctx, control.Path("nodes", node, "memory"), &response); err != nil {
 		return nil, 0, err
 	}
 	var values map[string]any
-	if err := json.Unmarshal(answer.Memory, &values); err != nil {
+	if err := json.Unmarshal(response.Memory, &values); err != nil {
 		return nil, 0, fmt.Errorf("cannot parse the memory breakdown of node %s: %w", node, err)
 	}
 	parts = make(map[string]uint64)
@@ -39,7 +39,7 @@ func (c *call) memory(node string) (parts map[string]uint64, total uint64, err e
 func memoryCommand() *command {
 	unit := "gb"
 	return &command{
-		use: "memory_breakdown [--unit <unit>]", section: observability, of: inDiagnostics, short: "Shows the node's memory use by category",
+		use: "memory_breakdown [--unit <unit>]", section: observability, tools: inDiagnostics, short: "Shows the node's memory use by category",
 		flags: func(f *pflag.FlagSet) {
 			f.StringVar(&unit, "unit", unit, "unit for sizes: bytes, kb, kib, mb, mib, gb, gib, tb or tib")
 		},
@@ -62,7 +62,7 @@ func memoryCommand() *command {
 				lines = append(lines, fmt.Sprintf("%s: %s (%s%%)", s.name, in(s.bytes, unit), decimal(s.percent, 2)))
 				values[s.name] = map[string]any{"bytes": s.bytes, "percentage": s.percent}
 			}
-			return c.tell(strings.Join(lines, "\n"), values)
+			return c.printResult(strings.Join(lines, "\n"), values)
 		},
 	}
 }

@@ -15,9 +15,9 @@ import (
 
 // selection says which messages of a queue are meant, or of those that an exchange delays.
 type selection struct {
-	key, header, text   string
-	dead, held, delayed bool
-	numbers             []uint
+	key, header, text             string
+	dead, unacknowledged, delayed bool
+	numbers                       []uint
 }
 
 // selectionHelp is part of the help of every command that changes selected messages.
@@ -46,7 +46,7 @@ func (s *selection) state() string {
 	switch {
 	case s.dead:
 		return "dead_lettered"
-	case s.held:
+	case s.unacknowledged:
 		return "unacknowledged"
 	}
 	return ""
@@ -68,7 +68,7 @@ func (s *selection) kind() string {
 	return "queues"
 }
 
-// body says the same to the API; a filter goes on after a number, for so many messages.
+// body returns the selection as a request body. A filter resumes after a message number, for up to limit messages.
 func (s *selection) body(after uint64, limit int) map[string]any {
 	if len(s.numbers) > 0 {
 		return map[string]any{"numbers": s.numbers, "state": s.state()}
@@ -134,7 +134,7 @@ func (c *call) browse(queue string, s selection, limit int, see func(row) (more 
 
 func peekCommand() *command {
 	return &command{
-		use: "peek [--vhost <vhost>] <queue> <position>", least: 2, most: 2, section: messages, of: inQueues, format: "pretty_table",
+		use: "peek [--vhost <vhost>] <queue> <position>", minArgs: 2, maxArgs: 2, section: messages, tools: inQueues, format: "pretty_table",
 		short: "Shows one message of a queue, by position, without removing it",
 		run: func(c *call, args []string) error {
 			position, err := strconv.Atoi(args[1])
@@ -160,7 +160,7 @@ func peekCommand() *command {
 				return &failure{code: exitUnavailable, text: "Target queue does not have a message at that position"}
 			}
 			if c.formatter == "json" {
-				return c.show(map[string]any{"result": "ok", "message": found})
+				return c.printJSON(map[string]any{"result": "ok", "message": found})
 			}
 			var rows []row
 			for _, key := range columns("payload exchange routing_key redelivered number state published_at properties") {
@@ -175,12 +175,12 @@ func listMessages() *command {
 	var s selection
 	limit := 50
 	return &command{
-		use: "list_messages [--vhost <vhost>] [--limit <limit>] <queue> [<column> ...]", least: 1, most: -1, section: messages, of: 0,
+		use: "list_messages [--vhost <vhost>] [--limit <limit>] <queue> [<column> ...]", minArgs: 1, maxArgs: -1, section: messages, tools: 0,
 		short:   "Lists the messages in a queue without removing them",
 		columns: columns("number state consumer_tag redelivered requeue_count failed published_at expires_at reason died_at exchange routing_key payload_bytes payload payload_encoding properties"),
 		flags: func(f *pflag.FlagSet) {
 			s.flags(f)
-			f.BoolVar(&s.held, "unacknowledged", false, "select messages that have been delivered but not acknowledged")
+			f.BoolVar(&s.unacknowledged, "unacknowledged", false, "select messages that have been delivered but not acknowledged")
 			f.IntVar(&limit, "limit", limit, "maximum number of messages to list")
 		},
 		run: func(c *call, args []string) error {
@@ -230,7 +230,7 @@ func (c *call) operate(what, pastTense, queue string, s selection, to map[string
 	}
 	var sum operated
 	var seen atomic.Int64
-	ended := c.working(what, func() (int, error) { return int(seen.Load()), nil }, total)
+	ended := c.showProgress(what, func() (int, error) { return int(seen.Load()), nil }, total)
 	defer ended()
 	for after := uint64(0); ; {
 		body := s.body(after, max(1, total-int(seen.Load())))
@@ -255,7 +255,7 @@ func (c *call) operate(what, pastTense, queue string, s selection, to map[string
 	if sum.Held > 0 {
 		text += fmt.Sprintf("; skipped %d unacknowledged", sum.Held)
 	}
-	return c.tell(text, map[string]any{"result": "ok", "done": sum.Done, "unacknowledged": sum.Held, "held": sum.Held}) // held is deprecated
+	return c.printResult(text, map[string]any{"result": "ok", "done": sum.Done, "unacknowledged": sum.Held, "held": sum.Held}) // held is deprecated
 }
 
 func messageCount(n uint64) string {
@@ -292,7 +292,7 @@ func deleteMessages() *command {
 	var s selection
 	var yes bool
 	return &command{
-		use: "delete_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] [--yes] <queue>", least: 1, most: 1, section: messages, of: 0, patience: 3600,
+		use: "delete_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] [--yes] <queue>", minArgs: 1, maxArgs: 1, section: messages, tools: 0, defaultTimeout: 3600,
 		short: "Deletes messages from a queue", long: selectionHelp,
 		flags: func(f *pflag.FlagSet) {
 			s.flags(f)
@@ -311,7 +311,7 @@ func deleteMessages() *command {
 func moveMessages() *command {
 	var s selection
 	return &command{
-		use: "move_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] <queue> <destination queue>", least: 2, most: 2, section: messages, of: 0, patience: 3600,
+		use: "move_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] <queue> <destination queue>", minArgs: 2, maxArgs: 2, section: messages, tools: 0, defaultTimeout: 3600,
 		short: "Moves messages from one queue to another", long: selectionHelp, flags: s.flags,
 		run: func(c *call, args []string) error {
 			c.banner("Moving messages from queue '%s' to '%s' in vhost '%s' ...", args[0], args[1], c.vhost)
@@ -323,7 +323,7 @@ func moveMessages() *command {
 func requeueMessages() *command {
 	var s selection
 	return &command{
-		use: "requeue_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] <queue>", least: 1, most: 1, section: messages, of: 0, patience: 3600,
+		use: "requeue_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] <queue>", minArgs: 1, maxArgs: 1, section: messages, tools: 0, defaultTimeout: 3600,
 		short: "Moves dead-lettered messages back to their source queues",
 		long:  "<queue> is the dead-letter queue. Each message returns to the queue that most recently dead-lettered it. With --delayed, the selected messages are released from the exchange immediately.\n\n" + selectionHelp,
 		flags: s.flags,

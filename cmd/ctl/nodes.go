@@ -10,30 +10,30 @@ func nodeCommands() []*command {
 	return []*command{
 		clusterCommand(), statusCommand(), memoryCommand(),
 		{
-			use: "set_vm_memory_high_watermark <fraction> | absolute <value>", least: 1, most: 2, section: configuration, of: inCtl,
+			use: "set_vm_memory_high_watermark <fraction> | absolute <value>", minArgs: 1, maxArgs: 2, section: configuration, tools: inCtl,
 			short: "Sets the memory use at which publishers are blocked (until the node restarts)",
 			run: func(c *call, args []string) error {
 				value, err := watermark(args)
 				if err != nil {
 					return err
 				}
-				name, err := c.meant()
+				name, err := c.targetNodeName()
 				if err != nil {
 					return err
 				}
 				c.banner("Setting memory threshold on %s to %s ...", name, args[len(args)-1])
-				return c.succeeded(c.tellNode(http.MethodPut, value, "limits", "memory"))
+				return c.succeeded(c.sendAdminCommand(http.MethodPut, value, "limits", "memory"))
 			},
 		},
 		{
-			use: "set_disk_free_limit <disk_limit> | mem_relative <fraction>", least: 1, most: 2, section: configuration, of: inCtl,
+			use: "set_disk_free_limit <disk_limit> | mem_relative <fraction>", minArgs: 1, maxArgs: 2, section: configuration, tools: inCtl,
 			short: "Sets the free disk space below which publishers are blocked (until the node restarts)",
 			run: func(c *call, args []string) error {
 				value, err := diskFreeLimit(args)
 				if err != nil {
 					return err
 				}
-				name, err := c.meant()
+				name, err := c.targetNodeName()
 				if err != nil {
 					return err
 				}
@@ -42,7 +42,7 @@ func nodeCommands() []*command {
 				} else {
 					c.banner("Setting disk free limit on %s to %s bytes ...", name, args[0])
 				}
-				return c.succeeded(c.tellNode(http.MethodPut, value, "limits", "disk"))
+				return c.succeeded(c.sendAdminCommand(http.MethodPut, value, "limits", "disk"))
 			},
 		},
 	}

@@ -19,7 +19,7 @@ import (
 func observerCommand() *command {
 	var interval int
 	return &command{
-		use: "observer [--interval|-i <seconds>]", section: observability, of: inDiagnostics, patience: year,
+		use: "observer [--interval|-i <seconds>]", section: observability, tools: inDiagnostics, defaultTimeout: year,
 		short: "Shows a live view of the node and the busiest queues and connections", long: "Press Ctrl-C to exit. If the output is not a terminal, the command prints the view once and exits.",
 		flags: func(f *pflag.FlagSet) { f.IntVarP(&interval, "interval", "i", 5, "seconds between refreshes") },
 		run: func(c *call, _ []string) error {
@@ -33,7 +33,7 @@ func observerCommand() *command {
 				case err != nil:
 					return err
 				case columns == 0:
-					return c.tell(o.text(), o)
+					return c.printResult(o.text(), o)
 				}
 				if _, err := fmt.Fprint(c.Out, redraw(printable(o.text()), columns, lines)); err != nil {
 					return err
@@ -110,7 +110,7 @@ type observed struct {
 		Queues struct {
 			Messages uint64 `json:"messages"`
 			Ready    uint64 `json:"messages_ready"`
-			Out      uint64 `json:"messages_unacknowledged"`
+			Unacked  uint64 `json:"messages_unacknowledged"`
 		} `json:"queue_totals"`
 		Traffic traffic `json:"message_stats"`
 	} `json:"cluster"`
@@ -130,7 +130,7 @@ type observed struct {
 	} `json:"connections"`
 }
 
-// observe looks once; most is how many queues and how many connections are told.
+// observe takes one sample, with up to most queues and most connections.
 func (c *call) observe(most int) (*observed, error) {
 	o := &observed{At: time.Now().Format(time.TimeOnly)}
 	if err := c.node.Get(c.ctx, control.Path("overview"), &o.Cluster); err != nil {
@@ -169,7 +169,7 @@ func (o *observed) text() string {
 	fmt.Fprintf(&b, "memory %s of %s, disk free %s, file descriptors %d\n", mib(o.Memory), mib(o.Limit), mib(o.Disk), o.Files)
 	fmt.Fprintf(&b, "alarms: %s\n\n", cmp.Or(strings.Join(texts(o.Alarms), ", "), "none"))
 	fmt.Fprintf(&b, "%d connections, %d channels, %d consumers, %d queues\n", all.Totals["connections"], all.Totals["channels"], all.Totals["consumers"], all.Totals["queues"])
-	fmt.Fprintf(&b, "%d messages: %d ready, %d unacknowledged\n", all.Queues.Messages, all.Queues.Ready, all.Queues.Out)
+	fmt.Fprintf(&b, "%d messages: %d ready, %d unacknowledged\n", all.Queues.Messages, all.Queues.Ready, all.Queues.Unacked)
 	fmt.Fprintf(&b, "messages/s: %.1f published, %.1f confirmed, %.1f delivered, %.1f acknowledged\n", flow.Published.Rate, flow.Confirmed.Rate, flow.Delivered.Rate, flow.Acked.Rate)
 	t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprint(t, "\nqueue\tmessages\tpublished/s\tdelivered/s\tconsumers\n")

@@ -20,8 +20,8 @@ func (c *call) formatted() string {
 	return cmp.Or(c.format, "table")
 }
 
-// forMachines tells whether only the result may be written.
-func (c *call) forMachines() bool { return c.formatter == "json" || c.formatter == "csv" }
+// machineReadable reports whether standard output must contain only the result.
+func (c *call) machineReadable() bool { return c.formatter == "json" || c.formatter == "csv" }
 
 // rows shows a listing.
 func (c *call) rows(columns []string, rows []row) error {
@@ -49,11 +49,11 @@ func (c *call) rows(columns []string, rows []row) error {
 	return err
 }
 
-// tell shows a result that is a text to people and a value to machines.
-func (c *call) tell(text string, v any) error {
+// printResult prints text, or v if the formatter is json or erlang.
+func (c *call) printResult(text string, v any) error {
 	switch c.formatted() {
 	case "json":
-		return c.show(v)
+		return c.printJSON(v)
 	case "erlang":
 		plain, err := generic(v)
 		if err != nil {
@@ -74,8 +74,8 @@ func generic(v any) (plain any, err error) {
 	return plain, err
 }
 
-// show writes a value as a line of JSON.
-func (c *call) show(v any) error {
+// printJSON prints a value as one line of JSON.
+func (c *call) printJSON(v any) error {
 	b, err := encode(v)
 	if err != nil {
 		return err
@@ -84,11 +84,13 @@ func (c *call) show(v any) error {
 	return err
 }
 
-// message tells a text that is nothing but a message to machines, too.
-func (c *call) message(text string) error { return c.tell(text, map[string]any{"message": text}) }
+// message prints text, which JSON output carries in the "message" field.
+func (c *call) message(text string) error {
+	return c.printResult(text, map[string]any{"message": text})
+}
 
-// tellValue tells a text that is the value of what was done.
-func (c *call) tellValue(text string) error {
+// printValue prints text, which JSON output carries in the "value" field.
+func (c *call) printValue(text string) error {
 	v := map[string]any{"result": "ok", "value": text}
 	if c.formatter == "json" {
 		name, err := c.nodeName()
@@ -97,13 +99,13 @@ func (c *call) tellValue(text string) error {
 		}
 		v["node"] = name
 	}
-	return c.tell(text, v)
+	return c.printResult(text, v)
 }
 
 // result shows a text that answers a question, which is a message to machines.
 func (c *call) result(format string, args ...any) error {
 	text := fmt.Sprintf(format, args...)
-	return c.tell(text, map[string]any{"result": "ok", "message": text})
+	return c.printResult(text, map[string]any{"result": "ok", "message": text})
 }
 
 // tableRows is rabbitmqctl's table: cells between tabs. Without rows there is no header.

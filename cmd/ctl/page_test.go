@@ -138,7 +138,7 @@ func (c *command) refuses(words []string) string {
 			arguments++
 		}
 	}
-	if arguments < c.least && !many || c.most >= 0 && (arguments > c.most || many) {
+	if arguments < c.minArgs && !many || c.maxArgs >= 0 && (arguments > c.maxArgs || many) {
 		return "wrong number of arguments"
 	}
 	return ""
@@ -153,7 +153,7 @@ func TestWhatThePageMayNotShow(t *testing.T) {
 	if got := append(namesIn(calls[0][0], source), namesIn(calls[1][0], source)...); !slices.Equal(got, []string{"purge_queue", "delete_queue", "none"}) {
 		t.Errorf("names: %q", got)
 	}
-	c := &command{use: "x", least: 1, most: 1}
+	c := &command{use: "x", minArgs: 1, maxArgs: 1}
 	for words, want := range map[string]string{
 		`...inVHost(v)|name`: "", `name|more`: "wrong number of arguments", `"--nonsense"|1|name`: "no option --nonsense",
 		`...given("--dry-run", x)|name`: "", `"--dry-run"|name`: "", `"--timeout"|9|name`: "", `...list`: "wrong number of arguments",

@@ -8,17 +8,17 @@ import (
 
 func parameterCommands() []*command {
 	return []*command{
-		listing{path: func(c *call, _ []string) []string { return []string{"parameters"} }, shape: asJSON("value"), banner: says("Listing runtime parameters for vhost %q ...", itsVHost),
+		listing{path: func(c *call, _ []string) []string { return []string{"parameters"} }, shape: asJSON("value"), banner: bannerFunc("Listing runtime parameters for vhost %q ...", itsVHost),
 			keep: func(c *call, r row) bool { return r["vhost"] == c.vhost }}.lists(command{
-			use: "list_parameters [--vhost <vhost>] [--no-table-headers]", section: parameters, of: inBoth, short: "Lists the runtime parameters in a virtual host",
+			use: "list_parameters [--vhost <vhost>] [--no-table-headers]", section: parameters, tools: inBoth, short: "Lists the runtime parameters in a virtual host",
 			columns: columns("component name value"),
 		}),
-		listing{path: at("global-parameters"), shape: asJSON("value"), banner: says("Listing global runtime parameters ...", nil)}.lists(command{
-			use: "list_global_parameters [--no-table-headers]", section: parameters, of: inBoth, short: "Lists the global runtime parameters",
+		listing{path: at("global-parameters"), shape: asJSON("value"), banner: bannerFunc("Listing global runtime parameters ...", nil)}.lists(command{
+			use: "list_global_parameters [--no-table-headers]", section: parameters, tools: inBoth, short: "Lists the global runtime parameters",
 			columns: columns("name value"),
 		}),
 		{
-			use: "set_parameter [--vhost <vhost>] <component_name> <name> <value>", least: 3, most: 3, section: parameters, of: inCtl,
+			use: "set_parameter [--vhost <vhost>] <component_name> <name> <value>", minArgs: 3, maxArgs: 3, section: parameters, tools: inCtl,
 			short: "Sets a runtime parameter in a virtual host to a JSON value",
 			run: func(c *call, args []string) error {
 				c.banner("Setting runtime parameter %q for component %q to \"%s\" in vhost %q ...", args[1], args[0], args[2], c.vhost)
@@ -26,7 +26,7 @@ func parameterCommands() []*command {
 			},
 		},
 		{
-			use: "clear_parameter [--vhost <vhost>] <component_name> <name>", least: 2, most: 2, section: parameters, of: inCtl,
+			use: "clear_parameter [--vhost <vhost>] <component_name> <name>", minArgs: 2, maxArgs: 2, section: parameters, tools: inCtl,
 			short: "Removes a runtime parameter from a virtual host",
 			run: func(c *call, args []string) error {
 				c.banner("Clearing runtime parameter %q for component %q on vhost %q ...", args[1], args[0], c.vhost)
@@ -34,7 +34,7 @@ func parameterCommands() []*command {
 			},
 		},
 		{
-			use: "set_global_parameter <name> <value>", least: 2, most: 2, section: parameters, of: inCtl,
+			use: "set_global_parameter <name> <value>", minArgs: 2, maxArgs: 2, section: parameters, tools: inCtl,
 			short: "Sets a global runtime parameter to a JSON value",
 			run: func(c *call, args []string) error {
 				c.banner("Setting global runtime parameter %q to \"%s\" ...", args[0], args[1])
@@ -42,7 +42,7 @@ func parameterCommands() []*command {
 			},
 		},
 		{
-			use: "clear_global_parameter <name>", least: 1, most: 1, section: parameters, of: inCtl,
+			use: "clear_global_parameter <name>", minArgs: 1, maxArgs: 1, section: parameters, tools: inCtl,
 			short: "Removes a global runtime parameter",
 			run: func(c *call, args []string) error {
 				c.banner("Clearing global runtime parameter %q ...", args[0])

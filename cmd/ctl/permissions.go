@@ -12,7 +12,7 @@ import (
 func permissionCommands() []*command {
 	return []*command{
 		{
-			use: "authenticate_user <username> <password>", least: 1, most: 2, section: users, of: inCtl,
+			use: "authenticate_user <username> <password>", minArgs: 1, maxArgs: 2, section: users, tools: inCtl,
 			short: "Checks whether a user can log in with a password",
 			long:  "If you omit the password, it is read from standard input.",
 			run: func(c *call, args []string) error {
@@ -25,7 +25,7 @@ func permissionCommands() []*command {
 			},
 		},
 		{
-			use: "set_permissions [--vhost <vhost>] <username> <conf> <write> <read>", least: 4, most: 4, section: access, of: inCtl,
+			use: "set_permissions [--vhost <vhost>] <username> <conf> <write> <read>", minArgs: 4, maxArgs: 4, section: access, tools: inCtl,
 			short: "Sets a user's configure, write and read permissions in a virtual host",
 			long:  "Each permission is a regular expression that is matched against queue and exchange names.",
 			run: func(c *call, args []string) error {
@@ -34,7 +34,7 @@ func permissionCommands() []*command {
 			},
 		},
 		{
-			use: "set_permissions_globally <username> <conf> <write> <read>", least: 4, most: 4, section: access, of: inCtl,
+			use: "set_permissions_globally <username> <conf> <write> <read>", minArgs: 4, maxArgs: 4, section: access, tools: inCtl,
 			short: "Sets a user's permissions in all existing virtual hosts",
 			run: func(c *call, args []string) error {
 				c.banner("Setting permissions for user %q in all virtual hosts ...", args[0])
@@ -51,7 +51,7 @@ func permissionCommands() []*command {
 			},
 		},
 		{
-			use: "clear_permissions [--vhost <vhost>] <username>", least: 1, most: 1, section: access, of: inCtl,
+			use: "clear_permissions [--vhost <vhost>] <username>", minArgs: 1, maxArgs: 1, section: access, tools: inCtl,
 			short: "Revokes a user's permissions in a virtual host",
 			run: func(c *call, args []string) error {
 				c.banner("Clearing permissions for user %q in vhost %q ...", args[0], c.vhost)
@@ -59,7 +59,7 @@ func permissionCommands() []*command {
 			},
 		},
 		{
-			use: "set_topic_permissions [--vhost <vhost>] <username> <exchange> <write> <read>", least: 4, most: 4, section: access, of: inCtl,
+			use: "set_topic_permissions [--vhost <vhost>] <username> <exchange> <write> <read>", minArgs: 4, maxArgs: 4, section: access, tools: inCtl,
 			short: "Sets the routing keys that a user can publish and bind with on a topic exchange",
 			run: func(c *call, args []string) error {
 				c.banner("Setting topic permissions on %q for user %q in vhost %q ...", args[1], args[0], c.vhost)
@@ -69,7 +69,7 @@ func permissionCommands() []*command {
 			},
 		},
 		{
-			use: "clear_topic_permissions [--vhost <vhost>] <username> [<exchange>]", least: 1, most: 2, section: access, of: inCtl,
+			use: "clear_topic_permissions [--vhost <vhost>] <username> [<exchange>]", minArgs: 1, maxArgs: 2, section: access, tools: inCtl,
 			short: "Clears a user's topic permissions for one exchange or for all exchanges",
 			run: func(c *call, args []string) error {
 				if len(args) == 2 {

@@ -20,8 +20,8 @@ import (
 // pluginCommand has rabbitmq-plugins' commands below one of its own.
 func (t *Tool) pluginCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "plugins <command>", Short: "Runs a rabbitmq-plugins command", Args: cobra.NoArgs}
-	for _, c := range everything() {
-		if c.of == inPlugins {
+	for _, c := range allCommands() {
+		if c.tools == inPlugins {
 			cmd.AddCommand(t.cobra(c))
 		}
 	}
@@ -47,7 +47,7 @@ func pluginCommands() []*command {
 	return []*command{
 		listPlugins(),
 		{
-			use: "enable <plugin1> [ <plugin2>] | --all [--offline] [--online]", most: -1, section: plugins, of: inPlugins, offline: true, flags: modeOrAll,
+			use: "enable <plugin1> [ <plugin2>] | --all [--offline] [--online]", maxArgs: -1, section: plugins, tools: inPlugins, offline: true, flags: modeOrAll,
 			short: "Marks plugins as explicitly enabled; built-in plugins are always active",
 			run: func(c *call, args []string) error {
 				if err := named(args); err != nil {
@@ -57,7 +57,7 @@ func pluginCommands() []*command {
 				if all {
 					args = management.PluginNames()
 				}
-				before, err := c.chosen()
+				before, err := c.explicitPlugins()
 				if err != nil {
 					return err
 				}
@@ -65,7 +65,7 @@ func pluginCommands() []*command {
 			},
 		},
 		{
-			use: "set <plugin1> [ <plugin2>] [--offline] [--online]", most: -1, section: plugins, of: inPlugins, offline: true, flags: mode,
+			use: "set <plugin1> [ <plugin2>] [--offline] [--online]", maxArgs: -1, section: plugins, tools: inPlugins, offline: true, flags: mode,
 			short: "Replaces the list of explicitly enabled plugins; built-in plugins stay active",
 			run: func(c *call, args []string) error {
 				c.banner("Enabling plugins:\n%s", strings.Join(args, "\n"))
@@ -73,7 +73,7 @@ func pluginCommands() []*command {
 			},
 		},
 		{
-			use: "disable <plugin1> [ <plugin2>] | --all [--offline] [--online]", most: -1, section: plugins, of: inPlugins, offline: true, flags: modeOrAll,
+			use: "disable <plugin1> [ <plugin2>] | --all [--offline] [--online]", maxArgs: -1, section: plugins, tools: inPlugins, offline: true, flags: modeOrAll,
 			short: "Removes plugins from the list of explicitly enabled plugins; built-in plugins stay active",
 			long:  "To turn off the management or Prometheus endpoint, disable its listener in the configuration.",
 			run: func(c *call, args []string) error {
@@ -81,18 +81,18 @@ func pluginCommands() []*command {
 					return err
 				}
 				c.banner("Disabling plugins:\n%s", strings.Join(args, "\n"))
-				chosen, err := c.chosen()
+				chosen, err := c.explicitPlugins()
 				if err != nil {
 					return err
 				}
-				if err := c.choose(slices.DeleteFunc(chosen, func(name string) bool { return all || slices.Contains(args, name) })); err != nil {
+				if err := c.saveExplicitPlugins(slices.DeleteFunc(chosen, func(name string) bool { return all || slices.Contains(args, name) })); err != nil {
 					return err
 				}
-				return c.tell("Plugin configuration unchanged.", map[string]any{"result": "ok", "disabled": []string{}})
+				return c.printResult("Plugin configuration unchanged.", map[string]any{"result": "ok", "disabled": []string{}})
 			},
 		},
 		{
-			use: "is_enabled <plugin1> [ <plugin2>] [--offline] [--online]", least: 1, most: -1, section: plugins, of: inPlugins, offline: true, flags: mode,
+			use: "is_enabled <plugin1> [ <plugin2>] [--offline] [--online]", minArgs: 1, maxArgs: -1, section: plugins, tools: inPlugins, offline: true, flags: mode,
 			short: "Checks that the named plugins are available",
 			run: func(c *call, args []string) error {
 				if absent := absentPlugins(args); len(absent) > 0 {
@@ -104,7 +104,7 @@ func pluginCommands() []*command {
 			},
 		},
 		{
-			use: "directories [--offline] [--online]", section: plugins, of: inPlugins, offline: true, flags: mode,
+			use: "directories [--offline] [--online]", section: plugins, tools: inPlugins, offline: true, flags: mode,
 			short: "Reports that Warren has no plugin directories",
 			run: func(c *call, _ []string) error {
 				return c.result("Warren has no plugin directories, because its plugins are built in")
@@ -113,35 +113,35 @@ func pluginCommands() []*command {
 	}
 }
 
-// chosenFile is where the plugins are that were enabled by name, in the form of RabbitMQ's file of that name. All are on
-// anyway, but tools such as Ansible compare it with what they are to enable.
-const chosenFile = "enabled_plugins"
+// enabledPluginsFile records the explicitly enabled plugins, in the format of RabbitMQ's file of the same name.
+// All plugins are always active, but tools such as Ansible compare this list with their desired state.
+const enabledPluginsFile = "enabled_plugins"
 
 var word = regexp.MustCompile(`\w+`)
 
-func (c *call) chosen() ([]string, error) {
-	if c.url != "" { // a node elsewhere, whose folder is not here
+func (c *call) explicitPlugins() ([]string, error) {
+	if c.url != "" { // a remote node's data directory is out of reach
 		return nil, nil
 	}
-	b, err := os.ReadFile(filepath.Join(c.folder(), chosenFile))
-	return word.FindAllString(string(b), -1), unlessOut(err)
+	b, err := os.ReadFile(filepath.Join(c.dataDir(), enabledPluginsFile))
+	return word.FindAllString(string(b), -1), ignoreInaccessible(err)
 }
 
-// unlessOut forgives that there is no folder of a node's here, or none for this user.
-func unlessOut(err error) error {
+// ignoreInaccessible drops the error if the data directory is missing, read-only or closed to this user.
+func ignoreInaccessible(err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) {
 		return nil
 	}
 	return err
 }
 
-// choose notes what chosen is to return.
-func (c *call) choose(names []string) error {
+// saveExplicitPlugins stores the list that explicitPlugins returns.
+func (c *call) saveExplicitPlugins(names []string) error {
 	if c.url != "" {
 		return nil
 	}
 	slices.Sort(names)
-	return unlessOut(os.WriteFile(filepath.Join(c.folder(), chosenFile), []byte("["+strings.Join(slices.Compact(names), ",")+"].\n"), 0o644))
+	return ignoreInaccessible(os.WriteFile(filepath.Join(c.dataDir(), enabledPluginsFile), []byte("["+strings.Join(slices.Compact(names), ",")+"].\n"), 0o644))
 }
 
 func pluginOrPlugins(names []string) string {
@@ -158,7 +158,7 @@ func absentPlugins(names []string) []string {
 // warnOfUnsupported explains each plugin that the caller asked about and that Warren lacks.
 func (c *call) warnOfUnsupported(asked func(name string) bool) {
 	for _, p := range management.UnsupportedPlugins() {
-		if asked(p.Name) && !c.forMachines() {
+		if asked(p.Name) && !c.machineReadable() {
 			c.warn("plugin " + p.Name + " is not available: " + p.Description)
 		}
 	}
@@ -171,17 +171,17 @@ func (c *call) enabled(names, chosen []string) error {
 	if len(absent) > 0 {
 		return &failure{code: exitData, text: "The following plugins were not found: " + strings.Join(absent, ", ")}
 	}
-	if err := c.choose(chosen); err != nil {
+	if err := c.saveExplicitPlugins(chosen); err != nil {
 		return err
 	}
-	return c.tell("The following plugins have been configured:\n  "+strings.Join(management.PluginNames(), "\n  ")+"\nPlugin configuration unchanged.",
+	return c.printResult("The following plugins have been configured:\n  "+strings.Join(management.PluginNames(), "\n  ")+"\nPlugin configuration unchanged.",
 		map[string]any{"result": "ok", "enabled": []string{}, "set": management.PluginNames()})
 }
 
 func listPlugins() *command {
 	var verbose, minimal, explicit, implicit bool
 	return &command{
-		use: "list [pattern] [--verbose] [--minimal] [--enabled] [--implicitly-enabled]", most: 1, section: plugins, of: inPlugins, offline: true,
+		use: "list [pattern] [--verbose] [--minimal] [--enabled] [--implicitly-enabled]", maxArgs: 1, section: plugins, tools: inPlugins, offline: true,
 		short: "Lists the built-in plugins",
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVarP(&verbose, "verbose", "v", false, "include descriptions")
@@ -202,7 +202,7 @@ func listPlugins() *command {
 				return badArgument("Bad argument: " + err.Error())
 			}
 			c.banner("Listing plugins with pattern \"%s\" ...", pattern)
-			chosen, err := c.chosen()
+			chosen, err := c.explicitPlugins()
 			if err != nil {
 				return err
 			}
@@ -242,5 +242,5 @@ func (c *call) showPlugins(found []management.Plugin, chosen []string, verbose, 
 		}
 		list = append(list, map[string]any{"name": p.Name, "version": c.Version, "running_version": c.Version, "enabled": enabled, "running": true})
 	}
-	return c.tell(strings.Join(lines, "\n"), map[string]any{"status": "running", "format": "normal", "plugins": list})
+	return c.printResult(strings.Join(lines, "\n"), map[string]any{"status": "running", "format": "normal", "plugins": list})
 }

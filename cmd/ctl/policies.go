@@ -34,8 +34,8 @@ func setPolicy(path, name, short, setting string) *command {
 	var priority int64
 	var applyTo string
 	return &command{
-		use:   name + " [--vhost <vhost>] [--priority <priority>] [--apply-to <apply-to>] <name> <pattern> <definition>",
-		least: 3, most: 3, section: policies, of: inCtl, short: short,
+		use:     name + " [--vhost <vhost>] [--priority <priority>] [--apply-to <apply-to>] <name> <pattern> <definition>",
+		minArgs: 3, maxArgs: 3, section: policies, tools: inCtl, short: short,
 		flags: func(f *pflag.FlagSet) {
 			f.Int64Var(&priority, "priority", 0, "policy priority; if several policies match, the one with the highest priority applies")
 			f.StringVar(&applyTo, "apply-to", "all", "objects that the policy applies to: queues, classic_queues, quorum_queues, streams, exchanges or all")
@@ -58,7 +58,7 @@ func setPolicy(path, name, short, setting string) *command {
 
 func clearPolicy(path, name, short, clearing string) *command {
 	return &command{
-		use: name + " [--vhost <vhost>] <name>", least: 1, most: 1, section: policies, of: inCtl, short: short,
+		use: name + " [--vhost <vhost>] <name>", minArgs: 1, maxArgs: 1, section: policies, tools: inCtl, short: short,
 		run: func(c *call, args []string) error {
 			c.banner("%s %q on vhost %q ...", clearing, args[0], c.vhost)
 			err := c.node.Delete(c.ctx, control.Path(path, c.vhost, args[0]), "")
@@ -70,15 +70,15 @@ func clearPolicy(path, name, short, clearing string) *command {
 	}
 }
 
-// matchingPolicies lists the policies whose expression a name matches, the one in force first.
+// matchingPolicies lists the policies whose pattern matches a name, highest priority first.
 func matchingPolicies() *command {
 	kind := "queue"
 	l := listing{
-		path: inVHost("policies"), shape: asJSON("definition"), banner: says("Listing policies that match %q ...", itsUser),
+		path: inVHost("policies"), shape: asJSON("definition"), banner: bannerFunc("Listing policies that match %q ...", itsUser),
 		defaults: columns("name pattern apply-to definition priority"),
 	}
 	return &command{
-		use: "list_policies_that_match [--object-type <type>] <name>", least: 1, most: 1, section: policies, of: inDiagnostics, format: "pretty_table",
+		use: "list_policies_that_match [--object-type <type>] <name>", minArgs: 1, maxArgs: 1, section: policies, tools: inDiagnostics, format: "pretty_table",
 		short: "Lists the policies that match a queue or exchange name, highest priority first",
 		flags: func(f *pflag.FlagSet) {
 			f.StringVar(&kind, "object-type", kind, "type of the named object: queue or exchange")

@@ -19,8 +19,8 @@ const (
 	inBoth = inCtl | inDiagnostics
 )
 
-// rabbits are RabbitMQ's tools.
-var rabbits = []struct {
+// rabbitMQTools lists the names of RabbitMQ's command-line tools.
+var rabbitMQTools = []struct {
 	name string
 	is   programs
 }{
@@ -32,7 +32,7 @@ var rabbits = []struct {
 func IsProgram(name string) bool { return programOf(name) != 0 }
 
 func programOf(name string) programs {
-	for _, r := range rabbits {
+	for _, r := range rabbitMQTools {
 		if name == r.name {
 			return r.is
 		}
@@ -44,9 +44,9 @@ func programOf(name string) programs {
 // command; those of rabbitmq-plugins, whose names say little alone, follow `plugins`.
 func (t *Tool) has(c *command) bool {
 	if is := programOf(t.Program); is != 0 {
-		return c.of&is != 0
+		return c.tools&is != 0
 	}
-	return c.of != inPlugins
+	return c.tools != inPlugins
 }
 
 // Knows tells whether name is a command that warrenctl has.
@@ -57,7 +57,7 @@ func Knows(name string) bool {
 // names lists the programs that have a command.
 func (p programs) names() string {
 	var names []string
-	for _, r := range rabbits {
+	for _, r := range rabbitMQTools {
 		if p&r.is != 0 {
 			names = append(names, r.name)
 		}

@@ -23,10 +23,10 @@ func isTerminal(stream any) bool {
 	return ok
 }
 
-// working shows how far long work has come, while the node does it: how much count has
-// grown since the beginning, of all. The function that it returns ends that.
-func (c *call) working(what string, count func() (int, error), all int) (done func()) {
-	if all <= 0 || c.terse() || c.forMachines() || !isTerminal(c.Err) {
+// showProgress draws a progress bar while the node works. The bar shows how much count has grown since the call,
+// out of all. Call done to remove the bar.
+func (c *call) showProgress(what string, count func() (int, error), all int) (done func()) {
+	if all <= 0 || c.terse() || c.machineReadable() || !isTerminal(c.Err) {
 		return func() {}
 	}
 	begin, err := count()

@@ -15,8 +15,8 @@ func queueCommands() []*command {
 	var ifEmpty, ifUnused, force bool
 	return []*command{
 		{
-			use:   "delete_queue [--vhost <vhost>] <queue_name> [--if-empty|-e] [--if-unused|-u] [--force|-f]",
-			least: 1, most: 1, section: queues, of: inCtl, short: "Deletes a queue and its messages",
+			use:     "delete_queue [--vhost <vhost>] <queue_name> [--if-empty|-e] [--if-unused|-u] [--force|-f]",
+			minArgs: 1, maxArgs: 1, section: queues, tools: inCtl, short: "Deletes a queue and its messages",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolVarP(&ifEmpty, "if-empty", "e", false, "delete the queue only if it has no messages")
 				f.BoolVarP(&ifUnused, "if-unused", "u", false, "delete the queue only if it has no consumers")
@@ -25,7 +25,7 @@ func queueCommands() []*command {
 			run: func(c *call, args []string) error { return c.deleteQueue(args[0], ifEmpty, ifUnused, force) },
 		},
 		{
-			use: "purge_queue <queue>", least: 1, most: 1, section: queues, of: inCtl, short: "Deletes all ready messages from a queue",
+			use: "purge_queue <queue>", minArgs: 1, maxArgs: 1, section: queues, tools: inCtl, short: "Deletes all ready messages from a queue",
 			run: func(c *call, args []string) error {
 				c.banner("Purging queue '%s' in vhost '%s' ...", args[0], c.vhost)
 				err := c.node.Delete(c.ctx, control.Path("queues", c.vhost, args[0], "contents"), "")

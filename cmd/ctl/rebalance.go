@@ -34,7 +34,7 @@ type pendingMove struct {
 func rebalanceCommand() *command {
 	var m matching
 	return &command{
-		use: "rebalance < all | classic | quorum | stream > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]", least: 1, most: 1, section: replication, of: inQueues,
+		use: "rebalance < all | classic | quorum | stream > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]", minArgs: 1, maxArgs: 1, section: replication, tools: inQueues,
 		format: "pretty_table", short: "Spreads queue leaders evenly across the nodes", flags: m.flags,
 		long: "The command waits for the leaders to move, then shows how many queues each node leads. The queue type and the patterns select the queues to balance and count. All queues in a queue group share one leader, so the final counts can differ, and queues that you did not select can move too.\n\n" +
 			"Rebalancing overrides `transfer_leadership` for the selected queues. The exit code is 75 if leaders are still moving at the timeout, and 69 if a selected queue cannot be assigned to any node.",
@@ -60,7 +60,7 @@ func rebalanceCommand() *command {
 
 // rebalance repeats its request, which waits for a few seconds, until no leader is moving or the command times out.
 func (c *call) rebalance(request map[string]string) (*rebalanced, error) {
-	defer c.movingLeaders()()
+	defer c.showRebalanceProgress()()
 	var last *rebalanced
 	err := c.until(func() (bool, error) {
 		var report rebalanced

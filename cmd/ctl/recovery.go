@@ -11,18 +11,18 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// remains is what is left of a group of queues that has lost the majority of its replicas.
-type remains struct {
+// recoveryPlan describes a queue group that has lost the majority of its replicas.
+type recoveryPlan struct {
 	Group   uint64
 	Queues  int
 	Missing []string
-	Heir    string
+	Source  string `json:"heir"` // the recovery source, under the name that every version sends
 }
 
 func recoveryCommands() []*command {
 	var force bool
 	return []*command{{
-		use: "recover_queues [--force]", section: replication, of: inCtl | inQueues,
+		use: "recover_queues [--force]", section: replication, tools: inCtl | inQueues,
 		short: "Lists or recovers queues that have permanently lost a majority of their replicas",
 		long: "Without --force, the command only lists the affected queue groups and their missing nodes. Try to restart those nodes first: once a majority of replicas is running, the queues recover automatically and lose nothing.\n\n" +
 			"With --force, each group continues from the surviving replica that has the longest log. Messages stored only on the missing nodes are lost, and some other messages may be delivered again.\n\n" +
@@ -32,7 +32,7 @@ func recoveryCommands() []*command {
 		},
 		run: func(c *call, _ []string) error { return c.recoverQueues(force) },
 	}, {
-		use: "force_standalone_khepri_boot", section: clustering, of: inCtl,
+		use: "force_standalone_khepri_boot", section: clustering, tools: inCtl,
 		short: "Turns the node into a single-node cluster after a majority of nodes is permanently lost",
 		long: "A cluster that has lost its majority cannot accept changes. Run this command on the surviving node with the most recent data, and on no other node. The node exits. When you start it again, " +
 			"it forms a single-node cluster with the definitions and messages that it has. Data stored only on other nodes is lost.\n\nThe new cluster rejects the other nodes until you empty their data directories. " +
@@ -62,7 +62,7 @@ func (c *call) recoverQueues(force bool) error {
 		c.banner("Listing queues that have lost the majority of their replicas ...")
 	}
 	path := control.Path("warren", "recovery")
-	var lost []remains
+	var lost []recoveryPlan
 	if err := c.node.Get(c.ctx, path, &lost); err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (c *call) recoverQueues(force bool) error {
 				return err
 			}
 		}
-		rows[i] = row{"group": g.Group, "queues": g.Queues, "missing": strings.Join(g.Missing, " "), "recovery_source": g.Heir, "goes_on_with": g.Heir}
+		rows[i] = row{"group": g.Group, "queues": g.Queues, "missing": strings.Join(g.Missing, " "), "recovery_source": g.Source, "goes_on_with": g.Source}
 	}
 	switch c.formatted() { // goes_on_with is the deprecated name of recovery_source
 	case "json":

@@ -33,7 +33,7 @@ func replicaCommands() []*command {
 		transferLeadership(),
 		growCommand(), growToCountCommand(), shrinkCommand(), rebalanceCommand(),
 		{
-			use: "check_if_new_quorum_queue_replicas_have_finished_initial_sync", section: healthChecks, of: inQueues,
+			use: "check_if_new_quorum_queue_replicas_have_finished_initial_sync", section: healthChecks, tools: inQueues,
 			short: "Checks that the node's new replicas have caught up and become voters",
 			run: func(c *call, _ []string) error {
 				s, err := c.node.Status(c.ctx)
@@ -58,7 +58,7 @@ func replicaCommands() []*command {
 
 func quorumStatus(use string, of programs, short string) *command {
 	cmd := &command{
-		use: use, least: 1, most: 1, section: replication, of: of, format: "pretty_table", short: short,
+		use: use, minArgs: 1, maxArgs: 1, section: replication, tools: of, format: "pretty_table", short: short,
 		run: func(c *call, args []string) error {
 			name, err := c.nodeName()
 			if err != nil {
@@ -92,7 +92,7 @@ func (c *call) replicaFailure(err error, queue string) error {
 
 func changeReplica(use string, of programs, method, path, short, banner string) *command {
 	cmd := &command{
-		use: use, least: 2, most: 2, section: replication, of: of, short: short, long: groupsShared,
+		use: use, minArgs: 2, maxArgs: 2, section: replication, tools: of, short: short, long: groupsShared,
 		run: func(c *call, args []string) error {
 			c.banner(banner, args[0], args[1])
 			url := control.Path("queues", "quorum", c.vhost, args[0]) + "/" + path
@@ -161,8 +161,8 @@ func growToCountCommand() *command {
 func growing(use string, of programs, short string, begin func(c *call, to, strategy string, body map[string]any) (path string, err error)) *command {
 	var m matching
 	return &command{
-		use:   use + " <all | even> [--vhost-pattern <pattern>] [--queue-pattern <pattern>] [--membership <promotable|voter>]",
-		least: 2, most: 2, section: replication, of: of, short: short,
+		use:     use + " <all | even> [--vhost-pattern <pattern>] [--queue-pattern <pattern>] [--membership <promotable|voter>]",
+		minArgs: 2, maxArgs: 2, section: replication, tools: of, short: short,
 		long: "The strategy `all` grows every matching queue. The strategy `even` adds one replica to each matching queue that has an even number of replicas.\n\n" + groupsShared,
 		flags: func(f *pflag.FlagSet) {
 			m.flags(f)
@@ -185,7 +185,7 @@ func growing(use string, of programs, short string, begin func(c *call, to, stra
 
 func shrinkCommand() *command {
 	return &command{
-		use: "shrink <node> [--errors-only]", least: 1, most: 1, section: replication, of: inQueues | inStreams, short: "Removes all queue replicas from a node", long: groupsShared,
+		use: "shrink <node> [--errors-only]", minArgs: 1, maxArgs: 1, section: replication, tools: inQueues | inStreams, short: "Removes all queue replicas from a node", long: groupsShared,
 		flags: func(f *pflag.FlagSet) {
 			f.Bool("errors-only", false, "ignored; the operation succeeds or fails as a whole")
 		},

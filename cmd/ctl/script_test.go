@@ -27,7 +27,7 @@ var update = flag.Bool("update", false, "write what the tool says now into testd
 // TestMain lets this binary be the tool, under all its names, for the scripts.
 func TestMain(m *testing.M) {
 	programs := map[string]func(){"warrenctl": runTool}
-	for _, r := range rabbits {
+	for _, r := range rabbitMQTools {
 		programs[r.name] = runTool
 	}
 	testscript.Main(m, programs)
@@ -168,7 +168,7 @@ func TestEveryCommandIsInAScript(t *testing.T) {
 		t.Fatal(err)
 	}
 	var names []string
-	for _, c := range everything() {
+	for _, c := range allCommands() {
 		names = append(names, c.name())
 	}
 	run := make(map[string]bool)

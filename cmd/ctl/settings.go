@@ -17,7 +17,7 @@ import (
 // settingCommands are about the cluster's and the node's settings.
 func settingCommands() []*command {
 	var algorithm string
-	flags := listing{path: at("feature-flags"), defaults: columns("name state"), banner: says("Listing feature flags ...", nil)}
+	flags := listing{path: at("feature-flags"), defaults: columns("name state"), banner: bannerFunc("Listing feature flags ...", nil)}
 	var used bool
 	deprecated := listing{
 		defaults: columns("name deprecation_phase state"),
@@ -37,18 +37,18 @@ func settingCommands() []*command {
 	}
 	return []*command{
 		flags.lists(command{
-			use: "list_feature_flags [<column> ...]", section: featureFlags, of: inBoth, short: "Lists the feature flags (all are always enabled)",
+			use: "list_feature_flags [<column> ...]", section: featureFlags, tools: inBoth, short: "Lists the feature flags (all are always enabled)",
 			columns: columns("name state stability provided_by desc doc_url"),
 		}),
 		deprecated.lists(command{
-			use: "list_deprecated_features [--used] [<column> ...]", section: featureFlags, of: inBoth, format: "pretty_table",
+			use: "list_deprecated_features [--used] [<column> ...]", section: featureFlags, tools: inBoth, format: "pretty_table",
 			short: "Lists the features that RabbitMQ has deprecated", columns: columns("name deprecation_phase state provided_by desc doc_url"),
 			flags: func(f *pflag.FlagSet) {
 				f.BoolVar(&used, "used", false, "list only the deprecated features that are in use")
 			},
 		}),
 		{
-			use: "enable_feature_flag [--opt-in] <all | feature_flag>", least: 1, most: 1, section: featureFlags, of: inCtl, short: "Checks that a feature flag is supported (all supported flags are always enabled)",
+			use: "enable_feature_flag [--opt-in] <all | feature_flag>", minArgs: 1, maxArgs: 1, section: featureFlags, tools: inCtl, short: "Checks that a feature flag is supported (all supported flags are always enabled)",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolP("opt-in", "o", false, "ignored; there are no experimental feature flags")
 				f.BoolP("experimental", "e", false, "ignored; there are no experimental feature flags")
@@ -63,7 +63,7 @@ func settingCommands() []*command {
 			},
 		},
 		{
-			use: "set_cluster_name <name>", least: 1, most: 1, section: configuration, of: inCtl, short: "Sets the cluster name",
+			use: "set_cluster_name <name>", minArgs: 1, maxArgs: 1, section: configuration, tools: inCtl, short: "Sets the cluster name",
 			run: func(c *call, args []string) error {
 				c.banner("Setting cluster name to %s ...", args[0])
 				_, err := c.node.Put(c.ctx, control.Path("cluster-name"), map[string]string{"name": args[0]})
@@ -71,11 +71,11 @@ func settingCommands() []*command {
 			},
 		},
 		{
-			use: "set_log_level <log_level>", least: 1, most: 1, section: configuration, of: inCtl, short: "Sets the node's log level (until the node restarts)",
+			use: "set_log_level <log_level>", minArgs: 1, maxArgs: 1, section: configuration, tools: inCtl, short: "Sets the node's log level (until the node restarts)",
 			run: func(c *call, args []string) error { return c.setLogLevel(args[0]) },
 		},
 		{
-			use: "hash_password <cleartext_password> [--hashing-algorithm <algorithm>]", most: 1, section: users, of: inCtl, offline: true,
+			use: "hash_password <cleartext_password> [--hashing-algorithm <algorithm>]", maxArgs: 1, section: users, tools: inCtl, offline: true,
 			short: "Hashes a password for use in a definitions file or with add_user --pre-hashed-password",
 			flags: func(f *pflag.FlagSet) {
 				f.StringVar(&algorithm, "hashing-algorithm", "sha256", "hashing algorithm: sha256, sha512 or pbkdf2_sha256")
@@ -114,7 +114,7 @@ func (c *call) setLogLevel(level string) error {
 		return &failure{code: exitUnavailable, text: fmt.Sprintf("level %s is not supported. Try one of debug, info, warning, error, critical, none", level)}
 	}
 	c.banner("Setting log level to %q ...", level)
-	return c.succeeded(c.tellNode(http.MethodPut, level, "log", "level"))
+	return c.succeeded(c.sendAdminCommand(http.MethodPut, level, "log", "level"))
 }
 
 func (c *call) hashPassword(args []string, algorithm string) error {

@@ -32,7 +32,7 @@ type overview struct {
 func statusCommand() *command {
 	unit := "gb"
 	return &command{
-		use: "status [--unit <unit>]", section: observability, of: inBoth, format: "string", short: "Shows the node's status, including its version, alarms, memory, disk space and listeners",
+		use: "status [--unit <unit>]", section: observability, tools: inBoth, format: "string", short: "Shows the node's status, including its version, alarms, memory, disk space and listeners",
 		flags: func(f *pflag.FlagSet) {
 			f.StringVar(&unit, "unit", unit, "unit for sizes: bytes, kb, kib, mb, mib, gb, gib, tb or tib")
 		},
@@ -45,7 +45,7 @@ func statusCommand() *command {
 				return err
 			}
 			c.banner("Status of node %s ...", s.node.Name)
-			return c.tell(s.text(unit), s.document())
+			return c.printResult(s.text(unit), s.document())
 		},
 	}
 }
@@ -90,7 +90,7 @@ func (c *call) status() (*nodeStatus, error) {
 	return &s, err
 }
 
-// ownStatus is what administrators alone are told; nil for others.
+// ownStatus returns Warren's own status, or nil if the user is not an administrator.
 func (c *call) ownStatus() (*control.Status, error) {
 	s, err := c.node.Status(c.ctx)
 	if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusUnauthorized {

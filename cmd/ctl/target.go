@@ -20,13 +20,13 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// usual is what RabbitMQ calls the node of a machine, and scripts name where they mean no other.
-const usual = "rabbit"
+// defaultNodeName is RabbitMQ's default node name. Scripts pass it to mean the local node.
+const defaultNodeName = "rabbit"
 
 // target says which node is asked, and how it is reached.
 type target struct {
-	data string // the data folder of a node on this machine
-	node string // its name, as RabbitMQ's tools are told it
+	data string // the data directory of a node on this machine
+	node string // node name, in the form that RabbitMQ's tools accept
 
 	url, username, password, passwordFile string
 	ca, cert, key                         string
@@ -58,7 +58,7 @@ func (t *target) find() (*control.Client, error) {
 		return t.remote(t.url)
 	}
 	wanted := cmp.Or(t.node, t.env("RABBITMQ_NODENAME"))
-	local := t.folder()
+	local := t.dataDir()
 	if wanted == "" || isNamed(local, wanted) {
 		return control.NewClient(local), nil
 	}
@@ -74,7 +74,7 @@ func (t *target) find() (*control.Client, error) {
 	}
 	_, host, _ := strings.Cut(wanted, "@")
 	switch name, _ := os.Hostname(); {
-	case t.node == "", t.node == usual, host == "localhost", management.SameHost(host, name):
+	case t.node == "", t.node == defaultNodeName, host == "localhost", management.SameHost(host, name):
 		return control.NewClient(local), nil // rabbit@ this machine
 	case t.username == "":
 		return nil, &failure{code: exitUnavailable, text: fmt.Sprintf(
@@ -83,9 +83,10 @@ func (t *target) find() (*control.Client, error) {
 	return t.remote("http://" + net.JoinHostPort(cmp.Or(host, wanted), "15672"))
 }
 
-// folder is the data folder that `warren server` would take here, by its environment and
-// files, or that of a package, an image or `warren dev`: the first where a node runs, else where one has run.
-func (t *target) folder() string {
+// dataDir returns the local node's data directory. The candidates are the directory that `warren server` would use
+// here, then those of the packages and images, and of `warren dev`. It picks the first with a running node, or else
+// the first in which a node has run.
+func (t *target) dataDir() string {
 	if t.data != "" {
 		return t.data
 	}
@@ -104,7 +105,7 @@ func (t *target) folder() string {
 	return first
 }
 
-// isNamed tells whether a data folder is the node's of that name, as Warren has it or
+// isNamed tells whether a data directory is the node's of that name, as Warren has it or
 // with something@ before it.
 func isNamed(dir, name string) bool {
 	b, err := os.ReadFile(filepath.Join(dir, "node.json"))

@@ -20,12 +20,12 @@ type Tool struct {
 	Out, Err io.Writer
 
 	options
-	typed []string
+	rawArgs []string
 }
 
 // Run carries out one command and returns the process's exit code.
 func (t *Tool) Run(ctx context.Context, args []string) int {
-	t.typed = args
+	t.rawArgs = args
 	root := t.root()
 	root.SetArgs(t.ordered(root.PersistentFlags(), args))
 	err := root.ExecuteContext(ctx)
@@ -33,7 +33,7 @@ func (t *Tool) Run(ctx context.Context, args []string) int {
 		return 0
 	}
 	f := t.failureOf(err)
-	if text := f.said(t.formatter); text != "" {
+	if text := f.output(t.formatter); text != "" {
 		fmt.Fprintln(t.Err, printable(text))
 	}
 	return f.code
@@ -79,17 +79,17 @@ func (t *Tool) cobra(c *command) *cobra.Command {
 		Use: c.use, Short: c.short, Long: c.long, DisableFlagsInUseLine: true,
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
-			case len(args) < c.least:
+			case len(args) < c.minArgs:
 				return t.misused(cmd, "not enough arguments.")
-			case c.most >= 0 && len(args) > c.most:
+			case c.maxArgs >= 0 && len(args) > c.maxArgs:
 				return t.misused(cmd, "too many arguments.")
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, args []string) error { return t.carryOut(cmd, c, args) },
+		RunE: func(cmd *cobra.Command, args []string) error { return t.execute(cmd, c, args) },
 	}
-	if c.also != "" {
-		cmd.Aliases = []string{c.also}
+	if c.alias != "" {
+		cmd.Aliases = []string{c.alias}
 	}
 	if c.flags != nil {
 		c.flags(cmd.Flags())
@@ -99,9 +99,9 @@ func (t *Tool) cobra(c *command) *cobra.Command {
 	return cmd
 }
 
-func (t *Tool) carryOut(cmd *cobra.Command, c *command, args []string) error {
-	if !cmd.Flags().Changed("timeout") && c.patience > 0 {
-		t.timeout = float64(c.patience)
+func (t *Tool) execute(cmd *cobra.Command, c *command, args []string) error {
+	if !cmd.Flags().Changed("timeout") && c.defaultTimeout > 0 {
+		t.timeout = float64(c.defaultTimeout)
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), time.Duration(t.timeout*float64(time.Second)))
 	defer cancel()
@@ -133,7 +133,7 @@ func (t *Tool) carryOut(cmd *cobra.Command, c *command, args []string) error {
 // misused is what is said when a command cannot be understood.
 func (t *Tool) misused(cmd *cobra.Command, why string) *failure {
 	return &failure{code: exitUsage, bare: true, text: fmt.Sprintf("Error (argument validation): %s\nArguments given:\n\t%s\n\nUsage\n\n%s",
-		why, strings.Join(t.typed, " "), t.usage(cmd))}
+		why, strings.Join(t.rawArgs, " "), t.usage(cmd))}
 }
 
 // commonUsage is the part of every usage line between the program and the command.

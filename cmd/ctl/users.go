@@ -22,7 +22,7 @@ func userCommands() []*command {
 	var hashed bool
 	return []*command{
 		{
-			use: "add_user <username> [<password>] [<password_hash> --pre-hashed-password]", least: 1, most: 2, section: users, of: inCtl,
+			use: "add_user <username> [<password>] [<password_hash> --pre-hashed-password]", minArgs: 1, maxArgs: 2, section: users, tools: inCtl,
 			short: "Creates a user with no permissions",
 			long:  "If you omit the password, it is read from standard input.",
 			flags: func(f *pflag.FlagSet) {
@@ -31,7 +31,7 @@ func userCommands() []*command {
 			run: func(c *call, args []string) error { return c.addUser(args, hashed) },
 		},
 		{
-			use: "delete_user <username>", least: 1, most: 1, section: users, of: inCtl,
+			use: "delete_user <username>", minArgs: 1, maxArgs: 1, section: users, tools: inCtl,
 			short: "Deletes a user and closes the user's connections",
 			run: func(c *call, args []string) error {
 				c.banner("Deleting user %q ...", args[0])
@@ -43,7 +43,7 @@ func userCommands() []*command {
 			},
 		},
 		{
-			use: "change_password <username> <password>", least: 1, most: 2, section: users, of: inCtl,
+			use: "change_password <username> <password>", minArgs: 1, maxArgs: 2, section: users, tools: inCtl,
 			short: "Changes a user's password",
 			long:  "If you omit the password, it is read from standard input.",
 			run: func(c *call, args []string) error {
@@ -56,7 +56,7 @@ func userCommands() []*command {
 			},
 		},
 		{
-			use: "clear_password <username>", least: 1, most: 1, section: users, of: inCtl,
+			use: "clear_password <username>", minArgs: 1, maxArgs: 1, section: users, tools: inCtl,
 			short: "Removes a user's password, which disables password login for that user",
 			run: func(c *call, args []string) error {
 				c.banner("Clearing password for user %q ...", args[0])
@@ -65,7 +65,7 @@ func userCommands() []*command {
 			},
 		},
 		{
-			use: "set_user_tags <username> <tag> [...]", least: 1, most: -1, section: users, of: inCtl,
+			use: "set_user_tags <username> <tag> [...]", minArgs: 1, maxArgs: -1, section: users, tools: inCtl,
 			short: "Sets a user's tags, such as administrator, monitoring, policymaker or management",
 			run: func(c *call, args []string) error {
 				c.banner("Setting tags for user %q to [%s] ...", args[0], strings.Join(args[1:], ", "))
@@ -164,7 +164,7 @@ func (c *call) addUser(args []string, hashed bool) error {
 		if err != nil {
 			return err
 		}
-		return c.show(map[string]any{"status": "ok", "node": name, "message": welcome})
+		return c.printJSON(map[string]any{"status": "ok", "node": name, "message": welcome})
 	}
 	c.banner("%s", welcome)
 	return nil

@@ -44,8 +44,8 @@ func vhostCommands() []*command {
 	var added, updated vhostMetadata
 	return []*command{
 		{
-			use:   "add_vhost <vhost> [--description <description> --tags \"<tag1>,<tag2>,<...>\" --default-queue-type <quorum|classic|stream>]",
-			least: 1, most: 1, section: vhosts, of: inCtl, short: "Creates a virtual host", flags: added.flags,
+			use:     "add_vhost <vhost> [--description <description> --tags \"<tag1>,<tag2>,<...>\" --default-queue-type <quorum|classic|stream>]",
+			minArgs: 1, maxArgs: 1, section: vhosts, tools: inCtl, short: "Creates a virtual host", flags: added.flags,
 			run: func(c *call, args []string) error {
 				v, err := added.given(c)
 				if err != nil {
@@ -60,8 +60,8 @@ func vhostCommands() []*command {
 			},
 		},
 		{
-			use:   "update_vhost_metadata <vhost> [--description=<description>] [--tags=\"<tag1>,<tag2>,<...>\"] [--default-queue-type=<quorum|classic|stream>] [--protected-from-deletion=<true|false>]",
-			least: 1, most: 1, section: vhosts, of: inCtl, short: "Updates a virtual host's description, tags, default queue type or deletion protection",
+			use:     "update_vhost_metadata <vhost> [--description=<description>] [--tags=\"<tag1>,<tag2>,<...>\"] [--default-queue-type=<quorum|classic|stream>] [--protected-from-deletion=<true|false>]",
+			minArgs: 1, maxArgs: 1, section: vhosts, tools: inCtl, short: "Updates a virtual host's description, tags, default queue type or deletion protection",
 			flags: func(f *pflag.FlagSet) {
 				updated.flags(f)
 				f.BoolVar(&updated.protected, "protected-from-deletion", false, "protect the virtual host from deletion")
@@ -79,7 +79,7 @@ func vhostCommands() []*command {
 			},
 		},
 		{
-			use: "set_vhost_tags <vhost> <tag> [...]", least: 1, most: -1, section: vhosts, of: inCtl, short: "Sets a virtual host's tags",
+			use: "set_vhost_tags <vhost> <tag> [...]", minArgs: 1, maxArgs: -1, section: vhosts, tools: inCtl, short: "Sets a virtual host's tags",
 			run: func(c *call, args []string) error {
 				c.banner("Setting tags for vhost %q to [%s] ...", args[0], strings.Join(args[1:], ", "))
 				return c.changeVHost(args[0], map[string]any{"tags": strings.Join(args[1:], ",")})
@@ -90,7 +90,7 @@ func vhostCommands() []*command {
 		protection("disable_vhost_deletion_protection", "Removes a virtual host's deletion protection",
 			"Removing deletion protection from virtual host %q by updating its metadata...", false),
 		{
-			use: "delete_vhost <vhost>", least: 1, most: 1, section: vhosts, of: inCtl,
+			use: "delete_vhost <vhost>", minArgs: 1, maxArgs: 1, section: vhosts, tools: inCtl,
 			short: "Deletes a virtual host, including its queues and messages",
 			run: func(c *call, args []string) error {
 				c.banner("Deleting vhost %q ...", args[0])
@@ -106,7 +106,7 @@ func vhostCommands() []*command {
 
 func protection(name, short, banner string, on bool) *command {
 	return &command{
-		use: name + " <vhost>", least: 1, most: 1, section: vhosts, of: inCtl, short: short,
+		use: name + " <vhost>", minArgs: 1, maxArgs: 1, section: vhosts, tools: inCtl, short: short,
 		run: func(c *call, args []string) error {
 			c.banner(banner, args[0])
 			return c.changeVHost(args[0], map[string]any{"protected_from_deletion": on})

@@ -1,5 +1,5 @@
-// Command warrenctl asks a running node about itself and its cluster, and changes
-// them. Under the name of one of RabbitMQ's tools, as a link to it, it is that tool.
+// Command warrenctl inspects and manages a running node and its cluster. When it is run through a link named
+// after one of RabbitMQ's tools, it acts as that tool.
 package main
 
 import (

@@ -6,13 +6,12 @@ import (
 	"github.com/warrenmq/warren/broker/management"
 )
 
-// foreignCommands are those of RabbitMQ's that have no work to do here. Each says in a
-// line why, and what to do instead. Those that were there to fail do, with 64; those
-// whose end is reached already do not.
-func foreignCommands() []*command {
+// stubCommands are the RabbitMQ commands that do not apply to Warren. Each prints one line with the reason and
+// the alternative. A stub exits with 0 if the command's goal is already met, and with 64 otherwise.
+func stubCommands() []*command {
 	return append([]*command{
 		{
-			use: "eval <expression>", most: -1, section: notSupported, of: inCtl, short: "Not supported: Warren has no Erlang runtime",
+			use: "eval <expression>", maxArgs: -1, section: notSupported, tools: inCtl, short: "Not supported: Warren has no Erlang runtime",
 			long: "The only exception is `rabbit_nodes:reached_target_cluster_size().`, which the RabbitMQ Cluster Operator for Kubernetes uses.",
 			run: func(c *call, args []string) error {
 				if strings.HasPrefix(strings.Join(args, ""), "rabbit_nodes:reached_target_cluster_size(") { // of the operator for Kubernetes
@@ -20,32 +19,32 @@ func foreignCommands() []*command {
 					if err != nil {
 						return err
 					}
-					return c.tell(term(ok), ok)
+					return c.printResult(term(ok), ok)
 				}
 				return unsupported("Not supported: Warren has no Erlang runtime, so it cannot evaluate expressions")
 			},
 		},
-	}, explained()...)
+	}, offlineStubs()...)
 }
 
-// unsupported is what a command says that cannot be had.
+// unsupported returns the error for an operation that Warren does not support.
 func unsupported(why string) error { return &failure{code: exitUsage, text: why} }
 
-// explained are commands that only say something.
-func explained() []*command {
+// offlineStubs are the stubs that only print an explanation and contact no node.
+func offlineStubs() []*command {
 	const erlang = "Warren has no Erlang runtime"
 	const sources = "source tracking cannot be changed at runtime; set track_auth_attempt_source and restart the node"
 	const mirrors = "Warren has no mirrored classic queues, because every durable queue is replicated"
 	const advanced = "Warren does not read advanced.config; use encrypt_conf_value and decrypt_conf_value for warren.conf and rabbitmq.conf"
 	refused := func(of programs, use, why string) *command {
 		return &command{
-			use: use, most: -1, section: notSupported, of: of, offline: true, short: "Not supported: " + why,
+			use: use, maxArgs: -1, section: notSupported, tools: of, offline: true, short: "Not supported: " + why,
 			run: func(*call, []string) error { return unsupported("Not supported: " + why) },
 		}
 	}
 	done := func(of programs, use, why string) *command {
 		return &command{
-			use: use, most: -1, section: noEffect, of: of, offline: true, short: "Nothing to do: " + why,
+			use: use, maxArgs: -1, section: noEffect, tools: of, offline: true, short: "Nothing to do: " + why,
 			run: func(c *call, _ []string) error { return c.result("Nothing to do: %s", why) },
 		}
 	}

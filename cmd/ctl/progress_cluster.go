@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// What moves in the cluster takes a while. Who watches at a terminal is shown how far it is, and
-// has the command end with it. Scripts go on at once, as with RabbitMQ.
+// Moving replicas and leaders takes time. On a terminal, a command shows a progress bar and waits for the
+// move to finish. In a script it returns immediately, as RabbitMQ's tools do.
 
 // awaitGroups shows how many groups are as they shall be, until all are.
 func (c *call) awaitGroups(what string, settled func() (done, all int, err error)) error {
@@ -18,7 +18,7 @@ func (c *call) awaitGroups(what string, settled func() (done, all int, err error
 	if err != nil {
 		return err
 	}
-	ended := c.working(what, func() (int, error) {
+	ended := c.showProgress(what, func() (int, error) {
 		done, _, err := settled()
 		return done, err
 	}, all-before)
@@ -46,8 +46,8 @@ func (c *call) awaitReplicas() error {
 	})
 }
 
-// movingLeaders shows how many groups are led by their preferred node, or cannot be, until ended is called.
-func (c *call) movingLeaders() (ended func()) {
+// showRebalanceProgress shows how many groups are led by their preferred node, or cannot be, until ended is called.
+func (c *call) showRebalanceProgress() (ended func()) {
 	if !isTerminal(c.Err) || c.dryRun {
 		return func() {}
 	}
@@ -57,7 +57,7 @@ func (c *call) movingLeaders() (ended func()) {
 		return func() {} // the rebalance itself reports the error
 	}
 	first := true
-	return c.working("moving leaders", func() (done int, err error) {
+	return c.showProgress("moving leaders", func() (done int, err error) {
 		if first { // the bar starts from the first count, and the plan is not made yet
 			first = false
 			return 0, nil
@@ -75,8 +75,8 @@ func (c *call) movingLeaders() (ended func()) {
 	}, len(groups))
 }
 
-// handingOver shows how a node that is drained gives its leaderships away, until ended is called.
-func (c *call) handingOver(node string) (ended func()) {
+// showDrainProgress shows how many leaderships a draining node has transferred, until ended is called.
+func (c *call) showDrainProgress(node string) (ended func()) {
 	given := func() (int, error) {
 		var cluster struct {
 			Nodes []struct {
@@ -99,5 +99,5 @@ func (c *call) handingOver(node string) (ended func()) {
 	if err != nil {
 		return func() {}
 	}
-	return c.working("transferring leadership", given, -before)
+	return c.showProgress("transferring leadership", given, -before)
 }
