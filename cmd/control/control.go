@@ -5,7 +5,6 @@ package control
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"time"
 )
@@ -66,16 +65,6 @@ type Group struct {
 	Applied   uint64   `json:"applied"` // index that is applied
 	Level     uint64   `json:"level"`   // that is turned on in its log
 	Damaged   string   `json:"damaged"` // why the replica here is closed, to be rebuilt by the others; "": it is not
-}
-
-// MarshalJSON adds standard names beside the deprecated "damaged" and "last".
-func (g Group) MarshalJSON() ([]byte, error) {
-	type plain Group
-	return json.Marshal(struct {
-		plain
-		Corruption string `json:"corruption"`
-		LastIndex  uint64 `json:"last_index"`
-	}{plain(g), g.Damaged, g.Last})
 }
 
 // Queue is a queue and where it is led.
