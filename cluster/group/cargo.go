@@ -12,15 +12,15 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// adoptBytes is what is adopted between two syncs; a broken transfer goes on behind
+// ingestSyncBytes is what is adopted between two syncs; a broken transfer goes on behind
 // the last one.
-const adoptBytes = 4 << 20
+const ingestSyncBytes = 4 << 20
 
 var errSuperseded = errors.New("snapshot transfer was superseded by a newer transfer")
 
-// cargo is what this group's snapshots carry beside the state. It implements
+// snapshotPayload is what this group's snapshots carry beside the state. It implements
 // peer.Bodies.
-type cargo struct {
+type snapshotPayload struct {
 	group *Group
 
 	mu       sync.Mutex
@@ -39,7 +39,7 @@ type liveEntry struct {
 // was taken and has none any more was settled by what follows it in the log: the
 // receiver cannot come to lead, nor read a message, before it has applied that. So it is with what
 // this replica awaits itself: it may need the receiver to commit what settles that.
-func (b *cargo) Send(serverID string, have, through uint64, to func(index, term uint64, payload []byte) error) (settledBy uint64, err error) {
+func (b *snapshotPayload) Send(serverID string, have, through uint64, to func(index, term uint64, payload []byte) error) (settledBy uint64, err error) {
 	g := b.group
 	g.holds.begin(serverID, through)
 	defer func() { g.holds.end(serverID, err == nil) }()
@@ -54,7 +54,7 @@ func (b *cargo) Send(serverID string, have, through uint64, to func(index, term 
 	return g.fsm.settledBy(), nil
 }
 
-func (b *cargo) send(e liveEntry, to func(index, term uint64, payload []byte) error) error {
+func (b *snapshotPayload) send(e liveEntry, to func(index, term uint64, payload []byte) error) error {
 	term, payload, err := b.group.entries.Body(e.index)
 	if errors.Is(err, raft.ErrLogNotFound) {
 		if b.group.fsm.needs(e.index) {
@@ -70,19 +70,19 @@ func (b *cargo) send(e liveEntry, to func(index, term uint64, payload []byte) er
 
 // Receive begins to adopt the bodies of a snapshot. It goes on where the same leader's last one
 // ended; another leader may not know yet that what was left out is settled.
-func (b *cargo) Receive(term uint64) peer.BodySink {
+func (b *snapshotPayload) Receive(term uint64) peer.BodySink {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.number++
 	if term != b.term {
 		b.term, b.received = term, 0
 	}
-	return &cargoSink{cargo: b, number: b.number}
+	return &payloadSink{payload: b, number: b.number}
 }
 
-// cargoSink adopts bodies into the group's log.
-type cargoSink struct {
-	cargo   *cargo
+// payloadSink adopts bodies into the group's log.
+type payloadSink struct {
+	payload *snapshotPayload
 	number  int
 	last    uint64
 	pending int // bytes
@@ -90,72 +90,72 @@ type cargoSink struct {
 
 // Have is what the state machine has applied: its bodies are all here; and what
 // earlier transfers brought.
-func (s *cargoSink) Have() uint64 {
-	s.cargo.mu.Lock()
-	defer s.cargo.mu.Unlock()
-	return max(s.cargo.received, s.cargo.group.fsm.position())
+func (s *payloadSink) Have() uint64 {
+	s.payload.mu.Lock()
+	defer s.payload.mu.Unlock()
+	return max(s.payload.received, s.payload.group.fsm.position())
 }
 
-func (s *cargoSink) Adopt(index, term uint64, payload []byte) error {
-	if err := s.current(); err != nil {
+func (s *payloadSink) Adopt(index, term uint64, payload []byte) error {
+	if err := s.checkCurrent(); err != nil {
 		return err
 	}
 	if index <= s.last {
-		return fmt.Errorf("group %d: snapshot payload is out of order: received entry %d after entry %d", s.cargo.group.id, index, s.last)
+		return fmt.Errorf("group %d: snapshot payload is out of order: received entry %d after entry %d", s.payload.group.id, index, s.last)
 	}
-	if err := s.cargo.group.entries.Adopt(index, term, payload); err != nil {
+	if err := s.payload.group.entries.Adopt(index, term, payload); err != nil {
 		return err
 	}
 	s.last = index
-	if s.pending += len(payload); s.pending < adoptBytes {
+	if s.pending += len(payload); s.pending < ingestSyncBytes {
 		return nil
 	}
 	return s.sync()
 }
 
-// current tells whether no other transfer has begun since.
-func (s *cargoSink) current() error {
-	s.cargo.mu.Lock()
-	defer s.cargo.mu.Unlock()
-	if s.number != s.cargo.number {
+// checkCurrent tells whether no other transfer has begun since.
+func (s *payloadSink) checkCurrent() error {
+	s.payload.mu.Lock()
+	defer s.payload.mu.Unlock()
+	if s.number != s.payload.number {
 		return errSuperseded
 	}
 	return nil
 }
 
-func (s *cargoSink) sync() error {
+func (s *payloadSink) sync() error {
 	if s.pending == 0 {
 		return nil
 	}
-	if err := s.cargo.group.entries.SyncAdopted(); err != nil {
+	if err := s.payload.group.entries.SyncAdopted(); err != nil {
 		return err
 	}
 	s.pending = 0
-	s.cargo.mu.Lock()
-	defer s.cargo.mu.Unlock()
-	if s.number == s.cargo.number {
-		s.cargo.received = max(s.cargo.received, s.last)
+	s.payload.mu.Lock()
+	defer s.payload.mu.Unlock()
+	if s.number == s.payload.number {
+		s.payload.received = max(s.payload.received, s.last)
 	}
 	return nil
 }
 
 // Finish makes all durable: the bodies, and what the state may lack.
-func (s *cargoSink) Finish(settledBy uint64) error {
-	if err := s.current(); err != nil {
+func (s *payloadSink) Finish(settledBy uint64) error {
+	if err := s.checkCurrent(); err != nil {
 		return err
 	}
 	if err := s.sync(); err != nil {
 		return err
 	}
-	return s.cargo.group.await(settledBy)
+	return s.payload.group.awaitSettlement(settledBy)
 }
 
 // keySettledBy is where a replica keeps up to which entry its state may count
 // messages whose bodies were not sent, because they were settled.
 var keySettledBy = []byte("SettledBy")
 
-// await notes that durably, before Raft has the snapshot.
-func (g *Group) await(settledBy uint64) error {
+// awaitSettlement notes that durably, before Raft has the snapshot.
+func (g *Group) awaitSettlement(settledBy uint64) error {
 	known, err := storedNumber(g.stable, keySettledBy)
 	if err != nil {
 		return err
@@ -165,7 +165,7 @@ func (g *Group) await(settledBy uint64) error {
 			return err
 		}
 	}
-	g.fsm.await(max(settledBy, known))
+	g.fsm.awaitSettlement(max(settledBy, known))
 	return nil
 }
 
@@ -197,7 +197,7 @@ func (f *fsm) needs(index uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	_, awaited := slices.BinarySearch(f.awaited.entries, index)
-	return !awaited && f.lives(index)
+	return !awaited && f.live(index)
 }
 
 // liveIn lists the entries with messages in the next part of a window.

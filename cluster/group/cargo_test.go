@@ -12,9 +12,9 @@ func TestAnotherLeaderSendsAllBodies(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
 		awaitLeading(t, []*process{p})
-		c := &cargo{group: p.group}
+		c := &snapshotPayload{group: p.group}
 		first := c.Receive(3)
-		if err := first.Adopt(100, 2, make([]byte, adoptBytes)); err != nil {
+		if err := first.Adopt(100, 2, make([]byte, ingestSyncBytes)); err != nil {
 			t.Fatal(err)
 		}
 		again := c.Receive(3)
@@ -25,7 +25,7 @@ func TestAnotherLeaderSendsAllBodies(t *testing.T) {
 			t.Fatal(err)
 		}
 		other := c.Receive(4)
-		if err := again.(*cargoSink).sync(); err != nil { // it was under way
+		if err := again.(*payloadSink).sync(); err != nil { // it was under way
 			t.Fatal(err)
 		}
 		if have := other.Have(); have != p.group.fsm.position() {

@@ -18,7 +18,7 @@ func TestLeadershipDriftsOnceAnotherGroupHasMoved(t *testing.T) {
 		}
 		w.prefer(other.id)
 		l.host.moving.Lock()
-		time.Sleep(settleTime + 2*driftEvery + 100*time.Millisecond)
+		time.Sleep(settleTime + 2*rebalanceInterval + 100*time.Millisecond)
 		l.host.moving.Unlock()
 		await(t, "leading at "+other.id, time.Second, func() bool { return other.leads.Load() == 1 })
 	})

@@ -15,8 +15,8 @@ type elections struct {
 	}
 }
 
-// led notes that somebody leads in a term. Whom a replica hears of first may have been elected long before.
-func (e *elections) led(term uint64, now time.Time) {
+// recordLeader notes that somebody leads in a term. Whom a replica hears of first may have been elected long before.
+func (e *elections) recordLeader(term uint64, now time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.term != 0 && term > e.term {
@@ -30,8 +30,8 @@ func (e *elections) led(term uint64, now time.Time) {
 	e.term = max(e.term, term)
 }
 
-// lately is how many there were in the last hour.
-func (e *elections) lately(now time.Time) (n uint64) {
+// lastHour is how many there were in the last hour.
+func (e *elections) lastHour(now time.Time) (n uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	before := now.Unix()/60 - int64(len(e.minutes))

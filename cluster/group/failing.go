@@ -22,16 +22,16 @@ func (h *Host) fail(group uint64, err error) {
 	}
 }
 
-// failingTime bounds the end of the groups when a disk fails: it may hang.
-const failingTime = 5 * time.Second
+// failureStopTimeout bounds the end of the groups when a disk fails: it may hang.
+const failureStopTimeout = 5 * time.Second
 
-// watched are a group's snapshots, of which the host hears when the disk does not take them.
-type watched struct {
+// watchedSnapshots are a group's snapshots, of which the host hears when the disk does not take them.
+type watchedSnapshots struct {
 	raft.SnapshotStore
 	failed func(error)
 }
 
-func (w watched) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
+func (w watchedSnapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := w.SnapshotStore.Create(v, index, term, c, cIndex, t)
 	if err != nil {
 		w.failed(err)

@@ -49,7 +49,7 @@ func (g *Group) Figures() Figures {
 		Pending: len(g.proposals), Latency: g.Latency(),
 	}
 	f.Elections = f.Term - min(g.openedIn, f.Term)
-	f.Lately = g.elections.lately(time.Now())
+	f.Lately = g.elections.lastHour(time.Now())
 	if since := g.ledSince.Load(); since != 0 {
 		f.LedSince = time.Unix(0, since)
 	}

@@ -19,14 +19,14 @@ import (
 
 // fsm applies a group's entries. It implements raft.BatchingFSM, and log.Live.
 type fsm struct {
-	group   uint64
-	entries Entries
-	applied func(group uint64, touched []queue.ID)
-	growth  *growth
-	took    *log.Times  // to apply what was committed together
-	damaged func(error) // must not block
-	unknown func(error) // likewise: a newer build is needed
-	refused error       // why the last Restore failed: of Raft's goroutine that restores
+	group      uint64
+	entries    Entries
+	applied    func(group uint64, touched []queue.ID)
+	growth     *growth
+	took       *log.Times  // to apply what was committed together
+	onCorrupt  func(error) // must not block
+	onTooNew   func(error) // likewise: a newer build is needed
+	restoreErr error       // why the last Restore failed: of Raft's goroutine that restores
 
 	mu      sync.Mutex
 	state   *queue.State
@@ -44,14 +44,14 @@ type awaited struct {
 	entries   []uint64 // ascending
 }
 
-func newFSM(group uint64, entries Entries, g *growth, took *log.Times, applied func(uint64, []queue.ID), damaged, unknown func(error)) *fsm {
-	return &fsm{group: group, entries: entries, growth: g, took: took, applied: applied, damaged: damaged, unknown: unknown, state: queue.NewState()}
+func newFSM(group uint64, entries Entries, g *growth, took *log.Times, applied func(uint64, []queue.ID), onCorrupt, onTooNew func(error)) *fsm {
+	return &fsm{group: group, entries: entries, growth: g, took: took, applied: applied, onCorrupt: onCorrupt, onTooNew: onTooNew, state: queue.NewState()}
 }
 
-func (f *fsm) locked(look func(*queue.State)) {
+func (f *fsm) locked(inspect func(*queue.State)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	look(f.state)
+	inspect(f.state)
 }
 
 // Apply applies one entry.
@@ -84,17 +84,17 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		answers[i] = list
 		touched = append(touched, changed...)
 	}
-	err := f.arrived()
+	err := f.checkAwaited()
 	totals := f.state.Totals()
 	f.mu.Unlock()
 	f.took.Add(time.Since(begin))
 	if err != nil {
-		f.damaged(err)
+		f.onCorrupt(err)
 	}
 	if len(touched) > 0 {
 		f.applied(f.group, touched)
 	}
-	f.growth.tell(totals.Messages+totals.DeadLetters == 0)
+	f.growth.checkDue(totals.Messages+totals.DeadLetters == 0)
 	return answers
 }
 
@@ -117,7 +117,7 @@ func (f *fsm) decode(l *raft.Log) ([]queue.Command, error) {
 func (f *fsm) halt(err error) {
 	if f.halted == nil {
 		f.halted = fmt.Errorf("group %d: %w", f.group, err)
-		f.unknown(f.halted)
+		f.onTooNew(f.halted)
 	}
 }
 
@@ -130,9 +130,9 @@ func (f *fsm) stop(cause error) {
 	}
 }
 
-// arrived looks whether what is awaited has been settled, once it must have been.
+// checkAwaited looks whether what is awaited has been settled, once it must have been.
 // The caller holds mu.
-func (f *fsm) arrived() error {
+func (f *fsm) checkAwaited() error {
 	if f.halted != nil || f.awaited.settledBy == 0 || f.last < f.awaited.settledBy {
 		return nil
 	}
@@ -154,17 +154,17 @@ func (f *fsm) complete() error {
 	missing := f.awaited.entries
 	f.awaited = awaited{}
 	for _, index := range missing {
-		if f.lives(index) {
+		if f.live(index) {
 			return fmt.Errorf("group %d: %w: entry %d has unsettled messages but is missing from the log", f.group, errSnapshot, index)
 		}
 	}
 	return nil
 }
 
-// bodiless lists what finishes with the messages that are awaited to be settled: those of entries that are not here,
+// settleBodiless lists what finishes with the messages that are awaited to be settled: those of entries that are not here,
 // and those that were left out of bodies which came with a snapshot. It reads all of these: what is damaged is not taken
 // for settled.
-func (f *fsm) bodiless(ctx context.Context) ([]queue.Command, error) {
+func (f *fsm) settleBodiless(ctx context.Context) ([]queue.Command, error) {
 	f.mu.Lock()
 	last, awaited := f.last, f.awaited.entries
 	f.mu.Unlock()
@@ -212,8 +212,8 @@ func (f *fsm) bodiless(ctx context.Context) ([]queue.Command, error) {
 	return f.state.Settling(lost), nil
 }
 
-// lives tells whether an entry has an unsettled message. The caller holds mu.
-func (f *fsm) lives(index uint64) (lives bool) {
+// live tells whether an entry has an unsettled message. The caller holds mu.
+func (f *fsm) live(index uint64) (lives bool) {
 	f.state.LiveEntries(index, index, func(uint64, []uint32) bool {
 		lives = true
 		return false
@@ -264,13 +264,13 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 // they are there.
 func (f *fsm) Restore(r io.ReadCloser) error {
 	defer r.Close()
-	f.refused = f.restore(r)
-	if errors.Is(f.refused, level.ErrUnknown) {
+	f.restoreErr = f.restore(r)
+	if errors.Is(f.restoreErr, level.ErrUnknown) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.halt(f.refused)
+		f.halt(f.restoreErr)
 	}
-	return f.refused
+	return f.restoreErr
 }
 
 func (f *fsm) restore(r io.Reader) error {
@@ -294,12 +294,12 @@ func (f *fsm) restore(r io.Reader) error {
 	}
 	f.state, f.last, f.awaited.entries = state, last, missing
 	f.growth.restored(last, size)
-	return f.arrived()
+	return f.checkAwaited()
 }
 
-// await notes that a state to be restored may count messages whose entries are not
+// awaitSettlement notes that a state to be restored may count messages whose entries are not
 // here, until it has come to settledBy.
-func (f *fsm) await(settledBy uint64) {
+func (f *fsm) awaitSettlement(settledBy uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if settledBy > f.last {

@@ -24,34 +24,34 @@ const (
 	proposeTimeout = 10 * time.Second
 	// barrierTimeout bounds the wait of a new leader for its own log.
 	barrierTimeout = 10 * time.Second
-	// answerTimeout is how long a replica that stops waits for its last answers before it is silent.
-	answerTimeout = 15 * time.Second
+	// responseTimeout is how long a replica that stops waits for its last answers before it is silent.
+	responseTimeout = 15 * time.Second
 	// barrierPause is how long a leader whose barrier failed waits before another.
 	barrierPause = 100 * time.Millisecond
 )
 
 // Group is this node's replica of one queue group. It implements leader.Log.
 type Group struct {
-	id        uint64
-	host      *Host
-	life      uint64 // of the group: see Life
-	raft      *raft.Raft
-	fsm       *fsm
-	growth    *growth
-	holds     holds
-	entries   Entries
-	stable    raft.StableStore
-	transport Transport
-	logger    *slog.Logger
-	changes   chan bool // Raft's NotifyCh
-	transfers transfers
-	learners  learners
-	parting   parting
-	homeward  chan string        // wakes drift with a transfer target; "": the preferred node
-	retire    context.CancelFunc // ends run; guarded by the host's mu, nil before it runs
-	openedIn  uint64             // term
-	elections elections          // of the last hour
-	isCutOff  atomic.Bool        // its log cannot be read: it speaks to nobody any more
+	id               uint64
+	host             *Host
+	epoch            uint64 // of the group: see Life
+	raft             *raft.Raft
+	fsm              *fsm
+	growth           *growth
+	holds            holds
+	entries          Entries
+	stable           raft.StableStore
+	transport        Transport
+	logger           *slog.Logger
+	changes          chan bool // Raft's NotifyCh
+	transfers        transfers
+	learners         learners
+	pendingRemoval   voterRemoval
+	transferRequests chan string        // wakes drift with a transfer target; "": the preferred node
+	retire           context.CancelFunc // ends run; guarded by the host's mu, nil before it runs
+	openedIn         uint64             // term
+	elections        elections          // of the last hour
+	isCutOff         atomic.Bool        // its log cannot be read: it speaks to nobody any more
 
 	latency  atomic.Int64 // of the last batch that was proposed here and applied
 	ledSince atomic.Int64 // in ns since 1970; 0: this node does not lead
@@ -126,8 +126,8 @@ func (g *Group) begin() bool {
 	return !g.stopping
 }
 
-// ask waits for what Raft answers to a request other than a proposal.
-func (g *Group) ask(request func() raft.Future) error {
+// callRaft waits for what Raft answers to a request other than a proposal.
+func (g *Group) callRaft(request func() raft.Future) error {
 	if !g.begin() {
 		return errStopping
 	}
@@ -135,8 +135,8 @@ func (g *Group) ask(request func() raft.Future) error {
 	return request().Error()
 }
 
-// answer passes Raft's answers on, in order, until the group is closed.
-func (g *Group) answer() {
+// deliverResults passes Raft's answers on, in order, until the group is closed.
+func (g *Group) deliverResults() {
 	for {
 		select {
 		case p := <-g.proposals:
@@ -242,7 +242,7 @@ func (g *Group) Status() Status {
 func (g *Group) run(ctx context.Context) {
 	var parts sync.WaitGroup
 	defer parts.Wait()
-	parts.Go(g.answer)
+	parts.Go(g.deliverResults)
 	parts.Go(func() { g.takeSnapshots(ctx) })
 	for leads := false; ; {
 		if !leads {
@@ -278,7 +278,7 @@ func (g *Group) leadUntilChange(ctx context.Context) (again bool) {
 // lead serves the group as its leader until ctx ends.
 func (g *Group) lead(ctx context.Context) {
 	for {
-		err := g.ask(func() raft.Future { return g.raft.Barrier(barrierTimeout) })
+		err := g.callRaft(func() raft.Future { return g.raft.Barrier(barrierTimeout) })
 		if err == nil {
 			err = g.settleLost(ctx)
 		}
@@ -303,7 +303,7 @@ func (g *Group) lead(ctx context.Context) {
 	case errors.Is(err, level.ErrUnknown), log.NoDescriptor(err):
 		return // it is being closed
 	case err != nil:
-		g.fsm.damaged(err)
+		g.fsm.onCorrupt(err)
 		return
 	}
 	term := g.raft.CurrentTerm()
@@ -311,9 +311,9 @@ func (g *Group) lead(ctx context.Context) {
 	g.ledSince.Store(time.Now().UnixNano())
 	defer g.ledSince.Store(0)
 	defer g.logger.Info("no longer queue group leader", "term", term)
-	var drift sync.WaitGroup
-	defer drift.Wait()
-	drift.Go(func() { g.drift(ctx) })
+	var rebalancing sync.WaitGroup
+	defer rebalancing.Wait()
+	rebalancing.Go(func() { g.rebalance(ctx) })
 	g.host.cfg.Lead(ctx, g, term)
 }
 
@@ -321,13 +321,13 @@ func (g *Group) lead(ctx context.Context) {
 // shuts Raft down.
 func (g *Group) stop() error {
 	// Nothing keeps Raft's answers for ever: neither those who hear it, nor an entry that it waits to read.
-	defer time.AfterFunc(answerTimeout, func() {
+	defer time.AfterFunc(responseTimeout, func() {
 		g.isCutOff.Store(true)
-		g.hush()
+		g.closeTransport()
 	}).Stop()
 	g.transport.Yield(true)
 	if g.raft.State() == raft.Leader {
-		if err := g.handOver(context.Background()); err != nil { // the host's has ended; what is waited for is bounded
+		if err := g.transferToAnyVoter(context.Background()); err != nil { // the host's has ended; what is waited for is bounded
 			g.logger.Debug("leadership transfer failed", "error", err)
 		}
 	}
@@ -340,7 +340,7 @@ func (g *Group) stop() error {
 	// A leader that cannot read its log, and is heard by followers that lack some of it, would lead on, and
 	// never answer for what they lack.
 	if _, err := g.entries.LastIndex(); errors.Is(err, log.ErrCorrupt) {
-		g.hush()
+		g.closeTransport()
 	}
 	g.lastSnapshot()
 	g.proposing.Lock()
@@ -348,7 +348,7 @@ func (g *Group) stop() error {
 	g.proposing.Unlock()
 	g.calls.Wait() // a leader without a majority steps down within its lease, and answers
 	down := g.raft.Shutdown()
-	g.hush() // what waits for a peer ends, or Raft would wait for it
+	g.closeTransport() // what waits for a peer ends, or Raft would wait for it
 	err := down.Error()
 	g.proposing.Lock()
 	g.ended = true
@@ -360,8 +360,8 @@ func (g *Group) stop() error {
 	return nil
 }
 
-// handOver moves the leadership to another node, within a bound.
-func (g *Group) handOver(ctx context.Context) error {
+// transferToAnyVoter moves the leadership to another node, within a bound.
+func (g *Group) transferToAnyVoter(ctx context.Context) error {
 	voters := g.Status().Replicas
 	if len(voters) < 2 {
 		return nil

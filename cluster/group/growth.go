@@ -16,16 +16,16 @@ type growth struct {
 	// followers that lag, and up to which nothing may be kept for any; 0: all is.
 	cut func(index, atLeast uint64)
 
-	mu      sync.Mutex
-	end     mark      // of what was applied
-	last    mark      // of the last snapshot
-	size    int       // its bytes
-	takenAt time.Time // when it was taken; zero: before the start
-	marks   []mark    // now and then, ascending
-	resting bool      // rested will look
-	empty   bool      // the state has no messages
-	calm    mark      // where the group was last found at rest with a needless log
-	cleared int64     // end.bytes when it last let go of all its log
+	mu               sync.Mutex
+	end              mark      // of what was applied
+	last             mark      // of the last snapshot
+	size             int       // its bytes
+	takenAt          time.Time // when it was taken; zero: before the start
+	marks            []mark    // now and then, ascending
+	idleCheckPending bool      // rested will look
+	empty            bool      // the state has no messages
+	idleAt           mark      // where the group was last found at rest with a needless log
+	cleared          int64     // end.bytes when it last let go of all its log
 }
 
 // mark is a place in the log: what was applied up to there, since the start.
@@ -37,8 +37,8 @@ type mark struct {
 
 const (
 	entryBytes = 64 // what an entry costs beside its data, about
-	// restTime is how long nothing is applied in a group at rest.
-	restTime = 10 * time.Second
+	// idleTime is how long nothing is applied in a group at rest.
+	idleTime = 10 * time.Second
 	// marksKept is how many parts the trailing bytes are told apart in.
 	marksKept = 32
 	// stateShare is how many bytes of a snapshot are worth one entry to be read at
@@ -62,12 +62,12 @@ func (g *growth) add(index uint64, bytes int) {
 	}
 }
 
-// tell lets the group know when a snapshot is due; empty says that its state has no messages.
-func (g *growth) tell(empty bool) {
+// checkDue lets the group know when a snapshot is due; empty says that its state has no messages.
+func (g *growth) checkDue(empty bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.empty = empty
-	g.rest()
+	g.scheduleIdleCheck()
 	if g.end.bytes-g.last.bytes < max(g.limits.Bytes, int64(g.size)) &&
 		g.end.entries-g.last.entries < max(g.limits.Entries, uint64(g.size/stateShare)) {
 		return
@@ -83,34 +83,34 @@ func (g *growth) signal() {
 	}
 }
 
-// rest sees to it that a group which has come to rest lets go of its log: publishers may wait for just
+// scheduleIdleCheck sees to it that a group which has come to scheduleIdleCheck lets go of its log: publishers may wait for just
 // that room. What is less than is kept in any case is not worth a snapshot. The caller holds mu.
-func (g *growth) rest() {
-	worth := g.end.bytes-g.last.bytes >= max(g.limits.Trailing, int64(g.size)) || g.needless()
-	if g.resting || !worth {
+func (g *growth) scheduleIdleCheck() {
+	worth := g.end.bytes-g.last.bytes >= max(g.limits.Trailing, int64(g.size)) || g.logUnneeded()
+	if g.idleCheckPending || !worth {
 		return
 	}
-	g.resting = true
+	g.idleCheckPending = true
 	entries := g.end.entries
-	time.AfterFunc(restTime, func() { g.rested(entries) })
+	time.AfterFunc(idleTime, func() { g.checkIdle(entries) })
 }
 
-// needless tells whether the log is of no use to a follower that lags: a snapshot has no bodies to
+// logUnneeded tells whether the log is of no use to a follower that lags: a snapshot has no bodies to
 // bring along, and is less to send. The caller holds mu.
-func (g *growth) needless() bool {
+func (g *growth) logUnneeded() bool {
 	return g.empty && g.end.bytes-g.cleared >= max(g.limits.TrailingEmpty, int64(g.size))
 }
 
-// rested looks whether nothing was applied since there were so many entries.
-func (g *growth) rested(entries uint64) {
+// checkIdle looks whether nothing was applied since there were so many entries.
+func (g *growth) checkIdle(entries uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.resting = false
+	g.idleCheckPending = false
 	switch {
 	case g.end.entries != entries:
-		g.rest()
-	case g.needless():
-		g.calm = g.end
+		g.scheduleIdleCheck()
+	case g.logUnneeded():
+		g.idleAt = g.end
 		g.signal()
 	case g.last.entries < entries:
 		g.signal()
@@ -136,7 +136,7 @@ func (g *growth) taken(at mark, size int) {
 	g.mu.Lock()
 	g.last, g.size, g.takenAt = at, size, time.Now()
 	index := g.before(g.limits.Trailing)
-	if g.calm == g.end && at == g.end && g.needless() {
+	if g.idleAt == g.end && at == g.end && g.logUnneeded() {
 		index, g.cleared = at.index-1, at.bytes
 	}
 	atLeast := g.before(g.limits.TrailingHeld)

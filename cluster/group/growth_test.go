@@ -17,7 +17,7 @@ func TestBytesOfTheLogMakeASnapshotDue(t *testing.T) {
 			for len(g.due) == 0 {
 				entries++
 				g.add(entries, int(size))
-				g.tell(true)
+				g.checkDue(true)
 			}
 			size += entryBytes
 			if grown := int64(entries) * size; grown < limits.Bytes || grown >= limits.Bytes+size {
@@ -50,7 +50,7 @@ func TestALogIsKeptAtRestWhereASnapshotCostsMore(t *testing.T) {
 				g := newGrowth(SnapshotLimits{}.withDefaults(), func(index, _ uint64) { released = index })
 				for i := range c.entries {
 					g.add(i+1, 1<<10)
-					g.tell(c.empty)
+					g.checkDue(c.empty)
 				}
 				select {
 				case <-g.due:

@@ -121,18 +121,18 @@ type Host struct {
 	cfg    Config
 	logger *slog.Logger
 
-	mu      sync.Mutex
-	groups  map[uint64]*Group
-	opening map[uint64]*Group   // being opened, or closed to be opened again; nil before there is one
-	opened  sync.Cond           // some are not opening any more; on mu
-	leaving map[uint64]*leaving // replicas that are given up
-	gone    map[uint64]bool     // there is nothing of these groups here
-	unknown map[uint64]error    // replicas that need a newer build
-	ctx     context.Context     // of Run; nil before
-	lives   sync.WaitGroup
-	moving  sync.Mutex // one transfer of leadership at a time
+	mu         sync.Mutex
+	groups     map[uint64]*Group
+	opening    map[uint64]*Group        // being opened, or closed to be opened again; nil before there is one
+	opened     sync.Cond                // some are not opening any more; on mu
+	discarding map[uint64]*discardState // replicas that are given up
+	gone       map[uint64]bool          // there is nothing of these groups here
+	tooNew     map[uint64]error         // replicas that need a newer build
+	ctx        context.Context          // of Run; nil before
+	running    sync.WaitGroup
+	moving     sync.Mutex // one transfer of leadership at a time
 
-	yields bool // Yield's; under mu
+	ineligible bool // Yield's; under mu
 
 	failed  chan error // why Run is to end
 	failing atomic.Bool
@@ -175,7 +175,7 @@ func NewHost(cfg Config) (*Host, error) {
 	h := &Host{
 		cfg: cfg, logger: cfg.Logger,
 		groups: make(map[uint64]*Group), opening: make(map[uint64]*Group),
-		leaving: make(map[uint64]*leaving), gone: make(map[uint64]bool), unknown: make(map[uint64]error),
+		discarding: make(map[uint64]*discardState), gone: make(map[uint64]bool), tooNew: make(map[uint64]error),
 		failed: make(chan error, 1),
 	}
 	h.opened.L = &h.mu
@@ -189,10 +189,10 @@ func (h *Host) Run(ctx context.Context) error {
 	h.mu.Lock()
 	h.ctx = ctx
 	for _, g := range h.groups {
-		h.live(g)
+		h.startGroup(g)
 	}
-	for id, l := range h.leaving {
-		h.leave(id, l)
+	for id, l := range h.discarding {
+		h.runDiscard(id, l)
 	}
 	h.mu.Unlock()
 	var failure error
@@ -212,7 +212,7 @@ func (h *Host) Run(ctx context.Context) error {
 	stopped := make(chan error, 1)
 	go func() {
 		stopping.Wait()
-		h.lives.Wait()
+		h.running.Wait()
 		stopped <- errors.Join(errs...)
 	}()
 	if failure == nil {
@@ -221,7 +221,7 @@ func (h *Host) Run(ctx context.Context) error {
 	select {
 	case err := <-stopped:
 		return errors.Join(failure, err)
-	case <-time.After(failingTime):
+	case <-time.After(failureStopTimeout):
 		return failure
 	}
 }
@@ -260,7 +260,7 @@ func (h *Host) Group(id uint64) (*Group, bool) {
 func (h *Host) Comes(id uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.groups[id] == nil && h.leaving[id] == nil && h.unknown[id] == nil
+	return h.groups[id] == nil && h.discarding[id] == nil && h.tooNew[id] == nil
 }
 
 // Leader tells what this node's replica of a group knows of its leader; hosted
@@ -283,14 +283,14 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 		return nil
 	}
 	h.mu.Lock()
-	if l := h.leaving[id]; l != nil {
+	if l := h.discarding[id]; l != nil {
 		l.reopen = true
 	}
-	if h.groups[id] != nil || h.isOpening(id) || h.leaving[id] != nil || h.ctx != nil && h.ctx.Err() != nil {
+	if h.groups[id] != nil || h.isOpening(id) || h.discarding[id] != nil || h.ctx != nil && h.ctx.Err() != nil {
 		defer h.mu.Unlock()
 		return nil
 	}
-	if err := h.unknown[id]; err != nil {
+	if err := h.tooNew[id]; err != nil {
 		defer h.mu.Unlock()
 		return err
 	}
@@ -299,7 +299,7 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 	h.mu.Unlock()
 	g, err := h.open(id, initial) // reads the disk
 	h.mu.Lock()
-	if err == nil && h.leaving[id] != nil { // found damaged meanwhile; it is opened again when it has left
+	if err == nil && h.discarding[id] != nil { // found damaged meanwhile; it is opened again when it has left
 		h.mu.Unlock()
 		err := g.stop()
 		h.mu.Lock()
@@ -308,7 +308,7 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 		return err
 	}
 	h.endOpening(id)
-	if errors.Is(err, errDamaged) || errors.Is(err, errOutlived) {
+	if errors.Is(err, errCorruptReplica) || errors.Is(err, errStaleEpoch) {
 		h.mu.Unlock()
 		return h.Rebuild(id, err)
 	}
@@ -320,15 +320,15 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 		h.mu.Unlock()
 		return errors.Join(h.ctx.Err(), g.stop())
 	}
-	if err := h.unknown[id]; err != nil { // it has come that far already
+	if err := h.tooNew[id]; err != nil { // it has come that far already
 		h.mu.Unlock()
 		return errors.Join(err, g.stop())
 	}
 	defer h.mu.Unlock()
 	h.groups[id] = g
-	g.transport.Yield(h.yields)
+	g.transport.Yield(h.ineligible)
 	if h.ctx != nil {
-		h.live(g)
+		h.startGroup(g)
 	}
 	return nil
 }
@@ -349,7 +349,7 @@ func (h *Host) isOpening(id uint64) bool {
 // it is, for that.
 func (h *Host) close(id uint64, cause error) {
 	h.mu.Lock()
-	h.unknown[id] = cause
+	h.tooNew[id] = cause
 	h.mu.Unlock()
 	h.logger.Error("stopping queue group replica because its data requires a newer version of Warren; upgrade this node", "group", id, "error", cause)
 	if err := h.Retire(id); err != nil {
@@ -357,12 +357,12 @@ func (h *Host) close(id uint64, cause error) {
 	}
 }
 
-// live lets g run until it is stopped or retired: when the host ends, it leads until
+// startGroup lets g run until it is stopped or retired: when the host ends, it leads until
 // the leadership is handed over. The caller holds mu.
-func (h *Host) live(g *Group) {
+func (h *Host) startGroup(g *Group) {
 	ctx, retire := context.WithCancel(context.WithoutCancel(h.ctx))
 	g.retire = retire
-	h.lives.Go(func() {
+	h.running.Go(func() {
 		defer retire()
 		g.run(ctx)
 	})
@@ -391,27 +391,27 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	if err != nil {
 		return nil, err
 	}
-	step, err := storedNumber(stable, keyLeaving)
+	step, err := storedNumber(stable, keyDiscardStep)
 	switch {
 	case err != nil:
 		return nil, err
-	case step == stepMarked || step == stepExpelled:
-		return nil, fmt.Errorf("%w: it is marked to be discarded", errDamaged)
+	case step == stepMarked || step == stepRemoved:
+		return nil, fmt.Errorf("%w: it is marked to be discarded", errCorruptReplica)
 	case step == stepWiped:
 		initial = nil
 	}
-	life, begins, err := h.admit(id, stable)
+	epoch, begins, err := h.admit(id, stable)
 	if err != nil {
 		return nil, err
 	}
-	if life.Number > 0 {
+	if epoch.Number > 0 {
 		initial = nil
 	}
 	entries, err := h.cfg.Entries(id)
 	if err != nil {
 		return nil, err
 	}
-	if err := h.unburden(id, entries, stable); err != nil {
+	if err := h.clearUnusedGroup(id, entries, stable); err != nil {
 		return nil, err
 	}
 	snapshots, err := h.cfg.Snapshots(id)
@@ -419,38 +419,38 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		return nil, err
 	}
 	g := &Group{
-		id: id, host: h, life: life.Number, entries: entries, stable: stable, transport: h.cfg.Transport(id),
-		logger:    h.logger.With("group", id),
-		changes:   make(chan bool, 16),
-		proposals: make(chan *proposal, maxProposals),
-		closed:    make(chan struct{}),
-		homeward:  make(chan string, 1),
+		id: id, host: h, epoch: epoch.Number, entries: entries, stable: stable, transport: h.cfg.Transport(id),
+		logger:           h.logger.With("group", id),
+		changes:          make(chan bool, 16),
+		proposals:        make(chan *proposal, maxProposals),
+		closed:           make(chan struct{}),
+		transferRequests: make(chan string, 1),
 	}
 	h.mu.Lock()
 	h.opening[id] = g // who finds it damaged from now on reports it
 	h.mu.Unlock()
 	g.growth = newGrowth(h.cfg.SnapshotLimits, g.trail)
-	g.fsm = newFSM(id, entries, g.growth, &h.applied, h.cfg.Applied, func(err error) { go h.lose(g, err) }, func(err error) { go h.close(id, err) })
+	g.fsm = newFSM(id, entries, g.growth, &h.applied, h.cfg.Applied, func(err error) { go h.reportCorrupt(g, err) }, func(err error) { go h.close(id, err) })
 	if err := g.prepare(snapshots, initial); err != nil {
 		return nil, err
 	}
 	if begins {
-		if err := g.beginLife(life, snapshots); err != nil {
+		if err := g.beginEpoch(epoch, snapshots); err != nil {
 			return nil, err
 		}
 	}
-	g.transport.Live(life.Number)
-	g.transport.Carry(&cargo{group: g})
-	g.transport.OnExpel(g.expel)
+	g.transport.Live(epoch.Number)
+	g.transport.Carry(&snapshotPayload{group: g})
+	g.transport.OnExpel(g.removeReplica)
 	g.transport.OnStepDown(g.stepDown)
-	if err := g.start(h.raftConfig(g), watched{snapshots, func(err error) { h.fail(id, err) }}); err != nil {
-		g.hush()
+	if err := g.start(h.raftConfig(g), watchedSnapshots{snapshots, func(err error) { h.fail(id, err) }}); err != nil {
+		g.closeTransport()
 		return nil, err
 	}
 	g.openedIn = g.raft.CurrentTerm()
 	g.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		if leader, ok := o.Data.(raft.LeaderObservation); ok && leader.LeaderID != "" {
-			g.elections.led(o.Raft.CurrentTerm(), time.Now())
+			g.elections.recordLeader(o.Raft.CurrentTerm(), time.Now())
 		}
 		return false // nobody waits for it
 	}))
@@ -458,9 +458,9 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	return g, nil
 }
 
-// unburden clears a group that begins here of what was lost of the log, nobody knows whose: it had no term yet,
+// clearUnusedGroup clears a group that begins here of what was lost of the log, nobody knows whose: it had no term yet,
 // and so no entry. Otherwise it could never begin where that has happened on a majority.
-func (h *Host) unburden(id uint64, entries Entries, stable raft.StableStore) error {
+func (h *Host) clearUnusedGroup(id uint64, entries Entries, stable raft.StableStore) error {
 	if _, err := entries.LastIndex(); !errors.Is(err, log.ErrCorrupt) || h.cfg.Forgot != nil && h.cfg.Forgot(id) {
 		return nil // whoever needs it finds what else is wrong
 	}

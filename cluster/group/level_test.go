@@ -65,7 +65,7 @@ func TestReplicaOfAnOlderBuildStopsAndKeepsAll(t *testing.T) {
 			if index, err := p.log.Group(theGroup).LastIndex(); err != nil || index <= last {
 				t.Errorf("%s keeps its log up to %d (%v), it had %d and the level", p.id, index, err, last)
 			}
-			if step, err := storedNumber(w.disks[p.id].stable, keyLeaving); step != 0 || err != nil {
+			if step, err := storedNumber(w.disks[p.id].stable, keyDiscardStep); step != 0 || err != nil {
 				t.Errorf("%s gives its replica up: step %d, %v", p.id, step, err)
 			}
 		}

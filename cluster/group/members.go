@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// driftEvery is how often a leader looks whether another node should lead.
-	driftEvery = 3 * time.Second
+	// rebalanceInterval is how often a leader looks whether another node should lead.
+	rebalanceInterval = 3 * time.Second
 	// movingPause is how soon it looks again while another group's leadership moves.
 	movingPause = 100 * time.Millisecond
 	// settleTime is how long a leader stays at the least.
@@ -29,8 +29,8 @@ const (
 	changeTimeout = 10 * time.Second
 )
 
-// drift gives the leadership to the preferred node once it is well and caught up.
-func (g *Group) drift(ctx context.Context) {
+// rebalance gives the leadership to the preferred node once it is well and caught up.
+func (g *Group) rebalance(ctx context.Context) {
 	timer := time.NewTimer(settleTime)
 	defer timer.Stop()
 	for {
@@ -41,9 +41,9 @@ func (g *Group) drift(ctx context.Context) {
 		case <-g.host.ctx.Done():
 			return // it hands over all that it leads
 		case <-timer.C:
-		case requested = <-g.homeward:
+		case requested = <-g.transferRequests:
 		}
-		timer.Reset(driftEvery)
+		timer.Reset(rebalanceInterval)
 		preferred := cmp.Or(requested, g.host.cfg.Preferred(g.id))
 		if preferred == "" || preferred == g.host.cfg.Self || !g.isVoter(preferred) || !g.follows(preferred) {
 			continue
@@ -52,7 +52,7 @@ func (g *Group) drift(ctx context.Context) {
 			timer.Reset(movingPause)
 			continue
 		}
-		err := g.transfer(ctx, g.drifts(preferred)...)
+		err := g.transfer(ctx, g.transferCandidates(preferred)...)
 		g.host.moving.Unlock()
 		if err != nil && ctx.Err() == nil {
 			g.logger.Debug("leadership transfer to the preferred node failed", "to", preferred, "error", err)
@@ -78,14 +78,14 @@ func (h *Host) Transfer(group uint64, to string) {
 // requestTransfer wakes drift. An empty target stands for the preferred node.
 func (g *Group) requestTransfer(to string) {
 	select {
-	case g.homeward <- to:
+	case g.transferRequests <- to:
 	default: // a request is already waiting
 	}
 }
 
-// drifts is whom to hand the leadership to on its way to the preferred node: that
+// transferCandidates is whom to hand the leadership to on its way to the preferred node: that
 // node, or another, which can try it in a term of its own.
-func (g *Group) drifts(preferred string) []string {
+func (g *Group) transferCandidates(preferred string) []string {
 	term := g.raft.CurrentTerm()
 	if g.transfers.mayTry(term, preferred) || g.transfers.refused(term, preferred) {
 		return []string{preferred}
@@ -167,46 +167,46 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 	if waits {
 		return ErrMoving
 	}
-	silent := slices.DeleteFunc(slices.Clone(s.Replicas), g.answers) // go first: the rest may need the others' votes until then
+	silent := slices.DeleteFunc(slices.Clone(s.Replicas), g.responsive) // go first: the rest may need the others' votes until then
 	for _, id := range slices.Concat(s.Learners, silent, s.Replicas) {
 		switch {
 		case slices.Contains(target, id):
 		case id == g.host.cfg.Self: // the next leader removes this node
 			to := slices.DeleteFunc(slices.Clone(s.Replicas), func(id string) bool { return !slices.Contains(target, id) })
 			return errors.Join(ErrMoving, g.transfer(ctx, to...))
-		case slices.Contains(s.Replicas, id) && !g.doesWithout(id, &s):
+		case slices.Contains(s.Replicas, id) && !g.hasMajorityWithout(id, &s):
 			return ErrMoving
 		default:
 			return g.remove(id)
 		}
 	}
-	g.parting = parting{}
+	g.pendingRemoval = voterRemoval{}
 	return nil
 }
 
-// answers tells whether a member is this node, or has answered lately.
-func (g *Group) answers(id string) bool {
+// responsive tells whether a member is this node, or has answered lately.
+func (g *Group) responsive(id string) bool {
 	_, at := g.transport.LastIndex(id)
 	return id == g.host.cfg.Self || time.Since(at) < freshTime
 }
 
-// parting is a voter that is to be removed, and since when. It belongs to who calls Move.
-type parting struct {
+// voterRemoval is a voter that is to be removed, and since when. It belongs to who calls Move.
+type voterRemoval struct {
 	id    string
 	term  uint64
 	since time.Time
 }
 
-// doesWithout tells whether most of the other voters have answered since one is to be removed, and lately. Its
+// hasMajorityWithout tells whether most of the other voters have answered since one is to be removed, and lately. Its
 // vote ends when the change is appended: if they cannot commit that, nobody is elected until they can.
-func (g *Group) doesWithout(id string, s *Status) bool {
-	if g.parting.id != id || g.parting.term != s.Term {
-		g.parting = parting{id, s.Term, time.Now()}
+func (g *Group) hasMajorityWithout(id string, s *Status) bool {
+	if g.pendingRemoval.id != id || g.pendingRemoval.term != s.Term {
+		g.pendingRemoval = voterRemoval{id, s.Term, time.Now()}
 	}
 	answered := 0
 	for _, other := range s.Replicas {
 		_, at := g.transport.LastIndex(other)
-		if other == g.host.cfg.Self || other != id && at.After(g.parting.since) && g.answers(other) {
+		if other == g.host.cfg.Self || other != id && at.After(g.pendingRemoval.since) && g.responsive(other) {
 			answered++
 		}
 	}
@@ -220,7 +220,7 @@ func (g *Group) remove(id string) error {
 // change makes one change of the group's members.
 func (g *Group) change(what, id string, how func(raft.ServerID) raft.Future) error {
 	g.logger.Info("changing queue group membership", "change", what, "node", id)
-	err := g.ask(func() raft.Future { return how(raft.ServerID(id)) })
+	err := g.callRaft(func() raft.Future { return how(raft.ServerID(id)) })
 	if err != nil {
 		return fmt.Errorf("group %d: %s %s: %w", g.id, what, id, err)
 	}
@@ -233,7 +233,7 @@ func (g *Group) Members() (voters []string, term, index uint64, err error) {
 	s := g.Status()
 	index = g.raft.LastIndex()
 	// What was in the log before the barrier is committed after it.
-	if err := g.ask(func() raft.Future { return g.raft.Barrier(barrierTimeout) }); err != nil {
+	if err := g.callRaft(func() raft.Future { return g.raft.Barrier(barrierTimeout) }); err != nil {
 		return nil, 0, 0, fmt.Errorf("group %d: %w", g.id, err)
 	}
 	slices.Sort(s.Replicas)

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// errDamaged says that what is kept of a group cannot be used, or not all of it.
-var errDamaged = errors.New("corrupt replica")
+// errCorruptReplica says that what is kept of a group cannot be used, or not all of it.
+var errCorruptReplica = errors.New("corrupt replica")
 
 // prepare makes sure that log and snapshots are such that Raft can start with
 // them: it panics otherwise, or waits for entries that can never be stored.
@@ -22,38 +22,38 @@ func (g *Group) prepare(snapshots raft.SnapshotStore, initial []string) error {
 	}
 	if slices.Contains(initial, g.host.cfg.Self) {
 		if err := g.firstConfiguration(snapshots, initial); err != nil {
-			return orDamaged(err)
+			return wrapCorruption(err)
 		}
 	}
 	first, err := g.entries.FirstIndex()
 	if err != nil {
-		return orDamaged(err)
+		return wrapCorruption(err)
 	}
 	last, err := g.entries.LastIndex()
 	if err != nil {
-		return orDamaged(err)
+		return wrapCorruption(err)
 	}
-	g.fsm.await(max(settledBy, last)) // this replica may have applied its whole log, and reclaimed by that
+	g.fsm.awaitSettlement(max(settledBy, last)) // this replica may have applied its whole log, and reclaimed by that
 	taken, err := snapshots.List()
 	switch {
 	case err != nil:
-		return orDamaged(err)
+		return wrapCorruption(err)
 	case len(taken) == 0 && first > 1:
-		return fmt.Errorf("%w: the log starts at entry %d and no snapshot covers the earlier entries", errDamaged, first)
+		return fmt.Errorf("%w: the log starts at entry %d and no snapshot covers the earlier entries", errCorruptReplica, first)
 	case len(taken) == 0:
 		return nil
 	}
 	newest := taken[0]
 	_, content, err := snapshots.Open(newest.ID)
 	if err != nil {
-		return orDamaged(fmt.Errorf("open snapshot at index %d: %w", newest.Index, err))
+		return wrapCorruption(fmt.Errorf("open snapshot at index %d: %w", newest.Index, err))
 	}
 	content.Close()
 	switch {
 	case last == 0:
 		return nil
 	case first > newest.Index+1:
-		return fmt.Errorf("%w: entries are missing: the log starts at entry %d but the snapshot ends at entry %d", errDamaged, first, newest.Index)
+		return fmt.Errorf("%w: entries are missing: the log starts at entry %d but the snapshot ends at entry %d", errCorruptReplica, first, newest.Index)
 	case last < newest.Index:
 		// The process ended between a leader's snapshot and the end of the log that it replaces.
 		return g.entries.DeleteRange(first, last)
@@ -62,7 +62,7 @@ func (g *Group) prepare(snapshots raft.SnapshotStore, initial []string) error {
 	}
 	var entry raft.Log
 	if err := g.entries.GetLog(newest.Index, &entry); err != nil {
-		return orDamaged(err)
+		return wrapCorruption(err)
 	}
 	if entry.Term != newest.Term { // likewise, and the log was not the leader's
 		return g.entries.DeleteRange(first, last)
@@ -70,10 +70,10 @@ func (g *Group) prepare(snapshots raft.SnapshotStore, initial []string) error {
 	return nil
 }
 
-// orDamaged tells an error of the log or the snapshots that the others can repair.
-func orDamaged(err error) error {
+// wrapCorruption tells an error of the log or the snapshots that the others can repair.
+func wrapCorruption(err error) error {
 	if errors.Is(err, log.ErrCorrupt) {
-		return fmt.Errorf("%w: %w", errDamaged, err)
+		return fmt.Errorf("%w: %w", errCorruptReplica, err)
 	}
 	return err
 }

@@ -32,7 +32,7 @@ const readPause = 10 * time.Millisecond
 func (l *raftLog) GetLog(index uint64, entry *raft.Log) error {
 	err := l.Entries.GetLog(index, entry)
 	if log.NoDescriptor(err) {
-		return l.await(index, entry, err)
+		return l.retryRead(index, entry, err)
 	}
 	if !errors.Is(err, log.ErrCorrupt) {
 		return err
@@ -50,9 +50,9 @@ func (l *raftLog) GetLog(index uint64, entry *raft.Log) error {
 	return nil
 }
 
-// await reads an entry again until there is a file descriptor for that, if Raft would panic without it. It
+// retryRead reads an entry again until there is a file descriptor for that, if Raft would panic without it. It
 // gives up when the replica stops, and when it leads: it is opened anew then, when it can be.
-func (l *raftLog) await(index uint64, entry *raft.Log, err error) error {
+func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 	r := l.raft.Load()
 	if r == nil {
 		return err // while it starts: see Group.start
@@ -66,7 +66,7 @@ func (l *raftLog) await(index uint64, entry *raft.Log, err error) error {
 			return err // as above
 		case leads || r.State() == raft.Shutdown || g.isCutOff.Load():
 			g.isCutOff.Store(true)
-			g.hush() // nothing may come of what is read here
+			g.closeTransport() // nothing may come of what is read here
 			g.fsm.stop(err)
 			if leads { // the others hear it, and would wait with it
 				go g.host.reopen(g, "no file descriptor is available to read the log")
@@ -87,7 +87,7 @@ func (l *raftLog) await(index uint64, entry *raft.Log, err error) error {
 // nothing is deleted then, and the replica is opened anew: prepare keeps what goes with the snapshot.
 func (l *raftLog) DeleteRange(first, last uint64) error {
 	if r := l.raft.Load(); r != nil && first <= r.AppliedIndex() && r.AppliedIndex() < last {
-		l.group.hush()
+		l.group.closeTransport()
 		go l.group.host.reopen(l.group, "a snapshot replaced the end of the log") // Raft, which waits for this, is stopped by it
 		return nil
 	}
@@ -100,8 +100,8 @@ func (l *raftLog) IsMonotonic() bool {
 	return ok && m.IsMonotonic()
 }
 
-// hush ends all that this replica says to others, and hears of them. A leader steps down within its lease.
-func (g *Group) hush() {
+// closeTransport ends all that this replica says to others, and hears of them. A leader steps down within its lease.
+func (g *Group) closeTransport() {
 	if c, ok := g.transport.(raft.WithClose); ok {
 		c.Close()
 	}
@@ -110,7 +110,7 @@ func (g *Group) hush() {
 // cutOff ends all that this replica could say to others, or do for clients.
 func (g *Group) cutOff(cause error) {
 	g.isCutOff.Store(true)
-	g.hush()
-	g.fsm.stop(fmt.Errorf("%w: %w", errDamaged, cause))
-	go g.host.lose(g, cause) // Raft, which waits for this, is stopped by it
+	g.closeTransport()
+	g.fsm.stop(fmt.Errorf("%w: %w", errCorruptReplica, cause))
+	go g.host.reportCorrupt(g, cause) // Raft, which waits for this, is stopped by it
 }

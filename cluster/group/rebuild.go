@@ -21,29 +21,29 @@ import (
 // adds and fills as any other. In the same way a node gives up a replica that is
 // no longer wanted here.
 const (
-	stepMarked   = 1 // it must not be opened
-	stepExpelled = 2 // it is no voter, and its data is to be wiped
-	stepWiped    = 3 // it has begun anew
+	stepMarked  = 1 // it must not be opened
+	stepRemoved = 2 // it is no voter, and its data is to be wiped
+	stepWiped   = 3 // it has begun anew
 )
 
-// keyLeaving is where a replica keeps its step.
-var keyLeaving = []byte("Leaving")
+// keyDiscardStep is where a replica keeps its step.
+var keyDiscardStep = []byte("Leaving")
 
 var (
-	errCannotWipe = errors.New("group: cannot delete replica data because Config.Wipe is not set")
-	errAlone      = errors.New("no other replica of the queue group is known")
-	errOpening    = errors.New("the replica is still being opened or closed")
-	errLastVoter  = errors.New("cannot remove the only voter of the queue group")
+	errCannotWipe     = errors.New("group: cannot delete replica data because Config.Wipe is not set")
+	errNoOtherReplica = errors.New("no other replica of the queue group is known")
+	errOpening        = errors.New("the replica is still being opened or closed")
+	errLastVoter      = errors.New("cannot remove the only voter of the queue group")
 )
 
 const (
-	expelTimeout = 15 * time.Second // of one request: a change of configuration
-	stepPause    = 200 * time.Millisecond
-	stepPauseMax = 5 * time.Second
+	removalTimeout = 15 * time.Second // of one request: a change of configuration
+	stepPause      = 200 * time.Millisecond
+	stepPauseMax   = 5 * time.Second
 )
 
-// leaving is a replica that is being given up.
-type leaving struct {
+// discardState is a replica that is being given up.
+type discardState struct {
 	cause  error // nil: it is not wanted any more
 	reopen bool
 	closed bool // the replica is, or there was none: only then its steps begin
@@ -54,7 +54,7 @@ type leaving struct {
 // it anew once it can no longer do harm; the others fill it again. It returns when
 // the replica is closed and will stay so.
 func (h *Host) Rebuild(id uint64, cause error) error {
-	return h.give(id, nil, &leaving{cause: cause, reopen: true})
+	return h.beginDiscard(id, nil, &discardState{cause: cause, reopen: true})
 }
 
 // Corrupt is Rebuild for the shared log, which has found a group's entries damaged. It does not block, and
@@ -64,7 +64,7 @@ func (h *Host) Corrupt(id uint64, cause error) {
 	g := cmp.Or(h.groups[id], h.opening[id])
 	h.mu.Unlock()
 	if g != nil { // else whoever opens one finds it
-		go h.lose(g, cause)
+		go h.reportCorrupt(g, cause)
 	}
 }
 
@@ -89,10 +89,10 @@ func (h *Host) Spares(id uint64, alive func(serverID string) bool) bool {
 	return s.Leader != "" && well > others/2
 }
 
-// lose is Rebuild for who has found g damaged, unless g is closed already: what is open since is
+// reportCorrupt is Rebuild for who has found g damaged, unless g is closed already: what is open since is
 // another replica.
-func (h *Host) lose(g *Group, cause error) {
-	if err := h.give(g.id, g, &leaving{cause: cause, reopen: true}); err != nil {
+func (h *Host) reportCorrupt(g *Group, cause error) {
+	if err := h.beginDiscard(g.id, g, &discardState{cause: cause, reopen: true}); err != nil {
 		g.logger.Error("corrupt replica did not stop cleanly", "error", err)
 	}
 }
@@ -102,7 +102,7 @@ func (h *Host) lose(g *Group, cause error) {
 // opens an empty replica afterwards.
 func (h *Host) Discard(id uint64) error {
 	h.mu.Lock()
-	if l := h.leaving[id]; l != nil {
+	if l := h.discarding[id]; l != nil {
 		l.reopen = false
 		defer h.mu.Unlock()
 		return nil
@@ -127,7 +127,7 @@ func (h *Host) Discard(id uint64) error {
 			return nil
 		}
 	}
-	return h.give(id, nil, &leaving{})
+	return h.beginDiscard(id, nil, &discardState{})
 }
 
 // empty tells whether nothing of a group is here that could vote or be served.
@@ -136,8 +136,8 @@ func (h *Host) empty(id uint64) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	step, err := storedNumber(stable, keyLeaving)
-	if err != nil || step == stepMarked || step == stepExpelled {
+	step, err := storedNumber(stable, keyDiscardStep)
+	if err != nil || step == stepMarked || step == stepRemoved {
 		return false, err
 	}
 	entries, err := h.cfg.Entries(id)
@@ -159,50 +159,50 @@ func (h *Host) empty(id uint64) (bool, error) {
 	return len(taken) == 0, err
 }
 
-// give begins to give a replica up: only, or whichever is here if that is nil.
-func (h *Host) give(id uint64, only *Group, l *leaving) error {
+// beginDiscard begins to beginDiscard a replica up: only, or whichever is here if that is nil.
+func (h *Host) beginDiscard(id uint64, only *Group, l *discardState) error {
 	h.mu.Lock()
 	if only != nil && h.groups[id] != only && h.opening[id] != only {
 		defer h.mu.Unlock()
 		return nil
 	}
-	if known := h.leaving[id]; known != nil || h.ctx != nil && h.ctx.Err() != nil {
+	if known := h.discarding[id]; known != nil || h.ctx != nil && h.ctx.Err() != nil {
 		if known != nil {
 			known.reopen = known.reopen || l.reopen
 		}
 		h.mu.Unlock()
 		return nil
 	}
-	h.leaving[id] = l
+	h.discarding[id] = l
 	h.mu.Unlock()
 	switch {
-	case errors.Is(l.cause, errOutlived):
+	case errors.Is(l.cause, errStaleEpoch):
 		h.logger.Warn("discarding and resynchronizing stale replica; its queue group was force-recovered without it", "group", id)
 	case l.cause != nil:
 		h.logger.Error("queue group replica is corrupt; closing it to resynchronize from the other replicas", "group", id, "error", l.cause)
 	}
 	var err error
-	if !errors.Is(l.cause, errOutlived) && (l.cause == nil || !h.alone(id)) {
+	if !errors.Is(l.cause, errStaleEpoch) && (l.cause == nil || !h.isOnlyReplica(id)) {
 		err = h.mark(id)
 	}
 	if err != nil {
 		h.mu.Lock()
-		delete(h.leaving, id)
+		delete(h.discarding, id)
 		h.mu.Unlock()
 	}
 	err = errors.Join(err, h.Retire(id)) // it is not served, marked or not
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	l.closed = true
-	if h.leaving[id] == l && h.ctx != nil && h.ctx.Err() == nil {
-		h.leave(id, l)
+	if h.discarding[id] == l && h.ctx != nil && h.ctx.Err() == nil {
+		h.runDiscard(id, l)
 	}
 	return err
 }
 
-// alone tells whether no other node has a replica of a group. Nobody fills a damaged one again then, nor does
+// isOnlyReplica tells whether no other node has a replica of a group. Nobody fills a damaged one again then, nor does
 // it harm anybody: the next start looks whether the disk can read it after all.
-func (h *Host) alone(id uint64) bool {
+func (h *Host) isOnlyReplica(id uint64) bool {
 	return slices.Equal(h.cfg.Replicas(id), []string{h.cfg.Self})
 }
 
@@ -212,29 +212,29 @@ func (h *Host) mark(id uint64) error {
 	if err != nil {
 		return err
 	}
-	step, err := storedNumber(stable, keyLeaving)
-	if err != nil || step == stepMarked || step == stepExpelled {
+	step, err := storedNumber(stable, keyDiscardStep)
+	if err != nil || step == stepMarked || step == stepRemoved {
 		return err
 	}
-	return stable.SetUint64(keyLeaving, stepMarked)
+	return stable.SetUint64(keyDiscardStep, stepMarked)
 }
 
-// leave goes through the steps. The caller holds mu.
-func (h *Host) leave(id uint64, l *leaving) {
+// runDiscard goes through the steps. The caller holds mu.
+func (h *Host) runDiscard(id uint64, l *discardState) {
 	if l.runs || !l.closed {
 		return
 	}
 	l.runs = true
 	ctx := h.ctx
-	h.lives.Go(func() {
-		err := h.insist(ctx, id, "cannot discard replica yet; keeping it closed and retrying", func() error { return h.leaveSteps(ctx, id) })
+	h.running.Go(func() {
+		err := h.retryStep(ctx, id, "cannot discard replica yet; keeping it closed and retrying", func() error { return h.discardSteps(ctx, id) })
 		if err != nil {
 			return // the next start goes on
 		}
 		h.mu.Lock()
 		reopen := l.reopen
-		delete(h.leaving, id)
-		delete(h.unknown, id)
+		delete(h.discarding, id)
+		delete(h.tooNew, id)
 		h.gone[id] = !reopen
 		h.mu.Unlock()
 		if !reopen {
@@ -249,7 +249,7 @@ func (h *Host) leave(id uint64, l *leaving) {
 	})
 }
 
-func (h *Host) leaveSteps(ctx context.Context, id uint64) error {
+func (h *Host) discardSteps(ctx context.Context, id uint64) error {
 	h.mu.Lock()
 	opening := h.isOpening(id)
 	h.mu.Unlock()
@@ -260,20 +260,20 @@ func (h *Host) leaveSteps(ctx context.Context, id uint64) error {
 	if err != nil {
 		return err
 	}
-	step, err := storedNumber(stable, keyLeaving)
+	step, err := storedNumber(stable, keyDiscardStep)
 	if err != nil {
 		return err
 	}
-	if step != stepExpelled {
-		heir := false
-		err := h.insist(ctx, id, "cannot remove this node's replica from its queue group yet; retrying", func() (err error) {
-			heir, err = h.release(ctx, id, stable, step == stepMarked)
+	if step != stepRemoved {
+		isSource := false
+		err := h.retryStep(ctx, id, "cannot remove this node's replica from its queue group yet; retrying", func() (err error) {
+			isSource, err = h.authorizeWipe(ctx, id, stable, step == stepMarked)
 			return err
 		})
-		if err != nil || heir {
+		if err != nil || isSource {
 			return err
 		}
-		if err := stable.SetUint64(keyLeaving, stepExpelled); err != nil {
+		if err := stable.SetUint64(keyDiscardStep, stepRemoved); err != nil {
 			return err
 		}
 	}
@@ -283,11 +283,11 @@ func (h *Host) leaveSteps(ctx context.Context, id uint64) error {
 	if err := stable.SetUint64(keySettledBy, 0); err != nil {
 		return err
 	}
-	return stable.SetUint64(keyLeaving, stepWiped)
+	return stable.SetUint64(keyDiscardStep, stepWiped)
 }
 
-// insist repeats a step until it is done, or ctx ends; it says why it is not yet, once for each reason.
-func (h *Host) insist(ctx context.Context, id uint64, notYet string, step func() error) error {
+// retryStep repeats a step until it is done, or ctx ends; it says why it is not yet, once for each reason.
+func (h *Host) retryStep(ctx context.Context, id uint64, notYet string, step func() error) error {
 	pause, said := stepPause, ""
 	for {
 		err := step()
@@ -309,14 +309,14 @@ func (h *Host) insist(ctx context.Context, id uint64, notYet string, step func()
 	}
 }
 
-// askToExpel asks each of the others once.
-func (h *Host) askToExpel(ctx context.Context, id uint64) error {
-	err := errAlone
+// requestRemoval asks each of the others once.
+func (h *Host) requestRemoval(ctx context.Context, id uint64) error {
+	err := errNoOtherReplica
 	for _, other := range h.cfg.Replicas(id) {
 		if other == h.cfg.Self {
 			continue
 		}
-		limited, cancel := context.WithTimeout(ctx, expelTimeout)
+		limited, cancel := context.WithTimeout(ctx, removalTimeout)
 		err = h.cfg.Expel(limited, other, id)
 		cancel()
 		if err == nil || ctx.Err() != nil {
@@ -331,17 +331,17 @@ func (h *Host) Damaged() map[uint64]error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	list := make(map[uint64]error)
-	for id, l := range h.leaving {
-		if l.cause != nil && !errors.Is(l.cause, errOutlived) {
+	for id, l := range h.discarding {
+		if l.cause != nil && !errors.Is(l.cause, errStaleEpoch) {
 			list[id] = l.cause
 		}
 	}
 	return list
 }
 
-// expel takes a replica out of the group, which is led here, and returns when a
+// removeReplica takes a replica out of the group, which is led here, and returns when a
 // configuration without it is committed.
-func (g *Group) expel(serverID string) error {
+func (g *Group) removeReplica(serverID string) error {
 	s := g.Status()
 	switch {
 	case serverID == g.host.cfg.Self:
@@ -349,7 +349,7 @@ func (g *Group) expel(serverID string) error {
 	case slices.Contains(s.Replicas, serverID) && len(s.Replicas) < 2:
 		return errLastVoter
 	case slices.Contains(s.Replicas, serverID) || slices.Contains(s.Learners, serverID):
-		err := g.ask(func() raft.Future { return g.raft.RemoveServer(raft.ServerID(serverID), 0, changeTimeout) })
+		err := g.callRaft(func() raft.Future { return g.raft.RemoveServer(raft.ServerID(serverID), 0, changeTimeout) })
 		if err != nil {
 			return fmt.Errorf("group %d: remove %s: %w", g.id, serverID, err)
 		}
@@ -357,7 +357,7 @@ func (g *Group) expel(serverID string) error {
 		return nil
 	}
 	// It may have been removed by an entry that is not committed yet.
-	if err := g.ask(func() raft.Future { return g.raft.Barrier(barrierTimeout) }); err != nil {
+	if err := g.callRaft(func() raft.Future { return g.raft.Barrier(barrierTimeout) }); err != nil {
 		return fmt.Errorf("group %d: %w", g.id, err)
 	}
 	if s := g.Status(); slices.Contains(s.Replicas, serverID) {

@@ -212,8 +212,8 @@ func TestAReplicaThatHasLostAllKnowsItsLife(t *testing.T) {
 	if err := VotesLost("a", stable, unreadable{}, snapshots); err != nil {
 		t.Fatal(err)
 	}
-	step, err := storedNumber(stable, keyLeaving)
-	life, err2 := storedNumber(stable, keyLife)
+	step, err := storedNumber(stable, keyDiscardStep)
+	life, err2 := storedNumber(stable, keyEpoch)
 	if step != stepMarked || life != 2 || err != nil || err2 != nil {
 		t.Errorf("step %d, life %d, %v, %v", step, life, err, err2)
 	}
@@ -266,7 +266,7 @@ func TestDamagedReplicaDoesNotVote(t *testing.T) {
 
 // A process that ends between the steps goes on with them.
 func TestRebuildGoesOnAfterACrash(t *testing.T) {
-	for _, step := range []uint64{stepMarked, stepExpelled, stepWiped} {
+	for _, step := range []uint64{stepMarked, stepRemoved, stepWiped} {
 		bubble(t, func(t *testing.T) {
 			w := often(newWorld(t))
 			ps := w.startThree()
@@ -278,7 +278,7 @@ func TestRebuildGoesOnAfterACrash(t *testing.T) {
 			broken := without(ps, l)[0]
 			broken.kill()
 			if step > stepMarked {
-				if err := l.group.expel(broken.id); err != nil {
+				if err := l.group.removeReplica(broken.id); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -288,7 +288,7 @@ func TestRebuildGoesOnAfterACrash(t *testing.T) {
 				fresh.stable = d.stable
 				w.disks[broken.id] = fresh
 			}
-			if err := w.disks[broken.id].stable.SetUint64(keyLeaving, step); err != nil {
+			if err := w.disks[broken.id].stable.SetUint64(keyDiscardStep, step); err != nil {
 				t.Fatal(err)
 			}
 			broken = w.start(broken.id, three...)

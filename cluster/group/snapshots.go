@@ -78,7 +78,7 @@ func (g *Group) takeSnapshots(ctx context.Context) {
 }
 
 func (g *Group) snapshot() error {
-	return g.ask(func() raft.Future { return g.raft.Snapshot() })
+	return g.callRaft(func() raft.Future { return g.raft.Snapshot() })
 }
 
 // lastSnapshot keeps the next start short.

@@ -348,7 +348,7 @@ func TestStateWithoutItsBodiesIsRefused(t *testing.T) {
 		restore := func(settledBy uint64) (*fsm, error) {
 			broken := make(chan error, 1)
 			other := newFSM(theGroup, entries, newGrowth(SnapshotLimits{}.withDefaults(), func(uint64, uint64) {}), new(log.Times), func(uint64, []queue.ID) {}, func(err error) { broken <- err }, nil)
-			other.await(settledBy)
+			other.awaitSettlement(settledBy)
 			return other, other.Restore(reader(state.Bytes()))
 		}
 		if _, err := restore(0); err != nil {

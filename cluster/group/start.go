@@ -24,15 +24,15 @@ func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore) (err erro
 		switch failed := taken.failed.Load(); {
 		case p == nil && err == nil:
 		case failed != nil: // Raft has tried an older one, and the log does not reach back to that
-			err = orDamaged(*failed)
+			err = wrapCorruption(*failed)
 		case log.NoDescriptor(cause):
 			err = cause // nothing is wrong with it, and Raft has started nothing yet
 		case p != nil:
-			err = fmt.Errorf("%w: %v", errDamaged, p)
-		case errors.Is(g.fsm.refused, level.ErrUnknown):
-			err = g.fsm.refused // nothing is wrong with it
-		case g.fsm.refused != nil:
-			err = fmt.Errorf("%w: %w: %w", errDamaged, err, g.fsm.refused)
+			err = fmt.Errorf("%w: %v", errCorruptReplica, p)
+		case errors.Is(g.fsm.restoreErr, level.ErrUnknown):
+			err = g.fsm.restoreErr // nothing is wrong with it
+		case g.fsm.restoreErr != nil:
+			err = fmt.Errorf("%w: %w: %w", errCorruptReplica, err, g.fsm.restoreErr)
 		}
 	}()
 	store := &raftLog{Entries: g.entries, group: g}
@@ -41,7 +41,7 @@ func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore) (err erro
 	}
 	store.raft.Store(g.raft)
 	if lost := store.lost.Load(); lost != nil {
-		return errors.Join(fmt.Errorf("%w: %w", errDamaged, *lost), g.raft.Shutdown().Error())
+		return errors.Join(fmt.Errorf("%w: %w", errCorruptReplica, *lost), g.raft.Shutdown().Error())
 	}
 	g.transport.Attach(g.raft, store)
 	return nil

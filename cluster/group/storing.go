@@ -27,7 +27,7 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 		if err := l.Entries.StoreLogs(part); err != nil {
 			if r := l.raft.Load(); r != nil && (stored > 0 || divergesFromDisk(r, entries)) {
 				g.isCutOff.Store(true)
-				g.hush()
+				g.closeTransport()
 				go g.host.reopen(g, "failed to store entries that Raft depends on: "+err.Error()) // stops Raft, which waits for this call
 			}
 			return err

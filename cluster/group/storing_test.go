@@ -54,7 +54,7 @@ func awaitOpen(t *testing.T, p *process) {
 func TestMembershipChangeThatWasNotStoredHasNoEffect(t *testing.T) {
 	for name, change := range map[string]func(g *Group, follower string) error{
 		"remove": (*Group).remove,
-		"expel":  (*Group).expel,
+		"expel":  (*Group).removeReplica,
 		"add":    func(g *Group, _ string) error { return g.Move(t.Context(), []string{"d@1"}, nil) },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -80,16 +80,16 @@ func (t *transfers) progressed(term uint64, to string, index uint64) {
 	}
 }
 
-var errNobodyToLead = errors.New("no replica is eligible for leadership transfer")
+var errNoTransferTarget = errors.New("no replica is eligible for leadership transfer")
 
 // transfer hands the leadership to one of these followers, the first that is well,
 // takes leaderships and was not tried in vain. It takes an election timeout at most.
 func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 	if g.isCutOff.Load() {
-		return errNobodyToLead // Raft would try without a pause to send what it cannot read
+		return errNoTransferTarget // Raft would try without a pause to send what it cannot read
 	}
 	if g.steppedDown() {
-		return errNobodyToLead // the transport has handed it over, and Raft may be blocked
+		return errNoTransferTarget // the transport has handed it over, and Raft may be blocked
 	}
 	term := g.raft.CurrentTerm()
 	for _, well := range []bool{true, false} { // rather one that follows
@@ -110,7 +110,7 @@ func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 			g.transfers.progressed(term, to, index)
 		}
 	}
-	return errNobodyToLead
+	return errNoTransferTarget
 }
 
 // transferTo asks Raft for one transfer and records a failure. Another transfer may have failed since
@@ -124,7 +124,7 @@ func (g *Group) transferTo(to string) error {
 	if !g.transfers.mayTry(term, to) {
 		return fmt.Errorf("transfer leadership to %s: another transfer to it has just failed", to)
 	}
-	err := g.ask(func() raft.Future {
+	err := g.callRaft(func() raft.Future {
 		return g.raft.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to))
 	})
 	if err == nil || errors.Is(err, raft.ErrLeadershipTransferInProgress) {

@@ -67,7 +67,7 @@ func interruptTransfer(t *testing.T, thresholds []int, interrupt func(w *world, 
 		if breaks != len(thresholds) {
 			t.Errorf("the transfer was broken %d times", breaks)
 		}
-		if n := adopts(); n < backlog-60 || n > backlog+2*adoptBytes/(64<<10)+20 {
+		if n := adopts(); n < backlog-60 || n > backlog+2*ingestSyncBytes/(64<<10)+20 {
 			t.Errorf("%d bodies were adopted of %d", n, backlog)
 		}
 		if slowest > 500*time.Millisecond {

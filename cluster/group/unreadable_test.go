@@ -131,16 +131,16 @@ func TestLateReportsOfDamageAreIgnored(t *testing.T) {
 		reports := 0
 		late = func() { // while the next one is opened
 			reports++
-			broken.host.lose(old, errFlipped)
+			broken.host.reportCorrupt(old, errFlipped)
 		}
 		var reporting sync.WaitGroup
 		for range 5 {
-			reporting.Go(func() { broken.host.lose(old, errFlipped) })
+			reporting.Go(func() { broken.host.reportCorrupt(old, errFlipped) })
 		}
 		reporting.Wait()
 		await(t, "an empty replica", time.Minute, func() bool { return broken.reopened() != nil })
 		next := broken.reopened()
-		broken.host.lose(old, errFlipped)
+		broken.host.reportCorrupt(old, errFlipped)
 		time.Sleep(time.Minute)
 		if f := broken.host.Figures(); f.Rebuilt != 1 || broken.reopened() != next || reports == 0 {
 			t.Errorf("rebuilt %d times, %d reports while it was opened", f.Rebuilt, reports)
@@ -167,12 +167,12 @@ func TestAReplicaIsClosedBeforeItIsWiped(t *testing.T) {
 				time.Sleep(time.Minute)
 			}
 		}
-		go broken.host.lose(broken.group, errFlipped)
+		go broken.host.reportCorrupt(broken.group, errFlipped)
 		time.Sleep(time.Second)
 		h := broken.host
 		h.mu.Lock()
-		for id, l := range h.leaving { // as Run does
-			h.leave(id, l)
+		for id, l := range h.discarding { // as Run does
+			h.runDiscard(id, l)
 		}
 		h.mu.Unlock()
 		time.Sleep(2 * time.Minute)

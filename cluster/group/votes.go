@@ -22,9 +22,9 @@ func VotesLost(self string, stable raft.StableStore, entries Entries, snapshots 
 	}
 	var failed error
 	if err != nil || len(servers) == 0 || slices.ContainsFunc(servers, otherThan(self)) {
-		failed = stable.SetUint64(keyLeaving, stepMarked)
+		failed = stable.SetUint64(keyDiscardStep, stepMarked)
 	}
-	return errors.Join(failed, stable.SetUint64(keyTerm, term), stable.SetUint64(keyLife, peer.LifeOf(term)))
+	return errors.Join(failed, stable.SetUint64(keyTerm, term), stable.SetUint64(keyEpoch, peer.LifeOf(term)))
 }
 
 // Alone tells whether a server is the only voter of a group, by what it has of that.

@@ -10,14 +10,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// yieldPause is how soon leaderships that could not be handed over are tried again.
-const yieldPause = 200 * time.Millisecond
+// transferRetryPause is how soon leaderships that could not be handed over are tried again.
+const transferRetryPause = 200 * time.Millisecond
 
 // Yield says whether this node refuses to be handed any leadership.
 func (h *Host) Yield(yes bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.yields = yes
+	h.ineligible = yes
 	for _, g := range h.groups {
 		g.transport.Yield(yes)
 	}
@@ -29,31 +29,31 @@ func (h *Host) HandOver(ctx context.Context) (left int) {
 	for {
 		left = 0
 		var (
-			handing sync.WaitGroup
-			vain    atomic.Int32
+			transferring sync.WaitGroup
+			noTarget     atomic.Int32
 		)
 		for _, g := range h.Groups() {
 			if g.raft.State() != raft.Leader || len(g.Status().Replicas) < 2 {
 				continue
 			}
 			left++
-			handing.Go(func() {
-				err := g.handOver(ctx)
-				if errors.Is(err, errNobodyToLead) {
-					vain.Add(1)
+			transferring.Go(func() {
+				err := g.transferToAnyVoter(ctx)
+				if errors.Is(err, errNoTransferTarget) {
+					noTarget.Add(1)
 				} else if err != nil {
 					g.logger.Debug("leadership transfer failed", "error", err)
 				}
 			})
 		}
-		handing.Wait()
-		if left == int(vain.Load()) {
+		transferring.Wait()
+		if left == int(noTarget.Load()) {
 			return left
 		}
 		select {
 		case <-ctx.Done():
 			return left
-		case <-time.After(yieldPause):
+		case <-time.After(transferRetryPause):
 		}
 	}
 }

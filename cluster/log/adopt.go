@@ -16,7 +16,7 @@ func (g *Group) Body(index uint64) (term uint64, payload []byte, err error) {
 }
 
 func (g *Group) bodyAgain(index uint64) (e raft.Log, fromDisk bool, err error) {
-	err = g.again(func() (err error) {
+	err = g.retryIfCompacted(func() (err error) {
 		e, fromDisk, err = g.body(index)
 		return err
 	})
@@ -26,15 +26,15 @@ func (g *Group) bodyAgain(index uint64) (e raft.Log, fromDisk bool, err error) {
 	return e, fromDisk, err
 }
 
-// lifeShift is what a term has below the number of the life that it is in. A group that was given up
+// epochShift is what a term has below the number of the life that it is in. A group that was given up
 // by its other replicas begins another life, with what is here.
-const lifeShift = 32
+const epochShift = 32
 
 // body reads the newest adopted body, or else the entry itself: one of another term than the
 // adopted body's was never committed, and one of the same term says the same. An entry of a later
 // life counts: the snapshot that the adopted body belongs to was never restored.
 func (g *Group) body(index uint64) (e raft.Log, fromDisk bool, err error) {
-	adopted, adoptedDisk, err := g.adoptedBody(index)
+	ingested, ingestedDisk, err := g.ingestedBody(index)
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
 		return raft.Log{}, false, err
 	}
@@ -47,15 +47,15 @@ func (g *Group) body(index uint64) (e raft.Log, fromDisk bool, err error) {
 	if errOwn != nil && !errors.Is(errOwn, raft.ErrLogNotFound) {
 		return raft.Log{}, false, errOwn // it may be of a later life
 	}
-	if err == nil && (errOwn != nil || own.Term>>lifeShift <= adopted.Term>>lifeShift) {
-		return adopted, adoptedDisk, nil
+	if err == nil && (errOwn != nil || own.Term>>epochShift <= ingested.Term>>epochShift) {
+		return ingested, ingestedDisk, nil
 	}
 	return own, ownDisk, errOwn
 }
 
-func (g *Group) adoptedBody(index uint64) (e raft.Log, fromDisk bool, err error) {
+func (g *Group) ingestedBody(index uint64) (e raft.Log, fromDisk bool, err error) {
 	for n := 0; ; n++ {
-		p, ok, err := g.locateAdopted(index, n)
+		p, ok, err := g.locateIngested(index, n)
 		if err != nil {
 			return raft.Log{}, false, err
 		}
@@ -72,38 +72,38 @@ func (g *Group) adoptedBody(index uint64) (e raft.Log, fromDisk bool, err error)
 func (g *Group) Adopted() bool {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
-	return len(g.adopted) > 0
+	return len(g.ingested) > 0
 }
 
-// locateAdopted returns the n-th newest place where an adopted body may be.
-func (g *Group) locateAdopted(index uint64, n int) (place, bool, error) {
+// locateIngested returns the n-th newest place where an adopted body may be.
+func (g *Group) locateIngested(index uint64, n int) (location, bool, error) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	if g.corrupt != nil {
-		return place{}, false, g.corrupt
+		return location{}, false, g.corrupt
 	}
-	for i := len(g.adopted) - 1; i >= 0; i-- {
-		x := g.adopted[i]
+	for i := len(g.ingested) - 1; i >= 0; i-- {
+		x := g.ingested[i]
 		if index < x.first || index > x.last {
 			continue
 		}
 		if n--; n < 0 {
-			return place{group: g, index: index, seg: x.seg, last: x.last, changed: g.changed, adopted: true}, true, nil
+			return location{group: g, index: index, seg: x.seg, last: x.last, changed: g.changed, ingested: true}, true, nil
 		}
 	}
-	return place{}, false, nil
+	return location{}, false, nil
 }
 
-// adopting is what was adopted and is not yet with the writer.
-type adopting struct {
+// ingestBuffer is what was adopted and is not yet with the writer.
+type ingestBuffer struct {
 	mu    sync.Mutex
 	logs  []*raft.Log
 	bytes int64
 }
 
 const (
-	adoptBytes = 1 << 20 // written at once
-	adoptMax   = 1024
+	ingestBatchBytes   = 1 << 20 // written at once
+	ingestBatchEntries = 1024
 )
 
 // Adopt stores a body that came with a snapshot, which need not have been restored yet: a released
@@ -120,7 +120,7 @@ func (g *Group) Adopt(index, term uint64, payload []byte) error {
 	g.held = true
 	g.mu.Unlock()
 	var have uint64
-	err := g.again(func() error {
+	err := g.retryIfCompacted(func() error {
 		e, _, err := g.body(index)
 		have = e.Term
 		return err
@@ -131,35 +131,35 @@ func (g *Group) Adopt(index, term uint64, payload []byte) error {
 	case err != nil && !errors.Is(err, raft.ErrLogNotFound):
 		return err
 	}
-	a := &g.adopting
+	a := &g.ingesting
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.logs = append(a.logs, &raft.Log{Index: index, Term: term, Data: payload})
-	if a.bytes += headBytes + int64(len(payload)); a.bytes >= adoptBytes || len(a.logs) >= adoptMax {
-		return g.storeAdoptedLocked()
+	if a.bytes += headBytes + int64(len(payload)); a.bytes >= ingestBatchBytes || len(a.logs) >= ingestBatchEntries {
+		return g.storeIngestedLocked()
 	}
 	return nil
 }
 
 // SyncAdopted returns when all is durable that was adopted.
 func (g *Group) SyncAdopted() error {
-	g.adopting.mu.Lock()
-	defer g.adopting.mu.Unlock()
+	g.ingesting.mu.Lock()
+	defer g.ingesting.mu.Unlock()
 	if err := g.check(); err != nil {
 		return err
 	}
-	return g.storeAdoptedLocked()
+	return g.storeIngestedLocked()
 }
 
-// storeAdoptedLocked hands what was adopted to the writer. If that fails, the stream has failed.
-func (g *Group) storeAdoptedLocked() error {
-	logs := g.adopting.logs
-	g.adopting.logs, g.adopting.bytes = nil, 0
+// storeIngestedLocked hands what was adopted to the writer. If that fails, the stream has failed.
+func (g *Group) storeIngestedLocked() error {
+	logs := g.ingesting.logs
+	g.ingesting.logs, g.ingesting.bytes = nil, 0
 	if len(logs) == 0 {
 		return nil
 	}
 	r := g.log.request(g)
-	if err := r.encode(requestAdopt, logs); err != nil {
+	if err := r.encode(requestIngest, logs); err != nil {
 		g.log.recycle(r)
 		return fmt.Errorf("group %d: store snapshot payload: %w", g.id, err)
 	}

@@ -30,7 +30,7 @@ type cache struct {
 
 type cacheKey struct {
 	group, index uint64
-	adopted      bool
+	ingested     bool
 }
 
 // slot holds an entry; one that was removed stays, empty, until it is the oldest.
@@ -55,7 +55,7 @@ func (c *cache) get(key cacheKey) (raft.Log, bool) {
 }
 
 // add takes entries over without copying their bytes.
-func (c *cache) add(group uint64, adopted bool, logs ...*raft.Log) {
+func (c *cache) add(group uint64, ingested bool, logs ...*raft.Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, e := range logs {
@@ -63,7 +63,7 @@ func (c *cache) add(group uint64, adopted bool, logs ...*raft.Log) {
 		if cost > c.budget {
 			continue
 		}
-		key := cacheKey{group, e.Index, adopted}
+		key := cacheKey{group, e.Index, ingested}
 		c.dropLocked(key)
 		for c.used+cost > c.budget {
 			c.evictLocked()
@@ -79,17 +79,17 @@ func (c *cache) add(group uint64, adopted bool, logs ...*raft.Log) {
 }
 
 // remove forgets the entries first to last of a group.
-func (c *cache) remove(group uint64, adopted bool, first, last uint64) {
+func (c *cache) remove(group uint64, ingested bool, first, last uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if last-first < uint64(len(c.slots)) {
 		for i := first; i <= last; i++ {
-			c.dropLocked(cacheKey{group, i, adopted})
+			c.dropLocked(cacheKey{group, i, ingested})
 		}
 		return
 	}
 	for key := range c.slots {
-		if key.group == group && key.adopted == adopted && key.index >= first && key.index <= last {
+		if key.group == group && key.ingested == ingested && key.index >= first && key.index <= last {
 			c.dropLocked(key)
 		}
 	}

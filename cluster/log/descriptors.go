@@ -18,24 +18,24 @@ func NoDescriptor(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// patient does what opens a file or a folder until there is a descriptor for it; ErrStopped says that
+// retryOpen does what opens a file or a folder until there is a descriptor for it; ErrStopped says that
 // ctx has ended before.
-func (l *Log) patient(ctx context.Context, do func() error) error {
+func (l *Log) retryOpen(ctx context.Context, do func() error) error {
 	for {
 		err := do()
 		if !NoDescriptor(err) {
 			return err
 		}
-		l.crowded(err)
-		l.files.shed()
+		l.warnNoDescriptor(err)
+		l.files.closeIdle()
 		if !sleep(ctx, descriptorRetry) {
 			return ErrStopped
 		}
 	}
 }
 
-// crowded says that descriptors are missing, unless somebody has said so a moment ago.
-func (l *Log) crowded(err error) {
+// warnNoDescriptor says that descriptors are missing, unless somebody has said so a moment ago.
+func (l *Log) warnNoDescriptor(err error) {
 	last, now := l.warned.Load(), time.Now().UnixNano()
 	if now-last >= int64(descriptorWarns) && l.warned.CompareAndSwap(last, now) {
 		l.cfg.Logger.Warn("log storage is waiting for a free file descriptor; raise the open file limit (ulimit -n) or reduce the number of connections", "error", err)

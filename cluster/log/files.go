@@ -43,7 +43,7 @@ func (f *files) acquire(s *segment) (File, error) {
 	}
 	f.mu.Unlock()
 	file, err := f.fs.Open(s.name)
-	if NoDescriptor(err) && f.shed() {
+	if NoDescriptor(err) && f.closeIdle() {
 		file, err = f.fs.Open(s.name)
 	}
 	if err != nil {
@@ -155,9 +155,9 @@ func (f *files) evictLocked() File {
 	return file
 }
 
-// shed closes all files that nobody uses, for others need their descriptors more. It reports whether
+// closeIdle closes all files that nobody uses, for others need their descriptors more. It reports whether
 // there were any.
-func (f *files) shed() bool {
+func (f *files) closeIdle() bool {
 	f.mu.Lock()
 	var idle []File
 	for s, h := range f.open {

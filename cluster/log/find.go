@@ -81,7 +81,7 @@ func survey(fs FS, dir string, names []string) (current []*segment, old []string
 		if !ok {
 			continue
 		}
-		s := newRewritten(dir, number, number, generation, 0, 0)
+		s := newCompacted(dir, number, number, generation, 0, 0)
 		if generation > 0 {
 			h, err := readHeader(fs, dir, number, generation)
 			if err == nil {
@@ -143,7 +143,7 @@ func load(fs FS, dir string, number uint64, generation uint32) (out found, err e
 		return found{}, err
 	}
 	out = found{
-		seg:  newRewritten(dir, number, number, generation, 0, size),
+		seg:  newCompacted(dir, number, number, generation, 0, size),
 		scan: &scan{synced: blockBytes, end: blockBytes, short: true},
 	}
 	out.seg.size = size

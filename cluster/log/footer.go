@@ -23,7 +23,7 @@ func (s *segment) footer(x index, end int64) (record, trailer []byte) {
 		for i := range x[id].events {
 			record = x[id].events[i].appendSection(record, end, s.seed)
 		}
-		record = x[id].adopted.appendSection(record, end, s.seed)
+		record = x[id].ingested.appendSection(record, end, s.seed)
 	}
 	at := len(record)
 	record = appendDirectory(record, ids, x)
@@ -67,15 +67,15 @@ func appendDirectory(b []byte, ids []uint64, x index) []byte {
 		b = binary.AppendUvarint(b, id)
 		b = binary.AppendUvarint(b, g.bytes)
 		events := g.events
-		if g.adopted.kind != 0 {
-			events = append(slices.Clip(events), g.adopted)
+		if g.ingested.kind != 0 {
+			events = append(slices.Clip(events), g.ingested)
 		}
 		b = binary.AppendUvarint(b, uint64(len(events)))
 		for _, e := range events {
 			b = append(b, byte(e.kind))
 			b = binary.AppendUvarint(b, e.first)
 			switch e.kind {
-			case kindSpan, kindAdopted:
+			case kindSpan, kindIngested:
 				b = binary.AppendUvarint(b, e.last-e.first)
 				fallthrough
 			case kindEntry:
@@ -155,10 +155,10 @@ func parseDirectory(b []byte, from, to int64) (index, error) {
 			switch {
 			case err != nil:
 				return nil, err
-			case g.adopted.kind != 0: // is the last
+			case g.ingested.kind != 0: // is the last
 				return nil, errDirectory
-			case e.kind == kindAdopted:
-				g.adopted = e
+			case e.kind == kindIngested:
+				g.ingested = e
 			default:
 				g.events = append(g.events, e)
 			}
@@ -185,7 +185,7 @@ func (r *directoryReader) event(from, to int64) (event, error) {
 	switch e.kind {
 	case kindTruncate, kindRelease, kindDrop:
 		return e, nil
-	case kindEntry, kindSpan, kindAdopted:
+	case kindEntry, kindSpan, kindIngested:
 	default:
 		return event{}, errDirectory
 	}

@@ -125,8 +125,8 @@ func FuzzDirectory(f *testing.F) {
 	x.group(3).span(1, 1000)
 	x.group(3).entry(17, 4096, 100)
 	x.group(3).entry(900, 4196, 100)
-	x.group(3).adopt(5, 5096, 100)
-	x.group(3).adopt(2, 5196, 100)
+	x.group(3).ingest(5, 5096, 100)
+	x.group(3).ingest(2, 5196, 100)
 	f.Add(appendDirectory(nil, slices.Sorted(maps.Keys(x)), x))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		x, err := parseDirectory(in, 0, 1<<20)
@@ -200,7 +200,7 @@ func TestFooterIsWhatTheRecordsSay(t *testing.T) {
 			t.Fatalf("%v: %+v, %v", sizes, sc, err)
 		}
 		for i, it := range sc.items {
-			p := place{group: &Group{id: it.group}, index: it.index, last: it.index}
+			p := location{group: &Group{id: it.group}, index: it.index, last: it.index}
 			offsets, _, err := s.places(memory(b), p, 1)
 			if err != nil || int64(offsets[0].offset) != it.at {
 				t.Fatalf("%v: entry %d is at %d: %v, %v", sizes, i+1, it.at, offsets, err)

@@ -22,22 +22,22 @@ type Group struct {
 	log *Log
 	id  uint64
 
-	tail  bounds // the writer's: with what it has staged
-	short bool   // the writer's: cut off at its end and not yet appended to
-	doubt error  // recovery's: damage that may have cost all it had; nil since it was dropped
+	tail         bounds // the writer's: with what it has staged
+	short        bool   // the writer's: cut off at its end and not yet appended to
+	possibleLoss error  // recovery's: damage that may have cost all it had; nil since it was dropped
 
-	mu      sync.RWMutex
-	bounds           // what is durable
-	extents []extent // where entries are, released ones too; ascending, no index twice
-	adopted []extent // where bodies of snapshots are, in the order of their records
-	held    bool     // bodies were adopted, and Raft has not gone on since
-	corrupt error
-	changed uint64 // counts truncates and drops
-	live    Live   // nil until SetLive
+	mu       sync.RWMutex
+	bounds            // what is durable
+	extents  []extent // where entries are, released ones too; ascending, no index twice
+	ingested []extent // where bodies of snapshots are, in the order of their records
+	held     bool     // bodies were adopted, and Raft has not gone on since
+	corrupt  error
+	changed  uint64 // counts truncates and drops
+	live     Live   // nil until SetLive
 
 	appended atomic.Uint64 // bytes of entries since Open
 
-	adopting adopting
+	ingesting ingestBuffer
 
 	readMu sync.Mutex
 	reads  [readersMax]uint64 // where those who read in order will go on
@@ -97,7 +97,7 @@ func (g *Group) LastIndex() (uint64, error) {
 
 // GetLog reads an entry that Raft has not released. Its Data is shared and must not be changed.
 func (g *Group) GetLog(index uint64, entry *raft.Log) error {
-	err := g.again(func() error {
+	err := g.retryIfCompacted(func() error {
 		p, err := g.locate(index, false)
 		if err != nil {
 			return err
@@ -105,14 +105,14 @@ func (g *Group) GetLog(index uint64, entry *raft.Log) error {
 		*entry, _, err = g.log.fetch(p)
 		return err
 	})
-	if errors.Is(err, errReclaimed) { // what Raft needs never is
-		err = g.log.damage(place{group: g, index: index}, fmt.Errorf("entry %d is missing: %w", index, ErrCorrupt))
+	if errors.Is(err, errCompacted) { // what Raft needs never is
+		err = g.log.reportCorruption(location{group: g, index: index}, fmt.Errorf("entry %d is missing: %w", index, ErrCorrupt))
 	}
 	return err
 }
 
-// again does what errGone interrupts until it comes through: each time, a segment was rewritten.
-func (g *Group) again(do func() error) error {
+// retryIfCompacted does what errGone interrupts until it comes through: each time, a segment was rewritten.
+func (g *Group) retryIfCompacted(do func() error) error {
 	for {
 		if err := do(); !errors.Is(err, errGone) {
 			return err
@@ -167,45 +167,45 @@ func (g *Group) check() error {
 func (g *Group) used() bool {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
-	return g.last > 0 || len(g.extents) > 0 || len(g.adopted) > 0 || g.corrupt != nil
+	return g.last > 0 || len(g.extents) > 0 || len(g.ingested) > 0 || g.corrupt != nil
 }
 
-// place is where an entry was when it was looked up.
-type place struct {
-	group   *Group
-	index   uint64
-	seg     *segment
-	last    uint64 // of the entries that count and follow in the same segment
-	changed uint64
-	adopted bool
+// location is where an entry was when it was looked up.
+type location struct {
+	group    *Group
+	index    uint64
+	seg      *segment
+	last     uint64 // of the entries that count and follow in the same segment
+	changed  uint64
+	ingested bool
 }
 
 // hasLocked tells whether the group still has something there. Without an index that is anything in the
 // segment, without a segment it always has.
-func (g *Group) hasLocked(p *place) bool {
+func (g *Group) hasLocked(p *location) bool {
 	if p.seg == nil {
 		return true
 	}
 	here := func(x extent) bool {
 		return x.seg == p.seg && (p.index == 0 || x.first <= p.index && p.index <= x.last)
 	}
-	return !p.adopted && slices.ContainsFunc(g.extents, here) || (p.adopted || p.index == 0) && slices.ContainsFunc(g.adopted, here)
+	return !p.ingested && slices.ContainsFunc(g.extents, here) || (p.ingested || p.index == 0) && slices.ContainsFunc(g.ingested, here)
 }
 
-func (g *Group) locate(index uint64, released bool) (place, error) {
+func (g *Group) locate(index uint64, released bool) (location, error) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	if g.corrupt != nil {
-		return place{}, g.corrupt
+		return location{}, g.corrupt
 	}
 	if index > g.last || index <= g.released && !released {
-		return place{}, raft.ErrLogNotFound
+		return location{}, raft.ErrLogNotFound
 	}
 	i := sort.Search(len(g.extents), func(i int) bool { return g.extents[i].last >= index })
 	if i == len(g.extents) || g.extents[i].first > index {
-		return place{}, raft.ErrLogNotFound
+		return location{}, raft.ErrLogNotFound
 	}
-	return place{group: g, index: index, seg: g.extents[i].seg, last: g.extents[i].last, changed: g.changed}, nil
+	return location{group: g, index: index, seg: g.extents[i].seg, last: g.extents[i].last, changed: g.changed}, nil
 }
 
 // appendedLocked notes count entries from first on in seg.
@@ -226,17 +226,17 @@ func (g *Group) spannedLocked(seg *segment, first, last uint64) {
 	g.apply(kindEntry, last)
 }
 
-// adoptedLocked notes bodies of a snapshot in seg.
-func (g *Group) adoptedLocked(seg *segment, first, last uint64) {
+// ingestedLocked notes bodies of a snapshot in seg.
+func (g *Group) ingestedLocked(seg *segment, first, last uint64) {
 	g.log.recent.remove(g.id, true, first, last)
 	g.log.ahead.remove(g.id, true, first, last)
 	g.changed++
-	if n := len(g.adopted); n > 0 && g.adopted[n-1].seg == seg {
-		x := &g.adopted[n-1]
+	if n := len(g.ingested); n > 0 && g.ingested[n-1].seg == seg {
+		x := &g.ingested[n-1]
 		x.first, x.last = min(x.first, first), max(x.last, last)
 		return
 	}
-	g.adopted = append(g.adopted, extent{seg: seg, first: first, last: last, span: true})
+	g.ingested = append(g.ingested, extent{seg: seg, first: first, last: last, span: true})
 }
 
 // controlLocked notes a truncate, release or drop.
@@ -246,7 +246,7 @@ func (g *Group) controlLocked(k kind, index uint64) {
 		g.cutLocked(0)
 		g.log.recent.remove(g.id, true, 0, math.MaxUint64)
 		g.log.ahead.remove(g.id, true, 0, math.MaxUint64)
-		g.adopted = nil
+		g.ingested = nil
 		g.corrupt = nil
 	case kindTruncate:
 		g.cutLocked(index)
@@ -274,24 +274,24 @@ func (g *Group) cutLocked(index uint64) {
 	g.log.ahead.remove(g.id, false, index, last)
 }
 
-// damage makes the group refuse everything; the first error stays.
-func (g *Group) damage(err error) (first bool) {
+// markCorrupt makes the group refuse everything; the first error stays.
+func (g *Group) markCorrupt(err error) (first bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.damageLocked(err)
+	return g.markCorruptLocked(err)
 }
 
-// damageAt is damage if the group still has what was found damaged.
-func (g *Group) damageAt(p *place, err error) (first, has bool) {
+// markCorruptAt is damage if the group still has what was found damaged.
+func (g *Group) markCorruptAt(p *location, err error) (first, has bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.hasLocked(p) {
 		return false, false
 	}
-	return g.damageLocked(err), true
+	return g.markCorruptLocked(err), true
 }
 
-func (g *Group) damageLocked(err error) (first bool) {
+func (g *Group) markCorruptLocked(err error) (first bool) {
 	if g.corrupt != nil {
 		return false
 	}

@@ -13,11 +13,11 @@ import (
 // be read counts as not there.
 func (g *Group) Has(index uint64) bool {
 	for {
-		err := g.again(func() error { return g.find(index) })
+		err := g.retryIfCompacted(func() error { return g.find(index) })
 		if !NoDescriptor(err) {
 			return err == nil
 		}
-		g.log.crowded(err) // whoever asks would take the entry for lost
+		g.log.warnNoDescriptor(err) // whoever asks would take the entry for lost
 		select {
 		case <-g.log.ended:
 			return true // nor is it lost now
@@ -28,7 +28,7 @@ func (g *Group) Has(index uint64) bool {
 
 func (g *Group) find(index uint64) error {
 	for n := 0; ; n++ {
-		p, ok, err := g.locateAdopted(index, n)
+		p, ok, err := g.locateIngested(index, n)
 		if err != nil {
 			return err
 		}
@@ -40,9 +40,9 @@ func (g *Group) find(index uint64) error {
 		}
 	}
 	g.mu.RLock()
-	whole := g.wholeLocked(index)
+	gapless := g.inGaplessExtentLocked(index)
 	g.mu.RUnlock()
-	if whole {
+	if gapless {
 		return nil
 	}
 	p, err := g.locate(index, true)
@@ -52,8 +52,8 @@ func (g *Group) find(index uint64) error {
 	return g.log.holds(p)
 }
 
-// wholeLocked tells whether an entry lies in a range of which all are there.
-func (g *Group) wholeLocked(index uint64) bool {
+// inGaplessExtentLocked tells whether an entry lies in a range of which all are there.
+func (g *Group) inGaplessExtentLocked(index uint64) bool {
 	if g.corrupt != nil || index > g.last {
 		return false
 	}
@@ -62,7 +62,7 @@ func (g *Group) wholeLocked(index uint64) bool {
 }
 
 // holds looks for an entry in the index of its segment.
-func (l *Log) holds(p place) error {
+func (l *Log) holds(p location) error {
 	f, err := l.files.acquire(p.seg)
 	if err != nil {
 		return err

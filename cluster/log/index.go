@@ -14,9 +14,9 @@ type index map[uint64]*groupIndex
 
 // groupIndex is what a segment holds of one group.
 type groupIndex struct {
-	events  []event
-	adopted event  // bodies of snapshots; kind 0 when there are none
-	bytes   uint64 // of the group's entries, with heads
+	events   []event
+	ingested event  // bodies of snapshots; kind 0 when there are none
+	bytes    uint64 // of the group's entries, with heads
 }
 
 // event is a run of consecutive entries, a span with what is left of it, or a record that makes
@@ -80,12 +80,12 @@ func (g *groupIndex) span(first, last uint64) {
 	g.events = append(g.events, event{kind: kindSpan, first: first, last: last})
 }
 
-// adopt notes a body of a snapshot; a later one of the same index takes its place.
-func (g *groupIndex) adopt(index uint64, offset uint32, bytes int64) {
+// ingest notes a body of a snapshot; a later one of the same index takes its place.
+func (g *groupIndex) ingest(index uint64, offset uint32, bytes int64) {
 	g.bytes += uint64(bytes)
-	e := &g.adopted
+	e := &g.ingested
 	if e.kind == 0 {
-		*e = event{kind: kindAdopted, first: index}
+		*e = event{kind: kindIngested, first: index}
 	}
 	at, there := e.search(index)
 	if there {
@@ -104,7 +104,7 @@ func (e *event) search(index uint64) (int, bool) {
 func (g *groupIndex) control(k kind, index uint64) {
 	switch k {
 	case kindDrop:
-		g.events, g.bytes, g.adopted = g.events[:0], 0, event{}
+		g.events, g.bytes, g.ingested = g.events[:0], 0, event{}
 	case kindTruncate:
 		for n := len(g.events); n > 0; n = len(g.events) {
 			last := &g.events[n-1]
@@ -165,7 +165,7 @@ func (x index) content(group uint64) (entries, bytes uint64) {
 	for _, e := range g.events {
 		entries += uint64(e.count)
 	}
-	return entries + uint64(g.adopted.count), g.bytes
+	return entries + uint64(g.ingested.count), g.bytes
 }
 
 // places returns where the event's entries from index on are, up to n of them and below next. Of a

@@ -55,7 +55,7 @@ var errNoLog = errors.New("no log segments found in this directory")
 // With verify it reads every entry; else it reads what Open reads. An error means that the folder cannot be explained at all; damage is in the report.
 func Inspect(fs FS, dir string, verify bool) (*Report, error) {
 	l := &Log{fs: fs, dir: dir, cfg: Config{}.withDefaults(), files: newFiles(fs, 16), groups: map[uint64]*Group{},
-		recent: newCache(0), ahead: newCache(0), stirred: make(chan struct{}, 1)}
+		recent: newCache(0), ahead: newCache(0), compactWake: make(chan struct{}, 1)}
 	defer l.files.close() // only read from
 	names, err := fs.ReadDir(dir)
 	if err != nil {
@@ -78,7 +78,7 @@ func Inspect(fs FS, dir string, verify bool) (*Report, error) {
 		f, err := load(fs, dir, c.number, c.generation)
 		switch {
 		case errors.Is(err, ErrCorrupt):
-			r.damage("segment %d: %v", c.number, err)
+			r.addCorruption("segment %d: %v", c.number, err)
 			continue
 		case err != nil:
 			return nil, fmt.Errorf("segment %d: %w", c.number, err)
@@ -100,7 +100,7 @@ func Inspect(fs FS, dir string, verify bool) (*Report, error) {
 	return r, nil
 }
 
-func (r *Report) damage(format string, args ...any) {
+func (r *Report) addCorruption(format string, args ...any) {
 	r.Damage = append(r.Damage, fmt.Sprintf(format, args...))
 }
 
@@ -116,9 +116,9 @@ func (r *Report) replay(l *Log, all []found) {
 			torn = f.scan.cut()
 			f.seg.end = f.scan.end
 		}
-		empty := f.scan != nil && len(f.scan.items) == 0 && !f.scan.damaged() && len(f.scan.unread) == 0
+		empty := f.scan != nil && len(f.scan.items) == 0 && !f.scan.corrupt() && len(f.scan.unread) == 0
 		if f.seg.number != next && !(empty && i == len(all)-1) {
-			l.damageAll(fmt.Errorf("segments %d to %d are missing: %w", next, f.seg.number-1, ErrCorrupt))
+			l.markAllCorrupt(fmt.Errorf("segments %d to %d are missing: %w", next, f.seg.number-1, ErrCorrupt))
 		}
 		next = f.seg.through + 1
 		l.replay(f)
@@ -130,18 +130,18 @@ func (r *Report) replay(l *Log, all []found) {
 			for _, e := range x.events {
 				s.Ranges = append(s.Ranges, rangeReport(id, &e))
 			}
-			if x.adopted.kind != 0 {
-				s.Ranges = append(s.Ranges, rangeReport(id, &x.adopted))
+			if x.ingested.kind != 0 {
+				s.Ranges = append(s.Ranges, rangeReport(id, &x.ingested))
 			}
 		}
 		slices.SortStableFunc(s.Ranges, func(a, b RangeReport) int { return comparePair(pair{index: a.Group}, b.Group) })
 		r.Segments = append(r.Segments, s)
 	}
 	for _, g := range l.allGroups() {
-		g.whole()
+		g.checkComplete()
 	}
-	if l.damaged != nil {
-		r.damage("%v", l.damaged)
+	if l.unattributed != nil {
+		r.addCorruption("%v", l.unattributed)
 	}
 }
 
@@ -159,7 +159,7 @@ func (r *Report) groups(l *Log) {
 				continue
 			}
 			out.Bytes += x.bytes
-			out.Adopted += uint64(x.adopted.count)
+			out.Adopted += uint64(x.ingested.count)
 		}
 		for _, x := range g.extents {
 			if x.first > g.released {
@@ -178,7 +178,7 @@ func (r *Report) groups(l *Log) {
 		}
 		if g.corrupt != nil {
 			out.Corrupt = g.corrupt.Error()
-			r.damage("%s", out.Corrupt)
+			r.addCorruption("%s", out.Corrupt)
 		}
 		if g.used() {
 			r.Groups = append(r.Groups, out)
@@ -196,23 +196,23 @@ func (r *Report) verify(l *Log, f found) error {
 		return err
 	}
 	defer l.files.release(f.seg)
-	read := &reclaimer{l: l}
+	read := &compactor{l: l}
 	for id := range f.seg.index {
 		g := l.Group(id)
 		own, adopted, err := f.seg.catalog(file, id)
 		if err != nil {
-			g.damage(err)
+			g.markCorrupt(err)
 			continue
 		}
 		check := func(found []survivor) {
 			for i := range found {
 				if _, err := read.read(file, g, &found[i]); err != nil {
-					g.damage(fmt.Errorf("entry %d: %w", found[i].index, err))
+					g.markCorrupt(fmt.Errorf("entry %d: %w", found[i].index, err))
 				}
 			}
 		}
 		check(collect(nil, f.seg, g.extents, own, false))
-		check(collect(nil, f.seg, g.adopted, adopted, true))
+		check(collect(nil, f.seg, g.ingested, adopted, true))
 	}
 	return nil
 }

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// askMax is how many ordinals a Live is asked for at once: it may hold a lock meanwhile.
-	askMax     = 16 << 10
-	askEntries = 4 << 10
+	// queryMaxOrdinals is how many ordinals a Live is asked for at once: it may hold a lock meanwhile.
+	queryMaxOrdinals = 16 << 10
+	queryMaxEntries  = 4 << 10
 
 	// sweepMax is how many live entries a pass asks for in segments that were counted before; the
 	// next pass goes on where it ended. Those of which Raft has released something are always counted.
@@ -24,8 +24,8 @@ const (
 	samplesMax  = 16 // entries of a group in a segment that are thinned to see what it would save
 )
 
-// judged is what was found out about a segment that nothing is written to any more.
-type judged struct {
+// liveness is what was found out about a segment that nothing is written to any more.
+type liveness struct {
 	known bool
 	need  int64 // bytes that are needed, about
 	live  count // when that was measured
@@ -41,7 +41,7 @@ type count struct {
 	ordinals uint64 // of those
 	kept     uint64 // entries that Raft needs
 	used     bool   // a group has something in it, needed or not
-	fixed    bool   // holds something of a group that cannot be judged now
+	pinned   bool   // holds something of a group that cannot be judged now
 }
 
 // total is a sum that goes down with whatever is needed no more.
@@ -56,11 +56,11 @@ func (c count) fewer(now count) bool {
 // view is what a group was at a moment.
 type view struct {
 	bounds
-	group   *Group
-	extents []extent
-	adopted []extent
-	live    Live
-	fixed   bool
+	group    *Group
+	extents  []extent
+	ingested []extent
+	live     Live
+	pinned   bool
 }
 
 func (g *Group) view() view {
@@ -68,13 +68,13 @@ func (g *Group) view() view {
 	defer g.mu.RUnlock()
 	return view{
 		bounds: g.bounds, group: g, live: g.live,
-		extents: slices.Clone(g.extents), adopted: slices.Clone(g.adopted),
-		fixed: g.corrupt != nil || g.live == nil || g.held,
+		extents: slices.Clone(g.extents), ingested: slices.Clone(g.ingested),
+		pinned: g.corrupt != nil || g.live == nil || g.held,
 	}
 }
 
-// ask calls visit for the live entries of [first, last], a few for each call of Live.
-func (v *view) ask(first, last uint64, visit func(index uint64, ordinals []uint32)) {
+// visitLive calls visit for the live entries of [first, last], a few for each call of Live.
+func (v *view) visitLive(first, last uint64, visit func(index uint64, ordinals []uint32)) {
 	for more := true; more && first <= last; {
 		more = false
 		entries, ordinals := 0, 0
@@ -82,7 +82,7 @@ func (v *view) ask(first, last uint64, visit func(index uint64, ordinals []uint3
 			visit(index, live)
 			entries, ordinals = entries+1, ordinals+len(live)
 			first = index + 1
-			more = entries >= askEntries || ordinals >= askMax
+			more = entries >= queryMaxEntries || ordinals >= queryMaxOrdinals
 			return !more
 		})
 	}
@@ -104,20 +104,20 @@ func (cs counts) of(s *segment) *count {
 func (v *view) outline(cs counts) {
 	for _, x := range v.extents {
 		c := cs.of(x.seg)
-		c.used, c.fixed = true, c.fixed || v.fixed
+		c.used, c.pinned = true, c.pinned || v.pinned
 		if x.last > v.released {
 			c.kept += x.last - max(x.first, v.released+1) + 1
 		}
 	}
-	for _, x := range v.adopted {
+	for _, x := range v.ingested {
 		c := cs.of(x.seg)
-		c.used, c.fixed = true, c.fixed || v.fixed || x.last > v.released
+		c.used, c.pinned = true, c.pinned || v.pinned || x.last > v.released
 	}
 }
 
 // count adds the entries with live messages in the segments that are asked for.
 func (v *view) count(cs counts, asked map[*segment]bool) {
-	if v.fixed {
+	if v.pinned {
 		return
 	}
 	for i := 0; i < len(v.extents); {
@@ -130,9 +130,9 @@ func (v *view) count(cs counts, asked map[*segment]bool) {
 		}
 		i = max(j, i+1)
 	}
-	for i, x := range v.adopted {
+	for i, x := range v.ingested {
 		if asked[x.seg] && x.first <= v.released {
-			v.countLive(cs, v.adopted[i:i+1])
+			v.countLive(cs, v.ingested[i:i+1])
 		}
 	}
 }
@@ -140,7 +140,7 @@ func (v *view) count(cs counts, asked map[*segment]bool) {
 // countLive adds the live entries of extents, which ascend.
 func (v *view) countLive(cs counts, extents []extent) {
 	at := 0
-	v.ask(extents[0].first, min(v.released, extents[len(extents)-1].last), func(index uint64, ordinals []uint32) {
+	v.visitLive(extents[0].first, min(v.released, extents[len(extents)-1].last), func(index uint64, ordinals []uint32) {
 		for at < len(extents) && extents[at].last < index {
 			at++
 		}
@@ -156,19 +156,19 @@ func (v *view) countLive(cs counts, extents []extent) {
 type survivor struct {
 	pair
 	seg      *segment
-	adopted  bool
-	whole    bool     // not to be thinned: Raft needs it, or all of it is live
+	ingested bool
+	keepAll  bool     // not to be thinned: Raft needs it, or all of it is live
 	ordinals []uint32 // of its live messages, when it is not whole
 }
 
 // catalog returns where all entries of a group are in a segment that nothing is written to any
 // more: void ones among them, those of one event override those of an earlier one.
-func (s *segment) catalog(f File, group uint64) (own, adopted []pair, err error) {
+func (s *segment) catalog(f File, group uint64) (own, ingested []pair, err error) {
 	s.mu.RLock()
 	var events []event
 	var bodies event
 	if g := s.index[group]; g != nil {
-		events, bodies = slices.Clone(g.events), g.adopted
+		events, bodies = slices.Clone(g.events), g.ingested
 	}
 	s.mu.RUnlock()
 	for _, e := range events {
@@ -191,11 +191,11 @@ func (s *segment) catalog(f File, group uint64) (own, adopted []pair, err error)
 		own = append(own, places...)
 	}
 	if bodies.count > 0 {
-		if adopted, err = bodies.all(f, s.seed); err != nil {
+		if ingested, err = bodies.all(f, s.seed); err != nil {
 			return nil, nil, fmt.Errorf("read footer of segment %d: %w", s.number, err)
 		}
 	}
-	return own, adopted, nil
+	return own, ingested, nil
 }
 
 // all returns where all entries of the event are.
@@ -218,7 +218,7 @@ func within(pairs []pair, first, last uint64) []pair {
 	return pairs[from:max(from, to)]
 }
 
-var errFixed = errors.New("cannot determine yet which entries are live")
+var errPinned = errors.New("cannot determine yet which entries are live")
 
 // survivors returns what must stay of a group's entries in the segments, by index; the adopted
 // bodies behind the others. files are the segments' files.
@@ -227,45 +227,45 @@ func (v *view) survivors(segs []*segment, files []File) ([]survivor, error) {
 	for i, s := range segs {
 		o, a, err := s.catalog(files[i], v.group.id)
 		in := func(x extent) bool { return x.seg == s }
-		if err != nil && (slices.ContainsFunc(v.extents, in) || slices.ContainsFunc(v.adopted, in)) {
-			return nil, v.group.log.blame(place{group: v.group, seg: s}, err)
+		if err != nil && (slices.ContainsFunc(v.extents, in) || slices.ContainsFunc(v.ingested, in)) {
+			return nil, v.group.log.reportBackgroundCorruption(location{group: v.group, seg: s}, err)
 		}
 		if err != nil {
 			return nil, err
 		}
 		own = collect(own, s, v.extents, o, false)
-		bodies = collect(bodies, s, v.adopted, a, true)
+		bodies = collect(bodies, s, v.ingested, a, true)
 	}
 	if len(own)+len(bodies) == 0 {
 		return nil, nil
 	}
-	if v.fixed {
-		return nil, errFixed
+	if v.pinned {
+		return nil, errPinned
 	}
 	slices.SortStableFunc(own, compareSurvivor) // a later segment may have lower indexes
 	slices.SortStableFunc(bodies, compareSurvivor)
 	if n := len(bodies); n > 0 && bodies[n-1].index > v.released {
-		return nil, errFixed
+		return nil, errPinned
 	}
-	return append(v.judge(own), v.judge(bodies)...), nil
+	return append(v.filterLive(own), v.filterLive(bodies)...), nil
 }
 
 func compareSurvivor(a, b survivor) int { return cmp.Compare(a.index, b.index) }
 
-func collect(to []survivor, s *segment, extents []extent, pairs []pair, adopted bool) []survivor {
+func collect(to []survivor, s *segment, extents []extent, pairs []pair, ingested bool) []survivor {
 	for _, x := range extents {
 		if x.seg != s {
 			continue
 		}
 		for _, p := range within(pairs, x.first, x.last) {
-			to = append(to, survivor{pair: p, seg: s, adopted: adopted})
+			to = append(to, survivor{pair: p, seg: s, ingested: ingested})
 		}
 	}
 	return to
 }
 
-// judge drops what is dead of candidates, which ascend.
-func (v *view) judge(candidates []survivor) []survivor {
+// filterLive drops what is dead of candidates, which ascend.
+func (v *view) filterLive(candidates []survivor) []survivor {
 	if len(candidates) == 0 {
 		return nil
 	}
@@ -282,26 +282,26 @@ func (v *view) judge(candidates []survivor) []survivor {
 	}
 	if len(released) > 0 {
 		at := 0
-		v.ask(released[0].index, released[len(released)-1].index, func(index uint64, ordinals []uint32) {
+		v.visitLive(released[0].index, released[len(released)-1].index, func(index uint64, ordinals []uint32) {
 			for at < len(released) && released[at].index < index {
 				at++
 			}
 			for ; at < len(released) && released[at].index == index; at++ {
 				c := released[at]
-				c.ordinals, c.whole = slices.Clone(ordinals), ordinals == nil
+				c.ordinals, c.keepAll = slices.Clone(ordinals), ordinals == nil
 				kept = append(kept, c)
 			}
 		})
 	}
 	for _, c := range candidates {
-		c.whole = true
+		c.keepAll = true
 		kept = append(kept, c)
 	}
 	return kept
 }
 
 // measure finds out how many bytes of a segment are needed.
-func (r *reclaimer) measure(s *segment) (int64, error) {
+func (r *compactor) measure(s *segment) (int64, error) {
 	f, err := r.l.files.acquire(s)
 	if err != nil {
 		return 0, err
@@ -319,11 +319,11 @@ func (r *reclaimer) measure(s *segment) (int64, error) {
 		if err != nil {
 			return 0, err
 		}
-		own, adopted, err := s.catalog(f, id)
+		own, ingested, err := s.catalog(f, id)
 		if err != nil {
 			return 0, err
 		}
-		for _, p := range slices.Concat(own, adopted) {
+		for _, p := range slices.Concat(own, ingested) {
 			offsets = append(offsets, p.offset)
 		}
 		all = append(all, live)
@@ -331,40 +331,40 @@ func (r *reclaimer) measure(s *segment) (int64, error) {
 	slices.Sort(offsets)
 	var need int64
 	for i, live := range all {
-		whole, thin := int64(0), int64(0)
+		fullBytes, partialBytes := int64(0), int64(0)
 		for _, c := range live {
 			at, _ := slices.BinarySearch(offsets, c.offset)
 			size := int64(0)
 			if at+1 < len(offsets) {
 				size = int64(offsets[at+1] - c.offset)
 			}
-			if c.whole {
-				whole += size
+			if c.keepAll {
+				fullBytes += size
 			} else {
-				thin += size
+				partialBytes += size
 			}
 		}
-		if thin > 0 {
+		if partialBytes > 0 {
 			share, err := r.sample(f, r.l.Group(ids[i]), live)
 			if err != nil {
 				return 0, err
 			}
-			thin = int64(share * float64(thin))
+			partialBytes = int64(share * float64(partialBytes))
 		}
-		need += whole + thin
+		need += fullBytes + partialBytes
 	}
 	return need, nil
 }
 
 // sample returns about which share of the entries' bytes is left when they are thinned.
-func (r *reclaimer) sample(f File, g *Group, live []survivor) (float64, error) {
+func (r *compactor) sample(f File, g *Group, live []survivor) (float64, error) {
 	if r.l.cfg.Thin == nil {
 		return 1, nil
 	}
 	before, after := 1, 1
 	step := max(1, len(live)/samplesMax)
 	for i := 0; i < len(live); i += step {
-		if live[i].whole {
+		if live[i].keepAll {
 			continue
 		}
 		e, err := r.read(f, g, &live[i])
@@ -378,17 +378,17 @@ func (r *reclaimer) sample(f File, g *Group, live []survivor) (float64, error) {
 }
 
 // read reads a survivor. When it cannot be read, its group is corrupt.
-func (r *reclaimer) read(f File, g *Group, c *survivor) (raft.Log, error) {
-	p := place{group: g, index: c.index, seg: c.seg, adopted: c.adopted}
+func (r *compactor) read(f File, g *Group, c *survivor) (raft.Log, error) {
+	p := location{group: g, index: c.index, seg: c.seg, ingested: c.ingested}
 	e, err := r.try(f, p, c.offset)
 	if err != nil {
-		return raft.Log{}, r.l.blame(p, err)
+		return raft.Log{}, r.l.reportBackgroundCorruption(p, err)
 	}
 	return e, nil
 }
 
 // try reads the entry of p at offset. That it cannot be read has no consequences.
-func (r *reclaimer) try(f File, p place, offset uint32) (raft.Log, error) {
+func (r *compactor) try(f File, p location, offset uint32) (raft.Log, error) {
 	p.seg.mu.RLock()
 	limit := p.seg.end
 	p.seg.mu.RUnlock()

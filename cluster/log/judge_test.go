@@ -8,14 +8,14 @@ func TestPassesCountInTurn(t *testing.T) {
 	var segments []*segment
 	for n := range uint64(size) {
 		s := newSegment("d", n+1, 1, minSegment)
-		s.judged = judged{counted: true, last: count{entries: sweepMax / 3}}
+		s.liveness = liveness{counted: true, last: count{entries: sweepMax / 3}}
 		segments = append(segments, s)
 	}
-	segments[5].judged.counted = false
-	r := &reclaimer{}
+	segments[5].liveness.counted = false
+	r := &compactor{}
 	seen := map[*segment]int{}
 	for range 4 {
-		asked := r.ask(segments, counts{segments[7]: {kept: 4}}) // of which something was released
+		asked := r.selectForCount(segments, counts{segments[7]: {kept: 4}}) // of which something was released
 		if len(asked) > 6 || !asked[segments[5]] || !asked[segments[7]] {
 			t.Fatalf("%d segments", len(asked))
 		}

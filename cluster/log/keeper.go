@@ -17,8 +17,8 @@ const (
 	spaceRetry = 1 * time.Second // between attempts to make a segment on a full disk
 )
 
-// keeper makes the next segment before it is needed and seals those that the writer has left.
-type keeper struct {
+// preallocator makes the next segment before it is needed and seals those that the writer has left.
+type preallocator struct {
 	l     *Log
 	pulse *watchdog.Pulse
 	next  uint64     // number of the next segment
@@ -33,7 +33,7 @@ type offer struct {
 }
 
 // run works until ctx ends. Its error is fatal.
-func (k *keeper) run(ctx context.Context) error {
+func (k *preallocator) run(ctx context.Context) error {
 	retry := time.NewTicker(spaceRetry)
 	defer retry.Stop()
 	o, err := k.make(ctx)
@@ -64,11 +64,11 @@ func (k *keeper) run(ctx context.Context) error {
 }
 
 // make makes a segment to offer; only a full disk is an offer's error. A descriptor is waited for.
-func (k *keeper) make(ctx context.Context) (offer, error) {
+func (k *preallocator) make(ctx context.Context) (offer, error) {
 	seg := k.spare
 	k.spare = nil
 	if seg == nil {
-		err := k.l.patient(ctx, func() (err error) {
+		err := k.l.retryOpen(ctx, func() (err error) {
 			seg, err = k.create(k.next)
 			return err
 		})
@@ -90,12 +90,12 @@ func (k *keeper) make(ctx context.Context) (offer, error) {
 }
 
 // create makes an empty segment, durably and under its name only when it is whole.
-func (k *keeper) create(number uint64) (*segment, error) {
+func (k *preallocator) create(number uint64) (*segment, error) {
 	l := k.l
 	var nonce [8]byte
 	rand.Read(nonce[:]) // never fails
 	s := newSegment(l.dir, number, binary.LittleEndian.Uint64(nonce[:]), l.cfg.SegmentBytes)
-	name, f, err := k.vacant(s.allocated)
+	name, f, err := k.nextFile(s.allocated)
 	if err != nil {
 		return nil, fmt.Errorf("create segment %d: %w", number, err)
 	}
@@ -118,11 +118,11 @@ func (k *keeper) create(number uint64) (*segment, error) {
 }
 
 // sealAll seals what is queued; what does not fit on the disk, or cannot be opened now, stays queued.
-func (k *keeper) sealAll() error {
+func (k *preallocator) sealAll() error {
 	for len(k.queue) > 0 {
 		err := k.seal(k.queue[0])
 		if NoDescriptor(err) {
-			k.l.crowded(err)
+			k.l.warnNoDescriptor(err)
 			return nil
 		}
 		if errors.Is(err, ErrNoSpace) {
@@ -132,14 +132,14 @@ func (k *keeper) sealAll() error {
 			return fmt.Errorf("seal segment %d: %w", k.queue[0].number, err)
 		}
 		k.queue = k.queue[1:]
-		k.l.stir()
+		k.l.wakeCompactor()
 	}
 	return nil
 }
 
 // seal writes the footer of a segment whose records are all synced. Each step is synced before the
 // next: the trailer stands for the footer, and the cut for the trailer.
-func (k *keeper) seal(s *segment) error {
+func (k *preallocator) seal(s *segment) error {
 	f, err := k.l.files.acquire(s)
 	if err != nil {
 		return err
@@ -173,7 +173,7 @@ func (k *keeper) seal(s *segment) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	sealed.forget()
+	sealed.dropOffsets()
 	s.index, s.size, s.sealed, s.checked = sealed, size, true, time.Now()
 	return nil
 }
@@ -182,18 +182,18 @@ func (k *keeper) seal(s *segment) error {
 func (x index) sealed() index {
 	c := make(index, len(x))
 	for id, g := range x {
-		c[id] = &groupIndex{bytes: g.bytes, events: append([]event(nil), g.events...), adopted: g.adopted}
+		c[id] = &groupIndex{bytes: g.bytes, events: append([]event(nil), g.events...), ingested: g.ingested}
 	}
 	return c
 }
 
-// forget drops what is read from the footer from now on.
-func (x index) forget() {
+// dropOffsets drops what is read from the footer from now on.
+func (x index) dropOffsets() {
 	for _, g := range x {
 		for i := range g.events {
 			g.events[i].offsets, g.events[i].pairs = nil, nil
 		}
-		g.adopted.offsets, g.adopted.pairs = nil, nil
+		g.ingested.offsets, g.ingested.pairs = nil, nil
 	}
 }
 

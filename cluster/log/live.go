@@ -20,5 +20,5 @@ func (g *Group) SetLive(live Live) {
 	g.mu.Lock()
 	g.live = live
 	g.mu.Unlock()
-	g.log.stir()
+	g.log.wakeCompactor()
 }

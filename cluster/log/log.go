@@ -118,23 +118,23 @@ type Log struct {
 	recent *cache // what was stored
 	ahead  *cache // what was read from disk
 
-	mu       sync.Mutex
-	groups   map[uint64]*Group
-	segments []*segment
-	damaged  error      // damage of which nobody knows whose it is
-	queue    []*request // for the writer
-	free     []*request
-	buffers  [][]byte // for reading ahead
-	err      error    // why it ended
+	mu           sync.Mutex
+	groups       map[uint64]*Group
+	segments     []*segment
+	unattributed error      // damage of which nobody knows whose it is
+	queue        []*request // for the writer
+	free         []*request
+	buffers      [][]byte // for reading ahead
+	err          error    // why it ended
 
-	wake    chan struct{} // one token: the queue is not empty
-	ended   chan struct{} // closed when err is set
-	offers  chan offer    // from the keeper: the next segment
-	sealing chan *segment // to the keeper: segments that the writer has left
-	used    chan used     // to the keeper: files of removed segments
-	stirred chan struct{} // one token: there may be something to reclaim
-	running atomic.Bool
-	warned  atomic.Int64 // when it was said last that descriptors are missing
+	wake        chan struct{} // one token: the queue is not empty
+	ended       chan struct{} // closed when err is set
+	offers      chan offer    // from the keeper: the next segment
+	sealing     chan *segment // to the keeper: segments that the writer has left
+	used        chan used     // to the keeper: files of removed segments
+	compactWake chan struct{} // one token: there may be something to reclaim
+	running     atomic.Bool
+	warned      atomic.Int64 // when it was said last that descriptors are missing
 
 	start recovered // where the writer and the keeper begin
 	fresh bool
@@ -156,23 +156,23 @@ func Open(fs FS, dir string, cfg Config) (*Log, error) {
 	}
 	l := &Log{
 		fs: fs, dir: dir, cfg: cfg, lock: lock,
-		files:   newFiles(fs, cfg.OpenFiles),
-		recent:  newCache(cfg.CacheBytes * 3 / 4),
-		ahead:   newCache(cfg.CacheBytes / 4),
-		groups:  map[uint64]*Group{},
-		wake:    make(chan struct{}, 1),
-		ended:   make(chan struct{}),
-		offers:  make(chan offer),
-		sealing: make(chan *segment, sealingMax),
-		used:    make(chan used, usedMax),
-		stirred: make(chan struct{}, 1),
+		files:       newFiles(fs, cfg.OpenFiles),
+		recent:      newCache(cfg.CacheBytes * 3 / 4),
+		ahead:       newCache(cfg.CacheBytes / 4),
+		groups:      map[uint64]*Group{},
+		wake:        make(chan struct{}, 1),
+		ended:       make(chan struct{}),
+		offers:      make(chan offer),
+		sealing:     make(chan *segment, sealingMax),
+		used:        make(chan used, usedMax),
+		compactWake: make(chan struct{}, 1),
 	}
 	began := time.Now()
 	if err := l.recover(); err != nil {
 		return nil, errors.Join(fmt.Errorf("recover log: %w", err), l.Close())
 	}
 	corrupt := len(l.Corrupt())
-	l.stats.damages.Store(uint64(corrupt))
+	l.stats.corruptions.Store(uint64(corrupt))
 	attrs := []any{"directory", dir, "segments", len(l.segments), "groups", len(l.Groups()), "duration", time.Since(began)}
 	if corrupt > 0 { // a search of the log for "corrupt" must not match a clean start
 		attrs = append(attrs, "corrupt_groups", corrupt)
@@ -201,8 +201,8 @@ func (l *Log) Group(id uint64) *Group {
 	defer l.mu.Unlock()
 	_, known := l.groups[id]
 	g := l.groupLocked(id)
-	if !known && l.damaged != nil {
-		g.corrupt = fmt.Errorf("group %d may have been lost: %w", id, l.damaged)
+	if !known && l.unattributed != nil {
+		g.corrupt = fmt.Errorf("group %d may have been lost: %w", id, l.unattributed)
 	}
 	return g
 }
@@ -210,7 +210,7 @@ func (l *Log) Group(id uint64) *Group {
 func (l *Log) groupLocked(id uint64) *Group {
 	g := l.groups[id]
 	if g == nil {
-		g = &Group{log: l, id: id, doubt: l.damaged}
+		g = &Group{log: l, id: id, possibleLoss: l.unattributed}
 		l.groups[id] = g
 	}
 	return g
@@ -255,7 +255,7 @@ func (l *Log) Corrupt() map[uint64]error {
 func (l *Log) Damaged() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.damaged
+	return l.unattributed
 }
 
 // DropGroup makes everything of a group void, durably, and its corruption with it. The group may

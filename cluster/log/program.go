@@ -8,11 +8,11 @@ type step struct {
 	first, last uint64 // last: of a span
 }
 
-// program is what several segments say of a group, one after another, without what cancels out.
+// mergedSteps is what several segments say of a group, one after another, without what cancels out.
 // To replay it must have the same effect, whatever was replayed before.
-type program []step
+type mergedSteps []step
 
-func (p *program) add(e event) {
+func (p *mergedSteps) add(e event) {
 	switch e.kind {
 	case kindEntry, kindSpan:
 		p.span(e.first, e.last)
@@ -21,13 +21,13 @@ func (p *program) add(e event) {
 	case kindTruncate:
 		p.truncate(e.first)
 	case kindDrop:
-		*p = program{{kind: kindDrop}}
+		*p = mergedSteps{{kind: kindDrop}}
 	}
 }
 
 // tail returns the last step, and the span that it concerns: itself, or the one that it has released
 // a part of. Such a release says the same behind what follows.
-func (p program) tail() (last, span *step) {
+func (p mergedSteps) tail() (last, span *step) {
 	n := len(p)
 	if n == 0 {
 		return nil, nil
@@ -42,7 +42,7 @@ func (p program) tail() (last, span *step) {
 	return last, span
 }
 
-func (p *program) span(first, last uint64) {
+func (p *mergedSteps) span(first, last uint64) {
 	if _, s := p.tail(); s != nil && s.last+1 == first {
 		s.last = last
 		return
@@ -50,7 +50,7 @@ func (p *program) span(first, last uint64) {
 	*p = append(*p, step{kindSpan, first, last})
 }
 
-func (p *program) release(index uint64) {
+func (p *mergedSteps) release(index uint64) {
 	if last, _ := p.tail(); last != nil && last.kind == kindRelease {
 		last.first = max(last.first, index) // head may have brought forward what is released only later
 		return
@@ -58,7 +58,7 @@ func (p *program) release(index uint64) {
 	*p = append(*p, step{kind: kindRelease, first: index})
 }
 
-func (p *program) truncate(index uint64) {
+func (p *mergedSteps) truncate(index uint64) {
 	for {
 		last, s := p.tail()
 		switch {
@@ -89,7 +89,7 @@ func (p *program) truncate(index uint64) {
 
 // head takes off what says nothing when nothing is replayed before it, and makes released spans,
 // up to the first entry that is left, a release.
-func (p *program) head(released, firstLeft uint64) {
+func (p *mergedSteps) head(released, firstLeft uint64) {
 	for len(*p) > 0 && ((*p)[0].kind == kindDrop || (*p)[0].kind == kindTruncate) {
 		*p = (*p)[1:]
 	}
@@ -116,7 +116,7 @@ func (p *program) head(released, firstLeft uint64) {
 }
 
 // survivors returns those of ascending ones that belong to step i: a later step may take over.
-func (p program) survivors(i int, all []survivor) []survivor {
+func (p mergedSteps) survivors(i int, all []survivor) []survivor {
 	s := p[i]
 	last := s.last
 	for _, later := range p[i+1:] {

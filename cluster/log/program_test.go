@@ -99,7 +99,7 @@ func checkProgram(seed uint64) error {
 			}
 		}
 	}
-	rewrite := func(events []event) (p program) {
+	rewrite := func(events []event) (p mergedSteps) {
 		for _, e := range events {
 			p.add(e)
 		}
@@ -159,7 +159,7 @@ func FuzzProgram(f *testing.F) {
 }
 
 func TestProgramsStayShort(t *testing.T) {
-	var p program
+	var p mergedSteps
 	for i := range uint64(10_000) { // years of it
 		p.add(event{kind: kindEntry, first: i*100 + 1, last: i*100 + 100})
 		p.add(event{kind: kindRelease, first: i*100 + 50})
@@ -168,7 +168,7 @@ func TestProgramsStayShort(t *testing.T) {
 		t.Fatalf("%d steps", len(p))
 	}
 	p.head(999_950, 500)
-	want := program{{kindRelease, 499, 0}, {kindSpan, 500, 1_000_000}, {kindRelease, 999_950, 0}}
+	want := mergedSteps{{kindRelease, 499, 0}, {kindSpan, 500, 1_000_000}, {kindRelease, 999_950, 0}}
 	if fmt.Sprint(p) != fmt.Sprint(want) {
 		t.Fatalf("%v, want %v", p, want)
 	}

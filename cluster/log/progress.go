@@ -10,16 +10,16 @@ import (
 // activity shows the disk operations that callers wait for. Compaction and scrubbing are not
 // part of it, because they may be slow without delaying a caller.
 type activity struct {
-	writer, keeper watchdog.Pulse
-	awaitsSegment  atomic.Bool // the writer waits for the keeper
-	reads          stall.Tracker
+	writer, preallocator watchdog.Pulse
+	awaitsSegment        atomic.Bool // the writer waits for the keeper
+	reads                stall.Tracker
 }
 
 // WriteProgress reports on appends, as stall.Source.Progress describes.
 func (l *Log) WriteProgress() (completed uint64, pending bool) {
 	completed, pending = l.activity.writer.Progress()
 	if l.activity.awaitsSegment.Load() {
-		n, busy := l.activity.keeper.Progress()
+		n, busy := l.activity.preallocator.Progress()
 		return completed + n, busy
 	}
 	return completed, pending

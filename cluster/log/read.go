@@ -22,14 +22,14 @@ const (
 
 var (
 	errShort = errors.New("record extends past the read buffer")
-	// errReclaimed says that an entry is not here any more.
-	errReclaimed = fmt.Errorf("entry was removed by compaction: %w", raft.ErrLogNotFound)
+	// errCompacted says that an entry is not here any more.
+	errCompacted = fmt.Errorf("entry was removed by compaction: %w", raft.ErrLogNotFound)
 	errPair      = fmt.Errorf("checksum mismatch in segment footer: %w", ErrCorrupt)
 )
 
 // fetch returns an entry from memory or from disk, of which it may have been read ahead.
-func (l *Log) fetch(p place) (e raft.Log, fromDisk bool, err error) {
-	key := cacheKey{p.group.id, p.index, p.adopted}
+func (l *Log) fetch(p location) (e raft.Log, fromDisk bool, err error) {
+	key := cacheKey{p.group.id, p.index, p.ingested}
 	if e, ok := l.recent.get(key); ok {
 		l.stats.hits.Add(1)
 		return e, false, nil
@@ -44,7 +44,7 @@ func (l *Log) fetch(p place) (e raft.Log, fromDisk bool, err error) {
 	e, err = l.read(p, inOrder)
 	l.activity.reads.End()
 	switch {
-	case err == raft.ErrLogNotFound, err == errReclaimed, err == errGone: // Raft compares the first
+	case err == raft.ErrLogNotFound, err == errCompacted, err == errGone: // Raft compares the first
 		return raft.Log{}, false, err
 	case err != nil:
 		return raft.Log{}, false, fmt.Errorf("group %d entry %d: %w", p.group.id, p.index, err)
@@ -53,7 +53,7 @@ func (l *Log) fetch(p place) (e raft.Log, fromDisk bool, err error) {
 }
 
 // read reads an entry from disk and, for a reader in order, those that follow.
-func (l *Log) read(p place, inOrder bool) (raft.Log, error) {
+func (l *Log) read(p location, inOrder bool) (raft.Log, error) {
 	n, window := 1, firstRead
 	if inOrder && p.index < p.last {
 		n, window = int(min(aheadEntries, p.last-p.index+1)), l.cfg.ReadAheadBytes
@@ -65,21 +65,21 @@ func (l *Log) read(p place, inOrder bool) (raft.Log, error) {
 	defer l.files.release(p.seg)
 	places, limit, err := p.seg.places(f, p, n)
 	if err != nil {
-		return raft.Log{}, l.damage(p, err)
+		return raft.Log{}, l.reportCorruption(p, err)
 	}
 	if err := checkOffset(places[0].offset, limit); err != nil {
-		return raft.Log{}, l.damage(p, err)
+		return raft.Log{}, l.reportCorruption(p, err)
 	}
 	buf := l.buffer(window)
 	defer l.putBuffer(buf)
 	base := int64(places[0].offset)
 	buf, err = readStart(f, buf[:min(int64(len(buf)), limit-base)], base)
 	if err != nil {
-		return raft.Log{}, l.damage(p, fmt.Errorf("read segment %d: %w", p.seg.number, err))
+		return raft.Log{}, l.reportCorruption(p, fmt.Errorf("read segment %d: %w", p.seg.number, err))
 	}
 	first, err := p.seg.entry(f, buf, base, p, limit)
 	if err != nil {
-		return raft.Log{}, l.damage(p, err)
+		return raft.Log{}, l.reportCorruption(p, err)
 	}
 	logs := make([]*raft.Log, 1, len(places))
 	logs[0] = &first
@@ -120,16 +120,16 @@ func readStart(f File, b []byte, off int64) ([]byte, error) {
 }
 
 // keep puts what was read into memory, unless a truncate may have made it void meanwhile.
-func (g *Group) keep(p place, logs []*raft.Log) {
+func (g *Group) keep(p location, logs []*raft.Log) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	if g.changed == p.changed {
-		g.log.ahead.add(g.id, p.adopted, logs...)
+		g.log.ahead.add(g.id, p.ingested, logs...)
 	}
 }
 
 // places returns where up to n entries from p on are, at least p's, and the bound for their ends.
-func (s *segment) places(f File, p place, n int) ([]pair, int64, error) {
+func (s *segment) places(f File, p location, n int) ([]pair, int64, error) {
 	s.mu.RLock()
 	limit, sealed := s.end, s.sealed
 	e, next, ok := s.event(p)
@@ -149,18 +149,18 @@ func (s *segment) places(f File, p place, n int) ([]pair, int64, error) {
 	case err != nil:
 		return nil, 0, fmt.Errorf("read footer of segment %d: %w", s.number, err)
 	case len(places) == 0 || places[0].index != p.index:
-		return nil, 0, errReclaimed
+		return nil, 0, errCompacted
 	}
 	return places, limit, nil
 }
 
 // event returns what holds the entry of p; s.mu is held.
-func (s *segment) event(p place) (e event, next uint64, ok bool) {
-	if !p.adopted {
+func (s *segment) event(p location) (e event, next uint64, ok bool) {
+	if !p.ingested {
 		return s.index.find(p.group.id, p.index)
 	}
-	if g := s.index[p.group.id]; g != nil && g.adopted.kind != 0 {
-		return g.adopted, math.MaxUint64, true
+	if g := s.index[p.group.id]; g != nil && g.ingested.kind != 0 {
+		return g.ingested, math.MaxUint64, true
 	}
 	return event{}, 0, false
 }
@@ -173,11 +173,11 @@ func checkOffset(offset uint32, limit int64) error {
 }
 
 // entry returns the entry of p, of which b holds the beginning; the rest is read from f, if that is given.
-func (s *segment) entry(f File, b []byte, offset int64, p place, limit int64) (raft.Log, error) {
+func (s *segment) entry(f File, b []byte, offset int64, p location, limit int64) (raft.Log, error) {
 	h, ok := parseHead(b, s.seed)
 	want := kindEntry
-	if p.adopted {
-		want = kindAdopted
+	if p.ingested {
+		want = kindIngested
 	}
 	if !ok || h.kind != want || h.group != p.group.id || h.index != p.index ||
 		offset+headBytes+int64(h.bodyBytes) > limit {
@@ -202,39 +202,39 @@ func (s *segment) entry(f File, b []byte, offset int64, p place, limit int64) (r
 	return h.entry(body), nil
 }
 
-// damage marks the group of p when err is corruption, and returns err. What p says may have been made void
+// reportCorruption marks the group of p when err is corruption, and returns err. What p says may have been made void
 // since, or moved: then nothing is wrong with the group, and it has to be looked up again.
-func (l *Log) damage(p place, err error) error {
+func (l *Log) reportCorruption(p location, err error) error {
 	if !errors.Is(err, ErrCorrupt) {
 		return err
 	}
 	if p.seg != nil {
 		p.seg.faulty.Store(true)
 	}
-	first, counts := p.group.damageAt(&p, err)
+	first, counts := p.group.markCorruptAt(&p, err)
 	if !counts {
 		return errGone
 	}
 	if first {
-		l.stats.damages.Add(1)
+		l.stats.corruptions.Add(1)
 		l.cfg.Logger.Error("corrupt log entry detected", "group", p.group.id, "index", p.index, "error", err)
 		l.cfg.OnCorrupt(p.group.id, err)
 	}
 	return err
 }
 
-// blame is damage for what nobody has asked for. It is held against a group that can spare this
+// reportBackgroundCorruption is damage for what nobody has asked for. It is held against a group that can spare this
 // replica; another keeps all that is whole, until somebody asks for the rest, or it is met again
 // when the others are well. The segment stays as it is for a while.
-func (l *Log) blame(p place, err error) error {
+func (l *Log) reportBackgroundCorruption(p location, err error) error {
 	if !errors.Is(err, ErrCorrupt) || p.group.check() != nil || l.cfg.Spare(p.group.id) {
-		return l.damage(p, err)
+		return l.reportCorruption(p, err)
 	}
 	l.cfg.Logger.Error("corrupt log entry detected; keeping the replica in service because its group currently needs it for a majority",
 		"group", p.group.id, "index", p.index, "error", err)
 	p.seg.faulty.Store(true)
 	p.seg.mu.Lock()
-	p.seg.spoiled = time.Now()
+	p.seg.corruptAt = time.Now()
 	p.seg.mu.Unlock()
 	return err
 }

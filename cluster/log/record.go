@@ -29,7 +29,7 @@ const (
 	kindBegin
 	kindFooter
 	kindSpan
-	kindAdopted
+	kindIngested
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -87,7 +87,7 @@ func headCRC(b []byte, seed uint32) uint32 {
 // parseHead reads a head and reports whether it is one of the segment with this seed.
 func parseHead(b []byte, seed uint32) (head, bool) {
 	le := binary.LittleEndian
-	if len(b) < headBytes || kind(b[16]) < kindEntry || kind(b[16]) > kindAdopted || b[18] != 0 || b[19] != 0 {
+	if len(b) < headBytes || kind(b[16]) < kindEntry || kind(b[16]) > kindIngested || b[18] != 0 || b[19] != 0 {
 		return head{}, false // as most bytes that are none, without their sum
 	}
 	sum := le.Uint32(b)

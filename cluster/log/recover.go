@@ -16,7 +16,7 @@ type recovered struct {
 	seal  []*segment // left by the writer and not yet sealed
 }
 
-func (r *recovered) hand(w *writer, k *keeper) {
+func (r *recovered) initialize(w *writer, k *preallocator) {
 	k.next, k.spare, k.queue = r.next, r.spare, r.seal
 	w.seg, w.pos, w.synced, w.start = r.tail, r.end, r.end, r.end
 	if r.open {
@@ -43,47 +43,47 @@ func (l *Log) recover() error {
 			return fmt.Errorf("segment %d: %w", all[i].seg.number, err)
 		}
 		if all[i].seg.number != next {
-			l.damageAll(fmt.Errorf("segment %d is missing: %w", next, ErrCorrupt))
+			l.markAllCorrupt(fmt.Errorf("segment %d is missing: %w", next, ErrCorrupt))
 		}
 		next = all[i].seg.through + 1
 		l.replay(all[i])
 	}
 	for _, g := range l.groups {
-		g.whole()
+		g.checkComplete()
 		g.tail = g.bounds
 	}
-	l.mended(all)
+	l.sealRepaired(all)
 	return nil
 }
 
-// mended lets damaged segments be sealed of which all groups whose entries are damaged were dropped
+// sealRepaired lets damaged segments be sealed of which all groups whose entries are damaged were dropped
 // since: what is damaged is void, and nothing else of them is in doubt.
-func (l *Log) mended(all []found) {
+func (l *Log) sealRepaired(all []found) {
 	for _, f := range all {
-		if f.scan == nil || f.seg == l.start.tail || f.seg.lost || !f.scan.damaged() || len(f.scan.unread) > 0 {
+		if f.scan == nil || f.seg == l.start.tail || f.seg.lost || !f.scan.corrupt() || len(f.scan.unread) > 0 {
 			continue
 		}
-		mended := true
+		repaired := true
 		for _, it := range f.scan.items {
 			if it.state == badBody && l.groups[it.group].check() != nil {
-				mended = false
+				repaired = false
 			}
 		}
-		if mended {
+		if repaired {
 			f.seg.left = false
 			l.start.seal = append(l.start.seal, f.seg)
 		}
 	}
 }
 
-// whole checks that nothing is missing of what Raft needs.
-func (g *Group) whole() {
-	if g.doubt != nil && !g.used() {
-		g.damage(g.doubt)
+// checkComplete checks that nothing is missing of what Raft needs.
+func (g *Group) checkComplete() {
+	if g.possibleLoss != nil && !g.used() {
+		g.markCorrupt(g.possibleLoss)
 	}
 	for _, x := range g.extents {
 		if x.span && x.last > g.released {
-			g.damage(fmt.Errorf("entries %d to %d in segment %d were compacted, but Raft needs all entries from index %d: %w",
+			g.markCorrupt(fmt.Errorf("entries %d to %d in segment %d were compacted, but Raft needs all entries from index %d: %w",
 				x.first, x.last, x.seg.number, g.released+1, ErrCorrupt))
 			return
 		}
@@ -99,7 +99,7 @@ func (l *Log) spares(all []found) ([]found, error) {
 			break
 		}
 		last.scan.cut()
-		if len(last.scan.items) > 0 || last.scan.damaged() || len(last.scan.unread) > 0 {
+		if len(last.scan.items) > 0 || last.scan.corrupt() || len(last.scan.unread) > 0 {
 			break
 		}
 		all = all[:len(all)-1]
@@ -142,7 +142,7 @@ func (l *Log) settle(all []found, i int) error {
 	switch {
 	case isTail:
 		return l.settleTail(seg, sc, proven)
-	case !sc.damaged() && len(sc.unread) == 0:
+	case !sc.corrupt() && len(sc.unread) == 0:
 		l.start.seal = append(l.start.seal, seg)
 	}
 	return nil
@@ -178,7 +178,7 @@ func (l *Log) settleTail(seg *segment, sc *scan, proven int64) error {
 			return err
 		}
 	}
-	if sc.damaged() {
+	if sc.corrupt() {
 		return nil
 	}
 	if _, err := l.files.acquire(seg); err != nil {
@@ -233,33 +233,33 @@ func (l *Log) walk(seg *segment, from, to int64, do func(f File, b []byte, at in
 
 // replay applies what a segment holds to the groups.
 func (l *Log) replay(f found) {
-	l.adopt(f.seg)
+	l.addSegment(f.seg)
 	if f.scan == nil {
 		for id, x := range f.seg.index {
 			g := l.groupLocked(id)
 			for _, e := range x.events {
 				g.replay(f.seg, e.kind, e.first, e.last)
 			}
-			if a := x.adopted; a.kind != 0 {
+			if a := x.ingested; a.kind != 0 {
 				g.replay(f.seg, a.kind, a.first, a.last)
 			}
 		}
 		return
 	}
 	f.seg.lost = f.scan.short || f.scan.end < f.scan.bound()
-	f.seg.left = f.scan.damaged() || len(f.scan.unread) > 0
+	f.seg.left = f.scan.corrupt() || len(f.scan.unread) > 0
 	for _, it := range f.scan.items {
 		switch {
 		case it.state == noHead:
 			f.seg.lost = true
-			l.damageAll(fmt.Errorf("invalid data in segment %d at offset %d (%d bytes): %w", f.seg.number, it.at, it.size, ErrCorrupt))
-		case it.kind == kindEntry, it.kind == kindAdopted:
+			l.markAllCorrupt(fmt.Errorf("invalid data in segment %d at offset %d (%d bytes): %w", f.seg.number, it.at, it.size, ErrCorrupt))
+		case it.kind == kindEntry, it.kind == kindIngested:
 			g := l.groupLocked(it.group)
 			if it.state == badBody {
-				g.damage(fmt.Errorf("checksum mismatch for entry %d in segment %d at offset %d: %w", it.index, f.seg.number, it.at, ErrCorrupt))
+				g.markCorrupt(fmt.Errorf("checksum mismatch for entry %d in segment %d at offset %d: %w", it.index, f.seg.number, it.at, ErrCorrupt))
 			}
-			if it.kind == kindAdopted {
-				f.seg.index.group(it.group).adopt(it.index, uint32(it.at), it.size)
+			if it.kind == kindIngested {
+				f.seg.index.group(it.group).ingest(it.index, uint32(it.at), it.size)
 			} else if n := len(g.extents); n > 0 && g.extents[n-1].span && g.extents[n-1].seg == f.seg && it.index <= g.extents[n-1].last {
 				f.seg.index.group(it.group).entry(it.index, uint32(it.at), it.size)
 				continue // what is left of a span
@@ -277,28 +277,28 @@ func (l *Log) replay(f found) {
 	}
 	switch sc := f.scan; {
 	case sc.end < sc.bound():
-		l.damageAll(fmt.Errorf("segment %d: records end at offset %d instead of offset %d: %w", f.seg.number, sc.end, sc.bound(), ErrCorrupt))
+		l.markAllCorrupt(fmt.Errorf("segment %d: records end at offset %d instead of offset %d: %w", f.seg.number, sc.end, sc.bound(), ErrCorrupt))
 	case sc.short:
-		l.damageAll(fmt.Errorf("segment %d is incomplete: %w", f.seg.number, ErrCorrupt))
+		l.markAllCorrupt(fmt.Errorf("segment %d is incomplete: %w", f.seg.number, ErrCorrupt))
 	}
 }
 
 // replay applies an event. A run that does not follow the last entry means that some are lost.
 func (g *Group) replay(seg *segment, k kind, first, last uint64) {
-	if g.doubt != nil && !g.used() && !(k == kindDrop || first == 1 && (k == kindEntry || k == kindSpan || k == kindTruncate)) {
-		g.damage(g.doubt) // its beginning may have been there
+	if g.possibleLoss != nil && !g.used() && !(k == kindDrop || first == 1 && (k == kindEntry || k == kindSpan || k == kindTruncate)) {
+		g.markCorrupt(g.possibleLoss) // its beginning may have been there
 	}
 	if k == kindDrop {
-		g.doubt = nil
+		g.possibleLoss = nil
 	}
 	if (k == kindEntry || k == kindSpan) && first != g.last+1 {
-		g.damage(fmt.Errorf("segment %d has entry %d directly after entry %d: %w", seg.number, first, g.last, ErrCorrupt))
+		g.markCorrupt(fmt.Errorf("segment %d has entry %d directly after entry %d: %w", seg.number, first, g.last, ErrCorrupt))
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
-	case k == kindAdopted:
-		g.adoptedLocked(seg, first, last)
+	case k == kindIngested:
+		g.ingestedLocked(seg, first, last)
 		return
 	case k != kindEntry && k != kindSpan:
 		g.controlLocked(k, first)
@@ -314,20 +314,20 @@ func (g *Group) replay(seg *segment, k kind, first, last uint64) {
 	g.appendedLocked(seg, first, last-first+1)
 }
 
-// damageAll makes all groups known so far corrupt: nobody can tell whose records are lost. One that has
+// markAllCorrupt makes all groups known so far corrupt: nobody can tell whose records are lost. One that has
 // nothing, since it was dropped, may have begun anew with what is lost, unless it begins behind that.
-func (l *Log) damageAll(err error) {
-	l.damaged = errors.Join(l.damaged, err)
+func (l *Log) markAllCorrupt(err error) {
+	l.unattributed = errors.Join(l.unattributed, err)
 	for _, g := range l.groups {
-		g.doubt = err
+		g.possibleLoss = err
 		if g.used() {
-			g.damage(err)
+			g.markCorrupt(err)
 		}
 	}
 }
 
-// adopt counts a segment.
-func (l *Log) adopt(seg *segment) {
+// addSegment counts a segment.
+func (l *Log) addSegment(seg *segment) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.segments = append(l.segments, seg)

@@ -21,7 +21,7 @@ const (
 	requestAppend requestKind = iota
 	requestDelete
 	requestDrop
-	requestAdopt
+	requestIngest
 )
 
 // request is what a caller wants from the writer. The caller makes it ready, checksums included;
@@ -87,8 +87,8 @@ func (r *request) encode(kind requestKind, logs []*raft.Log) error {
 			return fmt.Errorf("entry %d has %d bytes, which exceeds the limit of %d", e.Index, len(e.Data)+len(e.Extensions), maxBodyBytes)
 		}
 		h := entryHead(r.group.id, e)
-		if kind == requestAdopt {
-			h.kind = kindAdopted
+		if kind == requestIngest {
+			h.kind = kindIngested
 		}
 		f := frame{head: len(r.buf), bytes: h.size()}
 		if r.bytes += f.bytes; r.bytes > maxRequestBytes {

@@ -25,12 +25,12 @@ type used struct {
 
 // unfinished tells whether a file is no segment, or not yet: Open removes it.
 func unfinished(name string) bool {
-	return name == spareName || name == rewriteName || strings.HasSuffix(name, usedSuffix)
+	return name == spareName || name == compactionName || strings.HasSuffix(name, usedSuffix)
 }
 
 // remove removes the files of segments that were rewritten, or keeps them for new ones. Should the
 // machine crash before that is durable, the next start does it.
-func (r *reclaimer) remove(segs []*segment, files []File) error {
+func (r *compactor) remove(segs []*segment, files []File) error {
 	l := r.l
 	var kept []used
 	var large []int
@@ -68,17 +68,17 @@ func (r *reclaimer) remove(segs []*segment, files []File) error {
 }
 
 // reusable tells whether a segment's file has about the size of a new one, and no damage that is known.
-func (r *reclaimer) reusable(s *segment) bool {
+func (r *compactor) reusable(s *segment) bool {
 	segment := r.l.cfg.SegmentBytes
 	return s.size >= segment/2 && s.size <= segment+r.shrinkStep() && s.sealed && !s.lost && !s.faulty.Load()
 }
 
-// giveBack removes kept files that no new segment needed in time.
-func (r *reclaimer) giveBack() error {
+// removeExpired removes kept files that no new segment needed in time.
+func (r *compactor) removeExpired() error {
 	for range len(r.l.used) {
 		select {
 		case u := <-r.l.used:
-			if time.Since(u.since) < usedFor && !r.tight {
+			if time.Since(u.since) < usedFor && !r.diskFull {
 				r.l.used <- u
 				continue
 			}
@@ -91,7 +91,7 @@ func (r *reclaimer) giveBack() error {
 	return nil
 }
 
-func (r *reclaimer) discard(name string) error {
+func (r *compactor) discard(name string) error {
 	f, err := r.l.fs.Open(name)
 	if err != nil { // for want of a descriptor: it is freed at once
 		return r.l.fs.Remove(name)
@@ -105,10 +105,10 @@ func (r *reclaimer) discard(name string) error {
 
 // shrinkStep is how much of a removed file is given back at once: of a whole segment a disk may take tens of
 // milliseconds to take note.
-func (r *reclaimer) shrinkStep() int64 { return min(4<<20, r.l.cfg.SegmentBytes/16) }
+func (r *compactor) shrinkStep() int64 { return min(4<<20, r.l.cfg.SegmentBytes/16) }
 
 // shrink cuts a removed file down step by step. Where that fails, it is freed when it is closed.
-func (r *reclaimer) shrink(f File, name string, size int64) {
+func (r *compactor) shrink(f File, name string, size int64) {
 	step := r.shrinkStep()
 	for size -= step; size > 0 && r.pace.ctx.Err() == nil; size -= step {
 		if err := r.pulse.Each(func() error { return f.Truncate(size) }, f.Sync); err != nil {
@@ -118,14 +118,14 @@ func (r *reclaimer) shrink(f File, name string, size int64) {
 	}
 }
 
-func (r *reclaimer) syncNames() error {
-	return r.l.patient(r.pace.ctx, func() error {
+func (r *compactor) syncNames() error {
+	return r.l.retryOpen(r.pace.ctx, func() error {
 		return r.pulse.Each(func() error { return r.l.fs.SyncDir(r.l.dir) })
 	})
 }
 
-// vacant returns a file for the next segment: one that was used, with what is in it, or a new one.
-func (k *keeper) vacant(size int64) (name string, f File, err error) {
+// nextFile returns a file for the next segment: one that was used, with what is in it, or a new one.
+func (k *preallocator) nextFile(size int64) (name string, f File, err error) {
 	fs := k.l.fs
 	select {
 	case u := <-k.l.used:
@@ -151,7 +151,7 @@ func (k *keeper) vacant(size int64) (name string, f File, err error) {
 	return name, f, nil
 }
 
-func (k *keeper) resize(f File, size int64) error {
+func (k *preallocator) resize(f File, size int64) error {
 	has, err := f.Size()
 	if err != nil {
 		return err

@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// rewriting is a segment in the making that will stand for several.
-type rewriting struct {
-	r     *reclaimer
+// compaction is a segment in the making that will stand for several.
+type compaction struct {
+	r     *compactor
 	segs  []*segment
 	files []File
 	out   *segment
@@ -33,10 +33,10 @@ type move struct {
 	gone    uint64 // nothing is left up to here
 }
 
-// rewrite writes what is needed of the segments, which follow each other, to a new one, and puts
+// compact writes what is needed of the segments, which follow each other, to a new one, and puts
 // that in their place. ErrNoSpace, errFixed and ErrCorrupt mean that nothing has changed.
-func (r *reclaimer) rewrite(ctx context.Context, from []candidate) (*segment, error) {
-	w := &rewriting{r: r, moved: map[uint64]move{}}
+func (r *compactor) compact(ctx context.Context, from []candidate) (*segment, error) {
+	w := &compaction{r: r, moved: map[uint64]move{}}
 	defer func() {
 		for _, s := range w.segs[:len(w.files)] {
 			r.l.files.release(s)
@@ -57,7 +57,7 @@ func (r *reclaimer) rewrite(ctx context.Context, from []candidate) (*segment, er
 	var nonce [8]byte
 	rand.Read(nonce[:]) // never fails
 	first, last := w.segs[0], w.segs[len(w.segs)-1]
-	w.out = newRewritten(r.l.dir, first.number, last.through, generation+1, binary.LittleEndian.Uint64(nonce[:]), 0)
+	w.out = newCompacted(r.l.dir, first.number, last.through, generation+1, binary.LittleEndian.Uint64(nonce[:]), 0)
 	if err := r.prepare(); err != nil {
 		return nil, err
 	}
@@ -72,8 +72,8 @@ func (r *reclaimer) rewrite(ctx context.Context, from []candidate) (*segment, er
 		return nil, err
 	}
 	w.swap()
-	r.l.stats.reclaimed.Add(uint64(len(w.segs)))
-	r.l.stats.rewritten.Add(uint64(w.out.size))
+	r.l.stats.compacted.Add(uint64(len(w.segs)))
+	r.l.stats.compactedBytes.Add(uint64(w.out.size))
 	r.l.cfg.Logger.Debug("log segments compacted", "first_segment", first.number, "last_segment", last.through, "segments", len(w.segs),
 		"bytes_before", freed, "bytes_after", w.out.size)
 	if err := r.remove(w.segs, w.files); err != nil {
@@ -83,9 +83,9 @@ func (r *reclaimer) rewrite(ctx context.Context, from []candidate) (*segment, er
 }
 
 // abandon gives up what was written; the file keeps no more than is reserved for the next one.
-func (w *rewriting) abandon(err error) error {
+func (w *compaction) abandon(err error) error {
 	r := w.r
-	name := path.Join(r.l.dir, rewriteName)
+	name := path.Join(r.l.dir, compactionName)
 	failed := errors.Join(r.spare.Close(), r.l.fs.Remove(name))
 	r.spare = nil
 	if failed != nil {
@@ -98,7 +98,7 @@ func (w *rewriting) abandon(err error) error {
 }
 
 // write writes the whole file, durably.
-func (w *rewriting) write(ctx context.Context) error {
+func (w *compaction) write(ctx context.Context) error {
 	ids := map[uint64]bool{}
 	for _, s := range w.segs {
 		s.mu.RLock()
@@ -119,7 +119,7 @@ func (w *rewriting) write(ctx context.Context) error {
 		record, trailer := w.out.footer(w.out.index, w.pos)
 		w.buf = append(append(w.buf, record...), trailer...)
 		w.pos += int64(len(record) + len(trailer))
-		w.out.index.forget()
+		w.out.index.dropOffsets()
 	}
 	if err := w.flush(0); err != nil {
 		return err
@@ -133,7 +133,7 @@ func (w *rewriting) write(ctx context.Context) error {
 }
 
 // group writes what is left of a group.
-func (w *rewriting) group(ctx context.Context, id uint64) error {
+func (w *compaction) group(ctx context.Context, id uint64) error {
 	g := w.r.l.Group(id)
 	v := g.view()
 	all, err := v.survivors(w.segs, w.files)
@@ -141,13 +141,13 @@ func (w *rewriting) group(ctx context.Context, id uint64) error {
 		return err
 	}
 	split, _ := slices.BinarySearchFunc(all, true, func(c survivor, adopted bool) int {
-		if c.adopted {
+		if c.ingested {
 			return 0
 		}
 		return -1
 	})
-	own, adopted := all[:split], all[split:]
-	var p program
+	own, ingested := all[:split], all[split:]
+	var p mergedSteps
 	for _, s := range w.segs {
 		s.mu.RLock()
 		if x := s.index[id]; x != nil {
@@ -182,8 +182,8 @@ func (w *rewriting) group(ctx context.Context, id uint64) error {
 			return err
 		}
 	}
-	for i := range adopted {
-		if err := w.entry(ctx, g, &adopted[i]); err != nil {
+	for i := range ingested {
+		if err := w.entry(ctx, g, &ingested[i]); err != nil {
 			return err
 		}
 	}
@@ -191,7 +191,7 @@ func (w *rewriting) group(ctx context.Context, id uint64) error {
 }
 
 // span writes a span: what Raft has released with gaps, what it still needs as it was.
-func (w *rewriting) span(ctx context.Context, g *Group, s step, released uint64, left []survivor) error {
+func (w *compaction) span(ctx context.Context, g *Group, s step, released uint64, left []survivor) error {
 	next := s.first
 	gap := func(last uint64) {
 		if next > last {
@@ -216,7 +216,7 @@ func (w *rewriting) span(ctx context.Context, g *Group, s step, released uint64,
 	return nil
 }
 
-func (w *rewriting) entry(ctx context.Context, g *Group, c *survivor) error {
+func (w *compaction) entry(ctx context.Context, g *Group, c *survivor) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -224,23 +224,23 @@ func (w *rewriting) entry(ctx context.Context, g *Group, c *survivor) error {
 	if err != nil {
 		return err
 	}
-	if !c.whole && w.r.l.cfg.Thin != nil {
+	if !c.keepAll && w.r.l.cfg.Thin != nil {
 		e.Data = w.r.l.cfg.Thin(e.Data, c.ordinals)
 	}
 	h := entryHead(g.id, &e)
-	if c.adopted {
-		h.kind = kindAdopted
+	if c.ingested {
+		h.kind = kindIngested
 	}
 	at := w.pos
 	if at+h.size() > maxFileBytes/2 {
-		return fmt.Errorf("compacted segment %d would be too large: %w", w.out.number, errFixed)
+		return fmt.Errorf("compacted segment %d would be too large: %w", w.out.number, errPinned)
 	}
 	w.control(h)
 	w.buf = append(append(w.buf, e.Extensions...), e.Data...)
 	w.buf = append(w.buf, padding[:h.size()-headBytes-int64(h.bodyBytes)]...)
 	w.pos = at + h.size()
-	if x := w.out.index.group(g.id); c.adopted {
-		x.adopt(c.index, uint32(at), h.size())
+	if x := w.out.index.group(g.id); c.ingested {
+		x.ingest(c.index, uint32(at), h.size())
 	} else {
 		x.entry(c.index, uint32(at), h.size())
 	}
@@ -249,7 +249,7 @@ func (w *rewriting) entry(ctx context.Context, g *Group, c *survivor) error {
 }
 
 // control writes a head.
-func (w *rewriting) control(h head) {
+func (w *compaction) control(h head) {
 	var b [headBytes]byte
 	h.put(b[:])
 	stamp(b[:], w.out.seed, blockBytes)
@@ -259,7 +259,7 @@ func (w *rewriting) control(h head) {
 
 // flush writes what is gathered if that is more than a number of bytes, and syncs a part at a time: a
 // large sync would hold up the writer's.
-func (w *rewriting) flush(atLeast int) error {
+func (w *compaction) flush(atLeast int) error {
 	if len(w.buf) <= atLeast {
 		return nil
 	}
@@ -277,11 +277,11 @@ func (w *rewriting) flush(atLeast int) error {
 }
 
 // name gives the file its name, durably. From then on it stands for the others.
-func (w *rewriting) name() error {
+func (w *compaction) name() error {
 	l := w.r.l
 	err := w.r.pulse.Each(
 		w.r.spare.Close,
-		func() error { return l.fs.Rename(path.Join(l.dir, rewriteName), w.out.name) },
+		func() error { return l.fs.Rename(path.Join(l.dir, compactionName), w.out.name) },
 	)
 	w.r.spare = nil
 	if err == nil {
@@ -294,7 +294,7 @@ func (w *rewriting) name() error {
 }
 
 // swap makes the groups look into the new segment.
-func (w *rewriting) swap() {
+func (w *compaction) swap() {
 	l := w.r.l
 	for _, g := range l.allGroups() {
 		g.moved(w)
@@ -309,7 +309,7 @@ func (w *rewriting) swap() {
 }
 
 // moved makes the group's extents those of the new segment.
-func (g *Group) moved(w *rewriting) {
+func (g *Group) moved(w *compaction) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	m := w.moved[g.id]
@@ -335,20 +335,20 @@ func (g *Group) moved(w *rewriting) {
 		}
 		g.extents = extents
 	}
-	if slices.ContainsFunc(g.adopted, here) {
+	if slices.ContainsFunc(g.ingested, here) {
 		var left event
 		if x := w.out.index[g.id]; x != nil {
-			left = x.adopted
+			left = x.ingested
 		}
-		var adopted []extent
-		for _, x := range g.adopted {
+		var ingested []extent
+		for _, x := range g.ingested {
 			if !here(x) {
-				adopted = append(adopted, x)
-			} else if n := len(adopted); left.count > 0 && (n == 0 || adopted[n-1].seg != w.out) {
-				adopted = append(adopted, extent{w.out, left.first, left.last, true})
+				ingested = append(ingested, x)
+			} else if n := len(ingested); left.count > 0 && (n == 0 || ingested[n-1].seg != w.out) {
+				ingested = append(ingested, extent{w.out, left.first, left.last, true})
 			}
 		}
-		g.adopted = adopted
+		g.ingested = ingested
 	}
 }
 

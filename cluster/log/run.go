@@ -47,9 +47,9 @@ func (l *Log) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	w := &writer{l: l, pulse: &l.activity.writer}
-	k := &keeper{l: l, pulse: &l.activity.keeper}
-	c := &reclaimer{l: l, pulse: &watchdog.Pulse{}}
-	l.start.hand(w, k)
+	k := &preallocator{l: l, pulse: &l.activity.preallocator}
+	c := &compactor{l: l, pulse: &watchdog.Pulse{}}
+	l.start.initialize(w, k)
 	s := &scrubber{l: l, pulse: &watchdog.Pulse{}}
 	ended := make(chan error, 4) // one each, though nobody listens any more
 	work := func(what string, run func(context.Context) error) {
@@ -66,7 +66,7 @@ func (l *Log) run(ctx context.Context) error {
 	work("compact log", c.run)
 	work("scrub log", func(ctx context.Context) error { s.run(ctx); return nil })
 
-	writing, keeping, reclaiming, scrubbing := watchdog.On(w.pulse), watchdog.On(k.pulse), watchdog.On(c.pulse), watchdog.On(s.pulse)
+	writing, preallocating, compacting, scrubbing := watchdog.On(w.pulse), watchdog.On(k.pulse), watchdog.On(c.pulse), watchdog.On(s.pulse)
 	tick := time.NewTicker(watchdog.Interval(l.cfg.StallTimeout))
 	defer tick.Stop()
 	rest := time.NewTicker(cacheRest)
@@ -95,8 +95,8 @@ func (l *Log) run(ctx context.Context) error {
 			// The keeper may take its time until the writer waits for it, who reclaims and who scrubs
 			// always, until the log is to stop.
 			stopping := ctx.Err() != nil
-			kept, reclaimed, scrubbed := keeping.Stalled(), reclaiming.Stalled(), scrubbing.Stalled()
-			if writing.Stalled() || kept && (l.activity.awaitsSegment.Load() || stopping) || (reclaimed || scrubbed) && stopping {
+			preallocStalled, compactStalled, scrubStalled := preallocating.Stalled(), compacting.Stalled(), scrubbing.Stalled()
+			if writing.Stalled() || preallocStalled && (l.activity.awaitsSegment.Load() || stopping) || (compactStalled || scrubStalled) && stopping {
 				err := fmt.Errorf("log made no progress for %v: %w", l.cfg.StallTimeout, ErrStalled)
 				fail(err)
 				return errors.Join(failed, err)

@@ -41,7 +41,7 @@ type item struct {
 type itemState uint8
 
 const (
-	whole   itemState = iota
+	intact  itemState = iota
 	badBody           // the head can be trusted
 	noHead            // nobody knows what stood here
 )
@@ -180,7 +180,7 @@ func scanSegment(f File, seed uint32, size int64) (*scan, error) {
 			if err != nil {
 				return nil, err
 			}
-			if err := s.look(out, pos, at); err != nil {
+			if err := s.checkUnreadableGap(out, pos, at); err != nil {
 				return nil, err
 			}
 			if at >= size {
@@ -200,10 +200,10 @@ func scanSegment(f File, seed uint32, size int64) (*scan, error) {
 	return out, nil
 }
 
-// look notes whether records may have been in [pos, at), where no whole one begins, that could have
+// checkUnreadableGap notes whether records may have been in [pos, at), where no whole one begins, that could have
 // said that they, or what stands before them, were synced. Zeros at pos say that there were none: its
 // sector was not written again since the record before it, and records leave no gaps.
-func (s *scanner) look(out *scan, pos, at int64) error {
+func (s *scanner) checkUnreadableGap(out *scan, pos, at int64) error {
 	end := s.missed(pos, at)
 	if end == 0 {
 		return nil
@@ -241,7 +241,7 @@ func (s *scan) bound() int64 { return max(s.synced, s.blind) }
 // It reports whether there was one.
 func (s *scan) cut() bool {
 	for i, it := range s.items {
-		if it.state != whole && !it.unread && it.at >= s.bound() {
+		if it.state != intact && !it.unread && it.at >= s.bound() {
 			s.items, s.end, s.stray = s.items[:i], it.at, true
 			return true
 		}
@@ -249,10 +249,10 @@ func (s *scan) cut() bool {
 	return false
 }
 
-// damaged reports whether what is left has bad items or is not all that was there.
-func (s *scan) damaged() bool {
+// corrupt reports whether what is left has bad items or is not all that was there.
+func (s *scan) corrupt() bool {
 	for _, it := range s.items {
-		if it.state != whole {
+		if it.state != intact {
 			return true
 		}
 	}

@@ -14,8 +14,8 @@ const (
 	// scrubEvery is how often a segment that nobody may ever ask for is read: disks lose little,
 	// and rather sooner than both other replicas do.
 	scrubEvery = 24 * time.Hour
-	// scrubLook is how often it is looked whether a segment's turn has come.
-	scrubLook = time.Minute
+	// scrubPollInterval is how often it is looked whether a segment's turn has come.
+	scrubPollInterval = time.Minute
 )
 
 // scrubber reads the segments that nothing is written to any more, slowly and in turn, so that
@@ -33,11 +33,11 @@ func (s *scrubber) run(ctx context.Context) {
 		return
 	}
 	s.pace = pace{ctx: ctx, rate: s.l.cfg.ScrubBytes}
-	look := time.NewTicker(scrubLook)
-	defer look.Stop()
+	poll := time.NewTicker(scrubPollInterval)
+	defer poll.Stop()
 	for {
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-ctx.Done():
 			return
 		}
@@ -81,7 +81,7 @@ func (s *scrubber) check(ctx context.Context, seg *segment) {
 		return
 	}
 	defer s.l.files.release(seg)
-	if s.whole(ctx, f, seg) || ctx.Err() != nil {
+	if s.isIntact(ctx, f, seg) || ctx.Err() != nil {
 		return
 	}
 	seg.faulty.Store(true)
@@ -94,8 +94,8 @@ func (s *scrubber) check(ctx context.Context, seg *segment) {
 	}
 }
 
-// whole tells whether all records of a segment are as they were written, the footer included.
-func (s *scrubber) whole(ctx context.Context, f File, seg *segment) bool {
+// isIntact tells whether all records of a segment are as they were written, the footer included.
+func (s *scrubber) isIntact(ctx context.Context, f File, seg *segment) bool {
 	seg.mu.RLock()
 	end, size := seg.end, seg.size
 	seg.mu.RUnlock()
@@ -129,11 +129,11 @@ func (s *scrubber) examine(f File, seg *segment, g *Group) {
 	if err != nil && !errors.Is(err, ErrCorrupt) {
 		s.l.cfg.Logger.Warn("cannot determine whether the group needs the corrupt data", "segment", seg.number, "group", g.id, "error", err)
 	}
-	read := reclaimer{l: s.l, pace: s.pace}
+	read := compactor{l: s.l, pace: s.pace}
 	for i := range needed {
-		p := place{group: g, index: needed[i].index, seg: seg, adopted: needed[i].adopted}
+		p := location{group: g, index: needed[i].index, seg: seg, ingested: needed[i].ingested}
 		if _, err := read.try(f, p, needed[i].offset); err != nil {
-			s.l.blame(p, err)
+			s.l.reportBackgroundCorruption(p, err)
 			return
 		}
 	}

@@ -20,7 +20,7 @@ const (
 	lockName       = "LOCK"
 	headerCopy     = 2048 // where the header stands again
 	headerBytes    = 48
-	rewriteName    = "rewrite.tmp"
+	compactionName = "rewrite.tmp"
 	minSegment     = 64 << 10
 	maxSegment     = 1 << 30
 	maxFileBytes   = 1<<32 - 1 // offsets have 32 bits
@@ -50,14 +50,14 @@ type segment struct {
 	lost bool // damaged, and nobody knows whose: it goes on saying so
 	left bool // damaged or not to be read everywhere: it is neither written to nor sealed any more
 
-	mu      sync.RWMutex
-	index   index
-	end     int64     // no record ends behind it
-	size    int64     // of the file
-	sealed  bool      // nothing is written to it any more
-	checked time.Time // when all of it was read or written last; zero: not since Open
-	spoiled time.Time // when damage was met in it last that its group had to live with
-	judged  judged
+	mu        sync.RWMutex
+	index     index
+	end       int64     // no record ends behind it
+	size      int64     // of the file
+	sealed    bool      // nothing is written to it any more
+	checked   time.Time // when all of it was read or written last; zero: not since Open
+	corruptAt time.Time // when damage was met in it last that its group had to live with
+	liveness  liveness
 
 	faulty atomic.Bool // damage was met in it: the file is not used again
 
@@ -66,11 +66,11 @@ type segment struct {
 }
 
 func newSegment(dir string, number, nonce uint64, allocated int64) *segment {
-	return newRewritten(dir, number, number, 0, nonce, allocated)
+	return newCompacted(dir, number, number, 0, nonce, allocated)
 }
 
-// newRewritten returns a segment that stands for those from number to through.
-func newRewritten(dir string, number, through uint64, generation uint32, nonce uint64, allocated int64) *segment {
+// newCompacted returns a segment that stands for those from number to through.
+func newCompacted(dir string, number, through uint64, generation uint32, nonce uint64, allocated int64) *segment {
 	var b [16]byte
 	binary.LittleEndian.PutUint64(b[:], number)
 	binary.LittleEndian.PutUint64(b[8:], nonce)
@@ -150,7 +150,7 @@ func parseHeaderBlock(dir string, b []byte) (*segment, error) {
 		if through < number {
 			break
 		}
-		return newRewritten(dir, number, through, le.Uint32(h[40:]), le.Uint64(h[20:]), int64(le.Uint32(h[28:]))), nil
+		return newCompacted(dir, number, through, le.Uint32(h[40:]), le.Uint64(h[20:]), int64(le.Uint32(h[28:]))), nil
 	}
 	return nil, fmt.Errorf("invalid segment header: %w", ErrCorrupt)
 }

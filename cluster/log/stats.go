@@ -50,12 +50,12 @@ func (l *Log) Stats() Stats {
 		CacheBytes:  l.recent.bytes() + l.ahead.bytes(),
 		CacheHits:   l.stats.hits.Load(),
 		CacheMisses: l.stats.misses.Load(),
-		Reclaimed:   l.stats.reclaimed.Load(),
-		Rewritten:   l.stats.rewritten.Load(),
+		Reclaimed:   l.stats.compacted.Load(),
+		Rewritten:   l.stats.compactedBytes.Load(),
 		Reused:      l.stats.reused.Load(),
-		Judging:     time.Duration(l.stats.judging.Load()),
+		Judging:     time.Duration(l.stats.livenessTime.Load()),
 		Scrubbed:    l.stats.scrubbed.Load(),
-		Damages:     l.stats.damages.Load(),
+		Damages:     l.stats.corruptions.Load(),
 		Full:        l.stats.full.Load(),
 	}
 }
@@ -75,8 +75,8 @@ func (l *Log) Usage() Usage {
 	for _, s := range l.segments {
 		s.mu.RLock()
 		u.Bytes += s.size
-		if s.judged.known {
-			u.LiveBytes += s.judged.need
+		if s.liveness.known {
+			u.LiveBytes += s.liveness.need
 		} else {
 			u.LiveBytes += s.size
 		}
@@ -104,11 +104,11 @@ func (l *Log) GroupBytes() map[uint64]int64 {
 type stats struct {
 	syncs, entries, bytes, hits, misses atomic.Uint64
 
-	reclaimed, rewritten, reused atomic.Uint64
-	damages, scrubbed            atomic.Uint64
-	judging                      atomic.Int64
-	full                         atomic.Bool
-	times                        Times
+	compacted, compactedBytes, reused atomic.Uint64
+	corruptions, scrubbed             atomic.Uint64
+	livenessTime                      atomic.Int64
+	full                              atomic.Bool
+	times                             Times
 }
 
 func (s *stats) commit(bytes int64, took time.Duration) {

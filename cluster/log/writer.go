@@ -97,7 +97,7 @@ func (l *Log) take(batch []*request) []*request {
 func (w *writer) stage(ctx context.Context, r *request) error {
 	g := r.group
 	k, index, err := r.plan()
-	stores := r.kind == requestAppend || r.kind == requestAdopt
+	stores := r.kind == requestAppend || r.kind == requestIngest
 	if err != nil || !stores && k == 0 {
 		r.done <- err
 		return nil
@@ -122,9 +122,9 @@ func (w *writer) stage(ctx context.Context, r *request) error {
 	case requestDelete, requestDrop:
 		w.effects = append(w.effects, effect{group: g, req: r})
 		return nil
-	case requestAdopt:
+	case requestIngest:
 		w.append(r)
-		w.effects = append(w.effects, effect{group: g, kind: kindAdopted, req: r})
+		w.effects = append(w.effects, effect{group: g, kind: kindIngested, req: r})
 		return nil
 	}
 	w.append(r)
@@ -147,7 +147,7 @@ func (r *request) plan() (kind, uint64, error) {
 	switch r.kind {
 	case requestDrop:
 		return kindDrop, 0, nil
-	case requestAdopt:
+	case requestIngest:
 		return 0, 0, nil
 	case requestDelete:
 		first, last := max(r.min, t.released+1), min(r.max, t.last)
@@ -197,7 +197,7 @@ func (w *writer) room(ctx context.Context, bytes int64, stores bool) error {
 	}
 	next := w.ready
 	var file File
-	err := w.l.patient(ctx, func() (err error) {
+	err := w.l.retryOpen(ctx, func() (err error) {
 		file, err = w.l.files.acquire(next)
 		return err
 	})
@@ -251,7 +251,7 @@ func (w *writer) enter(ctx context.Context, next *segment, file File) error {
 	next.mu.Lock()
 	next.end = next.size
 	next.mu.Unlock()
-	w.l.adopt(next)
+	w.l.addSegment(next)
 	w.seg, w.file = next, file
 	w.pos, w.synced, w.start = blockBytes, blockBytes, blockBytes
 	w.put(begin)
@@ -306,7 +306,7 @@ func (w *writer) commit() error {
 		}
 	}
 	if len(w.effects) > 0 {
-		w.l.stir()
+		w.l.wakeCompactor()
 	}
 	clear(w.effects)
 	w.effects = w.effects[:0]
@@ -376,9 +376,9 @@ func (e *effect) show(seg *segment) {
 			x.entry(e.req.logs[i].Index, f.offset, f.bytes)
 			g.appended.Add(uint64(f.bytes))
 		}
-	case kindAdopted:
+	case kindIngested:
 		for i, f := range e.req.frames {
-			x.adopt(e.req.logs[i].Index, f.offset, f.bytes)
+			x.ingest(e.req.logs[i].Index, f.offset, f.bytes)
 		}
 	default:
 		x.control(e.kind, e.index)
@@ -390,12 +390,12 @@ func (e *effect) show(seg *segment) {
 	case kindEntry:
 		g.log.recent.add(g.id, false, e.req.logs...)
 		g.appendedLocked(seg, e.req.logs[0].Index, uint64(len(e.req.logs)))
-	case kindAdopted:
+	case kindIngested:
 		first, last := e.req.logs[0].Index, e.req.logs[0].Index
 		for _, b := range e.req.logs {
 			first, last = min(first, b.Index), max(last, b.Index)
 		}
-		g.adoptedLocked(seg, first, last)
+		g.ingestedLocked(seg, first, last)
 		g.log.recent.add(g.id, true, e.req.logs...)
 	default:
 		g.controlLocked(e.kind, e.index)

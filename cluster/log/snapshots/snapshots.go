@@ -60,7 +60,7 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	}
 	var (
 		list    []*raft.SnapshotMeta
-		damaged error
+		corrupt error
 	)
 	for _, f := range folders {
 		if !f.IsDir() || strings.HasSuffix(f.Name(), unfinished) {
@@ -69,7 +69,7 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 		switch meta, err := s.meta(f.Name()); {
 		case errors.Is(err, fs.ErrNotExist): // it is being removed, for there are newer ones
 		case errors.Is(err, log.ErrCorrupt):
-			damaged = err
+			corrupt = err
 		case err != nil:
 			return nil, fmt.Errorf("list snapshots: %w", err)
 		default:
@@ -77,7 +77,7 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 		}
 	}
 	if len(list) == 0 {
-		return nil, damaged
+		return nil, corrupt
 	}
 	slices.SortFunc(list, func(a, b *raft.SnapshotMeta) int {
 		return cmp.Or(cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index), cmp.Compare(b.ID, a.ID))
@@ -93,7 +93,7 @@ func (s *Store) meta(id string) (*raft.SnapshotMeta, error) {
 		err = json.Unmarshal(b, meta)
 	}
 	if err != nil {
-		return nil, judge(id, err)
+		return nil, classifyError(id, err)
 	}
 	if meta.Version > raft.SnapshotVersionMax {
 		return nil, fmt.Errorf("snapshot %s has format version %d, but this node supports up to %d; upgrade this node", id, meta.Version, raft.SnapshotVersionMax)
@@ -105,14 +105,14 @@ func (s *Store) meta(id string) (*raft.SnapshotMeta, error) {
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, content, err := s.FileSnapshotStore.Open(id)
 	if err != nil {
-		return nil, nil, judge(id, err)
+		return nil, nil, classifyError(id, err)
 	}
 	return meta, content, nil
 }
 
-// judge tells damage, which stays, from what keeps this process from reading now: no descriptor, no
+// classifyError tells damage, which stays, from what keeps this process from reading now: no descriptor, no
 // memory, no permission.
-func judge(id string, err error) error {
+func classifyError(id string, err error) error {
 	errno, refused := errors.AsType[syscall.Errno](err)
 	if refused && errno != syscall.EIO && errno != syscall.ENOENT {
 		return fmt.Errorf("snapshot %s: %w", id, err)

@@ -17,33 +17,33 @@ import (
 
 // Verify reads the snapshots below dir, and changes nothing there. It returns how many there are; an
 // error that is log.ErrCorrupt names those that are damaged.
-func Verify(dir string) (whole int, err error) {
+func Verify(dir string) (intact int, err error) {
 	missing := each(dir, func(_ uint64, wrong error) {
 		if wrong == nil {
-			whole++
+			intact++
 		}
 		err = errors.Join(err, wrong)
 	})
-	return whole, errors.Join(err, missing)
+	return intact, errors.Join(err, missing)
 }
 
 // Reach reads them, too, and returns up to which entry the newest whole one goes, and the newest damaged one; 0: there is none.
-func Reach(dir string) (whole, damaged uint64, err error) {
+func Reach(dir string) (intact, corrupt uint64, err error) {
 	missing := each(dir, func(index uint64, wrong error) {
 		switch {
 		case wrong == nil:
-			whole = max(whole, index)
+			intact = max(intact, index)
 		case errors.Is(wrong, log.ErrCorrupt):
-			damaged = max(damaged, index)
+			corrupt = max(corrupt, index)
 		default:
 			err = errors.Join(err, wrong)
 		}
 	})
-	return whole, damaged, errors.Join(err, missing)
+	return intact, corrupt, errors.Join(err, missing)
 }
 
 // each tells of each snapshot up to which entry it goes, and what is wrong with it.
-func each(dir string, tell func(index uint64, wrong error)) error {
+func each(dir string, visit func(index uint64, wrong error)) error {
 	folders, err := os.ReadDir(filepath.Join(dir, "snapshots"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -58,9 +58,9 @@ func each(dir string, tell func(index uint64, wrong error)) error {
 		}
 		wrong := verify(filepath.Join(dir, "snapshots", f.Name()))
 		if wrong != nil {
-			wrong = judge(f.Name(), wrong)
+			wrong = classifyError(f.Name(), wrong)
 		}
-		tell(index, wrong)
+		visit(index, wrong)
 	}
 	return nil
 }
