@@ -12,13 +12,13 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// ingestSyncBytes is what is adopted between two syncs; a broken transfer goes on behind
-// the last one.
+// ingestSyncBytes is how much payload is ingested between two syncs. An interrupted transfer resumes after the
+// last sync.
 const ingestSyncBytes = 4 << 20
 
 var errSuperseded = errors.New("snapshot transfer was superseded by a newer transfer")
 
-// snapshotPayload is what this group's snapshots carry beside the state. It implements
+// snapshotPayload sends and receives the message bodies that accompany this group's snapshots. It implements
 // peer.Bodies.
 type snapshotPayload struct {
 	group *Group
@@ -26,19 +26,19 @@ type snapshotPayload struct {
 	mu       sync.Mutex
 	number   int    // of the transfer that is being received
 	term     uint64 // of the leader that sends
-	received uint64 // by transfers of that term, all up to here
+	received uint64 // transfers in that term have stored all bodies up to this index
 }
 
-// liveEntry is an entry with messages, and which.
+// liveEntry is an entry and the ordinals of its unsettled messages.
 type liveEntry struct {
 	index    uint64
 	ordinals []uint32
 }
 
-// Send reads the bodies of what has messages now. What had some when the snapshot
-// was taken and has none any more was settled by what follows it in the log: the
-// receiver cannot come to lead, nor read a message, before it has applied that. So it is with what
-// this replica awaits itself: it may need the receiver to commit what settles that.
+// Send sends the bodies of the entries that have unsettled messages now. An entry may have had unsettled messages
+// when the snapshot was taken and have none now. Later log entries settled those messages, and the receiver cannot
+// become leader or read a message before it has applied them. The same holds for the entries whose settlement this
+// replica is still awaiting: it may need the receiver to commit that settlement.
 func (b *snapshotPayload) Send(serverID string, have, through uint64, to func(index, term uint64, payload []byte) error) (settledBy uint64, err error) {
 	g := b.group
 	g.holds.begin(serverID, through)
@@ -60,7 +60,7 @@ func (b *snapshotPayload) send(e liveEntry, to func(index, term uint64, payload 
 		if b.group.fsm.needs(e.index) {
 			return err
 		}
-		return nil // reclaimed: settled since it was looked up, or by what is yet to be applied
+		return nil // compacted: settled since the lookup, or by an entry that is not applied yet
 	}
 	if err != nil {
 		return err
@@ -68,8 +68,8 @@ func (b *snapshotPayload) send(e liveEntry, to func(index, term uint64, payload 
 	return to(e.index, term, queue.Thin(payload, e.ordinals))
 }
 
-// Receive begins to adopt the bodies of a snapshot. It goes on where the same leader's last one
-// ended; another leader may not know yet that what was left out is settled.
+// Receive starts to ingest a snapshot payload. It resumes the previous transfer only if that came from the same
+// leader, because another leader may not know yet that the omitted messages are settled.
 func (b *snapshotPayload) Receive(term uint64) peer.BodySink {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -80,7 +80,7 @@ func (b *snapshotPayload) Receive(term uint64) peer.BodySink {
 	return &payloadSink{payload: b, number: b.number}
 }
 
-// payloadSink adopts bodies into the group's log.
+// payloadSink ingests a snapshot payload into the group's log.
 type payloadSink struct {
 	payload *snapshotPayload
 	number  int
@@ -88,8 +88,8 @@ type payloadSink struct {
 	pending int // bytes
 }
 
-// Have is what the state machine has applied: its bodies are all here; and what
-// earlier transfers brought.
+// Have returns the index up to which this replica has all bodies, because it has applied the entries or received
+// them in an earlier transfer.
 func (s *payloadSink) Have() uint64 {
 	s.payload.mu.Lock()
 	defer s.payload.mu.Unlock()
@@ -113,7 +113,7 @@ func (s *payloadSink) Adopt(index, term uint64, payload []byte) error {
 	return s.sync()
 }
 
-// checkCurrent tells whether no other transfer has begun since.
+// checkCurrent fails if a newer transfer has started.
 func (s *payloadSink) checkCurrent() error {
 	s.payload.mu.Lock()
 	defer s.payload.mu.Unlock()
@@ -139,7 +139,7 @@ func (s *payloadSink) sync() error {
 	return nil
 }
 
-// Finish makes all durable: the bodies, and what the state may lack.
+// Finish makes the received bodies and settledBy durable.
 func (s *payloadSink) Finish(settledBy uint64) error {
 	if err := s.checkCurrent(); err != nil {
 		return err
@@ -150,11 +150,11 @@ func (s *payloadSink) Finish(settledBy uint64) error {
 	return s.payload.group.awaitSettlement(settledBy)
 }
 
-// keySettledBy is where a replica keeps up to which entry its state may count
-// messages whose bodies were not sent, because they were settled.
+// keySettledBy stores the index by which all messages are settled whose bodies the sender omitted. Until that
+// entry is applied, the state may still count them as unsettled.
 var keySettledBy = []byte("SettledBy")
 
-// awaitSettlement notes that durably, before Raft has the snapshot.
+// awaitSettlement stores settledBy durably, before Raft installs the snapshot.
 func (g *Group) awaitSettlement(settledBy uint64) error {
 	known, err := storedNumber(g.stable, keySettledBy)
 	if err != nil {

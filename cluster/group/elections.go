@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// elections counts those of the last hour, by the minute.
+// elections counts the elections of the last hour, in one bucket per minute.
 type elections struct {
 	mu      sync.Mutex
 	term    uint64 // of the last leader; 0: none was heard of yet
@@ -15,7 +15,8 @@ type elections struct {
 	}
 }
 
-// recordLeader notes that somebody leads in a term. Whom a replica hears of first may have been elected long before.
+// recordLeader records that a term has a leader. The first leader that a replica sees is not counted, because it
+// may have been elected long ago.
 func (e *elections) recordLeader(term uint64, now time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -30,7 +31,7 @@ func (e *elections) recordLeader(term uint64, now time.Time) {
 	e.term = max(e.term, term)
 }
 
-// lastHour is how many there were in the last hour.
+// lastHour returns the number of elections in the last hour.
 func (e *elections) lastHour(now time.Time) (n uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// fail hears of what could not be written. A disk that fails ends Run, as it ends the log's: the process is to end,
-// and others take over. One that is full has room again some day.
+// fail handles a failed snapshot write. A disk failure ends Run, as it does for the log, so that the process exits
+// and other nodes take over. A full disk does not, because space may become free again.
 func (h *Host) fail(group uint64, err error) {
 	if !errors.Is(err, syscall.EIO) && !errors.Is(err, syscall.EROFS) { // as a file system becomes that has failed
 		return
@@ -22,10 +22,11 @@ func (h *Host) fail(group uint64, err error) {
 	}
 }
 
-// failureStopTimeout bounds the end of the groups when a disk fails: it may hang.
+// failureStopTimeout limits how long the host waits for its groups to stop after a disk failure. The disk may
+// hang.
 const failureStopTimeout = 5 * time.Second
 
-// watchedSnapshots are a group's snapshots, of which the host hears when the disk does not take them.
+// watchedSnapshots is a snapshot store that reports write errors to the host.
 type watchedSnapshots struct {
 	raft.SnapshotStore
 	failed func(error)

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// Figures are what is measured of a replica, for monitoring. Reading them waits for
-// nothing that is applied, written or sent.
+// Figures are the statistics of a replica, for monitoring. Reading them never waits for an apply, a disk write or
+// the network.
 type Figures struct {
 	Group     uint64
 	Leading   bool
@@ -41,7 +41,7 @@ type Follower struct {
 	Heard    time.Time // when that was; zero: not yet
 }
 
-// Figures returns what is measured of this replica.
+// Figures returns the statistics of this replica.
 func (g *Group) Figures() Figures {
 	f := Figures{
 		Group: g.id, Leading: g.raft.State() == raft.Leader, Leader: g.Leader(),
@@ -89,15 +89,15 @@ func (g *Group) Lacks(last uint64) (bytes int64, since time.Time) {
 	return g.growth.behind(last), next.AppendedAt
 }
 
-// HostFigures are what is measured of all replicas of a node together.
+// HostFigures are the combined statistics of all replicas on a node.
 type HostFigures struct {
-	Damaged int           // replicas that are closed because their data is damaged, to be rebuilt
-	Rebuilt uint64        // that have begun anew for that reason, since the process started
+	Damaged int           // corrupt replicas that are closed until they can resynchronize
+	Rebuilt uint64        // replicas reopened to resynchronize since the process started
 	Answers log.Histogram // how long batches that were proposed here took until they were applied
 	Applied log.Histogram // how long replicas here took to apply what was committed together
 }
 
-// Figures returns what is measured of all replicas together.
+// Figures returns the combined statistics of all replicas.
 func (h *Host) Figures() HostFigures {
 	return HostFigures{Damaged: len(h.Damaged()), Rebuilt: h.rebuilt.Load(), Answers: h.answers.Histogram(), Applied: h.applied.Histogram()}
 }

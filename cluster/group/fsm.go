@@ -25,8 +25,8 @@ type fsm struct {
 	growth     *growth
 	took       *log.Times  // to apply what was committed together
 	onCorrupt  func(error) // must not block
-	onTooNew   func(error) // likewise: a newer build is needed
-	restoreErr error       // why the last Restore failed: of Raft's goroutine that restores
+	onTooNew   func(error) // the data requires a newer version; must not block
+	restoreErr error       // why the last Restore failed; owned by the Raft goroutine that restores
 
 	mu      sync.Mutex
 	state   *queue.State
@@ -35,10 +35,10 @@ type fsm struct {
 	halted  error // level.ErrUnknown, errDamaged, or log.NoDescriptor: nothing is applied any more
 }
 
-// awaited are entries that have unsettled messages by a state that was restored,
-// and no body: they were settled by what follows the snapshot, and reclaimed, on the
-// node that sent it, or here before a restart. No message is read before that is
-// applied: only a leader reads, who has applied all that was ever committed.
+// awaited lists the entries that have unsettled messages according to a restored snapshot, but no body. Entries
+// after the snapshot settled them, and they were compacted on the node that sent the snapshot, or on this node
+// before a restart. No message is read before those entries are applied: only a leader reads, and a leader has
+// applied everything that was ever committed.
 type awaited struct {
 	settledBy uint64   // once this entry is applied nothing may be missing
 	entries   []uint64 // ascending
@@ -130,8 +130,8 @@ func (f *fsm) stop(cause error) {
 	}
 }
 
-// checkAwaited looks whether what is awaited has been settled, once it must have been.
-// The caller holds mu.
+// checkAwaited verifies that the awaited entries are settled, once the log is applied up to settledBy. The caller
+// holds mu.
 func (f *fsm) checkAwaited() error {
 	if f.halted != nil || f.awaited.settledBy == 0 || f.last < f.awaited.settledBy {
 		return nil
@@ -161,9 +161,9 @@ func (f *fsm) complete() error {
 	return nil
 }
 
-// settleBodiless lists what finishes with the messages that are awaited to be settled: those of entries that are not here,
-// and those that were left out of bodies which came with a snapshot. It reads all of these: what is damaged is not taken
-// for settled.
+// settleBodiless returns commands that settle the messages without a body: those of missing entries, and those
+// omitted from a snapshot payload. It reads each of these entries, so that corruption is not mistaken for
+// settlement.
 func (f *fsm) settleBodiless(ctx context.Context) ([]queue.Command, error) {
 	f.mu.Lock()
 	last, awaited := f.last, f.awaited.entries
@@ -212,13 +212,13 @@ func (f *fsm) settleBodiless(ctx context.Context) ([]queue.Command, error) {
 	return f.state.Settling(lost), nil
 }
 
-// live tells whether an entry has an unsettled message. The caller holds mu.
-func (f *fsm) live(index uint64) (lives bool) {
+// live reports whether an entry has an unsettled message. The caller holds mu.
+func (f *fsm) live(index uint64) (found bool) {
 	f.state.LiveEntries(index, index, func(uint64, []uint32) bool {
-		lives = true
+		found = true
 		return false
 	})
-	return lives
+	return found
 }
 
 // LiveEntries implements log.Live. What was not applied yet is all needed, whatever
@@ -297,8 +297,8 @@ func (f *fsm) restore(r io.Reader) error {
 	return f.checkAwaited()
 }
 
-// awaitSettlement notes that a state to be restored may count messages whose entries are not
-// here, until it has come to settledBy.
+// awaitSettlement records that a restored state may count messages whose entries are missing, until it has applied
+// the log up to settledBy.
 func (f *fsm) awaitSettlement(settledBy uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

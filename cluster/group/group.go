@@ -24,7 +24,7 @@ const (
 	proposeTimeout = 10 * time.Second
 	// barrierTimeout bounds the wait of a new leader for its own log.
 	barrierTimeout = 10 * time.Second
-	// responseTimeout is how long a replica that stops waits for its last answers before it is silent.
+	// responseTimeout is how long a stopping replica waits for Raft's last responses before it closes its transport.
 	responseTimeout = 15 * time.Second
 	// barrierPause is how long a leader whose barrier failed waits before another.
 	barrierPause = 100 * time.Millisecond
@@ -34,7 +34,7 @@ const (
 type Group struct {
 	id               uint64
 	host             *Host
-	epoch            uint64 // of the group: see Life
+	epoch            uint64 // recovery epoch; see Life
 	raft             *raft.Raft
 	fsm              *fsm
 	growth           *growth
@@ -47,7 +47,7 @@ type Group struct {
 	transfers        transfers
 	learners         learners
 	pendingRemoval   voterRemoval
-	transferRequests chan string        // wakes drift with a transfer target; "": the preferred node
+	transferRequests chan string        // wakes rebalance with a transfer target; "": the preferred node
 	retire           context.CancelFunc // ends run; guarded by the host's mu, nil before it runs
 	openedIn         uint64             // term
 	elections        elections          // of the last hour
@@ -126,7 +126,7 @@ func (g *Group) begin() bool {
 	return !g.stopping
 }
 
-// callRaft waits for what Raft answers to a request other than a proposal.
+// callRaft makes a Raft request other than a proposal, and waits for the result.
 func (g *Group) callRaft(request func() raft.Future) error {
 	if !g.begin() {
 		return errStopping
@@ -135,7 +135,7 @@ func (g *Group) callRaft(request func() raft.Future) error {
 	return request().Error()
 }
 
-// deliverResults passes Raft's answers on, in order, until the group is closed.
+// deliverResults passes the results of proposals to their callbacks, in order, until the group is closed.
 func (g *Group) deliverResults() {
 	for {
 		select {
@@ -317,8 +317,7 @@ func (g *Group) lead(ctx context.Context) {
 	g.host.cfg.Lead(ctx, g, term)
 }
 
-// stop hands the leadership over, if this node has it, takes a last snapshot, and
-// shuts Raft down.
+// stop transfers leadership if this node has it, takes a final snapshot, and shuts Raft down.
 func (g *Group) stop() error {
 	// Nothing keeps Raft's answers for ever: neither those who hear it, nor an entry that it waits to read.
 	defer time.AfterFunc(responseTimeout, func() {
@@ -360,7 +359,7 @@ func (g *Group) stop() error {
 	return nil
 }
 
-// transferToAnyVoter moves the leadership to another node, within a bound.
+// transferToAnyVoter transfers leadership to another voter. It takes a bounded time.
 func (g *Group) transferToAnyVoter(ctx context.Context) error {
 	voters := g.Status().Replicas
 	if len(voters) < 2 {

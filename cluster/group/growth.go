@@ -22,9 +22,9 @@ type growth struct {
 	size             int       // its bytes
 	takenAt          time.Time // when it was taken; zero: before the start
 	marks            []mark    // now and then, ascending
-	idleCheckPending bool      // rested will look
+	idleCheckPending bool      // checkIdle is scheduled
 	empty            bool      // the state has no messages
-	idleAt           mark      // where the group was last found at rest with a needless log
+	idleAt           mark      // where the group was last found idle with an unneeded log
 	cleared          int64     // end.bytes when it last let go of all its log
 }
 
@@ -37,7 +37,7 @@ type mark struct {
 
 const (
 	entryBytes = 64 // what an entry costs beside its data, about
-	// idleTime is how long nothing is applied in a group at rest.
+	// idleTime is how long a group must apply nothing to count as idle.
 	idleTime = 10 * time.Second
 	// marksKept is how many parts the trailing bytes are told apart in.
 	marksKept = 32
@@ -62,7 +62,7 @@ func (g *growth) add(index uint64, bytes int) {
 	}
 }
 
-// checkDue lets the group know when a snapshot is due; empty says that its state has no messages.
+// checkDue signals the group if a snapshot is due. empty means that the state has no messages.
 func (g *growth) checkDue(empty bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -83,8 +83,9 @@ func (g *growth) signal() {
 	}
 }
 
-// scheduleIdleCheck sees to it that a group which has come to scheduleIdleCheck lets go of its log: publishers may wait for just
-// that room. What is less than is kept in any case is not worth a snapshot. The caller holds mu.
+// scheduleIdleCheck makes sure that an idle group releases its log, because publishers may be blocked on exactly
+// that disk space. A log smaller than the part that is always retained is not worth a snapshot. The caller holds
+// mu.
 func (g *growth) scheduleIdleCheck() {
 	worth := g.end.bytes-g.last.bytes >= max(g.limits.Trailing, int64(g.size)) || g.logUnneeded()
 	if g.idleCheckPending || !worth {
@@ -95,13 +96,13 @@ func (g *growth) scheduleIdleCheck() {
 	time.AfterFunc(idleTime, func() { g.checkIdle(entries) })
 }
 
-// logUnneeded tells whether the log is of no use to a follower that lags: a snapshot has no bodies to
-// bring along, and is less to send. The caller holds mu.
+// logUnneeded reports whether a lagging follower is better served by a snapshot than by the log: the snapshot has
+// no payload and is smaller. The caller holds mu.
 func (g *growth) logUnneeded() bool {
 	return g.empty && g.end.bytes-g.cleared >= max(g.limits.TrailingEmpty, int64(g.size))
 }
 
-// checkIdle looks whether nothing was applied since there were so many entries.
+// checkIdle requests a snapshot if nothing was applied since the entry count had the given value.
 func (g *growth) checkIdle(entries uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -23,14 +23,14 @@ type Entries interface {
 	// Payload is the data of an entry, also of one that Raft has released. It is immutable. fromDisk says
 	// that it had to be read from there.
 	Payload(index uint64) (payload []byte, fromDisk bool, err error)
-	// Body is Payload with the entry's term; raft.ErrLogNotFound: it was reclaimed.
+	// Body is Payload with the entry's term; raft.ErrLogNotFound: it was compacted.
 	Body(index uint64) (term uint64, payload []byte, err error)
 	// Has tells whether there is such a Body, without reading it.
 	Has(index uint64) bool
-	// Adopt stores a Body that came from elsewhere; it is durable after SyncAdopted.
+	// Adopt ingests a Body from a snapshot payload. It is durable after SyncAdopted.
 	Adopt(index, term uint64, payload []byte) error
 	SyncAdopted() error
-	// Adopted tells whether there are such Bodies.
+	// Adopted reports whether the log holds ingested Bodies.
 	Adopted() bool
 	// SetLive says whom to ask which released entries are still needed.
 	SetLive(log.Live)
@@ -43,15 +43,15 @@ type Transport interface {
 	Attach(*raft.Raft, raft.LogStore)
 	// Lease is until when nobody else can lead the group, zero when somebody may.
 	Lease() time.Time
-	// Yield says whether this node refuses to be handed the leadership.
+	// Yield sets whether this node refuses leadership transfers.
 	Yield(bool)
 	// LastIndex is how far a follower's log reached, and when that was asked.
 	LastIndex(serverID string) (index uint64, at time.Time)
-	// Carry says whose bodies go with snapshots, OnExpel who takes replicas out of
-	// the group, both before raft.NewRaft.
+	// Carry sets the handler for snapshot payloads, and OnExpel the function that removes a replica from the group.
+	// Both are called before raft.NewRaft.
 	Carry(peer.Bodies)
-	// Live says of which life the replica is, before raft.NewRaft: nobody of another is heard.
-	Live(life uint64)
+	// Live sets the replica's recovery epoch, before raft.NewRaft. Messages from other epochs are rejected.
+	Live(epoch uint64)
 	OnExpel(func(serverID string) error)
 	// Leader is the group's leader or "". It stays current while Raft is blocked on the disk.
 	Leader() string
@@ -69,17 +69,17 @@ type Config struct {
 	// Lead runs while this node leads a group: the log is applied up to the
 	// start of term. It must return soon after ctx ends.
 	Lead func(ctx context.Context, g *Group, term uint64)
-	// Resign is called before the leadership of a group is handed over; what it has
-	// logged when it returns reaches the next leader. stay hears that this node leads
-	// on. Nil: there is nothing to do.
+	// Resign is called before a leadership transfer. Whatever it has logged by the time it returns reaches the next
+	// leader. stay is called if this node remains the leader. Resign may be nil.
 	Resign func(ctx context.Context, group uint64) (stay func())
-	// Life is the present life of a group, Queues those that are defined in it. Without them every group has one life.
+	// Life returns a group's current recovery epoch, and Queues the queues defined in the group. Without them, every
+	// group stays in epoch 0.
 	Life   func(group uint64) Life
 	Queues func(group uint64) []queue.ID
 	// Applied hears which queues an entry touched; it must not block.
 	Applied func(group uint64, touched []queue.ID)
-	// Replicas lists the nodes that may lead a group; Expel asks one of them to take
-	// this node out of its voters. Without them a damaged replica stays closed.
+	// Replicas lists the nodes that may lead a group. Expel asks one of them to remove this node from the voters.
+	// Without them, a corrupt replica stays closed.
 	Replicas func(group uint64) []string
 	Expel    func(ctx context.Context, serverID string, group uint64) error
 	// Wipe makes all void that is kept of a group: its log and its snapshots, but not
@@ -89,7 +89,7 @@ type Config struct {
 	Forgot func(group uint64) bool
 	// Preferred names the node that should lead a group; "" when that is not known.
 	Preferred func(group uint64) string
-	// Yields tells which nodes are known to take no leadership now; nil: none.
+	// Yields reports whether a node is known to be ineligible for leadership. Nil means that all nodes are eligible.
 	Yields func(serverID string) bool
 
 	SnapshotLimits   SnapshotLimits
@@ -125,18 +125,18 @@ type Host struct {
 	groups     map[uint64]*Group
 	opening    map[uint64]*Group        // being opened, or closed to be opened again; nil before there is one
 	opened     sync.Cond                // some are not opening any more; on mu
-	discarding map[uint64]*discardState // replicas that are given up
+	discarding map[uint64]*discardState // replicas that are being discarded
 	gone       map[uint64]bool          // there is nothing of these groups here
-	tooNew     map[uint64]error         // replicas that need a newer build
+	tooNew     map[uint64]error         // replicas whose data requires a newer version
 	ctx        context.Context          // of Run; nil before
 	running    sync.WaitGroup
 	moving     sync.Mutex // one transfer of leadership at a time
 
-	ineligible bool // Yield's; under mu
+	ineligible bool // for leadership; set by Yield, guarded by mu
 
 	failed  chan error // why Run is to end
 	failing atomic.Bool
-	rebuilt atomic.Uint64 // damaged replicas that have begun anew
+	rebuilt atomic.Uint64 // replicas that were reopened to resynchronize
 	answers log.Times     // from a proposal to its answer
 	applied log.Times     // of entries that were committed together, by any replica here
 }
@@ -182,7 +182,7 @@ func NewHost(cfg Config) (*Host, error) {
 	return h, nil
 }
 
-// Run serves the groups until ctx ends, or a disk fails, then hands leaderships over and stops them.
+// Run serves the groups until ctx ends or a disk fails. It then transfers their leadership and stops them.
 func (h *Host) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -263,8 +263,8 @@ func (h *Host) Comes(id uint64) bool {
 	return h.groups[id] == nil && h.discarding[id] == nil && h.tooNew[id] == nil
 }
 
-// Leader tells what this node's replica of a group knows of its leader; hosted
-// is false when there is none here, or one that others have outlived.
+// Leader returns a group's leader as this node's replica knows it. hosted is false if this node has no replica, or
+// a stale one from an earlier recovery epoch.
 func (h *Host) Leader(id uint64) (serverID string, hosted bool) {
 	g, ok := h.Group(id)
 	if !ok || !g.Lives() {
@@ -273,10 +273,9 @@ func (h *Host) Leader(id uint64) (serverID string, hosted bool) {
 	return g.Leader(), true
 }
 
-// Ensure opens a group here, unless it is open. Where it has no state yet it
-// starts with the configuration initial if this node is in it; a node that is
-// not waits to be added by the leader. A replica whose data is damaged is given
-// up and rebuilt by the others. One of an earlier life of its group is opened anew, in the present one.
+// Ensure opens a group on this node, unless it is open. A replica without state starts with the configuration
+// initial if this node is in it, and otherwise waits for the leader to add it. A corrupt replica is discarded and
+// resynchronized. A replica from an earlier recovery epoch is reopened in the current one.
 func (h *Host) Ensure(id uint64, initial []string) error {
 	if g, open := h.Group(id); open && !g.Lives() {
 		h.reopen(g, "the queue group was force-recovered")
@@ -299,7 +298,7 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 	h.mu.Unlock()
 	g, err := h.open(id, initial) // reads the disk
 	h.mu.Lock()
-	if err == nil && h.discarding[id] != nil { // found damaged meanwhile; it is opened again when it has left
+	if err == nil && h.discarding[id] != nil { // found corrupt meanwhile; it is opened again when it has left
 		h.mu.Unlock()
 		err := g.stop()
 		h.mu.Lock()
@@ -357,8 +356,8 @@ func (h *Host) close(id uint64, cause error) {
 	}
 }
 
-// startGroup lets g run until it is stopped or retired: when the host ends, it leads until
-// the leadership is handed over. The caller holds mu.
+// startGroup runs g until it is stopped or retired. When the host shuts down, g keeps leading until its leadership
+// is transferred. The caller holds mu.
 func (h *Host) startGroup(g *Group) {
 	ctx, retire := context.WithCancel(context.WithoutCancel(h.ctx))
 	g.retire = retire
@@ -427,7 +426,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		transferRequests: make(chan string, 1),
 	}
 	h.mu.Lock()
-	h.opening[id] = g // who finds it damaged from now on reports it
+	h.opening[id] = g // who finds it corrupt from now on reports it
 	h.mu.Unlock()
 	g.growth = newGrowth(h.cfg.SnapshotLimits, g.trail)
 	g.fsm = newFSM(id, entries, g.growth, &h.applied, h.cfg.Applied, func(err error) { go h.reportCorrupt(g, err) }, func(err error) { go h.close(id, err) })
@@ -458,8 +457,9 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	return g, nil
 }
 
-// clearUnusedGroup clears a group that begins here of what was lost of the log, nobody knows whose: it had no term yet,
-// and so no entry. Otherwise it could never begin where that has happened on a majority.
+// clearUnusedGroup clears the corruption mark of a group that is new on this node. Corruption that cannot be
+// attributed marks every group, but a group without a term had no entries to lose. Without this, no new group
+// could start once such corruption has occurred on a majority of nodes.
 func (h *Host) clearUnusedGroup(id uint64, entries Entries, stable raft.StableStore) error {
 	if _, err := entries.LastIndex(); !errors.Is(err, log.ErrCorrupt) || h.cfg.Forgot != nil && h.cfg.Forgot(id) {
 		return nil // whoever needs it finds what else is wrong

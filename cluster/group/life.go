@@ -13,21 +13,22 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// A group that has lost its majority for good is begun again, with what one replica has, its heir, or with
-// nothing. That is another life of the group; the meta group says which one it is in. The heir writes an entry
-// behind its log that makes it the only voter, and numbers its queues' messages anew (queue.Renew). Every other
-// replica that is left of an earlier life is given up, and filled like any new one. It cannot do harm before it
-// hears of that: replicas of different lives do not speak to each other (peer.Transport.Live), and nothing is
-// served by one whose node does not know the meta group's word yet.
+// A group that has permanently lost its majority is force-recovered, either from one surviving replica (the
+// recovery source) or empty. This starts a new recovery epoch. The meta group records each group's current epoch.
+//
+// The recovery source appends two entries. One makes it the only voter, and the other renumbers the messages in
+// its queues (queue.Renew). Every other replica from an earlier epoch is discarded and resynchronizes like a new
+// one. A stale replica is harmless until then: replicas in different epochs do not communicate
+// (peer.Transport.Live), and a node serves nothing until it has caught up with the meta group.
 
-// Life is one of a group's lives. The first has the number 0, and no heir.
+// Life is a recovery epoch of a group. The first epoch has the number 0 and no recovery source.
 type Life struct {
 	Number uint64
-	Heir   string // the ServerID whose replica it begins with
-	Empty  bool   // nothing is left that the heir could begin with
+	Heir   string // ServerID of the recovery source
+	Empty  bool   // no data survived, so the recovery source starts empty
 }
 
-// keyEpoch is where a replica keeps the number of the life that it is of.
+// keyEpoch stores the recovery epoch that a replica belongs to.
 var keyEpoch = []byte("Life")
 
 var (
@@ -35,19 +36,19 @@ var (
 	errSourceCorrupt = errors.New("this replica is the recovery source of its queue group but is corrupt; force recovery again from another replica, or with empty queues")
 )
 
-// isStale tells whether this node's replica of a group is of an earlier life than the present one, as far
-// as that is known here.
+// isStale reports whether this node's replica of a group belongs to an earlier recovery epoch than the latest one
+// that this node knows.
 func (h *Host) isStale(id uint64, stable raft.StableStore) (epoch Life, yes bool, err error) {
 	epoch = h.cfg.Life(id)
 	number, err := storedNumber(stable, keyEpoch)
-	if number > epoch.Number { // this node does not know the meta group's newest word yet
+	if number > epoch.Number { // this node has not caught up with the meta group yet
 		return Life{Number: number}, false, err
 	}
 	return epoch, number < epoch.Number, err
 }
 
-// admit looks whether a replica may be opened in the present life. One that has something of an earlier one may
-// not, but for the heir; begins says that the life begins with this replica.
+// admit checks whether a replica may be opened in the current epoch. A replica with data from an earlier epoch may
+// not, unless it is the recovery source. begins means that the epoch starts with this replica.
 func (h *Host) admit(id uint64, stable raft.StableStore) (epoch Life, begins bool, err error) {
 	epoch, stale, err := h.isStale(id, stable)
 	if err != nil || !stale {
@@ -70,7 +71,7 @@ func (h *Host) admit(id uint64, stable raft.StableStore) (epoch Life, begins boo
 	return epoch, false, h.enterEpoch(stable, epoch)
 }
 
-// enterEpoch notes that a replica is of a life, in which nobody of an earlier one gets its vote.
+// enterEpoch records that a replica belongs to an epoch. It no longer votes for candidates from earlier epochs.
 func (h *Host) enterEpoch(stable raft.StableStore, epoch Life) error {
 	if err := stable.SetUint64(keyTerm, peer.FirstTerm(epoch.Number)); err != nil {
 		return err
@@ -78,7 +79,8 @@ func (h *Host) enterEpoch(stable raft.StableStore, epoch Life) error {
 	return stable.SetUint64(keyEpoch, epoch.Number)
 }
 
-// beginEpoch begins a life with what this replica has. A crash in between has it done once more, which changes nothing.
+// beginEpoch starts an epoch with this replica's data. If the node crashes partway, it is repeated, which is
+// harmless.
 func (g *Group) beginEpoch(epoch Life, snapshots raft.SnapshotStore) error {
 	last, err := g.entries.LastIndex()
 	if err != nil {
@@ -114,11 +116,11 @@ func (g *Group) beginEpoch(epoch Life, snapshots raft.SnapshotStore) error {
 	return g.host.enterEpoch(g.stable, epoch)
 }
 
-// lostSettled stands for an entry that will never come: one that settled messages whose bodies this replica was not
-// sent with a snapshot, or has reclaimed, and that was lost with the others.
+// lostSettled is the index of an entry that will never arrive, because it was lost with the other replicas. That
+// entry settled messages whose bodies this replica has compacted, or never received with a snapshot.
 const lostSettled = math.MaxInt64
 
-// settleLost does what such entries did, when the heir leads for the first time.
+// settleLost repeats the effect of those lost entries, when the recovery source first becomes leader.
 func (g *Group) settleLost(ctx context.Context) error {
 	by, err := storedNumber(g.stable, keySettledBy)
 	if err != nil || by != lostSettled {
@@ -140,8 +142,9 @@ func (g *Group) settleLost(ctx context.Context) error {
 	return g.stable.SetUint64(keySettledBy, 0)
 }
 
-// authorizeWipe gives a replica that is to be wiped its leave: that of the group's leader, who leads in the present life.
-// Until the heir has begun that, what others have may be needed: heir says that the group is to go on with this one.
+// authorizeWipe gets permission to delete a replica's data from the group's leader in the current epoch. Until the
+// recovery source has started that epoch, the data of other replicas may still be needed. isSource means that this
+// replica is the recovery source and must be kept.
 func (h *Host) authorizeWipe(ctx context.Context, id uint64, stable raft.StableStore, corrupt bool) (isSource bool, err error) {
 	epoch, stale, err := h.isStale(id, stable)
 	switch {
@@ -157,5 +160,5 @@ func (h *Host) authorizeWipe(ctx context.Context, id uint64, stable raft.StableS
 	return true, nil
 }
 
-// Lives tells whether this replica is of its group's present life, as far as that is known here.
+// Lives reports whether this replica belongs to the latest recovery epoch that this node knows for its group.
 func (g *Group) Lives() bool { return g.epoch >= g.host.cfg.Life(g.id).Number }

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// rebalanceInterval is how often a leader looks whether another node should lead.
+	// rebalanceInterval is how often a leader checks whether another node should lead.
 	rebalanceInterval = 3 * time.Second
-	// movingPause is how soon it looks again while another group's leadership moves.
+	// movingPause is how soon it checks again while another group's leadership is being transferred.
 	movingPause = 100 * time.Millisecond
 	// settleTime is how long a leader stays at the least.
 	settleTime = 5 * time.Second
@@ -29,7 +29,7 @@ const (
 	changeTimeout = 10 * time.Second
 )
 
-// rebalance gives the leadership to the preferred node once it is well and caught up.
+// rebalance transfers leadership to the preferred node once that node responds and has caught up.
 func (g *Group) rebalance(ctx context.Context) {
 	timer := time.NewTimer(settleTime)
 	defer timer.Stop()
@@ -39,7 +39,7 @@ func (g *Group) rebalance(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-g.host.ctx.Done():
-			return // it hands over all that it leads
+			return // the host transfers all leadership as it stops
 		case <-timer.C:
 		case requested = <-g.transferRequests:
 		}
@@ -60,7 +60,7 @@ func (g *Group) rebalance(ctx context.Context) {
 	}
 }
 
-// Rebalance has this node give what it leads to the preferred nodes now, and not at its next look.
+// Rebalance transfers this node's leadership to the preferred nodes now, without waiting for the next check.
 func (h *Host) Rebalance() {
 	for _, g := range h.Groups() {
 		g.requestTransfer("")
@@ -75,7 +75,7 @@ func (h *Host) Transfer(group uint64, to string) {
 	}
 }
 
-// requestTransfer wakes drift. An empty target stands for the preferred node.
+// requestTransfer wakes rebalance. An empty target stands for the preferred node.
 func (g *Group) requestTransfer(to string) {
 	select {
 	case g.transferRequests <- to:
@@ -83,8 +83,8 @@ func (g *Group) requestTransfer(to string) {
 	}
 }
 
-// transferCandidates is whom to hand the leadership to on its way to the preferred node: that
-// node, or another, which can try it in a term of its own.
+// transferCandidates returns the targets for a transfer toward the preferred node: that node itself, or other
+// followers, which can retry the transfer in a term of their own.
 func (g *Group) transferCandidates(preferred string) []string {
 	term := g.raft.CurrentTerm()
 	if g.transfers.mayTry(term, preferred) || g.transfers.refused(term, preferred) {
@@ -184,21 +184,22 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 	return nil
 }
 
-// responsive tells whether a member is this node, or has answered lately.
+// responsive reports whether a member is this node or has responded recently.
 func (g *Group) responsive(id string) bool {
 	_, at := g.transport.LastIndex(id)
 	return id == g.host.cfg.Self || time.Since(at) < freshTime
 }
 
-// voterRemoval is a voter that is to be removed, and since when. It belongs to who calls Move.
+// voterRemoval is a voter whose removal is pending, and since when. It is owned by the caller of Move.
 type voterRemoval struct {
 	id    string
 	term  uint64
 	since time.Time
 }
 
-// hasMajorityWithout tells whether most of the other voters have answered since one is to be removed, and lately. Its
-// vote ends when the change is appended: if they cannot commit that, nobody is elected until they can.
+// hasMajorityWithout reports whether a majority of the other voters have responded recently, and since the removal
+// became pending. The voter loses its vote as soon as the change is appended. If the others cannot commit that
+// change, no leader can be elected until they can.
 func (g *Group) hasMajorityWithout(id string, s *Status) bool {
 	if g.pendingRemoval.id != id || g.pendingRemoval.term != s.Term {
 		g.pendingRemoval = voterRemoval{id, s.Term, time.Now()}

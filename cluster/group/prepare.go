@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// errCorruptReplica says that what is kept of a group cannot be used, or not all of it.
+// errCorruptReplica means that some or all of a replica's stored data is unusable.
 var errCorruptReplica = errors.New("corrupt replica")
 
 // prepare makes sure that log and snapshots are such that Raft can start with
@@ -33,7 +33,7 @@ func (g *Group) prepare(snapshots raft.SnapshotStore, initial []string) error {
 	if err != nil {
 		return wrapCorruption(err)
 	}
-	g.fsm.awaitSettlement(max(settledBy, last)) // this replica may have applied its whole log, and reclaimed by that
+	g.fsm.awaitSettlement(max(settledBy, last)) // this replica may have applied its whole log, and compacted by that
 	taken, err := snapshots.List()
 	switch {
 	case err != nil:
@@ -70,7 +70,7 @@ func (g *Group) prepare(snapshots raft.SnapshotStore, initial []string) error {
 	return nil
 }
 
-// wrapCorruption tells an error of the log or the snapshots that the others can repair.
+// wrapCorruption marks the log and snapshot errors that a resynchronization can repair.
 func wrapCorruption(err error) error {
 	if errors.Is(err, log.ErrCorrupt) {
 		return fmt.Errorf("%w: %w", errCorruptReplica, err)

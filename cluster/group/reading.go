@@ -12,10 +12,10 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// raftLog is a group's log as Raft reads it. Raft panics over an entry that is committed and
-// cannot be read, which would take all groups of the node with it. So a damaged entry that was not
-// applied yet is read as one that says nothing; before that, this replica is cut off: nothing
-// more is applied, sent or answered. It is closed and rebuilt then, like any damaged replica.
+// raftLog is a group's log as Raft reads it. Raft panics if it cannot read a committed entry, which would stop all
+// groups on the node. A corrupt entry that is not applied yet is therefore returned as a no-op. The replica is cut
+// off first, so that it applies, sends and answers nothing more. It is then closed and resynchronized, like any
+// corrupt replica.
 type raftLog struct {
 	Entries
 	group *Group
@@ -24,7 +24,7 @@ type raftLog struct {
 	cut   sync.Once                 // nobody goes on before that is done: what is read from then on must not be sent
 }
 
-// readPause is how long Raft waits for a damaged entry: while it hands over the leadership, it asks
+// readPause is how long Raft waits for a corrupt entry: while it hands over the leadership, it asks
 // again at once, until the election timeout.
 const readPause = 10 * time.Millisecond
 
@@ -50,8 +50,8 @@ func (l *raftLog) GetLog(index uint64, entry *raft.Log) error {
 	return nil
 }
 
-// retryRead reads an entry again until there is a file descriptor for that, if Raft would panic without it. It
-// gives up when the replica stops, and when it leads: it is opened anew then, when it can be.
+// retryRead retries a read until a file descriptor is available, if Raft would panic without the entry. It gives
+// up if the replica stops or is the leader. A leader is reopened as soon as that is possible.
 func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 	r := l.raft.Load()
 	if r == nil {
@@ -84,7 +84,7 @@ func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 
 // DeleteRange releases the beginning of the log, or cuts off its end. Raft asks for both at once
 // when it has installed a snapshot that the log reached beyond, but goes on to count on the end. So
-// nothing is deleted then, and the replica is opened anew: prepare keeps what goes with the snapshot.
+// nothing is deleted then, and the replica is reopened: prepare keeps what goes with the snapshot.
 func (l *raftLog) DeleteRange(first, last uint64) error {
 	if r := l.raft.Load(); r != nil && first <= r.AppliedIndex() && r.AppliedIndex() < last {
 		l.group.closeTransport()
@@ -100,7 +100,7 @@ func (l *raftLog) IsMonotonic() bool {
 	return ok && m.IsMonotonic()
 }
 
-// closeTransport ends all that this replica says to others, and hears of them. A leader steps down within its lease.
+// closeTransport ends all communication with the other replicas. A leader steps down within its lease.
 func (g *Group) closeTransport() {
 	if c, ok := g.transport.(raft.WithClose); ok {
 		c.Close()

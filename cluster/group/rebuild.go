@@ -13,20 +13,22 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// A replica whose log is damaged must not vote with what is left of it: it would
-// have forgotten entries that it has acknowledged. So it is given up in steps, of
-// which each is durable before the next: it is closed; the group's leader takes it
-// out of the voters, with an entry that is committed without it; its data is made
-// void. Then it is a new server, opened without a configuration, that the leader
-// adds and fills as any other. In the same way a node gives up a replica that is
-// no longer wanted here.
+// A replica with a corrupt log must not vote, because it may have lost entries that it acknowledged. It is
+// discarded in steps, each of which is durable before the next starts:
+//
+//  1. The replica is closed.
+//  2. The group's leader removes it from the voters, with an entry that commits without it.
+//  3. Its data is deleted.
+//
+// It is then opened without a configuration, and the leader adds and resynchronizes it like any new server. A
+// replica that is no longer placed on this node is discarded in the same way.
 const (
 	stepMarked  = 1 // it must not be opened
 	stepRemoved = 2 // it is no voter, and its data is to be wiped
-	stepWiped   = 3 // it has begun anew
+	stepWiped   = 3 // its data is deleted, and it starts empty
 )
 
-// keyDiscardStep is where a replica keeps its step.
+// keyDiscardStep stores the last discard step that a replica has completed.
 var keyDiscardStep = []byte("Leaving")
 
 var (
@@ -42,7 +44,7 @@ const (
 	stepPauseMax   = 5 * time.Second
 )
 
-// discardState is a replica that is being given up.
+// discardState tracks a replica that is being discarded.
 type discardState struct {
 	cause  error // nil: it is not wanted any more
 	reopen bool
@@ -50,15 +52,14 @@ type discardState struct {
 	runs   bool
 }
 
-// Rebuild gives this node's replica of a group up, whose data is damaged, and opens
-// it anew once it can no longer do harm; the others fill it again. It returns when
-// the replica is closed and will stay so.
+// Rebuild discards this node's corrupt replica of a group. Once the replica can do no more harm, it is reopened
+// empty and resynchronizes from the others. Rebuild returns when the replica is closed and will stay closed.
 func (h *Host) Rebuild(id uint64, cause error) error {
 	return h.beginDiscard(id, nil, &discardState{cause: cause, reopen: true})
 }
 
-// Corrupt is Rebuild for the shared log, which has found a group's entries damaged. It does not block, and
-// means the replica that is here now: by the time that it is closed, another may have taken its place.
+// Corrupt is Rebuild for the shared log, which calls it when it finds a corrupt entry. It does not block. It
+// applies only to the replica that exists now, because another may have replaced it by the time it is closed.
 func (h *Host) Corrupt(id uint64, cause error) {
 	h.mu.Lock()
 	g := cmp.Or(h.groups[id], h.opening[id])
@@ -68,8 +69,8 @@ func (h *Host) Corrupt(id uint64, cause error) {
 	}
 }
 
-// Spares tells whether the others can do without this node's replica of a group, and fill it
-// again: those that are alive, and do not lag as far as is known here, are a majority without it.
+// Spares reports whether a group can do without this node's replica while it resynchronizes: the other replicas
+// that are alive, and not known to lag, form a majority without it.
 func (h *Host) Spares(id uint64, alive func(serverID string) bool) bool {
 	g, ok := h.Group(id)
 	if !ok {
@@ -89,17 +90,16 @@ func (h *Host) Spares(id uint64, alive func(serverID string) bool) bool {
 	return s.Leader != "" && well > others/2
 }
 
-// reportCorrupt is Rebuild for who has found g damaged, unless g is closed already: what is open since is
-// another replica.
+// reportCorrupt is Rebuild for a caller that found g corrupt. It does nothing if g is already closed, because a
+// replica that was opened since is a different one.
 func (h *Host) reportCorrupt(g *Group, cause error) {
 	if err := h.beginDiscard(g.id, g, &discardState{cause: cause, reopen: true}); err != nil {
 		g.logger.Error("corrupt replica did not stop cleanly", "error", err)
 	}
 }
 
-// Discard gives up this node's replica of a group, which is no longer wanted here,
-// if there is one. It returns soon; it may be called again at any time. An Ensure
-// opens an empty replica afterwards.
+// Discard removes this node's replica of a group, if it has one, because the replica is no longer placed here. It
+// returns quickly and may be called again at any time. A later Ensure opens an empty replica.
 func (h *Host) Discard(id uint64) error {
 	h.mu.Lock()
 	if l := h.discarding[id]; l != nil {
@@ -159,7 +159,7 @@ func (h *Host) empty(id uint64) (bool, error) {
 	return len(taken) == 0, err
 }
 
-// beginDiscard begins to beginDiscard a replica up: only, or whichever is here if that is nil.
+// beginDiscard starts to discard the replica only, or the current replica if only is nil.
 func (h *Host) beginDiscard(id uint64, only *Group, l *discardState) error {
 	h.mu.Lock()
 	if only != nil && h.groups[id] != only && h.opening[id] != only {
@@ -200,8 +200,8 @@ func (h *Host) beginDiscard(id uint64, only *Group, l *discardState) error {
 	return err
 }
 
-// isOnlyReplica tells whether no other node has a replica of a group. Nobody fills a damaged one again then, nor does
-// it harm anybody: the next start looks whether the disk can read it after all.
+// isOnlyReplica reports whether no other node has a replica of a group. If such a replica is corrupt, it cannot be
+// resynchronized and cannot harm another replica, so the next start tries to read it again.
 func (h *Host) isOnlyReplica(id uint64) bool {
 	return slices.Equal(h.cfg.Replicas(id), []string{h.cfg.Self})
 }
@@ -219,7 +219,7 @@ func (h *Host) mark(id uint64) error {
 	return stable.SetUint64(keyDiscardStep, stepMarked)
 }
 
-// runDiscard goes through the steps. The caller holds mu.
+// runDiscard runs the discard steps in the background. The caller holds mu.
 func (h *Host) runDiscard(id uint64, l *discardState) {
 	if l.runs || !l.closed {
 		return
@@ -286,7 +286,7 @@ func (h *Host) discardSteps(ctx context.Context, id uint64) error {
 	return stable.SetUint64(keyDiscardStep, stepWiped)
 }
 
-// retryStep repeats a step until it is done, or ctx ends; it says why it is not yet, once for each reason.
+// retryStep repeats a step until it succeeds or ctx ends. It logs a failure whenever the error changes.
 func (h *Host) retryStep(ctx context.Context, id uint64, notYet string, step func() error) error {
 	pause, said := stepPause, ""
 	for {
@@ -309,7 +309,7 @@ func (h *Host) retryStep(ctx context.Context, id uint64, notYet string, step fun
 	}
 }
 
-// requestRemoval asks each of the others once.
+// requestRemoval asks each of the other replicas, once, to remove this node from the group.
 func (h *Host) requestRemoval(ctx context.Context, id uint64) error {
 	err := errNoOtherReplica
 	for _, other := range h.cfg.Replicas(id) {
@@ -326,7 +326,7 @@ func (h *Host) requestRemoval(ctx context.Context, id uint64) error {
 	return err
 }
 
-// Damaged lists the replicas here that are closed because their data is damaged.
+// Damaged lists the replicas on this node that are closed because they are corrupt.
 func (h *Host) Damaged() map[uint64]error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -339,8 +339,8 @@ func (h *Host) Damaged() map[uint64]error {
 	return list
 }
 
-// removeReplica takes a replica out of the group, which is led here, and returns when a
-// configuration without it is committed.
+// removeReplica removes a replica from the group, which this node leads. It returns when a configuration without
+// that replica is committed.
 func (g *Group) removeReplica(serverID string) error {
 	s := g.Status()
 	switch {

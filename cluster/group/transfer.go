@@ -82,8 +82,8 @@ func (t *transfers) progressed(term uint64, to string, index uint64) {
 
 var errNoTransferTarget = errors.New("no replica is eligible for leadership transfer")
 
-// transfer hands the leadership to one of these followers, the first that is well,
-// takes leaderships and was not tried in vain. It takes an election timeout at most.
+// transfer transfers leadership to the first candidate that is healthy and eligible, and to which no transfer has
+// failed. It takes at most one election timeout.
 func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 	if g.isCutOff.Load() {
 		return errNoTransferTarget // Raft would try without a pause to send what it cannot read

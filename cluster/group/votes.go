@@ -11,10 +11,13 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// VotesLost begins the votes and terms of a replica anew that this node has lost. One that votes alone goes on: nobody
-// else can lead. Any other is given up like a damaged one, and filled again. It may have voted in terms to come, and will do
-// so once more then, which harms nobody: when it is back, a majority of the others has the entry that took it out of the group,
-// and none of them votes for a candidate without that entry, whom its first vote could have helped.
+// VotesLost re-creates the hard state (term and vote) of a replica after this node has lost it. A sole voter
+// continues, because no other replica can lead. Any other replica is discarded and resynchronized like a corrupt
+// one.
+//
+// The replica may already have voted in later terms, and may vote in them again. That is safe. By the time it
+// rejoins, a majority of the others has the entry that removed it. None of them votes for a candidate without that
+// entry, and only such a candidate could have received its first vote.
 func VotesLost(self string, stable raft.StableStore, entries Entries, snapshots raft.SnapshotStore) error {
 	term, servers, err := stored(entries, snapshots)
 	if err != nil && !errors.Is(err, log.ErrCorrupt) {

@@ -10,10 +10,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// transferRetryPause is how soon leaderships that could not be handed over are tried again.
+// transferRetryPause is the delay before failed leadership transfers are retried.
 const transferRetryPause = 200 * time.Millisecond
 
-// Yield says whether this node refuses to be handed any leadership.
+// Yield sets whether this node refuses all leadership transfers.
 func (h *Host) Yield(yes bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -23,8 +23,8 @@ func (h *Host) Yield(yes bool) {
 	}
 }
 
-// HandOver gives all leaderships to other nodes. It returns how many are left when ctx
-// ends, or before if nobody takes them: of groups that have no other replica that is well.
+// HandOver transfers the leadership of all groups to other nodes. It returns how many groups this node still leads
+// when ctx ends, or earlier if none of those groups has another healthy replica.
 func (h *Host) HandOver(ctx context.Context) (left int) {
 	for {
 		left = 0

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Body returns the Data of an entry and the term it was written in, as Adopt wants them on the
-// node that a snapshot goes to. raft.ErrLogNotFound: it was reclaimed, or never here.
+// Body returns the Data and the term of an entry, which Adopt needs on the node that receives a snapshot. It
+// returns raft.ErrLogNotFound if the entry was compacted or never stored.
 func (g *Group) Body(index uint64) (term uint64, payload []byte, err error) {
 	e, _, err := g.bodyAgain(index)
 	return e.Term, e.Data, err
@@ -26,13 +26,13 @@ func (g *Group) bodyAgain(index uint64) (e raft.Log, fromDisk bool, err error) {
 	return e, fromDisk, err
 }
 
-// epochShift is what a term has below the number of the life that it is in. A group that was given up
-// by its other replicas begins another life, with what is here.
+// epochShift is the number of bits of a term below the recovery epoch. A force-recovered group starts a new epoch
+// with the data in this log.
 const epochShift = 32
 
-// body reads the newest adopted body, or else the entry itself: one of another term than the
-// adopted body's was never committed, and one of the same term says the same. An entry of a later
-// life counts: the snapshot that the adopted body belongs to was never restored.
+// body reads the newest ingested body, or else the entry itself. An entry of a different term than the ingested
+// body was never committed, and an entry of the same term has the same content. An entry of a later recovery epoch
+// takes precedence, because the snapshot that the ingested body belongs to was never restored.
 func (g *Group) body(index uint64) (e raft.Log, fromDisk bool, err error) {
 	ingested, ingestedDisk, err := g.ingestedBody(index)
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
@@ -45,7 +45,7 @@ func (g *Group) body(index uint64) (e raft.Log, fromDisk bool, err error) {
 		own, ownDisk, errOwn = g.log.fetch(p)
 	}
 	if errOwn != nil && !errors.Is(errOwn, raft.ErrLogNotFound) {
-		return raft.Log{}, false, errOwn // it may be of a later life
+		return raft.Log{}, false, errOwn // it may belong to a later epoch
 	}
 	if err == nil && (errOwn != nil || own.Term>>epochShift <= ingested.Term>>epochShift) {
 		return ingested, ingestedDisk, nil
@@ -68,14 +68,14 @@ func (g *Group) ingestedBody(index uint64) (e raft.Log, fromDisk bool, err error
 	}
 }
 
-// Adopted tells whether bodies are here that came with a snapshot, restored or not.
+// Adopted reports whether the group has ingested bodies, whether or not their snapshot was restored.
 func (g *Group) Adopted() bool {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	return len(g.ingested) > 0
 }
 
-// locateIngested returns the n-th newest place where an adopted body may be.
+// locateIngested returns the n-th newest location that may hold an ingested body.
 func (g *Group) locateIngested(index uint64, n int) (location, bool, error) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -94,7 +94,7 @@ func (g *Group) locateIngested(index uint64, n int) (location, bool, error) {
 	return location{}, false, nil
 }
 
-// ingestBuffer is what was adopted and is not yet with the writer.
+// ingestBuffer holds ingested bodies that have not been passed to the writer yet.
 type ingestBuffer struct {
 	mu    sync.Mutex
 	logs  []*raft.Log
@@ -106,15 +106,14 @@ const (
 	ingestBatchEntries = 1024
 )
 
-// Adopt stores a body that came with a snapshot, which need not have been restored yet: a released
-// entry, of which Raft sees nothing. The log keeps the payload, which must not be changed any more.
-// An entry that the group has already, of the same term, stays as it is; one of another term was
-// never committed, and Payload returns the adopted body. It is durable when SyncAdopted returns.
-// Run must be running.
+// Adopt ingests one body of a snapshot payload. The snapshot need not be restored yet. The body is stored as a
+// released entry, which Raft does not see. The log keeps payload, so the caller must not modify it. If the group
+// already has the entry with the same term, nothing changes. An entry with a different term was never committed,
+// and Payload then returns the ingested body. The body is durable when SyncAdopted returns. Run must be running.
 //
-// Nothing of the group is reclaimed until Raft goes on with it: the state knows nothing of what
-// was adopted before it is restored. After a restart it must be adopted again, all of it, unless
-// the snapshot itself is durable.
+// Nothing of the group is compacted until Raft writes to it again, because the state does not know the ingested
+// bodies before the snapshot is restored. After a restart, the entire payload must be ingested again, unless the
+// snapshot itself is durable.
 func (g *Group) Adopt(index, term uint64, payload []byte) error {
 	g.mu.Lock()
 	g.held = true
@@ -141,7 +140,7 @@ func (g *Group) Adopt(index, term uint64, payload []byte) error {
 	return nil
 }
 
-// SyncAdopted returns when all is durable that was adopted.
+// SyncAdopted returns when all ingested bodies are durable.
 func (g *Group) SyncAdopted() error {
 	g.ingesting.mu.Lock()
 	defer g.ingesting.mu.Unlock()
@@ -151,7 +150,7 @@ func (g *Group) SyncAdopted() error {
 	return g.storeIngestedLocked()
 }
 
-// storeIngestedLocked hands what was adopted to the writer. If that fails, the stream has failed.
+// storeIngestedLocked passes the buffered bodies to the writer. If that fails, the transfer has failed.
 func (g *Group) storeIngestedLocked() error {
 	logs := g.ingesting.logs
 	g.ingesting.logs, g.ingesting.bytes = nil, 0
@@ -167,11 +166,11 @@ func (g *Group) storeIngestedLocked() error {
 }
 
 // Appended returns how many bytes the group's entries had on disk that were stored since Open,
-// without those that were adopted.
+// without those that were ingested.
 func (g *Group) Appended() uint64 { return g.appended.Load() }
 
 // Bytes returns about how many bytes on disk the entries first to last have, those that are
-// reclaimed not counted.
+// compacted not counted.
 func (g *Group) Bytes(first, last uint64) int64 {
 	g.mu.RLock()
 	defer g.mu.RUnlock()

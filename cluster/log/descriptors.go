@@ -18,8 +18,8 @@ func NoDescriptor(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// retryOpen does what opens a file or a folder until there is a descriptor for it; ErrStopped says that
-// ctx has ended before.
+// retryOpen retries an operation that opens a file or directory until a file descriptor is available. It returns
+// ErrStopped if ctx ends first.
 func (l *Log) retryOpen(ctx context.Context, do func() error) error {
 	for {
 		err := do()
@@ -34,7 +34,7 @@ func (l *Log) retryOpen(ctx context.Context, do func() error) error {
 	}
 }
 
-// warnNoDescriptor says that descriptors are missing, unless somebody has said so a moment ago.
+// warnNoDescriptor logs that no file descriptor is available, at most once per descriptorWarns.
 func (l *Log) warnNoDescriptor(err error) {
 	last, now := l.warned.Load(), time.Now().UnixNano()
 	if now-last >= int64(descriptorWarns) && l.warned.CompareAndSwap(last, now) {

@@ -1,183 +1,199 @@
-// Package log is the one write path to a node's disk: a segmented log that all
-// Raft groups of the node share. One writer goroutine gathers what the groups
-// append, writes it at once and syncs once; StoreLogs returns after that sync.
+// Package log is the single write path to a node's disk: a segmented log that all Raft groups on the node
+// share. One writer goroutine batches the appends of all groups into one write and one sync. StoreLogs
+// returns after that sync.
 //
-// It knows groups and indexes and nothing of queues: which released entries are
-// still needed, and which messages of them, it asks a Live. Its promise: what was
-// acknowledged and is needed is there after a crash, what was made void or
-// reclaimed does not come back, and what was damaged is reported and never
-// served. Run ends with an error when a write or a sync fails or exceeds the stall timeout; the
-// process must stop then, and nothing is retried. Only a file that cannot be opened for
-// want of a descriptor is no failure of the disk: the log waits for one, a read fails.
+// The log knows groups and indexes, but nothing about queues. It asks a Live which released entries are
+// still needed, and which of their messages. It guarantees that:
+//
+//   - Acknowledged data that is still needed survives a crash.
+//   - Data that was voided or compacted does not come back.
+//   - Corrupt data is reported and never served.
+//
+// Run returns an error when a write or a sync fails or exceeds the stall timeout. Nothing is retried, and
+// the process must stop. Running out of file descriptors is the one exception, because it is not a disk
+// failure: the log waits for a descriptor, and a read fails.
+//
+// Some exported names use older terms. Adopt ingests a snapshot payload, Reclaim and Rewritten refer to
+// compaction, Thin compacts a batch, and Damage means corruption.
 //
 // # Files
 //
-// The folder holds a lock file and segments, named by a number in hex that
-// rises by one: 0000000000000001.seg. A segment that was rewritten stands for
-// those from its number to another, and has its generation behind its number:
-// 0000000000000001-00000002.seg. A segment is preallocated, or takes the file of one
-// that was removed, so that what was never written reads as zero or as records of that one; each
-// write ends in zeros up to the end of its page. spare.tmp and rewrite.tmp are segments in the
-// making, *.used files of removed ones; Open removes them. All numbers are little-endian, all checksums
-// CRC32C, and every record starts at a multiple of 8.
+// The directory holds a lock file and the segments. A segment is named by a consecutive hexadecimal number:
+// 0000000000000001.seg. A compacted segment replaces a range of segments. It is named by the first number
+// in that range and its generation: 0000000000000001-00000002.seg.
+//
+// A new segment is preallocated or reuses the file of a removed segment, so unwritten space reads as zeros
+// or as records of the removed segment. Each write is padded with zeros to the end of its page. spare.tmp
+// and rewrite.tmp are segments under construction, and *.used files belong to removed segments. Open deletes
+// all of these.
+//
+// All numbers are little-endian, all checksums are CRC32C, and every record starts at a multiple of 8.
 //
 //	segment = header block | records | footer record | trailer   (the last two when sealed)
 //
-// Header block, 4096 bytes; the header stands in it twice, at 0 and at 2048.
-// It keeps this layout in every version, so that an older program can tell that
-// a folder is newer (ErrNewer):
+// The header block has 4096 bytes and holds two copies of the header, at offsets 0 and 2048. This layout is
+// the same in every format version, so that an older release can recognize a newer directory (ErrNewer).
+// The columns are offset, size and meaning:
 //
 //	0   8  magic "WARRENLG"
-//	8   4  version, now 1
-//	12  8  number of the segment
-//	20  8  nonce, random
-//	28  4  bytes allocated: until it is sealed the file is not shorter
-//	32  8  the last number that it stands for; its own, unless it was rewritten
-//	40  4  generation: 0, or one more than those of the segments that it was made of
+//	8   4  format version, currently 1
+//	12  8  segment number
+//	20  8  random nonce
+//	28  4  allocated bytes; the file is at least this long until it is sealed
+//	32  8  last segment number that it replaces; its own number unless it is compacted
+//	40  4  generation: 0, or one more than the highest generation of the segments it replaces
 //	44  4  checksum of bytes 0 to 44
 //
-// Record: a head of 56 bytes, the body, zeros up to a multiple of 8. The
-// checksum of the head starts from the checksum of number and nonce, so that
-// no bytes of another segment, nor any that a client sent, look like a record: of the same
-// bytes, two different starts never make the same checksum.
+// A record is a 56-byte head, the body, and zero padding to a multiple of 8. The checksum of the head is
+// seeded with the checksum of the segment's number and nonce. Two different seeds never give the same
+// checksum for the same bytes, so neither bytes of another segment nor bytes from a client look like a record.
 //
 //	0   4  checksum of bytes 4 to 56; never zero
-//	4   4  bytes of the body
+//	4   4  size of the body
 //	8   4  checksum of the body
-//	12  4  synced: all bytes of this segment below it were synced when this was written
+//	12  4  synced: all bytes of this segment below this offset were synced when the record was written
 //	16  1  kind
 //	17  1  raft.LogType (entry)
 //	18  2  zero
-//	20  4  bytes of raft.Log.Extensions, with which the body begins (entry)
+//	20  4  size of raft.Log.Extensions, which start the body (entry)
 //	24  8  group
 //	32  8  index
 //	40  8  term
-//	48  8  raft.Log.AppendedAt in nanoseconds since 1970; the smallest number means none
+//	48  8  raft.Log.AppendedAt in nanoseconds since 1970; the minimum value means none
 //
-// Kinds:
+// The kinds of records are:
 //
-//	1 entry     a Raft entry; body: extensions, data
-//	2 truncate  the group's entries from index on are void (a conflict)
-//	3 release   Raft needs no entry up to index any more (a snapshot covers them);
-//	            bodies stay readable. Raft's log goes on at index + 1 or above
-//	4 drop      everything of the group before this record is void
-//	5 mark      nothing but its synced; written, not synced, when the writer is idle
-//	6 begin     first in each segment; index: number of the segment before it,
-//	            term: up to where that one's records were synced, which is all that count
-//	7 footer    body: offsets of the entries and the directory, see below
-//	8 span      in rewritten segments: the group's entries from index to term (here no
-//	            term) were here; those that follow in this segment are all that is left
-//	9 adopted   a body that came with a snapshot; as an entry, and Raft sees nothing of it
+//	1 entry     A Raft entry. The body is its extensions, then its data.
+//	2 truncate  The group's entries from index on are void (a Raft conflict).
+//	3 release   Raft no longer needs the entries up to index, because a snapshot covers them.
+//	            Their bodies stay readable. The Raft log continues at index + 1 or higher.
+//	4 drop      Everything of the group before this record is void.
+//	5 mark      Carries only its synced field. Written without a sync when the writer is idle.
+//	6 begin     The first record of a segment. index is the number of the previous segment. term is
+//	            the offset up to which that segment was synced; records beyond it do not count.
+//	7 footer    The body holds the entry offsets and the directory; see below.
+//	8 span      In compacted segments only. The group's entries in the range from the index field to
+//	            the term field were here. Only those that follow in this segment remain.
+//	9 ingested  A body from a snapshot payload, laid out like an entry. Raft does not see it.
+//	            Inspect calls this kind "adopted".
 //
-// A segment is sealed in the background after the writer has left it: the
-// footer is written and synced, then the trailer behind it, and then the file is
-// cut at its end. The footer's body is, for every run of
-// consecutive entries of a group, their offsets (4 bytes each), and for a span and
-// for the adopted bodies pairs of 16 bytes: index, offset, checksum of both that starts
-// from that of number and nonce; an offset needs none, for the record says whose it is.
-// Then the directory in unsigned varints: number of groups; for each the group, bytes of
-// its entries, number of events; for each event its kind (entry stands for a
-// run), index, for a span and for adopted bodies the last index less the first, and for
-// all three the count of entries and the offset of their offsets or pairs. Events
-// stand in the order of their records, adopted bodies last. Trailer:
+// A segment is sealed in the background after the writer has moved on. The footer is written and synced,
+// then the trailer after it, and then the file is truncated to its end.
+//
+// The body of the footer starts with the locations of the entries. Each run of consecutive entries of a group
+// has a list of offsets, 4 bytes each. Spans and ingested bodies have 16-byte pairs instead: the index, the
+// offset, and a checksum of both, seeded like that of a head. A plain offset needs no checksum, because the
+// record that it points to identifies its entry.
+//
+// The directory follows, in unsigned varints:
+//
+//	number of groups
+//	for each group: group, bytes of its entries, number of events
+//	  for each event: kind (entry means a run), index
+//	    span and ingested:      last index minus first index
+//	    run, span and ingested: number of entries, offset of their offsets or pairs
+//
+// Events are in the order of their records, with the ingested bodies last. The trailer is:
 //
 //	0   8  magic "WARRENFT"
-//	8   8  number of the segment
-//	16  4  where the records end and the footer begins
+//	8   8  segment number
+//	16  4  offset where the records end and the footer begins
 //	20  4  offset of the directory
-//	24  4  bytes of the directory
+//	24  4  size of the directory
 //	28  4  checksum of the directory
 //	32  4  checksum of the segment's number and nonce
 //	36  4  checksum of bytes 0 to 36
 //
 // # Recovery
 //
-// Open reads the directories of sealed segments and the records of the others,
-// which are the last one or two. At most one write is not known to be synced,
-// and its records say so: they all carry the same synced, which is where it
-// begins or less. Let S be the highest synced in a segment, or the end that
-// the next one's begin names. A bad record at or above S is the torn tail of a
-// write that nobody was answered about, whatever valid records stand behind it:
-// blocks reach the disk in any order. The segment ends there, and what stands
-// behind is made zero. A bad record below S is corruption: its group (every
-// group, if its head is unreadable) answers ErrCorrupt until DropGroup. So is a
-// file that is shorter than what was allocated. A damaged segment is never sealed, so its
-// damage is found again at every start. What lies above S is written again and
-// synced before it is served, since it may have been only in the page cache.
+// Open reads the directories of the sealed segments, and the records of the unsealed ones, which are the last
+// one or two. At most one write is not known to be synced. Its records all have the same synced field, which
+// is at or below the offset where the write begins. Let S be the highest synced value in a segment, or the
+// end that the next segment's begin record gives.
 //
-// A page that the disk cannot read is not like a bad record: a crash seldom leaves one, and what
-// said that it was synced may have been in it. So it is corruption above S as well. It is that of one
-// group where it lies in the body of a record whose head can be read. Where records may have
-// begun, they may have been anybody's, and all groups are corrupt; but not where zeros stand at the end of the
-// records before it, for then nothing that anybody was answered about can follow. Such a segment is never
-// written to again. A segment whose header cannot be read is all corruption: nothing of it is known
-// but its number.
+//   - A bad record at or above S is the torn tail of a write that was never acknowledged. This holds even if
+//     valid records follow it, because blocks reach the disk in any order. The segment ends there, and the
+//     rest is zeroed.
+//   - A bad record below S is corruption. Its group returns ErrCorrupt until DropGroup. If the record's head
+//     is unreadable, every group does.
+//   - A file that is shorter than its allocated size is also corruption.
 //
-// The numbers that segments stand for begin at 1 and have no gap; where there is
-// one, a file is lost, and all groups are corrupt. A group's entries and spans
-// follow each other without a gap too, and no span reaches beyond what Raft has
-// released. Entries of sealed segments are checked whenever they are read; one in a
-// sector that the disk cannot read is corrupt like one whose checksum is wrong.
+// A corrupt segment is not sealed, so every start finds the corruption again. Data above S is written again
+// and synced before it is served, because it may have been only in the page cache.
 //
-// # Reclaiming space
+// A page that the disk cannot read is treated differently from a bad record. A crash rarely causes one, and
+// the page may have held the evidence that it was synced. It therefore counts as corruption above S too:
 //
-// Raft releases entries, and messages are settled. A goroutine of its own, the
-// reclaimer, looks soon after each change, and not at all when nothing changes, at how
-// much of each sealed segment is needed: entries that Raft needs, released ones with
-// live messages, and of these, if Config.Thin is there, the live messages alone. It
-// counts first, and measures (sizes from the footer, thinning a sample) where the
-// count has gone down. A segment that is mostly dead is rewritten with what is needed
-// of it, at a bounded rate; neighbours that are mostly dead too, or small and
-// rewritten before, go into the same file, so that few files are left. One that goes on
-// dying is let die, for then there is soon nothing to copy. Entries that
-// Raft needs are copied as they are. Deleting a segment is the same with nothing left:
-// a file of a few hundred bytes stands for all that were ever deleted.
+//   - If the page lies in the body of a record whose head is readable, only that record's group is corrupt.
+//   - If records may have begun in the page, they could belong to any group, so all groups are corrupt. The
+//     exception is a page that comes after records that end in zeros: no acknowledged record can follow those.
 //
-// What control records mean stays true because a rewritten segment stands in the
-// place of the ones that it was made of, and says of each group what they said: the
-// same truncates, releases and drops, in the same order beside the same spans, without
-// those that cancel out (program). So a truncate, whose void entries may be in an older
-// segment that stays, stays as well, in 56 bytes; and a later record that makes
-// something void here does so at every replay, whether the entries were copied, or
-// left out because they were void already. Only at the front of the log, where nothing
-// older is left that could be meant, drops and truncates go, and what was released and
-// has nothing left becomes a release. Spans keep the sequence of indexes whole, so that
-// a lost run is still told from a reclaimed one.
+// A segment with an unreadable page is never written to again. A segment with an unreadable header is
+// entirely corrupt, and only its number is known.
 //
-// A damaged segment is rewritten like any other, once the groups whose entries are damaged were dropped. If
-// nobody knows whose they were, it is when no group has anything in it any more, and by itself; the new one has
-// no footer, so that every start goes on to find that something was lost there.
+// The segment numbers, including the ranges that compacted segments replace, start at 1 and have no gaps. A
+// gap means that a file is lost, and all groups are corrupt. A group's entries and spans have no gaps either,
+// and no span extends beyond what Raft has released. Entries in sealed segments are verified on every read. An
+// entry in an unreadable sector is corrupt, like one with a wrong checksum.
 //
-// The new file is written, with its footer, and synced under another name; then it
-// gets its name, the folder is synced, and the old files are removed, or kept for a few seconds to be
-// the next segments, unless somebody reads them still. At any moment
-// either all of the old files are there, or the new one is whole: Open ignores and
-// removes files whose numbers one of a higher generation stands for. Readers look into
-// the new file from one moment on; who has the old one open reads it to the end, and
-// who comes too late looks again. Space for a small rewritten segment is reserved, and
-// entries leave some in each segment to control records, so that a full disk can be
-// emptied.
+// # Compaction
 //
-// A Live must never count as live again what it did not count once. A state machine that
-// starts again from an older snapshot does so for a while; what it counts then may
-// have been reclaimed, and is settled by entries that it has yet to apply.
+// Data becomes dead as Raft releases entries and messages are settled. The compactor is a goroutine that
+// computes how much of each sealed segment is live. It runs soon after each change, and not at all while
+// nothing changes. Live data is the entries that Raft needs and the released entries with live messages. If
+// Config.Thin is set, only the live messages of a released entry count. The compactor counts entries first.
+// Where the count has dropped, it measures bytes, with sizes from the footer and Config.Thin on a sample.
 //
-// # Looking for damage
+// A mostly dead segment is compacted: its live data is copied to a new file, at a limited rate. Entries that
+// Raft needs are copied unchanged. To keep the number of files low, the same file also takes in neighbors that
+// are mostly dead, or small and already compacted. A segment whose live data is still shrinking is left alone,
+// because there will soon be nothing to copy. Deleting a segment is a compaction with no live data: one file of
+// a few hundred bytes replaces all segments that were ever deleted.
 //
-// What is read is checked. What nobody reads, a backlog for instance, is read once a day by the
-// scrubber, at Config.ScrubBytes a second at most, so that a flipped bit is found while the other
-// replicas are whole. Damage to what is needed makes its group corrupt, as at any other read, if
-// the group can do without this replica (Config.Spare); else, and where nothing needs it, it is
-// only logged.
+// Control records keep their meaning, because a compacted segment takes the position of its sources and has
+// the same effect on each group. It holds the same truncates, releases and drops, in the same order among the
+// same spans, except for those that cancel out (mergedSteps). A truncate therefore stays, at a cost of 56
+// bytes, because the entries that it voids may be in an older segment that remains. Likewise, a later record
+// that voids entries of this segment does so on every replay, whether those entries were copied or were left
+// out as already void.
 //
-// # Bodies of snapshots
+// Drops and truncates are removed only at the front of the log, where no older data is left for them to affect.
+// There, a released range with no remaining entries becomes a release record. Spans keep the sequence of
+// indexes complete, so that lost entries can still be distinguished from compacted ones.
 //
-// A snapshot of a group comes with the bodies of live messages, which are adopted:
-// written to the log beside Raft's entries, of which they need know nothing. A body is
-// looked up among adopted ones first. An own entry of the same index and term says the
-// same, and then nothing is adopted; one of another term was never committed, and only
-// Raft may see it until it cuts it off. Own entries stored later with an index of an
-// adopted body are the same entry again, for whoever was sent the snapshot can no
-// longer follow a leader without it; so the adopted body, which may have been thinned
-// further, is good for every state that has come as far as the snapshot.
+// A corrupt segment is compacted like any other once the affected groups have been dropped. If the affected
+// groups are unknown, it is compacted when no group has data in it any more, and without its neighbors. The new
+// segment then has no footer, so that every start still detects the loss.
+//
+// The new file is written with its footer and synced under a temporary name. It is then renamed, and the
+// directory is synced. The old files are removed, or kept for a few seconds for reuse as new segments if no
+// reader has them open. At any moment, either all the old files exist or the new one is complete. Open ignores
+// and removes the files that a segment of a higher generation replaces.
+//
+// Readers switch to the new file at one instant. A reader that has an old file open finishes its read there, and
+// a reader that comes too late repeats its lookup. A full disk can still be emptied, because space is reserved
+// for one small compacted segment, and entries leave room for control records in each segment.
+//
+// A Live must never report data as live after it has reported it as dead. A state machine that restarts from an
+// older snapshot does so temporarily. That data may already be compacted, and entries that the state machine has
+// yet to apply will settle it.
+//
+// # Scrubbing
+//
+// Every read is verified. Data that is not being read, such as a backlog, is read once a day by the scrubber, at
+// no more than Config.ScrubBytes per second. A flipped bit is therefore found while the other replicas are still
+// intact. Corruption in live data marks its group corrupt, as any other read would, provided that the group can
+// do without this replica (Config.Spare). Otherwise, and for dead data, the corruption is only logged.
+//
+// # Snapshot payloads
+//
+// A group's snapshot comes with a payload: the bodies of its live messages. The log ingests them, which means
+// that it stores them alongside the Raft entries and independently of them. A body is looked up among the
+// ingested ones first.
+//
+// If the group already has an entry with the same index and term, the content is the same and nothing is
+// ingested. An entry with a different term was never committed. Only Raft may see it, until Raft truncates it.
+// An entry that is stored later with the index of an ingested body is the same entry again, because a replica
+// that received the snapshot can no longer follow a leader that lacks the entry. The ingested body may hold
+// fewer messages than that entry, but it is valid for every state that has reached the snapshot.
 package log

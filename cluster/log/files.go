@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// errGone says that a segment was rewritten since it was looked up.
+// errGone means that compaction replaced a segment after it was looked up.
 var errGone = errors.New("segment was replaced by compaction")
 
 // files holds segments open. The one that is written to is held by the writer; of the others no
@@ -155,8 +155,7 @@ func (f *files) evictLocked() File {
 	return file
 }
 
-// closeIdle closes all files that nobody uses, for others need their descriptors more. It reports whether
-// there were any.
+// closeIdle closes all files that are not in use, to free their descriptors. It reports whether there were any.
 func (f *files) closeIdle() bool {
 	f.mu.Lock()
 	var idle []File

@@ -59,7 +59,7 @@ func (l *Log) find() ([]found, error) {
 }
 
 // blank tells whether nothing was ever written behind a segment's header: it was made for what would come next.
-// The first write would have begun with the page behind that. A header of zeros is no header that was damaged by
+// The first write would have begun with the page behind that. A header of zeros is no header that was corrupt by
 // itself: more may be lost.
 func (l *Log) blank(s *segment) bool {
 	zeros := func(from, to int64) bool {

@@ -24,13 +24,13 @@ type Group struct {
 
 	tail         bounds // the writer's: with what it has staged
 	short        bool   // the writer's: cut off at its end and not yet appended to
-	possibleLoss error  // recovery's: damage that may have cost all it had; nil since it was dropped
+	possibleLoss error  // owned by recovery: corruption that may have destroyed all its entries; nil after a drop
 
 	mu       sync.RWMutex
 	bounds            // what is durable
 	extents  []extent // where entries are, released ones too; ascending, no index twice
-	ingested []extent // where bodies of snapshots are, in the order of their records
-	held     bool     // bodies were adopted, and Raft has not gone on since
+	ingested []extent // where snapshot payloads are, in the order of their records
+	held     bool     // bodies were ingested, and Raft has not written since
 	corrupt  error
 	changed  uint64 // counts truncates and drops
 	live     Live   // nil until SetLive
@@ -65,7 +65,7 @@ func (b *bounds) apply(k kind, index uint64) {
 	}
 }
 
-// extent says that a segment holds the entries first to last, or what was not reclaimed of them.
+// extent says that a segment holds the entries first to last, or what was not compacted of them.
 type extent struct {
 	seg         *segment
 	first, last uint64
@@ -111,7 +111,7 @@ func (g *Group) GetLog(index uint64, entry *raft.Log) error {
 	return err
 }
 
-// retryIfCompacted does what errGone interrupts until it comes through: each time, a segment was rewritten.
+// retryIfCompacted repeats do while it fails with errGone, which means that compaction replaced a segment.
 func (g *Group) retryIfCompacted(do func() error) error {
 	for {
 		if err := do(); !errors.Is(err, errGone) {
@@ -120,9 +120,9 @@ func (g *Group) retryIfCompacted(do func() error) error {
 	}
 }
 
-// Payload returns the Data of an entry, also of a released or adopted one. It must not be changed.
+// Payload returns the Data of an entry, also of a released or ingested one. It must not be changed.
 // Of one that was thinned it is what Config.Thin made of it. raft.ErrLogNotFound: it was
-// reclaimed, or never here; if it has live messages, the group will be found corrupt. fromDisk says
+// compacted, or never here; if it has live messages, the group will be found corrupt. fromDisk says
 // that it was in memory no more when it was needed.
 func (g *Group) Payload(index uint64) (payload []byte, fromDisk bool, err error) {
 	e, fromDisk, err := g.bodyAgain(index)
@@ -226,7 +226,7 @@ func (g *Group) spannedLocked(seg *segment, first, last uint64) {
 	g.apply(kindEntry, last)
 }
 
-// ingestedLocked notes bodies of a snapshot in seg.
+// ingestedLocked records that seg holds bodies of a snapshot payload.
 func (g *Group) ingestedLocked(seg *segment, first, last uint64) {
 	g.log.recent.remove(g.id, true, first, last)
 	g.log.ahead.remove(g.id, true, first, last)
@@ -274,14 +274,14 @@ func (g *Group) cutLocked(index uint64) {
 	g.log.ahead.remove(g.id, false, index, last)
 }
 
-// markCorrupt makes the group refuse everything; the first error stays.
+// markCorrupt makes all operations on the group fail. The first error is kept.
 func (g *Group) markCorrupt(err error) (first bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.markCorruptLocked(err)
 }
 
-// markCorruptAt is damage if the group still has what was found damaged.
+// markCorruptAt is markCorrupt, but only if the group still uses the corrupt location.
 func (g *Group) markCorruptAt(p *location, err error) (first, has bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

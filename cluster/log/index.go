@@ -20,16 +20,16 @@ type groupIndex struct {
 }
 
 // event is a run of consecutive entries, a span with what is left of it, or a record that makes
-// entries void or unneeded. A later event overrides an earlier one. The adopted bodies of a
+// entries void or unneeded. A later event overrides an earlier one. The ingested bodies of a
 // segment are one event.
 type event struct {
 	kind    kind // kindEntry: a run
 	first   uint64
-	last    uint64   // run, span, adopted
+	last    uint64   // run, span, ingested
 	count   uint32   // of entries that are here
 	section uint32   // sealed: where the offsets of a run, or the pairs, are
 	offsets *offsets // run; not sealed
-	pairs   []pair   // span, adopted: ascending; not sealed
+	pairs   []pair   // span, ingested: ascending; not sealed
 }
 
 // pair is where an entry is.
@@ -80,7 +80,7 @@ func (g *groupIndex) span(first, last uint64) {
 	g.events = append(g.events, event{kind: kindSpan, first: first, last: last})
 }
 
-// ingest notes a body of a snapshot; a later one of the same index takes its place.
+// ingest records a body of a snapshot payload. A later body with the same index replaces it.
 func (g *groupIndex) ingest(index uint64, offset uint32, bytes int64) {
 	g.bytes += uint64(bytes)
 	e := &g.ingested
@@ -254,7 +254,7 @@ func (e *event) readPairs(f File, seed uint32, at, count int) ([]pair, error) {
 }
 
 // appendPair writes a pair such that damage to it is found: one that is missing means that its
-// entry was reclaimed.
+// entry was compacted.
 func appendPair(b []byte, p pair, seed uint32) []byte {
 	at := len(b)
 	b = binary.LittleEndian.AppendUint64(b, p.index)

@@ -12,7 +12,7 @@ type Report struct {
 	Segments []SegmentReport
 	Groups   []GroupReport
 	Removed  []string // files that the next start removes: others stand for them, or they are unfinished
-	Damage   []string // what is damaged or missing
+	Damage   []string // what is corrupt or missing
 }
 
 // SegmentReport is one file.
@@ -38,7 +38,7 @@ type RangeReport struct {
 type GroupReport struct {
 	ID             uint64
 	Released, Last uint64 // Raft sees the entries between
-	Kept           uint64 // released entries that are there, as far as footers tell: live ones, and others not reclaimed yet
+	Kept           uint64 // released entries that are there, as far as footers tell: live ones, and others not compacted yet
 	Bytes          uint64 // of all its entries in all segments, void ones among them
 	Adopted        uint64 // bodies of snapshots
 	Corrupt        string

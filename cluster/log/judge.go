@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// queryMaxOrdinals is how many ordinals a Live is asked for at once: it may hold a lock meanwhile.
+	// queryMaxOrdinals limits the ordinals requested in one call of a Live, which may hold a lock during the call.
 	queryMaxOrdinals = 16 << 10
 	queryMaxEntries  = 4 << 10
 
@@ -24,7 +24,7 @@ const (
 	samplesMax  = 16 // entries of a group in a segment that are thinned to see what it would save
 )
 
-// liveness is what was found out about a segment that nothing is written to any more.
+// liveness is what the compactor knows about the live data in a segment that is no longer written to.
 type liveness struct {
 	known bool
 	need  int64 // bytes that are needed, about
@@ -41,7 +41,7 @@ type count struct {
 	ordinals uint64 // of those
 	kept     uint64 // entries that Raft needs
 	used     bool   // a group has something in it, needed or not
-	pinned   bool   // holds something of a group that cannot be judged now
+	pinned   bool   // holds data of a group whose liveness cannot be computed now
 }
 
 // total is a sum that goes down with whatever is needed no more.
@@ -73,7 +73,7 @@ func (g *Group) view() view {
 	}
 }
 
-// visitLive calls visit for the live entries of [first, last], a few for each call of Live.
+// visitLive calls visit for the live entries of [first, last]. It requests a limited number per call of Live.
 func (v *view) visitLive(first, last uint64, visit func(index uint64, ordinals []uint32)) {
 	for more := true; more && first <= last; {
 		more = false
@@ -100,7 +100,7 @@ func (cs counts) of(s *segment) *count {
 	return c
 }
 
-// outline adds what Raft needs of each segment, and whether it can be judged.
+// outline adds the entries that Raft needs to each segment's count, and marks the segments that are pinned.
 func (v *view) outline(cs counts) {
 	for _, x := range v.extents {
 		c := cs.of(x.seg)
@@ -152,13 +152,13 @@ func (v *view) countLive(cs counts, extents []extent) {
 	})
 }
 
-// survivor is an entry that a rewritten segment keeps.
+// survivor is an entry that compaction keeps.
 type survivor struct {
 	pair
 	seg      *segment
 	ingested bool
-	keepAll  bool     // not to be thinned: Raft needs it, or all of it is live
-	ordinals []uint32 // of its live messages, when it is not whole
+	keepAll  bool     // copied unchanged: Raft needs it, or all its messages are live
+	ordinals []uint32 // of its live messages, unless keepAll is set
 }
 
 // catalog returns where all entries of a group are in a segment that nothing is written to any
@@ -220,7 +220,7 @@ func within(pairs []pair, first, last uint64) []pair {
 
 var errPinned = errors.New("cannot determine yet which entries are live")
 
-// survivors returns what must stay of a group's entries in the segments, by index; the adopted
+// survivors returns what must stay of a group's entries in the segments, by index; the ingested
 // bodies behind the others. files are the segments' files.
 func (v *view) survivors(segs []*segment, files []File) ([]survivor, error) {
 	var own, bodies []survivor
@@ -264,7 +264,7 @@ func collect(to []survivor, s *segment, extents []extent, pairs []pair, ingested
 	return to
 }
 
-// filterLive drops what is dead of candidates, which ascend.
+// filterLive removes the dead entries from candidates, which are in ascending order.
 func (v *view) filterLive(candidates []survivor) []survivor {
 	if len(candidates) == 0 {
 		return nil
@@ -356,7 +356,7 @@ func (r *compactor) measure(s *segment) (int64, error) {
 	return need, nil
 }
 
-// sample returns about which share of the entries' bytes is left when they are thinned.
+// sample estimates the share of the entries' bytes that remains after Config.Thin removes the dead messages.
 func (r *compactor) sample(f File, g *Group, live []survivor) (float64, error) {
 	if r.l.cfg.Thin == nil {
 		return 1, nil

@@ -17,7 +17,8 @@ const (
 	spaceRetry = 1 * time.Second // between attempts to make a segment on a full disk
 )
 
-// preallocator makes the next segment before it is needed and seals those that the writer has left.
+// preallocator creates the next segment before the writer needs it, and seals the segments that the writer has
+// finished.
 type preallocator struct {
 	l     *Log
 	pulse *watchdog.Pulse
@@ -89,7 +90,7 @@ func (k *preallocator) make(ctx context.Context) (offer, error) {
 	return offer{seg: seg}, nil
 }
 
-// create makes an empty segment, durably and under its name only when it is whole.
+// create durably creates an empty segment. The file gets its final name only when it is complete.
 func (k *preallocator) create(number uint64) (*segment, error) {
 	l := k.l
 	var nonce [8]byte
@@ -187,7 +188,7 @@ func (x index) sealed() index {
 	return c
 }
 
-// dropOffsets drops what is read from the footer from now on.
+// dropOffsets frees the offsets, which are read from the footer from now on.
 func (x index) dropOffsets() {
 	for _, g := range x {
 		for i := range g.events {

@@ -10,7 +10,7 @@ type Live interface {
 	LiveEntries(first, last uint64, yield func(index uint64, ordinals []uint32) bool)
 }
 
-// SetLive says whom to ask what is still needed of the group. Nothing of the group is reclaimed
+// SetLive says whom to ask what is still needed of the group. Nothing of the group is compacted
 // before. It belongs behind the restoring of the newest snapshot.
 //
 // A state that was restored from a snapshot counts messages as live that entries behind the

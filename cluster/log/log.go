@@ -22,20 +22,21 @@ type Config struct {
 	ReadAheadBytes int           // read at once when a group is read in order; 1 MiB
 	OpenFiles      int           // sealed segments held open for reading; 128
 	StallTimeout   time.Duration // a write or sync that takes longer ends Run; 60 s
-	ReclaimBytes   int64         // read and written a second to reclaim space, about; 64 MiB
-	ScrubBytes     int64         // read a second, about, to look for damage in what nobody reads; 4 MiB; negative: none
+	ReclaimBytes   int64         // approximate bytes per second that compaction reads and writes; 64 MiB
+	ScrubBytes     int64         // approximate bytes per second that the scrubber reads; 4 MiB; negative: off
 	Logger         *slog.Logger
 
-	// Thin returns a payload from which the messages with these ordinals, ascending, can still be
-	// read, under the same ordinals. Without it entries are kept whole or not at all.
+	// Thin compacts a batch. It returns a payload in which the messages with these ascending ordinals can still be
+	// read, under the same ordinals. Without Thin, compaction keeps or removes entire entries.
 	Thin func(payload []byte, ordinals []uint32) []byte
 
-	// OnCorrupt is called once when reading finds that a group's entries are damaged. It must
+	// OnCorrupt is called once when reading finds that a group's entries are corrupt. It must
 	// not block. What Open has found is in Corrupt.
 	OnCorrupt func(group uint64, err error)
 
-	// Spare tells whether a group can do without this node's replica until it is filled again.
-	// Damage that nobody has asked for is not held against a group that cannot. Nil: each can.
+	// Spare reports whether a group can do without this node's replica while it resynchronizes. If it cannot,
+	// corruption found by the scrubber or the compactor does not mark the group corrupt. Nil means that every group
+	// can.
 	Spare func(group uint64) bool
 }
 
@@ -121,7 +122,7 @@ type Log struct {
 	mu           sync.Mutex
 	groups       map[uint64]*Group
 	segments     []*segment
-	unattributed error      // damage of which nobody knows whose it is
+	unattributed error      // corruption that cannot be attributed to a group
 	queue        []*request // for the writer
 	free         []*request
 	buffers      [][]byte // for reading ahead
@@ -129,18 +130,18 @@ type Log struct {
 
 	wake        chan struct{} // one token: the queue is not empty
 	ended       chan struct{} // closed when err is set
-	offers      chan offer    // from the keeper: the next segment
-	sealing     chan *segment // to the keeper: segments that the writer has left
-	used        chan used     // to the keeper: files of removed segments
-	compactWake chan struct{} // one token: there may be something to reclaim
+	offers      chan offer    // from the preallocator: the next segment
+	sealing     chan *segment // to the preallocator: segments that the writer has left
+	used        chan used     // to the preallocator: files of removed segments
+	compactWake chan struct{} // one token: there may be something to compact
 	running     atomic.Bool
 	warned      atomic.Int64 // when it was said last that descriptors are missing
 
-	start recovered // where the writer and the keeper begin
+	start recovered // where the writer and the preallocator begin
 	fresh bool
 }
 
-// Open takes the folder's lock and recovers what is in it. Groups whose entries are damaged are
+// Open takes the folder's lock and recovers what is in it. Groups whose entries are corrupt are
 // in Corrupt; an error means that nothing can be used: ErrLocked, ErrNewer, or the disk's own.
 func Open(fs FS, dir string, cfg Config) (*Log, error) {
 	if err := cfg.Validate(); err != nil {
@@ -238,7 +239,7 @@ func (l *Log) allGroups() []*Group {
 	})
 }
 
-// Corrupt returns the groups whose entries are damaged, with what was found. They refuse
+// Corrupt returns the groups whose entries are corrupt, with what was found. They refuse
 // everything until DropGroup.
 func (l *Log) Corrupt() map[uint64]error {
 	corrupt := map[uint64]error{}
@@ -250,8 +251,8 @@ func (l *Log) Corrupt() map[uint64]error {
 	return corrupt
 }
 
-// Damaged returns an error when something is damaged of which nobody knows whose it was. All
-// groups that were not dropped since are corrupt then.
+// Damaged returns an error if the log has corruption that cannot be attributed to a group. All groups that were
+// not dropped since are then corrupt.
 func (l *Log) Damaged() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -2,14 +2,14 @@ package log
 
 import "slices"
 
-// step is what a rewritten segment has to say of a group: a span, release, truncate or drop.
+// step is one record that a compacted segment keeps for a group: a span, release, truncate or drop.
 type step struct {
 	kind        kind
 	first, last uint64 // last: of a span
 }
 
-// mergedSteps is what several segments say of a group, one after another, without what cancels out.
-// To replay it must have the same effect, whatever was replayed before.
+// mergedSteps are a group's spans and control records from consecutive segments, without those that cancel out.
+// Replaying them must have the same effect as replaying the originals, whatever was replayed before.
 type mergedSteps []step
 
 func (p *mergedSteps) add(e event) {

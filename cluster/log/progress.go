@@ -11,7 +11,7 @@ import (
 // part of it, because they may be slow without delaying a caller.
 type activity struct {
 	writer, preallocator watchdog.Pulse
-	awaitsSegment        atomic.Bool // the writer waits for the keeper
+	awaitsSegment        atomic.Bool // the writer waits for the preallocator
 	reads                stall.Tracker
 }
 

@@ -22,7 +22,7 @@ const (
 
 var (
 	errShort = errors.New("record extends past the read buffer")
-	// errCompacted says that an entry is not here any more.
+	// errCompacted means that compaction has removed an entry.
 	errCompacted = fmt.Errorf("entry was removed by compaction: %w", raft.ErrLogNotFound)
 	errPair      = fmt.Errorf("checksum mismatch in segment footer: %w", ErrCorrupt)
 )
@@ -92,7 +92,7 @@ func (l *Log) read(p location, inOrder bool) (raft.Log, error) {
 		q.index = next.index
 		e, err := p.seg.entry(nil, buf[at:], int64(next.offset), q, limit)
 		if err != nil {
-			break // not all in the window, or damaged: found when it is asked for
+			break // not all in the window, or corrupt: found when it is asked for
 		}
 		logs = append(logs, &e)
 	}
@@ -100,7 +100,7 @@ func (l *Log) read(p location, inOrder bool) (raft.Log, error) {
 	return first, nil
 }
 
-// readWritten reads b at off, where something was written once: what the disk cannot give back is damaged.
+// readWritten reads b at off, where something was written once: what the disk cannot give back is corrupt.
 func readWritten(f File, b []byte, off int64) error {
 	err := readFull(f, b, off)
 	if unreadable(err) || errors.Is(err, io.ErrUnexpectedEOF) {
@@ -202,8 +202,8 @@ func (s *segment) entry(f File, b []byte, offset int64, p location, limit int64)
 	return h.entry(body), nil
 }
 
-// reportCorruption marks the group of p when err is corruption, and returns err. What p says may have been made void
-// since, or moved: then nothing is wrong with the group, and it has to be looked up again.
+// reportCorruption marks the group of p corrupt if err is corruption, and returns err. If the entry at p was
+// voided or moved since the lookup, the group is intact, and errGone tells the caller to look it up again.
 func (l *Log) reportCorruption(p location, err error) error {
 	if !errors.Is(err, ErrCorrupt) {
 		return err
@@ -223,9 +223,10 @@ func (l *Log) reportCorruption(p location, err error) error {
 	return err
 }
 
-// reportBackgroundCorruption is damage for what nobody has asked for. It is held against a group that can spare this
-// replica; another keeps all that is whole, until somebody asks for the rest, or it is met again
-// when the others are well. The segment stays as it is for a while.
+// reportBackgroundCorruption is reportCorruption for the scrubber and the compactor. It marks the group corrupt
+// only if the group can do without this replica. Otherwise the replica keeps serving its intact entries, until a
+// reader needs the corrupt one or the corruption is found again while the other replicas are healthy. The segment
+// is not compacted for a while.
 func (l *Log) reportBackgroundCorruption(p location, err error) error {
 	if !errors.Is(err, ErrCorrupt) || p.group.check() != nil || l.cfg.Spare(p.group.id) {
 		return l.reportCorruption(p, err)

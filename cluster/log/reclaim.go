@@ -11,38 +11,38 @@ import (
 )
 
 const (
-	// compactDelay is how long after a change its segments are judged: what was appended is applied
-	// by then. reclaimAgain is when that is done once more if nothing happens.
+	// compactDelay is how long after a change liveness is computed. The appended entries are applied by then.
+	// compactRecheck is when it is computed once more if nothing else changes.
 	compactDelay    = 500 * time.Millisecond
 	compactRecheck  = 10 * time.Second
-	livenessShare   = 50              // a part of so many of the time goes to judging,
-	compactMaxPause = 2 * time.Second // or more: space must come back as fast as it is used
+	livenessShare   = 50              // computing liveness takes about 1/50 of the time,
+	compactMaxPause = 2 * time.Second // or more, because space must be freed as fast as it is used
 
-	// A segment of which less than mostlyDead is needed is rewritten. When all segments together are
-	// less than half needed, one of which less than somewhatDead is. Else one that goes on dying is
-	// let die: soon there is nothing to copy.
+	// A segment is compacted when its live share is below mostlyDead, unless its live data is still shrinking: soon
+	// there may be nothing to copy. When less than half of the entire log is live, the threshold is somewhatDead and
+	// there is no delay.
 	mostlyDead     = 0.3
 	somewhatDead   = 0.85
 	shrinkingDelay = 3 * time.Second
 
-	corruptHoldTime = time.Hour // a segment with damage that its group had to live with stays as it is
-	joinMax         = 64        // segments rewritten as one
+	corruptHoldTime = time.Hour // how long a corrupt segment that its group still uses is not compacted
+	joinMax         = 64        // segments compacted into one
 	reserveBytes    = 64 << 10  // reserved for the next segment that has little in it
 )
 
-// compactor takes space back from segments that nothing is written to any more: it writes what is
-// still needed of one, or of several next to each other, to a new one that stands for them.
+// compactor frees space in segments that are no longer written to. It copies the live data of one segment, or of
+// several adjacent ones, to a new segment that replaces them.
 type compactor struct {
 	l        *Log
 	pulse    *watchdog.Pulse
 	pace     pace
-	spare    File // of rewriteName: room for a small segment, also on a full disk; nil: none
-	diskFull bool // the disk is full: only what needs no room is done
-	deferred bool // a segment was let die in this pass
+	spare    File // named compactionName: space for a small segment, even on a full disk; may be nil
+	diskFull bool // only compactions that need no free space are run
+	deferred bool // this pass skipped a segment whose live data is still shrinking
 	swept    int  // where the next pass goes on to count segments again
 }
 
-// wakeCompactor says that there may be something to reclaim.
+// wakeCompactor signals that there may be something to compact.
 func (l *Log) wakeCompactor() {
 	select {
 	case l.compactWake <- struct{}{}:
@@ -128,7 +128,7 @@ func (p *pace) add(bytes int64) {
 	}
 }
 
-// pass judges the segments and rewrites those that are worth it. It returns how long judging took.
+// pass computes liveness and compacts the segments that are worth it. It returns how long computing liveness took.
 func (r *compactor) pass(ctx context.Context) (livenessTime time.Duration, err error) {
 	began := time.Now()
 	r.deferred = false
@@ -167,7 +167,7 @@ func (r *compactor) pass(ctx context.Context) (livenessTime time.Duration, err e
 	return livenessTime, nil
 }
 
-// candidate is a segment as it is judged.
+// candidate is a segment and its liveness in the current pass.
 type candidate struct {
 	*segment
 	count
@@ -175,7 +175,7 @@ type candidate struct {
 	rewritten  bool // in this pass
 }
 
-// computeLiveness looks at all segments but the one that is written to.
+// computeLiveness estimates the live data in each segment. The segment that is being written is pinned.
 func (r *compactor) computeLiveness() []candidate {
 	l := r.l
 	l.mu.Lock()
@@ -248,7 +248,7 @@ func (r *compactor) measureAll(ctx context.Context, candidates []candidate) ([]c
 		if c.pinned || c.rewritten || c.need == 0 || ctx.Err() != nil {
 			continue
 		}
-		if j := c.liveness; j.known && !j.live.fewer(c.count) { // judged is written by this goroutine alone
+		if j := c.liveness; j.known && !j.live.fewer(c.count) { // liveness is written by this goroutine alone
 			continue
 		}
 		if measured++; measured > measuresMax {
@@ -281,8 +281,8 @@ func (r *compactor) measureAll(ctx context.Context, candidates []candidate) ([]c
 	return candidates, nil
 }
 
-// choose returns which candidates to rewrite as one: the one with the largest dead share, the
-// oldest of several, with its neighbours if those are mostly dead or small.
+// choose returns the candidates to compact into one segment: the one with the largest dead share (the oldest, in a
+// tie), and its neighbors if they are mostly dead or small.
 func (r *compactor) choose(all []candidate) (from, to int) {
 	segment := r.l.cfg.SegmentBytes
 	least := min(reserveBytes, segment/8) // less is not worth a file
@@ -340,7 +340,7 @@ func (r *compactor) choose(all []candidate) (from, to int) {
 	return from, to
 }
 
-// prepare makes the file that the next segment is rewritten to, unless the disk is full.
+// prepare creates the output file for the next compaction, unless the disk is full.
 func (r *compactor) prepare() error {
 	if r.spare != nil {
 		return nil

@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// recovered is where the writer and the keeper begin.
+// recovered is where the writer and the preallocator begin.
 type recovered struct {
 	tail  *segment   // the last segment with records
 	end   int64      // of its records
@@ -56,8 +56,8 @@ func (l *Log) recover() error {
 	return nil
 }
 
-// sealRepaired lets damaged segments be sealed of which all groups whose entries are damaged were dropped
-// since: what is damaged is void, and nothing else of them is in doubt.
+// sealRepaired queues a corrupt segment for sealing if all groups with corrupt entries in it were dropped since.
+// The corrupt entries are then void, and the rest of the segment can be trusted.
 func (l *Log) sealRepaired(all []found) {
 	for _, f := range all {
 		if f.scan == nil || f.seg == l.start.tail || f.seg.lost || !f.scan.corrupt() || len(f.scan.unread) > 0 {
@@ -76,7 +76,7 @@ func (l *Log) sealRepaired(all []found) {
 	}
 }
 
-// checkComplete checks that nothing is missing of what Raft needs.
+// checkComplete marks the group corrupt if entries that Raft needs are missing.
 func (g *Group) checkComplete() {
 	if g.possibleLoss != nil && !g.used() {
 		g.markCorrupt(g.possibleLoss)
@@ -158,7 +158,7 @@ func (f *found) precedes(next *found) {
 }
 
 // settleTail makes durable what counts, wipes what does not, and makes the tail ready for the
-// writer. A damaged one stays as it is, and the writer begins another, which says up to where this one
+// writer. A corrupt one stays as it is, and the writer begins another, which says up to where this one
 // may have had records; so does one that cannot be read everywhere: to write there could fail, or hide
 // the damage.
 func (l *Log) settleTail(seg *segment, sc *scan, proven int64) error {
@@ -314,8 +314,9 @@ func (g *Group) replay(seg *segment, k kind, first, last uint64) {
 	g.appendedLocked(seg, first, last-first+1)
 }
 
-// markAllCorrupt makes all groups known so far corrupt: nobody can tell whose records are lost. One that has
-// nothing, since it was dropped, may have begun anew with what is lost, unless it begins behind that.
+// markAllCorrupt marks all groups known so far corrupt, because the owner of the lost records is unknown. A group
+// that is empty after a drop may have restarted in the lost records, so it is suspect until replay finds its first
+// entry or another drop.
 func (l *Log) markAllCorrupt(err error) {
 	l.unattributed = errors.Join(l.unattributed, err)
 	for _, g := range l.groups {
@@ -326,7 +327,7 @@ func (l *Log) markAllCorrupt(err error) {
 	}
 }
 
-// addSegment counts a segment.
+// addSegment appends a segment to the log's list.
 func (l *Log) addSegment(seg *segment) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -76,7 +76,7 @@ func (l *Log) recycle(r *request) {
 
 var padding [blockBytes]byte
 
-// encode makes the records of entries that must follow each other, or of adopted bodies.
+// encode makes the records of entries that must follow each other, or of ingested bodies.
 func (r *request) encode(kind requestKind, logs []*raft.Log) error {
 	r.kind, r.logs = kind, logs
 	for i, e := range logs {

@@ -73,7 +73,7 @@ func (r *compactor) reusable(s *segment) bool {
 	return s.size >= segment/2 && s.size <= segment+r.shrinkStep() && s.sealed && !s.lost && !s.faulty.Load()
 }
 
-// removeExpired removes kept files that no new segment needed in time.
+// removeExpired removes the recycled files that no new segment needed in time.
 func (r *compactor) removeExpired() error {
 	for range len(r.l.used) {
 		select {
@@ -85,7 +85,7 @@ func (r *compactor) removeExpired() error {
 			if err := r.discard(u.name); err != nil {
 				return fmt.Errorf("remove recycled segment file: %w", err)
 			}
-		default: // the keeper was faster
+		default: // the preallocator was faster
 		}
 	}
 	return nil
@@ -124,7 +124,7 @@ func (r *compactor) syncNames() error {
 	})
 }
 
-// nextFile returns a file for the next segment: one that was used, with what is in it, or a new one.
+// nextFile returns a file for the next segment: a recycled one with its old contents, or a new one.
 func (k *preallocator) nextFile(size int64) (name string, f File, err error) {
 	fs := k.l.fs
 	select {

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// compaction is a segment in the making that will stand for several.
+// compaction writes one segment that will replace several.
 type compaction struct {
 	r     *compactor
 	segs  []*segment
@@ -33,8 +33,8 @@ type move struct {
 	gone    uint64 // nothing is left up to here
 }
 
-// compact writes what is needed of the segments, which follow each other, to a new one, and puts
-// that in their place. ErrNoSpace, errFixed and ErrCorrupt mean that nothing has changed.
+// compact copies the live data of consecutive segments to a new segment, which replaces them. After ErrNoSpace,
+// errPinned or ErrCorrupt, nothing has changed.
 func (r *compactor) compact(ctx context.Context, from []candidate) (*segment, error) {
 	w := &compaction{r: r, moved: map[uint64]move{}}
 	defer func() {
@@ -115,7 +115,7 @@ func (w *compaction) write(ctx context.Context) error {
 	w.out.end = w.pos
 	w.out.lost = w.segs[0].lost // and by itself
 	w.out.left, w.out.sealed = w.out.lost, !w.out.lost
-	if w.out.sealed { // else every start misses the footer, and takes all groups up to here for damaged that did not begin anew since
+	if w.out.sealed { // without a footer, every start marks the groups corrupt that were not dropped since
 		record, trailer := w.out.footer(w.out.index, w.pos)
 		w.buf = append(append(w.buf, record...), trailer...)
 		w.pos += int64(len(record) + len(trailer))
@@ -276,7 +276,7 @@ func (w *compaction) flush(atLeast int) error {
 	return w.r.pulse.Each(w.file.Sync)
 }
 
-// name gives the file its name, durably. From then on it stands for the others.
+// name durably renames the file to its final name. From then on it replaces the source segments.
 func (w *compaction) name() error {
 	l := w.r.l
 	err := w.r.pulse.Each(

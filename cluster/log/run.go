@@ -92,8 +92,8 @@ func (l *Log) run(ctx context.Context) error {
 			l.ahead.rest()
 			l.dropBuffers()
 		case <-tick.C:
-			// The keeper may take its time until the writer waits for it, who reclaims and who scrubs
-			// always, until the log is to stop.
+			// A slow preallocator counts as a stall only while the writer waits for it or the log is stopping. The compactor
+			// and the scrubber count only while the log is stopping.
 			stopping := ctx.Err() != nil
 			preallocStalled, compactStalled, scrubStalled := preallocating.Stalled(), compacting.Stalled(), scrubbing.Stalled()
 			if writing.Stalled() || preallocStalled && (l.activity.awaitsSegment.Load() || stopping) || (compactStalled || scrubStalled) && stopping {

@@ -200,9 +200,9 @@ func scanSegment(f File, seed uint32, size int64) (*scan, error) {
 	return out, nil
 }
 
-// checkUnreadableGap notes whether records may have been in [pos, at), where no whole one begins, that could have
-// said that they, or what stands before them, were synced. Zeros at pos say that there were none: its
-// sector was not written again since the record before it, and records leave no gaps.
+// checkUnreadableGap records whether unreadable pages in [pos, at), where no intact record begins, may have held
+// records. Such records could have shown that they, or earlier ones, were synced. Zeros at pos prove that there
+// were none: that sector was not written again after the previous record, and records leave no gaps.
 func (s *scanner) checkUnreadableGap(out *scan, pos, at int64) error {
 	end := s.missed(pos, at)
 	if end == 0 {
@@ -249,7 +249,7 @@ func (s *scan) cut() bool {
 	return false
 }
 
-// corrupt reports whether what is left has bad items or is not all that was there.
+// corrupt reports whether the remaining items include bad ones, or part of the segment is missing.
 func (s *scan) corrupt() bool {
 	for _, it := range s.items {
 		if it.state != intact {

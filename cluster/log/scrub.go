@@ -14,12 +14,12 @@ const (
 	// scrubEvery is how often a segment that nobody may ever ask for is read: disks lose little,
 	// and rather sooner than both other replicas do.
 	scrubEvery = 24 * time.Hour
-	// scrubPollInterval is how often it is looked whether a segment's turn has come.
+	// scrubPollInterval is how often the scrubber checks whether a segment is due.
 	scrubPollInterval = time.Minute
 )
 
-// scrubber reads the segments that nothing is written to any more, slowly and in turn, so that
-// damage is found while other replicas can still repair it, and not when it is needed.
+// scrubber slowly reads the sealed segments in turn. It finds corruption while other replicas can still repair it,
+// before the data is needed.
 type scrubber struct {
 	l     *Log
 	pulse *watchdog.Pulse
@@ -94,7 +94,7 @@ func (s *scrubber) check(ctx context.Context, seg *segment) {
 	}
 }
 
-// isIntact tells whether all records of a segment are as they were written, the footer included.
+// isIntact reports whether all records of a segment, including the footer, are as they were written.
 func (s *scrubber) isIntact(ctx context.Context, f File, seg *segment) bool {
 	seg.mu.RLock()
 	end, size := seg.end, seg.size
@@ -117,9 +117,8 @@ func (s *scrubber) isIntact(ctx context.Context, f File, seg *segment) bool {
 	return true
 }
 
-// examine reads what is needed of a group in a damaged segment. What is wrong with it is held
-// against a group that can spare this replica; another one keeps all that is whole, until
-// somebody asks for the rest, or the next round finds the others well.
+// examine reads the entries that a group needs from a corrupt segment, and passes the first failure to
+// reportBackgroundCorruption.
 func (s *scrubber) examine(f File, seg *segment, g *Group) {
 	if g.check() != nil {
 		return // it is known

@@ -32,7 +32,7 @@ var segmentMagic = []byte("WARRENLG")
 // ErrNewer says that a newer version of Warren has written the folder.
 var ErrNewer = errors.New("log directory was written by a newer version")
 
-// ErrCorrupt says that entries which were once on disk are damaged or gone.
+// ErrCorrupt says that entries which were once on disk are corrupt or gone.
 var ErrCorrupt = errors.New("log is corrupt")
 
 // segment is one file of the log. What is not guarded is set before it is shared.
@@ -47,8 +47,8 @@ type segment struct {
 	// allocated is the size that the file was made with.
 	allocated int64
 
-	lost bool // damaged, and nobody knows whose: it goes on saying so
-	left bool // damaged or not to be read everywhere: it is neither written to nor sealed any more
+	lost bool // has corruption that cannot be attributed to a group; compaction preserves this
+	left bool // corrupt or not to be read everywhere: it is neither written to nor sealed any more
 
 	mu        sync.RWMutex
 	index     index
@@ -56,7 +56,7 @@ type segment struct {
 	size      int64     // of the file
 	sealed    bool      // nothing is written to it any more
 	checked   time.Time // when all of it was read or written last; zero: not since Open
-	corruptAt time.Time // when damage was met in it last that its group had to live with
+	corruptAt time.Time // when corruption was last found that its group had to tolerate
 	liveness  liveness
 
 	faulty atomic.Bool // damage was met in it: the file is not used again
@@ -69,7 +69,7 @@ func newSegment(dir string, number, nonce uint64, allocated int64) *segment {
 	return newCompacted(dir, number, number, 0, nonce, allocated)
 }
 
-// newCompacted returns a segment that stands for those from number to through.
+// newCompacted returns a segment that replaces the segments from number to through.
 func newCompacted(dir string, number, through uint64, generation uint32, nonce uint64, allocated int64) *segment {
 	var b [16]byte
 	binary.LittleEndian.PutUint64(b[:], number)

@@ -18,17 +18,17 @@ type Stats struct {
 	CacheBytes  int64
 	CacheHits   uint64
 	CacheMisses uint64
-	Reclaimed   uint64        // segments that were deleted, or rewritten without what was dead
-	Rewritten   uint64        // bytes written to do so
+	Reclaimed   uint64        // segments that compaction deleted or replaced
+	Rewritten   uint64        // bytes written by compaction
 	Reused      uint64        // files of removed segments that became others
-	Judging     time.Duration // to find out what was live, the last time
-	Scrubbed    uint64        // bytes read to look for damage
-	Damages     uint64        // groups whose entries were found damaged, by Open or since
+	Judging     time.Duration // how long the last liveness computation took
+	Scrubbed    uint64        // bytes read by the scrubber
+	Damages     uint64        // groups found corrupt, by Open or since
 	Full        bool          // no space for the next segment; the log takes entries until this one is full
 }
 
 // spareSegments are those that Needs counts: the next one, which is made before it is needed, one
-// that space is reclaimed into, and four for what comes in until those who publish have heard that they wait.
+// that space is compacted into, and four for what comes in until those who publish have heard that they wait.
 const spareSegments = 6
 
 // Needs is the free disk below which the log may not be able to go on.
@@ -64,7 +64,7 @@ func (l *Log) Stats() Stats {
 type Usage struct {
 	Segments  int   // files
 	Bytes     int64 // of all files
-	LiveBytes int64 // what is still needed of them, as estimated last; what was not judged counts as needed
+	LiveBytes int64 // what is still needed of them, as estimated last; what was not measured counts as needed
 }
 
 // Usage returns what the log has on disk.
@@ -85,7 +85,7 @@ func (l *Log) Usage() Usage {
 	return u
 }
 
-// GroupBytes is what the log has on disk of each group; what is dead and not reclaimed yet is among it.
+// GroupBytes is what the log has on disk of each group; what is dead and not compacted yet is among it.
 func (l *Log) GroupBytes() map[uint64]int64 {
 	l.mu.Lock()
 	segments := slices.Clone(l.segments)

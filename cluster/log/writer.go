@@ -175,7 +175,7 @@ func (r *request) plan() (kind, uint64, error) {
 }
 
 // controlRoom is what entries leave free in a segment: on a full disk, what Raft releases must still
-// be written down, or nothing would ever be reclaimed.
+// be written down, or nothing would ever be compacted.
 func controlRoom(size int64) int64 { return min(64<<10, size/16) }
 
 // room sees to it that bytes fit into the segment, or goes on in the next one.
@@ -215,7 +215,7 @@ func (w *writer) room(ctx context.Context, bytes int64, stores bool) error {
 	return w.enter(ctx, next, file)
 }
 
-// await takes the keeper's offer.
+// await takes the preallocator's offer.
 func (w *writer) await(ctx context.Context) error {
 	if w.ready != nil {
 		return nil
@@ -239,7 +239,7 @@ func (w *writer) enter(ctx context.Context, next *segment, file File) error {
 		old.mu.Lock()
 		old.end = w.pos
 		old.mu.Unlock()
-		if w.file != nil { // nil: a segment that was sealed, or damaged, before this start
+		if w.file != nil { // nil: a segment that was sealed, or corrupt, before this start
 			w.l.files.release(old)
 			select {
 			case w.l.sealing <- old:

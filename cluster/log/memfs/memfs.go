@@ -1,8 +1,8 @@
-// Package memfs is a disk in memory for tests and simulations: what was not synced is lost in a
-// crash, except for a random share of its blocks, some of them torn.
+// Package memfs is an in-memory disk for tests and simulations. A crash loses unsynced data, except for a
+// random subset of its blocks, some of which are torn.
 //
-// It holds the faults a disk may have (slow, hanging, failing, full) and takes them back on
-// demand. It blocks on channels and timers only, so that it works inside testing/synctest.
+// Tests can inject and clear disk faults: slow, hanging, failing and full. The disk blocks only on channels
+// and timers, so it works inside testing/synctest.
 package memfs
 
 import (

@@ -1,7 +1,7 @@
-// Package snapshots keeps the snapshots of one Raft group in a folder, as hashicorp/raft writes them.
+// Package snapshots stores the snapshots of one Raft group in a directory, in hashicorp/raft's format.
 //
-// It tells what cannot be read now from what is damaged, and leaves nothing of a snapshot that was not
-// finished; hashicorp/raft does neither. So a group never begins without a snapshot that it has.
+// Unlike hashicorp/raft's store, it distinguishes temporary read errors from corruption, and it removes unfinished
+// snapshots. A group therefore never starts without a snapshot that it has on disk.
 package snapshots
 
 import (
@@ -51,7 +51,7 @@ func Open(dir string) (*Store, error) {
 	return s, nil
 }
 
-// List returns the snapshots, the newest first. One that is damaged is left out while there is another;
+// List returns the snapshots, the newest first. One that is corrupt is left out while there is another;
 // log.ErrCorrupt says that there is none.
 func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	folders, err := os.ReadDir(s.dir)
@@ -101,7 +101,7 @@ func (s *Store) meta(id string) (*raft.SnapshotMeta, error) {
 	return meta, nil
 }
 
-// Open returns a snapshot whose checksum is right; log.ErrCorrupt says that it is damaged.
+// Open returns a snapshot whose checksum is right; log.ErrCorrupt says that it is corrupt.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, content, err := s.FileSnapshotStore.Open(id)
 	if err != nil {
@@ -110,8 +110,8 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return meta, content, nil
 }
 
-// classifyError tells damage, which stays, from what keeps this process from reading now: no descriptor, no
-// memory, no permission.
+// classifyError distinguishes corruption, which is permanent, from errors that only prevent this process from
+// reading now: no file descriptor, no memory or no permission.
 func classifyError(id string, err error) error {
 	errno, refused := errors.AsType[syscall.Errno](err)
 	if refused && errno != syscall.EIO && errno != syscall.ENOENT {

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// Verify reads the snapshots below dir, and changes nothing there. It returns how many there are; an
-// error that is log.ErrCorrupt names those that are damaged.
+// Verify reads the snapshots below dir without changing them, and returns the number of intact ones. An error that
+// wraps log.ErrCorrupt names the corrupt ones.
 func Verify(dir string) (intact int, err error) {
 	missing := each(dir, func(_ uint64, wrong error) {
 		if wrong == nil {
@@ -27,7 +27,8 @@ func Verify(dir string) (intact int, err error) {
 	return intact, errors.Join(err, missing)
 }
 
-// Reach reads them, too, and returns up to which entry the newest whole one goes, and the newest damaged one; 0: there is none.
+// Reach reads the snapshots like Verify. It returns the last index of the newest intact snapshot and of the newest
+// corrupt one, or 0 where there is none.
 func Reach(dir string) (intact, corrupt uint64, err error) {
 	missing := each(dir, func(index uint64, wrong error) {
 		switch {
@@ -42,7 +43,7 @@ func Reach(dir string) (intact, corrupt uint64, err error) {
 	return intact, corrupt, errors.Join(err, missing)
 }
 
-// each tells of each snapshot up to which entry it goes, and what is wrong with it.
+// each calls visit with the last index of each snapshot and the result of verifying it.
 func each(dir string, visit func(index uint64, wrong error)) error {
 	folders, err := os.ReadDir(filepath.Join(dir, "snapshots"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

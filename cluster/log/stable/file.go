@@ -34,14 +34,14 @@ var (
 )
 
 // Verify reads the file and changes nothing. It returns of how many groups something is in it;
-// log.ErrCorrupt says that it is damaged, log.ErrLocked that a process has it open.
+// log.ErrCorrupt says that it is corrupt, log.ErrLocked that a process has it open.
 func Verify(path string) (groups int, err error) {
 	v, _, err := readFile(path)
 	return len(v), err
 }
 
 // readFile returns all that is in the file, checked; nothing when there is no file. A panic over a
-// damaged file, of bbolt or of the memory map, is an error.
+// corrupt file, of bbolt or of the memory map, is an error.
 func readFile(path string) (v values, s sum, err error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return values{}, sum{}, nil
@@ -78,7 +78,7 @@ func readFile(path string) (v values, s sum, err error) {
 }
 
 // bbolt's two meta pages hold the roots of the last two transactions, in turn, and it takes the
-// older one where the newer is damaged: a vote would be forgotten. A meta lies within a sector, so
+// older one where the newer is corrupt: a vote would be forgotten. A meta lies within a sector, so
 // that no crash tears it.
 const (
 	metaOffset   = 16 // behind the page's head

@@ -1,15 +1,16 @@
-// Package stable keeps the votes and terms of many Raft groups in one bbolt file.
+// Package stable stores the hard state (terms and votes) of many Raft groups in one bbolt file.
 //
-// It is a raft.StableStore for each group. A Set returns when it is on disk;
-// those that come meanwhile share the next transaction. Everything is held in
-// memory too, so that reading needs no disk. What is damaged is found by Open
-// and never served: each value carries a checksum of group, key and value, and
-// the file one of all of them, because a vote that is forgotten is as bad as one
-// that is changed.
+// It provides a raft.StableStore for each group. Set returns when the value is on disk, and calls that arrive
+// meanwhile share the next transaction. All values are also held in memory, so reads never touch the disk.
 //
-// The file has two buckets. "values": group (8 bytes, big-endian) and key to
-// CRC32C (4 bytes, little-endian) and value. "format": "version" to 1, and "sum"
-// to the number of values and the exclusive or of their checksums.
+// Open detects corruption, and corrupt values are never served. Each value has a checksum of its group, key and
+// value. The file also has a checksum over all values, because a lost vote is as dangerous as a changed one.
+//
+// The file has two buckets:
+//
+//   - "values" maps the group (8 bytes, big-endian) and the key to a CRC32C (4 bytes, little-endian) and the
+//     value.
+//   - "format" maps "version" to 1, and "sum" to the number of values and the XOR of their checksums.
 package stable
 
 import (
@@ -62,7 +63,7 @@ type change struct {
 }
 
 // Open opens the file or makes it. It returns log.ErrLocked when another process has it open,
-// log.ErrNewer when a newer version has written it, and log.ErrCorrupt when it is damaged. When
+// log.ErrNewer when a newer version has written it, and log.ErrCorrupt when it is corrupt. When
 // the disk takes longer than timeout for a write, all fails with log.ErrStalled; 0: 60 s.
 func Open(path string, timeout time.Duration) (_ *Store, err error) {
 	lock, err := log.OSFS().Lock(path + ".lock")

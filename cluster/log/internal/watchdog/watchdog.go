@@ -1,8 +1,8 @@
-// Package watchdog tells that a disk does not answer, without asking the disk.
+// Package watchdog detects a disk that does not respond, without touching the disk.
 //
-// Who works with the disk tells a Pulse when an operation begins and ends; who
-// watches calls Stalled at every tick of a clock. It counts what it sees instead
-// of reading the clock: a process that was stopped for a while has no stuck disk.
+// A goroutine that uses the disk marks the start and end of each operation on a Pulse. The watcher calls Stalled
+// on every tick of a timer. It counts ticks instead of reading the clock, so a process that was paused does not
+// mistake the pause for a stalled disk.
 package watchdog
 
 import (
