@@ -21,8 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// RaftBeat is the heartbeat of a group's leader: an append request that carries
-// nothing and needs no disk.
+// RaftBeat is the heartbeat of a group's leader: an empty append request that needs no disk access.
 type RaftBeat struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -79,7 +78,7 @@ type RaftBeats struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Beats         []*RaftBeat            `protobuf:"bytes,2,rep,name=beats,proto3" json:"beats,omitempty"`
-	Alarms        uint32                 `protobuf:"varint,3,opt,name=alarms,proto3" json:"alarms,omitempty"` // what the sender is short of: cluster/alarm's Kind
+	Alarms        uint32                 `protobuf:"varint,3,opt,name=alarms,proto3" json:"alarms,omitempty"` // the sender's resource alarms, as an alarm.Kind
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -203,7 +202,7 @@ func (x *RaftBeatAnswer) GetLastLog() uint64 {
 	return 0
 }
 
-// The answers are in the order of the beats of the same number.
+// RaftBeatAnswers has one response for each heartbeat in the RaftBeats with the same number, in the same order.
 type RaftBeatAnswers struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
@@ -869,14 +868,14 @@ func (x *RaftSnapshotHead) GetSize() int64 {
 	return 0
 }
 
-// RaftSnapshotBody is the payload of an entry with unsettled messages, or a part
-// of it; they come in the order of their indexes.
+// RaftSnapshotBody is all or part of the payload of an entry that has unsettled messages. Payloads are sent in
+// index order.
 type RaftSnapshotBody struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"` // that the entry was written in
+	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"` // the term in which the entry was written
 	Data          []byte                 `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
-	More          bool                   `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"` // the next one goes on with it
+	More          bool                   `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"` // the payload continues in the next RaftSnapshotBody
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -939,8 +938,8 @@ func (x *RaftSnapshotBody) GetMore() bool {
 	return false
 }
 
-// RaftSnapshotSettled ends the bodies. An entry that has messages by the state and
-// whose body was not sent was settled by the entries that follow, up to this one.
+// RaftSnapshotSettled follows the last payload. If the state refers to messages whose payload was not sent,
+// later entries up to the index `by` have settled them.
 type RaftSnapshotSettled struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	By            uint64                 `protobuf:"varint,1,opt,name=by,proto3" json:"by,omitempty"`
@@ -1057,7 +1056,7 @@ type RaftSnapshotAnswer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
 	Success       bool                   `protobuf:"varint,2,opt,name=success,proto3" json:"success,omitempty"`
-	Have          uint64                 `protobuf:"varint,3,opt,name=have,proto3" json:"have,omitempty"` // of the first answer: bodies up to this index are not wanted
+	Have          uint64                 `protobuf:"varint,3,opt,name=have,proto3" json:"have,omitempty"` // first response only: payloads up to this index are not needed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1160,7 +1159,7 @@ func (x *RaftExpelRequest) GetGroup() uint64 {
 type RaftExpelAnswer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Expelled      bool                   `protobuf:"varint,1,opt,name=expelled,proto3" json:"expelled,omitempty"`
-	Leader        string                 `protobuf:"bytes,2,opt,name=leader,proto3" json:"leader,omitempty"` // of a replica that does not lead: who does, if it knows
+	Leader        string                 `protobuf:"bytes,2,opt,name=leader,proto3" json:"leader,omitempty"` // set by a replica that is not the leader, if it knows the leader
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1257,7 +1256,7 @@ type RaftPositionAnswer struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	LastLogTerm  uint64                 `protobuf:"varint,1,opt,name=last_log_term,json=lastLogTerm,proto3" json:"last_log_term,omitempty"`
 	LastLogIndex uint64                 `protobuf:"varint,2,opt,name=last_log_index,json=lastLogIndex,proto3" json:"last_log_index,omitempty"`
-	// What operators are told beside it.
+	// The remaining fields are for status reports.
 	State         string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"` // leader, follower or candidate
 	Term          uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
 	Committed     uint64 `protobuf:"varint,5,opt,name=committed,proto3" json:"committed,omitempty"`

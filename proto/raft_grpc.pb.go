@@ -32,30 +32,27 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Raft carries the traffic of all Raft groups between two nodes. Who calls is
-// in the metadata of every call (cluster id, ServerID, epoch) and is checked
-// there, so that no message names its sender: a leader and a candidate are the
-// caller.
+// Raft carries the traffic of all Raft groups between two nodes. The metadata of every call identifies the
+// caller (cluster ID, ServerID, epoch) and is verified. So no message names its sender: the leader or candidate
+// is always the caller.
 type RaftClient interface {
-	// Link is held open from each node to each peer it talks to. It carries the
-	// heartbeats of all groups in one message, and an empty one when there are
-	// none: a link without answers for three seconds is torn down.
+	// Link stays open from each node to each of its peers. One message carries the heartbeats of all groups, and an
+	// empty message is sent when there are none. A link is closed after three seconds without a response.
 	Link(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RaftBeats, RaftBeatAnswers], error)
-	// Append replicates the log of one group, named in the metadata. The data of
-	// the chunks up to the first without `more` is one RaftAppendRequest; each
-	// request is answered once, in order.
+	// Append replicates the log of the group named in the metadata. The data of consecutive chunks, through the
+	// first one without `more`, forms one RaftAppendRequest. Each request gets one response, in order.
 	Append(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RaftAppendChunk, RaftAppendAnswer], error)
 	Vote(ctx context.Context, in *RaftVoteRequest, opts ...grpc.CallOption) (*RaftVoteAnswer, error)
 	TimeoutNow(ctx context.Context, in *RaftTimeoutNowRequest, opts ...grpc.CallOption) (*RaftTimeoutNowAnswer, error)
-	// InstallSnapshot sends the head; the receiver answers which bodies it has. Then
-	// come the bodies that the state needs beside those, settled, and the state's
-	// data, which the receiver's Raft answers.
+	// InstallSnapshot starts with the header, and the receiver responds with the payloads (bodies) that it already
+	// has. The sender then streams the missing payloads, a RaftSnapshotSettled, and the state. The final response
+	// comes from the receiver's Raft.
 	InstallSnapshot(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RaftSnapshotChunk, RaftSnapshotAnswer], error)
-	// Expel asks a group's leader to take the caller out of the group's voters: its
-	// log is damaged. The answer comes when that is committed.
+	// Expel asks a group's leader to demote the caller, whose log is corrupt, to a non-voter. It returns when the
+	// demotion is committed.
 	Expel(ctx context.Context, in *RaftExpelRequest, opts ...grpc.CallOption) (*RaftExpelAnswer, error)
-	// Position says how far a replica is; survivors of a leader's process ask each
-	// other before one of them stands for election, and a node for its operators.
+	// Position reports a replica's status. Voters compare their positions before a fast failover election, and
+	// nodes collect them for operators.
 	Position(ctx context.Context, in *RaftPositionRequest, opts ...grpc.CallOption) (*RaftPositionAnswer, error)
 }
 
@@ -150,30 +147,27 @@ func (c *raftClient) Position(ctx context.Context, in *RaftPositionRequest, opts
 // All implementations must embed UnimplementedRaftServer
 // for forward compatibility.
 //
-// Raft carries the traffic of all Raft groups between two nodes. Who calls is
-// in the metadata of every call (cluster id, ServerID, epoch) and is checked
-// there, so that no message names its sender: a leader and a candidate are the
-// caller.
+// Raft carries the traffic of all Raft groups between two nodes. The metadata of every call identifies the
+// caller (cluster ID, ServerID, epoch) and is verified. So no message names its sender: the leader or candidate
+// is always the caller.
 type RaftServer interface {
-	// Link is held open from each node to each peer it talks to. It carries the
-	// heartbeats of all groups in one message, and an empty one when there are
-	// none: a link without answers for three seconds is torn down.
+	// Link stays open from each node to each of its peers. One message carries the heartbeats of all groups, and an
+	// empty message is sent when there are none. A link is closed after three seconds without a response.
 	Link(grpc.BidiStreamingServer[RaftBeats, RaftBeatAnswers]) error
-	// Append replicates the log of one group, named in the metadata. The data of
-	// the chunks up to the first without `more` is one RaftAppendRequest; each
-	// request is answered once, in order.
+	// Append replicates the log of the group named in the metadata. The data of consecutive chunks, through the
+	// first one without `more`, forms one RaftAppendRequest. Each request gets one response, in order.
 	Append(grpc.BidiStreamingServer[RaftAppendChunk, RaftAppendAnswer]) error
 	Vote(context.Context, *RaftVoteRequest) (*RaftVoteAnswer, error)
 	TimeoutNow(context.Context, *RaftTimeoutNowRequest) (*RaftTimeoutNowAnswer, error)
-	// InstallSnapshot sends the head; the receiver answers which bodies it has. Then
-	// come the bodies that the state needs beside those, settled, and the state's
-	// data, which the receiver's Raft answers.
+	// InstallSnapshot starts with the header, and the receiver responds with the payloads (bodies) that it already
+	// has. The sender then streams the missing payloads, a RaftSnapshotSettled, and the state. The final response
+	// comes from the receiver's Raft.
 	InstallSnapshot(grpc.BidiStreamingServer[RaftSnapshotChunk, RaftSnapshotAnswer]) error
-	// Expel asks a group's leader to take the caller out of the group's voters: its
-	// log is damaged. The answer comes when that is committed.
+	// Expel asks a group's leader to demote the caller, whose log is corrupt, to a non-voter. It returns when the
+	// demotion is committed.
 	Expel(context.Context, *RaftExpelRequest) (*RaftExpelAnswer, error)
-	// Position says how far a replica is; survivors of a leader's process ask each
-	// other before one of them stands for election, and a node for its operators.
+	// Position reports a replica's status. Voters compare their positions before a fast failover election, and
+	// nodes collect them for operators.
 	Position(context.Context, *RaftPositionRequest) (*RaftPositionAnswer, error)
 	mustEmbedUnimplementedRaftServer()
 }
