@@ -48,7 +48,7 @@ func (d *Definitions) AwaitExchangeCleanup(ctx context.Context, vhost, name stri
 	return d.awaitCleanup(ctx, "exchange", name, func() bool {
 		var (
 			x      *topology.Exchange
-			search keeperSearch
+			search bindingSearch
 		)
 		d.View(func(t *topology.Topology) {
 			if x = t.Exchange(vhost, name); x != nil {
@@ -119,8 +119,8 @@ func (d *Definitions) predatesRestart(x *topology.Exchange) bool {
 	})
 }
 
-// keeperSearch looks for a binding that keeps an exchange from being auto-deleted.
-type keeperSearch struct {
+// bindingSearch searches for a binding that keeps an exchange from being auto-deleted.
+type bindingSearch struct {
 	kept    bool              // the exchange stays, whichever node has failed
 	queues  []*topology.Queue // otherwise it stays if one of these does; at most one per leader
 	targets []edge.Target     // of queues
@@ -129,7 +129,7 @@ type keeperSearch struct {
 }
 
 // from follows the bindings of x, and those of the auto-delete exchanges that they lead to.
-func (s *keeperSearch) from(d *Definitions, t *topology.Topology, x *topology.Exchange) {
+func (s *bindingSearch) from(d *Definitions, t *topology.Topology, x *topology.Exchange) {
 	if !x.AutoDelete || slices.Contains(s.visited, x) { // a cycle of bindings keeps itself
 		s.kept = true
 		return

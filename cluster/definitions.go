@@ -19,7 +19,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// metadataTimeout bounds what is done in the background for nobody in particular.
+// metadataTimeout bounds background operations, for which no client is waiting.
 const metadataTimeout = 5 * time.Second
 
 // DefinitionsConfig is what Definitions are made of.
@@ -40,7 +40,7 @@ type DefinitionsConfig struct {
 	ReplicateTransient bool
 	// Route finds where an exchange leads a message that was kept (cluster/history.go).
 	Route  func(vhost, exchange string, m *queue.Message) []queue.ID
-	Stats  *stats.Node // counts the queues that are made and deleted from here; nil: nobody does
+	Stats  *stats.Node // counts the queues created and deleted through this node; may be nil
 	Logger *slog.Logger
 }
 
@@ -184,7 +184,7 @@ func (d *Definitions) configure(ctx context.Context, q *topology.Queue) error {
 	return err
 }
 
-// reviseQueue changes a queue's arguments. They are in force when it returns.
+// reviseQueue changes a queue's arguments. They are in effect when it returns.
 func (d *Definitions) reviseQueue(ctx context.Context, c topology.ReviseQueue) (topology.Result, error) {
 	r, err := d.apply(ctx, c)
 	if err != nil || r.Changes == nil {
@@ -194,9 +194,9 @@ func (d *Definitions) reviseQueue(ctx context.Context, c topology.ReviseQueue) (
 		if err := d.configure(ctx, q); err != nil {
 			return r, fmt.Errorf("the arguments of queue %q were changed but have not taken effect yet: %w", q.Name, err)
 		}
-		told := q
-		d.View(func(t *topology.Topology) { q = t.QueueByID(told.ID) })
-		if q == told { // else somebody else has changed it, whose settings must not be overwritten by these
+		sent := q
+		d.View(func(t *topology.Topology) { q = t.QueueByID(sent.ID) })
+		if q == sent { // otherwise a concurrent change won, and these settings must not overwrite it
 			break
 		}
 	}
@@ -236,14 +236,14 @@ func (d *Definitions) place(ctx context.Context, q *topology.Queue) error {
 		return nil
 	}
 	var err error
-	locator, size := d.wishes(q)
+	locator, size := d.placementOptions(q)
 	q.Group, err = d.placeReplicated(ctx, locator, size)
 	return err
 }
 
-// wishes are what a queue's arguments and policies say of where it is to be led, and of how many replicas it is
-// to have. What cannot be is refused later, with the definition.
-func (d *Definitions) wishes(q *topology.Queue) (locator string, size int) {
+// placementOptions returns the leader locator and the replica count that a queue's arguments and policies
+// request. Invalid values are refused later, together with the definition.
+func (d *Definitions) placementOptions(q *topology.Queue) (locator string, size int) {
 	d.View(func(t *topology.Topology) {
 		kind := policy.KindOf(q.Arguments)
 		user, operator := policy.Match(t.Policies(q.VHost, false), kind, q.Name), policy.Match(t.Policies(q.VHost, true), kind, q.Name)
@@ -267,7 +267,7 @@ func (d *Definitions) placeReplicated(ctx context.Context, locator string, size 
 				continue
 			}
 			all = append(all, g.ID)
-			if d.isServed(g) {
+			if d.hasLeader(g) {
 				served = append(served, g.ID)
 			}
 			if slices.Contains(here, g.ID) {
@@ -295,8 +295,8 @@ func (d *Definitions) placeReplicated(ctx context.Context, locator string, size 
 	}
 }
 
-// isServed tells whether a group has a leader, or will have one, as far as this node can see.
-func (d *Definitions) isServed(g meta.GroupInfo) bool {
+// hasLeader reports whether a group has a leader or can elect one, as far as this node knows.
+func (d *Definitions) hasLeader(g meta.GroupInfo) bool {
 	if leader, hosted := d.cfg.Engines.Leader(g.ID); hosted {
 		return leader != ""
 	}
@@ -324,9 +324,9 @@ func (d *Definitions) emptiest(groups []uint64) (best uint64) {
 // sealTimeout leaves a client that waits for 5 s some time for the definition.
 const sealTimeout = 3 * time.Second
 
-// Delete deletes a queue with its definition: it is sealed where it is led
-// first, so that if-unused and if-empty hold until the definition is gone. Without them a queue
-// that nobody leads goes as well, as in RabbitMQ.
+// Delete deletes a queue and its definition. It first seals the queue at its leader, so that if-unused and
+// if-empty stay true until the definition is gone. Without those conditions, a queue that has no leader is
+// deleted too, as in RabbitMQ.
 func (d *Definitions) Delete(ctx context.Context, q topology.Queue, ifUnused, ifEmpty bool, connection string) (uint64, error) {
 	sealing, cancel := context.WithTimeout(ctx, sealTimeout)
 	defer cancel()
@@ -370,7 +370,7 @@ func (d *Definitions) Counts(ctx context.Context, id queue.ID) (leader.Counts, e
 // Unused hears that a queue has lost its last consumer; an auto-delete queue goes. It never blocks.
 func (d *Definitions) Unused(id queue.ID) { d.unused.add(id, false) }
 
-// Expired hears that nobody has used a queue for as long as it may live so: it goes. It never blocks.
+// Expired schedules the deletion of a queue that has been unused for its expiry time. It never blocks.
 func (d *Definitions) Expired(id queue.ID) { d.unused.add(id, true) }
 
 // deleteUnused deletes an auto-delete queue that has lost its last consumer, or a queue that has
@@ -421,5 +421,5 @@ func (d *Definitions) Led(id queue.ID) bool {
 	return led
 }
 
-// Run deletes queues that nobody uses until ctx ends.
+// Run deletes unused queues until ctx ends.
 func (d *Definitions) Run(ctx context.Context) error { return d.unused.run(ctx) }

@@ -1,9 +1,9 @@
-// Package cluster ties the parts of replication together on one node: which
-// engine serves which group, where a new queue goes, what a group's leader has
-// to mend, and which processes of other nodes are known to be gone.
+// Package cluster connects the parts of replication on one node. It tracks which engine serves which queue
+// group, places new queues, reconciles each group's queues with their definitions, and tracks which processes
+// of other nodes have exited.
 //
-// It decides nothing that must survive: definitions are the meta group's,
-// messages the queue groups'. All it holds can be rebuilt from them.
+// It holds no durable state. The meta group stores the definitions and the queue groups store the messages, and
+// everything in this package can be rebuilt from them.
 package cluster
 
 import (

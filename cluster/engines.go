@@ -33,8 +33,8 @@ func (e *Engines) Engine(group uint64) (*leader.Engine, uint64, bool) {
 	return r.engine, r.term, ok
 }
 
-// resignTime bounds how long a change of leadership waits for the engine: without its
-// word the next leader flags more messages than it would have to.
+// resignTime bounds how long a leadership transfer waits for the engine. Without the engine's final report, the
+// next leader marks more messages as redelivered than necessary.
 const resignTime = time.Second
 
 // Resign prepares a group's engine for the end of its leadership; stay says that it
@@ -65,7 +65,7 @@ func (e *Engines) Raised() {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	for _, r := range e.running {
-		r.reconciler.rouse()
+		r.reconciler.signal()
 	}
 }
 

@@ -53,7 +53,7 @@ func TestAQueueThatExpiresOutlivesItsLastConsumer(t *testing.T) {
 		if id, ok := d.unused.pop(); !ok || id != q.ID {
 			t.Fatalf("queue %d is not looked at", q.ID)
 		}
-		d.unused.attend(t.Context(), q.ID)
+		d.unused.process(t.Context(), q.ID)
 	}
 	told(d.Unused, expires)
 	if !defined(expires) {

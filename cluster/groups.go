@@ -153,9 +153,10 @@ func (g *Groups) lead(ctx context.Context, r *group.Group, info meta.GroupInfo) 
 		}
 		info, _ = g.meta.Group(info.ID)
 	}
-	target := slices.DeleteFunc(slices.Clone(info.Target), g.forgotten) // the meta leader's next look will say so
+	target := slices.DeleteFunc(slices.Clone(info.Target), g.forgotten) // anticipates the meta group leader's next round
 	if len(target) < len(info.Target) {
-		// It will also say who comes in the place of the forgotten: nobody leaves before.
+		// The meta group leader will also choose replacements for the removed nodes. Keep all other replicas until
+		// then.
 		for _, id := range s.Replicas {
 			if g.known(id) && !slices.Contains(target, id) {
 				target = append(target, id)

@@ -21,14 +21,13 @@ const (
 	replayAgain = 10 * time.Millisecond
 )
 
-// bind adds a binding. What an x-recent-history exchange has kept goes through a new
-// one before the client is answered (D22).
+// bind adds a binding. If the source is an x-recent-history exchange, its stored messages are replayed through
+// a new binding before the client gets a response (row D22 in docs/compatibility.md).
 //
-// The history is a hidden, replicated queue with a length limit, which the exchange
-// leads to like to any other: whatever node a message came through, it is in the
-// history if it was confirmed, and a restart of all nodes leaves it there. A replay
-// reads it as a consumer that gives everything back, and publishes copies. A message's
-// own time to live means nothing there, and begins anew in the queue that gets a copy.
+// The history is a hidden, replicated queue with a length limit, and the exchange routes to it like to any
+// other queue. So every confirmed message is in the history, whichever node it came through, and the history
+// survives a restart of all nodes. A replay reads it as a consumer that requeues everything, and publishes
+// copies. A message's TTL does not apply in the history, and starts over in the queue that receives a copy.
 func (d *Definitions) bind(ctx context.Context, c topology.Bind) (topology.Result, error) {
 	r, err := d.apply(ctx, c)
 	if err != nil || !r.Created {
@@ -61,7 +60,7 @@ func (d *Definitions) replay(ctx context.Context, history, to queue.ID, b *topol
 	if err != nil {
 		return err
 	}
-	told := make(confirmed, len(kept)) // each is told once
+	confirms := make(confirmed, len(kept)) // one outcome per message
 	under := 0
 	for i := range kept {
 		queues := []queue.ID{to}
@@ -71,14 +70,14 @@ func (d *Definitions) replay(ctx context.Context, history, to queue.ID, b *topol
 		if len(queues) == 0 || queues[0] == 0 {
 			continue
 		}
-		if err := d.cfg.Edge.Publish(ctx, queues, &kept[i], confirm.Receipt{Confirms: told, Tag: uint64(i)}); err != nil {
+		if err := d.cfg.Edge.Publish(ctx, queues, &kept[i], confirm.Receipt{Confirms: confirms, Tag: uint64(i)}); err != nil {
 			return err
 		}
 		under++
 	}
 	for range under {
 		select {
-		case err := <-told:
+		case err := <-confirms:
 			if err != nil && !errors.Is(err, edge.ErrRefused) { // a full queue refuses these as it does others
 				return err
 			}
@@ -89,7 +88,7 @@ func (d *Definitions) replay(ctx context.Context, history, to queue.ID, b *topol
 	return nil
 }
 
-// confirmed takes what became of publishes.
+// confirmed receives the outcomes of publishes.
 type confirmed chan error
 
 func (c confirmed) Confirmed(tags []uint64, err error) {

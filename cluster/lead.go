@@ -29,7 +29,7 @@ type Leading struct {
 	VHosts       *stats.VHosts
 	Logger       *slog.Logger
 
-	underway leader.Underway
+	inFlight leader.Underway
 }
 
 // Lead serves a group in term until ctx ends. The log must be applied up to the
@@ -47,8 +47,8 @@ func (l *Leading) Lead(ctx context.Context, group, term uint64, log leader.Log) 
 	}
 }
 
-// settled waits until all that was proposed so far is applied, or never will be: the
-// next engine must not go by a state that the last one's word still changes.
+// settled waits until every earlier proposal is applied or can no longer be. The next engine must not act on a
+// state that the previous engine's proposals can still change.
 func settled(ctx context.Context, log leader.Log) {
 	done := make(chan struct{})
 	log.Propose(queue.EncodeCommands(), func([]queue.Answer, error) { close(done) })
@@ -71,10 +71,10 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 		Logger:       l.Logger.With("group", group),
 	}
 	if group == TransientGroup {
-		cfg.Term, cfg.DeadLetter = 0, l.move // nobody else ever leads these
+		cfg.Term, cfg.DeadLetter = 0, l.move // transient queues never change leader
 		cfg.Stopping = l.Stopping
 	} else {
-		cfg.Edges, cfg.Underway, cfg.VHosts = l.Liveness.Holders, &l.underway, l.VHosts
+		cfg.Edges, cfg.Underway, cfg.VHosts = l.Liveness.Holders, &l.inFlight, l.VHosts
 		cfg.NetworkStable = l.Liveness.Stable
 		cfg.Announce = func(ctx context.Context, e leader.EdgeID) (bool, error) {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)

@@ -18,10 +18,11 @@ import (
 )
 
 const (
-	// reconcileSoon is how often a leader looks at all queues of its group while some are not yet what their
-	// definitions say, or are only coming or going. Those that it hears were deleted or have new settings it looks at at once.
+	// reconcileSoon is the interval between full passes while some queues differ from their definitions or are
+	// being created or deleted. A reported deletion or change of settings is handled immediately.
 	reconcileSoon = 5 * time.Second
-	// reconcileEvery is how often it does so besides, for what nobody thinks of, unless the group is at rest: it costs as much as there are queues.
+	// reconcileEvery is the interval between full passes otherwise, as a safety net. A full pass costs time in
+	// proportion to the number of queues, so it is skipped while the group is idle.
 	reconcileEvery = 5 * time.Minute
 	// reconcileAtOnce is how many queues it changes at the same time: the engine puts what is asked of it together into few
 	// entries, so that clients cannot delete queues faster.
@@ -33,16 +34,16 @@ const (
 // were deleted, and opens those whose deletion did not come about. It also turns the
 // cluster's level on in the group.
 type reconciler struct {
-	group  uint64
-	self   leader.EdgeID
-	meta   Meta
-	log    leader.Log
-	engine *leader.Engine
-	logger *slog.Logger
-	sealed map[queue.ID]time.Time // first seen sealed, though defined
-	looked time.Time              // when it looked at all queues last
-	seen   uint64                 // how many entries the group had applied then
-	unsure bool                   // some may not yet be what their definitions say
+	group        uint64
+	self         leader.EdgeID
+	meta         Meta
+	log          leader.Log
+	engine       *leader.Engine
+	logger       *slog.Logger
+	sealed       map[queue.ID]time.Time // first seen sealed, though defined
+	lastFullPass time.Time              // when all queues were last compared
+	seen         uint64                 // how many entries the group had applied then
+	unsure       bool                   // some may not yet be what their definitions say
 
 	wake  chan struct{}
 	mu    sync.Mutex
@@ -63,7 +64,7 @@ func (r *reconciler) note(id queue.ID) {
 	r.mu.Lock()
 	r.noted[id] = struct{}{}
 	r.mu.Unlock()
-	r.rouse()
+	r.signal()
 }
 
 // noteAll says that everything may have changed; it never blocks.
@@ -71,10 +72,10 @@ func (r *reconciler) noteAll() {
 	r.mu.Lock()
 	r.all = true
 	r.mu.Unlock()
-	r.rouse()
+	r.signal()
 }
 
-func (r *reconciler) rouse() {
+func (r *reconciler) signal() {
 	select {
 	case r.wake <- struct{}{}:
 	default:
@@ -102,23 +103,23 @@ func (r *reconciler) run(ctx context.Context) {
 			return
 		case <-r.wake:
 		case <-ticker.C:
-			if r.unsure || r.unfinished() || r.due(time.Now()) {
+			if r.unsure || r.hasPendingQueues() || r.due(time.Now()) {
 				r.noteAll()
 			}
 		}
 	}
 }
 
-// due tells whether all queues were last looked at long ago, and the group has been in use since.
+// due reports whether the last full pass was long ago and the group has been used since.
 func (r *reconciler) due(now time.Time) (yes bool) {
-	if now.Sub(r.looked) >= reconcileEvery {
+	if now.Sub(r.lastFullPass) >= reconcileEvery {
 		r.log.Locked(func(s *queue.State) { yes = s.Applies() != r.seen })
 	}
 	return yes
 }
 
-// unfinished tells whether queues of the group are only coming or going, at no cost.
-func (r *reconciler) unfinished() (yes bool) {
+// hasPendingQueues is a cheap check for queues of the group that are being created or deleted.
+func (r *reconciler) hasPendingQueues() (yes bool) {
 	defined := 0
 	r.meta.View(func(t *topology.Topology) {
 		if defined = t.CountIn(r.group); r.group == TransientGroup {
@@ -129,7 +130,7 @@ func (r *reconciler) unfinished() (yes bool) {
 	return yes
 }
 
-// pass looks at all queues, or at those that have changed.
+// pass reconciles all queues, or only those that have changed.
 func (r *reconciler) pass(ctx context.Context) error {
 	r.mu.Lock()
 	noted, all := r.noted, r.all
@@ -138,7 +139,7 @@ func (r *reconciler) pass(ctx context.Context) error {
 	p := r.changes(noted)
 	if all {
 		p = r.differences(time.Now())
-		r.looked, r.unsure = time.Now(), p.early
+		r.lastFullPass, r.unsure = time.Now(), p.early
 	}
 	err := errors.Join(
 		r.raise(ctx),
@@ -150,9 +151,10 @@ func (r *reconciler) pass(ctx context.Context) error {
 	return err
 }
 
-// unseal opens queues again whose deletion has failed. One whose outcome nobody knew may still be committed, and would
-// take with it what is confirmed from now on. Definitions that are current have it, or never will, unless the leader
-// that has it in its log could not commit it for all this time, and will.
+// unseal reopens queues whose deletion has failed. A deletion with an unknown outcome may still be committed,
+// and would then take newly confirmed messages with it. So unseal runs a read barrier first. After it, the
+// deletion is either visible or never will be, unless a leader has kept it uncommitted in its log all this time
+// and commits it later.
 func (r *reconciler) unseal(ctx context.Context, queues []queue.ID) error {
 	if len(queues) == 0 {
 		return nil
@@ -170,14 +172,14 @@ func (r *reconciler) unseal(ctx context.Context, queues []queue.ID) error {
 func forEach(queues iter.Seq[queue.ID], do func(queue.ID) error) error {
 	var running sync.WaitGroup
 	var failed atomic.Pointer[error]
-	places := make(chan struct{}, reconcileAtOnce)
+	slots := make(chan struct{}, reconcileAtOnce)
 	for id := range queues {
-		places <- struct{}{}
+		slots <- struct{}{}
 		running.Go(func() {
 			if err := do(id); err != nil {
 				failed.CompareAndSwap(nil, &err)
 			}
-			<-places
+			<-slots
 		})
 	}
 	running.Wait()
@@ -259,7 +261,7 @@ func (r *reconciler) differences(now time.Time) (p plan) {
 			} else if !seen {
 				r.sealed[id] = now
 			} else if now.Sub(since) > 2*metadataTimeout {
-				p.unseal = append(p.unseal, id) // whoever wanted to delete it has failed
+				p.unseal = append(p.unseal, id) // the deletion has failed
 			}
 		}
 	})

@@ -53,7 +53,7 @@ func TestAllQueuesAreLookedAtWhileSomeComeOrGo(t *testing.T) {
 	}
 	is := func(what string, want bool) {
 		t.Helper()
-		if r.unfinished() != want {
+		if r.hasPendingQueues() != want {
 			t.Errorf("%s: unfinished is %v", what, !want)
 		}
 	}
@@ -89,8 +89,8 @@ func TestTheQueuesOfAGroupAtRestAreNotLookedAt(t *testing.T) {
 		})
 	}
 	use()
-	r.differences(r.looked)
-	soon, later := r.looked.Add(reconcileEvery-time.Second), r.looked.Add(reconcileEvery)
+	r.differences(r.lastFullPass)
+	soon, later := r.lastFullPass.Add(reconcileEvery-time.Second), r.lastFullPass.Add(reconcileEvery)
 	if r.due(later) {
 		t.Error("a look is due, and nothing has happened since the last")
 	}

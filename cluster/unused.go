@@ -15,29 +15,29 @@ const (
 	lastUnusedPause  = 30 * time.Second
 )
 
-// unused are the queues that are to be deleted because nobody uses them. Each is in
-// it once, however often it is told of, and is tried until that succeeds, ever more
-// seldom: without a majority there may be many.
+// unused holds the queues that are waiting to be deleted because they are not in use. Each queue appears once,
+// however often it is reported. A deletion is retried with increasing pauses until it succeeds, because many
+// can pile up while there is no majority.
 //
-// Having lost its last consumer is one thing, having been unused for as long as its
-// settings allow another: expired says that the latter was reported last.
+// A queue is reported either because it lost its last consumer or because it expired. The expired flag means
+// that the latest report was an expiry.
 type unused struct {
 	try    func(ctx context.Context, id queue.ID, expired bool) error
 	logger *slog.Logger
 	wake   chan struct{}
 
 	mu    sync.Mutex
-	known map[queue.ID]*deletion // those that wait or are under way
+	known map[queue.ID]*deletion // waiting or in flight
 	ready []queue.ID
 	ended bool
 }
 
-// deletion is one queue's.
+// deletion is the state of one queue's pending deletion.
 type deletion struct {
 	failures int
 	expired  bool
-	flying   bool
-	again    bool // told of while it was under way: what that found may be past
+	inFlight bool
+	again    bool // reported again while in flight, so the attempt's result may be stale
 }
 
 func newUnused(try func(ctx context.Context, id queue.ID, expired bool) error, logger *slog.Logger) *unused {
@@ -53,7 +53,7 @@ func (u *unused) add(id queue.ID, expired bool) {
 		d = new(deletion)
 		u.known[id] = d
 	}
-	d.again = d.flying
+	d.again = d.inFlight
 	d.expired = expired
 	u.mu.Unlock()
 	if first {
@@ -67,10 +67,10 @@ func (u *unused) push(id queue.ID) {
 		u.ready = append(u.ready, id)
 	}
 	u.mu.Unlock()
-	u.rouse()
+	u.signal()
 }
 
-func (u *unused) rouse() {
+func (u *unused) signal() {
 	select {
 	case u.wake <- struct{}{}:
 	default:
@@ -86,9 +86,9 @@ func (u *unused) pop() (id queue.ID, ok bool) {
 	}
 	id = u.ready[0]
 	u.ready = u.ready[1:]
-	u.known[id].flying = true
+	u.known[id].inFlight = true
 	if len(u.ready) > 0 {
-		u.rouse()
+		u.signal()
 	}
 	return id, true
 }
@@ -114,12 +114,12 @@ func (u *unused) work(ctx context.Context) {
 		case <-u.wake:
 		}
 		for id, ok := u.pop(); ok && ctx.Err() == nil; id, ok = u.pop() {
-			u.attend(ctx, id)
+			u.process(ctx, id)
 		}
 	}
 }
 
-func (u *unused) attend(ctx context.Context, id queue.ID) {
+func (u *unused) process(ctx context.Context, id queue.ID) {
 	bounded, cancel := context.WithTimeout(ctx, metadataTimeout)
 	u.mu.Lock()
 	d := u.known[id]

@@ -1,19 +1,18 @@
-// Package alarm tells publishers when a node is short of memory or of disk.
+// Package alarm implements memory and disk alarms, and decides which publishers they block.
 //
-// Each node measures itself once a second, its memory more often when a second
-// could fill it, and tells the others with its heartbeats, several times a second;
-// what was not repeated for a few seconds, because the node or the way to it is
-// gone, counts no more. A publish waits only when it would make a short node hold
-// more: when its queue is led there, or when a majority of the queue's replicas is
-// short. All other traffic goes on.
+// Each node measures its own resources once a second, and its memory more often when it could fill up within a
+// second. It sends its alarms to the other nodes with its heartbeats, several times a second. An alarm that is
+// not repeated for a few seconds expires, because the node or the connection to it has failed.
 //
-// It decides about publishes alone. It frees nothing, moves nothing and refuses
-// nothing; how a client is told is broker/connection's.
+// A publish is blocked only if it would add data to a node with an alarm: when that node leads the queue, or
+// when a majority of the queue's replicas have alarms. All other traffic continues.
+//
+// The package does not free resources, move queues or reject messages. broker/connection notifies the clients.
 package alarm
 
 import "strings"
 
-// Kind says what a node is short of; kinds add up.
+// Kind is a set of resource alarms.
 type Kind uint8
 
 const (
@@ -23,7 +22,7 @@ const (
 	None Kind = 0
 )
 
-// Reason is what clients are told in connection.blocked.
+// Reason is the text that clients receive in connection.blocked.
 func (k Kind) Reason() string {
 	switch k & (Memory | Disk) {
 	case Memory:
@@ -39,7 +38,7 @@ func (k Kind) Reason() string {
 // String lists RabbitMQ's names of the resources.
 func (k Kind) String() string { return strings.Join(k.Resources(), ",") }
 
-// Resources are RabbitMQ's names of what is short.
+// Resources returns RabbitMQ's names for the resources that have an alarm.
 func (k Kind) Resources() []string {
 	var names []string
 	if k&Memory != 0 {

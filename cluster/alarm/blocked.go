@@ -2,11 +2,11 @@ package alarm
 
 import "github.com/warrenmq/warren/broker/queue"
 
-// Blocked says whether a publish to these queues has to wait, why, and until
-// when it need not ask again: changed is closed within a second, as a queue may
-// move to a node that is not short. It is an atomic load while no node is short.
+// Blocked reports whether a publish to these queues must wait, and why. changed is closed when the caller
+// should check again. That happens within a second, because a queue may move to a node without an alarm. While
+// no node has an alarm, Blocked costs one atomic load.
 func (a *Alarms) Blocked(to []queue.ID) (reason string, changed <-chan struct{}, blocked bool) {
-	s := a.short.Load()
+	s := a.alarmed.Load()
 	if s == nil {
 		return "", nil, false
 	}
@@ -22,9 +22,9 @@ func (a *Alarms) Blocked(to []queue.ID) (reason string, changed <-chan struct{},
 	return why.Reason(), s.changed, true
 }
 
-// blocks says for want of what a queue takes no more: its leader is short, which
-// keeps the messages in hand, or a majority of its replicas, which stores them.
-func (s *short) blocks(leader string, replicas []string) Kind {
+// blocks returns the alarms that block a queue: those of its leader, which holds the messages in memory, and
+// those of its replicas, which store them, if a majority of them have an alarm.
+func (s *alarmedNodes) blocks(leader string, replicas []string) Kind {
 	why := s.nodes[leader]
 	lacking, kinds := 0, None
 	for _, id := range replicas {

@@ -20,7 +20,7 @@ import (
 type Machine struct {
 	Root    fs.FS
 	Folders []string
-	Total   uint64 // memory that the process may use; 0: what the machine and its control groups say
+	Total   uint64 // memory that the process may use; 0: use the machine's memory and the cgroup limits
 
 	total    uint64 // as found last
 	measured time.Time
@@ -49,7 +49,7 @@ func (m *Machine) Memory() (used, total uint64, err error) {
 				return 0, 0, fmt.Errorf("read the machine's memory size: %w; set it with --memory", err)
 			}
 		}
-		m.total, m.measured = min(machine, m.groupLimit()), time.Now()
+		m.total, m.measured = min(machine, m.cgroupLimit()), time.Now()
 	}
 	return used, m.total, nil
 }
@@ -119,10 +119,9 @@ func (m *Machine) machineMemory() (uint64, error) {
 	return 0, errNoTotal
 }
 
-// groupLimit is the least memory limit of the process's control groups, of
-// version 2 and of version 1. In a container the path may be the host's, while
-// the files that can be seen are the container's own: then the root's counts.
-func (m *Machine) groupLimit() uint64 {
+// cgroupLimit returns the lowest memory limit of the process's cgroups (v1 and v2). In a container, the path
+// may be the host's while the visible files are the container's own. The limit of the root then applies.
+func (m *Machine) cgroupLimit() uint64 {
 	limit := uint64(math.MaxUint64)
 	groups, err := fs.ReadFile(m.Root, "proc/self/cgroup")
 	if err != nil {

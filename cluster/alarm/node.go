@@ -15,14 +15,15 @@ import (
 const (
 	// measureEvery is how often a node measures itself.
 	measureEvery = time.Second
-	// fastestFill is how many bytes a second publishers are taken to add to a node's memory at most. A node
-	// with less room than that could be killed between two measurements, and glances at its memory meanwhile.
+	// fastestFill is the assumed maximum rate, in bytes per second, at which publishers add to a node's memory. A
+	// node with less free memory than that could be killed between two measurements, so it checks its memory in
+	// between.
 	fastestFill = 2 << 30
-	// glanceLeast is the shortest time between two glances.
-	glanceLeast = 20 * time.Millisecond
-	// forgetAfter is how long another node's word counts. It is repeated once a
-	// second at least; a link that is silent for three is broken.
-	forgetAfter = 4 * time.Second
+	// minMemoryCheckInterval is the shortest time between two of those checks.
+	minMemoryCheckInterval = 20 * time.Millisecond
+	// reportTTL is how long another node's report is valid. Reports are repeated at least once a second, and a link
+	// that is silent for three seconds is broken.
+	reportTTL = 4 * time.Second
 )
 
 // Resources are what a node measures of itself.
@@ -44,8 +45,8 @@ type Config struct {
 	// there is one, counts as so much at least.
 	DiskNeeded uint64
 
-	// Tell hears this node's own alarms when they change; it passes them on to
-	// the other nodes, and repeats them. It must not block.
+	// Tell is called when this node's own alarms change. It must send them to the other nodes and keep repeating
+	// them. It must not block.
 	Tell func(Kind)
 	// Locate finds who leads a queue's group, or holds it in memory, and all who
 	// store its messages. "" is a leader that is not known.
@@ -66,26 +67,26 @@ type Status struct {
 // Alarms are those of all nodes, as this one knows them.
 type Alarms struct {
 	cfg Config
-	// short is nil while no node is short, which is what a publish looks at.
-	short   atomic.Pointer[short]
+	// alarmed is nil while no node has an alarm. Every publish checks it.
+	alarmed atomic.Pointer[alarmedNodes]
 	measure chan struct{} // a limit was changed
 
 	mu     sync.Mutex
 	status Status
 	failed map[string]string // what could not be measured, and why
-	others map[string]word
+	others map[string]report
 }
 
-// word is what another node last said of itself.
-type word struct {
+// report is the alarms that another node last reported.
+type report struct {
 	kind Kind
 	at   time.Time
 }
 
-// short are the nodes that are short, none of them with Kind None.
-type short struct {
+// alarmedNodes are the nodes that have an alarm. None of them has Kind None.
+type alarmedNodes struct {
 	nodes   map[string]Kind
-	changed chan struct{} // closed when this is void, within a second at the latest
+	changed chan struct{} // closed when this set is replaced, which happens within a second
 }
 
 // New makes Alarms; Run measures.
@@ -113,7 +114,7 @@ func New(cfg Config) (*Alarms, error) {
 		measure: make(chan struct{}, 1),
 		status:  Status{Watermark: cfg.Watermark, DiskLimit: cfg.DiskFreeLimit},
 		failed:  make(map[string]string),
-		others:  make(map[string]word),
+		others:  make(map[string]report),
 	}, nil
 }
 
@@ -122,15 +123,16 @@ func (a *Alarms) Run(ctx context.Context) error {
 	ticker := time.NewTicker(measureEvery)
 	defer ticker.Stop()
 	for {
-		a.look()
-		if !a.awaitLook(ctx, ticker.C) {
+		a.poll()
+		if !a.awaitPoll(ctx, ticker.C) {
 			return nil
 		}
 	}
 }
 
-// awaitLook returns when it is time to look, or the memory has passed its watermark; false when ctx has ended.
-func (a *Alarms) awaitLook(ctx context.Context, due <-chan time.Time) bool {
+// awaitPoll returns when the next poll is due or memory use has passed the watermark. It returns false when ctx
+// ends.
+func (a *Alarms) awaitPoll(ctx context.Context, due <-chan time.Time) bool {
 	s := a.Status()
 	for {
 		select {
@@ -140,7 +142,7 @@ func (a *Alarms) awaitLook(ctx context.Context, due <-chan time.Time) bool {
 			return true
 		case <-a.measure:
 			return true
-		case <-nextGlance(s):
+		case <-nextMemoryCheck(s):
 		}
 		var err error
 		if s.MemoryUsed, _, err = a.cfg.Resources.Memory(); err == nil && s.MemoryUsed > s.MemoryLimit {
@@ -149,23 +151,24 @@ func (a *Alarms) awaitLook(ctx context.Context, due <-chan time.Time) bool {
 	}
 }
 
-// nextGlance comes before the memory can be full; never if the next look does, or publishers wait already.
-func nextGlance(s Status) <-chan time.Time {
-	room := s.MemoryTotal - min(s.MemoryUsed, s.MemoryTotal)
-	if s.MemoryTotal == 0 || s.Alarms&Memory != 0 || room >= fastestFill {
+// nextMemoryCheck fires before the memory can fill up. It never fires if the next poll comes soon enough or the
+// memory alarm is already set.
+func nextMemoryCheck(s Status) <-chan time.Time {
+	free := s.MemoryTotal - min(s.MemoryUsed, s.MemoryTotal)
+	if s.MemoryTotal == 0 || s.Alarms&Memory != 0 || free >= fastestFill {
 		return nil
 	}
-	return time.After(max(time.Duration(room)*time.Second/fastestFill, glanceLeast))
+	return time.After(max(time.Duration(free)*time.Second/fastestFill, minMemoryCheckInterval))
 }
 
-// look measures once, forgets the words that were not repeated, and lets whoever
-// waits look again: a queue may be led by another node now.
-func (a *Alarms) look() {
+// poll measures the resources once and drops expired reports. It also wakes blocked publishers, because a queue
+// may have a new leader.
+func (a *Alarms) poll() {
 	used, total, memoryErr := a.cfg.Resources.Memory()
 	size := diskTotal(a.cfg.Resources)
 	free, diskErr := a.cfg.Resources.DiskFree()
-	a.remark("memory", memoryErr)
-	a.remark("free disk", diskErr)
+	a.logMeasureError("memory", memoryErr)
+	a.logMeasureError("free disk", diskErr)
 
 	a.mu.Lock()
 	before := a.status
@@ -183,7 +186,7 @@ func (a *Alarms) look() {
 		s.Alarms |= Disk
 	}
 	for id, w := range a.others {
-		if time.Since(w.at) >= forgetAfter {
+		if time.Since(w.at) >= reportTTL {
 			delete(a.others, id)
 			a.cfg.Logger.Info("cleared the resource alarms of a node that stopped reporting", "node", id, "alarms", w.kind.String())
 		}
@@ -200,7 +203,7 @@ func (a *Alarms) look() {
 	}
 }
 
-// announce tells the log and the other nodes.
+// announce logs a change of alarms and notifies the other nodes.
 func (a *Alarms) announce(s Status, before Kind) {
 	for _, k := range []Kind{Memory, Disk} {
 		switch {
@@ -214,9 +217,8 @@ func (a *Alarms) announce(s Status, before Kind) {
 	a.cfg.Tell(s.Alarms)
 }
 
-// remark logs what cannot be measured when that begins; it raises no alarm, as
-// with RabbitMQ.
-func (a *Alarms) remark(what string, err error) {
+// logMeasureError logs when a resource can no longer be measured. As in RabbitMQ, that raises no alarm.
+func (a *Alarms) logMeasureError(what string, err error) {
 	text := ""
 	if err != nil {
 		text = err.Error()
@@ -229,8 +231,8 @@ func (a *Alarms) remark(what string, err error) {
 	a.failed[what] = text
 }
 
-// publish makes known who is short; renew voids what was known even if it is the
-// same. a.mu is held.
+// publish updates the set of nodes with alarms. With renew, it wakes blocked publishers even if the set is
+// unchanged. The caller holds a.mu.
 func (a *Alarms) publish(renew bool) {
 	nodes := make(map[string]Kind, len(a.others)+1)
 	for id, w := range a.others {
@@ -239,21 +241,21 @@ func (a *Alarms) publish(renew bool) {
 	if a.status.Alarms != None {
 		nodes[a.cfg.Self] = a.status.Alarms
 	}
-	before := a.short.Load()
+	before := a.alarmed.Load()
 	if before != nil && !renew && maps.Equal(before.nodes, nodes) {
 		return
 	}
-	var now *short
+	var now *alarmedNodes
 	if len(nodes) > 0 {
-		now = &short{nodes: nodes, changed: make(chan struct{})}
+		now = &alarmedNodes{nodes: nodes, changed: make(chan struct{})}
 	}
-	a.short.Store(now)
+	a.alarmed.Store(now)
 	if before != nil {
 		close(before.changed)
 	}
 }
 
-// Heard takes in what another node says of itself.
+// Heard records the alarms that another node reports.
 func (a *Alarms) Heard(serverID string, k Kind) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -261,7 +263,7 @@ func (a *Alarms) Heard(serverID string, k Kind) {
 	if k == None {
 		delete(a.others, serverID)
 	} else {
-		a.others[serverID] = word{k, time.Now()}
+		a.others[serverID] = report{k, time.Now()}
 	}
 	if k != old.kind {
 		a.cfg.Logger.Info("resource alarms changed on another node", "node", serverID, "alarms", k.String(), "previous_alarms", old.kind.String())
@@ -297,17 +299,17 @@ func (a *Alarms) Status() Status {
 	return a.status
 }
 
-// Short is what a node is short of, as far as this one knows.
+// Short returns a node's alarms, as far as this node knows them.
 func (a *Alarms) Short(serverID string) Kind {
-	if s := a.short.Load(); s != nil {
+	if s := a.alarmed.Load(); s != nil {
 		return s.nodes[serverID]
 	}
 	return None
 }
 
-// Nodes are the nodes that are short, by ServerID.
+// Nodes returns the alarms of every node that has any, by ServerID.
 func (a *Alarms) Nodes() map[string]Kind {
-	if s := a.short.Load(); s != nil {
+	if s := a.alarmed.Load(); s != nil {
 		return maps.Clone(s.nodes)
 	}
 	return map[string]Kind{}

@@ -178,10 +178,10 @@ func TestAWordThatIsNotRepeatedCountsNoMore(t *testing.T) {
 				t.Fatalf("repeated, and %q", got)
 			}
 		}
-		time.Sleep(forgetAfter + time.Second)
+		time.Sleep(reportTTL + time.Second)
 		synctest.Wait()
 		if got := reason(a, 3); got != "" {
-			t.Errorf("%v after the last word: %q", forgetAfter, got)
+			t.Errorf("%v after the last word: %q", reportTTL, got)
 		}
 	})
 }
@@ -247,7 +247,7 @@ func TestTheDiskLimitIsAtLeastWhatTheNodeNeeds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		a.look()
+		a.poll()
 		s := a.Status()
 		if alarmed := s.Alarms&Disk != 0; s.DiskFreeLimit != c.want || alarmed != (c.want > 0) || a.Short("self") != s.Alarms || a.Short("a") != None {
 			t.Errorf("limit %d: used is %d, want %d; alarms %v", c.limit, s.DiskFreeLimit, c.want, s.Alarms)

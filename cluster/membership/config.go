@@ -24,9 +24,9 @@ const (
 	// any of them is missing. memberlist never merges again by itself after a
 	// partition that outlasted its own memory of the other side.
 	rejoinInterval = 5 * time.Second
-	// calmInterval is how often seeds are looked up when nobody is missing.
+	// calmInterval is how often seeds are resolved when no member is missing.
 	calmInterval = 30 * time.Second
-	// leaveTimeout bounds the farewell at the end of Run.
+	// leaveTimeout bounds leaving the gossip cluster at the end of Run.
 	leaveTimeout = time.Second
 	// announceTimeout bounds how long one announcement of changed data is followed.
 	announceTimeout = time.Second
@@ -39,7 +39,7 @@ const (
 // Config says who this node is, where it listens and whom it looks for.
 type Config struct {
 	Name        string // of the node; stable
-	Incarnation string // 16 lower-case hex digits, as old as the data folder
+	Incarnation string // 16 lower-case hex digits, created with the data directory
 	Epoch       uint64 // number of this start of the process
 
 	// ClusterID returns the id of the cluster that the node belongs to, "" before

@@ -12,7 +12,7 @@ import (
 // memberlist's lock, so they touch nothing but the table and the log.
 type delegate struct {
 	table      *table
-	remarks    *remarks
+	log        *throttledLog
 	superseded func(reason string) // may be nil
 }
 
@@ -40,16 +40,16 @@ func read(n *memberlist.Node) (Member, error) {
 	return m, nil
 }
 
-// examine reads and judges a node, and logs a refusal.
+// examine decodes and checks a node, and logs a refusal.
 func (d *delegate) examine(n *memberlist.Node) (Member, error) {
 	m, err := read(n)
 	if err != nil {
 		host := n.Addr.String()
-		d.remarks.warn("refused a node whose gossip data this version cannot read"+host, "refused: a node that this version cannot read", "node", n.Name, "address", n.Address(), "error", err)
+		d.log.warn("refused a node whose gossip data this version cannot read"+host, "refused: a node that this version cannot read", "node", n.Name, "address", n.Address(), "error", err)
 		return m, fmt.Errorf("%s%q: %w", refusalMark, n.Name, err)
 	}
-	if why := d.table.judge(m); why != nil {
-		d.remarks.refused(why)
+	if why := d.table.check(m); why != nil {
+		d.log.refused(why)
 		if why.reason == ownIdentity && d.superseded != nil {
 			d.superseded(fmt.Sprintf("%s is running at %s with epoch %d, but this process has epoch %d", m.ID, m.GossipAddr, m.Epoch, why.known.Epoch))
 		}
@@ -67,12 +67,14 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	return err
 }
 
-// NotifyMerge decides whether to exchange anything at all with a node that shows
-// whom it knows. NotifyAlive sorts out single ones, so this refuses only a side
-// on which nobody is acceptable; one that has members of another cluster and none
-// of this one, whose newcomers are not for this one to meet; and all sides, while
-// this node is new and somebody living has its name, so that it does not half
-// belong to a cluster.
+// NotifyMerge decides whether to exchange state with a node, given the members that it knows. NotifyAlive
+// filters individual members, so NotifyMerge refuses only in these cases:
+//
+//   - None of the other side's members is acceptable.
+//   - The other side has members of another cluster and none of this one. Its new nodes are not meant for this
+//     cluster.
+//   - This node is new and a live member has its name. Refusing keeps it from partly joining the cluster.
+//   - The other side knows a newer process of this node.
 func (d *delegate) NotifyMerge(peers []*memberlist.Node) error {
 	self := d.table.me()
 	accepted, related := false, false
@@ -110,7 +112,7 @@ func (d *delegate) NotifyMerge(peers []*memberlist.Node) error {
 
 // NotifyConflict hears of one process name at two addresses.
 func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
-	d.remarks.warn("conflict "+existing.Name,
+	d.log.warn("conflict "+existing.Name,
 		"refused a node that is already running at another address; check whether a copy of its data directory is in use",
 		"node", existing.Name, "address", existing.Address(), "refused_address", other.Address())
 }
@@ -146,31 +148,31 @@ func (d *delegate) AckPayload() []byte { return nil }
 func (d *delegate) NodeMeta(limit int) []byte {
 	b, err := encodeMeta(d.table.me())
 	if err != nil || len(b) > limit {
-		d.remarks.warn("cannot encode this node's metadata for gossip", "cannot tell other nodes about this one", "error", err, "bytes", len(b))
+		d.log.warn("cannot encode this node's metadata for gossip", "cannot tell other nodes about this one", "error", err, "bytes", len(b))
 		return []byte{metaVersion}
 	}
 	return b
 }
 
-// A farewell is the one message of our own: it tells a node that stops from one
-// that was lost, which memberlist knows and does not say.
+// The leave notice is Warren's only custom gossip message. It distinguishes a node that shuts down from one
+// that failed, which memberlist knows but does not expose.
 const (
-	farewellVersion = 1
-	farewellKind    = 1
+	leaveNoticeVersion = 1
+	leaveNoticeKind    = 1
 )
 
-func encodeFarewell(name string) []byte {
-	return append([]byte{farewellVersion, farewellKind}, name...)
+func encodeLeaveNotice(name string) []byte {
+	return append([]byte{leaveNoticeVersion, leaveNoticeKind}, name...)
 }
 
-// NotifyMsg takes in a farewell.
+// NotifyMsg handles a leave notice.
 func (d *delegate) NotifyMsg(b []byte) {
-	name, ok := bytes.CutPrefix(b, []byte{farewellVersion, farewellKind})
+	name, ok := bytes.CutPrefix(b, []byte{leaveNoticeVersion, leaveNoticeKind})
 	if !ok {
 		return
 	}
 	if m, err := parseNodeName(string(name)); err == nil {
-		d.table.farewell(m.ID, m.Epoch)
+		d.table.markLeaving(m.ID, m.Epoch)
 	}
 }
 

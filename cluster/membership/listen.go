@@ -124,7 +124,7 @@ func (m *Membership) bindAddr(ctx context.Context) (netip.Addr, int, error) {
 	return ip, int(port), nil
 }
 
-// advertise finds the address that other nodes are told.
+// advertise returns the address to announce to other nodes.
 func (m *Membership) advertise(ctx context.Context, bound netip.Addr, port int) (string, int, error) {
 	if addr := m.cfg.AdvertiseAddr; addr != "" {
 		host, portText, err := splitSeed(addr, strconv.Itoa(port))

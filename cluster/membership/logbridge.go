@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// logBridge takes memberlist's own log. Its lines are about single packets and
-// probes, so they go to debug; what an operator has to know becomes a remark.
-type logBridge struct{ remarks *remarks }
+// logBridge receives memberlist's own log. Most lines are about single packets and probes, and are logged at
+// debug level. Those that matter to an operator become throttled warnings.
+type logBridge struct{ log *throttledLog }
 
 // notOurs are parts of what memberlist says about gossip that was sealed with
 // another key, or not at all. It has no error values for them.
@@ -34,9 +34,9 @@ func (b *logBridge) Write(line []byte) (int, error) {
 	text := string(bytes.TrimSpace(line))
 	from, hasSender := sender(text)
 	if hasSender && wrongSecret(text) {
-		b.remarks.warn("refused gossip that is not encrypted with this cluster's secret; check that all nodes have the same secret"+from, "refused: gossip that is not sealed with this cluster's secret", "from", from, "error", text)
+		b.log.warn("refused gossip that is not encrypted with this cluster's secret; check that all nodes have the same secret"+from, "refused: gossip that is not sealed with this cluster's secret", "from", from, "error", text)
 	} else {
-		b.remarks.logger.Debug(text)
+		b.log.logger.Debug(text)
 	}
 	return len(line), nil
 }

@@ -1,17 +1,19 @@
-// Package membership is the gossip of the cluster: which nodes are alive, where
-// they are reached and what they say of themselves.
+// Package membership uses gossip to track which nodes are alive, their addresses and their metadata.
 //
-// It reports and decides nothing. Liveness seen here is a hint: what is stored
-// where, and who may vote, is the meta group's alone, so a wrong death costs time
-// and never a message. It is hashicorp/memberlist with what that leaves open:
-// nodes of another cluster, with another secret or with the name of a living node
-// stay out and are logged; seeds and lost peers are joined again, so that a healed
-// partition merges; each start of a process is a member of its own (ServerID#epoch),
-// so a node that restarts at another address is seen at once.
+// It only reports, and makes no decisions. Its view of liveness is a hint. The meta group alone decides where
+// data is stored and which nodes vote, so a false failure report costs time but never a message.
 //
-// It runs in a testing/synctest bubble when it is given a memberlist.Transport such
-// as those of cluster/membership/memnet. Probes and streams that memberlist had under
-// way end by their own timeouts up to 3 s after Run: a bubble has to let them.
+// The package adds the following to hashicorp/memberlist:
+//
+//   - It refuses and logs a node that belongs to another cluster, has another secret, or has the name of a
+//     running node.
+//   - It keeps contacting seeds and lost peers, so the cluster merges again when a partition heals.
+//   - It treats each start of a process as a separate member (ServerID#epoch), so a node that restarts at
+//     another address is seen immediately.
+//
+// The package runs in a testing/synctest bubble if it is given a memberlist.Transport such as those in
+// cluster/membership/memnet. The bubble must allow for memberlist's probes and streams in flight, which time
+// out up to 3 s after Run returns.
 package membership
 
 import (
@@ -31,11 +33,11 @@ import (
 type Membership struct {
 	cfg      Config
 	table    *table
-	remarks  *remarks
+	log      *throttledLog
 	started  chan struct{}
 	announce chan struct{} // capacity 1: the metadata changed
 	list     atomic.Pointer[memberlist.Memberlist]
-	silent   atomic.Bool // see SkipFarewell
+	silent   atomic.Bool // send no leave notice; see SkipFarewell
 
 	mu       sync.Mutex
 	watchers []*watcher // never changed in place
@@ -55,14 +57,14 @@ func New(cfg Config) (*Membership, error) {
 	return &Membership{
 		cfg:      cfg,
 		table:    newTable(cfg.self()),
-		remarks:  newRemarks(cfg.Logger),
+		log:      newThrottledLog(cfg.Logger),
 		started:  make(chan struct{}),
 		announce: make(chan struct{}, 1),
 	}, nil
 }
 
-// Run takes part in the gossip until ctx ends, then says farewell, which takes at
-// most a second. It is called once.
+// Run takes part in gossip until ctx ends. It then sends a leave notice, which takes at most a second. Call it
+// only once.
 func (m *Membership) Run(ctx context.Context) error {
 	streams, hangUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer hangUp()
@@ -100,8 +102,8 @@ func (m *Membership) Run(ctx context.Context) error {
 // create starts memberlist on the injected transport or on sockets.
 func (m *Membership) create(streams context.Context) (*memberlist.Memberlist, error) {
 	g := m.cfg.gossip()
-	g.Logger = log.New(&logBridge{remarks: m.remarks}, "", 0)
-	d := &delegate{table: m.table, remarks: m.remarks, superseded: m.cfg.Superseded}
+	g.Logger = log.New(&logBridge{log: m.log}, "", 0)
+	d := &delegate{table: m.table, log: m.log, superseded: m.cfg.Superseded}
 	g.Delegate, g.Events, g.Merge, g.Alive, g.Conflict, g.Ping = d, d, d, d, d, d
 	if m.cfg.Transport != nil {
 		g.Transport = m.cfg.Transport
@@ -145,15 +147,15 @@ func (m *Membership) announcements(ctx context.Context, list *memberlist.Memberl
 // another one must not announce that one's departure.
 func (m *Membership) SkipFarewell() { m.silent.Store(true) }
 
-// leave says farewell to everybody, and then to gossip.
+// leave sends a leave notice to every live member and then leaves the gossip cluster.
 func (m *Membership) leave(list *memberlist.Memberlist) {
-	farewell := encodeFarewell(m.cfg.nodeName())
+	notice := encodeLeaveNotice(m.cfg.nodeName())
 	for _, e := range m.table.others() {
 		if !e.member.Alive {
 			continue
 		}
 		to := memberlist.Address{Addr: e.member.GossipAddr, Name: nodeName(e.member.ID, e.member.Epoch)}
-		if err := list.SendToAddress(to, farewell); err != nil {
+		if err := list.SendToAddress(to, notice); err != nil {
 			m.cfg.Logger.Debug("failed to send a shutdown notice to a node", "node", to.Name, "error", err)
 		}
 	}

@@ -126,7 +126,7 @@ func FuzzNodeName(f *testing.F) {
 }
 
 func FuzzNotifyMsg(f *testing.F) {
-	f.Add(encodeFarewell("a@0123456789abcdef#1"))
+	f.Add(encodeLeaveNotice("a@0123456789abcdef#1"))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		table := newTable(Member{ID: "self"})
 		table.alive(Member{ID: "a@0123456789abcdef", Name: "a", Epoch: 1})

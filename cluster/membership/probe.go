@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// Sight is what a node that was probed knows.
+// Sight is the result of a probe: the probed node's view of its cluster.
 type Sight struct {
 	Seed      string   // that it was asked at, with the port
 	Name      string   // its own; "" if no member calls that address its own
@@ -38,7 +38,7 @@ func (m *Membership) Probe(ctx context.Context, seed string) (Sight, error) {
 	for _, addr := range addrs {
 		var members []Member
 		if members, err = m.probe(ctx, addr); err == nil {
-			return sightOf(net.JoinHostPort(host, port), addr, members), nil
+			return probeResult(net.JoinHostPort(host, port), addr, members), nil
 		}
 		if errors.Is(err, errOtherSecret) {
 			break
@@ -49,7 +49,7 @@ func (m *Membership) Probe(ctx context.Context, seed string) (Sight, error) {
 
 var errOtherSecret = errors.New("the other node has a different cluster secret; give all nodes the same secret")
 
-func sightOf(seed, addr string, members []Member) Sight {
+func probeResult(seed, addr string, members []Member) Sight {
 	s := Sight{Seed: seed, Members: members}
 	for _, member := range members {
 		if member.ClusterID != "" {
@@ -62,8 +62,8 @@ func sightOf(seed, addr string, members []Member) Sight {
 	return s
 }
 
-// probe exchanges the full state with one address, as a gossip of its own whose only member has left:
-// the other side has nobody to take in, and nobody to refuse.
+// probe exchanges the full state with one address. It uses a separate memberlist whose only member has already
+// left, so the other side has no member to add or refuse.
 func (m *Membership) probe(ctx context.Context, addr string) ([]Member, error) {
 	if security.RequireLoopback(addr) != nil {
 		if len(m.cfg.Key) == 0 {
@@ -73,7 +73,7 @@ func (m *Membership) probe(ctx context.Context, addr string) ([]Member, error) {
 			return nil, fmt.Errorf("this node's gossip address %s is a loopback address, which the node at %s cannot reach", own, addr)
 		}
 	}
-	var seen onlooker
+	var seen memberCollector
 	g := m.cfg.gossip()
 	g.Name, g.Merge, g.Transport, g.Logger = "probe", &seen, dialOnly(dialer(ctx)), log.New(io.Discard, "", 0)
 	g.ProbeInterval, g.GossipInterval, g.PushPullInterval = 0, 0, 0
@@ -95,11 +95,11 @@ func (m *Membership) probe(ctx context.Context, addr string) ([]Member, error) {
 	return nil, fmt.Errorf("no node responds at %s (a node without a cluster secret listens only on loopback): %w", addr, plain(err))
 }
 
-// onlooker notes whom the other side knows, and merges nothing.
-type onlooker struct{ members []Member }
+// memberCollector records the members that the other side knows, without merging them.
+type memberCollector struct{ members []Member }
 
 // NotifyMerge implements memberlist.MergeDelegate. It always fails, and the join with it.
-func (o *onlooker) NotifyMerge(peers []*memberlist.Node) error {
+func (o *memberCollector) NotifyMerge(peers []*memberlist.Node) error {
 	for _, n := range peers {
 		if m, err := read(n); err == nil && (n.State == memberlist.StateAlive || n.State == memberlist.StateSuspect) {
 			m.Alive = true

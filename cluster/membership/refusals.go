@@ -23,7 +23,7 @@ const (
 // errors, so this is how a failed join is known to have been explained already.
 const refusalMark = "refused: "
 
-// refusal is the error of a judgement.
+// refusal is the error that table.check returns.
 type refusal struct {
 	reason reason
 	node   Member // who is refused
@@ -51,43 +51,42 @@ func (r *refusal) Error() string {
 }
 
 const (
-	repeatAfter  = time.Minute // the same line is not logged more often
-	maxRemarks   = 256         // bound of the keys remembered for that
-	overflowNote = "overflow"  // the key they share beyond it
+	repeatAfter      = time.Minute // the same line is not logged more often
+	maxThrottledKeys = 256         // bound of the keys remembered for that
+	overflowNote     = "overflow"  // the key they share beyond it
 )
 
-// remarks logs lines for operators, each at most once a minute: what happens
-// around gossip happens again with every packet.
-type remarks struct {
+// throttledLog logs each warning at most once a minute, because gossip repeats an event with every packet.
+type throttledLog struct {
 	logger *slog.Logger
 
 	mu   sync.Mutex
 	last map[string]time.Time
 }
 
-func newRemarks(logger *slog.Logger) *remarks {
-	return &remarks{logger: logger, last: make(map[string]time.Time)}
+func newThrottledLog(logger *slog.Logger) *throttledLog {
+	return &throttledLog{logger: logger, last: make(map[string]time.Time)}
 }
 
 // warn logs a line unless key was used within the last minute.
-func (r *remarks) warn(key, text string, args ...any) {
+func (r *throttledLog) warn(key, text string, args ...any) {
 	if r.due(key) {
 		r.logger.Warn(text, args...)
 	}
 }
 
-func (r *remarks) due(key string) bool {
+func (r *throttledLog) due(key string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
-	if len(r.last) >= maxRemarks {
+	if len(r.last) >= maxThrottledKeys {
 		for k, at := range r.last {
 			if now.Sub(at) >= repeatAfter {
 				delete(r.last, k)
 			}
 		}
 	}
-	if _, known := r.last[key]; !known && len(r.last) >= maxRemarks {
+	if _, known := r.last[key]; !known && len(r.last) >= maxThrottledKeys {
 		key = overflowNote
 	}
 	if at, ok := r.last[key]; ok && now.Sub(at) < repeatAfter {
@@ -98,7 +97,7 @@ func (r *remarks) due(key string) bool {
 }
 
 // refused logs a refusal.
-func (r *remarks) refused(why *refusal) {
+func (r *throttledLog) refused(why *refusal) {
 	if why.reason == predecessor {
 		r.logger.Debug(why.Error())
 		return

@@ -15,12 +15,12 @@ type rejoiner struct {
 	m         *Membership
 	list      *memberlist.Memberlist
 	lastFull  time.Time            // when seeds were last looked up
-	complete  bool                 // nobody was missing then
+	complete  bool                 // no member was missing at that time
 	contacted map[string]time.Time // addresses that answered and are no member's own
-	alone     int                  // rounds after which nobody else was there, in a row
+	alone     int                  // consecutive rounds that ended with no other live member
 }
 
-// run contacts the seeds, and then whoever is missing every rejoinInterval.
+// run contacts the seeds, and then any missing members every rejoinInterval.
 func (r *rejoiner) run(ctx context.Context) {
 	ticker := time.NewTicker(rejoinInterval)
 	defer ticker.Stop()
@@ -77,8 +77,8 @@ func (r *rejoiner) peers() (lost []string, living map[string]bool) {
 	return lost, living
 }
 
-// skipAliases takes out addresses that answered lately although no member calls
-// them its own: a load balancer, this node's other address.
+// skipAliases removes addresses that responded recently but belong to no member, such as a load balancer or
+// another address of this node.
 func (r *rejoiner) skipAliases(targets map[string]bool) {
 	for addr, at := range r.contacted {
 		if !targets[addr] || time.Since(at) >= repeatAfter {
@@ -136,10 +136,10 @@ func (r *rejoiner) explain(err error) {
 	switch {
 	case err == nil:
 	case wrongSecret(err.Error()):
-		r.m.remarks.warn("refused to join a seed node that has a different cluster secret; check that all nodes have the same secret", "refused: a seed does not have this node's cluster secret", "error", err)
+		r.m.log.warn("refused to join a seed node that has a different cluster secret; check that all nodes have the same secret", "refused: a seed does not have this node's cluster secret", "error", err)
 	case r.alone < 2: // nodes that start together miss each other once
 	case strings.Contains(err.Error(), refusalMark):
 	default:
-		r.m.remarks.warn("seeds", "no seed node has responded yet; still trying", "error", err)
+		r.m.log.warn("seeds", "no seed node has responded yet; still trying", "error", err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Bounds of the table. Nobody without the key gets into it at all.
+// Limits of the table. Only nodes that have the gossip key can enter it.
 const (
 	maxMembers = 1024 // alive ones
 	maxGone    = 256  // last known ones; the one that is gone the longest makes room
@@ -26,7 +26,7 @@ type table struct {
 
 type entry struct {
 	member Member
-	left   bool      // gone with a farewell
+	left   bool      // sent a leave notice
 	gone   time.Time // when it ceased to be alive
 	trip   time.Duration
 }
@@ -35,12 +35,12 @@ func newTable(self Member) *table {
 	return &table{changed: make(chan struct{}, 1), self: self, members: make(map[string]*entry)}
 }
 
-// judge says whether a node may be taken for a member: nil, or why not.
-func (t *table) judge(m Member) *refusal {
+// check returns nil if a node may be a member, and otherwise the reason for refusing it.
+func (t *table) check(m Member) *refusal {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if m.ID == t.self.ID {
-		return t.judgeSelf(m)
+		return t.checkSelf(m)
 	}
 	if t.foreign(m) {
 		return &refusal{reason: otherCluster, node: m, known: t.self}
@@ -72,8 +72,8 @@ func (t *table) judge(m Member) *refusal {
 	return nil
 }
 
-// judgeSelf judges what bears this node's own ServerID.
-func (t *table) judgeSelf(m Member) *refusal {
+// checkSelf checks a member that has this node's own ServerID.
+func (t *table) checkSelf(m Member) *refusal {
 	switch {
 	case m.Epoch > t.self.Epoch:
 		return &refusal{reason: ownIdentity, node: m, known: t.self}
@@ -83,13 +83,13 @@ func (t *table) judgeSelf(m Member) *refusal {
 	return nil
 }
 
-// foreign says whether m is of another cluster. A node without a cluster yet is
-// nobody's enemy.
+// foreign reports whether m belongs to another cluster. A node without a cluster is compatible with any
+// cluster.
 func (t *table) foreign(m Member) bool {
 	return m.ClusterID != "" && t.self.ClusterID != "" && m.ClusterID != t.self.ClusterID
 }
 
-// alive takes in what gossip says of a living member that judge let pass.
+// alive records gossip about a live member that has passed check.
 func (t *table) alive(m Member) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -138,13 +138,13 @@ func (t *table) gone(id string, epoch uint64) {
 	}
 	e.member.Alive = false
 	e.gone = time.Now()
-	t.makeRoom()
+	t.evictOldest()
 	t.notify()
 }
 
-// farewell takes in that a process said it would go. It counts once it is gone: a
-// living member cannot be talked away.
-func (t *table) farewell(id string, epoch uint64) {
+// markLeaving records a process's leave notice. The notice takes effect only once gossip reports the process as
+// gone, so it cannot remove a live member.
+func (t *table) markLeaving(id string, epoch uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if e := t.members[id]; e != nil && e.member.Epoch == epoch {
@@ -162,7 +162,7 @@ func (t *table) drop(id string) {
 	}
 }
 
-func (t *table) makeRoom() {
+func (t *table) evictOldest() {
 	var oldest string
 	count := 0
 	for id, e := range t.members {

@@ -46,7 +46,7 @@ func TestJudgement(t *testing.T) {
 		"a known one that joined another's": {member("beta", 'b', 3, clusterY), otherCluster},
 	} {
 		var got reason
-		why := table.judge(c.node)
+		why := table.check(c.node)
 		if why != nil {
 			got = why.reason
 		}
@@ -61,15 +61,15 @@ func TestTheTableIsBounded(t *testing.T) {
 		table := newTable(member("self", 'a', 1, ""))
 		for i := range maxMembers {
 			m := member(fmt.Sprintf("n%d", i), 'b', 1, "")
-			if why := table.judge(m); why != nil {
+			if why := table.check(m); why != nil {
 				t.Fatalf("member %d: %v", i, why)
 			}
 			table.alive(m)
 		}
-		if why := table.judge(member("more", 'b', 1, "")); why == nil || why.reason != tooMany {
+		if why := table.check(member("more", 'b', 1, "")); why == nil || why.reason != tooMany {
 			t.Fatalf("one more: %v", why)
 		}
-		if why := table.judge(member("n7", 'b', 2, "")); why != nil {
+		if why := table.check(member("n7", 'b', 2, "")); why != nil {
 			t.Fatalf("the restart of a known one: %v", why)
 		}
 		for i := range maxMembers {
@@ -88,7 +88,7 @@ func TestTheTableIsBounded(t *testing.T) {
 func TestRemarksAreLimitedAndBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &lines{}
-		r := newRemarks(slog.New(slog.NewTextHandler(log, nil)))
+		r := newThrottledLog(slog.New(slog.NewTextHandler(log, nil)))
 		for range 10 {
 			r.warn("a", "first")
 		}
@@ -100,10 +100,10 @@ func TestRemarksAreLimitedAndBounded(t *testing.T) {
 		if got := log.count("first"); got != 2 {
 			t.Errorf("%d lines after a minute, want 2", got)
 		}
-		for i := range 10 * maxRemarks {
+		for i := range 10 * maxThrottledKeys {
 			r.warn(fmt.Sprint("stranger ", i), "flood")
 		}
-		if got := log.count("flood"); got > maxRemarks || len(r.last) > maxRemarks+1 {
+		if got := log.count("flood"); got > maxThrottledKeys || len(r.last) > maxThrottledKeys+1 {
 			t.Errorf("%d lines, %d keys in a flood", got, len(r.last))
 		}
 	})
@@ -111,7 +111,7 @@ func TestRemarksAreLimitedAndBounded(t *testing.T) {
 
 func TestMemberlistsOwnLinesStayAtDebug(t *testing.T) {
 	log := &lines{}
-	b := &logBridge{remarks: newRemarks(slog.New(slog.NewTextHandler(log, nil)))}
+	b := &logBridge{log: newThrottledLog(slog.New(slog.NewTextHandler(log, nil)))}
 	for _, line := range []string{
 		"[ERR] memberlist: Failed fallback TCP ping: timeout 1s: read tcp\n",
 		"[WARN] memberlist: Refuting a suspect message (from: x)\n",
@@ -137,7 +137,7 @@ func TestMemberlistsOwnLinesStayAtDebug(t *testing.T) {
 // Nodes of versions to come, and whatever else has the key.
 func TestUnreadableNodesAreRefused(t *testing.T) {
 	log := &lines{}
-	d := &delegate{table: newTable(member("alpha", 'a', 1, "")), remarks: newRemarks(slog.New(slog.NewTextHandler(log, nil)))}
+	d := &delegate{table: newTable(member("alpha", 'a', 1, "")), log: newThrottledLog(slog.New(slog.NewTextHandler(log, nil)))}
 	for _, n := range []*memberlist.Node{
 		{Name: "consul-1", Addr: net.IPv4(10, 0, 0, 9), Port: 1, Meta: []byte{metaVersion}},
 		{Name: id("beta", 'b') + "#1", Addr: net.IPv4(10, 0, 0, 9), Port: 1, Meta: []byte{99}},
@@ -180,7 +180,7 @@ func TestAnotherClustersNewcomersAreNotMet(t *testing.T) {
 		"this cluster and a newcomer":        {[]*memberlist.Node{ours, newcomer}, true},
 		"one that left this cluster":         {[]*memberlist.Node{ours, theirs}, true},
 	} {
-		d := &delegate{table: newTable(self), remarks: newRemarks(slog.New(slog.DiscardHandler))}
+		d := &delegate{table: newTable(self), log: newThrottledLog(slog.New(slog.DiscardHandler))}
 		if err := d.NotifyMerge(c.peers); (err == nil) != c.pass {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -189,7 +189,7 @@ func TestAnotherClustersNewcomersAreNotMet(t *testing.T) {
 
 func TestOneProcessAtTwoAddressesIsAConflict(t *testing.T) {
 	log := &lines{}
-	d := &delegate{table: newTable(member("alpha", 'a', 1, "")), remarks: newRemarks(slog.New(slog.NewTextHandler(log, nil)))}
+	d := &delegate{table: newTable(member("alpha", 'a', 1, "")), log: newThrottledLog(slog.New(slog.NewTextHandler(log, nil)))}
 	for range 3 {
 		d.NotifyConflict(
 			&memberlist.Node{Name: id("beta", 'b') + "#1", Addr: net.IPv4(10, 0, 0, 2), Port: 7946},

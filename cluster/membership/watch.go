@@ -12,7 +12,7 @@ type EventKind uint8
 const (
 	Joined  EventKind = iota + 1 // it is alive: new, or back
 	Updated                      // it is alive and announces something else
-	Left                         // it said farewell and is gone
+	Left                         // it sent a leave notice and is gone
 	Dead                         // it is gone, or cannot be reached
 )
 
@@ -41,15 +41,15 @@ type Event struct {
 // watcher gets the differences between what it has seen and what there is, so one
 // that is slow misses steps in between but never the outcome, and nothing queues up.
 type watcher struct {
-	hear func(Event)
-	seen map[string]Member // alive ones; owned by the dispatching goroutine
+	listener func(Event)
+	seen     map[string]Member // alive ones; owned by the dispatching goroutine
 }
 
-// Watch calls hear for every other member that is alive, and for every change from
-// then on, one call at a time and only while Run runs. hear may call Membership. After
-// stop returned, at most a call that is under way is finished.
-func (m *Membership) Watch(hear func(Event)) (stop func()) {
-	w := &watcher{hear: hear, seen: make(map[string]Member)}
+// Watch calls listener for every other live member, and then for every change. Calls are made one at a time and
+// only while Run is running. listener may call Membership. After stop returns, at most the call in progress
+// completes.
+func (m *Membership) Watch(listener func(Event)) (stop func()) {
+	w := &watcher{listener: listener, seen: make(map[string]Member)}
 	m.mu.Lock()
 	m.watchers = append(m.watchers, w)
 	m.mu.Unlock()
@@ -61,7 +61,7 @@ func (m *Membership) Watch(hear func(Event)) (stop func()) {
 	}
 }
 
-// dispatch tells the watchers until ctx ends.
+// dispatch notifies the watchers until ctx ends.
 func (m *Membership) dispatch(ctx context.Context) {
 	for {
 		select {
@@ -71,7 +71,7 @@ func (m *Membership) dispatch(ctx context.Context) {
 		}
 		now := m.table.others()
 		for _, w := range m.watching() {
-			w.tell(now)
+			w.notify(now)
 		}
 	}
 }
@@ -82,8 +82,8 @@ func (m *Membership) watching() []*watcher {
 	return m.watchers[:len(m.watchers):len(m.watchers)]
 }
 
-// tell calls hear with what changed, by ServerID.
-func (w *watcher) tell(now map[string]entry) {
+// notify calls the listener with each change, ordered by ServerID.
+func (w *watcher) notify(now map[string]entry) {
 	ids := slices.AppendSeq(slices.Collect(maps.Keys(now)), maps.Keys(w.seen))
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
@@ -97,7 +97,7 @@ func (w *watcher) tell(now map[string]entry) {
 			if known && e.left && e.member.Epoch == before.Epoch {
 				kind = Left
 			}
-			w.hear(Event{kind, before})
+			w.listener(Event{kind, before})
 			was = false
 		}
 		if !is || (was && e.member == before) {
@@ -108,6 +108,6 @@ func (w *watcher) tell(now map[string]entry) {
 		if was {
 			kind = Updated
 		}
-		w.hear(Event{kind, e.member})
+		w.listener(Event{kind, e.member})
 	}
 }

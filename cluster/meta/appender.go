@@ -111,7 +111,7 @@ func (a *appender) commit(r *raft.Raft, reqs []appendRequest) {
 	}
 	data, err := encode(e)
 	if err == nil {
-		err = a.calls.ask(func() raft.Future { return r.Apply(data, enqueueTimeout) })
+		err = a.calls.do(func() raft.Future { return r.Apply(data, enqueueTimeout) })
 	}
 	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrEnqueueTimeout) {
 		err = errNotLeader

@@ -13,7 +13,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-const deposedLook = 100 * time.Millisecond
+const leaderPollInterval = 100 * time.Millisecond
 
 // Apply carries out a definition and returns when its outcome is visible on every node
 // (AwaitVisible). A refusal is topology's; ErrUnavailable (ErrNoQuorum among them) leaves
@@ -55,7 +55,7 @@ func (m *Meta) await(ctx context.Context, prop *proposal) outcome {
 		return out
 	case <-ctx.Done():
 	}
-	m.proposals.giveUp(prop)
+	m.proposals.abandon(prop)
 	select {
 	case out := <-prop.done: // just now
 		return out
@@ -93,7 +93,7 @@ func (m *Meta) send(ctx context.Context, b *pb.MetaBatch) error {
 // cancelWhenDeposed ends a call to a leader that hangs as soon as another is known.
 // It ends with the call.
 func (m *Meta) cancelWhenDeposed(ctx context.Context, cancel context.CancelFunc, leader string) {
-	tick := time.NewTicker(deposedLook)
+	tick := time.NewTicker(leaderPollInterval)
 	defer tick.Stop()
 	for {
 		select {

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	lookInterval = 250 * time.Millisecond
-	askTimeout   = time.Second
-	lookAround   = 5 * time.Second // in which gossip finds others through seeds
+	pollInterval         = 250 * time.Millisecond
+	bootstrapCallTimeout = time.Second
+	discoveryTime        = 5 * time.Second // for gossip to find other nodes through the seeds
 )
 
 // bind returns when the node belongs to a cluster: one that it found formed, or
@@ -26,7 +26,7 @@ const (
 func (m *Meta) bind(ctx context.Context) error {
 	var reported time.Time
 	m.began = time.Now()
-	for m.ledger.clusterID() == "" {
+	for m.bootstrap.clusterID() == "" {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -35,7 +35,7 @@ func (m *Meta) bind(ctx context.Context) error {
 			if m.cfg.Expect == 0 {
 				m.log.Info("waiting for an existing cluster to join; set --expect to form a new cluster", "visible_nodes", len(seen)+1)
 			} else {
-				m.log.Info("waiting for other nodes to form or join a cluster", "visible_nodes", len(seen)+1, "expected_nodes", m.cfg.Expect, "bootstrap_candidate", m.ledger.promisedTo())
+				m.log.Info("waiting for other nodes to form or join a cluster", "visible_nodes", len(seen)+1, "expected_nodes", m.cfg.Expect, "bootstrap_candidate", m.bootstrap.promisedTo())
 			}
 			reported = time.Now()
 		}
@@ -44,8 +44,8 @@ func (m *Meta) bind(ctx context.Context) error {
 			return err
 		}
 		if !done {
-			// A random pause, so that two candidates do not meet for ever.
-			pause(ctx, lookInterval+mathrand.N(lookInterval))
+			// The random pause keeps two candidates from colliding repeatedly.
+			pause(ctx, pollInterval+mathrand.N(pollInterval))
 		}
 	}
 	return nil
@@ -66,10 +66,10 @@ func (m *Meta) bindOnce(ctx context.Context, seen []*pb.MetaStatusResponse) (boo
 			return false, nil
 		}
 		m.log.Info("joining the cluster", "cluster", id)
-		return true, m.ledger.join(id)
+		return true, m.bootstrap.join(id)
 	}
 	for _, s := range seen {
-		if err := m.ledger.release(s); err != nil {
+		if err := m.bootstrap.release(s); err != nil {
 			return false, err
 		}
 	}
@@ -77,24 +77,24 @@ func (m *Meta) bindOnce(ctx context.Context, seen []*pb.MetaStatusResponse) (boo
 	if !ok {
 		return false, nil
 	}
-	attempt, ok := m.ledger.try()
+	attempt, ok := m.bootstrap.try()
 	if !ok {
 		return false, nil
 	}
 	if !m.promised(ctx, others, attempt) {
-		m.ledger.stop()
+		m.bootstrap.stop()
 		return false, nil
 	}
-	if err := m.ledger.form(newClusterID()); err != nil {
+	if err := m.bootstrap.form(newClusterID()); err != nil {
 		return false, err
 	}
-	m.log.Info("formed a cluster", "cluster", m.ledger.clusterID(), "nodes", len(others)+1)
+	m.log.Info("formed a cluster", "cluster", m.bootstrap.clusterID(), "nodes", len(others)+1)
 	return true, nil
 }
 
-// survey asks every other live member what it is.
+// survey requests the bootstrap status of every other live member.
 func (m *Meta) survey(ctx context.Context) []*pb.MetaStatusResponse {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
 	defer cancel()
 	var (
 		asks sync.WaitGroup
@@ -145,10 +145,10 @@ func formedCluster(seen []*pb.MetaStatusResponse) (string, error) {
 func (m *Meta) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
 	expect, late := m.cfg.Expect, false
 	if expect == 1 && m.cfg.Seeded {
-		if time.Since(m.began) < lookAround {
+		if time.Since(m.began) < discoveryTime {
 			return nil, false
 		}
-		expect, late = len(seen)+1, time.Since(m.began) >= 2*lookAround
+		expect, late = len(seen)+1, time.Since(m.began) >= 2*discoveryTime
 	}
 	if expect == 0 || len(seen)+1 < expect {
 		return nil, false
@@ -158,7 +158,7 @@ func (m *Meta) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
 	})
 	var others []string
 	for _, s := range seen[:expect-1] {
-		if s.GetName() < m.cfg.Self.Name && !late { // late: whoever should go first may be one that only joins
+		if s.GetName() < m.cfg.Self.Name && !late { // late: the node with the smaller name may be configured only to join
 			return nil, false
 		}
 		others = append(others, s.GetServerId())
@@ -168,7 +168,7 @@ func (m *Meta) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
 
 // promised asks the others for their promises and reports whether all gave them.
 func (m *Meta) promised(ctx context.Context, others []string, attempt *pb.MetaAttempt) bool {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
 	defer cancel()
 	req := &pb.MetaPromiseRequest{Candidate: m.cfg.Self.ID, Attempt: attempt}
 	granted := make(chan bool, len(others))

@@ -132,7 +132,7 @@ func TestSeededNodesLookAroundBeforeOneFormsAlone(t *testing.T) {
 func TestFormingSurvivesACrash(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		a := c.add("a", func(cfg *Config) { cfg.Expect = 1 })
-		l, err := openLedger(a.disk, 1, level.Known)
+		l, err := openBootstrapState(a.disk, 1, level.Known)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -175,7 +175,7 @@ func TestPromises(t *testing.T) {
 		return &pb.MetaStatusResponse{ServerId: id, Attempt: a, Candidate: candidate}
 	}
 	store := raft.NewInmemStore()
-	l, err := openLedger(store, 1, level.Known)
+	l, err := openBootstrapState(store, 1, level.Known)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -204,7 +204,7 @@ func TestPromises(t *testing.T) {
 	check("and again", grant("a@1", at(3, 2)))
 	check("no second candidate is", !grant("b@1", at(9, 9)))
 	check("nor an attempt that is over", !grant("a@1", at(3, 1)))
-	if l, err = openLedger(store, 2, level.Known); err != nil { // a restart
+	if l, err = openBootstrapState(store, 2, level.Known); err != nil { // a restart
 		t.Fatal(err)
 	}
 	check("a promise survives a restart", l.promisedTo() == "a@1" && !grant("b@1", at(9, 9)))

@@ -6,18 +6,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// calls are the requests that Raft has not answered yet. A hashicorp/raft that is
-// shut down leaves what it has committed but not applied without an answer, so it
-// is not shut down before all are answered: it either commits them or, without a
-// majority, steps down within its lease.
+// calls tracks the requests to Raft that are in flight. When hashicorp/raft shuts down, it never completes
+// requests that are committed but not applied. So Raft is shut down only after all requests have completed.
+// That wait is bounded: Raft either commits them or, without a majority, steps down within its lease.
 type calls struct {
 	mu    sync.Mutex
 	ended bool
 	open  sync.WaitGroup
 }
 
-// ask waits for the answer to a request; raft.ErrRaftShutdown after end.
-func (c *calls) ask(request func() raft.Future) error {
+// do sends a request and waits for its result. After end it returns raft.ErrRaftShutdown.
+func (c *calls) do(request func() raft.Future) error {
 	c.mu.Lock()
 	if c.ended {
 		c.mu.Unlock()
@@ -29,7 +28,7 @@ func (c *calls) ask(request func() raft.Future) error {
 	return request().Error()
 }
 
-// end refuses further requests and waits for the answers that are due.
+// end refuses further requests and waits for those in flight.
 func (c *calls) end() {
 	c.mu.Lock()
 	c.ended = true

@@ -37,11 +37,11 @@ func TestNobodyIsLeftWithoutAnAnswerWhenRaftStops(t *testing.T) {
 		<-r.LeaderCh()
 		var c calls
 		var callers sync.WaitGroup
-		callers.Go(func() { c.ask(func() raft.Future { return r.Apply(nil, 0) }) })
+		callers.Go(func() { c.do(func() raft.Future { return r.Apply(nil, 0) }) })
 		for range 30 {
 			time.Sleep(10 * time.Millisecond)
 			callers.Go(func() {
-				if err := c.ask(func() raft.Future { return r.Barrier(0) }); err != nil {
+				if err := c.do(func() raft.Future { return r.Barrier(0) }); err != nil {
 					t.Errorf("a barrier: %v", err)
 				}
 			})
@@ -52,7 +52,7 @@ func TestNobodyIsLeftWithoutAnAnswerWhenRaftStops(t *testing.T) {
 			t.Error(err)
 		}
 		callers.Wait()
-		if err := c.ask(func() raft.Future { return r.Barrier(0) }); err != raft.ErrRaftShutdown {
+		if err := c.do(func() raft.Future { return r.Barrier(0) }); err != raft.ErrRaftShutdown {
 			t.Errorf("a barrier after the end: %v, want %v", err, raft.ErrRaftShutdown)
 		}
 	})

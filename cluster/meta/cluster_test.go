@@ -183,7 +183,7 @@ func (c *simCluster) add(name string, change func(*Config)) *simNode {
 	n.disk.delay = c.delay
 	n.disk.written = func(key, value []byte) {
 		var l pb.MetaLedger
-		if string(key) == ledgerKey && decode(value, &l) == nil && l.GetClusterId() != "" {
+		if string(key) == bootstrapStateKey && decode(value, &l) == nil && l.GetClusterId() != "" {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.clusters[l.GetClusterId()] = true
@@ -247,7 +247,7 @@ func (n *simNode) watchAnswers(m *Meta) {
 	}
 	applied := make(map[command]uint64)
 	finish := m.fsm.finish
-	m.fsm.finish = func(answers []answer) {
+	m.fsm.finish = func(answers []commandResult) {
 		for _, a := range answers {
 			c := command{a.origin, a.epoch, a.number}
 			if at, twice := applied[c]; twice {

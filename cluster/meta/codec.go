@@ -40,7 +40,7 @@ func decode(b []byte, m proto.Message) error {
 func (s *state) snapshot() ([]byte, error) {
 	p := &pb.MetaSnapshot{
 		Applied: s.applied, ClusterId: s.clusterID, Expect: uint32(s.expect),
-		Topology: s.topology.AppendSnapshot(nil), LastGroup: s.lastGroup, Origins: s.origins.toProto(),
+		Topology: s.topology.AppendSnapshot(nil), LastGroup: s.lastGroup, Origins: s.sessions.toProto(),
 		Forgotten: s.forgotten, Level: s.level, Imported: s.imported,
 	}
 	for _, u := range s.sortedUsers() {
@@ -84,7 +84,7 @@ func restoreState(b []byte, known uint64) (*state, error) {
 	t.SetLevel(p.GetLevel())
 	s := newState()
 	s.applied, s.clusterID, s.expect = p.GetApplied(), p.GetClusterId(), int(p.GetExpect())
-	s.topology, s.lastGroup, s.origins = t, p.GetLastGroup(), originsFromProto(p.GetOrigins())
+	s.topology, s.lastGroup, s.sessions = t, p.GetLastGroup(), sessionsFromProto(p.GetOrigins())
 	s.forgotten, s.level, s.known, s.imported = p.GetForgotten(), p.GetLevel(), known, p.GetImported()
 	for _, u := range p.GetUsers() {
 		s.users[u.GetName()] = userFromProto(u)

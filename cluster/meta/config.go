@@ -57,23 +57,24 @@ type Config struct {
 	// Expect is the number of fresh nodes that form a cluster together; 1: this
 	// node forms one alone unless it sees a formed one; 0: it only ever joins.
 	Expect int
-	// Seeded says that the node was told where others may be: it gives them time to come into sight, and
-	// fresh ones that it sees then begin the cluster with it, before it forms one alone.
+	// Seeded means that seed nodes are configured. The node then waits for gossip to discover other nodes, and
+	// forms the cluster together with the new nodes that it finds instead of alone.
 	Seeded bool
 
 	Stores    Stores
 	Transport raft.Transport // Raft addresses are ServerIDs
 	Conns     Conns
 	Members   func() []Member // this node may be among them
-	// Replica asks a server how much it has of a queue group. Nil: nobody can be asked, and no group begins again.
+	// Replica queries a node for the status of its replica of a queue group. If it is nil, no group can be
+	// recovered by force.
 	Replica func(ctx context.Context, serverID string, group uint64) (peer.Replica, error)
 
-	// Definitions, Users and Permissions are created with the cluster; if Users is nil
-	// guest, with all rights in the vhost "/".
+	// Definitions, Users and Permissions are created with the cluster. If Users is nil, the user guest is created
+	// with full permissions in the virtual host "/".
 	Definitions []topology.Command
 	Users       []auth.User
 	Permissions []auth.Permission
-	// Began hears that this node has begun a cluster with them. Nil: nobody does.
+	// Began, if set, is called when this node has formed a cluster with them.
 	Began func()
 
 	Limits topology.Limits // that definitions made at this node are judged by; the same on all nodes

@@ -140,14 +140,14 @@ func TestFewGroupsMoveAtOnce(t *testing.T) {
 			t.Errorf("%d groups get new replicas at once, want %d", count, movesAtOnce)
 		}
 		for range 2 {
-			time.Sleep(moveTime + 2*moveLook)
+			time.Sleep(moveTime + 2*movePollInterval)
 			if count := moving(); count != movesAtOnce {
 				t.Errorf("%d groups get new replicas while %d are being filled, want no more", count, movesAtOnce)
 			}
 			start() // it has to get everything again
 		}
 		filled.Store(true)
-		time.Sleep(moveTime + 2*moveLook)
+		time.Sleep(moveTime + 2*movePollInterval)
 		if count := moving(); count != 2*movesAtOnce {
 			t.Errorf("%d groups get new replicas once %d come to nothing, want %d", count, movesAtOnce, 2*movesAtOnce)
 		}
@@ -181,7 +181,7 @@ func TestAGroupFollowsItsQueuesPolicies(t *testing.T) {
 
 // Of a node that leads too many groups others take those that nobody has chosen it for.
 func TestChosenLeadersAreNoSurplus(t *testing.T) {
-	keeper := &tenure{m: &Meta{cfg: Config{Replicas: 1, GroupsPerNode: 1}}}
+	keeper := &leaderState{m: &Meta{cfg: Config{Replicas: 1, GroupsPerNode: 1}}}
 	var v view
 	for id := uint64(1); id <= 3; id++ {
 		v.groups = append(v.groups, GroupInfo{ID: id, Replicas: []string{"a"}, Target: []string{"a"}, Preferred: "a", Size: 1, Chosen: id != 2})

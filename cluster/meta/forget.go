@@ -11,8 +11,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// ErrForgotten says that the cluster has forgotten a server for ever: its node can
-// join again only with an empty data folder, as another server.
+// ErrForgotten means that a node was permanently removed from the cluster. It can join again only with an empty
+// data directory, which gives it a new ServerID.
 var ErrForgotten = errors.New("the node was removed from the cluster")
 
 // ErrAlive says that a node runs.
@@ -62,7 +62,7 @@ func (s *state) forget(id string) (topology.Result, error) {
 		return topology.Result{}, fmt.Errorf("node %s: %w", id, ErrNotFound)
 	}
 	delete(s.nodes, id)
-	delete(s.origins, id)
+	delete(s.sessions, id)
 	s.forgotten = append(slices.Clone(s.forgotten), id)
 	if over := len(s.forgotten) - maxForgotten; over > 0 {
 		s.forgotten = s.forgotten[over:]
@@ -124,8 +124,8 @@ func (m *Meta) forget(ctx context.Context, id string) error {
 	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Forget{Forget: id}})
 }
 
-// Maintain says of this process that it is drained, until it ends or is revived: nothing
-// is placed on its node, and nobody wants it to lead.
+// Maintain puts this process into maintenance mode, or takes it out. The mode also ends when the process exits.
+// A node in maintenance mode gets no new replicas and is not chosen as a leader.
 func (m *Meta) Maintain(ctx context.Context, drained bool) error {
 	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Maintain{Maintain: &pb.MetaMaintain{
 		Process: &pb.MetaProcess{Id: m.cfg.Self.ID, Epoch: m.cfg.Self.Epoch}, Drained: drained}}})
@@ -137,7 +137,7 @@ func (m *Meta) Node(id string) (n Node, ok bool) {
 	return n, ok
 }
 
-// HandOver gives the leadership of the group to another member, if this node has it.
+// HandOver transfers the leadership of the meta group to another voter, if this node is the leader.
 func (m *Meta) HandOver() error {
 	r, err := m.leads()
 	if err != nil {
@@ -146,10 +146,9 @@ func (m *Meta) HandOver() error {
 	if len(m.Status().Voters) < 2 {
 		return nil
 	}
-	// hashicorp/raft must not be asked twice in a term: the second question to a
-	// follower that did not answer the first would wait for ever, and all proposals
-	// with it.
-	if term := r.CurrentTerm(); m.handed.Swap(term) == term {
+	// hashicorp/raft must get at most one transfer request per term. If a follower did not respond to the first, a
+	// second one would block forever, and all proposals with it.
+	if term := r.CurrentTerm(); m.transferTerm.Swap(term) == term {
 		return nil
 	}
 	if err := r.LeadershipTransfer().Error(); err != nil {

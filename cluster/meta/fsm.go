@@ -21,8 +21,8 @@ const maxSnapshotBytes = 4 << 30
 // fsm is the adapter between Raft and the state.
 type fsm struct {
 	committed func(e *pb.MetaEntry, index, term uint64) // before the entry is applied
-	finish    func(answers []answer)                    // after the watchers have seen it
-	restored  func(origins origins)                     // entries were skipped
+	finish    func(results []commandResult)             // after the watchers have seen it
+	restored  func(applied sessions)                    // entries were skipped
 	reached   func(level uint64) error                  // the cluster is at a level, perhaps for long
 	refused   func(error)                               // nothing is applied any more; must not block
 	progress  progress
@@ -65,19 +65,19 @@ func (f *fsm) Apply(l *raft.Log) any {
 	if len(eff.changes) > 0 {
 		f.defined.Store(l.Index)
 	}
-	beyond := f.state.beyond
+	unsupported := f.state.unsupported
 	f.mu.Unlock()
-	if f.halt(beyond) {
+	if f.halt(unsupported) {
 		f.order.Unlock()
 		return nil
 	}
-	f.tell(eff)
+	f.notify(eff)
 	f.order.Unlock()
 	f.reach()
 
 	f.progress.reach(l.Index)
 	f.changed.Store(l.Index)
-	f.finish(eff.answers)
+	f.finish(eff.results)
 	return nil
 }
 
@@ -88,8 +88,8 @@ func lastForgotten(s *state) string {
 	return s.forgotten[len(s.forgotten)-1]
 }
 
-// halt stops applying, for good, if there is a reason: what is behind an entry that needs a newer
-// build cannot be understood.
+// halt permanently stops applying entries if err is not nil. Entries after one that needs a newer version
+// cannot be interpreted.
 func (f *fsm) halt(err error) bool {
 	if err == nil {
 		return false
@@ -109,7 +109,7 @@ func (f *fsm) reach() {
 	f.halt(f.reached(at))
 }
 
-func (f *fsm) tell(eff effects) {
+func (f *fsm) notify(eff effects) {
 	if len(eff.changes) > 0 {
 		for _, watch := range f.watchers {
 			watch(eff.changes)
@@ -127,8 +127,8 @@ func (f *fsm) tell(eff effects) {
 	}
 }
 
-// StoreConfiguration is told of a committed change of the group's own members.
-// That it is implemented lets Raft count such an entry as applied.
+// StoreConfiguration is called for a committed change of the group's membership. Implementing it lets Raft
+// count such an entry as applied.
 func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 	if f.halted != nil {
 		return
@@ -178,13 +178,13 @@ func (f *fsm) Restore(from io.ReadCloser) error {
 	f.state = s
 	f.defined.Store(s.applied)
 	f.mu.Unlock()
-	f.tell(effects{changes: s.topology.Contents(), groups: true, permitted: []string{""}})
+	f.notify(effects{changes: s.topology.Contents(), groups: true, permitted: []string{""}})
 	f.order.Unlock()
 	f.reach()
 
 	f.progress.reach(s.applied)
 	f.changed.Store(s.applied)
-	f.restored(s.origins)
+	f.restored(s.sessions)
 	return nil
 }
 
@@ -215,10 +215,10 @@ func (f *fsm) groupList() (list []GroupInfo) {
 	return list
 }
 
-func (f *fsm) view(look func(*state)) {
+func (f *fsm) view(read func(*state)) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	look(f.state)
+	read(f.state)
 }
 
 type encodedSnapshot []byte

@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	heartbeatTimeout = time.Second
-	leaseTimeout     = time.Second      // followers are heard of every 400 ms: see peer.link
-	commitTimeout    = time.Second      // the notice is faster; this is the fallback
-	maxAppend        = 64               // entries of up to 256 KiB in one request
-	snapshotLook     = time.Second      // what comes meanwhile makes the database larger, for good
-	snapshotRetry    = 10 * time.Second // after one that failed, which is an error in the log each time
+	heartbeatTimeout     = time.Second
+	leaseTimeout         = time.Second      // followers are heard of every 400 ms: see peer.link
+	commitTimeout        = time.Second      // the notice is faster; this is the fallback
+	maxAppend            = 64               // entries of up to 256 KiB in one request
+	snapshotPollInterval = time.Second      // entries written in the meantime grow the database file permanently
+	snapshotRetry        = 10 * time.Second // after one that failed, which is an error in the log each time
 )
 
-// attacher is a transport that wants to know whose it is, to keep the lease and to
-// speed up the succession of a killed leader.
+// attacher is a transport that needs access to its Raft instance, to maintain the leader lease and to run a
+// fast failover election when the leader's process exits.
 type attacher interface {
 	Attach(*raft.Raft, raft.LogStore)
 }
@@ -42,12 +42,12 @@ func (m *Meta) openRaft() (*raft.Raft, error) {
 	conf.Logger = peer.RaftLogger(m.log)
 
 	st := m.cfg.Stores
-	if m.ledger.forming() {
+	if m.bootstrap.forming() {
 		if err := m.firstConfiguration(conf); err != nil {
 			return nil, fmt.Errorf("form the meta group: %w", err)
 		}
 	}
-	if m.ledger.stands() {
+	if m.bootstrap.standalonePending() {
 		if err := m.onlyVoter(conf.LocalID); err != nil {
 			return nil, fmt.Errorf("force recovery as a single-node cluster: %w", err)
 		}
@@ -104,14 +104,14 @@ func (m *Meta) firstConfiguration(conf *raft.Config) error {
 // snapshots takes one when the entries since the last outgrow both the limit and
 // the state itself.
 func (m *Meta) snapshots(ctx context.Context, r *raft.Raft) {
-	pause := snapshotLook
+	pause := snapshotPollInterval
 	for {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
 			return
 		}
-		pause = snapshotLook
+		pause = snapshotPollInterval
 		if m.fsm.logBytes.Load() < max(int64(m.cfg.SnapshotBytes), m.fsm.lastBytes.Load()) {
 			continue
 		}

@@ -15,7 +15,7 @@ import (
 
 // groups gives every live node its groups, and every group its replicas. It only
 // decides who shall hold them: a group's own leader does the rest (cluster/groups.go).
-func (t *tenure) groups(ctx context.Context, v view) error {
+func (t *leaderState) groups(ctx context.Context, v view) error {
 	nodes := placeable(v.nodes, v.groups, v.alive)
 	if early := open(nodes) < min(v.expect, t.m.cfg.Replicas); early && len(v.groups) == 0 && time.Since(t.since) < firstWait {
 		return nil
@@ -35,46 +35,47 @@ func (t *tenure) groups(ctx context.Context, v view) error {
 const (
 	// movesAtOnce is how many groups get new replicas at the same time: each takes disks and network from clients.
 	movesAtOnce = 2
-	// moveTime is how long a group that comes no further counts for that, and holds up the balance: whoever is to have the
-	// replica may be unable to take it.
+	// moveTime is how long a move that makes no progress counts toward movesAtOnce and blocks balancing. The limit
+	// is needed because the target node may be unable to accept the replica.
 	moveTime = 10 * time.Minute
-	// moveLook is how often those who are to have a replica are asked how much of it has come.
-	moveLook = time.Minute
-	// fallsMax is how often a group's new replicas may begin anew, for their nodes were started again.
-	fallsMax = 5
+	// movePollInterval is how often the nodes that are receiving a replica are polled for their progress.
+	movePollInterval = time.Minute
+	// maxMoveRestarts is how many times a move may start over, because a target node restarted, and still count as
+	// progress.
+	maxMoveRestarts = 5
 )
 
 // moving tells whether a group has other replicas than it shall have, and a leader that can change that.
 func (v *view) moving(g GroupInfo) bool { return !g.settled() && v.hasMajority(g) }
 
-// step is what a group has and shall have, how much has come of its new replicas, how often that was less than
-// before, and since when it is all.
-type step struct {
+// moveProgress tracks one group's move: its replicas and target, how much the new replicas have received, how
+// often that amount went down, and when any of these last changed.
+type moveProgress struct {
 	GroupInfo
-	came  uint64
-	falls int
-	since time.Time
+	received uint64
+	restarts int
+	since    time.Time
 }
 
-// stuck are the moving groups that have come no further for moveTime.
-func (t *tenure) stuck(ctx context.Context, v view) map[uint64]bool {
+// stuck returns the moving groups that have made no progress for moveTime.
+func (t *leaderState) stuck(ctx context.Context, v view) map[uint64]bool {
 	came := map[uint64]uint64{}
-	if time.Since(t.asked) >= moveLook {
-		came, t.asked = t.arrived(ctx, v), time.Now()
+	if time.Since(t.polled) >= movePollInterval {
+		came, t.polled = t.receivedByGroup(ctx, v), time.Now()
 	}
 	stuck := make(map[uint64]bool)
 	for _, g := range v.groups {
-		last, known := t.steps[g.ID]
+		last, known := t.moves[g.ID]
 		now, heard := came[g.ID]
 		switch {
 		case !v.moving(g):
-			delete(t.steps, g.ID)
+			delete(t.moves, g.ID)
 		case !known || !slices.Equal(last.Replicas, g.Replicas) || !slices.Equal(last.Target, g.Target):
-			t.steps[g.ID] = step{GroupInfo: g, came: now, since: time.Now()}
-		case heard && now > last.came:
-			t.steps[g.ID] = step{g, now, last.falls, time.Now()}
-		case heard && now < last.came && last.falls < fallsMax:
-			t.steps[g.ID] = step{g, now, last.falls + 1, time.Now()}
+			t.moves[g.ID] = moveProgress{GroupInfo: g, received: now, since: time.Now()}
+		case heard && now > last.received:
+			t.moves[g.ID] = moveProgress{g, now, last.restarts, time.Now()}
+		case heard && now < last.received && last.restarts < maxMoveRestarts:
+			t.moves[g.ID] = moveProgress{g, now, last.restarts + 1, time.Now()}
 		case time.Since(last.since) >= moveTime:
 			stuck[g.ID] = true
 		}
@@ -82,10 +83,11 @@ func (t *tenure) stuck(ctx context.Context, v view) map[uint64]bool {
 	return stuck
 }
 
-// arrived is how much has come of the replicas that moving groups are getting, in entries and bytes of snapshots: it
-// grows for as long as they are filled. A node that was started again counts the bytes from nothing.
-func (t *tenure) arrived(ctx context.Context, v view) map[uint64]uint64 {
-	ctx, cancel := context.WithTimeout(ctx, extentTimeout)
+// receivedByGroup returns how much the new replicas of each moving group have received, as the sum of log
+// entries and snapshot bytes. The amount grows while they catch up. The byte count of a node resets when it
+// restarts.
+func (t *leaderState) receivedByGroup(ctx context.Context, v view) map[uint64]uint64 {
+	ctx, cancel := context.WithTimeout(ctx, replicaStatusTimeout)
 	defer cancel()
 	var (
 		asking sync.WaitGroup
@@ -166,7 +168,7 @@ func open(nodes []placement.Node) (count int) {
 }
 
 // preferring counts the groups of the usual size that prefer each node.
-func (t *tenure) preferring(v view) map[string]int {
+func (t *leaderState) preferring(v view) map[string]int {
 	have := make(map[string]int)
 	for _, g := range v.groups {
 		if g.Size == t.m.cfg.Replicas {
@@ -178,7 +180,7 @@ func (t *tenure) preferring(v view) map[string]int {
 
 // newGroups lets every open node have its groups: those that others have too many of,
 // since nodes were forgotten, else new ones.
-func (t *tenure) newGroups(ctx context.Context, v view, nodes []placement.Node) error {
+func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.Node) error {
 	have := t.preferring(v)
 	var errs error
 	for _, n := range nodes {
@@ -195,7 +197,7 @@ func (t *tenure) newGroups(ctx context.Context, v view, nodes []placement.Node) 
 			if !slices.Contains(g.Target, n.ID) {
 				placement.Hold(nodes, []string{n.ID})
 			}
-			errs = errors.Join(errs, t.handOn(ctx, v, g, n.ID))
+			errs = errors.Join(errs, t.reassignLeader(ctx, v, g, n.ID))
 		}
 		missing := t.m.cfg.GroupsPerNode - have[n.ID]
 		if missing <= 0 {
@@ -221,7 +223,7 @@ func (t *tenure) newGroups(ctx context.Context, v view, nodes []placement.Node) 
 // surplus finds a group for a node: of the node that is preferred by the most, if those are more
 // than it should have and two more than the other has, and if nothing of the group is moving and no operator
 // has chosen the node for it; best one of which the other holds a replica already.
-func (t *tenure) surplus(v view, have map[string]int, to string) (best GroupInfo, ok bool) {
+func (t *leaderState) surplus(v view, have map[string]int, to string) (best GroupInfo, ok bool) {
 	for _, g := range v.groups {
 		from := have[g.Preferred]
 		if g.Chosen || g.Size != t.m.cfg.Replicas || from <= t.m.cfg.GroupsPerNode || from < have[to]+2 || !g.settled() || !slices.Contains(g.Target, g.Preferred) {
@@ -235,8 +237,8 @@ func (t *tenure) surplus(v view, have map[string]int, to string) (best GroupInfo
 	return best, ok
 }
 
-// handOn lets another node lead a group.
-func (t *tenure) handOn(ctx context.Context, v view, g GroupInfo, to string) error {
+// reassignLeader makes another node the preferred leader of a group.
+func (t *leaderState) reassignLeader(ctx context.Context, v view, g GroupInfo, to string) error {
 	return t.setTarget(ctx, v, g, v.targetWith(g, to), to)
 }
 
@@ -264,13 +266,13 @@ func (g GroupInfo) settled() bool {
 // targets adds replicas to groups that have too few, because the cluster was smaller
 // or because a node is gone for good or for long, and lets a node that is there lead
 // those whose preferred one was forgotten.
-func (t *tenure) targets(ctx context.Context, v view, nodes []placement.Node) error {
+func (t *leaderState) targets(ctx context.Context, v view, nodes []placement.Node) error {
 	have := t.preferring(v)
 	var errs error
 	for _, g := range v.groups {
 		target := t.target(v, g, nodes)
 		if len(target) == 0 {
-			continue // whoever had it is forgotten, and nobody else is there
+			continue // all its replicas were on removed nodes, and no other node is available
 		}
 		preferred := g.Preferred
 		if !slices.Contains(target, preferred) {
@@ -292,7 +294,7 @@ func (t *tenure) targets(ctx context.Context, v view, nodes []placement.Node) er
 
 // target is what a group shall have: what it has without what is forgotten; what is lost
 // for long is replaced as far as there is somebody to replace it.
-func (t *tenure) target(v view, g GroupInfo, nodes []placement.Node) []string {
+func (t *leaderState) target(v view, g GroupInfo, nodes []placement.Node) []string {
 	var kept, lost []string
 	size := max(g.Size, min(v.sizes[g.ID], MaxReplicas))
 	for _, id := range g.Target {
@@ -311,17 +313,17 @@ func (t *tenure) target(v view, g GroupInfo, nodes []placement.Node) []string {
 			target = append(target, id)
 		}
 	}
-	t.tellWanting(g.ID, v.sizes[g.ID], len(target))
+	t.warnUnderReplicated(g.ID, v.sizes[g.ID], len(target))
 	return target
 }
 
-// tellWanting warns, once, of a policy that wants more replicas of a group than can be had.
-func (t *tenure) tellWanting(group uint64, want, have int) {
+// warnUnderReplicated logs a warning, once, when a policy requests more replicas than the group can have.
+func (t *leaderState) warnUnderReplicated(group uint64, want, have int) {
 	switch {
 	case want <= have:
-		delete(t.wanting, group)
-	case t.wanting[group] != want:
-		t.wanting[group] = want
+		delete(t.underReplicated, group)
+	case t.underReplicated[group] != want:
+		t.underReplicated[group] = want
 		t.m.log.Warn("queue group has fewer replicas than a policy's target-group-size; add nodes, or lower the value if it exceeds max_replicas", "queue_group", group, "target_group_size", want, "replicas", have, "max_replicas", MaxReplicas)
 	}
 }
@@ -333,7 +335,7 @@ const unevenTime = 20 * time.Second
 // balance moves one group or replica at a time, when nothing else moves, to where the nodes lead
 // alike, the groups are spread better over zones, or the nodes hold more alike. Groups that have
 // lost their majority cannot move, and hold up no others, nor do those that are stuck.
-func (t *tenure) balance(ctx context.Context, v view, nodes []placement.Node) error {
+func (t *leaderState) balance(ctx context.Context, v view, nodes []placement.Node) error {
 	groups := make([]placement.Group, 0, len(v.groups))
 	for _, g := range v.groups {
 		if v.moving(g) && !v.stuck[g.ID] {
@@ -346,7 +348,7 @@ func (t *tenure) balance(ctx context.Context, v view, nodes []placement.Node) er
 	have := t.preferring(v)
 	for _, n := range nodes {
 		if g, ok := t.surplus(v, have, n.ID); ok && !n.Closed {
-			return t.handOn(ctx, v, g, n.ID)
+			return t.reassignLeader(ctx, v, g, n.ID)
 		}
 	}
 	move, ok := placement.Balance(nodes, groups)
@@ -360,7 +362,7 @@ func (t *tenure) balance(ctx context.Context, v view, nodes []placement.Node) er
 }
 
 // even lets two nodes of which one leads many more queues exchange a group each.
-func (t *tenure) even(ctx context.Context, v view, nodes []placement.Node, groups []placement.Group) error {
+func (t *leaderState) even(ctx context.Context, v view, nodes []placement.Node, groups []placement.Group) error {
 	// Groups of another size than usual are where their clients wanted them.
 	groups = slices.DeleteFunc(groups, func(g placement.Group) bool { return v.group(g.ID).Size != t.m.cfg.Replicas })
 	more, less, ok := placement.Exchange(nodes, groups)
@@ -371,7 +373,7 @@ func (t *tenure) even(ctx context.Context, v view, nodes []placement.Node, group
 		t.uneven = time.Now()
 	case time.Since(t.uneven) >= unevenTime:
 		a, b := v.group(more), v.group(less)
-		return errors.Join(t.handOn(ctx, v, a, b.Preferred), t.handOn(ctx, v, b, a.Preferred))
+		return errors.Join(t.reassignLeader(ctx, v, a, b.Preferred), t.reassignLeader(ctx, v, b, a.Preferred))
 	}
 	return nil
 }
@@ -380,9 +382,9 @@ func (v *view) group(id uint64) GroupInfo {
 	return v.groups[slices.IndexFunc(v.groups, func(g GroupInfo) bool { return g.ID == id })]
 }
 
-// setTarget proposes what a group shall have, and notes it in the view. Where that takes a new replica, and enough groups
-// get some already, a later look will do so.
-func (t *tenure) setTarget(ctx context.Context, v view, g GroupInfo, target []string, preferred string) error {
+// setTarget proposes a group's target replicas and records them in the view. If that needs a new replica while
+// movesAtOnce groups are already getting one, it does nothing, and a later round tries again.
+func (t *leaderState) setTarget(ctx context.Context, v view, g GroupInfo, target []string, preferred string) error {
 	if slices.ContainsFunc(target, func(id string) bool { return !slices.Contains(g.Replicas, id) }) && !v.growing(g) && v.full() {
 		return nil
 	}

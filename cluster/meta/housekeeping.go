@@ -13,35 +13,35 @@ import (
 )
 
 const (
-	keepInterval = time.Second
+	housekeepingInterval = time.Second
 	// firstWait is how long the first groups wait for the nodes that are expected,
 	// so that they have all their replicas from the start.
 	firstWait = 15 * time.Second
 )
 
-// tenure is what a leader has seen since it leads.
-type tenure struct {
+// leaderState is what the meta group leader has observed during its current term.
+type leaderState struct {
 	m     *Meta
 	raft  *raft.Raft
 	term  uint64
 	since time.Time
 	dead  map[string]time.Time // registered nodes, since when membership does not see them
 
-	steps   map[uint64]step // of groups whose replicas move
-	asked   time.Time       // when it last asked how much has come of these
-	uneven  time.Time       // since when some nodes lead more queues than others; zero: they do not
-	wanting map[uint64]int  // groups that cannot have as many replicas as a policy wants, and how many that is
+	moves           map[uint64]moveProgress // of groups whose replicas move
+	polled          time.Time               // when the progress of the moves was last polled
+	uneven          time.Time               // since when some nodes lead more queues than others; zero: they do not
+	underReplicated map[uint64]int          // the size that a policy requests, for groups that cannot reach it
 }
 
-// lead keeps house while this node leads the group.
+// lead runs housekeeping while this node leads the meta group.
 func (m *Meta) lead(ctx context.Context, r *raft.Raft) {
-	tick := time.NewTicker(keepInterval)
+	tick := time.NewTicker(housekeepingInterval)
 	defer tick.Stop()
-	var t *tenure
+	var t *leaderState
 	for {
 		select {
 		case <-tick.C:
-		case <-m.kick:
+		case <-m.wake:
 		case <-r.LeaderCh():
 		case <-ctx.Done():
 			return
@@ -51,21 +51,21 @@ func (m *Meta) lead(ctx context.Context, r *raft.Raft) {
 			continue
 		}
 		if term := r.CurrentTerm(); t == nil || t.term != term {
-			if m.calls.ask(func() raft.Future { return r.Barrier(enqueueTimeout) }) != nil {
+			if m.calls.do(func() raft.Future { return r.Barrier(enqueueTimeout) }) != nil {
 				continue
 			}
 			m.log.Info("this node is now the meta group leader", "term", term)
-			t = &tenure{m: m, raft: r, term: term, since: time.Now(), dead: make(map[string]time.Time), wanting: make(map[uint64]int), steps: make(map[uint64]step)}
+			t = &leaderState{m: m, raft: r, term: term, since: time.Now(), dead: make(map[string]time.Time), underReplicated: make(map[uint64]int), moves: make(map[uint64]moveProgress)}
 		}
-		if err := t.keepHouse(ctx); err != nil && ctx.Err() == nil && !isNotLeader(err) && !errors.Is(err, raft.ErrLeadershipLost) {
+		if err := t.housekeep(ctx); err != nil && ctx.Err() == nil && !isNotLeader(err) && !errors.Is(err, raft.ErrLeadershipLost) {
 			m.log.Warn("cluster housekeeping failed; will retry", "error", err)
 		}
 	}
 }
 
-// keepHouse takes the next steps; whatever fails is tried at the next look.
-func (t *tenure) keepHouse(ctx context.Context) error {
-	v := t.look(ctx)
+// housekeep runs one round of housekeeping. Steps that fail are retried in the next round.
+func (t *leaderState) housekeep(ctx context.Context) error {
+	v := t.inspect(ctx)
 	if v.clusterID == "" {
 		// The level is raised first, so that the first definitions and clients get the newest rules.
 		if v.expect = t.m.cfg.Expect; t.awaitsNodes(v) {
@@ -77,17 +77,17 @@ func (t *tenure) keepHouse(ctx context.Context) error {
 		if err := t.form(ctx); err != nil {
 			return err
 		}
-		t.m.nudge()
+		t.m.wakeHousekeeping()
 		return nil
 	}
-	if t.m.ledger.stands() {
+	if t.m.bootstrap.standalonePending() {
 		return t.standAlone(ctx)
 	}
 	return errors.Join(
 		t.forget(ctx, v),
 		t.members(ctx, v),
 		t.raise(ctx, v),
-		t.renewals(ctx, v),
+		t.recoverLostGroups(ctx, v),
 		t.groups(ctx, v),
 		t.transients(ctx, v),
 		t.reinstate(ctx, v),
@@ -110,7 +110,7 @@ type view struct {
 	ended     map[string]uint64 // the highest epoch of a node's that was seen to end
 }
 
-func (t *tenure) look(ctx context.Context) view {
+func (t *leaderState) inspect(ctx context.Context) view {
 	v := view{queues: make(map[uint64]int), alive: map[string]bool{t.m.cfg.Self.ID: true}, ended: make(map[string]uint64)}
 	for _, mem := range t.m.cfg.Members() {
 		if mem.Ended {
@@ -137,14 +137,14 @@ func (t *tenure) look(ctx context.Context) view {
 }
 
 // deadFor reports whether the leader has missed the node for that long.
-func (t *tenure) deadFor(id string, d time.Duration) bool {
+func (t *leaderState) deadFor(id string, d time.Duration) bool {
 	since, dead := t.dead[id]
 	return dead && time.Since(since) >= d
 }
 
 // forget removes the servers that cannot come back, since another has joined under their
 // name, and those that are dead for longer than an operator allows.
-func (t *tenure) forget(ctx context.Context, v view) error {
+func (t *leaderState) forget(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {
 		after, lost := t.m.cfg.ForgetAfter, superseded(v.nodes, n.ID)
@@ -158,7 +158,7 @@ func (t *tenure) forget(ctx context.Context, v view) error {
 	return errs
 }
 
-func (t *tenure) form(ctx context.Context) error {
+func (t *leaderState) form(ctx context.Context) error {
 	f := &pb.MetaForm{ClusterId: t.m.ClusterID(), Expect: uint32(t.m.cfg.Expect)}
 	users, permissions := t.m.cfg.Users, t.m.cfg.Permissions
 	if users == nil {
@@ -183,10 +183,10 @@ func (t *tenure) form(ctx context.Context) error {
 	return err
 }
 
-// transients drops the queues that lived in the memory of nodes that are gone: at
-// once where the process was seen to end, since its clients come back and declare
-// them anew, and what others publish to them waits.
-func (t *tenure) transients(ctx context.Context, v view) error {
+// transients deletes the transient queues of nodes that are gone. It does so immediately if the process was
+// seen to exit, because its clients will reconnect and declare the queues again, and publishes to them are
+// waiting.
+func (t *leaderState) transients(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {
 		if v.ended[n.ID] < n.Epoch && !t.deadFor(n.ID, t.m.cfg.DropAfter) {
@@ -206,7 +206,7 @@ func (t *tenure) transients(ctx context.Context, v view) error {
 
 // lifetimes tells the group which processes are alive at the same time and which have
 // ended: exchanges that are not durable live by that (lifetime.go).
-func (t *tenure) lifetimes(ctx context.Context, v view) error {
+func (t *leaderState) lifetimes(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {
 		if n.Ended || !t.deadFor(n.ID, t.m.cfg.DropAfter) {

@@ -23,7 +23,7 @@ const (
 // register enters this process in the cluster and waits until the node has
 // applied that itself, which it does only when it is up to date.
 func (m *Meta) register(ctx context.Context) error {
-	if err := m.insist(ctx, m.registered); err != nil || ctx.Err() != nil {
+	if err := m.retryJoin(ctx, m.registered); err != nil || ctx.Err() != nil {
 		return err
 	}
 	var id string
@@ -32,12 +32,13 @@ func (m *Meta) register(ctx context.Context) error {
 		return fmt.Errorf("cluster ID mismatch: this node belongs to cluster %s, but its meta group log belongs to cluster %s", m.ClusterID(), id)
 	}
 	close(m.ready)
-	return m.heed(ctx)
+	return m.watchRemoval(ctx)
 }
 
-// heed returns when the cluster has forgotten this node, which one that was cut off hears from nobody: the others
-// do not speak to it any more. It would go on with the users and definitions of that time.
-func (m *Meta) heed(ctx context.Context) error {
+// watchRemoval returns an error when the cluster has removed this node. A node that was partitioned at the time
+// is not notified, because the others no longer contact it. Without this check it would keep serving stale
+// users and definitions.
+func (m *Meta) watchRemoval(ctx context.Context) error {
 	for ctx.Err() == nil {
 		pause(ctx, waitReport)
 		if m.Leader() != "" {
@@ -54,8 +55,8 @@ func (m *Meta) errSelfForgotten() error {
 	return fmt.Errorf("cannot rejoin as %s: %w; empty the data directory to join as a new node", m.cfg.Self.ID, ErrForgotten)
 }
 
-// insist asks to join until that is done, or refused for ever.
-func (m *Meta) insist(ctx context.Context, done func() bool) error {
+// retryJoin sends join requests until done reports true or the node is permanently refused.
+func (m *Meta) retryJoin(ctx context.Context, done func() bool) error {
 	reported := time.Now()
 	for !done() {
 		if ctx.Err() != nil {
@@ -76,7 +77,7 @@ func (m *Meta) insist(ctx context.Context, done func() bool) error {
 			m.log.Warn("this node has not joined the cluster yet; still trying", "error", err)
 			reported = time.Now()
 		}
-		pause(ctx, lookInterval)
+		pause(ctx, pollInterval)
 	}
 	return nil
 }
@@ -89,7 +90,7 @@ func (m *Meta) awaitFormed(ctx context.Context) {
 	for ctx.Err() == nil {
 		applied, formed := m.fsm.progress.now(), false
 		m.fsm.view(func(s *state) { formed = s.clusterID != "" })
-		if formed || m.ledger.lost() {
+		if formed || m.bootstrap.lost() {
 			return
 		}
 		m.fsm.progress.await(ctx, applied+1)
@@ -98,7 +99,7 @@ func (m *Meta) awaitFormed(ctx context.Context) {
 
 func (m *Meta) registered() (ok bool) {
 	m.fsm.view(func(s *state) {
-		ok = s.clusterID != "" && !m.ledger.stands() && s.nodes[m.cfg.Self.ID].Epoch == m.cfg.Self.Epoch
+		ok = s.clusterID != "" && !m.bootstrap.standalonePending() && s.nodes[m.cfg.Self.ID].Epoch == m.cfg.Self.Epoch
 	})
 	return ok
 }
@@ -106,7 +107,7 @@ func (m *Meta) registered() (ok bool) {
 func (m *Meta) joinOnce(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	req := &pb.MetaJoinRequest{Node: nodeToProto(m.cfg.Self), ClusterId: m.ClusterID(), Lost: m.ledger.lost()}
+	req := &pb.MetaJoinRequest{Node: nodeToProto(m.cfg.Self), ClusterId: m.ClusterID(), Lost: m.bootstrap.lost()}
 	resp, err := m.join(ctx, req)
 	if err != nil {
 		return err
@@ -121,7 +122,7 @@ func (m *Meta) joinOnce(ctx context.Context) error {
 		if !resp.GetVoteless() {
 			return errors.New("the meta group leader runs an older version that cannot demote this node to a non-voter; upgrade the leader")
 		}
-		return m.ledger.voteless()
+		return m.bootstrap.clearLost()
 	}
 	m.fsm.progress.await(ctx, resp.GetIndex())
 	return ctx.Err()
@@ -166,7 +167,7 @@ func (m *Meta) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoin
 		return nil, err
 	}
 	if req.GetLost() {
-		return m.takeVote(r, req.GetNode().GetId())
+		return m.demoteNode(r, req.GetNode().GetId())
 	}
 	out := m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Register{
 		Register: &pb.MetaRegister{Node: req.GetNode(), Alive: m.alive()}}})
@@ -184,7 +185,7 @@ func (m *Meta) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoin
 	if err := m.addMember(r, req.GetNode().GetId()); err != nil {
 		return nil, err
 	}
-	m.nudge()
+	m.wakeHousekeeping()
 	return &pb.MetaJoinResponse{Index: out.index}, nil
 }
 
@@ -209,19 +210,19 @@ func (m *Meta) addMember(r *raft.Raft, id string) error {
 		return nil
 	}
 	add := func() raft.Future { return r.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, enqueueTimeout) }
-	if err := m.calls.ask(add); err != nil {
+	if err := m.calls.do(add); err != nil {
 		return fmt.Errorf("add %s to the meta group: %w", id, err)
 	}
 	return nil
 }
 
-// Look has the housekeeping look around now: the members have news.
-func (m *Meta) Look() { m.nudge() }
+// Look starts a round of housekeeping now. Call it when the membership has changed.
+func (m *Meta) Look() { m.wakeHousekeeping() }
 
-// nudge has the housekeeping look around now.
-func (m *Meta) nudge() {
+// wakeHousekeeping starts a round of housekeeping now.
+func (m *Meta) wakeHousekeeping() {
 	select {
-	case m.kick <- struct{}{}:
+	case m.wake <- struct{}{}:
 	default:
 	}
 }

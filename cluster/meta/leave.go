@@ -11,36 +11,38 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// ErrStays says that the others would not be able to go on without a node that wants to leave.
+// ErrStays means that a node cannot leave because the remaining nodes could not continue without it.
 var ErrStays = errors.New("this node cannot leave the cluster")
 
-// ErrParting says that the last step of a node that leaves has not ended. No group counts on it any more.
+// ErrParting means that the last step of Leave did not complete. No group depends on the node any more.
 var ErrParting = errors.New("this node may already have been removed from the cluster")
 
-// staysTime is how long the cluster must have needed a node before that stays: one late answer is no reason.
-const staysTime = 5 * time.Second
+// leaveRetryTime is how long Leave retries before it returns ErrStays, so that one slow response does not fail
+// it.
+const leaveRetryTime = 5 * time.Second
 
-// partingTime bounds the last step of a node that leaves, from which there is no way back.
-const partingTime = 8 * time.Second
+// removalTimeout bounds the last step of Leave, which cannot be undone.
+const removalTimeout = 8 * time.Second
 
-// Leave takes this node, which is drained, out of its cluster: its replicas move to the others, and
-// only when no group counts on it is it forgotten. Nothing that it has is needed when Leave returns
-// nil. What has moved when it fails stays moved, and it may be called again.
+// Leave removes this node, which must be in maintenance mode, from its cluster. It first moves the node's
+// replicas to other nodes, and removes the node only when no group depends on it. When Leave returns nil, the
+// node's data is no longer needed. After a failure, the moved replicas stay where they are and Leave may be
+// called again.
 func (m *Meta) Leave(ctx context.Context) error {
 	for well := time.Now(); !slices.Contains(m.Forgotten(), m.cfg.Self.ID); {
 		if err := m.Current(ctx); err != nil {
 			return err
 		}
-		held, err := m.shed(ctx)
-		if errors.Is(err, ErrStays) && time.Since(well) < staysTime {
-			pause(ctx, lookInterval)
+		held, err := m.moveReplicasAway(ctx)
+		if errors.Is(err, ErrStays) && time.Since(well) < leaveRetryTime {
+			pause(ctx, pollInterval)
 			continue
 		}
 		if err != nil {
 			return err
 		}
 		well = time.Now()
-		// A leader does not remove itself. Who is drained hands over before long.
+		// A leader does not remove itself. A node in maintenance mode soon transfers its leadership.
 		if leader := m.Leader(); held == 0 && leader != "" && leader != m.cfg.Self.ID {
 			// The vote goes first. A forgotten node cannot rejoin, so if it crashed as one of two voters,
 			// the other would never have a majority again.
@@ -49,19 +51,20 @@ func (m *Meta) Leave(ctx context.Context) error {
 			}
 			break
 		}
-		if pause(ctx, lookInterval); ctx.Err() != nil {
+		if pause(ctx, pollInterval); ctx.Err() != nil {
 			return fmt.Errorf("%d queue groups still have a replica on this node: %w", held, ctx.Err())
 		}
 	}
-	if err := m.part(context.WithoutCancel(ctx)); err != nil {
+	if err := m.removeSelf(context.WithoutCancel(ctx)); err != nil {
 		return fmt.Errorf("%w: %w", ErrParting, err)
 	}
 	return nil
 }
 
-// shed has all groups do without this node, or none if one cannot. It counts those that have a replica here still.
-func (m *Meta) shed(ctx context.Context) (held int, err error) {
-	self, alive := m.cfg.Self.ID, m.answering(ctx)
+// moveReplicasAway removes this node from the target of every group, or of none if any group cannot do without
+// it. It returns the number of groups that still have a replica here.
+func (m *Meta) moveReplicasAway(ctx context.Context) (held int, err error) {
+	self, alive := m.cfg.Self.ID, m.responsive(ctx)
 	nodes := placeable(m.Nodes(), m.Groups(), alive)
 	if n, _ := m.Node(self); !n.Drained {
 		return 0, errors.New("the node is not in maintenance mode")
@@ -85,11 +88,11 @@ func (m *Meta) shed(ctx context.Context) (held int, err error) {
 		placement.Hold(nodes, slices.DeleteFunc(slices.Clone(targets[i]), func(id string) bool { return slices.Contains(kept, id) }))
 	}
 	for i, g := range groups {
-		// A replica that is on its way here may have a vote that is not reported yet: it arrives first.
+		// A replica that is being added here may be a voter that is not reported yet, so let that move finish first.
 		if !slices.Contains(g.Target, self) || !slices.Contains(g.Replicas, self) {
 			continue
 		}
-		// The meta leader says who shall lead it where that was this node.
+		// If this node was the preferred leader, the meta group leader chooses a new one.
 		if err := m.retarget(ctx, g, targets[i], g.Preferred, false); err != nil && !errors.Is(err, errChanged) {
 			return 0, err
 		}
@@ -97,8 +100,8 @@ func (m *Meta) shed(ctx context.Context) (held int, err error) {
 	return len(groups), nil
 }
 
-// answering are this node and those that answer it now: gossip takes seconds to know that one has died.
-func (m *Meta) answering(ctx context.Context) map[string]bool {
+// responsive returns this node and the nodes that respond to it now. Gossip takes seconds to detect a failure.
+func (m *Meta) responsive(ctx context.Context) map[string]bool {
 	alive := map[string]bool{m.cfg.Self.ID: true}
 	for _, s := range m.survey(ctx) {
 		alive[s.GetServerId()] = true
@@ -110,10 +113,10 @@ func mostLive(ids []string, alive map[string]bool) bool {
 	return (&view{alive: alive}).hasMajority(GroupInfo{Replicas: ids})
 }
 
-// part has this node forgotten. Its vote is already gone, unless a leader of an older version has
-// returned it in the meantime, so part gives it up again if necessary.
-func (m *Meta) part(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, partingTime)
+// removeSelf removes this node from the cluster. It is already a non-voter, unless a leader of an older version
+// has promoted it in the meantime, so removeSelf demotes it again if necessary.
+func (m *Meta) removeSelf(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()
 	if _, known := m.Node(m.cfg.Self.ID); known {
 		if err := m.forget(ctx, m.cfg.Self.ID); err != nil {
@@ -133,7 +136,7 @@ func (m *Meta) part(ctx context.Context) error {
 
 // demoteSelf returns when the leader has committed a configuration in which this node does not vote.
 func (m *Meta) demoteSelf(ctx context.Context) (*pb.MetaJoinResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, partingTime)
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()
 	req := &pb.MetaJoinRequest{Node: nodeToProto(m.cfg.Self), ClusterId: m.ClusterID(), Lost: true}
 	for {
@@ -141,7 +144,7 @@ func (m *Meta) demoteSelf(ctx context.Context) (*pb.MetaJoinResponse, error) {
 		if err == nil && resp.GetVoteless() {
 			return resp, nil
 		}
-		if pause(ctx, lookInterval); ctx.Err() != nil {
+		if pause(ctx, pollInterval); ctx.Err() != nil {
 			return nil, fmt.Errorf("this node is still a voter of the meta group: %w", errors.Join(err, ctx.Err()))
 		}
 	}

@@ -115,7 +115,7 @@ func crashWhileLeaving(t *testing.T, c *simCluster, point int, both bool) {
 func TestADrainedNodeDoesNotBecomeTheSecondVoter(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		leaver, survivor, _ := twoNodes(t, c)
-		if _, err := survivor.running().takeVote(survivor.running().raft.Load(), leaver.id()); err != nil {
+		if _, err := survivor.running().demoteNode(survivor.running().raft.Load(), leaver.id()); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Second)

@@ -13,17 +13,17 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// The cluster's level (broker/level) goes up when every registered node has said, with the
-// registration of its present process, that it knows the next; one that is down counts with what it
-// said last, since its replicas will have to apply what is written meanwhile. Until then any
-// process can be followed by one of an older build. From then on such a one is refused: by the state
-// machine when it wants to register, by the ledger when it starts on a data folder that has seen the
-// level, by its own replicas when they meet the entry.
+// The cluster level (broker/level) rises when every registered node supports the next level, as reported in the
+// registration of its current process. A node that is down counts with its last report, because its replicas
+// must later apply what is written in the meantime. Until the level rises, any node can be downgraded.
+// Afterward an older version is refused in three places: by the state machine when it registers, by the
+// bootstrap state when it starts on a data directory that has seen the level, and by its own replicas when they
+// reach the entry.
 
 // errLevel says that a level cannot be turned on.
 var errLevel = errors.New("not supported by every node")
 
-// tooOld is the word to a node that does not know what the cluster has turned on.
+// tooOld returns the error for a node that does not support the cluster level, or nil if it does.
 func tooOld(cluster, known uint64) error {
 	return level.Check("the cluster state", cluster, known)
 }
@@ -42,16 +42,16 @@ func (s *state) raise(to uint64) (r topology.Result, err error) {
 			return r, fmt.Errorf("cluster level %d: %w: node %s supports only level %d", to, errLevel, n.ID, n.Level)
 		}
 	}
-	if s.beyond = level.Check("the meta group log", to, s.known); s.beyond == nil && to > s.level {
+	if s.unsupported = level.Check("the meta group log", to, s.known); s.unsupported == nil && to > s.level {
 		s.level = to
 		r.Changes = s.topology.SetLevel(to)
 	}
-	return r, s.beyond
+	return r, s.unsupported
 }
 
 // raise turns on what every node knows, once those are there that are expected: a cluster that is
 // being formed of different builds must not shut some of them out.
-func (t *tenure) raise(ctx context.Context, v view) error {
+func (t *leaderState) raise(ctx context.Context, v view) error {
 	if t.awaitsNodes(v) {
 		return nil
 	}
@@ -77,7 +77,7 @@ func (t *tenure) raise(ctx context.Context, v view) error {
 }
 
 // awaitsNodes reports whether expected nodes may still register.
-func (t *tenure) awaitsNodes(v view) bool {
+func (t *leaderState) awaitsNodes(v view) bool {
 	return len(v.nodes) == 0 || len(v.nodes) < v.expect && time.Since(t.since) < firstWait
 }
 
@@ -87,9 +87,9 @@ func (m *Meta) Level() (n uint64) {
 	return n
 }
 
-// reached notes the cluster's level in the data folder.
+// reached records the cluster level in the data directory.
 func (m *Meta) reached(n uint64) error {
-	if err := m.ledger.reach(n); err != nil {
+	if err := m.bootstrap.storeLevel(n); err != nil {
 		return fmt.Errorf("store the cluster level: %w", err)
 	}
 	return nil

@@ -21,7 +21,7 @@ type replica struct {
 func (r *replica) apply(c *pb.MetaCommand) error {
 	r.index++
 	c.Number = r.index
-	answers := r.state.apply(r.index, &pb.MetaEntry{Batches: []*pb.MetaBatch{{Origin: "o", Epoch: 1, Commands: []*pb.MetaCommand{c}}}}).answers
+	answers := r.state.apply(r.index, &pb.MetaEntry{Batches: []*pb.MetaBatch{{Origin: "o", Epoch: 1, Commands: []*pb.MetaCommand{c}}}}).results
 	if len(answers) == 0 {
 		return errors.New("nothing is applied")
 	}
@@ -78,8 +78,8 @@ func TestAnOlderBuildStopsAtTheLevel(t *testing.T) {
 	r.known = 1
 	r.register("a", 1, 2)
 	r.register("b", 1, 1)
-	if err := r.raise(2); !errors.Is(err, errLevel) || r.beyond != nil {
-		t.Fatalf("refused with %v, beyond is %v", err, r.beyond)
+	if err := r.raise(2); !errors.Is(err, errLevel) || r.unsupported != nil {
+		t.Fatalf("refused with %v, beyond is %v", err, r.unsupported)
 	}
 	r.register("b", 2, 2)
 	before, err := r.snapshot()
@@ -90,8 +90,8 @@ func TestAnOlderBuildStopsAtTheLevel(t *testing.T) {
 		t.Fatalf("%v at level %d", err, r.level)
 	}
 	const want = "was written at level 2, this build knows 1"
-	if !errors.Is(r.beyond, level.ErrUnknown) || !strings.Contains(r.beyond.Error(), want) {
-		t.Fatalf("beyond is %v", r.beyond)
+	if !errors.Is(r.unsupported, level.ErrUnknown) || !strings.Contains(r.unsupported.Error(), want) {
+		t.Fatalf("beyond is %v", r.unsupported)
 	}
 
 	r.state, err = restoreState(before, 2)
@@ -163,7 +163,7 @@ func TestARollingUpgradeRaisesTheLevel(t *testing.T) {
 		c.comesTo(t, 2)
 		// and where it has seen the level.
 		nodes[2].stop()
-		if _, err := openLedger(nodes[2].disk, 99, 1); !errors.Is(err, level.ErrUnknown) {
+		if _, err := openBootstrapState(nodes[2].disk, 99, 1); !errors.Is(err, level.ErrUnknown) {
 			t.Errorf("an older build on a data folder of level 2: %v", err)
 		}
 		nodes[2].start()

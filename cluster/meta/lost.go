@@ -10,12 +10,12 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A node whose part of the meta group is damaged has forgotten what it voted for, and what it acknowledged. It begins with
-// empty stores, and is silent until the group's leader has taken its vote away, by an entry that is committed without it.
-// Then it is filled like a new member, and gets a vote like one. In terms to come it may have voted already, and vote once
-// more: that harms nobody, for the reason that group.VotesLost gives.
+// A node whose meta group store is corrupt no longer knows how it voted or which entries it acknowledged. It
+// starts with empty stores and takes no part in Raft until the leader has demoted it to a non-voter, with an
+// entry that is committed without it. It then catches up and is promoted like a new member. It may vote a
+// second time in a future term in which it has already voted; group.VotesLost explains why that is harmless.
 
-// Lose says in empty stores that they are in the place of others, which are lost.
+// Lose marks empty stores as the replacement of stores that were lost.
 func Lose(st Stores) error {
 	if kept, err := Known(st); kept || err != nil {
 		return err
@@ -24,46 +24,46 @@ func Lose(st Stores) error {
 	if err != nil {
 		return err
 	}
-	return st.Stable.Set([]byte(ledgerKey), b)
+	return st.Stable.Set([]byte(bootstrapStateKey), b)
 }
 
-// Released tells whether the leader has heard of that.
+// Released reports whether the leader has demoted the node after Lose.
 func Released(st Stores) (bool, error) {
-	kept, err := readLedger(st.Stable)
+	kept, err := readBootstrapState(st.Stable)
 	return kept != nil && !kept.GetLost(), err
 }
 
-// Known tells whether the stores have anything of a node.
+// Known reports whether the stores contain a bootstrap state.
 func Known(st Stores) (bool, error) {
-	kept, err := readLedger(st.Stable)
+	kept, err := readBootstrapState(st.Stable)
 	return kept != nil, err
 }
 
-// giveUpVote returns when the leader has taken this node's vote away, if it has forgotten what it voted for.
-func (m *Meta) giveUpVote(ctx context.Context) error {
-	if !m.ledger.lost() {
+// awaitDemotion returns when the leader has demoted this node, if the node has lost its hard state.
+func (m *Meta) awaitDemotion(ctx context.Context) error {
+	if !m.bootstrap.lost() {
 		return nil
 	}
 	m.log.Error("this node's meta group replica is lost; it will resynchronize from the other nodes after the leader demotes it to a non-voter")
-	return m.insist(ctx, func() bool { return !m.ledger.lost() })
+	return m.retryJoin(ctx, func() bool { return !m.bootstrap.lost() })
 }
 
-// takeVote is the leader's part: it returns when that is committed.
-func (m *Meta) takeVote(r *raft.Raft, id string) (*pb.MetaJoinResponse, error) {
+// demoteNode runs on the leader. It demotes a node to a non-voter and returns when that is committed.
+func (m *Meta) demoteNode(r *raft.Raft, id string) (*pb.MetaJoinResponse, error) {
 	var known, forgotten bool
 	m.fsm.view(func(s *state) { _, known = s.nodes[id]; forgotten = slices.Contains(s.forgotten, id) })
 	switch {
 	case forgotten && id == m.cfg.Self.ID:
 		return &pb.MetaJoinResponse{Forgotten: true}, nil
-	case !known && !forgotten: // what it has of queue groups is another cluster's
+	case !known && !forgotten: // its queue group replicas belong to another cluster
 		return nil, fmt.Errorf("node %s is not a member of this cluster", id)
 	}
-	// Also one that has none: the entry that took it may not be committed yet, and this one comes behind it.
+	// Demote a non-voter too: its earlier demotion may not be committed yet, and this entry follows that one.
 	change := func() raft.Future { return r.DemoteVoter(raft.ServerID(id), 0, enqueueTimeout) }
-	if err := m.calls.ask(change); err != nil {
+	if err := m.calls.do(change); err != nil {
 		return nil, fmt.Errorf("demote node %s to non-voter: %w", id, err)
 	}
-	if forgotten { // one that leaves waits for this
+	if forgotten { // a node that is leaving waits for this response
 		return &pb.MetaJoinResponse{Forgotten: true, Voteless: true}, nil
 	}
 	if n, _ := m.Node(id); n.Drained {

@@ -16,16 +16,16 @@ import (
 // to MaxVoters live ones vote, of as many zones as can be. What was forgotten leaves first; a dead voter loses its
 // vote when another node can get it. A vote moves from zone to zone by way of one more, while all voters are
 // alive. One change at a time is all that Raft allows.
-func (t *tenure) members(ctx context.Context, v view) error {
+func (t *leaderState) members(ctx context.Context, v view) error {
 	step, err := t.nextChange(ctx, v)
 	if err != nil || step == nil {
 		return err
 	}
 	t.m.log.Info("changing meta group membership", "node", step.node, "change", step.what)
-	if err := t.m.calls.ask(step.change); err != nil {
+	if err := t.m.calls.do(step.change); err != nil {
 		return fmt.Errorf("node %s: %s: %w", step.node, step.what, err)
 	}
-	t.m.nudge()
+	t.m.wakeHousekeeping()
 	return nil
 }
 
@@ -35,7 +35,7 @@ type memberChange struct {
 	change     func() raft.Future
 }
 
-func (t *tenure) nextChange(ctx context.Context, v view) (*memberChange, error) {
+func (t *leaderState) nextChange(ctx context.Context, v view) (*memberChange, error) {
 	conf := t.raft.GetConfiguration()
 	if err := conf.Error(); err != nil {
 		return nil, fmt.Errorf("read the configuration of the meta group: %w", err)
@@ -60,7 +60,7 @@ func (t *tenure) nextChange(ctx context.Context, v view) (*memberChange, error) 
 		}
 	}
 	if len(voters) > t.m.cfg.MaxVoters {
-		return t.demote(v.needless(voters, t.m.cfg.Self.ID), "demote to non-voter (too many voters)"), nil
+		return t.demote(v.surplusVoter(voters, t.m.cfg.Self.ID), "demote to non-voter (too many voters)"), nil
 	}
 	spare, ok := t.spare(ctx, v, voters, others)
 	if !ok {
@@ -74,38 +74,38 @@ func (t *tenure) nextChange(ctx context.Context, v view) (*memberChange, error) 
 			return t.demote(id, "demote to non-voter (node is down)"), nil
 		}
 	}
-	if v.crowded(voters, spare) {
+	if v.improvesZoneSpread(voters, spare) {
 		return t.promote(spare), nil
 	}
 	return nil, nil
 }
 
-func (t *tenure) enter(id string) *memberChange {
+func (t *leaderState) enter(id string) *memberChange {
 	return &memberChange{id, "add as non-voter", func() raft.Future {
 		return t.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, enqueueTimeout)
 	}}
 }
 
-func (t *tenure) promote(id string) *memberChange {
+func (t *leaderState) promote(id string) *memberChange {
 	return &memberChange{id, "promote to voter", func() raft.Future {
 		return peer.AddVoter(t.raft, raft.ServerID(id), enqueueTimeout)
 	}}
 }
 
-func (t *tenure) demote(id, what string) *memberChange {
+func (t *leaderState) demote(id, what string) *memberChange {
 	return &memberChange{id, what, func() raft.Future {
 		return t.raft.DemoteVoter(raft.ServerID(id), 0, enqueueTimeout)
 	}}
 }
 
-func (t *tenure) remove(id string) *memberChange {
+func (t *leaderState) remove(id string) *memberChange {
 	return &memberChange{id, "remove (node was removed from the cluster)", func() raft.Future {
 		return t.raft.RemoveServer(raft.ServerID(id), 0, enqueueTimeout)
 	}}
 }
 
 // spare finds the next voter: a live one that has applied what the leader has.
-func (t *tenure) spare(ctx context.Context, v view, voters, others []string) (string, bool) {
+func (t *leaderState) spare(ctx context.Context, v view, voters, others []string) (string, bool) {
 	applied := t.m.fsm.progress.now()
 	for _, id := range v.nextVoters(voters, others) {
 		// A drained node may be leaving, and as the second voter it would take the majority with it.
@@ -140,17 +140,17 @@ func drained(n Node) int {
 	return 0
 }
 
-// crowded tells whether the votes are spread better over the zones if the spare node has one of them. It is not the time
-// for that while a voter is missing.
-func (v *view) crowded(voters []string, spare string) bool {
+// improvesZoneSpread reports whether promoting the spare node spreads the voters more evenly across zones. It
+// reports false while any voter is down.
+func (v *view) improvesZoneSpread(voters []string, spare string) bool {
 	votes := v.votes(voters)
 	most := slices.Max(slices.Collect(maps.Values(votes)))
 	return most > votes[v.node(spare).Zone]+1 && !v.node(spare).Drained && !slices.ContainsFunc(voters, func(id string) bool { return !v.alive[id] })
 }
 
-// needless is the voter that can best be done without: one that is dead, or else of the zone that has the most, who joined
-// last; never the leader.
-func (v *view) needless(voters []string, leader string) string {
+// surplusVoter returns the best voter to demote: one that is down, or else the most recently joined voter in
+// the zone with the most voters. It never returns the leader.
+func (v *view) surplusVoter(voters []string, leader string) string {
 	votes := v.votes(voters)
 	weight := func(id string) int {
 		if !v.alive[id] {

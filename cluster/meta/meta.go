@@ -17,26 +17,26 @@ import (
 
 // Meta is this node's member of the meta group.
 type Meta struct {
-	cfg        Config
-	log        *slog.Logger
-	ledger     *ledger
-	guard      *guard
-	fsm        *fsm
-	proposals  *proposals
-	appender   *appender
-	notifier   *notifier
-	visibility *visibility
-	barriers   *barriers
-	lease      *Lease
-	grants     grants
-	calls      calls
-	began      time.Time     // to look for a cluster
-	kick       chan struct{} // housekeeping has something to do
-	formed     chan struct{} // closed when the node belongs to a cluster
-	ready      chan struct{} // closed when the node is registered and up to date
-	raft       atomic.Pointer[raft.Raft]
-	refused    chan error    // this build cannot go on: its first element ends Run
-	handed     atomic.Uint64 // the term in which this node tried to hand the leadership over
+	cfg          Config
+	log          *slog.Logger
+	bootstrap    *bootstrapState
+	stalls       *stallDetector
+	fsm          *fsm
+	proposals    *proposals
+	appender     *appender
+	notifier     *notifier
+	visibility   *visibility
+	barriers     *barriers
+	lease        *Lease
+	grants       grants
+	calls        calls
+	began        time.Time     // to look for a cluster
+	wake         chan struct{} // housekeeping has something to do
+	formed       chan struct{} // closed when the node belongs to a cluster
+	ready        chan struct{} // closed when the node is registered and up to date
+	raft         atomic.Pointer[raft.Raft]
+	refused      chan error    // this build cannot go on: its first element ends Run
+	transferTerm atomic.Uint64 // the last term in which this node attempted a leadership transfer
 }
 
 // New opens the node's part of the meta group; nothing runs before Run.
@@ -48,12 +48,12 @@ func New(cfg Config) (*Meta, error) {
 	m := &Meta{
 		cfg:        cfg,
 		log:        cfg.Logger,
-		guard:      newGuard(cfg.StallTimeout),
+		stalls:     newStallDetector(cfg.StallTimeout),
 		proposals:  newProposals(cfg.Self.ID, cfg.Self.Epoch),
 		notifier:   newNotifier(cfg.Self.ID),
 		visibility: newVisibility(cfg.Conns, cfg.VisibleTimeout),
 		barriers:   newBarriers(),
-		kick:       make(chan struct{}, 1),
+		wake:       make(chan struct{}, 1),
 		formed:     make(chan struct{}),
 		ready:      make(chan struct{}),
 		refused:    make(chan error, 1),
@@ -65,10 +65,10 @@ func New(cfg Config) (*Meta, error) {
 		reached: m.reached, refused: m.refuse,
 	}
 	m.fsm.state.known = cfg.Self.Level
-	m.cfg.Stores.Log = guardedLog{cfg.Stores.Log, m.guard}
-	m.cfg.Stores.Stable = guardedStable{cfg.Stores.Stable, m.guard}
+	m.cfg.Stores.Log = monitoredLog{cfg.Stores.Log, m.stalls}
+	m.cfg.Stores.Stable = monitoredStable{cfg.Stores.Stable, m.stalls}
 	var err error
-	if m.ledger, err = openLedger(m.cfg.Stores.Stable, cfg.Self.Epoch, cfg.Self.Level); err != nil {
+	if m.bootstrap, err = openBootstrapState(m.cfg.Stores.Stable, cfg.Self.Epoch, cfg.Self.Level); err != nil {
 		return nil, err
 	}
 	return m, nil
@@ -83,7 +83,7 @@ func (m *Meta) Run(ctx context.Context) error {
 	ended := make(chan error, 1)
 	go func() { ended <- m.run(ctx) }()
 	guarded := make(chan error, 1)
-	go func() { guarded <- m.guard.run(ctx) }()
+	go func() { guarded <- m.stalls.run(ctx) }()
 	select {
 	case err := <-ended:
 		cancel(nil)
@@ -106,7 +106,7 @@ func (m *Meta) run(ctx context.Context) error {
 		return err
 	}
 	close(m.formed)
-	if err := m.giveUpVote(ctx); err != nil || ctx.Err() != nil {
+	if err := m.awaitDemotion(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
 	r, err := m.openRaft()
@@ -149,7 +149,7 @@ func (m *Meta) run(ctx context.Context) error {
 	return nil
 }
 
-// committed is told of each committed entry before it is applied.
+// committed is called for each committed entry before it is applied.
 func (m *Meta) committed(e *pb.MetaEntry, index, term uint64) {
 	if e.GetProposer() == m.cfg.Self.ID {
 		m.notifier.committed(index, term)
@@ -157,7 +157,7 @@ func (m *Meta) committed(e *pb.MetaEntry, index, term uint64) {
 }
 
 // ClusterID is the cluster that the node belongs to; "" while it belongs to none.
-func (m *Meta) ClusterID() string { return m.ledger.clusterID() }
+func (m *Meta) ClusterID() string { return m.bootstrap.clusterID() }
 
 // Formed is closed when the node belongs to a cluster.
 func (m *Meta) Formed() <-chan struct{} { return m.formed }
@@ -166,10 +166,10 @@ func (m *Meta) Formed() <-chan struct{} { return m.formed }
 // that was committed before.
 func (m *Meta) Ready() <-chan struct{} { return m.ready }
 
-// View shows the definitions as this node has applied them. look must not keep
-// the Topology, nor call back.
-func (m *Meta) View(look func(*topology.Topology)) {
-	m.fsm.view(func(s *state) { look(s.topology) })
+// View calls read with the definitions that this node has applied. read must not keep the Topology or call back
+// into Meta.
+func (m *Meta) View(read func(*topology.Topology)) {
+	m.fsm.view(func(s *state) { read(s.topology) })
 }
 
 // Watch calls w with the whole state, then with every change, in the order of the
@@ -232,14 +232,14 @@ type Status struct {
 	Applied   uint64
 	Voters    []string
 	NonVoters []string
-	Lost      bool // what the node had of the group: it is silent until it has no vote
+	Lost      bool // the node lost its meta group store and is waiting to be demoted
 
 	LeaseFailing bool // the metadata lease is needed and cannot be renewed
 }
 
 // Status reports what this node knows of the group.
 func (m *Meta) Status() Status {
-	s := Status{ClusterID: m.ClusterID(), Level: m.Level(), Leader: m.Leader(), Applied: m.fsm.progress.now(), Lost: m.ledger.lost()}
+	s := Status{ClusterID: m.ClusterID(), Level: m.Level(), Leader: m.Leader(), Applied: m.fsm.progress.now(), Lost: m.bootstrap.lost()}
 	s.LeaseFailing = m.lease.failing.Load()
 	r := m.raft.Load()
 	if r == nil {

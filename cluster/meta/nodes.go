@@ -47,10 +47,9 @@ func byID(a, b Node) int { return strings.Compare(a.ID, b.ID) }
 // GroupInfo is a queue group as the meta group records it. Its lists are replaced, never changed: all share them.
 type GroupInfo struct {
 	ID uint64
-	// Initial are the replicas the group was created with: the configuration that
-	// each of them, and nobody else, starts an empty group with. There are none
-	// once the group has had a leader, who tells all others: a replica that has lost
-	// its log must not think itself one of the first.
+	// Initial are the replicas that the group was created with. Only they start an empty group, with this list as
+	// its configuration. The list is cleared once the group has had a leader, which then brings all other replicas
+	// up to date. A replica that has lost its log must not bootstrap the group again.
 	Initial []string
 	// Replicas are those it has now, as its leader last reported.
 	Replicas []string
@@ -63,8 +62,8 @@ type GroupInfo struct {
 
 	Term, Index uint64 // of the group's log when its leader last reported
 
-	// A group that had lost its majority for good was begun again so many times, last with the replica of Heir,
-	// or with nothing (cluster/group, life.go).
+	// Life is the recovery epoch: the number of forced recoveries after a permanent loss of the majority. Heir is
+	// the source replica of the latest one, and Empty means that it started without data (see cluster/group).
 	Life  uint64
 	Heir  string
 	Empty bool

@@ -41,7 +41,7 @@ func newNotifier(self string) *notifier {
 	return &notifier{self: raft.ServerID(self), wake: make(chan struct{}, 1)}
 }
 
-// committed is told of an entry that this node proposed.
+// committed is called for a committed entry that this node proposed.
 func (n *notifier) committed(index, term uint64) {
 	n.mu.Lock()
 	n.index, n.term = index, term

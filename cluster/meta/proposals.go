@@ -21,8 +21,8 @@ const (
 	sendTimeout     = 2 * time.Second // of one attempt; a batch may be sent again safely
 )
 
-// proposals are the commands that this node waits for. A command is sent again
-// until this node has applied it, or whoever waits for it gives up.
+// proposals are the commands that this node is waiting for. A command is resent until this node has applied it
+// or the caller abandons it.
 type proposals struct {
 	origin string
 	epoch  uint64
@@ -82,17 +82,17 @@ func (p *proposals) enqueue(c *pb.MetaCommand) (*proposal, error) {
 	return prop, nil
 }
 
-func (p *proposals) giveUp(prop *proposal) {
+func (p *proposals) abandon(prop *proposal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.waiting, prop.command.GetNumber())
 }
 
 // finish ends the waits for commands that this process sent.
-func (p *proposals) finish(answers []answer) {
+func (p *proposals) finish(results []commandResult) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, a := range answers {
+	for _, a := range results {
 		if a.origin != p.origin || a.epoch != p.epoch {
 			continue
 		}
@@ -105,7 +105,7 @@ func (p *proposals) finish(answers []answer) {
 
 // restored ends the waits for commands that a snapshot, installed over this
 // node's state, says are applied: how they ended went with the skipped entries.
-func (p *proposals) restored(o origins) {
+func (p *proposals) restored(o sessions) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for number, prop := range p.waiting {

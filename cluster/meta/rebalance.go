@@ -135,9 +135,9 @@ func (p *leaderPlan) leadership(g GroupInfo) (placement.Leadership, bool) {
 	return l, true
 }
 
-// pin marks the groups with selected queues as chosen that automatic balancing (tenure.even) would move again.
-// That happens when it counts other queues: it knows no patterns, and ignores groups of an unusual size and
-// those of unavailable nodes.
+// pin marks groups with selected queues as chosen if automatic balancing (leaderState.even) would move them
+// again. That happens when it counts other queues: it knows no patterns, and ignores groups of an unusual size
+// and those of unavailable nodes.
 func (p *leaderPlan) pin() {
 	var (
 		infos  []*GroupInfo

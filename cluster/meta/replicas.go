@@ -128,7 +128,8 @@ func (m *Meta) Rebalance(ctx context.Context) error {
 	return nil
 }
 
-// exchange lets the node that leads g lead a group that the node to has led so far, best one that nobody has chosen it for.
+// exchange gives g's preferred leader another group, taken from the node to. It prefers a group whose leader no
+// operator has chosen.
 func (m *Meta) exchange(ctx context.Context, g GroupInfo, to string) error {
 	if _, known := m.Node(g.Preferred); !known {
 		return nil // it is forgotten

@@ -26,12 +26,12 @@ type bootstrapService struct {
 func (b bootstrapService) Status(context.Context, *pb.MetaStatusRequest) (*pb.MetaStatusResponse, error) {
 	self := b.m.cfg.Self
 	s := &pb.MetaStatusResponse{ServerId: self.ID, Name: self.Name, Leader: b.m.Leader(), Applied: b.m.fsm.progress.now()}
-	b.m.ledger.status(s)
+	b.m.bootstrap.status(s)
 	return s, nil
 }
 
 func (b bootstrapService) Promise(_ context.Context, req *pb.MetaPromiseRequest) (*pb.MetaPromiseResponse, error) {
-	resp, err := b.m.ledger.promise(req.GetCandidate(), req.GetAttempt())
+	resp, err := b.m.bootstrap.promise(req.GetCandidate(), req.GetAttempt())
 	if err != nil {
 		return nil, status.Error(codes.Internal, err.Error())
 	}

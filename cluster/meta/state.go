@@ -34,10 +34,10 @@ type state struct {
 	lastGroup   uint64
 	forgotten   []string // ServerIDs that cannot come back, in the order of forgetting
 	level       uint64   // what all nodes know and is turned on
-	known       uint64   // the highest that this build knows
-	beyond      error    // a higher one was turned on: nothing is applied any more
+	known       uint64   // the highest level that this version supports
+	unsupported error    // set once a higher level is enabled; no further entries are applied
 	imported    string   // digest of the definitions that were imported last at a start
-	origins     origins
+	sessions    sessions
 }
 
 type permissionKey struct{ user, vhost string }
@@ -55,7 +55,7 @@ func newState() *state {
 		limits:      make(map[string]map[string]int64),
 		nodes:       make(map[string]Node),
 		groups:      make(map[uint64]GroupInfo),
-		origins:     make(origins),
+		sessions:    make(sessions),
 		level:       level.First,
 		known:       level.Known,
 	}
@@ -68,8 +68,8 @@ type outcome struct {
 	err    error
 }
 
-// answer is the outcome of the command with the origin's number.
-type answer struct {
+// commandResult is the outcome of a command, identified by its origin, epoch and number.
+type commandResult struct {
 	origin        string
 	epoch, number uint64
 	outcome
@@ -77,7 +77,7 @@ type answer struct {
 
 // effects is what an entry came to.
 type effects struct {
-	answers   []answer // none for a command that was applied before
+	results   []commandResult // none for a command that was applied before
 	changes   []topology.Change
 	groups    bool     // groups or nodes changed
 	permitted []string // users whose permissions changed; "" for all
@@ -90,7 +90,7 @@ func (s *state) apply(index uint64, e *pb.MetaEntry) effects {
 		if slices.Contains(s.forgotten, b.GetOrigin()) {
 			continue // what it applied is not remembered any more
 		}
-		rec, ok := s.origins.enter(b)
+		rec, ok := s.sessions.enter(b)
 		if !ok {
 			continue
 		}
@@ -100,11 +100,11 @@ func (s *state) apply(index uint64, e *pb.MetaEntry) effects {
 			}
 			out := outcome{index: index}
 			out.result, out.err = s.command(index, c, &eff)
-			if s.beyond != nil {
+			if s.unsupported != nil {
 				return effects{}
 			}
 			eff.changes = append(eff.changes, out.result.Changes...)
-			eff.answers = append(eff.answers, answer{b.GetOrigin(), b.GetEpoch(), c.GetNumber(), out})
+			eff.results = append(eff.results, commandResult{b.GetOrigin(), b.GetEpoch(), c.GetNumber(), out})
 		}
 	}
 	return eff
@@ -153,10 +153,10 @@ func (s *state) command(index uint64, c *pb.MetaCommand, eff *effects) (topology
 		return topology.Result{}, s.setReplicas(body.SetReplicas)
 	case *pb.MetaCommand_Stand:
 		eff.groups = true
-		return s.stand(body.Stand)
+		return s.standAlone(body.Stand)
 	case *pb.MetaCommand_Renew:
 		eff.groups = true
-		return topology.Result{}, s.renew(body.Renew)
+		return topology.Result{}, s.forceRecovery(body.Renew)
 	default:
 		return topology.Result{}, s.access(index, c, eff)
 	}

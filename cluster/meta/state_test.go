@@ -144,7 +144,7 @@ func TestReplicasStayEqual(t *testing.T) {
 
 // texts is what can be compared of effects: errors by their texts.
 func texts(e effects) (out []string) {
-	for _, a := range e.answers {
+	for _, a := range e.results {
 		out = append(out, fmt.Sprintf("%s/%d/%d: %d %v %v", a.origin, a.epoch, a.number, a.index, a.result.Created, a.err))
 	}
 	for _, c := range e.changes {
@@ -175,8 +175,8 @@ func TestOriginsRefuseWhatIsOver(t *testing.T) {
 	s := newState()
 	for i, tt := range tests {
 		eff := s.apply(uint64(i+1), &pb.MetaEntry{Batches: []*pb.MetaBatch{tt.batch}})
-		if len(eff.answers) != tt.answers {
-			t.Errorf("%s: %d commands applied, want %d", tt.name, len(eff.answers), tt.answers)
+		if len(eff.results) != tt.answers {
+			t.Errorf("%s: %d commands applied, want %d", tt.name, len(eff.results), tt.answers)
 		}
 	}
 }

@@ -23,17 +23,17 @@ const (
 	storeName   = "meta.db"
 	lockTimeout = time.Second // of a database that another process has open
 	crcBytes    = 4
-	// roomBytes are reserved on the disk for the database: so much of it can be written
-	// when the disk is full.
-	roomBytes = 16 << 20
+	// reservedBytes is the disk space that is preallocated for the database, so that it can still be written when
+	// the disk is full.
+	reservedBytes = 16 << 20
 )
 
 // ErrCorrupt says that an entry or a value was not what was written.
 var ErrCorrupt = errors.New("corrupt data in the meta group's store")
 
-// OpenStores opens what the meta group keeps in dir: log, votes and ledger in one
-// BoltDB file, snapshots beside it. Each entry and each value carries a CRC-32C,
-// which BoltDB lacks.
+// OpenStores opens the meta group's stores in dir. The log, the hard state and the bootstrap state share one
+// BoltDB file, and the snapshots are stored next to it. Every entry and value carries a CRC-32C, because BoltDB
+// has no checksums for them.
 func OpenStores(dir string) (Stores, io.Closer, error) {
 	files := log.OSFS()
 	if err := files.MkdirAll(dir); err != nil {
@@ -44,7 +44,7 @@ func OpenStores(dir string) (Stores, io.Closer, error) {
 	if err != nil {
 		return Stores{}, nil, fmt.Errorf("open the meta group's store in %s: %w", dir, err)
 	}
-	log.Reserve(filepath.Join(dir, storeName), roomBytes) // without it, a write that finds no room ends the process
+	log.Reserve(filepath.Join(dir, storeName), reservedBytes) // otherwise a write to a full disk stops the process
 	taken, err := snapshots.Open(dir)
 	if err == nil {
 		err = files.SyncDir(dir) // a power cut must not take away the file, with the votes in it
@@ -58,26 +58,27 @@ func OpenStores(dir string) (Stores, io.Closer, error) {
 	return Stores{Log: checkedLog{db}, Stable: checkedStable{db}, Snapshots: taken}, db, nil
 }
 
-// check finds damage to what the group would go on with: votes and terms, and the log behind the newest whole snapshot.
+// check detects corruption in the data that the group needs to start: the hard state, and the log after the
+// newest intact snapshot.
 func check(dir string, db *database) error {
-	whole, damaged, err := snapshots.Reach(dir)
+	intact, corrupt, err := snapshots.Reach(dir)
 	if err != nil {
 		return err
 	}
 	last, err := verifyVotes(db)
 	if err == nil {
-		_, err = verifyEntries(checkedLog{db}, min(whole+1, last), whole) // Raft looks at the last in any case
+		_, err = verifyEntries(checkedLog{db}, min(intact+1, last), intact) // Raft looks at the last in any case
 	}
-	if err == nil && damaged > max(whole, last) {
-		err = fmt.Errorf("snapshot up to entry %d: %w", damaged, ErrCorrupt)
+	if err == nil && corrupt > max(intact, last) {
+		err = fmt.Errorf("snapshot up to entry %d: %w", corrupt, ErrCorrupt)
 	}
 	return err
 }
 
-// verifyVotes reads what is beside the log, and returns where that ends.
+// verifyVotes reads the hard state and the bootstrap state, and returns the last index of the log.
 func verifyVotes(db *database) (last uint64, err error) {
 	err = readable(func() (err error) {
-		for _, key := range []string{ledgerKey, "CurrentTerm", "LastVoteTerm", "LastVoteCand"} {
+		for _, key := range []string{bootstrapStateKey, "CurrentTerm", "LastVoteTerm", "LastVoteCand"} {
 			if _, err := (checkedStable{db}).Get([]byte(key)); err != nil && !errors.Is(err, stable.ErrNotFound) {
 				return err
 			}
@@ -88,10 +89,10 @@ func verifyVotes(db *database) (last uint64, err error) {
 	return last, err
 }
 
-// Verify reads what the meta group keeps in dir, and changes nothing there. It returns how many entries and
-// snapshots there are. What was renewed counts once the other nodes have begun to fill it. A process that has it
-// open makes it wait for a moment, and fail.
-func Verify(dir string, renewed bool) (entries, whole int, err error) {
+// Verify reads the meta group's stores in dir without changing them, and returns the number of entries and
+// intact snapshots. renewed means that the stores replace corrupt ones; they pass only once resynchronization
+// has started. If another process has the database open, Verify waits briefly and fails.
+func Verify(dir string, renewed bool) (entries, intact int, err error) {
 	path := filepath.Join(dir, storeName)
 	if _, err := os.Stat(path); err != nil {
 		return 0, 0, fmt.Errorf("the meta group's store: %w", err)
@@ -112,15 +113,16 @@ func Verify(dir string, renewed bool) (entries, whole int, err error) {
 		entries, err = verifyEntries(checkedLog{db}, first, reach)
 	}
 	if err == nil {
-		err = verifyFilled(checkedStable{db}, renewed)
+		err = verifyResyncStarted(checkedStable{db}, renewed)
 	}
-	whole, damaged := snapshots.Verify(dir)
-	return entries, whole, errors.Join(err, unread, damaged, db.Close())
+	intact, corrupt := snapshots.Verify(dir)
+	return entries, intact, errors.Join(err, unread, corrupt, db.Close())
 }
 
-// verifyFilled refuses what stands in the place of damaged stores while it waits for the other nodes (Released).
-func verifyFilled(stable raft.StableStore, renewed bool) error {
-	kept, err := readLedger(stable)
+// verifyResyncStarted fails for stores that replace corrupt ones and are still waiting for the other nodes
+// (Released).
+func verifyResyncStarted(stable raft.StableStore, renewed bool) error {
+	kept, err := readBootstrapState(stable)
 	if err == nil && (kept.GetLost() || renewed && kept == nil) {
 		err = errors.New("the meta group's store was reset and has not started to resynchronize from the other nodes")
 	}
@@ -148,18 +150,19 @@ func verifyEntries(l checkedLog, from, snapshot uint64) (entries int, err error)
 	return entries, err
 }
 
-// readable runs a look at BoltDB, which panics over damaged pages.
-func readable(look func() error) (err error) {
+// readable calls read and turns a panic into ErrCorrupt, because BoltDB panics on corrupt pages.
+func readable(read func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: %v", ErrCorrupt, p)
 		}
 	}()
-	return look()
+	return read()
 }
 
-// openDatabase opens BoltDB, which would panic over some damage, and over some go back to what was before.
+// openDatabase checks the file before it opens it. BoltDB panics on some corruption, and silently falls back to
+// an earlier transaction on other corruption.
 func openDatabase(path string, options *bbolt.Options) (db *database, err error) {
 	if info, err := os.Stat(path); err == nil && info.Size() > 0 {
 		err := stable.CheckMetas(path)
@@ -216,7 +219,7 @@ func logChecksum(e *raft.Log, data []byte) uint32 {
 	return crc32.Update(crc32.Update(crc32.Checksum(head, castagnoli()), castagnoli(), e.Extensions), castagnoli(), data)
 }
 
-// checkedStable does the same for votes, terms and the ledger.
+// checkedStable adds a checksum to the hard state and the bootstrap state.
 type checkedStable struct{ db *database }
 
 func (c checkedStable) Set(key, value []byte) error {

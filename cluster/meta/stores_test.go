@@ -139,7 +139,7 @@ func TestRenewedStoresCountOnceTheyAreBeingFilled(t *testing.T) {
 		}
 		if tt.ledger != nil {
 			b, err := encode(tt.ledger)
-			if err = errors.Join(err, st.Stable.Set([]byte(ledgerKey), b)); err != nil {
+			if err = errors.Join(err, st.Stable.Set([]byte(bootstrapStateKey), b)); err != nil {
 				t.Fatal(err)
 			}
 		}

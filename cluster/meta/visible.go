@@ -9,12 +9,12 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// visibility knows what other nodes have applied. However many wait for a node,
-// one question to it is under way.
+// visibility tracks what other nodes have applied. At most one query per node is in flight, however many
+// callers wait for that node.
 type visibility struct {
 	timeout    time.Duration
 	conns      Conns
-	questions  chan question
+	queries    chan appliedQuery
 	everywhere progress // no lease lacks this index
 
 	mu    sync.Mutex
@@ -27,24 +27,24 @@ type process struct {
 	epoch uint64
 }
 
-// question asks a node to say when it has applied the index.
-type question struct {
+// appliedQuery asks a node to respond when it has applied the index.
+type appliedQuery struct {
 	id     string
 	remote *remote
 	index  uint64
 }
 
 type remote struct {
-	mu      sync.Mutex
-	applied uint64
-	want    uint64
-	asking  bool
-	silent  bool          // did not answer in time: only its lease is waited for until it does
-	news    chan struct{} // closed and replaced when an answer came
+	mu       sync.Mutex
+	applied  uint64
+	want     uint64
+	inFlight bool
+	silent   bool          // did not answer in time: only its lease is waited for until it does
+	changed  chan struct{} // closed and replaced when a query completes
 }
 
 func newVisibility(conns Conns, timeout time.Duration) *visibility {
-	return &visibility{timeout: timeout, conns: conns, questions: make(chan question), nodes: make(map[process]*remote)}
+	return &visibility{timeout: timeout, conns: conns, queries: make(chan appliedQuery), nodes: make(map[process]*remote)}
 }
 
 // AwaitVisible returns when every other registered node has applied a committed index or holds
@@ -62,7 +62,7 @@ func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
 	remotes := v.remotes(others)
 	for i, r := range remotes {
 		if running[others[i].id] {
-			v.ask(bounded, others[i].id, r, index) // all at once
+			v.request(bounded, others[i].id, r, index) // all at once
 		}
 	}
 	expiries := sync.OnceValues(func() (leaseExpiries, error) { return m.leaseExpiries(bounded, index) })
@@ -134,7 +134,7 @@ func (v *visibility) await(ctx context.Context, id string, r *remote, index uint
 		if !time.Now().Before(deadline) {
 			return false
 		}
-		v.ask(ctx, id, r, index)
+		v.request(ctx, id, r, index)
 		select {
 		case <-news:
 		case <-time.After(time.Until(deadline)):
@@ -152,7 +152,7 @@ func (v *visibility) remotes(all []process) []*remote {
 	for i, p := range all {
 		r := v.nodes[p]
 		if r == nil {
-			r = &remote{news: make(chan struct{})}
+			r = &remote{changed: make(chan struct{})}
 			for old := range v.nodes {
 				if old.id == p.id {
 					delete(v.nodes, old)
@@ -168,7 +168,7 @@ func (v *visibility) remotes(all []process) []*remote {
 func (r *remote) state() (applied uint64, silent bool, news <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.applied, r.silent, r.news
+	return r.applied, r.silent, r.changed
 }
 
 // missed notes that the node did not apply the index in time.
@@ -178,58 +178,58 @@ func (r *remote) missed(index uint64) {
 	r.silent = r.silent || r.applied < index
 }
 
-// ask sees to it that a question for the index, or a later one, is under way.
-func (v *visibility) ask(ctx context.Context, id string, r *remote, index uint64) {
+// request makes sure that a query for the index is in flight, or that the next query will cover it.
+func (v *visibility) request(ctx context.Context, id string, r *remote, index uint64) {
 	r.mu.Lock()
 	r.want = max(r.want, index)
-	if r.asking || r.applied >= index {
+	if r.inFlight || r.applied >= index {
 		r.mu.Unlock()
 		return
 	}
-	r.asking = true
-	q := question{id, r, r.want}
+	r.inFlight = true
+	q := appliedQuery{id, r, r.want}
 	r.mu.Unlock()
 	select {
-	case v.questions <- q:
+	case v.queries <- q:
 	case <-ctx.Done():
-		r.answer(q, 0, ctx.Err())
+		r.complete(q, 0, ctx.Err())
 	}
 }
 
-// run puts the questions, which many may wait for, until ctx ends.
+// run sends the queries until ctx ends. Many callers may wait for one query.
 func (v *visibility) run(ctx context.Context) {
 	var asks sync.WaitGroup
 	defer asks.Wait()
 	for {
 		select {
-		case q := <-v.questions:
-			asks.Go(func() { v.put(ctx, q) })
+		case q := <-v.queries:
+			asks.Go(func() { v.send(ctx, q) })
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (v *visibility) put(ctx context.Context, q question) {
+func (v *visibility) send(ctx context.Context, q appliedQuery) {
 	ctx, cancel := context.WithTimeout(ctx, v.timeout)
 	defer cancel()
 	applied, err := awaitApplied(ctx, v.conns, q.id, q.index)
 	if err != nil {
 		pause(ctx, retryPause)
 	}
-	q.remote.answer(q, applied, err)
+	q.remote.complete(q, applied, err)
 }
 
-func (r *remote) answer(q question, applied uint64, err error) {
+func (r *remote) complete(q appliedQuery, applied uint64, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.asking = false
+	r.inFlight = false
 	if err == nil {
 		r.applied = max(r.applied, applied)
 		r.silent = r.silent && applied < q.index
 	}
-	close(r.news)
-	r.news = make(chan struct{})
+	close(r.changed)
+	r.changed = make(chan struct{})
 }
 
 func awaitApplied(ctx context.Context, conns Conns, id string, index uint64) (uint64, error) {

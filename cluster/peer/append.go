@@ -73,10 +73,10 @@ func (t *Transport) awaitPeer(id raft.ServerID, term uint64) bool {
 	select {
 	case <-c.link.comesUp():
 	case <-timer.C:
-	case <-t.life.Done():
+	case <-t.ctx.Done():
 	}
 	r := t.raft.Load()
-	if r == nil || t.life.Err() != nil || r.State() != raft.Leader || r.CurrentTerm() != term {
+	if r == nil || t.ctx.Err() != nil || r.State() != raft.Leader || r.CurrentTerm() != term {
 		return false
 	}
 	f := r.GetConfiguration()
@@ -100,7 +100,7 @@ func (t *Transport) appendOnce(id raft.ServerID, r *raft.AppendEntriesRequest, r
 	for _, part := range splitAppend(r) {
 		sent := time.Now()
 		if err := t.sendAppend(stream, part); err != nil {
-			if t.life.Err() != nil {
+			if t.ctx.Err() != nil {
 				return err
 			}
 			_, err = stream.Recv() // Send knows only that the stream is over
@@ -110,7 +110,7 @@ func (t *Transport) appendOnce(id raft.ServerID, r *raft.AppendEntriesRequest, r
 		if err != nil {
 			return err
 		}
-		if err := t.fill(id, part, sent, answer, resp); err != nil || !resp.Success {
+		if err := t.recordResponse(id, part, sent, answer, resp); err != nil || !resp.Success {
 			return err
 		}
 	}
@@ -124,7 +124,7 @@ func (t *Transport) openAppend(id raft.ServerID) (appendStream, context.CancelFu
 	if err != nil {
 		return nil, nil, err
 	}
-	ctx, cancel := context.WithCancel(t.life)
+	ctx, cancel := context.WithCancel(t.ctx)
 	stream, err := client.Append(metadata.AppendToOutgoingContext(ctx, keyGroup, strconv.FormatUint(t.group, 10)))
 	if err != nil {
 		cancel()
@@ -135,7 +135,7 @@ func (t *Transport) openAppend(id raft.ServerID) (appendStream, context.CancelFu
 
 // sendAppend sends nothing after Close, which the stream may hear of later.
 func (t *Transport) sendAppend(stream appendStream, r *raft.AppendEntriesRequest) error {
-	if t.life.Err() != nil {
+	if t.ctx.Err() != nil {
 		return ErrTransportClosed
 	}
 	for _, frame := range encodeAppend(r) {
@@ -149,12 +149,13 @@ func (t *Transport) sendAppend(stream appendStream, r *raft.AppendEntriesRequest
 // errNotStored: the follower's log goes with the leader's, and its disk takes no more.
 var errNotStored = errors.New("the entries could not be stored")
 
-// fill turns a follower's answer to r into Raft's, and counts it for the lease.
-// The follower says how far its log reached before it took r.
+// recordResponse converts a follower's response to r into Raft's type, and counts it toward the lease. The
+// response has the follower's last index from before it stored r.
 //
-// A follower that could not store r says no as one does whose log differs, and Raft would look
-// for the difference ever further back, until it sent a snapshot of what the follower has.
-func (t *Transport) fill(id raft.ServerID, r *raft.AppendEntriesRequest, sent time.Time, a *pb.RaftAppendAnswer, resp *raft.AppendEntriesResponse) error {
+// A follower that failed to store r rejects it in the same way as one whose log differs. Raft would search
+// further and further back for the difference, and finally send a snapshot that the follower does not need. So
+// that case is returned as an error.
+func (t *Transport) recordResponse(id raft.ServerID, r *raft.AppendEntriesRequest, sent time.Time, a *pb.RaftAppendAnswer, resp *raft.AppendEntriesResponse) error {
 	if a.Error != "" {
 		return fmt.Errorf("node %s returned an error: %s", id, a.Error)
 	}
@@ -195,7 +196,7 @@ func (ts *Transports) Append(stream pb.Raft_AppendServer) error {
 	asked := make(chan chan raft.RPCResponse, ts.cfg.InFlight)
 	ended := make(chan error, 1)
 	go func() { ended <- t.readAppends(stream, caller.ServerID, asked) }() // ends with the stream, which ends below
-	return t.answerAppends(stream, asked, ended)
+	return t.sendAppendResponses(stream, asked, ended)
 }
 
 func (t *Transport) readAppends(stream pb.Raft_AppendServer, leader string, asked chan<- chan raft.RPCResponse) error {
@@ -214,7 +215,7 @@ func (t *Transport) readAppends(stream pb.Raft_AppendServer, leader string, aske
 		if r == nil {
 			continue
 		}
-		if err := t.lived(r.Term); err != nil {
+		if err := t.checkRecoveryEpoch(r.Term); err != nil {
 			return err
 		}
 		t.noteLeader(leader, r.Term)
@@ -226,7 +227,7 @@ func (t *Transport) readAppends(stream pb.Raft_AppendServer, leader string, aske
 		case t.consumer <- raft.RPC{Command: r, RespChan: answer}:
 		case <-stream.Context().Done():
 			return stream.Context().Err()
-		case <-t.life.Done():
+		case <-t.ctx.Done():
 			return status.Error(codes.NotFound, ErrTransportClosed.Error())
 		}
 		select {
@@ -237,15 +238,15 @@ func (t *Transport) readAppends(stream pb.Raft_AppendServer, leader string, aske
 	}
 }
 
-// answerAppends sends Raft's answers in the order of the requests.
-func (t *Transport) answerAppends(stream pb.Raft_AppendServer, asked <-chan chan raft.RPCResponse, ended <-chan error) error {
+// sendAppendResponses sends Raft's responses in the order of the requests.
+func (t *Transport) sendAppendResponses(stream pb.Raft_AppendServer, asked <-chan chan raft.RPCResponse, ended <-chan error) error {
 	for {
 		var answer chan raft.RPCResponse
 		select {
 		case answer = <-asked:
 		case err := <-ended:
 			return err
-		case <-t.life.Done():
+		case <-t.ctx.Done():
 			return status.Error(codes.NotFound, ErrTransportClosed.Error())
 		}
 		select {
@@ -255,7 +256,7 @@ func (t *Transport) answerAppends(stream pb.Raft_AppendServer, asked <-chan chan
 			}
 		case err := <-ended:
 			return err
-		case <-t.life.Done():
+		case <-t.ctx.Done():
 			return status.Error(codes.NotFound, ErrTransportClosed.Error())
 		}
 	}

@@ -54,8 +54,8 @@ func (t *Transport) beat(id raft.ServerID, r *raft.AppendEntriesRequest, resp *r
 		}
 		return nil
 	case <-timeout.C:
-		return fmt.Errorf("%w: heartbeat for group %d to node %s", errUnanswered, t.group, id)
-	case <-t.life.Done():
+		return fmt.Errorf("%w: heartbeat for group %d to node %s", errNoResponse, t.group, id)
+	case <-t.ctx.Done():
 		return ErrTransportClosed
 	}
 }
@@ -70,7 +70,7 @@ func (t *Transport) beat(id raft.ServerID, r *raft.AppendEntriesRequest, resp *r
 // nothing: heartbeats of the current term at a follower. The leader repeats any other.
 func (t *Transport) serveBeat(leader string, b *pb.RaftBeat) *pb.RaftBeatAnswer {
 	r := t.raft.Load()
-	if r == nil || t.lived(b.Term) != nil {
+	if r == nil || t.checkRecoveryEpoch(b.Term) != nil {
 		return &pb.RaftBeatAnswer{}
 	}
 	if term := r.CurrentTerm(); b.Term < term {
@@ -108,7 +108,7 @@ func (t *Transport) forwardBeat(leader string, term uint64) {
 		defer t.beatWaiting.Store(false)
 		select {
 		case t.consumer <- rpc:
-		case <-t.life.Done():
+		case <-t.ctx.Done():
 		}
 	}()
 }

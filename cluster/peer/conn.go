@@ -214,7 +214,7 @@ func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error
 	err = c.link.run(ctx, cancel, stream, c.breakConn)
 	c.link.down(err)
 	c.conns.cfg.Logger.Info("link down", "peer", c.id, "reason", err)
-	c.conns.tellUp(c.id, false)
+	c.conns.notifyUp(c.id, false)
 	return time.Since(began), err
 }
 
@@ -233,7 +233,7 @@ func (c *conn) linkUp(ctx context.Context, epoch uint64) {
 	c.wasUp = true
 	c.trusted.Store(true)
 	c.conns.cfg.Logger.Debug("link up", "peer", c.id)
-	c.conns.tellUp(c.id, true)
+	c.conns.notifyUp(c.id, true)
 	if c.relayID() == direct {
 		ctx, c.unwatch = context.WithCancel(ctx)
 		c.conns.loops.Go(func() { c.watchProcess(ctx) })

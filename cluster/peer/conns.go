@@ -64,7 +64,7 @@ type Conns struct {
 
 	mu     sync.Mutex
 	peers  map[string]*conn
-	alarms uint32          // what this node is short of
+	alarms uint32          // this node's resource alarms
 	run    context.Context // nil before Run
 	loops  sync.WaitGroup
 	closed bool
@@ -236,14 +236,14 @@ func (cs *Conns) Forget(serverID string) {
 	}
 }
 
-// TellAlarms lets all peers know what this node is short of, now and with all
-// heartbeats that follow, which go once a second at least.
+// TellAlarms sends this node's resource alarms to all peers, immediately and then with every heartbeat, at
+// least once a second.
 func (cs *Conns) TellAlarms(alarms uint32) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	cs.alarms = alarms
 	for _, c := range cs.peers {
-		c.link.tell(alarms)
+		c.link.setAlarms(alarms)
 	}
 }
 
@@ -269,7 +269,7 @@ func (cs *Conns) watchSuspect(f func(serverID string)) {
 	cs.watchers.suspect = append(cs.watchers.suspect, f)
 }
 
-func (cs *Conns) tellSuspect(serverID string) {
+func (cs *Conns) notifySuspect(serverID string) {
 	cs.watchers.Lock()
 	watchers := cs.watchers.suspect
 	cs.watchers.Unlock()
@@ -278,7 +278,7 @@ func (cs *Conns) tellSuspect(serverID string) {
 	}
 }
 
-func (cs *Conns) tellUp(serverID string, up bool) {
+func (cs *Conns) notifyUp(serverID string, up bool) {
 	cs.watchers.Lock()
 	watchers := cs.watchers.up
 	cs.watchers.Unlock()
@@ -287,7 +287,7 @@ func (cs *Conns) tellUp(serverID string, up bool) {
 	}
 }
 
-func (cs *Conns) tellDead(serverID string) {
+func (cs *Conns) notifyDead(serverID string) {
 	cs.watchers.Lock()
 	watchers := cs.watchers.dead
 	cs.watchers.Unlock()

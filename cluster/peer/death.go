@@ -35,7 +35,7 @@ const (
 // suspect reports a refusing peer, once for each time that its link was up.
 func (c *conn) suspect() {
 	if c.trusted.CompareAndSwap(true, false) {
-		c.conns.tellSuspect(c.id)
+		c.conns.notifySuspect(c.id)
 	}
 }
 
@@ -43,7 +43,7 @@ func (c *conn) suspect() {
 func (c *conn) died() {
 	if c.wasUp {
 		c.wasUp = false
-		c.conns.tellDead(c.id)
+		c.conns.notifyDead(c.id)
 	}
 }
 

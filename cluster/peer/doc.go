@@ -1,19 +1,20 @@
-// Package peer is what nodes say to each other and how: one gRPC server a node,
-// one connection to each peer, who may speak, and the transport of all Raft
-// groups over it.
+// Package peer implements communication between nodes: one gRPC server per node, one connection to each peer,
+// the admission of callers, and the transport for all Raft groups.
 //
-// Every call names its caller (cluster id, ServerID, epoch) and whom it means to
-// reach; both are checked before a handler runs, against the certificate where
-// there is one. A refusal is a gRPC status of its own and one log line on both
-// sides. Handlers find the caller with CallerOf and may believe it.
+// Every call names its caller (cluster ID, ServerID and epoch) and the node that it is meant for. Both are
+// checked before a handler runs, against the certificate if there is one. A refusal has its own gRPC status and
+// is logged once on each side. Handlers get the verified caller from CallerOf.
 //
-// A link, one stream to each peer, carries the heartbeats of all groups and
-// shows within seconds that a peer is silent. If only the path to the peer is
-// broken, the connection moves to a tunnel through a third member (route.go,
-// relay.go). If the peer refuses that member too, the survivors hold elections
-// at once (succession.go). Declaring it dead takes more evidence (death.go).
-// A second process that runs as the same node is fenced (fence.go).
+// A link is one stream to a peer. It carries the heartbeats of all groups and detects a silent peer within
+// seconds. Failures are handled as follows:
 //
-// The package holds no queue, no definition and nothing of AMQP; other services
-// register themselves on Server and dial through Conns.
+//   - If only the path to the peer is broken, the connection moves to a tunnel through a third member
+//     (route.go, relay.go).
+//   - If the peer refuses that member's connection too, the remaining replicas hold an election immediately
+//     (failover.go).
+//   - Declaring the peer dead takes more evidence (death.go).
+//   - A second process that runs as the same node is fenced (fence.go).
+//
+// The package knows nothing about queues, definitions or AMQP. Other services register themselves on Server and
+// dial through Conns.
 package peer

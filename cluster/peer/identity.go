@@ -10,12 +10,12 @@ import (
 // Identity is who this node is towards its peers.
 type Identity struct {
 	ServerID  string        // name@incarnation
-	Epoch     uint64        // starts of this process on this data folder
-	Process   uint64        // random: a process on a copy of the folder has another
+	Epoch     uint64        // starts of this process on this data directory
+	Process   uint64        // random: a process on a copy of the directory has a different value
 	ClusterID func() string // "" until this node belongs to a cluster
 }
 
-// Caller is the checked identity of whoever made a call.
+// Caller is the verified identity of the node that made a call.
 type Caller struct {
 	ServerID string
 	Epoch    uint64

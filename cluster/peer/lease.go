@@ -73,8 +73,8 @@ func (l *lease) quorum(voters []string, self string) time.Time {
 	return times[need-1]
 }
 
-// giveUp ends the lease; it begins anew with what is sent after d.
-func (l *lease) giveUp(d time.Duration) {
+// revoke ends the lease. Only requests sent at least d from now can start a new one.
+func (l *lease) revoke(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.until, l.after = time.Time{}, time.Now().Add(d)

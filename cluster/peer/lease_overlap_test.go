@@ -27,7 +27,7 @@ func watchLeases(t *testing.T, d time.Duration, members ...*member) {
 
 func forceElection(t *testing.T, m *member) {
 	t.Helper()
-	if _, err := m.transport.ask(t.Context(), raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header(m.id)}}); err != nil {
+	if _, err := m.transport.callRaft(t.Context(), raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header(m.id)}}); err != nil {
 		t.Fatal(err)
 	}
 }

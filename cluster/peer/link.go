@@ -17,16 +17,16 @@ const (
 	// same moments to all peers, as what costs an idle node its time is waking up. Raft brings the
 	// next heartbeat 100 to 200 ms after an answer, so none misses the next departure, and a lease
 	// is renewed in time.
-	beatInterval = 400 * time.Millisecond
-	pingInterval = time.Second     // an idle link is heard of this often
-	linkTimeout  = 3 * time.Second // a link whose beats are not answered is broken
-	slowTimeout  = time.Second     // a link that is silent for this long makes the router look for another path
-	maxUnheard   = 512             // batches of beats without an answer
+	beatInterval       = 400 * time.Millisecond
+	pingInterval       = time.Second     // an idle link is heard of this often
+	linkTimeout        = 3 * time.Second // a link whose beats are not answered is broken
+	slowTimeout        = time.Second     // a link that is silent for this long makes the router look for another path
+	maxInFlightBatches = 512             // heartbeat batches without a response
 )
 
 var (
 	errDown       = errors.New("the connection to the peer is down")
-	errUnanswered = errors.New("the peer is not responding")
+	errNoResponse = errors.New("the peer is not responding")
 )
 
 // link gathers the heartbeats of all groups towards one peer.
@@ -34,17 +34,17 @@ type link struct {
 	wake    chan struct{} // the first beat waits
 	trouble chan struct{} // signals the router that the link is down or slow
 
-	mu      sync.Mutex
-	isOpen  bool
-	opened  chan struct{} // closed when it next comes up; nil when nobody waits
-	cause   error         // why it is not open
-	waiting []*beat
-	alarms  uint32 // goes with each message
-	urgent  bool   // the alarms changed since the last one
-	number  uint64
-	unheard []beatBatch // sent, in order, not yet answered
-	slow    *time.Timer // fires when the oldest of unheard is overdue
-	failing time.Time   // since when the link is down or slow; zero while it is healthy
+	mu       sync.Mutex
+	isOpen   bool
+	opened   chan struct{} // closed when it next comes up; nil when nobody waits
+	cause    error         // why it is not open
+	waiting  []*beat
+	alarms   uint32 // goes with each message
+	urgent   bool   // the alarms changed since the last one
+	number   uint64
+	inFlight []beatBatch // sent, in order, not yet answered
+	slow     *time.Timer // fires when the oldest batch in flight is overdue
+	failing  time.Time   // since when the link is down or slow; zero while it is healthy
 }
 
 // beat is a heartbeat of one group.
@@ -77,12 +77,12 @@ func newLink() *link {
 func (l *link) checkHealth() {
 	l.slow.Stop()
 	left := slowTimeout
-	if len(l.unheard) > 0 {
-		left -= time.Since(l.unheard[0].sent)
+	if len(l.inFlight) > 0 {
+		left -= time.Since(l.inFlight[0].sent)
 	}
 	if l.isOpen && left > 0 {
 		l.failing = time.Time{}
-		if len(l.unheard) > 0 {
+		if len(l.inFlight) > 0 {
 			l.slow.Reset(left)
 		}
 		return
@@ -149,10 +149,10 @@ func (l *link) down(cause error) {
 	l.mu.Lock()
 	l.isOpen, l.cause = false, fmt.Errorf("%w: %w", errDown, cause)
 	lost := l.waiting
-	for _, batch := range l.unheard {
+	for _, batch := range l.inFlight {
 		lost = append(lost, batch.beats...)
 	}
-	l.waiting, l.unheard = nil, nil
+	l.waiting, l.inFlight = nil, nil
 	l.checkHealth()
 	cause = l.cause
 	l.mu.Unlock()
@@ -180,8 +180,8 @@ func (l *link) add(b *beat) error {
 	return nil
 }
 
-// tell lets alarms go with this message and all that follow.
-func (l *link) tell(alarms uint32) {
+// setAlarms sets the alarms that the next message and all later ones carry.
+func (l *link) setAlarms(alarms uint32) {
 	l.mu.Lock()
 	l.urgent = l.urgent || alarms != l.alarms
 	l.alarms = alarms
@@ -204,7 +204,7 @@ func (l *link) run(ctx context.Context, cancel context.CancelFunc, stream linkSt
 		broken = l.receive(stream)
 	}()
 	err := l.send(ctx, stream, ended, breakConn)
-	if errors.Is(err, errUnanswered) {
+	if errors.Is(err, errNoResponse) {
 		breakConn()
 	}
 	cancel()
@@ -273,10 +273,10 @@ func (l *link) take(idle bool) (*pb.RaftBeats, error) {
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.unheard) > 0 && (now.Sub(l.unheard[0].sent) > linkTimeout || len(l.unheard) >= maxUnheard) {
-		return nil, errUnanswered
+	if len(l.inFlight) > 0 && (now.Sub(l.inFlight[0].sent) > linkTimeout || len(l.inFlight) >= maxInFlightBatches) {
+		return nil, errNoResponse
 	}
-	if len(l.waiting) == 0 && !l.urgent && (!idle || len(l.unheard) > 0) {
+	if len(l.waiting) == 0 && !l.urgent && (!idle || len(l.inFlight) > 0) {
 		return nil, nil
 	}
 	l.number++
@@ -286,9 +286,9 @@ func (l *link) take(idle bool) (*pb.RaftBeats, error) {
 		b.sent = now
 		msg.Beats[i] = &b.wire
 	}
-	l.unheard = append(l.unheard, beatBatch{number: l.number, sent: now, beats: l.waiting})
+	l.inFlight = append(l.inFlight, beatBatch{number: l.number, sent: now, beats: l.waiting})
 	l.waiting = nil
-	if len(l.unheard) == 1 {
+	if len(l.inFlight) == 1 {
 		l.checkHealth()
 	}
 	return msg, nil
@@ -313,12 +313,12 @@ func (l *link) receive(stream linkStream) error {
 func (l *link) answered(answers *pb.RaftBeatAnswers) (beatBatch, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.unheard) == 0 || l.unheard[0].number != answers.Number || len(l.unheard[0].beats) != len(answers.Answers) {
+	if len(l.inFlight) == 0 || l.inFlight[0].number != answers.Number || len(l.inFlight[0].beats) != len(answers.Answers) {
 		return beatBatch{}, fmt.Errorf("unexpected response to heartbeat batch %d", answers.Number)
 	}
-	batch := l.unheard[0]
-	l.unheard[0] = beatBatch{}
-	l.unheard = l.unheard[1:]
+	batch := l.inFlight[0]
+	l.inFlight[0] = beatBatch{}
+	l.inFlight = l.inFlight[1:]
 	l.checkHealth()
 	return batch, nil
 }

@@ -53,12 +53,12 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 	return p, nil
 }
 
-// AppendEntries sends a request, and then what Raft has left out; it blocks while too many are
-// unanswered.
+// AppendEntries sends a request, followed by any entries that Raft left out. It blocks while too many requests
+// are in flight.
 //
-// Raft sends once for each time that it is told of new entries, and no more than fit into one
-// request; it is told once of all that came while it was busy here. The rest would wait for the
-// next proposal or the CommitTimeout, and confirms with it.
+// Raft sends one request for each notification of new entries, and all entries that arrive while it is busy
+// here share one notification. Entries that do not fit in that request would wait for the next proposal or
+// CommitTimeout, and so would their confirms.
 func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if err := p.t.checkLeading(r.Term); err != nil {
 		return nil, err
@@ -66,7 +66,7 @@ func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.Append
 	if err := p.t.checkTerm(r); err != nil {
 		return nil, err
 	}
-	var end uint64 // of later entries Raft is told again
+	var end uint64 // Raft gets a new notification for later entries
 	if t := p.t.raft.Load(); t != nil && len(r.Entries) >= pipelineLag {
 		end = t.LastIndex()
 	}
@@ -140,7 +140,7 @@ func (p *pipeline) receive() {
 		}
 		answer, err := p.stream.Recv()
 		if err == nil {
-			err = p.t.fill(p.id, part.request, part.sent, answer, part.future.response)
+			err = p.t.recordResponse(p.id, part.request, part.sent, answer, part.future.response)
 		}
 		if err == nil && part.future.response.Success && !part.last {
 			continue

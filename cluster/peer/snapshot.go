@@ -63,7 +63,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, r *r
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(t.life)
+	ctx, cancel := context.WithCancel(t.ctx)
 	defer cancel()
 	stream, err := client.InstallSnapshot(ctx)
 	if err != nil {
@@ -99,7 +99,7 @@ func (t *Transport) reachable(id raft.ServerID, term uint64) error {
 		if err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(t.life, t.all.cfg.CallTimeout)
+		ctx, cancel := context.WithTimeout(t.ctx, t.all.cfg.CallTimeout)
 		_, err = client.Position(ctx, &pb.RaftPositionRequest{Group: t.group})
 		cancel()
 		switch status.Code(err) {
@@ -237,7 +237,7 @@ func (ts *Transports) InstallSnapshot(stream pb.Raft_InstallSnapshotServer) erro
 	if err != nil {
 		return err
 	}
-	if err := t.lived(head.Term); err != nil {
+	if err := t.checkRecoveryEpoch(head.Term); err != nil {
 		return err
 	}
 	stream = countedSnapshot{stream, &t.received}
@@ -252,7 +252,7 @@ func (ts *Transports) InstallSnapshot(stream pb.Raft_InstallSnapshotServer) erro
 	}
 	caller, _ := CallerOf(stream.Context())
 	from := header(caller.ServerID)
-	resp, err := t.ask(stream.Context(), raft.RPC{
+	resp, err := t.callRaft(stream.Context(), raft.RPC{
 		Command: &raft.InstallSnapshotRequest{
 			RPCHeader: from, SnapshotVersion: raft.SnapshotVersion(head.SnapshotVersion), Term: head.Term, Leader: from.Addr,
 			LastLogIndex: head.LastLogIndex, LastLogTerm: head.LastLogTerm,
@@ -349,7 +349,7 @@ func (t *Transport) receiveBodies(stream pb.Raft_InstallSnapshotServer, head *pb
 
 // receiving tells whether a snapshot of this term may still be taken in.
 func (t *Transport) receiving(term uint64) error {
-	if t.life.Err() != nil {
+	if t.ctx.Err() != nil {
 		return status.Error(codes.Unavailable, ErrTransportClosed.Error())
 	}
 	if r := t.raft.Load(); r != nil && r.CurrentTerm() > term {

@@ -26,7 +26,7 @@ func TestKilledLeaderIsSucceededAtOnceOverSockets(t *testing.T) {
 		}
 	}
 	leader := members[0]
-	if _, err := leader.transport.ask(t.Context(), raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header(leader.id)}}); err != nil {
+	if _, err := leader.transport.callRaft(t.Context(), raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header(leader.id)}}); err != nil {
 		t.Fatal(err)
 	}
 	await(t, "a leader that all know", time.Minute, func() bool {

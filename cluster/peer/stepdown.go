@@ -81,8 +81,8 @@ func (t *Transport) checkLeading(term uint64) error {
 	if term == 0 || t.stepDown.term.Load() != term {
 		return nil
 	}
-	for r := t.raft.Load(); r.State() == raft.Leader && r.CurrentTerm() == term && t.life.Err() == nil; {
-		pause(t.life, absentCheck)
+	for r := t.raft.Load(); r.State() == raft.Leader && r.CurrentTerm() == term && t.ctx.Err() == nil; {
+		pause(t.ctx, absentCheck)
 	}
 	return errSteppedDown
 }
@@ -138,7 +138,7 @@ func (t *Transport) successors(stalled func(serverID string) bool) (term uint64,
 
 func (t *Transport) giveUpLeadership(term uint64) {
 	t.stepDown.term.Store(term)
-	t.lease.giveUp(4 * t.all.cfg.Lease)
+	t.lease.revoke(4 * t.all.cfg.Lease)
 	if f := t.stepDown.listener.Load(); f != nil {
 		(*f)(term)
 	}
@@ -166,7 +166,7 @@ func (t *Transport) requestElection(term uint64, successors []string) {
 			}
 			t.all.cfg.Logger.Debug("leadership transfer failed", "group", t.group, "to", r.id, "error", err)
 		}
-		pause(t.life, successionPause)
+		pause(t.ctx, electionStagger)
 		if latest := t.stepDown.latest.Load(); latest != nil && latest.term > term {
 			return
 		}
@@ -181,7 +181,7 @@ type namedReplica struct {
 // replicasByLog returns the replicas, the most up-to-date first. Those that do not respond in time
 // come last and have only their id.
 func (t *Transport) replicasByLog(ids []string) []namedReplica {
-	ctx, cancel := context.WithTimeout(t.life, positionTimeout)
+	ctx, cancel := context.WithTimeout(t.ctx, positionTimeout)
 	defer cancel()
 	replicas := make([]namedReplica, len(ids))
 	var requests sync.WaitGroup

@@ -22,21 +22,20 @@ type Transport struct {
 	all      *Transports
 	group    uint64
 	consumer chan raft.RPC
-	// life ends with Close. It is a field because the methods of raft.Transport
-	// bring no context.
-	life     context.Context
-	end      context.CancelFunc
-	raft     atomic.Pointer[raft.Raft] // nil before Attach
-	entries  raft.LogStore             // Raft's; set before it
-	open     atomic.Bool               // Raft has started, so requests for the group are served
-	followed atomic.Pointer[string]    // the leader last heard
-	yields   atomic.Bool               // leadership is not to be handed to this node
-	lives    atomic.Uint64             // the life that the replica is of: see Live
-	lease    lease
-	progress progress
-	received atomic.Uint64                      // bytes of snapshots
-	bodies   atomic.Pointer[Bodies]             // nil: snapshots are the state alone
-	expel    atomic.Pointer[func(string) error] // nil: nobody is expelled
+	// ctx is canceled by Close. It is a field because the methods of raft.Transport take no context.
+	ctx           context.Context
+	cancel        context.CancelFunc
+	raft          atomic.Pointer[raft.Raft] // nil before Attach
+	entries       raft.LogStore             // Raft's; set before it
+	open          atomic.Bool               // Raft has started, so requests for the group are served
+	followed      atomic.Pointer[string]    // the leader last heard
+	ineligible    atomic.Bool               // this node refuses leadership transfers
+	recoveryEpoch atomic.Uint64             // of the local replica; see Live
+	lease         lease
+	progress      progress
+	received      atomic.Uint64                      // bytes of snapshots
+	bodies        atomic.Pointer[Bodies]             // nil: snapshots are the state alone
+	demote        atomic.Pointer[func(string) error] // nil: demotion requests are refused
 
 	beatWaiting atomic.Bool // a heartbeat is waiting for Raft's main loop
 	voteDelay   voteDelay
@@ -44,11 +43,11 @@ type Transport struct {
 }
 
 func newTransport(all *Transports, group uint64) *Transport {
-	life, end := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(context.Background())
 	return &Transport{
 		all: all, group: group,
 		consumer: make(chan raft.RPC),
-		life:     life, end: end,
+		ctx:      ctx, cancel: cancel,
 		progress:  progress{peers: make(map[string]Progress)},
 		voteDelay: voteDelay{until: time.Now().Add(all.cfg.Lease)},
 	}
@@ -61,8 +60,8 @@ func (t *Transport) Attach(r *raft.Raft, entries raft.LogStore) {
 	t.raft.Store(r)
 }
 
-// Yield says whether this node refuses to be handed the leadership by another.
-func (t *Transport) Yield(yes bool) { t.yields.Store(yes) }
+// Yield sets whether this node refuses leadership transfers.
+func (t *Transport) Yield(yes bool) { t.ineligible.Store(yes) }
 
 // Consumer is where Raft takes its requests from.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.consumer }
@@ -84,7 +83,7 @@ func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) { t.open.Store(true) }
 
 // Close ends everything under way; the group is no longer served here.
 func (t *Transport) Close() error {
-	t.end()
+	t.cancel()
 	t.all.drop(t)
 	return nil
 }
@@ -94,15 +93,15 @@ func header(serverID string) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(serverID), Addr: []byte(serverID)}
 }
 
-// ask hands a request to this node's Raft and waits for its answer.
-func (t *Transport) ask(ctx context.Context, rpc raft.RPC) (any, error) {
+// callRaft passes a request to this node's Raft and waits for the response.
+func (t *Transport) callRaft(ctx context.Context, rpc raft.RPC) (any, error) {
 	answer := make(chan raft.RPCResponse, 1)
 	rpc.RespChan = answer
 	select {
 	case t.consumer <- rpc:
 	case <-ctx.Done():
 		return nil, status.FromContextError(ctx.Err()).Err()
-	case <-t.life.Done():
+	case <-t.ctx.Done():
 		return nil, status.Error(codes.Unavailable, ErrTransportClosed.Error())
 	}
 	select {
@@ -113,7 +112,7 @@ func (t *Transport) ask(ctx context.Context, rpc raft.RPC) (any, error) {
 		return a.Response, nil
 	case <-ctx.Done():
 		return nil, status.FromContextError(ctx.Err()).Err()
-	case <-t.life.Done():
+	case <-t.ctx.Done():
 		return nil, status.Error(codes.Unavailable, ErrTransportClosed.Error())
 	}
 }
@@ -128,7 +127,7 @@ func (t *Transport) client(peer raft.ServerID) (pb.RaftClient, *conn, error) {
 
 // RequestVote asks a peer for its vote.
 func (t *Transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, r *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	if !r.LeadershipTransfer && t.voteDelay.wait(t.life) != nil { // the request implies this node's own vote
+	if !r.LeadershipTransfer && t.voteDelay.wait(t.ctx) != nil { // the request implies this node's own vote
 		return ErrTransportClosed
 	}
 	if r.LeadershipTransfer {
@@ -166,20 +165,20 @@ func (t *Transport) vote(id raft.ServerID, r *pb.RaftVoteRequest) (*pb.RaftVoteA
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(t.life, t.all.cfg.CallTimeout)
+	ctx, cancel := context.WithTimeout(t.ctx, t.all.cfg.CallTimeout)
 	defer cancel()
 	return client.Vote(ctx, r)
 }
 
-// TimeoutNow hands the leadership to a peer. From here on another leader may
-// stand for election at any moment, so the lease is given up first.
+// TimeoutNow transfers the leadership to a peer. The peer may start an election at any moment after the request
+// is sent, so the lease is revoked first.
 func (t *Transport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	client, _, err := t.client(id)
 	if err != nil {
 		return err
 	}
-	t.lease.giveUp(4 * t.all.cfg.Lease)
-	ctx, cancel := context.WithTimeout(t.life, t.all.cfg.CallTimeout)
+	t.lease.revoke(4 * t.all.cfg.Lease)
+	ctx, cancel := context.WithTimeout(t.ctx, t.all.cfg.CallTimeout)
 	defer cancel()
 	if _, err := client.TimeoutNow(ctx, &pb.RaftTimeoutNowRequest{Group: t.group}); err != nil {
 		return fmt.Errorf("transfer leadership of group %d to %s: %w", t.group, id, err)
@@ -195,7 +194,7 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 	if err != nil {
 		return nil, err
 	}
-	if err := t.lived(r.Term); err != nil {
+	if err := t.checkRecoveryEpoch(r.Term); err != nil {
 		return nil, err
 	}
 	if wait := ts.cfg.Lease - time.Since(ts.started); wait > 0 {
@@ -204,7 +203,7 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 	caller, _ := CallerOf(ctx)
 	from := header(caller.ServerID)
 	if r.PreVote {
-		resp, err := t.ask(ctx, raft.RPC{Command: &raft.RequestPreVoteRequest{
+		resp, err := t.callRaft(ctx, raft.RPC{Command: &raft.RequestPreVoteRequest{
 			RPCHeader: from, Term: r.Term, LastLogIndex: r.LastLogIndex, LastLogTerm: r.LastLogTerm,
 		}})
 		if err != nil {
@@ -217,7 +216,7 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 		t.delayVotes()
 		defer t.delayVotes()
 	}
-	resp, err := t.ask(ctx, raft.RPC{Command: &raft.RequestVoteRequest{
+	resp, err := t.callRaft(ctx, raft.RPC{Command: &raft.RequestVoteRequest{
 		RPCHeader: from, Term: r.Term, LastLogIndex: r.LastLogIndex, LastLogTerm: r.LastLogTerm,
 		LeadershipTransfer: r.LeadershipTransfer,
 	}})
@@ -239,11 +238,11 @@ func (ts *Transports) TimeoutNow(ctx context.Context, r *pb.RaftTimeoutNowReques
 	if err != nil {
 		return nil, err
 	}
-	if t.yields.Load() {
+	if t.ineligible.Load() {
 		return nil, status.Errorf(codes.FailedPrecondition, "node %s is not accepting leadership transfers", ts.cfg.Identity.ServerID)
 	}
 	caller, _ := CallerOf(ctx)
-	if _, err := t.ask(ctx, raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header(caller.ServerID)}}); err != nil {
+	if _, err := t.callRaft(ctx, raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header(caller.ServerID)}}); err != nil {
 		return nil, err
 	}
 	return &pb.RaftTimeoutNowAnswer{}, nil

@@ -30,10 +30,10 @@ type TransportsConfig struct {
 	// once: a second one hides the network while the first is synced, more only
 	// make them smaller; default 2.
 	InFlight int
-	// Alarms, if set, hears with each peer's heartbeats what it is short of. It
-	// must not block.
+	// Alarms, if set, is called with the resource alarms in each peer's heartbeats. It must not block.
 	Alarms func(serverID string, alarms uint32)
-	// Comes, if set, tells whether a replica that is not open here will be: nobody may take it for lost.
+	// Comes, if set, reports whether a replica that is not open yet is about to be opened, so that it is not
+	// mistaken for a lost one.
 	Comes func(group uint64) bool
 	// SnapshotRate bounds the bytes a second of the snapshots that this node sends,
 	// all together; default 128 MiB.
@@ -83,7 +83,7 @@ func NewTransports(cfg TransportsConfig, server *Server) (*Transports, error) {
 		throttle: throttle{perSecond: cfg.SnapshotRate},
 		groups:   make(map[uint64]*Transport),
 	}
-	pb.RegisterRaftServer(server, expelService{ts})
+	pb.RegisterRaftServer(server, demoteService{ts})
 	cfg.Conns.serve(server)
 	failOver := func(serverID string) {
 		select {
@@ -137,7 +137,7 @@ func (ts *Transports) Run(ctx context.Context) error {
 		select {
 		case serverID := <-ts.dead:
 			for _, t := range ts.ledBy(serverID) {
-				elections.Go(func() { t.succeed(ctx, serverID) })
+				elections.Go(func() { t.failOver(ctx, serverID) })
 			}
 		case <-ctx.Done():
 			return nil

@@ -1,9 +1,8 @@
-// Package placement decides which nodes hold a group's replicas: spread over
-// zones first, then over nodes by what they hold already.
+// Package placement decides which nodes hold a group's replicas. It spreads them across zones first, and then
+// across nodes by their current load.
 //
-// It is pure: equal arguments give equal answers, whatever the order of the
-// nodes in them. It knows no liveness; callers say which nodes may take a
-// replica.
+// The package is pure: equal arguments give equal results, regardless of the order of the nodes. It does not
+// track liveness. Callers specify which nodes may take a replica.
 package placement
 
 import (

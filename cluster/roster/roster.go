@@ -1,11 +1,10 @@
-// Package roster knows the clients of the whole cluster: each node counts, lists
-// and closes its own connections, and asks the other living nodes when somebody
-// wants to know more.
+// Package roster provides a cluster-wide view of client connections. Each node counts, lists and closes its own
+// connections, and queries the other live nodes on demand.
 //
-// Nothing is replicated and nothing is asked while no limit is set. A limit holds
-// for what can be reached: on either side of a partition it is counted by itself.
-// What else operators want to know of all nodes goes by here as well, as questions and
-// answers that it does not look into.
+// Nothing is replicated, and admitting a connection queries other nodes only if a limit is set. A limit applies
+// to the reachable nodes, so each side of a partition counts separately.
+//
+// The package also carries the management API's other cluster-wide queries, as opaque requests and responses.
 package roster
 
 import (
@@ -22,8 +21,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// askTimeout bounds what a node is asked: one that does not answer is left out.
-const askTimeout = 2 * time.Second
+// queryTimeout bounds a query to another node. A node that does not respond in time is left out.
+const queryTimeout = 2 * time.Second
 
 // Conns are the connections to other nodes.
 type Conns interface {
@@ -151,7 +150,7 @@ func (r *Roster) ChannelsElsewhere(ctx context.Context, user string) (channels i
 }
 
 func (r *Roster) counts(ctx context.Context, vhost, user string) []*pb.RosterCountReply {
-	return ask(ctx, r, func(ctx context.Context, c pb.RosterClient) (*pb.RosterCountReply, error) {
+	return queryOthers(ctx, r, func(ctx context.Context, c pb.RosterClient) (*pb.RosterCountReply, error) {
 		return c.Count(ctx, &pb.RosterCountRequest{Vhost: vhost, User: user})
 	})
 }
@@ -163,7 +162,7 @@ func (r *Roster) CloseConnection(ctx context.Context, name, reason string) bool 
 		return true
 	}
 	found := false
-	for _, a := range ask(ctx, r, func(ctx context.Context, c pb.RosterClient) (*pb.RosterCloseReply, error) {
+	for _, a := range queryOthers(ctx, r, func(ctx context.Context, c pb.RosterClient) (*pb.RosterCloseReply, error) {
 		return c.Close(ctx, &pb.RosterCloseRequest{Name: name, Reason: reason})
 	}) {
 		found = found || a.GetFound()
@@ -171,14 +170,13 @@ func (r *Roster) CloseConnection(ctx context.Context, name, reason string) bool 
 	return found
 }
 
-// AskAll puts a question to all nodes, and returns what those say that answer: this one's
-// word is first.
+// AskAll sends a query to all nodes and returns the responses that arrive, starting with this node's.
 func (r *Roster) AskAll(ctx context.Context, question []byte) [][]byte {
 	theirs := make(chan [][]byte, 1)
 	go func() {
 		var all [][]byte
-		for _, a := range ask(ctx, r, func(ctx context.Context, c pb.RosterClient) (*pb.RosterAskReply, error) {
-			return c.Ask(ctx, &pb.RosterAskRequest{Question: question}, grpc.MaxCallRecvMsgSize(answerMax))
+		for _, a := range queryOthers(ctx, r, func(ctx context.Context, c pb.RosterClient) (*pb.RosterAskReply, error) {
+			return c.Ask(ctx, &pb.RosterAskRequest{Question: question}, grpc.MaxCallRecvMsgSize(maxResponseBytes))
 		}) {
 			all = append(all, a.GetAnswer())
 		}
@@ -200,13 +198,13 @@ func (r *Roster) MaintainNode(ctx context.Context, serverID string, drained bool
 	return nil
 }
 
-// answerMax bounds what a node may answer: figures of some millions of queues.
-const answerMax = 256 << 20
+// maxResponseBytes bounds one node's response. It is enough for the statistics of several million queues.
+const maxResponseBytes = 256 << 20
 
-// ask asks all other nodes at once and returns the answers that came, in the order of the nodes.
-func ask[T any](ctx context.Context, r *Roster, question func(context.Context, pb.RosterClient) (*T, error)) []*T {
+// queryOthers queries all other nodes concurrently, and returns the responses that arrive in node order.
+func queryOthers[T any](ctx context.Context, r *Roster, question func(context.Context, pb.RosterClient) (*T, error)) []*T {
 	nodes := r.cfg.Others()
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	answers := make([]*T, len(nodes))
 	var asking sync.WaitGroup

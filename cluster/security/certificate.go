@@ -12,10 +12,9 @@ import (
 	"time"
 )
 
-// Certificates made here hold for all time. Whoever could renew one knows the
-// secret and can make one at any moment, so an end date would protect nothing; it
-// would only stop clusters whose clocks are wrong. RFC 5280 §4.1.2.5 names this
-// notAfter for certificates without an expiration date.
+// Generated certificates never expire. Anyone who could renew one knows the secret and can create one at any
+// time, so expiry would protect nothing. It would only stop clusters with wrong clocks. RFC 5280 §4.1.2.5
+// specifies this notAfter for certificates without an expiration date.
 func validity() (notBefore, notAfter time.Time) {
 	return time.Unix(0, 0).UTC(), time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 }

@@ -1,12 +1,11 @@
-// Package security turns the one secret of a cluster into everything that keeps
-// strangers out of it: the key of the gossip, a certificate authority that every
-// node can compute for itself, and from that mutual TLS between nodes.
+// Package security derives all inter-node credentials from the cluster secret: the gossip encryption key, a
+// certificate authority that every node computes for itself, and the certificates for mutual TLS between nodes.
 //
-// It holds no sockets and no goroutines, and it is not about clients: users and
-// passwords are the business of broker/auth. Its promise: whoever does not know
-// the secret (or, with own certificates, holds none of the operator's authority)
-// cannot finish a handshake with a node, and a node that does finish one is the
-// node it says it is. Without a secret nothing but loopback may be listened on.
+// It has no sockets and no goroutines. It does not authenticate clients; broker/auth does that.
+//
+// The package guarantees that a peer can complete a handshake only if it knows the secret or, when the operator
+// supplies certificates, has one signed by the operator's CA. A peer that completes a handshake is the node
+// that it claims to be. Without a secret, cluster ports may listen only on loopback addresses.
 package security
 
 import (

@@ -1,9 +1,9 @@
-// Package memnet is a network in memory for gossip: transports for memberlist,
-// with partitions, delay, loss and silent deaths, for tests and simulations.
+// Package memnet is an in-memory network for gossip in tests and simulations. It provides memberlist transports
+// with partitions, delay, packet loss and silent failures.
 //
-// It works inside a testing/synctest bubble, where all of its delays and timeouts
-// are virtual, and outside of one. Faults are drawn from a seed. It knows nothing
-// of what is said; hosts are IP addresses, and every rule holds between hosts.
+// It works both inside a testing/synctest bubble, where all its delays and timeouts use virtual time, and
+// outside one. Faults are drawn from a seed. It does not inspect the traffic. Hosts are IP addresses, and every
+// rule applies between two hosts.
 package memnet
 
 import (

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	positionTimeout = 150 * time.Millisecond // for the survivors to say how far their logs reach
-	successionPause = 300 * time.Millisecond // before the next in line stands for election
+	positionTimeout = 150 * time.Millisecond // for the other voters to report their log positions
+	electionStagger = 300 * time.Millisecond // before the next voter starts an election
 )
 
 // position is how far a replica's log reaches.
@@ -33,8 +33,8 @@ func positionOf(r *raft.Raft) position {
 	return position{term: term, index: r.LastIndex()}
 }
 
-// follows makes sure that this node holds links to the leader, whose death it
-// wants to hear of, and to the others, whom it then asks.
+// follows makes sure that this node has links to the leader, to detect its exit, and to the other voters, which
+// it queries during a failover.
 func (t *Transport) follows(leader string) {
 	if last := t.followed.Load(); last != nil && *last == leader {
 		return
@@ -54,13 +54,11 @@ func (t *Transport) follows(leader string) {
 	}
 }
 
-// succeed gets a group whose leader's process is probably gone a new one, without
-// waiting for the heartbeat timeout. Every survivor runs it: they ask each other how far
-// their logs reach, the one who is furthest (among equals the first of the
-// configuration) stands for election at once, the next a little later if that
-// was in vain. Standing for election is always safe; the order only keeps them
-// from taking each other's votes.
-func (t *Transport) succeed(ctx context.Context, leader string) {
+// failOver runs a fast failover election for a group whose leader has probably exited, without waiting for the
+// heartbeat timeout. Every surviving voter runs it. The voters compare their logs, and the one with the longest
+// log starts an election immediately; ties go to the first in the configuration. The next one follows a little
+// later if there is still no leader. Starting an election is always safe. The order only avoids split votes.
+func (t *Transport) failOver(ctx context.Context, leader string) {
 	r := t.raft.Load()
 	if r == nil {
 		return
@@ -72,7 +70,7 @@ func (t *Transport) succeed(ctx context.Context, leader string) {
 	}
 	rank := t.rank(ctx, positionOf(r), slices.DeleteFunc(voters, func(v string) bool { return v == leader }))
 	if rank > 0 {
-		pause(ctx, time.Duration(rank)*successionPause)
+		pause(ctx, time.Duration(rank)*electionStagger)
 	}
 	_, current := r.LeaderWithID()
 	if ctx.Err() != nil || r.State() != raft.Follower || current != "" && string(current) != leader {
@@ -81,12 +79,12 @@ func (t *Transport) succeed(ctx context.Context, leader string) {
 	ctx, cancel := context.WithTimeout(ctx, t.all.cfg.CallTimeout)
 	defer cancel()
 	t.all.cfg.Logger.Info("leader process appears to have exited; starting an election", "group", t.group, "leader", leader)
-	if _, err := t.ask(ctx, raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header(self)}}); err != nil {
+	if _, err := t.callRaft(ctx, raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header(self)}}); err != nil {
 		t.all.cfg.Logger.Debug("failed to start an election", "group", t.group, "error", err)
 	}
 }
 
-// rank is this node's place in line: how many of the others go before it.
+// rank returns how many of the other voters should start an election before this node.
 func (t *Transport) rank(ctx context.Context, own position, survivors []string) int {
 	ctx, cancel := context.WithTimeout(ctx, positionTimeout)
 	defer cancel()
@@ -120,7 +118,7 @@ func (t *Transport) rank(ctx context.Context, own position, survivors []string) 
 	return rank
 }
 
-// Position serves survivors of a leader.
+// Position reports the status of the local replica, for failover elections and for operators.
 func (ts *Transports) Position(_ context.Context, r *pb.RaftPositionRequest) (*pb.RaftPositionAnswer, error) {
 	t, err := ts.find(r.Group)
 	if err != nil {

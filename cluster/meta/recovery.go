@@ -17,32 +17,33 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A group whose majority is lost for good can elect no leader, whatever its replicas shall be: only a leader
-// changes them. An operator begins it again with what is left (Renew). By itself that is done for a group alone of
-// which nothing can come back, nor is anything left: all servers that had it are forgotten.
+// A queue group that has permanently lost its majority cannot elect a leader, and only a leader can change its
+// replicas. An operator can force recovery from the surviving replicas (Renew). Recovery is automatic only when
+// there is no data to wait for: every node that had a replica was removed, and no other node has any of the
+// group's data.
 
-// ErrNotLost says that a group needs nobody's help.
+// ErrNotLost means that a group does not need a forced recovery.
 var ErrNotLost = errors.New("the queue group still has a majority of its replicas")
 
-// extentTimeout bounds the question to one replica.
-const extentTimeout = 2 * time.Second
+// replicaStatusTimeout bounds the status query to one replica.
+const replicaStatusTimeout = 2 * time.Second
 
-// Remains is what is left of a group that has lost the majority of its replicas.
+// Remains is the recovery plan for a group that has lost the majority of its replicas.
 type Remains struct {
 	Group   uint64
-	Missing []string // servers that have replicas, and do not run or cannot open theirs
-	Heir    string   // of those that answer, the one that has most; "": none has anything
+	Missing []string // nodes with a replica that are down or cannot open it
+	Heir    string   // the recovery source: the responding node with the longest log, or "" if none has data
 
-	life uint64
+	epoch uint64
 }
 
-// Lost lists what is left of the groups that have lost their majority, as far as this node sees.
+// Lost returns the recovery plans of the groups that have lost their majority, as seen from this node.
 func (m *Meta) Lost(ctx context.Context) (lost []Remains, err error) {
 	groups := m.Groups()
 	all, errs := make([]Remains, len(groups)), make([]error, len(groups))
 	var asking sync.WaitGroup
 	for i, g := range groups {
-		asking.Go(func() { all[i], errs[i] = m.remains(ctx, g) })
+		asking.Go(func() { all[i], errs[i] = m.planRecovery(ctx, g) })
 	}
 	asking.Wait()
 	for i, err := range errs {
@@ -56,38 +57,39 @@ func (m *Meta) Lost(ctx context.Context) (lost []Remains, err error) {
 	return lost, errors.Join(errs...)
 }
 
-// Renew begins a group again that has lost its majority, with the longest log that is left: what only the missing
-// replicas had is lost for good, though they come back.
+// Renew forces recovery of a group that has lost its majority, from the longest surviving log. Data that only
+// the missing replicas had is lost permanently, even if they return.
 func (m *Meta) Renew(ctx context.Context, group uint64) (Remains, error) {
 	g, err := m.existing(group)
 	if err != nil {
 		return Remains{}, err
 	}
-	r, err := m.remains(ctx, g)
+	r, err := m.planRecovery(ctx, g)
 	if err != nil {
 		return r, err
 	}
-	return r, m.renew(ctx, r)
+	return r, m.forceRecovery(ctx, r)
 }
 
-func (m *Meta) renew(ctx context.Context, r Remains) error {
-	heir := cmp.Or(r.Heir, m.cfg.Self.ID)
+func (m *Meta) forceRecovery(ctx context.Context, r Remains) error {
+	source := cmp.Or(r.Heir, m.cfg.Self.ID)
 	err := m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Renew{Renew: &pb.MetaRenew{
-		Group: r.Group, Life: r.life + 1, Heir: heir, Empty: r.Heir == ""}}})
+		Group: r.Group, Life: r.epoch + 1, Heir: source, Empty: r.Heir == ""}}})
 	if err != nil {
 		return fmt.Errorf("force recovery of queue group %d: %w", r.Group, err)
 	}
-	if now, _ := m.Group(r.Group); now.Life != r.life+1 || now.Heir != heir {
+	if now, _ := m.Group(r.Group); now.Life != r.epoch+1 || now.Heir != source {
 		return errChanged
 	}
 	return nil
 }
 
-// remains finds out what is left of a group; ErrNotLost says that it has a leader, or will elect one.
-func (m *Meta) remains(ctx context.Context, g GroupInfo) (Remains, error) {
-	r := Remains{Group: g.ID, life: g.Life}
+// planRecovery inspects a group's surviving replicas. It returns ErrNotLost if the group has a leader or can
+// elect one.
+func (m *Meta) planRecovery(ctx context.Context, g GroupInfo) (Remains, error) {
+	r := Remains{Group: g.ID, epoch: g.Life}
 	var most peer.Replica
-	for id, e := range m.extents(ctx, g) {
+	for id, e := range m.replicaStatuses(ctx, g) {
 		gone := errors.Is(e.err, ErrNotRunning) || status.Code(e.err) == codes.NotFound
 		switch {
 		case e.err != nil && !gone:
@@ -110,16 +112,16 @@ func longer(a, b peer.Replica) bool {
 	return cmp.Or(cmp.Compare(a.LastTerm, b.LastTerm), cmp.Compare(a.Last, b.Last)) > 0
 }
 
-// extent is how much a server has of a group.
-type extent struct {
+// replicaStatus is one node's response to a query about its replica of a group.
+type replicaStatus struct {
 	peer.Replica
 	err error // ErrNotRunning, or codes.NotFound where no replica is open
 }
 
-// extents asks all servers, of which some may not have given up yet what they had of a group, and gives their
-// answers by ServerID.
-func (m *Meta) extents(ctx context.Context, g GroupInfo) iter.Seq2[string, extent] {
-	ctx, cancel := context.WithTimeout(ctx, extentTimeout)
+// replicaStatuses queries all nodes, because a former replica may not be deleted yet. It yields the responses
+// by ServerID.
+func (m *Meta) replicaStatuses(ctx context.Context, g GroupInfo) iter.Seq2[string, replicaStatus] {
+	ctx, cancel := context.WithTimeout(ctx, replicaStatusTimeout)
 	defer cancel()
 	alive := m.living()
 	hosts := slices.Clone(g.Replicas)
@@ -128,67 +130,67 @@ func (m *Meta) extents(ctx context.Context, g GroupInfo) iter.Seq2[string, exten
 	}
 	slices.Sort(hosts)
 	hosts = slices.Compact(hosts)
-	answers := make([]extent, len(hosts))
+	statuses := make([]replicaStatus, len(hosts))
 	var asking sync.WaitGroup
 	for i, id := range hosts {
 		if !alive[id] {
-			answers[i].err = ErrNotRunning
+			statuses[i].err = ErrNotRunning
 			continue
 		}
-		asking.Go(func() { answers[i].Replica, answers[i].err = m.cfg.Replica(ctx, id, g.ID) })
+		asking.Go(func() { statuses[i].Replica, statuses[i].err = m.cfg.Replica(ctx, id, g.ID) })
 	}
 	asking.Wait()
-	return func(yield func(string, extent) bool) {
+	return func(yield func(string, replicaStatus) bool) {
 		for i, id := range hosts {
-			if !yield(id, answers[i]) {
+			if !yield(id, statuses[i]) {
 				return
 			}
 		}
 	}
 }
 
-// renew is the state machine's part of Renew.
-func (s *state) renew(c *pb.MetaRenew) error {
+// forceRecovery applies the command that Renew proposes.
+func (s *state) forceRecovery(c *pb.MetaRenew) error {
 	g, known := s.groups[c.GetGroup()]
 	switch {
 	case !known:
 		return fmt.Errorf("queue group %d: %w", c.GetGroup(), ErrNotFound)
 	case c.GetLife() != g.Life+1:
-		return nil // it has begun again already
+		return nil // already recovered
 	}
-	heir := []string{c.GetHeir()}
-	if err := s.checkReplicas(heir); err != nil {
+	source := []string{c.GetHeir()}
+	if err := s.checkReplicas(source); err != nil {
 		return err
 	}
 	others := slices.DeleteFunc(slices.Clone(g.Target), func(id string) bool { return id == c.GetHeir() || s.checkReplicas([]string{id}) != nil })
-	g.Target = append(heir, others[:min(len(others), MaxReplicas-1)]...)
+	g.Target = append(source, others[:min(len(others), MaxReplicas-1)]...)
 	if !slices.Contains(g.Target, g.Preferred) {
 		g.Preferred, g.Chosen = c.GetHeir(), false
 	}
 	g.Life, g.Heir, g.Empty = c.GetLife(), c.GetHeir(), c.GetEmpty()
 	g.Initial, g.Replicas = nil, []string{c.GetHeir()}
-	g.Term, g.Index = peer.FirstTerm(g.Life), 0 // what leaders of an earlier life report is late
+	g.Term, g.Index = peer.FirstTerm(g.Life), 0 // makes reports from earlier recovery epochs stale
 	s.groups[g.ID] = g
 	return nil
 }
 
-// renewals begins the groups again of which nothing can come back, and nothing is left: all that was in them went
-// with servers that are forgotten.
-func (t *tenure) renewals(ctx context.Context, v view) error {
+// recoverLostGroups restarts, as empty groups, those groups whose replicas were all on removed nodes and of
+// which no data survives.
+func (t *leaderState) recoverLostGroups(ctx context.Context, v view) error {
 	if slices.ContainsFunc(v.nodes, func(n Node) bool { return !v.alive[n.ID] }) {
-		return nil // it may have been given something of which nobody has heard yet
+		return nil // the node that is down may have a replica that was not reported yet
 	}
 	var errs error
 	for _, g := range v.groups {
 		if slices.ContainsFunc(g.Replicas, func(id string) bool { return !slices.Contains(v.forgotten, id) }) {
 			continue
 		}
-		r, err := t.m.remains(ctx, g)
-		if errors.Is(err, ErrNotLost) || r.Heir != "" { // an operator may begin with what had not been taken over yet
+		r, err := t.m.planRecovery(ctx, g)
+		if errors.Is(err, ErrNotLost) || r.Heir != "" { // an operator can recover from a replica that had not become a voter yet
 			continue
 		}
 		if err == nil {
-			err = t.m.renew(ctx, r)
+			err = t.m.forceRecovery(ctx, r)
 		}
 		if err == nil {
 			t.m.log.Error("queue group re-created empty and its messages are lost: every node that had a replica was removed from the cluster", "queue_group", g.ID, "lost_replicas", g.Replicas)

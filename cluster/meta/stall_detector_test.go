@@ -27,12 +27,12 @@ func TestAFailedWriteEndsTheMetaGroup(t *testing.T) {
 	const limit = 3 * time.Second
 	for _, after := range []time.Duration{0, time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
-			g := newGuard(limit)
+			g := newStallDetector(limit)
 			ended := make(chan error, 1)
 			go func() { ended <- g.run(context.WithoutCancel(t.Context())) }()
 			written := make(chan error, 1)
 			begin := time.Now()
-			go func() { written <- guardedLog{brokenLog{after: after}, g}.StoreLog(&raft.Log{Index: 1}) }()
+			go func() { written <- monitoredLog{brokenLog{after: after}, g}.StoreLog(&raft.Log{Index: 1}) }()
 			err := <-ended
 			took := time.Since(begin)
 			if err == nil || (after == 0) != errors.Is(err, syscall.EIO) || took > 2*limit {

@@ -22,15 +22,15 @@ func TestStrangersAreBounded(t *testing.T) {
 	}
 	first := arrive()
 	inside = append(inside, <-out)
-	for len(inside) < strangersMax {
+	for len(inside) < maxUnauthenticated {
 		arrive()
 		inside = append(inside, <-out)
 	}
 	if _, err := arrive().Read(make([]byte, 1)); err != io.EOF {
 		t.Errorf("one too many: %v, want it closed", err)
 	}
-	go first.Write(make([]byte, strangerBytesMax+1))
-	if n, err := io.Copy(io.Discard, inside[0]); n != strangerBytesMax || !errors.Is(err, errTooLong) {
+	go first.Write(make([]byte, maxUnauthenticatedBytes+1))
+	if n, err := io.Copy(io.Discard, inside[0]); n != maxUnauthenticatedBytes || !errors.Is(err, errTooLong) {
 		t.Errorf("%d bytes read, %v", n, err)
 	}
 	for range 2 { // memberlist closes some twice

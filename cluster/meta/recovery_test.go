@@ -87,7 +87,7 @@ func TestAGroupBeginsAgainOnce(t *testing.T) {
 	}
 	s.groups[1] = GroupInfo{ID: 1, Replicas: []string{"a", "x", "y"}, Target: []string{"x", "a", "b"}, Preferred: "x", Size: 3, Term: 70, Index: 9}
 	for _, heir := range []string{"a", "b"} {
-		if err := s.renew(&pb.MetaRenew{Group: 1, Life: 1, Heir: heir}); err != nil {
+		if err := s.forceRecovery(&pb.MetaRenew{Group: 1, Life: 1, Heir: heir}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -98,10 +98,10 @@ func TestAGroupBeginsAgainOnce(t *testing.T) {
 	if g.Life != 1 || g.Heir != "a" || g.Preferred != "a" || !slices.Equal(g.Replicas, []string{"a"}) || !slices.Equal(g.Target, []string{"a", "b"}) {
 		t.Errorf("the group is %+v", g)
 	}
-	if err := s.renew(&pb.MetaRenew{Group: 1, Life: 2, Heir: "x"}); !errors.Is(err, ErrNotFound) {
+	if err := s.forceRecovery(&pb.MetaRenew{Group: 1, Life: 2, Heir: "x"}); !errors.Is(err, ErrNotFound) {
 		t.Errorf("with a server that is forgotten: %v", err)
 	}
-	if err := s.renew(&pb.MetaRenew{Group: 2, Life: 1, Heir: "a"}); !errors.Is(err, ErrNotFound) {
+	if err := s.forceRecovery(&pb.MetaRenew{Group: 2, Life: 1, Heir: "a"}); !errors.Is(err, ErrNotFound) {
 		t.Errorf("a group that is not there: %v", err)
 	}
 }

@@ -12,21 +12,21 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// barrierEvery is the least time between two barriers of a node: however often
-// refused clients try again, they cost the leader no more than that.
+// barrierEvery is the minimum interval between a node's read barriers. It limits the load on the leader,
+// however often refused clients retry.
 const barrierEvery = 5 * time.Millisecond
 
-// barriers let readers be sure that they see what others have seen. Those that
-// come while one is under way share the next.
+// barriers implements read barriers, which make reads linearizable. Callers that arrive while a barrier is in
+// flight share the next one.
 type barriers struct {
 	wake  chan struct{}
 	index uint64 // in the leader's latest response; owned by run
 
 	mu   sync.Mutex
-	next *barrier // not begun; nil: nobody waits for it
+	next *barrier // not started yet; nil if no caller is waiting
 }
 
-// barrier is one question to the leader.
+// barrier is one ReadIndex request to the leader.
 type barrier struct {
 	done chan struct{} // closed when err is set
 	err  error
@@ -55,7 +55,7 @@ func (b *barriers) take() *barrier {
 	return next
 }
 
-// run puts the questions until ctx ends.
+// run executes the barriers until ctx ends.
 func (b *barriers) run(ctx context.Context, pass func(context.Context) error) {
 	for {
 		select {
@@ -73,10 +73,9 @@ func (b *barriers) run(ctx context.Context, pass func(context.Context) error) {
 	}
 }
 
-// Current returns when this node has applied all that any node had applied when
-// it was called, so that what View shows then is no news to anybody. It writes
-// nothing. It fails with ErrUnavailable while the leader cannot be reached, or at
-// the latest when ctx ends.
+// Current is a read barrier. It returns when this node has applied everything that any node had applied at the
+// time of the call, so a following View is linearizable. It writes nothing. It fails with ErrUnavailable if the
+// leader cannot be reached, at the latest when ctx ends.
 func (m *Meta) Current(ctx context.Context) error {
 	b := m.barriers.join()
 	select {
@@ -96,7 +95,7 @@ func (m *Meta) catchUp(ctx context.Context) error {
 	for ctx.Err() == nil {
 		holder, sent := m.leaseHolder(), time.Now()
 		var index uint64
-		if index, err = m.askIndex(ctx, holder); err != nil {
+		if index, err = m.requestReadIndex(ctx, holder); err != nil {
 			pause(ctx, retryPause)
 			m.lease.leaderFailed(time.Since(sent))
 			continue
@@ -130,8 +129,8 @@ func (m *Meta) leaseHolder() string {
 	return m.cfg.Self.ID
 }
 
-// askIndex finds out, wherever the leader is, how far the log is committed.
-func (m *Meta) askIndex(ctx context.Context, leaseHolder string) (uint64, error) {
+// requestReadIndex gets the commit index from the leader, which may be this node.
+func (m *Meta) requestReadIndex(ctx context.Context, leaseHolder string) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	leader := m.Leader()
@@ -164,12 +163,12 @@ func (m *Meta) readIndex(ctx context.Context, leaseHolder string) (uint64, error
 	return index, err
 }
 
-// committedIndex is the last committed entry that changed anything, as surely as
-// only a leader can tell: it has committed an entry of its term, so that it knows
-// of those of all terms before, and a majority still follows it.
+// committedIndex returns the index of the last committed entry that changed the state. Two checks make the
+// result reliable. The leader must have committed an entry in its own term, so it knows all entries committed
+// in earlier terms. And a majority must still follow it.
 //
-// hashicorp/raft's own VerifyLeader is of no use here: asked while Raft ends, it
-// may never answer.
+// hashicorp/raft's VerifyLeader cannot be used here, because it may never return if Raft shuts down during the
+// call.
 func (m *Meta) committedIndex(ctx context.Context) (uint64, error) {
 	r, err := m.leads()
 	if err != nil {
@@ -189,9 +188,8 @@ func (m *Meta) committedIndex(ctx context.Context) (uint64, error) {
 	return m.lastChange(index, &e), nil
 }
 
-// verifyTerm fails unless a majority of the voters is in term. A leader of a later
-// one, elected before the question, would have had the vote of one of them, which
-// had come to that term by then.
+// verifyTerm fails unless a majority of the voters is in term. A leader of a later term that was elected before
+// the call would have needed the vote of one of them, and that voter would already be in the later term.
 func (m *Meta) verifyTerm(ctx context.Context, r *raft.Raft, term uint64) error {
 	conf := r.GetConfiguration()
 	if err := conf.Error(); err != nil {
@@ -229,7 +227,7 @@ func (m *Meta) verifyTerm(ctx context.Context, r *raft.Raft, term uint64) error 
 	return errNotLeader
 }
 
-// termOf asks another node which term it is in; 0 when it does not say.
+// termOf returns another node's current term, or 0 if the request fails.
 func (m *Meta) termOf(ctx context.Context, id string) uint64 {
 	conn, err := m.cfg.Conns.Conn(id)
 	if err != nil {
@@ -242,8 +240,8 @@ func (m *Meta) termOf(ctx context.Context, id string) uint64 {
 	return resp.GetTerm()
 }
 
-// lastChange is the last entry up to e, at index, that changes the definitions. Of
-// others no follower is given notice, so that they would be waited for in vain.
+// lastChange returns the index of the last command entry at or before index. Followers get no commit notice for
+// other entries, so a reader must not wait for those.
 func (m *Meta) lastChange(index uint64, e *raft.Log) uint64 {
 	for applied := m.fsm.changed.Load(); index > applied; index-- {
 		if err := m.cfg.Stores.Log.GetLog(index, e); err != nil {

@@ -11,15 +11,15 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// ErrNotExpelled says that a replica could not be taken out of its group now.
+// ErrNotExpelled means that a replica could not be demoted to a non-voter at this time.
 var ErrNotExpelled = errors.New("this node was not demoted to non-voter")
 
-// OnExpel takes the function that takes a replica out of the group's voters, if this
-// node leads the group, and returns when that is committed.
-func (t *Transport) OnExpel(f func(serverID string) error) { t.expel.Store(&f) }
+// OnExpel sets the function that demotes a replica while this node leads the group. The function must return
+// when the demotion is committed.
+func (t *Transport) OnExpel(f func(serverID string) error) { t.demote.Store(&f) }
 
-// Expel asks a node, which may lead a group, to take this one out of the group's
-// voters. It returns nil when that is committed.
+// Expel asks a node, which may be the group's leader, to demote this node to a non-voter. It returns nil when
+// the demotion is committed.
 func (ts *Transports) Expel(ctx context.Context, peer string, group uint64) error {
 	c, err := ts.cfg.Conns.conn(peer)
 	if err != nil {
@@ -35,15 +35,15 @@ func (ts *Transports) Expel(ctx context.Context, peer string, group uint64) erro
 	return nil
 }
 
-// expelService serves Expel; Transports has a method of that name for the asking side.
-type expelService struct{ *Transports }
+// demoteService serves the Expel RPC. It is a separate type because Transports.Expel is the client side.
+type demoteService struct{ *Transports }
 
-func (s expelService) Expel(ctx context.Context, r *pb.RaftExpelRequest) (*pb.RaftExpelAnswer, error) {
+func (s demoteService) Expel(ctx context.Context, r *pb.RaftExpelRequest) (*pb.RaftExpelAnswer, error) {
 	t, err := s.find(r.Group)
 	if err != nil {
 		return nil, err
 	}
-	f := t.expel.Load()
+	f := t.demote.Load()
 	attached := t.raft.Load()
 	if f == nil || attached == nil {
 		return nil, status.Errorf(codes.Unimplemented, "group %d does not accept demotion requests", r.Group)
@@ -59,7 +59,7 @@ func (s expelService) Expel(ctx context.Context, r *pb.RaftExpelRequest) (*pb.Ra
 	return &pb.RaftExpelAnswer{Expelled: true}, nil
 }
 
-// forget drops what a peer's log was like: it is a new one from now on.
+// forget drops a peer's log position, because the peer starts over with a new log.
 func (p *progress) forget(peer string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -7,25 +7,25 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// origins remembers which commands of which process are applied, so that a
-// retried one is not applied again. An origin waits for a bounded number of
-// commands; all below its floor are over, applied or given up, and are refused
-// for ever. So a record never outgrows the origin's bound.
-type origins map[string]*origin
+// sessions is the deduplication table (Raft thesis, section 6.3). For each node that proposes commands, called
+// their origin, it records which ones are applied, so that a retry is not applied twice. An origin has a
+// bounded number of commands in flight. All commands below its floor are applied or abandoned, and are always
+// refused. So a session never grows beyond that bound.
+type sessions map[string]*session
 
-type origin struct {
+type session struct {
 	epoch uint64
 	floor uint64
 	done  map[uint64]struct{} // applied, >= floor
 }
 
-// enter makes the origin's record current for a batch and reports whether the
-// batch may be applied: a batch of an earlier process may not.
-func (o origins) enter(b *pb.MetaBatch) (*origin, bool) {
+// enter updates the origin's session for a batch and reports whether the batch may be applied. A batch from an
+// earlier process of the node may not.
+func (o sessions) enter(b *pb.MetaBatch) (*session, bool) {
 	rec := o[b.GetOrigin()]
 	switch {
 	case rec == nil || rec.epoch < b.GetEpoch():
-		rec = &origin{epoch: b.GetEpoch(), done: make(map[uint64]struct{})}
+		rec = &session{epoch: b.GetEpoch(), done: make(map[uint64]struct{})}
 		o[b.GetOrigin()] = rec
 	case rec.epoch > b.GetEpoch():
 		return nil, false
@@ -41,9 +41,8 @@ func (o origins) enter(b *pb.MetaBatch) (*origin, bool) {
 	return rec, true
 }
 
-// first reports whether the command is neither over nor applied, and marks it
-// applied.
-func (o *origin) first(number uint64) bool {
+// first marks a command as applied. It reports false if the command was already applied or is below the floor.
+func (o *session) first(number uint64) bool {
 	if _, done := o.done[number]; done || number < o.floor {
 		return false
 	}
@@ -51,7 +50,7 @@ func (o *origin) first(number uint64) bool {
 	return true
 }
 
-func (o origins) applied(id string, epoch, number uint64) bool {
+func (o sessions) applied(id string, epoch, number uint64) bool {
 	rec := o[id]
 	if rec == nil || rec.epoch != epoch {
 		return false
@@ -60,7 +59,7 @@ func (o origins) applied(id string, epoch, number uint64) bool {
 	return done
 }
 
-func (o origins) toProto() []*pb.MetaOrigin {
+func (o sessions) toProto() []*pb.MetaOrigin {
 	list := make([]*pb.MetaOrigin, 0, len(o))
 	for id, rec := range o {
 		done := make([]uint64, 0, len(rec.done))
@@ -74,10 +73,10 @@ func (o origins) toProto() []*pb.MetaOrigin {
 	return list
 }
 
-func originsFromProto(list []*pb.MetaOrigin) origins {
-	o := make(origins, len(list))
+func sessionsFromProto(list []*pb.MetaOrigin) sessions {
+	o := make(sessions, len(list))
 	for _, p := range list {
-		rec := &origin{epoch: p.GetEpoch(), floor: p.GetFloor(), done: make(map[uint64]struct{}, len(p.GetDone()))}
+		rec := &session{epoch: p.GetEpoch(), floor: p.GetFloor(), done: make(map[uint64]struct{}, len(p.GetDone()))}
 		for _, number := range p.GetDone() {
 			rec.done[number] = struct{}{}
 		}

@@ -13,21 +13,26 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A meta group that has lost its majority for good decides nothing any more, nor that nodes are forgotten. An
-// operator may have one node go on without the others. It does so at its next start, in these steps, of which each
-// can be done again: its ledger has another cluster id from now on, so that none of the others is heard if it
-// comes back; its log gets an entry that makes it the only voter; the state machine forgets all other servers, and
-// begins the queue groups again with what this node has of them.
+// A meta group that has permanently lost its majority cannot commit anything, including the removal of the lost
+// nodes. An operator can then force one node to continue as a single-node cluster. This takes the following
+// steps, each of which is idempotent. The last two run at the node's next start.
+//
+//  1. The bootstrap state gets a new cluster ID, so the other nodes are refused if they return.
+//  2. The log gets an entry that makes this node the only voter.
+//  3. The state machine removes all other nodes and forces recovery of every queue group from this node's
+//     replicas.
 
-// ErrNotAlone says that a node has no need to go on without the others.
+// ErrNotAlone is returned by StandAlone when the cluster still has a majority.
 var ErrNotAlone = errors.New("force recovery is not needed because a majority of the cluster's nodes is reachable")
 
-// aloneTime is how long a node must have seen no leader to be let go on alone: longer than an election takes.
-const aloneTime = 5 * time.Second
+// leaderlessWait is how long a node must be without a leader before StandAlone succeeds. It is longer than an
+// election.
+const leaderlessWait = 5 * time.Second
 
-// StandAlone has this node go on without the others from its next start on. What only they have is lost.
+// StandAlone makes this node continue as a single-node cluster from its next start. Data that only the other
+// nodes store is lost.
 func (m *Meta) StandAlone(ctx context.Context) error {
-	for began := time.Now(); time.Since(began) < aloneTime; pause(ctx, lookInterval) {
+	for began := time.Now(); time.Since(began) < leaderlessWait; pause(ctx, pollInterval) {
 		voters, living := m.Status().Voters, m.living()
 		seen := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return !living[id] })
 		if m.Leader() != "" || len(seen) > len(voters)/2 {
@@ -42,7 +47,7 @@ func (m *Meta) StandAlone(ctx context.Context) error {
 	if !slices.Contains(slices.Concat(s.Voters, s.NonVoters), m.cfg.Self.ID) {
 		return fmt.Errorf("this node has not joined its cluster: %w", ErrNotFound)
 	}
-	return m.ledger.stand(newClusterID())
+	return m.bootstrap.beginStandalone(newClusterID())
 }
 
 // onlyVoter makes this node the only member of the group.
@@ -83,18 +88,18 @@ func lastToKeep(st Stores) (uint64, error) {
 	return newest.Index, st.Log.DeleteRange(next.Index, last)
 }
 
-// standAlone says it in the log.
-func (t *tenure) standAlone(ctx context.Context) error {
+// standAlone records the forced recovery in the log.
+func (t *leaderState) standAlone(ctx context.Context) error {
 	out := t.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Stand{Stand: &pb.MetaStand{ClusterId: t.m.ClusterID(), Server: t.m.cfg.Self.ID}}})
 	if out.err != nil {
 		return fmt.Errorf("force recovery as a single-node cluster: %w", out.err)
 	}
-	t.m.nudge()
-	return t.m.ledger.stood()
+	t.m.wakeHousekeeping()
+	return t.m.bootstrap.finishStandalone()
 }
 
-// stand is the state machine's part.
-func (s *state) stand(c *pb.MetaStand) (r topology.Result, err error) {
+// standAlone applies a forced recovery: it removes all other nodes and recovers every queue group.
+func (s *state) standAlone(c *pb.MetaStand) (r topology.Result, err error) {
 	if s.clusterID == c.GetClusterId() {
 		return r, nil
 	}
@@ -110,7 +115,7 @@ func (s *state) stand(c *pb.MetaStand) (r topology.Result, err error) {
 		}
 	}
 	for _, g := range s.sortedGroups() {
-		err := s.renew(&pb.MetaRenew{Group: g.ID, Life: g.Life + 1, Heir: c.GetServer(), Empty: !g.Hosts(c.GetServer())})
+		err := s.forceRecovery(&pb.MetaRenew{Group: g.ID, Life: g.Life + 1, Heir: c.GetServer(), Empty: !g.Hosts(c.GetServer())})
 		if err != nil {
 			return r, err
 		}

@@ -1,0 +1,64 @@
+package membership
+
+import (
+	"errors"
+	"net"
+	"sync"
+)
+
+// A caller proves that it knows the cluster secret only at the end of its message. Until then it is
+// unauthenticated, so these limits allow no more than a large cluster needs.
+const (
+	maxUnauthenticated      = 64
+	maxUnauthenticatedBytes = 1 << 20
+)
+
+var errTooLong = errors.New("gossip stream exceeds the size limit")
+
+// admit forwards streams until done is closed, at most maxUnauthenticated at a time. It closes any others, and
+// gossip retries them.
+func admit(in <-chan net.Conn, out chan<- net.Conn, done <-chan struct{}) {
+	slots := make(chan struct{}, maxUnauthenticated)
+	for {
+		var conn net.Conn
+		select {
+		case conn = <-in:
+		case <-done:
+			return
+		}
+		select {
+		case slots <- struct{}{}:
+		default:
+			conn.Close()
+			continue
+		}
+		s := &unauthenticatedConn{Conn: conn, left: maxUnauthenticatedBytes, leave: sync.OnceFunc(func() { <-slots })}
+		select {
+		case out <- s:
+		case <-done:
+			s.Close()
+			return
+		}
+	}
+}
+
+// unauthenticatedConn is a stream with a limit on the number of bytes read.
+type unauthenticatedConn struct {
+	net.Conn
+	left  int
+	leave func()
+}
+
+func (s *unauthenticatedConn) Read(b []byte) (int, error) {
+	if s.left <= 0 {
+		return 0, errTooLong
+	}
+	n, err := s.Conn.Read(b[:min(len(b), s.left)])
+	s.left -= n
+	return n, err
+}
+
+func (s *unauthenticatedConn) Close() error {
+	s.leave()
+	return s.Conn.Close()
+}

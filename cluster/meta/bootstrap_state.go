@@ -1,0 +1,266 @@
+package meta
+
+import (
+	"fmt"
+	"sync"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/cluster/log/stable"
+	"github.com/warrenmq/warren/cluster/security"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// bootstrapStateKey is stored next to Raft's own keys in the stable store.
+const bootstrapStateKey = "warren-ledger"
+
+// bootstrapState is the persistent state that a node keeps outside the log: the cluster that it belongs to, or
+// the candidate that it has promised to let form one. Everything except the running attempt is on disk before
+// another node learns of it.
+//
+// These rules ensure that only one cluster ID is ever created:
+//
+//   - A node forms a cluster only if every other expected node has given a promise for its current attempt.
+//   - A node gives no promise while it holds one for another candidate, while it is a candidate itself, or once
+//     it belongs to a cluster. It does not become a candidate while it holds a promise. So if the expected
+//     nodes of two candidates overlap, a shared node stops one of them.
+//   - A promise is released when its candidate reports that the attempt is over. An attempt that is over never
+//     forms a cluster. Attempt numbers only grow, even across restarts, because they start with the process
+//     epoch.
+//   - A promise is also released when the candidate's name returns with a new data directory, because the
+//     attempt was lost with the old one.
+type bootstrapState struct {
+	stable raft.StableStore
+	epoch  uint64
+
+	writing chan struct{} // held during every change, including the disk write; taken before mu
+
+	mu      sync.Mutex
+	stored  *pb.MetaLedger
+	attempt uint64 // in this epoch
+	running bool   // the attempt is in progress or has succeeded
+}
+
+func openBootstrapState(stable raft.StableStore, epoch, known uint64) (*bootstrapState, error) {
+	l := &bootstrapState{stable: stable, epoch: epoch, writing: make(chan struct{}, 1), stored: &pb.MetaLedger{}}
+	kept, err := readBootstrapState(stable)
+	if kept == nil {
+		return l, err
+	}
+	l.stored = kept
+	if err := level.Check("the data directory", l.stored.GetLevel(), known); err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+// readBootstrapState returns the stored state, or nil if there is none.
+func readBootstrapState(store raft.StableStore) (*pb.MetaLedger, error) {
+	b, err := store.Get([]byte(bootstrapStateKey))
+	if err != nil && err.Error() == stable.ErrNotFound.Error() || err == nil && len(b) == 0 {
+		return nil, nil
+	}
+	kept := &pb.MetaLedger{}
+	if err == nil {
+		err = decode(b, kept)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the meta group's bootstrap state: %w", err)
+	}
+	return kept, nil
+}
+
+// store writes the next state. The caller holds lockWrites. A failed write leaves the state in memory
+// unchanged.
+func (l *bootstrapState) store(next *pb.MetaLedger) error {
+	if proto.Equal(next, l.stored) {
+		return nil
+	}
+	b, err := encode(next)
+	if err != nil {
+		return err
+	}
+	if err := l.stable.Set([]byte(bootstrapStateKey), b); err != nil {
+		return fmt.Errorf("write the meta group's bootstrap state: %w", err)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stored = next
+	return nil
+}
+
+// lockWrites acquires the right to change the state, and returns the function that releases it.
+func (l *bootstrapState) lockWrites() (unlock func()) {
+	l.writing <- struct{}{}
+	return func() { <-l.writing }
+}
+
+// setRunning changes the attempt. The caller holds lockWrites.
+func (l *bootstrapState) setRunning(attempt uint64, running bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.attempt, l.running = attempt, running
+}
+
+func (l *bootstrapState) clusterID() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.stored.GetClusterId()
+}
+
+// forming reports whether this node forms or formed the cluster itself.
+func (l *bootstrapState) forming() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.stored.GetForming()
+}
+
+func (l *bootstrapState) promisedTo() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.stored.GetPromisedTo()
+}
+
+// status fills in the bootstrap fields of a status response.
+func (l *bootstrapState) status(s *pb.MetaStatusResponse) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s.ClusterId = l.stored.GetClusterId()
+	s.Attempt = &pb.MetaAttempt{Epoch: l.epoch, Number: l.attempt}
+	s.Candidate = l.running
+}
+
+// promise responds to a candidate's request. A promise is on disk before it is granted.
+func (l *bootstrapState) promise(candidate string, attempt *pb.MetaAttempt) (*pb.MetaPromiseResponse, error) {
+	defer l.lockWrites()()
+	refused := &pb.MetaPromiseResponse{ClusterId: l.stored.GetClusterId(), PromisedTo: l.stored.GetPromisedTo()}
+	switch held := l.stored.GetPromisedTo(); {
+	case candidate == "" || l.stored.GetClusterId() != "" || l.stored.GetLost() || l.running:
+		return refused, nil
+	case held != "" && (held != candidate || before(attempt, l.stored.GetAttempt())):
+		return refused, nil
+	}
+	if err := l.store(&pb.MetaLedger{PromisedTo: candidate, Attempt: attempt}); err != nil {
+		return nil, err
+	}
+	return &pb.MetaPromiseResponse{Granted: true}, nil
+}
+
+// release drops a promise when its candidate reports that the attempt is over, or has returned with a new data
+// directory.
+func (l *bootstrapState) release(s *pb.MetaStatusResponse) error {
+	defer l.lockWrites()()
+	held := l.stored.GetAttempt()
+	to := l.stored.GetPromisedTo()
+	if to == "" || security.NodeName(s.GetServerId()) != security.NodeName(to) || s.GetClusterId() != "" {
+		return nil
+	}
+	if s.GetServerId() != to {
+		return l.store(&pb.MetaLedger{})
+	}
+	over := before(held, s.GetAttempt()) || !before(s.GetAttempt(), held) && !s.GetCandidate()
+	if !over {
+		return nil
+	}
+	return l.store(&pb.MetaLedger{})
+}
+
+// try begins an attempt to form a cluster, unless the node is bound otherwise.
+func (l *bootstrapState) try() (*pb.MetaAttempt, bool) {
+	defer l.lockWrites()()
+	if l.running || l.stored.GetClusterId() != "" || l.stored.GetLost() || l.stored.GetPromisedTo() != "" {
+		return nil, false
+	}
+	l.setRunning(l.attempt+1, true)
+	return &pb.MetaAttempt{Epoch: l.epoch, Number: l.attempt}, true
+}
+
+// stop ends the attempt for good.
+func (l *bootstrapState) stop() {
+	defer l.lockWrites()()
+	l.setRunning(l.attempt, false)
+}
+
+// form binds the node to the cluster that its running attempt forms.
+func (l *bootstrapState) form(clusterID string) error {
+	defer l.lockWrites()()
+	if !l.running || l.stored.GetClusterId() != "" || l.stored.GetPromisedTo() != "" {
+		return fmt.Errorf("no attempt to form a cluster is in progress")
+	}
+	return l.store(&pb.MetaLedger{ClusterId: clusterID, Forming: true})
+}
+
+// join binds the node to a cluster that others formed.
+func (l *bootstrapState) join(clusterID string) error {
+	defer l.lockWrites()()
+	if have := l.stored.GetClusterId(); have != "" && have != clusterID {
+		return fmt.Errorf("this node belongs to cluster %s and cannot join cluster %s", have, clusterID)
+	}
+	next := &pb.MetaLedger{ClusterId: clusterID, Forming: l.stored.GetForming(), Level: l.stored.GetLevel(), Lost: l.stored.GetLost()}
+	if next.Lost { // this may be the wrong cluster, so store the ID only after its leader has demoted this node
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.stored = next
+		return nil
+	}
+	return l.store(next)
+}
+
+// storeLevel records the cluster level, so that an older version refuses to start on this data directory.
+func (l *bootstrapState) storeLevel(n uint64) error {
+	defer l.lockWrites()()
+	if n <= max(l.stored.GetLevel(), level.First) {
+		return nil
+	}
+	next := proto.CloneOf(l.stored)
+	next.Level = n
+	return l.store(next)
+}
+
+// beginStandalone starts a forced recovery as a single-node cluster. The new cluster ID keeps out nodes that
+// return with the old one.
+func (l *bootstrapState) beginStandalone(clusterID string) error {
+	defer l.lockWrites()()
+	next := proto.CloneOf(l.stored)
+	next.ClusterId, next.Alone = clusterID, true
+	return l.store(next)
+}
+
+// standalonePending reports whether a forced recovery has yet to be recorded in the log.
+func (l *bootstrapState) standalonePending() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.stored.GetAlone()
+}
+
+// finishStandalone notes that the forced recovery is in the log.
+func (l *bootstrapState) finishStandalone() error {
+	defer l.lockWrites()()
+	next := proto.CloneOf(l.stored)
+	next.Alone = false
+	return l.store(next)
+}
+
+// lost reports whether the node has lost its hard state and may still be a voter.
+func (l *bootstrapState) lost() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.stored.GetLost()
+}
+
+// clearLost notes that the node has been demoted to a non-voter.
+func (l *bootstrapState) clearLost() error {
+	defer l.lockWrites()()
+	next := proto.CloneOf(l.stored)
+	next.Lost = false
+	return l.store(next)
+}
+
+func before(a, b *pb.MetaAttempt) bool {
+	if a.GetEpoch() != b.GetEpoch() {
+		return a.GetEpoch() < b.GetEpoch()
+	}
+	return a.GetNumber() < b.GetNumber()
+}

@@ -1,0 +1,131 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/log/stall"
+)
+
+// stallDetector monitors the meta group's disk. A write that fails or takes longer than the limit stops Run,
+// and therefore the process. A failed write is never retried, because the kernel may have dropped the dirty
+// pages. WriteProgress exposes shorter stalls.
+type stallDetector struct {
+	limit  time.Duration
+	failed chan error // buffered
+	writes stall.Tracker
+
+	mu    sync.Mutex
+	last  uint64
+	ticks map[uint64]int // checks that each operation in flight has seen
+}
+
+// stallTicks is the number of checks within one limit. The detector counts checks instead of measuring time,
+// because every write would look stalled to a process that was suspended and resumed.
+const stallTicks = 6
+
+func newStallDetector(limit time.Duration) *stallDetector {
+	return &stallDetector{limit: limit, failed: make(chan error, 1), ticks: make(map[uint64]int)}
+}
+
+// WriteProgress reports on writes to the group's log, stable store and bootstrap state, as
+// stall.Source.Progress describes.
+func (m *Meta) WriteProgress() (completed uint64, pending bool) { return m.stalls.writes.Progress() }
+
+// do runs a write.
+func (g *stallDetector) do(write func() error) error {
+	g.mu.Lock()
+	g.last++
+	id := g.last
+	g.ticks[id] = 0
+	g.mu.Unlock()
+	g.writes.Begin()
+	err := write()
+	g.writes.End()
+	g.mu.Lock()
+	delete(g.ticks, id)
+	g.mu.Unlock()
+	if err != nil {
+		select {
+		case g.failed <- fmt.Errorf("disk I/O for the meta group failed: %w", err):
+		default:
+		}
+	}
+	return err
+}
+
+// run returns an error when the disk has failed.
+func (g *stallDetector) run(ctx context.Context) error {
+	tick := time.NewTicker(g.limit / stallTicks)
+	defer tick.Stop()
+	for {
+		select {
+		case err := <-g.failed:
+			return err
+		case <-tick.C:
+			if g.hangs() {
+				return fmt.Errorf("disk stalled: a meta group write took longer than %v", g.limit)
+			}
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+func (g *stallDetector) hangs() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for id, ticks := range g.ticks {
+		if ticks >= stallTicks {
+			return true
+		}
+		g.ticks[id]++
+	}
+	return false
+}
+
+type monitoredLog struct {
+	raft.LogStore
+	stalls *stallDetector
+}
+
+func (l monitoredLog) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
+
+func (l monitoredLog) StoreLogs(es []*raft.Log) error {
+	return l.stalls.do(func() error { return l.LogStore.StoreLogs(es) })
+}
+
+func (l monitoredLog) DeleteRange(first, last uint64) error {
+	if first == 0 { // Raft cuts a log that dropReplaced has emptied
+		return nil
+	}
+	return l.stalls.do(func() error { return l.LogStore.DeleteRange(first, last) })
+}
+
+// GetLog stops the process if an entry exists but cannot be read. Otherwise Raft would stay the leader while
+// sending nothing to its followers.
+func (l monitoredLog) GetLog(index uint64, e *raft.Log) error {
+	err := l.LogStore.GetLog(index, e)
+	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
+		return l.stalls.do(func() error { return fmt.Errorf("read entry %d: %w", index, err) })
+	}
+	return err
+}
+
+type monitoredStable struct {
+	raft.StableStore
+	stalls *stallDetector
+}
+
+func (s monitoredStable) Set(key, value []byte) error {
+	return s.stalls.do(func() error { return s.StableStore.Set(key, value) })
+}
+
+func (s monitoredStable) SetUint64(key []byte, value uint64) error {
+	return s.stalls.do(func() error { return s.StableStore.SetUint64(key, value) })
+}
