@@ -1,8 +1,8 @@
-// Package balance spreads TCP connections over the nodes of a cluster, for places
-// where no other balancer is at hand, such as a compose file.
+// Package balance is a TCP load balancer for the nodes of a cluster, for setups that have no
+// other load balancer, such as Docker Compose.
 //
-// It looks into no connection: a client speaks with its node as if there were nothing
-// between them. A node that cannot be reached is left out until it can be again.
+// It forwards bytes without inspecting them, so it is transparent to clients. It skips an
+// unreachable node until the node is reachable again.
 package balance
 
 import (
@@ -20,11 +20,11 @@ import (
 
 const (
 	dialTimeout = time.Second
-	// resting is how long a node that could not be reached is not tried again, unless no other is left.
-	resting = 2 * time.Second
-	// silence is how long what was sent may stay unacknowledged, and how long an idle
-	// connection may go on to a node that is not there any more.
-	silence = 10 * time.Second
+	// retryDelay is how long an unreachable node is skipped, unless no other node is left.
+	retryDelay = 2 * time.Second
+	// deadPeerTimeout is how long sent data may stay unacknowledged, and how long an idle
+	// connection to a dead peer stays open.
+	deadPeerTimeout = 10 * time.Second
 	// acceptPause is how long no client is let in after one could not be.
 	acceptPause = 100 * time.Millisecond
 )
@@ -39,16 +39,16 @@ type Config struct {
 
 // Balancer hands each connection to the node that has the fewest.
 type Balancer struct {
-	cfg    Config
-	places chan struct{} // one for each connection
-	mu     sync.Mutex
-	nodes  []node
+	cfg   Config
+	slots chan struct{} // one for each connection
+	mu    sync.Mutex
+	nodes []node
 }
 
 type node struct {
 	address string
 	open    int       // connections
-	restsTo time.Time // not tried before, if another can be
+	retryAt time.Time // not tried before, if another can be
 }
 
 // New makes a Balancer.
@@ -62,7 +62,7 @@ func New(cfg Config) (*Balancer, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
-	b := &Balancer{cfg: cfg, places: make(chan struct{}, cmp.Or(cfg.Most, 50_000))}
+	b := &Balancer{cfg: cfg, slots: make(chan struct{}, cmp.Or(cfg.Most, 50_000))}
 	for _, address := range cfg.Nodes {
 		b.nodes = append(b.nodes, node{address: address})
 	}
@@ -79,7 +79,7 @@ func (b *Balancer) Run(ctx context.Context, ln net.Listener) error {
 	context.AfterFunc(ctx, func() { ln.Close() })
 	for {
 		select {
-		case b.places <- struct{}{}:
+		case b.slots <- struct{}{}:
 		case <-ctx.Done():
 			return nil
 		}
@@ -90,7 +90,7 @@ func (b *Balancer) Run(ctx context.Context, ln net.Listener) error {
 		case errors.Is(err, net.ErrClosed):
 			return fmt.Errorf("accept on %s: %w", ln.Addr(), err)
 		case err != nil: // out of file descriptors, perhaps: those who are here go on
-			<-b.places
+			<-b.slots
 			b.cfg.Logger.Warn("cannot accept a client connection", "error", err)
 			select {
 			case <-time.After(acceptPause):
@@ -99,7 +99,7 @@ func (b *Balancer) Run(ctx context.Context, ln net.Listener) error {
 			continue
 		}
 		open.Go(func() {
-			defer func() { <-b.places }()
+			defer func() { <-b.slots }()
 			b.serve(ctx, client)
 		})
 	}
@@ -117,7 +117,7 @@ func (b *Balancer) serve(ctx context.Context, client net.Conn) {
 	stop := context.AfterFunc(ctx, func() { client.Close(); server.Close() })
 	defer stop()
 	for _, c := range []net.Conn{client, server} {
-		noticeSilence(c)
+		detectDeadPeer(c)
 	}
 	var both sync.WaitGroup
 	both.Go(func() { forward(server, client) })
@@ -151,7 +151,7 @@ func (b *Balancer) choose(tried []bool) int {
 	now := time.Now()
 	for i, n := range b.nodes {
 		load := n.open
-		if now.Before(n.restsTo) {
+		if now.Before(n.retryAt) {
 			load += math.MaxInt32
 		}
 		if !tried[i] && load < least {
@@ -166,7 +166,7 @@ func (b *Balancer) failed(i int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.nodes[i].open--
-	b.nodes[i].restsTo = time.Now().Add(resting)
+	b.nodes[i].retryAt = time.Now().Add(retryDelay)
 }
 
 func (b *Balancer) ended(i int) {

@@ -1,11 +1,10 @@
-// Package conf reads the grammar of rabbitmq.conf, and knows its keys.
+// Package conf parses the rabbitmq.conf format and knows RabbitMQ's keys.
 //
-// A file has one setting a line, "key.sub = value". What follows a # is a comment; a value
-// that has one, or spaces at its ends, stands in single quotes, and one of several lines
-// between three of them. "include conf.d/*.conf" stands for other files. $(NAME) in a
-// value is that of another key, or of the environment, and a value that is $(<file) is
-// what the file holds.
+// A file has one setting per line, in the form "key.sub = value". A # starts a comment. A value
+// that contains # or has leading or trailing spaces is enclosed in single quotes, and a multiline
+// value in three single quotes. "include conf.d/*.conf" includes other files. $(NAME) in a value
+// expands to another key or an environment variable, and the value $(<file) is the file's contents.
 //
-// The package opens no file and reads no environment: Merge asks for them. Whatever a
-// file holds, Parse gives its settings or the line that is wrong.
+// The package opens no files and reads no environment variables itself; Merge gets them from its
+// Sources. For any input, Parse returns the valid settings and an error for each invalid line.
 package conf

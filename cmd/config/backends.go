@@ -28,8 +28,8 @@ func (s *Settings) backends() []Setting {
 	}
 }
 
-// service is the backend http.
-func (s *Settings) service() []Setting {
+// httpBackend returns the settings of the http backend.
+func (s *Settings) httpBackend() []Setting {
 	h, reach := &s.Node.Auth.HTTP, &s.Node.Auth.HTTPService
 	const there = "http://localhost:8000/auth/"
 	return []Setting{

@@ -26,7 +26,7 @@ func (s *Settings) Check() error {
 	s.warnOfTransientLimit()
 	errs := []error{cfg.Check(), s.reachSyslog(&syslog), s.checkDefinitions()}
 	// The default is relative to the working directory, which differs between a check and the server.
-	if s.told("data") || s.dataParent != "" {
+	if s.isSet("data") || s.dataParent != "" {
 		if err := writableDir(s.Node.DataDir); err != nil {
 			errs = append(errs, fmt.Errorf("data directory %s cannot be created or written: %w", s.Node.DataDir, err))
 		}

@@ -23,9 +23,9 @@ func (s *Settings) locate() error {
 		if err != nil {
 			return fmt.Errorf("the node name is not set, and the host name is unavailable: %w; set the name with --name", err)
 		}
-		s.follow("name", host)
+		s.deriveDefault("name", host)
 	}
-	s.follow("data", filepath.Join(cmp.Or(s.dataParent, "data"), c.Name))
+	s.deriveDefault("data", filepath.Join(cmp.Or(s.dataParent, "data"), c.Name))
 	if slices.ContainsFunc(s.table, func(row *Setting) bool { return row.Flag == "name" && row.encrypted }) {
 		s.conceal("data")
 	}
@@ -40,8 +40,8 @@ func (s *Settings) complete(from conf.Sources) error {
 	if c.Secret != "" {
 		host = ""
 	}
-	s.follow("gossip", host+":"+gossipPort)
-	s.follow("peer", host+":7947")
+	s.deriveDefault("gossip", host+":"+gossipPort)
+	s.deriveDefault("peer", host+":7947")
 	s.placeLog()
 	if s.definitions != "" {
 		c.Definitions, s.definitionsFrom = readDefinitions(s.definitions, s.definitionsTLS, from), from
@@ -119,7 +119,7 @@ func (s *Settings) reachSyslog(to *logs.Syslog) (err error) {
 func (s *Settings) passwordRule() (err error) {
 	rule := &s.Node.Auth.Passwords
 	switch {
-	case rule.By == auth.AcceptEverything && (s.told("password-min-length") || s.told("password-regexp")):
+	case rule.By == auth.AcceptEverything && (s.isSet("password-min-length") || s.isSet("password-regexp")):
 		s.warn("the minimum length and the pattern for passwords have no effect unless you also set credential_validator.validation_backend or --password-rule")
 	case rule.By == auth.PasswordPattern && s.passwordRegexp != "":
 		if rule.Pattern, err = pattern.Compile(s.passwordRegexp); err != nil {
@@ -129,13 +129,13 @@ func (s *Settings) passwordRule() (err error) {
 	return nil
 }
 
-// told says whether somebody gave a setting a value.
-func (s *Settings) told(flag string) bool {
+// isSet reports whether the operator has set the setting with this flag.
+func (s *Settings) isSet(flag string) bool {
 	return slices.ContainsFunc(s.table, func(row *Setting) bool { return row.Flag == flag && row.source != "default" })
 }
 
-// follow sets a text that nobody gave.
-func (s *Settings) follow(flag, text string) {
+// deriveDefault sets a text setting that is still empty to a value derived from other settings.
+func (s *Settings) deriveDefault(flag, text string) {
 	for _, row := range s.table {
 		if v, ok := row.Value.(*value[string]); ok && row.Flag == flag && v.text == "" {
 			*v.to, v.text = text, text

@@ -41,7 +41,7 @@ func (s *Settings) discovers() error {
 	switch {
 	case s.discovery.Key == "":
 		return nil
-	case !s.told("expect"):
+	case !s.isSet("expect"):
 		lacks = "cluster_formation.target_cluster_size_hint; set it to the number of nodes that form the cluster, or each node will form its own cluster"
 	case s.Node.Expect > 1 && len(s.Node.Seeds) == 0:
 		lacks = "seeds to find the other nodes; set seeds to an address such as rabbitmq-headless:" + gossipPort
@@ -54,7 +54,7 @@ func (s *Settings) discovers() error {
 // joins lets a node that knows of others, and not how many begin a cluster, only ever join theirs: one
 // that cannot reach them at its start would begin a cluster of its own, and stay apart.
 func (s *Settings) joins() {
-	if len(s.Node.Seeds) > 0 && !s.told("expect") {
+	if len(s.Node.Seeds) > 0 && !s.isSet("expect") {
 		s.Node.Expect = 0
 	}
 }

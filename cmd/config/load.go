@@ -57,10 +57,10 @@ func (s *Settings) readFiles(from conf.Sources) (lines []conf.Setting, err error
 // fromFiles sets rows by lines of files, and says of each key that nothing here is told by it.
 func (s *Settings) fromFiles(rows table, lines []conf.Setting) error {
 	settings, err := s.decrypt(lines)
-	settings = slices.DeleteFunc(settings, s.passOver)
+	settings = slices.DeleteFunc(settings, s.skipUnsupported)
 	errs := []error{err}
 	for _, line := range settings {
-		errs = append(errs, s.look(line))
+		errs = append(errs, s.checkKey(line))
 	}
 	s.discovery = discovery(settings)
 	return errors.Join(append(errs, rows.apply(settings))...)

@@ -22,7 +22,7 @@ func (s *Settings) signIn() []Setting {
 			Meaning: "Public URL of the management UI, such as https://rabbit.example.com/. The identity provider redirects users to it after login. " +
 				"Set it if a proxy rewrites the Host header, or if a proxy terminates TLS and you use a client secret (default: taken from the browser's request)."},
 	}, login, []Setting{
-		{Keys: keysIn(loginServers, append(onlyOfLogin(new(place)), login...)), Secret: true, Read: lines, Value: parsed(&s.logins, "lines", listed),
+		{Keys: keysIn(loginServers, append(onlyOfLogin(new(loginOption)), login...)), Secret: true, Read: lines, Value: parsed(&s.logins, "lines", listed),
 			Meaning: "Login settings for each resource server in auth_oauth2.resource_servers. " +
 				"Users choose a resource server on the login page. label is its display name, and disabled hides it. Omitted keys inherit the corresponding management.oauth_* setting."},
 	})
@@ -47,14 +47,14 @@ func logIn(in *oauth2.SignInConfig) []Setting {
 	}
 }
 
-// place is one of several where people may log in.
-type place struct {
+// loginOption is one of the choices on the login page.
+type loginOption struct {
 	oauth2.SignInConfig
 	disabled bool
 }
 
 // onlyOfLogin is what is said of single ones alone.
-func onlyOfLogin(p *place) []Setting {
+func onlyOfLogin(p *loginOption) []Setting {
 	return []Setting{{Keys: "management.id", Value: text(&p.Server)}, {Keys: "management.label", Value: text(&p.Label)}, {Keys: "management.disabled", Value: boolean(&p.disabled)}}
 }
 
@@ -72,16 +72,16 @@ func (s *Settings) completeSignIn() error {
 	}
 	tokens := &s.Node.Auth.OAuth2
 	var errs []error
-	var places []place
+	var places []loginOption
 	for _, one := range entries(loginServers, s.logins) {
-		p := place{SignInConfig: s.login}
+		p := loginOption{SignInConfig: s.login}
 		p.Server = one.name
-		errs = append(errs, one.tell(append(onlyOfLogin(&p), logIn(&p.SignInConfig)...)))
+		errs = append(errs, one.apply(append(onlyOfLogin(&p), logIn(&p.SignInConfig)...)))
 		places = append(places, p)
 	}
 	for _, server := range tokens.Servers {
-		if !slices.ContainsFunc(places, func(p place) bool { return p.Server == server.ID }) {
-			p := place{SignInConfig: s.login}
+		if !slices.ContainsFunc(places, func(p loginOption) bool { return p.Server == server.ID }) {
+			p := loginOption{SignInConfig: s.login}
 			p.Server = server.ID
 			places = append(places, p)
 		}

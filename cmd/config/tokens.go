@@ -191,18 +191,18 @@ func (s *Settings) completeTokens(from conf.Sources) error {
 	add("", "auth_oauth2.", &s.provider)
 	for _, one := range entries(tokenProviders, s.providers) {
 		p := new(tokenProvider)
-		errs = append(errs, one.tell(p.rows()))
+		errs = append(errs, one.apply(p.rows()))
 		add(one.name, one.folder, p)
 	}
-	s.server.NoScopePrefix = s.server.ScopePrefix == "" && s.told("oauth2-scope-prefix")
+	s.server.NoScopePrefix = s.server.ScopePrefix == "" && s.isSet("oauth2-scope-prefix")
 	if s.server.ID != "" {
 		auth.OAuth2.Servers = append(auth.OAuth2.Servers, s.server)
 	}
 	for _, one := range entries(tokenServers, s.servers) {
 		server := s.server
 		server.ID = one.name
-		errs = append(errs, one.tell(append(onlyOfServer(&server), tokenServer(&server)...)))
-		server.NoScopePrefix = server.ScopePrefix == "" && (s.told("oauth2-scope-prefix") || slices.ContainsFunc(one.says, isScopePrefix))
+		errs = append(errs, one.apply(append(onlyOfServer(&server), tokenServer(&server)...)))
+		server.NoScopePrefix = server.ScopePrefix == "" && (s.isSet("oauth2-scope-prefix") || slices.ContainsFunc(one.lines, isScopePrefix))
 		auth.OAuth2.Servers = append(slices.DeleteFunc(auth.OAuth2.Servers, func(o oauth2.Server) bool { return o.ID == server.ID }), server)
 	}
 	return errors.Join(errs...)

@@ -100,23 +100,24 @@ func binarySize[T integer](to *T) *value[T] {
 	return v
 }
 
-// forEver is as long as it takes: files have years in milliseconds, and more than time can count.
-const forEver = 100 * 365 * 24 * time.Hour
+// forever stands for an unlimited duration. It also caps values, because files can hold more milliseconds than a
+// time.Duration can.
+const forever = 100 * 365 * 24 * time.Hour
 
 // duration reads one as in 30s or 7d; a bare number counts in unit, as RabbitMQ's does.
 func duration(to *time.Duration, unit time.Duration) *value[time.Duration] {
 	return &value[time.Duration]{to: to, kind: "time", parse: func(s string) (time.Duration, error) {
 		if s == infinity {
-			return forEver, nil
+			return forever, nil
 		}
 		if n, err := strconv.ParseUint(s, 10, 64); err == nil {
-			return time.Duration(min(n, uint64(forEver/unit))) * unit, nil
+			return time.Duration(min(n, uint64(forever/unit))) * unit, nil
 		}
 		d, err := parseTime(s)
 		if err != nil || d < 0 {
 			return 0, fmt.Errorf("%q is not a valid duration; use a value such as 30s, 10m or 7d", s)
 		}
-		return min(d, forEver), nil
+		return min(d, forever), nil
 	}}
 }
 

@@ -19,14 +19,14 @@ import (
 func (s *Settings) vhosts() []Setting {
 	v := &s.Node.NewVHosts
 	return []Setting{
-		{Keys: "default_limits.vhosts.$.pattern default_limits.vhosts.$.max_connections default_limits.vhosts.$.max_queues", Read: lines, Value: things(&v.Limits, limitsOf),
+		{Keys: "default_limits.vhosts.$.pattern default_limits.vhosts.$.max_connections default_limits.vhosts.$.max_queues", Read: lines, Value: keyGroups(&v.Limits, limitsOf),
 			Meaning: "Limits for new virtual hosts whose names match the pattern. The first matching entry applies."},
 		{Keys: "default_policies.operator.$.vhost_pattern default_policies.operator.$.queue_pattern default_policies.operator.$.apply_to " +
 			"default_policies.operator.$.expires default_policies.operator.$.message_ttl default_policies.operator.$.max_length " +
-			"default_policies.operator.$.max_length_bytes default_policies.operator.$.delivery_limit", Read: lines, Value: things(&v.Policies, policyOf),
+			"default_policies.operator.$.max_length_bytes default_policies.operator.$.delivery_limit", Read: lines, Value: keyGroups(&v.Policies, policyOf),
 			Meaning: "Operator policies added to new virtual hosts whose names match vhost_pattern."},
 		{Keys: "default_users.$.vhost_pattern default_users.$.password default_users.$.tags default_users.$.configure default_users.$.write default_users.$.read",
-			Secret: true, Read: lines, Value: things(&v.Users, userOf),
+			Secret: true, Read: lines, Value: keyGroups(&v.Users, userOf),
 			Meaning: "Users that get permissions in new virtual hosts whose names match vhost_pattern. A user that does not exist is created."},
 	}
 }
@@ -40,20 +40,20 @@ func lines(found []conf.Setting) string {
 	return strings.Join(text, "\n")
 }
 
-// thing is what several settings say of one name.
-type thing struct {
-	name string
-	says map[string]string // by the last word of the key
+// keyGroup holds the values of the keys that share a name, such as default_users.<name>.*.
+type keyGroup struct {
+	name   string
+	values map[string]string // by the last word of the key
 }
 
-// things reads lines, each of whose keys ends with a name and a word.
-func things[T any](to *[]T, read func(thing) (T, error)) *value[[]T] {
+// keyGroups parses lines whose keys end in a name and a field, and converts each name's group with read.
+func keyGroups[T any](to *[]T, read func(keyGroup) (T, error)) *value[[]T] {
 	return &value[[]T]{to: to, kind: "lines", parse: func(text string) (list []T, err error) {
 		settings, err := conf.Parse("", []byte(text))
 		if err != nil {
 			return nil, err
 		}
-		var all []thing
+		var all []keyGroup
 		at := make(map[string]int)
 		for _, s := range settings {
 			words := conf.Words(s.Key)
@@ -61,9 +61,9 @@ func things[T any](to *[]T, read func(thing) (T, error)) *value[[]T] {
 			i, ok := at[name]
 			if !ok {
 				i = len(all)
-				at[name], all = i, append(all, thing{name, make(map[string]string)})
+				at[name], all = i, append(all, keyGroup{name, make(map[string]string)})
 			}
-			all[i].says[words[len(words)-1]] = s.Value
+			all[i].values[words[len(words)-1]] = s.Value
 		}
 		for _, t := range all {
 			one, err := read(t)
@@ -77,28 +77,28 @@ func things[T any](to *[]T, read func(thing) (T, error)) *value[[]T] {
 }
 
 // pattern is an expression that it has; nil without.
-func (t thing) pattern(word string) (*pattern.Pattern, error) {
-	text, ok := t.says[word]
+func (t keyGroup) pattern(word string) (*pattern.Pattern, error) {
+	text, ok := t.values[word]
 	if !ok {
 		return nil, nil
 	}
 	return pattern.Compile(text)
 }
 
-func (t thing) or(word, otherwise string) string {
-	if text, ok := t.says[word]; ok {
+func (t keyGroup) or(word, otherwise string) string {
+	if text, ok := t.values[word]; ok {
 		return text
 	}
 	return otherwise
 }
 
-func limitsOf(t thing) (l node.VHostLimits, err error) {
+func limitsOf(t keyGroup) (l node.VHostLimits, err error) {
 	if l.VHosts, err = t.pattern("pattern"); err != nil {
 		return l, err
 	}
 	l.Limits = make(map[string]int64)
 	for _, word := range []string{"max_connections", "max_queues"} {
-		text, ok := t.says[word]
+		text, ok := t.values[word]
 		if !ok {
 			continue
 		}
@@ -109,15 +109,15 @@ func limitsOf(t thing) (l node.VHostLimits, err error) {
 	return l, nil
 }
 
-func policyOf(t thing) (p node.VHostPolicy, err error) {
+func policyOf(t keyGroup) (p node.VHostPolicy, err error) {
 	if p.VHosts, err = t.pattern("vhost_pattern"); err != nil {
 		return p, err
 	}
 	p.Policy = policy.Policy{Name: t.name, Pattern: t.or("queue_pattern", ".*"), ApplyTo: policy.ApplyTo(t.or("apply_to", "all")), Definition: make(map[string]any)}
 	for word, unit := range map[string]func(string) (int64, error){
-		"expires": milliseconds, "message_ttl": milliseconds, "max_length": whole, "max_length_bytes": bytes, "delivery_limit": whole,
+		"expires": milliseconds, "message_ttl": milliseconds, "max_length": wholeNumber, "max_length_bytes": bytes, "delivery_limit": wholeNumber,
 	} {
-		text, ok := t.says[word]
+		text, ok := t.values[word]
 		if !ok {
 			continue
 		}
@@ -139,7 +139,7 @@ func milliseconds(text string) (int64, error) {
 	return d.Milliseconds(), err
 }
 
-func whole(text string) (n int64, err error) {
+func wholeNumber(text string) (n int64, err error) {
 	err = number(&n, 0).Set(text)
 	return n, err
 }
@@ -149,9 +149,9 @@ func bytes(text string) (n int64, err error) {
 	return n, err
 }
 
-func userOf(t thing) (u node.VHostUser, err error) {
+func userOf(t keyGroup) (u node.VHostUser, err error) {
 	u.VHosts, err = t.pattern("vhost_pattern")
 	u.Permission = auth.Permission{User: t.name, Configure: t.or("configure", ".*"), Write: t.or("write", ".*"), Read: t.or("read", ".*")}
-	u.Password, u.Tags = t.says["password"], split(t.says["tags"])
+	u.Password, u.Tags = t.values["password"], split(t.values["tags"])
 	return u, err
 }

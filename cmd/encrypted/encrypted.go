@@ -1,11 +1,12 @@
-// Package encrypted reads and writes the values of rabbitmq.conf that begin with "encrypted:".
+// Package encrypted reads and writes the rabbitmq.conf values that begin with "encrypted:".
 //
-// After that word stand, in Base64, 16 bytes of salt, the cipher's initialization vector, and an
-// Erlang term in its external format, padded as in PKCS #7 and encrypted with a key that PBKDF2
-// makes of passphrase and salt. The format is RabbitMQ's and has no checksum: a wrong key shows
-// only in that no term comes out.
+// The prefix is followed by Base64 of a 16-byte salt, the cipher's initialization vector and the
+// ciphertext. The plaintext is an Erlang term in the external term format, with PKCS #7 padding.
+// PBKDF2 derives the key from the passphrase and the salt. The format is RabbitMQ's and has no
+// checksum, so a wrong key is detected only because the result is not a valid term.
 //
-// The package knows no settings and no files. No input makes it panic, and no error repeats a secret.
+// The package knows nothing about settings or files. No input makes it panic, and no error
+// contains a secret.
 package encrypted
 
 import (

@@ -1,5 +1,5 @@
-// Package logs writes a node's log: structured lines, as text or JSON, to the console, to
-// a file that is rotated, to a syslog server, and to who publishes them. Levels change while it is in use.
+// Package logs writes a node's log as structured text or JSON. The outputs are the console, a
+// rotated file, a syslog server and the log exchange. Levels can change while the log is in use.
 package logs
 
 import (

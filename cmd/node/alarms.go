@@ -19,7 +19,7 @@ func (n *Node) assembleAlarms() (err error) {
 	n.alarms, err = alarm.New(alarm.Config{
 		Self: n.self.Node, Resources: n.resources(),
 		Watermark: n.cfg.Watermark, DiskFreeLimit: n.cfg.DiskFreeLimit, DiskNeeded: uint64(n.log.NeedsFor(int64(n.cfg.MaxMessageBytes))), MemoryLimit: n.cfg.MemoryLimit,
-		Tell: n.tellAlarms, Locate: n.storedAt, Logger: n.logger,
+		Tell: n.announceAlarms, Locate: n.storedAt, Logger: n.logger,
 	})
 	return err
 }
@@ -35,10 +35,10 @@ func (n *Node) usableMemory() uint64 {
 	return assumedMemory
 }
 
-// unfinishedBytes is the room of one connection for messages that it has sent a part of and for its transactions,
-// and that of all connections.
-// RabbitMQ has no bound: applications that send on many channels at once must not come to know this one.
-func (n *Node) unfinishedBytes() (one, all uint64) {
+// partialMessageLimits returns the memory limits for partially received messages and open transactions, per connection and
+// in total. RabbitMQ has no such limit, so the defaults must be high enough for applications that publish on many channels
+// at once.
+func (n *Node) partialMessageLimits() (one, all uint64) {
 	total := n.usableMemory()
 	if one = n.cfg.UnfinishedBytes; one == 0 {
 		one = max(min(total/32, 256<<20), 4*n.cfg.MaxMessageBytes)
@@ -50,20 +50,20 @@ func (n *Node) unfinishedBytes() (one, all uint64) {
 	return one, max(all, one)
 }
 
-// tellAlarms lets all know what this node is short of. While that is disk it leads
-// nothing, if others can: they take publishes as long as a majority has room.
-func (n *Node) tellAlarms(k alarm.Kind) {
+// announceAlarms sends this node's alarms to its peers. During a disk alarm, the node leads no group that another node can
+// lead, so publishing continues while a majority has free space.
+func (n *Node) announceAlarms(k alarm.Kind) {
 	told := uint32(k)
-	if n.refusal.is(ending) {
-		told |= ends
+	if n.ineligible.is(shuttingDown) {
+		told |= flagShuttingDown
 	}
 	n.announce(&told)
-	n.refuse(shortOfDisk, k&alarm.Disk != 0)
+	n.setIneligible(diskAlarm, k&alarm.Disk != 0)
 }
 
-// heardAlarms takes in what another node is short of, and whether it ends.
-func (n *Node) heardAlarms(serverID string, alarms uint32) {
-	n.endings.note(serverID, alarms&ends != 0)
+// onPeerAlarms records a peer's alarms, and whether the peer is shutting down.
+func (n *Node) onPeerAlarms(serverID string, alarms uint32) {
+	n.shutdowns.note(serverID, alarms&flagShuttingDown != 0)
 	n.disk.peers.Store(serverID, alarms)
 	n.alarms.Heard(serverID, alarm.Kind(alarms))
 }

@@ -103,7 +103,7 @@ func (n *Node) assemblePeers(peerAddr string) (err error) {
 		Superseded: func(reason string) { n.conns.Fence(reason) },
 		BindAddr:   n.cfg.Gossip, AdvertiseAddr: n.cfg.Advertise,
 		PeerAddr: peerAddr, AMQPAddr: n.clients.Addr().String(), Zone: n.cfg.Zone, Version: n.cfg.Version,
-		Seeds: n.course.seeds, Key: key, Transport: w.Gossip, Logger: n.logger,
+		Seeds: n.discovery.seeds, Key: key, Transport: w.Gossip, Logger: n.logger,
 	})
 	if err != nil {
 		return err
@@ -126,7 +126,7 @@ func (n *Node) assemblePeers(peerAddr string) (err error) {
 		return err
 	}
 	n.transports, err = peer.NewTransports(peer.TransportsConfig{
-		Identity: identity, Conns: n.conns, Lease: lease, Alarms: n.heardAlarms, SnapshotRate: n.cfg.SnapshotRate, Logger: n.logger,
+		Identity: identity, Conns: n.conns, Lease: lease, Alarms: n.onPeerAlarms, SnapshotRate: n.cfg.SnapshotRate, Logger: n.logger,
 		Comes: func(id uint64) bool {
 			g, known := n.meta.Group(id)
 			return known && g.Hosts(n.self.Node) && n.host.Comes(id)
@@ -148,8 +148,8 @@ func (n *Node) assembleMeta(peerAddr string) (err error) {
 			ID: n.self.Node, Name: n.cfg.Name, Zone: n.cfg.Zone, PeerAddr: peerAddr,
 			AMQPAddr: n.clients.Addr().String(), Version: n.cfg.Version, Epoch: n.self.Epoch,
 		},
-		Expect:    n.course.expect,
-		Seeded:    n.course.seeded,
+		Expect:    n.discovery.expect,
+		Seeded:    n.discovery.seeded,
 		Stores:    n.stores,
 		Transport: n.transports.Transport(metaGroup),
 		Conns:     n.conns,
@@ -215,13 +215,13 @@ func (n *Node) assembleQueues() (err error) {
 	})
 	n.routes = routing.NewTable(routing.Config{Local: n.definitions.Led, Random: rand.IntN})
 	ofQueues := n.logger.With("category", "queue")
-	n.letters = deadletter.New(deadletter.Config{
-		Routes: n.routes, Publisher: letterPublisher{n.edge}, Ready: n.meta.Ready(), Current: n.current, Level: n.meta.Level,
+	n.deadLetters = deadletter.New(deadletter.Config{
+		Routes: n.routes, Publisher: deadLetterPublisher{n.edge}, Ready: n.meta.Ready(), Current: n.current, Level: n.meta.Level,
 		Name: n.queueName, Logger: ofQueues,
 	})
 	n.leading = &cluster.Leading{
 		Self: n.self, Meta: n.meta, Edge: n.edge, Engines: n.engines, Liveness: n.liveness,
-		Unused: n.definitions.Unused, Expired: n.definitions.Expired, DeadLetter: n.countLetters(n.letters.DeadLetter),
+		Unused: n.definitions.Unused, Expired: n.definitions.Expired, DeadLetter: n.countDeadLetters(n.deadLetters.DeadLetter),
 		CountReturns: n.cfg.CountReturns, VHosts: &n.stats.VHosts, Logger: ofQueues,
 	}
 	if err := n.assembleTransient(); err != nil {
@@ -234,7 +234,7 @@ func (n *Node) assembleQueues() (err error) {
 		Snapshots: n.openSnapshots,
 		Transport: func(id uint64) group.Transport { return groupTransport{n.transports.Transport(id)} },
 		Lead:      n.lead,
-		Life:      n.life,
+		Life:      n.recoveryEpoch,
 		Queues:    n.queuesIn,
 		Resign:    n.engines.Resign,
 		Applied:   n.engines.Applied,
@@ -245,7 +245,7 @@ func (n *Node) assembleQueues() (err error) {
 		},
 		Forgot:         n.forgot,
 		Preferred:      n.wanted,
-		Yields:         n.yields,
+		Yields:         n.cannotLead,
 		SnapshotLimits: n.cfg.World.SnapshotLimits,
 		Logger:         n.logger,
 	})
@@ -306,7 +306,7 @@ func (n *Node) lead(ctx context.Context, g *group.Group, term uint64) {
 	}
 }
 
-func (n *Node) life(id uint64) group.Life {
+func (n *Node) recoveryEpoch(id uint64) group.Life {
 	g, _ := n.meta.Group(id)
 	return group.Life{Number: g.Life, Heir: g.Heir, Empty: g.Empty}
 }

@@ -51,7 +51,7 @@ func (n *Node) withClientLimits(to connection.Config) connection.Config {
 	to.MaxConnections, to.MaxChannels, to.MaxConsumers = c.MaxConnections, c.MaxChannels, c.MaxConsumers
 	to.MaxMessageBytes, to.Prefetch, to.ConsumerTimeout = c.MaxMessageBytes, c.Prefetch, c.ConsumerTimeout
 	to.DeliveryWindow, to.DeliveryBudget = c.DeliveryWindow, c.DeliveryBudget
-	to.AssemblyBytes, to.AssemblyTotal = n.unfinishedBytes()
+	to.AssemblyBytes, to.AssemblyTotal = n.partialMessageLimits()
 	return to
 }
 

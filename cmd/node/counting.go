@@ -21,12 +21,12 @@ func (n *Node) forgetCounters(changes []topology.Change) {
 	}
 }
 
-// letterTaker is leader.Config.DeadLetter.
-type letterTaker = func(ctx context.Context, s queue.Settings, d leader.Dead, done func(error))
+// deadLetterHandler is leader.Config.DeadLetter.
+type deadLetterHandler = func(ctx context.Context, s queue.Settings, d leader.Dead, done func(error))
 
-// countLetters counts the dead letters that go to next, and those that arrive. What
-// was delayed and goes on has not died, nor has what an operator moves.
-func (n *Node) countLetters(next letterTaker) letterTaker {
+// countDeadLetters wraps next to count dead-lettered messages and their arrivals. Delayed messages that are forwarded, and
+// messages that an operator moves, are not counted.
+func (n *Node) countDeadLetters(next deadLetterHandler) deadLetterHandler {
 	return func(ctx context.Context, s queue.Settings, d leader.Dead, done func(error)) {
 		if s.Delays != "" || d.To != nil {
 			next(ctx, s, d, done)

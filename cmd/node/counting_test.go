@@ -22,7 +22,7 @@ func TestOnlyDeathsAreCounted(t *testing.T) {
 	} {
 		n := &Node{}
 		arrived := false
-		take := n.countLetters(func(_ context.Context, _ queue.Settings, _ leader.Dead, done func(error)) { done(nil) })
+		take := n.countDeadLetters(func(_ context.Context, _ queue.Settings, _ leader.Dead, done func(error)) { done(nil) })
 		take(t.Context(), c.s, c.d, func(error) { arrived = true })
 		if got := n.stats.DeadLetters(stats.Classic, stats.AtLeastOnce, stats.Arrived); got != c.want || !arrived {
 			t.Errorf("%s: %d were counted, want %d", name, got, c.want)

@@ -118,7 +118,7 @@ func (n *Node) importDefinitions(ctx context.Context) error {
 	if files, err = decodeDefinitions(files); err != nil {
 		return err
 	}
-	if err := n.somewhere(ctx, files); err != nil {
+	if err := n.ensureVHost(ctx, files); err != nil {
 		return err
 	}
 	again := n.meta.Imported() != "" // an import that broke off is done as a whole
@@ -129,9 +129,9 @@ func (n *Node) importDefinitions(ctx context.Context) error {
 	return n.meta.SetImported(ctx, digest)
 }
 
-// somewhere makes the first virtual host if there is none, and the definitions bring none:
-// RabbitMQ would refuse them, or have none that clients can use.
-func (n *Node) somewhere(ctx context.Context, files []Definitions) error {
+// ensureVHost creates the default virtual host if neither the cluster nor the definitions have a virtual host. RabbitMQ
+// would refuse such definitions, or have no virtual host that clients can use.
+func (n *Node) ensureVHost(ctx context.Context, files []Definitions) error {
 	for _, f := range files {
 		var brings struct {
 			VHosts []json.RawMessage `json:"vhosts"`

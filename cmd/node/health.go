@@ -32,7 +32,7 @@ func (n *Node) health() management.Health {
 
 // inService tells whether clients are let in.
 func (n *Node) inService() bool {
-	return n.ready.Load() && !n.refusal.is(maintenance) && !n.refusal.is(ending)
+	return n.ready.Load() && !n.ineligible.is(maintenance) && !n.ineligible.is(shuttingDown)
 }
 
 // metadataAtEdge tells whether the meta group would lose its majority without this node.

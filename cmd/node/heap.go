@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	stirBytes = 256 << 20 // of the idle heap at most, from its beginning
-	stirPiece = 32 << 10  // has pages of its own, and fits between most that are in use
+	touchBytes = 256 << 20 // of the idle heap at most, from its beginning
+	touchPiece = 32 << 10  // has pages of its own, and fits between most that are in use
 )
 
 // releaseHeap gives all of the heap that is not in use back to the system.
@@ -18,9 +18,9 @@ const (
 // So the idle heap is allocated once and freed again. It is not written to, and does not become resident.
 func releaseHeap() {
 	runtime.GC() // what a sync.Pool keeps outlives one collection
-	pieces := make([]strings.Builder, min(roomyHeap(), stirBytes)/stirPiece)
+	pieces := make([]strings.Builder, min(roomyHeap(), touchBytes)/touchPiece)
 	for i := range pieces {
-		pieces[i].Grow(stirPiece) // unlike make, it clears nothing
+		pieces[i].Grow(touchPiece) // unlike make, it clears nothing
 	}
 	runtime.KeepAlive(pieces)
 	debug.FreeOSMemory()

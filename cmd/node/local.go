@@ -112,7 +112,7 @@ func (l local) Node() (management.Node, []uint64) {
 		MemUsed: s.MemoryUsed, MemLimit: s.MemoryLimit, MemTotal: s.MemoryTotal, MemWatermark: s.Watermark.String(), MemAlarm: s.Alarms&alarm.Memory != 0,
 		DiskFree: s.DiskFree, DiskTotal: s.DiskTotal, DiskFreeLimit: s.DiskFreeLimit, DiskFreeAlarm: s.Alarms&alarm.Disk != 0,
 		RatesMode: "basic", Version: n.cfg.Version, DataDir: n.cfg.DataDir, DBDir: n.cfg.DataDir,
-		Connections: clients, Listeners: n.listeners(), Contexts: n.contexts(), BeingDrained: n.refusal.is(maintenance),
+		Connections: clients, Listeners: n.listeners(), Contexts: n.contexts(), BeingDrained: n.ineligible.is(maintenance),
 		OS: runtime.GOOS, MemStrategy: "rss", ConfigFiles: n.cfg.ConfigFiles, LogFiles: n.logPlaces(),
 	}, row
 }

@@ -14,9 +14,9 @@ const (
 	maintenanceText = "Node was put into maintenance mode"
 	// maintenanceEvery is how often a drained node looks whether it leads or serves anything.
 	maintenanceEvery = time.Second
-	// handOverTime bounds how long a node that stops, or is drained, waits for others to
+	// transferTimeout bounds how long a node that stops, or is drained, waits for others to
 	// take over what it leads.
-	handOverTime = 5 * time.Second
+	transferTimeout = 5 * time.Second
 )
 
 // Drain puts the node into maintenance: it lets its clients go and no others in, leads
@@ -27,8 +27,8 @@ func (n *Node) Drain(ctx context.Context) error {
 	if err := n.meta.Maintain(ctx, true); err != nil {
 		return err
 	}
-	n.refuse(maintenance, true)
-	err := n.shutDoors()
+	n.setIneligible(maintenance, true)
+	err := n.suspendListeners()
 	n.withdraw(ctx)
 	n.logger.Info("node is in maintenance mode and can be shut down or upgraded")
 	return err
@@ -45,7 +45,7 @@ func (n *Node) Maintain(ctx context.Context, drained bool) error {
 // Revive takes the node out of maintenance.
 func (n *Node) Revive(ctx context.Context) error {
 	n.logger.Info("this node is being revived from maintenance (drain) mode")
-	n.refuse(maintenance, false)
+	n.setIneligible(maintenance, false)
 	if n.unimported.Load() { // before clients come, and when queues can be placed here
 		if err := n.meta.Maintain(ctx, false); err != nil {
 			return err
@@ -55,10 +55,10 @@ func (n *Node) Revive(ctx context.Context) error {
 		}
 		n.unimported.Store(false)
 	}
-	return errors.Join(n.openDoors(), n.meta.Maintain(ctx, false))
+	return errors.Join(n.resumeListeners(), n.meta.Maintain(ctx, false))
 }
 
-func (n *Node) openDoors() error {
+func (n *Node) resumeListeners() error {
 	err := n.clients.Open()
 	if n.clientsTLS != nil {
 		err = errors.Join(err, n.clientsTLS.Open())
@@ -66,7 +66,7 @@ func (n *Node) openDoors() error {
 	return err
 }
 
-func (n *Node) shutDoors() error {
+func (n *Node) suspendListeners() error {
 	err := n.clients.Shut()
 	if n.clientsTLS != nil {
 		err = errors.Join(err, n.clientsTLS.Shut())
@@ -85,27 +85,27 @@ func (n *Node) withdraw(ctx context.Context) {
 	if closed > 0 {
 		n.logger.Warn("closed client connections for maintenance", "count", closed)
 	}
-	n.handOver(ctx).tell(n.logger, slog.LevelWarn)
+	n.transferLeadership(ctx).report(n.logger, slog.LevelWarn)
 }
 
-// leftover is what nobody has taken over.
-type leftover struct {
+// untransferred is the leadership that could not be transferred.
+type untransferred struct {
 	groups int
 	meta   error
 }
 
-// handOver gives all leaderships to others, as far as there are others. Raft does not respond while
-// the disk is stalled, so handOver then returns at once and leaves the work to watchDisk.
-func (n *Node) handOver(ctx context.Context) leftover {
-	ctx, cancel := context.WithTimeout(ctx, handOverTime)
+// transferLeadership transfers all leadership to other nodes, if there are any. Raft does not respond while the disk is
+// stalled, so it then returns at once and leaves the work to watchDisk.
+func (n *Node) transferLeadership(ctx context.Context) untransferred {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	if n.disk.stalled() {
-		return leftover{}
+		return untransferred{}
 	}
-	done := make(chan leftover, 1)
+	done := make(chan untransferred, 1)
 	go func() {
 		groups := n.host.HandOver(ctx)
-		done <- leftover{groups, n.meta.HandOver()}
+		done <- untransferred{groups, n.meta.HandOver()}
 	}()
 	for check := time.Tick(stallCheck); !n.disk.stalled(); {
 		select {
@@ -114,10 +114,10 @@ func (n *Node) handOver(ctx context.Context) leftover {
 		case <-check:
 		}
 	}
-	return leftover{}
+	return untransferred{}
 }
 
-func (l leftover) tell(logger *slog.Logger, level slog.Level) {
+func (l untransferred) report(logger *slog.Logger, level slog.Level) {
 	if l.groups > 0 {
 		logger.Log(context.Background(), level, "leadership of some queue groups could not be transferred to another node", "count", l.groups)
 	}
@@ -139,9 +139,9 @@ func (n *Node) maintain(ctx context.Context) error {
 			return nil
 		}
 		switch {
-		case n.refusal.is(maintenance):
+		case n.ineligible.is(maintenance):
 			n.withdraw(ctx)
-		case n.refusal.is(shortOfDisk):
+		case n.ineligible.is(diskAlarm):
 			n.moveOff(ctx)
 		}
 	}
@@ -150,7 +150,7 @@ func (n *Node) maintain(ctx context.Context) error {
 // moveOff gives to others what is led here while this node is short of disk. The meta
 // group may stay: what it writes is little.
 func (n *Node) moveOff(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, handOverTime)
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	n.host.HandOver(ctx) // what is left is tried again, and its publishers wait
 }
@@ -159,14 +159,14 @@ func (n *Node) moveOff(ctx context.Context) {
 // preferred leads nothing.
 func (n *Node) wanted(group uint64) string {
 	g, _ := n.meta.Group(group)
-	if _, known := n.meta.Node(g.Preferred); !known || n.yields(g.Preferred) {
+	if _, known := n.meta.Node(g.Preferred); !known || n.cannotLead(g.Preferred) {
 		return ""
 	}
 	return g.Preferred
 }
 
-// yields tells whether a node is known to take no leadership now.
-func (n *Node) yields(serverID string) bool {
+// cannotLead reports whether a node is known to be ineligible for leadership.
+func (n *Node) cannotLead(serverID string) bool {
 	node, _ := n.meta.Node(serverID)
 	return node.Drained || n.alarms.Short(serverID)&alarm.Disk != 0 || n.disk.peerHas(serverID, flagDiskStalled|flagDiskRecovering)
 }

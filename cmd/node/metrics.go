@@ -39,11 +39,11 @@ func (n *Node) startMetrics(p *parts) error {
 			n.meta.View(func(t *topology.Topology) { cluster = t.ClusterName(cluster) })
 			return metrics.Identity{Node: n.cfg.Name, Cluster: cluster, ClusterID: n.clusterID(), Version: n.cfg.Version, RabbitMQVersion: n.cfg.ProductVersion}
 		},
-		Node:   n.figures,
+		Node:   n.nodeMetrics,
 		Stats:  &n.stats,
 		Health: metrics.Health{Live: p.failure, Ready: n.Readiness, Started: n.hasStarted},
 		Queues: n.queuesLed, Heads: n.recorder.Heads, View: n.meta.View,
-		Connections: n.connectionFigures, Channels: n.channelFigures, Attempts: &n.attempts,
+		Connections: n.connectionMetrics, Channels: n.channelMetrics, Attempts: &n.attempts,
 		Replication: func(f *metrics.Families) { replication.Add(f); n.disk.addMetrics(f); n.addTransientMetrics(f) },
 		Path:        n.cfg.MetricsPath, PerObject: n.cfg.MetricsPerObject,
 		Logger: n.logger,
@@ -78,9 +78,9 @@ func (n *Node) Readiness() error {
 	switch {
 	case !n.ready.Load():
 		return errStarting
-	case n.refusal.is(ending):
+	case n.ineligible.is(shuttingDown):
 		return errStopping
-	case n.refusal.is(maintenance):
+	case n.ineligible.is(maintenance):
 		return errDrained
 	case n.disk.stalled():
 		return errDiskStalled
@@ -107,8 +107,8 @@ func (n *Node) hasCaughtUp() bool {
 	return true
 }
 
-// figures costs the same however many queues there are.
-func (n *Node) figures() metrics.Node {
+// nodeMetrics returns the node's metrics. Its cost does not depend on the number of queues.
+func (n *Node) nodeMetrics() metrics.Node {
 	s, l := n.alarms.Status(), n.log.Stats()
 	f := metrics.Node{
 		Started: n.started, MemoryUsed: s.MemoryUsed, MemoryLimit: s.MemoryLimit, DiskFree: s.DiskFree, DiskFreeLimit: s.DiskFreeLimit,
@@ -181,14 +181,14 @@ func (n *Node) queuesLed(ctx context.Context) (list []metrics.Queue) {
 	return list
 }
 
-func (n *Node) connectionFigures() (list []metrics.Connection) {
+func (n *Node) connectionMetrics() (list []metrics.Connection) {
 	for _, i := range n.openConnections("") {
 		list = append(list, metrics.Connection{Name: i.Name, VHost: i.VHost, Reads: i.Reads, Writes: i.Writes, Channels: i.Channels})
 	}
 	return list
 }
 
-func (n *Node) channelFigures() (list []metrics.Channel) {
+func (n *Node) channelMetrics() (list []metrics.Channel) {
 	l := n.listener.Load()
 	if l == nil {
 		return nil

@@ -1,5 +1,5 @@
-// Package node makes a node of its parts, starts them in order, and stops them
-// in reverse. It is the only place that knows all of them.
+// Package node assembles a node from its components, starts them in order, and stops them in
+// reverse order. It is the only package that knows all of the components.
 package node
 
 import (
@@ -47,7 +47,7 @@ type Node struct {
 
 	keys       *security.Keys // nil without a secret
 	folder     Identity
-	course     course
+	discovery  discoveryPlan
 	log        *log.Log
 	stores     meta.Stores
 	stable     Stable
@@ -66,7 +66,7 @@ type Node struct {
 	transient   *transient.Log
 	spiller     *transient.Spiller
 	routes      *routing.Table
-	letters     *deadletter.Router
+	deadLetters *deadletter.Router
 	checker     *auth.Checker
 	apiChecker  *auth.Checker // for the HTTP API
 	attempts    auth.Attempts
@@ -90,15 +90,15 @@ type Node struct {
 	closers    []io.Closer // in the order they were opened
 	ready      atomic.Bool
 	caughtUp   atomic.Bool // see hasCaughtUp
-	refusal    refusal
+	ineligible ineligibility
 	disk       diskHealth
-	endings    endings
+	shutdowns  peerShutdowns
 
-	renewing   sync.Mutex              // held while an order to begin anew is looked at; nobody waits for it
-	renewal    atomic.Pointer[renewal] // nil until one is accepted
-	renewed    bool                    // this start follows one
-	stopped    atomic.Bool             // by an order: it does not start again
-	unimported atomic.Bool             // see holdBack
+	resetMu      sync.Mutex                   // held while a reset or join command is checked; taken only with TryLock
+	pendingReset atomic.Pointer[pendingReset] // nil until one is accepted
+	afterReset   bool                         // this start follows a reset or join
+	stopped      atomic.Bool                  // by an order: it does not start again
+	unimported   atomic.Bool                  // see stayInMaintenance
 }
 
 // Run runs a node until ctx ends or a part of it fails. A node that is reset, or told to join
@@ -110,8 +110,8 @@ func Run(ctx context.Context, cfg Config) error {
 	_, files := openFiles()
 	cfg = cfg.withDefaults().withinFiles(files)
 	for renewed := false; ; renewed = true {
-		n := &Node{cfg: cfg, logger: cfg.Logger, started: time.Now(), renewed: renewed}
-		if err := n.run(ctx); err != nil || n.renewal.Load() == nil || n.stopped.Load() || ctx.Err() != nil {
+		n := &Node{cfg: cfg, logger: cfg.Logger, started: time.Now(), afterReset: renewed}
+		if err := n.run(ctx); err != nil || n.pendingReset.Load() == nil || n.stopped.Load() || ctx.Err() != nil {
 			return err
 		}
 		n.logger.Info("restarting the node")
@@ -124,7 +124,7 @@ func (n *Node) run(ctx context.Context) error {
 	defer n.halt()
 	peers, err := n.open()
 	if err != nil {
-		return errors.Join(n.advised(err), n.close())
+		return errors.Join(n.withRecoveryAdvice(err), n.close())
 	}
 	p := newParts(n.logger)
 	err = n.start(ctx, p, peers)
@@ -139,22 +139,22 @@ func (n *Node) run(ctx context.Context) error {
 		// Something that the node cannot be without has failed, the disk perhaps:
 		// nothing is waited for, and what was not confirmed stays unconfirmed.
 		go p.stopAll(n.cfg.StopTimeout)
-		return n.advised(err)
+		return n.withRecoveryAdvice(err)
 	}
 	stopping := time.Now()
-	var left leftover
+	var left untransferred
 	if n.ready.Load() {
-		n.refuse(ending, true)
-		n.tellAlarms(n.alarms.Short(n.self.Node))
-		left = n.handOver(context.WithoutCancel(ctx)) // the others go on at once, and need not find out
+		n.setIneligible(shuttingDown, true)
+		n.announceAlarms(n.alarms.Short(n.self.Node))
+		left = n.transferLeadership(context.WithoutCancel(ctx)) // the others go on at once, and need not find out
 	}
 	stopped := p.stopAll(n.cfg.StopTimeout - time.Since(stopping))
 	if !stopped && n.disk.stalled() {
 		return fmt.Errorf("stopped without closing the data directory: %w", errDiskStalled) // closing would block
 	}
-	left.tell(n.logger, n.regret()) // by now the others have said whether they end, too
-	if r := n.renewal.Load(); r != nil && stopped {
-		err = n.concludeRenewal(r)
+	left.report(n.logger, n.transferFailureLevel()) // by now the others have said whether they end, too
+	if r := n.pendingReset.Load(); r != nil && stopped {
+		err = n.finishReset(r)
 	} else if r != nil { // what still runs could write into the new node's folder
 		err = errors.New("the reset or join was not completed, because a component did not stop in time; restart the node and repeat the command")
 	}
@@ -174,7 +174,7 @@ func (n *Node) open() (peers net.Listener, err error) {
 		return nil, err
 	}
 	n.closers = append(n.closers, n.folder)
-	if err := n.setCourse(); err != nil {
+	if err := n.planDiscovery(); err != nil {
 		return nil, err
 	}
 	if n.cfg.PIDFile != "" { // not before the folder is held: it may be another's, who runs
@@ -258,14 +258,15 @@ func (n *Node) openDisk() (err error) {
 	if err := n.openMeta(); err != nil {
 		return err
 	}
-	if err := n.openVotes(); err != nil {
+	if err := n.openHardState(); err != nil {
 		return err
 	}
 	return n.checkParts()
 }
 
-// advised says what to do about damage that a node cannot go on with: most of it mends itself with the next start.
-func (n *Node) advised(err error) error {
+// withRecoveryAdvice adds the remedy to an error about corruption that stops the node. In most cases the next start
+// repairs it.
+func (n *Node) withRecoveryAdvice(err error) error {
 	if !errors.Is(err, meta.ErrCorrupt) && !errors.Is(err, log.ErrCorrupt) {
 		return err
 	}
@@ -338,11 +339,11 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 	}
 	n.members.UpdateClusterID()
 	p.start("spilling of transient messages", n.spiller.Run)
-	p.start("dead-lettering", n.letters.Run)
+	p.start("dead-lettering", n.deadLetters.Run)
 	p.start("queue groups", n.host.Run)
 	p.start("edge", n.edge.Run)
 	p.start("definitions", n.definitions.Run)
-	n.leading.Stopping = func() bool { return n.refusal.is(ending) }
+	n.leading.Stopping = func() bool { return n.ineligible.is(shuttingDown) }
 	p.start("transient queues", func(ctx context.Context) error {
 		n.leading.Lead(ctx, cluster.TransientGroup, n.self.Epoch, n.transient)
 		return nil
@@ -366,13 +367,13 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 		if err := f.begun(); err != nil {
 			return fmt.Errorf("data directory %s is not writable: %w", f.path, plain(err))
 		}
-		if len(n.cfg.Seeds) == 0 || len(n.course.kept) > 0 {
+		if len(n.cfg.Seeds) == 0 || len(n.discovery.kept) > 0 {
 			p.start("seeds", func(ctx context.Context) error { return n.followSeeds(ctx, f) })
 		}
 	}
 	prepare := n.importDefinitions
-	if n.renewed {
-		prepare = n.holdBack
+	if n.afterReset {
+		prepare = n.stayInMaintenance
 	}
 	if err := errors.Join(n.remember(n.meta.Groups()), prepare(ctx)); err != nil {
 		return err

@@ -335,7 +335,7 @@ func (r operatorsReplicas) Replicas(ctx context.Context, group uint64) []managem
 func (r operatorsReplicas) Lost(ctx context.Context) (list []management.Remains, err error) {
 	lost, err := r.Meta.Lost(ctx)
 	for _, one := range lost {
-		list = append(list, remains(one))
+		list = append(list, recoveryPlan(one))
 	}
 	return list, err
 }
@@ -343,10 +343,10 @@ func (r operatorsReplicas) Lost(ctx context.Context) (list []management.Remains,
 // Recover begins such a group again.
 func (r operatorsReplicas) Recover(ctx context.Context, group uint64) (management.Remains, error) {
 	left, err := r.Renew(ctx, group)
-	return remains(left), err
+	return recoveryPlan(left), err
 }
 
-func remains(r meta.Remains) management.Remains {
+func recoveryPlan(r meta.Remains) management.Remains {
 	missing := make([]string, len(r.Missing))
 	for i, id := range r.Missing {
 		missing[i] = security.NodeName(id)

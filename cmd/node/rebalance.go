@@ -18,7 +18,7 @@ func (b balancer) SpreadLeaders(ctx context.Context, loads map[uint64]management
 	for group, load := range loads {
 		byID[group] = meta.GroupLoad{Selected: load.Selected, Leader: b.running(load.Leader).ID}
 	}
-	leaders, err := b.n.meta.SpreadLeaders(ctx, byID, func(id string) bool { return b.n.alive(id) && !b.n.yields(id) })
+	leaders, err := b.n.meta.SpreadLeaders(ctx, byID, func(id string) bool { return b.n.alive(id) && !b.n.cannotLead(id) })
 	for group, id := range leaders {
 		leaders[group] = security.NodeName(id)
 	}
@@ -41,7 +41,7 @@ func (b balancer) Ineligible(name string) string {
 		return "drained"
 	case b.n.alarms.Short(node.ID)&alarm.Disk != 0:
 		return "disk alarm"
-	case b.n.yields(node.ID):
+	case b.n.cannotLead(node.ID):
 		return "disk stall"
 	}
 	return ""

@@ -30,11 +30,11 @@ const reachTimeout = 3 * time.Second
 // joinTimeout is how long a node that was told to join a cluster looks for it. Nobody can give it orders meanwhile.
 const joinTimeout = time.Minute
 
-// renewal is an order to begin anew that has been accepted.
-type renewal struct {
+// pendingReset is a reset or join command that has been accepted.
+type pendingReset struct {
 	folder  *Folder
-	then    beginning
-	ifEmpty bool // the folder is not condemned yet: something may be made until the node has stopped
+	then    bootstrapPlan
+	ifEmpty bool // the directory is not marked yet, because data can still be created until the node has stopped
 }
 
 // reset makes the node a new one, or says why there is nothing to do. A member leaves its cluster first; force
@@ -42,18 +42,18 @@ type renewal struct {
 func (n *Node) reset(ctx context.Context, force bool) (needless string, err error) {
 	cutOff := force && n.meta.Leader() == "" && len(n.meta.Status().Voters) != 1 // it cannot be drained
 	switch seeded := len(n.cfg.Seeds) > 0; {
-	case !cutOff && !n.refusal.is(maintenance):
+	case !cutOff && !n.ineligible.is(maintenance):
 		return "", errServes
 	case !cutOff && !n.ready.Load():
 		return "", errBusy
 	case n.alone() && force:
-		return "", n.renew(beginning{Alone: true}, false)
+		return "", n.scheduleReset(bootstrapPlan{Alone: true}, false)
 	case n.alone():
-		if has := n.holdings(); has != "" {
+		if has := n.userData(); has != "" {
 			return "", fmt.Errorf("%w: it has %s that exist on no other node. To delete them and all messages, use force_reset", errNotEmpty, has)
 		}
-		return "", n.renew(beginning{Alone: true}, true)
-	case seeded && !force && n.holdings() == "":
+		return "", n.scheduleReset(bootstrapPlan{Alone: true}, true)
+	case seeded && !force && n.userData() == "":
 		return "Nothing to do: the node has no data to delete. It remains a member of the cluster that its seeds point to", nil
 	default:
 		err := n.meta.Leave(ctx)
@@ -66,13 +66,13 @@ func (n *Node) reset(ctx context.Context, force bool) (needless string, err erro
 		} else if err != nil {
 			return "", fmt.Errorf("the node could not leave its cluster, and nothing was deleted: %w", err)
 		}
-		return "", n.renew(beginning{Alone: !seeded}, false)
+		return "", n.scheduleReset(bootstrapPlan{Alone: !seeded}, false)
 	}
 }
 
 // join makes a node that is alone and empty a member of the cluster of another, or says why there is nothing to do.
 func (n *Node) join(ctx context.Context, other string) (needless string, err error) {
-	if !n.refusal.is(maintenance) {
+	if !n.ineligible.is(maintenance) {
 		return "", errServes
 	}
 	sight, err := n.members.Probe(ctx, other[strings.LastIndexByte(other, '@')+1:])
@@ -92,10 +92,10 @@ func (n *Node) join(ctx context.Context, other string) (needless string, err err
 	if err != nil {
 		return "", fmt.Errorf("cannot join %s (nothing was changed): %w", other, err)
 	}
-	if has := n.holdings(); has != "" {
+	if has := n.userData(); has != "" {
 		return "", fmt.Errorf("%w: it has %s, which would be lost. To delete them and all messages, use force_reset", errNotEmpty, has)
 	}
-	return "", n.renew(beginning{Cluster: sight.ClusterID, Through: seed{sight.Seed, sight.Name}}, true)
+	return "", n.scheduleReset(bootstrapPlan{Cluster: sight.ClusterID, Through: seed{sight.Seed, sight.Name}}, true)
 }
 
 // fitsInto says what would keep this node out of a cluster that gossip has reached.
@@ -127,7 +127,7 @@ func (n *Node) reach(ctx context.Context, addr string) error {
 // awaitCluster returns when the node belongs to a cluster, or is to end. One that does not find the cluster
 // which it was told to join, and has nothing, begins anew on its own.
 func (n *Node) awaitCluster(ctx context.Context, p *parts) error {
-	if !n.course.told {
+	if !n.discovery.joining {
 		return p.waitFor(ctx, n.meta.Formed())
 	}
 	patience, cancel := context.WithTimeout(ctx, cmp.Or(n.cfg.World.JoinTimeout, joinTimeout))
@@ -138,9 +138,9 @@ func (n *Node) awaitCluster(ctx context.Context, p *parts) error {
 	if n.clusterID() != "" {
 		return p.waitFor(ctx, n.meta.Formed())
 	}
-	n.logger.Error("join failed because the cluster was not found; restarting as a single-node cluster", "cluster", n.course.cluster)
+	n.logger.Error("join failed because the cluster was not found; restarting as a single-node cluster", "cluster", n.discovery.cluster)
 	defer n.halt()
-	return n.renew(beginning{Alone: true}, true)
+	return n.scheduleReset(bootstrapPlan{Alone: true}, true)
 }
 
 // alone tells whether the cluster has no other node. Raft knows that also where nothing is applied for want of a majority.
@@ -149,8 +149,8 @@ func (n *Node) alone() bool {
 	return len(n.meta.Nodes()) <= 1 && len(s.Voters)+len(s.NonVoters) <= 1
 }
 
-// holdings names the kinds of things that the cluster has beyond those of a first start; "": none.
-func (n *Node) holdings() string {
+// userData lists the kinds of objects that the cluster has beyond those of a first start, or returns "".
+func (n *Node) userData() string {
 	var kinds []string
 	note := func(kind string, has bool) {
 		if has && !slices.Contains(kinds, kind) {
@@ -177,40 +177,40 @@ func (n *Node) holdings() string {
 	return strings.Join(kinds, ", ")
 }
 
-// renew has Run start the node again when it has ended.
-func (n *Node) renew(then beginning, ifEmpty bool) error {
+// scheduleReset makes Run restart the node with an empty data directory after it has stopped.
+func (n *Node) scheduleReset(then bootstrapPlan, ifEmpty bool) error {
 	f, ok := n.folder.(*Folder)
 	if !ok {
 		return errors.New("the data directory is managed by the program that embeds this node")
 	}
 	if !ifEmpty {
-		if err := f.condemn(then); err != nil {
+		if err := f.markForReset(then); err != nil {
 			return err
 		}
 	}
-	n.renewal.Store(&renewal{f, then, ifEmpty})
+	n.pendingReset.Store(&pendingReset{f, then, ifEmpty})
 	return nil
 }
 
-// concludeRenewal is for a node that has stopped, and still holds its folder.
-func (n *Node) concludeRenewal(r *renewal) error {
+// finishReset runs after the node has stopped, while it still holds the lock on its data directory.
+func (n *Node) finishReset(r *pendingReset) error {
 	switch {
 	case !r.ifEmpty:
 		return nil
-	case n.holdings() != "" || !n.alone(), !n.ready.Load() && n.clusterID() != "": // the latter has found its cluster at last
+	case n.userData() != "" || !n.alone(), !n.ready.Load() && n.clusterID() != "": // the latter has found its cluster at last
 		n.logger.Warn("reset or join canceled and data kept, because definitions or cluster membership changed while the node was stopping")
 		return nil
 	}
-	return r.folder.condemn(r.then)
+	return r.folder.markForReset(r.then)
 }
 
-// holdBack keeps a node that has begun anew as stop_app left it. Its definitions are imported when it is
-// revived: with them it would not be empty, and could join nobody.
-func (n *Node) holdBack(ctx context.Context) error {
+// stayInMaintenance keeps a node that was reset in the state that stop_app left it in. Its definitions are imported only
+// when it is revived, because a node with definitions is not empty and cannot join a cluster.
+func (n *Node) stayInMaintenance(ctx context.Context) error {
 	n.unimported.Store(true)
 	if err := n.meta.Maintain(ctx, true); err != nil {
 		n.logger.Warn("cannot notify the other nodes that this node is in maintenance mode", "error", err)
 	}
-	n.refuse(maintenance, true)
-	return n.shutDoors()
+	n.setIneligible(maintenance, true)
+	return n.suspendListeners()
 }

@@ -48,22 +48,22 @@ func (f *Folder) keepSeeds(seeds []seed) error {
 	return replaceFile(filepath.Join(f.path, seedsFile), b)
 }
 
-// course is how a node finds its cluster: by its settings, and by what its data directory says.
-type course struct {
-	seeds  []string
-	expect int
-	seeded bool   // it looks around before it forms a cluster of one
-	told   bool   // by join_cluster
-	kept   []seed // in the folder at the start
+// discoveryPlan says how a node finds its cluster, based on its settings and its data directory.
+type discoveryPlan struct {
+	seeds   []string
+	expect  int
+	seeded  bool   // it looks around before it forms a cluster of one
+	joining bool   // by join_cluster
+	kept    []seed // in the folder at the start
 	// cluster is what the node says in gossip until it belongs to one, so that the members of any other, who
 	// may remember its address, do not draw it in.
 	cluster string
 }
 
-// setCourse is called when the folder is held.
-func (n *Node) setCourse() (err error) {
-	c := &n.course
-	*c = course{seeds: n.cfg.Seeds, expect: n.cfg.Expect, seeded: len(n.cfg.Seeds) > 0}
+// planDiscovery sets n.discovery. The data directory must be locked.
+func (n *Node) planDiscovery() (err error) {
+	c := &n.discovery
+	*c = discoveryPlan{seeds: n.cfg.Seeds, expect: n.cfg.Expect, seeded: len(n.cfg.Seeds) > 0}
 	f, ok := n.folder.(*Folder)
 	if !ok {
 		return nil
@@ -71,7 +71,7 @@ func (n *Node) setCourse() (err error) {
 	if c.kept, err = f.readSeeds(); err != nil {
 		return fmt.Errorf("data directory %s: %w", f.path, err)
 	}
-	c.cluster, c.told = f.id.Begins.Cluster, f.id.Begins.Cluster != ""
+	c.cluster, c.joining = f.id.Begins.Cluster, f.id.Begins.Cluster != ""
 	switch {
 	case f.id.Begins.Alone:
 		c.expect, c.seeded, c.cluster = 1, false, strings.Repeat(f.id.Incarnation, 2) // an id that nobody has
@@ -82,7 +82,7 @@ func (n *Node) setCourse() (err error) {
 }
 
 // gossipedCluster is the cluster that this node belongs to, or is going to.
-func (n *Node) gossipedCluster() string { return cmp.Or(n.clusterID(), n.course.cluster) }
+func (n *Node) gossipedCluster() string { return cmp.Or(n.clusterID(), n.discovery.cluster) }
 
 // followSeeds keeps the file up to date, so that the nodes find each other whichever of them start.
 func (n *Node) followSeeds(ctx context.Context, f *Folder) error {
@@ -95,7 +95,7 @@ func (n *Node) followSeeds(ctx context.Context, f *Folder) error {
 	}
 	n.meta.WatchGroups(func([]meta.GroupInfo) { wake() })
 	defer n.members.Watch(func(membership.Event) { wake() })()
-	kept := n.course.kept
+	kept := n.discovery.kept
 	for {
 		select {
 		case <-changed:

@@ -66,7 +66,7 @@ func (n *Node) watchDisk(ctx context.Context) error {
 		Logger:  n.logger,
 		Changed: func(s stall.State) {
 			endStall()
-			n.refuse(diskStalled, s == stall.Stalled)
+			n.setIneligible(diskStalled, s == stall.Stalled)
 			n.transports.Transport(metaGroup).Yield(s == stall.Stalled)
 			n.announce(nil)
 			if s == stall.Stalled {

@@ -138,7 +138,7 @@ func (n *Node) openControl() (func(context.Context) error, error) {
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
-	n.orders(mux)
+	n.adminCommands(mux)
 	server := &http.Server{Handler: n.control(mux), ReadHeaderTimeout: 5 * time.Second}
 	return func(ctx context.Context) error {
 		stop := context.AfterFunc(ctx, func() { server.Close() })

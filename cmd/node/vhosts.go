@@ -59,13 +59,13 @@ func (n newVHosts) Apply(ctx context.Context, c topology.Command) (topology.Resu
 	if err != nil || !r.Created {
 		return r, err
 	}
-	if err := n.furnish(ctx, declare.VHost.Name); err != nil {
+	if err := n.applyDefaults(ctx, declare.VHost.Name); err != nil {
 		return r, fmt.Errorf("virtual host %s was created, but some of its default limits, policies or users could not be applied: %w", declare.VHost.Name, err)
 	}
 	return r, nil
 }
 
-func (n newVHosts) furnish(ctx context.Context, vhost string) error {
+func (n newVHosts) applyDefaults(ctx context.Context, vhost string) error {
 	var errs []error
 	var made management.Made
 	give := n.node.cfg.NewVHosts

@@ -54,7 +54,7 @@ type devNode struct {
 	index          int
 	name, dir, log string
 	cmd            *exec.Cmd
-	output         *follower
+	output         *logTee
 	err            error
 	done           chan struct{}
 }
@@ -88,7 +88,7 @@ func (d *dev) run(ctx context.Context) error {
 	if d.offset < 0 || d.offset > devMaxOffset {
 		return fmt.Errorf("--offset is %d; use 0 to %d", d.offset, devMaxOffset)
 	}
-	lock, err := hold(d.data, d.address(devManagement))
+	lock, err := lockDataDir(d.data, d.address(devManagement))
 	if err != nil {
 		return err
 	}
@@ -145,8 +145,9 @@ func (d *dev) follow(ctx context.Context) error {
 	}
 }
 
-// hold takes hold of the folder for the cluster with this page, or says who has it.
-func hold(data, page string) (*os.File, error) {
+// lockDataDir locks the data directory for the cluster whose management UI is at page. If it is already locked, the error
+// names the process.
+func lockDataDir(data, page string) (*os.File, error) {
 	if err := os.MkdirAll(data, 0o750); err != nil {
 		return nil, err
 	}
@@ -154,14 +155,14 @@ func hold(data, page string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := sign(lock, data, page); err != nil {
+	if err := writeLock(lock, data, page); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
 	return lock, nil
 }
 
-// sign locks the file and writes into it which process did, and where its page is.
-func sign(lock *os.File, data, page string) error {
+// writeLock locks the file, and writes the process ID and the address of the management UI to it.
+func writeLock(lock *os.File, data, page string) error {
 	err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		written, err := io.ReadAll(lock)
@@ -178,8 +179,8 @@ func sign(lock *os.File, data, page string) error {
 	return err
 }
 
-// follower passes a node's log on to its file, and warnings to the terminal as well.
-type follower struct {
+// logTee copies a node's log to its file, and also prints warnings and errors to the terminal.
+type logTee struct {
 	d    *dev
 	name string
 	file io.WriteCloser
@@ -187,7 +188,7 @@ type follower struct {
 	last string // line
 }
 
-func (f *follower) Write(b []byte) (int, error) {
+func (f *logTee) Write(b []byte) (int, error) {
 	f.rest = append(f.rest, b...)
 	for {
 		line, rest, ok := bytes.Cut(f.rest, []byte("\n"))
@@ -220,7 +221,7 @@ func (d *dev) start(i int) error {
 	if err != nil {
 		return err
 	}
-	n.output = &follower{d: d, name: n.name, file: logs}
+	n.output = &logTee{d: d, name: n.name, file: logs}
 	seeds := make([]string, d.nodes)
 	for j := range seeds {
 		seeds[j] = d.address(devGossip + j)

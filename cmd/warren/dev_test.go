@@ -16,7 +16,7 @@ func (closer) Close() error { return nil }
 // Two clusters in one folder would each restart their nodes for ever.
 func TestAFolderHasOneCluster(t *testing.T) {
 	data := t.TempDir()
-	first, err := hold(data, "127.0.0.1:15772")
+	first, err := lockDataDir(data, "127.0.0.1:15772")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func TestAFolderHasOneCluster(t *testing.T) {
 	if err := first.Close(); err != nil {
 		t.Fatal(err)
 	}
-	third, err := hold(data, "127.0.0.1:15672")
+	third, err := lockDataDir(data, "127.0.0.1:15672")
 	if err != nil {
 		t.Fatalf("after the first has ended: %v", err)
 	}
@@ -45,7 +45,7 @@ func TestWhyANodeEnded(t *testing.T) {
 		"msg=started\nwarren: no room\n":      "n exited: no room (log: n.log)",
 		"warren: no room\nand another line\n": "n exited: killed (log: n.log)",
 	} {
-		n := &devNode{name: "n", log: "n.log", err: errors.New("killed"), output: &follower{d: &d, file: closer{io.Discard}}}
+		n := &devNode{name: "n", log: "n.log", err: errors.New("killed"), output: &logTee{d: &d, file: closer{io.Discard}}}
 		if _, err := io.WriteString(n.output, wrote); err != nil {
 			t.Fatal(err)
 		}
@@ -53,7 +53,7 @@ func TestWhyANodeEnded(t *testing.T) {
 			t.Errorf("after %q: %s, want %s", wrote, got, want)
 		}
 	}
-	if got := d.failure(&devNode{name: "n", log: "n.log", output: &follower{}}).Error(); got != "n exited (log: n.log)" {
+	if got := d.failure(&devNode{name: "n", log: "n.log", output: &logTee{}}).Error(); got != "n exited (log: n.log)" {
 		t.Errorf("of one that ended in good order: %s", got)
 	}
 }

@@ -27,15 +27,15 @@ func logCommand() *cobra.Command {
 	}
 	ranges := inspect.Flags().Bool("ranges", false, "Also list the entries of each queue group in each segment")
 	inspect.RunE = func(cmd *cobra.Command, args []string) error {
-		return explain(cmd.OutOrStdout(), args[0], false, *ranges)
+		return inspectLog(cmd.OutOrStdout(), args[0], false, *ranges)
 	}
 	verify := &cobra.Command{
 		Use:   "verify DATA_DIRECTORY",
 		Short: "Verify the checksums of all stored data; exit with status 1 on corruption",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := explain(cmd.OutOrStdout(), args[0], true, false)
-			if isFolder(filepath.Join(args[0], "log")) {
+			err := inspectLog(cmd.OutOrStdout(), args[0], true, false)
+			if isDirectory(filepath.Join(args[0], "log")) {
 				err = errors.Join(err, verifyRest(cmd.OutOrStdout(), args[0]))
 			}
 			return err
@@ -45,11 +45,11 @@ func logCommand() *cobra.Command {
 	return cmd
 }
 
-var errDamaged = errors.New("the log is corrupt")
+var errCorrupt = errors.New("the log is corrupt")
 
-// explain writes what is in the log of a data directory, or in a log's own folder.
-func explain(out io.Writer, folder string, verify, ranges bool) error {
-	if below := filepath.Join(folder, "log"); isFolder(below) {
+// inspectLog prints a report on the log. folder is a data directory or the log directory inside it.
+func inspectLog(out io.Writer, folder string, verify, ranges bool) error {
+	if below := filepath.Join(folder, "log"); isDirectory(below) {
 		folder = below
 	}
 	r, err := log.Inspect(log.ReadOnlyFS(), filepath.ToSlash(folder), verify)
@@ -60,7 +60,7 @@ func explain(out io.Writer, folder string, verify, ranges bool) error {
 		return err
 	}
 	if len(r.Damage) > 0 {
-		return errDamaged
+		return errCorrupt
 	}
 	if verify {
 		_, err = fmt.Fprintln(out, "all log entries match their checksums")
@@ -101,7 +101,7 @@ func verifyRest(out io.Writer, folder string) error {
 	return err
 }
 
-func isFolder(name string) bool {
+func isDirectory(name string) bool {
 	info, err := os.Stat(name)
 	return err == nil && info.IsDir()
 }

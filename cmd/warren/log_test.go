@@ -151,13 +151,13 @@ func TestLogCommandsFailOnDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, err := run("log", "verify", folder)
-	if !errors.Is(err, errDamaged) || !strings.Contains(out, "corruption: group 3") {
+	if !errors.Is(err, errCorrupt) || !strings.Contains(out, "corruption: group 3") {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	if err := os.Remove(name); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := run("log", "inspect", folder); !errors.Is(err, errDamaged) || !strings.Contains(out, "missing") {
+	if out, err := run("log", "inspect", folder); !errors.Is(err, errCorrupt) || !strings.Contains(out, "missing") {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	if _, err := run("log", "inspect", t.TempDir()); err == nil {

@@ -1,5 +1,5 @@
-// Command warren is the broker: `warren server` runs a node, `warren dev` a
-// cluster on this machine, and `warren ctl` is warrenctl.
+// Command warren is the broker. `warren server` runs a node, `warren dev` runs a cluster on this
+// machine, and `warren ctl` is the same as warrenctl.
 package main
 
 import (

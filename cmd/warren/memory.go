@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// collectBefore lets Go collect its garbage before the memory watermark is
-// reached, so that what raises the alarm is in use. GOMEMLIMIT, if set, is left alone.
-func collectBefore(watermark uint64) {
+// setGCLimit makes Go collect garbage before the memory watermark is reached, so that only live memory raises the alarm.
+// GOMEMLIMIT, if set, takes precedence.
+func setGCLimit(watermark uint64) {
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(garbageLimit(watermark))
 	}
@@ -40,8 +40,9 @@ type heap struct {
 	allocated uint64 // since the start
 }
 
-// giveBack returns memory to the system that a busy time has left, until ctx ends: Go keeps as much as is in use beside it.
-func giveBack(ctx context.Context) {
+// releaseIdleMemory returns memory left over from a busy period to the system, until ctx ends. Otherwise Go keeps as much
+// spare memory as it has in use.
+func releaseIdleMemory(ctx context.Context) {
 	tick := time.NewTicker(spareEvery)
 	defer tick.Stop()
 	for last := readHeap(); ; {

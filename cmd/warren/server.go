@@ -43,11 +43,11 @@ func serverCommand() *cobra.Command {
 			log.Logger().Warn("configuration", "warning", w)
 		}
 		cfg := settings.Node
-		cfg.Version, cfg.Logger, cfg.Log, cfg.ConfigFiles, cfg.MemoryLimit = buildinfo.Version(version), log.Logger(), log, settings.Files, collectBefore
+		cfg.Version, cfg.Logger, cfg.Log, cfg.ConfigFiles, cfg.MemoryLimit = buildinfo.Version(version), log.Logger(), log, settings.Files, setGCLimit
 		cfg.Settings = settings.Effective()
 		calm, end := context.WithCancel(cmd.Context())
 		var giving sync.WaitGroup
-		giving.Go(func() { giveBack(calm) })
+		giving.Go(func() { releaseIdleMemory(calm) })
 		defer giving.Wait()
 		defer end()
 		return node.Run(cmd.Context(), cfg)

@@ -7,11 +7,11 @@ import (
 	"github.com/warrenmq/warren/broker/auth/ldap"
 )
 
-// longest is what infinity means of a time that somebody waits for: a declare, or a publish.
-const longest = time.Minute
+// ldapTimeoutMax replaces an infinite LDAP timeout, because a declare or a publish may be waiting for the response.
+const ldapTimeoutMax = time.Minute
 
-// directory is the backend ldap.
-func (s *Settings) directory() []Setting {
+// ldapBackend returns the settings of the ldap backend.
+func (s *Settings) ldapBackend() []Setting {
 	l, files := &s.Node.Auth.LDAP, &s.Node.Auth.LDAPTLS
 	rows := []Setting{
 		{Keys: "auth_ldap.servers.$ auth_ldap.servers", Flag: "auth-ldap-servers", Read: items, Value: wordsOrNone(&l.Servers),
@@ -81,7 +81,7 @@ func bounded(to *time.Duration) *value[time.Duration] {
 	parse := v.parse
 	v.parse = func(s string) (time.Duration, error) {
 		if s == infinity {
-			return longest, nil
+			return ldapTimeoutMax, nil
 		}
 		return parse(s)
 	}

@@ -11,19 +11,19 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// emptyingFile says that all data in the folder is void. While it is there no node runs on the folder:
-// each start empties it, however far the one before came.
+// emptyingFile marks all data in the directory as invalid. No node runs on the directory while the file exists: each start
+// empties it, however far the previous attempt got.
 const emptyingFile = "reset.json"
 
-// beginning is how a node with an emptied folder comes to a cluster. The zero value leaves that to its settings.
-type beginning struct {
+// bootstrapPlan says how a node with an emptied data directory gets a cluster. The zero value leaves that to the settings.
+type bootstrapPlan struct {
 	Alone   bool   `json:"alone,omitempty"`   // it forms one of its own
 	Cluster string `json:"cluster,omitempty"` // it joins this one, and no other
 	Through seed   `json:"through,omitzero"`  // where that is found
 }
 
-// condemn has the next start empty the folder.
-func (f *Folder) condemn(then beginning) error {
+// markForReset makes the next start empty the data directory.
+func (f *Folder) markForReset(then bootstrapPlan) error {
 	b, err := json.Marshal(then)
 	if err == nil {
 		err = replaceFile(filepath.Join(f.path, emptyingFile), append(b, '\n'))
@@ -34,7 +34,7 @@ func (f *Folder) condemn(then beginning) error {
 	return nil
 }
 
-// finishEmptying makes a condemned folder that of a new server.
+// finishEmptying empties a directory that is marked for reset, and gives it a new identity.
 func (f *Folder) finishEmptying() error {
 	marker := filepath.Join(f.path, emptyingFile)
 	b, err := os.ReadFile(marker)
@@ -97,9 +97,9 @@ func clearFolder(path string) error {
 
 // begun notes that the node has its cluster: from now on the meta group says which.
 func (f *Folder) begun() error {
-	if f.id.Begins == (beginning{}) {
+	if f.id.Begins == (bootstrapPlan{}) {
 		return nil
 	}
-	f.id.Begins = beginning{}
+	f.id.Begins = bootstrapPlan{}
 	return f.writeIdentity()
 }

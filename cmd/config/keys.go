@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// implied are settings of RabbitMQ's that ask for what is so here anyway.
+// implied lists RabbitMQ keys with the values that describe what Warren does anyway.
 var implied = map[string]string{
 	"definitions.import_backend":               "https http local local_filesystem",
 	"definitions.skip_if_unchanged":            "true",
@@ -24,15 +24,15 @@ var implied = map[string]string{
 	"log.console.use_colors":                   "false off",
 }
 
-// missing says of settings of RabbitMQ's that somebody may count on why they have no effect.
-var missing = map[string]string{
+// noEffectReasons explains why some RabbitMQ keys that an operator may rely on have no effect.
+var noEffectReasons = map[string]string{
 	"ranch_connection_max":         "use max_connections, which refuses connections above the limit instead of making them wait",
 	"tcp_listen_options.nodelay":   "TCP_NODELAY is always enabled",
 	"tcp_listen_options.keepalive": "TCP keepalive is always enabled",
 }
 
-// guarding are settings of RabbitMQ's that keep somebody out, and the values that do not.
-var guarding = map[string]string{
+// securityKeys are unsupported RabbitMQ keys that restrict access, each with the values that turn the restriction off.
+var securityKeys = map[string]string{
 	"ssl_options.crl_check":                  "false",
 	"management.listener.ssl_opts.crl_check": "false",
 	"auth_http.ssl_options.crl_check":        "false",
@@ -42,8 +42,8 @@ var guarding = map[string]string{
 	tokenProviders + "$.https.crl_check":     "false none",
 }
 
-func guards(line conf.Setting) bool {
-	for key, harmless := range guarding {
+func weakensSecurity(line conf.Setting) bool {
+	for key, harmless := range securityKeys {
 		if conf.Matches(key, line.Key) {
 			return !slices.Contains(strings.Fields(harmless), line.Value)
 		}
@@ -59,9 +59,9 @@ func ofListener(key, name string) bool {
 	return slices.ContainsFunc(overTLS, func(folder string) bool { return conf.Matches(folder+"."+name, key) })
 }
 
-// passOver leaves out one of several values where RabbitMQ knows it and Warren does not:
-// the others of the list count.
-func (s *Settings) passOver(line conf.Setting) bool {
+// skipUnsupported reports whether a line holds a value that RabbitMQ supports and Warren does not, and warns about it. The
+// other items of the same list still apply.
+func (s *Settings) skipUnsupported(line conf.Setting) bool {
 	var why error
 	switch {
 	case strings.HasPrefix(line.Key, "listeners.") && (strings.HasPrefix(line.Value, "unix:") || strings.HasPrefix(line.Value, "local:")):
@@ -79,8 +79,9 @@ func (s *Settings) passOver(line conf.Setting) bool {
 	return why != nil
 }
 
-// look judges a key.
-func (s *Settings) look(line conf.Setting) error {
+// checkKey checks that a key is supported. It returns an error for an unknown key or an unsupported security restriction,
+// and warns about a RabbitMQ key that has no effect.
+func (s *Settings) checkKey(line conf.Setting) error {
 	var patterns []string
 	for _, row := range s.table {
 		patterns = append(patterns, row.patterns()...)
@@ -88,13 +89,13 @@ func (s *Settings) look(line conf.Setting) error {
 	switch {
 	case slices.ContainsFunc(patterns, func(p string) bool { return conf.Matches(p, line.Key) }):
 		return nil
-	case guards(line):
+	case weakensSecurity(line):
 		return fmt.Errorf("%s: %s = %s is not supported, and ignoring it would weaken security; remove the setting to start without this check", line.Place(), line.Key, line.Value)
 	case implied[line.Key] != "" && slices.Contains(strings.Fields(implied[line.Key]), line.Value):
 		return nil
 	case conf.Known(line.Key):
 		text := fmt.Sprintf("%s: %s has no effect here", line.Place(), line.Key)
-		if why := missing[line.Key]; why != "" {
+		if why := noEffectReasons[line.Key]; why != "" {
 			text += ": " + why
 		}
 		s.warn("%s", text)

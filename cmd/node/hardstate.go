@@ -19,9 +19,10 @@ import (
 // anew while a part of the log was lost, too.
 var keyForgetful = []byte("Forgetful")
 
-// openVotes opens the votes and terms of the queue groups. If they are damaged it begins them anew, as group.VotesLost says;
-// not on a node that is alone and has lost a part of the log, too: nobody would fill its replicas.
-func (n *Node) openVotes() (err error) {
+// openHardState opens the votes and terms of the queue groups. If they are corrupt, it re-creates them as group.VotesLost
+// describes. It does not do so on a single node that has also lost part of its log, because no other node could
+// resynchronize its replicas.
+func (n *Node) openHardState() (err error) {
 	path, open := n.path("groups.db"), n.cfg.World.Stable
 	n.stable, err = open(path, n.cfg.StallTimeout)
 	if errors.Is(err, log.ErrCorrupt) {
@@ -31,7 +32,7 @@ func (n *Node) openVotes() (err error) {
 			return errors.Join(err, e)
 		}
 		n.logger.Error("Raft state of the queue groups (groups.db) is corrupt; resynchronizing this node's replicas from other nodes. Groups with no other replica keep their local data", "error", err)
-		if err = n.renewVotes(path); err == nil {
+		if err = n.recreateHardState(path); err == nil {
 			n.stable, err = open(path, n.cfg.StallTimeout)
 		}
 	}
@@ -61,8 +62,8 @@ func (n *Node) remember(groups []meta.GroupInfo) error {
 	return votes.SetUint64(keyForgetful, newest)
 }
 
-// renewVotes puts new votes in the place of damaged ones, all at once.
-func (n *Node) renewVotes(path string) error {
+// recreateHardState atomically replaces corrupt votes and terms with new ones.
+func (n *Node) recreateHardState(path string) error {
 	groups, err := n.replicasKept()
 	if err != nil {
 		return err

@@ -18,8 +18,8 @@ import (
 // standAloneTimeout bounds how long a node looks for the others before it goes on without them.
 const standAloneTimeout = 30 * time.Second
 
-// orderBytesMax bounds what an order says.
-const orderBytesMax = 4 << 10
+// adminBodyMax limits the request body of an admin command.
+const adminBodyMax = 4 << 10
 
 // StandAlone has this node go on without the others, as meta.StandAlone says, and ends it.
 func (n *Node) StandAlone(ctx context.Context) error {
@@ -30,8 +30,8 @@ func (n *Node) StandAlone(ctx context.Context) error {
 	return err
 }
 
-// orders are what is told to the process, or asked of it, over its own socket alone.
-func (n *Node) orders(mux *http.ServeMux) {
+// adminCommands registers the commands and queries that are available only on the control socket.
+func (n *Node) adminCommands(mux *http.ServeMux) {
 	mux.HandleFunc("GET /settings", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		if err := json.NewEncoder(w).Encode(append([]control.Setting{}, n.cfg.Settings...)); err != nil {
@@ -48,32 +48,32 @@ func (n *Node) orders(mux *http.ServeMux) {
 		ctx, cancel := context.WithTimeout(context.Background(), standAloneTimeout)
 		defer cancel()
 		if err := n.meta.StandAlone(ctx); err != nil {
-			answer(w, err)
+			respond(w, err)
 			return
 		}
 		n.end(w)
 	})
-	mux.HandleFunc("POST /reset", n.renewalOrder(func(ctx context.Context, o control.Renewal) (string, error) {
+	mux.HandleFunc("POST /reset", n.resetHandler(func(ctx context.Context, o control.Renewal) (string, error) {
 		n.logger.Info("audit", "who", "local", "what", "node.reset", "force", o.Force)
 		return n.reset(ctx, o.Force)
 	}))
-	mux.HandleFunc("POST /join", n.renewalOrder(func(ctx context.Context, o control.Renewal) (string, error) {
+	mux.HandleFunc("POST /join", n.resetHandler(func(ctx context.Context, o control.Renewal) (string, error) {
 		n.logger.Info("audit", "who", "local", "what", "node.join", "other", o.Other)
 		return n.join(ctx, o.Other)
 	}))
 }
 
-// renewalOrder takes orders to begin anew, one at a time, and ends the node after one that is accepted.
-func (n *Node) renewalOrder(do func(context.Context, control.Renewal) (needless string, err error)) http.HandlerFunc {
+// resetHandler handles reset and join commands, one at a time, and stops the node after it accepts one.
+func (n *Node) resetHandler(do func(context.Context, control.Renewal) (needless string, err error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var order control.Renewal
-		body, err := io.ReadAll(io.LimitReader(r.Body, orderBytesMax)) // to its end, or a caller that goes is not noticed
+		body, err := io.ReadAll(io.LimitReader(r.Body, adminBodyMax)) // to its end, or a caller that goes is not noticed
 		if err = errors.Join(err, json.Unmarshal(body, &order)); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		if !n.renewing.TryLock() {
-			answer(w, errBusy)
+		if !n.resetMu.TryLock() {
+			respond(w, errBusy)
 			return
 		}
 		needless, err := do(r.Context(), order)
@@ -81,9 +81,9 @@ func (n *Node) renewalOrder(do func(context.Context, control.Renewal) (needless 
 			n.end(w) // and takes no further order
 			return
 		}
-		n.renewing.Unlock()
+		n.resetMu.Unlock()
 		if err != nil {
-			answer(w, err)
+			respond(w, err)
 		} else if err := json.NewEncoder(w).Encode(needless); err != nil {
 			n.logger.Debug("cannot send the response to an admin command", "error", err)
 		}
@@ -113,12 +113,12 @@ func (l local) Obey(o management.Order, value string) error {
 		releaseHeap()
 		return nil
 	case management.SuspendListeners:
-		return n.shutDoors()
+		return n.suspendListeners()
 	case management.ResumeListeners:
-		if n.refusal.is(maintenance) {
+		if n.ineligible.is(maintenance) {
 			return errors.New("the node is in maintenance mode; run warrenctl revive first")
 		}
-		return n.openDoors()
+		return n.resumeListeners()
 	}
 	switch {
 	case n.cfg.Log == nil:
@@ -143,8 +143,8 @@ func setLimit(text string, parse func(string) (alarm.Limit, error), set func(ala
 // Status is what the control socket tells, too.
 func (l local) Status() any { return l.n.outline() }
 
-// answer says how an order went.
-func answer(w http.ResponseWriter, err error) {
+// respond writes the result of an admin command.
+func respond(w http.ResponseWriter, err error) {
 	switch {
 	case err == nil:
 		w.WriteHeader(http.StatusNoContent)

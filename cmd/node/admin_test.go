@@ -12,7 +12,7 @@ func TestANodeAnswersBeforeItEnds(t *testing.T) {
 	answer, said := httptest.NewRecorder(), false
 	n := &Node{logger: slog.New(slog.DiscardHandler), halt: func() { said = answer.Flushed && answer.Code == http.StatusNoContent }}
 	mux := http.NewServeMux()
-	n.orders(mux)
+	n.adminCommands(mux)
 	mux.ServeHTTP(answer, httptest.NewRequest(http.MethodPost, "/stop", nil))
 	if !said {
 		t.Errorf("it ends before its answer %d is out", answer.Code)

@@ -23,7 +23,7 @@ import (
 //	transient/  spilled messages of transient queues; emptied at every start
 //	last.seeds  where the other nodes were, if the settings name none (seeds.go)
 //	fenced      after another process was found running as this node (fenced.go)
-//	reset.json  from a reset until the folder is emptied (emptying.go)
+//	reset.json  from a reset until the folder is emptied (wipe.go)
 const folderFormat = 1
 
 // identity is what a data directory says of its node.
@@ -33,7 +33,7 @@ type identity struct {
 	Incarnation string `json:"incarnation"` // 16 hex digits; new with every new folder
 	Epoch       uint64 `json:"epoch"`       // starts of the process
 
-	Begins beginning `json:"begins,omitzero"` // from when the folder is emptied until the node has a cluster
+	Begins bootstrapPlan `json:"begins,omitzero"` // from when the folder is emptied until the node has a cluster
 }
 
 func newIdentity(name string) identity {

@@ -38,7 +38,7 @@ func listed(text string) ([]conf.Setting, error) { return conf.Parse("", []byte(
 // entry is what the keys of a folder say of one name.
 type entry struct {
 	name, folder string         // folder is the name's own
-	says         []conf.Setting // with keys that stand above
+	lines        []conf.Setting // with keys that stand above
 }
 
 // entries sorts lines by their names, which stay in order.
@@ -53,16 +53,16 @@ func entries(folder string, lines []conf.Setting) (list []entry) {
 			i = len(list)
 			list = append(list, entry{name: name, folder: folder + written})
 		}
-		list[i].says = append(list[i].says, line)
+		list[i].lines = append(list[i].lines, line)
 	}
 	return list
 }
 
-// tell sets rows that are said; the others stay as they are.
-func (e *entry) tell(rows []Setting) error {
+// apply sets the rows that the entry has lines for, and leaves the others unchanged.
+func (e *entry) apply(rows []Setting) error {
 	var errs []error
 	for _, row := range rows {
-		if found := row.found(e.says); len(found) > 0 {
+		if found := row.found(e.lines); len(found) > 0 {
 			key := e.folder + strings.TrimPrefix(found[0].Key, above(e.folder))
 			errs = append(errs, row.set(row.text(found), key, key))
 		}

@@ -29,7 +29,7 @@ func TestGroupsThatAreMadeAfterALossAreWhole(t *testing.T) {
 	defer l.Close()
 	n := &Node{cfg: Config{DataDir: dir}.withDefaults(), log: l}
 	path := filepath.Join(dir, "groups.db")
-	if err := n.renewVotes(path); err != nil {
+	if err := n.recreateHardState(path); err != nil {
 		t.Fatal(err)
 	}
 	if n.stable, err = stable.Open(path, 0); err != nil {

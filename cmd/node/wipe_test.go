@@ -17,7 +17,7 @@ import (
 func TestAnEmptyingIsFinishedByTheNextStart(t *testing.T) {
 	ours := []string{"log/1.seg", "meta/raft.db", "meta.renewed/raft.db", "groups/1/snapshot", "groups.db"}
 	foreign := []string{"secret", "groups.db.copy", "log/lost+found/1"}
-	then := beginning{Cluster: "c", Through: seed{"n1:7946", "n1"}}
+	then := bootstrapPlan{Cluster: "c", Through: seed{"n1:7946", "n1"}}
 	for gone := range len(ours) + 1 { // how far the start before has come
 		dir := t.TempDir()
 		must := func(err error) {
@@ -39,7 +39,7 @@ func TestAnEmptyingIsFinishedByTheNextStart(t *testing.T) {
 			must(os.MkdirAll(filepath.Dir(filepath.Join(dir, file)), 0o750))
 			must(os.WriteFile(filepath.Join(dir, file), nil, 0o600))
 		}
-		must(old.condemn(then))
+		must(old.markForReset(then))
 		if _, err := OpenFolder(dir, "other"); err == nil || !there(emptyingFile) {
 			t.Errorf("another node empties the folder: %v", err)
 		}
@@ -56,12 +56,12 @@ func TestAnEmptyingIsFinishedByTheNextStart(t *testing.T) {
 
 		// A node that ends before it has joined goes on with that, and begins no cluster.
 		n := &Node{cfg: Config{DataDir: dir, Expect: 1}, folder: open()}
-		must(n.setCourse())
-		if c := n.course; n.folder.Incarnation() != f.Incarnation() || c.expect != 0 || c.cluster != "c" || !slices.Equal(c.kept, []seed{then.Through}) {
+		must(n.planDiscovery())
+		if c := n.discovery; n.folder.Incarnation() != f.Incarnation() || c.expect != 0 || c.cluster != "c" || !slices.Equal(c.kept, []seed{then.Through}) {
 			t.Errorf("the start after: %+v, want to join %+v", c, then)
 		}
 		must(open().begun())
-		if begins := open().id.Begins; begins != (beginning{}) {
+		if begins := open().id.Begins; begins != (bootstrapPlan{}) {
 			t.Errorf("a node with a cluster begins with %+v", begins)
 		}
 	}
@@ -81,7 +81,7 @@ func TestANodeThatDoesNotFindTheClusterToJoinIsOnItsOwnAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(f.condemn(beginning{Cluster: strings.Repeat("c", 32), Through: seed{at[3], "gone"}}), f.Close()); err != nil {
+	if err := errors.Join(f.markForReset(bootstrapPlan{Cluster: strings.Repeat("c", 32), Through: seed{at[3], "gone"}}), f.Close()); err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)

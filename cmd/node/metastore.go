@@ -11,9 +11,9 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// openMeta opens what this node has of the meta group. Where that is damaged the node begins anew beside it, and the others
-// take its vote away and fill it: see meta.Lose. The damaged part stays until they have, since another start may be able to
-// read it, and a node that is alone has nothing else.
+// openMeta opens this node's copy of the meta group. If the copy is corrupt, the node starts an empty one beside it, and
+// the other nodes demote and resynchronize it (see meta.Lose). The corrupt copy is kept until then, because a later start
+// may be able to read it and a single node has nothing else.
 func (n *Node) openMeta() error {
 	path := n.path("meta")
 	renewed := path + ".renewed"
@@ -45,8 +45,8 @@ func (n *Node) openStores(path string) error {
 	return err
 }
 
-// replaceMeta puts what was begun anew in the place of what was damaged, if the leader has taken this node's vote away
-// since: nothing may go on with the other from then on.
+// replaceMeta replaces the corrupt copy with the new one if the leader has demoted this node in the meantime. From then
+// on, the old copy must never be used.
 func (n *Node) replaceMeta(path, renewed string) error {
 	stores, closer, err := n.cfg.World.MetaStores(renewed)
 	if err != nil {
