@@ -78,7 +78,7 @@ export async function actions(tab, shown, agreed) {
       if (!form.closest("dialog")) return;
       const [title, command] = ["h2", ".equivalent code"].map((part) => form.querySelector(part)?.textContent);
       command ? console.debug("agreed: " + command) : console.error(`${title}: no command does the same`);
-      const named = [...form.querySelectorAll("label")].some((label) => /^Type .+ to go on$/.test(label.textContent));
+      const named = [...form.querySelectorAll("label")].some((label) => /^Type .+ to confirm$/.test(label.textContent));
       if (!named && (form.querySelector("[type=submit].danger") || /^(Delete|Purge|Close|Forget|Remove|Unbind)/.test(title))) console.error(`${title}: no name is asked for`);
     }, true);
   });

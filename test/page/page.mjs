@@ -52,7 +52,7 @@ async function confirm(name, button) {
 }
 
 /** What a dialog wants to be typed. */
-const wanted = async () => /^Type (.*) to go on$/.exec(await dialog.locator("label").last().textContent())[1];
+const wanted = async () => /^Type (.*) to confirm$/.exec(await dialog.locator("label").last().textContent())[1];
 
 /** Looks again and again until nothing is wrong any more; look says what is. */
 async function settles(look) {
@@ -112,7 +112,7 @@ await test("people_log_in_at_the_identity_provider", async () => {
   visitor.setDefaultTimeout(patience);
   visitor.on("console", (m) => m.type() === "error" && complaints.push(m.text()));
   await visitor.goto(url);
-  await visitor.getByRole("button", { name: "Log in at the identity provider" }).click();
+  await visitor.getByRole("button", { name: "Log in with single sign-on" }).click();
   await visitor.locator(".who", { hasText: "anna" }).waitFor();
   if (new URL(visitor.url()).search) throw new Error("the code stays in the address: " + visitor.url());
   await visitor.close();
@@ -165,7 +165,7 @@ await test("a_chart_draws_how_many_there_are", async () => {
   await api("PUT", "queues/%2F/seven", { durable: true });
   for (let i = 0; i < 7; i++) await api("POST", "exchanges/%2F/amq.default/publish", { routing_key: "seven", payload: "", payload_encoding: "string", properties: {} });
   await goto("queues/%2F/seven");
-  await page.locator(".chart").first().getByText(/^ready 7$/).waitFor();
+  await page.locator(".chart").first().getByText(/^Ready 7$/).waitFor();
   await settles(async () => {
     const { tops } = await outline(page, 0);
     const [, top] = tops.at(-3); // the end of the line is round
@@ -181,14 +181,14 @@ await test("a_chart_draws_how_many_there_are", async () => {
 await test("an_exchange_is_bound_and_published_to", async () => {
   await goto("exchanges/%2F/orders");
   await page.getByRole("button", { name: "Bind", exact: true }).click();
-  await dialog.getByLabel("Its name").fill("orders.eu");
+  await dialog.getByLabel("Destination name").fill("orders.eu");
   await dialog.getByLabel("Routing key").fill("order.#");
   await dialog.getByRole("button", { name: "Bind" }).click();
   await page.locator("svg.bindings").waitFor();
   for (const body of ["one", "two", "three"]) {
     await page.getByRole("button", { name: "Publish a message" }).click();
     await dialog.getByLabel("Routing key").fill("order.new");
-    await dialog.getByLabel("Message").fill(body);
+    await dialog.getByLabel("Payload").fill(body);
     await dialog.getByRole("button", { name: "Publish" }).click();
     await dialog.waitFor({ state: "detached" });
   }
@@ -203,9 +203,9 @@ await test("of_many_bindings_a_page_is_shown_and_their_number", async () => {
   });
   await goto("exchanges/%2F/wide");
   await page.getByRole("button", { name: "Unbind" }).nth(49).waitFor();
-  await see("page 1 of 50");
+  await see("Page 1 of 50");
   await page.getByRole("button", { name: "Delete", exact: true }).click();
-  await see("2,500 bindings go with it.", dialog);
+  await see("This also deletes the exchange's bindings (currently 2,500).", dialog);
   await dialog.getByRole("button", { name: "Cancel" }).click();
   await page.getByLabel("Search by destination or routing key").fill("1234.");
   await page.getByRole("row", { name: /^wide queue 1234\.k/ }).waitFor();
@@ -216,7 +216,7 @@ await test("of_many_bindings_a_page_is_shown_and_their_number", async () => {
   await search.fill("1234.");
   await see("1 of 2,501");
   await search.fill("nowhere");
-  await see("Nothing has such a source or routing key.");
+  await see("No matching source or routing key.");
 });
 
 await test("messages_are_looked_at_moved_and_deleted", async () => {
@@ -224,7 +224,7 @@ await test("messages_are_looked_at_moved_and_deleted", async () => {
   await see("three");
   await page.locator(".message input").nth(0).check();
   await page.getByRole("button", { name: "Move", exact: true }).click();
-  await dialog.getByLabel("To the queue").fill("there");
+  await dialog.getByLabel("Destination queue").fill("there");
   await dialog.getByRole("button", { name: "Move" }).click();
   await dialog.waitFor({ state: "detached" });
   await page.locator(".message", { hasText: "one" }).waitFor({ state: "detached" });
@@ -234,7 +234,7 @@ await test("messages_are_looked_at_moved_and_deleted", async () => {
   await page.locator(".message", { hasText: "two" }).waitFor({ state: "detached" });
   await page.locator(".message input").nth(0).check();
   await page.getByRole("button", { name: "Move", exact: true }).click();
-  await dialog.getByLabel("To the queue").fill("there");
+  await dialog.getByLabel("Destination queue").fill("there");
   execFileSync("sh", ["-c", await dialog.locator(".command code").textContent()]); // it does what the button does
   await dialog.getByRole("button", { name: "Cancel" }).click();
   await page.locator(".message", { hasText: "three" }).waitFor({ state: "detached" });
@@ -252,22 +252,22 @@ await test("messages_are_turned_and_searched", async () => {
   await writer.close();
   await goto("queues/%2F/long?tab=messages");
   await see("letter 1.");
-  await page.getByRole("button", { name: "Later" }).click();
+  await page.getByRole("button", { name: "Next" }).click();
   await see("letter 25.");
-  await page.getByRole("button", { name: "Earlier" }).click();
+  await page.getByRole("button", { name: "Previous" }).click();
   await see("letter 1.");
   const first = (text) => page.locator(".message pre").first().getByText(text, { exact: true }).waitFor();
-  await page.getByLabel("From number").fill("7");
+  await page.getByLabel("Start at message").fill("7");
   await page.keyboard.press("Enter");
   await first("letter 7.");
   await page.reload(); // the address says where one is
   await first("letter 7.");
   await page.getByRole("button", { name: "First" }).click();
   await first("letter 1.");
-  await page.getByLabel("What they have").fill("long");
+  await page.getByLabel("Filter value").fill("long");
   await page.keyboard.press("Enter");
-  await see("There is none.");
-  await page.getByLabel("only those that").selectOption("have the routing key");
+  await see("No messages.");
+  await page.getByLabel("Filter by").selectOption("Routing key");
   await see("letter 1.");
   await api("DELETE", "queues/%2F/long");
 });
@@ -286,20 +286,20 @@ await test("what_died_is_put_back_at_once", async () => {
   await mourner.close();
   await goto("queues/%2F/failed?tab=messages");
   await see("letter 3");
-  await page.getByLabel("What they have").fill("bill");
+  await page.getByLabel("Filter value").fill("bill");
   await page.keyboard.press("Enter");
   await page.locator(".message", { hasText: "letter 3" }).waitFor({ state: "detached" });
-  await page.getByRole("button", { name: "Put all back where they died" }).click();
+  await page.getByRole("button", { name: "Requeue all to original queue" }).click();
   await see("warrenctl requeue_messages --text bill failed", dialog);
-  await dialog.getByRole("button", { name: "Put back" }).click();
+  await dialog.getByRole("button", { name: "Requeue" }).click();
   await dialog.waitFor({ state: "detached" });
-  await see("There is none.");
+  await see("No messages.");
   await goto("queues/%2F/work?tab=messages");
   await see("bill 1");
   await see("bill 2");
   await page.getByRole("button", { name: "Delete all" }).click();
-  await confirm("all messages of work", "Delete");
-  await see("There is none.");
+  await confirm("all messages in work", "Delete");
+  await see("No messages.");
 });
 
 await test("messages_that_are_held_or_dead_are_found", async () => {
@@ -313,17 +313,17 @@ await test("messages_that_are_held_or_dead_are_found", async () => {
   await held;
   await goto("queues/%2F/lost?tab=messages");
   await see("free");
-  await page.getByLabel("Of").selectOption("unacknowledged");
+  await page.getByLabel("State").selectOption("unacknowledged");
   await page.locator(".message", { hasText: "consumer hand" }).getByText("held", { exact: true }).waitFor();
   await page.locator(".message", { hasText: "free" }).waitFor({ state: "detached" });
-  await page.getByLabel("Of").selectOption("dead_lettered");
+  await page.getByLabel("State").selectOption("dead_lettered");
   await see("refused");
   await page.reload(); // the address says which are meant
   await see("refused");
-  await page.getByRole("button", { name: "Put all back" }).click();
+  await page.getByRole("button", { name: "Requeue all" }).click();
   await see("warrenctl requeue_messages --dead-lettered lost", dialog);
-  await dialog.getByRole("button", { name: "Put back" }).click();
-  await see("There is none.");
+  await dialog.getByRole("button", { name: "Requeue" }).click();
+  await see("No messages.");
   await holder.close();
   await api("DELETE", "queues/%2F/lost");
 });
@@ -346,13 +346,13 @@ await test("what_is_delayed_is_seen_moved_deleted_and_let_go", async () => {
   await message("mistake").waitFor({ state: "detached" });
   await message("urgent").getByRole("checkbox").check();
   await page.getByRole("button", { name: "Move", exact: true }).click();
-  await dialog.getByLabel("To the queue").fill("failed");
+  await dialog.getByLabel("Destination queue").fill("failed");
   await dialog.getByRole("button", { name: "Move" }).click();
   await message("urgent").waitFor({ state: "detached" });
   await see("reminder");
-  await page.getByRole("button", { name: "Let all go now" }).click();
-  await dialog.getByRole("button", { name: "Let go" }).click();
-  await see("There is none.");
+  await page.getByRole("button", { name: "Release all now" }).click();
+  await dialog.getByRole("button", { name: "Release" }).click();
+  await see("No messages.");
   await goto("queues/%2F/work");
   await shows("Delayed", "0");
   await shows("Ready", "1");
@@ -366,11 +366,11 @@ await test("a_queue_with_thousands_of_consumers_is_shown", async () => {
   await channel.assertQueue("crowded");
   await Promise.all(Array.from({ length: 2500 }, (_, i) => channel.consume("crowded", () => {}, { consumerTag: `c${i}` }))); // more than a live view tells
   await goto("queues/%2F/crowded");
-  await see("page 1 of 50");
+  await see("Page 1 of 50");
   await page.getByLabel("Search by tag or connection").fill("c1234");
   await see("1 of 2,500");
   await crowd.close();
-  await see("Nobody consumes from this queue.");
+  await see("This queue has no consumers.");
 });
 
 await test("several_queues_are_purged_by_a_command_each", async () => {
@@ -380,7 +380,7 @@ await test("several_queues_are_purged_by_a_command_each", async () => {
   await dialog.getByText(/^warrenctl purge_queue orders.eu\s+warrenctl purge_queue there$/).waitFor();
   await confirm("2 queues", "Purge");
   await goto("queues/%2F/there?tab=messages");
-  await see("There is none.");
+  await see("No messages.");
 });
 
 await test("names_stay_text_in_urls_commands_and_csv", async () => {
@@ -411,14 +411,14 @@ await test("names_stay_text_in_urls_commands_and_csv", async () => {
 await test("a_queue_is_published_to_and_purged", async () => {
   await goto("queues/%2F/orders.eu");
   await page.getByRole("button", { name: "Publish" }).click();
-  await dialog.getByLabel("Message").fill("by hand");
+  await dialog.getByLabel("Payload").fill("by hand");
   await dialog.getByRole("button", { name: "Publish" }).click();
   await dialog.waitFor({ state: "detached" });
   await goto("queues/%2F/orders.eu?tab=messages");
   await see("by hand");
   await page.getByRole("button", { name: "Purge" }).click();
   await confirm("orders.eu", "Purge");
-  await see("There is none.");
+  await see("No messages.");
 });
 
 await test("an_exchange_is_added_unbound_and_deleted", async () => {
@@ -427,14 +427,14 @@ await test("an_exchange_is_added_unbound_and_deleted", async () => {
   await dialog.getByLabel("Name").fill("parcels");
   await dialog.getByRole("button", { name: "Add", exact: true }).click();
   await page.getByRole("link", { name: "parcels" }).click();
-  for (const [kind, name] of [["a queue", "orders.eu"], ["an exchange", "amq.topic"]]) {
+  for (const [kind, name] of [["Queue", "orders.eu"], ["Exchange", "amq.topic"]]) {
     await page.getByRole("button", { name: "Bind", exact: true }).click();
-    await dialog.getByLabel("What").selectOption(kind);
-    await dialog.getByLabel("Its name").fill(name);
+    await dialog.getByLabel("Destination type").selectOption(kind);
+    await dialog.getByLabel("Destination name").fill(name);
     await dialog.getByRole("button", { name: "Bind" }).click();
     await page.getByRole("button", { name: "Unbind" }).click();
     await confirm(name, "Unbind");
-    await page.getByText(/^Nothing is bound/).waitFor();
+    await page.getByText(/^No bindings\./).waitFor();
   }
   await page.getByRole("button", { name: "Delete" }).click();
   await confirm("parcels", "Delete");
@@ -445,7 +445,7 @@ await test("an_exchange_is_added_unbound_and_deleted", async () => {
 await test("a_queue_is_bound_and_unbound_on_its_own_page", async () => {
   await goto("queues/%2F/orders.eu?tab=bindings");
   await page.getByRole("button", { name: "Bind", exact: true }).click();
-  await dialog.getByLabel("To the exchange").fill("amq.headers");
+  await dialog.getByLabel("From exchange").fill("amq.headers");
   await dialog.getByLabel("Arguments").fill('{"country": "de"}');
   await see(`warrenctl declare_binding --arguments '{"country": "de"}' amq.headers orders.eu`, dialog);
   await dialog.getByRole("button", { name: "Bind" }).click();
@@ -465,14 +465,14 @@ await test("what_does_not_live_for_ever_is_added", async () => {
   await see("warrenctl declare_queue --type classic --transient --auto-delete brief", dialog);
   await dialog.getByRole("button", { name: "Add", exact: true }).click();
   await page.getByRole("link", { name: "brief" }).click();
-  await see("as long as it has consumers");
+  for (const feature of ["Auto-delete", "Transient"]) await see(feature);
   await api("DELETE", "queues/%2F/brief");
 });
 
 await test("the_cluster_gets_a_name", async () => {
   for (const name of ["rabbits", "warren"]) {
     await goto("");
-    await page.getByRole("button", { name: "rename" }).click();
+    await page.getByRole("button", { name: "Rename" }).click();
     await dialog.getByLabel("Name").fill(name);
     await see(`warrenctl set_cluster_name ${name}`, dialog);
     await dialog.getByRole("button", { name: "Rename" }).click();
@@ -483,11 +483,11 @@ await test("the_cluster_gets_a_name", async () => {
 await test("lists_are_turned_searched_and_dealt_with_at_once", async () => {
   await api("POST", "definitions/%2F", { queues: Array.from({ length: 55 }, (_, i) => ({ name: `many.${i}`, durable: true, auto_delete: false, arguments: {} })) });
   await goto("queues");
-  await see("page 1 of 2");
+  await see("Page 1 of 2");
   await page.getByRole("button", { name: "Next" }).click();
-  await see("page 2 of 2");
+  await see("Page 2 of 2");
   await page.getByRole("button", { name: "Previous" }).click();
-  await see("page 1 of 2");
+  await see("Page 1 of 2");
   await page.getByLabel("regex").check();
   for (const [name, found] of [["^many.5.$", /^5 of /], ["many.", /^55 of /]]) {
     await page.getByLabel("Search by name").fill(name);
@@ -503,10 +503,10 @@ await test("lists_are_turned_searched_and_dealt_with_at_once", async () => {
     await page.locator(`th[aria-sort=${order}]`, { hasText: column }).waitFor();
     await page.locator("tbody tr").first().getByRole("link", { name: first, exact: true }).waitFor();
   }
-  await page.getByLabel("Choose all on this page").check();
+  await page.getByLabel("Select all on this page").check();
   await page.getByRole("button", { name: "Delete (55)" }).click();
   await confirm("55 queues", "Delete");
-  await see("Nothing has such a name.");
+  await see("No matching name.");
 });
 
 await test("what_destroys_asks_for_the_name", async () => {
@@ -528,21 +528,21 @@ await test("users_vhosts_and_policies_are_made", async () => {
   await dialog.getByLabel("Password").fill("secret");
   await dialog.getByRole("button", { name: "Save" }).click();
   await page.getByRole("link", { name: "app" }).click();
-  await page.getByRole("button", { name: "Let in" }).click();
+  await page.getByRole("button", { name: "Set permissions" }).click();
   await dialog.getByRole("button", { name: "Save" }).click();
-  await page.getByRole("button", { name: "Keep out" }).waitFor();
-  await page.getByRole("button", { name: "Restrict" }).click();
-  await dialog.getByLabel("May publish with").fill("^own\\.");
+  await page.getByRole("button", { name: "Clear" }).waitFor();
+  await page.getByRole("button", { name: "Set topic permissions" }).click();
+  await dialog.getByLabel("Write regexp").fill("^own\\.");
   await dialog.getByText("warrenctl set_topic_permissions app amq.topic '^own\\.' '^'").waitFor();
   await dialog.getByRole("button", { name: "Save" }).click();
   const topics = page.getByRole("row", { name: /amq.topic \^own/ });
-  await topics.getByRole("button", { name: "Change" }).click();
-  await dialog.getByLabel("May bind with").fill("^news");
+  await topics.getByRole("button", { name: "Edit" }).click();
+  await dialog.getByLabel("Read regexp").fill("^news");
   await dialog.getByRole("button", { name: "Save" }).click();
   await see("^news", topics);
-  await topics.getByRole("button", { name: "Lift" }).click();
-  await confirm("amq.topic", "Lift");
-  await see("No routing key is restricted.");
+  await topics.getByRole("button", { name: "Clear" }).click();
+  await confirm("amq.topic", "Clear");
+  await see("No topic permissions are set, so all routing keys are allowed.");
   await goto("vhosts");
   await page.getByRole("button", { name: "Add a virtual host" }).click();
   await dialog.getByLabel("Name").fill("shop");
@@ -551,18 +551,18 @@ await test("users_vhosts_and_policies_are_made", async () => {
   await page.getByRole("link", { name: "shop" }).waitFor();
   await goto("queues");
   await page.getByLabel("Virtual host").selectOption("shop");
-  await see("There is no queue.");
+  await see("No queues.");
   await goto("policies");
   await page.getByRole("button", { name: "Add" }).first().click();
   await dialog.getByLabel("Name", { exact: true }).fill("limits");
-  await dialog.getByLabel("Names that match").fill("^orders");
+  await dialog.getByLabel("Pattern").fill("^orders");
   await dialog.getByRole("button", { name: "Save" }).click();
   await goto("queues/%2F/orders.eu?tab=settings");
   for (const setting of [/^max-length 10000 policy$/, /^queue-type quorum argument$/]) await page.getByRole("row", { name: setting }).waitFor();
   await goto("audit");
   await page.getByRole("row", { name: /guest .* policy\.set .*limits/ }).waitFor();
   await page.getByRole("row", { name: /shop/ }).first().waitFor();
-  await page.getByLabel("Only lines that contain").fill("policy.set");
+  await page.getByLabel("Filter by text").fill("policy.set");
   await page.keyboard.press("Enter");
   await page.getByRole("row", { name: /shop/ }).first().waitFor({ state: "detached" });
   await page.getByRole("row", { name: /limits/ }).waitFor();
@@ -572,7 +572,7 @@ await test("each_change_of_an_import_is_found", async () => {
   await goto("audit");
   await api("POST", "definitions", { global_parameters: Array.from({ length: 250 }, (_, n) => ({ name: `site-${n}-`, value: n })) });
   const search = async (text) => {
-    await page.getByLabel("Only lines that contain").fill(text);
+    await page.getByLabel("Filter by text").fill(text);
     await page.keyboard.press("Enter");
   };
   await search("parameter.set");
@@ -606,13 +606,13 @@ await test("a_user_is_changed_and_deleted", async () => {
   await dialog.getByRole("button", { name: "Save" }).click();
   await dialog.waitFor({ state: "detached" });
   const entry = page.getByRole("row", { name: /^\// });
-  await entry.getByRole("button", { name: "Change" }).click();
-  await dialog.getByLabel("May read").fill("^own");
+  await entry.getByRole("button", { name: "Edit" }).click();
+  await dialog.getByLabel("Read regexp").fill("^own");
   await dialog.getByRole("button", { name: "Save" }).click();
   await see("^own", entry);
-  await entry.getByRole("button", { name: "Keep out" }).click();
-  await confirm("/", "Keep out");
-  await see("This user may enter no virtual host.");
+  await entry.getByRole("button", { name: "Clear" }).click();
+  await confirm("/", "Clear");
+  await see("This user has no access to any virtual host.");
   await page.getByRole("button", { name: "Delete" }).click();
   await confirm("app", "Delete");
   await page.getByRole("heading", { name: "Users" }).waitFor();
@@ -621,24 +621,24 @@ await test("a_user_is_changed_and_deleted", async () => {
 
 await test("what_a_user_may_do_is_searched", async () => {
   await goto("users/guest?name=nowhere");
-  await see("Nothing has such a virtual host.");
+  await see("No matching virtual host.");
   await page.getByLabel("Search by virtual host").fill("/");
-  await page.getByRole("button", { name: "Keep out" }).waitFor();
+  await page.getByRole("button", { name: "Clear" }).waitFor();
 });
 
 await test("settings_without_effect_and_failed_imports_are_shown", async () => {
   await goto("policies");
   await page.getByRole("button", { name: "Add", exact: true }).click();
   await dialog.getByLabel("Name", { exact: true }).fill("fédéré");
-  await dialog.getByLabel("Names that match").fill("^federated$");
-  await dialog.getByLabel("Settings").fill('{"federation-upstream-set": "all"}');
+  await dialog.getByLabel("Pattern").fill("^federated$");
+  await dialog.getByLabel("Definition").fill('{"federation-upstream-set": "all"}');
   await dialog.getByRole("button", { name: "Save" }).click();
   await page.getByText(/^Warning: policy "fédéré" .* federation is not supported/).waitFor();
   await api("DELETE", `policies/%2F/${encodeURIComponent("fédéré")}`);
 
   await goto("definitions");
   const partial = { exchanges: [{ vhost: "/", name: "amq.topic" }, { vhost: "/", name: "jms", type: "x-jms-topic" }] };
-  await page.getByLabel("File with definitions").setInputFiles({ name: "partial.json", mimeType: "application/json", buffer: Buffer.from(JSON.stringify(partial), "utf16le") });
+  await page.getByLabel("Definitions file").setInputFiles({ name: "partial.json", mimeType: "application/json", buffer: Buffer.from(JSON.stringify(partial), "utf16le") });
   await page.getByRole("button", { name: "Import" }).click();
   await confirm("partial.json", "Import");
   await page.getByText(/^partial.json: the import is incomplete/).waitFor();
@@ -647,15 +647,15 @@ await test("settings_without_effect_and_failed_imports_are_shown", async () => {
 });
 
 await test("definitions_go_out_and_in", async () => {
-  for (const [of, vhost] of [["the whole cluster", "/"], ["shop", "shop"]]) {
+  for (const [of, vhost] of [["All", "/"], ["shop", "shop"]]) {
     await goto("definitions");
-    await page.getByLabel("Of").selectOption(of);
+    await page.getByLabel("Virtual host").selectOption(of);
     const more = { queues: [{ name: "imported", ...(of === vhost ? {} : { vhost }), durable: true, auto_delete: false, arguments: {} }] };
-    await page.getByLabel("File with definitions").setInputFiles({ name: "more.json", mimeType: "application/json", buffer: Buffer.from(JSON.stringify(more)) });
+    await page.getByLabel("Definitions file").setInputFiles({ name: "more.json", mimeType: "application/json", buffer: Buffer.from(JSON.stringify(more)) });
     await page.getByRole("button", { name: "Import" }).click();
     await dialog.getByLabel(/^Type/).fill("more.json");
     await dialog.getByRole("button", { name: "Import" }).click();
-    await see("more.json is imported.");
+    await see("Imported more.json.");
     const { queues } = JSON.parse(await download("Download"));
     if (!queues.some((q) => q.name === "imported") || queues.some((q) => q.name === "orders.eu") !== (vhost === "/")) throw new Error(`the file of ${of} has ${queues.map((q) => q.name)}`);
     await goto(`queues/${encodeURIComponent(vhost)}/imported`);
@@ -666,7 +666,7 @@ await test("definitions_go_out_and_in", async () => {
 await test("a_virtual_host_is_changed_limited_and_deleted", async () => {
   await goto("vhosts");
   const row = page.getByRole("row", { name: /^shop/ });
-  await row.getByRole("button", { name: "Change" }).click();
+  await row.getByRole("button", { name: "Edit" }).click();
   await dialog.getByLabel("Description").fill("what the shop needs");
   await dialog.getByRole("button", { name: "Save" }).click();
   await see("what the shop needs", row);
@@ -683,13 +683,13 @@ await test("a_virtual_host_is_changed_limited_and_deleted", async () => {
 await test("policies_are_changed_and_deleted", async () => {
   await goto("policies");
   const row = page.getByRole("row", { name: /^limits/ });
-  await row.getByRole("button", { name: "Change" }).click();
-  await dialog.getByLabel("Settings").fill('{"max-length": 77}');
+  await row.getByRole("button", { name: "Edit" }).click();
+  await dialog.getByLabel("Definition").fill('{"max-length": 77}');
   await dialog.getByRole("button", { name: "Save" }).click();
   await row.getByText("77").waitFor();
   await row.getByRole("button", { name: "Delete" }).click();
   await confirm("limits", "Delete");
-  await see("There are no policies.");
+  await see("No policies.");
   await page.getByRole("link", { name: "Operator policies" }).click();
   await page.getByRole("button", { name: "Add", exact: true }).click();
   await dialog.getByLabel("Name", { exact: true }).fill("ceiling");
@@ -697,7 +697,7 @@ await test("policies_are_changed_and_deleted", async () => {
   await dialog.getByRole("button", { name: "Save" }).click();
   await page.getByRole("row", { name: /^ceiling/ }).getByRole("button", { name: "Delete" }).click();
   await confirm("ceiling", "Delete");
-  await see("There are no operator policies.");
+  await see("No operator policies.");
 });
 
 await test("one_goes_anywhere_by_typing", async () => {
@@ -727,14 +727,14 @@ await test("one_goes_anywhere_by_typing", async () => {
 await test("a_node_is_drained_and_revived", async () => {
   await goto("nodes/n2");
   await page.getByRole("button", { name: "Drain" }).click();
-  await dialog.getByLabel("Type n2 to go on").fill("n2");
+  await dialog.getByLabel("Type n2 to confirm").fill("n2");
   await dialog.getByRole("button", { name: "Drain" }).click();
-  await see("drained");
+  await see("maintenance mode");
   await goto("replication");
-  await page.getByText("should be n2").first().waitFor();
+  await page.getByText("preferred: n2").first().waitFor();
   await page.getByRole("button", { name: "Rebalance" }).click();
-  await dialog.getByText("waits: n2 is drained").first().waitFor();
-  if (await dialog.getByText(/n2 leads \d+, then/).count()) throw new Error("a drained node can be given leaders");
+  await dialog.getByText("waiting: n2 is in maintenance mode").first().waitFor();
+  if (await dialog.getByText(/n2: \d+ →/).count()) throw new Error("a drained node can be given leaders");
   await dialog.getByRole("button", { name: "Cancel" }).click();
   await goto("nodes/n2");
   await page.getByRole("button", { name: "Revive" }).click();
@@ -744,17 +744,17 @@ await test("a_node_is_drained_and_revived", async () => {
 
 await test("a_group_gets_another_leader", async () => {
   await goto("replication");
-  await page.getByRole("button", { name: "Hand over" }).first().click();
+  await page.getByRole("button", { name: "Transfer" }).first().click();
   const [group] = /\d+$/.exec(await dialog.getByRole("heading").textContent());
   const node = await dialog.getByLabel("Node").inputValue();
   const standing = async () => (await api("GET", "warren/groups")).find((g) => g.id === Number(group));
   const before = await standing();
   await see(`warrenctl transfer_leadership --group ${group} ${node}`, dialog);
   const done = page.waitForResponse(/\/leader$/);
-  await dialog.getByRole("button", { name: "Hand over" }).click();
+  await dialog.getByRole("button", { name: "Transfer" }).click();
   if (!(await done).ok()) throw new Error(`it is refused: ${(await done).status()}`);
   await dialog.waitFor({ state: "detached" });
-  const led = `^${group} (ok|lagging|under-replicated) ${node} chosen by hand for \\d+ .*`;
+  const led = `^${group} (ok|lagging|under-replicated) ${node} set manually for \\d+ .*`;
   await page.getByRole("row", { name: new RegExp(led) }).waitFor({ timeout: 3 * patience });
   await settles(async () => {
     const { queues, term, elections_last_hour: elections } = await standing();
@@ -765,10 +765,10 @@ await test("a_group_gets_another_leader", async () => {
 
 await test("a_rebalance_ends_the_choice_of_a_leader", async () => {
   await goto("replication");
-  const chosen = page.getByText("chosen by hand", { exact: true });
+  const chosen = page.getByText("set manually", { exact: true });
   await chosen.waitFor();
   await page.getByRole("button", { name: "Rebalance" }).click();
-  await dialog.getByText(/^The leader of group \d+ was chosen by hand/).waitFor();
+  await dialog.getByText(/^The leader of group \d+ was set manually/).waitFor();
   await dialog.getByRole("button", { name: "Rebalance" }).click();
   await dialog.waitFor({ state: "detached" });
   await chosen.waitFor({ state: "detached" });
@@ -778,7 +778,7 @@ await test("a_queue_gets_another_replica_and_loses_it", async () => {
   await api("PUT", "queues/%2F/lonely", { durable: true, arguments: { "x-queue-type": "quorum", "x-quorum-initial-group-size": 1 } });
   await goto("queues/%2F/lonely?tab=replicas");
   await page.getByRole("button", { name: "Add a replica" }).click();
-  const node = await dialog.getByLabel("On the node").inputValue();
+  const node = await dialog.getByLabel("Node").inputValue();
   await see(`warrenctl add_member lonely ${node}`, dialog);
   await dialog.getByRole("button", { name: "Add" }).click();
   const row = page.getByRole("row", { name: new RegExp(`^${node} (follower|leader) voter`) });
@@ -801,7 +801,7 @@ await test("replicas_are_shown_as_the_api_tells_them", async () => {
 await test("what_a_node_does_is_drawn", async () => {
   await goto("nodes/n1");
   await page.locator(".chart", { hasText: "Memory" }).getByText(/^[1-9]\S* MB$/).waitFor();
-  await page.locator(".chart", { hasText: "Processors" }).getByText(/[1-9]\S* %$/).waitFor();
+  await page.locator(".chart", { hasText: "CPU" }).getByText(/[1-9]\S*%$/).waitFor();
 });
 
 await test("a_log_is_followed", async () => {
@@ -811,7 +811,7 @@ await test("a_log_is_followed", async () => {
   await log.locator("div").first().waitFor();
   await api("PUT", "queues/%2F/noted", { durable: true });
   await log.getByText(/queue=noted/).waitFor();
-  await page.getByLabel("Only lines that contain").fill("queue=noted");
+  await page.getByLabel("Filter by text").fill("queue=noted");
   const one = () => page.waitForFunction(() => document.querySelectorAll(".log div").length === 1);
   await one();
   await page.reload(); // the address says which are meant
@@ -828,6 +828,8 @@ async function shines(reader, theme) {
 await test("one_chooses_a_theme_and_logs_out", async () => {
   const reader = await open("dark"); // as the system has it
   await shines(reader, "dark");
+  const label = await reader.locator(".top").getByText("Theme", { exact: true }).boundingBox();
+  if (label.width < 20) throw new Error("the label of the theme switch is not visible");
   await reader.getByLabel("Theme").selectOption("Light");
   const light = reader.locator(":root[data-theme=light] .side");
   await light.waitFor();
@@ -848,6 +850,87 @@ const pretend = (reader, answer) =>
     return route.fulfill({ contentType: "text/event-stream", body: watched.map((watch) => `event: update\ndata: ${JSON.stringify({ watch, ...answer(watch) })}\n\n`).join("") });
   });
 
+await test("the_queue_list_shows_features_from_arguments_and_policies", async () => {
+  const queues = {
+    plain: [{}, ["D Durable"]],
+    argued: [
+      { "x-message-ttl": 0, "x-expires": 3600000, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "failed", "x-max-priority": 5, "x-single-active-consumer": true },
+      ["D Durable", "TTL Message TTL: 0 ms", "Exp Expires when unused for: 1 h", "DLX Dead letter exchange: (default)", "DLK Dead letter routing key: failed", "Pri Maximum priority: 5", "SAC Single active consumer"],
+    ],
+    "ruled.classic": [ // the lower limit applies; otherwise the argument wins
+      { "x-message-ttl": 90000, "x-max-length": 10, "x-dead-letter-exchange": "own", "x-overflow": "drop-head" },
+      ["D Durable", "TTL Message TTL: 1 min", "Lim Length limit: 10", "Lim B Size limit: 2.0 MB", "Ovfl Overflow behavior: drop-head", "DLX Dead letter exchange: own"],
+    ],
+    "ruled.quorum": [
+      { "x-queue-type": "quorum", "x-overflow": "drop-head" },
+      ["D Durable", "TTL Message TTL: 1 min", "Lim Length limit: 1,000", "Lim B Size limit: 2.0 MB", "Ovfl Overflow behavior: reject-publish", "DLX Dead letter exchange: shared"],
+    ],
+    log: [{ "x-queue-type": "stream", "x-max-age": "7D", "x-max-length-bytes": 1000 }, ["D Durable", "Age Max age: 7D", "Lim B Size limit: 5.0 MB"]], // the policy wins
+  };
+  await api("PUT", "vhosts/features", {});
+  try {
+    await api("PUT", "permissions/features/guest", { configure: ".*", write: ".*", read: ".*" });
+    await api("PUT", "policies/features/ruled", { pattern: "^ruled", definition: { "message-ttl": 60000, "max-length": 1000, "max-length-bytes": 2e6, overflow: "reject-publish", "dead-letter-exchange": "shared" } });
+    await api("PUT", "policies/features/log", { pattern: "^log", definition: { "max-length-bytes": 5e6 } });
+    for (const [name, [args]] of Object.entries(queues)) await api("PUT", `queues/features/${name}`, { durable: true, arguments: args });
+    for (const list of ["queues", "queues?vhost=features"]) {
+      await goto(list);
+      for (const [name, [, want]] of Object.entries(queues))
+        await settles(async () => {
+          const got = await page.getByRole("row", { name }).locator(".features abbr").evaluateAll((all) => all.map((e) => `${e.textContent} ${e.title}`));
+          return String(got) !== String(want) && `${name} has ${got.join("; ")}, want ${want.join("; ")}`;
+        });
+    }
+    await goto("queues/features/ruled.quorum");
+    await see("Dead letter exchange: shared");
+    await goto("");
+  } finally {
+    await api("DELETE", "vhosts/features");
+  }
+});
+
+await test("charts_show_the_selected_time_range", async () => {
+  const reader = await open("light");
+  const select = reader.getByLabel("Time range");
+  const offers = (want) =>
+    settles(async () => {
+      const got = (await select.locator("option").allTextContents()).join(", ");
+      return got !== want && `the ranges are ${got}, want ${want}`;
+    });
+  await offers("Last minute, Last 10 minutes, Last hour");
+  // In this history, 7 messages per second were published until half an hour ago, and none since.
+  await reader.route(/api\/overview\?.*msg_rates_age=3600&msg_rates_incr=60/, (route) => {
+    const last = Math.floor(Date.now() / 60000) * 60000;
+    const samples = Array.from({ length: 61 }, (_, i) => ({ timestamp: last - 60000 * i, sample: 7 * 60 * Math.min(30, 60 - i) }));
+    return route.fulfill({ json: { queue_totals: {}, message_stats: { publish_details: { samples } } } });
+  });
+  await select.selectOption("Last hour");
+  const showsHistory = () =>
+    settles(async () => {
+      const { width, tops } = await outline(reader, 0);
+      const high = tops.filter(([, y]) => y < 50).length / width;
+      return !(high > 0.35 && high < 0.5) && `the rate is high in ${high} of the chart, want nearly half`;
+    });
+  await showsHistory();
+  await reader.reload(); // the range is in the address
+  await showsHistory();
+  const rate = await reader.evaluate(async () => (await import(new URL("lib/figures.js", document.querySelector("script[type=module]").src))).past.samples[5].publish);
+  if (rate !== 7) throw new Error(`the rate is ${rate}, want 7`);
+
+  await reader.goto(`${url}/#/queues/%2F/orders.eu?range=3600`); // longer than a queue's samples are kept
+  await offers("Last minute, Last 10 minutes");
+  await reader.waitForURL(/orders\.eu$/);
+  for (const [where, chart] of [["queues/%2F/orders.eu", "Queued messages"], ["nodes/n1", "Memory"]]) {
+    await reader.goto(`${url}/#/${where}`);
+    await reader.locator(".chart", { hasText: chart }).waitFor();
+    const answered = reader.waitForResponse((r) => r.url().includes(`api/${where}?lengths_age=600&lengths_incr=10`));
+    await select.selectOption("Last 10 minutes");
+    if (!(await (await answered).text()).includes('"samples"')) throw new Error(`${where} has no samples`);
+    await reader.locator(".chart", { hasText: chart }).locator("span b").first().getByText(/^\d/).waitFor();
+  }
+  await reader.close();
+});
+
 await test("what_a_rebalance_moves_is_shown_before", async () => {
   const reader = await open("light");
   const names = ["n1", "n2", "n3"];
@@ -859,7 +942,7 @@ await test("what_a_rebalance_moves_is_shown_before", async () => {
   await reader.getByRole("button", { name: "Rebalance" }).click();
   const asked = reader.locator("dialog");
   await asked.getByRole("row", { name: "2 5 n1 n3" }).waitFor();
-  await see("n1 leads 2, then 1 · n2 leads 0 · n3 leads 0, then 1", asked);
+  await see("Groups led by each node: n1: 2 → 1 · n2: 0 · n3: 0 → 1", asked);
   const done = reader.waitForResponse(/api\/warren\/rebalance/);
   await asked.getByRole("button", { name: "Rebalance" }).click();
   if (!(await done).ok()) throw new Error(`it is refused: ${(await done).status()}`);
@@ -868,7 +951,7 @@ await test("what_a_rebalance_moves_is_shown_before", async () => {
 
 await test("figures_are_told_as_they_are", async () => {
   const reader = await open("light");
-  const node = { running: true, version: "1.2.3", uptime: 93784000, processors: 4, cpu_time_details: { rate: 1000 }, mem_used: 2.5e9, mem_limit: 7e9, disk_free: 8e9, disk_free_limit: 5e7 };
+  const node = { running: true, version: "1.2.3", uptime: 93784000, processors: 4, cpu_time_details: { rate: 1000 }, mem_used: 2.5e9, mem_limit: 7e9, disk_free: 8e9, disk_total: 32e9, disk_free_limit: 5e7 };
   const queue = {
     name: "orders.eu", vhost: "/", type: "quorum", durable: true, arguments: {}, members: ["n1"], online: ["n1"], state: "running", node: "n1",
     messages_ready: 1234, messages_unacknowledged: 7, messages_delayed: 56, messages_dlx: 3,
@@ -880,7 +963,7 @@ await test("figures_are_told_as_they_are", async () => {
   const replica = (name, state, last, applied, snapshot) => ({ "Node Name": name, "Raft State": state, Membership: "voter", "Last Log Index": last, "Last Written": last, "Last Applied": applied, "Snapshot Index": snapshot, Term: 4 });
   const group = { state: "ok", leader: "n1", preferred: "n1", queues: 5, term: 2, elections_last_hour: 1, last: 12345, log_bytes: 6.4e7, snapshot: 12000, snapshot_bytes: 2.5e6, replicas: [] };
   const told = {
-    "/api/nodes": [{ ...node, name: "n1" }, { ...node, name: "n2", mem_alarm: true, disk_free_alarm: true }, { ...node, name: "n3" }, { name: "n4", running: false }],
+    "/api/nodes": [{ ...node, name: "n1" }, { ...node, name: "n2", mem_alarm: true, disk_free_alarm: true }, { ...node, name: "n3", disk_total: undefined }, { name: "n4", running: false }],
     "/api/queues/quorum/%2F/orders.eu/status": [replica("n1", "leader", 1500, 1400, 1200), replica("n2", "follower", 1490, 1300, 1100)],
     "/api/warren/groups": [{ ...group, id: 1, snapshot_at: Date.now() - 60000 * 125.1 }, { ...group, id: 2, snapshot_at: 0 }, { ...group, id: 3, snapshot: 0 }],
     "/api/warren/cluster": { nodes: [{ name: "n1", zone: "attic", leads: 3, groups: 12, fsync_p99: 12.34 }], sight: {} },
@@ -892,26 +975,29 @@ await test("figures_are_told_as_they_are", async () => {
   const order = await reader.locator(".card h2").allTextContents();
   if (order.join(" ") !== "n2 n4 n1 n3") throw new Error(`those that need somebody do not come first: ${order}`);
   await says(reader.locator(".card").nth(order.indexOf("n1")), {
-    Zone: "attic", Version: "1.2.3", "Up for": "1 d 2 h", Leads: "3 of 12 groups", Processor: "25 % of 4", Memory: "2.5 GB of 7.0 GB", "Disk free": "8.0 GB, alarm below 50.0 MB", "Disk sync, p99": "12 ms",
+    Zone: "attic", Version: "1.2.3", Uptime: "1 d 2 h", "Leader of": "3 of 12 queue groups", CPU: "25% of 4 cores", Memory: "2.5 GB of 7.0 GB", "Disk used": "24.0 GB of 32.0 GB", "Disk free": "8.0 GB (alarm below 50.0 MB)", "fsync (p99)": "12 ms",
   });
+  const bar = await reader.locator(".card").nth(order.indexOf("n1")).getByRole("img", { name: "24.0 GB of 32.0 GB" }).locator(".part").getAttribute("width");
+  if (bar !== "75") throw new Error(`the disk bar is ${bar}% full, want 75%`);
+  await says(reader.locator(".card").nth(order.indexOf("n3")), { "Disk used": "–", "Disk free": /^8.0 GB/ }); // an older version
   for (const alarm of ["memory alarm", "disk alarm"]) await see(alarm, reader.locator(".card", { hasText: "n2" }));
   await reader.goto(`${url}/#/queues/%2F/orders.eu`);
   await says(reader, {
-    Ready: "1,234 +12.3/s", Unacknowledged: "7 −2.5/s", Delayed: "56 steady", "Dead, on their way": "3 +150/s", "Oldest message": "3 h 25 min", Consumers: "2 capacity 40 %", Size: "25.0 kB", "Last commit took": "2.5 ms",
+    Ready: "1,234 +12.3/s", Unacked: "7 −2.5/s", Delayed: "56 steady", "Dead-lettered": "3 +150/s", "Oldest message": "3 h 25 min", Consumers: "2 capacity 40%", Size: "25.0 kB", "Commit latency": "2.5 ms",
     Never: "80", Once: "15", "2 to 3 times": "4", "16 times or more": "1",
   });
   await reader.goto(`${url}/#/queues/%2F/orders.eu?tab=replicas`);
   for (const row of ["n1 leader voter 1,500 0 1,400 1,200 4", "n2 follower voter 1,490 10 1,300 1,100 4"]) await reader.getByRole("row", { name: row }).waitFor();
   await reader.goto(`${url}/#/replication`);
-  for (const row of ["1 ok n1 5 2 1 12,345 64.0 MB 2.5 MB 2 h 5 min old", "2 ok n1 5 2 1 12,345 64.0 MB 2.5 MB from before the start", "3 ok n1 5 2 1 12,345 64.0 MB –"]) await reader.getByRole("row", { name: row }).waitFor();
+  for (const row of ["1 ok n1 5 2 1 12,345 64.0 MB 2.5 MB 2 h 5 min old", "2 ok n1 5 2 1 12,345 64.0 MB 2.5 MB before restart", "3 ok n1 5 2 1 12,345 64.0 MB –"]) await reader.getByRole("row", { name: row }).waitFor();
   await reader.close();
 });
 
 await test("nodes_tell_what_they_are", async () => {
   await goto("nodes");
-  await see("Who sees whom");
+  await see("Node connectivity");
   const version = execFileSync("warrenctl", ["version"], { encoding: "utf8" }).trim();
-  await says(page.locator(".card").first(), { Zone: "eu-1a", Version: version, Leads: /^\d+ of [1-9]\d* groups$/, "Disk sync, p99": /^\d+(\.\d)? m?s$/ });
+  await says(page.locator(".card").first(), { Zone: "eu-1a", Version: version, "Leader of": /^\d+ of [1-9]\d* queue groups$/, "Disk used": /^[\d.]+ [MGT]B of [\d.]+ [MGT]B$/, "fsync (p99)": /^\d+(\.\d)? m?s$/ });
 });
 
 await test("the_keyboard_is_enough", async () => {
@@ -925,7 +1011,7 @@ await test("the_keyboard_is_enough", async () => {
       await page.keyboard.press("Tab");
     }
   };
-  await tabTo("Skip to the content");
+  await tabTo("Skip to content");
   await page.keyboard.press("Enter");
   if (await page.evaluate(() => document.activeElement.id) !== "main") throw new Error("the content has not got the focus");
   await tabTo("Delete");
@@ -946,8 +1032,8 @@ await test("a_command_is_copied_over_plain_http", async () => {
   const reader = await open("light", { at: url.replace(/\/\/[^:]+/, "//warren.test") }); // this machine's own addresses are trusted
   if (await reader.evaluate(() => isSecureContext)) throw new Error("the browser trusts the address");
   await reader.goto(reader.url().replace(/#.*|$/, "#/definitions"));
-  await reader.getByRole("button", { name: "Copy the command" }).first().click();
-  await see("copied", reader);
+  await reader.getByRole("button", { name: "Copy command" }).first().click();
+  await see("Copied", reader);
   await reader.keyboard.press("/");
   await reader.keyboard.press("Control+V");
   const pasted = await reader.getByRole("combobox", { name: /^Go to/ }).inputValue();
@@ -960,7 +1046,7 @@ await api("PUT", "users/clerk", { password: "clerk", tags: "management" });
 const clerk = await open("light", { as: "clerk" });
 
 await test("who_may_not_know_of_nodes_is_told_of_alarms", async () => {
-  await see("no alarm", clerk);
+  await see("No alarms", clerk);
 });
 
 /** A line of what the page "Why is it stuck?" has found of one kind. */
@@ -983,18 +1069,18 @@ await test("what_holds_messages_up_is_found", async () => {
   try {
     await goto("stuck");
     await finding("Consumers that do not acknowledge", /^asleep 1 1 1 /).waitFor();
-    await finding("Messages that nobody consumes", /^alone 1 /).waitFor();
-    await finding("Consumers that are given nothing", /^asleep 1 1 1$/).waitFor();
-    await finding("Messages that go nowhere", /^\S+ -> \S+ .*guest [1-9]\S*\/s [1-9]\S*\/s$/).waitFor();
-    await finding("Channels with transactions", /^\S+ -> \S+ sleeper guest 1 0$/).waitFor();
-    await finding("Clients that come and go", /^guest 127.0.0.1 .* \d+$/).waitFor();
+    await finding("Queues without consumers", /^alone 1 /).waitFor();
+    await finding("Stalled deliveries", /^asleep 1 1 1$/).waitFor();
+    await finding("Unroutable messages", /^\S+ -> \S+ .*guest [1-9]\S*\/s [1-9]\S*\/s$/).waitFor();
+    await finding("Transactional channels", /^\S+ -> \S+ sleeper guest 1 0$/).waitFor();
+    await finding("Connection churn", /^guest 127.0.0.1 .* \d+$/).waitFor();
   } finally {
     clearInterval(busy);
     await sleeper.close();
   }
   await goto("queues/%2F/asleep");
   await see("Once");
-  await says(page, { Never: "1", Once: "1", "Oldest message": /^(\d+ min )?\d+ m?s$/, "Last commit took": /^\d+(\.\d)? m?s$/ });
+  await says(page, { Never: "1", Once: "1", "Oldest message": /^(\d+ min )?\d+ m?s$/, "Commit latency": /^\d+(\.\d)? m?s$/ });
   for (const queue of ["asleep", "alone"]) await api("DELETE", `queues/%2F/${queue}`);
 });
 
@@ -1009,8 +1095,8 @@ await test("a_publisher_that_waits_is_found_among_hundreds", async () => {
     console.log("at all disks are full");
     await blocked;
     await goto("stuck");
-    await finding("Publishers that wait", /held back guest n\d low on disk$/).waitFor();
-    await see("n1, n2, n3 short of disk");
+    await finding("Blocked publishers", /held back guest n\d low on disk$/).waitFor();
+    await see("Disk alarm on n1, n2, n3");
     await see("There are alarms in effect in the cluster", clerk);
   } finally {
     clearInterval(publishing);
@@ -1032,11 +1118,11 @@ await test("clients_are_seen_at_work", async () => {
   await page.getByLabel("Search by queue, tag or connection").fill("till");
   await page.getByRole("row", { name: /sales till/ }).waitFor();
   await goto("channels");
-  await page.getByRole("row", { name: /confirms/ }).filter({ hasText: /[1-9][\d.]*\/s\s*[1-9][\d.]*\/s$/ }).waitFor(); // published and delivered
+  await page.getByRole("row", { name: /running confirm / }).filter({ hasText: /[1-9][\d.]*\/s\s*[1-9][\d.]*\/s$/ }).waitFor(); // published and delivered
   await goto("connections");
   await page.getByRole("row", { name: /shop/ }).getByRole("link").first().click();
-  await see("Calls itself");
-  await page.getByRole("row", { name: /confirms/ }).waitFor();
+  await see("Client-provided name");
+  await page.getByRole("row", { name: /running confirm / }).waitFor();
   shopPage = new URL(page.url()).hash.slice(2);
 });
 
@@ -1057,7 +1143,7 @@ await test("a_connection_is_closed", async () => {
   await Promise.all(Array.from({ length: 30 }, () => doomed.createChannel()));
   await goto("connections");
   await page.getByRole("row", { name: /doomed/ }).getByRole("link").first().click();
-  await page.getByLabel("Search by (number)").fill("(17)");
+  await page.getByLabel("Search by channel name").fill("(17)");
   await see("1 of 30");
   await page.getByRole("button", { name: "Close" }).click();
   await confirm(await wanted(), "Close");
@@ -1091,7 +1177,7 @@ await test("why_messages_stay_is_said_where_nobody_leads_their_queue", async () 
   await reader.reload();
   await reader.getByRole("button", { name: "Delete all" }).click();
   const asked = reader.locator("dialog");
-  await asked.getByLabel(/^Type/).fill("all messages of lost");
+  await asked.getByLabel(/^Type/).fill("all messages in lost");
   await asked.getByRole("button", { name: "Delete" }).click();
   await asked.getByRole("alert").filter({ hasText: reason }).waitFor();
   await reader.close();
@@ -1106,9 +1192,9 @@ await test("how_many_messages_are_meant_is_said_before", async () => {
   await pretend(reader, (watch) => ({ status: 200, body: watch.includes("/messages") ? { messages: [message], next: 9 } : watch.startsWith("/api/queues/") ? queue : [] }));
   const asked = reader.locator("dialog");
   const mean = async (many) => {
-    for (const action of [/^Put/, /^Move/, /^Delete/]) {
+    for (const action of [/^Requeue/, /^Move/, /^Delete/]) {
       await reader.locator("section").getByRole("button", { name: action }).click();
-      await asked.getByText(`How many: ${many}.`).waitFor();
+      await asked.getByText(`Messages affected: ${many}.`).waitFor();
       await asked.getByRole("button", { name: "Cancel" }).click();
       await asked.waitFor({ state: "detached" });
     }
@@ -1124,10 +1210,10 @@ await test("how_many_messages_are_meant_is_said_before", async () => {
   await look("&state=dead_lettered");
   await mean("3");
   await look("&text=hello");
-  await mean("not known before all are looked through, at most 1,234");
+  await mean("at most 1,234");
   queue = { ...full, messages_ready: undefined }; // nobody leads it
   await look();
-  await mean("not known");
+  await mean("unknown");
   await reader.close();
 });
 
@@ -1140,8 +1226,8 @@ await test("queues_without_a_leader_and_who_waits_for_it_are_found", async () =>
   await pretend(reader, (watch) => ({ status: 200, body: told[watch] || {} }));
   await reader.goto(`${url}/#/stuck`);
   await reader.reload();
-  await finding("Publishers that wait", "client -> n1 app n1 its queue's leader does not keep up", reader).waitFor();
-  await finding("Queues without a leader", "lost n1 missing n2 n3 missing", reader).waitFor();
+  await finding("Blocked publishers", "client -> n1 app n1 flow control", reader).waitFor();
+  await finding("Queues without a leader", "lost n1 offline n2 n3 offline", reader).waitFor();
   await reader.close();
 });
 
@@ -1187,12 +1273,16 @@ async function openShop() {
 if (pictures) await openShop();
 const posing = pictures ? ["queues/%2F/mail", "queues/%2F/mail.failed?tab=messages"] : [];
 
+// Only the screenshots that the documentation uses are saved, unless ALL_PICTURES is set.
+const docs = new URL("../../docs/", import.meta.url);
+const manual = ["../README.md", ...readdirSync(docs).filter((name) => name.endsWith(".md"))].map((name) => readFileSync(new URL(name, docs), "utf8")).join("\n");
+
 /** Looks whether all can read and use what is shown, and takes a picture of it if there are to be any. */
 async function inspect(reader, name, theme) {
   await reader.locator("main h1").waitFor();
   await reader.locator("main :is(table, .empty, dl, figure, input)").first().waitFor();
   await forAll(reader, name);
-  if (!pictures) return;
+  if (!pictures || !(process.env.ALL_PICTURES || manual.includes(`images/${name}-${theme}.png`))) return;
   await reader.waitForTimeout(2500);
   await reader.screenshot({ path: `${pictures}/${name}-${theme}.png` });
 }
@@ -1212,6 +1302,32 @@ for (const theme of pictures ? ["light", "dark"] : ["light"]) { // what is legib
     await reader.close();
   });
 }
+
+await test("the_queue_list_is_usable_on_a_phone", async () => {
+  const reader = await open("light");
+  await reader.setViewportSize({ width: 375, height: 812 });
+  await reader.goto(`${url}/#/queues`);
+  await reader.getByRole("link", { name: "sales" }).waitFor();
+  await inspect(reader, "queues-phone", "light");
+  const name = "a_long_name_".repeat(12);
+  await api("PUT", `queues/%2F/${name}`, { durable: true, arguments: { "x-message-ttl": 60000 } });
+  const row = reader.getByRole("row", { name });
+  for (const label of ["Features", "State", "Consumers", "Ready", "Unacked", "Incoming", "Deliver"]) await row.locator(`[data-label=${label}]`).waitFor();
+  const caption = await row.locator("[data-label=Ready]").evaluate((cell) => getComputedStyle(cell, "::before").content);
+  if (caption !== '"Ready"') throw new Error(`the number of ready messages is labeled ${caption}`);
+  const overflowing = await reader.locator("html, .scroll").evaluateAll((all) => all.filter((e) => e.scrollWidth > e.clientWidth).map((e) => e.tagName));
+  if (overflowing.length) throw new Error(`${overflowing} must be scrolled sideways`);
+  await reader.getByRole("button", { name: "Ready", exact: true }).click();
+  await reader.locator("th[aria-sort=descending]", { hasText: "Ready" }).waitFor();
+  await row.getByRole("checkbox").check();
+  await reader.getByRole("button", { name: "Delete (1)" }).click();
+  await reader.locator("dialog").getByLabel(/^Type/).fill(name);
+  if (await reader.locator("dialog").evaluate((e) => e.scrollWidth > e.clientWidth)) throw new Error("the dialog must be scrolled sideways");
+  await reader.locator("dialog").getByRole("button", { name: "Delete" }).click();
+  await row.waitFor({ state: "detached" });
+  await reader.close();
+});
+
 await test("charts_begin_with_the_last_minute", async () => {
   const late = await open("light");
   // What the page sees by itself would fill a third in the time there is.
@@ -1271,7 +1387,7 @@ await test("pages_change_and_nothing_jumps", async () => {
 await test("a_killed_node_shows", async () => {
   await goto("nodes");
   await page.locator(".card").nth(2).waitFor();
-  await see("Who sees whom"); // what is told from now on is news
+  await see("Node connectivity"); // what is told from now on is news
   if (await page.locator(".card.down").count()) throw new Error("a node is down that was not killed");
   console.log("at watching the nodes");
   await page.locator(".card.down", { hasText: "n3" }).waitFor();
@@ -1279,7 +1395,7 @@ await test("a_killed_node_shows", async () => {
   console.log("at seeing n3 down"); // how long that took is for who killed it to say
   const card = await page.locator(".card.down").textContent();
   if (card.includes("0 B")) throw new Error(`a node that says nothing has ${card}`);
-  for (const sight of [/^n1 yes [\d.]+ m?s no$/, /^n2 yes [\d.]+ m?s no$/, /^n3 – –$/]) await page.getByRole("row", { name: sight }).waitFor();
+  for (const sight of [/^n1 reachable [\d.]+ m?s unreachable$/, /^n2 reachable [\d.]+ m?s unreachable$/, /^n3 – –$/]) await page.getByRole("row", { name: sight }).waitFor();
 });
 
 await test("of_a_replica_that_is_down_nothing_is_known", async () => {
@@ -1306,7 +1422,7 @@ await test("twenty_thousand_queues_are_no_burden", async () => {
     await reader.locator("main :is(td, .empty, dd, figure, input)").first().waitFor();
     if (await reader.getByRole("alert").count()) throw new Error(`${where}: ${await reader.getByRole("alert").first().textContent()}`);
   }
-  for (const [where, told] of [["", /^20(\.\d)?K$/], ["stuck", "No publisher is held back."], ["queues?sort=messages_ready&down=1", /^20,\d{3}$/]]) {
+  for (const [where, told] of [["", /^20(\.\d)?K$/], ["stuck", "No publishers are blocked."], ["queues?sort=messages_ready&down=1", /^20,\d{3}$/]]) {
     await reader.goto(`${url}/#/${where}`);
     await settles(async () => { // what else the machine does may hold it up, but not each time
       const begun = Date.now();
@@ -1323,8 +1439,8 @@ await test("twenty_thousand_queues_are_no_burden", async () => {
 
 await test("a_node_that_is_lost_is_forgotten", async () => {
   await goto("nodes/n3");
-  await page.getByRole("button", { name: "Forget" }).click();
-  await confirm("n3", "Forget");
+  await page.getByRole("button", { name: "Remove from cluster" }).click();
+  await confirm("n3", "Remove");
   await page.getByRole("heading", { name: "Cluster" }).waitFor();
   await page.locator(".card", { hasText: "n3" }).waitFor({ state: "detached" });
 });

@@ -1,8 +1,8 @@
-// Package ui is the web page that operators see of a cluster: plain ES modules,
-// embedded as they are written, without a build step.
+// Package ui serves the management UI: plain ES modules that are embedded without a
+// build step and served without their comment lines.
 //
-// It holds no state and knows nothing of the broker: the page asks the HTTP API for
-// all that it shows, with the credentials of whoever looks at it.
+// It holds no state and does not depend on the broker. The UI gets all of its data from
+// the HTTP API, with the credentials of the logged-in user.
 package ui
 
 import (
@@ -56,6 +56,9 @@ func New() (*Handler, error) {
 		}
 		fmt.Fprintf(contents, "%s %d\n", name, len(b))
 		contents.Write(b)
+		if path.Ext(name) == ".js" { // vendored libraries end in .mjs and keep their license notices
+			b = blankComments(b)
+		}
 		h.files[strings.TrimPrefix(name, "static/")], err = pack(name, b)
 		return err
 	})
@@ -66,7 +69,7 @@ func New() (*Handler, error) {
 	page := bytes.ReplaceAll(h.files["index.html"].plain, []byte("{files}"), []byte(h.folder))
 	imports := importMap.FindSubmatch(page)
 	if imports == nil {
-		return nil, fmt.Errorf("ui: the page has no import map")
+		return nil, fmt.Errorf("ui: index.html has no import map")
 	}
 	allowed := sha256.Sum256(imports[1])
 	h.policy = "default-src 'none'; script-src 'self' 'sha256-" + base64.StdEncoding.EncodeToString(allowed[:]) + "'; " +
@@ -76,6 +79,17 @@ func New() (*Handler, error) {
 	}
 	delete(h.files, "index.html")
 	return h, nil
+}
+
+// commentLines matches // comments and JSDoc blocks that have their lines to themselves.
+var commentLines = regexp.MustCompile(`(?m)^[ \t]*(?://.*|/\*\*(?:[^*]|\*+[^*/])*\*+/)$`)
+
+// blankComments empties comment lines, which browsers need not download, and preserves line
+// numbers. It does not parse JavaScript, so no line of a template literal may look like a comment.
+func blankComments(script []byte) []byte {
+	return commentLines.ReplaceAllFunc(script, func(comment []byte) []byte {
+		return bytes.Repeat([]byte("\n"), bytes.Count(comment, []byte("\n")))
+	})
 }
 
 func pack(name string, b []byte) (file, error) {

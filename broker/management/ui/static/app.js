@@ -54,7 +54,7 @@ function App() {
   const place = places.find((p) => p[1] === at && allowed(p));
   const Page = place && (rest.length && place[3] ? place[3] : place[2]);
   return html`
-    <a class="skip" href="#main" onClick=${(e) => { e.preventDefault(); document.getElementById("main").focus(); }}>Skip to the content</a>
+    <a class="skip" href="#main" onClick=${(e) => { e.preventDefault(); document.getElementById("main").focus(); }}>Skip to content</a>
     <header class="top">
       <a class="brand" href="#/"><${Mark} /> Warren</a>
       <${Finder} />
@@ -67,7 +67,7 @@ function App() {
     <nav class="side" aria-label="Pages">
       ${places.filter(allowed).map(([name, where]) => html`<a href=${"#/" + where} aria-current=${where === at ? "page" : undefined}>${name}</a>`)}
     </nav>
-    <main id="main" tabindex="-1"><${Warnings} />${Page ? html`<${Page} key=${segments.join("/")} name=${rest} />` : html`<h1>There is no such page</h1>`}</main>
+    <main id="main" tabindex="-1"><${Warnings} />${Page ? html`<${Page} key=${segments.join("/")} name=${rest} />` : html`<h1>Page not found</h1>`}</main>
     <${Dialogs} />`;
 }
 
@@ -79,16 +79,16 @@ const Mark = () => html`<svg viewBox="0 0 32 32" width="22" height="22" aria-hid
 /** What is wrong, on every page; nothing when nothing is. */
 function State() {
   const { nodes, alarms, errors = {} } = cluster.value;
-  if (!connected.value) return html`<${Badge} is="warn">waiting for this node<//>`;
-  if (!may.monitor.value) return html`<span role="status" class="state">${errors.alarms && html`<${Badge} is="bad">${errors.alarms.message}<//>`}${alarms && !errors.alarms && html`<${Badge} is="ok">no alarm<//>`}</span>`;
-  if (errors.nodes) return html`<${Badge} is="warn">the nodes' state is not known<//>`;
+  if (!connected.value) return html`<${Badge} is="warn">Reconnecting…<//>`;
+  if (!may.monitor.value) return html`<span role="status" class="state">${errors.alarms && html`<${Badge} is="bad">${errors.alarms.message}<//>`}${alarms && !errors.alarms && html`<${Badge} is="ok">No alarms<//>`}</span>`;
+  if (errors.nodes) return html`<${Badge} is="warn">Node status unavailable<//>`;
   if (!nodes) return null;
   const down = nodes.filter((n) => !n.running);
   const short = nodes.filter((n) => n.mem_alarm || n.disk_free_alarm);
   return html`<a href="#/nodes" role="status" class="state">
     ${down.length > 0 && html`<${Badge} is="bad">${down.map((n) => n.name).join(", ")} down<//>`}
-    ${short.length > 0 && html`<${Badge} is="bad">${short.map((n) => n.name).join(", ")} short of ${short.some((n) => n.mem_alarm) ? "memory" : "disk"}<//>`}
-    ${!down.length && !short.length && html`<${Badge} is="ok">all is well<//>`}
+    ${short.length > 0 && html`<${Badge} is="bad">${[short.some((n) => n.mem_alarm) && "Memory", short.some((n) => n.disk_free_alarm) && "Disk"].filter(Boolean).join(" / ")} alarm on ${short.map((n) => n.name).join(", ")}<//>`}
+    ${!down.length && !short.length && html`<${Badge} is="ok">All nodes running<//>`}
   </a>`;
 }
 
@@ -100,7 +100,7 @@ function Theme() {
     document.documentElement.dataset.theme = theme;
     dispatchEvent(new Event("theme"));
   }, [theme]);
-  return html`<label class="inline"><span class="unseen">Theme</span><select onChange=${(e) => set(e.target.value)}>
+  return html`<label class="inline"><span>Theme</span><select onChange=${(e) => set(e.target.value)}>
     ${[["", "System"], ["light", "Light"], ["dark", "Dark"]].map(([v, text]) => html`<option value=${v} selected=${v === theme}>${text}</option>`)}
   </select></label>`;
 }

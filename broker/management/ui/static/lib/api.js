@@ -32,7 +32,7 @@ export class Refusal extends Error {
 }
 
 /** Why an answer that the stream of events tells is none; undefined when it is one. */
-export const refusalIn = ({ status, body }) => (status < 300 ? undefined : new Refusal(status, body?.reason || `The answer was ${status}.`));
+export const refusalIn = ({ status, body }) => (status < 300 ? undefined : new Refusal(status, body?.reason || `The request failed with HTTP status ${status}.`));
 
 export async function request(method, target, body, { headers = {}, signal } = {}) {
   // Browsers resolve the segments . and .., escaped or not, so the request would reach another object.
@@ -48,7 +48,7 @@ export async function request(method, target, body, { headers = {}, signal } = {
     answer = await fetch("api/" + target, init);
   } catch (err) {
     if (err.name === "AbortError") throw err;
-    throw new Refusal(0, "This node does not answer.");
+    throw new Refusal(0, "Cannot reach the node. Check that it is running and that your network connection works.");
   }
   const text = await answer.text();
   const value = text && answer.headers.get("content-type")?.includes("json") ? JSON.parse(text) : text;

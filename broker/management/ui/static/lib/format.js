@@ -9,7 +9,7 @@ export const compact = (v) => (known(v) ? (Math.abs(v) < 10000 ? whole.format(v)
 export const rate = (v) => (known(v) ? (v >= 100 || v === 0 ? whole.format(v) : v.toFixed(1)) + "/s" : "–");
 /** How a number of things changes. */
 export const trend = (v) => (v > 0 ? "+" + rate(v) : v < 0 ? "−" + rate(-v) : known(v) ? "steady" : "–");
-export const percent = (v) => (known(v) ? (100 * v).toFixed(v < 0.1 ? 1 : 0) + " %" : "–");
+export const percent = (v) => (known(v) ? (100 * v).toFixed(v < 0.1 ? 1 : 0) + "%" : "–");
 
 export function bytes(v) {
   if (!known(v)) return "–";

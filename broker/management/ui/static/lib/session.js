@@ -45,7 +45,7 @@ const random = () => url64(crypto.getRandomValues(new Uint8Array(32)));
 
 /** Leaves for the identity provider of a resource server, which sends people back to this page. */
 export async function signIn(resource) {
-  if (!crypto.subtle) throw new Error("Browsers do this over HTTPS alone, or on the node's own machine.");
+  if (!crypto.subtle) throw new Error("Single sign-on requires HTTPS. Open the management UI over HTTPS or on localhost.");
   const secret = random(), state = random();
   const challenge = url64(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(secret)));
   sessionStorage.setItem(begun, JSON.stringify({ secret, state, resource, at: location.hash }));
@@ -63,7 +63,7 @@ export async function signedIn() {
   sessionStorage.removeItem(begun);
   history.replaceState(null, "", location.pathname);
   location.replace(at || "#/"); // what was asked for before the login
-  if (told.get("state") !== state) throw new Error("This login was not begun here.");
+  if (told.get("state") !== state) throw new Error("This login was not started from this browser tab. Log in again.");
   if (!told.has("code")) throw new Error(told.get("error_description") || told.get("error") || "Login failed");
   const answer = await fetch("api/login", {
     method: "POST", credentials: "omit",

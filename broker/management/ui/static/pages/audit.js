@@ -16,10 +16,10 @@ export function Audit() {
   const { data, error } = usePage("warren/audit", { text });
   return html`
     <h1>Audit log</h1>
-    <p>Changes of definitions, users and limits, and what was done to connections and messages, since the nodes started. Older ones are in the nodes' logs, in the lines "audit".</p>
-    <div class="tools"><input type="search" class="search" aria-label="Only lines that contain" placeholder="Only lines that contain …" value=${text} onChange=${(e) => adjust({ text: e.target.value, page: "" })} /></div>
-    <div class="listing"><${Table} rows=${data?.items} error=${error} caption="Changes" empty="Nothing was changed." columns=${[
-      { name: "When", show: (a) => html`<span class="line">${when(a.at)}</span>` }, { name: "Who", show: (a) => a.who }, { name: "From", show: (a) => a.from },
-      { name: "What", show: (a) => html`<code>${a.what}</code>` }, { name: "Details", show: (a) => html`<${Details} of=${a} />` }, { name: "Node", show: (a) => a.node },
+    <p>This log lists recent changes to definitions, users and limits, and administrative actions on connections and messages. For older entries, or entries from before a restart, search the node logs for "audit".</p>
+    <div class="tools"><input type="search" class="search" aria-label="Filter by text" placeholder="Filter by text" value=${text} onChange=${(e) => adjust({ text: e.target.value, page: "" })} /></div>
+    <div class="listing"><${Table} rows=${data?.items} error=${error} caption="Changes" empty="No audit entries." columns=${[
+      { name: "Time", show: (a) => html`<span class="line">${when(a.at)}</span>` }, { name: "User", show: (a) => a.who }, { name: "Source", show: (a) => a.from },
+      { name: "Action", show: (a) => html`<code>${a.what}</code>` }, { name: "Details", show: (a) => html`<${Details} of=${a} />` }, { name: "Node", show: (a) => a.node },
     ]} /><${Pages} of=${data} /></div>`;
 }

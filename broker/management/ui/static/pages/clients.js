@@ -20,14 +20,14 @@ const octets = (text) => String.fromCharCode(...new TextEncoder().encode(text));
 
 const close = (connections, done) =>
   destroyAll(connections, {
-    kind: "connections", verb: "Close", what: "The clients are told why; most of them connect again by themselves.",
+    kind: "connections", verb: "Close", what: "The reason is sent to each client. Most client libraries reconnect automatically.",
     fields: [{ name: "reason", label: "Reason", value: "Closed by an operator" }],
     command: (c, { reason }) => ctl("close_connection", c.name, reason), action: (c, { reason }) => del(path("connections", c.name), { headers: { "x-reason": octets(reason) } }),
   }, done);
 
 export const Connections = () => html`
   <h1>Connections</h1>
-  <${Listing} source="connections" id=${(c) => c.name} empty="No client is connected."
+  <${Listing} source="connections" id=${(c) => c.name} empty="No connections."
     actions=${[{ name: "Close", danger: true, run: close }]}
     columns=${[
       { name: "Name", key: "name", show: client },
@@ -51,43 +51,43 @@ export function OneConnection({ name: [name] }) {
     <div class="tools"><button type="button" class="danger" onClick=${() => close([c], () => go(["connections"]))}>Close</button></div>
     <${Section} title="Client">
       <${Facts} of=${[
-        c.blocked_reason && ["Its publishers wait", c.blocked_reason],
-        ["Calls itself", c.user_provided_name], ["User", c.user], ["Virtual host", c.vhost], ["Node", html`<${Node} name=${c.node} />`], ["Connected", when(c.connected_at)],
-        ["Login by", c.auth_mechanism], ["TLS", c.ssl ? `${c.ssl_protocol} ${c.ssl_cipher}` : "no"], ["Heartbeat", c.timeout + " s"], ["Largest frame", bytes(c.frame_max)],
+        c.blocked_reason && ["Reason for blocking", c.blocked_reason],
+        ["Client-provided name", c.user_provided_name], ["User", c.user], ["Virtual host", c.vhost], ["Node", html`<${Node} name=${c.node} />`], ["Connected at", when(c.connected_at)],
+        ["Authentication", c.auth_mechanism], ["TLS", c.ssl ? `${c.ssl_protocol} ${c.ssl_cipher}` : "no"], ["Heartbeat", c.timeout + " s"], ["Frame max", bytes(c.frame_max)],
         ["From client", bytes(c.recv_oct)], ["To client", bytes(c.send_oct)],
       ]} />
     <//>
-    <${Section} title="What it says of itself"><${Arguments} of=${c.client_properties} /><//>
-    <${Section} title="Channels"><${Paged} list=${channels} by="(number)" caption="Channels" columns=${[{ name: "Number", number: true, show: (c) => c.number }, ...channelColumns.slice(1)]} empty="None is open." /><//>`;
+    <${Section} title="Client properties"><${Arguments} of=${c.client_properties} /><//>
+    <${Section} title="Channels"><${Paged} list=${channels} by="channel name" caption="Channels" columns=${[{ name: "Number", number: true, show: (c) => c.number }, ...channelColumns.slice(1)]} empty="No channels." /><//>`;
 }
 
 const channelColumns = [
   { name: "Channel", key: "name", show: (c) => html`<a class="line" href=${link(["connections", c.connection_details?.name])}>${c.name}</a>` },
   { name: "State", key: "state", minor: true, show: (c) => state(c.state) },
-  { name: "Mode", minor: true, show: (c) => (c.confirm ? "confirms" : c.transactional ? "transactions" : "–") },
-  { name: "Prefetch", key: "prefetch_count", number: true, show: (c) => c.global_prefetch_count || c.prefetch_count || "none" },
+  { name: "Mode", minor: true, show: (c) => (c.confirm ? "confirm" : c.transactional ? "transactional" : "–") },
+  { name: "Prefetch", key: "prefetch_count", number: true, show: (c) => c.global_prefetch_count || c.prefetch_count || "unlimited" },
   { name: "Consumers", key: "consumer_count", number: true, show: (c) => count(c.consumer_count) },
   { name: "Unacked", key: "messages_unacknowledged", number: true, show: (c) => count(c.messages_unacknowledged) },
   { name: "Unconfirmed", key: "messages_unconfirmed", number: true, show: (c) => count(c.messages_unconfirmed) },
-  { name: "Published", key: "message_stats.publish_details.rate", number: true, show: (c) => rate(c.message_stats?.publish_details?.rate || 0) },
-  { name: "Delivered", key: "message_stats.deliver_get_details.rate", number: true, show: (c) => rate(c.message_stats?.deliver_get_details?.rate || 0) },
+  { name: "Publish", key: "message_stats.publish_details.rate", number: true, show: (c) => rate(c.message_stats?.publish_details?.rate || 0) },
+  { name: "Deliver / get", key: "message_stats.deliver_get_details.rate", number: true, show: (c) => rate(c.message_stats?.deliver_get_details?.rate || 0) },
 ];
 
 export const Channels = () => html`
   <h1>Channels</h1>
-  <${Listing} source="channels" id=${(c) => c.name} columns=${channelColumns} empty="No channel is open." />`;
+  <${Listing} source="channels" id=${(c) => c.name} columns=${channelColumns} empty="No channels." />`;
 
 export const consumerColumns = [
   { name: "Queue", key: "queue.name", show: (c) => queue(c.queue) },
-  { name: "Tag", key: "consumer_tag", show: (c) => c.consumer_tag },
+  { name: "Consumer tag", key: "consumer_tag", show: (c) => c.consumer_tag },
   { name: "Connection", key: "channel_details.connection_name", show: (c) => connection(c.channel_details.connection_name) },
   { name: "Active", key: "active", show: (c) => yes(c.active) },
-  { name: "Acknowledges", key: "ack_required", show: (c) => yes(c.ack_required) },
+  { name: "Ack required", key: "ack_required", show: (c) => yes(c.ack_required) },
   { name: "Exclusive", key: "exclusive", minor: true, show: (c) => yes(c.exclusive) },
-  { name: "Prefetch", key: "prefetch_count", number: true, show: (c) => c.prefetch_count || "none" },
-  { name: "Must answer within", key: "consumer_timeout", number: true, show: (c) => (c.consumer_timeout ? duration(c.consumer_timeout) : "–") },
+  { name: "Prefetch", key: "prefetch_count", number: true, show: (c) => c.prefetch_count || "unlimited" },
+  { name: "Consumer timeout", key: "consumer_timeout", number: true, show: (c) => (c.consumer_timeout ? duration(c.consumer_timeout) : "–") },
 ];
 
 export const Consumers = () => html`
   <h1>Consumers</h1>
-  <${Listing} source="consumers" by="queue, tag or connection" id=${(c) => `${c.channel_details.name} ${c.consumer_tag}`} columns=${consumerColumns} empty="Nobody consumes." />`;
+  <${Listing} source="consumers" by="queue, tag or connection" id=${(c) => `${c.channel_details.name} ${c.consumer_tag}`} columns=${consumerColumns} empty="No consumers." />`;

@@ -8,7 +8,7 @@ import { useVHosts } from "./queues.js";
 
 const kinds = ["users", "vhosts", "permissions", "topic_permissions", "parameters", "policies", "queues", "exchanges", "bindings"];
 
-const replaces = "Users with their passwords, permissions and policies become what the file says of them; queues, exchanges and bindings that are there stay as they are.";
+const replaces = "The file overwrites existing users (including passwords), permissions and policies that have the same name. Existing queues, exchanges and bindings are not changed.";
 
 /** Counts the entries of a definitions file, if the browser can parse it.
  * @param {string} text */
@@ -17,7 +17,7 @@ function contentsOf(text) {
     const content = JSON.parse(text);
     return kinds.filter((k) => content[k]?.length).map((k) => `${content[k].length} ${k.replace("_", " ")}`).join(", ") || "nothing to import";
   } catch {
-    return "no preview, because it is not valid UTF-8 JSON";
+    return "no preview is available because the file is not valid UTF-8 JSON";
   }
 }
 
@@ -62,18 +62,18 @@ export function Definitions() {
     });
   return html`
     <h1>Definitions</h1>
-    <p>Users, virtual hosts, permissions, policies, queues, exchanges and bindings, in RabbitMQ's format: what was exported there can be imported here, and the other way round. Messages are no part of it.</p>
-    <div class="tools"><label>Of <select onChange=${(e) => choose(e.target.value)}>${["", ...vhosts].map((v) => html`<option value=${v} selected=${v === vhost}>${v || "the whole cluster"}</option>`)}</select></label></div>
+    <p>Definitions are users, virtual hosts, permissions, policies, queues, exchanges and bindings. They do not include messages. Warren uses RabbitMQ's file format, so you can move definitions in either direction.</p>
+    <div class="tools"><label>Virtual host <select onChange=${(e) => choose(e.target.value)}>${["", ...vhosts].map((v) => html`<option value=${v} selected=${v === vhost}>${v || "All"}</option>`)}</select></label></div>
     <${Section} title="Export">
       <button type="button" class="main" onClick=${download}>Download</button>
       <${Command}>${ctl("export_definitions", ...given("--only-vhost", vhost), "definitions.json")}<//>
     <//>
     <${Section} title="Import">
-      <p>What is new is made. ${replaces}</p>
-      <input type="file" accept="application/json,.json" aria-label="File with definitions" onClick=${(e) => (e.target.value = "")} onChange=${pick} />
+      <p>Importing creates any objects that do not exist yet. ${replaces}</p>
+      <input type="file" accept="application/json,.json" aria-label="Definitions file" onClick=${(e) => (e.target.value = "")} onChange=${pick} />
       ${state.bytes && html`<p>${state.file}: ${state.contents}</p>
         <button type="button" class="main" onClick=${load}>Import</button>`}
-      ${state.done && html`<p role="status">${state.done} is imported.</p>`}
+      ${state.done && html`<p role="status">Imported ${state.done}.</p>`}
       <${Command}>${ctl("import_definitions", ...given("--only-vhost", vhost), "definitions.json")}<//>
     <//>
     <${Trouble} error=${state.error || unknown} />

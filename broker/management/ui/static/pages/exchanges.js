@@ -24,7 +24,7 @@ const add = (vhosts, done) =>
       { name: "name", label: "Name", required: true, autofocus: true },
       { name: "type", label: "Type", options: types },
       ...life,
-      { name: "internal", label: "Internal: only other exchanges publish to it", type: "checkbox" },
+      { name: "internal", label: "Internal (clients cannot publish to it directly)", type: "checkbox" },
       { name: "arguments", label: "Arguments", type: "textarea", hint: 'JSON, such as {"alternate-exchange": "unrouted"}' },
     ],
     button: "Add",
@@ -44,10 +44,10 @@ export function Exchanges() {
         { name: "Name", key: "name", show: (x) => html`<a href=${link(["exchanges", x.vhost, x.name || "amq.default"])}>${shown(x.name)}</a>` },
         ...(vhosts.length > 1 ? [{ name: "Virtual host", key: "vhost", minor: true, show: (x) => x.vhost }] : []),
         { name: "Type", key: "type", show: (x) => x.type },
-        { name: "Is", minor: true, show: features },
+        { name: "Features", minor: true, show: features },
         { name: "Policy", key: "policy", minor: true, show: (x) => x.policy || "–" },
-        { name: "In", key: "message_stats.publish_in_details.rate", number: true, show: (x) => rate(x.message_stats?.publish_in_details?.rate || 0) },
-        { name: "Out", key: "message_stats.publish_out_details.rate", number: true, show: (x) => rate(x.message_stats?.publish_out_details?.rate || 0) },
+        { name: "Message rate in", key: "message_stats.publish_in_details.rate", number: true, show: (x) => rate(x.message_stats?.publish_in_details?.rate || 0) },
+        { name: "Message rate out", key: "message_stats.publish_out_details.rate", number: true, show: (x) => rate(x.message_stats?.publish_out_details?.rate || 0) },
       ]} />`;
 }
 
@@ -65,22 +65,22 @@ export function OneExchange({ name: [vhost, name] }) {
       <button type="button" onClick=${() => publish(vhost, plain, "")}>Publish a message</button>
       ${plain && html`<button type="button" onClick=${() => bind(vhost, { source: plain }, out.reload)}>Bind</button>`}
       ${plain && !plain.startsWith("amq.") && html`<button type="button" class="danger" onClick=${() =>
-        destroy({ title: `Delete ${plain}`, name: plain, what: out.data && into ? `${count(out.data.total_count + into.total_count)} bindings go with it.` : "Its bindings go with it.", command: ctl("delete_exchange", ...inVHost(vhost), plain), action: async () => (await del(path("exchanges", vhost, name)), go(["exchanges"])) })}>Delete</button>`}
+        destroy({ title: `Delete ${plain}`, name: plain, what: out.data && into ? `This also deletes the exchange's bindings (currently ${count(out.data.total_count + into.total_count)}).` : "This also deletes the exchange's bindings.", command: ctl("delete_exchange", ...inVHost(vhost), plain), action: async () => (await del(path("exchanges", vhost, name)), go(["exchanges"])) })}>Delete</button>`}
     </div>
-    <${Section} title="Exchange">
+    <${Section} title="Details">
       <${Facts} of=${[
         ["Virtual host", vhost], ["Type", x.type], ["Policy", x.policy], ["Arguments", html`<${Arguments} of=${x.arguments} />`],
-        ["In", rate(x.message_stats?.publish_in_details?.rate || 0)], ["Out", rate(x.message_stats?.publish_out_details?.rate || 0)],
+        ["Message rate in", rate(x.message_stats?.publish_in_details?.rate || 0)], ["Message rate out", rate(x.message_stats?.publish_out_details?.rate || 0)],
         x.messages_delayed !== undefined && ["Delayed", `${count(x.messages_delayed)}, ${trend(x.messages_delayed_details.rate)}`],
       ]} />
     <//>
     <${Section} title="Bindings">
       <${Trouble} error=${intoUnknown} />
-      ${plain ? html`<${Paged} list=${out} by="destination or routing key" caption="Bindings" empty="Nothing is bound: what is published here is dropped, or returned if it is mandatory." columns=${[
+      ${plain ? html`<${Paged} list=${out} by="destination or routing key" caption="Bindings" empty="No bindings. Unless an alternate exchange is set, messages published here are dropped, or returned if they are mandatory." columns=${[
         { name: "To", show: (b) => destination(b) }, { name: "Routing key", show: (b) => html`<code>${b.routing_key || "(empty)"}</code>` },
         { name: "Arguments", show: (b) => html`<${Arguments} of=${b.arguments} />` },
         { name: "", show: (b) => html`<button type="button" class="danger" onClick=${() => unbind(b, b.destination, out.reload)}>Unbind</button>` },
-      ]}><${Picture} exchange=${x} into=${into} out=${out.data} /><//>` : html`<p>Every queue is bound to the default exchange by its own name.</p>`}
+      ]}><${Picture} exchange=${x} into=${into} out=${out.data} /><//>` : html`<p>Every queue is implicitly bound to the default exchange, with the queue name as the routing key.</p>`}
     <//>
     ${x.messages_delayed !== undefined && html`<${Messages} q=${x} vhost=${vhost} name=${name} reload=${again} />`}`;
 }
@@ -108,8 +108,8 @@ function Picture({ exchange, into, out }) {
   });
   const begin = left.length ? 0 : centre - 81; // nothing leads here: the exchange is the left end
   const end = right.length ? width : centre + 81;
-  return html`<svg class="bindings" viewBox=${`${begin} 0 ${end - begin} ${height}`} width=${end - begin} role="img" aria-label=${`${from} bindings lead to ${exchange.name}, ${to} from it`}>
+  return html`<svg class="bindings" viewBox=${`${begin} 0 ${end - begin} ${height}`} width=${end - begin} role="img" aria-label=${`Bindings of ${exchange.name}: ${from} incoming, ${to} outgoing`}>
     ${place(left, 0, 1)}${place(right, width - box, -1)}
     <rect class="exchange hub" x=${centre - 80} y=${middle - 15} width="160" height="30" rx="15" /><text x=${centre} y=${middle + 4} text-anchor="middle">${cut(exchange.name, 20)}</text>
-  </svg>${Math.max(from, to) > drawn && html`<small>At most ${drawn} on each side are drawn, of ${count(Math.max(from, to))}.</small>`}`;
+  </svg>${Math.max(from, to) > drawn && html`<small>The diagram shows only the first ${drawn} of ${count(Math.max(from, to))} bindings.</small>`}`;
 }

@@ -24,14 +24,14 @@ export function Login() {
     attempt(() => login(user, password));
   };
   const way = ({ resource, label }) => html`<button type="button" class="main" disabled=${state.busy} onClick=${() => attempt(() => signIn(resource))}>${
-    providers.length > 1 ? `Log in for ${label}` : "Log in at the identity provider"}</button>`;
+    providers.length > 1 ? `Log in to ${label}` : "Log in with single sign-on"}</button>`;
   return html`<main class="login">
     <form onSubmit=${submit}>
       <h1>Warren</h1>
       ${providers.map(way)}
       ${passwords && html`
         ${providers.length > 0 && html`<p class="or">or with a password</p>`}
-        <div class="field"><label for="user">User</label><input id="user" name="user" autocomplete="username" required autofocus /></div>
+        <div class="field"><label for="user">Username</label><input id="user" name="user" autocomplete="username" required autofocus /></div>
         <div class="field"><label for="password">Password</label><input id="password" name="password" type="password" autocomplete="current-password" /></div>`}
       <${Trouble} error=${state.error} />
       ${passwords && html`<button type="submit" class="main" disabled=${state.busy}>Log in</button>`}

@@ -7,7 +7,7 @@ import { link, go, route } from "../lib/route.js";
 import { bytes, duration, count, percent } from "../lib/format.js";
 import { may } from "../lib/session.js";
 import { ctl, option } from "../lib/shell.js";
-import { Chart } from "../parts/chart.js";
+import { Chart, TimeRange } from "../parts/chart.js";
 import { ask, destroy } from "../parts/dialog.js";
 import { Badge, Facts, Meter, Section, Trouble } from "../parts/small.js";
 import { Log } from "../parts/log.js";
@@ -23,17 +23,24 @@ export function Nodes() {
     <${Trouble} error=${error || unknown} />
     ${cluster?.failure_tolerance && html`<${Tolerance} of=${cluster.failure_tolerance} />`}
     <div class="cards">${[...(nodes || [])].sort((a, b) => !unwell(a) - !unwell(b)).map((n) => html`<${Card} key=${n.name} node=${n} more=${seen.get(n.name)} />`)}</div>
-    ${cluster?.sight && html`<${Section} title="Who sees whom"><${Sight} sight=${cluster.sight} trips=${cluster.round_trips} /><//>`}`;
+    ${cluster?.sight && html`<${Section} title="Node connectivity"><p>Each row shows which other nodes a node can reach, and the round-trip time.</p><${Sight} sight=${cluster.sight} trips=${cluster.round_trips} /><//>`}`;
 }
 
 const state = (n) =>
-  !n.running ? html`<${Badge} is="bad">down<//>` : n.being_drained ? html`<${Badge} is="warn">drained<//>` : html`<${Badge} is="ok">running<//>`;
+  !n.running ? html`<${Badge} is="bad">down<//>` : n.being_drained ? html`<${Badge} is="warn">maintenance mode<//>` : html`<${Badge} is="ok">running<//>`;
 
 /** Whether a node needs somebody: such ones come first. */
 const unwell = (n) => !n.running || n.mem_alarm || n.disk_free_alarm;
 
 /** How much of its processors a node uses. */
-const busy = (n) => `${percent((n.cpu_time_details?.rate || 0) / 1000 / n.processors)} of ${n.processors}`;
+const busy = (n) => `${percent((n.cpu_time_details?.rate || 0) / 1000 / n.processors)} of ${n.processors} ${n.processors === 1 ? "core" : "cores"}`;
+
+/** A bar of the used disk space. Nodes that are down or run an older version do not report disk_total. */
+function diskUsage(n) {
+  if (!n.running || !n.disk_total) return "–";
+  const used = Math.max(0, n.disk_total - n.disk_free);
+  return html`<${Meter} value=${used} most=${n.disk_total} bad=${n.disk_free_alarm} text=${`${bytes(used)} of ${bytes(n.disk_total)}`} />`;
+}
 
 function Card({ node: n, more = {} }) {
   return html`<article class="card ${n.running ? "" : "down"}">
@@ -42,12 +49,13 @@ function Card({ node: n, more = {} }) {
     <${Facts} of=${[
       ["Zone", more.zone || "none"],
       ["Version", n.version],
-      ["Up for", n.running ? duration(n.uptime) : "–"],
-      ["Leads", more.leads === undefined ? "–" : `${more.leads} of ${more.groups} groups`],
-      ["Processor", n.running ? busy(n) : "–"],
+      ["Uptime", n.running ? duration(n.uptime) : "–"],
+      ["Leader of", more.leads === undefined ? "–" : `${more.leads} of ${more.groups} queue groups`],
+      ["CPU", n.running ? busy(n) : "–"],
       ["Memory", n.running ? html`<${Meter} value=${n.mem_used} most=${n.mem_limit} bad=${n.mem_alarm} text=${`${bytes(n.mem_used)} of ${bytes(n.mem_limit)}`} />` : "–"],
-      ["Disk free", n.running ? html`<${Meter} value=${n.disk_free_limit} most=${n.disk_free} bad=${n.disk_free_alarm} text=${`${bytes(n.disk_free)}, alarm below ${bytes(n.disk_free_limit)}`} />` : "–"],
-      ["Disk sync, p99", more.fsync_p99 === undefined ? "–" : duration(more.fsync_p99)],
+      ["Disk used", diskUsage(n)],
+      ["Disk free", n.running ? `${bytes(n.disk_free)} (alarm below ${bytes(n.disk_free_limit)})` : "–"],
+      ["fsync (p99)", more.fsync_p99 === undefined ? "–" : duration(more.fsync_p99)],
     ]} />
   </article>`;
 }
@@ -55,9 +63,9 @@ function Card({ node: n, more = {} }) {
 /** A matrix: a row is what one node says of the others, and how long they take to answer it. Who does not answer says nothing. */
 const Sight = ({ sight, trips }) => {
   const names = Object.keys(Object.assign({}, sight, ...Object.values(sight))).sort();
-  return html`<${Table} caption="Who sees whom" rows=${names} columns=${[
-    { name: "", show: (from) => html`<b>${from}</b>` },
-    ...names.map((to) => ({ name: to, show: (from) => (from === to ? "" : !sight[from] ? "–" : sight[from][to] ? html`<${Badge} is="ok">yes<//> <small>${duration(trips?.[from]?.[to])}</small>` : html`<${Badge} is="bad">no<//>`) })),
+  return html`<${Table} caption="Node connectivity" rows=${names} columns=${[
+    { name: "From", show: (from) => html`<b>${from}</b>` },
+    ...names.map((to) => ({ name: to, show: (from) => (from === to ? "" : !sight[from] ? "–" : sight[from][to] ? html`<${Badge} is="ok">reachable<//> <small>${duration(trips?.[from]?.[to])}</small>` : html`<${Badge} is="bad">unreachable<//>`) })),
   ]} />`;
 };
 
@@ -72,19 +80,19 @@ export function OneNode({ name: [name] }) {
   const maintenance = path("warren", "nodes", name, "maintenance");
   const drain = () =>
     destroy({
-      title: `Drain ${name}`, name, what: "Its clients are disconnected, and other nodes lead what it led. It keeps its data and its votes.", button: "Drain",
+      title: `Drain ${name}`, name, what: "This puts the node into maintenance mode. It closes its client connections and transfers leadership to other nodes. It keeps its data, and its replicas still vote.", button: "Drain",
       command: ctl("drain", ...option("--node", name)), action: async () => (await put(maintenance), reload()),
     });
   const revive = () =>
     ask({
-      title: `Let ${name} serve again`, text: "It takes clients and leaderships again.", button: "Revive",
+      title: `Revive ${name}`, text: "This takes the node out of maintenance mode. It accepts client connections and can lead queues again.", button: "Revive",
       command: ctl("revive", ...option("--node", name)), action: async () => (await del(maintenance), reload()),
     });
   return html`
     <h1>${name} ${state(n)}</h1>
     <${Trouble} error=${error || unknown} />
     ${may.administer.value && html`<div class="tools">
-      <nav class="tabs" aria-label="Views">${[["", "State"], ["log", "Log"]].map(([key, text]) => html`<a href=${link(["nodes", name], { tab: key })} aria-current=${key === tab ? "page" : undefined}>${text}</a>`)}</nav>
+      <nav class="tabs" aria-label="Views">${[["", "Overview"], ["log", "Log"]].map(([key, text]) => html`<a href=${link(["nodes", name], { tab: key })} aria-current=${key === tab ? "page" : undefined}>${text}</a>`)}</nav>
       <span class="grow" />
       ${n.being_drained ? html`<button type="button" onClick=${revive}>Revive</button>` : html`<button type="button" class="danger" onClick=${drain}>Drain</button>`}</div>`}
     ${tab ? html`<${Log} node=${name} />` : html`<${Standing} node=${n} memory=${memory} past=${past} at=${at} />`}`;
@@ -94,38 +102,39 @@ export function OneNode({ name: [name] }) {
 function Gone({ node: { name, ...n }, error }) {
   const forget = () =>
     destroy({
-      title: `Forget ${name}`, name, what: "It leaves the cluster for good, and can only come back without its data. Its replicas are made on other nodes.", button: "Forget",
+      title: `Remove ${name} from the cluster`, name, what: "Removal is permanent: the node can rejoin only with an empty data directory. Its replicas are re-created on other nodes.", button: "Remove",
       command: ctl("forget_cluster_node", name), action: async () => (await del(path("warren", "nodes", name)), go(["nodes"])),
     });
   return html`
     <h1>${name} ${state(n)}</h1>
     <${Trouble} error=${error} />
-    <p>It does not answer. When it is started again it catches up by itself.</p>
-    ${may.administer.value && html`<div class="tools"><button type="button" class="danger" onClick=${forget}>Forget</button></div>`}`;
+    <p>This node is not responding. When it restarts, it catches up automatically.</p>
+    ${may.administer.value && html`<div class="tools"><button type="button" class="danger" onClick=${forget}>Remove from cluster</button></div>`}`;
 }
 
 const Standing = ({ node: n, memory, past, at }) => html`
+    <${TimeRange} retention="global" />
     <div class="charts">
-      <${Chart} title="Memory" past=${past} now=${at} format=${bytes} lines=${[["memory", "in use", "--blue"]]} />
-      <${Chart} title="Processors" past=${past} now=${at} format=${(ms = 0) => percent(ms / 1000 / n.processors)} lines=${[["work", "busy", "--orange"]]} />
+      <${Chart} title="Memory" past=${past} now=${at} format=${bytes} lines=${[["memory", "Used", "--blue"]]} />
+      <${Chart} title="CPU" past=${past} now=${at} format=${(ms = 0) => percent(ms / 1000 / n.processors)} lines=${[["work", "Used", "--orange"]]} />
     </div>
-    <${Section} title="State">
+    <${Section} title="Details">
       <${Facts} of=${[
-        ["Version", n.version], ["Up for", duration(n.uptime)], ["Data folder", n.data_dir], ["Process", n.os_pid], ["Processors", busy(n)],
-        ["Memory", `${bytes(n.mem_used)} of ${bytes(n.mem_limit)}`], ["Disk free", `${bytes(n.disk_free)}, alarm below ${bytes(n.disk_free_limit)}`],
-        ["Open files", `${count(n.fd_used)} of ${count(n.fd_total)}`], ["Connections", count(n.connections)],
+        ["Version", n.version], ["Uptime", duration(n.uptime)], ["Data directory", n.data_dir], ["OS process ID", n.os_pid], ["CPU", busy(n)],
+        ["Memory", `${bytes(n.mem_used)} of ${bytes(n.mem_limit)}`], ["Disk used", diskUsage(n)], ["Disk free", `${bytes(n.disk_free)} (alarm below ${bytes(n.disk_free_limit)})`],
+        ["File descriptors", `${count(n.fd_used)} of ${count(n.fd_total)}`], ["Connections", count(n.connections)],
       ]} />
     <//>
     <${Section} title="Listeners">
       <${Table} rows=${n.listeners} caption="Listeners" columns=${[{ name: "Protocol", show: (l) => l.protocol }, { name: "Address", show: (l) => l.ip_address }, { name: "Port", number: true, show: (l) => l.port }]} />
     <//>
-    ${memory?.memory && html`<${Section} title="Memory"><${Breakdown} memory=${memory.memory} /><//>`}`;
+    ${memory?.memory && html`<${Section} title="Memory breakdown"><${Breakdown} memory=${memory.memory} /><//>`}`;
 
 const Breakdown = ({ memory }) => {
   const total = memory.total?.rss || memory.total || 0;
   const parts = Object.entries(memory).filter(([, v]) => typeof v === "number" && v > 0).sort((a, b) => b[1] - a[1]);
   return html`<${Table} caption="Memory" rows=${parts} columns=${[
-    { name: "Part", show: ([k]) => k.replaceAll("_", " ") },
+    { name: "Category", show: ([k]) => k.replaceAll("_", " ") },
     { name: "Size", number: true, show: ([, v]) => bytes(v) },
     { name: "Share", number: true, show: ([, v]) => percent(v / total) },
   ]} />`;

@@ -4,7 +4,7 @@ import { cluster, past } from "../lib/figures.js";
 import { rate, compact, count, duration, bytes } from "../lib/format.js";
 import { may } from "../lib/session.js";
 import { ctl } from "../lib/shell.js";
-import { Chart } from "../parts/chart.js";
+import { Chart, TimeRange } from "../parts/chart.js";
 import { ask } from "../parts/dialog.js";
 import { Figure, Section, Badge, Node, Trouble } from "../parts/small.js";
 import { Table } from "../parts/table.js";
@@ -20,30 +20,31 @@ export function Overview() {
   const objects = o?.object_totals || {};
   const stats = o?.message_stats || {};
   return html`
-    <h1>${o?.cluster_name || "Overview"} ${o && may.administer.value && html`<button type="button" class="quiet" onClick=${() => rename(o.cluster_name)}>rename</button>`}</h1>
+    <h1>${o?.cluster_name || "Overview"} ${o && may.administer.value && html`<button type="button" class="quiet" onClick=${() => rename(o.cluster_name)}>Rename</button>`}</h1>
     <${Trouble} error=${errors.overview || errors.nodes} />
     <div class="figures">
       <${Figure} name="Ready" value=${o?.queue_totals?.messages_ready} href="#/queues?sort=messages_ready&down=1" />
-      <${Figure} name="Unacknowledged" value=${o?.queue_totals?.messages_unacknowledged} href="#/queues?sort=messages_unacknowledged&down=1" />
+      <${Figure} name="Unacked" value=${o?.queue_totals?.messages_unacknowledged} href="#/queues?sort=messages_unacknowledged&down=1" />
       <${Figure} name="Queues" value=${objects.queues} href="#/queues" />
       <${Figure} name="Connections" value=${objects.connections} href="#/connections" />
       <${Figure} name="Channels" value=${objects.channels} href="#/channels" />
       <${Figure} name="Consumers" value=${objects.consumers} href="#/consumers" />
       <${Figure} name="Exchanges" value=${objects.exchanges} href="#/exchanges" />
     </div>
+    <${TimeRange} retention="global" />
     <div class="charts">
-      <${Chart} title="Messages a second" past=${past} now=${at} format=${rate}
-        lines=${[["publish", "published", "--blue"], ["confirm", "confirmed", "--green"], ["deliver", "delivered", "--orange"], ["ack", "acknowledged", "--violet"], ["redeliver", "redelivered", "--red"]]} />
-      <${Chart} title="Messages waiting" past=${past} now=${at} format=${compact}
-        lines=${[["ready", "ready", "--orange"], ["unacked", "unacknowledged", "--blue"]]} />
+      <${Chart} title="Message rates" past=${past} now=${at} format=${rate}
+        lines=${[["publish", "Publish", "--blue"], ["confirm", "Confirm", "--green"], ["deliver", "Deliver / get", "--orange"], ["ack", "Ack", "--violet"], ["redeliver", "Redelivered", "--red"]]} />
+      <${Chart} title="Queued messages" past=${past} now=${at} format=${compact}
+        lines=${[["ready", "Ready", "--orange"], ["unacked", "Unacked", "--blue"]]} />
     </div>
     ${nodes && html`<${Section} title="Nodes"><${NodeTable} nodes=${nodes} /><//>`}
-    <${Section} title="Since the nodes started">
+    <${Section} title="Message totals since node startup">
       <${Table} caption="Totals" rows=${o && totals.filter(([key]) => stats[key] !== undefined)} columns=${[
         { name: "", show: ([, text]) => text },
-        { name: "Messages", number: true, show: ([key]) => count(stats[key]) },
-        { name: "Now", number: true, show: ([key]) => rate(stats[key + "_details"]?.rate) },
-      ]} empty="Nothing was published yet." />
+        { name: "Total", number: true, show: ([key]) => count(stats[key]) },
+        { name: "Current rate", number: true, show: ([key]) => rate(stats[key + "_details"]?.rate) },
+      ]} empty="No messages have been published yet." />
     <//>`;
 }
 
@@ -52,15 +53,15 @@ const totals = [
   ["confirm", "Confirmed"],
   ["deliver_get", "Delivered"],
   ["ack", "Acknowledged"],
-  ["redeliver", "Delivered again"],
-  ["return_unroutable", "Returned: no queue"],
-  ["drop_unroutable", "Dropped: no queue"],
+  ["redeliver", "Redelivered"],
+  ["return_unroutable", "Unroutable (returned)"],
+  ["drop_unroutable", "Unroutable (dropped)"],
 ];
 
 const NodeTable = ({ nodes }) => html`<${Table} caption="Nodes" rows=${nodes} columns=${[
         { name: "Node", show: (n) => html`<${Node} name=${n.name} />` },
-        { name: "State", show: (n) => (n.running ? (n.being_drained ? html`<${Badge} is="warn">drained<//>` : html`<${Badge} is="ok">running<//>`) : html`<${Badge} is="bad">down<//>`) },
-        { name: "Up for", number: true, show: (n) => (n.running ? duration(n.uptime) : "–") },
+        { name: "State", show: (n) => (n.running ? (n.being_drained ? html`<${Badge} is="warn">maintenance mode<//>` : html`<${Badge} is="ok">running<//>`) : html`<${Badge} is="bad">down<//>`) },
+        { name: "Uptime", number: true, show: (n) => (n.running ? duration(n.uptime) : "–") },
         { name: "Memory", number: true, show: (n) => (n.running ? bytes(n.mem_used) : "–") },
         { name: "Disk free", number: true, show: (n) => (n.running ? bytes(n.disk_free) : "–") },
       ]} />`;

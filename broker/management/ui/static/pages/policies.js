@@ -11,20 +11,20 @@ import { useVHosts } from "./queues.js";
 const scopes = ["all", "queues", "classic_queues", "quorum_queues", "streams", "exchanges"];
 
 const kinds = {
-  policies: { title: "Policies", one: "policy", set: "set_policy", clear: "clear_policy", what: "Settings for all queues and exchanges whose names match. Of several that match one, the highest priority counts." },
-  "operator-policies": { title: "Operator policies", one: "operator policy", set: "set_operator_policy", clear: "clear_operator_policy", what: "Limits that apply beside a user's policy and that no user can lift." },
+  policies: { title: "Policies", one: "policy", set: "set_policy", clear: "clear_policy", what: "A policy applies settings to the queues and exchanges whose names match its pattern. If several policies match, only the one with the highest priority applies." },
+  "operator-policies": { title: "Operator policies", one: "operator policy", set: "set_operator_policy", clear: "clear_operator_policy", what: "An operator policy sets limits that apply in addition to regular policies. Regular policies and queue arguments cannot raise these limits." },
 };
 
 const change = (kind, vhosts, p, done) => {
   const { one, set } = kinds[kind];
   ask({
-    title: p ? `Change ${p.name}` : `Add an ${one}`.replace("an p", "a p"),
+    title: p ? `Edit ${p.name}` : `Add an ${one}`.replace("an p", "a p"),
     fields: [
       ...(p ? [] : [{ name: "vhost", label: "Virtual host", options: vhosts }, { name: "name", label: "Name", required: true, autofocus: true }]),
-      { name: "pattern", label: "Names that match", value: p?.pattern ?? "^", required: true, hint: "A regular expression" },
-      { name: "apply", label: "Applies to", options: kind === "policies" ? scopes : scopes.filter((s) => s !== "exchanges" && s !== "all"), value: p?.["apply-to"] ?? "queues" },
+      { name: "pattern", label: "Pattern", value: p?.pattern ?? "^", required: true, hint: "A regular expression that matches queue or exchange names" },
+      { name: "apply", label: "Apply to", options: kind === "policies" ? scopes : scopes.filter((s) => s !== "exchanges" && s !== "all"), value: p?.["apply-to"] ?? "queues" },
       { name: "priority", label: "Priority", type: "number", value: p?.priority ?? 0 },
-      { name: "definition", label: "Settings", type: "textarea", value: p ? JSON.stringify(p.definition, null, 1) : '{"max-length": 10000}', hint: "JSON: message-ttl, max-length, max-length-bytes, overflow, expires, dead-letter-exchange, delivery-limit …" },
+      { name: "definition", label: "Definition", type: "textarea", value: p ? JSON.stringify(p.definition, null, 1) : '{"max-length": 10000}', hint: "A JSON object with keys such as message-ttl, max-length, max-length-bytes, overflow, expires, dead-letter-exchange and delivery-limit" },
     ],
     command: (v) => ctl(set, ...inVHost(p?.vhost ?? v.vhost), ...option("--apply-to", v.apply), ...option("--priority", v.priority), p?.name ?? (v.name || "NAME"), v.pattern, v.definition.replace(/\s+/g, " ")),
     action: async (v) => {
@@ -41,15 +41,15 @@ export function Policies() {
   const { title, what, clear } = kinds[kind];
   return html`
     <h1>Policies</h1>
-    ${may.administer.value && html`<div class="tools"><nav class="tabs" aria-label="Kinds">${Object.entries(kinds).map(([key, { title }]) => html`<a href=${link(["policies"], { tab: key === "policies" ? "" : key })} aria-current=${key === kind ? "page" : undefined}>${title}</a>`)}</nav></div>`}
+    ${may.administer.value && html`<div class="tools"><nav class="tabs" aria-label="Policy types">${Object.entries(kinds).map(([key, { title }]) => html`<a href=${link(["policies"], { tab: key === "policies" ? "" : key })} aria-current=${key === kind ? "page" : undefined}>${title}</a>`)}</nav></div>`}
     <p>${what}</p>
     <${Trouble} error=${unknown} />
-    <${Listing} key=${kind} source=${kind} id=${(p) => p.vhost + "\n" + p.name} empty=${`There are no ${title.toLowerCase()}.`}
+    <${Listing} key=${kind} source=${kind} id=${(p) => p.vhost + "\n" + p.name} empty=${`No ${title.toLowerCase()}.`}
       aside=${(reload) => html`<button type="button" class="main" disabled=${!vhosts.length} onClick=${() => change(kind, vhosts, null, reload)}>Add</button>`} columns=${[
       { name: "Name", key: "name", show: (p) => p.name }, { name: "Virtual host", key: "vhost", show: (p) => p.vhost },
-      { name: "Names that match", key: "pattern", show: (p) => html`<code>${p.pattern}</code>` }, { name: "Applies to", key: "apply-to", show: (p) => p["apply-to"] },
-      { name: "Priority", key: "priority", number: true, show: (p) => p.priority }, { name: "Settings", show: (p) => html`<${Arguments} of=${p.definition} />` },
-      { name: "", show: (p, reload) => html`<button type="button" onClick=${() => change(kind, vhosts, p, reload)}>Change</button> <button type="button" class="danger" onClick=${() =>
-        destroy({ title: `Delete ${p.name}`, name: p.name, what: "Queues that it applied to change at once.", command: ctl(clear, ...inVHost(p.vhost), p.name), action: async () => (await del(path(kind, p.vhost, p.name)), reload()) })}>Delete</button>` },
+      { name: "Pattern", key: "pattern", show: (p) => html`<code>${p.pattern}</code>` }, { name: "Apply to", key: "apply-to", show: (p) => p["apply-to"] },
+      { name: "Priority", key: "priority", number: true, show: (p) => p.priority }, { name: "Definition", show: (p) => html`<${Arguments} of=${p.definition} />` },
+      { name: "", show: (p, reload) => html`<button type="button" onClick=${() => change(kind, vhosts, p, reload)}>Edit</button> <button type="button" class="danger" onClick=${() =>
+        destroy({ title: `Delete ${p.name}`, name: p.name, what: "The policy's settings stop applying immediately.", command: ctl(clear, ...inVHost(p.vhost), p.name), action: async () => (await del(path(kind, p.vhost, p.name)), reload()) })}>Delete</button>` },
     ]} />`;
 }

@@ -8,7 +8,8 @@ import { link, go, route } from "../lib/route.js";
 import { useWatched } from "../lib/watch.js";
 import { compact, count, duration, percent, rate, bytes, when } from "../lib/format.js";
 import { usePast } from "../lib/past.js";
-import { Chart } from "../parts/chart.js";
+import { featuresOf } from "../lib/features.js";
+import { Chart, TimeRange } from "../parts/chart.js";
 import { bind, unbind } from "../parts/binding.js";
 import { ask, destroy } from "../parts/dialog.js";
 import { Age, Arguments, Badge, Facts, Figure, Meter, Node, Section, Trouble } from "../parts/small.js";
@@ -23,7 +24,7 @@ const tabs = { "": "Overview", messages: "Messages", settings: "Settings", repli
 const lines = { ready: "messages_ready", unacked: "messages_unacknowledged", letters: "messages_dlx", delayed: "messages_delayed", in: "publish", out: "deliver_get", ack: "ack", again: "redeliver" };
 
 // All but the consumers, who may be thousands.
-const columns = "name,vhost,type,durable,auto_delete,exclusive,arguments,node,members,online,state,policy,operator_policy,idle_since,consumers,message_bytes,message_stats," +
+const columns = "name,vhost,type,durable,auto_delete,exclusive,arguments,effective_policy_definition,node,members,online,state,policy,operator_policy,idle_since,consumers,message_bytes,message_stats," +
   "oldest_ready_at,oldest_unacknowledged_at,consumer_capacity,commit_latency,message_returns,publishers,messages_by_priority,next_delayed_at," + ["messages", "messages_ready", "messages_unacknowledged", "messages_dlx", "messages_delayed"].map((c) => `${c},${c}_details`);
 
 export function OneQueue({ name: [vhost, name] }) {
@@ -53,27 +54,28 @@ function Overview({ q, vhost, name, past, at }) {
   return html`
   <div class="figures">
     <${Figure} name="Ready" value=${q.messages_ready} move=${q.messages_ready_details?.rate} />
-    <${Figure} name="Unacknowledged" value=${q.messages_unacknowledged} href=${messages("unacknowledged")} move=${q.messages_unacknowledged_details?.rate} />
+    <${Figure} name="Unacked" value=${q.messages_unacknowledged} href=${messages("unacknowledged")} move=${q.messages_unacknowledged_details?.rate} />
     ${delayed && html`<${Figure} name="Delayed" value=${q.messages_delayed} move=${q.messages_delayed_details.rate} />`}
-    <${Figure} name="Dead, on their way" value=${q.messages_dlx} href=${messages("dead_lettered")} move=${q.messages_dlx_details?.rate} is=${q.messages_dlx > 0 ? "warn" : ""} />
+    <${Figure} name="Dead-lettered" title="Dead-lettered messages that this queue holds until their target queues confirm them" value=${q.messages_dlx} href=${messages("dead_lettered")} move=${q.messages_dlx_details?.rate} is=${q.messages_dlx > 0 ? "warn" : ""} />
     <${Figure} name="Oldest message" value=${html`<${Age} of=${oldestAt(q)} />`} />
     <${Figure} name="Consumers" value=${q.consumers} note=${q.consumers > 0 && `capacity ${percent(q.consumer_capacity)}`} is=${q.consumers || !q.messages_ready ? "" : "warn"} />
     <${Figure} name="Size" value=${bytes(q.message_bytes)} />
   </div>
+  <${TimeRange} retention="basic" />
   <div class="charts">
-    <${Chart} key=${delayed} title="Messages" past=${past} now=${at} format=${compact}
-      lines=${[["ready", "ready", "--orange"], ["unacked", "unacknowledged", "--blue"], ...(delayed ? [["delayed", "delayed", "--violet"]] : []), ["letters", "dead, on their way", "--red"]]} />
-    <${Chart} title="Messages a second" past=${past} now=${at} format=${rate} lines=${[["in", "published", "--blue"], ["out", "delivered", "--orange"], ["ack", "acknowledged", "--violet"], ["again", "delivered again", "--red"]]} />
+    <${Chart} key=${delayed} title="Queued messages" past=${past} now=${at} format=${compact}
+      lines=${[["ready", "Ready", "--orange"], ["unacked", "Unacked", "--blue"], ...(delayed ? [["delayed", "Delayed", "--violet"]] : []), ["letters", "Dead-lettered", "--red"]]} />
+    <${Chart} title="Message rates" past=${past} now=${at} format=${rate} lines=${[["in", "Publish", "--blue"], ["out", "Deliver / get", "--orange"], ["ack", "Ack", "--violet"], ["again", "Redelivered", "--red"]]} />
   </div>
-  <${Section} title="Consumers"><${Paged} list=${consumers} by="tag or connection" caption="Consumers" columns=${consumerColumns.slice(1)} empty="Nobody consumes from this queue." /><//>
-  <${Section} title="Queue">
+  <${Section} title="Consumers"><${Paged} list=${consumers} by="tag or connection" caption="Consumers" columns=${consumerColumns.slice(1)} empty="This queue has no consumers." /><//>
+  <${Section} title="Details">
     <${Facts} of=${[
       ["Type", queueType(q)], ["Virtual host", q.vhost], ["Leader", html`<${Node} name=${q.node} />`],
-      ["Lives", q.exclusive ? "as long as its connection" : q.auto_delete ? "as long as it has consumers" : q.durable ? "for ever" : "until the node restarts"],
+      ["Features", featuresOf(q).map(({ title }) => html`<div>${title}</div>`).concat(q.durable ? [] : html`<div>Transient</div>`)],
       ["Policy", q.policy], ["Operator policy", q.operator_policy], ["Idle since", when(q.idle_since)],
-      q.members && ["Last commit took", duration(q.commit_latency)], ["Channels that publish", count(q.publishers)],
-      q.messages_by_priority && ["Ready, by priority", Object.entries(q.messages_by_priority).map(([priority, n]) => `${priority}: ${count(n)}`).join(", ")],
-      q.next_delayed_at && ["The next is tried again", when(q.next_delayed_at)],
+      q.members && ["Commit latency", duration(q.commit_latency)], ["Publishing channels", count(q.publishers)],
+      q.messages_by_priority && ["Ready by priority", Object.entries(q.messages_by_priority).map(([priority, n]) => `${priority}: ${count(n)}`).join(", ")],
+      q.next_delayed_at && ["Next delayed retry", when(q.next_delayed_at)],
     ]} />
   <//>
   ${q.type !== "stream" && q.message_returns && html`<${Returns} of=${q.message_returns} />`}`;
@@ -86,8 +88,8 @@ function Returns({ of: classes }) {
     const least = i && classes[i - 1].at_most + 1;
     return most === 0 ? "Never" : most === 1 ? "Once" : most ? `${least} to ${most} times` : `${least} times or more`;
   };
-  return html`<${Section} title="How often messages came back">
-    <p>Of the ${count(all)} in front, where those that come back have their place.</p>
+  return html`<${Section} title="Messages by requeue count">
+    <p>Counted over the first ${count(all)} ${all === 1 ? "message" : "messages"} in the queue. Requeued messages keep their position, so they are usually near the head.</p>
     <${Facts} of=${classes.map((c, i) => [name(c, i), html`<${Meter} value=${c.messages} most=${all} text=${count(c.messages)} plain />`])} />
   <//>`;
 }
@@ -96,14 +98,14 @@ function Returns({ of: classes }) {
 function Settings({ q, vhost, name }) {
   const { data, error } = useWatched(path("warren", "queues", vhost, name, "explain"));
   return html`
-    <${Section} title="What holds, and who says so">
+    <${Section} title="Effective settings">
       <${Trouble} error=${error} />
-      <${Table} rows=${data?.settings} caption="Settings" empty="Nothing is set: the queue has no limits." columns=${[
+      <${Table} rows=${data?.settings} caption="Settings" empty="No arguments or policies apply to this queue." columns=${[
         { name: "Setting", show: (s) => html`<code>${s.key}</code>` }, { name: "Value", show: (s) => (typeof s.value === "string" ? s.value : JSON.stringify(s.value)) },
-        { name: "From", show: (s) => html`${s.source}${s.overruled && html`<small>not ${Object.entries(s.overruled).map(([who, v]) => `${v} (${who})`).join(", ")}</small>`}` },
+        { name: "Source", show: (s) => html`${s.source}${s.overruled && html`<small>overrides ${Object.entries(s.overruled).map(([who, v]) => `${v} (${who})`).join(", ")}</small>`}` },
       ]} />
     <//>
-    <${Section} title="As it was declared"><${Arguments} of=${q.arguments} /><//>`;
+    <${Section} title="Declared arguments"><${Arguments} of=${q.arguments} /><//>`;
 }
 
 function Replicas({ q, vhost, name }) {
@@ -114,27 +116,27 @@ function Replicas({ q, vhost, name }) {
   const others = (cluster.value.nodes || []).filter((n) => n.running && !data?.some((r) => r["Node Name"] === n.name)).map((n) => n.name);
   const add = () =>
     ask({
-      title: `One more replica of ${name}`, text: "The other queues of its group get it, too. It counts once it has caught up.", button: "Add",
-      fields: [{ name: "node", label: "On the node", options: others }],
+      title: `Add a replica of ${name}`, text: "This adds a replica for every queue in the same queue group. The replica becomes a voter after it catches up.", button: "Add",
+      fields: [{ name: "node", label: "Node", options: others }],
       command: ({ node }) => ctl("add_member", ...inVHost(vhost), name, node), action: ({ node }) => change("POST", "add", node),
     });
   const remove = (node) =>
     destroy({
       title: `Remove the replica on ${node}`, name: node, button: "Remove",
-      what: "That of the other queues of the group goes, too. Another node gets one first, unless there are more than there should be.",
+      what: "This removes the replica for every queue in the same queue group. If the group would be left with too few replicas, a replacement is first added on another node.",
       command: ctl("delete_member", ...inVHost(vhost), name, node), action: () => change("DELETE", "delete", node),
     });
   return html`<${Section} title="Replicas" aside=${may.administer.value && html`<button type="button" disabled=${!others.length} onClick=${add}>Add a replica</button>`}>
-    <p>The queue shares its log with others of its group${may.monitor.value && html`: <a href="#/replication">all groups</a>`}.</p>
+    <p>This queue shares a Raft log with the other queues in its queue group.${may.monitor.value && html` <a href="#/replication">View all queue groups</a>.`}</p>
     <${Trouble} error=${error} />
     <${Table} rows=${data} caption="Replicas" columns=${[
       { name: "Node", show: (r) => html`<${Node} name=${r["Node Name"]} />` },
       { name: "State", show: (r) => html`<${Badge} is=${/leader|follower/.test(r["Raft State"]) ? "ok" : "bad"}>${r["Raft State"]}<//>` },
       { name: "Membership", show: (r) => r.Membership },
-      { name: "Written up to", number: true, show: (r) => known(r["Last Written"]) },
-      { name: "Behind", number: true, show: (r) => known(r["Last Log Index"], (last) => count(Math.max(0, end - last))) },
-      { name: "Applied", number: true, show: (r) => count(r["Last Applied"]) },
-      { name: "Snapshot", number: true, show: (r) => count(r["Snapshot Index"]) },
+      { name: "Last written", number: true, show: (r) => known(r["Last Written"]) },
+      { name: "Lag (entries)", number: true, show: (r) => known(r["Last Log Index"], (last) => count(Math.max(0, end - last))) },
+      { name: "Last applied", number: true, show: (r) => count(r["Last Applied"]) },
+      { name: "Snapshot index", number: true, show: (r) => count(r["Snapshot Index"]) },
       { name: "Term", number: true, show: (r) => count(r.Term) },
       ...(may.administer.value ? [{ name: "", show: (r) => html`<button type="button" class="danger" onClick=${() => remove(r["Node Name"])}>Remove</button>` }] : []),
     ]} />
@@ -145,7 +147,7 @@ function Bindings({ vhost, name }) {
   const list = usePage(path("queues", vhost, name, "bindings"));
   return html`<${Section} title="Bindings" aside=${html`<button type="button" onClick=${() => bind(vhost, { destination: name, kind: "q" }, list.reload)}>Bind</button>`}>
     <${Paged} list=${list} by="source or routing key" caption="Bindings" columns=${[
-      { name: "From", show: (b) => html`<a href=${link(["exchanges", vhost, b.source || "amq.default"])}>${b.source || "(default)"}</a>` },
+      { name: "From exchange", show: (b) => html`<a href=${link(["exchanges", vhost, b.source || "amq.default"])}>${b.source || "(default)"}</a>` },
       { name: "Routing key", show: (b) => html`<code>${b.routing_key || "(empty)"}</code>` },
       { name: "Arguments", show: (b) => html`<${Arguments} of=${b.arguments} />` },
       { name: "", show: (b) => b.source && html`<button type="button" class="danger" onClick=${() => unbind(b, b.source, list.reload)}>Unbind</button>` },

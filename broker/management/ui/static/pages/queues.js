@@ -2,6 +2,7 @@ import { html } from "../lib/html.js";
 import { del, path, put } from "../lib/api.js";
 import { link, route, adjust } from "../lib/route.js";
 import { useWatched } from "../lib/watch.js";
+import { featuresOf } from "../lib/features.js";
 import { count, rate } from "../lib/format.js";
 import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { ask, destroyAll } from "../parts/dialog.js";
@@ -12,26 +13,26 @@ const sum = (rows, figure) => count(rows.reduce((n, q) => n + (q[figure] || 0), 
 
 export const removeQueues = (rows, done) =>
   destroyAll(rows, {
-    kind: "queues", verb: "Delete", what: `${sum(rows, "messages")} messages go with it.`,
+    kind: "queues", verb: "Delete", what: `This also deletes all messages in the ${rows.length === 1 ? "queue" : "queues"} (currently ${sum(rows, "messages")}).`,
     command: (q) => ctl("delete_queue", ...inVHost(q.vhost), q.name), action: (q) => del(path("queues", q.vhost, q.name)),
   }, done);
 
 export const purgeQueues = (rows, done) =>
   destroyAll(rows, {
-    kind: "queues", verb: "Purge", what: `Every message that is ready is deleted: ${sum(rows, "messages_ready")} now. Consumers keep what they hold.`,
+    kind: "queues", verb: "Purge", what: `This deletes all ready messages (currently ${sum(rows, "messages_ready")}). Unacked messages are not affected.`,
     command: (q) => ctl("purge_queue", ...inVHost(q.vhost), q.name), action: (q) => del(path("queues", q.vhost, q.name, "contents")),
   }, done);
 
 function parseArguments(text) {
   const args = text.trim() ? JSON.parse(text) : {};
-  if (typeof args !== "object" || Array.isArray(args)) throw new Error("Arguments are a JSON object");
+  if (typeof args !== "object" || Array.isArray(args)) throw new Error("Arguments must be a JSON object.");
   return args;
 }
 
 /** How long a new queue or exchange lives, and the command's options for it. */
 export const life = [
-  { name: "durable", label: "Durable: it outlives restarts", type: "checkbox", value: true },
-  { name: "auto_delete", label: "Auto-delete: it goes with the last that uses it", type: "checkbox" },
+  { name: "durable", label: "Durable (survives a restart)", type: "checkbox", value: true },
+  { name: "auto_delete", label: "Auto-delete (deleted when no longer in use)", type: "checkbox" },
 ];
 export const living = (v) => [...(v.durable ? [] : option("--transient")), ...(v.auto_delete ? option("--auto-delete") : [])];
 
@@ -41,7 +42,7 @@ export const addQueue = (vhosts, done) =>
     fields: [
       { name: "vhost", label: "Virtual host", options: vhosts },
       { name: "name", label: "Name", required: true, autofocus: true },
-      { name: "type", label: "Type", options: [["quorum", "quorum: replicated"], ["classic", "classic: replicated, too"], ["stream", "stream: read any number of times"]] },
+      { name: "type", label: "Type", options: [["quorum", "Quorum (replicated)"], ["classic", "Classic (replicated if durable)"], ["stream", "Stream (replayable log)"]] },
       ...life,
       { name: "arguments", label: "Arguments", type: "textarea", hint: 'JSON, such as {"x-max-length": 1000, "x-dead-letter-exchange": "dead"}' },
     ],
@@ -62,17 +63,17 @@ export function useVHosts() {
 export function VHostChoice({ vhosts }) {
   const chosen = route.value.query.vhost || "";
   return html`<label>Virtual host <select onChange=${(e) => adjust({ vhost: e.target.value, page: "" })}>
-    ${["", ...vhosts].map((v) => html`<option value=${v} selected=${v === chosen}>${v || "all"}</option>`)}</select></label>`;
+    ${["", ...vhosts].map((v) => html`<option value=${v} selected=${v === chosen}>${v || "All"}</option>`)}</select></label>`;
 }
 
 /** When the oldest message was published, Infinity if there is none: that of a consumer counts, too. */
 export const oldestAt = (q) => Math.min(q.oldest_ready_at || Infinity, q.oldest_unacknowledged_at || Infinity);
 
 /** What clients call the queue, and how many copies there are: a classic one that is durable has as many as others. */
-export const queueType = (q) => html`${q.type}${q.members?.length > 1 && html` <${Badge} title=${`replicas: ${q.members.join(", ")}`}>×${q.members.length}<//>`}`;
+export const queueType = (q) => html`${q.type}${q.members?.length > 1 && html` <${Badge} title=${`Replicas on ${q.members.join(", ")}`}>×${q.members.length}<//>`}`;
 
 export const queueState = (q) =>
-  q.state === "running" ? (q.members && q.online && q.online.length < q.members.length ? html`<${Badge} is="warn" title=${`${q.online.length} of ${q.members.length} replicas`}>under-replicated<//>` : html`<${Badge} is="ok">running<//>`) : html`<${Badge} is="bad">${q.state}<//>`;
+  q.state === "running" ? (q.members && q.online && q.online.length < q.members.length ? html`<${Badge} is="warn" title=${`${q.online.length} of ${q.members.length} replicas are online`}>under-replicated<//>` : html`<${Badge} is="ok">running<//>`) : html`<${Badge} is="bad">${q.state}<//>`;
 
 export function Queues() {
   const [vhosts, unknown] = useVHosts();
@@ -80,21 +81,22 @@ export function Queues() {
   return html`
     <h1>Queues</h1>
     <${Trouble} error=${unknown} />
-    <${Listing} source=${vhost ? path("queues", vhost) : "queues/detailed"} id=${(q) => q.vhost + "\n" + q.name} empty="There is no queue."
+    <${Listing} source=${vhost ? path("queues", vhost) : "queues/detailed"} id=${(q) => q.vhost + "\n" + q.name} empty="No queues." stacked
       aside=${(reload) => html`<${VHostChoice} vhosts=${vhosts} /><button type="button" class="main" disabled=${!vhosts.length} onClick=${() => addQueue(vhosts, reload)}>Add a queue</button>`}
       actions=${[{ name: "Purge", danger: true, run: purgeQueues }, { name: "Delete", danger: true, run: removeQueues }]}
       columns=${[
         { name: "Name", key: "name", show: (q) => html`<a href=${link(["queues", q.vhost, q.name])}>${q.name}</a>` },
-        ...(vhosts.length > 1 ? [{ name: "Virtual host", key: "vhost", minor: true, show: (q) => q.vhost }] : []),
+        ...(vhosts.length > 1 ? [{ name: "Virtual host", key: "vhost", show: (q) => q.vhost }] : []),
         { name: "Type", key: "type", minor: true, show: (q) => html`<span class="line">${queueType(q)}</span>` },
+        { name: "Features", show: (q) => html`<span class="features">${featuresOf(q).map(({ label, title }) => html`<abbr class="badge" title=${title}>${label}</abbr> `)}</span>` },
         { name: "State", key: "state", show: queueState },
         { name: "Leader", key: "node", minor: true, show: (q) => html`<${Node} name=${q.node} />` },
         { name: "Policy", key: "policy", minor: true, show: (q) => q.policy || "–" },
-        { name: "Consumers", key: "consumers", number: true, minor: true, show: (q) => count(q.consumers) },
+        { name: "Consumers", key: "consumers", number: true, show: (q) => count(q.consumers) },
         { name: "Ready", key: "messages_ready", number: true, show: (q) => count(q.messages_ready) },
         { name: "Unacked", key: "messages_unacknowledged", number: true, show: (q) => count(q.messages_unacknowledged) },
         { name: "Oldest", number: true, show: (q) => html`<${Age} of=${oldestAt(q)} />` },
-        { name: "In", key: "message_stats.publish_details.rate", number: true, show: (q) => rate(q.message_stats?.publish_details?.rate || 0) },
-        { name: "Out", key: "message_stats.deliver_get_details.rate", number: true, show: (q) => rate(q.message_stats?.deliver_get_details?.rate || 0) },
+        { name: "Incoming", key: "message_stats.publish_details.rate", number: true, show: (q) => rate(q.message_stats?.publish_details?.rate || 0) },
+        { name: "Deliver", key: "message_stats.deliver_get_details.rate", number: true, show: (q) => rate(q.message_stats?.deliver_get_details?.rate || 0) },
       ]} />`;
 }

@@ -16,10 +16,10 @@ const heirs = (g) => g.replicas.filter((r) => r.voter && r.node !== g.leader).ma
 
 const transfer = (g, reload) =>
   ask({
-    title: `Another leader for group ${g.id}`,
-    text: "It leads the group from now on, and the node that did so gets another one in exchange. Clients notice a pause of some milliseconds.",
+    title: `Transfer leadership of queue group ${g.id}`,
+    text: "The selected node leads this queue group until the next rebalance. To keep leaders balanced, the current leader takes over another group from the selected node. Clients see a pause of a few milliseconds.",
     fields: [{ name: "node", label: "Node", options: heirs(g) }],
-    button: "Hand over",
+    button: "Transfer",
     command: ({ node }) => ctl("transfer_leadership", ...option("--group"), g.id, node),
     action: async ({ node }) => (await put(path("warren", "groups", g.id, "leader"), { node }), reload()),
   });
@@ -29,8 +29,8 @@ function obstacle(g) {
   const node = cluster.value.nodes?.find((n) => n.name === g.preferred);
   const replica = g.replicas.find((r) => r.node === g.preferred);
   if (!node?.running) return "is down";
-  if (node.being_drained) return "is drained";
-  if (node.disk_free_alarm) return "is short of disk";
+  if (node.being_drained) return "is in maintenance mode";
+  if (node.disk_free_alarm) return "has a disk alarm";
   return replica?.voter ? "" : "is catching up";
 }
 
@@ -51,17 +51,17 @@ const rebalance = (groups, reload) => {
   const chosen = groups.filter((g) => g.chosen);
   const [now, then] = [shares(groups), shares(groups, moving)];
   ask({
-    title: "Rebalance the leaders",
-    text: "Spreads the queues across the nodes as evenly as whole groups allow. Clients notice a pause of some milliseconds when a group moves."
-      + (astray.length ? " In addition, these groups are not led by their preferred node." : ""),
+    title: "Rebalance queue leaders",
+    text: "This spreads queue leaders evenly across the nodes. The queues in a queue group move together, and their clients see a pause of a few milliseconds."
+      + (astray.length ? " The following groups also move back to their preferred node." : ""),
     body: html`
-      ${astray.length > 0 && html`<${Table} caption="What moves" rows=${astray} columns=${[
+      ${astray.length > 0 && html`<${Table} caption="Planned transfers" rows=${astray} columns=${[
         { name: "Group", number: true, show: (g) => g.id }, { name: "Queues", number: true, show: (g) => count(g.queues) },
-        { name: "From", show: (g) => g.leader || "nobody" }, { name: "To", show: (g) => g.preferred },
-        { name: "", show: (g) => obstacle(g) && html`<${Badge} is="warn">waits: ${g.preferred} ${obstacle(g)}<//>` },
+        { name: "From", show: (g) => g.leader || "no leader" }, { name: "To", show: (g) => g.preferred },
+        { name: "", show: (g) => obstacle(g) && html`<${Badge} is="warn">waiting: ${g.preferred} ${obstacle(g)}<//>` },
       ]} />`}
-      ${chosen.length > 0 && html`<p>${chosen.length === 1 ? `The leader of group ${chosen[0].id} was chosen by hand. It counts` : `The leaders of ${chosen.length} groups were chosen by hand. They count`} for the balance again from now on, and may move.</p>`}
-      <p>${[...now].sort().map(([node, n]) => `${node} leads ${n}${then.get(node) === n ? "" : `, then ${then.get(node)}`}`).join(" · ")}</p>`,
+      ${chosen.length > 0 && html`<p>${chosen.length === 1 ? `The leader of group ${chosen[0].id} was set manually` : `The leaders of ${chosen.length} groups were set manually`}. Rebalancing clears manual choices, so leadership may move.</p>`}
+      <p>Groups led by each node: ${[...now].sort().map(([node, n]) => `${node}: ${n}${then.get(node) === n ? "" : ` → ${then.get(node)}`}`).join(" · ")}</p>`,
     button: "Rebalance",
     command: ctl("rebalance", "all"),
     action: async () => {
@@ -74,7 +74,7 @@ const rebalance = (groups, reload) => {
 
 /** How far a follower is behind its leader: in one line, so that nothing moves while it changes. */
 const Lag = ({ of: r }) =>
-  html`${!r.alive ? html`<${Badge} is="bad">down<//> ` : r.damaged ? html`<${Badge} is="warn">being rebuilt<//> ` : !r.voter && html`<${Badge} is="warn">catching up<//> `}${r.behind ? html`${count(r.behind)} ${r.behind === 1 ? "entry" : "entries"}, ${r.behind_bytes > 0 && `${bytes(r.behind_bytes)}, `}<${Age} of=${r.behind_since} />` : html`<span class="empty">nothing</span>`}`;
+  html`${!r.alive ? html`<${Badge} is="bad">down<//> ` : r.damaged ? html`<${Badge} is="warn">resynchronizing<//> ` : !r.voter && html`<${Badge} is="warn">catching up<//> `}${r.behind ? html`${count(r.behind)} ${r.behind === 1 ? "entry" : "entries"}, ${r.behind_bytes > 0 && `${bytes(r.behind_bytes)}, `}<${Age} of=${r.behind_since} />` : html`<span class="empty">none</span>`}`;
 
 /** When a follower answered its leader last. */
 const Contact = ({ of: r }) => html`<span class="empty">${r.last_contact ? html`<${Age} of=${r.last_contact} /> ago` : r.alive ? "now" : "–"}</span>`;
@@ -89,24 +89,24 @@ export function Replication() {
     <h1>Replication</h1>
     <${Trouble} error=${error} />
     <div class="figures">
-      <${Figure} name="Groups" value=${groups ? list.length : "–"} />
-      <${Figure} name="With trouble" value=${groups ? bad.length : "–"} is=${bad.length ? "bad" : ""} />
-      ${[...shares(list)].sort().map(([node, n]) => html`<${Figure} name=${`${node} leads`} value=${n} />`)}
+      <${Figure} name="Queue groups" value=${groups ? list.length : "–"} />
+      <${Figure} name="Unhealthy" value=${groups ? bad.length : "–"} is=${bad.length ? "bad" : ""} />
+      ${[...shares(list)].sort().map(([node, n]) => html`<${Figure} name=${`Led by ${node}`} value=${n} />`)}
     </div>
-    <${Section} title="Groups" aside=${may.administer.value && html`<button type="button" disabled=${!groups} onClick=${() => rebalance(list, reload)}>Rebalance</button>`}>
-      <p>Queues share groups, and a group has one log on each of its nodes. Leaders go back by themselves to where they are spread evenly, some seconds after a node returns. Elections are those of the last hour.</p>
-      <${Table} rows=${groups} caption="Groups" columns=${[
+    <${Section} title="Queue groups" aside=${may.administer.value && html`<button type="button" disabled=${!groups} onClick=${() => rebalance(list, reload)}>Rebalance</button>`}>
+      <p>A queue group is a set of queues that share one replicated Raft log. A few seconds after a node rejoins, leadership moves back to it automatically.</p>
+      <${Table} rows=${groups} caption="Queue groups" columns=${[
         { name: "Group", number: true, show: (g) => g.id },
-        { name: "State", show: (g) => html`<${Badge} is=${looks[g.state]}>${g.state}<//>` },
-        { name: "Leader", show: (g) => html`<${Node} name=${g.leader} />${g.leader !== g.preferred && g.preferred && html`<small>should be ${g.preferred}</small>`}${g.chosen && html`<small>chosen by hand</small>`}${g.leader_since > 0 && html`<small class="line">for <${Age} of=${g.leader_since} /></small>`}` },
-        { name: html`Followers,<br />last contact`, show: (g) => followers(g).map((r) => html`<div class="line"><${Node} name=${r.node} /> <${Contact} of=${r} /></div>`) },
-        { name: "Behind by", show: (g) => html`<div class="lag">${followers(g).map((r) => html`<div class="line"><${Lag} of=${r} /></div>`)}</div>` },
+        { name: "State", show: (g) => html`<${Badge} is=${looks[g.state]}>${g.state === "damaged" ? "corrupt" : g.state}<//>` },
+        { name: "Leader", show: (g) => html`<${Node} name=${g.leader} />${g.leader !== g.preferred && g.preferred && html`<small>preferred: ${g.preferred}</small>`}${g.chosen && html`<small>set manually</small>`}${g.leader_since > 0 && html`<small class="line">for <${Age} of=${g.leader_since} /></small>`}` },
+        { name: html`Followers<br />(last contact)`, show: (g) => followers(g).map((r) => html`<div class="line"><${Node} name=${r.node} /> <${Contact} of=${r} /></div>`) },
+        { name: "Replication lag", show: (g) => html`<div class="lag">${followers(g).map((r) => html`<div class="line"><${Lag} of=${r} /></div>`)}</div>` },
         { name: "Queues", number: true, show: (g) => count(g.queues) },
         { name: "Term", number: true, show: (g) => count(g.term) },
-        { name: "Elections", number: true, show: (g) => count(g.elections_last_hour) },
-        { name: "Log's end", number: true, show: (g) => html`${count(g.last)}<small>${bytes(g.log_bytes)}</small>` },
-        { name: "Snapshot", number: true, show: (g) => (g.snapshot ? html`${bytes(g.snapshot_bytes)}<small>${g.snapshot_at ? html`<${Age} of=${g.snapshot_at} /> old` : "from before the start"}</small>` : "–") },
-        ...(may.administer.value ? [{ name: "", show: (g) => g.leader && heirs(g).length > 0 && html`<button type="button" onClick=${() => transfer(g, reload)}>Hand over</button>` }] : []),
+        { name: html`Elections<br />(last hour)`, number: true, show: (g) => count(g.elections_last_hour) },
+        { name: html`Last index<br />(log size)`, number: true, show: (g) => html`${count(g.last)}<small>${bytes(g.log_bytes)}</small>` },
+        { name: "Snapshot", number: true, show: (g) => (g.snapshot ? html`${bytes(g.snapshot_bytes)}<small>${g.snapshot_at ? html`<${Age} of=${g.snapshot_at} /> old` : "before restart"}</small>` : "–") },
+        ...(may.administer.value ? [{ name: "", show: (g) => g.leader && heirs(g).length > 0 && html`<button type="button" title="Transfer leadership to another node" onClick=${() => transfer(g, reload)}>Transfer</button>` }] : []),
       ]} />
     <//>`;
 }

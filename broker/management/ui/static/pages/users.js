@@ -13,15 +13,15 @@ const tagsOf = (u) => (Array.isArray(u.tags) ? u.tags : String(u.tags || "").spl
 const tagsIn = (text) => text.split(/[\s,]+/).filter(Boolean);
 
 const tagField = (value) => ({
-  name: "tags", label: "Tags", value, hint: "administrator, monitoring, policymaker, management; none for a user of AMQP alone",
+  name: "tags", label: "Tags", value, hint: "Comma-separated: administrator, monitoring, policymaker or management. Leave empty for a user that only connects over AMQP.",
 });
 
 const change = (user, done) =>
   ask({
-    title: user ? `Change ${user.name}` : "Add a user",
+    title: user ? `Edit ${user.name}` : "Add a user",
     fields: [
       ...(user ? [] : [{ name: "name", label: "Name", required: true, autofocus: true }]),
-      { name: "password", label: user ? "New password" : "Password", type: "password", required: !user, hint: user && "Empty: as it is" },
+      { name: "password", label: user ? "New password" : "Password", type: "password", required: !user, hint: user && "Leave empty to keep the current password" },
       tagField(user ? tagsOf(user).join(", ") : ""),
     ],
     command: (v) => {
@@ -49,7 +49,7 @@ const vhostField = (vhosts) => ({ name: "vhost", label: "Virtual host", options:
 
 const permissionFields = (vhosts, p) => [
   ...(p ? [] : [vhostField(vhosts)]),
-  ...["configure", "write", "read"].map((name) => ({ name, label: `May ${name}`, value: p ? p[name] : ".*", hint: name === "configure" && "Expressions for names; empty: nothing" })),
+  ...["configure", "write", "read"].map((name) => ({ name, label: `${name[0].toUpperCase()}${name.slice(1)} regexp`, value: p ? p[name] : ".*", hint: name === "configure" && "Each regular expression matches queue and exchange names. An empty expression grants no access." })),
 ];
 
 export function OneUser({ name: [name] }) {
@@ -60,18 +60,18 @@ export function OneUser({ name: [name] }) {
   if (!user) return html`<h1>${name}</h1><${Trouble} error=${error} />`;
   const allow = (p) =>
     ask({
-      title: p ? `What ${name} may do in ${p.vhost}` : `Let ${name} into a virtual host`,
+      title: p ? `Permissions for ${name} in ${p.vhost}` : `Set permissions for ${name}`,
       fields: permissionFields(vhosts, p),
       command: (v) => ctl("set_permissions", ...inVHost(p?.vhost ?? v.vhost), name, v.configure, v.write, v.read),
       action: async ({ vhost, ...rights }) => (await put(path("permissions", p?.vhost ?? vhost, name), rights), permissions.reload()),
     });
   const restrict = (p) =>
     ask({
-      title: p ? `Topics of ${name} in ${p.exchange || "the default exchange"}` : `Restrict the topics of ${name}`,
-      text: "Routing keys that do not match are refused: when the user publishes to the topic exchange, and when it binds a queue.",
+      title: p ? `Topic permissions for ${name} on ${p.exchange || "the default exchange"}` : `Set topic permissions for ${name}`,
+      text: "The user can publish to this topic exchange only with routing keys that match the write expression, and bind to it only with routing keys that match the read expression.",
       fields: [
         ...(p ? [] : [vhostField(vhosts), { name: "exchange", label: "Topic exchange", value: "amq.topic", required: true }]),
-        ...["write", "read"].map((right) => ({ name: right, label: right === "write" ? "May publish with" : "May bind with", value: p ? p[right] : "^", hint: right === "write" && "Expressions for routing keys, such as ^orders\\.{username}\\." })),
+        ...["write", "read"].map((right) => ({ name: right, label: right === "write" ? "Write regexp" : "Read regexp", value: p ? p[right] : "^", hint: right === "write" && "A regular expression for routing keys, such as ^orders\\.{username}\\." })),
       ],
       command: (v) => ctl("set_topic_permissions", ...inVHost(p?.vhost ?? v.vhost), name, p?.exchange ?? v.exchange, v.write, v.read),
       action: async (v) => (await put(path("topic-permissions", p?.vhost ?? v.vhost, name), { exchange: p?.exchange ?? v.exchange, write: v.write, read: v.read }), topics.reload()),
@@ -86,8 +86,8 @@ export function OneUser({ name: [name] }) {
   };
   const limit = () =>
     ask({
-      title: `Limits of ${name}`,
-      fields: [["max-connections", "Connections"], ["max-channels", "Channels"]].map(([key, label]) => ({ name: key, label, type: "number", value: user.limits?.[key] ?? "", hint: "Empty: no limit" })),
+      title: `Limits for ${name}`,
+      fields: [["max-connections", "Max connections"], ["max-channels", "Max channels"]].map(([key, label]) => ({ name: key, label, type: "number", value: user.limits?.[key] ?? "", hint: "Leave empty for no limit" })),
       command: (v) => {
         const set = Object.entries(v).filter(([, n]) => n !== "").map(([key, n]) => [key, Number(n)]);
         const lifted = Object.keys(user.limits || {}).filter((key) => v[key] === "");
@@ -103,7 +103,7 @@ export function OneUser({ name: [name] }) {
     });
   const remove = () =>
     destroy({
-      title: `Delete ${name}`, name, what: "Its connections are closed.", command: ctl("delete_user", name),
+      title: `Delete ${name}`, name, what: "This also closes all of the user's connections.", command: ctl("delete_user", name),
       action: async () => (await del(path("users", name)), go(["users"])),
     });
   return html`
@@ -114,20 +114,20 @@ export function OneUser({ name: [name] }) {
       <button type="button" onClick=${limit}>Limits</button>
       <button type="button" class="danger" onClick=${remove}>Delete</button>
     </div>
-    <${Section} title="Virtual hosts" aside=${html`<button type="button" onClick=${() => allow()}>Let in</button>`}>
-      <${Paged} list=${permissions} by="virtual host" caption="Permissions" empty="This user may enter no virtual host." columns=${[
+    <${Section} title="Permissions" aside=${html`<button type="button" onClick=${() => allow()}>Set permissions</button>`}>
+      <${Paged} list=${permissions} by="virtual host" caption="Permissions" empty="This user has no access to any virtual host." columns=${[
         { name: "Virtual host", show: (p) => p.vhost },
-        ...["configure", "write", "read"].map((right) => ({ name: right, show: (p) => html`<code>${p[right] || "nothing"}</code>` })),
-        { name: "", show: (p) => html`<button type="button" onClick=${() => allow(p)}>Change</button> <button type="button" class="danger" onClick=${() =>
-          destroy({ title: `Keep ${name} out of ${p.vhost}`, name: p.vhost, what: "It holds for connections that are open, too.", button: "Keep out", command: ctl("clear_permissions", ...inVHost(p.vhost), name), action: async () => (await del(path("permissions", p.vhost, name)), permissions.reload()) })}>Keep out</button>` },
+        ...["configure", "write", "read"].map((right) => ({ name: `${right[0].toUpperCase()}${right.slice(1)} regexp`, show: (p) => html`<code>${p[right] || "(no access)"}</code>` })),
+        { name: "", show: (p) => html`<button type="button" onClick=${() => allow(p)}>Edit</button> <button type="button" class="danger" onClick=${() =>
+          destroy({ title: `Clear permissions for ${name} in ${p.vhost}`, name: p.vhost, what: "The user loses access to this virtual host. This also applies to open connections.", button: "Clear", command: ctl("clear_permissions", ...inVHost(p.vhost), name), action: async () => (await del(path("permissions", p.vhost, name)), permissions.reload()) })}>Clear</button>` },
       ]} />
     <//>
-    <${Section} title="Topics" aside=${html`<button type="button" onClick=${() => restrict()}>Restrict</button>`}>
-      <${Paged} list=${topics} by="virtual host or exchange" at="topic-" caption="Topic permissions" empty="No routing key is restricted." columns=${[
+    <${Section} title="Topic permissions" aside=${html`<button type="button" onClick=${() => restrict()}>Set topic permissions</button>`}>
+      <${Paged} list=${topics} by="virtual host or exchange" at="topic-" caption="Topic permissions" empty="No topic permissions are set, so all routing keys are allowed." columns=${[
         { name: "Virtual host", show: (p) => p.vhost }, { name: "Exchange", show: (p) => p.exchange || "(default)" },
-        { name: "write", show: (p) => html`<code>${p.write}</code>` }, { name: "read", show: (p) => html`<code>${p.read}</code>` },
-        { name: "", show: (p) => html`<button type="button" onClick=${() => restrict(p)}>Change</button> <button type="button" class="danger" onClick=${() =>
-          destroy({ title: "Lift the restriction", name: p.exchange || "(default)", what: "All routing keys are allowed then.", button: "Lift", ...lift(p) })}>Lift</button>` },
+        { name: "Write regexp", show: (p) => html`<code>${p.write}</code>` }, { name: "Read regexp", show: (p) => html`<code>${p.read}</code>` },
+        { name: "", show: (p) => html`<button type="button" onClick=${() => restrict(p)}>Edit</button> <button type="button" class="danger" onClick=${() =>
+          destroy({ title: "Clear topic permissions", name: p.exchange || "(default)", what: "The user will be able to use any routing key on this exchange.", button: "Clear", ...lift(p) })}>Clear</button>` },
       ]} />
     <//>`;
 }

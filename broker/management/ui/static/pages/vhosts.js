@@ -8,18 +8,18 @@ import { ask, destroy } from "../parts/dialog.js";
 import { Arguments, Trouble } from "../parts/small.js";
 import { Listing } from "../parts/table.js";
 
-const types = [["", "as a client asks"], "quorum", "classic", "stream"];
+const types = [["", "Not set"], "quorum", "classic", "stream"];
 
 const change = (v, done) => {
   const type = v?.default_queue_type && v.default_queue_type !== "undefined" ? v.default_queue_type : "";
   const said = v ? option : given; // an empty one takes away what there was
   ask({
-    title: v ? `Change ${v.name}` : "Add a virtual host",
+    title: v ? `Edit ${v.name}` : "Add a virtual host",
     fields: [
       ...(v ? [] : [{ name: "name", label: "Name", required: true, autofocus: true }]),
       { name: "description", label: "Description", value: v?.description ?? "" },
       { name: "tags", label: "Tags", value: (v?.tags || []).join(", ") },
-      { name: "type", label: "Queues are, unless a client says more,", options: type ? types.slice(1) : types, value: type }, // there is no way back
+      { name: "type", label: "Default queue type", options: type ? types.slice(1) : types, value: type }, // there is no way back
     ],
     command: (f) => ctl(v ? "update_vhost_metadata" : "add_vhost", v?.name ?? (f.name || "NAME"), ...said("--description", f.description), ...said("--tags", f.tags), ...given("--default-queue-type", f.type)),
     action: async (f) => (await put(path("vhosts", v?.name ?? f.name), { description: f.description, tags: f.tags, ...(f.type ? { default_queue_type: f.type } : {}) }), done()),
@@ -31,8 +31,8 @@ export function VHosts() {
   const limitsOf = (name) => (limits || []).find((l) => l.vhost === name)?.value || {};
   const limit = (name) =>
     ask({
-      title: `Limits of ${name}`,
-      fields: [["max-connections", "Connections"], ["max-queues", "Queues"]].map(([key, label]) => ({ name: key, label, type: "number", value: limitsOf(name)[key] ?? "", hint: "Empty: no limit" })),
+      title: `Limits for ${name}`,
+      fields: [["max-connections", "Max connections"], ["max-queues", "Max queues"]].map(([key, label]) => ({ name: key, label, type: "number", value: limitsOf(name)[key] ?? "", hint: "Leave empty for no limit" })),
       command: (v) => ctl("set_vhost_limits", ...inVHost(name), JSON.stringify(Object.fromEntries(Object.entries(v).filter(([, n]) => n !== "").map(([k, n]) => [k, Number(n)])))),
       action: async (v) => {
         for (const [key, n] of Object.entries(v)) {
@@ -48,9 +48,9 @@ export function VHosts() {
     <${Listing} source="vhosts" id=${(v) => v.name} aside=${(reload) => html`<button type="button" class="main" onClick=${() => change(null, reload)}>Add a virtual host</button>`} columns=${[
       { name: "Name", key: "name", show: (v) => html`<a href=${link(["queues"], { vhost: v.name })}>${v.name}</a>${v.description && html`<small>${v.description}</small>`}` },
       { name: "Messages", key: "messages", number: true, show: (v) => count(v.messages) },
-      { name: "Queues are", key: "default_queue_type", show: (v) => (v.default_queue_type && v.default_queue_type !== "undefined" ? v.default_queue_type : "as asked") },
+      { name: "Default queue type", key: "default_queue_type", show: (v) => (v.default_queue_type && v.default_queue_type !== "undefined" ? v.default_queue_type : "not set") },
       { name: "Limits", show: (v) => html`<${Arguments} of=${limitsOf(v.name)} />` },
-      { name: "", show: (v, reload) => html`<button type="button" onClick=${() => change(v, reload)}>Change</button> <button type="button" onClick=${() => limit(v.name)}>Limits</button> <button type="button" class="danger" onClick=${() =>
-        destroy({ title: `Delete ${v.name}`, name: v.name, what: "Its queues and all messages in them, exchanges, policies and permissions go with it; its connections are closed.", command: ctl("delete_vhost", v.name), action: async () => (await del(path("vhosts", v.name)), reload()) })}>Delete</button>` },
+      { name: "", show: (v, reload) => html`<button type="button" onClick=${() => change(v, reload)}>Edit</button> <button type="button" onClick=${() => limit(v.name)}>Limits</button> <button type="button" class="danger" onClick=${() =>
+        destroy({ title: `Delete ${v.name}`, name: v.name, what: "This deletes all queues, messages, exchanges, policies and permissions in the virtual host, and closes its connections.", command: ctl("delete_vhost", v.name), action: async () => (await del(path("vhosts", v.name)), reload()) })}>Delete</button>` },
     ]} />`;
 }

@@ -9,11 +9,11 @@ const command = (vhost, { verb, source, destination, kind, key, args }) =>
 /** Asks for the end that is not known yet: known is {source}, or {destination, kind}. */
 export const bind = (vhost, known, done) =>
   ask({
-    title: known.source ? `Bind to ${known.source}` : `Bind ${known.destination}`,
+    title: known.source ? `Add a binding from ${known.source}` : `Add a binding to ${known.destination}`,
     fields: [
       ...(known.source
-        ? [{ name: "kind", label: "What", options: [["q", "a queue"], ["e", "an exchange"]] }, { name: "destination", label: "Its name", required: true, autofocus: true }]
-        : [{ name: "source", label: "To the exchange", required: true, autofocus: true }]),
+        ? [{ name: "kind", label: "Destination type", options: [["q", "Queue"], ["e", "Exchange"]] }, { name: "destination", label: "Destination name", required: true, autofocus: true }]
+        : [{ name: "source", label: "From exchange", required: true, autofocus: true }]),
       { name: "key", label: "Routing key" },
       { name: "args", label: "Arguments", type: "textarea" },
     ],
@@ -32,7 +32,7 @@ export const unbind = (b, other, done) => {
   const kind = b.destination_type[0];
   destroy({
     title: `Unbind ${other}`, name: other, button: "Unbind",
-    what: `Messages with ${key ? `the key ${key}` : "an empty key"} no longer go from ${source} to ${destination} by this binding.`,
+    what: `This removes the binding from ${source} to ${destination} with ${key ? `the routing key ${key}` : "an empty routing key"}.`,
     command: command(vhost, { verb: "delete_binding", source, destination, kind, key, args: Object.keys(b.arguments).length ? JSON.stringify(b.arguments) : "" }),
     action: async () => (await del(path("bindings", vhost, "e", source, kind, destination, b.properties_key.replaceAll(".", "%2E"))), done()),
   });

@@ -1,7 +1,10 @@
 // Lines over time. uPlot draws; colours are the page's own, in either theme.
 import uPlot from "uplot";
 import { html, useEffect, useRef } from "../lib/html.js";
+import { cluster } from "../lib/figures.js";
 import { compact } from "../lib/format.js";
+import { range, ranges } from "../lib/range.js";
+import { adjust } from "../lib/route.js";
 
 /** A colour of the page as a canvas understands it, which knows no variables. */
 function colour(name) {
@@ -12,8 +15,18 @@ function colour(name) {
   return value;
 }
 
-const shortest = 60; // seconds that the axis of time covers at least
 const whole = Array.from({ length: 15 }, (_, i) => [1, 2, 5].map((n) => n * 10 ** i)).flat(); // steps of an axis whose numbers have no parts
+
+/** Selects the time range of a page's charts, among those that the node's sample retention policy ("global" or "basic") covers. */
+export function TimeRange({ retention }) {
+  const ages = cluster.value.overview?.sample_retention_policies?.[retention];
+  const longest = ages ? Math.max(ranges[0].age, ...ages) : range.value.age;
+  const tooLong = range.value.age > longest;
+  useEffect(() => void (tooLong && adjust({ range: "" })), [tooLong]);
+  return html`<div class="tools range"><label class="inline">Time range <select onChange=${(e) => adjust({ range: e.target.value })}>
+    ${ranges.filter((r) => r.age <= longest).map((r) => html`<option value=${r.age} selected=${r === range.value}>${r.label}</option>`)}
+  </select></label></div>`;
+}
 
 /** past: a Past; lines: [[key, label, colour variable]]; the legend shows the newest values as text. */
 export function Chart({ title, past, lines, format = compact, now }) {
@@ -30,8 +43,8 @@ export function Chart({ title, past, lines, format = compact, now }) {
           height: box.current.clientHeight || 150,
           legend: { show: false },
           cursor: { drag: { x: false, y: false }, y: false },
-          scales: { x: { range: (_, from, to) => [Math.min(from, to - shortest), to] }, y: { range: (_, __, most) => [0, Math.max(1, most * 1.1)] } },
-          axes: [{ ...axis, space: 70, size: 26, values: (_, ticks) => ticks.map((t) => new Date(t * 1000).toTimeString().slice(0, 8)) }, { ...axis, size: 54, incrs: format(0.4) === format(0) ? whole : undefined, values: (_, ticks) => ticks.map((v) => format(v)) }],
+          scales: { x: { range: (_, __, to) => [to - past.range.age, to] }, y: { range: (_, __, most) => [0, Math.max(1, most * 1.1)] } },
+          axes: [{ ...axis, space: 70, size: 26, values: (_, ticks) => ticks.map((t) => new Date(t * 1000).toTimeString().slice(0, past.range.age < 3600 ? 8 : 5)) }, { ...axis, size: 54, incrs: format(0.4) === format(0) ? whole : undefined, values: (_, ticks) => ticks.map((v) => format(v)) }],
           series: [{}, ...lines.map(([, label, c]) => ({ label, stroke: colour(c), width: 1.75, points: { show: false } }))],
         },
         table(),
@@ -51,7 +64,7 @@ export function Chart({ title, past, lines, format = compact, now }) {
       plot.current.destroy();
     };
   }, []);
-  useEffect(() => plot.current.setData(table()), [now, past.samples.length]);
+  useEffect(() => plot.current.setData(table()), [now, past.samples.length, past.range]);
   const newest = past.samples.at(-1) || {};
   return html`<figure class="chart">
     <figcaption><b>${title}</b>${lines.map(([key, label, c]) => html`<span><svg class="key" viewBox="0 0 10 10" aria-hidden="true"><rect width="10" height="10" rx="2" fill="var(${c})" /></svg>${label} <b>${format(newest[key])}</b></span>`)}</figcaption>

@@ -18,7 +18,7 @@ export const destroy = ({ title, name, what, fields = [], button = "Delete", com
     button,
     command,
     danger: true,
-    fields: [...fields, { name: "name", label: `Type ${name} to go on`, required: true, match: name }],
+    fields: [...fields, { name: "name", label: `Type ${name} to confirm`, required: true, match: name }],
     action,
   });
 
@@ -74,7 +74,7 @@ function Question({ title, text, body, fields, button, danger, idle, command, ac
       ${fields.map((f) => html`<${Field} ...${f} value=${values[f.name]} set=${(v) => set((was) => ({ ...was, [f.name]: v }))} />`)}
       <${Trouble} error=${state.error} />
       ${state.said && html`<p role="status">${state.said}</p>`}
-      ${equivalent && html`<div class="equivalent">The same on the command line<${Command}>${equivalent}<//></div>`}
+      ${equivalent && html`<div class="equivalent">Equivalent command<${Command}>${equivalent}<//></div>`}
       <footer>
         <button type="button" onClick=${close}>Cancel</button>
         <button type="submit" class=${danger ? "danger" : "main"} disabled=${state.busy || missing || idle}>${button}</button>

@@ -27,7 +27,7 @@ export function Log({ node }) {
   useLayoutEffect(() => void (atEnd.current && (box.current.scrollTop = box.current.scrollHeight)), [all, text]);
   const lines = all.filter((line) => line.includes(text));
   return html`<${Section} title="Log">
-    <div class="tools"><input type="search" class="search" aria-label="Only lines that contain" placeholder="Only lines that contain …" value=${text} onInput=${(e) => adjust({ text: e.target.value })} /></div>
+    <div class="tools"><input type="search" class="search" aria-label="Filter by text" placeholder="Filter by text" value=${text} onInput=${(e) => adjust({ text: e.target.value })} /></div>
     <${Trouble} error=${error} />
     <pre class="log" ref=${box} tabindex="0" role="log" aria-label="Log of ${node}" onScroll=${({ target: b }) => (atEnd.current = b.scrollHeight - b.scrollTop - b.clientHeight < 30)}>
       ${lines.map((line) => html`<div class=${grave.exec(line)?.[1]}>${line}</div>`)}

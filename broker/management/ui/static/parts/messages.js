@@ -9,9 +9,9 @@ import { useWatched } from "../lib/watch.js";
 import { ask, destroy } from "./dialog.js";
 import { Age, Arguments, Badge, Command, Empty, Section, Trouble } from "./small.js";
 
-const filters = { text: "contain", routing_key: "have the routing key", header: "have the header" };
+const filters = { text: "Text", routing_key: "Routing key", header: "Header" };
 
-const states = { "": "all", unacknowledged: "those that consumers have", dead_lettered: "dead letters on their way" };
+const states = { "": "All", unacknowledged: "Unacked", dead_lettered: "Dead-lettered" };
 
 const mostAtOnce = 1000; // that the API deals with in one request
 const shown = 4096; // bytes that it tells of a payload
@@ -33,9 +33,9 @@ export function Messages({ q, vhost, name, reload }) {
   const { data, error, reload: again } = useWatched(where + query({ after, limit: 20, state, ...words }));
   const numbers = [...chosen];
   const all = !numbers.length;
-  const what = all ? `all ${filtered ? "that match" : "messages"}` : numbers.length === 1 ? `message ${numbers[0]}` : `${numbers.length} messages`;
+  const what = all ? `all ${filtered ? "matching messages" : "messages"}` : numbers.length === 1 ? `message ${numbers[0]}` : `${numbers.length} messages`;
   const there = letters ? q.messages_dlx : delayed ? q.messages_delayed : q.messages_ready; // unknown while nobody leads the queue
-  const many = `How many: ${!all ? count(numbers.length) : there === undefined ? "not known" : filtered ? `not known before all are looked through, at most ${count(there)}` : count(there)}. `;
+  const many = `Messages affected: ${!all ? count(numbers.length) : there === undefined ? "unknown" : filtered ? `at most ${count(there)}` : count(there)}. `;
   const tick = (number) => choose((was) => { const now = new Set(was); now.delete(number) || now.add(number); return now; });
 
   const these = () => (all ? { filter: words, state } : { numbers, state });
@@ -55,53 +55,53 @@ export function Messages({ q, vhost, name, reload }) {
       stayed += answer.failed + answer.held;
       left -= answer.done + answer.failed + answer.held;
       ({ next, reason = "" } = answer);
-      say(`${count(dealt)} so far`);
+      say(`${count(dealt)} processed so far`);
     }
     choose(new Set());
     again();
     reload();
-    if (stayed) throw new Error(`${count(dealt)} are dealt with, ${count(stayed)} stayed: ${reason || "consumers have them"}.`);
+    if (stayed) throw new Error(`${count(dealt)} processed, ${count(stayed)} left in place: ${reason || "unacked messages can only be settled by their consumers"}.`);
   };
   const move = () =>
     ask({
       title: `Move ${what}`,
-      text: many + "A message leaves this queue when it is confirmed in the other one.",
-      fields: [{ name: "queue", label: "To the queue", required: true, autofocus: true }],
+      text: many + "Each message is removed only after the destination queue confirms it.",
+      fields: [{ name: "queue", label: "Destination queue", required: true, autofocus: true }],
       button: "Move",
       command: ({ queue }) => ctl("move_messages", ...meant, queue || "QUEUE"),
       action: ({ queue }, say) => operate("move", say, { to: { queue } }),
     });
   const requeue = () =>
     ask({
-      title: delayed ? `Let ${what} go now` : `Put ${what} back`,
-      text: many + (delayed ? "They go where they would have gone later." : letters ? "Into this queue, which they were about to leave." : "Into the queues in which they died last, where they begin anew."),
-      button: delayed ? "Let go" : "Put back", command: ctl("requeue_messages", ...meant), action: (_, say) => operate("requeue", say),
+      title: delayed ? `Release ${what} now` : `Requeue ${what}`,
+      text: many + (delayed ? "The messages are routed now, without waiting for the rest of their delay." : letters ? "Dead-lettering is canceled, and the messages return to this queue." : "Each message is republished to the queue that last dead-lettered it."),
+      button: delayed ? "Release" : "Requeue", command: ctl("requeue_messages", ...meant), action: (_, say) => operate("requeue", say),
     });
   const remove = () =>
-    destroy({ title: `Delete ${what}`, name: all ? `${what} of ${name}` : what, what: many + "They do not go to a dead-letter exchange.", command: ctl("delete_messages", ...meant), action: (_, say) => operate("delete", say) });
+    destroy({ title: `Delete ${what}`, name: all ? `${what} in ${name}` : what, what: many + "Deleted messages are not dead-lettered.", command: ctl("delete_messages", ...meant), action: (_, say) => operate("delete", say) });
   const look = (from, through = []) => (adjust({ from }), turn(through));
   const begin = (changes) => (adjust({ from: "", ...changes }), turn([]), choose(new Set()));
   const none = (!data?.messages.length && all) || held;
   const some = all ? " all" : "";
   return html`<${Section} title=${delayed ? "Delayed messages" : "Messages"}>
-    <p>Looking takes nothing out: consumers get these messages as if nobody had looked. ${held ? "Only consumers can deal with what they have." : `Without a tick, the buttons are for all ${filtered ? "that match" : "of them"}, from the first on.`}</p>
+    <p>Browsing does not consume messages or mark them as redelivered. ${held ? "Unacked messages can only be settled by their consumers." : `If you select no messages, the buttons apply to all ${filtered ? "matching messages" : "messages"}, including those on other pages.`}</p>
     <div class="tools">
-      ${!delayed && html`<label class="inline">Of <select onChange=${(e) => begin({ state: e.target.value })}>${Object.entries(states).map(([key, text]) => html`<option value=${key} selected=${key === (state || "")}>${text}</option>`)}</select></label>`}
-      <label class="inline">only those that <select onChange=${(e) => (setBy(e.target.value), asked[by] && begin({ [by]: "", [e.target.value]: asked[by] }))}>${Object.entries(filters).map(([word, text]) => html`<option value=${word} selected=${word === by}>${text}</option>`)}</select></label>
-      <input type="search" class="search" aria-label="What they have" placeholder=${by === "header" ? "name=value" : "…"} value=${asked[by] || ""} onChange=${(e) => begin({ [by]: e.target.value })} />
+      ${!delayed && html`<label class="inline">State <select onChange=${(e) => begin({ state: e.target.value })}>${Object.entries(states).map(([key, text]) => html`<option value=${key} selected=${key === (state || "")}>${text}</option>`)}</select></label>`}
+      <label class="inline">Filter by <select onChange=${(e) => (setBy(e.target.value), asked[by] && begin({ [by]: "", [e.target.value]: asked[by] }))}>${Object.entries(filters).map(([word, text]) => html`<option value=${word} selected=${word === by}>${text}</option>`)}</select></label>
+      <input type="search" class="search" aria-label="Filter value" placeholder=${by === "header" ? "name=value" : "Filter value"} value=${asked[by] || ""} onChange=${(e) => begin({ [by]: e.target.value })} />
     </div>
     <div class="tools">
-      <button type="button" disabled=${none} onClick=${requeue}>${delayed ? `Let${some} go now` : `Put${some} back where they died`}</button>
+      <button type="button" disabled=${none} onClick=${requeue}>${delayed ? `Release${some} now` : `Requeue${some}${letters ? "" : " to original queue"}`}</button>
       <button type="button" disabled=${none} onClick=${move}>Move${some}</button>
       <button type="button" class="danger" disabled=${none} onClick=${remove}>Delete${some}</button>
       <span class="grow" />
-      <label class="inline">From number <input type="number" min="1" placeholder="1" value=${asked.from || ""} onChange=${(e) => look(e.target.value)} /></label>
-      <button type="button" disabled=${!after} onClick=${() => look(passed.at(-1), passed.slice(0, -1))}>${after && !passed.length ? "First" : "Earlier"}</button>
-      <button type="button" disabled=${!data?.next} onClick=${() => look(data.next + 1, [...passed, asked.from])}>Later</button>
+      <label class="inline">Start at message <input type="number" min="1" placeholder="1" value=${asked.from || ""} onChange=${(e) => look(e.target.value)} /></label>
+      <button type="button" disabled=${!after} onClick=${() => look(passed.at(-1), passed.slice(0, -1))}>${after && !passed.length ? "First" : "Previous"}</button>
+      <button type="button" disabled=${!data?.next} onClick=${() => look(data.next + 1, [...passed, asked.from])}>Next</button>
     </div>
     <${Trouble} error=${error} />
     ${(data?.messages || []).map((m) => html`<${Message} key=${m.number} m=${m} ticked=${chosen.has(m.number)} tick=${() => tick(m.number)} />`)}
-    ${data && !data.messages.length && html`<${Empty}>${data.next ? "None so far: there may be some later." : `There is none${after ? " from there on" : ""}.`}<//>`}
+    ${data && !data.messages.length && html`<${Empty}>${data.next ? "No matches in this part of the queue. Select Next to continue the search." : `No messages${after ? " at or after this position" : ""}.`}<//>`}
     <${Command}>${ctl("list_messages", ...(held ? option("--unacknowledged") : []), ...meant)}<//>
   <//>`;
 }
@@ -112,15 +112,15 @@ function Message({ m, ticked, tick }) {
   return html`<article class="message">
     <header>
       <label><input type="checkbox" checked=${ticked} onChange=${tick} /> <b>${m.number}</b></label>
-      <${Badge} is=${{ ready: "ok", dead_lettered: "warn" }[m.state] || ""}>${m.state.replace("_", " ")}<//>
+      <${Badge} is=${{ ready: "ok", dead_lettered: "warn" }[m.state] || ""}>${m.state.replace("_", "-").replace("unacknowledged", "unacked")}<//>
       ${m.consumer_tag !== undefined && html`<span>consumer <code>${m.consumer_tag}</code></span>`}
-      ${m.returned > 0 ? html`<${Badge} is="warn">came back ${count(m.returned)} ${m.returned === 1 ? "time" : "times"}${m.failed > 0 && `, ${count(m.failed)} failed`}<//>` : m.redelivered && html`<${Badge} is="warn">was delivered before<//>`}
+      ${m.returned > 0 ? html`<${Badge} is="warn">requeued ${count(m.returned)} ${m.returned === 1 ? "time" : "times"}${m.failed > 0 && `, ${count(m.failed)} failed`}<//>` : m.redelivered && html`<${Badge} is="warn">redelivered<//>`}
       ${m.reason && html`<${Badge}>${m.reason}<//>`}
       <span>${m.exchange || "(default)"} → <code>${m.routing_key || "(empty)"}</code></span>
-      <span>${bytes(m.payload_bytes)}${m.payload_bytes > shown && ", of which this is the beginning"}</span>${m.payload_encoding === "base64" && html`<${Badge}>base64<//>`}<span>${when(m.published_at)}, <${Age} of=${m.published_at} /> old</span>
+      <span>${bytes(m.payload_bytes)}${m.payload_bytes > shown && " (preview truncated)"}</span>${m.payload_encoding === "base64" && html`<${Badge}>base64<//>`}<span>${when(m.published_at)}, <${Age} of=${m.published_at} /> old</span>
       ${m.expires_at && html`<span>expires ${when(m.expires_at)}</span>`}
     </header>
-    ${[headers["x-death"]].flat().filter((d) => d?.reason).map((d) => html`<div><${Badge} is="warn">${d.reason}<//> ${d.count > 1 && `${count(d.count)} times `}in ${d.queue}, ${when(1000 * d.time)}, sent to ${d.exchange || "(default)"} → <code>${[d["routing-keys"]].flat().join(", ")}</code></div>`)}
+    ${[headers["x-death"]].flat().filter((d) => d?.reason).map((d) => html`<div><${Badge} is="warn">${d.reason}<//> ${d.count > 1 && `${count(d.count)} times `}in ${d.queue}, ${when(1000 * d.time)}, originally published to ${d.exchange || "(default)"} → <code>${[d["routing-keys"]].flat().join(", ")}</code></div>`)}
     <pre>${m.payload}</pre>
     <${Arguments} of=${{ ...properties, ...Object.fromEntries(own) }} />
   </article>`;

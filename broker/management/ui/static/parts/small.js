@@ -23,9 +23,9 @@ export function Meter({ value, most, text, bad, plain }) {
 export const Age = ({ of }) => (cluster.value.at, isFinite(of) && of ? duration(Math.max(0, Date.now() - of)) : "–");
 
 /** A figure that matters, with what it means, and how it moves or what else there is to say. */
-export const Figure = ({ name, value, move, note = move !== undefined && trend(move), href, is = "" }) => {
+export const Figure = ({ name, value, move, note = move !== undefined && trend(move), href, is = "", title }) => {
   const inner = html`<dt>${name}</dt><dd class=${is}>${typeof value === "number" ? compact(value) : value}</dd>${note && html`<dd class="note">${note}</dd>`}`;
-  return href ? html`<a class="figure" href=${href}><dl>${inner}</dl></a>` : html`<div class="figure"><dl>${inner}</dl></div>`;
+  return href ? html`<a class="figure" href=${href} title=${title}><dl>${inner}</dl></a>` : html`<div class="figure"><dl>${inner}</dl></div>`;
 };
 
 /** Names and values below each other. */
@@ -57,12 +57,12 @@ async function copyOf(element) {
 /** A command to copy. */
 export function Command({ children }) {
   const code = useRef();
-  const [said, say] = useState("copy");
+  const [said, say] = useState("Copy");
   const copy = async () => {
-    say((await copyOf(code.current)) ? "copied" : "press Ctrl-C");
-    setTimeout(() => say("copy"), 1500);
+    say((await copyOf(code.current)) ? "Copied" : "Press Ctrl-C");
+    setTimeout(() => say("Copy"), 1500);
   };
-  return html`<span class="command"><code ref=${code}>${children}</code><button type="button" class="quiet" onClick=${copy} aria-label="Copy the command">${said}</button></span>`;
+  return html`<span class="command"><code ref=${code}>${children}</code><button type="button" class="quiet" onClick=${copy} aria-label="Copy command">${said}</button></span>`;
 }
 
 export const Section = ({ title, aside, children }) => html`<section><header><h2>${title}</h2>${aside}</header>${children}</section>`;

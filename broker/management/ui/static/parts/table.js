@@ -17,8 +17,9 @@ const kind = (c) => [c.number && "number", c.minor && "minor"].filter(Boolean).j
 /**
  * columns: [{name, key: "what the broker sorts by", show: (row) => cell, number: true, minor: true}]
  * actions: [{name, run: (rows) => ...}] on the rows that are ticked, which need id(row).
+ * stacked: on a phone, show each row as a card instead of scrolling sideways.
  */
-export function Listing({ source, columns, id, actions = [], empty = "Nothing here.", aside, by = "name" }) {
+export function Listing({ source, columns, id, actions = [], empty = "No items.", aside, by = "name", stacked }) {
   const q = route.value.query;
   const asked = { ...sought(), sort: q.sort, sort_reverse: q.down && "true" };
   const { data, error, reload } = usePage(source, asked);
@@ -28,7 +29,7 @@ export function Listing({ source, columns, id, actions = [], empty = "Nothing he
   const rows = data?.items || [];
   const chosen = rows.filter((r) => id && ticked.has(id(r)));
   const sort = ({ key, number }) => adjust({ sort: key, down: (q.sort === key ? !q.down : number) ? "1" : "", page: "" }); // the most first
-  return html`<div class="listing">
+  return html`<div class="listing ${stacked ? "stacked" : ""}">
     <div class="tools">
       <${Search} by=${by} />
       ${actions.map((a) => html`<button type="button" disabled=${!chosen.length} class=${a.danger ? "danger" : ""} onClick=${() => a.run(chosen, reload)}>${a.name}${chosen.length ? ` (${chosen.length})` : ""}</button>`)}
@@ -39,21 +40,21 @@ export function Listing({ source, columns, id, actions = [], empty = "Nothing he
     <div class="scroll" tabindex="0" role="region" aria-label="List">
       <table>
         <thead><tr>
-          ${actions.length > 0 && html`<th class="tick"><input type="checkbox" aria-label="Choose all on this page" checked=${rows.length > 0 && chosen.length === rows.length} onChange=${(e) => tick(new Set(e.target.checked ? rows.map(id) : []))} /></th>`}
+          ${actions.length > 0 && html`<th class="tick"><input type="checkbox" aria-label="Select all on this page" checked=${rows.length > 0 && chosen.length === rows.length} onChange=${(e) => tick(new Set(e.target.checked ? rows.map(id) : []))} /></th>`}
           ${columns.map((c) => html`<th class=${kind(c)} aria-sort=${q.sort === c.key && c.key ? (q.down ? "descending" : "ascending") : undefined}>
             ${c.key ? html`<button type="button" class="sort" onClick=${() => sort(c)}>${c.name}<span aria-hidden="true">${q.sort === c.key ? (q.down ? "▾" : "▴") : ""}</span></button>` : c.name}</th>`)}
         </tr></thead>
         <tbody>
           ${rows.map((r) => html`<tr key=${id ? id(r) : undefined}>
-            ${actions.length > 0 && html`<td class="tick"><input type="checkbox" aria-label="Choose ${id(r)}" checked=${ticked.has(id(r))} onChange=${(e) => tick((was) => { const s = new Set(was); e.target.checked ? s.add(id(r)) : s.delete(id(r)); return s; })} /></td>`}
-            ${columns.map((c) => html`<td class=${kind(c)}>${c.show(r, reload)}</td>`)}
+            ${actions.length > 0 && html`<td class="tick"><input type="checkbox" aria-label="Select ${id(r)}" checked=${ticked.has(id(r))} onChange=${(e) => tick((was) => { const s = new Set(was); e.target.checked ? s.add(id(r)) : s.delete(id(r)); return s; })} /></td>`}
+            ${columns.map((c) => html`<td class=${kind(c)} data-label=${c.name}>${c.show(r, reload)}</td>`)}
           </tr>`)}
         </tbody>
       </table>
     </div>
     ${data && !rows.length && html`<${Empty}>${q.name ? nothing(by) : empty}<//>`}
     <${Pages} of=${data} />
-    ${rows.length > 0 && html`<div class="files">Save the list as ${["csv", "json"].map((as) => html`<button type="button" class="quiet" onClick=${() => saveList(source, asked, columns.map((c) => c.key).filter(Boolean), as).then(() => saved(), saved)}>${as.toUpperCase()}</button>`)}</div>`}
+    ${rows.length > 0 && html`<div class="files">Export as ${["csv", "json"].map((as) => html`<button type="button" class="quiet" onClick=${() => saveList(source, asked, columns.map((c) => c.key).filter(Boolean), as).then(() => saved(), saved)}>${as.toUpperCase()}</button>`)}</div>`}
   </div>`;
 }
 
@@ -81,13 +82,13 @@ export const Paged = ({ list: { data, error }, by, at, empty, children, ...table
   <${Table} ...${table} rows=${data?.items} error=${error} empty=${data?.total_count ? nothing(by) : empty} />
   <${Pages} of=${data} at=${at} />`;
 
-const nothing = (by) => `Nothing has such a ${by}.`;
+const nothing = (by) => `No matching ${by}.`;
 
 /** How many there are of a list that usePage looks at, and the way to its other pages; nothing for a short one. */
-export const Pages = ({ of: p, at = "" }) => p?.total_count > sizes[0] && html`<nav class="pages" aria-label="Pages">
+export const Pages = ({ of: p, at = "" }) => p?.total_count > sizes[0] && html`<nav class="pages" aria-label="Pagination">
   <span>${count(p.filtered_count)}${p.filtered_count !== p.total_count ? ` of ${count(p.total_count)}` : ""}</span>
   <button type="button" disabled=${p.page <= 1} onClick=${() => adjust({ [at + "page"]: p.page - 1 })}>Previous</button>
-  <span>page ${p.page} of ${Math.max(1, p.page_count)}</span>
+  <span>Page ${p.page} of ${Math.max(1, p.page_count)}</span>
   <button type="button" disabled=${p.page >= p.page_count} onClick=${() => adjust({ [at + "page"]: p.page + 1 })}>Next</button>
   <label>Rows <select onChange=${(e) => adjust({ size: e.target.value, [at + "page"]: "" })}>${sizes.map((s) => html`<option selected=${s === p.page_size}>${s}</option>`)}</select></label>
 </nav>`;
@@ -111,7 +112,7 @@ function Search({ by, at = "" }) {
     return () => clearTimeout(timer);
   }, [text]);
   return html`<input type="search" class="search" placeholder="Search by ${by}" aria-label="Search by ${by}" value=${text} onInput=${(e) => set(e.target.value)} />
-    <label class="inline"><input type="checkbox" checked=${!!regex} onChange=${(e) => adjust({ [at + "regex"]: e.target.checked ? "1" : "" })} /> regex</label>`;
+    <label class="inline"><input type="checkbox" checked=${!!regex} onChange=${(e) => adjust({ [at + "regex"]: e.target.checked ? "1" : "" })} /> Regex</label>`;
 }
 
 /** A list that is there as a whole. Without rows nothing is known yet, or error says why: only an empty list is empty. */

@@ -1,0 +1,55 @@
+// A queue's features, with RabbitMQ's abbreviations. Arguments and policies combine as in broker/policy/settings.go.
+import { bytes, count, duration } from "./format.js";
+
+/**
+ * @typedef {object} Queue
+ * @property {string} type
+ * @property {boolean} durable
+ * @property {boolean} [auto_delete]
+ * @property {boolean} [exclusive]
+ * @property {Record<string, unknown>} [arguments]
+ * @property {Record<string, unknown>} [effective_policy_definition]
+ */
+
+/**
+ * @param {Queue} q
+ * @returns {{ label: string, title: string }[]}
+ */
+export function featuresOf(q) {
+  const args = q.arguments ?? {};
+  const policy = q.effective_policy_definition ?? {};
+  /** @param {string} key */
+  const argumentFirst = (key) => args["x-" + key] ?? policy[key];
+  /** @param {string} key */
+  const policyFirst = (key) => policy[key] ?? args["x-" + key];
+  /** @param {string} key */
+  const lower = (key) => {
+    const limits = [args["x-" + key], policy[key]].filter((v) => typeof v === "number");
+    return limits.length ? Math.min(...limits) : undefined;
+  };
+  /** @type {{ label: string, title: string }[]} */
+  const features = [];
+  /** @type {(label: string, name: string, value: unknown, format?: (value: unknown) => string) => void} */
+  const add = (label, name, value, format = String) => {
+    if (value !== undefined && value !== false) features.push({ label, title: value === true ? name : `${name}: ${format(value)}` });
+  };
+
+  add("D", "Durable", q.durable);
+  add("AD", "Auto-delete", q.auto_delete);
+  add("Excl", "Exclusive", q.exclusive);
+  if (q.type === "stream") {
+    add("Age", "Max age", policyFirst("max-age"));
+    add("Lim B", "Size limit", policyFirst("max-length-bytes"), bytes);
+    return features;
+  }
+  add("TTL", "Message TTL", lower("message-ttl"), duration);
+  add("Exp", "Expires when unused for", lower("expires"), duration);
+  add("Lim", "Length limit", lower("max-length"), count);
+  add("Lim B", "Size limit", lower("max-length-bytes"), bytes);
+  add("Ovfl", "Overflow behavior", (q.type === "quorum" ? policyFirst : argumentFirst)("overflow"));
+  add("DLX", "Dead letter exchange", argumentFirst("dead-letter-exchange"), (name) => String(name || "(default)"));
+  add("DLK", "Dead letter routing key", argumentFirst("dead-letter-routing-key"));
+  add("Pri", "Maximum priority", args["x-max-priority"]);
+  add("SAC", "Single active consumer", args["x-single-active-consumer"] === true);
+  return features;
+}
