@@ -28,7 +28,7 @@ var (
 )
 
 // ErrLoopbackOnly is ErrRefused for a user whose credentials are right, but who is not let in from there.
-var ErrLoopbackOnly = fmt.Errorf("%w from elsewhere than this machine", ErrRefused)
+var ErrLoopbackOnly = fmt.Errorf("%w: the user may connect only from localhost", ErrRefused)
 
 // Error is a refusal: its kind for errors.Is, the text that RabbitMQ tells the
 // client, and the reason, which is for the log alone.

@@ -63,7 +63,7 @@ type Expiring interface {
 
 // ErrUnavailable is the reason of a backend that knows nothing because somebody else did not
 // answer it. It refuses all the same, and is asked again.
-var ErrUnavailable = errors.New("it cannot be asked")
+var ErrUnavailable = errors.New("authentication backend unavailable")
 
 // Refusal is a reason that a client may be told.
 type Refusal struct{ Text string }

@@ -19,7 +19,7 @@ func DefaultMechanisms() []string { return []string{Plain, AMQPlain} }
 // CheckMechanism refuses a name that is none.
 func CheckMechanism(name string) error {
 	if known := []string{Plain, AMQPlain, External, Anonymous}; !slices.Contains(known, name) {
-		return fmt.Errorf("%q is none of the SASL mechanisms %v", name, known)
+		return fmt.Errorf("unknown SASL mechanism %q; choose from %v", name, known)
 	}
 	return nil
 }

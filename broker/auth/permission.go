@@ -82,7 +82,7 @@ func (c *Checker) compiled(expression string) *pattern.Pattern {
 // CheckExpression refuses what is no regular expression, as a permission's must be.
 func CheckExpression(expression string) error {
 	if _, err := pattern.Compile(expression); err != nil {
-		return fmt.Errorf("%q is no regular expression: %w", expression, err)
+		return fmt.Errorf("%q is not a valid regular expression: %w", expression, err)
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func (r *Refusals) Log(to *slog.Logger, text string, args ...any) {
 	}
 	to.Warn(text, args...)
 	if last {
-		to.Warn("many are refused: for a while the log does not tell of others", "at_most", refusalsTime)
+		to.Warn("too many refusals; suppressing further log lines about them", "at_most", refusalsTime)
 	}
 }
 

@@ -39,7 +39,7 @@ func (r PasswordRule) Check(password string) error {
 // Validate says what a rule lacks.
 func (r PasswordRule) Validate() error {
 	if r.By == PasswordPattern && r.Pattern == nil {
-		return errors.New("passwords shall match a regular expression, and there is none")
+		return errors.New("the password validator needs a regular expression; set credential_validator.regexp")
 	}
 	return nil
 }

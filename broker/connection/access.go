@@ -125,7 +125,7 @@ func (ch *channel) recheck(ctx context.Context) error {
 		case !ch.c.cancelNotify:
 			return err
 		default:
-			ch.logger().Warn("consumer cancelled: it may not read its queue any more", "consumer", k.tag, "error", err)
+			ch.logger().Warn("consumer cancelled: read permission for its queue was revoked", "consumer", k.tag, "error", err)
 			ch.stop(ctx, k, true)
 			ch.grant()
 		}

@@ -25,7 +25,7 @@ func consumerArguments(q *topology.Queue, args wire.Table) (a consumeArguments, 
 			err = foreign(q, args, "x-priority", "x-consumer-timeout")
 		}
 		if _, filtered := args[streamFilter]; err == nil && filtered { // H9: whoever wants a part must not think that this is it
-			err = invalidArgument(streamFilter, q, "filters of streams are not supported")
+			err = invalidArgument(streamFilter, q, "stream filters are not supported")
 		}
 		return a, err
 	}

@@ -138,7 +138,7 @@ func (c *conn) close(ctx context.Context) {
 func (c *conn) awaitReleased(ctx context.Context, released []Subscription) {
 	for _, sub := range released {
 		if err := sub.Released(ctx); err != nil {
-			c.logger.Warn("consumers ended without their queue's answer", "error", err)
+			c.logger.Warn("queue leader did not confirm the removal of consumers", "error", err)
 			return
 		}
 	}

@@ -248,7 +248,7 @@ func (c *conn) serve(ctx context.Context, p *place, socket net.Conn) (graceful b
 
 // notConnected logs why a client did not come in: as a warning if it was refused.
 func (c *conn) notConnected(err error) {
-	const text = "client not connected"
+	const text = "client connection failed"
 	_, told := errors.AsType[*wire.Error](err)
 	switch {
 	case told, errors.Is(err, auth.ErrRefused):
@@ -282,7 +282,7 @@ func (c *conn) write(cancel context.CancelFunc) {
 	if err := w.run(); err != nil {
 		c.out.abandon()
 		if !errors.Is(err, net.ErrClosed) {
-			c.logger.Info("client does not take what it is sent", "error", err)
+			c.logger.Info("cannot write to the client; closing the connection", "error", err)
 		}
 		c.lost.Store(!c.leaving.Load())
 		c.nc.Close()
@@ -481,7 +481,7 @@ func (c *conn) dropOwned() {
 		select {
 		case c.l.orphans <- c.id:
 		default:
-			c.logger.Error("exclusive queues are left behind", "owner", c.id, "error", err)
+			c.logger.Error("cannot delete the exclusive queues of a closed connection", "owner", c.id, "error", err)
 		}
 	}
 }

@@ -207,7 +207,7 @@ func (ch *channel) deleteUnused(ctx context.Context, k *consumer) {
 	}
 	_, err := ch.c.cfg.Queues.Delete(ctx, *q, true, false, ch.c.id)
 	if err != nil && !errors.Is(err, topology.ErrPreconditionFailed) && !errors.Is(err, topology.ErrNotFound) && !errors.Is(err, leader.ErrInUse) {
-		ch.logger().Warn("an unused queue is not deleted yet", "queue", k.queue, "error", err)
+		ch.logger().Warn("cannot delete an unused auto-delete queue yet", "queue", k.queue, "error", err)
 	}
 }
 
@@ -251,7 +251,7 @@ func (ch *channel) stop(ctx context.Context, k *consumer, tell bool) {
 	asked, cancel := ch.call(ctx)
 	defer cancel()
 	if err := k.sub.Cancel(asked); err != nil {
-		ch.logger().Warn("consumer cancelled without its queue's answer", "consumer", k.tag, "error", err)
+		ch.logger().Warn("consumer cancelled, but the queue leader has not confirmed it", "consumer", k.tag, "error", err)
 	}
 	ch.out.mu.Lock()
 	var unseen []queue.Range

@@ -153,15 +153,15 @@ func (l *Listener) receive(ctx context.Context, d door, nc net.Conn, p *place) {
 		behind, err := behindProxy(nc, l.cfg.TLSTimeout)
 		stop()
 		if err != nil {
-			l.cfg.Logger.Info("client not connected", "peer", nc.RemoteAddr(), "error", err)
+			l.cfg.Logger.Info("client connection failed", "peer", nc.RemoteAddr(), "error", err)
 			return
 		}
 		client = behind
 	}
 	if !p.admit(client.RemoteAddr()) {
 		l.cfg.Stats.Crowded.Add(1)
-		l.refusals.Log(l.cfg.Logger, "client not connected", "peer", client.RemoteAddr(),
-			"error", "too many clients of its address are not logged in yet (handshakes_max_per_address; behind a balancer, proxy_protocol)")
+		l.refusals.Log(l.cfg.Logger, "client connection failed", "peer", client.RemoteAddr(),
+			"error", "too many pending logins from this address; raise handshakes_max_per_address, or enable proxy_protocol behind a load balancer")
 		return
 	}
 	if d.tls != nil {

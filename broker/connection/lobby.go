@@ -196,7 +196,7 @@ func (l *lobby) makeRoom() time.Duration {
 	now := time.Now()
 	if now.Sub(l.said) >= saidSeldom {
 		l.said = now
-		l.logger.Warn("too many clients that are not logged in: others wait", "clients", len(l.inside))
+		l.logger.Warn("too many pending logins; new connections must wait", "clients", len(l.inside))
 	}
 	held := make(map[string]int)
 	most, late := 0, 0

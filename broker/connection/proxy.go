@@ -83,7 +83,7 @@ const (
 	proxyBytesMax  = 4 << 10                  // of one of version 2, behind its first 16
 )
 
-var errNoProxyHeader = errors.New("there is no header")
+var errNoProxyHeader = errors.New("the header is missing")
 
 // readProxyHeader reads a header of either version.
 func readProxyHeader(r io.Reader) (ends proxyEnds, err error) {
@@ -106,7 +106,7 @@ func readProxyHeader(r io.Reader) (ends proxyEnds, err error) {
 			return parseProxyLine(text)
 		}
 	}
-	return ends, errors.New("the header has no end")
+	return ends, errors.New("the header is not terminated")
 }
 
 // parseProxyLine reads "PROXY TCP4 client server port port".
@@ -116,14 +116,14 @@ func parseProxyLine(line string) (ends proxyEnds, err error) {
 		return ends, nil
 	}
 	if len(fields) != 6 || fields[1] != "TCP4" && fields[1] != "TCP6" {
-		return ends, fmt.Errorf("header %q", line)
+		return ends, fmt.Errorf("invalid header %q", line)
 	}
 	var named [2]net.Addr
 	for i := range named {
 		ip, err := netip.ParseAddr(fields[2+i])
 		port, perr := strconv.ParseUint(fields[4+i], 10, 16)
 		if err != nil || perr != nil || ip.Is4() != (fields[1] == "TCP4") || ip.Zone() != "" {
-			return ends, fmt.Errorf("header %q", line)
+			return ends, fmt.Errorf("invalid header %q", line)
 		}
 		named[i] = tcpAddr(ip, uint16(port))
 	}
@@ -138,7 +138,7 @@ func readProxyBinary(r io.Reader) (ends proxyEnds, err error) {
 	}
 	length := int(binary.BigEndian.Uint16(head[2:]))
 	if head[0]>>4 != 2 || head[0]&0xf > 1 || length > proxyBytesMax {
-		return ends, fmt.Errorf("header % x of version 2", head)
+		return ends, fmt.Errorf("invalid version 2 header % x", head)
 	}
 	ends.own = head[0]&0xf == 0
 	size := map[byte]int{0x11: 4, 0x21: 16}[head[1]] // of an address of TCP
@@ -148,7 +148,7 @@ func readProxyBinary(r io.Reader) (ends proxyEnds, err error) {
 		named = nil
 	}
 	if len(named) > length {
-		return ends, fmt.Errorf("header % x of version 2 is too short for its addresses", head)
+		return ends, fmt.Errorf("version 2 header % x is too short for its addresses", head)
 	}
 	if _, err := io.ReadFull(r, named); err != nil {
 		return ends, err

@@ -32,7 +32,7 @@ func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay t
 	m = &l.Message
 	way := r.cfg.Routes.Route(s.VHost, m.Exchange, m.RoutingKey, l.Keys, &content{properties: m.Properties})
 	if way.Exchange == nil {
-		r.once("a dead-letter exchange does not exist, its messages "+fate(s), "vhost", s.VHost, "queue", s.Name, "exchange", m.Exchange)
+		r.once("dead-letter exchange does not exist; dead-lettered messages "+fate(s), "vhost", s.VHost, "queue", s.Name, "exchange", m.Exchange)
 		return m, nil, nil, 0, nil
 	}
 	return m, r.withoutCycles(l, way.Queues), way.Delayed, way.Delay, nil
@@ -50,7 +50,7 @@ func (r *Router) readable(m *queue.Message) error {
 // fate says what becomes of the dead letters of a queue that have no route.
 func fate(s *queue.Settings) string {
 	if s.DeadLettersWait {
-		return "wait for it"
+		return "wait until it is declared"
 	}
 	return "are dropped"
 }
@@ -60,7 +60,7 @@ func (r *Router) withoutCycles(l *Letter, to []queue.ID) []queue.ID {
 	var kept []queue.ID
 	for _, id := range to {
 		if name, ok := r.cfg.Name(id); ok && l.Cycles(name) {
-			r.once("messages are not passed on to a queue in which they died, unless a client rejected them on the way", "queue", name)
+			r.once("dead-letter cycle detected; messages are not routed back to this queue", "queue", name)
 			continue
 		}
 		kept = append(kept, id)
@@ -89,7 +89,7 @@ func (r *Router) routeDelayed(j *job) (m *queue.Message, now, later []queue.ID, 
 }
 
 // errNeverDied: there is no way back for a message that no queue has dead-lettered.
-var errNeverDied = errors.New("it has not died in any queue")
+var errNeverDied = errors.New("the message was never dead-lettered")
 
 // routeMoved finds where an operator moves a message. One that is put into a queue keeps the
 // exchange and the routing key that it was published with.

@@ -19,13 +19,13 @@ import (
 const patience = 2 * time.Second
 
 // errStopped: the node stops; a new leader sends again.
-var errStopped = errors.New("dead letters: stopped")
+var errStopped = errors.New("dead-lettering has stopped")
 
 // errNowhere: no queue is where a message is to go that must not be dropped.
-var errNowhere = errors.New("no queue takes it")
+var errNowhere = errors.New("the message is not routed to any queue")
 
 // errAvoided: the target is known to be full or silent, and was not asked.
-var errAvoided = errors.New("dead letters: the target is full, or does not answer")
+var errAvoided = errors.New("the dead-letter target is full or not responding")
 
 // Routes is the routing table.
 type Routes interface {
@@ -172,7 +172,7 @@ func (r *Router) send(j *job) {
 	m, now, later, delay, err := r.route(j)
 	if err == nil && j.dead.To == nil && len(now)+len(later) > 0 {
 		if err := r.readable(m); err != nil {
-			r.once("dead letters wait for the upgrade to finish", "vhost", j.settings.VHost, "queue", j.settings.Name, "error", err.Error())
+			r.once("dead-lettering of a message is postponed until all nodes are upgraded", "vhost", j.settings.VHost, "queue", j.settings.Name, "error", err.Error())
 			j.done(err) // its queue sends it again
 			return
 		}
@@ -182,7 +182,7 @@ func (r *Router) send(j *job) {
 		return
 	}
 	if err != nil {
-		r.logger.Error("a dead letter cannot be written and is dropped", "vhost", j.settings.VHost, "queue", j.settings.Name, "error", err)
+		r.logger.Error("cannot add death headers; dead-lettered message dropped", "vhost", j.settings.VHost, "queue", j.settings.Name, "error", err)
 		j.done(nil)
 		return
 	}

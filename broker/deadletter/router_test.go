@@ -394,7 +394,7 @@ func TestSilentTargetsHoldUpNothing(t *testing.T) {
 		r.DeadLetter(t.Context(), letters, expired, hear("second"))
 		time.Sleep(time.Minute)
 		mu.Lock()
-		if want := []string{"second: <nil>", "first: queues [7 8] do not answer"}; !slices.Equal(heard, want) || !slices.Equal(slices.Sorted(slices.Values(p.queues())), []queue.ID{2, 3, 8}) {
+		if want := []string{"second: <nil>", "first: target queues [7 8] are not responding"}; !slices.Equal(heard, want) || !slices.Equal(slices.Sorted(slices.Values(p.queues())), []queue.ID{2, 3, 8}) {
 			t.Errorf("heard %q, went to %v", heard, p.queues())
 		}
 		heard = nil

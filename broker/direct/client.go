@@ -139,7 +139,7 @@ func (c *Client) Reject(tag uint64, requeue bool) error {
 }
 
 // ErrRefused: a queue did not take what was published.
-var ErrRefused = errors.New("refused by a queue")
+var ErrRefused = errors.New("a queue rejected the message")
 
 // Publish returns when m is confirmed; routed is false when it went nowhere.
 func (c *Client) Publish(m *Message) (routed bool, err error) {

@@ -62,7 +62,7 @@ func (s *settling) command() queue.Command {
 	case lettered:
 		return queue.DeadLettered{Queue: s.queue, Ranges: s.ranges}
 	default:
-		panic("leader: a settlement of no kind") // the list above is the list of fates
+		panic("leader: unknown settlement type") // the list above is the list of fates
 	}
 }
 
@@ -331,7 +331,7 @@ func appendLive(items []queue.Item, sq *queue.Queue, r queue.Range) []queue.Item
 // fail ends the engine: it cannot trust its picture of the log any more.
 func (e *Engine) fail(err error) {
 	if !errors.Is(err, ErrNotLeading) {
-		e.logger.Warn("queue group: control batch failed, leadership starts anew", "error", err)
+		e.logger.Warn("queue group operation failed; restarting its delivery engine", "error", err)
 	}
 	if e.err == nil {
 		e.err = err

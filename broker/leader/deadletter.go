@@ -171,7 +171,7 @@ func (e *Engine) sendLetter(q *served, m *letter, line way) bool {
 	}
 	message, _, err := e.cfg.Log.Message(m.Ref)
 	if err != nil {
-		e.logger.Error("cannot read a dead letter from the log", "queue", q.id, "number", m.Number, "error", err)
+		e.logger.Error("cannot read a dead-lettered message from the log", "queue", q.id, "number", m.Number, "error", err)
 		e.fail(err)
 		return false
 	}
@@ -210,7 +210,8 @@ func (e *Engine) arrivedLetter(q *served, m *letter, size int, from way, err err
 	}
 	if now := time.Now(); now.Sub(l.warned) > lettersWarning {
 		l.warned = now
-		e.logger.Warn("dead letters cannot be passed on yet", "vhost", q.settings.VHost, "queue", q.settings.Name, "pending", l.pending, "error", err)
+		e.logger.Warn("dead-lettering is delayed; retrying", "vhost", q.settings.VHost, "queue", q.settings.Name,
+			"dead_letter_exchange", q.settings.DeadLetterExchange, "pending", l.pending, "error", err)
 	}
 	if e.refused(q, m, err) {
 		return
@@ -228,7 +229,7 @@ func (e *Engine) part(q *served) {
 		return
 	}
 	if late {
-		e.logger.Warn("a deleted queue goes with dead letters that could not be passed on", "vhost", q.settings.VHost, "queue", q.settings.Name, "letters", q.letters.pending)
+		e.logger.Warn("queue deleted with undelivered dead-lettered messages, which are dropped", "vhost", q.settings.VHost, "queue", q.settings.Name, "messages", q.letters.pending)
 	}
 	q.parting = time.Now().Add(partingTime) // asked for once in a while
 	e.control.ask(queue.Forget{Queue: q.id}, nil)

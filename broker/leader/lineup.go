@@ -16,7 +16,7 @@ type Full struct {
 	Err    error
 }
 
-func (f *Full) Error() string { return fmt.Sprintf("queue %d: %v", f.Target, f.Err) }
+func (f *Full) Error() string { return fmt.Sprintf("target queue with ID %d: %v", f.Target, f.Err) }
 
 // Unwrap is what the target said.
 func (f *Full) Unwrap() error { return f.Err }
@@ -25,7 +25,7 @@ func (f *Full) Unwrap() error { return f.Err }
 // may still take it: it must not be sent again before they have.
 type Silent struct{ Targets []queue.ID }
 
-func (s *Silent) Error() string { return fmt.Sprintf("queues %v do not answer", s.Targets) }
+func (s *Silent) Error() string { return fmt.Sprintf("target queues %v are not responding", s.Targets) }
 
 // way is where dead letters find no room: at a target, and for those that were passed on
 // equally often. There may be room for those that were more often.

@@ -17,7 +17,7 @@ var (
 	// ErrSingleActive: basic.get of a queue whose single active consumer has it to itself.
 	ErrSingleActive = errors.New("queue with a single active consumer")
 	// ErrStream: basic.get or a purge of a stream, whose messages nobody takes out.
-	ErrStream = errors.New("not for streams")
+	ErrStream = errors.New("operation not supported by streams")
 	// ErrUnavailable: nobody can serve the queue now, or did not in the time given. What was asked may or may not happen.
 	ErrUnavailable = errors.New("queue temporarily unavailable")
 	// ErrNotLeading: this node does not lead the queue's group (any more).

@@ -28,7 +28,7 @@ func Require(feature string, needed, cluster uint64) error {
 
 // ErrUnknown says that something was written at a level that this build does not know:
 // it must not be guessed at, and a newer build reads it.
-var ErrUnknown = errors.New("a newer build is needed")
+var ErrUnknown = errors.New("upgrade this node to a newer version")
 
 // Check refuses what is beyond the level that is known. what says where it was found.
 func Check(what string, written, known uint64) error {

@@ -51,7 +51,7 @@ var (
 	// ErrMalformed is a batch or snapshot that no version of this package wrote.
 	ErrMalformed = errors.New("queue: malformed encoding")
 	// ErrVersion is a batch or snapshot that a newer version of this package wrote.
-	ErrVersion = errors.New("queue: encoding of a newer version")
+	ErrVersion = errors.New("queue: data was written by a newer version")
 )
 
 func malformed(what string) error { return fmt.Errorf("%w: %s", ErrMalformed, what) }
@@ -62,7 +62,7 @@ func kindOf(batch []byte) (byte, error) {
 	case len(batch) < 2:
 		return 0, malformed("no batch head")
 	case batch[0] > batchVersion:
-		return 0, fmt.Errorf("%w: batch version %d, known is %d", ErrVersion, batch[0], batchVersion)
+		return 0, fmt.Errorf("%w: batch version %d, supported up to %d", ErrVersion, batch[0], batchVersion)
 	case batch[0] != batchVersion:
 		return 0, malformed("batch version 0")
 	}

@@ -227,7 +227,7 @@ func RestoreState(snapshot []byte) (*State, error) {
 	r := reader{b: snapshot}
 	switch v := r.u8(); {
 	case v > snapshotVersion:
-		return nil, fmt.Errorf("%w: snapshot version %d, known is %d", ErrVersion, v, snapshotVersion)
+		return nil, fmt.Errorf("%w: snapshot version %d, supported up to %d", ErrVersion, v, snapshotVersion)
 	case v != snapshotVersion:
 		return nil, malformed("snapshot version 0")
 	}

@@ -22,17 +22,17 @@ func (c Client) Config() (*tls.Config, error) {
 	if c.CA != "" {
 		authorities, err := os.ReadFile(c.CA)
 		if err != nil {
-			return nil, fmt.Errorf("TLS: CA: %w", err)
+			return nil, fmt.Errorf("TLS: read CA file: %w", err)
 		}
 		config.RootCAs = x509.NewCertPool()
 		if !config.RootCAs.AppendCertsFromPEM(authorities) {
-			return nil, fmt.Errorf("TLS: no certificate in %s", c.CA)
+			return nil, fmt.Errorf("TLS: no PEM certificate found in %s", c.CA)
 		}
 	}
 	if c.Cert != "" || c.Key != "" {
 		pair, err := (&Files{Cert: c.Cert, Key: c.Key, Password: c.Password}).pair()
 		if err != nil {
-			return nil, fmt.Errorf("TLS: certificate and key: %w", err)
+			return nil, fmt.Errorf("TLS: load certificate and key: %w", err)
 		}
 		config.Certificates = []tls.Certificate{pair}
 	}

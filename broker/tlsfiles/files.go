@@ -42,9 +42,9 @@ type Files struct {
 func (f Files) Validate() error {
 	switch {
 	case f.Cert == "" || f.Key == "":
-		return errors.New("TLS: a listener needs a certificate and its key")
+		return errors.New("TLS: the listener needs a certificate file and a key file")
 	case f.ClientCerts != NoClientCerts && f.CA == "":
-		return errors.New("TLS: certificates of clients cannot be checked without a CA")
+		return errors.New("TLS: verifying client certificates needs a CA file")
 	case f.Depth != nil && *f.Depth < 0:
 		return fmt.Errorf("TLS: depth %d is negative", *f.Depth)
 	}
@@ -62,7 +62,7 @@ func ParseVersions(names []string) (v Versions, err error) {
 	for _, name := range names {
 		id, ok := versionNames[name]
 		if !ok {
-			return Versions{}, fmt.Errorf("TLS version %q is none of tlsv1.2, tlsv1.3", name)
+			return Versions{}, fmt.Errorf("unsupported TLS version %q; use tlsv1.2 or tlsv1.3", name)
 		}
 		if v.Oldest == 0 || id < v.Oldest {
 			v.Oldest = id
@@ -80,9 +80,9 @@ func ParseCiphers(names []string) (ids []uint16, err error) {
 		i := slices.IndexFunc(known, func(s *tls.CipherSuite) bool { return s.Name == name || OpenSSLName(s.Name) == name })
 		switch {
 		case i < 0:
-			return nil, fmt.Errorf("TLS cipher suite %q is not known", name)
+			return nil, fmt.Errorf("unknown TLS cipher suite %q", name)
 		case known[i].Insecure:
-			return nil, fmt.Errorf("TLS cipher suite %q is not secure", name)
+			return nil, fmt.Errorf("TLS cipher suite %q is insecure; remove it from the list", name)
 		case known[i].SupportedVersions[0] < tls.VersionTLS13:
 			ids = append(ids, known[i].ID)
 		}

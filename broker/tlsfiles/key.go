@@ -103,7 +103,7 @@ var (
 // maxIterations bounds the work that a key file can ask for.
 const maxIterations = 10_000_000
 
-var errWrongPassword = errors.New("the key cannot be decrypted: is its password right?")
+var errWrongPassword = errors.New("cannot decrypt the private key; check its password")
 
 func decryptPKCS8(der []byte, password string) ([]byte, error) {
 	var key encryptedKey
@@ -125,7 +125,7 @@ func decryptPKCS8(der []byte, password string) ([]byte, error) {
 	prf, known := prfs[derivation.PRF.Algorithm.String()]
 	c, supported := ciphers[scheme.Encryption.Algorithm.String()]
 	if !known || !supported || derivation.Iterations < 1 || derivation.Iterations > maxIterations {
-		return nil, fmt.Errorf("the key is encrypted in an unknown way: %v, %v", derivation.PRF.Algorithm, scheme.Encryption.Algorithm)
+		return nil, fmt.Errorf("unsupported encryption of the private key: %v, %v", derivation.PRF.Algorithm, scheme.Encryption.Algorithm)
 	}
 	secret, err := pbkdf2.Key(prf, password, derivation.Salt, derivation.Iterations, c.keyBytes)
 	if err != nil {
@@ -141,7 +141,7 @@ func decryptPKCS8(der []byte, password string) ([]byte, error) {
 // parameters reads those of an algorithm, which must be the one that is supported.
 func parameters(a pkix.AlgorithmIdentifier, supported asn1.ObjectIdentifier, to any) error {
 	if !a.Algorithm.Equal(supported) {
-		return fmt.Errorf("the key is encrypted with algorithm %v, and %v is supported", a.Algorithm, supported)
+		return fmt.Errorf("the private key is encrypted with algorithm %v; only %v is supported", a.Algorithm, supported)
 	}
 	return unmarshal(a.Parameters.FullBytes, to)
 }
@@ -157,7 +157,7 @@ func unmarshal(der []byte, to any) error {
 func decryptCBC(block cipher.Block, iv, data []byte) ([]byte, error) {
 	size := block.BlockSize()
 	if len(iv) != size || len(data) == 0 || len(data)%size != 0 {
-		return nil, errors.New("encrypted key: lengths do not fit its cipher")
+		return nil, errors.New("the encrypted private key is malformed: its length does not match the cipher")
 	}
 	plain := make([]byte, len(data))
 	cipher.NewCBCDecrypter(block, iv).CryptBlocks(plain, data)

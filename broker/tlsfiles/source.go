@@ -61,10 +61,10 @@ func (s *source) current() *tls.Config {
 		return s.config
 	}
 	if err := s.load(); err != nil { // a pair may be half written: the next change is tried again
-		s.files.Logger.Error("TLS files have changed and cannot be used: the former ones stay", "error", err)
+		s.files.Logger.Error("cannot reload TLS files; keeping the previous certificate", "error", err)
 		return s.config
 	}
-	s.files.Logger.Info("TLS files have changed and are in use", "certificate", s.files.Cert)
+	s.files.Logger.Info("TLS files reloaded", "certificate", s.files.Cert)
 	return s.config
 }
 
@@ -74,7 +74,7 @@ func (s *source) load() error {
 	f := &s.files
 	pair, err := f.pair()
 	if err != nil {
-		return fmt.Errorf("TLS: certificate and key: %w", err)
+		return fmt.Errorf("TLS: load certificate and key: %w", err)
 	}
 	config := &tls.Config{
 		MinVersion: max(f.Versions.Oldest, tls.VersionTLS12), MaxVersion: f.Versions.Newest, CipherSuites: f.Ciphers,
@@ -83,11 +83,11 @@ func (s *source) load() error {
 	if f.ClientCerts != NoClientCerts {
 		authorities, err := os.ReadFile(f.CA)
 		if err != nil {
-			return fmt.Errorf("TLS: CA: %w", err)
+			return fmt.Errorf("TLS: read CA file: %w", err)
 		}
 		config.ClientCAs = x509.NewCertPool()
 		if !config.ClientCAs.AppendCertsFromPEM(authorities) {
-			return fmt.Errorf("TLS: no certificate in %s", f.CA)
+			return fmt.Errorf("TLS: no PEM certificate found in %s", f.CA)
 		}
 		config.ClientAuth = tls.VerifyClientCertIfGiven
 		if f.ClientCerts == RequireClientCerts {
@@ -111,5 +111,5 @@ func (f *Files) checkDepth(state tls.ConnectionState) error {
 	if len(state.VerifiedChains) == 0 {
 		return nil // no certificate was shown, and none is needed
 	}
-	return fmt.Errorf("the certificate's chain is longer than depth %d allows", *f.Depth)
+	return fmt.Errorf("the certificate chain exceeds the configured depth of %d", *f.Depth)
 }

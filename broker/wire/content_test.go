@@ -91,7 +91,7 @@ func TestPropertiesRefused(t *testing.T) {
 		name string
 		raw  []byte
 	}{
-		{"octets left over", append(bytes.Clone(full), 0)},
+		{"unexpected trailing bytes", append(bytes.Clone(full), 0)},
 		{"a second word of flags", []byte{0, 1, 0, 0}},
 		{"a flag of no property", []byte{0, 2, 0}},
 		{"headers of an unknown type", []byte("\x20\x00\x00\x00\x00\x03\x01kz")},
@@ -137,7 +137,7 @@ func TestParseHeaderErrors(t *testing.T) { // features A9
 		{"body beyond 512 MiB", header(60, 0, 512<<20+1), FrameError, "FRAME_ERROR - content body size 536870913 exceeds maximum allowed size 536870912"},
 		{"weight", header(60, 1, 0), UnexpectedFrame, "UNEXPECTED_FRAME - expected content header for class 60, got non content header frame instead"},
 		{"other class", header(50, 0, 0), UnexpectedFrame, "UNEXPECTED_FRAME - expected content header for class 60, got one for class 50 instead"},
-		{"no properties", header(60, 0, 0)[:12], FrameError, "FRAME_ERROR - malformed content properties: ends too early"},
+		{"no properties", header(60, 0, 0)[:12], FrameError, "FRAME_ERROR - malformed content properties: unexpected end of data"},
 		{"nothing", nil, FrameError, "FRAME_ERROR - type 2, all octets = <<>>: unknown_frame"},
 	}
 	for _, tt := range tests {

@@ -7,12 +7,12 @@ import (
 )
 
 var (
-	errShort    = errors.New("ends too early")
-	errTrailing = errors.New("octets left over")
+	errShort    = errors.New("unexpected end of data")
+	errTrailing = errors.New("unexpected trailing bytes")
 	//lint:ignore ST1005 it is the text that RabbitMQ sends
 	errUTF8 = errors.New("Malformed UTF-8 in shortstr") // RabbitMQ's text
 
-	errOtherMethod = errors.New("payload of another method")
+	errOtherMethod = errors.New("the payload belongs to a different method")
 )
 
 // decoder takes a method's fields from its payload. After the first failure it

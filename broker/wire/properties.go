@@ -189,7 +189,7 @@ func (p Properties) Append(dst []byte) ([]byte, error) {
 		default:
 			s := *p.shortString(flag)
 			if len(s) > shortStringMax {
-				return nil, fmt.Errorf("property %.20q... is %d octets long, at most %d are possible", s, len(s), shortStringMax)
+				return nil, fmt.Errorf("property %.20q... is %d bytes long; the maximum is %d", s, len(s), shortStringMax)
 			}
 			dst = appendShortstr(dst, s)
 		}

@@ -28,7 +28,7 @@ func appendSorted(dst []byte, t Table, depth int) ([]byte, error) {
 	dst = append(dst, 0, 0, 0, 0)
 	for _, key := range slices.Sorted(maps.Keys(t)) {
 		if len(key) > shortStringMax {
-			return nil, fmt.Errorf("key %.20q... is %d octets long, at most %d are possible", key, len(key), shortStringMax)
+			return nil, fmt.Errorf("key %.20q... is %d bytes long; the maximum is %d", key, len(key), shortStringMax)
 		}
 		dst = appendShortstr(dst, key)
 		var err error
@@ -61,7 +61,7 @@ func appendArray(dst []byte, a []any, depth int) ([]byte, error) {
 func closeLength(dst []byte, start int) ([]byte, error) {
 	size := uint64(len(dst) - start - 4)
 	if size > math.MaxUint32 {
-		return nil, fmt.Errorf("table or array of %d octets", size)
+		return nil, fmt.Errorf("table or array of %d bytes is too large", size)
 	}
 	binary.BigEndian.PutUint32(dst[start:], uint32(size))
 	return dst, nil
@@ -114,5 +114,5 @@ func appendValue(dst []byte, v any, depth int) ([]byte, error) {
 	case Table:
 		return appendEntries(append(dst, 'F'), v, depth+1)
 	}
-	return nil, fmt.Errorf("a field table has no type for %T", v)
+	return nil, fmt.Errorf("type %T cannot be encoded in a field table", v)
 }

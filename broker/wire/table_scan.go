@@ -19,7 +19,7 @@ var (
 	errTableDepth   = fmt.Errorf("tables or arrays nested deeper than %d", TableDepthMax)
 	errTableEntries = fmt.Errorf("more than %d entries in a table", TableEntriesMax)
 	errArrayEntries = fmt.Errorf("more than %d entries in an array", ArrayEntriesMax)
-	errTableCost    = errors.New("table too large in memory for its size")
+	errTableCost    = errors.New("the table would take too much memory when decoded")
 )
 
 // scan walks over encoded entries and checks them without building anything.

@@ -60,7 +60,7 @@ func joinEntries(dst []byte, entries []Entry) ([]byte, error) {
 	dst = append(dst, 0, 0, 0, 0)
 	for _, e := range entries {
 		if len(e.Key) > shortStringMax {
-			return nil, fmt.Errorf("key %.20q... is %d octets long, at most %d are possible", e.Key, len(e.Key), shortStringMax)
+			return nil, fmt.Errorf("key %.20q... is %d bytes long; the maximum is %d", e.Key, len(e.Key), shortStringMax)
 		}
 		dst = append(appendShortstr(dst, e.Key), e.Value...)
 	}

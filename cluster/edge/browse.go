@@ -49,7 +49,7 @@ func (e *Edge) browse(ctx context.Context, engine *leader.Engine, id queue.ID, c
 	b := leader.Browse{After: call.After, Letters: call.Letters, Held: call.Held, Limit: int(call.Limit), Bytes: int(call.Bytes)}
 	if call.Filter != "" {
 		if e.cfg.Match == nil {
-			return &pb.CallReply{}, errors.Join(leader.ErrUnavailable, errors.New("no filter is known"))
+			return &pb.CallReply{}, errors.Join(leader.ErrUnavailable, errors.New("this node does not support message filters"))
 		}
 		var err error
 		if b.Match, err = e.cfg.Match(call.Filter); err != nil {

@@ -239,7 +239,7 @@ func toRequest(r leader.Request) *pb.ConsumeRequest {
 	case leader.Release:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Release{Release: &pb.Release{Sub: r.Sub}}}
 	}
-	panic("edge: a request of unknown kind") // the list above is the list in broker/leader
+	panic("edge: unknown request type") // the list above is the list in broker/leader
 }
 
 func fromRequest(r *pb.ConsumeRequest) (leader.Request, bool) {
@@ -303,7 +303,7 @@ func toEvent(term uint64, ev leader.Event) *pb.ConsumeEvent {
 	case leader.Settled:
 		return &pb.ConsumeEvent{Term: term, Event: &pb.ConsumeEvent_Settled{Settled: ev.Number}}
 	}
-	panic("edge: an event of unknown kind") // the list above is the list in broker/leader
+	panic("edge: unknown event type") // the list above is the list in broker/leader
 }
 
 func fromEvent(e *pb.ConsumeEvent) (leader.Event, error) {

@@ -95,7 +95,7 @@ func (a *attachment) connectRemote(ctx context.Context, node string) (*consumeLi
 			}
 			ev, err := fromEvent(m)
 			if err != nil {
-				a.e.logger.Error("a leader sends what cannot be read", "node", node, "group", a.target.Group, "error", err)
+				a.e.logger.Error("cannot decode a message from the queue leader", "node", node, "group", a.target.Group, "error", err)
 				return
 			}
 			a.event(link, ev)

@@ -7,7 +7,7 @@ import (
 )
 
 // errHomeGone: a transient queue's node has ended, and the queue with it.
-var errHomeGone = errors.New("the queue's home node is gone")
+var errHomeGone = errors.New("the node that hosted the queue is down")
 
 // homeGone tells whether t are the transient queues of a process that is gone.
 func (e *Edge) homeGone(t Target) bool {

@@ -11,12 +11,12 @@ import (
 var (
 	// ErrRefused: a queue refused the message, by its limit, or because it was being
 	// deleted and stays.
-	ErrRefused = errors.New("refused by the queue")
+	ErrRefused = errors.New("the queue rejected the message because it is full or being deleted")
 	// ErrLost: a transient queue's node is gone, with the message.
-	ErrLost = errors.New("the queue's node is gone")
+	ErrLost = errors.New("the queue's node went down before it confirmed the message")
 	// ErrUnanswered: nobody has answered for the queue in time. Where the message was sent already, it
 	// may still arrive.
-	ErrUnanswered = errors.New("nobody answers for the queue")
+	ErrUnanswered = errors.New("timed out waiting for the queue's leader")
 )
 
 // Publish copies m into the batch of each group of to. r hears once, when the

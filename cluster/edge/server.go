@@ -26,7 +26,7 @@ func (e *Edge) Register(r grpc.ServiceRegistrar) {
 }
 
 func notLeading(group uint64) error {
-	return status.Errorf(codes.FailedPrecondition, "group %d is not led here", group)
+	return status.Errorf(codes.FailedPrecondition, "this node is not the leader of group %d", group)
 }
 
 // Publish takes one session's batches. It ends with the first that gets no answer:
@@ -43,7 +43,7 @@ func (s *Server) Publish(stream grpc.BidiStreamingServer[pb.PublishRequest, pb.P
 	case err := <-batches:
 		return err
 	case <-ctx.Done():
-		return status.Error(codes.Unavailable, "what became of a batch is not known")
+		return status.Error(codes.Unavailable, "the outcome of the publish batch is unknown")
 	}
 }
 
@@ -86,7 +86,7 @@ var errEvicted = errors.New("the edge was evicted")
 func (s *Server) Consume(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.ConsumeEvent]) error {
 	caller, ok := s.edge.cfg.Caller(stream.Context())
 	if !ok {
-		return status.Error(codes.Unauthenticated, "who asks is not known")
+		return status.Error(codes.Unauthenticated, "the calling node is not authenticated")
 	}
 	r, err := stream.Recv()
 	if err != nil {
@@ -94,7 +94,7 @@ func (s *Server) Consume(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.C
 	}
 	attach := r.GetAttach()
 	if attach == nil {
-		return status.Error(codes.InvalidArgument, "a consume stream begins with attach")
+		return status.Error(codes.InvalidArgument, "a consume stream must begin with an attach request")
 	}
 	engine, term, ok := s.edge.cfg.Local.Engine(attach.Group)
 	if !ok {
@@ -164,7 +164,7 @@ func (s *Server) Call(ctx context.Context, r *pb.CallRequest) (*pb.CallReply, er
 func (s *Server) Announce(ctx context.Context, r *pb.AnnounceRequest) (*pb.AnnounceReply, error) {
 	caller, ok := s.edge.cfg.Caller(ctx)
 	if !ok {
-		return nil, status.Error(codes.Unauthenticated, "who asks is not known")
+		return nil, status.Error(codes.Unauthenticated, "the calling node is not authenticated")
 	}
 	return &pb.AnnounceReply{Attached: s.edge.Announced(r.Group, r.Term, caller.Node)}, nil
 }

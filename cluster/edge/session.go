@@ -297,7 +297,7 @@ func (s *session) answered(link *publishLink, a queue.Answer, seq uint64, err er
 		link.fail() // an earlier batch did not arrive: all goes again, from the first unanswered one
 		return
 	case a.Status == queue.Stale:
-		s.e.logger.Error("a newer process of this node publishes: this one's session is refused", "group", s.target.Group)
+		s.e.logger.Error("publish session rejected because a newer process of this node is running", "group", s.target.Group)
 		link.fail()
 		return
 	}
@@ -332,7 +332,7 @@ func (s *session) beginAgain(link *publishLink, seq uint64) {
 	if s.target.Group == 0 || s.link != link || len(s.flights) == 0 || s.flights[0].seq != seq {
 		return
 	}
-	s.e.logger.Warn("a queue group has lost messages that it had confirmed; publishing goes on", "group", s.target.Group, "batches before", seq)
+	s.e.logger.Warn("queue group lost confirmed messages in a forced recovery; publishing continues", "group", s.target.Group, "first_unconfirmed_batch", seq)
 	s.id.Incarnation += mix
 	s.seq, s.link = 0, nil // answers to the old numbers mean nothing any more
 	for _, list := range [][]*flight{s.flights, s.sealed} {

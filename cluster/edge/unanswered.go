@@ -52,7 +52,7 @@ func (s *session) giveUp(before time.Time) {
 	s.silent = s.silent || news
 	s.mu.Unlock()
 	if news {
-		s.e.logger.Warn("nobody answers for a queue group: publishes fail", "group", s.target.Group, "after", s.e.cfg.PublishTimeout)
+		s.e.logger.Warn("queue group has no reachable leader; nacking publishes", "group", s.target.Group, "after", s.e.cfg.PublishTimeout)
 	}
 	s.budget.sendAway(before)
 	s.budget.release(dropped)
@@ -110,7 +110,7 @@ func (f *flight) thin(failed []confirm.Receipt) (_ []confirm.Receipt, bytes int)
 		return true
 	})
 	if err != nil {
-		panic("edge: a batch of its own cannot be read: " + err.Error())
+		panic("edge: cannot decode own batch: " + err.Error())
 	}
 	f.receipts, f.bytes = receipts, f.bytes-bytes
 	if len(receipts) > 0 {

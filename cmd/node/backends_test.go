@@ -40,9 +40,9 @@ func TestBackendsAreMadeOnce(t *testing.T) {
 
 func TestBackendsThatCannotBeAsked(t *testing.T) {
 	for what, a := range map[string]Auth{
-		"resource server's id": {Backends: []Step{{Internal, OAuth2}}},
-		"is no address":        {Backends: []Step{{Cached, Cached}}, Cache: Cache{Of: Step{HTTP, Internal}}},
-		"cannot be cache":      {Backends: []Step{{Cached, Cached}}, Cache: Cache{Of: Step{Cached, Cached}}},
+		"resource server ID":    {Backends: []Step{{Internal, OAuth2}}},
+		"is invalid; use a URL": {Backends: []Step{{Cached, Cached}}, Cache: Cache{Of: Step{HTTP, Internal}}},
+		"cannot be cache":       {Backends: []Step{{Cached, Cached}}, Cache: Cache{Of: Step{Cached, Cached}}},
 	} {
 		err := a.Validate()
 		if err == nil {

@@ -205,9 +205,9 @@ func TestB12ClientsAreFoundInADirectory(t *testing.T) {
 		want   string // its tags, or why it is refused
 	}{
 		{"by its name", nil, anna, "[monitoring]"},
-		{"with a wrong password", nil, auth.Credentials{User: "anna", Password: "falsch"}, `the directory refuses name or password: LDAP Result Code 49 "Invalid Credentials"`},
+		{"with a wrong password", nil, auth.Credentials{User: "anna", Password: "falsch"}, `LDAP server rejected the user name or password: LDAP Result Code 49 "Invalid Credentials"`},
 		{"without a password", nil, auth.Credentials{User: "anna"}, "user 'anna' - unauthenticated bind not allowed"},
-		{"without a name", nil, auth.Credentials{Password: "geheim"}, "a client without a name"},
+		{"without a name", nil, auth.Credentials{Password: "geheim"}, "requires a user name"},
 		{"with a tag that nobody can tell of", func(c *ldap.Config) { c.Tags = `[{administrator, {for, []}}, {management, {constant, true}}]` }, anna, "[management]"},
 		{"over TLS", func(c *ldap.Config) { c.Port, c.OverTLS = d.tlsPort, true }, anna, "[monitoring]"},
 		{"after StartTLS", func(c *ldap.Config) { c.StartTLS = true }, anna, "[monitoring]"},
@@ -221,9 +221,9 @@ func TestB12ClientsAreFoundInADirectory(t *testing.T) {
 			lookUp(c)
 			c.UserDN, c.BindName = "${username}@example.com", "cn=${username},"+people
 		}, anna, "[monitoring]"},
-		{"not at all", func(c *ldap.Config) { lookUp(c); c.LookupAs, c.UserDN = admin, "" }, anna, "the directory refuses name or password"},
+		{"not at all", func(c *ldap.Config) { lookUp(c); c.LookupAs, c.UserDN = admin, "" }, anna, "LDAP server rejected the user name or password"},
 		{"by a certificate", func(c *ldap.Config) { c.AskAs = admin }, auth.Credentials{User: "anna", Proven: true}, "[monitoring]"},
-		{"by a certificate, with nobody to ask", nil, auth.Credentials{User: "anna", Proven: true}, "can only be asked about a client without a password if auth_ldap.other_bind is not as_user"},
+		{"by a certificate, with nobody to ask", nil, auth.Credentials{User: "anna", Proven: true}, "without a password; set auth_ldap.other_bind to something other than as_user"},
 		{"in no group", nil, auth.Credentials{User: "broken", Password: "another"}, "[]"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

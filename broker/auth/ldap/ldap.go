@@ -87,14 +87,14 @@ type Backend struct {
 // New returns a Backend.
 func New(cfg Config) (*Backend, error) {
 	if len(cfg.Servers) == 0 {
-		return nil, errors.New("LDAP: no server is named (auth_ldap.servers.1)")
+		return nil, errors.New("LDAP: no server is configured; set auth_ldap.servers.1")
 	}
 	if cfg.LookupAttribute != "" && cfg.LookupBase == "" {
-		return nil, errors.New("LDAP: clients are to be looked up (auth_ldap.dn_lookup_attribute), but not where (auth_ldap.dn_lookup_base)")
+		return nil, errors.New("LDAP: auth_ldap.dn_lookup_attribute is set without a search base; set auth_ldap.dn_lookup_base")
 	}
 	for _, l := range []Login{cfg.LookupAs, cfg.AskAs} {
 		if !l.Anonymous && (l.DN == "") != (l.Password == "") {
-			return nil, errors.New("LDAP: who searches for clients or asks about them needs a name and a password (auth_ldap.dn_lookup_bind, auth_ldap.other_bind)")
+			return nil, errors.New("LDAP: auth_ldap.dn_lookup_bind and auth_ldap.other_bind need both user_dn and password")
 		}
 	}
 	cfg.Port = cmp.Or(cfg.Port, defaultPort)
@@ -157,11 +157,11 @@ type user struct {
 func (b *Backend) find(ctx context.Context, c auth.Credentials) (*user, error) {
 	switch {
 	case c.User == "":
-		return nil, errors.New("a client without a name cannot be found in a directory")
+		return nil, errors.New("LDAP login requires a user name")
 	case !utf8.ValidString(c.User) || strings.Contains(c.User, "\x00"):
 		return nil, fmt.Errorf("user %q: %w", c.User, errUserName)
 	case c.Proven && b.cfg.AskAs.isClient():
-		return nil, errors.New("the directory can only be asked about a client without a password if auth_ldap.other_bind is not as_user")
+		return nil, errors.New("cannot query LDAP for a user who logged in without a password; set auth_ldap.other_bind to something other than as_user")
 	case !c.Proven && c.Password == "": // which directories take for no login at all (RFC 4513, section 5.1.2)
 		return nil, fmt.Errorf("user '%s' - unauthenticated bind not allowed", c.User)
 	}
@@ -198,7 +198,7 @@ func (b *Backend) find(ctx context.Context, c auth.Credentials) (*user, error) {
 var errUserName = errors.New("an LDAP user name must be valid UTF-8 without NUL characters")
 
 // errRefused is for a login that failed because of what was said, not because nobody listened.
-var errRefused = errors.New("the directory refuses name or password")
+var errRefused = errors.New("LDAP server rejected the user name or password")
 
 func bind(conn *goldap.Conn, as Login) error {
 	err := conn.Bind(as.DN, as.Password)
@@ -219,7 +219,7 @@ func (b *Backend) lookUp(conn searcher, u *user) error {
 	case len(found) == 1:
 		u.dn = found[0].DN
 	default:
-		b.cfg.Logger.Warn("the directory does not have exactly one entry for a client", "attribute", b.cfg.LookupAttribute, "value", u.dn, "entries", len(found))
+		b.cfg.Logger.Warn("LDAP user lookup did not return exactly one entry", "attribute", b.cfg.LookupAttribute, "value", u.dn, "entries", len(found))
 	}
 	return nil
 }
@@ -238,7 +238,7 @@ func (b *Backend) with(ctx context.Context, as Login, do func(*goldap.Conn) erro
 // late is why an answer did not come, where that is the time.
 func late(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() != nil {
-		return fmt.Errorf("it was not awaited any longer: %w", ctx.Err())
+		return fmt.Errorf("LDAP request canceled: %w", ctx.Err())
 	}
 	return err
 }
@@ -306,7 +306,7 @@ func (b *Backend) connect(ctx context.Context, server string, within time.Durati
 // failed is for an answer that did not come: operators have to know, unless the client has gone itself.
 func (b *Backend) failed(err error) error {
 	if !errors.Is(err, context.Canceled) {
-		b.cfg.Logger.Error("the directory has no answer, so a client is refused", "servers", strings.Join(b.cfg.Servers, " "), "error", err)
+		b.cfg.Logger.Error("LDAP request failed; access refused", "servers", strings.Join(b.cfg.Servers, " "), "error", err)
 	}
 	return fmt.Errorf("%w: %w", auth.ErrUnavailable, err)
 }
@@ -341,7 +341,7 @@ func (b *Backend) ask(ctx context.Context, u *user, query check, what, name stri
 	if b.cfg.Verbose {
 		level = slog.LevelInfo
 	}
-	b.cfg.Logger.Log(ctx, level, "the directory has decided", "user", u.name, what, name, "granted", granted)
+	b.cfg.Logger.Log(ctx, level, "LDAP query evaluated", "user", u.name, what, name, "granted", granted)
 	return granted, nil
 }
 

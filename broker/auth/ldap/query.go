@@ -42,7 +42,7 @@ const (
 
 // errNoEntry is neither yes nor no: directories say it, too, of an entry that who asks may not see, and
 // a "not" must not let in who is banned there.
-var errNoEntry = errors.New("there is no such entry, or it may not be seen")
+var errNoEntry = errors.New("LDAP entry does not exist or is not readable")
 
 // CheckQuery says what is wrong with a query of Config.
 func CheckQuery(s string) error {
@@ -73,16 +73,16 @@ func parseTags(s string) (tags []tagQuery, err error) {
 	}
 	pairs, ok := t.(list)
 	if !ok {
-		return nil, fmt.Errorf("%v is no list as in [{administrator, {constant, false}}]", t)
+		return nil, fmt.Errorf("%v is not a list of tag queries such as [{administrator, {constant, false}}]", t)
 	}
 	for _, p := range pairs {
 		pair, _ := p.(tuple)
 		if len(pair) != 2 {
-			return nil, fmt.Errorf("%v is no tag with its query", p)
+			return nil, fmt.Errorf("%v is not a {Tag, Query} pair", p)
 		}
 		name, ok := word(pair[0])
 		if !ok {
-			return nil, fmt.Errorf("%v is no tag", pair[0])
+			return nil, fmt.Errorf("%v is not a valid user tag", pair[0])
 		}
 		query, err := toCheck(pair[1])
 		if err != nil {
@@ -95,7 +95,7 @@ func parseTags(s string) (tags []tagQuery, err error) {
 
 // toCheck knows all queries of RabbitMQ's that are true or false.
 func toCheck(t any) (check, error) {
-	unknown := fmt.Errorf("%v is no query", t)
+	unknown := fmt.Errorf("%v is not a valid LDAP query", t)
 	of, _ := t.(tuple)
 	if len(of) < 2 {
 		return nil, unknown
@@ -171,7 +171,7 @@ func toBranches(t any) (check, error) {
 	for _, item := range of {
 		three, _ := item.(tuple)
 		if len(three) != 3 {
-			return nil, fmt.Errorf("%v is no {Variable, Value, Query}", item)
+			return nil, fmt.Errorf("%v is not a {Variable, Value, Query} tuple", item)
 		}
 		variable, isVariable := word(three[0])
 		value, isValue := word(three[1])
@@ -183,19 +183,19 @@ func toBranches(t any) (check, error) {
 		branches = append(branches, branch{variable, value, query})
 	}
 	if !ok {
-		return nil, fmt.Errorf("%v is no list of {Variable, Value, Query}", t)
+		return nil, fmt.Errorf("%v is not a list of {Variable, Value, Query} tuples", t)
 	}
 	return func(q *question) (bool, error) {
 		for _, b := range branches {
 			value, known := q.variables[b.variable]
 			if !known {
-				return false, fmt.Errorf("nothing is known of %s here", b.variable)
+				return false, fmt.Errorf("variable %s is not available in this query", b.variable)
 			}
 			if value == b.value {
 				return b.query(q)
 			}
 		}
-		return false, errors.New("the query has no branch for this")
+		return false, errors.New("no branch of the 'for' query matches")
 	}, nil
 }
 
@@ -203,7 +203,7 @@ func toBranches(t any) (check, error) {
 func toAll(t any, decisive bool) (check, error) {
 	of, ok := t.(list)
 	if !ok {
-		return nil, fmt.Errorf("%v is no list of queries", t)
+		return nil, fmt.Errorf("%v is not a list of queries", t)
 	}
 	queries := make([]check, len(of))
 	for i, item := range of {
@@ -249,7 +249,7 @@ func toText(t any, substitute func(string, map[string]string) string) (text, err
 	case len(of) == 3 && of[0] == atom("attribute"):
 		return func(q *question) ([]string, error) { return q.attribute(words[1], words[2]) }, nil
 	}
-	return nil, fmt.Errorf("%v is no query for a text", t)
+	return nil, fmt.Errorf("%v is not a string or attribute query", t)
 }
 
 // equal compares a text with another, or with each of an attribute's.
@@ -271,7 +271,7 @@ func match(texts, expressions []string) (bool, error) {
 	for _, e := range expressions {
 		p, err := pattern.Compile(e)
 		if err != nil {
-			return false, fmt.Errorf("%q is no regular expression: %w", e, err)
+			return false, fmt.Errorf("%q is not a valid regular expression: %w", e, err)
 		}
 		for _, t := range texts {
 			if p.Match(t) {
@@ -317,7 +317,7 @@ func (q *question) inNested(group, member string, scope int) (bool, error) {
 			}
 		}
 		if len(seen) > groupsMost {
-			return false, fmt.Errorf("a client is in more than %d groups", groupsMost)
+			return false, fmt.Errorf("the user belongs to more than %d LDAP groups", groupsMost)
 		}
 	}
 	return false, nil

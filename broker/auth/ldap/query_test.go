@@ -113,20 +113,20 @@ func TestB12QueriesAnswerAsRabbitMQs(t *testing.T) {
 
 func TestNoQueries(t *testing.T) {
 	for text, want := range map[string]string{
-		"": "the term ends too early", "{constant, true": "the term ends too early", `{exists, "a`: "the term ends too early",
-		"true": "true is no query", "{constant}": "{constant} is no query", "{constant, yes}": "{constant, yes} is no query", "{maybe, true}": "{maybe, true} is no query",
-		`{in_group, "a", "b", c}`: `{in_group, "a", "b", c} is no query`, `{in_group_nested, "a", "b", c}`: `{in_group_nested, "a", "b", c} is no query`, `{exists, []}`: "{exists, []} is no query",
-		"{constant, true} {": `"{" is too much after the term`, "{constant true}": `"true}" stands where , or } should`, "Constant": `"Constant" is no term`,
-		"{'and', {constant, true}}": "{constant, true} is no list of queries", "{for, [{a, b}]}": "{a, b} is no {Variable, Value, Query}", "{for, a}": "a is no list of {Variable, Value, Query}",
-		`{equals, a, "b"}`: "a is no query for a text", `{exists, "\d"}`: `\d is not known in a text`, `{exists, <<"a"}`: "a binary does not end with >>",
-		strings.Repeat("[", depthMax+1): "terms are nested more than 64 deep",
+		"": "unexpected end of the Erlang term", "{constant, true": "unexpected end of the Erlang term", `{exists, "a`: "unexpected end of the Erlang term",
+		"true": "true is not a valid LDAP query", "{constant}": "{constant} is not a valid LDAP query", "{constant, yes}": "{constant, yes} is not a valid LDAP query", "{maybe, true}": "{maybe, true} is not a valid LDAP query",
+		`{in_group, "a", "b", c}`: `{in_group, "a", "b", c} is not a valid LDAP query`, `{in_group_nested, "a", "b", c}`: `{in_group_nested, "a", "b", c} is not a valid LDAP query`, `{exists, []}`: "{exists, []} is not a valid LDAP query",
+		"{constant, true} {": `unexpected "{" after the Erlang term`, "{constant true}": `found "true}", expected a comma or }`, "Constant": `"Constant" is not a valid Erlang term`,
+		"{'and', {constant, true}}": "{constant, true} is not a list of queries", "{for, [{a, b}]}": "{a, b} is not a {Variable, Value, Query} tuple", "{for, a}": "a is not a list of {Variable, Value, Query} tuples",
+		`{equals, a, "b"}`: "a is not a string or attribute query", `{exists, "\d"}`: `unknown escape sequence \d in a string`, `{exists, <<"a"}`: "missing >> at the end of an Erlang binary",
+		strings.Repeat("[", depthMax+1): "Erlang terms are nested more than 64 levels deep",
 	} {
 		if err := CheckQuery(text); err == nil || err.Error() != want {
 			t.Errorf("%q: %v, want %s", text, err, want)
 		}
 	}
 	for text, want := range map[string]string{
-		"{a, b}": "{a, b} is no list as in [{administrator, {constant, false}}]", "[a]": "a is no tag with its query", "[{[], {constant, true}}]": "[] is no tag", "[{a, b}]": "b is no query",
+		"{a, b}": "{a, b} is not a list of tag queries such as [{administrator, {constant, false}}]", "[a]": "a is not a {Tag, Query} pair", "[{[], {constant, true}}]": "[] is not a valid user tag", "[{a, b}]": "b is not a valid LDAP query",
 	} {
 		if err := CheckTags(text); err == nil || err.Error() != want {
 			t.Errorf("%q: %v, want %s", text, err, want)

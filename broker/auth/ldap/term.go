@@ -40,7 +40,7 @@ func word(t any) (string, bool) {
 // depthMax bounds how deep terms may be nested.
 const depthMax = 64
 
-var errEnds = errors.New("the term ends too early")
+var errEnds = errors.New("unexpected end of the Erlang term")
 
 // reader reads a term.
 type reader struct {
@@ -58,7 +58,7 @@ func parseTerm(s string) (any, error) {
 	r.space()
 	r.rest = strings.TrimPrefix(r.rest, ".")
 	if r.space(); r.rest != "" {
-		return nil, fmt.Errorf("%.20q is too much after the term", r.rest)
+		return nil, fmt.Errorf("unexpected %.20q after the Erlang term", r.rest)
 	}
 	return t, nil
 }
@@ -93,7 +93,7 @@ func (r *reader) term() (any, error) {
 	case r.skip("<<\""):
 		s, err := r.quoted('"')
 		if err == nil && !r.skip(">>") {
-			err = errors.New("a binary does not end with >>")
+			err = errors.New("missing >> at the end of an Erlang binary")
 		}
 		return str(s), err
 	case r.skip(`"`):
@@ -111,7 +111,7 @@ func (r *reader) term() (any, error) {
 	case r.rest == "":
 		return nil, errEnds
 	case end == 0 || r.rest[0] < 'a' || r.rest[0] > 'z':
-		return nil, fmt.Errorf("%.20q is no term", r.rest)
+		return nil, fmt.Errorf("%.20q is not a valid Erlang term", r.rest)
 	}
 	name := r.rest[:end]
 	r.rest = r.rest[end:]
@@ -125,7 +125,7 @@ func isOfAtom(c byte) bool {
 // items reads terms with commas between them, up to what closes them.
 func (r *reader) items(closing string) (items []any, err error) {
 	if r.depth++; r.depth > depthMax {
-		return nil, fmt.Errorf("terms are nested more than %d deep", depthMax)
+		return nil, fmt.Errorf("Erlang terms are nested more than %d levels deep", depthMax)
 	}
 	defer func() { r.depth-- }()
 	if r.skip(closing) {
@@ -143,7 +143,7 @@ func (r *reader) items(closing string) (items []any, err error) {
 		case r.rest == "":
 			return nil, errEnds
 		case !r.skip(","):
-			return nil, fmt.Errorf("%.20q stands where , or %s should", r.rest, closing)
+			return nil, fmt.Errorf("found %.20q, expected a comma or %s", r.rest, closing)
 		}
 	}
 }
@@ -160,7 +160,7 @@ func (r *reader) quoted(quote byte) (string, error) {
 		case c == '\\' && i+1 < len(r.rest):
 			i++
 			if c = r.rest[i]; isOfAtom(c) {
-				return "", fmt.Errorf(`\%c is not known in a text`, c)
+				return "", fmt.Errorf(`unknown escape sequence \%c in a string`, c)
 			}
 		}
 		b.WriteByte(c)

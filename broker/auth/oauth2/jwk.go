@@ -22,13 +22,13 @@ func ParseKey(text []byte) (any, error) {
 	if text = bytes.TrimSpace(text); bytes.HasPrefix(text, []byte("{")) {
 		var key jwk
 		if err := json.Unmarshal(text, &key); err != nil {
-			return nil, errors.New("it is no key in JSON") // the error could repeat a secret
+			return nil, errors.New("the key is not a valid JSON Web Key") // the error could repeat a secret
 		}
 		return key.verifier()
 	}
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return nil, errors.New("it holds neither PEM nor JSON")
+		return nil, errors.New("the key is neither PEM nor a JSON Web Key")
 	}
 	switch block.Type {
 	case "CERTIFICATE":
@@ -73,18 +73,18 @@ func (j *jwk) verifier() (any, error) {
 	case "RSA":
 		n, e := new(big.Int).SetBytes(part(j.N)), new(big.Int).SetBytes(part(j.E))
 		if n.BitLen() < minRSABits || !e.IsInt64() || e.Int64() < 3 || e.Int64() > 1<<31-1 {
-			return nil, errors.New("an RSA key that is none, or is too short")
+			return nil, errors.New("the RSA key is invalid or too short")
 		}
 		return &rsa.PublicKey{N: n, E: int(e.Int64())}, nil
 	case "EC":
 		curve, ok := map[string]elliptic.Curve{"P-256": elliptic.P256(), "P-384": elliptic.P384(), "P-521": elliptic.P521()}[j.Curve]
 		if !ok {
-			return nil, fmt.Errorf("curve %q", j.Curve)
+			return nil, fmt.Errorf("unsupported elliptic curve %q", j.Curve)
 		}
 		size := (curve.Params().BitSize + 7) / 8
 		x, y := part(j.X), part(j.Y)
 		if len(x) != size || len(y) != size {
-			return nil, errors.New("a point of the wrong length")
+			return nil, errors.New("the elliptic curve key has coordinates of the wrong length")
 		}
 		return ecdsa.ParseUncompressedPublicKey(curve, append(append([]byte{4}, x...), y...))
 	case "oct":
@@ -100,5 +100,5 @@ func (j *jwk) verifier() (any, error) {
 			return ed25519.PublicKey(x), nil
 		}
 	}
-	return nil, fmt.Errorf("a key of type %q is not known, or lacks something", j.Type)
+	return nil, fmt.Errorf("key of type %q is unsupported or incomplete", j.Type)
 }

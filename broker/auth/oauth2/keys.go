@@ -64,7 +64,7 @@ func newSigner(p Provider) *signer {
 // key is what a token must be signed with.
 func (s *signer) key(ctx context.Context, t *jwt.Token) (any, error) {
 	if !slices.Contains(s.Algorithms, t.Method.Alg()) {
-		return nil, fmt.Errorf("the algorithm %s is not allowed", t.Method.Alg())
+		return nil, fmt.Errorf("signing algorithm %s is not allowed", t.Method.Alg())
 	}
 	id, named := t.Header["kid"].(string)
 	if !named {
@@ -107,7 +107,7 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 	case err != nil && key != nil: // the provider is away: what it said last counts
 		return key, nil
 	case err != nil:
-		return nil, fmt.Errorf("keys of the identity provider: %w: %w", auth.ErrUnavailable, err)
+		return nil, fmt.Errorf("fetch signing keys from the identity provider: %w: %w", auth.ErrUnavailable, err)
 	}
 	return known[id], missing(known[id], id)
 }
@@ -142,7 +142,7 @@ func (k *keys) fetchedAt() time.Time {
 
 func missing(key any, id string) error {
 	if key == nil {
-		return fmt.Errorf("there is no signing key %q", id)
+		return fmt.Errorf("unknown signing key %q", id)
 	}
 	return nil
 }
@@ -155,7 +155,7 @@ func (k *keys) fetch(ctx context.Context) (map[string]any, error) {
 			return nil, err
 		}
 		if at = provider.Keys; at == "" {
-			return nil, errors.New("the issuer names no jwks_uri")
+			return nil, errors.New("the issuer's discovery document has no jwks_uri")
 		}
 	}
 	var set struct{ Keys []jwk }

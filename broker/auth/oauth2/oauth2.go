@@ -92,22 +92,22 @@ func (c Config) Validate() error {
 		case s.ID == "":
 			return errNoID
 		case !known:
-			return fmt.Errorf("OAuth 2: nothing is known of the provider %q, which signs tokens for %q", s.Provider, s.ID)
+			return fmt.Errorf("OAuth 2: provider %q of resource server %q is not configured; add it under auth_oauth2.oauth_providers", s.Provider, s.ID)
 		case p.Issuer == "" && p.KeysURL == "" && len(p.Keys) == 0:
-			return fmt.Errorf("OAuth 2: of tokens for %q there are no signing keys, and neither their issuer nor the address of its keys is known", s.ID)
+			return fmt.Errorf("OAuth 2: resource server %q has no signing keys; set auth_oauth2.issuer, auth_oauth2.jwks_uri or auth_oauth2.signing_keys", s.ID)
 		case s.VerifyIssuer && p.Issuer == "":
 			return fmt.Errorf("OAuth 2: auth_oauth2.verify_issuer is set for %q, but its provider has no issuer; set auth_oauth2.issuer", s.ID)
 		}
 		for _, name := range p.Algorithms {
 			if !slices.Contains(methods, name) {
-				return fmt.Errorf("OAuth 2: %q is none of the algorithms %v", name, methods)
+				return fmt.Errorf("OAuth 2: unknown signing algorithm %q; choose from %v", name, methods)
 			}
 		}
 	}
 	return nil
 }
 
-var errNoID = errors.New("OAuth 2: tokens need a resource server's id to be meant for")
+var errNoID = errors.New("OAuth 2: the resource server ID is missing; set auth_oauth2.resource_server_id")
 
 const (
 	scopesMax  = 2048 // of a token
@@ -190,7 +190,7 @@ func (b *Backend) meant(claims jwt.MapClaims) (s *server, err error) {
 	for _, name := range words(claims["aud"]) {
 		named := b.servers[name]
 		if s != nil && named != nil && named != s {
-			return nil, fmt.Errorf("%w: it is for both %q and %q", jwt.ErrTokenInvalidAudience, s.ID, named.ID)
+			return nil, fmt.Errorf("%w: the token names two resource servers, %q and %q", jwt.ErrTokenInvalidAudience, s.ID, named.ID)
 		}
 		if named != nil {
 			s = named
@@ -202,7 +202,7 @@ func (b *Backend) meant(claims jwt.MapClaims) (s *server, err error) {
 	case len(b.open) == 1:
 		return b.open[0], nil
 	case len(b.open) > 1:
-		return nil, fmt.Errorf("%w: several resource servers take tokens for others", jwt.ErrTokenInvalidAudience)
+		return nil, fmt.Errorf("%w: the token names no resource server, and more than one has verify_aud disabled", jwt.ErrTokenInvalidAudience)
 	}
 	return nil, jwt.ErrTokenInvalidAudience
 }
@@ -258,7 +258,7 @@ func (b *Backend) read(ctx context.Context, text string) (*token, error) {
 		}
 	}
 	if scopes = append(scopes, s.details(claims)...); len(scopes) > scopesMax {
-		return nil, fmt.Errorf("%d scopes are more than %d", len(scopes), scopesMax)
+		return nil, fmt.Errorf("the token has %d scopes; the maximum is %d", len(scopes), scopesMax)
 	}
 	for _, text := range scopes {
 		if text, ours := strings.CutPrefix(text, s.ScopePrefix); ours {
@@ -373,7 +373,7 @@ func (t *token) Tags() []string {
 
 func (t *token) expired() error {
 	if now := time.Now(); !t.expires.IsZero() && !now.Before(t.expires) {
-		return fmt.Errorf("the token has expired at %v", t.expires)
+		return fmt.Errorf("the token expired at %v", t.expires)
 	}
 	return nil
 }

@@ -64,10 +64,10 @@ func (s *SignIn) provider(ctx context.Context) (metadata, error) {
 		return known, nil
 	}
 	if err := getJSON(ctx, s.Client, s.MetadataURL, &known); err != nil {
-		return metadata{}, fmt.Errorf("the identity provider: %w", err)
+		return metadata{}, fmt.Errorf("query the identity provider: %w", err)
 	}
 	if known.Authorization == "" || known.Token == "" {
-		return metadata{}, errors.New("the identity provider does not say where people log in")
+		return metadata{}, errors.New("the identity provider's discovery document has no login endpoint")
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -84,7 +84,7 @@ func (s *SignIn) Address(ctx context.Context, redirect, state, challenge string)
 	}
 	u, err := url.Parse(p.Authorization)
 	if err != nil {
-		return "", fmt.Errorf("the identity provider: %w", err)
+		return "", fmt.Errorf("query the identity provider: %w", err)
 	}
 	q := u.Query()
 	set(q, s.AuthorizationParams)
@@ -138,10 +138,10 @@ func (s *SignIn) Token(ctx context.Context, code, verifier, redirect string) (to
 		Reason  string `json:"error_description"`
 	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, answerMax)).Decode(&answer); err != nil {
-		return "", 0, fmt.Errorf("the identity provider answers %s: %w", resp.Status, err)
+		return "", 0, fmt.Errorf("invalid response from the identity provider (%s): %w", resp.Status, err)
 	}
 	if answer.Token == "" {
-		return "", 0, fmt.Errorf("the identity provider refuses the code: %s %s %s", resp.Status, answer.Problem, answer.Reason)
+		return "", 0, fmt.Errorf("the identity provider rejected the authorization code: %s %s %s", resp.Status, answer.Problem, answer.Reason)
 	}
 	return answer.Token, time.Duration(answer.Lasts) * time.Second, nil
 }

@@ -44,7 +44,7 @@ func (c Config) Validate() error {
 	for what, address := range map[string]string{"users": c.User, "virtual hosts": c.VHost, "resources": c.Resource, "topics": c.Topic} {
 		u, err := url.Parse(address)
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-			return fmt.Errorf("authorization over HTTP: %q, to be asked about %s, is no address as in http://service/auth", address, what)
+			return fmt.Errorf("HTTP auth backend: URL %q for %s is invalid; use a URL such as http://service/auth", address, what)
 		}
 	}
 	return nil
@@ -92,7 +92,7 @@ func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Ac
 		b.denied(b.cfg.User, c.User, rest)
 		return auth.Account{}, errors.New("denied by the backing HTTP service")
 	}
-	return auth.Account{}, b.failed(b.cfg.User, fmt.Errorf("it answers %.100q, which is neither allow nor deny", answer))
+	return auth.Account{}, b.failed(b.cfg.User, fmt.Errorf("unexpected response %.100q; expected allow or deny", answer))
 }
 
 // Authorize asks for the user, too. Its tags are those that the other backend knows.
@@ -146,18 +146,18 @@ func (b *Backend) exchange(ctx context.Context, address, question string) ([]byt
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusCreated {
-		return nil, fmt.Errorf("it answers %s", resp.Status)
+		return nil, fmt.Errorf("unexpected HTTP status %s", resp.Status)
 	}
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, answerMax+1))
 	if err == nil && len(answer) > answerMax {
-		err = fmt.Errorf("its answer has more than %d bytes", answerMax)
+		err = fmt.Errorf("the response is larger than %d bytes", answerMax)
 	}
 	return answer, err
 }
 
 // failed is for an answer that did not come or is none: operators have to know.
 func (b *Backend) failed(address string, err error) error {
-	b.cfg.Logger.Error("the authorization service does not answer, so clients are refused", "address", shown(address), "error", err)
+	b.cfg.Logger.Error("HTTP auth backend request failed; access refused", "address", shown(address), "error", err)
 	return fmt.Errorf("%w: %w", auth.ErrUnavailable, err)
 }
 
@@ -172,6 +172,6 @@ func shown(address string) string {
 
 func (b *Backend) denied(address, user, reason string) {
 	if reason != "" {
-		b.cfg.Logger.Info("the authorization service refuses", "address", shown(address), "user", user, "reason", reason)
+		b.cfg.Logger.Info("HTTP auth backend denied access", "address", shown(address), "user", user, "reason", reason)
 	}
 }

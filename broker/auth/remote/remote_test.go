@@ -128,7 +128,7 @@ func TestB12WhatRefuses(t *testing.T) {
 					t.Errorf("it took %v", took)
 				}
 				told := s.log.String()
-				if strings.Contains(told, "does not answer") != tt.unavailable {
+				if strings.Contains(told, "request failed") != tt.unavailable {
 					t.Errorf("the log says %q", told)
 				}
 				if secret := url.QueryEscape(anna.Password); strings.Contains(told+err.Error(), secret) || strings.Contains(told, anna.Password) {

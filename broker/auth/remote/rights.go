@@ -50,7 +50,7 @@ func (r *rights) may(address string, question url.Values) (bool, error) {
 	case strings.EqualFold(answer, "allow"):
 		return true, nil
 	case !strings.EqualFold(verdict, "deny"):
-		return false, r.b.failed(address, fmt.Errorf("it answers %.100q, which is neither allow nor deny", answer))
+		return false, r.b.failed(address, fmt.Errorf("unexpected response %.100q; expected allow or deny", answer))
 	}
 	r.b.denied(address, r.user, reason)
 	if r.b.cfg.Disclose && reason != "" {
