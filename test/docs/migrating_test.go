@@ -93,7 +93,7 @@ func TestMoveFromRabbitMQ(t *testing.T) {
 	leaving, stopLeaving := context.WithCancel(working)
 	defer stopLeaving()
 	publisher, consumer := publish(publishing, orders, "orders"), consume(orders, "orders", there, here)
-	publish(leaving, left, "left")
+	publish(leaving, left, "left behind")
 	must(orders.MoreConfirmed(ctx, enough))
 	must(left.MoreConfirmed(ctx, enough))
 	stopLeaving()
@@ -105,7 +105,7 @@ func TestMoveFromRabbitMQ(t *testing.T) {
 	do(blocks[2]) // the shovels
 	do(blocks[3]) // the end of RabbitMQ
 	stopPublishing()
-	consume(left, "left", here)
+	consume(left, "left behind", here)
 	for _, ledger := range []*traffic.Ledger{orders, left} {
 		must(ledger.AllDelivered(ctx))
 		must(ledger.Settled())
