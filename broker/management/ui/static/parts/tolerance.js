@@ -18,7 +18,7 @@ export function Tolerance({ of: t }) {
   const lost = [t.metadata < 0 && "the meta group", groups(t.unavailable_groups)].filter(Boolean);
   if (lost.length) return html`<p><${Badge} is="bad">No majority<//> in ${lost.join(" and ")}.</p>`;
   const limits = [t.metadata === t.node_failures && "the meta group", groups(t.limiting_groups)].filter(Boolean);
-  return html`<p><${Badge} is=${t.node_failures ? "ok" : "warn"}>Tolerates ${t.node_failures} node ${t.node_failures === 1 ? "failure" : "failures"}<//> right now. The limit comes from ${limits.join(" and ")}.</p>`;
+  return html`<p><${Badge} is=${t.node_failures ? "ok" : "warn"}>Tolerates ${t.node_failures} node ${t.node_failures === 1 ? "failure" : "failures"}<//> right now, limited by ${limits.join(" and ")}.</p>`;
 }
 
 /**
