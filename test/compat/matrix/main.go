@@ -48,8 +48,8 @@ This page lists RabbitMQ's features, whether Warren supports them, and how they 
 If you are planning a migration, start with [Migrating](migrating.md).
 
 Most features are tested by scenarios. A scenario is a short sequence of AMQP operations that runs against RabbitMQ 3.10 and against
-a three-node Warren cluster. The responses must match, method by method. There are two exceptions: the [differences](#differences) below,
-and behavior that changed in RabbitMQ 4.x, for which the scenario cites a [source](#sources). ` + "`make test`" + ` runs all scenarios.
+a three-node Warren cluster. The responses must match, method by method. The exceptions are the [differences](#differences) below,
+and behavior that changed in RabbitMQ 4.x. A scenario for such a change cites a [source](#sources). ` + "`make test`" + ` runs all scenarios.
 
 | Column | Meaning |
 | --- | --- |

@@ -67,7 +67,7 @@ func writeProtocol(out io.Writer) error {
 		return fmt.Errorf("%s: %w", specification, err)
 	}
 	told := make(map[string]bool)
-	fmt.Fprint(out, protocolHead, "\n## Methods\n\nEach table lists the methods that a client sends, followed by the methods that only the server sends, which are marked *(server)*.\n"+
+	fmt.Fprint(out, protocolHead, "\n## Methods\n\nEach table first lists the methods that a client sends. The methods that only the server sends follow, and are marked *(server)*.\n"+
 		"The server sends no response if *no-wait* is set.\n", permissionsHead)
 	for _, c := range s.Classes {
 		fmt.Fprintf(out, "\n### %s\n\n| Method | Arguments | Permission | Response | Notes |\n| --- | --- | --- | --- | --- |\n", c.Name)

@@ -38,12 +38,12 @@ var methodNotes = map[string]string{
 	"connection.secure-ok":     "Never requested, because no mechanism has a second step (B6)",
 	"connection.tune-ok":       "Values above the server's limits are refused with 530 (B14)",
 	"connection.open":          "Fails with 530 if the virtual host does not exist or the user has no access to it (B15)",
-	"connection.close":         "When the server sends it, it names the class and method that caused the error (A3). The code is 320 if an operator closes the connection or the node stops (B20)",
+	"connection.close":         "The server's connection.close names the class and method that caused the error (A3). The code is 320 if an operator closes the connection or the node stops (B20)",
 	"connection.update-secret": "Replaces the connection's password or token (B19)",
 	"connection.start":         "The mechanisms are separated by spaces (B1)",
 	"connection.secure":        "Never sent (B6)",
 	"connection.tune":          "Proposes the server's limits (B14)",
-	"connection.blocked":       "Publishing is paused, because a node that holds a target queue has a memory or disk alarm (B18, L1)",
+	"connection.blocked":       "Publishing is paused, because a target queue's leader, or a majority of its replicas, has a memory or disk alarm (B18, L1)",
 	"connection.unblocked":     "Publishing resumes (B18)",
 
 	"channel.open":  "Fails with 504 if the channel is already open (C1)",
@@ -71,7 +71,7 @@ var methodNotes = map[string]string{
 	"basic.ack":           "Fails with 406 if the delivery tag is unknown or already acknowledged (H17). The server sends it to confirm a publish (I1, I2)",
 	"basic.reject":        "Without requeue, the message is dropped or dead-lettered (H18, J4)",
 	"basic.recover-async": "Like basic.recover, but without a response (H20)",
-	"basic.recover":       "Requeues all unacknowledged messages of the channel. Without requeue, they are redelivered to the same consumers (H20)",
+	"basic.recover":       "Requeues all unacknowledged messages of the channel, and responds with recover-ok. Without requeue, they are redelivered to the same consumers (H20)",
 	"basic.nack":          "Like basic.reject, but can cover multiple messages (H18). The server sends it when it cannot confirm a publish (I3)",
 	"basic.return":        "Returns an unroutable mandatory message with code 312, before its confirm (G2)",
 	"basic.deliver":       "redelivered means that the message may have been delivered before. The x-delivery-count header counts failed deliveries (G13)",
@@ -100,7 +100,7 @@ var codeNotes = map[uint16]string{
 	503: "An unknown method, a method that only the server may send, or an unknown SASL mechanism (A10, B5)",
 	504: "A method on a channel that is not open, or a method sent out of order (C1, B21)",
 	505: "An unexpected frame (A9)",
-	506: "The connection has too much data in partially received messages, or uses more than its share of the node's buffer for them (L3)",
+	506: "Partially received messages exceed the limit for one connection, or the connection's share of the limit for the node (L3)",
 	530: "No access to the virtual host, an exceeded connection or channel limit, or a duplicate consumer tag (B15, B16, B17, H2)",
 	540: "The immediate flag, a nonzero prefetch-size, or an operation that streams do not support (G3, H14, N1)",
 	541: "A majority of the nodes did not respond in time. The operation can be retried (E37, Q7)",
@@ -122,7 +122,7 @@ Most arguments can also be set by a policy, without the ` + "`x-`" + ` prefix (K
 | x-dead-letter-exchange, x-dead-letter-routing-key, x-dead-letter-strategy | Where and how to republish messages that are rejected, expire or exceed the length limit (E20, E21) |
 | x-max-priority | The highest priority, up to 255 (E22). Quorum queues have priorities 0 to 31 without this argument (J11) |
 | x-single-active-consumer | Delivers to one consumer at a time (E23) |
-| x-delivery-limit | Number of failed deliveries after which a message is dropped or dead-lettered (E30). See [Delivery limits](delivery-limits.md) |
+| x-delivery-limit | Maximum number of failed deliveries. A message that exceeds it is dropped or dead-lettered (E30). See [Delivery limits](delivery-limits.md) |
 | x-delayed-retry-type | Which requeued messages are delayed before redelivery: all, failed or returned (E32) |
 | x-delayed-retry-min, x-delayed-retry-max | The delay per failed delivery and the maximum delay, in milliseconds (E32) |
 | x-consumer-timeout | Milliseconds within which a consumer must acknowledge a delivery (E31) |
@@ -144,7 +144,8 @@ are not compared, and the queue keeps its original values. To change them, use a
 | Stream | x-max-age, x-stream-max-segment-size-bytes, x-initial-cluster-size |
 | Every exchange | alternate-exchange |
 
-Unlike RabbitMQ, Warren accepts the arguments of the classic row on quorum queues, and the reverse. They are compared if the queue was created with them.
+Unlike RabbitMQ, Warren accepts classic queue arguments on quorum queues, and quorum queue arguments on classic queues.
+Such an argument is compared only if the queue was created with it.
 
 ## Other extensions
 

@@ -409,7 +409,7 @@ eventually queue q has 0 ready, 0 consumers`},
 			})
 			ch.Get(q)
 		}},
-		{Name: "J13,E30/no delivery limit", Kinds: Everywhere(), Source: "rabbit_quorum_queue.erl (v4.x): x-delivery-limit -1 is none", Run: func(s *S) {
+		{Name: "J13,E30/no delivery limit", Kinds: Everywhere(), Source: "rabbit_quorum_queue.erl (v4.x): an x-delivery-limit of -1 means no limit", Run: func(s *S) {
 			var ch *Channel
 			var q string
 			s.Silently(func() {
@@ -439,7 +439,7 @@ eventually queue q has 0 ready, 0 consumers`},
 			})
 			ch.Await(q, 1, 0)
 		}, Want: "eventually queue q has 1 ready, 0 consumers"},
-		{Name: "J12,E30,Q9/a quorum queue's limit is twenty, of rejections and not of nacks", Kinds: []Kind{Quorum}, Source: "rabbit_quorum_queue.erl (v4.x): default delivery limit 20; rabbit_fifo.erl (4.3): nacked messages are returned, rejected ones have failed", Run: func(s *S) {
+		{Name: "J12,E30,Q9/a quorum queue's limit is twenty, of rejections and not of nacks", Kinds: []Kind{Quorum}, Source: "rabbit_quorum_queue.erl (v4.x): default delivery limit 20; rabbit_fifo.erl (4.3): basic.reject counts as a failed delivery, and basic.nack does not", Run: func(s *S) {
 			var ch *Channel
 			var q string
 			s.Silently(func() {
@@ -466,7 +466,7 @@ eventually queue q has 0 ready, 0 consumers`},
 // deliveryCounters is G13: how often a message was handed out.
 func deliveryCounters() []Scenario {
 	return []Scenario{
-		{Name: "G13/counters of what was handed out before", Kinds: []Kind{Quorum}, Counters: true, Source: "rabbit_fifo.erl and mc_amqpl.erl (4.3): x-acquired-count of all, x-delivery-count of failures alone", Run: func(s *S) {
+		{Name: "G13/counters of what was handed out before", Kinds: []Kind{Quorum}, Counters: true, Source: "rabbit_fifo.erl and mc_amqpl.erl (4.3): x-acquired-count counts all requeues, and x-delivery-count counts only failed deliveries", Run: func(s *S) {
 			var ch *Channel
 			var q string
 			s.Silently(func() {

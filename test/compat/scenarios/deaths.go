@@ -6,7 +6,7 @@ import (
 )
 
 // deathsSource is where what upgradeDeaths does comes from.
-const deathsSource = "mc_amqpl.erl and mc.erl (v4.x): x-last-death-*, original-expiration first, fields in the order of the record, headers sorted"
+const deathsSource = "mc_amqpl.erl and mc.erl (v4.x): adds x-last-death-*, puts original-expiration first, orders the fields as in the Erlang record, and sorts the headers"
 
 // upgradeDeaths rewrites the headers of a dead-lettered message as RabbitMQ 3.10
 // prints them to those of 4.x: x-last-death-* beside the first, the fields of an

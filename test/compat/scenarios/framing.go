@@ -275,7 +275,7 @@ func handshakeLimits() []Scenario {
 			c.Bytes("a start-ok of more than 8192 octets", wire.AppendMethodFrame(nil, 0, m))
 			c.Expect()
 		}},
-		{Name: "A8/a frame of nearly 8192 before tune", Source: "rabbit_reader.erl:303: initial_frame_max is FRAME_MIN_SIZE, 8192 since 4.1, it was 4096", Delta: `
+		{Name: "A8/a frame of nearly 8192 before tune", Source: "rabbit_reader.erl:303: initial_frame_max is FRAME_MIN_SIZE, which 4.1 raised from 4096 to 8192", Delta: `
 			- c1 < socket closed
 			+ c1 < connection.tune channel-max=2047 frame-max=131072 heartbeat=60`, Run: func(s *S) {
 			c := s.Dial()

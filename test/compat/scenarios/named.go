@@ -24,9 +24,9 @@ func Differences() []Difference {
 		{"Q6", "A message expires only at the head of its queue",
 			"A message expires at any position in its queue"},
 		{"Q7", "Without a majority, publishers wait indefinitely and declarations wait for 30 s",
-			"Responds within a time limit: with basic.nack to a publish, and with 541 and the reason to a declaration"},
+			"Fails both within a time limit. A publish gets basic.nack, and a declaration gets error 541 with the reason"},
 		{"Q8", "Dead-lettered messages can be lost, unless x-dead-letter-strategy and x-overflow are set to prevent it",
-			"Keeps a dead-lettered message until all target queues have it. A drop-head queue refuses new messages once the pending dead-lettered messages exceed both its own limit and 10,000 messages or 64 MiB"},
+			"Keeps a dead-lettered message until all target queues have it. A drop-head queue refuses new messages once the pending dead-lettered messages exceed its length limit. It always lets at least 10,000 messages or 64 MiB wait"},
 		{"Q9", "Before 4.3, every requeue counts toward the delivery limit. Since 4.3, basic.nack does not count",
 			"Supports both rules, selected by --delivery-count-semantics. Quorum queues use the 4.3 rule by default"},
 		{"Q10", "4.1 and later refuse a frame_max below 8192",
@@ -47,7 +47,7 @@ func Differences() []Difference {
 			"Applies the same timeout behavior to classic queues too"},
 		{"J9", "Deleting or purging a queue, or its expiry, discards its pending dead-lettered messages",
 			"A deleted or expired queue keeps forwarding them for up to 30 s. A purge does not affect them"},
-		{"K14", "A revoked permission keeps working while a channel has it cached, and for existing consumers",
+		{"K14", "Existing consumers keep working after a permission is revoked, and so do channels that have cached the permission",
 			"Revokes the permission immediately, and cancels the affected consumers"},
 	}
 }

@@ -37,7 +37,7 @@ func Sections() []Section {
 			{"A7", Must, "Protocol header negotiation"},
 			{"A8", Must, "Handshake limits: timeout, frame size, delay after a failed login"},
 			{"A9", Must, "Malformed frames: size, end marker, type, order, body size"},
-			{"A10", Must, "Unknown, undecodable and client-bound methods"},
+			{"A10", Must, "Unknown methods, undecodable methods, and methods that only the server may send"},
 			{"A11", Must, "Heartbeats at the interval that the client requests"},
 			{"A12", Must, "frame_max and the splitting of bodies into frames"},
 			{"A13", Must, "All field table value types"},
