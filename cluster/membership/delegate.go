@@ -45,7 +45,7 @@ func (d *delegate) examine(n *memberlist.Node) (Member, error) {
 	m, err := read(n)
 	if err != nil {
 		host := n.Addr.String()
-		d.log.warn("refused a node whose gossip data this version cannot read"+host, "refused: a node that this version cannot read", "node", n.Name, "address", n.Address(), "error", err)
+		d.log.warn("unreadable "+host, "refused a node whose gossip data this version cannot read", "node", n.Name, "address", n.Address(), "error", err)
 		return m, fmt.Errorf("%s%q: %w", refusalMark, n.Name, err)
 	}
 	if why := d.table.check(m); why != nil {
@@ -148,7 +148,7 @@ func (d *delegate) AckPayload() []byte { return nil }
 func (d *delegate) NodeMeta(limit int) []byte {
 	b, err := encodeMeta(d.table.me())
 	if err != nil || len(b) > limit {
-		d.log.warn("cannot encode this node's metadata for gossip", "cannot tell other nodes about this one", "error", err, "bytes", len(b))
+		d.log.warn("own metadata", "cannot encode this node's metadata for gossip", "error", err, "bytes", len(b))
 		return []byte{metaVersion}
 	}
 	return b

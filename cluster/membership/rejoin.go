@@ -136,7 +136,7 @@ func (r *rejoiner) explain(err error) {
 	switch {
 	case err == nil:
 	case wrongSecret(err.Error()):
-		r.m.log.warn("refused to join a seed node that has a different cluster secret; check that all nodes have the same secret", "refused: a seed does not have this node's cluster secret", "error", err)
+		r.m.log.warn("own secret", "refused to join a seed node that has a different cluster secret; check that all nodes have the same secret", "error", err)
 	case r.alone < 2: // nodes that start together miss each other once
 	case strings.Contains(err.Error(), refusalMark):
 	default:
