@@ -78,9 +78,9 @@ func TestSingleMessagesThroughAnyNode(t *testing.T) {
 				t.Errorf("%s has %s", q, got)
 			}
 			for _, o := range []struct{ what, body, want string }{
-				{"delete", `{"numbers":[1,3]}`, "map[done:1 failed:0 held:1 next:<nil>]"},
-				{"move", `{"filter":{"text":"5"},"to":{"queue":"other"}}`, "map[done:1 failed:0 held:0 next:<nil>]"},
-				{"requeue", `{"numbers":[4]}`, "map[done:0 failed:1 held:0 next:<nil> reason:not moved: the message was never dead-lettered]"},
+				{"delete", `{"numbers":[1,3]}`, "map[done:1 failed:0 held:1 next:<nil> unacknowledged:1]"},
+				{"move", `{"filter":{"text":"5"},"to":{"queue":"other"}}`, "map[done:1 failed:0 held:0 next:<nil> unacknowledged:0]"},
+				{"requeue", `{"numbers":[4]}`, "map[done:0 failed:1 held:0 next:<nil> reason:not moved: the message was never dead-lettered unacknowledged:0]"},
 			} {
 				var done map[string]any
 				p.api(there, "POST", "/api/warren/queues/%2F/"+q+"/messages/"+o.what, o.body, &done)
