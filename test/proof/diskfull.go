@@ -27,7 +27,7 @@ const (
 	quietFor       = 300 * time.Millisecond
 	blockedFor     = 2 * time.Second
 	muchDisk       = "100TB"
-	fullSegments   = "no space for the next log segment"
+	fullSegments   = "no disk space for the next log segment"
 	defaultDisk    = "50MB"
 	reasonDiskFull = "low on disk"
 )
