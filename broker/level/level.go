@@ -35,5 +35,5 @@ func Check(what string, written, known uint64) error {
 	if written <= known {
 		return nil
 	}
-	return fmt.Errorf("%s was written at level %d, this build knows %d: %w", what, written, known, ErrUnknown)
+	return fmt.Errorf("%s was written at level %d, but this version supports only levels up to %d: %w", what, written, known, ErrUnknown)
 }

@@ -31,7 +31,7 @@ func TestALevelThatIsNotKnownIsRefused(t *testing.T) {
 	refused := func(err error) {
 		t.Helper()
 		if !errors.Is(err, level.ErrUnknown) || errors.Is(err, ErrMalformed) ||
-			!strings.Contains(err.Error(), "was written at level") || !strings.Contains(err.Error(), "this build knows") {
+			!strings.Contains(err.Error(), "was written at level") || !strings.Contains(err.Error(), "supports only levels up to") {
 			t.Errorf("refused with %v", err)
 		}
 	}

@@ -89,7 +89,7 @@ func TestAnOlderBuildStopsAtTheLevel(t *testing.T) {
 	if err := r.raise(2); err == nil || r.level != 1 {
 		t.Fatalf("%v at level %d", err, r.level)
 	}
-	const want = "was written at level 2, this build knows 1"
+	const want = "was written at level 2, but this version supports only levels up to 1"
 	if !errors.Is(r.unsupported, level.ErrUnknown) || !strings.Contains(r.unsupported.Error(), want) {
 		t.Fatalf("beyond is %v", r.unsupported)
 	}
@@ -152,7 +152,7 @@ func TestARollingUpgradeRaisesTheLevel(t *testing.T) {
 		// From here on an older build is refused where it comes from nothing,
 		fresh := c.add("d", knows(1))
 		fresh.start()
-		if err := <-fresh.ended; !errors.Is(err, level.ErrUnknown) || !strings.Contains(err.Error(), "was written at level 2, this build knows 1") {
+		if err := <-fresh.ended; !errors.Is(err, level.ErrUnknown) || !strings.Contains(err.Error(), "was written at level 2, but this version supports only levels up to 1") {
 			t.Errorf("a new node of an older build: %v", err)
 		}
 		fresh.ended <- nil

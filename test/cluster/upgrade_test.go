@@ -12,7 +12,7 @@ import (
 )
 
 // tooOldText is what an older build says on what a newer one wrote.
-const tooOldText = "was written at level 3, this build knows 2"
+const tooOldText = "was written at level 3, but this version supports only levels up to 2"
 
 // upgrade is a cluster under load whose nodes change between two builds.
 type upgrade struct {
