@@ -119,10 +119,10 @@ func TestB12RememberedRights(t *testing.T) {
 		round(false, len(questions)) // refusals are asked again
 		b.granted = true
 		round(true, len(questions))
-		for i := range 2 * rememberedMax {
+		for i := range 2 * maxCachedChecks {
 			r.MayRoute(Write, resource, fmt.Sprint(i))
 		}
-		if n := len(r.(*remembered).answers.kept); n > rememberedMax {
+		if n := len(r.(*cachedPermissions).results.kept); n > maxCachedChecks {
 			t.Errorf("%d answers are kept", n)
 		}
 	})

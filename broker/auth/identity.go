@@ -24,8 +24,8 @@ type Identity struct {
 
 // grant is what one backend lets the user do.
 type grant struct {
-	backend string
-	rights  Rights
+	backend     string
+	permissions Rights
 }
 
 // Trusted is who may do everything: the operator of this machine, who has no name among the
@@ -47,7 +47,7 @@ func (id *Identity) Tags() (tags []string) {
 		add(id.known)
 	}
 	for _, g := range id.grants {
-		add(g.rights)
+		add(g.permissions)
 	}
 	return tags
 }
@@ -97,7 +97,7 @@ func (id *Identity) CheckTopicAccess(a Access, exchange Resource, routingKey str
 // stored rights is that known beforehand: others are taken to confine it.
 func (id *Identity) AnyTopic(exchange Resource) bool {
 	return !slices.ContainsFunc(id.grants, func(g grant) bool {
-		s, known := g.rights.(*stored)
+		s, known := g.permissions.(*stored)
 		return !known || s.confined(exchange)
 	})
 }
@@ -105,7 +105,7 @@ func (id *Identity) AnyTopic(exchange Resource) bool {
 // check asks all backends, and refuses with text when one does not grant it.
 func (id *Identity) check(kind error, granted func(Rights) (bool, error), text func() string) error {
 	for _, g := range id.grants {
-		ok, err := granted(g.rights)
+		ok, err := granted(g.permissions)
 		if ok && err == nil {
 			continue
 		}
@@ -124,7 +124,7 @@ func (id *Identity) check(kind error, granted func(Rights) (bool, error), text f
 // Expires is when the first of its rights ends, or the zero time.
 func (id *Identity) Expires() (at time.Time) {
 	for _, g := range id.grants {
-		if e, ok := g.rights.(Expiring); ok {
+		if e, ok := g.permissions.(Expiring); ok {
 			if end := e.Expires(); !end.IsZero() && (at.IsZero() || end.Before(at)) {
 				at = end
 			}
@@ -139,7 +139,7 @@ func (id *Identity) Renew(ctx context.Context, secret string) (*Identity, error)
 	next := *id
 	next.grants = slices.Clone(id.grants)
 	for i, g := range id.grants {
-		e, ok := g.rights.(Expiring)
+		e, ok := g.permissions.(Expiring)
 		if !ok {
 			continue
 		}
@@ -147,8 +147,8 @@ func (id *Identity) Renew(ctx context.Context, secret string) (*Identity, error)
 		if err != nil {
 			return nil, &Error{Kind: ErrNotAllowed, Text: "New secret was refused by one of the backends", Reason: err.Error()}
 		}
-		next.grants[i].rights = rights
-		if ofSecret(g.rights) {
+		next.grants[i].permissions = rights
+		if ofSecret(g.permissions) {
 			next.known = nil // a tag that the former secret gave must not outlive it
 		}
 	}

@@ -169,14 +169,14 @@ func headers(old []wire.Entry, deaths []Death, m *queue.Message, s *queue.Settin
 		entries[i] = d.entry
 	}
 	all := []wire.Entry{{Key: xDeath, Value: wire.JoinArray(nil, entries)}}
-	tell := func(which string) {
+	addHeaders := func(which string) {
 		for _, f := range [...]struct{ name, value string }{{"reason", reason.String()}, {"queue", s.Name}, {"exchange", m.Exchange}} {
 			all = append(all, wire.Entry{Key: which + f.name, Value: wire.AppendLongstr(nil, f.value)})
 		}
 	}
-	tell("x-last-death-")
+	addHeaders("x-last-death-")
 	if !m.Died {
-		tell("x-first-death-")
+		addHeaders("x-first-death-")
 	}
 	all = append(all, old...)
 	slices.SortStableFunc(all, func(a, b wire.Entry) int { return cmp.Compare(a.Key, b.Key) })

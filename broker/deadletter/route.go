@@ -30,12 +30,12 @@ func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay t
 		return nil, nil, nil, 0, err
 	}
 	m = &l.Message
-	way := r.cfg.Routes.Route(s.VHost, m.Exchange, m.RoutingKey, l.Keys, &content{properties: m.Properties})
-	if way.Exchange == nil {
+	routed := r.cfg.Routes.Route(s.VHost, m.Exchange, m.RoutingKey, l.Keys, &content{properties: m.Properties})
+	if routed.Exchange == nil {
 		r.once("dead-letter exchange does not exist; dead-lettered messages "+fate(s), "vhost", s.VHost, "queue", s.Name, "exchange", m.Exchange)
 		return m, nil, nil, 0, nil
 	}
-	return m, r.withoutCycles(l, way.Queues), way.Delayed, way.Delay, nil
+	return m, r.withoutCycles(l, routed.Queues), routed.Delayed, routed.Delay, nil
 }
 
 // readable refuses a message that a node of an older release could not decode, and would drop when it dies again.
@@ -84,8 +84,8 @@ func (r *Router) routeDelayed(j *job) (m *queue.Message, now, later []queue.ID, 
 	if message.Properties, err = p.Join(make([]byte, 0, len(message.Properties))); err != nil {
 		return nil, nil, nil, 0, err
 	}
-	way := r.cfg.Routes.RouteDelayed(j.settings.VHost, j.settings.Delays, message.RoutingKey, also, &content{properties: message.Properties})
-	return &message, way.Queues, way.Delayed, way.Delay, nil
+	routed := r.cfg.Routes.RouteDelayed(j.settings.VHost, j.settings.Delays, message.RoutingKey, also, &content{properties: message.Properties})
+	return &message, routed.Queues, routed.Delayed, routed.Delay, nil
 }
 
 // errNeverDied: there is no way back for a message that no queue has dead-lettered.
@@ -117,8 +117,8 @@ func (r *Router) routeMoved(j *job) (m *queue.Message, now, later []queue.ID, de
 	if to.HasKey {
 		message.RoutingKey, also = to.Key, nil
 	}
-	way := r.cfg.Routes.Route(j.settings.VHost, message.Exchange, message.RoutingKey, also, &content{properties: message.Properties})
-	return &message, way.Queues, way.Delayed, way.Delay, nil
+	routed := r.cfg.Routes.Route(j.settings.VHost, message.Exchange, message.RoutingKey, also, &content{properties: message.Properties})
+	return &message, routed.Queues, routed.Delayed, routed.Delay, nil
 }
 
 // ttlOf reads the property expiration, with its length, which was checked at publish.
@@ -154,8 +154,8 @@ func (c *content) Property(name string) (string, bool) {
 	return p.Text(name)
 }
 
-// maxTold bounds what is remembered of what was logged.
-const maxTold = 1024
+// maxLogged bounds what is remembered of what was logged.
+const maxLogged = 1024
 
 // once logs what would come with every message.
 func (r *Router) once(text string, args ...any) {
@@ -168,15 +168,15 @@ func (r *Router) once(text string, args ...any) {
 		}
 	}
 	r.mu.Lock()
-	_, told := r.told[key.String()]
-	if !told {
-		if len(r.told) >= maxTold {
-			clear(r.told)
+	_, logged := r.logged[key.String()]
+	if !logged {
+		if len(r.logged) >= maxLogged {
+			clear(r.logged)
 		}
-		r.told[key.String()] = struct{}{}
+		r.logged[key.String()] = struct{}{}
 	}
 	r.mu.Unlock()
-	if !told {
+	if !logged {
 		r.logger.Warn(text, args...)
 	}
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/broker/routing"
 )
 
-// patience is how long a target may take to answer before its queue's other letters go on without it.
-const patience = 2 * time.Second
+// targetTimeout is how long a target may take to answer before its queue's other letters go on without it.
+const targetTimeout = 2 * time.Second
 
 // errStopped: the node stops; a new leader sends again.
 var errStopped = errors.New("dead-lettering has stopped")
@@ -67,7 +67,7 @@ type Router struct {
 	mu      sync.Mutex
 	stopped bool
 	lanes   map[source]*lane
-	told    map[string]struct{} // what was logged once
+	logged  map[string]struct{} // what was logged once
 	running sync.WaitGroup
 }
 
@@ -94,7 +94,7 @@ type job struct {
 func New(cfg Config) *Router {
 	r := &Router{
 		cfg: cfg, logger: cfg.Logger,
-		lanes: make(map[source]*lane), told: make(map[string]struct{}),
+		lanes: make(map[source]*lane), logged: make(map[string]struct{}),
 	}
 	if r.logger == nil {
 		r.logger = slog.Default()
@@ -207,7 +207,7 @@ func (r *Router) send(j *job) {
 		r.publish(wait, id, &delayed)
 	}
 	if j.dead.To == nil {
-		wait.hurry()
+		wait.startTimeout()
 	}
 }
 
@@ -232,18 +232,18 @@ func (j *job) missing(to []queue.ID) []queue.ID {
 
 func (r *Router) publish(wait *outcome, id queue.ID, m *queue.Message) {
 	if avoid := wait.job.dead.Avoid; avoid != nil && avoid(id) {
-		wait.heard(id, errAvoided)
+		wait.record(id, errAvoided)
 		return
 	}
 	from := &wait.job.settings
 	running := r.enqueue(source{from.VHost, from.Name, id}, func() {
-		err := r.cfg.Publisher.Publish(wait.job.ctx, []queue.ID{id}, m, func(err error) { wait.heard(id, err) })
+		err := r.cfg.Publisher.Publish(wait.job.ctx, []queue.ID{id}, m, func(err error) { wait.record(id, err) })
 		if err != nil {
-			wait.heard(id, err)
+			wait.record(id, err)
 		}
 	})
 	if !running {
-		wait.heard(id, errStopped)
+		wait.record(id, errStopped)
 	}
 }
 
@@ -260,16 +260,16 @@ type outcome struct {
 	err    error    // why
 }
 
-// hurry tells the letter's queue, after a while, who has not answered.
-func (o *outcome) hurry() {
+// startTimeout tells the letter's queue, after a while, who has not answered.
+func (o *outcome) startTimeout() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.left) > 0 {
-		o.timer = time.AfterFunc(patience, o.late)
+		o.timer = time.AfterFunc(targetTimeout, o.onTimeout)
 	}
 }
 
-func (o *outcome) late() {
+func (o *outcome) onTimeout() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.left) > 0 {
@@ -279,7 +279,7 @@ func (o *outcome) late() {
 	}
 }
 
-func (o *outcome) heard(id queue.ID, err error) {
+func (o *outcome) record(id queue.ID, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if err == nil {

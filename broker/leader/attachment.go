@@ -107,7 +107,7 @@ func (e *Engine) do(at *attachment, r Request) {
 		if s := at.subs[r.Sub]; s != nil {
 			s.messages += r.Messages
 			s.bytes += r.Bytes
-			e.look(s.q)
+			e.schedule(s.q)
 		}
 	case Cancel:
 		s := at.subs[r.Sub]
@@ -163,7 +163,7 @@ func subOf(r Request) uint64 {
 
 // subscribe adds a consumer; it stands by when another is the only one that is served.
 func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
-	q := e.served(r.Queue)
+	q := e.runtimeOf(r.Queue)
 	if q == nil {
 		return nil, ErrNoQueue
 	}
@@ -173,7 +173,7 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 		e.release(old)
 	}
 	switch {
-	case q.sealing, time.Now().Before(q.dying):
+	case q.sealing, time.Now().Before(q.deletingUntil):
 		return nil, ErrDying
 	case r.Consumer.Exclusive && q.settings.SingleActive,
 		q.exclusive() || r.Consumer.Exclusive && q.consumers() > 0:
@@ -188,7 +188,7 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 	at.subs[r.Sub] = s
 	q.add(s)
 	q.had = true
-	e.look(q)
+	e.schedule(q)
 	if q.settings.SingleActive {
 		if s.standby = !e.serving || q.sole != nil; !s.standby {
 			q.sole = s
@@ -209,7 +209,7 @@ func (e *Engine) detached(at *attachment) {
 func (e *Engine) awaitReturn(at *attachment, within time.Duration) {
 	at.attached = false
 	deadline := time.Now().Add(within)
-	var again alarm
+	var again timerEvent
 	again.do = func() {
 		switch {
 		case e.edges[at.edge] != at: // it is back
@@ -236,14 +236,14 @@ func (e *Engine) deactivate(s *sub) {
 	}
 	s.active = false
 	if e.queues[s.q.id] == s.q {
-		e.look(s.q)
+		e.schedule(s.q)
 		e.abandoned(s.q)
 	}
 }
 
 // abandoned tells of a queue that has lost its last consumer, as far as anybody knows.
-func (e *Engine) abandoned(q *served) {
-	if !e.serving || !q.had || q.consumers() > 0 || !q.parting.IsZero() {
+func (e *Engine) abandoned(q *queueRuntime) {
+	if !e.serving || !q.had || q.consumers() > 0 || !q.drainDeadline.IsZero() {
 		return
 	}
 	q.used = time.Now()
@@ -252,15 +252,15 @@ func (e *Engine) abandoned(q *served) {
 
 // release ends s; what it holds is requeued, as a logged return.
 func (e *Engine) release(s *sub) {
-	e.requeueHeld(s)
+	e.requeueUnacked(s)
 	s.q.drop(s)
 	e.deactivate(s)
 }
 
-// requeueHeld requeues the unacknowledged messages of s.
-func (e *Engine) requeueHeld(s *sub) {
-	for _, seq := range s.q.heldBy(s) {
-		e.answer(s.q, s, seq, Requeue)
+// requeueUnacked requeues the unacknowledged messages of s.
+func (e *Engine) requeueUnacked(s *sub) {
+	for _, seq := range s.q.unackedBy(s) {
+		e.settleDelivery(s.q, s, seq, Requeue)
 	}
 }
 
@@ -275,19 +275,19 @@ func (e *Engine) settle(at *attachment, r Settle) {
 		return
 	}
 	if s.q.settings.SingleActive {
-		e.look(s.q) // it may have been all that a better one waited for
+		e.schedule(s.q) // it may have been all that a better one waited for
 	}
-	e.tell(s.q)
-	s.eachHeld(r.Spans, func(seq uint64) { e.answer(s.q, s, seq, r.Answer) })
+	e.queueUnackedReport(s.q)
+	s.eachUnacked(r.Spans, func(seq uint64) { e.settleDelivery(s.q, s, seq, r.Answer) })
 }
 
-// answer ends one handing out.
-func (e *Engine) answer(q *served, s *sub, seq uint64, a Answer) {
+// settleDelivery ends one handing out.
+func (e *Engine) settleDelivery(q *queueRuntime, s *sub, seq uint64, a Answer) {
 	f, logged := a.fate()
 	if !logged && a != Unseen {
 		return // an edge of a version to come
 	}
-	h, ok := q.takeBack(s, seq)
+	h, ok := q.removeUnacked(s, seq)
 	if !ok {
 		return
 	}
@@ -312,27 +312,27 @@ func (e *Engine) answer(q *served, s *sub, seq uint64, a Answer) {
 }
 
 // countsReturns reports whether every return counts as a failed delivery in q.
-func (e *Engine) countsReturns(q *served) bool {
+func (e *Engine) countsReturns(q *queueRuntime) bool {
 	return q.settings.Counting == queue.CountReturns || q.settings.Counting == queue.CountByDefault && e.cfg.CountReturns
 }
 
 // unseen puts back what was lost on its way.
-func (e *Engine) unseen(q *served, seq uint64, h held) {
+func (e *Engine) unseen(q *queueRuntime, seq uint64, h unackedMessage) {
 	if q.prioritized() { // others of its priority may have gone out since
 		q.seenBefore = max(q.seenBefore, seq)
 	}
-	if q.mortal() {
+	if q.hasTTL() {
 		e.comeBack(q, []queue.Range{{First: seq, Last: seq}})
 	} else {
 		q.putBack(seq, h.priority)
 	}
-	e.look(q)
-	e.tell(q)
+	e.schedule(q)
+	e.queueUnackedReport(q)
 }
 
 // get asks for one message for basic.get.
 func (e *Engine) get(at *attachment, r Get) {
-	q := e.served(r.Queue)
+	q := e.runtimeOf(r.Queue)
 	if q == nil {
 		at.out.Send(Got{Sub: r.Sub, Err: ErrNoQueue})
 		return
@@ -344,11 +344,11 @@ func (e *Engine) get(at *attachment, r Get) {
 	e.upToDate(q)
 	q.used = time.Now()
 	q.gets = append(q.gets, pendingGet{at.holder(r.Sub, q, r.NoAck), r.NoAck})
-	e.look(q)
+	e.schedule(q)
 }
 
 // refusesGet says why nobody may take single messages.
-func (q *served) refusesGet() error {
+func (q *queueRuntime) refusesGet() error {
 	if q.stream {
 		return ErrStream
 	}
@@ -359,7 +359,7 @@ func (q *served) refusesGet() error {
 }
 
 // holder is the subscription that holds what basic.get took.
-func (at *attachment) holder(id uint64, q *served, noAck bool) *sub {
+func (at *attachment) holder(id uint64, q *queueRuntime, noAck bool) *sub {
 	if s := at.subs[id]; s != nil && s.q == q {
 		s.consumer.NoAck = noAck
 		return s

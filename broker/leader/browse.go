@@ -12,15 +12,15 @@ import (
 const (
 	// What one Browse does at most: messages that it looks at, and how long it does so. It
 	// ends with less when it has found what was asked for.
-	browseLooks = 10_000
-	browseTime  = time.Second
+	browseScanLimit = 10_000
+	browseTime      = time.Second
 	// browseBytes is about how much it returns.
 	browseBytes = 4 << 20
 	// browsePage is how many messages are listed at once on the engine's goroutine.
 	browsePage = 256
-	// heldLooks is how many of those that consumers have are put in order for that: more than a page, as some
+	// unackedSortLimit is how many of those that consumers have are put in order for that: more than a page, as some
 	// may be settled already.
-	heldLooks = 8 << 10
+	unackedSortLimit = 8 << 10
 )
 
 // Browse says which messages of a queue somebody wants to see. Nothing becomes of them.
@@ -56,17 +56,17 @@ type Sight struct {
 // Sight may have few messages, or none, and not be the end.
 func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, err error) {
 	end := time.Now().Add(browseTime)
-	for looks, bytes := 0, 0; ; {
+	for scanned, bytes := 0, 0; ; {
 		page, err := e.browsePage(ctx, id, &b)
 		if err != nil || len(page) == 0 {
 			return s, err
 		}
 		for i := range page {
-			if looks == browseLooks || bytes >= browseBytes || len(s.Messages) >= b.Limit || time.Now().After(end) {
+			if scanned == browseScanLimit || bytes >= browseBytes || len(s.Messages) >= b.Limit || time.Now().After(end) {
 				s.Next = b.After
 				return s, nil
 			}
-			looks++
+			scanned++
 			m := &page[i]
 			b.After = m.Number
 			if m.Message, _, err = e.cfg.Log.Message(m.Ref); err != nil {
@@ -88,13 +88,13 @@ func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, er
 
 // settledMeanwhile tells whether a message that was listed is not there any more, and its
 // body need not be.
-func (e *Engine) settledMeanwhile(id queue.ID, m *Browsed, letter bool) (gone bool) {
+func (e *Engine) settledMeanwhile(id queue.ID, m *Browsed, dead bool) (gone bool) {
 	e.cfg.Log.Locked(func(s *queue.State) {
 		sq := s.Queue(id)
 		switch {
 		case sq == nil:
 			gone = true
-		case letter:
+		case dead:
 			list := sq.DeadLetters(m.Number-1, 1)
 			gone = len(list) == 0 || list[0].Number != m.Number
 		default:
@@ -110,7 +110,7 @@ func (e *Engine) browsePage(ctx context.Context, id queue.ID, b *Browse) ([]Brow
 	pages := make(chan []Browsed, 1)
 	r := e.call(ctx, func(done func(reply)) {
 		e.takenOver(func() {
-			q := e.served(id)
+			q := e.runtimeOf(id)
 			if q == nil {
 				done(reply{err: ErrNoQueue})
 				return
@@ -121,9 +121,9 @@ func (e *Engine) browsePage(ctx context.Context, id queue.ID, b *Browse) ([]Brow
 				case sq == nil:
 					pages <- nil
 				case b.Letters:
-					pages <- browseLetters(sq, b.After)
+					pages <- browseDeadLetters(sq, b.After)
 				case b.Held:
-					pages <- q.browseHeld(sq, b.After)
+					pages <- q.browseUnacked(sq, b.After)
 				default:
 					pages <- q.browse(sq, b.After)
 				}
@@ -137,7 +137,7 @@ func (e *Engine) browsePage(ctx context.Context, id queue.ID, b *Browse) ([]Brow
 	return <-pages, nil
 }
 
-func browseLetters(sq *queue.Queue, after uint64) (page []Browsed) {
+func browseDeadLetters(sq *queue.Queue, after uint64) (page []Browsed) {
 	for _, l := range sq.DeadLetters(after, browsePage) {
 		page = append(page, Browsed{Item: l.Item, Number: l.Number, Reason: l.Reason, Died: l.Died})
 	}
@@ -145,18 +145,18 @@ func browseLetters(sq *queue.Queue, after uint64) (page []Browsed) {
 }
 
 // browse lists messages that are ready or held. The caller holds the state's lock.
-func (q *served) browse(sq *queue.Queue, after uint64) (page []Browsed) {
+func (q *queueRuntime) browse(sq *queue.Queue, after uint64) (page []Browsed) {
 	for it, ok := sq.After(after); ok && len(page) < browsePage; it, ok = sq.After(it.Seq) {
-		if returns, gone := q.gone[it.Seq]; !gone || returns || q.isOut(it.Seq) {
+		if returns, gone := q.gone[it.Seq]; !gone || returns || q.isUnacked(it.Seq) {
 			page = append(page, q.browsed(it))
 		}
 	}
 	return page
 }
 
-// browseHeld lists those that are held alone, and does not go through the others for that.
-func (q *served) browseHeld(sq *queue.Queue, after uint64) (page []Browsed) {
-	for _, seq := range lowest(q.out, after) {
+// browseUnacked lists those that are held alone, and does not go through the others for that.
+func (q *queueRuntime) browseUnacked(sq *queue.Queue, after uint64) (page []Browsed) {
+	for _, seq := range lowest(q.unacked, after) {
 		if it, there := sq.Lookup(seq); there && len(page) < browsePage {
 			page = append(page, q.browsed(it))
 		}
@@ -165,15 +165,15 @@ func (q *served) browseHeld(sq *queue.Queue, after uint64) (page []Browsed) {
 }
 
 // lowest are the first numbers above after, in order: all, or a good many.
-func lowest(out map[uint64]held, after uint64) []uint64 {
-	list, below := make([]uint64, 0, min(len(out), heldLooks)), uint64(math.MaxUint64)
-	for seq := range out {
+func lowest(unacked map[uint64]unackedMessage, after uint64) []uint64 {
+	list, below := make([]uint64, 0, min(len(unacked), unackedSortLimit)), uint64(math.MaxUint64)
+	for seq := range unacked {
 		if seq <= after || seq >= below {
 			continue
 		}
-		if list = append(list, seq); len(list) == heldLooks { // the lower half is enough
+		if list = append(list, seq); len(list) == unackedSortLimit { // the lower half is enough
 			slices.Sort(list)
-			list = list[:heldLooks/2]
+			list = list[:unackedSortLimit/2]
 			below = list[len(list)-1]
 		}
 	}
@@ -181,9 +181,9 @@ func lowest(out map[uint64]held, after uint64) []uint64 {
 	return list
 }
 
-func (q *served) browsed(it queue.Item) Browsed {
+func (q *queueRuntime) browsed(it queue.Item) Browsed {
 	m := Browsed{Item: it, Number: it.Seq, Redelivered: !q.stream && (it.Returned > 0 || it.Seq <= q.seenBefore)}
-	if h := q.out[it.Seq]; h.s != nil {
+	if h := q.unacked[it.Seq]; h.s != nil {
 		m.Held, m.Consumer = true, h.s.consumer.Tag
 	}
 	return m

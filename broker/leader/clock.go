@@ -8,14 +8,14 @@ import (
 // clock is the timers of one engine behind a single one, so that a hundred
 // thousand queues that wait for something cost one. It belongs to Run's goroutine.
 type clock struct {
-	timer *time.Timer
-	armed bool      // the timer is running
-	rings time.Time // when it fires, if armed
-	set   alarms
+	timer   *time.Timer
+	armed   bool      // the timer is running
+	firesAt time.Time // when it fires, if armed
+	set     timerHeap
 }
 
-// alarm is something to do at a time. Its zero value with do is ready.
-type alarm struct {
+// timerEvent is something to do at a time. Its zero value with do is ready.
+type timerEvent struct {
 	do    func()
 	at    time.Time
 	place int // in the heap, from 1; 0: not set
@@ -29,7 +29,7 @@ func newClock() clock {
 
 // at sets a, or moves it. Any time is valid: one in the past, including the zero time, means now.
 // The deadline is converted to the monotonic clock, so a step of the wall clock cannot reorder the heap.
-func (c *clock) at(a *alarm, at time.Time) {
+func (c *clock) at(a *timerEvent, at time.Time) {
 	now := time.Now()
 	a.at = now.Add(max(at.Sub(now), 0))
 	if a.place == 0 {
@@ -40,14 +40,14 @@ func (c *clock) at(a *alarm, at time.Time) {
 }
 
 // by sees that a goes off at that time, or sooner.
-func (c *clock) by(a *alarm, at time.Time) {
+func (c *clock) by(a *timerEvent, at time.Time) {
 	if a.place == 0 || at.Before(a.at) {
 		c.at(a, at)
 	}
 }
 
 // stop unsets a.
-func (c *clock) stop(a *alarm) {
+func (c *clock) stop(a *timerEvent) {
 	if a.place > 0 {
 		heap.Remove(&c.set, a.place-1)
 	}
@@ -61,40 +61,40 @@ func (c *clock) arm() {
 			c.timer.Stop()
 			c.armed = false
 		}
-	case !c.armed || !c.set[0].at.Equal(c.rings):
-		c.armed, c.rings = true, c.set[0].at
-		c.timer.Reset(time.Until(c.rings))
+	case !c.armed || !c.set[0].at.Equal(c.firesAt):
+		c.armed, c.firesAt = true, c.set[0].at
+		c.timer.Reset(time.Until(c.firesAt))
 	}
 }
 
-// ring runs the alarms that are due. It runs at most as many as were set when it began,
+// fire runs the alarms that are due. It runs at most as many as were set when it began,
 // so an alarm that keeps setting itself cannot block the engine.
-func (c *clock) ring() {
+func (c *clock) fire() {
 	c.armed = false
 	now := time.Now()
 	for n := len(c.set); n > 0 && len(c.set) > 0 && !c.set[0].at.After(now); n-- {
-		a := heap.Pop(&c.set).(*alarm)
+		a := heap.Pop(&c.set).(*timerEvent)
 		a.do()
 	}
 }
 
-// alarms is a heap, the first to go off first.
-type alarms []*alarm
+// timerHeap is a heap, the first to go off first.
+type timerHeap []*timerEvent
 
-func (h alarms) Len() int           { return len(h) }
-func (h alarms) Less(i, j int) bool { return h[i].at.Before(h[j].at) }
-func (h alarms) Swap(i, j int) {
+func (h timerHeap) Len() int           { return len(h) }
+func (h timerHeap) Less(i, j int) bool { return h[i].at.Before(h[j].at) }
+func (h timerHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
 	h[i].place, h[j].place = i+1, j+1
 }
 
-func (h *alarms) Push(x any) {
-	a := x.(*alarm)
+func (h *timerHeap) Push(x any) {
+	a := x.(*timerEvent)
 	a.place = len(*h) + 1
 	*h = append(*h, a)
 }
 
-func (h *alarms) Pop() any {
+func (h *timerHeap) Pop() any {
 	old := *h
 	a := old[len(old)-1]
 	old[len(old)-1] = nil

@@ -15,7 +15,7 @@ func runClock(c *clock, d time.Duration) {
 		c.arm()
 		select {
 		case <-c.timer.C:
-			c.ring()
+			c.fire()
 		case <-end:
 			return
 		}
@@ -25,14 +25,14 @@ func runClock(c *clock, d time.Duration) {
 // A dead letter that skipped a silent target is parked just after that target has responded.
 func TestTimersRunAfterASilentTargetHasResponded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e, q, to := &Engine{clock: newClock()}, &served{}, way{target: 4}
+		e, q, to := &Engine{clock: newClock()}, &queueRuntime{}, retryTarget{target: 4}
 		polled, fired := false, false
-		q.look.do = func() { polled = true }
-		first, second := &letter{DeadLetter: queue.DeadLetter{Number: 1}}, &letter{DeadLetter: queue.DeadLetter{Number: 2}, left: []way{to}}
-		q.letters.await(first, &Silent{Targets: []queue.ID{4}})
-		q.letters.await(first, nil)
+		q.timer.do = func() { polled = true }
+		first, second := &deadLetterAttempt{DeadLetter: queue.DeadLetter{Number: 1}}, &deadLetterAttempt{DeadLetter: queue.DeadLetter{Number: 2}, skipped: []retryTarget{to}}
+		q.deadLetters.await(first, &Silent{Targets: []queue.ID{4}})
+		q.deadLetters.await(first, nil)
 		e.park(q, second, nil, to)
-		e.clock.at(&alarm{do: func() { fired = true }}, time.Now().Add(10*time.Millisecond))
+		e.clock.at(&timerEvent{do: func() { fired = true }}, time.Now().Add(10*time.Millisecond))
 		runClock(&e.clock, time.Second)
 		if !polled || !fired {
 			t.Errorf("queue polled: %v, other timer fired: %v; want both", polled, fired)
@@ -55,8 +55,8 @@ func TestNoDeadlineStopsOtherTimers(t *testing.T) {
 				clock := newClock()
 				for range 2 { // the second round sets the same deadline again
 					fired, other := false, false
-					clock.by(&alarm{do: func() { fired = true }}, c.at)
-					clock.by(&alarm{do: func() { other = true }}, time.Now().Add(time.Second))
+					clock.by(&timerEvent{do: func() { fired = true }}, c.at)
+					clock.by(&timerEvent{do: func() { other = true }}, time.Now().Add(time.Second))
 					runClock(&clock, 2*time.Second)
 					if fired != c.fires || !other {
 						t.Fatalf("fired: %v, want %v; other timer fired: %v", fired, c.fires, other)
@@ -70,14 +70,14 @@ func TestNoDeadlineStopsOtherTimers(t *testing.T) {
 func TestTimerThatIsAlwaysDueDoesNotBlockTheEngine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clock, calls := newClock(), 0
-		var a alarm
+		var a timerEvent
 		a.do = func() {
 			if calls++; calls < 100 {
 				clock.at(&a, time.Time{})
 			}
 		}
 		clock.at(&a, time.Now())
-		if clock.ring(); calls != 1 {
+		if clock.fire(); calls != 1 {
 			t.Errorf("one ring ran the timer %d times, want 1", calls)
 		}
 	})
@@ -86,7 +86,7 @@ func TestTimerThatIsAlwaysDueDoesNotBlockTheEngine(t *testing.T) {
 // Message TTLs are wall clock times. If the heap kept them that way, a step of the wall clock would break its order.
 func TestTimersUseTheMonotonicClock(t *testing.T) {
 	clock := newClock()
-	a := &alarm{do: func() {}}
+	a := &timerEvent{do: func() {}}
 	clock.at(a, time.Now().Add(time.Hour).Round(0))
 	if a.at == a.at.Round(0) {
 		t.Errorf("deadline %v has no monotonic reading", a.at)

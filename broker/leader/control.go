@@ -16,14 +16,14 @@ const controlFlights = 2
 // controlBatch gathers what the leader wants logged: settlements, requeues,
 // marks, and commands with an answer of their own.
 type controlBatch struct {
-	settles []settling // in the order of their first message
-	index   map[settleKey]int
-	asked   []asked
-	acked   []*attachment         // whose settlements are in this batch
-	events  []deferred            // sent once it is committed
-	then    []func()              // done once it is committed
-	telling map[queue.ID]struct{} // queues whose log must hear what is out
-	flights [][]settling          // of the batches that are under way, oldest first
+	settles  []settling // in the order of their first message
+	index    map[settleKey]int
+	requests []commandRequest
+	acked    []*attachment         // whose settlements are in this batch
+	events   []deferred            // sent once it is committed
+	then     []func()              // done once it is committed
+	toReport map[queue.ID]struct{} // queues whose log must hear what is out
+	flights  [][]settling          // of the batches that are under way, oldest first
 }
 
 type settleKey struct {
@@ -59,7 +59,7 @@ func (s *settling) command() queue.Command {
 		return queue.Settle{Queue: s.queue, Kind: queue.Drop, Ranges: s.ranges, Bytes: bytes}
 	case requeued, failed:
 		return queue.Requeue{Queue: s.queue, Failed: s.fate == failed, Ranges: s.ranges}
-	case lettered:
+	case deadLettered:
 		return queue.DeadLettered{Queue: s.queue, Ranges: s.ranges}
 	default:
 		panic("leader: unknown settlement type") // the list above is the list of fates
@@ -80,8 +80,8 @@ func merged(rs []queue.Range) []queue.Range {
 	return kept
 }
 
-// asked is a command whose answer somebody waits for.
-type asked struct {
+// commandRequest is a command whose answer somebody waits for.
+type commandRequest struct {
 	command queue.Command
 	done    func(queue.Answer)
 }
@@ -123,22 +123,22 @@ func (c *controlBatch) settle(id queue.ID, f fate, seq uint64, bytes int) {
 	s.ranges = appendSeq(s.ranges, seq)
 }
 
-// ask adds a command; done hears its answer on the engine's goroutine, and
+// submit adds a command; done hears its answer on the engine's goroutine, and
 // nothing when the leadership ends first.
-func (c *controlBatch) ask(command queue.Command, done func(queue.Answer)) {
-	c.asked = append(c.asked, asked{command, done})
+func (c *controlBatch) submit(command queue.Command, done func(queue.Answer)) {
+	c.requests = append(c.requests, commandRequest{command, done})
 }
 
-func (c *controlBatch) empty() bool { return len(c.settles) == 0 && len(c.asked) == 0 }
+func (c *controlBatch) empty() bool { return len(c.settles) == 0 && len(c.requests) == 0 }
 
 // commands lists the batch: settlements first, so that what is asked about a
 // queue sees them.
 func (c *controlBatch) commands() []queue.Command {
-	cs := make([]queue.Command, 0, len(c.settles)+len(c.asked))
+	cs := make([]queue.Command, 0, len(c.settles)+len(c.requests))
 	for i := range c.settles {
 		cs = append(cs, c.settles[i].command())
 	}
-	for _, a := range c.asked {
+	for _, a := range c.requests {
 		cs = append(cs, a.command)
 	}
 	return cs
@@ -150,7 +150,7 @@ func (e *Engine) flushControl() {
 	if len(c.flights) >= controlFlights {
 		return
 	}
-	e.tellHeld()
+	e.flushUnackedReports()
 	if c.empty() {
 		if len(c.flights) == 0 { // nothing to wait for
 			e.sendDeferred(c.events)
@@ -166,13 +166,13 @@ func (e *Engine) flushControl() {
 		}
 		return
 	}
-	settles, questions, acked, events, then := c.settles, c.asked, c.acked, c.events, c.then
+	settles, requests, acked, events, then := c.settles, c.requests, c.acked, c.events, c.then
 	commands := c.commands()
 	numbers := make([]uint64, len(acked))
 	for i, at := range acked {
 		numbers[i] = at.number
 	}
-	c.settles, c.asked, c.acked, c.events, c.then, c.index = nil, nil, nil, nil, nil, nil
+	c.settles, c.requests, c.acked, c.events, c.then, c.index = nil, nil, nil, nil, nil, nil
 	c.flights = append(c.flights, settles)
 	e.cfg.Log.Propose(queue.EncodeCommands(commands...), func(answers []queue.Answer, err error) {
 		e.inbox.post(func() {
@@ -184,7 +184,7 @@ func (e *Engine) flushControl() {
 				return
 			}
 			e.committed(settles, answers)
-			for i, q := range questions {
+			for i, q := range requests {
 				if q.done != nil {
 					q.done(answers[len(settles)+i])
 				}
@@ -221,7 +221,7 @@ func (e *Engine) sendDeferred(events []deferred) {
 		case Deliveries:
 			e.withhold(d.s, event.List)
 		case Got:
-			e.answer(d.s.q, d.s, event.Delivery.Seq, Unseen)
+			e.settleDelivery(d.s.q, d.s, event.Delivery.Seq, Unseen)
 			d.s.q.gets = append([]pendingGet{{s: d.s}}, d.s.q.gets...)
 			e.later(d.s.q, leaseRetry)
 		}
@@ -244,9 +244,9 @@ func (e *Engine) committed(settles []settling, answers []queue.Answer) {
 			continue
 		}
 		e.jot(q)
-		if s.fate == lettered {
+		if s.fate == deadLettered {
 			if e.refresh(q) {
-				e.look(q)
+				e.schedule(q)
 			}
 			continue
 		}
@@ -275,20 +275,20 @@ func (e *Engine) committed(settles []settling, answers []queue.Answer) {
 			} else {
 				e.comeBack(q, s.ranges)
 			}
-			e.look(q)
-		case q.mortal() || q.limited() || q.stalled || !q.parting.IsZero(): // something may have waited for it
-			e.look(q)
+			e.schedule(q)
+		case q.hasTTL() || q.limited() || q.stalled || !q.drainDeadline.IsZero(): // something may have waited for it
+			e.schedule(q)
 		}
 		if s.fate != acked && (q.settings.DeadLetters || q.settings.Delays != "") && e.refresh(q) {
-			e.look(q)
+			e.schedule(q)
 		}
 	}
 }
 
 // comeBack makes messages ready again, in their places, but for those whose time
 // is over.
-func (e *Engine) comeBack(q *served, ranges []queue.Range) {
-	if !q.prioritized() && !q.mortal() {
+func (e *Engine) comeBack(q *queueRuntime, ranges []queue.Range) {
+	if !q.prioritized() && !q.hasTTL() {
 		for _, r := range ranges {
 			for seq := r.First; seq <= r.Last; seq++ {
 				q.putBack(seq, 0)
@@ -298,7 +298,7 @@ func (e *Engine) comeBack(q *served, ranges []queue.Range) {
 	}
 	now := time.Now().UnixNano()
 	for _, it := range e.live(q, ranges) {
-		if !it.Deadline.IsZero() && q.ends.over(it.Seq, it.Deadline.UnixNano(), now, false) {
+		if !it.Deadline.IsZero() && q.expiry.over(it.Seq, it.Deadline.UnixNano(), now, false) {
 			e.kill(q, expired, it)
 			continue
 		}
@@ -307,7 +307,7 @@ func (e *Engine) comeBack(q *served, ranges []queue.Range) {
 }
 
 // live lists what is not settled of ranges.
-func (e *Engine) live(q *served, ranges []queue.Range) (items []queue.Item) {
+func (e *Engine) live(q *queueRuntime, ranges []queue.Range) (items []queue.Item) {
 	e.cfg.Log.Locked(func(st *queue.State) {
 		sq := st.Queue(q.id)
 		for _, r := range ranges {

@@ -24,8 +24,8 @@ type Returns [len(ReturnBounds) + 1]uint64
 // ReturnBounds are the most times that the messages of each class have come back; there is no bound for the last.
 var ReturnBounds = [...]uint64{0, 1, 3, 7, 15}
 
-// detailLooks is how many messages are looked at while the state is locked.
-const detailLooks = 1 << 14
+// detailScanLimit is how many messages are looked at while the state is locked.
+const detailScanLimit = 1 << 14
 
 // details looks at the first messages of a queue: what comes back has its place among them. The caller holds the
 // state's lock.
@@ -36,7 +36,7 @@ func (e *Engine) details(sq *queue.Queue) Details {
 	}
 	q := e.queues[sq.ID()]
 	it, ok := sq.After(0)
-	for n := 0; ok && n < detailLooks; it, ok = sq.After(it.Seq) {
+	for n := 0; ok && n < detailScanLimit; it, ok = sq.After(it.Seq) {
 		n++
 		d.Returns[min(bits.Len32(it.Returned), len(ReturnBounds))]++
 		if q != nil && q.taken(it.Seq) {

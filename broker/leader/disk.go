@@ -22,8 +22,8 @@ func (w *writes) begin(s *queue.State) {
 	})
 }
 
-// look notes what has come to a queue. Before its settings are there, that is of no virtual host yet.
-func (w *writes) look(id queue.ID, sq *queue.Queue) {
+// record notes what has come to a queue. Before its settings are there, that is of no virtual host yet.
+func (w *writes) record(id queue.ID, sq *queue.Queue) {
 	if sq == nil {
 		delete(w.counted, id)
 		return
@@ -41,7 +41,7 @@ func (e *Engine) countWrites(touched []queue.ID) {
 	}
 	e.cfg.Log.Locked(func(s *queue.State) {
 		for _, id := range touched {
-			e.writes.look(id, s.Queue(id))
+			e.writes.record(id, s.Queue(id))
 		}
 	})
 	for vhost, n := range e.writes.fresh {
@@ -51,7 +51,7 @@ func (e *Engine) countWrites(touched []queue.ID) {
 }
 
 // countRead counts a message that was in memory no more.
-func (e *Engine) countRead(q *served) {
+func (e *Engine) countRead(q *queueRuntime) {
 	e.countEvent(q, stats.DiskRead, 1)
 	if e.cfg.VHosts != nil && q.settings.VHost != "" {
 		e.cfg.VHosts.Of(q.settings.VHost).Disk.Reads.Add(1)

@@ -40,7 +40,7 @@ func (r *round) of(s *sub) *outgoing {
 
 // dispatch hands out ready messages of q while there are consumers with credit.
 // It leaves q.stalled when somebody must wait for what is there.
-func (e *Engine) dispatch(q *served) {
+func (e *Engine) dispatch(q *queueRuntime) {
 	q.stalled = false
 	if !q.wanted() {
 		return
@@ -49,7 +49,7 @@ func (e *Engine) dispatch(q *served) {
 	if q.returning > 0 { // a message goes back to its place before what is behind it goes out
 		return
 	}
-	if e.resigns || q.yielding > 0 {
+	if e.resigns || q.markRollbacks > 0 {
 		return
 	}
 	if !e.cfg.Log.Leased() {
@@ -58,7 +58,7 @@ func (e *Engine) dispatch(q *served) {
 	}
 	e.admit(q)
 	q.behind = q.highestSeen()
-	if !e.answerGets(q) {
+	if !e.serveGets(q) {
 		return
 	}
 	q.stalled = false
@@ -90,7 +90,7 @@ func (e *Engine) dispatch(q *served) {
 }
 
 // admit puts what has come to a queue with priorities in its order.
-func (e *Engine) admit(q *served) {
+func (e *Engine) admit(q *queueRuntime) {
 	for done := !q.prioritized(); !done; {
 		e.cfg.Log.Locked(func(st *queue.State) {
 			sq := st.Queue(q.id)
@@ -125,7 +125,7 @@ func (e *Engine) send(o *outgoing) bool {
 // withhold takes back what s was to get: another leader may have handed it to somebody else.
 func (e *Engine) withhold(s *sub, list []Delivery) {
 	for i := range list {
-		e.answer(s.q, s, list[i].Seq, Unseen)
+		e.settleDelivery(s.q, s, list[i].Seq, Unseen)
 		s.bytes += list[i].Cost()
 		if s.consumer.Messages >= 0 {
 			s.messages++
@@ -138,12 +138,12 @@ func (e *Engine) withhold(s *sub, list []Delivery) {
 // afterCommit tells whether what s gets follows a commit: that of its settlement,
 // when s needs no acknowledgement (design §5: at most once), or of what the log must
 // know of what is out before anything later is published. Nothing overtakes what waits.
-func (s *sub) afterCommit() bool { return s.consumer.NoAck || s.q.tells() || s.deferred > 0 }
+func (s *sub) afterCommit() bool { return s.consumer.NoAck || s.q.reportsUnacked() || s.deferred > 0 }
 
 // handTo hands the next ready message to s: held by s, or on its way to be
 // settled when s needs no acknowledgement. False when there is none, or none
 // that may be delivered yet.
-func (e *Engine) handTo(q *served, s *sub) (Delivery, bool) {
+func (e *Engine) handTo(q *queueRuntime, s *sub) (Delivery, bool) {
 	it, ok := e.nextFor(q)
 	if !ok {
 		return Delivery{}, false
@@ -185,7 +185,7 @@ func (e *Engine) handTo(q *served, s *sub) (Delivery, bool) {
 
 // search is one look for the next message; it is kept, for it is done for each.
 type search struct {
-	q    *served
+	q    *queueRuntime
 	it   queue.Item
 	ok   bool
 	over []queue.Item // whose time is over
@@ -193,7 +193,7 @@ type search struct {
 
 // nextFor finds the next message and takes it, if its number is reserved. Those
 // whose time was over before anybody waited for them end here.
-func (e *Engine) nextFor(q *served) (queue.Item, bool) {
+func (e *Engine) nextFor(q *queueRuntime) (queue.Item, bool) {
 	f := &e.found
 	f.q, f.ok, f.over = q, false, f.over[:0]
 	e.cfg.Log.Locked(e.find)
@@ -213,8 +213,8 @@ func (f *search) in(st *queue.State) {
 		if f.it, f.ok = f.q.item(sq); !f.ok {
 			return
 		}
-		if it := &f.it; !it.Deadline.IsZero() && f.q.mortal() &&
-			f.q.ends.over(it.Seq, it.Deadline.UnixNano(), time.Now().UnixNano(), true) {
+		if it := &f.it; !it.Deadline.IsZero() && f.q.hasTTL() &&
+			f.q.expiry.over(it.Seq, it.Deadline.UnixNano(), time.Now().UnixNano(), true) {
 			f.q.take(*it)
 			f.over = append(f.over, *it)
 			continue
@@ -227,11 +227,11 @@ func (f *search) in(st *queue.State) {
 }
 
 // end settles a message that was taken from where it was.
-func (e *Engine) end(q *served, f fate, seq uint64, bytes int) {
-	if seq > q.cursor || q.mortal() || f.returns() { // an edge whose stream breaks now still holds what it returned
+func (e *Engine) end(q *queueRuntime, f fate, seq uint64, bytes int) {
+	if seq > q.cursor || q.hasTTL() || f.returns() { // an edge whose stream breaks now still holds what it returned
 		q.gone[seq] = f.returns()
 	}
-	e.stir(q)
+	e.markStatsDirty(q)
 	q.leaving++
 	q.allAway.Add(1)
 	if !f.returns() {
@@ -242,7 +242,7 @@ func (e *Engine) end(q *served, f fate, seq uint64, bytes int) {
 }
 
 // kill ends a ready message that nobody has got.
-func (e *Engine) kill(q *served, f fate, it queue.Item) {
+func (e *Engine) kill(q *queueRuntime, f fate, it queue.Item) {
 	bytes := unknownBytes
 	if q.settings.MaxLengthBytes.Set {
 		bytes = e.size(it.Ref)
@@ -262,17 +262,17 @@ func (e *Engine) size(ref queue.Ref) int {
 
 // reserve asks for a Mark ahead of seq, before deliveries come to the end of
 // what is reserved.
-func (e *Engine) reserve(q *served, seq uint64) {
+func (e *Engine) reserve(q *queueRuntime, seq uint64) {
 	if q.marking || seq+markAhead/2 <= q.mark {
 		return
 	}
 	q.marking = true
 	id, to := q.id, seq+markAhead
-	e.control.ask(queue.Mark{Queue: id, Seq: to}, func(queue.Answer) {
+	e.control.submit(queue.Mark{Queue: id, Seq: to}, func(queue.Answer) {
 		if q := e.queues[id]; q != nil {
 			q.marking = false
 			q.mark = max(q.mark, to)
-			e.look(q)
+			e.schedule(q)
 		}
 	})
 }
@@ -283,8 +283,8 @@ type pendingGet struct {
 	noAck bool
 }
 
-// answerGets answers the basic.gets that wait; false when they must go on waiting.
-func (e *Engine) answerGets(q *served) bool {
+// serveGets answers the basic.gets that wait; false when they must go on waiting.
+func (e *Engine) serveGets(q *queueRuntime) bool {
 	for len(q.gets) > 0 {
 		g := q.gets[0]
 		if !g.s.at.attached {
@@ -296,7 +296,7 @@ func (e *Engine) answerGets(q *served) bool {
 			return false // there is one, and it may be delivered as soon as the Mark is committed
 		}
 		if ok && !g.noAck && !e.cfg.Log.Leased() {
-			e.answer(q, g.s, d.Seq, Unseen)
+			e.settleDelivery(q, g.s, d.Seq, Unseen)
 			e.later(q, leaseRetry)
 			return false
 		}
@@ -316,7 +316,7 @@ func (e *Engine) answerGets(q *served) bool {
 }
 
 // readyCount counts the messages that wait for a consumer.
-func (e *Engine) readyCount(q *served) (n uint64) {
+func (e *Engine) readyCount(q *queueRuntime) (n uint64) {
 	e.cfg.Log.Locked(func(st *queue.State) {
 		if sq := st.Queue(q.id); sq != nil {
 			n = q.ready(sq)
@@ -326,7 +326,7 @@ func (e *Engine) readyCount(q *served) (n uint64) {
 }
 
 // unacked counts those that consumers have, or had and whose answers are on their way.
-func (e *Engine) unacked(q *served) (n uint64) {
+func (e *Engine) unacked(q *queueRuntime) (n uint64) {
 	e.cfg.Log.Locked(func(st *queue.State) {
 		if sq := st.Queue(q.id); sq != nil {
 			n = q.away(sq)

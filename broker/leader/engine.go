@@ -113,42 +113,42 @@ type Engine struct {
 	away  atomic.Int64 // messages with consumers or on their way out, of all queues
 
 	// below: owned by Run
-	queues  map[queue.ID]*served
-	edges   map[EdgeID]*attachment
-	dirty   map[queue.ID]struct{} // to be looked at
-	looking map[queue.ID]struct{} // while they are looked at: an empty one for those that become dirty
-	pending map[EdgeID]bool       // edges that are still to resume, true once they have responded; no deliveries while there are any
-	serving bool                  // the takeover is over
-	resigns bool                  // the leadership is being handed over: nothing goes out
-	waiting []func()              // what cannot be said before
-	control controlBatch
-	clock   clock
-	since   time.Time // when Run began
-	found   search
-	find    func(*queue.State)                      // found.in
-	bury    func(queue.Settings, Dead, func(error)) // Config.DeadLetter; nil: there is none
-	lengths lengths
-	journal *journal    // nil while nobody asks for changes
-	heads   *headValues // likewise for those of first messages
-	writes  writes
-	before  map[queue.ID]uint64 // the last message when this leader began, where more numbers were reserved
-	stop    context.CancelFunc
-	err     error
+	queues     map[queue.ID]*queueRuntime
+	edges      map[EdgeID]*attachment
+	dirty      map[queue.ID]struct{} // to be looked at
+	processing map[queue.ID]struct{} // while they are looked at: an empty one for those that become dirty
+	pending    map[EdgeID]bool       // edges that are still to resume, true once they have responded; no deliveries while there are any
+	serving    bool                  // the takeover is over
+	resigns    bool                  // the leadership is being handed over: nothing goes out
+	waiting    []func()              // what cannot be said before
+	control    controlBatch
+	clock      clock
+	since      time.Time // when Run began
+	found      search
+	find       func(*queue.State)                      // found.in
+	deadLetter func(queue.Settings, Dead, func(error)) // Config.DeadLetter; nil: there is none
+	lengths    lengths
+	journal    *journal    // nil while nobody asks for changes
+	heads      *headValues // likewise for those of first messages
+	writes     writes
+	before     map[queue.ID]uint64 // the last message when this leader began, where more numbers were reserved
+	stop       context.CancelFunc
+	err        error
 }
 
 // New makes an engine; Run starts it.
 func New(cfg Config) *Engine {
 	cfg = cfg.withDefaults()
 	e := &Engine{
-		cfg:     cfg,
-		logger:  cfg.Logger,
-		inbox:   newInbox(),
-		queues:  make(map[queue.ID]*served),
-		edges:   make(map[EdgeID]*attachment),
-		dirty:   make(map[queue.ID]struct{}),
-		looking: make(map[queue.ID]struct{}),
-		pending: make(map[EdgeID]bool),
-		before:  make(map[queue.ID]uint64),
+		cfg:        cfg,
+		logger:     cfg.Logger,
+		inbox:      newInbox(),
+		queues:     make(map[queue.ID]*queueRuntime),
+		edges:      make(map[EdgeID]*attachment),
+		dirty:      make(map[queue.ID]struct{}),
+		processing: make(map[queue.ID]struct{}),
+		pending:    make(map[EdgeID]bool),
+		before:     make(map[queue.ID]uint64),
 	}
 	e.find = e.found.in
 	if cfg.VHosts != nil {
@@ -168,7 +168,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	e.clock, e.since = newClock(), time.Now()
 	defer e.clock.timer.Stop()
 	if e.cfg.DeadLetter != nil {
-		e.bury = func(s queue.Settings, d Dead, done func(error)) {
+		e.deadLetter = func(s queue.Settings, d Dead, done func(error)) {
 			e.cfg.DeadLetter(ctx, s, d, e.cfg.Underway.carry(len(d.Message.Body)+len(d.Message.Properties), done))
 		}
 	}
@@ -184,7 +184,7 @@ func (e *Engine) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return e.err
 		case <-e.clock.timer.C:
-			e.clock.ring()
+			e.clock.fire()
 		case <-e.inbox.ready:
 		}
 		// What entries have brought comes before what is asked: whoever heard of a
@@ -206,13 +206,13 @@ func (e *Engine) Run(ctx context.Context) error {
 // Handing out may ask for a Mark, so the control batch goes last.
 func (e *Engine) work() {
 	if e.serving {
-		e.dirty, e.looking = e.looking, e.dirty
-		for id := range e.looking {
+		e.dirty, e.processing = e.processing, e.dirty
+		for id := range e.processing {
 			if q := e.queues[id]; q != nil {
 				e.serve(q)
 			}
 		}
-		clear(e.looking)
+		clear(e.processing)
 	}
 	e.flushControl()
 	if e.serving && len(e.dirty) > 0 { // more than one look should do
@@ -220,15 +220,15 @@ func (e *Engine) work() {
 	}
 }
 
-// look sees that q is looked at.
-func (e *Engine) look(q *served) {
+// schedule sees that q is looked at.
+func (e *Engine) schedule(q *queueRuntime) {
 	e.dirty[q.id] = struct{}{}
 	e.jot(q)
 }
 
 // upToDate looks at q now, so that whoever asks about it finds nothing that
 // should not be there any more.
-func (e *Engine) upToDate(q *served) {
+func (e *Engine) upToDate(q *queueRuntime) {
 	if _, ok := e.dirty[q.id]; ok && e.serving {
 		delete(e.dirty, q.id)
 		e.serve(q)
@@ -237,10 +237,10 @@ func (e *Engine) upToDate(q *served) {
 
 // serve does what there is to do in a queue. Consumers that wait come first:
 // what they get neither expires nor counts towards a limit.
-func (e *Engine) serve(q *served) {
+func (e *Engine) serve(q *queueRuntime) {
 	e.jot(q)
-	if !q.parting.IsZero() {
-		e.part(q)
+	if !q.drainDeadline.IsZero() {
+		e.drainDeleted(q)
 		return
 	}
 	if q.stream {
@@ -253,17 +253,17 @@ func (e *Engine) serve(q *served) {
 	e.dispatch(q)
 	e.expire(q)
 	e.enforce(q)
-	e.sendLetters(q)
-	e.lookUnused(q)
-	e.lookForRetries(q)
-	e.tell(q)
+	e.sendDeadLetters(q)
+	e.checkUnused(q)
+	e.scheduleRetries(q)
+	e.queueUnackedReport(q)
 }
 
 // later looks at q again after d.
-func (e *Engine) later(q *served, d time.Duration) { e.lookBy(q, time.Now().Add(d)) }
+func (e *Engine) later(q *queueRuntime, d time.Duration) { e.scheduleBy(q, time.Now().Add(d)) }
 
-// lookBy looks at q at that time, or sooner.
-func (e *Engine) lookBy(q *served, at time.Time) { e.clock.by(&q.look, at) }
+// scheduleBy looks at q at that time, or sooner.
+func (e *Engine) scheduleBy(q *queueRuntime, at time.Time) { e.clock.by(&q.timer, at) }
 
 // Applied tells the engine which queues an applied entry touched. It never blocks.
 func (e *Engine) Applied(touched []queue.ID) { e.inbox.touch(touched) }
@@ -277,7 +277,7 @@ func (e *Engine) touched(id queue.ID) {
 		e.jotID(id)
 		e.cfg.Log.Locked(func(s *queue.State) {
 			if sq := s.Queue(id); sq != nil && busy(sq) {
-				q = e.newServed(sq)
+				q = e.newRuntime(sq)
 			}
 		})
 		if q != nil {
@@ -289,7 +289,7 @@ func (e *Engine) touched(id queue.ID) {
 		e.forget(q)
 		return
 	}
-	e.look(q)
+	e.schedule(q)
 }
 
 // busy tells whether a queue may have something to do without consumers.
@@ -300,7 +300,7 @@ func busy(sq *queue.Queue) bool {
 }
 
 // refresh takes over what has been applied; false when the queue is gone.
-func (e *Engine) refresh(q *served) bool {
+func (e *Engine) refresh(q *queueRuntime) bool {
 	var before queue.Settings
 	there, changed := false, false
 	e.cfg.Log.Locked(func(s *queue.State) {
@@ -323,9 +323,9 @@ func (e *Engine) refresh(q *served) bool {
 }
 
 // configured lets new settings have their effect on what is there.
-func (e *Engine) configured(q *served, before queue.Settings) {
+func (e *Engine) configured(q *queueRuntime, before queue.Settings) {
 	if before.MessageTTL != q.settings.MessageTTL || before.Name != q.settings.Name {
-		q.ends.restart()
+		q.expiry.restart()
 	}
 	if before.Expires != q.settings.Expires {
 		q.used = time.Now()
@@ -333,23 +333,23 @@ func (e *Engine) configured(q *served, before queue.Settings) {
 	if !before.MaxLengthBytes.Set && q.settings.MaxLengthBytes.Set {
 		e.weigh(q)
 	}
-	q.told.known = false
+	q.lastReported.known = false
 	q.head = head{trimming: q.head.trimming}
 }
 
 // forget drops a queue that was deleted and tells its consumers.
-func (e *Engine) forget(q *served) {
+func (e *Engine) forget(q *queueRuntime) {
 	e.jot(q)
 	delete(e.queues, q.id)
 	delete(e.before, q.id) // this leader may have delivered more since
 	delete(e.dirty, q.id)
-	e.away.Add(-int64(len(q.out) + q.leaving))
-	e.clock.stop(&q.look)
+	e.away.Add(-int64(len(q.unacked) + q.leaving))
+	e.clock.stop(&q.timer)
 	e.dismiss(q)
 }
 
 // dismiss tells the consumers of a queue that it is gone.
-func (e *Engine) dismiss(q *served) {
+func (e *Engine) dismiss(q *queueRuntime) {
 	for _, s := range q.subs {
 		s.at.out.Send(Cancelled{Sub: s.id, Err: ErrNoQueue})
 		delete(s.at.subs, s.id)
@@ -358,18 +358,18 @@ func (e *Engine) dismiss(q *served) {
 	q.subs, q.gets, q.sole = nil, nil, nil
 }
 
-// served finds the volatile side of a queue, or makes it when the group holds the queue.
-func (e *Engine) served(id queue.ID) *served {
+// runtimeOf finds the volatile side of a queue, or makes it when the group holds the queue.
+func (e *Engine) runtimeOf(id queue.ID) *queueRuntime {
 	if q := e.queues[id]; q != nil {
-		if !q.parting.IsZero() {
+		if !q.drainDeadline.IsZero() {
 			return nil
 		}
 		return q
 	}
-	var q *served
+	var q *queueRuntime
 	e.cfg.Log.Locked(func(s *queue.State) {
 		if sq := s.Queue(id); sq != nil {
-			q = e.newServed(sq)
+			q = e.newRuntime(sq)
 		}
 	})
 	if q != nil {
@@ -379,11 +379,11 @@ func (e *Engine) served(id queue.ID) *served {
 }
 
 // takeUp serves a queue from now on.
-func (e *Engine) takeUp(q *served) {
-	q.look.do = func() { e.look(q) }
+func (e *Engine) takeUp(q *queueRuntime) {
+	q.timer.do = func() { e.schedule(q) }
 	q.allAway, q.since = &e.away, e.since
 	e.queues[q.id] = q
-	e.look(q)
+	e.schedule(q)
 }
 
 // Publish appends a publish batch. done is called once, in the order of the

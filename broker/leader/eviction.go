@@ -11,7 +11,7 @@ const missedPingsMax = 8
 type watchdog struct {
 	on     bool
 	missed int
-	check  alarm
+	check  timerEvent
 }
 
 // ping responds to an edge's Ping.
@@ -47,11 +47,11 @@ func (e *Engine) evict(at *attachment) {
 	requeued := 0
 	for _, subs := range []map[uint64]*sub{at.before, at.subs} {
 		for _, s := range subs {
-			requeued += s.held
-			e.requeueHeld(s)
+			requeued += s.unacked
+			e.requeueUnacked(s)
 			if s.q.sole == s {
 				s.q.sole, s.standby = nil, true
-				e.look(s.q)
+				e.schedule(s.q)
 			}
 		}
 	}

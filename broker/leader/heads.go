@@ -32,7 +32,7 @@ func firstOf(sq *queue.Queue) (first, bool) {
 // Heads reads the first messages of queues, as far as it gets until ctx ends. Those that are not there, that are
 // empty, or that are streams have none.
 func (e *Engine) Heads(ctx context.Context, ids []queue.ID) (heads []Head, err error) {
-	all, err := lookAt(ctx, e, ids, func(s *queue.State) (all []first) {
+	all, err := inspect(ctx, e, ids, func(s *queue.State) (all []first) {
 		for _, id := range ids {
 			if f, ok := firstOf(s.Queue(id)); ok {
 				all = append(all, f)

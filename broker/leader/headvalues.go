@@ -24,7 +24,7 @@ type HeadQuestion struct {
 // asks and whatever else happens to the queue. They go when nobody has asked for JournalKept.
 type headValues struct {
 	of   map[queue.ID]headValue
-	drop alarm
+	drop timerEvent
 }
 
 type headValue struct {
@@ -41,7 +41,7 @@ type headLook struct {
 // HeadsSince is ValuesSince for the queues of some virtual hosts. One without a Head has 0, as has one whose
 // Head cannot be read: that counts as a change. Those that it has not come to are named as Again.
 func (e *Engine) HeadsSince(ctx context.Context, q HeadQuestion) (Changes, error) {
-	l, err := lookAt(ctx, e, nil, func(s *queue.State) headLook { return e.lookAtHeads(s, &q) })
+	l, err := inspect(ctx, e, nil, func(s *queue.State) headLook { return e.lookAtHeads(s, &q) })
 	if len(l.unread) == 0 {
 		return l.Changes, err
 	}
@@ -140,7 +140,7 @@ func (l *headLook) tell(id queue.ID, value float64) {
 // keepHeads takes over values that were read, and keeps all for another while.
 func (e *Engine) keepHeads(read map[queue.ID]headValue) {
 	if e.heads == nil {
-		e.heads = &headValues{drop: alarm{do: func() { e.heads = nil }}}
+		e.heads = &headValues{drop: timerEvent{do: func() { e.heads = nil }}}
 	}
 	if len(e.heads.of) == 0 {
 		e.heads.of = read

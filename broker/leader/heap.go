@@ -9,8 +9,8 @@ type minHeap[T ordered[T]] []T
 type ordered[T any] interface{ before(T) bool }
 
 var (
-	_ ordered[key]    = key(0)
-	_ ordered[mortal] = mortal{}
+	_ ordered[key]      = key(0)
+	_ ordered[ttlEntry] = ttlEntry{}
 )
 
 func (h *minHeap[T]) push(x T) {
@@ -80,10 +80,10 @@ const seqBits = 56
 func (k key) before(o key) bool { return k < o }
 func (k key) seq() uint64       { return uint64(k) & (1<<seqBits - 1) }
 
-// mortal is a message that ends by itself.
-type mortal struct {
+// ttlEntry is a message that ends by itself.
+type ttlEntry struct {
 	deadline int64 // Unix nanoseconds
 	seq      uint64
 }
 
-func (m mortal) before(o mortal) bool { return m.deadline < o.deadline }
+func (m ttlEntry) before(o ttlEntry) bool { return m.deadline < o.deadline }

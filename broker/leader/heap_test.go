@@ -50,7 +50,7 @@ func TestHeapShrinks(t *testing.T) {
 }
 
 func TestKeysOrderByPriorityThenNumber(t *testing.T) {
-	q := &served{}
+	q := &queueRuntime{}
 	q.ranks = 255
 	order := []key{q.key(1, 255), q.key(1<<seqBits-1, 255), q.key(2, 1), q.key(1, 0), q.key(7, 0)}
 	if !slices.IsSorted(order) || order[1].seq() != 1<<seqBits-1 || order[4].seq() != 7 {
@@ -67,7 +67,7 @@ func TestClockRingsInOrder(t *testing.T) {
 		c := newClock()
 		start := time.Now()
 		var rung []int
-		alarms := make([]alarm, 6)
+		alarms := make([]timerEvent, 6)
 		for i := range alarms {
 			alarms[i].do = func() { rung = append(rung, i) }
 			c.at(&alarms[i], start.Add(time.Duration(10-i)*time.Second))
@@ -80,7 +80,7 @@ func TestClockRingsInOrder(t *testing.T) {
 		for len(c.set) > 0 {
 			c.arm()
 			<-c.timer.C
-			c.ring()
+			c.fire()
 		}
 		c.arm()
 		if want := []int{1, 5, 4, 0, 2}; !slices.Equal(rung, want) || time.Since(start) != 30*time.Second {

@@ -12,12 +12,12 @@ import (
 
 // highestSeen is the highest number that a consumer may have seen, 0 while nothing waits
 // that came back: nobody asks then.
-func (q *served) highestSeen() uint64 {
+func (q *queueRuntime) highestSeen() uint64 {
 	if len(q.back) == 0 || q.prioritized() {
 		return 0
 	}
 	for n := len(q.above); n > 0 && q.above[n-1] > q.seen; n = len(q.above) {
-		if last := q.above[n-1]; q.isOut(last) {
+		if last := q.above[n-1]; q.isUnacked(last) {
 			return last
 		}
 		q.above = q.above[:n-1]
@@ -26,12 +26,12 @@ func (q *served) highestSeen() uint64 {
 }
 
 // rise notes that seq is out.
-func (q *served) rise(seq uint64) {
+func (q *queueRuntime) rise(seq uint64) {
 	if seq <= q.seen || q.prioritized() {
 		return
 	}
-	if len(q.above) >= 2*len(q.out)+64 { // most of them are answered
-		q.above = slices.DeleteFunc(q.above, func(seq uint64) bool { return seq <= q.seen || !q.isOut(seq) })
+	if len(q.above) >= 2*len(q.unacked)+64 { // most of them are answered
+		q.above = slices.DeleteFunc(q.above, func(seq uint64) bool { return seq <= q.seen || !q.isUnacked(seq) })
 		if cap(q.above) > aboveKept && cap(q.above) > 4*len(q.above) { // it was large once
 			q.above = slices.Clone(q.above)
 		}
@@ -49,8 +49,8 @@ func (q *served) rise(seq uint64) {
 const aboveKept = 1024
 
 // sink forgets everything once nothing is out any more.
-func (q *served) sink() {
-	if len(q.out) > 0 {
+func (q *queueRuntime) sink() {
+	if len(q.unacked) > 0 {
 		return
 	}
 	q.above = q.above[:0]
@@ -60,4 +60,4 @@ func (q *served) sink() {
 }
 
 // gatherAbove begins anew with what is out.
-func (q *served) gatherAbove() { q.above = slices.Sorted(maps.Keys(q.out)) }
+func (q *queueRuntime) gatherAbove() { q.above = slices.Sorted(maps.Keys(q.unacked)) }

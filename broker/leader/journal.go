@@ -24,7 +24,7 @@ type journal struct {
 	ids   []queue.ID
 	end   uint64                // the position after ids; it begins at random, so that none of another journal fits
 	fresh map[queue.ID]struct{} // since the last question
-	drop  alarm
+	drop  timerEvent
 }
 
 // Changes are one figure of the queues that have changed, also where it is 0 now; or, if they are
@@ -39,7 +39,7 @@ type Changes struct {
 
 // jot sees that the next question about changes finds q. It is due wherever anything changes that
 // figuresOf, oldest or firstOf read, in the same turn of the engine.
-func (e *Engine) jot(q *served) {
+func (e *Engine) jot(q *queueRuntime) {
 	if j := e.journal; j != nil && q.jotted != j.end {
 		q.jotted = j.end
 		e.jotID(q.id)
@@ -68,7 +68,7 @@ func (e *Engine) dropJournal() {
 // readJournal lists what was noted after a position; false when that is not known.
 func (e *Engine) readJournal(position uint64) (ids []queue.ID, known bool) {
 	if e.journal == nil {
-		e.journal = &journal{end: rand.Uint64(), drop: alarm{do: e.dropJournal}}
+		e.journal = &journal{end: rand.Uint64(), drop: timerEvent{do: e.dropJournal}}
 	}
 	j := e.journal
 	e.clock.at(&j.drop, time.Now().Add(JournalKept))
@@ -97,7 +97,7 @@ func (e *Engine) changedSince(position uint64, also []queue.ID) (c Changes, ids 
 // ValuesSince is Values for the queues that have changed since an earlier answer had that
 // position, and for those named by also. Who has no position asks with 0.
 func (e *Engine) ValuesSince(ctx context.Context, position uint64, also []queue.ID, ages bool, of func(*Figures) float64) (Changes, error) {
-	return lookAt(ctx, e, nil, func(s *queue.State) Changes {
+	return inspect(ctx, e, nil, func(s *queue.State) Changes {
 		c, ids := e.changedSince(position, also)
 		if c.Whole {
 			c.Values = e.values(s, ages, of)

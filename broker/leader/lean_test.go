@@ -16,18 +16,18 @@ func TestMapsThatWereLargeGiveTheirRoomBack(t *testing.T) {
 		return m.HeapAlloc
 	}
 	before := heap()
-	q := &served{allAway: new(atomic.Int64), out: make(map[uint64]held)}
+	q := &queueRuntime{allAway: new(atomic.Int64), unacked: make(map[uint64]unackedMessage)}
 	s := &sub{}
 	for seq := range uint64(n) {
-		q.hold(seq+1, held{s: s})
+		q.addUnacked(seq+1, unackedMessage{s: s})
 	}
 	for seq := range uint64(n - 10) {
-		if _, ok := q.takeBack(s, seq+1); !ok {
+		if _, ok := q.removeUnacked(s, seq+1); !ok {
 			t.Fatalf("%d is not held", seq+1)
 		}
 	}
 	for seq := range uint64(10) {
-		if !q.isOut(n - seq) {
+		if !q.isUnacked(n - seq) {
 			t.Errorf("%d is not out any more", n-seq)
 		}
 	}

@@ -13,7 +13,7 @@ const dropAtOnce = 4096
 // enforce keeps a queue that drops what it has no room for within its limits: of
 // the messages that are ready, those that would be delivered next go. While
 // somebody waits who may not have them yet, they are his.
-func (e *Engine) enforce(q *served) {
+func (e *Engine) enforce(q *queueRuntime) {
 	if !q.limited() || q.settings.Overflow != queue.DropHead || q.stalled {
 		return
 	}
@@ -44,67 +44,71 @@ func (e *Engine) enforce(q *served) {
 	}
 }
 
-func (q *served) limited() bool { return q.settings.MaxLength.Set || q.settings.MaxLengthBytes.Set }
+func (q *queueRuntime) limited() bool {
+	return q.settings.MaxLength.Set || q.settings.MaxLengthBytes.Set
+}
 
 // overflows tells whether a queue is over its limits with so many messages fewer. Returned ones that wait count, as in
 // RabbitMQ, though only what is ready can go. The caller holds the state's lock.
-func (q *served) overflows(sq *queue.Queue, fewer uint64) bool {
+func (q *queueRuntime) overflows(sq *queue.Queue, fewer uint64) bool {
 	s := &q.settings
 	ready := less(q.ready(sq), fewer)
 	return ready > 0 && (s.MaxLength.Set && ready+uint64(len(q.retries.until)) > uint64(max(s.MaxLength.N, 0)) ||
 		s.MaxLengthBytes.Set && q.readyBytes(sq) > uint64(max(s.MaxLengthBytes.N, 0)))
 }
 
-// told is what the log knows of what consumers hold, in a queue that refuses what
+// unackedReport is what the log knows of what consumers hold, in a queue that refuses what
 // it has no room for: there the state machine decides, and counts what is ready.
-type told struct {
+type unackedReport struct {
 	known           bool
 	messages, bytes uint64
 }
 
-// tells tells whether the log must know what is out of q.
-func (q *served) tells() bool { return q.limited() && q.settings.Overflow != queue.DropHead }
+// reportsUnacked reportsUnacked whether the log must know what is out of q.
+func (q *queueRuntime) reportsUnacked() bool {
+	return q.limited() && q.settings.Overflow != queue.DropHead
+}
 
-// tellHeld adds to the control batch what has changed of what is out. It goes last,
+// flushUnackedReports adds to the control batch what has changed of what is out. It goes last,
 // so the batch's settlements are not in it; and what it is about is sent no sooner
 // than it is committed, so that nobody who has a message can publish ahead of it.
-func (e *Engine) tellHeld() {
+func (e *Engine) flushUnackedReports() {
 	if !e.serving {
 		return
 	}
-	for id := range e.control.telling {
+	for id := range e.control.toReport {
 		q := e.queues[id]
-		if q == nil || !q.tells() {
+		if q == nil || !q.reportsUnacked() {
 			continue
 		}
-		now := told{true, uint64(len(q.out)), q.outBytes}
-		if now != q.told {
-			q.told = now
-			e.control.ask(queue.Held{Queue: id, Messages: now.messages, Bytes: now.bytes}, nil)
+		now := unackedReport{true, uint64(len(q.unacked)), q.unackedBytes}
+		if now != q.lastReported {
+			q.lastReported = now
+			e.control.submit(queue.Held{Queue: id, Messages: now.messages, Bytes: now.bytes}, nil)
 		}
 	}
-	clear(e.control.telling)
+	clear(e.control.toReport)
 }
 
-// tell sees that the log hears of what is out of q.
-func (e *Engine) tell(q *served) {
-	if !q.tells() {
+// queueUnackedReport sees that the log hears of what is out of q.
+func (e *Engine) queueUnackedReport(q *queueRuntime) {
+	if !q.reportsUnacked() {
 		return
 	}
-	if e.control.telling == nil {
-		e.control.telling = make(map[queue.ID]struct{})
+	if e.control.toReport == nil {
+		e.control.toReport = make(map[queue.ID]struct{})
 	}
-	e.control.telling[q.id] = struct{}{}
+	e.control.toReport[q.id] = struct{}{}
 }
 
 // weigh finds out how long the bodies are of what is out, where that was not needed so far.
-func (e *Engine) weigh(q *served) {
+func (e *Engine) weigh(q *queueRuntime) {
 	e.jot(q)
 	refs := make(map[uint64]queue.Ref)
 	e.cfg.Log.Locked(func(st *queue.State) {
 		sq := st.Queue(q.id)
-		for _, seq := range slices.Sorted(maps.Keys(q.out)) {
-			if sq == nil || q.out[seq].bytes != unknownBytes {
+		for _, seq := range slices.Sorted(maps.Keys(q.unacked)) {
+			if sq == nil || q.unacked[seq].bytes != unknownBytes {
 				continue
 			}
 			if it, ok := sq.Lookup(seq); ok {
@@ -113,9 +117,9 @@ func (e *Engine) weigh(q *served) {
 		}
 	})
 	for seq, ref := range refs {
-		h := q.out[seq]
+		h := q.unacked[seq]
 		h.bytes = e.size(ref)
-		q.out[seq] = h
-		q.outBytes += uint64(h.bytes)
+		q.unacked[seq] = h
+		q.unackedBytes += uint64(h.bytes)
 	}
 }

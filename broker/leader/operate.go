@@ -50,12 +50,12 @@ func (e *Engine) Operate(ctx context.Context, id queue.ID, o Operation) (Operate
 	results := make(chan Operated, 1)
 	r := e.call(ctx, func(done func(reply)) {
 		e.takenOver(func() {
-			switch q := e.served(id); {
+			switch q := e.runtimeOf(id); {
 			case q == nil:
 				done(reply{err: ErrNoQueue})
 			case q.stream:
 				done(reply{err: ErrStream})
-			case len(o.Numbers) > MaxOperated || o.To != nil && e.bury == nil:
+			case len(o.Numbers) > MaxOperated || o.To != nil && e.deadLetter == nil:
 				done(reply{err: ErrUnavailable})
 			default:
 				e.upToDate(q)
@@ -78,40 +78,40 @@ func (e *Engine) Operate(ctx context.Context, id queue.ID, o Operation) (Operate
 // operation is one that is being carried out.
 type operation struct {
 	Operation
-	e      *Engine
-	id     queue.ID
-	left   []uint64 // numbers, ascending
-	flying int
-	bytes  int
-	result Operated
-	done   func()
+	e        *Engine
+	id       queue.ID
+	left     []uint64 // numbers, ascending
+	inFlight int
+	bytes    int
+	result   Operated
+	done     func()
 }
 
 // goOn takes the next messages on, as many as may be on their way, and ends when all are
 // where they belong and that is committed.
 func (o *operation) goOn() {
-	for len(o.left) > 0 && o.flying < movesAhead && o.bytes < letterBytesAhead {
+	for len(o.left) > 0 && o.inFlight < movesAhead && o.bytes < maxDeadLetterBytesInFlight {
 		number := o.left[0]
 		o.left = o.left[1:]
-		q := o.e.served(o.id)
+		q := o.e.runtimeOf(o.id)
 		if q == nil { // deleted, with all that is in it
 			o.left = nil
 			break
 		}
 		if o.Letters {
-			o.takeLetter(q, number)
+			o.takeDeadLetter(q, number)
 		} else {
 			o.take(q, number)
 		}
 	}
-	if o.flying == 0 && len(o.left) == 0 {
+	if o.inFlight == 0 && len(o.left) == 0 {
 		o.e.control.then = append(o.e.control.then, o.done)
 		o.e.inbox.wake()
 	}
 }
 
 // take deals with a message.
-func (o *operation) take(q *served, seq uint64) {
+func (o *operation) take(q *queueRuntime, seq uint64) {
 	it, ok := queue.Item{}, false
 	o.e.cfg.Log.Locked(func(s *queue.State) {
 		if sq := s.Queue(q.id); sq != nil {
@@ -121,7 +121,7 @@ func (o *operation) take(q *served, seq uint64) {
 	until, waits := q.retries.until[seq]
 	delete(q.retries.until, seq) // an operator does not wait
 	switch {
-	case q.isOut(seq), q.gone[seq]: // or it is on its way back
+	case q.isUnacked(seq), q.gone[seq]: // or it is on its way back
 		o.result.Held++
 	case !ok || q.taken(seq): // or on its way out
 	case o.To == nil:
@@ -136,42 +136,42 @@ func (o *operation) take(q *served, seq uint64) {
 	}
 }
 
-// takeLetter deals with a pending dead letter, which may be on its way to where it belongs.
-func (o *operation) takeLetter(q *served, number uint64) {
-	letter, ok := o.e.pendingLetter(q.id, number)
+// takeDeadLetter deals with a pending dead letter, which may be on its way to where it belongs.
+func (o *operation) takeDeadLetter(q *queueRuntime, number uint64) {
+	dead, ok := o.e.pendingDeadLetter(q.id, number)
 	if !ok {
 		return
 	}
-	if _, moving := q.letters.moving[number]; moving { // this was asked for before
+	if _, moving := q.deadLetters.moving[number]; moving { // this was asked for before
 		o.result.Held++
 		return
 	}
 	begin := func(int) {
-		if q.letters.moving == nil {
-			q.letters.moving = make(map[uint64]struct{})
+		if q.deadLetters.moving == nil {
+			q.deadLetters.moving = make(map[uint64]struct{})
 		}
-		q.letters.moving[number] = struct{}{}
+		q.deadLetters.moving[number] = struct{}{}
 	}
 	end := func(err error) {
 		if err != nil {
-			delete(q.letters.moving, number)
+			delete(q.deadLetters.moving, number)
 			o.fail(err)
 			return
 		}
 		o.result.Done++
-		o.e.control.settle(q.id, lettered, number, 0)
-		o.e.control.then = append(o.e.control.then, func() { delete(q.letters.moving, number) })
+		o.e.control.settle(q.id, deadLettered, number, 0)
+		o.e.control.then = append(o.e.control.then, func() { delete(q.deadLetters.moving, number) })
 	}
 	if o.To == nil {
 		begin(0)
 		end(nil)
 		return
 	}
-	o.send(q, Dead{Reason: letter.Reason, Died: letter.Died}, letter.Ref, begin, end)
+	o.send(q, Dead{Reason: dead.Reason, Died: dead.Died}, dead.Ref, begin, end)
 }
 
 // send passes a message on, if it can be read; then hears on the engine's goroutine what became of it.
-func (o *operation) send(q *served, d Dead, ref queue.Ref, begin func(bytes int), then func(error)) (sent bool) {
+func (o *operation) send(q *queueRuntime, d Dead, ref queue.Ref, begin func(bytes int), then func(error)) (sent bool) {
 	m, _, err := o.e.cfg.Log.Message(ref)
 	if err != nil {
 		o.fail(err)
@@ -179,12 +179,12 @@ func (o *operation) send(q *served, d Dead, ref queue.Ref, begin func(bytes int)
 	}
 	begin(len(m.Body))
 	size := len(m.Body) + len(m.Properties)
-	o.flying++
+	o.inFlight++
 	o.bytes += size
 	d.Message, d.To = m, o.To
-	o.e.bury(q.settings, d, func(err error) {
+	o.e.deadLetter(q.settings, d, func(err error) {
 		o.e.inbox.post(func() {
-			o.flying--
+			o.inFlight--
 			o.bytes -= size
 			then(err)
 			o.goOn()
@@ -205,7 +205,7 @@ func (o *operation) moved(it queue.Item, err error) {
 	if q == nil {
 		return
 	}
-	h, ok := q.takeBack(q.aside, it.Seq)
+	h, ok := q.removeUnacked(q.aside, it.Seq)
 	if !ok {
 		return
 	}
@@ -216,22 +216,22 @@ func (o *operation) moved(it queue.Item, err error) {
 		return
 	}
 	o.fail(err)
-	if q.mortal() {
+	if q.hasTTL() {
 		o.e.comeBack(q, []queue.Range{{First: it.Seq, Last: it.Seq}})
 	} else {
 		q.putBack(it.Seq, it.Priority)
 	}
-	o.e.look(q)
+	o.e.schedule(q)
 }
 
 // setAside keeps a ready message from consumers while it is moved. It does not count as
 // delivered: no other one has been overtaken by it.
-func (q *served) setAside(it queue.Item, bytes int) {
+func (q *queueRuntime) setAside(it queue.Item, bytes int) {
 	if q.aside == nil {
 		q.aside = &sub{q: q}
 	}
-	q.out[it.Seq] = held{s: q.aside, bytes: bytes, priority: it.Priority}
+	q.unacked[it.Seq] = unackedMessage{s: q.aside, bytes: bytes, priority: it.Priority}
 	q.allAway.Add(1)
-	q.outBytes += uint64(bytes)
-	q.aside.held++
+	q.unackedBytes += uint64(bytes)
+	q.aside.unacked++
 }

@@ -56,7 +56,7 @@ func (e *Engine) takenOver(f func()) {
 // it takes no more than a Mark that is under way: what is about to go out is not ready.
 // It waits for one Mark, for there may always be another.
 func (e *Engine) handedOut(id queue.ID, f func()) {
-	if q := e.served(id); q != nil {
+	if q := e.runtimeOf(id); q != nil {
 		e.upToDate(q)
 		if q.stalled && q.marking {
 			e.control.then = append(e.control.then, f)
@@ -80,7 +80,7 @@ func (e *Engine) Observe(ctx context.Context, id queue.ID) (Counts, error) {
 }
 
 func (e *Engine) count(id queue.ID, use bool, done func(reply)) {
-	q := e.served(id)
+	q := e.runtimeOf(id)
 	if q == nil {
 		done(reply{err: ErrNoQueue})
 		return
@@ -101,7 +101,7 @@ func (e *Engine) count(id queue.ID, use bool, done func(reply)) {
 }
 
 func (e *Engine) countNow(id queue.ID, done func(reply)) {
-	q := e.served(id)
+	q := e.runtimeOf(id)
 	if q == nil {
 		done(reply{err: ErrNoQueue})
 		return
@@ -109,7 +109,7 @@ func (e *Engine) countNow(id queue.ID, done func(reply)) {
 	e.upToDate(q)
 	c := Counts{
 		Ready: e.readyCount(q), Unacked: e.unacked(q),
-		Consumers: q.consumers(), DeadLetters: q.letters.pending,
+		Consumers: q.consumers(), DeadLetters: q.deadLetters.pending,
 	}
 	c.Active = c.Consumers
 	if q.settings.SingleActive {
@@ -118,17 +118,17 @@ func (e *Engine) countNow(id queue.ID, done func(reply)) {
 	done(reply{counts: c})
 }
 
-// ask logs command and waits for its answer.
-func (e *Engine) ask(ctx context.Context, command queue.Command) error {
+// submit logs command and waits for its answer.
+func (e *Engine) submit(ctx context.Context, command queue.Command) error {
 	return e.call(ctx, func(done func(reply)) {
-		e.control.ask(command, func(a queue.Answer) { done(reply{answer: a}) })
+		e.control.submit(command, func(a queue.Answer) { done(reply{answer: a}) })
 	}).err
 }
 
 // Configure creates the queue in this group, or changes its settings. It is
 // applied when Configure returns.
 func (e *Engine) Configure(ctx context.Context, id queue.ID, settings queue.Settings) error {
-	return e.ask(ctx, queue.Configure{Queue: id, Settings: settings})
+	return e.submit(ctx, queue.Configure{Queue: id, Settings: settings})
 }
 
 // Forget drops the queue and all its messages. When dead letters of it are still
@@ -136,24 +136,24 @@ func (e *Engine) Configure(ctx context.Context, id queue.ID, settings queue.Sett
 // safe, or after a while: Forget returns without waiting for that.
 func (e *Engine) Forget(ctx context.Context, id queue.ID) error {
 	return e.call(ctx, func(done func(reply)) {
-		if e.bury != nil && e.partFrom(id) {
+		if e.deadLetter != nil && e.beginDrain(id) {
 			done(reply{})
 			return
 		}
-		e.control.ask(queue.Forget{Queue: id}, func(a queue.Answer) { done(reply{answer: a}) })
+		e.control.submit(queue.Forget{Queue: id}, func(a queue.Answer) { done(reply{answer: a}) })
 	}).err
 }
 
-// partFrom begins to wait for a deleted queue's dead letters; false when it has none.
-func (e *Engine) partFrom(id queue.ID) bool {
+// beginDrain begins to wait for a deleted queue's dead letters; false when it has none.
+func (e *Engine) beginDrain(id queue.ID) bool {
 	q := e.queues[id]
 	switch {
-	case q == nil || q.letters.pending == 0 && (q.leaving == 0 || !q.settings.DeadLetters):
+	case q == nil || q.deadLetters.pending == 0 && (q.leaving == 0 || !q.settings.DeadLetters):
 		return false
-	case q.parting.IsZero():
-		q.parting = time.Now().Add(partingTime)
+	case q.drainDeadline.IsZero():
+		q.drainDeadline = time.Now().Add(drainTimeout)
 		e.dismiss(q)
-		e.look(q)
+		e.schedule(q)
 	}
 	return true
 }
@@ -165,7 +165,7 @@ func (e *Engine) Purge(ctx context.Context, id queue.ID) (uint64, error) {
 }
 
 func (e *Engine) purge(id queue.ID, done func(reply)) {
-	q := e.served(id)
+	q := e.runtimeOf(id)
 	if q == nil {
 		done(reply{err: ErrNoQueue})
 		return
@@ -175,14 +175,14 @@ func (e *Engine) purge(id queue.ID, done func(reply)) {
 		return
 	}
 	e.upToDate(q)
-	purge := queue.Purge{Queue: id, Keep: q.heldRanges()}
+	purge := queue.Purge{Queue: id, Keep: q.unackedRanges()}
 	q.retries = retries{}
 	e.cfg.Log.Locked(func(s *queue.State) {
 		if sq := s.Queue(id); sq != nil {
 			purge.Through = sq.NextSeq() - 1
 		}
 	})
-	e.control.ask(purge, func(a queue.Answer) {
+	e.control.submit(purge, func(a queue.Answer) {
 		q.settled += a.Count
 		done(reply{answer: a})
 	})
@@ -209,11 +209,11 @@ func (e *Engine) Seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool) 
 	return r.answer.Count, nil
 }
 
-// dyingTime is longer than it takes to delete the definition of a queue that is sealed. If that fails, it lives on.
-const dyingTime = 2 * time.Second
+// deletionTimeout is longer than it takes to delete the definition of a queue that is sealed. If that fails, it lives on.
+const deletionTimeout = 2 * time.Second
 
 func (e *Engine) seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool, done func(reply)) {
-	q := e.served(id)
+	q := e.runtimeOf(id)
 	if q != nil {
 		e.upToDate(q)
 	}
@@ -230,14 +230,14 @@ func (e *Engine) seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool, 
 	}
 	q.sealing = ifUnused // no consumer comes in between
 	if !ifEmpty {
-		q.dying = time.Now().Add(dyingTime)
+		q.deletingUntil = time.Now().Add(deletionTimeout)
 	}
 	// Whether it is empty is decided by the entry itself: publishes may be ahead of it.
-	e.control.ask(queue.Seal{Queue: id, IfEmpty: ifEmpty, Held: q.heldRanges()}, func(a queue.Answer) {
+	e.control.submit(queue.Seal{Queue: id, IfEmpty: ifEmpty, Held: q.unackedRanges()}, func(a queue.Answer) {
 		q.sealing = false
-		q.dying = time.Now().Add(dyingTime)
+		q.deletingUntil = time.Now().Add(deletionTimeout)
 		if ctx.Err() != nil || ifEmpty && a.Count > 0 { // nobody deletes it now
-			q.dying = time.Time{}
+			q.deletingUntil = time.Time{}
 		}
 		done(reply{answer: a})
 	})
@@ -246,9 +246,9 @@ func (e *Engine) seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool, 
 // Unseal lets a sealed queue take publishes again.
 func (e *Engine) Unseal(ctx context.Context, id queue.ID) error {
 	return e.call(ctx, func(done func(reply)) {
-		e.control.ask(queue.Unseal{Queue: id}, func(a queue.Answer) {
+		e.control.submit(queue.Unseal{Queue: id}, func(a queue.Answer) {
 			if q := e.queues[id]; q != nil {
-				q.dying = time.Time{}
+				q.deletingUntil = time.Time{}
 			}
 			done(reply{answer: a})
 		})

@@ -113,7 +113,7 @@ const (
 	failed
 	expired
 	dropped
-	lettered // of a dead letter: it is safe where it belongs
+	deadLettered // of a dead letter: it is safe where it belongs
 )
 
 // fate is what an answer means; Unseen means nothing to the log.

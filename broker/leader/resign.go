@@ -15,7 +15,7 @@ func (e *Engine) Resign(ctx context.Context) error {
 	return e.call(ctx, func(done func(reply)) {
 		e.resigns = true
 		for id := range e.before { // nor has anybody seen what came to queues that nobody asked for here
-			e.served(id)
+			e.runtimeOf(id)
 		}
 		open := 1
 		one := func() {
@@ -29,11 +29,11 @@ func (e *Engine) Resign(ctx context.Context) error {
 			}
 			open++
 			to := q.handed
-			q.yielding++
-			e.control.ask(queue.Mark{Queue: id, Seq: to, Term: e.cfg.Term}, func(queue.Answer) {
-				q.yielding--
+			q.markRollbacks++
+			e.control.submit(queue.Mark{Queue: id, Seq: to, Term: e.cfg.Term}, func(queue.Answer) {
+				q.markRollbacks--
 				q.mark = min(q.mark, to) // should it lead on, it has to reserve anew
-				e.look(q)
+				e.schedule(q)
 				one()
 			})
 		}
@@ -46,7 +46,7 @@ func (e *Engine) Stay() {
 	e.inbox.post(func() {
 		e.resigns = false
 		for _, q := range e.queues {
-			e.look(q)
+			e.schedule(q)
 		}
 	})
 }

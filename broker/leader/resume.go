@@ -19,7 +19,7 @@ func (at *attachment) gathers(r Request) bool {
 
 // resume takes up a subscription from an earlier stream or an earlier leader.
 func (e *Engine) resume(at *attachment, r Resume) {
-	q := e.served(r.Queue)
+	q := e.runtimeOf(r.Queue)
 	old := at.before[r.Sub]
 	delete(at.before, r.Sub)
 	if q == nil {
@@ -39,7 +39,7 @@ func (e *Engine) resume(at *attachment, r Resume) {
 	at.subs[r.Sub] = s
 	q.had = q.had || !r.Get
 	if old != nil {
-		e.handOver(q, old, s, r.Held)
+		e.transferUnacked(q, old, s, r.Held)
 	}
 	e.claim(s, r.Held)
 	q.add(s)
@@ -51,25 +51,25 @@ func (e *Engine) resume(at *attachment, r Resume) {
 			e.release(o)
 		}
 	}
-	e.look(q)
+	e.schedule(q)
 	if r.Cancelled && !r.Get && (old == nil || old.active) { // cancelled while the stream was down
 		e.abandoned(q)
 	}
 }
 
-// handOver gives s what the subscription that it replaces holds, as far as it arrived.
-func (e *Engine) handOver(q *served, old, s *sub, arrived []Span) {
+// transferUnacked gives s what the subscription that it replaces holds, as far as it arrived.
+func (e *Engine) transferUnacked(q *queueRuntime, old, s *sub, arrived []Span) {
 	q.drop(old)
 	if q.sole == old && !s.active {
 		q.sole = nil
 	}
-	old.eachHeld(arrived, func(seq uint64) {
-		h, _ := q.takeBack(old, seq)
+	old.eachUnacked(arrived, func(seq uint64) {
+		h, _ := q.removeUnacked(old, seq)
 		h.s = s
-		q.hold(seq, h)
+		q.addUnacked(seq, h)
 	})
-	for _, seq := range q.heldBy(old) {
-		e.answer(q, old, seq, Unseen)
+	for _, seq := range q.unackedBy(old) {
+		e.settleDelivery(q, old, seq, Unseen)
 	}
 }
 
@@ -86,10 +86,10 @@ func (e *Engine) claim(s *sub, named []Span) {
 			if q.settings.MaxLengthBytes.Set {
 				bytes = e.size(it.Ref)
 			}
-			q.hold(it.Seq, held{s: s, bytes: bytes, returned: span.Returned, priority: it.Priority, claimed: true})
+			q.addUnacked(it.Seq, unackedMessage{s: s, bytes: bytes, returned: span.Returned, priority: it.Priority, claimed: true})
 		}
 	}
-	e.tell(q)
+	e.queueUnackedReport(q)
 }
 
 // noteLeaving enters all that is settled and not known to be applied among what is gone, which Engine.end spares most
@@ -97,7 +97,7 @@ func (e *Engine) claim(s *sub, named []Span) {
 func (e *Engine) noteLeaving() {
 	for _, s := range append(slices.Concat(e.control.flights...), e.control.settles...) {
 		q := e.queues[s.queue]
-		if q == nil || s.fate == lettered {
+		if q == nil || s.fate == deadLettered {
 			continue
 		}
 		for _, r := range s.ranges {

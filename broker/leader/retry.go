@@ -50,7 +50,7 @@ func (r *retries) over(now time.Time) (list []queue.Range) {
 }
 
 // postpones tells whether messages that are returned like this have to wait.
-func (q *served) postpones(f fate) bool {
+func (q *queueRuntime) postpones(f fate) bool {
 	switch q.settings.Retry {
 	case queue.RetryAll:
 		return true
@@ -63,7 +63,7 @@ func (q *served) postpones(f fate) bool {
 }
 
 // postpone lets returned messages wait.
-func (e *Engine) postpone(q *served, ranges []queue.Range) {
+func (e *Engine) postpone(q *queueRuntime, ranges []queue.Range) {
 	now := time.Now()
 	for _, it := range e.live(q, ranges) {
 		q.retries.add(it.Seq, now.Add(q.settings.RetryAfter(it.Failed)))
@@ -71,7 +71,7 @@ func (e *Engine) postpone(q *served, ranges []queue.Range) {
 }
 
 // postponed lets a message wait that an earlier leader took back, unless it has done so.
-func (q *served) postponed(it *queue.Item) bool {
+func (q *queueRuntime) postponed(it *queue.Item) bool {
 	if it.Returned == 0 || q.settings.Retry == queue.RetryAtOnce ||
 		q.settings.Retry == queue.RetryFailed && it.Failed == 0 || q.settings.Retry == queue.RetryReturned && it.Failed == it.Returned {
 		return false
@@ -85,15 +85,15 @@ func (q *served) postponed(it *queue.Item) bool {
 }
 
 // retry makes messages ready whose wait is over.
-func (e *Engine) retry(q *served) {
+func (e *Engine) retry(q *queueRuntime) {
 	if list := q.retries.over(time.Now()); list != nil {
 		e.comeBack(q, list)
 	}
 }
 
-// lookForRetries sees that q is looked at when the next wait is over.
-func (e *Engine) lookForRetries(q *served) {
+// scheduleRetries sees that q is looked at when the next wait is over.
+func (e *Engine) scheduleRetries(q *queueRuntime) {
 	if due := q.retries.due; len(due) > 0 {
-		e.lookBy(q, time.Unix(0, due[0].at))
+		e.scheduleBy(q, time.Unix(0, due[0].at))
 	}
 }

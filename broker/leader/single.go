@@ -4,7 +4,7 @@ package leader
 // now. The one that it has stays; else it is the one with the highest priority,
 // of equals the oldest. In a quorum queue one with a higher priority takes over
 // as soon as the present one holds nothing any more, as in RabbitMQ since 4.0.
-func (e *Engine) elect(q *served) {
+func (e *Engine) elect(q *queueRuntime) {
 	if !q.settings.SingleActive || !e.serving {
 		return
 	}
@@ -18,7 +18,7 @@ func (e *Engine) elect(q *served) {
 		q.sole = nil
 	case !q.settings.Quorum || best == nil || best.consumer.Priority <= now.consumer.Priority:
 		best = now
-	case now.held > 0:
+	case now.unacked > 0:
 		now.standby = true // it gets no more, and stays until it has answered
 		return
 	}
@@ -29,7 +29,7 @@ func (e *Engine) elect(q *served) {
 
 // first is the consumer that comes first when there is no active one. One whose
 // edge is away cannot be told.
-func (q *served) first() (best *sub) {
+func (q *queueRuntime) first() (best *sub) {
 	for _, s := range q.subs {
 		if s.active && s.at.attached && (best == nil || s.consumer.Priority > best.consumer.Priority) {
 			best = s
@@ -39,7 +39,7 @@ func (q *served) first() (best *sub) {
 }
 
 // activate makes s the active consumer of its queue.
-func (e *Engine) activate(q *served, s *sub) {
+func (e *Engine) activate(q *queueRuntime, s *sub) {
 	before := q.sole
 	q.sole, s.standby = s, false
 	if before == s {
@@ -55,7 +55,7 @@ func (e *Engine) activate(q *served, s *sub) {
 // resumeSingle gives a consumer that is resumed its place in a queue with a
 // single active one; old is what it was before, at this leader. An earlier leader's
 // choice stands, and between two that claim to be it the first that says so.
-func (e *Engine) resumeSingle(q *served, s, old *sub, claims bool) {
+func (e *Engine) resumeSingle(q *queueRuntime, s, old *sub, claims bool) {
 	if !q.settings.SingleActive || !s.active {
 		return
 	}

@@ -58,7 +58,7 @@ func (e *Engine) begin(s *sub) {
 }
 
 // feed reads for the consumers of a stream, in turn, while they have credit.
-func (e *Engine) feed(q *served) {
+func (e *Engine) feed(q *queueRuntime) {
 	q.stalled = false
 	budget := feedBytes
 	for n := len(q.subs); n > 0 && budget > 0; n-- {
@@ -68,14 +68,14 @@ func (e *Engine) feed(q *served) {
 	}
 	for _, s := range q.subs {
 		if s.next < q.next && s.hasCredit() {
-			e.look(q) // others come in between
+			e.schedule(q) // others come in between
 			return
 		}
 	}
 }
 
 // read sends s what comes next, and says how much that was.
-func (e *Engine) read(q *served, s *sub) (size int) {
+func (e *Engine) read(q *queueRuntime, s *sub) (size int) {
 	var items [feedAtOnce]queue.Item
 	var list []Delivery
 	for size < chunkBytes && s.hasCredit() && s.next < q.next {
@@ -114,7 +114,7 @@ func (e *Engine) read(q *served, s *sub) (size int) {
 
 // itemsAt looks up what s reads next. Where there is nothing its place is the end,
 // unless it waits for what is behind that.
-func (e *Engine) itemsAt(q *served, s *sub, items []queue.Item) []queue.Item {
+func (e *Engine) itemsAt(q *queueRuntime, s *sub, items []queue.Item) []queue.Item {
 	n := cap(items)
 	if s.consumer.Messages >= 0 {
 		n = min(n, s.messages)
@@ -132,7 +132,7 @@ func (e *Engine) itemsAt(q *served, s *sub, items []queue.Item) []queue.Item {
 }
 
 // readItem reads one message; ok is false when it has gone from the head meanwhile.
-func (e *Engine) readItem(q *served, it *queue.Item) (d Delivery, ok bool, err error) {
+func (e *Engine) readItem(q *queueRuntime, it *queue.Item) (d Delivery, ok bool, err error) {
 	m, fromDisk, err := e.cfg.Log.Message(it.Ref)
 	if fromDisk {
 		e.countRead(q)
@@ -155,7 +155,7 @@ func (e *Engine) readItem(q *served, it *queue.Item) (d Delivery, ok bool, err e
 
 // retain lets the head of a stream go when what is left is as long as the stream may
 // be, or when all of it is as old. What is behind it is never less than an entry.
-func (e *Engine) retain(q *served) {
+func (e *Engine) retain(q *queueRuntime) {
 	s := &q.settings
 	if q.head.trimming || !s.MaxLengthBytes.Set && !s.MaxAge.Set {
 		return
@@ -183,17 +183,17 @@ func (e *Engine) retain(q *served) {
 			return
 		}
 		if old := q.head.Newest.Add(milliseconds(s.MaxAge)); time.Now().Before(old) {
-			e.lookBy(q, old)
+			e.scheduleBy(q, old)
 			return
 		}
 	}
 	q.head.trimming = true
 	id := q.id
-	e.control.ask(queue.Purge{Queue: id, Through: q.head.Last}, func(a queue.Answer) {
+	e.control.submit(queue.Purge{Queue: id, Through: q.head.Last}, func(a queue.Answer) {
 		if q := e.queues[id]; q != nil {
 			q.head = head{}
 			q.settled += a.Count
-			e.look(q)
+			e.schedule(q)
 		}
 	})
 }

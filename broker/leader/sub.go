@@ -8,14 +8,14 @@ import (
 type sub struct {
 	id       uint64
 	at       *attachment
-	q        *served
+	q        *queueRuntime
 	consumer Consumer
 	messages int // message credit; meaningless when unlimited
 	bytes    int64
 	active   bool   // is a consumer; false: only holds
 	standby  bool   // another is the queue's single active consumer
 	fresh    bool   // subscribed during the takeover: an exclusive one may turn up
-	held     int    // of q.out
+	unacked  int    // of q.out
 	deferred int    // deliveries that wait for a commit
 	next     uint64 // of a stream: the message that comes next
 }
@@ -26,21 +26,21 @@ func (s *sub) hasCredit() bool {
 	return s.active && !s.standby && s.at.attached && s.bytes > 0 && (s.messages > 0 || s.consumer.Messages < 0)
 }
 
-// eachHeld calls f for those of the deliveries that s holds.
-func (s *sub) eachHeld(spans []Span, f func(seq uint64)) {
+// eachUnacked calls f for those of the deliveries that s holds.
+func (s *sub) eachUnacked(spans []Span, f func(seq uint64)) {
 	for _, span := range spans {
 		visit := func(seq uint64) {
-			if h := s.q.out[seq]; h.s == s && h.returned == span.Returned {
+			if h := s.q.unacked[seq]; h.s == s && h.returned == span.Returned {
 				f(seq)
 			}
 		}
-		if span.Last-span.First < uint64(len(s.q.out)) {
+		if span.Last-span.First < uint64(len(s.q.unacked)) {
 			for n := range span.Last - span.First + 1 {
 				visit(span.First + n)
 			}
 			continue
 		}
-		for _, seq := range s.q.heldBy(s) { // the span is wider than all that is out
+		for _, seq := range s.q.unackedBy(s) { // the span is wider than all that is out
 			if span.First <= seq && seq <= span.Last {
 				visit(seq)
 			}
@@ -50,7 +50,7 @@ func (s *sub) eachHeld(spans []Span, f func(seq uint64)) {
 
 // pick returns the consumer whose turn it is: of the highest priority that
 // has credit, round robin among equals. Nil when nobody has credit.
-func (q *served) pick() *sub {
+func (q *queueRuntime) pick() *sub {
 	n := len(q.subs)
 	var best *sub
 	at := 0
@@ -66,14 +66,14 @@ func (q *served) pick() *sub {
 }
 
 // pass gives the turn to the next: the one that pick returned has got a message.
-func (q *served) pass() { q.turn = (q.picked + 1) % len(q.subs) }
+func (q *queueRuntime) pass() { q.turn = (q.picked + 1) % len(q.subs) }
 
 // wanted tells whether somebody has credit for messages.
-func (q *served) wanted() bool {
+func (q *queueRuntime) wanted() bool {
 	return len(q.gets) > 0 || slices.ContainsFunc(q.subs, (*sub).hasCredit)
 }
 
-func (q *served) consumers() int {
+func (q *queueRuntime) consumers() int {
 	n := 0
 	for _, s := range q.subs {
 		if s.active {
@@ -83,12 +83,12 @@ func (q *served) consumers() int {
 	return n
 }
 
-func (q *served) exclusive() bool {
+func (q *queueRuntime) exclusive() bool {
 	return slices.ContainsFunc(q.subs, func(s *sub) bool { return s.active && s.consumer.Exclusive })
 }
 
 // rivals are the consumers beside which s may not stand, other than old, whose place it takes.
-func (q *served) rivals(s, old *sub) (list []*sub) {
+func (q *queueRuntime) rivals(s, old *sub) (list []*sub) {
 	for _, o := range q.subs {
 		if s.active && o.active && o != old && (o.consumer.Exclusive || s.consumer.Exclusive) {
 			list = append(list, o)
@@ -99,7 +99,7 @@ func (q *served) rivals(s, old *sub) (list []*sub) {
 
 // add puts s among the subscriptions, by age: one that is resumed may be older
 // than others that are there.
-func (q *served) add(s *sub) {
+func (q *queueRuntime) add(s *sub) {
 	at := len(q.subs)
 	for at > 0 && q.subs[at-1].consumer.Since.After(s.consumer.Since) {
 		at--
@@ -111,7 +111,7 @@ func (q *served) add(s *sub) {
 }
 
 // drop takes s off the queue, with what it waits for.
-func (q *served) drop(s *sub) {
+func (q *queueRuntime) drop(s *sub) {
 	q.gets = slices.DeleteFunc(q.gets, func(g pendingGet) bool { return g.s == s })
 	if i := slices.Index(q.subs, s); i >= 0 {
 		q.subs = slices.Delete(q.subs, i, i+1)

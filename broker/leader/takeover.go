@@ -16,7 +16,7 @@ func (e *Engine) takeOver(ctx context.Context, asking *sync.WaitGroup) {
 	e.takeUpBusy()
 	for _, edge := range e.cfg.Edges() {
 		e.pending[edge] = false
-		asking.Go(func() { e.askEdge(ctx, edge) })
+		asking.Go(func() { e.announceTo(ctx, edge) })
 	}
 	if len(e.pending) == 0 {
 		e.serving = true
@@ -32,7 +32,7 @@ const takeoverPoll = 50 * time.Millisecond
 // to be down, but not before the delivery lease from the previous leader has expired.
 func (e *Engine) limitTakeover() {
 	began := time.Now()
-	var check alarm
+	var check timerEvent
 	check.do = func() {
 		waited := time.Since(began)
 		for edge, responded := range e.pending {
@@ -55,7 +55,7 @@ func (e *Engine) limitTakeover() {
 // the others were when this leader began: numbers that an earlier one has reserved beyond that
 // were of no message yet.
 func (e *Engine) takeUpBusy() {
-	var list []*served
+	var list []*queueRuntime
 	e.cfg.Log.Locked(func(s *queue.State) {
 		for id := range s.Queues() {
 			sq := s.Queue(id)
@@ -63,7 +63,7 @@ func (e *Engine) takeUpBusy() {
 				e.before[id] = last
 			}
 			if e.queues[id] == nil && busy(sq) {
-				list = append(list, e.newServed(sq))
+				list = append(list, e.newRuntime(sq))
 			}
 		}
 	})
@@ -72,7 +72,7 @@ func (e *Engine) takeUpBusy() {
 	}
 }
 
-func (e *Engine) askEdge(ctx context.Context, edge EdgeID) {
+func (e *Engine) announceTo(ctx context.Context, edge EdgeID) {
 	for ctx.Err() == nil {
 		attached, err := e.cfg.Announce(ctx, edge)
 		if err == nil && attached {
@@ -105,7 +105,7 @@ func (e *Engine) arrived(edge EdgeID) {
 	e.serving = true
 	for _, q := range e.queues {
 		q.used = time.Now()
-		e.look(q)
+		e.schedule(q)
 		e.abandoned(q)
 	}
 	for _, f := range e.waiting {

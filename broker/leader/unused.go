@@ -12,8 +12,8 @@ import (
 // there is told of again: its deletion may have failed.
 const expiredAgain = 5 * time.Second
 
-// lookUnused tells of a queue that nobody has used for as long as it may live so.
-func (e *Engine) lookUnused(q *served) {
+// checkUnused tells of a queue that nobody has used for as long as it may live so.
+func (e *Engine) checkUnused(q *queueRuntime) {
 	if !q.settings.Expires.Set || q.consumers() > 0 {
 		return
 	}
@@ -25,11 +25,11 @@ func (e *Engine) lookUnused(q *served) {
 		e.cfg.Expired(q.id)
 		q.reported, due = now, now.Add(expiredAgain)
 	}
-	e.lookBy(q, due)
+	e.scheduleBy(q, due)
 }
 
 // expired reports whether the queue has been unused for as long as its settings allow.
-func (q *served) expired() bool {
+func (q *queueRuntime) expired() bool {
 	return q.settings.Expires.Set && q.consumers() == 0 && time.Since(q.used) >= milliseconds(q.settings.Expires)
 }
 
@@ -38,7 +38,7 @@ func (q *served) expired() bool {
 func (e *Engine) SealExpired(ctx context.Context, id queue.ID) error {
 	return e.call(ctx, func(done func(reply)) {
 		e.takenOver(func() {
-			if q := e.served(id); q != nil && !q.expired() {
+			if q := e.runtimeOf(id); q != nil && !q.expired() {
 				done(reply{err: ErrInUse})
 				return
 			}
@@ -49,10 +49,10 @@ func (e *Engine) SealExpired(ctx context.Context, id queue.ID) error {
 
 // declared records a declare as use of the queue. For a queue that can expire, success promises
 // that the queue stays for its whole expiry period.
-func (e *Engine) declared(q *served) error {
+func (e *Engine) declared(q *queueRuntime) error {
 	expires := q.settings.Expires.Set
 	switch {
-	case time.Now().Before(q.dying), expires && e.deleting(q):
+	case time.Now().Before(q.deletingUntil), expires && e.deleting(q):
 		return ErrDying
 	case expires && !e.cfg.Log.Leased(): // a newer leader would not know of this use
 		return ErrUnavailable
@@ -62,12 +62,12 @@ func (e *Engine) declared(q *served) error {
 }
 
 // deleting reports whether the deletion of the queue has begun, under this leader or an earlier one.
-func (e *Engine) deleting(q *served) (sealed bool) {
+func (e *Engine) deleting(q *queueRuntime) (sealed bool) {
 	e.cfg.Log.Locked(func(s *queue.State) {
 		sq := s.Queue(q.id)
 		sealed = sq != nil && sq.Sealed()
 	})
-	return sealed || q.sealing || time.Now().Before(q.dying)
+	return sealed || q.sealing || time.Now().Before(q.deletingUntil)
 }
 
 // Removal says whether a queue is about to be removed.
@@ -89,7 +89,7 @@ func (e *Engine) Removal(ctx context.Context, id queue.ID) (Removal, error) {
 				done(reply{removal: Removal{Pending: true}})
 				return
 			}
-			q := e.served(id)
+			q := e.runtimeOf(id)
 			if q == nil {
 				done(reply{err: ErrNoQueue})
 				return

@@ -69,13 +69,13 @@ func (l Limit) exceeded(have, held, more uint64) bool {
 type waiting struct{ messages, bytes uint64 }
 
 const (
-	// letterGrace is how long dead letters may be on their way before they count: one whose
+	// deadLetterGrace is how long dead letters may be on their way before they count: one whose
 	// targets take it must cost its queue no room, as it costs none in RabbitMQ.
-	letterGrace = int64(time.Second)
+	deadLetterGrace = int64(time.Second)
 	// A queue that drops its oldest messages has always room, for whoever publishes to it. It
 	// refuses only when more of them wait for full targets than its limit, and than these.
-	lettersFloor     = 10_000
-	letterBytesFloor = 64 << 20
+	deadLettersFloor     = 10_000
+	deadLetterBytesFloor = 64 << 20
 )
 
 // beyond is what counts for a letter that was passed on so many times: it finds room until
@@ -86,14 +86,14 @@ const (
 func (w waiting) beyond(s *Settings, hops uint8) waiting {
 	messages, _ := s.MaxLength.get()
 	bytes, _ := s.MaxLengthBytes.get()
-	w.messages -= min(w.messages, uint64(hops)*max(messages, lettersFloor))
-	w.bytes -= min(w.bytes, uint64(hops)*max(bytes, letterBytesFloor))
+	w.messages -= min(w.messages, uint64(hops)*max(messages, deadLettersFloor))
+	w.bytes -= min(w.bytes, uint64(hops)*max(bytes, deadLetterBytesFloor))
 	return w
 }
 
 // waiting are a queue's dead letters once the first of them has been pending for too long.
 func (q *Queue) waiting(m moment) waiting {
-	if q.dead.messages == 0 || m.at-q.dead.chunks[0].extra(0).death.at < letterGrace {
+	if q.dead.messages == 0 || m.at-q.dead.chunks[0].extra(0).death.at < deadLetterGrace {
 		return waiting{}
 	}
 	return waiting{q.dead.messages, q.deadBytes}
@@ -107,7 +107,7 @@ func (q *Queue) fit(w waiting, taken, takenBytes, messages, bytes uint64) bool {
 		return true // its limits are the leader's to keep
 	}
 	if s.Overflow == DropHead {
-		return !s.MaxLength.reached(w.messages, lettersFloor) && !s.MaxLengthBytes.reached(w.bytes, letterBytesFloor)
+		return !s.MaxLength.reached(w.messages, deadLettersFloor) && !s.MaxLengthBytes.reached(w.bytes, deadLetterBytesFloor)
 	}
 	return !s.MaxLength.exceeded(q.messages+w.messages+taken, q.heldMessages, messages) &&
 		!s.MaxLengthBytes.exceeded(q.bytes+w.bytes+takenBytes, q.heldBytes, bytes)
@@ -157,7 +157,7 @@ func (q *Queue) refuse(m moment, l *load, i uint32) (safe bool) {
 		w.messages > 0 && (s.MaxLength.exceeded(w.messages, 0, 1) || s.MaxLengthBytes.exceeded(w.bytes, 0, uint64(size))) {
 		return false
 	}
-	q.buryRefused(m, l.section.First+i, size)
+	q.deadLetterRefused(m, l.section.First+i, size)
 	return l.passed.get(i) != 0
 }
 

@@ -34,11 +34,11 @@ const (
 	hasTTL      = 1
 	hasPriority = 2
 	hasDied     = 4
-	hasBlind    = 8
+	hasBCC      = 8
 	hasMoves    = 16
 	hasPassed   = 32
 	hasHops     = 64
-	allFlags    = hasTTL | hasPriority | hasDied | hasBlind | hasMoves | hasPassed | hasHops
+	allFlags    = hasTTL | hasPriority | hasDied | hasBCC | hasMoves | hasPassed | hasHops
 
 	sectionFlags = hasTTL | hasPriority | hasMoves // of a message that a section has if one of its messages does
 )

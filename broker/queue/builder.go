@@ -90,7 +90,7 @@ func messageFlags(m *Message) (flags byte) {
 		flags |= hasDied
 	}
 	if len(m.Blind) > 0 {
-		flags |= hasBlind
+		flags |= hasBCC
 	}
 	if m.Moves {
 		flags |= hasMoves
@@ -115,7 +115,7 @@ func appendMessage(dst []byte, flags byte, m *Message) []byte {
 	if flags&hasHops != 0 {
 		dst = append(dst, m.Hops)
 	}
-	if flags&hasBlind != 0 {
+	if flags&hasBCC != 0 {
 		dst = binary.AppendUvarint(dst, uint64(len(m.Blind)))
 		for _, key := range m.Blind {
 			dst = append(binary.AppendUvarint(dst, uint64(len(key))), key...)

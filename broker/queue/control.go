@@ -232,7 +232,7 @@ func (r *reader) command() (Command, error) {
 		}
 	case tagRenew:
 		c = Renew{Queue: q, Life: r.u64()}
-		r.bad = r.bad || c.(Renew).Life > maxLife
+		r.bad = r.bad || c.(Renew).Life > maxEpoch
 	default:
 		return nil, fmt.Errorf("%w: command %d", ErrMalformed, tag)
 	}

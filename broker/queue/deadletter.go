@@ -48,7 +48,7 @@ func (q *Queue) DeadLetters(after uint64, limit int) []DeadLetter {
 	for len(letters) < limit && after < q.died && q.dead.seek(after+1, &q.dead.read) {
 		c, i := q.dead.at(q.dead.read.chunk), q.dead.read.run
 		after = c.nextIn(i, max(after+1, c.runs[i].first))
-		letters = append(letters, q.letter(c, i, after))
+		letters = append(letters, q.deadLetterAt(c, i, after))
 	}
 	return letters
 }
@@ -59,7 +59,7 @@ func (q *Queue) PendingDeadLetters() uint64 { return q.dead.messages }
 // PendingDeadLetterBytes is the size of their bodies.
 func (q *Queue) PendingDeadLetterBytes() uint64 { return q.deadBytes }
 
-func (q *Queue) letter(c *chunk, i int, number uint64) DeadLetter {
+func (q *Queue) deadLetterAt(c *chunk, i int, number uint64) DeadLetter {
 	r, x := &c.runs[i], c.extra(i)
 	o, d := uint32(number-x.base), x.death
 	letter := DeadLetter{
@@ -83,13 +83,13 @@ func (q *Queue) letter(c *chunk, i int, number uint64) DeadLetter {
 // letters if the queue has a place for them.
 func (q *Queue) kill(m moment, r Range, why Reason, total *removed) {
 	if q.settings.deadLetters(why) {
-		q.runsIn(r, func(c *chunk, i int, first, last uint64) { q.buryFrom(m, c, i, first, last, why) })
+		q.runsIn(r, func(c *chunk, i int, first, last uint64) { q.deadLetterRange(m, c, i, first, last, why) })
 	}
 	q.list.settle(r, total)
 }
 
-// buryFrom makes dead letters of the unsettled messages of [first, last], which lies in run i.
-func (q *Queue) buryFrom(m moment, c *chunk, i int, first, last uint64, why Reason) {
+// deadLetterRange makes dead letters of the unsettled messages of [first, last], which lies in run i.
+func (q *Queue) deadLetterRange(m moment, c *chunk, i int, first, last uint64, why Reason) {
 	from := &c.runs[i]
 	x := c.extra(i)
 	for first <= last {
@@ -115,7 +115,7 @@ func (q *Queue) buryFrom(m moment, c *chunk, i int, first, last uint64, why Reas
 		if !sized {
 			bytes = uint32(uint64(from.bytes) * uint64(count) / uint64(from.live))
 		}
-		q.bury(m, run{index: from.index, at: from.at, ordinal: from.ordinal + uint32(first-from.first), count: count, bytes: bytes}, dead, first)
+		q.appendDeadLetters(m, run{index: from.index, at: from.at, ordinal: from.ordinal + uint32(first-from.first), count: count, bytes: bytes}, dead, first)
 		if end == last {
 			return
 		}
@@ -123,19 +123,19 @@ func (q *Queue) buryFrom(m moment, c *chunk, i int, first, last uint64, why Reas
 	}
 }
 
-// buryRefused makes a dead letter of a message that the queue did not take.
-func (q *Queue) buryRefused(m moment, ordinal, size uint32) {
+// deadLetterRefused makes a dead letter of a message that the queue did not take.
+func (q *Queue) deadLetterRefused(m moment, ordinal, size uint32) {
 	x := &extra{death: &death{reason: MaxLen, refused: true, at: m.at}}
 	if size > 0 && q.settings.MaxLengthBytes.Set {
 		x.details = &details{sizes: column[uint32]{size}}
 	}
-	q.bury(m, run{index: m.index, at: m.at, ordinal: ordinal, count: 1, bytes: size}, x, 0)
+	q.appendDeadLetters(m, run{index: m.index, at: m.at, ordinal: ordinal, count: 1, bytes: size}, x, 0)
 }
 
-// bury appends a run of dead letters, of which the first had the sequence number seq.
-func (q *Queue) bury(m moment, r run, x *extra, seq uint64) {
-	if q.buried != m.apply {
-		q.buried, q.fresh = m.apply, q.died+1
+// appendDeadLetters appends a run of dead letters, of which the first had the sequence number seq.
+func (q *Queue) appendDeadLetters(m moment, r run, x *extra, seq uint64) {
+	if q.deadLetterApply != m.apply {
+		q.deadLetterApply, q.fresh = m.apply, q.died+1
 	}
 	r.first, r.live = q.died+1, r.count
 	x.base = r.first

@@ -285,8 +285,8 @@ func TestWaitingDeadLettersAreBoundedWhereTheHeadIsDropped(t *testing.T) {
 		limit Limit
 		room  int
 	}{
-		{"a limit below the floor", Limit{true, 1}, lettersFloor},
-		{"one above", Limit{true, lettersFloor + 10}, lettersFloor + 10},
+		{"a limit below the floor", Limit{true, 1}, deadLettersFloor},
+		{"one above", Limit{true, deadLettersFloor + 10}, deadLettersFloor + 10},
 		{"none", Limit{}, 1 << 20},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -294,12 +294,12 @@ func TestWaitingDeadLettersAreBoundedWhereTheHeadIsDropped(t *testing.T) {
 			g.do(Configure{1, Settings{DeadLetters: true, MaxLength: c.limit}})
 			taken := 0
 			for range 5 {
-				a := g.publish(q1, make([]string, lettersFloor/3)...)
-				taken += lettersFloor/3 - len(a.Refused)
+				a := g.publish(q1, make([]string, deadLettersFloor/3)...)
+				taken += deadLettersFloor/3 - len(a.Refused)
 				g.do(Settle{1, Drop, []Range{{1, 1 << 30}}, 0})
 			}
-			want := 5 * (lettersFloor / 3)
-			for n := 0; n < want; n += lettersFloor / 3 { // a batch is taken whole, or not at all
+			want := 5 * (deadLettersFloor / 3)
+			for n := 0; n < want; n += deadLettersFloor / 3 { // a batch is taken whole, or not at all
 				if n >= c.room {
 					want = n
 				}
@@ -316,20 +316,20 @@ func TestWaitingDeadLettersAreBoundedWhereTheHeadIsDropped(t *testing.T) {
 func TestLettersOfOtherQueuesAreBounded(t *testing.T) {
 	for name, s := range map[string]Settings{
 		"that drops its head": {DeadLetters: true, MaxLength: Limit{true, 10}},
-		"that refuses":        {DeadLetters: true, MaxLength: Limit{true, lettersFloor}, Overflow: RejectPublish},
+		"that refuses":        {DeadLetters: true, MaxLength: Limit{true, deadLettersFloor}, Overflow: RejectPublish},
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := newGroup(t)
 			g.do(Configure{1, s})
 			for hops := range uint8(MaxHops + 1) {
-				for range 2 * lettersFloor / 1000 {
+				for range 2 * deadLettersFloor / 1000 {
 					for range 1000 {
 						g.b.Add(q1, &Message{TTL: NoTTL, Passed: hops > 0, Hops: hops})
 					}
 					g.seal()
 					g.do(Settle{1, Expire, []Range{{1, 1 << 30}}, 0})
 				}
-				if n, want := g.state.Queue(1).PendingDeadLetters(), lettersFloor*(uint64(hops)+1); n != want {
+				if n, want := g.state.Queue(1).PendingDeadLetters(), deadLettersFloor*(uint64(hops)+1); n != want {
 					t.Errorf("%d letters wait of those that were passed on %d times at most, want %d", n, hops, want)
 				}
 			}

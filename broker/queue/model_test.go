@@ -164,8 +164,8 @@ func (q *modelQueue) came() (n uint64) {
 
 // renew numbers what comes next as that of another life, where the count goes on.
 func (q *modelQueue) renew(life uint64) {
-	if life > q.next()>>lifeShift {
-		next := life<<lifeShift + q.came() + 1
+	if life > q.next()>>epochShift {
+		next := life<<epochShift + q.came() + 1
 		q.lives = append(q.lives, modelLife{next, next})
 	}
 }

@@ -180,7 +180,7 @@ func parseMessage(b []byte) (m rawMessage, ok bool) {
 		m.Hops = r.u8()
 	}
 	m.Died = m.flags&hasDied != 0
-	if m.flags&hasBlind != 0 {
+	if m.flags&hasBCC != 0 {
 		m.Blind = r.keys()
 	}
 	m.exchange = r.take(r.uvarint())

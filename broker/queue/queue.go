@@ -23,10 +23,10 @@ type Queue struct {
 	deadBytes uint64 // of their bodies together, as exact as bytes
 	died      uint64 // the number of the last dead letter, pending or not
 
-	place   int    // in State.holding, from 1; 0: it is not there
-	touched uint64 // the Apply that touched it last
-	buried  uint64 // the Apply in which messages died last
-	fresh   uint64 // the number of the first of them
+	place           int    // in State.holding, from 1; 0: it is not there
+	touched         uint64 // the Apply that touched it last
+	deadLetterApply uint64 // the Apply in which messages died last
+	fresh           uint64 // the number of the first of them
 }
 
 func newQueue(id ID) *Queue { return &Queue{id: id, next: 1} }

@@ -125,7 +125,7 @@ func (s *script) command() Command {
 		}
 		return c
 	case 17:
-		return Renew{Queue: id, Life: rapid.SampledFrom([]uint64{1, 2, 3, maxLife}).Draw(s.t, "life")}
+		return Renew{Queue: id, Life: rapid.SampledFrom([]uint64{1, 2, 3, maxEpoch}).Draw(s.t, "life")}
 	case 16:
 		return Level{Level: rapid.Uint64Range(level.First, level.Known).Draw(s.t, "level")}
 	case 15:

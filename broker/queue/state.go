@@ -23,7 +23,7 @@ type State struct {
 	holding  holding
 	trial    trial
 
-	frozen *Frozen // the snapshot that is being encoded; nil: none
+	snapshot *Frozen // the snapshot that is being encoded; nil: none
 
 	applies uint64 // calls of Apply, to list a queue once in touched; no part of the state
 	touched []ID
@@ -119,7 +119,7 @@ func (s *State) apply(m moment, c Command) Answer {
 	case Level:
 		return s.raise(c)
 	case Renew:
-		return s.renew(c)
+		return s.enterEpoch(c)
 	case Mark:
 		return s.on(c.Queue, func(q *Queue) uint64 { q.markTo(m, c); return 0 })
 	default:
@@ -133,7 +133,7 @@ func (s *State) on(id ID, command func(*Queue) uint64) Answer {
 	if q == nil {
 		return Answer{Status: NoQueue}
 	}
-	s.frozen.keep(q)
+	s.snapshot.keep(q)
 	s.totals.remove(q)
 	count := command(q)
 	if s.queues[id] == q { // it may have been forgotten
@@ -224,7 +224,7 @@ func (s *State) configure(c Configure) Answer {
 // made finds a queue that is to be changed, or makes it.
 func (s *State) made(id ID) (q *Queue, isNew bool) {
 	if q = s.queues[id]; q != nil {
-		s.frozen.keep(q)
+		s.snapshot.keep(q)
 		return q, false
 	}
 	q = newQueue(id)

@@ -13,7 +13,7 @@ import (
 // package policy says what they mean.
 type policies struct {
 	user, operator rules
-	inForce        map[queue.ID]inForce // queues that no policy is for are not in it
+	effective      map[queue.ID]effectivePolicies // queues that no policy is for are not in it
 }
 
 // rules are the policies, or the operator policies.
@@ -22,8 +22,8 @@ type rules struct {
 	set    policy.Set
 }
 
-// inForce are the policies of one queue.
-type inForce struct{ user, operator *policy.Policy }
+// effectivePolicies are the policies of one queue.
+type effectivePolicies struct{ user, operator *policy.Policy }
 
 func (p *policies) rules(operator bool) *rules {
 	if operator {
@@ -62,15 +62,15 @@ func (r *rules) sorted() []*policy.Policy {
 
 // enter finds the policies of a queue.
 func (p *policies) enter(q *Queue) {
-	f := inForce{p.user.set.Match(q.kind(), q.Name), p.operator.set.Match(q.kind(), q.Name)}
-	if f == (inForce{}) {
+	f := effectivePolicies{p.user.set.Match(q.kind(), q.Name), p.operator.set.Match(q.kind(), q.Name)}
+	if f == (effectivePolicies{}) {
 		p.leave(q)
 		return
 	}
-	if p.inForce == nil {
-		p.inForce = make(map[queue.ID]inForce)
+	if p.effective == nil {
+		p.effective = make(map[queue.ID]effectivePolicies)
 	}
-	p.inForce[q.ID] = f
+	p.effective[q.ID] = f
 }
 
 // say tells whether any of the policies has a key.
@@ -85,7 +85,7 @@ func (p *policies) say(key string) bool {
 	return false
 }
 
-func (p *policies) leave(q *Queue) { delete(p.inForce, q.ID) }
+func (p *policies) leave(q *Queue) { delete(p.effective, q.ID) }
 
 func (p *policies) ofExchange(x *Exchange) (user, operator *policy.Policy) {
 	return p.user.set.Match(policy.Exchange, x.Name), p.operator.set.Match(policy.Exchange, x.Name)
@@ -193,7 +193,7 @@ func (t *Topology) Settings(q *Queue) queue.Settings {
 // QueuePolicies are the policy and the operator policy that are in force for a queue, nil where there is none.
 func (t *Topology) QueuePolicies(q *Queue) (user, operator *policy.Policy) {
 	if v := t.vhosts[q.VHost]; v != nil {
-		f := v.policies.inForce[q.ID]
+		f := v.policies.effective[q.ID]
 		return f.user, f.operator
 	}
 	return nil, nil
@@ -206,7 +206,7 @@ func (t *Topology) GroupSizes() map[uint64]int {
 		if !v.policies.say(policy.TargetGroupSize) {
 			continue
 		}
-		for id, f := range v.policies.inForce {
+		for id, f := range v.policies.effective {
 			q := t.byID[id]
 			if size := policy.TargetSize(f.user, f.operator); q.Group != 0 && !q.Stream() && size > sizes[q.Group] {
 				sizes[q.Group] = size

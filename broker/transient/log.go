@@ -62,9 +62,9 @@ type Log struct {
 	settled uint64    // messages since the last sweep
 	rested  time.Time // when the next sweep is worth while however little was settled
 
-	proposing sync.Mutex // keeps answers in the order of the proposals; guards what is below
-	waiting   []proposal // publishes that find no room, in order: each edge has few under way
-	looking   bool       // somebody will look again whether they do
+	proposing        sync.Mutex // keeps answers in the order of the proposals; guards what is below
+	waiting          []proposal // publishes that find no room, in order: each edge has few under way
+	recheckScheduled bool       // somebody will look again whether they do
 }
 
 // proposal is a batch that waits for room.
@@ -107,7 +107,7 @@ func (l *Log) Propose(batch []byte, done func([]queue.Answer, error)) {
 		hops := p.hops()
 		if hops == 0 {
 			l.waiting = append(l.waiting, p)
-			l.lookAgain()
+			l.scheduleRecheck()
 			return
 		}
 		if !l.fits(hops, len(batch)) {
@@ -125,23 +125,23 @@ func (l *Log) admit() {
 		l.waiting = slices.Delete(l.waiting, 0, 1)
 		l.run(next)
 	}
-	l.lookAgain()
+	l.scheduleRecheck()
 }
 
-// lookAgain sees that what waits finds the room that was not worth a sweep yet. The
+// scheduleRecheck sees that what waits finds the room that was not worth a sweep yet. The
 // caller holds proposing.
-func (l *Log) lookAgain() {
+func (l *Log) scheduleRecheck() {
 	l.mu.Lock()
 	settled, rested := l.settled, l.rested
 	l.mu.Unlock()
-	if l.looking || len(l.waiting) == 0 || settled == 0 {
+	if l.recheckScheduled || len(l.waiting) == 0 || settled == 0 {
 		return
 	}
-	l.looking = true
+	l.recheckScheduled = true
 	time.AfterFunc(time.Until(rested), func() {
 		l.proposing.Lock()
 		defer l.proposing.Unlock()
-		l.looking = false
+		l.recheckScheduled = false
 		l.admit()
 	})
 }

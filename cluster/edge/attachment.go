@@ -25,19 +25,19 @@ type attachment struct {
 
 	events sync.Mutex
 
-	mu        sync.Mutex
-	over      bool // its home is gone: nobody subscribes any more
-	subs      map[uint64]*subscription
-	work      []*subscription // with something to tell the leader
-	urgent    bool            // something waits that should not wait for a Settled
-	number    uint64          // of the last settlement
-	unsettled []leader.Settle // told or to be told, not committed, by number
-	rests     bool            // acknowledgements gather, see settleRest
-	link      *consumeLink
-	parting   map[uint64]struct{} // released consumers whose end link's engine has not answered
-	term      uint64              // the highest that a leader has shown
-	releasing int                 // subscriptions in that state
-	progress  chan struct{}       // see progressing
+	mu             sync.Mutex
+	over           bool // its home is gone: nobody subscribes any more
+	subs           map[uint64]*subscription
+	work           []*subscription // with something to tell the leader
+	urgent         bool            // something waits that should not wait for a Settled
+	number         uint64          // of the last settlement
+	unsettled      []leader.Settle // told or to be told, not committed, by number
+	rests          bool            // acknowledgements gather, see settleRest
+	link           *consumeLink
+	pendingCancels map[uint64]struct{} // released consumers whose end link's engine has not answered
+	term           uint64              // the highest that a leader has shown
+	releasing      int                 // subscriptions in that state
+	progress       chan struct{}       // see progressing
 }
 
 // consumeLink is one way to an engine.
@@ -61,11 +61,11 @@ func (l *consumeLink) fail() { l.once.Do(func() { close(l.broken) }) }
 func newAttachment(e *Edge, t Target) *attachment {
 	return &attachment{
 		e: e, target: t, wake: make(chan struct{}, 1),
-		subs: make(map[uint64]*subscription), parting: make(map[uint64]struct{}),
+		subs: make(map[uint64]*subscription), pendingCancels: make(map[uint64]struct{}),
 	}
 }
 
-func (a *attachment) poke() {
+func (a *attachment) signal() {
 	select {
 	case a.wake <- struct{}{}:
 	default:
@@ -136,7 +136,7 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 		a.events.Lock()
 		a.mu.Lock()
 		a.link = nil
-		clear(a.parting)
+		clear(a.pendingCancels)
 		a.progressed()
 		a.mu.Unlock()
 		a.events.Unlock()
@@ -187,27 +187,27 @@ func (a *attachment) resumption() []leader.Request {
 	var requests, after []leader.Request
 	for _, id := range slices.Sorted(maps.Keys(a.subs)) {
 		s := a.subs[id]
-		s.answers[leader.Unseen] = nil
-		for kind, spans := range s.answers {
+		s.outcomes[leader.Unseen] = nil
+		for kind, spans := range s.outcomes {
 			if len(spans) > 0 {
-				s.tell(leader.Answer(kind))
+				s.newSettle(leader.Answer(kind))
 			}
 		}
-		s.told() // credit is in the request, and so is Cancelled
+		s.clearPendingCredit() // credit is in the request, and so is Cancelled
 		s.cancel = false
 		consumer := s.withCredit()
 		switch {
-		case s.state == asking:
-			after = append(after, s.ask())
+		case s.state == subscribing:
+			after = append(after, s.startRequest())
 			continue
 		case s.state == getting: // what an earlier Get took and nobody saw goes back first
-			after = append(after, s.ask())
+			after = append(after, s.startRequest())
 		case s.state == cancelling:
 			after = append(after, leader.Cancel{Sub: id})
 		}
 		requests = append(requests, leader.Resume{
-			Sub: id, Queue: s.queue, Consumer: consumer, Cancelled: s.state != standing, Held: a.heldBy(s),
-			Get: s.sink == nil, Active: s.active && s.state == standing})
+			Sub: id, Queue: s.queue, Consumer: consumer, Cancelled: s.state != consuming, Held: a.unackedBy(s),
+			Get: s.sink == nil, Active: s.active && s.state == consuming})
 		a.queue(s, true) // it may be due for its release
 	}
 	for _, settle := range a.unsettled {
@@ -216,11 +216,11 @@ func (a *attachment) resumption() []leader.Request {
 	return append(append(requests, leader.Resumed{}), after...)
 }
 
-// heldBy lists what the leader must not give to anybody else: what s holds,
+// unackedBy lists what the leader must not give to anybody else: what s holds,
 // and what it has answered without a commit so far. The caller holds mu.
-func (a *attachment) heldBy(s *subscription) (spans []leader.Span) {
-	for _, seq := range slices.Sorted(maps.Keys(s.held)) {
-		spans = appendSpan(spans, seq, s.held[seq])
+func (a *attachment) unackedBy(s *subscription) (spans []leader.Span) {
+	for _, seq := range slices.Sorted(maps.Keys(s.unacked)) {
+		spans = appendSpan(spans, seq, s.unacked[seq])
 	}
 	for _, u := range a.unsettled {
 		if u.Sub == s.id {
@@ -275,7 +275,7 @@ func (a *attachment) event(link *consumeLink, ev leader.Event) {
 			sink, list = s.delivered(ev.List, link.lease)
 		}
 	case leader.Subscribed:
-		if s := a.subs[ev.Sub]; s != nil && s.state == asking {
+		if s := a.subs[ev.Sub]; s != nil && s.state == subscribing {
 			s.subscribed(ev)
 		}
 	case leader.Got:
@@ -286,7 +286,7 @@ func (a *attachment) event(link *consumeLink, ev leader.Event) {
 		if s := a.subs[ev.Sub]; s != nil {
 			sink, gone = s.cancelled(ev.Err)
 		}
-		a.parted(ev.Sub)
+		a.cancelConfirmed(ev.Sub)
 	case leader.Active:
 		if s := a.subs[ev.Sub]; s != nil {
 			s.active = ev.Active
@@ -305,10 +305,10 @@ func (a *attachment) event(link *consumeLink, ev leader.Event) {
 	}
 }
 
-// parted wakes who waits for the end of a consumer. The caller holds mu.
-func (a *attachment) parted(sub uint64) {
-	if _, waits := a.parting[sub]; waits {
-		delete(a.parting, sub)
+// cancelConfirmed wakes who waits for the end of a consumer. The caller holds mu.
+func (a *attachment) cancelConfirmed(sub uint64) {
+	if _, waits := a.pendingCancels[sub]; waits {
+		delete(a.pendingCancels, sub)
 		a.progressed()
 	}
 }
@@ -326,7 +326,7 @@ func (a *attachment) settled(number uint64) {
 		time.AfterFunc(settleRest, a.rested)
 	}
 	if len(a.work) > 0 && !a.rests {
-		a.poke()
+		a.signal()
 	}
 	if a.releasing == 0 {
 		return
@@ -343,7 +343,7 @@ func (a *attachment) rested() {
 	defer a.mu.Unlock()
 	a.rests = false
 	if len(a.work) > 0 {
-		a.poke()
+		a.signal()
 	}
 }
 
@@ -355,7 +355,7 @@ func (a *attachment) queue(s *subscription, urgent bool) {
 	}
 	a.urgent = a.urgent || urgent
 	if a.urgent || len(a.unsettled) == 0 && !a.rests {
-		a.poke()
+		a.signal()
 	}
 }
 

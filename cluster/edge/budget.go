@@ -13,19 +13,19 @@ import (
 // however large. Who waits is let in by turns: a large message would else wait
 // for ever behind small ones that fit.
 type budget struct {
-	mu    sync.Mutex
-	used  int
-	limit int
-	line  []*turn
+	mu      sync.Mutex
+	used    int
+	limit   int
+	waiters []*waiter
 }
 
-// turn is one that waits.
-type turn struct {
-	n       int
-	since   time.Time
-	mayFail bool
-	over    chan struct{} // closed when its bytes are taken, or it is sent away
-	away    bool          // before over is closed
+// waiter is one that waits.
+type waiter struct {
+	n        int
+	since    time.Time
+	mayFail  bool
+	over     chan struct{} // closed when its bytes are taken, or it is sent away
+	timedOut bool          // before over is closed
 }
 
 // fits tells whether n bytes are let in now. The caller holds mu.
@@ -33,7 +33,7 @@ func (b *budget) fits(n int) bool { return b.used == 0 || b.used+n <= b.limit }
 
 // take takes n bytes if that can be at once. The caller holds mu.
 func (b *budget) take(n int) bool {
-	if len(b.line) > 0 || !b.fits(n) {
+	if len(b.waiters) > 0 || !b.fits(n) {
 		return false
 	}
 	b.used += n
@@ -47,15 +47,15 @@ func (b *budget) acquire(ctx context.Context, n int, mayFail bool) error {
 		b.mu.Unlock()
 		return nil
 	}
-	t := &turn{n: n, since: time.Now(), mayFail: mayFail, over: make(chan struct{})}
-	b.line = append(b.line, t)
+	t := &waiter{n: n, since: time.Now(), mayFail: mayFail, over: make(chan struct{})}
+	b.waiters = append(b.waiters, t)
 	b.mu.Unlock()
 	wait := confirm.WaitOf(ctx)
 	wait.Begin(&t.since)
 	defer wait.End()
 	select {
 	case <-t.over:
-		if t.away {
+		if t.timedOut {
 			return ErrUnanswered
 		}
 		return nil
@@ -63,25 +63,25 @@ func (b *budget) acquire(ctx context.Context, n int, mayFail bool) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if i := slices.Index(b.line, t); i >= 0 {
-		b.line = slices.Delete(b.line, i, i+1)
-	} else if !t.away { // let in at the same moment
+	if i := slices.Index(b.waiters, t); i >= 0 {
+		b.waiters = slices.Delete(b.waiters, i, i+1)
+	} else if !t.timedOut { // let in at the same moment
 		b.used -= n
 	}
 	b.admit()
 	return ctx.Err()
 }
 
-// sendAway has those fail who may, and have waited since before that time.
-func (b *budget) sendAway(before time.Time) {
+// failWaiters has those fail who may, and have waited since before that time.
+func (b *budget) failWaiters(before time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.line = slices.DeleteFunc(b.line, func(t *turn) bool {
+	b.waiters = slices.DeleteFunc(b.waiters, func(t *waiter) bool {
 		if t.mayFail && !t.since.After(before) {
-			t.away = true
+			t.timedOut = true
 			close(t.over)
 		}
-		return t.away
+		return t.timedOut
 	})
 	b.admit()
 }
@@ -103,10 +103,10 @@ func (b *budget) taken() int {
 // admit lets in whose turn it is. The caller holds mu.
 func (b *budget) admit() {
 	n := 0
-	for n < len(b.line) && b.fits(b.line[n].n) {
-		b.used += b.line[n].n
-		close(b.line[n].over)
+	for n < len(b.waiters) && b.fits(b.waiters[n].n) {
+		b.used += b.waiters[n].n
+		close(b.waiters[n].over)
 		n++
 	}
-	b.line = slices.Delete(b.line, 0, n)
+	b.waiters = slices.Delete(b.waiters, 0, n)
 }

@@ -84,7 +84,7 @@ func (c Config) withDefaults() Config {
 type Edge struct {
 	cfg    Config
 	logger *slog.Logger
-	ways   ways
+	stats  publishStats
 
 	mu          sync.RWMutex
 	targets     map[queue.ID]Target
@@ -94,10 +94,10 @@ type Edge struct {
 	ctx         context.Context // of Run; nil before
 	running     sync.WaitGroup
 
-	ended bool
-	subs  uint64 // last subscription number given
-	over  uint64 // sessions that have ended with their homes
-	dying dying
+	ended     bool
+	subs      uint64 // last subscription number given
+	over      uint64 // sessions that have ended with their homes
+	deletions pendingDeletions
 }
 
 // New makes an edge.
@@ -155,9 +155,9 @@ func (e *Edge) follow(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
-		e.attendDying()
+		e.checkDeletions()
 		e.endGone()
-		e.endUnanswered()
+		e.expirePublishes()
 		e.mu.RLock()
 		for t, s := range e.sessions {
 			if id, hosted := e.cfg.Local.Leader(t.Group); t.Group != 0 && hosted && id != "" {
@@ -180,7 +180,7 @@ func (e *Edge) Forget(id queue.ID) {
 	delete(e.targets, id)
 	e.forgets++
 	e.mu.Unlock()
-	e.dying.gone(id)
+	e.deletions.gone(id)
 }
 
 // ForgetAll is for definitions that come anew: nobody says which queues are gone.
@@ -271,7 +271,7 @@ func (e *Edge) leaderOf(ctx context.Context, t Target) (string, error) {
 		}
 		return id, nil
 	}
-	return e.askReplicas(ctx, t.Group)
+	return e.queryLeader(ctx, t.Group)
 }
 
 // pause waits a moment before another try; false when ctx has ended.

@@ -76,7 +76,7 @@ func TestNothingIsLeftOfTheWayToAHomeThatIsGone(t *testing.T) {
 		publishTo(t, s, o, 1)
 		time.Sleep(time.Second)
 		wantOutcomes(t, "to a queue that is no more", o, "ack", "ack")
-		if err := a.add(&subscription{a: a, id: 9, queue: 1, sink: h, state: asking}); !errors.Is(err, leader.ErrNoQueue) {
+		if err := a.add(&subscription{a: a, id: 9, queue: 1, sink: h, state: subscribing}); !errors.Is(err, leader.ErrNoQueue) {
 			t.Errorf("a consumer of a queue that is no more: %v", err)
 		}
 

@@ -28,9 +28,9 @@ func (s *session) connectLocal() (*publishLink, error) {
 	if !ok {
 		return nil, leader.ErrNotLeading
 	}
-	link := &publishLink{node: s.e.cfg.Self.Node, way: s.e.ways.by(s.e.cfg.Self.Node), broken: make(chan struct{}), close: func() {}}
+	link := &publishLink{node: s.e.cfg.Self.Node, stats: s.e.stats.forNode(s.e.cfg.Self.Node), broken: make(chan struct{}), close: func() {}}
 	link.send = func(f *flight) error {
-		engine.Publish(f.batch, func(a queue.Answer, err error) { s.answered(link, a, f.seq, err) })
+		engine.Publish(f.batch, func(a queue.Answer, err error) { s.handleResponse(link, a, f.seq, err) })
 		return nil
 	}
 	return link, nil
@@ -48,7 +48,7 @@ func (s *session) connectRemote(ctx context.Context, node string) (*publishLink,
 		cancel()
 		return nil, fmt.Errorf("publish stream to %s: %w", node, err)
 	}
-	link := &publishLink{node: node, way: s.e.ways.by(node), broken: make(chan struct{}), close: cancel}
+	link := &publishLink{node: node, stats: s.e.stats.forNode(node), broken: make(chan struct{}), close: cancel}
 	group := s.target.Group
 	link.send = func(f *flight) error {
 		return stream.Send(&pb.PublishRequest{Group: group, Batch: f.batch, Seq: f.seq})
@@ -64,23 +64,23 @@ func (s *session) connectRemote(ctx context.Context, node string) (*publishLink,
 			for _, id := range r.Sealed {
 				a.Sealed = append(a.Sealed, queue.ID(id))
 			}
-			s.answered(link, a, r.Seq, nil)
+			s.handleResponse(link, a, r.Seq, nil)
 		}
 	})
 	return link, nil
 }
 
-// askTimeout bounds the question to one replica.
-const askTimeout = 400 * time.Millisecond
+// leaderQueryTimeout bounds the question to one replica.
+const leaderQueryTimeout = 400 * time.Millisecond
 
-// askReplicas asks a group's replicas who leads it, where this node has none.
-func (e *Edge) askReplicas(ctx context.Context, group uint64) (string, error) {
+// queryLeader asks a group's replicas who leads it, where this node has none.
+func (e *Edge) queryLeader(ctx context.Context, group uint64) (string, error) {
 	for _, id := range e.cfg.Replicas(group) {
 		conn, err := e.cfg.Conns.Conn(id)
 		if err != nil {
 			continue
 		}
-		asking, cancel := context.WithTimeout(ctx, askTimeout) // a hung one must not keep the others from being asked
+		asking, cancel := context.WithTimeout(ctx, leaderQueryTimeout) // a hung one must not keep the others from being asked
 		r, err := pb.NewEdgeClient(conn).Leader(asking, &pb.LeaderRequest{Group: group})
 		cancel()
 		if err == nil && r.Leader != "" {

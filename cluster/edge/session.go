@@ -44,18 +44,18 @@ type session struct {
 	wake   chan struct{}
 	stop   context.CancelFunc // ends run; under e.mu until it runs
 
-	mu       sync.Mutex
-	over     bool // its home is gone: nothing is sent any more
-	builder  queue.Builder
-	receipts []confirm.Receipt // of the builder's messages, by arrival
-	bytes    int               // of the builder's messages, taken from the budget
-	begun    time.Time         // when the first of them came
-	sealed   []*flight         // closed, not sent yet
-	flights  []*flight         // sent, not answered, in order
-	seq      uint64            // of the last closed batch
-	link     *publishLink
-	alone    time.Time // when a link broke first since the last answer; zero: none has
-	silent   bool      // messages have failed since then
+	mu             sync.Mutex
+	over           bool // its home is gone: nothing is sent any more
+	builder        queue.Builder
+	receipts       []confirm.Receipt // of the builder's messages, by arrival
+	bytes          int               // of the builder's messages, taken from the budget
+	begun          time.Time         // when the first of them came
+	sealed         []*flight         // closed, not sent yet
+	flights        []*flight         // sent, not answered, in order
+	seq            uint64            // of the last closed batch
+	link           *publishLink
+	disconnectedAt time.Time // when a link broke first since the last answer; zero: none has
+	silent         bool      // messages have failed since then
 }
 
 func newSession(e *Edge, t Target) *session {
@@ -76,7 +76,7 @@ func newSession(e *Edge, t Target) *session {
 // publishLink is one way to a leader: a stream, or the engine itself.
 type publishLink struct {
 	node   string
-	way    *way                // counts what is answered over it
+	stats  *nodeStats          // counts what is answered over it
 	send   func(*flight) error // in order; answers come to session.answered
 	close  func()
 	broken chan struct{} // closed when it is of no more use
@@ -118,12 +118,12 @@ func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r co
 	send := s.ready()
 	s.mu.Unlock()
 	if send {
-		s.poke()
+		s.signal()
 	}
 	return nil
 }
 
-func (s *session) poke() {
+func (s *session) signal() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
@@ -213,7 +213,7 @@ func (s *session) waitForWork(ctx context.Context) bool {
 		s.mu.Lock()
 		work := s.busy()
 		if !work {
-			s.link, s.alone = idleLink, time.Time{} // so that add pokes
+			s.link, s.disconnectedAt = idleLink, time.Time{} // so that add pokes
 		}
 		s.mu.Unlock()
 		if work {
@@ -255,8 +255,8 @@ func (s *session) use(ctx context.Context, link *publishLink) bool {
 	defer func() {
 		s.mu.Lock()
 		s.link = nil
-		if s.alone.IsZero() || time.Since(began) >= s.e.cfg.PublishTimeout {
-			s.alone = time.Now() // who was there that long may have waited for room
+		if s.disconnectedAt.IsZero() || time.Since(began) >= s.e.cfg.PublishTimeout {
+			s.disconnectedAt = time.Now() // who was there that long may have waited for room
 		}
 		s.mu.Unlock()
 	}()
@@ -286,14 +286,14 @@ func (s *session) use(ctx context.Context, link *publishLink) bool {
 	}
 }
 
-// answered takes the answer to a batch sent over link.
-func (s *session) answered(link *publishLink, a queue.Answer, seq uint64, err error) {
+// handleResponse takes the answer to a batch sent over link.
+func (s *session) handleResponse(link *publishLink, a queue.Answer, seq uint64, err error) {
 	switch {
 	case err != nil:
 		link.fail()
 		return
 	case a.Status == queue.Gap:
-		s.beginAgain(link, seq)
+		s.restartAfterRecovery(link, seq)
 		link.fail() // an earlier batch did not arrive: all goes again, from the first unanswered one
 		return
 	case a.Status == queue.Stale:
@@ -308,25 +308,25 @@ func (s *session) answered(link *publishLink, a queue.Answer, seq uint64, err er
 	}
 	f := s.flights[0]
 	s.flights = slices.Delete(s.flights, 0, 1)
-	s.alone, s.silent = time.Time{}, false
+	s.disconnectedAt, s.silent = time.Time{}, false
 	send := s.ready()
 	s.mu.Unlock()
 	if send {
-		s.poke()
+		s.signal()
 	}
-	link.way.answered(f)
+	link.stats.record(f)
 	s.budget.release(f.bytes)
 	refused := f.refused(a.Refused)
 	if len(a.Sealed) > 0 {
-		s.e.await(f, a.Sealed, refused)
+		s.e.awaitDeletion(f, a.Sealed, refused)
 	}
 	complete(f.receipts, refused, nil)
 }
 
-// beginAgain goes on as another session where the leader lacks batches that were answered. Its group has
+// restartAfterRecovery goes on as another session where the leader lacks batches that were answered. Its group has
 // lost them, and goes on without them since an operator said so: it would wait for them for ever. What is
 // not answered cannot have been applied there, for it comes behind them.
-func (s *session) beginAgain(link *publishLink, seq uint64) {
+func (s *session) restartAfterRecovery(link *publishLink, seq uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.target.Group == 0 || s.link != link || len(s.flights) == 0 || s.flights[0].seq != seq {

@@ -17,7 +17,7 @@ func (h *Subscription) Settled(ctx context.Context) error {
 			s.a.mu.Unlock()
 			return nil
 		}
-		if s.untold() {
+		if s.hasUnsentOutcomes() {
 			s.a.queue(s, true)
 		}
 		progress := s.a.progressing()
@@ -33,12 +33,12 @@ func (h *Subscription) Settled(ctx context.Context) error {
 // settled tells whether nothing that s has answered is still to be committed. The
 // caller holds a.mu.
 func (s *subscription) settled() bool {
-	return s.state == released || !s.untold() && s.committed()
+	return s.state == released || !s.hasUnsentOutcomes() && s.committed()
 }
 
-// untold tells whether s has answers that the leader was not told yet. The caller holds a.mu.
-func (s *subscription) untold() bool {
-	for answer, spans := range s.answers {
+// hasUnsentOutcomes tells whether s has answers that the leader was not told yet. The caller holds a.mu.
+func (s *subscription) hasUnsentOutcomes() bool {
+	for answer, spans := range s.outcomes {
 		if len(spans) > 0 && leader.Answer(answer) != leader.Unseen {
 			return true
 		}

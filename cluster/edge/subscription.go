@@ -27,18 +27,18 @@ type subscription struct {
 	sink     Deliveries
 
 	// guarded by a.mu
-	state    subState
-	messages int               // credit left
-	bytes    int64             // credit left
-	held     map[uint64]uint32 // by message: leader.Delivery.Returned
-	next     uint64            // of a stream: the message that comes next, 0 while nobody knows
-	active   bool              // gets messages: false while another is the single active consumer
-	queued   bool
-	asked    bool                             // Subscribe or Get was sent over the present link
-	answers  [leader.Unseen + 1][]leader.Span // not told yet
-	credit   leader.Credit                    // not told yet
-	cancel   bool                             // not told yet
-	last     uint64                           // number of its last settlement
+	state     subState
+	messages  int               // credit left
+	bytes     int64             // credit left
+	unacked   map[uint64]uint32 // by message: leader.Delivery.Returned
+	next      uint64            // of a stream: the message that comes next, 0 while nobody knows
+	active    bool              // gets messages: false while another is the single active consumer
+	queued    bool
+	requested bool                             // Subscribe or Get was sent over the present link
+	outcomes  [leader.Unseen + 1][]leader.Span // not told yet
+	credit    leader.Credit                    // not told yet
+	cancel    bool                             // not told yet
+	last      uint64                           // number of its last settlement
 
 	outcome chan error      // of Subscribe
 	ended   chan struct{}   // closed when Cancel is done
@@ -48,18 +48,18 @@ type subscription struct {
 type subState uint8
 
 const (
-	asking     subState = iota + 1 // Subscribe is not answered
-	getting                        // Get is not answered
-	standing                       // deliveries come
-	cancelling                     // Cancel is not answered
-	holding                        // no deliveries come; what is held can be answered
-	releasing                      // everything is answered; gone when that is committed
-	released                       // over
+	subscribing subState = iota + 1 // Subscribe is not answered
+	getting                         // Get is not answered
+	consuming                       // deliveries come
+	cancelling                      // Cancel is not answered
+	holding                         // no deliveries come; what is held can be answered
+	releasing                       // everything is answered; gone when that is committed
+	released                        // over
 )
 
 // Subscribe starts deliveries of a queue to sink.
 func (e *Edge) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink Deliveries) (*Subscription, error) {
-	s, err := e.begin(id, c, sink, asking)
+	s, err := e.begin(id, c, sink, subscribing)
 	if err != nil {
 		return nil, err
 	}
@@ -110,12 +110,12 @@ func (e *Edge) begin(id queue.ID, c leader.Consumer, sink Deliveries, state subS
 	e.subs++
 	n := e.subs
 	e.mu.Unlock()
-	if state == asking {
+	if state == subscribing {
 		c.Since = time.Now()
 	}
 	s := &subscription{
 		a: a, id: n, queue: id, consumer: c, sink: sink, state: state,
-		messages: c.Messages, bytes: c.Bytes, held: make(map[uint64]uint32),
+		messages: c.Messages, bytes: c.Bytes, unacked: make(map[uint64]uint32),
 		outcome: make(chan error, 1), ended: make(chan struct{}), got: make(chan leader.Got, 1),
 	}
 	return s, a.add(s)
@@ -136,7 +136,7 @@ func (h *Subscription) Settle(kind leader.Answer, ranges []queue.Range) {
 	}
 	s.a.mu.Lock()
 	defer s.a.mu.Unlock()
-	s.answer(kind, ranges)
+	s.recordOutcomes(kind, ranges)
 }
 
 // Credit lets the leader send that much more, or less where it is negative.
@@ -144,7 +144,7 @@ func (h *Subscription) Credit(messages int, bytes int64) {
 	s := h.s
 	s.a.mu.Lock()
 	defer s.a.mu.Unlock()
-	if s.state != standing && s.state != asking {
+	if s.state != consuming && s.state != subscribing {
 		return
 	}
 	low := messages < 0 || bytes < 0 || s.consumer.Messages >= 0 && s.messages*2 <= s.consumer.Messages || s.bytes*2 <= s.consumer.Bytes
@@ -160,7 +160,7 @@ func (h *Subscription) Credit(messages int, bytes int64) {
 func (h *Subscription) Cancel(ctx context.Context) error {
 	s := h.s
 	s.a.mu.Lock()
-	if s.state != standing {
+	if s.state != consuming {
 		s.a.mu.Unlock()
 		return nil
 	}
@@ -188,7 +188,7 @@ func (h *Subscription) Active() bool {
 	s := h.s
 	s.a.mu.Lock()
 	defer s.a.mu.Unlock()
-	return s.active && s.state == standing
+	return s.active && s.state == consuming
 }
 
 // Release ends the subscription: what it holds goes back, as failed or for no fault of its consumer's.
@@ -206,7 +206,7 @@ func (h *Subscription) Released(ctx context.Context) error {
 	a := h.s.a
 	for {
 		a.mu.Lock()
-		if _, waits := a.parting[h.s.id]; !waits {
+		if _, waits := a.pendingCancels[h.s.id]; !waits {
 			a.mu.Unlock()
 			return nil
 		}
@@ -225,44 +225,44 @@ func (s *subscription) release(held leader.Answer) {
 	if s.state >= releasing {
 		return
 	}
-	if s.state == standing || s.state == asking {
+	if s.state == consuming || s.state == subscribing {
 		s.cancel = true
 	}
-	if s.state == standing && s.a.link != nil {
-		s.a.parting[s.id] = struct{}{}
+	if s.state == consuming && s.a.link != nil {
+		s.a.pendingCancels[s.id] = struct{}{}
 	}
-	for _, seq := range slices.Sorted(maps.Keys(s.held)) {
-		s.answerOne(held, seq)
+	for _, seq := range slices.Sorted(maps.Keys(s.unacked)) {
+		s.recordOutcome(held, seq)
 	}
 	s.state = releasing
 	s.a.releasing++
 	s.a.queue(s, true)
 }
 
-// answer notes what became of deliveries. The caller holds a.mu.
-func (s *subscription) answer(kind leader.Answer, ranges []queue.Range) {
+// recordOutcomes notes what became of deliveries. The caller holds a.mu.
+func (s *subscription) recordOutcomes(kind leader.Answer, ranges []queue.Range) {
 	for _, r := range ranges {
 		for seq := r.First; seq <= r.Last; seq++ {
-			s.answerOne(kind, seq)
+			s.recordOutcome(kind, seq)
 		}
 	}
-	if s.state == holding && s.sink == nil && len(s.held) == 0 {
+	if s.state == holding && s.sink == nil && len(s.unacked) == 0 {
 		s.state = releasing // what basic.get took is answered
 		s.a.releasing++
 	}
 	s.a.queue(s, kind != leader.Ack && s.a.rests) // what goes back is for others
 }
 
-// answerOne notes what became of a message, if s holds it. The caller holds a.mu.
-func (s *subscription) answerOne(kind leader.Answer, seq uint64) {
-	if returned, ok := s.held[seq]; ok {
-		delete(s.held, seq)
-		s.answers[kind] = appendSpan(s.answers[kind], seq, returned)
+// recordOutcome notes what became of a message, if s holds it. The caller holds a.mu.
+func (s *subscription) recordOutcome(kind leader.Answer, seq uint64) {
+	if returned, ok := s.unacked[seq]; ok {
+		delete(s.unacked, seq)
+		s.outcomes[kind] = appendSpan(s.outcomes[kind], seq, returned)
 	}
 }
 
-// told clears what a Resume or Subscribe says. The caller holds a.mu.
-func (s *subscription) told() { s.credit = leader.Credit{} }
+// clearPendingCredit clears what a Resume or Subscribe says. The caller holds a.mu.
+func (s *subscription) clearPendingCredit() { s.credit = leader.Credit{} }
 
 // flush adds what s has to tell to requests. The caller holds a.mu.
 func (s *subscription) flush(requests []leader.Request) []leader.Request {
@@ -270,25 +270,25 @@ func (s *subscription) flush(requests []leader.Request) []leader.Request {
 	switch s.state {
 	case released:
 		return requests
-	case asking, getting:
-		if !s.asked {
-			requests = append(requests, s.ask())
+	case subscribing, getting:
+		if !s.requested {
+			requests = append(requests, s.startRequest())
 		}
 	}
-	for kind, spans := range s.answers {
+	for kind, spans := range s.outcomes {
 		if len(spans) == 0 {
 			continue
 		}
 		if leader.Answer(kind) == leader.Unseen { // which are ready again at once, and not for s
 			requests = s.flushCancel(requests)
 		}
-		requests = append(requests, s.tell(leader.Answer(kind)))
+		requests = append(requests, s.newSettle(leader.Answer(kind)))
 	}
 	requests = s.flushCancel(requests)
 	if c := s.credit; c.Messages != 0 || c.Bytes != 0 {
 		c.Sub = s.id
 		requests = append(requests, c)
-		s.told()
+		s.clearPendingCredit()
 	}
 	if s.state == releasing && s.committed() {
 		delete(s.a.subs, s.id)
@@ -299,13 +299,13 @@ func (s *subscription) flush(requests []leader.Request) []leader.Request {
 	return requests
 }
 
-// tell numbers the answers of a kind. The caller holds a.mu.
-func (s *subscription) tell(kind leader.Answer) leader.Settle {
+// newSettle numbers the answers of a kind. The caller holds a.mu.
+func (s *subscription) newSettle(kind leader.Answer) leader.Settle {
 	s.a.number++
 	s.last = s.a.number
-	settle := leader.Settle{Sub: s.id, Queue: s.queue, Number: s.last, Answer: kind, Spans: s.answers[kind]}
+	settle := leader.Settle{Sub: s.id, Queue: s.queue, Number: s.last, Answer: kind, Spans: s.outcomes[kind]}
 	s.a.unsettled = append(s.a.unsettled, settle)
-	s.answers[kind] = nil
+	s.outcomes[kind] = nil
 	return settle
 }
 
@@ -324,13 +324,13 @@ func (s *subscription) committed() bool {
 	return len(s.a.unsettled) == 0 || s.last < s.a.unsettled[0].Number
 }
 
-// ask is the request that begins s. The caller holds a.mu.
-func (s *subscription) ask() leader.Request {
-	s.asked = true
+// startRequest is the request that begins s. The caller holds a.mu.
+func (s *subscription) startRequest() leader.Request {
+	s.requested = true
 	if s.state == getting {
 		return leader.Get{Sub: s.id, Queue: s.queue, NoAck: s.consumer.NoAck}
 	}
-	s.told()
+	s.clearPendingCredit()
 	return leader.Subscribe{Sub: s.id, Queue: s.queue, Consumer: s.withCredit()}
 }
 
@@ -349,12 +349,12 @@ func (s *subscription) withCredit() leader.Consumer {
 // delivered takes deliveries in; what no longer may be delivered goes back.
 // The caller holds a.mu.
 func (s *subscription) delivered(list []leader.Delivery, lease *leader.Lease) (Deliveries, []leader.Delivery) {
-	if s.state != standing && s.state != cancelling {
+	if s.state != consuming && s.state != cancelling {
 		if s.consumer.NoAck || s.state == released || s.reads() {
 			return nil, nil
 		}
 		for _, d := range list {
-			s.answers[leader.Unseen] = appendSpan(s.answers[leader.Unseen], d.Seq, d.Returned)
+			s.outcomes[leader.Unseen] = appendSpan(s.outcomes[leader.Unseen], d.Seq, d.Returned)
 		}
 		s.a.queue(s, true)
 		return nil, nil
@@ -365,7 +365,7 @@ func (s *subscription) delivered(list []leader.Delivery, lease *leader.Lease) (D
 		if s.reads() {
 			s.next = list[i].Seq + 1
 		} else if !s.consumer.NoAck {
-			s.held[list[i].Seq] = list[i].Returned
+			s.unacked[list[i].Seq] = list[i].Returned
 			list[i].Lease = lease
 		}
 	}
@@ -378,7 +378,7 @@ func (s *subscription) subscribed(ev leader.Subscribed) {
 		s.state = released
 		delete(s.a.subs, s.id)
 	} else {
-		s.state, s.active, s.next = standing, ev.Active, ev.Next
+		s.state, s.active, s.next = consuming, ev.Active, ev.Next
 	}
 	s.outcome <- ev.Err
 }
@@ -387,7 +387,7 @@ func (s *subscription) subscribed(ev leader.Subscribed) {
 func (s *subscription) gotten(got leader.Got, lease *leader.Lease) {
 	s.state = holding
 	if got.OK && !s.consumer.NoAck {
-		s.held[got.Delivery.Seq] = got.Delivery.Returned
+		s.unacked[got.Delivery.Seq] = got.Delivery.Returned
 		got.Delivery.Lease = lease
 	}
 	s.got <- got
@@ -415,15 +415,15 @@ func (s *subscription) abandoned() Deliveries {
 		s.a.releasing--
 	}
 	s.state = released
-	clear(s.held)
+	clear(s.unacked)
 	switch state {
-	case asking:
+	case subscribing:
 		s.outcome <- leader.ErrNoQueue
 	case getting:
 		s.got <- leader.Got{Sub: s.id, Err: leader.ErrNoQueue}
 	case cancelling:
 		close(s.ended)
-	case standing:
+	case consuming:
 		return s.sink
 	}
 	return nil

@@ -134,9 +134,9 @@ func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Ac
 	if err != nil {
 		return auth.Account{}, err
 	}
-	r := &rights{b: b, user: u}
+	r := &permissions{b: b, user: u}
 	for _, tag := range b.tags {
-		if has, err := b.ask(ctx, u, tag.query, "tag", tag.name, nil); has && err == nil { // an error is in the log, and gives no tag, as in RabbitMQ
+		if has, err := b.evaluate(ctx, u, tag.query, "tag", tag.name, nil); has && err == nil { // an error is in the log, and gives no tag, as in RabbitMQ
 			r.tags = append(r.tags, tag.name)
 		}
 	}
@@ -311,8 +311,8 @@ func (b *Backend) failed(err error) error {
 	return fmt.Errorf("%w: %w", auth.ErrUnavailable, err)
 }
 
-// ask puts a query about a user. The directory is reached when the query first needs it.
-func (b *Backend) ask(ctx context.Context, u *user, query check, what, name string, about map[string]string) (bool, error) {
+// evaluate puts a query about a user. The directory is reached when the query first needs it.
+func (b *Backend) evaluate(ctx context.Context, u *user, query check, what, name string, about map[string]string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.Timeout)
 	defer cancel()
 	login := b.cfg.AskAs

@@ -32,8 +32,8 @@ type Config struct {
 }
 
 const (
-	defaultTimeout = 15 * time.Second
-	answerMax      = 64 << 10 // bytes of an answer
+	defaultTimeout   = 15 * time.Second
+	maxResponseBytes = 64 << 10 // bytes of an answer
 	// grantTime is how long an answer counts for a client that is logged in: its publishes do
 	// not each ask anew. RabbitMQ's channels remember theirs for as long as they live.
 	grantTime = 30 * time.Second
@@ -79,7 +79,7 @@ func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Ac
 	if !c.Proven {
 		q.Set("password", c.Password)
 	}
-	answer, err := b.ask(ctx, b.cfg.User, q)
+	answer, err := b.query(ctx, b.cfg.User, q)
 	if err != nil {
 		return auth.Account{}, fmt.Errorf("%s failed authenticating %s: %w", b.Name(), c.User, err)
 	}
@@ -105,14 +105,14 @@ func (b *Backend) Authorize(ctx context.Context, c auth.Credentials) (auth.Accou
 }
 
 func (b *Backend) rights(c auth.Credentials, own, tags []string) auth.Rights {
-	return auth.Remember(&rights{b: b, user: c.User, ip: c.Address(), own: own, tags: strings.Join(tags, " ")}, grantTime, false)
+	return auth.Remember(&permissions{b: b, user: c.User, ip: c.Address(), own: own, tags: strings.Join(tags, " ")}, grantTime, false)
 }
 
-// ask puts a question and returns the answer without spaces around it.
-func (b *Backend) ask(ctx context.Context, address string, question url.Values) (string, error) {
+// query puts a question and returns the answer without spaces around it.
+func (b *Backend) query(ctx context.Context, address string, params url.Values) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.Timeout)
 	defer cancel()
-	answer, err := b.exchange(ctx, address, question.Encode())
+	answer, err := b.exchange(ctx, address, params.Encode())
 	if told, is := errors.AsType[*url.Error](err); is {
 		err = told.Err // the address that it names may hold a password
 	}
@@ -148,9 +148,9 @@ func (b *Backend) exchange(ctx context.Context, address, question string) ([]byt
 	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusCreated {
 		return nil, fmt.Errorf("unexpected HTTP status %s", resp.Status)
 	}
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, answerMax+1))
-	if err == nil && len(answer) > answerMax {
-		err = fmt.Errorf("the response is larger than %d bytes", answerMax)
+	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes+1))
+	if err == nil && len(answer) > maxResponseBytes {
+		err = fmt.Errorf("the response is larger than %d bytes", maxResponseBytes)
 	}
 	return answer, err
 }

@@ -110,7 +110,7 @@ func TestB12WhatRefuses(t *testing.T) {
 		{"another word", "allowed", true},
 		{"nothing", "", true},
 		{"no page", "-", true},
-		{"too much", "allow " + strings.Repeat("a ", answerMax), true},
+		{"too much", "allow " + strings.Repeat("a ", maxResponseBytes), true},
 		{"silence", "silence", true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

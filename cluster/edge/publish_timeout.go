@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// endUnanswered lets messages fail that nobody has answered for in time: without a majority that would be for ever.
-func (e *Edge) endUnanswered() {
+// expirePublishes lets messages fail that nobody has answered for in time: without a majority that would be for ever.
+func (e *Edge) expirePublishes() {
 	if e.cfg.PublishTimeout < 0 {
 		return
 	}
@@ -21,15 +21,15 @@ func (e *Edge) endUnanswered() {
 	e.mu.RUnlock()
 	before := time.Now().Add(-e.cfg.PublishTimeout)
 	for _, s := range sessions {
-		s.giveUp(before)
+		s.failTimedOut(before)
 	}
 }
 
-// giveUp lets those messages fail that came before that time and may, where nobody has served the target since. What was
+// failTimedOut lets those messages fail that came before that time and may, where nobody has served the target since. What was
 // not sent yet is dropped: its publisher can send it again, and nothing comes twice. What was sent may have been
 // taken, and goes on. Who waits for room fails alike: what cannot fail may have taken all. A leader that is there may
 // take its time: it waits for room, too.
-func (s *session) giveUp(before time.Time) {
+func (s *session) failTimedOut(before time.Time) {
 	s.mu.Lock()
 	if !s.busy() || !s.unserved(before) {
 		s.mu.Unlock()
@@ -54,14 +54,14 @@ func (s *session) giveUp(before time.Time) {
 	if news {
 		s.e.logger.Warn("queue group has no reachable leader; nacking publishes", "group", s.target.Group, "after", s.e.cfg.PublishTimeout)
 	}
-	s.budget.sendAway(before)
+	s.budget.failWaiters(before)
 	s.budget.release(dropped)
 	complete(failed, nil, ErrUnanswered)
 }
 
 // unserved tells whether nobody has served the target since that time. The caller holds mu.
 func (s *session) unserved(before time.Time) bool {
-	return (s.link == nil || s.link == idleLink) && !s.alone.After(before)
+	return (s.link == nil || s.link == idleLink) && !s.disconnectedAt.After(before)
 }
 
 // drop takes what may fail out of what was not sent, adds it to failed, and returns its bytes, too. The caller holds mu.
@@ -78,9 +78,9 @@ func (s *session) drop(before time.Time, failed []confirm.Receipt) (_ []confirm.
 	s.sealed, s.seq = s.sealed[:first], s.seq-uint64(len(later)) // nobody has seen their numbers
 	for _, f := range later {
 		if !f.begun.After(before) && f.mayFail() {
-			var thinner int
-			failed, thinner = f.thin(failed)
-			bytes += thinner
+			var freed int
+			failed, freed = f.removeFailable(failed)
+			bytes += freed
 		}
 		if len(f.receipts) > 0 {
 			s.seq++
@@ -95,8 +95,8 @@ func (f *flight) mayFail() bool {
 	return slices.ContainsFunc(f.receipts, func(r confirm.Receipt) bool { return r.MayFail })
 }
 
-// thin takes the messages that may fail out of a batch, adds their receipts to failed, and returns their bytes, too.
-func (f *flight) thin(failed []confirm.Receipt) (_ []confirm.Receipt, bytes int) {
+// removeFailable takes the messages that may fail out of a batch, adds their receipts to failed, and returns their bytes, too.
+func (f *flight) removeFailable(failed []confirm.Receipt) (_ []confirm.Receipt, bytes int) {
 	var rest queue.Builder
 	var receipts []confirm.Receipt
 	err := rest.AddFrom(f.batch, func(ordinal uint32, m *queue.Message) bool {

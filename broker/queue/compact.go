@@ -23,19 +23,19 @@ func Thin(batch []byte, keep []uint32) []byte {
 	if bytes += 4 * count; bytes >= len(batch) {
 		return batch
 	}
-	thin := append(make([]byte, 0, bytes), batch[:publishHead]...)
+	compacted := append(make([]byte, 0, bytes), batch[:publishHead]...)
 	offsets := make([]byte, 4*count) // 0 is no message's
 	for _, ordinal := range keep {
 		if m, err := p.message(ordinal); err == nil {
-			binary.LittleEndian.PutUint32(offsets[4*int(ordinal):], uint32(len(thin)))
-			thin = append(thin, batch[p.offset(ordinal):m.end]...)
+			binary.LittleEndian.PutUint32(offsets[4*int(ordinal):], uint32(len(compacted)))
+			compacted = append(compacted, batch[p.offset(ordinal):m.end]...)
 		}
 	}
-	trailer := uint32(len(thin))
-	thin = binary.LittleEndian.AppendUint32(thin, uint32(count))
-	thin = append(thin, offsets...)
-	thin = binary.LittleEndian.AppendUint32(thin, 0) // sections
-	return binary.LittleEndian.AppendUint32(thin, trailer)
+	trailer := uint32(len(compacted))
+	compacted = binary.LittleEndian.AppendUint32(compacted, uint32(count))
+	compacted = append(compacted, offsets...)
+	compacted = binary.LittleEndian.AppendUint32(compacted, 0) // sections
+	return binary.LittleEndian.AppendUint32(compacted, trailer)
 }
 
 // Thinned lists those of some ordinals that Thin has left out of a batch.

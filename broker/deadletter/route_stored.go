@@ -14,6 +14,6 @@ func Queues(t *routing.Table, vhost, exchange string, m *queue.Message) []queue.
 		return nil
 	}
 	also := append(keysOf(p.Headers, "CC"), m.Blind...)
-	way := t.RouteDelayed(vhost, exchange, m.RoutingKey, also, &content{properties: m.Properties})
-	return way.Queues
+	routed := t.RouteDelayed(vhost, exchange, m.RoutingKey, also, &content{properties: m.Properties})
+	return routed.Queues
 }

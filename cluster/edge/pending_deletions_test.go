@@ -121,7 +121,7 @@ func TestI4WhatIsPublishedToADyingQueueIsConfirmed(t *testing.T) {
 		if got := o.of(9); got != "ack" {
 			t.Errorf("after its end: %q, want ack", got)
 		}
-		if n := e.dying.count + len(e.dying.queues); n != 0 {
+		if n := e.deletions.count + len(e.deletions.queues); n != 0 {
 			t.Errorf("%d things are kept", n)
 		}
 	})
@@ -141,9 +141,9 @@ func TestADyingQueueGoesWithoutNotice(t *testing.T) {
 func TestWhatIsPublishedToAQueueThatStaysIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, _, o := dyingRig(t)
-		time.Sleep(dyingPatience + 2*followEvery)
+		time.Sleep(deletionTimeout + 2*followEvery)
 		wantOutcomes(t, "when it stays", o, "ack", "nack", "nack", "nack")
-		if n := e.dying.count + len(e.dying.queues); n != 0 {
+		if n := e.deletions.count + len(e.deletions.queues); n != 0 {
 			t.Errorf("%d things are kept", n)
 		}
 	})

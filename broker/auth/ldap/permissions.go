@@ -6,20 +6,20 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// rights are a user's by the word of the directory, which is asked each time.
-type rights struct {
+// permissions are a user's by the word of the directory, which is asked each time.
+type permissions struct {
 	b    *Backend
 	user *user
 	tags []string
 }
 
-func (r *rights) Tags() []string { return r.tags }
+func (r *permissions) Tags() []string { return r.tags }
 
-func (r *rights) MayEnter(vhost string) (bool, error) {
+func (r *permissions) MayEnter(vhost string) (bool, error) {
 	return r.may(r.b.vhost, "vhost", vhost, map[string]string{"vhost": vhost})
 }
 
-func (r *rights) May(a auth.Access, on auth.Resource) (bool, error) {
+func (r *permissions) May(a auth.Access, on auth.Resource) (bool, error) {
 	kind := "queue"
 	if on.Exchange {
 		kind = "exchange"
@@ -27,13 +27,13 @@ func (r *rights) May(a auth.Access, on auth.Resource) (bool, error) {
 	return r.may(r.b.resource, kind, on.Name, map[string]string{"vhost": on.VHost, "resource": kind, "name": on.PermissionName(), "permission": string(a)})
 }
 
-func (r *rights) MayRoute(a auth.Access, exchange auth.Resource, routingKey string) (bool, error) {
+func (r *permissions) MayRoute(a auth.Access, exchange auth.Resource, routingKey string) (bool, error) {
 	return r.may(r.b.topic, "topic", routingKey, map[string]string{
 		"vhost": exchange.VHost, "resource": "topic", "name": exchange.Name, "permission": string(a), "routing_key": routingKey,
 		"variable_map.username": r.user.name, "variable_map.vhost": exchange.VHost,
 	})
 }
 
-func (r *rights) may(query check, what, name string, about map[string]string) (bool, error) {
-	return r.b.ask(context.Background(), r.user, query, what, name, about) // which ends it in time
+func (r *permissions) may(query check, what, name string, about map[string]string) (bool, error) {
+	return r.b.evaluate(context.Background(), r.user, query, what, name, about) // which ends it in time
 }

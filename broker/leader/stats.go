@@ -165,8 +165,8 @@ func (l *lengths) set(id queue.ID, now counted) {
 	l.of[id] = now
 }
 
-// figuresOf looks at one queue. The caller holds the state's lock.
-func (e *Engine) figuresOf(sq *queue.Queue) Figures {
+// statsOf looks at one queue. The caller holds the state's lock.
+func (e *Engine) statsOf(sq *queue.Queue) Figures {
 	f := Figures{
 		Queue: sq.ID(), VHost: sq.Settings().VHost,
 		Ready: sq.Messages(), DeadLetters: sq.PendingDeadLetters(), DeadBytes: sq.PendingDeadLetterBytes(), Bytes: sq.Bytes(), Published: sq.Published(),
@@ -178,7 +178,7 @@ func (e *Engine) figuresOf(sq *queue.Queue) Figures {
 	}
 	f.Unacked = min(q.away(sq), f.Ready)
 	f.Ready -= f.Unacked
-	f.OutBytes = min(q.outBytes+q.leavingBytes, f.Bytes)
+	f.OutBytes = min(q.unackedBytes+q.leavingBytes, f.Bytes)
 	f.Consumers = q.consumers()
 	f.Delayed = min(uint64(len(q.retries.until)), f.Ready)
 	f.Starved = f.Consumers > 0 && f.Ready > f.Delayed
@@ -195,9 +195,9 @@ func (e *Engine) figuresOf(sq *queue.Queue) Figures {
 
 // oldest is as served.oldest has it, also of a queue that nobody has used since this node
 // leads it. The caller holds the state's lock.
-func (e *Engine) oldest(sq *queue.Queue, looks int) (ready, unacked time.Time) {
+func (e *Engine) oldest(sq *queue.Queue, scanLimit int) (ready, unacked time.Time) {
 	if q := e.queues[sq.ID()]; q != nil {
-		return q.oldest(sq, looks)
+		return q.oldest(sq, scanLimit)
 	}
 	if first, ok := sq.After(0); ok {
 		ready = first.At
@@ -208,20 +208,20 @@ func (e *Engine) oldest(sq *queue.Queue, looks int) (ready, unacked time.Time) {
 // How many messages are looked at for the oldest ready, and the oldest unacknowledged one: of
 // queues that somebody asks about, and of all.
 const (
-	oldestLooks      = 4096
-	oldestLooksOfAll = 64
+	oldestScanLimit    = 4096
+	oldestScanLimitAll = 64
 )
 
 // oldest finds when the oldest ready and the oldest unacknowledged message were published.
 // Where more than so many looks are before the ready one of a queue with priorities, it is the
 // next that is delivered. The caller holds the state's lock.
-func (q *served) oldest(sq *queue.Queue, looks int) (ready, unacked time.Time) {
-	if it, ok := q.oldestOut(sq, looks); ok {
+func (q *queueRuntime) oldest(sq *queue.Queue, scanLimit int) (ready, unacked time.Time) {
+	if it, ok := q.oldestUnacked(sq, scanLimit); ok {
 		unacked = it.At
 	}
 	if q.prioritized() || q.stream {
 		it, ok := sq.After(0)
-		for n := 0; ok && n < looks; it, ok = sq.After(it.Seq) {
+		for n := 0; ok && n < scanLimit; it, ok = sq.After(it.Seq) {
 			if !q.taken(it.Seq) {
 				return it.At, unacked
 			}
@@ -234,20 +234,20 @@ func (q *served) oldest(sq *queue.Queue, looks int) (ready, unacked time.Time) {
 	return ready, unacked
 }
 
-// oldestOut finds the oldest message that is out. Where many are, it is among the queue's first.
-func (q *served) oldestOut(sq *queue.Queue, looks int) (it queue.Item, ok bool) {
-	if len(q.out) <= looks {
+// oldestUnacked finds the oldest message that is out. Where many are, it is among the queue's first.
+func (q *queueRuntime) oldestUnacked(sq *queue.Queue, scanLimit int) (it queue.Item, ok bool) {
+	if len(q.unacked) <= scanLimit {
 		first := uint64(math.MaxUint64)
-		for seq := range q.out {
+		for seq := range q.unacked {
 			first = min(first, seq)
 		}
 		return sq.Lookup(first)
 	}
 	it, ok = sq.After(0)
-	for n := 0; ok && n < looks && !q.isOut(it.Seq); n++ {
+	for n := 0; ok && n < scanLimit && !q.isUnacked(it.Seq); n++ {
 		it, ok = sq.After(it.Seq)
 	}
-	return it, ok && q.isOut(it.Seq)
+	return it, ok && q.isUnacked(it.Seq)
 }
 
 // idle says whether there is nothing to tell of a queue.
@@ -255,10 +255,10 @@ func (f *Figures) idle() bool { return f.Published == 0 && f.Consumers == 0 && f
 
 // All looks at the queues that were ever used, in no order.
 func (e *Engine) All(ctx context.Context) ([]Figures, error) {
-	return lookAt(ctx, e, nil, func(s *queue.State) (list []Figures) {
+	return inspect(ctx, e, nil, func(s *queue.State) (list []Figures) {
 		s.Each(func(sq *queue.Queue) {
-			if f := e.figuresOf(sq); !f.idle() {
-				f.OldestReady, f.OldestUnacked = e.oldest(sq, oldestLooksOfAll)
+			if f := e.statsOf(sq); !f.idle() {
+				f.OldestReady, f.OldestUnacked = e.oldest(sq, oldestScanLimitAll)
 				list = append(list, f)
 			}
 		})
@@ -269,7 +269,7 @@ func (e *Engine) All(ctx context.Context) ([]Figures, error) {
 // Values are what of says of the queues, where that is anything but 0, in no order. It may be
 // called after ctx has ended. When the oldest messages were published is only known if ages are wanted.
 func (e *Engine) Values(ctx context.Context, ages bool, of func(*Figures) float64) ([]Value, error) {
-	return lookAt(ctx, e, nil, func(s *queue.State) []Value { return e.values(s, ages, of) })
+	return inspect(ctx, e, nil, func(s *queue.State) []Value { return e.values(s, ages, of) })
 }
 
 func (e *Engine) values(s *queue.State, ages bool, of func(*Figures) float64) (list []Value) {
@@ -286,9 +286,9 @@ func (e *Engine) values(s *queue.State, ages bool, of func(*Figures) float64) (l
 func (e *Engine) valuer(ages bool, of func(*Figures) float64) func(*queue.Queue) float64 {
 	var f Figures // one for all, as it is on the heap: of keeps nothing of it
 	return func(sq *queue.Queue) float64 {
-		f = e.figuresOf(sq)
+		f = e.statsOf(sq)
 		if ages {
-			f.OldestReady, f.OldestUnacked = e.oldest(sq, oldestLooksOfAll)
+			f.OldestReady, f.OldestUnacked = e.oldest(sq, oldestScanLimitAll)
 		}
 		return of(&f)
 	}
@@ -296,12 +296,12 @@ func (e *Engine) valuer(ages bool, of func(*Figures) float64) func(*queue.Queue)
 
 // These looks at some queues; those that are not there are left out.
 func (e *Engine) These(ctx context.Context, ids []queue.ID) ([]Figures, error) {
-	return lookAt(ctx, e, ids, func(s *queue.State) []Figures {
+	return inspect(ctx, e, ids, func(s *queue.State) []Figures {
 		list := make([]Figures, 0, len(ids))
 		for _, id := range ids {
 			if sq := s.Queue(id); sq != nil {
-				f := e.figuresOf(sq)
-				f.OldestReady, f.OldestUnacked = e.oldest(sq, oldestLooks)
+				f := e.statsOf(sq)
+				f.OldestReady, f.OldestUnacked = e.oldest(sq, oldestScanLimit)
 				if len(ids) == 1 {
 					f.Details = e.details(sq)
 				}
@@ -312,12 +312,12 @@ func (e *Engine) These(ctx context.Context, ids []queue.ID) ([]Figures, error) {
 	})
 }
 
-// lookAt has an engine look at its state. What should not be in the queues named by exact any
+// inspect has an engine look at its state. What should not be in the queues named by exact any
 // more is gone before. look may still run when ctx has ended: it writes nothing of the caller's.
-func lookAt[T any](ctx context.Context, e *Engine, exact []queue.ID, look func(*queue.State) T) (seen T, err error) {
+func inspect[T any](ctx context.Context, e *Engine, exact []queue.ID, read func(*queue.State) T) (seen T, err error) {
 	found := make(chan T, 1)
 	now := func() {
-		e.cfg.Log.Locked(func(s *queue.State) { found <- look(s) })
+		e.cfg.Log.Locked(func(s *queue.State) { found <- read(s) })
 	}
 	if !e.inbox.post(func() {
 		if e.settling(exact) {
@@ -361,7 +361,7 @@ func (e *Engine) Changed(ctx context.Context) (list []Figures, vhosts map[string
 		list   []Figures
 		vhosts map[string]Length
 	}
-	seen, err := lookAt(ctx, e, nil, func(s *queue.State) changes {
+	seen, err := inspect(ctx, e, nil, func(s *queue.State) changes {
 		l := &e.lengths
 		c := changes{e.update(s), make(map[string]Length, len(l.vhosts))}
 		for vhost, sum := range l.vhosts {
@@ -382,20 +382,20 @@ func (e *Engine) update(s *queue.State) (list []Figures) {
 	if !l.known {
 		for id := range l.touched {
 			if q := e.queues[id]; q != nil {
-				q.stirred = false
+				q.statsDirty = false
 			}
 		}
 		l.touched = nil
 		l.known, l.of, l.vhosts = true, make(map[queue.ID]counted), make(map[string]Length)
 		s.Each(func(sq *queue.Queue) {
-			f := e.figuresOf(sq)
+			f := e.statsOf(sq)
 			l.note(sq, &f)
 		})
 		return nil
 	}
 	for id := range l.touched {
 		if q := e.queues[id]; q != nil {
-			q.stirred = false
+			q.statsDirty = false
 		}
 		sq := s.Queue(id)
 		before := l.of[id]
@@ -404,7 +404,7 @@ func (e *Engine) update(s *queue.State) (list []Figures) {
 			list = append(list, Figures{Queue: id, Gone: true})
 			continue
 		}
-		f := e.figuresOf(sq)
+		f := e.statsOf(sq)
 		f.Before = before.Length
 		l.note(sq, &f)
 		list = append(list, f)
@@ -414,19 +414,19 @@ func (e *Engine) update(s *queue.State) (list []Figures) {
 }
 
 // countEvent counts what happened to a queue's messages.
-func (e *Engine) countEvent(q *served, event stats.Event, n int) {
+func (e *Engine) countEvent(q *queueRuntime, event stats.Event, n int) {
 	if q.events == nil {
 		q.events = new(stats.Tally)
 	}
 	q.events[event] += uint64(n)
-	e.stir(q)
+	e.markStatsDirty(q)
 }
 
-// stir sees that the next look for changes finds q.
-func (e *Engine) stir(q *served) {
+// markStatsDirty sees that the next look for changes finds q.
+func (e *Engine) markStatsDirty(q *queueRuntime) {
 	e.jot(q)
-	if !q.stirred {
-		q.stirred = true
+	if !q.statsDirty {
+		q.statsDirty = true
 		e.lengths.changed(q.id)
 	}
 }
@@ -446,7 +446,7 @@ func (e *Engine) countDeliveries(s *sub, list []Delivery) {
 }
 
 // countGet counts a basic.get.
-func (e *Engine) countGet(q *served, noAck, ok, again bool) {
+func (e *Engine) countGet(q *queueRuntime, noAck, ok, again bool) {
 	switch {
 	case !ok:
 		e.countEvent(q, stats.GetEmpty, 1)

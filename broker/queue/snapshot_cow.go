@@ -20,7 +20,7 @@ func (s *State) Freeze() *Frozen {
 	f := &Frozen{state: s, head: s.appendHead(nil), ids: s.ids()}
 	f.parts = make([][]byte, len(f.ids))
 	f.head = binary.AppendUvarint(f.head, uint64(len(f.ids)))
-	s.frozen = f
+	s.snapshot = f
 	return f
 }
 
@@ -48,8 +48,8 @@ func (f *Frozen) Encode(bytes int) (more bool) {
 
 // End lets go of the state.
 func (f *Frozen) End() {
-	if f.state.frozen == f {
-		f.state.frozen = nil
+	if f.state.snapshot == f {
+		f.state.snapshot = nil
 	}
 }
 

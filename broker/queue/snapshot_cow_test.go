@@ -77,7 +77,7 @@ func TestFrozenStateIsWhatItWasWhileTheStateGoesOn(t *testing.T) {
 	}
 	f := s.Freeze()
 	f.End()
-	if s.frozen != nil {
+	if s.snapshot != nil {
 		t.Error("the state is still frozen")
 	}
 }

@@ -10,38 +10,38 @@ import (
 )
 
 const (
-	// dyingPatience is how long a publisher waits for the end of a deletion. The
+	// deletionTimeout is how long a publisher waits for the end of a deletion. The
 	// reconciler opens a queue again that is still defined after about as long.
-	dyingPatience = 15 * time.Second
-	// dyingMost bounds the messages that wait so: what is beyond it is refused.
-	dyingMost = 1 << 16
+	deletionTimeout = 15 * time.Second
+	// maxDeferredConfirms bounds the messages that wait so: what is beyond it is refused.
+	maxDeferredConfirms = 1 << 16
 )
 
-// dying are the messages whose queue was being deleted when they came. A queue
+// pendingDeletions are the messages whose queue was being deleted when they came. A queue
 // that is sealed took none of them; as in RabbitMQ they are confirmed when it is
 // gone. Should it stay, they are refused: nothing is confirmed that is nowhere.
-type dying struct {
+type pendingDeletions struct {
 	mu     sync.Mutex
-	queues map[queue.ID][]*bereft
+	queues map[queue.ID][]*deferredConfirms
 	count  int // of receipts
 }
 
-// bereft are messages that wait for the end of the same queues.
-type bereft struct {
+// deferredConfirms are messages that wait for the end of the same queues.
+type deferredConfirms struct {
 	receipts []confirm.Receipt
 	since    time.Time
 	left     int // queues that are not gone yet; 0: the receipts were told
 }
 
 // put lets b wait for the ends of queues; false when too many wait already.
-func (d *dying) put(b *bereft, queues []queue.ID) bool {
+func (d *pendingDeletions) put(b *deferredConfirms, queues []queue.ID) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.count+len(b.receipts) > dyingMost {
+	if d.count+len(b.receipts) > maxDeferredConfirms {
 		return false
 	}
 	if d.queues == nil {
-		d.queues = make(map[queue.ID][]*bereft)
+		d.queues = make(map[queue.ID][]*deferredConfirms)
 	}
 	b.since, b.left = time.Now(), len(queues)
 	d.count += len(b.receipts)
@@ -52,9 +52,9 @@ func (d *dying) put(b *bereft, queues []queue.ID) bool {
 }
 
 // gone ends the waits for a queue that is not defined any more.
-func (d *dying) gone(id queue.ID) {
+func (d *pendingDeletions) gone(id queue.ID) {
 	d.mu.Lock()
-	var over []*bereft
+	var over []*deferredConfirms
 	for _, b := range d.queues[id] {
 		if b.left == 0 {
 			continue // refused for another queue's sake
@@ -72,10 +72,10 @@ func (d *dying) gone(id queue.ID) {
 }
 
 // stayed refuses what waits for a queue since before that time.
-func (d *dying) stayed(id queue.ID, before time.Time) {
+func (d *pendingDeletions) stayed(id queue.ID, before time.Time) {
 	d.mu.Lock()
-	var over []*bereft
-	d.queues[id] = slices.DeleteFunc(d.queues[id], func(b *bereft) bool {
+	var over []*deferredConfirms
+	d.queues[id] = slices.DeleteFunc(d.queues[id], func(b *deferredConfirms) bool {
 		if b.left > 0 && b.since.Before(before) {
 			b.left = 0
 			d.count -= len(b.receipts)
@@ -92,7 +92,7 @@ func (d *dying) stayed(id queue.ID, before time.Time) {
 	}
 }
 
-func (d *dying) list() (ids []queue.ID) {
+func (d *pendingDeletions) list() (ids []queue.ID) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for id := range d.queues {
@@ -101,20 +101,20 @@ func (d *dying) list() (ids []queue.ID) {
 	return ids
 }
 
-// attendDying looks whether queues that were being deleted are gone, or stay.
-func (e *Edge) attendDying() {
-	for _, id := range e.dying.list() {
+// checkDeletions looks whether queues that were being deleted are gone, or stay.
+func (e *Edge) checkDeletions() {
+	for _, id := range e.deletions.list() {
 		if _, defined := e.cfg.Locate(id); !defined {
-			e.dying.gone(id)
+			e.deletions.gone(id)
 			continue
 		}
-		e.dying.stayed(id, time.Now().Add(-dyingPatience))
+		e.deletions.stayed(id, time.Now().Add(-deletionTimeout))
 	}
 }
 
-// await takes the receipts of a batch's messages out of it that sealed queues did
+// awaitDeletion takes the receipts of a batch's messages out of it that sealed queues did
 // not take, to be told when those are gone. refused are arrival numbers, ascending.
-func (e *Edge) await(f *flight, sealed []queue.ID, refused []int) {
+func (e *Edge) awaitDeletion(f *flight, sealed []queue.ID, refused []int) {
 	commands, err := queue.Decode(f.batch)
 	if err != nil {
 		panic("edge: an applied batch cannot be read: " + err.Error())
@@ -124,7 +124,7 @@ func (e *Edge) await(f *flight, sealed []queue.ID, refused []int) {
 		if len(to) == 0 {
 			continue
 		}
-		b := &bereft{}
+		b := &deferredConfirms{}
 		for ordinal := s.First; ordinal < s.First+s.Count; ordinal++ {
 			arrival := f.arrived(ordinal)
 			if _, refused := slices.BinarySearch(refused, arrival); refused || f.receipts[arrival].Confirms == nil {
@@ -133,21 +133,21 @@ func (e *Edge) await(f *flight, sealed []queue.ID, refused []int) {
 			b.receipts = append(b.receipts, f.receipts[arrival])
 			f.receipts[arrival].Confirms = nil
 		}
-		e.bereave(b, to)
+		e.deferConfirms(b, to)
 	}
 }
 
-func (e *Edge) bereave(b *bereft, queues []queue.ID) {
+func (e *Edge) deferConfirms(b *deferredConfirms, queues []queue.ID) {
 	if len(b.receipts) == 0 {
 		return
 	}
-	if !e.dying.put(b, queues) {
+	if !e.deletions.put(b, queues) {
 		complete(b.receipts, nil, ErrRefused)
 		return
 	}
 	for _, id := range queues { // Forget may have come before
 		if _, defined := e.cfg.Locate(id); !defined {
-			e.dying.gone(id)
+			e.deletions.gone(id)
 		}
 	}
 }

@@ -13,28 +13,28 @@ type Way struct {
 	Waited            time.Duration // for the answers to the batches, all together
 }
 
-// ways counts by node; there are never more than nodes that ever led something.
-type ways struct {
+// publishStats counts by node; there are never more than nodes that ever led something.
+type publishStats struct {
 	mu sync.Mutex
-	to map[string]*way
+	to map[string]*nodeStats
 }
 
-type way struct{ messages, batches, waited atomic.Uint64 }
+type nodeStats struct{ messages, batches, waited atomic.Uint64 }
 
-func (w *ways) by(node string) *way {
+func (w *publishStats) forNode(node string) *nodeStats {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.to == nil {
-		w.to = make(map[string]*way)
+		w.to = make(map[string]*nodeStats)
 	}
 	if w.to[node] == nil {
-		w.to[node] = &way{}
+		w.to[node] = &nodeStats{}
 	}
 	return w.to[node]
 }
 
-// answered counts a batch.
-func (w *way) answered(f *flight) {
+// record counts a batch.
+func (w *nodeStats) record(f *flight) {
 	w.messages.Add(uint64(len(f.receipts)))
 	w.batches.Add(1)
 	w.waited.Add(uint64(time.Since(f.sent)))
@@ -42,10 +42,10 @@ func (w *way) answered(f *flight) {
 
 // Ways lists, in no order, through whom this node has published since it started.
 func (e *Edge) Ways() []Way {
-	e.ways.mu.Lock()
-	defer e.ways.mu.Unlock()
-	list := make([]Way, 0, len(e.ways.to))
-	for node, w := range e.ways.to {
+	e.stats.mu.Lock()
+	defer e.stats.mu.Unlock()
+	list := make([]Way, 0, len(e.stats.to))
+	for node, w := range e.stats.to {
 		list = append(list, Way{Node: node, Messages: w.messages.Load(), Batches: w.batches.Load(), Waited: time.Duration(w.waited.Load())})
 	}
 	return list

@@ -6,25 +6,25 @@ import (
 )
 
 const (
-	// lifeShift is where a sequence number says in which life of its group a message came. No life is
+	// epochShift is where a sequence number says in which life of its group a message came. No life is
 	// long enough to fill what is below, and what a leader orders messages by has room for maxLife.
-	lifeShift = 44
-	maxLife   = 1<<12 - 1
+	epochShift = 44
+	maxEpoch   = 1<<12 - 1
 )
 
-// renew lets a queue go on in another life, whose settings follow if nothing is left of it.
-func (s *State) renew(c Renew) Answer {
+// enterEpoch lets a queue go on in another life, whose settings follow if nothing is left of it.
+func (s *State) enterEpoch(c Renew) Answer {
 	q, _ := s.made(c.Queue)
-	q.next = max(q.next, c.Life<<lifeShift|inLife(q.next))
+	q.next = max(q.next, c.Life<<epochShift|withoutEpoch(q.next))
 	s.touch(q)
 	return Answer{Status: Applied}
 }
 
-// inLife is a sequence number without its life.
-func inLife(seq uint64) uint64 { return seq & (1<<lifeShift - 1) }
+// withoutEpoch is a sequence number without its life.
+func withoutEpoch(seq uint64) uint64 { return seq & (1<<epochShift - 1) }
 
 // Published counts the messages that ever came, as far as the group remembers.
-func (q *Queue) Published() uint64 { return inLife(q.next) - 1 }
+func (q *Queue) Published() uint64 { return withoutEpoch(q.next) - 1 }
 
 // Settling lists the commands that finish with what is left of some messages: of lost entries, by their
 // indexes, with these ordinals, ascending; nil are all.

@@ -30,13 +30,13 @@ func TestNumbersOfAnotherLifeAreNew(t *testing.T) {
 	for _, it := range s.Queue(7).List(nil, 0, 10) {
 		numbers = append(numbers, it.Seq)
 	}
-	if want := []uint64{1, 2, 3, 1<<lifeShift + 4, 2<<lifeShift + 5}; !slices.Equal(numbers, want) {
+	if want := []uint64{1, 2, 3, 1<<epochShift + 4, 2<<epochShift + 5}; !slices.Equal(numbers, want) {
 		t.Errorf("messages %v, want %v", numbers, want)
 	}
 	if q := s.Queue(7); q.Published() != 5 || q.Messages() != 5 {
 		t.Errorf("%d messages, %d published, want 5", q.Messages(), q.Published())
 	}
-	if q := s.Queue(8); q == nil || q.NextSeq() != 2<<lifeShift+1 || q.Published() != 0 {
+	if q := s.Queue(8); q == nil || q.NextSeq() != 2<<epochShift+1 || q.Published() != 0 {
 		t.Errorf("the queue that was lost is %+v", q)
 	}
 	again, err := RestoreState(s.AppendSnapshot(nil))

@@ -13,7 +13,7 @@ func TestALineKeepsItsOrder(t *testing.T) {
 	holders := [][]queue.ID{nil, {1}, {2}, {1, 2, 3}}
 	for seed := range uint64(5) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		var l line
+		var l backlog
 		var in [200_000]uint8 // 0: it is not in, else whose it is
 		least := 0
 		add := func(n int) {
@@ -62,7 +62,7 @@ func TestALineKeepsItsOrder(t *testing.T) {
 func TestALineIsSmall(t *testing.T) {
 	const n = 1 << 18
 	for step, most := range map[uint64]float64{1: 0.01, 2: 0.26, 15: 2, 100: 3} {
-		var l line
+		var l backlog
 		for i := range uint64(n) {
 			l.add(i*step, []queue.ID{1, 2})
 		}

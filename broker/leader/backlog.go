@@ -11,9 +11,9 @@ import (
 // partBytes is about what a part takes, whatever is in it.
 const partBytes = 256
 
-// line has the numbers of dead letters in their order, and which targets have each of them
+// backlog has the numbers of dead letters in their order, and which targets have each of them
 // already. These are the same for many: so it is made of parts, and each costs but its number.
-type line struct {
+type backlog struct {
 	parts parts
 	by    map[string]*part // by who has them
 	bytes int              // that all takes
@@ -28,13 +28,13 @@ type part struct {
 	place   int // in the heap
 }
 
-func (l *line) empty() bool { return len(l.parts) == 0 }
+func (l *backlog) empty() bool { return len(l.parts) == 0 }
 
 // first is the lowest number; there must be one.
-func (l *line) first() uint64 { return l.parts[0].first }
+func (l *backlog) first() uint64 { return l.parts[0].first }
 
 // add puts a letter in its place.
-func (l *line) add(number uint64, safe []queue.ID) {
+func (l *backlog) add(number uint64, safe []queue.ID) {
 	safe = slices.Clone(safe)
 	slices.Sort(safe)
 	key := make([]byte, 0, 64)
@@ -61,7 +61,7 @@ func (l *line) add(number uint64, safe []queue.ID) {
 }
 
 // take removes the first letter, and tells which targets have it.
-func (l *line) take() (number uint64, safe []queue.ID) {
+func (l *backlog) take() (number uint64, safe []queue.ID) {
 	p := l.parts[0]
 	number = p.first
 	l.bytes -= p.numbers.bytes

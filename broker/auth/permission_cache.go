@@ -1,0 +1,97 @@
+package auth
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// maxCachedChecks bounds the answers that are kept of one client's rights.
+const maxCachedChecks = 256
+
+// cachedPermissions rights keep what they have answered.
+type cachedPermissions struct {
+	Rights
+	time     time.Duration
+	refusals bool
+	results  Memory[checkKey, checkResult]
+}
+
+type checkKey struct {
+	access     Access // "": to enter the vhost
+	resource   Resource
+	topic      bool
+	routingKey string
+}
+
+type checkResult struct {
+	granted bool
+	err     error
+}
+
+// Remember makes rights that ask r once in a while: for those that somebody else grants,
+// over a network. What is refused is asked again, unless refusals are kept, too; what
+// failed always is.
+func Remember(r Rights, d time.Duration, refusals bool) Rights {
+	if inner, is := r.(*cachedPermissions); is {
+		r = inner.Rights // two memories would add up
+	}
+	return &cachedPermissions{Rights: r, time: d, refusals: refusals, results: Memory[checkKey, checkResult]{Max: maxCachedChecks}}
+}
+
+func (r *cachedPermissions) MayEnter(vhost string) (bool, error) {
+	return r.check(checkKey{resource: Resource{VHost: vhost}}, func() (bool, error) { return r.Rights.MayEnter(vhost) })
+}
+
+func (r *cachedPermissions) May(a Access, on Resource) (bool, error) {
+	return r.check(checkKey{access: a, resource: on}, func() (bool, error) { return r.Rights.May(a, on) })
+}
+
+func (r *cachedPermissions) MayRoute(a Access, exchange Resource, routingKey string) (bool, error) {
+	return r.check(checkKey{a, exchange, true, routingKey}, func() (bool, error) { return r.Rights.MayRoute(a, exchange, routingKey) })
+}
+
+func (r *cachedPermissions) check(q checkKey, ask func() (bool, error)) (bool, error) {
+	if known, ok := r.results.Find(q); ok {
+		return known.granted, known.err
+	}
+	granted, err := ask()
+	_, refused := errors.AsType[*Refusal](err)
+	if failed := err != nil && !refused; failed || !granted && !r.refusals {
+		return granted, err
+	}
+	r.results.Keep(q, checkResult{granted, err}, r.time, r.Expires())
+	return granted, err
+}
+
+// Expires is when the rights end that are remembered.
+func (r *cachedPermissions) Expires() time.Time { return end(r.Rights) }
+
+// end is when rights end by themselves, or the zero time.
+func end(r Rights) time.Time {
+	if e, ok := r.(Expiring); ok {
+		return e.Expires()
+	}
+	return time.Time{}
+}
+
+// Renew forgets what was answered.
+func (r *cachedPermissions) Renew(ctx context.Context, secret string) (Rights, error) {
+	next := r.Rights
+	if e, ok := r.Rights.(Expiring); ok {
+		var err error
+		if next, err = e.Renew(ctx, secret); err != nil {
+			return nil, err
+		}
+	}
+	return Remember(next, r.time, r.refusals), nil
+}
+
+// ofSecret tells whether rights were given by a secret of the client's, remembered or not.
+func ofSecret(r Rights) bool {
+	if kept, is := r.(*cachedPermissions); is {
+		r = kept.Rights
+	}
+	_, is := r.(Expiring)
+	return is
+}
