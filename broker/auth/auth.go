@@ -1,13 +1,15 @@
-// Package auth says who a client is and what it may do: SASL mechanisms, a chain
-// of backends that know users and their rights, RabbitMQ's password hashes, users
-// that are confined to loopback, and permissions on the resources of a vhost and
-// the topics of its exchanges.
+// Package auth authenticates clients and checks their permissions. It provides the SASL mechanisms, a chain of
+// authentication and authorization backends, RabbitMQ's password hashes, loopback-only users, and resource and
+// topic permissions.
 //
-// It keeps out where users are stored, which is asked through Config, how a
-// refusal travels to the client, and backends that need a network (auth/oauth2,
-// auth/remote). Its promises: parsers refuse lengths before they use them, no
-// error text holds a password, and an unknown user takes as long to refuse as a
-// wrong password.
+// It does not store users (it reads them through Config) or send errors to clients. Backends that need a network
+// are in the subpackages ldap, oauth2 and remote.
+//
+// It guarantees that:
+//
+//   - Parsers validate a length before they use it.
+//   - No error text contains a password.
+//   - Rejecting an unknown user takes as long as rejecting a wrong password.
 package auth
 
 import (

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// maxCachedChecks bounds the answers that are kept of one client's rights.
+// maxCachedChecks limits the cached permission checks of one client.
 const maxCachedChecks = 256
 
-// cachedPermissions rights keep what they have answered.
+// cachedPermissions caches the results of permission checks.
 type cachedPermissions struct {
 	Rights
 	time     time.Duration
@@ -29,9 +29,8 @@ type checkResult struct {
 	err     error
 }
 
-// Remember makes rights that ask r once in a while: for those that somebody else grants,
-// over a network. What is refused is asked again, unless refusals are kept, too; what
-// failed always is.
+// Remember caches the results of r for d. It is meant for backends that check permissions over a network. Denials
+// are cached only if refusals is set, and failed checks are never cached.
 func Remember(r Rights, d time.Duration, refusals bool) Rights {
 	if inner, is := r.(*cachedPermissions); is {
 		r = inner.Rights // two memories would add up
@@ -64,7 +63,7 @@ func (r *cachedPermissions) check(q checkKey, ask func() (bool, error)) (bool, e
 	return granted, err
 }
 
-// Expires is when the rights end that are remembered.
+// Expires returns when the underlying permissions expire.
 func (r *cachedPermissions) Expires() time.Time { return end(r.Rights) }
 
 // end is when rights end by themselves, or the zero time.
@@ -75,7 +74,7 @@ func end(r Rights) time.Time {
 	return time.Time{}
 }
 
-// Renew forgets what was answered.
+// Renew renews the underlying permissions and starts with an empty cache.
 func (r *cachedPermissions) Renew(ctx context.Context, secret string) (Rights, error) {
 	next := r.Rights
 	if e, ok := r.Rights.(Expiring); ok {

@@ -1,4 +1,5 @@
-// Package confirm says who hears what became of a publish, also where one is made of several, and shows who waits to publish.
+// Package confirm reports the outcome of a publish to its publisher, including a publish that is split into
+// several parts. It also tracks how long publishers are blocked by backpressure.
 package confirm
 
 import "sync/atomic"

@@ -1,16 +1,16 @@
-// Package connection is AMQP 0-9-1 as its clients see it: a listener, the
-// connections it accepts, their channels, and what each method means in terms
-// of the ports that it asks of the rest of Warren (ports.go).
+// Package connection is the AMQP 0-9-1 front end. It accepts connections, manages their channels, and implements
+// each method through the interfaces in ports.go. It does not store, replicate or locate queues, and leaves frame
+// encoding to package wire.
 //
-// It keeps out how a queue is stored, replicated or found, and how frames are
-// encoded. Two goroutines make a connection: the reader, which owns its
-// channels and runs their methods in order, and the writer, which owns the
-// socket. Between them stands one outbox, whose mutex guards all that others
-// may touch: what is to be sent, delivery tags and what is unacknowledged. No
-// port is called under it.
+// Each connection has two goroutines. The reader owns the channels and runs their methods in order. The writer
+// owns the socket. They share an outbox, whose mutex guards everything that other goroutines may access: pending
+// output, delivery tags and unacknowledged deliveries. The interfaces in ports.go are never called with that mutex
+// held.
 //
-// What it promises: a client's mistake closes its channel or its connection
-// with RabbitMQ's code and text and touches nothing else; nothing it sends
-// makes memory grow beyond the bounds in Config; a publisher confirm follows
-// the Publisher's word, and the basic.return of the same message.
+// It guarantees that:
+//
+//   - A client error closes only that client's channel or connection, with RabbitMQ's reply code and text.
+//   - No client input makes memory grow beyond the limits in Config.
+//   - A publisher confirm is sent only after the Publisher has reported the outcome, and after any basic.return
+//     for the same message.
 package connection

@@ -1,19 +1,21 @@
-// Package deadletter takes messages that died in a queue to where the queue's
-// settings say: it writes their death into their headers as RabbitMQ 4 does, to
-// the octet, routes them, and publishes them until every target has them.
+// Package deadletter routes dead-lettered messages. It adds the x-death headers, byte for byte as RabbitMQ 4 does,
+// routes each message according to its source queue's settings, and publishes it until every target has it.
 //
-// When a message dies, and that its queue keeps it until it is safe elsewhere, is
-// broker/queue's and broker/leader's. Rewriting is pure; the Router holds nothing
-// that a crash could lose.
+// Packages queue and leader decide when a message is dead-lettered, and keep it in the source queue until it has
+// reached its targets. Rewriting the headers is a pure function, and the Router holds no state that must survive a
+// crash.
 //
-// What RabbitMQ 3 did otherwise, and a comparison with it has to allow for:
-// x-last-death-* were not written; original-expiration came last, and the fields of
-// an entry whose count rose were in the order of their names; with every death the
-// older entries of x-death turned their order round; an x-death that the publisher
-// had sent was added to, where it is replaced now. The time of an entry is the
-// first death's in both.
-// What RabbitMQ 4 does otherwise: it leaves the header CC of a message that is
-// routed by x-dead-letter-routing-key, though its keys are not used any more.
+// A comparison with RabbitMQ 3 must allow for these differences:
+//
+//   - RabbitMQ 3 does not write the x-last-death-* headers.
+//   - It puts original-expiration last, and sorts an entry's fields by name when it increments the count.
+//   - It reverses the order of the older x-death entries each time a message is dead-lettered.
+//   - It appends to an x-death header that the publisher sent, whereas this package replaces it.
+//
+// In both versions, an entry keeps the time of its first occurrence.
+//
+// There is one difference from RabbitMQ 4, which keeps the CC header of a message that is routed by
+// x-dead-letter-routing-key, although it no longer uses those keys. This package removes the header.
 package deadletter
 
 import (
@@ -35,7 +37,7 @@ const maxDeaths = 100
 // large frame_max a message could otherwise outgrow what a log can store. The default never reaches it.
 const maxDeathBytes = 16 << 20
 
-// Letter is a message on its way out of the queue in which it died.
+// Letter is a dead-lettered message, rewritten for publishing to the dead-letter exchange.
 type Letter struct {
 	Message queue.Message // as it is published; its exchange is the dead-letter exchange
 	Keys    []string      // further routing keys: CC and BCC

@@ -154,7 +154,7 @@ func (c *content) Property(name string) (string, bool) {
 	return p.Text(name)
 }
 
-// maxLogged bounds what is remembered of what was logged.
+// maxLogged limits how many distinct warnings once remembers.
 const maxLogged = 1024
 
 // once logs what would come with every message.

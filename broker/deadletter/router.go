@@ -15,7 +15,8 @@ import (
 	"github.com/warrenmq/warren/broker/routing"
 )
 
-// targetTimeout is how long a target may take to answer before its queue's other letters go on without it.
+// targetTimeout is how long a target may take to respond before the source queue's other dead-lettered messages
+// proceed without it.
 const targetTimeout = 2 * time.Second
 
 // errStopped: the node stops; a new leader sends again.
@@ -67,7 +68,7 @@ type Router struct {
 	mu      sync.Mutex
 	stopped bool
 	lanes   map[source]*lane
-	logged  map[string]struct{} // what was logged once
+	logged  map[string]struct{} // the warnings that once has already logged
 	running sync.WaitGroup
 }
 
@@ -260,7 +261,7 @@ type outcome struct {
 	err    error    // why
 }
 
-// startTimeout tells the letter's queue, after a while, who has not answered.
+// startTimeout reports the targets that have not responded to the source queue after targetTimeout.
 func (o *outcome) startTimeout() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -1,8 +1,7 @@
-// Package direct lets a part of this process be an AMQP client: what it asks is checked,
-// counted and refused as if it came over the network, by the same code, and who it is
-// has been found out before.
+// Package direct lets code in this process act as an AMQP client that is already authenticated. Its requests are
+// checked, counted and rejected by the same code as requests from the network.
 //
-// A Door is a listener of package connection whose clients come through pipes in memory.
+// A Door is a listener of package connection whose clients connect through in-memory pipes.
 package direct
 
 import (

@@ -1,4 +1,4 @@
-// Package gzipped compresses the answers of HTTP servers, as they are written.
+// Package gzipped compresses HTTP responses with gzip as they are written.
 package gzipped
 
 import (

@@ -11,8 +11,8 @@ import (
 // attachment is an engine's side of one edge.
 type attachment struct {
 	edge     EdgeID
-	out      Outlet
-	attached bool // the stream stands
+	out      Outlet // receives the events for the edge
+	attached bool   // the stream stands
 	subs     map[uint64]*sub
 	before   map[uint64]*sub // of the attachment that this one replaces, until Resumed
 	number   uint64          // of the last settlement taken
@@ -28,9 +28,9 @@ type Attachment struct {
 	at *attachment
 }
 
-// Attach opens an edge's way to the engine; events go to out. An older
-// attachment of the same edge is replaced: its subscriptions wait for Resume.
-// The edge must send Resumed, after its Resumes if it has any.
+// Attach connects an edge to the engine, which sends its events to out. It replaces an older attachment of the
+// same edge, whose subscriptions then wait for Resume. The edge must send its Resume requests, if it has any, and
+// then Resumed.
 func (e *Engine) Attach(edge EdgeID, out Outlet) (*Attachment, error) {
 	at := &attachment{edge: edge, out: out, attached: true, subs: make(map[uint64]*sub)}
 	ok := e.inbox.post(func() {
@@ -250,7 +250,7 @@ func (e *Engine) abandoned(q *queueRuntime) {
 	e.cfg.Unused(q.id)
 }
 
-// release ends s; what it holds is requeued, as a logged return.
+// release ends s and requeues its unacknowledged messages through the log.
 func (e *Engine) release(s *sub) {
 	e.requeueUnacked(s)
 	s.q.drop(s)
@@ -264,7 +264,7 @@ func (e *Engine) requeueUnacked(s *sub) {
 	}
 }
 
-// settle takes an edge's answers to what it was handed.
+// settle applies the outcomes that an edge reports for its deliveries.
 func (e *Engine) settle(at *attachment, r Settle) {
 	at.number = r.Number
 	if !slices.Contains(e.control.acked, at) {
@@ -281,7 +281,7 @@ func (e *Engine) settle(at *attachment, r Settle) {
 	s.eachUnacked(r.Spans, func(seq uint64) { e.settleDelivery(s.q, s, seq, r.Answer) })
 }
 
-// settleDelivery ends one handing out.
+// settleDelivery applies a consumer's outcome to one unacknowledged delivery.
 func (e *Engine) settleDelivery(q *queueRuntime, s *sub, seq uint64, a Answer) {
 	f, logged := a.fate()
 	if !logged && a != Unseen {
@@ -316,7 +316,7 @@ func (e *Engine) countsReturns(q *queueRuntime) bool {
 	return q.settings.Counting == queue.CountReturns || q.settings.Counting == queue.CountByDefault && e.cfg.CountReturns
 }
 
-// unseen puts back what was lost on its way.
+// unseen makes a message ready again that never reached a client.
 func (e *Engine) unseen(q *queueRuntime, seq uint64, h unackedMessage) {
 	if q.prioritized() { // others of its priority may have gone out since
 		q.seenBefore = max(q.seenBefore, seq)

@@ -8,18 +8,18 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// partBytes is about what a part takes, whatever is in it.
+// partBytes is the approximate fixed memory overhead of a part.
 const partBytes = 256
 
-// backlog has the numbers of dead letters in their order, and which targets have each of them
-// already. These are the same for many: so it is made of parts, and each costs but its number.
+// backlog is an ordered set of dead-lettered messages that records which targets already have each one. Many
+// messages share the same targets, so they are grouped into parts, and each message costs only its number.
 type backlog struct {
 	parts parts
-	by    map[string]*part // by who has them
-	bytes int              // that all takes
+	by    map[string]*part // by part.key
+	bytes int              // total memory use
 }
 
-// part are the letters of a line that the same targets have.
+// part holds the messages of a backlog that have reached the same set of targets.
 type part struct {
 	safe    []queue.ID // ascending, and never changed
 	key     string     // the same
@@ -33,7 +33,7 @@ func (l *backlog) empty() bool { return len(l.parts) == 0 }
 // first is the lowest number; there must be one.
 func (l *backlog) first() uint64 { return l.parts[0].first }
 
-// add puts a letter in its place.
+// add inserts a message in number order.
 func (l *backlog) add(number uint64, safe []queue.ID) {
 	safe = slices.Clone(safe)
 	slices.Sort(safe)
@@ -60,7 +60,7 @@ func (l *backlog) add(number uint64, safe []queue.ID) {
 	}
 }
 
-// take removes the first letter, and tells which targets have it.
+// take removes the first message and returns it with the targets that already have it.
 func (l *backlog) take() (number uint64, safe []queue.ID) {
 	p := l.parts[0]
 	number = p.first
@@ -81,7 +81,7 @@ func (l *backlog) take() (number uint64, safe []queue.ID) {
 // bytes is what a part takes beside its numbers.
 func (p *part) bytes() int { return partBytes + 2*len(p.key) }
 
-// parts is a heap, the part with the first letter on top.
+// parts is a heap ordered by each part's first message.
 type parts []*part
 
 func (h parts) Len() int           { return len(h) }

@@ -2,15 +2,15 @@ package leader
 
 import "sync"
 
-// blockedTargets tells whoever passes letters on which ways have no room, at the moment when he gets to
-// them, and counts those that leave one out. Its line stays until these are back in it: else
-// later letters, which find the way open again, would overtake them.
+// blockedTargets is the set of targets that dead-lettered messages must skip. The router checks it just before it
+// publishes to a target. It also counts the messages that skipped each target. The target's retry queue must stay
+// until all of them have joined it. Otherwise, later messages would find the target unblocked and overtake them.
 type blockedTargets struct {
 	mu    sync.Mutex
-	count map[retryTarget]int // of each way that is shut
+	count map[retryTarget]int // for each blocked target, the messages that skipped it and have no result yet
 }
 
-// block has letters leave a way out from now on.
+// block makes messages skip a target from now on.
 func (d *blockedTargets) block(to retryTarget) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -20,7 +20,8 @@ func (d *blockedTargets) block(to retryTarget) {
 	d.count[to] = 0
 }
 
-// unblock ends that; false while letters that left it out are not back.
+// unblock ends the block. It returns false, and does nothing, while a message that skipped the target has no
+// result yet.
 func (d *blockedTargets) unblock(to retryTarget) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -31,7 +32,7 @@ func (d *blockedTargets) unblock(to retryTarget) bool {
 	return true
 }
 
-// skip tells whether a letter has to leave a way out, and counts it.
+// skip reports whether a message must skip a target, and counts the message if so.
 func (d *blockedTargets) skip(to retryTarget) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -42,7 +43,7 @@ func (d *blockedTargets) skip(to retryTarget) bool {
 	return shut
 }
 
-// release says that a letter is release that left these out.
+// release records that a message which skipped these targets has its result.
 func (d *blockedTargets) release(left []retryTarget) {
 	if len(left) == 0 {
 		return

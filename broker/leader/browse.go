@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	// What one Browse does at most: messages that it looks at, and how long it does so. It
-	// ends with less when it has found what was asked for.
+	// browseScanLimit and browseTime limit how many messages one Browse scans and for how long. It stops earlier when
+	// it has found what was requested.
 	browseScanLimit = 10_000
 	browseTime      = time.Second
 	// browseBytes is about how much it returns.
 	browseBytes = 4 << 20
 	// browsePage is how many messages are listed at once on the engine's goroutine.
 	browsePage = 256
-	// unackedSortLimit is how many of those that consumers have are put in order for that: more than a page, as some
-	// may be settled already.
+	// unackedSortLimit is how many unacknowledged messages are sorted to fill one page. It is more than a page,
+	// because some of them may already be settled.
 	unackedSortLimit = 8 << 10
 )
 
@@ -46,14 +46,14 @@ type Browsed struct {
 	Message     queue.Message // with as much of its body as was asked for
 }
 
-// Sight is what one Browse has found.
+// Sight is one page of Browse results.
 type Sight struct {
 	Messages []Browsed
 	Next     uint64 // Browse.After to go on with; 0: that was the end
 }
 
-// Browse looks at messages in the order of their numbers. What it costs is bounded, so a
-// Sight may have few messages, or none, and not be the end.
+// Browse lists messages in the order of their numbers. Its cost is bounded, so a Sight may have few or no messages
+// without being the last page.
 func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, err error) {
 	end := time.Now().Add(browseTime)
 	for scanned, bytes := 0, 0; ; {
@@ -154,7 +154,7 @@ func (q *queueRuntime) browse(sq *queue.Queue, after uint64) (page []Browsed) {
 	return page
 }
 
-// browseUnacked lists those that are held alone, and does not go through the others for that.
+// browseUnacked lists only unacknowledged messages, without scanning the ready ones.
 func (q *queueRuntime) browseUnacked(sq *queue.Queue, after uint64) (page []Browsed) {
 	for _, seq := range lowest(q.unacked, after) {
 		if it, there := sq.Lookup(seq); there && len(page) < browsePage {

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// clock is the timers of one engine behind a single one, so that a hundred
-// thousand queues that wait for something cost one. It belongs to Run's goroutine.
+// clock multiplexes all timers of one engine onto one time.Timer, so that 100,000 waiting queues cost a single
+// runtime timer. Only Run's goroutine may use it.
 type clock struct {
 	timer   *time.Timer
 	armed   bool      // the timer is running
-	firesAt time.Time // when it fires, if armed
+	firesAt time.Time // when the timer fires, if armed
 	set     timerHeap
 }
 
-// timerEvent is something to do at a time. Its zero value with do is ready.
+// timerEvent is a function to run at a given time. It is ready for use once do is set.
 type timerEvent struct {
 	do    func()
 	at    time.Time
@@ -39,7 +39,7 @@ func (c *clock) at(a *timerEvent, at time.Time) {
 	heap.Fix(&c.set, a.place-1)
 }
 
-// by sees that a goes off at that time, or sooner.
+// by makes sure that a fires at the given time or earlier.
 func (c *clock) by(a *timerEvent, at time.Time) {
 	if a.place == 0 || at.Before(a.at) {
 		c.at(a, at)
@@ -53,7 +53,7 @@ func (c *clock) stop(a *timerEvent) {
 	}
 }
 
-// arm lets the timer go off with the first alarm.
+// arm sets the timer for the earliest event.
 func (c *clock) arm() {
 	switch {
 	case len(c.set) == 0:
@@ -67,8 +67,8 @@ func (c *clock) arm() {
 	}
 }
 
-// fire runs the alarms that are due. It runs at most as many as were set when it began,
-// so an alarm that keeps setting itself cannot block the engine.
+// fire runs the events that are due. It runs at most as many as were scheduled when it began, so an event that
+// keeps rescheduling itself cannot block the engine.
 func (c *clock) fire() {
 	c.armed = false
 	now := time.Now()
@@ -78,7 +78,7 @@ func (c *clock) fire() {
 	}
 }
 
-// timerHeap is a heap, the first to go off first.
+// timerHeap is a heap of events, earliest first.
 type timerHeap []*timerEvent
 
 func (h timerHeap) Len() int           { return len(h) }

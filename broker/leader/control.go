@@ -9,12 +9,12 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// controlFlights is how many control batches may be under way at once: while
-// they are, what comes in is gathered for the next.
+// controlFlights is how many control batches may be in flight at once. At that limit, new commands accumulate in
+// the next batch.
 const controlFlights = 2
 
-// controlBatch gathers what the leader wants logged: settlements, requeues,
-// marks, and commands with an answer of their own.
+// controlBatch collects what the leader needs to append to the log: settlements, requeues, marks, and commands
+// whose result a caller waits for.
 type controlBatch struct {
 	settles  []settling // in the order of their first message
 	index    map[settleKey]int
@@ -22,8 +22,8 @@ type controlBatch struct {
 	acked    []*attachment         // whose settlements are in this batch
 	events   []deferred            // sent once it is committed
 	then     []func()              // done once it is committed
-	toReport map[queue.ID]struct{} // queues whose log must hear what is out
-	flights  [][]settling          // of the batches that are under way, oldest first
+	toReport map[queue.ID]struct{} // queues whose unacknowledged totals must be reported to the log
+	flights  [][]settling          // settlements of the batches in flight, oldest first
 }
 
 type settleKey struct {
@@ -80,7 +80,7 @@ func merged(rs []queue.Range) []queue.Range {
 	return kept
 }
 
-// commandRequest is a command whose answer somebody waits for.
+// commandRequest is a command with the callback that receives its result.
 type commandRequest struct {
 	command queue.Command
 	done    func(queue.Answer)
@@ -123,8 +123,8 @@ func (c *controlBatch) settle(id queue.ID, f fate, seq uint64, bytes int) {
 	s.ranges = appendSeq(s.ranges, seq)
 }
 
-// submit adds a command; done hears its answer on the engine's goroutine, and
-// nothing when the leadership ends first.
+// submit adds a command to the batch. done receives the result on the engine's goroutine. It is not called if the
+// leadership ends first.
 func (c *controlBatch) submit(command queue.Command, done func(queue.Answer)) {
 	c.requests = append(c.requests, commandRequest{command, done})
 }
@@ -144,7 +144,7 @@ func (c *controlBatch) commands() []queue.Command {
 	return cs
 }
 
-// flushControl proposes what has gathered, unless enough is under way.
+// flushControl proposes the collected batch, unless controlFlights batches are already in flight.
 func (e *Engine) flushControl() {
 	c := &e.control
 	if len(c.flights) >= controlFlights {

@@ -9,32 +9,33 @@ import (
 )
 
 const (
-	// maxDeadLettersInFlight and letterBytesAhead bound the dead letters of a queue that are
-	// on their way at once.
+	// maxDeadLettersInFlight and maxDeadLetterBytesInFlight limit the dead-lettered messages that one queue has in
+	// flight.
 	maxDeadLettersInFlight     = 256
 	maxDeadLetterBytesInFlight = 1 << 20
-	// maxRetryQueueBytes bounds the lines of those of a queue whose targets are known to be full, and
-	// which others overtake: beyond it the others wait as well.
+	// maxRetryQueueBytes limits the memory of one queue's retry queues. Below the limit, messages for other targets
+	// overtake those that wait for a full target. Above it, they wait too.
 	maxRetryQueueBytes = 32 << 20
-	// The first and the longest pause before one that failed is tried again.
+	// The shortest and longest delay before a failed dead-lettered message is retried.
 	minDeadLetterBackoff = 100 * time.Millisecond
 	maxDeadLetterBackoff = 5 * time.Second
-	// deadLetterWarnInterval is how often a queue whose dead letters fail is complained about.
+	// deadLetterWarnInterval is the minimum time between warnings about one queue's dead-lettering failures.
 	deadLetterWarnInterval = time.Minute
-	// drainTimeout is how long a deleted queue waits for its dead letters.
+	// drainTimeout is how long a deleted queue waits for its dead-lettered messages to reach their targets.
 	drainTimeout = 30 * time.Second
 )
 
-// maxNodeBytesInFlight bounds the dead letters of a node that are on their way at once. Each queue may have one beyond it, so
-// that those whose targets do not answer hold up no others.
+// maxNodeBytesInFlight limits the dead-lettered messages that a node has in flight. Each queue may exceed it by
+// one message, so that queues with unresponsive targets do not block the others.
 const maxNodeBytesInFlight = 64 << 20
 
-// Underway counts the bytes of dead letters on their way. The zero value is ready, for any goroutine.
+// Underway counts the bytes of dead-lettered messages in flight. The zero value is ready for use, and it is safe
+// for concurrent use.
 type Underway struct{ bytes atomic.Int64 }
 
 func (u *Underway) full() bool { return u.bytes.Load() >= maxNodeBytesInFlight }
 
-// carry counts a letter until done is called for the last time.
+// carry counts a message as in flight until the returned function is called with a final result.
 func (u *Underway) carry(size int, done func(error)) func(error) {
 	u.bytes.Add(int64(size))
 	return func(err error) {
@@ -45,33 +46,33 @@ func (u *Underway) carry(size int, done func(error)) func(error) {
 	}
 }
 
-// deadLetterState are a queue's dead deadLetterState on their way. What is pending is in the log:
-// a new leader sends again what this one did not see arrive.
+// deadLetterState tracks the delivery of one queue's dead-lettered messages to their targets. The pending messages
+// are recorded in the log, so a new leader resends those whose arrival this leader has not committed.
 type deadLetterState struct {
-	pending     uint64 // in the state
+	pending     uint64 // number of pending messages in the state machine
 	after       uint64 // the highest number that was sent
-	inFlight    int    // sent, and not answered
-	bytes       int    // of those
+	inFlight    int    // sent and waiting for a result
+	bytes       int    // size of the messages in flight
 	failing     []*deadLetterAttempt
-	retryQueues map[retryTarget]*retryQueue // where there is no room
-	blocked     blockedTargets              // around those
-	moving      map[uint64]struct{}         // an operator moves or drops them
-	warned      time.Time                   // that they fail
+	retryQueues map[retryTarget]*retryQueue // one for each full or unresponsive target
+	blocked     blockedTargets              // the targets that have a retry queue, which other messages skip
+	moving      map[uint64]struct{}         // messages that an operator is moving or dropping
+	warned      time.Time                   // when a failure was last logged
 }
 
-// deadLetterAttempt is one that is tried again.
+// deadLetterAttempt is one dead-lettered message with its retry state.
 type deadLetterAttempt struct {
 	queue.DeadLetter
-	safe    []queue.ID    // the targets that have it
-	skipped []retryTarget // out, when it was sent last, for they are full
-	silent  []retryTarget // which have not answered for long
-	aside   bool          // it was sent, and does not count as flying any more, for some are silent
+	safe    []queue.ID    // targets that already have the message
+	skipped []retryTarget // blocked targets that the last send skipped
+	silent  []retryTarget // targets whose response is overdue
+	aside   bool          // sent, but no longer counted as in flight because a response is overdue
 	hops    uint8
 	tries   int
 	due     time.Time
 }
 
-// sendDeadLetters sends what there is room for.
+// sendDeadLetters sends as many pending dead-lettered messages as the in-flight limits allow.
 func (e *Engine) sendDeadLetters(q *queueRuntime) {
 	l := &q.deadLetters
 	if e.deadLetter == nil || l.pending == 0 {
@@ -109,12 +110,13 @@ func (l *deadLetterState) hasCapacity() bool {
 	return l.inFlight+len(l.failing) < maxDeadLettersInFlight && l.bytes < maxDeadLetterBytesInFlight
 }
 
-// nodeLimitReached tells whether a queue's next letter has to wait for an answer to one before.
+// nodeLimitReached reports whether the node-wide limit makes a queue wait for a result before it sends its next
+// dead-lettered message.
 func (e *Engine) nodeLimitReached(l *deadLetterState) bool {
 	return l.inFlight > 0 && e.cfg.Underway.full()
 }
 
-// sendAgain sends those that failed and have waited.
+// sendAgain resends the failed dead-lettered messages whose backoff has elapsed.
 func (e *Engine) sendAgain(q *queueRuntime) {
 	l := &q.deadLetters
 	now := time.Now()
@@ -141,7 +143,7 @@ func (e *Engine) sendAgain(q *queueRuntime) {
 	}
 }
 
-// pendingDeadLetter finds a dead letter that is not known to be safe.
+// pendingDeadLetter looks up a dead-lettered message that is not yet known to have reached its targets.
 func (e *Engine) pendingDeadLetter(id queue.ID, number uint64) (dead queue.DeadLetter, ok bool) {
 	e.cfg.Log.Locked(func(s *queue.State) {
 		if sq := s.Queue(id); sq != nil {
@@ -153,7 +155,7 @@ func (e *Engine) pendingDeadLetter(id queue.ID, number uint64) (dead queue.DeadL
 	return dead, ok
 }
 
-// sendLater lets a letter wait before it is sent again.
+// sendLater schedules a retry of m after a backoff.
 func (e *Engine) sendLater(q *queueRuntime, m *deadLetterAttempt) {
 	m.due = time.Now().Add(deadLetterBackoff(m.tries))
 	m.tries++
@@ -161,8 +163,9 @@ func (e *Engine) sendLater(q *queueRuntime, m *deadLetterAttempt) {
 	e.scheduleBy(q, m.due)
 }
 
-// sendDeadLetter sends one, out of a line unless that is of no target; false when it cannot be read.
-// One that an operator moves is left to that, and looked at again later.
+// sendDeadLetter sends one message, and returns false if it cannot be read from the log. retrying identifies the
+// retry queue that the message was taken from, and is zero if there is none. A message that an operator is moving
+// is not sent now, but checked again later.
 func (e *Engine) sendDeadLetter(q *queueRuntime, m *deadLetterAttempt, retrying retryTarget) bool {
 	if _, moving := q.deadLetters.moving[m.Number]; moving {
 		if from := q.deadLetters.retryQueues[retrying]; from != nil {
@@ -188,7 +191,7 @@ func (e *Engine) sendDeadLetter(q *queueRuntime, m *deadLetterAttempt, retrying 
 	return true
 }
 
-// handleDeadLetterResult hears what became of one.
+// handleDeadLetterResult handles the result of sending m.
 func (e *Engine) handleDeadLetterResult(q *queueRuntime, m *deadLetterAttempt, size int, from retryTarget, err error) {
 	if e.queues[q.id] != q {
 		return
@@ -221,7 +224,8 @@ func (e *Engine) handleDeadLetterResult(q *queueRuntime, m *deadLetterAttempt, s
 	e.sendLater(q, m)
 }
 
-// drainDeleted forgets a deleted queue once its dead letters are safe, or at last.
+// drainDeleted removes a deleted queue once its dead-lettered messages have reached their targets, or when
+// drainTimeout has passed.
 func (e *Engine) drainDeleted(q *queueRuntime) {
 	q.stalled = false
 	e.sendDeadLetters(q)

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Details are what is only looked for when somebody asks about one queue.
+// Details are statistics that are computed only when a single queue is requested.
 type Details struct {
 	Returns  Returns
 	Latency  time.Duration // from publishing to the answer, for the last of its group: see Log
@@ -24,11 +24,11 @@ type Returns [len(ReturnBounds) + 1]uint64
 // ReturnBounds are the most times that the messages of each class have come back; there is no bound for the last.
 var ReturnBounds = [...]uint64{0, 1, 3, 7, 15}
 
-// detailScanLimit is how many messages are looked at while the state is locked.
+// detailScanLimit is how many messages details scans while the state is locked.
 const detailScanLimit = 1 << 14
 
-// details looks at the first messages of a queue: what comes back has its place among them. The caller holds the
-// state's lock.
+// details scans the first messages of a queue, which is where requeued messages are. The caller holds the state's
+// lock.
 func (e *Engine) details(sq *queue.Queue) Details {
 	d := Details{Latency: e.cfg.Log.Latency()}
 	if sq.Settings().MaxPriority > 0 {
@@ -49,7 +49,7 @@ func (e *Engine) details(sq *queue.Queue) Details {
 			d.Priorities[it.Priority]++
 		}
 	}
-	if ok { // those that were not looked at have priorities, too
+	if ok { // the scan did not reach the end, so the counts are incomplete
 		d.Priorities = nil
 	}
 	if q != nil && len(q.retries.until) > 0 {

@@ -8,8 +8,8 @@ import (
 // writes finds how many messages the queues of each virtual host take under this leader. Only
 // leaders count, so a message counts once for each of its queues, however many replicas have it.
 type writes struct {
-	counted map[queue.ID]uint64 // queue.Queue.Published as of the last look, where that is not 0
-	fresh   map[string]uint64   // by virtual host; empty between looks
+	counted map[queue.ID]uint64 // queue.Queue.Published when it was last recorded, if not 0
+	fresh   map[string]uint64   // by virtual host; empty between calls of countWrites
 }
 
 // begin leaves what came before to earlier leaders.
@@ -22,7 +22,8 @@ func (w *writes) begin(s *queue.State) {
 	})
 }
 
-// record notes what has come to a queue. Before its settings are there, that is of no virtual host yet.
+// record counts the messages that a queue has received since the last call. They are not counted until the queue
+// has its settings, which name its virtual host.
 func (w *writes) record(id queue.ID, sq *queue.Queue) {
 	if sq == nil {
 		delete(w.counted, id)

@@ -135,14 +135,13 @@ func (e *Engine) withhold(s *sub, list []Delivery) {
 	e.later(s.q, leaseRetry)
 }
 
-// afterCommit tells whether what s gets follows a commit: that of its settlement,
-// when s needs no acknowledgement (design §5: at most once), or of what the log must
-// know of what is out before anything later is published. Nothing overtakes what waits.
+// afterCommit reports whether deliveries to s must wait for a commit. For a no-ack consumer, that is the commit of
+// the settlement, which makes delivery at most once. For a queue that reports its unacknowledged totals, it is the
+// commit of the report, which must precede later publishes. A delivery never overtakes one that is waiting.
 func (s *sub) afterCommit() bool { return s.consumer.NoAck || s.q.reportsUnacked() || s.deferred > 0 }
 
-// handTo hands the next ready message to s: held by s, or on its way to be
-// settled when s needs no acknowledgement. False when there is none, or none
-// that may be delivered yet.
+// handTo delivers the next ready message to s. The message becomes unacknowledged, or is settled if s is a no-ack
+// consumer. It returns false if there is no message, or none that may be delivered yet.
 func (e *Engine) handTo(q *queueRuntime, s *sub) (Delivery, bool) {
 	it, ok := e.nextFor(q)
 	if !ok {
@@ -183,7 +182,7 @@ func (e *Engine) handTo(q *queueRuntime, s *sub) (Delivery, bool) {
 	}, true
 }
 
-// search is one look for the next message; it is kept, for it is done for each.
+// search holds the state of one search for the next message. It is reused, because it runs for every delivery.
 type search struct {
 	q    *queueRuntime
 	it   queue.Item
@@ -283,7 +282,7 @@ type pendingGet struct {
 	noAck bool
 }
 
-// serveGets answers the basic.gets that wait; false when they must go on waiting.
+// serveGets responds to the waiting basic.get requests. It returns false if they must keep waiting.
 func (e *Engine) serveGets(q *queueRuntime) bool {
 	for len(q.gets) > 0 {
 		g := q.gets[0]
@@ -325,7 +324,7 @@ func (e *Engine) readyCount(q *queueRuntime) (n uint64) {
 	return n
 }
 
-// unacked counts those that consumers have, or had and whose answers are on their way.
+// unacked counts the messages that consumers hold or whose settlement is not applied yet.
 func (e *Engine) unacked(q *queueRuntime) (n uint64) {
 	e.cfg.Log.Locked(func(st *queue.State) {
 		if sq := st.Queue(q.id); sq != nil {

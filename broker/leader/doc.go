@@ -1,22 +1,21 @@
-// Package leader serves the queues of one group where they are led: it owns
-// their consumers, hands out their messages within the credit given, ends those
-// whose time is over or for which there is no room, passes dead letters on, and
-// turns what becomes of messages into batches for the group's log.
+// Package leader is the delivery engine that runs on the leader of a queue group. It manages the consumers of the
+// group's queues and delivers messages within their credit. It also enforces TTLs and length limits, forwards
+// dead-lettered messages, and batches settlements for the group's log.
 //
-// It knows neither AMQP frames nor Raft. Behind the Log interface stands a
-// replicated group or the memory of one node; in front of it stand edges, each
-// with one attachment, over which requests come and events go in order.
+// It depends on neither AMQP frames nor Raft. The Log interface is backed by a replicated group or by one node's
+// memory. Each edge (see cluster/edge) connects through one attachment, which carries requests and events in
+// order.
 //
-// One goroutine, Engine.Run, owns all state; everything else posts to its
-// inbox. What it promises: a message is handed out only while the log says
-// that nobody else leads, never to two subscriptions at once, in the order of
-// priorities and sequence numbers among those that are ready, and without the
-// redelivered flag only if nobody can have seen it.
+// One goroutine, Engine.Run, owns all state, and other goroutines post to its inbox. The engine guarantees that:
 //
-// A queue is looked at (Engine.serve) when an entry has touched it, when somebody
-// asks something of it, and when one of its times has come; all times are in one
-// clock. Consumers that wait come first, then TTLs, then limits: so a message with
-// a TTL of 0 reaches who waits for it and nobody else, and whoever hears of a confirm
-// and then asks finds no more than the limit. A queue without consumers is served
-// only if something can become of it by itself; all others cost nothing.
+//   - It delivers a message only while the Log reports that no other node can be the leader.
+//   - A message is never held by two subscriptions at once.
+//   - Ready messages are delivered by priority, then by sequence number.
+//   - A delivery lacks the redelivered flag only if no client can have seen the message.
+//
+// The engine processes a queue (Engine.serve) when a log entry changes it, when a request refers to it, and when
+// one of its deadlines is due. All deadlines share one timer. Processing serves waiting consumers first, then
+// applies TTLs, then length limits. A message with a TTL of 0 therefore reaches only a consumer that is already
+// waiting, and a client that queries a queue after a confirm never sees it over its limit. A queue without
+// consumers is processed only if it has work of its own, such as a TTL to enforce. Other queues cost nothing.
 package leader

@@ -48,8 +48,8 @@ type Config struct {
 	// again. Before that it may hear of Silent targets, but for what an operator moves.
 	// It must not block. Nil: dead letters wait.
 	DeadLetter func(ctx context.Context, s queue.Settings, d Dead, done func(error))
-	// Underway bounds the dead letters that all engines of a node have on their way, whose bodies are in memory.
-	// Nil: this engine has bounds of its own.
+	// Underway limits the dead-lettered messages that all engines of a node have in flight, because their bodies are
+	// in memory. If it is nil, this engine has its own limit.
 	Underway *Underway
 	// CountReturns lets every return of a message count against its queue's delivery
 	// limit, as RabbitMQ did before 4.3, and not only those that failed.
@@ -110,13 +110,13 @@ type Engine struct {
 	logger *slog.Logger
 
 	inbox inbox
-	away  atomic.Int64 // messages with consumers or on their way out, of all queues
+	away  atomic.Int64 // unacknowledged and leaving messages of all queues
 
 	// below: owned by Run
 	queues     map[queue.ID]*queueRuntime
 	edges      map[EdgeID]*attachment
-	dirty      map[queue.ID]struct{} // to be looked at
-	processing map[queue.ID]struct{} // while they are looked at: an empty one for those that become dirty
+	dirty      map[queue.ID]struct{} // queues scheduled for processing
+	processing map[queue.ID]struct{} // the previous dirty set during a pass of work; empty otherwise
 	pending    map[EdgeID]bool       // edges that are still to resume, true once they have responded; no deliveries while there are any
 	serving    bool                  // the takeover is over
 	resigns    bool                  // the leadership is being handed over: nothing goes out
@@ -126,7 +126,7 @@ type Engine struct {
 	since      time.Time // when Run began
 	found      search
 	find       func(*queue.State)                      // found.in
-	deadLetter func(queue.Settings, Dead, func(error)) // Config.DeadLetter; nil: there is none
+	deadLetter func(queue.Settings, Dead, func(error)) // calls Config.DeadLetter; nil if that is nil
 	lengths    lengths
 	journal    *journal    // nil while nobody asks for changes
 	heads      *headValues // likewise for those of first messages
@@ -187,8 +187,8 @@ func (e *Engine) Run(ctx context.Context) error {
 			e.clock.fire()
 		case <-e.inbox.ready:
 		}
-		// What entries have brought comes before what is asked: whoever heard of a
-		// commit finds it looked at.
+		// Applied entries are handled before requests, so a request that follows a commit
+		// sees its effects.
 		posted, touched := e.inbox.take()
 		e.countWrites(touched)
 		for _, id := range touched {
@@ -202,8 +202,8 @@ func (e *Engine) Run(ctx context.Context) error {
 	}
 }
 
-// work looks at what may have something to do, then sends what came of it.
-// Handing out may ask for a Mark, so the control batch goes last.
+// work processes the scheduled queues and then flushes the control batch. The batch goes last because a delivery
+// may add a Mark to it.
 func (e *Engine) work() {
 	if e.serving {
 		e.dirty, e.processing = e.processing, e.dirty
@@ -215,19 +215,19 @@ func (e *Engine) work() {
 		clear(e.processing)
 	}
 	e.flushControl()
-	if e.serving && len(e.dirty) > 0 { // more than one look should do
+	if e.serving && len(e.dirty) > 0 { // another pass is needed
 		e.inbox.wake()
 	}
 }
 
-// schedule sees that q is looked at.
+// schedule marks q for processing in the next pass of work.
 func (e *Engine) schedule(q *queueRuntime) {
 	e.dirty[q.id] = struct{}{}
 	e.jot(q)
 }
 
-// upToDate looks at q now, so that whoever asks about it finds nothing that
-// should not be there any more.
+// upToDate processes q now if it is scheduled, so that a request does not see messages that should already have
+// expired or been dropped.
 func (e *Engine) upToDate(q *queueRuntime) {
 	if _, ok := e.dirty[q.id]; ok && e.serving {
 		delete(e.dirty, q.id)
@@ -259,17 +259,17 @@ func (e *Engine) serve(q *queueRuntime) {
 	e.queueUnackedReport(q)
 }
 
-// later looks at q again after d.
+// later schedules q for processing after d.
 func (e *Engine) later(q *queueRuntime, d time.Duration) { e.scheduleBy(q, time.Now().Add(d)) }
 
-// scheduleBy looks at q at that time, or sooner.
+// scheduleBy schedules q for processing at the given time or earlier.
 func (e *Engine) scheduleBy(q *queueRuntime, at time.Time) { e.clock.by(&q.timer, at) }
 
 // Applied tells the engine which queues an applied entry touched. It never blocks.
 func (e *Engine) Applied(touched []queue.ID) { e.inbox.touch(touched) }
 
-// touched looks at a queue that an applied entry changed. One that nobody asked
-// about is taken up only if it has something to do by itself.
+// touched schedules a queue that an applied entry changed. A queue without runtime state gets one only if it has
+// work to do without consumers.
 func (e *Engine) touched(id queue.ID) {
 	e.lengths.changed(id)
 	q := e.queues[id]
@@ -358,7 +358,8 @@ func (e *Engine) dismiss(q *queueRuntime) {
 	q.subs, q.gets, q.sole = nil, nil, nil
 }
 
-// runtimeOf finds the volatile side of a queue, or makes it when the group holds the queue.
+// runtimeOf returns the runtime state of a queue, and creates it on first use. It returns nil if the group does
+// not have the queue or the queue is deleted and draining.
 func (e *Engine) runtimeOf(id queue.ID) *queueRuntime {
 	if q := e.queues[id]; q != nil {
 		if !q.drainDeadline.IsZero() {

@@ -7,37 +7,36 @@ import (
 )
 
 const (
-	// expireAtOnce bounds the messages that are looked at while the state is locked.
+	// expireAtOnce limits the messages that are scanned while the state is locked.
 	expireAtOnce = 4096
 	// expireAhead bounds the messages whose end is not committed yet.
 	expireAhead = 64 << 10
-	// expiryGrace is how much longer than its life a message waits for a consumer that
-	// would have got it in time, but for a lease or a commit that are on their way.
+	// expiryGrace is how long past its TTL a message waits for a consumer that would have received it in time, had the
+	// engine not been waiting for a lease or a commit.
 	expiryGrace = time.Second
-	// spareTTLEntries is how many settled messages may be left among the deadlines
-	// beside as many as there are messages.
+	// spareTTLEntries is the size up to which the TTL heap is never cleared of settled messages. A larger heap is
+	// cleared when it has more than twice as many entries as the queue has messages.
 	spareTTLEntries = 1024
 )
 
-// expiryState are what a leader knows of when the messages of a queue end. Those with
-// a TTL of their own are in a heap, each until its deadline; for the queue's TTL a
-// cursor does, as messages are in the order of their age. What somebody holds when
-// its time comes is passed over, and looked at when it comes back.
+// expiryState tracks when the messages of a queue expire. Messages with a per-message TTL are in a heap until
+// their deadline. The queue's TTL needs only a cursor, because messages are ordered by age. A message that is
+// unacknowledged at its deadline is skipped, and checked again if it is requeued.
 type expiryState struct {
 	timed   bool   // some message may have a TTL of its own
 	fresh   uint64 // numbers < fresh had their chance: whoever waited did not get them
-	scanned uint64 // numbers <= scanned have been looked at for a TTL of their own
+	scanned uint64 // numbers <= scanned have been checked for a per-message TTL
 	own     minHeap[ttlEntry]
 	aged    uint64 // numbers <= aged have reached the queue's TTL, or were gone
 }
 
-// hasTTL tells whether messages of q end by themselves. A queue that was made by a
-// publish, and is not configured yet, keeps them: they may have to be passed on.
+// hasTTL reports whether messages of q can expire. A queue that was created by a publish and is not configured yet
+// keeps its messages, because they may have to be dead-lettered.
 func (q *queueRuntime) hasTTL() bool {
 	return (q.expiry.timed || q.settings.MessageTTL.Set) && q.settings.Name != ""
 }
 
-// restart looks at all messages anew: the queue's TTL has changed, or it is known now.
+// restart rescans all messages, because the queue's TTL has changed or has just become known.
 func (l *expiryState) restart() { l.scanned, l.aged, l.own = 0, 0, nil }
 
 // over tells whether a message's time is over; when somebody waits it is not before
@@ -83,8 +82,7 @@ func (e *Engine) expire(q *queueRuntime) {
 	}
 }
 
-// due takes messages whose time is over. When there are no more, it sees that the
-// queue is looked at when the next one's is.
+// due takes the expired messages. When there are no more, it schedules the queue for the next deadline.
 func (e *Engine) due(q *queueRuntime, now int64) (due []queue.Item, more bool) {
 	var next int64 // a deadline, 0: none
 	e.cfg.Log.Locked(func(st *queue.State) {
@@ -113,7 +111,7 @@ func (e *Engine) due(q *queueRuntime, now int64) (due []queue.Item, more bool) {
 	return due, false
 }
 
-// wait is when a message with that deadline is to be looked at.
+// wait returns when a message with the given deadline must be checked.
 func (q *queueRuntime) wait(seq uint64, deadline int64) int64 {
 	if q.stalled && seq >= q.expiry.fresh {
 		deadline += int64(expiryGrace)
@@ -121,9 +119,8 @@ func (q *queueRuntime) wait(seq uint64, deadline int64) int64 {
 	return deadline
 }
 
-// scan looks for messages with a TTL of their own that is shorter than the queue's,
-// among those that have come; true when there are more. The caller holds the
-// state's lock.
+// scan checks new messages for a per-message TTL that is shorter than the queue's. It returns true if more are
+// left to check. The caller holds the state's lock.
 func (q *queueRuntime) scan(sq *queue.Queue) (more bool) {
 	l := &q.expiry
 	if !l.timed {

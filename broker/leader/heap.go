@@ -80,7 +80,7 @@ const seqBits = 56
 func (k key) before(o key) bool { return k < o }
 func (k key) seq() uint64       { return uint64(k) & (1<<seqBits - 1) }
 
-// ttlEntry is a message that ends by itself.
+// ttlEntry is the deadline of a message with a per-message TTL.
 type ttlEntry struct {
 	deadline int64 // Unix nanoseconds
 	seq      uint64

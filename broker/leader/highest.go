@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// The highest number that a consumer may have seen is that of what was answered or of
-// what is out. The former only rises; the latter falls when messages come back that no
-// client has seen. So those that are beyond the former are remembered in order, and
-// forgotten when they are found not to be out: a look costs nothing, whatever is out.
+// The highest number that a consumer may have seen belongs to a settled or an unacknowledged message.
+// The highest settled number (seen) only rises. The highest unacknowledged number falls when messages
+// that no client has seen become ready again. The unacknowledged numbers above seen are therefore kept
+// in order (above) and removed lazily, so a lookup is cheap however many messages are unacknowledged.
 
-// highestSeen is the highest number that a consumer may have seen, 0 while nothing waits
-// that came back: nobody asks then.
+// highestSeen returns the highest number that a consumer may have seen. It returns 0 when the number is not
+// needed: in a priority queue, and while no requeued message is ready.
 func (q *queueRuntime) highestSeen() uint64 {
 	if len(q.back) == 0 || q.prioritized() {
 		return 0
@@ -25,12 +25,12 @@ func (q *queueRuntime) highestSeen() uint64 {
 	return q.seen
 }
 
-// rise notes that seq is out.
+// rise records that seq is unacknowledged.
 func (q *queueRuntime) rise(seq uint64) {
 	if seq <= q.seen || q.prioritized() {
 		return
 	}
-	if len(q.above) >= 2*len(q.unacked)+64 { // most of them are answered
+	if len(q.above) >= 2*len(q.unacked)+64 { // most of them are settled
 		q.above = slices.DeleteFunc(q.above, func(seq uint64) bool { return seq <= q.seen || !q.isUnacked(seq) })
 		if cap(q.above) > aboveKept && cap(q.above) > 4*len(q.above) { // it was large once
 			q.above = slices.Clone(q.above)
@@ -45,10 +45,10 @@ func (q *queueRuntime) rise(seq uint64) {
 	}
 }
 
-// aboveKept is how much room is kept for what is out next.
+// aboveKept is the capacity of above that is kept for reuse.
 const aboveKept = 1024
 
-// sink forgets everything once nothing is out any more.
+// sink clears above once no message is unacknowledged.
 func (q *queueRuntime) sink() {
 	if len(q.unacked) > 0 {
 		return
@@ -59,5 +59,5 @@ func (q *queueRuntime) sink() {
 	}
 }
 
-// gatherAbove begins anew with what is out.
+// gatherAbove rebuilds above from the unacknowledged messages.
 func (q *queueRuntime) gatherAbove() { q.above = slices.Sorted(maps.Keys(q.unacked)) }

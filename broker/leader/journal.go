@@ -38,7 +38,7 @@ type Changes struct {
 }
 
 // jot sees that the next question about changes finds q. It is due wherever anything changes that
-// figuresOf, oldest or firstOf read, in the same turn of the engine.
+// statsOf, oldest or firstOf read, in the same turn of the engine.
 func (e *Engine) jot(q *queueRuntime) {
 	if j := e.journal; j != nil && q.jotted != j.end {
 		q.jotted = j.end

@@ -57,21 +57,21 @@ func (q *queueRuntime) overflows(sq *queue.Queue, fewer uint64) bool {
 		s.MaxLengthBytes.Set && q.readyBytes(sq) > uint64(max(s.MaxLengthBytes.N, 0)))
 }
 
-// unackedReport is what the log knows of what consumers hold, in a queue that refuses what
-// it has no room for: there the state machine decides, and counts what is ready.
+// unackedReport is the last total of unacknowledged messages that was reported to the log. Only queues that reject
+// publishes on overflow report it: there, the state machine enforces the limit, which counts only ready messages.
 type unackedReport struct {
 	known           bool
 	messages, bytes uint64
 }
 
-// reportsUnacked reportsUnacked whether the log must know what is out of q.
+// reportsUnacked reports whether the state machine needs the unacknowledged totals of q.
 func (q *queueRuntime) reportsUnacked() bool {
 	return q.limited() && q.settings.Overflow != queue.DropHead
 }
 
-// flushUnackedReports adds to the control batch what has changed of what is out. It goes last,
-// so the batch's settlements are not in it; and what it is about is sent no sooner
-// than it is committed, so that nobody who has a message can publish ahead of it.
+// flushUnackedReports adds the changed unacknowledged totals to the control batch. They go last, so they exclude
+// the batch's settlements. The deliveries that they count are sent only after the commit, so a client that has
+// received a message cannot publish ahead of the report.
 func (e *Engine) flushUnackedReports() {
 	if !e.serving {
 		return
@@ -90,7 +90,7 @@ func (e *Engine) flushUnackedReports() {
 	clear(e.control.toReport)
 }
 
-// queueUnackedReport sees that the log hears of what is out of q.
+// queueUnackedReport makes the next control batch report the unacknowledged totals of q.
 func (e *Engine) queueUnackedReport(q *queueRuntime) {
 	if !q.reportsUnacked() {
 		return
@@ -101,7 +101,7 @@ func (e *Engine) queueUnackedReport(q *queueRuntime) {
 	e.control.toReport[q.id] = struct{}{}
 }
 
-// weigh finds out how long the bodies are of what is out, where that was not needed so far.
+// weigh reads the body sizes of the unacknowledged messages whose size was not needed before.
 func (e *Engine) weigh(q *queueRuntime) {
 	e.jot(q)
 	refs := make(map[uint64]queue.Ref)

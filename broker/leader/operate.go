@@ -11,8 +11,7 @@ import (
 // MaxOperated is how many messages one Operation may name.
 const MaxOperated = 1000
 
-// movesAhead bounds those of one Operation that are on their way at once, beside
-// letterBytesAhead.
+// movesAhead limits the messages that one Operation has in flight. maxDeadLetterBytesInFlight also applies.
 const movesAhead = 64
 
 // Destination is where an operator moves a message. It is routed like a publish, and is
@@ -87,8 +86,8 @@ type operation struct {
 	done     func()
 }
 
-// goOn takes the next messages on, as many as may be on their way, and ends when all are
-// where they belong and that is committed.
+// goOn starts on the next messages, up to the in-flight limits. It finishes the operation when all messages are
+// handled and the result is committed.
 func (o *operation) goOn() {
 	for len(o.left) > 0 && o.inFlight < movesAhead && o.bytes < maxDeadLetterBytesInFlight {
 		number := o.left[0]
@@ -121,9 +120,9 @@ func (o *operation) take(q *queueRuntime, seq uint64) {
 	until, waits := q.retries.until[seq]
 	delete(q.retries.until, seq) // an operator does not wait
 	switch {
-	case q.isUnacked(seq), q.gone[seq]: // or it is on its way back
+	case q.isUnacked(seq), q.gone[seq]: // or its requeue is in flight
 		o.result.Held++
-	case !ok || q.taken(seq): // or on its way out
+	case !ok || q.taken(seq): // or its settlement is in flight
 	case o.To == nil:
 		o.result.Done++
 		q.gone[seq] = false // nobody gets it before that is committed
@@ -136,7 +135,7 @@ func (o *operation) take(q *queueRuntime, seq uint64) {
 	}
 }
 
-// takeDeadLetter deals with a pending dead letter, which may be on its way to where it belongs.
+// takeDeadLetter moves or drops a pending dead-lettered message, which may already be in flight to its targets.
 func (o *operation) takeDeadLetter(q *queueRuntime, number uint64) {
 	dead, ok := o.e.pendingDeadLetter(q.id, number)
 	if !ok {

@@ -11,10 +11,10 @@ import (
 // Counts is what queue.declare-ok and listings say of a queue.
 type Counts struct {
 	Ready       uint64 // messages that wait for a consumer
-	Unacked     uint64 // handed out, not answered
+	Unacked     uint64 // delivered and not yet settled
 	Consumers   int
 	Active      int    // consumers that messages go to: at most one with a single active consumer
-	DeadLetters uint64 // on their way to the dead-letter exchange
+	DeadLetters uint64 // dead-lettered messages that have not reached their targets
 }
 
 // reply is what becomes of an operation.
@@ -52,9 +52,9 @@ func (e *Engine) takenOver(f func()) {
 	e.waiting = append(e.waiting, f)
 }
 
-// handedOut runs f once those who wait for what is ready in a queue have got it, where
-// it takes no more than a Mark that is under way: what is about to go out is not ready.
-// It waits for one Mark, for there may always be another.
+// handedOut runs f after the queue's waiting consumers have received its ready messages, if only a Mark in flight
+// delays them. Messages that are about to be delivered thus do not count as ready. It waits for only one Mark,
+// because another may always follow.
 func (e *Engine) handedOut(id queue.ID, f func()) {
 	if q := e.runtimeOf(id); q != nil {
 		e.upToDate(q)
@@ -118,7 +118,7 @@ func (e *Engine) countNow(id queue.ID, done func(reply)) {
 	done(reply{counts: c})
 }
 
-// submit logs command and waits for its answer.
+// submit appends command to the log and waits until it is applied.
 func (e *Engine) submit(ctx context.Context, command queue.Command) error {
 	return e.call(ctx, func(done func(reply)) {
 		e.control.submit(command, func(a queue.Answer) { done(reply{answer: a}) })
@@ -131,9 +131,9 @@ func (e *Engine) Configure(ctx context.Context, id queue.ID, settings queue.Sett
 	return e.submit(ctx, queue.Configure{Queue: id, Settings: settings})
 }
 
-// Forget drops the queue and all its messages. When dead letters of it are still
-// on their way it is gone for its consumers, and goes altogether as soon as they are
-// safe, or after a while: Forget returns without waiting for that.
+// Forget drops the queue and all its messages. If the queue has pending dead-lettered messages, its consumers are
+// canceled at once, and it is removed when those messages have reached their targets or after drainTimeout. Forget
+// does not wait for that.
 func (e *Engine) Forget(ctx context.Context, id queue.ID) error {
 	return e.call(ctx, func(done func(reply)) {
 		if e.deadLetter != nil && e.beginDrain(id) {
@@ -144,7 +144,8 @@ func (e *Engine) Forget(ctx context.Context, id queue.ID) error {
 	}).err
 }
 
-// beginDrain begins to wait for a deleted queue's dead letters; false when it has none.
+// beginDrain starts waiting for the dead-lettered messages of a deleted queue. It returns false if the queue has
+// none.
 func (e *Engine) beginDrain(id queue.ID) bool {
 	q := e.queues[id]
 	switch {
@@ -209,7 +210,8 @@ func (e *Engine) Seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool) 
 	return r.answer.Count, nil
 }
 
-// deletionTimeout is longer than it takes to delete the definition of a queue that is sealed. If that fails, it lives on.
+// deletionTimeout is longer than it takes to delete the definition of a sealed queue. If the deletion fails, the
+// queue remains usable after this time.
 const deletionTimeout = 2 * time.Second
 
 func (e *Engine) seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool, done func(reply)) {

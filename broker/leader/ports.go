@@ -92,7 +92,7 @@ type Span struct {
 	Returned    uint32
 }
 
-// Answer is what became of a delivery.
+// Answer is the outcome of a delivery.
 type Answer uint8
 
 const (
@@ -113,7 +113,7 @@ const (
 	failed
 	expired
 	dropped
-	deadLettered // of a dead letter: it is safe where it belongs
+	deadLettered // a dead-lettered message has reached its targets
 )
 
 // fate is what an answer means; Unseen means nothing to the log.

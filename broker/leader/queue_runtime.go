@@ -10,16 +10,15 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// queueRuntime is the leader's side of one queue: what is out with whom, what came
-// back, who waits. All of it is lost with the leadership, and rebuilt from
-// the edges' Resumes.
+// queueRuntime is the leader's in-memory state of one queue: its consumers, unacknowledged messages and requeued
+// messages. It is lost with the leadership, and the next leader rebuilds it from the edges' Resume requests.
 type queueRuntime struct {
 	id       queue.ID
 	settings queue.Settings            // as applied last
-	stream   bool                      // what is about handing out and settling is not for it
-	next     uint64                    // numbers < next were applied when the queue was looked at last
+	stream   bool                      // streams do not use the delivery and settlement fields
+	next     uint64                    // numbers < next were applied at the last refresh
 	cursor   uint64                    // every number <= cursor has been handed out, returned or settled once, or is in back
-	unacked  map[uint64]unackedMessage // handed out, not answered
+	unacked  map[uint64]unackedMessage // delivered and not yet settled
 	gone     map[uint64]bool           // settled, not applied yet: those that come back (true), all above cursor or claimed, all where messages have a TTL; see noteLeaving
 	leaving  int                       // settled, and not known to be applied
 	ended    uint64                    // of those and all before, what does not come back; see away
@@ -29,8 +28,8 @@ type queueRuntime struct {
 	ranks    uint8                     // the highest priority, by which the keys in back are made
 
 	unackedBytes, leavingBytes uint64        // of bodies, as far as known
-	unackedPeak, goneMost      int           // how large out and gone were
-	allAway                    *atomic.Int64 // the engine's: what is out or leaving of all queues
+	unackedPeak, goneMost      int           // peak sizes of unacked and gone
+	allAway                    *atomic.Int64 // the engine's count of unacknowledged and leaving messages in all queues
 
 	subs   []*sub // oldest first
 	turn   int    // whose turn it is among subs
@@ -42,33 +41,33 @@ type queueRuntime struct {
 	mark          uint64   // numbers <= mark are reserved in the log: may be delivered
 	handed        uint64   // the highest number that this or an earlier leader may have handed out
 	seenBefore    uint64   // numbers <= seenBefore may have been delivered by an earlier leader
-	seen          uint64   // the highest number that was answered
-	above         []uint64 // numbers beyond seen that were handed out, in order; some are not out any more
+	seen          uint64   // the highest number that a consumer has settled
+	above         []uint64 // delivered numbers above seen, in order; some are no longer unacknowledged
 	behind        uint64   // in this dispatch: what comes back below it comes after what a consumer may have seen
-	marking       bool     // a Mark is under way
-	markRollbacks int      // Marks under way that take back what is reserved: nothing goes out by that any more
+	marking       bool     // a Mark is in flight
+	markRollbacks int      // Marks in flight that lower the reservation; nothing is delivered meanwhile
 	gets          []pendingGet
 	returning     int       // requeues that are not applied yet: what comes next may be among them
 	stalled       bool      // somebody waits for messages that may not go out yet
-	sealing       bool      // a delete with if-unused is under way: no new consumers
-	deletingUntil time.Time // until then somebody is about to delete it: nobody is let in that would stay
+	sealing       bool      // a delete with if-unused is in progress: no new consumers
+	deletingUntil time.Time // a deletion is expected by this time; until then, consumers and declares are refused
 
 	retries       retries         // what waits before it is ready again
 	since         time.Time       // when this leader began
-	timer         timerEvent      // the next look without anything else happening
-	expiry        expiryState     // of messages
+	timer         timerEvent      // schedules the queue when its next deadline is due
+	expiry        expiryState     // message TTLs
 	head          head            // of a stream
-	lastReported  unackedReport   // what the log knows of what is out
-	deadLetters   deadLetterState // dead ones, on their way
+	lastReported  unackedReport   // the unacknowledged totals last reported to the log
+	deadLetters   deadLetterState // dead-lettered messages that have not reached their targets
 	used          time.Time       // when somebody used the queue last, if it has no consumers
 	reported      time.Time       // when Config.Expired was last called for it
 	events        *stats.Tally    // what happened to its messages; nil: nothing yet
-	statsDirty    bool            // is in lengths.touched
+	statsDirty    bool            // the queue is in lengths.touched
 	jotted        uint64          // the end of the journal when it was noted there last
-	drainDeadline time.Time       // deleted, and to be forgotten by then; zero: it is not
+	drainDeadline time.Time       // when the deleted queue is removed at the latest; zero if it is not deleted
 }
 
-// unackedMessage is a message that is out: who has it, its priority, and the bytes of its body.
+// unackedMessage is a delivered message that is not settled yet: its subscription, priority and body size.
 type unackedMessage struct {
 	s        *sub
 	bytes    int    // unknownBytes: claimed by an edge, and never read here
@@ -147,7 +146,7 @@ func (q *queueRuntime) key(seq uint64, priority uint8) key {
 	return key(uint64(q.ranks-min(priority, q.ranks))<<seqBits | seq)
 }
 
-// handOut notes that s holds it.
+// handOut records a message as delivered to s and unacknowledged.
 func (q *queueRuntime) handOut(s *sub, it queue.Item, bytes int) {
 	q.addUnacked(it.Seq, unackedMessage{s: s, bytes: bytes, returned: it.Returned, priority: it.Priority})
 }
@@ -162,7 +161,7 @@ func (q *queueRuntime) addUnacked(seq uint64, h unackedMessage) {
 	h.s.unacked++
 }
 
-// removeUnacked removes seq from what s holds; false when it does not hold it.
+// removeUnacked removes seq from the unacknowledged messages of s. It returns false if s does not hold it.
 func (q *queueRuntime) removeUnacked(s *sub, seq uint64) (h unackedMessage, ok bool) {
 	h = q.unacked[seq]
 	if h.s != s {
@@ -201,7 +200,7 @@ func (q *queueRuntime) putBack(seq uint64, priority uint8) {
 	// else: the cursor comes to it by itself
 }
 
-// isUnacked tells whether somebody holds seq.
+// isUnacked reports whether a subscription holds seq.
 func (q *queueRuntime) isUnacked(seq uint64) bool { return q.unacked[seq].s != nil }
 
 // taken tells whether seq is in nobody's hands any more, or in somebody's, or waits to be ready again.
@@ -213,7 +212,7 @@ func (q *queueRuntime) taken(seq uint64) bool {
 	return gone
 }
 
-// unackedBy lists what s holds, in order.
+// unackedBy lists the unacknowledged messages of s, in order.
 func (q *queueRuntime) unackedBy(s *sub) []uint64 {
 	if s.unacked == 0 {
 		return nil
@@ -228,7 +227,7 @@ func (q *queueRuntime) unackedBy(s *sub) []uint64 {
 	return seqs
 }
 
-// unackedRanges lists all that is out, in order.
+// unackedRanges lists all unacknowledged messages, in order.
 func (q *queueRuntime) unackedRanges() []queue.Range {
 	ranges := make([]queue.Range, 0, len(q.unacked))
 	for _, seq := range slices.Sorted(maps.Keys(q.unacked)) {
@@ -246,8 +245,7 @@ func appendSeq(ranges []queue.Range, seq uint64) []queue.Range {
 	return append(ranges, queue.Range{First: seq, Last: seq})
 }
 
-// admitted is how many messages of a queue with priorities are looked at while
-// the state is locked.
+// admitted is how many messages of a priority queue are scanned while the state is locked.
 const admitted = 4096
 
 // admit puts what has come since into back; false when there is more. The caller
@@ -266,9 +264,8 @@ func (q *queueRuntime) admit(sq *queue.Queue) bool {
 	return false
 }
 
-// item finds the next ready message: the lowest number that came back or was
-// never out, of the highest priority. The caller holds the state's lock. It is
-// not taken yet: see take.
+// item finds the next ready message: the lowest number that was requeued or never delivered, at the highest
+// priority. It does not remove the message; see take. The caller holds the state's lock.
 func (q *queueRuntime) item(sq *queue.Queue) (queue.Item, bool) {
 	for len(q.back) > 0 {
 		seq := q.back[0].seq()
@@ -306,9 +303,9 @@ func (q *queueRuntime) ready(sq *queue.Queue) uint64 {
 	return less(sq.Messages(), q.away(sq)+uint64(len(q.retries.until)))
 }
 
-// away is how many of the messages in the state are with a consumer or on their way
-// out. What is on its way may be applied before this goroutine hears of it, so the
-// state's own count of what was settled decides. The caller holds the state's lock.
+// away counts the messages in the state that are unacknowledged or whose settlement is in flight. A settlement may
+// be applied before this goroutine is notified, so the state's own count of settled messages decides. The caller
+// holds the state's lock.
 func (q *queueRuntime) away(sq *queue.Queue) uint64 {
 	settled := sq.NextSeq() - 1 - sq.Messages()
 	if q.leaving == 0 {

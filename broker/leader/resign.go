@@ -6,11 +6,10 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Resign is called before the leadership is handed over in good order. Nothing more is
-// delivered, and the log learns how far deliveries came: else the next leader would have
-// to take all that is reserved for delivered, and flag messages that nobody has seen.
-// It returns when that is committed. A queue whose word is still under way when the
-// engine stays goes on only after it: see served.yielding.
+// Resign is called before a leadership transfer. It stops deliveries and logs how far they got. Otherwise, the
+// next leader would have to assume that all reserved messages were delivered, and would flag unseen messages as
+// redelivered. Resign returns after the commit. If the engine remains the leader, a queue resumes only after its
+// Mark is committed; see queueRuntime.markRollbacks.
 func (e *Engine) Resign(ctx context.Context) error {
 	return e.call(ctx, func(done func(reply)) {
 		e.resigns = true

@@ -57,7 +57,8 @@ func (e *Engine) resume(at *attachment, r Resume) {
 	}
 }
 
-// transferUnacked gives s what the subscription that it replaces holds, as far as it arrived.
+// transferUnacked moves the unacknowledged messages that reached the edge from old to s, which replaces it. The
+// others become ready again.
 func (e *Engine) transferUnacked(q *queueRuntime, old, s *sub, arrived []Span) {
 	q.drop(old)
 	if q.sole == old && !s.active {

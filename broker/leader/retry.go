@@ -91,7 +91,7 @@ func (e *Engine) retry(q *queueRuntime) {
 	}
 }
 
-// scheduleRetries sees that q is looked at when the next wait is over.
+// scheduleRetries schedules q for the time when its next delayed retry is due.
 func (e *Engine) scheduleRetries(q *queueRuntime) {
 	if due := q.retries.due; len(due) > 0 {
 		e.scheduleBy(q, time.Unix(0, due[0].at))

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Full is the error of a dead letter that a target does not take.
+// Full is the error for a dead-lettered message that a target rejects.
 type Full struct {
 	Target queue.ID
 	Safe   []queue.ID // the targets that have it
@@ -21,31 +21,32 @@ func (f *Full) Error() string { return fmt.Sprintf("target queue with ID %d: %v"
 // Unwrap is what the target said.
 func (f *Full) Unwrap() error { return f.Err }
 
-// Silent says of a dead letter that is on its way which targets have not answered for long. They
-// may still take it: it must not be sent again before they have.
+// Silent lists the targets whose response to an in-flight dead-lettered message is overdue. They may still accept
+// the message, so it must not be sent again until they respond.
 type Silent struct{ Targets []queue.ID }
 
 func (s *Silent) Error() string { return fmt.Sprintf("target queues %v are not responding", s.Targets) }
 
-// retryTarget is where dead letters find no room: at a target, and for those that were passed on
-// equally often. There may be room for those that were more often.
+// retryTarget identifies a retry queue by target queue and hop count. The hop count is part of the key because a
+// full target may still accept messages that were dead-lettered more often.
 type retryTarget struct {
 	target queue.ID
 	hops   uint8
 }
 
-// retryQueue are the dead letters that wait for one way, in their order. The first is tried now
-// and then; once it is taken the others follow, ever more at once.
+// retryQueue holds, in order, the dead-lettered messages that wait for one retryTarget. The first is retried with
+// backoff. Once the target accepts it, the others follow in a growing window.
 type retryQueue struct {
 	backlog
 	inFlight int
-	allowed  int // to fly
-	tries    int // of the first, in vain
-	silent   int // letters that its target has, and does not answer for: until then no other is sent
+	allowed  int // window size: the limit for inFlight
+	tries    int // failed attempts of the first message
+	silent   int // messages whose response from the target is overdue; nothing is sent while there are any
 	due      time.Time
 }
 
-// recordResult hears of one that was sent out of the line, if it was, which is nil then.
+// recordResult records the result of a message that was sent from this retry queue. The receiver is nil if the
+// message did not come from a retry queue.
 func (u *retryQueue) recordResult(from retryTarget, err error) {
 	if u == nil {
 		return
@@ -62,7 +63,7 @@ func (u *retryQueue) recordResult(from retryTarget, err error) {
 	}
 }
 
-// retryQueueBytes is how many bytes the lines take.
+// retryQueueBytes returns the memory use of all retry queues.
 func (l *deadLetterState) retryQueueBytes() (bytes int) {
 	for _, rq := range l.retryQueues {
 		bytes += rq.bytes
@@ -70,7 +71,7 @@ func (l *deadLetterState) retryQueueBytes() (bytes int) {
 	return bytes
 }
 
-// sendParked tries those again whose target was full.
+// sendParked sends messages from the retry queues that are due.
 func (e *Engine) sendParked(q *queueRuntime) {
 	l := &q.deadLetters
 	now := time.Now()
@@ -99,8 +100,8 @@ func (e *Engine) sendParked(q *queueRuntime) {
 	}
 }
 
-// park puts a letter that some targets have into the line for a way. Of those that were
-// refused together, one moves the next try; those that left it out do not.
+// park adds m to the retry queue of a target. safe lists the targets that already have m. When several messages
+// are rejected together, only one of them extends the backoff. Messages that skipped the target do not extend it.
 func (e *Engine) park(q *queueRuntime, m *deadLetterAttempt, safe []queue.ID, to retryTarget) {
 	rq := q.deadLetters.retryQueueFor(to)
 	rq.add(m.Number, safe)
@@ -113,7 +114,8 @@ func (e *Engine) park(q *queueRuntime, m *deadLetterAttempt, safe []queue.ID, to
 	e.scheduleBy(q, rq.due)
 }
 
-// retryQueueFor returns that for a way, which others leave out from now on.
+// retryQueueFor returns the retry queue of a target. If there is none, it creates one and blocks the target for
+// other messages.
 func (l *deadLetterState) retryQueueFor(to retryTarget) *retryQueue {
 	rq := l.retryQueues[to]
 	if rq == nil {
@@ -127,8 +129,8 @@ func (l *deadLetterState) retryQueueFor(to retryTarget) *retryQueue {
 	return rq
 }
 
-// await notes who is silent about a letter that was sent, nil: nobody any more. The ways of those that have
-// answered are tried again.
+// await records which targets are overdue in responding to m; silent is nil if there are none left. The retry
+// queues of targets that have responded resume.
 func (l *deadLetterState) await(m *deadLetterAttempt, silent *Silent) {
 	was := m.silent
 	m.silent = nil
@@ -147,7 +149,7 @@ func (l *deadLetterState) await(m *deadLetterAttempt, silent *Silent) {
 	}
 }
 
-// refused parks a letter that a target did not take.
+// refused parks m if err says that a target rejected it, and reports whether it did.
 func (e *Engine) refused(q *queueRuntime, m *deadLetterAttempt, err error) bool {
 	full, ok := errors.AsType[*Full](err)
 	if !ok {
@@ -157,7 +159,8 @@ func (e *Engine) refused(q *queueRuntime, m *deadLetterAttempt, err error) bool 
 	return true
 }
 
-// avoid tells whoever passes m on which targets are full for it, but for the one whose turn it is.
+// avoid returns the Dead.Avoid function for m. It skips all blocked targets except turn, the one that is being
+// retried.
 func (l *deadLetterState) avoid(m *deadLetterAttempt, turn retryTarget) func(queue.ID) bool {
 	m.skipped = nil
 	return func(target queue.ID) bool {

@@ -11,21 +11,20 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// What operators and their tools want to know of a group's queues is taken together: one
-// look at the state for all of them, or for those that are asked for. Nothing is kept of a
-// queue that is empty and unused.
+// The statistics of a group's queues are collected in one pass over the state, for all queues or for
+// the requested ones. Nothing is stored for a queue that is empty and unused.
 
-// Figures is how a queue stands.
+// Figures are the statistics of one queue.
 type Figures struct {
 	Queue       queue.ID
 	VHost       string
 	Ready       uint64 // messages that wait for a consumer
 	Delayed     uint64 // of these, returned ones that have to wait before they have any
-	Unacked     uint64 // handed out, not answered
+	Unacked     uint64 // delivered and not yet settled
 	DeadLetters uint64
 	DeadBytes   uint64 // of their bodies
 	Bytes       uint64 // of the bodies of all messages
-	OutBytes    uint64 // of those that are handed out, as far as known
+	OutBytes    uint64 // body bytes of the unacknowledged messages, where known
 	Spilled     uint64 // messages of a transient queue that are on disk; an estimate
 	Consumers   int
 	Starved     bool   // somebody consumes, and messages wait all the same
@@ -81,11 +80,11 @@ type Value struct {
 // Length is how many messages there are.
 type Length struct{ Ready, Unacked uint64 }
 
-// lengths adds up what is in the group's queues, as of the last look: a queue that did not
-// change costs nothing.
+// lengths holds the message counts of the group's queues as of the last update. An unchanged queue costs nothing
+// to update.
 type lengths struct {
-	known   bool                  // all queues have been looked at once
-	touched map[queue.ID]struct{} // have changed since the last look
+	known   bool                  // all queues have been counted once
+	touched map[queue.ID]struct{} // queues that changed since the last update
 	of      map[queue.ID]counted  // those that are not empty
 	vhosts  map[string]Length
 	settled atomic.Pointer[map[string]Length] // what Changed told last, while nothing has changed since
@@ -93,7 +92,7 @@ type lengths struct {
 	oldest  int64        // counted.oldest of the queue where it is the least, 0 when all are
 	eldest  queue.ID     // that queue
 	passed  bool         // its message has gone
-	waiting atomic.Int64 // oldest, as of the last look
+	waiting atomic.Int64 // oldest, as of the last update
 }
 
 type counted struct {
@@ -123,7 +122,7 @@ func (l *lengths) note(sq *queue.Queue, f *Figures) {
 	}
 }
 
-// findOldest looks at all queues that are not empty, but only when the oldest message of all has gone.
+// findOldest scans all non-empty queues, but only when the oldest message overall has been removed.
 func (l *lengths) findOldest() {
 	if l.passed {
 		l.passed, l.oldest, l.eldest = false, 0, 0
@@ -165,7 +164,7 @@ func (l *lengths) set(id queue.ID, now counted) {
 	l.of[id] = now
 }
 
-// statsOf looks at one queue. The caller holds the state's lock.
+// statsOf returns the statistics of one queue. The caller holds the state's lock.
 func (e *Engine) statsOf(sq *queue.Queue) Figures {
 	f := Figures{
 		Queue: sq.ID(), VHost: sq.Settings().VHost,
@@ -193,8 +192,8 @@ func (e *Engine) statsOf(sq *queue.Queue) Figures {
 	return f
 }
 
-// oldest is as served.oldest has it, also of a queue that nobody has used since this node
-// leads it. The caller holds the state's lock.
+// oldest is like queueRuntime.oldest, but also works for a queue without runtime state. The caller holds the
+// state's lock.
 func (e *Engine) oldest(sq *queue.Queue, scanLimit int) (ready, unacked time.Time) {
 	if q := e.queues[sq.ID()]; q != nil {
 		return q.oldest(sq, scanLimit)
@@ -205,16 +204,16 @@ func (e *Engine) oldest(sq *queue.Queue, scanLimit int) (ready, unacked time.Tim
 	return ready, unacked
 }
 
-// How many messages are looked at for the oldest ready, and the oldest unacknowledged one: of
-// queues that somebody asks about, and of all.
+// How many messages are scanned to find the oldest ready and the oldest unacknowledged one, when
+// specific queues are requested and when all are.
 const (
 	oldestScanLimit    = 4096
 	oldestScanLimitAll = 64
 )
 
-// oldest finds when the oldest ready and the oldest unacknowledged message were published.
-// Where more than so many looks are before the ready one of a queue with priorities, it is the
-// next that is delivered. The caller holds the state's lock.
+// oldest returns when the oldest ready and the oldest unacknowledged message were published. In a priority queue,
+// if no ready message is found within scanLimit messages, it uses the next one to be delivered. The caller holds
+// the state's lock.
 func (q *queueRuntime) oldest(sq *queue.Queue, scanLimit int) (ready, unacked time.Time) {
 	if it, ok := q.oldestUnacked(sq, scanLimit); ok {
 		unacked = it.At
@@ -234,7 +233,8 @@ func (q *queueRuntime) oldest(sq *queue.Queue, scanLimit int) (ready, unacked ti
 	return ready, unacked
 }
 
-// oldestUnacked finds the oldest message that is out. Where many are, it is among the queue's first.
+// oldestUnacked finds the oldest unacknowledged message. If there are more than scanLimit of them, it scans only
+// the head of the queue.
 func (q *queueRuntime) oldestUnacked(sq *queue.Queue, scanLimit int) (it queue.Item, ok bool) {
 	if len(q.unacked) <= scanLimit {
 		first := uint64(math.MaxUint64)
@@ -253,7 +253,7 @@ func (q *queueRuntime) oldestUnacked(sq *queue.Queue, scanLimit int) (it queue.I
 // idle says whether there is nothing to tell of a queue.
 func (f *Figures) idle() bool { return f.Published == 0 && f.Consumers == 0 && f.DeadLetters == 0 }
 
-// All looks at the queues that were ever used, in no order.
+// All returns the statistics of the queues that were ever used, in no particular order.
 func (e *Engine) All(ctx context.Context) ([]Figures, error) {
 	return inspect(ctx, e, nil, func(s *queue.State) (list []Figures) {
 		s.Each(func(sq *queue.Queue) {
@@ -294,7 +294,7 @@ func (e *Engine) valuer(ages bool, of func(*Figures) float64) func(*queue.Queue)
 	}
 }
 
-// These looks at some queues; those that are not there are left out.
+// These returns the statistics of the given queues. It omits queues that do not exist.
 func (e *Engine) These(ctx context.Context, ids []queue.ID) ([]Figures, error) {
 	return inspect(ctx, e, ids, func(s *queue.State) []Figures {
 		list := make([]Figures, 0, len(ids))
@@ -312,8 +312,8 @@ func (e *Engine) These(ctx context.Context, ids []queue.ID) ([]Figures, error) {
 	})
 }
 
-// inspect has an engine look at its state. What should not be in the queues named by exact any
-// more is gone before. look may still run when ctx has ended: it writes nothing of the caller's.
+// inspect runs read on the engine's goroutine with the state locked. The queues listed in exact are brought up to
+// date first. read may still run after ctx has ended, so it must not write to the caller's variables.
 func inspect[T any](ctx context.Context, e *Engine, exact []queue.ID, read func(*queue.State) T) (seen T, err error) {
 	found := make(chan T, 1)
 	now := func() {
@@ -349,10 +349,9 @@ func (e *Engine) settling(ids []queue.ID) (cutting bool) {
 	return cutting
 }
 
-// Changed looks at the queues that have changed since the last call, and says how many
-// messages there are in all queues of each vhost. The first call looks at all queues and
-// lists none: what it would tell is no change. It does not wake an engine at rest. vhosts are
-// for reading only.
+// Changed returns the statistics of the queues that changed since the last call, and the message counts of each
+// virtual host. The first call counts all queues and lists none, because there is nothing to compare with. Changed
+// does not wake an idle engine. The caller must not modify vhosts.
 func (e *Engine) Changed(ctx context.Context) (list []Figures, vhosts map[string]Length, err error) {
 	if settled := e.lengths.settled.Load(); settled != nil && !e.inbox.ended() {
 		return nil, *settled, nil
@@ -422,7 +421,7 @@ func (e *Engine) countEvent(q *queueRuntime, event stats.Event, n int) {
 	e.markStatsDirty(q)
 }
 
-// markStatsDirty sees that the next look for changes finds q.
+// markStatsDirty makes the next call of Changed report q.
 func (e *Engine) markStatsDirty(q *queueRuntime) {
 	e.jot(q)
 	if !q.statsDirty {

@@ -12,8 +12,8 @@ import (
 // the edge says where to go on when leadership moves.
 
 const (
-	// feedBytes bounds what a look at a stream reads, so that a consumer which begins
-	// far back does not keep the group's other queues waiting.
+	// feedBytes limits how much is read from a stream in one pass, so that a consumer that starts far back does not
+	// delay the group's other queues.
 	feedBytes = 256 << 10
 	// feedAtOnce bounds the messages that are looked up while the state is locked.
 	feedAtOnce = 64
@@ -25,7 +25,7 @@ const (
 type head struct {
 	queue.Head
 	known    bool
-	trimming bool // its end is under way
+	trimming bool // a Purge of the head is in flight
 }
 
 // begin finds the place of a stream's consumer.

@@ -15,7 +15,7 @@ type sub struct {
 	active   bool   // is a consumer; false: only holds
 	standby  bool   // another is the queue's single active consumer
 	fresh    bool   // subscribed during the takeover: an exclusive one may turn up
-	unacked  int    // of q.out
+	unacked  int    // how many entries of q.unacked belong to this subscription
 	deferred int    // deliveries that wait for a commit
 	next     uint64 // of a stream: the message that comes next
 }
@@ -26,7 +26,7 @@ func (s *sub) hasCredit() bool {
 	return s.active && !s.standby && s.at.attached && s.bytes > 0 && (s.messages > 0 || s.consumer.Messages < 0)
 }
 
-// eachUnacked calls f for those of the deliveries that s holds.
+// eachUnacked calls f for each delivery in spans that s has not settled yet.
 func (s *sub) eachUnacked(spans []Span, f func(seq uint64)) {
 	for _, span := range spans {
 		visit := func(seq uint64) {
@@ -40,7 +40,7 @@ func (s *sub) eachUnacked(spans []Span, f func(seq uint64)) {
 			}
 			continue
 		}
-		for _, seq := range s.q.unackedBy(s) { // the span is wider than all that is out
+		for _, seq := range s.q.unackedBy(s) { // the span is wider than the number of unacknowledged messages
 			if span.First <= seq && seq <= span.Last {
 				visit(seq)
 			}

@@ -6,12 +6,11 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Totals are sums over the queues of an engine. While settlements are on their way they
-// may be off by those.
+// Totals are sums over the queues of an engine. They may be off by the settlements that are in flight.
 type Totals struct {
 	Ready, Unacked uint64
 	Bytes          uint64 // of both, as far as known
-	DeadLetters    uint64 // on their way to the dead-letter exchange
+	DeadLetters    uint64 // dead-lettered messages that have not reached their targets
 	// Oldest is when the oldest message in any queue but streams was published, as Changed found last;
 	// zero when there is none.
 	Oldest time.Time

@@ -12,7 +12,7 @@ import (
 // there is told of again: its deletion may have failed.
 const expiredAgain = 5 * time.Second
 
-// checkUnused tells of a queue that nobody has used for as long as it may live so.
+// checkUnused calls Config.Expired for a queue that has been unused for its whole expiry period.
 func (e *Engine) checkUnused(q *queueRuntime) {
 	if !q.settings.Expires.Set || q.consumers() > 0 {
 		return

@@ -1,8 +1,9 @@
-// Package level says which versions of the state machines a build knows. A level is turned
-// on for a cluster by an entry of the meta group's log, once every node's build knows it,
-// and for a queue group by an entry of the group's log: all replicas apply the entries
-// before it as they did before, and those behind it in the new way. Until then nothing is
-// written that an older build could not read, so a node may go back to one. Levels never go down.
+// Package level defines the levels, or state machine versions, that this version of Warren supports.
+//
+// An entry in the meta group's log enables a level for the cluster once every node supports it. An entry in a
+// queue group's log enables it for that group. All replicas apply earlier entries with the old rules and later
+// entries with the new rules. Until a level is enabled, nothing is written that an older version cannot read, so a
+// node can still be downgraded. A level is never lowered.
 package level
 
 import (

@@ -1,11 +1,12 @@
-// Package policy turns policies, operator policies and x-arguments into what is
-// in force for a queue or an exchange.
+// Package policy computes the effective settings of a queue or exchange from policies, operator policies and
+// x-arguments. It defines the patterns, keys and precedence rules. Package topology stores the policies and
+// reports changes to them.
 //
-// It knows patterns, keys and the rules by which they meet; where policies are
-// kept and whom a change must be told to is topology's. Its promises: it is pure,
-// so that every node gets the same from the same definitions; no pattern makes a
-// match cost more than a fixed number of steps; and what it refuses it refuses in
-// RabbitMQ's words.
+// It guarantees that:
+//
+//   - Its functions are pure, so every node computes the same settings from the same definitions.
+//   - Matching a pattern takes a bounded number of steps.
+//   - Validation errors use RabbitMQ's texts.
 package policy
 
 // ApplyTo says what a policy is for.

@@ -69,11 +69,11 @@ func (l Limit) exceeded(have, held, more uint64) bool {
 type waiting struct{ messages, bytes uint64 }
 
 const (
-	// deadLetterGrace is how long dead letters may be on their way before they count: one whose
-	// targets take it must cost its queue no room, as it costs none in RabbitMQ.
+	// deadLetterGrace is how long dead-lettered messages may be pending before they count toward their queue's limits.
+	// As in RabbitMQ, a message that its targets accept must not take up space in its source queue.
 	deadLetterGrace = int64(time.Second)
-	// A queue that drops its oldest messages has always room, for whoever publishes to it. It
-	// refuses only when more of them wait for full targets than its limit, and than these.
+	// A drop-head queue normally accepts every publish. It rejects publishes only when the dead-lettered messages that
+	// wait for full targets reach both its limit and these minimums.
 	deadLettersFloor     = 10_000
 	deadLetterBytesFloor = 64 << 20
 )

@@ -119,9 +119,9 @@ type Mark struct {
 // queue. The answer's Count is the level that is on now.
 type Level struct{ Level uint64 }
 
-// Renew opens another life of the group, of which the entries up to here are all that is left: for a
-// queue that it has, or had. What is published from now on is numbered beyond all that was lost, so that
-// nobody who still holds some of that takes the one for the other.
+// Renew starts a new recovery epoch (Life) for a queue that the group has or had. It follows a forced recovery, in
+// which all entries after the preceding one were lost. New messages are numbered above all lost ones, so an
+// acknowledgement for a lost message cannot settle a new one.
 type Renew struct {
 	Queue ID
 	Life  uint64

@@ -2,10 +2,10 @@ package queue
 
 import "encoding/binary"
 
-// Thin returns a batch from which ReadMessage still reads the messages with these ordinals, which
-// ascend, under the same ordinals; of another ordinal it says ErrMalformed. It is for bodies in
-// the log alone: no replica can apply it, nor is that ever asked. A batch that would not become
-// shorter comes back itself, and so does one that holds no messages.
+// Thin compacts a batch to the messages whose ordinals are in keep, which must be ascending. ReadMessage reads
+// them under the same ordinals, and returns ErrMalformed for the others. The result only stores message bodies in
+// the log: it cannot be applied, and never needs to be. Thin returns batch itself if the result would not be
+// shorter or if batch holds no messages.
 func Thin(batch []byte, keep []uint32) []byte {
 	p, err := openPublish(batch)
 	if err != nil {
@@ -38,7 +38,7 @@ func Thin(batch []byte, keep []uint32) []byte {
 	return binary.LittleEndian.AppendUint32(compacted, trailer)
 }
 
-// Thinned lists those of some ordinals that Thin has left out of a batch.
+// Thinned returns those of the given ordinals that Thin removed from a batch.
 func Thinned(batch []byte, ordinals []uint32) (out []uint32, err error) {
 	p, err := openPublish(batch)
 	if err != nil {

@@ -79,8 +79,8 @@ func (q *Queue) deadLetterAt(c *chunk, i int, number uint64) DeadLetter {
 	return letter
 }
 
-// kill finishes with the messages of one range for that reason: they become pending dead
-// letters if the queue has a place for them.
+// kill settles the messages of one range for the given reason. They become pending dead-lettered messages if the
+// queue dead-letters for that reason.
 func (q *Queue) kill(m moment, r Range, why Reason, total *removed) {
 	if q.settings.deadLetters(why) {
 		q.runsIn(r, func(c *chunk, i int, first, last uint64) { q.deadLetterRange(m, c, i, first, last, why) })
@@ -88,7 +88,7 @@ func (q *Queue) kill(m moment, r Range, why Reason, total *removed) {
 	q.list.settle(r, total)
 }
 
-// deadLetterRange makes dead letters of the unsettled messages of [first, last], which lies in run i.
+// deadLetterRange dead-letters the unsettled messages in [first, last], which lies within run i.
 func (q *Queue) deadLetterRange(m moment, c *chunk, i int, first, last uint64, why Reason) {
 	from := &c.runs[i]
 	x := c.extra(i)
@@ -123,7 +123,7 @@ func (q *Queue) deadLetterRange(m moment, c *chunk, i int, first, last uint64, w
 	}
 }
 
-// deadLetterRefused makes a dead letter of a message that the queue did not take.
+// deadLetterRefused dead-letters a message that the queue rejected.
 func (q *Queue) deadLetterRefused(m moment, ordinal, size uint32) {
 	x := &extra{death: &death{reason: MaxLen, refused: true, at: m.at}}
 	if size > 0 && q.settings.MaxLengthBytes.Set {
@@ -132,7 +132,8 @@ func (q *Queue) deadLetterRefused(m moment, ordinal, size uint32) {
 	q.appendDeadLetters(m, run{index: m.index, at: m.at, ordinal: ordinal, count: 1, bytes: size}, x, 0)
 }
 
-// appendDeadLetters appends a run of dead letters, of which the first had the sequence number seq.
+// appendDeadLetters appends a run of dead-lettered messages. seq is the sequence number that the first one had in
+// the queue.
 func (q *Queue) appendDeadLetters(m moment, r run, x *extra, seq uint64) {
 	if q.deadLetterApply != m.apply {
 		q.deadLetterApply, q.fresh = m.apply, q.died+1

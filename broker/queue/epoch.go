@@ -6,13 +6,14 @@ import (
 )
 
 const (
-	// epochShift is where a sequence number says in which life of its group a message came. No life is
-	// long enough to fill what is below, and what a leader orders messages by has room for maxLife.
+	// epochShift is the position of the recovery epoch in a sequence number. No epoch lasts long enough to exhaust the
+	// lower bits, and the leader's sort key has room for epochs up to maxEpoch.
 	epochShift = 44
 	maxEpoch   = 1<<12 - 1
 )
 
-// enterEpoch lets a queue go on in another life, whose settings follow if nothing is left of it.
+// enterEpoch moves a queue's sequence numbers into a new recovery epoch. If the queue was lost, it is re-created,
+// and its settings follow in a later command.
 func (s *State) enterEpoch(c Renew) Answer {
 	q, _ := s.made(c.Queue)
 	q.next = max(q.next, c.Life<<epochShift|withoutEpoch(q.next))
@@ -20,7 +21,7 @@ func (s *State) enterEpoch(c Renew) Answer {
 	return Answer{Status: Applied}
 }
 
-// withoutEpoch is a sequence number without its life.
+// withoutEpoch returns a sequence number without its recovery epoch.
 func withoutEpoch(seq uint64) uint64 { return seq & (1<<epochShift - 1) }
 
 // Published counts the messages that ever came, as far as the group remembers.

@@ -37,7 +37,7 @@ type Message struct {
 	TTL time.Duration
 	// What the broker knows of a message beyond what its publisher said, and no client is told.
 	Died  bool     // the header x-death is the broker's: a further death adds to it
-	Blind []string // the routing keys of the header BCC, which was taken out
+	Blind []string // the routing keys from the BCC header, which is removed from the message
 	Hops  uint8    // how often it was passed on by a queue in which it had died; counted up to MaxHops
 	Moves bool     // a dead letter that stays in its node's memory, which has its room again once it has arrived; not kept
 	// Passed says that a queue passes it on, dead or delayed, and sends it again until it is told to be safe; not kept.

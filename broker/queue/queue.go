@@ -16,7 +16,7 @@ type Queue struct {
 	mark     uint64
 	bytes    uint64
 
-	heldMessages, heldBytes uint64 // with consumers, as Held told last
+	heldMessages, heldBytes uint64 // unacknowledged totals from the last Held command
 
 	list             // unsettled messages
 	dead      list   // pending dead letters
@@ -25,8 +25,8 @@ type Queue struct {
 
 	place           int    // in State.holding, from 1; 0: it is not there
 	touched         uint64 // the Apply that touched it last
-	deadLetterApply uint64 // the Apply in which messages died last
-	fresh           uint64 // the number of the first of them
+	deadLetterApply uint64 // the last Apply that dead-lettered messages
+	fresh           uint64 // the number of the first message that it dead-lettered
 }
 
 func newQueue(id ID) *Queue { return &Queue{id: id, next: 1} }

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Frozen is a snapshot of a state that is encoded while the state goes on: a queue that was
-// not encoded yet is, right before it changes. All calls come when nothing is applied.
+// Frozen is a copy-on-write snapshot of a State, which is encoded while entries continue to be applied. A queue
+// that is not encoded yet is encoded just before it changes. No method may run concurrently with Apply.
 type Frozen struct {
 	state *State
 	head  []byte

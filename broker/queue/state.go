@@ -23,7 +23,7 @@ type State struct {
 	holding  holding
 	trial    trial
 
-	snapshot *Frozen // the snapshot that is being encoded; nil: none
+	snapshot *Frozen // the snapshot that is being encoded, or nil
 
 	applies uint64 // calls of Apply, to list a queue once in touched; no part of the state
 	touched []ID

@@ -1,12 +1,16 @@
-// Package routing turns an exchange, a routing key and headers into queues: direct,
-// fanout, topic, headers, hash and random exchanges, those that keep messages, the
-// default exchange, bindings between exchanges and alternate exchanges.
+// Package routing finds the queues for a message from its exchange, routing key and headers. It supports direct,
+// fanout, topic, headers, hash, random, delayed-message and recent-history exchanges, as well as the default
+// exchange, exchange-to-exchange bindings and alternate exchanges.
 //
-// It keeps out permissions, messages and whether a queue is alive; it knows the
-// definitions only through topology's changes, which it takes one by one, so that
-// a declare costs the same with ten queues and with twenty thousand. Its promises:
-// a message reaches each queue once however many ways lead there, cycles end, and
-// no pattern makes a publish cost more than words times nodes of its trie.
+// It does not check permissions, store messages or track whether a queue is available. It applies changes from
+// package topology incrementally, so a declare costs the same with 10 queues as with 20,000.
+//
+// It guarantees that:
+//
+//   - A message reaches each queue once, however many bindings lead there.
+//   - Routing terminates even if bindings form a cycle.
+//   - The cost of a topic match is at most the number of words in the routing key times the number of nodes in the
+//     trie.
 package routing
 
 import (

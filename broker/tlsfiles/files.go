@@ -1,9 +1,8 @@
-// Package tlsfiles makes a TLS server's configuration of PEM files and of what
-// RabbitMQ calls ssl_options. Every listener of a node uses it, be it for AMQP, for
-// operators or for metrics.
+// Package tlsfiles builds a TLS server configuration from PEM files and RabbitMQ's ssl_options settings. The AMQP,
+// management and metrics listeners all use it.
 //
-// Its promise: files that change count for the next client without a restart, and
-// those that cannot be used never replace what works.
+// Changed files take effect for the next client, without a restart. Invalid files never replace a working
+// configuration.
 package tlsfiles
 
 import (

@@ -13,7 +13,7 @@ import (
 // package policy says what they mean.
 type policies struct {
 	user, operator rules
-	effective      map[queue.ID]effectivePolicies // queues that no policy is for are not in it
+	effective      map[queue.ID]effectivePolicies // omits queues that no policy matches
 }
 
 // rules are the policies, or the operator policies.
@@ -22,7 +22,7 @@ type rules struct {
 	set    policy.Set
 }
 
-// effectivePolicies are the policies of one queue.
+// effectivePolicies are the user policy and the operator policy that apply to one queue.
 type effectivePolicies struct{ user, operator *policy.Policy }
 
 func (p *policies) rules(operator bool) *rules {

@@ -1,12 +1,13 @@
-// Package topology holds a cluster's definitions - vhosts with their limits and
-// policies, exchanges, queues and bindings - as values, and the one state machine
-// that changes them.
+// Package topology holds a cluster's definitions and the state machine that changes them. The definitions are
+// virtual hosts with their limits and policies, exchanges, queues and bindings. The package does not handle
+// messages or permissions, and uses no clocks, sockets or goroutines.
 //
-// It keeps out messages, permissions and everything that has a clock, a socket or
-// a goroutine. Its promises: Apply is a pure function of the state and the command,
-// so equal commands in equal order give byte-equal snapshots; every refusal carries
-// the text that a RabbitMQ client knows; and a value that was handed out is never
-// changed afterwards, so that readers may keep it once the owner's lock is released.
+// It guarantees that:
+//
+//   - Apply is a pure function of the state and the command, so the same commands in the same order produce
+//     byte-identical snapshots.
+//   - Every rejected command returns the error text that RabbitMQ clients expect.
+//   - A returned value is never modified, so readers may keep it after the owner's lock is released.
 package topology
 
 import (

@@ -64,7 +64,7 @@ type Log struct {
 
 	proposing        sync.Mutex // keeps answers in the order of the proposals; guards what is below
 	waiting          []proposal // publishes that find no room, in order: each edge has few under way
-	recheckScheduled bool       // somebody will look again whether they do
+	recheckScheduled bool       // a timer will check again whether they fit
 }
 
 // proposal is a batch that waits for room.
@@ -128,8 +128,8 @@ func (l *Log) admit() {
 	l.scheduleRecheck()
 }
 
-// scheduleRecheck sees that what waits finds the room that was not worth a sweep yet. The
-// caller holds proposing.
+// scheduleRecheck sets a timer to retry the waiting publishes, so that they can use freed memory that did not
+// justify a sweep yet. The caller holds proposing.
 func (l *Log) scheduleRecheck() {
 	l.mu.Lock()
 	settled, rested := l.settled, l.rested

@@ -1,14 +1,14 @@
-// Package wire is the codec of AMQP 0-9-1 with RabbitMQ's extensions: frames,
-// methods, content headers, field tables and reply codes, bytes in and values out.
+// Package wire encodes and decodes AMQP 0-9-1 with RabbitMQ's extensions: frames, methods, content headers, field
+// tables and reply codes.
 //
-// It holds no sockets, no goroutines and no broker state. Every decoder refuses
-// a length before it allocates for it: no input can make it panic, outgrow
-// frame-max or cost more memory than 4 times its size and 64 KiB.
+// It has no sockets, goroutines or broker state. Every decoder validates a length before it allocates memory for
+// it. No input can make a decoder panic, exceed frame-max, or use more memory than 4 times the input's size plus
+// 64 KiB.
 //
-// A frame's payload and what is borrowed from it (PropertyView, ContentHeader)
-// live until the next ReadFrame; methods and tables own their memory.
+// A frame's payload, and the values that borrow from it (PropertyView, ContentHeader), are valid until the next
+// ReadFrame. Methods and tables own their memory.
 //
-// Texts of errors are RabbitMQ's where RabbitMQ has one, Erlang terms included.
+// Error texts match RabbitMQ's where it has an equivalent, including the Erlang terms in them.
 package wire
 
 //go:generate go run ./gen

@@ -12,11 +12,11 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// attachment is the consuming side of one target: this node's subscriptions to
-// its queues, what they hold, and the way to whoever serves them now.
+// attachment is the consuming side of one target: this node's subscriptions to its queues, their unacknowledged
+// messages, and the link to the current leader.
 //
-// Lock order: events, then mu. events is held while an event is handled, so
-// that sinks hear of one thing after another, also when the link changes.
+// Lock order: events, then mu. events is held while an event is handled, so that sinks receive events one at a
+// time, even when the link changes.
 type attachment struct {
 	e      *Edge
 	target Target
@@ -28,19 +28,19 @@ type attachment struct {
 	mu             sync.Mutex
 	over           bool // its home is gone: nobody subscribes any more
 	subs           map[uint64]*subscription
-	work           []*subscription // with something to tell the leader
+	work           []*subscription // subscriptions with requests to send
 	urgent         bool            // something waits that should not wait for a Settled
 	number         uint64          // of the last settlement
-	unsettled      []leader.Settle // told or to be told, not committed, by number
+	unsettled      []leader.Settle // sent or about to be sent, and not committed; ordered by number
 	rests          bool            // acknowledgements gather, see settleRest
 	link           *consumeLink
-	pendingCancels map[uint64]struct{} // released consumers whose end link's engine has not answered
+	pendingCancels map[uint64]struct{} // released consumers whose cancellation the engine has not confirmed
 	term           uint64              // the highest that a leader has shown
 	releasing      int                 // subscriptions in that state
 	progress       chan struct{}       // see progressing
 }
 
-// consumeLink is one way to an engine.
+// consumeLink is one connection to an engine, local or remote.
 type consumeLink struct {
 	node   string
 	term   uint64
@@ -172,10 +172,10 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 	}
 }
 
-// resumption lists what a new link begins with: what is held, and all answers that no leader has confirmed. These name
-// their deliveries (leader.Span), so one that was logged already has no effect. Only what went back unseen is not said
-// again, since the log does not count that, and a client may have got it since: it goes back by not being held.
-// The caller holds mu.
+// resumption returns the first requests for a new link: the unacknowledged messages, and all outcomes that no
+// leader has confirmed. An outcome names its deliveries (leader.Span), so repeating one that is already logged has
+// no effect. Unseen outcomes are not repeated, because the log does not count them and a client may have received
+// the message since. Such a message becomes ready again because no Resume lists it. The caller holds mu.
 func (a *attachment) resumption() []leader.Request {
 	a.unsettled = slices.DeleteFunc(a.unsettled, func(u leader.Settle) bool { return u.Answer == leader.Unseen })
 	a.progressed()
@@ -216,8 +216,8 @@ func (a *attachment) resumption() []leader.Request {
 	return append(append(requests, leader.Resumed{}), after...)
 }
 
-// unackedBy lists what the leader must not give to anybody else: what s holds,
-// and what it has answered without a commit so far. The caller holds mu.
+// unackedBy lists the messages that the leader must not deliver to another consumer: those that s holds, and those
+// whose settlement is not committed yet. The caller holds mu.
 func (a *attachment) unackedBy(s *subscription) (spans []leader.Span) {
 	for _, seq := range slices.Sorted(maps.Keys(s.unacked)) {
 		spans = appendSpan(spans, seq, s.unacked[seq])
@@ -305,7 +305,7 @@ func (a *attachment) event(link *consumeLink, ev leader.Event) {
 	}
 }
 
-// cancelConfirmed wakes who waits for the end of a consumer. The caller holds mu.
+// cancelConfirmed wakes the callers that wait for a consumer's cancellation. The caller holds mu.
 func (a *attachment) cancelConfirmed(sub uint64) {
 	if _, waits := a.pendingCancels[sub]; waits {
 		delete(a.pendingCancels, sub)

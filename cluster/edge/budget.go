@@ -9,9 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/confirm"
 )
 
-// budget bounds the bytes that a session keeps. One message is always let in,
-// however large. Who waits is let in by turns: a large message would else wait
-// for ever behind small ones that fit.
+// budget limits the bytes that a session keeps. An empty budget admits one message of any size. Waiters are
+// admitted in order, so that small messages cannot starve a large one.
 type budget struct {
 	mu      sync.Mutex
 	used    int
@@ -19,13 +18,13 @@ type budget struct {
 	waiters []*waiter
 }
 
-// waiter is one that waits.
+// waiter is a publish that waits for budget.
 type waiter struct {
 	n        int
 	since    time.Time
 	mayFail  bool
-	over     chan struct{} // closed when its bytes are taken, or it is sent away
-	timedOut bool          // before over is closed
+	over     chan struct{} // closed when the waiter is admitted or times out
+	timedOut bool          // set before over is closed
 }
 
 // fits tells whether n bytes are let in now. The caller holds mu.
@@ -40,7 +39,7 @@ func (b *budget) take(n int) bool {
 	return true
 }
 
-// acquire takes n bytes, waiting while the bound is exceeded. Who may fail can be sent away meanwhile.
+// acquire takes n bytes, and waits while they do not fit. If mayFail is set, failWaiters can end the wait.
 func (b *budget) acquire(ctx context.Context, n int, mayFail bool) error {
 	b.mu.Lock()
 	if b.take(n) {
@@ -72,7 +71,7 @@ func (b *budget) acquire(ctx context.Context, n int, mayFail bool) error {
 	return ctx.Err()
 }
 
-// failWaiters has those fail who may, and have waited since before that time.
+// failWaiters times out the waiters that may fail and have been waiting since the given time or longer.
 func (b *budget) failWaiters(before time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -100,7 +99,7 @@ func (b *budget) taken() int {
 	return b.used
 }
 
-// admit lets in whose turn it is. The caller holds mu.
+// admit admits waiters in order while they fit. The caller holds mu.
 func (b *budget) admit() {
 	n := 0
 	for n < len(b.waiters) && b.fits(b.waiters[n].n) {

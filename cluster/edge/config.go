@@ -19,9 +19,10 @@ type Target struct {
 	Group uint64 // 0: transient
 	Home  string // ServerID of a transient queue's node
 	Epoch uint64 // boot count of the home's process that the queue lives in
-	// Of publishing alone: dead letters out of a node's memory go by themselves, for they must not
-	// wait for room behind others. Some stay in this node's, some come to another's, by how
-	// often they were passed on; these are refused where there is none for them.
+	// Moves and Hops are used only for publishing. Messages that are dead-lettered from a transient queue get separate
+	// sessions, because they must not wait for memory behind other publishes. Moves selects those that stay in this
+	// node's memory. Hops groups those that go to another node by how often they were dead-lettered, and that node
+	// rejects them if it has no memory for them.
 	Moves bool
 	Hops  uint8
 }
@@ -80,7 +81,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Edge is this node's way to all queues. Run must be running.
+// Edge gives this node access to all queues of the cluster. Run must be running.
 type Edge struct {
 	cfg    Config
 	logger *slog.Logger

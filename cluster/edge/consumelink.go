@@ -12,7 +12,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// connect opens a way to whoever serves the target now.
+// connect opens a link to the node that currently serves the target.
 func (a *attachment) connect(ctx context.Context) (*consumeLink, error) {
 	node, err := a.e.leaderOf(ctx, a.target)
 	if err != nil {

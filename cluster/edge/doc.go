@@ -1,18 +1,15 @@
-// Package edge is a node's way to the queues of the whole cluster: it carries
-// publishes to the leader of each queue's group and brings deliveries back,
-// over gRPC or, where the leader is this node, by a call.
+// Package edge connects a node's clients to the queues of the whole cluster. It forwards publishes to the leader
+// of each queue's group and brings deliveries back. It uses gRPC for a remote leader and direct calls for a local
+// one.
 //
-// Publishing side: one session for each group, whose batches are numbered and
-// kept until they are answered. When the way to the leader breaks, or the
-// leader changes, all that is unanswered is sent again in order; the group's
-// state machine knows the number of the last batch it applied, so nothing is
-// appended twice (design §5).
+// For publishing, there is one session per group. A session numbers its batches and keeps each one until the
+// leader responds. If the link breaks or the leader changes, it resends the unconfirmed batches in order. The
+// group's state machine records the number of the last batch that it applied, so no batch is applied twice.
 //
-// Consuming side: one attachment for each group, which remembers what this
-// node's channels hold and takes its subscriptions up again wherever the group
-// is led next. It also renews a delivery lease (leader.Lease), without which a
-// delivery goes to its client with the redelivered flag.
+// For consuming, there is one attachment per group. An attachment tracks the unacknowledged messages of this
+// node's channels and resumes its subscriptions on each new leader. It also renews a delivery lease
+// (leader.Lease). If that lease has expired, a delivery is sent to its client with the redelivered flag.
 //
-// The other half of the package is the server: the same requests arriving from
-// other nodes for the groups that are led here.
+// The package also contains the server side, which handles the same requests from other nodes for the groups that
+// this node leads.
 package edge

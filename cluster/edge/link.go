@@ -10,7 +10,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// connect opens a way to whoever leads the target now.
+// connect opens a link to the target's current leader.
 func (s *session) connect(ctx context.Context) (*publishLink, error) {
 	node, err := s.e.leaderOf(ctx, s.target)
 	if err != nil {
@@ -70,10 +70,10 @@ func (s *session) connectRemote(ctx context.Context, node string) (*publishLink,
 	return link, nil
 }
 
-// leaderQueryTimeout bounds the question to one replica.
+// leaderQueryTimeout limits the query to one replica.
 const leaderQueryTimeout = 400 * time.Millisecond
 
-// queryLeader asks a group's replicas who leads it, where this node has none.
+// queryLeader asks a group's replicas for its leader. It is used when this node has no replica of the group.
 func (e *Edge) queryLeader(ctx context.Context, group uint64) (string, error) {
 	for _, id := range e.cfg.Replicas(group) {
 		conn, err := e.cfg.Conns.Conn(id)

@@ -10,30 +10,30 @@ import (
 )
 
 const (
-	// deletionTimeout is how long a publisher waits for the end of a deletion. The
-	// reconciler opens a queue again that is still defined after about as long.
+	// deletionTimeout is how long a publisher waits for a queue's deletion to finish. After about the same time, the
+	// reconciler unseals a queue that is still defined.
 	deletionTimeout = 15 * time.Second
-	// maxDeferredConfirms bounds the messages that wait so: what is beyond it is refused.
+	// maxDeferredConfirms limits the messages that wait for deletions. Further messages are rejected.
 	maxDeferredConfirms = 1 << 16
 )
 
-// pendingDeletions are the messages whose queue was being deleted when they came. A queue
-// that is sealed took none of them; as in RabbitMQ they are confirmed when it is
-// gone. Should it stay, they are refused: nothing is confirmed that is nowhere.
+// pendingDeletions holds the confirms of messages that arrived while their queue was being deleted. A sealed queue
+// stores none of them. As in RabbitMQ, they are confirmed once the queue is gone. If the queue survives, they are
+// rejected, because a confirm would claim that it has them.
 type pendingDeletions struct {
 	mu     sync.Mutex
 	queues map[queue.ID][]*deferredConfirms
 	count  int // of receipts
 }
 
-// deferredConfirms are messages that wait for the end of the same queues.
+// deferredConfirms are the receipts of messages that wait for the deletion of the same queues.
 type deferredConfirms struct {
 	receipts []confirm.Receipt
 	since    time.Time
-	left     int // queues that are not gone yet; 0: the receipts were told
+	left     int // queues that are not deleted yet; 0 once the receipts are completed
 }
 
-// put lets b wait for the ends of queues; false when too many wait already.
+// put makes b wait for the deletion of queues. It returns false if too many messages are already waiting.
 func (d *pendingDeletions) put(b *deferredConfirms, queues []queue.ID) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -51,7 +51,7 @@ func (d *pendingDeletions) put(b *deferredConfirms, queues []queue.ID) bool {
 	return true
 }
 
-// gone ends the waits for a queue that is not defined any more.
+// gone records that a queue is no longer defined, and confirms the messages that waited only for it.
 func (d *pendingDeletions) gone(id queue.ID) {
 	d.mu.Lock()
 	var over []*deferredConfirms
@@ -71,7 +71,7 @@ func (d *pendingDeletions) gone(id queue.ID) {
 	}
 }
 
-// stayed refuses what waits for a queue since before that time.
+// stayed rejects the messages that began to wait for a queue's deletion before the given time.
 func (d *pendingDeletions) stayed(id queue.ID, before time.Time) {
 	d.mu.Lock()
 	var over []*deferredConfirms
@@ -101,7 +101,7 @@ func (d *pendingDeletions) list() (ids []queue.ID) {
 	return ids
 }
 
-// checkDeletions looks whether queues that were being deleted are gone, or stay.
+// checkDeletions completes the deferred confirms of queues that are now deleted or whose deletion has timed out.
 func (e *Edge) checkDeletions() {
 	for _, id := range e.deletions.list() {
 		if _, defined := e.cfg.Locate(id); !defined {
@@ -112,8 +112,8 @@ func (e *Edge) checkDeletions() {
 	}
 }
 
-// awaitDeletion takes the receipts of a batch's messages out of it that sealed queues did
-// not take, to be told when those are gone. refused are arrival numbers, ascending.
+// awaitDeletion removes from a batch the receipts of the messages that sealed queues did not store, and defers
+// them until those queues are deleted. refused holds arrival numbers in ascending order.
 func (e *Edge) awaitDeletion(f *flight, sealed []queue.ID, refused []int) {
 	commands, err := queue.Decode(f.batch)
 	if err != nil {

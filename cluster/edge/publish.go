@@ -62,7 +62,7 @@ func (e *Edge) publish(ctx context.Context, t Target, to []queue.ID, m *queue.Me
 	return s.add(ctx, to, m, r)
 }
 
-// onward is a dead letter as it goes into a node's memory, in a session of its kind.
+// onward prepares a dead-lettered message for a transient queue, and sets t to select the matching session.
 func (e *Edge) onward(t *Target, m *queue.Message) *queue.Message {
 	on := *m
 	switch {

@@ -8,7 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// expirePublishes lets messages fail that nobody has answered for in time: without a majority that would be for ever.
+// expirePublishes fails the publishes that got no response within PublishTimeout. Without a majority, they would
+// wait forever.
 func (e *Edge) expirePublishes() {
 	if e.cfg.PublishTimeout < 0 {
 		return
@@ -25,10 +26,11 @@ func (e *Edge) expirePublishes() {
 	}
 }
 
-// failTimedOut lets those messages fail that came before that time and may, where nobody has served the target since. What was
-// not sent yet is dropped: its publisher can send it again, and nothing comes twice. What was sent may have been
-// taken, and goes on. Who waits for room fails alike: what cannot fail may have taken all. A leader that is there may
-// take its time: it waits for room, too.
+// failTimedOut fails the messages that may fail and arrived before the given time, if the target has had no
+// reachable leader since then. Unsent messages are dropped, so their publishers can resend them without creating
+// duplicates. Sent messages may have been stored, so they stay in flight. Publishes that wait for budget fail too,
+// because messages that cannot fail may be using all of it. Nothing times out while a leader is reachable, because
+// the leader may itself be waiting for space.
 func (s *session) failTimedOut(before time.Time) {
 	s.mu.Lock()
 	if !s.busy() || !s.unserved(before) {
@@ -95,7 +97,8 @@ func (f *flight) mayFail() bool {
 	return slices.ContainsFunc(f.receipts, func(r confirm.Receipt) bool { return r.MayFail })
 }
 
-// removeFailable takes the messages that may fail out of a batch, adds their receipts to failed, and returns their bytes, too.
+// removeFailable removes the messages that may fail from a batch. It appends their receipts to failed and also
+// returns their size.
 func (f *flight) removeFailable(failed []confirm.Receipt) (_ []confirm.Receipt, bytes int) {
 	var rest queue.Builder
 	var receipts []confirm.Receipt

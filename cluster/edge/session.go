@@ -15,16 +15,16 @@ const (
 	// batchBytes is where a batch is closed: Raft's entries stay small enough to
 	// replicate without stalling heartbeats (design §9).
 	batchBytes = 256 << 10
-	// eagerBytes is what must have gathered before a batch is sent while another
-	// is under way: large batches cost less a message.
+	// eagerBytes is the size that a batch must reach to be sent while another is in flight. Large batches cost less
+	// per message.
 	eagerBytes = 64 << 10
-	// batchFlights is how many batches of a session may be under way.
+	// batchFlights is how many batches a session may have in flight.
 	batchFlights = 8
 	// mix spreads the numbers of sessions that must not be taken for each other.
 	mix = 0x9e3779b97f4a7c15
 )
 
-// flight is a batch on its way, kept until it is answered.
+// flight is a closed batch, which is kept until the leader responds to it.
 type flight struct {
 	seq      uint64
 	batch    []byte
@@ -54,7 +54,7 @@ type session struct {
 	flights        []*flight         // sent, not answered, in order
 	seq            uint64            // of the last closed batch
 	link           *publishLink
-	disconnectedAt time.Time // when a link broke first since the last answer; zero: none has
+	disconnectedAt time.Time // when a link first broke since the last response; zero if none has
 	silent         bool      // messages have failed since then
 }
 
@@ -73,11 +73,11 @@ func newSession(e *Edge, t Target) *session {
 	return &session{e: e, target: t, id: id, budget: budget{limit: e.cfg.UnconfirmedBytes}, wake: make(chan struct{}, 1)}
 }
 
-// publishLink is one way to a leader: a stream, or the engine itself.
+// publishLink is one connection to a leader: a gRPC stream, or direct calls to a local engine.
 type publishLink struct {
 	node   string
-	stats  *nodeStats          // counts what is answered over it
-	send   func(*flight) error // in order; answers come to session.answered
+	stats  *nodeStats          // counts the batches completed over this link
+	send   func(*flight) error // sends in order; responses go to session.handleResponse
 	close  func()
 	broken chan struct{} // closed when it is of no more use
 	once   sync.Once
@@ -159,7 +159,7 @@ func (s *session) ready() bool {
 	return n == 0 || s.builder.Bytes() >= eagerBytes
 }
 
-// next moves the next batch under way; nil when there is none to send now.
+// next marks the next batch as in flight and returns it, or nil if there is none to send now.
 func (s *session) next() *flight {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -286,7 +286,7 @@ func (s *session) use(ctx context.Context, link *publishLink) bool {
 	}
 }
 
-// handleResponse takes the answer to a batch sent over link.
+// handleResponse handles the response to a batch that was sent over link.
 func (s *session) handleResponse(link *publishLink, a queue.Answer, seq uint64, err error) {
 	switch {
 	case err != nil:
@@ -323,9 +323,9 @@ func (s *session) handleResponse(link *publishLink, a queue.Answer, seq uint64, 
 	complete(f.receipts, refused, nil)
 }
 
-// restartAfterRecovery goes on as another session where the leader lacks batches that were answered. Its group has
-// lost them, and goes on without them since an operator said so: it would wait for them for ever. What is
-// not answered cannot have been applied there, for it comes behind them.
+// restartAfterRecovery continues under a new session ID when the leader lacks batches that were already confirmed.
+// The group lost them in a forced recovery and would otherwise wait for them forever. The unconfirmed batches
+// cannot have been applied there, because they follow the lost ones.
 func (s *session) restartAfterRecovery(link *publishLink, seq uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -379,9 +379,9 @@ func arrivals(b *queue.Builder, n int) []int {
 	return list
 }
 
-// abandon gives up what waits for a transient queue's node that is gone. Batches
-// under way may have reached it: they are lost. The others were published to queues
-// that are no more, and are confirmed as RabbitMQ confirms what goes nowhere.
+// abandon completes the publishes to a transient queue whose node is gone. Batches in flight may have reached the
+// node, so they fail as lost. The others were published to queues that no longer exist. They are confirmed, as
+// RabbitMQ confirms unroutable messages.
 func (s *session) abandon() {
 	s.mu.Lock()
 	s.over = true

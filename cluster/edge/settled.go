@@ -30,13 +30,13 @@ func (h *Subscription) Settled(ctx context.Context) error {
 	}
 }
 
-// settled tells whether nothing that s has answered is still to be committed. The
-// caller holds a.mu.
+// settled reports whether all outcomes of s are committed. The caller holds a.mu.
 func (s *subscription) settled() bool {
 	return s.state == released || !s.hasUnsentOutcomes() && s.committed()
 }
 
-// hasUnsentOutcomes tells whether s has answers that the leader was not told yet. The caller holds a.mu.
+// hasUnsentOutcomes reports whether s has outcomes, other than Unseen, that were not sent to the leader yet. The
+// caller holds a.mu.
 func (s *subscription) hasUnsentOutcomes() bool {
 	for answer, spans := range s.outcomes {
 		if len(spans) > 0 && leader.Answer(answer) != leader.Unseen {

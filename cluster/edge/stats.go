@@ -6,14 +6,15 @@ import (
 	"time"
 )
 
-// Way is what was published through one node: by itself to what it leads, or forwarded to another.
+// Way holds the statistics of this node's publishes to one leader node, which may be this node itself.
 type Way struct {
 	Node              string // ServerID
 	Messages, Batches uint64
-	Waited            time.Duration // for the answers to the batches, all together
+	Waited            time.Duration // total time spent waiting for responses to the batches
 }
 
-// publishStats counts by node; there are never more than nodes that ever led something.
+// publishStats holds publish counters by leader node. It has at most one entry for each node that has ever been a
+// leader.
 type publishStats struct {
 	mu sync.Mutex
 	to map[string]*nodeStats
@@ -33,14 +34,14 @@ func (w *publishStats) forNode(node string) *nodeStats {
 	return w.to[node]
 }
 
-// record counts a batch.
+// record counts a batch whose response has arrived.
 func (w *nodeStats) record(f *flight) {
 	w.messages.Add(uint64(len(f.receipts)))
 	w.batches.Add(1)
 	w.waited.Add(uint64(time.Since(f.sent)))
 }
 
-// Ways lists, in no order, through whom this node has published since it started.
+// Ways returns the publish statistics of each leader node since this node started, in no particular order.
 func (e *Edge) Ways() []Way {
 	e.stats.mu.Lock()
 	defer e.stats.mu.Unlock()

@@ -30,14 +30,14 @@ type subscription struct {
 	state     subState
 	messages  int               // credit left
 	bytes     int64             // credit left
-	unacked   map[uint64]uint32 // by message: leader.Delivery.Returned
+	unacked   map[uint64]uint32 // leader.Delivery.Returned by sequence number
 	next      uint64            // of a stream: the message that comes next, 0 while nobody knows
 	active    bool              // gets messages: false while another is the single active consumer
 	queued    bool
-	requested bool                             // Subscribe or Get was sent over the present link
-	outcomes  [leader.Unseen + 1][]leader.Span // not told yet
-	credit    leader.Credit                    // not told yet
-	cancel    bool                             // not told yet
+	requested bool                             // Subscribe or Get was sent over the current link
+	outcomes  [leader.Unseen + 1][]leader.Span // not sent yet
+	credit    leader.Credit                    // not sent yet
+	cancel    bool                             // not sent yet
 	last      uint64                           // number of its last settlement
 
 	outcome chan error      // of Subscribe
@@ -48,13 +48,13 @@ type subscription struct {
 type subState uint8
 
 const (
-	subscribing subState = iota + 1 // Subscribe is not answered
-	getting                         // Get is not answered
-	consuming                       // deliveries come
-	cancelling                      // Cancel is not answered
-	holding                         // no deliveries come; what is held can be answered
-	releasing                       // everything is answered; gone when that is committed
-	released                        // over
+	subscribing subState = iota + 1 // waiting for the response to Subscribe
+	getting                         // waiting for the response to Get
+	consuming                       // receiving deliveries
+	cancelling                      // waiting for the response to Cancel
+	holding                         // no more deliveries; unacknowledged messages can still be settled
+	releasing                       // everything is settled; waiting for the commit
+	released                        // finished
 )
 
 // Subscribe starts deliveries of a queue to sink.
@@ -199,9 +199,9 @@ func (h *Subscription) Release(held leader.Answer) {
 	s.release(held)
 }
 
-// Released returns when the leader has answered Release, and so hands the subscription
-// nothing any more, or when the way to it is broken: a leader serves no edge that it
-// knows to be away, and the next link begins by telling of the end.
+// Released returns when the leader has confirmed Release, and therefore delivers nothing more to the subscription.
+// It also returns when the link breaks: a leader does not deliver to an edge that it knows to be disconnected, and
+// the next link starts by reporting the release.
 func (h *Subscription) Released(ctx context.Context) error {
 	a := h.s.a
 	for {
@@ -239,7 +239,7 @@ func (s *subscription) release(held leader.Answer) {
 	s.a.queue(s, true)
 }
 
-// recordOutcomes notes what became of deliveries. The caller holds a.mu.
+// recordOutcomes records the outcome of deliveries. The caller holds a.mu.
 func (s *subscription) recordOutcomes(kind leader.Answer, ranges []queue.Range) {
 	for _, r := range ranges {
 		for seq := r.First; seq <= r.Last; seq++ {
@@ -253,7 +253,7 @@ func (s *subscription) recordOutcomes(kind leader.Answer, ranges []queue.Range) 
 	s.a.queue(s, kind != leader.Ack && s.a.rests) // what goes back is for others
 }
 
-// recordOutcome notes what became of a message, if s holds it. The caller holds a.mu.
+// recordOutcome records the outcome of one message, if s holds it. The caller holds a.mu.
 func (s *subscription) recordOutcome(kind leader.Answer, seq uint64) {
 	if returned, ok := s.unacked[seq]; ok {
 		delete(s.unacked, seq)
@@ -261,10 +261,10 @@ func (s *subscription) recordOutcome(kind leader.Answer, seq uint64) {
 	}
 }
 
-// clearPendingCredit clears what a Resume or Subscribe says. The caller holds a.mu.
+// clearPendingCredit discards the unsent credit once a request includes it. The caller holds a.mu.
 func (s *subscription) clearPendingCredit() { s.credit = leader.Credit{} }
 
-// flush adds what s has to tell to requests. The caller holds a.mu.
+// flush appends the unsent requests of s to requests. The caller holds a.mu.
 func (s *subscription) flush(requests []leader.Request) []leader.Request {
 	s.queued = false
 	switch s.state {
@@ -299,7 +299,7 @@ func (s *subscription) flush(requests []leader.Request) []leader.Request {
 	return requests
 }
 
-// newSettle numbers the answers of a kind. The caller holds a.mu.
+// newSettle turns the unsent outcomes of one kind into a numbered Settle request. The caller holds a.mu.
 func (s *subscription) newSettle(kind leader.Answer) leader.Settle {
 	s.a.number++
 	s.last = s.a.number
@@ -319,12 +319,12 @@ func (s *subscription) flushCancel(requests []leader.Request) []leader.Request {
 	return append(requests, leader.Cancel{Sub: s.id})
 }
 
-// committed tells whether all that s has answered is. The caller holds a.mu.
+// committed reports whether all settlements that s has sent are committed. The caller holds a.mu.
 func (s *subscription) committed() bool {
 	return len(s.a.unsettled) == 0 || s.last < s.a.unsettled[0].Number
 }
 
-// startRequest is the request that begins s. The caller holds a.mu.
+// startRequest returns the Subscribe or Get request that starts s. The caller holds a.mu.
 func (s *subscription) startRequest() leader.Request {
 	s.requested = true
 	if s.state == getting {

@@ -1,10 +1,13 @@
-// Package ldap is a backend that asks a directory who a client is and what it may do, with the
-// settings and queries of RabbitMQ's rabbitmq_auth_backend_ldap.
+// Package ldap is an authentication and authorization backend that queries an LDAP server. It uses the settings
+// and queries of RabbitMQ's rabbitmq_auth_backend_ldap. The caller's tls.Config determines how the server's
+// certificate is verified.
 //
-// It keeps out how the directory's certificate is checked, which its tls.Config knows. Its
-// promises: what a client calls itself is never read as a piece of a name or filter; an answer
-// is awaited for a bounded time; a directory that does not answer refuses, and the log tells
-// so; no log holds a password.
+// It guarantees that:
+//
+//   - A user name is never interpreted as distinguished name or filter syntax.
+//   - Every request has a timeout.
+//   - If the server does not respond, access is denied and the failure is logged.
+//   - Passwords are never logged.
 package ldap
 
 import (
@@ -311,7 +314,7 @@ func (b *Backend) failed(err error) error {
 	return fmt.Errorf("%w: %w", auth.ErrUnavailable, err)
 }
 
-// evaluate puts a query about a user. The directory is reached when the query first needs it.
+// evaluate runs a query for a user. It connects to the LDAP server only when the query first needs it.
 func (b *Backend) evaluate(ctx context.Context, u *user, query check, what, name string, about map[string]string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.Timeout)
 	defer cancel()

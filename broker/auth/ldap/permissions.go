@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// permissions are a user's by the word of the directory, which is asked each time.
+// permissions implements auth.Rights by querying the LDAP server for every check.
 type permissions struct {
 	b    *Backend
 	user *user

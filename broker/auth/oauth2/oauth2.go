@@ -1,8 +1,9 @@
-// Package oauth2 is a backend for clients whose password is a token (JWT) of an identity
-// provider: what its scopes grant, in RabbitMQ's language, for as long as it is good.
+// Package oauth2 is an authentication and authorization backend for clients that send an identity provider's token
+// (a JWT) as their password. The token's scopes, in RabbitMQ's syntax, grant permissions until it expires. How
+// clients obtain tokens is outside this package.
 //
-// It keeps out where tokens come from. Its promises: a token counts only with a signature
-// by a key that the provider publishes now, with an end unless nobody wants one, and for this resource server.
+// A token is accepted only if it is signed with a key that the provider currently publishes, is issued for this
+// resource server, and has an expiry time. The configuration can make the expiry time optional.
 package oauth2
 
 import (

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// permissions are a user's by the word of the service, which is asked each time.
+// permissions implements auth.Rights by querying the HTTP service for every check.
 type permissions struct {
 	b        *Backend
 	user, ip string

@@ -1,9 +1,11 @@
-// Package remote is a backend that asks a service over HTTP who a client is and what it may
-// do, in the protocol of RabbitMQ's rabbitmq_auth_backend_http.
+// Package remote is an authentication and authorization backend that queries an HTTP service. It uses the protocol
+// of RabbitMQ's rabbitmq_auth_backend_http. The caller's http.Client determines how the service is reached.
 //
-// It keeps out how the service is reached, which its http.Client knows. Its promises: an
-// answer is awaited for a bounded time and read to a bounded size; a service that does not
-// answer, or says something else, refuses, and the log tells so; no log holds a password.
+// It guarantees that:
+//
+//   - Every request has a timeout, and every response has a size limit.
+//   - If the response is missing or invalid, access is denied and the failure is logged.
+//   - Passwords are never logged.
 package remote
 
 import (
@@ -33,7 +35,7 @@ type Config struct {
 
 const (
 	defaultTimeout   = 15 * time.Second
-	maxResponseBytes = 64 << 10 // bytes of an answer
+	maxResponseBytes = 64 << 10 // limit for a response body
 	// grantTime is how long an answer counts for a client that is logged in: its publishes do
 	// not each ask anew. RabbitMQ's channels remember theirs for as long as they live.
 	grantTime = 30 * time.Second
@@ -108,7 +110,7 @@ func (b *Backend) rights(c auth.Credentials, own, tags []string) auth.Rights {
 	return auth.Remember(&permissions{b: b, user: c.User, ip: c.Address(), own: own, tags: strings.Join(tags, " ")}, grantTime, false)
 }
 
-// query puts a question and returns the answer without spaces around it.
+// query sends a request and returns the response body without surrounding white space.
 func (b *Backend) query(ctx context.Context, address string, params url.Values) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.Timeout)
 	defer cancel()

@@ -1,9 +1,8 @@
-// Package conntest stands in for the rest of Warren in tests of package
-// connection: a Broker with the definitions and queues of one node in memory,
-// and a Client that speaks raw frames.
+// Package conntest provides test doubles for package connection: a Broker that keeps one node's definitions and
+// queues in memory, and a Client that sends and receives raw frames.
 //
-// It keeps no promise about speed or durability. Deliveries, cancellations and
-// confirms come from one goroutine, in the order in which they came about.
+// It is neither fast nor durable. One goroutine sends all deliveries, cancellations and confirms, in the order in
+// which they occurred.
 package conntest
 
 import (
