@@ -54,7 +54,7 @@ and behavior that changed in RabbitMQ 4.x. A scenario for such a change cites a 
 | Column | Meaning |
 | --- | --- |
 | Row | The feature's ID. Source comments and test names refer to these IDs |
-| Status | *Tested*: supported and covered by tests. *Untested*: required, but not covered by a test. *Not supported*: not implemented |
+| Status | *Tested*: supported and covered by tests. *Untested*: meant to be supported, but not covered by a test. *Not supported*: not implemented |
 | Scenarios | The number of scenarios in [test/compat/scenarios](../test/compat/scenarios). Each scenario's name begins with the IDs of its rows |
 | Other tests | Directories with further tests. [elsewhere.go](../test/compat/scenarios/elsewhere.go) lists the tests by name |
 | Sources | References for behavior that differs from RabbitMQ 3.10 |

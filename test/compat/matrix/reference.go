@@ -74,7 +74,7 @@ var methodNotes = map[string]string{
 	"basic.recover":       "Requeues all unacknowledged messages of the channel, and responds with recover-ok. Without requeue, they are redelivered to the same consumers (H20)",
 	"basic.nack":          "Like basic.reject, but can cover multiple messages (H18). The server sends it when it cannot confirm a publish (I3)",
 	"basic.return":        "Returns an unroutable mandatory message with code 312, before its confirm (G2)",
-	"basic.deliver":       "redelivered means that the message may have been delivered before. The x-delivery-count header counts failed deliveries (G13)",
+	"basic.deliver":       "redelivered means that the message may have been delivered before. The x-delivery-count header gives the number of requeues that counted toward the delivery limit (G13)",
 	"basic.get-empty":     "The response to basic.get when no message is ready (H16)",
 
 	"tx.select":   "Fails with 406 on a channel in confirm mode (I5)",
@@ -122,9 +122,9 @@ Most arguments can also be set by a policy, without the ` + "`x-`" + ` prefix (K
 | x-dead-letter-exchange, x-dead-letter-routing-key, x-dead-letter-strategy | Where and how to republish messages that are rejected, expire or exceed the length limit (E20, E21) |
 | x-max-priority | The highest priority, up to 255 (E22). Quorum queues have priorities 0 to 31 without this argument (J11) |
 | x-single-active-consumer | Delivers to one consumer at a time (E23) |
-| x-delivery-limit | Maximum number of failed deliveries. A message that exceeds it is dropped or dead-lettered (E30). See [Delivery limits](delivery-limits.md) |
+| x-delivery-limit | Maximum number of failed deliveries, which are the requeues that count toward this limit. A message that exceeds it is dropped or dead-lettered (E30). See [Delivery limits](delivery-limits.md) |
 | x-delayed-retry-type | Which requeued messages are delayed before redelivery: all, failed or returned (E32) |
-| x-delayed-retry-min, x-delayed-retry-max | The delay per failed delivery and the maximum delay, in milliseconds (E32) |
+| x-delayed-retry-min, x-delayed-retry-max | The minimum and maximum delay, in milliseconds. The delay is the minimum multiplied by the number of failed deliveries (E32) |
 | x-consumer-timeout | Milliseconds within which a consumer must acknowledge a delivery (E31) |
 | x-quorum-initial-group-size | Number of replicas (E27) |
 | x-queue-leader-locator | Placement of the leader: client-local or balanced (E26) |
