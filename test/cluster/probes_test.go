@@ -16,7 +16,7 @@ func TestProbesFollowTheNode(t *testing.T) {
 	}
 	t.Cleanup(func() { w.Close() })
 	n := w.Nodes[0]
-	const drained = "503 Service Unavailable: the node is in maintenance"
+	const drained = "503 Service Unavailable: the node is in maintenance mode"
 	for _, step := range []struct {
 		do    func(context.Context) error
 		ready string
