@@ -89,7 +89,7 @@ func (c *Figures) addMeta(f *metrics.Families) {
 	s := c.Meta.Status()
 	raft(f, s.Term, s.Committed, s.Last, s.Applied, "ra_system", "coordination", "queue", "meta group")
 	f.Gauge("warren_meta_leader_known", "1 if this node knows the leader of the meta group, otherwise 0.", one(s.Leader != ""))
-	f.Gauge("warren_meta_lease_failing", "1 if this node cannot renew its metadata lease and therefore cannot confirm publishes, otherwise 0.", one(s.LeaseFailing))
+	f.Gauge("warren_meta_lease_failing", "1 if this node cannot confirm publishes because it cannot verify that its definitions are current (renew its metadata lease), otherwise 0.", one(s.LeaseFailing))
 	f.Gauge("warren_meta_leading", "1 if this node leads the meta group, otherwise 0.", one(s.Leader == c.Self))
 	f.Gauge("warren_meta_voters", "Voting members of the meta group.", float64(len(s.Voters)))
 	f.Gauge("warren_cluster_level", "Cluster level: the version of the replicated state machines. It rises after all nodes are upgraded.", float64(s.Level))
@@ -126,7 +126,7 @@ func (c *Figures) addGroups(f *metrics.Families) {
 	f.Gauge("warren_replicas_corrupt", "Replicas on this node that are closed because their data is corrupt.", float64(h.Damaged)+one(c.Meta.Status().Lost))
 	f.Counter("warren_replicas_rebuilt_total", "Corrupt replicas on this node that were discarded to be resynchronized from other nodes.", h.Rebuilt)
 	times(f, "warren_batch_commit_seconds", "Time from proposing a batch on this node until it is committed by a majority and applied.", h.Answers)
-	times(f, "warren_batch_apply_seconds", "Time that a replica on this node takes to apply a set of batches that were committed together.", h.Applied)
+	times(f, "warren_batch_apply_seconds", "Time that a replica on this node takes to apply newly committed Raft log entries.", h.Applied)
 }
 
 func (c *Figures) lacksVoters(r *group.Figures) bool {
@@ -148,7 +148,7 @@ func (c *Figures) addGroup(f *metrics.Families, r *group.Figures) {
 	}
 
 	f.Gauge("warren_raft_leading", "1 if this node leads the queue group, otherwise 0.", one(r.Leading), "group", id)
-	f.Counter("warren_raft_elections_total", "Raft terms (elections) started since this replica was opened.", r.Elections, "group", id)
+	f.Counter("warren_raft_elections_total", "Raft elections (new terms) that this replica has seen since it started.", r.Elections, "group", id)
 	f.Gauge("warren_raft_pending_batches", "Batches proposed on this node that are not yet committed and applied.", float64(r.Pending), "group", id)
 	if !r.Contact.IsZero() {
 		f.Gauge("warren_raft_leader_contact_age_seconds", "Time since this follower last heard from its leader.", time.Since(r.Contact).Seconds(), "group", id)

@@ -204,7 +204,7 @@ func (r *reconciler) raise(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("raise the queue group to cluster level %d: %w", want, err)
 		}
-		r.logger.Info("queue group raised to a new cluster level", "group", r.group, "from", have, "to", want)
+		r.logger.Info("queue group upgraded to a new cluster level", "group", r.group, "from", have, "to", want)
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

@@ -34,7 +34,7 @@ func (r *Refusals) Log(to *slog.Logger, text string, args ...any) {
 	}
 	to.Warn(text, args...)
 	if last {
-		to.Warn("too many refusals; suppressing further log lines about them", "at_most", refusalsTime)
+		to.Warn("too many access refusals; temporarily not logging them", "at_most", refusalsTime)
 	}
 }
 

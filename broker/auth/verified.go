@@ -31,7 +31,7 @@ func (t turn) take(ctx context.Context) error {
 	case t <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("%w: timed out behind other password checks: %w", ErrUnavailable, ctx.Err())
+		return fmt.Errorf("%w: timed out waiting for other password checks to finish: %w", ErrUnavailable, ctx.Err())
 	}
 }
 

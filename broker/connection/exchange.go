@@ -171,7 +171,7 @@ func (ch *channel) current(ctx context.Context) bool {
 	asked, cancel := ch.call(ctx)
 	defer cancel()
 	if err := ch.c.cfg.Definitions.Current(asked); err != nil {
-		ch.logger().Debug("request refused using definitions that may be out of date", "error", err)
+		ch.logger().Debug("cannot refresh definitions; the request was refused based on this node's possibly outdated copy", "error", err)
 		return false
 	}
 	return true

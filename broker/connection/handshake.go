@@ -286,7 +286,7 @@ func (c *conn) say(b []byte) error {
 		return err
 	}
 	if _, err := c.nc.Write(b); err != nil {
-		return fmt.Errorf("write in handshake: %w", err)
+		return fmt.Errorf("write to the client during the handshake: %w", err)
 	}
 	return nil
 }

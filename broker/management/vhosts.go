@@ -163,8 +163,8 @@ func (s *Server) putVHost(w http.ResponseWriter, r *http.Request, p params) {
 	done(w, !known)
 }
 
-// NoTracer is said to who wants the messages of a vhost traced.
-const NoTracer = "there is no firehose tracer: bind a queue to the exchange in question, or browse the queue"
+// NoTracer explains why tracing a virtual host has no effect.
+const NoTracer = "Warren has no firehose tracer; to see messages, bind an extra queue to their exchange, or browse their queue"
 
 // readVHost reads what a vhost says of itself; what is not said stays as it was.
 func readVHost(name string, f fields, old topology.VHost) (v topology.VHost, reason string) {

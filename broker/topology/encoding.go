@@ -129,7 +129,7 @@ func EncodeCommand(c Command) []byte {
 func DecodeCommand(b []byte) (Command, error) {
 	r := &reader{buf: b}
 	if v := r.byte(); r.err == nil && v != commandVersion {
-		return nil, fmt.Errorf("topology: command of version %d, this node knows %d", v, commandVersion)
+		return nil, fmt.Errorf("topology: command has format version %d, but this node supports version %d", v, commandVersion)
 	}
 	c := r.command()
 	if err := r.end(); err != nil {

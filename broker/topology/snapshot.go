@@ -58,7 +58,7 @@ func (t *Topology) AppendSnapshot(dst []byte) []byte {
 func RestoreTopology(snapshot []byte) (*Topology, error) {
 	r := &reader{buf: slices.Clone(snapshot)} // byte array arguments point into it
 	if v := r.byte(); r.err == nil && v != snapshotVersion {
-		return nil, fmt.Errorf("topology: snapshot of version %d, this node knows %d", v, snapshotVersion)
+		return nil, fmt.Errorf("topology: snapshot has format version %d, but this node supports version %d", v, snapshotVersion)
 	}
 	t := empty()
 	t.lastID, t.serial = r.id(), r.uint(math.MaxUint64)

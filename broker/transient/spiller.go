@@ -72,7 +72,7 @@ func (s *Spiller) Stats() SpillStats {
 func (s *Spiller) Run(ctx context.Context) error {
 	defer func() {
 		if err := s.store.Clear(); err != nil {
-			s.cfg.Logger.Warn("cannot remove spill files; they are removed at the next start", "error", err)
+			s.cfg.Logger.Warn("cannot remove the temporary files of transient queues; they will be removed at the next start", "error", err)
 		}
 	}()
 	var check <-chan time.Time // nil while there is nothing to check
@@ -121,10 +121,10 @@ func (s *Spiller) spill() {
 	s.log.resume()
 	switch was := s.stalled.Swap(err != nil); {
 	case err != nil && !was:
-		s.cfg.Logger.Warn("cannot spill transient messages to disk; their publishers wait when the memory limit is reached",
+		s.cfg.Logger.Warn("cannot move messages of transient queues to disk; publishers to these queues will be blocked when the memory limit is reached",
 			"transient_bytes", s.log.limit, "error", err)
 	case err == nil && was:
-		s.cfg.Logger.Info("spilling of transient messages resumed")
+		s.cfg.Logger.Info("messages of transient queues can be moved to disk again")
 	}
 }
 
@@ -168,7 +168,7 @@ func (s *Spiller) reclaim() <-chan time.Time {
 		s.examined = 0
 		if time.Since(s.warned) >= time.Minute {
 			s.warned = time.Now()
-			s.cfg.Logger.Warn("cannot reclaim the disk space of settled transient messages", "error", err)
+			s.cfg.Logger.Warn("cannot free the disk space of messages that were removed from transient queues", "error", err)
 		}
 	}
 	if s.cursor == 0 {

@@ -71,7 +71,7 @@ func joinEntries(dst []byte, entries []Entry) ([]byte, error) {
 // values, each with its type. They are borrowed from b.
 func SplitArray(b []byte) ([][]byte, error) {
 	if len(b) == 0 || b[0] != 'A' {
-		return nil, fmt.Errorf("no array")
+		return nil, fmt.Errorf("the field value is not an array")
 	}
 	content, err := longContent(b[1:])
 	if err != nil {

@@ -163,7 +163,7 @@ func (e *Edge) callEngine(ctx context.Context, engine *leader.Engine, r *pb.Call
 	case *pb.CallRequest_Operate:
 		reply, err = operate(ctx, engine, id, call.Operate)
 	default:
-		err = fmt.Errorf("unknown call %T: %w", call, leader.ErrUnavailable)
+		err = fmt.Errorf("unknown request type %T: %w", call, leader.ErrUnavailable)
 	}
 	reply.Outcome = toOutcome(err)
 	return reply, nil
@@ -177,7 +177,7 @@ func configure(ctx context.Context, engine *leader.Engine, encoded []byte) error
 	for _, c := range commands {
 		c, ok := c.(queue.Configure)
 		if !ok {
-			return fmt.Errorf("configure with a %T: %w", c, leader.ErrUnavailable)
+			return fmt.Errorf("unexpected command %T in a request to configure queues: %w", c, leader.ErrUnavailable)
 		}
 		if err := engine.Configure(ctx, c.Queue, c.Settings); err != nil {
 			return err

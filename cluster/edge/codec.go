@@ -18,7 +18,7 @@ import (
 //	flags: 1 redelivered; strings and bytes: uvarint length first
 const flagRedelivered = 1
 
-var errDeliveries = errors.New("malformed deliveries")
+var errDeliveries = errors.New("malformed batch of deliveries from the queue leader")
 
 func appendDelivery(dst []byte, d *leader.Delivery) []byte {
 	dst = binary.AppendUvarint(dst, d.Seq)

@@ -80,7 +80,7 @@ func (s *Server) batches(stream grpc.BidiStreamingServer[pb.PublishRequest, pb.P
 	}
 }
 
-var errEvicted = errors.New("the edge was evicted")
+var errEvicted = errors.New("the queue group leader disconnected this node's consumers")
 
 // Consume attaches one edge to a group's engine.
 func (s *Server) Consume(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.ConsumeEvent]) error {
@@ -94,7 +94,7 @@ func (s *Server) Consume(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.C
 	}
 	attach := r.GetAttach()
 	if attach == nil {
-		return status.Error(codes.InvalidArgument, "a consume stream must begin with an attach request")
+		return status.Error(codes.InvalidArgument, "protocol error between nodes: a consume stream must begin with an attach request")
 	}
 	engine, term, ok := s.edge.cfg.Local.Engine(attach.Group)
 	if !ok {

@@ -131,7 +131,7 @@ func (g *Group) settleLost(ctx context.Context) error {
 		return err
 	}
 	if len(commands) > 0 {
-		g.logger.Warn("removing messages that have no body on this replica; they were already settled on the lost replicas", "queues", len(commands))
+		g.logger.Warn("removing messages that have no body on this replica; the lost replicas had already removed them from their queues", "queues", len(commands))
 		err := g.callRaft(func() raft.Future {
 			return g.raft.ApplyLog(raft.Log{Data: queue.EncodeCommands(commands...)}, proposeTimeout)
 		})

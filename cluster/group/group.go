@@ -290,7 +290,7 @@ func (g *Group) lead(ctx context.Context) {
 		}
 		// A transfer of the leadership is under way, or nothing can be committed:
 		// it ends in another leader, or goes on here.
-		g.logger.Warn("new leader cannot commit yet; retrying", "error", err)
+		g.logger.Warn("new queue group leader cannot commit log entries yet; retrying", "error", err)
 		select {
 		case <-ctx.Done():
 			return

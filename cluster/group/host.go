@@ -395,7 +395,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	case err != nil:
 		return nil, err
 	case step == stepMarked || step == stepRemoved:
-		return nil, fmt.Errorf("%w: it is marked to be discarded", errCorruptReplica)
+		return nil, fmt.Errorf("%w: its data is marked for deletion", errCorruptReplica)
 	case step == stepWiped:
 		initial = nil
 	}

@@ -261,7 +261,7 @@ func (r *compactor) measureAll(ctx context.Context, candidates []candidate) ([]c
 			c.pinned = true
 			continue
 		case err != nil:
-			r.l.cfg.Logger.Error("cannot measure the live data in a log segment", "segment", c.number, "error", err)
+			r.l.cfg.Logger.Error("cannot measure how much data in a log segment is still needed", "segment", c.number, "error", err)
 			c.pinned = true
 			continue
 		}

@@ -112,7 +112,7 @@ func parseTrailer(b []byte) (trailer, bool) {
 	}, true
 }
 
-var errDirectory = errors.New("malformed directory in segment footer")
+var errDirectory = errors.New("malformed index in segment footer")
 
 // directoryReader reads varints and remembers that one was missing.
 type directoryReader struct {
@@ -234,7 +234,7 @@ func (s *segment) loadFooter(f File, size int64) (bool, error) {
 	} else if err := readFull(f, d, int64(t.directory)); unreadable(err) {
 		return false, nil
 	} else if err != nil {
-		return false, fmt.Errorf("read footer directory: %w", err)
+		return false, fmt.Errorf("read the index in the segment footer: %w", err)
 	}
 	if checksum(d) != t.sum {
 		return false, nil

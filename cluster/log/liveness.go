@@ -218,7 +218,7 @@ func within(pairs []pair, first, last uint64) []pair {
 	return pairs[from:max(from, to)]
 }
 
-var errPinned = errors.New("cannot determine yet which entries are live")
+var errPinned = errors.New("cannot determine yet which log entries are still needed")
 
 // survivors returns what must stay of a group's entries in the segments, by index; the ingested
 // bodies behind the others. files are the segments' files.

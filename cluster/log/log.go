@@ -178,7 +178,7 @@ func Open(fs FS, dir string, cfg Config) (*Log, error) {
 	if corrupt > 0 { // a search of the log for "corrupt" must not match a clean start
 		attrs = append(attrs, "corrupt_groups", corrupt)
 	}
-	cfg.Logger.Info("log opened", attrs...)
+	cfg.Logger.Info("Raft log opened", attrs...)
 	return l, nil
 }
 
@@ -203,7 +203,7 @@ func (l *Log) Group(id uint64) *Group {
 	_, known := l.groups[id]
 	g := l.groupLocked(id)
 	if !known && l.unattributed != nil {
-		g.corrupt = fmt.Errorf("group %d may have been lost: %w", id, l.unattributed)
+		g.corrupt = fmt.Errorf("the log entries of group %d may have been lost: %w", id, l.unattributed)
 	}
 	return g
 }

@@ -20,7 +20,7 @@ func ReadOnlyFS() FS { return readOnlyFS{} }
 
 type readOnlyFS struct{ osFS }
 
-var errReadOnly = errors.New("opened for reading only")
+var errReadOnly = errors.New("the log was opened read-only")
 
 func (readOnlyFS) Open(name string) (File, error)      { return openFile(name, os.O_RDONLY) }
 func (readOnlyFS) MkdirAll(string) error               { return errReadOnly }

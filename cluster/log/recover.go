@@ -105,14 +105,14 @@ func (l *Log) spares(all []found) ([]found, error) {
 		all = all[:len(all)-1]
 		if l.start.spare != nil {
 			if err := l.fs.Remove(l.start.spare.name); err != nil {
-				return nil, fmt.Errorf("remove spare segment: %w", err)
+				return nil, fmt.Errorf("remove preallocated segment: %w", err)
 			}
 		}
 		l.start.spare, l.start.next, stray = last.seg, last.seg.number+1, last.scan.stray
 	}
 	if s := l.start.spare; s != nil && stray {
 		if err := l.clean(s, blockBytes); err != nil {
-			return nil, fmt.Errorf("spare segment %d: %w", s.number, err)
+			return nil, fmt.Errorf("preallocated segment %d: %w", s.number, err)
 		}
 	}
 	return all, nil
@@ -219,14 +219,14 @@ func (l *Log) walk(seg *segment, from, to int64, do func(f File, b []byte, at in
 	for ; from < to; from += int64(len(buf)) {
 		buf = buf[:min(int64(len(buf)), to-from)]
 		if err := readFull(f, buf, from); err != nil {
-			return fmt.Errorf("read tail: %w", err)
+			return fmt.Errorf("read the end of the last segment: %w", err)
 		}
 		if err := do(f, buf, from); err != nil {
-			return fmt.Errorf("write tail: %w", err)
+			return fmt.Errorf("write the end of the last segment: %w", err)
 		}
 	}
 	if err := f.Sync(); err != nil {
-		return fmt.Errorf("sync tail: %w", err)
+		return fmt.Errorf("sync the end of the last segment: %w", err)
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func (r *request) encode(kind requestKind, logs []*raft.Log) error {
 	r.kind, r.logs = kind, logs
 	for i, e := range logs {
 		if e.Index == 0 || kind == requestAppend && e.Index != logs[0].Index+uint64(i) {
-			return fmt.Errorf("entry %d after %d: %w", e.Index, logs[0].Index, ErrOrder)
+			return fmt.Errorf("unexpected entry %d in a batch that starts at entry %d: %w", e.Index, logs[0].Index, ErrOrder)
 		}
 		if len(e.Data) > maxBodyBytes || len(e.Extensions) > maxBodyBytes-len(e.Data) {
 			return fmt.Errorf("entry %d has %d bytes, which exceeds the limit of %d", e.Index, len(e.Data)+len(e.Extensions), maxBodyBytes)

@@ -138,7 +138,7 @@ func (m *Membership) announcements(ctx context.Context, list *memberlist.Memberl
 		case <-m.announce:
 		}
 		if err := list.UpdateNode(announceTimeout); err != nil {
-			m.cfg.Logger.Debug("gossip of this node's updated metadata is slow", "error", err)
+			m.cfg.Logger.Debug("announcing this node's updated metadata to the other nodes is taking longer than expected", "error", err)
 		}
 	}
 }
@@ -160,7 +160,7 @@ func (m *Membership) leave(list *memberlist.Memberlist) {
 		}
 	}
 	if err := list.Leave(leaveTimeout); err != nil {
-		m.cfg.Logger.Debug("left the gossip cluster without an acknowledgment", "error", err)
+		m.cfg.Logger.Debug("no other node acknowledged this node's shutdown notice", "error", err)
 	}
 }
 

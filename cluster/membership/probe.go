@@ -106,7 +106,7 @@ func (o *memberCollector) NotifyMerge(peers []*memberlist.Node) error {
 			o.members = append(o.members, m)
 		}
 	}
-	return errors.New("the probed node reported no members")
+	return errors.New("the contacted node reported no cluster members")
 }
 
 // dialOnly is a memberlist.Transport that opens streams and listens nowhere.

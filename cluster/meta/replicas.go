@@ -21,7 +21,7 @@ var (
 	// ErrNoOther says that a group would have fewer replicas than it should.
 	ErrNoOther = errors.New("no other node is available to take over the replica")
 	// ErrNoExchange says that one node would lead more groups than its share.
-	ErrNoExchange = errors.New("the node leads no other queue group that it could give to the current leader in exchange")
+	ErrNoExchange = errors.New("cannot keep leaders balanced: the target node leads no queue group that it can swap with the current leader")
 
 	errChanged = errors.New("the queue group's replicas were changed by a concurrent operation; try again")
 )

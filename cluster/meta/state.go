@@ -211,7 +211,7 @@ func (s *state) register(index uint64, n Node, alive []*pb.MetaProcess) (topolog
 	}
 	old, known := s.nodes[n.ID]
 	if known && n.Epoch < old.Epoch {
-		return topology.Result{}, fmt.Errorf("stale process epoch %d: node %s has restarted since", n.Epoch, n.ID)
+		return topology.Result{}, fmt.Errorf("the request is from an earlier run (process epoch %d) of node %s, which has since restarted", n.Epoch, n.ID)
 	}
 	n.Joined = old.Joined
 	if !known {

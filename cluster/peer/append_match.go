@@ -14,7 +14,7 @@ import (
 // reads proves that they were consistent.
 func (t *Transport) checkTerm(r *raft.AppendEntriesRequest) error {
 	if local := t.raft.Load(); local != nil && len(r.Entries) > 0 && local.CurrentTerm() > r.Term {
-		return fmt.Errorf("group %d: entries of term %d not sent: %w", t.group, r.Term, raft.ErrLeadershipLost)
+		return fmt.Errorf("group %d: not sending entries because term %d has ended: %w", t.group, r.Term, raft.ErrLeadershipLost)
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	errNotFollowing = errors.New("the peer has not opened the group or is not yet a follower in this term")
+	errNotFollowing = errors.New("the peer has not started its replica of the group, or is not yet a follower in this Raft term")
 	errStaleTerm    = errors.New("the peer is in a newer term")
 )
 

@@ -213,7 +213,7 @@ func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error
 	c.linkUp(running, epoch)
 	err = c.link.run(ctx, cancel, stream, c.breakConn)
 	c.link.down(err)
-	c.conns.cfg.Logger.Info("link down", "peer", c.id, "reason", err)
+	c.conns.cfg.Logger.Info("connection to peer closed", "peer", c.id, "reason", err)
 	c.conns.notifyUp(c.id, false)
 	return time.Since(began), err
 }
@@ -232,7 +232,7 @@ func (c *conn) linkUp(ctx context.Context, epoch uint64) {
 	}
 	c.wasUp = true
 	c.trusted.Store(true)
-	c.conns.cfg.Logger.Debug("link up", "peer", c.id)
+	c.conns.cfg.Logger.Debug("connection to peer established", "peer", c.id)
 	c.conns.notifyUp(c.id, true)
 	if c.relayID() == direct {
 		ctx, c.unwatch = context.WithCancel(ctx)

@@ -67,7 +67,7 @@ func (c *conn) watchProcess(ctx context.Context) {
 func (c *conn) sentinelClosed(ctx context.Context) bool {
 	sentinel, err := c.connect(ctx, direct)
 	if err != nil {
-		c.conns.cfg.Logger.Debug("failed to open the connection that detects a peer's exit", "peer", c.id, "error", err)
+		c.conns.cfg.Logger.Debug("cannot open a monitoring connection to a peer; detecting its exit may take longer", "peer", c.id, "error", err)
 		return false
 	}
 	defer sentinel.Close()

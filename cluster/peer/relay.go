@@ -19,7 +19,7 @@ const (
 )
 
 // errRefusedAtRelay is returned when the target refused the relay's connection.
-var errRefusedAtRelay = errors.New("the relay's connection was refused")
+var errRefusedAtRelay = errors.New("the target node refused the connection from the relay node")
 
 // relay carries connections between other members. It only copies bytes, so TLS and admission stay
 // between the two ends. It always dials the target directly, so a tunnel has one hop.
@@ -43,7 +43,7 @@ func (r *relay) Tunnel(stream pb.Relay_TunnelServer) error {
 	}
 	ctx := stream.Context()
 	if caller, _ := CallerOf(ctx); first.Target == caller.ServerID || first.Target == r.conns.cfg.Identity.ServerID {
-		return status.Errorf(codes.InvalidArgument, "the target of a tunnel must be a third node, not %s", first.Target)
+		return status.Errorf(codes.InvalidArgument, "cannot relay a connection to %s: the target must differ from the caller and the relay node", first.Target)
 	}
 	dialing, cancel := context.WithTimeout(ctx, connectTimeout)
 	target, err := r.conns.dialDirect(dialing, first.Target)
@@ -67,7 +67,7 @@ func (r *relay) Tunnel(stream pb.Relay_TunnelServer) error {
 // tunnel opens a connection to target through c's peer. ctx bounds only the opening.
 func (c *conn) tunnel(ctx context.Context, target string) (net.Conn, error) {
 	if c.relayID() != "" {
-		return nil, fmt.Errorf("node %s is itself reached through a relay", c.id)
+		return nil, fmt.Errorf("node %s cannot act as a relay because this node has no direct connection to it", c.id)
 	}
 	streaming, cancel := context.WithCancel(context.Background())
 	stop := context.AfterFunc(ctx, cancel)

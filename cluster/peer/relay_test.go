@@ -133,7 +133,7 @@ func TestSlowPeerIsNotRelayed(t *testing.T) {
 		time.Sleep(2500 * time.Millisecond)
 		f.network.Return(host(others[0]))
 		time.Sleep(5 * time.Second)
-		if a.log.count(logRelayed)+a.log.count("link down") != 0 {
+		if a.log.count(logRelayed)+a.log.count("connection to peer closed") != 0 {
 			t.Errorf("the link was disturbed:\n%s", a.log)
 		}
 	})

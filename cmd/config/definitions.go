@@ -39,8 +39,8 @@ func (s *Settings) first() []Setting {
 		{Keys: "default_permissions.read", Flag: "default-read", Default: ".*", Value: text(&f.Read),
 			Meaning: "Read permission of the default user in the default virtual host, as a regular expression."},
 		{Keys: "load_definitions definitions.local.path management.load_definitions definitions.https.url", Flag: "definitions", Value: text(&s.definitions),
-			Meaning: "File, directory or HTTPS URL with definitions to import at startup, in RabbitMQ's export format. A cluster imports them once. " +
-				"If they change later, it adds only the missing objects. " +
+			Meaning: "File, directory or HTTPS URL with definitions to import at startup, in RabbitMQ's export format. The definitions are imported once per cluster. " +
+				"If the source changes later, the next startup imports only the objects that do not exist yet. " +
 				"With this setting, the default user is not created, and the default virtual host is created only if the definitions contain no virtual host."},
 		{Keys: "definitions.tls.cacertfile", Flag: "definitions-ca", Value: text(&t.CA),
 			Meaning: "PEM file with the CA certificates that verify the server of the definitions URL (default: the system's CA certificates)."},

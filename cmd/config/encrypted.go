@@ -53,7 +53,7 @@ func (s *Settings) rows() (decoder, rest table) {
 }
 
 // decrypt returns the lines with their values in the clear, without those that cannot be read.
-// A key that has no effect here needs no passphrase.
+// A key that has no effect in Warren needs no passphrase.
 func (s *Settings) decrypt(lines []conf.Setting) (readable []conf.Setting, err error) {
 	for _, line := range lines {
 		if strings.HasPrefix(line.Value, encrypted.Prefix) && s.conceal(line.Key) {

@@ -94,7 +94,7 @@ func (s *Settings) checkKey(line conf.Setting) error {
 	case implied[line.Key] != "" && slices.Contains(strings.Fields(implied[line.Key]), line.Value):
 		return nil
 	case conf.Known(line.Key):
-		text := fmt.Sprintf("%s: %s has no effect here", line.Place(), line.Key)
+		text := fmt.Sprintf("%s: %s has no effect in Warren", line.Place(), line.Key)
 		if why := noEffectReasons[line.Key]; why != "" {
 			text += ": " + why
 		}

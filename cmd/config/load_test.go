@@ -323,7 +323,7 @@ func TestWhatIsWrongIsNamedWithItsPlace(t *testing.T) {
 		{with("prometheus.path = /healthz"), nil, file + `:1: prometheus.path: "/healthz" is not a valid metrics path; use a path such as /metrics that is not under /healthz`},
 		{with("prometheus.path = /a/{b}"), nil, file + `:1: prometheus.path: "/a/{b}" is not a valid metrics path; use a path such as /metrics that is not under /healthz`},
 		{with("heartbeat = soon"), nil, file + `:1: heartbeat: "soon" is not a valid duration; use a value such as 30s, 10m or 7d`},
-		{with("channel_max = 70000"), nil, file + `:1: channel_max: "70000" is not a whole number in the allowed range`},
+		{with("channel_max = 70000"), nil, file + `:1: channel_max: "70000" is too large; the maximum is 65535`},
 		{with("auth_backends.1.authn = amqp"), nil, file + `:1: auth_backends.1.authn: unknown authentication backend "amqp"; use one of: internal, oauth2, http, ldap, cache`},
 		{with("definitions.tls.crl_check = true"), nil, file + ":1: definitions.tls.crl_check = true is not supported, and ignoring it would weaken security; remove the setting to start without this check"},
 		{with("auth_http.ssl_options.crl_check = peer"), nil, file + ":1: auth_http.ssl_options.crl_check = peer is not supported, and ignoring it would weaken security; remove the setting to start without this check"},
@@ -341,7 +341,7 @@ func TestWhatIsWrongIsNamedWithItsPlace(t *testing.T) {
 		{with("auth_oauth2.oauth_providers.p.signing_keys.k = /nokey.pem"), nil, "auth_oauth2.oauth_providers.p.signing_keys.k: /nokey.pem: open /nokey.pem: file does not exist"},
 		{machine{}, []string{"--management-url", "rabbit.example.com"}, `invalid argument "rabbit.example.com" for "--management-url" flag: "rabbit.example.com" is not a valid URL; use the form https://rabbit.example.com/`},
 		{with("auth_oauth2.signing_keys.k = /nokey.pem"), nil, "auth_oauth2.signing_keys.k: /nokey.pem: open /nokey.pem: file does not exist"},
-		{machine{environment: map[string]string{"WARREN_EXPECT": "many"}}, nil, `WARREN_EXPECT: "many" is not a whole number in the allowed range`},
+		{machine{environment: map[string]string{"WARREN_EXPECT": "many"}}, nil, `WARREN_EXPECT: "many" is not a whole number of 0 or more`},
 		{machine{environment: map[string]string{"RABBITMQ_NODE_PORT": "amqp"}}, nil, `RABBITMQ_NODE_PORT: listeners.tcp.default: ":amqp" is not a valid address; use host:port or a port number`},
 		{machine{}, []string{"--config", "/nowhere"}, "/nowhere: no such file, or the directory contains no *.conf files"},
 		{machine{environment: map[string]string{"RABBITMQ_CONFIG_FILE": "/x/rabbitmq.config"}}, nil,
@@ -465,11 +465,11 @@ func TestWhatHasNoMeaningHereIsWarnedOf(t *testing.T) {
 		"management.disable_stats = true", "password_hashing_module = rabbit_password_hashing_md5", "ranch_connection_max = 5").load("--lenient-config")
 	want := []string{
 		"/etc/rabbitmq/rabbitmq.conf:7: password_hashing_module is ignored: MD5 is supported only for the password hashes of imported users",
-		"/etc/rabbitmq/rabbitmq.conf:1: raft.wal_max_size_bytes has no effect here",
+		"/etc/rabbitmq/rabbitmq.conf:1: raft.wal_max_size_bytes has no effect in Warren",
 		"/etc/rabbitmq/rabbitmq.conf:3: unknown key nonsense",
-		"/etc/rabbitmq/rabbitmq.conf:5: log.mirroring.level has no effect here",
-		"/etc/rabbitmq/rabbitmq.conf:6: management.disable_stats has no effect here",
-		"/etc/rabbitmq/rabbitmq.conf:8: ranch_connection_max has no effect here: use max_connections, which refuses connections above the limit instead of making them wait",
+		"/etc/rabbitmq/rabbitmq.conf:5: log.mirroring.level has no effect in Warren",
+		"/etc/rabbitmq/rabbitmq.conf:6: management.disable_stats has no effect in Warren",
+		"/etc/rabbitmq/rabbitmq.conf:8: ranch_connection_max has no effect in Warren: use max_connections, which refuses connections above the limit instead of making them wait",
 	}
 	if err != nil || !reflect.DeepEqual(s.Warnings, want) {
 		t.Errorf("%q, %v", s.Warnings, err)
@@ -580,7 +580,7 @@ func TestRabbitMQsVariablesMeanTheSame(t *testing.T) {
 		!maps.Equal(s.log.Categories, map[string]slog.Level{"connection": slog.LevelError, "channel": slog.LevelInfo, "queue": logs.None}) {
 		t.Errorf("%+v\n%+v", n, s.log)
 	}
-	if len(s.Warnings) != 2 || s.Warnings[0] != "RABBITMQ_LOG: raft=debug has no effect here" || !strings.HasPrefix(s.Warnings[1], "RABBITMQ_ERLANG_COOKIE is too short") {
+	if len(s.Warnings) != 2 || s.Warnings[0] != "RABBITMQ_LOG: raft=debug has no effect in Warren" || !strings.HasPrefix(s.Warnings[1], "RABBITMQ_ERLANG_COOKIE is too short") {
 		t.Errorf("%q", s.Warnings)
 	}
 }
@@ -614,10 +614,10 @@ func TestRabbitMQsVariablesWithoutAMeaningAreNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{
-		"RABBITMQ_ADVANCED_CONFIG_FILE has no effect here", "RABBITMQ_CONF_ENV_FILE has no effect here", "RABBITMQ_DIST_PORT has no effect here",
-		"RABBITMQ_ENABLED_PLUGINS has no effect here", "RABBITMQ_ENABLED_PLUGINS_FILE has no effect here", "RABBITMQ_FEATURE_FLAGS has no effect here",
-		"RABBITMQ_MOTD_FILE has no effect here", "RABBITMQ_QUORUM_DIR has no effect here",
-		"RABBITMQ_MANAGEMENT_SSL_KEYFILE has no effect here",
+		"RABBITMQ_ADVANCED_CONFIG_FILE has no effect in Warren", "RABBITMQ_CONF_ENV_FILE has no effect in Warren", "RABBITMQ_DIST_PORT has no effect in Warren",
+		"RABBITMQ_ENABLED_PLUGINS has no effect in Warren", "RABBITMQ_ENABLED_PLUGINS_FILE has no effect in Warren", "RABBITMQ_FEATURE_FLAGS has no effect in Warren",
+		"RABBITMQ_MOTD_FILE has no effect in Warren", "RABBITMQ_QUORUM_DIR has no effect in Warren",
+		"RABBITMQ_MANAGEMENT_SSL_KEYFILE has no effect in Warren",
 	}
 	if !slices.Equal(s.Warnings, want) {
 		t.Errorf("%q, want %q", s.Warnings, want)

@@ -142,7 +142,7 @@ func (s *Settings) fromLogVariable(value, variable string) (settings []conf.Sett
 		case slices.Contains(logs.Categories(), what):
 			add("log."+what+".level", cmp.Or(level, "info"))
 		default:
-			s.warn("%s: %s has no effect here", variable, word)
+			s.warn("%s: %s has no effect in Warren", variable, word)
 		}
 	}
 	return settings

@@ -43,11 +43,11 @@ func (s *Settings) security() []Setting {
 		{Flag: "track-auth-attempt-source", Default: "false", Value: boolean(&c.Auth.TrackSources),
 			Meaning: "Also count login attempts by client address and user. The counts are at /api/auth/attempts/<node>/source."},
 		{Flag: "handshakes-max", Default: "1000", Value: number(&c.Auth.MaxHandshakes, math.MaxInt32),
-			Meaning: "Maximum number of connections that can be logging in at the same time. Additional connections wait, and a slow connection loses its slot to them."},
+			Meaning: "Maximum number of connections that can be logging in at the same time. Additional connections wait. While they wait, the node closes connections that are slow to log in."},
 		{Flag: "handshakes-max-per-address", Value: orAny(&c.Auth.MaxHandshakesPerAddress),
 			Meaning: "Maximum number of connections from one IP address that can be logging in or waiting to log in. Additional connections are refused. " +
 				"With the PROXY protocol, the limit applies to the original client address. 0 means no limit. " +
-				"The default is 1/8 more than handshakes_max: clients behind one load balancer can reconnect together, but a brute-force attack from one address cannot lock out other clients."},
+				"The default is handshakes_max plus 12.5%. This lets clients behind one load balancer reconnect together, and keeps a single address from locking out other clients."},
 		{Keys: "proxy_protocol", Flag: "proxy-protocol", Default: "false", Value: oneOf(&c.Auth.Proxy.On, choice[bool]{"false", false}, choice[bool]{"true", true}),
 			Meaning: "Require a PROXY protocol header (version 1 or 2) on AMQP connections, so that the node sees the original client address. Connections without the header are refused."},
 		{Flag: "proxy-sources", Value: parsed(&c.Auth.Proxy.Sources, "list", prefixes),

@@ -20,7 +20,7 @@ func (s *Settings) signIn() []Setting {
 			Meaning: "Hide the password form of the management UI when OAuth 2 login is enabled. The HTTP API still accepts passwords."},
 		{Flag: "management-url", Value: parsed(&s.Node.Management.URL, "address", webAddress),
 			Meaning: "Public URL of the management UI, such as https://rabbit.example.com/. The identity provider redirects users to it after login. " +
-				"Set it if a proxy rewrites the Host header, or if a proxy terminates TLS and you use a client secret (default: taken from the browser's request)."},
+				"Set this URL if a proxy rewrites the Host header, or if a proxy terminates TLS and you use a client secret (default: taken from the browser's request)."},
 	}, login, []Setting{
 		{Keys: keysIn(loginServers, append(onlyOfLogin(new(loginOption)), login...)), Secret: true, Read: lines, Value: parsed(&s.logins, "lines", listed),
 			Meaning: "Login settings for each resource server in auth_oauth2.resource_servers. " +

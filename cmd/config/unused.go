@@ -34,7 +34,7 @@ func (s *Settings) warnOfUnusedVariables(from conf.Sources, used map[string]bool
 			continue
 		}
 		if value, _ := from.Environment(name); value != "" && !isServiceLink(name, value) {
-			s.warn("%s has no effect here%s", name, replacement(name))
+			s.warn("%s has no effect in Warren%s", name, replacement(name))
 		}
 	}
 }

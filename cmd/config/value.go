@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"math"
@@ -50,8 +51,15 @@ func number[T integer](to *T, unlimited T) *value[T] {
 			return unlimited, nil
 		}
 		n, err := strconv.ParseUint(s, 10, 63)
-		if err != nil || uint64(T(n)) != n {
-			return 0, fmt.Errorf("%q is not a whole number in the allowed range", s)
+		if errors.Is(err, strconv.ErrSyntax) {
+			return 0, fmt.Errorf("%q is not a whole number of 0 or more", s)
+		}
+		most := uint64(math.MaxInt64)
+		for uint64(T(most)) != most {
+			most >>= 1
+		}
+		if err != nil || n > most {
+			return 0, fmt.Errorf("%q is too large; the maximum is %d", s, most)
 		}
 		return T(n), nil
 	}}

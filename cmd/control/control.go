@@ -81,11 +81,11 @@ type Queue struct {
 func (s *Status) Role() string {
 	switch {
 	case s.Meta.Leader == s.ID:
-		return "meta leader"
+		return "meta group leader"
 	case slices.Contains(s.Meta.Voters, s.ID):
-		return "meta voter"
+		return "meta group voter"
 	}
-	return "meta follower"
+	return "meta group non-voter"
 }
 
 // Led tells whether there are queue groups and each has a leader.

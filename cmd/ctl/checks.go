@@ -98,7 +98,7 @@ func checkCommands() []*command {
 			run: quorumCritical,
 		},
 		{
-			use: "node_health_check", section: healthChecks, tools: inBoth, short: "Deprecated and does nothing, as in RabbitMQ; use check_running and check_alarms",
+			use: "node_health_check", section: healthChecks, tools: inBoth, short: "Does nothing (deprecated, as in RabbitMQ); use check_running and check_alarms",
 			run: func(c *call, _ []string) error {
 				c.banner("This command is DEPRECATED and is a no-op. It will be removed in a future version. \nUse check_running, check_alarms and check_port_connectivity instead.")
 				return c.succeeded(nil)

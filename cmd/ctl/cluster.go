@@ -123,7 +123,7 @@ func writeReplication(b *strings.Builder, s *control.Status, tolerance *failureT
 		return cmp.Or(id, "(none)")
 	}
 	w := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "Replication\n\nCluster %s, level %d, meta leader %s\n\n%sNODE\tAMQP\tALIVE\tLEVEL\tZONE\tID\n", s.ClusterID, s.Level, name(s.Meta.Leader), tolerance.text())
+	fmt.Fprintf(w, "Replication\n\nCluster ID: %s\nCluster level: %d\nMeta group leader: %s\n\n%sNODE\tAMQP\tALIVE\tLEVEL\tZONE\tID\n", s.ClusterID, s.Level, name(s.Meta.Leader), tolerance.text())
 	for _, n := range s.Nodes {
 		fmt.Fprintf(w, "%s\t%s\t%v\t%d\t%s\t%s\n", n.Name, n.AMQP, n.Alive, n.Level, n.Zone, n.ID)
 	}

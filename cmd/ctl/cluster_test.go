@@ -39,7 +39,7 @@ func TestClusterStatusNamesWhatIsMissing(t *testing.T) {
 		Groups: []control.Group{{ID: 7, Preferred: "1", Replicas: []string{"1"}, Applied: 9}, {ID: 8, Leader: "2", Preferred: "2", Replicas: []string{"2"}}},
 	}, nil)
 	text := strings.Join(strings.Fields(b.String()), " ")
-	for _, want := range []string{"meta leader (none)", "7 (none) here here 9", "8 there there there -"} {
+	for _, want := range []string{"Meta group leader: (none)", "7 (none) here here 9", "8 there there there -"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in\n%s", want, &b)
 		}

@@ -17,7 +17,7 @@ func joiningCommands() []*command {
 		{
 			use: "join_cluster [--disc | --ram] <existing_cluster_member>", minArgs: 1, maxArgs: 1, section: clustering, tools: inCtl, defaultTimeout: 120,
 			short: "Joins an empty standalone node to another node's cluster",
-			long: "Run stop_app before this command and start_app after it. Name the cluster member as rabbit@host or host if it uses the same gossip port as this node, and as host:port otherwise. Both nodes must have the same cluster secret. " +
+			long: "Run stop_app before this command and start_app after it. Specify the cluster member as rabbit@host or host. If its gossip port (7946 by default) differs from this node's, use host:port. Both nodes must have the same cluster secret. " +
 				"Nothing changes if the member is unreachable.\n\nA node that is configured with seeds joins automatically and does not need this command.",
 			flags: func(f *pflag.FlagSet) {
 				f.Bool("disc", false, "ignored; every node stores its data on disk")
@@ -28,7 +28,7 @@ func joiningCommands() []*command {
 		{
 			use: "reset", section: clustering, tools: inCtl, defaultTimeout: 600, short: "Removes the node from its cluster and resets it to an empty node",
 			long: "Run stop_app before this command and start_app after it. The node's replicas move to other nodes first, so durable queues lose no messages. The command refuses to reset a standalone node that has data; use force_reset for that.\n\n" +
-				"A node that is configured with seeds rejoins their cluster after the reset.",
+				"If the node is configured with seeds, it joins the seed nodes' cluster again after the reset.",
 			run: func(c *call, _ []string) error { return c.reset("Resetting node %s ...", false) },
 		},
 		{

@@ -17,7 +17,7 @@ func lifecycleCommands() []*command {
 	wait := true
 	return []*command{
 		{
-			use: "stop [--idempotent] [<pidfile>]", maxArgs: 1, section: nodes, tools: inCtl, defaultTimeout: 120, short: "Transfers the node's leaderships to other nodes, then stops the node",
+			use: "stop [--idempotent] [<pidfile>]", maxArgs: 1, section: nodes, tools: inCtl, defaultTimeout: 120, short: "Moves the node's queue leaders to other nodes, then stops the node",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolVar(&idempotent, "idempotent", false, "succeed even if the node is not running")
 			},

@@ -77,7 +77,7 @@ func TestDrainAndRevive(t *testing.T) {
 	b.shows(t, "a leads nothing", idle)
 	if out := b.do(t, "cluster_status"); !strings.Contains(out, "Node: a, status: marked for maintenance\n") || !strings.Contains(out, "Node: b, status: not under maintenance\n") {
 		t.Errorf("cluster_status says %s", out)
-	} else if !strings.Contains(out, fmt.Sprintf(", level %d, meta leader", level.Known)) {
+	} else if !strings.Contains(out, fmt.Sprintf("\nCluster level: %d\nMeta group leader:", level.Known)) {
 		t.Errorf("cluster_status says no level: %s", out)
 	}
 	if out := a.do(t, "status"); !strings.Contains(out, fmt.Sprintf("Cluster level: %d (this node supports up to %d)\n", level.Known, level.Known)) {

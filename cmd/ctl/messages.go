@@ -325,7 +325,7 @@ func requeueMessages() *command {
 	return &command{
 		use: "requeue_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] <queue>", minArgs: 1, maxArgs: 1, section: messages, tools: 0, defaultTimeout: 3600,
 		short: "Moves dead-lettered messages back to their source queues",
-		long:  "<queue> is the dead-letter queue. Each message returns to the queue that most recently dead-lettered it. With --delayed, the selected messages are released from the exchange immediately.\n\n" + selectionHelp,
+		long:  "<queue> is the dead-letter queue. Each message returns to the queue that most recently dead-lettered it. With --delayed, <queue> is a delayed-message exchange, and the selected messages are routed immediately.\n\n" + selectionHelp,
 		flags: s.flags,
 		run: func(c *call, args []string) error {
 			c.banner("Requeueing messages from queue '%s' in vhost '%s' ...", args[0], c.vhost)

@@ -60,7 +60,7 @@ func permissionCommands() []*command {
 		},
 		{
 			use: "set_topic_permissions [--vhost <vhost>] <username> <exchange> <write> <read>", minArgs: 4, maxArgs: 4, section: access, tools: inCtl,
-			short: "Sets the routing keys that a user can publish and bind with on a topic exchange",
+			short: "Sets which routing keys a user can use to publish and bind on a topic exchange",
 			run: func(c *call, args []string) error {
 				c.banner("Setting topic permissions on %q for user %q in vhost %q ...", args[1], args[0], c.vhost)
 				_, err := c.node.Put(c.ctx, control.Path("topic-permissions", c.vhost, args[0]),

@@ -39,10 +39,10 @@ func (t *failureTolerance) text() string {
 	case t.Metadata < 0:
 		lines = append(lines, "The meta group has no majority")
 	case t.Metadata == t.NodeFailures:
-		lines = append(lines, "Limited by the meta group")
+		lines = append(lines, "One failure beyond that could leave the meta group (cluster metadata) without a majority")
 	}
 	if len(t.LimitingGroups) > 0 {
-		lines = append(lines, "Limited by queue groups: "+groupList(t.LimitingGroups))
+		lines = append(lines, "One failure beyond that could leave these queue groups without a majority: "+groupList(t.LimitingGroups))
 	}
 	if len(t.UnavailableGroups) > 0 {
 		lines = append(lines, "Queue groups without a majority: "+groupList(t.UnavailableGroups))

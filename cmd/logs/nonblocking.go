@@ -18,7 +18,7 @@ const (
 	flushWait = time.Second
 )
 
-var errStalled = errors.New("the log output does not respond")
+var errStalled = errors.New("the log output is not responding")
 
 // nonblocking keeps an output that stalls, such as a file on a frozen disk or a full pipe, from
 // blocking the goroutines that log. Normally Write returns when the line is written. Once a line

@@ -37,11 +37,11 @@ func checkFenced(dir string) error {
 	case err != nil:
 		return fmt.Errorf("data directory %s: %w", dir, err)
 	}
-	return fencedError(dir, fmt.Errorf("an earlier start was stopped: %s", strings.TrimSpace(string(cause))))
+	return fencedError(dir, fmt.Errorf("detected during an earlier run of this node: %s", strings.TrimSpace(string(cause))))
 }
 
 func fencedError(dir string, cause error) error {
-	return fmt.Errorf("data directory %s is a copy, or has been copied, and only one of the two may be used (%w). "+
+	return fmt.Errorf("data directory %s and a copy of it were used by two processes, but only one copy may be used (%w). "+
 		"Keep the other process, or stop it and start this node with an empty data directory so that it resynchronizes. "+
 		"To use this directory anyway, stop the other process and delete %s", dir, cause, filepath.Join(dir, fencedFile))
 }

@@ -46,6 +46,6 @@ func (l leasedLogins) awaitLease(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, loginLeaseWait)
 	defer cancel()
 	if err := lease.AwaitUnlessOffline(ctx, now); err != nil {
-		l.n.logger.Debug("login checked against users that may be stale", "error", err)
+		l.n.logger.Debug("checking a login against user data that may be out of date", "error", err)
 	}
 }

@@ -131,7 +131,7 @@ func (n *Node) openControl() (func(context.Context) error, error) {
 		}
 		w.Header().Set("Content-Type", "application/json")
 		if err := json.NewEncoder(w).Encode(digests); err != nil {
-			n.logger.Debug("cannot send the digests response", "error", err)
+			n.logger.Debug("cannot send the response with replica checksums", "error", err)
 		}
 	})
 	// Profiles, for whoever may open the data directory: go tool pprof over the socket.

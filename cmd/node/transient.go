@@ -43,9 +43,9 @@ func (n *Node) addTransientMetrics(f *metrics.Families) {
 		stalled = 1
 	}
 	f.Gauge("warren_transient_memory_bytes", "Memory used by the messages of non-durable and exclusive queues.", float64(s.MemoryBytes))
-	f.Gauge("warren_transient_memory_limit_bytes", "Memory limit for the messages of non-durable and exclusive queues; spilling to disk starts at half of it.", float64(s.MemoryLimit))
-	f.Gauge("warren_transient_disk_bytes", "Disk space used by spilled messages of non-durable and exclusive queues.", float64(s.DiskBytes))
-	f.Gauge("warren_transient_spill_stalled", "1 while transient messages cannot be spilled because the disk is full or failing.", stalled)
+	f.Gauge("warren_transient_memory_limit_bytes", "Memory limit for the messages of non-durable and exclusive queues. When half of it is used, messages are moved to disk.", float64(s.MemoryLimit))
+	f.Gauge("warren_transient_disk_bytes", "Disk space used by messages that non-durable and exclusive queues have moved out of memory.", float64(s.DiskBytes))
+	f.Gauge("warren_transient_spill_stalled", "1 while non-durable and exclusive queues cannot move messages to disk because the disk is full or failing.", stalled)
 }
 
 // spillDir is a directory as a spill.Disk. It keeps no file open, so a backlog of any size needs

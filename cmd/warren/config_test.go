@@ -17,7 +17,7 @@ func TestConfigCheckSaysAllThatIsWrong(t *testing.T) {
 		}
 	}
 	out, err := run("config", "check", folder)
-	want := strings.ReplaceAll(`warning: F/1.conf:2: raft.data_dir has no effect here
+	want := strings.ReplaceAll(`warning: F/1.conf:2: raft.data_dir has no effect in Warren
 error: F/1.conf:1: unknown key heart_beat; did you mean heartbeat?
 error: F/2.conf:2: frame_max: invalid limit: "x" must be a size such as 50MB
 `, "F", folder)

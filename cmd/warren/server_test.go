@@ -106,7 +106,7 @@ func TestANodeRunsWithAUsersRabbitMQConf(t *testing.T) {
 	t.Setenv("RABBITMQ_CONFIG_FILE", file)
 	t.Setenv("RABBITMQ_CONFIG_FILES", filepath.Join(dir, "conf.d"))
 	out, ctx, stop := serve(t, "--data", data)
-	if got := out.String(); !strings.Contains(got, "cluster_partition_handling has no effect here") || strings.Count(got, "Server startup complete") != 1 {
+	if got := out.String(); !strings.Contains(got, "cluster_partition_handling has no effect in Warren") || strings.Count(got, "Server startup complete") != 1 {
 		t.Error(got)
 	}
 	if b, err := os.ReadFile(pid); err != nil || string(b) != strconv.Itoa(os.Getpid()) {

@@ -97,19 +97,19 @@ func CheckMetas(path string) error {
 	for at, size := int64(0), int64(0); at <= size; at += size {
 		n, err := f.ReadAt(page, at)
 		if errors.Is(err, syscall.EIO) { // a sector that the disk cannot read
-			return fmt.Errorf("read meta page at offset %d: %w: %w", at, log.ErrCorrupt, err)
+			return fmt.Errorf("read bbolt header page at offset %d: %w: %w", at, log.ErrCorrupt, err)
 		}
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
 		if n < metaOffset+metaBytes {
-			return fmt.Errorf("file has no meta pages: %w", log.ErrCorrupt)
+			return fmt.Errorf("file has no bbolt header pages: %w", log.ErrCorrupt)
 		}
 		meta := page[metaOffset : metaOffset+metaBytes]
 		h := fnv.New64a()
 		h.Write(meta[:metaBytes-8])
 		if h.Sum64() != binary.NativeEndian.Uint64(meta[metaBytes-8:]) {
-			return fmt.Errorf("checksum mismatch in meta page at offset %d: %w", at, log.ErrCorrupt)
+			return fmt.Errorf("checksum mismatch in bbolt header page at offset %d: %w", at, log.ErrCorrupt)
 		}
 		size = int64(binary.NativeEndian.Uint32(meta[pageSizeFrom:]))
 		if size < metaOffset+metaBytes {
