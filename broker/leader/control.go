@@ -331,7 +331,7 @@ func appendLive(items []queue.Item, sq *queue.Queue, r queue.Range) []queue.Item
 // fail ends the engine: it cannot trust its picture of the log any more.
 func (e *Engine) fail(err error) {
 	if !errors.Is(err, ErrNotLeading) {
-		e.logger.Warn("queue group operation failed; restarting its delivery engine", "error", err)
+		e.logger.Warn("queue group operation failed; restarting message delivery for the group", "error", err)
 	}
 	if e.err == nil {
 		e.err = err

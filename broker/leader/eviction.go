@@ -56,7 +56,7 @@ func (e *Engine) evict(at *attachment) {
 		}
 	}
 	if requeued > 0 {
-		e.logger.Warn("node stopped responding, its unacknowledged messages are requeued", "node", at.edge.Node, "messages", requeued)
+		e.logger.Warn("node stopped responding; requeued the unacknowledged messages of its consumers", "node", at.edge.Node, "messages", requeued)
 	}
 	if at.attached {
 		at.out.Send(Evicted{})

@@ -15,7 +15,7 @@ var (
 	// ErrExclusive: the queue has an exclusive consumer, or a consumer where an exclusive one was asked for.
 	ErrExclusive = errors.New("queue in exclusive use")
 	// ErrSingleActive: basic.get of a queue whose single active consumer has it to itself.
-	ErrSingleActive = errors.New("queue with a single active consumer")
+	ErrSingleActive = errors.New("operation not supported by a queue with a single active consumer")
 	// ErrStream: basic.get or a purge of a stream, whose messages nobody takes out.
 	ErrStream = errors.New("operation not supported by streams")
 	// ErrUnavailable: nobody can serve the queue now, or did not in the time given. What was asked may or may not happen.

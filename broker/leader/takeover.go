@@ -38,7 +38,7 @@ func (e *Engine) limitTakeover() {
 		for edge, responded := range e.pending {
 			down := waited >= leaseWait && !responded && e.edges[edge] == nil && e.cfg.NetworkStable()
 			if down || waited >= e.cfg.Grace {
-				e.logger.Warn("node did not report its unacknowledged messages to the new leader, they will be redelivered", "node", edge.Node, "waited", waited)
+				e.logger.Warn("node did not report its unacknowledged messages to the new leader; those messages will be redelivered", "node", edge.Node, "waited", waited)
 				e.arrived(edge)
 			} else if e.cfg.EdgeGone(edge) {
 				e.arrived(edge)

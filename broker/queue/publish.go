@@ -148,7 +148,7 @@ func (m *rawMessage) whole() Message {
 
 func (p *publishBatch) message(ordinal uint32) (rawMessage, error) {
 	if uint64(ordinal) >= uint64(p.count()) {
-		return rawMessage{}, fmt.Errorf("%w: message %d of %d", ErrMalformed, ordinal, p.count())
+		return rawMessage{}, fmt.Errorf("%w: message %d was requested from a batch of %d messages", ErrMalformed, ordinal, p.count())
 	}
 	offset := p.offset(ordinal)
 	if offset < publishHead || offset > p.trailer {
