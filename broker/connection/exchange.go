@@ -171,7 +171,7 @@ func (ch *channel) current(ctx context.Context) bool {
 	asked, cancel := ch.call(ctx)
 	defer cancel()
 	if err := ch.c.cfg.Definitions.Current(asked); err != nil {
-		ch.logger().Debug("cannot refresh definitions; the request was refused based on this node's possibly outdated copy", "error", err)
+		ch.logger().Debug("request refused; this node could not verify that its definitions are current", "error", err)
 		return false
 	}
 	return true

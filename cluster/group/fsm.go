@@ -155,7 +155,7 @@ func (f *fsm) complete() error {
 	f.awaited = awaited{}
 	for _, index := range missing {
 		if f.live(index) {
-			return fmt.Errorf("group %d: %w: entry %d has unsettled messages but is missing from the log", f.group, errSnapshot, index)
+			return fmt.Errorf("group %d: %w: entry %d is missing from the log, but queues still need its messages", f.group, errSnapshot, index)
 		}
 	}
 	return nil
