@@ -150,7 +150,7 @@ func setDefault[T comparable](field *T, value T) {
 func (c Config) Validate() error {
 	var errs []error
 	if c.Publisher == nil || c.Definitions == nil || c.Queues == nil || c.Authenticator == nil || c.Routes == nil {
-		errs = append(errs, errors.New("publisher, definitions, queues, authenticator and routes must be set"))
+		errs = append(errs, errors.New("connection: Config requires Publisher, Definitions, Queues, Authenticator and Routes"))
 	}
 	return errors.Join(append(errs, c.ValidateLimits())...)
 }

@@ -104,9 +104,9 @@ func comeBack(w http.ResponseWriter, r *http.Request) {
 }
 
 var (
-	errElsewhere = errors.New("the login did not start at an HTTPS or localhost address of this management UI; if the address is correct, set management_url to it")
-	errUnproven  = errors.New("cannot verify the address of the management UI; set management_url, " +
-		"which is required with management.oauth_client_secret unless the node's TLS certificate covers the host name")
+	errElsewhere = errors.New("OAuth 2 login must start from the management UI, opened over HTTPS or on localhost; if you use another address, set management_url to that address")
+	errUnproven  = errors.New("cannot verify the address of the management UI; set management_url to its public URL. " +
+		"When management.oauth_client_secret is set, the node needs either management_url or a TLS certificate for the host name")
 )
 
 // back is where an identity provider sends a browser from a page: to this one, so that nobody else gets a code. Whoever

@@ -131,7 +131,7 @@ func (g *Group) settleLost(ctx context.Context) error {
 		return err
 	}
 	if len(commands) > 0 {
-		g.logger.Warn("removing messages that have no body on this replica; the lost replicas had already removed them from their queues", "queues", len(commands))
+		g.logger.Warn("completing recovery: removing messages that the lost replicas had already removed and whose bodies are no longer stored", "queues", len(commands))
 		err := g.callRaft(func() raft.Future {
 			return g.raft.ApplyLog(raft.Log{Data: queue.EncodeCommands(commands...)}, proposeTimeout)
 		})
