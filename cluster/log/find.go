@@ -49,7 +49,7 @@ func (l *Log) find() ([]found, error) {
 			continue
 		}
 		if errors.Is(err, ErrCorrupt) {
-			l.cfg.Logger.Error("log segment is unreadable; any group may have lost entries", "file", c.name, "error", err)
+			l.cfg.Logger.Error("log segment is unreadable; cannot tell which queue groups lost entries", "file", c.name, "error", err)
 		} else if err != nil {
 			return nil, fmt.Errorf("segment %d: %w", c.number, err)
 		}
