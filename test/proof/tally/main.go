@@ -216,7 +216,11 @@ func reason(output []string) string {
 // endPackage prints the package's line, and what it wrote when it failed
 // without a failed test.
 func (c *counts) endPackage(out io.Writer, e event, failed, passed map[string]int, output map[key][]string) {
-	if e.Action == "fail" && failed[e.Package] == 0 {
+	unfinished := false // a crash after a failed test must not go unreported
+	for k := range output {
+		unfinished = unfinished || k.pkg == e.Package && k.test != ""
+	}
+	if e.Action == "fail" && (failed[e.Package] == 0 || unfinished) {
 		c.Failed++
 		fmt.Fprint(out, strings.Join(output[key{e.FailedBuild, ""}], ""))
 		keys := slices.SortedFunc(maps.Keys(output), func(a, b key) int { return strings.Compare(a.test, b.test) })

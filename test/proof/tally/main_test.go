@@ -27,6 +27,10 @@ func TestTally(t *testing.T) {
 		{"a test that never ended tells what it wrote", `{"Action":"output","Package":"p","Test":"A","Output":"exit status 2\n"}
 {"Action":"fail","Package":"p"}
 `, counts{Failed: 1}, "exit status 2"},
+		{"a crash after a failed test is reported too", `{"Action":"fail","Package":"p","Test":"A"}
+{"Action":"output","Package":"p","Test":"B","Output":"panic: boom\n"}
+{"Action":"fail","Package":"p"}
+`, counts{Failed: 2}, "panic: boom"},
 		{"a package that does not build fails", `{"Action":"build-output","ImportPath":"p [p.test]","Output":"undefined: x\n"}
 {"Action":"fail","Package":"p","FailedBuild":"p [p.test]"}
 `, counts{Failed: 1}, "undefined: x"},
