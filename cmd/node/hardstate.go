@@ -82,7 +82,7 @@ func (n *Node) recreateHardState(path string) error {
 			err = group.VotesLost(n.self.Node, votes.Group(id), n.log.Group(id), taken)
 		}
 		if err != nil {
-			return errors.Join(fmt.Errorf("Raft state of group %d: %w", id, err), votes.Close())
+			return errors.Join(fmt.Errorf("read the Raft state of group %d: %w", id, err), votes.Close())
 		}
 	}
 	if n.log.Damaged() != nil {

@@ -52,7 +52,9 @@ func expectEachOnce(t *testing.T, consumer *Script, sent []string) {
 	}
 }
 
-func electionsSoFar(c *Cluster) int { return strings.Count(c.log.String(), "INFO  became queue group leader term=") }
+func electionsSoFar(c *Cluster) int {
+	return strings.Count(c.log.String(), "INFO  became queue group leader term=")
+}
 
 // Each node takes its turn, so the stalled node leads the meta group in at least one of them.
 func TestLeadershipMovesOffAStalledDisk(t *testing.T) {

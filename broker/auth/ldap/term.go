@@ -125,7 +125,7 @@ func isOfAtom(c byte) bool {
 // items reads terms with commas between them, up to what closes them.
 func (r *reader) items(closing string) (items []any, err error) {
 	if r.depth++; r.depth > depthMax {
-		return nil, fmt.Errorf("Erlang terms are nested more than %d levels deep", depthMax)
+		return nil, fmt.Errorf("the Erlang term is nested more than %d levels deep", depthMax)
 	}
 	defer func() { r.depth-- }()
 	if r.skip(closing) {
