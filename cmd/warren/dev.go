@@ -308,7 +308,8 @@ func (d *dev) table(ctx context.Context) error {
 		fmt.Fprintf(w, "%s\tamqp://guest:guest@%s\thttp://%s\thttp://%s/metrics\t%s\t%d of %d groups\t%s\n",
 			n.name, s.AMQP, d.address(devManagement+n.index), d.address(devMetrics+n.index), s.Role(), s.Leads(), len(s.Groups), n.log)
 	}
-	fmt.Fprintln(w, "\nPress Ctrl-C to stop the cluster. Its data is kept for the next start.")
+	// Scripts wait for this line to learn that the cluster is ready, so it must keep its first words.
+	fmt.Fprintln(w, "\nCtrl-C stops the cluster; its messages are kept for the next start.")
 	return w.Flush()
 }
 

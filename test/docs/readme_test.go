@@ -97,7 +97,7 @@ func makeRun(ctx context.Context, t *testing.T, folder string, offset int) (stop
 
 	said := bufio.NewReader(out)
 	var before strings.Builder
-	for !strings.Contains(before.String(), "Ctrl-C to stop the cluster") {
+	for !strings.Contains(before.String(), "\nCtrl-C stops the cluster") {
 		line, err := said.ReadString('\n')
 		before.WriteString(line)
 		if err != nil {
