@@ -128,8 +128,8 @@ type Engine struct {
 	find       func(*queue.State)                      // found.in
 	deadLetter func(queue.Settings, Dead, func(error)) // calls Config.DeadLetter; nil if that is nil
 	lengths    lengths
-	journal    *journal    // nil while nobody asks for changes
-	heads      *headValues // likewise for those of first messages
+	journal    *journal    // nil unless a sorted queue list is tracking changes
+	heads      *headValues // nil unless a queue list is sorted by head message
 	writes     writes
 	before     map[queue.ID]uint64 // the last message when this leader began, where more numbers were reserved
 	stop       context.CancelFunc

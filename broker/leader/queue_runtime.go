@@ -91,7 +91,7 @@ func (e *Engine) newRuntime(sq *queue.Queue) *queueRuntime {
 	}
 	q.settled = sq.NextSeq() - 1 - sq.Messages()
 	q.note(sq)
-	q.expiry.fresh = q.next // nobody waited for what is there already
+	q.expiry.fresh = q.next // no consumer was waiting for the existing messages
 	return q
 }
 
@@ -203,7 +203,7 @@ func (q *queueRuntime) putBack(seq uint64, priority uint8) {
 // isUnacked reports whether a subscription holds seq.
 func (q *queueRuntime) isUnacked(seq uint64) bool { return q.unacked[seq].s != nil }
 
-// taken tells whether seq is in nobody's hands any more, or in somebody's, or waits to be ready again.
+// taken reports whether seq is being settled, is held by a consumer, or is waiting for a delayed requeue.
 func (q *queueRuntime) taken(seq uint64) bool {
 	if q.isUnacked(seq) || q.retries.waits(seq) {
 		return true
