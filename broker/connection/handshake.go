@@ -178,27 +178,39 @@ func (c *conn) login(ctx context.Context, p *place, m *wire.ConnectionStartOk) e
 // for an answer no longer than that, and would know of a timeout alone.
 func (c *conn) refuseLogin(ctx context.Context, p *place, mechanism string, failureClose bool, cause error) error {
 	defer p.stepAside()()
-	c.handshakeEnd = time.Now().Add(c.cfg.LoginPenalty)
+	penaltyEnd := time.Now().Add(c.cfg.LoginPenalty)
 	var err error
 	if failureClose {
 		_, closing := (&wire.Error{
 			Code: wire.AccessRefused,
 			Text: "Login was refused using authentication mechanism " + mechanism + ". For details see the broker logfile.",
 		}).Close(0)
-		if err = c.sayMethod(closing); err == nil {
+		if err = c.sayRefusal(closing); err == nil {
+			c.handshakeEnd = penaltyEnd
 			c.awaitCloseOk()
 		}
 	}
-	wait(ctx, time.Until(c.handshakeEnd))
+	wait(ctx, time.Until(penaltyEnd))
 	return errors.Join(fmt.Errorf("login refused: %w", cause), err)
 }
 
 // refuse tells the client why it is not connected.
 func (c *conn) refuse(e *wire.Error) {
 	_, m := e.Close(0)
-	if c.sayMethod(m) == nil {
+	if c.sayRefusal(m) == nil {
 		c.awaitCloseOk()
 	}
+}
+
+// refusalTimeout is the least time that sending a refusal may take.
+const refusalTimeout = time.Second
+
+// sayRefusal sends connection.close, even if a slow login has used up the handshake's time.
+func (c *conn) sayRefusal(closing wire.Method) error {
+	if earliest := time.Now().Add(refusalTimeout); c.handshakeEnd.Before(earliest) {
+		c.handshakeEnd = earliest
+	}
+	return c.sayMethod(closing)
 }
 
 // awaitCloseOk reads until the client has seen connection.close, for what is

@@ -179,6 +179,12 @@ func TestB5RefusedLogin(t *testing.T) {
 	login(func(m *wire.ConnectionStartOk) { m.Response = []byte("guest") }).ExpectClose(502, "SYNTAX_ERROR - response invalid")
 }
 
+// The penalty is not the deadline for sending the refusal, which may be delayed on a busy node.
+func TestRefusalIsSentAfterThePenaltyHasPassed(t *testing.T) {
+	_, address := start(t, func(c *connection.Config) { c.LoginPenalty = time.Nanosecond })
+	guess(conntest.Dial(t, address))
+}
+
 // B5: a refused client is told at once, if it can be, and kept for the whole penalty whatever it answers;
 // others log in meanwhile, however few places there are.
 func TestB5GuessingIsSlow(t *testing.T) {
