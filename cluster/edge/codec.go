@@ -6,6 +6,8 @@ import (
 	"math"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	pb "github.com/warrenmq/warren/proto"
@@ -21,6 +23,11 @@ const flagRedelivered = 1
 var errDeliveries = errors.New("malformed batch of deliveries from the queue leader")
 
 func appendDelivery(dst []byte, d *leader.Delivery) []byte {
+	return append(appendDeliveryHead(dst, d), d.Message.Body...)
+}
+
+// appendDeliveryHead appends everything that precedes the bytes of the body.
+func appendDeliveryHead(dst []byte, d *leader.Delivery) []byte {
 	dst = binary.AppendUvarint(dst, d.Seq)
 	var flags byte
 	if d.Redelivered {
@@ -35,13 +42,15 @@ func appendDelivery(dst []byte, d *leader.Delivery) []byte {
 	dst = append(dst, d.Message.RoutingKey...)
 	dst = binary.AppendUvarint(dst, uint64(len(d.Message.Properties)))
 	dst = append(dst, d.Message.Properties...)
-	dst = binary.AppendUvarint(dst, uint64(len(d.Message.Body)))
-	return append(dst, d.Message.Body...)
+	return binary.AppendUvarint(dst, uint64(len(d.Message.Body)))
 }
 
+// deliverySize returns exactly how many bytes appendDelivery appends.
 func deliverySize(d *leader.Delivery) int {
 	m := &d.Message
-	return 6*binary.MaxVarintLen32 + binary.MaxVarintLen64 + 1 + len(m.Exchange) + len(m.RoutingKey) + len(m.Properties) + len(m.Body)
+	return protowire.SizeVarint(d.Seq) + 1 + protowire.SizeVarint(uint64(d.Returned)) + protowire.SizeVarint(uint64(d.Failed)) +
+		protowire.SizeBytes(len(m.Exchange)) + protowire.SizeBytes(len(m.RoutingKey)) +
+		protowire.SizeBytes(len(m.Properties)) + protowire.SizeBytes(len(m.Body))
 }
 
 // reader takes deliveries apart. Names that repeat are not copied again.
@@ -115,6 +124,9 @@ func (r *reader) delivery() (d leader.Delivery, err error) {
 	return d, nil
 }
 
+// maxExpectedDeliveries limits the list that decodeDeliveries allocates in advance.
+const maxExpectedDeliveries = 1024
+
 // decodeDeliveries takes b apart; the deliveries point into it.
 func decodeDeliveries(b []byte) ([]leader.Delivery, error) {
 	r := reader{b: b}
@@ -123,6 +135,10 @@ func decodeDeliveries(b []byte) ([]leader.Delivery, error) {
 		d, err := r.delivery()
 		if err != nil {
 			return nil, err
+		}
+		if list == nil { // the other deliveries are probably as large as the first
+			first := len(b) - len(r.b)
+			list = make([]leader.Delivery, 0, min((len(b)+first-1)/first, maxExpectedDeliveries))
 		}
 		list = append(list, d)
 	}

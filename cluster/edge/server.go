@@ -20,7 +20,7 @@ type Server struct {
 	edge *Edge
 }
 
-// Register adds the service to a gRPC server.
+// Register adds the service to a gRPC server, which must use peer.Codec.
 func (e *Edge) Register(r grpc.ServiceRegistrar) {
 	pb.RegisterEdgeServer(r, &Server{edge: e})
 }
@@ -102,21 +102,24 @@ func (s *Server) Consume(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.C
 	}
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	events := newOutbox(ctx, cancel, func(ev *pb.ConsumeEvent) error {
+	events := newOutbox(ctx, cancel, func(ev any) error {
 		if ev == nil {
 			return errEvicted // ends the stream behind the events that came before
 		}
-		return stream.Send(ev)
+		return stream.SendMsg(ev)
 	})
 	defer events.wait()
 	defer cancel()
 	events.put(&pb.ConsumeEvent{Term: term, Event: &pb.ConsumeEvent_Attached{Attached: true}})
 	at, err := engine.Attach(caller, outletFunc(func(ev leader.Event) {
-		if _, evicted := ev.(leader.Evicted); evicted {
+		switch ev := ev.(type) {
+		case leader.Evicted:
 			events.put(nil)
-			return
+		case leader.Deliveries:
+			events.put(frameDeliveries(term, ev))
+		default:
+			events.put(toEvent(term, ev))
 		}
-		events.put(toEvent(term, ev))
 	}))
 	if err != nil {
 		return notLeading(attach.Group)

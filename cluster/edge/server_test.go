@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/transient"
+	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 )
 
@@ -36,11 +37,12 @@ func remoteEdge(t *testing.T, e *Edge) *Edge {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := grpc.NewServer()
+	server := grpc.NewServer(grpc.ForceServerCodecV2(peer.Codec()))
 	e.Register(server)
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(ln) }()
 	cc, err := grpc.NewClient("passthrough:///self:1", grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(peer.Codec())),
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return network.Dialer("other")(ctx, addr) }))
 	if err != nil {
 		t.Fatal(err)

@@ -30,10 +30,10 @@ type appendChunk struct {
 func (c *appendChunk) MarshalFrame() mem.BufferSlice { return nil }
 
 // UnmarshalFrame finds the data's place and keeps it.
-func (c *appendChunk) UnmarshalFrame(buffers mem.BufferSlice) error {
-	r := fieldReader{r: buffers.Reader()}
+func (c *appendChunk) UnmarshalFrame(data mem.BufferSlice) error {
+	r := fieldReader{r: data.Reader()}
 	defer r.r.Close()
-	total := buffers.Len()
+	total := data.Len()
 	for r.r.Remaining() > 0 {
 		number, kind, err := r.tag()
 		if err != nil {
@@ -45,7 +45,7 @@ func (c *appendChunk) UnmarshalFrame(buffers mem.BufferSlice) error {
 			if err != nil {
 				return err
 			}
-			c.data = window(buffers, total-r.r.Remaining(), size)
+			c.data = window(data, total-r.r.Remaining(), size)
 			r.r.Discard(size)
 		case number == 2 && kind == protowire.VarintType:
 			v, err := r.varint()
@@ -60,10 +60,10 @@ func (c *appendChunk) UnmarshalFrame(buffers mem.BufferSlice) error {
 	return nil
 }
 
-// window returns references to size bytes of buffers from an offset on.
-func window(buffers mem.BufferSlice, from, size int) mem.BufferSlice {
-	var part mem.BufferSlice
-	for _, b := range buffers {
+// window returns references to size bytes of data from an offset on.
+func window(data mem.BufferSlice, from, size int) mem.BufferSlice {
+	part := make(mem.BufferSlice, 0, len(data))
+	for _, b := range data {
 		n := b.Len()
 		if from >= n {
 			from -= n
@@ -189,11 +189,7 @@ func (f fieldReader) bytes(limit int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := make([]byte, size)
-	if _, err := io.ReadFull(f.r, b); err != nil {
-		return nil, errMalformed
-	}
-	return b, nil
+	return readOwned(f.r, size)
 }
 
 // entry reads one RaftEntry.

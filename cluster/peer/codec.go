@@ -6,6 +6,8 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
+
+	pb "github.com/warrenmq/warren/proto"
 )
 
 // Framed is a message that writes its own protobuf encoding, so that large
@@ -19,7 +21,8 @@ type Framed interface {
 	UnmarshalFrame(data mem.BufferSlice) error
 }
 
-// codec is gRPC's protobuf codec with a way out for Framed messages.
+// codec is gRPC's protobuf codec with faster paths for Framed messages and for the messages that carry bodies
+// between an edge and a leader.
 type codec struct{ generated encoding.CodecV2 }
 
 // Codec is what servers and connections between nodes use.
@@ -28,6 +31,9 @@ func Codec() encoding.CodecV2 { return codec{encoding.GetCodecV2(proto.Name)} }
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	if f, ok := v.(Framed); ok {
 		return f.MarshalFrame(), nil
+	}
+	if r, ok := v.(*pb.PublishRequest); ok && len(r.Batch) > inlineBytes {
+		return marshalPublish(r)
 	}
 	return c.generated.Marshal(v)
 }
@@ -38,6 +44,14 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 			return fmt.Errorf("unmarshal %T: %w", v, err)
 		}
 		return nil
+	}
+	if data.Len() > inlineBytes {
+		switch m := v.(type) {
+		case *pb.PublishRequest:
+			return unmarshalPayload(data, m, publishBatchField, func(b []byte) { m.Batch = b })
+		case *pb.ConsumeEvent:
+			return unmarshalPayload(data, m, deliveriesField, func(b []byte) { m.Event = &pb.ConsumeEvent_Deliveries{Deliveries: b} })
+		}
 	}
 	return c.generated.Unmarshal(data, v)
 }

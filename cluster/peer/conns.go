@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/experimental"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
@@ -212,8 +213,9 @@ func (cs *Conns) options(c *conn) []grpc.DialOption {
 		grpc.WithChainStreamInterceptor(c.stream),
 		grpc.WithStaticStreamWindowSize(streamWindow),
 		grpc.WithStaticConnWindowSize(connWindow),
-		grpc.WithReadBufferSize(ioBufferBytes),
-		grpc.WithWriteBufferSize(ioBufferBytes),
+		grpc.WithReadBufferSize(readBufferBytes(cs.cfg.TLS != nil)),
+		grpc.WithWriteBufferSize(writeBufferBytes),
+		experimental.WithBufferPool(buffers),
 	)
 }
 

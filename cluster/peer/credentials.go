@@ -34,6 +34,41 @@ type inbound struct {
 	closed bool
 }
 
+// transportCredentials returns credentials for TLS, or for plain text if cfg is nil.
+func transportCredentials(cfg *tls.Config) credentials.TransportCredentials {
+	if cfg == nil {
+		return insecure.NewCredentials()
+	}
+	return bufferedTLS{credentials.NewTLS(cfg)}
+}
+
+// bufferedTLS runs TLS over a recordConn.
+type bufferedTLS struct {
+	credentials.TransportCredentials
+}
+
+func (t bufferedTLS) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	below := &recordConn{Conn: raw}
+	conn, info, err := t.TransportCredentials.ServerHandshake(below)
+	if err != nil {
+		return nil, nil, err
+	}
+	return below.above(conn), info, nil
+}
+
+func (t bufferedTLS) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	below := &recordConn{Conn: raw}
+	conn, info, err := t.TransportCredentials.ClientHandshake(ctx, authority, below)
+	if err != nil {
+		return nil, nil, err
+	}
+	return below.above(conn), info, nil
+}
+
+func (t bufferedTLS) Clone() credentials.TransportCredentials {
+	return bufferedTLS{t.TransportCredentials.Clone()}
+}
+
 // serverCredentials keeps track of the connections and reports failed handshakes.
 type serverCredentials struct {
 	credentials.TransportCredentials
@@ -42,11 +77,7 @@ type serverCredentials struct {
 }
 
 func newServerCredentials(cfg *tls.Config, a *admission, failed func(net.Addr, error)) *serverCredentials {
-	inner := insecure.NewCredentials()
-	if cfg != nil {
-		inner = credentials.NewTLS(cfg)
-	}
-	return &serverCredentials{TransportCredentials: inner, admission: a, failed: failed}
+	return &serverCredentials{TransportCredentials: transportCredentials(cfg), admission: a, failed: failed}
 }
 
 func (c *serverCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
@@ -115,11 +146,7 @@ type clientCredentials struct {
 }
 
 func newClientCredentials(cfg *tls.Config, failed func(error)) *clientCredentials {
-	inner := insecure.NewCredentials()
-	if cfg != nil {
-		inner = credentials.NewTLS(cfg)
-	}
-	return &clientCredentials{TransportCredentials: inner, failed: failed}
+	return &clientCredentials{TransportCredentials: transportCredentials(cfg), failed: failed}
 }
 
 func (c *clientCredentials) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/experimental"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 )
@@ -24,10 +25,18 @@ const (
 	handshakeTimeout = 5 * time.Second
 	streamWindow     = 4 << 20 // unread bytes of one stream
 	connWindow       = 16 << 20
-	ioBufferBytes    = 64 << 10
+	writeBufferBytes = 256 << 10 // gRPC takes it from a pool while it has something to write
 	keepaliveTime    = 10 * time.Second
 	keepaliveTimeout = 3 * time.Second
 )
+
+// readBufferBytes returns the size of gRPC's read buffer. TLS has its own buffers, so another would only add a copy.
+func readBufferBytes(withTLS bool) int {
+	if withTLS {
+		return 0
+	}
+	return 64 << 10
+}
 
 // ServerConfig is what a Server needs. Fields without a default are required.
 type ServerConfig struct {
@@ -92,8 +101,9 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(connWindow),
-		grpc.ReadBufferSize(ioBufferBytes),
-		grpc.WriteBufferSize(ioBufferBytes),
+		grpc.ReadBufferSize(readBufferBytes(cfg.TLS != nil)),
+		grpc.WriteBufferSize(writeBufferBytes),
+		experimental.BufferPool(buffers),
 		grpc.WaitForHandlers(true),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: keepaliveTime / 2, PermitWithoutStream: true}),

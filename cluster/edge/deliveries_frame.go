@@ -1,0 +1,62 @@
+package edge
+
+import (
+	"errors"
+
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/cluster/peer"
+)
+
+// copiedBodyBytes is the size up to which copying a body costs less than sending it as a buffer of its own.
+const copiedBodyBytes = 4 << 10
+
+// deliveriesFrame is an encoded ConsumeEvent with deliveries. It can be sent only once, because gRPC frees its buffers.
+type deliveriesFrame mem.BufferSlice
+
+var _ peer.Framed = deliveriesFrame(nil)
+
+// MarshalFrame passes the buffers to gRPC.
+func (f deliveriesFrame) MarshalFrame() mem.BufferSlice { return mem.BufferSlice(f) }
+
+// UnmarshalFrame fails, because the receiver decodes a generated ConsumeEvent.
+func (deliveriesFrame) UnmarshalFrame(mem.BufferSlice) error { return errors.ErrUnsupported }
+
+// frameDeliveries encodes the same message as toEvent. It copies small bodies into a pooled buffer, and refers to
+// large ones, which are immutable.
+func frameDeliveries(term uint64, ev leader.Deliveries) deliveriesFrame {
+	const headBytes = 3 * (1 + 10) // three tags and three varints
+	size, referenced := 0, 0
+	for i := range ev.List {
+		size += deliverySize(&ev.List[i])
+		if n := len(ev.List[i].Message.Body); n > copiedBodyBytes {
+			referenced += n
+		}
+	}
+	pooled := peer.Buffers().Get(headBytes + size - referenced)
+	b := (*pooled)[:0] // never outgrows the pooled buffer, because deliverySize is exact
+	b = protowire.AppendVarint(protowire.AppendTag(b, 1, protowire.VarintType), term)
+	b = protowire.AppendVarint(protowire.AppendTag(b, 2, protowire.VarintType), ev.Sub)
+	b = protowire.AppendVarint(protowire.AppendTag(b, 3, protowire.BytesType), uint64(size))
+
+	whole := mem.NewBuffer(pooled, peer.Buffers())
+	defer whole.Free() // each slice of it holds its own reference
+	var pieces deliveriesFrame
+	from := 0
+	for i := range ev.List {
+		b = appendDeliveryHead(b, &ev.List[i])
+		body := ev.List[i].Message.Body
+		if len(body) <= copiedBodyBytes {
+			b = append(b, body...)
+			continue
+		}
+		pieces = append(pieces, whole.Slice(from, len(b)), mem.SliceBuffer(body))
+		from = len(b)
+	}
+	if from < len(b) {
+		pieces = append(pieces, whole.Slice(from, len(b)))
+	}
+	return pieces
+}

@@ -1,0 +1,39 @@
+package edge
+
+import (
+	"bytes"
+	"math"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+func deliveriesOfSizes(sizes ...int) leader.Deliveries {
+	ev := leader.Deliveries{Sub: math.MaxUint64}
+	for i, size := range sizes {
+		ev.List = append(ev.List, leader.Delivery{
+			Seq: math.MaxUint64 - uint64(i), Returned: math.MaxUint32, Failed: uint32(i),
+			Message: queue.Message{Exchange: "orders", RoutingKey: "new", Properties: []byte{0, 0}, Body: bytes.Repeat([]byte{byte(i + 1)}, size)},
+		})
+	}
+	return ev
+}
+
+// Nodes of the first release decode the frame with the generated code.
+func TestDeliveriesFrameMatchesGeneratedCode(t *testing.T) {
+	const large = copiedBodyBytes + 1
+	for _, sizes := range [][]int{{}, {0}, {12}, {copiedBodyBytes}, {large}, {large, large}, {large, 0}, {2000, large, 2000, 2 << 20, 1}} {
+		ev := deliveriesOfSizes(sizes...)
+		frame := frameDeliveries(math.MaxUint64, ev).MarshalFrame()
+		frameDeliveries(1, deliveriesOfSizes(sizes...)).MarshalFrame().Free() // must not get the same pooled buffer
+		var got pb.ConsumeEvent
+		if err := proto.Unmarshal(frame.Materialize(), &got); err != nil || !proto.Equal(&got, toEvent(math.MaxUint64, ev)) {
+			t.Errorf("bodies of %d bytes: the generated code decodes another message, error %v", sizes, err)
+		}
+		frame.Free()
+	}
+}

@@ -1,0 +1,57 @@
+package peer
+
+import (
+	"bytes"
+	"math/bits"
+	"sync"
+
+	"google.golang.org/grpc/mem"
+)
+
+// maxPooledShift is the binary logarithm of the size of the largest pooled buffer.
+const maxPooledShift = 20
+
+// bufferPool is a mem.BufferPool with one size class for each power of two. Unlike gRPC's default pool, it does
+// not clear a buffer before reuse, so the caller must overwrite every byte that it passes on.
+type bufferPool struct {
+	classes [maxPooledShift + 1]sync.Pool
+}
+
+// buffers is shared by all connections. The garbage collector empties it when the node is idle.
+var buffers = new(bufferPool)
+
+// Buffers returns the pool for the buffers of a Framed message. The content of a buffer from it is undefined.
+func Buffers() mem.BufferPool { return buffers }
+
+// Get returns a buffer of the given length.
+func (p *bufferPool) Get(length int) *[]byte {
+	size := length
+	if class := bits.Len(uint(max(length, 1) - 1)); class <= maxPooledShift {
+		if b, ok := p.classes[class].Get().(*[]byte); ok {
+			*b = (*b)[:length]
+			return b
+		}
+		size = 1 << class
+	}
+	b := make([]byte, length, size)
+	return &b
+}
+
+// Put takes back a buffer that is no longer referenced.
+func (p *bufferPool) Put(b *[]byte) {
+	if size := cap(*b); size > 0 && size <= 1<<maxPooledShift {
+		p.classes[bits.Len(uint(size))-1].Put(b)
+	}
+}
+
+// readOwned copies the next size bytes of r into new memory, which the caller may keep.
+func readOwned(r *mem.Reader, size int) ([]byte, error) {
+	var room [32][]byte // enough for 512 KiB in HTTP/2 frames
+	parts, err := r.Peek(size, room[:0])
+	if err != nil {
+		return nil, err
+	}
+	b := bytes.Join(parts, nil) // unlike make, Join does not clear the memory first
+	_, err = r.Discard(size)
+	return b, err
+}

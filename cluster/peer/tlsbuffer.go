@@ -1,0 +1,103 @@
+package peer
+
+import (
+	"net"
+	"sync/atomic"
+)
+
+const (
+	tlsRecordBytes   = 16 << 10 // the most plaintext in one TLS record
+	tlsOverheadBytes = 64       // at least what encryption adds to a record
+	readAheadBytes   = 256 << 10
+)
+
+// recordConn sits beneath crypto/tls, which otherwise makes one system call for each record that it reads or
+// writes. It holds pooled buffers only while a large transfer is in progress, and it never delays a write.
+//
+// crypto/tls serializes its calls to Read, and separately its calls to Write.
+type recordConn struct {
+	net.Conn
+
+	gather  atomic.Int64 // while not 0, Write collects records, and this is the expected size of all of them
+	pending *[]byte      // collected records
+
+	established bool    // the handshake is complete; an unauthenticated client gets no read-ahead buffer
+	more        bool    // the last read filled its buffer, so more input is probably waiting
+	ahead       *[]byte // the buffer that holds unread
+	unread      []byte
+	readErr     error // came with unread, and is returned after it
+}
+
+// above returns the connection that gRPC uses, given the TLS connection that has completed its handshake over c.
+func (c *recordConn) above(secure net.Conn) net.Conn {
+	c.established = true
+	return &gatheringConn{Conn: secure, below: c}
+}
+
+func (c *recordConn) Write(record []byte) (int, error) {
+	expected := int(c.gather.Load())
+	if c.pending == nil {
+		if expected == 0 {
+			return c.Conn.Write(record)
+		}
+		c.pending = buffers.Get(expected)
+		*c.pending = (*c.pending)[:0]
+	}
+	*c.pending = append(*c.pending, record...)
+	if expected > 0 {
+		return len(record), nil
+	}
+	_, err := c.Conn.Write(*c.pending)
+	buffers.Put(c.pending)
+	c.pending = nil
+	if err != nil {
+		return 0, err
+	}
+	return len(record), nil
+}
+
+func (c *recordConn) Read(p []byte) (int, error) {
+	if c.ahead == nil {
+		if !c.more {
+			n, err := c.Conn.Read(p)
+			c.more = c.established && n == len(p)
+			return n, err
+		}
+		c.ahead = buffers.Get(readAheadBytes)
+		n, err := c.Conn.Read(*c.ahead)
+		c.unread, c.readErr, c.more = (*c.ahead)[:n], err, n >= tlsRecordBytes
+	}
+	n := copy(p, c.unread)
+	if c.unread = c.unread[n:]; len(c.unread) > 0 {
+		return n, nil
+	}
+	buffers.Put(c.ahead)
+	c.ahead, c.unread = nil, nil
+	return n, c.readErr
+}
+
+// gatheringConn sits above crypto/tls, and turns each Write into one write to the socket. Only one goroutine may
+// write at a time, as gRPC's writer does.
+type gatheringConn struct {
+	net.Conn
+	below *recordConn
+}
+
+// Write collects all records but the last, which takes the others to the socket with it. The socket is thus written
+// only from inside crypto/tls, whose Close interrupts a blocked Write instead of waiting for it.
+func (c *gatheringConn) Write(p []byte) (int, error) {
+	if len(p) <= tlsRecordBytes {
+		return c.Conn.Write(p)
+	}
+	full := (len(p) - 1) / tlsRecordBytes
+	c.below.gather.Store(int64(len(p) + (full+1)*tlsOverheadBytes))
+	_, err := c.Conn.Write(p[:full*tlsRecordBytes])
+	c.below.gather.Store(0)
+	if err == nil {
+		_, err = c.Conn.Write(p[full*tlsRecordBytes:])
+	}
+	if err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
