@@ -11,11 +11,12 @@ IMAGE   ?= warren
 OFFSET  ?= 0
 SUITES  ?= fast slow
 CHAOS_FLAGS ?=
+BENCH_FLAGS ?=
 
 export CGO_ENABLED ?= 0
 export PATH := $(TOOLS):$(PATH)
 
-.PHONY: all build run test test-full chaos compat-record test-compose test-kubernetes kubernetes check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench proof proto tools rootfs image release release-tools charts manifests deps clean
+.PHONY: all build run test test-full chaos compat-record test-compose test-kubernetes kubernetes check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools rootfs image release release-tools charts manifests deps clean
 
 all: build
 
@@ -108,8 +109,15 @@ cli-docs: ## generate docs/cli.md
 config-docs: ## generate docs/configuration.md
 	@$(GO) run ./cmd/warren config reference >docs/configuration.md
 
-bench: build ## benchmark Warren and, if it is installed, RabbitMQ
-	@./test/bench/run
+bench: build ## compare Warren with RabbitMQ and NATS, installing both; BENCH_FLAGS=-help lists the options
+	@./test/bench/run $(BENCH_FLAGS)
+
+rabbitmq: $(BIN)/rabbitmq/.made ## install RabbitMQ from conda-forge in bin/rabbitmq
+
+nats-server: $(TOOLS)/nats-server ## build the NATS server in bin/tools
+
+$(TOOLS)/nats-server:
+	GOBIN=$(TOOLS) $(GO) install -trimpath github.com/nats-io/nats-server/v2@v2.15.3
 
 proof: build ## run one long end-to-end test: make proof P=<name>; without P, list them
 	@$(GO) run ./test/proof $(P)

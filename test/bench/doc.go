@@ -1,9 +1,9 @@
-// Package bench loads a broker through amqp091-go and says what it took:
-// messages and confirms a second, the times of confirms, and the CPU seconds
-// of all nodes together for a million messages (published, replicated,
-// delivered and acknowledged). Generator and brokers share the machine, so CPU
-// a message is the truer figure, and figures compare within one run only.
+// Package bench compares Warren with other brokers on one machine. docs/benchmarks.md describes the method.
 //
-// The generator is lean: one write a publish, one acknowledgement a message,
-// no allocation of its own for each.
+// RunTable measures the workloads on each broker in turn, and RunCurves measures how latency and cost grow with the load.
+// Publish renders saved results into the documentation. The command of make bench is in the cmd directory. It is a
+// separate module, so that the NATS client stays out of Warren's go.mod.
+//
+// The load generator and the brokers share the machine. CPU time per message is therefore steadier than throughput,
+// and results are comparable only within one run.
 package bench

@@ -5,9 +5,15 @@ import (
 	"time"
 )
 
-// histogram counts times in buckets of at most 1/16 error, in a fixed space.
+// Each power of two is divided into subBuckets buckets.
+const (
+	subBits    = 7
+	subBuckets = 1 << subBits
+)
+
+// histogram counts durations in a fixed space, with an error of at most 1/subBuckets.
 type histogram struct {
-	counts [64 * 16]uint64
+	counts [64 * subBuckets]uint64
 	total  uint64
 }
 
@@ -35,19 +41,19 @@ func (h *histogram) quantile(q float64) time.Duration {
 	return 0
 }
 
-// bucket: the position of the highest bit, and the four bits below it.
+// bucket combines the position of the highest bit with the subBits bits below it.
 func bucket(v uint64) int {
-	if v < 16 {
+	if v < subBuckets {
 		return int(v)
 	}
-	exp := bits.Len64(v) - 5
-	return exp*16 + int(v>>exp)
+	exp := bits.Len64(v) - subBits - 1
+	return exp*subBuckets + int(v>>exp)
 }
 
 func value(b int) uint64 {
-	if b < 32 {
+	if b < 2*subBuckets {
 		return uint64(b)
 	}
-	exp := b/16 - 1
-	return uint64(b-exp*16) << exp
+	exp := b/subBuckets - 1
+	return uint64(b-exp*subBuckets) << exp
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestQuantilesAreWithinASixteenth(t *testing.T) {
+func TestQuantilesAreWithinOnePercent(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	var h histogram
 	var all []time.Duration
@@ -20,7 +20,7 @@ func TestQuantilesAreWithinASixteenth(t *testing.T) {
 	for _, q := range []float64{0, 0.5, 0.99, 0.999} {
 		want := all[int(q*float64(len(all)))]
 		got := h.quantile(q)
-		if got > want || float64(got) < float64(want)*15/16-1 {
+		if got > want || float64(got) < float64(want)*0.99-1 {
 			t.Errorf("quantile(%v): %v, want %v", q, got, want)
 		}
 	}

@@ -2,172 +2,189 @@ package bench
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
-	"net"
-	"sync"
 	"sync/atomic"
 	"time"
-
-	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// dialLimit bounds a connect.
-const dialLimit = 10 * time.Second
+// maxConsumerConnections is a multiple of Nodes, so that the queues that share a connection have the same leader.
+const maxConsumerConnections = 4 * Nodes
 
-// prefetch bounds what a consumer holds unacknowledged.
-const prefetch = 2000
+// load is the connected publishers and consumers of a workload.
+type load struct {
+	workload   Workload
+	topology   Topology
+	body       []byte
+	clients    []Client
+	publishers []*publisher
+	fail       context.CancelCauseFunc // reports an error of a callback
 
-// pair is one publisher, its queue and its consumer.
-type pair struct {
-	Workload
-	queue       string
-	pub, con    *amqp.Connection
-	ch, take    *amqp.Channel
-	confirmed   atomic.Int64
-	settled     atomic.Int64
-	measuring   atomic.Bool
-	times       histogram // written by the reader of confirms, read after its end
-	refused     int64
-	publishedAt []int64 // unix nanoseconds by tag modulo its length
-	tokens      chan struct{}
+	published, confirmed, delivered atomic.Int64
 }
 
-func dial(addr string) (*amqp.Connection, error) {
-	c, err := amqp.DialConfig("amqp://guest:guest@"+addr+"/", amqp.Config{
-		Heartbeat: 10 * time.Second,
-		Dial: func(network, addr string) (net.Conn, error) {
-			raw, err := net.DialTimeout(network, addr, dialLimit)
-			if err != nil {
-				return nil, err
-			}
-			return raw, raw.SetDeadline(time.Now().Add(dialLimit))
-		},
-	})
-	if err != nil {
-		return nil, fmt.Errorf("connect to %s: %w", addr, err)
+type publisher struct {
+	publish PublishFunc
+	keys    []string
+	nextKey int
+	window  chan struct{}  // one element per message in flight
+	sentAt  chan time.Time // the intended send times of the unconfirmed messages
+	latency histogram      // accessed by the confirm callback, or while no message is in flight
+}
+
+// withLoad connects the clients of a workload to existing queues, calls use, and disconnects them.
+func withLoad(ctx context.Context, c Cluster, w Workload, t Topology, use func(context.Context, *load) error) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	l := &load{workload: w, topology: t, body: make([]byte, w.Size), fail: fail}
+	rand.Read(l.body) // never fails
+	err := l.connectPublishers(c)
+	if err == nil && !t.NoConsumer {
+		err = l.connectConsumers(ctx, c)
 	}
-	return c, nil
+	if err == nil {
+		err = use(ctx, l)
+	}
+	return errors.Join(err, closeAll(l.clients))
 }
 
-// open connects both sides and declares the queue through home.
-func open(w Workload, queue, home, pub, con string) (p *pair, err error) {
-	p = &pair{Workload: w, queue: queue, tokens: make(chan struct{}, w.Window), publishedAt: make([]int64, 2*w.Window+16)}
-	defer func() {
+// connect opens a connection to the leader of a queue, or to the given follower (1 or 2) if the workload requires that.
+func (l *load) connect(c Cluster, queue, follower int) (Client, error) {
+	node := l.topology.Leader(queue)
+	if l.workload.Apart {
+		node = (node + follower) % Nodes
+	}
+	client, err := c.Connect(node)
+	if err != nil {
+		return nil, err
+	}
+	l.clients = append(l.clients, client)
+	return client, nil
+}
+
+func (l *load) connectPublishers(c Cluster) error {
+	w, t := l.workload, l.topology
+	for i := range w.Publishers {
+		client, err := l.connect(c, i%t.Queues, 1)
 		if err != nil {
-			p.close()
+			return err
 		}
-	}()
-	declaring, err := dial(home)
-	if err != nil {
-		return nil, err
+		p := &publisher{keys: t.routingKeys(i, w.Publishers), window: make(chan struct{}, w.Window), sentAt: make(chan time.Time, w.Window)}
+		if p.publish, err = client.Publisher(t, w.Window, func(err error) { l.onConfirm(p, err) }); err != nil {
+			return err
+		}
+		l.publishers = append(l.publishers, p)
 	}
-	defer declaring.Close()
-	ch, err := declaring.Channel()
-	if err != nil {
-		return nil, fmt.Errorf("channel: %w", err)
-	}
-	if _, err := ch.QueueDeclare(queue, true, false, false, false, amqp.Table{"x-queue-type": "quorum"}); err != nil {
-		return nil, fmt.Errorf("declare %s: %w", queue, err)
-	}
-	if p.pub, err = dial(pub); err != nil {
-		return nil, err
-	}
-	if p.con, err = dial(con); err != nil {
-		return nil, err
-	}
-	if p.ch, err = p.pub.Channel(); err != nil {
-		return nil, fmt.Errorf("channel: %w", err)
-	}
-	if err = p.ch.Confirm(false); err != nil {
-		return nil, fmt.Errorf("confirm mode: %w", err)
-	}
-	if p.take, err = p.con.Channel(); err != nil {
-		return nil, fmt.Errorf("channel: %w", err)
-	}
-	if err = p.take.Qos(prefetch, 0, false); err != nil {
-		return nil, fmt.Errorf("qos: %w", err)
-	}
-	return p, nil
+	return nil
 }
 
-// run loads until ctx ends, then waits for nothing.
-func (p *pair) run(ctx context.Context) error {
-	deliveries, err := p.take.Consume(p.queue, "", false, false, false, false, nil)
-	if err != nil {
-		return fmt.Errorf("consume: %w", err)
+func (l *load) connectConsumers(ctx context.Context, c Cluster) error {
+	clients := make([]Client, min(l.topology.Queues, maxConsumerConnections))
+	for i := range clients {
+		var err error
+		if clients[i], err = l.connect(c, i, 2); err != nil {
+			return err
+		}
 	}
-	confirms := p.ch.NotifyPublish(make(chan amqp.Confirmation, p.Window))
-	var parts sync.WaitGroup
-	parts.Go(func() { p.readConfirms(confirms) })
-	parts.Go(func() { p.acknowledge(deliveries) })
-	err = p.publish(ctx)
-	p.close() // ends both
-	parts.Wait()
-	if p.refused > 0 {
-		err = errors.Join(err, fmt.Errorf("%d publishes were refused", p.refused))
-	}
-	return err
+	return parallel(len(clients), func(i int) error {
+		for queue := i; queue < l.topology.Queues; queue += len(clients) {
+			if err := clients[i].Consume(ctx, l.topology, queue, l.onDelivery); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
-func (p *pair) publish(ctx context.Context) error {
-	m := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: make([]byte, p.Size)}
-	begin := time.Now()
-	for tag := int64(1); ; tag++ {
-		at := time.Now()
-		if p.Rate > 0 { // timed from when it is due: a late publish is the broker's time too
-			at = begin.Add(time.Duration(tag) * time.Second / time.Duration(p.Rate))
-			time.Sleep(time.Until(at))
+func (l *load) onConfirm(p *publisher, err error) {
+	if err != nil {
+		l.fail(err)
+		return
+	}
+	p.latency.add(time.Since(<-p.sentAt))
+	<-p.window
+	l.confirmed.Add(1)
+}
+
+func (l *load) onDelivery(err error) {
+	if err != nil {
+		l.fail(err)
+		return
+	}
+	if l.topology.Transient { // there are no confirms, so the delivery opens the only publisher's window
+		<-l.publishers[0].window
+		l.confirmed.Add(1)
+	}
+	l.delivered.Add(1)
+}
+
+// publish runs all publishers for the given duration, or until each has sent limit messages.
+func (l *load) publish(ctx context.Context, duration time.Duration, limit int) error {
+	ctx, cancel := context.WithTimeout(ctx, duration)
+	defer cancel()
+	return parallel(len(l.publishers), func(i int) error { return l.runPublisher(ctx, l.publishers[i], limit) })
+}
+
+func (l *load) runPublisher(ctx context.Context, p *publisher, limit int) (err error) {
+	var pace *pacer
+	if l.workload.Rate > 0 {
+		if pace, err = newPacer(l.workload.Rate); err != nil {
+			return err
 		}
+		defer pace.timer.Close()
+	}
+	for sent := 0; sent < limit && ctx.Err() == nil; sent++ {
 		select {
-		case p.tokens <- struct{}{}:
+		case p.window <- struct{}{}:
 		case <-ctx.Done():
 			return nil
 		}
-		if p.Rate == 0 {
-			at = time.Now()
-		}
-		atomic.StoreInt64(&p.publishedAt[tag%int64(len(p.publishedAt))], at.UnixNano())
-		if err := p.ch.PublishWithContext(ctx, "", p.queue, false, false, m); err != nil {
-			if ctx.Err() != nil {
-				return nil
+		if pace != nil {
+			due, err := pace.next()
+			if err != nil {
+				return err
 			}
+			p.sentAt <- due
+		} else if !l.topology.Transient {
+			p.sentAt <- time.Now()
+		}
+		if err := p.publish(p.keys[p.nextKey], l.body); err != nil {
 			return fmt.Errorf("publish: %w", err)
 		}
-		if ctx.Err() != nil {
-			return nil
+		p.nextKey = (p.nextKey + 1) % len(p.keys)
+		l.published.Add(1)
+	}
+	return nil
+}
+
+// drain waits until every published message is confirmed and delivered.
+func (l *load) drain(ctx context.Context) error {
+	messages := l.published.Load()
+	deliveries := messages * l.topology.deliveriesPerMessage()
+	for l.confirmed.Load() < messages || l.delivered.Load() < deliveries {
+		if err := sleep(ctx, 5*time.Millisecond); err != nil {
+			return fmt.Errorf("got %d of %d confirms and %d of %d deliveries: %w", l.confirmed.Load(), messages, l.delivered.Load(), deliveries, err)
 		}
+	}
+	return context.Cause(ctx)
+}
+
+// reset clears the statistics of a drained load.
+func (l *load) reset() {
+	l.published.Store(0)
+	l.confirmed.Store(0)
+	l.delivered.Store(0)
+	for _, p := range l.publishers {
+		p.latency = histogram{}
 	}
 }
 
-func (p *pair) readConfirms(confirms <-chan amqp.Confirmation) {
-	for c := range confirms {
-		<-p.tokens
-		if !c.Ack {
-			p.refused++
-			continue
-		}
-		p.confirmed.Add(1)
-		if p.measuring.Load() {
-			at := atomic.LoadInt64(&p.publishedAt[int64(c.DeliveryTag)%int64(len(p.publishedAt))])
-			p.times.add(time.Duration(time.Now().UnixNano() - at))
-		}
+// latency returns the confirm latencies of a drained load.
+func (l *load) latency() *histogram {
+	var all histogram
+	for _, p := range l.publishers {
+		all.merge(&p.latency)
 	}
-}
-
-func (p *pair) acknowledge(deliveries <-chan amqp.Delivery) {
-	for d := range deliveries {
-		if d.Ack(false) != nil {
-			return
-		}
-		p.settled.Add(1)
-	}
-}
-
-func (p *pair) close() {
-	for _, c := range []*amqp.Connection{p.pub, p.con} {
-		if c != nil {
-			c.Close()
-		}
-	}
+	return &all
 }

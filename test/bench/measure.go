@@ -4,143 +4,160 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
+	"math"
+	"sync/atomic"
 	"time"
 
-	"github.com/warrenmq/warren/test/cluster"
+	"golang.org/x/sys/unix"
 )
 
-// Measure runs one workload on a cluster that is otherwise idle.
-func Measure(ctx context.Context, name string, s *cluster.Set, w Workload) (Result, error) {
-	r := Result{Broker: name, Workload: w.Name}
-	pairs, err := openAll(s, w)
-	if err != nil {
-		return r, fmt.Errorf("%s, %s: %w", name, w.Name, err)
-	}
-	loading, stop := context.WithCancel(ctx)
-	defer stop()
-	errs := make([]error, len(pairs))
-	var all sync.WaitGroup
-	for i, p := range pairs {
-		all.Go(func() {
-			errs[i] = p.run(loading)
-			if errs[i] != nil {
-				stop()
-			}
-		})
-	}
-	err = r.observe(loading, s, w, pairs)
-	stop()
-	all.Wait()
-	if err = errors.Join(append(errs, err, ctx.Err())...); err != nil {
-		return r, fmt.Errorf("%s, %s: %w", name, w.Name, err)
-	}
-	var times histogram
-	for _, p := range pairs {
-		times.merge(&p.times)
-	}
-	r.P50, r.P99 = times.quantile(0.5), times.quantile(0.99)
-	return r, remove(s, pairs)
+const (
+	// overheadLimit is the time that a measurement may take in addition to its duration.
+	overheadLimit = time.Minute
+	// tailLimit caps the wait for work that follows the last delivery, such as replicating acknowledgements.
+	tailLimit = 300 * time.Millisecond
+	// warmUpDeliveries limits the warm-up, so that a slow broker does not take seconds to drain it.
+	warmUpDeliveries = 500
+	// idleDelay lets a new cluster finish starting before its idle CPU use is measured.
+	idleDelay = time.Second
+)
+
+// measure runs one workload on the cluster. After an error, the cluster must not be used again.
+func (s *session) measure(ctx context.Context, w Workload) (r Result, err error) {
+	err = s.within(ctx, w.Measure+overheadLimit, func(ctx context.Context) error {
+		if err := s.isolate(ctx); err != nil {
+			return err
+		}
+		switch w.Kind {
+		case Idle:
+			return s.measureIdle(ctx, w, &r)
+		case Declare:
+			return s.measureDeclares(ctx, w, &r)
+		}
+		t := w.topology()
+		if err := s.declare(ctx, t); err != nil {
+			return err
+		}
+		if err := s.measureMessages(ctx, w, t, &r); err != nil {
+			return err
+		}
+		return s.delete(ctx, t)
+	})
+	return r, err
 }
 
-// openAll spreads the queues over the nodes; clients sit on the queue's node,
-// or on the two others.
-func openAll(s *cluster.Set, w Workload) ([]*pair, error) {
-	addrs := s.Addrs()
-	var pairs []*pair
-	for i := range max(1, w.Queues) {
-		at := func(n int) string { return addrs[(i+n)%len(addrs)] }
-		pub, con := at(0), at(0)
-		if w.Apart {
-			pub, con = at(1), at(2)
+// measureMessages runs a workload on existing queues. The warm-up is drained first. The CPU time then covers exactly the
+// measured messages, from the first publish to the last acknowledgement, so a broker gains nothing by building a backlog.
+func (s *session) measureMessages(ctx context.Context, w Workload, t Topology, r *Result) error {
+	return withLoad(ctx, s, w, t, func(ctx context.Context, l *load) error {
+		if err := l.publish(ctx, w.Warm, warmUpDeliveries/int(t.deliveriesPerMessage())); err != nil {
+			return err
 		}
-		queue := fmt.Sprintf("bench-%d-%d", time.Now().UnixNano(), i)
-		p, err := open(w, queue, at(0), pub, con)
-		if err != nil {
-			for _, p := range pairs {
-				p.close()
-			}
-			return nil, err
+		if err := l.drain(ctx); err != nil {
+			return fmt.Errorf("warm-up: %w", err)
 		}
-		pairs = append(pairs, p)
-	}
-	return pairs, nil
-}
-
-// observe lets the load warm up and measures it for some spans. The rate is
-// the best span's, because other work on the machine can only take away;
-// the CPU is that of all spans together.
-func (r *Result) observe(ctx context.Context, s *cluster.Set, w Workload, pairs []*pair) error {
-	if !pass(ctx, w.Warm) {
+		if err := s.measureLoad(ctx, l, w.Measure, math.MaxInt, r); err != nil {
+			return err
+		}
+		if err := s.checkLeaders(ctx, t); err != nil {
+			return fmt.Errorf("after the measurement: %w", err)
+		}
 		return nil
-	}
-	for _, p := range pairs {
-		p.measuring.Store(true)
-	}
-	var cpu time.Duration
-	var confirmed int64
-	for range spans {
-		before, err := s.Usage()
-		if err != nil {
-			return err
-		}
-		begin, from := time.Now(), confirms(pairs)
-		if !pass(ctx, w.Measure/spans) {
-			return nil
-		}
-		n := confirms(pairs) - from
-		r.PerSec = max(r.PerSec, float64(n)/time.Since(begin).Seconds())
-		after, err := s.Usage()
-		if err != nil {
-			return err
-		}
-		confirmed += n
-		cpu += after.CPU - before.CPU
-		r.RSS = after.RSS
-	}
-	for _, p := range pairs {
-		p.measuring.Store(false)
-		r.Backlog += p.confirmed.Load() - p.settled.Load()
-	}
-	if confirmed == 0 {
-		return errors.New("nothing was confirmed")
-	}
-	r.CPU = cpu.Seconds() / float64(confirmed) * 1e6
-	return nil
+	})
 }
 
-func confirms(pairs []*pair) (n int64) {
-	for _, p := range pairs {
-		n += p.confirmed.Load()
-	}
-	return n
-}
-
-// pass lets the load run for d.
-func pass(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// remove deletes the queues.
-func remove(s *cluster.Set, pairs []*pair) error {
-	c, err := dial(s.Nodes[0].AMQP)
+// measureLoad publishes for the given duration, or until each publisher has sent limit messages, and then drains the load.
+func (s *session) measureLoad(ctx context.Context, l *load, duration time.Duration, limit int, r *Result) error {
+	l.reset()
+	cpuBefore, err := s.awaitQuiet(ctx, tailLimit)
 	if err != nil {
 		return err
 	}
-	defer c.Close()
-	ch, err := c.Channel()
+	clientBefore, start := cpuClock(unix.CLOCK_PROCESS_CPUTIME_ID), time.Now()
+	if err := l.publish(ctx, duration, limit); err != nil {
+		return errors.Join(err, context.Cause(ctx))
+	}
+	publishing := time.Since(start).Seconds()
+	confirmed, delivered := l.confirmed.Load(), l.delivered.Load()
+	r.PerSec, r.DeliveredPerSec = float64(confirmed)/publishing, float64(delivered)/publishing
+	r.Backlog = max(0, confirmed*l.topology.deliveriesPerMessage()-delivered)
+	if r.NodeRSS, err = s.meter.RSS(); err != nil {
+		return err
+	}
+	if err := l.drain(ctx); err != nil {
+		return err
+	}
+	r.Seconds = time.Since(start).Seconds()
+	client := cpuClock(unix.CLOCK_PROCESS_CPUTIME_ID) - clientBefore
+	cpuAfter, err := s.awaitQuiet(ctx, tailLimit)
 	if err != nil {
-		return fmt.Errorf("channel: %w", err)
+		return err
 	}
-	for _, p := range pairs {
-		if _, err := ch.QueueDelete(p.queue, false, false, false); err != nil {
-			return fmt.Errorf("delete %s: %w", p.queue, err)
-		}
+	if r.Count = max(l.confirmed.Load(), l.delivered.Load()); r.Count == 0 {
+		return fmt.Errorf("no message was published in %v; use a longer duration", duration)
 	}
+	r.CPU, r.ClientCPU = micros(cpuAfter-cpuBefore)/float64(r.Count), micros(client)/float64(r.Count)
+	latency := l.latency()
+	r.P50, r.P99 = latency.quantile(0.5), latency.quantile(0.99)
 	return nil
 }
+
+func (s *session) measureIdle(ctx context.Context, w Workload, r *Result) error {
+	if err := sleep(ctx, idleDelay); err != nil {
+		return err
+	}
+	cpu, err := s.observe(r, func() error { return sleep(ctx, w.Measure) })
+	r.IdlePercent = 100 * cpu.Seconds() / r.Seconds
+	return err
+}
+
+func (s *session) measureDeclares(ctx context.Context, w Workload, r *Result) error {
+	t := Topology{Name: w.Name, Queues: math.MaxInt32, NoConsumer: true}
+	var declared atomic.Int64
+	cpu, err := s.observe(r, func() error {
+		_, err := s.eachQueue(t, 0, time.Now().Add(w.Measure), func(c Client, queue int) error {
+			declared.Add(1)
+			return c.Declare(ctx, t, queue)
+		})
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if r.Count = declared.Load(); r.Count == 0 {
+		return fmt.Errorf("no queue was declared in %v; use a longer duration", w.Measure)
+	}
+	r.PerSec, r.CPU = float64(r.Count)/r.Seconds, micros(cpu)/float64(r.Count)
+	return nil
+}
+
+// observe returns the CPU time that the cluster uses during do. It stores the elapsed time and the final memory use in r.
+func (s *session) observe(r *Result, do func() error) (time.Duration, error) {
+	before, err := s.meter.CPU()
+	if err != nil {
+		return 0, err
+	}
+	start := time.Now()
+	if err := do(); err != nil {
+		return 0, err
+	}
+	r.Seconds = time.Since(start).Seconds()
+	after, err := s.meter.CPU()
+	if err != nil {
+		return 0, err
+	}
+	r.NodeRSS, err = s.meter.RSS()
+	return after - before, err
+}
+
+// cpuClock reads a CPU clock of the calling process or thread.
+func cpuClock(clock int32) time.Duration {
+	var t unix.Timespec
+	if err := unix.ClockGettime(clock, &t); err != nil {
+		panic(fmt.Sprintf("read clock %d: %v", clock, err)) // every Linux has these clocks
+	}
+	return time.Duration(t.Nano())
+}
+
+func micros(d time.Duration) float64 { return float64(d) / float64(time.Microsecond) }
+func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

@@ -2,47 +2,74 @@ package bench
 
 import "time"
 
-// Workload is what is asked of a broker.
+// Workload is the load of one measurement.
 type Workload struct {
-	Name    string
-	Size    int  // bytes of a body
-	Queues  int  // one publisher and one consumer each; 0 = 1
-	Apart   bool // publisher and consumer on other nodes than the queue's leader
-	Window  int  // unconfirmed messages of a publisher
-	Rate    int  // messages a second of a publisher; 0 = as fast as confirms allow
-	Warm    time.Duration
-	Measure time.Duration
+	Name       string // identifies the workload in flags and saved results
+	Kind       Kind
+	Size       int // bytes per message body
+	Queues     int // each has one consumer
+	Publishers int // each has its own connection
+	Routing    Routing
+	Transient  bool // an exclusive queue, without confirms or acknowledgements
+	Apart      bool // the publisher and the consumer connect to the queue's two followers
+	Window     int  // unconfirmed messages per publisher, or undelivered messages if Transient
+	Rate       int  // messages per second per publisher; 0 means as fast as the window allows
+	Warm       time.Duration
+	Measure    time.Duration
 }
 
+// Kind selects what a workload does.
+type Kind int
+
 const (
-	window = 1000
-	warm   = 3 * time.Second
-	span   = 15 * time.Second // of which the rate is the best of spans
-	spans  = 3
+	Messages Kind = iota // publish and consume
+	Idle                 // nothing
+	Declare              // declare queues, and leave them in the cluster
 )
 
-// Standard is the workloads of make bench, and of the proof when short is set.
-func Standard(short bool) []Workload {
+const (
+	kib = 1 << 10
+	mib = 1 << 20
+
+	saturatedWindow = 1000
+	openWindow      = 10_000 // limits a publisher only when the broker is overloaded
+	warmUp          = 200 * time.Millisecond
+)
+
+// Workloads returns the workloads of the comparison table in the order in which they run.
+// The idle workload needs a new cluster and runs first. The declare workload fills the cluster and runs last.
+func Workloads(duration time.Duration) []Workload {
 	all := []Workload{
-		{Name: "1 KiB", Size: 1024, Window: window, Warm: warm, Measure: span},
-		{Name: "12 B", Size: 12, Window: window, Warm: warm, Measure: span},
-		{Name: "1 KiB, clients elsewhere", Size: 1024, Apart: true, Window: window, Warm: warm, Measure: span},
-		{Name: "1 KiB, 4 queues", Size: 1024, Queues: 4, Window: window, Warm: warm, Measure: span},
-		{Name: "1 KiB at 2,000 msg/s", Size: 1024, Rate: 2000, Window: 100_000, Warm: warm, Measure: span},
+		{Name: "idle", Kind: Idle},
+		{Name: "sync1", Size: kib, Window: 1},
+		{Name: "sync64", Size: kib, Window: 1, Publishers: 64},
+		{Name: "rate500", Size: kib, Window: openWindow, Rate: 500},
+		{Name: "rate2000", Size: kib, Window: openWindow, Rate: 2000},
+		{Name: "12b", Size: 12},
+		{Name: "1k", Size: kib},
+		{Name: "apart", Size: kib, Apart: true},
+		{Name: "4queues", Size: kib, Queues: 4, Publishers: 4},
+		{Name: "transient", Size: 12, Window: openWindow, Transient: true},
+		{Name: "fanout", Size: kib, Queues: 10, Routing: Fanout},
+		{Name: "topic", Size: kib, Queues: 10, Routing: Topic},
+		{Name: "64k", Size: 64 * kib},
+		{Name: "declare", Kind: Declare},
 	}
-	if short {
-		return all[:2]
+	for i, w := range all {
+		all[i] = w.withDefaults(duration)
 	}
 	return all
 }
 
-// Result is what was measured.
-type Result struct {
-	Broker   string
-	Workload string
-	PerSec   float64       // confirms a second, in the best span
-	P50, P99 time.Duration // from a publish to its confirm
-	CPU      float64       // seconds of all nodes a million messages
-	RSS      int64         // bytes of all nodes at the end
-	Backlog  int64         // messages not yet acknowledged at the end: the consumer kept up when it is small
+func (w Workload) withDefaults(duration time.Duration) Workload {
+	w.Queues, w.Publishers = max(w.Queues, 1), max(w.Publishers, 1)
+	if w.Window == 0 {
+		w.Window = saturatedWindow
+	}
+	w.Warm, w.Measure = warmUp, duration
+	return w
+}
+
+func (w Workload) topology() Topology {
+	return Topology{Name: w.Name, Queues: w.Queues, Routing: w.Routing, Transient: w.Transient}
 }

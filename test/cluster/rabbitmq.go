@@ -32,6 +32,8 @@ type RabbitMQOptions struct {
 	Config  string   // more lines of rabbitmq.conf
 	Terms   string   // advanced.config, for what has no line there
 	Prefix  string   // of an installation from conda-forge, with its own Erlang; "": Debian's
+	// Discover forms the cluster through peer discovery while the nodes boot, which is faster than joining them afterward.
+	Discover bool
 }
 
 // programs is the folder of rabbitmq-server and rabbitmqctl.
@@ -68,7 +70,7 @@ func (s *Set) startRabbitMQ(ctx context.Context, o RabbitMQOptions) error {
 		return err
 	}
 	mapper := port(addrs[3*size])
-	if err := s.startPortMapper(mapper); err != nil {
+	if err := s.startPortMapper(o.Prefix, mapper); err != nil {
 		return err
 	}
 	home := filepath.Join(s.Dir, "home")
@@ -88,13 +90,20 @@ func (s *Set) startRabbitMQ(ctx context.Context, o RabbitMQOptions) error {
 	if err := s.Start(ctx); err != nil {
 		return err
 	}
+	if o.Discover {
+		return nil
+	}
 	return s.joinRabbitMQ(ctx)
 }
 
 // startPortMapper runs an epmd of our own, so that nothing of ours stays
 // behind in one that belongs to another user of the machine.
-func (s *Set) startPortMapper(port string) error {
-	epmd, err := exec.LookPath("epmd")
+func (s *Set) startPortMapper(prefix, port string) error {
+	program := "epmd"
+	if prefix != "" {
+		program = filepath.Join(prefix, "bin", program)
+	}
+	epmd, err := exec.LookPath(program)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNotInstalled, err)
 	}
@@ -126,6 +135,12 @@ func (s *Set) rabbitNode(i int, o RabbitMQOptions, amqp, management, dist, mappe
 	if slices.Contains(o.Plugins, "rabbitmq_management") {
 		http = management
 		text += "management.tcp.ip = 127.0.0.1\nmanagement.tcp.port = " + port(management) + "\n"
+	}
+	if o.Discover {
+		text += "cluster_formation.peer_discovery_backend = classic_config\n"
+		for peer := 1; peer <= o.Size; peer++ {
+			text += fmt.Sprintf("cluster_formation.classic_config.nodes.%d = r%d@localhost\n", peer, peer)
+		}
 	}
 	text += o.Config
 	if err := os.WriteFile(conf, []byte(text), 0o644); err != nil {

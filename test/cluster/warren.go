@@ -24,6 +24,7 @@ type Options struct {
 	Secret string   // --secret; "" = none
 	Args   []string // more arguments for every node
 	Env    []string // more environment
+	Binary string   // the warren executable; "" = the one that Binary returns
 }
 
 // Warren is a cluster of Warren nodes.
@@ -40,9 +41,12 @@ func New(o Options) (*Warren, error) {
 	if o.Size == 0 {
 		o.Size = 3
 	}
-	bin, err := Binary()
-	if err != nil {
-		return nil, err
+	bin := o.Binary
+	if bin == "" {
+		var err error
+		if bin, err = Binary(); err != nil {
+			return nil, err
+		}
 	}
 	dir, err := os.MkdirTemp("", "warren-")
 	if err != nil {

@@ -1,33 +1,142 @@
-// Command cmd prints the table of make bench: every workload on Warren and,
-// where it is installed, on RabbitMQ. It judges nothing; make proof P=bench does.
+// Command cmd is make bench. It compares Warren with RabbitMQ and NATS JetStream, saves the samples, and publishes
+// saved results in docs/benchmarks.md. It runs in the root of the repository; test/bench/run builds and starts it.
 package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/warrenmq/warren/test/bench"
 )
 
+var brokerIDs = []string{bench.IDRabbitMQ, bench.IDNATSSync, bench.IDNATS, bench.IDBefore, bench.IDWarren}
+
+type options struct {
+	brokers, workloads string
+	warren, before     string
+	rounds             int
+	duration           time.Duration
+	results            string
+}
+
 func main() {
-	short := flag.Bool("short", false, "the workloads of the proof only")
-	only := flag.String("only", "", "workloads whose name contains this")
+	var o options
+	flag.StringVar(&o.brokers, "brokers", "", "comma-separated brokers to measure: "+strings.Join(brokerIDs, ", ")+" (default: all)")
+	flag.StringVar(&o.workloads, "workloads", "", "comma-separated workloads to run: "+strings.Join(workloadNames(), ", ")+" (default: all)")
+	flag.StringVar(&o.warren, "warren", "bin/warren", "executable or git revision of the Warren build to measure")
+	flag.StringVar(&o.before, "before", "", "executable or git revision of a second Warren build to compare with")
+	flag.IntVar(&o.rounds, "rounds", 3, "number of samples per broker and workload")
+	flag.DurationVar(&o.duration, "duration", 2*time.Second, "publishing time of each sample")
+	flag.StringVar(&o.results, "results", "data/bench", "directory for the saved samples")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	var workloads []bench.Workload
-	for _, w := range bench.Standard(*short) {
-		if strings.Contains(w.Name, *only) {
-			workloads = append(workloads, w)
-		}
-	}
-	if _, _, err := bench.Run(ctx, os.Stdout, workloads); err != nil {
-		fmt.Fprintln(os.Stderr, err)
+	err := run(ctx, o)
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
+}
+
+func run(ctx context.Context, o options) error {
+	switch {
+	case flag.NArg() > 0:
+		return fmt.Errorf("unexpected argument %q; see -help", flag.Arg(0))
+	case o.rounds < 1:
+		return fmt.Errorf("-rounds is %d; use 1 or more", o.rounds)
+	case o.duration < 100*time.Millisecond:
+		return fmt.Errorf("-duration is %v; use 100ms or more", o.duration)
+	}
+	names, err := selection("-workloads", o.workloads, workloadNames())
+	if err != nil {
+		return err
+	}
+	report, err := newReport(ctx, o, bench.ModeTable)
+	if err != nil {
+		return err
+	}
+	workloads := slices.DeleteFunc(bench.Workloads(o.duration), func(w bench.Workload) bool { return !slices.Contains(names, w.Name) })
+	err = bench.RunTable(ctx, os.Stderr, report, workloads)
+	fmt.Printf("\n%s\n%s", report.Machine, report.Table())
+	return errors.Join(err, save(report, o.results))
+}
+
+// newReport prepares the selected brokers and measures the machine.
+func newReport(ctx context.Context, o options, mode string) (*bench.Report, error) {
+	ids, err := selectBrokers(o)
+	if err != nil {
+		return nil, err
+	}
+	report := &bench.Report{Mode: mode, Rounds: o.rounds, Duration: o.duration}
+	if report.Machine, err = bench.Inspect(os.TempDir()); err != nil {
+		return nil, err
+	}
+	for _, id := range ids {
+		b, err := prepare(ctx, id, o)
+		if err != nil {
+			return nil, fmt.Errorf("broker %s: %w", id, err)
+		}
+		report.Brokers = append(report.Brokers, b)
+	}
+	report.Date = time.Now()
+	report.Limits, err = bench.MeasureLimits(os.TempDir())
+	return report, err
+}
+
+func selectBrokers(o options) ([]string, error) {
+	ids, err := selection("-brokers", o.brokers, brokerIDs)
+	if err != nil {
+		return nil, err
+	}
+	selected := slices.Contains(ids, bench.IDBefore)
+	switch {
+	case o.before == "" && o.brokers == "":
+		return slices.DeleteFunc(ids, func(id string) bool { return id == bench.IDBefore }), nil
+	case o.before == "" && selected:
+		return nil, errors.New("-brokers includes before; name that build with -before")
+	case o.before != "" && !selected:
+		return nil, errors.New("-before is set; add before to -brokers")
+	}
+	return ids, nil
+}
+
+// selection returns the known names that a comma-separated list contains, or all of them if the list is empty.
+func selection(flagName, list string, known []string) ([]string, error) {
+	if list == "" {
+		return slices.Clone(known), nil
+	}
+	chosen := strings.Split(list, ",")
+	for _, name := range chosen {
+		if !slices.Contains(known, name) {
+			return nil, fmt.Errorf("%s contains the unknown name %q; choose from %s", flagName, name, strings.Join(known, ", "))
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(known), func(name string) bool { return !slices.Contains(chosen, name) }), nil
+}
+
+func workloadNames() (names []string) {
+	for _, w := range bench.Workloads(0) {
+		names = append(names, w.Name)
+	}
+	return names
+}
+
+func save(report *bench.Report, dir string) error {
+	if len(report.Samples) == 0 {
+		return nil
+	}
+	path, err := report.Save(dir)
+	if err != nil {
+		return err
+	}
+	fmt.Printf("\nThe run took %v. Its samples are in %s.\n", time.Since(report.Date).Round(time.Second), path)
+	return nil
 }

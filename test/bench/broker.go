@@ -1,0 +1,128 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+// Nodes is the size of every cluster, and the number of replicas of every durable queue.
+const Nodes = 3
+
+// Prefetch is the number of unacknowledged messages that a consumer may hold.
+const Prefetch = 2000
+
+// The IDs of the brokers in flags and saved results.
+const (
+	IDRabbitMQ = "rabbitmq"
+	IDNATSSync = "nats-sync"
+	IDNATS     = "nats"
+	IDBefore   = "before"
+	IDWarren   = "warren"
+)
+
+// Broker is one column of the results.
+type Broker struct {
+	ID      string `json:"id"`
+	Title   string `json:"title"`
+	Version string `json:"version"`
+	// Start starts a new, empty cluster.
+	Start func(context.Context) (Cluster, error) `json:"-"`
+}
+
+// Cluster is a running cluster of a broker.
+type Cluster interface {
+	Processes() *cluster.Set
+	Connect(node int) (Client, error)
+	// Leaders returns the node that leads each queue, or -1 for a queue that lacks a leader or a replica.
+	Leaders(ctx context.Context, t Topology) ([]int, error)
+}
+
+// Client is one connection to a node. Its methods are not called concurrently.
+type Client interface {
+	// Declare creates a queue and its bindings, with this node as the leader. Queue 0 is declared
+	// before the others, and also creates the objects that they share.
+	Declare(ctx context.Context, t Topology, queue int) error
+	// Delete reverses Declare.
+	Delete(ctx context.Context, t Topology, queue int) error
+	// Consume starts a consumer, which acknowledges each message and then calls delivered.
+	// For a transient topology, Consume creates the queue and sends no acknowledgements.
+	Consume(ctx context.Context, t Topology, queue int, delivered func(error)) error
+	// Publisher prepares the connection for up to window unconfirmed messages. It calls confirmed once per message,
+	// in the order of publishing, unless the topology is transient.
+	Publisher(t Topology, window int, confirmed func(error)) (PublishFunc, error)
+	Close() error
+}
+
+// PublishFunc sends one message without waiting for its confirm.
+type PublishFunc func(routingKey string, body []byte) error
+
+// Routing is the way from a publisher to the queues. The values are AMQP exchange types.
+type Routing string
+
+const (
+	Direct Routing = ""       // the routing key is the queue name
+	Fanout Routing = "fanout" // every queue receives every message
+	Topic  Routing = "topic"  // each message matches one of topicBindings patterns
+)
+
+const topicBindings = 1000
+
+// Topology describes the queues of one measurement.
+type Topology struct {
+	Name       string // unique within the cluster
+	Queues     int
+	Routing    Routing
+	Transient  bool // exclusive, non-durable queues
+	NoConsumer bool // the queues will have no consumers
+}
+
+// Queue returns the name of a queue.
+func (t Topology) Queue(i int) string { return fmt.Sprintf("%s-%d", t.Name, i) }
+
+// Leader returns the node that must lead a queue.
+func (t Topology) Leader(queue int) int { return queue % Nodes }
+
+// Bindings returns the binding keys of a queue. They are also valid NATS subjects.
+func (t Topology) Bindings(queue int) []string {
+	var keys []string
+	switch t.Routing {
+	case Fanout:
+		keys = append(keys, t.Name+".all")
+	case Topic:
+		for i := queue; i < topicBindings; i += t.Queues {
+			keys = append(keys, fmt.Sprintf("%s.%d.*", t.Name, i))
+		}
+	}
+	return keys
+}
+
+// routingKeys returns the keys that one of several publishers cycles through.
+func (t Topology) routingKeys(publisher, publishers int) []string {
+	var keys []string
+	switch t.Routing {
+	case Fanout:
+		return t.Bindings(0)
+	case Topic:
+		for i := range topicBindings {
+			keys = append(keys, fmt.Sprintf("%s.%d.x", t.Name, i))
+		}
+	default:
+		for i := publisher % t.Queues; i < t.Queues; i += publishers {
+			keys = append(keys, t.Queue(i))
+		}
+	}
+	return keys
+}
+
+// deliveriesPerMessage returns how many deliveries one published message causes.
+func (t Topology) deliveriesPerMessage() int64 {
+	switch {
+	case t.NoConsumer:
+		return 0
+	case t.Routing == Fanout:
+		return int64(t.Queues)
+	}
+	return 1
+}

@@ -1,0 +1,128 @@
+package bench
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"runtime"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Limits are the physical limits of the machine, measured without a broker.
+type Limits struct {
+	Sync           time.Duration `json:"sync_ns"`     // the median of overwriting 4 KiB and calling fdatasync
+	SyncCPU        time.Duration `json:"sync_cpu_ns"` // the mean CPU time of the same
+	WriteBandwidth float64       `json:"write_bytes_per_second"`
+	RoundTrip      time.Duration `json:"round_trip_ns"` // the median for 1 KiB over loopback TCP
+}
+
+const (
+	bandwidthBytes = 512 * mib
+	limitSamples   = 2000
+)
+
+// MeasureLimits measures the disk that holds dir, and the loopback interface.
+func MeasureLimits(dir string) (l Limits, err error) {
+	f, err := os.CreateTemp(dir, "warren-bench-")
+	if err != nil {
+		return l, fmt.Errorf("measure the disk: %w", err)
+	}
+	defer func() { err = errors.Join(err, f.Close(), os.Remove(f.Name())) }()
+	if l.WriteBandwidth, err = measureBandwidth(f); err != nil {
+		return l, fmt.Errorf("measure the write bandwidth: %w", err)
+	}
+	if l.Sync, l.SyncCPU, err = measureSync(f); err != nil {
+		return l, fmt.Errorf("measure fdatasync: %w", err)
+	}
+	if l.RoundTrip, err = measureRoundTrip(); err != nil {
+		return l, fmt.Errorf("measure the loopback round trip: %w", err)
+	}
+	return l, nil
+}
+
+func measureBandwidth(f *os.File) (float64, error) {
+	block := make([]byte, mib)
+	rand.Read(block) // never fails
+	start := time.Now()
+	for range bandwidthBytes / len(block) {
+		if _, err := f.Write(block); err != nil {
+			return 0, err
+		}
+	}
+	if err := unix.Fdatasync(int(f.Fd())); err != nil {
+		return 0, err
+	}
+	return bandwidthBytes / time.Since(start).Seconds(), nil
+}
+
+// measureSync overwrites existing blocks, which is the cheapest durable write because no metadata changes.
+func measureSync(f *os.File) (latency, cpu time.Duration, err error) {
+	// Large cached pages left by the bandwidth test would make each small write more expensive.
+	if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil {
+		return 0, 0, err
+	}
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	block := make([]byte, 4*kib)
+	before := cpuClock(unix.CLOCK_THREAD_CPUTIME_ID)
+	latency, err = medianTime(func(i int) error {
+		if _, err := f.WriteAt(block, int64(i*len(block))); err != nil {
+			return err
+		}
+		return unix.Fdatasync(int(f.Fd()))
+	})
+	return latency, (cpuClock(unix.CLOCK_THREAD_CPUTIME_ID) - before) / limitSamples, err
+}
+
+func measureRoundTrip() (time.Duration, error) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return 0, err
+	}
+	defer listener.Close()
+	client, err := net.Dial("tcp", listener.Addr().String())
+	if err != nil {
+		return 0, err
+	}
+	defer client.Close()
+	server, err := listener.Accept()
+	if err != nil {
+		return 0, err
+	}
+	go func() { // echoes until the client closes; after any other error, the client's read fails
+		defer server.Close()
+		for buf := make([]byte, kib); ; {
+			if _, err := io.ReadFull(server, buf); err != nil {
+				return
+			}
+			if _, err := server.Write(buf); err != nil {
+				return
+			}
+		}
+	}()
+	buf := make([]byte, kib)
+	return medianTime(func(int) error {
+		if _, err := client.Write(buf); err != nil {
+			return err
+		}
+		_, err := io.ReadFull(client, buf)
+		return err
+	})
+}
+
+func medianTime(do func(i int) error) (time.Duration, error) {
+	var times histogram
+	for i := range limitSamples {
+		start := time.Now()
+		if err := do(i); err != nil {
+			return 0, err
+		}
+		times.add(time.Since(start))
+	}
+	return times.quantile(0.5), nil
+}

@@ -1,0 +1,48 @@
+package bench
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// minTick limits the pacer's wakeups. At higher rates, several messages become due per tick.
+const minTick = 100 * time.Microsecond
+
+// pacer spaces messages evenly. It uses a timerfd because time.Sleep can be a millisecond late,
+// which would be reported as the broker's latency.
+type pacer struct {
+	timer *os.File
+	start time.Time
+	rate  int64
+	sent  int64
+}
+
+func newPacer(rate int) (*pacer, error) {
+	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
+	if err != nil {
+		return nil, fmt.Errorf("create a timer: %w", err)
+	}
+	p := &pacer{timer: os.NewFile(uintptr(fd), "timerfd"), start: time.Now(), rate: int64(rate)}
+	tick := unix.NsecToTimespec(int64(max(time.Second/time.Duration(rate), minTick)))
+	if err := unix.TimerfdSettime(fd, 0, &unix.ItimerSpec{Interval: tick, Value: tick}, nil); err != nil {
+		return nil, errors.Join(fmt.Errorf("start a timer: %w", err), p.timer.Close())
+	}
+	return p, nil
+}
+
+// next waits until the next message is due and returns its intended send time, which is in the past if the caller is behind.
+func (p *pacer) next() (time.Time, error) {
+	p.sent++
+	due := p.start.Add(time.Duration(p.sent * int64(time.Second) / p.rate))
+	var expirations [8]byte
+	for time.Now().Before(due) {
+		if _, err := p.timer.Read(expirations[:]); err != nil {
+			return due, fmt.Errorf("wait for a timer: %w", err)
+		}
+	}
+	return due, nil
+}

@@ -1,0 +1,33 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+// Standard returns the workloads with a duration that is long enough for a single round.
+// If short is set, it returns only the two saturated workloads of the bench proof.
+func Standard(short bool) []Workload {
+	return slices.DeleteFunc(Workloads(15*time.Second), func(w Workload) bool { return short && w.Name != "1k" && w.Name != "12b" })
+}
+
+// Run measures the workloads once for the bench proof, on Warren without a cluster secret and on Debian's RabbitMQ.
+// If RabbitMQ is not installed, it says so on out and returns no results for it.
+func Run(ctx context.Context, out io.Writer, workloads []Workload) (warren, rabbit []Result, err error) {
+	warren, err = runTurn(ctx, out, Warren(IDWarren, "Warren", "", cluster.Options{}), 1, workloads)
+	if err != nil {
+		return warren, nil, err
+	}
+	rabbit, err = runTurn(ctx, out, RabbitMQ("", ""), 1, workloads)
+	if errors.Is(err, cluster.ErrNotInstalled) {
+		fmt.Fprintf(out, "no comparison: %v\n", err)
+		return warren, nil, nil
+	}
+	return warren, rabbit, err
+}

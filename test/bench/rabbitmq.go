@@ -1,0 +1,59 @@
+package bench
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+// The management plugin is there only to report the queue leaders. Collecting statistics would cost RabbitMQ CPU time.
+const rabbitMQConfig = "management.disable_stats = true\nmanagement_agent.disable_metrics_collector = true\n"
+
+// RabbitMQ returns a broker that runs the conda-forge installation in prefix, or Debian's if prefix is empty.
+func RabbitMQ(prefix, version string) Broker {
+	return Broker{ID: IDRabbitMQ, Title: "RabbitMQ", Version: version, Start: func(ctx context.Context) (Cluster, error) {
+		set, err := cluster.RunRabbitMQWith(ctx, cluster.RabbitMQOptions{
+			Size: Nodes, Prefix: prefix, Discover: true, Plugins: []string{"rabbitmq_management"}, Config: rabbitMQConfig,
+		})
+		if err != nil {
+			return nil, err
+		}
+		return rabbitMQCluster{amqpCluster{set}}, nil
+	}}
+}
+
+type rabbitMQCluster struct{ amqpCluster }
+
+func (c rabbitMQCluster) Leaders(ctx context.Context, t Topology) ([]int, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://guest:guest@"+c.set.Nodes[0].HTTP+"/api/queues", nil)
+	if err != nil {
+		return nil, fmt.Errorf("list RabbitMQ's queues: %w", err)
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return nil, fmt.Errorf("list RabbitMQ's queues: %w", err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("list RabbitMQ's queues: %s", resp.Status)
+	}
+	var queues []struct {
+		Name    string
+		Node    string // the leader
+		Members []string
+	}
+	if err := json.NewDecoder(resp.Body).Decode(&queues); err != nil {
+		return nil, fmt.Errorf("list RabbitMQ's queues: %w", err)
+	}
+	leaders := map[string]string{}
+	for _, q := range queues {
+		if len(q.Members) == Nodes {
+			leaders[q.Name], _, _ = strings.Cut(q.Node, "@")
+		}
+	}
+	return c.nodeIndexes(t, leaders), nil
+}

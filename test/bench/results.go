@@ -1,0 +1,99 @@
+package bench
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+)
+
+// Result is one sample: one workload, measured once on one broker.
+type Result struct {
+	Broker   string `json:"broker"`
+	Workload string `json:"workload"` // or the name of a curve
+	Round    int    `json:"round,omitempty"`
+	Error    string `json:"error,omitempty"` // if set, the sample has no valid figures
+
+	X       int    `json:"x,omitempty"`       // the position on a curve
+	Stopped string `json:"stopped,omitempty"` // why the broker's curve ends early at this point
+
+	Count           int64         `json:"count"`                // deliveries; without consumers, messages or declared queues
+	Seconds         float64       `json:"seconds"`              // until the last confirm and the last delivery
+	PerSec          float64       `json:"per_second"`           // confirms while publishing, or declared queues
+	DeliveredPerSec float64       `json:"delivered_per_second"` // while publishing
+	Backlog         int64         `json:"backlog"`              // deliveries of confirmed messages that were outstanding when publishing ended
+	P50             time.Duration `json:"p50_ns"`               // from the intended send time to the confirm
+	P99             time.Duration `json:"p99_ns"`
+	CPU             float64       `json:"cpu_us"`        // microseconds of all nodes, divided by Count
+	ClientCPU       float64       `json:"client_cpu_us"` // microseconds of the load generator, divided by Count
+	IdlePercent     float64       `json:"idle_percent"`  // of one core, for all nodes
+	NodeRSS         []int64       `json:"node_rss"`      // bytes per node when publishing ended
+}
+
+// megabytes returns the resident memory of all nodes.
+func (r Result) megabytes() float64 {
+	var sum int64
+	for _, rss := range r.NodeRSS {
+		sum += rss
+	}
+	return float64(sum) / 1e6
+}
+
+// The modes of a run.
+const (
+	ModeTable  = "table"
+	ModeCurves = "curves"
+)
+
+// Report is everything that one run measured.
+type Report struct {
+	Mode     string        `json:"mode"`
+	Date     time.Time     `json:"date"`
+	Machine  Machine       `json:"machine"`
+	Limits   Limits        `json:"limits"`
+	Brokers  []Broker      `json:"brokers"`
+	Rounds   int           `json:"rounds"`
+	Duration time.Duration `json:"duration_ns"`
+	// StepLimit is the time that a broker gets to grow from one point of a curve to the next.
+	StepLimit time.Duration `json:"step_limit_ns,omitempty"`
+	Samples   []Result      `json:"samples"`
+}
+
+// samples returns the samples of a broker for a workload or a curve, including the failed ones.
+func (r *Report) samples(broker, workload string) []Result {
+	return slices.DeleteFunc(slices.Clone(r.Samples), func(s Result) bool { return s.Broker != broker || s.Workload != workload })
+}
+
+// Save writes the report to a new file in dir and returns the file's path.
+func (r *Report) Save(dir string) (string, error) {
+	data, err := json.MarshalIndent(r, "", " ")
+	if err != nil {
+		return "", fmt.Errorf("encode the results: %w", err)
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return "", fmt.Errorf("save the results: %w", err)
+	}
+	path := filepath.Join(dir, r.Mode+"-"+r.Date.UTC().Format("20060102T150405Z")+".json")
+	if err := os.WriteFile(path, append(data, '\n'), 0o644); err != nil {
+		return "", fmt.Errorf("save the results: %w", err)
+	}
+	return path, nil
+}
+
+// Load reads a file that Save wrote.
+func Load(path string) (*Report, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("read results: %w", err)
+	}
+	var r Report
+	if err := json.Unmarshal(data, &r); err != nil {
+		return nil, fmt.Errorf("read results from %s: %w", path, err)
+	}
+	if r.Mode != ModeTable && r.Mode != ModeCurves {
+		return nil, fmt.Errorf("%s has the unknown mode %q; use a file that make bench saved", path, r.Mode)
+	}
+	return &r, nil
+}

@@ -1,0 +1,178 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+const (
+	startLimit  = 2 * time.Minute
+	leaderLimit = 10 * time.Second
+
+	// A cluster is quiet when it uses less than quietShare of one core during quietInterval.
+	quietInterval = 40 * time.Millisecond
+	quietShare    = 0.15
+
+	declareConnections = 2 * Nodes
+)
+
+// session is a cluster that is being measured. Only one exists at a time, so brokers never compete for the CPU or the disk.
+type session struct {
+	Cluster
+	meter cluster.Meter
+}
+
+func startSession(ctx context.Context, b Broker) (*session, error) {
+	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	defer cancel()
+	c, err := b.Start(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("start %s: %w", b.Title, err)
+	}
+	s := &session{Cluster: c}
+	// Short-lived processes of the start must be gone before the meter lists the processes.
+	if err := sleep(ctx, 200*time.Millisecond); err != nil {
+		return nil, errors.Join(err, s.close())
+	}
+	s.meter = c.Processes().Meter()
+	return s, nil
+}
+
+func (s *session) close() error { return s.Processes().Close() }
+
+// within runs do with a time limit. At the limit it kills the cluster, which unblocks clients that cannot be canceled.
+func (s *session) within(ctx context.Context, limit time.Duration, do func(context.Context) error) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("not finished after %v", limit))
+	defer cancel()
+	done := make(chan error, 1)
+	go func() { done <- do(ctx) }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return errors.Join(context.Cause(ctx), s.Processes().Kill(), <-done)
+	}
+}
+
+// awaitQuiet waits until the cluster has finished its background work, but no longer than limit.
+// It returns the CPU time of the cluster at the start of the quiet interval.
+func (s *session) awaitQuiet(ctx context.Context, limit time.Duration) (time.Duration, error) {
+	before, err := s.meter.CPU()
+	for deadline := time.Now().Add(limit); err == nil && time.Now().Before(deadline); {
+		if err := sleep(ctx, quietInterval); err != nil {
+			return 0, err
+		}
+		var after time.Duration
+		if after, err = s.meter.CPU(); err == nil && float64(after-before) < quietShare*float64(quietInterval) {
+			break
+		}
+		before = after
+	}
+	return before, err
+}
+
+// isolate keeps the work left over from earlier measurements out of the next one.
+func (s *session) isolate(ctx context.Context) error {
+	if _, err := s.awaitQuiet(ctx, 3*time.Second); err != nil {
+		return err
+	}
+	dir, err := os.Open(s.Processes().Dir)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	if err := unix.Syncfs(int(dir.Fd())); err != nil {
+		return fmt.Errorf("sync the file system of %s: %w", dir.Name(), err)
+	}
+	return nil
+}
+
+// eachQueue calls do for the queues from first up to t.Queues, each on a connection to the queue's leader.
+// It starts no call after a nonzero deadline, and returns the number of queues from first up to the first one that it skipped.
+func (s *session) eachQueue(t Topology, first int, deadline time.Time, do func(c Client, queue int) error) (int, error) {
+	skipped := make([]int, min(declareConnections, t.Queues-first))
+	var failed atomic.Bool
+	err := parallel(len(skipped), func(i int) error {
+		queue := first + i
+		defer func() { skipped[i] = queue }()
+		c, err := s.Connect(t.Leader(queue))
+		if err != nil {
+			return err
+		}
+		for ; queue < t.Queues && !failed.Load() && (deadline.IsZero() || time.Now().Before(deadline)); queue += declareConnections {
+			if err := do(c, queue); err != nil {
+				failed.Store(true)
+				return errors.Join(err, c.Close())
+			}
+		}
+		return c.Close()
+	})
+	end := t.Queues
+	for _, queue := range skipped {
+		end = min(end, queue)
+	}
+	return end - first, err
+}
+
+// declare creates the queues of a topology.
+func (s *session) declare(ctx context.Context, t Topology) error {
+	if t.Transient {
+		return nil
+	}
+	c, err := s.Connect(t.Leader(0))
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(c.Declare(ctx, t, 0), c.Close()); err != nil {
+		return err
+	}
+	if _, err := s.eachQueue(t, 1, time.Time{}, func(c Client, queue int) error { return c.Declare(ctx, t, queue) }); err != nil {
+		return err
+	}
+	return s.awaitLeaders(ctx, t)
+}
+
+func (s *session) delete(ctx context.Context, t Topology) error {
+	if t.Transient {
+		return nil
+	}
+	_, err := s.eachQueue(t, 0, time.Time{}, func(c Client, queue int) error { return c.Delete(ctx, t, queue) })
+	return err
+}
+
+func (s *session) awaitLeaders(ctx context.Context, t Topology) error {
+	for deadline := time.Now().Add(leaderLimit); ; {
+		err := s.checkLeaders(ctx, t)
+		if err == nil || time.Now().After(deadline) || sleep(ctx, 20*time.Millisecond) != nil {
+			return err
+		}
+	}
+}
+
+// checkLeaders verifies that every queue has all its replicas and the leader that the clients expect.
+func (s *session) checkLeaders(ctx context.Context, t Topology) error {
+	if t.Transient {
+		return nil
+	}
+	leaders, err := s.Leaders(ctx, t)
+	if err != nil {
+		return err
+	}
+	for queue, node := range leaders {
+		if node < 0 {
+			return fmt.Errorf("queue %s does not have a leader and %d replicas", t.Queue(queue), Nodes)
+		}
+		if node != t.Leader(queue) {
+			return fmt.Errorf("queue %s is led by node %d instead of node %d", t.Queue(queue), node+1, t.Leader(queue)+1)
+		}
+	}
+	return nil
+}

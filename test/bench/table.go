@@ -1,0 +1,190 @@
+package bench
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+)
+
+// figure is a quantity that a row of the table reports.
+type figure struct {
+	title        string
+	value        func(Result) float64
+	moreIsBetter bool
+}
+
+var (
+	confirmRate    = figure{"Confirms/s", func(r Result) float64 { return r.PerSec }, true}
+	deliveryRate   = figure{"Deliveries/s", func(r Result) float64 { return r.DeliveredPerSec }, true}
+	declareRate    = figure{"Queues/s", func(r Result) float64 { return r.PerSec }, true}
+	throughput     = figure{"Messages/s", func(r Result) float64 { return float64(r.Count) / r.Seconds }, true}
+	cpuPerMessage  = figure{"CPU µs per message", func(r Result) float64 { return r.CPU }, false}
+	cpuPerDelivery = figure{"CPU µs per delivery", cpuPerMessage.value, false}
+	confirmP50     = figure{"Confirm p50, ms", func(r Result) float64 { return millis(r.P50) }, false}
+	confirmP99     = figure{"Confirm p99, ms", func(r Result) float64 { return millis(r.P99) }, false}
+	idleCPU        = figure{"CPU, % of a core", func(r Result) float64 { return r.IdlePercent }, false}
+	memory         = figure{"Resident memory, MB", Result.megabytes, false}
+	deliveredShare = figure{"Deliveries per 100 confirms", func(r Result) float64 { return 100 * r.DeliveredPerSec / max(r.PerSec, 1) }, true}
+)
+
+// row is a line of the comparison table. It has at most one of the two targets.
+type row struct {
+	workload    string
+	title       string
+	figure      figure
+	ratioTarget float64 // Warren's advantage over RabbitMQ
+	valueTarget float64 // Warren's own value
+}
+
+var rows = []row{
+	{"sync1", "1 publisher that waits for each confirm", confirmRate, 2, 0},
+	{"sync64", "64 publishers that wait for each confirm", confirmRate, 4, 0},
+	{"rate500", "500 messages/s", cpuPerMessage, 4, 0},
+	{"rate2000", "2,000 messages/s", cpuPerMessage, 3, 0},
+	{"rate2000", "2,000 messages/s", confirmP50, 3, 0},
+	{"rate2000", "2,000 messages/s", confirmP99, 0, 0},
+	{"64k", "Saturated, 64 KiB", cpuPerMessage, 2, 0},
+	{"64k", "Saturated, 64 KiB", throughput, 0, 0},
+	{"1k", "Saturated, 1 KiB", cpuPerMessage, 10, 0},
+	{"1k", "Saturated, 1 KiB", throughput, 0, 0},
+	{"apart", "Saturated, clients on the followers", cpuPerMessage, 9, 0},
+	{"12b", "Saturated, 12 B", cpuPerMessage, 15, 0},
+	{"fanout", "Fanout to 10 queues", cpuPerDelivery, 25, 0},
+	{"topic", "Topic exchange, 1,000 bindings", cpuPerMessage, 20, 0},
+	{"transient", "Transient queue, 12 B", cpuPerMessage, 6, 0},
+	{"4queues", "4 saturated queues", confirmRate, 0, 0},
+	{"4queues", "4 saturated queues", deliveryRate, 0, 0},
+	{"4queues", "4 saturated queues", deliveredShare, 0, 95},
+	{"declare", "Declaring queues", declareRate, 0, 1500},
+	{"idle", "Idle", idleCPU, 0, 1.5},
+	{"idle", "Idle", memory, 0, 0},
+}
+
+// advantage returns how many times better a is than b.
+func (f figure) advantage(a, b float64) float64 {
+	if f.moreIsBetter {
+		return a / b
+	}
+	return b / a
+}
+
+// ratio returns the advantage of one median over another, and false if either is missing.
+func (f figure) ratio(a, b summary) (float64, bool) {
+	if a.median <= 0 || b.median <= 0 {
+		return 0, false
+	}
+	return f.advantage(a.median, b.median), true
+}
+
+func (r *Report) summary(broker, workload string, f figure) summary {
+	return summarize(r.samples(broker, workload), f.value)
+}
+
+func (r *Report) has(broker string) bool {
+	return slices.ContainsFunc(r.Brokers, func(b Broker) bool { return b.ID == broker })
+}
+
+// Table renders the medians, their spread, the ratios against RabbitMQ and the targets as Markdown.
+func (r *Report) Table() string {
+	header := []string{"Workload", "Figure"}
+	var compared []string
+	for _, b := range r.Brokers {
+		header = append(header, b.Title)
+	}
+	for _, b := range r.Brokers {
+		if r.has(IDRabbitMQ) && (b.ID == IDBefore || b.ID == IDWarren) {
+			header, compared = append(header, b.Title+" vs. RabbitMQ"), append(compared, b.ID)
+		}
+	}
+	lines := [][]string{append(header, "Target")}
+	for _, row := range rows {
+		if slices.ContainsFunc(r.Samples, func(s Result) bool { return s.Workload == row.workload }) {
+			lines = append(lines, r.cells(row, compared))
+		}
+	}
+	return markdownTable(lines, 2)
+}
+
+func (r *Report) cells(row row, compared []string) []string {
+	of := func(broker string) summary { return r.summary(broker, row.workload, row.figure) }
+	cells := []string{row.title, row.figure.title}
+	for _, b := range r.Brokers {
+		cell := of(b.ID).String()
+		if ratio, ok := row.figure.ratio(of(b.ID), of(IDWarren)); ok && ratio > 1 && b.ID != IDBefore {
+			cell = "**" + cell + "**" // this peer beats Warren
+		}
+		cells = append(cells, cell)
+	}
+	for _, id := range compared {
+		cell := ""
+		if ratio, ok := row.figure.ratio(of(id), of(IDRabbitMQ)); ok {
+			cell = fmt.Sprintf("%.1fx", math.Floor(ratio*10+1e-9)/10) // rounding up could show a missed target as reached
+		}
+		cells = append(cells, cell)
+	}
+	return append(cells, row.verdict(of(IDWarren), of(IDRabbitMQ)))
+}
+
+// verdict states the row's target, and whether Warren met it if the samples can tell.
+func (row row) verdict(warren, rabbitMQ summary) string {
+	var text string
+	var met, known bool
+	switch {
+	case row.ratioTarget > 0:
+		var ratio float64
+		ratio, known = row.figure.ratio(warren, rabbitMQ)
+		text, met = fmt.Sprintf("%gx", row.ratioTarget), ratio >= row.ratioTarget
+	case row.valueTarget > 0:
+		text = "≤ "
+		if row.figure.moreIsBetter {
+			text = "≥ "
+		}
+		text += tickLabel(row.valueTarget)
+		known, met = warren.valid > 0, row.figure.advantage(warren.median, row.valueTarget) >= 1
+	}
+	switch {
+	case !known:
+		return text
+	case met:
+		return text + ", met"
+	}
+	return text + ", missed"
+}
+
+// markdownTable renders a header and rows with padded cells, so that the table is also readable in a terminal.
+// The first textColumns columns are aligned left and the others right.
+func markdownTable(lines [][]string, textColumns int) string {
+	widths := make([]int, len(lines[0]))
+	for _, cells := range lines {
+		for i, cell := range cells {
+			widths[i] = max(widths[i], len([]rune(cell)), 3)
+		}
+	}
+	rule := make([]string, len(widths))
+	for i, width := range widths {
+		if rule[i] = strings.Repeat("-", width); i >= textColumns {
+			rule[i] = rule[i][1:] + ":"
+		}
+	}
+	var out strings.Builder
+	for _, cells := range slices.Insert(slices.Clone(lines), 1, rule) {
+		for i, cell := range cells {
+			if i < textColumns {
+				fmt.Fprintf(&out, "| %-*s ", widths[i], cell)
+			} else {
+				fmt.Fprintf(&out, "| %*s ", widths[i], cell)
+			}
+		}
+		out.WriteString("|\n")
+	}
+	return out.String()
+}
+
+// tickLabel formats a round number without trailing zeros.
+func tickLabel(v float64) string {
+	if v >= 1000 {
+		return integer(int(math.Round(v)))
+	}
+	return fmt.Sprintf("%.3g", v)
+}

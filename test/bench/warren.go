@@ -1,0 +1,53 @@
+package bench
+
+import (
+	"context"
+	"slices"
+
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+// Warren returns a broker that runs Warren with the given options.
+func Warren(id, title, version string, o cluster.Options) Broker {
+	return Broker{ID: id, Title: title, Version: version, Start: func(ctx context.Context) (Cluster, error) {
+		w, err := cluster.Run(ctx, o)
+		if err != nil {
+			return nil, err
+		}
+		return warrenCluster{amqpCluster{&w.Set}}, nil
+	}}
+}
+
+type warrenCluster struct{ amqpCluster }
+
+func (c warrenCluster) Leaders(ctx context.Context, t Topology) ([]int, error) {
+	status, err := c.set.Nodes[0].Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	names := map[string]string{} // by server ID
+	for _, n := range status.Nodes {
+		names[n.ID] = n.Name
+	}
+	replicas := map[uint64]int{} // by group
+	for _, g := range status.Groups {
+		replicas[g.ID] = len(g.Replicas)
+	}
+	leaders := map[string]string{}
+	for _, q := range status.Queues {
+		if replicas[q.Group] == Nodes {
+			leaders[q.Name] = names[q.Leader]
+		}
+	}
+	return c.nodeIndexes(t, leaders), nil
+}
+
+// nodeIndexes converts node names by queue name to the result of Cluster.Leaders.
+func (c amqpCluster) nodeIndexes(t Topology, leaders map[string]string) []int {
+	nodes := make([]int, t.Queues)
+	for i := range nodes {
+		leader := leaders[t.Queue(i)]
+		nodes[i] = slices.IndexFunc(c.set.Nodes, func(n *cluster.Node) bool { return n.Name == leader })
+	}
+	return nodes
+}
