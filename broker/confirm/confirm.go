@@ -34,14 +34,15 @@ func (r Receipt) Split(publishes int) Receipt {
 	if r.Confirms == nil || publishes == 1 {
 		return r
 	}
-	p := &parts{whole: r}
+	p := &parts{whole: r.Confirms, tag: [1]uint64{r.Tag}}
 	p.left.Store(int32(publishes))
 	return Receipt{Confirms: p, Tag: r.Tag, MayFail: r.MayFail}
 }
 
 // parts waits for the publishes of one message.
 type parts struct {
-	whole  Receipt
+	whole  Hearer
+	tag    [1]uint64 // the argument for whole, which would otherwise need its own allocation
 	left   atomic.Int32
 	failed atomic.Pointer[error]
 }
@@ -58,5 +59,5 @@ func (p *parts) Confirmed(tags []uint64, err error) {
 	if failed := p.failed.Load(); failed != nil {
 		err = *failed
 	}
-	p.whole.Tell(err)
+	p.whole.Confirmed(p.tag[:], err)
 }

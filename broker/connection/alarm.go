@@ -20,6 +20,12 @@ func (c *conn) awaitAlarms(ctx context.Context, to []queue.ID) error {
 	if !blocked {
 		return nil
 	}
+	return c.block(ctx, to, reason, changed)
+}
+
+// block waits until no alarm blocks the queues. It is a separate function because reason moves to the heap, which
+// must not cost an allocation for every publish.
+func (c *conn) block(ctx context.Context, to []queue.ID, reason string, changed <-chan struct{}) error {
 	c.settle() // acknowledgements make room
 	c.logger.Info("publisher blocked", "user", c.user, "reason", reason)
 	c.blocked.Store(&reason)
@@ -29,7 +35,7 @@ func (c *conn) awaitAlarms(ctx context.Context, to []queue.ID) error {
 	if c.blockedNotify {
 		c.send(0, &wire.ConnectionBlocked{Reason: reason})
 	}
-	for blocked {
+	for blocked := true; blocked; {
 		select {
 		case <-changed:
 			_, changed, blocked = c.cfg.Alarms.Blocked(to)

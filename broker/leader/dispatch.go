@@ -79,6 +79,9 @@ func (e *Engine) dispatch(q *queueRuntime) {
 		size := int(d.Cost())
 		s.bytes -= int64(size)
 		o := r.of(s)
+		if o.list == nil {
+			o.list = make([]Delivery, 0, 1+q.expectedAfter(s, size))
+		}
 		o.list = append(o.list, d)
 		if o.bytes += size; o.bytes >= chunkBytes && !e.send(o) {
 			break
@@ -87,6 +90,17 @@ func (e *Engine) dispatch(q *queueRuntime) {
 	for _, o := range r.subs {
 		e.send(o)
 	}
+}
+
+// expectedAfter estimates how many more deliveries will join the event that s gets next, if each costs size bytes.
+// The estimate only sizes the event's list.
+func (q *queueRuntime) expectedAfter(s *sub, size int) int {
+	ready := less(q.next, q.cursor+1) + uint64(len(q.back))
+	n := int(min(ready/uint64(len(q.subs)), uint64(min(max(s.bytes, 0), chunkBytes))/uint64(size)+1))
+	if s.consumer.Messages >= 0 {
+		n = min(n, s.messages)
+	}
+	return n
 }
 
 // admit puts what has come to a queue with priorities in its order.

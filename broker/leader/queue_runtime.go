@@ -152,10 +152,9 @@ func (q *queueRuntime) handOut(s *sub, it queue.Item, bytes int) {
 }
 
 func (q *queueRuntime) addUnacked(seq uint64, h unackedMessage) {
-	if !q.isUnacked(seq) {
-		q.allAway.Add(1)
-	}
+	before := len(q.unacked)
 	q.unacked[seq] = h
+	q.allAway.Add(int64(len(q.unacked) - before))
 	q.rise(seq)
 	q.unackedBytes += uint64(max(h.bytes, 0))
 	h.s.unacked++

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"sync"
 	"time"
 )
 
@@ -121,6 +122,18 @@ func MessageCount(batch []byte) (int, error) {
 // ReadMessage reads one message of a publish batch. Its slices point into batch;
 // its strings are copies.
 func ReadMessage(batch []byte, ordinal uint32) (Message, error) {
+	return new(MessageReader).Read(batch, ordinal)
+}
+
+// MessageReader reads messages like ReadMessage, but allocates no strings for a message that has the same exchange
+// and routing key as the previous one. Its zero value is ready, and it is safe for concurrent use.
+type MessageReader struct {
+	mu            sync.Mutex
+	exchange, key string
+}
+
+// Read reads one message of a publish batch. The message's slices point into batch.
+func (r *MessageReader) Read(batch []byte, ordinal uint32) (Message, error) {
 	p, err := openPublish(batch)
 	if err != nil {
 		return Message{}, err
@@ -129,7 +142,16 @@ func ReadMessage(batch []byte, ordinal uint32) (Message, error) {
 	if err != nil {
 		return Message{}, err
 	}
-	return raw.whole(), nil
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.exchange != string(raw.exchange) {
+		r.exchange = string(raw.exchange)
+	}
+	if r.key != string(raw.key) {
+		r.key = string(raw.key)
+	}
+	raw.Exchange, raw.RoutingKey = r.exchange, r.key
+	return raw.Message, nil
 }
 
 // rawMessage is a message whose strings are still bytes of the batch.

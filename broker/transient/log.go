@@ -48,6 +48,7 @@ const entryBytes = 128
 type Log struct {
 	onApply func(touched []queue.ID)
 	limit   uint64 // bytes kept, beyond which publishes wait
+	reader  queue.MessageReader
 
 	spiller *Spiller      // nil: all messages stay in memory
 	spilled atomic.Uint64 // the live messages of all entries up to this one are on disk; written under mu
@@ -279,7 +280,7 @@ func (l *Log) Message(ref queue.Ref) (m queue.Message, fromDisk bool, err error)
 	if batch == nil {
 		return m, false, fmt.Errorf("transient queues: no entry %d", ref.Index)
 	}
-	m, err = queue.ReadMessage(batch, ref.Ordinal)
+	m, err = l.reader.Read(batch, ref.Ordinal)
 	return m, false, err
 }
 

@@ -3,6 +3,7 @@ package edge
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/queue"
@@ -31,20 +32,38 @@ func (e *Edge) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r c
 		}
 		return e.publish(ctx, t, to, m, r)
 	}
-	parts := make(map[Target][]queue.ID, 2)
+	return e.publishToSeveral(ctx, to, m, r)
+}
+
+// publishToSeveral publishes m once to each target of the queues. Its lists stay on the stack for a typical fanout.
+// It searches the targets linearly, because a cluster has only a few of them per node.
+func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
+	targets := make([]Target, 0, 16)
+	targetOf := make([]int, 0, 64) // for each queue, an index into targets, or -1 if the queue was deleted
 	for _, id := range to {
+		i := -1
 		if t, ok := e.target(id); ok {
-			parts[t] = append(parts[t], id)
+			if i = slices.Index(targets, t); i < 0 {
+				i, targets = len(targets), append(targets, t)
+			}
 		}
+		targetOf = append(targetOf, i)
 	}
-	if len(parts) == 0 {
+	if len(targets) == 0 {
 		r.Tell(nil)
 		return nil
 	}
-	r = r.Split(len(parts))
+	r = r.Split(len(targets))
 	var err error
-	for t, ids := range parts {
-		if perr := e.publish(ctx, t, ids, m, r); perr != nil {
+	queues := make([]queue.ID, 0, 64)
+	for i, t := range targets {
+		queues = queues[:0]
+		for j, id := range to {
+			if targetOf[j] == i {
+				queues = append(queues, id)
+			}
+		}
+		if perr := e.publish(ctx, t, queues, m, r); perr != nil {
 			err = errors.Join(err, perr)
 		}
 	}
@@ -79,7 +98,7 @@ func (e *Edge) onward(t *Target, m *queue.Message) *queue.Message {
 // complete tells the receipts of a batch what became of it. refused are
 // arrival numbers, ascending. Runs of one channel's tags are told together.
 func complete(receipts []confirm.Receipt, refused []int, err error) {
-	var tags [256]uint64
+	tags := make([]uint64, min(len(receipts), 256))
 	n := 0
 	var to confirm.Hearer
 	flush := func() {

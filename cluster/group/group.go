@@ -59,6 +59,8 @@ type Group struct {
 	leadership    atomic.Pointer[leadership] // the latest; nil before the first
 	steppedDownIn atomic.Uint64              // term; see stepDown
 
+	reader queue.MessageReader
+
 	proposing sync.Mutex     // keeps proposals in the order of their futures
 	stopping  bool           // Raft takes nothing more
 	ended     bool           // nobody passes answers on any more
@@ -193,7 +195,7 @@ func (g *Group) Message(ref queue.Ref) (m queue.Message, fromDisk bool, err erro
 	if err != nil {
 		return m, false, fmt.Errorf("group %d: %w", g.id, err)
 	}
-	m, err = queue.ReadMessage(batch, ref.Ordinal)
+	m, err = g.reader.Read(batch, ref.Ordinal)
 	return m, fromDisk, err
 }
 
