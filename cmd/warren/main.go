@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/warrenmq/warren/cmd/bench"
 	"github.com/warrenmq/warren/cmd/buildinfo"
 	"github.com/warrenmq/warren/cmd/ctl"
 )
@@ -32,6 +34,9 @@ func main() {
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "warren:", strings.ReplaceAll(err.Error(), "\n", "; ")) // one line, also of joined errors
+		if errors.Is(err, bench.ErrInterrupted) {
+			os.Exit(130) // as a shell reports SIGINT
+		}
 		os.Exit(1)
 	}
 }
@@ -65,7 +70,7 @@ func command() *cobra.Command {
 
 		DisableSuggestions: true, // an error is one line
 	}
-	root.AddCommand(serverCommand(), devCommand(), logCommand(), configCommand(), balanceCommand())
+	root.AddCommand(serverCommand(), devCommand(), logCommand(), configCommand(), balanceCommand(), benchCommand())
 	addHelpTopics(root)
 	return root
 }

@@ -38,7 +38,7 @@ func TestCommandsOfTheDocuments(t *testing.T) {
 		}
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			commands = strings.ReplaceAll(commands, "localhost:15672", w.Nodes[0].HTTP)
-			run(ctx, t, t.TempDir(), programs(t, t.TempDir()), commands, "WARREN_DATA="+w.Nodes[0].Dir)
+			run(ctx, t, t.TempDir(), programs(t, t.TempDir()), commands, "WARREN_DATA="+w.Nodes[0].Dir, "WARREN_BENCH_URL=amqp://"+w.Nodes[0].AMQP)
 		})
 	}
 }

@@ -1,0 +1,174 @@
+package bench
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// Limits of a Config. They bound the memory of a run and keep its time arithmetic from overflowing.
+const (
+	clientsMax     = 10_000 // publishers, and consumers
+	queuesMax      = 10_000
+	unconfirmedMax = 10_000_000 // over all publishers
+	bufferBytesMax = 1 << 30    // one message for each publisher
+	countMax       = 1_000_000_000_000
+	rateMin        = 0.001
+	rateMax        = 10_000_000
+	durationMax    = 30 * 24 * time.Hour
+	shortStringMax = 255 // AMQP's limit for queue and virtual host names
+	prefetchMax    = 65535
+)
+
+// QueueTypes are the values of Config.QueueType.
+var QueueTypes = []string{"quorum", "classic", "stream", "transient", "default"}
+
+// Config describes a run. Its errors name the flags of `warren bench`.
+type Config struct {
+	URLs []string    // clients are spread over these
+	TLS  *tls.Config // for amqps URLs; nil trusts the system's certificate authorities
+
+	Publishers int
+	Consumers  int
+	Queues     int      // number of queues with generated names; must be 0 if QueueNames is set
+	QueueNames []string // used if they exist, and created otherwise
+	QueueType  string   // one of QueueTypes
+	KeepQueues bool     // do not delete the queues that the run created
+
+	SizeBytes     int
+	Rate          float64 // messages per second and publisher; 0 is unlimited
+	ConfirmWindow int     // unconfirmed messages per publisher; 0 disables confirms
+	Prefetch      int     // 0 is unlimited
+	AutoAck       bool
+	AckEvery      int // most deliveries that one acknowledgement covers
+
+	Warmup   time.Duration
+	Duration time.Duration // after the warm-up; 0 is unlimited
+	Count    int64         // messages per publisher, or to consume if there is no publisher; 0 is unlimited
+	Timeout  time.Duration // longest wait for the broker
+}
+
+// DefaultConfig returns the settings of `warren bench` without flags.
+func DefaultConfig() Config {
+	return Config{
+		URLs:       []string{"amqp://localhost:5672"},
+		Publishers: 1, Consumers: 1, Queues: 1, QueueType: "quorum",
+		SizeBytes: 1024, ConfirmWindow: 256, Prefetch: 1000, AckEvery: 1,
+		Duration: 10 * time.Second, Timeout: 15 * time.Second,
+	}
+}
+
+// Validate reports the first setting that is out of range or conflicts with another.
+func (c *Config) Validate() error {
+	for _, check := range []func() error{c.checkRanges, c.checkQueues, c.checkClients} {
+		if err := check(); err != nil {
+			return err
+		}
+	}
+	_, err := c.endpoints()
+	return err
+}
+
+func (c *Config) checkRanges() error {
+	for _, err := range []error{
+		inRange("publishers", c.Publishers, 0, clientsMax),
+		inRange("consumers", c.Consumers, 0, clientsMax),
+		inRange("size", c.SizeBytes, 0, wire.BodySizeMax),
+		inRange("confirm", c.ConfirmWindow, 0, unconfirmedMax),
+		inRange("prefetch", c.Prefetch, 0, prefetchMax),
+		inRange("multi-ack-every", c.AckEvery, 1, prefetchMax),
+		inRange("count", c.Count, 0, countMax),
+		inRange("warmup", c.Warmup, 0, durationMax),
+		inRange("duration", c.Duration, 0, durationMax),
+		inRange("timeout", c.Timeout, time.Second, time.Hour),
+	} {
+		if err != nil {
+			return err
+		}
+	}
+	if c.Rate != 0 && !(c.Rate >= rateMin && c.Rate <= rateMax) { // also rejects NaN
+		return fmt.Errorf("--rate %v is out of range; use %v to %d, or 0 for no limit", c.Rate, rateMin, rateMax)
+	}
+	return nil
+}
+
+func inRange[T int | int64 | time.Duration](flag string, value, lowest, highest T) error {
+	if value < lowest || value > highest {
+		return fmt.Errorf("--%s %v is out of range; use %v to %v", flag, value, lowest, highest)
+	}
+	return nil
+}
+
+func (c *Config) checkQueues() error {
+	switch {
+	case !slices.Contains(QueueTypes, c.QueueType):
+		return fmt.Errorf("--queue-type %q is unknown; use one of %s", c.QueueType, strings.Join(QueueTypes, ", "))
+	case len(c.QueueNames) == 0:
+		return inRange("queues", c.Queues, 1, queuesMax)
+	case c.Queues != 0:
+		return errors.New("--queues and --queue cannot be combined; repeat --queue to name several queues")
+	case len(c.QueueNames) > queuesMax:
+		return fmt.Errorf("--queue names %d queues; use at most %d", len(c.QueueNames), queuesMax)
+	}
+	for i, name := range c.QueueNames {
+		if name == "" || len(name) > shortStringMax {
+			return fmt.Errorf("--queue has a name of %d bytes; use 1 to %d", len(name), shortStringMax)
+		}
+		if slices.Contains(c.QueueNames[:i], name) {
+			return fmt.Errorf("--queue %q is repeated; name each queue once", name)
+		}
+	}
+	return nil
+}
+
+func (c *Config) checkClients() error {
+	publishers := int64(c.Publishers)
+	switch {
+	case c.Publishers == 0 && c.Consumers == 0:
+		return errors.New("--publishers and --consumers are both 0; set at least one of them")
+	case c.Publishers == 0 && len(c.QueueNames) == 0:
+		return errors.New("--publishers 0 would consume from a new, empty queue; name a queue with --queue")
+	case c.Publishers == 0 && c.Rate != 0:
+		return errors.New("--rate limits publishers, but --publishers is 0; remove --rate")
+	case c.Publishers == 0 && c.Count != 0 && c.AutoAck:
+		return errors.New("--autoack would remove more than --count messages from the queue; remove one of the two flags")
+	case publishers*int64(c.ConfirmWindow) > unconfirmedMax:
+		return fmt.Errorf("--publishers %d with --confirm %d allows more than %d unconfirmed messages; lower one of them", c.Publishers, c.ConfirmWindow, unconfirmedMax)
+	case publishers*int64(c.SizeBytes) > bufferBytesMax:
+		return fmt.Errorf("--publishers %d with --size %d needs more than %d MiB of buffers; lower one of them", c.Publishers, c.SizeBytes, bufferBytesMax>>20)
+	case c.AutoAck && c.AckEvery > 1:
+		return errors.New("--autoack sends no acknowledgements; remove --multi-ack-every")
+	case c.QueueType == "stream" && c.Consumers > 0 && (c.AutoAck || c.Prefetch == 0):
+		return errors.New("stream consumers need acknowledgements and a prefetch limit; remove --autoack and --prefetch 0")
+	}
+	return nil
+}
+
+// endpoints parses the URLs.
+func (c *Config) endpoints() ([]endpoint, error) {
+	if len(c.URLs) == 0 {
+		return nil, errors.New("no broker to connect to; set --url")
+	}
+	endpoints := make([]endpoint, len(c.URLs))
+	for i, raw := range c.URLs {
+		var err error
+		if endpoints[i], err = parseEndpoint(raw); err != nil {
+			return nil, fmt.Errorf("URL %d of %d is invalid: %w", i+1, len(c.URLs), err)
+		}
+	}
+	if c.TLS != nil && !slices.ContainsFunc(endpoints, func(e endpoint) bool { return e.tls }) {
+		return nil, errors.New("TLS files are set, but no URL uses TLS; start the URL with amqps://")
+	}
+	return endpoints, nil
+}
+
+// timestamped reports whether messages are large enough to carry their send time.
+func (c *Config) timestamped() bool { return c.SizeBytes >= stampBytes }
+
+// endToEnd reports whether the run consumes the messages that it publishes.
+func (c *Config) endToEnd() bool { return c.Publishers > 0 && c.Consumers > 0 }

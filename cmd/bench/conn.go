@@ -1,0 +1,281 @@
+package bench
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// channelID is the only channel that a connection uses.
+const channelID = 1
+
+var (
+	errClosing = errors.New("the connection is closing")
+	errClosed  = errors.New("the connection is closed") // the broker has sent connection.close-ok
+)
+
+// closeError is a channel.close or connection.close from the broker.
+type closeError struct {
+	scope string
+	code  uint16
+	text  string
+}
+
+func (e *closeError) Error() string {
+	return fmt.Sprintf("the broker closed the %s: %d %q", e.scope, e.code, e.text)
+}
+
+// conn is an AMQP connection with one channel. One goroutine reads from it, and any may write.
+type conn struct {
+	run      *run
+	endpoint endpoint
+	socket   net.Conn // closing it never blocks, unlike closing a TLS connection
+	stream   net.Conn // the socket, or TLS on top of it
+	frameMax uint32
+
+	writeLock chan struct{} // holds a token during a write
+	closing   atomic.Bool   // connection.close was sent, or is about to be
+	ended     chan struct{} // closed when reading has ended for good
+
+	// The fields below belong to the goroutine that reads.
+	frames       *wire.Reader
+	idle         func()        // called when all buffered frames are handled
+	readAt       time.Duration // when the latest read returned: the arrival time of its frames
+	silenceMax   time.Duration // 0 during the handshake
+	extendReadAt time.Duration
+	blocked      bool
+	readErr      error // why the read loop ended
+}
+
+// Read feeds the frame reader.
+func (c *conn) Read(p []byte) (int, error) {
+	if c.idle != nil {
+		c.idle()
+	}
+	// Moving the deadline for every read would be a measurable part of the cost of a message.
+	if c.silenceMax > 0 && c.readAt >= c.extendReadAt {
+		c.extendReadAt = c.readAt + time.Second
+		if err := c.stream.SetReadDeadline(time.Now().Add(c.silenceMax + time.Second)); err != nil {
+			return 0, err
+		}
+	}
+	n, err := c.stream.Read(p)
+	c.readAt = c.run.now()
+	return n, err
+}
+
+// readFrame returns the next frame that is not a heartbeat.
+func (c *conn) readFrame() (wire.Frame, error) {
+	for {
+		f, err := c.frames.ReadFrame()
+		switch {
+		case err == nil && f.Type == wire.FrameHeartbeat:
+		case err == nil:
+			return f, nil
+		case errors.Is(err, os.ErrDeadlineExceeded):
+			return f, fmt.Errorf("no data or heartbeat from the broker for %v; check the broker, or raise --timeout", c.silenceMax)
+		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+			return f, fmt.Errorf("connection lost (%w); check the broker's log", err)
+		default:
+			return f, fmt.Errorf("connection lost: %w", err)
+		}
+	}
+}
+
+// parse decodes a method frame and handles the methods that the broker can send at any time. It
+// returns nil if there is nothing left for the caller to do.
+func (c *conn) parse(f wire.Frame) (wire.Method, error) {
+	if f.Type != wire.FrameMethod {
+		return nil, fmt.Errorf("protocol error: expected a method, got a frame of type %d", f.Type)
+	}
+	method, err := wire.ParseMethod(f.Payload)
+	if err != nil {
+		return nil, fmt.Errorf("protocol error: %w", err)
+	}
+	switch m := method.(type) {
+	case *wire.ConnectionClose:
+		_ = c.send(0, &wire.ConnectionCloseOk{}) // the broker's reason matters more than a failed reply
+		return nil, &closeError{"connection", m.ReplyCode, m.ReplyText}
+	case *wire.ChannelClose:
+		_ = c.send(channelID, &wire.ChannelCloseOk{}) // as above
+		return nil, &closeError{"channel", m.ReplyCode, m.ReplyText}
+	case *wire.ConnectionCloseOk:
+		return nil, errClosed
+	case *wire.ConnectionBlocked:
+		c.run.stats.blockedReason.Store(&m.Reason)
+		c.run.stats.blockedTotal.Add(1)
+		if !c.blocked {
+			c.run.stats.blockedNow.Add(1)
+		}
+		c.blocked = true
+	case *wire.ConnectionUnblocked:
+		if c.blocked {
+			c.run.stats.blockedNow.Add(-1)
+		}
+		c.blocked = false
+	default:
+		return method, nil
+	}
+	return nil, nil
+}
+
+func unexpected(m wire.Method) error {
+	return fmt.Errorf("the broker sent %s, which is unexpected or not supported here", m.Name())
+}
+
+// expect reads the next method, which must be an M.
+func expect[M wire.Method](c *conn) (reply M, err error) {
+	for {
+		f, err := c.readFrame()
+		if err != nil {
+			return reply, err
+		}
+		method, err := c.parse(f)
+		if err != nil {
+			return reply, err
+		}
+		if reply, ok := method.(M); ok {
+			return reply, nil
+		} else if method != nil {
+			return reply, unexpected(method)
+		}
+	}
+}
+
+// call sends a request and waits for its reply, for at most the run's timeout.
+func call[M wire.Method](c *conn, channel uint16, request wire.Method) (reply M, err error) {
+	timeout := time.AfterFunc(c.run.cfg.Timeout, c.abort)
+	if err = c.send(channel, request); err == nil {
+		reply, err = expect[M](c)
+	}
+	if !timeout.Stop() {
+		return reply, fmt.Errorf("no reply to %s within %v; check the broker, or raise --timeout", request.Name(), c.run.cfg.Timeout)
+	}
+	return reply, err
+}
+
+// readContent reads the header and body frames of a message. It copies the start of the body to
+// prefix, and returns the body's size.
+func (c *conn) readContent(prefix []byte) (size uint64, err error) {
+	f, err := c.readFrame()
+	if err != nil {
+		return 0, err
+	}
+	if f.Type != wire.FrameHeader {
+		return 0, c.interruptedContent(f)
+	}
+	size = bodySize(f.Payload)
+	for read := uint64(0); read < size; read += uint64(len(f.Payload)) {
+		if f, err = c.readFrame(); err != nil {
+			return 0, err
+		}
+		if f.Type != wire.FrameBody {
+			return 0, c.interruptedContent(f)
+		}
+		prefix = prefix[copy(prefix, f.Payload):]
+	}
+	return size, nil
+}
+
+// interruptedContent returns the error for a frame that arrived in the middle of a message.
+func (c *conn) interruptedContent(f wire.Frame) error {
+	if f.Type == wire.FrameMethod {
+		if _, err := c.parse(f); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("protocol error: frame of type %d in the middle of a message", f.Type)
+}
+
+func (c *conn) send(channel uint16, m wire.Method) error {
+	return c.write(wire.AppendMethodFrame(nil, channel, m))
+}
+
+// write writes complete frames. It blocks while the broker does not read, until the socket is closed.
+func (c *conn) write(frames []byte) error {
+	c.writeLock <- struct{}{}
+	defer func() { <-c.writeLock }()
+	if c.closing.Load() {
+		return errClosing
+	}
+	if _, err := c.stream.Write(frames); err != nil {
+		return fmt.Errorf("connection lost: %w", err)
+	}
+	return nil
+}
+
+// sendHeartbeats runs until the connection ends. The reader reports a broken connection.
+func (c *conn) sendHeartbeats(interval time.Duration) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-c.ended:
+			return
+		case <-ticker.C:
+			if c.write(wire.AppendHeartbeat(nil)) != nil {
+				return
+			}
+		}
+	}
+}
+
+// serve runs the connection's read loop and then closes the socket. It returns the reason why the
+// loop ended, unless shutdown has been called, which then returns that reason.
+func (c *conn) serve(handle func(wire.Frame) error) error {
+	defer close(c.ended)
+	for c.readErr == nil {
+		var f wire.Frame
+		if f, c.readErr = c.readFrame(); c.readErr == nil {
+			c.readErr = handle(f)
+		}
+	}
+	c.abort()
+	if c.idle != nil {
+		c.idle()
+	}
+	if c.closing.Load() {
+		return nil
+	}
+	return c.readErr
+}
+
+// shutdown closes a connection whose read loop is running. It returns nil if the broker has confirmed
+// the close within the given time, and has thus processed all that was sent before.
+func (c *conn) shutdown(wait time.Duration) error {
+	timeout := time.AfterFunc(wait, c.abort)
+	c.closing.Store(true)
+	c.writeLock <- struct{}{}
+	// If the write fails, the read loop ends with the reason.
+	_, _ = c.stream.Write(wire.AppendMethodFrame(nil, 0, &wire.ConnectionClose{ReplyCode: wire.ReplySuccess, ReplyText: "OK"}))
+	<-c.writeLock
+	<-c.ended
+	switch inTime := timeout.Stop(); {
+	case errors.Is(c.readErr, errClosed):
+		return nil
+	case !inTime:
+		return fmt.Errorf("no reply to connection.close within %v", wait)
+	}
+	return c.readErr
+}
+
+// close closes a connection that has no read loop. Its requests have all had their reply or error,
+// so a failure to close changes nothing.
+func (c *conn) close() {
+	c.run.goroutines.Go(func() {
+		_ = c.serve(func(f wire.Frame) error {
+			_, err := c.parse(f)
+			return err
+		})
+	})
+	_ = c.shutdown(abortWait)
+}
+
+// abort closes the socket, which unblocks all reads and writes. It may be called repeatedly.
+func (c *conn) abort() { _ = c.socket.Close() }

@@ -1,0 +1,123 @@
+package bench
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// consumer reads deliveries on one goroutine. It acknowledges all deliveries that one read returned
+// with one write, and counts them only then, so a finished run has acknowledged all that it counted.
+type consumer struct {
+	*conn
+	queues     []string // the consumer tag is the index
+	subscribed int
+
+	acks    []byte // encoded and not yet written
+	lastTag uint64
+	unacked int // deliveries up to lastTag that acks does not cover
+	stamp   [stampBytes]byte
+
+	consumed, recognized, redelivered int64 // since the latest flush
+}
+
+func newConsumer(c *conn, queues []string) (*consumer, error) {
+	if cfg := &c.run.cfg; !cfg.AutoAck {
+		if _, err := call[*wire.BasicQosOk](c, channelID, &wire.BasicQos{PrefetchCount: uint16(cfg.Prefetch)}); err != nil {
+			return nil, fmt.Errorf("cannot set the prefetch limit: %w", err)
+		}
+	}
+	k := &consumer{conn: c, queues: queues}
+	c.idle = k.flush
+	return k, nil
+}
+
+// subscribe requests the next subscription. The read loop receives the reply, because deliveries
+// from the previous queue can arrive first.
+func (k *consumer) subscribe() error {
+	return k.send(channelID, &wire.BasicConsume{Queue: k.queues[k.subscribed], ConsumerTag: strconv.Itoa(k.subscribed), NoAck: k.run.cfg.AutoAck})
+}
+
+// handle processes one frame from the broker.
+func (k *consumer) handle(f wire.Frame) error {
+	if f.Type == wire.FrameMethod && wire.PeekMethod(f.Payload) == wire.KeyBasicDeliver {
+		return k.receive(f.Payload)
+	}
+	method, err := k.parse(f)
+	switch m := method.(type) {
+	case nil:
+		return err
+	case *wire.BasicConsumeOk:
+		if k.subscribed == len(k.queues) {
+			break
+		}
+		k.subscribed++
+		k.run.subscriptions.Add(-1)
+		if k.subscribed < len(k.queues) {
+			return k.subscribe()
+		}
+		return nil
+	case *wire.BasicCancel:
+		if i, err := strconv.Atoi(m.ConsumerTag); err == nil && i >= 0 && i < len(k.queues) {
+			return fmt.Errorf("the broker canceled the subscription to queue %q; the queue was deleted or became unavailable", k.queues[i])
+		}
+	}
+	return unexpected(method)
+}
+
+func (k *consumer) receive(deliver []byte) error {
+	cfg, s := &k.run.cfg, &k.run.stats
+	tag, redelivered, ok := parseDeliver(deliver)
+	if !ok {
+		return errors.New("protocol error: truncated basic.deliver")
+	}
+	size, err := k.readContent(k.stamp[:])
+	if err != nil {
+		return err
+	}
+	if !cfg.AutoAck && k.closing.Load() || cfg.Publishers == 0 && cfg.Count > 0 && s.claimed.Add(1) > cfg.Count {
+		return nil // stays unacknowledged, so the broker requeues it
+	}
+	k.consumed++
+	if redelivered {
+		k.redelivered++
+	}
+	if id, due := parseStamp(k.stamp[:]); size >= stampBytes && id == k.run.id {
+		k.recognized++
+		s.observe(&s.endToEndLatency, due, k.readAt)
+	}
+	if !cfg.AutoAck {
+		k.lastTag = tag
+		if k.unacked++; k.unacked == cfg.AckEvery {
+			k.appendAck()
+		}
+	}
+	return nil
+}
+
+func (k *consumer) appendAck() {
+	k.acks = wire.AppendAck(k.acks, channelID, k.lastTag, k.unacked > 1)
+	k.unacked = 0
+}
+
+// flush acknowledges and counts the deliveries that were received since the previous call.
+func (k *consumer) flush() {
+	if k.consumed == 0 {
+		return
+	}
+	if k.unacked > 0 {
+		k.appendAck()
+	}
+	if len(k.acks) > 0 {
+		// If the write fails, the next read returns the reason.
+		_ = k.write(k.acks)
+		k.acks = k.acks[:0]
+	}
+	s := &k.run.stats
+	s.count(&s.consumed, k.consumed, k.readAt)
+	s.recognized.Add(k.recognized)
+	s.redelivered.Add(k.redelivered)
+	k.consumed, k.recognized, k.redelivered = 0, 0, 0
+}

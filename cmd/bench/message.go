@@ -1,0 +1,47 @@
+package bench
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// stampBytes is the size of the timestamp at the start of a body: the run's ID (4 bytes) and the time
+// at which the message was due (8 bytes). Times of different runs cannot be compared.
+const stampBytes = 12
+
+func putStamp(body []byte, runID uint32, due time.Duration) {
+	binary.BigEndian.PutUint32(body, runID)
+	binary.BigEndian.PutUint64(body[4:], uint64(due))
+}
+
+func parseStamp(body []byte) (runID uint32, due time.Duration) {
+	return binary.BigEndian.Uint32(body), time.Duration(binary.BigEndian.Uint64(body[4:]))
+}
+
+// Encoded message properties: the flag for the delivery mode, and the mode.
+const (
+	transientProperties  = "\x10\x00\x01"
+	persistentProperties = "\x10\x00\x02"
+)
+
+// bodyOffset is where a body starts in the output of wire.AppendContent: after the header frame
+// (class, weight, body size and properties) and the 7-byte header of the first body frame.
+const bodyOffset = wire.FrameOverhead + 12 + len(persistentProperties) + 7
+
+// bodySize reads the payload of a header frame, whose minimum length wire.Reader has checked.
+func bodySize(header []byte) uint64 { return binary.BigEndian.Uint64(header[4:]) }
+
+// parseDeliver reads the payload of basic.deliver. Unlike wire.ParseMethod, it does not allocate.
+func parseDeliver(payload []byte) (tag uint64, redelivered, ok bool) {
+	const consumerTagAt = 4 // after the class and method IDs
+	if len(payload) <= consumerTagAt {
+		return 0, false, false
+	}
+	tagAt := consumerTagAt + 1 + int(payload[consumerTagAt])
+	if len(payload) <= tagAt+8 {
+		return 0, false, false
+	}
+	return binary.BigEndian.Uint64(payload[tagAt:]), payload[tagAt+8]&1 != 0, true
+}

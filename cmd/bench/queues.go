@@ -1,0 +1,156 @@
+package bench
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// queueNames returns the names from the configuration, or new ones that no other queue has.
+func queueNames(cfg *Config) []string {
+	if len(cfg.QueueNames) > 0 {
+		return cfg.QueueNames
+	}
+	prefix := "warren-bench-" + strings.ToLower(rand.Text()[:12])
+	names := make([]string, cfg.Queues)
+	for i := range names {
+		names[i] = fmt.Sprintf("%s-%d", prefix, i+1)
+	}
+	return names
+}
+
+// share returns the queues of client number index. Every client gets a queue, and every queue a client.
+func share(queues []string, index, clients int) []string {
+	var own []string
+	for i := index % len(queues); i < len(queues); i += clients {
+		own = append(own, queues[i])
+	}
+	return own
+}
+
+// createdQueue is a queue that the run created, and the endpoint through which it did.
+type createdQueue struct {
+	name     string
+	endpoint int
+}
+
+// declareQueues spreads the declarations over the endpoints, because RabbitMQ places a queue's leader
+// on the node that declares it. It also checks every endpoint with a single login.
+func (r *run) declareQueues(ctx context.Context) error {
+	for i := range r.endpoints {
+		if err := r.declareThrough(ctx, i); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *run) declareThrough(ctx context.Context, endpoint int) error {
+	c, err := r.connect(ctx, r.endpoints[endpoint], "setup")
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	// An interrupt does not cancel a declaration in progress, which could then complete after the cleanup.
+	for i := endpoint; i < len(r.queues) && ctx.Err() == nil; i += len(r.endpoints) {
+		if err := r.declare(c, createdQueue{r.queues[i], endpoint}); err != nil {
+			return fmt.Errorf("cannot declare queue %q on %v: %w", r.queues[i], c.endpoint, err)
+		}
+	}
+	return ctx.Err()
+}
+
+func (r *run) declare(c *conn, q createdQueue) error {
+	if len(r.cfg.QueueNames) > 0 {
+		existing, err := call[*wire.QueueDeclareOk](c, channelID, &wire.QueueDeclare{Queue: q.name, Passive: true})
+		if err == nil {
+			r.backlog += int64(existing.MessageCount)
+			r.logf("Using existing queue %q with %d messages and %d consumers.", q.name, existing.MessageCount, existing.ConsumerCount)
+			return nil
+		}
+		if !isNotFound(err) {
+			return err
+		}
+		if err := c.openChannel(); err != nil {
+			return err
+		}
+	}
+	request := &wire.QueueDeclare{Queue: q.name, Durable: true, Arguments: wire.Table{"x-queue-type": r.cfg.QueueType}}
+	switch r.cfg.QueueType {
+	case "transient":
+		request.Durable, request.Arguments["x-queue-type"] = false, "classic"
+	case "default":
+		request.Arguments = nil
+	}
+	reply, err := call[*wire.QueueDeclareOk](c, channelID, request)
+	_, refused := errors.AsType[*closeError](err)
+	switch {
+	case err == nil && (reply.MessageCount > 0 || reply.ConsumerCount > 0): // another client created it first
+	case err == nil, !refused && len(r.cfg.QueueNames) == 0: // without a reply, a generated queue may exist
+		r.created = append(r.created, q)
+	}
+	return err
+}
+
+// isNotFound reports whether the broker said that a queue does not exist. RabbitMQ uses the same code
+// for a queue whose node is down, but then it also refuses to create the queue.
+func isNotFound(err error) bool {
+	closed, ok := errors.AsType[*closeError](err)
+	return ok && closed.scope == "channel" && closed.code == wire.NotFound
+}
+
+// deleteQueues deletes the queues that the run created, and leaves the remaining ones in r.created.
+// It uses new connections, because the run's own may be blocked or broken.
+func (r *run) deleteQueues(ctx context.Context) error {
+	var errs []error
+	for i := 0; i < len(r.endpoints) && len(r.created) > 0; i++ {
+		errs = append(errs, r.deleteThrough(ctx, i, func(q createdQueue) bool { return q.endpoint == i }))
+	}
+	// The queues of a node that is down can be deleted through another node. A name that the user chose
+	// is excluded, since it could belong to an unrelated queue if the URLs lead to different clusters.
+	if i := slices.Index(errs, nil); i >= 0 && len(r.created) > 0 && len(r.cfg.QueueNames) == 0 {
+		errs = append(errs, r.deleteThrough(ctx, i, func(createdQueue) bool { return true }))
+	}
+	if len(r.created) == 0 {
+		return nil
+	}
+	return fmt.Errorf("cannot delete the run's queues; delete them manually (%s): %w", listQueues(r.remainingQueues()), errors.Join(errs...))
+}
+
+func (r *run) deleteThrough(ctx context.Context, endpoint int, selected func(createdQueue) bool) error {
+	c, err := r.connect(ctx, r.endpoints[endpoint], "cleanup")
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	r.created = slices.DeleteFunc(r.created, func(q createdQueue) bool {
+		if err != nil || !selected(q) {
+			return false
+		}
+		_, err = call[*wire.QueueDeleteOk](c, channelID, &wire.QueueDelete{Queue: q.name})
+		return err == nil
+	})
+	return err
+}
+
+func (r *run) remainingQueues() []string {
+	names := make([]string, len(r.created))
+	for i, q := range r.created {
+		names[i] = q.name
+	}
+	return names
+}
+
+// listQueues formats a list of queue names for one line.
+func listQueues(names []string) string {
+	const shown = 3
+	if len(names) <= shown {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+}

@@ -1,0 +1,226 @@
+package bench
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+)
+
+// Result is the outcome of a run. Its JSON form is documented in docs/load-testing.md. Fields may be
+// added, but existing ones keep their names and units.
+type Result struct {
+	Status   string   `json:"status"` // completed, interrupted or failed
+	Error    string   `json:"error"`
+	Warnings []string `json:"warnings"`
+	Settings Settings `json:"settings"`
+
+	ElapsedSeconds  float64 `json:"elapsed_seconds"`  // including the warm-up and the wait for outstanding messages
+	MeasuredSeconds float64 `json:"measured_seconds"` // the period that the rates cover
+	CPUSeconds      float64 `json:"cpu_seconds"`      // of this process during the elapsed time; 0 if unknown
+
+	Messages Messages `json:"messages"`
+	Rates    Rates    `json:"messages_per_second"`
+
+	// A latency is nil if it has no samples.
+	SendDelay       *Latency `json:"send_delay"`
+	ConfirmLatency  *Latency `json:"confirm_latency"`
+	EndToEndLatency *Latency `json:"end_to_end_latency"`
+
+	Blocked         int64    `json:"blocked_notifications"`
+	RemainingQueues []string `json:"remaining_queues"` // created by the run and not deleted
+}
+
+// Settings repeats the configuration, without passwords.
+type Settings struct {
+	URLs            []string `json:"urls"`
+	Publishers      int      `json:"publishers"`
+	Consumers       int      `json:"consumers"`
+	Queues          int      `json:"queues"`
+	QueueType       string   `json:"queue_type"`
+	SizeBytes       int      `json:"size_bytes"`
+	Rate            float64  `json:"rate"`
+	Confirm         int      `json:"confirm"`
+	Prefetch        int      `json:"prefetch"`
+	AutoAck         bool     `json:"autoack"`
+	MultiAckEvery   int      `json:"multi_ack_every"`
+	Count           int64    `json:"count"`
+	WarmupSeconds   float64  `json:"warmup_seconds"`
+	DurationSeconds float64  `json:"duration_seconds"`
+}
+
+// Messages are totals of the entire run, including the warm-up.
+type Messages struct {
+	Sent        int64 `json:"sent"`
+	Confirmed   int64 `json:"confirmed"`
+	Consumed    int64 `json:"consumed"`
+	Nacked      int64 `json:"nacked"`
+	Returned    int64 `json:"returned"`
+	Redelivered int64 `json:"redelivered"`
+	Unsent      int64 `json:"unsent"`
+	Unconfirmed int64 `json:"unconfirmed"`
+	Undelivered int64 `json:"undelivered"`
+}
+
+// Rates are messages per second in the measured period.
+type Rates struct {
+	Sent      float64 `json:"sent"`
+	Confirmed float64 `json:"confirmed"`
+	Consumed  float64 `json:"consumed"`
+}
+
+// Latency summarizes a histogram, in milliseconds. The values are up to 1% too high.
+type Latency struct {
+	Samples int64   `json:"samples"`
+	Min     float64 `json:"min_ms"`
+	P50     float64 `json:"p50_ms"`
+	P75     float64 `json:"p75_ms"`
+	P95     float64 `json:"p95_ms"`
+	P99     float64 `json:"p99_ms"`
+	P999    float64 `json:"p999_ms"`
+	Max     float64 `json:"max_ms"`
+}
+
+// result summarizes a run whose goroutines have all ended.
+func (r *run) result() *Result {
+	s := &r.stats
+	result := &Result{
+		Settings: r.settings(), Messages: r.messages(), Blocked: s.blockedTotal.Load(), RemainingQueues: r.remainingQueues(),
+		ElapsedSeconds: round((r.end - r.start).Seconds()), CPUSeconds: round(r.cpu.Seconds()),
+	}
+	result.Messages.Unsent = r.recordWaiting()
+	result.SendDelay, result.ConfirmLatency, result.EndToEndLatency = summarize(&s.sendDelay), summarize(&s.confirmLatency), summarize(&s.endToEndLatency)
+	publishing, consuming := r.measuredTime(&s.sent, &s.confirmed), r.measuredTime(&s.consumed)
+	result.MeasuredSeconds = round(max(publishing, consuming).Seconds())
+	result.Rates = Rates{Sent: perSecond(&s.sent, publishing), Confirmed: perSecond(&s.confirmed, publishing), Consumed: perSecond(&s.consumed, consuming)}
+	result.Warnings = r.warnings(result)
+	return result
+}
+
+func (r *run) settings() Settings {
+	c := &r.cfg
+	settings := Settings{
+		Publishers: c.Publishers, Consumers: c.Consumers, Queues: len(r.queues), QueueType: c.QueueType, SizeBytes: c.SizeBytes,
+		Rate: c.Rate, Confirm: c.ConfirmWindow, Prefetch: c.Prefetch, AutoAck: c.AutoAck, MultiAckEvery: c.AckEvery,
+		Count: c.Count, WarmupSeconds: c.Warmup.Seconds(), DurationSeconds: c.Duration.Seconds(),
+	}
+	for _, e := range r.endpoints {
+		settings.URLs = append(settings.URLs, e.String())
+	}
+	return settings
+}
+
+func (r *run) messages() Messages {
+	s := &r.stats
+	m := Messages{
+		Sent: s.sent.total.Load(), Confirmed: s.confirmed.total.Load(), Consumed: s.consumed.total.Load(),
+		Nacked: s.nacked.Load(), Returned: s.returned.Load(), Redelivered: s.redelivered.Load(), Undelivered: r.undelivered(),
+	}
+	if r.cfg.ConfirmWindow > 0 {
+		m.Unconfirmed = s.unconfirmed()
+	}
+	return m
+}
+
+// recordWaiting adds the messages that never completed to the latencies, and returns how many of them
+// were never sent. Leaving them out would make a broker look best when it stalls at the end of a run.
+func (r *run) recordWaiting() (unsent int64) {
+	var newest time.Duration
+	for _, p := range r.publishers {
+		unsent += p.recordWaiting(r.end)
+		newest = max(newest, p.lastDue)
+	}
+	if r.cfg.timestamped() {
+		// It is not known which messages are undelivered. Assuming the newest gives a lower bound.
+		var step float64
+		if r.cfg.Rate > 0 {
+			step = float64(time.Second) / (r.cfg.Rate * float64(r.cfg.Publishers))
+		}
+		r.stats.observeWaiting(&r.stats.endToEndLatency, r.undelivered(), newest, step, r.end)
+	}
+	return unsent
+}
+
+// measuredTime returns the time over which the counters' rates are averaged. If the run reached its
+// count, that time ends with the counters' last message.
+func (r *run) measuredTime(counters ...*counter) time.Duration {
+	from, until := r.stats.period()
+	end := r.end
+	if r.countReached() && r.unacknowledged() == 0 && r.undelivered() == 0 {
+		end = 0
+		for _, c := range counters {
+			end = max(end, time.Duration(c.last.Load()))
+		}
+	}
+	return max(min(end, until)-from, 0)
+}
+
+func perSecond(c *counter, measured time.Duration) float64 {
+	if measured == 0 {
+		return 0
+	}
+	return round(float64(c.measured.Load()) / measured.Seconds())
+}
+
+func summarize(l *latencies) *Latency {
+	d := l.measured.snapshot()
+	if d.count() == 0 {
+		return nil
+	}
+	at := func(q float64) float64 { return milliseconds(d.quantile(q)) }
+	return &Latency{Samples: d.count(), Min: at(0), P50: at(0.5), P75: at(0.75), P95: at(0.95), P99: at(0.99), P999: at(0.999), Max: at(1)}
+}
+
+func milliseconds(d time.Duration) float64 { return round(d.Seconds() * 1000) }
+
+// round keeps three decimals.
+func round(v float64) float64 { return math.Round(v*1000) / 1000 }
+
+// warnings lists what a reader must know to interpret the result.
+func (r *run) warnings(result *Result) []string {
+	warnings := []string{}
+	warn := func(condition bool, format string, args ...any) {
+		if condition {
+			warnings = append(warnings, fmt.Sprintf(format, args...))
+		}
+	}
+	m := result.Messages
+	from, _ := r.stats.period()
+	warn(r.cfg.Warmup > 0 && (r.end <= from || result.MeasuredSeconds == 0), "The run ended during the warm-up, so nothing was measured.")
+	warn(m.Unsent > 0, "The publishers were behind the requested rate: %d messages were due but never sent.", m.Unsent)
+	warn(m.Unsent+m.Unconfirmed+m.Undelivered > 0, "Messages that never completed count with the time they had waited, so the latencies are lower bounds.")
+	warn(r.cfg.endToEnd() && !r.cfg.timestamped(), "End-to-end latency needs messages of at least %d bytes, which hold a timestamp.", stampBytes)
+	warn(r.cfg.ConfirmWindow == 0 && r.cfg.Consumers == 0 && r.cfg.Rate == 0, "Without confirms or consumers, the sent rate includes messages that were still in network buffers.")
+	foreign := m.Consumed - r.stats.recognized.Load()
+	warn(r.cfg.endToEnd() && r.cfg.timestamped() && foreign > 0, "%d consumed messages were not published by this run, and have no end-to-end latency.", foreign)
+	if reason := r.stats.blockedReason.Load(); reason != nil {
+		warn(true, "The broker blocked publishers during the run: %q.", *reason)
+	}
+	return warnings
+}
+
+// rejected returns an error if the broker did not accept all messages.
+func (m Messages) rejected() error {
+	var errs []error
+	if m.Nacked > 0 {
+		errs = append(errs, fmt.Errorf("the broker nacked %d messages; check its log and the queues' length limits", m.Nacked))
+	}
+	if m.Returned > 0 {
+		errs = append(errs, fmt.Errorf("the broker returned %d messages as unroutable; check that the queues exist and that all URLs lead to the same cluster and virtual host", m.Returned))
+	}
+	return errors.Join(errs...)
+}
+
+func (r *Result) setStatus(err error) {
+	switch {
+	case err == nil:
+		r.Status = "completed"
+		return
+	case errors.Is(err, ErrInterrupted):
+		r.Status = "interrupted"
+	default:
+		r.Status = "failed"
+	}
+	r.Error = strings.ReplaceAll(err.Error(), "\n", "; ")
+}

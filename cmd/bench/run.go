@@ -1,0 +1,257 @@
+package bench
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+const (
+	// connectsMax is the number of connections that are opened at the same time.
+	connectsMax = 16
+	// abortWait is how long a run that failed or was interrupted waits for a connection to close.
+	abortWait = time.Second
+)
+
+// ErrInterrupted means that the context ended before the run reached its duration or count.
+var ErrInterrupted = errors.New("interrupted")
+
+// run is the state of one call of Run.
+type run struct {
+	cfg        Config
+	endpoints  []endpoint
+	log        io.Writer
+	dial       func(ctx context.Context, network, address string) (net.Conn, error)
+	newSleeper func() (sleeper, error)
+
+	id     uint32 // marks this run's messages
+	epoch  time.Time
+	body   []byte // read-only
+	queues []string
+
+	// The fields below belong to the goroutine that called Run.
+	created    []createdQueue
+	backlog    int64 // messages that existing queues held at the start
+	publishers []*publisher
+	consumers  []*consumer
+	start, end time.Duration // start is never until the clients are ready
+	cpu        time.Duration // used between start and end
+
+	stats         stats
+	subscriptions atomic.Int64 // not yet confirmed by the broker
+	publishing    atomic.Int64 // publishers that have not finished sending
+	failed        chan error   // holds the first error of a client
+	goroutines    sync.WaitGroup
+}
+
+// Run creates the queues, applies the load until its duration or count is reached or ctx ends, and
+// deletes the queues. It writes one line of progress per second to log.
+//
+// The result is nil if the load never started. Otherwise it is valid even if there is an error.
+func Run(ctx context.Context, cfg Config, log io.Writer) (*Result, error) {
+	r, err := newRun(cfg, log)
+	if err != nil {
+		return nil, err
+	}
+	return r.execute(ctx)
+}
+
+func newRun(cfg Config, log io.Writer) (*run, error) {
+	if err := cfg.Validate(); err != nil {
+		return nil, err
+	}
+	endpoints, err := cfg.endpoints()
+	if err != nil {
+		return nil, err
+	}
+	r := &run{
+		cfg: cfg, endpoints: endpoints, log: log, dial: new(net.Dialer).DialContext, newSleeper: newSleeper,
+		epoch: time.Now(), queues: queueNames(&cfg), start: never, failed: make(chan error, 1),
+	}
+	// Random bodies keep compression in a file system or network from improving the result.
+	random := make([]byte, 4+cfg.SizeBytes)
+	rand.Read(random)
+	r.id, r.body = binary.BigEndian.Uint32(random), random[4:]
+	r.stats.setPeriod(never, never)
+	return r, nil
+}
+
+func (r *run) now() time.Duration { return time.Since(r.epoch) }
+
+func (r *run) logf(format string, args ...any) { fmt.Fprintf(r.log, format+"\n", args...) }
+
+func (r *run) execute(ctx context.Context) (*Result, error) {
+	err := r.load(ctx)
+	interrupted := ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx)))
+	r.end, r.cpu = r.now(), cpuTime()-r.cpu
+	if err != nil && r.start != never {
+		r.logf("Stopping early and cleaning up.") // takes up to the timeout if the broker hangs
+	}
+	err = errors.Join(err, r.closeClients(err == nil))
+	var cleanupErr error
+	if !r.cfg.KeepQueues {
+		cleanupErr = r.deleteQueues(context.WithoutCancel(ctx))
+	} else if len(r.created) > 0 {
+		r.logf("Kept queues: %s", listQueues(r.remainingQueues()))
+	}
+	r.goroutines.Wait()
+
+	if interrupted {
+		err = ErrInterrupted
+	}
+	if r.start == never {
+		return nil, errors.Join(err, cleanupErr)
+	}
+	if interrupted && r.cfg.Duration == 0 && r.cfg.Count == 0 {
+		err = nil // the only way to end an unlimited run
+	}
+	result := r.result()
+	err = errors.Join(err, result.Messages.rejected(), cleanupErr)
+	result.setStatus(err)
+	return result, err
+}
+
+// load returns when the run is complete, has failed or was interrupted.
+func (r *run) load(ctx context.Context) error {
+	if err := r.declareQueues(ctx); err != nil {
+		return err
+	}
+	if err := r.connectClients(ctx); err != nil {
+		return err
+	}
+	if r.cfg.Publishers == 0 {
+		r.begin() // deliveries start with the first subscription
+	}
+	if err := r.subscribe(ctx); err != nil {
+		return err
+	}
+	if r.cfg.Publishers > 0 {
+		r.begin()
+	}
+	return r.supervise(ctx)
+}
+
+// connectClients connects all publishers and consumers, and starts their read loops.
+func (r *run) connectClients(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	r.publishers, r.consumers = make([]*publisher, r.cfg.Publishers), make([]*consumer, r.cfg.Consumers)
+	clients := r.cfg.Publishers + r.cfg.Consumers
+	var next atomic.Int64
+	var workers sync.WaitGroup
+	for range min(clients, connectsMax) {
+		workers.Go(func() {
+			for i := int(next.Add(1)) - 1; i < clients && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
+				if err := r.connectClient(ctx, i); err != nil {
+					cancel(err)
+				}
+			}
+		})
+	}
+	workers.Wait()
+	return context.Cause(ctx)
+}
+
+// connectClient connects client number i. The publishers come first, and the endpoints take turns.
+func (r *run) connectClient(ctx context.Context, i int) error {
+	e, consumerIndex := r.endpoints[i%len(r.endpoints)], i-r.cfg.Publishers
+	name := fmt.Sprintf("publisher %d", i+1)
+	if consumerIndex >= 0 {
+		name = fmt.Sprintf("consumer %d", consumerIndex+1)
+	}
+	c, err := r.connect(ctx, e, name)
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	var handle func(wire.Frame) error
+	if consumerIndex < 0 {
+		r.publishers[i], err = newPublisher(c, share(r.queues, i, r.cfg.Publishers))
+		handle = r.publishers[i].handle
+	} else {
+		r.consumers[consumerIndex], err = newConsumer(c, share(r.queues, consumerIndex, r.cfg.Consumers))
+		handle = r.consumers[consumerIndex].handle
+	}
+	if err != nil {
+		c.close()
+		return fmt.Errorf("%s on %v: %w", name, e, err)
+	}
+	r.goroutines.Go(func() {
+		if err := c.serve(handle); err != nil {
+			r.fail(fmt.Errorf("%s on %v: %w", name, e, err))
+		}
+	})
+	return nil
+}
+
+// fail ends the run. Later errors are usually consequences of the first, and are dropped.
+func (r *run) fail(err error) {
+	select {
+	case r.failed <- err:
+	default:
+	}
+}
+
+// begin starts the clock and the publishers.
+func (r *run) begin() {
+	r.logf("%s", r.describe())
+	r.start, r.cpu = r.now(), cpuTime()
+	from, deadline := r.start+r.cfg.Warmup, never
+	if r.cfg.Duration > 0 {
+		deadline = from + r.cfg.Duration
+	}
+	r.stats.setPeriod(from, deadline)
+	r.publishing.Store(int64(len(r.publishers)))
+	for i, p := range r.publishers {
+		p.plan(i, r.start, deadline)
+		r.goroutines.Go(func() {
+			if err := p.publish(); err != nil {
+				r.fail(err)
+			}
+			r.publishing.Add(-1)
+		})
+	}
+}
+
+// closeClients closes all connections. The broker never answers acknowledgements or unconfirmed
+// publishes, so after a complete run, only a clean close shows that the last ones have arrived.
+func (r *run) closeClients(complete bool) error {
+	var closing sync.WaitGroup
+	var firstErr atomic.Pointer[error]
+	closeOne := func(c *conn, mustBeClean bool, unanswered string) {
+		if !complete || !mustBeClean {
+			_ = c.shutdown(abortWait)
+		} else if err := c.shutdown(r.cfg.Timeout); err != nil {
+			err = fmt.Errorf("the last %s may not have reached %v: %w", unanswered, c.endpoint, err)
+			firstErr.CompareAndSwap(nil, &err)
+		}
+	}
+	for _, p := range r.publishers {
+		if p != nil {
+			closing.Go(func() {
+				closeOne(p.conn, r.cfg.ConfirmWindow == 0, "messages")
+				if p.sleeper != nil {
+					_ = p.sleeper.Close() // only wakes the publisher
+				}
+			})
+		}
+	}
+	for _, k := range r.consumers {
+		if k != nil {
+			closing.Go(func() { closeOne(k.conn, !r.cfg.AutoAck, "acknowledgements") })
+		}
+	}
+	closing.Wait()
+	if err := firstErr.Load(); err != nil {
+		return *err
+	}
+	return nil
+}

@@ -1,0 +1,51 @@
+package bench
+
+import (
+	"math"
+	"time"
+)
+
+// schedule holds the times at which a publisher's messages are due. It does not depend on when
+// they are really sent.
+type schedule struct {
+	first    time.Duration
+	interval float64 // nanoseconds
+}
+
+// at returns the time at which message i is due, counting from 0.
+func (s schedule) at(i int64) time.Duration {
+	return s.first + time.Duration(math.Ceil(float64(i)*s.interval))
+}
+
+// dueBy returns how many messages are due at or before t.
+func (s schedule) dueBy(t time.Duration) int64 {
+	if t < s.first {
+		return 0
+	}
+	return int64(float64(t-s.first)/s.interval) + 1
+}
+
+// sleeper paces one publisher.
+type sleeper interface {
+	// sleep returns after d, which must be positive, or as soon as the sleeper is closed.
+	sleep(d time.Duration) error
+	Close() error
+}
+
+// timerSleeper uses the Go runtime's timers. It is closed by closing the channel.
+type timerSleeper chan struct{}
+
+func newTimerSleeper() (sleeper, error) { return make(timerSleeper), nil }
+
+func (s timerSleeper) sleep(d time.Duration) error {
+	select {
+	case <-time.After(d):
+	case <-s:
+	}
+	return nil
+}
+
+func (s timerSleeper) Close() error {
+	close(s)
+	return nil
+}

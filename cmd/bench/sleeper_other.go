@@ -1,0 +1,5 @@
+//go:build !linux
+
+package bench
+
+func newSleeper() (sleeper, error) { return newTimerSleeper() }

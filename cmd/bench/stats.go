@@ -1,0 +1,97 @@
+package bench
+
+import (
+	"math"
+	"sync/atomic"
+	"time"
+)
+
+// never is later than any time of a run. A run's times are durations since its creation.
+const never = time.Duration(math.MaxInt64)
+
+// counter counts messages.
+type counter struct {
+	total    atomic.Int64
+	measured atomic.Int64 // after the warm-up and before the deadline
+	last     atomic.Int64 // time of the latest addition
+}
+
+// latencies keeps the warm-up apart, which appears in the progress lines but not in the result.
+type latencies struct {
+	warmup, measured histogram
+}
+
+// stats is what all clients of a run record. It is safe for concurrent use.
+type stats struct {
+	from, until atomic.Int64 // the measured period; both are never before the run starts
+
+	sent, confirmed, consumed counter
+	written                   atomic.Int64 // sent messages whose write has returned
+	nacked, returned          atomic.Int64
+	recognized                atomic.Int64 // consumed messages that carry this run's timestamp
+	redelivered               atomic.Int64
+	claimed                   atomic.Int64 // deliveries that count toward the limit of a run without publishers
+
+	sendDelay, confirmLatency, endToEndLatency latencies
+
+	blockedNow, blockedTotal atomic.Int64 // connections; connection.blocked notifications
+	blockedReason            atomic.Pointer[string]
+}
+
+func (s *stats) setPeriod(from, until time.Duration) {
+	s.until.Store(int64(until))
+	s.from.Store(int64(from))
+}
+
+func (s *stats) period() (from, until time.Duration) {
+	return time.Duration(s.from.Load()), time.Duration(s.until.Load())
+}
+
+func (s *stats) count(c *counter, n int64, now time.Duration) {
+	if n == 0 {
+		return
+	}
+	if from, until := s.period(); now >= from && now < until {
+		c.measured.Add(n)
+	}
+	c.last.Store(int64(now))
+	c.total.Add(n)
+}
+
+// observe records the latency of a message. The time at which the message was due decides whether
+// it is measured, so a slow message counts even if it completes after the deadline.
+func (s *stats) observe(l *latencies, due, now time.Duration) {
+	if int64(due) < s.from.Load() {
+		l.warmup.add(now - due)
+	} else {
+		l.measured.add(now - due)
+	}
+}
+
+// observeWaiting records n messages that never completed, with the time they had waited by now.
+// The newest was due at the given time, and the others at intervals of step nanoseconds before it.
+func (s *stats) observeWaiting(l *latencies, n int64, newest time.Duration, step float64, now time.Duration) {
+	from, _ := s.period()
+	if newest < from {
+		return
+	}
+	if step > 0 {
+		n = min(n, int64(float64(newest-from)/step)+1) // without those of the warm-up
+	}
+	l.measured.addSeries(max(now-newest, 0), step, n)
+}
+
+// unconfirmed returns the number of sent messages that were neither confirmed nor nacked.
+func (s *stats) unconfirmed() int64 {
+	answered := s.confirmed.total.Load() + s.nacked.Load()
+	return s.sent.total.Load() - answered
+}
+
+// snapshot returns the samples of the warm-up and the measured period together.
+func (l *latencies) snapshot() *distribution {
+	d := l.warmup.snapshot()
+	for i := range d {
+		d[i] += l.measured.buckets[i].Load()
+	}
+	return d
+}

@@ -1,0 +1,150 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+// pollInterval is how often the run checks whether it is complete or stalled. It does not affect the
+// measurements, for which the clients record the times themselves.
+const pollInterval = 50 * time.Millisecond
+
+// poll calls check until it reports that it is done, a client fails or ctx ends.
+func (r *run) poll(ctx context.Context, check func(now time.Duration) (done bool, err error)) error {
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
+	for {
+		if done, err := check(r.now()); done || err != nil {
+			return err
+		}
+		select {
+		case <-ticker.C:
+		case err := <-r.failed:
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// watchdog detects that a number has stopped changing.
+type watchdog struct {
+	value int64
+	since time.Duration
+}
+
+// idle returns for how long the value has been the same.
+func (w *watchdog) idle(value int64, now time.Duration) time.Duration {
+	if value != w.value {
+		w.value, w.since = value, now
+	}
+	return now - w.since
+}
+
+// subscribe starts all consumers and waits until the broker has confirmed their subscriptions.
+func (r *run) subscribe(ctx context.Context) error {
+	for _, k := range r.consumers {
+		r.subscriptions.Add(int64(len(k.queues)))
+		_ = k.subscribe() // the read loop reports a broken connection
+	}
+	var progress watchdog
+	return r.poll(ctx, func(now time.Duration) (bool, error) {
+		missing := r.subscriptions.Load()
+		if missing > 0 && progress.idle(missing, now) >= r.cfg.Timeout {
+			return false, fmt.Errorf("no reply to basic.consume within %v; check the broker, or raise --timeout", r.cfg.Timeout)
+		}
+		return missing == 0, nil
+	})
+}
+
+// supervise prints progress until the run is complete. After the last publish, it waits for the
+// outstanding confirms and deliveries as long as they keep arriving.
+func (r *run) supervise(ctx context.Context) error {
+	s := &r.stats
+	_, deadline := s.period()
+	lines := newProgress(r)
+	progress := watchdog{since: r.now()}
+	return r.poll(ctx, func(now time.Duration) (bool, error) {
+		lines.update(now)
+		if r.cfg.Publishers == 0 {
+			return now >= deadline || r.countReached(), nil
+		}
+		finished := r.publishing.Load() == 0 // read first, so that no message is sent after the next line
+		if r.unacknowledged() == 0 && !r.awaitingDeliveries() {
+			progress.since = now
+			return finished && (now >= deadline || r.countReached()), nil
+		}
+		events := s.confirmed.total.Load() + s.nacked.Load() + s.consumed.total.Load()
+		if r.cfg.ConfirmWindow == 0 {
+			events += s.written.Load()
+		}
+		if progress.idle(events, now) < r.cfg.Timeout {
+			return false, nil
+		}
+		if len(r.cfg.QueueNames) > 0 && r.unacknowledged() == 0 && s.blockedNow.Load() == 0 {
+			// Other consumers may share a named queue, so missing deliveries are only reported.
+			return finished && (now >= deadline || r.countReached()), nil
+		}
+		return false, r.stalled()
+	})
+}
+
+// countReached reports whether the run has sent, or without publishers consumed, its count of messages.
+func (r *run) countReached() bool {
+	switch {
+	case r.cfg.Count == 0:
+		return false
+	case r.cfg.Publishers == 0:
+		return r.stats.consumed.total.Load() >= r.cfg.Count
+	}
+	return r.stats.sent.total.Load() >= r.cfg.Count*int64(r.cfg.Publishers)
+}
+
+// unacknowledged returns how many messages wait for a confirm or, without confirms, for their write.
+func (r *run) unacknowledged() int64 {
+	if r.cfg.ConfirmWindow > 0 {
+		return r.stats.unconfirmed()
+	}
+	written := r.stats.written.Load()
+	return r.stats.sent.total.Load() - written
+}
+
+// accepted returns how many messages were sent and neither nacked nor returned.
+func (r *run) accepted() int64 {
+	rejected := r.stats.nacked.Load() + r.stats.returned.Load()
+	return r.stats.sent.total.Load() - rejected
+}
+
+// undelivered returns how many accepted messages the consumers have not received. It compares counts,
+// so a duplicate can hide a missing message.
+func (r *run) undelivered() int64 {
+	if !r.cfg.endToEnd() {
+		return 0
+	}
+	received := r.stats.recognized.Load()
+	if !r.cfg.timestamped() {
+		received = max(r.stats.consumed.total.Load()-r.backlog, 0)
+	}
+	return max(r.accepted()-received, 0)
+}
+
+// awaitingDeliveries reports whether the consumers should keep going. The second condition ends the
+// wait on a named queue where other applications publish and consume all the time.
+func (r *run) awaitingDeliveries() bool {
+	return r.undelivered() > 0 && r.stats.consumed.total.Load() < r.backlog+r.accepted()
+}
+
+// stalled returns the error for a broker that has made no progress within the timeout.
+func (r *run) stalled() error {
+	switch {
+	case r.stats.blockedNow.Load() > 0:
+		return fmt.Errorf("no progress for %v because the broker blocks publishers (%q); clear its resource alarm, or raise --timeout",
+			r.cfg.Timeout, *r.stats.blockedReason.Load())
+	case r.unacknowledged() > 0:
+		return fmt.Errorf("no progress for %v while %d messages wait for the broker to accept them; check the broker, or raise --timeout",
+			r.cfg.Timeout, r.unacknowledged())
+	}
+	return fmt.Errorf("no delivery for %v while %d messages are missing; the broker is stalled or has lost them, or a policy dropped them",
+		r.cfg.Timeout, r.undelivered())
+}
