@@ -67,6 +67,9 @@ func (w Workload) withDefaults(duration time.Duration) Workload {
 		w.Window = saturatedWindow
 	}
 	w.Warm, w.Measure = warmUp, duration
+	if w.Kind == Idle { // by default 5 s, so that the sample includes slow periodic work
+		w.Measure = duration * 5 / 2
+	}
 	return w
 }
 

@@ -1,0 +1,82 @@
+package bench
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// Publish writes the tables of two runs between the markers of benchmarks.md in the docs directory, and the plots beside it.
+func Publish(docs string, table, curves *Report) error {
+	if err := checkComplete(table, curves); err != nil {
+		return err
+	}
+	sections := map[string]string{
+		"setup": table.setup() + fmt.Sprintf("- **Samples:** %d per broker and workload, each with %g s of load.\n",
+			table.Rounds, table.Duration.Seconds()),
+		"table":    table.Table(),
+		"limits":   fmt.Sprintf("In the same run, %s.\n\n%s", table.Limits, table.boundsTable()),
+		"estimate": table.estimateTable(),
+		"curves": curves.setup() + fmt.Sprintf("- **Samples:** 1 per point, with %g s of load. A broker has %g s to grow from one point to the next.\n",
+			curves.Duration.Seconds(), curves.StepLimit.Seconds()),
+	}
+	files := map[string]string{}
+	for _, curve := range Curves() {
+		sections[curve] = curves.curveSection(curve)
+		files[imagePath(curve)] = curves.plot(curve).svg()
+	}
+	const page = "benchmarks.md"
+	text, err := os.ReadFile(filepath.Join(docs, page))
+	if err != nil {
+		return fmt.Errorf("publish: %w", err)
+	}
+	if files[page], err = fillSections(string(text), sections); err != nil {
+		return fmt.Errorf("publish to %s: %w", page, err)
+	}
+	for name, content := range files {
+		if err := os.WriteFile(filepath.Join(docs, name), []byte(content), 0o644); err != nil {
+			return fmt.Errorf("publish: %w", err)
+		}
+	}
+	return nil
+}
+
+// checkComplete keeps the results of a partial trial run out of the documentation.
+func checkComplete(table, curves *Report) error {
+	for _, broker := range []string{IDRabbitMQ, IDWarren} {
+		for _, w := range Workloads(0) {
+			if table.summary(broker, w.Name, cpuPerMessage).valid == 0 {
+				return fmt.Errorf("the table run has no valid sample of workload %s on %s; publish a complete run", w.Name, broker)
+			}
+		}
+	}
+	for _, curve := range Curves() {
+		if len(curves.points(IDWarren, curve)) == 0 {
+			return fmt.Errorf("the curves run has no valid point of the %s curve on %s; publish a complete run", curve, IDWarren)
+		}
+	}
+	return nil
+}
+
+func (r *Report) setup() string {
+	var versions []string
+	for _, b := range r.Brokers {
+		versions = append(versions, b.Title+": "+b.Version)
+	}
+	return fmt.Sprintf("- **Date:** %s.\n- **Machine:** %s.\n- **Versions:** %s.\n", r.Date.UTC().Format("2006-01-02"), r.Machine, strings.Join(versions, "; "))
+}
+
+// fillSections replaces the text between the two markers of each named section.
+func fillSections(page string, sections map[string]string) (string, error) {
+	for name, content := range sections {
+		begin, end := "<!-- begin generated: "+name+" -->", "<!-- end generated: "+name+" -->"
+		before, rest, _ := strings.Cut(page, begin)
+		_, after, found := strings.Cut(rest, end)
+		if !found {
+			return "", fmt.Errorf("section %s is missing; add the lines %s and %s", name, begin, end)
+		}
+		page = before + begin + "\n\n" + content + "\n" + end + after
+	}
+	return page, nil
+}

@@ -1,0 +1,125 @@
+package bench
+
+import (
+	"encoding/xml"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func sampleReports() (table, curves *Report) {
+	limits := Limits{Sync: 200 * time.Microsecond, SyncCPU: 50 * time.Microsecond, WriteBandwidth: 1e9, RoundTrip: 25 * time.Microsecond}
+	table = &Report{Mode: ModeTable, Brokers: brokers(IDRabbitMQ, IDWarren), Limits: limits, Rounds: 1, Duration: time.Second}
+	curves = &Report{Mode: ModeCurves, Brokers: table.Brokers, Limits: limits}
+	add := func(r *Report, broker, workload string, x int, stopped string) {
+		r.Samples = append(r.Samples, Result{
+			Broker: broker, Workload: workload, X: x, Stopped: stopped, Count: 1000, Seconds: 1, PerSec: 1000, DeliveredPerSec: 1000, CPU: 40,
+			P50: time.Millisecond, P99: 9 * time.Millisecond, IdlePercent: 1, NodeRSS: []int64{40e6 + 20_000*int64(x), 40e6 + 10_000*int64(x)},
+		})
+	}
+	for _, w := range Workloads(0) {
+		add(table, IDRabbitMQ, w.Name, 0, "")
+		add(table, IDWarren, w.Name, 0, "")
+	}
+	for _, curve := range Curves() {
+		add(curves, IDRabbitMQ, curve, 700, "too slow")
+		for _, x := range []int{0, 100, 10_000} {
+			add(curves, IDWarren, curve, x, "")
+		}
+	}
+	return table, curves
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func readFile(t *testing.T, path ...string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(path...))
+	check(t, err)
+	return string(text)
+}
+
+func TestPublishFillsTheRealPageFromSavedResults(t *testing.T) {
+	docs := t.TempDir()
+	check(t, os.Mkdir(filepath.Join(docs, "images"), 0o755))
+	check(t, os.WriteFile(filepath.Join(docs, "benchmarks.md"), []byte(readFile(t, "../../docs/benchmarks.md")), 0o644))
+	reload := func(r *Report) *Report {
+		path, err := r.Save(docs)
+		check(t, err)
+		r, err = Load(path)
+		check(t, err)
+		return r
+	}
+	table, curves := sampleReports()
+	check(t, Publish(docs, reload(table), reload(curves)))
+	page := readFile(t, docs, "benchmarks.md")
+	for _, want := range []string{
+		"| 1 fdatasync and 2 round trips per confirm | 4,000 | 1,000 | 4.0x |",
+		"| N × 4 cores ÷ 40 µs | 300,000 | 900,000 | 3,000,000 |",
+		"| warren | | 10,000 | 30.0 | 40.0 | 380 |", // KB per connection
+		"| warren | | 10,000 | 200 | 40.0 | 380 |",  // MB above idle
+		"| rabbitmq | too slow | 700 | | 40.0 | 101 |",
+		"## Failover time",
+	} {
+		if !strings.Contains(strings.Join(strings.Fields(page), " "), want) {
+			t.Errorf("the page lacks %q", want)
+		}
+	}
+	for _, curve := range Curves() {
+		svg := readFile(t, docs, imagePath(curve))
+		check(t, xml.Unmarshal([]byte(svg), new(struct{})))
+		if strings.Contains(svg, "NaN") || strings.Contains(svg, "Inf") || !strings.Contains(svg, "stopped here") {
+			t.Errorf("the %s plot has an invalid coordinate or does not mark the stop:\n%s", curve, svg)
+		}
+	}
+	check(t, Publish(docs, table, curves))
+	if readFile(t, docs, "benchmarks.md") != page {
+		t.Error("publishing the same results again changed the page")
+	}
+}
+
+func TestPublishRefusesAPartialRun(t *testing.T) {
+	table, curves := sampleReports()
+	table.Samples[0].Error = "timeout"
+	if err := Publish(t.TempDir(), table, curves); err == nil || !strings.Contains(err.Error(), "workload idle on rabbitmq") {
+		t.Errorf("with a failed workload: %v", err)
+	}
+	table, _ = sampleReports()
+	if err := Publish(t.TempDir(), table, &Report{}); err == nil || !strings.Contains(err.Error(), "size curve") {
+		t.Errorf("without curves: %v", err)
+	}
+}
+
+func TestAMissingMarkerIsAnError(t *testing.T) {
+	if _, err := fillSections("<!-- begin generated: table -->", map[string]string{"table": ""}); err == nil {
+		t.Error("no error")
+	}
+}
+
+func TestAxisTicks(t *testing.T) {
+	for _, tc := range []struct {
+		axis axis
+		want string
+	}{
+		{linearAxis([]float64{60, 730}), "0 200 400 600 800"},
+		{logAxis([]float64{3, 30}), "2 5 10 20 50"},
+		{logAxis([]float64{12, 655_360}), "10 100 1k 10k 100k"},
+		{logAxis([]float64{0, 0}), "0.005 0.01 0.02"},
+	} {
+		var labels []string
+		for _, v := range tc.axis.ticks {
+			labels = append(labels, shortLabel(v))
+		}
+		if !slices.Equal(labels, strings.Fields(tc.want)) {
+			t.Errorf("ticks %v, want %s", labels, tc.want)
+		}
+	}
+}
