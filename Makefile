@@ -109,7 +109,7 @@ cli-docs: ## generate docs/cli.md
 config-docs: ## generate docs/configuration.md
 	@$(GO) run ./cmd/warren config reference >docs/configuration.md
 
-bench: build ## compare Warren with RabbitMQ and NATS, installing both; BENCH_FLAGS=-help lists the options
+bench: build ## compare Warren with RabbitMQ and NATS, installing both; BENCH_FLAGS takes -curves, -publish and more (see -help)
 	@./test/bench/run $(BENCH_FLAGS)
 
 rabbitmq: $(BIN)/rabbitmq/.made ## install RabbitMQ from conda-forge in bin/rabbitmq
