@@ -23,9 +23,9 @@
 // in that range and its generation: 0000000000000001-00000002.seg.
 //
 // A new segment is preallocated or reuses the file of a removed segment, so unwritten space reads as zeros
-// or as records of the removed segment. Each write is padded with zeros to the end of its page. spare.tmp
-// and rewrite.tmp are segments under construction, and *.used files belong to removed segments. Open deletes
-// all of these.
+// or as records of the removed segment. Each write is padded with zeros to the end of its page, and a small
+// write to a preallocated segment sometimes further (zeroAhead). spare.tmp and rewrite.tmp are segments under
+// construction, and *.used files belong to removed segments. Open deletes all of these.
 //
 // All numbers are little-endian, all checksums are CRC32C, and every record starts at a multiple of 8.
 //
@@ -68,7 +68,7 @@
 //	3 release   Raft no longer needs the entries up to index, because a snapshot covers them.
 //	            Their bodies stay readable. The Raft log continues at index + 1 or higher.
 //	4 drop      Everything of the group before this record is void.
-//	5 mark      Carries only its synced field. Written without a sync when the writer is idle.
+//	5 mark      Carries only its synced field. Written without a sync, at most 20 ms after the last sync.
 //	6 begin     The first record of a segment. index is the number of the previous segment. term is
 //	            the offset up to which that segment was synced; records beyond it do not count.
 //	7 footer    The body holds the entry offsets and the directory; see below.

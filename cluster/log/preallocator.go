@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 	"syscall"
 	"time"
 
@@ -100,7 +101,7 @@ func (k *preallocator) create(number uint64) (*segment, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create segment %d: %w", number, err)
 	}
-	s.size = s.allocated
+	s.size, s.recycled = s.allocated, strings.HasSuffix(name, usedSuffix)
 	err = errors.Join(k.pulse.Each(
 		func() error { return f.WriteV([][]byte{s.headerBlock(), padding[:]}, 0) },
 		f.Sync,

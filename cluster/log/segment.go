@@ -46,6 +46,7 @@ type segment struct {
 	name  string
 	// allocated is the size that the file was made with.
 	allocated int64
+	recycled  bool // its file held another segment, so its blocks were written before
 
 	lost bool // has corruption that cannot be attributed to a group; compaction preserves this
 	left bool // corrupt or not to be read everywhere: it is neither written to nor sealed any more

@@ -14,6 +14,19 @@ import (
 // and is not taken for a stalled one. One request may be larger; it is synced in parts.
 const writeMax = 4 << 20
 
+const (
+	// markDelay is how long after a sync the mark follows. Under load, the next write makes it unnecessary.
+	markDelay = 20 * time.Millisecond
+
+	// A sync is slower when it writes to a preallocated block for the first time, because the file system must
+	// record that too. A write of up to smallWrite bytes that reaches such a block fills zeroAhead bytes with
+	// zeros, so that the following syncs only overwrite.
+	smallWrite = 16 << 10
+	zeroAhead  = 256 << 10
+)
+
+var zeros [zeroAhead + blockBytes]byte
+
 // writer is the one goroutine that appends: it gathers requests, writes them at once, syncs, makes
 // them visible and answers. It alone knows the groups' tails.
 type writer struct {
@@ -25,6 +38,7 @@ type writer struct {
 	pos    int64    // where the next record goes
 	synced int64    // all below is synced
 	marked bool     // and the disk knows it
+	filled int64    // all below was written, at least with zeros
 	ready  *segment // an offer that was too small and could not grow
 
 	start   int64 // where the gathered write begins
@@ -44,15 +58,23 @@ type effect struct {
 
 // run appends until ctx ends. Its error is fatal.
 func (w *writer) run(ctx context.Context) error {
+	markTimer, markDue := time.NewTimer(0), true
+	defer markTimer.Stop()
 	for ctx.Err() == nil {
 		w.batch = w.l.take(w.batch[:0])
 		if len(w.batch) == 0 {
-			if err := w.mark(); err != nil {
-				return err
+			if !w.marked && !markDue && w.canMark() {
+				markTimer.Reset(markDelay)
+				markDue = true
 			}
 			select {
 			case <-w.l.wake:
 			case <-ctx.Done():
+			case <-markTimer.C:
+				markDue = false
+				if err := w.mark(); err != nil {
+					return err
+				}
 			}
 			continue
 		}
@@ -253,7 +275,7 @@ func (w *writer) enter(ctx context.Context, next *segment, file File) error {
 	next.mu.Unlock()
 	w.l.addSegment(next)
 	w.seg, w.file = next, file
-	w.pos, w.synced, w.start = blockBytes, blockBytes, blockBytes
+	w.pos, w.synced, w.start, w.filled = blockBytes, blockBytes, blockBytes, blockBytes
 	w.put(begin)
 	return nil
 }
@@ -322,7 +344,13 @@ func (w *writer) gathered() {
 // padded returns what is gathered and zeros up to the end of a page, so that nothing else than
 // zeros follows the last record, and no page need be read where something stood before.
 func (w *writer) padded() [][]byte {
-	return append(w.gather, padding[:min(blockBytes-w.pos%blockBytes, w.seg.size-w.pos)])
+	end := w.pos + blockBytes - w.pos%blockBytes
+	if !w.seg.recycled && end > w.filled && w.pos-w.start <= smallWrite {
+		end += zeroAhead
+	}
+	end = min(end, w.seg.size)
+	w.filled = max(w.filled, end)
+	return append(w.gather, zeros[:end-w.pos])
 }
 
 // flush writes and syncs, in parts of up to writeMax bytes.
@@ -405,7 +433,7 @@ func (e *effect) show(seg *segment) {
 // mark notes on disk, without a sync, that all before it is synced: so that damage to the last
 // write is not taken for a torn one.
 func (w *writer) mark() error {
-	if w.file == nil || w.marked || w.pos+headBytes > w.seg.size {
+	if w.marked || !w.canMark() {
 		return nil
 	}
 	w.put(head{kind: kindMark})
@@ -416,6 +444,8 @@ func (w *writer) mark() error {
 	w.marked = true
 	return nil
 }
+
+func (w *writer) canMark() bool { return w.file != nil && w.pos+headBytes <= w.seg.size }
 
 // finish leaves the log such that everything in it is known to be synced.
 func (w *writer) finish() error {
