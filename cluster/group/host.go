@@ -41,6 +41,8 @@ type Transport interface {
 	raft.Transport
 	// Attach tells the transport whose it is, right after raft.NewRaft.
 	Attach(*raft.Raft, raft.LogStore)
+	// SendEarly lets a leader's followers sync entries at the same time as the leader. It does not block.
+	SendEarly(entries []*raft.Log)
 	// Lease is until when nobody else can lead the group, zero when somebody may.
 	Lease() time.Time
 	// Yield sets whether this node refuses leadership transfers.

@@ -22,6 +22,9 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	if g.isCutOff.Load() {
 		return errCutOff
 	}
+	if l.raft.Load() != nil {
+		g.transport.SendEarly(entries)
+	}
 	for stored := 0; stored < len(entries); {
 		part := firstAppend(entries[stored:])
 		if err := l.Entries.StoreLogs(part); err != nil {

@@ -3,6 +3,8 @@ package peer
 import (
 	"context"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -17,6 +19,18 @@ type pipeline struct {
 	closed context.Context // ends with Close or the transport
 	sent   chan *appendPart
 	ready  chan raft.AppendFuture
+
+	unanswered atomic.Int32 // requests on the stream whose response was not read yet
+
+	sending  sync.Mutex     // held while sending; guards the fields below
+	position streamPosition // zero before the first request
+	early    *appendPart    // sent by SendEarly, and not yet requested by Raft
+}
+
+// streamPosition is where a pipeline's latest request ended.
+type streamPosition struct {
+	leaderTerm  uint64
+	index, term uint64 // of its last entry, or of the entry before it if it had none
 }
 
 // appendPart is one request on the wire; the last part of a future completes it.
@@ -49,6 +63,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 		sent:  make(chan *appendPart, max(t.all.cfg.InFlight-2, 0)),
 		ready: make(chan raft.AppendFuture, t.all.cfg.InFlight),
 	}
+	t.pipelines.add(p)
 	go p.receive() // ends with the stream
 	return p, nil
 }
@@ -66,6 +81,8 @@ func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.Append
 	if err := p.t.checkTerm(r); err != nil {
 		return nil, err
 	}
+	p.sending.Lock()
+	defer p.sending.Unlock()
 	var end uint64 // Raft gets a new notification for later entries
 	if t := p.t.raft.Load(); t != nil && len(r.Entries) >= pipelineLag {
 		end = t.LastIndex()
@@ -112,24 +129,49 @@ func (t *Transport) following(r *raft.AppendEntriesRequest, end uint64) *raft.Ap
 
 func (p *pipeline) send(r *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (*appendFuture, error) {
 	f := &appendFuture{start: time.Now(), request: r, response: resp, done: make(chan struct{})}
+	if complete, err := p.claimEarly(f); complete || err != nil {
+		return f, err
+	}
 	parts := splitAppend(r)
 	for i, part := range parts {
 		sent := time.Now()
-		if err := p.t.sendAppend(p.stream, part); err != nil {
-			return nil, fmt.Errorf("append to %s: %w", p.id, err)
+		if err := p.transmit(part); err != nil {
+			return nil, err
 		}
-		select {
-		case p.sent <- &appendPart{future: f, request: part, sent: sent, last: i == len(parts)-1}:
-		case <-p.closed.Done():
-			return nil, fmt.Errorf("append to %s: %w", p.id, p.closed.Err())
+		if err := p.awaitResponse(&appendPart{future: f, request: part, sent: sent, last: i == len(parts)-1}); err != nil {
+			return nil, err
 		}
 	}
 	return f, nil
 }
 
+// transmit writes one request to the stream. The caller holds sending.
+func (p *pipeline) transmit(r *raft.AppendEntriesRequest) error {
+	p.unanswered.Add(1)
+	if err := p.t.sendAppend(p.stream, r); err != nil {
+		return fmt.Errorf("append to %s: %w", p.id, err)
+	}
+	p.position = streamPosition{leaderTerm: r.Term, index: r.PrevLogEntry, term: r.PrevLogTerm}
+	if n := len(r.Entries); n > 0 {
+		p.position.index, p.position.term = r.Entries[n-1].Index, r.Entries[n-1].Term
+	}
+	return nil
+}
+
+// awaitResponse passes a transmitted request to receive. It blocks while too many are in flight.
+func (p *pipeline) awaitResponse(part *appendPart) error {
+	select {
+	case p.sent <- part:
+		return nil
+	case <-p.closed.Done():
+		return fmt.Errorf("append to %s: %w", p.id, p.closed.Err())
+	}
+}
+
 // receive completes requests in order. hashicorp/raft takes a future whose
 // request failed for a refusal and leaves the pipeline, which is right.
 func (p *pipeline) receive() {
+	defer p.t.pipelines.remove(p)
 	defer p.cancel()
 	for {
 		var part *appendPart
@@ -141,6 +183,9 @@ func (p *pipeline) receive() {
 		answer, err := p.stream.Recv()
 		if err == nil {
 			err = p.t.recordResponse(p.id, part.request, part.sent, answer, part.future.response)
+		}
+		if err == nil && part.future.response.Success {
+			p.unanswered.Add(-1)
 		}
 		if err == nil && part.future.response.Success && !part.last {
 			continue

@@ -33,6 +33,7 @@ type Transport struct {
 	recoveryEpoch atomic.Uint64             // of the local replica; see Live
 	lease         lease
 	progress      progress
+	pipelines     pipelines
 	received      atomic.Uint64                      // bytes of snapshots
 	bodies        atomic.Pointer[Bodies]             // nil: snapshots are the state alone
 	demote        atomic.Pointer[func(string) error] // nil: demotion requests are refused

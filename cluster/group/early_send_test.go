@@ -1,0 +1,148 @@
+package group
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// slowDisks makes appends take time on the nodes that a test selects.
+type slowDisks struct{ delays sync.Map }
+
+type slowEntries struct {
+	Entries
+	id    string
+	disks *slowDisks
+}
+
+func (slowEntries) IsMonotonic() bool { return true }
+
+func (s slowEntries) StoreLogs(entries []*raft.Log) error {
+	if delay, ok := s.disks.delays.Load(s.id); ok {
+		time.Sleep(delay.(time.Duration))
+	}
+	return s.Entries.StoreLogs(entries)
+}
+
+// startWithSlowDisks returns a leader with message 1 committed, and its followers.
+func startWithSlowDisks(t *testing.T) (disks *slowDisks, a *process, followers []*process) {
+	disks = new(slowDisks)
+	w := newWorld(t)
+	w.wrap = func(id string, e Entries) Entries { return slowEntries{e, id, disks} }
+	ps := w.startThree()
+	a = awaitLeading(t, ps)
+	mustPropose(t, a, configure)
+	mustPropose(t, a, numbered(1))
+	awaitEqual(t, ps)
+	return disks, a, without(ps, a)
+}
+
+// The times are virtual, so they count the syncs that a commit waits for.
+func TestACommitWaitsForOneSyncOnEachReplicaAtTheSameTime(t *testing.T) {
+	const unit = time.Millisecond
+	for name, c := range map[string]struct{ leader, first, second, commit time.Duration }{
+		"equal disks":       {3 * unit, 3 * unit, 3 * unit, 3 * unit},
+		"slow leader":       {9 * unit, unit, unit, 9 * unit},
+		"slow followers":    {unit, 5 * unit, 7 * unit, 5 * unit},
+		"one slow follower": {2 * unit, unit, 9 * unit, 2 * unit},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				disks, a, followers := startWithSlowDisks(t)
+				disks.delays.Store(a.id, c.leader)
+				disks.delays.Store(followers[0].id, c.first)
+				disks.delays.Store(followers[1].id, c.second)
+				began := time.Now()
+				mustPropose(t, a, numbered(2))
+				if took := time.Since(began); took != c.commit {
+					t.Errorf("the commit took %v, want %v", took, c.commit)
+				}
+			})
+		})
+	}
+}
+
+func TestAnEntryThatOnlyFollowersStoredIsNotCommittedByItsLeader(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		disks, a, followers := startWithSlowDisks(t)
+		committed := a.group.raft.CommitIndex()
+		disks.delays.Store(a.id, 300*time.Millisecond)
+		done := make(chan error, 1)
+		a.group.Propose(numbered(2), func(_ []queue.Answer, err error) { done <- err })
+		time.Sleep(299 * time.Millisecond)
+		synctest.Wait()
+		for _, f := range followers {
+			if last := f.group.raft.LastIndex(); last != committed+1 {
+				t.Errorf("the log of %s ends at %d, want %d", f.id, last, committed+1)
+			}
+		}
+		if now := a.group.raft.CommitIndex(); now != committed || len(done) > 0 {
+			t.Fatalf("the commit index moved from %d to %d before the leader stored the entry", committed, now)
+		}
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// The proposer must learn that the outcome is unknown, and the old leader must get the entry from the next one.
+func TestAnEntryThatTheLeaderFailedToStoreLeavesReplicasEqual(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		full := w.rejectOnce(raft.LogCommand)
+		ps := w.startThree()
+		a := awaitLeading(t, ps)
+		mustPropose(t, a, configure)
+		mustPropose(t, a, numbered(1))
+		awaitEqual(t, ps)
+		full.Store(a)
+		if err := propose(t, a, numbered(2)).err; !errors.Is(err, leader.ErrUnavailable) {
+			t.Fatalf("the proposal returned %v", err)
+		}
+		time.Sleep(10 * time.Second)
+		next := awaitLeading(t, ps)
+		mustPropose(t, next, numbered(2)) // as the publishing session does
+		mustPropose(t, next, numbered(3))
+		awaitEqual(t, ps)
+		if got := bodies(t, next); !slices.Equal(got, []uint64{1, 2, 3}) {
+			t.Errorf("messages %v", got)
+		}
+	})
+}
+
+// Bursts and Raft's empty requests meet early sends in every order.
+func TestEarlySendsMixWithOtherRequests(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		disks, a, followers := startWithSlowDisks(t)
+		want := []uint64{1}
+		for round := range 60 {
+			disks.delays.Store(a.id, time.Duration(round%7)*70*time.Millisecond)
+			disks.delays.Store(followers[round%2].id, time.Duration(round%3)*time.Millisecond)
+			var burst sync.WaitGroup
+			for range 1 + round%4*30 {
+				want = append(want, uint64(len(want)+1))
+				burst.Add(1)
+				a.group.Propose(numbered(uint64(len(want))), func(_ []queue.Answer, err error) {
+					defer burst.Done()
+					if err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			burst.Wait()
+			time.Sleep(time.Duration(round%5) * 900 * time.Millisecond)
+		}
+		awaitEqual(t, append(followers, a))
+		if got := bodies(t, a); !slices.Equal(got, want) {
+			t.Errorf("%d of %d messages", len(got), len(want))
+		}
+	})
+}
