@@ -33,6 +33,7 @@ type attachment struct {
 	number         uint64          // of the last settlement
 	unsettled      []leader.Settle // sent or about to be sent, and not committed; ordered by number
 	rests          bool            // acknowledgements gather, see settleRest
+	returns        bool            // work includes an outcome other than an acknowledgement, which others may wait for
 	link           *consumeLink
 	pendingCancels map[uint64]struct{} // released consumers whose cancellation the engine has not confirmed
 	term           uint64              // the highest that a leader has shown
@@ -54,7 +55,7 @@ type consumeLink struct {
 
 // settleRest is how long acknowledgements gather once earlier ones are committed. Each commit costs a write and a
 // sync on every replica, and publishes wait behind it. The first after a pause, and what is urgent, do not wait.
-const settleRest = 5 * time.Millisecond
+const settleRest = 20 * time.Millisecond
 
 func (l *consumeLink) fail() { l.once.Do(func() { close(l.broken) }) }
 
@@ -183,7 +184,7 @@ func (a *attachment) resumption() []leader.Request {
 		s.queued = false
 	}
 	clear(a.work)
-	a.work = a.work[:0]
+	a.work, a.returns = a.work[:0], false
 	var requests, after []leader.Request
 	for _, id := range slices.Sorted(maps.Keys(a.subs)) {
 		s := a.subs[id]
@@ -253,7 +254,7 @@ func (a *attachment) flush() []leader.Request {
 		requests = s.flush(requests)
 	}
 	clear(a.work)
-	a.work, a.urgent = a.work[:0], false
+	a.work, a.urgent, a.returns = a.work[:0], false, false
 	return requests
 }
 
@@ -321,7 +322,7 @@ func (a *attachment) settled(number uint64) {
 	}
 	a.unsettled = slices.Delete(a.unsettled, 0, n)
 	a.progressed()
-	if n > 0 && len(a.unsettled) == 0 && !a.rests && a.target.Group != 0 {
+	if n > 0 && len(a.unsettled) == 0 && !a.rests && !a.returns && a.target.Group != 0 {
 		a.rests = true
 		time.AfterFunc(settleRest, a.rested)
 	}

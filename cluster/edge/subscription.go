@@ -250,7 +250,8 @@ func (s *subscription) recordOutcomes(kind leader.Answer, ranges []queue.Range) 
 		s.state = releasing // what basic.get took is answered
 		s.a.releasing++
 	}
-	s.a.queue(s, kind != leader.Ack && s.a.rests) // what goes back is for others
+	s.a.returns = s.a.returns || kind != leader.Ack
+	s.a.queue(s, s.a.returns && s.a.rests)
 }
 
 // recordOutcome records the outcome of one message, if s holds it. The caller holds a.mu.
