@@ -107,7 +107,7 @@ func (l local) Node() (management.Node, []uint64) {
 	row := machineRow(s, clients)
 	return management.Node{
 		Name: n.cfg.Name, Type: "disc", Running: true, Partitions: []string{}, OSPid: strconv.Itoa(os.Getpid()),
-		Uptime: time.Since(n.started).Milliseconds(), Processors: runtime.GOMAXPROCS(0), RunQueue: int(read(runnable)),
+		Uptime: time.Since(n.started).Milliseconds(), Processors: processors, RunQueue: int(read(runnable)),
 		ProcUsed: runtime.NumGoroutine(), ProcTotal: 1 << 20, FDUsed: files, FDTotal: most, SocketsTotal: most,
 		MemUsed: s.MemoryUsed, MemLimit: s.MemoryLimit, MemTotal: s.MemoryTotal, MemWatermark: s.Watermark.String(), MemAlarm: s.Alarms&alarm.Memory != 0,
 		DiskFree: s.DiskFree, DiskTotal: s.DiskTotal, DiskFreeLimit: s.DiskFreeLimit, DiskFreeAlarm: s.Alarms&alarm.Disk != 0,
@@ -157,3 +157,7 @@ func machineRow(s alarm.Status, clients int) []uint64 {
 		read("/gc/cycles/total:gc-cycles"), read("/gc/heap/frees:bytes"), switches, busy,
 	}
 }
+
+// processors is how many CPUs the process may use. It is read at the start, because the server lowers
+// GOMAXPROCS while its load is low.
+var processors = runtime.GOMAXPROCS(0)

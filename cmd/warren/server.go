@@ -48,6 +48,7 @@ func serverCommand() *cobra.Command {
 		calm, end := context.WithCancel(cmd.Context())
 		var giving sync.WaitGroup
 		giving.Go(func() { releaseIdleMemory(calm) })
+		tuneScheduler(calm, &giving, cfg.Logger)
 		defer giving.Wait()
 		defer end()
 		return node.Run(cmd.Context(), cfg)

@@ -1,0 +1,29 @@
+package main
+
+import "testing"
+
+func TestParallelismFollowsTheLoad(t *testing.T) {
+	var p parallelism
+	for i, step := range []struct {
+		load      float64
+		intervals int
+		single    bool
+	}{
+		{0, 0, false},
+		{0.1, calmIntervals - 1, false},
+		{0.1, 1, true},
+		{busyLoad, 100, true},
+		{0.9, 1, false}, // one busy interval is enough
+		{0.1, calmIntervals - 1, false},
+		{3, 1, false},
+		{0.1, calmIntervals - 1, false},
+		{0, 1, true},
+	} {
+		for range step.intervals {
+			p.observe(step.load)
+		}
+		if p.single() != step.single {
+			t.Fatalf("step %d: single is %v after %d intervals at load %v", i, p.single(), step.intervals, step.load)
+		}
+	}
+}
