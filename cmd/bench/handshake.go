@@ -54,6 +54,7 @@ func (r *run) open(ctx context.Context, e endpoint, name string) (*conn, error) 
 func remedy(err error) string {
 	closed, _ := errors.AsType[*closeError](err)
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
 	switch {
 	case closed != nil && closed.code == wire.AccessRefused:
 		return "; check the user and password in the URL"
@@ -61,6 +62,8 @@ func remedy(err error) string {
 		return "; check the virtual host in the URL, and the user's permissions and limits"
 	case untrusted:
 		return "; check the host name, or pass the broker's certificate authority with --cacert"
+	case notTLS:
+		return "; check the port, or use amqp://"
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "; start the broker, or set --url"
 	case errors.Is(err, syscall.EMFILE):

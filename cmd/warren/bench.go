@@ -137,9 +137,12 @@ func (o *benchOptions) loadTLS() (*tls.Config, error) {
 }
 
 func runBench(cmd *cobra.Command, o *benchOptions) error {
-	// A closed pipe must not end the process before it has deleted its queues. A second Ctrl-C may.
+	// A closed pipe must not end the process before it has deleted its queues. A second Ctrl-C may,
+	// but not at once: timeout(1) and some other wrappers deliver each signal twice.
 	signal.Ignore(syscall.SIGPIPE)
-	defer context.AfterFunc(cmd.Context(), func() { signal.Reset(os.Interrupt, syscall.SIGTERM) })()
+	defer context.AfterFunc(cmd.Context(), func() {
+		time.AfterFunc(time.Second, func() { signal.Reset(os.Interrupt, syscall.SIGTERM) })
+	})()
 
 	result, err := bench.Run(cmd.Context(), o.Config, cmd.ErrOrStderr())
 	switch {
