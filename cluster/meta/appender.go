@@ -22,7 +22,7 @@ const (
 var errNotLeader = errors.New("this node is not the meta group leader")
 
 // appender makes log entries at the leader: what arrives while one entry is being
-// committed goes into the next.
+// committed goes into the next. See gather.go.
 type appender struct {
 	self  string
 	calls *calls
@@ -72,36 +72,17 @@ func checkBatch(b *pb.MetaBatch) error {
 }
 
 func (a *appender) run(ctx context.Context, r *raft.Raft) {
+	var expected forecast
 	for {
 		select {
 		case first := <-a.queue:
-			a.commit(r, a.gather(first))
+			reqs := a.gather(first, expected)
+			a.commit(r, reqs)
+			expected = forecastAfter(reqs, len(a.queue))
 		case <-ctx.Done():
 			return
 		}
 	}
-}
-
-func (a *appender) gather(first appendRequest) []appendRequest {
-	reqs := []appendRequest{first}
-	size := batchBytes(first.batch)
-	for len(reqs) < entryBatches && size < entryBytes {
-		select {
-		case next := <-a.queue:
-			reqs = append(reqs, next)
-			size += batchBytes(next.batch)
-		default:
-			return reqs
-		}
-	}
-	return reqs
-}
-
-func batchBytes(b *pb.MetaBatch) (n int) {
-	for _, c := range b.GetCommands() {
-		n += len(c.GetTopology()) + 32
-	}
-	return n
 }
 
 func (a *appender) commit(r *raft.Raft, reqs []appendRequest) {

@@ -1,0 +1,80 @@
+package meta
+
+import (
+	"time"
+
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// A log entry costs two fsyncs and several requests on every node, however few commands it holds. Clients that
+// each wait for one change before they send the next drift apart, and end up with an entry each. So when
+// several were active during one commit, the next entry waits briefly for the same number of commands, like
+// PostgreSQL's commit_delay. Fewer clients never wait.
+const (
+	// gatherWindow is how long after a commit the next entry may wait for more commands.
+	gatherWindow = 5 * time.Millisecond
+	// gatherClients is the number of concurrent commands from which waiting pays.
+	gatherClients = 4
+)
+
+// forecast is how many commands the next entry waits for, and until when. The zero value does not wait.
+type forecast struct {
+	commands int
+	until    time.Time
+}
+
+// forecastAfter returns the forecast at the end of a commit. queued batches arrived during the commit.
+func forecastAfter(committed []appendRequest, queued int) forecast {
+	commands := queued
+	for _, req := range committed {
+		commands += len(req.batch.GetCommands())
+	}
+	if commands < gatherClients {
+		return forecast{}
+	}
+	return forecast{commands, time.Now().Add(gatherWindow)}
+}
+
+// gather collects the requests of one entry: first, those that are queued, and those that arrive as expected.
+func (a *appender) gather(first appendRequest, expected forecast) (reqs []appendRequest) {
+	commands, size := 0, 0
+	batches := make(map[string]int) // by origin
+	for next := first; ; {
+		reqs = append(reqs, next)
+		commands += len(next.batch.GetCommands())
+		size += batchBytes(next.batch)
+		if len(reqs) >= entryBatches || size >= entryBytes {
+			return reqs
+		}
+		origin := next.batch.GetOrigin()
+		if batches[origin]++; batches[origin] >= maxSending || commands >= expected.commands {
+			expected = forecast{} // an origin at its limit sends nothing more until this entry is committed
+		}
+		var ok bool
+		if next, ok = a.next(expected.until); !ok {
+			return reqs
+		}
+	}
+}
+
+// next returns a request that is queued or arrives before the deadline.
+func (a *appender) next(deadline time.Time) (req appendRequest, ok bool) {
+	if len(a.queue) > 0 { // the appender is the only receiver
+		return <-a.queue, true
+	}
+	if wait := time.Until(deadline); wait > 0 {
+		select {
+		case req = <-a.queue:
+			return req, true
+		case <-time.After(wait):
+		}
+	}
+	return req, false
+}
+
+func batchBytes(b *pb.MetaBatch) (n int) {
+	for _, c := range b.GetCommands() {
+		n += len(c.GetTopology()) + 32
+	}
+	return n
+}

@@ -1,0 +1,49 @@
+package meta
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "github.com/warrenmq/warren/proto"
+)
+
+func TestGatherWaitsOnlyForConcurrentClients(t *testing.T) {
+	request := func(origin rune) appendRequest {
+		return appendRequest{batch: &pb.MetaBatch{Origin: string(origin), Commands: []*pb.MetaCommand{{}}}}
+	}
+	for _, c := range []struct {
+		name              string
+		committed, queued int           // during the previous commit
+		idle              time.Duration // since then
+		arrivals          string        // the origins of batches that follow the first, one per millisecond
+		want              int
+		wait              time.Duration
+	}{
+		{name: "one client does not wait", committed: 1, arrivals: "b", want: 1},
+		{name: "three clients do not wait", committed: 2, queued: 1, arrivals: "bc", want: 1},
+		{name: "four clients share an entry", committed: 2, queued: 2, arrivals: "bcab", want: 4, wait: 3 * time.Millisecond},
+		{name: "the window bounds the wait", committed: 6, arrivals: "b", want: 2, wait: gatherWindow},
+		{name: "the window starts at the commit", committed: 6, idle: gatherWindow, arrivals: "b", want: 1},
+		{name: "an origin at its limit ends the wait", committed: 100, arrivals: "aaab", want: maxSending, wait: 3 * time.Millisecond},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				a := newAppender("a", nil)
+				var committed []appendRequest
+				for range c.committed {
+					committed = append(committed, request('a'))
+				}
+				expected := forecastAfter(committed, c.queued)
+				time.Sleep(c.idle)
+				for i, origin := range c.arrivals {
+					defer time.AfterFunc(time.Duration(i+1)*time.Millisecond, func() { a.queue <- request(origin) }).Stop()
+				}
+				start := time.Now()
+				if got := len(a.gather(request('a'), expected)); got != c.want || time.Since(start) != c.wait {
+					t.Errorf("gathered %d batches in %v of virtual time, want %d in %v", got, time.Since(start), c.want, c.wait)
+				}
+			})
+		})
+	}
+}
