@@ -51,11 +51,15 @@ func (t *Transport) beat(id raft.ServerID, r *raft.AppendEntriesRequest, resp *r
 		resp.RPCHeader, resp.Term, resp.LastLog, resp.Success = header(string(id)), o.answer.Term, o.answer.LastLog, o.answer.Success
 		if resp.Success && resp.Term == r.Term {
 			t.acknowledged(r.Term, id, b.sent, resp.LastLog)
+			if local := t.raft.Load(); local != nil {
+				t.beatAhead.request(local, t.consumer, b.sent)
+			}
 		}
 		return nil
 	case <-timeout.C:
 		return fmt.Errorf("%w: heartbeat for group %d to node %s", errNoResponse, t.group, id)
 	case <-t.ctx.Done():
+		c.link.withdraw(b) // it would delay the election of the next leader
 		return ErrTransportClosed
 	}
 }

@@ -4,19 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc"
 
+	"github.com/warrenmq/warren/cluster/tick"
 	pb "github.com/warrenmq/warren/proto"
 )
 
 const (
 	// beatInterval is between two departures: heartbeats of all groups travel together, and at the
 	// same moments to all peers, as what costs an idle node its time is waking up. Raft brings the
-	// next heartbeat 100 to 200 ms after an answer, so none misses the next departure, and a lease
-	// is renewed in time.
+	// next heartbeat at most 200 ms after a response (see beatAhead), so none misses the next departure,
+	// and a lease is renewed in time.
 	beatInterval       = 400 * time.Millisecond
 	pingInterval       = time.Second     // an idle link is heard of this often
 	linkTimeout        = 3 * time.Second // a link whose beats are not answered is broken
@@ -180,6 +182,13 @@ func (l *link) add(b *beat) error {
 	return nil
 }
 
+// withdraw drops b if it has not been sent yet.
+func (l *link) withdraw(b *beat) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.waiting = slices.DeleteFunc(l.waiting, func(w *beat) bool { return w == b })
+}
+
 // setAlarms sets the alarms that the next message and all later ones carry.
 func (l *link) setAlarms(alarms uint32) {
 	l.mu.Lock()
@@ -230,7 +239,7 @@ func (l *link) send(ctx context.Context, stream linkStream, ended <-chan struct{
 		idle := false
 		select {
 		case <-l.wake:
-			departure.Reset(l.untilDeparture(time.Now()))
+			departure.Reset(l.untilDeparture())
 			continue
 		case <-departure.C:
 		case <-ping.C:
@@ -258,13 +267,13 @@ func (l *link) send(ctx context.Context, stream linkStream, ended <-chan struct{
 }
 
 // untilDeparture is how long beats wait for each other; a change of the alarms waits for nothing.
-func (l *link) untilDeparture(now time.Time) time.Duration {
+func (l *link) untilDeparture() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.urgent {
 		return 0
 	}
-	return now.Truncate(beatInterval).Add(beatInterval).Sub(now)
+	return tick.Until(beatInterval)
 }
 
 // take makes the next message of what waits. On an idle link it is an empty

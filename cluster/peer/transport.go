@@ -39,6 +39,7 @@ type Transport struct {
 	demote        atomic.Pointer[func(string) error] // nil: demotion requests are refused
 
 	beatWaiting atomic.Bool // a heartbeat is waiting for Raft's main loop
+	beatAhead   beatAhead
 	voteDelay   voteDelay
 	stepDown    stepDown
 }

@@ -1,0 +1,68 @@
+package peer
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/cluster/peer/memconn"
+	"github.com/warrenmq/warren/cluster/tick"
+)
+
+// queuedBeats counts the heartbeats from m to a peer that wait for the next departure.
+func queuedBeats(t *testing.T, m *member, to string) int {
+	t.Helper()
+	synctest.Wait()
+	c, err := m.transport.all.cfg.Conns.conn(to)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.link.mu.Lock()
+	defer c.link.mu.Unlock()
+	return len(c.link.waiting)
+}
+
+func TestHeartbeatsAreQueuedWithoutRaftsTimers(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		members := cluster(t, memconn.New())
+		leader := awaitLeader(t, members)
+		time.Sleep(5 * time.Second)
+		// Within one instant of virtual time, the main loop may be busy when it is checked.
+		for _, follower := range without(members, leader) {
+			await(t, "a heartbeat that is queued before Raft's timer fires", time.Minute, func() bool {
+				time.Sleep(tick.Until(beatInterval) + 50*time.Millisecond)
+				return queuedBeats(t, leader, follower.id) == 1
+			})
+		}
+	})
+}
+
+func TestBlockedLeaderKeepsSendingHeartbeats(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		members := cluster(t, memconn.New())
+		leader := awaitLeader(t, members)
+		time.Sleep(5 * time.Second)
+		defer blockMainLoop(leader)()
+		time.Sleep(2 * time.Minute) // more departures than Raft queues VerifyLeader calls
+		for _, follower := range without(members, leader) {
+			if silence := time.Since(follower.raft.LastContact()); silence > beatInterval {
+				t.Errorf("%s has had no heartbeat for %v", follower.id, silence)
+			}
+		}
+	})
+}
+
+func TestClosedTransportWithdrawsItsHeartbeats(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		members := cluster(t, memconn.New())
+		leader := awaitLeader(t, members)
+		time.Sleep(5 * time.Second)
+		time.Sleep(tick.Until(beatInterval) + 300*time.Millisecond)
+		follower := without(members, leader)[0].id
+		before := queuedBeats(t, leader, follower)
+		leader.leave()
+		if after := queuedBeats(t, leader, follower); before != 1 || after != 0 {
+			t.Errorf("%d heartbeats were queued before Close and %d after it, want 1 and 0", before, after)
+		}
+	})
+}

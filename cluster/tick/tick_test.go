@@ -1,0 +1,23 @@
+package tick
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestTimersFireAtMultiplesOfTheirPeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now() // midnight
+		time.Sleep(130 * time.Millisecond)
+		for _, c := range []struct{ period, want time.Duration }{
+			{200 * time.Millisecond, 200 * time.Millisecond},
+			{200 * time.Millisecond, 400 * time.Millisecond}, // at a multiple, the next one is a whole period away
+			{time.Second, time.Second},
+		} {
+			if got := (<-Next(c.period)).Sub(start); got != c.want {
+				t.Errorf("Next(%v) fired at %v, want %v", c.period, got, c.want)
+			}
+		}
+	})
+}
