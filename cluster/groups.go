@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cluster/tick"
 )
 
 const (
@@ -65,8 +66,6 @@ func (g *Groups) Run(ctx context.Context) error {
 		default:
 		}
 	})
-	ticker := time.NewTicker(groupsEvery)
-	defer ticker.Stop()
 	for {
 		again := g.pass(ctx)
 		var soon <-chan time.Time
@@ -78,7 +77,7 @@ func (g *Groups) Run(ctx context.Context) error {
 			return nil
 		case <-g.wake:
 		case <-soon:
-		case <-ticker.C:
+		case <-tick.Next(groupsEvery):
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/tick"
 )
 
 const (
@@ -92,8 +93,7 @@ type plan struct {
 
 // run reconciles until ctx ends.
 func (r *reconciler) run(ctx context.Context) {
-	ticker := time.NewTicker(reconcileSoon)
-	defer ticker.Stop()
+	due := tick.Next(reconcileSoon)
 	for {
 		if err := r.pass(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, leader.ErrNotLeading) {
 			r.logger.Warn("failed to apply queue definitions to a queue group; will retry", "group", r.group, "error", err)
@@ -102,7 +102,8 @@ func (r *reconciler) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-r.wake:
-		case <-ticker.C:
+		case <-due:
+			due = tick.Next(reconcileSoon)
 			if r.unsure || r.hasPendingQueues() || r.due(time.Now()) {
 				r.noteAll()
 			}

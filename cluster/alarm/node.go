@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/tick"
 )
 
 const (
@@ -120,11 +121,9 @@ func New(cfg Config) (*Alarms, error) {
 
 // Run measures until ctx ends.
 func (a *Alarms) Run(ctx context.Context) error {
-	ticker := time.NewTicker(measureEvery)
-	defer ticker.Stop()
 	for {
 		a.poll()
-		if !a.awaitPoll(ctx, ticker.C) {
+		if !a.awaitPoll(ctx, tick.Next(measureEvery)) {
 			return nil
 		}
 	}

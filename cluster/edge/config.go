@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/tick"
 )
 
 // Target is where a queue is served: a replicated group, wherever it is led,
@@ -142,19 +143,17 @@ func (e *Edge) start(run func(context.Context)) (stop context.CancelFunc) {
 
 // followEvery is how often links are held against what this node's replicas
 // know of their leaders, and homes against who is alive.
-const followEvery = 500 * time.Millisecond
+const followEvery = 400 * time.Millisecond
 
 // follow gives up links to nodes that lead no more, and what leads to homes that are
 // gone, until ctx ends. A node that died silently breaks no connection, and a new
 // leader's announcement can be lost.
 func (e *Edge) follow(ctx context.Context) {
-	ticker := time.NewTicker(followEvery)
-	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-tick.Next(followEvery):
 		}
 		e.checkDeletions()
 		e.endGone()

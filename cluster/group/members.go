@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/cluster/tick"
 )
 
 const (
@@ -43,7 +44,7 @@ func (g *Group) rebalance(ctx context.Context) {
 		case <-timer.C:
 		case requested = <-g.transferRequests:
 		}
-		timer.Reset(rebalanceInterval)
+		timer.Reset(tick.Until(rebalanceInterval))
 		preferred := cmp.Or(requested, g.host.cfg.Preferred(g.id))
 		if preferred == "" || preferred == g.host.cfg.Self || !g.isVoter(preferred) || !g.follows(preferred) {
 			continue

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/cluster/tick"
 )
 
 const (
@@ -104,14 +105,14 @@ func (m *Meta) firstConfiguration(conf *raft.Config) error {
 // snapshots takes one when the entries since the last outgrow both the limit and
 // the state itself.
 func (m *Meta) snapshots(ctx context.Context, r *raft.Raft) {
-	pause := snapshotPollInterval
+	pause := tick.Until(snapshotPollInterval)
 	for {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
 			return
 		}
-		pause = snapshotPollInterval
+		pause = tick.Until(snapshotPollInterval)
 		if m.fsm.logBytes.Load() < max(int64(m.cfg.SnapshotBytes), m.fsm.lastBytes.Load()) {
 			continue
 		}

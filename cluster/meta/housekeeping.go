@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/tick"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -35,12 +36,10 @@ type leaderState struct {
 
 // lead runs housekeeping while this node leads the meta group.
 func (m *Meta) lead(ctx context.Context, r *raft.Raft) {
-	tick := time.NewTicker(housekeepingInterval)
-	defer tick.Stop()
 	var t *leaderState
 	for {
 		select {
-		case <-tick.C:
+		case <-tick.Next(housekeepingInterval):
 		case <-m.wake:
 		case <-r.LeaderCh():
 		case <-ctx.Done():

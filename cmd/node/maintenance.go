@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster/alarm"
+	"github.com/warrenmq/warren/cluster/tick"
 )
 
 const (
@@ -130,11 +131,9 @@ func (l untransferred) report(logger *slog.Logger, level slog.Level) {
 // connection may have been on its way, an election may have been won, others may have
 // room now.
 func (n *Node) maintain(ctx context.Context) error {
-	tick := time.NewTicker(maintenanceEvery)
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-tick.Next(maintenanceEvery):
 		case <-ctx.Done():
 			return nil
 		}

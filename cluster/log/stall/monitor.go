@@ -12,6 +12,8 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"time"
+
+	"github.com/warrenmq/warren/cluster/tick"
 )
 
 const (
@@ -97,14 +99,12 @@ func (m *Monitor) Run(ctx context.Context, cfg Config) error {
 		m.state.Store(uint32(s))
 		cfg.Changed(s)
 	}
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
 	var began, ended time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-tick.Next(pollInterval):
 		}
 		var stalled *watch
 		for i := range watches {
