@@ -47,9 +47,6 @@ func (b *Builder) Add(to []ID, m *Message) {
 	if len(to) == 0 {
 		panic("queue: message for no queue") // it would be confirmed and lost
 	}
-	if len(b.buf) == 0 {
-		b.begin()
-	}
 	size := messageOverhead + len(m.Exchange) + len(m.RoutingKey) + len(m.Properties) + len(m.Body)
 	for _, key := range m.Blind {
 		size += 5 + len(key)
@@ -57,6 +54,9 @@ func (b *Builder) Add(to []ID, m *Message) {
 	end := b.Bytes() + size + 4 + sectionBytes + 8*len(to)
 	if end > MaxBatchBytes {
 		panic("queue: batch beyond MaxBatchBytes")
+	}
+	if len(b.buf) == 0 {
+		b.begin(end)
 	}
 	if end > cap(b.buf) { // room for the trailer too: Seal must not move a large body once more
 		b.buf = slices.Grow(b.buf, end-len(b.buf))
@@ -71,10 +71,10 @@ func (b *Builder) Add(to []ID, m *Message) {
 	b.buf = appendMessage(b.buf, flags, m)
 }
 
-// begin opens a batch; the head is filled in at Seal.
-func (b *Builder) begin() {
+// begin opens a batch of at least size bytes; the head is filled in at Seal.
+func (b *Builder) begin(size int) {
 	if cap(b.buf) == 0 {
-		b.buf = make([]byte, 0, max(b.expect, firstBufferBytes))
+		b.buf = make([]byte, 0, max(size, b.expect, firstBufferBytes))
 	}
 	b.buf = b.buf[:publishHead]
 }
@@ -219,7 +219,7 @@ func (b *Builder) Bytes() int {
 // Seal ends the batch as number seq of session s and hands it over. The Builder is empty again.
 func (b *Builder) Seal(s Session, seq uint64) []byte {
 	if len(b.buf) == 0 {
-		b.begin()
+		b.begin(0)
 	}
 	buf := b.buf
 	writeHead(buf, s, seq)

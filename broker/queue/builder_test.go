@@ -1,0 +1,33 @@
+package queue
+
+import (
+	"runtime"
+	"testing"
+)
+
+// A builder allocates the memory of a body once, in the batch that goes to the log.
+func TestBuilderAllocatesEachBodyOnce(t *testing.T) {
+	for _, c := range []struct{ size, perBatch int }{{1 << 10, 256}, {64 << 10, 1}, {64 << 10, 4}, {600 << 10, 1}, {2 << 20, 1}} {
+		m := Message{RoutingKey: "orders", Body: make([]byte, c.size), TTL: NoTTL}
+		var builder Builder
+		build := func(batches int) {
+			for range batches {
+				for range c.perBatch {
+					builder.Add(one, &m)
+				}
+				builder.Seal(Session{1, 1}, 1)
+			}
+		}
+		const batches = 10
+		build(2) // the builder learns the size of a batch
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		build(batches)
+		runtime.ReadMemStats(&after)
+		got := int(after.TotalAlloc-before.TotalAlloc) / (batches * c.perBatch)
+		t.Logf("%d bodies of %d bytes per batch: %d bytes for each", c.perBatch, c.size, got)
+		if limit := c.size + c.size/5; got > limit {
+			t.Errorf("more than %d bytes", limit)
+		}
+	}
+}
