@@ -1,3 +1,7 @@
+//go:build !race
+
+// The race detector makes sync.Pool drop buffers at random.
+
 package connection_test
 
 import (
