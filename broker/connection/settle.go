@@ -124,9 +124,7 @@ func (c *conn) settle() {
 	}
 	c.refill()
 	for _, h := range c.settling {
-		if h.over {
-			h.ch.tidy(h)
-		}
+		h.ch.tidy(h) // checks h.over under the outbox's lock
 	}
 	clear(c.settling)
 	c.settling = c.settling[:0]
