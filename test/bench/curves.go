@@ -37,7 +37,7 @@ const (
 	backlogStep = 500_000
 	backlogSize = 12 // bytes per message; larger messages would take much longer and need gigabytes of disk space
 
-	sustainedShare = 0.9 // of the offered load that must be confirmed
+	sustainedShare = 0.8 // of the offered load that must be confirmed
 )
 
 // curve is a series of measurements on one cluster.
@@ -86,8 +86,8 @@ func curvePlan() ([][]curve, error) {
 		return nil, fmt.Errorf("read the open file limit: %w", err)
 	}
 	most := int(min(files.Cur, maxConnections+spareFiles)) - spareFiles
-	connections := slices.DeleteFunc([]int{20, 200, 2000, 6000}, func(n int) bool { return n >= most })
-	backlog := []int{0, 100_000, 200_000}
+	connections := slices.DeleteFunc([]int{200, 2000, 6000}, func(n int) bool { return n >= most })
+	backlog := []int{0, 100_000}
 	for n := backlogStep; n <= maxBacklog; n += backlogStep {
 		backlog = append(backlog, n)
 	}
@@ -114,12 +114,12 @@ func runCurves(ctx context.Context, progress io.Writer, report *Report, b Broker
 		for _, x := range c.points {
 			start := time.Now()
 			r, err := c.measure(run, ctx, x)
+			if err != nil {
+				r = Result{Error: err.Error()}
+			}
 			r.Broker, r.Workload = b.ID, c.name
 			if r.Stopped == "" {
 				r.X = x
-			}
-			if err != nil {
-				r.Error = err.Error()
 			}
 			printSample(progress, integer(r.X), r, time.Since(start))
 			report.Samples = append(report.Samples, r)

@@ -42,12 +42,12 @@ func Publish(docs string, table, curves *Report) error {
 	return nil
 }
 
-// checkComplete keeps the results of a partial trial run out of the documentation.
+// checkComplete keeps the results of a partial or interrupted run out of the documentation.
 func checkComplete(table, curves *Report) error {
 	for _, broker := range []string{IDRabbitMQ, IDWarren} {
 		for _, w := range Workloads(0) {
-			if table.summary(broker, w.Name, cpuPerMessage).valid == 0 {
-				return fmt.Errorf("the table run has no valid sample of workload %s on %s; publish a complete run", w.Name, broker)
+			if s := table.summary(broker, w.Name, cpuPerMessage); s.valid == 0 || s.valid+s.failed < table.Rounds {
+				return fmt.Errorf("the table run has %d of %d samples of workload %s on %s; publish a complete run", s.valid, table.Rounds, w.Name, broker)
 			}
 		}
 	}

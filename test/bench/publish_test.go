@@ -93,6 +93,11 @@ func TestPublishRefusesAPartialRun(t *testing.T) {
 		t.Errorf("with a failed workload: %v", err)
 	}
 	table, _ = sampleReports()
+	table.Rounds = 3
+	if err := Publish(t.TempDir(), table, curves); err == nil || !strings.Contains(err.Error(), "1 of 3 samples") {
+		t.Errorf("with missing rounds: %v", err)
+	}
+	table, _ = sampleReports()
 	if err := Publish(t.TempDir(), table, &Report{}); err == nil || !strings.Contains(err.Error(), "size curve") {
 		t.Errorf("without curves: %v", err)
 	}

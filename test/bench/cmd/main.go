@@ -36,7 +36,7 @@ func main() {
 	flag.StringVar(&o.warren, "warren", "bin/warren", "executable or git revision of the Warren build to measure")
 	flag.StringVar(&o.before, "before", "", "executable or git revision of a second Warren build to compare with")
 	flag.IntVar(&o.rounds, "rounds", 3, "number of samples per broker and workload")
-	flag.DurationVar(&o.duration, "duration", 2*time.Second, "publishing time of each sample")
+	flag.DurationVar(&o.duration, "duration", 0, "publishing time of each sample (default 2s; with -curves, 1.5s)")
 	flag.StringVar(&o.results, "results", "data/bench", "directory for the saved samples")
 	flag.BoolVar(&o.curves, "curves", false, "measure latency against load, and cost against size, queues, connections and backlog, instead of the table")
 	flag.DurationVar(&o.stepLimit, "step-limit", 20*time.Second, "with -curves, the time that a broker has to grow from one point to the next")
@@ -52,6 +52,11 @@ func main() {
 }
 
 func run(ctx context.Context, o options) error {
+	if o.duration == 0 {
+		if o.duration = 2 * time.Second; o.curves {
+			o.duration = 1500 * time.Millisecond
+		}
+	}
 	if err := o.validate(); err != nil {
 		return err
 	}
