@@ -12,7 +12,7 @@ import (
 const (
 	panelWidth  = 380
 	plotHeight  = 300
-	marginLeft  = 62
+	marginLeft  = 68
 	marginRight = 24
 	marginTop   = 34
 	marginBelow = 46
@@ -164,7 +164,7 @@ func (p plot) drawPanel(out *strings.Builder, panel panel) {
 	}
 	fmt.Fprintf(out, `<path d="M0 0v%dh%d" fill="none" stroke="%s"/>`+"\n", height, width, ink)
 	drawText(out, width/2, height+36, "middle", p.xTitle)
-	fmt.Fprintf(out, `<text transform="translate(-49 %d) rotate(-90)" text-anchor="middle">%s</text>`+"\n", height/2, html.EscapeString(panel.yTitle))
+	fmt.Fprintf(out, `<text transform="translate(-54 %d) rotate(-90)" text-anchor="middle">%s</text>`+"\n", height/2, html.EscapeString(panel.yTitle))
 	for _, s := range p.series {
 		var line []string
 		for i, r := range s.points {
