@@ -43,7 +43,7 @@ func (c rabbitMQCluster) Leaders(ctx context.Context, t Topology) ([]int, error)
 	}
 	var queues []struct {
 		Name    string
-		Node    string // the leader
+		Leader  string
 		Members []string
 	}
 	if err := json.NewDecoder(resp.Body).Decode(&queues); err != nil {
@@ -52,7 +52,7 @@ func (c rabbitMQCluster) Leaders(ctx context.Context, t Topology) ([]int, error)
 	leaders := map[string]string{}
 	for _, q := range queues {
 		if len(q.Members) == Nodes {
-			leaders[q.Name], _, _ = strings.Cut(q.Node, "@")
+			leaders[q.Name], _, _ = strings.Cut(q.Leader, "@")
 		}
 	}
 	return c.nodeIndexes(t, leaders), nil
