@@ -9,15 +9,17 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/warrenmq/warren/cluster/tick"
 )
 
 // A message passes through about ten goroutines on each node. While other CPUs are idle, Go wakes a thread at
 // almost every step, and at a moderate load that costs more than the work itself. A node therefore runs its
 // goroutines on one CPU at a time until it needs more. Blocking system calls still get threads of their own.
 const (
-	loadInterval  = 250 * time.Millisecond
-	busyLoad      = 0.6 // of one CPU; above it, the node uses all CPUs
-	calmIntervals = 6   // consecutive intervals at or below busyLoad before it returns to one
+	loadInterval  = 200 * time.Millisecond // aligned with the stall monitor, to share its wake-up
+	busyLoad      = 0.6                    // of one CPU; above it, the node uses all CPUs
+	calmIntervals = 8                      // consecutive intervals at or below busyLoad before it returns to one
 )
 
 // parallelism decides whether the process needs more than one CPU. It starts with all of them.
@@ -50,13 +52,11 @@ func tuneScheduler(ctx context.Context, running *sync.WaitGroup, logger *slog.Lo
 
 func adaptParallelism(ctx context.Context) error {
 	defer runtime.SetDefaultGOMAXPROCS()
-	tick := time.NewTicker(loadInterval)
-	defer tick.Stop()
 	var p parallelism
 	used, err := cpuTime()
 	for at := time.Now(); err == nil; {
 		select {
-		case <-tick.C:
+		case <-tick.Next(loadInterval):
 		case <-ctx.Done():
 			return nil
 		}
