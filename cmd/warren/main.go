@@ -23,16 +23,13 @@ import (
 var version string
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	// The handler stays until the exit, so that a repeated signal cannot change the exit code.
+	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	if program, args, ok := asTool(os.Args); ok {
 		tool := ctl.Tool{Program: program, Version: buildinfo.Version(version), In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
-		code := tool.Run(ctx, args)
-		stop()
-		os.Exit(code)
+		os.Exit(tool.Run(ctx, args))
 	}
-	err := command().ExecuteContext(ctx)
-	stop()
-	if err != nil {
+	if err := command().ExecuteContext(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "warren:", strings.ReplaceAll(err.Error(), "\n", "; ")) // one line, also of joined errors
 		if errors.Is(err, bench.ErrInterrupted) {
 			os.Exit(130) // as a shell reports SIGINT
