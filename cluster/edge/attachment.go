@@ -33,7 +33,7 @@ type attachment struct {
 	number         uint64          // of the last settlement
 	unsettled      []leader.Settle // sent or about to be sent, and not committed; ordered by number
 	rests          bool            // acknowledgements gather, see settleRest
-	returns        bool            // work includes an outcome other than an acknowledgement, which others may wait for
+	returns        bool            // work includes a requeue or a rejection, whose message another consumer may be waiting for
 	link           *consumeLink
 	pendingCancels map[uint64]struct{} // released consumers whose cancellation the engine has not confirmed
 	term           uint64              // the highest that a leader has shown

@@ -15,7 +15,7 @@ import (
 const writeMax = 4 << 20
 
 const (
-	// markDelay is how long after a sync the mark follows. Under load, the next write makes it unnecessary.
+	// markDelay is the longest time from a sync to its mark, and the shortest time between two marks.
 	markDelay = 20 * time.Millisecond
 
 	// A sync is slower when it writes to a preallocated block for the first time, because the file system must
@@ -38,7 +38,7 @@ type writer struct {
 	pos    int64    // where the next record goes
 	synced int64    // all below is synced
 	marked bool     // and the disk knows it
-	filled int64    // all below was written, at least with zeros
+	filled int64    // every block below this offset was written, at least with zeros
 	ready  *segment // an offer that was too small and could not grow
 
 	start   int64 // where the gathered write begins

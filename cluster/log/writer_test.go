@@ -65,7 +65,7 @@ func TestSmallAppendsCostOneWriteAndMostlyOverwrite(t *testing.T) {
 	})
 }
 
-// Without the mark, damage to the last write would look like a write that was never acknowledged.
+// Without the mark, corruption of the last write would look like a write that was never acknowledged.
 func TestCorruptionOfTheLastWriteIsDetectedAfterAKill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)

@@ -9,7 +9,7 @@ import (
 // A log entry costs two fsyncs and several requests on every node, however few commands it holds. Clients that
 // each wait for one change before they send the next drift apart, and end up with an entry each. So when
 // several were active during one commit, the next entry waits briefly for the same number of commands, like
-// PostgreSQL's commit_delay. Fewer clients never wait.
+// PostgreSQL's commit_delay. After a commit with fewer commands, nothing waits.
 const (
 	// gatherWindow is how long after a commit the next entry may wait for more commands.
 	gatherWindow = 5 * time.Millisecond

@@ -12,7 +12,7 @@ const (
 )
 
 // recordConn sits beneath crypto/tls, which otherwise makes one system call for each record that it reads or
-// writes. It holds pooled buffers only while a large transfer is in progress, and it never delays a write.
+// writes. It takes pooled buffers only for large transfers, and it never delays a write.
 //
 // crypto/tls serializes its calls to Read, and separately its calls to Write.
 type recordConn struct {

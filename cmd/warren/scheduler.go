@@ -19,16 +19,17 @@ import (
 const (
 	loadInterval  = 200 * time.Millisecond // aligned with the stall monitor, to share its wake-up
 	busyLoad      = 0.6                    // of one CPU; above it, the node uses all CPUs
-	calmIntervals = 8                      // consecutive intervals at or below busyLoad before it returns to one
+	calmIntervals = 3                      // consecutive intervals at or below busyLoad before it returns to one
 )
 
 // parallelism decides whether the process needs more than one CPU. It starts with all of them.
 type parallelism struct{ calm int }
 
-// observe takes the number of CPUs that were used in the last interval.
-func (p *parallelism) observe(load float64) {
+// observe takes the number of CPUs that were used in the last interval, and whether the process read from disk.
+// A read takes no CPU time, but on one CPU all other goroutines would wait behind it.
+func (p *parallelism) observe(load float64, diskReads bool) {
 	p.calm = min(p.calm+1, calmIntervals)
-	if load > busyLoad {
+	if load > busyLoad || diskReads {
 		p.calm = 0
 	}
 }
@@ -53,7 +54,7 @@ func tuneScheduler(ctx context.Context, running *sync.WaitGroup, logger *slog.Lo
 func adaptParallelism(ctx context.Context) error {
 	defer runtime.SetDefaultGOMAXPROCS()
 	var p parallelism
-	used, err := cpuTime()
+	used, err := readUsage()
 	for at := time.Now(); err == nil; {
 		select {
 		case <-tick.Next(loadInterval):
@@ -61,9 +62,9 @@ func adaptParallelism(ctx context.Context) error {
 			return nil
 		}
 		usedBefore, before, wasSingle := used, at, p.single()
-		used, err = cpuTime()
+		used, err = readUsage()
 		at = time.Now()
-		p.observe(float64(used-usedBefore) / float64(at.Sub(before)))
+		p.observe(float64(used.cpu-usedBefore.cpu)/float64(at.Sub(before)), used.blocksRead > usedBefore.blocksRead)
 		switch {
 		case p.single() == wasSingle:
 		case p.single():
@@ -75,11 +76,16 @@ func adaptParallelism(ctx context.Context) error {
 	return err
 }
 
-// cpuTime is the CPU time that this process has used.
-func cpuTime() (time.Duration, error) {
+// usage is what this process has used since its start.
+type usage struct {
+	cpu        time.Duration
+	blocksRead int64 // from disk, not from the page cache
+}
+
+func readUsage() (usage, error) {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		return 0, fmt.Errorf("getrusage: %w", err)
+		return usage{}, fmt.Errorf("getrusage: %w", err)
 	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano()), nil
+	return usage{cpu: time.Duration(u.Utime.Nano() + u.Stime.Nano()), blocksRead: int64(u.Inblock)}, nil
 }

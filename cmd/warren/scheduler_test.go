@@ -20,10 +20,17 @@ func TestParallelismFollowsTheLoad(t *testing.T) {
 		{0, 1, true},
 	} {
 		for range step.intervals {
-			p.observe(step.load)
+			p.observe(step.load, false)
 		}
 		if p.single() != step.single {
 			t.Fatalf("step %d: single is %v after %d intervals at load %v", i, p.single(), step.intervals, step.load)
 		}
+	}
+}
+
+func TestDiskReadsUseAllCPUs(t *testing.T) {
+	p := parallelism{calm: calmIntervals}
+	if p.observe(0.1, true); p.single() {
+		t.Error("a node that reads from disk stays on one CPU")
 	}
 }
