@@ -215,10 +215,12 @@ Queues:
 
 Run:
   -z, --duration time        Time to measure; 0 runs until Ctrl-C (default: 10s, or 0 with --count)
-  -C, --count number         Messages for each publisher; with -x 0, total messages to consume
+  -C, --count number         Messages for each publisher; with -x 0, total messages to consume.
+                             With -x 0, the run waits for all of them unless --duration is set.
       --warmup time          Time to run before measuring (default: 0s)
       --json                 Print the result as JSON
 
+The short flags are RabbitMQ PerfTest's, but some long names and defaults differ.
 With --rate, latency is measured from each message's scheduled send time, so stalls count in full.
 Progress goes to standard error. The exit status is 0 on success, 130 after an interrupt, and 1
 if the run failed or the broker nacked, returned or lost messages.
