@@ -176,7 +176,11 @@ func (c *natsClient) Declare(ctx context.Context, t bench.Topology, queue int) e
 	if t.Routing == bench.Topic {
 		config.FilterSubjects = t.Bindings(queue)
 	}
-	if _, err := c.js.CreateConsumer(ctx, stream, config); err != nil {
+	// JetStream drops a request that arrives while the stream's leadership moves. Repeating it is harmless.
+	if err := retry(ctx, attemptLimit, func(ctx context.Context) error {
+		_, err := c.js.CreateConsumer(ctx, stream, config)
+		return err
+	}); err != nil {
 		return fmt.Errorf("create consumer %s: %w", name, err)
 	}
 	return c.takeLeadership(ctx, "CONSUMER.LEADER.STEPDOWN."+stream+"."+name, func(ctx context.Context) (*jetstream.ClusterInfo, error) {
