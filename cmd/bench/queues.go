@@ -69,6 +69,7 @@ func (r *run) declare(c *conn, q createdQueue) error {
 	if len(r.cfg.QueueNames) > 0 {
 		existing, err := call[*wire.QueueDeclareOk](c, channelID, &wire.QueueDeclare{Queue: q.name, Passive: true})
 		if err == nil {
+			r.existing = true
 			r.backlog += int64(existing.MessageCount)
 			r.logf("Using existing queue %q with %d messages and %d consumers.", q.name, existing.MessageCount, existing.ConsumerCount)
 			return nil

@@ -194,6 +194,8 @@ func (r *run) warnings(result *Result) []string {
 	warn(r.cfg.ConfirmWindow == 0 && r.cfg.Consumers == 0 && r.cfg.Rate == 0, "Without confirms or consumers, the sent rate includes messages that were still in network buffers.")
 	foreign := m.Consumed - r.stats.recognized.Load()
 	warn(r.cfg.endToEnd() && r.cfg.timestamped() && foreign > 0, "%d consumed messages were not published by this run, and have no end-to-end latency.", foreign)
+	warn(r.existing, "The queue type setting does not apply to the queues that already existed.")
+	warn(r.backlog > 0 && r.cfg.endToEnd(), "Existing queues held %d messages at the start. Those consumed before publishing began count in the total, but not in the rate.", r.backlog)
 	if reason := r.stats.blockedReason.Load(); reason != nil {
 		warn(true, "The broker blocked publishers during the run: %q.", *reason)
 	}

@@ -41,6 +41,7 @@ type run struct {
 	// The fields below belong to the goroutine that called Run.
 	created    []createdQueue
 	backlog    int64 // messages that existing queues held at the start
+	existing   bool  // a named queue existed before the run
 	publishers []*publisher
 	consumers  []*consumer
 	start, end time.Duration // start is never until the clients are ready

@@ -213,6 +213,8 @@ func TestOnlyCreatedQueuesAreDeleted(t *testing.T) {
 		f.wantOutcome("completed", "")
 		f.wantMessages(Messages{Sent: 10, Confirmed: 10, Consumed: 13})
 		f.wantWarning("3 consumed messages were not published by this run")
+		f.wantWarning("The queue type setting does not apply to the queues that already existed")
+		f.wantWarning("Existing queues held 3 messages at the start")
 		f.wantReady("named", 0)
 		f.wantReady("warren-bench-other-1", 3)
 		if f.broker.Queue("/", "new") != nil {

@@ -49,6 +49,13 @@ func benchCommand() *cobra.Command {
 	}
 	o.register(cmd.Flags())
 	setHelp(cmd, benchHelp)
+	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
+		text, _, numeric := strings.Cut(err.Error(), "strconv.")
+		if numeric {
+			text += "use a plain number within the flag's limits"
+		}
+		return fmt.Errorf("%s; see warren bench --help", text)
+	})
 	return cmd
 }
 

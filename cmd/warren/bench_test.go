@@ -83,3 +83,12 @@ func TestBenchPrintsOnlyJSONToStandardOutput(t *testing.T) {
 		t.Errorf("with a URL as an argument: %v", err)
 	}
 }
+
+func TestBenchFlagErrorsPointToTheHelp(t *testing.T) {
+	for flag, want := range map[string]string{"--size=1k": `invalid argument "1k" for "-s, --size"`, "--qos=1": "unknown flag: --qos"} {
+		_, err := run("bench", flag)
+		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "warren bench --help") || strings.Contains(err.Error(), "strconv") {
+			t.Errorf("bench %s: %v", flag, err)
+		}
+	}
+}
