@@ -166,6 +166,10 @@ func (m *Meta) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoin
 	if err != nil {
 		return nil, err
 	}
+	if m.bootstrap.standalonePending() && req.GetNode().GetId() != m.cfg.Self.ID {
+		// The recovery would remove a node that registered now, and ban its ServerID.
+		return nil, errors.New("the cluster is still completing a forced recovery")
+	}
 	if req.GetLost() {
 		return m.demoteNode(r, req.GetNode().GetId())
 	}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	pb "github.com/warrenmq/warren/proto"
 )
 
 // The others are lost, and the node that is left was started again: nobody leads, so it has applied nothing of its log.
@@ -59,4 +61,24 @@ func TestANodeAloneCommitsNothingThatASnapshotHasReplaced(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The forced recovery removes every other registered node for good, so a new node must register after it.
+func TestNewNodesWaitForAPendingForcedRecovery(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		a := c.addAll(func(cfg *Config) { cfg.Expect = 1 }, "a")[0]
+		c.awaitReady(10 * time.Second)
+		m := a.running()
+		joiner := m.cfg.Self
+		joiner.ID, joiner.Name = "b@1", "b"
+		request := &pb.MetaJoinRequest{Node: nodeToProto(joiner)}
+		if err := m.bootstrap.beginStandalone(newClusterID()); err != nil {
+			t.Fatal(err)
+		}
+		m.admit(t.Context(), request) // refused, unless the recovery is already complete
+		eventually(t, time.Minute, "the recovery is complete", func() bool { return !m.bootstrap.standalonePending() })
+		if resp, err := m.admit(t.Context(), request); err != nil || resp.GetForgotten() {
+			t.Errorf("the new node's next request: %v, %v", resp, err)
+		}
+	})
 }
