@@ -1,0 +1,119 @@
+package mqtt
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+)
+
+// Config holds the mqtt.* settings. Start from DefaultConfig: zero values are not replaced by defaults.
+type Config struct {
+	// VHost is the virtual host of clients that select no other one (mqtt.vhost).
+	VHost string
+	// Exchange is the topic exchange that carries all MQTT messages (mqtt.exchange).
+	Exchange string
+
+	// AllowAnonymous lets clients without credentials log in as the node's anonymous user (mqtt.allow_anonymous).
+	AllowAnonymous bool
+	// CertLogin lets clients without credentials log in as the user that their certificate names (mqtt.ssl_cert_login).
+	CertLogin bool
+	// CertClientID selects the name in a client's certificate that its client ID must equal. Nil disables the check
+	// (mqtt.ssl_cert_client_id_from, mqtt.ssl_cert_login_san_type, mqtt.ssl_cert_login_san_index).
+	CertClientID *auth.CertLogin
+	// DisconnectOnUnauthorized closes a connection after a denied publish or subscription (mqtt.disconnect_on_unauthorized).
+	DisconnectOnUnauthorized bool
+	// LoginTimeout bounds the time from accepting a connection to its CONNECT packet (mqtt.login_timeout).
+	LoginTimeout time.Duration
+	// MaxConnections limits the MQTT connections of this node. Zero means no limit (mqtt.max_connections).
+	MaxConnections int
+
+	// Prefetch limits the unacknowledged QoS 1 and 2 messages that are sent to one client (mqtt.prefetch).
+	Prefetch int
+	// MailboxSoftLimit is the number of QoS 0 messages that may wait for a client whose socket is busy.
+	// Zero disables the limit (mqtt.mailbox_soft_limit).
+	MailboxSoftLimit int
+	// MaxSessionExpiry caps the session expiry interval, in seconds. NeverExpires means no cap
+	// (mqtt.max_session_expiry_interval_seconds).
+	MaxSessionExpiry uint32
+	// QuorumQueues declares the queues of persistent sessions with the type quorum instead of classic.
+	// Both types are replicated (mqtt.durable_queue_type).
+	QuorumQueues bool
+
+	// MaxPacketSizeUnauthenticated limits the CONNECT packet, in bytes (mqtt.max_packet_size_unauthenticated).
+	MaxPacketSizeUnauthenticated int
+	// MaxPacketSize limits all later packets, in bytes. The node's max_message_size applies if it is lower
+	// (mqtt.max_packet_size_authenticated).
+	MaxPacketSize int
+	// TopicAliasMaximum limits the topic aliases of a connection, in each direction (mqtt.topic_alias_maximum).
+	TopicAliasMaximum int
+	// Sparkplug writes the dot of a topic that starts with "spAv1.0/" or "spBv1.0/" as "___" in routing keys (mqtt.sparkplug).
+	Sparkplug bool
+
+	// RetainedMaxMessages limits the retained messages of the cluster (mqtt.retained_message_store.max_messages).
+	RetainedMaxMessages int64
+	// RetainedMaxBytes limits their total size (mqtt.retained_message_store.max_size_bytes).
+	RetainedMaxBytes int64
+}
+
+// NeverExpires is the session expiry interval of a session that is kept until its client discards it.
+const NeverExpires = math.MaxUint32
+
+const (
+	minPacketSize = 16
+	maxPacketSize = 268_435_455 + 5 // the largest remaining length, and the fixed header
+	// maxPrefetch keeps the messages in flight well below the number of packet IDs that one source has.
+	maxPrefetch = 8192
+)
+
+// DefaultConfig returns the default settings.
+func DefaultConfig() Config {
+	return Config{
+		VHost:                        "/",
+		Exchange:                     "amq.topic",
+		AllowAnonymous:               true,
+		DisconnectOnUnauthorized:     true,
+		LoginTimeout:                 10 * time.Second,
+		Prefetch:                     10,
+		MailboxSoftLimit:             200,
+		MaxSessionExpiry:             86400,
+		MaxPacketSizeUnauthenticated: 64 << 10,
+		MaxPacketSize:                16 << 20,
+		TopicAliasMaximum:            16,
+		RetainedMaxMessages:          100_000,
+		RetainedMaxBytes:             64 << 20,
+	}
+}
+
+// Validate reports every invalid setting under its configuration key.
+func (c Config) Validate() error {
+	var errs []error
+	within := func(key string, value, low, high int64) {
+		if value < low || value > high {
+			errs = append(errs, fmt.Errorf("mqtt.%s is %d; set it to a value from %d to %d", key, value, low, high))
+		}
+	}
+	if c.VHost == "" {
+		errs = append(errs, errors.New("mqtt.vhost is empty; set it to the name of a virtual host"))
+	}
+	if c.Exchange == "" {
+		errs = append(errs, errors.New("mqtt.exchange is empty; set it to the name of a topic exchange"))
+	}
+	if c.LoginTimeout <= 0 {
+		errs = append(errs, fmt.Errorf("mqtt.login_timeout is %v; set it to a positive duration", c.LoginTimeout))
+	}
+	within("max_connections", int64(c.MaxConnections), 0, math.MaxInt32)
+	within("prefetch", int64(c.Prefetch), 1, maxPrefetch)
+	within("mailbox_soft_limit", int64(c.MailboxSoftLimit), 0, math.MaxInt32)
+	within("max_packet_size_unauthenticated", int64(c.MaxPacketSizeUnauthenticated), minPacketSize, maxPacketSize)
+	within("max_packet_size_authenticated", int64(c.MaxPacketSize), minPacketSize, maxPacketSize)
+	within("topic_alias_maximum", int64(c.TopicAliasMaximum), 0, math.MaxUint16)
+	within("retained_message_store.max_messages", c.RetainedMaxMessages, 0, math.MaxInt64)
+	within("retained_message_store.max_size_bytes", c.RetainedMaxBytes, 0, math.MaxInt64)
+	if c.CertClientID != nil {
+		within("ssl_cert_login_san_index", int64(c.CertClientID.SANIndex), 0, math.MaxInt32)
+	}
+	return errors.Join(errs...)
+}
