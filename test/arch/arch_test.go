@@ -28,6 +28,7 @@ var mayImport = map[string][]string{
 	"broker/topology": {"broker/queue", "broker/policy", "broker/level"},
 	"broker/routing":  {"broker/topology", "broker/queue"},
 	"broker/policy":   {"broker/queue", "broker/pattern", "broker/level"},
+	"broker/listener": {"broker/listener", "broker/auth", "broker/stats", "broker/tlsfiles"},
 	"broker/leader":   {"broker/queue", "broker/stats"},
 	"broker/transient": {
 		"broker/queue", "broker/leader", "broker/transient",

@@ -1,0 +1,58 @@
+package listener
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// Config holds the limits that apply before login. A zero value selects the default in its comment.
+type Config struct {
+	HandshakeTimeout time.Duration // from accept to the end of the login: 10 s
+	TLSTimeout       time.Duration // for the PROXY header, and for the TLS handshake: 5 s
+
+	// MaxConnections is the node's connection limit: 50,000. It only sizes the pool of lingering
+	// sockets here. The front ends enforce it, because each protocol has its own refusal.
+	MaxConnections int
+	// MaxHandshakes limits the clients that have not logged in yet: 1,000. Further clients wait.
+	MaxHandshakes int
+	// MaxHandshakesPerAddress limits them per address, and further clients are refused. A negative
+	// value disables the limit. The default is an eighth more than MaxHandshakes, plus one: a reconnect
+	// storm from one address needs all slots, while some of its clients may be serving a penalty.
+	MaxHandshakesPerAddress int
+
+	Stats  *stats.Node  // nil: nothing is reported
+	Logger *slog.Logger // slog.Default()
+}
+
+func (c Config) withDefaults() Config {
+	c.HandshakeTimeout = cmp.Or(c.HandshakeTimeout, 10*time.Second)
+	c.TLSTimeout = cmp.Or(c.TLSTimeout, 5*time.Second)
+	c.MaxConnections = cmp.Or(c.MaxConnections, 50_000)
+	c.MaxHandshakes = cmp.Or(c.MaxHandshakes, 1_000)
+	c.MaxHandshakesPerAddress = cmp.Or(c.MaxHandshakesPerAddress, c.MaxHandshakes+1+c.MaxHandshakes/8)
+	c.Logger = cmp.Or(c.Logger, slog.Default())
+	if c.Stats == nil {
+		c.Stats = new(stats.Node)
+	}
+	return c
+}
+
+// Validate reports every invalid value.
+func (c Config) Validate() error {
+	var errs []error
+	if c.MaxConnections < 0 || c.MaxHandshakes < 0 {
+		errs = append(errs, errors.New("connection limits must be positive"))
+	}
+	if c.HandshakeTimeout < 0 {
+		errs = append(errs, fmt.Errorf("handshake timeout %v is not positive", c.HandshakeTimeout))
+	}
+	if c.TLSTimeout < 0 {
+		errs = append(errs, fmt.Errorf("TLS timeout %v is not positive", c.TLSTimeout))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,83 @@
+package listener
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+)
+
+// Conn is a client connection whose PROXY header and TLS handshake are complete. It holds a
+// handshake slot until LoggedIn or EndHandshake is called. Its methods are safe for concurrent use.
+type Conn struct {
+	// Conn is the accepted socket itself if there is no layer on top of it. Pass it, not the
+	// outer Conn, to net.Buffers.WriteTo to get vectored writes.
+	net.Conn
+	TLS         *tls.ConnectionState // nil without TLS
+	AcceptedAt  time.Time
+	WebSocket   bool
+	Credentials *auth.Credentials // from HTTP Basic authentication of a WebSocket; usually nil
+
+	server   *Server
+	slot     *slot
+	graceful atomic.Bool
+}
+
+// LoginDeadline is the time by which the client must have logged in. The handler enforces it.
+func (c *Conn) LoginDeadline() time.Time { return c.AcceptedAt.Add(c.server.cfg.HandshakeTimeout) }
+
+// AwaitClient records that the login has advanced by one step and the next step is the client's.
+// A client that then stays silent may be disconnected when other clients need its slot. Call it
+// once per step, not per read, or a client could keep its slot by sending single bytes.
+func (c *Conn) AwaitClient() { c.slot.setTurn(clientTurn) }
+
+// AwaitServer records that the client is waiting for this node, for example for an authentication
+// backend. The client keeps its slot at least until the next AwaitClient.
+func (c *Conn) AwaitServer() { c.slot.setTurn(serverTurn) }
+
+// LoggedIn records a successful login and releases the handshake slot. Call it before the client
+// is notified, so that a client that knows it is connected is never evicted.
+func (c *Conn) LoggedIn() { c.slot.loggedIn() }
+
+// EndHandshake releases the handshake slot. It is idempotent, and the server calls it when the
+// handler returns.
+func (c *Conn) EndHandshake() { c.slot.release() }
+
+// BeginPenalty frees the handshake slot for other clients while this client waits out the penalty
+// for a failed login. The client still counts against its address. Call end when the penalty is over.
+func (c *Conn) BeginPenalty() (end func()) { return c.slot.beginPenalty() }
+
+const connectionFailed = "client connection failed"
+
+// LogFailure logs why the client did not get connected. A refusal is a rate-limited warning.
+// attrs are further log attributes, such as the name that the client gave itself.
+func (c *Conn) LogFailure(err error, refused bool, attrs ...any) {
+	logger := c.server.cfg.Logger
+	attrs = slices.Concat([]any{"connection", c.name()}, attrs, []any{"error", err})
+	switch {
+	case refused:
+		c.server.refusals.Log(logger, connectionFailed, attrs...)
+	case errors.Is(err, io.EOF): // a health check
+		logger.Debug(connectionFailed, attrs...)
+	default:
+		logger.Info(connectionFailed, attrs...)
+	}
+}
+
+func (c *Conn) name() string { return fmt.Sprintf("%v -> %v", c.RemoteAddr(), c.LocalAddr()) }
+
+// MarkGraceful records that a logged-in connection ended in an orderly way. The server then gives
+// the client more time to read the last bytes and close its side.
+func (c *Conn) MarkGraceful() { c.graceful.Store(true) }
+
+// DiscardUntil discards input until written is closed, because a client may not read the last
+// frames before its own writes have finished. The connection must not be read during or after the call.
+func (c *Conn) DiscardUntil(written <-chan struct{}) {
+	c.server.longLinger.discardUntil(written, c.slot.socket)
+}

@@ -1,0 +1,253 @@
+package listener
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// handshakeLimiter limits the clients that have not logged in yet. Further clients wait in the
+// kernel's accept queue, so a reconnect storm is admitted as fast as clients log in and no client is
+// refused. When clients are waiting and too few log in, an idle client is evicted, starting with the
+// address that holds the most slots.
+type handshakeLimiter struct {
+	slots       chan struct{}
+	penalties   chan struct{} // held by clients that gave up their slot to wait out a penalty
+	perAddress  int           // limit on pending logins of one address; < 0: none
+	idleTimeout time.Duration // how long a client may be idle in a slot that another client needs
+	logger      *slog.Logger
+
+	mu       sync.Mutex
+	held     map[*slot]struct{}
+	logins   []time.Time    // the most recent logins, at most one per slot
+	pending  map[string]int // pending logins by address, if perAddress limits them
+	warnedAt time.Time
+}
+
+// slot is one client's share of the handshakeLimiter.
+type slot struct {
+	limiter *handshakeLimiter
+	socket  net.Conn
+
+	// Guarded by the limiter's mu.
+	address string
+	since   time.Time // when the login last advanced
+	turn    turn
+	counted bool // in the limiter's pending
+
+	freed sync.Once
+}
+
+// turn says which side must act next.
+type turn bool
+
+const (
+	clientTurn turn = false
+	serverTurn turn = true
+)
+
+// fullWarningInterval is the least time between two warnings that all slots are taken.
+const fullWarningInterval = 10 * time.Second
+
+func newHandshakeLimiter(cfg *Config) *handshakeLimiter {
+	return &handshakeLimiter{
+		slots: make(chan struct{}, cfg.MaxHandshakes), penalties: make(chan struct{}, 1+cfg.MaxHandshakes/4),
+		perAddress: cfg.MaxHandshakesPerAddress, idleTimeout: cfg.HandshakeTimeout / 4, logger: cfg.Logger,
+		held: make(map[*slot]struct{}), pending: make(map[string]int),
+	}
+}
+
+// acquire waits for a slot. It returns nil if ctx ends first.
+func (l *handshakeLimiter) acquire(ctx context.Context, socket net.Conn) *slot {
+	for {
+		select {
+		case l.slots <- struct{}{}:
+			return l.newSlot(socket)
+		default:
+		}
+		select {
+		case l.slots <- struct{}{}:
+			return l.newSlot(socket)
+		case <-time.After(l.evictIdle()):
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+func (l *handshakeLimiter) newSlot(socket net.Conn) *slot {
+	s := &slot{limiter: l, socket: socket, address: addressKey(socket.RemoteAddr()), since: time.Now(), turn: serverTurn}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.held[s] = struct{}{}
+	return s
+}
+
+// setTurn records which side must act next, and restarts the idle time.
+func (s *slot) setTurn(t turn) {
+	s.limiter.mu.Lock()
+	defer s.limiter.mu.Unlock()
+	s.since, s.turn = time.Now(), t
+}
+
+// trackedConn makes it the client's turn only during reads. A TLS handshake computes a lot between
+// its reads, which is slow in a reconnect storm and must not count as the client's idle time.
+type trackedConn struct {
+	net.Conn
+	slot *slot // nil after the TLS handshake
+}
+
+func (s *slot) trackReads(nc net.Conn) *trackedConn { return &trackedConn{nc, s} }
+
+func (t *trackedConn) Read(b []byte) (int, error) {
+	if t.slot != nil {
+		t.slot.setTurn(clientTurn)
+		defer t.slot.setTurn(serverTurn)
+	}
+	return t.Conn.Read(b)
+}
+
+// admit records the client's real address, which may come from a PROXY header. It returns false
+// if that address has too many pending logins.
+func (s *slot) admit(client net.Addr) bool {
+	l := s.limiter
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s.address = addressKey(client)
+	if l.perAddress < 0 {
+		return true
+	}
+	if l.pending[s.address] >= l.perAddress {
+		return false
+	}
+	l.pending[s.address]++
+	s.counted = true
+	return true
+}
+
+// loggedIn records a login and releases the slot.
+func (s *slot) loggedIn() {
+	l := s.limiter
+	l.mu.Lock()
+	l.logins = append(l.logins, time.Now())
+	l.logins = l.logins[max(0, len(l.logins)-cap(l.slots)):]
+	l.mu.Unlock()
+	s.release()
+}
+
+// release is idempotent. It lowers the address's count before it frees the slot. Otherwise the next
+// client from that address could get the slot and be refused.
+func (s *slot) release() {
+	l := s.limiter
+	l.mu.Lock()
+	if s.counted {
+		s.counted = false
+		if l.pending[s.address]--; l.pending[s.address] == 0 {
+			delete(l.pending, s.address)
+		}
+	}
+	l.mu.Unlock()
+	s.free()
+}
+
+func (s *slot) free() {
+	s.freed.Do(func() {
+		s.limiter.mu.Lock()
+		delete(s.limiter.held, s)
+		s.limiter.mu.Unlock()
+		<-s.limiter.slots
+	})
+}
+
+// beginPenalty frees the slot while the client waits out a penalty. If too many clients are doing
+// that already, the client keeps its slot, which bounds the rate of password guesses.
+func (s *slot) beginPenalty() (end func()) {
+	select {
+	case s.limiter.penalties <- struct{}{}:
+		s.free()
+		return func() { <-s.limiter.penalties }
+	default:
+		return func() {}
+	}
+}
+
+// evictIdle closes the longest-idle connection of the address that holds the most slots, if it has
+// been idle long enough. It returns how long to wait before the next attempt. No client is evicted
+// while recent logins are at least as many as the idle clients: slots then become free anyway, and
+// unauthenticated clients cannot fake logins.
+func (l *handshakeLimiter) evictIdle() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	if now.Sub(l.warnedAt) >= fullWarningInterval {
+		l.warnedAt = now
+		l.logger.Warn("too many pending logins; new connections must wait", "clients", len(l.held))
+	}
+	byAddress := make(map[string]int)
+	most, idle := 0, 0
+	for s := range l.held {
+		if s.turn == clientTurn {
+			byAddress[s.address]++
+			most = max(most, byAddress[s.address])
+			if now.Sub(s.since) >= l.idleTimeout {
+				idle++
+			}
+		}
+	}
+	var oldest *slot
+	for s := range l.held {
+		if s.turn == clientTurn && byAddress[s.address] == most && (oldest == nil || s.since.Before(oldest.since)) {
+			oldest = s
+		}
+	}
+	if oldest == nil { // slots are being freed, or all clients are waiting for this node
+		return l.idleTimeout
+	}
+	if left := l.idleTimeout - now.Sub(oldest.since); left > 0 {
+		return min(left, l.idleTimeout)
+	}
+	l.logins = slices.DeleteFunc(l.logins, func(t time.Time) bool { return now.Sub(t) >= l.idleTimeout })
+	if idle <= len(l.logins) {
+		return l.idleTimeout - now.Sub(l.logins[0])
+	}
+	if hasUnreadInput(oldest.socket) { // this node is slow, not the client
+		oldest.since = now
+		return 0
+	}
+	oldest.socket.Close()
+	delete(l.held, oldest)
+	return l.idleTimeout
+}
+
+func hasUnreadInput(socket net.Conn) (unread bool) {
+	sc, ok := socket.(syscall.Conn)
+	if !ok {
+		return false
+	}
+	raw, err := sc.SyscallConn()
+	if err != nil {
+		return false
+	}
+	err = raw.Control(func(fd uintptr) { unread = readable(fd) })
+	return unread && err == nil
+}
+
+// addressKey identifies the addresses that one client controls: an IPv4 address or an IPv6 /64.
+func addressKey(a net.Addr) string {
+	p, err := netip.ParseAddrPort(a.String())
+	if err != nil {
+		return a.String()
+	}
+	ip := p.Addr().Unmap()
+	if ip.Is6() {
+		if net64, err := ip.WithZone("").Prefix(64); err == nil {
+			return net64.String()
+		}
+	}
+	return ip.String()
+}

@@ -1,0 +1,69 @@
+package listener
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net"
+	"sync"
+	"time"
+)
+
+// linger closes sockets without a TCP reset. The kernel resets a socket that is closed with unread
+// input, or that receives more afterward. The client's writes then fail, and it may lose the last
+// frames that it was sent. So the socket is half-closed first, and its input is discarded until the
+// client closes too. A lingering socket counts against no connection or handshake limit.
+type linger struct {
+	slots   chan struct{} // when all are taken, a socket is closed at once
+	timeout time.Duration
+	bytes   int64
+}
+
+// lingerAtShutdown is how much longer a socket may linger once the server stops.
+const lingerAtShutdown = 200 * time.Millisecond
+
+// newLingers returns the limits for logged-in connections that end gracefully, and for all other sockets.
+// The slots stay well within the file descriptors that a node keeps spare.
+func newLingers(cfg *Config) (graceful, other *linger) {
+	return &linger{make(chan struct{}, min(512, 1+cfg.MaxConnections/4)), 10 * time.Second, 128 << 20},
+		&linger{make(chan struct{}, min(64, 1+cfg.MaxHandshakes/4)), time.Second, 1 << 20}
+}
+
+// close closes client, which is the accepted socket itself or a layer on top of it.
+func (l *linger) close(ctx context.Context, client, socket net.Conn) {
+	defer client.Close()
+	half, ok := socket.(interface{ CloseWrite() error })
+	if !ok {
+		return // not TCP, so there is no reset
+	}
+	select {
+	case l.slots <- struct{}{}:
+		defer func() { <-l.slots }()
+	default:
+		return
+	}
+	if secured, ok := client.(*tls.Conn); ok && secured.ConnectionState().HandshakeComplete && secured.CloseWrite() != nil {
+		return
+	}
+	if half.CloseWrite() != nil || socket.SetReadDeadline(time.Now().Add(l.timeout)) != nil {
+		return
+	}
+	defer context.AfterFunc(ctx, func() { socket.SetReadDeadline(time.Now().Add(lingerAtShutdown)) })()
+	l.discard(socket)
+}
+
+// discard reads until the client closes, the read deadline passes or the byte limit is reached.
+// The socket is closed in each case, so the reason does not matter.
+func (l *linger) discard(socket net.Conn) { io.CopyN(io.Discard, socket, l.bytes) }
+
+// discardUntil discards input until the last frames are written. A client may not read them before
+// its own writes have finished.
+func (l *linger) discardUntil(written <-chan struct{}, socket net.Conn) {
+	var discarding sync.WaitGroup
+	if socket.SetReadDeadline(time.Time{}) == nil {
+		discarding.Go(func() { l.discard(socket) })
+	}
+	<-written
+	socket.SetReadDeadline(time.Unix(1, 0))
+	discarding.Wait()
+}

@@ -1,0 +1,185 @@
+// Package listener accepts client connections for every protocol. It handles what comes before
+// and after a protocol: the PROXY header, TLS, the limits that apply before login, and closing a
+// socket without a TCP reset.
+//
+// It knows no messaging protocol. Unauthenticated clients cannot lock out other clients.
+package listener
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+)
+
+// Endpoint is a listening socket and the layers that its clients use.
+type Endpoint struct {
+	Listener net.Listener
+	TLS      *tls.Config // nil: plain TCP
+	Proxy    ProxyProtocol
+}
+
+// Handler serves one client until its connection ends. It must return soon after ctx ends.
+// The server then closes the socket without a TCP reset.
+type Handler func(ctx context.Context, c *Conn)
+
+// Server holds the limits that all protocols of a node share.
+type Server struct {
+	cfg        Config
+	handshakes *handshakeLimiter
+	refusals   auth.Refusals
+
+	longLinger, shortLinger *linger
+}
+
+// NewServer returns a server that has no endpoints yet.
+func NewServer(cfg Config) (*Server, error) {
+	if err := cfg.Validate(); err != nil {
+		return nil, err
+	}
+	cfg = cfg.withDefaults()
+	cfg.Logger = cfg.Logger.With("category", "connection")
+	s := &Server{cfg: cfg, handshakes: newHandshakeLimiter(&cfg)}
+	s.longLinger, s.shortLinger = newLingers(&cfg)
+	return s, nil
+}
+
+// Serve takes over the endpoints' listeners and calls handle for each client, on the client's own
+// goroutine. It stops when ctx ends or a listener fails, and returns after all handlers have
+// returned. The result is nil if ctx ended. Several calls may run concurrently.
+func (s *Server) Serve(ctx context.Context, handle Handler, endpoints ...Endpoint) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var running sync.WaitGroup
+	errs := make([]error, len(endpoints))
+	for i := range endpoints {
+		running.Go(func() {
+			errs[i] = s.accept(ctx, &endpoints[i], handle, &running)
+			cancel()
+		})
+	}
+	<-ctx.Done()
+	for _, e := range endpoints {
+		e.Listener.Close()
+	}
+	running.Wait()
+	return errors.Join(errs...)
+}
+
+const (
+	acceptPauseMin = 5 * time.Millisecond
+	acceptPauseMax = time.Second
+)
+
+// accept starts a goroutine for each client of e, until ctx ends or the listener is closed.
+func (s *Server) accept(ctx context.Context, e *Endpoint, handle Handler, running *sync.WaitGroup) error {
+	pause := acceptPauseMin
+	for {
+		socket, err := e.Listener.Accept()
+		switch {
+		case ctx.Err() != nil:
+			if err == nil {
+				socket.Close()
+			}
+			return nil
+		case errors.Is(err, net.ErrClosed):
+			return fmt.Errorf("accept on %s: %w", e.Listener.Addr(), err)
+		case err != nil: // out of file descriptors, or the client is already gone
+			s.cfg.Logger.Warn("cannot accept a connection", "address", e.Listener.Addr(), "error", err, "pause", pause)
+			select {
+			case <-ctx.Done():
+			case <-time.After(pause):
+			}
+			pause = min(2*pause, acceptPauseMax)
+			continue
+		}
+		pause = acceptPauseMin
+		slot := s.handshakes.acquire(ctx, socket)
+		if slot == nil {
+			socket.Close()
+			return nil
+		}
+		c := &Conn{Conn: socket, server: s, slot: slot}
+		running.Go(func() {
+			defer c.finish(ctx)
+			if c.prepare(ctx, e) {
+				handle(ctx, c)
+			}
+		})
+	}
+}
+
+// prepare reads the PROXY header, applies the per-address limit and performs the TLS handshake.
+// If one of them fails, it logs the reason and returns false.
+func (c *Conn) prepare(ctx context.Context, e *Endpoint) bool {
+	cfg, socket := &c.server.cfg, c.Conn
+	c.AwaitClient()
+	if e.Proxy.expects(socket) {
+		stop := context.AfterFunc(ctx, func() { socket.Close() })
+		client, err := behindProxy(socket, cfg.TLSTimeout)
+		stop()
+		if err != nil {
+			cfg.Logger.Info(connectionFailed, "peer", socket.RemoteAddr(), "error", err)
+			return false
+		}
+		c.Conn = client
+	}
+	if !c.admit() {
+		return false
+	}
+	c.AcceptedAt = time.Now()
+	if e.TLS != nil {
+		if err := c.startTLS(ctx, e.TLS); err != nil {
+			c.LogFailure(fmt.Errorf("TLS handshake: %w", err), false)
+			return false
+		}
+	}
+	c.AwaitClient()
+	return true
+}
+
+// admit applies the per-address limit, and logs a refusal.
+func (c *Conn) admit() bool {
+	if c.slot.admit(c.RemoteAddr()) {
+		return true
+	}
+	s := c.server
+	s.cfg.Stats.Crowded.Add(1)
+	s.refusals.Log(s.cfg.Logger, connectionFailed, "peer", c.RemoteAddr(),
+		"error", "too many pending logins from this address; raise handshakes_max_per_address, or enable proxy_protocol behind a load balancer")
+	return false
+}
+
+func (c *Conn) startTLS(ctx context.Context, config *tls.Config) error {
+	ctx, cancel := context.WithTimeout(ctx, c.server.cfg.TLSTimeout)
+	defer cancel()
+	tracked := c.slot.trackReads(c.Conn)
+	secured := tls.Server(tracked, config)
+	c.Conn = secured
+	if err := secured.HandshakeContext(ctx); err != nil {
+		return err
+	}
+	tracked.slot = nil
+	c.TLS = new(secured.ConnectionState())
+	return nil
+}
+
+// finish releases the handshake slot and closes the socket. It must be deferred directly: it
+// recovers from a panic, so that a bug in one connection does not stop the node.
+func (c *Conn) finish(ctx context.Context) {
+	if r := recover(); r != nil {
+		c.server.cfg.Logger.Error("connection failed", "connection", c.name(), "panic", r, "stack", string(debug.Stack()))
+	}
+	c.EndHandshake()
+	linger := c.server.shortLinger
+	if c.graceful.Load() {
+		linger = c.server.longLinger
+	}
+	linger.close(ctx, c.Conn, c.slot.socket)
+}
