@@ -22,6 +22,7 @@ type Node struct {
 	Metrics string // of Prometheus and probes; "" for RabbitMQ
 	Dir     string // data folder
 	Log     *Lines
+	Protocols
 
 	argv      []string
 	env       []string

@@ -28,7 +28,7 @@ func RunRabbitMQ(ctx context.Context, size int) (*Set, error) {
 // RabbitMQOptions are what may differ from a plain cluster.
 type RabbitMQOptions struct {
 	Size    int
-	Plugins []string // with rabbitmq_management the nodes have an HTTP address
+	Plugins []string // with rabbitmq_management the nodes have an HTTP address; see also ProtocolPlugins
 	Config  string   // more lines of rabbitmq.conf
 	Terms   string   // advanced.config, for what has no line there
 	Prefix  string   // of an installation from conda-forge, with its own Erlang; "": Debian's
@@ -142,7 +142,11 @@ func (s *Set) rabbitNode(i int, o RabbitMQOptions, amqp, management, dist, mappe
 			text += fmt.Sprintf("cluster_formation.classic_config.nodes.%d = r%d@localhost\n", peer, peer)
 		}
 	}
-	text += o.Config
+	protocols, listeners, err := rabbitMQProtocols(o.Plugins)
+	if err != nil {
+		return nil, err
+	}
+	text += listeners + o.Config
 	if err := os.WriteFile(conf, []byte(text), 0o644); err != nil {
 		return nil, fmt.Errorf("configuration of %s: %w", name, err)
 	}
@@ -159,7 +163,7 @@ func (s *Set) rabbitNode(i int, o RabbitMQOptions, amqp, management, dist, mappe
 		}
 	}
 	return &Node{
-		Name: name, AMQP: amqp, HTTP: http, Dir: dir, Log: log, readyLine: "completed with ",
+		Name: name, AMQP: amqp, HTTP: http, Protocols: protocols, Dir: dir, Log: log, readyLine: "completed with ",
 		argv: []string{filepath.Join(o.programs(), "rabbitmq-server")},
 		env: append(os.Environ(),
 			"PATH="+strings.Join([]string{o.programs(), filepath.Join(o.Prefix, "bin"), os.Getenv("PATH")}, ":"),

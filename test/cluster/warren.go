@@ -25,6 +25,8 @@ type Options struct {
 	Args   []string // more arguments for every node
 	Env    []string // more environment
 	Binary string   // the warren executable; "" = the one that Binary returns
+	// Protocols turns on STOMP, MQTT and WebSocket, on free ports.
+	Protocols bool
 }
 
 // Warren is a cluster of Warren nodes.
@@ -113,10 +115,17 @@ func (w *Warren) node(name, gossip string, seeds []string) (*Node, error) {
 	if w.Opts.Secret != "" {
 		argv = append(argv, "--secret", w.Opts.Secret)
 	}
+	var protocols Protocols
+	var env []string
+	if w.Opts.Protocols {
+		if protocols, env, err = warrenProtocols(); err != nil {
+			return nil, err
+		}
+	}
 	return &Node{
-		Name: name, AMQP: addrs[0], HTTP: addrs[2], Metrics: addrs[3], Dir: dir, Log: log, readyLine: readyLine,
+		Name: name, AMQP: addrs[0], HTTP: addrs[2], Metrics: addrs[3], Protocols: protocols, Dir: dir, Log: log, readyLine: readyLine,
 		argv: append(argv, w.Opts.Args...),
-		env:  append(environment(), w.Opts.Env...),
+		env:  slices.Concat(environment(), env, w.Opts.Env),
 	}, nil
 }
 

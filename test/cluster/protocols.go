@@ -1,0 +1,60 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/test/ports"
+)
+
+// ProtocolPlugins returns the RabbitMQ plugins for STOMP and MQTT, with and without WebSocket.
+func ProtocolPlugins() []string {
+	return []string{"rabbitmq_stomp", "rabbitmq_mqtt", "rabbitmq_web_stomp", "rabbitmq_web_mqtt"}
+}
+
+// Protocols holds a node's endpoints for protocols other than AMQP 0-9-1. They are empty if the protocol is off.
+type Protocols struct {
+	STOMP, MQTT       string // host:port
+	WebSTOMP, WebMQTT string // ws://host:port/ws
+}
+
+// WebSocket returns the URL of "stomp", "mqtt" or "amqp" on a Warren node's management port.
+func (n *Node) WebSocket(protocol string) string { return "ws://" + n.HTTP + "/ws/" + protocol }
+
+// warrenProtocols chooses free ports for all protocols and returns the variables that configure them. Variables are used
+// instead of flags because releases without these protocols ignore them, so Node.Become keeps working.
+func warrenProtocols() (Protocols, []string, error) {
+	a, err := ports.Addresses(4)
+	if err != nil {
+		return Protocols{}, nil, err
+	}
+	return Protocols{a[0], a[1], webSocketURL(a[2]), webSocketURL(a[3])}, []string{
+		"WARREN_STOMP_LISTEN=" + a[0], "WARREN_MQTT_LISTEN=" + a[1], "WARREN_WEB_STOMP_LISTEN=" + a[2], "WARREN_WEB_MQTT_LISTEN=" + a[3],
+		"WARREN_ENABLED_PLUGINS=rabbitmq_web_amqp",
+	}, nil
+}
+
+// rabbitMQProtocols chooses free ports for the protocols among plugins and returns the rabbitmq.conf lines for them.
+func rabbitMQProtocols(plugins []string) (p Protocols, config string, err error) {
+	var b strings.Builder
+	for name, to := range map[string]struct{ tcp, web *string }{"stomp": {&p.STOMP, &p.WebSTOMP}, "mqtt": {&p.MQTT, &p.WebMQTT}} {
+		web := slices.Contains(plugins, "rabbitmq_web_"+name)
+		if !web && !slices.Contains(plugins, "rabbitmq_"+name) {
+			continue
+		}
+		a, err := ports.Addresses(2)
+		if err != nil {
+			return p, "", err
+		}
+		*to.tcp = a[0]
+		fmt.Fprintf(&b, "%s.listeners.tcp.default = %s\n", name, a[0])
+		if web {
+			*to.web = webSocketURL(a[1])
+			fmt.Fprintf(&b, "web_%s.tcp.ip = 127.0.0.1\nweb_%[1]s.tcp.port = %s\n", name, port(a[1]))
+		}
+	}
+	return p, b.String(), nil
+}
+
+func webSocketURL(address string) string { return "ws://" + address + "/ws" }
