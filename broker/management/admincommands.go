@@ -59,7 +59,7 @@ func (s *Server) adminCommand(o Order, valued bool) handler {
 			if !ok {
 				return
 			}
-			texts, err := f.texts("value")
+			texts, err := f.Strings("value")
 			if err != nil {
 				badRequest(w, err.Error())
 				return
@@ -109,7 +109,7 @@ func (s *Server) tryLogin(w http.ResponseWriter, r *http.Request, _ params) {
 	if !ok {
 		return
 	}
-	texts, err := f.texts("username", "password")
+	texts, err := f.Strings("username", "password")
 	if err != nil {
 		badRequest(w, err.Error())
 		return

@@ -14,6 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth/oauth2"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -167,7 +168,7 @@ func keep(t *testing.T, file string, answers any) {
 
 // shortened leaves one element in each list.
 func shortened(t *testing.T, body string) json.RawMessage {
-	v, err := parseJSON([]byte(body))
+	v, err := spec.ParseJSON([]byte(body))
 	if err != nil {
 		t.Errorf("%v: %s", err, body)
 		return nil
@@ -195,7 +196,7 @@ func firsts(v any) any {
 
 // shapeOf keeps of JSON the names and the types. Of a list it keeps what its first element is.
 func shapeOf(t *testing.T, raw []byte) any {
-	v, err := parseJSON(raw)
+	v, err := spec.ParseJSON(raw)
 	if err != nil {
 		t.Fatal(err)
 	}

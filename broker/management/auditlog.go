@@ -14,6 +14,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/management/audit"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/tail"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -75,14 +77,14 @@ func (s *Server) auditCaller(c *Caller, what string, attrs ...any) {
 
 // auditChange is audit for what clients can change, too. Nothing is written if nothing changed.
 func (s *Server) auditChange(r *http.Request, c topology.Change) {
-	if what, attrs := event(&c); what != "" {
+	if what, attrs := audit.Change(&c); what != "" {
 		s.audit(r, what, attrs...)
 	}
 }
 
 // ClientChanged is auditChange for an AMQP client. Its lines have a category, so that a log can do without them.
 func (s *Server) ClientChanged(i *connection.Info, c topology.Change) {
-	what, attrs := event(&c)
+	what, attrs := audit.Change(&c)
 	line := s.line(s.ofClients, i.User, i.Peer.String(), what, attrs)
 	line.Client = true
 	s.byClients.add(line)
@@ -99,14 +101,14 @@ type Made struct {
 func (s *Server) Configured(m Made) {
 	c := configuration(s.cfg.Nodes.Self())
 	for _, made := range m.Definitions {
-		what, attrs := ordered(made)
+		what, attrs := audit.Command(made)
 		s.auditCaller(c, what, attrs...)
 	}
 	for _, u := range m.Users {
-		s.auditCaller(c, putEvent("user", false), userAttrs(&u)...)
+		s.auditCaller(c, audit.PutEvent("user", false), audit.UserAttrs(&u)...)
 	}
 	for _, p := range m.Permissions {
-		s.auditCaller(c, "permission.created", permissionAttrs(&p)...)
+		s.auditCaller(c, "permission.created", audit.PermissionAttrs(&p)...)
 	}
 }
 
@@ -114,7 +116,7 @@ func (s *Server) Configured(m Made) {
 func (s *Server) line(log *slog.Logger, who, from, what string, attrs []any) auditLine {
 	l := auditLine{At: time.Now().UnixMilli(), Who: who, From: from, What: what, Details: make(map[string]string, len(attrs)/2), Node: s.cfg.Nodes.Self()}
 	for i := 0; i+1 < len(attrs); i += 2 {
-		text := written(attrs[i+1])
+		text := spec.Format(attrs[i+1])
 		if len(text) > auditedBytes {
 			text = strings.ToValidUTF8(text[:auditedBytes], "") + "..."
 			attrs[i+1] = text
@@ -127,82 +129,12 @@ func (s *Server) line(log *slog.Logger, who, from, what string, attrs []any) aud
 	return l
 }
 
-// event is what RabbitMQ calls a change; "" if it is none that a client can make.
-func event(c *topology.Change) (what string, attrs []any) {
-	switch c.Kind {
-	case topology.QueueAdded:
-		return "queue.created", []any{"vhost", c.Queue.VHost, "queue", c.Queue.Name, "durable", c.Queue.Durable, "arguments", c.Queue.Arguments}
-	case topology.QueueChanged:
-		return "queue.changed", []any{"vhost", c.Queue.VHost, "queue", c.Queue.Name, "arguments", c.Queue.Arguments}
-	case topology.QueueRemoved:
-		return "queue.deleted", []any{"vhost", c.Queue.VHost, "queue", c.Queue.Name}
-	case topology.ExchangeAdded:
-		return "exchange.created", []any{"vhost", c.Exchange.VHost, "exchange", c.Exchange.Name, "type", c.Exchange.Type, "durable", c.Exchange.Durable, "arguments", c.Exchange.Arguments}
-	case topology.ExchangeRemoved:
-		return "exchange.deleted", []any{"vhost", c.Exchange.VHost, "exchange", c.Exchange.Name}
-	case topology.BindingAdded:
-		return "binding.created", attrsOf(c.Binding)
-	case topology.BindingRemoved:
-		return "binding.deleted", attrsOf(c.Binding)
-	}
-	return "", nil
-}
-
-// ordered is event for a command that only operators give.
-func ordered(c topology.Command) (what string, attrs []any) {
-	switch c := c.(type) {
-	case topology.DeclareVHost:
-		return putEvent("vhost", false), []any{"vhost", c.VHost.Name}
-	case topology.UpdateVHost:
-		return putEvent("vhost", true), []any{"vhost", c.VHost.Name}
-	case topology.SetVHostLimits:
-		return "vhost.limits.set", []any{"vhost", c.VHost, "limits", c.Limits}
-	case topology.SetPolicy:
-		return policies{operator: c.Operator}.kind() + ".set", policyAttrs(c.VHost, &c.Policy)
-	case topology.SetParameter: // its value may hold a password
-		if p := c.Parameter; p.VHost != "" {
-			return "parameter.set", []any{"vhost", p.VHost, "component", p.Component, "name", p.Name}
-		}
-		return "parameter.set", []any{"component", "global", "name", c.Parameter.Name}
-	}
-	return fmt.Sprintf("%T", c), nil
-}
-
-func attrsOf(b *topology.Binding) []any {
-	return []any{"vhost", b.VHost, "source", b.Source, "destination", b.Destination, "routing_key", b.RoutingKey, "arguments", b.Arguments}
-}
-
-// putEvent is what a PUT of a user or a vhost did.
-func putEvent(of string, known bool) string {
-	if known {
-		return of + ".changed"
-	}
-	return of + ".created"
-}
-
 // limitsEvent is what a change of one limit did; value is nil where it is lifted.
 func limitsEvent(of string, value *int64) string {
 	if value == nil {
 		return of + ".limits.cleared"
 	}
 	return of + ".limits.set"
-}
-
-// written is a value as people read it: words as they are, the rest as JSON.
-func written(value any) string {
-	switch v := value.(type) {
-	case string, error, fmt.Stringer:
-		return fmt.Sprint(value)
-	case map[string]any:
-		if v == nil {
-			return "{}"
-		}
-	}
-	b, err := json.Marshal(value)
-	if err != nil {
-		return fmt.Sprint(value)
-	}
-	return string(b)
 }
 
 // has says whether any word of a line contains text. Of changes that share the line it leaves those that do.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -20,9 +21,9 @@ type between struct {
 }
 
 func (s between) ends(p params) topology.Binding {
-	b := topology.Binding{VHost: p["vhost"], Source: exchangeNamed(p["source"]), Destination: p["destination"], ToExchange: s.toExchange}
+	b := topology.Binding{VHost: p["vhost"], Source: spec.ExchangeName(p["source"]), Destination: p["destination"], ToExchange: s.toExchange}
 	if s.toExchange {
-		b.Destination = exchangeNamed(b.Destination)
+		b.Destination = spec.ExchangeName(b.Destination)
 	}
 	return b
 }
@@ -95,22 +96,12 @@ func (s between) get(w http.ResponseWriter, _ *http.Request, p params) {
 	reply(w, http.StatusOK, showBinding(b))
 }
 
-func readBinding(b topology.Binding, f fields) (topology.Binding, string) {
-	var ok bool
-	if b.RoutingKey, ok = f.text("routing_key"); !ok {
-		return b, f.notString("routing_key")
-	}
-	var reason string
-	b.Arguments, reason = f.arguments()
-	return b, reason
-}
-
 func (s between) post(w http.ResponseWriter, r *http.Request, p params) {
 	f, ok := s.bodyIn(w, r, p)
 	if !ok {
 		return
 	}
-	b, reason := readBinding(s.ends(p), f)
+	b, reason := spec.Binding(s.ends(p), f)
 	if reason != "" {
 		badRequest(w, reason)
 		return
@@ -147,7 +138,7 @@ func (s between) del(w http.ResponseWriter, r *http.Request, p params) {
 // ofExchange lists the bindings that lead from an exchange, or to one.
 func (s *Server) ofExchange(from bool) func(context.Context, params) []bindingJSON {
 	return func(_ context.Context, p params) []bindingJSON {
-		list, name := []bindingJSON{}, exchangeNamed(p["exchange"])
+		list, name := []bindingJSON{}, spec.ExchangeName(p["exchange"])
 		s.cfg.Definitions.View(func(t *topology.Topology) {
 			if !from {
 				for _, b := range t.BindingsTo(p["vhost"], name, true) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -287,7 +288,7 @@ func backFor(q *topology.Queue, deadLettered bool) *leader.Destination {
 	}
 }
 
-func operationOf(f fields) (o leader.Operation, reason string) {
+func operationOf(f spec.Object) (o leader.Operation, reason string) {
 	switch f["state"] {
 	case nil, "":
 	case stateDead:
@@ -318,12 +319,12 @@ func operationOf(f fields) (o leader.Operation, reason string) {
 
 // destinationOf is where messages are moved: {"queue": name}, or {"exchange": name} with a
 // routing_key or their own.
-func destinationOf(f fields) (*leader.Destination, string) {
+func destinationOf(f spec.Object) (*leader.Destination, string) {
 	object, _ := f["to"].(map[string]any)
-	to := fields(object)
-	queue, ok1 := to.text("queue")
-	exchange, ok2 := to.text("exchange")
-	key, ok3 := to.text("routing_key")
+	to := spec.Object(object)
+	queue, ok1 := to.OptionalString("queue")
+	exchange, ok2 := to.OptionalString("exchange")
+	key, ok3 := to.OptionalString("routing_key")
 	_, toExchange := to["exchange"]
 	if !ok1 || !ok2 || !ok3 || (queue == "") == !toExchange {
 		return nil, `the field "to" must be an object with either "queue" or "exchange"`
@@ -333,14 +334,14 @@ func destinationOf(f fields) (*leader.Destination, string) {
 
 // find finds the numbers of the messages that a request's filter means, up to its limit,
 // and from where on it has not looked.
-func (s *Server) find(ctx context.Context, id queue.ID, f fields, deadLettered bool) (numbers []uint64, more uint64, err error) {
-	filter := fields(f["filter"].(map[string]any))
-	limit, given := f.integer("limit")
+func (s *Server) find(ctx context.Context, id queue.ID, f spec.Object, deadLettered bool) (numbers []uint64, more uint64, err error) {
+	filter := spec.Object(f["filter"].(map[string]any))
+	limit, given := f.Int("limit")
 	if !given || limit > leader.MaxOperated {
 		limit = leader.MaxOperated
 	}
-	after, _ := f.integer("after")
-	words := filterOf(func(word string) string { v, _ := filter.text(word); return v })
+	after, _ := f.Int("after")
+	words := filterOf(func(word string) string { v, _ := filter.OptionalString(word); return v })
 	numbers, more = []uint64{}, uint64(max(after, 0))
 	for end := time.Now().Add(operateTime); ; {
 		look := leader.Browse{After: more, Limit: int(limit) - len(numbers), Letters: deadLettered}

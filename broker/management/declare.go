@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -33,104 +33,12 @@ func (s *Server) passes(w http.ResponseWriter, r *http.Request, vhost string, ch
 	return err == nil
 }
 
-// flag is a member that is a boolean, or a string of one; false when it is missing.
-func (f fields) flag(key string) (is bool, reason string) {
-	switch f[key] {
-	case true, "true":
-		return true, ""
-	case false, "false", nil:
-		return false, ""
-	}
-	return false, "{not_boolean," + policy.Term(f[key]) + "}"
-}
-
-// flags reads several into where they belong.
-func (f fields) flags(to map[string]*bool) (reason string) {
-	for key, at := range to {
-		is, wrong := f.flag(key)
-		if wrong != "" {
-			return wrong
-		}
-		*at = is
-	}
-	return ""
-}
-
-// arguments are those of a declaration. An empty list stands for none, as older
-// clients say it.
-func (f fields) arguments() (topology.Arguments, string) {
-	switch v := f["arguments"].(type) {
-	case nil:
-		return nil, ""
-	case []any:
-		if len(v) == 0 {
-			return nil, ""
-		}
-	case map[string]any:
-		if hasNull(v) {
-			return nil, "null_not_allowed"
-		}
-		return v, ""
-	}
-	return nil, "arguments should be an object, actually was " + policy.Term(f["arguments"])
-}
-
-func hasNull(v any) bool {
-	switch v := v.(type) {
-	case nil:
-		return true
-	case []any:
-		for _, e := range v {
-			if hasNull(e) {
-				return true
-			}
-		}
-	case map[string]any:
-		for _, e := range v {
-			if hasNull(e) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-func readQueue(vhost, name string, f fields) (q topology.Queue, reason string) {
-	q = topology.Queue{VHost: vhost, Name: name}
-	if reason = f.flags(map[string]*bool{"durable": &q.Durable, "auto_delete": &q.AutoDelete}); reason == "" {
-		q.Arguments, reason = f.arguments()
-	}
-	return q, reason
-}
-
-func readExchange(vhost, name string, f fields) (x topology.Exchange, reason string) {
-	x = topology.Exchange{VHost: vhost, Name: exchangeNamed(name), Type: topology.Direct}
-	if kind, given := f["type"]; given {
-		var ok bool
-		if x.Type, ok = kind.(string); !ok {
-			return x, f.notString("type")
-		}
-	}
-	if reason = f.flags(map[string]*bool{"durable": &x.Durable, "auto_delete": &x.AutoDelete, "internal": &x.Internal}); reason == "" {
-		x.Arguments, reason = f.arguments()
-	}
-	return x, reason
-}
-
-// exchangeNamed knows the name that stands for the default exchange, which has none.
-func exchangeNamed(name string) string {
-	if name == "amq.default" {
-		return ""
-	}
-	return name
-}
-
 func (s *Server) putQueue(w http.ResponseWriter, r *http.Request, p params) {
 	f, ok := s.bodyIn(w, r, p)
 	if !ok {
 		return
 	}
-	q, reason := readQueue(p["vhost"], p["queue"], f)
+	q, reason := spec.Queue(p["vhost"], p["queue"], f)
 	if reason != "" {
 		badRequest(w, reason)
 		return
@@ -168,7 +76,7 @@ func (s *Server) declare(w http.ResponseWriter, r *http.Request, c topology.Comm
 }
 
 // bodyIn is the body of a request for something in a vhost, which must exist.
-func (s *Server) bodyIn(w http.ResponseWriter, r *http.Request, p params, keys ...string) (fields, bool) {
+func (s *Server) bodyIn(w http.ResponseWriter, r *http.Request, p params, keys ...string) (spec.Object, bool) {
 	if !s.hasVHost(p["vhost"]) {
 		notFound(w, "vhost_not_found")
 		return nil, false
@@ -181,7 +89,7 @@ func (s *Server) putExchange(w http.ResponseWriter, r *http.Request, p params) {
 	if !ok {
 		return
 	}
-	x, reason := readExchange(p["vhost"], p["exchange"], f)
+	x, reason := spec.Exchange(p["vhost"], p["exchange"], f)
 	if reason != "" {
 		badRequest(w, reason)
 		return
@@ -199,7 +107,7 @@ func (s *Server) putExchange(w http.ResponseWriter, r *http.Request, p params) {
 }
 
 func (s *Server) deleteExchange(w http.ResponseWriter, r *http.Request, p params) {
-	name, known := exchangeNamed(p["exchange"]), false
+	name, known := spec.ExchangeName(p["exchange"]), false
 	s.cfg.Definitions.View(func(t *topology.Topology) { known = t.Exchange(p["vhost"], name) != nil })
 	if !known {
 		missing(w)

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"net/http"
 
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
@@ -93,7 +94,7 @@ func (s *Server) getExchange(w http.ResponseWriter, r *http.Request, p params) {
 	if !ok {
 		return
 	}
-	name := exchangeNamed(p["exchange"])
+	name := spec.ExchangeName(p["exchange"])
 	var (
 		found  []exchangeJSON
 		hidden []queue.ID

@@ -14,10 +14,12 @@ import (
 	"unicode/utf16"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management/definitions"
+	"github.com/warrenmq/warren/broker/management/spec"
 )
 
 // post imports a file and returns the status and the full report.
-func (w *world) post(path, file string) (code int, report ImportReport) {
+func (w *world) post(path, file string) (code int, report definitions.ImportReport) {
 	w.t.Helper()
 	r := httptest.NewRequest(http.MethodPost, path, strings.NewReader(file))
 	r.Header.Set("Prefer", "return=representation")
@@ -30,11 +32,11 @@ func (w *world) post(path, file string) (code int, report ImportReport) {
 }
 
 // wantNotes checks that the notes and the wanted substrings match one to one.
-func wantNotes(t *testing.T, list string, notes []ImportNote, want ...string) {
+func wantNotes(t *testing.T, list string, notes []definitions.ImportNote, want ...string) {
 	t.Helper()
 	notes = slices.Clone(notes)
 	for _, text := range want {
-		n := slices.IndexFunc(notes, func(note ImportNote) bool { return strings.Contains(note.String(), text) })
+		n := slices.IndexFunc(notes, func(note definitions.ImportNote) bool { return strings.Contains(note.String(), text) })
 		if n < 0 {
 			t.Errorf("%s lacks: %s", list, text)
 			continue
@@ -47,9 +49,9 @@ func wantNotes(t *testing.T, list string, notes []ImportNote, want ...string) {
 }
 
 // withoutReported removes from a file the entries that its report says were left out.
-func withoutReported(t *testing.T, file []byte, report ImportReport) []byte {
+func withoutReported(t *testing.T, file []byte, report definitions.ImportReport) []byte {
 	t.Helper()
-	f, _ := parseFields(file)
+	f, _ := spec.ParseObject(file)
 	for _, note := range slices.Concat(report.Failed, report.Skipped, report.Warnings) {
 		if !slices.Contains(report.Warnings, note) || strings.Contains(note.Object, `queue "amq.gen-`) {
 			f[note.Category].([]any)[note.Index] = nil
@@ -58,11 +60,11 @@ func withoutReported(t *testing.T, file []byte, report ImportReport) []byte {
 	for category, v := range f {
 		if list, ok := v.([]any); ok {
 			f[category] = slices.DeleteFunc(list, func(one any) bool {
-				e := anyObject(one)
-				if arguments := anyObject(e["arguments"]); category == "queues" && e != nil && arguments["x-queue-type"] == nil {
+				e := spec.ObjectOf(one)
+				if arguments := spec.ObjectOf(e["arguments"]); category == "queues" && e != nil && arguments["x-queue-type"] == nil {
 					arguments["x-queue-type"] = "classic" // plugins declare queues without it, and an import adds it, as in RabbitMQ
 				}
-				return e == nil || e.str("component") == limitsOfVHost && len(anyObject(e["value"])) == 0 // cleared limits are no limits
+				return e == nil || e.String("component") == spec.VHostLimitsComponent && len(spec.ObjectOf(e["value"])) == 0 // cleared limits are no limits
 			})
 		}
 	}
@@ -74,8 +76,8 @@ func withoutReported(t *testing.T, file []byte, report ImportReport) []byte {
 }
 
 // unexpected returns the notes that contain none of the given substrings.
-func unexpected(notes []ImportNote, known ...string) []ImportNote {
-	return slices.DeleteFunc(slices.Clone(notes), func(note ImportNote) bool {
+func unexpected(notes []definitions.ImportNote, known ...string) []definitions.ImportNote {
+	return slices.DeleteFunc(slices.Clone(notes), func(note definitions.ImportNote) bool {
 		return slices.ContainsFunc(known, func(text string) bool { return strings.Contains(note.String(), text) })
 	})
 }
@@ -176,18 +178,6 @@ func TestOneOfTwoDefinitionsIsUsed(t *testing.T) {
 	wantNotes(t, "warnings", report.Warnings, `queue "a" in vhost "/": it already exists with different properties`)
 }
 
-func TestUnknownFieldsAreReported(t *testing.T) {
-	_, report := newWorld(t).post("/api/definitions", `{"queues":[{"vhost":"/","name":"a","argumnets":{"x-max-length":5}},{"vhost":"/","name":"b","arguments":{}}]}`)
-	wantNotes(t, "failed", report.Failed)
-	wantNotes(t, "warnings", report.Warnings, `queue "a" in vhost "/": unknown field "argumnets" is ignored; the known fields are name, `)
-}
-
-func TestMissingFieldsAreNamed(t *testing.T) {
-	_, report := newWorld(t).post("/api/definitions", `{"users":[{"name":"u","tags":""}],"permissions":[{"user":"u","vhost":"/","configure":"","write":""}],
-		"policies":[{"vhost":"/","name":"p","definition":{"max-length":1}}]}`)
-	wantNotes(t, "failed", report.Failed, `the required field "read" is missing`, `the required field "pattern" is missing`)
-}
-
 func TestEntriesAfterABadOneAreImported(t *testing.T) {
 	w := newWorld(t)
 	code, report := w.post("/api/definitions", `{"vhosts":[{"name":"bad","default_queue_type":"x"},{"name":"v"}],"global_parameters":7,
@@ -225,26 +215,13 @@ func TestAnImportGrantsNothingWithoutItsRestrictions(t *testing.T) {
 			{`POST /api/definitions {"permissions":[{"user":"u","vhost":"v",` + rules + `}],` + strings.Join(c, ",") + "}", 400, `permissions of user \"u\" in vhost \"v\"`},
 		})
 		file := []byte("{" + strings.Join(c, ",") + "}")
-		if e, _ := errors.AsType[*ImportError](w.server.ImportFrom(t.Context(), name, file, false)); e == nil || e.LostRestriction != (c[0] != vhost) {
+		if e, _ := errors.AsType[*definitions.ImportError](w.server.ImportFrom(t.Context(), name, file, false)); e == nil || e.LostRestriction != (c[0] != vhost) {
 			t.Errorf("%s: got %#v", name, e)
 		}
 		if len(w.permissions) > 0 || len(w.users["u"].Tags) > 0 || strings.Contains(w.log.String(), "secret") {
 			t.Errorf("%s: permissions %v, user %v, log:\n%s", name, w.permissions, w.users["u"], &w.log)
 		}
 	}
-}
-
-func TestAHashThatMatchesNoPasswordIsReported(t *testing.T) {
-	_, report := newWorld(t).post("/api/definitions", `{"users":[{"name":"u","tags":"","password_hash":"c2FsdPZ74g4rxkiIODsozJoil3c="}]}`)
-	wantNotes(t, "warnings", report.Warnings, `user "u": no password matches this hash: it has 20 bytes`)
-}
-
-func TestSectionsThatAreNotReadAreReported(t *testing.T) {
-	w := newWorld(t)
-	_, report := w.post("/api/definitions/%2F", `{"users":[{"name":"u","tags":""}],"queue":[{"name":"q"}]}`)
-	wantNotes(t, "warnings", report.Warnings, "users: ignored", "queue: ignored")
-	_, report = w.post("/api/definitions", `{"error":"not_authorized"}`)
-	wantNotes(t, "warnings", report.Warnings, "contains no definitions")
 }
 
 func inUTF16(order binary.AppendByteOrder, text string) string {
@@ -278,12 +255,8 @@ func TestBrokenJSONIsReportedWithItsPosition(t *testing.T) {
 	}
 }
 
-func TestReportsAreBounded(t *testing.T) {
+func TestImportWarningHeadersAreBounded(t *testing.T) {
 	w := newWorld(t)
-	_, report := w.post("/api/definitions", `{"queues":[1`+strings.Repeat(",1", maxImportNotes)+`]}`)
-	if len(report.Failed) != maxImportNotes || report.FailedCount != maxImportNotes+1 {
-		t.Errorf("%d of %d failures are listed", len(report.Failed), report.FailedCount)
-	}
 	var shovels []string
 	for n := range 100 {
 		shovels = append(shovels, fmt.Sprintf(`{"vhost":"/","component":"shovel","name":"s%d","value":{}}`, n))
@@ -318,11 +291,11 @@ func FuzzDefinitions(f *testing.F) {
 	f.Fuzz(func(t *testing.T, file []byte) {
 		w := newWorld(t)
 		take := func(w *world, file []byte) error {
-			return w.server.importer(&Caller{}, "", false).importFile(t.Context(), file)
+			return w.server.ImportFrom(t.Context(), "fuzz", file, false)
 		}
 		switch err := take(w, file).(type) {
-		case nil, *ImportError:
-		case Unfit:
+		case nil, *definitions.ImportError:
+		case spec.InvalidError:
 			if text := string(err); !strings.Contains(text, ": line ") && !strings.Contains(text, "one JSON object") {
 				t.Fatalf("the file is refused without a position: %v", err)
 			}
@@ -348,7 +321,7 @@ func FuzzDefinitions(f *testing.F) {
 // exportedEntries returns the entries of an export as a set.
 func exportedEntries(t *testing.T, w *world) map[string]bool {
 	_, text := w.do("GET /api/definitions")
-	f, reason := parseFields([]byte(text))
+	f, reason := spec.ParseObject([]byte(text))
 	if reason != "" {
 		t.Fatal(reason, text)
 	}
@@ -356,8 +329,8 @@ func exportedEntries(t *testing.T, w *world) map[string]bool {
 	for category, v := range f {
 		list, _ := v.([]any)
 		for _, one := range list {
-			if e := anyObject(one); category == "queues" && e["type"] == "classic" {
-				delete(anyObject(e["arguments"]), "x-queue-type") // an import makes it explicit
+			if e := spec.ObjectOf(one); category == "queues" && e["type"] == "classic" {
+				delete(spec.ObjectOf(e["arguments"]), "x-queue-type") // an import makes it explicit
 			}
 			all[fmt.Sprint(category, one)] = true
 		}

@@ -1,37 +1,49 @@
 package management
 
-// importLines is how many changes of one import have lines of their own in the audit's list. Those
-// that follow share lines of some sharedBytes, for an import must not push out all others.
+import "sync"
+
+// The first importLines changes of an import get their own lines in the audit list. Later changes share
+// lines of about sharedBytes, so that one import cannot evict all other lines.
 const (
 	importLines = 200
 	sharedBytes = 4 << 10
 )
 
-// changed writes who changed what. The log has a line for each change.
-func (i *importer) changed(what string, attrs ...any) {
-	line := i.line(i.logger, i.caller.name(), i.caller.From, what, attrs)
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if i.alone < importLines {
-		i.alone++
-		i.changes.add(line)
+// importAudit audits the changes of one import.
+type importAudit struct {
+	server *Server
+	caller *Caller
+
+	mu     sync.Mutex
+	lines  int                   // changes that got their own lines
+	shared map[string]*auditLine // unfinished shared lines, by event
+}
+
+// add logs a change and adds it to the audit list.
+func (a *importAudit) add(what string, attrs ...any) {
+	line := a.server.line(a.server.logger, a.caller.name(), a.caller.From, what, attrs)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.lines < importLines {
+		a.lines++
+		a.server.changes.add(line)
 		return
 	}
-	to := i.shared[what]
+	to := a.shared[what]
 	if to == nil {
 		to = &auditLine{At: line.At, Who: line.Who, From: line.From, What: what, Details: map[string]string{}, Node: line.Node}
-		i.shared[what] = to
+		a.shared[what] = to
 	}
 	to.Changes, to.bytes = append(to.Changes, line.Details), to.bytes+line.bytes
 	if to.bytes >= sharedBytes {
-		i.changes.add(*to)
-		delete(i.shared, what)
+		a.server.changes.add(*to)
+		delete(a.shared, what)
 	}
 }
 
-// rememberShared puts the lines that still had room into the audit's list.
-func (i *importer) rememberShared() {
-	for _, what := range sortedKeys(i.shared) {
-		i.changes.add(*i.shared[what])
+// flush adds the unfinished shared lines to the audit list.
+func (a *importAudit) flush() {
+	for _, what := range sortedKeys(a.shared) {
+		a.server.changes.add(*a.shared[what])
 	}
 }

@@ -2,12 +2,10 @@ package management
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"net/http"
-	"slices"
 
-	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -20,12 +18,6 @@ type userLimitsJSON struct {
 	User  string           `json:"user"`
 	Value map[string]int64 `json:"value"`
 }
-
-// The limits that there are.
-var (
-	limitsOfVHosts = []string{"max-connections", "max-queues"}
-	limitsOfUsers  = []string{"max-connections", "max-channels"}
-)
 
 func (s *Server) vhostLimits(ctx context.Context, p params) []vhostLimitsJSON {
 	list := []vhostLimitsJSON{}
@@ -57,33 +49,17 @@ func (s *Server) userLimits(_ context.Context, p params) []userLimitsJSON {
 }
 
 // limit reads a limit's value; where it is none it answers the request.
-func limit(w http.ResponseWriter, r *http.Request, name, kind string, names []string) (n int64, ok bool) {
+func limit(w http.ResponseWriter, r *http.Request, name string, parse func(spec.Object) (map[string]int64, string)) (n int64, ok bool) {
 	f, ok := body(w, r, "value")
 	if !ok {
 		return 0, false
 	}
-	limits, reason := readLimits(fields{name: f["value"]}, names, kind)
+	limits, reason := parse(spec.Object{name: f["value"]})
 	if reason != "" {
 		badRequest(w, reason)
 		return 0, false
 	}
 	return limits[name], true
-}
-
-// readLimits reads limits of the names that there are.
-func readLimits(f fields, names []string, kind string) (map[string]int64, string) {
-	limits := make(map[string]int64, len(f))
-	for _, name := range sortedKeys(f) {
-		n, ok := f.integer(name)
-		switch {
-		case !slices.Contains(names, name):
-			return nil, fmt.Sprintf("Validation failed\n\nUnrecognised terms [{%s,%s}] in %s\n", policy.Term(name), policy.Term(f[name]), kind)
-		case !ok:
-			return nil, fmt.Sprintf("Validation failed\n\n%s should be a number, actually was %s\n", name, policy.Term(f[name]))
-		}
-		limits[name] = n
-	}
-	return limits, ""
 }
 
 // changed is a copy of limits with one more, or with one less.
@@ -115,7 +91,7 @@ func (s *Server) putVHostLimit(w http.ResponseWriter, r *http.Request, p params)
 		notFound(w, "vhost_not_found")
 		return
 	}
-	if n, ok := limit(w, r, p["name"], "vhost-limits", limitsOfVHosts); ok {
+	if n, ok := limit(w, r, p["name"], spec.VHostLimits); ok {
 		s.changeVHostLimit(w, r, p, &n)
 	}
 }
@@ -146,7 +122,7 @@ func (s *Server) putUserLimit(w http.ResponseWriter, r *http.Request, p params) 
 		notFound(w, "user_not_found")
 		return
 	}
-	if n, ok := limit(w, r, p["name"], "user-limits", limitsOfUsers); ok {
+	if n, ok := limit(w, r, p["name"], spec.UserLimits); ok {
 		s.changeUserLimit(w, r, p, &n)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/pattern"
 )
 
@@ -104,8 +105,8 @@ func nameFilter(ctx context.Context, name string, expression bool) (func(string)
 		name = strings.ToLower(name)
 		return func(s string) bool { return strings.Contains(strings.ToLower(s), name) }, nil
 	}
-	if fault := tooCostly(name); fault != "" {
-		return nil, unfit("the regular expression " + fault)
+	if pattern.TooLarge(name) {
+		return nil, spec.Invalid("the regular expression is too large")
 	}
 	p, err := pattern.Compile("(?i)" + name)
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/connection"
 	"github.com/warrenmq/warren/broker/direct"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
@@ -300,7 +301,7 @@ func TestVHosts(t *testing.T) {
 	if want := []string{"c1: vhost 'a/b' is deleted"}; !slices.Equal(w.closed, want) {
 		t.Errorf("closed %q, want %q", w.closed, want)
 	}
-	if !strings.Contains(w.log.String(), NoTracer) {
+	if !strings.Contains(w.log.String(), spec.NoTracer) {
 		t.Error("nobody is told that a traced virtual host is not traced")
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/direct"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -135,11 +136,11 @@ func (s *Server) getMessages(w http.ResponseWriter, r *http.Request, p params) {
 	if !ok {
 		return
 	}
-	name, _ := f.text("ackmode")
+	name, _ := f.OptionalString("ackmode")
 	mode, known := ackModes[name]
-	count, whole := f.integer("count")
-	encoding, _ := f.text("encoding")
-	most, cut := f.integer("truncate")
+	count, whole := f.Int("count")
+	encoding, _ := f.OptionalString("encoding")
+	most, cut := f.Int("truncate")
 	switch {
 	case !known:
 		badRequest(w, "ackmode must be ack_requeue_true, ack_requeue_false, reject_requeue_true or reject_requeue_false")
@@ -235,7 +236,7 @@ func (s *Server) publishMessage(w http.ResponseWriter, r *http.Request, p params
 	if m.Exchange == "amq.default" {
 		m.Exchange = ""
 	}
-	if m.RoutingKey, ok = f.text("routing_key"); !ok || len(m.RoutingKey) > math.MaxUint8 {
+	if m.RoutingKey, ok = f.OptionalString("routing_key"); !ok || len(m.RoutingKey) > math.MaxUint8 {
 		badRequest(w, "routing_key must be a string of at most 255 bytes")
 		return
 	}
@@ -252,7 +253,7 @@ func (s *Server) publishMessage(w http.ResponseWriter, r *http.Request, p params
 }
 
 // payloadOf is the payload that a request publishes; where it cannot be read it answers the request.
-func payloadOf(w http.ResponseWriter, f fields) (payload []byte, ok bool) {
+func payloadOf(w http.ResponseWriter, f spec.Object) (payload []byte, ok bool) {
 	text, ok := f["payload"].(string)
 	if !ok {
 		badRequest(w, "payload_not_string")

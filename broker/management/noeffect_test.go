@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/management/spec"
 )
 
 // warnings makes a request that must succeed, and returns its Warning headers.
@@ -22,17 +24,17 @@ func (w *world) warnings(request string) string {
 
 func TestSettingsWithoutEffectAreWarnedOf(t *testing.T) {
 	for request, want := range map[string]string{
-		`PUT /api/parameters/shovel/%2F/s {"value":{"src-uri":"amqp://u:secret@h"}}`:                                          noShovels,
-		`PUT /api/parameters/federation-upstream/%2F/f {"value":{"uri":"amqp://u:secret@h"}}`:                                 noFederation,
-		`PUT /api/parameters/federation-upstream-set/%2F/f {"value":[]}`:                                                      noFederation,
-		`PUT /api/parameters/operator_policy/%2F/p {"value":{"pattern":"","definition":{"ha-mode":"all"}}}`:                   noMirroring,
-		`PUT /api/operator-policies/%2F/p {"pattern":"","definition":{"max-in-memory-length":1}}`:                             oneStorage,
-		`PUT /api/policies/%2F/p {"pattern":"","definition":{"federation-upstream-pattern":"a","max-length":1}}`:              noFederation,
-		`PUT /api/policies/%2F/p {"pattern":"","definition":{"shards-per-node":2}}`:                                           noSharding,
-		`PUT /api/global-parameters/mqtt_default_vhosts {"value":{}}`:                                                         noMQTT,
-		`PUT /api/vhosts/v {"tracing":true}`:                                                                                  NoTracer,
-		`POST /api/definitions {"parameters":[{"vhost":"/","component":"shovel","name":"s","value":{"src-uri":"secret"}}]}`:   noShovels,
-		`POST /api/definitions {"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"federation-upstream":"u"}}]}`: noFederation,
+		`PUT /api/parameters/shovel/%2F/s {"value":{"src-uri":"amqp://u:secret@h"}}`:                                          spec.NoShovels,
+		`PUT /api/parameters/federation-upstream/%2F/f {"value":{"uri":"amqp://u:secret@h"}}`:                                 spec.NoFederation,
+		`PUT /api/parameters/federation-upstream-set/%2F/f {"value":[]}`:                                                      spec.NoFederation,
+		`PUT /api/parameters/operator_policy/%2F/p {"value":{"pattern":"","definition":{"ha-mode":"all"}}}`:                   spec.NoMirroring,
+		`PUT /api/operator-policies/%2F/p {"pattern":"","definition":{"max-in-memory-length":1}}`:                             spec.OneStorageEngine,
+		`PUT /api/policies/%2F/p {"pattern":"","definition":{"federation-upstream-pattern":"a","max-length":1}}`:              spec.NoFederation,
+		`PUT /api/policies/%2F/p {"pattern":"","definition":{"shards-per-node":2}}`:                                           spec.NoSharding,
+		`PUT /api/global-parameters/mqtt_default_vhosts {"value":{}}`:                                                         spec.NoMQTT,
+		`PUT /api/vhosts/v {"tracing":true}`:                                                                                  spec.NoTracer,
+		`POST /api/definitions {"parameters":[{"vhost":"/","component":"shovel","name":"s","value":{"src-uri":"secret"}}]}`:   spec.NoShovels,
+		`POST /api/definitions {"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"federation-upstream":"u"}}]}`: spec.NoFederation,
 		`PUT /api/policies/%2F/p {"pattern":"","definition":{"max-length":1}}`:                                                "",
 		`PUT /api/global-parameters/team {"value":{}}`:                                                                        "",
 	} {

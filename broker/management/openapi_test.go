@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/management/spec"
 )
 
 // apiDocument is the OpenAPI document as a program reads it.
@@ -200,7 +202,7 @@ func TestAnswersFitTheirSchemas(t *testing.T) {
 			if ref, ok := response["$ref"].(string); ok {
 				response = d.at(ref).(map[string]any)
 			}
-			v, err := parseJSON([]byte(body))
+			v, err := spec.ParseJSON([]byte(body))
 			if err != nil || response == nil {
 				t.Errorf("%s: %d is not foreseen: %v %s", path, code, err, body)
 				continue

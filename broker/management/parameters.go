@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -25,12 +25,6 @@ type globalJSON struct {
 	Value any    `json:"value"`
 }
 
-// Components that RabbitMQ keeps among the parameters and Warren as what they are.
-const (
-	operatorPolicies = "operator_policy"
-	limitsOfVHost    = "vhost-limits"
-)
-
 const (
 	clusterName = "cluster_name"
 	clusterTags = "cluster_tags"
@@ -43,7 +37,7 @@ func parametersOf(t *topology.Topology, vhost string) (list []parameterJSON) {
 		j := showPolicy(vhost, x)
 		list = append(list, parameterJSON{map[string]any{
 			"pattern": j.Pattern, "definition": j.Definition, "priority": j.Priority, "apply-to": string(j.ApplyTo),
-		}, vhost, operatorPolicies, x.Name})
+		}, vhost, spec.OperatorPolicyComponent, x.Name})
 	}
 	for _, p := range t.Parameters() {
 		if p.VHost == vhost {
@@ -55,7 +49,7 @@ func parametersOf(t *topology.Topology, vhost string) (list []parameterJSON) {
 		for name, n := range limits {
 			value[name] = n
 		}
-		list = append(list, parameterJSON{value, vhost, limitsOfVHost, "limits"})
+		list = append(list, parameterJSON{value, vhost, spec.VHostLimitsComponent, "limits"})
 	}
 	return list
 }
@@ -95,42 +89,6 @@ func (s *Server) getParameter(w http.ResponseWriter, _ *http.Request, p params) 
 	reply(w, http.StatusOK, found)
 }
 
-// parameterCommand is what setting a parameter means.
-func parameterCommand(x parameterJSON) (topology.Command, string) {
-	value, isObject := x.Value.(map[string]any)
-	switch {
-	case x.Component == "policy":
-		return nil, "policies may not be set using this method"
-	case x.Component == operatorPolicies && isObject:
-		rule, reason := readPolicy(x.Name, value)
-		if reason == "" {
-			if err := policy.Check(&rule, true); err != nil {
-				reason = err.Error()
-			}
-		}
-		return topology.SetPolicy{VHost: x.VHost, Operator: true, Policy: rule}, reason
-	case x.Component == limitsOfVHost && isObject:
-		limits, reason := readLimits(value, limitsOfVHosts, limitsOfVHost)
-		return topology.SetVHostLimits{VHost: x.VHost, Limits: limits}, reason
-	case x.Component != operatorPolicies && x.Component != limitsOfVHost && inactiveComponents[x.Component] == "":
-		return nil, "Validation failed\n\ncomponent " + x.Component + " not found\n"
-	case x.Component == "federation-upstream" && isObject && !hasURI(value["uri"]):
-		return nil, "Validation failed\n\nKey \"uri\" not found in " + x.Name + "\n"
-	case !isObject && x.Component != "federation-upstream-set" && x.Component != "federation":
-		return nil, "Validation failed\n\n" + x.Name + " should be an object, actually was " + policy.Term(x.Value) + "\n"
-	}
-	return topology.SetParameter{Parameter: topology.Parameter{VHost: x.VHost, Component: x.Component, Name: x.Name, Value: x.Value}}, ""
-}
-
-// hasURI says whether an upstream says where it is: by a text, or by several.
-func hasURI(v any) bool {
-	if list, many := v.([]any); many {
-		return len(list) > 0 && !slices.ContainsFunc(list, func(one any) bool { return !hasURI(one) })
-	}
-	text, _ := v.(string)
-	return text != ""
-}
-
 func (s *Server) putParameter(w http.ResponseWriter, r *http.Request, p params) {
 	f, ok := s.bodyIn(w, r, p, "value")
 	if !ok {
@@ -139,8 +97,8 @@ func (s *Server) putParameter(w http.ResponseWriter, r *http.Request, p params) 
 	if !s.maySet(w, r, p["component"], administrators) {
 		return
 	}
-	x := parameterJSON{f["value"], p["vhost"], p["component"], p["name"]}
-	c, reason := parameterCommand(x)
+	x := topology.Parameter{VHost: p["vhost"], Component: p["component"], Name: p["name"], Value: f["value"]}
+	c, reason := spec.ParameterCommand(x)
 	if reason != "" {
 		badRequest(w, reason)
 		return
@@ -150,13 +108,13 @@ func (s *Server) putParameter(w http.ResponseWriter, r *http.Request, p params) 
 		return
 	}
 	s.audit(r, "parameter.set", "vhost", p["vhost"], "component", p["component"], "name", p["name"]) // its value may hold a password
-	s.warnCaller(w, fmt.Sprintf("%s parameter %q in vhost %q", x.Component, x.Name, x.VHost), parameterWarnings(x))
+	s.warnCaller(w, fmt.Sprintf("%s parameter %q in vhost %q", x.Component, x.Name, x.VHost), spec.ParameterWarnings(x))
 	done(w, !known)
 }
 
 // administrators are the components, and administrative the parameters of the cluster, that bind policymakers, or are not theirs.
 var (
-	administrators = []string{operatorPolicies, limitsOfVHost}
+	administrators = []string{spec.OperatorPolicyComponent, spec.VHostLimitsComponent}
 	administrative = []string{clusterName, clusterTags, clusterID, "imported_definition_hash_value"}
 )
 
@@ -180,9 +138,9 @@ func (s *Server) deleteParameter(w http.ResponseWriter, r *http.Request, p param
 	}
 	var c topology.Command = topology.ClearParameter{VHost: p["vhost"], Component: p["component"], Name: p["name"]}
 	switch p["component"] {
-	case operatorPolicies:
+	case spec.OperatorPolicyComponent:
 		c = topology.ClearPolicy{VHost: p["vhost"], Operator: true, Name: p["name"]}
-	case limitsOfVHost:
+	case spec.VHostLimitsComponent:
 		c = topology.SetVHostLimits{VHost: p["vhost"]}
 	}
 	if _, ok := s.apply(w, r, c); !ok {
@@ -242,7 +200,7 @@ func (s *Server) putGlobal(w http.ResponseWriter, r *http.Request, p params) {
 		return
 	}
 	s.audit(r, "parameter.set", "component", "global", "name", p["name"])
-	s.warnCaller(w, fmt.Sprintf("global parameter %q", p["name"]), globalWarnings(p["name"]))
+	s.warnCaller(w, fmt.Sprintf("global parameter %q", p["name"]), spec.GlobalWarnings(p["name"]))
 	done(w, !known)
 }
 
@@ -301,7 +259,7 @@ func (s *Server) putClusterName(w http.ResponseWriter, r *http.Request, _ params
 	}
 	name, ok := f["name"].(string)
 	if !ok {
-		badRequest(w, f.notString("name"))
+		badRequest(w, f.NotString("name"))
 		return
 	}
 	if _, ok := s.apply(w, r, topology.SetParameter{Parameter: topology.Parameter{Name: clusterName, Value: name}}); !ok {

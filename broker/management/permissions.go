@@ -3,13 +3,11 @@ package management
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/pattern"
-	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/management/audit"
 )
 
 type permissionJSON struct {
@@ -114,7 +112,7 @@ func (s *Server) putPermission(w http.ResponseWriter, r *http.Request, p params)
 	if !ok {
 		return
 	}
-	rules, err := f.expressions("configure", "write", "read")
+	rules, err := f.Patterns("configure", "write", "read")
 	if err != nil {
 		badRequest(w, err.Error())
 		return
@@ -125,29 +123,8 @@ func (s *Server) putPermission(w http.ResponseWriter, r *http.Request, p params)
 		failed(w, err)
 		return
 	}
-	s.audit(r, "permission.created", permissionAttrs(&x)...)
+	s.audit(r, "permission.created", audit.PermissionAttrs(&x)...)
 	done(w, created)
-}
-
-func permissionAttrs(x *auth.Permission) []any {
-	return []any{"user", x.User, "vhost", x.VHost, "configure", x.Configure, "write", x.Write, "read", x.Read}
-}
-
-// expressions reads members that must be regular expressions, as the broker matches them.
-func (f fields) expressions(keys ...string) ([]string, error) {
-	list, err := f.texts(keys...)
-	if err != nil {
-		return nil, err
-	}
-	for _, text := range list {
-		if fault := tooCostly(text); fault != "" {
-			return nil, unfit("the regular expression " + fault)
-		}
-		if fault, is := errors.AsType[*pattern.Error](auth.CheckExpression(text)); is {
-			return nil, unfit("{invalid_regexp," + policy.Term(text) + "," + fault.Term() + "}")
-		}
-	}
-	return list, nil
 }
 
 func (s *Server) deletePermission(w http.ResponseWriter, r *http.Request, p params) {
@@ -174,10 +151,10 @@ func (s *Server) putTopicPermission(w http.ResponseWriter, r *http.Request, p pa
 	}
 	exchange, isText := f["exchange"].(string)
 	if !isText {
-		badRequest(w, f.notString("exchange"))
+		badRequest(w, f.NotString("exchange"))
 		return
 	}
-	rules, err := f.expressions("write", "read")
+	rules, err := f.Patterns("write", "read")
 	if err != nil {
 		badRequest(w, err.Error())
 		return
@@ -188,12 +165,8 @@ func (s *Server) putTopicPermission(w http.ResponseWriter, r *http.Request, p pa
 		failed(w, err)
 		return
 	}
-	s.audit(r, "topic.permission.created", topicPermissionAttrs(&x)...)
+	s.audit(r, "topic.permission.created", audit.TopicPermissionAttrs(&x)...)
 	done(w, created)
-}
-
-func topicPermissionAttrs(x *auth.TopicPermission) []any {
-	return []any{"user", x.User, "vhost", x.VHost, "exchange", x.Exchange, "write", x.Write, "read", x.Read}
 }
 
 func (s *Server) deleteTopicPermission(w http.ResponseWriter, r *http.Request, p params) {

@@ -1,6 +1,10 @@
 package management
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/warrenmq/warren/broker/management/spec"
+)
 
 // Plugin is one of RabbitMQ's whose work Warren does by itself.
 type Plugin struct{ Name, Description string }
@@ -37,15 +41,15 @@ func UnsupportedPlugins() (list []Plugin) {
 		{"auth_backend_internal_loopback", "use loopback_users"},
 		{"aws peer_discovery_aws peer_discovery_consul peer_discovery_etcd", "use seed addresses, DNS or Kubernetes for peer discovery"},
 		{"event_exchange", "there is no amq.rabbitmq.event exchange; use the audit log"},
-		{"exchange_federation federation federation_common federation_management federation_prometheus queue_federation", noFederation},
+		{"exchange_federation federation federation_common federation_management federation_prometheus queue_federation", spec.NoFederation},
 		{"jms_topic_exchange", "the exchange type x-jms-topic is not supported"},
-		{"mqtt web_mqtt web_mqtt_examples", noMQTT},
-		{"sharding", noSharding},
-		{"shovel shovel_management shovel_prometheus", noShovels},
+		{"mqtt web_mqtt web_mqtt_examples", spec.NoMQTT},
+		{"sharding", spec.NoSharding},
+		{"shovel shovel_management shovel_prometheus", spec.NoShovels},
 		{"stomp web_stomp web_stomp_examples", "STOMP is not supported"},
 		{"stream stream_common stream_management", "the stream protocol is not supported; use streams over AMQP 0-9-1"},
 		{"top", "there are no Erlang processes"},
-		{"tracing", NoTracer},
+		{"tracing", spec.NoTracer},
 		{"trust_store", "client certificates are verified only against ssl_options.cacertfile"},
 	} {
 		for name := range strings.FieldsSeq(group.names) {

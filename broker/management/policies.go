@@ -7,7 +7,8 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/broker/management/audit"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -36,13 +37,6 @@ func showPolicy(vhost string, p *policy.Policy) policyJSON {
 type policies struct {
 	*Server
 	operator bool
-}
-
-func (s policies) kind() string {
-	if s.operator {
-		return "operator.policy"
-	}
-	return "policy"
 }
 
 func (s policies) all(ctx context.Context, p params) []policyJSON {
@@ -86,7 +80,7 @@ func (s policies) put(w http.ResponseWriter, r *http.Request, p params) {
 	if !ok {
 		return
 	}
-	x, reason := readPolicy(p["name"], f)
+	x, reason := spec.Policy(p["name"], f)
 	if reason == "" {
 		if err := policy.Check(&x, s.operator); err != nil {
 			reason = err.Error()
@@ -100,51 +94,9 @@ func (s policies) put(w http.ResponseWriter, r *http.Request, p params) {
 	if _, ok := s.apply(w, r, topology.SetPolicy{VHost: p["vhost"], Operator: s.operator, Policy: x}); !ok {
 		return
 	}
-	s.warnCaller(w, fmt.Sprintf("policy %q in vhost %q", x.Name, p["vhost"]), policyWarnings(x.Definition))
-	s.audit(r, s.kind()+".set", policyAttrs(p["vhost"], &x)...)
+	s.warnCaller(w, fmt.Sprintf("policy %q in vhost %q", x.Name, p["vhost"]), spec.PolicyWarnings(x.Definition))
+	s.audit(r, audit.PolicyKind(s.operator)+".set", audit.PolicyAttrs(p["vhost"], &x)...)
 	done(w, !known)
-}
-
-func policyAttrs(vhost string, x *policy.Policy) []any {
-	return []any{"vhost", vhost, "name", x.Name, "pattern", x.Pattern, "apply_to", string(x.ApplyTo), "priority", x.Priority, "definition", x.Definition}
-}
-
-// readPolicy reads what has to be of the right type before it can be checked.
-func readPolicy(name string, f fields) (x policy.Policy, reason string) {
-	x.Name = name
-	var ok bool
-	if x.Pattern, ok = f["pattern"].(string); !ok {
-		return x, "Validation failed\n\npattern should be a binary but was " + policy.Term(f["pattern"]) + "\n"
-	}
-	if fault := tooCostly(x.Pattern); fault != "" {
-		return x, "Validation failed\n\npattern " + fault + "\n"
-	}
-	if x.Definition, ok = f["definition"].(map[string]any); !ok {
-		return x, "Validation failed\n\ndefinition not a list " + policy.Term(f["definition"]) + "\n"
-	}
-	if _, given := f["priority"]; given && f["priority"] != nil {
-		if x.Priority, ok = f.integer("priority"); !ok {
-			return x, "Validation failed\n\npriority should be a number, actually was " + policy.Term(f["priority"]) + "\n"
-		}
-	}
-	x.ApplyTo = policy.All
-	if to, given := f["apply-to"]; given && to != nil {
-		text, ok := to.(string)
-		if !ok {
-			return x, "Validation failed\n\napply-to should be binary, actually was " + policy.Term(to) + "\n"
-		}
-		x.ApplyTo = policy.ApplyTo(text)
-	}
-	return x, ""
-}
-
-// tooCostly says whether an expression would cost too much wherever it is matched. It is asked here, not where
-// the definitions are applied: there all nodes must agree, whatever their version.
-func tooCostly(expression string) string {
-	if pattern.TooLarge(expression) {
-		return "is too large"
-	}
-	return ""
 }
 
 func (s policies) del(w http.ResponseWriter, r *http.Request, p params) {
@@ -155,6 +107,6 @@ func (s policies) del(w http.ResponseWriter, r *http.Request, p params) {
 	if _, ok := s.apply(w, r, topology.ClearPolicy{VHost: p["vhost"], Operator: s.operator, Name: p["name"]}); !ok {
 		return
 	}
-	s.audit(r, s.kind()+".cleared", "vhost", p["vhost"], "name", p["name"])
+	s.audit(r, audit.PolicyKind(s.operator)+".cleared", "vhost", p["vhost"], "name", p["name"])
 	done(w, false)
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -78,13 +79,13 @@ func (x queueSelection) isEverything() bool {
 }
 
 // selectionIn reads the selection from a request body. Every key is optional.
-func selectionIn(f fields) (x queueSelection, reason string) {
+func selectionIn(f spec.Object) (x queueSelection, reason string) {
 	x = everyQueue()
 	for _, member := range []struct {
 		key   string
 		value *string
 	}{{"type", &x.kind}, {"vhost_pattern", &x.vhosts}, {"queue_pattern", &x.queues}} {
-		text, ok := f.text(member.key)
+		text, ok := f.OptionalString(member.key)
 		if !ok {
 			return x, member.key + " must be a string"
 		}

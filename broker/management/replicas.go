@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -136,7 +137,7 @@ func nodeIn(w http.ResponseWriter, r *http.Request) (node string, ok bool) {
 	if !ok {
 		return "", false
 	}
-	if node, ok = f.text("node"); !ok {
+	if node, ok = f.OptionalString("node"); !ok {
 		badRequest(w, "node must be a string")
 	}
 	return node, ok
@@ -165,7 +166,7 @@ func (s *Server) growToCount(w http.ResponseWriter, r *http.Request, _ params) {
 	if !ok {
 		return
 	}
-	count, ok := f.integer("count")
+	count, ok := f.Int("count")
 	if !ok || count <= 0 {
 		badRequest(w, "count must be a positive integer")
 		return
@@ -180,7 +181,7 @@ func (s *Server) growToCount(w http.ResponseWriter, r *http.Request, _ params) {
 }
 
 // grow lets the groups that a body asks for have more replicas; by is for the audit.
-func (s *Server) grow(w http.ResponseWriter, r *http.Request, f fields, by []any, add func(group uint64, members int) error) {
+func (s *Server) grow(w http.ResponseWriter, r *http.Request, f spec.Object, by []any, add func(group uint64, members int) error) {
 	match, reason := matching(f)
 	if reason != "" {
 		badRequest(w, reason)
@@ -201,13 +202,13 @@ func (s *Server) grow(w http.ResponseWriter, r *http.Request, f fields, by []any
 }
 
 // matching makes the patterns of a request one function.
-func matching(f fields) (match func(*topology.Queue) bool, reason string) {
+func matching(f spec.Object) (match func(*topology.Queue) bool, reason string) {
 	if s := f["strategy"]; s != "all" && s != "even" {
 		return nil, "strategy must be all or even"
 	}
 	var patterns []*pattern.Pattern
 	for _, key := range []string{"vhost_pattern", "queue_pattern"} {
-		text, ok := f.text(key)
+		text, ok := f.OptionalString(key)
 		if !ok {
 			return nil, key + " must be a string"
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -179,7 +180,7 @@ func TestAuditedValuesAreReadable(t *testing.T) {
 	}{
 		{"^a b", "^a b"}, {true, "true"}, {7, "7"}, {[]string{"x", "y"}, `["x","y"]`}, {map[string]any{"max-length": 10}, `{"max-length":10}`},
 	} {
-		if got := written(c.value); got != c.want {
+		if got := spec.Format(c.value); got != c.want {
 			t.Errorf("%v: %s, want %s", c.value, got, c.want)
 		}
 	}

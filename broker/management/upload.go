@@ -13,6 +13,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/warrenmq/warren/broker/management/definitions"
+	"github.com/warrenmq/warren/broker/management/spec"
 )
 
 const (
@@ -44,10 +47,9 @@ func (s *Server) importDefinitions(w http.ResponseWriter, r *http.Request, p par
 		badRequest(w, err.Error())
 		return
 	}
-	i := s.importer(callerOf(ctx), p["vhost"], false)
-	err = s.importFor(ctx, i, file)
-	incomplete, isIncomplete := errors.AsType[*ImportError](err)
-	_, unreadable := errors.AsType[Unfit](err)
+	report, err := s.importAs(ctx, callerOf(ctx), p["vhost"], false, file)
+	incomplete, isIncomplete := errors.AsType[*definitions.ImportError](err)
+	_, unreadable := errors.AsType[spec.InvalidError](err)
 	switch {
 	case isIncomplete:
 		reply(w, http.StatusBadRequest, importProblem{problem{"bad_request", incomplete.Error()}, incomplete.ImportReport})
@@ -56,13 +58,13 @@ func (s *Server) importDefinitions(w http.ResponseWriter, r *http.Request, p par
 	case err != nil:
 		failed(w, err)
 	case redirect != "":
-		addImportWarnings(w, &i.report)
+		addImportWarnings(w, &report)
 		w.Header().Set("Location", redirect)
 		w.WriteHeader(http.StatusSeeOther)
-	case i.report.SkippedCount > 0, r.Header.Get("Prefer") == "return=representation":
-		reply(w, http.StatusOK, i.report)
+	case report.SkippedCount > 0, r.Header.Get("Prefer") == "return=representation":
+		reply(w, http.StatusOK, report)
 	default:
-		addImportWarnings(w, &i.report)
+		addImportWarnings(w, &report)
 		done(w, false)
 	}
 }
@@ -70,11 +72,11 @@ func (s *Server) importDefinitions(w http.ResponseWriter, r *http.Request, p par
 // importProblem is the response to an import in which some entries failed.
 type importProblem struct {
 	problem
-	ImportReport
+	definitions.ImportReport
 }
 
 // addImportWarnings adds a report to a response that has no body.
-func addImportWarnings(w http.ResponseWriter, r *ImportReport) {
+func addImportWarnings(w http.ResponseWriter, r *definitions.ImportReport) {
 	size := 0
 	for n, note := range slices.Concat(r.Skipped, r.Warnings) {
 		if size += len(strconv.QuoteToASCII(note.String())); size > maxWarningBytes {
@@ -94,32 +96,38 @@ func (s *Server) bodyLimit(r *http.Request) int64 {
 	return s.cfg.MaxBodyBytes
 }
 
-// ImportFrom imports a file that the node's configuration names. With adds, existing objects are
-// left unchanged. If some entries fail, each is logged, and the error is an *ImportError.
-func (s *Server) ImportFrom(ctx context.Context, name string, file []byte, adds bool) error {
-	return s.importFor(ctx, s.importer(configuration(name), "", adds), file)
+// ImportFrom imports a file that the node's configuration names. With keepExisting, existing objects are
+// left unchanged. If some entries fail, each is logged, and the error is a *definitions.ImportError.
+func (s *Server) ImportFrom(ctx context.Context, name string, file []byte, keepExisting bool) error {
+	_, err := s.importAs(ctx, configuration(name), "", keepExisting, file)
+	return err
 }
 
-func (s *Server) importFor(ctx context.Context, i *importer, file []byte) error {
-	err := i.importFile(ctx, file)
-	i.rememberShared()
-	attrs := []any{"vhost", i.vhost}
-	for _, category := range sortedKeys(i.counts) {
-		attrs = append(attrs, category, i.counts[category])
+// importAs imports a file on behalf of a caller, and audits the import.
+func (s *Server) importAs(ctx context.Context, c *Caller, vhost string, keepExisting bool, file []byte) (definitions.ImportReport, error) {
+	changes := importAudit{server: s, caller: c, shared: make(map[string]*auditLine)}
+	report, err := definitions.Import(ctx, definitions.Config{
+		Topology: s.cfg.Definitions, Users: s.cfg.Access, Passwords: s.cfg.Passwords, Logger: s.logger, Audit: changes.add,
+		User: c.user(), VHost: vhost, KeepExisting: keepExisting,
+	}, file)
+	changes.flush()
+	attrs := []any{"vhost", vhost}
+	for _, category := range sortedKeys(report.Entries) {
+		attrs = append(attrs, category, report.Entries[category])
 	}
-	if i.kept > 0 {
-		attrs = append(attrs, "unchanged", i.kept, "left_as_they_are", i.kept) // the second name is deprecated
+	if report.Unchanged > 0 {
+		attrs = append(attrs, "unchanged", report.Unchanged, "left_as_they_are", report.Unchanged) // the second name is deprecated
 	}
-	if i.report.SkippedCount > 0 {
-		attrs = append(attrs, "skipped", i.report.SkippedCount)
+	if report.SkippedCount > 0 {
+		attrs = append(attrs, "skipped", report.SkippedCount)
 	}
-	if incomplete, ok := errors.AsType[*ImportError](err); ok { // each failure has its own log line
+	if incomplete, ok := errors.AsType[*definitions.ImportError](err); ok { // each failure has its own log line
 		attrs = append(attrs, "error", incomplete.Summary())
 	} else if err != nil {
 		attrs = append(attrs, "error", err)
 	}
-	s.auditCaller(i.caller, "definitions.import", attrs...)
-	return err
+	s.auditCaller(c, "definitions.import", attrs...)
+	return report, err
 }
 
 var (

@@ -6,9 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker/topology"
@@ -108,39 +106,4 @@ func (s *Server) storedNames(r *http.Request, c *Caller, p params, key string) (
 		}
 	})
 	return names
-}
-
-// checkUnicode refuses JSON that encoding/json would silently alter by inserting U+FFFD: invalid
-// UTF-8, and escapes of unpaired surrogates.
-func checkUnicode(text []byte) error {
-	if at := invalidUTF8(text); at >= 0 {
-		return errorAt(text, at, fmt.Sprintf("byte 0x%02X is not valid UTF-8; encode the JSON as UTF-8", text[at]))
-	}
-	const size = len(`\uD800`)
-	for at := 0; at < len(text); at++ {
-		if text[at] != '\\' {
-			continue
-		}
-		switch r := unicodeEscape(text[at:]); {
-		case !utf16.IsSurrogate(r):
-			at++ // the escaped character may be a backslash
-		case utf16.DecodeRune(r, unicodeEscape(text[at+size:])) == utf8.RuneError:
-			return errorAt(text, at, fmt.Sprintf("%s is an unpaired surrogate, which UTF-8 cannot represent; remove it", text[at:at+size]))
-		default:
-			at += 2*size - 1
-		}
-	}
-	return nil
-}
-
-// unicodeEscape returns the code unit of the \uXXXX escape that text begins with, or 0.
-func unicodeEscape(text []byte) rune {
-	if len(text) < 6 || text[0] != '\\' || text[1] != 'u' {
-		return 0
-	}
-	n, err := strconv.ParseUint(string(text[2:6]), 16, 16)
-	if err != nil {
-		return 0
-	}
-	return rune(n)
 }

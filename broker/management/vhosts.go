@@ -6,11 +6,11 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management/audit"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/observe"
-	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -130,7 +130,7 @@ func (s *Server) putVHost(w http.ResponseWriter, r *http.Request, p params) {
 		return
 	}
 	old, known := s.findVHost(p["vhost"])
-	v, reason := readVHost(p["vhost"], f, old)
+	v, reason := spec.VHost(p["vhost"], f, old)
 	if reason != "" {
 		badRequest(w, reason)
 		return
@@ -141,14 +141,14 @@ func (s *Server) putVHost(w http.ResponseWriter, r *http.Request, p params) {
 	}
 	result, ok := s.apply(w, r, command)
 	if ok || result.Created {
-		s.audit(r, putEvent("vhost", known), "vhost", v.Name)
+		s.audit(r, audit.PutEvent("vhost", known), "vhost", v.Name)
 	}
 	if !ok {
 		return
 	}
-	if traced, _ := f.flag("tracing"); traced { // not an error: tools such as rabbitmqadmin ask for it, and still need the vhost
-		s.logger.Warn("virtual host tracing has no effect", "vhost", v.Name, "reason", NoTracer)
-		addWarning(w, "tracing has no effect: "+NoTracer)
+	if traced, _ := f.Bool("tracing"); traced { // not an error: tools such as rabbitmqadmin ask for it, and still need the vhost
+		s.logger.Warn("virtual host tracing has no effect", "vhost", v.Name, "reason", spec.NoTracer)
+		addWarning(w, "tracing has no effect: "+spec.NoTracer)
 	}
 	if maker := callerOf(r.Context()); !known && !maker.operator { // who makes a vhost may use it
 		if _, stored := s.cfg.Access.User(maker.name()); stored {
@@ -157,69 +157,10 @@ func (s *Server) putVHost(w http.ResponseWriter, r *http.Request, p params) {
 				failed(w, err)
 				return
 			}
-			s.audit(r, "permission.created", permissionAttrs(&all)...)
+			s.audit(r, "permission.created", audit.PermissionAttrs(&all)...)
 		}
 	}
 	done(w, !known)
-}
-
-// NoTracer explains why tracing a virtual host has no effect.
-const NoTracer = "Warren has no firehose tracer; to see messages, bind an extra queue to their exchange, or browse their queue"
-
-// readVHost reads what a vhost says of itself; what is not said stays as it was.
-func readVHost(name string, f fields, old topology.VHost) (v topology.VHost, reason string) {
-	v = old
-	v.Name = name
-	if _, given := f["description"]; given {
-		text, ok := f.text("description")
-		if !ok {
-			return v, f.notString("description")
-		}
-		v.Description = text
-	}
-	switch tags := f["tags"].(type) {
-	case nil:
-	case string:
-		v.Tags = nil
-		for tag := range strings.SplitSeq(tags, ",") {
-			if tag = strings.TrimSpace(tag); tag != "" {
-				v.Tags = append(v.Tags, tag)
-			}
-		}
-	case []any:
-		v.Tags = nil
-		for _, tag := range tags {
-			text, ok := tag.(string)
-			if !ok {
-				return v, "every tag must be a string, not " + written(tag)
-			}
-			v.Tags = append(v.Tags, text)
-		}
-	default:
-		return v, "tags should be a list or a string, actually was " + policy.Term(tags)
-	}
-	for _, key := range []string{"defaultqueuetype", "default_queue_type"} { // the first is of RabbitMQ 3.11
-		if kind := f[key]; kind != nil && kind != "undefined" {
-			text, ok := kind.(string)
-			text = topology.QueueTypeName(text)
-			switch {
-			case !ok:
-				return v, policy.Term(kind) + " is not a valid default_queue_type value"
-			case text == "":
-				return v, "default_queue_type must not be an empty string"
-			case !slices.Contains([]string{"classic", "quorum", "stream"}, text):
-				return v, text + " is not a valid queue type"
-			}
-			v.DefaultQueueType = text
-		}
-	}
-	if _, reason = f.flag("tracing"); reason != "" {
-		return v, reason
-	}
-	if f["protected_from_deletion"] != nil {
-		v.Protected, reason = f.flag("protected_from_deletion")
-	}
-	return v, reason
 }
 
 func (s *Server) deleteVHost(w http.ResponseWriter, r *http.Request, p params) {

@@ -90,12 +90,8 @@ func (s *Server) version(w http.ResponseWriter, _ *http.Request, _ params) {
 
 // hashPassword is for definitions that are written by hand.
 func (s *Server) hashPassword(w http.ResponseWriter, _ *http.Request, p params) {
-	u := auth.User{}
-	if reason := secret(fields{"password": p["password"]}, s.cfg.Passwords.Hashing, &u); reason != "" {
-		badRequest(w, reason)
-		return
-	}
-	reply(w, http.StatusOK, map[string]string{"ok": base64.StdEncoding.EncodeToString(u.PasswordHash)})
+	hash := auth.NewPasswordHash(s.cfg.Passwords.Hashing, p["password"])
+	reply(w, http.StatusOK, map[string]string{"ok": base64.StdEncoding.EncodeToString(hash)})
 }
 
 // nothing answers with an empty list: of plugins' things that there are none of here.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/warrenmq/warren/broker/management"
+	defs "github.com/warrenmq/warren/broker/management/definitions"
 	"github.com/warrenmq/warren/cmd/control"
 )
 
@@ -108,7 +108,7 @@ func (c *call) importFrom(path, vhost string) error {
 	case len(b) == 0:
 		return &failure{code: exitData, text: fmt.Sprintf("File %s is zero-sized", path)}
 	}
-	if b, err = management.DefinitionsText(b); err != nil {
+	if b, err = defs.ToUTF8(b); err != nil {
 		return &failure{code: exitData, text: "Failed to deserialise input (format: JSON): " + err.Error()}
 	}
 	if json.Unmarshal(b, new(struct{})) != nil {
@@ -125,7 +125,7 @@ func (c *call) reportImport(response []byte, err error) error {
 	if refusal, ok := errors.AsType[*control.Refusal](err); ok {
 		response = refusal.Body
 	}
-	var report management.ImportReport
+	var report defs.ImportReport
 	if json.Unmarshal(response, &report) != nil { // older nodes and proxies send no report
 		return c.succeeded(err)
 	}
@@ -147,7 +147,7 @@ func (c *call) reportImport(response []byte, err error) error {
 }
 
 // noteLines formats one list of a report, of which the node may have sent only the start.
-func noteLines(notes []management.ImportNote, count int) (lines []string) {
+func noteLines(notes []defs.ImportNote, count int) (lines []string) {
 	for _, note := range notes {
 		lines = append(lines, note.String())
 	}

@@ -3,7 +3,7 @@ package ctl
 import (
 	"strings"
 
-	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/management/spec"
 )
 
 // stubCommands are the RabbitMQ commands that do not apply to Warren. Each prints one line with the reason and
@@ -54,7 +54,7 @@ func offlineStubs() []*command {
 		refused(inCtl, "eval_file <file path>", erlang),
 		refused(inCtl, "exec <expression> [--offline]", erlang),
 		refused(inCtl, "encode value passphrase", advanced), refused(inCtl, "decode value passphrase", advanced),
-		refused(inCtl, "trace_on [--vhost <vhost>]", management.NoTracer),
+		refused(inCtl, "trace_on [--vhost <vhost>]", spec.NoTracer),
 		refused(inCtl, "set_channel_interceptor_priorities <interceptor> <priority>", "Warren has no channel interceptors"),
 		refused(inDiagnostics, "remote_shell", erlang),
 		refused(inDiagnostics, "runtime_thread_stats [--sample-interval <interval>]", erlang+"; Go profiles are available at /debug/pprof on the node's control socket"),

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/management/definitions"
 )
 
 // CheckDefinitions reports a file that is not a JSON object. It does not check the entries.
@@ -43,7 +43,7 @@ func decodeDefinitions(files []Definitions) ([]Definitions, error) {
 	for _, f := range files {
 		if len(f.Text) > 0 { // RabbitMQ accepts an empty file
 			var err error
-			if f.Text, err = management.DefinitionsText(f.Text); err != nil {
+			if f.Text, err = definitions.ToUTF8(f.Text); err != nil {
 				return nil, fmt.Errorf("definitions: %s: invalid JSON: %w", f.Name, err)
 			}
 		}
@@ -58,7 +58,7 @@ func importFiles(logger *slog.Logger, files []Definitions, importFile func(Defin
 	var unusable []error
 	for _, f := range files {
 		err := importFile(f)
-		incomplete, ok := errors.AsType[*management.ImportError](err)
+		incomplete, ok := errors.AsType[*definitions.ImportError](err)
 		switch {
 		case err == nil:
 			logger.Info("definitions imported", "from", f.Name)

@@ -5,12 +5,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/management/definitions"
+	"github.com/warrenmq/warren/broker/management/spec"
 )
 
 func TestWhichImportResultsStopTheNode(t *testing.T) {
 	incomplete := func(accepted int, lostRestriction bool) error {
-		return &management.ImportError{ImportReport: management.ImportReport{FailedCount: 1, Accepted: accepted, LostRestriction: lostRestriction}}
+		return &definitions.ImportError{ImportReport: definitions.ImportReport{FailedCount: 1, Accepted: accepted, LostRestriction: lostRestriction}}
 	}
 	for _, c := range []struct {
 		name    string
@@ -22,7 +23,7 @@ func TestWhichImportResultsStopTheNode(t *testing.T) {
 		{"one of two files is unusable", []error{incomplete(0, false), nil}, false},
 		{"a restriction failed in the only file", []error{incomplete(1, true)}, false},
 		{"a restriction failed in one of two files", []error{nil, incomplete(1, true)}, true},
-		{"a file is not a JSON object", []error{nil, management.Unfit("not an object")}, true},
+		{"a file is not a JSON object", []error{nil, spec.InvalidError("not an object")}, true},
 	} {
 		n := 0
 		err := importFiles(slog.New(slog.DiscardHandler), make([]Definitions, len(c.results)), func(Definitions) error { n++; return c.results[n-1] })

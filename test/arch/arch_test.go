@@ -33,6 +33,10 @@ var mayImport = map[string][]string{
 	"broker/transient": {
 		"broker/queue", "broker/leader", "broker/transient",
 	},
+	"broker/management/spec":        {"broker/auth", "broker/pattern", "broker/policy", "broker/topology"},
+	"broker/management/audit":       {"broker/auth", "broker/policy", "broker/topology"},
+	"broker/management/definitions": {"broker/auth", "broker/management/audit", "broker/management/spec", "broker/policy", "broker/topology"},
+
 	"broker":             {"broker"},
 	"cluster/log":        {"cluster/log", "cluster/tick"},
 	"cluster/tick":       {},

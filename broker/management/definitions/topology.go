@@ -1,4 +1,4 @@
-package management
+package definitions
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -23,28 +24,28 @@ func reserved(name string) bool { return name == "" || strings.HasPrefix(name, "
 
 // durable returns the flag of a queue or an exchange. In a definitions file it defaults to true.
 func (e entry) durable() bool {
-	durable, _ := e.flag("durable")
-	return durable || e.fields["durable"] == nil
+	durable, _ := e.Bool("durable")
+	return durable || e.Object["durable"] == nil
 }
 
 // takeArguments removes the arguments from an entry and returns them. Unlike a PUT, it accepts
 // null values, because that is how Warren exports a void field.
 func (e entry) takeArguments() (topology.Arguments, error) {
-	v := asObject(e.fields["arguments"])
+	v := asObject(e.Object["arguments"])
 	arguments, ok := v.(map[string]any)
 	if !ok && v != nil {
-		return nil, unfit("arguments should be an object, actually was " + policy.Term(v))
+		return nil, spec.Invalid("arguments should be an object, actually was " + policy.Term(v))
 	}
-	delete(e.fields, "arguments")
+	delete(e.Object, "arguments")
 	return arguments, nil
 }
 
 // declaration returns what queue and exchange entries have in common.
 func (i *importer) declaration(e entry) (vhost, name string, arguments topology.Arguments, err error) {
-	if vhost, err = i.within(e); err != nil {
+	if vhost, err = i.requireVHost(e); err != nil {
 		return "", "", nil, err
 	}
-	text, err := e.texts("name")
+	text, err := e.Strings("name")
 	if err != nil {
 		return "", "", nil, err
 	}
@@ -64,10 +65,10 @@ func (i *importer) exchange(ctx context.Context, e entry) error {
 	if err != nil {
 		return err
 	}
-	x, reason := readExchange(vhost, name, e.fields)
+	x, reason := spec.Exchange(vhost, name, e.Object)
 	x.Durable, x.Arguments = e.durable(), arguments
 	var old *topology.Exchange
-	i.cfg.Definitions.View(func(t *topology.Topology) { old = t.Exchange(vhost, x.Name) })
+	i.cfg.Topology.View(func(t *topology.Topology) { old = t.Exchange(vhost, x.Name) })
 	switch {
 	case reserved(name):
 		if old == nil && name != topology.LogExchange {
@@ -75,7 +76,7 @@ func (i *importer) exchange(ctx context.Context, e entry) error {
 		}
 		return nil
 	case reason != "":
-		return unfit(reason)
+		return spec.Invalid(reason)
 	case old != nil:
 		i.warnOfDifference(e, topology.CheckExchangeEquivalent(old, &x))
 		return nil
@@ -92,10 +93,10 @@ func (i *importer) exchange(ctx context.Context, e entry) error {
 func (i *importer) queues() []entry {
 	entries := i.entries("queues")
 	i.full = make(map[string]string)
-	i.cfg.Definitions.View(func(t *topology.Topology) {
+	i.cfg.Topology.View(func(t *topology.Topology) {
 		more := make(map[string]int)
 		for _, e := range entries {
-			if vhost, name := i.vhostOf(e), e.str("name"); !reserved(name) && t.Queue(vhost, name) == nil {
+			if vhost, name := i.vhostOf(e), e.String("name"); !reserved(name) && t.Queue(vhost, name) == nil {
 				more[vhost]++
 			}
 		}
@@ -132,21 +133,21 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 		i.warn(e, "ignored, as in RabbitMQ: names that are empty or start with amq. are reserved")
 		return nil
 	}
-	q, reason := readQueue(vhost, name, e.fields)
+	q, reason := spec.Queue(vhost, name, e.Object)
 	if reason != "" {
-		return unfit(reason)
+		return spec.Invalid(reason)
 	}
-	q.Durable, q.Arguments, q.User = e.durable(), arguments, callerOf(ctx).user()
+	q.Durable, q.Arguments, q.User = e.durable(), arguments, i.cfg.User
 	kind, typed := arguments[typeArgument]
 	if typed {
 		arguments[typeArgument] = queueTypeName(kind)
 	}
 	var old *topology.Queue
-	i.cfg.Definitions.View(func(t *topology.Topology) {
+	i.cfg.Topology.View(func(t *topology.Topology) {
 		old = t.Queue(vhost, name)
 		t.Complete(&q)
 	})
-	exported := queueTypeName(e.fields["type"])
+	exported := queueTypeName(e.Object["type"])
 	if !typed && exported == "classic" && q.Type() != exported { // it is older than the vhost's default type
 		q.Arguments[typeArgument] = exported
 	}
@@ -155,7 +156,7 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 		i.warnOfDifference(e, topology.CheckQueueEquivalent(old, &q))
 		return nil
 	case i.full[vhost] != "":
-		return unfit(i.full[vhost])
+		return spec.Invalid(i.full[vhost])
 	}
 	if err := i.declare(ctx, topology.DeclareQueue{Queue: q}); err != nil {
 		return err
@@ -163,35 +164,35 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 	if exported != nil && exported != q.Type() {
 		i.warn(e, fmt.Sprintf(`it is a %s queue: as in RabbitMQ, "type" is ignored and the argument %s sets the type`, q.Type(), typeArgument))
 	}
-	if deduplicates, _ := fields(arguments).flag("x-message-deduplication"); deduplicates {
+	if deduplicates, _ := spec.Object(arguments).Bool("x-message-deduplication"); deduplicates {
 		i.warn(e, "x-message-deduplication has no effect: the deduplication plugin is not supported")
 	}
 	return nil
 }
 
 func (i *importer) binding(ctx context.Context, e entry) error {
-	vhost, err := i.within(e)
+	vhost, err := i.requireVHost(e)
 	if err != nil {
 		return err
 	}
-	text, err := e.texts("source", "destination", "destination_type")
+	text, err := e.Strings("source", "destination", "destination_type")
 	if err != nil {
 		return err
 	}
 	if text[2] != "queue" && text[2] != "exchange" {
-		return unfit(fmt.Sprintf(`destination_type should be "queue" or "exchange", actually was %q`, text[2]))
+		return spec.Invalid(fmt.Sprintf(`destination_type should be "queue" or "exchange", actually was %q`, text[2]))
 	}
 	arguments, err := e.takeArguments()
 	if err != nil {
 		return err
 	}
-	b, reason := readBinding(topology.Binding{VHost: vhost, Source: text[0], Destination: text[1], ToExchange: text[2] == "exchange"}, e.fields)
+	b, reason := spec.Binding(topology.Binding{VHost: vhost, Source: text[0], Destination: text[1], ToExchange: text[2] == "exchange"}, e.Object)
 	if reason != "" || b.Source == "" { // bindings of the default exchange are implicit
-		return unfit(reason)
+		return spec.Invalid(reason)
 	}
 	b.Arguments = arguments
 	var bound, hasSource, hasDestination bool
-	i.cfg.Definitions.View(func(t *topology.Topology) {
+	i.cfg.Topology.View(func(t *topology.Topology) {
 		bound, hasSource = t.Bound(&b), t.Exchange(vhost, b.Source) != nil
 		hasDestination = b.ToExchange && t.Exchange(vhost, b.Destination) != nil || !b.ToExchange && t.Queue(vhost, b.Destination) != nil
 	})
@@ -212,7 +213,7 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 			return err
 		}
 	case b.Source == traceExchange:
-		i.warn(e, "it receives no messages: "+NoTracer)
+		i.warn(e, "it receives no messages: "+spec.NoTracer)
 	}
 	return i.declare(ctx, topology.Bind{Binding: b})
 }
@@ -222,15 +223,15 @@ func (i *importer) missingExchange(vhost, name string) error {
 	missing := fmt.Sprintf("no exchange '%s' in vhost '%s'", name, vhost)
 	switch {
 	case i.hasFailed(objectID{"exchanges", vhost, name}):
-		return unfit(fmt.Sprintf("exchange %q was not imported", name))
+		return spec.Invalid(fmt.Sprintf("exchange %q was not imported", name))
 	case strings.HasPrefix(name, federationLinkPrefix):
 		return skipped("it belongs to a federation link, and federation is not supported")
 	case name == eventExchange:
-		return unfit(missing + ": the event exchange plugin is not supported; remove the binding from the file")
+		return spec.Invalid(missing + ": the event exchange plugin is not supported; remove the binding from the file")
 	case reserved(name):
-		return unfit(missing + ": names that start with amq. are reserved; use another name")
+		return spec.Invalid(missing + ": names that start with amq. are reserved; use another name")
 	}
-	return unfit(missing + ". RabbitMQ's rabbitmqctl export_definitions omits internal exchanges and keeps their bindings: " +
+	return spec.Invalid(missing + ". RabbitMQ's rabbitmqctl export_definitions omits internal exchanges and keeps their bindings: " +
 		"export with the HTTP API (GET /api/definitions) or the management UI instead, or declare the exchange and import again")
 }
 
@@ -238,9 +239,9 @@ func (i *importer) missingExchange(vhost, name string) error {
 func (i *importer) missingQueue(vhost, name string) error {
 	switch {
 	case i.hasFailed(objectID{"queues", vhost, name}):
-		return unfit(fmt.Sprintf("queue %q was not imported", name))
+		return spec.Invalid(fmt.Sprintf("queue %q was not imported", name))
 	case i.file.fromCtl:
 		return skipped("its queue is not in the file; rabbitmqctl export_definitions omits exclusive queues and keeps their bindings")
 	}
-	return unfit(fmt.Sprintf("no queue '%s' in vhost '%s'; add the queue to the file, or declare it and import again", name, vhost))
+	return spec.Invalid(fmt.Sprintf("no queue '%s' in vhost '%s'; add the queue to the file, or declare it and import again", name, vhost))
 }

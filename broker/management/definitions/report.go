@@ -1,4 +1,4 @@
-package management
+package definitions
 
 import (
 	"cmp"
@@ -8,13 +8,13 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/warrenmq/warren/broker/management/spec"
 )
 
 const (
 	// maxImportNotes limits each list of a report. Further entries are only counted.
 	maxImportNotes = 10_000
-	// maxNoteBytes limits a name or a reason, both of which can quote the file.
-	maxNoteBytes = 1000
 	// reasonNotes is the number of failures that an error message lists.
 	reasonNotes = 50
 )
@@ -33,6 +33,10 @@ type ImportReport struct {
 
 	// Accepted counts the entries that were imported or already existed.
 	Accepted int `json:"-"`
+	// Unchanged counts the existing objects that Config.KeepExisting left unchanged.
+	Unchanged int `json:"-"`
+	// Entries counts the entries of the file by category.
+	Entries map[string]int `json:"-"`
 	// LostRestriction is set if a limit, an operator policy or a topic permission failed. The
 	// permissions that it restricts were withheld, but only those in the same file.
 	LostRestriction bool `json:"-"`
@@ -88,11 +92,11 @@ func (i *importer) fail(e entry, reason string) {
 	defer i.mu.Unlock()
 	switch vhost := i.vhostOf(e); {
 	case e.category == "topic_permissions":
-		i.failed[objectID{e.category, vhost, e.str("user")}], i.report.LostRestriction = true, true
-	case e.category == "parameters" && (e.fields == nil || slices.Contains(administrators, e.str("component"))): // an unreadable list or entry may hold limits
+		i.failed[objectID{e.category, vhost, e.String("user")}], i.report.LostRestriction = true, true
+	case e.category == "parameters" && (e.Object == nil || e.String("component") == spec.OperatorPolicyComponent || e.String("component") == spec.VHostLimitsComponent): // an unreadable list or entry may hold limits
 		i.failed[objectID{kind: "limits", vhost: vhost}], i.report.LostRestriction = true, true
 	default:
-		i.failed[objectID{e.category, vhost, e.str("name")}] = true
+		i.failed[objectID{e.category, vhost, e.String("name")}] = true
 	}
 }
 
@@ -119,31 +123,24 @@ func (i *importer) note(list *[]ImportNote, count *int, level slog.Level, messag
 	if *count++; *count > maxImportNotes {
 		return
 	}
-	n := ImportNote{shorten(e.category), e.index, oneLine(i.title(e)), oneLine(reason)}
+	n := ImportNote{spec.Truncate(e.category), e.index, oneLine(i.title(e)), oneLine(reason)}
 	*list = append(*list, n)
 	attrs := []any{"object", n.Object, "reason", n.Reason}
 	if e.category == "policies" {
-		attrs = append(attrs, "policy", shorten(e.str("name")))
+		attrs = append(attrs, "policy", spec.Truncate(e.String("name")))
 	}
-	i.logger.Log(context.Background(), level, message, attrs...)
+	i.cfg.Logger.Log(context.Background(), level, message, attrs...)
 }
 
 // oneLine joins the lines of RabbitMQ's validation errors, and replaces other control characters.
 func oneLine(text string) string {
-	text = strings.ReplaceAll(strings.TrimSpace(shorten(text)), "\n\n", ": ")
+	text = strings.ReplaceAll(strings.TrimSpace(spec.Truncate(text)), "\n\n", ": ")
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return ' '
 		}
 		return r
 	}, text)
-}
-
-func shorten(text string) string {
-	if len(text) <= maxNoteBytes {
-		return text
-	}
-	return strings.ToValidUTF8(text[:maxNoteBytes], "") + "..."
 }
 
 var entryKinds = map[string]string{
@@ -153,18 +150,18 @@ var entryKinds = map[string]string{
 // title names an entry for a report.
 func (i *importer) title(e entry) (title string) {
 	switch {
-	case e.fields == nil && e.index < 0:
+	case e.Object == nil && e.index < 0:
 		return e.category
-	case e.category == "bindings" && e.str("destination") != "":
-		title = fmt.Sprintf("binding from %q to %s %q with key %q", e.str("source"), cmp.Or(e.str("destination_type"), "queue"), e.str("destination"), e.str("routing_key"))
-	case e.category == "permissions" && e.str("user") != "":
-		title = fmt.Sprintf("permissions of user %q", e.str("user"))
-	case e.category == "topic_permissions" && e.str("user") != "":
-		title = fmt.Sprintf("topic permissions of user %q for exchange %q", e.str("user"), e.str("exchange"))
-	case e.category == "parameters" && e.str("name") != "":
-		title = fmt.Sprintf("%s parameter %q", e.str("component"), e.str("name"))
-	case e.str("name") != "" && entryKinds[e.category] != "":
-		title = fmt.Sprintf("%s %q", entryKinds[e.category], e.str("name"))
+	case e.category == "bindings" && e.String("destination") != "":
+		title = fmt.Sprintf("binding from %q to %s %q with key %q", e.String("source"), cmp.Or(e.String("destination_type"), "queue"), e.String("destination"), e.String("routing_key"))
+	case e.category == "permissions" && e.String("user") != "":
+		title = fmt.Sprintf("permissions of user %q", e.String("user"))
+	case e.category == "topic_permissions" && e.String("user") != "":
+		title = fmt.Sprintf("topic permissions of user %q for exchange %q", e.String("user"), e.String("exchange"))
+	case e.category == "parameters" && e.String("name") != "":
+		title = fmt.Sprintf("%s parameter %q", e.String("component"), e.String("name"))
+	case e.String("name") != "" && entryKinds[e.category] != "":
+		title = fmt.Sprintf("%s %q", entryKinds[e.category], e.String("name"))
 	default:
 		title = fmt.Sprintf("%s[%d]", e.category, e.index)
 	}

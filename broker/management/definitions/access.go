@@ -1,4 +1,4 @@
-package management
+package definitions
 
 import (
 	"bytes"
@@ -12,24 +12,26 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management/audit"
+	"github.com/warrenmq/warren/broker/management/spec"
 )
 
 // user imports a user with its limits, or neither.
 func (i *importer) user(ctx context.Context, e entry) error {
-	name, err := e.texts("name")
+	name, err := e.Strings("name")
 	if err != nil {
 		return err
 	}
 	if name[0] == "" {
-		return unfit("name must not be empty")
+		return spec.Invalid("name must not be empty")
 	}
-	i.normalizeUser(e.fields)
-	u, refusal := readUser(name[0], e.fields, i.cfg.Passwords)
-	if refusal != nil {
-		return unfit(userRemedy(refusal))
+	i.normalizeUser(e.Object)
+	u, reason, detail := spec.User(name[0], e.Object, i.cfg.Passwords)
+	if reason != "" {
+		return spec.Invalid(userRemedy(reason, detail))
 	}
-	old, known := i.cfg.Access.User(u.Name)
-	g, err := i.readGrants(u.Name, known, e.fields)
+	old, known := i.cfg.Users.User(u.Name)
+	g, err := spec.UserGrants(u.Name, known, e.Object, i.hasVHost)
 	if err != nil || i.keeps(known) {
 		return err
 	}
@@ -37,23 +39,29 @@ func (i *importer) user(ctx context.Context, e entry) error {
 	if size, salted := saltedHashBytes[algorithm]; salted && len(u.PasswordHash) > 0 && len(u.PasswordHash) != size {
 		i.warn(e, fmt.Sprintf("no password matches this hash: it has %d bytes, but %s needs %d; set a password with change_password", len(u.PasswordHash), algorithm, size))
 	}
-	if !known || !sameUser(&old, &u, e.fields) {
-		if err := i.cfg.Access.PutUser(ctx, u); err != nil {
+	if !known || !sameUser(&old, &u, e.Object) {
+		if err := i.cfg.Users.PutUser(ctx, u); err != nil {
 			return err
 		}
-		i.changed(putEvent("user", known), userAttrs(&u)...)
+		i.cfg.Audit(audit.PutEvent("user", known), audit.UserAttrs(&u)...)
 	}
 	i.mu.Lock()
-	i.inline = append(i.inline, g.permissions...)
+	i.inline = append(i.inline, g.Permissions...)
 	i.mu.Unlock()
-	return i.grant(ctx, u.Name, grants{limits: g.limits}, i.changed)
+	if limits, changed := g.MergeLimits(i.cfg.Users.UserLimits(u.Name)); changed {
+		if err := i.cfg.Users.SetUserLimits(ctx, u.Name, limits); err != nil {
+			return err
+		}
+		i.cfg.Audit("user.limits.set", "user", u.Name, "limits", limits)
+	}
+	return nil
 }
 
 // saltedHashBytes is the size of a password hash, including its 4-byte salt.
 var saltedHashBytes = map[string]int{auth.MD5: 4 + md5.Size, auth.SHA256: 4 + sha256.Size, auth.SHA512: 4 + sha512.Size}
 
 // normalizeUser rewrites the forms that only definitions files have into those of PUT /api/users.
-func (i *importer) normalizeUser(f fields) {
+func (i *importer) normalizeUser(f spec.Object) {
 	f["limits"] = asLimits(f["limits"])
 	switch hash := f["password_hash"].(type) {
 	case nil:
@@ -61,7 +69,7 @@ func (i *importer) normalizeUser(f fields) {
 	case string:
 		f["password_hash"] = strings.Join(strings.Fields(hash), "")
 	}
-	if f["password_hash"] == "" && !slices.Contains([]string{auth.SHA256, auth.SHA512, auth.MD5, auth.PBKDF2}, f.str("hashing_algorithm")) {
+	if f["password_hash"] == "" && !slices.Contains([]string{auth.SHA256, auth.SHA512, auth.MD5, auth.PBKDF2}, f.String("hashing_algorithm")) {
 		delete(f, "hashing_algorithm") // without a password it does not matter
 	}
 	if f["hashing_algorithm"] == nil || f["hashing_algorithm"] == "undefined" {
@@ -70,10 +78,10 @@ func (i *importer) normalizeUser(f fields) {
 }
 
 // userRemedy adds to RabbitMQ's terse refusals what to do about them.
-func userRemedy(refusal *detailedProblem) string {
-	switch reason := refusal.Reason; {
-	case refusal.Detail != "":
-		return reason + ": " + refusal.Detail
+func userRemedy(reason, detail string) string {
+	switch {
+	case detail != "":
+		return reason + ": " + detail
 	case reason == "tags_not_present":
 		return reason + `: add "tags": []`
 	case strings.HasPrefix(reason, "{not_base64"): // the value may be a plain password, so it is not repeated
@@ -85,8 +93,8 @@ func userRemedy(refusal *detailedProblem) string {
 	}
 }
 
-// sameUser compares a user with that of a file, which may have the password itself.
-func sameUser(old, u *auth.User, f fields) bool {
+// sameUser compares a stored user with an entry, which may have a plain password.
+func sameUser(old, u *auth.User, f spec.Object) bool {
 	if !slices.Equal(old.Tags, u.Tags) || cmp.Or(old.HashingAlgorithm, auth.SHA256) != cmp.Or(u.HashingAlgorithm, auth.SHA256) {
 		return false
 	}
@@ -101,11 +109,11 @@ func (i *importer) permissionEntries() []entry {
 	entries := i.entries("permissions")
 	listed := make(map[[2]string]bool, len(entries))
 	for _, e := range entries {
-		listed[[2]string{e.str("user"), e.str("vhost")}] = true
+		listed[[2]string{e.String("user"), e.String("vhost")}] = true
 	}
 	for _, p := range i.inline {
 		if !listed[[2]string{p.User, p.VHost}] {
-			f := fields{"user": p.User, "vhost": p.VHost, "configure": p.Configure, "write": p.Write, "read": p.Read}
+			f := spec.Object{"user": p.User, "vhost": p.VHost, "configure": p.Configure, "write": p.Write, "read": p.Read}
 			entries = append(entries, entry{f, "permissions", -1})
 		}
 	}
@@ -114,18 +122,18 @@ func (i *importer) permissionEntries() []entry {
 
 // grantee returns the user and the vhost of a permission or a topic permission.
 func (i *importer) grantee(e entry) (user, vhost string, err error) {
-	name, err := e.texts("user")
+	name, err := e.Strings("user")
 	if err != nil {
 		return "", "", err
 	}
 	user = name[0]
 	if i.hasFailed(objectID{kind: "users", name: user}) { // an existing user of that name has other credentials or limits
-		return "", "", unfit("the user was not imported")
+		return "", "", spec.Invalid("the user was not imported")
 	}
-	if _, known := i.cfg.Access.User(user); !known {
-		return "", "", unfit("the user does not exist; add it to the file, or create it and import again")
+	if _, known := i.cfg.Users.User(user); !known {
+		return "", "", spec.Invalid("the user does not exist; add it to the file, or create it and import again")
 	}
-	vhost, err = i.within(e)
+	vhost, err = i.requireVHost(e)
 	return user, vhost, err
 }
 
@@ -134,10 +142,10 @@ func (i *importer) checkRestrictions(user, vhost string) error {
 	const topics = "topic_permissions"
 	// A topic permission that lacks its user or vhost could have been meant for any.
 	if i.hasFailed(objectID{topics, vhost, user}, objectID{topics, "", user}, objectID{topics, vhost, ""}, objectID{topics, "", ""}) {
-		return unfit("withheld, because a topic permission of this user was not imported")
+		return spec.Invalid("withheld, because a topic permission of this user was not imported")
 	}
 	if i.hasFailed(objectID{kind: "limits", vhost: vhost}, objectID{kind: "limits"}) {
-		return unfit("withheld, because a limit or an operator policy of the virtual host was not imported")
+		return spec.Invalid("withheld, because a limit or an operator policy of the virtual host was not imported")
 	}
 	return nil
 }
@@ -147,22 +155,22 @@ func (i *importer) permission(ctx context.Context, e entry) error {
 	if err != nil {
 		return err
 	}
-	rules, err := e.expressions("configure", "write", "read")
+	rules, err := e.Patterns("configure", "write", "read")
 	if err != nil {
 		return err
 	}
 	p := auth.Permission{User: user, VHost: vhost, Configure: rules[0], Write: rules[1], Read: rules[2]}
-	all := i.cfg.Access.Permissions()
+	all := i.cfg.Users.Permissions()
 	if slices.Contains(all, p) || i.keeps(slices.ContainsFunc(all, func(x auth.Permission) bool { return x.User == p.User && x.VHost == p.VHost })) {
 		return nil
 	}
 	if err := i.checkRestrictions(user, vhost); err != nil {
 		return err
 	}
-	if err := i.cfg.Access.SetPermission(ctx, p); err != nil {
+	if err := i.cfg.Users.SetPermission(ctx, p); err != nil {
 		return err
 	}
-	i.changed("permission.created", permissionAttrs(&p)...)
+	i.cfg.Audit("permission.created", audit.PermissionAttrs(&p)...)
 	return nil
 }
 
@@ -171,24 +179,24 @@ func (i *importer) topicPermission(ctx context.Context, e entry) error {
 	if err != nil {
 		return err
 	}
-	exchange, err := e.texts("exchange")
+	exchange, err := e.Strings("exchange")
 	if err != nil {
 		return err
 	}
-	rules, err := e.expressions("write", "read")
+	rules, err := e.Patterns("write", "read")
 	if err != nil {
 		return err
 	}
 	p := auth.TopicPermission{User: user, VHost: vhost, Exchange: exchange[0], Write: rules[0], Read: rules[1]}
-	all := i.cfg.Access.TopicPermissions()
+	all := i.cfg.Users.TopicPermissions()
 	if slices.Contains(all, p) || i.keeps(slices.ContainsFunc(all, func(x auth.TopicPermission) bool {
 		return x.User == p.User && x.VHost == p.VHost && x.Exchange == p.Exchange
 	})) {
 		return nil
 	}
-	if err := i.cfg.Access.SetTopicPermission(ctx, p); err != nil {
+	if err := i.cfg.Users.SetTopicPermission(ctx, p); err != nil {
 		return err
 	}
-	i.changed("topic.permission.created", topicPermissionAttrs(&p)...)
+	i.cfg.Audit("topic.permission.created", audit.TopicPermissionAttrs(&p)...)
 	return nil
 }

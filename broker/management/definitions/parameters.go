@@ -1,4 +1,4 @@
-package management
+package definitions
 
 import (
 	"context"
@@ -6,17 +6,18 @@ import (
 	"math"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// vhostItself imports a vhost. Files have its properties in the entry, in its metadata, or in both.
-func (i *importer) vhostItself(ctx context.Context, e entry) error {
-	name, err := e.texts("name")
+// vhost imports a vhost. Files have its properties in the entry, in its metadata, or in both.
+func (i *importer) vhost(ctx context.Context, e entry) error {
+	name, err := e.Strings("name")
 	if err != nil {
 		return err
 	}
-	properties := fields{}
-	for _, from := range []fields{anyObject(asObject(e.fields["metadata"])), e.fields} {
+	properties := spec.Object{}
+	for _, from := range []spec.Object{spec.ObjectOf(asObject(e.Object["metadata"])), e.Object} {
 		for _, key := range []string{"description", "tags", "default_queue_type", "protected_from_deletion"} {
 			switch v := from[key]; {
 			case v == nil, v == "undefined" && key != "description":
@@ -27,12 +28,12 @@ func (i *importer) vhostItself(ctx context.Context, e entry) error {
 		}
 	}
 	old, known := i.findVHost(name[0])
-	v, reason := readVHost(name[0], properties, old)
+	v, reason := spec.VHost(name[0], properties, old)
 	if reason != "" {
-		return unfit(reason)
+		return spec.Invalid(reason)
 	}
-	if traced, _ := e.flag("tracing"); traced {
-		i.warn(e, "tracing has no effect: "+NoTracer)
+	if traced, _ := e.Bool("tracing"); traced {
+		i.warn(e, "tracing has no effect: "+spec.NoTracer)
 	}
 	if i.keeps(known) {
 		return nil
@@ -44,18 +45,18 @@ func (i *importer) vhostItself(ctx context.Context, e entry) error {
 	if err := i.change(ctx, command); err != nil {
 		return err
 	}
-	limits := asLimits(e.fields["limits"]) // exports repeat them among the parameters
+	limits := asLimits(e.Object["limits"]) // exports repeat them among the parameters
 	if object, ok := limits.(map[string]any); limits == nil || limits == "undefined" || ok && len(object) == 0 {
 		return nil
 	}
-	p := entry{fields{"vhost": v.Name, "component": limitsOfVHost, "name": "limits", "value": limits}, "parameters", -1}
+	p := entry{spec.Object{"vhost": v.Name, "component": spec.VHostLimitsComponent, "name": "limits", "value": limits}, "parameters", -1}
 	return i.record(p, i.parameter(ctx, p))
 }
 
 // asLimits converts exported limits to an object of integers. RabbitMQ accepts any number as a limit.
 func asLimits(v any) any {
 	v = asObject(v)
-	limits := anyObject(v)
+	limits := spec.ObjectOf(v)
 	for name, limit := range limits {
 		if n, ok := limit.(float64); ok && math.Abs(n) < 1<<62 {
 			limits[name] = int64(math.Floor(n))
@@ -65,35 +66,35 @@ func asLimits(v any) any {
 }
 
 func (i *importer) global(ctx context.Context, e entry) error {
-	name, err := e.texts("name")
+	name, err := e.Strings("name")
 	if err != nil || i.keeps(i.hasParameter("", "", name[0])) {
 		return err
 	}
-	value := e.fields["value"]
-	if list, _ := value.([]any); i.file.fromCtl && len(list) > 0 && !slices.ContainsFunc(list, func(v any) bool { return anyObject(v) != nil }) {
+	value := e.Object["value"]
+	if list, _ := value.([]any); i.file.fromCtl && len(list) > 0 && !slices.ContainsFunc(list, func(v any) bool { return spec.ObjectOf(v) != nil }) {
 		value = asObject(value) // rabbitmqctl exports an object as a list of pairs
 	}
 	if err := i.change(ctx, topology.SetParameter{Parameter: topology.Parameter{Name: name[0], Value: value}}); err != nil {
 		return err
 	}
-	i.warn(e, globalWarnings(name[0])...)
+	i.warn(e, spec.GlobalWarnings(name[0])...)
 	return nil
 }
 
 func (i *importer) hasParameter(vhost, component, name string) (known bool) {
-	i.cfg.Definitions.View(func(t *topology.Topology) { _, known = t.Parameter(vhost, component, name) })
+	i.cfg.Topology.View(func(t *topology.Topology) { _, known = t.Parameter(vhost, component, name) })
 	return known
 }
 
 func (i *importer) hasPolicy(vhost string, operator bool, name string) (known bool) {
-	i.cfg.Definitions.View(func(t *topology.Topology) { known = t.Policy(vhost, operator, name) != nil })
+	i.cfg.Topology.View(func(t *topology.Topology) { known = t.Policy(vhost, operator, name) != nil })
 	return known
 }
 
 // asPolicy converts an exported policy to the form of PUT /api/policies.
 func asPolicy(v any) any {
 	v = asObject(v)
-	if p := anyObject(v); p != nil {
+	if p := spec.ObjectOf(v); p != nil {
 		p["definition"] = asObject(p["definition"])
 		if n, ok := p["priority"].(float64); ok && n == float64(int64(n)) {
 			p["priority"] = int64(n)
@@ -103,33 +104,33 @@ func asPolicy(v any) any {
 }
 
 func (i *importer) policy(ctx context.Context, e entry) error {
-	return i.setPolicy(ctx, e, map[string]any(e.fields))
+	return i.setPolicy(ctx, e, map[string]any(e.Object))
 }
 
 // setPolicy imports the policy that an entry names, with the pattern and definition in value.
 func (i *importer) setPolicy(ctx context.Context, e entry, value any) error {
-	vhost, err := i.within(e)
+	vhost, err := i.requireVHost(e)
 	if err != nil {
 		return err
 	}
-	name, err := e.texts("name")
+	name, err := e.Strings("name")
 	if err != nil {
 		return err
 	}
-	f := anyObject(asPolicy(value))
+	f := spec.ObjectOf(asPolicy(value))
 	for _, key := range []string{"pattern", "definition"} {
 		if f[key] == nil {
-			return unfit(missingField(key))
+			return spec.Invalid(spec.MissingField(key))
 		}
 	}
-	p, reason := readPolicy(name[0], f)
+	p, reason := spec.Policy(name[0], f)
 	if reason != "" || i.keeps(i.hasPolicy(vhost, false, p.Name)) {
-		return unfit(reason)
+		return spec.Invalid(reason)
 	}
 	if err := i.change(ctx, topology.SetPolicy{VHost: vhost, Policy: p}); err != nil {
 		return err
 	}
-	i.warn(e, policyWarnings(p.Definition)...)
+	i.warn(e, spec.PolicyWarnings(p.Definition)...)
 	return nil
 }
 
@@ -140,12 +141,12 @@ var internalComponents = []string{"exchange-delete-in-progress", "imported_defin
 var errDeferred = errors.New("deferred")
 
 func (i *importer) parameter(ctx context.Context, e entry) error {
-	switch component := e.str("component"); {
+	switch component := e.String("component"); {
 	case component == "policy":
-		return i.setPolicy(ctx, e, e.fields["value"])
+		return i.setPolicy(ctx, e, e.Object["value"])
 	case slices.Contains(internalComponents, component):
 		return skipped("it is internal state of RabbitMQ")
-	case component == limitsOfVHost && !i.hasQueueLimit(i.vhostOf(e)):
+	case component == spec.VHostLimitsComponent && !i.hasQueueLimit(i.vhostOf(e)):
 		// A vhost can have more queues than a limit that was set later, and its export then has too.
 		i.mu.Lock()
 		defer i.mu.Unlock()
@@ -156,42 +157,42 @@ func (i *importer) parameter(ctx context.Context, e entry) error {
 }
 
 func (i *importer) hasQueueLimit(vhost string) (limited bool) {
-	i.cfg.Definitions.View(func(t *topology.Topology) { _, limited = t.Limits(vhost)[topology.MaxQueues] })
+	i.cfg.Topology.View(func(t *topology.Topology) { _, limited = t.Limits(vhost)[topology.MaxQueues] })
 	return limited
 }
 
 func (i *importer) setParameter(ctx context.Context, e entry) error {
-	vhost, err := i.within(e)
+	vhost, err := i.requireVHost(e)
 	if err != nil {
 		return err
 	}
-	text, err := e.texts("component", "name")
+	text, err := e.Strings("component", "name")
 	if err != nil {
 		return err
 	}
-	x := parameterJSON{e.fields["value"], vhost, text[0], text[1]}
+	x := topology.Parameter{VHost: vhost, Component: text[0], Name: text[1], Value: e.Object["value"]}
 	exists := false
 	switch x.Component {
-	case operatorPolicies:
+	case spec.OperatorPolicyComponent:
 		x.Value, exists = asPolicy(x.Value), i.hasPolicy(vhost, true, x.Name)
-	case limitsOfVHost:
+	case spec.VHostLimitsComponent:
 		if x.Value = asLimits(x.Value); x.Value == nil {
 			x.Value = map[string]any{}
 		}
-		i.cfg.Definitions.View(func(t *topology.Topology) { exists = len(t.Limits(vhost)) > 0 })
+		i.cfg.Topology.View(func(t *topology.Topology) { exists = len(t.Limits(vhost)) > 0 })
 	case "shovel", "federation-upstream":
 		x.Value = asObject(x.Value)
 		fallthrough
 	default:
 		exists = i.hasParameter(vhost, x.Component, x.Name)
 	}
-	c, reason := parameterCommand(x)
+	c, reason := spec.ParameterCommand(x)
 	if reason != "" || i.keeps(exists) {
-		return unfit(reason)
+		return spec.Invalid(reason)
 	}
 	if err := i.change(ctx, c); err != nil {
 		return err
 	}
-	i.warn(e, parameterWarnings(x)...)
+	i.warn(e, spec.ParameterWarnings(x)...)
 	return nil
 }

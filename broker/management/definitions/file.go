@@ -1,4 +1,4 @@
-package management
+package definitions
 
 import (
 	"bytes"
@@ -6,13 +6,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf16"
-	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management/spec"
 )
 
 // The lists of a definitions file. A single-vhost import reads only vhostCategories.
@@ -21,12 +22,12 @@ var (
 	vhostCategories   = []string{"exchanges", "policies", "parameters", "queues", "bindings"}
 )
 
-// DefinitionsText returns a definitions file as UTF-8 without a byte order mark. It also accepts
+// ToUTF8 returns a definitions file as UTF-8 without a byte order mark. It also accepts
 // UTF-16, which is what redirection in Windows PowerShell writes. If the file is not valid JSON,
 // the error gives the line and column.
-func DefinitionsText(file []byte) ([]byte, error) {
+func ToUTF8(file []byte) ([]byte, error) {
 	text := bytes.TrimPrefix(fromUTF16(file), []byte("\ufeff"))
-	if err := checkUnicode(text); err != nil {
+	if err := spec.CheckUnicode(text); err != nil {
 		return nil, err
 	}
 	if json.Valid(text) {
@@ -39,9 +40,9 @@ func DefinitionsText(file []byte) ([]byte, error) {
 	case !ok:
 		return nil, err
 	case syntax.Offset > int64(len(text)):
-		return nil, errorAt(text, len(bytes.TrimRight(text, " \t\r\n")), "unexpected end of the file")
+		return nil, spec.ErrorAt(text, len(bytes.TrimRight(text, " \t\r\n")), "unexpected end of the file")
 	}
-	return nil, errorAt(text, max(int(syntax.Offset)-1, 0), syntax.Error())
+	return nil, spec.ErrorAt(text, max(int(syntax.Offset)-1, 0), syntax.Error())
 }
 
 // fromUTF16 converts UTF-16 to UTF-8, and returns other input unchanged. JSON starts with an
@@ -65,29 +66,9 @@ func fromUTF16(file []byte) []byte {
 	return []byte(string(utf16.Decode(units)))
 }
 
-// invalidUTF8 returns the offset of the first byte that is not valid UTF-8, or -1.
-func invalidUTF8(text []byte) int {
-	for at := 0; at < len(text); {
-		r, size := utf8.DecodeRune(text[at:])
-		if r == utf8.RuneError && size == 1 {
-			return at
-		}
-		at += size
-	}
-	return -1
-}
-
-// errorAt adds the position of a byte to a message. Columns count characters, from 1.
-func errorAt(text []byte, offset int, message string) error {
-	before := text[:offset]
-	line := bytes.Count(before, []byte("\n")) + 1
-	column := utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:]) + 1
-	return fmt.Errorf("line %d, column %d: %s", line, column, message)
-}
-
 // definitionsFile is a parsed definitions file of any RabbitMQ version.
 type definitionsFile struct {
-	fields
+	spec.Object
 	fromCtl bool // written by RabbitMQ's rabbitmqctl
 }
 
@@ -95,25 +76,25 @@ func parseDefinitions(file []byte) (definitionsFile, error) {
 	if len(file) == 0 { // RabbitMQ accepts an empty body
 		return definitionsFile{}, nil
 	}
-	text, err := DefinitionsText(file)
+	text, err := ToUTF8(file)
 	if err != nil {
-		return definitionsFile{}, Unfit("failed_to_parse_json: " + err.Error())
+		return definitionsFile{}, spec.InvalidError("failed_to_parse_json: " + err.Error())
 	}
-	f, reason := parseFields(text)
+	f, reason := spec.ParseObject(text)
 	if reason != "" {
-		return definitionsFile{}, Unfit("failed_to_parse_json: a definitions file must contain one JSON object")
+		return definitionsFile{}, spec.InvalidError("failed_to_parse_json: a definitions file must contain one JSON object")
 	}
-	d := definitionsFile{fields: f}
+	d := definitionsFile{Object: f}
 	// Unlike the HTTP API, rabbitmqctl names no product, and gives each vhost its limits.
 	vhosts, _ := d.list("vhosts")
 	d.fromCtl = f["rabbitmq_version"] != nil && f["product_name"] == nil && len(vhosts) > 0 &&
-		!slices.ContainsFunc(vhosts, func(v any) bool { return anyObject(v)["limits"] == nil })
+		!slices.ContainsFunc(vhosts, func(v any) bool { return spec.ObjectOf(v)["limits"] == nil })
 	return d, nil
 }
 
 // list returns a category. A missing category, null and {} are empty lists.
 func (d definitionsFile) list(category string) (list []any, ok bool) {
-	switch v := d.fields[category].(type) {
+	switch v := d.Object[category].(type) {
 	case nil:
 		return nil, true
 	case []any:
@@ -128,7 +109,7 @@ var md5Versions = regexp.MustCompile(`^3\.[0-5]\.`)
 
 // defaultHashing returns the algorithm of password hashes that name none, or "" for the configured one.
 func (d definitionsFile) defaultHashing() string {
-	for _, version := range []string{d.str("rabbitmq_version"), d.str("rabbit_version")} {
+	for _, version := range []string{d.String("rabbitmq_version"), d.String("rabbit_version")} {
 		switch {
 		case md5Versions.MatchString(version):
 			return auth.MD5
@@ -186,7 +167,7 @@ var entryFields = map[string]string{
 // warnOfUnknownFields reports the fields of an entry that are ignored, which usually means that they are misspelled.
 func (i *importer) warnOfUnknownFields(e entry) {
 	known := strings.Fields(entryFields[e.category])
-	for _, key := range sortedKeys(e.fields) {
+	for _, key := range slices.Sorted(maps.Keys(e.Object)) {
 		if !slices.Contains(known, key) {
 			i.warn(e, fmt.Sprintf("unknown field %q is ignored; the known fields are %s", key, strings.Join(known, ", ")))
 		}
@@ -196,7 +177,7 @@ func (i *importer) warnOfUnknownFields(e entry) {
 // warnOfUnread reports lists that the import does not read, and a file that has no definitions.
 func (i *importer) warnOfUnread() {
 	empty := true
-	for _, key := range sortedKeys(i.file.fields) {
+	for _, key := range slices.Sorted(maps.Keys(i.file.Object)) {
 		list, _ := i.file.list(key)
 		ofCluster := slices.Contains(clusterCategories, key)
 		known := ofCluster || slices.Contains(vhostCategories, key)
@@ -205,11 +186,11 @@ func (i *importer) warnOfUnread() {
 		case len(list) == 0 || key == "limits": // a single-vhost export repeats its limits parameter there
 		case !known:
 			i.warn(entry{category: key, index: -1}, "ignored: it is not a section of a definitions file")
-		case ofCluster && i.vhost != "":
+		case ofCluster && i.cfg.VHost != "":
 			i.warn(entry{category: key, index: -1}, "ignored: the import is limited to one virtual host")
 		}
 	}
-	if empty && len(i.file.fields) > 0 { // for example, a saved error response
+	if empty && len(i.file.Object) > 0 { // for example, a saved error response
 		i.warn(entry{category: "file", index: -1}, "it contains no definitions")
 	}
 }

@@ -1,0 +1,13 @@
+package management
+
+import "github.com/warrenmq/warren/broker/management/spec"
+
+// Unfit is the reason for rejecting invalid input.
+//
+// Deprecated: Use [spec.InvalidError].
+type Unfit = spec.InvalidError
+
+// NoTracer explains why tracing a virtual host has no effect.
+//
+// Deprecated: Use [spec.NoTracer].
+const NoTracer = spec.NoTracer

@@ -1,0 +1,292 @@
+// Package definitions imports RabbitMQ definitions files, in the formats of all RabbitMQ versions.
+//
+// It knows nothing about HTTP, and changes the cluster only through the interfaces in Config.
+// It validates entries with package spec, as the HTTP API does.
+package definitions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management/audit"
+	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// maxConcurrency limits the changes in flight. The meta group batches concurrent changes into one log entry.
+const maxConcurrency = 256
+
+// Topology is the cluster's virtual hosts, exchanges, queues, bindings, policies and parameters.
+type Topology interface {
+	View(func(*topology.Topology))
+	Apply(ctx context.Context, c topology.Command) (topology.Result, error)
+}
+
+// Users is the cluster's users, with their permissions and limits.
+type Users interface {
+	User(name string) (auth.User, bool)
+	PutUser(ctx context.Context, u auth.User) error
+	Permissions() []auth.Permission
+	SetPermission(ctx context.Context, p auth.Permission) error
+	TopicPermissions() []auth.TopicPermission
+	SetTopicPermission(ctx context.Context, p auth.TopicPermission) error
+	UserLimits(user string) map[string]int64
+	SetUserLimits(ctx context.Context, user string, limits map[string]int64) error
+}
+
+// Config describes one import. Topology, Users, Logger and Audit are required.
+type Config struct {
+	Topology  Topology
+	Users     Users
+	Passwords auth.PasswordRule // applies to plain passwords in the file
+	Logger    *slog.Logger
+	// Audit is called for each change, possibly concurrently.
+	Audit func(event string, attrs ...any)
+
+	User         string // is recorded as the creator of new queues
+	VHost        string // the target of a single-vhost import; "" if each entry names its own
+	KeepExisting bool   // leaves all existing objects unchanged
+}
+
+// importer holds the state of one import.
+type importer struct {
+	cfg  Config
+	file definitionsFile
+	full map[string]string // vhosts whose queue limit the file would exceed, with the reason
+
+	mu     sync.Mutex
+	report ImportReport
+	failed map[objectID]bool
+	limits []entry           // vhost limits that are set after the queues
+	inline []auth.Permission // permissions found inside user entries
+}
+
+// objectID identifies something that later entries depend on.
+type objectID struct{ kind, vhost, name string }
+
+// entry is one element of a list in a definitions file.
+type entry struct {
+	spec.Object
+	category string
+	index    int
+}
+
+// importStep imports one list of entries. Steps whose entries change the meaning of other
+// objects run one entry at a time.
+type importStep struct {
+	entries     func() []entry
+	concurrency int
+	add         func(context.Context, entry) error
+}
+
+// Import merges a definitions file into the cluster, or into one virtual host. It is safe to repeat.
+//
+// Users, virtual hosts, permissions, policies and parameters are overwritten unless cfg.KeepExisting is
+// set. Existing queues, exchanges and bindings are never changed. An entry that cannot be imported is
+// added to the report, and the import continues and finally returns an *ImportError. A file that cannot
+// be parsed yields a spec.InvalidError. Any other error is the cluster's, and has stopped the import.
+func Import(ctx context.Context, cfg Config, file []byte) (ImportReport, error) {
+	i := &importer{cfg: cfg, failed: make(map[objectID]bool), report: ImportReport{Entries: make(map[string]int)}}
+	err := i.importFile(ctx, file)
+	return i.report, err
+}
+
+func (i *importer) importFile(ctx context.Context, text []byte) (err error) {
+	if i.file, err = parseDefinitions(text); err != nil {
+		return err
+	}
+	i.warnOfUnread()
+	list := func(category string) func() []entry {
+		return func() []entry { return i.entries(category) }
+	}
+	// Permissions come last, so that an interrupted import never grants access without
+	// the limits and topic permissions that restrict it.
+	for _, step := range []importStep{
+		{list("vhosts"), maxConcurrency, i.vhost},
+		{list("users"), maxConcurrency, i.user},
+		{list("global_parameters"), 1, i.global},
+		{list("exchanges"), maxConcurrency, i.exchange},
+		{list("policies"), 1, i.policy},
+		{list("parameters"), 1, i.parameter},
+		{i.queues, maxConcurrency, i.queue},
+		{func() []entry { return i.limits }, 1, i.setParameter},
+		{list("bindings"), maxConcurrency, i.binding},
+		{list("topic_permissions"), maxConcurrency, i.topicPermission},
+		{i.permissionEntries, maxConcurrency, i.permission},
+	} {
+		if err := i.run(ctx, step); err != nil {
+			return err
+		}
+	}
+	if i.report.sort(); i.report.FailedCount > 0 {
+		return &ImportError{i.report}
+	}
+	return nil
+}
+
+// run imports the entries of a step, and returns the first error that is not the fault of an entry.
+func (i *importer) run(ctx context.Context, step importStep) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var adding sync.WaitGroup
+	free := make(chan struct{}, step.concurrency)
+	for _, e := range step.entries() {
+		free <- struct{}{}
+		if ctx.Err() != nil {
+			break
+		}
+		adding.Go(func() {
+			defer func() { <-free }()
+			if err := i.record(e, step.add(ctx, e)); err != nil {
+				cancel(fmt.Errorf("import stopped at %s (it is safe to repeat the import): %w", i.title(e), err))
+			}
+		})
+	}
+	adding.Wait()
+	return context.Cause(ctx)
+}
+
+// skipped is the reason for leaving out an entry that has no use here. It is not a failure.
+type skipped string
+
+func (s skipped) Error() string { return string(s) }
+
+// record adds the outcome of an entry to the report. It returns errors that must stop the import.
+func (i *importer) record(e entry, err error) error {
+	_, skip := errors.AsType[skipped](err)
+	_, invalid := errors.AsType[spec.InvalidError](err)
+	_, refused := errors.AsType[*topology.Error](err)
+	switch {
+	case err == nil:
+		i.mu.Lock()
+		defer i.mu.Unlock()
+		i.report.Accepted++
+	case errors.Is(err, errDeferred):
+	case skip:
+		i.skip(e, err.Error())
+	case invalid || refused:
+		i.fail(e, err.Error())
+	default:
+		return err
+	}
+	return nil
+}
+
+// keeps reports whether an existing object is left unchanged.
+func (i *importer) keeps(exists bool) bool {
+	if !exists || !i.cfg.KeepExisting {
+		return false
+	}
+	i.mu.Lock()
+	i.report.Unchanged++
+	i.mu.Unlock()
+	return true
+}
+
+// entries returns the entries of a category that are to be imported, and reports the others.
+func (i *importer) entries(category string) []entry {
+	if i.cfg.VHost != "" && slices.Contains(clusterCategories, category) {
+		return nil
+	}
+	list, ok := i.file.list(category)
+	if !ok {
+		i.fail(entry{category: category, index: -1}, category+" should be a list")
+	}
+	if list != nil {
+		i.report.Entries[category] = len(list)
+	}
+	var entries []entry
+	seen := make(map[[4]string]int)
+	for n, one := range list {
+		e := entry{spec.ObjectOf(one), category, n}
+		if e.Object == nil {
+			i.fail(e, "the entry must be a JSON object")
+			continue
+		}
+		i.warnOfUnknownFields(e)
+		id := [4]string{i.vhostOf(e), e.String("name") + e.String("user"), e.String("component"), e.String("exchange")}
+		if at, twice := seen[id]; twice && id[1] != "" {
+			entries[at] = i.choose(entries[at], e)
+			continue
+		}
+		seen[id] = len(entries)
+		entries = append(entries, e)
+	}
+	return entries
+}
+
+// choose picks one of two entries for the same object, and reports the other if it differs.
+// The later entry wins, as if they were imported in order. A queue or exchange is never
+// overwritten, so its first entry wins, unless only the later one is durable.
+func (i *importer) choose(first, later entry) entry {
+	keep, drop := later, first
+	if (first.category == "queues" || first.category == "exchanges") && (first.durable() || !later.durable()) {
+		keep, drop = first, later
+	}
+	if !topology.SameValue(map[string]any(keep.Object), map[string]any(drop.Object)) {
+		i.skip(drop, fmt.Sprintf("the file defines it more than once; %s[%d] is used and %[1]s[%[3]d] is not", keep.category, keep.index, drop.index))
+	}
+	return keep
+}
+
+// vhostOf returns the vhost that an entry belongs to, or "".
+func (i *importer) vhostOf(e entry) string {
+	if i.cfg.VHost != "" {
+		return i.cfg.VHost
+	}
+	return e.String("vhost")
+}
+
+func (i *importer) findVHost(name string) (v topology.VHost, ok bool) {
+	i.cfg.Topology.View(func(t *topology.Topology) {
+		if found := t.VHost(name); found != nil {
+			v, ok = *found, true
+		}
+	})
+	return v, ok
+}
+
+func (i *importer) hasVHost(name string) bool {
+	_, ok := i.findVHost(name)
+	return ok
+}
+
+// requireVHost returns the vhost of an entry that needs one.
+func (i *importer) requireVHost(e entry) (string, error) {
+	switch vhost := i.vhostOf(e); {
+	case vhost == "":
+		return "", spec.Invalid("the entry names no virtual host; if the file is an export of a single virtual host, import it with " +
+			"POST /api/definitions/{vhost} or import_definitions --only-vhost")
+	case i.hasVHost(vhost):
+		return vhost, nil
+	case i.hasFailed(objectID{kind: "vhosts", name: vhost}):
+		return "", spec.Invalid("its virtual host was not imported")
+	default:
+		return "", spec.Invalid(fmt.Sprintf("Please create virtual host %q prior to importing definitions.", vhost))
+	}
+}
+
+// declare creates a queue, an exchange or a binding, and audits it.
+func (i *importer) declare(ctx context.Context, c topology.Command) error {
+	result, err := i.cfg.Topology.Apply(ctx, c)
+	change := result.Main()
+	if what, attrs := audit.Change(&change); what != "" { // a queue that is not ready yet is still created
+		i.cfg.Audit(what, attrs...)
+	}
+	return err
+}
+
+// change applies an operator command, and audits it if it changed anything.
+func (i *importer) change(ctx context.Context, c topology.Command) error {
+	result, err := i.cfg.Topology.Apply(ctx, c)
+	if len(result.Changes) > 0 {
+		what, attrs := audit.Command(c)
+		i.cfg.Audit(what, attrs...)
+	}
+	return err
+}

@@ -1,0 +1,74 @@
+package spec
+
+import (
+	"strings"
+
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Warren stores some of RabbitMQ's parameters and policy keys without acting on them, so that
+// definitions survive a round trip. These tables give the reason that the caller is warned with.
+const (
+	NoShovels        = "shovels are not supported, so no messages are moved"
+	NoFederation     = "federation is not supported, so no messages are federated"
+	NoSharding       = "the sharding plugin is not supported; declare the queues and bind them to the x-modulus-hash exchange"
+	NoMirroring      = "durable queues are always replicated, and non-durable queues never are"
+	NoMQTT           = "MQTT is not supported"
+	NoTracer         = "Warren has no firehose tracer; to see messages, bind an extra queue to their exchange, or browse their queue"
+	OneStorageEngine = "Warren has one storage engine and manages its memory automatically"
+)
+
+var (
+	inactiveComponents = map[string]string{
+		"shovel": NoShovels, "federation": NoFederation, "federation-upstream": NoFederation, "federation-upstream-set": NoFederation,
+	}
+	inactiveGlobals = map[string]string{"mqtt_default_vhosts": NoMQTT, "mqtt_port_to_vhost_mapping": NoMQTT}
+
+	inactivePolicyKeys = []struct{ keys, reason string }{
+		{"federation-upstream federation-upstream-pattern federation-upstream-set", NoFederation},
+		{"shards-per-node routing-key", NoSharding},
+		{"ha-mode ha-params ha-sync-mode ha-sync-batch-size ha-promote-on-shutdown ha-promote-on-failure", NoMirroring},
+		{"queue-mode queue-version max-in-memory-length max-in-memory-bytes", OneStorageEngine},
+		{"queue-master-locator", "use queue-leader-locator"},
+		{"member-placement-tag", "replicas are not placed by node tags"},
+		{"consumer-disconnected-timeout", "the timeout for the consumers of an unreachable node is fixed"},
+		{"stream-filter-size-bytes", "stream filters are not supported"},
+	}
+)
+
+// PolicyWarnings names the keys of a policy definition that have no effect.
+func PolicyWarnings(definition map[string]any) (warnings []string) {
+	for _, group := range inactivePolicyKeys {
+		var found []string
+		for key := range strings.FieldsSeq(group.keys) {
+			if _, set := definition[key]; set {
+				found = append(found, key)
+			}
+		}
+		switch {
+		case len(found) == 1:
+			warnings = append(warnings, found[0]+" has no effect: "+group.reason)
+		case len(found) > 1:
+			warnings = append(warnings, strings.Join(found, ", ")+" have no effect: "+group.reason)
+		}
+	}
+	return warnings
+}
+
+// ParameterWarnings returns the warnings for a runtime parameter that has no effect.
+func ParameterWarnings(x topology.Parameter) []string {
+	if x.Component == OperatorPolicyComponent {
+		return PolicyWarnings(ObjectOf(ObjectOf(x.Value)["definition"]))
+	}
+	return storedOnly(inactiveComponents[x.Component])
+}
+
+// GlobalWarnings returns the warnings for a global parameter that has no effect.
+func GlobalWarnings(name string) []string { return storedOnly(inactiveGlobals[name]) }
+
+func storedOnly(reason string) []string {
+	if reason == "" {
+		return nil
+	}
+	return []string{"it is stored but has no effect: " + reason}
+}

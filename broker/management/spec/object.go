@@ -1,0 +1,157 @@
+// Package spec parses and validates the JSON descriptions of users, virtual hosts, queues, exchanges,
+// bindings, policies and parameters. The HTTP API and the definitions import share it, so both accept
+// the same input.
+//
+// It does no I/O. A reason result is empty for valid input, and otherwise is the error text for the
+// client, which is RabbitMQ's where clients depend on it.
+package spec
+
+import (
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/policy"
+)
+
+// Object is a decoded JSON object. Its numbers are int64 or float64.
+type Object map[string]any
+
+// InvalidError is the reason for rejecting invalid input.
+type InvalidError string
+
+func (e InvalidError) Error() string { return string(e) }
+
+// Invalid returns reason as an InvalidError, or nil if reason is empty.
+func Invalid(reason string) error {
+	if reason == "" {
+		return nil
+	}
+	return InvalidError(reason)
+}
+
+// ObjectOf returns v if it is a JSON object, and nil otherwise.
+func ObjectOf(v any) Object {
+	object, _ := v.(map[string]any)
+	return object
+}
+
+// String returns a field that is a string, or "".
+func (f Object) String(key string) string {
+	text, _ := f[key].(string)
+	return text
+}
+
+// OptionalString returns a string field, or "" if it is missing or null. It reports false for any other type.
+func (f Object) OptionalString(key string) (string, bool) {
+	switch v := f[key].(type) {
+	case nil:
+		return "", true
+	case string:
+		return v, true
+	}
+	return "", false
+}
+
+// Strings returns required string fields, in the order of keys.
+func (f Object) Strings(keys ...string) (list []string, err error) {
+	for _, key := range keys {
+		text, ok := f[key].(string)
+		if !ok {
+			return nil, Invalid(f.NotString(key))
+		}
+		list = append(list, text)
+	}
+	return list, nil
+}
+
+// NotString returns the reason for rejecting a field that must be a string.
+func (f Object) NotString(key string) string {
+	if _, given := f[key]; !given {
+		return MissingField(key)
+	}
+	return key + " must be a string, not " + Format(f[key])
+}
+
+// MissingField returns the reason for rejecting an object that lacks a required field.
+func MissingField(key string) string { return fmt.Sprintf("the required field %q is missing", key) }
+
+// Int returns an integer field. It also accepts a decimal string, which rabbitmqadmin sends.
+func (f Object) Int(key string) (n int64, ok bool) {
+	switch v := f[key].(type) {
+	case int64:
+		return v, true
+	case string:
+		n, err := strconv.ParseInt(v, 10, 64)
+		return n, err == nil
+	}
+	return 0, false
+}
+
+// Bool returns a boolean field, or false if it is missing. It also accepts "true" and "false".
+func (f Object) Bool(key string) (is bool, reason string) {
+	switch f[key] {
+	case true, "true":
+		return true, ""
+	case false, "false", nil:
+		return false, ""
+	}
+	return false, "{not_boolean," + policy.Term(f[key]) + "}"
+}
+
+// bools reads several boolean fields into their variables.
+func (f Object) bools(to map[string]*bool) (reason string) {
+	for key, at := range to {
+		is, invalid := f.Bool(key)
+		if invalid != "" {
+			return invalid
+		}
+		*at = is
+	}
+	return ""
+}
+
+// object returns a nested object. It returns nil if the field is missing, or is the empty list
+// that rabbitmqctl exports in place of an empty object.
+func (f Object) object(key string) (Object, error) {
+	switch v := f[key].(type) {
+	case nil:
+		return nil, nil
+	case map[string]any:
+		return v, nil
+	case []any:
+		if len(v) == 0 {
+			return nil, nil
+		}
+	}
+	return nil, Invalid(key + " should be a map, actually was " + policy.Term(f[key]))
+}
+
+// Format formats a value for a message: strings as they are, and other values as JSON.
+func Format(value any) string {
+	switch v := value.(type) {
+	case string, error, fmt.Stringer:
+		return fmt.Sprint(value)
+	case map[string]any:
+		if v == nil {
+			return "{}"
+		}
+	}
+	b, err := json.Marshal(value)
+	if err != nil {
+		return fmt.Sprint(value)
+	}
+	return string(b)
+}
+
+// maxQuotedBytes limits the input that a message repeats.
+const maxQuotedBytes = 1000
+
+// Truncate shortens a name or a reason, which can quote input of any length.
+func Truncate(text string) string {
+	if len(text) <= maxQuotedBytes {
+		return text
+	}
+	return strings.ToValidUTF8(text[:maxQuotedBytes], "") + "..."
+}

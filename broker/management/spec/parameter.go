@@ -1,0 +1,107 @@
+package spec
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Components that RabbitMQ stores as runtime parameters. Warren stores them as policies and limits.
+const (
+	OperatorPolicyComponent = "operator_policy"
+	VHostLimitsComponent    = "vhost-limits"
+)
+
+// ParameterCommand validates a runtime parameter and returns the command that sets it.
+func ParameterCommand(x topology.Parameter) (topology.Command, string) {
+	value, isObject := x.Value.(map[string]any)
+	switch {
+	case x.Component == "policy":
+		return nil, "policies may not be set using this method"
+	case x.Component == OperatorPolicyComponent && isObject:
+		rule, reason := Policy(x.Name, value)
+		if reason == "" {
+			if err := policy.Check(&rule, true); err != nil {
+				reason = err.Error()
+			}
+		}
+		return topology.SetPolicy{VHost: x.VHost, Operator: true, Policy: rule}, reason
+	case x.Component == VHostLimitsComponent && isObject:
+		limits, reason := VHostLimits(value)
+		return topology.SetVHostLimits{VHost: x.VHost, Limits: limits}, reason
+	case x.Component != OperatorPolicyComponent && x.Component != VHostLimitsComponent && inactiveComponents[x.Component] == "":
+		return nil, "Validation failed\n\ncomponent " + x.Component + " not found\n"
+	case x.Component == "federation-upstream" && isObject && !hasURI(value["uri"]):
+		return nil, "Validation failed\n\nKey \"uri\" not found in " + x.Name + "\n"
+	case !isObject && x.Component != "federation-upstream-set" && x.Component != "federation":
+		return nil, "Validation failed\n\n" + x.Name + " should be an object, actually was " + policy.Term(x.Value) + "\n"
+	}
+	return topology.SetParameter{Parameter: x}, ""
+}
+
+// hasURI reports whether v is a nonempty string or a nonempty list of them.
+func hasURI(v any) bool {
+	if list, many := v.([]any); many {
+		return len(list) > 0 && !slices.ContainsFunc(list, func(one any) bool { return !hasURI(one) })
+	}
+	text, _ := v.(string)
+	return text != ""
+}
+
+// Policy parses a policy and checks the types of its fields. policy.Check validates the definition.
+func Policy(name string, f Object) (x policy.Policy, reason string) {
+	x.Name = name
+	var ok bool
+	if x.Pattern, ok = f["pattern"].(string); !ok {
+		return x, "Validation failed\n\npattern should be a binary but was " + policy.Term(f["pattern"]) + "\n"
+	}
+	if pattern.TooLarge(x.Pattern) { // not checked by the state machine, where nodes of all versions must agree
+		return x, "Validation failed\n\npattern is too large\n"
+	}
+	if x.Definition, ok = f["definition"].(map[string]any); !ok {
+		return x, "Validation failed\n\ndefinition not a list " + policy.Term(f["definition"]) + "\n"
+	}
+	if _, given := f["priority"]; given && f["priority"] != nil {
+		if x.Priority, ok = f.Int("priority"); !ok {
+			return x, "Validation failed\n\npriority should be a number, actually was " + policy.Term(f["priority"]) + "\n"
+		}
+	}
+	x.ApplyTo = policy.All
+	if to, given := f["apply-to"]; given && to != nil {
+		text, ok := to.(string)
+		if !ok {
+			return x, "Validation failed\n\napply-to should be binary, actually was " + policy.Term(to) + "\n"
+		}
+		x.ApplyTo = policy.ApplyTo(text)
+	}
+	return x, ""
+}
+
+// VHostLimits parses the limits of a virtual host.
+func VHostLimits(f Object) (map[string]int64, string) {
+	return parseLimits(f, VHostLimitsComponent, "max-connections", "max-queues")
+}
+
+// UserLimits parses the limits of a user.
+func UserLimits(f Object) (map[string]int64, string) {
+	return parseLimits(f, "user-limits", "max-connections", "max-channels")
+}
+
+func parseLimits(f Object, kind string, names ...string) (map[string]int64, string) {
+	limits := make(map[string]int64, len(f))
+	for _, name := range slices.Sorted(maps.Keys(f)) {
+		n, ok := f.Int(name)
+		switch {
+		case !slices.Contains(names, name):
+			return nil, fmt.Sprintf("Validation failed\n\nUnrecognised terms [{%s,%s}] in %s\n", policy.Term(name), policy.Term(f[name]), kind)
+		case !ok:
+			return nil, fmt.Sprintf("Validation failed\n\n%s should be a number, actually was %s\n", name, policy.Term(f[name]))
+		}
+		limits[name] = n
+	}
+	return limits, ""
+}

@@ -1,0 +1,166 @@
+package spec
+
+import (
+	"cmp"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/broker/policy"
+)
+
+// maxUserTags is RabbitMQ's limit.
+const maxUserTags = 32
+
+// User parses a user, and checks a plain password against rule. If the user is invalid, reason is
+// RabbitMQ's error text, and detail may explain it.
+func User(name string, f Object, rule auth.PasswordRule) (u auth.User, reason, detail string) {
+	u.Name = name
+	if u.Tags, reason = userTags(f); reason == "" {
+		reason = setPassword(f, rule.Hashing, &u)
+	}
+	if password, given := f["password"].(string); given && reason == "" {
+		if err := rule.Check(password); err != nil {
+			return u, "credential_validation_failed", err.Error()
+		}
+	}
+	return u, reason, ""
+}
+
+// userTags parses a user's tags: a list or a comma-separated string.
+func userTags(f Object) (list []string, reason string) {
+	switch v := f["tags"].(type) {
+	case nil:
+		switch f["administrator"] { // sent by very old clients
+		case nil:
+			return nil, "tags_not_present"
+		case true, "true":
+			return []string{"administrator"}, ""
+		}
+		return nil, ""
+	case string:
+		for tag := range strings.SplitSeq(v, ",") {
+			if tag != "" {
+				list = append(list, strings.TrimSpace(tag))
+			}
+		}
+	case []any:
+		for _, tag := range v {
+			text, ok := tag.(string)
+			if !ok {
+				return nil, "every tag must be a string, not " + Format(tag)
+			}
+			list = append(list, strings.TrimSpace(text))
+		}
+	default:
+		return nil, "tags should be a list or a string, actually was " + policy.Term(v)
+	}
+	if len(list) > maxUserTags {
+		return nil, fmt.Sprintf("A user can have at most %d tags (received %d)", maxUserTags, len(list))
+	}
+	return list, ""
+}
+
+// setPassword parses a password or a password hash. A user with neither cannot log in with a password.
+func setPassword(f Object, hashing string, u *auth.User) (reason string) {
+	_, hasPassword := f["password"]
+	_, hasHash := f["password_hash"]
+	switch {
+	case hasPassword && hasHash:
+		return "both_password_and_password_hash_are_provided"
+	case hasPassword:
+		password, ok := f["password"].(string)
+		if !ok {
+			return "password must be a string" // the value is not repeated, because imports log this text
+		}
+		u.PasswordHash, u.HashingAlgorithm = auth.NewPasswordHash(hashing, password), hashing
+	case hasHash:
+		text, ok := f["password_hash"].(string) // null must not become an empty hash
+		hash, err := base64.StdEncoding.DecodeString(text)
+		if err != nil || !ok {
+			return "{not_base64," + policy.Term(f["password_hash"]) + "}"
+		}
+		u.PasswordHash = hash
+		algorithm, ok := f.OptionalString("hashing_algorithm")
+		if !ok || !slices.Contains([]string{"", auth.SHA256, auth.SHA512, auth.MD5, auth.PBKDF2}, algorithm) {
+			return "unknown hashing algorithm " + policy.Term(f["hashing_algorithm"])
+		}
+		u.HashingAlgorithm = cmp.Or(algorithm, hashing)
+	}
+	return ""
+}
+
+// Grants are the Limits and Permissions in a user definition.
+type Grants struct {
+	Limits      map[string]int64
+	Permissions []auth.Permission
+}
+
+// UserGrants parses the "limits" field and, unless the user exists, the "permissions" field, which is keyed by virtual host.
+func UserGrants(user string, exists bool, f Object, hasVHost func(string) bool) (g Grants, err error) {
+	limits, err := f.object("limits")
+	if err != nil {
+		return g, err
+	}
+	permissions, err := f.object("permissions")
+	if err != nil {
+		return g, err
+	}
+	var reason string
+	if g.Limits, reason = UserLimits(limits); reason != "" || exists {
+		return g, Invalid(reason)
+	}
+	for _, vhost := range slices.Sorted(maps.Keys(permissions)) {
+		p, err := inlinePermission(user, vhost, permissions, hasVHost)
+		if err != nil {
+			return g, fmt.Errorf("permissions: %w", err)
+		}
+		g.Permissions = append(g.Permissions, p)
+	}
+	return g, nil
+}
+
+// MergeLimits returns old overlaid with g.Limits, and whether that changes any limit.
+func (g Grants) MergeLimits(old map[string]int64) (limits map[string]int64, changed bool) {
+	limits = make(map[string]int64)
+	maps.Copy(limits, old)
+	maps.Copy(limits, g.Limits)
+	return limits, !maps.Equal(limits, old)
+}
+
+func inlinePermission(user, vhost string, permissions Object, hasVHost func(string) bool) (p auth.Permission, err error) {
+	if !hasVHost(vhost) {
+		return p, Invalid(fmt.Sprintf("virtual host %q does not exist", vhost))
+	}
+	f, err := permissions.object(vhost)
+	if err != nil {
+		return p, err
+	}
+	rules, err := f.Patterns("configure", "write", "read")
+	if err != nil {
+		return p, err
+	}
+	return auth.Permission{User: user, VHost: vhost, Configure: rules[0], Write: rules[1], Read: rules[2]}, nil
+}
+
+// Patterns returns required fields that must be valid permission patterns.
+func (f Object) Patterns(keys ...string) ([]string, error) {
+	list, err := f.Strings(keys...)
+	if err != nil {
+		return nil, err
+	}
+	for _, text := range list {
+		if pattern.TooLarge(text) {
+			return nil, Invalid("the regular expression is too large")
+		}
+		if fault, is := errors.AsType[*pattern.Error](auth.CheckExpression(text)); is {
+			return nil, Invalid("{invalid_regexp," + policy.Term(text) + "," + fault.Term() + "}")
+		}
+	}
+	return list, nil
+}
