@@ -1,0 +1,78 @@
+package frame
+
+import "strconv"
+
+// Heartbeat is what a peer sends when it has no frame to send.
+const Heartbeat = "\n"
+
+// Text is the name or the value of a header.
+type Text interface{ ~string | ~[]byte }
+
+// AppendCommand begins a frame.
+func AppendCommand(dst []byte, command string) []byte {
+	return append(append(dst, command...), '\n')
+}
+
+// The classes of bytes that a header cannot hold literally.
+const (
+	nul       = 1 << iota
+	lineEnd   // in every version
+	colon     // in names, and in values since 1.1
+	backslash // since 1.1
+)
+
+var classes = [256]uint8{0: nul, '\n': lineEnd, '\r': lineEnd, ':': colon, '\\': backslash}
+
+// AppendHeader appends a header. Use V10 for CONNECTED, which is never escaped.
+//
+// No input can end the header or the frame early. STOMP 1.0 has no escape
+// sequences, so it gets those of 1.2 for line ends and for a colon in a name,
+// and for nothing else. No version can express NUL, so a header that contains
+// one is omitted.
+func AppendHeader[N, V Text](dst []byte, v Version, name N, value V) []byte {
+	inName, inValue := uint8(lineEnd|colon), uint8(lineEnd)
+	if v > V10 {
+		inName, inValue = lineEnd|colon|backslash, lineEnd|colon|backslash
+	}
+	start := len(dst)
+	dst, ok := appendEscaped(dst, name, inName)
+	if ok {
+		dst, ok = appendEscaped(append(dst, ':'), value, inValue)
+	}
+	if !ok {
+		return dst[:start]
+	}
+	return append(dst, '\n')
+}
+
+func appendEscaped[T Text](dst []byte, s T, escaped uint8) (_ []byte, ok bool) {
+	from := 0
+	for i := range len(s) {
+		if classes[s[i]]&(escaped|nul) == 0 {
+			continue
+		}
+		c := s[i]
+		switch c {
+		case 0:
+			return dst, false
+		case '\n':
+			c = 'n'
+		case '\r':
+			c = 'r'
+		case ':':
+			c = 'c'
+		}
+		dst = append(append(dst, s[from:i]...), '\\', c)
+		from = i + 1
+	}
+	return append(dst, s[from:]...), true
+}
+
+// AppendBody ends the headers and the frame. A body that is not empty gets a
+// content-length. As with RabbitMQ, a line feed follows the NUL.
+func AppendBody[T Text](dst []byte, body T) []byte {
+	if len(body) > 0 {
+		dst = append(strconv.AppendInt(append(dst, "content-length:"...), int64(len(body)), 10), '\n')
+	}
+	return append(append(append(dst, '\n'), body...), 0, '\n')
+}

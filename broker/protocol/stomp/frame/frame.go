@@ -1,0 +1,38 @@
+// Package frame is the codec of STOMP 1.0, 1.1 and 1.2.
+//
+// It holds no sockets, goroutines or broker state. The Reader's memory follows
+// the bytes that have arrived, never a length that a peer has announced.
+package frame
+
+// Version is a protocol version.
+type Version uint8
+
+// The supported versions, in ascending order.
+const (
+	V10 Version = iota
+	V11
+	V12
+)
+
+// String returns the version as it appears in headers.
+func (v Version) String() string { return [...]string{"1.0", "1.1", "1.2"}[v] }
+
+// Header is one header, with its escape sequences decoded.
+type Header struct{ Name, Value []byte }
+
+// Frame is a decoded frame. Of repeated headers it holds only the first.
+type Frame struct {
+	Command []byte
+	Headers []Header
+	Body    []byte
+}
+
+// Header returns the value of the named header.
+func (f *Frame) Header(name string) (value []byte, ok bool) {
+	for i := range f.Headers {
+		if string(f.Headers[i].Name) == name {
+			return f.Headers[i].Value, true
+		}
+	}
+	return nil, false
+}

@@ -1,0 +1,350 @@
+package frame
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"strconv"
+)
+
+// Limits that apply to every frame, beside the Reader's size limit.
+const (
+	MaxHeaders  = 256      // repeated headers included
+	MaxLineSize = 64 << 10 // of the command or of one header, as sent
+)
+
+const (
+	minBuffer = 1 << 10
+	// readAheadBuffer is the size up to which the buffer grows because reads
+	// fill it. Only a larger frame makes it grow further.
+	readAheadBuffer = 64 << 10
+)
+
+// Error reports a frame that is malformed or exceeds a limit.
+type Error struct {
+	TooLarge bool // a limit was exceeded
+	Text     string
+}
+
+func (e *Error) Error() string { return e.Text }
+
+func malformed(format string, args ...any) error {
+	return &Error{Text: fmt.Sprintf(format, args...)}
+}
+
+func tooLarge(format string, args ...any) error {
+	return &Error{TooLarge: true, Text: fmt.Sprintf(format, args...)}
+}
+
+type phase uint8
+
+const (
+	betweenFrames phase = iota
+	inCommand
+	inHeaders
+	inBody
+)
+
+// span locates a part of the current frame. Offsets count from the start of
+// the frame, so they stay valid when the frame moves to another buffer.
+type span struct{ from, to int }
+
+// Reader decodes the frames of a byte stream.
+type Reader struct {
+	// MaxSize bounds a frame, from its command to its final NUL.
+	MaxSize int
+	// Version decides whether headers have escape sequences. Like MaxSize, it
+	// may change between frames.
+	Version Version
+
+	src     io.Reader
+	buf     []byte // buf[start:] has arrived and is not consumed
+	start   int
+	filled  bool  // the last read filled the buffer
+	readErr error // returned by src together with data
+	err     error // the *Error that ended the stream
+
+	// The progress in the current frame.
+	phase      phase
+	parsed     int // bytes of complete lines
+	searched   int // bytes that were searched for the next delimiter
+	command    span
+	headers    [][2]span // name and value
+	lines      int       // headers, repeated ones included
+	bodyLength int       // from content-length; negative without
+
+	frame Frame
+}
+
+// NewReader returns a Reader for STOMP 1.0 frames of at most maxSize bytes.
+func NewReader(src io.Reader, maxSize int) *Reader {
+	return &Reader{src: src, MaxSize: maxSize}
+}
+
+// Next returns the next frame, which is valid until the following call. It
+// skips heartbeats.
+//
+// After an error of the source, such as a timeout, Next can be called again and
+// resumes where it stopped. An *Error is final. It comes with the command and
+// the headers that were decoded before it.
+func (r *Reader) Next() (*Frame, error) {
+	for r.err == nil {
+		body, complete, err := r.parse()
+		switch {
+		case err != nil:
+			r.err = err
+		case complete:
+			f := r.view(body)
+			r.start += body.to + 1
+			r.phase = betweenFrames
+			return f, nil
+		default:
+			if err := r.fill(); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return r.view(span{}), r.err
+}
+
+// Partial returns how many bytes of an incomplete frame have arrived.
+func (r *Reader) Partial() int {
+	if r.phase == betweenFrames {
+		return 0
+	}
+	return len(r.buf) - r.start
+}
+
+func (r *Reader) bytes(s span) []byte { return r.buf[r.start+s.from : r.start+s.to : r.start+s.to] }
+
+func (r *Reader) view(body span) *Frame {
+	f := &r.frame
+	f.Command, f.Headers, f.Body = r.bytes(r.command), f.Headers[:0], r.bytes(body)
+	for _, h := range r.headers {
+		f.Headers = append(f.Headers, Header{r.bytes(h[0]), r.bytes(h[1])})
+	}
+	return f
+}
+
+// parse advances over the buffered bytes, and looks at each of them once.
+func (r *Reader) parse() (body span, complete bool, err error) {
+	if r.phase == betweenFrames && !r.beginFrame() {
+		return span{}, false, nil
+	}
+	data := r.buf[r.start:]
+	data = data[:min(len(data), r.MaxSize)]
+	for r.phase != inBody {
+		line, ok, err := r.nextLine(data)
+		if err == nil && ok {
+			err = r.parseLine(line)
+		}
+		if err != nil {
+			return span{}, false, err
+		}
+		if !ok {
+			break
+		}
+	}
+	if r.phase == inBody {
+		if body, complete, err = r.findBody(data); complete || err != nil {
+			return body, complete, err
+		}
+	}
+	if len(data) == r.MaxSize {
+		err = tooLarge("the frame exceeds the limit of %d bytes", r.MaxSize)
+	}
+	return span{}, false, err
+}
+
+// beginFrame skips line ends and NULs, and reports whether a frame follows.
+func (r *Reader) beginFrame() bool {
+	for ; r.start < len(r.buf); r.start++ {
+		if c := r.buf[r.start]; c != '\n' && c != '\r' && c != 0 {
+			r.phase, r.parsed, r.searched, r.lines = inCommand, 0, 0, 0
+			r.command, r.headers = span{}, r.headers[:0]
+			return true
+		}
+	}
+	return false
+}
+
+// nextLine returns the next complete line without its LF or CRLF.
+func (r *Reader) nextLine(data []byte) (line span, ok bool, err error) {
+	fresh := data[r.searched:min(len(data), r.parsed+MaxLineSize)]
+	end := bytes.IndexByte(fresh, '\n')
+	if end >= 0 {
+		fresh = fresh[:end]
+	}
+	if bytes.IndexByte(fresh, 0) >= 0 {
+		return span{}, false, malformed("the frame ends before the empty line that must follow its headers")
+	}
+	r.searched += len(fresh)
+	if end < 0 {
+		if r.searched-r.parsed == MaxLineSize {
+			err = tooLarge("a command or header line exceeds the limit of %d bytes", MaxLineSize)
+		}
+		return span{}, false, err
+	}
+	line = span{r.parsed, r.searched}
+	r.searched++
+	r.parsed = r.searched
+	if line.to > line.from && data[line.to-1] == '\r' {
+		line.to--
+	}
+	if bytes.IndexByte(r.bytes(line), '\r') >= 0 {
+		return span{}, false, malformed("the line %.64q contains a carriage return", r.bytes(line))
+	}
+	return line, true, nil
+}
+
+func (r *Reader) parseLine(line span) error {
+	switch {
+	case r.phase == inCommand:
+		r.command, r.phase = line, inHeaders
+		return nil
+	case line.from == line.to:
+		r.phase = inBody
+		return r.parseContentLength()
+	}
+	if r.lines++; r.lines > MaxHeaders {
+		return tooLarge("the frame exceeds the limit of %d headers", MaxHeaders)
+	}
+	colon := bytes.IndexByte(r.bytes(line), ':')
+	if colon < 0 {
+		return malformed("the header %.64q has no colon", r.bytes(line))
+	}
+	name, value := span{line.from, line.from + colon}, span{line.from + colon + 1, line.to}
+	switch command := r.bytes(r.command); {
+	case string(command) == "CONNECT": // never escaped, and its version is not known yet
+	case r.Version > V10 || string(command) == "STOMP":
+		if !r.unescape(&name) || !r.unescape(&value) {
+			return malformed(`header %d has an undefined escape sequence; use only \n, \r, \c and \\`, r.lines)
+		}
+	default:
+		value.from = value.to - len(bytes.TrimLeft(r.bytes(value), " "))
+	}
+	if _, repeated := r.header(r.bytes(name)); !repeated {
+		r.headers = append(r.headers, [2]span{name, value})
+	}
+	return nil
+}
+
+func (r *Reader) header(name []byte) ([]byte, bool) {
+	for _, h := range r.headers {
+		if bytes.Equal(r.bytes(h[0]), name) {
+			return r.bytes(h[1]), true
+		}
+	}
+	return nil, false
+}
+
+// unescape decodes s in place and shortens it.
+func (r *Reader) unescape(s *span) bool {
+	b := r.bytes(*s)
+	n := bytes.IndexByte(b, '\\')
+	if n < 0 {
+		return true
+	}
+	for i := n; i < len(b); i, n = i+1, n+1 {
+		c := b[i]
+		if c == '\\' {
+			if i++; i == len(b) {
+				return false
+			}
+			switch b[i] {
+			case 'n':
+				c = '\n'
+			case 'r':
+				c = '\r'
+			case 'c':
+				c = ':'
+			case '\\':
+			default:
+				return false
+			}
+		}
+		b[n] = c
+	}
+	s.to = s.from + n
+	return true
+}
+
+// parseContentLength honors content-length on SEND, the only client frame with
+// a body. Some clients put a wrong one on other frames.
+func (r *Reader) parseContentLength() error {
+	r.bodyLength = -1
+	if string(r.bytes(r.command)) != "SEND" {
+		return nil
+	}
+	value, ok := r.header([]byte("content-length"))
+	if !ok {
+		return nil
+	}
+	n, err := strconv.ParseUint(string(bytes.Trim(value, " ")), 10, 63)
+	switch {
+	case err != nil:
+		return malformed("content-length %.64q is not a number of bytes", value)
+	case int64(n) >= int64(r.MaxSize-r.parsed):
+		return tooLarge("a frame with content-length %d exceeds the limit of %d bytes", n, r.MaxSize)
+	}
+	r.bodyLength = int(n)
+	return nil
+}
+
+func (r *Reader) findBody(data []byte) (body span, complete bool, err error) {
+	if r.bodyLength >= 0 {
+		end := r.parsed + r.bodyLength
+		if end < len(data) && data[end] != 0 {
+			return span{}, false, malformed("no NUL follows the %d bytes that content-length announces", r.bodyLength)
+		}
+		return span{r.parsed, end}, end < len(data), nil
+	}
+	if i := bytes.IndexByte(data[r.searched:], 0); i >= 0 {
+		return span{r.parsed, r.searched + i}, true, nil
+	}
+	r.searched = len(data)
+	return span{}, false, nil
+}
+
+// fill reads once from the source.
+func (r *Reader) fill() error {
+	err := r.readErr
+	r.readErr = nil
+	if err == nil {
+		r.makeRoom()
+		var n int
+		n, err = r.src.Read(r.buf[len(r.buf):cap(r.buf)])
+		r.buf = r.buf[:len(r.buf)+n]
+		if n > 0 {
+			r.filled, r.readErr = len(r.buf) == cap(r.buf), err
+			return nil
+		}
+	}
+	if err == io.EOF && r.phase != betweenFrames {
+		return io.ErrUnexpectedEOF
+	}
+	return err
+}
+
+// makeRoom moves the incomplete frame to the start of a buffer with free space.
+// The buffer at most doubles, and only after data has filled it.
+func (r *Reader) makeRoom() {
+	rest := r.buf[r.start:]
+	size := max(cap(r.buf), minBuffer)
+	switch {
+	case len(rest) == size:
+		size = min(2*size, r.MaxSize)
+	case r.filled && size < readAheadBuffer:
+		size *= 2
+	case len(rest) == 0:
+		size = min(size, readAheadBuffer)
+	}
+	switch {
+	case size != cap(r.buf):
+		r.buf = append(make([]byte, 0, size), rest...)
+		r.frame = Frame{} // it points into the old buffer
+	case r.start > 0:
+		r.buf = r.buf[:copy(r.buf, rest)]
+	}
+	r.start, r.filled = 0, false
+}
