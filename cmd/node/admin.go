@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/cmd/process"
 )
 
 // standAloneTimeout bounds how long a node looks for the others before it goes on without them.
@@ -109,8 +110,7 @@ func (l local) Obey(o management.Order, value string) error {
 		return setLimit(value, alarm.ParseDiskFreeLimit, n.alarms.SetDiskFreeLimit)
 	case management.FreeMemory:
 		l.n.log.EmptyCaches()
-		releaseMapped()
-		releaseHeap()
+		process.ReleaseMemory()
 		return nil
 	case management.SuspendListeners:
 		return n.suspendListeners()

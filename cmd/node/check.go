@@ -193,7 +193,7 @@ func (n *Node) checkPeering() error {
 		return err
 	}
 	gossip := membership.Config{
-		Name: c.Name, Incarnation: newIdentity(c.Name).Incarnation, Epoch: 1, Zone: c.Zone, Version: c.Version,
+		Name: c.Name, Incarnation: "0123456789abcdef", Epoch: 1, Zone: c.Zone, Version: c.Version,
 		BindAddr: c.Gossip, AdvertiseAddr: c.Advertise, Seeds: c.Seeds,
 	}
 	if n.keys != nil {

@@ -23,7 +23,7 @@ func TestFencedDataDirectoryIsRefusedUntilTheMarkerIsDeleted(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.conns.Fence("a newer epoch")
-	marker := filepath.Join(dir, fencedFile)
+	marker := filepath.Join(dir, "fenced")
 	if err := n.stopWhenFenced(t.Context()); !errors.Is(err, peer.ErrFenced) || !strings.Contains(err.Error(), marker) {
 		t.Errorf("the node stops with %v, want the cause and the remedy", err)
 	}

@@ -1,31 +1,5 @@
 package node
 
-import (
-	"os"
-	"runtime"
-
-	"golang.org/x/sys/unix"
-)
-
-// openFiles counts this process's open files, and how many it may have.
-func openFiles() (open, most uint64) {
-	descriptors := "/proc/self/fd"
-	if runtime.GOOS != "linux" {
-		descriptors = "/dev/fd"
-	}
-	if dir, err := os.Open(descriptors); err == nil {
-		if names, err := dir.Readdirnames(0); err == nil { // os.ReadDir would stat each one on macOS
-			open = uint64(len(names))
-		}
-		dir.Close()
-	}
-	var limit unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err == nil {
-		most = uint64(limit.Cur)
-	}
-	return open, most
-}
-
 // spareFiles are kept for what is no AMQP client: the log, the other nodes, snapshots, HTTP.
 const spareFiles = 4096
 

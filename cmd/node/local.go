@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/alarm"
+	"github.com/warrenmq/warren/cmd/process"
 )
 
 // Answer answers what another node's HTTP API asks of this one: roster.Local.
@@ -103,7 +104,7 @@ func (l local) Node() (management.Node, []uint64) {
 	n := l.n
 	s := n.alarms.Status()
 	clients := n.openClients()
-	files, most := openFiles()
+	files, most := process.OpenFiles()
 	row := machineRow(s, clients)
 	return management.Node{
 		Name: n.cfg.Name, Type: "disc", Running: true, Partitions: []string{}, OSPid: strconv.Itoa(os.Getpid()),
@@ -145,7 +146,7 @@ func read(name string) uint64 {
 
 // machineRow is how the process stands, by observe.NodeSchema.
 func machineRow(s alarm.Status, clients int) []uint64 {
-	files, _ := openFiles()
+	files, _ := process.OpenFiles()
 	var switches, busy uint64
 	var usage unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &usage); err == nil {

@@ -60,17 +60,17 @@ func (n *Node) Revive(ctx context.Context) error {
 }
 
 func (n *Node) resumeListeners() error {
-	err := n.clients.Open()
+	err := n.clients.Resume()
 	if n.clientsTLS != nil {
-		err = errors.Join(err, n.clientsTLS.Open())
+		err = errors.Join(err, n.clientsTLS.Resume())
 	}
 	return err
 }
 
 func (n *Node) suspendListeners() error {
-	err := n.clients.Shut()
+	err := n.clients.Suspend()
 	if n.clientsTLS != nil {
-		err = errors.Join(err, n.clientsTLS.Shut())
+		err = errors.Join(err, n.clientsTLS.Suspend())
 	}
 	return err
 }

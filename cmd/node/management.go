@@ -36,7 +36,6 @@ type Management struct {
 // What its clients may cost before they are known, and after.
 const (
 	managementConns       = 1000
-	managementPenalties   = 250 // that wait outside of those
 	managementHeaderBytes = 64 << 10
 	managementHeaderTime  = 10 * time.Second
 	managementReadTime    = time.Minute
@@ -52,7 +51,7 @@ func (n *Node) openManagement() (err error) {
 	if err := m.Front.Validate(); err != nil {
 		return err
 	}
-	n.managed, err = n.listenWeb(m.Listen, m.TLSListen, n.cfg.managementTLS())
+	n.managed, err = n.listenHTTP(m.Listen, m.TLSListen, n.cfg.managementTLS())
 	return err
 }
 
@@ -71,6 +70,5 @@ func (n *Node) serveManagement(ctx context.Context) error {
 		WriteTimeout: managementWriteTime, IdleTimeout: managementIdleTime,
 		ErrorLog: slog.NewLogLogger(n.logger.Handler(), slog.LevelDebug), // of clients that do not speak HTTP
 	}
-	server.RegisterOnShutdown(func() { close(n.penalties.over) })
-	return n.managed.serve(ctx, server, managementConns, managementStopTime)
+	return n.managed.Serve(ctx, server, managementConns, managementStopTime)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/alarm"
+	"github.com/warrenmq/warren/cmd/process"
 )
 
 // metricsConns bounds who is let in at the same time.
@@ -18,7 +19,7 @@ const metricsConns = 100
 
 // openMetrics listens for Prometheus and for probes.
 func (n *Node) openMetrics() (err error) {
-	n.scraped, err = n.listenWeb(n.cfg.Metrics, n.cfg.MetricsTLS, n.cfg.metricsTLS())
+	n.scraped, err = n.listenHTTP(n.cfg.Metrics, n.cfg.MetricsTLS, n.cfg.metricsTLS())
 	return err
 }
 
@@ -51,8 +52,8 @@ func (n *Node) startMetrics(p *parts) error {
 	if err != nil {
 		return err
 	}
-	if n.scraped.isOpen() {
-		p.start("metrics", func(ctx context.Context) error { return n.scraped.serve(ctx, s.HTTP(), metricsConns, 0) })
+	if n.scraped.Enabled() {
+		p.start("metrics", func(ctx context.Context) error { return n.scraped.Serve(ctx, s.HTTP(), metricsConns, 0) })
 	}
 	return nil
 }
@@ -114,7 +115,7 @@ func (n *Node) nodeMetrics() metrics.Node {
 		Started: n.started, MemoryUsed: s.MemoryUsed, MemoryLimit: s.MemoryLimit, DiskFree: s.DiskFree, DiskFreeLimit: s.DiskFreeLimit,
 		MemoryAlarm: s.Alarms&alarm.Memory != 0, DiskAlarm: s.Alarms&alarm.Disk != 0, LogBytes: l.Bytes, LogSyncs: l.Syncs,
 	}
-	f.OpenFiles, f.MaxFiles = openFiles()
+	f.OpenFiles, f.MaxFiles = process.OpenFiles()
 	if l := n.listener.Load(); l != nil {
 		f.Connections, f.Channels = l.Open(), l.OpenChannels()
 	}

@@ -20,6 +20,8 @@ import (
 	"github.com/warrenmq/warren/broker/deadletter"
 	"github.com/warrenmq/warren/broker/direct"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/listener/httpserver"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
@@ -36,6 +38,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cluster/roster"
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/cmd/process"
 )
 
 // Node is one node's parts.
@@ -76,12 +79,11 @@ type Node struct {
 	stats       stats.Node
 	recorder    *observe.Recorder
 
-	managed   web        // the HTTP API
-	penalties *penalties // of its clients
-	scraped   web        // metrics and probes
+	managed httpserver.Service // the HTTP API
+	scraped httpserver.Service // metrics and probes
 
-	clients    *door
-	clientsTLS *door                               // nil without TLS
+	clients    *listener.Suspendable
+	clientsTLS *listener.Suspendable               // nil without TLS
 	clientTLS  *tls.Config                         // for clientsTLS
 	listener   atomic.Pointer[connection.Listener] // nil before clients are served
 	inner      atomic.Pointer[direct.Door]         // likewise: for those of the HTTP API
@@ -107,7 +109,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
-	_, files := openFiles()
+	_, files := process.OpenFiles()
 	cfg = cfg.withDefaults().withinFiles(files)
 	for renewed := false; ; renewed = true {
 		n := &Node{cfg: cfg, logger: cfg.Logger, started: time.Now(), afterReset: renewed}
@@ -178,7 +180,7 @@ func (n *Node) open() (peers net.Listener, err error) {
 		return nil, err
 	}
 	if n.cfg.PIDFile != "" { // not before the folder is held: it may be another's, who runs
-		if f, err := writePID(n.cfg.PIDFile); err != nil {
+		if f, err := process.WritePID(n.cfg.PIDFile); err != nil {
 			n.logger.Warn("cannot write the PID file", "error", err)
 		} else {
 			n.closers = append(n.closers, f)
@@ -191,8 +193,8 @@ func (n *Node) open() (peers net.Listener, err error) {
 		}
 	}
 	if n.cfg.Listen == Nowhere {
-		n.clients = walledUp(n.clientsTLS)
-	} else if n.clients, err = openDoor(n.cfg.Listen, n.listen); err != nil {
+		n.clients = listener.Placeholder(n.clientsTLS.Addr())
+	} else if n.clients, err = n.listen(n.cfg.Listen); err != nil {
 		return nil, fmt.Errorf("AMQP: %w", err)
 	}
 	if err = n.openManagement(); err != nil {
@@ -357,15 +359,15 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 			p.start("control socket", serve)
 		}
 	}
-	if n.managed.isOpen() {
+	if n.managed.Enabled() {
 		p.start("management", n.serveManagement)
 	}
 	if err := p.waitFor(ctx, n.meta.Ready()); err != nil || ctx.Err() != nil {
 		return err
 	}
 	if f, ok := n.folder.(*Folder); ok {
-		if err := f.begun(); err != nil {
-			return fmt.Errorf("data directory %s is not writable: %w", f.path, plain(err))
+		if err := f.ClearPlan(); err != nil {
+			return err
 		}
 		if len(n.cfg.Seeds) == 0 || len(n.discovery.kept) > 0 {
 			p.start("seeds", func(ctx context.Context) error { return n.followSeeds(ctx, f) })

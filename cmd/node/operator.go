@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/connection"
 	"github.com/warrenmq/warren/broker/direct"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/listener/httpserver"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/topology"
@@ -43,11 +44,10 @@ func (n *Node) assembleOperators() (err error) {
 	if err != nil {
 		return err
 	}
-	n.penalties = newPenalties(managementPenalties)
 	n.management, err = management.New(management.Config{
 		Definitions: newVHosts{n.definitions, n}, Access: n.meta, Queues: operatorsQueues{queues{n.edge, n.definitions}, n, &leaderCache{node: n}},
 		Clients: n.roster, Nodes: operatorsNodes{n}, Replicas: operatorsReplicas{n.meta, n}, Door: operatorsDoor{n}, Messages: n.edge, Health: n.health, Authenticator: leasedLogins{n.apiChecker, n},
-		Penalty: n.penalties.serve, Login: login, Restrictions: n.cfg.Management.Restrictions, Attempts: &n.attempts, Passwords: n.cfg.Auth.Passwords, Settings: managementSettings(n.cfg.Settings),
+		Penalty: httpserver.Penalize, Login: login, Restrictions: n.cfg.Management.Restrictions, Attempts: &n.attempts, Passwords: n.cfg.Auth.Passwords, Settings: managementSettings(n.cfg.Settings),
 		Observer: n.recorder, Local: local{n}, Balancer: balancer{n},
 		DefaultQueueType: n.cfg.First.QueueType, ReviseQueues: n.cfg.ReviseQueues, ClusterTags: n.cfg.Management.ClusterTags, NodeTags: n.cfg.Management.NodeTags,
 		MaxBodyBytes: n.cfg.Management.MaxBodyBytes, SessionTimeout: n.cfg.Management.SessionTimeout,
@@ -59,7 +59,7 @@ func (n *Node) assembleOperators() (err error) {
 // login is how people log in to the page.
 func (n *Node) login() (l management.Login, err error) {
 	m, auth := &n.cfg.Management, &n.cfg.Auth
-	l = management.Login{Passwords: m.Passwords, Page: m.URL, Certified: n.managed.isCertified}
+	l = management.Login{Passwords: m.Passwords, Page: m.URL, Certified: n.managed.HasCertificateFor}
 	for _, at := range m.SignIn {
 		provider := ""
 		for _, s := range auth.OAuth2.Servers {
@@ -147,25 +147,23 @@ func (n *Node) Channels(user string) (channels int) {
 func (n *Node) listeners() (list []management.Listener) {
 	type listening struct{ protocol, addr, cert, ca string }
 	listeners := []listening{{protocol: "clustering", addr: n.peerAddr}}
-	if !n.clients.isWall() {
-		for _, addr := range n.clients.addrs {
-			listeners = append(listeners, listening{protocol: "amqp", addr: addr.String()})
-		}
+	for _, addr := range n.clients.Addrs() {
+		listeners = append(listeners, listening{protocol: "amqp", addr: addr.String()})
 	}
 	if n.clientsTLS != nil {
-		for _, addr := range n.clientsTLS.addrs {
+		for _, addr := range n.clientsTLS.Addrs() {
 			listeners = append(listeners, listening{"amqp/ssl", addr.String(), n.cfg.TLS.Cert, n.cfg.TLS.CA})
 		}
 	}
 	for _, s := range []struct {
 		of string
-		*web
+		*httpserver.Service
 	}{{"", &n.managed}, {"/prometheus", &n.scraped}} {
-		if s.plain != nil {
-			listeners = append(listeners, listening{protocol: "http" + s.of, addr: s.plain.Addr().String()})
+		if s.Plain != nil {
+			listeners = append(listeners, listening{protocol: "http" + s.of, addr: s.Plain.Addr().String()})
 		}
-		if s.secure != nil {
-			listeners = append(listeners, listening{"https" + s.of, s.secure.Addr().String(), s.files.Cert, s.files.CA})
+		if s.Secure != nil {
+			listeners = append(listeners, listening{"https" + s.of, s.Secure.Addr().String(), s.Files.Cert, s.Files.CA})
 		}
 	}
 	for _, l := range listeners {

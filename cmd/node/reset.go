@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/membership"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cmd/datadir"
 )
 
 // RabbitMQ's reset and join_cluster both end in the same way: the node stops, its data directory is emptied, and the
@@ -33,7 +34,7 @@ const joinTimeout = time.Minute
 // pendingReset is a reset or join command that has been accepted.
 type pendingReset struct {
 	folder  *Folder
-	then    bootstrapPlan
+	then    datadir.Plan
 	ifEmpty bool // the directory is not marked yet, because data can still be created until the node has stopped
 }
 
@@ -47,12 +48,12 @@ func (n *Node) reset(ctx context.Context, force bool) (needless string, err erro
 	case !cutOff && !n.ready.Load():
 		return "", errBusy
 	case n.alone() && force:
-		return "", n.scheduleReset(bootstrapPlan{Alone: true}, false)
+		return "", n.scheduleReset(datadir.Plan{Alone: true}, false)
 	case n.alone():
 		if has := n.userData(); has != "" {
 			return "", fmt.Errorf("%w: it has %s that exist on no other node. To delete them and all messages, use force_reset", errNotEmpty, has)
 		}
-		return "", n.scheduleReset(bootstrapPlan{Alone: true}, true)
+		return "", n.scheduleReset(datadir.Plan{Alone: true}, true)
 	case seeded && !force && n.userData() == "":
 		return "Nothing to do: the node has no data to delete. It remains a member of the cluster that its seeds point to", nil
 	default:
@@ -66,7 +67,7 @@ func (n *Node) reset(ctx context.Context, force bool) (needless string, err erro
 		} else if err != nil {
 			return "", fmt.Errorf("the node could not leave its cluster, and nothing was deleted: %w", err)
 		}
-		return "", n.scheduleReset(bootstrapPlan{Alone: !seeded}, false)
+		return "", n.scheduleReset(datadir.Plan{Alone: !seeded}, false)
 	}
 }
 
@@ -95,7 +96,7 @@ func (n *Node) join(ctx context.Context, other string) (needless string, err err
 	if has := n.userData(); has != "" {
 		return "", fmt.Errorf("%w: it has %s, which would be lost. To delete them and all messages, use force_reset", errNotEmpty, has)
 	}
-	return "", n.scheduleReset(bootstrapPlan{Cluster: sight.ClusterID, Through: seed{sight.Seed, sight.Name}}, true)
+	return "", n.scheduleReset(datadir.Plan{Cluster: sight.ClusterID, Through: datadir.Seed{Address: sight.Seed, Node: sight.Name}}, true)
 }
 
 // fitsInto says what would keep this node out of a cluster that gossip has reached.
@@ -140,7 +141,7 @@ func (n *Node) awaitCluster(ctx context.Context, p *parts) error {
 	}
 	n.logger.Error("join failed because the cluster was not found; restarting as a single-node cluster", "cluster", n.discovery.cluster)
 	defer n.halt()
-	return n.scheduleReset(bootstrapPlan{Alone: true}, true)
+	return n.scheduleReset(datadir.Plan{Alone: true}, true)
 }
 
 // alone tells whether the cluster has no other node. Raft knows that also where nothing is applied for want of a majority.
@@ -178,13 +179,13 @@ func (n *Node) userData() string {
 }
 
 // scheduleReset makes Run restart the node with an empty data directory after it has stopped.
-func (n *Node) scheduleReset(then bootstrapPlan, ifEmpty bool) error {
+func (n *Node) scheduleReset(then datadir.Plan, ifEmpty bool) error {
 	f, ok := n.folder.(*Folder)
 	if !ok {
 		return errors.New("the data directory is managed by the program that embeds this node")
 	}
 	if !ifEmpty {
-		if err := f.markForReset(then); err != nil {
+		if err := f.MarkForReset(then); err != nil {
 			return err
 		}
 	}
@@ -201,7 +202,7 @@ func (n *Node) finishReset(r *pendingReset) error {
 		n.logger.Warn("reset or join canceled and data kept, because definitions or cluster membership changed while the node was stopping")
 		return nil
 	}
-	return r.folder.markForReset(r.then)
+	return r.folder.MarkForReset(r.then)
 }
 
 // stayInMaintenance keeps a node that was reset in the state that stop_app left it in. Its definitions are imported only

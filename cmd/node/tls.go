@@ -6,17 +6,6 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
-// listenTLS opens the door for AMQP clients with TLS.
-func (n *Node) listenTLS() (*door, error) {
-	files := n.cfg.TLS
-	files.Logger = n.logger
-	var err error
-	if n.clientTLS, err = files.Config(); err != nil {
-		return nil, err
-	}
-	return openDoor(n.cfg.TLSListen, n.listen)
-}
-
 // filesOver are those of a listener for HTTP: its own, or where it has no certificate those of
 // AMQP clients. What it wants of its clients' certificates counts either way.
 func filesOver(own, amqp tlsfiles.Files) tlsfiles.Files {

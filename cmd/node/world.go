@@ -18,6 +18,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/snapshots"
 	"github.com/warrenmq/warren/cluster/log/stable"
 	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cmd/datadir"
 )
 
 // withDefaults fills in the real world.
@@ -75,8 +76,14 @@ func listenTCP(addr string) (net.Listener, error) {
 	return ln, nil
 }
 
-// Incarnation is as old as the data directory.
-func (f *Folder) Incarnation() string { return f.id.Incarnation }
+// Folder is a data directory that this process has locked.
+type Folder struct{ *datadir.Dir }
 
-// Epoch is the number of this start.
-func (f *Folder) Epoch() uint64 { return f.id.Epoch }
+// OpenFolder opens a data directory with datadir.Open.
+func OpenFolder(path, name string) (*Folder, error) {
+	dir, err := datadir.Open(path, name)
+	if err != nil {
+		return nil, err
+	}
+	return &Folder{dir}, nil
+}

@@ -46,8 +46,10 @@ var mayImport = map[string][]string{
 	"cluster": {
 		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/leader", "broker/level", "broker/stats", "broker/metrics",
 	},
-	"cmd":  {"cmd", "cluster", "broker"},
-	"test": {"test", "cmd", "cluster", "broker"},
+	"cmd/datadir": {"cluster/log"},
+	"cmd/process": {},
+	"cmd":         {"cmd", "cluster", "broker"},
+	"test":        {"test", "cmd", "cluster", "broker"},
 }
 
 // alsoInTests widens the rule for _test.go files: an engine is tested over a real log.

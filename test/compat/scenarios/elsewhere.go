@@ -20,7 +20,7 @@ func Elsewhere() map[string][]string {
 		"B18": {"broker/connection TestB18Blocked"},
 		"B20": {"broker/connection TestB20Shutdown"},
 		"B22": {"broker/connection TestB22TLS", "broker/connection TestB22ClientCertificates"},
-		"B23": {"broker/connection TestB23ProxyHeaders", "broker/connection TestB23ProxyProtocol", "cmd/node TestADoorHasSeveralAddresses"},
+		"B23": {"broker/listener TestB23ProxyHeaders", "broker/connection TestB23ProxyProtocol", "broker/listener TestListenerOnSeveralAddresses"},
 		"D8":  {"cluster/meta TestVolatileExchangesSurviveARollingRestart", "cluster/meta TestVolatileExchangesGoWithTheCluster"},
 		"D18": {"test/sim TestADelayedMessageOutlivesItsNodes", "test/sim TestADelayedMessageIsLetGo"},
 		"D20": {"broker/routing TestRandomAndLocal"},

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package node
+package process
 
 // releaseMapped leaves the pages of mapped files to the system.
 func releaseMapped() {}

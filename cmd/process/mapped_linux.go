@@ -1,4 +1,4 @@
-package node
+package process
 
 import (
 	"fmt"
@@ -8,11 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// releaseMapped gives back the pages of files that are mapped to be read, as BoltDB's are: each page that was ever
-// looked at stays resident, also one that is free by now. Where the system refuses, they stay.
+// releaseMapped releases the pages of read-only file mappings, such as BoltDB's. Otherwise every page that was
+// ever read stays resident. It is best effort.
 //
 // BoltDB may move its mapping at any time. So the advice is
-// MADV_PAGEOUT, which unlike MADV_DONTNEED loses nothing of whatever is at that address.
+// MADV_PAGEOUT, which unlike MADV_DONTNEED cannot discard data that is now at that address.
 func releaseMapped() {
 	mappings, err := os.ReadFile("/proc/self/maps")
 	if err != nil {

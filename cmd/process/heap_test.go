@@ -2,7 +2,7 @@
 
 //go:build !race
 
-package node
+package process
 
 import (
 	"os"
@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// Who is short of memory may give the order: it must not cost what it is to give back.
+// The command is used when memory is low, so it must not make the idle heap resident.
 func TestReleasingTheHeapDoesNotTouchIt(t *testing.T) {
 	const idle = 128 << 20
 	runtime.KeepAlive(make([]byte, idle))

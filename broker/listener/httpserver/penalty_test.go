@@ -1,4 +1,4 @@
-package node
+package httpserver
 
 import (
 	"context"
@@ -12,25 +12,23 @@ import (
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 )
 
-// Who guesses a password waits, and keeps nobody else out of a crowd of one meanwhile.
-func TestAPenaltyTakesNoPlaceInTheCrowd(t *testing.T) {
+func TestPenaltyDoesNotCountAgainstTheConnectionLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memconn.New()
 		ln, err := network.Listen("n:80")
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := newPenalties(1)
-		clients := newCrowd(1)
-		server := &http.Server{ConnContext: introduce, Handler: clients.serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		limiter := newLimiter(1)
+		server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/wrong" {
-				p.serve(w, r)
+				Penalize(w, r)
 				w.WriteHeader(http.StatusUnauthorized)
 			}
-		}))}
-		server.RegisterOnShutdown(func() { close(p.over) })
+		})}
+		limiter.install(server)
 		ended := make(chan error, 1)
-		go func() { ended <- server.Serve(&entrance{Listener: ln, crowd: clients}) }()
+		go func() { ended <- server.Serve(limiter.wrap(ln)) }()
 		dial := network.Dialer("client")
 		client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			return dial(ctx, addr)
@@ -50,10 +48,10 @@ func TestAPenaltyTakesNoPlaceInTheCrowd(t *testing.T) {
 		synctest.Wait()
 		get("/right", http.StatusOK)
 		if right := <-took; right >= auth.LoginPenalty {
-			t.Errorf("who knows the password waited for %v", right)
+			t.Errorf("a correct login took %v", right)
 		}
 		if wrong := <-took; wrong < auth.LoginPenalty {
-			t.Errorf("who does not know it waited for %v", wrong)
+			t.Errorf("a failed login took only %v", wrong)
 		}
 
 		go get("/wrong", http.StatusUnauthorized)

@@ -1,0 +1,181 @@
+package httpserver
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"sync"
+)
+
+// limiter limits the connections of a service. At the limit, a new connection evicts the
+// longest-idle connection of the address with the most idle connections. It waits only while all
+// connections have a request in progress.
+type limiter struct {
+	max       int
+	penalties chan struct{} // held by connections in Penalize that have released their slot
+	stopping  chan struct{} // closed when the server shuts down
+
+	mu      sync.Mutex
+	changed sync.Cond // a connection was closed or became idle, or a listener was closed
+	conns   map[*conn]struct{}
+	clock   uint64 // counts accepted connections and finished requests
+}
+
+func newLimiter(maxConns int) *limiter {
+	l := &limiter{max: maxConns, penalties: make(chan struct{}, maxPenalties), stopping: make(chan struct{}), conns: make(map[*conn]struct{})}
+	l.changed.L = &l.mu
+	return l
+}
+
+// connKey is the context key of a request's *conn.
+type connKey struct{}
+
+// install makes server report which connections are busy. A connection is not busy while the server
+// waits for a request body, or a client that never sends one could lock out others.
+func (l *limiter) install(server *http.Server) {
+	server.RegisterOnShutdown(func() { close(l.stopping) })
+	server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		if secured, ok := c.(*tls.Conn); ok {
+			c = secured.NetConn()
+		}
+		return context.WithValue(ctx, connKey{}, c)
+	}
+	next := server.Handler
+	server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c := r.Context().Value(connKey{}).(*conn)
+		c.addBusy(1)
+		defer c.addBusy(-1) // http.Server then waits for the rest of the body
+		if r.ContentLength != 0 {
+			r.Body = body{r.Body, c}
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// conn is a connection that counts against the limit.
+type conn struct {
+	net.Conn
+	limiter *limiter
+	from    netip.Addr
+
+	// Guarded by the limiter's mu.
+	busy      int    // requests in progress
+	idleSince uint64 // on the limiter's clock
+}
+
+func (c *conn) Close() error {
+	defer c.release()
+	return c.Conn.Close()
+}
+
+func (c *conn) release() {
+	l := c.limiter
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.conns, c)
+	l.changed.Broadcast()
+}
+
+func (c *conn) addBusy(requests int) {
+	l := c.limiter
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c.busy += requests; c.busy == 0 {
+		l.clock++
+		c.idleSince = l.clock
+		l.changed.Broadcast()
+	}
+}
+
+// body is a request body whose connection counts as idle during reads.
+type body struct {
+	io.ReadCloser
+	conn *conn
+}
+
+func (b body) Read(p []byte) (int, error) {
+	b.conn.addBusy(-1)
+	defer b.conn.addBusy(1)
+	return b.ReadCloser.Read(p)
+}
+
+// limitedListener is a listener whose connections count against the limit.
+type limitedListener struct {
+	net.Listener
+	limiter *limiter
+	closed  bool // guarded by the limiter's mu
+}
+
+func (l *limiter) wrap(ln net.Listener) *limitedListener {
+	return &limitedListener{Listener: ln, limiter: l}
+}
+
+// Accept waits for a connection, and then for a slot.
+func (ln *limitedListener) Accept() (net.Conn, error) {
+	socket, err := ln.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	c := &conn{Conn: socket, limiter: ln.limiter}
+	if addr, err := netip.ParseAddrPort(socket.RemoteAddr().String()); err == nil {
+		c.from = addr.Addr().Unmap()
+	}
+	evicted, ok := ln.admit(c)
+	if evicted != nil {
+		evicted.Conn.Close()
+	}
+	if !ok {
+		socket.Close()
+		return nil, net.ErrClosed
+	}
+	return c, nil
+}
+
+// Close also ends the wait for a slot.
+func (ln *limitedListener) Close() error {
+	ln.limiter.mu.Lock()
+	ln.closed = true
+	ln.limiter.changed.Broadcast()
+	ln.limiter.mu.Unlock()
+	return ln.Listener.Close()
+}
+
+// admit gives c a slot, and returns the connection that must be closed to make room, if any.
+func (ln *limitedListener) admit(c *conn) (evicted *conn, ok bool) {
+	l := ln.limiter
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for len(l.conns) >= l.max {
+		if ln.closed {
+			return nil, false
+		}
+		if evicted = l.evictionCandidate(); evicted != nil {
+			delete(l.conns, evicted)
+			break
+		}
+		l.changed.Wait()
+	}
+	l.clock++
+	c.idleSince = l.clock
+	l.conns[c] = struct{}{}
+	return evicted, true
+}
+
+// evictionCandidate returns nil if all connections are busy. The caller holds mu.
+func (l *limiter) evictionCandidate() (best *conn) {
+	idle := make(map[netip.Addr]int)
+	for c := range l.conns {
+		if c.busy == 0 {
+			idle[c.from]++
+		}
+	}
+	for c := range l.conns {
+		if c.busy == 0 && (best == nil || idle[c.from] > idle[best.from] || idle[c.from] == idle[best.from] && c.idleSince < best.idleSince) {
+			best = c
+		}
+	}
+	return best
+}

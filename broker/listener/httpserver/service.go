@@ -1,0 +1,91 @@
+// Package httpserver runs an HTTP service on a plain and a TLS port, with a connection limit that
+// idle clients and password guessers cannot exhaust.
+package httpserver
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/tlsfiles"
+)
+
+// Service holds the listeners of an HTTP service. Either or both may be nil.
+type Service struct {
+	Plain, Secure net.Listener
+	Files         tlsfiles.Files // for Secure
+	tls           *tls.Config
+}
+
+// Listen opens the plain and the TLS address, so that a port conflict is reported at startup.
+// An empty address is not opened.
+func Listen(listen func(addr string) (net.Listener, error), plain, secure string, files tlsfiles.Files) (s Service, err error) {
+	if plain != "" {
+		s.Plain, err = listen(plain)
+	}
+	if err == nil && secure != "" {
+		s.Files = files
+		if s.tls, err = files.Config(); err == nil {
+			s.Secure, err = listen(secure)
+		}
+	}
+	if err != nil {
+		return Service{}, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+// Close closes the listeners that Serve has not closed.
+func (s *Service) Close() (errs error) {
+	for _, ln := range []net.Listener{s.Plain, s.Secure} {
+		if ln == nil {
+			continue
+		}
+		if err := ln.Close(); !errors.Is(err, net.ErrClosed) {
+			errs = errors.Join(errs, err)
+		}
+	}
+	return errs
+}
+
+// Enabled reports whether the service has a listener.
+func (s *Service) Enabled() bool { return s.Plain != nil || s.Secure != nil }
+
+// HasCertificateFor reports whether the current server certificate is valid for host.
+func (s *Service) HasCertificateFor(host string) bool {
+	if s.tls == nil {
+		return false
+	}
+	current, err := s.tls.GetConfigForClient(nil)
+	return err == nil && current.Certificates[0].Leaf.VerifyHostname(host) == nil
+}
+
+// Serve runs server with at most maxConns connections until ctx ends. Requests that are then in
+// progress have the grace period to finish.
+func (s *Service) Serve(ctx context.Context, server *http.Server, maxConns int, grace time.Duration) (err error) {
+	limiter := newLimiter(maxConns)
+	limiter.install(server)
+	var serving sync.WaitGroup
+	ended := make(chan error, 2)
+	if s.Plain != nil {
+		serving.Go(func() { ended <- server.Serve(limiter.wrap(s.Plain)) })
+	}
+	if s.Secure != nil {
+		serving.Go(func() { ended <- server.Serve(tls.NewListener(limiter.wrap(s.Secure), s.tls)) })
+	}
+	select {
+	case <-ctx.Done():
+	case err = <-ended:
+	}
+	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), grace)
+	defer cancel()
+	if errors.Is(server.Shutdown(stopping), context.DeadlineExceeded) {
+		server.Close()
+	}
+	serving.Wait()
+	return err
+}

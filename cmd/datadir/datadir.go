@@ -1,0 +1,195 @@
+// Package datadir manages a node's data directory: its lock, the node's identity, the saved seed
+// addresses, and the markers for a reset and for fencing. Other packages own the data in it.
+//
+// A crash at any point leaves a directory that the next Open can use or refuses with a remedy.
+package datadir
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+)
+
+// format is the version of the data directory's layout:
+//
+//	node.json   the node's identity: format, name, incarnation, epoch
+//	lock        held by the process that uses the directory, and contains its ID
+//	meta/       the meta group: raft.db, snapshots, the cluster's id
+//	            (meta.renewed/ replaces it from when it is found corrupt until a later start)
+//	log/        the shared log of all queue groups; a separate disk may be mounted there
+//	groups/     vote and term of the queue groups, their snapshots
+//	transient/  spilled messages of transient queues; emptied at every start
+//	last.seeds  the other nodes' last addresses, if no seeds are configured (seeds.go)
+//	fenced      after another process was found running as this node (fenced.go)
+//	reset.json  from a reset until the directory is emptied (reset.go)
+const format = 1
+
+// identity is the content of node.json.
+type identity struct {
+	Format      int    `json:"format"`
+	Name        string `json:"name"`
+	Incarnation string `json:"incarnation"` // 16 hex digits; changes whenever the directory is emptied
+	Epoch       uint64 `json:"epoch"`       // starts of the process
+
+	Bootstrap Plan `json:"begins,omitzero"` // from a reset until the node has a cluster
+}
+
+func newIdentity(name string) identity {
+	var random [8]byte
+	rand.Read(random[:]) // it never fails
+	return identity{Format: format, Name: name, Incarnation: hex.EncodeToString(random[:])}
+}
+
+// Dir is a data directory that this process has locked.
+type Dir struct {
+	path string
+	lock *os.File
+	id   identity
+}
+
+// Open creates the data directory if needed, locks it, completes a pending reset, and increments the epoch.
+func Open(path, name string) (*Dir, error) {
+	if err := os.MkdirAll(path, 0o750); err != nil {
+		return nil, fmt.Errorf("data directory %s cannot be created: %w", path, withoutPath(err))
+	}
+	lock, err := os.OpenFile(filepath.Join(path, "lock"), os.O_CREATE|os.O_RDWR, 0o640)
+	if err != nil {
+		return nil, fmt.Errorf("data directory %s is not writable: %w", path, withoutPath(err))
+	}
+	d := &Dir{path: path, lock: lock}
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		lock.Close()
+		if errors.Is(err, syscall.EWOULDBLOCK) {
+			return nil, fmt.Errorf("data directory %s is in use by another process; stop that process or use a different directory", path)
+		}
+		return nil, fmt.Errorf("data directory %s cannot be locked: %w", path, err)
+	}
+	if err = d.start(name); err == nil {
+		err = d.writeOwner()
+	}
+	if err != nil {
+		lock.Close()
+		return nil, err
+	}
+	return d, nil
+}
+
+// writeOwner writes the process ID into the lock file, for `kill $(cat data/lock)`.
+func (d *Dir) writeOwner() error {
+	err := d.lock.Truncate(0)
+	if err == nil {
+		_, err = fmt.Fprintln(d.lock, os.Getpid())
+	}
+	return d.notWritable(err)
+}
+
+// start reads or creates the identity and increments the epoch.
+func (d *Dir) start(name string) error {
+	file := filepath.Join(d.path, "node.json")
+	b, err := os.ReadFile(file)
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		for _, data := range []string{"log", "meta", "groups.db"} {
+			if hasData(filepath.Join(d.path, data)) {
+				return fmt.Errorf("data directory %s contains data but no node.json, which identifies the node; restore node.json or empty the directory", d.path)
+			}
+		}
+		d.id = newIdentity(name)
+		if err := os.Remove(filepath.Join(d.path, SeedsFile)); err != nil && !errors.Is(err, os.ErrNotExist) { // left by a previous node
+			return d.notWritable(err)
+		}
+	case err != nil:
+		return fmt.Errorf("data directory %s: %w", d.path, withoutPath(err))
+	default:
+		if err := json.Unmarshal(b, &d.id); err != nil {
+			return fmt.Errorf("data directory %s: node.json: %w", d.path, err)
+		}
+	}
+	switch {
+	case d.id.Format > format:
+		return fmt.Errorf("data directory %s was written by a newer version of Warren (format %d; this version supports format %d); upgrade Warren", d.path, d.id.Format, format)
+	case d.id.Format < 1 || len(d.id.Incarnation) != 16:
+		return fmt.Errorf("data directory %s: node.json is not a valid Warren node identity file", d.path)
+	case d.id.Name != name:
+		return fmt.Errorf("data directory %s belongs to node %q, not %q; use the original node name or a different directory", d.path, d.id.Name, name)
+	}
+	if err := d.finishReset(); err != nil {
+		return fmt.Errorf("data directory %s cannot be emptied to complete the reset: %w", d.path, err)
+	}
+	if err := checkFenced(d.path); err != nil {
+		return err
+	}
+	d.id.Epoch++
+	return d.notWritable(d.writeIdentity())
+}
+
+func (d *Dir) writeIdentity() error {
+	b, err := json.MarshalIndent(d.id, "", "  ")
+	if err != nil {
+		return err
+	}
+	return replaceFile(filepath.Join(d.path, "node.json"), append(b, '\n'))
+}
+
+// hasData reports whether a file or a non-empty directory exists. A newly mounted disk counts as empty.
+func hasData(part string) bool {
+	entries, err := os.ReadDir(part)
+	if errors.Is(err, os.ErrNotExist) {
+		return false
+	}
+	return err != nil || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" })
+}
+
+// Close releases the lock.
+func (d *Dir) Close() error { return d.lock.Close() }
+
+// replaceFile replaces a file atomically and durably.
+func replaceFile(path string, content []byte) error {
+	tmp := path + ".new"
+	w, err := os.OpenFile(tmp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o640)
+	if err != nil {
+		return err
+	}
+	_, err = w.Write(content)
+	err = errors.Join(err, w.Sync(), w.Close())
+	if err != nil {
+		return err
+	}
+	if err := os.Rename(tmp, path); err != nil {
+		return err
+	}
+	dir, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// notWritable explains a write error. It returns nil for nil.
+func (d *Dir) notWritable(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("data directory %s is not writable: %w", d.path, withoutPath(err))
+}
+
+// withoutPath removes the path from an error of package os, because the caller's message names it.
+func withoutPath(err error) error {
+	var pe *os.PathError
+	if errors.As(err, &pe) {
+		return pe.Err
+	}
+	return err
+}
+
+// Incarnation identifies this directory's contents. It changes when the directory is emptied.
+func (d *Dir) Incarnation() string { return d.id.Incarnation }
+
+// Epoch counts the starts of this incarnation.
+func (d *Dir) Epoch() uint64 { return d.id.Epoch }

@@ -1,0 +1,75 @@
+package datadir
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestDataWithoutAnIdentityIsRefused(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.MkdirAll(filepath.Join(dir, "log", "1"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Open(dir, "n"); err == nil || !strings.Contains(err.Error(), "no node.json") {
+		t.Fatalf("Open: %v", err)
+	}
+}
+
+func TestANewDiskMayBeMountedForTheLog(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.MkdirAll(filepath.Join(dir, "log", "lost+found"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	d, err := Open(dir, "n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := d.Close(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestDirKeepsItsIdentityAndCountsStarts(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	d, err := Open(dir, "n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	incarnation := d.Incarnation()
+	if d.Epoch() != 1 || len(incarnation) != 16 {
+		t.Fatalf("epoch %d, incarnation %q", d.Epoch(), incarnation)
+	}
+	if holder, err := os.ReadFile(filepath.Join(dir, "lock")); err != nil || string(holder) != fmt.Sprintln(os.Getpid()) {
+		t.Errorf("the lock says %q, %v, want this process", holder, err)
+	}
+	if _, err := Open(dir, "n"); err == nil || !strings.Contains(err.Error(), "in use") {
+		t.Errorf("a second process: %v", err)
+	}
+	if err := d.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if d, err = Open(dir, "n"); err != nil || d.Epoch() != 2 || d.Incarnation() != incarnation {
+		t.Fatalf("again: %v", err)
+	}
+	if err := d.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Open(dir, "other"); err == nil || !strings.Contains(err.Error(), `belongs to node "n"`) {
+		t.Errorf("under another name: %v", err)
+	}
+	for text, want := range map[string]string{
+		`{"format": 2, "name": "n", "incarnation": "0123456789abcdef", "epoch": 1}`: "newer version",
+		`{"format": 1, "name": "n", "incarnation": "x", "epoch": 1}`:                "not a valid Warren node identity",
+		`{"format"`: "node.json",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, "node.json"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Open(dir, "n"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", text, err, want)
+		}
+	}
+}

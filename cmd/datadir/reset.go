@@ -1,0 +1,105 @@
+package datadir
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/warrenmq/warren/cluster/log"
+)
+
+// resetFile marks all data in the directory as invalid. No node runs on the directory while the file exists: each start
+// empties it, however far the previous attempt got.
+const resetFile = "reset.json"
+
+// Plan says how a node finds its cluster after a reset. The zero value leaves that to the settings.
+type Plan struct {
+	Alone   bool   `json:"alone,omitempty"`   // form a single-node cluster
+	Cluster string `json:"cluster,omitempty"` // join the cluster with this ID, and no other
+	Through Seed   `json:"through,omitzero"`  // a member of that cluster
+}
+
+// MarkForReset makes the next start empty the data directory.
+func (d *Dir) MarkForReset(then Plan) error {
+	b, err := json.Marshal(then)
+	if err == nil {
+		err = replaceFile(filepath.Join(d.path, resetFile), append(b, '\n'))
+	}
+	return d.notWritable(err)
+}
+
+// finishReset empties a directory that is marked for reset, and gives it a new identity.
+func (d *Dir) finishReset() error {
+	marker := filepath.Join(d.path, resetFile)
+	b, err := os.ReadFile(marker)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	d.id = newIdentity(d.id.Name)
+	if err := json.Unmarshal(b, &d.id.Bootstrap); err != nil {
+		return fmt.Errorf("%s: %w", resetFile, err)
+	}
+	if err := d.removeData(); err != nil {
+		return err
+	}
+	if through := d.id.Bootstrap.Through; through.Address != "" {
+		if err := d.SaveSeeds([]Seed{through}); err != nil {
+			return err
+		}
+	}
+	if err := d.writeIdentity(); err != nil { // which makes the removals durable, too
+		return err
+	}
+	if err := os.Remove(marker); err != nil {
+		return err
+	}
+	return log.OSFS().SyncDir(d.path)
+}
+
+// removeData removes only Warren's files. The top-level directories stay, because each may be a mount point or a link to another disk.
+func (d *Dir) removeData() error {
+	for _, part := range []string{"log", "meta", "groups"} {
+		if err := clearDir(filepath.Join(d.path, part)); err != nil {
+			return err
+		}
+	}
+	for _, part := range []string{
+		"meta.renewed", SeedsFile, "groups.db", "groups.db.new", "groups.db.lock", "groups.db.renewed", "groups.db.renewed.new", "groups.db.renewed.lock",
+	} {
+		if err := os.RemoveAll(filepath.Join(d.path, part)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// clearDir durably removes a directory's contents, except lost+found.
+func clearDir(path string) error {
+	entries, err := os.ReadDir(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		if e.Name() != "lost+found" {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(path, e.Name())))
+		}
+	}
+	return errors.Join(err, log.OSFS().SyncDir(path))
+}
+
+// Plan returns the plan of the last reset, or the zero value after ClearPlan.
+func (d *Dir) Plan() Plan { return d.id.Bootstrap }
+
+// ClearPlan records that the node belongs to a cluster. From now on, the meta group identifies it.
+func (d *Dir) ClearPlan() error {
+	if d.id.Bootstrap == (Plan{}) {
+		return nil
+	}
+	d.id.Bootstrap = Plan{}
+	return d.notWritable(d.writeIdentity())
+}
