@@ -80,7 +80,7 @@ func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, er
 			}
 			m.BodyBytes = len(m.Message.Body)
 			m.Message.Body = m.Message.Body[:min(b.Bytes, m.BodyBytes)]
-			bytes += len(m.Message.Body) + len(m.Message.Properties)
+			bytes += m.Message.PayloadSize()
 			s.Messages = append(s.Messages, *m)
 		}
 	}

@@ -181,7 +181,7 @@ func (e *Engine) sendDeadLetter(q *queueRuntime, m *deadLetterAttempt, retrying 
 		return false
 	}
 	m.hops, m.aside = message.Hops, false
-	size := len(message.Body) + len(message.Properties)
+	size := message.PayloadSize()
 	q.deadLetters.inFlight++
 	q.deadLetters.bytes += size
 	dead := Dead{Reason: m.Reason, Died: m.Died, Message: message, Safe: m.safe, Avoid: q.deadLetters.avoid(m, retrying)}

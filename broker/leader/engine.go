@@ -169,7 +169,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	defer e.clock.timer.Stop()
 	if e.cfg.DeadLetter != nil {
 		e.deadLetter = func(s queue.Settings, d Dead, done func(error)) {
-			e.cfg.DeadLetter(ctx, s, d, e.cfg.Underway.carry(len(d.Message.Body)+len(d.Message.Properties), done))
+			e.cfg.DeadLetter(ctx, s, d, e.cfg.Underway.carry(d.Message.PayloadSize(), done))
 		}
 	}
 	var asking sync.WaitGroup

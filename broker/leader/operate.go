@@ -177,7 +177,7 @@ func (o *operation) send(q *queueRuntime, d Dead, ref queue.Ref, begin func(byte
 		return false
 	}
 	begin(len(m.Body))
-	size := len(m.Body) + len(m.Properties)
+	size := m.PayloadSize()
 	o.inFlight++
 	o.bytes += size
 	d.Message, d.To = m, o.To

@@ -76,12 +76,12 @@ type Delivery struct {
 	Lease *Lease
 }
 
-// Cost is what the delivery takes of its subscription's byte credit: body and
-// properties, and a little for what surrounds them. Leader, edge and channel
+// Cost is what the delivery takes of its subscription's byte credit: body, properties,
+// extensions, and a little for what surrounds them. Leader, edge and channel
 // must count alike, or credit leaks.
 func (d *Delivery) Cost() int64 {
 	const surroundings = 64
-	return int64(len(d.Message.Body)+len(d.Message.Properties)) + surroundings
+	return int64(d.Message.PayloadSize()) + surroundings
 }
 
 // Span names deliveries: of the messages First to Last, those that went out with this Delivery.Returned. Each logged

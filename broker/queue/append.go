@@ -10,15 +10,21 @@ type moment struct {
 	apply uint64 // State.applies
 }
 
-// publish appends the messages of a section that the queue takes, and adds the ordinals of the
-// others to refused.
-func (q *Queue) publish(m moment, l *load, refused []uint32) []uint32 {
+// outcome lists the messages of a batch that its queues did not store.
+type outcome struct {
+	refused    []uint32 // ordinals
+	duplicates uint64   // dropped and confirmed
+}
+
+// publish appends the messages of a section that the queue accepts, and adds the others to out.
+func (q *Queue) publish(m moment, l *load, out *outcome) {
 	s := l.section
-	if !q.fit(q.waiting(m), 0, 0, uint64(s.Count), s.Bytes) {
-		return q.publishUntilFull(m, l, refused)
+	q.expireDeduplication(m)
+	if q.deduplicates(s) || !q.fit(q.waiting(m), 0, 0, uint64(s.Count), s.Bytes) {
+		q.publishEach(m, l, out)
+		return
 	}
 	q.take(m, l, 0, s.Count, s.Bytes)
-	return refused
 }
 
 // take appends the messages from place i up to place j of a section.
@@ -125,27 +131,31 @@ func (q *Queue) fits(m moment, l *load, i uint32, taken, takenBytes uint64) bool
 	return q.fit(w, taken, takenBytes, 1, uint64(l.sizes.get(i)))
 }
 
-// publishUntilFull decides for each message by itself, in order: a small one may fit where a
-// larger one did not.
-func (q *Queue) publishUntilFull(m moment, l *load, refused []uint32) []uint32 {
+// publishEach decides for each message in order whether it is dropped as a duplicate, stored or refused. A small
+// message may fit where a larger one did not.
+func (q *Queue) publishEach(m moment, l *load, out *outcome) {
 	l.read()
-	for i := uint32(0); i < l.section.Count; {
-		from, bytes := i, uint64(0)
-		for i < l.section.Count && q.fits(m, l, i, uint64(i-from), bytes) {
+	from, bytes := uint32(0), uint64(0) // the messages that are accepted but not appended yet
+	for i := range l.section.Count {
+		duplicate := q.isDuplicate(m, l, i)
+		if !duplicate && q.fits(m, l, i, uint64(i-from), bytes) {
+			q.recordStored(l, i)
 			bytes += uint64(l.sizes.get(i))
-			i++
+			continue
 		}
 		if i > from {
 			q.take(m, l, from, i, bytes)
 		}
-		for i < l.section.Count && !q.fits(m, l, i, 0, 0) {
-			if !q.refuse(m, l, i) {
-				refused = append(refused, l.section.First+i)
-			}
-			i++
+		from, bytes = i+1, 0
+		if duplicate {
+			out.duplicates++
+		} else if !q.refuse(m, l, i) {
+			out.refused = append(out.refused, l.section.First+i)
 		}
 	}
-	return refused
+	if from < l.section.Count {
+		q.take(m, l, from, l.section.Count, bytes)
+	}
 }
 
 // refuse does not take a message, and buries it where it is to be dead-lettered. Of those that
@@ -172,6 +182,7 @@ type load struct {
 	priorities column[uint16]
 	sizes      column[uint32]
 	passed     column[uint8] // on by queues: how often
+	stamps     []*Stamp      // nil unless the section is stamped
 }
 
 func (l *load) open(batch []byte, s *Section) {
@@ -189,6 +200,9 @@ func (l *load) read() *load {
 	n := l.section.Count
 	ttls, priorities, sizes := make([]uint64, n), make([]uint16, n), make([]uint32, n)
 	passed := make([]uint8, n)
+	if l.section.Stamped {
+		l.stamps = make([]*Stamp, n)
+	}
 	p, err := openPublish(l.batch)
 	for i := range n {
 		if err != nil {
@@ -201,6 +215,9 @@ func (l *load) read() *load {
 		ttls[i] = uint64(m.TTL + 1) // NoTTL is 0
 		priorities[i] = m.named()
 		sizes[i] = uint32(len(m.Body))
+		if l.stamps != nil {
+			l.stamps[i] = m.decodeStamp()
+		}
 		if m.flags&hasPassed != 0 {
 			passed[i] = max(m.Hops, 1) // one that was delayed is not counted
 		}

@@ -15,11 +15,16 @@ import (
 // building it is one growing buffer, and ends with what Apply reads:
 //
 //	head      version, kind, incarnation u64, epoch u64, seq u64
-//	message   flags u8 (1: ttl, 2: priority, 4: died, 8: blind, 16: moves, 32: passed, 64: hops), [ttl uv nanoseconds], [priority u8],
-//	          [hops u8], [blind keys uv, each uv length and bytes], then exchange, routing key, properties, body: each uv length and bytes
+//	message   flags u8 (1: ttl, 2: priority, 4: died, 8: blind, 16: moves, 32: passed, 64: hops, 128: extensions),
+//	          [ttl uv nanoseconds], [priority u8], [hops u8], [blind keys uv, each uv length and bytes],
+//	          [extensions: uv length, not 0, and tagged values (extensions.go), of which a stamp (stamp.go) is the first],
+//	          then exchange, routing key, properties, body: each uv length and bytes
 //	trailer   count u32, offset u32 of each message by ordinal,
-//	          sections u32, each: queues u32, ids u64 ascending, count u32, bytes u64, flags u8 (1: timed, 2: ranked, 16: moves)
+//	          sections u32, each: queues u32, ids u64 ascending, count u32, bytes u64,
+//	          flags u8 (1: timed, 2: ranked, 4: stamped, 16: moves, 128: extended)
 //	last      offset of the trailer u32
+//
+// Extensions exist from level 2. All message flags are in use, so further fields are extensions.
 //
 // A control batch (kind 2) is a list of commands, see control.go.
 const (
@@ -31,17 +36,27 @@ const (
 	publishHead  = 2 + 8 + 8 + 8
 	sectionBytes = 4 + 4 + 8 + 1 // without its ids
 
-	hasTTL      = 1
-	hasPriority = 2
-	hasDied     = 4
-	hasBCC      = 8
-	hasMoves    = 16
-	hasPassed   = 32
-	hasHops     = 64
-	allFlags    = hasTTL | hasPriority | hasDied | hasBCC | hasMoves | hasPassed | hasHops
+	hasTTL        = 1
+	hasPriority   = 2
+	hasDied       = 4
+	hasBCC        = 8
+	hasMoves      = 16
+	hasPassed     = 32
+	hasHops       = 64
+	hasExtensions = 128
 
-	sectionFlags = hasTTL | hasPriority | hasMoves // of a message that a section has if one of its messages does
+	inheritedFlags = hasTTL | hasPriority | hasMoves | hasExtensions // a section has these if one of its messages does
+	hasStamps      = 4                                               // only in the flags of a section
+	sectionFlags   = inheritedFlags | hasStamps
 )
+
+// sectionFlagsOf returns the flags that a message gives to its section.
+func sectionFlagsOf(messageFlags byte, stamped bool) byte {
+	if stamped {
+		return messageFlags&inheritedFlags | hasStamps
+	}
+	return messageFlags & inheritedFlags
+}
 
 // MaxBatchBytes bounds a batch, for its offsets have 32 bits. Builder's callers
 // seal far earlier; what a single message may weigh is theirs to limit.

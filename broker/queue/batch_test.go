@@ -31,12 +31,19 @@ func drawMessage(t *rapid.T) Message {
 	if rapid.Bool().Draw(t, "blind") {
 		m.Blind = rapid.SliceOfN(text, 1, 3).Draw(t, "blind keys")
 	}
+	for range rapid.IntRange(0, 2).Draw(t, "extensions") {
+		m.Extensions = m.Extensions.Append(ExtensionTag(rapid.Uint8Min(uint8(ExtensionMQTT)).Draw(t, "tag")), []byte(text.Draw(t, "value")))
+	}
+	if rapid.Bool().Draw(t, "stamped") {
+		number := rapid.Uint64().Draw(t, "number")
+		m.Stamp = &Stamp{Producer: ProducerID{1}, Number: number, Floor: rapid.Uint64Max(number).Draw(t, "floor")}
+	}
 	return m
 }
 
 func equalMessages(a, b *Message) bool {
 	return a.Exchange == b.Exchange && a.RoutingKey == b.RoutingKey && a.Priority == b.Priority && a.HasPriority == b.HasPriority && a.TTL == b.TTL &&
-		a.Died == b.Died && a.Hops == b.Hops && slices.Equal(a.Blind, b.Blind) &&
+		a.Died == b.Died && a.Hops == b.Hops && slices.Equal(a.Blind, b.Blind) && bytes.Equal(a.Extensions, b.Extensions) &&
 		bytes.Equal(a.Properties, b.Properties) && bytes.Equal(a.Body, b.Body)
 }
 

@@ -42,12 +42,19 @@ const (
 )
 
 // Add copies m into the batch for the queues to: at least one, in any order, none twice.
-// It takes over neither. A batch beyond MaxBatchBytes is the caller's mistake and panics.
+// It takes over neither. It panics if the batch would exceed MaxBatchBytes or if m fails Validate.
 func (b *Builder) Add(to []ID, m *Message) {
 	if len(to) == 0 {
 		panic("queue: message for no queue") // it would be confirmed and lost
 	}
-	size := messageOverhead + len(m.Exchange) + len(m.RoutingKey) + len(m.Properties) + len(m.Body)
+	size := messageOverhead + len(m.Exchange) + len(m.RoutingKey) + m.PayloadSize()
+	flags := messageFlags(m)
+	if flags&hasExtensions != 0 {
+		if err := m.Validate(); err != nil {
+			panic("queue: " + err.Error()) // it would be confirmed and unreadable
+		}
+		size += 5 + maxStampBytes
+	}
 	for _, key := range m.Blind {
 		size += 5 + len(key)
 	}
@@ -66,8 +73,7 @@ func (b *Builder) Add(to []ID, m *Message) {
 	s := &b.sections[section]
 	s.count++
 	s.bytes += uint64(len(m.Body))
-	flags := messageFlags(m)
-	s.flags |= flags & sectionFlags
+	s.flags |= sectionFlagsOf(flags, m.Stamp != nil)
 	b.buf = appendMessage(b.buf, flags, m)
 }
 
@@ -101,6 +107,9 @@ func messageFlags(m *Message) (flags byte) {
 	if m.Hops > 0 {
 		flags |= hasHops
 	}
+	if len(m.Extensions) > 0 || m.Stamp != nil {
+		flags |= hasExtensions
+	}
 	return flags
 }
 
@@ -120,6 +129,9 @@ func appendMessage(dst []byte, flags byte, m *Message) []byte {
 		for _, key := range m.Blind {
 			dst = append(binary.AppendUvarint(dst, uint64(len(key))), key...)
 		}
+	}
+	if flags&hasExtensions != 0 {
+		dst = appendExtensions(dst, m)
 	}
 	dst = append(binary.AppendUvarint(dst, uint64(len(m.Exchange))), m.Exchange...)
 	dst = append(binary.AppendUvarint(dst, uint64(len(m.RoutingKey))), m.RoutingKey...)
@@ -182,7 +194,7 @@ func (b *Builder) index(section uint32) {
 }
 
 // AddFrom copies those messages of a sealed batch into this one that keep says so of, in the order that their queues
-// have them in.
+// have them in. They keep their stamps.
 func (b *Builder) AddFrom(batch []byte, keep func(ordinal uint32, m *Message) bool) error {
 	p, err := openPublish(batch)
 	if err != nil {
@@ -200,6 +212,7 @@ func (b *Builder) AddFrom(batch []byte, keep func(ordinal uint32, m *Message) bo
 			}
 			m := raw.whole()
 			m.Moves, m.Passed = raw.flags&hasMoves != 0, raw.flags&hasPassed != 0
+			m.Stamp = raw.decodeStamp()
 			if keep(ordinal, &m) {
 				b.Add(s.Queues, &m)
 			}

@@ -3,6 +3,8 @@ package queue
 import (
 	"math"
 	"time"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
 // Entry is one log entry of a group, decoded.
@@ -37,6 +39,19 @@ type Section struct {
 	Timed  bool   // a message in it has a TTL
 	Ranked bool   // a message in it has a priority
 	Moves  bool   // a message in it is a dead letter that stays in its node's memory
+
+	Extended bool // a message in it has extensions or a stamp
+	Stamped  bool // a message in it has a stamp
+}
+
+// Level returns the lowest level that supports the batch. Applying the batch raises the state to that level.
+func (c *Publish) Level() uint64 {
+	for i := range c.Sections {
+		if c.Sections[i].Extended {
+			return level.Second
+		}
+	}
+	return level.First
 }
 
 // Settle finishes with messages. Those already settled are passed over. Unless they were

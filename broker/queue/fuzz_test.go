@@ -29,7 +29,27 @@ func seedBatches() [][]byte {
 			Purge{1, 200, []Range{{101, 101}}}, Mark{1, 4096, 7}, Forget{1},
 			Settle{1, Expire, []Range{{1, 9}}, UnknownBytes}, DeadLettered{1, []Range{{1, 2}, {9, 9}}}, Held{1, 7, 700}, Level{level.First}),
 		EncodeCommands(Renew{1, 2}),
+		extendedBatch(),
 	}
+}
+
+// extendedBatch has every combination of extensions and stamps, and a duplicate.
+func extendedBatch() []byte {
+	extensions := Extensions(nil).Append(ExtensionMQTT, []byte("a/b")).Append(200, nil)
+	var b Builder
+	b.Add([]ID{1}, &Message{Body: []byte("extensions"), TTL: NoTTL, Extensions: extensions})
+	b.Add([]ID{2, 4}, &Message{Body: []byte("stamp"), TTL: NoTTL, Stamp: &Stamp{ProducerID{1}, 300, 7}})
+	for range 2 {
+		b.Add([]ID{2, 4}, &Message{Blind: []string{"k"}, TTL: 5, Extensions: extensions, Stamp: &Stamp{ProducerID{15: 2}, 0, 0}})
+	}
+	return b.Seal(Session{77, 1}, 1)
+}
+
+// extendedState has deduplication tables.
+func extendedState(t testing.TB) *State {
+	s := NewState()
+	s.Apply(decoded(t, 1, time.Unix(1, 2), extendedBatch()))
+	return s
 }
 
 // everySetting has no field with its zero value.
@@ -156,6 +176,7 @@ func FuzzReadMessage(f *testing.F) {
 func FuzzRestore(f *testing.F) {
 	f.Add(NewState().AppendSnapshot(nil))
 	f.Add(seedState(f).AppendSnapshot(nil))
+	f.Add(extendedState(f).AppendSnapshot(nil))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		s, err := RestoreState(in)
 		if err != nil {

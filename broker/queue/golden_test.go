@@ -23,6 +23,8 @@ func TestEncodingsOfVersion1DoNotChange(t *testing.T) {
 		{"publish-v1", batches[0]},
 		{"control-v1", batches[3]},
 		{"snapshot-v1", seedState(t).AppendSnapshot(nil)},
+		{"publish-v1-level2", extendedBatch()},
+		{"snapshot-v1-level2", extendedState(t).AppendSnapshot(nil)},
 	} {
 		path := filepath.Join("testdata", c.name+".hex")
 		if *update {

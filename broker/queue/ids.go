@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"errors"
 	"fmt"
 	"time"
 )
@@ -30,8 +31,12 @@ type Message struct {
 	Exchange, RoutingKey string
 	Properties           []byte // AMQP property flags and list, as on the wire
 	Body                 []byte
-	Priority             uint8
-	HasPriority          bool // the message names its priority: 0 is not everywhere what it has without
+	Extensions           Extensions // from level 2
+	// Stamp, if set, lets each queue recognize duplicates (from level 2). It is never returned when a message is read,
+	// so a copy that is dead-lettered, moved or replayed is not dropped as a duplicate.
+	Stamp       *Stamp
+	Priority    uint8
+	HasPriority bool // the message names its priority: 0 is not everywhere what it has without
 	// TTL is the message's own expiration. Zero expires it at once unless a
 	// consumer waits for it; a message without one has a negative TTL (NoTTL).
 	TTL time.Duration
@@ -42,6 +47,20 @@ type Message struct {
 	Moves bool     // a dead letter that stays in its node's memory, which has its room again once it has arrived; not kept
 	// Passed says that a queue passes it on, dead or delayed, and sends it again until it is told to be safe; not kept.
 	Passed bool
+}
+
+// PayloadSize returns the bytes that count toward credit and memory limits: body, properties and extensions.
+func (m *Message) PayloadSize() int { return len(m.Body) + len(m.Properties) + len(m.Extensions) }
+
+// Validate returns an error if the message cannot be stored because of its stamp or its extensions.
+func (m *Message) Validate() error {
+	if s := m.Stamp; s != nil && s.Floor > s.Number {
+		return fmt.Errorf("invalid message stamp: floor %d exceeds number %d", s.Floor, s.Number)
+	}
+	if !m.Extensions.valid() {
+		return errors.New("invalid message extensions: the list is truncated or uses a reserved tag")
+	}
+	return nil
 }
 
 // MaxHops is how far Message.Hops is counted.
@@ -116,7 +135,8 @@ type Answer struct {
 	// deleted, ascending (publish).
 	Sealed []ID
 	// Count is how many messages the command concerned: settled, requeued, purged or
-	// forgotten ones, or dead letters; for Requeue and Seal see there.
+	// forgotten ones, or dead letters; for Requeue and Seal see there. For an applied
+	// publish, it counts the duplicates that were dropped, once for each queue.
 	Count uint64
 }
 

@@ -30,6 +30,33 @@ type modelQueue struct {
 	corpses     map[uint64]modelMessage // what they were, by their numbers
 	died        uint64                  // dead letters so far
 	unaccounted bool                    // Bytes is not exact until the queue is empty
+	producers   map[ProducerID]*modelProducer
+}
+
+// modelProducer remembers every number that was stored.
+type modelProducer struct {
+	used   time.Time
+	floor  uint64
+	stored map[uint64]bool
+}
+
+// duplicate notes a message's stamp, and reports whether the queue drops the message.
+func (q *modelQueue) duplicate(s *Stamp, at time.Time) bool {
+	maps.DeleteFunc(q.producers, func(_ ProducerID, p *modelProducer) bool { return at.Sub(p.used) >= ProducerIdleLimit })
+	if s == nil {
+		return false
+	}
+	for _, p := range q.producers {
+		if p.used.After(at) {
+			at = p.used
+		}
+	}
+	if q.producers[s.Producer] == nil {
+		q.producers[s.Producer] = &modelProducer{stored: map[uint64]bool{}}
+	}
+	p := q.producers[s.Producer]
+	p.used, p.floor = at, max(p.floor, s.Floor)
+	return s.Number < p.floor || p.stored[s.Number]
 }
 
 // modelLife is the numbers that messages got in one life.
@@ -56,6 +83,7 @@ func (m *model) queue(id ID) *modelQueue {
 	q := m.queues[id]
 	if q == nil {
 		q = &modelQueue{live: map[uint64]modelMessage{}, lives: []modelLife{{1, 1}}, dead: map[uint64]DeadLetter{}, corpses: map[uint64]modelMessage{}}
+		q.producers = map[ProducerID]*modelProducer{}
 		m.queues[id] = q
 	}
 	return q
@@ -79,11 +107,19 @@ func (m *model) publish(index uint64, at time.Time, s Session, seq uint64, sent 
 	}
 	var refused []uint32
 	var sealed []ID
+	var duplicates uint64
 	for i, sm := range sent {
+		if sm.stamp != nil {
+			m.level = max(m.level, level.Second)
+		}
 		taken := true
 		for _, id := range sm.to {
 			if m.queue(id).sealed {
 				sealed = append(sealed, id)
+				continue
+			}
+			if m.queue(id).duplicate(sm.stamp, at) {
+				duplicates++
 				continue
 			}
 			taken = m.queue(id).take(sm, Ref{index, ordinals[i]}, at) && taken
@@ -97,7 +133,7 @@ func (m *model) publish(index uint64, at time.Time, s Session, seq uint64, sent 
 	sealed = slices.Compact(sealed)
 	p.advance(seq, refused, sealed)
 	m.sessions[s.Incarnation] = p
-	return Answer{Status: Applied, Seq: seq, Refused: refused, Sealed: sealed}
+	return Answer{Status: Applied, Seq: seq, Refused: refused, Sealed: sealed, Count: duplicates}
 }
 
 func (q *modelQueue) bytes() (n uint64) {
@@ -149,6 +185,9 @@ func (q *modelQueue) take(sm sentMessage, ref Ref, at time.Time) bool {
 	life := &q.lives[len(q.lives)-1]
 	q.live[life.next] = msg
 	life.next++
+	if sm.stamp != nil {
+		q.producers[sm.stamp.Producer].stored[sm.stamp.Number] = true
+	}
 	return true
 }
 
@@ -338,6 +377,7 @@ type sentMessage struct {
 	ttl      time.Duration
 	priority *uint8 // nil: none
 	passed   bool
+	stamp    *Stamp
 }
 
 // check compares a state with the model, message by message.

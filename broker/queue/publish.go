@@ -71,9 +71,9 @@ func (p *publishBatch) command() (Publish, error) {
 		s.Queues = ids[from:len(ids):len(ids)]
 		s.First, s.Count, s.Bytes = uint32(first), r.u32(), r.u64()
 		flags := r.u8()
-		s.Timed, s.Ranked, s.Moves = flags&hasTTL != 0, flags&hasPriority != 0, flags&hasMoves != 0
+		s.setFlags(flags)
 		first += uint64(s.Count)
-		if r.bad || s.Count == 0 || first > uint64(p.count()) || s.Bytes > uint64(len(p.batch)) || flags&^sectionFlags != 0 {
+		if r.bad || s.Count == 0 || first > uint64(p.count()) || s.Bytes > uint64(len(p.batch)) || flags&^sectionFlags != 0 || s.Stamped && !s.Extended {
 			return Publish{}, malformed("section")
 		}
 	}
@@ -81,6 +81,11 @@ func (p *publishBatch) command() (Publish, error) {
 		return Publish{}, malformed("sections do not cover the batch")
 	}
 	return c, nil
+}
+
+func (s *Section) setFlags(flags byte) {
+	s.Timed, s.Ranked, s.Moves = flags&hasTTL != 0, flags&hasPriority != 0, flags&hasMoves != 0
+	s.Extended, s.Stamped = flags&hasExtensions != 0, flags&hasStamps != 0
 }
 
 // queueIDs appends the ids of one section: at least one, ascending, none twice, none 0.
@@ -158,6 +163,7 @@ func (r *MessageReader) Read(batch []byte, ordinal uint32) (Message, error) {
 type rawMessage struct {
 	Message
 	exchange, key []byte
+	stamp         []byte // encoded; nil if there is none
 	flags         byte
 	end           int // where the next one begins in the batch
 }
@@ -166,6 +172,15 @@ type rawMessage struct {
 func (m *rawMessage) whole() Message {
 	m.Exchange, m.RoutingKey = string(m.exchange), string(m.key)
 	return m.Message
+}
+
+// decodeStamp returns the message's stamp, or nil.
+func (m *rawMessage) decodeStamp() *Stamp {
+	if m.stamp == nil {
+		return nil
+	}
+	s, _ := parseStamp(m.stamp) // parseMessage has checked it
+	return &s
 }
 
 func (p *publishBatch) message(ordinal uint32) (rawMessage, error) {
@@ -205,12 +220,15 @@ func parseMessage(b []byte) (m rawMessage, ok bool) {
 	if m.flags&hasBCC != 0 {
 		m.Blind = r.keys()
 	}
+	if m.flags&hasExtensions != 0 {
+		m.stamp, m.Extensions = r.extensions()
+	}
 	m.exchange = r.take(r.uvarint())
 	m.key = r.take(r.uvarint())
 	m.Properties = r.take(r.uvarint())
 	m.Body = r.take(r.uvarint())
 	m.end = len(b) - len(r.b)
-	return m, !r.bad && m.flags <= allFlags
+	return m, !r.bad
 }
 
 // keys reads routing keys. Each takes a byte at least, so that a count costs no more than its batch.
@@ -276,9 +294,11 @@ func (p *publishBatch) verifySection(s Section) (int, error) {
 		before = m.end
 		total += m.end - offset
 		body += uint64(len(m.Body))
-		flags |= m.flags
+		flags |= sectionFlagsOf(m.flags, m.stamp != nil)
 	}
-	if body != s.Bytes || s.Timed != (flags&hasTTL != 0) || s.Ranked != (flags&hasPriority != 0) || s.Moves != (flags&hasMoves != 0) {
+	var want Section
+	want.setFlags(flags)
+	if body != s.Bytes || s.Timed != want.Timed || s.Ranked != want.Ranked || s.Moves != want.Moves || s.Extended != want.Extended || s.Stamped != want.Stamped {
 		return 0, malformed("totals of a section")
 	}
 	return total, nil

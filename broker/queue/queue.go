@@ -23,6 +23,8 @@ type Queue struct {
 	deadBytes uint64 // of their bodies together, as exact as bytes
 	died      uint64 // the number of the last dead letter, pending or not
 
+	producers *producers // nil if there are none
+
 	place           int    // in State.holding, from 1; 0: it is not there
 	touched         uint64 // the Apply that touched it last
 	deadLetterApply uint64 // the last Apply that dead-lettered messages

@@ -133,6 +133,15 @@ func (s *script) command() Command {
 	}
 }
 
+// stamp draws numbers from a window that moves with the log, so that they repeat and floors rise.
+func (s *script) stamp() *Stamp {
+	floor := rapid.Uint64Range(s.index/2, s.index/2+2).Draw(s.t, "floor")
+	return &Stamp{
+		Producer: ProducerID{rapid.ByteRange(0, 2).Draw(s.t, "producer")},
+		Number:   floor + rapid.Uint64Range(0, 20).Draw(s.t, "number"), Floor: floor,
+	}
+}
+
 // publish draws a batch: encoded, and as the model takes it.
 func (s *script) publish() (batch []byte, session Session, seq uint64, sent []sentMessage, ordinals []uint32) {
 	session = Session{Incarnation: rapid.Uint64Range(1, 2).Draw(s.t, "incarnation"), Epoch: rapid.Uint64Range(1, 2).Draw(s.t, "epoch")}
@@ -140,6 +149,7 @@ func (s *script) publish() (batch []byte, session Session, seq uint64, sent []se
 		seq = p.seq
 	}
 	seq = max(1, seq+uint64(rapid.SampledFrom([]int{1, 1, 1, 1, 1, 1, 0, 2}).Draw(s.t, "step")))
+	stamped := rapid.Bool().Draw(s.t, "stamped")
 	for range rapid.IntRange(1, 90).Draw(s.t, "messages") {
 		set := rapid.SampledFrom([][]ID{{1}, {1}, {1}, {2}, {1, 2}, {2, 1}, {3}, {1, 2, 3}, {4}, {5}}).Draw(s.t, "to")
 		m := sentMessage{to: set, size: rapid.IntRange(0, 40).Draw(s.t, "size"), ttl: NoTTL}
@@ -153,7 +163,10 @@ func (s *script) publish() (batch []byte, session Session, seq uint64, sent []se
 		case 3:
 			m.passed = true
 		}
-		full := Message{Body: make([]byte, m.size), TTL: m.ttl, Passed: m.passed}
+		if stamped && rapid.IntRange(0, 3).Draw(s.t, "has a stamp") > 0 {
+			m.stamp = s.stamp()
+		}
+		full := Message{Body: make([]byte, m.size), TTL: m.ttl, Passed: m.passed, Stamp: m.stamp}
 		if m.priority != nil {
 			full.Priority, full.HasPriority = *m.priority, true
 		}
@@ -183,9 +196,13 @@ func TestReplicasAgree(t *testing.T) {
 			a.Apply(Entry{Commands: []Command{c}})
 			b.Apply(Entry{Commands: []Command{c}})
 		}
+		start := time.Unix(1_700_000_000, 0)
 		for range rapid.IntRange(1, 60).Draw(rt, "entries") {
 			s.index += rapid.Uint64Range(1, 3).Draw(rt, "step")
-			at := time.Unix(1_700_000_000, rapid.Int64Range(-1e9, 1e9).Draw(rt, "at"))
+			if rapid.IntRange(0, 19).Draw(rt, "idle") == 19 {
+				start = start.Add(ProducerIdleLimit)
+			}
+			at := start.Add(time.Duration(rapid.Int64Range(-1e9, 1e9).Draw(rt, "at")))
 			var (
 				batch []byte
 				want  []Answer

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
 // A snapshot is the whole state but the bodies; equal states have equal snapshots. uv is a
@@ -15,8 +17,8 @@ import (
 //	version u8 = 1, level uv, then what levels add to the state (trial_level3.go)
 //	sessions uv, by incarnation: incarnation u64, epoch uv, seq uv, batches with refusals uv
 //	batch with refusals: seq uv, ordinals uv, each uv, sealed queues uv, each uv
-//	queues uv, by id: id uv as the step from the one before, settings, sealed u8, next uv,
-//	    mark uv, bytes uv, held messages uv, held bytes uv, runs uv, last dead letter uv,
+//	queues uv, by id: id uv as the step from the one before, settings, flags u8 (1: sealed, 2: producers),
+//	    [producers, from level 2: see producers.append], next uv, mark uv, bytes uv, held messages uv, held bytes uv, runs uv, last dead letter uv,
 //	    bytes of dead letters uv, runs of dead letters uv
 //	run: flags u8, index as a step, zigzag uv, appended-at as a step, zigzag uv,
 //	    first uv as the gap behind the run before, ordinal uv, count uv, bytes uv,
@@ -27,6 +29,9 @@ import (
 //	settled message; or 1 u8 and uv, when all unsettled ones have the same
 const (
 	snapshotVersion = 1
+
+	isSealed     = 1
+	hasProducers = 2
 
 	hasSettled    = 1
 	hasReturned   = 2
@@ -99,7 +104,15 @@ func (s *State) appendSessions(dst []byte) []byte {
 
 func (q *Queue) appendSnapshot(dst []byte) []byte {
 	dst = q.settings.append(dst)
-	dst = appendBool(dst, q.sealed)
+	var flags byte
+	if q.sealed {
+		flags = isSealed
+	}
+	if q.producers == nil {
+		dst = append(dst, flags)
+	} else {
+		dst = q.producers.append(append(dst, flags|hasProducers))
+	}
 	dst = binary.AppendUvarint(dst, q.next)
 	dst = binary.AppendUvarint(dst, q.mark)
 	dst = binary.AppendUvarint(dst, q.bytes)
@@ -246,7 +259,7 @@ func RestoreState(snapshot []byte) (*State, error) {
 		}
 		id += step
 		q := newQueue(id)
-		if err := q.restore(&r); err != nil {
+		if err := q.restore(&r, s.level); err != nil {
 			return nil, fmt.Errorf("queue %d: %w", id, err)
 		}
 		s.queues[id] = q
@@ -281,9 +294,18 @@ func (s *State) restoreSessions(r *reader) error {
 	return nil
 }
 
-func (q *Queue) restore(r *reader) error {
+func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 	q.settings = r.settings()
-	q.sealed = r.boolean()
+	flags := r.u8()
+	if flags > isSealed|hasProducers || flags&hasProducers != 0 && stateLevel < level.Second {
+		return malformed("flags of a queue")
+	}
+	q.sealed = flags&isSealed != 0
+	if flags&hasProducers != 0 {
+		if q.producers, err = r.producers(); err != nil {
+			return err
+		}
+	}
 	q.next, q.mark, q.bytes = r.uvarint(), r.uvarint(), r.uvarint()
 	q.heldMessages, q.heldBytes = r.uvarint(), r.uvarint()
 	end, err := q.list.restore(r, false)

@@ -169,14 +169,15 @@ func (s *State) publish(m moment, c Publish) Answer {
 		refused, sealed := p.refusedOf(c.Seq)
 		return Answer{Status: Repeated, Seq: p.seq, Refused: refused, Sealed: sealed}
 	}
-	var refused []uint32
+	s.level = max(s.level, c.Level()) // a snapshot must name the level of its contents
+	var out outcome
 	var sealed []ID
 	if c.Refuse {
-		refused, c.Sections = c.ordinals(), nil
+		out.refused, c.Sections = c.ordinals(), nil
 	}
 	for i := range c.Sections {
 		s.load.open(c.batch, &c.Sections[i])
-		before := len(refused)
+		before := len(out.refused)
 		for _, id := range c.Sections[i].Queues {
 			q, _ := s.made(id)
 			if q.sealed {
@@ -185,26 +186,26 @@ func (s *State) publish(m moment, c Publish) Answer {
 			}
 			next, died := q.next, q.died
 			s.totals.remove(q)
-			refused = q.publish(m, &s.load, refused)
+			q.publish(m, &s.load, &out)
 			s.count(q)
 			if q.next > next || q.died > died {
 				s.touch(q)
 			}
 		}
-		if len(refused) > before && len(c.Sections[i].Queues) > 1 { // one queue's refusal is the message's
-			slices.Sort(refused[before:])
-			refused = append(refused[:before], slices.Compact(refused[before:])...)
+		if len(out.refused) > before && len(c.Sections[i].Queues) > 1 { // one queue's refusal is the message's
+			slices.Sort(out.refused[before:])
+			out.refused = append(out.refused[:before], slices.Compact(out.refused[before:])...)
 		}
 	}
 	s.load.open(nil, nil) // a large batch must not outlive its entry
 	slices.Sort(sealed)   // sections may share queues
 	sealed = slices.Compact(sealed)
-	p.advance(c.Seq, refused, sealed)
+	p.advance(c.Seq, out.refused, sealed)
 	if s.level >= trialLevel {
 		s.trial.published()
 	}
 	s.sessions[c.Session.Incarnation] = p
-	return Answer{Status: Applied, Seq: p.seq, Refused: slices.Clone(refused), Sealed: slices.Clone(sealed)}
+	return Answer{Status: Applied, Seq: p.seq, Refused: slices.Clone(out.refused), Sealed: slices.Clone(sealed), Count: out.duplicates}
 }
 
 func (s *State) configure(c Configure) Answer {

@@ -246,7 +246,7 @@ func (l *Log) count(c queue.Command, a queue.Answer) {
 				}
 			}
 		}
-		l.settled += uint64(len(a.Refused))
+		l.settled += uint64(len(a.Refused)) + a.Count // duplicates were not stored either
 	case queue.Settle:
 		l.settled += a.Count
 		if c.Bytes != queue.UnknownBytes {

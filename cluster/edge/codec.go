@@ -16,9 +16,14 @@ import (
 // Deliveries travel as one byte string, so that an edge takes them apart
 // without copying bodies:
 //
-//	delivery: uvarint seq, flags, uvarint returned, uvarint failed, exchange, routing key, properties, body
-//	flags: 1 redelivered; strings and bytes: uvarint length first
-const flagRedelivered = 1
+//	delivery: uvarint seq, flags, uvarint returned, uvarint failed, [extensions], exchange, routing key, properties, body
+//	flags: 1 redelivered, 2 has extensions; strings and bytes: uvarint length first
+//
+// Messages have extensions only from level 2, when every node can decode them.
+const (
+	flagRedelivered = 1
+	flagExtensions  = 2
+)
 
 var errDeliveries = errors.New("malformed batch of deliveries from the queue leader")
 
@@ -33,9 +38,15 @@ func appendDeliveryHead(dst []byte, d *leader.Delivery) []byte {
 	if d.Redelivered {
 		flags |= flagRedelivered
 	}
+	if len(d.Message.Extensions) > 0 {
+		flags |= flagExtensions
+	}
 	dst = append(dst, flags)
 	dst = binary.AppendUvarint(dst, uint64(d.Returned))
 	dst = binary.AppendUvarint(dst, uint64(d.Failed))
+	if flags&flagExtensions != 0 {
+		dst = protowire.AppendBytes(dst, d.Message.Extensions)
+	}
 	dst = binary.AppendUvarint(dst, uint64(len(d.Message.Exchange)))
 	dst = append(dst, d.Message.Exchange...)
 	dst = binary.AppendUvarint(dst, uint64(len(d.Message.RoutingKey)))
@@ -48,7 +59,11 @@ func appendDeliveryHead(dst []byte, d *leader.Delivery) []byte {
 // deliverySize returns exactly how many bytes appendDelivery appends.
 func deliverySize(d *leader.Delivery) int {
 	m := &d.Message
-	return protowire.SizeVarint(d.Seq) + 1 + protowire.SizeVarint(uint64(d.Returned)) + protowire.SizeVarint(uint64(d.Failed)) +
+	extensions := 0
+	if len(m.Extensions) > 0 {
+		extensions = protowire.SizeBytes(len(m.Extensions))
+	}
+	return extensions + protowire.SizeVarint(d.Seq) + 1 + protowire.SizeVarint(uint64(d.Returned)) + protowire.SizeVarint(uint64(d.Failed)) +
 		protowire.SizeBytes(len(m.Exchange)) + protowire.SizeBytes(len(m.RoutingKey)) +
 		protowire.SizeBytes(len(m.Properties)) + protowire.SizeBytes(len(m.Body))
 }
@@ -100,13 +115,20 @@ func (r *reader) delivery() (d leader.Delivery, err error) {
 	if len(r.b) == 0 {
 		return d, errDeliveries
 	}
-	d.Redelivered = r.b[0]&flagRedelivered != 0
+	flags := r.b[0]
+	d.Redelivered = flags&flagRedelivered != 0
 	r.b = r.b[1:]
 	if d.Returned, err = r.uvarint32(); err != nil {
 		return d, err
 	}
 	if d.Failed, err = r.uvarint32(); err != nil {
 		return d, err
+	}
+	var extensions queue.Extensions
+	if flags&flagExtensions != 0 {
+		if extensions, err = r.bytes(); err != nil || len(extensions) == 0 {
+			return d, errDeliveries
+		}
 	}
 	var parts [4][]byte
 	for i := range parts {
@@ -119,6 +141,7 @@ func (r *reader) delivery() (d leader.Delivery, err error) {
 		RoutingKey: intern(&r.key, parts[1]),
 		Properties: parts[2],
 		Body:       parts[3],
+		Extensions: extensions,
 		TTL:        queue.NoTTL,
 	}
 	return d, nil

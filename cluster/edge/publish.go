@@ -24,6 +24,9 @@ var (
 // message is committed and applied in all of them. It blocks while too much is
 // unanswered, until ctx ends.
 func (e *Edge) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
+	if err := m.Validate(); err != nil {
+		return err
+	}
 	if len(to) == 1 {
 		t, ok := e.target(to[0])
 		if !ok {

@@ -86,7 +86,7 @@ type publishLink struct {
 func (l *publishLink) fail() { l.once.Do(func() { close(l.broken) }) }
 
 func messageBytes(m *queue.Message) int {
-	return len(m.Body) + len(m.Properties) + len(m.RoutingKey) + len(m.Exchange) + 64
+	return m.PayloadSize() + len(m.RoutingKey) + len(m.Exchange) + 64
 }
 
 // add puts m into the open batch.

@@ -61,6 +61,8 @@ type Group struct {
 
 	reader queue.MessageReader
 
+	level atomic.Uint64 // at most the level of the state; see raiseFor
+
 	proposing sync.Mutex     // keeps proposals in the order of their futures
 	stopping  bool           // Raft takes nothing more
 	ended     bool           // nobody passes answers on any more
@@ -88,9 +90,11 @@ func (g *Group) Leader() string { return g.transport.Leader() }
 // here: in the log it would stop every replica.
 func (g *Group) Propose(batch []byte, done func([]queue.Answer, error)) {
 	p := &proposal{done: done}
-	if _, err := queue.Decode(batch); err != nil {
+	commands, err := queue.Decode(batch)
+	if err != nil {
 		p.err = fmt.Errorf("group %d: %w: %w", g.id, leader.ErrNotLeading, err)
 	}
+	g.raiseFor(commands)
 	if !g.enqueue(p, batch) {
 		done(nil, errStopping)
 	}

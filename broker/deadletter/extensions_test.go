@@ -1,0 +1,28 @@
+package deadletter
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+func TestExtensionsTravelWithTheMessage(t *testing.T) {
+	for name, c := range map[string]struct {
+		settings queue.Settings
+		to       *leader.Destination
+	}{
+		"dead-lettered":        {settings: letters},
+		"delayed":              {settings: queue.Settings{VHost: "/", Name: "amq.delayed.x", Delays: "x"}},
+		"moved to a queue":     {letters, &leader.Destination{Queue: "q2"}},
+		"moved to an exchange": {letters, &leader.Destination{Exchange: "dlx"}},
+	} {
+		dead, p, to := expired, &fakePublisher{}, []queue.ID{2}
+		dead.To, dead.Message.Extensions = c.to, queue.Extensions(nil).Append(queue.ExtensionMQTT, []byte("a/b"))
+		routed(t, &fakeRoutes{queues: to, after: to, byDefault: to}, p, c.settings, dead, 0, nil)
+		if len(p.got) != 1 || !bytes.Equal(p.got[0].m.Extensions, dead.Message.Extensions) {
+			t.Errorf("%s: published %+v", name, p.got)
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package queue
+
+import "encoding/binary"
+
+// Extensions is a list of tagged values that is stored with a message and returned with it. Each value is encoded as
+//
+//	tag u8, length uv, bytes
+//
+// Values with unknown tags are preserved, so a new tag needs a new level only if Apply reads it. Messages may have
+// extensions from level 2.
+type Extensions []byte
+
+// ExtensionTag identifies a value in Extensions. Tags are stored, so they are never reused.
+type ExtensionTag uint8
+
+const (
+	// extensionStamp holds Message.Stamp in a batch. It comes first there, and is never part of Message.Extensions.
+	extensionStamp ExtensionTag = 1
+	// ExtensionMQTT is the original form of a message that was published with MQTT. This package does not interpret it.
+	ExtensionMQTT ExtensionTag = 2
+)
+
+// Append adds a value and returns the extended list, like the built-in append.
+func (e Extensions) Append(tag ExtensionTag, value []byte) Extensions {
+	return append(binary.AppendUvarint(append(e, byte(tag)), uint64(len(value))), value...)
+}
+
+// Get returns the first value with the given tag. The value points into e.
+func (e Extensions) Get(tag ExtensionTag) (value []byte, ok bool) {
+	for r := (reader{b: e}); len(r.b) > 0; {
+		if t, value := r.extension(); t == tag && !r.bad {
+			return value, true
+		}
+	}
+	return nil, false
+}
+
+// valid reports whether e is a well-formed list without reserved tags.
+func (e Extensions) valid() bool {
+	r := reader{b: e}
+	for len(r.b) > 0 {
+		if tag, _ := r.extension(); tag <= extensionStamp {
+			return false
+		}
+	}
+	return !r.bad
+}
+
+func (r *reader) extension() (ExtensionTag, []byte) {
+	return ExtensionTag(r.u8()), r.take(r.uvarint())
+}
+
+// appendExtensions appends the extensible field of a message in a batch: its length, the stamp and the other values.
+func appendExtensions(dst []byte, m *Message) []byte {
+	var buf [maxStampBytes]byte
+	var stamp Extensions
+	if m.Stamp != nil {
+		stamp = m.Stamp.appendExtension(buf[:0])
+	}
+	dst = binary.AppendUvarint(dst, uint64(len(stamp)+len(m.Extensions)))
+	return append(append(dst, stamp...), m.Extensions...)
+}
+
+// extensions reads what appendExtensions wrote. It returns the encoded stamp separately from the other values.
+func (r *reader) extensions() (stamp []byte, others Extensions) {
+	field := reader{b: r.take(r.uvarint())}
+	if len(field.b) == 0 {
+		r.fail()
+		return nil, nil
+	}
+	if ExtensionTag(field.b[0]) == extensionStamp {
+		_, stamp = field.extension()
+		if _, ok := parseStamp(stamp); !ok {
+			r.fail()
+		}
+	}
+	if len(field.b) > 0 {
+		others = field.b
+	}
+	if !others.valid() {
+		r.fail()
+	}
+	return stamp, others
+}

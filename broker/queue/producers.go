@@ -1,0 +1,178 @@
+package queue
+
+import (
+	lru "container/list"
+	"encoding/binary"
+	"slices"
+	"time"
+)
+
+// These limits bound the memory that a queue uses to recognize duplicates. They are part of the state machine, so
+// changing one needs a new level. Exceeding a limit can let a duplicate through, but never drops a new message.
+const (
+	// MaxStampsPerProducer limits the numbers that a queue keeps for one producer. Beyond it, the lowest is forgotten.
+	MaxStampsPerProducer = 1 << 16
+	// MaxStampsPerQueue limits the numbers of all producers. Beyond it, the least recently used producer is forgotten.
+	MaxStampsPerQueue = 1 << 22
+	// MaxProducersPerQueue limits the producers of a queue. Beyond it, the least recently used one is forgotten.
+	MaxProducersPerQueue = 100_000
+	// ProducerIdleLimit is how long a producer is kept without a stamp. The queue's next publish after that removes it.
+	ProducerIdleLimit = 7 * 24 * time.Hour
+)
+
+// producers is a queue's deduplication table for stamped messages.
+type producers struct {
+	byID    map[ProducerID]*lru.Element
+	order   lru.List // of *producer, least recently used first
+	numbers int      // of all producers
+}
+
+// producer records which messages of one producer a queue has stored.
+type producer struct {
+	id      ProducerID
+	used    int64    // time of its last stamp in Unix nanoseconds; never decreases along producers.order
+	floor   uint64   // the highest Stamp.Floor so far
+	numbers []uint64 // stored numbers at or above floor, ascending
+}
+
+func newProducers() *producers { return &producers{byID: make(map[ProducerID]*lru.Element)} }
+
+// observe marks the stamp's producer as used, raises its floor, and reports whether the message is a duplicate.
+func (t *producers) observe(s *Stamp, now int64) (duplicate bool) {
+	if newest := t.order.Back(); newest != nil {
+		now = max(now, newest.Value.(*producer).used) // a new leader's clock may be behind
+	}
+	e := t.byID[s.Producer]
+	if e == nil {
+		e = t.add(&producer{id: s.Producer})
+		t.evict()
+	}
+	t.order.MoveToBack(e)
+	p := e.Value.(*producer)
+	p.used = now
+	if s.Floor > p.floor {
+		p.floor = s.Floor
+		below, _ := slices.BinarySearch(p.numbers, p.floor)
+		t.forgetLowest(p, below)
+	}
+	_, stored := slices.BinarySearch(p.numbers, s.Number)
+	return stored || s.Number < p.floor
+}
+
+// record notes that the queue has stored the message whose stamp was observed last.
+func (t *producers) record(s *Stamp) {
+	p := t.byID[s.Producer].Value.(*producer)
+	at, _ := slices.BinarySearch(p.numbers, s.Number)
+	p.numbers = slices.Insert(p.numbers, at, s.Number)
+	t.numbers++
+	if len(p.numbers) > MaxStampsPerProducer {
+		t.forgetLowest(p, 1)
+	}
+	t.evict()
+}
+
+func (t *producers) forgetLowest(p *producer, n int) {
+	const spare = 16 // capacity that is not worth releasing
+	p.numbers = slices.Delete(p.numbers, 0, n)
+	t.numbers -= n
+	if cap(p.numbers) > sparseness*len(p.numbers)+spare {
+		p.numbers = slices.Clone(p.numbers)
+	}
+}
+
+func (t *producers) add(p *producer) *lru.Element {
+	e := t.order.PushBack(p)
+	t.byID[p.id] = e
+	t.numbers += len(p.numbers)
+	return e
+}
+
+func (t *producers) removeOldest() {
+	p := t.order.Remove(t.order.Front()).(*producer)
+	delete(t.byID, p.id)
+	t.numbers -= len(p.numbers)
+}
+
+func (t *producers) overLimit() bool {
+	return len(t.byID) > MaxProducersPerQueue || t.numbers > MaxStampsPerQueue
+}
+
+func (t *producers) evict() {
+	for t.overLimit() {
+		t.removeOldest()
+	}
+}
+
+// expire removes idle producers. It returns t, or nil if no producer is left.
+func (t *producers) expire(now int64) *producers {
+	for t.order.Len() > 0 {
+		used := t.order.Front().Value.(*producer).used
+		if now < used || uint64(now-used) < uint64(ProducerIdleLimit) {
+			return t
+		}
+		t.removeOldest()
+	}
+	return nil
+}
+
+// append encodes the table for a snapshot:
+//
+//	producers uv, least recently used first: id, last use zigzag uv as the step from the previous one, floor uv,
+//	    numbers uv, each uv as the step from the previous one or from the floor
+func (t *producers) append(dst []byte) []byte {
+	dst = binary.AppendUvarint(dst, uint64(t.order.Len()))
+	used := int64(0)
+	for e := t.order.Front(); e != nil; e = e.Next() {
+		p := e.Value.(*producer)
+		dst = binary.AppendVarint(append(dst, p.id[:]...), p.used-used)
+		dst = binary.AppendUvarint(dst, p.floor)
+		dst = binary.AppendUvarint(dst, uint64(len(p.numbers)))
+		previous := p.floor
+		for _, n := range p.numbers {
+			dst = binary.AppendUvarint(dst, n-previous)
+			previous = n
+		}
+		used = p.used
+	}
+	return dst
+}
+
+// producers decodes what producers.append wrote.
+func (r *reader) producers() (*producers, error) {
+	const leastProducer = uint64(len(ProducerID{})) + 3
+	t, used := newProducers(), int64(0)
+	for i := range r.countUvarint(leastProducer) {
+		p := &producer{}
+		copy(p.id[:], r.take(uint64(len(p.id))))
+		p.used, p.floor = used+r.varint(), r.uvarint()
+		p.numbers = r.stampNumbers(p.floor)
+		if r.bad || t.byID[p.id] != nil || i > 0 && p.used < used {
+			return nil, malformed("producer")
+		}
+		if t.add(p); t.overLimit() {
+			return nil, malformed("too many producers or stamps")
+		}
+		used = p.used
+	}
+	if t.order.Len() == 0 {
+		return nil, malformed("empty list of producers")
+	}
+	return t, nil
+}
+
+func (r *reader) stampNumbers(floor uint64) []uint64 {
+	count := r.countUvarint(1)
+	if count > MaxStampsPerProducer {
+		r.fail()
+		return nil
+	}
+	numbers, previous := make([]uint64, count), floor
+	for i := range numbers {
+		numbers[i] = previous + r.uvarint()
+		if numbers[i] < previous || i > 0 && numbers[i] == previous {
+			r.fail()
+		}
+		previous = numbers[i]
+	}
+	return numbers
+}

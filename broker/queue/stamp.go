@@ -1,0 +1,36 @@
+package queue
+
+import "encoding/binary"
+
+// ProducerID identifies a producer that numbers its messages. A producer whose numbers start again needs a new ID.
+type ProducerID [16]byte
+
+// Stamp makes a publish idempotent: each queue stores a given Producer and Number at most once, and confirms
+// duplicates as a success. A queue that rejects the message does not record it, so a retry reaches exactly the queues
+// that lack it. Numbers may have gaps and arrive in any order.
+type Stamp struct {
+	Producer ProducerID
+	Number   uint64
+	// Floor is the lowest number that the producer may still publish, at most Number. From then on, the queue forgets
+	// lower numbers and treats all of them as duplicates.
+	Floor uint64
+}
+
+// maxStampBytes is the most that a stamp takes in the extensible field.
+const maxStampBytes = 2 + len(ProducerID{}) + 2*binary.MaxVarintLen64
+
+// appendExtension appends the stamp as a tagged value: producer, floor uv, number minus floor uv.
+func (s *Stamp) appendExtension(dst Extensions) Extensions {
+	var buf [maxStampBytes]byte
+	value := binary.AppendUvarint(append(buf[:0], s.Producer[:]...), s.Floor)
+	return dst.Append(extensionStamp, binary.AppendUvarint(value, s.Number-s.Floor))
+}
+
+// parseStamp decodes the value that appendExtension wrote.
+func parseStamp(value []byte) (s Stamp, ok bool) {
+	r := reader{b: value}
+	copy(s.Producer[:], r.take(uint64(len(s.Producer))))
+	s.Floor = r.uvarint()
+	s.Number = s.Floor + r.uvarint()
+	return s, !r.bad && len(r.b) == 0 && s.Number >= s.Floor
+}

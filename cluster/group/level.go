@@ -1,0 +1,25 @@
+package group
+
+import (
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// raiseFor proposes the level that a publish needs, unless the group has reached it. A publisher may learn of a new
+// cluster level before the group's leader does. The Level entry then precedes the batch in the log, so a replica that
+// runs an older binary stops there and never reads the batch.
+func (g *Group) raiseFor(commands []queue.Command) {
+	if len(commands) != 1 {
+		return
+	}
+	publish, ok := commands[0].(queue.Publish)
+	needed := publish.Level()
+	if !ok || needed <= max(g.level.Load(), level.First) {
+		return
+	}
+	g.fsm.locked(func(s *queue.State) { g.level.Store(s.Level()) })
+	if needed > g.level.Load() {
+		// The result is not needed: the batch behind it fails for the same causes, and raises the level itself.
+		g.Propose(queue.EncodeCommands(queue.Level{Level: needed}), func([]queue.Answer, error) {})
+	}
+}
