@@ -1,5 +1,5 @@
 // Package datadir manages a node's data directory: its lock, the node's identity, the saved seed
-// addresses, and the markers for a reset and for fencing. Other packages own the data in it.
+// addresses, the markers for a reset and for fencing, and the replacement of corrupt Raft stores.
 //
 // A crash at any point leaves a directory that the next Open can use or refuses with a remedy.
 package datadir

@@ -150,7 +150,7 @@ func (n *Node) assembleMeta(peerAddr string) (err error) {
 		},
 		Expect:    n.discovery.expect,
 		Seeded:    n.discovery.seeded,
-		Stores:    n.stores,
+		Stores:    n.stores.Meta,
 		Transport: n.transports.Transport(metaGroup),
 		Conns:     n.conns,
 		Members:   n.metaMembers,
@@ -163,7 +163,7 @@ func (n *Node) assembleMeta(peerAddr string) (err error) {
 
 		Logger: n.logger,
 	}
-	cfg.Stores.Snapshots = n.disk.snapshots.Snapshots(n.stores.Snapshots)
+	cfg.Stores.Snapshots = n.disk.snapshots.Snapshots(n.stores.Meta.Snapshots)
 	if err := n.first(&cfg); err != nil {
 		return err
 	}
@@ -228,9 +228,11 @@ func (n *Node) assembleQueues() (err error) {
 		return err
 	}
 	n.host, err = group.NewHost(group.Config{
-		Self:      n.self.Node,
-		Entries:   func(id uint64) (group.Entries, error) { return n.log.Group(id), nil },
-		Stable:    func(id uint64) (raft.StableStore, error) { return n.disk.stable.Stable(n.stable.Group(id)), nil },
+		Self:    n.self.Node,
+		Entries: func(id uint64) (group.Entries, error) { return n.log.Group(id), nil },
+		Stable: func(id uint64) (raft.StableStore, error) {
+			return n.disk.stable.Stable(n.stores.HardState.Group(id)), nil
+		},
 		Snapshots: n.openSnapshots,
 		Transport: func(id uint64) group.Transport { return groupTransport{n.transports.Transport(id)} },
 		Lead:      n.lead,
@@ -243,7 +245,7 @@ func (n *Node) assembleQueues() (err error) {
 		Wipe: func(id uint64) error {
 			return errors.Join(n.log.DropGroup(id), n.cfg.World.DropSnapshots(n.path("groups"), id))
 		},
-		Forgot:         n.forgot,
+		Forgot:         n.stores.MayHaveLost,
 		Preferred:      n.wanted,
 		Yields:         n.cannotLead,
 		SnapshotLimits: n.cfg.World.SnapshotLimits,

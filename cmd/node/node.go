@@ -38,6 +38,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cluster/roster"
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/cmd/datadir"
 	"github.com/warrenmq/warren/cmd/process"
 )
 
@@ -52,8 +53,7 @@ type Node struct {
 	folder     Identity
 	discovery  discoveryPlan
 	log        *log.Log
-	stores     meta.Stores
-	stable     Stable
+	stores     datadir.Stores
 	members    *membership.Membership
 	conns      *peer.Conns
 	server     *peer.Server
@@ -254,16 +254,12 @@ func (n *Node) openDisk() (err error) {
 		return err
 	}
 	n.closers = append(n.closers, n.log)
-	if err := n.log.Damaged(); err != nil && len(n.log.Corrupt()) > 0 {
-		n.logger.Error("log corruption detected, affected groups unknown; resynchronizing all queue group replicas on this node", "error", err)
+	n.stores = datadir.Stores{
+		Path: n.cfg.DataDir, ServerID: n.self.Node, Log: n.log, Logger: n.logger, OpenMeta: w.MetaStores, OpenSnapshots: w.Snapshots,
+		OpenHardState: func(path string) (datadir.HardState, error) { return w.Stable(path, n.cfg.StallTimeout) },
 	}
-	if err := n.openMeta(); err != nil {
-		return err
-	}
-	if err := n.openHardState(); err != nil {
-		return err
-	}
-	return n.checkParts()
+	n.closers = append(n.closers, &n.stores)
+	return n.stores.Open()
 }
 
 // withRecoveryAdvice adds the remedy to an error about corruption that stops the node. In most cases the next start
@@ -274,31 +270,6 @@ func (n *Node) withRecoveryAdvice(err error) error {
 	}
 	return fmt.Errorf("data directory %s is corrupt. Restart the node to resynchronize it from the other nodes. If this error repeats, empty the directory and restart. "+
 		"For a single-node cluster, restore the directory from a backup instead. Cause: %w", n.cfg.DataDir, err)
-}
-
-// checkParts refuses a data directory that lacks a part, as where a disk is not mounted: a replica that has forgotten
-// its log or its votes must not vote.
-func (n *Node) checkParts() error {
-	votes, ok := n.stable.(interface{ Groups() []uint64 })
-	if !ok {
-		return nil
-	}
-	known, err := meta.Known(n.stores)
-	if err != nil {
-		return err
-	}
-	lacks := ""
-	switch voted := len(votes.Groups()) > 0; {
-	case voted && n.log.Fresh():
-		lacks = "log"
-	case voted && !known:
-		lacks = "meta"
-	case !voted && len(n.log.Groups()) > 0:
-		lacks = "groups.db"
-	default:
-		return nil
-	}
-	return fmt.Errorf("data directory %s is incomplete: %s is missing or empty; restore or mount it, or empty the whole data directory", n.cfg.DataDir, n.path(lacks))
 }
 
 func (n *Node) close() error {
@@ -324,7 +295,7 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 		return err
 	}
 	p.start("log", n.log.Run)
-	if watched, ok := n.stable.(interface{ Run(context.Context) error }); ok {
+	if watched, ok := n.stores.HardState.(interface{ Run(context.Context) error }); ok {
 		p.start("votes and terms", watched.Run) // a hanging disk ends the node here, too
 	}
 	p.start("disk stall monitor", n.watchDisk)
@@ -377,7 +348,7 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 	if n.afterReset {
 		prepare = n.stayInMaintenance
 	}
-	if err := errors.Join(n.remember(n.meta.Groups()), prepare(ctx)); err != nil {
+	if err := errors.Join(n.stores.BoundLoss(n.meta.Groups()), prepare(ctx)); err != nil {
 		return err
 	}
 	return n.serveClients(p)

@@ -46,7 +46,7 @@ var mayImport = map[string][]string{
 	"cluster": {
 		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/leader", "broker/level", "broker/stats", "broker/metrics",
 	},
-	"cmd/datadir": {"cluster/log"},
+	"cmd/datadir": {"cluster/log", "cluster/group", "cluster/meta"},
 	"cmd/process": {},
 	"cmd":         {"cmd", "cluster", "broker"},
 	"test":        {"test", "cmd", "cluster", "broker"},

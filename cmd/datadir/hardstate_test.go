@@ -1,4 +1,4 @@
-package node
+package datadir
 
 import (
 	"bytes"
@@ -11,9 +11,8 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// A node that lost its votes with a part of its log does not know what it had of the groups there were then. Of
-// those that are made later it has forgotten nothing.
-func TestGroupsThatAreMadeAfterALossAreWhole(t *testing.T) {
+// A node that lost its votes and part of its log may have lost data of any existing group, but not of later groups.
+func TestGroupsCreatedAfterALossAreIntact(t *testing.T) {
 	dir := t.TempDir()
 	entries := filepath.Join(dir, "log")
 	if err := os.Mkdir(entries, 0o700); err != nil {
@@ -27,24 +26,24 @@ func TestGroupsThatAreMadeAfterALossAreWhole(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	n := &Node{cfg: Config{DataDir: dir}.withDefaults(), log: l}
+	s := &Stores{Path: dir, Log: l, OpenHardState: func(path string) (HardState, error) { return stable.Open(path, 0) }}
 	path := filepath.Join(dir, "groups.db")
-	if err := n.recreateHardState(path); err != nil {
+	if err := s.recreateHardState(path); err != nil {
 		t.Fatal(err)
 	}
-	if n.stable, err = stable.Open(path, 0); err != nil {
+	if s.HardState, err = stable.Open(path, 0); err != nil {
 		t.Fatal(err)
 	}
-	defer n.stable.Close()
-	if !n.forgot(8) {
-		t.Error("it knows what it had before it knows the groups")
+	defer s.HardState.Close()
+	if !s.MayHaveLost(8) {
+		t.Error("the loss is bounded before the groups are known")
 	}
 	for _, groups := range [][]meta.GroupInfo{{{ID: 3}, {ID: 7}}, {{ID: 3}, {ID: 7}, {ID: 8}}} {
-		if err := n.remember(groups); err != nil {
+		if err := s.BoundLoss(groups); err != nil {
 			t.Fatal(err)
 		}
-		if !n.forgot(7) || n.forgot(8) {
-			t.Errorf("with groups up to %d: forgot 7: %v, 8: %v", groups[len(groups)-1].ID, n.forgot(7), n.forgot(8))
+		if !s.MayHaveLost(7) || s.MayHaveLost(8) {
+			t.Errorf("with groups up to %d: may have lost 7: %v, 8: %v", groups[len(groups)-1].ID, s.MayHaveLost(7), s.MayHaveLost(8))
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package node
+package datadir
 
 import (
 	"errors"
@@ -14,41 +14,41 @@ import (
 // openMeta opens this node's copy of the meta group. If the copy is corrupt, the node starts an empty one beside it, and
 // the other nodes demote and resynchronize it (see meta.Lose). The corrupt copy is kept until then, because a later start
 // may be able to read it and a single node has nothing else.
-func (n *Node) openMeta() error {
-	path := n.path("meta")
+func (s *Stores) openMeta() error {
+	path := s.path("meta")
 	renewed := path + ".renewed"
 	if _, err := os.Stat(renewed); !errors.Is(err, fs.ErrNotExist) {
-		if err := n.replaceMeta(path, renewed); err != nil {
-			return fmt.Errorf("data directory %s: %w", n.cfg.DataDir, err)
+		if err := s.replaceMeta(path, renewed); err != nil {
+			return fmt.Errorf("data directory %s: %w", s.Path, err)
 		}
 	}
-	err := n.openStores(path)
+	err := s.openStores(path)
 	switch {
 	case err == nil:
-		return os.RemoveAll(renewed) // the disk reads it after all, and this node has not voted since
+		return os.RemoveAll(renewed) // the copy is readable again, and this node has not voted since
 	case !errors.Is(err, meta.ErrCorrupt) && !errors.Is(err, log.ErrCorrupt):
 		return err
 	}
-	n.logger.Error("meta group data (the cluster's definitions) is corrupt on this node; resynchronizing from the other nodes. "+
+	s.Logger.Error("meta group data (the cluster's definitions) is corrupt on this node; resynchronizing from the other nodes. "+
 		"A single-node cluster cannot resynchronize: restore its data directory from a backup", "directory", path, "error", err)
-	if err := n.openStores(renewed); err != nil {
+	if err := s.openStores(renewed); err != nil {
 		return err
 	}
-	return meta.Lose(n.stores)
+	return meta.Lose(s.Meta)
 }
 
-func (n *Node) openStores(path string) error {
-	stores, closer, err := n.cfg.World.MetaStores(path)
+func (s *Stores) openStores(path string) error {
+	stores, closer, err := s.OpenMeta(path)
 	if err == nil {
-		n.stores, n.closers = stores, append(n.closers, closer)
+		s.Meta, s.closers = stores, append(s.closers, closer)
 	}
 	return err
 }
 
 // replaceMeta replaces the corrupt copy with the new one if the leader has demoted this node in the meantime. From then
 // on, the old copy must never be used.
-func (n *Node) replaceMeta(path, renewed string) error {
-	stores, closer, err := n.cfg.World.MetaStores(renewed)
+func (s *Stores) replaceMeta(path, renewed string) error {
+	stores, closer, err := s.OpenMeta(renewed)
 	if err != nil {
 		return err
 	}
