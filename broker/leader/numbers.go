@@ -25,6 +25,7 @@ type numbers struct {
 type block struct {
 	high  uint64 // the other bits
 	count int
+	skip  int                          // the words of bits before this one are zero
 	list  []uint16                     // ascending, while there are few; else
 	bits  *[1 << blockBits / 64]uint64 // nil when all are in
 }
@@ -84,12 +85,10 @@ func (b *block) first() uint16 {
 	case b.bits == nil:
 		return b.list[0]
 	}
-	for i, word := range b.bits {
-		if word != 0 {
-			return uint16(64*i + bits.TrailingZeros64(word))
-		}
+	for b.bits[b.skip] == 0 { // a block is never empty
+		b.skip++
 	}
-	panic("leader: an empty block of numbers") // take leaves none
+	return uint16(64*b.skip + bits.TrailingZeros64(b.bits[b.skip]))
 }
 
 func (b *block) add(low uint16) {
@@ -114,6 +113,7 @@ func (b *block) add(low uint16) {
 	}
 	if word := &b.bits[low/64]; *word>>(low%64)&1 == 0 {
 		*word |= 1 << (low % 64)
+		b.skip = min(b.skip, int(low/64))
 		b.count++
 	}
 	if b.full() {
