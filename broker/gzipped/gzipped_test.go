@@ -2,12 +2,14 @@ package gzipped
 
 import (
 	"compress/gzip"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestLongAnswersAreCompressedForWhoeverWantsIt(t *testing.T) {
@@ -59,3 +61,26 @@ func TestLongAnswersAreCompressedForWhoeverWantsIt(t *testing.T) {
 		}
 	}
 }
+
+// The event stream and the definitions import need Flush and deadlines, with or without compression.
+func TestEventStreamsAreFlushedUncompressed(t *testing.T) {
+	for _, accept := range []string{"", "gzip", "zstd"} {
+		for _, event := range []string{"short", strings.Repeat("long ", 100)} {
+			r := httptest.NewRequest(http.MethodGet, "/", nil)
+			r.Header.Set("Accept-Encoding", accept)
+			got := deadlineRecorder{httptest.NewRecorder()}
+			Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set("Content-Type", "text/event-stream")
+				fmt.Fprint(w, event)
+				c := http.NewResponseController(w)
+				if err := errors.Join(c.SetWriteDeadline(time.Time{}), c.Flush()); err != nil || !got.Flushed || got.Body.String() != event {
+					t.Errorf("accepting %q: flushed %q, error %v", accept, got.Body, err)
+				}
+			})).ServeHTTP(got, r)
+		}
+	}
+}
+
+type deadlineRecorder struct{ *httptest.ResponseRecorder }
+
+func (deadlineRecorder) SetWriteDeadline(time.Time) error { return nil }

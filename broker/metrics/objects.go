@@ -345,7 +345,6 @@ func (s *Server) single(fill func(*scrape, url.Values) error) http.Handler {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		w.Header().Add("Vary", "Accept-Encoding")
 		c.answer(w, r)
 	}))
 }
