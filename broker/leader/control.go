@@ -243,7 +243,6 @@ func (e *Engine) committed(settles []settling, answers []queue.Answer) {
 		if q == nil {
 			continue
 		}
-		e.jot(q)
 		if s.fate == deadLettered {
 			if e.refresh(q) {
 				e.schedule(q)

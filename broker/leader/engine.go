@@ -128,8 +128,6 @@ type Engine struct {
 	find       func(*queue.State)                      // found.in
 	deadLetter func(queue.Settings, Dead, func(error)) // calls Config.DeadLetter; nil if that is nil
 	lengths    lengths
-	journal    *journal    // nil unless a sorted queue list is tracking changes
-	heads      *headValues // nil unless a queue list is sorted by head message
 	writes     writes
 	before     map[queue.ID]uint64 // the last message when this leader began, where more numbers were reserved
 	stop       context.CancelFunc
@@ -223,7 +221,6 @@ func (e *Engine) work() {
 // schedule marks q for processing in the next pass of work.
 func (e *Engine) schedule(q *queueRuntime) {
 	e.dirty[q.id] = struct{}{}
-	e.jot(q)
 }
 
 // upToDate processes q now if it is scheduled, so that a request does not see messages that should already have
@@ -238,7 +235,6 @@ func (e *Engine) upToDate(q *queueRuntime) {
 // serve does what there is to do in a queue. Consumers that wait come first:
 // what they get neither expires nor counts towards a limit.
 func (e *Engine) serve(q *queueRuntime) {
-	e.jot(q)
 	if !q.drainDeadline.IsZero() {
 		e.drainDeleted(q)
 		return
@@ -274,7 +270,6 @@ func (e *Engine) touched(id queue.ID) {
 	e.lengths.changed(id)
 	q := e.queues[id]
 	if q == nil {
-		e.jotID(id)
 		e.cfg.Log.Locked(func(s *queue.State) {
 			if sq := s.Queue(id); sq != nil && busy(sq) {
 				q = e.newRuntime(sq)
@@ -339,7 +334,6 @@ func (e *Engine) configured(q *queueRuntime, before queue.Settings) {
 
 // forget drops a queue that was deleted and tells its consumers.
 func (e *Engine) forget(q *queueRuntime) {
-	e.jot(q)
 	delete(e.queues, q.id)
 	delete(e.before, q.id) // this leader may have delivered more since
 	delete(e.dirty, q.id)

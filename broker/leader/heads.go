@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -50,6 +51,33 @@ func (e *Engine) Heads(ctx context.Context, ids []queue.ID) (heads []Head, err e
 		}
 	}
 	return heads, err
+}
+
+// HeadColumn computes a value from the properties of the first message of each included queue. It stops
+// reading after limit, but reads at least one message. include may be called after ctx has ended.
+func (e *Engine) HeadColumn(ctx context.Context, limit time.Duration, include func(id queue.ID, vhost string) bool,
+	value func(properties []byte) float64) (c Column, err error) {
+	all, err := inspect(ctx, e, nil, func(s *queue.State) (all []first) {
+		s.Each(func(sq *queue.Queue) {
+			if f, ok := firstOf(sq); ok && include(f.queue, sq.Settings().VHost) {
+				all = append(all, f)
+			}
+		})
+		return all
+	})
+	inLogOrder(all)
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for i, f := range all {
+		if i > 0 && ctx.Err() != nil {
+			c.Unread = append(c.Unread, f.queue)
+		} else if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // as in Heads
+			if v := value(m.Properties); v != 0 {
+				c.Values = append(c.Values, Value{f.queue, v})
+			}
+		}
+	}
+	return c, err
 }
 
 // inLogOrder sorts what is to be read, so that an entry is fetched once however many queues begin in it.

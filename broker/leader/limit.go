@@ -103,7 +103,6 @@ func (e *Engine) queueUnackedReport(q *queueRuntime) {
 
 // weigh reads the body sizes of the unacknowledged messages whose size was not needed before.
 func (e *Engine) weigh(q *queueRuntime) {
-	e.jot(q)
 	refs := make(map[uint64]queue.Ref)
 	e.cfg.Log.Locked(func(st *queue.State) {
 		sq := st.Queue(q.id)

@@ -128,7 +128,7 @@ func (o *operation) take(q *queueRuntime, seq uint64) {
 		q.gone[seq] = false // nobody gets it before that is committed
 		o.e.kill(q, acked, it)
 	default:
-		sent := o.send(q, Dead{}, it.Ref, func(bytes int) { q.setAside(it, bytes); o.e.jot(q) }, func(err error) { o.moved(it, err) })
+		sent := o.send(q, Dead{}, it.Ref, func(bytes int) { q.setAside(it, bytes) }, func(err error) { o.moved(it, err) })
 		if waits && !sent {
 			q.retries.until[seq] = until
 		}

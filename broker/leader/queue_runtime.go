@@ -63,7 +63,6 @@ type queueRuntime struct {
 	reported      time.Time       // when Config.Expired was last called for it
 	events        *stats.Tally    // what happened to its messages; nil: nothing yet
 	statsDirty    bool            // the queue is in lengths.touched
-	jotted        uint64          // the end of the journal when it was noted there last
 	drainDeadline time.Time       // when the deleted queue is removed at the latest; zero if it is not deleted
 }
 

@@ -77,6 +77,12 @@ type Value struct {
 	Value float64
 }
 
+// Column is one statistic of a group's queues.
+type Column struct {
+	Values []Value    // omits queues whose value is 0
+	Unread []queue.ID // queues that HeadColumn did not have time to read
+}
+
 // Length is how many messages there are.
 type Length struct{ Ready, Unacked uint64 }
 
@@ -98,8 +104,7 @@ type lengths struct {
 type counted struct {
 	Length
 	vhost  string
-	oldest int64     // when its first message was published, in ns since 1970; 0 for none, and for a stream, which keeps them
-	head   queue.Ref // where that lies
+	oldest int64 // when its first message was published, in ns since 1970; 0 for none, and for a stream, which keeps them
 }
 
 func (l *lengths) changed(id queue.ID) {
@@ -116,7 +121,7 @@ func (l *lengths) note(sq *queue.Queue, f *Figures) {
 	if s := sq.Settings(); s.Delays == "" && !strings.HasPrefix(s.Name, "amq.history.") {
 		now := counted{Length: Length{f.Ready, f.Unacked}, vhost: f.VHost}
 		if first, ok := sq.After(0); ok && !s.Stream {
-			now.oldest, now.head = first.At.UnixNano(), first.Ref
+			now.oldest = first.At.UnixNano()
 		}
 		l.set(f.Queue, now)
 	}
@@ -269,29 +274,19 @@ func (e *Engine) All(ctx context.Context) ([]Figures, error) {
 // Values are what of says of the queues, where that is anything but 0, in no order. It may be
 // called after ctx has ended. When the oldest messages were published is only known if ages are wanted.
 func (e *Engine) Values(ctx context.Context, ages bool, of func(*Figures) float64) ([]Value, error) {
-	return inspect(ctx, e, nil, func(s *queue.State) []Value { return e.values(s, ages, of) })
-}
-
-func (e *Engine) values(s *queue.State, ages bool, of func(*Figures) float64) (list []Value) {
-	value := e.valuer(ages, of)
-	s.Each(func(sq *queue.Queue) {
-		if v := value(sq); v != 0 {
-			list = append(list, Value{sq.ID(), v})
-		}
+	return inspect(ctx, e, nil, func(s *queue.State) (list []Value) {
+		var f Figures // reused, because it escapes to the heap; of must not keep it
+		s.Each(func(sq *queue.Queue) {
+			f = e.statsOf(sq)
+			if ages {
+				f.OldestReady, f.OldestUnacked = e.oldest(sq, oldestScanLimitAll)
+			}
+			if v := of(&f); v != 0 {
+				list = append(list, Value{sq.ID(), v})
+			}
+		})
+		return list
 	})
-	return list
-}
-
-// valuer is what of says of a queue. Who calls it holds the state's lock.
-func (e *Engine) valuer(ages bool, of func(*Figures) float64) func(*queue.Queue) float64 {
-	var f Figures // one for all, as it is on the heap: of keeps nothing of it
-	return func(sq *queue.Queue) float64 {
-		f = e.statsOf(sq)
-		if ages {
-			f.OldestReady, f.OldestUnacked = e.oldest(sq, oldestScanLimitAll)
-		}
-		return of(&f)
-	}
 }
 
 // These returns the statistics of the given queues. It omits queues that do not exist.
@@ -423,7 +418,6 @@ func (e *Engine) countEvent(q *queueRuntime, event stats.Event, n int) {
 
 // markStatsDirty makes the next call of Changed report q.
 func (e *Engine) markStatsDirty(q *queueRuntime) {
-	e.jot(q)
 	if !q.statsDirty {
 		q.statsDirty = true
 		e.lengths.changed(q.id)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
 // Order is an admin command for a node's process, named as in the audit log. Its effect
@@ -85,7 +86,7 @@ func (s *Server) sendAdminCommand(ctx context.Context, node string, o Order, val
 	if node == s.cfg.Nodes.Self() {
 		return s.runAdminCommand(o, value).Refusal, nil
 	}
-	for _, a := range collect[adminCommandResult](ctx, s, nodeRequest{About: aboutAdminCommand, Name: node, Tell: o, Value: value}) {
+	for _, a := range nodequery.Collect[adminCommandResult](ctx, s.nodeClient(), nodequery.Request{Kind: nodequery.AdminCommand, Name: node, Command: string(o), Value: value}) {
 		return a.Refusal, nil
 	}
 	return "", errors.New("node " + node + " is not responding")

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
 // httpProtocol is how attempts to log in at the HTTP API are called.
@@ -33,26 +34,26 @@ func describeAttempts(counted []auth.SourceTally, sources bool) (list []attempts
 }
 
 // ownAttempts are this node's, or let it count anew.
-func (s *Server) ownAttempts(about string) [][]byte {
-	switch about {
-	case aboutAttempts:
+func (s *Server) ownAttempts(kind nodequery.Kind) [][]byte {
+	switch kind {
+	case nodequery.Attempts:
 		return objects(s, describeAttempts(s.cfg.Attempts.Protocols(), false))
-	case aboutSources:
+	case nodequery.AttemptSources:
 		return objects(s, describeAttempts(s.cfg.Attempts.BySource(), true))
-	case aboutResetAttempts:
+	case nodequery.ResetAttempts:
 		s.cfg.Attempts.Reset()
 	}
 	return nil
 }
 
 // attempts is /api/auth/attempts/{node}, or what is below it about sources.
-func (s *Server) attempts(about string) handler {
+func (s *Server) attempts(kind nodequery.Kind) handler {
 	return func(w http.ResponseWriter, r *http.Request, p params) {
 		if !slices.Contains(s.cfg.Nodes.Names(), p["node"]) {
 			missing(w)
 			return
 		}
-		for _, a := range s.queryNodes(r.Context(), nodeRequest{About: about, Name: p["node"]}) {
+		for _, a := range s.nodeClient().Query(r.Context(), nodequery.Request{Kind: kind, Name: p["node"]}) {
 			if a.Node != p["node"] {
 				continue
 			}
@@ -69,7 +70,7 @@ func (s *Server) attempts(about string) handler {
 
 // forgetAttempts lets a node count anew, sources as well.
 func (s *Server) forgetAttempts(w http.ResponseWriter, r *http.Request, p params) {
-	for _, a := range s.queryNodes(r.Context(), nodeRequest{About: aboutResetAttempts, Name: p["node"]}) {
+	for _, a := range s.nodeClient().Query(r.Context(), nodequery.Request{Kind: nodequery.ResetAttempts, Name: p["node"]}) {
 		if a.Node == p["node"] {
 			s.audit(r, "attempts.reset", "node", p["node"])
 			done(w, false)

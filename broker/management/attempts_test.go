@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
 func TestAttemptsToLogInAreCounted(t *testing.T) {
@@ -66,7 +67,7 @@ func TestOnlyTheWishForItLetsCountingBeginAnew(t *testing.T) {
 	if n := len(w.server.cfg.Attempts.Protocols()); n != 1 {
 		t.Errorf("%d protocols are counted, want 1", n)
 	}
-	if w.server.ownAttempts(aboutResetAttempts); len(w.server.cfg.Attempts.Protocols()) != 0 {
+	if w.server.ownAttempts(nodequery.ResetAttempts); len(w.server.cfg.Attempts.Protocols()) != 0 {
 		t.Error("the attempts are still there")
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/connection"
 	"github.com/warrenmq/warren/broker/management/audit"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/tail"
 	"github.com/warrenmq/warren/broker/topology"
@@ -159,7 +160,7 @@ func (l *auditLine) has(text string) bool {
 func (s *Server) listAudit(w http.ResponseWriter, r *http.Request, _ params) {
 	text := r.URL.Query().Get("text")
 	list := []auditLine{}
-	for _, l := range collect[auditLine](r.Context(), s, nodeRequest{About: aboutAudit}) {
+	for _, l := range nodequery.Collect[auditLine](r.Context(), s.nodeClient(), nodequery.Request{Kind: nodequery.Audit}) {
 		if l.has(text) {
 			list = append(list, l)
 		}

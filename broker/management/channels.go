@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/stats"
 )
 
@@ -73,7 +74,7 @@ func DescribeChannel(node string, i *connection.ChannelInfo, second int64, r *st
 
 // channels are those of a connection, or of all (""), by connection and number.
 func (s *Server) channels(ctx context.Context, connection string, asked stats.Ranges) []Channel {
-	list := collect[Channel](ctx, s, nodeRequest{About: aboutChannels, Name: connection, Ranges: asked})
+	list := nodequery.Collect[Channel](ctx, s.nodeClient(), nodequery.Request{Kind: nodequery.Channels, Name: connection, Ranges: asked})
 	slices.SortFunc(list, func(a, b Channel) int {
 		return cmp.Or(cmp.Compare(a.ConnectionDetails.Name, b.ConnectionDetails.Name), cmp.Compare(a.Number, b.Number))
 	})

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/stats"
 )
 
@@ -124,7 +125,7 @@ func (s *Server) connections(ctx context.Context, p params) []Connection {
 }
 
 func (s *Server) sampledConnections(ctx context.Context, p params, asked stats.Ranges) []Connection {
-	list := collect[Connection](ctx, s, nodeRequest{About: aboutClients, Ranges: asked})
+	list := nodequery.Collect[Connection](ctx, s.nodeClient(), nodequery.Request{Kind: nodequery.Connections, Ranges: asked})
 	list = slices.DeleteFunc(list, func(c Connection) bool { return !inScope(p, c.VHost, c.User) })
 	slices.SortFunc(list, func(a, b Connection) int { return cmp.Compare(a.Name, b.Name) })
 	return list
@@ -150,7 +151,7 @@ func (s *Server) findConnection(w http.ResponseWriter, r *http.Request, p params
 	if !ok {
 		return c, false
 	}
-	list := collect[Connection](r.Context(), s, nodeRequest{About: aboutClients, Name: p["name"], Ranges: asked})
+	list := nodequery.Collect[Connection](r.Context(), s.nodeClient(), nodequery.Request{Kind: nodequery.Connections, Name: p["name"], Ranges: asked})
 	i := slices.IndexFunc(list, func(c Connection) bool { return c.Name == p["name"] }) // a node of an earlier version tells all
 	if i < 0 {
 		missing(w)

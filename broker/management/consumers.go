@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -72,7 +73,7 @@ func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *conn
 // consumers are those of the vhost that the path names, or of all, by queue, in the
 // order of their channels and tags.
 func (s *Server) consumers(ctx context.Context, p params) []Consumer {
-	list := collect[Consumer](ctx, s, nodeRequest{About: aboutConsumers, Name: p["vhost"]})
+	list := nodequery.Collect[Consumer](ctx, s.nodeClient(), nodequery.Request{Kind: nodequery.Consumers, Name: p["vhost"]})
 	slices.SortFunc(list, func(a, b Consumer) int {
 		x, y := a.ChannelDetails, b.ChannelDetails
 		return cmp.Or(cmp.Compare(a.Queue.VHost, b.Queue.VHost), cmp.Compare(a.Queue.Name, b.Queue.Name),

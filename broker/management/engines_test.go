@@ -201,8 +201,8 @@ func (w *ledWorld) fill(count int) (queues []*topology.Queue) {
 	return queues
 }
 
-// keptQueries are orders of the queues that fill makes.
-var keptQueries = []string{
+// sortQueries are orders of the queues that fill makes.
+var sortQueries = []string{
 	"sort=messages&sort_reverse=true", "sort=messages", "sort=consumers", "sort=oldest_ready_at", "sort=message_stats.publish_details.rate&sort_reverse=true",
 	"sort=idle_since", "sort=consumer_capacity", "name=queue-", "name=[0-4]$&use_regex=true&sort=messages", "sort=policy", "sort=node", "sort=state",
 	"sort=head_message_timestamp", "sort=messages_details.avg&lengths_age=4&lengths_incr=2", "sort=message_stats.publish_details.avg_rate&msg_rates_age=4&msg_rates_incr=1",

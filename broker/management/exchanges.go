@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"net/http"
 
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
@@ -70,7 +71,7 @@ func (s *Server) listExchanges(w http.ResponseWriter, r *http.Request, p params)
 // addTraffic adds up what went through exchanges on all nodes.
 func (s *Server) addTraffic(ctx context.Context, list []exchangeJSON, vhost string, asked stats.Ranges) {
 	sums := make(map[stats.ExchangeName]*stats.Figures)
-	for _, a := range s.queryNodes(ctx, nodeRequest{About: aboutExchanges, Name: vhost, Ranges: asked}) {
+	for _, a := range s.nodeClient().Query(ctx, nodequery.Request{Kind: nodequery.Exchanges, Name: vhost, Ranges: asked}) {
 		for i := range a.Exchanges {
 			x := &a.Exchanges[i]
 			if sum := sums[x.ExchangeName]; sum != nil {

@@ -78,18 +78,23 @@ func namesOf(one any) []string {
 
 // sorted sorts a list by keys; equals stay as they were.
 func sorted[T, K any](list []T, key func(T) K, compare func(a, b K) int) []T {
-	type keyed struct {
-		key K
-		at  int
-	}
-	order := make([]keyed, len(list))
+	keys := make([]K, len(list))
 	for i, one := range list {
-		order[i] = keyed{key(one), i}
+		keys[i] = key(one)
 	}
-	slices.SortFunc(order, func(a, b keyed) int { return cmp.Or(compare(a.key, b.key), a.at-b.at) })
+	return sortedByKeys(list, keys, compare)
+}
+
+// sortedByKeys is like sorted, with keys[i] as the key of list[i].
+func sortedByKeys[T, K any](list []T, keys []K, compare func(a, b K) int) []T {
+	order := make([]int, len(list))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortFunc(order, func(a, b int) int { return cmp.Or(compare(keys[a], keys[b]), a-b) })
 	in := make([]T, len(list))
-	for i, k := range order {
-		in[i] = list[k.at]
+	for i, at := range order {
+		in[i] = list[at]
 	}
 	return in
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
 // Maintain knows of n2 that it does not run.
@@ -80,7 +82,7 @@ func TestOrders(t *testing.T) {
 		}
 	}
 	// Another node's question, as it arrives.
-	if answers := collect[adminCommandResult](t.Context(), w.server, nodeRequest{About: aboutAdminCommand, Name: "n1", Tell: RotateLog}); len(answers) != 1 || answers[0].Refusal != "" {
+	if answers := nodequery.Collect[adminCommandResult](t.Context(), w.server.nodeClient(), nodequery.Request{Kind: nodequery.AdminCommand, Name: "n1", Command: string(RotateLog)}); len(answers) != 1 || answers[0].Refusal != "" {
 		t.Errorf("%+v", answers)
 	}
 }

@@ -127,14 +127,14 @@ type Config struct {
 
 // Server answers HTTP requests under /api.
 type Server struct {
-	cfg      Config
-	logger   *slog.Logger
-	router   router
-	served   []route
-	index    queueIndex
-	orders   keptOrders
-	streams  atomic.Int32 // of events
-	refusals auth.Refusals
+	cfg       Config
+	logger    *slog.Logger
+	router    router
+	served    []route
+	index     queueIndex
+	snapshots snapshotCache
+	streams   atomic.Int32 // of events
+	refusals  auth.Refusals
 
 	changes   auditLog // by operators
 	byClients auditLog

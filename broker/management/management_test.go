@@ -62,7 +62,6 @@ type world struct {
 	placed, looked, told int // how many queues were placed, and looked at for their figures, and how many bytes nodes answered
 	heads                int // first messages that were read
 	elsewhere            func() error
-	ownersAsked          int
 	lostOwner            string // one that is not found
 	balancer             fakeBalancer
 	rebalanced           int // how often it was told to

@@ -3,6 +3,8 @@ package management
 import (
 	"math"
 	"net/http"
+
+	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
 // Memory says what a node's memory is for: RabbitMQ's classes, as far as Go's runtime tells
@@ -40,7 +42,7 @@ func (m *Memory) classes() map[string]any {
 // nodeMemory is /api/nodes/{node}/memory, in bytes or in parts of a hundred.
 func (s *Server) nodeMemory(relative bool) handler {
 	return func(w http.ResponseWriter, r *http.Request, p params) {
-		for _, m := range collect[Memory](r.Context(), s, nodeRequest{About: aboutMemory}) {
+		for _, m := range nodequery.Collect[Memory](r.Context(), s.nodeClient(), nodequery.Request{Kind: nodequery.Memory}) {
 			if m.Node != p["node"] {
 				continue
 			}

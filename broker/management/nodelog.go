@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"net/http"
 	"strconv"
+
+	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
 const (
@@ -33,7 +35,7 @@ func (s *Server) nodeLog(w http.ResponseWriter, r *http.Request, p params) {
 		badRequest(w, cmp.Or(wrong1, wrong2))
 		return
 	}
-	for _, j := range collect[logJSON](r.Context(), s, nodeRequest{About: aboutLog, Name: p["node"], After: after, Lines: int(lines)}) {
+	for _, j := range nodequery.Collect[logJSON](r.Context(), s.nodeClient(), nodequery.Request{Kind: nodequery.Log, Name: p["node"], After: after, Lines: int(lines)}) {
 		query.Set("after", strconv.FormatUint(j.Next, 10))
 		w.Header().Set("Link", "<?"+query.Encode()+following)
 		reply(w, http.StatusOK, j)

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -170,7 +171,7 @@ func fillList[T any](lists ...*[]T) {
 func (s *Server) nodes(ctx context.Context) []Node { return s.sampledNodes(ctx, stats.Ranges{}) }
 
 func (s *Server) sampledNodes(ctx context.Context, asked stats.Ranges) []Node {
-	list := collect[Node](ctx, s, nodeRequest{About: aboutNode, Ranges: asked})
+	list := nodequery.Collect[Node](ctx, s.nodeClient(), nodequery.Request{Kind: nodequery.Node, Ranges: asked})
 	for _, name := range s.cfg.Nodes.Names() {
 		if !slices.ContainsFunc(list, func(n Node) bool { return n.Name == name }) {
 			n := Node{Name: name, Type: "disc"}

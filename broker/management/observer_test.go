@@ -112,8 +112,7 @@ func (w *world) Rates(ctx context.Context, column int) []leader.Value {
 	return w.values(ctx, func(q *observe.Queue) float64 { return q.Sampled.Rate(stats.QueueSchema, column) })
 }
 
-// Column knows nothing of changes, and tells of all queues each time.
-func (w *world) Column(ctx context.Context, c observe.Column, _ observe.Positions) observe.Changes {
+func (w *world) Column(ctx context.Context, c observe.Column) map[uint64]leader.Column {
 	var values []leader.Value
 	switch c.Kind {
 	case observe.Figure, observe.Age:
@@ -130,13 +129,13 @@ func (w *world) Column(ctx context.Context, c observe.Column, _ observe.Position
 	case observe.HeadTimestamp:
 		values = []leader.Value{{Queue: 1, Value: 1700000000}}
 	}
-	groups := make(map[uint64]leader.Changes)
+	groups := make(map[uint64]leader.Column)
 	for _, v := range values {
 		if q := w.top.QueueByID(v.Queue); q != nil {
-			groups[q.Group] = leader.Changes{Values: append(groups[q.Group].Values, v), Whole: true}
+			groups[q.Group] = leader.Column{Values: append(groups[q.Group].Values, v)}
 		}
 	}
-	return observe.Changes{Groups: groups}
+	return groups
 }
 
 func (w *world) Totals(_ context.Context, r *stats.Ranges) observe.Totals {
@@ -171,7 +170,6 @@ func (w local) Connections(name string, _ int64, _ *stats.Ranges) []Connection {
 	return list
 }
 func (w local) Owners(ids []string) (list []Owner) {
-	w.ownersAsked += len(ids)
 	for _, id := range ids {
 		if id != w.lostOwner {
 			list = append(list, Owner{ID: id, ConnectionDetails: ConnectionDetails{Name: "connection " + id}})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
@@ -129,7 +130,7 @@ type totals struct {
 // totals adds up what the nodes say.
 func (s *Server) totals(ctx context.Context, asked stats.Ranges) totals {
 	sum := totals{VHosts: make(map[string]*observe.VHost)}
-	for _, a := range s.queryNodes(ctx, nodeRequest{About: aboutTotals, Ranges: asked}) {
+	for _, a := range s.nodeClient().Query(ctx, nodequery.Request{Kind: nodequery.Totals, Ranges: asked}) {
 		t := &a.Totals
 		sum.Churn.Add(&t.Churn)
 		sum.Connections += t.Connections

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -26,7 +27,7 @@ func (s *Server) owners(ctx context.Context, ids []string) map[string]*Connectio
 		return nil
 	}
 	owners := make(map[string]*ConnectionDetails, len(ids))
-	for _, o := range collect[Owner](ctx, s, nodeRequest{About: aboutOwners, Owners: ids}) {
+	for _, o := range nodequery.Collect[Owner](ctx, s.nodeClient(), nodequery.Request{Kind: nodequery.Owners, Owners: ids}) {
 		owners[o.ID] = &o.ConnectionDetails
 	}
 	return owners

@@ -23,10 +23,10 @@ func manyQueues(b *testing.B, count int) *world {
 	return w
 }
 
-func (w *world) forgetOrders() {
-	for len(w.server.orders.list) > 0 {
-		w.server.orders.take(w.server.orders.list[0].key)
-	}
+func (w *world) clearSnapshots() {
+	w.server.snapshots.mu.Lock()
+	defer w.server.snapshots.mu.Unlock()
+	w.server.snapshots.list = nil
 }
 
 // BenchmarkPageByLengths shows that the time goes with the length of the page, not with that of the list.
@@ -58,7 +58,7 @@ func BenchmarkSortedPage(b *testing.B) {
 			queues := w.fill(count)
 			time.Sleep((stats.RateWindow + 3) * time.Second) // then their coming is in no rate
 			changes := 0
-			for _, query := range keptQueries {
+			for _, query := range sortQueries {
 				page := fmt.Sprintf("GET /api/queues?page=%d&page_size=10&%s", count/40, query)
 				run := func(name string, change func()) {
 					b.Run(query+"/"+name, func(b *testing.B) {
@@ -71,7 +71,7 @@ func BenchmarkSortedPage(b *testing.B) {
 						}
 					})
 				}
-				run("first", w.forgetOrders)
+				run("first", w.clearSnapshots)
 				run("published", func() {
 					for range 10 {
 						changes++
@@ -102,7 +102,7 @@ func BenchmarkPageOf100000Queues(b *testing.B) {
 			b.ReportAllocs()
 			w.do("GET /api/queues?page=1") // the names are in order from now on
 			for i := 0; b.Loop(); i++ {
-				w.forgetOrders()
+				w.clearSnapshots()
 				if name == "Anew" {
 					w.server.index = queueIndex{}
 				}

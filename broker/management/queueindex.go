@@ -22,10 +22,9 @@ type queueIndex struct {
 type queueName struct {
 	vhost, name string
 	id          queue.ID
-	group       uint64
 }
 
-func nameOfQueue(q *topology.Queue) queueName { return queueName{q.VHost, q.Name, q.ID, q.Group} }
+func nameOfQueue(q *topology.Queue) queueName { return queueName{q.VHost, q.Name, q.ID} }
 
 func (a queueName) compare(b queueName) int {
 	if a.vhost != b.vhost {

@@ -2,20 +2,22 @@ package management
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// A page of the list of queues is found before anything is made of it: by the names, which
-// are kept in order, or by another order that is kept while it is in use (keptorders.go).
+// A page is selected from the queue names alone (queueindex.go, queuesort.go). Only the queues on the
+// page are then described, with current statistics.
 
 func (s *Server) listQueues(w http.ResponseWriter, r *http.Request, p params) {
 	asked, ok := s.rangesOfList(w, r, p)
@@ -28,61 +30,50 @@ func (s *Server) listQueues(w http.ResponseWriter, r *http.Request, p params) {
 		return
 	}
 	ctx, sort, shown := r.Context(), query.Get("sort"), listOptionsOf(r, asked)
-	if _, figure := queueColumns[sort]; !figure || shown.figures && sort != headColumn {
+	if _, isStatistic := nodequery.LookupColumn(sort, &asked); !isStatistic || shown.figures && sort != nodequery.HeadColumn {
 		replyList(w, r, s.describeQueues(ctx, s.queueNames(ctx, p), shown))
 		return
 	}
-	var names []queueName // the list itself may not have the column
-	err := s.withOrder(ctx, sort, &selection{vhosts: s.visible(ctx, p), ranges: asked}, func(o queueOrder) {
-		names = o.page(pageJSON{Page: 1, PageSize: o.len()}, query.Get("sort_reverse") == "true")
-	})
+	names, err := s.sortedQueueNames(ctx, sort, s.visible(ctx, p), asked) // the list itself may not have the column
 	if err != nil {
 		failed(w, err)
 		return
 	}
+	names = cut(names, pageJSON{Page: 1, PageSize: len(names)}, query.Get("sort_reverse") == "true")
 	reply(w, http.StatusOK, projected(s.describeQueues(ctx, names, shown), query.Get("columns")))
 }
 
 func (s *Server) pageQueues(w http.ResponseWriter, r *http.Request, p params, asked stats.Ranges) {
 	ctx, query := r.Context(), r.URL.Query()
-	sel := selection{vhosts: s.visible(ctx, p), name: query.Get("name"), regex: query.Get("use_regex") == "true", ranges: asked}
-	var err error
-	if sel.match, err = nameFilter(ctx, sel.name, sel.regex); err != nil {
+	match, err := nameFilter(ctx, query.Get("name"), query.Get("use_regex") == "true")
+	if err != nil {
 		reply(w, http.StatusBadRequest, problem{"invalid_pagination_parameters", err.Error()})
 		return
 	}
-	sort, falling := query.Get("sort"), query.Get("sort_reverse") == "true"
+	sort := query.Get("sort")
 	if sort == "name" || sort == "vhost" {
 		sort = ""
 	}
-	all, total := s.allQueueNames(), 0
-	for _, vhost := range sel.vhosts {
-		total += len(of(all, vhost))
-	}
-	var (
-		names   []queueName
-		page    pageJSON
-		refusal *problem
-	)
-	if sort == "" && sel.match == nil && (len(sel.vhosts) == 1 || total == len(all)) { // a piece of the index
-		if page, refusal = pageOf(query, total, total); refusal == nil {
-			names = cut(within(all, sel.vhosts), page, falling)
-		}
-	} else {
-		err = s.withOrder(ctx, sort, &sel, func(o queueOrder) {
-			if page, refusal = pageOf(query, o.len(), max(total, o.len())); refusal == nil { // queues may have come meanwhile
-				names = o.page(page, falling)
-			}
-		})
-	}
-	switch {
-	case err != nil:
+	names, err := s.sortedQueueNames(ctx, sort, s.visible(ctx, p), asked)
+	if err != nil {
 		failed(w, err)
-	case refusal != nil:
-		reply(w, http.StatusBadRequest, refusal)
-	default:
-		replyPage(w, r, page, s.describeQueues(ctx, names, listOptionsOf(r, asked)))
+		return
 	}
+	total := len(names)
+	if match != nil {
+		names = slices.DeleteFunc(slices.Clone(names), func(q queueName) bool { return !match(q.name) })
+		if err := ctx.Err(); err != nil { // an expression stops matching when the request ends
+			failed(w, fmt.Errorf("filtering the queues did not finish in time; use a simpler expression: %w", err))
+			return
+		}
+	}
+	page, refusal := pageOf(query, len(names), total)
+	if refusal != nil {
+		reply(w, http.StatusBadRequest, refusal)
+		return
+	}
+	names = cut(names, page, query.Get("sort_reverse") == "true")
+	replyPage(w, r, page, s.describeQueues(ctx, names, listOptionsOf(r, asked)))
 }
 
 // queueNames are those that a list shows, by vhost and name. They are for reading only.
@@ -111,7 +102,7 @@ type listOptions struct {
 // queues when all is, but not again and again for who watches it.
 func readsHeads(r *http.Request, queues int) bool {
 	columns := r.URL.Query().Get("columns")
-	return columns == "" && queues <= maxPageSize && !callerOf(r.Context()).watching || slices.Contains(strings.Split(columns, ","), headColumn)
+	return columns == "" && queues <= maxPageSize && !callerOf(r.Context()).watching || slices.Contains(strings.Split(columns, ","), nodequery.HeadColumn)
 }
 
 func listOptionsOf(r *http.Request, asked stats.Ranges) listOptions {
@@ -126,12 +117,8 @@ func listOptionsOf(r *http.Request, asked stats.Ranges) listOptions {
 // describeQueues makes what a list shows. One that was deleted meanwhile is left out.
 func (s *Server) describeQueues(ctx context.Context, names []queueName, w listOptions) []queueJSON {
 	list, queues := make([]queueJSON, 0, len(names)), make([]topology.Queue, 0, len(names))
-	s.cfg.Definitions.View(func(t *topology.Topology) {
-		for _, n := range names {
-			if q := t.QueueByID(n.id); q != nil {
-				list, queues = append(list, describeQueue(t, q, "")), append(queues, *q)
-			}
-		}
+	s.eachQueue(names, func(t *topology.Topology, _ int, q *topology.Queue) {
+		list, queues = append(list, describeQueue(t, q, "")), append(queues, *q)
 	})
 	ids := make([]queue.ID, len(queues))
 	for i := range queues {
@@ -141,9 +128,9 @@ func (s *Server) describeQueues(ctx context.Context, names []queueName, w listOp
 	if !w.figures && !w.lengths {
 		return list
 	}
-	ask := nodeRequest{About: aboutQueues, Ranges: w.ranges, Heads: w.figures && w.heads(len(ids))}
+	ask := nodequery.Request{Kind: nodequery.Queues, Ranges: w.ranges, Heads: w.figures && w.heads(len(ids))}
 	if len(ids) > maxPageSize && !w.ranges.Any() && !ask.Heads {
-		ask.About = aboutAllQueues
+		ask.Kind = nodequery.AllQueues
 	}
 	s.addStats(ctx, list, ids, ask)
 	s.addOwners(ctx, list, queues)
@@ -160,15 +147,15 @@ func (s *Server) describeQueues(ctx context.Context, names []queueName, w listOp
 
 // addStats queries the leaders of all queues at once. A queue whose leader does not respond is down. A queue that its
 // leader does not report is empty.
-func (s *Server) addStats(ctx context.Context, list []queueJSON, ids []queue.ID, ask nodeRequest) {
-	if ask.About == aboutQueues {
+func (s *Server) addStats(ctx context.Context, list []queueJSON, ids []queue.ID, ask nodequery.Request) {
+	if ask.Kind == nodequery.Queues {
 		ask.Queues = ids
 	}
 	known := make(map[queue.ID]*observe.Queue, len(list))
 	heads := make(map[queue.ID]int64)
 	publishers := 0
 	answered := make(map[string]bool)
-	for _, a := range s.queryNodes(ctx, ask) {
+	for _, a := range s.nodeClient().Query(ctx, ask) {
 		answered[a.Node] = true
 		maps.Copy(heads, a.Heads)
 		publishers += a.Publishers
@@ -251,12 +238,9 @@ func (s *Server) userQueues(w http.ResponseWriter, r *http.Request, p params) {
 		return
 	}
 	var declared []queueName
-	names := s.queueNames(r.Context(), nil)
-	s.cfg.Definitions.View(func(t *topology.Topology) {
-		for _, n := range names {
-			if q := t.QueueByID(n.id); q != nil && q.User == p["user"] {
-				declared = append(declared, n)
-			}
+	s.eachQueue(s.queueNames(r.Context(), nil), func(_ *topology.Topology, _ int, q *topology.Queue) {
+		if q.User == p["user"] {
+			declared = append(declared, nameOfQueue(q))
 		}
 	})
 	replyList(w, r, s.describeQueues(r.Context(), declared, listOptionsOf(r, asked)))

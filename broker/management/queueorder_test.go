@@ -75,8 +75,7 @@ func TestPagesByAFigureMakeTheWholeList(t *testing.T) {
 	}
 }
 
-// A page costs what it shows: queues that are on no page are neither described nor asked about. What
-// it costs to find them is in TestAKeptOrderCostsItsChanges.
+// A page costs what it shows: queues that are on no page are neither described nor asked about.
 func TestAPageCostsTheSameInALongList(t *testing.T) {
 	type cost struct{ placed, looked int }
 	costs := make(map[string][]cost)

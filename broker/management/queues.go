@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
@@ -102,7 +103,7 @@ func (s *Server) delayed(ctx context.Context, hidden []queue.ID, asked stats.Ran
 		return nil
 	}
 	list := make([]queueJSON, len(hidden))
-	s.addStats(ctx, list, hidden, nodeRequest{About: aboutQueues, Ranges: asked})
+	s.addStats(ctx, list, hidden, nodequery.Request{Kind: nodequery.Queues, Ranges: asked})
 	sum := new(delayedJSON)
 	for _, q := range list {
 		if l := q.lengthsJSON; l != nil { // else its leader does not answer
@@ -208,7 +209,7 @@ func (s *Server) getQueue(w http.ResponseWriter, r *http.Request, p params) {
 		return
 	}
 	list := []queueJSON{j}
-	s.addStats(r.Context(), list, []queue.ID{q.ID}, nodeRequest{About: aboutQueues, Ranges: asked, Heads: readsHeads(r, 1), Alone: true})
+	s.addStats(r.Context(), list, []queue.ID{q.ID}, nodequery.Request{Kind: nodequery.Queues, Ranges: asked, Heads: readsHeads(r, 1), Publishers: true})
 	details := queueDetails{ConsumerDetails: s.consumersOf(r.Context(), &q), Incoming: []any{}, Deliveries: []any{}, OpenFiles: make(map[string]int),
 		delayedJSON: s.delayed(r.Context(), s.delaysFor(&q), asked)}
 	for _, c := range details.ConsumerDetails {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/topology"
@@ -162,7 +163,7 @@ func (s *Server) rebalance(r *http.Request, x queueSelection) (rebalanceJSON, er
 	}
 	s.audit(r, "queues.rebalance", "type", x.kind, "vhosts", x.vhosts, "queues", x.queues)
 	for {
-		s.queryNodes(waiting, nodeRequest{About: aboutRebalance, Leaders: targets})
+		s.nodeClient().Query(waiting, nodequery.Request{Kind: nodequery.Rebalance, Leaders: targets})
 		report := s.rebalanceReport(s.groupStatuses(s.clusterViews(ctx)), loads, targets)
 		if !slices.ContainsFunc(report.Pending, func(p pendingMoveJSON) bool { return p.Target != "" }) {
 			return report, nil

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -122,7 +123,7 @@ func (s *Server) replicationRoutes() {
 
 // clusterViews asks every node for its view of the cluster.
 func (s *Server) clusterViews(ctx context.Context) []Sight {
-	return collect[Sight](ctx, s, nodeRequest{About: aboutClusterView})
+	return nodequery.Collect[Sight](ctx, s.nodeClient(), nodequery.Request{Kind: nodequery.ClusterView})
 }
 
 // clusterJSON is the cluster as its nodes see it.

@@ -3,6 +3,8 @@ package management
 import (
 	"net/http"
 	"slices"
+
+	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
 // hasNode says whether the cluster has the node that the path names, if any; if not, it answers
@@ -21,7 +23,7 @@ func (s *Server) resetStatistics(w http.ResponseWriter, r *http.Request, p param
 	if !s.hasNode(w, p) {
 		return
 	}
-	s.queryNodes(r.Context(), nodeRequest{About: aboutResetStats, Name: p["node"]})
+	s.nodeClient().Query(r.Context(), nodequery.Request{Kind: nodequery.ResetStats, Name: p["node"]})
 	s.audit(r, "statistics.reset", "node", p["node"])
 	done(w, false)
 }

@@ -3,6 +3,8 @@ package management
 import (
 	"net/http"
 	"strings"
+
+	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
 const get, put, post, del = http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete
@@ -150,8 +152,8 @@ func (s *Server) callerRoutes() {
 	h(del, "/api/login", manager, s.logout)
 	h(get, "/api/auth", manager, s.authSettings)
 	h(get, "/api/auth/hash_password/{password}", administrator, s.hashPassword)
-	h(get, "/api/auth/attempts/{node}", monitor, s.attempts(aboutAttempts))
-	h(get, "/api/auth/attempts/{node}/source", monitor, s.attempts(aboutSources))
+	h(get, "/api/auth/attempts/{node}", monitor, s.attempts(nodequery.Attempts))
+	h(get, "/api/auth/attempts/{node}/source", monitor, s.attempts(nodequery.AttemptSources))
 	h(del, "/api/auth/attempts/{node}", administrator, s.forgetAttempts)
 	h(del, "/api/auth/attempts/{node}/source", administrator, s.forgetAttempts)
 	h(get, "/api/version", manager, s.version)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
@@ -83,18 +84,18 @@ type recentConnections struct {
 // stuck answers with what the caller may know of it.
 func (s *Server) stuck(w http.ResponseWriter, r *http.Request, _ params) {
 	caller := callerOf(r.Context())
-	ask := nodeRequest{About: aboutStuck, Order: ordering{Falling: true, Most: maxStuck, VHosts: s.visible(r.Context(), nil)}}
+	ask := nodequery.Request{Kind: nodequery.Stuck, Limit: maxStuck, VHosts: s.visible(r.Context(), nil)}
 	if !caller.monitors() {
 		ask.Name = caller.user()
 	}
 	var sum stuckJSON
-	for _, part := range collect[stuckJSON](r.Context(), s, ask) {
+	for _, part := range nodequery.Collect[stuckJSON](r.Context(), s.nodeClient(), ask) {
 		sum.add(&part)
 	}
 	if sum.Turnover < minChurnRate {
 		sum.Turnover, sum.Newcomers = 0, nil
 	}
-	sum.Leaderless = s.leaderlessQueues(r.Context(), ask.Order.VHosts)
+	sum.Leaderless = s.leaderlessQueues(r.Context(), ask.VHosts)
 	sum.cut()
 	reply(w, http.StatusOK, &sum)
 }
@@ -185,12 +186,12 @@ func (s *Server) leaderlessQueues(ctx context.Context, vhosts []string) (list []
 	return list
 }
 
-// ownStuck is this node's part, of the clients of one user, or of all (""), and of the queues that o leaves.
-func (s *Server) ownStuck(ctx context.Context, user string, o *ordering) (j stuckJSON) {
+// ownStuck returns this node's part of the response to a nodequery.Stuck request.
+func (s *Server) ownStuck(ctx context.Context, req *nodequery.Request) (j stuckJSON) {
 	second, now := s.cfg.Observer.Second(ctx), time.Now()
 	clients := make(map[string]stuckClient)
 	for _, c := range s.cfg.Local.Connections("", second, &stats.Ranges{}) {
-		if user != "" && user != c.User {
+		if req.Name != "" && req.Name != c.User {
 			continue
 		}
 		client := stuckClient{c.Name, c.UserProvidedName, c.User, c.Node, c.State, c.BlockedReason}
@@ -221,23 +222,24 @@ func (s *Server) ownStuck(ctx context.Context, user string, o *ordering) (j stuc
 	}
 	churn := s.cfg.Observer.Totals(ctx, &stats.Ranges{}).Churn
 	j.Turnover = min(churn.Rate(stats.ChurnSchema, int(stats.ConnectionCreated)), churn.Rate(stats.ChurnSchema, int(stats.ConnectionClosed)))
-	s.addStuckQueues(ctx, &j, o)
+	s.addStuckQueues(ctx, &j, req)
 	j.cut()
 	return j
 }
 
 // addStuckQueues adds those of the queues that are led here.
-func (s *Server) addStuckQueues(ctx context.Context, j *stuckJSON, o *ordering) {
+func (s *Server) addStuckQueues(ctx context.Context, j *stuckJSON, req *nodequery.Request) {
 	moving := func(what string) map[queue.ID]bool {
 		ids := make(map[queue.ID]bool)
-		for _, v := range s.cfg.Observer.Rates(ctx, queueColumns["message_stats."+what+"_details.rate"].Sampled) {
+		rate, _ := nodequery.LookupColumn("message_stats."+what+"_details.rate", &req.Ranges)
+		for _, v := range s.cfg.Observer.Rates(ctx, rate.Sampled) {
 			ids[v.Queue] = true
 		}
 		return ids
 	}
 	find := func(moving map[queue.ID]bool, of func(uint64, *leader.Figures) float64) []stuckQueue {
 		values := slices.DeleteFunc(s.cfg.Observer.Values(ctx, false, of), func(v leader.Value) bool { return moving[v.Queue] })
-		return s.stuckQueues(ctx, s.first(ctx, values, o))
+		return s.stuckQueues(ctx, s.largest(values, req.VHosts, req.Limit))
 	}
 	when := func(so bool, messages uint64) float64 {
 		if !so {
@@ -250,7 +252,26 @@ func (s *Server) addStuckQueues(ctx context.Context, j *stuckJSON, o *ordering) 
 	j.Undelivered = find(moving("deliver_get"), func(_ uint64, f *leader.Figures) float64 { return when(f.Consumers > 0, f.Ready) })
 }
 
-func (s *Server) stuckQueues(ctx context.Context, found []ranked) (list []stuckQueue) {
+// largest returns up to limit listed queues of some vhosts, in descending order of value. It sorts values.
+func (s *Server) largest(values []leader.Value, vhosts []string, limit int) (found []queueName) {
+	slices.SortFunc(values, func(a, b leader.Value) int {
+		return cmp.Or(cmp.Compare(b.Value, a.Value), cmp.Compare(a.Queue, b.Queue))
+	})
+	visible := make(map[string]bool, len(vhosts))
+	for _, vhost := range vhosts {
+		visible[vhost] = true
+	}
+	s.cfg.Definitions.View(func(t *topology.Topology) {
+		for i := 0; i < len(values) && len(found) < limit; i++ {
+			if q := t.QueueByID(values[i].Queue); q != nil && visible[q.VHost] && !q.Hidden() && !topology.IsReplyQueue(q.Name) {
+				found = append(found, nameOfQueue(q))
+			}
+		}
+	})
+	return found
+}
+
+func (s *Server) stuckQueues(ctx context.Context, found []queueName) (list []stuckQueue) {
 	ids := make([]queue.ID, len(found))
 	for i := range found {
 		ids[i] = found[i].id

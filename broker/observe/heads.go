@@ -40,8 +40,8 @@ func timestampOf(properties []byte) (seconds int64, ok bool) {
 	return v.Timestamp, err == nil && v.Present&wire.HasTimestamp != 0
 }
 
-// headsSince is a column of HeadTimestamp. The groups read side by side, as they may wait for the disk.
-func (r *Recorder) headsSince(ctx context.Context, c *Column, since *Positions) map[uint64]leader.Changes {
+// headColumn returns a column of kind HeadTimestamp. The groups read concurrently, because they may wait for the disk.
+func (r *Recorder) headColumn(ctx context.Context, c *Column) map[uint64]leader.Column {
 	vhosts := make(map[string]bool, len(c.VHosts))
 	for _, vhost := range c.VHosts {
 		vhosts[vhost] = true
@@ -49,13 +49,16 @@ func (r *Recorder) headsSince(ctx context.Context, c *Column, since *Positions) 
 	var (
 		reading sync.WaitGroup
 		mu      sync.Mutex
-		groups  = make(map[uint64]leader.Changes)
+		groups  = make(map[uint64]leader.Column)
 	)
 	for group, e := range r.cfg.Engines() {
 		reading.Go(func() {
-			g, err := e.HeadsSince(ctx, leader.HeadQuestion{
-				Position: since.Groups[group], Again: since.Again[group], Rest: since.Rest, VHosts: vhosts, Patience: headsTime, Of: headValue,
-			})
+			unread := make(map[queue.ID]bool, len(c.Unread[group]))
+			for _, id := range c.Unread[group] {
+				unread[id] = true
+			}
+			include := func(id queue.ID, vhost string) bool { return vhosts[vhost] && (!c.Resume || unread[id]) }
+			g, err := e.HeadColumn(ctx, headsTime, include, headValue)
 			if err != nil {
 				return // it leads no more
 			}

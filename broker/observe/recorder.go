@@ -58,7 +58,6 @@ type Recorder struct {
 	queues  map[queue.ID]*record
 	lengths lengths // of the queues that are led here
 	leads   leadership
-	journal *journal // nil while nobody asks for a column of samples
 	churn   *stats.History
 	machine *stats.History
 }
@@ -140,9 +139,6 @@ const machineEvery = 5
 // sample notes how all stood at the end of a second.
 func (r *Recorder) sample(ctx context.Context, second int64) {
 	r.second = second
-	if r.journal != nil && time.Since(r.journal.asked) > leader.JournalKept {
-		r.journal = nil
-	}
 	r.lookAtQueues(ctx, second)
 	if l := r.cfg.Clients(); l != nil {
 		l.Sample(second, r.detailed)
@@ -199,7 +195,6 @@ func (r *Recorder) watch(vhost string) *stats.History {
 }
 
 func (r *Recorder) note(group uint64, f *leader.Figures, second int64, keep stats.Retention) {
-	r.jot(noted{f.Queue, group, second})
 	if f.Gone {
 		delete(r.queues, f.Queue)
 		return
@@ -231,7 +226,6 @@ func asBefore(f *leader.Figures) []uint64 {
 func (r *Recorder) Forget(ctx context.Context) {
 	r.with(ctx, func() {
 		clear(r.queues)
-		r.journal = nil
 		r.churn, r.machine = new(stats.History), new(stats.History)
 		n := r.cfg.Stats
 		n.Exchanges.All(func(_ stats.ExchangeName, x *stats.Exchange) { x.History.Forget() })
@@ -268,7 +262,6 @@ func (r *Recorder) forgetQueues(of func(group uint64) bool) {
 	for id, q := range r.queues {
 		if of(q.group) {
 			delete(r.queues, id)
-			r.jot(noted{id, q.group, r.second})
 		}
 	}
 }

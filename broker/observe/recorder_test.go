@@ -109,7 +109,7 @@ func TestQueuesAreSampledEachSecond(t *testing.T) {
 		if len(ages) != 2 || min(ages[0].Value, ages[1].Value) < float64(began-1) {
 			t.Errorf("ages %v, want those of the queues with messages", ages)
 		}
-		if idle := r.Column(ctx, observe.Column{Kind: observe.IdleSince}, observe.Positions{}).Groups[1]; !idle.Whole || len(idle.Values) != 0 {
+		if idle, led := r.Column(ctx, observe.Column{Kind: observe.IdleSince})[1]; !led || len(idle.Values) != 0 {
 			t.Errorf("idle since %v, want none: one is busy, and of the others it is not known", idle)
 		}
 		totals := r.Totals(ctx, &stats.Ranges{})
@@ -297,9 +297,9 @@ func TestColumnsOfTheDiskLeaveOutQueuesInMemory(t *testing.T) {
 		for _, kind := range []observe.ColumnKind{observe.Rate, observe.Average, observe.AverageRate} {
 			for _, onDisk := range []bool{false, true} {
 				column := observe.Column{Kind: kind, Sampled: stats.Publishes, Samples: stats.Range{Last: time.Now().Unix(), Step: 1, Count: 5}, OnDisk: onDisk}
-				c := r.Column(ctx, column, observe.Positions{})
-				if len(c.Groups[0].Values) == 0 != onDisk || len(c.Groups[1].Values) != 1 {
-					t.Errorf("%+v: %+v", column, c.Groups)
+				c := r.Column(ctx, column)
+				if len(c[0].Values) == 0 != onDisk || len(c[1].Values) != 1 {
+					t.Errorf("%+v: %+v", column, c)
 				}
 			}
 		}

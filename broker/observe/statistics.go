@@ -41,41 +41,27 @@ func (r *Recorder) AllQueues(ctx context.Context) []Queue {
 
 // Values are what of says of the queues that are led here, and of their groups, where that is anything
 // but 0, in no order; see leader.Engine.Values.
-func (r *Recorder) Values(ctx context.Context, ages bool, of func(group uint64, f *leader.Figures) float64) (list []leader.Value) {
-	for group, e := range r.cfg.Engines() {
-		if some, err := e.Values(ctx, ages, func(f *leader.Figures) float64 { return of(group, f) }); err == nil {
-			list = append(list, some...)
-		}
+func (r *Recorder) Values(ctx context.Context, ages bool, of func(group uint64, f *leader.Figures) float64) []leader.Value {
+	if ages {
+		return r.values(ctx, Column{Kind: Age, Of: of})
 	}
-	return list
+	return r.values(ctx, Column{Kind: Figure, Of: of})
 }
 
-// Rates is the same for how fast a column of stats.QueueSchema grows.
-func (r *Recorder) Rates(ctx context.Context, column int) (list []leader.Value) {
-	r.with(ctx, func() {
-		led := r.cfg.Engines()
-		for id, q := range r.queues {
-			if led[q.group] == nil {
-				continue
-			}
-			if v := q.History.Rate(stats.QueueSchema, column, r.second); v != 0 {
-				list = append(list, leader.Value{Queue: id, Value: v})
-			}
-		}
-	})
-	return list
+// Rates is like Values for the growth per second of a column of stats.QueueSchema.
+func (r *Recorder) Rates(ctx context.Context, column int) []leader.Value {
+	return r.values(ctx, Column{Kind: Rate, Sampled: column})
 }
 
-// Capacities is the same for Queue.Served.
-func (r *Recorder) Capacities(ctx context.Context) (list []leader.Value) {
-	consumed := r.Values(ctx, false, readyIfConsumed)
-	r.with(ctx, func() {
-		for _, v := range consumed {
-			if served := r.served(r.queues[v.Queue], true, v.Value > 1); served != 0 {
-				list = append(list, leader.Value{Queue: v.Queue, Value: served})
-			}
-		}
-	})
+// Capacities is like Values for Queue.Served.
+func (r *Recorder) Capacities(ctx context.Context) []leader.Value {
+	return r.values(ctx, Column{Kind: Capacity})
+}
+
+func (r *Recorder) values(ctx context.Context, c Column) (list []leader.Value) {
+	for _, g := range r.Column(ctx, c) {
+		list = append(list, g.Values...)
+	}
 	return list
 }
 

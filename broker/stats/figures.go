@@ -97,7 +97,6 @@ func (h *History) Rate(s Schema, column int, second int64) float64 {
 type Averages struct {
 	Value float64
 	Rate  float64 // a second, from the oldest sample to the newest
-	Moves bool    // those of a later Range may be different, though nothing is added
 }
 
 // Averages are those of the samples that Figures has of a column, at the cost of the rows that are kept of their
@@ -112,7 +111,6 @@ func (h *History) Averages(column int, r Range) Averages {
 	if i := slices.Index(h.changed, column); i >= 0 {
 		for row := len(h.times) - 1; row >= 0 && h.times[row] > r.Last-span; row-- {
 			v := h.values[row*len(h.changed)+i]
-			a.Moves = a.Moves || v != oldest
 			if h.times[row] <= r.Last {
 				since := int((r.Last-h.times[row])/r.Step) + 1
 				sum, counted = sum+float64(v)*float64(since-counted), since

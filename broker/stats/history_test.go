@@ -121,13 +121,8 @@ func TestAveragesAreThoseOfTheSamples(t *testing.T) {
 				want.Rate = (float64(samples[0]) - float64(samples[r.Count-1])) / float64(int64(r.Count-1)*r.Step)
 			}
 			got := h.Averages(column, r)
-			if got.Value != want.Value || got.Rate != want.Rate || column == 2 && got.Moves {
+			if got.Value != want.Value || got.Rate != want.Rate {
 				t.Fatalf("second %d, column %d, %+v: %+v, want %+v of %v", second, column, r, got, want, samples)
-			}
-			for later := r; !got.Moves && later.Last < second+200; later.Last++ {
-				if then := h.Averages(column, later); then != got {
-					t.Fatalf("second %d, column %d: %+v for %+v, but %+v for %+v", second, column, got, r, then, later)
-				}
 			}
 		}
 	}

@@ -20,10 +20,11 @@ import (
 const (
 	listed      = 100_000 // queues
 	listedShort = 10_000
+	firstLimit  = time.Second // for a page that has to sort the list
 	pageLimit   = 200 * time.Millisecond
 	scrapeLimit = 100 * time.Millisecond
 	besides     = 5  // times as long, in the short form: others use the machine, too
-	listAsks    = 20 // of which the two slowest do not count
+	listAsks    = 20 // the two slowest do not count, because the cached order can expire
 )
 
 // lists asks for what operators' pages and Prometheus ask for again and again, where there are very many queues: when
@@ -72,7 +73,8 @@ func lists(ctx context.Context, r *run) error {
 type listing struct {
 	what  string
 	urls  []string
-	limit time.Duration
+	first time.Duration // the limit of the first request
+	limit time.Duration // of later ones
 	has   string        // an expression that its answer matches
 	pause time.Duration // between two requests; if there is one, the answer goes by samples, and the last alone has to match
 }
@@ -80,7 +82,7 @@ type listing struct {
 // listings are those of so many queues, of which one has the oldest timestamp.
 func listings(w *cluster.Warren, count int, oldest string) []listing {
 	api := func(what, path, has string) listing {
-		l := listing{what: what, limit: pageLimit, has: has}
+		l := listing{what: what, first: firstLimit, limit: pageLimit, has: has}
 		for _, n := range w.Nodes {
 			l.urls = append(l.urls, "http://guest:guest@"+n.HTTP+"/api/"+path)
 		}
@@ -89,10 +91,12 @@ func listings(w *cluster.Warren, count int, oldest string) []listing {
 	page := func(what string, number int, query string) listing {
 		return api(what, fmt.Sprintf("queues?page=%d&page_size=100%s", number, query), `"item_count":100,`)
 	}
-	// Those that got their message first lead, and each request finds that the averages of all queues have made a step.
+	// The queues that got their message first lead. The requests outlast the cached order, so later ones sort again, too.
 	moving := api("the longest queues of the last minute", "queues?page=1&page_size=100&sort=messages_details.avg&sort_reverse=true&lengths_age=60&lengths_incr=1",
 		`"items":\[{"name":"queue-\d+0"`)
-	moving.pause = time.Second
+	moving.pause, moving.limit = time.Second, firstLimit
+	overview := api("the overview", "overview", fmt.Sprintf(`"queues":%d`, count))
+	overview.first = pageLimit
 	return []listing{
 		page("the first page of the list of queues", 1, ""),
 		page("the one in its middle", count/200, ""),
@@ -107,8 +111,8 @@ func listings(w *cluster.Warren, count int, oldest string) []listing {
 		page("those with a delivery limit", 1, "&sort=delivery_limit"),
 		page("those with an owner", 1, "&sort=owner_pid_details.name"),
 		page("those with a name", 1, "&name=-0000"),
-		api("the overview", "overview", fmt.Sprintf(`"queues":%d`, count)),
-		{what: "a scrape", urls: []string{"http://" + w.Nodes[0].Metrics + "/metrics"}, limit: scrapeLimit, has: "rabbitmq_queues"},
+		overview,
+		{what: "a scrape", urls: []string{"http://" + w.Nodes[0].Metrics + "/metrics"}, first: scrapeLimit, limit: scrapeLimit, has: "rabbitmq_queues"},
 		moving,
 	}
 }
@@ -119,10 +123,10 @@ func (l listing) try(ctx context.Context, r *run, patience time.Duration) error 
 	if err != nil {
 		return fmt.Errorf("%s: %w", l.what, err)
 	}
-	limit := l.limit * patience
-	r.printf("%-38s %4d ms at first, then %3d (limit %d)", l.what, first.Milliseconds(), again.Milliseconds(), limit.Milliseconds())
-	if took := max(first, again); took > limit {
-		return fmt.Errorf("%s takes %v, more than %v", l.what, took.Round(time.Millisecond), limit)
+	maxFirst, maxAgain := l.first*patience, l.limit*patience
+	r.printf("%-38s %4d ms at first (limit %d), then %3d (limit %d)", l.what, first.Milliseconds(), maxFirst.Milliseconds(), again.Milliseconds(), maxAgain.Milliseconds())
+	if first > maxFirst || again > maxAgain {
+		return fmt.Errorf("%s takes %v at first and then %v; the limits are %v and %v", l.what, first.Round(time.Millisecond), again.Round(time.Millisecond), maxFirst, maxAgain)
 	}
 	return nil
 }

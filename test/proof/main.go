@@ -35,7 +35,7 @@ func proofs() []proof {
 		{"expiry", "messages expire within a second of their time, wherever they are in a long queue", 5 * time.Minute, expiry},
 		{"idle", "an idle cluster: CPU and memory of each node", 3 * time.Minute, idle},
 		{"queues", "20,000 replicated queues: declares a second, a killed node, a cold start, idle CPU and memory (-n: twenty thousands)", 15 * time.Minute, queues},
-		{"lists", "a page of 100,000 queues in 200 ms, a scrape in 100 ms (-n: hundreds of thousands)", 15 * time.Minute, lists},
+		{"lists", "the first page of 100,000 queues in 1 s, later ones in 200 ms, a scrape in 100 ms (-n: hundreds of thousands)", 15 * time.Minute, lists},
 		{"backlog", "10,000,000 messages in one queue, then drained in order: memory, disk, drain rate, start (-n: millions)", 2 * time.Hour, backlog},
 		{"spill", "10 GB in one non-durable queue, then drained in order: memory, disk, round trips on the same node (-n: GB)", time.Hour, spill},
 		{"churn", "100 GiB through a queue behind one message that is never acknowledged: disk (-n: GiB)", 2 * time.Hour, churn},

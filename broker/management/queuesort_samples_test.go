@@ -10,10 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-const byHead = "GET /api/queues?columns=vhost,name&sort=" + headColumn
+const byHead = "GET /api/queues?columns=vhost,name&sort=" + nodequery.HeadColumn
 
 func (w *ledWorld) list(path string) (names []listed) {
 	_, body := w.do(path)
@@ -67,13 +68,13 @@ func TestAnOrderThatIsNotReadyIsRefused(t *testing.T) {
 	}
 }
 
-// A first message is read once, whoever asks and whatever comes after it; none is read of another virtual host.
-func TestFirstMessagesAreReadOnce(t *testing.T) {
+// Sorting reads no messages of other virtual hosts, and a cached order reads none at all.
+func TestSortingReadsOnlyTheHeadsItNeeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLedWorld(t)
 		w.do("PUT /api/vhosts/v")
 		w.publish(w.declare(topology.Queue{VHost: "v", Name: "q", Group: 1}), 1)
-		queues := w.fill(100)
+		w.fill(uncachedQueues)
 		reads := func(when, path string, want int64) {
 			t.Helper()
 			synctest.Wait()
@@ -82,19 +83,14 @@ func TestFirstMessagesAreReadOnce(t *testing.T) {
 				t.Errorf("%s: %d reads, want %d: %d %.100s", when, w.disk.reads.Load(), want, code, body)
 			}
 		}
-		reads("of one virtual host", "GET /api/queues/v?columns=name&sort="+headColumn, 1)
-		reads("of all", byHead, 50)
-		for _, q := range queues[:10] {
-			w.publish(q, 1)
-		}
-		reads("when five queues have got their first, and five a later one", byHead, 5)
+		reads("of one virtual host", "GET /api/queues/v?columns=name&sort="+nodequery.HeadColumn, 1)
+		reads("of all", byHead, uncachedQueues/2+1)
+		w.declare(topology.Queue{VHost: "/", Name: "new", Group: 1})
+		reads("after a declaration", byHead, 0)
 		reads("for another filter", byHead+"&page=1&name=queue", 0)
-		time.Sleep(orderKept + time.Second)
+		time.Sleep(snapshotTTL)
 		w.disk.broken.Store(true)
-		reads("when nobody has asked for long, and none can be read", byHead, 56)
-		w.disk.broken.Store(false)
-		reads("when they can again", byHead, 56)
-		reads("from then on", byHead, 0)
+		reads("after expiry, when none can be read", byHead, uncachedQueues/2+1)
 	})
 }
 
@@ -121,38 +117,17 @@ func TestAnOrderByAveragesIsThatOfItsSamples(t *testing.T) {
 	})
 }
 
-// Until time has made a step, nodes say nothing of the averages that will move then.
-func TestAveragesCostNothingBetweenTwoSteps(t *testing.T) {
-	var said []int64
-	for _, length := range []int{20, 2000} {
-		synctest.Test(t, func(t *testing.T) {
-			w := newLedWorld(t)
-			time.Sleep(1500 * time.Millisecond)
-			w.fill(length)
-			time.Sleep(2 * time.Minute)
-			const page = "GET /api/queues?columns=name&page=1&page_size=1&sort=messages_details.avg&lengths_age=600&lengths_incr=60"
-			w.do(page)
-			w.said.Store(0)
-			w.do(page)
-			said = append(said, w.said.Load())
-		})
-	}
-	if said[1] > said[0]+100 {
-		t.Errorf("nodes say %d bytes about a short list, and %d about a long one", said[0], said[1])
-	}
-}
-
-// So many move that nodes do not name them.
+// Averages change as samples leave the time window, even without activity.
 func TestManyAveragesMoveOn(t *testing.T) {
 	for _, column := range []string{"avg", "avg_rate"} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newLedWorld(t)
 			time.Sleep(1500 * time.Millisecond)
-			queues := w.fill(2400)
+			queues := w.fill(uncachedQueues)
 			path := "GET /api/queues?columns=vhost,name&lengths_age=6&lengths_incr=2&sort_reverse=true&sort=messages_details." + column
 			for second := range 14 {
 				if second == 3 {
-					for _, q := range queues[1000:] {
+					for _, q := range queues[400:] {
 						w.publish(q, 2)
 					}
 				}

@@ -7,23 +7,22 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"net/http/httptest"
+	"reflect"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
-	"github.com/warrenmq/warren/broker/observe"
-	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-var orderSeed = flag.Uint64("seed", 0, "of the changes to kept orders; 0: any")
+var orderSeed = flag.Uint64("seed", 0, "of the random changes to queues; 0: any")
 
 func seeded(t *testing.T) *rand.Rand {
 	seed := *orderSeed
@@ -109,13 +108,30 @@ func (s *shaker) shake() {
 	synctest.Wait()
 }
 
-// Whatever happens, a page of a kept order is that of the whole list, which is described and sorted anew each time.
-func TestKeptOrdersAreAsIfTheyWereMadeNow(t *testing.T) {
+// statisticColumns returns the names of all statistics that a list can be sorted by.
+func statisticColumns() []string {
+	names := slices.Collect(maps.Keys(membersOf(reflect.TypeFor[queueJSON]())))
+	names = append(names, "message_stats.disk_writes")
+	for _, c := range stats.QueueSchema {
+		names = append(names, "message_stats."+c.Name)
+	}
+	for _, name := range names {
+		names = append(names, name+"_details.rate", name+"_details.avg", name+"_details.avg_rate")
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(names, func(name string) bool {
+		_, ok := nodequery.LookupColumn(name, new(stats.Ranges))
+		return !ok
+	})
+}
+
+// After any changes, a page has the same order as the unpaged list, which is sorted by the values that it shows.
+func TestPagesMatchTheListAfterRandomChanges(t *testing.T) {
 	rng := seeded(t)
-	columns := append(slices.Sorted(maps.Keys(queueColumns)), "vhost", "policy", "type", "node", "state", "arguments.x-max-length", "effective_policy_definition.max-length")
+	columns := append(statisticColumns(), "vhost", "policy", "type", "node", "state", "arguments.x-max-length", "effective_policy_definition.max-length")
 	columns = slices.DeleteFunc(columns, func(c string) bool { return strings.Contains(c, "_ram") }) // no queue is in memory
 	rng.Shuffle(len(columns), func(i, j int) { columns[i], columns[j] = columns[j], columns[i] })
-	for some := range slices.Chunk(columns, ordersMost) {
+	for some := range slices.Chunk(columns, maxSnapshots) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &shaker{ledWorld: newLedWorld(t), rng: rng, consumed: make(map[*topology.Queue][]uint64)}
 			s.do("PUT /api/vhosts/v")
@@ -125,7 +141,7 @@ func TestKeptOrdersAreAsIfTheyWereMadeNow(t *testing.T) {
 			paths, filters := make([]string, len(some)), make([]string, len(some))
 			for i, column := range some {
 				paths[i], filters[i] = "GET /api/queues"+[]string{"", "/%2F"}[rng.IntN(2)]+"?columns=vhost,name&sort="+column, []string{"", "", "^[ab]"}[rng.IntN(3)]
-				if c := queueColumns[column]; c.Averages() {
+				if c, _ := nodequery.LookupColumn(column, new(stats.Ranges)); c.Averages() {
 					paths[i] += fmt.Sprintf("&lengths_age=%d&lengths_incr=%d&msg_rates_age=%d&msg_rates_incr=%d", 1+rng.IntN(20), 1+rng.IntN(4), 1+rng.IntN(20), 1+rng.IntN(4))
 				}
 			}
@@ -145,7 +161,7 @@ func TestKeptOrdersAreAsIfTheyWereMadeNow(t *testing.T) {
 
 type listed struct{ VHost, Name string }
 
-// byHeads sorts a list by the timestamps that it shows. Who asks for that order gets the kept one, also without a page.
+// byHeads sorts a list by the timestamps that it shows. The server sorts by that column with a snapshot, even without paging.
 func (w *ledWorld) byHeads(path string) (names []listed) {
 	type stamped struct {
 		listed
@@ -153,7 +169,7 @@ func (w *ledWorld) byHeads(path string) (names []listed) {
 	}
 	var all []stamped
 	list, _, _ := strings.Cut(path, "?")
-	_, body := w.do(list + "?columns=vhost,name," + headColumn)
+	_, body := w.do(list + "?columns=vhost,name," + nodequery.HeadColumn)
 	w.must(json.Unmarshal([]byte(body), &all))
 	for _, q := range sorted(all, func(q stamped) sortKey { return keyOf(q.Stamp) }, sortKey.compare) {
 		names = append(names, q.listed)
@@ -167,7 +183,7 @@ func (w *ledWorld) byHeads(path string) (names []listed) {
 func (s *shaker) comparePage(step int, path, filter string) {
 	var want []listed
 	switch {
-	case s.silent == "" && strings.Contains(path, headColumn):
+	case s.silent == "" && strings.Contains(path, nodequery.HeadColumn):
 		want = s.byHeads(path)
 	case s.silent == "":
 		_, body := s.do(path)
@@ -194,126 +210,67 @@ func (s *shaker) comparePage(step int, path, filter string) {
 	}
 }
 
-// A list of many blocks has the pages of a plain one.
-func TestARankedListIsASortedOne(t *testing.T) {
-	rng := seeded(t)
-	l := rankedList[int]{compare: func(a, b int) int { return a - b }}
-	var plain []keyed[int]
-	for step := range 6000 {
-		switch n := rng.IntN(1000); {
-		case n < 500 || len(plain) == 0:
-			q := keyed[int]{rng.IntN(9), queueName{name: fmt.Sprint(step), id: queue.ID(step)}}
-			plain = append(plain, q)
-			l.insert(q)
-		case n < 998:
-			q, to := &plain[rng.IntN(len(plain))], rng.IntN(9)+step/500
-			l.move(q.queueName, q.key, to)
-			q.key = to
-		default:
-			key := plain[0].key
-			gone := func(q keyed[int]) bool { return q.key == key }
-			plain = slices.DeleteFunc(plain, gone)
-			l.sweep(gone)
+// In a long list, the order is reused for a while, but membership, counts and values are always current.
+func TestSnapshotCachesOnlyTheOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newLedWorld(t)
+		w.fill(uncachedQueues)
+		long, late := w.declare(topology.Queue{VHost: "/", Name: "long", Group: 1}), w.declare(topology.Queue{VHost: "/", Name: "late", Group: 2})
+		w.publish(long, 20)
+		synctest.Wait()
+		const page = "GET /api/queues?columns=name,messages&sort=messages&sort_reverse=true&page=1&page_size=1"
+		const byType = "GET /api/queues?columns=name&sort=type&sort_reverse=true&page=1&page_size=1"
+		w.steps([]step{{page, 200, `[{"messages":20,"name":"long"}]`}, {byType, 200, `"long"`}})
+
+		w.publish(long, 1)
+		w.publish(late, 30)
+		synctest.Wait()
+		w.said.Store(0)
+		w.steps([]step{{page + "&disable_stats=true", 200, `"long"`}})
+		if n := w.said.Load(); n != 0 {
+			t.Errorf("nodes exchanged %d bytes for a cached order", n)
 		}
-		if step%50 != 0 {
-			continue
-		}
-		slices.SortFunc(plain, l.order)
-		size, reverse := 1+rng.IntN(maxPageSize), rng.IntN(2) == 0
-		page := pageJSON{Page: 1 + rng.IntN(len(plain)/size+1), PageSize: size}
-		got, want := l.page(page, reverse), cut(plain, page, reverse)
-		if l.len() != len(plain) || !slices.EqualFunc(got, want, func(a queueName, b keyed[int]) bool { return a == b.queueName }) {
-			t.Fatalf("step %d, %+v, reverse %v: of %d\n%v\nwant of %d\n%v", step, page, reverse, l.len(), got, len(plain), want)
-		}
-	}
+		w.steps([]step{{page, 200, `[{"messages":21,"name":"long"}]`}, {page + "&name=LATE", 200, `{"filtered_count":1,"item_count":1,"items":[{"messages":30,`}})
+
+		time.Sleep(snapshotTTL - time.Second)
+		w.declare(topology.Queue{VHost: "/", Name: "new", Group: 1})
+		w.steps([]step{{page + "&name=new", 200, `"name":"new"`}, {page, 200, `"total_count":1003`}, {page, 200, `"long"`}, {byType, 200, `"new"`}})
+		_, err := w.Apply(t.Context(), topology.DeleteQueue{VHost: "/", Name: "new"})
+		w.must(err)
+		w.steps([]step{{page + "&name=new", 200, `"filtered_count":0`}, {page, 200, `"total_count":1002`}, {byType, 200, `"long"`}})
+
+		time.Sleep(time.Second) // declaring and deleting did not extend the snapshot's lifetime
+		w.steps([]step{{page, 200, `[{"messages":30,"name":"late"}]`}})
+	})
 }
 
-// counting is an Observer that counts the queues that it tells of, or whose figures it is asked about.
-type counting struct {
-	Observer
-	looks *atomic.Int64
-}
-
-func (c counting) Column(ctx context.Context, column observe.Column, since observe.Positions) observe.Changes {
-	of := column.Of
-	column.Of = func(group uint64, f *leader.Figures) float64 { c.looks.Add(1); return of(group, f) }
-	changes := c.Observer.Column(ctx, column, since)
-	for _, g := range changes.Groups {
-		if c.looks.Add(int64(len(g.Values))); g.Whole {
-			c.looks.Add(1000)
-		}
-	}
-	return changes
-}
-
-// When an order is asked for again, nodes look at the queues that have changed, and whoever sorts at no others either:
-// to filter a name, to make a key or a list of all takes memory.
-func TestAKeptOrderCostsItsChanges(t *testing.T) {
-	const short, long = 200, 10_000
-	allocated := make(map[string][]int64)
-	for _, length := range []int{short, long} {
-		synctest.Test(t, func(t *testing.T) {
-			w := newLedWorld(t)
-			var looks atomic.Int64
-			for _, s := range w.servers {
-				s.cfg.Observer = counting{s.cfg.Observer, &looks}
-			}
-			queues := w.fill(length)
-			for _, query := range keptQueries {
-				time.Sleep(2 * stats.RateWindow * time.Second)
-				page := fmt.Sprintf("GET /api/queues?columns=name&page=%d&page_size=10&%s", length/40, query)
-				w.do(page)
-				least := int64(1 << 62) // pools are emptied now and then
-				for range 3 {
-					for _, q := range queues[:5] {
-						w.publish(q, 1)
-					}
-					time.Sleep(time.Second)
-					synctest.Wait()
-					looks.Store(0)
-					var before, after runtime.MemStats
-					runtime.ReadMemStats(&before)
-					code, body := w.do(page)
-					runtime.ReadMemStats(&after)
-					if code != 200 || strings.Count(body, `"name"`) != 10 || looks.Load() > 10 {
-						t.Errorf("%s of %d: %d looks for 5 changes, %d %s", query, length, looks.Load(), code, body)
-					}
-					least = min(least, int64(after.TotalAlloc-before.TotalAlloc))
-				}
-				allocated[query] = append(allocated[query], least)
-			}
-		})
-	}
-	for query, bytes := range allocated {
-		if bytes[1]-bytes[0] > 16*(long-short) { // a name takes 48, and blocks may have to grow
-			t.Errorf("%s: %d bytes in a list of %d, %d in one of %d", query, bytes[0], short, bytes[1], long)
-		}
-	}
-}
-
-func TestOrdersAreFewAndGoWhenNobodyAsks(t *testing.T) {
+func TestSnapshotCacheIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLedWorld(t)
 		w.fill(10)
-		for i := range 2 * ordersMost {
-			w.do(fmt.Sprint("GET /api/queues?page=1&sort=messages&name=", i))
+		for i := range 2 * maxSnapshots {
+			w.do(fmt.Sprint("GET /api/queues?page=1&sort=arguments.x-", i))
 		}
-		if n := len(w.server.orders.list); n != ordersMost {
-			t.Errorf("%d orders are kept, want %d", n, ordersMost)
+		if n := len(w.server.snapshots.list); n != maxSnapshots {
+			t.Errorf("%d snapshots are cached, want %d", n, maxSnapshots)
 		}
-		ask := func(since observe.Positions) observe.Changes {
-			return w.server.cfg.Observer.Column(t.Context(), queueColumns["consumer_capacity"], since)
-		}
-		before := ask(observe.Positions{})
-		time.Sleep(orderKept + 2*time.Second)
+		time.Sleep(snapshotTTL)
 		synctest.Wait()
-		if n := len(w.server.orders.list); n != 0 {
-			t.Errorf("%d orders are kept that nobody uses", n)
-		}
-		if after := ask(before.Positions()); after.Samples == before.Samples || after.Groups[2].Position == before.Groups[2].Position {
-			t.Errorf("journals are kept that nobody reads: %+v, then %+v", before, after)
+		if n := len(w.server.snapshots.list); n != 0 {
+			t.Errorf("%d expired snapshots are still cached", n)
 		}
 	})
+}
+
+func TestSortByOwner(t *testing.T) {
+	w := newLedWorld(t)
+	for i, owner := range []string{"b", "a", "c"} {
+		w.declare(topology.Queue{VHost: "/", Name: fmt.Sprint("q", i), Group: 1, Exclusive: true, Owner: owner})
+	}
+	for lost, first := range map[string]string{"c": "q2", "": "q1", "b": "q0"} {
+		w.lostOwner = lost
+		w.steps([]step{{"GET /api/queues?page=1&page_size=1&columns=name&disable_stats=true&sort=owner_pid_details.name", 200, `"items":[{"name":"` + first + `"}]`}})
+	}
 }
 
 func TestAnOrderIsNotThatOfOtherVirtualHosts(t *testing.T) {
@@ -331,29 +288,18 @@ func TestAnOrderIsNotThatOfOtherVirtualHosts(t *testing.T) {
 	}
 }
 
-// An expression matches nothing once its request has ended.
-func TestAnOrderOfARequestThatEndedIsNotKept(t *testing.T) {
+// A request that has ended may lack responses from nodes, and its expression matches nothing.
+func TestEndedRequestReturnsAndCachesNoPartialList(t *testing.T) {
 	w := newWorld(t)
 	declare(t, w, "q")
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	match, _ := nameFilter(ctx, "q", true)
-	if w.server.withOrder(ctx, "", &selection{vhosts: []string{"/"}, name: "q", regex: true, match: match}, func(queueOrder) {}) == nil {
-		t.Error("the order was used")
+	ctx, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	for _, query := range []string{"name=q&use_regex=true", "sort=messages", "sort=state"} {
+		got := httptest.NewRecorder()
+		w.server.listQueues(got, httptest.NewRequestWithContext(ctx, "GET", "/api/queues?page=1&"+query, nil), params{"vhost": "/"})
+		if got.Code != 503 || len(w.server.snapshots.list) != 0 {
+			t.Errorf("%s: %d %s, with %d snapshots cached", query, got.Code, got.Body, len(w.server.snapshots.list))
+		}
 	}
 	w.steps([]step{{"GET /api/queues?page=1&name=q&use_regex=true", 200, `"filtered_count":1`}})
-}
-
-// Of two nodes that think they lead a group, what the one says outlasts the other.
-func TestFiguresOutlastADeposedLeader(t *testing.T) {
-	says := func(node string, c leader.Changes) nodeResponse {
-		return nodeResponse{Node: node, Column: observe.Changes{Groups: map[uint64]leader.Changes{1: c}}}
-	}
-	o := newFigureOrder("messages")
-	o.hear(nil, []nodeResponse{says("n1", leader.Changes{Whole: true, Values: []leader.Value{{Queue: 1, Value: 5}, {Queue: 2, Value: 5}}})})
-	o.hear(nil, []nodeResponse{says("n2", leader.Changes{Whole: true, Values: []leader.Value{{Queue: 1, Value: 7}}}), says("n1", leader.Changes{})})
-	o.hear(nil, []nodeResponse{says("n2", leader.Changes{})})
-	if one, two := o.value(1, 1), o.value(1, 2); one != 7 || two != 0 {
-		t.Errorf("the figures are %v and %v, want 7 and 0", one, two)
-	}
 }

@@ -1,0 +1,64 @@
+package nodequery
+
+import (
+	"context"
+	"maps"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// Column is one statistic of all queues in the cluster. It is not modified once it has been returned.
+type Column struct {
+	Values map[queue.ID]float64 // omits 0, and queues whose leader did not respond
+	resume map[string]cursor    // by node; nil when nothing is left to read
+}
+
+// Partial reports whether the context ended before all head messages were read.
+func (c Column) Partial() bool { return c.resume != nil }
+
+// Column collects a statistic that LookupColumn knows. For HeadColumn, nodes read only messages of the given
+// vhosts, in rounds of limited duration. If ctx ends, Column returns its error and the result of the completed
+// rounds. Pass a Partial result as from to continue it, and the zero Column otherwise.
+func (c Client) Column(ctx context.Context, name string, vhosts []string, ranges stats.Ranges, from Column) (Column, error) {
+	result := Column{Values: make(map[queue.ID]float64), resume: from.resume}
+	maps.Copy(result.Values, from.Values)
+	for {
+		responses := c.Query(ctx, Request{Kind: column, Name: name, VHosts: vhosts, Ranges: ranges, resume: result.resume})
+		if err := ctx.Err(); err != nil { // responses may be missing
+			return result, err
+		}
+		for _, resp := range responses {
+			for _, g := range resp.Values {
+				for i := range min(len(g.Queues), len(g.Values)) {
+					if g.Values[i] != 0 { // a deposed leader may report the queue, too
+						result.Values[queue.ID(g.Queues[i])] = g.Values[i]
+					}
+				}
+			}
+		}
+		if name != HeadColumn { // older nodes also set Again for averages, with another meaning
+			return result, nil
+		}
+		if result.resume = cursors(responses); !result.Partial() {
+			return result, nil
+		}
+	}
+}
+
+// cursors returns where each node continues in the next round, or nil if all nodes are done.
+func cursors(responses []Response) map[string]cursor {
+	next, unread := make(map[string]cursor), 0
+	for _, resp := range responses {
+		c := cursor{Rest: true, Again: make(map[uint64][]queue.ID), Groups: make(map[uint64]uint64)}
+		for group, g := range resp.Column.Groups {
+			c.Again[group], c.Groups[group] = g.Again, g.Position
+			unread += len(g.Again)
+		}
+		next[resp.Node] = c
+	}
+	if unread == 0 {
+		return nil
+	}
+	return next
+}

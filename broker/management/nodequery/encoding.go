@@ -1,0 +1,84 @@
+package nodequery
+
+import (
+	"bytes"
+	"encoding/gob"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// Gob matches fields by name and skips the ones that the receiver does not know. Fields may be added to
+// the types in this file and to Response, but released fields must keep their names and types.
+
+// wireRequest is the encoded form of a Request.
+type wireRequest struct {
+	About        Kind
+	Name         string
+	Ranges       stats.Ranges
+	Queues       []queue.ID
+	Heads, Alone bool
+	Order        wireSelection
+	Owners       []string
+	After        uint64
+	Lines        int
+	Tell, Value  string
+	Leaders      map[uint64]string
+	Since        map[string]cursor
+}
+
+type wireSelection struct {
+	Falling bool // always set: older nodes need it to list the longest queues first
+	Most    int
+	VHosts  []string
+}
+
+// cursor asks a node for the head messages that it did not have time to read.
+type cursor struct {
+	Rest   bool                  // read only the queues in Again
+	Again  map[uint64][]queue.ID // by group
+	Groups map[uint64]uint64     // groupStatus.Position by group
+}
+
+// columnStatus has an entry for each group that the responding node leads.
+type columnStatus struct{ Groups map[uint64]groupStatus }
+
+type groupStatus struct {
+	Whole    bool       // the values replace earlier ones; older nodes keep values between requests
+	Again    []queue.ID // queues whose head message has not been read
+	Position uint64     // set by older nodes, which expect it back in a cursor
+}
+
+// columnValues uses two slices because gob is much faster with slices of numbers than with slices of structs.
+type columnValues struct {
+	Queues []uint64
+	Values []float64
+}
+
+func encodeRequest(r *Request) []byte {
+	return encode(wireRequest{
+		About: r.Kind, Name: r.Name, Ranges: r.Ranges, Queues: r.Queues, Heads: r.Heads, Alone: r.Publishers,
+		Order: wireSelection{Falling: true, Most: r.Limit, VHosts: r.VHosts}, Owners: r.Owners, After: r.After, Lines: r.Lines,
+		Tell: r.Command, Value: r.Value, Leaders: r.Leaders, Since: r.resume,
+	})
+}
+
+func decodeRequest(raw []byte) (*Request, error) {
+	var w wireRequest
+	err := decode(raw, &w)
+	return &Request{
+		Kind: w.About, Name: w.Name, Ranges: w.Ranges, Queues: w.Queues, Heads: w.Heads, Publishers: w.Alone,
+		Limit: w.Order.Most, VHosts: w.Order.VHosts, Owners: w.Owners, After: w.After, Lines: w.Lines,
+		Command: w.Tell, Value: w.Value, Leaders: w.Leaders, resume: w.Since,
+	}, err
+}
+
+func encode(v any) []byte {
+	var b bytes.Buffer
+	if err := gob.NewEncoder(&b).Encode(v); err != nil {
+		panic("nodequery: " + err.Error()) // only a type that gob does not support can fail
+	}
+	return b.Bytes()
+}
+
+func decode(raw []byte, v any) error { return gob.NewDecoder(bytes.NewReader(raw)).Decode(v) }

@@ -1,0 +1,131 @@
+// Package nodequery sends one management query to all nodes of the cluster, and responds to such queries.
+// Each node responds for the queues that it leads and the clients that are connected to it.
+//
+// The package knows no HTTP and no transport. Statistics travel as gob. Connections, channels and
+// other objects travel as the JSON that the HTTP API returns, so a new field in one of them needs no
+// change here. Nodes of different versions query each other during an upgrade: see encoding.go.
+package nodequery
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+
+	"github.com/warrenmq/warren/broker/observe"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// Kind is what a Request asks for.
+type Kind string
+
+// The kinds of requests. Their values are sent between nodes and must not change.
+const (
+	Queues      Kind = "queues"     // statistics of Request.Queues
+	AllQueues   Kind = "all queues" // statistics of all queues that were ever used
+	column      Kind = "column"     // the statistic Name of all queues; see Client.Column
+	Totals      Kind = "totals"
+	Exchanges   Kind = "exchanges"   // of the vhost Name, or all
+	Connections Kind = "connections" // the connection Name, or all
+	Owners      Kind = "owners"      // the connections Request.Owners
+	Channels    Kind = "channels"    // of the connection Name, or all
+	Consumers   Kind = "consumers"   // of the vhost Name, or all
+	Memory      Kind = "memory"
+	Node        Kind = "node"
+	ClusterView Kind = "sight"
+	Audit       Kind = "audit"
+	Stuck       Kind = "stuck" // clients of the user Name, or all, and at most Limit queues of VHosts
+	Rebalance   Kind = "leaders, where they shall be"
+	ResetStats  Kind = "figures, sampled anew" // of the node Name, or all
+
+	// Only the node Name responds to these.
+	Log            Kind = "log" // the newest Lines lines, skipping the first After lines
+	AdminCommand   Kind = "order"
+	Attempts       Kind = "attempts" // login attempts by protocol
+	AttemptSources Kind = "sources"  // login attempts by address and user
+	ResetAttempts  Kind = "attempts, counted anew"
+)
+
+// Request is a query for all nodes. Its Kind decides which of the other fields apply.
+type Request struct {
+	Kind   Kind
+	Name   string       // of a vhost, connection, node, user or column
+	Ranges stats.Ranges // the samples to include
+
+	Queues     []queue.ID
+	Heads      bool // also read the timestamp of each queue's first message
+	Publishers bool // also count the publishers of the first of Queues
+
+	VHosts         []string
+	Limit          int
+	Owners         []string // connection IDs
+	After          uint64
+	Lines          int
+	Command, Value string            // an admin command and its argument
+	Leaders        map[uint64]string // by group: the node that a rebalance has assigned it to
+
+	resume map[string]cursor // by node
+}
+
+// Response is one node's result. Only the requested fields are set. The field names are part of the encoding.
+type Response struct {
+	Node       string
+	Queues     []observe.Queue
+	Heads      map[queue.ID]int64
+	Publishers int // channels that have published to the queue
+	Totals     observe.Totals
+	Exchanges  []observe.Exchange
+	JSON       [][]byte // one object each; see Collect
+
+	Column columnStatus            // see Client.Column
+	Values map[uint64]columnValues // of that column, by group
+}
+
+// Client sends requests.
+type Client struct {
+	// Broadcast passes a request to Responder.Respond on every node, including this one, and returns the
+	// responses that arrive in time.
+	Broadcast func(ctx context.Context, request []byte) [][]byte
+	Logger    *slog.Logger
+}
+
+// Query sends a request to all nodes and returns the responses that arrived.
+func (c Client) Query(ctx context.Context, req Request) (responses []Response) {
+	for _, raw := range c.Broadcast(ctx, encodeRequest(&req)) {
+		if len(raw) == 0 { // the request is for another node, or the node's version does not know it
+			continue
+		}
+		var resp Response
+		if err := decode(raw, &resp); err != nil {
+			c.Logger.Warn("cannot decode management response from another node", "error", err)
+			continue
+		}
+		responses = append(responses, resp)
+	}
+	return responses
+}
+
+// Collect returns the JSON objects in all nodes' responses to a request. The result is never nil.
+func Collect[T any](ctx context.Context, c Client, req Request) []T {
+	list := []T{}
+	for _, resp := range c.Query(ctx, req) {
+		for _, raw := range resp.JSON {
+			var v T
+			if err := json.Unmarshal(raw, &v); err != nil {
+				c.Logger.Warn("cannot decode object from another node; omitting it from the response", "request", req.Kind, "error", err)
+				continue
+			}
+			list = append(list, v)
+		}
+	}
+	return list
+}
+
+// Responding returns the set of nodes that currently respond to queries.
+func (c Client) Responding(ctx context.Context) map[string]bool {
+	nodes := make(map[string]bool)
+	for _, resp := range c.Query(ctx, Request{Kind: column}) { // without a Name, it costs nothing
+		nodes[resp.Node] = true
+	}
+	return nodes
+}

@@ -1,0 +1,90 @@
+package nodequery
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/observe"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// statistic computes one value of a queue.
+type statistic func(group uint64, f *leader.Figures) float64
+
+// HeadColumn is the only column that requires reading a message of each queue.
+const HeadColumn = "head_message_timestamp"
+
+// LookupColumn returns the queue statistic that has the given name in the HTTP API. Averages are taken over ranges.
+func LookupColumn(name string, ranges *stats.Ranges) (observe.Column, bool) {
+	c, ok := queueColumns[name]
+	if c.Averages() {
+		c.Samples = ranges[stats.QueueSchema[c.Sampled].Family]
+	}
+	return c, ok
+}
+
+var queueColumns = func() map[string]observe.Column {
+	columns := map[string]observe.Column{
+		"idle_since": {Kind: observe.IdleSince}, "consumer_capacity": {Kind: observe.Capacity}, "consumer_utilisation": {Kind: observe.Capacity},
+		HeadColumn:                 {Kind: observe.HeadTimestamp},
+		"oldest_ready_at":          {Kind: observe.Age, Of: func(_ uint64, f *leader.Figures) float64 { return since(f.OldestReady) }},
+		"oldest_unacknowledged_at": {Kind: observe.Age, Of: func(_ uint64, f *leader.Figures) float64 { return since(f.OldestUnacked) }},
+	}
+	now := func(name string, of statistic) { columns[name] = observe.Column{Kind: observe.Figure, Of: of} }
+	now("consumers", func(_ uint64, f *leader.Figures) float64 { return float64(f.Consumers) })
+	now("message_bytes", bytesOf)
+	now("message_bytes_ready", func(_ uint64, f *leader.Figures) float64 { return float64(f.Bytes - f.OutBytes) })
+	now("message_bytes_unacknowledged", func(_ uint64, f *leader.Figures) float64 { return float64(f.OutBytes) })
+	now("message_bytes_dlx", func(_ uint64, f *leader.Figures) float64 { return float64(f.DeadBytes) })
+	now("message_bytes_persistent", where(false, bytesOf))
+	residentBytes := where(true, func(_ uint64, f *leader.Figures) float64 { return float64(f.Resident().Bytes) })
+	now("message_bytes_ram", residentBytes)
+	now("messages_persistent", where(false, messagesOf))
+	now("messages_ram", where(true, func(_ uint64, f *leader.Figures) float64 { return float64(f.Resident().Ready + f.Resident().Unacked) }))
+	now("messages_ready_ram", where(true, func(_ uint64, f *leader.Figures) float64 { return float64(f.Resident().Ready) }))
+	now("messages_unacknowledged_ram", where(true, func(_ uint64, f *leader.Figures) float64 { return float64(f.Resident().Unacked) }))
+	now("memory", func(group uint64, f *leader.Figures) float64 {
+		return float64(f.Memory()) + residentBytes(group, f)
+	})
+	sampled := func(name string, column int, onDisk bool) {
+		of := statistic(func(_ uint64, f *leader.Figures) float64 { return f.At(column) })
+		if onDisk {
+			of = where(false, of)
+		}
+		now(name, of)
+		columns[name+"_details.rate"] = observe.Column{Kind: observe.Rate, Sampled: column, OnDisk: onDisk}
+		columns[name+"_details.avg"] = observe.Column{Kind: observe.Average, Sampled: column, OnDisk: onDisk, Of: of}
+		columns[name+"_details.avg_rate"] = observe.Column{Kind: observe.AverageRate, Sampled: column, OnDisk: onDisk}
+	}
+	for i, c := range stats.QueueSchema {
+		name := c.Name
+		if c.Family == stats.Rates {
+			name = "message_stats." + name
+		}
+		sampled(name, i, false)
+	}
+	sampled("message_stats.disk_writes", stats.Publishes, true)
+	return columns
+}()
+
+func bytesOf(_ uint64, f *leader.Figures) float64    { return float64(f.Bytes) }
+func messagesOf(_ uint64, f *leader.Figures) float64 { return float64(f.Ready + f.Unacked) }
+
+// where restricts a statistic to transient queues or to replicated queues. It is 0 for the others.
+func where(inMemory bool, of statistic) statistic {
+	return func(group uint64, f *leader.Figures) float64 {
+		if (group == 0) != inMemory {
+			return 0
+		}
+		return of(group, f)
+	}
+}
+
+// since maps a time to a negative number, so that it sorts before the 0 of queues that have none.
+func since(at time.Time) float64 {
+	const end = 1 << 52 // ms; such numbers are exact
+	if at.IsZero() {
+		return 0
+	}
+	return float64(at.UnixMilli() - end)
+}

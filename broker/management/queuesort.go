@@ -1,0 +1,169 @@
+package management
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+const (
+	snapshotTTL  = 5 * time.Second // how long a sort order is reused
+	maxSnapshots = 16              // at this limit, a new snapshot evicts the oldest one
+	// uncachedQueues is the number of queues in the cluster up to which every request sorts again. That is
+	// cheap, and in a short list an outdated order would be obvious.
+	uncachedQueues = 1000
+)
+
+// queueSnapshot is the queues of some vhosts in ascending order of one column. It is immutable once cached.
+type queueSnapshot struct {
+	key     string
+	expires time.Time
+	column  nodequery.Column // if the list is sorted by a statistic
+	index   []queueName      // the version of the queue index that sorted was made from
+	sorted  []queueName
+}
+
+// snapshotCache holds recent snapshots. No lock is held while nodes are queried, so concurrent
+// requests that miss the cache each build a snapshot.
+type snapshotCache struct {
+	mu   sync.Mutex
+	list []*queueSnapshot // oldest first
+}
+
+func (c *snapshotCache) get(key string) (queueSnapshot, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, s := range c.list {
+		if s.key == key && time.Now().Before(s.expires) {
+			return *s, true
+		}
+	}
+	return queueSnapshot{key: key}, false
+}
+
+func (c *snapshotCache) put(s *queueSnapshot) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	key := s.key // the timer must not keep an evicted snapshot alive
+	c.list = slices.DeleteFunc(c.list, func(old *queueSnapshot) bool { return old.key == key })
+	if len(c.list) == maxSnapshots {
+		c.list = slices.Delete(c.list, 0, 1)
+	}
+	c.list = append(c.list, s)
+	time.AfterFunc(time.Until(s.expires), c.removeExpired)
+}
+
+func (c *snapshotCache) removeExpired() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.list = slices.DeleteFunc(c.list, func(s *queueSnapshot) bool { return !time.Now().Before(s.expires) })
+}
+
+// sortedQueueNames returns the current queues of some vhosts in ascending order of a column, with ties
+// ordered by vhost and name. The order may be up to snapshotTTL old. The caller must not modify the result.
+func (s *Server) sortedQueueNames(ctx context.Context, column string, vhosts []string, ranges stats.Ranges) ([]queueName, error) {
+	index := s.allQueueNames()
+	if column == "" || len(index) == 0 {
+		return within(index, vhosts), nil
+	}
+	c, isStatistic := nodequery.LookupColumn(column, &ranges)
+	snap, cached := s.snapshots.get(fmt.Sprintf("%q %d %d %q", column, c.Samples.Count, c.Samples.Step, vhosts))
+	cached = cached && len(index) > uncachedQueues && !snap.column.Partial()
+	if cached && len(snap.index) == len(index) && &snap.index[0] == &index[0] { // every change makes a new index
+		return snap.sorted, nil
+	}
+	var err error
+	if isStatistic && !cached { // otherwise queues were declared or deleted, and the cached values are sorted again
+		if !snap.column.Partial() {
+			snap.column = nodequery.Column{}
+		}
+		snap.column, err = s.nodeClient().Column(ctx, column, vhosts, ranges, snap.column)
+	}
+	if !cached {
+		snap.expires = time.Now().Add(snapshotTTL)
+	}
+	switch snap.index = index; {
+	case err != nil:
+	case isStatistic:
+		snap.sorted = sortByStatistic(within(index, vhosts), column, snap.column)
+	default:
+		snap.sorted = s.sortByField(ctx, within(index, vhosts), column)
+		err = ctx.Err() // responses may be missing
+	}
+	if err == nil || snap.column.Partial() { // the next request continues a partial column
+		s.snapshots.put(&snap)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("sorting the queues did not finish in time; repeat the request: %w", err)
+	}
+	return snap.sorted, nil
+}
+
+func sortByStatistic(names []queueName, name string, column nodequery.Column) []queueName {
+	return sorted(names, func(q queueName) float64 {
+		value, ok := column.Values[q.id]
+		if !ok && name == nodequery.HeadColumn {
+			return math.Inf(1) // queues without a timestamp come last
+		}
+		return value
+	}, cmp.Compare[float64])
+}
+
+// sortByField sorts by a field that is not a statistic: a part of the queue's definition, its placement, its state or its owner.
+func (s *Server) sortByField(ctx context.Context, names []queueName, column string) []queueName {
+	type location struct { // queues with the same location have the same Place
+		group uint64
+		home  string
+	}
+	field, _, _ := strings.Cut(column, ".")
+	examples, ownerIDs := make(map[location]*topology.Queue), make(map[string]bool)
+	s.eachQueue(names, func(_ *topology.Topology, _ int, q *topology.Queue) {
+		examples[location{q.Group, q.Home}] = q
+		if q.Owner != "" && field == "owner_pid_details" {
+			ownerIDs[q.Owner] = true
+		}
+	})
+	places := make(map[location]Place, len(examples))
+	for at, q := range examples {
+		places[at] = s.cfg.Queues.Place(q) // must not be called within a View
+	}
+	owners := s.owners(ctx, slices.Collect(maps.Keys(ownerIDs)))
+	var responding map[string]bool
+	if field == "state" {
+		responding = s.nodeClient().Responding(ctx)
+	}
+	keys := make([]sortKey, len(names))
+	var j queueJSON // reused, because reflection moves it to the heap
+	s.eachQueue(names, func(t *topology.Topology, i int, q *topology.Queue) {
+		j = describeQueue(t, q, field)
+		j.at(q, places[location{q.Group, q.Home}])
+		if field == "state" && !responding[j.Node] {
+			j.State = "down"
+		}
+		j.Owner = owners[q.Owner]
+		keys[i] = keyOf(memberAt(reflect.ValueOf(&j), column))
+	})
+	return sortedByKeys(names, keys, sortKey.compare)
+}
+
+// eachQueue calls f within a View for each of the named queues that still exists.
+func (s *Server) eachQueue(names []queueName, f func(t *topology.Topology, i int, q *topology.Queue)) {
+	s.cfg.Definitions.View(func(t *topology.Topology) {
+		for i, n := range names {
+			if q := t.QueueByID(n.id); q != nil {
+				f(t, i, q)
+			}
+		}
+	})
+}
