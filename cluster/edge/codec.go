@@ -255,7 +255,7 @@ func toRequest(r leader.Request) *pb.ConsumeRequest {
 	case leader.Release:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Release{Release: &pb.Release{Sub: r.Sub}}}
 	}
-	panic("edge: unknown request type") // the list above is the list in broker/leader
+	panic("edge: unknown request type")
 }
 
 func fromRequest(r *pb.ConsumeRequest) (leader.Request, bool) {
@@ -285,19 +285,9 @@ func fromRequest(r *pb.ConsumeRequest) (leader.Request, bool) {
 	return nil, false
 }
 
-// toEvent and fromEvent carry broker/leader's events.
+// toEvent encodes an event of broker/leader. Deliveries are encoded by frameDeliveries instead.
 func toEvent(term uint64, ev leader.Event) *pb.ConsumeEvent {
 	switch ev := ev.(type) {
-	case leader.Deliveries:
-		size := 0
-		for i := range ev.List {
-			size += deliverySize(&ev.List[i])
-		}
-		b := make([]byte, 0, size)
-		for i := range ev.List {
-			b = appendDelivery(b, &ev.List[i])
-		}
-		return &pb.ConsumeEvent{Term: term, Sub: ev.Sub, Event: &pb.ConsumeEvent_Deliveries{Deliveries: b}}
 	case leader.Subscribed:
 		return &pb.ConsumeEvent{Term: term, Sub: ev.Sub, Event: &pb.ConsumeEvent_Subscribed{
 			Subscribed: &pb.Subscribed{Outcome: toOutcome(ev.Err), Active: ev.Active, Next: ev.Next}}}
@@ -319,7 +309,7 @@ func toEvent(term uint64, ev leader.Event) *pb.ConsumeEvent {
 	case leader.Settled:
 		return &pb.ConsumeEvent{Term: term, Event: &pb.ConsumeEvent_Settled{Settled: ev.Number}}
 	}
-	panic("edge: unknown event type") // the list above is the list in broker/leader
+	panic("edge: unknown event type")
 }
 
 func fromEvent(e *pb.ConsumeEvent) (leader.Event, error) {

@@ -94,7 +94,7 @@ func TestRequestsAndEventsRoundTrip(t *testing.T) {
 		leader.Cancelled{Sub: 1, Err: leader.ErrNoQueue},
 		leader.Settled{Number: 9},
 	} {
-		if got, err := fromEvent(toEvent(7, ev)); err != nil || !reflect.DeepEqual(got, ev) {
+		if got, err := fromEvent(generatedEvent(7, ev)); err != nil || !reflect.DeepEqual(got, ev) {
 			t.Errorf("%#v came back as %#v, %v", ev, got, err)
 		}
 	}
@@ -142,7 +142,7 @@ func FuzzEvents(f *testing.F) {
 		leader.Subscribed{Sub: 1, Active: true, Err: leader.ErrExclusive},
 		leader.Active{Sub: 1, Active: true},
 	} {
-		b, err := proto.Marshal(toEvent(7, ev))
+		b, err := proto.Marshal(generatedEvent(7, ev))
 		if err != nil {
 			f.Fatal(err)
 		}
@@ -157,7 +157,7 @@ func FuzzEvents(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if _, err := fromEvent(toEvent(m.Term, ev)); err != nil {
+		if _, err := fromEvent(generatedEvent(m.Term, ev)); err != nil {
 			t.Fatalf("% x: %#v cannot be read again: %v", in, ev, err)
 		}
 	})

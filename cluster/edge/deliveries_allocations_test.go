@@ -14,7 +14,7 @@ func TestForwardedDeliveriesAllocatePerBatch(t *testing.T) {
 	if n := testing.AllocsPerRun(100, func() { frameDeliveries(1, ev).MarshalFrame().Free() }); n > 1 {
 		t.Errorf("encoding 200 deliveries allocates %v objects, want at most 1", n)
 	}
-	wire := toEvent(1, ev).GetDeliveries()
+	wire := generatedEvent(1, ev).GetDeliveries()
 	decode := func() {
 		if _, err := decodeDeliveries(wire); err != nil {
 			t.Fatal(err)

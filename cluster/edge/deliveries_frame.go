@@ -24,7 +24,7 @@ func (f deliveriesFrame) MarshalFrame() mem.BufferSlice { return mem.BufferSlice
 // UnmarshalFrame fails, because the receiver decodes a generated ConsumeEvent.
 func (deliveriesFrame) UnmarshalFrame(mem.BufferSlice) error { return errors.ErrUnsupported }
 
-// frameDeliveries encodes the same message as toEvent. It copies small bodies into a pooled buffer, and refers to
+// frameDeliveries encodes deliveries as a ConsumeEvent. It copies small bodies into a pooled buffer, and refers to
 // large ones, which are immutable.
 func frameDeliveries(term uint64, ev leader.Deliveries) deliveriesFrame {
 	const headBytes = 3 * (1 + 10) // three tags and three varints

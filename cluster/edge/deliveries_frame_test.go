@@ -23,6 +23,19 @@ func deliveriesOfSizes(sizes ...int) leader.Deliveries {
 	return ev
 }
 
+// generatedEvent returns any event as a generated message. It is the reference for frameDeliveries.
+func generatedEvent(term uint64, ev leader.Event) *pb.ConsumeEvent {
+	d, ok := ev.(leader.Deliveries)
+	if !ok {
+		return toEvent(term, ev)
+	}
+	var b []byte
+	for i := range d.List {
+		b = appendDelivery(b, &d.List[i])
+	}
+	return &pb.ConsumeEvent{Term: term, Sub: d.Sub, Event: &pb.ConsumeEvent_Deliveries{Deliveries: b}}
+}
+
 // Nodes of the first release decode the frame with the generated code.
 func TestDeliveriesFrameMatchesGeneratedCode(t *testing.T) {
 	const large = copiedBodyBytes + 1
@@ -31,7 +44,7 @@ func TestDeliveriesFrameMatchesGeneratedCode(t *testing.T) {
 		frame := frameDeliveries(math.MaxUint64, ev).MarshalFrame()
 		frameDeliveries(1, deliveriesOfSizes(sizes...)).MarshalFrame().Free() // must not get the same pooled buffer
 		var got pb.ConsumeEvent
-		if err := proto.Unmarshal(frame.Materialize(), &got); err != nil || !proto.Equal(&got, toEvent(math.MaxUint64, ev)) {
+		if err := proto.Unmarshal(frame.Materialize(), &got); err != nil || !proto.Equal(&got, generatedEvent(math.MaxUint64, ev)) {
 			t.Errorf("bodies of %d bytes: the generated code decodes another message, error %v", sizes, err)
 		}
 		frame.Free()
