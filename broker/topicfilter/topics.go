@@ -1,0 +1,118 @@
+package topicfilter
+
+import (
+	"iter"
+	"strings"
+
+	"github.com/google/btree"
+)
+
+// Topics maps topic names to values and finds the topics that match a filter. The zero value is empty.
+// Concurrent reads are safe; a write needs exclusive access.
+//
+// It is a B-tree in byte order, and a search skips the ranges that cannot match. Unlike a tree with a node per
+// level, its memory does not grow with the depth of the topics, and a search can resume from any topic.
+type Topics[V any] struct {
+	tree *btree.BTreeG[topicEntry[V]]
+}
+
+type topicEntry[V any] struct {
+	topic string
+	value V
+}
+
+// pastEnd sorts after every topic, because UTF-8 never contains this byte.
+const pastEnd = "\xff"
+
+// Len returns the number of topics.
+func (t *Topics[V]) Len() int {
+	if t.tree == nil {
+		return 0
+	}
+	return t.tree.Len()
+}
+
+// Get returns the value of a topic.
+func (t *Topics[V]) Get(topic string) (v V, ok bool) {
+	if t.tree == nil {
+		return v, false
+	}
+	e, ok := t.tree.Get(topicEntry[V]{topic: topic})
+	return e.value, ok
+}
+
+// Set adds a valid topic or replaces its value.
+func (t *Topics[V]) Set(topic string, v V) {
+	if t.tree == nil {
+		t.tree = btree.NewG(16, func(a, b topicEntry[V]) bool { return a.topic < b.topic })
+	}
+	t.tree.ReplaceOrInsert(topicEntry[V]{topic, v})
+}
+
+// Delete removes a topic if it exists.
+func (t *Topics[V]) Delete(topic string) {
+	if t.tree != nil {
+		t.tree.Delete(topicEntry[V]{topic: topic})
+	}
+}
+
+// From iterates in order over the topics that are not less than from.
+func (t *Topics[V]) From(from string) iter.Seq2[string, V] {
+	return func(yield func(string, V) bool) {
+		if t.tree != nil {
+			t.tree.AscendGreaterOrEqual(topicEntry[V]{topic: from}, func(e topicEntry[V]) bool { return yield(e.topic, e.value) })
+		}
+	}
+}
+
+// Match calls visit, in order, for the topics from the cursor from onward that match a valid filter. It examines
+// at most limit topics and returns the cursor to continue from, or "" at the end. The first cursor is "".
+// t may change between calls, but not during one.
+func (t *Topics[V]) Match(filter, from string, limit int, visit func(V)) (next string) {
+	for from != pastEnd {
+		start := from
+		from = pastEnd
+		for topic, v := range t.From(start) {
+			if limit--; limit < 0 {
+				return topic
+			}
+			if Match(filter, topic) {
+				visit(v)
+			} else if target := skip(filter, topic); target > topic {
+				from = target
+				break
+			}
+		}
+	}
+	return ""
+}
+
+// skip returns a lower bound for the topics after topic that match filter. filter does not match topic.
+func skip(filter, topic string) string {
+	if isSystem(topic) && startsWithWildcard(filter) {
+		return "%" // follows "$"
+	}
+	start := 0 // of the current level of topic
+	for want := range strings.SplitSeq(filter, "/") {
+		if start > len(topic) {
+			return topic // it has too few levels, and its descendants may match
+		}
+		level, _, _ := strings.Cut(topic[start:], "/")
+		if want != "+" && want != level {
+			// Under this parent, only target and its descendants can match.
+			switch target := topic[:start] + want; {
+			case topic < target:
+				return target
+			case topic < target+"/":
+				return target + "/"
+			}
+			break
+		}
+		start += len(level) + 1
+	}
+	// No later topic under the parent topic[:start] can match.
+	if start == 0 {
+		return pastEnd
+	}
+	return topic[:start-1] + "0" // follows "/"
+}
