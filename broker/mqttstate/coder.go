@@ -1,0 +1,125 @@
+package mqttstate
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+	"time"
+)
+
+var errEncoding = errors.New("malformed MQTT state; it is corrupt or was written by a newer version of Warren")
+
+// coder encodes or decodes, so that one function describes each layout for both directions. Numbers are varints,
+// and strings and lists start with their length. Encoding never writes to the value. After a decoding error, all
+// further values are zero.
+type coder struct {
+	buf      []byte // the output, or the rest of the input
+	decoding bool
+	failed   bool
+}
+
+func (c *coder) fail() { c.buf, c.failed = nil, true }
+
+// finish reports a decoding error or trailing bytes.
+func (c *coder) finish() error {
+	if c.failed || len(c.buf) > 0 {
+		return errEncoding
+	}
+	return nil
+}
+
+func number[T ~uint8 | ~uint16 | ~uint32 | ~uint64 | ~int64](c *coder, v *T) {
+	if !c.decoding {
+		c.buf = binary.AppendUvarint(c.buf, uint64(*v))
+		return
+	}
+	n, size := binary.Uvarint(c.buf)
+	if size <= 0 || uint64(T(n)) != n {
+		c.fail()
+		return
+	}
+	*v, c.buf = T(n), c.buf[size:]
+}
+
+// length codes the length of a string or list. A decoded length is at most the number of remaining bytes.
+func (c *coder) length(n int) int {
+	v := uint64(n)
+	if number(c, &v); c.failed || c.decoding && v > uint64(len(c.buf)) {
+		c.fail()
+		return 0
+	}
+	return int(v)
+}
+
+// present codes a condition and returns it.
+func (c *coder) present(is bool) bool {
+	var v uint8
+	if is {
+		v = 1
+	}
+	if number(c, &v); v > 1 {
+		c.fail()
+	}
+	return v == 1
+}
+
+func (c *coder) flag(v *bool) {
+	if is := c.present(*v); c.decoding {
+		*v = is
+	}
+}
+
+// text codes a string or a byte slice. Decoding copies, so that the state does not pin log entries.
+func text[T string | []byte](c *coder, v *T) {
+	switch n := c.length(len(*v)); {
+	case !c.decoding:
+		c.buf = append(c.buf, *v...)
+	case n > 0:
+		*v, c.buf = T(slices.Clone(c.buf[:n])), c.buf[n:]
+	}
+}
+
+func (c *coder) id(v *[16]byte) {
+	switch {
+	case !c.decoding:
+		c.buf = append(c.buf, v[:]...)
+	case len(c.buf) < len(v):
+		c.fail()
+	default:
+		c.buf = c.buf[copy(v[:], c.buf):]
+	}
+}
+
+func (c *coder) time(v *time.Time) {
+	if !c.present(!v.IsZero()) {
+		return
+	}
+	ms := v.UnixMilli()
+	if number(c, &ms); c.decoding {
+		*v = time.UnixMilli(ms)
+	}
+}
+
+// list codes a slice. A decoded slice grows with its elements, so a false length allocates nothing.
+func list[T any](c *coder, v *[]T, element func(*coder, *T)) {
+	n := c.length(len(*v))
+	for i := 0; i < n && !c.failed; i++ {
+		if c.decoding {
+			*v = append(*v, *new(T))
+		}
+		element(c, &(*v)[i])
+	}
+}
+
+func optional[T any](c *coder, v **T, element func(*coder, *T)) {
+	if c.present(*v != nil) {
+		required(c, v, element)
+	}
+}
+
+func required[T any](c *coder, v **T, element func(*coder, *T)) {
+	if c.decoding {
+		*v = new(T)
+	}
+	element(c, *v)
+}

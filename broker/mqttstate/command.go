@@ -1,0 +1,159 @@
+package mqttstate
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Batch is a sequence of commands from one process, with everything that they need from outside the state.
+type Batch struct {
+	Header
+	Commands []Command
+}
+
+// Header is what the commands of a Batch share.
+type Header struct {
+	Now     time.Time // stored with millisecond precision
+	Process Process
+	Seed    [16]byte // random; producer IDs are derived from it
+	Limits  Limits   // with defaults applied
+}
+
+// Command is one of the command types of this package.
+type Command interface {
+	apply(*change) (Result, error)
+}
+
+// Open connects a client to its session and evicts the previous owner. The previous will is released, unless the
+// session is resumed and the will has a delay. A previous session ends if CleanStart is set or it has expired.
+// CleanStart also deletes a durable session queue that has no record, such as one imported from RabbitMQ.
+type Open struct {
+	Key
+	Connection string // unique within the process
+	User       string
+	CleanStart bool
+	IfAbsent   bool // fail with ErrFenced if a record exists
+	Expiry     uint32
+	Will       *Will
+}
+
+// Update changes a connected session. Removals are applied before additions. It is idempotent, and changes nothing
+// if it fails.
+type Update struct {
+	Key
+	Generation uint64
+	Receive    []Inbound  // inbound QoS 2 PUBLISH
+	Forget     []uint16   // inbound PUBREL
+	Release    []Delivery // outbound PUBREC
+	Pin        []Pinned
+	Complete   []Delivery // removes released and pinned deliveries, after their acknowledgement is committed
+	// CompleteBelow, if its Queue is set, completes the deliveries of that queue with a lower Seq and those of
+	// every other queue. They remain when a connection fails between an acknowledgement and its Complete.
+	CompleteBelow Delivery
+	Join          []Share // replaces the options of an existing subscription
+	Leave         []Share // only Name and Filter are used
+	DropWill      bool
+}
+
+// Close disconnects a session. With an expiry of 0 the session ends. A will that is not dropped is released after
+// its delay, or when the session ends if that is earlier.
+type Close struct {
+	Key
+	Generation uint64
+	DropWill   bool
+	Expiry     *uint32 // nil leaves it unchanged
+}
+
+// Abort undoes the effect of an Open whose result did not reach the client: if the connection owns the session,
+// the session is closed without its will. A Store submits it by itself.
+type Abort struct {
+	Key
+	Connection string
+}
+
+// Remove ends a session whatever its owner, and releases its will. It deletes the session's durable queue even if
+// there is no record.
+type Remove struct{ Key }
+
+// Retain stores a retained message. An empty payload clears the topic.
+type Retain struct {
+	VHost   string
+	Message Message
+}
+
+// Claim assigns a QoS 2 message of a shared subscription to a session. The first claim wins, and later ones return
+// the same Handover. The caller publishes the message to the winner's queue with the Handover's stamp, acknowledges
+// it in the shared queue, and submits Unclaim when that acknowledgement is committed.
+type Claim struct {
+	Key
+	Generation   uint64
+	Name, Filter string
+	Delivery     Delivery
+}
+
+// Unclaim removes a claim, if it exists.
+type Unclaim struct {
+	VHost, Name, Filter string
+	Delivery            Delivery
+}
+
+// Abandon disconnects the sessions of a process that has exited or was declared dead.
+type Abandon struct{ Process Process }
+
+// Expire releases the delayed wills, and removes the sessions and retained messages, that are due. One command
+// handles at most 1024 of them.
+type Expire struct{}
+
+// WillsPublished removes pending wills by their IDs.
+type WillsPublished struct{ IDs []uint64 }
+
+// Handover is the winning claim on a message of a shared subscription.
+type Handover struct {
+	ClientID string
+	Stamp    queue.Stamp
+	Ended    bool // the winner's session has ended, so the message must be discarded (MQTT-4.8.2-5)
+}
+
+// Result is the result of a command.
+type Result struct {
+	Session  *Session // Open: a copy of the record
+	Resumed  bool     // Open: the session existed
+	Removed  bool     // Remove, and Retain with an empty payload: something was removed
+	Handover Handover // Claim
+}
+
+// Outcome is the result of a command, or its error.
+type Outcome struct {
+	Result Result
+	Err    error
+}
+
+// Reason says why a connection lost its session.
+type Reason uint8
+
+const (
+	// TakenOver means that another connection opened the session.
+	TakenOver Reason = iota + 1
+	// Removed means that a clean start, an operator or the deletion of the virtual host ended the session.
+	Removed
+	// Abandoned means that the cluster declared the owner's process dead.
+	Abandoned
+)
+
+// Eviction reports that a connection no longer owns its session.
+type Eviction struct {
+	Key
+	Process    Process
+	Connection string
+	Reason     Reason
+}
+
+// QueueRef names a queue.
+type QueueRef struct{ VHost, Name string }
+
+// Effects is what the caller of Apply must do.
+type Effects struct {
+	Evictions []Eviction
+	Delete    []QueueRef // queues to delete in the same log entry, unless they are exclusive
+}

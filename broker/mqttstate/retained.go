@@ -1,0 +1,98 @@
+package mqttstate
+
+import (
+	"fmt"
+	"iter"
+
+	"github.com/warrenmq/warren/broker/topicfilter"
+)
+
+func (r Retain) apply(c *change) (Result, error) {
+	if err := r.Message.validate(); err != nil {
+		return Result{}, err
+	}
+	if err := c.checkVHost(r.VHost); err != nil {
+		return Result{}, err
+	}
+	return c.retain(r.VHost, r.Message)
+}
+
+func (m *Message) validate() error {
+	if err := topicfilter.ValidateTopic(m.Topic); err != nil {
+		return fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	if m.Size() > MaxMessageBytes {
+		return fmt.Errorf("%w: the message for topic %q has %d bytes; a retained message or will may have %d", ErrTooLarge, m.Topic, m.Size(), MaxMessageBytes)
+	}
+	return nil
+}
+
+// retain stores or clears a retained message. A replacement that is no larger succeeds even above the limits.
+func (c *change) retain(vhost string, m Message) (Result, error) {
+	if len(m.Payload) == 0 {
+		return Result{Removed: c.removeRetained(vhost, m.Topic)}, nil
+	}
+	growth := int64(m.Size())
+	if old := c.findRetained(vhost, m.Topic); old != nil {
+		growth -= int64(old.Size())
+	} else if c.retainedCount >= c.Limits.RetainedMessages {
+		return Result{}, fmt.Errorf("%w: cannot retain topic %q because the cluster has %d retained messages; delete some or raise mqtt.retained_message_store.max_messages",
+			ErrRetainedLimit, m.Topic, c.retainedCount)
+	}
+	if growth > 0 && c.retainedBytes+growth > c.Limits.RetainedBytes {
+		return Result{}, fmt.Errorf("%w: cannot retain topic %q because retained messages would exceed %d bytes; delete some or raise mqtt.retained_message_store.max_size_bytes",
+			ErrRetainedLimit, m.Topic, c.Limits.RetainedBytes)
+	}
+	c.removeRetained(vhost, m.Topic)
+	c.addRetained(vhost, &Retained{m, c.Now})
+	return Result{}, nil
+}
+
+func (s *State) findRetained(vhost, topic string) (r *Retained) {
+	if topics := s.retained[vhost]; topics != nil {
+		r, _ = topics.Get(topic)
+	}
+	return r
+}
+
+func (s *State) addRetained(vhost string, r *Retained) {
+	if s.retained[vhost] == nil {
+		s.retained[vhost] = new(topicfilter.Topics[*Retained])
+	}
+	s.retained[vhost].Set(r.Topic, r)
+	s.retainedCount++
+	s.retainedBytes += int64(r.Size())
+	if t, ok := retainedTimer(vhost, r); ok {
+		s.timers.ReplaceOrInsert(t)
+	}
+}
+
+func (s *State) removeRetained(vhost, topic string) (found bool) {
+	r := s.findRetained(vhost, topic)
+	if r == nil {
+		return false
+	}
+	if s.retained[vhost].Delete(topic); s.retained[vhost].Len() == 0 {
+		delete(s.retained, vhost)
+	}
+	s.retainedCount--
+	s.retainedBytes -= int64(r.Size())
+	if t, ok := retainedTimer(vhost, r); ok {
+		s.timers.Delete(t)
+	}
+	return true
+}
+
+// Retained iterates over the retained messages of a virtual host in topic order, starting at the topic from.
+// It includes expired messages that Expire has not removed yet.
+func (s *State) Retained(vhost, from string) iter.Seq[*Retained] {
+	return func(yield func(*Retained) bool) {
+		if topics := s.retained[vhost]; topics != nil {
+			for _, r := range topics.From(from) {
+				if !yield(r) {
+					return
+				}
+			}
+		}
+	}
+}

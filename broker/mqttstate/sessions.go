@@ -1,0 +1,251 @@
+package mqttstate
+
+import (
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+)
+
+func (o Open) apply(c *change) (Result, error) {
+	if err := o.validate(c); err != nil {
+		return Result{}, err
+	}
+	s := c.find(o.Key)
+	if s != nil && o.IfAbsent {
+		return Result{}, fmt.Errorf("%w: client %q has connected again", ErrFenced, o.ClientID)
+	}
+	if err := c.checkSessionLimits(s, o.Will); err != nil {
+		return Result{}, err
+	}
+	owner := Owner{c.Process, o.Connection}
+	switch {
+	case s != nil:
+		s = c.takeOver(s, owner, o.CleanStart)
+	case o.CleanStart:
+		c.deleteQueue(o.VHost, QueueName(o.ClientID))
+	}
+	resumed := s != nil
+	if !resumed {
+		s = &Session{Key: o.Key, Producer: c.newProducer(), NextNumber: 1}
+		c.sessions.ReplaceOrInsert(s)
+	}
+	c.modify(s, func() {
+		s.Generation, s.Owner, s.User = c.nextSerial(), owner, o.User
+		s.Expiry, s.Disconnected, s.Will = o.Expiry, time.Time{}, o.Will
+	})
+	return Result{Session: s.Clone(), Resumed: resumed}, nil
+}
+
+func (o Open) validate(c *change) error {
+	if o.ClientID == "" || len(o.ClientID) > MaxClientIDLength {
+		return fmt.Errorf("%w: the client ID has %d bytes; use 1 to %d", ErrInvalid, len(o.ClientID), MaxClientIDLength)
+	}
+	if o.Connection == "" {
+		return fmt.Errorf("%w: the connection has no name", ErrInvalid)
+	}
+	if o.Will != nil {
+		if err := o.Will.validate(); err != nil {
+			return err
+		}
+	}
+	return c.checkVHost(o.VHost)
+}
+
+// checkSessionLimits decides whether old, which may be nil, can be replaced by a session with the given will.
+// Pending wills count as sessions, so that they cannot accumulate without bound while they cannot be published.
+func (c *change) checkSessionLimits(old *Session, will *Will) error {
+	count := int64(c.sessions.Len() + c.wills.Len())
+	if old != nil && (old.Will == nil || !c.HasPendingWill(old.Key)) {
+		count = 0 // a known client can reconnect at the limit, unless its wills would pile up
+	}
+	if count >= c.Limits.Sessions {
+		return fmt.Errorf("%w: the cluster has %d sessions and pending wills; delete unused sessions", ErrLimit, count)
+	}
+	if will != nil && c.willBytes+int64(will.Size()) > c.Limits.WillBytes {
+		return fmt.Errorf("%w: wills would exceed %d bytes in total; use smaller wills", ErrLimit, c.Limits.WillBytes)
+	}
+	return nil
+}
+
+// takeOver ends the previous connection of s. It returns s, or nil if the session ends.
+func (c *change) takeOver(s *Session, by Owner, cleanStart bool) *Session {
+	switch {
+	case s.Owner == by: // a repeated Open
+		c.dropWill(s)
+		c.disconnect(s)
+	case s.Connected():
+		c.evict(s, TakenOver)
+		c.disconnect(s)
+	}
+	if c.advance(s) {
+		return nil
+	}
+	if cleanStart {
+		c.end(s)
+		return nil
+	}
+	return s
+}
+
+func (cl Close) apply(c *change) (Result, error) {
+	s, err := c.fenced(cl.Key, cl.Generation)
+	if err != nil {
+		return Result{}, err
+	}
+	if cl.Expiry != nil {
+		c.modify(s, func() { s.Expiry = *cl.Expiry })
+	}
+	if cl.DropWill {
+		c.dropWill(s)
+	}
+	c.disconnect(s)
+	c.advance(s)
+	return Result{}, nil
+}
+
+func (a Abort) apply(c *change) (Result, error) {
+	if s := c.find(a.Key); s != nil && s.Connected() && s.Owner == (Owner{c.Process, a.Connection}) {
+		return Close{Key: a.Key, Generation: s.Generation, DropWill: true}.apply(c)
+	}
+	return Result{}, nil
+}
+
+func (r Remove) apply(c *change) (Result, error) {
+	s := c.find(r.Key)
+	if s == nil {
+		c.deleteQueue(r.VHost, QueueName(r.ClientID))
+		return Result{}, nil
+	}
+	c.evict(s, Removed)
+	c.end(s)
+	return Result{Removed: true}, nil
+}
+
+func (a Abandon) apply(c *change) (Result, error) {
+	for _, s := range slices.SortedFunc(maps.Keys(c.owned[a.Process]), func(a, b *Session) int { return a.Compare(b.Key) }) {
+		c.evict(s, Abandoned)
+		c.disconnect(s)
+		c.advance(s)
+	}
+	return Result{}, nil
+}
+
+// fenced returns the session if the connection with that generation still owns it.
+func (s *State) fenced(k Key, generation uint64) (*Session, error) {
+	session := s.find(k)
+	if session == nil || !session.Connected() || session.Generation != generation {
+		return nil, fmt.Errorf("%w: client %q, generation %d", ErrFenced, k.ClientID, generation)
+	}
+	return session, nil
+}
+
+func (c *change) evict(s *Session, reason Reason) {
+	if s.Connected() {
+		c.effects.Evictions = append(c.effects.Evictions, Eviction{s.Key, s.Owner.Process, s.Owner.Connection, reason})
+	}
+}
+
+func (c *change) disconnect(s *Session) {
+	c.modify(s, func() { s.Owner, s.Disconnected = Owner{}, c.Now })
+}
+
+// advance releases the will of a disconnected session and ends the session, if they are due. It reports whether
+// the session ended.
+func (c *change) advance(s *Session) (ended bool) {
+	// A zero interval is due even if this batch's clock is behind the one that disconnected the session.
+	due := func(seconds uint32) bool { return seconds == 0 || !c.Now.Before(after(s.Disconnected, seconds)) }
+	if s.Expiry != NeverExpires && due(s.Expiry) {
+		c.end(s)
+		return true
+	}
+	if s.Will != nil && due(s.Will.Delay) {
+		c.releaseWill(s)
+	}
+	return false
+}
+
+// end removes a session with its queue and its shared subscriptions, and releases its will.
+func (c *change) end(s *Session) {
+	c.releaseWill(s)
+	for _, sub := range s.Shares {
+		c.leave(s.VHost, sub)
+	}
+	c.unindex(s)
+	c.sessions.Delete(s)
+	c.deleteQueue(s.VHost, QueueName(s.ClientID))
+}
+
+func (c *change) deleteQueue(vhost, name string) {
+	c.effects.Delete = append(c.effects.Delete, QueueRef{vhost, name})
+}
+
+// modify runs edit, which changes the owner, expiry or will of a session, and updates the indexes.
+func (s *State) modify(session *Session, edit func()) {
+	s.unindex(session)
+	edit()
+	s.index(session)
+}
+
+func (s *State) index(session *Session) {
+	if session.Will != nil {
+		s.willBytes += int64(session.Will.Size())
+	}
+	if t, ok := sessionTimer(session); ok {
+		s.timers.ReplaceOrInsert(t)
+	}
+	if p := session.Owner.Process; session.Connected() {
+		if s.owned[p] == nil {
+			s.owned[p] = make(map[*Session]struct{})
+		}
+		s.owned[p][session] = struct{}{}
+	}
+}
+
+func (s *State) unindex(session *Session) {
+	if session.Will != nil {
+		s.willBytes -= int64(session.Will.Size())
+	}
+	if t, ok := sessionTimer(session); ok {
+		s.timers.Delete(t)
+	}
+	p := session.Owner.Process
+	if delete(s.owned[p], session); len(s.owned[p]) == 0 {
+		delete(s.owned, p)
+	}
+}
+
+func (s *State) find(k Key) *Session {
+	session, _ := s.sessions.Get(&Session{Key: k})
+	return session
+}
+
+// Has reports whether a session has a record.
+func (s *State) Has(k Key) bool { return s.find(k) != nil }
+
+// Session returns a copy of a session's record.
+func (s *State) Session(k Key) (*Session, bool) {
+	if session := s.find(k); session != nil {
+		return session.Clone(), true
+	}
+	return nil, false
+}
+
+// Sessions iterates over the sessions of from's virtual host, in order, starting at from's client ID. The records
+// are borrowed: use Clone to keep one.
+func (s *State) Sessions(from Key) iter.Seq[*Session] {
+	return func(yield func(*Session) bool) {
+		s.sessions.AscendGreaterOrEqual(&Session{Key: from}, func(session *Session) bool {
+			return session.VHost == from.VHost && yield(session)
+		})
+	}
+}
+
+// Clone returns a copy that later commands do not change.
+func (s *Session) Clone() *Session {
+	c := *s
+	c.Inbound, c.Released, c.Shares = slices.Clone(s.Inbound), slices.Clone(s.Released), slices.Clone(s.Shares)
+	c.Pinned = slices.Clone(s.Pinned)
+	return &c
+}

@@ -1,0 +1,114 @@
+package mqttstate
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// maxClaims bounds the claims of a shared subscription. A claim stays behind when a node fails between the
+// acknowledgement and Unclaim. At the limit the oldest claim is dropped. If its handover was still in progress,
+// its message can be delivered twice, but it is not lost.
+const maxClaims = 1 << 14
+
+type shareKey struct{ vhost, name, filter string }
+
+// share is a shared subscription with at least one member.
+type share struct {
+	members  int
+	producer queue.ProducerID // of new claims
+	issued   uint64           // claims since there was last none open, or since the producer changed
+	claims   []claim          // oldest first
+}
+
+type claim struct {
+	delivery Delivery
+	clientID string
+	session  queue.ProducerID // distinguishes the winner from a later session with the same client ID
+	stamp    queue.Stamp
+}
+
+// Members returns the number of sessions that have a shared subscription.
+func (s *State) Members(vhost, name, filter string) int {
+	if sh := s.shares[shareKey{vhost, name, filter}]; sh != nil {
+		return sh.members
+	}
+	return 0
+}
+
+func (c *change) setShares(s *Session, shares []Share) {
+	for _, sub := range shares {
+		c.join(s.VHost, sub)
+	}
+	for _, sub := range s.Shares {
+		c.leave(s.VHost, sub)
+	}
+	s.Shares = shares
+}
+
+func (s *State) join(vhost string, sub Share) {
+	key := shareKey{vhost, sub.Name, sub.Filter}
+	if s.shares[key] == nil {
+		s.shares[key] = new(share)
+	}
+	s.shares[key].members++
+}
+
+func (c *change) leave(vhost string, sub Share) {
+	key := shareKey{vhost, sub.Name, sub.Filter}
+	if c.shares[key].members--; c.shares[key].members == 0 {
+		delete(c.shares, key)
+		c.deleteQueue(vhost, ShareQueueName(sub.Name, sub.Filter))
+	}
+}
+
+func (cl Claim) apply(c *change) (Result, error) {
+	s, err := c.fenced(cl.Key, cl.Generation)
+	if err != nil {
+		return Result{}, err
+	}
+	sh := c.shares[shareKey{cl.VHost, cl.Name, cl.Filter}]
+	if sh == nil {
+		return Result{}, fmt.Errorf("%w: shared subscription %.300q with filter %.300q has no members", ErrInvalid, cl.Name, cl.Filter)
+	}
+	i := sh.find(cl.Delivery)
+	if i < 0 {
+		stamp := c.nextStamp(sh)
+		sh.claims = append(sh.claims[max(0, len(sh.claims)+1-maxClaims):], claim{cl.Delivery, s.ClientID, s.Producer, stamp})
+		i = len(sh.claims) - 1
+	}
+	won := sh.claims[i]
+	winner := c.find(Key{cl.VHost, won.clientID})
+	return Result{Handover: Handover{won.clientID, won.stamp, winner == nil || winner.Producer != won.session}}, nil
+}
+
+// nextStamp returns the stamp of a new claim. Its floor is the oldest open claim of the same producer. The producer
+// changes before that claim can be dropped, because a higher floor would make queues discard its message. The
+// change also keeps a claim that stays behind from holding the floor down forever.
+func (c *change) nextStamp(sh *share) queue.Stamp {
+	if sh.producer == (queue.ProducerID{}) || sh.issued >= maxClaims {
+		sh.producer, sh.issued = c.newProducer(), 0
+	}
+	stamp := queue.Stamp{Producer: sh.producer, Number: c.nextSerial()}
+	if i := slices.IndexFunc(sh.claims, func(cl claim) bool { return cl.stamp.Producer == sh.producer }); i >= 0 {
+		stamp.Floor = sh.claims[i].stamp.Number
+	} else {
+		stamp.Floor, sh.issued = stamp.Number, 0
+	}
+	sh.issued++
+	return stamp
+}
+
+func (u Unclaim) apply(c *change) (Result, error) {
+	if sh := c.shares[shareKey{u.VHost, u.Name, u.Filter}]; sh != nil {
+		if i := sh.find(u.Delivery); i >= 0 {
+			sh.claims = slices.Delete(sh.claims, i, i+1)
+		}
+	}
+	return Result{}, nil
+}
+
+func (sh *share) find(d Delivery) int {
+	return slices.IndexFunc(sh.claims, func(cl claim) bool { return cl.delivery == d })
+}

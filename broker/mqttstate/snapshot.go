@@ -1,0 +1,155 @@
+package mqttstate
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// snapshot is the state without its indexes. All lists are sorted.
+type snapshot struct {
+	serial       uint64
+	willProducer queue.ProducerID
+	sessions     []*Session
+	shares       []shareEntry
+	wills        []*PendingWill
+	retained     []retainedEntry
+}
+
+type shareEntry struct {
+	shareKey
+	share
+}
+
+type retainedEntry struct {
+	vhost    string
+	messages []*Retained
+}
+
+// Snapshot encodes the state. Equal states give equal bytes, and a state that was never used gives none.
+func (s *State) Snapshot() []byte {
+	if s.serial == 0 && s.retainedCount == 0 {
+		return nil
+	}
+	snap := snapshot{serial: s.serial, willProducer: s.willProducer, wills: slices.Collect(s.PendingWills(0))}
+	s.sessions.Ascend(func(session *Session) bool {
+		snap.sessions = append(snap.sessions, session)
+		return true
+	})
+	for key, sh := range s.shares {
+		snap.shares = append(snap.shares, shareEntry{key, *sh})
+	}
+	slices.SortFunc(snap.shares, func(a, b shareEntry) int {
+		return cmp.Or(strings.Compare(a.vhost, b.vhost), strings.Compare(a.name, b.name), strings.Compare(a.filter, b.filter))
+	})
+	for _, vhost := range slices.Sorted(maps.Keys(s.retained)) {
+		snap.retained = append(snap.retained, retainedEntry{vhost, slices.Collect(s.Retained(vhost, ""))})
+	}
+	// The estimate avoids most copying while the buffer grows.
+	c := coder{buf: make([]byte, 0, s.retainedBytes+s.willBytes+20*s.retainedCount+128*int64(s.sessions.Len()))}
+	c.snapshot(&snap)
+	return c.buf
+}
+
+// Restore decodes a snapshot. The result does not refer to buf.
+func Restore(buf []byte) (*State, error) {
+	s := New()
+	if len(buf) == 0 {
+		return s, nil
+	}
+	var snap snapshot
+	c := coder{buf: buf, decoding: true}
+	c.snapshot(&snap)
+	if err := c.finish(); err != nil {
+		return nil, err
+	}
+	s.serial, s.willProducer = snap.serial, snap.willProducer
+	for _, e := range snap.shares {
+		s.shares[e.shareKey] = &e.share
+	}
+	for _, session := range snap.sessions {
+		if _, duplicate := s.sessions.ReplaceOrInsert(session); duplicate {
+			return nil, errEncoding
+		}
+		s.index(session)
+		for _, sub := range session.Shares {
+			s.join(session.VHost, sub)
+		}
+	}
+	for _, w := range snap.wills {
+		s.addWill(w)
+	}
+	for _, e := range snap.retained {
+		for _, r := range e.messages {
+			if s.findRetained(e.vhost, r.Topic) != nil {
+				return nil, errEncoding
+			}
+			s.addRetained(e.vhost, r)
+		}
+	}
+	return s, nil
+}
+
+func (c *coder) snapshot(v *snapshot) {
+	c.version()
+	number(c, &v.serial)
+	c.producer(&v.willProducer)
+	list(c, &v.sessions, func(c *coder, v **Session) { required(c, v, (*coder).session) })
+	list(c, &v.shares, (*coder).share)
+	list(c, &v.wills, func(c *coder, v **PendingWill) { required(c, v, (*coder).pendingWill) })
+	list(c, &v.retained, func(c *coder, v *retainedEntry) {
+		text(c, &v.vhost)
+		list(c, &v.messages, func(c *coder, v **Retained) { required(c, v, (*coder).retained) })
+	})
+}
+
+func (c *coder) producer(v *queue.ProducerID) { c.id((*[16]byte)(v)) }
+
+func (c *coder) session(v *Session) {
+	c.key(&v.Key)
+	number(c, &v.Generation)
+	c.producer(&v.Producer)
+	c.process(&v.Owner.Process)
+	text(c, &v.Owner.Connection)
+	text(c, &v.User)
+	number(c, &v.Expiry)
+	c.time(&v.Disconnected)
+	optional(c, &v.Will, (*coder).will)
+	number(c, &v.NextNumber)
+	list(c, &v.Inbound, (*coder).inbound)
+	list(c, &v.Released, (*coder).delivery)
+	list(c, &v.Pinned, (*coder).pinned)
+	list(c, &v.Shares, (*coder).subscription)
+}
+
+func (c *coder) share(v *shareEntry) {
+	text(c, &v.vhost)
+	text(c, &v.name)
+	text(c, &v.filter)
+	c.producer(&v.producer)
+	number(c, &v.issued)
+	list(c, &v.claims, func(c *coder, v *claim) {
+		c.delivery(&v.delivery)
+		text(c, &v.clientID)
+		c.producer(&v.session)
+		c.producer(&v.stamp.Producer)
+		number(c, &v.stamp.Number)
+		number(c, &v.stamp.Floor)
+	})
+}
+
+func (c *coder) pendingWill(v *PendingWill) {
+	c.key(&v.Key)
+	number(c, &v.ID)
+	text(c, &v.User)
+	required(c, &v.Will, (*coder).will)
+	c.flag(&v.NotRetained)
+}
+
+func (c *coder) retained(v *Retained) {
+	c.message(&v.Message)
+	c.time(&v.Stored)
+}

@@ -1,0 +1,156 @@
+package mqttstate
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/google/btree"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topicfilter"
+)
+
+const treeDegree = 16
+
+// State is the state machine. Concurrent reads are safe; a change needs exclusive access.
+type State struct {
+	serial       uint64           // the last generation, will ID or claim number
+	willProducer queue.ProducerID // of the stamps of all wills
+	sessions     *btree.BTreeG[*Session]
+	shares       map[shareKey]*share
+	wills        *btree.BTreeG[*PendingWill]               // by ID
+	retained     map[string]*topicfilter.Topics[*Retained] // by virtual host
+
+	// The remaining fields are derived from those above.
+	owned         map[Process]map[*Session]struct{}
+	timers        *btree.BTreeG[timer]
+	pendingWills  map[Key]int
+	willBytes     int64
+	retainedCount int64
+	retainedBytes int64
+}
+
+// New returns an empty state.
+func New() *State {
+	return &State{
+		sessions:     btree.NewG(treeDegree, func(a, b *Session) bool { return a.Compare(b.Key) < 0 }),
+		shares:       make(map[shareKey]*share),
+		wills:        btree.NewG(treeDegree, func(a, b *PendingWill) bool { return a.ID < b.ID }),
+		retained:     make(map[string]*topicfilter.Topics[*Retained]),
+		owned:        make(map[Process]map[*Session]struct{}),
+		timers:       btree.NewG(treeDegree, timer.less),
+		pendingWills: make(map[Key]int),
+	}
+}
+
+// change is a State while a batch is applied to it.
+type change struct {
+	*State
+	Header
+	hasVHost func(string) bool
+	effects  Effects
+}
+
+// Apply applies a batch and returns one outcome for each command. hasVHost reports whether a virtual host exists.
+func (s *State) Apply(b *Batch, hasVHost func(string) bool) ([]Outcome, Effects) {
+	c := change{State: s, Header: b.Header, hasVHost: hasVHost}
+	outcomes := make([]Outcome, len(b.Commands))
+	for i, command := range b.Commands {
+		outcomes[i].Result, outcomes[i].Err = command.apply(&c)
+	}
+	return outcomes, c.effects
+}
+
+func (c *change) checkVHost(name string) error {
+	if !c.hasVHost(name) {
+		return fmt.Errorf("%w: %q", ErrNoVHost, name)
+	}
+	return nil
+}
+
+func (c *change) nextSerial() uint64 {
+	c.serial++
+	return c.serial
+}
+
+// newProducer returns a producer ID that was never used, even in log entries that a forced recovery has lost.
+func (c *change) newProducer() queue.ProducerID {
+	sum := sha256.Sum256(binary.BigEndian.AppendUint64(c.Seed[:], c.nextSerial()))
+	return queue.ProducerID(sum[:])
+}
+
+// DeleteVHost removes everything in a virtual host, including its wills, and returns the evicted connections.
+func (s *State) DeleteVHost(name string) []Eviction {
+	c := change{State: s}
+	for _, session := range slices.Collect(s.Sessions(Key{VHost: name})) {
+		c.evict(session, Removed)
+		c.dropWill(session)
+		c.end(session)
+	}
+	for _, w := range slices.Collect(s.PendingWills(0)) {
+		if w.VHost == name {
+			s.removeWill(w.ID)
+		}
+	}
+	for _, r := range slices.Collect(s.Retained(name, "")) {
+		s.removeRetained(name, r.Topic)
+	}
+	return c.effects.Evictions
+}
+
+// Recover prepares the state for use after a forced recovery. The lost part of the log may have issued numbers that
+// queues remember, and they would drop a new message with such a number as a duplicate. So all counters jump ahead.
+func (s *State) Recover() {
+	const jump = 1 << 40
+	if s.serial == 0 {
+		return
+	}
+	s.serial += jump
+	s.sessions.Ascend(func(session *Session) bool {
+		session.NextNumber += jump
+		return true
+	})
+}
+
+// Stats are the sizes of the state.
+type Stats struct {
+	Sessions, Connected, Shares, PendingWills int
+	RetainedMessages, RetainedBytes           int64
+}
+
+// Stats returns the sizes of the state.
+func (s *State) Stats() Stats {
+	stats := Stats{
+		Sessions: s.sessions.Len(), Shares: len(s.shares), PendingWills: s.wills.Len(),
+		RetainedMessages: s.retainedCount, RetainedBytes: s.retainedBytes,
+	}
+	for _, sessions := range s.owned {
+		stats.Connected += len(sessions)
+	}
+	return stats
+}
+
+// Processes lists the processes that own sessions, in no particular order.
+func (s *State) Processes() []Process { return slices.Collect(maps.Keys(s.owned)) }
+
+// EvictedSince lists the connections of a process that own a session in old but not in s. It replaces the
+// evictions of the log entries that a node skips when it installs a snapshot.
+func (s *State) EvictedSince(old *State, p Process) (evictions []Eviction) {
+	for before := range old.owned[p] {
+		reason := Removed
+		switch now := s.find(before.Key); {
+		case now == nil:
+		case now.Owner == before.Owner:
+			continue
+		case now.Connected():
+			reason = TakenOver
+		default:
+			reason = Abandoned
+		}
+		evictions = append(evictions, Eviction{before.Key, p, before.Owner.Connection, reason})
+	}
+	return evictions
+}

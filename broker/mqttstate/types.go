@@ -1,0 +1,214 @@
+package mqttstate
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+const (
+	// NeverExpires is the expiry interval of a session that lasts until it is removed.
+	NeverExpires uint32 = math.MaxUint32
+	// MaxClientIDLength is the longest client ID whose QueueName is a valid queue name.
+	MaxClientIDLength = maxQueueName - len("mqtt-subscription-qos1")
+	// MaxMessageBytes bounds the Size of a retained message or a will, which must fit into one meta command.
+	MaxMessageBytes = 1_000_000
+	// MaxShares bounds the shared subscriptions of a session.
+	MaxShares = 1024
+	// MaxInFlight bounds a session's QoS 2 state in each direction. It is the number of packet IDs.
+	MaxInFlight = math.MaxUint16
+
+	maxQueueName = 255
+)
+
+var (
+	// ErrFenced means that the connection does not own the session.
+	ErrFenced = errors.New("the MQTT session is not owned by this connection")
+	// ErrLimit means that a limit on sessions, wills or subscriptions is reached.
+	ErrLimit = errors.New("MQTT session limit reached")
+	// ErrRetainedLimit means that the limit on the number or total size of retained messages is reached.
+	ErrRetainedLimit = errors.New("retained message limit reached")
+	// ErrTooLarge means that a retained message, a will or a command exceeds its size limit.
+	ErrTooLarge = errors.New("too large for the cluster's MQTT state")
+	// ErrInvalid means that a command has an invalid field.
+	ErrInvalid = errors.New("invalid MQTT state change")
+	// ErrNoVHost means that the virtual host does not exist.
+	ErrNoVHost = errors.New("virtual host not found")
+	// ErrUnsupported means that the cluster level is too low for MQTT.
+	ErrUnsupported = errors.New("MQTT requires cluster level 2; upgrade all nodes")
+	// ErrUnavailable means that the outcome of a command is unknown, or that the local copy may be stale.
+	ErrUnavailable = errors.New("the cluster's MQTT state is not available")
+)
+
+// Limits bound the state, which every node keeps in memory and in its meta snapshots. Zero selects the default.
+type Limits struct {
+	Sessions         int64 // records and pending wills; default 1,000,000
+	WillBytes        int64 // total Size of stored and pending wills; default 128 MiB
+	RetainedMessages int64 // default 100,000
+	RetainedBytes    int64 // total Size of retained messages; default 64 MiB
+}
+
+// MaxRetainedBytes is the highest effective value of Limits.RetainedBytes. It keeps a meta snapshot within the
+// size that nodes accept.
+const MaxRetainedBytes = 1 << 30
+
+// WithDefaults returns the effective limits. They travel in each Batch, so that replicas agree on them even if
+// their settings or versions differ.
+func (l Limits) WithDefaults() Limits {
+	return Limits{
+		Sessions:         cmp.Or(l.Sessions, 1_000_000),
+		WillBytes:        cmp.Or(l.WillBytes, 128<<20),
+		RetainedMessages: cmp.Or(l.RetainedMessages, 100_000),
+		RetainedBytes:    min(cmp.Or(l.RetainedBytes, 64<<20), MaxRetainedBytes),
+	}
+}
+
+// Key identifies a session.
+type Key struct{ VHost, ClientID string }
+
+// Compare orders keys by virtual host, then by client ID.
+func (k Key) Compare(other Key) int {
+	if c := strings.Compare(k.VHost, other.VHost); c != 0 {
+		return c
+	}
+	return strings.Compare(k.ClientID, other.ClientID)
+}
+
+// Process is one run of a node.
+type Process struct {
+	Node  string // ServerID
+	Epoch uint64
+}
+
+// Owner is the connection that holds a session.
+type Owner struct {
+	Process    Process
+	Connection string
+}
+
+// Message is a retained message or a will. Its slices are immutable once it is submitted or returned.
+type Message struct {
+	Topic      string
+	QoS        uint8
+	Payload    []byte
+	Properties []byte // opaque to this package
+	Expiry     uint32 // Message Expiry Interval in seconds; 0 means none
+	ClientID   string // of the publisher
+}
+
+// Size is the number of bytes that count against the limits.
+func (m *Message) Size() int {
+	return len(m.Topic) + len(m.Payload) + len(m.Properties) + len(m.ClientID)
+}
+
+// Retained is a stored retained message. It is immutable.
+type Retained struct {
+	Message
+	Stored time.Time
+}
+
+// ExpiresAt returns when the message expires, or the zero time if it does not.
+func (r *Retained) ExpiresAt() time.Time {
+	if r.Expiry == 0 {
+		return time.Time{}
+	}
+	return after(r.Stored, r.Expiry)
+}
+
+// Expired reports whether the message has expired at now.
+func (r *Retained) Expired(now time.Time) bool { return r.Expiry != 0 && !now.Before(r.ExpiresAt()) }
+
+// Will is a client's will message. It is immutable.
+type Will struct {
+	Message
+	Retain bool
+	Delay  uint32 // Will Delay Interval in seconds
+}
+
+// Inbound maps the packet ID of a received QoS 2 message to its publish number, until PUBREL.
+type Inbound struct {
+	PacketID uint16
+	Number   uint64
+}
+
+// Delivery identifies a message in a queue.
+type Delivery struct {
+	Queue queue.ID
+	Seq   uint64
+}
+
+func (d Delivery) compare(other Delivery) int {
+	return cmp.Or(cmp.Compare(d.Queue, other.Queue), cmp.Compare(d.Seq, other.Seq))
+}
+
+// Pinned records the QoS at which an unacknowledged message was sent. A resumed session resends the message at that
+// QoS even if its subscriptions have changed.
+type Pinned struct {
+	Delivery
+	QoS uint8
+}
+
+// Share is a session's shared subscription.
+type Share struct {
+	Name, Filter string
+	Options      uint8  // opaque to this package
+	ID           uint32 // subscription identifier
+}
+
+func (s Share) compare(other Share) int {
+	return cmp.Or(strings.Compare(s.Name, other.Name), strings.Compare(s.Filter, other.Filter))
+}
+
+// Session is the record of a session.
+type Session struct {
+	Key
+	Generation   uint64
+	Producer     queue.ProducerID // unique to this session's lifetime
+	Owner        Owner            // zero while disconnected
+	User         string
+	Expiry       uint32    // Session Expiry Interval in seconds
+	Disconnected time.Time // zero while connected
+	Will         *Will
+	NextNumber   uint64     // the next inbound publish number
+	Inbound      []Inbound  // sorted by packet ID
+	Released     []Delivery // outbound QoS 2 messages after PUBREC, sorted
+	Pinned       []Pinned   // sorted
+	Shares       []Share    // sorted by name and filter
+}
+
+// Connected reports whether a connection owns the session.
+func (s *Session) Connected() bool { return s.Owner != Owner{} }
+
+// ExpiresAt returns when the session ends, or the zero time if it is connected or never expires.
+func (s *Session) ExpiresAt() time.Time {
+	if s.Connected() || s.Expiry == NeverExpires {
+		return time.Time{}
+	}
+	return after(s.Disconnected, s.Expiry)
+}
+
+func after(t time.Time, seconds uint32) time.Time { return t.Add(time.Duration(seconds) * time.Second) }
+
+// QueueName returns the name of a session's queue, which is the same as in RabbitMQ.
+func QueueName(clientID string) string { return "mqtt-subscription-" + clientID + "qos1" }
+
+// ShareQueueName returns the name of a shared subscription's queue. A name that would be too long, or that contains
+// a line break, is shortened and ends in a hash.
+func ShareQueueName(name, filter string) string {
+	full := "mqtt-share-" + name + "/" + filter
+	if len(full) <= maxQueueName && !strings.ContainsAny(full, "\r\n") {
+		return full
+	}
+	prefix := strings.ToValidUTF8(full[:min(len(full), 200)], "")
+	if i := strings.IndexAny(prefix, "\r\n"); i >= 0 {
+		prefix = prefix[:i]
+	}
+	// A valid filter cannot continue after #, so the result differs from every name that is not shortened.
+	return fmt.Sprintf("%s#%.16x", prefix, sha256.Sum256([]byte(full)))
+}

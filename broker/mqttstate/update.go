@@ -1,0 +1,106 @@
+package mqttstate
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/topicfilter"
+)
+
+func (u Update) apply(c *change) (Result, error) {
+	s, err := c.fenced(u.Key, u.Generation)
+	if err != nil {
+		return Result{}, err
+	}
+	for _, sub := range u.Join {
+		if name, _, err := topicfilter.Parse("$share/" + sub.Name + "/" + sub.Filter); err != nil || name != sub.Name {
+			return Result{}, fmt.Errorf("%w: shared subscription %.300q with filter %.300q", ErrInvalid, sub.Name, sub.Filter)
+		}
+	}
+	if max(len(s.Released)+len(u.Release), len(s.Pinned)+len(u.Pin)) > MaxInFlight || len(s.Shares)+len(u.Join) > MaxShares {
+		if err := u.checkLimits(s.Clone()); err != nil {
+			return Result{}, err
+		}
+	}
+	u.editInFlight(s)
+	if len(u.Join)+len(u.Leave) > 0 {
+		c.setShares(s, u.editShares(slices.Clone(s.Shares)))
+	}
+	if u.DropWill {
+		c.dropWill(s)
+	}
+	return Result{}, nil
+}
+
+// checkLimits applies u to a copy of the session. Inbound needs no check, because packet IDs have 16 bits.
+func (u Update) checkLimits(s *Session) error {
+	if u.editInFlight(s); max(len(s.Released), len(s.Pinned)) > MaxInFlight {
+		return fmt.Errorf("%w: client %q has more than %d unacknowledged messages", ErrLimit, u.ClientID, MaxInFlight)
+	}
+	if len(u.editShares(s.Shares)) > MaxShares {
+		return fmt.Errorf("%w: client %q has more than %d shared subscriptions; unsubscribe from some", ErrLimit, u.ClientID, MaxShares)
+	}
+	return nil
+}
+
+func (u Update) editInFlight(s *Session) {
+	for _, id := range u.Forget {
+		s.Inbound = removeSorted(s.Inbound, Inbound{PacketID: id}, byPacketID)
+	}
+	for _, in := range u.Receive {
+		s.Inbound = putSorted(s.Inbound, in, byPacketID)
+		s.NextNumber = max(s.NextNumber, in.Number+1)
+	}
+	for _, d := range u.Complete {
+		s.Released = removeSorted(s.Released, d, Delivery.compare)
+		s.Pinned = removeSorted(s.Pinned, Pinned{Delivery: d}, byDelivery)
+	}
+	if floor := u.CompleteBelow; floor.Queue != 0 {
+		below := func(d Delivery) bool { return d.Queue != floor.Queue || d.Seq < floor.Seq }
+		s.Released = slices.DeleteFunc(s.Released, below)
+		s.Pinned = slices.DeleteFunc(s.Pinned, func(p Pinned) bool { return below(p.Delivery) })
+	}
+	for _, p := range u.Pin {
+		s.Pinned = putSorted(s.Pinned, p, byDelivery)
+	}
+	for _, d := range u.Release {
+		s.Released = putSorted(s.Released, d, Delivery.compare)
+	}
+}
+
+func (u Update) editShares(shares []Share) []Share {
+	for _, sub := range u.Leave {
+		shares = removeSorted(shares, sub, Share.compare)
+	}
+	for _, sub := range u.Join {
+		shares = putSorted(shares, sub, Share.compare)
+	}
+	return shares
+}
+
+func byPacketID(a, b Inbound) int { return cmp.Compare(a.PacketID, b.PacketID) }
+
+func byDelivery(a, b Pinned) int { return a.compare(b.Delivery) }
+
+func putSorted[T any](list []T, v T, compare func(a, b T) int) []T {
+	i, found := slices.BinarySearchFunc(list, v, compare)
+	if found {
+		list[i] = v
+		return list
+	}
+	return slices.Insert(list, i, v)
+}
+
+func removeSorted[T any](list []T, v T, compare func(a, b T) int) []T {
+	i, found := slices.BinarySearchFunc(list, v, compare)
+	switch {
+	case !found:
+		return list
+	case len(list) == 1:
+		return nil // frees the array of an idle session
+	case i == 0:
+		return list[1:] // the usual case, since messages complete in order
+	}
+	return slices.Delete(list, i, i+1)
+}

@@ -1,0 +1,79 @@
+package mqttstate
+
+import (
+	"iter"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// PendingWill is a will that is released and not yet known to be published. It is immutable.
+type PendingWill struct {
+	Key
+	ID          uint64 // grows in the order of release
+	User        string
+	Will        *Will
+	NotRetained bool // the will has the retain flag, but a limit on retained messages was reached
+}
+
+func (c *change) dropWill(s *Session) {
+	c.modify(s, func() { s.Will = nil })
+}
+
+// releaseWill makes the will of s pending, if it has one. Retaining it here, and not when it is published, keeps it
+// from overwriting a message that the client retains after it has reconnected.
+func (c *change) releaseWill(s *Session) {
+	if s.Will == nil {
+		return
+	}
+	if c.willProducer == (queue.ProducerID{}) {
+		c.willProducer = c.newProducer()
+	}
+	w := &PendingWill{Key: s.Key, ID: c.nextSerial(), User: s.User, Will: s.Will}
+	if w.Will.Retain {
+		_, err := c.retain(s.VHost, w.Will.Message)
+		w.NotRetained = err != nil
+	}
+	c.dropWill(s)
+	c.addWill(w)
+}
+
+func (p WillsPublished) apply(c *change) (Result, error) {
+	for _, id := range p.IDs {
+		c.removeWill(id)
+	}
+	return Result{}, nil
+}
+
+func (s *State) addWill(w *PendingWill) {
+	s.wills.ReplaceOrInsert(w)
+	s.pendingWills[w.Key]++
+	s.willBytes += int64(w.Will.Size())
+}
+
+func (s *State) removeWill(id uint64) {
+	w, ok := s.wills.Delete(&PendingWill{ID: id})
+	if !ok {
+		return
+	}
+	s.willBytes -= int64(w.Will.Size())
+	if s.pendingWills[w.Key]--; s.pendingWills[w.Key] == 0 {
+		delete(s.pendingWills, w.Key)
+	}
+}
+
+// HasPendingWill reports whether a will of the client is pending.
+func (s *State) HasPendingWill(k Key) bool { return s.pendingWills[k] > 0 }
+
+// PendingWills iterates over the pending wills in the order of release, starting at the ID from.
+func (s *State) PendingWills(from uint64) iter.Seq[*PendingWill] {
+	return func(yield func(*PendingWill) bool) { s.wills.AscendGreaterOrEqual(&PendingWill{ID: from}, yield) }
+}
+
+// WillStamp returns the stamp to publish a pending will with.
+func (s *State) WillStamp(w *PendingWill) queue.Stamp {
+	stamp := queue.Stamp{Producer: s.willProducer, Number: w.ID, Floor: w.ID}
+	if oldest, ok := s.wills.Min(); ok {
+		stamp.Floor = min(w.ID, oldest.ID)
+	}
+	return stamp
+}
