@@ -58,11 +58,15 @@ const connectionFailed = "client connection failed"
 // LogFailure logs why the client did not get connected. A refusal is a rate-limited warning.
 // attrs are further log attributes, such as the name that the client gave itself.
 func (c *Conn) LogFailure(err error, refused bool, attrs ...any) {
-	logger := c.server.cfg.Logger
-	attrs = slices.Concat([]any{"connection", c.name()}, attrs, []any{"error", err})
+	c.server.logFailure(err, refused, slices.Concat([]any{"connection", c.name()}, attrs)...)
+}
+
+func (s *Server) logFailure(err error, refused bool, attrs ...any) {
+	logger := s.cfg.Logger
+	attrs = append(attrs, "error", err)
 	switch {
 	case refused:
-		c.server.refusals.Log(logger, connectionFailed, attrs...)
+		s.refusals.Log(logger, connectionFailed, attrs...)
 	case errors.Is(err, io.EOF): // a health check
 		logger.Debug(connectionFailed, attrs...)
 	default:

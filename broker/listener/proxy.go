@@ -59,8 +59,9 @@ func behindProxy(nc net.Conn, timeout time.Duration) (net.Conn, error) {
 }
 
 // unknownAddr is the address of a client that the proxy does not identify, or that is on a remote
-// proxy's own loopback interface. It never counts as a loopback address, even if the proxy is local.
-type unknownAddr struct{ proxy string }
+// proxy's own loopback interface (see also originNotLoopback). It never counts as a loopback
+// address, even if the peer is local.
+type unknownAddr struct{ peer string }
 
 func isLoopback(a net.Addr) bool {
 	tcp, ok := a.(*net.TCPAddr)
@@ -68,7 +69,7 @@ func isLoopback(a net.Addr) bool {
 }
 
 func (a unknownAddr) Network() string { return "unknown" }
-func (a unknownAddr) String() string  { return a.proxy }
+func (a unknownAddr) String() string  { return a.peer }
 
 // proxyHeader is the content of a PROXY header.
 type proxyHeader struct {

@@ -1,6 +1,6 @@
 // Package listener accepts client connections for every protocol. It handles what comes before
-// and after a protocol: the PROXY header, TLS, the limits that apply before login, and closing a
-// socket without a TCP reset.
+// and after a protocol: the PROXY header, TLS, WebSocket, the limits that apply before login, and
+// closing a socket without a TCP reset.
 //
 // It knows no messaging protocol. Unauthenticated clients cannot lock out other clients.
 package listener
@@ -35,6 +35,8 @@ type Server struct {
 	handshakes *handshakeLimiter
 	refusals   auth.Refusals
 
+	waitingUpgrades chan struct{} // see maxWaitingUpgrades
+
 	longLinger, shortLinger *linger
 }
 
@@ -45,7 +47,7 @@ func NewServer(cfg Config) (*Server, error) {
 	}
 	cfg = cfg.withDefaults()
 	cfg.Logger = cfg.Logger.With("category", "connection")
-	s := &Server{cfg: cfg, handshakes: newHandshakeLimiter(&cfg)}
+	s := &Server{cfg: cfg, handshakes: newHandshakeLimiter(&cfg), waitingUpgrades: make(chan struct{}, maxWaitingUpgrades)}
 	s.longLinger, s.shortLinger = newLingers(&cfg)
 	return s, nil
 }
@@ -181,5 +183,10 @@ func (c *Conn) finish(ctx context.Context) {
 	if c.graceful.Load() {
 		linger = c.server.longLinger
 	}
-	linger.close(ctx, c.Conn, c.slot.socket)
+	client := c.Conn
+	if ws, ok := client.(*wsConn); ok {
+		ws.sendClose()
+		client = ws.Conn
+	}
+	linger.close(ctx, client, c.slot.socket)
 }

@@ -38,10 +38,12 @@ type connKey struct{}
 func (l *limiter) install(server *http.Server) {
 	server.RegisterOnShutdown(func() { close(l.stopping) })
 	server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
-		if secured, ok := c.(*tls.Conn); ok {
-			c = secured.NetConn()
+		return context.WithValue(ctx, connKey{}, connOf(c))
+	}
+	server.ConnState = func(c net.Conn, state http.ConnState) {
+		if state == http.StateHijacked { // the new owner has its own limits
+			connOf(c).release()
 		}
-		return context.WithValue(ctx, connKey{}, c)
 	}
 	next := server.Handler
 	server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -65,6 +67,16 @@ type conn struct {
 	busy      int    // requests in progress
 	idleSince uint64 // on the limiter's clock
 }
+
+func connOf(c net.Conn) *conn {
+	if secured, ok := c.(*tls.Conn); ok {
+		c = secured.NetConn()
+	}
+	return c.(*conn)
+}
+
+// NetConn returns the socket, like the method of tls.Conn.
+func (c *conn) NetConn() net.Conn { return c.Conn }
 
 func (c *conn) Close() error {
 	defer c.release()

@@ -1,0 +1,278 @@
+package listener
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+)
+
+// WebSocketOptions configure a WebSocket endpoint. Compression is never negotiated.
+type WebSocketOptions struct {
+	Path string // on dedicated ports: "/ws"
+
+	Subprotocols       []string // in the server's order of preference
+	RequireSubprotocol bool     // refuse a client that offers none of them
+
+	TextFrames bool // send each Write that is valid UTF-8 as a text message
+	RejectText bool // close the connection with status 1003 on a text message
+
+	IdleTimeout  time.Duration // how long the handler may wait for input in vain; 0: no limit
+	MaxFrameSize int64         // bytes of an incoming message, including all its fragments; 0: no limit
+
+	HTTPAuth bool // put the request's Basic credentials in Conn.Credentials
+
+	// Origins lists the web pages that may connect: "https://example.com", "http://example.com:*"
+	// or "*". A dedicated port accepts every page if the list is empty. A shared port accepts the
+	// list, its own origin and localhost. Requests without an Origin header are always accepted.
+	Origins        []string
+	OriginsSetting string // the name by which errors refer to Origins
+
+	Header    http.Header  // added to every HTTP response
+	Available func() error // an error refuses new connections with status 503; nil: always available
+}
+
+// Validate reports every invalid value.
+func (o WebSocketOptions) Validate() error {
+	var errs []error
+	if o.Path != "" && !strings.HasPrefix(o.Path, "/") {
+		errs = append(errs, fmt.Errorf("WebSocket path %q must start with a slash", o.Path))
+	}
+	if o.IdleTimeout < 0 || o.MaxFrameSize < 0 {
+		errs = append(errs, fmt.Errorf("WebSocket idle timeout (%v) and maximum frame size (%d) must not be negative", o.IdleTimeout, o.MaxFrameSize))
+	}
+	for _, origin := range o.Origins {
+		if err := validateOrigin(origin); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", o.originsSetting(), err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (o *WebSocketOptions) originsSetting() string {
+	return cmp.Or(o.OriginsSetting, "the list of allowed origins")
+}
+
+// WebSocket serves one protocol over WebSocket. It can have dedicated ports (see Serve), and it can
+// be mounted on a shared HTTP port (see ServeHTTP). Its Handler sees the messages as a byte stream.
+type WebSocket struct {
+	server *Server
+	handle Handler
+	opts   WebSocketOptions
+
+	hijacked chan hijacked // from ServeHTTP to Serve
+	stopped  chan struct{} // closed when Serve stops accepting
+}
+
+// hijacked is a connection of a shared port whose upgrade request has not been answered yet.
+type hijacked struct {
+	conn    *Conn
+	upgrade upgrade
+}
+
+const (
+	// maxWaitingUpgrades limits the connections of shared ports that wait for a handshake slot.
+	// They have left the HTTP server's limit, so that they cannot lock out its other clients.
+	maxWaitingUpgrades = 256
+	// maxRequestBytes limits the upgrade request on a dedicated port.
+	maxRequestBytes = 64 << 10
+)
+
+var (
+	errStopped    = &refusal{http.StatusServiceUnavailable, "this WebSocket endpoint is not running"}
+	errOverloaded = &refusal{http.StatusServiceUnavailable, "too many pending logins; try again later"}
+)
+
+// NewWebSocket returns an endpoint whose connections count against the server's limits.
+func (s *Server) NewWebSocket(handle Handler, opts WebSocketOptions) (*WebSocket, error) {
+	if err := opts.Validate(); err != nil {
+		return nil, err
+	}
+	opts.Path = cmp.Or(opts.Path, "/ws")
+	return &WebSocket{server: s, handle: handle, opts: opts, hijacked: make(chan hijacked), stopped: make(chan struct{})}, nil
+}
+
+// Serve is like Server.Serve for the dedicated ports, of which there may be none. It also runs the
+// connections that ServeHTTP accepts. It may be called only once.
+func (w *WebSocket) Serve(ctx context.Context, endpoints ...Endpoint) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	running.Go(func() {
+		defer close(w.stopped)
+		for {
+			select {
+			case h := <-w.hijacked:
+				running.Go(func() { w.serveShared(ctx, h) })
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	return w.server.Serve(ctx, func(ctx context.Context, c *Conn) {
+		if w.upgradeDedicated(ctx, c) {
+			w.handle(ctx, c)
+		}
+	}, endpoints...)
+}
+
+// upgradeDedicated reads and answers the HTTP request of a client on a dedicated port.
+func (w *WebSocket) upgradeDedicated(ctx context.Context, c *Conn) bool {
+	defer context.AfterFunc(ctx, func() { c.slot.socket.Close() })()
+	if err := c.SetReadDeadline(c.LoginDeadline()); err != nil {
+		c.LogFailure(err, false)
+		return false
+	}
+	limited := &io.LimitedReader{R: c.Conn, N: maxRequestBytes}
+	input := bufio.NewReader(limited)
+	r, err := http.ReadRequest(input)
+	_, networkError := errors.AsType[*net.OpError](err)
+	switch {
+	case err != nil && limited.N == 0:
+		return w.refuse(c, &refusal{http.StatusRequestHeaderFieldsTooLarge, fmt.Sprintf("the request is larger than %d bytes", maxRequestBytes)})
+	case networkError, errors.Is(err, io.EOF):
+		c.LogFailure(fmt.Errorf("read the WebSocket upgrade request: %w", err), false)
+		return false
+	case err != nil: // err is not repeated, because it may quote credentials
+		return w.refuse(c, &refusal{http.StatusBadRequest, "malformed HTTP request; this port accepts only WebSocket clients"})
+	case r.URL.Path != w.opts.Path:
+		return w.refuse(c, &refusal{http.StatusNotFound, "the WebSocket endpoint of this port is " + w.opts.Path})
+	}
+	u, refused := w.opts.negotiate(r, false)
+	if refused != nil {
+		return w.refuse(c, refused)
+	}
+	u.early = buffered(input)
+	return w.accept(c, u)
+}
+
+// buffered returns a copy of the input that r has read ahead.
+func buffered(r *bufio.Reader) []byte {
+	b, _ := r.Peek(r.Buffered()) // cannot fail
+	return bytes.Clone(b)
+}
+
+// ServeHTTP upgrades a request on a shared port, whatever its path. The connection then leaves the
+// HTTP server and is run by Serve.
+func (w *WebSocket) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
+	u, refused := w.opts.negotiate(r, true)
+	if refused == nil {
+		select {
+		case w.server.waitingUpgrades <- struct{}{}:
+			if refused = w.hijack(rw, r, u); refused == nil {
+				return
+			}
+		default:
+			refused = errOverloaded
+		}
+	}
+	w.server.logFailure(refused, refused.isWarning(), "peer", r.RemoteAddr)
+	maps.Copy(rw.Header(), w.opts.refusalHeader(refused))
+	http.Error(rw, refused.text, refused.status)
+}
+
+// hijack passes the request's connection to Serve, together with the caller's share of waitingUpgrades.
+func (w *WebSocket) hijack(rw http.ResponseWriter, r *http.Request, u upgrade) *refusal {
+	nc, input, err := http.NewResponseController(rw).Hijack()
+	if err != nil {
+		<-w.server.waitingUpgrades
+		return &refusal{http.StatusInternalServerError, "cannot take over the connection: " + err.Error()}
+	}
+	u.early = buffered(input.Reader)
+	c := &Conn{Conn: nc, TLS: r.TLS, AcceptedAt: time.Now(), server: w.server}
+	select {
+	case w.hijacked <- hijacked{c, u}:
+		return nil
+	case <-w.stopped:
+	case <-time.After(time.Until(c.LoginDeadline())): // Serve has not started
+	}
+	w.abandon(c, errStopped)
+	return nil
+}
+
+// abandon refuses a hijacked connection that never got a handshake slot.
+func (w *WebSocket) abandon(c *Conn, r *refusal) {
+	w.refuse(c, r)
+	c.Close()
+	<-w.server.waitingUpgrades
+}
+
+func (w *WebSocket) serveShared(ctx context.Context, h hijacked) {
+	c := h.conn
+	waiting, cancel := context.WithDeadline(ctx, c.LoginDeadline())
+	c.slot = w.server.handshakes.acquire(waiting, socketOf(c.Conn))
+	cancel()
+	switch {
+	case c.slot == nil && ctx.Err() != nil:
+		w.abandon(c, errStopped)
+		return
+	case c.slot == nil:
+		w.abandon(c, errOverloaded)
+		return
+	}
+	<-w.server.waitingUpgrades
+	defer c.finish(ctx)
+	c.AcceptedAt = time.Now()
+	if !c.admit() {
+		w.respond(c, errOverloaded.response(&w.opts))
+	} else if w.accept(c, h.upgrade) {
+		w.handle(ctx, c)
+	}
+}
+
+// socketOf returns the socket beneath the layers of an HTTP server's connection.
+func socketOf(nc net.Conn) net.Conn {
+	for {
+		layer, ok := nc.(interface{ NetConn() net.Conn })
+		if !ok {
+			return nc
+		}
+		nc = layer.NetConn()
+	}
+}
+
+// accept completes the upgrade, and makes c a WebSocket connection.
+func (w *WebSocket) accept(c *Conn, u upgrade) bool {
+	if !w.respond(c, u.response(&w.opts)) {
+		return false
+	}
+	ws := newWSConn(c.Conn, &w.opts, u.early)
+	if u.notLoopback && isLoopback(ws.remote) {
+		ws.remote = unknownAddr{ws.remote.String()}
+	}
+	if u.credentials != nil {
+		u.credentials.Peer = ws.remote
+	}
+	c.Conn, c.WebSocket, c.Credentials = ws, true, u.credentials
+	c.AwaitClient()
+	return true
+}
+
+// refuse logs and sends a refusal. It always returns false.
+func (w *WebSocket) refuse(c *Conn, r *refusal) bool {
+	c.LogFailure(r, r.isWarning())
+	w.respond(c, r.response(&w.opts))
+	return false
+}
+
+// respond sends an HTTP response, and leaves the connection without deadlines.
+func (w *WebSocket) respond(c *Conn, response []byte) bool {
+	err := c.SetWriteDeadline(time.Now().Add(closeTimeout))
+	if err == nil {
+		_, err = c.Write(response)
+	}
+	if err = cmp.Or(err, c.SetDeadline(time.Time{})); err != nil {
+		c.LogFailure(fmt.Errorf("respond to the WebSocket upgrade request: %w", err), false)
+	}
+	return err == nil
+}

@@ -1,0 +1,242 @@
+package listener
+
+import (
+	"bytes"
+	"errors"
+	"net"
+	"os"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/gobwas/ws"
+)
+
+const (
+	closeTimeout = 5 * time.Second  // for writing a close frame or an HTTP response
+	pongTimeout  = 30 * time.Second // for writing pongs
+	// maxPongBytes limits the pongs that wait to be written. Beyond it the older ones are dropped,
+	// which RFC 6455 allows in section 5.5.3.
+	maxPongBytes = 2 << 10
+	// coalesceBytes is how much of a payload is copied, to be written together with its header.
+	coalesceBytes = 16<<10 - ws.MaxHeaderSize
+)
+
+// wsConn is a net.Conn over the messages of a WebSocket. Reading may continue after a timeout. One
+// goroutine may read at a time, and it never waits for a write.
+type wsConn struct {
+	net.Conn
+	opts   *WebSocketOptions
+	remote net.Addr
+
+	// Used only by Read.
+	decoder wsDecoder
+	early   []byte        // input that arrived with the upgrade request
+	idle    time.Duration // spent waiting for input since the last byte
+	readErr error
+
+	writeMu  sync.Mutex // held while a frame is written; taken before mu
+	writeErr error      // permanent, because a frame may be incomplete
+
+	mu            sync.Mutex
+	readDeadline  time.Time // as set by the handler
+	writeDeadline time.Time // as set by the handler
+	idleDeadline  time.Time // of the latest read; zero without an idle timeout
+	pongs         []byte    // frames for sendPongs, which is running or about to if there are any
+	closeStatus   ws.StatusCode
+	closing       bool
+}
+
+func newWSConn(nc net.Conn, opts *WebSocketOptions, early []byte) *wsConn {
+	c := &wsConn{Conn: nc, opts: opts, remote: nc.RemoteAddr(), early: early, closeStatus: ws.StatusNormalClosure}
+	c.decoder = wsDecoder{maxMessage: opts.MaxFrameSize, rejectText: opts.RejectText, onPing: c.queuePong}
+	return c
+}
+
+func (c *wsConn) RemoteAddr() net.Addr { return c.remote }
+
+// Read returns io.EOF after the client's close frame. The server's close frame is sent only when the
+// connection is closed, so that the handler can still write its protocol's last bytes.
+func (c *wsConn) Read(p []byte) (int, error) {
+	for c.readErr == nil && len(p) > 0 {
+		n, err := c.readRaw(p)
+		n, end := c.decoder.decode(p[:n])
+		if limit := c.opts.IdleTimeout; limit > 0 && c.idle >= limit && errors.Is(err, os.ErrDeadlineExceeded) {
+			end = violation(ws.StatusNormalClosure, "no input for %v; enable heartbeats or raise ws_opts.idle_timeout", limit)
+		}
+		if end != nil {
+			c.mu.Lock()
+			c.closeStatus = end.status
+			c.mu.Unlock()
+			c.readErr, err = end.err, nil
+		}
+		if n > 0 || err != nil {
+			return n, err
+		}
+	}
+	return 0, c.readErr
+}
+
+// readRaw reads undecoded input. Only the time spent here counts as idle, so a client is not
+// disconnected while backpressure keeps the handler from reading.
+func (c *wsConn) readRaw(p []byte) (int, error) {
+	if len(c.early) > 0 {
+		n := copy(p, c.early)
+		c.early = c.early[n:]
+		return n, nil
+	}
+	if c.opts.IdleTimeout == 0 {
+		return c.Conn.Read(p)
+	}
+	start := time.Now()
+	c.mu.Lock()
+	c.idleDeadline = start.Add(c.opts.IdleTimeout - c.idle)
+	err := c.applyReadDeadline()
+	c.mu.Unlock()
+	if err != nil {
+		return 0, err
+	}
+	n, err := c.Conn.Read(p)
+	if c.idle += time.Since(start); n > 0 {
+		c.idle = 0
+	}
+	return n, err
+}
+
+// applyReadDeadline sets the earlier of the two read deadlines. The caller holds mu.
+func (c *wsConn) applyReadDeadline() error {
+	deadline := c.readDeadline
+	if deadline.IsZero() || !c.idleDeadline.IsZero() && c.idleDeadline.Before(deadline) {
+		deadline = c.idleDeadline
+	}
+	return c.Conn.SetReadDeadline(deadline)
+}
+
+func (c *wsConn) SetReadDeadline(t time.Time) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.readDeadline = t
+	return c.applyReadDeadline()
+}
+
+func (c *wsConn) SetWriteDeadline(t time.Time) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.writeDeadline = t
+	return c.Conn.SetWriteDeadline(t)
+}
+
+func (c *wsConn) SetDeadline(t time.Time) error {
+	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
+}
+
+// Write sends p as one message. Browsers drop a connection that sends invalid UTF-8 as text.
+func (c *wsConn) Write(p []byte) (int, error) {
+	if len(p) == 0 {
+		return 0, nil
+	}
+	op := ws.OpBinary
+	if c.opts.TextFrames && utf8.Valid(p) {
+		op = ws.OpText
+	}
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
+	if err := c.writeFrame(op, p); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+var frameBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+
+// writeFrame requires writeMu.
+func (c *wsConn) writeFrame(op ws.OpCode, payload []byte) error {
+	buf := frameBuffers.Get().(*bytes.Buffer)
+	defer frameBuffers.Put(buf)
+	buf.Reset()
+	ws.WriteHeader(buf, ws.Header{Fin: true, OpCode: op, Length: int64(len(payload))}) // a bytes.Buffer never fails
+	n, _ := buf.Write(payload[:min(len(payload), coalesceBytes)])
+	c.writeRaw(buf.Bytes())
+	c.writeRaw(payload[n:])
+	return c.writeErr
+}
+
+// writeRaw requires writeMu.
+func (c *wsConn) writeRaw(b []byte) {
+	if c.writeErr == nil && len(b) > 0 {
+		_, c.writeErr = c.Conn.Write(b)
+	}
+}
+
+// queuePong answers a ping from another goroutine, because a write may block for a long time.
+func (c *wsConn) queuePong(payload []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.pongs) == 0 {
+		go c.sendPongs()
+	} else if len(c.pongs) > maxPongBytes {
+		c.pongs = c.pongs[:0]
+	}
+	c.pongs = append(c.pongs, ws.MustCompileFrame(ws.NewPongFrame(payload))...)
+}
+
+// sendPongs uses its own deadline, because the one of the handler's last write may have passed.
+// If it fails, the next Write returns the error.
+func (c *wsConn) sendPongs() {
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
+	c.writeRaw(c.takePongs())
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closing {
+		c.Conn.SetWriteDeadline(c.writeDeadline) // fails only on a closed socket, as every write then does
+	}
+}
+
+func (c *wsConn) takePongs() (pongs []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closing {
+		c.Conn.SetWriteDeadline(time.Now().Add(pongTimeout))
+	}
+	pongs, c.pongs = c.pongs, nil
+	return pongs
+}
+
+// sendClose sends the close frame after any write in progress. It is best effort: the socket is
+// closed next in any case.
+func (c *wsConn) sendClose() {
+	payload := c.beginClose()
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
+	c.writeClose(payload)
+}
+
+// beginClose bounds the time of all further writes, and returns the close frame's payload.
+func (c *wsConn) beginClose() []byte {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closing = true
+	c.Conn.SetWriteDeadline(time.Now().Add(closeTimeout))
+	if c.closeStatus == 0 {
+		return nil
+	}
+	return ws.NewCloseFrameBody(c.closeStatus, "")
+}
+
+// writeClose requires writeMu. Nothing is written after it.
+func (c *wsConn) writeClose(payload []byte) {
+	c.writeRaw(c.takePongs())
+	c.writeFrame(ws.OpClose, payload)
+	c.writeErr = net.ErrClosed
+}
+
+// Close interrupts a write in progress. If there is none, it sends the close frame first, in the
+// same way that tls.Conn sends its alert.
+func (c *wsConn) Close() error {
+	if c.writeMu.TryLock() {
+		c.writeClose(c.beginClose())
+		c.writeMu.Unlock()
+	}
+	return c.Conn.Close()
+}
