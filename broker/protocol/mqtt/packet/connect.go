@@ -1,0 +1,178 @@
+package packet
+
+// Connect is a CONNECT packet.
+type Connect struct {
+	Version    Version
+	CleanStart bool
+	KeepAlive  uint16 // in seconds
+	Properties Properties
+	ClientID   string
+	Will       *Will
+
+	HasUser, HasPassword bool
+	User, Password       string
+}
+
+// Will is the will message of a CONNECT packet.
+type Will struct {
+	Topic      string
+	QoS        uint8
+	Retain     bool
+	Properties Properties
+	Payload    []byte
+}
+
+const (
+	connectReserved   = 0x01
+	connectClean      = 0x02
+	connectWill       = 0x04
+	connectWillQoS    = 0x18
+	connectWillRetain = 0x20
+	connectPassword   = 0x40
+	connectUser       = 0x80
+
+	// bridgeBit is set in the protocol level by Mosquitto's bridges.
+	bridgeBit = 0x80
+)
+
+func protocolName(v Version) string {
+	if v == V31 {
+		return "MQIsdp"
+	}
+	return "MQTT"
+}
+
+// Parse parses the packet's body. After an error, c.Version is the version in which to report it, or 0 if the
+// peer does not speak MQTT.
+func (c *Connect) Parse(body []byte) error {
+	*c = Connect{}
+	d := decoder{of: CONNECT, b: body}
+	name, level := string(d.binary()), Version(d.uint8())
+	if d.err != nil || name != protocolName(V31) && name != protocolName(V5) {
+		return malformed("invalid CONNECT: the protocol name is %.16q; it must be MQTT or MQIsdp", name)
+	}
+	if level < V31 || level > V5 || name != protocolName(level) {
+		c.Version = V311
+		if level&bridgeBit != 0 {
+			return Errorf(UnsupportedProtocolVersion, "the private bridge protocol is not supported; set try_private to false in the bridge")
+		}
+		return Errorf(UnsupportedProtocolVersion, "protocol %s level %d is not supported; use MQTT 3.1, 3.1.1 or 5.0", name, uint8(level))
+	}
+	c.Version = level
+	flags := d.connectFlags(level)
+	c.CleanStart, c.HasUser, c.HasPassword = flags&connectClean != 0, flags&connectUser != 0, flags&connectPassword != 0
+	c.KeepAlive = d.uint16()
+	c.Properties = d.properties(level, CONNECT)
+	c.ClientID = string(d.text("client identifier"))
+	if flags&connectWill != 0 {
+		c.Will = d.will(level, flags)
+	}
+	if c.HasUser {
+		c.User = string(d.text("user name"))
+	}
+	if c.HasPassword {
+		c.Password = string(d.binary())
+	}
+	return d.finish()
+}
+
+func (d *decoder) connectFlags(v Version) uint8 {
+	flags := d.uint8()
+	switch {
+	case flags&connectReserved != 0:
+		d.fail(MalformedPacket, "the reserved flag is set")
+	case flags&connectWillQoS == connectWillQoS:
+		d.fail(MalformedPacket, "the will's QoS is 3")
+	case flags&connectWill == 0 && flags&(connectWillQoS|connectWillRetain) != 0 && v != V31:
+		d.fail(MalformedPacket, "Will QoS or Will Retain is set without a will")
+	}
+	return flags
+}
+
+func (d *decoder) will(v Version, flags uint8) *Will {
+	w := &Will{QoS: flags & connectWillQoS >> 3, Retain: flags&connectWillRetain != 0}
+	w.Properties = d.properties(v, will)
+	if w.Topic = string(d.topic("will topic")); w.Topic == "" {
+		d.fail(TopicNameInvalid, "the will topic is empty")
+	}
+	w.Payload = d.binary()
+	return w
+}
+
+// Append appends the packet in the version c.Version.
+func (c *Connect) Append(dst []byte) []byte {
+	flags := bit(c.CleanStart, connectClean) | bit(c.HasUser, connectUser) | bit(c.HasPassword, connectPassword)
+	if w := c.Will; w != nil {
+		flags |= connectWill | w.QoS<<3 | bit(w.Retain, connectWillRetain)
+	}
+	b := append(appendField(nil, protocolName(c.Version)), byte(c.Version), flags)
+	b = c.Properties.appendTo(appendUint16(b, c.KeepAlive), c.Version)
+	b = appendField(b, c.ClientID)
+	if w := c.Will; w != nil {
+		b = appendField(appendField(w.Properties.appendTo(b, c.Version), w.Topic), w.Payload)
+	}
+	if c.HasUser {
+		b = appendField(b, c.User)
+	}
+	if c.HasPassword {
+		b = appendField(b, c.Password)
+	}
+	return appendPacket(dst, CONNECT, b)
+}
+
+// Connack is a CONNACK packet.
+type Connack struct {
+	SessionPresent bool // not sent in MQTT 3.1
+	Reason         Reason
+	Properties     Properties
+}
+
+// Parse parses the packet's body.
+func (c *Connack) Parse(v Version, body []byte) error {
+	d := decoder{of: CONNACK, b: body}
+	flags := d.uint8()
+	if flags > 1 {
+		d.fail(MalformedPacket, "a reserved flag is set")
+	}
+	*c = Connack{SessionPresent: flags == 1 && v != V31}
+	if v == V5 {
+		c.Reason = d.reason()
+	} else if code := d.uint8(); int(code) < len(returnCodes) {
+		c.Reason = returnCodes[code]
+	} else {
+		d.fail(ProtocolError, "return code %d is reserved", code)
+	}
+	c.Properties = d.properties(v, CONNACK)
+	return d.finish()
+}
+
+// Append appends the packet.
+func (c *Connack) Append(dst []byte, v Version) []byte {
+	code := byte(c.Reason)
+	if v != V5 {
+		code = c.Reason.returnCode()
+	}
+	dst = appendHeader(dst, CONNACK, 2+c.Properties.size(v))
+	return c.Properties.appendTo(append(dst, bit(c.SessionPresent && v != V31, 1), code), v)
+}
+
+// Control is a DISCONNECT or AUTH packet.
+type Control struct {
+	Type       Type
+	Reason     Reason
+	Properties Properties
+}
+
+// Parse parses the body of a packet of type t.
+func (c *Control) Parse(v Version, t Type, body []byte) error {
+	d := decoder{of: t, b: body}
+	c.Type = t
+	c.Reason, c.Properties = d.outcome(v)
+	return d.finish()
+}
+
+// Append appends the packet.
+func (c *Control) Append(dst []byte, v Version) []byte {
+	dst = appendHeader(dst, c.Type, outcomeSize(v, c.Reason, c.Properties))
+	return appendOutcome(dst, v, c.Reason, c.Properties)
+}

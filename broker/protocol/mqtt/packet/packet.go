@@ -1,0 +1,154 @@
+// Package packet is the codec of MQTT 3.1, 3.1.1 and 5.0: bytes in and values out.
+//
+// It holds no sockets, goroutines or broker state. A caller reads the fixed header with ParseHeader, checks the
+// packet's size against its own limit, and then passes the body to the Parse method of the packet's type.
+// Parsed byte slices point into the body. Publish and Ack are parsed and encoded without allocating.
+//
+// Parsing is strict. Every failure is an *Error with the reason code that MQTT 5.0 prescribes. The syntax of topic
+// filters is left to broker/topicfilter. The Append methods trust their input.
+package packet
+
+import "fmt"
+
+// Version is the protocol level of a CONNECT packet.
+type Version uint8
+
+// The protocol versions.
+const (
+	V31  Version = 3
+	V311 Version = 4
+	V5   Version = 5
+)
+
+func (v Version) String() string {
+	switch v {
+	case V31:
+		return "3.1"
+	case V311:
+		return "3.1.1"
+	case V5:
+		return "5.0"
+	}
+	return fmt.Sprintf("level %d", uint8(v))
+}
+
+// Type is the type of a control packet.
+type Type uint8
+
+// The packet types.
+const (
+	CONNECT Type = iota + 1
+	CONNACK
+	PUBLISH
+	PUBACK
+	PUBREC
+	PUBREL
+	PUBCOMP
+	SUBSCRIBE
+	SUBACK
+	UNSUBSCRIBE
+	UNSUBACK
+	PINGREQ
+	PINGRESP
+	DISCONNECT
+	AUTH
+)
+
+var typeNames = [...]string{
+	"will properties", "CONNECT", "CONNACK", "PUBLISH", "PUBACK", "PUBREC", "PUBREL", "PUBCOMP",
+	"SUBSCRIBE", "SUBACK", "UNSUBSCRIBE", "UNSUBACK", "PINGREQ", "PINGRESP", "DISCONNECT", "AUTH",
+}
+
+// will stands for the will properties of a CONNECT packet. Type 0 is reserved on the wire.
+const will Type = 0
+
+func (t Type) String() string { return typeNames[t&0x0F] }
+
+// reservedFlags returns the flags that the fixed header must have, for every type but PUBLISH.
+func (t Type) reservedFlags() uint8 {
+	if t == PUBREL || t == SUBSCRIBE || t == UNSUBSCRIBE {
+		return 0b0010
+	}
+	return 0
+}
+
+const (
+	// MaxHeaderSize is the largest size of a fixed header.
+	MaxHeaderSize = 5
+	// MaxSize is the largest size of a packet that the protocol can express.
+	MaxSize = MaxHeaderSize + maxVarint
+
+	maxVarint = 268_435_455
+
+	flagRetain = 0b0001
+	flagDup    = 0b1000
+)
+
+// Header is the fixed header of a packet.
+type Header struct {
+	Type     Type
+	Flags    uint8
+	Size     int // of the header itself
+	BodySize int // the remaining length
+}
+
+// PacketSize returns the size of the whole packet, which Maximum Packet Size limits.
+func (h Header) PacketSize() int { return h.Size + h.BodySize }
+
+// ParseHeader parses the fixed header at the start of b. It returns false if b ends before the header does.
+// Pass version 0 before CONNECT has been read.
+func ParseHeader(v Version, b []byte) (h Header, ok bool, err error) {
+	if len(b) == 0 {
+		return h, false, nil
+	}
+	h.Type, h.Flags = Type(b[0]>>4), b[0]&0x0F
+	if err := h.check(v); err != nil {
+		return h, false, err
+	}
+	for i, digit := range b[1:] {
+		h.BodySize |= int(digit&0x7F) << (7 * i)
+		switch {
+		case digit == 0 && i > 0 && v == V5:
+			return h, false, malformed("the remaining length of %v is not encoded in the fewest bytes", h.Type)
+		case digit < 0x80:
+			h.Size = i + 2
+			if (h.Type == PINGREQ || h.Type == PINGRESP) && h.BodySize != 0 {
+				return h, false, malformed("%v has a body of %d bytes; it must have none", h.Type, h.BodySize)
+			}
+			return h, true, nil
+		case i == 3:
+			return h, false, malformed("the remaining length of %v is longer than 4 bytes", h.Type)
+		}
+	}
+	return h, false, nil
+}
+
+func (h Header) check(v Version) error {
+	if h.Type == will || h.Type == AUTH && v != V5 {
+		return malformed("packet type %d is reserved", h.Type)
+	}
+	if h.Type == PUBLISH {
+		return nil
+	}
+	flags, want := h.Flags, h.Type.reservedFlags()
+	if v == V31 && want != 0 {
+		flags &^= flagDup // 3.1 sets DUP when it resends these packets
+	}
+	if flags != want {
+		return malformed("the flags of %v are %04b; they must be %04b", h.Type, h.Flags, want)
+	}
+	return nil
+}
+
+// appendHeader appends the fixed header of every type but PUBLISH.
+func appendHeader(dst []byte, t Type, bodySize int) []byte {
+	return appendVarint(append(dst, byte(t)<<4|t.reservedFlags()), uint32(bodySize))
+}
+
+// appendPacket appends a packet whose body is already encoded.
+func appendPacket(dst []byte, t Type, body []byte) []byte {
+	return append(appendHeader(dst, t, len(body)), body...)
+}
+
+// AppendPing appends PINGREQ or PINGRESP.
+func AppendPing(dst []byte, t Type) []byte { return appendHeader(dst, t, 0) }
