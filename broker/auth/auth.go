@@ -66,7 +66,7 @@ type Permission struct {
 }
 
 // TopicPermission confines a user in one exchange of a vhost by routing keys: two
-// regular expressions, in which {username} and {vhost} stand for the client's. A
+// regular expressions, in which {username}, {vhost} and, in MQTT, {client_id} stand for the client's. A
 // user without one for an exchange is not confined there.
 type TopicPermission struct {
 	User, VHost, Exchange string

@@ -27,6 +27,8 @@ type Credentials struct {
 	Peer   net.Addr
 	// Tags are those by the word of who has authenticated the user, for Authorize.
 	Tags []string
+	// ClientID and VHost are known at login only for MQTT clients. ClientID fills {client_id} in topic permissions.
+	ClientID, VHost string
 }
 
 // Address is the client's IP address, or "" where it has none.

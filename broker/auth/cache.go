@@ -73,7 +73,7 @@ func (c *Cache) key(what string, claim Credentials) (key [sha256.Size]byte) {
 		c.logins.Max = cachedMax
 	})
 	h := hmac.New(sha256.New, c.salt[:])
-	fmt.Fprintf(h, "%s %q %q %t %q %q", what, claim.User, claim.Password, claim.Proven, claim.Address(), claim.Tags)
+	fmt.Fprintf(h, "%s %q %q %t %q %q %q %q", what, claim.User, claim.Password, claim.Proven, claim.Address(), claim.Tags, claim.ClientID, claim.VHost)
 	h.Sum(key[:0])
 	return key
 }

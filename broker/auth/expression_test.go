@@ -25,7 +25,7 @@ func TestTopicVariablesMatchOnlyThemselves(t *testing.T) {
 		{`(?x) ^ {username} $`, "a #b", "a #b", true},
 		{`(?x) ^ {username} $`, "a #b", "a", false},
 	} {
-		p, err := pattern.Compile(expand(c.expression, c.user, "/"))
+		p, err := pattern.Compile(expand(c.expression, c.user, "/", ""))
 		if err != nil || p.Match(c.key) != c.want {
 			t.Errorf("%s for user %q on %q: want %v; error %v", c.expression, c.user, c.key, c.want, err)
 		}

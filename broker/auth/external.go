@@ -37,9 +37,8 @@ const (
 	SANIP
 )
 
-// user finds the user's name in the certificate that a client has shown, and that the
-// TLS handshake has found good.
-func (l CertLogin) user(state *tls.ConnectionState) (string, error) {
+// Name returns the selected name from the client certificate that the TLS handshake has verified.
+func (l CertLogin) Name(state *tls.ConnectionState) (string, error) {
 	switch {
 	case state == nil:
 		return "", errors.New("not a TLS-enabled connection")

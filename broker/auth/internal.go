@@ -21,7 +21,7 @@ func (c *Checker) Authenticate(ctx context.Context, claim Credentials) (Account,
 	if !known || !match {
 		return Account{}, fmt.Errorf("user '%s' - invalid credentials", claim.User)
 	}
-	return c.account(claim.User), nil
+	return c.account(claim), nil
 }
 
 // Authorize knows stored users only.
@@ -29,15 +29,18 @@ func (c *Checker) Authorize(_ context.Context, claim Credentials) (Account, erro
 	if _, known := c.cfg.User(claim.User); !known {
 		return Account{}, fmt.Errorf("user '%s' - invalid credentials", claim.User)
 	}
-	return c.account(claim.User), nil
+	return c.account(claim), nil
 }
 
-func (c *Checker) account(user string) Account { return Account{user, &stored{c, user}} }
+func (c *Checker) account(claim Credentials) Account {
+	return Account{claim.User, &stored{c, claim.User, claim.ClientID}}
+}
 
 // stored are the rights of a stored user, as they stand.
 type stored struct {
-	c    *Checker
-	user string
+	c        *Checker
+	user     string
+	clientID string
 }
 
 func (s *stored) Tags() []string {
@@ -69,5 +72,5 @@ func (s *stored) MayRoute(a Access, exchange Resource, routingKey string) (bool,
 		return true, nil
 	}
 	p, ok := s.c.cfg.TopicPermission(s.user, exchange.VHost, exchange.Name)
-	return !ok || s.c.grants(expand(p.expression(a), s.user, exchange.VHost), routingKey), nil
+	return !ok || s.c.grants(expand(p.expression(a), s.user, exchange.VHost, s.clientID), routingKey), nil
 }

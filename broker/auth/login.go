@@ -18,13 +18,20 @@ type Attempt struct {
 	Response  []byte
 	Peer      net.Addr             // where it comes from in truth, whatever stands between
 	TLS       *tls.ConnectionState // nil: plain
+
+	// WithoutSASL marks a protocol that negotiates no mechanism. Mechanism then need not be among those on offer,
+	// and PLAIN takes User and Password in place of Response.
+	WithoutSASL    bool
+	User, Password string
+	// ClientID and VHost are those of an MQTT client. See Credentials.
+	ClientID, VHost string
 }
 
 // Login says who a client is. A refusal is an *Error of kind ErrRefused.
 func (c *Checker) Login(ctx context.Context, a Attempt) (id *Identity, err error) {
 	claim, err := c.claim(a)
 	if err == nil {
-		claim.Peer = a.Peer
+		claim.Peer, claim.ClientID, claim.VHost = a.Peer, a.ClientID, a.VHost
 		if id, err = c.identify(ctx, claim); err != nil {
 			err = refusedLogin(a.Mechanism, err)
 		}

@@ -37,7 +37,11 @@ func (c *Checker) Offer(a Attempt) (names []string) {
 
 // claim reads what a client shows.
 func (c *Checker) claim(a Attempt) (claim Credentials, err error) {
-	if !slices.Contains(c.Offer(a), a.Mechanism) {
+	switch {
+	case a.WithoutSASL && a.Mechanism == Plain:
+		return Credentials{User: a.User, Password: a.Password}, nil
+	case a.WithoutSASL && a.Mechanism == External, a.WithoutSASL && a.Mechanism == Anonymous && c.cfg.AnonymousUser != "":
+	case !slices.Contains(c.Offer(a), a.Mechanism):
 		return claim, &Error{Kind: ErrUnknownMechanism, Text: fmt.Sprintf("unknown authentication mechanism '%s'", a.Mechanism)}
 	}
 	switch a.Mechanism {
@@ -49,7 +53,7 @@ func (c *Checker) claim(a Attempt) (claim Credentials, err error) {
 		return Credentials{User: c.cfg.AnonymousUser, Proven: true}, nil
 	default:
 		claim.Proven = true
-		if claim.User, err = c.cfg.CertLogin.user(a.TLS); err != nil {
+		if claim.User, err = c.cfg.CertLogin.Name(a.TLS); err != nil {
 			err = refusedLogin(a.Mechanism, err)
 		}
 		return claim, err

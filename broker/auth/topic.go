@@ -10,9 +10,12 @@ func (p *TopicPermission) expression(a Access) string {
 }
 
 // expand puts the client's values, which mean themselves, where their names stand.
-func expand(expression, user, vhost string) string {
+func expand(expression, user, vhost, clientID string) string {
 	if !strings.Contains(expression, "{") {
 		return expression
 	}
-	return FillExpression(expression, "{username}", user, "{vhost}", vhost)
+	if clientID == "" { // other protocols have none, and an empty value could widen the pattern
+		return FillExpression(expression, "{username}", user, "{vhost}", vhost)
+	}
+	return FillExpression(expression, "{username}", user, "{vhost}", vhost, "{client_id}", clientID)
 }

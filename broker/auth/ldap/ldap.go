@@ -154,6 +154,7 @@ func (b *Backend) Authorize(ctx context.Context, c auth.Credentials) (auth.Accou
 // user is a client that the directory knows.
 type user struct {
 	name, dn, password string
+	clientID           string // of an MQTT client
 }
 
 // find logs a client in at the directory and says what it is called there.
@@ -169,7 +170,7 @@ func (b *Backend) find(ctx context.Context, c auth.Credentials) (*user, error) {
 		return nil, fmt.Errorf("user '%s' - unauthenticated bind not allowed", c.User)
 	}
 	about := named(c.User)
-	u := &user{name: c.User, dn: fillDN(b.cfg.UserDN, about), password: c.Password}
+	u := &user{name: c.User, dn: fillDN(b.cfg.UserDN, about), password: c.Password, clientID: c.ClientID}
 	login := Login{DN: fillDN(b.cfg.BindName, about), Password: c.Password}
 	if c.Proven {
 		login = b.cfg.AskAs

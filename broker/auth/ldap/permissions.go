@@ -28,10 +28,14 @@ func (r *permissions) May(a auth.Access, on auth.Resource) (bool, error) {
 }
 
 func (r *permissions) MayRoute(a auth.Access, exchange auth.Resource, routingKey string) (bool, error) {
-	return r.may(r.b.topic, "topic", routingKey, map[string]string{
+	about := map[string]string{
 		"vhost": exchange.VHost, "resource": "topic", "name": exchange.Name, "permission": string(a), "routing_key": routingKey,
 		"variable_map.username": r.user.name, "variable_map.vhost": exchange.VHost,
-	})
+	}
+	if r.user.clientID != "" {
+		about["variable_map.client_id"] = r.user.clientID
+	}
+	return r.may(r.b.topic, "topic", routingKey, about)
 }
 
 func (r *permissions) may(query check, what, name string, about map[string]string) (bool, error) {

@@ -13,6 +13,7 @@ import (
 type permissions struct {
 	b        *Backend
 	user, ip string
+	clientID string   // of an MQTT client
 	own      []string // tags that the service gave it
 	tags     string   // all that it has, as the service is told them
 }
@@ -32,15 +33,22 @@ func (r *permissions) May(a auth.Access, on auth.Resource) (bool, error) {
 }
 
 func (r *permissions) MayRoute(a auth.Access, exchange auth.Resource, routingKey string) (bool, error) {
-	return r.may(r.b.cfg.Topic, url.Values{
+	params := url.Values{
 		"vhost": {exchange.VHost}, "resource": {"topic"}, "name": {exchange.Name}, "permission": {string(a)}, "routing_key": {routingKey},
 		"variable_map.username": {r.user}, "variable_map.vhost": {exchange.VHost},
-	})
+	}
+	if r.clientID != "" {
+		params.Set("variable_map.client_id", r.clientID)
+	}
+	return r.may(r.b.cfg.Topic, params)
 }
 
 func (r *permissions) may(address string, params url.Values) (bool, error) {
 	params.Set("username", r.user)
 	params.Set("tags", r.tags)
+	if r.clientID != "" {
+		params.Set("client_id", r.clientID)
+	}
 	response, err := r.b.query(context.Background(), address, params) // which ends it in time
 	if err != nil {
 		return false, err

@@ -81,6 +81,10 @@ func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Ac
 	if !c.Proven {
 		q.Set("password", c.Password)
 	}
+	if c.ClientID != "" {
+		q.Set("client_id", c.ClientID)
+		q.Set("vhost", c.VHost)
+	}
 	answer, err := b.query(ctx, b.cfg.User, q)
 	if err != nil {
 		return auth.Account{}, fmt.Errorf("%s failed authenticating %s: %w", b.Name(), c.User, err)
@@ -107,7 +111,7 @@ func (b *Backend) Authorize(ctx context.Context, c auth.Credentials) (auth.Accou
 }
 
 func (b *Backend) rights(c auth.Credentials, own, tags []string) auth.Rights {
-	return auth.Remember(&permissions{b: b, user: c.User, ip: c.Address(), own: own, tags: strings.Join(tags, " ")}, grantTime, false)
+	return auth.Remember(&permissions{b: b, user: c.User, clientID: c.ClientID, ip: c.Address(), own: own, tags: strings.Join(tags, " ")}, grantTime, false)
 }
 
 // query sends a request and returns the response body without surrounding white space.
