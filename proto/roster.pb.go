@@ -128,9 +128,11 @@ func (x *RosterCountReply) GetChannels() uint64 {
 }
 
 type RosterCloseRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // the connection's name
-	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // the connection's name
+	Reason string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// If set, the request is for the MQTT connection with this client ID, which a new connection takes over.
+	Takeover      *RosterTakeover `protobuf:"bytes,3,opt,name=takeover,proto3" json:"takeover,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -179,16 +181,84 @@ func (x *RosterCloseRequest) GetReason() string {
 	return ""
 }
 
+func (x *RosterCloseRequest) GetTakeover() *RosterTakeover {
+	if x != nil {
+		return x.Takeover
+	}
+	return nil
+}
+
+type RosterTakeover struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Vhost         string                 `protobuf:"bytes,1,opt,name=vhost,proto3" json:"vhost,omitempty"`
+	ClientId      string                 `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	Rank          uint64                 `protobuf:"varint,3,opt,name=rank,proto3" json:"rank,omitempty"` // decides between two connections that take over at the same time: the higher one wins
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RosterTakeover) Reset() {
+	*x = RosterTakeover{}
+	mi := &file_roster_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RosterTakeover) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RosterTakeover) ProtoMessage() {}
+
+func (x *RosterTakeover) ProtoReflect() protoreflect.Message {
+	mi := &file_roster_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RosterTakeover.ProtoReflect.Descriptor instead.
+func (*RosterTakeover) Descriptor() ([]byte, []int) {
+	return file_roster_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *RosterTakeover) GetVhost() string {
+	if x != nil {
+		return x.Vhost
+	}
+	return ""
+}
+
+func (x *RosterTakeover) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *RosterTakeover) GetRank() uint64 {
+	if x != nil {
+		return x.Rank
+	}
+	return 0
+}
+
 type RosterCloseReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Found         bool                   `protobuf:"varint,1,opt,name=found,proto3" json:"found,omitempty"`
+	Outranked     bool                   `protobuf:"varint,2,opt,name=outranked,proto3" json:"outranked,omitempty"` // a concurrent takeover with a higher rank keeps the client ID
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RosterCloseReply) Reset() {
 	*x = RosterCloseReply{}
-	mi := &file_roster_proto_msgTypes[3]
+	mi := &file_roster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -200,7 +270,7 @@ func (x *RosterCloseReply) String() string {
 func (*RosterCloseReply) ProtoMessage() {}
 
 func (x *RosterCloseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_roster_proto_msgTypes[3]
+	mi := &file_roster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -213,12 +283,19 @@ func (x *RosterCloseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RosterCloseReply.ProtoReflect.Descriptor instead.
 func (*RosterCloseReply) Descriptor() ([]byte, []int) {
-	return file_roster_proto_rawDescGZIP(), []int{3}
+	return file_roster_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RosterCloseReply) GetFound() bool {
 	if x != nil {
 		return x.Found
+	}
+	return false
+}
+
+func (x *RosterCloseReply) GetOutranked() bool {
+	if x != nil {
+		return x.Outranked
 	}
 	return false
 }
@@ -232,7 +309,7 @@ type RosterAskRequest struct {
 
 func (x *RosterAskRequest) Reset() {
 	*x = RosterAskRequest{}
-	mi := &file_roster_proto_msgTypes[4]
+	mi := &file_roster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -244,7 +321,7 @@ func (x *RosterAskRequest) String() string {
 func (*RosterAskRequest) ProtoMessage() {}
 
 func (x *RosterAskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_roster_proto_msgTypes[4]
+	mi := &file_roster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -257,7 +334,7 @@ func (x *RosterAskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RosterAskRequest.ProtoReflect.Descriptor instead.
 func (*RosterAskRequest) Descriptor() ([]byte, []int) {
-	return file_roster_proto_rawDescGZIP(), []int{4}
+	return file_roster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RosterAskRequest) GetQuestion() []byte {
@@ -276,7 +353,7 @@ type RosterAskReply struct {
 
 func (x *RosterAskReply) Reset() {
 	*x = RosterAskReply{}
-	mi := &file_roster_proto_msgTypes[5]
+	mi := &file_roster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -288,7 +365,7 @@ func (x *RosterAskReply) String() string {
 func (*RosterAskReply) ProtoMessage() {}
 
 func (x *RosterAskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_roster_proto_msgTypes[5]
+	mi := &file_roster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -301,7 +378,7 @@ func (x *RosterAskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RosterAskReply.ProtoReflect.Descriptor instead.
 func (*RosterAskReply) Descriptor() ([]byte, []int) {
-	return file_roster_proto_rawDescGZIP(), []int{5}
+	return file_roster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RosterAskReply) GetAnswer() []byte {
@@ -320,7 +397,7 @@ type RosterMaintainRequest struct {
 
 func (x *RosterMaintainRequest) Reset() {
 	*x = RosterMaintainRequest{}
-	mi := &file_roster_proto_msgTypes[6]
+	mi := &file_roster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -332,7 +409,7 @@ func (x *RosterMaintainRequest) String() string {
 func (*RosterMaintainRequest) ProtoMessage() {}
 
 func (x *RosterMaintainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_roster_proto_msgTypes[6]
+	mi := &file_roster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -345,7 +422,7 @@ func (x *RosterMaintainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RosterMaintainRequest.ProtoReflect.Descriptor instead.
 func (*RosterMaintainRequest) Descriptor() ([]byte, []int) {
-	return file_roster_proto_rawDescGZIP(), []int{6}
+	return file_roster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RosterMaintainRequest) GetDrained() bool {
@@ -363,7 +440,7 @@ type RosterMaintainReply struct {
 
 func (x *RosterMaintainReply) Reset() {
 	*x = RosterMaintainReply{}
-	mi := &file_roster_proto_msgTypes[7]
+	mi := &file_roster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -375,7 +452,7 @@ func (x *RosterMaintainReply) String() string {
 func (*RosterMaintainReply) ProtoMessage() {}
 
 func (x *RosterMaintainReply) ProtoReflect() protoreflect.Message {
-	mi := &file_roster_proto_msgTypes[7]
+	mi := &file_roster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -388,7 +465,7 @@ func (x *RosterMaintainReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RosterMaintainReply.ProtoReflect.Descriptor instead.
 func (*RosterMaintainReply) Descriptor() ([]byte, []int) {
-	return file_roster_proto_rawDescGZIP(), []int{7}
+	return file_roster_proto_rawDescGZIP(), []int{8}
 }
 
 var File_roster_proto protoreflect.FileDescriptor
@@ -401,12 +478,18 @@ const file_roster_proto_rawDesc = "" +
 	"\x04user\x18\x02 \x01(\tR\x04user\"P\n" +
 	"\x10RosterCountReply\x12 \n" +
 	"\vconnections\x18\x01 \x01(\x04R\vconnections\x12\x1a\n" +
-	"\bchannels\x18\x02 \x01(\x04R\bchannels\"@\n" +
+	"\bchannels\x18\x02 \x01(\x04R\bchannels\"w\n" +
 	"\x12RosterCloseRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"(\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x125\n" +
+	"\btakeover\x18\x03 \x01(\v2\x19.warren.v1.RosterTakeoverR\btakeover\"W\n" +
+	"\x0eRosterTakeover\x12\x14\n" +
+	"\x05vhost\x18\x01 \x01(\tR\x05vhost\x12\x1b\n" +
+	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x12\n" +
+	"\x04rank\x18\x03 \x01(\x04R\x04rank\"F\n" +
 	"\x10RosterCloseReply\x12\x14\n" +
-	"\x05found\x18\x01 \x01(\bR\x05found\".\n" +
+	"\x05found\x18\x01 \x01(\bR\x05found\x12\x1c\n" +
+	"\toutranked\x18\x02 \x01(\bR\toutranked\".\n" +
 	"\x10RosterAskRequest\x12\x1a\n" +
 	"\bquestion\x18\x01 \x01(\fR\bquestion\"(\n" +
 	"\x0eRosterAskReply\x12\x16\n" +
@@ -432,31 +515,33 @@ func file_roster_proto_rawDescGZIP() []byte {
 	return file_roster_proto_rawDescData
 }
 
-var file_roster_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_roster_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_roster_proto_goTypes = []any{
 	(*RosterCountRequest)(nil),    // 0: warren.v1.RosterCountRequest
 	(*RosterCountReply)(nil),      // 1: warren.v1.RosterCountReply
 	(*RosterCloseRequest)(nil),    // 2: warren.v1.RosterCloseRequest
-	(*RosterCloseReply)(nil),      // 3: warren.v1.RosterCloseReply
-	(*RosterAskRequest)(nil),      // 4: warren.v1.RosterAskRequest
-	(*RosterAskReply)(nil),        // 5: warren.v1.RosterAskReply
-	(*RosterMaintainRequest)(nil), // 6: warren.v1.RosterMaintainRequest
-	(*RosterMaintainReply)(nil),   // 7: warren.v1.RosterMaintainReply
+	(*RosterTakeover)(nil),        // 3: warren.v1.RosterTakeover
+	(*RosterCloseReply)(nil),      // 4: warren.v1.RosterCloseReply
+	(*RosterAskRequest)(nil),      // 5: warren.v1.RosterAskRequest
+	(*RosterAskReply)(nil),        // 6: warren.v1.RosterAskReply
+	(*RosterMaintainRequest)(nil), // 7: warren.v1.RosterMaintainRequest
+	(*RosterMaintainReply)(nil),   // 8: warren.v1.RosterMaintainReply
 }
 var file_roster_proto_depIdxs = []int32{
-	0, // 0: warren.v1.Roster.Count:input_type -> warren.v1.RosterCountRequest
-	2, // 1: warren.v1.Roster.Close:input_type -> warren.v1.RosterCloseRequest
-	4, // 2: warren.v1.Roster.Ask:input_type -> warren.v1.RosterAskRequest
-	6, // 3: warren.v1.Roster.Maintain:input_type -> warren.v1.RosterMaintainRequest
-	1, // 4: warren.v1.Roster.Count:output_type -> warren.v1.RosterCountReply
-	3, // 5: warren.v1.Roster.Close:output_type -> warren.v1.RosterCloseReply
-	5, // 6: warren.v1.Roster.Ask:output_type -> warren.v1.RosterAskReply
-	7, // 7: warren.v1.Roster.Maintain:output_type -> warren.v1.RosterMaintainReply
-	4, // [4:8] is the sub-list for method output_type
-	0, // [0:4] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	3, // 0: warren.v1.RosterCloseRequest.takeover:type_name -> warren.v1.RosterTakeover
+	0, // 1: warren.v1.Roster.Count:input_type -> warren.v1.RosterCountRequest
+	2, // 2: warren.v1.Roster.Close:input_type -> warren.v1.RosterCloseRequest
+	5, // 3: warren.v1.Roster.Ask:input_type -> warren.v1.RosterAskRequest
+	7, // 4: warren.v1.Roster.Maintain:input_type -> warren.v1.RosterMaintainRequest
+	1, // 5: warren.v1.Roster.Count:output_type -> warren.v1.RosterCountReply
+	4, // 6: warren.v1.Roster.Close:output_type -> warren.v1.RosterCloseReply
+	6, // 7: warren.v1.Roster.Ask:output_type -> warren.v1.RosterAskReply
+	8, // 8: warren.v1.Roster.Maintain:output_type -> warren.v1.RosterMaintainReply
+	5, // [5:9] is the sub-list for method output_type
+	1, // [1:5] is the sub-list for method input_type
+	1, // [1:1] is the sub-list for extension type_name
+	1, // [1:1] is the sub-list for extension extendee
+	0, // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_roster_proto_init() }
@@ -470,7 +555,7 @@ func file_roster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_roster_proto_rawDesc), len(file_roster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -54,6 +55,9 @@ type Config struct {
 	Limits Limits
 	Local  Local
 	Logger *slog.Logger // slog.Default()
+	// Yield closes this node's MQTT connection with a client ID, for TakeOver on another node. It returns when the
+	// connection is closed, or false if the connection outranks the new one. Nil means that there are no such connections.
+	Yield func(ctx context.Context, vhost, clientID string, rank uint64) bool
 }
 
 // Roster is this node's part, and its way to the others'.
@@ -170,6 +174,16 @@ func (r *Roster) CloseConnection(ctx context.Context, name, reason string) bool 
 	return found
 }
 
+// TakeOver closes the MQTT connections with a client ID on all other nodes that respond. It returns false if a
+// concurrent takeover with a higher rank keeps the ID.
+func (r *Roster) TakeOver(ctx context.Context, vhost, clientID string, rank uint64) bool {
+	request := &pb.RosterCloseRequest{Takeover: &pb.RosterTakeover{Vhost: vhost, ClientId: clientID, Rank: rank}}
+	replies := queryOthers(ctx, r, func(ctx context.Context, c pb.RosterClient) (*pb.RosterCloseReply, error) {
+		return c.Close(ctx, request)
+	})
+	return !slices.ContainsFunc(replies, (*pb.RosterCloseReply).GetOutranked)
+}
+
 // AskAll sends a query to all nodes and returns the responses that arrive, starting with this node's.
 func (r *Roster) AskAll(ctx context.Context, question []byte) [][]byte {
 	theirs := make(chan [][]byte, 1)
@@ -237,7 +251,10 @@ func (r *Roster) Count(_ context.Context, q *pb.RosterCountRequest) (*pb.RosterC
 }
 
 // Close answers another node.
-func (r *Roster) Close(_ context.Context, q *pb.RosterCloseRequest) (*pb.RosterCloseReply, error) {
+func (r *Roster) Close(ctx context.Context, q *pb.RosterCloseRequest) (*pb.RosterCloseReply, error) {
+	if t := q.GetTakeover(); t != nil {
+		return &pb.RosterCloseReply{Outranked: r.cfg.Yield != nil && !r.cfg.Yield(ctx, t.GetVhost(), t.GetClientId(), t.GetRank())}, nil
+	}
 	return &pb.RosterCloseReply{Found: r.cfg.Local.Close(q.GetName(), q.GetReason())}, nil
 }
 
