@@ -16,8 +16,11 @@ type Config struct {
 	// Exchange is the topic exchange that carries all MQTT messages (mqtt.exchange).
 	Exchange string
 
-	// AllowAnonymous lets clients without credentials log in as the node's anonymous user (mqtt.allow_anonymous).
+	// AllowAnonymous admits clients without credentials (mqtt.allow_anonymous).
 	AllowAnonymous bool
+	// DefaultUser and DefaultPass are the credentials of such clients. If DefaultUser is empty, they log in as the
+	// node's anonymous user (anonymous_login_user).
+	DefaultUser, DefaultPass string
 	// CertLogin lets clients without credentials log in as the user that their certificate names (mqtt.ssl_cert_login).
 	CertLogin bool
 	// CertClientID selects the name in a client's certificate that its client ID must equal. Nil disables the check
@@ -29,6 +32,8 @@ type Config struct {
 	LoginTimeout time.Duration
 	// MaxConnections limits the MQTT connections of this node. Zero means no limit (mqtt.max_connections).
 	MaxConnections int
+	// MaxWebConnections is the same for connections over WebSocket, which are counted separately (web_mqtt.max_connections).
+	MaxWebConnections int
 
 	// Prefetch limits the unacknowledged QoS 1 and 2 messages that are sent to one client (mqtt.prefetch).
 	Prefetch int
@@ -51,11 +56,6 @@ type Config struct {
 	TopicAliasMaximum int
 	// Sparkplug writes the dot of a topic that starts with "spAv1.0/" or "spBv1.0/" as "___" in routing keys (mqtt.sparkplug).
 	Sparkplug bool
-
-	// RetainedMaxMessages limits the retained messages of the cluster (mqtt.retained_message_store.max_messages).
-	RetainedMaxMessages int64
-	// RetainedMaxBytes limits their total size (mqtt.retained_message_store.max_size_bytes).
-	RetainedMaxBytes int64
 }
 
 // NeverExpires is the session expiry interval of a session that is kept until its client discards it.
@@ -74,6 +74,8 @@ func DefaultConfig() Config {
 		VHost:                        "/",
 		Exchange:                     "amq.topic",
 		AllowAnonymous:               true,
+		DefaultUser:                  "guest",
+		DefaultPass:                  "guest",
 		DisconnectOnUnauthorized:     true,
 		LoginTimeout:                 10 * time.Second,
 		Prefetch:                     10,
@@ -82,8 +84,6 @@ func DefaultConfig() Config {
 		MaxPacketSizeUnauthenticated: 64 << 10,
 		MaxPacketSize:                16 << 20,
 		TopicAliasMaximum:            16,
-		RetainedMaxMessages:          100_000,
-		RetainedMaxBytes:             64 << 20,
 	}
 }
 
@@ -110,8 +110,6 @@ func (c Config) Validate() error {
 	within("max_packet_size_unauthenticated", int64(c.MaxPacketSizeUnauthenticated), minPacketSize, maxPacketSize)
 	within("max_packet_size_authenticated", int64(c.MaxPacketSize), minPacketSize, maxPacketSize)
 	within("topic_alias_maximum", int64(c.TopicAliasMaximum), 0, math.MaxUint16)
-	within("retained_message_store.max_messages", c.RetainedMaxMessages, 0, math.MaxInt64)
-	within("retained_message_store.max_size_bytes", c.RetainedMaxBytes, 0, math.MaxInt64)
 	if c.CertClientID != nil {
 		within("ssl_cert_login_san_index", int64(c.CertClientID.SANIndex), 0, math.MaxInt32)
 	}

@@ -3,6 +3,7 @@ package packet
 // Connect is a CONNECT packet.
 type Connect struct {
 	Version    Version
+	Bridge     bool // the client is a Mosquitto bridge, which expects No Local and Retain As Published
 	CleanStart bool
 	KeepAlive  uint16 // in seconds
 	Properties Properties
@@ -51,11 +52,11 @@ func (c *Connect) Parse(body []byte) error {
 	if d.err != nil || name != protocolName(V31) && name != protocolName(V5) {
 		return malformed("invalid CONNECT: the protocol name is %.16q; it must be MQTT or MQIsdp", name)
 	}
+	if level == V31|bridgeBit || level == V311|bridgeBit {
+		c.Bridge, level = true, level&^bridgeBit
+	}
 	if level < V31 || level > V5 || name != protocolName(level) {
 		c.Version = V311
-		if level&bridgeBit != 0 {
-			return Errorf(UnsupportedProtocolVersion, "the private bridge protocol is not supported; set try_private to false in the bridge")
-		}
 		return Errorf(UnsupportedProtocolVersion, "protocol %s level %d is not supported; use MQTT 3.1, 3.1.1 or 5.0", name, uint8(level))
 	}
 	c.Version = level
@@ -105,7 +106,7 @@ func (c *Connect) Append(dst []byte) []byte {
 	if w := c.Will; w != nil {
 		flags |= connectWill | w.QoS<<3 | bit(w.Retain, connectWillRetain)
 	}
-	b := append(appendField(nil, protocolName(c.Version)), byte(c.Version), flags)
+	b := append(appendField(nil, protocolName(c.Version)), byte(c.Version)|bit(c.Bridge, bridgeBit), flags)
 	b = c.Properties.appendTo(appendUint16(b, c.KeepAlive), c.Version)
 	b = appendField(b, c.ClientID)
 	if w := c.Will; w != nil {
