@@ -1,0 +1,81 @@
+// Package convert translates between MQTT messages and stored messages. It is pure.
+//
+// A stored message always has a routing key and AMQP 0-9-1 properties, converted as RabbitMQ converts them.
+// A message from MQTT also carries its original form in an extension, so MQTT subscribers get it unchanged.
+package convert
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Converter holds the settings that affect conversion.
+type Converter struct {
+	Exchange  string
+	Sparkplug bool
+}
+
+// Message is an application message in MQTT's terms.
+type Message struct {
+	Topic   string
+	QoS     uint8
+	Retain  bool
+	Payload []byte
+	// Properties are those that are forwarded to subscribers unchanged. See Forwarded.
+	Properties packet.Properties
+	ClientID   string    // the publisher's; empty for a message from another protocol
+	ExpiresAt  time.Time // zero if the message does not expire
+	// Direct is set on a copy that was put into one session's queue without routing.
+	Direct Direct
+}
+
+// Direct describes the delivery of a retained message, or of one from a shared subscription, through the queue of a
+// session. Such a message is delivered with its own QoS and retain flag, whatever the session's subscriptions are.
+type Direct struct {
+	Queue          queue.ID // zero for a routed message
+	SubscriptionID uint32
+	Shared         bool
+}
+
+// Forwarded appends those properties of a PUBLISH packet or a will to dst that subscribers receive unchanged.
+func Forwarded(dst, properties packet.Properties) packet.Properties {
+	for p := range properties.All() {
+		switch p.ID {
+		case packet.PayloadFormat, packet.ContentType, packet.ResponseTopic, packet.CorrelationData, packet.UserProperty:
+			dst = append(dst, p.Raw...)
+		}
+	}
+	return dst
+}
+
+// Remaining returns the Message Expiry Interval that is left at now, in seconds, rounded up.
+func (m *Message) Remaining(now time.Time) uint32 {
+	return uint32(max(0, (m.ExpiresAt.Sub(now)+time.Second-1)/time.Second))
+}
+
+// State returns the message in the form of a retained message or a will. It shares m's slices.
+func (m *Message) State(now time.Time) mqttstate.Message {
+	s := mqttstate.Message{Topic: m.Topic, QoS: m.QoS, Payload: m.Payload, Properties: m.Properties, ClientID: m.ClientID}
+	if !m.ExpiresAt.IsZero() {
+		s.Expiry = max(1, m.Remaining(now)) // 0 would mean no expiry
+	}
+	return s
+}
+
+// FromState returns the message for a retained message or a will that was published at the given time.
+func FromState(s *mqttstate.Message, retain bool, published time.Time) Message {
+	m := Message{Topic: s.Topic, QoS: s.QoS, Retain: retain, Payload: s.Payload, Properties: s.Properties, ClientID: s.ClientID}
+	if s.Expiry > 0 {
+		m.ExpiresAt = published.Add(time.Duration(s.Expiry) * time.Second)
+	}
+	return m
+}
+
+// Will returns the stored message for a will that is published now. Route it with its RoutingKey and its Blind keys.
+func (c Converter) Will(s *mqttstate.Message, retain bool, now time.Time) (*queue.Message, error) {
+	m := FromState(s, retain, now)
+	return (&Encoder{Converter: c}).Encode(&m, now)
+}

@@ -1,0 +1,125 @@
+package convert
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topicfilter"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+const (
+	headerReplyTopic  = "x-reply-to-topic"
+	headerCorrelation = "x-correlation-id"
+
+	maxShortString = 255
+	// maxHeaderBytes keeps the AMQP properties within a frame of the default size.
+	maxHeaderBytes = 100 << 10
+	// maxTTL is the longest expiration that AMQP 0-9-1 accepts.
+	maxTTL = 10 * 365 * 24 * time.Hour
+)
+
+// Encoder turns MQTT messages into stored messages. It reuses its buffers, and allocates only for a new topic and
+// for properties.
+type Encoder struct {
+	Converter
+
+	stored   queue.Message
+	original []byte
+	topic    string // the topic that the keys of stored belong to
+}
+
+// Encode returns the stored form of m. It is valid until the next call, and shares m's payload.
+func (e *Encoder) Encode(m *Message, now time.Time) (*queue.Message, error) {
+	s := &e.stored
+	key, blind := s.RoutingKey, s.Blind
+	if m.Topic != e.topic {
+		if key, blind = e.RoutingKey(m.Topic), nil; max(len(key), len(m.Topic)) > topicfilter.MaxLength {
+			return nil, packet.Errorf(packet.TopicNameInvalid, "topic %.64q is too long; the limit for a topic and its routing key is %d bytes", m.Topic, topicfilter.MaxLength)
+		}
+		if strings.Contains(m.Topic, ".") {
+			if second := e.BindingKey(m.Topic); second != key {
+				blind = []string{second}
+			}
+		}
+	}
+	ttl := queue.NoTTL
+	if !m.ExpiresAt.IsZero() {
+		ttl = min(max(m.ExpiresAt.Sub(now), 0), maxTTL)
+	}
+	properties, err := e.appendProperties(s.Properties[:0], m, ttl)
+	if err != nil {
+		return nil, fmt.Errorf("convert the properties of a message for topic %q: %w", m.Topic, err)
+	}
+	e.topic, e.original = m.Topic, appendOriginal(e.original[:0], m)
+	*s = queue.Message{
+		Exchange: e.Exchange, RoutingKey: key, Blind: blind, Properties: properties, Body: m.Payload, TTL: ttl,
+		Extensions: s.Extensions[:0].Append(queue.ExtensionMQTT, e.original),
+	}
+	return s, nil
+}
+
+// Release drops the references to the last payload and to large buffers, so that an idle connection does not keep them.
+func (e *Encoder) Release() {
+	const keep = 1 << 10
+	e.stored.Body = nil
+	if cap(e.original) > keep {
+		e.original, e.stored.Extensions, e.stored.Properties = nil, nil, nil
+	}
+}
+
+func (e *Encoder) appendProperties(dst []byte, m *Message, ttl time.Duration) ([]byte, error) {
+	mode := 1 + min(m.QoS, 1)
+	if len(m.Properties) == 0 && ttl < 0 {
+		return append(dst, byte(wire.HasDeliveryMode>>8), 0, mode), nil
+	}
+	out := wire.Properties{DeliveryMode: mode}
+	if ttl >= 0 {
+		out.Expiration = strconv.FormatInt(ttl.Milliseconds(), 10)
+	}
+	var h headers
+	for p := range m.Properties.All() {
+		switch {
+		case p.ID == packet.ContentType && len(p.Value) <= maxShortString && utf8.RuneCount(p.Value) == len(p.Value):
+			out.ContentType = string(p.Value)
+		case p.ID == packet.CorrelationData && len(p.Value) <= maxShortString && packet.ValidText(p.Value):
+			out.CorrelationID = string(p.Value)
+		case p.ID == packet.CorrelationData:
+			h.add(headerCorrelation, string(p.Value))
+		case p.ID == packet.ResponseTopic:
+			h.add(headerReplyTopic, e.BindingKey(string(p.Value)))
+		}
+	}
+	for p := range m.Properties.All() {
+		// CC and BCC hold routing keys in AMQP, and must be arrays.
+		if p.ID == packet.UserProperty && len(p.Name) <= maxShortString && string(p.Name) != "CC" && string(p.Name) != "BCC" {
+			h.add(string(p.Name), string(p.Value))
+		}
+	}
+	out.Headers = h.table
+	return out.Append(dst)
+}
+
+// headers collects AMQP headers. The first value of a name counts, and headers beyond the limits are left out.
+type headers struct {
+	table wire.Table
+	bytes int
+}
+
+func (h *headers) add(name, value string) {
+	const overhead = 6 // two lengths and a type
+	size := len(name) + len(value) + overhead
+	if _, repeated := h.table[name]; repeated || len(h.table) == wire.TableEntriesMax || h.bytes+size > maxHeaderBytes {
+		return
+	}
+	if h.table == nil {
+		h.table = make(wire.Table)
+	}
+	h.table[name] = value
+	h.bytes += size
+}

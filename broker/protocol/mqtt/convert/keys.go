@@ -1,0 +1,69 @@
+package convert
+
+import (
+	"strings"
+
+	"github.com/warrenmq/warren/broker/topicfilter"
+)
+
+// RoutingKey returns RabbitMQ's routing key for a topic or a topic filter: "/" becomes "." and "+" becomes "*".
+// Topic permissions see this key.
+func (c Converter) RoutingKey(topic string) string {
+	return translate(c.escapeSparkplug(topic), "/+", ".*")
+}
+
+// BindingKey is RoutingKey, except that "." becomes "/". Each level of the topic is then one word of the key, even
+// if it contains dots. Filters are bound with this key, and a topic with dots is routed with both keys.
+func (c Converter) BindingKey(topic string) string {
+	return translate(c.escapeSparkplug(topic), "/+.", ".*/")
+}
+
+// Filter returns the topic filter for a binding key. It is the inverse of BindingKey.
+func (c Converter) Filter(key string) string {
+	return c.unescapeSparkplug(translate(key, ".*/", "/+."))
+}
+
+// Topic returns the topic for a routing key. Characters that a topic must not contain become "_", as does an empty key.
+func (c Converter) Topic(key string) string {
+	topic := c.unescapeSparkplug(translate(strings.ToValidUTF8(key, "_"), "./+#\x00", "/.___"))
+	if topic == "" {
+		return "_"
+	}
+	return topic
+}
+
+// translate replaces each byte of s that is in from with the byte at the same position in to.
+func translate(s, from, to string) string {
+	first := strings.IndexAny(s, from)
+	if first < 0 {
+		return s
+	}
+	var buffer [topicfilter.MaxLength]byte
+	b := append(buffer[:0], s...)
+	for i := first; i < len(b); i++ {
+		if j := strings.IndexByte(from, b[i]); j >= 0 {
+			b[i] = to[j]
+		}
+	}
+	return string(b)
+}
+
+func (c Converter) escapeSparkplug(topic string) string {
+	return c.replaceInNamespace(topic, ".", "___")
+}
+func (c Converter) unescapeSparkplug(topic string) string {
+	return c.replaceInNamespace(topic, "___", ".")
+}
+
+// replaceInNamespace replaces the separator of the version in a Sparkplug namespace, such as the dot of "spBv1.0/".
+func (c Converter) replaceInNamespace(topic, separator, replacement string) string {
+	if !c.Sparkplug || !strings.HasPrefix(topic, "spAv") && !strings.HasPrefix(topic, "spBv") {
+		return topic
+	}
+	version, _, _ := strings.Cut(topic[len("spBv"):], "/")
+	major, minor, _ := strings.Cut(version, separator)
+	if major == "" || minor == "" || strings.Trim(major+minor, "0123456789") != "" {
+		return topic
+	}
+	return strings.Replace(topic, separator, replacement, 1)
+}

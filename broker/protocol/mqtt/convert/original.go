@@ -1,0 +1,91 @@
+package convert
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// The value of the extension queue.ExtensionMQTT. uv is an unsigned varint.
+//
+//	flags u8 (3: QoS, 4: retain, 8: expires, 16: direct, 32: shared)
+//	topic and client ID, each u8 length and bytes
+//	[expiry time uv, Unix milliseconds] [direct: queue uv, subscription identifier uv]
+//	MQTT 5.0 properties, up to the end
+//
+// A value with other flags was written by a later version, and is ignored in favor of the AMQP properties.
+const (
+	maskQoS     = 3
+	flagRetain  = 4
+	flagExpires = 8
+	flagDirect  = 16
+	flagShared  = 32
+	knownFlags  = 63
+)
+
+func appendOriginal(dst []byte, m *Message) []byte {
+	at := len(dst)
+	dst = append(dst, m.QoS)
+	dst = append(append(dst, byte(len(m.Topic))), m.Topic...)
+	dst = append(append(dst, byte(len(m.ClientID))), m.ClientID...)
+	if m.Retain {
+		dst[at] |= flagRetain
+	}
+	if !m.ExpiresAt.IsZero() {
+		dst[at] |= flagExpires
+		dst = binary.AppendUvarint(dst, uint64(m.ExpiresAt.UnixMilli()))
+	}
+	if m.Direct.Queue != 0 {
+		dst[at] |= flagDirect
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(m.Direct.Queue)), uint64(m.Direct.SubscriptionID))
+	}
+	if m.Direct.Shared {
+		dst[at] |= flagShared
+	}
+	return append(dst, m.Properties...)
+}
+
+// parseOriginal fills in m from the extension's value, except for the two strings, which it returns as bytes.
+func parseOriginal(b []byte, m *Message) (topic, clientID []byte, ok bool) {
+	if len(b) == 0 || b[0] > knownFlags || b[0]&maskQoS == 3 {
+		return nil, nil, false
+	}
+	flags, r := b[0], fieldReader{b: b[1:]}
+	topic, clientID = r.bytes(), r.bytes()
+	m.QoS, m.Retain, m.Direct.Shared = flags&maskQoS, flags&flagRetain != 0, flags&flagShared != 0
+	if flags&flagExpires != 0 {
+		m.ExpiresAt = time.UnixMilli(int64(r.uvarint()))
+	}
+	if flags&flagDirect != 0 {
+		m.Direct.Queue, m.Direct.SubscriptionID = queue.ID(r.uvarint()), uint32(r.uvarint())
+	}
+	m.Properties = r.b
+	return topic, clientID, !r.short && len(topic) > 0
+}
+
+type fieldReader struct {
+	b     []byte
+	short bool
+}
+
+func (r *fieldReader) bytes() []byte {
+	if len(r.b) == 0 || int(r.b[0]) >= len(r.b) {
+		r.short = true
+		return nil
+	}
+	end := 1 + int(r.b[0])
+	v := r.b[1:end]
+	r.b = r.b[end:]
+	return v
+}
+
+func (r *fieldReader) uvarint() uint64 {
+	v, n := binary.Uvarint(r.b)
+	if n <= 0 {
+		r.short = true
+		return 0
+	}
+	r.b = r.b[n:]
+	return v
+}
