@@ -251,12 +251,12 @@ func TestSnapshotCacheIsBounded(t *testing.T) {
 		for i := range 2 * maxSnapshots {
 			w.do(fmt.Sprint("GET /api/queues?page=1&sort=arguments.x-", i))
 		}
-		if n := len(w.server.snapshots.list); n != maxSnapshots {
+		if n := w.cachedSnapshots(); n != maxSnapshots {
 			t.Errorf("%d snapshots are cached, want %d", n, maxSnapshots)
 		}
 		time.Sleep(snapshotTTL)
 		synctest.Wait()
-		if n := len(w.server.snapshots.list); n != 0 {
+		if n := w.cachedSnapshots(); n != 0 {
 			t.Errorf("%d expired snapshots are still cached", n)
 		}
 	})
@@ -297,9 +297,15 @@ func TestEndedRequestReturnsAndCachesNoPartialList(t *testing.T) {
 	for _, query := range []string{"name=q&use_regex=true", "sort=messages", "sort=state"} {
 		got := httptest.NewRecorder()
 		w.server.listQueues(got, httptest.NewRequestWithContext(ctx, "GET", "/api/queues?page=1&"+query, nil), params{"vhost": "/"})
-		if got.Code != 503 || len(w.server.snapshots.list) != 0 {
-			t.Errorf("%s: %d %s, with %d snapshots cached", query, got.Code, got.Body, len(w.server.snapshots.list))
+		if got.Code != 503 || w.cachedSnapshots() != 0 {
+			t.Errorf("%s: %d %s, with %d snapshots cached", query, got.Code, got.Body, w.cachedSnapshots())
 		}
 	}
 	w.steps([]step{{"GET /api/queues?page=1&name=q&use_regex=true", 200, `"filtered_count":1`}})
+}
+
+func (w *world) cachedSnapshots() int {
+	w.server.snapshots.mu.Lock()
+	defer w.server.snapshots.mu.Unlock()
+	return len(w.server.snapshots.list)
 }
