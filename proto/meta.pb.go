@@ -1044,6 +1044,7 @@ type MetaCommand struct {
 	//	*MetaCommand_Renew
 	//	*MetaCommand_Stand
 	//	*MetaCommand_Rebalance
+	//	*MetaCommand_Mqtt
 	//	*MetaCommand_Imported
 	Body          isMetaCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
@@ -1283,6 +1284,15 @@ func (x *MetaCommand) GetRebalance() bool {
 	return false
 }
 
+func (x *MetaCommand) GetMqtt() []byte {
+	if x != nil {
+		if x, ok := x.Body.(*MetaCommand_Mqtt); ok {
+			return x.Mqtt
+		}
+	}
+	return nil
+}
+
 func (x *MetaCommand) GetImported() string {
 	if x != nil {
 		if x, ok := x.Body.(*MetaCommand_Imported); ok {
@@ -1380,6 +1390,10 @@ type MetaCommand_Rebalance struct {
 	Rebalance bool `protobuf:"varint,22,opt,name=rebalance,proto3,oneof"` // clears all leaders that an operator has chosen
 }
 
+type MetaCommand_Mqtt struct {
+	Mqtt []byte `protobuf:"bytes,23,opt,name=mqtt,proto3,oneof"` // a batch in the encoding of broker/mqttstate; from level 2
+}
+
 type MetaCommand_Imported struct {
 	Imported string `protobuf:"bytes,30,opt,name=imported,proto3,oneof"` // digest of the definitions that were imported at startup
 }
@@ -1425,6 +1439,8 @@ func (*MetaCommand_Renew) isMetaCommand_Body() {}
 func (*MetaCommand_Stand) isMetaCommand_Body() {}
 
 func (*MetaCommand_Rebalance) isMetaCommand_Body() {}
+
+func (*MetaCommand_Mqtt) isMetaCommand_Body() {}
 
 func (*MetaCommand_Imported) isMetaCommand_Body() {}
 
@@ -2628,7 +2644,8 @@ type MetaOrigin struct {
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Floor         uint64                 `protobuf:"varint,3,opt,name=floor,proto3" json:"floor,omitempty"`
-	Done          []uint64               `protobuf:"varint,4,rep,packed,name=done,proto3" json:"done,omitempty"` // applied command numbers at or above floor, sorted
+	Done          []uint64               `protobuf:"varint,4,rep,packed,name=done,proto3" json:"done,omitempty"`                  // applied command numbers at or above floor, sorted
+	LastMqtt      uint64                 `protobuf:"varint,5,opt,name=last_mqtt,json=lastMqtt,proto3" json:"last_mqtt,omitempty"` // number of the last applied MQTT command
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2691,6 +2708,13 @@ func (x *MetaOrigin) GetDone() []uint64 {
 	return nil
 }
 
+func (x *MetaOrigin) GetLastMqtt() uint64 {
+	if x != nil {
+		return x.LastMqtt
+	}
+	return 0
+}
+
 // MetaSnapshot is the whole state, after its version byte. Lists are sorted.
 type MetaSnapshot struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
@@ -2708,6 +2732,7 @@ type MetaSnapshot struct {
 	UserLimits       []*MetaUserLimits      `protobuf:"bytes,12,rep,name=user_limits,json=userLimits,proto3" json:"user_limits,omitempty"`
 	Forgotten        []string               `protobuf:"bytes,13,rep,name=forgotten,proto3" json:"forgotten,omitempty"` // removed nodes, in the order of removal
 	Level            uint64                 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`
+	Mqtt             []byte                 `protobuf:"bytes,15,opt,name=mqtt,proto3" json:"mqtt,omitempty"` // snapshot of broker/mqttstate; empty if MQTT was never used
 	Imported         string                 `protobuf:"bytes,30,opt,name=imported,proto3" json:"imported,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -2839,6 +2864,13 @@ func (x *MetaSnapshot) GetLevel() uint64 {
 		return x.Level
 	}
 	return 0
+}
+
+func (x *MetaSnapshot) GetMqtt() []byte {
+	if x != nil {
+		return x.Mqtt
+	}
+	return nil
 }
 
 func (x *MetaSnapshot) GetImported() string {
@@ -3010,7 +3042,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06origin\x18\x01 \x01(\tR\x06origin\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05floor\x18\x03 \x01(\x04R\x05floor\x122\n" +
-	"\bcommands\x18\x04 \x03(\v2\x16.warren.v1.MetaCommandR\bcommands\"\xa6\t\n" +
+	"\bcommands\x18\x04 \x03(\v2\x16.warren.v1.MetaCommandR\bcommands\"\xbc\t\n" +
 	"\vMetaCommand\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1c\n" +
 	"\btopology\x18\x02 \x01(\fH\x00R\btopology\x12)\n" +
@@ -3036,7 +3068,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x05raise\x18\x13 \x01(\x04H\x00R\x05raise\x12,\n" +
 	"\x05renew\x18\x14 \x01(\v2\x14.warren.v1.MetaRenewH\x00R\x05renew\x12,\n" +
 	"\x05stand\x18\x15 \x01(\v2\x14.warren.v1.MetaStandH\x00R\x05stand\x12\x1e\n" +
-	"\trebalance\x18\x16 \x01(\bH\x00R\trebalance\x12\x1c\n" +
+	"\trebalance\x18\x16 \x01(\bH\x00R\trebalance\x12\x14\n" +
+	"\x04mqtt\x18\x17 \x01(\fH\x00R\x04mqtt\x12\x1c\n" +
 	"\bimported\x18\x1e \x01(\tH\x00R\bimportedB\x06\n" +
 	"\x04body\"\xc5\x01\n" +
 	"\bMetaForm\x12\x1d\n" +
@@ -3133,13 +3166,14 @@ const file_meta_proto_rawDesc = "" +
 	"\x04heir\x18\n" +
 	" \x01(\tR\x04heir\x12\x14\n" +
 	"\x05empty\x18\v \x01(\bR\x05empty\x12\x16\n" +
-	"\x06chosen\x18\f \x01(\bR\x06chosen\"\\\n" +
+	"\x06chosen\x18\f \x01(\bR\x06chosen\"y\n" +
 	"\n" +
 	"MetaOrigin\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05floor\x18\x03 \x01(\x04R\x05floor\x12\x12\n" +
-	"\x04done\x18\x04 \x03(\x04R\x04done\"\xe5\x04\n" +
+	"\x04done\x18\x04 \x03(\x04R\x04done\x12\x1b\n" +
+	"\tlast_mqtt\x18\x05 \x01(\x04R\blastMqtt\"\xf9\x04\n" +
 	"\fMetaSnapshot\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x1d\n" +
 	"\n" +
@@ -3158,7 +3192,8 @@ const file_meta_proto_rawDesc = "" +
 	"\vuser_limits\x18\f \x03(\v2\x19.warren.v1.MetaUserLimitsR\n" +
 	"userLimits\x12\x1c\n" +
 	"\tforgotten\x18\r \x03(\tR\tforgotten\x12\x14\n" +
-	"\x05level\x18\x0e \x01(\x04R\x05level\x12\x1a\n" +
+	"\x05level\x18\x0e \x01(\x04R\x05level\x12\x12\n" +
+	"\x04mqtt\x18\x0f \x01(\fR\x04mqtt\x12\x1a\n" +
 	"\bimported\x18\x1e \x01(\tR\bimported\"\xd8\x01\n" +
 	"\n" +
 	"MetaLedger\x12\x1d\n" +
@@ -3331,6 +3366,7 @@ func file_meta_proto_init() {
 		(*MetaCommand_Renew)(nil),
 		(*MetaCommand_Stand)(nil),
 		(*MetaCommand_Rebalance)(nil),
+		(*MetaCommand_Mqtt)(nil),
 		(*MetaCommand_Imported)(nil),
 	}
 	type x struct{}

@@ -15,14 +15,7 @@ func BenchmarkDeclare(b *testing.B) {
 		b.Run(fmt.Sprintf("clients=%d", clients), func(b *testing.B) {
 			c := newSimCluster(b)
 			defer c.stopAll()
-			c.addAll(func(cfg *Config) {
-				st, closer, err := OpenStores(b.TempDir())
-				if err != nil {
-					b.Fatal(err)
-				}
-				b.Cleanup(func() { closer.Close() })
-				cfg.Stores = st
-			}, "a", "b", "c")
+			c.addAll(onDisk(b), "a", "b", "c")
 			c.awaitReady(20 * time.Second)
 			c.awaitVoters(3)
 			m := c.follower().running()
@@ -37,5 +30,17 @@ func BenchmarkDeclare(b *testing.B) {
 				}
 			})
 		})
+	}
+}
+
+// onDisk gives a node real stores in a temporary directory.
+func onDisk(b *testing.B) func(*Config) {
+	return func(cfg *Config) {
+		st, closer, err := OpenStores(b.TempDir())
+		if err != nil {
+			b.Fatal(err)
+		}
+		b.Cleanup(func() { closer.Close() })
+		cfg.Stores = st
 	}
 }

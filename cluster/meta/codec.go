@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -41,7 +42,7 @@ func (s *state) snapshot() ([]byte, error) {
 	p := &pb.MetaSnapshot{
 		Applied: s.applied, ClusterId: s.clusterID, Expect: uint32(s.expect),
 		Topology: s.topology.AppendSnapshot(nil), LastGroup: s.lastGroup, Origins: s.sessions.toProto(),
-		Forgotten: s.forgotten, Level: s.level, Imported: s.imported,
+		Forgotten: s.forgotten, Level: s.level, Imported: s.imported, Mqtt: s.mqtt.Snapshot(),
 	}
 	for _, u := range s.sortedUsers() {
 		p.Users = append(p.Users, userToProto(u))
@@ -83,6 +84,9 @@ func restoreState(b []byte, known uint64) (*state, error) {
 	}
 	t.SetLevel(p.GetLevel())
 	s := newState()
+	if s.mqtt, err = mqttstate.Restore(p.GetMqtt()); err != nil {
+		return nil, fmt.Errorf("restore MQTT state: %w", err)
+	}
 	s.applied, s.clusterID, s.expect = p.GetApplied(), p.GetClusterId(), int(p.GetExpect())
 	s.topology, s.lastGroup, s.sessions = t, p.GetLastGroup(), sessionsFromProto(p.GetOrigins())
 	s.forgotten, s.level, s.known, s.imported = p.GetForgotten(), p.GetLevel(), known, p.GetImported()

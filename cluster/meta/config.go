@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/log/stall"
 	"github.com/warrenmq/warren/cluster/peer"
@@ -77,7 +78,8 @@ type Config struct {
 	// Began, if set, is called when this node has formed a cluster with them.
 	Began func()
 
-	Limits topology.Limits // that definitions made at this node are judged by; the same on all nodes
+	Limits     topology.Limits  // that definitions made at this node are judged by; the same on all nodes
+	MQTTLimits mqttstate.Limits // for the MQTT commands of this node; the same on all nodes
 
 	GroupsPerNode int // queue groups of Replicas replicas that a node brings; default 4
 	Replicas      int // of a queue group; default 3

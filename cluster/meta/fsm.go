@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -25,6 +26,7 @@ type fsm struct {
 	restored  func(applied sessions)                    // entries were skipped
 	reached   func(level uint64) error                  // the cluster is at a level, perhaps for long
 	refused   func(error)                               // nothing is applied any more; must not block
+	self      mqttstate.Process                         // only its evictions are reported
 	progress  progress
 	changed   atomic.Uint64 // the last entry of commands that is applied
 	defined   atomic.Uint64 // the last entry that changed definitions; stored before View shows it
@@ -35,6 +37,7 @@ type fsm struct {
 	watchers  []func([]topology.Change)
 	groups    []func([]GroupInfo)
 	permitted []func(user string)
+	evicted   []func(mqttstate.Eviction)
 
 	mu     sync.RWMutex
 	state  *state
@@ -120,6 +123,13 @@ func (f *fsm) notify(eff effects) {
 			watch(user)
 		}
 	}
+	for _, e := range eff.evictions {
+		if e.Process == f.self {
+			for _, watch := range f.evicted {
+				watch(e)
+			}
+		}
+	}
 	if eff.groups {
 		for _, watch := range f.groups {
 			watch(f.groupList())
@@ -139,7 +149,7 @@ func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 	f.progress.reach(index)
 }
 
-// Snapshot encodes the state at once: it holds no messages.
+// Snapshot encodes the state at once. Its only messages are the retained messages and wills of MQTT, which are bounded.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.halted != nil {
 		return nil, f.halted // Raft counts what is not applied
@@ -175,10 +185,11 @@ func (f *fsm) Restore(from io.ReadCloser) error {
 	if lastForgotten(s) != lastForgotten(f.state) {
 		f.shrunk = time.Now()
 	}
+	evictions := s.mqtt.EvictedSince(f.state.mqtt, f.self)
 	f.state = s
 	f.defined.Store(s.applied)
 	f.mu.Unlock()
-	f.notify(effects{changes: s.topology.Contents(), groups: true, permitted: []string{""}})
+	f.notify(effects{changes: s.topology.Contents(), groups: true, permitted: []string{""}, evictions: evictions})
 	f.order.Unlock()
 	f.reach()
 

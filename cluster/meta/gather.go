@@ -74,7 +74,7 @@ func (a *appender) next(deadline time.Time) (req appendRequest, ok bool) {
 
 func batchBytes(b *pb.MetaBatch) (n int) {
 	for _, c := range b.GetCommands() {
-		n += len(c.GetTopology()) + 32
+		n += len(c.GetTopology()) + len(c.GetMqtt()) + 32
 	}
 	return n
 }

@@ -89,6 +89,7 @@ func (t *leaderState) housekeep(ctx context.Context) error {
 		t.recoverLostGroups(ctx, v),
 		t.groups(ctx, v),
 		t.transients(ctx, v),
+		t.mqttSessions(ctx, v),
 		t.reinstate(ctx, v),
 		t.lifetimes(ctx, v),
 	)

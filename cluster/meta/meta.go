@@ -28,6 +28,7 @@ type Meta struct {
 	visibility   *visibility
 	barriers     *barriers
 	lease        *Lease
+	mqtt         *MQTTStore
 	grants       grants
 	calls        calls
 	began        time.Time     // to look for a cluster
@@ -60,9 +61,10 @@ func New(cfg Config) (*Meta, error) {
 	}
 	m.lease = newLease(func(ctx context.Context) error { return m.AwaitVisible(ctx, m.fsm.defined.Load()) })
 	m.appender = newAppender(cfg.Self.ID, &m.calls)
+	m.mqtt = newMQTTStore(m)
 	m.fsm = &fsm{
 		state: newState(), committed: m.committed, finish: m.proposals.finish, restored: m.proposals.restored,
-		reached: m.reached, refused: m.refuse,
+		reached: m.reached, refused: m.refuse, self: m.mqtt.process,
 	}
 	m.fsm.state.known = cfg.Self.Level
 	m.cfg.Stores.Log = monitoredLog{cfg.Stores.Log, m.stalls}
@@ -122,6 +124,7 @@ func (m *Meta) run(ctx context.Context) error {
 	parts.Go(func() { m.visibility.run(ctx) })
 	parts.Go(func() { m.barriers.run(ctx, m.catchUp) })
 	parts.Go(func() { m.lease.run(ctx, m.Current, m.log) })
+	parts.Go(func() { m.mqtt.run(ctx) })
 	parts.Go(func() { m.watchElections(ctx, r) })
 	parts.Go(func() { m.snapshots(ctx, r) })
 	parts.Go(func() { m.lead(ctx, r) })

@@ -17,6 +17,8 @@ type session struct {
 	epoch uint64
 	floor uint64
 	done  map[uint64]struct{} // applied, >= floor
+
+	lastMQTT uint64 // number of the last applied MQTT command; see applyMQTT
 }
 
 // enter updates the origin's session for a batch and reports whether the batch may be applied. A batch from an
@@ -67,7 +69,7 @@ func (o sessions) toProto() []*pb.MetaOrigin {
 			done = append(done, number)
 		}
 		slices.Sort(done)
-		list = append(list, &pb.MetaOrigin{Id: id, Epoch: rec.epoch, Floor: rec.floor, Done: done})
+		list = append(list, &pb.MetaOrigin{Id: id, Epoch: rec.epoch, Floor: rec.floor, Done: done, LastMqtt: rec.lastMQTT})
 	}
 	slices.SortFunc(list, func(a, b *pb.MetaOrigin) int { return strings.Compare(a.GetId(), b.GetId()) })
 	return list
@@ -76,7 +78,7 @@ func (o sessions) toProto() []*pb.MetaOrigin {
 func sessionsFromProto(list []*pb.MetaOrigin) sessions {
 	o := make(sessions, len(list))
 	for _, p := range list {
-		rec := &session{epoch: p.GetEpoch(), floor: p.GetFloor(), done: make(map[uint64]struct{}, len(p.GetDone()))}
+		rec := &session{epoch: p.GetEpoch(), floor: p.GetFloor(), lastMQTT: p.GetLastMqtt(), done: make(map[uint64]struct{}, len(p.GetDone()))}
 		for _, number := range p.GetDone() {
 			rec.done[number] = struct{}{}
 		}

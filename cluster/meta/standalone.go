@@ -104,6 +104,7 @@ func (s *state) standAlone(c *pb.MetaStand) (r topology.Result, err error) {
 		return r, nil
 	}
 	s.clusterID = c.GetClusterId()
+	s.mqtt.Recover()
 	for _, n := range s.sortedNodes() {
 		if n.ID == c.GetServer() {
 			continue

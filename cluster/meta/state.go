@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -38,6 +39,7 @@ type state struct {
 	unsupported error    // set once a higher level is enabled; no further entries are applied
 	imported    string   // digest of the definitions that were imported last at a start
 	sessions    sessions
+	mqtt        *mqttstate.State
 }
 
 type permissionKey struct{ user, vhost string }
@@ -56,6 +58,7 @@ func newState() *state {
 		nodes:       make(map[string]Node),
 		groups:      make(map[uint64]GroupInfo),
 		sessions:    make(sessions),
+		mqtt:        mqttstate.New(),
 		level:       level.First,
 		known:       level.Known,
 	}
@@ -65,6 +68,7 @@ func newState() *state {
 type outcome struct {
 	index  uint64
 	result topology.Result
+	mqtt   []mqttstate.Outcome // of the commands in an MQTT batch
 	err    error
 }
 
@@ -81,6 +85,7 @@ type effects struct {
 	changes   []topology.Change
 	groups    bool     // groups or nodes changed
 	permitted []string // users whose permissions changed; "" for all
+	evictions []mqttstate.Eviction
 }
 
 func (s *state) apply(index uint64, e *pb.MetaEntry) effects {
@@ -99,7 +104,11 @@ func (s *state) apply(index uint64, e *pb.MetaEntry) effects {
 				continue
 			}
 			out := outcome{index: index}
-			out.result, out.err = s.command(index, c, &eff)
+			if _, ok := c.GetBody().(*pb.MetaCommand_Mqtt); ok {
+				out.result, out.mqtt, out.err = s.applyMQTT(rec, c, &eff)
+			} else {
+				out.result, out.err = s.command(index, c, &eff)
+			}
 			if s.unsupported != nil {
 				return effects{}
 			}
@@ -113,9 +122,9 @@ func (s *state) apply(index uint64, e *pb.MetaEntry) effects {
 func (s *state) command(index uint64, c *pb.MetaCommand, eff *effects) (topology.Result, error) {
 	switch body := c.GetBody().(type) {
 	case *pb.MetaCommand_Topology:
-		return s.define(body.Topology)
+		return s.define(body.Topology, eff)
 	case *pb.MetaCommand_Form:
-		return s.form(body.Form)
+		return s.form(body.Form, eff)
 	case *pb.MetaCommand_Register:
 		eff.groups = true
 		return s.register(index, nodeFromProto(body.Register.GetNode()), body.Register.GetAlive())
@@ -163,8 +172,8 @@ func (s *state) command(index uint64, c *pb.MetaCommand, eff *effects) (topology
 }
 
 // define applies a definition. What cannot be decoded is refused alike on every
-// replica, since all see the same bytes. A vhost takes what users may do in it along.
-func (s *state) define(encoded []byte) (topology.Result, error) {
+// replica, since all see the same bytes. Deleting a vhost deletes its permissions and its MQTT state.
+func (s *state) define(encoded []byte, eff *effects) (topology.Result, error) {
 	c, err := topology.DecodeCommand(encoded)
 	if err != nil {
 		return topology.Result{}, fmt.Errorf("decode definition: %w", err)
@@ -172,17 +181,18 @@ func (s *state) define(encoded []byte) (topology.Result, error) {
 	r, err := s.topology.Apply(c)
 	if gone, ok := c.(topology.DeleteVHost); ok && err == nil {
 		s.forgetVHost(gone.Name)
+		eff.evictions = append(eff.evictions, s.mqtt.DeleteVHost(gone.Name)...)
 	}
 	return r, err
 }
 
-func (s *state) form(f *pb.MetaForm) (r topology.Result, err error) {
+func (s *state) form(f *pb.MetaForm, eff *effects) (r topology.Result, err error) {
 	if s.clusterID != "" {
 		return r, nil // proposed again by a new leader
 	}
 	s.clusterID, s.expect = f.GetClusterId(), int(f.GetExpect())
 	for _, encoded := range f.GetTopology() {
-		one, err := s.define(encoded)
+		one, err := s.define(encoded, eff)
 		r.Changes = append(r.Changes, one.Changes...)
 		if err != nil {
 			return r, err

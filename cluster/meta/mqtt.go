@@ -1,0 +1,78 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/topology"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// expireRounds bounds the Expire commands of one housekeeping round, so that a mass expiry does not delay other work.
+const expireRounds = 8
+
+// errOvertaken refuses an MQTT batch that its origin gave up on before it sent a later one.
+var errOvertaken = errors.New("a later MQTT batch of the same node was already applied")
+
+// applyMQTT applies a batch of MQTT commands and deletes the queues of the sessions and shared subscriptions that it
+// ends. Unless it deletes a queue, it changes no definitions and so calls no topology watcher.
+func (s *state) applyMQTT(origin *session, c *pb.MetaCommand, eff *effects) (r topology.Result, outcomes []mqttstate.Outcome, err error) {
+	switch {
+	case s.level < level.Second:
+		return r, nil, mqttstate.ErrUnsupported
+	case c.GetNumber() < origin.lastMQTT:
+		return r, nil, errOvertaken
+	}
+	origin.lastMQTT = c.GetNumber()
+	batch, err := mqttstate.DecodeBatch(c.GetMqtt())
+	if err != nil {
+		return r, nil, err
+	}
+	outcomes, effects := s.mqtt.Apply(batch, func(name string) bool { return s.topology.VHost(name) != nil })
+	eff.evictions = append(eff.evictions, effects.Evictions...)
+	for _, ref := range effects.Delete {
+		// An exclusive queue belongs to a connection, which may be a newer one than the session's.
+		if q := s.topology.Queue(ref.VHost, ref.Name); q != nil && !q.Exclusive {
+			deleted, err := s.topology.Apply(topology.DeleteQueue{VHost: ref.VHost, Name: ref.Name})
+			if err != nil {
+				return r, nil, err
+			}
+			r.Changes = append(r.Changes, deleted.Changes...)
+		}
+	}
+	return r, outcomes, nil
+}
+
+// mqttSessions disconnects the MQTT sessions of processes that are gone, by the same rule as transients, and
+// handles the deadlines that have passed. Without such work it only looks at one entry per process and one deadline.
+func (t *leaderState) mqttSessions(ctx context.Context, v view) error {
+	var gone []mqttstate.Process
+	t.m.fsm.view(func(s *state) {
+		for _, p := range s.mqtt.Processes() {
+			n, known := s.nodes[p.Node]
+			if !known || p.Epoch < n.Epoch || p.Epoch <= v.ended[p.Node] || t.deadFor(p.Node, t.m.cfg.DropAfter) {
+				gone = append(gone, p)
+			}
+		}
+	})
+	for _, p := range gone {
+		t.m.log.Info("disconnecting the MQTT sessions of a node that is down or has restarted", "node", p.Node, "epoch", p.Epoch)
+		if _, err := t.m.mqtt.Apply(ctx, mqttstate.Abandon{Process: p}); err != nil {
+			return fmt.Errorf("disconnect the MQTT sessions of node %s: %w", p.Node, err)
+		}
+	}
+	for range expireRounds {
+		var due bool
+		if t.m.mqtt.Read(func(s *mqttstate.State) { due = s.Due(time.Now()) }); !due {
+			break
+		}
+		if _, err := t.m.mqtt.Apply(ctx, mqttstate.Expire{}); err != nil {
+			return fmt.Errorf("expire MQTT sessions and retained messages: %w", err)
+		}
+	}
+	return nil
+}

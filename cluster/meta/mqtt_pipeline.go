@@ -1,0 +1,232 @@
+package meta
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+const (
+	// maxQueuedMQTT and maxQueuedMQTTBytes bound the commands that wait to be sent. Further ones are refused, except
+	// for Close and Abort, of which each connection has at most one.
+	maxQueuedMQTT      = 1 << 17
+	maxQueuedMQTTBytes = 64 << 20
+	// maxMQTTCommandBytes leaves room for the header of the batch.
+	maxMQTTCommandBytes = maxCommandBytes - 4096
+	// maxAwaitingVisibility bounds the applied batches that other nodes may still lack. At the limit, sending waits.
+	maxAwaitingVisibility = 256
+)
+
+var errMQTTStopped = errors.New("this node is shutting down")
+
+// mqttPipeline sends a node's MQTT commands to the meta group. Everything that is queued becomes one meta command,
+// and the next one is sent only when that has completed, which keeps the order and lets sessions share commits.
+// A batch that timed out cannot be applied after a later one: see applyMQTT.
+type mqttPipeline struct {
+	m       *Meta
+	process mqttstate.Process
+	wake    chan struct{} // the queue is not empty
+	applied chan appliedMQTT
+
+	mu      sync.Mutex
+	queue   []mqttRequest
+	bytes   int // of queue
+	stopped bool
+}
+
+type mqttRequest struct {
+	encoded    []byte
+	done       func(mqttstate.Result, error)
+	queued     time.Time
+	retry      bool             // it is sent until it is applied; otherwise the session would stay connected forever
+	everywhere bool             // it completes when it is visible on every node
+	abort      *mqttstate.Abort // follows it if its outcome is unknown
+}
+
+// appliedMQTT holds the requests of one batch that wait to become visible, with their outcomes.
+type appliedMQTT struct {
+	index    uint64
+	requests []mqttRequest
+	outcomes []mqttstate.Outcome
+}
+
+func newMQTTRequest(c mqttstate.Command, done func(mqttstate.Result, error)) mqttRequest {
+	r := mqttRequest{encoded: mqttstate.AppendCommand(make([]byte, 0, 64), c), done: done, queued: time.Now()}
+	switch c := c.(type) {
+	case mqttstate.Open:
+		r.everywhere, r.abort = true, new(abortOf(c))
+	case mqttstate.Remove, mqttstate.Retain:
+		r.everywhere = true
+	case mqttstate.Close, mqttstate.Abort:
+		r.retry = true
+	}
+	return r
+}
+
+func abortOf(o mqttstate.Open) mqttstate.Abort {
+	return mqttstate.Abort{Key: o.Key, Connection: o.Connection}
+}
+
+func (r *mqttRequest) finish(result mqttstate.Result, err error) {
+	if r.done != nil {
+		r.done(result, err)
+	}
+}
+
+func failAll(requests []mqttRequest, err error) {
+	for _, r := range requests {
+		r.finish(mqttstate.Result{}, err)
+	}
+}
+
+// Submit implements mqttstate.Store.
+func (p *mqttPipeline) Submit(c mqttstate.Command, done func(mqttstate.Result, error)) {
+	r := newMQTTRequest(c, done)
+	if err := p.enqueue(r); err != nil {
+		r.finish(mqttstate.Result{}, err)
+	}
+}
+
+func (p *mqttPipeline) enqueue(r mqttRequest) error {
+	if len(r.encoded) > maxMQTTCommandBytes {
+		return fmt.Errorf("%w: the change has %d bytes; a retained message or will may have %d", mqttstate.ErrTooLarge, len(r.encoded), mqttstate.MaxMessageBytes)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case p.stopped:
+		return mqttUnavailable(errMQTTStopped)
+	case !r.retry && (len(p.queue) >= maxQueuedMQTT || p.bytes >= maxQueuedMQTTBytes):
+		return fmt.Errorf("%w: %d changes with %d bytes are already pending", mqttstate.ErrUnavailable, len(p.queue), p.bytes)
+	}
+	p.queue, p.bytes = append(p.queue, r), p.bytes+len(r.encoded)
+	select {
+	case p.wake <- struct{}{}:
+	default:
+	}
+	return nil
+}
+
+// run sends batches until ctx ends, and then fails the remaining requests.
+func (p *mqttPipeline) run(ctx context.Context) {
+	var visibility sync.WaitGroup
+	visibility.Go(func() { p.awaitVisibility(ctx) })
+	for ctx.Err() == nil {
+		if requests := p.take(); len(requests) > 0 {
+			p.send(ctx, requests)
+			continue
+		}
+		select {
+		case <-p.wake:
+		case <-ctx.Done():
+		}
+	}
+	close(p.applied)
+	visibility.Wait()
+	p.mu.Lock()
+	left := p.queue
+	p.queue, p.stopped = nil, true
+	p.mu.Unlock()
+	failAll(left, mqttUnavailable(errMQTTStopped))
+}
+
+// take removes the requests of the next batch from the queue.
+func (p *mqttPipeline) take() []mqttRequest {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	n, size := 0, 0
+	for ; n < len(p.queue) && (n == 0 || size+len(p.queue[n].encoded) <= maxBatchBytes); n++ {
+		size += len(p.queue[n].encoded)
+	}
+	taken := slices.Clone(p.queue[:n])
+	clear(p.queue[:n])
+	if p.queue, p.bytes = p.queue[n:], p.bytes-size; len(p.queue) == 0 {
+		p.queue = nil
+	}
+	return taken
+}
+
+func (p *mqttPipeline) send(ctx context.Context, requests []mqttRequest) {
+	if p.m.Level() < level.Second { // an older node must not get the command
+		failAll(requests, mqttstate.ErrUnsupported)
+		return
+	}
+	header := mqttstate.Header{Now: time.Now(), Process: p.process, Limits: p.m.cfg.MQTTLimits.WithDefaults()}
+	rand.Read(header.Seed[:])
+	batch := mqttstate.AppendHeader(nil, header)
+	for _, r := range requests {
+		batch = append(batch, r.encoded...)
+	}
+	out := p.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Mqtt{Mqtt: batch}})
+	if out.err != nil {
+		failAll(p.requeue(requests), mqttUnavailable(out.err))
+		pause(ctx, retryPause)
+		return
+	}
+	waiting := appliedMQTT{index: out.index}
+	for i, r := range requests {
+		if o := out.mqtt[i]; r.everywhere && o.Err == nil {
+			r.encoded = nil
+			waiting.requests, waiting.outcomes = append(waiting.requests, r), append(waiting.outcomes, o)
+		} else {
+			r.finish(o.Result, o.Err)
+		}
+	}
+	if len(waiting.requests) > 0 {
+		p.applied <- waiting
+	}
+}
+
+// requeue handles a batch whose outcome is unknown. It puts the requests that must be retried, and an Abort for each
+// Open, at the front of the queue. It returns the other requests, and the queued ones that have waited too long.
+func (p *mqttPipeline) requeue(sent []mqttRequest) (failed []mqttRequest) {
+	var queue []mqttRequest
+	for _, r := range sent {
+		if r.retry {
+			queue = append(queue, r)
+			continue
+		}
+		if failed = append(failed, r); r.abort != nil {
+			queue = append(queue, newMQTTRequest(*r.abort, nil))
+		}
+	}
+	oldest := time.Now().Add(-p.m.cfg.ApplyTimeout)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, r := range p.queue {
+		if r.retry || r.queued.After(oldest) {
+			queue = append(queue, r)
+		} else {
+			failed = append(failed, r)
+		}
+	}
+	p.queue, p.bytes = queue, 0
+	for _, r := range queue {
+		p.bytes += len(r.encoded)
+	}
+	return failed
+}
+
+// awaitVisibility completes requests when every node shows them. It is separate from run so that a slow node does
+// not delay session updates.
+func (p *mqttPipeline) awaitVisibility(ctx context.Context) {
+	for waiting := range p.applied {
+		for range len(p.applied) { // one wait covers all batches so far
+			next := <-p.applied
+			waiting = appliedMQTT{next.index, append(waiting.requests, next.requests...), append(waiting.outcomes, next.outcomes...)}
+		}
+		err := mqttUnavailable(cmp.Or(ctx.Err(), p.m.AwaitVisible(ctx, waiting.index)))
+		for i, r := range waiting.requests {
+			r.finish(waiting.outcomes[i].Result, err)
+		}
+	}
+}

@@ -1,0 +1,107 @@
+package meta
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/mqttstate"
+)
+
+// MQTTStore implements mqttstate.Store on the meta group.
+type MQTTStore struct {
+	*mqttPipeline
+}
+
+var _ mqttstate.Store = (*MQTTStore)(nil)
+
+func newMQTTStore(m *Meta) *MQTTStore {
+	return &MQTTStore{&mqttPipeline{
+		m: m, process: mqttstate.Process{Node: m.cfg.Self.ID, Epoch: m.cfg.Self.Epoch},
+		wake: make(chan struct{}, 1), applied: make(chan appliedMQTT, maxAwaitingVisibility),
+	}}
+}
+
+// MQTT returns this node's access to the replicated MQTT state. It works while Run runs.
+func (m *Meta) MQTT() *MQTTStore { return m.mqtt }
+
+// Apply implements mqttstate.Store.
+func (s *MQTTStore) Apply(ctx context.Context, c mqttstate.Command) (mqttstate.Result, error) {
+	var decided atomic.Bool // by the result or by ctx, whichever comes first
+	done := make(chan mqttstate.Outcome, 1)
+	open, isOpen := c.(mqttstate.Open)
+	s.Submit(c, func(r mqttstate.Result, err error) {
+		if !decided.Swap(true) {
+			done <- mqttstate.Outcome{Result: r, Err: err}
+		} else if isOpen && err == nil {
+			s.Submit(abortOf(open), nil)
+		}
+	})
+	select {
+	case out := <-done:
+		return out.Result, out.Err
+	case <-ctx.Done():
+	}
+	if decided.Swap(true) {
+		out := <-done
+		return out.Result, out.Err
+	}
+	return mqttstate.Result{}, mqttUnavailable(ctx.Err())
+}
+
+// Sync implements mqttstate.Store with the metadata lease.
+func (s *MQTTStore) Sync(ctx context.Context) error {
+	now := time.Now()
+	if s.m.lease.Covers(now) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.m.cfg.ApplyTimeout)
+	defer cancel()
+	return mqttUnavailable(s.m.lease.Await(ctx, now))
+}
+
+// Read implements mqttstate.Store.
+func (s *MQTTStore) Read(read func(*mqttstate.State)) {
+	s.m.fsm.view(func(s *state) { read(s.mqtt) })
+}
+
+// Watch implements mqttstate.Store.
+func (s *MQTTStore) Watch(evicted func(mqttstate.Eviction)) {
+	f := s.m.fsm
+	f.order.Lock()
+	defer f.order.Unlock()
+	f.evicted = append(f.evicted, evicted)
+}
+
+// Await returns when the local copy meets a condition, which is checked after each log entry.
+func (s *MQTTStore) Await(ctx context.Context, condition func(*mqttstate.State) bool) error {
+	for {
+		var met bool
+		applied := s.m.fsm.progress.now()
+		if s.Read(func(state *mqttstate.State) { met = condition(state) }); met {
+			return nil
+		}
+		if s.m.fsm.progress.await(ctx, applied+1) <= applied {
+			return ctx.Err()
+		}
+	}
+}
+
+// AwaitWills implements mqttstate.Store.
+func (s *MQTTStore) AwaitWills(ctx context.Context, k mqttstate.Key) error {
+	return s.Await(ctx, func(state *mqttstate.State) bool { return !state.HasPendingWill(k) })
+}
+
+// Leads reports whether this node is the meta leader.
+func (s *MQTTStore) Leads() bool {
+	_, err := s.m.leads()
+	return err == nil
+}
+
+func mqttUnavailable(cause error) error {
+	if cause == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", mqttstate.ErrUnavailable, cause)
+}
