@@ -2,7 +2,18 @@
 // several parts. It also tracks how long publishers are blocked by backpressure.
 package confirm
 
-import "sync/atomic"
+import (
+	"errors"
+	"sync/atomic"
+)
+
+var (
+	// ErrRefused is the outcome of a publish that a queue rejected.
+	ErrRefused = errors.New("the queue rejected the message because it is full or being deleted")
+	// ErrLost is the outcome of a publish to a transient queue that is gone with its node. A message for several
+	// queues has this outcome only if none of them failed in another way.
+	ErrLost = errors.New("the queue's node went down before it confirmed the message")
+)
 
 // Receipt is what a message is published with.
 type Receipt struct {
@@ -51,7 +62,11 @@ type parts struct {
 func (p *parts) Confirmed(tags []uint64, err error) {
 	if err != nil {
 		failed := err // only this one leaves the stack
-		p.failed.Store(&failed)
+		if errors.Is(err, ErrLost) {
+			p.failed.CompareAndSwap(nil, &failed)
+		} else {
+			p.failed.Store(&failed)
+		}
 	}
 	if p.left.Add(int32(-len(tags))) != 0 {
 		return

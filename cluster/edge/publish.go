@@ -12,9 +12,9 @@ import (
 var (
 	// ErrRefused: a queue refused the message, by its limit, or because it was being
 	// deleted and stays.
-	ErrRefused = errors.New("the queue rejected the message because it is full or being deleted")
+	ErrRefused = confirm.ErrRefused
 	// ErrLost: a transient queue's node is gone, with the message.
-	ErrLost = errors.New("the queue's node went down before it confirmed the message")
+	ErrLost = confirm.ErrLost
 	// ErrUnanswered: nobody has answered for the queue in time. Where the message was sent already, it
 	// may still arrive.
 	ErrUnanswered = errors.New("timed out waiting for the queue's leader")
