@@ -87,7 +87,7 @@ func unexpected(notes []definitions.ImportNote, known ...string) []definitions.I
 func TestEveryEntryOfARealExportIsImportedOrReported(t *testing.T) {
 	file := read(t, "definitions-plugins-http-4.2.5.json")
 	unsupported := []string{
-		`"x-jms-topic"`, `"amq.rabbitmq.event"`, `key "#.a.#.b.#"`,
+		`invalid JMS selector`, `"amq.rabbitmq.event"`, `key "#.a.#.b.#"`,
 		`queue "lax-timeout"`, `queue "lax-tag"`, // invalid values of arguments that RabbitMQ 4.2 does not read
 	}
 	w := newWorld(t)
@@ -129,7 +129,7 @@ func TestARealExportOfOneVHostIsImported(t *testing.T) {
 	w.steps([]step{{`PUT /api/vhosts/%2F {"default_queue_type":"classic"}`, 204, ""}})
 	file := read(t, "definitions-plugins-vhost-4.2.5.json")
 	_, report := w.post("/api/definitions/%2F", string(file))
-	wantNotes(t, "failed", report.Failed, `exchange "x-jms-topic" in vhost "/": unknown exchange type`, `exchange "x-jms-topic" was not imported`)
+	wantNotes(t, "failed", report.Failed, `invalid JMS selector`) // the exported binding has none
 	wantNotes(t, "warnings", report.Warnings, `policy "shards"`, `policy "federate"`, `shovel parameter "move"`, `shovel parameter "tap"`,
 		`federation-upstream parameter "up"`, `federation-upstream-set parameter "set"`, `federation-upstream-set parameter "empty"`)
 	_, got := w.do("GET /api/definitions/%2F")

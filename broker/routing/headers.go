@@ -7,47 +7,32 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// headers leads by the message's headers, compared with each binding's arguments.
+// headers routes by the message's headers, which it tests with a filter for each binding.
 type headers struct {
+	compile  func(*topology.Binding) filter
 	bindings []headersBinding
 	at       map[string]int // place in bindings by identity
 }
 
+// filter reports whether a message with these headers matches a binding.
+type filter func(topology.Arguments) bool
+
 type headersBinding struct {
-	identity   string
-	any        bool
-	conditions []condition
-	to         targets // one place
+	identity string
+	match    filter
+	to       targets // one place
 }
 
-// condition is an argument that a header must equal, or only be there for when the value is void.
-type condition struct {
-	header string
-	value  any
+func newHeaders(compile func(*topology.Binding) filter) *headers {
+	return &headers{compile: compile, at: make(map[string]int)}
 }
-
-func newHeaders() *headers { return &headers{at: make(map[string]int)} }
 
 func (h *headers) add(b *topology.Binding, to target) {
 	hb := headersBinding{identity: b.Identity()}
 	if _, ok := h.at[hb.identity]; ok {
 		return
 	}
-	var withX bool
-	switch b.Arguments[topology.HeadersMatch] {
-	case "any":
-		hb.any = true
-	case "any-with-x":
-		hb.any, withX = true, true
-	case "all-with-x":
-		withX = true
-	}
-	for name, value := range b.Arguments {
-		if name == topology.HeadersMatch || !withX && strings.HasPrefix(name, "x-") {
-			continue
-		}
-		hb.conditions = append(hb.conditions, condition{name, value})
-	}
+	hb.match = h.compile(b)
 	hb.to.add(to)
 	h.at[hb.identity] = len(h.bindings)
 	h.bindings = append(h.bindings, hb)
@@ -75,14 +60,39 @@ func (h *headers) match(w *walk) {
 	}
 }
 
-// match: all of no conditions is met, any of none is not.
-func (b *headersBinding) match(message topology.Arguments) bool {
-	for i := range b.conditions {
-		if b.conditions[i].met(message) == b.any {
-			return b.any
-		}
+// condition is an argument that a header must equal, or only be there for when the value is void.
+type condition struct {
+	header string
+	value  any
+}
+
+// argumentFilter is the filter of a binding to a headers exchange. Without conditions, x-match=all matches every
+// message and x-match=any matches none.
+func argumentFilter(b *topology.Binding) filter {
+	var matchAny, withX bool
+	switch b.Arguments[topology.HeadersMatch] {
+	case "any":
+		matchAny = true
+	case "any-with-x":
+		matchAny, withX = true, true
+	case "all-with-x":
+		withX = true
 	}
-	return !b.any
+	var conditions []condition
+	for name, value := range b.Arguments {
+		if name == topology.HeadersMatch || !withX && strings.HasPrefix(name, "x-") {
+			continue
+		}
+		conditions = append(conditions, condition{name, value})
+	}
+	return func(message topology.Arguments) bool {
+		for i := range conditions {
+			if conditions[i].met(message) == matchAny {
+				return matchAny
+			}
+		}
+		return !matchAny
+	}
 }
 
 func (c *condition) met(message topology.Arguments) bool {

@@ -1,6 +1,6 @@
 // Package routing finds the queues for a message from its exchange, routing key and headers. It supports direct,
-// fanout, topic, headers, hash, random, delayed-message and recent-history exchanges, as well as the default
-// exchange, exchange-to-exchange bindings and alternate exchanges.
+// fanout, topic, headers, hash, random, JMS topic, delayed-message and recent-history exchanges, as well as the
+// default exchange, exchange-to-exchange bindings and alternate exchanges.
 //
 // It does not check permissions, store messages or track whether a queue is available. It applies changes from
 // package topology incrementally, so a declare costs the same with 10 queues as with 20,000.
@@ -170,7 +170,9 @@ func newMatcher(def *topology.Exchange) matcher {
 	case topology.Topic:
 		return newTopic()
 	case topology.Headers:
-		return newHeaders()
+		return newHeaders(argumentFilter)
+	case topology.JMSTopic:
+		return newHeaders(selectorFilter)
 	case topology.ConsistentHash:
 		return newRing(def)
 	case topology.ModulusHash:

@@ -1,6 +1,10 @@
 package topology
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/warrenmq/warren/broker/level"
+)
 
 const alternateExchange = "alternate-exchange"
 
@@ -32,6 +36,11 @@ func (t *Topology) declareExchange(c DeclareExchange) (Result, error) {
 	}
 	if err := checkExchangeArguments(&x); err != nil {
 		return Result{}, err
+	}
+	if x.RoutingType() == JMSTopic {
+		if err := t.RequireLevel(level.Second, "exchange type '"+JMSTopic+"'"); err != nil {
+			return Result{}, err
+		}
 	}
 	t.serial++
 	x.Serial = t.serial

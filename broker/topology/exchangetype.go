@@ -18,11 +18,12 @@ const (
 	LocalRandom    = "x-local-random"
 	RecentHistory  = "x-recent-history"
 	Delayed        = "x-delayed-message"
+	JMSTopic       = "x-jms-topic" // from level 2
 )
 
 // ExchangeTypes lists the types by name.
 func ExchangeTypes() []string {
-	return []string{Direct, Fanout, Headers, Topic, ConsistentHash, Delayed, LocalRandom, ModulusHash, Random, RecentHistory}
+	return []string{Direct, Fanout, Headers, Topic, ConsistentHash, Delayed, JMSTopic, LocalRandom, ModulusHash, Random, RecentHistory}
 }
 
 // The arguments of exchanges that mean something.
@@ -149,6 +150,8 @@ func (v *vhost) checkBinding(x *Exchange, b *Binding) error {
 		return checkWeight(b.RoutingKey)
 	case LocalRandom:
 		return v.checkLocalBinding(b)
+	case JMSTopic:
+		return checkSelector(b)
 	}
 	return nil
 }

@@ -148,6 +148,10 @@ func (t *Topology) restoreBindings(v *vhost, r *reader) {
 			r.fail("binding twice or without its ends")
 			return
 		}
+		if v.exchanges[b.Source].RoutingType() == JMSTopic && checkSelector(&b) != nil {
+			r.fail("binding with an invalid JMS selector")
+			return
+		}
 		v.link(key, &b)
 	}
 }

@@ -637,12 +637,12 @@ await test("settings_without_effect_and_failed_imports_are_shown", async () => {
   await api("DELETE", `policies/%2F/${encodeURIComponent("fédéré")}`);
 
   await goto("definitions");
-  const partial = { exchanges: [{ vhost: "/", name: "amq.topic" }, { vhost: "/", name: "jms", type: "x-jms-topic" }] };
+  const partial = { exchanges: [{ vhost: "/", name: "amq.topic" }, { vhost: "/", name: "latest", type: "x-lvc" }] };
   await page.getByLabel("Definitions file").setInputFiles({ name: "partial.json", mimeType: "application/json", buffer: Buffer.from(JSON.stringify(partial), "utf16le") });
   await page.getByRole("button", { name: "Import" }).click();
   await confirm("partial.json", "Import");
   await page.getByText(/^partial.json: the import is incomplete/).waitFor();
-  await page.getByText(/^exchange "jms" in vhost "\/": unknown exchange type/).waitFor();
+  await page.getByText(/^exchange "latest" in vhost "\/": unknown exchange type/).waitFor();
   complaints.length = 0; // the browser logs the status 400
 });
 

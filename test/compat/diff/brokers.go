@@ -31,7 +31,7 @@ type Broker struct {
 func Plugins() []string {
 	return []string{
 		"rabbitmq_management", "rabbitmq_consistent_hash_exchange", "rabbitmq_random_exchange",
-		"rabbitmq_recent_history_exchange", "rabbitmq_sharding",
+		"rabbitmq_recent_history_exchange", "rabbitmq_sharding", "rabbitmq_jms_topic_exchange",
 	}
 }
 

@@ -19,6 +19,7 @@ func All() []diff.Scenario {
 		channels(),
 		exchanges(),
 		exchangeTypes(),
+		jmsTopic(),
 		queueDeclarations(),
 		queueArguments(),
 		bindings(),

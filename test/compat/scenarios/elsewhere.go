@@ -25,6 +25,7 @@ func Elsewhere() map[string][]string {
 		"D18": {"test/sim TestADelayedMessageOutlivesItsNodes", "test/sim TestADelayedMessageIsLetGo"},
 		"D20": {"broker/routing TestRandomAndLocal"},
 		"D22": {"test/sim TestADelayedMessageOutlivesItsNodes"},
+		"D23": {"broker/topology TestAJMSBindingNeedsAValidSelector"},
 		"D26": {"cmd/node TestD26TheLogIsPublished"},
 		"D28": {"broker/topology TestClusterLimits", "cmd/ctl TestLimitsOfTheCluster"},
 		"E2":  {"broker/connection TestE2ADeclarationChangesAQueue", "cmd/node TestE2ADeclarationChangesALiveQueue"},

@@ -99,7 +99,7 @@ func Sections() []Section {
 			{"D20", Should, "x-local-random"},
 			{"D21", Should, "x-modulus-hash"},
 			{"D22", Should, "x-recent-history"},
-			{"D23", Beyond, "x-jms-topic"},
+			{"D23", Should, "x-jms-topic"},
 			{"D24", Should, "Deduplicating exchanges and queues"},
 			{"D25", Should, "Event exchange (amq.rabbitmq.event)"},
 			{"D26", Should, "Log exchange (amq.rabbitmq.log)"},
@@ -299,7 +299,7 @@ func Sections() []Section {
 			{"P3", Beyond, "STOMP"},
 			{"P4", Should, "WebSocket"},
 			{"P5", Beyond, "RabbitMQ stream protocol"},
-			{"P6", Beyond, "JMS"},
+			{"P6", Beyond, "JMS over AMQP 1.0 (for rabbitmq-jms-client, see D23)"},
 			{"P7", Must, "Management HTTP API"},
 		}},
 		{"Q", "Deliberate differences", true, []Row{

@@ -12,7 +12,7 @@ import { Messages } from "../parts/messages.js";
 import { publish } from "../parts/publish.js";
 import { life, living, useVHosts, VHostChoice } from "./queues.js";
 
-const types = ["direct", "fanout", "topic", "headers", "x-consistent-hash", "x-modulus-hash", "x-random", "x-local-random", "x-recent-history", "x-delayed-message"];
+const types = ["direct", "fanout", "topic", "headers", "x-consistent-hash", "x-modulus-hash", "x-random", "x-local-random", "x-recent-history", "x-delayed-message", "x-jms-topic"];
 const features = (x) => [x.durable && "durable", x.auto_delete && "auto-delete", x.internal && "internal"].filter(Boolean).map((f) => html`<${Badge}>${f}<//> `);
 const shown = (name) => name || "(default)";
 

@@ -1,0 +1,155 @@
+// Package selector holds the expression tree of JMS message selectors and evaluates it over a message's headers.
+// It has no syntax of its own: package erlang parses the form that rabbitmq-jms-client sends.
+//
+// Evaluation uses SQL's three-valued logic. A missing header is null, an operation on null is null, and a selector
+// matches only if it is true. Values of different types compare as in RabbitMQ. Where RabbitMQ fails the publisher's
+// channel, as for arithmetic on a string, the result is null.
+package selector
+
+import "slices"
+
+// Headers are the values that identifiers refer to. Booleans, integers, floats and strings are supported.
+// A value of any other type is null.
+type Headers = map[string]any
+
+// Expr is a node of an expression tree. A tree is immutable and safe for concurrent use. Evaluation is recursive, so a
+// parser must limit the depth.
+type Expr interface{ eval(Headers) value }
+
+// Matches reports whether e is true for the headers.
+func Matches(e Expr, h Headers) bool { return e.eval(h) == isTrue }
+
+// Literal is a constant of a type that Headers supports.
+type Literal struct{ Value any }
+
+func (e Literal) eval(Headers) value { return valueOf(e.Value) }
+
+// Identifier is the value of a header.
+type Identifier struct{ Name string }
+
+func (e Identifier) eval(h Headers) value { return valueOf(h[e.Name]) }
+
+// Not negates a boolean. It also expresses NOT BETWEEN, NOT IN, NOT LIKE and IS NOT NULL.
+type Not struct{ Operand Expr }
+
+func (e Not) eval(h Headers) value {
+	switch e.Operand.eval(h) {
+	case isTrue:
+		return isFalse
+	case isFalse:
+		return isTrue
+	}
+	return null
+}
+
+// And is false if either operand is false, even if the other is null.
+type And struct{ Left, Right Expr }
+
+func (e And) eval(h Headers) value { return logical(e.Left, e.Right, h, isFalse, isTrue) }
+
+// Or is true if either operand is true, even if the other is null.
+type Or struct{ Left, Right Expr }
+
+func (e Or) eval(h Headers) value { return logical(e.Left, e.Right, h, isTrue, isFalse) }
+
+// logical returns decisive if either operand has that value, and neutral if both have that value.
+func logical(left, right Expr, h Headers, decisive, neutral value) value {
+	l := left.eval(h)
+	if l == decisive {
+		return l
+	}
+	if r := right.eval(h); r == decisive || r == neutral && l == neutral {
+		return r
+	}
+	return null
+}
+
+// IsNull tests for null, and is never null itself.
+type IsNull struct{ Operand Expr }
+
+func (e IsNull) eval(h Headers) value { return boolean(e.Operand.eval(h) == null) }
+
+// Comparison is the set of outcomes for which a Compare is true.
+type Comparison uint8
+
+// The comparison operators.
+const (
+	Less Comparison = 1 << iota
+	Equal
+	Greater
+
+	NotEqual       = Less | Greater
+	LessOrEqual    = Less | Equal
+	GreaterOrEqual = Greater | Equal
+)
+
+// Compare compares two values. Numbers are less than booleans, which are less than strings.
+type Compare struct {
+	Op          Comparison
+	Left, Right Expr
+}
+
+func (e Compare) eval(h Headers) value {
+	l, r := e.Left.eval(h), e.Right.eval(h)
+	if l == null || r == null {
+		return null
+	}
+	return boolean(e.Op&(Less<<(compare(l, r)+1)) != 0)
+}
+
+// Between tests whether a value lies in a range, including both ends.
+type Between struct{ Operand, Low, High Expr }
+
+func (e Between) eval(h Headers) value {
+	v, low, high := e.Operand.eval(h), e.Low.eval(h), e.High.eval(h)
+	if v == null || low == null || high == null {
+		return null
+	}
+	return boolean(compare(low, v) <= 0 && compare(v, high) <= 0)
+}
+
+// In tests whether a value is in a list. Unlike in Compare, an integer never equals a float.
+type In struct {
+	Operand Expr
+	List    []Literal
+}
+
+func (e In) eval(h Headers) value {
+	v := e.Operand.eval(h)
+	if v == null {
+		return null
+	}
+	return boolean(slices.ContainsFunc(e.List, func(l Literal) bool { return valueOf(l.Value) == v }))
+}
+
+// Like tests whether a string matches a pattern. It is null for other types.
+type Like struct {
+	Operand Expr
+	Pattern Pattern
+}
+
+func (e Like) eval(h Headers) value {
+	if v := e.Operand.eval(h); v.kind == kindString {
+		return boolean(e.Pattern.Match(v.text))
+	}
+	return null
+}
+
+// Operator is an arithmetic operator.
+type Operator byte
+
+// The arithmetic operators. A sign is an operation whose left operand is the literal 0.
+const (
+	Add      Operator = '+'
+	Subtract Operator = '-'
+	Multiply Operator = '*'
+	Divide   Operator = '/' // the result is never truncated
+)
+
+// Arithmetic combines two numbers. It is null for other types.
+type Arithmetic struct {
+	Op          Operator
+	Left, Right Expr
+}
+
+func (e Arithmetic) eval(h Headers) value { return calculate(e.Op, e.Left.eval(h), e.Right.eval(h)) }

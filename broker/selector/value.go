@@ -1,0 +1,152 @@
+package selector
+
+import (
+	"cmp"
+	"math"
+)
+
+// kind is the type of a value. Values of different kinds compare in this order, except that integers and floats
+// compare by value.
+type kind uint8
+
+const (
+	kindNull kind = iota
+	kindInteger
+	kindFloat
+	kindSymbol
+	kindString
+)
+
+// value is the result of an expression. Only the field of its kind is set.
+type value struct {
+	kind    kind
+	integer int64
+	float   float64 // finite
+	text    string  // of a string or a symbol
+}
+
+// Booleans and the results of a division by zero are symbols. RabbitMQ represents them as Erlang atoms, which are
+// ordered by name and are greater than every number.
+var (
+	null          = value{}
+	isTrue        = value{kind: kindSymbol, text: "true"}
+	isFalse       = value{kind: kindSymbol, text: "false"}
+	minusInfinity = value{kind: kindSymbol, text: "minus_infinity"}
+	notANumber    = value{kind: kindSymbol, text: "nan"}
+	plusInfinity  = value{kind: kindSymbol, text: "plus_infinity"}
+)
+
+func boolean(b bool) value {
+	if b {
+		return isTrue
+	}
+	return isFalse
+}
+
+func integer(n int64) value { return value{kind: kindInteger, integer: n} }
+
+func float(f float64) value {
+	if math.IsNaN(f) || math.IsInf(f, 0) {
+		return null
+	}
+	return value{kind: kindFloat, float: f}
+}
+
+func valueOf(v any) value {
+	switch v := v.(type) {
+	case bool:
+		return boolean(v)
+	case string:
+		return value{kind: kindString, text: v}
+	case int8:
+		return integer(int64(v))
+	case int16:
+		return integer(int64(v))
+	case int32:
+		return integer(int64(v))
+	case int64:
+		return integer(v)
+	case uint8:
+		return integer(int64(v))
+	case uint16:
+		return integer(int64(v))
+	case uint32:
+		return integer(int64(v))
+	case float32:
+		return float(float64(v))
+	case float64:
+		return float(v)
+	}
+	return null
+}
+
+func (v value) isNumber() bool { return v.kind == kindInteger || v.kind == kindFloat }
+
+func (v value) asFloat() float64 {
+	if v.kind == kindInteger {
+		return float64(v.integer)
+	}
+	return v.float
+}
+
+// compare returns -1, 0 or 1 for two values that are not null.
+func compare(a, b value) int {
+	switch {
+	case a.kind == kindInteger && b.kind == kindFloat:
+		return compareExactly(a.integer, b.float)
+	case a.kind == kindFloat && b.kind == kindInteger:
+		return -compareExactly(b.integer, a.float)
+	}
+	return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.integer, b.integer), cmp.Compare(a.float, b.float), cmp.Compare(a.text, b.text))
+}
+
+// compareExactly also distinguishes numbers that are equal after rounding n to a float.
+func compareExactly(n int64, f float64) int {
+	switch {
+	case float64(n) != f:
+		return cmp.Compare(float64(n), f)
+	case f >= 1<<63:
+		return -1
+	}
+	return cmp.Compare(n, int64(f))
+}
+
+func calculate(op Operator, a, b value) value {
+	if !a.isNumber() || !b.isNumber() {
+		return null
+	}
+	if a.kind == kindInteger && b.kind == kindInteger {
+		if n, ok := calculateInteger(op, a.integer, b.integer); ok {
+			return integer(n)
+		}
+	}
+	x, y := a.asFloat(), b.asFloat()
+	switch {
+	case op == Add:
+		return float(x + y)
+	case op == Subtract:
+		return float(x - y)
+	case op == Multiply:
+		return float(x * y)
+	case y != 0:
+		return float(x / y)
+	case x > 0:
+		return plusInfinity
+	case x < 0:
+		return minusInfinity
+	}
+	return notANumber
+}
+
+// calculateInteger returns false for a division, and for a result that does not fit 64 bits.
+func calculateInteger(op Operator, a, b int64) (n int64, ok bool) {
+	switch op {
+	case Add:
+		return a + b, (a+b > a) == (b > 0)
+	case Subtract:
+		return a - b, (a-b < a) == (b > 0)
+	case Multiply:
+		return a * b, a == 0 || a*b/a == b && (a != -1 || b != math.MinInt64)
+	}
+	return 0, false
+}
