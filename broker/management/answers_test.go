@@ -56,6 +56,8 @@ func inhabited(t *testing.T) *world {
 		Server: "warren", ClientID: "page", Provider: "https://idp", Client: provider(func(*http.Request) {}),
 	})}}
 	declare(t, w, "led")
+	w.retain("status", "online")
+	w.openSession("device")
 	w.steps([]step{
 		{`PUT /api/users/u {"password":"p","tags":"administrator"}`, 201, ""},
 		{`PUT /api/users/v {"password_hash":"","tags":""}`, 201, ""},
@@ -84,6 +86,7 @@ func (r route) example() string {
 	values := map[string]string{
 		"vhost": "%2F", "user": "u", "queue": "q1", "exchange": "x", "source": "x", "destination": "q1", "props": "k", "node": "n1", "group": "1",
 		"component": "shovel", "within": "1", "unit": "weeks", "port": "5672", "protocols": "amqp", "password": "x", "pattern": ".*", "name": "p", "filter": "rabbit",
+		"topic": "status", "client_id": "device",
 	}
 	switch {
 	case r.pattern == "/api/warren/audit":

@@ -98,6 +98,7 @@ type Config struct {
 	Health      func() Health // of this node
 	Observer    Observer      // of what it serves
 	Local       Local
+	MQTT        MQTT // optional
 
 	Authenticator Authenticator
 	// Penalty takes the time that a refused login costs, before it is answered; nil: none.

@@ -95,6 +95,7 @@ func newWorld(t testing.TB) *world {
 	var err error
 	w.server, err = New(Config{
 		Definitions: w, Access: w, Queues: w, Clients: w, Nodes: w, Door: w, Messages: w, Replicas: &w.replicas, Balancer: &w.balancer, Authenticator: checker, Local: local{w}, Observer: w,
+		MQTT:   testMQTT(),
 		Health: func() Health { return w.health }, Logger: slog.New(slog.NewTextHandler(&w.log, nil)),
 	})
 	if err != nil {

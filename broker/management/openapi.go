@@ -185,6 +185,8 @@ var queryParameters = map[string]parameter{
 	"node_stats_age":      {"integer", "Period to return samples of node statistics for, in seconds."},
 	"node_stats_incr":     {"integer", "Interval between samples of node statistics, in seconds."},
 
+	"topic_filter": {"string", "Returns only the topics that match this MQTT topic filter."},
+
 	"if-empty":  {"boolean", "Deletes the queue only if it has no messages."},
 	"if-unused": {"boolean", "Deletes a queue only if it has no consumers, and an exchange only if it is not the source of any binding."},
 	"force":     {"boolean", "Removes a node even if it seems to be running or messages would be lost. Has no effect when deleting a queue."},

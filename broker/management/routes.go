@@ -39,6 +39,7 @@ func (s *Server) routes() {
 	s.exchangeRoutes()
 	s.messageRoutes()
 	s.clientRoutes()
+	s.mqttRoutes()
 	s.pluginRoutes()
 }
 

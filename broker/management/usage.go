@@ -120,6 +120,10 @@ var usages = []usage{
 	{routes: "GET /api/channels/{name}", query: "columns " + sampling, answer: Channel{}},
 	{routes: "GET /api/consumers /api/consumers/{vhost} /api/warren/queues/{vhost}/{queue}/consumers", query: listing, answer: []Consumer{}},
 
+	{routes: "GET /api/warren/mqtt/retained/{vhost}", query: listing + "topic_filter", answer: []retainedJSON{}},
+	{routes: "GET /api/warren/mqtt/retained/{vhost}/{topic}", query: "columns", answer: retainedJSON{}},
+	{routes: "GET /api/warren/mqtt/sessions/{vhost}", query: listing, answer: []mqttSessionJSON{}},
+
 	{routes: "GET /api/vhosts", query: listing + "disable_stats " + sampling, answer: []vhostJSON{}},
 	{routes: "GET /api/vhosts/{vhost}", query: "columns " + sampling, answer: vhostJSON{}},
 	{

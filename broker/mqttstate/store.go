@@ -35,7 +35,8 @@ type Store interface {
 const matchPiece = 256
 
 // MatchRetained iterates in topic order over the retained messages that match a valid filter and have not expired at
-// now. It holds the Store's lock for one short piece at a time, and never while it yields.
+// now. The empty filter matches every topic. It holds the Store's lock for one short piece at a time, and never
+// while it yields.
 func MatchRetained(store Store, vhost, filter string, now time.Time) iter.Seq[*Retained] {
 	return func(yield func(*Retained) bool) {
 		var piece []*Retained

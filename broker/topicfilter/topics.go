@@ -67,7 +67,7 @@ func (t *Topics[V]) From(from string) iter.Seq2[string, V] {
 
 // Match calls visit, in order, for the topics from the cursor from onward that match a valid filter. It examines
 // at most limit topics and returns the cursor to continue from, or "" at the end. The first cursor is "".
-// t may change between calls, but not during one.
+// t may change between calls, but not during one. The empty filter matches every topic, including those with $.
 func (t *Topics[V]) Match(filter, from string, limit int, visit func(V)) (next string) {
 	for from != pastEnd {
 		start := from
@@ -76,7 +76,7 @@ func (t *Topics[V]) Match(filter, from string, limit int, visit func(V)) (next s
 			if limit--; limit < 0 {
 				return topic
 			}
-			if Match(filter, topic) {
+			if filter == "" || Match(filter, topic) {
 				visit(v)
 			} else if target := skip(filter, topic); target > topic {
 				from = target
