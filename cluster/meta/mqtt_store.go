@@ -93,6 +93,9 @@ func (s *MQTTStore) AwaitWills(ctx context.Context, k mqttstate.Key) error {
 	return s.Await(ctx, func(state *mqttstate.State) bool { return !state.HasPendingWill(k) })
 }
 
+// Limits returns the effective limits for this node's commands.
+func (s *MQTTStore) Limits() mqttstate.Limits { return s.m.cfg.MQTTLimits.WithDefaults() }
+
 // Leads reports whether this node is the meta leader.
 func (s *MQTTStore) Leads() bool {
 	_, err := s.m.leads()

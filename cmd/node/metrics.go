@@ -45,8 +45,13 @@ func (n *Node) startMetrics(p *parts) error {
 		Health: metrics.Health{Live: p.failure, Ready: n.Readiness, Started: n.hasStarted},
 		Queues: n.queuesLed, Heads: n.recorder.Heads, View: n.meta.View,
 		Connections: n.connectionMetrics, Channels: n.channelMetrics, Attempts: &n.attempts,
-		Replication: func(f *metrics.Families) { replication.Add(f); n.disk.addMetrics(f); n.addTransientMetrics(f) },
-		Path:        n.cfg.MetricsPath, PerObject: n.cfg.MetricsPerObject,
+		Replication: func(f *metrics.Families) {
+			replication.Add(f)
+			n.disk.addMetrics(f)
+			n.addTransientMetrics(f)
+			n.addMQTTStateMetrics(f)
+		},
+		Path: n.cfg.MetricsPath, PerObject: n.cfg.MetricsPerObject,
 		Logger: n.logger,
 	})
 	if err != nil {
