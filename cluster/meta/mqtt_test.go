@@ -30,6 +30,16 @@ func mqttCluster(c *simCluster, change func(*Config)) []*simNode {
 	return nodes
 }
 
+// withLatency delays requests until the returned function is called. That function waits for the delayed requests,
+// which must not outlive the test.
+func withLatency(c *simCluster) (end func()) {
+	c.setLatency(5 * time.Millisecond)
+	return func() {
+		c.setLatency(0)
+		time.Sleep(time.Second)
+	}
+}
+
 func (n *simNode) mqtt(c mqttstate.Command) mqttstate.Result {
 	n.c.t.Helper()
 	r, err := n.running().MQTT().Apply(n.c.t.Context(), c)
@@ -66,7 +76,7 @@ func openWithWill(expiry, delay uint32) mqttstate.Open {
 func TestMQTTUpdatesAreOrderedAndShareEntries(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		mqttCluster(c, nil)
-		c.setLatency(5 * time.Millisecond)
+		defer withLatency(c)()
 		n := c.follower()
 		m := n.running()
 		var watched atomic.Int32
@@ -97,7 +107,7 @@ func TestMQTTUpdatesAreOrderedAndShareEntries(t *testing.T) {
 func TestMQTTRetainedMessagesAreVisibleEverywhereAndSurviveSnapshots(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := mqttCluster(c, func(cfg *Config) { cfg.SnapshotBytes, cfg.MQTTLimits.RetainedMessages = 1000, 10 })
-		c.setLatency(5 * time.Millisecond)
+		defer withLatency(c)()
 		retain := func(i, size int) mqttstate.Retain {
 			return mqttstate.Retain{VHost: "/", Message: mqttstate.Message{Topic: fmt.Sprint(i), Payload: make([]byte, size)}}
 		}
@@ -182,7 +192,9 @@ func TestMQTTOwnerLearnsOfEvictionsAfterAPartition(t *testing.T) {
 				generation := owner.mqtt(openWithWill(600, 0)).Session.Generation
 				c.isolate(owner)
 				time.Sleep(15 * time.Second)
-				other.declareAll("p", "q", "r")
+				for range 3 { // more log than the last snapshot has bytes, which causes the next one
+					other.mqtt(mqttstate.Retain{VHost: "/", Message: mqttstate.Message{Topic: "t", Payload: make([]byte, 1<<16)}})
+				}
 				time.Sleep(3 * time.Second)
 				c.isolate()
 				if e := <-evictions; e.Key != device || e.Connection != "first" || e.Reason != mqttstate.Abandoned || len(elsewhere) > 0 {
@@ -216,7 +228,7 @@ func TestMQTTSessionsCloseDespiteTimeouts(t *testing.T) {
 		c.isolate()
 		eventually(t, 30*time.Second, "the Close is applied", func() bool { return n.mqttStats() == mqttstate.Stats{Sessions: 1} })
 
-		c.setLatency(5 * time.Millisecond)
+		defer withLatency(c)()
 		canceled, cancel := context.WithCancel(t.Context())
 		cancel()
 		if _, err := store.Apply(canceled, openWithWill(600, 0)); !errors.Is(err, mqttstate.ErrUnavailable) {
