@@ -9,48 +9,35 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/connection/conntest"
+	"github.com/warrenmq/warren/broker/core/coretest"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// rig is a door to a broker with the queue q.
+// rig is a dialer to a broker with the queue q.
 type rig struct {
-	*conntest.Broker
-	door  *Door
-	guest *auth.Identity
+	*coretest.Broker
+	dialer *Dialer
+	guest  *auth.Identity
 }
 
 func newRig(t *testing.T) *rig {
-	b := conntest.New(t)
+	b := coretest.New(t)
 	cfg := b.Config()
 	guest, err := cfg.Authenticator.Login(t.Context(), auth.Attempt{Mechanism: "PLAIN", Response: []byte("\x00guest\x00guest")})
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.Proxy.On = true // which is for clients of the network
-	door, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- door.Run(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-	})
+	dialer := New(coretest.Run(t, cfg))
 	if _, err := b.Apply(t.Context(), topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "q", Durable: true}}); err != nil {
 		t.Fatal(err)
 	}
-	return &rig{b, door, guest}
+	return &rig{b, dialer, guest}
 }
 
 func (r *rig) open(t *testing.T, id *auth.Identity) *Client {
 	t.Helper()
-	c, err := r.door.Open(t.Context(), id, "here", "/")
+	c, err := r.dialer.Open(t.Context(), id, "here", "/")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +45,7 @@ func (r *rig) open(t *testing.T, id *auth.Identity) *Client {
 }
 
 func TestWhatIsPublishedIsConfirmedAndCanBeTaken(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // the broker has 2 s for an answer to Close
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		c := r.open(t, r.guest)
 		properties, err := wire.Properties{AppID: "a"}.Append(nil)
@@ -113,7 +100,7 @@ func TestRefusalsAreTheBrokers(t *testing.T) {
 		client.Close()
 	}
 	var closed *Closed
-	if _, err := r.door.Open(t.Context(), r.guest, "here", "none"); !errors.As(err, &closed) || closed.Code != 530 {
+	if _, err := r.dialer.Open(t.Context(), r.guest, "here", "none"); !errors.As(err, &closed) || closed.Code != 530 {
 		t.Errorf("no vhost: %v", err)
 	}
 }
@@ -139,7 +126,7 @@ func TestAClientEndsWithItsContext(t *testing.T) {
 	r.HoldConfirms()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	c, err := r.door.Open(ctx, r.guest, "here", "/")
+	c, err := r.dialer.Open(ctx, r.guest, "here", "/")
 	if err != nil {
 		t.Fatal(err)
 	}

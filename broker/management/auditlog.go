@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management/audit"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/management/spec"
@@ -84,7 +84,7 @@ func (s *Server) auditChange(r *http.Request, c topology.Change) {
 }
 
 // ClientChanged is auditChange for an AMQP client. Its lines have a category, so that a log can do without them.
-func (s *Server) ClientChanged(i *connection.Info, c topology.Change) {
+func (s *Server) ClientChanged(i *core.Info, c topology.Change) {
 	what, attrs := audit.Change(&c)
 	line := s.line(s.ofClients, i.User, i.Peer.String(), what, attrs)
 	line.Client = true

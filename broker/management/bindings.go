@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -118,7 +118,7 @@ func (s between) post(w http.ResponseWriter, r *http.Request, p params) {
 
 // binds says whether the caller may bind and unbind; if not, it answers the request.
 func (s *Server) binds(w http.ResponseWriter, r *http.Request, b *topology.Binding) bool {
-	return s.passes(w, r, b.VHost, func(id *auth.Identity) error { return connection.CheckBinding(id, s.cfg.Definitions.View, b) })
+	return s.passes(w, r, b.VHost, func(id *auth.Identity) error { return core.CheckBinding(id, s.cfg.Definitions.View, b) })
 }
 
 func (s between) del(w http.ResponseWriter, r *http.Request, p params) {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -55,7 +55,7 @@ type channelDetails struct {
 
 // DescribeChannel makes a listing's Channel of what a node knows of one, whose last sample
 // is of that second.
-func DescribeChannel(node string, i *connection.ChannelInfo, second int64, r *stats.Ranges) Channel {
+func DescribeChannel(node string, i *core.ChannelInfo, second int64, r *stats.Ranges) Channel {
 	c := Channel{
 		Name: i.Name(), Number: i.Number, Node: node,
 		VHost: i.Connection.VHost, User: i.Connection.User, WhoPerformed: i.Connection.User,

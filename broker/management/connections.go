@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -73,7 +73,7 @@ type minorCount struct {
 
 // DescribeConnection makes a listing's Connection of what a node knows of one, whose last
 // sample is of that second.
-func DescribeConnection(node string, i *connection.Info, second int64, r *stats.Ranges) Connection {
+func DescribeConnection(node string, i *core.Info, second int64, r *stats.Ranges) Connection {
 	c := Connection{
 		Name: i.Name, UserProvidedName: i.ClientName(), Node: node, VHost: i.VHost, User: i.User, WhoPerformed: i.User,
 		Type: "network", Protocol: "AMQP 0-9-1", AuthMechanism: i.Mechanism, State: i.State, BlockedReason: i.Blocked,

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
@@ -51,7 +51,7 @@ type ChannelDetails struct {
 
 // DescribeConsumer makes a listing's Consumer of what a node knows of one of q, whose
 // settings are s.
-func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *connection.ConsumerInfo) Consumer {
+func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core.ConsumerInfo) Consumer {
 	c := Consumer{
 		Queue: QueueName{q.Name, q.VHost}, Tag: i.Tag, Timeout: i.Timeout.Milliseconds(), Exclusive: i.Exclusive, AckRequired: !i.NoAck,
 		Prefetch: i.Prefetch, Active: true, ActivityStatus: "up", Arguments: table(i.Arguments),

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -17,17 +17,17 @@ func TestConsumers(t *testing.T) {
 	if _, err := w.top.Apply(topology.DeclareVHost{VHost: topology.VHost{Name: "v"}}); err != nil {
 		t.Fatal(err)
 	}
-	c := &connection.Info{Name: "127.0.0.1:4 -> 127.0.0.1:5672", User: "u", Peer: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 4}}
+	c := &core.Info{Name: "127.0.0.1:4 -> 127.0.0.1:5672", User: "u", Peer: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 4}}
 	one, plain := queue.Settings{SingleActive: true}, queue.Settings{}
 	q := w.top.Queue("/", "q")
 	for _, k := range []struct {
 		settings *queue.Settings
-		info     connection.ConsumerInfo
+		info     core.ConsumerInfo
 	}{
-		{&one, connection.ConsumerInfo{Connection: c, Channel: 2, Tag: "waits", NoAck: true}},
-		{&one, connection.ConsumerInfo{Connection: c, Channel: 1, Tag: "gets", Active: true, Prefetch: 3, Timeout: time.Minute,
+		{&one, core.ConsumerInfo{Connection: c, Channel: 2, Tag: "waits", NoAck: true}},
+		{&one, core.ConsumerInfo{Connection: c, Channel: 1, Tag: "gets", Active: true, Prefetch: 3, Timeout: time.Minute,
 			Arguments: map[string]any{"x-priority": int32(5)}}},
-		{&plain, connection.ConsumerInfo{Connection: c, Channel: 3, Tag: "one of many", Exclusive: true}},
+		{&plain, core.ConsumerInfo{Connection: c, Channel: 3, Tag: "one of many", Exclusive: true}},
 	} {
 		w.consumers = append(w.consumers, DescribeConsumer("n1", q, k.settings, &k.info))
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
@@ -89,7 +89,7 @@ func newLedWorld(t testing.TB) *ledWorld {
 	t.Cleanup(running.Wait)
 	for _, name := range []string{"n1", "n2"} {
 		r := observe.New(observe.Config{
-			Stats: new(stats.Node), Clients: func() *connection.Listener { return nil }, Engines: func() map[uint64]*leader.Engine { return w.engines(name) },
+			Stats: new(stats.Node), Clients: func() *core.Broker { return nil }, Engines: func() map[uint64]*leader.Engine { return w.engines(name) },
 		})
 		running.Go(func() { _ = r.Run(t.Context()) })
 		cfg := w.server.cfg

@@ -20,7 +20,7 @@ import (
 )
 
 // Definitions are the cluster's vhosts, exchanges, queues and bindings. They are
-// broker/connection's.
+// broker/core's.
 type Definitions interface {
 	View(func(*topology.Topology))
 	Apply(ctx context.Context, c topology.Command) (topology.Result, error)

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/direct"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/spec"
@@ -515,7 +515,7 @@ func TestConnectionsAreDescribedListedAndClosed(t *testing.T) {
 	here, there := &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 5672}, &net.TCPAddr{IP: net.IPv4(10, 0, 0, 2), Port: 40000}
 	at := time.UnixMilli(1_700_000_000_123)
 	for _, user := range []string{"u", "v"} {
-		w.clients = append(w.clients, DescribeConnection("n1", &connection.Info{
+		w.clients = append(w.clients, DescribeConnection("n1", &core.Info{
 			Name: "10.0.0.2:40000 -> 10.0.0.1:5672" + user, User: user, VHost: "/", Peer: there, Local: here, Mechanism: "PLAIN",
 			ClientProperties: map[string]any{"connection_name": "mine", "at": at, "raw": []byte{0xff}}, ConnectedAt: at, ChannelMax: 2047,
 			FrameMax: 131072, Heartbeat: time.Minute, State: "running", Channels: 2,

@@ -1,33 +1,19 @@
 package management
 
 import (
-	"context"
 	"errors"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/connection/conntest"
+	"github.com/warrenmq/warren/broker/core/coretest"
 	"github.com/warrenmq/warren/broker/direct"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
 // withBroker gives a world the definitions of a broker that takes messages.
-func withBroker(t *testing.T) (*world, *conntest.Broker) {
+func withBroker(t *testing.T) (*world, *coretest.Broker) {
 	t.Helper()
-	w, b := newWorld(t), conntest.New(t)
-	door, err := direct.New(b.Config())
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- door.Run(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-	})
-	w.server.cfg.Door, w.server.cfg.Definitions = door, b
+	w, b := newWorld(t), coretest.New(t)
+	w.server.cfg.Door, w.server.cfg.Definitions = direct.New(coretest.Run(t, b.Config())), b
 	for _, name := range []string{"q", "full"} {
 		if _, err := b.Apply(t.Context(), topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: name, Durable: true}}); err != nil {
 			t.Fatal(err)

@@ -3,7 +3,7 @@ package management
 import (
 	"context"
 
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -15,7 +15,7 @@ type Owner struct {
 }
 
 // DescribeOwner makes an Owner of what a node knows of a connection.
-func DescribeOwner(i *connection.Info) Owner {
+func DescribeOwner(i *core.Info) Owner {
 	o := Owner{ID: i.ID, ConnectionDetails: ConnectionDetails{Name: i.Name}}
 	o.PeerHost, o.PeerPort = hostPort(i.Peer)
 	return o

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -150,7 +150,7 @@ func TestTheAuditIsKept(t *testing.T) {
 	if err := json.Unmarshal([]byte(answer), &lines); err != nil || len(lines) != 1 || lines[0].Who != "local" || lines[0].Node != "n1" {
 		t.Errorf("%s, %v", answer, err)
 	}
-	w.server.ClientChanged(&connection.Info{User: "app", Peer: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 5}},
+	w.server.ClientChanged(&core.Info{User: "app", Peer: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 5}},
 		topology.Change{Kind: topology.QueueAdded, Queue: &topology.Queue{VHost: "/", Name: "orders", Durable: true}})
 	const want = `who=app from=10.0.0.1:5 what=queue.created vhost=/ queue=orders durable=true`
 	if log := w.log.String(); !strings.Contains(log, want) || !strings.Contains(log, "category=definitions") {

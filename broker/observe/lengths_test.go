@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/stats"
@@ -15,7 +15,7 @@ func TestMessagesCountAtALeaderThatHasNoClientsOfTheirVHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, t.Context(), 1)
 		r := observe.New(observe.Config{
-			Stats: new(stats.Node), Clients: func() *connection.Listener { return nil },
+			Stats: new(stats.Node), Clients: func() *core.Broker { return nil },
 			Engines: func() map[uint64]*leader.Engine { return map[uint64]*leader.Engine{1: g.engine} },
 		})
 		go r.Run(t.Context())

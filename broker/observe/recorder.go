@@ -10,7 +10,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
@@ -20,7 +20,7 @@ import (
 type Config struct {
 	Stats    *stats.Node
 	Engines  func() map[uint64]*leader.Engine // those that run, by group
-	Clients  func() *connection.Listener      // nil while there are none
+	Clients  func() *core.Broker              // nil while there are none
 	Machine  func() []uint64                  // by NodeSchema
 	HasVHost func(name string) bool           // nil: all are there
 

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
@@ -60,7 +60,7 @@ func TestQueuesAreSampledEachSecond(t *testing.T) {
 		synctest.Wait()
 		var node stats.Node
 		r := observe.New(observe.Config{
-			Stats: &node, Clients: func() *connection.Listener { return nil },
+			Stats: &node, Clients: func() *core.Broker { return nil },
 			Engines: func() map[uint64]*leader.Engine { return map[uint64]*leader.Engine{1: g.engine} },
 		})
 		done := make(chan error, 1)
@@ -139,7 +139,7 @@ func TestWhatSeveralNodesHaveLedIsCountedOnce(t *testing.T) {
 		var nodes [3]*observe.Recorder
 		for i := range nodes {
 			nodes[i] = observe.New(observe.Config{
-				Stats: new(stats.Node), Clients: func() *connection.Listener { return nil },
+				Stats: new(stats.Node), Clients: func() *core.Broker { return nil },
 				Engines: func() map[uint64]*leader.Engine {
 					if e := led[i].Load(); e != nil {
 						return map[uint64]*leader.Engine{1: e}
@@ -195,7 +195,7 @@ func TestAChangeOfLeadersIsNoRate(t *testing.T) {
 		synctest.Wait()
 		var leads atomic.Bool
 		r := observe.New(observe.Config{
-			Stats: new(stats.Node), Clients: func() *connection.Listener { return nil },
+			Stats: new(stats.Node), Clients: func() *core.Broker { return nil },
 			Engines: func() map[uint64]*leader.Engine {
 				if leads.Load() {
 					return map[uint64]*leader.Engine{1: g.engine}
@@ -244,7 +244,7 @@ func TestAQueueThatComesBackHasNoRate(t *testing.T) {
 		g := newGroup(t, t.Context(), 1)
 		var leads atomic.Pointer[leader.Engine]
 		r := observe.New(observe.Config{
-			Stats: new(stats.Node), Clients: func() *connection.Listener { return nil },
+			Stats: new(stats.Node), Clients: func() *core.Broker { return nil },
 			Engines: func() map[uint64]*leader.Engine {
 				if e := leads.Load(); e != nil {
 					return map[uint64]*leader.Engine{1: e}
@@ -284,7 +284,7 @@ func TestColumnsOfTheDiskLeaveOutQueuesInMemory(t *testing.T) {
 		groups[0].publish(2, 5) // before any sample
 		synctest.Wait()
 		r := observe.New(observe.Config{
-			Stats: new(stats.Node), Clients: func() *connection.Listener { return nil },
+			Stats: new(stats.Node), Clients: func() *core.Broker { return nil },
 			Engines: func() map[uint64]*leader.Engine {
 				return map[uint64]*leader.Engine{0: groups[0].engine, 1: groups[1].engine}
 			},
@@ -350,7 +350,7 @@ func TestWhatIsCountedOfADeletedVirtualHostGoes(t *testing.T) {
 		node.VHosts.Of("stays").Disk.Writes.Add(1)
 		node.VHosts.Of("deleted").Disk.Writes.Add(1)
 		r := observe.New(observe.Config{
-			Stats: &node, Clients: func() *connection.Listener { return nil },
+			Stats: &node, Clients: func() *core.Broker { return nil },
 			Engines:  func() map[uint64]*leader.Engine { return nil },
 			HasVHost: func(name string) bool { return name == "stays" },
 		})

@@ -10,7 +10,7 @@ import (
 	trace "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 
 	"github.com/warrenmq/warren/broker/confirm"
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -35,11 +35,11 @@ func (t *Tracer) end(s *trace.Span, err error) {
 
 // Publisher traces what goes through next: a span lasts from routing a message until a majority
 // of the replicas of all its queues has it.
-func (t *Tracer) Publisher(next connection.Publisher) connection.Publisher { return publisher{t, next} }
+func (t *Tracer) Publisher(next core.Publisher) core.Publisher { return publisher{t, next} }
 
 type publisher struct {
 	t    *Tracer
-	next connection.Publisher
+	next core.Publisher
 }
 
 func (p publisher) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
@@ -78,18 +78,18 @@ func (w *waiting) Confirmed(tags []uint64, err error) {
 }
 
 // Queues traces what next hands out.
-func (t *Tracer) Queues(next connection.Queues) connection.Queues { return queues{next, t} }
+func (t *Tracer) Queues(next core.Queues) core.Queues { return queues{next, t} }
 
 type queues struct {
-	connection.Queues
+	core.Queues
 	t *Tracer
 }
 
-func (q queues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink connection.Deliveries) (connection.Subscription, error) {
+func (q queues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
 	return q.Queues.Subscribe(ctx, id, c, &deliveries{sink, q.t, id})
 }
 
-func (q queues) Get(ctx context.Context, id queue.ID, noAck bool) (leader.Delivery, uint64, connection.Subscription, bool, error) {
+func (q queues) Get(ctx context.Context, id queue.ID, noAck bool) (leader.Delivery, uint64, core.Subscription, bool, error) {
 	d, remaining, held, ok, err := q.Queues.Get(ctx, id, noAck)
 	if ok && err == nil {
 		q.t.delivered(id, &d)
@@ -98,7 +98,7 @@ func (q queues) Get(ctx context.Context, id queue.ID, noAck bool) (leader.Delive
 }
 
 type deliveries struct {
-	connection.Deliveries
+	core.Deliveries
 	t     *Tracer
 	queue queue.ID
 }

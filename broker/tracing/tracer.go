@@ -3,7 +3,7 @@
 //
 // It continues existing traces and never starts one: a message gets spans only if its publisher
 // marked it as sampled in the traceparent header. The package wraps the interfaces of
-// broker/connection, so it adds nothing to the message path when tracing is off.
+// broker/core, so it adds nothing to the message path when tracing is off.
 package tracing
 
 import (

@@ -9,7 +9,7 @@ import (
 	trace "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 
 	"github.com/warrenmq/warren/broker/confirm"
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/tracing/tracetest"
@@ -18,10 +18,10 @@ import (
 
 // broker takes publishes, which are answered when the test says so, and delivers them.
 type broker struct {
-	connection.Queues
+	core.Queues
 	receipts []confirm.Receipt
 	refuse   error
-	sink     connection.Deliveries
+	sink     core.Deliveries
 }
 
 func (b *broker) Publish(_ context.Context, _ []queue.ID, _ *queue.Message, r confirm.Receipt) error {
@@ -29,12 +29,12 @@ func (b *broker) Publish(_ context.Context, _ []queue.ID, _ *queue.Message, r co
 	return b.refuse
 }
 
-func (b *broker) Subscribe(_ context.Context, _ queue.ID, _ leader.Consumer, sink connection.Deliveries) (connection.Subscription, error) {
+func (b *broker) Subscribe(_ context.Context, _ queue.ID, _ leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
 	b.sink = sink
 	return nil, nil
 }
 
-func (b *broker) Get(context.Context, queue.ID, bool) (leader.Delivery, uint64, connection.Subscription, bool, error) {
+func (b *broker) Get(context.Context, queue.ID, bool) (leader.Delivery, uint64, core.Subscription, bool, error) {
 	return leader.Delivery{Message: message(sampled)}, 0, nil, true, nil
 }
 
@@ -174,7 +174,7 @@ func TestEndpoints(t *testing.T) {
 func BenchmarkPublish(b *testing.B) {
 	tracer := newTracer(b, "http://127.0.0.1:1")
 	m := message("")
-	for name, p := range map[string]connection.Publisher{"off": nowhere{}, "on": tracer.Publisher(nowhere{})} {
+	for name, p := range map[string]core.Publisher{"off": nowhere{}, "on": tracer.Publisher(nowhere{})} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
 				if err := p.Publish(b.Context(), nil, &m, confirm.Receipt{}); err != nil {

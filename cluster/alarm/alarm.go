@@ -7,7 +7,7 @@
 // A publish is blocked only if it would add data to a node with an alarm: when that node leads the queue, or
 // when a majority of the queue's replicas have alarms. All other traffic continues.
 //
-// The package does not free resources, move queues or reject messages. broker/connection notifies the clients.
+// The package does not free resources, move queues or reject messages. broker/core notifies the clients.
 package alarm
 
 import "strings"

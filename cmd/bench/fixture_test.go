@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/warrenmq/warren/broker/connection"
-	"github.com/warrenmq/warren/broker/connection/conntest"
+	"github.com/warrenmq/warren/broker/core/coretest"
+	"github.com/warrenmq/warren/broker/protocol/amqp091/amqptest"
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 )
 
@@ -18,8 +18,8 @@ import (
 type fixture struct {
 	*testing.T
 	cfg      Config
-	broker   *conntest.Broker
-	listener connection.Config
+	broker   *coretest.Broker
+	listener amqptest.Config
 	network  *memconn.Network
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -33,9 +33,9 @@ type fixture struct {
 
 func simulate(t *testing.T, test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{T: t, cfg: DefaultConfig(), broker: conntest.New(t), network: memconn.New()}
+		f := &fixture{T: t, cfg: DefaultConfig(), broker: coretest.New(t), network: memconn.New()}
 		f.cfg.URLs, f.cfg.SizeBytes = []string{"amqp://node1"}, stampBytes
-		f.listener = f.broker.Config()
+		f.listener = amqptest.NewConfig(f.broker)
 		f.ctx, f.cancel = context.WithCancel(t.Context())
 		defer f.cancel()
 		test(f)
@@ -50,7 +50,7 @@ func (f *fixture) execute() {
 		if err != nil {
 			f.Fatal(err)
 		}
-		_, stop := conntest.Run(f, ln, f.listener)
+		_, stop := amqptest.Run(f, ln, f.listener)
 		defer stop()
 	}
 	var err error

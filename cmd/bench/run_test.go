@@ -10,7 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warrenmq/warren/broker/connection/conntest"
+	"github.com/warrenmq/warren/broker/core/coretest"
+	"github.com/warrenmq/warren/broker/protocol/amqp091/amqptest"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/tlsfiles/tlstest"
 	"github.com/warrenmq/warren/broker/topology"
@@ -46,13 +47,13 @@ func TestEveryMessageIsConfirmedAndConsumed(t *testing.T) {
 // This test uses a real socket, TLS and the platform's timer.
 func TestRunOverTLS(t *testing.T) {
 	ca := tlstest.NewCA(t)
-	listener := conntest.New(t).Config()
+	listener := amqptest.NewConfig(coretest.New(t))
 	listener.TLS = &tls.Config{Certificates: []tls.Certificate{ca.Sign(t, "localhost")}}
 	var err error
 	if listener.TLSListen, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
 		t.Fatal(err)
 	}
-	conntest.Serve(t, listener)
+	amqptest.Serve(t, listener)
 	cfg := DefaultConfig()
 	cfg.URLs, cfg.Count, cfg.Duration, cfg.Rate, cfg.Timeout = []string{"amqps://" + listener.TLSListen.Addr().String()}, 10, 0, 1000, time.Minute
 

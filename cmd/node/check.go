@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/warrenmq/warren/broker/connection"
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/cluster/membership"
@@ -37,22 +36,9 @@ func (c Config) Check() error {
 	_, _, errBackends := c.Auth.steps(c.Logger)
 	_, errLogin := n.login()
 	return errors.Join(
-		c.checkLimits(), cmp.Or(c.checkClientLimits(), n.withClientLimits(connection.Config{}).ValidateLimits()), c.checkPathPrefix(),
+		c.checkLimits(), cmp.Or(c.checkClientLimits(), n.validateClientLimits()), c.checkPathPrefix(),
 		c.checkCertificates(), cmp.Or(errBackends, errLogin), cmp.Or(c.checkListeners(), n.checkPeering()),
 	)
-}
-
-// withClientLimits fills in the settings that limit AMQP clients.
-func (n *Node) withClientLimits(to connection.Config) connection.Config {
-	c := &n.cfg
-	to.MaxHandshakes, to.MaxHandshakesPerAddress = c.Auth.MaxHandshakes, c.Auth.MaxHandshakesPerAddress
-	to.HandshakeTimeout, to.TLSTimeout, to.InitialFrameMax = c.HandshakeTimeout, c.TLSTimeout, c.InitialFrameMax
-	to.ChannelMax, to.FrameMax, to.Heartbeat = c.ChannelMax, c.FrameMax, c.Heartbeat
-	to.MaxConnections, to.MaxChannels, to.MaxConsumers = c.MaxConnections, c.MaxChannels, c.MaxConsumers
-	to.MaxMessageBytes, to.Prefetch, to.ConsumerTimeout = c.MaxMessageBytes, c.Prefetch, c.ConsumerTimeout
-	to.DeliveryWindow, to.DeliveryBudget = c.DeliveryWindow, c.DeliveryBudget
-	to.AssemblyBytes, to.AssemblyTotal = n.partialMessageLimits()
-	return to
 }
 
 func (c *Config) checkLimits() error {
@@ -69,7 +55,7 @@ func (c *Config) checkLimits() error {
 	return errors.Join(errs...)
 }
 
-// checkClientLimits repeats the checks of connection.Config.ValidateLimits that a setting can fail, in
+// checkClientLimits repeats the checks of validateClientLimits that a setting can fail, in
 // order to name that setting.
 func (c *Config) checkClientLimits() error {
 	errs := []error{c.checkFrameSizes()}

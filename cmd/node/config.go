@@ -60,7 +60,7 @@ type Config struct {
 	// and again when they have changed. Nil: there are none.
 	Definitions func(ctx context.Context) ([]Definitions, error)
 
-	// What clients may have; zero values are broker/connection's defaults.
+	// What clients may have; zero values are the defaults of broker/core and broker/protocol/amqp091.
 	ChannelMax      uint16
 	FrameMax        uint32
 	Heartbeat       time.Duration
@@ -192,7 +192,7 @@ type Auth struct {
 	Passwords     auth.PasswordRule // of new ones
 	TrackSources  bool              // counts attempts to log in by where they come from, too
 
-	// What a client may cost before it has: broker/connection's defaults.
+	// Limits before login. Zero values are the defaults of broker/listener.
 	MaxHandshakes           int
 	MaxHandshakesPerAddress int
 	Proxy                   connection.ProxyProtocol

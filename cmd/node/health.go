@@ -19,7 +19,7 @@ func (n *Node) health() management.Health {
 			h.MetadataNodes = append(h.MetadataNodes, security.NodeName(id))
 		}
 	}
-	if l := n.listener.Load(); l != nil {
+	if l := n.broker.Load(); l != nil {
 		h.Connections, h.MostConnections = l.Open(), l.MaxOpen()
 	}
 	for _, m := range n.members.Members() {

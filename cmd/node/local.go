@@ -38,7 +38,7 @@ func (l local) Connections(name string, second int64, r *stats.Ranges) (list []m
 
 // Owners describes the open connections with these ids.
 func (l local) Owners(ids []string) (list []management.Owner) {
-	clients := l.n.listener.Load()
+	clients := l.n.broker.Load()
 	if clients == nil {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (l local) Owners(ids []string) (list []management.Owner) {
 // Channels describes those of a connection, or of all ("").
 func (l local) Channels(connection string, second int64, r *stats.Ranges) (list []management.Channel) {
 	n := l.n
-	clients := n.listener.Load()
+	clients := n.broker.Load()
 	if clients == nil {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (l local) Channels(connection string, second int64, r *stats.Ranges) (list 
 
 // Publishers counts the channels that have published to a queue.
 func (l local) Publishers(to queue.ID) int {
-	if clients := l.n.listener.Load(); clients != nil {
+	if clients := l.n.broker.Load(); clients != nil {
 		return clients.Publishers(to)
 	}
 	return 0
@@ -73,7 +73,7 @@ func (l local) Publishers(to queue.ID) int {
 // are no queue's to an operator.
 func (l local) Consumers(vhost string) (list []management.Consumer) {
 	n := l.n
-	clients := n.listener.Load()
+	clients := n.broker.Load()
 	if clients == nil {
 		return nil
 	}
@@ -93,7 +93,7 @@ func (l local) Consumers(vhost string) (list []management.Consumer) {
 
 // openClients counts the open connections.
 func (n *Node) openClients() int {
-	if l := n.listener.Load(); l != nil {
+	if l := n.broker.Load(); l != nil {
 		return l.Open()
 	}
 	return 0

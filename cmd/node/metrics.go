@@ -116,7 +116,7 @@ func (n *Node) nodeMetrics() metrics.Node {
 		MemoryAlarm: s.Alarms&alarm.Memory != 0, DiskAlarm: s.Alarms&alarm.Disk != 0, LogBytes: l.Bytes, LogSyncs: l.Syncs,
 	}
 	f.OpenFiles, f.MaxFiles = process.OpenFiles()
-	if l := n.listener.Load(); l != nil {
+	if l := n.broker.Load(); l != nil {
 		f.Connections, f.Channels = l.Open(), l.OpenChannels()
 	}
 	alive := make(map[string]bool)
@@ -190,7 +190,7 @@ func (n *Node) connectionMetrics() (list []metrics.Connection) {
 }
 
 func (n *Node) channelMetrics() (list []metrics.Channel) {
-	l := n.listener.Load()
+	l := n.broker.Load()
 	if l == nil {
 		return nil
 	}

@@ -16,9 +16,8 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/deadletter"
-	"github.com/warrenmq/warren/broker/direct"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/listener/httpserver"
@@ -83,10 +82,9 @@ type Node struct {
 	scraped httpserver.Service // metrics and probes
 
 	clients    *listener.Suspendable
-	clientsTLS *listener.Suspendable               // nil without TLS
-	clientTLS  *tls.Config                         // for clientsTLS
-	listener   atomic.Pointer[connection.Listener] // nil before clients are served
-	inner      atomic.Pointer[direct.Door]         // likewise: for those of the HTTP API
+	clientsTLS *listener.Suspendable       // nil without TLS
+	clientTLS  *tls.Config                 // for clientsTLS
+	broker     atomic.Pointer[core.Broker] // nil before clients are served
 	peerAddr   string
 	started    time.Time
 	closers    []io.Closer // in the order they were opened
@@ -352,66 +350,4 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 		return err
 	}
 	return n.serveClients(p)
-}
-
-// serveClients opens the door.
-func (n *Node) serveClients(p *parts) error {
-	var overTLS net.Listener // not a door that is nil
-	if n.clientsTLS != nil {
-		overTLS = n.clientsTLS
-	}
-	cfg := n.withClientLimits(connection.Config{
-		Publisher:         n.edge,
-		Definitions:       n.definitions,
-		Cleanup:           n.definitions,
-		Queues:            queues{n.edge, n.definitions},
-		Authenticator:     leasedLogins{n.checker, n},
-		Lease:             n.meta.Lease(),
-		PublishTimeout:    n.cfg.PublishTimeout,
-		Routes:            n.routes,
-		Alarms:            n.alarms,
-		Admission:         admission{n.roster, n.meta},
-		Stats:             &n.stats,
-		ChannelsElsewhere: n.roster.ChannelsElsewhere,
-		Changed:           n.management.ClientChanged,
-		Logger:            n.logger,
-
-		TLSListen: overTLS, TLS: n.clientTLS,
-
-		Node:        n.cfg.Name,
-		Product:     n.cfg.Product,
-		Version:     n.cfg.ProductVersion,
-		ClusterName: n.cfg.ClusterName,
-		Information: "Warren " + n.cfg.Version,
-
-		Proxy: n.cfg.Auth.Proxy, RelaxedRedeclare: n.cfg.RelaxedRedeclare, ReviseQueues: n.cfg.ReviseQueues,
-	})
-	if err := n.trace(p, &cfg); err != nil {
-		return err
-	}
-	l, err := connection.NewListener(n.clients, cfg)
-	if err != nil {
-		return err
-	}
-	inner, err := direct.New(cfg)
-	if err != nil {
-		return err
-	}
-	n.listener.Store(l)
-	n.inner.Store(inner)
-	n.meta.WatchPermissions(l.Revise)
-	p.start("AMQP", l.Run)
-	p.start("internal AMQP client", inner.Run)
-	if n.cfg.Log != nil && n.cfg.Log.Published() != nil {
-		p.start("log exchange", n.publishLog)
-	}
-	p.start("maintenance", n.maintain)
-	n.ready.Store(true)
-	n.logger.Info("started TCP listener on " + n.clients.Addr().String()) // these words are waited for
-	if n.clientsTLS != nil {
-		n.logger.Info("started TLS (SSL) listener on " + n.clientsTLS.Addr().String())
-	}
-	n.logger.Info("Server startup complete", "node", n.cfg.Name, "amqp", n.clients.Addr().String(), "cluster", n.meta.ClusterID())
-	n.cfg.World.Ready(n)
-	return nil
 }

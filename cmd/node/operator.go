@@ -14,7 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/auth/oauth2"
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/direct"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/listener/httpserver"
@@ -37,7 +37,7 @@ func (n *Node) assembleOperators() (err error) {
 	}
 	n.roster.Register(n.server)
 	n.recorder = observe.New(observe.Config{
-		Stats: &n.stats, Engines: n.engines.All, Clients: n.listener.Load, Machine: func() []uint64 { return machineRow(n.alarms.Status(), n.openClients()) },
+		Stats: &n.stats, Engines: n.engines.All, Clients: n.broker.Load, Machine: func() []uint64 { return machineRow(n.alarms.Status(), n.openClients()) },
 		HasVHost: n.hasVHost, Global: n.cfg.Management.GlobalSamples, Detailed: n.cfg.Management.BasicSamples,
 	})
 	login, err := n.login()
@@ -105,13 +105,13 @@ func (l limits) UserConnections(user string) (limit int64, set bool) {
 	return limit, set && limit >= 0
 }
 
-// admission is connection.Admission over the roster.
+// admission is core.Admission over the roster.
 type admission struct {
 	roster *roster.Roster
 	meta   *meta.Meta
 }
 
-func (a admission) Admit(ctx context.Context, i connection.Info) (release func(), err error) {
+func (a admission) Admit(ctx context.Context, i core.Info) (release func(), err error) {
 	return a.roster.Admit(ctx, i.VHost, i.User)
 }
 
@@ -121,8 +121,8 @@ func (a admission) MaxChannels(user string) (limit int, limited bool) {
 }
 
 // openConnections are those with that name, or all ("").
-func (n *Node) openConnections(name string) []connection.Info {
-	if l := n.listener.Load(); l != nil {
+func (n *Node) openConnections(name string) []core.Info {
+	if l := n.broker.Load(); l != nil {
 		return l.Connections(name)
 	}
 	return nil
@@ -130,7 +130,7 @@ func (n *Node) openConnections(name string) []connection.Info {
 
 // Close closes one of them by its name.
 func (n *Node) Close(name, reason string) bool {
-	l := n.listener.Load()
+	l := n.broker.Load()
 	return l != nil && l.Close(name, reason)
 }
 
@@ -248,11 +248,11 @@ func (q operatorsQueues) Place(d *topology.Queue) (p management.Place) {
 type operatorsDoor struct{ *Node }
 
 func (d operatorsDoor) Open(ctx context.Context, id *auth.Identity, from, vhost string) (*direct.Client, error) {
-	inner := d.inner.Load()
-	if inner == nil {
+	broker := d.broker.Load()
+	if broker == nil {
 		return nil, leader.ErrUnavailable
 	}
-	return inner.Open(ctx, id, from, vhost)
+	return direct.New(broker).Open(ctx, id, from, vhost)
 }
 
 // operatorsNodes is management.Nodes.

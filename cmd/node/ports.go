@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
@@ -13,13 +13,13 @@ import (
 	"github.com/warrenmq/warren/cluster/edge"
 )
 
-// queues is connection.Queues over the edge and the definitions.
+// queues is core.Queues over the edge and the definitions.
 type queues struct {
 	edge        *edge.Edge
 	definitions *cluster.Definitions
 }
 
-func (q queues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink connection.Deliveries) (connection.Subscription, error) {
+func (q queues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
 	s, err := q.edge.Subscribe(ctx, id, c, sink)
 	for tries := 0; errors.Is(err, leader.ErrDying) && tries < 100; tries++ { // longer than the leader says so
 		select {
@@ -41,7 +41,7 @@ func (q queues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, s
 	return s, nil
 }
 
-func (q queues) Get(ctx context.Context, id queue.ID, noAck bool) (leader.Delivery, uint64, connection.Subscription, bool, error) {
+func (q queues) Get(ctx context.Context, id queue.ID, noAck bool) (leader.Delivery, uint64, core.Subscription, bool, error) {
 	got, held, err := q.edge.Get(ctx, id, noAck)
 	if err != nil || held == nil {
 		return got.Delivery, got.Remaining, nil, got.OK, err

@@ -1,7 +1,7 @@
 package node
 
 import (
-	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/tracing"
 )
 
@@ -11,7 +11,7 @@ func badEndpoint(endpoint string) error {
 }
 
 // trace puts tracing around what clients use, or nothing if nobody wants traces.
-func (n *Node) trace(p *parts, clients *connection.Config) error {
+func (n *Node) trace(p *parts, clients *core.Config) error {
 	if n.cfg.Traces == "" {
 		return nil
 	}

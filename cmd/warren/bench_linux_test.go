@@ -9,14 +9,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warrenmq/warren/broker/connection/conntest"
+	"github.com/warrenmq/warren/broker/core/coretest"
+	"github.com/warrenmq/warren/broker/protocol/amqp091/amqptest"
 	"github.com/warrenmq/warren/cmd/bench"
 )
 
 func TestInterruptedBenchPrintsItsResultAndCleansUp(t *testing.T) {
-	broker := conntest.New(t)
+	broker := coretest.New(t)
 	// TestMain has put this test binary on the PATH as warren.
-	cmd := exec.CommandContext(t.Context(), "warren", "bench", "--url", "amqp://"+conntest.Serve(t, broker.Config()),
+	cmd := exec.CommandContext(t.Context(), "warren", "bench", "--url", "amqp://"+amqptest.Serve(t, amqptest.NewConfig(broker)),
 		"--queue", "q", "--rate", "1", "--duration", "1h", "--timeout", "1m", "--json")
 	var out strings.Builder
 	cmd.Stdout = &out

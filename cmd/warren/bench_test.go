@@ -10,7 +10,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/warrenmq/warren/broker/connection/conntest"
+	"github.com/warrenmq/warren/broker/core/coretest"
+	"github.com/warrenmq/warren/broker/protocol/amqp091/amqptest"
 	"github.com/warrenmq/warren/cmd/bench"
 )
 
@@ -69,7 +70,7 @@ func TestBenchHelpHasEveryFlagAndItsDefault(t *testing.T) {
 }
 
 func TestBenchPrintsOnlyJSONToStandardOutput(t *testing.T) {
-	url := "amqp://" + conntest.Serve(t, conntest.New(t).Config())
+	url := "amqp://" + amqptest.Serve(t, amqptest.NewConfig(coretest.New(t)))
 	var out, progress strings.Builder
 	cmd := command()
 	cmd.SetArgs([]string{"bench", "--url", url, "--count", "3", "--timeout", "1m", "--json"})

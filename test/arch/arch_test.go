@@ -109,6 +109,9 @@ func checkFile(t *testing.T, rel, path string) {
 			continue
 		}
 		ours, found := strings.CutPrefix(imported, module)
+		if why := layeringError(pkg, ours); found && why != "" && !strings.HasSuffix(rel, "_test.go") {
+			t.Errorf("%s imports %s: %s", rel, ours, why)
+		}
 		if found && !slices.ContainsFunc(allowed, func(a string) bool { return under(ours, a) }) {
 			t.Errorf("%s imports %s: %s may import only %v", rel, ours, pkg, allowed)
 		}

@@ -1,0 +1,122 @@
+package core
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// CheckQueueAccess checks the client's permission for a queue in its virtual host.
+func (c *Client) CheckQueueAccess(a auth.Access, name string) error {
+	return c.identity.CheckAccess(a, auth.Resource{VHost: c.Info.VHost, Name: name})
+}
+
+// CheckExchangeAccess checks the client's permission for an exchange in its virtual host.
+func (c *Client) CheckExchangeAccess(a auth.Access, name string) error {
+	return c.identity.CheckAccess(a, c.exchangeResource(name))
+}
+
+func (c *Client) exchangeResource(name string) auth.Resource {
+	return auth.Resource{VHost: c.Info.VHost, Name: name, Exchange: true}
+}
+
+// checkTopicWrite checks the topic permissions for the routing keys of a publish.
+func (c *Client) checkTopicWrite(x *topology.Exchange, key string, more []string) error {
+	if x.Type != topology.Topic {
+		return nil
+	}
+	r := c.exchangeResource(x.Name)
+	err := c.identity.CheckTopicAccess(auth.Write, r, key)
+	for i := 0; i < len(more) && err == nil; i++ {
+		err = c.identity.CheckTopicAccess(auth.Write, r, more[i])
+	}
+	return err
+}
+
+// CheckBinding checks the permissions for adding or removing a binding: write on the destination, read on the
+// source, and for a topic exchange also read on the routing key. view shows the definitions.
+func CheckBinding(id *auth.Identity, view func(func(*topology.Topology)), b *topology.Binding) error {
+	if err := id.CheckAccess(auth.Write, auth.Resource{VHost: b.VHost, Name: b.Destination, Exchange: b.ToExchange}); err != nil {
+		return err
+	}
+	if b.Source == "" || b.ToExchange && b.Destination == "" {
+		return nil // the definitions reject the default exchange with their own text
+	}
+	source := auth.Resource{VHost: b.VHost, Name: b.Source, Exchange: true}
+	if err := id.CheckAccess(auth.Read, source); err != nil {
+		return err
+	}
+	topic := false
+	view(func(t *topology.Topology) {
+		x := t.Exchange(b.VHost, b.Source)
+		topic = x != nil && x.Type == topology.Topic
+	})
+	if !topic {
+		return nil
+	}
+	return id.CheckTopicAccess(auth.Read, source, b.RoutingKey)
+}
+
+// Renew replaces the client's password or token. The front end then checks its subscriptions again.
+func (c *Client) Renew(ctx context.Context, secret string) error {
+	id, err := c.identity.Renew(ctx, secret)
+	if err != nil {
+		return err
+	}
+	c.identity = id
+	c.stopExpiry()
+	c.watchExpiry()
+	return id.VHostAccess(c.Info.VHost)
+}
+
+// watchExpiry closes the connection when the client's credentials expire.
+func (c *Client) watchExpiry() {
+	if end := c.identity.Expires(); !end.IsZero() {
+		c.expiry = time.AfterFunc(time.Until(end), func() { c.Disconnect(ErrCredentialExpired) })
+	}
+}
+
+func (c *Client) stopExpiry() {
+	if c.expiry != nil {
+		c.expiry.Stop()
+		c.expiry = nil
+	}
+}
+
+// writableExchanges caches write permissions until the next read from the socket. Publishes that arrive together
+// cost one check, and a revoked permission still takes effect at once.
+type writableExchanges struct {
+	at     time.Time
+	valid  bool // last is writable
+	last   string
+	others map[string]struct{}
+}
+
+const maxWritableExchanges = 256
+
+// checkWritable checks the write permission for an exchange, for a request that was received at the given time.
+func (s *Session) checkWritable(name string, received time.Time) error {
+	w := &s.writable
+	switch {
+	case !w.valid || w.at != received || len(w.others) >= maxWritableExchanges:
+		w.at, w.valid = received, false
+		clear(w.others)
+	case w.last == name:
+		return nil
+	}
+	if _, ok := w.others[name]; !ok {
+		if err := s.c.CheckExchangeAccess(auth.Write, name); err != nil {
+			return err
+		}
+	}
+	if w.valid {
+		if w.others == nil {
+			w.others = make(map[string]struct{})
+		}
+		w.others[w.last] = struct{}{}
+	}
+	w.last, w.valid = name, true
+	return nil
+}

@@ -1,0 +1,49 @@
+package core
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// awaitAlarms delays a publish while an alarm blocks one of its queues. The connection is not read meanwhile, so
+// missed heartbeats do not count, but deliveries continue. The wait also ends with the connection.
+func (s *Session) awaitAlarms(ctx context.Context, to []queue.ID) error {
+	if s.c.cfg.Alarms == nil || len(to) == 0 {
+		return nil
+	}
+	reason, changed, blocked := s.c.cfg.Alarms.Blocked(to)
+	if !blocked {
+		return nil
+	}
+	if err := s.c.block(ctx, to, reason, changed); err != nil || !s.stopped.Load() {
+		return err
+	}
+	return ErrSessionStopped
+}
+
+// block waits until no alarm blocks the queues. It is a separate function because reason moves to the heap, which
+// must not cost an allocation for every publish.
+func (c *Client) block(ctx context.Context, to []queue.ID, reason string, changed <-chan struct{}) error {
+	c.flushSettlements() // acknowledgements free space
+	c.Logger().Info("publisher blocked", "user", c.Info.User, "reason", reason)
+	c.flow.alarm.Store(&reason)
+	defer c.flow.alarm.Store(nil)
+	c.cfg.Stats.Blocked.Add(1)
+	defer c.cfg.Stats.Blocked.Add(-1)
+	c.conn.Blocked(reason)
+	for blocked := true; blocked; {
+		select {
+		case <-changed:
+			_, changed, blocked = c.cfg.Alarms.Blocked(to)
+		case <-c.wake:
+			if c.TakeWake() {
+				c.Attend(ctx)
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	c.conn.Blocked("")
+	return nil
+}

@@ -1,0 +1,69 @@
+package core
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+const (
+	priorityArgument = "x-priority"
+	timeoutArgument  = "x-consumer-timeout"
+)
+
+// applyArguments validates the consumer's arguments and applies them. The error texts quote Erlang terms, as RabbitMQ's do.
+func (k *Subscriber) applyArguments() error {
+	if k.Queue.Stream() {
+		return k.applyStreamArguments()
+	}
+	if err := k.rejectArguments(streamOffset, streamFilter, matchUnfiltered); err != nil {
+		return err
+	}
+	priority, _, err := k.integerArgument(priorityArgument)
+	if err != nil {
+		return err
+	}
+	k.Priority = int32(min(max(priority, math.MinInt32), math.MaxInt32))
+	timeout, ok, err := k.integerArgument(timeoutArgument)
+	if err == nil && timeout < 0 {
+		return k.invalidArgument(timeoutArgument, fmt.Sprintf("{value_negative,%d}", timeout))
+	}
+	if ok {
+		k.Timeout = milliseconds(timeout)
+	}
+	return err
+}
+
+// milliseconds converts a timeout. One that is too long for a Duration becomes about 100 years.
+func milliseconds(n int64) time.Duration {
+	const century = 100 * 365 * 24 * 3600 * 1000
+	return time.Duration(min(max(n, 0), century)) * time.Millisecond
+}
+
+func (k *Subscriber) integerArgument(name string) (n int64, ok bool, err error) {
+	value, ok := k.Arguments[name]
+	if !ok {
+		return 0, false, nil
+	}
+	if n, ok = topology.Integer(value); !ok {
+		return 0, false, k.invalidArgument(name, fmt.Sprintf("%q", "expected integer, got "+topology.FieldType(value)))
+	}
+	return n, true, nil
+}
+
+func (k *Subscriber) invalidArgument(name, reason string) error {
+	return errorf(PreconditionFailed, "invalid arg '%s' for queue '%s' in vhost '%s': %s", name, k.Queue.Name, k.Queue.VHost, reason)
+}
+
+// rejectArguments rejects arguments that apply only to other queue types.
+func (k *Subscriber) rejectArguments(names ...string) error {
+	for _, name := range names {
+		if _, ok := k.Arguments[name]; ok {
+			q := k.Queue
+			return errorf(PreconditionFailed, "invalid arg '%s' for queue '%s' in vhost '%s' of queue type rabbit_%s_queue", name, q.Name, q.VHost, q.Type())
+		}
+	}
+	return nil
+}

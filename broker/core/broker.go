@@ -1,0 +1,135 @@
+package core
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Broker holds what the clients of one node share. Any goroutine may call its methods.
+type Broker struct {
+	cfg Config
+
+	open     atomic.Int64 // connections
+	buffered atomic.Int64 // approximate bytes in partial messages and open transactions
+	dirty    dirtySet
+	flows    flowMonitor
+	channels channelCounts
+	revoked  revocations
+	orphans  chan string // IDs of closed connections whose exclusive queues could not be deleted yet
+
+	refusedPublishes, slowCloses auth.Refusals
+
+	mu      sync.Mutex
+	clients map[string]*Client // by name
+}
+
+const (
+	maxOrphans  = 10_000
+	orphanRetry = time.Second
+)
+
+// New returns a Broker. Its clients may be served once Run has been started.
+func New(cfg Config) (*Broker, error) {
+	if err := cfg.Validate(); err != nil {
+		return nil, err
+	}
+	cfg = cfg.withDefaults()
+	cfg.Logger = cfg.Logger.With("category", "connection")
+	return &Broker{
+		cfg:      cfg,
+		flows:    flowMonitor{wake: make(chan struct{}, 1)},
+		channels: channelCounts{byUser: make(map[string]int)},
+		revoked:  revocations{users: make(map[string]bool), wake: make(chan struct{}, 1)},
+		orphans:  make(chan string, maxOrphans),
+		clients:  make(map[string]*Client),
+	}, nil
+}
+
+// Config returns the configuration with its defaults filled in. It must not be changed.
+func (b *Broker) Config() *Config { return &b.cfg }
+
+// Run does the background work until ctx ends. It should outlive the front ends.
+func (b *Broker) Run(ctx context.Context) error {
+	var running sync.WaitGroup
+	running.Go(func() { b.deleteOrphans(ctx) })
+	running.Go(func() { b.announceRevocations(ctx) })
+	b.flows.run(ctx)
+	running.Wait()
+	return nil
+}
+
+// Open returns the number of open connections.
+func (b *Broker) Open() int { return int(b.open.Load()) }
+
+// MaxOpen returns the limit on open connections.
+func (b *Broker) MaxOpen() int { return b.cfg.MaxConnections }
+
+// Close closes the named connection for an operator, and reports whether it exists.
+func (b *Broker) Close(name, reason string) bool {
+	b.mu.Lock()
+	c := b.clients[name]
+	b.mu.Unlock()
+	if c != nil {
+		c.Disconnect(&Error{Kind: Forced, Text: reason})
+	}
+	return c != nil
+}
+
+// named returns the open connection with that name, or all of them for "", in no order.
+func (b *Broker) named(name string) []*Client {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if name == "" {
+		return slices.AppendSeq(make([]*Client, 0, len(b.clients)), maps.Values(b.clients))
+	}
+	if c := b.clients[name]; c != nil {
+		return []*Client{c}
+	}
+	return nil
+}
+
+func (b *Broker) deleteOwned(owner string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), b.cfg.CallTimeout)
+	defer cancel()
+	_, err := b.cfg.Definitions.Apply(ctx, topology.DeleteOwned{Owner: owner})
+	return err
+}
+
+// deleteOrphans deletes the exclusive queues of connections that ended while the definitions could not be changed.
+// Queues that are left when ctx ends are deleted with the node's other transient queues.
+func (b *Broker) deleteOrphans(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case owner := <-b.orphans:
+			for b.deleteOwned(owner) != nil && ctx.Err() == nil {
+				Sleep(ctx, orphanRetry)
+			}
+		}
+	}
+}
+
+// Sleep waits for d, or until ctx ends.
+func Sleep(ctx context.Context, d time.Duration) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	}
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,54 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+const (
+	// cleanupTimeout bounds how long a declare waits for a removal. It is longer than the cluster
+	// takes to declare a silent node dead.
+	cleanupTimeout = 30 * time.Second
+	// deletionPause is the time between attempts to declare a queue that is being deleted.
+	deletionPause = 30 * time.Millisecond
+)
+
+// awaitCleanup calls one of Cleanup's methods for a name in the client's virtual host.
+func (c *Client) awaitCleanup(ctx context.Context, await func(Cleanup, context.Context, string, string) error, name string) error {
+	if c.cfg.Cleanup == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
+	defer cancel()
+	return await(c.cfg.Cleanup, ctx, c.Info.VHost, name)
+}
+
+// expires reports whether the queue is deleted when it is unused for some time, by argument or by policy.
+func (c *Client) expires(q *topology.Queue) bool { return c.settings(q).Expires.Set }
+
+// mayBeRemoved reports whether a declare that began at the given time should start over after
+// the queue's leader failed it with err.
+func mayBeRemoved(err error, began time.Time) bool {
+	return (errors.Is(err, leader.ErrDying) || errors.Is(err, leader.ErrUnavailable)) && time.Since(began) < cleanupTimeout
+}
+
+// stillLeased reports whether this node has the lease now, or gets it within the call timeout of a
+// failed attempt. A declare that arrived just after a partition began must not be retried in the minority.
+func (c *Client) stillLeased(ctx context.Context, attempt time.Time) bool {
+	ctx, cancel := context.WithDeadline(ctx, attempt.Add(c.cfg.CallTimeout*9/10))
+	defer cancel()
+	return c.cfg.Lease.Await(ctx, time.Now()) == nil
+}
+
+// awaitDeletion pauses a declare of a queue that is being deleted, so that the retry creates a new queue. That
+// happens when the only client of an auto-delete queue reconnects. It reports whether to retry.
+func (c *Client) awaitDeletion(ctx context.Context) bool {
+	if Sleep(ctx, deletionPause); ctx.Err() == nil {
+		c.readBarrier(ctx) // if this fails, the lease is enough
+	}
+	return ctx.Err() == nil
+}

@@ -1,0 +1,248 @@
+package core
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// Conn is what the core needs from a front end's connection.
+type Conn interface {
+	// Blocked reports that a publish waits for a resource alarm, or with "" that the wait is over. It is called on
+	// the client's goroutine, and must not block.
+	Blocked(reason string)
+	// Flush passes on acknowledgements that the front end has gathered, because the client's goroutine is about to
+	// wait. It is called on that goroutine, and must not block.
+	Flush()
+	// Attend does the work that Client.Wake was called for, on the client's goroutine. If permissionsChanged is
+	// set, the front end checks its subscriptions again.
+	Attend(ctx context.Context, permissionsChanged bool)
+
+	// Interrupt ends a read that the client's goroutine is blocked in. It is called on any goroutine, and must not block.
+	Interrupt()
+	// Disconnect tells the client the reason and ends the context of its goroutine. It is called on any goroutine
+	// after Client.Start, perhaps several times, and must not block.
+	Disconnect(reason *Error)
+	// Status is called on any goroutine after Client.Start.
+	Status() Status
+}
+
+// Status is the state of a front end's connection.
+type Status struct {
+	Closing bool
+	Pending int  // bytes of responses that the client has not read
+	Stalled bool // so many are pending that the connection is not being read
+}
+
+// Client is one connection of any protocol.
+type Client struct {
+	// Info describes the connection. The front end completes it before Open, and must not change it after Start.
+	Info Info
+
+	b    *Broker
+	cfg  *Config
+	conn Conn
+
+	// Used only by the client's goroutine.
+	identity      *auth.Identity
+	expiry        *time.Timer // nil if the identity does not expire
+	release       func()      // from Admission
+	counted       bool        // in Broker.open
+	ownsQueues    bool        // has declared an exclusive queue
+	receivedAt    time.Time   // when data last arrived; the client sent the current request before that
+	leaseTimedOut time.Time   // when a publish last gave up waiting for the lease
+	tallied       []*Session  // have counts that Flush adds up
+	buffer        bufferUse
+
+	// Used by any goroutine.
+	traffic            stats.Connection
+	history            stats.History // of stats.ConnectionSchema
+	vhostStats         *stats.VHost  // nil before Start
+	started            atomic.Bool
+	dirty              atomic.Bool // is in the broker's dirty set
+	flow               flow
+	permissionsChanged atomic.Bool
+	woken              atomic.Bool
+	wake               chan struct{} // signaled with woken, for a goroutine that waits for an alarm
+
+	mu          sync.Mutex // never held while a front end is called
+	sessions    []*Session
+	subscribers map[*Subscriber]struct{}
+}
+
+// NewClient returns a client that is not logged in yet. info needs the protocol and the addresses. The ID is
+// generated, and the name and the time have defaults. The caller must call Close.
+func (b *Broker) NewClient(conn Conn, info Info) *Client {
+	var id [16]byte
+	rand.Read(id[:])
+	info.ID = hex.EncodeToString(id[:])
+	if info.Name == "" {
+		info.Name = fmt.Sprintf("%v -> %v", info.Peer, info.Local)
+	}
+	now := time.Now()
+	if info.ConnectedAt.IsZero() {
+		info.ConnectedAt = now
+	}
+	c := &Client{Info: info, b: b, cfg: &b.cfg, conn: conn, receivedAt: now, wake: make(chan struct{}, 1)}
+	c.flow.queue.First = c.flushSettlements // acknowledgements may free the space that a publish waits for
+	c.flow.metadata.First = c.flow.queue.First
+	return c
+}
+
+// Logger returns a logger for lines about the connection. Any goroutine may call it after Start.
+func (c *Client) Logger() *slog.Logger {
+	if name := c.Info.ClientName(); name != "" {
+		return c.cfg.Logger.With("connection", c.Info.Name, "client", name)
+	}
+	return c.cfg.Logger.With("connection", c.Info.Name)
+}
+
+// Login checks the client's credentials. A refusal matches auth.ErrRefused, and the front end then keeps the
+// connection for Config.LoginPenalty.
+func (c *Client) Login(ctx context.Context, a auth.Attempt) error {
+	id, err := c.cfg.Authenticator.Login(ctx, a)
+	if err == nil {
+		c.SetIdentity(id)
+	}
+	return err
+}
+
+// SetIdentity replaces Login for a client that was authenticated elsewhere.
+func (c *Client) SetIdentity(id *auth.Identity) { c.identity, c.Info.User = id, id.Name }
+
+// Identity returns the identity of a client that is logged in.
+func (c *Client) Identity() *auth.Identity { return c.identity }
+
+// Open checks the connection limits and the user's access to a virtual host. It may be called once.
+func (c *Client) Open(ctx context.Context, vhost string) error {
+	c.Info.VHost = vhost
+	if c.counted = !c.Info.Internal; c.counted && c.b.open.Add(1) > int64(c.cfg.MaxConnections) {
+		return errorf(NotAllowed, "connection refused: node connection limit (%d) is reached", c.cfg.MaxConnections)
+	}
+	if c.cfg.Admission != nil {
+		ctx, cancel := c.CallContext(ctx)
+		defer cancel()
+		release, err := c.cfg.Admission.Admit(ctx, c.Info)
+		if err != nil {
+			return err
+		}
+		c.release = release
+	}
+	return c.identity.VHostAccess(vhost)
+}
+
+// Start makes an open client visible to operators. All later calls must use the returned context, or one derived from it.
+func (c *Client) Start(ctx context.Context) context.Context {
+	c.vhostStats = c.cfg.Stats.VHosts.Of(c.Info.VHost)
+	c.started.Store(true)
+	c.cfg.Stats.AddChurn(stats.ConnectionCreated, 1)
+	if !c.Info.Internal {
+		c.b.mu.Lock()
+		c.b.clients[c.Info.Name] = c
+		c.b.mu.Unlock()
+	}
+	c.watchExpiry()
+	return c.flow.queue.Context(ctx)
+}
+
+// CallContext limits one call to the cluster to Config.CallTimeout. Any goroutine may call it.
+func (c *Client) CallContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, c.cfg.CallTimeout)
+}
+
+// Disconnect logs the reason and makes the front end close the connection. Any goroutine may call it after Start.
+func (c *Client) Disconnect(reason *Error) {
+	c.Logger().Warn("connection closed by the broker", "user", c.Info.User, "error", reason)
+	c.conn.Disconnect(reason)
+}
+
+// Wake makes the client's goroutine call Attend, even while it waits for an alarm. Any goroutine may call it.
+func (c *Client) Wake() {
+	c.woken.Store(true)
+	signal(c.wake)
+	c.conn.Interrupt()
+}
+
+// Woken reports whether Wake was called since the last TakeWake.
+func (c *Client) Woken() bool { return c.woken.Load() }
+
+// TakeWake is like Woken, and clears the flag. The caller then calls Attend.
+func (c *Client) TakeWake() bool { return c.woken.Swap(false) }
+
+// Attend does the work that Wake was called for.
+func (c *Client) Attend(ctx context.Context) {
+	c.flushSettlements()
+	c.conn.Attend(ctx, c.permissionsChanged.Swap(false))
+}
+
+// Flush passes on gathered acknowledgements and counts. The front end calls it before each read from the socket.
+func (c *Client) Flush() {
+	c.flushSettlements()
+	c.flushCounts()
+}
+
+func (c *Client) flushSettlements() { c.conn.Flush() }
+
+// requestTime returns a time before which the current request was sent.
+func (c *Client) requestTime() time.Time {
+	if c.Info.Internal {
+		return time.Now()
+	}
+	return c.receivedAt
+}
+
+func (c *Client) listSessions() []*Session {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.sessions)
+}
+
+// DeleteExclusiveQueues deletes the client's exclusive queues now, so that the client can declare them again as soon
+// as it learns that the connection is closed. If that fails, the broker retries in the background.
+func (c *Client) DeleteExclusiveQueues() {
+	if !c.ownsQueues {
+		return
+	}
+	c.ownsQueues = false
+	if err := c.b.deleteOwned(c.Info.ID); err != nil {
+		select {
+		case c.b.orphans <- c.Info.ID:
+		default:
+			c.Logger().Error("cannot delete the exclusive queues of a closed connection", "owner", c.Info.ID, "error", err)
+		}
+	}
+}
+
+// Close closes the remaining sessions, deletes the exclusive queues, and frees the client's share of all limits.
+// It must be called once.
+func (c *Client) Close() {
+	for _, s := range c.listSessions() {
+		s.Close()
+	}
+	c.DeleteExclusiveQueues()
+	c.stopExpiry()
+	c.b.buffered.Add(-c.buffer.reported)
+	if c.started.Load() {
+		c.cfg.Stats.AddChurn(stats.ConnectionClosed, 1)
+		c.b.mu.Lock()
+		if c.b.clients[c.Info.Name] == c {
+			delete(c.b.clients, c.Info.Name)
+		}
+		c.b.mu.Unlock()
+	}
+	if c.release != nil {
+		c.release()
+	}
+	if c.counted {
+		c.b.open.Add(-1)
+	}
+}

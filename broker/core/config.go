@@ -1,0 +1,123 @@
+package core
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/routing"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Config holds a Broker's dependencies and limits. The first five fields are required. Zero values of the others are
+// replaced by the defaults in the comments.
+type Config struct {
+	Publisher     Publisher
+	Definitions   Definitions
+	Queues        Queues
+	Authenticator Authenticator
+	Routes        *routing.Table // the caller keeps it in step with Definitions
+
+	Lease     Lease        // nil: Definitions are always current
+	Alarms    Alarms       // nil: there are no alarms
+	Admission Admission    // nil: virtual hosts and users have no limits
+	Cleanup   Cleanup      // nil: declares do not wait for pending removals
+	Stats     *stats.Node  // nil: counters that nobody reads
+	Logger    *slog.Logger // slog.Default()
+	// ChannelsElsewhere counts a user's channels on other nodes, within its own timeout. It is called only for users
+	// with a channel limit.
+	ChannelsElsewhere func(ctx context.Context, user string) int
+	// Changed is told of each change that a client makes to the definitions, except for exclusive server-named queues.
+	Changed func(*Info, topology.Change)
+
+	Node string // this node's name in error texts: "warren"
+
+	LoginPenalty   time.Duration // how long a client is kept after a refused login: 3 s
+	WriteTimeout   time.Duration // of a write to a client that does not read: 30 s
+	CallTimeout    time.Duration // of a call to Definitions or Queues: 5 s
+	PublishTimeout time.Duration // until a publish that waits for the Lease fails: 30 s; negative: never
+	// ConsumerTimeout is how long a delivery may stay unacknowledged, unless the consumer or its queue sets
+	// a timeout: 30 min; negative: forever.
+	ConsumerTimeout time.Duration
+
+	MaxConnections   int    // 50,000
+	MaxChannels      int    // of all connections together; 0: no limit
+	MaxConsumers     int    // of one session; 0: no limit
+	MaxMessageBytes  uint64 // of a body: 16 MiB
+	MaxPropertyBytes int    // of a message's encoded properties, which must fit an AMQP frame: 131,052
+	// AssemblyBytes limits the partial messages and open transactions of one connection: 4 * MaxMessageBytes.
+	AssemblyBytes uint64
+	// AssemblyTotal limits them for all connections together: 1 GiB. Above it, a connection that has more than its
+	// share cannot buffer more.
+	AssemblyTotal uint64
+	// DeliveryWindow is the byte credit of a consumer: 1 MiB. DeliveryBudget is that of all consumers of a
+	// connection together: 16 MiB. Consumers beyond the budget get a small window.
+	DeliveryWindow, DeliveryBudget int64
+
+	// Unsampled says that Broker.Sample is never called, so active connections need not be tracked for it.
+	Unsampled bool
+	// RelaxedRedeclare lets clients declare a classic queue that has become a quorum queue.
+	RelaxedRedeclare bool
+	// ReviseQueues lets a declare change the arguments of an existing queue, as topology.Revise allows.
+	ReviseQueues bool
+}
+
+func (c Config) withDefaults() Config {
+	c.Logger = cmp.Or(c.Logger, slog.Default())
+	if c.Stats == nil {
+		c.Stats = new(stats.Node)
+	}
+	if c.Lease == nil {
+		c.Lease = standalone{}
+	}
+	c.Node = cmp.Or(c.Node, "warren")
+	c.LoginPenalty = cmp.Or(c.LoginPenalty, auth.LoginPenalty)
+	c.WriteTimeout = cmp.Or(c.WriteTimeout, 30*time.Second)
+	c.CallTimeout = cmp.Or(c.CallTimeout, 5*time.Second)
+	c.PublishTimeout = cmp.Or(c.PublishTimeout, 30*time.Second)
+	c.ConsumerTimeout = cmp.Or(c.ConsumerTimeout, 30*time.Minute)
+	c.MaxConnections = cmp.Or(c.MaxConnections, 50_000)
+	c.MaxMessageBytes = cmp.Or(c.MaxMessageBytes, 16<<20)
+	c.MaxPropertyBytes = cmp.Or(c.MaxPropertyBytes, 131_052)
+	c.AssemblyBytes = cmp.Or(c.AssemblyBytes, 4*c.MaxMessageBytes)
+	c.AssemblyTotal = cmp.Or(c.AssemblyTotal, max(1<<30, c.AssemblyBytes))
+	c.DeliveryWindow = cmp.Or(c.DeliveryWindow, 1<<20)
+	c.DeliveryBudget = cmp.Or(c.DeliveryBudget, 16<<20)
+	return c
+}
+
+// Validate reports missing dependencies and invalid limits.
+func (c Config) Validate() error {
+	var missing error
+	if c.Publisher == nil || c.Definitions == nil || c.Queues == nil || c.Authenticator == nil || c.Routes == nil {
+		missing = errors.New("core: Config requires Publisher, Definitions, Queues, Authenticator and Routes")
+	}
+	return errors.Join(missing, c.ValidateLimits())
+}
+
+// ValidateLimits is the part of Validate that needs no running node.
+func (c Config) ValidateLimits() error {
+	c = c.withDefaults()
+	var errs []error
+	check := func(ok bool, format string, args ...any) {
+		if !ok {
+			errs = append(errs, fmt.Errorf(format, args...))
+		}
+	}
+	check(c.MaxMessageBytes <= message.MaxBodyBytes, "max message size %d is above %d", c.MaxMessageBytes, message.MaxBodyBytes)
+	check(c.AssemblyBytes >= c.MaxMessageBytes, "assembly bytes %d are below the max message size", c.AssemblyBytes)
+	check(c.AssemblyTotal >= c.AssemblyBytes, "assembly total %d is below that of one connection", c.AssemblyTotal)
+	check(c.MaxChannels >= 0 && c.MaxConsumers >= 0, "limits of channels and consumers must not be negative")
+	check(c.MaxConnections > 0, "connection limits must be positive")
+	check(c.DeliveryWindow > 0 && c.DeliveryBudget > 0, "delivery window and budget must be positive")
+	check(c.LoginPenalty > 0, "login penalty %v is not positive", c.LoginPenalty)
+	check(c.WriteTimeout > 0, "write timeout %v is not positive", c.WriteTimeout)
+	check(c.CallTimeout > 0, "call timeout %v is not positive", c.CallTimeout)
+	return errors.Join(errs...)
+}

@@ -1,0 +1,103 @@
+package core
+
+import (
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// tally holds what a session has done since the last Client.Flush, which adds it to the shared counters. A message
+// therefore costs a few plain additions.
+type tally struct {
+	listed    bool // in Client.tallied
+	publisher bool // counts as one of the node's publishers
+	published stats.Tally
+	acks      [len(stats.QueueTypes) + 1]uint64 // by stats.QueueType
+	sizes     stats.SizeTally
+
+	exchange      *topology.Exchange // of the last publish
+	exchangeStats *stats.Exchange
+	in, out       uint64 // of that exchange
+}
+
+func (s *Session) pendingTally() *tally {
+	if !s.tally.listed {
+		s.tally.listed = true
+		s.c.tallied = append(s.c.tallied, s)
+	}
+	return &s.tally
+}
+
+func (s *Session) countPublish(p *Publication, confirmed bool) {
+	n, to := s.pendingTally(), len(p.Route.Queues)+len(p.Route.Delayed)
+	n.published[stats.Publish]++
+	if confirmed {
+		n.published[stats.PublishConfirm]++
+	}
+	switch {
+	case to > 0:
+		n.published[stats.Routed]++
+	case p.Returned():
+		n.published[stats.Return]++
+	default:
+		n.published[stats.Drop]++
+	}
+	n.sizes.Note(uint64(len(p.Message.Body)))
+	if x := p.Route.Exchange; n.exchange != x {
+		n.flushExchange()
+		n.exchange, n.exchangeStats = x, s.c.cfg.Stats.Exchanges.Of(stats.ExchangeName{VHost: x.VHost, Name: x.Name})
+	}
+	n.in++
+	n.out += uint64(to)
+}
+
+func (n *tally) flushExchange() {
+	if n.in > 0 {
+		n.exchangeStats.In.Add(n.in)
+		n.exchangeStats.Out.Add(n.out)
+		n.in, n.out = 0, 0
+	}
+}
+
+// CountAck counts an acknowledgement.
+func (s *Session) CountAck(t stats.QueueType) { s.pendingTally().acks[t]++ }
+
+// Count counts n events at once, for events that are rare or come in batches. Any goroutine may call it.
+func (s *Session) Count(t stats.QueueType, e stats.Event, n int) {
+	s.messages.Add(e, uint64(n))
+	s.c.cfg.Stats.Messages(t).Add(e, uint64(n))
+	s.c.vhostStats.Add(e, uint64(n))
+	s.c.markDirty()
+}
+
+func (c *Client) flushCounts() {
+	if len(c.tallied) == 0 {
+		return
+	}
+	node := c.cfg.Stats
+	for _, s := range c.tallied {
+		n := &s.tally
+		n.flushExchange()
+		if n.published[stats.Publish] > 0 {
+			node.Messages(stats.NoQueue).AddAll(&n.published)
+			node.Sizes.AddAll(&n.sizes)
+			s.messages.AddAll(&n.published)
+			s.publishes.flushed.Store(s.publishes.sent)
+			c.vhostStats.AddAll(&n.published)
+			n.published, n.sizes = stats.Tally{}, stats.SizeTally{}
+			if !n.publisher {
+				n.publisher = true
+				node.Publishers.Add(1)
+			}
+		}
+		for t, acks := range n.acks {
+			if acks > 0 {
+				s.Count(stats.QueueType(t), stats.Ack, int(acks))
+				n.acks[t] = 0
+			}
+		}
+		n.listed = false
+	}
+	clear(c.tallied)
+	c.tallied = c.tallied[:0]
+	c.markDirty()
+}

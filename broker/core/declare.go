@@ -1,0 +1,197 @@
+package core
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// QueueSpec is a queue declaration.
+type QueueSpec struct {
+	Name       string // "": the broker generates one
+	Passive    bool   // only check that the queue exists
+	Durable    bool
+	Exclusive  bool
+	AutoDelete bool
+	Arguments  map[string]any
+	SkipCounts bool // the caller does not need Ready and Consumers, which can save a round trip
+}
+
+// QueueInfo is the result of a declaration.
+type QueueInfo struct {
+	Name      string
+	Queue     *topology.Queue // nil for the pseudo-queue topology.ReplyTo; must not be changed
+	Created   bool
+	Ready     uint64
+	Consumers int
+}
+
+// DeclareQueue creates a queue in the client's virtual host, unless an equivalent one exists.
+func (s *Session) DeclareQueue(ctx context.Context, spec QueueSpec) (QueueInfo, error) {
+	c := s.c
+	if err := c.RequireLease(ctx); err != nil {
+		return QueueInfo{}, aboutQueue(s.vhost(), spec.Name, err)
+	}
+	find := s.findOrCreateQueue
+	switch {
+	case spec.Name == topology.ReplyTo:
+		return QueueInfo{Name: topology.ReplyTo, Consumers: 1}, nil
+	case topology.IsReplyQueue(spec.Name):
+		find = s.findReplyQueue
+	case spec.Passive:
+		find = s.findPassiveQueue
+	}
+	for began, missed := time.Now(), queue.ID(0); ; {
+		q, created, err := find(ctx, &spec)
+		if err != nil {
+			return QueueInfo{}, err
+		}
+		info := QueueInfo{Name: q.Name, Queue: q, Created: created}
+		if created {
+			return info, nil
+		}
+		if err := c.awaitVisible(ctx); err != nil {
+			return QueueInfo{}, aboutQueue(q.VHost, q.Name, err)
+		}
+		attempt := time.Now()
+		if !spec.SkipCounts || q.AutoDelete || c.expires(q) { // only the leader knows whether these are being deleted
+			err = s.fillCounts(ctx, &info)
+		}
+		if errors.Is(err, leader.ErrNoQueue) && q.ID != missed && c.readBarrier(ctx) {
+			missed = q.ID
+			continue // it was deleted, and this node did not know yet
+		}
+		if !mayBeRemoved(err, began) || !c.stillLeased(ctx, attempt) || !c.awaitDeletion(ctx) {
+			return info, aboutQueue(q.VHost, q.Name, err)
+		}
+	}
+}
+
+// countTimeout is longer than another node usually needs to take over a queue whose leader has died.
+const countTimeout = 3 * time.Second
+
+// fillCounts asks the leader for the counts of an existing queue. They are 0 for a queue without a leader, as in
+// RabbitMQ, so that one such queue cannot keep an application from starting. The exceptions are a transient queue,
+// which is lost with its node, and a queue that expires unless its leader records the declare.
+func (s *Session) fillCounts(ctx context.Context, info *QueueInfo) (err error) {
+	c, q := s.c, info.Queue
+	both, cancel := context.WithTimeout(ctx, CatchUpTimeout+countTimeout)
+	defer cancel()
+	s.catchUp(both, q.ID)
+	call, cancel := context.WithTimeout(both, min(countTimeout, c.cfg.CallTimeout))
+	defer cancel()
+	info.Ready, info.Consumers, err = c.cfg.Queues.Counts(call, q.ID)
+	if errors.Is(err, leader.ErrUnavailable) && ctx.Err() == nil && (q.Group != 0 || topology.IsReplyQueue(q.Name)) && !c.expires(q) {
+		return nil
+	}
+	return err
+}
+
+func (s *Session) findPassiveQueue(ctx context.Context, spec *QueueSpec) (*topology.Queue, bool, error) {
+	name := topology.CleanName(spec.Name)
+	if err := s.c.identity.CheckAnyAccess(auth.Resource{VHost: s.vhost(), Name: name}); err != nil {
+		return nil, false, err
+	}
+	if err := s.c.awaitCleanup(ctx, Cleanup.AwaitQueueCleanup, name); err != nil {
+		return nil, false, err
+	}
+	q, err := s.c.findQueue(ctx, name)
+	return q, false, err
+}
+
+// declaration turns a spec into a command, and checks the name and the configure permission.
+func (c *Client) declaration(spec *QueueSpec) (d topology.DeclareQueue, err error) {
+	q := &d.Queue
+	*q = topology.Queue{
+		VHost: c.Info.VHost, Name: topology.CleanName(spec.Name), User: c.identity.Name,
+		Durable: spec.Durable, Exclusive: spec.Exclusive, AutoDelete: spec.AutoDelete, Arguments: spec.Arguments,
+	}
+	if q.Exclusive {
+		q.Owner = c.Info.ID
+	}
+	if d.ServerNamed = q.Name == ""; d.ServerNamed {
+		var random [16]byte
+		rand.Read(random[:])
+		if q.Name, err = topology.ServerName(random, spec.Arguments); err != nil {
+			return d, err
+		}
+	} else if strings.HasPrefix(q.Name, "amq.") { // even if the queue exists
+		return d, errorf(AccessRefused, "queue name '%s' contains reserved prefix 'amq.*'", q.Name)
+	}
+	return d, c.CheckQueueAccess(auth.Configure, q.Name)
+}
+
+// findOrCreateQueue changes the definitions only if no equivalent queue exists.
+func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topology.Queue, bool, error) {
+	c := s.c
+	declare, err := c.declaration(spec)
+	if err != nil {
+		return nil, false, err
+	}
+	q := &declare.Queue
+	if err := c.awaitCleanup(ctx, Cleanup.AwaitQueueCleanup, q.Name); err != nil {
+		return nil, false, err
+	}
+	c.cfg.Stats.AddChurn(stats.QueueDeclared, 1)
+	for retried := false; ; retried = true {
+		existing, wanted, err := c.compareQueue(ctx, q)
+		if err != nil || existing != nil && wanted == existing {
+			return existing, false, err
+		}
+		if err := c.checkDeadLetterAccess(wanted); err != nil {
+			return nil, false, err
+		}
+		var command topology.Command = declare
+		if existing != nil {
+			command = topology.ReviseQueue{Queue: *q}
+		}
+		c.ownsQueues = c.ownsQueues || q.Exclusive // first, because a failed command may still take effect
+		result, err := c.apply(ctx, command)
+		// Another client may have created or deleted the queue in the meantime.
+		raced := errors.Is(err, topology.ErrNotFound) && existing != nil || errors.Is(err, topology.ErrPreconditionFailed) && existing == nil
+		if !raced || !c.cfg.ReviseQueues || retried {
+			return result.Queue, result.Created, aboutQueue(q.VHost, q.Name, err)
+		}
+	}
+}
+
+// compareQueue returns the existing queue of that name, or nil, and the queue that the declaration would leave. The
+// two are the same pointer if the declaration changes nothing.
+func (c *Client) compareQueue(ctx context.Context, q *topology.Queue) (existing, wanted *topology.Queue, err error) {
+	check := topology.CheckQueueEquivalent
+	if c.cfg.RelaxedRedeclare {
+		check = topology.CheckRelaxed
+	}
+	err = c.lookup(ctx, func(t *topology.Topology) (err error) {
+		if existing, wanted = t.Queue(q.VHost, q.Name), q; existing == nil {
+			return nil
+		}
+		t.Complete(q)
+		wanted, err = existing, check(existing, q)
+		if relaxed := err == nil && c.cfg.RelaxedRedeclare && existing.Type() != q.Type(); c.cfg.ReviseQueues && !relaxed {
+			wanted, err = topology.Revise(existing, q)
+		}
+		return err
+	})
+	return existing, wanted, err
+}
+
+// checkDeadLetterAccess checks the permissions that a new or changed queue needs for its dead letter exchange.
+func (c *Client) checkDeadLetterAccess(q *topology.Queue) error {
+	exchange, ok := q.Arguments["x-dead-letter-exchange"].(string)
+	if !ok {
+		return nil
+	}
+	if err := c.CheckQueueAccess(auth.Read, q.Name); err != nil {
+		return err
+	}
+	return c.CheckExchangeAccess(auth.Write, exchange)
+}

@@ -1,0 +1,82 @@
+package core
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// view reads this node's copy of the definitions.
+func (c *Client) view(read func(*topology.Topology) error) (err error) {
+	c.cfg.Definitions.View(func(t *topology.Topology) { err = read(t) })
+	return err
+}
+
+// lookup reads the definitions and makes sure that a refusal is not stale. The lease covers
+// acknowledged changes only, and a client can see others (its queue's leader reports a
+// deletion, for example), so the refusal is checked again after a read barrier.
+func (c *Client) lookup(ctx context.Context, read func(*topology.Topology) error) error {
+	err := c.view(read)
+	if !dependsOnDefinitions(err) {
+		return err
+	}
+	if err := c.RequireLease(ctx); err != nil {
+		return err
+	}
+	c.readBarrier(ctx) // if this fails, the lease is enough
+	if err = c.view(read); !dependsOnDefinitions(err) {
+		return err
+	}
+	return cmp.Or(c.awaitVisible(ctx), err)
+}
+
+func dependsOnDefinitions(err error) bool {
+	return errors.Is(err, topology.ErrNotFound) || errors.Is(err, topology.ErrResourceLocked) || errors.Is(err, topology.ErrPreconditionFailed)
+}
+
+// readBarrier brings this node's copy of the definitions up to date, and reports whether that succeeded.
+func (c *Client) readBarrier(ctx context.Context) bool {
+	ctx, cancel := c.CallContext(ctx)
+	defer cancel()
+	err := c.cfg.Definitions.Current(ctx)
+	if err != nil {
+		c.Logger().Debug("request refused; this node could not verify that its definitions are current", "error", err)
+	}
+	return err == nil
+}
+
+// findQueue finds a queue that the client may use, which excludes the exclusive queues of other clients.
+func (c *Client) findQueue(ctx context.Context, name string) (q *topology.Queue, err error) {
+	err = c.lookup(ctx, func(t *topology.Topology) (err error) {
+		q, err = t.FindQueue(c.Info.VHost, name, c.Info.ID)
+		return err
+	})
+	return q, err
+}
+
+// settings returns the effective settings of a queue.
+func (c *Client) settings(q *topology.Queue) (s queue.Settings) {
+	c.cfg.Definitions.View(func(t *topology.Topology) { s = t.Settings(q) })
+	return s
+}
+
+// apply changes the definitions.
+func (c *Client) apply(ctx context.Context, command topology.Command) (topology.Result, error) {
+	ctx, cancel := c.CallContext(ctx)
+	defer cancel()
+	r, err := c.cfg.Definitions.Apply(ctx, command)
+	c.reportChange(r.Main())
+	return r, err
+}
+
+// reportChange calls Config.Changed, except for exclusive server-named queues and their bindings.
+func (c *Client) reportChange(change topology.Change) {
+	private := change.Queue != nil && change.Queue.Exclusive && strings.HasPrefix(change.Queue.Name, "amq.")
+	if change.Kind != 0 && !private && c.cfg.Changed != nil {
+		c.cfg.Changed(&c.Info, change)
+	}
+}

@@ -1,0 +1,20 @@
+// Package core holds the broker's rules for all protocols: login, permissions, limits, declarations, routing,
+// publishing, subscriptions, alarms and counters. It knows no sockets and no frames. A protocol front end translates
+// its packets into calls of a Client and its Sessions, and reaches queues only through them.
+//
+// A Broker has one Client for each connection. A Client and its Sessions belong to one goroutine, usually the
+// connection's reader, and start none. Methods that other goroutines may call say so. The life of a client is:
+//
+//	c := broker.NewClient(conn, info)
+//	defer c.Close()
+//	c.Login(ctx, attempt)
+//	c.Open(ctx, vhost)
+//	ctx = c.Start(ctx)
+//	s, err := c.NewSession(ctx, options)
+//
+// The core guarantees that:
+//
+//   - Permissions are checked on every use, in RabbitMQ's order and with RabbitMQ's texts.
+//   - A publish is confirmed only after it is committed in every target queue.
+//   - A request is served from local definitions only while the metadata lease covers it.
+package core

@@ -1,0 +1,161 @@
+package core
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Publishes and settlements take effect asynchronously. As with RabbitMQ, a client still expects to see them when it
+// inspects a queue in the same session, or through any connection after it has closed the session.
+
+const (
+	// CatchUpTimeout is how long an operation waits for the session's earlier publishes and requeues. It is shorter
+	// than the default CallTimeout, so that a queue stays usable while another one has no leader.
+	CatchUpTimeout = time.Second
+	// catchUpTargetTimeout applies instead to a queue that the session has published to or settled messages of.
+	// It outlasts a leader election.
+	catchUpTargetTimeout = 3 * time.Second
+	// maxSettledQueues is how many queues a session remembers its latest settlement for.
+	maxSettledQueues = 1024
+)
+
+// publishes counts a session's publishes and their outcomes.
+type publishes struct {
+	sent    uint64        // written only by the client's goroutine
+	flushed atomic.Uint64 // sent, as of the last Client.Flush
+	done    atomic.Uint64
+	waiter  atomic.Pointer[publishWaiter]
+}
+
+type publishWaiter struct {
+	until   uint64
+	reached chan struct{}
+}
+
+// progress may be called by any goroutine.
+func (p *publishes) progress() (sent, done uint64) { return p.flushed.Load(), p.done.Load() }
+
+func (p *publishes) pending() bool { return p.done.Load() < p.sent }
+
+func (p *publishes) notify() {
+	if w := p.waiter.Load(); w != nil && p.done.Load() >= w.until && p.waiter.CompareAndSwap(w, nil) {
+		close(w.reached)
+	}
+}
+
+// await waits until every publish has an outcome. One goroutine at a time may call it.
+func (p *publishes) await(ctx context.Context) error {
+	if !p.pending() {
+		return nil
+	}
+	w := &publishWaiter{p.sent, make(chan struct{})}
+	p.waiter.Store(w)
+	p.notify()
+	select {
+	case <-w.reached:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// settlements holds the subscription of a session's latest settlement at each queue. A queue commits settlements
+// in order, so waiting for that one covers the earlier ones.
+type settlements struct {
+	latest map[queue.ID]Subscription
+	// visible are the queues with requeues or rejections since the last catchUp. Acknowledgements show in no count.
+	visible map[queue.ID]struct{}
+}
+
+// Settle settles deliveries from queue q, and remembers that for AwaitEffects. It takes ownership of ranges.
+func (s *Session) Settle(q queue.ID, sub Subscription, outcome leader.Answer, ranges []queue.Range) {
+	sub.Settle(outcome, ranges)
+	t := &s.settlements
+	if t.latest == nil {
+		t.latest = make(map[queue.ID]Subscription)
+	}
+	if t.latest[q] == nil && len(t.latest) == maxSettledQueues {
+		for other := range t.latest {
+			delete(t.latest, other)
+			delete(t.visible, other)
+			break
+		}
+	}
+	t.latest[q] = sub
+	if outcome != leader.Ack {
+		if t.visible == nil {
+			t.visible = make(map[queue.ID]struct{})
+		}
+		t.visible[q] = struct{}{}
+	}
+}
+
+// catchUp waits until the session's publishes and requeues have taken effect, before the client inspects queue q.
+// The wait is bounded, and the operation proceeds either way.
+func (s *Session) catchUp(ctx context.Context, q queue.ID) {
+	t := &s.settlements
+	if len(t.visible) == 0 && !s.publishes.pending() {
+		return // the common case needs no timer
+	}
+	limit := CatchUpTimeout
+	if s.targets.has(q) || t.latest[q] != nil {
+		limit = catchUpTargetTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	defer clear(t.visible)
+	for id := range t.visible {
+		if t.latest[id].Settled(ctx) != nil {
+			return
+		}
+	}
+	s.publishes.await(ctx)
+}
+
+// HasEffectsPending reports whether AwaitEffects may have to wait.
+func (s *Session) HasEffectsPending() bool {
+	return len(s.settlements.latest) > 0 || s.publishes.pending()
+}
+
+// AwaitEffects waits until the session's publishes have an outcome and its settlements are committed. Another
+// goroutine may call it once the session is stopped.
+func (s *Session) AwaitEffects(ctx context.Context) error {
+	for _, sub := range s.settlements.latest {
+		if err := sub.Settled(ctx); err != nil {
+			return err
+		}
+	}
+	return s.publishes.await(ctx)
+}
+
+// AwaitReleased waits until the queues know that subscriptions were released. It comes before the client learns
+// that its consumers are gone. Otherwise a later message could still go to them, and be flagged as redelivered or,
+// without acknowledgements, be lost.
+func (c *Client) AwaitReleased(ctx context.Context, released []Subscription) {
+	for _, sub := range released {
+		if err := sub.Released(ctx); err != nil {
+			c.Logger().Warn("queue leader did not confirm the removal of consumers", "error", err)
+			return
+		}
+	}
+}
+
+// AwaitClosed waits for the requeues of released subscriptions and the effects of stopped sessions, before the client
+// is told that they are closed. What is not committed when ctx times out is logged, and the node keeps retrying it.
+// Any goroutine may call it.
+func (c *Client) AwaitClosed(ctx context.Context, released []Subscription, sessions ...*Session) (err error) {
+	for i := 0; i < len(released) && err == nil; i++ {
+		err = released[i].Settled(ctx)
+	}
+	for i := 0; i < len(sessions) && err == nil; i++ {
+		err = sessions[i].AwaitEffects(ctx)
+	}
+	if err != nil && ctx.Err() != context.Canceled {
+		c.b.slowCloses.Log(c.Logger(), "closing before publishes or acknowledgements are committed; they are still being retried", "error", err)
+	}
+	return err
+}

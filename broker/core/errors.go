@@ -1,0 +1,139 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Kind classifies an error for a client. The values are RabbitMQ's reply codes, which its STOMP plugin and
+// its HTTP API report too.
+type Kind uint16
+
+// The kinds of errors.
+const (
+	Forced             Kind = 320 // the broker closes the connection, through no fault of the client
+	AccessRefused      Kind = 403
+	NotFound           Kind = 404
+	ResourceLocked     Kind = 405
+	PreconditionFailed Kind = 406
+	Malformed          Kind = 502 // credentials that cannot be parsed
+	UnknownMechanism   Kind = 503
+	ResourceError      Kind = 506
+	NotAllowed         Kind = 530 // no access to the virtual host, or a limit is reached
+	NotImplemented     Kind = 540
+	Internal           Kind = 541 // includes timeouts
+)
+
+// Error is a failure as a client is told about it.
+type Error struct {
+	Kind  Kind
+	Text  string // RabbitMQ's explanation; empty for some Internal errors
+	Cause error  // for the log only
+}
+
+func (e *Error) Error() string {
+	if e.Cause == nil {
+		return e.Text
+	}
+	return e.Text + ": " + e.Cause.Error()
+}
+
+func (e *Error) Unwrap() error { return e.Cause }
+
+var (
+	// ErrCredentialExpired is passed to Conn.Disconnect when a client's token expires.
+	ErrCredentialExpired = &Error{Kind: Forced, Text: "credential expired"}
+	// ErrShutdown is what a front end tells its clients when the node stops.
+	ErrShutdown = &Error{Kind: Forced, Text: "broker forced connection closure with reason 'shutdown'"}
+	// ErrSessionStopped is returned by Route if the session was stopped while the publish waited for an alarm.
+	ErrSessionStopped = errors.New("the session is stopped")
+	// ErrNoLease is returned by Route if this node cannot confirm that its definitions are current.
+	ErrNoLease = errors.New("no metadata lease")
+)
+
+func errorf(kind Kind, format string, args ...any) error {
+	return &Error{Kind: kind, Text: fmt.Sprintf(format, args...)}
+}
+
+// queueError adds the queue that an error is about, because RabbitMQ's texts name it.
+type queueError struct {
+	resource string
+	err      error
+}
+
+func (e *queueError) Error() string { return e.resource + ": " + e.err.Error() }
+func (e *queueError) Unwrap() error { return e.err }
+
+func aboutQueue(vhost, name string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &queueError{resource: fmt.Sprintf("queue '%s' in vhost '%s'", name, vhost), err: err}
+}
+
+// Classify returns the kind and text for any error of this package or of its dependencies. The result must not be changed.
+func Classify(err error) *Error {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e
+	}
+	kind, text := Internal, "" // the details of an unexpected error are only for the log
+	switch {
+	case errors.Is(err, topology.ErrNotFound):
+		kind, text = NotFound, explanation(err)
+	case errors.Is(err, topology.ErrPreconditionFailed):
+		kind, text = PreconditionFailed, explanation(err)
+	case errors.Is(err, topology.ErrAccessRefused), errors.Is(err, auth.ErrRefused):
+		kind, text = AccessRefused, explanation(err)
+	case errors.Is(err, topology.ErrResourceLocked):
+		kind, text = ResourceLocked, explanation(err)
+	case errors.Is(err, topology.ErrNotAllowed), errors.Is(err, auth.ErrNotAllowed):
+		kind, text = NotAllowed, explanation(err)
+	case errors.Is(err, auth.ErrMalformed):
+		kind, text = Malformed, explanation(err)
+	case errors.Is(err, auth.ErrUnknownMechanism):
+		kind, text = UnknownMechanism, explanation(err)
+	case errors.Is(err, leader.ErrNoQueue), errors.Is(err, leader.ErrDying):
+		kind, text = NotFound, "no "+resource(err)
+	case errors.Is(err, leader.ErrSingleActive):
+		kind, text = ResourceLocked, "cannot obtain access to locked "+resource(err)+
+			". basic.get operations are not supported by quorum queues with single active consumer"
+	case errors.Is(err, leader.ErrStream):
+		kind, text = NotImplemented, "not supported by stream "+resource(err)
+	case errors.Is(err, leader.ErrExclusive):
+		kind, text = AccessRefused, resource(err)+" in exclusive use"
+	case errors.Is(err, leader.ErrInUse):
+		kind, text = PreconditionFailed, resource(err)+" in use"
+	case errors.Is(err, leader.ErrNotEmpty):
+		kind, text = PreconditionFailed, resource(err)+" not empty"
+	case errors.Is(err, leader.ErrUnavailable), errors.Is(err, leader.ErrNotLeading), errors.Is(err, context.DeadlineExceeded):
+		text = "failed to perform operation on " + resource(err) + " due to timeout"
+	}
+	e := &Error{Kind: kind, Text: text}
+	if text != err.Error() {
+		e.Cause = err
+	}
+	return e
+}
+
+// explanation returns the part of an error's text that is meant for the client.
+func explanation(err error) string {
+	if e, ok := errors.AsType[*topology.Error](err); ok {
+		return e.Text
+	}
+	if e, ok := errors.AsType[*auth.Error](err); ok {
+		return e.Text
+	}
+	return err.Error()
+}
+
+func resource(err error) string {
+	if e, ok := errors.AsType[*queueError](err); ok {
+		return e.resource
+	}
+	return "the cluster's definitions"
+}

@@ -1,0 +1,131 @@
+package core
+
+import (
+	"context"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// DeclareExchange creates an exchange in the client's virtual host, unless an equivalent one exists.
+func (s *Session) DeclareExchange(ctx context.Context, x topology.Exchange) (created bool, err error) {
+	c := s.c
+	x.VHost, x.Name = s.vhost(), topology.CleanName(x.Name)
+	if err := c.RequireLease(ctx); err != nil {
+		return false, err
+	}
+	if err := topology.CheckDeclared(&x); err != nil {
+		return false, err
+	}
+	if err := c.CheckExchangeAccess(auth.Configure, x.Name); err != nil {
+		return false, err
+	}
+	if err := c.awaitCleanup(ctx, Cleanup.AwaitExchangeCleanup, x.Name); err != nil {
+		return false, err
+	}
+	var existing *topology.Exchange
+	if err := c.lookup(ctx, func(t *topology.Topology) error {
+		if existing = t.Exchange(x.VHost, x.Name); existing == nil {
+			return nil
+		}
+		return topology.CheckExchangeEquivalent(existing, &x)
+	}); err != nil {
+		return false, err
+	}
+	if existing != nil {
+		return false, c.awaitVisible(ctx)
+	}
+	if err := c.checkNewExchange(&x); err != nil {
+		return false, err
+	}
+	result, err := c.apply(ctx, topology.DeclareExchange{Exchange: x})
+	return result.Created, err
+}
+
+func (c *Client) checkNewExchange(x *topology.Exchange) error {
+	if err := topology.CheckNewExchange(x); err != nil {
+		return err
+	}
+	alternate, ok := x.AlternateExchange()
+	if !ok {
+		return nil
+	}
+	if err := c.CheckExchangeAccess(auth.Read, x.Name); err != nil {
+		return err
+	}
+	return c.CheckExchangeAccess(auth.Write, topology.CleanName(alternate))
+}
+
+// CheckExchange is a passive declare: it fails unless the exchange exists. Clients use a built-in exchange as
+// a health check, and that result never changes, so it works without a majority.
+func (s *Session) CheckExchange(ctx context.Context, name string) error {
+	c, builtIn := s.c, strings.HasPrefix(name, "amq.")
+	await := c.RequireLease
+	if builtIn {
+		await = c.preferLease
+	}
+	if err := await(ctx); err != nil {
+		return err
+	}
+	if name = topology.CleanName(name); name != "" { // the definitions reject the default exchange with their own text
+		if err := c.identity.CheckAnyAccess(c.exchangeResource(name)); err != nil {
+			return err
+		}
+		if err := c.awaitCleanup(ctx, Cleanup.AwaitExchangeCleanup, name); err != nil {
+			return err
+		}
+	}
+	if err := c.lookup(ctx, func(t *topology.Topology) error {
+		_, err := t.FindExchange(s.vhost(), name)
+		return err
+	}); err != nil || builtIn {
+		return err
+	}
+	return c.awaitVisible(ctx)
+}
+
+// DeleteExchange deletes an exchange. A missing exchange is not an error.
+func (s *Session) DeleteExchange(ctx context.Context, name string, ifUnused bool) error {
+	name = topology.CleanName(name)
+	if err := s.c.RequireLease(ctx); err != nil {
+		return err
+	}
+	if err := topology.CheckExchangeDeletion(s.vhost(), name); err != nil {
+		return err
+	}
+	if err := s.c.CheckExchangeAccess(auth.Configure, name); err != nil {
+		return err
+	}
+	_, err := s.c.apply(ctx, topology.DeleteExchange{VHost: s.vhost(), Name: name, IfUnused: ifUnused})
+	return err
+}
+
+// Bind adds a binding in the client's virtual host.
+func (s *Session) Bind(ctx context.Context, b topology.Binding) error {
+	if err := s.prepareBinding(ctx, &b); err != nil {
+		return err
+	}
+	_, err := s.c.apply(ctx, topology.Bind{Binding: b, Connection: s.c.Info.ID})
+	return err
+}
+
+// Unbind removes a binding in the client's virtual host. A missing binding is not an error.
+func (s *Session) Unbind(ctx context.Context, b topology.Binding) error {
+	if err := s.prepareBinding(ctx, &b); err != nil {
+		return err
+	}
+	_, err := s.c.apply(ctx, topology.Unbind{Binding: b, Connection: s.c.Info.ID})
+	return err
+}
+
+func (s *Session) prepareBinding(ctx context.Context, b *topology.Binding) error {
+	if err := s.c.RequireLease(ctx); err != nil {
+		return err
+	}
+	b.VHost, b.Source, b.Destination = s.vhost(), topology.CleanName(b.Source), topology.CleanName(b.Destination)
+	if !b.ToExchange && topology.IsReplyQueue(b.Destination) {
+		return errorf(AccessRefused, "cannot bind or unbind to a volatile (direct reply-to) queue")
+	}
+	return CheckBinding(s.c.identity, s.c.cfg.Definitions.View, b)
+}

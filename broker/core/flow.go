@@ -1,0 +1,205 @@
+package core
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+const (
+	// flowAfter is how long a publish must wait before its connection is in the state "flow". It is
+	// also the interval at which publishing connections are sampled.
+	flowAfter = 500 * time.Millisecond
+	// flowLogAfter is how long a connection must be in that state before it is logged.
+	flowLogAfter = time.Second
+	// flowLogEvery limits those log lines to one per cause in this time.
+	flowLogEvery = 10 * time.Second
+)
+
+// flowReasons explain the state "flow" to operators.
+var flowReasons = [stats.WaitCauses]string{
+	stats.WaitQueue:    "a queue has no leader or accepts messages too slowly",
+	stats.WaitMetadata: "the node cannot confirm its definitions with a majority of the cluster",
+	stats.WaitClient:   "the client is not reading from its socket",
+}
+
+// flow is what other goroutines can see of a publisher's waits.
+type flow struct {
+	alarm    atomic.Pointer[string] // the reason, while an alarm blocks the publisher
+	queue    confirm.Wait           // for room in a queue's publish buffer
+	commit   confirm.Wait           // for the messages of a transaction; short waits are normal
+	metadata confirm.Wait           // for the metadata lease
+	watched  atomic.Bool            // the flow monitor will sample the connection again
+	sampled  atomic.Uint32          // a stats.WaitCause that only sampling can detect
+}
+
+// blocking reports whether the connection's reader is in one of the waits.
+func (f *flow) blocking() bool { return f.queue.Long(0) || f.commit.Long(0) || f.metadata.Long(0) }
+
+// cause returns why the connection's publishes wait.
+func (f *flow) cause() stats.WaitCause {
+	switch {
+	case f.alarm.Load() != nil:
+		return stats.WaitAlarm
+	case f.metadata.Long(flowAfter):
+		return stats.WaitMetadata
+	case f.queue.Long(flowAfter), f.commit.Long(flowAfter):
+		return stats.WaitQueue
+	}
+	return stats.WaitCause(f.sampled.Load())
+}
+
+// watchFlow precedes everything that can make a publisher wait. It usually costs one atomic load.
+func (c *Client) watchFlow() {
+	if c.flow.watched.Load() || c.flow.watched.Swap(true) {
+		return
+	}
+	m := &c.b.flows
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.active = append(m.active, c)
+	signal(m.wake)
+}
+
+// flowMonitor samples the connections that have published recently or are still waiting. It finds
+// the waits that no goroutine blocks on, and reports all waits in metrics and the log. Without
+// publishers it does nothing.
+type flowMonitor struct {
+	wake chan struct{}
+
+	mu     sync.Mutex
+	active []*Client // have published since the last sample
+
+	// Used only by run.
+	states map[*Client]*flowState
+	logged [stats.WaitCauses]time.Time
+}
+
+// flowState is what the monitor remembers of a connection from its last sample.
+type flowState struct {
+	active     bool
+	cause      stats.WaitCause
+	since      time.Time // of the cause
+	logged     bool
+	outputFull bool
+	awaited    map[*Session]uint64 // how many publishes each session had made, if some had no outcome
+}
+
+func (m *flowMonitor) run(ctx context.Context) {
+	m.states = make(map[*Client]*flowState)
+	for {
+		if len(m.states) == 0 {
+			select {
+			case <-m.wake:
+			case <-ctx.Done():
+				return
+			}
+		}
+		began := time.Now()
+		if Sleep(ctx, flowAfter); ctx.Err() != nil {
+			for c, s := range m.states {
+				s.change(c, stats.NotWaiting)
+			}
+			return
+		}
+		m.sampleAll(time.Since(began))
+	}
+}
+
+func (m *flowMonitor) sampleAll(interval time.Duration) {
+	m.mu.Lock()
+	active := m.active
+	m.active = nil
+	m.mu.Unlock()
+	for _, c := range active {
+		c.flow.watched.Store(false)
+		if m.states[c] == nil {
+			m.states[c] = &flowState{}
+		}
+		m.states[c].active = true
+	}
+	for c, s := range m.states {
+		s.sample(c, interval)
+		m.log(c, s)
+		if !s.active && s.cause == stats.NotWaiting && len(s.awaited) == 0 && !s.outputFull && !c.flow.blocking() {
+			delete(m.states, c)
+		}
+		s.active = false
+	}
+}
+
+// sample updates the connection's state and the metrics.
+func (s *flowState) sample(c *Client, interval time.Duration) {
+	queue, metadata := c.flow.queue.Take(), c.flow.metadata.Take()
+	unconfirmed, unread := s.stalls(c)
+	sampled := stats.NotWaiting
+	switch {
+	case unread:
+		sampled = stats.WaitClient
+	case unconfirmed, queue.Waits > 1 && queue.Time >= interval/2: // many short waits add up
+		sampled = stats.WaitQueue
+	case metadata.Waits > 1 && metadata.Time >= interval/2:
+		sampled = stats.WaitMetadata
+	}
+	c.flow.sampled.Store(uint32(sampled))
+	s.change(c, c.flow.cause())
+
+	var waited [stats.WaitCauses]time.Duration
+	waited[stats.WaitQueue], waited[stats.WaitMetadata] = min(queue.Time, interval), min(metadata.Time, interval)
+	waited[s.cause] = interval // includes the wait that is still going on
+	for cause := stats.WaitAlarm; cause < stats.WaitCauses; cause++ {
+		if waited[cause] > 0 {
+			c.cfg.Stats.Waits[cause].Nanoseconds.Add(int64(waited[cause]))
+		}
+	}
+}
+
+// stalls reports two conditions if they have lasted since the previous sample: a publish has no
+// outcome yet, and the client's unread responses keep the connection from reading.
+func (s *flowState) stalls(c *Client) (unconfirmed, unread bool) {
+	var awaited map[*Session]uint64
+	for _, session := range c.listSessions() {
+		if sent, done := session.publishes.progress(); sent > done && !session.stopped.Load() {
+			unconfirmed = unconfirmed || s.awaited[session] > done
+			if awaited == nil {
+				awaited = make(map[*Session]uint64)
+			}
+			awaited[session] = sent
+		}
+	}
+	full := c.conn.Status().Stalled
+	unread = s.outputFull && full
+	s.awaited, s.outputFull = awaited, full
+	return unconfirmed, unread
+}
+
+// change moves the connection from one gauge to another.
+func (s *flowState) change(c *Client, cause stats.WaitCause) {
+	if cause == s.cause {
+		return
+	}
+	if s.cause != stats.NotWaiting {
+		c.cfg.Stats.Waits[s.cause].Connections.Add(-1)
+	}
+	if cause != stats.NotWaiting {
+		c.cfg.Stats.Waits[cause].Connections.Add(1)
+	}
+	if s.logged {
+		c.Logger().Info("publisher flow control ended", "user", c.Info.User, "cause", s.cause.String(), "duration", time.Since(s.since).Round(time.Millisecond))
+	}
+	s.cause, s.since, s.logged = cause, time.Now(), false
+}
+
+// log reports a lasting wait. Alarms are logged where they block.
+func (m *flowMonitor) log(c *Client, s *flowState) {
+	if flowReasons[s.cause] == "" || s.logged || time.Since(s.since) < flowLogAfter || time.Since(m.logged[s.cause]) < flowLogEvery {
+		return
+	}
+	s.logged, m.logged[s.cause] = true, time.Now()
+	c.Logger().Info("publisher under flow control", "user", c.Info.User, "cause", s.cause.String(), "reason", flowReasons[s.cause],
+		"connections_waiting", c.cfg.Stats.Waits[s.cause].Connections.Load())
+}

@@ -1,0 +1,185 @@
+package core
+
+import (
+	"crypto/tls"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// Info describes a connection to operators and to Admission.
+type Info struct {
+	ID       string // unique in the cluster; owns exclusive queues
+	Name     string // "peer -> local"; unique on its node
+	Protocol string // as the HTTP API shows it, such as "AMQP 0-9-1" or "Web STOMP 1.2"
+	// ProtocolLabel is the protocol in metrics and login counters, such as "amqp091" or "mqtt311".
+	ProtocolLabel string
+	// Internal marks a client inside this process. It is not listed, and the node's connection limit does not apply.
+	Internal         bool
+	User, VHost      string
+	Peer, Local      net.Addr
+	ClientProperties map[string]any // as the client sent them; must not be changed
+	Mechanism        string         // of SASL
+	TLS              *tls.ConnectionState
+	ConnectedAt      time.Time
+	ChannelMax       uint16
+	FrameMax         uint32
+	Heartbeat        time.Duration
+
+	// Set only in listings.
+	State         string // "running", "blocked" by an alarm, "flow" while publishes wait for another cause, or "closing"
+	Blocked       string // the reason for "blocked" or "flow"
+	Channels      int
+	Traffic       []uint64 // by stats.ConnectionSchema
+	Reads, Writes uint64
+	Pending       int // bytes of responses that the client has not read
+	History       *stats.History
+	Details       map[string]any // from Detailer
+}
+
+// Detailer is a Conn that has more columns for its protocol's listing, such as list_mqtt_connections.
+type Detailer interface {
+	// Details returns strings, numbers and booleans by column name. It is called on any goroutine after Client.Start.
+	Details() map[string]any
+}
+
+// ClientName returns the name that the client gave its connection, or "".
+func (i *Info) ClientName() string {
+	name, _ := i.ClientProperties["connection_name"].(string)
+	return name
+}
+
+// ChannelInfo describes a channel to operators.
+type ChannelInfo struct {
+	Connection      *Info
+	Number          uint16
+	State           string // "running", "flow" while the client has paused it, or "closing"
+	Confirms        bool
+	Transactional   bool
+	Prefetch        int // of new consumers
+	SharedLimit     int // prefetch of all consumers together
+	Consumers       int
+	Unacked         int
+	Unconfirmed     uint64
+	Uncommitted     int64 // publishes in the open transaction
+	UncommittedAcks int64 // acknowledgements in the open transaction
+	OpenedAt        time.Time
+
+	Messages stats.Tally
+	History  *stats.History
+}
+
+// Name is unique on its node.
+func (i *ChannelInfo) Name() string { return fmt.Sprintf("%s (%d)", i.Connection.Name, i.Number) }
+
+// ConsumerInfo describes a consumer to operators.
+type ConsumerInfo struct {
+	Connection *Info
+	Channel    uint16
+	Queue      queue.ID
+	Tag        string
+	NoAck      bool
+	Exclusive  bool
+	Prefetch   int            // 0: no limit
+	Timeout    time.Duration  // for an acknowledgement; 0: none
+	Arguments  map[string]any // as the client sent them; must not be changed
+	Active     bool           // false while another consumer is the queue's single active consumer
+}
+
+// Connections lists the open connection with that name, or all of them for "", sorted by name.
+func (b *Broker) Connections(name string) []Info {
+	clients := b.named(name)
+	infos := make([]Info, len(clients))
+	for i, c := range clients {
+		infos[i] = c.describe()
+	}
+	slices.SortFunc(infos, func(a, b Info) int { return strings.Compare(a.Name, b.Name) })
+	return infos
+}
+
+func (c *Client) describe() Info {
+	i, status := c.Info, c.conn.Status()
+	i.State, i.Pending = "running", status.Pending
+	i.Traffic, i.Reads, i.Writes, i.History = c.traffic.Row(), c.traffic.Reads.Load(), c.traffic.Writes.Load(), &c.history
+	for _, s := range c.listSessions() {
+		if s.options.Channel != 0 {
+			i.Channels++
+		}
+	}
+	if d, ok := c.conn.(Detailer); ok {
+		i.Details = d.Details()
+	}
+	if status.Closing {
+		i.State = "closing"
+	} else if reason := c.flow.alarm.Load(); reason != nil {
+		i.State, i.Blocked = "blocked", *reason
+	} else if reason := flowReasons[c.flow.cause()]; reason != "" {
+		i.State, i.Blocked = "flow", reason
+	}
+	return i
+}
+
+// Owners returns the open connections with these IDs.
+func (b *Broker) Owners(ids []string) (infos []Info) {
+	wanted := make(map[string]bool, len(ids))
+	for _, id := range ids {
+		wanted[id] = true
+	}
+	for _, c := range b.named("") {
+		if wanted[c.Info.ID] {
+			infos = append(infos, c.Info)
+		}
+	}
+	return infos
+}
+
+// Channels lists the channels of the open connection with that name, or of all for "", in no order.
+func (b *Broker) Channels(connection string) (list []ChannelInfo) {
+	for _, c := range b.named(connection) {
+		for _, s := range c.listSessions() {
+			if s.options.Channel != 0 {
+				list = append(list, s.describe())
+			}
+		}
+	}
+	return list
+}
+
+func (s *Session) describe() ChannelInfo {
+	i := ChannelInfo{
+		Connection: &s.c.Info, Number: s.options.Channel, State: "running", OpenedAt: s.openedAt,
+		Messages: s.messages.Read(), History: &s.history,
+	}
+	if s.options.Describe != nil {
+		s.options.Describe(&i)
+	}
+	if sent, done := s.publishes.progress(); i.Confirms && sent > done {
+		i.Unconfirmed = sent - done
+	}
+	if s.stopped.Load() {
+		i.State = "closing"
+	}
+	return i
+}
+
+// Consumers lists the consumers of all open connections, in no order.
+func (b *Broker) Consumers() (list []ConsumerInfo) {
+	for _, c := range b.named("") {
+		c.mu.Lock()
+		subscribers := slices.Collect(maps.Keys(c.subscribers))
+		c.mu.Unlock()
+		for _, k := range subscribers {
+			list = append(list, ConsumerInfo{
+				Connection: &c.Info, Channel: k.session.options.Channel, Queue: k.Queue.ID, Tag: k.Tag, NoAck: k.NoAck,
+				Exclusive: k.Exclusive, Prefetch: k.Prefetch, Timeout: k.Timeout, Arguments: k.Arguments, Active: k.sub.Active(),
+			})
+		}
+	}
+	return list
+}

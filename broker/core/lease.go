@@ -1,0 +1,85 @@
+package core
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+)
+
+// standalone is the Lease of a broker whose definitions are always current.
+type standalone struct{}
+
+func (standalone) Covers(time.Time) bool                               { return true }
+func (standalone) Await(context.Context, time.Time) error              { return nil }
+func (standalone) AwaitUnlessOffline(context.Context, time.Time) error { return nil }
+func (standalone) AwaitVisible(context.Context) error                  { return nil }
+
+// backlogTime is how long after a publish timed out the publishes queued behind it fail
+// without waiting. They have spent the timeout in the socket.
+const backlogTime = 250 * time.Millisecond
+
+// RequireLease precedes an operation whose response vouches for the definitions or permissions.
+func (c *Client) RequireLease(ctx context.Context) error {
+	return c.awaitLease(ctx, c.cfg.Lease.Await)
+}
+
+// preferLease precedes an operation that only uses a queue. Without a majority it proceeds with
+// the definitions and permissions that this node has, so that queues can still be drained.
+func (c *Client) preferLease(ctx context.Context) error {
+	return c.awaitLease(ctx, c.cfg.Lease.AwaitUnlessOffline)
+}
+
+func (c *Client) awaitLease(ctx context.Context, await func(context.Context, time.Time) error) error {
+	received := c.requestTime()
+	if c.cfg.Lease.Covers(received) {
+		return nil
+	}
+	bounded, cancel := context.WithTimeout(ctx, c.cfg.CallTimeout*9/10) // the client has the error within CallTimeout
+	defer cancel()
+	return unavailable(await(bounded, received))
+}
+
+// awaitVisible precedes a response that reveals definitions which were just read. The client may
+// rely on them through any other node as soon as it has the response.
+func (c *Client) awaitVisible(ctx context.Context) error {
+	if err := c.RequireLease(ctx); err != nil {
+		return err
+	}
+	return unavailable(c.cfg.Lease.AwaitVisible(ctx))
+}
+
+// awaitPublishLease delays a publish that the lease does not cover. Like any backpressure, the wait shows
+// in the connection's state. A reliable publish needs the lease and fails after PublishTimeout. Any other
+// publish proceeds without a majority.
+func (c *Client) awaitPublishLease(ctx context.Context, received time.Time, reliable bool) error {
+	began := time.Now()
+	c.flow.metadata.Begin(&began)
+	defer c.flow.metadata.End()
+	if !reliable {
+		return unavailable(c.cfg.Lease.AwaitUnlessOffline(ctx, received))
+	}
+	if c.cfg.PublishTimeout < 0 {
+		return unavailable(c.cfg.Lease.Await(ctx, received))
+	}
+	backlog := received.Sub(c.leaseTimedOut) < backlogTime
+	deadline := received.Add(c.cfg.PublishTimeout)
+	if backlog {
+		deadline = began
+	}
+	bounded, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	err := c.cfg.Lease.Await(bounded, received)
+	if err != nil && !backlog {
+		c.leaseTimedOut = time.Now()
+	}
+	return unavailable(err)
+}
+
+func unavailable(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", leader.ErrUnavailable, err)
+}

@@ -1,0 +1,120 @@
+package core
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Publisher sends messages to queues anywhere in the cluster.
+type Publisher interface {
+	// Publish copies m, which is borrowed during the call, into the batch for each group of to. It keeps the order of
+	// one caller's calls. r.Confirms, if set, is notified once: with nil when m is committed and applied in every
+	// group, or with an error when it never will be. It is not notified if Publish itself fails. Publish blocks while
+	// too many bytes are unconfirmed, until ctx ends, and records the wait in confirm.WaitOf(ctx).
+	Publish(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error
+}
+
+// Definitions are the cluster's virtual hosts, exchanges, queues and bindings.
+type Definitions interface {
+	// View calls a function with this node's copy of the definitions, which it must not change or keep.
+	View(func(*topology.Topology))
+	// Current is a read barrier: it returns when View has everything that any node has shown before. It fails
+	// without a majority.
+	Current(ctx context.Context) error
+	// Apply changes the definitions, and returns when every node that holds a Lease has the change. It places a new
+	// queue. Without a majority it fails with leader.ErrUnavailable, at the latest when ctx ends.
+	Apply(ctx context.Context, c topology.Command) (topology.Result, error)
+}
+
+// Queues gives access to all queues of the cluster. Its errors are those of broker/leader and broker/topology.
+type Queues interface {
+	// Subscribe adds a consumer. Messages may reach sink before Subscribe returns.
+	Subscribe(ctx context.Context, q queue.ID, c leader.Consumer, sink Deliveries) (Subscription, error)
+	// Get takes one message. The subscription is for settling it, and is nil with noAck.
+	Get(ctx context.Context, q queue.ID, noAck bool) (d leader.Delivery, remaining uint64, sub Subscription, ok bool, err error)
+	// Purge removes the ready messages and returns their number.
+	Purge(ctx context.Context, q queue.ID) (uint64, error)
+	// Counts returns the number of ready messages and consumers.
+	Counts(ctx context.Context, q queue.ID) (ready uint64, consumers int, err error)
+	// Delete deletes the queue and its definition if the conditions hold, and returns the number of ready messages.
+	Delete(ctx context.Context, q topology.Queue, ifUnused, ifEmpty bool, connection string) (uint64, error)
+}
+
+// Deliveries receives the events of a subscription. Neither method may block.
+type Deliveries interface {
+	// Deliver is called by one goroutine at a time, in order. The slice is borrowed, but the messages may be kept.
+	Deliver(ds []leader.Delivery)
+	// Cancelled reports that the broker has ended the subscription, for example because the queue was deleted.
+	Cancelled(err error)
+}
+
+// Subscription is a consumer's handle on its queue. Only Settled, Cancel and Released block.
+type Subscription interface {
+	// Settle acknowledges, rejects or requeues deliveries. It takes ownership of ranges.
+	Settle(outcome leader.Answer, ranges []queue.Range)
+	// Settled returns when all earlier settlements are committed and applied.
+	Settled(ctx context.Context) error
+	// Credit adds to the consumer's credit. Negative values reduce it.
+	Credit(messages int, bytes int64)
+	// Cancel stops deliveries: none arrives after it returns. Unacknowledged messages can still be settled.
+	Cancel(ctx context.Context) error
+	// Active is false while another consumer is the queue's single active consumer.
+	Active() bool
+	// Release ends the subscription and settles its unacknowledged messages with the given outcome. As with Cancel,
+	// an auto-delete queue is deleted after its last consumer.
+	Release(unacked leader.Answer)
+	// Released returns when the queue's leader knows of Release, and so sends this consumer no later message.
+	Released(ctx context.Context) error
+}
+
+// Authenticator identifies clients. Its refusals are *auth.Error, with RabbitMQ's text.
+type Authenticator interface {
+	// Offer lists the SASL mechanisms for a client's connection.
+	Offer(a auth.Attempt) []string
+	// Login checks a client's credentials. The Identity then decides on permissions at each use.
+	Login(ctx context.Context, a auth.Attempt) (*auth.Identity, error)
+}
+
+// Alarms reports memory and disk alarms.
+type Alarms interface {
+	// Blocked reports whether a message for these queues must wait. The reason is in RabbitMQ's words, such as "low
+	// on memory". changed is closed when the result may have changed. Every publish calls it, so it must be cheap.
+	Blocked(to []queue.ID) (reason string, changed <-chan struct{}, blocked bool)
+}
+
+// Admission enforces the limits of virtual hosts and users.
+type Admission interface {
+	// Admit counts a connection, or refuses it with an *auth.Error of kind ErrNotAllowed. release is called once, when
+	// the connection ends. It is called before the virtual host is looked up, and an unknown one has no limit.
+	Admit(ctx context.Context, c Info) (release func(), err error)
+	// MaxChannels returns the user's channel limit, if there is one.
+	MaxChannels(user string) (limit int, limited bool)
+}
+
+// Lease reports whether this node's definitions and permissions are current. A request is
+// served from them only if the lease covers the time at which the request was received.
+type Lease interface {
+	// Covers reports whether this node has every change that any node acknowledged before t.
+	// Every publish calls it, so it must be cheap.
+	Covers(t time.Time) bool
+	// Await waits until Covers(t), or fails when ctx ends.
+	Await(ctx context.Context, t time.Time) error
+	// AwaitUnlessOffline is like Await, but returns nil while no majority is reachable.
+	AwaitUnlessOffline(ctx context.Context, t time.Time) error
+	// AwaitVisible waits until no other node can serve older definitions than this node has now.
+	AwaitVisible(ctx context.Context) error
+}
+
+// Cleanup keeps a declare from finding a queue or an exchange that the broker is about to remove,
+// for example because the client's previous node has failed. Both methods return when the named
+// object is gone or stays, and fail with leader.ErrUnavailable when ctx ends first.
+type Cleanup interface {
+	AwaitQueueCleanup(ctx context.Context, vhost, name string) error
+	AwaitExchangeCleanup(ctx context.Context, vhost, name string) error
+}

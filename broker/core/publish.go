@@ -1,0 +1,84 @@
+package core
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// Publish sends a routed message to its queues, and blocks while too many bytes are in flight. Unless tag is 0,
+// SessionOptions.Confirms gets the tag once: with nil after the commit in every queue, or with an error. That may
+// happen before Publish returns. If Publish itself fails, the front end must close the session.
+func (s *Session) Publish(ctx context.Context, p *Publication, tag uint64) error {
+	s.countPublish(p, tag != 0)
+	return s.send(ctx, p, s.receipt(tag))
+}
+
+// Reject reports a publish that could not be routed as failed, through SessionOptions.Confirms.
+func (s *Session) Reject(tag uint64, cause error) { s.fail(s.receipt(tag), cause) }
+
+func (s *Session) receipt(tag uint64) confirm.Receipt {
+	s.publishes.sent++
+	if tag == 0 {
+		return confirm.Receipt{Confirms: unconfirmedOutcomes{s}, Tag: s.publishes.sent}
+	}
+	return confirm.Receipt{Confirms: confirmedOutcomes{s}, Tag: tag, MayFail: true}
+}
+
+func (s *Session) send(ctx context.Context, p *Publication, r confirm.Receipt) error {
+	m, to := &p.Message, &p.Route
+	s.targets.add(to.Queues)
+	if len(to.Delayed) > 0 {
+		if len(to.Queues) > 0 {
+			r = r.Split(2)
+		}
+		ttl := m.TTL
+		m.TTL = to.Delay
+		if err := s.sendTo(ctx, to.Delayed, m, r); err != nil || len(to.Queues) == 0 {
+			return err
+		}
+		m.TTL = ttl
+	}
+	if len(to.Queues) == 0 {
+		r.Tell(nil)
+		return nil
+	}
+	return s.sendTo(ctx, to.Queues, m, r)
+}
+
+func (s *Session) sendTo(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
+	err := s.c.cfg.Publisher.Publish(ctx, to, m, r)
+	if err == nil || ctx.Err() != nil || !r.MayFail {
+		return err
+	}
+	s.fail(r, err)
+	return nil
+}
+
+func (s *Session) fail(r confirm.Receipt, err error) {
+	s.c.b.refusedPublishes.Log(s.Logger(), "publish refused", "error", err)
+	r.Tell(err)
+}
+
+// confirmedOutcomes passes the outcomes of publishes on to the front end.
+type confirmedOutcomes struct{ s *Session }
+
+func (o confirmedOutcomes) Confirmed(tags []uint64, err error) {
+	s := o.s
+	s.publishes.done.Add(uint64(len(tags)))
+	s.options.Confirms.Confirmed(tags, err)
+	s.publishes.notify()
+	if err == nil {
+		s.Count(stats.NoQueue, stats.Confirm, len(tags))
+	}
+}
+
+// unconfirmedOutcomes only counts the outcomes of publishes without a tag.
+type unconfirmedOutcomes struct{ s *Session }
+
+func (o unconfirmedOutcomes) Confirmed(tags []uint64, _ error) {
+	o.s.publishes.done.Add(uint64(len(tags)))
+	o.s.publishes.notify()
+}

@@ -1,0 +1,126 @@
+package core
+
+import (
+	"context"
+	"errors"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// readableQueue finds a queue that the client may consume from.
+func (c *Client) readableQueue(ctx context.Context, name string) (*topology.Queue, error) {
+	name = topology.CleanName(name)
+	if err := c.preferLease(ctx); err != nil {
+		return nil, err
+	}
+	if err := c.CheckQueueAccess(auth.Read, name); err != nil {
+		return nil, err
+	}
+	return c.findQueue(ctx, name)
+}
+
+// Purge removes the ready messages of a queue and returns their number.
+func (s *Session) Purge(ctx context.Context, name string) (uint64, error) {
+	if topology.IsReplyQueue(name) {
+		return 0, nil // it stores nothing
+	}
+	q, err := s.c.readableQueue(ctx, name)
+	if err != nil {
+		return 0, err
+	}
+	if q.Stream() {
+		return 0, errorf(NotImplemented, "queue.purge not supported by stream queues queue '%s' in vhost '%s'", q.Name, q.VHost)
+	}
+	ctx, cancel := s.c.CallContext(ctx)
+	defer cancel()
+	s.catchUp(ctx, q.ID)
+	purged, err := s.c.cfg.Queues.Purge(ctx, q.ID)
+	return purged, aboutQueue(q.VHost, q.Name, err)
+}
+
+// DeleteQueue deletes a queue and returns the number of its ready messages. A missing queue is not an error.
+func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpty bool) (uint64, error) {
+	c := s.c
+	if err := c.RequireLease(ctx); err != nil {
+		return 0, aboutQueue(s.vhost(), name, err)
+	}
+	name = topology.CleanName(name)
+	if err := c.CheckQueueAccess(auth.Configure, name); err != nil {
+		return 0, err
+	}
+	if topology.IsReplyQueue(name) {
+		return 0, nil // it is deleted only with its consumer
+	}
+	q, err := c.findQueue(ctx, name)
+	if errors.Is(err, topology.ErrNotFound) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	ctx, cancel := c.CallContext(ctx)
+	defer cancel()
+	s.catchUp(ctx, q.ID)
+	stream := q.Stream() // as in RabbitMQ, a stream ignores the conditions and reports no messages
+	deleted, err := c.cfg.Queues.Delete(ctx, *q, ifUnused && !stream, ifEmpty && !stream, c.Info.ID)
+	switch {
+	case err == nil:
+		c.reportChange(topology.Change{Kind: topology.QueueRemoved, Queue: q})
+	case !errors.Is(err, topology.ErrNotFound):
+		return 0, aboutQueue(q.VHost, q.Name, err)
+	}
+	if stream {
+		return 0, nil
+	}
+	return deleted, nil
+}
+
+// Fetched is a message that Get took from a queue.
+type Fetched struct {
+	Source
+	Delivery  leader.Delivery
+	Remaining uint64 // ready messages
+	// Subscription settles the message, and must be released afterward. It is nil with noAck.
+	Subscription Subscription
+}
+
+// Get takes the next message of a queue. ok is false if none is ready.
+func (s *Session) Get(ctx context.Context, name string, noAck bool) (f Fetched, ok bool, err error) {
+	c := s.c
+	if topology.IsReplyQueue(name) {
+		return f, false, errorf(NotImplemented, "basic.get not supported by volatile queue '%s' in vhost '%s'", name, s.vhost())
+	}
+	q, err := c.readableQueue(ctx, name)
+	if err != nil {
+		return f, false, err
+	}
+	if q.Stream() {
+		return f, false, errorf(NotImplemented, "basic.get not supported by stream queues queue '%s' in vhost '%s'", q.Name, q.VHost)
+	}
+	if f.Source = c.source(q); f.Type == stats.Quorum && f.SingleActive {
+		return f, false, aboutQueue(q.VHost, q.Name, leader.ErrSingleActive)
+	}
+	ctx, cancel := c.CallContext(ctx)
+	defer cancel()
+	s.catchUp(ctx, q.ID)
+	f.Delivery, f.Remaining, f.Subscription, ok, err = c.cfg.Queues.Get(ctx, q.ID, noAck)
+	switch {
+	case err != nil:
+		return f, false, aboutQueue(q.VHost, q.Name, err)
+	case !ok:
+		s.Count(f.Type, stats.GetEmpty, 1)
+		return f, false, nil
+	case noAck:
+		s.Count(f.Type, stats.GetNoAck, 1)
+	default:
+		s.Count(f.Type, stats.Get, 1)
+	}
+	if f.Delivery.Redelivered {
+		s.Count(f.Type, stats.Redeliver, 1)
+	}
+	f.Annotate(&f.Delivery)
+	return f, true, nil
+}

@@ -1,0 +1,70 @@
+package core
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Direct reply-to: a consumer of topology.ReplyTo gets an exclusive auto-delete queue with an unguessable name. That
+// name replaces the reply-to property of the session's publishes, so replies are ordinary publishes from any node.
+
+func (s *Session) declareReplyQueue(ctx context.Context) (*topology.Queue, error) {
+	s.c.ownsQueues = true
+	result, err := s.c.apply(ctx, topology.DeclareQueue{ServerNamed: true, Queue: topology.Queue{
+		VHost: s.vhost(), Name: topology.ReplyTo + "." + RandomName(), Exclusive: true, AutoDelete: true, Owner: s.c.Info.ID,
+	}})
+	return result.Queue, aboutQueue(s.vhost(), topology.ReplyTo, err)
+}
+
+// CheckReplyConsumer rejects a reply consumer that acknowledges, a second one in the session, and a consumer of
+// another session's reply queue. NewSubscriber calls it too.
+func (s *Session) CheckReplyConsumer(name string, noAck bool) error {
+	switch {
+	case name == topology.ReplyTo && !noAck:
+		return errorf(PreconditionFailed, "reply consumer cannot acknowledge")
+	case name == topology.ReplyTo && s.hasReplyConsumer():
+		return errorf(PreconditionFailed, "reply consumer already set")
+	case topology.IsReplyQueue(name) && name != s.replyQueue:
+		return errorf(PreconditionFailed, "only creator channel may consume from queue '%s' in vhost '%s'", name, s.vhost())
+	}
+	return nil
+}
+
+func (s *Session) hasReplyConsumer() bool {
+	return s.replyQueue != "" && s.c.view(func(t *topology.Topology) error {
+		_, err := t.FindQueue(s.vhost(), s.replyQueue, s.c.Info.ID)
+		return err
+	}) == nil
+}
+
+// findReplyQueue finds any session's reply queue, so that a responder can check whether the requester still exists.
+func (s *Session) findReplyQueue(ctx context.Context, spec *QueueSpec) (q *topology.Queue, created bool, err error) {
+	err = s.c.lookup(ctx, func(t *topology.Topology) (err error) {
+		if q = t.Queue(s.vhost(), spec.Name); q == nil {
+			_, err = t.FindQueue(s.vhost(), spec.Name, s.c.Info.ID)
+		}
+		return err
+	})
+	return q, false, err
+}
+
+// setReplyTo puts the name of the session's reply queue into a message.
+func (s *Session) setReplyTo(m *queue.Message) (err error) {
+	if !s.hasReplyConsumer() {
+		return errorf(PreconditionFailed, "fast reply consumer does not exist")
+	}
+	m.Properties, err = message.WithReplyTo(m.Properties, s.replyQueue)
+	return err
+}
+
+// RandomName returns 22 random characters that are safe in names and URLs.
+func RandomName() string {
+	var random [16]byte
+	rand.Read(random[:])
+	return base64.RawURLEncoding.EncodeToString(random[:])
+}

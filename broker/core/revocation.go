@@ -1,0 +1,52 @@
+package core
+
+import (
+	"context"
+	"sync"
+)
+
+// revocations are the users whose permissions have changed. A consumer's permission is checked only when it
+// subscribes, so it must be checked again after a change. RabbitMQ does that only when a client renews its secret.
+type revocations struct {
+	wake chan struct{}
+
+	mu    sync.Mutex
+	users map[string]bool // "" stands for all users
+}
+
+// maxRevokedUsers limits the users that are remembered by name. Above it, all clients are checked.
+const maxRevokedUsers = 1000
+
+// Revise makes the clients of a user, or of all users for "", cancel the consumers that they may no longer have.
+// It is called after permissions have changed, and does not block.
+func (b *Broker) Revise(user string) {
+	r := &b.revoked
+	r.mu.Lock()
+	if len(r.users) >= maxRevokedUsers {
+		user = ""
+	}
+	r.users[user] = true
+	r.mu.Unlock()
+	signal(r.wake)
+}
+
+func (b *Broker) announceRevocations(ctx context.Context) {
+	r := &b.revoked
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.wake:
+		}
+		r.mu.Lock()
+		users := r.users
+		r.users = make(map[string]bool)
+		r.mu.Unlock()
+		for _, c := range b.named("") {
+			if users[""] || users[c.Info.User] {
+				c.permissionsChanged.Store(true)
+				c.Wake()
+			}
+		}
+	}
+}

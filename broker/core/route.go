@@ -1,0 +1,151 @@
+package core
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/routing"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Publication is a message on its way in. It escapes to the heap, so a front end keeps one and reuses it.
+type Publication struct {
+	// Message needs Exchange, RoutingKey, Properties and Body. Route sets the priority and the TTL from the
+	// properties. The strings must be immutable, and the byte slices are only borrowed.
+	Message queue.Message
+	View    message.View // of Message.Properties
+	// Reliable says that the client will learn the outcome, from a confirm or a commit. Such a message is routed
+	// only with the metadata lease.
+	Reliable  bool
+	Mandatory bool
+	// AliasKeys are other spellings of the routing key. They are routed too, without a permission check of their own.
+	AliasKeys []string
+
+	// Route is set by Session.Route. Its slices are valid until the session routes again.
+	Route routing.Result
+}
+
+// Returned reports whether a routed message must be returned to its publisher. A direct reply counts as routed.
+func (p *Publication) Returned() bool {
+	return p.Mandatory && p.Route.Unroutable() && !(p.Message.Exchange == "" && topology.IsReplyQueue(p.Message.RoutingKey))
+}
+
+// Route checks a message's permissions and properties in RabbitMQ's order, finds its queues, and waits while
+// a resource alarm blocks them. After ErrNoLease the session is still usable: see Reject.
+func (s *Session) Route(ctx context.Context, p *Publication) error {
+	c, m := s.c, &p.Message
+	m.Priority, m.HasPriority, m.TTL, m.Blind = p.View.Priority, p.View.HasPriority(), queue.NoTTL, nil
+	if err := c.checkSize(m); err != nil {
+		return err
+	}
+	c.watchFlow()
+	received := c.requestTime()
+	if !c.cfg.Lease.Covers(received) {
+		s.writable.valid = false // may have been filled without a lease
+		if err := c.awaitPublishLease(ctx, received, p.Reliable); err != nil {
+			return fmt.Errorf("%w: %w", ErrNoLease, err)
+		}
+	}
+	if err := s.checkWritable(m.Exchange, received); err != nil {
+		return err
+	}
+	if s.findQueues(p, p.AliasKeys); p.Route.Exchange == nil && c.readBarrier(ctx) {
+		s.findQueues(p, p.AliasKeys)
+	}
+	x := p.Route.Exchange
+	if x == nil {
+		return topology.ExchangeNotFound(s.vhost(), m.Exchange)
+	}
+	if err := topology.CheckPublish(x); err != nil {
+		return err
+	}
+	if p.View.NeedsChecks() || x.Type == topology.Topic {
+		keys, err := s.checkProperties(p, x)
+		if err != nil {
+			return err
+		}
+		if len(keys) > 0 {
+			if s.findQueues(p, append(keys, p.AliasKeys...)); p.Route.Exchange == nil {
+				return topology.ExchangeNotFound(s.vhost(), m.Exchange)
+			}
+		}
+	}
+	if err := s.awaitAlarms(ctx, p.Route.Queues); err != nil {
+		return err
+	}
+	return s.awaitAlarms(ctx, p.Route.Delayed)
+}
+
+func (s *Session) findQueues(p *Publication, moreKeys []string) {
+	p.Route = s.routes.Route(p.Message.Exchange, p.Message.RoutingKey, moreKeys, &p.View)
+}
+
+// maxNameBytes is the longest exchange name or routing key that every protocol can deliver.
+const maxNameBytes = 255
+
+func (c *Client) checkSize(m *queue.Message) error {
+	switch {
+	case len(m.RoutingKey) > maxNameBytes:
+		return errorf(PreconditionFailed, "routing key of %d bytes is longer than the maximum of %d", len(m.RoutingKey), maxNameBytes)
+	case len(m.Properties) > c.cfg.MaxPropertyBytes:
+		return errorf(PreconditionFailed, "message properties and headers of %d bytes are larger than the maximum of %d, which frame_max sets", len(m.Properties), c.cfg.MaxPropertyBytes)
+	}
+	return c.CheckBodySize(uint64(len(m.Body)))
+}
+
+// checkProperties validates and applies the properties that the broker acts on, and checks topic permissions. It
+// returns the routing keys of the CC and BCC headers.
+func (s *Session) checkProperties(p *Publication, x *topology.Exchange) (keys []string, err error) {
+	c, m, v := s.c, &p.Message, &p.View
+	if string(v.ReplyTo) == topology.ReplyTo {
+		if err := s.setReplyTo(m); err != nil {
+			return nil, err
+		}
+	}
+	if ttl, ok, err := v.TTL(); err != nil {
+		return nil, err
+	} else if ok {
+		m.TTL = ttl
+	}
+	if err := v.CheckDeliveryMode(); err != nil {
+		return nil, err
+	}
+	if v.HasHeaders() {
+		if keys, err = c.checkHeaders(m, v); err != nil {
+			return nil, err
+		}
+	}
+	if err := c.checkTopicWrite(x, m.RoutingKey, keys); err != nil {
+		return nil, err
+	}
+	if v.HasUserID() && string(v.UserID) != c.Info.User && !c.identity.Impersonates() {
+		return nil, errorf(PreconditionFailed, "user_id property set to '%s' but authenticated user was '%s'", v.UserID, c.Info.User)
+	}
+	return keys, nil
+}
+
+// checkHeaders rejects a message that a node of an older release could not decode. It returns the routing keys of the
+// CC and BCC headers, and removes BCC from the message.
+func (c *Client) checkHeaders(m *queue.Message, v *message.View) ([]string, error) {
+	if v.ExceedsTableEntries() {
+		if err := c.view(func(t *topology.Topology) error {
+			return t.RequireLevel(level.Second, fmt.Sprintf("a message with more than %d headers", message.MaxLevel1Headers))
+		}); err != nil {
+			return nil, err
+		}
+	}
+	cc, _, err := v.RoutingKeys("CC")
+	if err != nil {
+		return nil, err
+	}
+	bcc, ok, err := v.RoutingKeys("BCC")
+	if !ok {
+		return cc, err
+	}
+	m.Blind = bcc
+	m.Properties, err = message.WithoutHeader(m.Properties, "BCC")
+	return append(cc, bcc...), err
+}

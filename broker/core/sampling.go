@@ -1,0 +1,61 @@
+package core
+
+import (
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// dirtySet holds the clients that were active since the last sample. Idle clients cost nothing.
+type dirtySet struct {
+	mu      sync.Mutex
+	clients []*Client
+}
+
+func (c *Client) markDirty() {
+	if c.dirty.Load() || c.Info.Internal || c.cfg.Unsampled || c.dirty.Swap(true) {
+		return
+	}
+	d := &c.b.dirty
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.clients = append(d.clients, c)
+}
+
+// Received counts a read from the client's socket, and records when the requests in it arrived. The metadata lease
+// and the permission cache depend on that time, so the front end must call it after every read.
+func (c *Client) Received(bytes int) {
+	c.receivedAt = time.Now()
+	c.traffic.Received(bytes)
+	if c.started.Load() {
+		c.vhostStats.Traffic.Received(bytes)
+		c.markDirty()
+	}
+}
+
+// Sent counts a write to the client's socket. Any goroutine may call it.
+func (c *Client) Sent(bytes int) {
+	c.traffic.Sent(bytes)
+	if c.started.Load() {
+		c.vhostStats.Traffic.Sent(bytes)
+		c.markDirty()
+	}
+}
+
+// Sample adds the counters of the active connections and channels to their histories. keep limits each history.
+func (b *Broker) Sample(second int64, keep stats.Retention) {
+	b.dirty.mu.Lock()
+	clients := b.dirty.clients
+	b.dirty.clients = nil
+	b.dirty.mu.Unlock()
+	for _, c := range clients {
+		c.dirty.Store(false) // first, so that a later change is sampled next time
+		c.history.Add(second, c.traffic.Row(), keep)
+		for _, s := range c.listSessions() {
+			if s.options.Channel != 0 {
+				s.history.Add(second, s.messages.Row(), keep)
+			}
+		}
+	}
+}

@@ -1,0 +1,97 @@
+package core
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/routing"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// SessionOptions configure a Session.
+type SessionOptions struct {
+	// Channel is the number under which the session is listed as a channel. With 0, it is not listed and does not
+	// count against channel limits.
+	Channel uint16
+	// Confirms receives the outcomes of publishes that have a tag, on any goroutine and in any order.
+	Confirms confirm.Hearer
+	// Describe adds the front end's state to a channel listing. It is called on any goroutine, and may be nil.
+	Describe func(*ChannelInfo)
+}
+
+// Session is a sequence of operations that take effect in order: an AMQP 0-9-1 channel, or a whole STOMP or MQTT
+// connection. It is unrelated to an edge's publish session.
+type Session struct {
+	c        *Client
+	options  SessionOptions
+	openedAt time.Time
+
+	// Used only by the client's goroutine.
+	routes      *routing.Cache
+	writable    writableExchanges
+	replyQueue  string // of the direct reply-to consumer
+	tally       tally
+	settlements settlements
+	closed      bool
+
+	// Used by any goroutine.
+	publishes publishes
+	targets   targets
+	messages  stats.Messages
+	history   stats.History // of stats.MessageSchema
+	stopped   atomic.Bool
+}
+
+// NewSession opens a session, unless a channel limit is reached.
+func (c *Client) NewSession(ctx context.Context, o SessionOptions) (*Session, error) {
+	if o.Channel != 0 {
+		if err := c.addChannel(ctx); err != nil {
+			return nil, err
+		}
+	}
+	s := &Session{c: c, options: o, openedAt: time.Now(), routes: routing.NewCache(c.cfg.Routes, c.Info.VHost)}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.sessions = append(c.sessions, s)
+	return s, nil
+}
+
+// Logger returns a logger for lines about the session. Any goroutine may call it.
+func (s *Session) Logger() *slog.Logger {
+	if s.options.Channel == 0 {
+		return s.c.Logger()
+	}
+	return s.c.Logger().With("category", "channel", "channel", s.options.Channel)
+}
+
+// Stop ends the session's activity. It stays listed as closing, and counts against limits, until Close.
+func (s *Session) Stop() {
+	s.c.Flush()
+	s.stopped.Store(true)
+	if s.tally.publisher {
+		s.tally.publisher = false
+		s.c.cfg.Stats.Publishers.Add(-1)
+	}
+}
+
+// Close stops and removes the session. Outcomes of its publishes are still reported. Further calls do nothing.
+func (s *Session) Close() {
+	if s.closed {
+		return
+	}
+	s.closed = true
+	s.Stop()
+	c := s.c
+	c.mu.Lock()
+	c.sessions = slices.DeleteFunc(c.sessions, func(other *Session) bool { return other == s })
+	c.mu.Unlock()
+	if s.options.Channel != 0 {
+		c.removeChannel()
+	}
+}
+
+func (s *Session) vhost() string { return s.c.Info.VHost }

@@ -1,0 +1,81 @@
+package core
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+const (
+	streamOffset    = message.StreamOffset
+	streamFilter    = "x-stream-filter"
+	matchUnfiltered = "x-stream-match-unfiltered"
+)
+
+// applyStreamArguments validates a stream consumer and sets its starting position.
+func (k *Subscriber) applyStreamArguments() (err error) {
+	if k.start, err = k.streamStart(); err != nil {
+		return err
+	}
+	if err := k.rejectArguments(priorityArgument, timeoutArgument); err != nil {
+		return err
+	}
+	_, filtered := k.Arguments[streamFilter]
+	switch q := k.Queue; {
+	case filtered: // ignoring the filter would deliver messages that the consumer does not expect
+		return k.invalidArgument(streamFilter, "stream filters are not supported")
+	case k.Prefetch == 0:
+		return errorf(PreconditionFailed, "consumer prefetch count is not set for stream queue '%s' in vhost '%s'", q.Name, q.VHost)
+	case k.NoAck:
+		return errorf(NotImplemented, "automatic acknowledgement not supported by stream queue '%s' in vhost '%s'", q.Name, q.VHost)
+	}
+	return nil
+}
+
+// streamStart parses x-stream-offset. Offsets begin at 0, and sequence numbers at 1.
+func (k *Subscriber) streamStart() (leader.Start, error) {
+	value, ok := k.Arguments[streamOffset]
+	if !ok {
+		return leader.Start{From: leader.FromNext}, nil
+	}
+	if n, ok := topology.Integer(value); ok {
+		return leader.Start{From: leader.FromSeq, Seq: uint64(max(n, 0)) + 1}, nil
+	}
+	var text string
+	switch v := value.(type) {
+	case time.Time:
+		return startAt(v), nil
+	case string:
+		text = v
+		if age, ok := policy.Age(v); ok {
+			return startAt(time.Now().Add(-age)), nil
+		}
+	case []byte:
+		text = string(v)
+	}
+	switch text {
+	case "first":
+		return leader.Start{From: leader.FromFirst}, nil
+	case "last":
+		return leader.Start{From: leader.FromLast}, nil
+	case "next":
+		return leader.Start{From: leader.FromNext}, nil
+	}
+	return leader.Start{}, k.invalidArgument(streamOffset, fmt.Sprintf("{invalid_stream_offset_arg,{%s,%s}}", topology.FieldType(value), policy.Term(value)))
+}
+
+// startAt starts at a time. A time that does not fit into Unix nanoseconds is before or after all messages.
+func startAt(t time.Time) leader.Start {
+	switch {
+	case t.Unix() < 0:
+		return leader.Start{From: leader.FromFirst}
+	case t.Unix() > math.MaxInt64/int64(time.Second):
+		return leader.Start{From: leader.FromNext}
+	}
+	return leader.Start{From: leader.FromTime, At: t}
+}

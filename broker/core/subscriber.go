@@ -1,0 +1,215 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Source is a queue with the settings that affect its deliveries.
+type Source struct {
+	Queue        *topology.Queue // must not be changed
+	Type         stats.QueueType
+	SingleActive bool
+	Timeout      time.Duration // for an acknowledgement; 0: none
+
+	countsDeliveries bool
+}
+
+func (c *Client) source(q *topology.Queue) Source {
+	settings := c.settings(q)
+	s := Source{
+		Queue: q, Type: stats.Classic, SingleActive: settings.SingleActive, Timeout: max(c.cfg.ConsumerTimeout, 0),
+		countsDeliveries: settings.Quorum || settings.DeliveryLimit.Set,
+	}
+	switch {
+	case settings.Stream:
+		s.Type = stats.Stream
+	case settings.Quorum:
+		s.Type = stats.Quorum
+	}
+	if settings.ConsumerTimeout.Set {
+		s.Timeout = milliseconds(settings.ConsumerTimeout.N)
+	}
+	return s
+}
+
+// Annotate adds the headers that the queue's consumers expect: the delivery counts, or the stream offset.
+func (s *Source) Annotate(d *leader.Delivery) {
+	m := &d.Message
+	if s.countsDeliveries && d.Returned > 0 {
+		m.Properties = message.WithDeliveryCounts(m.Properties, d.Returned, d.Failed)
+	}
+	if s.Type == stats.Stream {
+		m.Properties = message.WithStreamOffset(m.Properties, d.Seq-1)
+	}
+}
+
+// ConsumeOptions describe a consumer.
+type ConsumeOptions struct {
+	Tag       string // "": the broker generates one
+	NoAck     bool
+	Exclusive bool
+	Prefetch  int            // 0: no limit
+	Arguments map[string]any // x-priority, x-consumer-timeout and x-stream-offset; must not be changed
+}
+
+// Subscriber is a validated consumer. The front end manages its credit and its unacknowledged messages.
+// The exported fields are constant.
+type Subscriber struct {
+	ConsumeOptions
+	Source
+	Priority int32
+	Window   int64 // its byte credit
+	Replies  bool  // it is the session's direct reply-to consumer
+
+	session *Session
+	start   leader.Start
+	sub     Subscription
+}
+
+const (
+	// OpenCredit is the message credit of a consumer without a prefetch limit. Byte credit limits it too.
+	OpenCredit = 2048
+	// MaxUnacked is how many deliveries such a consumer may leave unacknowledged.
+	MaxUnacked = 1 << 20
+	// minDeliveryWindow is the byte credit of a consumer beyond the connection's budget.
+	minDeliveryWindow = 64 << 10
+)
+
+// Credit returns the message credit that the queue's leader may have while the given number of deliveries is unacknowledged.
+func (k *Subscriber) Credit(unacked int) int {
+	if k.Prefetch > 0 {
+		return k.Prefetch - unacked
+	}
+	return min(OpenCredit, MaxUnacked-unacked)
+}
+
+// NewSubscriber finds a queue, and checks that the client may consume from it with these options.
+func (s *Session) NewSubscriber(ctx context.Context, name string, o ConsumeOptions) (*Subscriber, error) {
+	if err := s.CheckReplyConsumer(name, o.NoAck); err != nil {
+		return nil, err
+	}
+	c := s.c
+	k := &Subscriber{ConsumeOptions: o, session: s, Replies: name == topology.ReplyTo}
+	var q *topology.Queue
+	var err error
+	if k.Replies {
+		q, err = s.declareReplyQueue(ctx)
+	} else {
+		q, err = c.readableQueue(ctx, name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	k.Source = c.source(q)
+	if err := k.applyArguments(); err != nil {
+		return nil, err
+	}
+	if k.Exclusive && k.SingleActive {
+		return nil, aboutQueue(q.VHost, q.Name, leader.ErrExclusive)
+	}
+	if k.Tag == "" {
+		k.Tag = "amq.ctag-" + RandomName()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	k.Window = min(c.cfg.DeliveryWindow, max(c.cfg.DeliveryBudget-int64(len(c.subscribers))*c.cfg.DeliveryWindow, minDeliveryWindow))
+	return k, nil
+}
+
+// Subscribe starts deliveries with the given credit. Negative message credit is unlimited. Messages may reach
+// sink before Subscribe returns. The consumer is listed until Unlist.
+func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, sink Deliveries) (Subscription, error) {
+	c := k.session.c
+	ctx, cancel := c.CallContext(ctx)
+	defer cancel()
+	sub, err := c.cfg.Queues.Subscribe(ctx, k.Queue.ID, leader.Consumer{
+		Tag: k.Tag, NoAck: k.NoAck, Exclusive: k.Exclusive && k.Type != stats.Stream, Priority: k.Priority,
+		Messages: messages, Bytes: bytes, Since: time.Now(), Start: k.start,
+	}, sink)
+	if err != nil {
+		return nil, aboutQueue(k.Queue.VHost, k.Queue.Name, err)
+	}
+	if k.Replies {
+		k.session.replyQueue = k.Queue.Name
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.subscribers == nil {
+		c.subscribers = make(map[*Subscriber]struct{})
+	}
+	k.sub, c.subscribers[k] = sub, struct{}{}
+	c.cfg.Stats.Consumers.Add(1)
+	return sub, nil
+}
+
+// Unlist removes a consumer that has ended from listings. Any goroutine may call it, also repeatedly.
+func (k *Subscriber) Unlist() {
+	c := k.session.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, listed := c.subscribers[k]; listed {
+		delete(c.subscribers, k)
+		c.cfg.Stats.Consumers.Add(-1)
+	}
+}
+
+// Cancel stops deliveries, and waits until the last one has reached the sink.
+func (k *Subscriber) Cancel(ctx context.Context) {
+	s := k.session
+	ctx, cancel := s.c.CallContext(ctx)
+	defer cancel()
+	if err := k.sub.Cancel(ctx); err != nil {
+		s.Logger().Warn("consumer cancelled, but the queue leader has not confirmed it", "consumer", k.Tag, "error", err)
+	}
+	if s.replyQueue == k.Queue.Name {
+		s.replyQueue = "" // even if the queue still exists
+	}
+}
+
+// CheckAccess checks the read permission again, after permissions have changed.
+func (k *Subscriber) CheckAccess() error {
+	if k.Replies {
+		return nil
+	}
+	return k.session.c.CheckQueueAccess(auth.Read, k.Queue.Name)
+}
+
+// CountDeliveries counts messages that were written to the client. Any goroutine may call it.
+func (k *Subscriber) CountDeliveries(delivered, redelivered int) {
+	event := stats.Deliver
+	if k.NoAck {
+		event = stats.DeliverNoAck
+	}
+	k.session.Count(k.Type, event, delivered)
+	if redelivered > 0 {
+		k.session.Count(k.Type, stats.Redeliver, redelivered)
+	}
+}
+
+// DeleteQueueIfUnused deletes the auto-delete queue of a cancelled consumer, if it has no other consumer. That
+// must happen before the client learns of the cancellation. Otherwise a client that declares the queue again at
+// once, as kombu does, would get the old one. Any goroutine may call it.
+func (k *Subscriber) DeleteQueueIfUnused(ctx context.Context) {
+	if !k.Queue.AutoDelete {
+		return
+	}
+	c := k.session.c
+	var q *topology.Queue
+	if c.cfg.Definitions.View(func(t *topology.Topology) { q = t.QueueByID(k.Queue.ID) }); q == nil {
+		return
+	}
+	ctx, cancel := c.CallContext(ctx)
+	defer cancel()
+	_, err := c.cfg.Queues.Delete(ctx, *q, true, false, c.Info.ID)
+	if err != nil && !errors.Is(err, topology.ErrPreconditionFailed) && !errors.Is(err, topology.ErrNotFound) && !errors.Is(err, leader.ErrInUse) {
+		k.session.Logger().Warn("cannot delete an unused auto-delete queue yet", "queue", q.Name, "error", err)
+	}
+}

@@ -1,0 +1,135 @@
+// Package message reads and annotates the properties of a stored message. Every stored message has its properties
+// in the encoding of AMQP 0-9-1, whichever protocol it was published with.
+//
+// The package is pure. It never changes the bytes that it is given, and a change keeps all other properties byte for byte.
+package message
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+const (
+	// MaxBodyBytes is the largest body that any configuration allows.
+	MaxBodyBytes = wire.BodySizeMax
+	// MaxLevel1Headers is the number of headers that a node at level 1 can decode.
+	MaxLevel1Headers = wire.TableEntriesMax
+
+	persistent    = 2               // the highest delivery mode
+	emptyTable    = 4               // bytes of a table without entries
+	maxExpiration = 315_360_000_000 // ten years in milliseconds
+)
+
+// View exposes the properties that the broker acts on, without copying them. It implements routing.Message.
+type View struct {
+	wire.PropertyView
+	Encoded []byte // the properties that the view was made from
+}
+
+// Parse validates encoded properties and returns a view of them.
+func Parse(properties []byte) (View, error) {
+	v, err := wire.ViewProperties(properties)
+	return View{v, properties}, err
+}
+
+// NeedsChecks reports whether the message has a property that the broker must validate or act on.
+func (v *View) NeedsChecks() bool {
+	return v.Present&(wire.HasHeaders|wire.HasReplyTo|wire.HasExpiration|wire.HasUserID) != 0 || v.DeliveryMode > persistent
+}
+
+// HasHeaders reports whether the message has at least one header.
+func (v *View) HasHeaders() bool { return len(v.PropertyView.Headers) > emptyTable }
+
+// HasPriority reports whether the publisher set a priority.
+func (v *View) HasPriority() bool { return v.Present&wire.HasPriority != 0 }
+
+// HasUserID reports whether the publisher set the user-id property.
+func (v *View) HasUserID() bool { return v.Present&wire.HasUserID != 0 }
+
+// Headers decodes the headers. A view is only made of valid properties, so decoding cannot fail.
+func (v *View) Headers() topology.Arguments {
+	headers, err := v.HeaderTable()
+	if err != nil {
+		return nil
+	}
+	return headers
+}
+
+// Property decodes one of the properties that a hash exchange can route by.
+func (v *View) Property(name string) (string, bool) {
+	p, err := wire.ParseAcceptedProperties(v.Encoded)
+	if err != nil {
+		return "", false
+	}
+	return p.Text(name)
+}
+
+// invalid returns a refusal with RabbitMQ's text, which quotes Erlang terms.
+func invalid(format string, args ...any) error {
+	return &topology.Error{Kind: topology.ErrPreconditionFailed, Text: fmt.Sprintf(format, args...)}
+}
+
+// CheckDeliveryMode rejects an unknown delivery mode.
+func (v *View) CheckDeliveryMode() error {
+	if v.DeliveryMode > persistent {
+		return invalid("invalid message: {delivery_mode_unknown,%d}", v.DeliveryMode)
+	}
+	return nil
+}
+
+// TTL parses the expiration property. ok is false if the message has none.
+func (v *View) TTL() (ttl time.Duration, ok bool, err error) {
+	if v.Present&wire.HasExpiration == 0 {
+		return 0, false, nil
+	}
+	b := v.Expiration
+	reject := func(reason string) (time.Duration, bool, error) {
+		return 0, false, invalid("invalid expiration '%s': %s", b, reason)
+	}
+	start := 0
+	if len(b) > 0 && (b[0] == '-' || b[0] == '+') {
+		start = 1
+	}
+	end := start
+	for end < len(b) && b[end] >= '0' && b[end] <= '9' {
+		end++
+	}
+	switch {
+	case end == start:
+		return reject("no_integer")
+	case end < len(b):
+		return reject(fmt.Sprintf("{leftover_string,%q}", b[end:]))
+	}
+	ms, err := strconv.ParseInt(string(b), 10, 64)
+	switch {
+	case b[0] == '-' && (ms < 0 || err != nil):
+		return reject(fmt.Sprintf("{value_negative,-%s}", bytes.TrimLeft(b, "-0")))
+	case errors.Is(err, strconv.ErrRange), ms > maxExpiration:
+		return reject(fmt.Sprintf("{value_too_large,%s}", bytes.TrimLeft(b, "+0")))
+	}
+	return time.Duration(ms) * time.Millisecond, true, nil
+}
+
+// RoutingKeys returns the additional routing keys in a header such as CC or BCC. ok is false if the header is absent.
+func (v *View) RoutingKeys(header string) (keys []string, ok bool, err error) {
+	value, ok := v.Header(header)
+	if !ok {
+		return nil, false, nil
+	}
+	list, ok := value.([]any)
+	if !ok {
+		return nil, false, invalid("invalid message: {unacceptable_type_in_header,%q,%s}", header, topology.FieldType(value))
+	}
+	for _, item := range list {
+		if key, ok := item.(string); ok {
+			keys = append(keys, key)
+		}
+	}
+	return keys, true, nil
+}

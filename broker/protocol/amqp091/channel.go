@@ -1,0 +1,194 @@
+package amqp091
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/core/unacked"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// channel is one channel of a connection.
+type channel struct {
+	c       *conn
+	out     *outbox
+	id      uint16
+	session *core.Session
+
+	// Used only by the reader.
+	closing    bool // channel.close was sent, and frames are discarded until close-ok
+	content    content
+	lastQueue  string // declared last; an empty queue name refers to it
+	confirmTag uint64 // of the last publish in confirm mode
+	tx         *transaction
+
+	// Used only by the writer.
+	window confirmWindow
+
+	// Guarded by the outbox.
+	mode          mode // written only by the reader, which may read it without the lock
+	shut          bool // only its close or close-ok is still sent
+	paused        bool // by channel.flow
+	tag           uint64
+	unacked       unacked.List[subscription]
+	consumers     map[string]*consumer
+	shared        sharedPrefetch
+	timedOut      subscription // owns the deliveries that were not acknowledged in time; late acknowledgements are accepted
+	timedOutCount int
+	outcomes      outcomes
+	subscriptions map[*subscription]struct{} // not released yet
+	cancelled     []*subscription            // those that the broker has ended since the last basic.consume
+}
+
+func newChannel(ctx context.Context, c *conn, id uint16) (ch *channel, err error) {
+	ch = &channel{
+		c: c, out: &c.out, id: id, window: confirmWindow{next: 1}, mode: mode{prefetch: c.cfg.Prefetch},
+		consumers: make(map[string]*consumer), subscriptions: make(map[*subscription]struct{}),
+	}
+	ch.session, err = c.client.NewSession(ctx, core.SessionOptions{Channel: id, Confirms: ch, Describe: ch.describe})
+	return ch, err
+}
+
+func (ch *channel) send(m wire.Method) { ch.c.send(ch.id, m) }
+
+// respond sends m, unless the operation failed or the client asked for no response. It returns err.
+func (ch *channel) respond(err error, noWait bool, m wire.Method) error {
+	if err == nil && !noWait {
+		ch.send(m)
+	}
+	return err
+}
+
+// frame runs one frame of the channel. Publishes and acknowledgements have fast paths.
+func (ch *channel) frame(ctx context.Context, f wire.Frame) error {
+	if ch.closing {
+		return ch.closingFrame(f)
+	}
+	switch f.Type {
+	case wire.FrameHeader:
+		return ch.header(ctx, f.Payload)
+	case wire.FrameBody:
+		return ch.body(ctx, f.Payload)
+	}
+	if ch.content.state != contentNone {
+		return ch.content.unexpected()
+	}
+	switch wire.PeekMethod(f.Payload) {
+	case wire.KeyBasicPublish:
+		return ch.publishMethod(f.Payload)
+	case wire.KeyBasicAck:
+		var m wire.BasicAck
+		if err := m.Decode(f.Payload); err != nil {
+			return err
+		}
+		if err := ch.settle(m.DeliveryTag, m.Multiple, leader.Ack); err != nil {
+			return causedBy(new(wire.BasicAck), err) // not m, which would move to the heap
+		}
+		return nil
+	}
+	m, err := wire.ParseMethod(f.Payload)
+	if err != nil {
+		return err
+	}
+	ch.c.Flush() // earlier acknowledgements come first
+	return causedBy(m, ch.method(ctx, m))
+}
+
+// method runs a method that is neither a publish nor an acknowledgement.
+func (ch *channel) method(ctx context.Context, m wire.Method) error {
+	switch m := m.(type) {
+	case *wire.ChannelOpen:
+		return protocolError(wire.ChannelError, "second 'channel.open' seen")
+	case *wire.ChannelClose:
+		ch.close(ctx)
+		return nil
+	case *wire.ChannelFlow:
+		ch.flow(m.Active)
+		return nil
+	case *wire.ChannelFlowOk, *wire.BasicCancelOk:
+		return nil
+	case *wire.AccessRequest:
+		ch.send(&wire.AccessRequestOk{Ticket: 1})
+		return nil
+	case *wire.ExchangeDeclare, *wire.ExchangeDelete, *wire.ExchangeBind, *wire.ExchangeUnbind:
+		return ch.exchangeMethod(ctx, m)
+	case *wire.QueueDeclare, *wire.QueueBind, *wire.QueueUnbind, *wire.QueuePurge, *wire.QueueDelete:
+		return ch.queueMethod(ctx, m)
+	case *wire.ConfirmSelect:
+		return ch.confirmSelect(m)
+	case *wire.TxSelect, *wire.TxCommit, *wire.TxRollback:
+		return ch.txMethod(ctx, m)
+	default:
+		return ch.basicMethod(ctx, m)
+	}
+}
+
+func (ch *channel) basicMethod(ctx context.Context, m wire.Method) error {
+	switch m := m.(type) {
+	case *wire.BasicQos:
+		return ch.qos(m)
+	case *wire.BasicConsume:
+		return ch.consume(ctx, m)
+	case *wire.BasicCancel:
+		return ch.cancel(ctx, m)
+	case *wire.BasicGet:
+		return ch.get(ctx, m)
+	case *wire.BasicReject: // a requeue counts against the delivery limit
+		return ch.settle(m.DeliveryTag, false, rejectUnless(m.Requeue, leader.Fail))
+	case *wire.BasicNack: // a requeue does not
+		return ch.settle(m.DeliveryTag, m.Multiple, rejectUnless(m.Requeue, leader.Requeue))
+	case *wire.BasicRecover:
+		ch.send(&wire.BasicRecoverOk{}) // before the redeliveries, as in RabbitMQ
+		ch.recover()
+		return nil
+	case *wire.BasicRecoverAsync:
+		ch.recover()
+		return nil
+	default:
+		return protocolError(wire.CommandInvalid, "unimplemented method")
+	}
+}
+
+// closingFrame discards a frame that was in flight when channel.close was sent.
+func (ch *channel) closingFrame(f wire.Frame) error {
+	if f.Type != wire.FrameMethod {
+		return nil
+	}
+	switch wire.PeekMethod(f.Payload) {
+	case wire.KeyChannelCloseOk:
+		ch.c.removeChannel(ch)
+	case wire.KeyChannelClose:
+		ch.send(&wire.ChannelCloseOk{})
+	case wire.KeyChannelOpen: // the number is not free yet
+		return causedBy(new(wire.ChannelOpen), protocolError(wire.ChannelError, "second 'channel.open' seen"))
+	}
+	return nil
+}
+
+// shutDown stops the channel's output, and releases its subscriptions, which requeues the unacknowledged messages.
+func (ch *channel) shutDown() (released []core.Subscription) {
+	ch.session.Stop()
+	ch.c.client.Unreserve(ch.content.reserved)
+	if ch.tx != nil {
+		ch.tx.messages.Rollback()
+	}
+	ch.content, ch.tx = content{}, nil
+	ch.out.mu.Lock()
+	ch.shut = true
+	subscriptions := ch.subscriptions
+	ch.subscriptions, ch.cancelled, ch.consumers, ch.unacked, ch.outcomes = nil, nil, nil, unacked.List[subscription]{}, outcomes{}
+	ch.out.mu.Unlock()
+	outcome := leader.Fail // a message may have crashed the client
+	if ch.c.brokerEnds.Load() && !ch.c.lost.Load() {
+		outcome = leader.Requeue
+	}
+	for s := range subscriptions {
+		if s.consumer != nil {
+			s.consumer.Unlist()
+		}
+		s.sub.Release(outcome)
+		released = append(released, s.sub)
+	}
+	return released
+}

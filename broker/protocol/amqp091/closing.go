@@ -1,0 +1,126 @@
+package amqp091
+
+import (
+	"context"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// A client that has received close-ok expects everything it sent to have taken effect, as with RabbitMQ:
+// a script may publish without confirms, close, and read the message over another connection. So close-ok
+// waits for the channel's publishes and settlements, for CallTimeout at most. What takes longer, because
+// a queue has no leader or is full, is not dropped: this node keeps trying to commit it. If the broker
+// closes the connection meanwhile, which ends ctx, close-ok is not sent.
+
+// close runs the client's channel.close. The wait for close-ok has its own goroutine, so that the
+// connection's other channels continue.
+func (ch *channel) close(ctx context.Context) {
+	c := ch.c
+	bounded, cancel := c.client.CallContext(ctx)
+	released := ch.release(bounded)
+	c.removeChannel(ch)
+	if len(released) == 0 && !ch.session.HasEffectsPending() {
+		cancel()
+		ch.send(&wire.ChannelCloseOk{})
+		return
+	}
+	c.closeOks.start(ch.id, int(c.client.Info.ChannelMax), func() {
+		defer cancel()
+		if c.client.AwaitClosed(bounded, released, ch.session); ctx.Err() == nil {
+			ch.send(&wire.ChannelCloseOk{})
+		}
+	})
+}
+
+// fail closes the channel from this side. The reader waits here, so the wait for earlier publishes is short.
+func (ch *channel) fail(ctx context.Context, e *wire.Error) {
+	_, m := e.Close(ch.id)
+	ch.closing = true
+	bounded, cancel := ch.c.client.CallContext(ctx)
+	defer cancel()
+	released := ch.release(bounded)
+	bounded, cancel = context.WithTimeout(bounded, core.CatchUpTimeout)
+	defer cancel()
+	if ch.c.client.AwaitClosed(bounded, released, ch.session); ctx.Err() == nil {
+		ch.send(m)
+	}
+}
+
+// release shuts the channel down, and waits until its queues know that its consumers are gone.
+func (ch *channel) release(ctx context.Context) (released []core.Subscription) {
+	ch.deleteUnusedQueues(ctx)
+	released = ch.shutDown()
+	ch.c.client.AwaitReleased(ctx, released)
+	return released
+}
+
+// close runs the client's connection.close. It deletes the auto-delete queues that only this
+// connection consumes from, and its exclusive queues, which the client may declare again at once.
+func (c *conn) close(ctx context.Context) {
+	bounded, cancel := c.client.CallContext(ctx)
+	defer cancel()
+	var sessions []*core.Session
+	for _, ch := range c.channels {
+		ch.deleteUnusedQueues(bounded)
+		sessions = append(sessions, ch.session)
+	}
+	released := c.endChannels()
+	c.client.AwaitReleased(bounded, released)
+	c.closeOks.awaitAll()
+	c.client.AwaitClosed(bounded, released, sessions...)
+	interrupted := ctx.Err() != nil
+	c.client.DeleteExclusiveQueues()
+	if interrupted {
+		c.closeForShutdown()
+		return
+	}
+	c.out.end(wire.AppendMethodFrame(nil, 0, &wire.ConnectionCloseOk{}))
+}
+
+// pendingCloseOks are the goroutines that wait to send channel.close-ok, oldest first. Only the reader uses it.
+type pendingCloseOks []pendingCloseOk
+
+type pendingCloseOk struct {
+	channel uint16
+	done    chan struct{}
+}
+
+func (p pendingCloseOk) finished() bool {
+	select {
+	case <-p.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// start runs f for a channel. With limit goroutines running, it first waits for the oldest.
+func (p *pendingCloseOks) start(channel uint16, limit int, f func()) {
+	if len(*p) >= limit {
+		<-(*p)[0].done
+	}
+	done := make(chan struct{})
+	*p = append(slices.DeleteFunc(*p, pendingCloseOk.finished), pendingCloseOk{channel, done})
+	go func() {
+		defer close(done)
+		f()
+	}()
+}
+
+// await waits until the number of a channel is free.
+func (p pendingCloseOks) await(channel uint16) {
+	for _, pending := range p {
+		if pending.channel == channel {
+			<-pending.done
+		}
+	}
+}
+
+// awaitAll waits for all goroutines.
+func (p *pendingCloseOks) awaitAll() {
+	for _, pending := range *p {
+		<-pending.done
+	}
+}

@@ -1,0 +1,159 @@
+package amqp091
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// conn is one client's connection. It implements core.Conn. Unless a comment says otherwise, its fields belong to the reader.
+type conn struct {
+	cfg    *Config
+	limits *core.Config
+	client *core.Client
+	nc     net.Conn
+	frames *wire.Reader
+	names  wire.Interner
+	out    outbox
+
+	// The client's capabilities, constant after the handshake.
+	cancelNotify  bool // basic.cancel may be sent
+	blockedNotify bool // connection.blocked may be sent
+
+	channels    map[uint16]*channel
+	closeOks    pendingCloseOks
+	settling    []*subscription // have settlements that are not passed on yet
+	earlier     []settlement    // those from before the client changed the outcome
+	publication core.Publication
+	grants      []grant // scratch
+	spareBody   []byte  // scratch for messages of several frames
+	ended       bool    // all channels are shut down
+
+	interrupted  bool      // the last read was interrupted, so the silence began earlier
+	silentSince  time.Time // when the reader began to wait
+	rechecked    bool      // the socket was read once more after the heartbeat timeout
+	handshakeEnd time.Time // the deadline until the connection is open
+
+	// Guarded by the outbox.
+	ackTimer *time.Timer
+	ackDue   int64 // when ackTimer fires, by conn.clock; 0: it is not set
+
+	// Used by any goroutine.
+	cancel     context.CancelFunc // ends whatever the reader waits for
+	written    chan struct{}      // closed when the writer has ended; nil in the handshake
+	brokerEnds atomic.Bool        // the broker closes the connection, through no fault of the client
+	lost       atomic.Bool        // the socket failed before that
+	closing    atomic.Int64       // the read deadline once connection.close was sent, in Unix nanoseconds
+}
+
+func newConn(s *Server, socket *listener.Conn) *conn {
+	c := &conn{
+		cfg: &s.cfg, limits: s.broker.Config(), nc: socket.Conn, out: newOutbox(),
+		channels: make(map[uint16]*channel), handshakeEnd: socket.LoginDeadline(),
+	}
+	protocol := "AMQP 0-9-1"
+	if socket.WebSocket {
+		protocol = "Web " + protocol
+	}
+	c.client = s.broker.NewClient(c, core.Info{
+		Protocol: protocol, ProtocolLabel: "amqp091",
+		Peer: socket.RemoteAddr(), Local: socket.LocalAddr(), TLS: socket.TLS, ConnectedAt: socket.AcceptedAt,
+	})
+	c.frames = wire.NewReader(source{c}, s.cfg.InitialFrameMax-wire.FrameOverhead)
+	return c
+}
+
+// write runs the writer, and ends the reader when the socket fails.
+func (c *conn) write() {
+	info := &c.client.Info
+	w := writer{nc: c.nc, out: &c.out, sent: c.client.Sent, frameMax: info.FrameMax, heartbeat: info.Heartbeat / 2, timeout: c.limits.WriteTimeout}
+	if err := w.run(); err != nil {
+		c.out.abandon()
+		if !errors.Is(err, net.ErrClosed) {
+			c.client.Logger().Info("cannot write to the client; closing the connection", "error", err)
+		}
+		c.lost.Store(!c.brokerEnds.Load())
+		c.nc.Close()
+		c.cancel()
+	}
+}
+
+// Blocked tells the client of an alarm, if it understands that.
+func (c *conn) Blocked(reason string) {
+	switch {
+	case !c.blockedNotify:
+	case reason == "":
+		c.send(0, &wire.ConnectionUnblocked{})
+	default:
+		c.send(0, &wire.ConnectionBlocked{Reason: reason})
+	}
+}
+
+// Attend handles acknowledgement timeouts and changed permissions.
+func (c *conn) Attend(ctx context.Context, permissionsChanged bool) {
+	c.expire(ctx)
+	if permissionsChanged {
+		c.checkConsumers(ctx)
+	}
+}
+
+// Interrupt ends the reader's current read.
+func (c *conn) Interrupt() { c.nc.SetReadDeadline(time.Unix(1, 0)) }
+
+// Disconnect sends connection.close. The reader goes on to read the client's response.
+func (c *conn) Disconnect(reason *core.Error) {
+	c.sendClose(exception(reason), c.cfg.CloseTimeout)
+	c.cancel()
+}
+
+// Status reports the state of the connection's output.
+func (c *conn) Status() core.Status {
+	c.out.mu.Lock()
+	defer c.out.mu.Unlock()
+	return core.Status{Closing: c.closing.Load() != 0, Pending: c.out.responseBytes, Stalled: c.out.full && !c.out.ended}
+}
+
+// closeForShutdown tells the client that the broker stops, and wakes the reader. Any goroutine may call it.
+func (c *conn) closeForShutdown() {
+	c.brokerEnds.Store(true)
+	c.sendClose(exception(core.ErrShutdown), c.cfg.ShutdownTimeout)
+	c.Interrupt()
+}
+
+// sendClose sends connection.close as the last frame, unless it was sent before. The client has timeout to respond.
+func (c *conn) sendClose(e *wire.Error, timeout time.Duration) {
+	if !c.closing.CompareAndSwap(0, time.Now().Add(timeout).UnixNano()) {
+		return
+	}
+	_, m := e.Close(0)
+	c.out.end(wire.AppendMethodFrame(nil, 0, m))
+}
+
+// fail closes a channel because of err, or the connection for a hard error.
+func (c *conn) fail(ctx context.Context, channel uint16, err error) {
+	e := exception(err)
+	if ch := c.channels[channel]; ch != nil && !wire.Hard(e.Code) {
+		ch.session.Logger().Info("channel error", "user", c.client.Info.User, "error", e)
+		ch.fail(ctx, e)
+		return
+	}
+	c.client.Logger().Warn("connection error", "channel", channel, "user", c.client.Info.User, "error", e)
+	c.sendClose(e, c.cfg.CloseTimeout)
+}
+
+// endChannels shuts all channels down, which requeues their unacknowledged messages. It returns the released subscriptions.
+func (c *conn) endChannels() (released []core.Subscription) {
+	c.ended = true
+	for _, ch := range c.channels {
+		released = append(released, ch.shutDown()...)
+		ch.session.Close()
+	}
+	clear(c.channels)
+	return released
+}

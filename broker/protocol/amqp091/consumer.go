@@ -1,0 +1,220 @@
+package amqp091
+
+import (
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/core/unacked"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// consumer is one basic.consume. It implements core.Deliveries. Its unexported methods, except credit, are called
+// with the outbox locked.
+type consumer struct {
+	*core.Subscriber
+	subscription
+	gated bool // needs no acknowledgements, and is stopped while the global prefetch is used up
+
+	// Used only by the writer.
+	written                int64 // bytes that were sent and not given back as credit
+	delivered, redelivered int   // not counted yet
+
+	// Guarded by the outbox.
+	pool      *pool             // nil if the global prefetch does not apply: without acknowledgements, and for streams
+	granted   int               // message credit that the queue's leader has
+	waiting   []leader.Delivery // arrived before consume-ok or, without a pool, while the channel is paused
+	stopped   bool              // its byte credit is withdrawn
+	started   bool              // consume-ok is sent
+	returning int               // goroutines that are giving unseen messages back
+	refusing  bool              // gives everything back until no credit is left, to keep the order
+	cancelled bool              // by the broker
+	timedOut  bool              // cancelled because it did not acknowledge in time
+}
+
+// Deliver sends messages to the client as far as the channel's limits allow. The others go back unseen.
+func (k *consumer) Deliver(ds []leader.Delivery) {
+	o := k.ch.out
+	var unseen []queue.Range
+	var bytes int64
+	now := k.ch.c.clock()
+	o.mu.Lock()
+	if o.ended || k.ch.shut {
+		o.mu.Unlock()
+		return // the subscription is being released, which requeues them
+	}
+	for i := range ds {
+		switch {
+		case k.ended && (k.NoAck || k.sub == nil): // the subscription is about to end
+		case k.ended || k.refusing || k.full() && len(k.waiting) == 0 && k.flowing():
+			k.refusing = true
+			fallthrough
+		case k.ch.paused && k.started && k.pool != nil && len(k.waiting) == 0:
+			unseen = unacked.AppendSeq(unseen, ds[i].Seq)
+			bytes += ds[i].Cost()
+			k.granted--
+		case !k.flowing() || len(k.waiting) > 0:
+			k.waiting = append(k.waiting, ds[i])
+		default:
+			k.put(&ds[i], now)
+		}
+	}
+	if unseen != nil {
+		k.returning++
+	}
+	more := k.topUp()
+	gates := k.ch.updateGates()
+	wake := o.needsWake()
+	o.mu.Unlock()
+	give(gates) // before the client can react to the delivery
+	o.wakeWriter(wake)
+	if unseen != nil {
+		k.sub.Settle(leader.Unseen, unseen)
+		o.mu.Lock()
+		k.returning--
+		more = k.topUp() // no credit earlier, because these messages come first
+		o.mu.Unlock()
+	}
+	k.credit(more, bytes)
+}
+
+// flowing reports whether deliveries may be sent now.
+func (k *consumer) flowing() bool { return k.started && !k.ch.paused }
+
+// full reports whether the global prefetch applies and is used up.
+func (k *consumer) full() bool { return k.pool != nil && k.ch.shared.usedUp() }
+
+// put gives a delivery its tag and queues it for the writer.
+func (k *consumer) put(d *leader.Delivery, now int64) {
+	ch := k.ch
+	ch.tag++
+	if !k.NoAck {
+		k.granted--
+		if k.pool != nil {
+			ch.shared.unacked++
+		}
+		k.track(d.Seq, now)
+	}
+	ch.out.items = append(ch.out.items, item{to: k, tag: ch.tag, delivery: *d})
+}
+
+// sendWaiting sends the waiting messages. Those that exceed the limits are for channel.returnUnseen.
+func (k *consumer) sendWaiting() (unseen []queue.Range, bytes int64) {
+	if !k.flowing() {
+		return nil, 0
+	}
+	now := k.ch.c.clock()
+	for i := range k.waiting {
+		d := &k.waiting[i]
+		if k.refusing || k.full() {
+			unseen = unacked.AppendSeq(unseen, d.Seq)
+			bytes += d.Cost()
+			k.granted--
+			k.refusing = true
+			continue
+		}
+		k.put(d, now)
+	}
+	k.waiting = nil
+	if unseen != nil {
+		k.returning++
+	}
+	return unseen, bytes
+}
+
+// room is the message credit that the consumer's own prefetch allows.
+func (k *consumer) room() int { return k.Credit(k.unacked) }
+
+// target is the message credit that the consumer should have if it is alone in its pool.
+func (k *consumer) target() int {
+	if k.pool != nil && k.ch.shared.limit > 0 {
+		return min(k.room(), k.pool.free())
+	}
+	return k.room()
+}
+
+// topUp grants missing message credit, to k or to another member of its pool. The caller passes the grant on.
+// Nothing is granted while messages are on their way back, because the queue's order depends on that.
+func (k *consumer) topUp() grant {
+	if k.NoAck || k.ended {
+		return grant{}
+	}
+	if k.pool != nil && k.ch.shared.limit > 0 && len(k.pool.members) > 1 {
+		return k.pool.topUp()
+	}
+	if k.sub == nil || k.returning > 0 || k.refusing && k.granted > 0 {
+		return grant{}
+	}
+	k.refusing = false
+	want := k.target()
+	more := want - k.granted
+	if more <= 0 || want == core.OpenCredit && more < core.OpenCredit/2 {
+		return grant{}
+	}
+	k.granted += more
+	return grant{to: k, messages: more}
+}
+
+// credit passes on a grant from topUp, and byte credit for k.
+func (k *consumer) credit(g grant, bytes int64) {
+	messages := 0
+	switch {
+	case g.to == k:
+		messages = g.messages
+	case g.to != nil:
+		g.to.sub.Credit(g.messages, 0)
+	}
+	if messages != 0 || bytes != 0 {
+		k.sub.Credit(messages, bytes)
+	}
+}
+
+// Cancelled ends the consumer from the broker's side.
+func (k *consumer) Cancelled(error) {
+	ch, o := k.ch, k.ch.out
+	o.mu.Lock()
+	if o.ended || ch.shut || k.ended {
+		o.mu.Unlock()
+		return
+	}
+	k.cancelled = true
+	var grants []grant
+	if k.started {
+		k.end()
+		k.notifyCancelled()
+		ch.cancelled = append(ch.cancelled, &k.subscription)
+		grants = k.redistribute()
+	}
+	o.unlockAndWake()
+	give(grants)
+}
+
+// redistribute grants the credit that k had to the other members of its pool.
+func (k *consumer) redistribute() (grants []grant) {
+	if k.pool == nil || k.ch.shared.limit == 0 {
+		return nil
+	}
+	for _, other := range k.pool.members {
+		if g := other.topUp(); g.to != nil {
+			grants = append(grants, g)
+		}
+	}
+	return grants
+}
+
+// end removes the consumer from its channel. Its unacknowledged messages stay.
+func (k *consumer) end() {
+	k.ended = true
+	k.waiting = nil
+	delete(k.ch.consumers, k.Tag)
+	k.Unlist()
+	if k.pool != nil {
+		k.pool.remove(k)
+	}
+}
+
+// notifyCancelled sends basic.cancel to a client that understands it.
+func (k *consumer) notifyCancelled() {
+	if k.ch.c.cancelNotify {
+		k.ch.out.put(wire.AppendMethodFrame(nil, k.ch.id, &wire.BasicCancel{ConsumerTag: k.Tag, NoWait: true}))
+	}
+}

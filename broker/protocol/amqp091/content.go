@@ -1,0 +1,147 @@
+package amqp091
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// content is a message on its way in: basic.publish, then a header, then bodies
+// until the announced size is there.
+type content struct {
+	state    contentState
+	publish  wire.BasicPublish
+	header   wire.ContentHeader // borrowed from raw
+	raw      []byte
+	body     []byte // the parts so far, if it has several frames
+	reserved uint64 // bytes of raw and body that count against AssemblyBytes
+}
+
+type contentState uint8
+
+const (
+	contentNone contentState = iota
+	contentHeader
+	contentBody
+)
+
+const (
+	bodyFirst  = 256 << 10 // capacity for a body's first frames, whatever size was announced
+	bodyKept   = 256 << 10 // a connection keeps one buffer for bodies, not larger than this
+	headerKept = 4 << 10   // a channel keeps one for headers
+)
+
+// basicPublish names the method in errors about its content.
+var basicPublish wire.Method = (*wire.BasicPublish)(nil)
+
+// unexpected returns the error for a frame that is out of sequence.
+func (c *content) unexpected() error {
+	switch c.state {
+	case contentHeader:
+		return causedBy(basicPublish, protocolError(wire.UnexpectedFrame, "expected content header for class %d, got non content header frame instead", wire.ClassBasic))
+	case contentBody:
+		return causedBy(basicPublish, protocolError(wire.UnexpectedFrame, "expected content body, got non content body frame instead"))
+	default:
+		return protocolError(wire.UnexpectedFrame, "expected method frame, got non method frame instead")
+	}
+}
+
+// publishMethod begins a message.
+func (ch *channel) publishMethod(payload []byte) error {
+	if err := ch.content.publish.Decode(payload, &ch.c.names); err != nil {
+		return err
+	}
+	if ch.content.publish.Immediate {
+		return causedBy(basicPublish, protocolError(wire.NotImplemented, "immediate=true"))
+	}
+	ch.content.state = contentHeader
+	return nil
+}
+
+// header takes a content header. An oversized message is rejected here, before any of its body is stored.
+func (ch *channel) header(ctx context.Context, payload []byte) error {
+	c := &ch.content
+	if c.state != contentHeader {
+		return c.unexpected()
+	}
+	c.raw = append(c.raw[:0], payload...)
+	if err := c.header.Parse(c.raw); err != nil {
+		return causedBy(basicPublish, err)
+	}
+	wire.SignLongs(c.header.View.Headers)
+	if err := ch.c.client.CheckBodySize(c.header.BodySize); err != nil {
+		return causedBy(basicPublish, err)
+	}
+	if c.header.BodySize == 0 {
+		return ch.complete(ctx, nil)
+	}
+	c.state = contentBody
+	c.reserved = uint64(len(payload))
+	if err := ch.c.client.Reserve(c.reserved); err != nil {
+		c.reserved = 0
+		return causedBy(basicPublish, err)
+	}
+	return nil
+}
+
+// body takes a body frame. A body that fits into one frame is not copied here.
+func (ch *channel) body(ctx context.Context, part []byte) error {
+	c := &ch.content
+	if c.state != contentBody {
+		return c.unexpected()
+	}
+	missing := c.header.BodySize - uint64(len(c.body))
+	switch size := uint64(len(part)); {
+	case size > missing:
+		return causedBy(basicPublish, protocolError(wire.FrameError, "content body frame exceeds remaining content size"))
+	case size == missing && len(c.body) == 0:
+		return ch.complete(ctx, part)
+	}
+	if err := ch.keep(part); err != nil {
+		return causedBy(basicPublish, err)
+	}
+	if uint64(len(c.body)) < c.header.BodySize {
+		return nil
+	}
+	return ch.complete(ctx, c.body)
+}
+
+// keep adds part to the body. Memory follows the bytes received, not the announced size.
+func (ch *channel) keep(part []byte) error {
+	c := &ch.content
+	if err := ch.c.client.Reserve(uint64(len(part))); err != nil {
+		return err
+	}
+	c.reserved += uint64(len(part))
+	if c.body == nil {
+		c.body, ch.c.spareBody = ch.c.spareBody[:0], nil
+	}
+	if need := len(c.body) + len(part); need > cap(c.body) {
+		grown := make([]byte, len(c.body), max(need, min(int(c.header.BodySize), max(2*cap(c.body), bodyFirst))))
+		copy(grown, c.body)
+		c.body = grown
+	}
+	c.body = append(c.body, part...)
+	return nil
+}
+
+// complete publishes the message and prepares for the next one.
+func (ch *channel) complete(ctx context.Context, body []byte) error {
+	c := &ch.content
+	c.state = contentNone
+	err := ch.publish(ctx, body)
+	ch.c.publication.Message.Body = nil
+	ch.c.client.Unreserve(c.reserved)
+	c.reserved = 0
+	if cap(c.body) <= bodyKept && cap(c.body) > cap(ch.c.spareBody) {
+		ch.c.spareBody = c.body
+	}
+	c.body = nil
+	if cap(c.raw) > headerKept {
+		c.raw = nil
+	}
+	if err != nil {
+		return causedBy(basicPublish, err)
+	}
+	return nil
+}

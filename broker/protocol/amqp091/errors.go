@@ -1,0 +1,35 @@
+package amqp091
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// protocolError returns an error that this package itself sends to a client.
+func protocolError(code uint16, format string, args ...any) error {
+	return &wire.Error{Code: code, Text: fmt.Sprintf(format, args...)}
+}
+
+// exception turns any error into a reply code and text. The values of core.Kind are reply codes.
+func exception(err error) *wire.Error {
+	if e, ok := errors.AsType[*wire.Error](err); ok {
+		return e
+	}
+	e := core.Classify(err)
+	return &wire.Error{Code: uint16(e.Kind), Text: e.Text, Cause: e.Cause}
+}
+
+// causedBy adds the method that caused err.
+func causedBy(m wire.Method, err error) error {
+	if err == nil {
+		return nil
+	}
+	e := *exception(err)
+	if e.ClassID == 0 {
+		e.ClassID, e.MethodID = m.ID()
+	}
+	return &e
+}

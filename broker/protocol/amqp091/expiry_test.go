@@ -1,0 +1,50 @@
+package amqp091_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/core/coretest"
+	"github.com/warrenmq/warren/broker/protocol/amqp091/amqptest"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// passing lets everybody do everything for a minute.
+type passing struct{ until time.Time }
+
+func (passing) Name() string { return "passing" }
+func (passing) Authenticate(_ context.Context, c auth.Credentials) (auth.Account, error) {
+	return auth.Account{User: c.User, Rights: passing{time.Now().Add(time.Minute)}}, nil
+}
+func (p passing) Authorize(ctx context.Context, c auth.Credentials) (auth.Account, error) {
+	return p.Authenticate(ctx, c)
+}
+func (passing) Tags() []string                                            { return nil }
+func (passing) MayEnter(string) (bool, error)                             { return true, nil }
+func (passing) May(auth.Access, auth.Resource) (bool, error)              { return true, nil }
+func (passing) MayRoute(auth.Access, auth.Resource, string) (bool, error) { return true, nil }
+func (p passing) Expires() time.Time                                      { return p.until }
+func (passing) Renew(context.Context, string) (auth.Rights, error) {
+	return passing{time.Now().Add(time.Minute)}, nil
+}
+
+// B11, B19: a connection ends with its client's credentials, and goes on with renewed ones.
+func TestB11ExpiredCredentialsCloseTheConnection(t *testing.T) {
+	bubble(t, func(t *testing.T, _ *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
+		begin := time.Now()
+		c.Conn.SetDeadline(time.Time{})
+		time.Sleep(50 * time.Second)
+		c.Send(0, &wire.ConnectionUpdateSecret{NewSecret: "next", Reason: "because"})
+		amqptest.Expect[*wire.ConnectionUpdateSecretOk](c, 0)
+		time.Sleep(55 * time.Second)
+		c.ExpectClose(320, "CONNECTION_FORCED - credential expired")
+		if passed := time.Since(begin); passed != 110*time.Second {
+			t.Errorf("closed after %v", passed)
+		}
+	}, func(c *amqptest.Config) {
+		c.Authenticator = auth.New(auth.Config{Backends: []auth.Step{{Authenticates: passing{}}}, VHost: func(string) bool { return true }})
+	})
+}

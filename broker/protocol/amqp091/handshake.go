@@ -1,0 +1,222 @@
+package amqp091
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// handshake takes the connection from the protocol header to connection.open-ok. It runs on the reader alone, with
+// small frames and within the login deadline. If it fails, the client has been told why.
+func (c *conn) handshake(ctx context.Context, socket *listener.Conn) error {
+	greeting, err := c.frames.ReadGreeting()
+	if err != nil {
+		return fmt.Errorf("read protocol header: %w", err)
+	}
+	if g := wire.ParseGreeting(greeting); g != wire.GreetingAMQP091 {
+		err := c.writeNow([]byte(g.Refusal()))
+		return errors.Join(fmt.Errorf("protocol header % x: %v", greeting, g), err)
+	}
+	err = c.negotiate(ctx, socket)
+	if e, ok := errors.AsType[*wire.Error](err); ok && c.writeRefusal(e) == nil {
+		c.awaitCloseOk()
+	}
+	return err
+}
+
+func (c *conn) negotiate(ctx context.Context, socket *listener.Conn) error {
+	socket.AwaitClient()
+	if err := c.writeMethod(&wire.ConnectionStart{
+		VersionMajor: 0, VersionMinor: 9,
+		ServerProperties: c.serverProperties(),
+		Mechanisms:       strings.Join(c.limits.Authenticator.Offer(auth.Attempt{Peer: socket.RemoteAddr(), TLS: socket.TLS}), " "),
+		Locales:          "en_US",
+	}); err != nil {
+		return err
+	}
+	startOk, err := await[*wire.ConnectionStartOk](c, "starting")
+	if err != nil {
+		return err
+	}
+	if err := c.login(ctx, socket, startOk); err != nil {
+		return err
+	}
+	if err := c.tune(); err != nil {
+		return err
+	}
+	socket.AwaitClient()
+	open, err := await[*wire.ConnectionOpen](c, "opening")
+	if err != nil {
+		return err
+	}
+	if err := c.client.Open(ctx, open.VirtualHost); err != nil {
+		return causedBy(open, err)
+	}
+	socket.LoggedIn()
+	return c.writeMethod(&wire.ConnectionOpenOk{})
+}
+
+// capabilities are the extensions that clients look for.
+var capabilities = [...]string{
+	"publisher_confirms", "exchange_exchange_bindings", "basic.nack", "consumer_cancel_notify", "connection.blocked",
+	"consumer_priorities", "authentication_failure_close", "per_consumer_qos", "direct_reply_to",
+}
+
+func (c *conn) serverProperties() wire.Table {
+	supported := make(wire.Table, len(capabilities))
+	for _, name := range capabilities {
+		supported[name] = true
+	}
+	name := c.cfg.ClusterName
+	c.limits.Definitions.View(func(t *topology.Topology) { name = t.ClusterName(name) })
+	return wire.Table{
+		"product":      c.cfg.Product,
+		"version":      c.cfg.Version,
+		"platform":     c.cfg.Platform,
+		"copyright":    "Copyright (c) the Warren authors",
+		"information":  c.cfg.Information,
+		"cluster_name": name,
+		"capabilities": supported,
+	}
+}
+
+// await reads the only method that is allowed in this state of the connection.
+func await[M wire.Method](c *conn, state string) (M, error) {
+	var none M
+	for {
+		f, err := c.frames.ReadFrame()
+		switch {
+		case err != nil:
+			return none, fmt.Errorf("connection %s: %w", state, err)
+		case f.Type == wire.FrameHeartbeat:
+			continue
+		case f.Channel != 0 || f.Type != wire.FrameMethod:
+			return none, f.Unexpected()
+		}
+		m, err := wire.ParseMethod(f.Payload)
+		if err != nil {
+			return none, fmt.Errorf("connection %s: %w", state, err)
+		}
+		if m, ok := m.(M); ok {
+			return m, nil
+		}
+		return none, causedBy(m, protocolError(wire.ChannelError, "unexpected method in connection state %s", state))
+	}
+}
+
+func (c *conn) login(ctx context.Context, socket *listener.Conn, m *wire.ConnectionStartOk) error {
+	supported, _ := m.ClientProperties["capabilities"].(wire.Table)
+	c.cancelNotify, _ = supported["consumer_cancel_notify"].(bool)
+	c.blockedNotify, _ = supported["connection.blocked"].(bool)
+	info := &c.client.Info
+	info.ClientProperties, info.Mechanism = m.ClientProperties, m.Mechanism
+	socket.AwaitServer()
+	err := c.client.Login(ctx, auth.Attempt{Protocol: info.ProtocolLabel, Mechanism: m.Mechanism, Response: m.Response, Peer: info.Peer, TLS: info.TLS})
+	socket.AwaitClient()
+	if !errors.Is(err, auth.ErrRefused) {
+		return causedBy(m, err)
+	}
+	defer socket.BeginPenalty()()
+	notify, _ := supported["authentication_failure_close"].(bool)
+	return errors.Join(fmt.Errorf("login refused: %w", err), c.refuseLogin(ctx, m.Mechanism, notify))
+}
+
+// refuseLogin keeps the connection for LoginPenalty whatever the client does, so that guessing is slow. As with
+// RabbitMQ, a client that understands the refusal gets it at once, because some would time out before the penalty ends.
+func (c *conn) refuseLogin(ctx context.Context, mechanism string, notify bool) (err error) {
+	penaltyEnd := time.Now().Add(c.limits.LoginPenalty)
+	if notify {
+		if err = c.writeRefusal(&wire.Error{
+			Code: wire.AccessRefused,
+			Text: "Login was refused using authentication mechanism " + mechanism + ". For details see the broker logfile.",
+		}); err == nil {
+			c.handshakeEnd = penaltyEnd
+			c.awaitCloseOk()
+		}
+	}
+	core.Sleep(ctx, time.Until(penaltyEnd))
+	return err
+}
+
+// refusalTimeout is the least time that sending a refusal may take.
+const refusalTimeout = time.Second
+
+// writeRefusal sends connection.close, even if a slow login has used up the handshake's time.
+func (c *conn) writeRefusal(e *wire.Error) error {
+	if earliest := time.Now().Add(refusalTimeout); c.handshakeEnd.Before(earliest) {
+		c.handshakeEnd = earliest
+	}
+	_, m := e.Close(0)
+	return c.writeMethod(m)
+}
+
+// awaitCloseOk reads until the client has responded to connection.close, or the handshake's time is up.
+func (c *conn) awaitCloseOk() {
+	for {
+		f, err := c.frames.ReadFrame()
+		if _, malformed := errors.AsType[*wire.Error](err); malformed {
+			c.drain()
+		}
+		if err != nil {
+			return
+		}
+		if closed, err := c.whileClosing(f); closed || err != nil {
+			return
+		}
+	}
+}
+
+// tune negotiates limits. The client may lower the proposed ones, and chooses the heartbeat interval.
+func (c *conn) tune() error {
+	if err := c.writeMethod(&wire.ConnectionTune{
+		ChannelMax: c.cfg.ChannelMax,
+		FrameMax:   c.cfg.FrameMax,
+		Heartbeat:  uint16(max(c.cfg.Heartbeat, 0) / time.Second),
+	}); err != nil {
+		return err
+	}
+	m, err := await[*wire.ConnectionTuneOk](c, "tuning")
+	if err != nil {
+		return err
+	}
+	refused := func(format string, args ...any) error {
+		return causedBy(m, protocolError(wire.NotAllowed, format, args...))
+	}
+	const lower = "negotiated frame_max = %d is lower than the minimum allowed value (%d)"
+	const higher = "negotiated %s = %d%s is higher than the maximum allowed value (%d)"
+	switch {
+	case m.FrameMax != 0 && m.FrameMax < wire.FrameMinSize:
+		return refused(lower, m.FrameMax, wire.FrameMinSize)
+	case m.FrameMax == 0 || m.FrameMax > c.cfg.FrameMax:
+		return refused(higher, "frame_max", m.FrameMax, "", c.cfg.FrameMax)
+	case m.ChannelMax == 0:
+		return refused(higher, "channel_max", 0, " (no limit)", c.cfg.ChannelMax)
+	case m.ChannelMax > c.cfg.ChannelMax:
+		return refused(higher, "channel_max", m.ChannelMax, "", c.cfg.ChannelMax)
+	}
+	info := &c.client.Info
+	info.ChannelMax, info.FrameMax, info.Heartbeat = m.ChannelMax, m.FrameMax, time.Duration(m.Heartbeat)*time.Second
+	c.frames.SetPayloadMax(m.FrameMax - wire.FrameOverhead)
+	return nil
+}
+
+func (c *conn) writeMethod(m wire.Method) error { return c.writeNow(wire.AppendMethodFrame(nil, 0, m)) }
+
+// writeNow writes during the handshake, when there is no writer yet.
+func (c *conn) writeNow(b []byte) error {
+	if err := c.nc.SetWriteDeadline(c.handshakeEnd); err != nil {
+		return err
+	}
+	if _, err := c.nc.Write(b); err != nil {
+		return fmt.Errorf("write to the client during the handshake: %w", err)
+	}
+	return nil
+}

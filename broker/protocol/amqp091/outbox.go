@@ -1,0 +1,172 @@
+package amqp091
+
+import (
+	"context"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/leader"
+)
+
+// outbox holds a connection's pending output: responses, deliveries and confirms. Credit limits the deliveries, and
+// the unconfirmed bytes limit the confirms. The reader waits while responses exceed maxResponseBytes.
+type outbox struct {
+	wake chan struct{} // there is work for a waiting writer
+	room chan struct{} // there is room for a waiting reader
+
+	mu            sync.Mutex
+	items         []item
+	confirming    []*channel // those with outcomes
+	responseBytes int        // of frames in items, and of those being written
+	idle          bool       // the writer waits
+	full          bool       // the reader waits
+	ended         bool       // no more output is accepted
+}
+
+// item is one thing to send: complete frames, or a delivery.
+type item struct {
+	frames   []byte
+	to       *consumer
+	tag      uint64
+	delivery leader.Delivery
+}
+
+// maxResponseBytes is how many bytes of responses a client may leave unread.
+const maxResponseBytes = 1 << 20
+
+func newOutbox() outbox {
+	return outbox{wake: make(chan struct{}, 1), room: make(chan struct{}, 1)}
+}
+
+// send queues complete frames.
+func (o *outbox) send(frames []byte) {
+	o.mu.Lock()
+	o.put(frames)
+	o.unlockAndWake()
+}
+
+// end queues the connection's last frames, if any.
+func (o *outbox) end(frames []byte) {
+	o.mu.Lock()
+	o.put(frames)
+	o.ended = true
+	o.unlockAndWake()
+}
+
+// abandon drops everything: the socket is gone.
+func (o *outbox) abandon() {
+	o.mu.Lock()
+	o.ended = true
+	o.items, o.confirming, o.responseBytes = nil, nil, 0
+	o.mu.Unlock()
+	notify(o.room)
+}
+
+// put is send for a caller that holds the mutex.
+func (o *outbox) put(frames []byte) {
+	if o.ended || len(frames) == 0 {
+		return
+	}
+	o.items = append(o.items, item{frames: frames})
+	o.responseBytes += len(frames)
+}
+
+// needsWake reports whether the writer must be woken. The mutex is held.
+func (o *outbox) needsWake() bool {
+	wake := o.idle
+	o.idle = false
+	return wake
+}
+
+func (o *outbox) wakeWriter(wake bool) {
+	if wake {
+		notify(o.wake)
+	}
+}
+
+// unlockAndWake unlocks the mutex, and wakes the writer if it waits.
+func (o *outbox) unlockAndWake() {
+	wake := o.needsWake()
+	o.mu.Unlock()
+	o.wakeWriter(wake)
+}
+
+func notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// awaitRoom blocks the reader while the client does not read its responses.
+func (o *outbox) awaitRoom(ctx context.Context) {
+	for {
+		o.mu.Lock()
+		o.full = o.responseBytes > maxResponseBytes && !o.ended
+		full := o.full
+		o.mu.Unlock()
+		if !full {
+			return
+		}
+		select {
+		case <-o.room:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// batch is what the writer takes out at once. Confirms go behind the items, so
+// that the basic.return of a message precedes its confirm.
+type batch struct {
+	items    []item
+	confirms []confirms
+	ended    bool
+}
+
+type confirms struct {
+	ch       *channel
+	outcomes outcomes
+}
+
+// take moves the pending output into b, and reuses the memory of b. written is the number of response bytes
+// that the writer has written since the last call.
+func (o *outbox) take(b *batch, written int) (some bool) {
+	clear(b.items)
+	clear(b.confirms)
+	spare := b.items[:0]
+	b.confirms = b.confirms[:0]
+
+	o.mu.Lock()
+	o.responseBytes -= written
+	room := o.full && o.responseBytes <= maxResponseBytes
+	if room {
+		o.full = false
+	}
+	b.items, o.items = o.items, spare
+	for _, ch := range o.confirming {
+		if !ch.shut {
+			b.confirms = append(b.confirms, confirms{ch, ch.outcomes})
+		}
+		ch.outcomes = outcomes{}
+	}
+	clear(o.confirming)
+	o.confirming = o.confirming[:0]
+	b.ended = o.ended
+	some = len(b.items) > 0 || len(b.confirms) > 0
+	o.idle = !some && !o.ended
+	o.mu.Unlock()
+	if room {
+		notify(o.room)
+	}
+	return some
+}
+
+// trim frees the slices that a burst has left.
+func (o *outbox) trim(b *batch) {
+	*b = batch{}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.items) == 0 {
+		o.items = nil
+	}
+}

@@ -1,0 +1,96 @@
+package amqp091
+
+import "slices"
+
+// sharedPrefetch is a channel's global prefetch (basic.qos with global set). The outbox guards it and its pools.
+type sharedPrefetch struct {
+	limit     int // 0: none; written only by the reader, which may read it without the lock
+	unacked   int // deliveries of the consumers in pools
+	consumers int // in pools
+	pools     map[string]*pool
+	gatesShut bool // gated consumers were last told that the limit is used up
+}
+
+func (s *sharedPrefetch) usedUp() bool { return s.limit > 0 && s.unacked >= s.limit }
+
+// pool holds a channel's consumers of one queue. Under a global prefetch, only one member at a time has message
+// credit, until that is used up. The leader then sends no more than the channel may deliver, in the queue's order.
+// If the queue has a single active consumer, each consumer has its own pool, so that credit cannot be stuck with an
+// inactive one.
+type pool struct {
+	shared  *sharedPrefetch
+	key     string
+	members []*consumer
+	turn    int // the index of the member that is next
+}
+
+// add puts k into the pool of its queue.
+func (s *sharedPrefetch) add(k *consumer) {
+	key := k.Queue.Name
+	if k.SingleActive {
+		key += "\x00" + k.Tag
+	}
+	p := s.pools[key]
+	if p == nil {
+		if s.pools == nil {
+			s.pools = make(map[string]*pool)
+		}
+		p = &pool{shared: s, key: key}
+		s.pools[key] = p
+	}
+	s.consumers++
+	p.members = append(p.members, k)
+	k.pool = p
+}
+
+func (p *pool) remove(k *consumer) {
+	p.shared.consumers--
+	i := slices.Index(p.members, k)
+	p.members = slices.Delete(p.members, i, i+1)
+	if p.turn > i {
+		p.turn--
+	}
+	if len(p.members) == 0 {
+		delete(p.shared.pools, p.key)
+	}
+}
+
+// idle reports whether no member has credit or is giving messages back.
+func (p *pool) idle() bool {
+	return !slices.ContainsFunc(p.members, func(k *consumer) bool { return k.granted > 0 || k.returning > 0 })
+}
+
+// free returns the pool's part of the unused limit. Several pools share it by their number of consumers, but each
+// gets at least 1. If that adds up to too much, the surplus messages go back unseen.
+func (p *pool) free() int {
+	s := p.shared
+	free := max(s.limit-s.unacked, 0)
+	if s.consumers > len(p.members) && free > 0 {
+		free = max(min(free, s.limit*len(p.members)/s.consumers), 1)
+	}
+	return free
+}
+
+// topUp grants the free credit to the next member among those of the highest priority that have room.
+func (p *pool) topUp() grant {
+	free := p.free()
+	if free == 0 || !p.idle() {
+		return grant{}
+	}
+	var next *consumer
+	at := 0
+	for i := range p.members {
+		j := (p.turn + i) % len(p.members)
+		if k := p.members[j]; k.sub != nil && k.room() > 0 && (next == nil || k.Priority > next.Priority) {
+			next, at = k, j
+		}
+	}
+	if next == nil {
+		return grant{}
+	}
+	p.turn = (at + 1) % len(p.members)
+	next.refusing = false
+	more := min(free, next.room()) - next.granted
+	next.granted += more
+	return grant{to: next, messages: more}
+}

@@ -1,0 +1,121 @@
+package amqp091
+
+import (
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// flow pauses or resumes the channel's deliveries. While it is paused, its consumers have no byte credit, so
+// messages stay ready or go to other consumers. Messages in flight go back, except those of a no-ack consumer, which wait.
+func (ch *channel) flow(active bool) {
+	type surplus struct {
+		k      *consumer
+		unseen []queue.Range
+		bytes  int64
+	}
+	var surpluses []surplus
+	o := ch.out
+	o.mu.Lock()
+	ch.paused = !active
+	if active {
+		o.put(wire.AppendMethodFrame(nil, ch.id, &wire.ChannelFlowOk{Active: true}))
+	}
+	for _, k := range ch.consumers {
+		unseen, bytes := k.sendWaiting()
+		surpluses = append(surpluses, surplus{k, unseen, bytes})
+	}
+	o.unlockAndWake()
+	for _, s := range surpluses {
+		ch.returnUnseen(s.k, s.unseen, s.bytes)
+	}
+	if !active {
+		ch.send(&wire.ChannelFlowOk{})
+	}
+}
+
+// mustStop reports whether the consumer is to have no byte credit. As in RabbitMQ, the deliveries of a
+// no-ack consumer do not count against the global prefetch, but they stop while it is used up. Those
+// already in flight are still sent, because their queue no longer has them. The outbox is locked.
+func (k *consumer) mustStop() bool { return k.ch.paused || k.gated && k.ch.shared.usedUp() }
+
+// windowChange returns the byte credit that a consumer gains or loses because mustStop has changed. The caller
+// passes it on. The outbox is locked.
+func (k *consumer) windowChange() int64 {
+	if k.sub == nil || k.stopped == k.mustStop() {
+		return 0
+	}
+	if k.stopped = !k.stopped; k.stopped {
+		return -k.Window
+	}
+	return k.Window
+}
+
+// updateGates returns the credit that stops or resumes gated consumers, if the global prefetch has become used up
+// or free. The outbox is locked.
+func (ch *channel) updateGates() (grants []grant) {
+	if ch.shared.gatesShut == ch.shared.usedUp() {
+		return nil
+	}
+	ch.shared.gatesShut = !ch.shared.gatesShut
+	for _, k := range ch.consumers {
+		if bytes := k.windowChange(); bytes != 0 {
+			grants = append(grants, grant{to: k, bytes: bytes})
+		}
+	}
+	return grants
+}
+
+// qos sets the prefetch of new consumers, or of all consumers of the channel together.
+func (ch *channel) qos(m *wire.BasicQos) error {
+	if m.PrefetchSize != 0 {
+		return protocolError(wire.NotImplemented, "prefetch_size!=0 (%d)", m.PrefetchSize)
+	}
+	ch.send(&wire.BasicQosOk{})
+	ch.out.mu.Lock()
+	if m.Global {
+		ch.shared.limit = int(m.PrefetchCount)
+	} else {
+		ch.shared.limit, ch.mode.prefetch = 0, int(m.PrefetchCount) // it ends the global one, as in RabbitMQ
+	}
+	ch.out.mu.Unlock()
+	ch.grant()
+	return nil
+}
+
+// grant gives all consumers of the channel the credit that they should have.
+func (ch *channel) grant() {
+	ch.out.mu.Lock()
+	ch.collectGrants()
+	ch.out.mu.Unlock()
+	ch.c.giveGrants()
+}
+
+// collectGrants adds the missing credit of all consumers to conn.grants. The outbox is locked.
+func (ch *channel) collectGrants() {
+	c := ch.c
+	c.grants = append(c.grants, ch.updateGates()...)
+	for _, k := range ch.consumers {
+		if g := k.topUp(); g.to != nil {
+			c.grants = append(c.grants, g)
+		}
+	}
+}
+
+// grant is credit on its way to a queue's leader.
+type grant struct {
+	to       *consumer
+	messages int
+	bytes    int64
+}
+
+func give(grants []grant) {
+	for _, g := range grants {
+		g.to.sub.Credit(g.messages, g.bytes)
+	}
+}
+
+func (c *conn) giveGrants() {
+	give(c.grants)
+	clear(c.grants)
+	c.grants = c.grants[:0]
+}

@@ -1,0 +1,186 @@
+package amqp091
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// source is the socket's receiving side. The frame reader reads from it when its buffer is used up.
+type source struct{ c *conn }
+
+func (s source) Read(p []byte) (int, error) {
+	c := s.c
+	c.client.Flush()
+	if !c.interrupted {
+		c.silentSince, c.rechecked = time.Now(), false
+	}
+	c.interrupted = false
+	if err := c.nc.SetReadDeadline(c.readDeadline()); err != nil {
+		return 0, err
+	}
+	if c.closing.Load() != 0 && !c.ended || c.client.Woken() {
+		return 0, os.ErrDeadlineExceeded // SetReadDeadline may have overwritten an Interrupt
+	}
+	n, err := c.nc.Read(p)
+	if c.shouldRecheck(err) {
+		n, err = c.nc.Read(p)
+	}
+	if n > 0 {
+		c.client.Received(n)
+	}
+	return n, err
+}
+
+// recheckTimeout is for one more read after a heartbeat timeout. If this process was paused, the client's data
+// is already in the socket.
+const recheckTimeout = 50 * time.Millisecond
+
+// shouldRecheck reports whether a read that failed with err should be tried once more, and sets the deadline for that.
+func (c *conn) shouldRecheck(err error) bool {
+	if c.rechecked || !c.isHeartbeatTimeout(err) {
+		return false
+	}
+	c.rechecked = true
+	if c.nc.SetReadDeadline(time.Now().Add(recheckTimeout)) != nil {
+		return false
+	}
+	return c.isHeartbeatTimeout(err) // again, because an Interrupt may have been overwritten
+}
+
+func (c *conn) isHeartbeatTimeout(err error) bool {
+	return errors.Is(err, os.ErrDeadlineExceeded) && c.client.Info.Heartbeat > 0 && c.handshakeEnd.IsZero() &&
+		c.closing.Load() == 0 && !c.client.Woken()
+}
+
+// readDeadline is computed for each read, so time under backpressure does not count as silence. RabbitMQ gives up
+// after two to three silent heartbeat intervals, and clients on busy machines rely on that.
+func (c *conn) readDeadline() time.Time {
+	if closing := c.closing.Load(); closing != 0 {
+		return time.Unix(0, closing)
+	}
+	if !c.handshakeEnd.IsZero() {
+		return c.handshakeEnd
+	}
+	if heartbeat := c.client.Info.Heartbeat; heartbeat > 0 {
+		return c.silentSince.Add(2*heartbeat + heartbeat/2)
+	}
+	return time.Time{}
+}
+
+// wasWoken reports whether a read failed with err because of core.Client.Wake.
+func (c *conn) wasWoken(err error) bool {
+	c.interrupted = errors.Is(err, os.ErrDeadlineExceeded) && c.client.TakeWake()
+	return c.interrupted
+}
+
+// read runs the client's frames until either side closes the connection. It returns an error if the connection
+// ended without connection.close.
+func (c *conn) read(ctx context.Context) error {
+	for {
+		f, err := c.frames.ReadFrame()
+		closing := c.closing.Load() != 0
+		if closing && !c.ended {
+			c.endChannels() // requeues do not wait for the client's response
+		}
+		switch {
+		case c.wasWoken(err):
+			if !closing {
+				c.client.Attend(ctx)
+			}
+		case closing && errors.Is(err, os.ErrDeadlineExceeded) && time.Now().Before(c.readDeadline()):
+			// interrupted by closeForShutdown
+		case err != nil:
+			return c.readFailed(ctx, err, closing)
+		case closing:
+			if closed, err := c.whileClosing(f); closed || err != nil {
+				return err
+			}
+		default:
+			if c.dispatch(ctx, f) {
+				return nil
+			}
+		}
+	}
+}
+
+// dispatch runs a frame, and reports whether the client has closed the connection.
+func (c *conn) dispatch(ctx context.Context, f wire.Frame) (closed bool) {
+	closed, err := c.frame(ctx, f)
+	switch {
+	case closed:
+		return true
+	case err != nil && ctx.Err() != nil:
+		c.closeForShutdown()
+	case err != nil:
+		c.fail(ctx, f.Channel, err)
+	}
+	c.out.awaitRoom(ctx)
+	return false
+}
+
+func (c *conn) readFailed(ctx context.Context, err error, closing bool) error {
+	e, malformed := errors.AsType[*wire.Error](err)
+	switch {
+	case malformed:
+		if !closing {
+			c.fail(ctx, 0, e)
+			c.endChannels()
+		}
+		c.drain()
+		return nil
+	case closing:
+		return nil // the client did not respond
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return fmt.Errorf("missed heartbeats from client, timeout %v", c.client.Info.Heartbeat)
+	case err == io.EOF:
+		return errors.New("client unexpectedly closed TCP connection")
+	}
+	return err
+}
+
+// drain discards input that can no longer be split into frames, until it ends with connection.close-ok or the
+// client disconnects.
+func (c *conn) drain() {
+	closeOk := wire.AppendMethodFrame(nil, 0, &wire.ConnectionCloseOk{})
+	var buf [4 << 10]byte
+	kept := 0 // from the previous read, because the response may arrive in pieces
+	for {
+		n, err := source{c}.Read(buf[kept:])
+		if c.wasWoken(err) {
+			continue
+		}
+		got := buf[:kept+n]
+		if err != nil || bytes.HasSuffix(got, closeOk) {
+			return
+		}
+		kept = copy(buf[:], got[max(len(got)-len(closeOk), 0):])
+	}
+}
+
+// whileClosing discards frames that were in flight when connection.close was sent, up to the client's response. If
+// the client's own connection.close crossed it, that gets a response too.
+func (c *conn) whileClosing(f wire.Frame) (closed bool, err error) {
+	if f.Type != wire.FrameMethod || f.Channel != 0 {
+		return false, nil
+	}
+	switch wire.PeekMethod(f.Payload) {
+	case wire.KeyConnectionCloseOk:
+		return true, nil
+	case wire.KeyConnectionClose:
+		if c.written != nil {
+			<-c.written // connection.close was the writer's last frame
+		}
+		if err := c.nc.SetWriteDeadline(c.readDeadline()); err != nil {
+			return false, err
+		}
+		_, err = c.nc.Write(wire.AppendMethodFrame(nil, 0, &wire.ConnectionCloseOk{}))
+	}
+	return false, err
+}

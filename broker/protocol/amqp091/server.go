@@ -1,0 +1,94 @@
+package amqp091
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// Server serves AMQP 0-9-1 clients.
+type Server struct {
+	broker *core.Broker
+	cfg    Config
+}
+
+// New returns a Server for a broker.
+func New(broker *core.Broker, cfg Config) (*Server, error) {
+	if err := cfg.Validate(); err != nil {
+		return nil, fmt.Errorf("AMQP 0-9-1: %w", err)
+	}
+	return &Server{broker, cfg.withDefaults()}, nil
+}
+
+// Serve runs a connection to its end. It is a listener.Handler. When ctx ends, the client is told that the
+// broker stops, and has Config.ShutdownTimeout to respond.
+func (s *Server) Serve(ctx context.Context, socket *listener.Conn) {
+	c := newConn(s, socket)
+	defer c.client.Close()
+	stop := context.AfterFunc(ctx, func() { c.nc.Close() })
+	err := c.guarded(func() error { return c.handshake(ctx, socket) })
+	socket.EndHandshake()
+	if err != nil {
+		_, refused := errors.AsType[*wire.Error](err)
+		var attrs []any
+		if name := c.client.Info.ClientName(); name != "" {
+			attrs = []any{"client", name}
+		}
+		socket.LogFailure(err, refused || errors.Is(err, auth.ErrRefused), attrs...)
+	}
+	if stop() && err == nil {
+		c.run(ctx, socket)
+	}
+}
+
+// run serves an open connection.
+func (c *conn) run(ctx context.Context, socket *listener.Conn) {
+	c.handshakeEnd = time.Time{}
+	ctx, c.cancel = context.WithCancel(ctx)
+	defer c.closeOks.awaitAll()
+	defer c.cancel()
+	defer context.AfterFunc(ctx, c.closeForShutdown)()
+	ctx = c.client.Start(ctx)
+	c.written = make(chan struct{})
+	go func() {
+		defer close(c.written)
+		c.write()
+	}()
+	user := c.client.Info.User
+	c.client.Logger().Debug("client connected", "user", user, "vhost", c.client.Info.VHost)
+	err := c.guarded(func() error { return c.read(ctx) })
+	c.endChannels()
+	if errors.Is(err, errPanic) {
+		err = c.guarded(func() error { c.drain(); return nil }) // or the client might lose connection.close
+	}
+	if err != nil {
+		c.client.Logger().Info("connection lost", "user", user, "error", err)
+	} else {
+		socket.MarkGraceful()
+	}
+	c.stopTimer()
+	c.client.DeleteExclusiveQueues()
+	c.out.end(nil)
+	socket.DiscardUntil(c.written)
+}
+
+var errPanic = errors.New("panic")
+
+// guarded runs f and turns a panic into an error, so that a bug ends only one connection.
+func (c *conn) guarded(f func() error) (err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			c.client.Logger().Error("connection failed", "panic", r, "stack", string(debug.Stack()))
+			err = fmt.Errorf("%w: %v", errPanic, r)
+			c.sendClose(&wire.Error{Code: wire.InternalError}, c.cfg.CloseTimeout)
+		}
+	}()
+	return f()
+}

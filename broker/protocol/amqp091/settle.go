@@ -1,0 +1,163 @@
+package amqp091
+
+import (
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/core/unacked"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// subscription is the source of a channel's deliveries: a consumer, or one basic.get.
+type subscription struct {
+	ch        *channel
+	sub       core.Subscription
+	queue     queue.ID
+	queueType stats.QueueType
+	consumer  *consumer // nil for basic.get
+	timeout   int64     // for an acknowledgement, in milliseconds; 0: none
+
+	// Guarded by the outbox.
+	unacked int
+	ended   bool // no more deliveries come, so it is released after the last acknowledgement
+
+	// Used only by the reader: settlements that conn.Flush passes on.
+	outcome leader.Answer
+	ranges  []queue.Range
+	listed  bool // in conn.settling
+}
+
+// delivery is an unacknowledged delivery.
+type delivery = unacked.Entry[subscription]
+
+func (ch *channel) newSubscription(from *core.Source) subscription {
+	return subscription{ch: ch, queue: from.Queue.ID, queueType: from.Type, timeout: from.Timeout.Milliseconds()}
+}
+
+// track records the channel's latest delivery as unacknowledged. The outbox is locked.
+func (s *subscription) track(seq uint64, now int64) {
+	s.unacked++
+	s.ch.unacked.Add(s.ch.tag, seq, s, now)
+	if s.timeout > 0 {
+		s.ch.c.setAckTimer(now, now+s.timeout)
+	}
+}
+
+func rejectUnless(requeue bool, outcome leader.Answer) leader.Answer {
+	if requeue {
+		return outcome
+	}
+	return leader.Reject
+}
+
+// settle acknowledges, rejects or requeues one delivery, or all up to tag.
+func (ch *channel) settle(tag uint64, multiple bool, outcome leader.Answer) error {
+	ch.out.mu.Lock()
+	defer ch.out.mu.Unlock()
+	each := func(d delivery) {
+		if ch.tx == nil {
+			ch.gather(d, outcome)
+			return
+		}
+		ch.tx.settlements = append(ch.tx.settlements, txSettlement{d, outcome})
+		ch.mode.txAcks++
+	}
+	if multiple && ch.unacked.TakeThrough(tag, each) {
+		return nil
+	}
+	if d, ok := ch.unacked.Take(tag); ok {
+		each(d)
+		return nil
+	}
+	return protocolError(wire.PreconditionFailed, "unknown delivery tag %d", tag)
+}
+
+// recover requeues all unacknowledged messages. That also serves requeue=false: messages keep their positions, so
+// the consumer that had one is the first candidate for it.
+func (ch *channel) recover() {
+	ch.out.mu.Lock()
+	ch.unacked.TakeThrough(0, func(d delivery) { ch.gather(d, leader.Requeue) })
+	ch.out.mu.Unlock()
+	ch.c.Flush()
+}
+
+// gather keeps a settlement until conn.Flush passes it on. The outbox is locked.
+func (ch *channel) gather(d delivery, outcome leader.Answer) {
+	c, s := ch.c, d.Owner
+	if s == &ch.timedOut {
+		ch.timedOutCount-- // it has already gone back to its queue
+		return
+	}
+	s.unacked--
+	if outcome == leader.Ack {
+		ch.session.CountAck(s.queueType)
+	}
+	if s.consumer != nil && s.consumer.pool != nil {
+		ch.shared.unacked--
+	}
+	if len(s.ranges) > 0 && s.outcome != outcome {
+		c.earlier = append(c.earlier, settlement{s, s.outcome, s.ranges})
+		s.ranges = nil
+	}
+	s.outcome, s.ranges = outcome, unacked.AppendSeq(s.ranges, d.Seq)
+	if !s.listed {
+		s.listed = true
+		c.settling = append(c.settling, s)
+	}
+}
+
+// settlement is one outcome for messages of one subscription.
+type settlement struct {
+	of      *subscription
+	outcome leader.Answer
+	ranges  []queue.Range
+}
+
+func (s settlement) send() {
+	s.of.ch.session.Settle(s.of.queue, s.of.sub, s.outcome, unacked.Normalize(s.ranges))
+}
+
+// Flush passes on the gathered settlements, and the credit that they free. The reader calls it when it has run all
+// frames that have arrived, and before every method that is not an acknowledgement.
+func (c *conn) Flush() {
+	if len(c.settling) == 0 {
+		return
+	}
+	for _, s := range c.earlier {
+		s.send()
+	}
+	clear(c.earlier)
+	c.earlier = c.earlier[:0]
+	for _, s := range c.settling {
+		settlement{s, s.outcome, s.ranges}.send()
+		s.ranges, s.listed = nil, false
+	}
+	c.refill()
+	for _, s := range c.settling {
+		s.ch.releaseIfDone(s)
+	}
+	clear(c.settling)
+	c.settling = c.settling[:0]
+}
+
+// refill grants credit to the consumers that have settled messages. Under a global prefetch, the channel's other
+// consumers get credit too.
+func (c *conn) refill() {
+	c.out.mu.Lock()
+	var last *channel
+	for _, s := range c.settling {
+		if s.consumer == nil {
+			continue
+		}
+		if g := s.consumer.topUp(); g.to != nil {
+			c.grants = append(c.grants, g)
+		}
+		if s.ch.shared.limit > 0 && s.ch != last {
+			last = s.ch
+			last.collectGrants()
+		}
+	}
+	c.out.mu.Unlock()
+	c.giveGrants()
+}

@@ -1,0 +1,55 @@
+package amqp091
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+)
+
+// Offsets of the redelivered flag in a method frame. It follows the frame header, the class and
+// method IDs, and the delivery tag. In basic.deliver, a consumer tag of variable length comes before it too.
+const (
+	getOkFlagOffset   = 7 + 4 + 8
+	deliverFlagOffset = getOkFlagOffset + 1
+)
+
+// freshDelivery is a delivery that was encoded without the redelivered flag.
+type freshDelivery struct {
+	flag  int // position of the flag in the writer's buffer
+	lease *leader.Lease
+}
+
+// putGetOk is put for the basic.get-ok frame of d.
+func (o *outbox) putGetOk(d *leader.Delivery, frame []byte) {
+	if o.put(frame); !o.ended {
+		o.items[len(o.items)-1].delivery = leader.Delivery{Redelivered: d.Redelivered, Lease: d.Lease}
+	}
+}
+
+// noteFresh records d, whose method frame is about to be appended to the buffer.
+func (w *writer) noteFresh(d *leader.Delivery, flagOffset int) {
+	if d.Lease != nil && !d.Redelivered {
+		w.fresh = append(w.fresh, freshDelivery{len(w.buf) + flagOffset, d.Lease})
+	}
+}
+
+// flagStale sets the redelivered flag on the buffered deliveries whose lease has expired, because another
+// consumer may have received them. It runs right before the write, so it covers every earlier wait.
+func (w *writer) flagStale() {
+	if len(w.fresh) == 0 {
+		return
+	}
+	now := time.Now()
+	var lease *leader.Lease
+	expired := false
+	for _, d := range w.fresh {
+		if d.lease != lease {
+			lease, expired = d.lease, d.lease.Expired(now)
+		}
+		if expired {
+			w.buf[d.flag] |= 1
+		}
+	}
+	clear(w.fresh)
+	w.fresh = w.fresh[:0]
+}

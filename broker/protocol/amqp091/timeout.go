@@ -1,0 +1,119 @@
+package amqp091
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// The consumer timeout works as in RabbitMQ 4.3, for queues of every type. A delivery that is not acknowledged in
+// time goes back to its queue, and its consumer is cancelled. If the client does not understand basic.cancel, its
+// channel is closed. Each connection has one timer, which is set for the earliest deadline.
+
+// clock returns the milliseconds since the connection was accepted, starting at 1.
+func (c *conn) clock() int64 { return time.Since(c.client.Info.ConnectedAt).Milliseconds() + 1 }
+
+// minAckTimer is the shortest time between two checks, in milliseconds.
+const minAckTimer = 100
+
+// setAckTimer makes sure that the timer fires by the given time. The outbox is locked.
+func (c *conn) setAckTimer(now, due int64) {
+	if c.ackDue != 0 && c.ackDue <= due {
+		return
+	}
+	c.ackDue = due
+	in := time.Duration(max(due-now, minAckTimer)) * time.Millisecond
+	if c.ackTimer == nil {
+		c.ackTimer = time.AfterFunc(in, c.client.Wake)
+		return
+	}
+	c.ackTimer.Reset(in)
+}
+
+func (c *conn) stopTimer() {
+	c.out.mu.Lock()
+	defer c.out.mu.Unlock()
+	if c.ackTimer != nil {
+		c.ackTimer.Stop()
+	}
+}
+
+// expire requeues overdue deliveries and sets the timer for the next deadline.
+func (c *conn) expire(ctx context.Context) {
+	now := c.clock()
+	c.out.mu.Lock()
+	fired := c.ackDue != 0 && now >= c.ackDue
+	if fired {
+		c.ackDue = 0
+	}
+	c.out.mu.Unlock()
+	if !fired {
+		return
+	}
+	for _, ch := range c.channels {
+		if ch.closing {
+			continue
+		}
+		if err := ch.expire(ctx, now); err != nil {
+			c.fail(ctx, ch.id, err)
+		}
+	}
+}
+
+func (ch *channel) expire(ctx context.Context, now int64) error {
+	overdue, slow, err := ch.takeOverdue(now)
+	if err != nil {
+		return err
+	}
+	for _, k := range slow { // first, or the requeued messages would come back to them
+		ch.session.Logger().Warn("consumer cancelled: delivery acknowledgement timed out", "consumer", k.Tag, "timeout", k.timeout)
+		ch.stop(ctx, k, true)
+	}
+	ch.out.mu.Lock()
+	for _, d := range overdue {
+		ch.gather(d, leader.Requeue)
+	}
+	ch.out.mu.Unlock()
+	ch.c.Flush()
+	if len(slow) > 0 {
+		ch.grant()
+	}
+	return nil
+}
+
+// takeOverdue returns the overdue deliveries and their consumers. It fails if a delivery has no consumer that
+// could be cancelled.
+func (ch *channel) takeOverdue(now int64) (overdue []delivery, slow []*consumer, err error) {
+	ch.out.mu.Lock()
+	defer ch.out.mu.Unlock()
+	next := int64(math.MaxInt64)
+	for d := range ch.unacked.All() {
+		timeout, k := d.Owner.timeout, d.Owner.consumer
+		if timeout == 0 {
+			continue
+		}
+		if due := d.At + timeout; due > now {
+			next = min(next, due)
+			continue
+		}
+		if k == nil || !ch.c.cancelNotify || k.ended && !k.timedOut || ch.timedOutCount >= core.MaxUnacked {
+			return nil, nil, protocolError(wire.PreconditionFailed, "delivery acknowledgement on channel %d timed out. Timeout value used: %d ms. "+
+				"This timeout value can be configured, see consumers doc guide to learn more", ch.id, timeout)
+		}
+		if !k.timedOut {
+			k.timedOut = true
+			slow = append(slow, k)
+		}
+		overdue = append(overdue, *d)
+		d.Owner = &ch.timedOut
+		ch.timedOutCount++
+	}
+	if next != math.MaxInt64 {
+		ch.c.setAckTimer(now, next)
+	}
+	return overdue, slow, nil
+}

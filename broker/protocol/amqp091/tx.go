@@ -1,0 +1,105 @@
+package amqp091
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// transaction gathers a channel's publishes and settlements until tx.commit.
+type transaction struct {
+	messages    *core.Transaction
+	settlements []txSettlement // limited by the number of deliveries
+}
+
+type txSettlement struct {
+	delivery delivery
+	outcome  leader.Answer
+}
+
+func (ch *channel) txMethod(ctx context.Context, m wire.Method) error {
+	if _, ok := m.(*wire.TxSelect); ok {
+		if ch.mode.confirms {
+			return protocolError(wire.PreconditionFailed, "cannot switch from confirm to tx mode")
+		}
+		if ch.tx == nil {
+			ch.tx = &transaction{messages: ch.session.Begin()}
+			ch.setMode(func(m *mode) { m.transactional = true })
+		}
+		return ch.respond(nil, false, &wire.TxSelectOk{})
+	}
+	if ch.tx == nil {
+		return protocolError(wire.PreconditionFailed, "channel is not transactional")
+	}
+	settlements := ch.tx.settlements
+	ch.tx.settlements = nil
+	ch.setMode(func(m *mode) { m.txPublishes, m.txAcks = 0, 0 })
+	if _, ok := m.(*wire.TxRollback); ok {
+		ch.tx.messages.Rollback()
+		ch.restore(settlements)
+		return ch.respond(nil, false, &wire.TxRollbackOk{})
+	}
+	return ch.respond(ch.commit(ctx, settlements), false, &wire.TxCommitOk{})
+}
+
+// restore makes deliveries unacknowledged again.
+func (ch *channel) restore(settlements []txSettlement) {
+	ch.out.mu.Lock()
+	defer ch.out.mu.Unlock()
+	deliveries, now := make([]delivery, len(settlements)), ch.c.clock()
+	for i, s := range settlements {
+		d := s.delivery
+		if deliveries[i] = d; d.Owner.timeout > 0 {
+			ch.c.setAckTimer(now, d.At+d.Owner.timeout)
+		}
+	}
+	ch.unacked.Restore(deliveries)
+}
+
+// commit waits until the publishes are committed, and only then applies the settlements.
+func (ch *channel) commit(ctx context.Context, settlements []txSettlement) error {
+	var premature error
+	if err := ch.tx.messages.Commit(ctx, core.CommitHooks{Return: ch.sendReturn, Waiting: func() { premature = ch.prematureMethod() }}); err != nil {
+		ch.restore(settlements)
+		return cmp.Or(premature, err)
+	}
+	ch.out.mu.Lock()
+	for _, s := range settlements {
+		ch.gather(s.delivery, s.outcome)
+	}
+	ch.out.mu.Unlock()
+	ch.c.Flush()
+	return cmp.Or(premature, ch.awaitSettled(ctx, settlements))
+}
+
+// prematureMethod detects a client that continues on the channel before it has tx.commit-ok. As in RabbitMQ, its
+// connection is closed, but only after the commit. It waits until the commit is done or another frame arrives.
+func (ch *channel) prematureMethod() error {
+	channel, method, err := ch.c.frames.Peek()
+	if err != nil || channel != ch.id || method == 0 || method == wire.KeyChannelClose || method == wire.KeyChannelOpen {
+		return nil // an error comes again with the next read
+	}
+	class, id := method.IDs()
+	return &wire.Error{Code: wire.ChannelError, Text: "unexpected command while processing 'tx.commit'", ClassID: class, MethodID: id}
+}
+
+// awaitSettled waits until a transaction's settlements are applied, so that they are visible before commit-ok.
+func (ch *channel) awaitSettled(ctx context.Context, settlements []txSettlement) error {
+	ctx, cancel := ch.c.client.CallContext(ctx)
+	defer cancel()
+	var last *subscription
+	for i := range settlements {
+		s := settlements[i].delivery.Owner
+		if s == last || s == &ch.timedOut {
+			continue
+		}
+		last = s
+		if err := s.sub.Settled(ctx); err != nil {
+			return core.PartialCommit(err)
+		}
+	}
+	return nil
+}

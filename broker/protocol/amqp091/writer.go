@@ -1,0 +1,212 @@
+package amqp091
+
+import (
+	"encoding/binary"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+const (
+	writeBytes     = 64 << 10  // gathered before a write
+	writeBytesKept = 256 << 10 // a buffer that grew beyond is not kept
+	wholeBodyMax   = 32 << 10  // larger bodies are encoded frame by frame
+	deadlineBytes  = 256 << 10 // the most that a client must read within one write timeout
+
+	trimAfter = 30 * time.Second // the tick of a connection without heartbeats
+)
+
+// writer owns the socket's sending side.
+type writer struct {
+	nc        net.Conn
+	out       *outbox
+	sent      func(bytes int) // counts a write
+	frameMax  uint32
+	heartbeat time.Duration // send one when nothing was sent for this long; 0: never
+	timeout   time.Duration // of one write
+
+	batch     batch
+	buf       []byte
+	responses int             // bytes of frames in buf or written since the last take
+	consumers []*consumer     // whose deliveries are in buf
+	fresh     []freshDelivery // those in buf without the redelivered flag
+	wrote     bool            // since the last tick
+}
+
+// run writes until the outbox has ended and is empty, or the socket fails.
+func (w *writer) run() error {
+	interval := trimAfter
+	if w.heartbeat > 0 {
+		interval = w.heartbeat
+	}
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		some := w.out.take(&w.batch, w.responses)
+		w.responses = 0
+		if some {
+			if err := w.encode(); err != nil {
+				return err
+			}
+			continue
+		}
+		if err := w.flush(); err != nil || w.batch.ended {
+			return err
+		}
+		select {
+		case <-w.out.wake:
+		case <-ticker.C:
+			if err := w.tick(); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// tick sends a heartbeat and frees memory, if nothing was written since the last tick.
+func (w *writer) tick() error {
+	if w.wrote {
+		w.wrote = false
+		return nil
+	}
+	w.out.trim(&w.batch)
+	w.buf, w.fresh = nil, nil
+	if w.heartbeat == 0 {
+		return nil
+	}
+	w.buf = wire.AppendHeartbeat(w.buf)
+	err := w.flush()
+	w.wrote = false
+	return err
+}
+
+// encode turns the batch into frames, and writes when the buffer is full.
+func (w *writer) encode() error {
+	for i := range w.batch.items {
+		p := &w.batch.items[i]
+		encode := w.encodeDelivery
+		if p.to == nil {
+			encode = w.encodeResponse
+		}
+		if err := encode(p); err != nil {
+			return err
+		}
+		if err := w.flushFull(); err != nil {
+			return err
+		}
+	}
+	for i := range w.batch.confirms {
+		c := &w.batch.confirms[i]
+		w.buf = c.ch.window.append(w.buf, c.ch.id, &c.outcomes)
+		if err := w.flushFull(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *writer) encodeResponse(p *item) error {
+	w.responses += len(p.frames)
+	if len(p.frames) < writeBytes {
+		w.noteFresh(&p.delivery, getOkFlagOffset)
+		w.buf = append(w.buf, p.frames...)
+		return nil
+	}
+	if err := w.flush(); err != nil {
+		return err
+	}
+	return w.write(p.frames)
+}
+
+func (w *writer) encodeDelivery(p *item) error {
+	k, m := p.to, &p.delivery.Message
+	k.written += p.delivery.Cost()
+	if k.delivered == 0 {
+		w.consumers = append(w.consumers, k)
+	}
+	k.delivered++
+	if p.delivery.Redelivered {
+		k.redelivered++
+	}
+	k.Annotate(&p.delivery)
+	w.noteFresh(&p.delivery, deliverFlagOffset+len(k.Tag))
+	w.buf = wire.AppendDeliver(w.buf, k.ch.id, k.Tag, p.tag, p.delivery.Redelivered, m.Exchange, m.RoutingKey)
+	if len(m.Body) > wholeBodyMax {
+		return w.encodeLarge(k.ch.id, m.Properties, m.Body)
+	}
+	w.buf = wire.AppendContent(w.buf, k.ch.id, w.frameMax, wire.ClassBasic, m.Properties, m.Body)
+	return nil
+}
+
+// encodeLarge writes as it goes: copies of large bodies must not pile up for
+// clients that read slowly.
+func (w *writer) encodeLarge(channel uint16, properties, body []byte) error {
+	header := make([]byte, 0, 12+len(properties))
+	header = binary.BigEndian.AppendUint32(header, uint32(wire.ClassBasic)<<16)
+	header = binary.BigEndian.AppendUint64(header, uint64(len(body)))
+	w.buf = wire.AppendFrame(w.buf, wire.FrameHeader, channel, append(header, properties...))
+	part := len(body)
+	if w.frameMax > 0 {
+		part = int(w.frameMax) - wire.FrameOverhead
+	}
+	for len(body) > 0 {
+		n := min(part, len(body))
+		w.buf = wire.AppendFrame(w.buf, wire.FrameBody, channel, body[:n])
+		body = body[n:]
+		if err := w.flushFull(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *writer) flushFull() error {
+	if len(w.buf) < writeBytes {
+		return nil
+	}
+	return w.flush()
+}
+
+// flush writes the buffer and gives back the byte credit of what was written.
+func (w *writer) flush() error {
+	if len(w.buf) == 0 {
+		return nil
+	}
+	w.flagStale()
+	if err := w.write(w.buf); err != nil {
+		return err
+	}
+	w.buf = w.buf[:0]
+	if cap(w.buf) > writeBytesKept {
+		w.buf = nil
+	}
+	for _, k := range w.consumers {
+		k.CountDeliveries(k.delivered, k.redelivered)
+		k.delivered, k.redelivered = 0, 0
+		if k.written >= k.Window/4 { // few large grants
+			k.sub.Credit(0, k.written)
+			k.written = 0
+		}
+	}
+	clear(w.consumers)
+	w.consumers = w.consumers[:0]
+	return nil
+}
+
+// write gives each part of b its own deadline, so that a large message needs no faster client than a small one.
+func (w *writer) write(b []byte) error {
+	for part := range slices.Chunk(b, deadlineBytes) {
+		if err := w.nc.SetWriteDeadline(time.Now().Add(w.timeout)); err != nil {
+			return fmt.Errorf("set write deadline: %w", err)
+		}
+		if _, err := w.nc.Write(part); err != nil {
+			return fmt.Errorf("write %d bytes: %w", len(b), err)
+		}
+	}
+	w.wrote = true
+	w.sent(len(b))
+	return nil
+}

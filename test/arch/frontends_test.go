@@ -1,0 +1,52 @@
+package arch
+
+import (
+	"strings"
+	"testing"
+)
+
+// frontEnd returns the protocol front end that a package belongs to, or "".
+func frontEnd(pkg string) string {
+	rest, ok := strings.CutPrefix(pkg, "broker/protocol/")
+	name, _, _ := strings.Cut(rest, "/")
+	if !ok || name == "socket" { // shared by the front ends
+		return ""
+	}
+	return name
+}
+
+// layeringError explains why the source of pkg must not import a package, or returns "".
+func layeringError(pkg, imported string) string {
+	switch {
+	case under(pkg, "broker/core") && (imported == "broker/wire" || under(imported, "broker/listener")):
+		return "the core knows no frames and no sockets"
+	case under(pkg, "cmd"), under(pkg, "test"), under(pkg, "broker/connection"):
+		return ""
+	case under(imported, "broker/connection"):
+		return "it holds only deprecated names"
+	case frontEnd(imported) != "" && frontEnd(imported) != frontEnd(pkg):
+		return "only the wiring in cmd may import a protocol front end"
+	}
+	return ""
+}
+
+func TestFrontEndsAreImportedOnlyByTheWiring(t *testing.T) {
+	for _, c := range []struct {
+		pkg, imported string
+		allowed       bool
+	}{
+		{"broker/protocol/stomp", "broker/protocol/amqp091", false},
+		{"broker/protocol/stomp", "broker/protocol/stomp/frame", true},
+		{"broker/protocol/stomp", "broker/protocol/socket", true},
+		{"broker/core", "broker/protocol/mqtt", false},
+		{"broker/core", "broker/wire", false},
+		{"broker/management", "broker/protocol/amqp091", false},
+		{"broker/observe", "broker/connection", false},
+		{"broker/tracing", "broker/protocol/mqtt", false},
+		{"cmd/node", "broker/protocol/mqtt", true},
+	} {
+		if why := layeringError(c.pkg, c.imported); (why == "") != c.allowed {
+			t.Errorf("%s imports %s: allowed is %v, but the rule says %q", c.pkg, c.imported, c.allowed, why)
+		}
+	}
+}
