@@ -61,6 +61,7 @@ type Client struct {
 	receivedAt    time.Time   // when data last arrived; the client sent the current request before that
 	leaseTimedOut time.Time   // when a publish last gave up waiting for the lease
 	tallied       []*Session  // have counts that Flush adds up
+	settling      []*Consumer // have gathered settlements
 	buffer        bufferUse
 
 	// Used by any goroutine.
@@ -181,7 +182,19 @@ func (c *Client) TakeWake() bool { return c.woken.Swap(false) }
 // Attend does the work that Wake was called for.
 func (c *Client) Attend(ctx context.Context) {
 	c.flushSettlements()
-	c.conn.Attend(ctx, c.permissionsChanged.Swap(false))
+	changed := c.permissionsChanged.Swap(false)
+	if changed {
+		c.CheckConsumers(ctx)
+	}
+	c.conn.Attend(ctx, changed)
+}
+
+// CheckConsumers cancels the Consumers of queues that the client may no longer read. Attend calls it after
+// permissions have changed, and a front end calls it after Renew.
+func (c *Client) CheckConsumers(ctx context.Context) {
+	for _, s := range c.listSessions() {
+		s.checkConsumers(ctx)
+	}
 }
 
 // Flush passes on gathered acknowledgements and counts. The front end calls it before each read from the socket.
@@ -190,7 +203,14 @@ func (c *Client) Flush() {
 	c.flushCounts()
 }
 
-func (c *Client) flushSettlements() { c.conn.Flush() }
+func (c *Client) flushSettlements() {
+	c.conn.Flush()
+	for _, k := range c.settling {
+		k.flush()
+	}
+	clear(c.settling)
+	c.settling = c.settling[:0]
+}
 
 // requestTime returns a time before which the current request was sent.
 func (c *Client) requestTime() time.Time {

@@ -156,6 +156,13 @@ func (s *Session) describe() ChannelInfo {
 		Connection: &s.c.Info, Number: s.options.Channel, State: "running", OpenedAt: s.openedAt,
 		Messages: s.messages.Read(), History: &s.history,
 	}
+	s.c.mu.Lock()
+	consumers := slices.Clone(s.consumers)
+	s.c.mu.Unlock()
+	for _, k := range consumers {
+		i.Consumers++
+		i.Unacked += k.Unacked()
+	}
 	if s.options.Describe != nil {
 		s.options.Describe(&i)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -44,6 +45,9 @@ type Session struct {
 	messages  stats.Messages
 	history   stats.History // of stats.MessageSchema
 	stopped   atomic.Bool
+	lastTag   atomic.Uint64 // of its Consumers' deliveries
+
+	consumers []*Consumer // changed only by the client's goroutine, under Client.mu
 }
 
 // NewSession opens a session, unless a channel limit is reached.
@@ -78,20 +82,34 @@ func (s *Session) Stop() {
 	}
 }
 
-// Close stops and removes the session. Outcomes of its publishes are still reported. Further calls do nothing.
+// Close stops and removes the session, and requeues the messages of its Consumers as failed.
+// Outcomes of its publishes are still reported. Further calls do nothing.
 func (s *Session) Close() {
 	if s.closed {
 		return
 	}
 	s.closed = true
 	s.Stop()
+	for len(s.consumers) > 0 {
+		s.consumers[len(s.consumers)-1].Close(leader.Fail)
+	}
 	c := s.c
 	c.mu.Lock()
-	c.sessions = slices.DeleteFunc(c.sessions, func(other *Session) bool { return other == s })
+	c.sessions = without(c.sessions, s)
 	c.mu.Unlock()
 	if s.options.Channel != 0 {
 		c.removeChannel()
 	}
+}
+
+// without removes an element, searching from the end.
+func without[T comparable](list []T, element T) []T {
+	for i, other := range slices.Backward(list) {
+		if other == element {
+			return slices.Delete(list, i, i+1)
+		}
+	}
+	return list
 }
 
 func (s *Session) vhost() string { return s.c.Info.VHost }

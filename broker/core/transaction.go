@@ -34,7 +34,7 @@ func (tx *Transaction) Len() int { return len(tx.messages) }
 // Add buffers a copy of a routed message. It fails if the client has buffered too much.
 func (tx *Transaction) Add(p *Publication) error {
 	m, to := &p.Message, &p.Route
-	size := txMessageBytes + uint64(len(m.Body)+len(m.Properties)+len(m.Exchange)+len(m.RoutingKey)+8*(len(to.Queues)+len(to.Delayed)))
+	size := txMessageBytes + uint64(m.PayloadSize()+len(m.Exchange)+len(m.RoutingKey)+8*(len(to.Queues)+len(to.Delayed)))
 	if err := tx.s.c.Reserve(size); err != nil {
 		return err
 	}
@@ -43,6 +43,11 @@ func (tx *Transaction) Add(p *Publication) error {
 	kept.View, kept.AliasKeys = message.View{}, nil
 	kept.Message.Exchange, kept.Message.RoutingKey = strings.Clone(m.Exchange), strings.Clone(m.RoutingKey)
 	kept.Message.Properties, kept.Message.Body = bytes.Clone(m.Properties), bytes.Clone(m.Body)
+	kept.Message.Extensions = bytes.Clone(m.Extensions)
+	if m.Stamp != nil {
+		stamp := *m.Stamp
+		kept.Message.Stamp = &stamp
+	}
 	kept.Route.Queues, kept.Route.Delayed = slices.Clone(to.Queues), slices.Clone(to.Delayed)
 	tx.messages = append(tx.messages, kept)
 	return nil

@@ -1,0 +1,222 @@
+package core
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core/unacked"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Sink receives a Consumer's events on any goroutine, one call at a time. Its methods must not block, and may call
+// only those methods of the Consumer that any goroutine may call.
+type Sink interface {
+	// Deliver passes on messages in order. The slice is borrowed, but its elements may be copied and kept. Each
+	// delivery must end in Written.Add or Delivery.Discard, or the consumer runs out of credit.
+	Deliver(ds []Delivery)
+	// Cancelled reports that no more messages will come. The reason matches leader.ErrNoQueue or leader.ErrDying for
+	// a deleted queue, auth.ErrRefused for a revoked permission, or ErrAckTimeout. The front end must then call
+	// Close on the client's goroutine.
+	Cancelled(k *Consumer, reason error)
+}
+
+// Consumer is a Subscriber whose credit, unacknowledged messages, timeout and permission the core manages. It suits
+// every protocol whose consumers are independent of each other. AMQP 0-9-1 shares limits and delivery tags among
+// the consumers of a channel, so it manages its Subscribers itself.
+//
+// The front end must not hold a lock that its Sink takes while it calls Start, Cancel or Close.
+type Consumer struct {
+	*Subscriber
+	sink Sink
+
+	// Used only by the client's goroutine.
+	outcome  leader.Answer
+	gathered []queue.Range // settlements that Client.Flush passes on
+	released bool
+
+	events    sync.Mutex // held while the sink is called; taken before mu
+	started   bool
+	early     []leader.Delivery // arrived before Start
+	cancelErr error             // why the broker ended the consumer
+	scratch   []Delivery
+
+	mu      sync.Mutex
+	ended   bool
+	granted int // message credit that the queue's leader has
+	unacked unacked.List[Consumer]
+	written int64       // bytes that are not given back as credit yet
+	timer   *time.Timer // for the oldest unacknowledged delivery
+	timing  bool
+}
+
+// Consume subscribes to a queue. Nothing reaches the sink before Start.
+func (s *Session) Consume(ctx context.Context, name string, o ConsumeOptions, sink Sink) (*Consumer, error) {
+	if err := s.CheckConsumerCount(len(s.consumers)); err != nil {
+		return nil, err
+	}
+	subscriber, err := s.NewSubscriber(ctx, name, o)
+	if err != nil {
+		return nil, err
+	}
+	k := &Consumer{Subscriber: subscriber, sink: sink, granted: -1}
+	if !k.NoAck {
+		k.granted = k.Credit(0)
+	}
+	if _, err := k.Subscribe(ctx, k.granted, k.Window, consumerEvents{k}); err != nil {
+		return nil, err
+	}
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	s.consumers = append(s.consumers, k)
+	return k, nil
+}
+
+// Start lets events through to the sink. The front end first queues its response to the subscription.
+func (k *Consumer) Start() {
+	k.events.Lock()
+	defer k.events.Unlock()
+	k.started = true
+	if k.cancelErr == nil || k.NoAck {
+		k.deliver(k.early)
+	}
+	k.early = nil
+	if k.cancelErr != nil {
+		k.sink.Cancelled(k, k.cancelErr)
+	}
+}
+
+// consumerEvents is a Consumer as its subscription sees it.
+type consumerEvents struct{ k *Consumer }
+
+func (e consumerEvents) Deliver(ds []leader.Delivery) {
+	k := e.k
+	k.events.Lock()
+	defer k.events.Unlock()
+	switch {
+	case !k.started:
+		k.early = append(k.early, ds...)
+	case k.cancelErr == nil: // otherwise Close requeues them
+		k.deliver(ds)
+	}
+}
+
+func (e consumerEvents) Cancelled(err error) {
+	k := e.k
+	k.abort(aboutQueue(k.Queue.VHost, k.Queue.Name, err))
+}
+
+// maxScratch is the capacity of the delivery slice that a consumer keeps.
+const maxScratch = 256
+
+// deliver tags messages and passes them to the sink. The caller holds k.events.
+func (k *Consumer) deliver(ds []leader.Delivery) {
+	if len(ds) == 0 {
+		return
+	}
+	tag := k.session.lastTag.Add(uint64(len(ds))) - uint64(len(ds))
+	out := k.scratch[:0]
+	for i := range ds {
+		out = append(out, Delivery{Delivery: ds[i], Consumer: k, Tag: tag + uint64(i) + 1, cost: ds[i].Cost()})
+		k.Annotate(&out[i].Delivery)
+	}
+	if !k.NoAck {
+		k.track(out)
+	}
+	k.sink.Deliver(out)
+	if clear(out); cap(out) <= maxScratch {
+		k.scratch = out
+	}
+}
+
+// abort ends the consumer from the broker's side.
+func (k *Consumer) abort(reason error) {
+	k.events.Lock()
+	defer k.events.Unlock()
+	if !k.end() {
+		return
+	}
+	if k.cancelErr = reason; k.started {
+		k.sink.Cancelled(k, reason)
+	}
+}
+
+// end stops granting credit, and reports whether the consumer was active.
+func (k *Consumer) end() bool {
+	k.Unlist()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	active := !k.ended
+	k.ended = true
+	return active
+}
+
+// Cancel stops deliveries, and deletes an auto-delete queue that has no other consumer. Unacknowledged messages can
+// still be settled until Close.
+func (k *Consumer) Cancel(ctx context.Context) {
+	if k.released {
+		return
+	}
+	k.end()
+	k.Subscriber.Cancel(ctx)
+	k.DeleteQueueIfUnused(ctx)
+}
+
+// Close ends the consumer without waiting, and settles its unacknowledged messages with the given outcome: usually
+// leader.Requeue, or leader.Fail if the client may have crashed on a message. It returns the released subscription
+// for Client.AwaitReleased and Client.AwaitClosed. Further calls do nothing.
+func (k *Consumer) Close(outcome leader.Answer) Subscription {
+	if k.released {
+		return k.sub
+	}
+	s := k.session
+	k.end()
+	k.flush()
+	k.released = true
+	k.events.Lock()
+	k.started, k.cancelErr = true, ErrSessionStopped
+	k.events.Unlock()
+	k.mu.Lock()
+	k.unacked = unacked.List[Consumer]{}
+	if k.timer != nil {
+		k.timer.Stop()
+	}
+	k.mu.Unlock()
+	k.sub.Release(outcome)
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	s.consumers = without(s.consumers, k)
+	return k.sub
+}
+
+// checkConsumers cancels the consumers of queues that the client may no longer read.
+func (s *Session) checkConsumers(ctx context.Context) {
+	for _, k := range s.consumers {
+		if err := k.CheckAccess(); err != nil {
+			s.Logger().Warn("consumer cancelled: read permission for its queue was revoked", "consumer", k.Tag, "error", err)
+			k.Subscriber.Cancel(ctx)
+			k.abort(err)
+		}
+	}
+}
+
+// Shutdown closes the session in order, for a client that waits to be told. It closes the Consumers as Consumer.Close
+// does, and deletes their unused auto-delete queues. It then waits up to CallTimeout until the session's publishes and
+// settlements have taken effect, and returns an error if they have not.
+func (s *Session) Shutdown(ctx context.Context, outcome leader.Answer) error {
+	ctx, cancel := s.c.CallContext(ctx)
+	defer cancel()
+	s.c.flushSettlements()
+	var released []Subscription
+	for len(s.consumers) > 0 {
+		k := s.consumers[len(s.consumers)-1]
+		if k.Queue.AutoDelete {
+			k.Cancel(ctx)
+		}
+		released = append(released, k.Close(outcome))
+	}
+	s.Close()
+	s.c.AwaitReleased(ctx, released)
+	return s.c.AwaitClosed(ctx, released, s)
+}

@@ -1,0 +1,69 @@
+package core
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+)
+
+// Delivery is a message for a Consumer. Its slices are immutable.
+type Delivery struct {
+	leader.Delivery
+	Consumer *Consumer
+	Tag      uint64 // unique and increasing in the session
+
+	cost int64 // in byte credit
+}
+
+// MayBeDuplicate reports whether the message must be flagged as redelivered. That includes a delivery whose lease
+// has expired, because another consumer may have received it. The front end calls it right before the write.
+func (d *Delivery) MayBeDuplicate(now time.Time) bool {
+	return d.Redelivered || d.Lease != nil && d.Lease.Expired(now)
+}
+
+// Discard returns the byte credit of a delivery that is not sent to the client. It does not settle the message.
+// Any goroutine may call it.
+func (d *Delivery) Discard() { d.Consumer.returnBytes(d.cost) }
+
+// returnBytes gives byte credit back in a few large grants.
+func (k *Consumer) returnBytes(bytes int64) {
+	k.mu.Lock()
+	k.written += bytes
+	if bytes = 0; k.written >= k.Window/4 && !k.ended {
+		bytes, k.written = k.written, 0
+	}
+	k.mu.Unlock()
+	if bytes > 0 {
+		k.sub.Credit(0, bytes)
+	}
+}
+
+// Written counts deliveries that were written to the socket, and returns their byte credit. The zero value is
+// ready. One goroutine calls Add for each delivery of a write, and then Flush.
+type Written struct {
+	consumer               *Consumer
+	delivered, redelivered int
+	bytes                  int64
+}
+
+// Add records a delivery.
+func (w *Written) Add(d *Delivery) {
+	if w.consumer != d.Consumer {
+		w.Flush()
+		w.consumer = d.Consumer
+	}
+	w.delivered++
+	w.bytes += d.cost
+	if d.Redelivered {
+		w.redelivered++
+	}
+}
+
+// Flush passes on what was recorded.
+func (w *Written) Flush() {
+	if k := w.consumer; k != nil {
+		k.CountDeliveries(w.delivered, w.redelivered)
+		k.returnBytes(w.bytes)
+		*w = Written{}
+	}
+}

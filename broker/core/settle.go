@@ -1,0 +1,155 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core/unacked"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// ErrAckTimeout is why a Consumer is cancelled when a delivery stays unacknowledged for too long.
+var ErrAckTimeout = errors.New("delivery acknowledgement timed out")
+
+// Settle acknowledges, rejects or requeues one delivery, and reports whether the tag was unacknowledged. Settlements
+// are gathered until Client.Flush.
+func (k *Consumer) Settle(tag uint64, outcome leader.Answer) bool {
+	k.beginGathering(outcome)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	e, ok := k.unacked.Take(tag)
+	if ok {
+		k.gather(e)
+	}
+	return ok
+}
+
+// SettleThrough is like Settle for the consumer's deliveries up to and including tag, or all of them for 0.
+func (k *Consumer) SettleThrough(tag uint64, outcome leader.Answer) bool {
+	k.beginGathering(outcome)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.unacked.TakeThrough(tag, k.gather)
+}
+
+func (k *Consumer) beginGathering(outcome leader.Answer) {
+	if k.outcome != outcome {
+		k.flush()
+		k.outcome = outcome
+	}
+}
+
+func (k *Consumer) gather(e unacked.Entry[Consumer]) {
+	s := k.session
+	if len(k.gathered) == 0 {
+		s.c.settling = append(s.c.settling, k)
+	}
+	k.gathered = unacked.AppendSeq(k.gathered, e.Seq)
+	if k.outcome == leader.Ack {
+		s.CountAck(k.Type)
+	}
+}
+
+func (k *Consumer) flush() {
+	if len(k.gathered) > 0 {
+		k.session.Settle(k.Queue.ID, k.sub, k.outcome, unacked.Normalize(k.gathered))
+		k.gathered = nil
+		k.refill()
+	}
+}
+
+// SettleNow is like Settle, but any goroutine may call it, and nothing is gathered. Unknown tags are ignored.
+func (k *Consumer) SettleNow(outcome leader.Answer, tags ...uint64) {
+	var ranges []queue.Range
+	settled := 0
+	k.mu.Lock()
+	for _, tag := range tags {
+		if e, ok := k.unacked.Take(tag); ok {
+			ranges = unacked.AppendSeq(ranges, e.Seq)
+			settled++
+		}
+	}
+	k.mu.Unlock()
+	if settled == 0 {
+		return
+	}
+	k.sub.Settle(outcome, unacked.Normalize(ranges))
+	k.refill()
+	if outcome == leader.Ack {
+		k.session.Count(k.Type, stats.Ack, settled)
+	}
+}
+
+// Settled waits until the settlements that were passed on are committed. Any goroutine may call it.
+func (k *Consumer) Settled(ctx context.Context) error { return k.sub.Settled(ctx) }
+
+// Unacked returns the number of unacknowledged deliveries. Any goroutine may call it.
+func (k *Consumer) Unacked() int {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.unacked.Len()
+}
+
+// track records deliveries as unacknowledged.
+func (k *Consumer) track(ds []Delivery) {
+	now := k.clock()
+	k.mu.Lock()
+	for i := range ds {
+		k.unacked.Add(ds[i].Tag, ds[i].Seq, k, now)
+	}
+	k.granted -= len(ds)
+	if k.Timeout > 0 && !k.timing {
+		k.timing = true
+		if k.timer == nil {
+			k.timer = time.AfterFunc(k.Timeout, k.checkTimeout)
+		} else {
+			k.timer.Reset(k.Timeout)
+		}
+	}
+	k.mu.Unlock()
+	if k.Prefetch == 0 {
+		k.refill()
+	}
+}
+
+// refill grants the message credit that the consumer lacks.
+func (k *Consumer) refill() {
+	k.mu.Lock()
+	want := k.Credit(k.unacked.Len())
+	more := want - k.granted
+	if k.ended || more <= 0 || want == OpenCredit && more < OpenCredit/2 {
+		more = 0
+	}
+	k.granted += more
+	k.mu.Unlock()
+	if more > 0 {
+		k.sub.Credit(more, 0)
+	}
+}
+
+func (k *Consumer) clock() int64 { return int64(time.Since(k.session.openedAt)) }
+
+func (k *Consumer) checkTimeout() {
+	overdue := false
+	k.mu.Lock()
+	k.timing = false
+	for oldest := range k.unacked.All() {
+		if left := time.Duration(oldest.At-k.clock()) + k.Timeout; left > 0 {
+			k.timing = true
+			k.timer.Reset(left)
+		} else {
+			overdue = true
+		}
+		break
+	}
+	k.mu.Unlock()
+	if overdue {
+		k.session.Logger().Warn("consumer cancelled: delivery acknowledgement timed out", "consumer", k.Tag, "timeout", k.Timeout.Milliseconds())
+		k.abort(&Error{Kind: PreconditionFailed, Cause: ErrAckTimeout, Text: fmt.Sprintf(
+			"delivery acknowledgement for queue '%s' timed out. Timeout value used: %d ms", k.Queue.Name, k.Timeout.Milliseconds())})
+	}
+}

@@ -1,0 +1,82 @@
+package socket
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+)
+
+const (
+	flushBytes    = 64 << 10  // gathered before a write
+	maxKeptBytes  = 512 << 10 // a larger buffer is not recycled
+	maxCopyBytes  = 256 << 10 // a larger body is written without a copy
+	deadlineBytes = 256 << 10 // the most that a client must read within one write timeout
+)
+
+// Output gathers encoded packets for one write.
+type Output struct {
+	B   []byte    // an Encoder appends to it
+	Now time.Time // about when B will be written, for core.Delivery.MayBeDuplicate
+
+	conn    net.Conn
+	client  *core.Client
+	timeout time.Duration
+	err     error
+}
+
+var outputs = sync.Pool{New: func() any { return new(Output) }}
+
+func newOutput(conn net.Conn, client *core.Client, timeout time.Duration) *Output {
+	o := outputs.Get().(*Output)
+	o.conn, o.client, o.timeout, o.Now = conn, client, timeout, time.Now()
+	return o
+}
+
+func (o *Output) free() {
+	if cap(o.B) <= maxKeptBytes {
+		*o = Output{B: o.B[:0]}
+		outputs.Put(o)
+	}
+}
+
+// Body appends a message body. A large one is written at once instead, so that slow clients do not each hold a copy.
+func (o *Output) Body(body []byte) {
+	if len(body) <= maxCopyBytes {
+		o.B = append(o.B, body...)
+		return
+	}
+	o.flush()
+	o.write(body)
+}
+
+func (o *Output) flush() {
+	o.write(o.B)
+	o.B = o.B[:0]
+}
+
+// write gives each part of b its own deadline, so that a large message needs no faster client than a small one.
+func (o *Output) write(b []byte) {
+	if len(b) == 0 || o.err != nil {
+		return
+	}
+	size := deadlineBytes
+	if len(b) <= maxKeptBytes {
+		size = len(b) // gathered packets stay in one WebSocket message
+	}
+	for part := range slices.Chunk(b, size) {
+		err := o.conn.SetWriteDeadline(time.Now().Add(o.timeout))
+		if err == nil {
+			_, err = o.conn.Write(part)
+		}
+		if err != nil {
+			o.err = fmt.Errorf("write %d bytes: %w", len(b), err)
+			return
+		}
+	}
+	o.client.Sent(len(b))
+	o.Now = time.Now()
+}

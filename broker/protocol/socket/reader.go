@@ -1,0 +1,75 @@
+// Package socket is the input and output of a client connection, for front ends that must keep idle connections
+// small. A connection has one goroutine, which reads. A second one runs only while there is output, and the output
+// buffers come from a pool.
+package socket
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+)
+
+// ErrIdle is returned by Reader.Read when the client has been silent for too long, or the deadline has passed.
+var ErrIdle = errors.New("timed out waiting for the client")
+
+// lastCheck is the timeout of one more read after a silence. If this process was paused, the client's data is
+// already in the socket.
+const lastCheck = 50 * time.Millisecond
+
+// Reader reads a client's socket on the client's goroutine.
+type Reader struct {
+	Conn   net.Conn
+	Client *core.Client
+	// Deadline limits all reads, for example until the login. Zero means none.
+	Deadline time.Time
+	// IdleTimeout limits each read, unless there is a Deadline. Time between reads does not count, so a client is
+	// not penalized for backpressure. Zero means none.
+	IdleTimeout time.Duration
+}
+
+// Read flushes the client's settlements and counts, and waits for data. While it waits, it calls Client.Attend after
+// each Client.Wake, so the front end's Attend runs inside Read and must not read. If ctx ends and Interrupt is
+// called, Read returns the context's cause.
+func (r *Reader) Read(ctx context.Context, p []byte) (int, error) {
+	deadline, checked := r.Deadline, !r.Deadline.IsZero()
+	if deadline.IsZero() && r.IdleTimeout > 0 {
+		deadline = time.Now().Add(r.IdleTimeout)
+	}
+	for {
+		r.Client.Flush()
+		if err := r.Conn.SetReadDeadline(deadline); err != nil {
+			return 0, err
+		}
+		// Both checks follow SetReadDeadline, which may have overwritten an Interrupt.
+		if ctx.Err() != nil {
+			return 0, context.Cause(ctx)
+		}
+		if r.Client.TakeWake() {
+			r.Client.Attend(ctx)
+			continue
+		}
+		n, err := r.Conn.Read(p)
+		if n > 0 {
+			r.Client.Received(n)
+			return n, nil // a lasting error comes again
+		}
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			return 0, err
+		}
+		if deadline.IsZero() || time.Now().Before(deadline) {
+			continue // interrupted
+		}
+		if checked {
+			return 0, ErrIdle
+		}
+		deadline, checked = time.Now().Add(lastCheck), true
+	}
+}
+
+// Interrupt makes a blocked Read check its context and the client's wake flag. Any goroutine may call it. It
+// implements core.Conn.Interrupt.
+func (r *Reader) Interrupt() { r.Conn.SetReadDeadline(time.Unix(1, 0)) }

@@ -1,0 +1,186 @@
+package socket
+
+import (
+	"context"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+)
+
+// Encoder turns a front end's queued items into bytes. Its methods run on the writing goroutine, without the
+// Writer's lock, and may call Send.
+type Encoder[T any] interface {
+	// Encode appends an item to out. It runs right before the write.
+	Encode(out *Output, item *T)
+	// Written follows the write of these items, which are borrowed.
+	Written(items []T)
+	// Failed reports that the socket is broken. It is called at most once, and nothing is written afterward.
+	Failed(err error)
+}
+
+// MaxPending is how many bytes of responses a client may leave unread before its connection is no longer read.
+const MaxPending = 1 << 20
+
+// Writer writes items to a client in order. Any goroutine may call its methods, and only AwaitRoom blocks.
+type Writer[T any] struct {
+	conn    net.Conn
+	client  *core.Client
+	encoder Encoder[T]
+	timeout time.Duration
+	queues  *Pool[T]
+
+	mu      sync.Mutex
+	queue   *[]T // nil while empty
+	queued  int  // response bytes in queue
+	pending int  // response bytes in queue or being written
+	running bool
+	closed  bool
+	room    chan struct{} // not nil while the reader waits
+	done    chan struct{} // made by Close
+}
+
+// Pool recycles the queues of all Writers of one front end. The zero value is ready.
+type Pool[T any] struct{ pool sync.Pool }
+
+// maxPooledItems is the capacity above which a queue is not recycled.
+const maxPooledItems = 4096
+
+func (p *Pool[T]) get() *[]T {
+	if queue, ok := p.pool.Get().(*[]T); ok {
+		return queue
+	}
+	return new([]T)
+}
+
+func (p *Pool[T]) put(queue *[]T) {
+	if cap(*queue) <= maxPooledItems {
+		clear(*queue)
+		*queue = (*queue)[:0]
+		p.pool.Put(queue)
+	}
+}
+
+// Init prepares a Writer. Traffic is counted for client. timeout limits a write to a client that does not read.
+func (w *Writer[T]) Init(conn net.Conn, client *core.Client, encoder Encoder[T], timeout time.Duration, queues *Pool[T]) {
+	w.conn, w.client, w.encoder, w.timeout, w.queues = conn, client, encoder, timeout, queues
+}
+
+// Send queues an item, and reports whether the Writer still takes items. responseBytes is the approximate memory of
+// a response to the client's own request. It is 0 for a delivery, which credit already limits.
+func (w *Writer[T]) Send(item T, responseBytes int) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.closed {
+		return false
+	}
+	if w.queue == nil {
+		w.queue = w.queues.get()
+	}
+	*w.queue = append(*w.queue, item)
+	w.queued += responseBytes
+	w.pending += responseBytes
+	if !w.running {
+		w.running = true
+		go w.run()
+	}
+	return true
+}
+
+// AwaitRoom blocks the reader while more than MaxPending bytes of responses are unwritten, or until ctx ends.
+func (w *Writer[T]) AwaitRoom(ctx context.Context) {
+	w.mu.Lock()
+	if w.pending <= MaxPending || w.closed {
+		w.mu.Unlock()
+		return
+	}
+	room := make(chan struct{})
+	w.room = room
+	w.mu.Unlock()
+	select {
+	case <-room:
+	case <-ctx.Done():
+	}
+}
+
+// Status implements core.Conn.Status.
+func (w *Writer[T]) Status() core.Status {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return core.Status{Closing: w.closed, Pending: w.pending, Stalled: w.room != nil}
+}
+
+// Close queues the last items, unless the Writer is already closed, and takes no more. The returned channel is
+// closed when everything is written or the socket has failed. Close does not close the socket.
+func (w *Writer[T]) Close(last ...T) <-chan struct{} {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.done != nil {
+		return w.done
+	}
+	if len(last) > 0 && !w.closed {
+		if w.queue == nil {
+			w.queue = w.queues.get()
+		}
+		*w.queue = append(*w.queue, last...)
+	}
+	w.closed, w.done = true, make(chan struct{})
+	w.wakeReader()
+	if !w.running {
+		w.running = true
+		go w.run()
+	}
+	return w.done
+}
+
+func (w *Writer[T]) wakeReader() {
+	if w.room != nil && (w.pending <= MaxPending || w.closed) {
+		close(w.room)
+		w.room = nil
+	}
+}
+
+// run writes until the queue is empty.
+func (w *Writer[T]) run() {
+	out := newOutput(w.conn, w.client, w.timeout)
+	defer out.free()
+	for queue, bytes := w.take(0); queue != nil; queue, bytes = w.take(bytes) {
+		if err := w.write(out, *queue); err != nil {
+			w.mu.Lock()
+			w.closed, w.queue, w.queued, w.pending, bytes = true, nil, 0, 0, 0
+			w.mu.Unlock()
+			w.encoder.Failed(err)
+		}
+		w.queues.put(queue)
+	}
+}
+
+// take returns the queued items and their response bytes, after written bytes were written. With nil, run must return.
+func (w *Writer[T]) take(written int) (queue *[]T, bytes int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.pending -= written
+	w.wakeReader()
+	queue, bytes, w.queue, w.queued = w.queue, w.queued, nil, 0
+	if w.running = queue != nil; !w.running && w.done != nil {
+		close(w.done)
+	}
+	return queue, bytes
+}
+
+func (w *Writer[T]) write(out *Output, items []T) error {
+	first := 0
+	for i := range items {
+		w.encoder.Encode(out, &items[i])
+		if len(out.B) < flushBytes && i < len(items)-1 && out.err == nil {
+			continue
+		}
+		if out.flush(); out.err != nil {
+			return out.err
+		}
+		w.encoder.Written(items[first : i+1])
+		first = i + 1
+	}
+	return nil
+}
