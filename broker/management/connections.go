@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/stats"
 )
 
@@ -78,7 +79,7 @@ func DescribeConnection(node string, i *core.Info, second int64, r *stats.Ranges
 		Name: i.Name, UserProvidedName: i.ClientName(), Node: node, VHost: i.VHost, User: i.User, WhoPerformed: i.User,
 		Type: "network", Protocol: "AMQP 0-9-1", AuthMechanism: i.Mechanism, State: i.State, BlockedReason: i.Blocked,
 		Channels: i.Channels, ChannelMax: int(i.ChannelMax), FrameMax: int64(i.FrameMax), Timeout: int(i.Heartbeat.Seconds()),
-		ClientProperties: table(i.ClientProperties), ConnectedAt: i.ConnectedAt.UnixMilli(),
+		ClientProperties: message.JSONTable(i.ClientProperties), ConnectedAt: i.ConnectedAt.UnixMilli(),
 	}
 	c.Host, c.Port = hostPort(i.Local)
 	c.PeerHost, c.PeerPort = hostPort(i.Peer)

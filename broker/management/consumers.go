@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -54,7 +55,7 @@ type ChannelDetails struct {
 func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core.ConsumerInfo) Consumer {
 	c := Consumer{
 		Queue: QueueName{q.Name, q.VHost}, Tag: i.Tag, Timeout: i.Timeout.Milliseconds(), Exclusive: i.Exclusive, AckRequired: !i.NoAck,
-		Prefetch: i.Prefetch, Active: true, ActivityStatus: "up", Arguments: table(i.Arguments),
+		Prefetch: i.Prefetch, Active: true, ActivityStatus: "up", Arguments: message.JSONTable(i.Arguments),
 		ChannelDetails: ChannelDetails{
 			Name: fmt.Sprintf("%s (%d)", i.Connection.Name, i.Channel), Number: i.Channel,
 			User: i.Connection.User, ConnectionName: i.Connection.Name, Node: node,

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -166,12 +167,12 @@ func (d *definitionsJSON) add(t *topology.Topology, vhost, exportedName string) 
 	}
 	for _, q := range t.Queues(vhost) {
 		if !q.Exclusive && !topology.IsReplyQueue(q.Name) {
-			d.Queues = append(d.Queues, queueDefinition{q.Name, exportedName, q.Type(), q.Durable, q.AutoDelete, table(q.Arguments)})
+			d.Queues = append(d.Queues, queueDefinition{q.Name, exportedName, q.Type(), q.Durable, q.AutoDelete, message.JSONTable(q.Arguments)})
 		}
 	}
 	for _, x := range t.Exchanges(vhost) {
 		if x.Name != "" && !strings.HasPrefix(x.Name, "amq.") {
-			d.Exchanges = append(d.Exchanges, exchangeDefinition{x.Name, exportedName, x.Type, x.Durable, x.AutoDelete, x.Internal, table(x.Arguments)})
+			d.Exchanges = append(d.Exchanges, exchangeDefinition{x.Name, exportedName, x.Type, x.Durable, x.AutoDelete, x.Internal, message.JSONTable(x.Arguments)})
 		}
 	}
 	for _, b := range t.Bindings(vhost) {

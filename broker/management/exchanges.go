@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
@@ -39,7 +40,7 @@ func showExchange(t *topology.Topology, x *topology.Exchange) exchangeJSON {
 	user, _ := t.ExchangePolicies(x)
 	return exchangeJSON{
 		Name: x.Name, VHost: x.VHost, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete, Internal: x.Internal,
-		Arguments: table(x.Arguments), Policy: policyName(user),
+		Arguments: message.JSONTable(x.Arguments), Policy: policyName(user),
 	}
 }
 
@@ -131,7 +132,7 @@ type bindingJSON struct {
 func (b *bindingJSON) names() []string { return []string{b.Source, b.Destination, b.RoutingKey} }
 
 func showBinding(b *topology.Binding) bindingJSON {
-	j := bindingJSON{b.Source, b.VHost, b.Destination, "queue", b.RoutingKey, table(b.Arguments), ""}
+	j := bindingJSON{b.Source, b.VHost, b.Destination, "queue", b.RoutingKey, message.JSONTable(b.Arguments), ""}
 	if b.ToExchange {
 		j.DestinationType = "exchange"
 	}

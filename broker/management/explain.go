@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -47,7 +48,7 @@ func explainQueue(t *topology.Topology, q *topology.Queue) explainJSON {
 	known := make(map[string]bool)
 	for _, e := range policy.Explain(q.Arguments, user, operator) {
 		known["x-"+e.Key] = true
-		effect := effectJSON{Key: e.Key, Value: value(e.Value), Source: e.Source}
+		effect := effectJSON{Key: e.Key, Value: message.JSONValue(e.Value), Source: e.Source}
 		said := map[policy.Source]any{policy.Argument: q.Arguments["x-"+e.Key]}
 		if user != nil {
 			said[policy.UserPolicy] = user.Definition[e.Key]
@@ -60,14 +61,14 @@ func explainQueue(t *topology.Topology, q *topology.Queue) explainJSON {
 				if effect.Overruled == nil {
 					effect.Overruled = make(map[policy.Source]any)
 				}
-				effect.Overruled[source] = value(other)
+				effect.Overruled[source] = message.JSONValue(other)
 			}
 		}
 		j.Settings = append(j.Settings, effect)
 	}
 	for _, name := range sortedKeys(q.Arguments) { // those that no policy knows
 		if !known[name] {
-			j.Settings = append(j.Settings, effectJSON{Key: strings.TrimPrefix(name, "x-"), Value: value(q.Arguments[name]), Source: policy.Argument})
+			j.Settings = append(j.Settings, effectJSON{Key: strings.TrimPrefix(name, "x-"), Value: message.JSONValue(q.Arguments[name]), Source: policy.Argument})
 		}
 	}
 	return j

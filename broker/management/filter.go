@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 )
@@ -52,5 +53,5 @@ func hasHeader(m *queue.Message, name, want string, valued bool) bool {
 		return false // cannot be: they were checked when it was published
 	}
 	v, there := p.Headers[name]
-	return there && (!valued || fmt.Sprint(value(v)) == want)
+	return there && (!valued || fmt.Sprint(message.JSONValue(v)) == want)
 }

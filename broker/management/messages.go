@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/direct"
 	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -212,7 +213,7 @@ func showProperties(raw []byte) any {
 		value any
 	}{
 		wire.HasContentType: {"content_type", p.ContentType}, wire.HasContentEncoding: {"content_encoding", p.ContentEncoding},
-		wire.HasHeaders: {"headers", table(p.Headers)}, wire.HasDeliveryMode: {"delivery_mode", p.DeliveryMode}, wire.HasPriority: {"priority", p.Priority},
+		wire.HasHeaders: {"headers", message.JSONTable(p.Headers)}, wire.HasDeliveryMode: {"delivery_mode", p.DeliveryMode}, wire.HasPriority: {"priority", p.Priority},
 		wire.HasCorrelationID: {"correlation_id", p.CorrelationID}, wire.HasReplyTo: {"reply_to", p.ReplyTo}, wire.HasExpiration: {"expiration", p.Expiration},
 		wire.HasMessageID: {"message_id", p.MessageID}, wire.HasTimestamp: {"timestamp", p.Timestamp.Unix()}, wire.HasType: {"type", p.Type},
 		wire.HasUserID: {"user_id", p.UserID}, wire.HasAppID: {"app_id", p.AppID}, wire.HasClusterID: {"cluster_id", p.ClusterID},

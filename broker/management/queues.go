@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
@@ -146,7 +147,7 @@ func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJS
 		Name: q.Name, VHost: q.VHost, Type: q.Type(), Durable: q.Durable, AutoDelete: q.AutoDelete, Exclusive: q.Exclusive, State: "running",
 	}
 	if wanted("arguments") {
-		j.Arguments = table(q.Arguments)
+		j.Arguments = message.JSONTable(q.Arguments)
 	}
 	user, operator := t.QueuePolicies(q)
 	j.Policy, j.OperatorPolicy = policyName(user), policyName(operator)

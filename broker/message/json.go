@@ -1,4 +1,4 @@
-package management
+package message
 
 import (
 	"math"
@@ -9,24 +9,25 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// table turns an AMQP table into what JSON can say, as RabbitMQ does: times are
-// seconds, bytes are text.
-func table(t map[string]any) map[string]any {
+// JSONTable applies JSONValue to each entry of a field table. The result is never nil.
+func JSONTable(t map[string]any) map[string]any {
 	out := make(map[string]any, len(t))
 	for k, v := range t {
-		out[k] = value(v)
+		out[k] = JSONValue(v)
 	}
 	return out
 }
 
-func value(v any) any {
+// JSONValue converts a field value for encoding/json, as RabbitMQ's HTTP API does. Times become seconds,
+// bytes become text if they are UTF-8, and numbers that are not finite become nil.
+func JSONValue(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
-		return table(v)
+		return JSONTable(v)
 	case []any:
 		out := make([]any, len(v))
 		for i := range v {
-			out[i] = value(v[i])
+			out[i] = JSONValue(v[i])
 		}
 		return out
 	case []byte:
@@ -48,7 +49,6 @@ func value(v any) any {
 	return v
 }
 
-// finite: JSON knows no infinity and no NaN.
 func finite(f float64) any {
 	if math.IsInf(f, 0) || math.IsNaN(f) {
 		return nil
