@@ -75,10 +75,13 @@ func (o confirmedOutcomes) Confirmed(tags []uint64, err error) {
 	}
 }
 
-// unconfirmedOutcomes only counts the outcomes of publishes without a tag.
+// unconfirmedOutcomes counts the outcomes of publishes without a tag, and reports only failures.
 type unconfirmedOutcomes struct{ s *Session }
 
-func (o unconfirmedOutcomes) Confirmed(tags []uint64, _ error) {
+func (o unconfirmedOutcomes) Confirmed(tags []uint64, err error) {
+	if refused := o.s.options.Refused; err != nil && refused != nil {
+		refused(err) // before AwaitEffects can return
+	}
 	o.s.publishes.done.Add(uint64(len(tags)))
 	o.s.publishes.notify()
 }

@@ -20,6 +20,8 @@ type SessionOptions struct {
 	Channel uint16
 	// Confirms receives the outcomes of publishes that have a tag, on any goroutine and in any order.
 	Confirms confirm.Hearer
+	// Refused receives the failures of publishes without a tag, on any goroutine. It must not block, and may be nil.
+	Refused func(error)
 	// Describe adds the front end's state to a channel listing. It is called on any goroutine, and may be nil.
 	Describe func(*ChannelInfo)
 }
@@ -90,15 +92,20 @@ func (s *Session) Close() {
 	}
 	s.closed = true
 	s.Stop()
-	for len(s.consumers) > 0 {
-		s.consumers[len(s.consumers)-1].Close(leader.Fail)
-	}
+	s.CloseConsumers(leader.Fail)
 	c := s.c
 	c.mu.Lock()
 	c.sessions = without(c.sessions, s)
 	c.mu.Unlock()
 	if s.options.Channel != 0 {
 		c.removeChannel()
+	}
+}
+
+// CloseConsumers calls Close on each of the session's Consumers.
+func (s *Session) CloseConsumers(outcome leader.Answer) {
+	for len(s.consumers) > 0 {
+		s.consumers[len(s.consumers)-1].Close(outcome)
 	}
 }
 

@@ -94,6 +94,13 @@ func (k *Consumer) Unacked() int {
 	return k.unacked.Len()
 }
 
+// IsUnacked reports whether the delivery with this tag is unacknowledged. Any goroutine may call it.
+func (k *Consumer) IsUnacked(tag uint64) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.unacked.Has(tag)
+}
+
 // track records deliveries as unacknowledged.
 func (k *Consumer) track(ds []Delivery) {
 	now := k.clock()

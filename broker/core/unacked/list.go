@@ -56,6 +56,12 @@ func (l *List[O]) All() iter.Seq[*Entry[O]] {
 	}
 }
 
+// Has reports whether there is an entry with this tag.
+func (l *List[O]) Has(tag uint64) bool {
+	_, ok := l.find(tag)
+	return ok
+}
+
 // Take removes the entry with this tag.
 func (l *List[O]) Take(tag uint64) (Entry[O], bool) {
 	i, ok := l.find(tag)

@@ -49,11 +49,12 @@ func (o *Output) Body(body []byte) {
 		o.B = append(o.B, body...)
 		return
 	}
-	o.flush()
+	o.Flush()
 	o.write(body)
 }
 
-func (o *Output) flush() {
+// Flush writes what is gathered. An Encoder calls it to end a WebSocket message after a packet.
+func (o *Output) Flush() {
 	o.write(o.B)
 	o.B = o.B[:0]
 }

@@ -176,7 +176,7 @@ func (w *Writer[T]) write(out *Output, items []T) error {
 		if len(out.B) < flushBytes && i < len(items)-1 && out.err == nil {
 			continue
 		}
-		if out.flush(); out.err != nil {
+		if out.Flush(); out.err != nil {
 			return out.err
 		}
 		w.encoder.Written(items[first : i+1])
