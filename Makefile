@@ -16,7 +16,7 @@ BENCH_FLAGS ?=
 export CGO_ENABLED ?= 0
 export PATH := $(TOOLS):$(PATH)
 
-.PHONY: all build run test test-full chaos compat-record test-compose test-kubernetes kubernetes check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools rootfs image release release-tools charts manifests deps clean
+.PHONY: all build run test test-full chaos compat-record stomp-record test-compose test-kubernetes kubernetes check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools rootfs image release release-tools charts manifests deps clean
 
 all: build
 
@@ -90,6 +90,9 @@ compat: build deps
 compat-record: ## record RabbitMQ's transcripts of the compatibility scenarios, which make test compares against
 	@./test/deps rabbitmq
 	WARREN_COMPAT_ONLY=rabbitmq $(GO) test ./test/compat/scenarios -count=1 -timeout 15m -run '^TestScenarios$$' -record
+
+stomp-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's transcripts of the STOMP scenarios, which make test compares against
+	$(GO) test ./test/compat/stomp -count=1 -record '$(BIN)/rabbitmq'
 
 compat-latest: deps $(BIN)/rabbitmq/.made ## compare all scenarios with the newest RabbitMQ on conda-forge, allowing the known differences
 	$(GO) run ./test/compat/latest -prefix $(BIN)/rabbitmq

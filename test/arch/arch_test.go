@@ -42,6 +42,12 @@ var mayImport = map[string][]string{
 	"broker/management/audit":       {"broker/auth", "broker/policy", "broker/topology"},
 	"broker/management/definitions": {"broker/auth", "broker/management/audit", "broker/management/spec", "broker/policy", "broker/topology"},
 
+	"broker/protocol/stomp/frame": {},
+	"broker/protocol/stomp": {
+		"broker/protocol/stomp", "broker/protocol/socket", "broker/core", "broker/listener", "broker/message",
+		"broker/auth", "broker/leader", "broker/queue", "broker/tlsfiles/tlstest", "broker/topology", "broker/wire",
+	},
+
 	"broker":             {"broker"},
 	"cluster/log":        {"cluster/log", "cluster/tick"},
 	"cluster/tick":       {},
@@ -139,7 +145,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages hold no clock, no socket, no file and no goroutine's tools.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"broker/wire", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "cluster/placement", "cmd/conf"}
+	pure := []string{"broker/wire", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/protocol/stomp/frame", "cluster/placement", "cmd/conf"}
 	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall"}
 	for _, pkg := range pure {
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))

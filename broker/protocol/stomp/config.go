@@ -22,6 +22,8 @@ type Config struct {
 	ImplicitConnect bool // stomp.implicit_connect
 	// HideServerInfo omits the server header from CONNECTED.
 	HideServerInfo bool // stomp.hide_server_info
+	// ServerInfo is the value of that header.
+	ServerInfo string // product.name and product.version
 	// SSLCertLogin logs in a client without a login header by its certificate.
 	SSLCertLogin bool // stomp.ssl_cert_login
 	// UseHTTPAuth replaces the credentials in a WebSocket client's CONNECT with
@@ -55,6 +57,7 @@ func DefaultConfig() Config {
 		DefaultVHost:                "/",
 		DefaultTopicExchange:        "amq.topic",
 		DefaultNackRequeue:          true,
+		ServerInfo:                  "RabbitMQ/4.2.0",
 		LoginTimeout:                10 * time.Second,
 		MaxFrameSize:                4 << 20,
 		MaxFrameSizeUnauthenticated: 64 << 10,

@@ -68,11 +68,18 @@ func appendEscaped[T Text](dst []byte, s T, escaped uint8) (_ []byte, ok bool) {
 	return append(dst, s[from:]...), true
 }
 
-// AppendBody ends the headers and the frame. A body that is not empty gets a
-// content-length. As with RabbitMQ, a line feed follows the NUL.
-func AppendBody[T Text](dst []byte, body T) []byte {
-	if len(body) > 0 {
-		dst = append(strconv.AppendInt(append(dst, "content-length:"...), int64(len(body)), 10), '\n')
+// End ends a frame. As with RabbitMQ, a line feed follows the NUL.
+const End = "\x00\n"
+
+// EndHeaders ends the headers. A body that is not empty gets a content-length.
+func EndHeaders(dst []byte, bodySize int) []byte {
+	if bodySize > 0 {
+		dst = append(strconv.AppendInt(append(dst, "content-length:"...), int64(bodySize), 10), '\n')
 	}
-	return append(append(append(dst, '\n'), body...), 0, '\n')
+	return append(dst, '\n')
+}
+
+// AppendBody ends the headers, appends the body and ends the frame.
+func AppendBody[T Text](dst []byte, body T) []byte {
+	return append(append(EndHeaders(dst, len(body)), body...), End...)
 }

@@ -1,0 +1,214 @@
+package stomp
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/protocol/socket"
+	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// channelNumber is the number of the one channel that a connection is listed with.
+const channelNumber = 1
+
+// conn is one client. Its goroutine reads and handles frames, and the writer
+// runs on another one while there is output. It implements core.Conn.
+type conn struct {
+	// Constant after the login.
+	server    *Server
+	nc        *listener.Conn
+	client    *core.Client
+	session   *core.Session
+	sessionID string
+	version   frame.Version
+	details   map[string]any
+	counted   *atomic.Int64 // the server's count that includes this connection
+	cancel    context.CancelCauseFunc
+
+	// Used only by the connection's goroutine.
+	input             input
+	frames            *frame.Reader
+	names             wire.Interner
+	publication       core.Publication
+	properties        []byte
+	declared          map[string]struct{}                  // the queues of /queue destinations
+	tempQueues        map[string]string                    // queue names by the client's names
+	subscriptions     map[subscriptionName][]*subscription // all but the last of a name have ended
+	subscriptionCount int
+	transactions      map[string]*transaction
+
+	// Used by any goroutine.
+	writer   socket.Writer[output]
+	encoder  encoder
+	receipts receipts
+	// For the channel listing.
+	prefetch                     atomic.Int32 // of new subscriptions
+	confirms                     atomic.Bool
+	uncommitted, uncommittedAcks atomic.Int64
+}
+
+func newConn(s *Server, nc *listener.Conn) *conn {
+	c := &conn{server: s, nc: nc, sessionID: "session-" + core.RandomName()}
+	c.client = s.broker.NewClient(c, core.Info{
+		ProtocolLabel: protocolLabel, Peer: nc.RemoteAddr(), Local: nc.LocalAddr(), TLS: nc.TLS, ConnectedAt: nc.AcceptedAt,
+		ClientProperties: map[string]any{"product": "STOMP client"}, ChannelMax: 1,
+	})
+	c.input = input{c: c, socket: socket.Reader{Conn: nc.Conn, Client: c.client, Deadline: nc.AcceptedAt.Add(s.cfg.LoginTimeout)}}
+	c.frames = frame.NewReader(&c.input, min(s.cfg.MaxFrameSizeUnauthenticated, s.cfg.MaxFrameSize))
+	c.encoder.c = c
+	c.writer.Init(nc.Conn, c.client, &c.encoder, s.broker.Config().WriteTimeout, &s.queues)
+	c.receipts.writer, c.receipts.refused = &c.writer, c.abort
+	return c
+}
+
+func (c *conn) serve(ctx context.Context) {
+	ctx, c.cancel = context.WithCancelCause(ctx)
+	defer c.cancel(nil)
+	defer context.AfterFunc(ctx, c.Interrupt)()
+	written := c.run(ctx)
+	if written != nil {
+		c.linger(ctx, written)
+	}
+}
+
+// run returns when the client is out of the broker. If it was logged in, the
+// result is closed once its last frames are written.
+func (c *conn) run(ctx context.Context) (written <-chan struct{}) {
+	defer func() {
+		c.client.Close()
+		if c.counted != nil {
+			c.counted.Add(-1)
+		}
+	}()
+	first, request, err := c.handshake(ctx)
+	if err != nil {
+		c.refuse(ctx, first, err)
+		return nil
+	}
+	c.nc.LoggedIn()
+	ctx = c.client.Start(ctx)
+	c.client.Logger().Debug("STOMP client connected", "user", c.client.Info.User, "vhost", request.vhost)
+	c.frames.Version, c.frames.MaxSize = c.version, c.server.cfg.MaxFrameSize
+	c.input.loggedIn(ctx, request.receiveInterval)
+	defer c.writer.Close()
+	if isConnect(first) {
+		connected := c.appendConnected(nil, &request)
+		c.writer.Send(output{encoded: connected}, len(connected))
+		c.sendReceipt(first)
+		first = nil
+	}
+	defer c.sendHeartbeats(request.sendInterval)()
+	return c.close(c.handleFrames(ctx, first))
+}
+
+// handshake reads the first frame, logs the client in and opens its session.
+func (c *conn) handshake(ctx context.Context) (first *frame.Frame, r connectRequest, err error) {
+	c.input.ctx = ctx
+	if first, err = c.frames.Next(); err != nil {
+		return first, r, err
+	}
+	ctx, cancel := context.WithDeadline(ctx, c.input.socket.Deadline)
+	defer cancel()
+	if r, err = c.login(ctx, first); err != nil {
+		return first, r, err
+	}
+	c.session, err = c.client.NewSession(ctx, core.SessionOptions{
+		Channel: channelNumber, Confirms: &c.receipts, Describe: c.describe,
+		Refused: func(err error) { c.abort(refusedPublish(err)) },
+	})
+	return first, r, err
+}
+
+// errDisconnected is the end of a connection whose DISCONNECT has taken effect.
+var errDisconnected = errors.New("the client has disconnected")
+
+// handleFrames handles f, if it is not nil, and all further frames. It returns why it has stopped.
+func (c *conn) handleFrames(ctx context.Context, f *frame.Frame) (err error) {
+	for ; ; f = nil {
+		if f == nil {
+			f, err = c.frames.Next()
+		}
+		if err == nil && ctx.Err() == nil {
+			err = c.handle(ctx, f)
+		}
+		switch {
+		case err == errDisconnected:
+			return err
+		case ctx.Err() != nil:
+			return endReason(ctx)
+		case err != nil && f != nil:
+			return responseTo(f, err)
+		case err != nil:
+			return err
+		}
+		c.writer.AwaitRoom(ctx)
+		if err := c.receipts.await(ctx, maxWaitingReceiptBytes); err != nil {
+			return endReason(ctx) // a refusal has ended ctx too
+		}
+	}
+}
+
+// endReason returns why the connection's context has ended.
+func endReason(ctx context.Context) error {
+	switch cause := context.Cause(ctx); cause.(type) {
+	case *protocolError, *writeError:
+		return cause
+	}
+	return toProtocolError(core.ErrShutdown)
+}
+
+func (c *conn) handle(ctx context.Context, f *frame.Frame) (err error) {
+	switch string(f.Command) {
+	case "SEND": // these three send their own receipts
+		return c.send(ctx, f)
+	case "SUBSCRIBE":
+		return c.subscribe(ctx, f)
+	case "DISCONNECT":
+		return c.disconnect(ctx, f)
+	case "ACK", "NACK":
+		err = c.acknowledge(f)
+	case "UNSUBSCRIBE":
+		err = c.unsubscribe(ctx, f)
+	case "BEGIN":
+		err = c.begin(f)
+	case "COMMIT", "ABORT":
+		err = c.endTransaction(ctx, f)
+	case "CONNECT", "STOMP":
+		err = errorf("Illegal command", "You are already logged in")
+	default:
+		err = errorf("Bad command", "Could not interpret command %.64q\n", f.Command)
+	}
+	if err == nil {
+		c.sendReceipt(f)
+	}
+	return err
+}
+
+// abort ends the connection with an ERROR. Any goroutine may call it, and the first call counts.
+func (c *conn) abort(e *protocolError) { c.cancel(e) }
+
+func (c *conn) describe(i *core.ChannelInfo) {
+	i.Prefetch, i.Confirms = int(c.prefetch.Load()), c.confirms.Load()
+	i.Uncommitted, i.UncommittedAcks = c.uncommitted.Load(), c.uncommittedAcks.Load()
+}
+
+// Blocked does nothing: STOMP cannot tell a client about an alarm.
+func (c *conn) Blocked(string) {}
+
+// Flush does nothing: the core gathers the acknowledgements.
+func (c *conn) Flush() {}
+
+// Attend does nothing: the core checks the permissions of its consumers.
+func (c *conn) Attend(context.Context, bool) {}
+
+func (c *conn) Interrupt()                    { c.input.socket.Interrupt() }
+func (c *conn) Disconnect(reason *core.Error) { c.abort(toProtocolError(reason)) }
+func (c *conn) Status() core.Status           { return c.writer.Status() }
+
+// Details implements core.Detailer, with the columns of list_stomp_connections.
+func (c *conn) Details() map[string]any { return maps.Clone(c.details) }

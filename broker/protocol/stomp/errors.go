@@ -1,0 +1,77 @@
+package stomp
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// protocolError is the content of an ERROR frame.
+type protocolError struct {
+	message string // the message header
+	detail  string // the body
+	// The optional headers, which are nil if they do not apply.
+	receiptID, subscription []byte
+	cause                   error // for the log only
+	// blameless marks an end that says nothing about the client's unacknowledged
+	// messages, so they do not count against a delivery limit.
+	blameless bool
+}
+
+func (e *protocolError) Error() string {
+	text := e.message + ": " + strings.TrimSpace(e.detail)
+	if e.cause != nil {
+		text += ": " + e.cause.Error()
+	}
+	return text
+}
+
+func errorf(message, format string, args ...any) *protocolError {
+	return &protocolError{message: message, detail: fmt.Sprintf(format, args...)}
+}
+
+// toProtocolError is the one place where an error becomes an ERROR frame. As in
+// RabbitMQ, the core's errors appear under the names of their AMQP reply codes.
+func toProtocolError(err error) *protocolError {
+	if e, ok := errors.AsType[*protocolError](err); ok {
+		return e
+	}
+	if e, ok := errors.AsType[*frame.Error](err); ok {
+		if e.TooLarge {
+			return &protocolError{message: "Frame too large", detail: e.Text}
+		}
+		return &protocolError{message: "Malformed frame", detail: e.Text}
+	}
+	e := core.Classify(err)
+	name := wire.Name(uint16(e.Kind))
+	p := &protocolError{message: strings.ToLower(name), detail: name, cause: e.Cause, blameless: e.Kind == core.Forced}
+	if e.Text != "" {
+		p.detail += " - " + e.Text
+	}
+	return p
+}
+
+// responseTo returns err as the response to f.
+func responseTo(f *frame.Frame, err error) *protocolError {
+	e := *toProtocolError(err)
+	if id, ok := f.Header("receipt"); ok && e.receiptID == nil {
+		e.receiptID = append([]byte{}, id...)
+	}
+	return &e
+}
+
+func (e *protocolError) append(dst []byte, v frame.Version) []byte {
+	dst = frame.AppendHeader(frame.AppendCommand(dst, "ERROR"), v, "message", e.message)
+	dst = append(dst, "content-type:text/plain\nversion:"+supportedVersions+"\n"...)
+	if e.receiptID != nil {
+		dst = frame.AppendHeader(dst, v, "receipt-id", e.receiptID)
+	}
+	if e.subscription != nil {
+		dst = frame.AppendHeader(dst, v, "subscription", e.subscription)
+	}
+	return frame.AppendBody(dst, strings.ToValidUTF8(e.detail, "\uFFFD"))
+}

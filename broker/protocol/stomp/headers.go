@@ -1,0 +1,130 @@
+package stomp
+
+import (
+	"bytes"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// parseBool also takes True and False, which Python clients send.
+func parseBool(value []byte) (b, ok bool) {
+	switch string(value) {
+	case "true", "True":
+		return true, true
+	case "false", "False":
+		return false, true
+	}
+	return false, false
+}
+
+func isTrue(f *frame.Frame, name string) bool {
+	value, _ := f.Header(name)
+	b, _ := parseBool(value)
+	return b
+}
+
+// boolHeader returns the value of a header, or fallback if it is absent.
+func boolHeader(f *frame.Frame, name string, fallback bool) (bool, error) {
+	value, ok := f.Header(name)
+	if !ok {
+		return fallback, nil
+	}
+	b, ok := parseBool(value)
+	if !ok {
+		return false, errorf("Invalid header", "'%s' must be true or false, not '%.64s'.\n", name, value)
+	}
+	return b, nil
+}
+
+func parseUint(name string, value []byte, bits int) (uint64, error) {
+	n, err := strconv.ParseUint(string(bytes.Trim(value, " ")), 10, bits)
+	if err != nil {
+		return 0, errorf("Invalid header", "'%s' must be an integer from 0 to %d, not '%.64s'.\n", name, uint64(math.MaxUint64)>>(64-bits), value)
+	}
+	return n, nil
+}
+
+// isDurable reports whether a SUBSCRIBE or UNSUBSCRIBE is about a durable subscription.
+func isDurable(f *frame.Frame) bool { return isTrue(f, "durable") || isTrue(f, "persistent") }
+
+// parseQueueSpec applies the declaration headers to RabbitMQ's defaults for
+// a kind of destination.
+func parseQueueSpec(f *frame.Frame, kind destinationKind) (o core.QueueSpec, err error) {
+	o.Durable = kind == kindQueue
+	// On a SEND, persistent is also the delivery mode, where any other value means false.
+	persistent, _ := f.Header("persistent")
+	if b, ok := parseBool(persistent); ok {
+		o.Durable = b
+	}
+	if o.Durable, err = boolHeader(f, "durable", o.Durable); err != nil {
+		return o, err
+	}
+	if o.Exclusive, err = boolHeader(f, "exclusive", kind == kindExchange || kind == kindQueue && !o.Durable); err != nil {
+		return o, err
+	}
+	if o.AutoDelete, err = boolHeader(f, "auto-delete", kind != kindQueue || !o.Durable); err != nil {
+		return o, err
+	}
+	o.Arguments = topology.Arguments{}
+	for _, h := range f.Headers {
+		if name := string(h.Name); topology.IsQueueArgument(name) {
+			o.Arguments[name] = argumentValue(name, h.Value)
+		}
+	}
+	return o, nil
+}
+
+// argumentValue gives a header the type that its text suggests. The core refuses
+// a type that does not fit the argument.
+func argumentValue(name string, value []byte) any {
+	value = bytes.Trim(value, " ")
+	switch name {
+	case "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-member-placement-tag":
+		return string(value) // a name can look like a number
+	}
+	if n, err := strconv.ParseInt(string(value), 10, 64); err == nil {
+		return n
+	}
+	if b, ok := parseBool(value); ok {
+		return b
+	}
+	return string(value)
+}
+
+// consumerArguments returns the consumer arguments in a SUBSCRIBE.
+func consumerArguments(f *frame.Frame) topology.Arguments {
+	args := topology.Arguments{}
+	for _, h := range f.Headers {
+		switch name := string(h.Name); name {
+		case "x-priority", "x-stream-match-unfiltered":
+			args[name] = argumentValue(name, h.Value)
+		case "x-stream-offset":
+			args[name] = streamOffset(string(h.Value))
+		case "x-stream-filter":
+			var filters []any
+			for filter := range strings.SplitSeq(string(h.Value), ",") {
+				filters = append(filters, filter)
+			}
+			args[name] = filters
+		}
+	}
+	return args
+}
+
+// streamOffset converts offset=N and timestamp=N. The core checks other values.
+func streamOffset(text string) any {
+	kind, number, _ := strings.Cut(text, "=")
+	switch n, err := strconv.ParseInt(number, 10, 64); {
+	case err == nil && kind == "offset":
+		return n
+	case err == nil && kind == "timestamp":
+		return time.Unix(n, 0).UTC()
+	}
+	return text
+}

@@ -1,0 +1,38 @@
+package stomp
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/protocol/socket"
+)
+
+// input is the frame reader's source.
+type input struct {
+	c        *conn
+	ctx      context.Context // of the current phase; io.Reader cannot pass one
+	socket   socket.Reader
+	reserved uint64 // the part of the client's buffer limit that an incomplete frame takes
+}
+
+func (in *input) loggedIn(ctx context.Context, heartbeat time.Duration) {
+	in.ctx, in.socket.Deadline, in.socket.IdleTimeout = ctx, time.Time{}, heartbeat*5/2
+}
+
+func (in *input) Read(p []byte) (int, error) {
+	client, partial := in.c.client, uint64(in.c.frames.Partial())
+	if partial <= in.reserved {
+		client.Unreserve(in.reserved - partial)
+	} else if err := client.Reserve(partial - in.reserved); err != nil {
+		return 0, toProtocolError(err)
+	}
+	in.reserved = partial
+	n, err := in.socket.Read(in.ctx, p)
+	switch {
+	case err != socket.ErrIdle:
+		return n, err
+	case in.socket.Deadline.IsZero():
+		return 0, errorf("Heartbeat timeout", "The client has sent nothing for %v. Send heartbeats as negotiated in CONNECT.\n", in.socket.IdleTimeout)
+	}
+	return 0, errorf("Bad CONNECT", "The client has not logged in within %v.\n", in.c.server.cfg.LoginTimeout)
+}

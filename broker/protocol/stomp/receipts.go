@@ -1,0 +1,143 @@
+package stomp
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/protocol/socket"
+	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
+)
+
+const (
+	// receiptBytes is the approximate memory of a receipt, beside its id.
+	receiptBytes = 256
+	// maxWaitingReceiptBytes bounds the receipts that wait for a commit. Beyond
+	// it the connection is not read.
+	maxWaitingReceiptBytes = 4 << 20
+	// idChunkSize is how much memory is allocated at once for the ids of receipts.
+	idChunkSize = 1 << 10
+)
+
+// receipts passes receipts to the writer in the order of their frames. It
+// implements confirm.Hearer, and any goroutine may call its methods.
+type receipts struct {
+	writer  *socket.Writer[output]
+	refused func(*protocolError) // is called when the turn of a refused SEND has come
+
+	mu      sync.Mutex
+	waiting []receipt // waiting[first] lacks the outcome of its SEND, and the later ones wait for it
+	first   int
+	bytes   int
+	sent    uint64        // waiting[first] has the tag sent+1
+	ids     []byte        // free memory for ids
+	changed chan struct{} // not nil while the connection's goroutine waits
+}
+
+type receipt struct {
+	id    []byte
+	ready bool
+	err   error // why the SEND was refused
+}
+
+// add queues a receipt. One that is not ready waits until its tag is confirmed.
+func (r *receipts) add(id []byte, ready bool) (tag uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if cap(r.ids) <= len(id) {
+		r.ids = make([]byte, 0, len(id)+idChunkSize)
+	}
+	id = append(r.ids, id...)
+	r.ids = id[len(id):]
+	r.waiting = append(r.waiting, receipt{id: id, ready: ready})
+	r.bytes += receiptBytes + len(id)
+	tag = r.sent + uint64(len(r.waiting)-r.first)
+	r.advance()
+	return tag
+}
+
+// Confirmed records the outcome of SEND frames.
+func (r *receipts) Confirmed(tags []uint64, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, tag := range tags {
+		if tag > r.sent {
+			e := &r.waiting[r.first+int(tag-r.sent-1)]
+			e.ready, e.err = err == nil, err
+		}
+	}
+	r.advance()
+}
+
+func (r *receipts) advance() {
+	for ; r.first < len(r.waiting) && r.waiting[r.first].ready; r.first++ {
+		id := r.waiting[r.first].id
+		r.writer.Send(output{receiptID: id}, receiptBytes+len(id))
+		r.bytes -= receiptBytes + len(id)
+		r.sent++
+	}
+	if 2*r.first >= len(r.waiting) {
+		n := copy(r.waiting, r.waiting[r.first:])
+		clear(r.waiting[n:])
+		r.waiting, r.first = r.waiting[:n], 0
+	}
+	if e := r.refusal(); e != nil {
+		r.refused(e)
+	}
+	if r.changed != nil {
+		close(r.changed)
+		r.changed = nil
+	}
+}
+
+// refusal returns the ERROR that takes the place of the next receipt, if its SEND was refused.
+func (r *receipts) refusal() *protocolError {
+	if r.first == len(r.waiting) || r.waiting[r.first].err == nil {
+		return nil
+	}
+	e := refusedPublish(r.waiting[r.first].err)
+	e.receiptID = r.waiting[r.first].id
+	return e
+}
+
+// await blocks until the waiting receipts take at most limit bytes. It fails if
+// ctx ends or the next receipt is refused.
+func (r *receipts) await(ctx context.Context, limit int) error {
+	for {
+		r.mu.Lock()
+		refusal, done := r.refusal(), r.bytes <= limit
+		if refusal == nil && !done {
+			r.changed = make(chan struct{})
+		}
+		changed := r.changed
+		r.mu.Unlock()
+		switch {
+		case refusal != nil:
+			return refusal
+		case done:
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// drain waits for the outstanding receipts of a connection that is ending. It
+// returns the refusal of an earlier SEND, which precedes any later error.
+func (r *receipts) drain(timeout time.Duration) *protocolError {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	refusal, _ := r.await(ctx, 0).(*protocolError) // after a timeout, the client gets no more receipts
+	return refusal
+}
+
+// sendReceipt confirms that f was handled, if it asks for that.
+func (c *conn) sendReceipt(f *frame.Frame) {
+	if id, ok := f.Header("receipt"); ok {
+		c.client.Flush() // the client may act on the receipt of an ACK through another connection
+		c.receipts.add(id, true)
+	}
+}

@@ -1,0 +1,167 @@
+package stomp
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// maxDeclared bounds the queue names that a connection remembers. Beyond it,
+// the connection forgets them and declares its queues again.
+const maxDeclared = 1024
+
+// destination returns the destination of a SEND or SUBSCRIBE.
+func (c *conn) destination(f *frame.Frame) (destination, error) {
+	text, ok := f.Header("destination")
+	if !ok {
+		return destination{}, errorf("Missing destination", "%q must include a 'destination' header\n", f.Command)
+	}
+	d, err := parseDestination(c.names.String(text), c.server.cfg.DefaultTopicExchange)
+	if err == nil && d.kind == kindTempQueue {
+		err = errorf("Invalid destination", "'%s' is not a valid destination for '%s'\n", text, f.Command)
+	}
+	return d, err
+}
+
+// declare declares a queue with the options in the headers of f.
+func (c *conn) declare(ctx context.Context, f *frame.Frame, kind destinationKind, name string) (core.QueueInfo, error) {
+	spec, err := parseQueueSpec(f, kind)
+	if err != nil {
+		return core.QueueInfo{}, err
+	}
+	spec.Name, spec.SkipCounts = name, true
+	return c.session.DeclareQueue(ctx, spec)
+}
+
+// declareOnce declares the queue of a /queue destination on its first use by
+// this connection. It reports whether it has relied on an earlier declaration.
+func (c *conn) declareOnce(ctx context.Context, f *frame.Frame, d destination) (remembered bool, err error) {
+	if d.kind != kindQueue {
+		return false, nil
+	}
+	if _, ok := c.declared[d.key]; ok {
+		return true, nil
+	}
+	if _, err := c.declare(ctx, f, d.kind, d.key); err != nil {
+		return false, err
+	}
+	if c.declared == nil || len(c.declared) == maxDeclared {
+		c.declared = make(map[string]struct{})
+	}
+	c.declared[d.key] = struct{}{}
+	return false, nil
+}
+
+func (c *conn) send(ctx context.Context, f *frame.Frame) error {
+	if _, ok := f.Header("message-id"); ok {
+		return errorf("Invalid header", "'message-id' is not allowed on 'SEND'.\n")
+	}
+	d, err := c.destination(f)
+	if err != nil {
+		return err
+	}
+	tx, err := c.transactionOf(f)
+	if err != nil {
+		return err
+	}
+	receiptID, hasReceipt := f.Header("receipt")
+	p := &c.publication
+	defer func() { p.Message.Body = nil }() // it points into the read buffer, which may shrink
+	if err := c.prepare(ctx, f, d, hasReceipt || tx != nil); err != nil {
+		return err
+	}
+	if err := c.route(ctx, f, d); err != nil {
+		return err
+	}
+	if tx != nil {
+		return tx.addSend(p, receiptID, hasReceipt)
+	}
+	var tag uint64
+	if hasReceipt {
+		c.confirms.Store(true)
+		tag = c.receipts.add(receiptID, false)
+	}
+	if err = c.session.Publish(ctx, p, tag); err != nil && hasReceipt {
+		c.receipts.Confirmed([]uint64{tag}, err) // the core does not report this one
+	}
+	return err
+}
+
+// prepare fills c.publication from a SEND.
+func (c *conn) prepare(ctx context.Context, f *frame.Frame, d destination, reliable bool) error {
+	replyTo, err := c.tempQueue(ctx, f)
+	if err != nil {
+		return err
+	}
+	if c.properties, err = appendProperties(c.properties[:0], f, replyTo); err != nil {
+		return err
+	}
+	p := &c.publication
+	p.Message = queue.Message{Exchange: d.exchange, RoutingKey: d.key, Properties: c.properties, Body: f.Body}
+	p.Reliable = reliable
+	p.View, err = message.Parse(c.properties)
+	return err
+}
+
+// route routes c.publication. A /queue that was deleted since the connection
+// declared it is declared again, or its messages would be confirmed and dropped.
+func (c *conn) route(ctx context.Context, f *frame.Frame, d destination) error {
+	for {
+		remembered, err := c.declareOnce(ctx, f, d)
+		if err == nil {
+			err = c.session.Route(ctx, &c.publication)
+		}
+		if errors.Is(err, core.ErrNoLease) {
+			return refusedPublish(err)
+		}
+		if err != nil || !remembered || !c.publication.Route.Unroutable() {
+			return err
+		}
+		delete(c.declared, d.key)
+	}
+}
+
+// refusedPublish is the error for a SEND that AMQP would answer with basic.nack.
+func refusedPublish(cause error) *protocolError {
+	e := errorf("Message refused", "The message was not confirmed: a destination queue is full or unavailable. Reconnect and send it again.\n")
+	e.cause, e.blameless = cause, true
+	return e
+}
+
+// tempQueue returns the queue behind a reply-to of the form /temp-queue/T, or ""
+// for any other reply-to. It creates and consumes the queue on first use.
+func (c *conn) tempQueue(ctx context.Context, f *frame.Frame) (string, error) {
+	value, _ := f.Header("reply-to")
+	if len(value) < len(tempQueuePrefix) || string(value[:len(tempQueuePrefix)]) != tempQueuePrefix {
+		return "", nil
+	}
+	d, err := parseDestination(c.names.String(value), "")
+	if err != nil {
+		return "", err
+	}
+	if name, ok := c.tempQueues[d.key]; ok {
+		return name, nil
+	}
+	if err := c.checkSubscriptionCount(); err != nil {
+		return "", err
+	}
+	q, err := c.session.DeclareQueue(ctx, core.QueueSpec{Exclusive: true, AutoDelete: true})
+	if err != nil {
+		return "", err
+	}
+	s := &subscription{c: c, name: idName(tempQueuePrefix + d.key)}
+	if err := c.consume(ctx, s, q.Name, core.ConsumeOptions{NoAck: true}); err != nil {
+		return "", err
+	}
+	s.consumer.Start()
+	if c.tempQueues == nil {
+		c.tempQueues = make(map[string]string)
+	}
+	c.tempQueues[strings.Clone(d.key)] = q.Name
+	return q.Name, nil
+}

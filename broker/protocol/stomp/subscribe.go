@@ -1,0 +1,208 @@
+package stomp
+
+import (
+	"context"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+const (
+	// maxSubscriptions bounds a connection's subscriptions, including temp queues
+	// and ended subscriptions that still have unacknowledged messages.
+	maxSubscriptions = 1 << 16
+	// maxIDSize bounds the id of a subscription.
+	maxIDSize = 1024
+)
+
+// subscriptionName is the consumer tag of a subscription: T_ and its id, or Q_
+// and its destination if it has no id.
+type subscriptionName string
+
+func idName(id string) subscriptionName { return subscriptionName("T_" + id) }
+
+func (n subscriptionName) id() (id string, ok bool) { return strings.CutPrefix(string(n), "T_") }
+
+// describe returns the name as RabbitMQ's errors show it.
+func (n subscriptionName) describe() string {
+	if id, ok := n.id(); ok {
+		return "id='" + id + "'"
+	}
+	return "destination='" + string(n[2:]) + "'"
+}
+
+// parseSubscriptionName returns the name in a SUBSCRIBE or UNSUBSCRIBE, or "" if it has none.
+func parseSubscriptionName(f *frame.Frame) (subscriptionName, error) {
+	id, ok := f.Header("id")
+	switch {
+	case !ok && isDurable(f):
+		return "", errorf("Missing Header", "Header 'id' is required for durable subscriptions")
+	case !ok:
+		if destination, ok := f.Header("destination"); ok {
+			return subscriptionName("Q_" + string(destination)), nil
+		}
+		return "", nil
+	case len(id) > maxIDSize:
+		return "", errorf("Invalid id", "%s 'id' has %d bytes; the limit is %d.\n", f.Command, len(id), maxIDSize)
+	case strings.HasPrefix(string(id), tempQueuePrefix):
+		return "", errorf("Invalid id", "%s 'id' may not start with %s\n", f.Command, tempQueuePrefix)
+	}
+	return idName(string(id)), nil
+}
+
+// active returns the subscription of that name that receives messages, or nil.
+func (c *conn) active(name subscriptionName) *subscription {
+	if list := c.subscriptions[name]; len(list) > 0 && !list[len(list)-1].ended {
+		return list[len(list)-1]
+	}
+	return nil
+}
+
+func (c *conn) checkSubscriptionCount() error {
+	if c.subscriptionCount >= maxSubscriptions {
+		return errorf("Too many subscriptions", "A connection can have at most %d subscriptions and temp queues.\n", maxSubscriptions)
+	}
+	return nil
+}
+
+func (c *conn) subscribe(ctx context.Context, f *frame.Frame) error {
+	name, err := parseSubscriptionName(f)
+	if err != nil {
+		return err
+	}
+	d, err := c.destination(f)
+	if err != nil {
+		return err
+	}
+	if c.active(name) != nil {
+		return errorf("Duplicated subscription identifier", "A subscription identified by '%s' already exists.", name)
+	}
+	if err := c.checkSubscriptionCount(); err != nil {
+		return err
+	}
+	s := &subscription{c: c, name: name, destination: d}
+	options, err := c.consumeOptions(f, s)
+	if err != nil {
+		return err
+	}
+	if d.ownsQueue() {
+		err = c.consumeOwnQueue(ctx, f, s, options)
+	} else {
+		err = c.consumeNamedQueue(ctx, f, s, options)
+	}
+	if err != nil {
+		return err
+	}
+	c.sendReceipt(f)
+	s.consumer.Start()
+	return nil
+}
+
+// consumeOptions applies the consumer headers of a SUBSCRIBE.
+func (c *conn) consumeOptions(f *frame.Frame, s *subscription) (core.ConsumeOptions, error) {
+	o := core.ConsumeOptions{Arguments: consumerArguments(f)}
+	switch mode, ok := f.Header("ack"); {
+	case !ok || string(mode) == "auto":
+		o.NoAck = true
+	case string(mode) == "client":
+		s.cumulative = true
+	case string(mode) != "client-individual":
+		return o, errorf("Invalid header", "'ack' must be auto, client or client-individual, not '%.64s'.\n", mode)
+	}
+	if value, ok := f.Header("prefetch-count"); ok {
+		n, err := parseUint("prefetch-count", value, 16)
+		if err != nil {
+			return o, err
+		}
+		c.prefetch.Store(int32(n))
+	}
+	o.Prefetch = int(c.prefetch.Load())
+	return o, nil
+}
+
+func (c *conn) consumeNamedQueue(ctx context.Context, f *frame.Frame, s *subscription, o core.ConsumeOptions) error {
+	for d := s.destination; ; {
+		remembered, err := c.declareOnce(ctx, f, d)
+		if err == nil {
+			err = c.consume(ctx, s, d.key, o)
+		}
+		if err == nil || !remembered || core.Classify(err).Kind != core.NotFound {
+			return err
+		}
+		delete(c.declared, d.key) // it was deleted since this connection declared it
+	}
+}
+
+// ownQueueName returns the name of the queue for a subscription to a topic or an
+// exchange. chosen is false if the name is random.
+func ownQueueName(f *frame.Frame, key string) (name string, chosen bool) {
+	if name, _ := f.Header("x-queue-name"); len(name) > 0 {
+		return string(name), true
+	}
+	if id, _ := f.Header("id"); isDurable(f) {
+		return subscriptionQueueName(key, string(id)), true
+	}
+	return subscriptionQueueName(key, core.RandomName()), false
+}
+
+// consumeOwnQueue declares, binds and consumes the queue of a subscription to a
+// topic or an exchange. Binding first keeps a client without the topic
+// permission from consuming the messages of an existing queue.
+func (c *conn) consumeOwnQueue(ctx context.Context, f *frame.Frame, s *subscription, o core.ConsumeOptions) error {
+	d := s.destination
+	name, chosen := ownQueueName(f, d.key)
+	if len(name) > maxNameSize {
+		return errorf("Invalid header", "The value of 'x-queue-name' has %d bytes; the limit is %d.\n", len(name), maxNameSize)
+	}
+	q, err := c.declare(ctx, f, d.kind, name)
+	if err != nil {
+		return err
+	}
+	if err = c.session.Bind(ctx, topology.Binding{Source: d.exchange, Destination: q.Name, RoutingKey: d.key}); err == nil {
+		err = c.consume(ctx, s, q.Name, o)
+	}
+	if err != nil && q.Created { // without a first consumer, not even an auto-delete queue would be deleted
+		ifUnused, ifEmpty := true, chosen // another client may be using a chosen name
+		if _, failed := c.session.DeleteQueue(context.WithoutCancel(ctx), q.Name, ifUnused, ifEmpty); failed != nil {
+			c.client.Logger().Warn("cannot delete the queue of a failed STOMP subscription", "queue", q.Name, "error", failed)
+		}
+	}
+	return err
+}
+
+// consume starts a consumer for s, which holds its messages back until it is started.
+func (c *conn) consume(ctx context.Context, s *subscription, queue string, o core.ConsumeOptions) (err error) {
+	o.Tag = string(s.name)
+	if s.consumer, err = c.session.Consume(ctx, queue, o, s); err != nil {
+		return err
+	}
+	if c.subscriptions == nil {
+		c.subscriptions = make(map[subscriptionName][]*subscription)
+	}
+	c.subscriptions[s.name] = append(c.subscriptions[s.name], s)
+	c.subscriptionCount++
+	return nil
+}
+
+func (c *conn) unsubscribe(ctx context.Context, f *frame.Frame) error {
+	name, err := parseSubscriptionName(f)
+	if err != nil {
+		return err
+	}
+	if name == "" {
+		return errorf("Missing destination or id", "UNSUBSCRIBE must include a 'destination' or 'id' header")
+	}
+	s := c.active(name)
+	if s == nil {
+		return errorf("No subscription found", "UNSUBSCRIBE must refer to an existing subscription.\nSubscription to %q not found.\n", name.describe())
+	}
+	s.ended = true
+	s.consumer.Cancel(ctx)
+	s.closeIfDone()
+	if s.destination.kind == kindTopic && isDurable(f) {
+		_, err = c.session.DeleteQueue(ctx, s.consumer.Queue.Name, false, false)
+	}
+	return err
+}

@@ -1,0 +1,59 @@
+package stomp
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+)
+
+// subscription is a SUBSCRIBE, or the consumer of a temp queue. After
+// UNSUBSCRIBE it remains until its messages are acknowledged. It implements core.Sink.
+type subscription struct {
+	c           *conn
+	name        subscriptionName
+	destination destination
+	cumulative  bool // the ack mode is client
+	consumer    *core.Consumer
+
+	// Used only by the connection's goroutine.
+	ended, closed bool
+}
+
+// Deliver queues messages for the client. If the writer no longer takes them,
+// the connection is closing, which requeues those that need an acknowledgement.
+func (s *subscription) Deliver(ds []core.Delivery) {
+	for i := range ds {
+		s.c.writer.Send(output{delivery: ds[i]}, 0)
+	}
+}
+
+// Cancelled ends the connection, because STOMP can report a cancellation only with ERROR.
+func (s *subscription) Cancelled(_ *core.Consumer, reason error) {
+	var e *protocolError
+	if errors.Is(reason, auth.ErrRefused) || errors.Is(reason, core.ErrAckTimeout) {
+		e = toProtocolError(reason)
+	} else {
+		e = errorf("Server cancelled subscription", "The server has canceled a subscription.\nNo more messages will be delivered for %q.\n", s.name.describe())
+		e.cause, e.blameless = reason, true
+	}
+	e.subscription = []byte(s.name[len("T_"):])
+	s.c.abort(e)
+}
+
+// closeIfDone forgets an ended subscription once all its messages are settled.
+func (s *subscription) closeIfDone() {
+	c := s.c
+	if !s.ended || s.closed || s.consumer.Unacked() > 0 {
+		return
+	}
+	s.closed = true
+	s.consumer.Close(leader.Requeue)
+	c.subscriptionCount--
+	list := slices.DeleteFunc(c.subscriptions[s.name], func(other *subscription) bool { return other == s })
+	if c.subscriptions[s.name] = list; len(list) == 0 {
+		delete(c.subscriptions, s.name)
+	}
+}

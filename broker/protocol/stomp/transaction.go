@@ -1,0 +1,136 @@
+package stomp
+
+import (
+	"bytes"
+	"context"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
+)
+
+// What a transaction and its entries count against the connection's buffer limit, beside their texts.
+const (
+	transactionBytes = 512
+	entryBytes       = 64
+)
+
+// transaction buffers the frames that name it until COMMIT.
+type transaction struct {
+	c                *conn
+	sends            *core.Transaction
+	receipts         [][]byte // of the SEND frames
+	acknowledgements []acknowledgement
+	reserved         uint64 // beside what sends has reserved
+}
+
+// transactionOf returns the transaction that f names, or nil if it names none.
+func (c *conn) transactionOf(f *frame.Frame) (*transaction, error) {
+	name, ok := f.Header("transaction")
+	if !ok {
+		return nil, nil
+	}
+	if tx := c.transactions[string(name)]; tx != nil {
+		return tx, nil
+	}
+	return nil, errorf("Bad transaction", "Invalid transaction identifier: %.1024q\n", name)
+}
+
+func missingTransaction(f *frame.Frame) error {
+	return errorf("Missing transaction", "%q must include a 'transaction' header\n", f.Command)
+}
+
+func (c *conn) begin(f *frame.Frame) error {
+	name, ok := f.Header("transaction")
+	switch {
+	case !ok:
+		return missingTransaction(f)
+	case c.transactions[string(name)] != nil:
+		return errorf("Bad transaction", "Transaction %.1024q has already begun.\n", name)
+	}
+	tx := &transaction{c: c, sends: c.session.Begin()}
+	if err := tx.reserve(transactionBytes + len(name)); err != nil {
+		return err
+	}
+	if c.transactions == nil {
+		c.transactions = make(map[string]*transaction)
+	}
+	c.transactions[string(name)] = tx
+	return nil
+}
+
+// endTransaction handles COMMIT and ABORT.
+func (c *conn) endTransaction(ctx context.Context, f *frame.Frame) error {
+	tx, err := c.transactionOf(f)
+	if err != nil {
+		return err
+	}
+	if tx == nil {
+		return missingTransaction(f)
+	}
+	name, _ := f.Header("transaction")
+	delete(c.transactions, string(name))
+	c.uncommitted.Add(-int64(tx.sends.Len()))
+	c.uncommittedAcks.Add(-int64(len(tx.acknowledgements)))
+	defer c.client.Unreserve(tx.reserved)
+	if string(f.Command) == "ABORT" {
+		tx.sends.Rollback()
+		return nil
+	}
+	return tx.commit(ctx)
+}
+
+func (tx *transaction) reserve(bytes int) error {
+	err := tx.c.client.Reserve(uint64(bytes))
+	if err == nil {
+		tx.reserved += uint64(bytes)
+	}
+	return err
+}
+
+func (tx *transaction) addSend(p *core.Publication, receiptID []byte, hasReceipt bool) error {
+	if hasReceipt {
+		if err := tx.reserve(entryBytes + len(receiptID)); err != nil {
+			return err
+		}
+		tx.receipts = append(tx.receipts, bytes.Clone(receiptID))
+	}
+	tx.c.uncommitted.Add(1)
+	return tx.sends.Add(p)
+}
+
+func (tx *transaction) addAcknowledgement(a acknowledgement) error {
+	tx.acknowledgements = append(tx.acknowledgements, a)
+	tx.c.uncommittedAcks.Add(1)
+	return tx.reserve(entryBytes)
+}
+
+// commit applies the acknowledgements only after every message is committed. A
+// failure in between can therefore duplicate work, but cannot lose it.
+func (tx *transaction) commit(ctx context.Context) error {
+	c := tx.c
+	for _, a := range tx.acknowledgements {
+		if !a.outstanding() { // it was settled outside the transaction
+			return unknownTag(a.tag)
+		}
+	}
+	if err := tx.sends.Commit(ctx, core.CommitHooks{}); err != nil {
+		return err
+	}
+	settled := make(map[*subscription]struct{})
+	for _, a := range tx.acknowledgements {
+		a.apply()
+		settled[a.s] = struct{}{}
+	}
+	c.client.Flush()
+	ctx, cancel := c.client.CallContext(ctx)
+	defer cancel()
+	for s := range settled {
+		if err := s.consumer.Settled(ctx); err != nil {
+			return core.PartialCommit(err)
+		}
+	}
+	for _, id := range tx.receipts {
+		c.receipts.add(id, true)
+	}
+	return nil
+}

@@ -1,0 +1,24 @@
+package wire
+
+import "iter"
+
+// Entries iterates over an encoded table (with its length) that has been checked,
+// as the headers of a PropertyView are. It yields each key and its encoded value,
+// type included, both borrowed from table.
+func Entries(table []byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(key, value []byte) bool) {
+		b, _ := longContent(table) // empty if there is no table
+		for len(b) > 0 && 1+int(b[0]) < len(b) {
+			key := 1 + int(b[0])
+			var s scan
+			size, err := s.value(b[key:], 1)
+			if err != nil || !yield(b[1:key], b[key:key+size]) {
+				return
+			}
+			b = b[key+size:]
+		}
+	}
+}
+
+// ParseValue decodes a value that Entries has yielded.
+func ParseValue(value []byte) (any, bool) { return parseValue(value, len(value)) }
