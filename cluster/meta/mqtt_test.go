@@ -60,6 +60,12 @@ func (n *simNode) evictions() <-chan mqttstate.Eviction {
 	return evictions
 }
 
+func nextEviction(t *testing.T, evictions <-chan mqttstate.Eviction) mqttstate.Eviction {
+	t.Helper()
+	eventually(t, time.Minute, "a connection is evicted", func() bool { return len(evictions) > 0 })
+	return <-evictions
+}
+
 func (n *simNode) declareAll(names ...string) {
 	for _, name := range names {
 		if _, err := n.running().Apply(n.c.t.Context(), declare(name)); err != nil {
@@ -143,7 +149,7 @@ func TestMQTTRetainedMessagesAreVisibleEverywhereAndSurviveSnapshots(t *testing.
 		if _, err := nodes[0].running().Apply(t.Context(), topology.DeleteVHost{Name: "/"}); err != nil {
 			t.Fatal(err)
 		}
-		if e := <-evictions; e.Reason != mqttstate.Removed || nodes[1].mqttStats() != (mqttstate.Stats{}) {
+		if e := nextEviction(t, evictions); e.Reason != mqttstate.Removed || nodes[1].mqttStats() != (mqttstate.Stats{}) {
 			t.Errorf("after deleting the virtual host: %+v, %+v", e, nodes[1].mqttStats())
 		}
 	})
@@ -197,7 +203,7 @@ func TestMQTTOwnerLearnsOfEvictionsAfterAPartition(t *testing.T) {
 				}
 				time.Sleep(3 * time.Second)
 				c.isolate()
-				if e := <-evictions; e.Key != device || e.Connection != "first" || e.Reason != mqttstate.Abandoned || len(elsewhere) > 0 {
+				if e := nextEviction(t, evictions); e.Key != device || e.Connection != "first" || e.Reason != mqttstate.Abandoned || len(elsewhere) > 0 {
 					t.Errorf("eviction %+v, and %d on another node", e, len(elsewhere))
 				}
 				if _, err := owner.running().MQTT().Apply(t.Context(), mqttstate.Update{Key: device, Generation: generation}); !errors.Is(err, mqttstate.ErrFenced) {
