@@ -59,6 +59,7 @@ func (n *Node) startCore(p *parts) (*core.Broker, error) {
 	}
 	n.meta.WatchPermissions(broker.Revise)
 	p.start("broker core", broker.Run)
+	p.start("MQTT wills", n.mqttJanitor(broker).Run)
 	n.broker.Store(broker)
 	return broker, nil
 }

@@ -1,11 +1,13 @@
 package node
 
 import (
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/metrics"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/janitor"
 )
 
 // The MQTT state belongs to the cluster, so the parts in this file run even on a node that serves no MQTT clients.
@@ -16,6 +18,11 @@ func (n *Node) MQTTState() mqttstate.Store { return n.meta.MQTT() }
 func (n *Node) mqttConverter() convert.Converter {
 	settings := mqtt.DefaultConfig()
 	return convert.Converter{Exchange: settings.Exchange, Sparkplug: settings.Sparkplug}
+}
+
+func (n *Node) mqttJanitor(broker *core.Broker) *janitor.Janitor {
+	store, publisher := n.meta.MQTT(), janitor.Publisher{Broker: broker, Converter: n.mqttConverter()}
+	return janitor.New(janitor.Config{Store: store, Leads: store.Leads, Publish: publisher.Publish, Logger: n.logger})
 }
 
 func (n *Node) mqttManagement() management.MQTT {

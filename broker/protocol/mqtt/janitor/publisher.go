@@ -1,0 +1,75 @@
+package janitor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+)
+
+// Publisher publishes wills through the core. The front end has checked the client's permissions before it stored
+// a will, so they are not checked again.
+type Publisher struct {
+	Broker    *core.Broker
+	Converter convert.Converter
+}
+
+// Publish implements Config.Publish. After a temporary failure, such as a resource alarm, it fails the remaining
+// wills too, so that it does not delay other virtual hosts for long.
+func (p Publisher) Publish(ctx context.Context, vhost string, wills []Will, outcomes confirm.Hearer) {
+	ctx, interrupt := context.WithCancelCause(ctx)
+	defer interrupt(nil)
+	// The client is not opened, because connection limits must not hold wills back.
+	client := p.Broker.NewClient(conn{interrupt}, core.Info{Name: "MQTT wills", VHost: vhost, Internal: true})
+	defer client.Close()
+	client.SetIdentity(auth.Trusted("mqtt-wills", func(string) bool { return true }))
+	ctx, cancel := client.CallContext(client.Start(ctx))
+	defer cancel()
+	session, err := client.NewSession(ctx, core.SessionOptions{Confirms: outcomes})
+	for _, w := range wills {
+		if err == nil || errors.Is(err, ErrUnpublishable) {
+			if err = p.publish(ctx, session, w); err != nil && ctx.Err() != nil {
+				err = context.Cause(ctx)
+			}
+		}
+		if err != nil {
+			outcomes.Confirmed([]uint64{w.ID}, err)
+		}
+	}
+}
+
+// publish reports the will's outcome through the session, unless it returns an error.
+func (p Publisher) publish(ctx context.Context, session *core.Session, w Will) error {
+	m, err := p.Converter.Will(&w.Will.Message, w.Will.Retain, time.Now())
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrUnpublishable, err)
+	}
+	publication := core.Publication{Message: *m, AliasKeys: m.Blind, Reliable: true}
+	publication.Message.Stamp = &w.Stamp
+	if publication.View, err = message.Parse(m.Properties); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnpublishable, err)
+	}
+	if err := session.Route(ctx, &publication); err != nil {
+		if core.Classify(err).Kind != core.Internal {
+			return fmt.Errorf("%w: %w", ErrUnpublishable, err)
+		}
+		return err
+	}
+	return session.Publish(ctx, &publication, w.ID)
+}
+
+// conn is the core's view of a Publisher. It interrupts a publish that would wait for a resource alarm.
+type conn struct{ interrupt context.CancelCauseFunc }
+
+func (c conn) Blocked(reason string)      { c.interrupt(fmt.Errorf("resource alarm: %s", reason)) }
+func (c conn) Disconnect(why *core.Error) { c.interrupt(why) }
+func (conn) Flush()                       {}
+func (conn) Attend(context.Context, bool) {}
+func (conn) Interrupt()                   {}
+func (conn) Status() core.Status          { return core.Status{} }

@@ -1,0 +1,77 @@
+package janitor
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/warrenmq/warren/broker/core/coretest"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+type outcomes []error // by tag, starting at 1
+
+func (o outcomes) Confirmed(tags []uint64, err error) {
+	for _, tag := range tags {
+		o[tag-1] = err
+	}
+}
+
+type alarm struct{ reason string }
+
+func (a *alarm) Blocked([]queue.ID) (string, <-chan struct{}, bool) {
+	return a.reason, nil, a.reason != ""
+}
+
+func TestPublisher(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, alarm := coretest.New(t), new(alarm)
+		for _, c := range []topology.Command{
+			topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "q", Durable: true}},
+			topology.Bind{Binding: topology.Binding{VHost: "/", Source: "amq.topic", Destination: "q", RoutingKey: "status.a/b"}},
+		} {
+			if _, err := b.Apply(t.Context(), c); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var stamps []uint64
+		b.OnPublish = func(_ context.Context, m *queue.Message) error {
+			stamps = append(stamps, m.Stamp.Number)
+			return nil
+		}
+		cfg := b.Config()
+		cfg.Alarms, cfg.MaxMessageBytes = alarm, 10
+		p := Publisher{Broker: coretest.Run(t, cfg), Converter: convert.Converter{Exchange: "amq.topic"}}
+		publish := func(payloads ...string) outcomes {
+			var wills []Will
+			for i, payload := range payloads {
+				id, m := uint64(i+1), mqttstate.Message{Topic: "status/a.b", Payload: []byte(payload)}
+				wills = append(wills, Will{&mqttstate.PendingWill{ID: id, Will: &mqttstate.Will{Message: m}}, queue.Stamp{Number: id}})
+			}
+			got := slices.Repeat(outcomes{errPending}, len(wills))
+			p.Publish(t.Context(), "/", wills, got)
+			synctest.Wait()
+			return got
+		}
+
+		if got := publish("far too large", "offline"); !errors.Is(got[0], ErrUnpublishable) || got[1] != nil || !slices.Equal(stamps, []uint64{2}) {
+			t.Errorf("outcomes %v, published stamps %v", got, stamps)
+		}
+		alarm.reason = "low on memory"
+		for _, err := range publish("a", "b") {
+			if err == nil || errors.Is(err, ErrUnpublishable) || !strings.Contains(err.Error(), alarm.reason) {
+				t.Errorf("during an alarm: %v", err)
+			}
+		}
+		p.Converter.Exchange = "missing"
+		if got := publish("a"); !errors.Is(got[0], ErrUnpublishable) {
+			t.Errorf("without an exchange: %v", got[0])
+		}
+	})
+}
