@@ -8,7 +8,9 @@ import (
 func TestLoginWithoutSASL(t *testing.T) {
 	newChecker := func(anonymous string) *Checker {
 		return New(Config{
-			User: func(name string) (User, bool) { return User{Name: name, PasswordHash: HashPassword("secret", [saltBytes]byte{})}, true },
+			User: func(name string) (User, bool) {
+				return User{Name: name, PasswordHash: HashPassword("secret", [saltBytes]byte{})}, true
+			},
 			TopicPermission: func(string, string, string) (TopicPermission, bool) {
 				return TopicPermission{Write: `^devices\.{client_id}\.`}, true
 			},
