@@ -42,13 +42,21 @@ func (c *conn) refuse(ctx context.Context, first *frame.Frame, err error) {
 }
 
 // disconnect handles DISCONNECT. Its receipt says that all earlier messages and
-// acknowledgements are committed, and that the connection's queues are gone.
+// acknowledgements are committed, and that the names of its queues are free.
 func (c *conn) disconnect(ctx context.Context, f *frame.Frame) error {
 	c.client.Flush()
 	if err := c.receipts.await(ctx, 0); err != nil {
 		return err
 	}
 	c.encoder.closing.Store(true)
+	// Shutdown deletes auto-delete queues one at a time, which is too slow for many subscriptions.
+	for _, list := range c.subscriptions {
+		for _, s := range list {
+			if s.randomQueue && s.consumer.Queue.AutoDelete {
+				s.consumer.Close(leader.Fail)
+			}
+		}
+	}
 	if err := c.session.Shutdown(ctx, leader.Fail); err != nil {
 		e := errorf("Not committed", "Earlier messages or acknowledgements are not committed yet, because a queue is unavailable. They may or may not take effect.\n")
 		e.cause = err

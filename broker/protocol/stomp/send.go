@@ -154,7 +154,7 @@ func (c *conn) tempQueue(ctx context.Context, f *frame.Frame) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	s := &subscription{c: c, name: idName(tempQueuePrefix + d.key)}
+	s := &subscription{c: c, name: idName(tempQueuePrefix + d.key), randomQueue: true}
 	if err := c.consume(ctx, s, q.Name, core.ConsumeOptions{NoAck: true}); err != nil {
 		return "", err
 	}

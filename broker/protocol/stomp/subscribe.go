@@ -160,6 +160,7 @@ func (c *conn) consumeOwnQueue(ctx context.Context, f *frame.Frame, s *subscript
 	if err != nil {
 		return err
 	}
+	s.randomQueue = !chosen
 	if err = c.session.Bind(ctx, topology.Binding{Source: d.exchange, Destination: q.Name, RoutingKey: d.key}); err == nil {
 		err = c.consume(ctx, s, q.Name, o)
 	}

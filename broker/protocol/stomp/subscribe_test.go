@@ -143,3 +143,19 @@ func TestWebSocketGetsOneFramePerWrite(t *testing.T) {
 		a.expect("MESSAGE")
 	})
 }
+
+func TestDisconnectDoesNotWaitForTheDeletionOfRandomQueues(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.KeepUnused() // only an explicit deletion removes a queue
+		a := r.connect()
+		a.send("SUBSCRIBE|id:1|destination:/topic/k", "SUBSCRIBE|id:2|destination:/topic/k|x-queue-name:named")
+		consumers := r.broker.Consumers()
+		a.send("DISCONNECT|receipt:r")
+		a.expectLast("RECEIPT")
+		for _, k := range consumers {
+			if _, _, err := r.Counts(t.Context(), k.Queue); (err != nil) != (k.Tag == "T_2") {
+				t.Errorf("the queue of %s: %v; want only the named queue deleted before the receipt", k.Tag, err)
+			}
+		}
+	})
+}

@@ -16,6 +16,7 @@ type subscription struct {
 	name        subscriptionName
 	destination destination
 	cumulative  bool // the ack mode is client
+	randomQueue bool // no client can name its queue again
 	consumer    *core.Consumer
 
 	// Used only by the connection's goroutine.
