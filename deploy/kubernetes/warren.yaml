@@ -33,7 +33,7 @@ spec:
       app.kubernetes.io/name: warren
       app.kubernetes.io/instance: warren
 ---
-# Only Warren nodes may reach the gossip and peer ports. Other pods may reach AMQP, management and metrics.
+# Only Warren nodes may reach the gossip and peer ports. Other pods may reach the client ports, management and metrics.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

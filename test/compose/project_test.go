@@ -38,7 +38,7 @@ type project struct {
 	env     []string
 	ids     map[string]string // of the nodes' containers
 
-	amqp, management string // where the balancer listens
+	amqp, management, stomp, mqtt string // where the balancer listens
 }
 
 // up does what `docker compose up` does in a clean clone, image and all, under a name and ports of
@@ -46,17 +46,16 @@ type project struct {
 func up(ctx context.Context, t *testing.T) *project {
 	t.Helper()
 	p := &project{name: fmt.Sprintf("warren-test-%d", os.Getpid()), command: []string{"docker-compose"}, ids: make(map[string]string)}
-	var err error
-	if p.amqp, err = ports.Address(); err == nil {
-		p.management, err = ports.Address()
-	}
+	free, err := ports.Addresses(4)
 	if err != nil {
 		t.Fatal(err)
 	}
+	p.amqp, p.management, p.stomp, p.mqtt = free[0], free[1], free[2], free[3]
 	if exec.CommandContext(ctx, "docker", "compose", "version").Run() == nil {
 		p.command = []string{"docker", "compose"}
 	}
-	p.env = append(os.Environ(), "WARREN_IMAGE="+p.name, "WARREN_AMQP_PORT="+p.amqp, "WARREN_MANAGEMENT_PORT="+p.management)
+	p.env = append(os.Environ(), "WARREN_IMAGE="+p.name, "WARREN_AMQP_PORT="+p.amqp, "WARREN_MANAGEMENT_PORT="+p.management,
+		"WARREN_STOMP_PORT="+p.stomp, "WARREN_MQTT_PORT="+p.mqtt)
 	p.clone(ctx, t)
 	t.Cleanup(func() { p.down(t) })
 	p.must(ctx, t, p.compose("up", "-d")...)

@@ -26,6 +26,16 @@ cluster:
   # How long a node may be down before it is removed from the cluster, such as 1h. If empty, nodes are never removed automatically.
   forgetAfter: ""
 
+# Protocols besides AMQP 0-9-1. Each one adds its port to the pods, the Services and the NetworkPolicy, and its TLS port if tls is set.
+# STOMP and MQTT are also served over WebSocket on the management port, at /ws/stomp and /ws/mqtt.
+protocols:
+  stomp: {enabled: false} # 61613, TLS 61614
+  mqtt: {enabled: false} # 1883, TLS 8883
+  webStomp: {enabled: false} # STOMP over WebSocket on RabbitMQ's port: 15674, TLS 15673
+  webMqtt: {enabled: false} # MQTT over WebSocket on RabbitMQ's port: 15675, TLS 15676
+  webAmqp: {enabled: false} # AMQP 0-9-1 over WebSocket at /ws/amqp on the management port
+  webSocketOrigins: [] # origins of the web pages that may connect, such as https://app.example.org
+
 # Extra lines for warren.conf, in rabbitmq.conf syntax. See docs/configuration.md.
 config: ""
 # Extra environment variables for the container.
@@ -49,7 +59,7 @@ persistence:
   # You can set this only at installation, because Kubernetes cannot add volumes to an existing StatefulSet.
   log: {size: "", storageClass: ""}
 
-# The TLS certificate for AMQP and the management UI. Name a Secret with tls.crt and tls.key, or enable cert-manager.
+# The TLS certificate for clients and the management UI. Name a Secret with tls.crt and tls.key, or enable cert-manager.
 # The nodes load a renewed certificate without a restart.
 tls:
   existingSecret: ""
@@ -81,7 +91,7 @@ terminationGracePeriodSeconds: 120
 # Each list holds NetworkPolicy peers, such as {namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}
 networkPolicy:
   enabled: true
-  clients: [] # peers that may use AMQP; if empty, all
+  clients: [] # peers that may use AMQP and the enabled protocols; if empty, all
   management: [] # peers that may use the management UI and the HTTP API; if empty, the same as clients
   metrics: [] # peers that may scrape metrics; if empty, all
 

@@ -36,6 +36,26 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- if .Values.tls.certManager.enabled }}{{ include "warren.name" . }}-tls{{ else }}{{ .Values.tls.existingSecret }}{{ end }}
 {{- end }}
 
+{{- /* The listeners of the enabled protocols, as a JSON array of name, port and variable.
+After helm upgrade --reuse-values, the value protocols may be missing. */ -}}
+{{- define "warren.listeners" -}}
+{{- $values := get .Values "protocols" | default dict }}
+{{- $found := list }}
+{{- range list
+  (dict "value" "stomp" "variable" "STOMP" "name" "stomp" "port" 61613 "tlsName" "stomps" "tlsPort" 61614)
+  (dict "value" "mqtt" "variable" "MQTT" "name" "mqtt" "port" 1883 "tlsName" "mqtts" "tlsPort" 8883)
+  (dict "value" "webStomp" "variable" "WEB_STOMP" "name" "web-stomp" "port" 15674 "tlsName" "web-stomp-tls" "tlsPort" 15673)
+  (dict "value" "webMqtt" "variable" "WEB_MQTT" "name" "web-mqtt" "port" 15675 "tlsName" "web-mqtt-tls" "tlsPort" 15676) }}
+{{- if dig .value "enabled" false $values }}
+{{- $found = append $found (dict "name" .name "port" .port "variable" (printf "WARREN_%s_LISTEN" .variable)) }}
+{{- if include "warren.tlsSecret" $ }}
+{{- $found = append $found (dict "name" .tlsName "port" .tlsPort "variable" (printf "WARREN_%s_TLS_LISTEN" .variable)) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- toJson $found }}
+{{- end }}
+
 {{- /* A Service for clients. Arguments: name, service (as in values.yaml), pod ("" selects all pods), root. */ -}}
 {{- define "warren.service" -}}
 apiVersion: v1
@@ -64,6 +84,9 @@ spec:
     {{- if include "warren.tlsSecret" .root }}
     - {name: amqps, port: 5671, targetPort: amqps, appProtocol: amqps}
     - {name: management-tls, port: 15671, targetPort: management-tls, appProtocol: https}
+    {{- end }}
+    {{- range include "warren.listeners" .root | fromJsonArray }}
+    - {name: {{ .name }}, port: {{ .port }}, targetPort: {{ .name }}}
     {{- end }}
 {{- end }}
 

@@ -9,7 +9,7 @@ spec:
     matchLabels: {{- include "warren.selector" . | nindent 6 }}
 {{- if .Values.networkPolicy.enabled }}
 ---
-# Only Warren nodes may reach the gossip and peer ports. Other pods may reach AMQP, management and metrics.
+# Only Warren nodes may reach the gossip and peer ports. Other pods may reach the client ports, management and metrics.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -31,6 +31,9 @@ spec:
         - {port: amqp}
         {{- if include "warren.tlsSecret" . }}
         - {port: amqps}
+        {{- end }}
+        {{- range include "warren.listeners" . | fromJsonArray }}
+        - {port: {{ .name }}}
         {{- end }}
       {{- with .Values.networkPolicy.clients }}
       from:

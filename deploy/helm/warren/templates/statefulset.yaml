@@ -1,5 +1,7 @@
 {{- $name := include "warren.name" . }}
 {{- $tls := include "warren.tlsSecret" . }}
+{{- $listeners := include "warren.listeners" . | fromJsonArray }}
+{{- $protocols := get .Values "protocols" | default dict }}
 {{- $expect := min .Values.cluster.expect .Values.replicas }}
 {{- if le (mul 2 $expect) (int .Values.replicas) }}
 {{- fail (printf "cluster.expect is %v, but must be more than half of replicas (%v) so that two clusters cannot form; raise cluster.expect" .Values.cluster.expect .Values.replicas) }}
@@ -96,6 +98,15 @@ spec:
             - {name: WARREN_TLS_CERT, value: /etc/warren/tls/tls.crt}
             - {name: WARREN_TLS_KEY, value: /etc/warren/tls/tls.key}
             {{- end }}
+            {{- range $listeners }}
+            - {name: {{ .variable }}, value: ":{{ .port }}"}
+            {{- end }}
+            {{- if dig "webAmqp" "enabled" false $protocols }}
+            - {name: WARREN_ENABLED_PLUGINS, value: rabbitmq_web_amqp}
+            {{- end }}
+            {{- with get $protocols "webSocketOrigins" }}
+            - {name: WARREN_WEBSOCKET_ORIGINS, value: {{ join "," . | quote }}}
+            {{- end }}
             {{- with .Values.env }}{{- toYaml . | nindent 12 }}{{- end }}
           ports:
             - {name: amqp, containerPort: 5672}
@@ -107,6 +118,9 @@ spec:
             {{- if $tls }}
             - {name: amqps, containerPort: 5671}
             - {name: management-tls, containerPort: 15671}
+            {{- end }}
+            {{- range $listeners }}
+            - {name: {{ .name }}, containerPort: {{ .port }}}
             {{- end }}
           # Allows time to read the data directory. It does not wait for other nodes, because a restart would not help with that.
           startupProbe:
