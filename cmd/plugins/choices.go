@@ -1,0 +1,126 @@
+package plugins
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+)
+
+// The files in the data directory that hold Choices, in the format of RabbitMQ's enabled_plugins.
+const (
+	enabledFile  = "enabled_plugins"
+	disabledFile = "disabled_plugins"
+)
+
+// Choices are what an operator has chosen with rabbitmq-plugins.
+type Choices struct {
+	// Enabled also holds built-in plugins. They are always active, but tools such as Ansible compare
+	// the list with their desired state.
+	Enabled []string
+	// Disabled holds optional plugins that stay off even if the configuration turns them on.
+	Disabled []string
+}
+
+// Change is one rabbitmq-plugins command.
+type Change struct {
+	Enable  []string `json:"enable"`
+	Disable []string `json:"disable"`
+	Replace bool     `json:"replace"` // disable every plugin that is not in Enable
+}
+
+// Status describes the plugins of a node.
+type Status struct {
+	Explicit []string          `json:"explicit"` // enabled by name or by a listener setting
+	Running  []string          `json:"running"`  // optional plugins only
+	Failures map[string]string `json:"failures"` // why an enabled plugin is not running
+}
+
+// Enabled returns the optional plugins that are enabled explicitly or as dependencies.
+func (s Status) Enabled() []string { return WithDependencies(s.Explicit) }
+
+// Apply returns the choices after a change. Disabling a plugin also disables the plugins that need it.
+func (c Choices) Apply(change Change) Choices {
+	if change.Replace {
+		c = Choices{Disabled: Names()}
+	}
+	off := WithDependents(change.Disable)
+	return Choices{
+		Enabled:  union(Without(c.Enabled, off), change.Enable),
+		Disabled: Without(union(c.Disabled, among(off, Names())), change.Enable),
+	}
+}
+
+// Explicit returns the explicitly enabled plugins, given those that the configuration turns on.
+func (c Choices) Explicit(configured []string) []string {
+	return union(c.Enabled, Without(configured, c.Disabled))
+}
+
+// Pruned drops the disabled plugins that the configuration does not turn on, so that a later change of the
+// configuration is not overridden by an old command that had no effect on it.
+func (c Choices) Pruned(configured []string) Choices {
+	c.Disabled = among(c.Disabled, configured)
+	return c
+}
+
+// Equal reports whether two choices are the same.
+func (c Choices) Equal(other Choices) bool {
+	return slices.Equal(c.Enabled, other.Enabled) && slices.Equal(c.Disabled, other.Disabled)
+}
+
+// Load reads the choices from a data directory. With an error it also returns what it could read. If the
+// disabled plugins are unknown, all count as disabled.
+func Load(dir string) (Choices, error) {
+	enabled, errEnabled := read(filepath.Join(dir, enabledFile))
+	disabled, errDisabled := read(filepath.Join(dir, disabledFile))
+	if errDisabled != nil {
+		disabled = Names()
+	}
+	return Choices{enabled, disabled}, errors.Join(errEnabled, errDisabled)
+}
+
+// Save writes the choices to a data directory, which must exist.
+func (c Choices) Save(dir string) error {
+	if err := write(filepath.Join(dir, disabledFile), c.Disabled); err != nil {
+		return err
+	}
+	return write(filepath.Join(dir, enabledFile), c.Enabled)
+}
+
+func read(file string) ([]string, error) {
+	text, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return union(Parse(string(text))), err
+}
+
+// write replaces a file atomically. All users may read it, because root may write it for the node's user.
+func write(file string, names []string) error {
+	f, err := os.CreateTemp(filepath.Dir(file), filepath.Base(file)+".*")
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString("[" + strings.Join(names, ",") + "].\n")
+	if err = errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close()); err == nil {
+		err = os.Rename(f.Name(), file)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	return syncDir(filepath.Dir(file))
+}
+
+func syncDir(name string) error {
+	if runtime.GOOS == "windows" { // it cannot sync a directory
+		return nil
+	}
+	dir, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}

@@ -1,0 +1,92 @@
+// Package plugins decides which optional protocols a node runs. Each protocol has the name of the RabbitMQ
+// plugin that provides it. The configuration turns protocols on, and the choices that an operator makes with
+// rabbitmq-plugins, which are kept in the data directory, override it.
+//
+// The package opens no listeners. The node and the command-line tool share it.
+package plugins
+
+import (
+	"regexp"
+	"slices"
+)
+
+// The names of the optional plugins.
+const (
+	MQTT     = "rabbitmq_mqtt"
+	STOMP    = "rabbitmq_stomp"
+	WebAMQP  = "rabbitmq_web_amqp"
+	WebMQTT  = "rabbitmq_web_mqtt"
+	WebSTOMP = "rabbitmq_web_stomp"
+)
+
+// Plugin is a protocol that is off until an operator turns it on.
+type Plugin struct {
+	Name, Description string
+	Needs             []string // dependencies, including indirect ones
+}
+
+// Optional returns the plugins that can be turned on and off, sorted by name. Dependencies come first.
+func Optional() []Plugin {
+	return []Plugin{
+		{MQTT, "MQTT 3.1, 3.1.1 and 5.0", nil},
+		{STOMP, "STOMP 1.0 to 1.2", nil},
+		{WebAMQP, "AMQP 0-9-1 over WebSocket, at /ws/amqp on the management port", nil},
+		{WebMQTT, "MQTT over WebSocket on a port of its own", []string{MQTT}},
+		{WebSTOMP, "STOMP over WebSocket on a port of its own", []string{STOMP}},
+	}
+}
+
+// Names returns the names of the optional plugins.
+func Names() (names []string) {
+	for _, p := range Optional() {
+		names = append(names, p.Name)
+	}
+	return names
+}
+
+// IsOptional reports whether name is an optional plugin.
+func IsOptional(name string) bool { return slices.Contains(Names(), name) }
+
+// WithDependencies returns the optional plugins among names, and the plugins that they need.
+func WithDependencies(names []string) (all []string) {
+	for _, p := range Optional() {
+		if slices.Contains(names, p.Name) {
+			all = append(append(all, p.Name), p.Needs...)
+		}
+	}
+	return union(all)
+}
+
+// WithDependents returns names, and the plugins that need one of them.
+func WithDependents(names []string) []string {
+	all := slices.Clone(names)
+	for _, p := range Optional() {
+		if slices.ContainsFunc(p.Needs, func(needed string) bool { return slices.Contains(names, needed) }) {
+			all = append(all, p.Name)
+		}
+	}
+	return union(all)
+}
+
+var (
+	comment = regexp.MustCompile(`%.*`)
+	word    = regexp.MustCompile(`\w+`)
+)
+
+// Parse returns the names in a comma-separated list or in the text of an enabled_plugins file, which is an Erlang list.
+func Parse(text string) []string { return word.FindAllString(comment.ReplaceAllString(text, ""), -1) }
+
+// Without returns the names that are not in remove.
+func Without(names, remove []string) []string {
+	return slices.DeleteFunc(append([]string{}, names...), func(name string) bool { return slices.Contains(remove, name) })
+}
+
+// union returns the sorted, distinct names of all lists.
+func union(lists ...[]string) []string {
+	all := slices.Concat(lists...)
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// among returns the names that are also in keep.
+func among(names, keep []string) []string { return Without(names, Without(names, keep)) }

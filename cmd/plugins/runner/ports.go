@@ -1,0 +1,136 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/cmd/plugins"
+)
+
+// Port is a listener of a plugin.
+type Port struct {
+	Plugin    string
+	Protocol  string // RabbitMQ's name of the listener, such as mqtt/ssl
+	Title     string // for the log, such as "MQTT TLS"
+	Addresses string // comma separated
+	When      When
+	Invalid   error           // why the addresses can never be used
+	TLS       *tlsfiles.Files // nil: plain TCP
+	Sockets   listener.SocketOptions
+	Proxy     listener.ProxyProtocol
+	// Serve serves the endpoint until ctx ends, and returns after its connections have ended.
+	Serve func(ctx context.Context, e listener.Endpoint) error
+}
+
+// When says under which condition a running plugin opens a port. A plugin that only a listener setting has turned on
+// opens no port that the operator has not asked for.
+type When int
+
+// The conditions.
+const (
+	// Always is for a configured address.
+	Always When = iota
+	// IfNamed is for a default port: the plugin or a dependent is in enabled_plugins or was enabled by a command.
+	IfNamed
+	// IfNamedInConfiguration is for the default port of a plugin that has a configured TLS listener. Disabling and
+	// enabling such a plugin by command must not add a port without TLS.
+	IfNamedInConfiguration
+)
+
+// Wanted reports whether the port is opened, given the plugins that enabled_plugins and commands name.
+func (p *Port) Wanted(byConfiguration, byCommand []string) bool {
+	names := func(list []string) bool { return slices.Contains(plugins.WithDependencies(list), p.Plugin) }
+	return p.When == Always || names(byConfiguration) || p.When == IfNamed && names(byCommand)
+}
+
+type openPort struct {
+	*scope
+	sockets  *listener.Suspendable
+	endpoint listener.Endpoint
+}
+
+// open binds a port, unless it is open already.
+func (r *Runner) open(p *Port) (open *openPort, err error) {
+	if open = r.state.ports[p]; open != nil {
+		return open, nil
+	}
+	if p.Invalid != nil {
+		return nil, p.Invalid
+	}
+	open = &openPort{endpoint: listener.Endpoint{Proxy: p.Proxy}}
+	if p.TLS != nil {
+		files := *p.TLS
+		files.Logger = r.cfg.Logger
+		open.endpoint.TLS, err = files.Config()
+	}
+	if err == nil {
+		open.sockets, err = listener.Listen(p.Addresses, p.Sockets.Wrap(r.cfg.Listen))
+	}
+	if err == nil && r.suspended {
+		if err = open.sockets.Suspend(); err != nil {
+			open.sockets.Close()
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s listener: %w", p.Title, err)
+	}
+	open.scope, open.endpoint.Listener = newScope(), open.sockets
+	return open, nil
+}
+
+func (p *openPort) stop() {
+	p.cancel()
+	p.sockets.Close() // it fails only if Serve has closed it
+}
+
+func (r *Runner) serve(p *Port, open *openPort) {
+	r.watch(open.scope, p.Title, func() error { return p.Serve(open.ctx, open.endpoint) })
+	for _, addr := range open.sockets.Addrs() {
+		r.cfg.Logger.Info("started " + p.Title + " listener on " + addr.String()) // RabbitMQ's words, which scripts wait for
+	}
+}
+
+// Listening is one address of an open port.
+type Listening struct {
+	*Port
+	Addr net.Addr
+}
+
+// Listeners returns the addresses of all open ports, also while they are suspended.
+func (r *Runner) Listeners() (list []Listening) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := range r.cfg.Ports {
+		if open := r.state.ports[&r.cfg.Ports[i]]; open != nil {
+			for _, addr := range open.sockets.Addrs() {
+				list = append(list, Listening{&r.cfg.Ports[i], addr})
+			}
+		}
+	}
+	return list
+}
+
+// Suspend refuses new clients until Resume. Existing connections stay open.
+func (r *Runner) Suspend() error { return r.setSuspended(true, (*listener.Suspendable).Suspend) }
+
+// Resume accepts clients again.
+func (r *Runner) Resume() error { return r.setSuspended(false, (*listener.Suspendable).Resume) }
+
+func (r *Runner) setSuspended(suspended bool, change func(*listener.Suspendable) error) (errs error) {
+	r.changing.Lock()
+	defer r.changing.Unlock()
+	r.mu.Lock()
+	r.suspended = suspended
+	r.mu.Unlock()
+	for port, open := range r.state.ports {
+		if err := change(open.sockets); err != nil {
+			errs = errors.Join(errs, fmt.Errorf("%s listener: %w", port.Title, err))
+		}
+	}
+	return errs
+}
