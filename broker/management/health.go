@@ -156,6 +156,7 @@ func (s *Server) protocolListener(w http.ResponseWriter, _ *http.Request, p para
 		if known, ok := protocolNames[name]; ok {
 			name = known
 		}
+		name = ListenerProtocol(name)
 		if !slices.Contains(active, name) && !slices.Contains(missing, name) {
 			missing = append(missing, name)
 		}

@@ -139,7 +139,7 @@ func (s *Server) ownNode(ctx context.Context, r *stats.Ranges) Node {
 	for _, name := range auth.DefaultMechanisms() {
 		n.AuthMechanisms = append(n.AuthMechanisms, named{name, "SASL " + name, true})
 	}
-	n.ExchangeTypes, n.EnabledPlugins = exchangeTypes(), PluginNames()
+	n.ExchangeTypes, n.EnabledPlugins = exchangeTypes(), slices.Sorted(slices.Values(append(PluginNames(), n.EnabledPlugins...)))
 	n.fill()
 	machine := s.cfg.Observer.Machine(ctx, now, r)
 	churn := s.cfg.Observer.Totals(ctx, r).Churn

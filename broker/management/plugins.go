@@ -9,7 +9,7 @@ import (
 // Plugin is one of RabbitMQ's whose work Warren does by itself.
 type Plugin struct{ Name, Description string }
 
-// Plugins are those that are there and running, always.
+// Plugins are the built-in plugins, which always run. Package cmd/plugins has the optional ones.
 func Plugins() []Plugin {
 	return []Plugin{
 		{"rabbitmq_auth_backend_cache", "Cache for the results of other authentication backends"},
@@ -43,14 +43,13 @@ func UnsupportedPlugins() (list []Plugin) {
 		{"aws peer_discovery_aws peer_discovery_consul peer_discovery_etcd", "use seed addresses, DNS or Kubernetes for peer discovery"},
 		{"event_exchange", "there is no amq.rabbitmq.event exchange; use the audit log"},
 		{"exchange_federation federation federation_common federation_management federation_prometheus queue_federation", spec.NoFederation},
-		{"mqtt web_mqtt web_mqtt_examples", spec.NoMQTT},
 		{"sharding", spec.NoSharding},
 		{"shovel shovel_management shovel_prometheus", spec.NoShovels},
-		{"stomp web_stomp web_stomp_examples", "STOMP is not supported"},
 		{"stream stream_common stream_management", "the stream protocol is not supported; use streams over AMQP 0-9-1"},
 		{"top", "there are no Erlang processes"},
 		{"tracing", spec.NoTracer},
 		{"trust_store", "client certificates are verified only against ssl_options.cacertfile"},
+		{"web_mqtt_examples web_stomp_examples", "there are no example pages"},
 	} {
 		for name := range strings.FieldsSeq(group.names) {
 			list = append(list, Plugin{"rabbitmq_" + name, group.reason})

@@ -20,6 +20,8 @@ import (
 var isolated = map[string]string{
 	"name": "n", "listen": "127.0.0.1:0", "gossip": "127.0.0.1:0", "peer": "127.0.0.1:0", "management": "127.0.0.1:0", "metrics": "127.0.0.1:0",
 	"tls-listen": "none", "management-tls": "none", "metrics-tls": "none", "advertise": "", "seeds": "", "expect": "1",
+	"stomp-listen": "127.0.0.1:0", "mqtt-listen": "127.0.0.1:0", "web-stomp-listen": "127.0.0.1:0", "web-mqtt-listen": "127.0.0.1:0",
+	"stomp-tls-listen": "none", "mqtt-tls-listen": "none", "web-stomp-tls-listen": "none", "web-mqtt-tls-listen": "none",
 	"traces": "", "log-syslog": "false", "stall-timeout": "10m", "data": "data", "pid-file": "", "log-dir": "", "log-file": "",
 }
 
@@ -124,6 +126,15 @@ func TestCheckRefuses(t *testing.T) {
 		"log-dir=file":                             "log file file/n.log",
 		"definitions=missing.json":                 "definitions: missing.json",
 		"definitions=https://":                     "definitions: invalid URL",
+
+		"listen=5672 mqtt-listen=5672":                                          "rabbitmq_mqtt cannot start: --mqtt-listen: address :5672 is also used by --listen",
+		"stomp-listen=1883 mqtt-listen=1883":                                    "--mqtt-listen: address :1883 is also used by --stomp-listen",
+		"management=15674 web-stomp-listen= enabled-plugins=rabbitmq_web_stomp": "address :15674 is also used by",
+		"stomp-tls-listen=127.0.0.1:0":                                          "--stomp-tls-listen: cannot set up TLS: ",
+		"mqtt-prefetch=0":                                                       "mqtt.prefetch is 0",
+		"web-mqtt-path=ws":                                                      "must start with a slash",
+		"websocket-origins=example.org":                                         `websocket.allow_origins: invalid origin "example.org"`,
+		"enabled-plugins=rabbitmq_mqt":                                          `--enabled-plugins: unknown plugin "rabbitmq_mqt"`,
 
 		"log-syslog=true log-syslog-transport=tls log-syslog-ca=file": "log.syslog: ",
 	} {

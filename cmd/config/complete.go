@@ -56,12 +56,13 @@ func (s *Settings) complete(from conf.Sources) error {
 		return err
 	}
 	s.completeEmpty()
+	s.completeProtocols()
 	s.warnOfCleartext()
 	s.warnOfInvalidPermissions()
 	switch given := c.TLS.Cert != "" || c.TLS.Key != ""; {
 	case c.TLSListen != "" && (c.TLS.Cert == "" || c.TLS.Key == ""):
 		return errors.New("the TLS listener needs a certificate and a private key; set ssl_options.certfile and ssl_options.keyfile, or --tls-cert and --tls-key")
-	case c.TLSListen == "" && c.Management.TLSListen == "" && c.MetricsTLS == "" && given:
+	case c.TLSListen == "" && c.Management.TLSListen == "" && c.MetricsTLS == "" && !c.Protocols.UsesTLS() && given:
 		s.warn("a TLS certificate is configured, but no listener uses TLS; add one with listeners.ssl.default or --tls-listen")
 	}
 	return nil
@@ -130,8 +131,11 @@ func (s *Settings) passwordRule() (err error) {
 }
 
 // isSet reports whether the operator has set the setting with this flag.
-func (s *Settings) isSet(flag string) bool {
-	return slices.ContainsFunc(s.table, func(row *Setting) bool { return row.Flag == flag && row.source != "default" })
+func (s *Settings) isSet(flag string) bool { return s.row(flag).source != "default" }
+
+// row returns the setting with this flag.
+func (s *Settings) row(flag string) *Setting {
+	return s.table[slices.IndexFunc(s.table, func(row *Setting) bool { return row.Flag == flag })]
 }
 
 // deriveDefault sets a text setting that is still empty to a value derived from other settings.

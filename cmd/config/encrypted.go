@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -82,7 +81,7 @@ func (s *Settings) decryptLine(line conf.Setting) (encrypted.Term, error) {
 // conceal makes secrets of the settings that a key speaks of, and says whether there are any.
 func (s *Settings) conceal(key string) (some bool) {
 	for _, row := range s.table {
-		if slices.ContainsFunc(row.patterns(), func(p string) bool { return conf.Matches(p, key) }) {
+		if row.reads(key) {
 			row.encrypted, some = true, true
 		}
 	}

@@ -31,7 +31,16 @@ func Topics() []Topic {
 		{"tls", "TLS for AMQP clients",
 			"To accept AMQP connections over TLS:\n\n" +
 				"  warren server --tls-listen :5671 --tls-cert server.pem --tls-key server.key\n\n" +
-				"For HTTPS, see the management and metrics topics. For TLS between nodes, see the cluster topic."},
+				"STOMP and MQTT use the same certificate. For HTTPS, see the management and metrics topics. For TLS between nodes, see the cluster topic."},
+		{"protocols", "Turning on STOMP, MQTT and WebSocket",
+			"These protocols are off until a listener address, the list below or the command rabbitmq-plugins enable turns them on:\n\n" +
+				"  warren server --enabled-plugins rabbitmq_stomp,rabbitmq_mqtt\n\n" +
+				"For their settings, see the topics stomp, mqtt and websocket."},
+		{"stomp", "STOMP listeners, logins and limits", "To accept STOMP connections:\n\n  warren server --stomp-listen :61613"},
+		{"mqtt", "MQTT listeners, logins, sessions and limits", "To accept MQTT connections:\n\n  warren server --mqtt-listen :1883"},
+		{"websocket", "STOMP, MQTT and AMQP over WebSocket",
+			"The management port serves /ws/stomp while STOMP is on, /ws/mqtt while MQTT is on, and /ws/amqp while rabbitmq_web_amqp is enabled. " +
+				"Web STOMP and Web MQTT add ports of their own, as in RabbitMQ."},
 		{"auth", "Logins, passwords and authentication backends", "The external backends have their own topics: auth-http, ldap and oauth2."},
 		{"auth-http", "Authentication through an HTTP service", "To enable this backend, add http to --auth-backends."},
 		{"ldap", "Authentication through LDAP", "To enable this backend, add ldap to --auth-backends."},

@@ -21,6 +21,12 @@ var implied = map[string]string{
 	"management.rates_mode":                    "basic",
 	"tcp_listen_options.nodelay":               "true",
 	"tcp_listen_options.keepalive":             "true",
+	"stomp.tcp_listen_options.nodelay":         "true",
+	"stomp.tcp_listen_options.keepalive":       "true",
+	"mqtt.tcp_listen_options.nodelay":          "true",
+	"mqtt.tcp_listen_options.keepalive":        "true",
+	"web_stomp.ws_opts.compress":               "false",
+	"web_mqtt.ws_opts.compress":                "false",
 	"log.console.use_colors":                   "false off",
 }
 
@@ -29,6 +35,10 @@ var noEffectReasons = map[string]string{
 	"ranch_connection_max":         "use max_connections, which refuses connections above the limit instead of making them wait",
 	"tcp_listen_options.nodelay":   "TCP_NODELAY is always enabled",
 	"tcp_listen_options.keepalive": "TCP keepalive is always enabled",
+	"web_stomp.ws_opts.compress":   "WebSocket messages are never compressed",
+	"web_mqtt.ws_opts.compress":    "WebSocket messages are never compressed",
+	"mqtt.subscription_ttl":        "use mqtt.max_session_expiry_interval_seconds",
+	"mqtt.retained_message_store":  "retained messages are always replicated and stored on disk",
 }
 
 // securityKeys are unsupported RabbitMQ keys that restrict access, each with the values that turn the restriction off.
@@ -37,6 +47,8 @@ var securityKeys = map[string]string{
 	"management.listener.ssl_opts.crl_check": "false",
 	"auth_http.ssl_options.crl_check":        "false",
 	"auth_ldap.ssl_options.crl_check":        "false",
+	"web_stomp.ssl.crl_check":                "false",
+	"web_mqtt.ssl.crl_check":                 "false",
 	"definitions.tls.crl_check":              "false",
 	"auth_oauth2.https.crl_check":            "false none",
 	tokenProviders + "$.https.crl_check":     "false none",
@@ -52,7 +64,7 @@ func weakensSecurity(line conf.Setting) bool {
 }
 
 // overTLS are the folders of keys of RabbitMQ's that say how a listener speaks TLS.
-var overTLS = []string{"ssl_options", "management.ssl", "management.listener.ssl_opts", "prometheus.ssl"}
+var overTLS = []string{"ssl_options", "management.ssl", "management.listener.ssl_opts", "prometheus.ssl", "web_stomp.ssl", "web_mqtt.ssl"}
 
 // ofListener tells whether a key is a listener's with TLS, by what it is called in its folder.
 func ofListener(key, name string) bool {
@@ -64,7 +76,7 @@ func ofListener(key, name string) bool {
 func (s *Settings) skipUnsupported(line conf.Setting) bool {
 	var why error
 	switch {
-	case strings.HasPrefix(line.Key, "listeners.") && (strings.HasPrefix(line.Value, "unix:") || strings.HasPrefix(line.Value, "local:")):
+	case slices.Contains(conf.Words(line.Key), "listeners") && (strings.HasPrefix(line.Value, "unix:") || strings.HasPrefix(line.Value, "local:")):
 		why = errors.New("listeners on Unix sockets are not supported")
 	case line.Key == "password_hashing_module" && line.Value == auth.MD5:
 		why = errors.New("MD5 is supported only for the password hashes of imported users")

@@ -24,8 +24,8 @@ func (s *Settings) Load(from conf.Sources) error {
 	lines, err := s.readFiles(from)
 	decoder, rest := s.rows()
 	err = errors.Join(err, decoder.apply(lines), decoder.fromVariables(from), decoder.fromFlags(given, from))
-	err = errors.Join(err, s.fromFiles(rest, lines), s.fromRabbitMQsVariables(from), rest.fromVariables(from), rest.fromFlags(given, from))
-	if err := errors.Join(err, s.locate()); err != nil {
+	err = errors.Join(err, s.fromFiles(rest, lines), s.fromRabbitMQsVariables(from), s.fromRabbitMQsPlugins(from), rest.fromVariables(from), rest.fromFlags(given, from))
+	if err := errors.Join(err, s.completePlugins(), s.locate()); err != nil {
 		return err
 	}
 	s.joins()
@@ -54,16 +54,22 @@ func (s *Settings) readFiles(from conf.Sources) (lines []conf.Setting, err error
 	return lines, errors.Join(err, errBrought)
 }
 
-// fromFiles sets rows by lines of files, and says of each key that nothing here is told by it.
+// fromFiles sets rows from the lines of the configuration files.
 func (s *Settings) fromFiles(rows table, lines []conf.Setting) error {
+	settings, err := s.fromLines(rows, s.fromPluginLines(rows, lines))
+	s.discovery = discovery(settings)
+	return err
+}
+
+// fromLines sets rows from lines, and reports each key that has no effect. It returns the usable lines, decrypted.
+func (s *Settings) fromLines(rows table, lines []conf.Setting) ([]conf.Setting, error) {
 	settings, err := s.decrypt(lines)
 	settings = slices.DeleteFunc(settings, s.skipUnsupported)
 	errs := []error{err}
 	for _, line := range settings {
 		errs = append(errs, s.checkKey(line))
 	}
-	s.discovery = discovery(settings)
-	return errors.Join(append(errs, rows.apply(settings))...)
+	return settings, errors.Join(append(errs, rows.apply(settings))...)
 }
 
 func (s *Settings) warn(format string, args ...any) {

@@ -606,7 +606,7 @@ func TestAnAutomaticAddressIsAny(t *testing.T) {
 func TestRabbitMQsVariablesWithoutAMeaningAreNamed(t *testing.T) {
 	m := machine{environment: map[string]string{
 		"RABBITMQ_ADVANCED_CONFIG_FILE": "/a.config", "RABBITMQ_CONF_ENV_FILE": "/e", "RABBITMQ_MOTD_FILE": "/m", "RABBITMQ_MANAGEMENT_SSL_KEYFILE": "/k", "RABBITMQ_USE_LONGNAME": "",
-		"RABBITMQ_DIST_PORT": "25672", "RABBITMQ_ENABLED_PLUGINS": "p", "RABBITMQ_ENABLED_PLUGINS_FILE": "/p", "RABBITMQ_FEATURE_FLAGS": "f", "RABBITMQ_QUORUM_DIR": "/q",
+		"RABBITMQ_DIST_PORT": "25672", "RABBITMQ_FEATURE_FLAGS": "f", "RABBITMQ_QUORUM_DIR": "/q",
 		"RABBITMQ_SERVICE_HOST": "10.0.0.1", // Kubernetes sets it for a service of that name
 	}}
 	s, err := m.load()
@@ -615,7 +615,7 @@ func TestRabbitMQsVariablesWithoutAMeaningAreNamed(t *testing.T) {
 	}
 	want := []string{
 		"RABBITMQ_ADVANCED_CONFIG_FILE has no effect in Warren", "RABBITMQ_CONF_ENV_FILE has no effect in Warren", "RABBITMQ_DIST_PORT has no effect in Warren",
-		"RABBITMQ_ENABLED_PLUGINS has no effect in Warren", "RABBITMQ_ENABLED_PLUGINS_FILE has no effect in Warren", "RABBITMQ_FEATURE_FLAGS has no effect in Warren",
+		"RABBITMQ_FEATURE_FLAGS has no effect in Warren",
 		"RABBITMQ_MOTD_FILE has no effect in Warren", "RABBITMQ_QUORUM_DIR has no effect in Warren",
 		"RABBITMQ_MANAGEMENT_SSL_KEYFILE has no effect in Warren",
 	}

@@ -19,14 +19,10 @@ func (s *Settings) security() []Setting {
 		{Keys: "loopback_users.$ loopback_users", Flag: "loopback-users", Default: "guest", Value: wordsOrNone(&c.LoopbackUsers), Read: switched,
 			Meaning: "Users that can connect only from localhost, comma separated. Use none to let every user connect remotely."},
 		{Keys: "anonymous_login_user", Flag: "anonymous-login-user", Default: "none", Value: parsed(&c.Auth.AnonymousUser, "text", orNone),
-			Meaning: "User that clients are logged in as when they use the ANONYMOUS mechanism. Use none to refuse anonymous logins."},
-		{Keys: "ssl_cert_login_from", Flag: "ssl-cert-login-from", Default: "distinguished_name", Value: oneOf(&c.Auth.CertLogin.From,
-			choice[auth.CertField]{"distinguished_name", auth.DistinguishedName}, choice[auth.CertField]{"common_name", auth.CommonName},
-			choice[auth.CertField]{"subject_alternative_name", auth.SubjectAltName}, choice[auth.CertField]{"subject_alt_name", auth.SubjectAltName}),
+			Meaning: "User that clients are logged in as when they use the ANONYMOUS mechanism. Use none to refuse anonymous logins. If you set it, it also applies to MQTT clients without credentials."},
+		{Keys: "ssl_cert_login_from", Flag: "ssl-cert-login-from", Default: "distinguished_name", Value: certField(&c.Auth.CertLogin.From),
 			Meaning: "Field of the client certificate that provides the username for the EXTERNAL mechanism."},
-		{Keys: "ssl_cert_login_san_type", Flag: "ssl-cert-login-san-type", Default: "dns", Value: oneOf(&c.Auth.CertLogin.SANType,
-			choice[auth.SANType]{"dns", auth.SANDNS}, choice[auth.SANType]{"email", auth.SANEmail},
-			choice[auth.SANType]{"uri", auth.SANURI}, choice[auth.SANType]{"ip", auth.SANIP}),
+		{Keys: "ssl_cert_login_san_type", Flag: "ssl-cert-login-san-type", Default: "dns", Value: sanType(&c.Auth.CertLogin.SANType),
 			Meaning: "Type of the subject alternative name that provides the username, if ssl_cert_login_from is subject_alternative_name."},
 		{Keys: "ssl_cert_login_san_index", Flag: "ssl-cert-login-san-index", Default: "0", Value: number(&c.Auth.CertLogin.SANIndex, 0),
 			Meaning: "Which subject alternative name provides the username if the certificate has several of the selected type. The first is 0."},
@@ -54,6 +50,17 @@ func (s *Settings) security() []Setting {
 			Meaning: "Addresses or networks of the proxies that send a PROXY protocol header, such as 10.0.0.0/8,192.0.2.1. " +
 				"Connections from other addresses are treated as direct clients (default: every address is a proxy)."},
 	}
+}
+
+func certField(to *auth.CertField, more ...choice[auth.CertField]) *value[auth.CertField] {
+	return oneOf(to, append([]choice[auth.CertField]{
+		{"distinguished_name", auth.DistinguishedName}, {"common_name", auth.CommonName},
+		{"subject_alternative_name", auth.SubjectAltName}, {"subject_alt_name", auth.SubjectAltName},
+	}, more...)...)
+}
+
+func sanType(to *auth.SANType) *value[auth.SANType] {
+	return oneOf(to, []choice[auth.SANType]{{"dns", auth.SANDNS}, {"email", auth.SANEmail}, {"uri", auth.SANURI}, {"ip", auth.SANIP}}...)
 }
 
 // validator reads the name of one of RabbitMQ's modules, or what tells it from the others.

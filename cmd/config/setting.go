@@ -21,6 +21,15 @@ import (
 // table is all settings, or some.
 type table []*Setting
 
+// reads reports whether a key sets one of the rows.
+func (t table) reads(key string) bool {
+	return slices.ContainsFunc(t, func(row *Setting) bool { return row.reads(key) })
+}
+
+func (s *Setting) reads(key string) bool {
+	return slices.ContainsFunc(s.patterns(), func(p string) bool { return conf.Matches(p, key) })
+}
+
 // Setting is a row of the table.
 type Setting struct {
 	// Keys are key patterns, separated by spaces, with RabbitMQ's names where they exist. The first

@@ -9,7 +9,10 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/auth/oauth2"
+	"github.com/warrenmq/warren/broker/protocol/mqtt"
+	"github.com/warrenmq/warren/broker/protocol/stomp"
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cmd/conf"
@@ -48,6 +51,9 @@ type Settings struct {
 	logins             []conf.Setting
 	passwordRegexp     string // which need not be one unless it counts
 
+	pluginNames []string       // enabled_plugins, including built-in and unsupported ones
+	clientID    auth.CertLogin // what an MQTT client ID must equal
+
 	logDir, logFile string
 	dataParent      string // of the data directory, where only that is told; "": data
 
@@ -62,6 +68,7 @@ type Settings struct {
 // New returns the settings with their defaults.
 func New() *Settings {
 	s := &Settings{log: logs.Config{Categories: make(map[string]slog.Level)}}
+	s.Node.Protocols.STOMPSettings, s.Node.Protocols.MQTTSettings = stomp.DefaultConfig(), mqtt.DefaultConfig()
 	for _, part := range s.parts() {
 		for i := range part.rows {
 			s.table = append(s.table, &part.rows[i])
@@ -88,6 +95,12 @@ func (s *Settings) parts() []part {
 		{"node", "Node", s.node()},
 		{"cluster", "Cluster", s.cluster()},
 		{"tls", "TLS for AMQP clients", s.amqpTLS()},
+		{"protocols", "Optional protocols", s.plugins()},
+		{"stomp", "STOMP", s.stomp()},
+		{"mqtt", "MQTT", s.mqtt()},
+		{"websocket", "WebSocket", s.webSocket()},
+		{"websocket", "Web STOMP", s.webSTOMP()},
+		{"websocket", "Web MQTT", s.webMQTT()},
 		{"management", "Management UI and HTTP API", s.management()},
 		{"metrics", "Metrics, health probes and tracing", s.monitoring()},
 		{"definitions", "Default user and definitions", s.first()},
@@ -151,7 +164,7 @@ func (s *Settings) amqpTLS() []Setting {
 		{Keys: "listeners.ssl.$ listeners.ssl", Flag: "tls-listen", Value: addresses(&c.TLSListen, ""), Read: items,
 			Meaning: "Addresses of the AMQP listeners with TLS, comma separated, such as :5671 (default: none)."},
 		{Keys: "ssl_options.certfile", Flag: "tls-cert", Value: text(&c.TLS.Cert),
-			Meaning: "PEM file with the server certificate for AMQP over TLS. You can replace the file while the node runs."},
+			Meaning: "PEM file with the server certificate for AMQP, STOMP and MQTT over TLS. You can replace the file while the node runs."},
 		{Keys: "ssl_options.keyfile", Flag: "tls-key", Value: text(&c.TLS.Key), Meaning: "PEM file with the private key of the AMQP server certificate."},
 		{Keys: "ssl_options.password", Flag: "tls-key-password", Secret: true, Value: text(&c.TLS.Password),
 			Meaning: "Password of the private key in ssl_options.keyfile, if the key is encrypted."},

@@ -86,7 +86,8 @@ func Reference(w io.Writer) error {
 // variables returns the table rows for the RabbitMQ variables that Warren reads.
 func variables() string {
 	rows := "| `RABBITMQ_NODE_IP_ADDRESS`, `RABBITMQ_NODE_PORT` | `listeners.tcp.default` |\n" +
-		"| `RABBITMQ_MNESIA_BASE` | The parent of the data directory, which is named after the node |\n"
+		"| `RABBITMQ_MNESIA_BASE` | The parent of the data directory, which is named after the node |\n" +
+		"| `RABBITMQ_ENABLED_PLUGINS`, `RABBITMQ_ENABLED_PLUGINS_FILE` | `enabled_plugins` |\n"
 	for _, v := range rabbitmqVariables {
 		rows += "| `" + v.name + "` | `" + v.key + "` |\n"
 	}

@@ -105,17 +105,22 @@ func (s *Settings) warnOfVolume(from conf.Sources) {
 	}
 }
 
+// configDirs returns the directories of the configuration files. A file in conf.d counts for the parent directory.
+func (s *Settings) configDirs() (dirs []string) {
+	for _, file := range s.Files {
+		dirs = append(dirs, strings.TrimSuffix(filepath.Dir(file), "/conf.d"))
+	}
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
+}
+
 // warnOfUnread names those that are there: somebody may count on them.
 func (s *Settings) warnOfUnread(from conf.Sources) error {
-	var folders []string
-	for _, file := range s.Files {
-		folders = append(folders, strings.TrimSuffix(filepath.Dir(file), "/conf.d"))
-	}
+	folders := s.configDirs()
 	if len(folders) == 0 && s.files == "" {
 		folders = []string{rabbitmqFolder}
 	}
-	slices.Sort(folders)
-	for _, folder := range slices.Compact(folders) {
+	for _, folder := range folders {
 		for _, file := range unread {
 			found, err := from.Glob(conf.Literal(filepath.Join(folder, file.name)))
 			if err != nil {

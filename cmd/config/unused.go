@@ -42,7 +42,7 @@ func (s *Settings) warnOfUnusedVariables(from conf.Sources, used map[string]bool
 // idleVariables are those that a node of RabbitMQ's reads, or its image did once, and that say
 // nothing here.
 func idleVariables() []string {
-	names := strings.Fields(`ADVANCED_CONFIG_FILE CONF_ENV_FILE DIST_PORT ENABLED_PLUGINS ENABLED_PLUGINS_FILE FEATURE_FLAGS FEATURE_FLAGS_FILE
+	names := strings.Fields(`ADVANCED_CONFIG_FILE CONF_ENV_FILE DIST_PORT FEATURE_FLAGS FEATURE_FLAGS_FILE
 		KEEP_PID_FILE_ON_EXIT LOAD_DEFINITIONS MOTD_FILE PLUGINS_DIR PLUGINS_EXPAND_DIR QUORUM_DIR SERVER_ADDITIONAL_ERL_ARGS SERVER_ERL_ARGS
 		USE_LONGNAME VM_MEMORY_HIGH_WATERMARK`)
 	for _, listener := range []string{"SSL_", "MANAGEMENT_SSL_"} {

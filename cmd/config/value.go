@@ -75,6 +75,19 @@ func size[T integer](to *T) *value[T] {
 	}}
 }
 
+// sizeOrInfinity is a size that also accepts infinity, which stands for unlimited.
+func sizeOrInfinity[T integer](to *T, unlimited T) *value[T] {
+	v := size(to)
+	parse := v.parse
+	v.parse = func(s string) (T, error) {
+		if s == infinity {
+			return unlimited, nil
+		}
+		return parse(s)
+	}
+	return v
+}
+
 // rate is a size a second; 0 is none, which a node calls negative.
 func rate(to *int64) *value[int64] {
 	return &value[int64]{to: to, kind: "size", parse: func(s string) (int64, error) {
@@ -244,6 +257,17 @@ func oneOf[T any](to *T, choices ...choice[T]) *value[T] {
 func boolean(to *bool) *value[bool] {
 	v := oneOf(to, choice[bool]{"true", true}, choice[bool]{"false", false}, choice[bool]{"on", true}, choice[bool]{"off", false})
 	v.kind = "true|false"
+	return v
+}
+
+// negated is a boolean whose field means the opposite.
+func negated(to *bool) *value[bool] {
+	v := boolean(to)
+	parse := v.parse
+	v.parse = func(s string) (bool, error) {
+		on, err := parse(s)
+		return !on, err
+	}
 	return v
 }
 

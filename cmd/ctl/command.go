@@ -56,7 +56,7 @@ const (
 	observability section = "Monitoring and diagnostics"
 	configuration section = "Configuration"
 	featureFlags  section = "Feature flags and deprecated features"
-	plugins       section = "Plugins"
+	pluginSection section = "Plugins"
 	noEffect      section = "RabbitMQ commands that succeed but do nothing"
 	notSupported  section = "RabbitMQ commands that are not supported"
 )
@@ -65,7 +65,7 @@ const (
 func sections() []section {
 	return []section{
 		help, nodes, clustering, replication, users, access, vhosts, queues, messages, connections, policies, parameters,
-		definitions, healthChecks, observability, configuration, featureFlags, plugins, noEffect, notSupported,
+		definitions, healthChecks, observability, configuration, featureFlags, pluginSection, noEffect, notSupported,
 	}
 }
 

@@ -47,7 +47,7 @@ func (t *Tool) list(explainStubs bool) string {
 			switch {
 			case s.hasStubs() && !explainStubs:
 				names = append(names, c.name())
-			case s == plugins:
+			case s == pluginSection:
 				b.WriteString(listEntry(prefix+c.name(), c.short))
 			default:
 				b.WriteString(listEntry(c.name(), c.short))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/cmd/control"
 )
 
@@ -117,7 +118,9 @@ func (l listener) purpose() string {
 	text, known := map[string]string{
 		"amqp": "AMQP 0-9-1", "http": "HTTP API", "https": "HTTP API over TLS (HTTPS)",
 		"http/prometheus": "Prometheus exporter API over HTTP", "https/prometheus": "Prometheus exporter API over TLS (HTTPS)",
-		"clustering": "inter-node communication",
+		"clustering": "inter-node communication", "mqtt": "MQTT", "stomp": "STOMP",
+		"http/web-mqtt": "MQTT over WebSocket", "https/web-mqtt": "MQTT over WebSocket and TLS (HTTPS)",
+		"http/web-stomp": "STOMP over WebSocket", "https/web-stomp": "STOMP over WebSocket and TLS (HTTPS)",
 	}[base]
 	switch {
 	case !known:
@@ -152,7 +155,7 @@ func protocol(name string) string {
 	case "prometheus":
 		return "http/prometheus"
 	}
-	return name
+	return management.ListenerProtocol(name)
 }
 
 // checkPorts connects to every listener of the node.

@@ -64,27 +64,28 @@ func (a alarm) String() string {
 
 // nodeJSON is what the tool shows of a node.
 type nodeJSON struct {
-	Name          string     `json:"name"`
-	Running       bool       `json:"running"`
-	OS            string     `json:"os"` // as in GOOS; the first release does not send it
-	OSPid         string     `json:"os_pid"`
-	Processors    int        `json:"processors"`
-	Uptime        int64      `json:"uptime"`
-	BeingDrained  bool       `json:"being_drained"`
-	Version       string     `json:"version"`
-	DataDir       string     `json:"data_dir"`
-	ConfigFiles   []string   `json:"config_files"`
-	LogFiles      []string   `json:"log_files"`
-	FDUsed        uint64     `json:"fd_used"`
-	FDTotal       uint64     `json:"fd_total"`
-	MemUsed       uint64     `json:"mem_used"`
-	MemLimit      uint64     `json:"mem_limit"`
-	MemAlarm      bool       `json:"mem_alarm"`
-	MemWatermark  string     `json:"mem_watermark"`
-	DiskFree      uint64     `json:"disk_free"`
-	DiskFreeLimit uint64     `json:"disk_free_limit"`
-	DiskFreeAlarm bool       `json:"disk_free_alarm"`
-	Listeners     []listener `json:"listeners"`
+	Name           string     `json:"name"`
+	Running        bool       `json:"running"`
+	OS             string     `json:"os"` // as in GOOS; the first release does not send it
+	OSPid          string     `json:"os_pid"`
+	Processors     int        `json:"processors"`
+	Uptime         int64      `json:"uptime"`
+	BeingDrained   bool       `json:"being_drained"`
+	Version        string     `json:"version"`
+	DataDir        string     `json:"data_dir"`
+	ConfigFiles    []string   `json:"config_files"`
+	LogFiles       []string   `json:"log_files"`
+	FDUsed         uint64     `json:"fd_used"`
+	FDTotal        uint64     `json:"fd_total"`
+	MemUsed        uint64     `json:"mem_used"`
+	MemLimit       uint64     `json:"mem_limit"`
+	MemAlarm       bool       `json:"mem_alarm"`
+	MemWatermark   string     `json:"mem_watermark"`
+	DiskFree       uint64     `json:"disk_free"`
+	DiskFreeLimit  uint64     `json:"disk_free_limit"`
+	DiskFreeAlarm  bool       `json:"disk_free_alarm"`
+	Listeners      []listener `json:"listeners"`
+	EnabledPlugins []string   `json:"enabled_plugins"`
 }
 
 // maintenance is rabbitmqctl's word for it.

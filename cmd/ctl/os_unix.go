@@ -18,6 +18,13 @@ func configuredDataDir() string {
 	return settings.Node.DataDir
 }
 
+// configuredPlugins returns the plugins that this machine's files and variables turn on.
+func configuredPlugins() []string {
+	settings := config.New()
+	_ = settings.Load(config.Machine()) // the plugins are known even if other settings are invalid or unreadable
+	return settings.Node.Protocols.Configured()
+}
+
 // terminalSize returns the size of f if it is a terminal.
 func terminalSize(f *os.File) (columns, lines int, ok bool) {
 	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)

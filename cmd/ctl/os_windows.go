@@ -5,6 +5,8 @@ import "os"
 // configuredDataDir returns "" because no node runs on Windows.
 func configuredDataDir() string { return "" }
 
+func configuredPlugins() []string { return nil }
+
 // terminalSize treats a console like a file, because it may not interpret escape sequences.
 func terminalSize(*os.File) (columns, lines int, ok bool) { return 0, 0, false }
 

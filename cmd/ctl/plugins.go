@@ -1,20 +1,16 @@
 package ctl
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/cmd/plugins"
 )
 
 // pluginCommand has rabbitmq-plugins' commands below one of its own.
@@ -28,11 +24,14 @@ func (t *Tool) pluginCommand() *cobra.Command {
 	return cmd
 }
 
+const pluginHelp = "The plugins for STOMP, MQTT and WebSocket start and stop their listeners at once, on this node only. " +
+	"The choice is kept in the data directory and overrides the configuration. All other plugins are built in and always active."
+
 func pluginCommands() []*command {
 	var all bool
-	mode := func(f *pflag.FlagSet) { // there is no difference
-		f.Bool("online", false, "ignored; plugins are built in, so this command never contacts a node")
-		f.Bool("offline", false, "ignored; plugins are built in, so this command never contacts a node")
+	mode := func(f *pflag.FlagSet) {
+		f.Bool("online", false, "fail if the node is not running")
+		f.Bool("offline", false, "use only the node's files; a change takes effect when the node next starts")
 	}
 	modeOrAll := func(f *pflag.FlagSet) {
 		mode(f)
@@ -47,64 +46,45 @@ func pluginCommands() []*command {
 	return []*command{
 		listPlugins(),
 		{
-			use: "enable <plugin1> [ <plugin2>] | --all [--offline] [--online]", maxArgs: -1, section: plugins, tools: inPlugins, offline: true, flags: modeOrAll,
-			short: "Marks plugins as explicitly enabled; built-in plugins are always active",
+			use: "enable <plugin1> [ <plugin2>] | --all [--offline] [--online]", maxArgs: -1, section: pluginSection, tools: inPlugins, offline: true, flags: modeOrAll,
+			short: "Enables plugins and their dependencies", long: pluginHelp,
 			run: func(c *call, args []string) error {
 				if err := named(args); err != nil {
 					return err
 				}
 				c.banner("Enabling plugins:\n%s", strings.Join(args, "\n"))
 				if all {
-					args = management.PluginNames()
+					args = withBuiltIn(plugins.Names())
 				}
-				before, err := c.explicitPlugins()
-				if err != nil {
-					return err
-				}
-				return c.enabled(args, append(before, args...))
+				return c.enablePlugins(plugins.Change{Enable: args})
 			},
 		},
 		{
-			use: "set <plugin1> [ <plugin2>] [--offline] [--online]", maxArgs: -1, section: plugins, tools: inPlugins, offline: true, flags: mode,
-			short: "Replaces the list of explicitly enabled plugins; built-in plugins stay active",
+			use: "set <plugin1> [ <plugin2>] [--offline] [--online]", maxArgs: -1, section: pluginSection, tools: inPlugins, offline: true, flags: mode,
+			short: "Enables the named plugins and disables all others", long: pluginHelp,
 			run: func(c *call, args []string) error {
 				c.banner("Enabling plugins:\n%s", strings.Join(args, "\n"))
-				return c.enabled(args, slices.Clone(args))
+				return c.enablePlugins(plugins.Change{Enable: args, Replace: true})
 			},
 		},
 		{
-			use: "disable <plugin1> [ <plugin2>] | --all [--offline] [--online]", maxArgs: -1, section: plugins, tools: inPlugins, offline: true, flags: modeOrAll,
-			short: "Removes plugins from the list of explicitly enabled plugins; built-in plugins stay active",
-			long:  "To turn off the management or Prometheus endpoint, disable its listener in the configuration.",
+			use: "disable <plugin1> [ <plugin2>] | --all [--offline] [--online]", maxArgs: -1, section: pluginSection, tools: inPlugins, offline: true, flags: modeOrAll,
+			short: "Disables plugins and the plugins that depend on them, and closes their connections",
+			long:  pluginHelp + " To turn off the management or Prometheus endpoint, disable its listener in the configuration.",
 			run: func(c *call, args []string) error {
 				if err := named(args); err != nil {
 					return err
 				}
 				c.banner("Disabling plugins:\n%s", strings.Join(args, "\n"))
-				chosen, err := c.explicitPlugins()
-				if err != nil {
-					return err
-				}
-				if err := c.saveExplicitPlugins(slices.DeleteFunc(chosen, func(name string) bool { return all || slices.Contains(args, name) })); err != nil {
-					return err
-				}
-				return c.printResult("Plugin configuration unchanged.", map[string]any{"result": "ok", "disabled": []string{}})
+				return c.changePlugins(plugins.Change{Disable: args, Replace: all}, false)
 			},
 		},
 		{
-			use: "is_enabled <plugin1> [ <plugin2>] [--offline] [--online]", minArgs: 1, maxArgs: -1, section: plugins, tools: inPlugins, offline: true, flags: mode,
-			short: "Checks that the named plugins are available",
-			run: func(c *call, args []string) error {
-				if absent := absentPlugins(args); len(absent) > 0 {
-					c.warnOfUnsupported(func(name string) bool { return slices.Contains(absent, name) })
-					text := fmt.Sprintf("%s not enabled. Enabled plugins and dependencies: %s", pluginOrPlugins(absent), strings.Join(management.PluginNames(), ", "))
-					return &failure{code: exitUnavailable, text: text, json: map[string]any{"result": "error", "message": text}}
-				}
-				return c.result("%s enabled", pluginOrPlugins(args))
-			},
+			use: "is_enabled <plugin1> [ <plugin2>] [--offline] [--online]", minArgs: 1, maxArgs: -1, section: pluginSection, tools: inPlugins, offline: true, flags: mode,
+			short: "Checks that the named plugins are enabled", run: (*call).checkPlugins,
 		},
 		{
-			use: "directories [--offline] [--online]", section: plugins, tools: inPlugins, offline: true, flags: mode,
+			use: "directories [--offline] [--online]", section: pluginSection, tools: inPlugins, offline: true, flags: mode,
 			short: "Reports that Warren has no plugin directories",
 			run: func(c *call, _ []string) error {
 				return c.result("Warren has no plugin directories, because its plugins are built in")
@@ -113,35 +93,9 @@ func pluginCommands() []*command {
 	}
 }
 
-// enabledPluginsFile records the explicitly enabled plugins, in the format of RabbitMQ's file of the same name.
-// All plugins are always active, but tools such as Ansible compare this list with their desired state.
-const enabledPluginsFile = "enabled_plugins"
-
-var word = regexp.MustCompile(`\w+`)
-
-func (c *call) explicitPlugins() ([]string, error) {
-	if c.url != "" { // a remote node's data directory is out of reach
-		return nil, nil
-	}
-	b, err := os.ReadFile(filepath.Join(c.dataDir(), enabledPluginsFile))
-	return word.FindAllString(string(b), -1), ignoreInaccessible(err)
-}
-
-// ignoreInaccessible drops the error if the data directory is missing, read-only or closed to this user.
-func ignoreInaccessible(err error) error {
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) {
-		return nil
-	}
-	return err
-}
-
-// saveExplicitPlugins stores the list that explicitPlugins returns.
-func (c *call) saveExplicitPlugins(names []string) error {
-	if c.url != "" {
-		return nil
-	}
-	slices.Sort(names)
-	return ignoreInaccessible(os.WriteFile(filepath.Join(c.dataDir(), enabledPluginsFile), []byte("["+strings.Join(slices.Compact(names), ",")+"].\n"), 0o644))
+// withBuiltIn returns the names of the built-in plugins and the given ones, sorted.
+func withBuiltIn(names []string) []string {
+	return slices.Sorted(slices.Values(append(management.PluginNames(), names...)))
 }
 
 func pluginOrPlugins(names []string) string {
@@ -149,10 +103,6 @@ func pluginOrPlugins(names []string) string {
 		return "Plugins " + strings.Join(names, ", ") + " are"
 	}
 	return "Plugin " + names[0] + " is"
-}
-
-func absentPlugins(names []string) []string {
-	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(management.PluginNames(), name) })
 }
 
 // warnOfUnsupported explains each plugin that the caller asked about and that Warren lacks.
@@ -164,30 +114,135 @@ func (c *call) warnOfUnsupported(asked func(name string) bool) {
 	}
 }
 
-func (c *call) enabled(names, chosen []string) error {
-	c.warnOfUnsupported(func(name string) bool { return slices.Contains(names, name) })
-	// Scripts enable the sharding plugin to get x-modulus-hash, which is built in.
-	absent := slices.DeleteFunc(absentPlugins(names), func(name string) bool { return name == management.ShardingPlugin })
-	if len(absent) > 0 {
-		return &failure{code: exitData, text: "The following plugins were not found: " + strings.Join(absent, ", ")}
-	}
-	if err := c.saveExplicitPlugins(chosen); err != nil {
+func (c *call) checkPlugins(names []string) error {
+	state, err := c.pluginState(names)
+	if err != nil {
 		return err
 	}
-	return c.printResult("The following plugins have been configured:\n  "+strings.Join(management.PluginNames(), "\n  ")+"\nPlugin configuration unchanged.",
-		map[string]any{"result": "ok", "enabled": []string{}, "set": management.PluginNames()})
+	status, err := state.status()
+	if err != nil {
+		return err
+	}
+	active := state.active(status)
+	absent := plugins.Without(names, active)
+	if len(absent) == 0 {
+		return c.result("%s enabled", pluginOrPlugins(names))
+	}
+	c.warnOfUnsupported(func(name string) bool { return slices.Contains(absent, name) })
+	c.warnOfFailures(status, absent)
+	text := fmt.Sprintf("%s not enabled. Enabled plugins and dependencies: %s", pluginOrPlugins(absent), strings.Join(active, ", "))
+	return &failure{code: exitUnavailable, text: text, json: map[string]any{"result": "error", "message": text}}
+}
+
+// warnOfFailures explains each of the named plugins that is enabled but could not start.
+func (c *call) warnOfFailures(status plugins.Status, names []string) {
+	for _, name := range names {
+		if why := status.Failures[name]; why != "" {
+			c.warn("plugin " + name + " could not start: " + why)
+		}
+	}
+}
+
+func (c *call) enablePlugins(change plugins.Change) error {
+	c.warnOfUnsupported(func(name string) bool { return slices.Contains(change.Enable, name) })
+	// Scripts enable the sharding plugin to get x-modulus-hash, which is built in.
+	if absent := plugins.Without(change.Enable, withBuiltIn(append(plugins.Names(), management.ShardingPlugin))); len(absent) > 0 {
+		return &failure{code: exitData, text: "The following plugins were not found: " + strings.Join(absent, ", ")}
+	}
+	return c.changePlugins(change, true)
+}
+
+// changePlugins applies a change and reports it in RabbitMQ's words.
+func (c *call) changePlugins(change plugins.Change, listAll bool) error {
+	state, err := c.pluginState(slices.Concat(change.Enable, change.Disable))
+	if err != nil {
+		return err
+	}
+	before, after, err := state.change(change)
+	if err != nil {
+		return err
+	}
+	was, is := state.active(before), state.active(after)
+	enabled, disabled := plugins.Without(is, was), plugins.Without(was, is)
+	var lines []string
+	section := func(verb string, names []string) {
+		if len(names) > 0 {
+			lines = append(lines, "The following plugins have been "+verb+":\n  "+strings.Join(names, "\n  "))
+		}
+	}
+	if listAll {
+		section("configured", is)
+	}
+	section("enabled", enabled)
+	section("disabled", disabled)
+	var outcome []string
+	if len(disabled) > 0 {
+		outcome = append(outcome, fmt.Sprintf("stopped %d plugins.", len(disabled)))
+	}
+	if len(enabled) > 0 {
+		outcome = append(outcome, fmt.Sprintf("started %d plugins.", len(enabled)))
+	}
+	mode := "online"
+	switch {
+	case len(outcome) == 0:
+		lines = append(lines, "Plugin configuration unchanged.")
+	case state.running:
+		lines = append(append(lines, ""), outcome...)
+	default:
+		lines = append(lines, "", "Offline change; changes will take effect at broker restart.", "Data directory: "+c.node.Place())
+	}
+	if !state.running {
+		mode = "offline"
+	}
+	return c.printResult(strings.Join(lines, "\n"), map[string]any{"result": "ok", "mode": mode, "enabled": enabled, "disabled": disabled, "set": is})
+}
+
+// listedPlugin is a line of the list command.
+type listedPlugin struct {
+	plugins.Plugin
+	enabled string // "enabled", "implicit" or "not_enabled"
+	running bool
+}
+
+// describePlugins returns all plugins, sorted by name.
+func describePlugins(status plugins.Status) (list []listedPlugin) {
+	all := plugins.Optional()
+	for _, p := range management.Plugins() {
+		all = append(all, plugins.Plugin{Name: p.Name, Description: p.Description})
+	}
+	slices.SortFunc(all, func(a, b plugins.Plugin) int { return strings.Compare(a.Name, b.Name) })
+	enabled, running := withBuiltIn(status.Enabled()), withBuiltIn(status.Running)
+	for _, p := range all {
+		line := listedPlugin{p, "not_enabled", slices.Contains(running, p.Name)}
+		switch {
+		case slices.Contains(status.Explicit, p.Name):
+			line.enabled = "enabled"
+		case slices.Contains(enabled, p.Name):
+			line.enabled = "implicit"
+		}
+		list = append(list, line)
+	}
+	return list
+}
+
+func (p listedPlugin) mark() string {
+	configured, status := map[string]string{"enabled": "E", "implicit": "e", "not_enabled": " "}[p.enabled], " "
+	if p.running {
+		status = "*"
+	}
+	return "[" + configured + status + "] "
 }
 
 func listPlugins() *command {
 	var verbose, minimal, explicit, implicit bool
 	return &command{
-		use: "list [pattern] [--verbose] [--minimal] [--enabled] [--implicitly-enabled]", maxArgs: 1, section: plugins, tools: inPlugins, offline: true,
-		short: "Lists the built-in plugins",
+		use: "list [pattern] [--verbose] [--minimal] [--enabled] [--implicitly-enabled]", maxArgs: 1, section: pluginSection, tools: inPlugins, offline: true,
+		short: "Lists the plugins and their state",
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVarP(&verbose, "verbose", "v", false, "include descriptions")
 			f.BoolVarP(&minimal, "minimal", "m", false, "show only plugin names")
 			f.BoolVarP(&explicit, "enabled", "E", false, "show only explicitly enabled plugins")
-			f.BoolVarP(&implicit, "implicitly-enabled", "e", false, "include implicitly enabled plugins (all built-in plugins)")
+			f.BoolVarP(&implicit, "implicitly-enabled", "e", false, "show only explicitly and implicitly enabled plugins")
 		},
 		run: func(c *call, args []string) error {
 			if verbose && minimal {
@@ -202,22 +257,27 @@ func listPlugins() *command {
 				return badArgument("Bad argument: " + err.Error())
 			}
 			c.banner("Listing plugins with pattern \"%s\" ...", pattern)
-			chosen, err := c.explicitPlugins()
+			state, err := c.pluginState(nil)
 			if err != nil {
 				return err
 			}
-			found := slices.DeleteFunc(management.Plugins(), func(p management.Plugin) bool {
-				return !matches.MatchString(p.Name) || explicit && !implicit && !slices.Contains(chosen, p.Name)
+			status, err := state.status()
+			if err != nil {
+				return err
+			}
+			found := slices.DeleteFunc(describePlugins(status), func(p listedPlugin) bool {
+				return !matches.MatchString(p.Name) || implicit && p.enabled == "not_enabled" || explicit && !implicit && p.enabled != "enabled"
 			})
 			if len(found) == 0 && !explicit {
 				c.warnOfUnsupported(matches.MatchString)
 			}
-			return c.showPlugins(found, chosen, verbose, minimal)
+			c.warnOfFailures(status, plugins.Names())
+			return c.showPlugins(found, verbose, minimal)
 		},
 	}
 }
 
-func (c *call) showPlugins(found []management.Plugin, chosen []string, verbose, minimal bool) error {
+func (c *call) showPlugins(found []listedPlugin, verbose, minimal bool) error {
 	width := 0
 	for _, p := range found {
 		width = max(width, len(p.Name))
@@ -228,19 +288,15 @@ func (c *call) showPlugins(found []management.Plugin, chosen []string, verbose, 
 	}
 	list := []map[string]any{}
 	for _, p := range found {
-		mark, enabled := "[e*] ", "implicit"
-		if slices.Contains(chosen, p.Name) {
-			mark, enabled = "[E*] ", "enabled"
-		}
 		switch {
 		case minimal:
 			lines = append(lines, p.Name)
 		case verbose:
-			lines = append(lines, mark+p.Name, "     Version:     \t"+c.Version, "     Dependencies:\t[]", "     Description: \t"+p.Description)
+			lines = append(lines, p.mark()+p.Name, "     Version:     \t"+c.Version, "     Dependencies:\t["+strings.Join(p.Needs, ",")+"]", "     Description: \t"+p.Description)
 		default:
-			lines = append(lines, mark+fmt.Sprintf("%-*s %s", width, p.Name, c.Version))
+			lines = append(lines, p.mark()+fmt.Sprintf("%-*s %s", width, p.Name, c.Version))
 		}
-		list = append(list, map[string]any{"name": p.Name, "version": c.Version, "running_version": c.Version, "enabled": enabled, "running": true})
+		list = append(list, map[string]any{"name": p.Name, "version": c.Version, "running_version": c.Version, "enabled": p.enabled, "running": p.running})
 	}
 	return c.printResult(strings.Join(lines, "\n"), map[string]any{"status": "running", "format": "normal", "plugins": list})
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/cmd/control"
 )
 
@@ -118,7 +117,7 @@ func (s *nodeStatus) text(unit string) string {
 	if s.control != nil {
 		fmt.Fprintf(&b, "Cluster level: %d (this node supports up to %d)\n", s.control.Level, s.control.Known)
 	}
-	fmt.Fprintf(&b, "\nPlugins\n\nEnabled plugins:\n\n * %s\n", strings.Join(management.PluginNames(), "\n * "))
+	fmt.Fprintf(&b, "\nPlugins\n\nEnabled plugins:\n\n * %s\n", strings.Join(n.EnabledPlugins, "\n * "))
 	fmt.Fprintf(&b, "\nData directory\n\nNode data directory: %s\n", n.DataDir)
 	fmt.Fprintf(&b, "\nConfig files\n\n%s\n\nLog file(s)\n\n%s\n", orNone(items(n.ConfigFiles)), orNone(items(n.LogFiles)))
 	fmt.Fprintf(&b, "\nAlarms\n\n%s\n", orNone(texts(s.alarms)))
@@ -149,7 +148,7 @@ func (s *nodeStatus) document() map[string]any {
 		memory[name] = bytes
 	}
 	d := map[string]any{
-		"active_plugins": management.PluginNames(), "alarms": s.alarms, "data_directory": n.DataDir, "config_files": n.ConfigFiles, "log_files": n.LogFiles,
+		"active_plugins": n.EnabledPlugins, "alarms": s.alarms, "data_directory": n.DataDir, "config_files": n.ConfigFiles, "log_files": n.LogFiles,
 		"disk_free": n.DiskFree, "disk_free_limit": n.DiskFreeLimit,
 		"file_descriptors":     map[string]any{"total_limit": n.FDTotal, "total_used": n.FDUsed},
 		"is_under_maintenance": n.BeingDrained, "listeners": described(s.own()), "os": osName(n.OS), "pid": n.OSPid, "memory": memory,

@@ -39,6 +39,8 @@ func (n *Node) adminCommands(mux *http.ServeMux) {
 			n.logger.Debug("cannot send the settings response", "error", err)
 		}
 	})
+	mux.Handle("GET /plugins", n.plugins)
+	mux.Handle("POST /plugins", n.plugins)
 	mux.HandleFunc("POST /stop", func(w http.ResponseWriter, _ *http.Request) {
 		n.logger.Info("audit", "who", "local", "what", "node.stop")
 		n.stopped.Store(true)

@@ -157,6 +157,8 @@ func (n *Node) assembleMeta(peerAddr string) (err error) {
 		Replica:   n.transports.Replica,
 		Limits:    n.cfg.ClusterLimits,
 
+		MQTTLimits: n.cfg.Protocols.MQTTLimits,
+
 		GroupsPerNode: n.cfg.GroupsPerNode, Replicas: n.cfg.Replicas,
 		RebuildAfter: n.cfg.RebuildAfter, ForgetAfter: n.cfg.ForgetAfter,
 		MaxVoters: n.cfg.MetaVoters, StallTimeout: n.cfg.StallTimeout,

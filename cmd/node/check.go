@@ -37,7 +37,7 @@ func (c Config) Check() error {
 	_, errLogin := n.login()
 	return errors.Join(
 		c.checkLimits(), cmp.Or(c.checkClientLimits(), n.validateClientLimits()), c.checkPathPrefix(),
-		c.checkCertificates(), cmp.Or(errBackends, errLogin), cmp.Or(c.checkListeners(), n.checkPeering()),
+		c.checkCertificates(), cmp.Or(errBackends, errLogin), cmp.Or(c.checkListeners(), n.checkPeering()), c.checkRequiredPlugins(),
 	)
 }
 
@@ -112,18 +112,33 @@ func (c *Config) checkCertificates() error {
 	return errors.Join(errs...)
 }
 
-// checkListeners checks that each address belongs to this machine and that no two listeners share a port.
-func (c *Config) checkListeners() error {
-	type bound struct {
-		flag, address string
-		*net.TCPAddr
-	}
-	var all []bound
-	var errs []error
-	for _, l := range []struct{ flag, addresses string }{
+// listenerSetting is the flag of a listener and its comma-separated addresses.
+type listenerSetting struct{ flag, addresses string }
+
+// boundAddress is one address of a listener.
+type boundAddress struct {
+	flag, address string
+	*net.TCPAddr
+}
+
+// coreListeners returns the listeners that do not belong to an optional protocol.
+func (c *Config) coreListeners() []listenerSetting {
+	return []listenerSetting{
 		{"listen", c.Listen}, {"tls-listen", c.TLSListen}, {"management", c.Management.Listen}, {"management-tls", c.Management.TLSListen},
 		{"metrics", c.Metrics}, {"metrics-tls", c.MetricsTLS}, {"peer", c.Peer}, {"gossip", c.Gossip},
-	} {
+	}
+}
+
+func (c *Config) checkListeners() error {
+	_, err := c.addListeners(nil, c.coreListeners()...)
+	return err
+}
+
+// addListeners appends the addresses of listeners to all. It checks that each one belongs to this machine and that
+// no two share a port.
+func (c *Config) addListeners(all []boundAddress, listeners ...listenerSetting) ([]boundAddress, error) {
+	var errs []error
+	for _, l := range listeners {
 		if l.addresses == "" || l.flag == "listen" && l.addresses == Nowhere {
 			continue
 		}
@@ -133,7 +148,7 @@ func (c *Config) checkListeners() error {
 				errs = append(errs, c.invalid(l.flag, "cannot listen on %s: %w", address, err))
 				continue
 			}
-			this := bound{l.flag, address, a}
+			this := boundAddress{l.flag, address, a}
 			for _, other := range all {
 				if !overlap(a, other.TCPAddr) {
 					continue
@@ -147,7 +162,7 @@ func (c *Config) checkListeners() error {
 			all = append(all, this)
 		}
 	}
-	return errors.Join(errs...)
+	return all, errors.Join(errs...)
 }
 
 // localAddress resolves an address, and binds an ephemeral port to test that the host is this machine.

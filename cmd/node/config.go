@@ -53,6 +53,8 @@ type Config struct {
 	ProductVersion string   // likewise: "4.2.0"
 	ClusterName    string   // likewise: "warren"
 
+	Protocols Protocols // STOMP, MQTT and WebSocket
+
 	Auth      Auth
 	First     First
 	NewVHosts NewVHosts
@@ -254,7 +256,7 @@ func (c Config) withDefaults() Config {
 	text(&c.Product, "RabbitMQ")
 	text(&c.ProductVersion, "4.2.0")
 	text(&c.ClusterName, "warren")
-	c.First = c.First.withDefaults()
+	c.First, c.Protocols = c.First.withDefaults(), c.Protocols.withDefaults()
 	if c.LoopbackUsers == nil {
 		c.LoopbackUsers = auth.DefaultLoopbackUsers()
 	}

@@ -114,7 +114,7 @@ func (l local) Node() (management.Node, []uint64) {
 		DiskFree: s.DiskFree, DiskTotal: s.DiskTotal, DiskFreeLimit: s.DiskFreeLimit, DiskFreeAlarm: s.Alarms&alarm.Disk != 0,
 		RatesMode: "basic", Version: n.cfg.Version, DataDir: n.cfg.DataDir, DBDir: n.cfg.DataDir,
 		Connections: clients, Listeners: n.listeners(), Contexts: n.contexts(), BeingDrained: n.ineligible.is(maintenance),
-		OS: runtime.GOOS, MemStrategy: "rss", ConfigFiles: n.cfg.ConfigFiles, LogFiles: n.logPlaces(),
+		EnabledPlugins: n.plugins.Status().Running, OS: runtime.GOOS, MemStrategy: "rss", ConfigFiles: n.cfg.ConfigFiles, LogFiles: n.logPlaces(),
 	}, row
 }
 

@@ -60,7 +60,7 @@ func (n *Node) Revive(ctx context.Context) error {
 }
 
 func (n *Node) resumeListeners() error {
-	err := n.clients.Resume()
+	err := errors.Join(n.clients.Resume(), n.plugins.Resume())
 	if n.clientsTLS != nil {
 		err = errors.Join(err, n.clientsTLS.Resume())
 	}
@@ -68,7 +68,7 @@ func (n *Node) resumeListeners() error {
 }
 
 func (n *Node) suspendListeners() error {
-	err := n.clients.Suspend()
+	err := errors.Join(n.clients.Suspend(), n.plugins.Suspend())
 	if n.clientsTLS != nil {
 		err = errors.Join(err, n.clientsTLS.Suspend())
 	}

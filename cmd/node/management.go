@@ -62,7 +62,7 @@ func (n *Node) serveManagement(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	front.Page = page
+	front.Page = n.plugins.Handler(page)
 	server := &http.Server{
 		Handler:           n.management.Handler(front),
 		MaxHeaderBytes:    managementHeaderBytes,

@@ -38,6 +38,7 @@ import (
 	"github.com/warrenmq/warren/cluster/roster"
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/datadir"
+	"github.com/warrenmq/warren/cmd/plugins/runner"
 	"github.com/warrenmq/warren/cmd/process"
 )
 
@@ -85,6 +86,8 @@ type Node struct {
 	clientsTLS *listener.Suspendable       // nil without TLS
 	clientTLS  *tls.Config                 // for clientsTLS
 	broker     atomic.Pointer[core.Broker] // nil before clients are served
+	plugins    *runner.Runner
+	frontEnds  frontEnds
 	peerAddr   string
 	started    time.Time
 	closers    []io.Closer // in the order they were opened
@@ -211,6 +214,9 @@ func (n *Node) open() (peers net.Listener, err error) {
 			return nil, fmt.Errorf("gossip: %w", err)
 		}
 		probe.Close()
+	}
+	if err := n.openPlugins(); err != nil {
+		return nil, err
 	}
 	if err := n.openDisk(); err != nil {
 		return nil, err

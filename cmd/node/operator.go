@@ -1,13 +1,10 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -142,83 +139,6 @@ func (n *Node) Channels(user string) (channels int) {
 		}
 	}
 	return channels
-}
-
-func (n *Node) listeners() (list []management.Listener) {
-	type listening struct{ protocol, addr, cert, ca string }
-	listeners := []listening{{protocol: "clustering", addr: n.peerAddr}}
-	for _, addr := range n.clients.Addrs() {
-		listeners = append(listeners, listening{protocol: "amqp", addr: addr.String()})
-	}
-	if n.clientsTLS != nil {
-		for _, addr := range n.clientsTLS.Addrs() {
-			listeners = append(listeners, listening{"amqp/ssl", addr.String(), n.cfg.TLS.Cert, n.cfg.TLS.CA})
-		}
-	}
-	for _, s := range []struct {
-		of string
-		*httpserver.Service
-	}{{"", &n.managed}, {"/prometheus", &n.scraped}} {
-		if s.Plain != nil {
-			listeners = append(listeners, listening{protocol: "http" + s.of, addr: s.Plain.Addr().String()})
-		}
-		if s.Secure != nil {
-			listeners = append(listeners, listening{"https" + s.of, s.Secure.Addr().String(), s.Files.Cert, s.Files.CA})
-		}
-	}
-	for _, l := range listeners {
-		host, port, err := net.SplitHostPort(l.addr)
-		number, perr := strconv.Atoi(port)
-		if err == nil && perr == nil {
-			list = append(list, management.Listener{
-				Node: n.cfg.Name, Protocol: l.protocol, IPAddress: host, Port: number, CertFile: l.cert, CACertFile: l.ca,
-				Options: n.socketOptions(l.protocol, number),
-			})
-		}
-	}
-	return list
-}
-
-// socketOptions are those of a listener, under RabbitMQ's names. What is left to the kernel is left out.
-func (n *Node) socketOptions(protocol string, port int) any {
-	switch protocol {
-	case "clustering":
-		return []any{}
-	case "amqp", "amqp/ssl":
-		s := n.cfg.Sockets
-		options := map[string]any{"nodelay": true, "keepalive": true} // package net sets both on what it accepts
-		for name, value := range map[string]int{"backlog": s.Backlog, "sndbuf": s.SendBuffer, "recbuf": s.ReceiveBuffer} {
-			if value > 0 {
-				options[name] = value
-			}
-		}
-		return options
-	}
-	return map[string]any{"port": port, "cowboy_opts": map[string]bool{"sendfile": false}} // what is served is in memory
-}
-
-// contexts are the listeners that speak HTTP, and what they are for.
-func (n *Node) contexts() (list []management.Context) {
-	for _, l := range n.listeners() {
-		c := management.Context{Node: l.Node, IP: l.IPAddress, Port: strconv.Itoa(l.Port), TLS: []any{}, Options: "[{sendfile,false}]"}
-		switch l.Protocol {
-		case "http", "https":
-			c.Description, c.Path = "RabbitMQ Management", n.cfg.Management.Front.Prefix+"/"
-		case "http/prometheus", "https/prometheus":
-			c.Description, c.Path = "RabbitMQ Prometheus", cmp.Or(n.cfg.MetricsPath, "/metrics")
-		default:
-			continue
-		}
-		if l.CertFile != "" {
-			files := map[string]string{"certfile": l.CertFile}
-			if l.CACertFile != "" {
-				files["cacertfile"] = l.CACertFile
-			}
-			c.TLS = files
-		}
-		list = append(list, c)
-	}
-	return list
 }
 
 // operatorsQueues is management.Queues.

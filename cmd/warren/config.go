@@ -42,7 +42,7 @@ func configCheck() *cobra.Command {
 		}
 		err := settings.Load(config.Machine())
 		if err == nil {
-			err = settings.Check()
+			err = errors.Join(settings.Check(), settings.CheckPlugins())
 		}
 		out := cmd.OutOrStdout()
 		for _, w := range settings.Warnings {

@@ -53,6 +53,7 @@ type dev struct {
 type devNode struct {
 	index          int
 	name, dir, log string
+	protocols      []string // the addresses of devProtocols
 	cmd            *exec.Cmd
 	output         *logTee
 	err            error
@@ -65,7 +66,10 @@ func devCommand() *cobra.Command {
 		Use:   "dev",
 		Short: "Run a development cluster on this machine",
 		Long: `Run a development cluster on this machine. Each node is a separate process that listens on
-localhost. A node that exits is restarted, so you can kill one to try failover.`,
+localhost. A node that exits is restarted, so you can kill one to try failover.
+
+The first node serves AMQP on port 5672, STOMP on 61613, MQTT on 1883, and the management UI and
+WebSocket on 15672. Each further node uses the next ports.`,
 		Example: `  warren dev
   warren dev --nodes 5 --offset 100`,
 		Args: cobra.NoArgs,
@@ -229,6 +233,7 @@ func (d *dev) start(i int) error {
 	n.cmd = exec.Command(self, "server", "--config", "none", "--name", n.name, "--data", n.dir,
 		"--listen", d.address(devAMQP+i), "--gossip", d.address(devGossip+i), "--peer", d.address(devPeer+i), "--management", d.address(devManagement+i), "--metrics", d.address(devMetrics+i),
 		"--seeds", strings.Join(seeds, ","), "--expect", strconv.Itoa(d.nodes))
+	n.cmd.Args = append(n.cmd.Args, d.protocolFlags(n)...)
 	n.cmd.Stdout, n.cmd.Stderr = n.output, n.output
 	n.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C comes to this process, which stops them in order
 	if err := n.cmd.Start(); err != nil {
@@ -308,6 +313,7 @@ func (d *dev) table(ctx context.Context) error {
 		fmt.Fprintf(w, "%s\tamqp://guest:guest@%s\thttp://%s\thttp://%s/metrics\t%s\t%d of %d groups\t%s\n",
 			n.name, s.AMQP, d.address(devManagement+n.index), d.address(devMetrics+n.index), s.Role(), s.Leads(), len(s.Groups), n.log)
 	}
+	d.protocolTable(w)
 	// Scripts wait for this line to learn that the cluster is ready, so it must keep its first words.
 	fmt.Fprintln(w, "\nCtrl-C stops the cluster; its messages are kept for the next start.")
 	return w.Flush()

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -55,5 +57,22 @@ func TestWhyANodeEnded(t *testing.T) {
 	}
 	if got := d.failure(&devNode{name: "n", log: "n.log", output: &logTee{}}).Error(); got != "n exited (log: n.log)" {
 		t.Errorf("of one that ended in good order: %s", got)
+	}
+}
+
+func TestDevSkipsProtocolPortsThatItCannotUse(t *testing.T) {
+	busy, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer busy.Close()
+	var out strings.Builder
+	d := dev{out: &out, offset: busy.Addr().(*net.TCPAddr).Port - 1884} // STOMP is then out of range
+	flags := strings.Join(d.protocolFlags(&devNode{index: 1, name: "node2"}), " ")
+	if want := "--enabled-plugins rabbitmq_stomp,rabbitmq_mqtt,rabbitmq_web_amqp --stomp-listen none --mqtt-listen none"; flags != want {
+		t.Errorf("flags %s, want %s", flags, want)
+	}
+	if !regexp.MustCompile(`^warning: node2 has no STOMP port.*out of range.*\nwarning: node2 has no MQTT port.*not available`).MatchString(out.String()) {
+		t.Errorf("output:\n%s", &out)
 	}
 }

@@ -76,6 +76,8 @@ Node:
 
 Listeners:
   --listen addresses     AMQP (default: :5672)
+  --stomp-listen list    STOMP, such as :61613 (default: off)
+  --mqtt-listen list     MQTT, such as :1883 (default: off)
   --management address   Management UI and HTTP API (default: :15672)
   --metrics address      Prometheus metrics and health probes (default: :15692)
 

@@ -19,8 +19,8 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// usual are the ports of `make run`.
-var usual = []int{5672, 5673, 5674, 7946, 7947, 7948, 7956, 7957, 7958, 15672, 15673, 15674, 15692, 15693, 15694}
+// usual are the ports of `make run`, except those of STOMP, which it skips if the offset puts them out of range.
+var usual = []int{1883, 1884, 1885, 5672, 5673, 5674, 7946, 7947, 7948, 7956, 7957, 7958, 15672, 15673, 15674, 15692, 15693, 15694}
 
 // TestReadme does what a newcomer does: `make run` in a fresh folder, the README's program and
 // commands, those of the first ten minutes, and Ctrl-C.

@@ -1,0 +1,124 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/cmd/plugins"
+)
+
+// enabledPlugins is the name of both the key and RabbitMQ's file.
+const enabledPlugins = "enabled_plugins"
+
+func (s *Settings) plugins() []Setting {
+	return []Setting{
+		{Flag: "enabled-plugins", InFile: true, Value: parsed(&s.pluginNames, "list", func(text string) ([]string, error) { return plugins.Parse(text), nil }),
+			Meaning: "Protocols to turn on, comma separated: " + strings.Join(plugins.Names(), ", ") + ". " +
+				"The default is the list in the file enabled_plugins beside the configuration files."},
+	}
+}
+
+// pluginOf returns the optional plugin that a key configures, or "".
+func pluginOf(key string) string {
+	prefix, _, _ := strings.Cut(key, ".")
+	if name := "rabbitmq_" + prefix; plugins.IsOptional(name) {
+		return name
+	}
+	return ""
+}
+
+// fromPluginLines applies the lines that configure optional plugins, and returns the other lines. An error in such a line
+// keeps only its plugin from starting, because earlier releases started with any value for these keys.
+func (s *Settings) fromPluginLines(rows table, lines []conf.Setting) (others []conf.Setting) {
+	byPlugin := make(map[string][]conf.Setting)
+	for _, line := range lines {
+		if name := pluginOf(line.Key); name != "" && (conf.Known(line.Key) || s.table.reads(line.Key)) {
+			byPlugin[name] = append(byPlugin[name], line)
+		} else {
+			others = append(others, line)
+		}
+	}
+	for _, name := range plugins.Names() {
+		if _, err := s.fromLines(rows, byPlugin[name]); err != nil {
+			if s.Node.Protocols.Invalid == nil {
+				s.Node.Protocols.Invalid = make(map[string]error)
+			}
+			s.Node.Protocols.Invalid[name] = err
+		}
+	}
+	return others
+}
+
+// fromRabbitMQsPlugins reads RabbitMQ's list of enabled plugins. Its variables override the key enabled_plugins,
+// and its file in the usual place does not.
+func (s *Settings) fromRabbitMQsPlugins(from conf.Sources) error {
+	const listVariable, fileVariable = "RABBITMQ_ENABLED_PLUGINS", "RABBITMQ_ENABLED_PLUGINS_FILE"
+	row := s.row("enabled-plugins")
+	list, _ := from.Environment(listVariable)
+	named, _ := from.Environment(fileVariable)
+	var files []string
+	switch {
+	case list == "ALL":
+		return row.set(strings.Join(plugins.Names(), ","), listVariable, enabledPlugins)
+	case list != "":
+		return row.set(list, listVariable, enabledPlugins)
+	case named != "":
+		files = []string{named}
+	case row.source == "default":
+		dirs := s.configDirs()
+		if s.files == "" && !slices.Contains(dirs, ownFolder) {
+			dirs = append(dirs, ownFolder, rabbitmqFolder)
+		}
+		for _, dir := range dirs {
+			files = append(files, filepath.Join(dir, enabledPlugins))
+		}
+	}
+	for _, file := range files {
+		switch text, err := from.Read(file); {
+		case err == nil:
+			return row.set(strings.Join(plugins.Parse(string(text)), ","), file, enabledPlugins)
+		case named != "" || !errors.Is(err, fs.ErrNotExist):
+			s.warn("cannot read the list of enabled plugins, so it turns no protocol on: %v", err)
+			return nil
+		}
+	}
+	return nil
+}
+
+// completePlugins keeps the optional plugins of enabled_plugins, and reports the names that Warren lacks.
+func (s *Settings) completePlugins() (errs error) {
+	origin, unsupported := s.origins()["enabled-plugins"], management.UnsupportedPlugins()
+	s.Node.Protocols.Plugins = nil
+	for _, name := range s.pluginNames {
+		switch i := slices.IndexFunc(unsupported, func(p management.Plugin) bool { return p.Name == name }); {
+		case plugins.IsOptional(name):
+			s.Node.Protocols.Plugins = append(s.Node.Protocols.Plugins, name)
+		case name == "none" || slices.Contains(management.PluginNames(), name):
+		case i >= 0:
+			s.warn("%s: plugin %s is not available: %s", origin.Prefix(), name, unsupported[i].Description)
+		case origin.Place != "":
+			s.warn("%s: plugin %s is unknown and has no effect in Warren", origin.Prefix(), name)
+		default:
+			errs = errors.Join(errs, fmt.Errorf("%s: unknown plugin %q; use one of: %s", origin.Prefix(), name, strings.Join(plugins.Names(), ", ")))
+		}
+	}
+	return errs
+}
+
+// CheckPlugins reports the errors that keep a protocol that a file turns on from starting. Unlike those of Check, they
+// do not stop the server, which logs them. Errors in the settings of protocols that are off are added to the warnings.
+func (s *Settings) CheckPlugins() error {
+	cfg := s.Node
+	cfg.Origins = s.origins()
+	enabled, disabled := cfg.CheckPlugins()
+	if disabled != nil {
+		s.warn("if it is enabled, %s", strings.ReplaceAll(disabled.Error(), "\n", "; "))
+	}
+	return enabled
+}

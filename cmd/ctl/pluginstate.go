@@ -1,0 +1,136 @@
+package ctl
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"os"
+	"slices"
+	"syscall"
+
+	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/cmd/plugins"
+)
+
+// pluginState reads and changes a node's plugins: through the node if it runs, and otherwise in its data directory.
+type pluginState struct {
+	*call
+	online, offline bool // the flags
+	// strict is set if the command names an optional plugin. Built-in plugins are always active, so a
+	// command that names only those succeeds without a node or a data directory.
+	strict bool
+
+	running bool // the node answered
+}
+
+func (c *call) pluginState(names []string) (*pluginState, error) {
+	s := &pluginState{call: c, online: c.changed("online"), offline: c.changed("offline"), strict: slices.ContainsFunc(names, plugins.IsOptional)}
+	if s.strict && s.online && s.offline {
+		return nil, badArgument("Bad argument: Cannot set both online and offline")
+	}
+	var err error
+	if c.node, err = c.find(); err != nil {
+		if s.strict {
+			return nil, err
+		}
+		c.node = nil
+	}
+	return s, nil
+}
+
+// status returns the current state.
+func (s *pluginState) status() (status plugins.Status, err error) {
+	switch {
+	case s.node == nil:
+		return status, nil
+	case !s.node.IsLocal():
+		if status, err = s.remoteStatus(); !s.strict {
+			err = nil
+		}
+		return status, err
+	case !s.offline:
+		err = s.node.Get(s.ctx, "/plugins", &status)
+		if s.running = err == nil; s.running || !s.mayUseFiles(err) {
+			return status, err
+		}
+	}
+	choices, err := plugins.Load(s.node.Place())
+	return plugins.Status{Explicit: choices.Explicit(configuredPlugins())}, s.unlessHarmless(err)
+}
+
+// mayUseFiles reports whether the command continues in the data directory after a failed request. A node of an
+// earlier release answers 404.
+func (s *pluginState) mayUseFiles(err error) bool {
+	refusal, refused := errors.AsType[*control.Refusal](err)
+	absent := errors.Is(err, control.ErrUnreachable) && s.ctx.Err() == nil || refused && refusal.Code == http.StatusNotFound
+	return absent && !(s.online && s.strict)
+}
+
+// remoteStatus cannot tell explicitly enabled plugins from their dependencies.
+func (s *pluginState) remoteStatus() (status plugins.Status, err error) {
+	name, err := s.nodeName()
+	if err != nil {
+		return status, err
+	}
+	var node nodeJSON
+	err = s.node.Get(s.ctx, control.Path("nodes", name), &node)
+	s.running = err == nil
+	active := plugins.WithDependencies(node.EnabledPlugins)
+	return plugins.Status{Explicit: active, Running: active}, err
+}
+
+// change applies a command, and returns the state before and after it.
+func (s *pluginState) change(change plugins.Change) (before, after plugins.Status, err error) {
+	if before, err = s.status(); err != nil {
+		return before, before, err
+	}
+	after.Explicit = plugins.Choices{Enabled: before.Explicit}.Apply(change).Enabled
+	affectsProtocols := !slices.Equal(before.Enabled(), after.Enabled())
+	s.strict = s.strict || affectsProtocols
+	switch {
+	case s.node == nil, !s.node.IsLocal() && !affectsProtocols:
+		return before, before, nil
+	case !s.node.IsLocal():
+		return before, before, &failure{code: exitUsage, text: "Protocol plugins cannot be changed over the HTTP API. Run this command on the node's machine, without --url."}
+	case s.dryRun:
+		fmt.Fprintln(s.Err, "Dry run: would change the plugins of the node at", s.node.Place())
+		return before, before, nil
+	case s.running:
+		err = s.node.Post(s.ctx, "/plugins", change, &after)
+		return before, after, err
+	}
+	if err := s.unlessHarmless(s.save(change)); err != nil {
+		return before, before, fmt.Errorf("cannot record the plugins in the data directory: %w; run this command as the node's user, or select the directory with --data", err)
+	}
+	return before, after, nil
+}
+
+func (s *pluginState) save(change plugins.Change) error {
+	dir := s.node.Place()
+	choices, err := plugins.Load(dir)
+	if err == nil && s.strict { // before the node's first start
+		err = os.MkdirAll(dir, 0o750)
+	}
+	if err != nil {
+		return err
+	}
+	return choices.Apply(change).Save(dir)
+}
+
+// unlessHarmless drops the error of a data directory that is missing, read-only or closed to this user, if the
+// command concerns only built-in plugins.
+func (s *pluginState) unlessHarmless(err error) error {
+	if !s.strict && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)) {
+		return nil
+	}
+	return err
+}
+
+// active returns the plugins that run, or that would run if the node did.
+func (s *pluginState) active(status plugins.Status) []string {
+	if s.running {
+		return withBuiltIn(status.Running)
+	}
+	return withBuiltIn(status.Enabled())
+}

@@ -1,0 +1,246 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt"
+	"github.com/warrenmq/warren/broker/protocol/stomp"
+	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/cmd/plugins"
+	"github.com/warrenmq/warren/cmd/plugins/runner"
+)
+
+// Protocols configures the optional protocols. With the zero value they are off, until rabbitmq-plugins turns them on.
+type Protocols struct {
+	// Plugins are turned on with their default ports. A listener address also turns its protocol on, but
+	// opens no other port.
+	Plugins []string
+
+	STOMP, MQTT       Listeners
+	WebSTOMP, WebMQTT WebListeners
+	STOMPSettings     stomp.Config     // zero: stomp.DefaultConfig
+	MQTTSettings      mqtt.Config      // zero: mqtt.DefaultConfig
+	MQTTLimits        mqttstate.Limits // of the replicated state; the same on all nodes
+
+	// Origins are the web pages that may open a WebSocket, unless the protocol has its own list.
+	Origins []string
+	// NoManagementWebSockets removes the /ws paths from the management port.
+	NoManagementWebSockets bool
+
+	// Invalid holds, by plugin, the errors in settings that could not be read. Such a plugin does not start.
+	Invalid map[string]error
+}
+
+// Listeners are the ports of a protocol. Addresses are comma separated.
+type Listeners struct {
+	Listen    string // "": the default port, if the plugin is enabled by name; Nowhere: none
+	TLSListen string // "": none
+	Sockets   Sockets
+	Proxy     bool // require the PROXY protocol from Auth.Proxy.Sources
+}
+
+// WebListeners are the WebSocket ports of a protocol. The WebSocket options also apply on the management port.
+type WebListeners struct {
+	Listeners
+	TLSBacklog int
+	TLS        tlsfiles.Files // without a certificate: that of AMQP clients
+	Path       string         // "/ws"
+	HSTS       string         // the Strict-Transport-Security header
+
+	Origins       []string
+	Binary        bool          // STOMP sends binary instead of text messages
+	IdleTimeout   time.Duration // 0: none
+	MaxFrameBytes int64         // 0: only the protocol's limits
+}
+
+// transport is a row of the table of optional listeners.
+type transport struct {
+	plugin      string
+	protocol    string // the plugin that provides the front end
+	flag        string // the prefix of the flags
+	title       string
+	defaultPort string
+	*Listeners
+	web *WebListeners // nil: plain TCP and TLS
+}
+
+func (p *Protocols) transports() []transport {
+	return []transport{
+		{plugins.STOMP, plugins.STOMP, "stomp", "STOMP", ":61613", &p.STOMP, nil},
+		{plugins.MQTT, plugins.MQTT, "mqtt", "MQTT", ":1883", &p.MQTT, nil},
+		{plugins.WebSTOMP, plugins.STOMP, "web-stomp", "Web STOMP", ":15674", &p.WebSTOMP.Listeners, &p.WebSTOMP},
+		{plugins.WebMQTT, plugins.MQTT, "web-mqtt", "Web MQTT", ":15675", &p.WebMQTT.Listeners, &p.WebMQTT},
+	}
+}
+
+// enablingFlags returns, for each plugin that the configuration turns on, the flag of a setting that does so.
+func (p *Protocols) enablingFlags() map[string]string {
+	flags := make(map[string]string)
+	for _, name := range p.Plugins {
+		flags[name] = "enabled-plugins"
+	}
+	for _, t := range p.transports() {
+		switch {
+		case t.Listen != "" && t.Listen != Nowhere:
+			flags[t.plugin] = t.flag + "-listen"
+		case t.TLSListen != "":
+			flags[t.plugin] = t.flag + "-tls-listen"
+		}
+	}
+	return flags
+}
+
+// Configured returns the plugins that the configuration turns on, without their dependencies.
+func (p *Protocols) Configured() []string { return slices.Sorted(maps.Keys(p.enablingFlags())) }
+
+// UsesTLS reports whether a protocol has a TLS listener.
+func (p *Protocols) UsesTLS() bool {
+	return slices.ContainsFunc(p.transports(), func(t transport) bool { return t.TLSListen != "" })
+}
+
+func (p Protocols) withDefaults() Protocols {
+	p.STOMPSettings = cmp.Or(p.STOMPSettings, stomp.DefaultConfig())
+	p.MQTTSettings = cmp.Or(p.MQTTSettings, mqtt.DefaultConfig())
+	return p
+}
+
+// requiredPlugins returns the plugins that a flag or a WARREN_* variable turns on. The node does not start without them.
+// It does start without a plugin that a file turns on, because earlier releases started with such files and ignored them.
+func (c *Config) requiredPlugins() (names []string) {
+	for name, flag := range c.Protocols.enablingFlags() {
+		if c.origin(flag).Place == "" {
+			names = append(names, name)
+		}
+	}
+	return plugins.WithDependencies(names)
+}
+
+// protocolPort is a port with the flag that configures it.
+type protocolPort struct {
+	runner.Port
+	flag string
+	of   transport
+}
+
+// protocolPorts returns the ports that the optional protocols can open.
+func (c *Config) protocolPorts() (ports []protocolPort) {
+	for _, t := range c.Protocols.transports() {
+		plain := runner.Port{
+			Plugin: t.plugin, Protocol: t.flag, Title: t.title + " TCP", Addresses: cmp.Or(t.Listen, t.defaultPort),
+			Sockets: listener.SocketOptions(t.Sockets), Proxy: listener.ProxyProtocol{On: t.Proxy, Sources: c.Auth.Proxy.Sources},
+		}
+		secure := plain
+		secure.Protocol, secure.Title, secure.Addresses, secure.TLS = t.flag+"/ssl", t.title+" TLS", t.TLSListen, &c.TLS
+		if t.web != nil {
+			plain.Protocol, secure.Protocol = "http/"+t.flag, "https/"+t.flag
+			secure.TLS, secure.Sockets.Backlog = new(filesOver(t.web.TLS, c.TLS)), t.web.TLSBacklog
+		}
+		switch {
+		case t.Listen == "" && t.TLSListen == "":
+			plain.When = runner.IfNamed
+		case t.Listen == "":
+			plain.When = runner.IfNamedInConfiguration
+		}
+		if t.Listen != Nowhere {
+			ports = append(ports, protocolPort{plain, t.flag + "-listen", t})
+		}
+		if t.TLSListen != "" {
+			ports = append(ports, protocolPort{secure, t.flag + "-tls-listen", t})
+		}
+	}
+	return ports
+}
+
+// markClashes marks each port whose address is not local or belongs to an earlier listener.
+func (c *Config) markClashes(ports []protocolPort) {
+	taken, _ := c.addListeners(nil, c.coreListeners()...) // Check reports these errors
+	for i := range ports {
+		port := &ports[i]
+		more, err := c.addListeners(taken, listenerSetting{port.flag, port.Addresses})
+		if port.Invalid = err; port.Wanted(c.Protocols.Plugins, nil) {
+			taken = more
+		}
+	}
+}
+
+// webSocketOptions returns the options of a protocol over WebSocket.
+func (p *Protocols) webSocketOptions(protocol string) listener.WebSocketOptions {
+	var o listener.WebSocketOptions
+	web, key := &WebListeners{}, ""
+	switch protocol {
+	case plugins.STOMP:
+		web, key = &p.WebSTOMP, "web_stomp.allow_origins"
+		o = listener.WebSocketOptions{Subprotocols: []string{"v12.stomp", "v11.stomp", "v10.stomp"}, TextFrames: !web.Binary, HTTPAuth: p.STOMPSettings.UseHTTPAuth}
+	case plugins.MQTT:
+		web, key = &p.WebMQTT, "web_mqtt.allow_origins"
+		o = listener.WebSocketOptions{Subprotocols: []string{"mqtt", "mqttv3.1"}, RequireSubprotocol: true, RejectText: true}
+	case plugins.WebAMQP:
+		o = listener.WebSocketOptions{Subprotocols: []string{"amqp"}, RejectText: true}
+	}
+	o.Path, o.IdleTimeout, o.MaxFrameSize, o.Origins, o.OriginsSetting = web.Path, web.IdleTimeout, web.MaxFrameBytes, web.Origins, key
+	if len(web.Origins) == 0 {
+		o.Origins, o.OriginsSetting = p.Origins, "websocket.allow_origins"
+	}
+	if web.HSTS != "" {
+		o.Header = http.Header{"Strict-Transport-Security": {web.HSTS}}
+	}
+	return o
+}
+
+// invalidPlugins returns, by plugin, the errors in its settings other than its ports.
+func (p *Protocols) invalidPlugins() map[string]error {
+	invalid := map[string]error{
+		plugins.STOMP: p.STOMPSettings.Validate(), plugins.WebSTOMP: p.webSocketOptions(plugins.STOMP).Validate(),
+		plugins.MQTT: p.MQTTSettings.Validate(), plugins.WebMQTT: p.webSocketOptions(plugins.MQTT).Validate(),
+	}
+	for plugin, err := range p.Invalid {
+		invalid[plugin] = errors.Join(err, invalid[plugin])
+	}
+	return invalid
+}
+
+// checkRequiredPlugins reports the errors in the optional protocols that stop the node.
+func (c *Config) checkRequiredPlugins() error {
+	return cmp.Or(c.Protocols.webSocketOptions(plugins.WebAMQP).Validate(), c.pluginErrors(c.requiredPlugins()))
+}
+
+// pluginErrors returns what would keep the named plugins from starting, except ports in use.
+func (c *Config) pluginErrors(names []string) error {
+	problems, ports := c.Protocols.invalidPlugins(), c.protocolPorts()
+	c.markClashes(ports)
+	for _, port := range ports {
+		if !port.Wanted(c.Protocols.Plugins, nil) {
+			continue
+		}
+		problems[port.Plugin] = errors.Join(problems[port.Plugin], port.Invalid)
+		if port.TLS == nil {
+			continue
+		}
+		if _, err := port.TLS.Config(); err != nil {
+			problems[port.Plugin] = errors.Join(problems[port.Plugin], c.invalid(port.flag, "cannot set up TLS: %w", err))
+		}
+	}
+	var errs []error
+	for _, name := range names {
+		if problems[name] != nil {
+			errs = append(errs, fmt.Errorf("%s cannot start: %w", name, problems[name]))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// CheckPlugins reports the errors in the optional protocols that Check leaves out because the node starts despite them.
+// enabled concerns the plugins that a file turns on, and disabled those that are off.
+func (c Config) CheckPlugins() (enabled, disabled error) {
+	c = c.withDefaults()
+	on := plugins.WithDependencies(c.Protocols.Configured())
+	return c.pluginErrors(plugins.Without(on, c.requiredPlugins())), c.pluginErrors(plugins.Without(plugins.Names(), on))
+}

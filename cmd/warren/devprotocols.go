@@ -1,0 +1,57 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"math"
+	"net"
+	"strings"
+
+	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/cmd/plugins"
+)
+
+// devProtocols are the optional protocols of a development cluster, with the first node's port.
+var devProtocols = []struct {
+	name string
+	port int
+}{{"STOMP", 61613}, {"MQTT", 1883}}
+
+// protocolFlags chooses a node's STOMP and MQTT addresses and returns its flags for them. A port that cannot be used
+// is skipped with a warning; the protocol is then still served over WebSocket.
+func (d *dev) protocolFlags(n *devNode) []string {
+	flags := []string{"--enabled-plugins", strings.Join([]string{plugins.STOMP, plugins.MQTT, plugins.WebAMQP}, ",")}
+	for _, p := range devProtocols {
+		address := d.address(p.port + n.index)
+		if why := d.unusable(p.port + n.index); why != "" {
+			fmt.Fprintf(d.out, "warning: %s has no %s port, because %s; to get one, use a different --offset\n", n.name, p.name, why)
+			address = node.Nowhere
+		}
+		n.protocols = append(n.protocols, address)
+		flags = append(flags, "--"+strings.ToLower(p.name)+"-listen", address)
+	}
+	return flags
+}
+
+// unusable says why a node cannot listen on a port plus the offset, or returns "".
+func (d *dev) unusable(port int) string {
+	if port+d.offset > math.MaxUint16 {
+		return fmt.Sprintf("port %d is out of range", port+d.offset)
+	}
+	ln, err := net.Listen("tcp", d.address(port))
+	if err == nil {
+		err = ln.Close()
+	}
+	if err != nil {
+		return fmt.Sprintf("port %d is not available (%v)", port+d.offset, err)
+	}
+	return ""
+}
+
+// protocolTable prints the addresses of the optional protocols.
+func (d *dev) protocolTable(w io.Writer) {
+	fmt.Fprintln(w, "\nPROTOCOLS\tSTOMP\tMQTT\tWEBSOCKET")
+	for _, n := range d.procs {
+		fmt.Fprintf(w, "on %s\t%s\tws://%s/ws/{stomp,mqtt,amqp}\n", n.name, strings.Join(n.protocols, "\t"), d.address(devManagement+n.index))
+	}
+}
