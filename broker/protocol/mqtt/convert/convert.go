@@ -37,7 +37,6 @@ type Message struct {
 type Direct struct {
 	Queue          queue.ID // zero for a routed message
 	SubscriptionID uint32
-	Shared         bool
 }
 
 // Forwarded appends those properties of a PUBLISH packet or a will to dst that subscribers receive unchanged.

@@ -53,7 +53,7 @@ func TestKeys(t *testing.T) {
 func TestMQTTMessageKeepsItsFormAndGetsAMQPProperties(t *testing.T) {
 	m := Message{
 		Topic: "a.b/c", QoS: 2, Retain: true, Payload: []byte("x"), ClientID: "c", ExpiresAt: now.Add(time.Minute),
-		Direct: Direct{Queue: 7, SubscriptionID: 300, Shared: true},
+		Direct: Direct{Queue: 7, SubscriptionID: 300},
 		Properties: packet.Properties{}.AppendUser("z", "1").AppendUser("z", "2").AppendUser("CC", "q").AppendUser(strings.Repeat("n", 256), "").
 			AppendString(packet.ContentType, "text/plain").AppendString(packet.CorrelationData, "\xff").AppendString(packet.ResponseTopic, "r/s"),
 	}

@@ -9,7 +9,7 @@ import (
 
 // The value of the extension queue.ExtensionMQTT. uv is an unsigned varint.
 //
-//	flags u8 (3: QoS, 4: retain, 8: expires, 16: direct, 32: shared)
+//	flags u8 (3: QoS, 4: retain, 8: expires, 16: direct)
 //	topic and client ID, each u8 length and bytes
 //	[expiry time uv, Unix milliseconds] [direct: queue uv, subscription identifier uv]
 //	MQTT 5.0 properties, up to the end
@@ -20,8 +20,7 @@ const (
 	flagRetain  = 4
 	flagExpires = 8
 	flagDirect  = 16
-	flagShared  = 32
-	knownFlags  = 63
+	knownFlags  = 31
 )
 
 func appendOriginal(dst []byte, m *Message) []byte {
@@ -40,9 +39,6 @@ func appendOriginal(dst []byte, m *Message) []byte {
 		dst[at] |= flagDirect
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(m.Direct.Queue)), uint64(m.Direct.SubscriptionID))
 	}
-	if m.Direct.Shared {
-		dst[at] |= flagShared
-	}
 	return append(dst, m.Properties...)
 }
 
@@ -53,7 +49,7 @@ func parseOriginal(b []byte, m *Message) (topic, clientID []byte, ok bool) {
 	}
 	flags, r := b[0], fieldReader{b: b[1:]}
 	topic, clientID = r.bytes(), r.bytes()
-	m.QoS, m.Retain, m.Direct.Shared = flags&maskQoS, flags&flagRetain != 0, flags&flagShared != 0
+	m.QoS, m.Retain = flags&maskQoS, flags&flagRetain != 0
 	if flags&flagExpires != 0 {
 		m.ExpiresAt = time.UnixMilli(int64(r.uvarint()))
 	}

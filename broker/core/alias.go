@@ -1,0 +1,34 @@
+package core
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// BindAlias is Bind for a binding whose routing key is another spelling of key. Topic permissions are checked for
+// key only. See Publication.AliasKeys.
+func (s *Session) BindAlias(ctx context.Context, b topology.Binding, key string) error {
+	if err := s.prepareAlias(ctx, &b, key); err != nil {
+		return err
+	}
+	_, err := s.c.apply(ctx, topology.Bind{Binding: b, Connection: s.c.Info.ID})
+	return err
+}
+
+// UnbindAlias undoes BindAlias.
+func (s *Session) UnbindAlias(ctx context.Context, b topology.Binding, key string) error {
+	if err := s.prepareAlias(ctx, &b, key); err != nil {
+		return err
+	}
+	_, err := s.c.apply(ctx, topology.Unbind{Binding: b, Connection: s.c.Info.ID})
+	return err
+}
+
+func (s *Session) prepareAlias(ctx context.Context, b *topology.Binding, key string) error {
+	alias := b.RoutingKey
+	b.RoutingKey = key
+	err := s.prepareBinding(ctx, b)
+	b.RoutingKey = alias
+	return err
+}

@@ -1,0 +1,221 @@
+package mqtt
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+)
+
+const (
+	// receiveMaximum is how many QoS 1 and 2 messages an MQTT 5.0 client may have in flight to the server.
+	receiveMaximum = 1024
+	// maxPendingAcks is more than a client of any version can wait for, because packet IDs have 16 bits.
+	maxPendingAcks = 2 * math.MaxUint16
+)
+
+// acks acknowledges a client's messages in the order of their arrival, and holds the state of its QoS 2 exchanges.
+type acks struct {
+	conn *conn
+
+	mu       sync.Mutex
+	pending  fifo[pendingAck]
+	sent     uint64 // pending.at(i) has the tag sent+1+i
+	inFlight int    // messages that count against receiveMaximum
+
+	unreleased map[uint16]exchange // by packet ID
+	nextNumber uint64
+	unstaged   uint64 // exchanges with a lower number are not in the connection's batch
+}
+
+type pendingAck struct {
+	kind   packet.Type
+	id     uint16
+	reason packet.Reason
+	ready  bool
+}
+
+// exchange is an inbound QoS 2 message between PUBLISH and PUBREL.
+type exchange struct {
+	number  uint64 // its stamp in a durable session
+	current bool   // it was received on this connection
+}
+
+// receipt identifies a message that is owed an acknowledgement.
+type receipt struct {
+	tag       uint64 // for Confirmed; 0 with QoS 0
+	id        uint16
+	number    uint64
+	resent    bool // an earlier connection has recorded its packet ID, and may have published it
+	forwarded bool // this connection has already published it
+}
+
+// restore takes over the exchanges in a record.
+func (a *acks) restore(record *mqttstate.Session) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.nextNumber = max(a.nextNumber, record.NextNumber)
+	a.unstaged = a.nextNumber
+	for _, in := range record.Inbound {
+		a.setExchange(in.PacketID, exchange{number: in.Number})
+	}
+}
+
+func (a *acks) setExchange(id uint16, e exchange) {
+	if a.unreleased == nil {
+		a.unreleased = make(map[uint16]exchange)
+	}
+	a.unreleased[id] = e
+}
+
+// expect reserves the place of the acknowledgement for a PUBLISH packet.
+func (a *acks) expect(qos uint8, id uint16) (r receipt, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	ack := pendingAck{kind: packet.PUBACK, id: id}
+	if qos == 2 {
+		e, known := a.unreleased[id]
+		if !known {
+			e.number = a.nextNumber
+			a.nextNumber++
+		}
+		r = receipt{number: e.number, resent: known, forwarded: e.current}
+		ack.kind, ack.ready = packet.PUBREC, e.current
+		a.setExchange(id, exchange{number: e.number, current: true})
+	}
+	if !r.forwarded {
+		if a.inFlight++; a.inFlight > receiveMaximum && a.conn.version == packet.V5 {
+			return r, packet.Errorf(packet.ReceiveMaximumExceeded, "more than %d QoS 1 and 2 messages are in flight", receiveMaximum)
+		}
+	}
+	r.id, r.tag = id, a.sent+1+uint64(a.pending.len())
+	return r, a.add(ack)
+}
+
+// release ends a QoS 2 exchange and sends PUBCOMP.
+func (a *acks) release(id uint16) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	ack := pendingAck{kind: packet.PUBCOMP, id: id, ready: true}
+	if !a.forget(id) {
+		ack.reason = packet.PacketIdentifierNotFound
+	}
+	return a.add(ack)
+}
+
+func (a *acks) forget(id uint16) bool {
+	e, known := a.unreleased[id]
+	if delete(a.unreleased, id); e.current {
+		a.inFlight--
+	}
+	return known
+}
+
+func (a *acks) add(ack pendingAck) error {
+	if a.pending.len() == maxPendingAcks {
+		return packet.Errorf(packet.QuotaExceeded, "more than %d packets wait for an acknowledgement", maxPendingAcks)
+	}
+	a.pending.push(ack)
+	a.sendReady()
+	return nil
+}
+
+// isStaged reports whether the message with that packet ID may still be in the connection's batch.
+func (a *acks) isStaged(id uint16) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	e, known := a.unreleased[id]
+	return known && e.number >= a.unstaged
+}
+
+// unstage notes that the batch is being published. It returns the lowest number that the client may still resend.
+func (a *acks) unstage() (floor uint64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.unstaged, floor = a.nextNumber, a.nextNumber
+	for _, e := range a.unreleased {
+		floor = min(floor, e.number)
+	}
+	return floor
+}
+
+func (a *acks) at(tag uint64) *pendingAck { return a.pending.at(int(tag - a.sent - 1)) }
+
+func (a *acks) markUnroutable(tag uint64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.at(tag).reason = packet.NoMatchingSubscribers
+}
+
+// Confirmed implements confirm.Hearer. A transient queue that is gone with its node has taken its subscribers with it,
+// so it does not fail a publish.
+func (a *acks) Confirmed(tags []uint64, err error) {
+	if err != nil && !errors.Is(err, confirm.ErrLost) {
+		for _, tag := range tags {
+			a.fail(tag, err)
+		}
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, tag := range tags {
+		a.at(tag).ready = true
+	}
+	a.sendReady()
+}
+
+// fail reports a refusal with a reason code. It closes the connection instead if the client cannot be told, or if the
+// outcome is unknown. The client then resends the message.
+func (a *acks) fail(tag uint64, err error) {
+	c, reason := a.conn, reasonOf(err)
+	if c.version != packet.V5 || reason != packet.QuotaExceeded && reason != packet.NotAuthorized {
+		c.stop(fmt.Errorf("publish failed: %w", err))
+		return
+	}
+	a.mu.Lock()
+	ack := *a.at(tag)
+	a.mu.Unlock()
+	if ack.kind == packet.PUBACK || !c.session.durable {
+		a.refuse(tag, reason)
+		return
+	}
+	// The client reuses the packet ID after a negative PUBREC, so the record must forget it first.
+	forget := mqttstate.Update{Key: c.key, Generation: c.session.generation, Forget: []uint16{ack.id}}
+	c.server.cluster.Store.Submit(forget, func(_ mqttstate.Result, err error) {
+		if err != nil {
+			c.stop(err)
+			return
+		}
+		a.refuse(tag, reason)
+	})
+}
+
+func (a *acks) refuse(tag uint64, reason packet.Reason) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	ack := a.at(tag)
+	if ack.ready, ack.reason = true, reason; ack.kind == packet.PUBREC {
+		a.forget(ack.id)
+	}
+	a.sendReady()
+}
+
+func (a *acks) sendReady() {
+	for a.pending.len() > 0 && a.pending.at(0).ready {
+		ack := a.pending.pop()
+		if a.sent++; ack.kind == packet.PUBACK {
+			a.inFlight--
+		}
+		a.conn.out.sendAck(ack.kind, ack.id, ack.reason)
+	}
+}
+
+func (a *acks) count() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.pending.len()
+}

@@ -1,0 +1,135 @@
+package mqtt
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+)
+
+const (
+	// maxBacklogBytes limits the messages from the feed that wait for one client, whatever mailbox_soft_limit is.
+	maxBacklogBytes = 4 << 20
+	// busyAfter is how long a write must take before the socket counts as busy and mailbox_soft_limit applies.
+	busyAfter = 100 * time.Millisecond
+	// retainedBacklogBytes is how far retained messages are queued ahead of the socket.
+	retainedBacklogBytes = 256 << 10
+)
+
+// backlog bounds the messages that no queue's credit limits: those from the feed, and retained ones.
+// It is guarded by outbox.mu.
+type backlog struct {
+	messages   int // not written yet
+	bytes      int64
+	progressed time.Time // when the last write ended, or the backlog began
+	dropped    uint64
+
+	held     []item // from the feed, while the outbox is paused
+	retained fifo[retainedMessage]
+	// superseded are the topics whose pending retained message is older than one that came from the feed.
+	superseded map[string]struct{}
+}
+
+// offer sends a message from the feed, if it is for this client and the client keeps up.
+func (b *outbox) offer(m *convert.Message, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	c, l := b.conn, &b.backlog
+	g := b.subs.match(m, c.key.ClientID)
+	if !g.matched || g.queued || b.closed {
+		return
+	}
+	it := publishItem(m, g)
+	if !c.out.fits(&it) {
+		return
+	}
+	if limit := c.server.cfg.MailboxSoftLimit; l.bytes > maxBacklogBytes || limit > 0 && l.messages >= limit && b.running && now.Sub(l.progressed) > busyAfter {
+		if c.server.dropped.Add(1); l.dropped == 0 {
+			c.server.dropLog.Log(c.client.Logger(), "dropping QoS 0 messages for an MQTT client that reads too slowly", "client_id", c.key.ClientID)
+		}
+		l.dropped++
+		return
+	}
+	if l.count(&it, now); !b.running {
+		l.held = append(l.held, it)
+		return
+	}
+	l.supersede(m)
+	c.out.Send(it, 0)
+}
+
+func (l *backlog) count(it *item, now time.Time) {
+	if l.messages == 0 {
+		l.progressed = now
+	}
+	l.messages++
+	l.bytes += it.cost
+}
+
+func (l *backlog) supersede(m *convert.Message) {
+	if !m.Retain || l.retained.len() == 0 || len(l.superseded) >= maxPendingRetained {
+		return
+	}
+	if l.superseded == nil {
+		l.superseded = make(map[string]struct{})
+	}
+	l.superseded[m.Topic] = struct{}{}
+}
+
+// resume adds retained messages, and then sends the messages that were held back.
+func (l *backlog) resume(b *outbox, retained []retainedMessage) {
+	for _, r := range retained {
+		delete(l.superseded, r.Topic)
+		l.retained.push(r)
+	}
+	l.sendRetained(b)
+	for _, it := range l.held {
+		b.conn.out.Send(it, 0)
+	}
+	l.held, l.progressed = nil, time.Now()
+}
+
+// sendRetained sends retained messages as far as there is room, and reports whether none is left.
+func (l *backlog) sendRetained(b *outbox) bool {
+	for l.retained.len() > 0 {
+		if l.bytes > retainedBacklogBytes || l.retained.at(0).qos > 0 && !b.hasRoom() {
+			return false
+		}
+		m := l.retained.pop().message()
+		it := publishItem(&m, directGrant(&m))
+		if _, stale := l.superseded[m.Topic]; stale || expired(m.ExpiresAt) || !b.conn.out.fits(&it) {
+			continue
+		}
+		if it.qos > 0 {
+			it.id = b.localID()
+			b.addFlight(it.id, flight{qos: it.qos})
+		}
+		l.count(&it, time.Now())
+		b.conn.out.Send(it, 0)
+	}
+	l.superseded = nil
+	return true
+}
+
+// directGrant is the grant of a message that carries its own delivery options.
+func directGrant(m *convert.Message) grant {
+	return grant{matched: true, queued: true, qos: m.QoS, retain: m.Retain, ids: subscriptionIDs{first: m.Direct.SubscriptionID}}
+}
+
+// written reports that messages of the backlog have been written to the socket.
+func (b *outbox) written(messages int, bytes int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	l := &b.backlog
+	if l.messages, l.bytes = l.messages-messages, l.bytes-bytes; l.messages > 0 {
+		l.progressed = time.Now()
+	}
+	if l.retained.len() > 0 {
+		b.pump()
+	}
+}
+
+func (b *outbox) pendingRetained() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.backlog.retained.len()
+}

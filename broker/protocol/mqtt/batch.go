@@ -1,0 +1,157 @@
+package mqtt
+
+import (
+	"bytes"
+	"context"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// batch holds the packets that wait for a commit in the meta group. It is committed before the next read from the
+// socket, so packets that arrive together share the commit. Once it has a message, later ones join it to stay in order.
+type batch struct {
+	messages []staged
+	update   mqttstate.Update
+}
+
+type staged struct {
+	incoming
+	refused bool // it has been reported as failed
+}
+
+var batches = sync.Pool{New: func() any { return new(batch) }}
+
+func (b *batch) hasMessages() bool { return b != nil && len(b.messages) > 0 }
+
+func (c *conn) openBatch() *batch {
+	if c.batch == nil {
+		c.batch = batches.Get().(*batch)
+	}
+	return c.batch
+}
+
+// stage adds a message to the batch.
+func (c *conn) stage(ctx context.Context, in *incoming) error {
+	if in.Retain { // check it before it is stored
+		if err := c.route(ctx, in); err != nil {
+			return c.reject(in, err)
+		}
+	}
+	b := c.openBatch()
+	b.messages = append(b.messages, staged{incoming: *in})
+	return nil
+}
+
+// commit applies the batch. Retained messages are stored before they are published, so a new subscriber gets a
+// message in at least one of the two ways. They are also stored before their packet IDs, so a resend need not store them again.
+func (c *conn) commit(ctx context.Context) error {
+	b := c.batch
+	if b == nil {
+		return nil
+	}
+	c.batch = nil
+	c.client.Flush()
+	if err := c.storeRetained(ctx, b.messages); err != nil {
+		return err
+	}
+	if err := c.commitPacketIDs(ctx, b); err != nil {
+		return err
+	}
+	if err := c.publishStaged(ctx, b.messages); err != nil {
+		return err
+	}
+	clear(b.messages)
+	*b = batch{messages: b.messages[:0]} // the Store may keep the update's slices
+	batches.Put(b)
+	return nil
+}
+
+// storeRetained stores the messages that have the retain flag, and fails those that exceed a limit.
+func (c *conn) storeRetained(ctx context.Context, messages []staged) error {
+	type outcome struct {
+		m   *staged
+		err error
+	}
+	var outcomes chan outcome
+	pending := 0
+	for i := range messages {
+		m := &messages[i]
+		if !m.Retain || m.resent {
+			continue
+		}
+		if pending++; outcomes == nil {
+			outcomes = make(chan outcome, len(messages))
+		}
+		retain, done := mqttstate.Retain{VHost: c.key.VHost, Message: m.State(time.Now())}, outcomes
+		retain.Message.Payload, retain.Message.Properties = bytes.Clone(m.Payload), bytes.Clone(m.Properties)
+		c.server.cluster.Store.Submit(retain, func(_ mqttstate.Result, err error) { done <- outcome{m, err} })
+	}
+	for range pending {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case o := <-outcomes:
+			if o.err == nil {
+				continue
+			}
+			if reasonOf(o.err) != packet.QuotaExceeded {
+				return o.err
+			}
+			// A QoS 0 message still reaches the current subscribers, since its publisher cannot be told.
+			if c.deny("retained message", o.err); o.m.QoS > 0 {
+				o.m.refused = true
+				c.acks.Confirmed([]uint64{o.m.tag}, o.err)
+			}
+		}
+	}
+	return nil
+}
+
+// commitPacketIDs records the batch's QoS 2 steps in both directions, and then sends PUBREL and PUBCOMP.
+func (c *conn) commitPacketIDs(ctx context.Context, b *batch) error {
+	u := &b.update
+	for i := range b.messages {
+		if m := &b.messages[i]; m.QoS == 2 && c.session.durable && !m.resent && !m.refused {
+			u.Receive = append(u.Receive, mqttstate.Inbound{PacketID: m.id, Number: m.number})
+		}
+	}
+	if len(u.Receive)+len(u.Forget)+len(u.Release) == 0 {
+		return nil
+	}
+	if err := c.update(ctx, *u); err != nil {
+		return err
+	}
+	c.box.released(u.Release)
+	for _, id := range u.Forget {
+		if err := c.acks.release(id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *conn) publishStaged(ctx context.Context, messages []staged) error {
+	if len(messages) == 0 {
+		return nil
+	}
+	floor := c.acks.unstage()
+	for i := range messages {
+		m := &messages[i]
+		var stamp *queue.Stamp
+		if m.QoS == 2 && c.session.durable {
+			stamp = &c.publisher.stamp
+			*stamp = queue.Stamp{Producer: c.session.producer, Number: m.number, Floor: min(floor, m.number)}
+		}
+		if m.refused {
+			continue
+		}
+		if err := c.publish(ctx, &m.incoming, stamp); err != nil {
+			return err
+		}
+	}
+	return nil
+}

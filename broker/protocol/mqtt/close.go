@@ -1,0 +1,125 @@
+package mqtt
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+)
+
+// closeTimeout bounds each of two waits of a closing connection: for its publishes, and for its last output.
+const closeTimeout = time.Second
+
+func (c *conn) handleDisconnect(p *packet.Control) error {
+	if expiry, ok := p.Properties.Find(packet.SessionExpiry); ok {
+		if c.settings.expiry == 0 && expiry.Number != 0 {
+			return packet.Errorf(packet.ProtocolError, "DISCONNECT cannot set a Session Expiry Interval, because it was 0 in CONNECT")
+		}
+		c.session.finalExpiry = new(min(expiry.Number, c.server.cfg.MaxSessionExpiry))
+	}
+	c.session.dropWill = p.Reason == packet.Success
+	return errDisconnected
+}
+
+// close ends the connection. connected says whether the client was sent a successful CONNACK.
+func (c *conn) close(cause error, connected bool) {
+	if reason := c.stopReason(); reason != nil && cause != errDisconnected {
+		cause = reason
+	}
+	c.box.close()
+	c.cancel()
+	c.in.release()
+	if !connected {
+		c.session.dropWill = true
+		c.cleanUp()
+		c.refuse(cause)
+		return
+	}
+	c.logClose(cause)
+	c.awaitPublishes() // their acknowledgements precede DISCONNECT, and the messages precede the will
+	written := c.out.Close(c.farewell(cause)...)
+	c.cleanUp()
+	if !errors.Is(cause, errSocket) {
+		c.nc.MarkGraceful()
+	}
+	unblock := time.AfterFunc(closeTimeout, func() { c.nc.Close() })
+	defer unblock.Stop()
+	c.nc.DiscardUntil(written)
+}
+
+func (c *conn) awaitPublishes() {
+	if c.core.Stop(); c.core.HasEffectsPending() {
+		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+		defer cancel()
+		c.client.AwaitClosed(ctx, nil, c.core) // which logs a timeout
+	}
+}
+
+// farewell returns the DISCONNECT packet, if the client gets one.
+func (c *conn) farewell(cause error) []item {
+	if c.version != packet.V5 || cause == errDisconnected || errors.Is(cause, errSocket) {
+		return nil
+	}
+	reason, text := explain(cause)
+	if reason == packet.ServerUnavailable {
+		reason = packet.ServerBusy // the nearest code that DISCONNECT may carry
+	}
+	p := packet.Control{Type: packet.DISCONNECT, Reason: reason.In(packet.DISCONNECT), Properties: reasonString(text, c.out.maxPacketSize)}
+	return []item{{payload: p.Append(nil, c.version)}}
+}
+
+// cleanUp returns the unacknowledged messages and gives up the session. The client ID stays registered until then,
+// so the next connection with that ID waits for it.
+func (c *conn) cleanUp() {
+	ctx, cancel := c.client.CallContext(context.Background())
+	defer cancel()
+	c.tasks.Wait()
+	c.leaveFeed()
+	if err := errors.Join(c.box.release(ctx), c.closeSession(ctx)); err != nil {
+		c.client.Logger().Warn("MQTT session cleanup is not confirmed yet; the node keeps retrying it", "client_id", c.key.ClientID, "error", err)
+	}
+	c.client.Close()
+	c.server.clients.remove(c)
+	if c.admitted != nil {
+		c.admitted.Add(-1)
+	}
+}
+
+// refuse reports why a client is not connected.
+func (c *conn) refuse(cause error) {
+	spoke := c.version != 0
+	c.nc.LogFailure(cause, spoke, "protocol", "MQTT", "client_id", c.key.ClientID)
+	reason, text := explain(cause)
+	if reason == packet.ServerShuttingDown || reason == packet.SessionTakenOver {
+		reason = packet.ServerUnavailable
+	}
+	invalid := reason == packet.MalformedPacket || reason == packet.ProtocolError || reason == packet.TopicNameInvalid
+	if !spoke || invalid && c.version != packet.V5 { // MQTT 3 has no return code for an invalid packet
+		return
+	}
+	connack := packet.Connack{Reason: reason.In(packet.CONNACK), Properties: reasonString(text, c.out.maxPacketSize)}
+	err := c.nc.SetWriteDeadline(time.Now().Add(closeTimeout))
+	if err == nil {
+		_, err = c.nc.Write(connack.Append(nil, c.version))
+	}
+	if err != nil {
+		c.client.Logger().Debug("cannot send the refusal to an MQTT client", "error", err)
+	}
+}
+
+func (c *conn) logClose(cause error) {
+	level := slog.LevelWarn
+	if cause == errDisconnected || cause == errShutdown || errors.Is(cause, errSocket) || reasonOf(cause) == packet.KeepAliveTimeout {
+		level = slog.LevelInfo // devices come and go
+	}
+	c.log(level, "MQTT connection closed", "reason", cause)
+}
+
+// log writes a line about the connection, without building a logger for it.
+func (c *conn) log(level slog.Level, message string, attrs ...any) {
+	info := &c.client.Info
+	about := []any{"connection", info.Name, "client_id", c.key.ClientID, "user", info.User, "vhost", info.VHost}
+	c.server.node.Logger.Log(context.Background(), level, message, append(about, attrs...)...)
+}

@@ -1,0 +1,256 @@
+package mqtt
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/broker/protocol/socket"
+)
+
+const (
+	// stopGrace is how long a connection that was told to stop may finish the packets that it has received.
+	stopGrace = time.Second
+	// lastReadTimeout is how long it then waits for a last packet, which may be a DISCONNECT that cancels the will.
+	lastReadTimeout = 10 * time.Millisecond
+)
+
+// conn is one client connection.
+type conn struct {
+	server *Server
+	nc     *listener.Conn
+	client *core.Client
+
+	// Constant after CONNECT.
+	core         *core.Session
+	key          mqttstate.Key
+	version      packet.Version
+	settings     clientSettings
+	registration registration
+	admitted     *atomic.Int64 // the connection count that includes this one
+
+	// Used only by the connection's goroutine.
+	in        input
+	publisher *publisher // nil until the first PUBLISH
+	batch     *batch     // nil until the first packet that needs a commit in the meta group
+
+	session session
+	out     output
+	acks    acks
+	box     outbox
+	// feedSerial is the last message that the feed has offered. It is guarded by feed.mu.
+	feedSerial uint64
+
+	cancel   context.CancelFunc
+	stopping atomic.Pointer[error]
+	// spawn runs a task until the connection closes. The caller holds box.mu, and box is not closed.
+	spawn func(task func(context.Context))
+	tasks sync.WaitGroup
+}
+
+func newConn(s *Server, nc *listener.Conn) *conn {
+	c := &conn{server: s, nc: nc}
+	c.client = s.broker.NewClient(c, core.Info{Peer: nc.RemoteAddr(), Local: nc.LocalAddr(), TLS: nc.TLS, ConnectedAt: nc.AcceptedAt})
+	c.in.Reader = socket.Reader{Conn: nc.Conn, Client: c.client, Deadline: nc.AcceptedAt.Add(s.cfg.LoginTimeout)}
+	c.in.limit = s.cfg.MaxPacketSizeUnauthenticated
+	c.out.conn, c.out.maxPacketSize, c.acks.conn, c.box.conn = c, packet.MaxSize, c, c
+	c.out.Init(nc.Conn, c.client, &c.out, s.node.WriteTimeout, &s.queues)
+	return c
+}
+
+func (c *conn) serve(node context.Context) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(node))
+	defer cancel()
+	c.cancel = cancel
+	c.spawn = func(task func(context.Context)) { c.tasks.Go(func() { task(ctx) }) }
+	defer context.AfterFunc(node, func() { c.stop(errShutdown) })()
+
+	var started context.Context
+	cause := errors.New("internal error") // stays after a panic
+	defer func() { c.close(cause, started != nil) }()
+	cause = onOwnStack(func() (err error) {
+		started, err = c.connect(ctx)
+		return err
+	})
+	if cause == nil {
+		cause = c.run(started)
+	}
+}
+
+// onOwnStack runs f on a new goroutine and waits for it. Deep calls then do not grow the stack of the connection's
+// goroutine, which is most of the memory of an idle connection.
+func onOwnStack(f func() error) error {
+	result := make(chan error, 1)
+	var panicked error
+	go func() {
+		defer close(result)
+		defer func() {
+			if p := recover(); p != nil {
+				panicked = fmt.Errorf("%v\n%s", p, debug.Stack())
+			}
+		}()
+		result <- f()
+	}()
+	err, returned := <-result
+	if !returned {
+		panic(panicked)
+	}
+	return err
+}
+
+// run handles packets until the connection ends, and returns why it did.
+func (c *conn) run(ctx context.Context) error {
+	for {
+		err := c.handleReceived(ctx)
+		// The packets before an invalid one still take effect.
+		if commitErr := c.commit(ctx); err == nil {
+			err = commitErr
+		}
+		if err != nil {
+			return err
+		}
+		c.publisher.release()
+		c.out.AwaitRoom(ctx)
+		if c.stopReason() != nil {
+			if !c.in.Deadline.IsZero() {
+				return c.stopReason()
+			}
+			c.client.TakeWake()
+			c.in.Deadline = time.Now().Add(lastReadTimeout)
+		}
+		if err := c.in.fill(ctx); errors.Is(err, socket.ErrIdle) {
+			return packet.Errorf(packet.KeepAliveTimeout, "no packet within 1.5 times the keep alive interval of %v", c.client.Info.Heartbeat)
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+// handleReceived handles the complete packets in the input buffer.
+func (c *conn) handleReceived(ctx context.Context) error {
+	for {
+		h, body, ok, err := c.in.next()
+		if !ok {
+			return err
+		}
+		if err := c.handle(ctx, h, body); err != nil {
+			return err
+		}
+	}
+}
+
+var pingResponse = packet.AppendPing(nil, packet.PINGRESP)
+
+func (c *conn) handle(ctx context.Context, h packet.Header, body []byte) error {
+	switch h.Type {
+	case packet.PUBLISH:
+		return c.handlePublish(ctx, h.Flags, body)
+	case packet.PUBACK, packet.PUBREC, packet.PUBREL, packet.PUBCOMP:
+		var ack packet.Ack
+		if err := ack.Parse(c.version, h.Type, body); err != nil {
+			return err
+		}
+		if h.Type == packet.PUBREL {
+			return c.handlePubrel(ctx, ack.ID)
+		}
+		return c.box.acknowledged(&ack)
+	case packet.PINGREQ:
+		c.out.sendEncoded(pingResponse)
+		return nil
+	}
+	if err := c.commit(ctx); err != nil {
+		return err
+	}
+	return onOwnStack(func() error { return c.handleControl(ctx, h.Type, body) })
+}
+
+func (c *conn) handleControl(ctx context.Context, t packet.Type, body []byte) error {
+	switch t {
+	case packet.SUBSCRIBE, packet.UNSUBSCRIBE:
+		var p packet.Subscribe
+		if err := p.Parse(c.version, t, body); err != nil {
+			return err
+		}
+		if t == packet.SUBSCRIBE {
+			return c.handleSubscribe(ctx, &p)
+		}
+		return c.handleUnsubscribe(ctx, &p)
+	case packet.DISCONNECT, packet.AUTH:
+		var p packet.Control
+		if err := p.Parse(c.version, t, body); err != nil {
+			return err
+		}
+		if t == packet.AUTH {
+			return c.handleAuth(ctx, &p)
+		}
+		return c.handleDisconnect(&p)
+	}
+	return packet.Errorf(packet.ProtocolError, "a connected client must not send %v", t)
+}
+
+// stop makes the connection close for a reason of the server's. The first reason counts. Any goroutine may call it.
+func (c *conn) stop(reason error) {
+	if first := reason; c.stopping.CompareAndSwap(nil, &first) {
+		time.AfterFunc(stopGrace, c.abort)
+		c.client.Wake()
+	}
+}
+
+// abort ends whatever the connection's goroutine waits for.
+func (c *conn) abort() {
+	c.cancel()
+	c.client.Wake()
+}
+
+func (c *conn) stopReason() error {
+	if reason := c.stopping.Load(); reason != nil {
+		return *reason
+	}
+	return nil
+}
+
+// Attend implements core.Conn.
+func (c *conn) Attend(_ context.Context, permissionsChanged bool) {
+	if permissionsChanged {
+		if err := onOwnStack(c.checkPermissions); err != nil {
+			c.box.pause()
+			c.stop(err)
+		}
+	}
+	if c.stopReason() != nil {
+		c.cancel()
+	}
+}
+
+// Blocked implements core.Conn. MQTT cannot tell a client that it is blocked.
+func (c *conn) Blocked(string) {}
+
+// Flush implements core.Conn.
+func (c *conn) Flush() { c.box.flush() }
+
+// Interrupt implements core.Conn.
+func (c *conn) Interrupt() { c.in.Interrupt() }
+
+// Disconnect implements core.Conn.
+func (c *conn) Disconnect(reason *core.Error) { c.stop(reason) }
+
+// Status implements core.Conn.
+func (c *conn) Status() core.Status { return c.out.Status() }
+
+// Details implements core.Detailer.
+func (c *conn) Details() map[string]any {
+	unacknowledged, subscriptions, dropped := c.box.counts()
+	return map[string]any{
+		"client_id": c.key.ClientID, "clean_sess": c.settings.cleanStart, "will_msg": c.settings.willTopic != "",
+		"exchange": c.server.cfg.Exchange, "prefetch": c.settings.window, "subscriptions": subscriptions,
+		"messages_unconfirmed": c.acks.count(), "messages_unacknowledged": unacknowledged, "messages_dropped": dropped,
+	}
+}

@@ -1,0 +1,160 @@
+package mqtt
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// clientSettings are what a connection keeps of its CONNECT packet.
+type clientSettings struct {
+	cleanStart bool
+	bridge     bool
+	assignedID bool   // the server chose the client ID
+	tokenAuth  bool   // the client named tokenMethod, so it may send AUTH
+	expiry     uint32 // of the session, in seconds
+	window     int    // how many QoS 1 and 2 messages it may have in flight from the server
+	willTopic  string
+}
+
+// connect reads CONNECT, opens the session and sends CONNACK. It returns the context for all later calls of the core.
+func (c *conn) connect(ctx context.Context) (context.Context, error) {
+	p, err := c.readConnect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c.nc.AwaitServer()
+	if err := c.applyConnect(p); err != nil {
+		return nil, err
+	}
+	if err := c.login(ctx, p); err != nil {
+		return nil, err
+	}
+	c.nc.LoggedIn()
+	if err := c.server.checkLevel(); err != nil {
+		return nil, err
+	}
+	ctx = c.client.Start(ctx)
+	if c.core, err = c.client.NewSession(ctx, core.SessionOptions{Confirms: &c.acks}); err != nil {
+		return nil, err
+	}
+	present, err := c.openSession(ctx, p.Will)
+	if err != nil {
+		return nil, err
+	}
+	c.in.version, c.in.limit = c.version, c.server.cfg.MaxPacketSize
+	c.in.Deadline, c.in.IdleTimeout = time.Time{}, c.client.Info.Heartbeat*3/2
+	c.out.sendEncoded(c.connack(p, present).Append(nil, c.version))
+	c.box.start()
+	c.log(slog.LevelInfo, "MQTT connection accepted", "version", c.version.String(), "session_present", present)
+	return ctx, nil
+}
+
+func (c *conn) readConnect(ctx context.Context) (*packet.Connect, error) {
+	for {
+		h, body, ok, err := c.in.next()
+		switch {
+		case len(c.in.data)+h.Size > 0 && h.Type != packet.CONNECT:
+			return nil, fmt.Errorf("the first packet has type %d; an MQTT client must start with CONNECT", h.Type)
+		case err != nil:
+			return nil, err
+		case ok:
+			p := new(packet.Connect)
+			err := p.Parse(body)
+			c.version, c.key.ClientID = p.Version, p.ClientID
+			return p, err
+		}
+		if err := c.in.fill(ctx); err != nil {
+			return nil, fmt.Errorf("read CONNECT: %w", err)
+		}
+	}
+}
+
+// applyConnect checks the client ID, and takes the client's settings from the packet.
+func (c *conn) applyConnect(p *packet.Connect) error {
+	cfg, s := &c.server.cfg, &c.settings
+	c.out.maxPacketSize = int(min(p.Properties.Number(packet.MaximumPacketSize, packet.MaxSize), packet.MaxSize))
+	c.out.maxAliases = min(int(p.Properties.Number(packet.TopicAliasMaximum, 0)), cfg.TopicAliasMaximum)
+	s.cleanStart, s.bridge, s.assignedID = p.CleanStart, p.Bridge, p.ClientID == ""
+	s.window = min(int(p.Properties.Number(packet.ReceiveMaximum, math.MaxUint16)), cfg.Prefetch)
+	s.expiry = min(p.Properties.Number(packet.SessionExpiry, 0), cfg.MaxSessionExpiry)
+	if p.Version != packet.V5 && !p.CleanStart {
+		s.expiry = cfg.MaxSessionExpiry
+	}
+	if p.Will != nil {
+		s.willTopic = p.Will.Topic
+	}
+	switch {
+	case len(p.ClientID) > mqttstate.MaxClientIDLength:
+		c.key.ClientID = ""
+		return packet.Errorf(packet.ClientIdentifierNotValid, "the client ID has %d bytes; the limit is %d", len(p.ClientID), mqttstate.MaxClientIDLength)
+	case topology.CleanName(p.ClientID) != p.ClientID:
+		return packet.Errorf(packet.ClientIdentifierNotValid, "the client ID must not contain line breaks")
+	case s.assignedID && p.Version != packet.V5 && !p.CleanStart:
+		return packet.Errorf(packet.ClientIdentifierNotValid, "a persistent session needs a client ID")
+	case s.assignedID:
+		c.key.ClientID = "mqtt-" + core.RandomName()
+	}
+	c.describe(p)
+	return nil
+}
+
+var protocolLabels = map[packet.Version]string{packet.V31: "mqtt310", packet.V311: "mqtt311", packet.V5: "mqtt50"}
+
+// describe fills in what operators see of the connection.
+func (c *conn) describe(p *packet.Connect) {
+	info := &c.client.Info
+	info.Protocol, info.ProtocolLabel = "MQTT "+strings.ReplaceAll(p.Version.String(), ".", "-"), protocolLabels[p.Version]
+	if c.nc.WebSocket {
+		info.Protocol = "Web " + info.Protocol
+	}
+	info.Heartbeat = time.Duration(p.KeepAlive) * time.Second
+	info.ClientProperties = map[string]any{"client_id": c.key.ClientID}
+	user := make(map[string]any)
+	for property := range p.Properties.All() {
+		if property.ID == packet.UserProperty && len(user) < maxListedProperties {
+			user[string(property.Name)] = string(property.Value)
+		}
+	}
+	if len(user) > 0 {
+		info.ClientProperties["user_property"] = user
+	}
+}
+
+// maxListedProperties limits the user properties of CONNECT that are kept for listings.
+const maxListedProperties = 64
+
+// checkLevel refuses clients until all nodes can store MQTT messages and sessions.
+func (s *Server) checkLevel() (err error) {
+	s.node.Definitions.View(func(t *topology.Topology) { err = t.RequireLevel(level.Second, "MQTT") })
+	if err != nil {
+		return packet.Errorf(packet.ServerUnavailable, "%v", err)
+	}
+	return nil
+}
+
+func (c *conn) connack(p *packet.Connect, present bool) *packet.Connack {
+	cfg := &c.server.cfg
+	properties := packet.Properties{}.AppendNumber(packet.ReceiveMaximum, receiveMaximum).
+		AppendNumber(packet.MaximumPacketSize, uint32(cfg.MaxPacketSize)).
+		AppendNumber(packet.TopicAliasMaximum, uint32(cfg.TopicAliasMaximum))
+	if c.settings.expiry != p.Properties.Number(packet.SessionExpiry, 0) {
+		properties = properties.AppendNumber(packet.SessionExpiry, c.settings.expiry)
+	}
+	if c.settings.assignedID {
+		properties = properties.AppendString(packet.AssignedClientIdentifier, c.key.ClientID)
+	}
+	if c.settings.tokenAuth {
+		properties = properties.AppendString(packet.AuthenticationMethod, tokenMethod)
+	}
+	return &packet.Connack{SessionPresent: present, Properties: properties}
+}

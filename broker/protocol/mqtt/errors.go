@@ -1,0 +1,85 @@
+package mqtt
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/broker/topicfilter"
+)
+
+var (
+	// errDisconnected ends a connection whose client has sent DISCONNECT.
+	errDisconnected = errors.New("the client disconnected")
+	// errSocket wraps a failure of the socket, after which the client cannot be told anything.
+	errSocket = errors.New("connection lost")
+
+	errTakenOver = packet.Errorf(packet.SessionTakenOver, "another connection has taken over this client ID")
+	errShutdown  = packet.Errorf(packet.ServerShuttingDown, "this node is shutting down or in maintenance; connect to another node")
+)
+
+// reasons maps the errors of other packages to reason codes. The first match counts.
+var reasons = [...]struct {
+	err    error
+	reason packet.Reason
+}{
+	{core.ErrCredentialExpired, packet.MaximumConnectTime},
+	{core.ErrShutdown, packet.ServerShuttingDown},
+	{auth.ErrRefused, packet.NotAuthorized},
+	{auth.ErrNotAllowed, packet.NotAuthorized},
+	{confirm.ErrRefused, packet.QuotaExceeded},
+	{mqttstate.ErrFenced, packet.SessionTakenOver},
+	{mqttstate.ErrLimit, packet.QuotaExceeded},
+	{mqttstate.ErrRetainedLimit, packet.QuotaExceeded},
+	{mqttstate.ErrTooLarge, packet.QuotaExceeded},
+	{mqttstate.ErrUnavailable, packet.ServerUnavailable},
+	{topicfilter.ErrInvalid, packet.TopicFilterInvalid},
+	{topicfilter.ErrTooLong, packet.TopicFilterInvalid},
+	{core.ErrNoLease, packet.ServerUnavailable},
+	{leader.ErrUnavailable, packet.ServerUnavailable},
+	{context.DeadlineExceeded, packet.ServerUnavailable},
+}
+
+// explain returns the reason code and the text with which a client is told about an error.
+func explain(err error) (packet.Reason, string) {
+	if e, ok := errors.AsType[*packet.Error](err); ok {
+		return e.Reason, e.Text
+	}
+	e := core.Classify(err)
+	for _, row := range reasons {
+		if !errors.Is(err, row.err) {
+			continue
+		}
+		if e.Text == "" {
+			return row.reason, row.err.Error()
+		}
+		return row.reason, e.Text
+	}
+	if e.Kind == core.Forced {
+		return packet.AdministrativeAction, e.Text
+	}
+	return packet.ImplementationSpecificError, e.Text
+}
+
+func reasonOf(err error) packet.Reason {
+	reason, _ := explain(err)
+	return reason
+}
+
+func denied(err error) bool { return reasonOf(err) == packet.NotAuthorized }
+
+// reasonString returns the property for a text, unless that would make the packet too large for the client.
+func reasonString(text string, maxPacketSize int) packet.Properties {
+	const maxText, overhead = 1024, 16
+	text = strings.ReplaceAll(strings.ToValidUTF8(text[:min(len(text), maxText)], ""), "\x00", "")
+	if text == "" || len(text)+overhead > maxPacketSize {
+		return nil
+	}
+	return packet.Properties{}.AppendString(packet.ReasonString, text)
+}

@@ -1,0 +1,161 @@
+package mqtt
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/broker/topicfilter"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+const (
+	// feedCredit is the byte credit of a feed's consumer.
+	feedCredit = 1 << 20
+	// feedMaxBytes limits a feed's queue. If the node cannot keep up, the oldest messages are dropped.
+	feedMaxBytes = 64 << 20
+	// feedMaxLength does the same for small messages.
+	feedMaxLength = 1_000_000
+)
+
+// feed serves the QoS 0 subscriptions of the clean sessions of one virtual host on this node. One transient queue
+// brings each message to the node once, and a filter tree finds its clients. Subscribing usually changes no
+// definitions, so a reconnect storm does not load the meta group.
+type feed struct {
+	server *Server
+	vhost  string
+
+	opened chan struct{} // closed when queue, sub and err are set
+	queue  *topology.Queue
+	sub    core.Subscription
+	err    error
+
+	bindings feedBindings // guarded by feeds.mu
+
+	mu      sync.Mutex
+	filters topicfilter.Filters[*[]*feedEntry]
+	conns   map[*conn]int // the number of entries of each
+	failed  error
+	decoder convert.Decoder
+	serial  uint64 // of the message being delivered
+}
+
+// feedEntry is one subscription in a feed.
+type feedEntry struct {
+	feed    *feed
+	conn    *conn
+	filter  string
+	binding *feedBinding
+	index   int // in its filter's list
+}
+
+// open declares and consumes the feed's queue.
+func (f *feed) open() {
+	defer close(f.opened)
+	s := f.server
+	name := "mqtt-feed-" + core.RandomName()
+	result, err := s.change(context.Background(), topology.DeclareQueue{Queue: topology.Queue{
+		VHost: f.vhost, Name: name, Exclusive: true, Owner: name,
+		Arguments: topology.Arguments{"x-max-length-bytes": int64(feedMaxBytes), "x-max-length": int64(feedMaxLength)},
+	}})
+	if err != nil {
+		f.err = fmt.Errorf("declare this node's queue for QoS 0 subscriptions: %w", quotaError(err))
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), s.node.CallTimeout)
+	defer cancel()
+	f.queue = result.Queue
+	f.mu.Lock() // Deliver needs f.sub. No message arrives meanwhile, because the queue has no bindings yet.
+	defer f.mu.Unlock()
+	consumer := leader.Consumer{Tag: consumerTag, NoAck: true, Messages: -1, Bytes: feedCredit, Since: time.Now()}
+	if f.sub, err = s.node.Queues.Subscribe(ctx, f.queue.ID, consumer, f); err != nil {
+		f.err = fmt.Errorf("consume from this node's queue for QoS 0 subscriptions: %w", err)
+	}
+}
+
+// close deletes the feed's queue. If that fails, the queue is deleted when the node restarts.
+func (f *feed) close() {
+	if <-f.opened; f.queue == nil {
+		return
+	}
+	if f.err == nil {
+		f.sub.Release(leader.Ack)
+	}
+	if err := f.server.deleteQueue(context.Background(), f.queue); err != nil {
+		f.server.node.Logger.Warn("cannot delete the unused queue for QoS 0 subscriptions", "vhost", f.vhost, "queue", f.queue.Name, "error", err)
+	}
+}
+
+func (f *feed) add(e *feedEntry) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.failed != nil {
+		return f.failed
+	}
+	list, ok := f.filters.Get(e.filter)
+	if !ok {
+		list = new([]*feedEntry)
+		f.filters.Set(e.filter, list)
+	}
+	e.index, *list = len(*list), append(*list, e)
+	f.conns[e.conn]++
+	return nil
+}
+
+// remove ends a subscription. It does nothing for nil.
+func (e *feedEntry) remove() {
+	if e == nil {
+		return
+	}
+	f := e.feed
+	defer f.server.feeds.release(f, e.binding)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	list, _ := f.filters.Get(e.filter)
+	entries, last := *list, len(*list)-1
+	entries[e.index] = entries[last]
+	entries[e.index].index, entries[last] = e.index, nil
+	if *list = entries[:last]; last == 0 {
+		f.filters.Delete(e.filter)
+	}
+	if f.conns[e.conn]--; f.conns[e.conn] == 0 {
+		delete(f.conns, e.conn)
+	}
+}
+
+// Deliver implements core.Deliveries. It offers each message once to each client that has a matching filter.
+func (f *feed) Deliver(ds []leader.Delivery) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	var bytes int64
+	for i := range ds {
+		bytes += ds[i].Cost()
+		m, now := f.decoder.Decode(&ds[i].Message), time.Now()
+		f.serial++
+		f.filters.Match(m.Topic, func(list *[]*feedEntry) {
+			for _, e := range *list {
+				if c := e.conn; c.feedSerial != f.serial {
+					c.feedSerial = f.serial
+					c.box.offer(&m, now)
+				}
+			}
+		})
+	}
+	f.sub.Credit(0, bytes)
+}
+
+// Cancelled implements core.Deliveries. The clients reconnect, and their subscriptions make a new feed.
+func (f *feed) Cancelled(error) {
+	f.server.feeds.forget(f)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.failed = packet.Errorf(packet.ImplementationSpecificError, "this node's queue for QoS 0 subscriptions was deleted")
+	for c := range f.conns {
+		c.stop(f.failed)
+	}
+}

@@ -1,0 +1,96 @@
+package mqtt
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// feedBinding is a binding of a feed's queue, which any number of subscriptions share.
+type feedBinding struct {
+	topology.Binding
+	ready chan struct{} // closed when err is set
+	err   error
+
+	// Guarded by feeds.mu.
+	established bool
+	users       int
+	linger      *time.Timer // runs while there are no users
+}
+
+// A new key is bound in a wider form once that form would cover this many of the existing bindings. The subscriptions
+// devices/1/cmd, devices/2/cmd and so on thus end in the one binding devices.*.cmd.
+const (
+	widenWordAt   = 16  // one word becomes *
+	widenPrefixAt = 256 // the words after a prefix become #
+	// maxWidenedWords is how many leading words of a key are considered.
+	maxWidenedWords = 8
+)
+
+// feedBindings is the set of a feed's bindings. The zero value is empty.
+type feedBindings struct {
+	byKey   map[string]*feedBinding
+	covered map[string]int // for each wider key, the number of bindings that it would cover
+}
+
+type widerKey struct {
+	key       string
+	threshold int
+}
+
+// widerKeys returns keys that match at least what key matches, the narrowest first.
+func widerKeys(key string) (keys []widerKey) {
+	words := strings.Split(key, ".")
+	n := min(len(words), maxWidenedWords)
+	for i, word := range words[:n] {
+		if word != "*" && word != "#" && word != "" { // an empty word could make the key too long
+			wider := slices.Clone(words)
+			wider[i] = "*"
+			keys = append(keys, widerKey{strings.Join(wider, "."), widenWordAt})
+		}
+	}
+	for i := n - 1; i >= 0; i-- {
+		if wider := strings.Join(append(words[:i:i], "#"), "."); wider != key && len(wider) <= max(len(key), 1) {
+			keys = append(keys, widerKey{wider, widenPrefixAt})
+		}
+	}
+	return keys
+}
+
+// find returns a binding that covers key. If there is none, it returns the key to bind.
+func (s *feedBindings) find(key string) (*feedBinding, string) {
+	if b := s.byKey[key]; b != nil {
+		return b, key
+	}
+	for _, wider := range widerKeys(key) {
+		if b := s.byKey[wider.key]; b != nil || s.covered[wider.key] >= wider.threshold {
+			return b, wider.key
+		}
+	}
+	return nil, key
+}
+
+func (s *feedBindings) len() int { return len(s.byKey) }
+
+func (s *feedBindings) has(b *feedBinding) bool { return s.byKey[b.RoutingKey] == b }
+
+func (s *feedBindings) add(b *feedBinding) {
+	if s.byKey == nil {
+		s.byKey, s.covered = make(map[string]*feedBinding), make(map[string]int)
+	}
+	s.byKey[b.RoutingKey] = b
+	for _, wider := range widerKeys(b.RoutingKey) {
+		s.covered[wider.key]++
+	}
+}
+
+func (s *feedBindings) remove(b *feedBinding) {
+	delete(s.byKey, b.RoutingKey)
+	for _, wider := range widerKeys(b.RoutingKey) {
+		if s.covered[wider.key]--; s.covered[wider.key] == 0 {
+			delete(s.covered, wider.key)
+		}
+	}
+}

@@ -1,0 +1,157 @@
+package mqtt
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+)
+
+// queueIDs is the number of packet IDs, from 1, that belong to the session's queue. They follow from the sequence
+// numbers, so a resumed session uses the same ones. The rest are local: they are for messages whose delivery ends
+// with the connection.
+const queueIDs = 3 << 14
+
+func queueID(seq uint64) uint16 { return uint16((seq-1)%queueIDs) + 1 }
+
+// localID returns an unused local packet ID. There are more of them than maxPrefetch.
+func (b *outbox) localID() uint16 {
+	for {
+		if b.lastLocalID == math.MaxUint16 {
+			b.lastLocalID = 0
+		}
+		b.lastLocalID = max(b.lastLocalID, queueIDs) + 1
+		if _, used := b.flights[b.lastLocalID]; !used {
+			return b.lastLocalID
+		}
+	}
+}
+
+// flight is a QoS 1 or 2 message that the client has not finished acknowledging.
+type flight struct {
+	from  *source // nil for a retained message
+	seq   uint64
+	lease *leader.Lease
+	qos   uint8
+	step  step
+	held  bool // the queue has delivered it to this connection; false if only the record knows of it
+	noted bool // the record lists it as released or pinned
+}
+
+type step uint8
+
+const (
+	published step = iota // waiting for PUBACK or PUBREC
+	releasing             // waiting for the record to list it as released
+	released              // waiting for PUBCOMP
+)
+
+// outcomeAtClose says what becomes of the message if the connection ends now. A shared QoS 2 message that is in flight
+// belongs to a clean session, and must not go to another member once it was sent (MQTT 5.0, 4.8.2).
+func (f *flight) outcomeAtClose() leader.Answer {
+	switch {
+	case f.from.share == nil || f.qos == 1:
+		return leader.Requeue
+	case f.step == published:
+		return leader.Reject
+	}
+	return leader.Ack
+}
+
+func (b *outbox) addFlight(id uint16, f flight) {
+	if b.flights == nil {
+		b.flights = make(map[uint16]flight)
+	}
+	if b.flights[id] = f; f.from != nil {
+		f.from.inFlight++
+	}
+}
+
+// acknowledged handles PUBACK, PUBREC and PUBCOMP. The next flush sends the messages that it makes room for.
+func (b *outbox) acknowledged(ack *packet.Ack) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	c := b.conn
+	f, known := b.flights[ack.ID]
+	switch {
+	case !known:
+		// A durable session may get the message again, and PUBREL would make the client accept it twice.
+		if ack.Type == packet.PUBREC && !ack.Reason.Failed() && !c.session.durable {
+			c.out.sendAck(packet.PUBREL, ack.ID, packet.PacketIdentifierNotFound)
+		}
+	case ack.Type == packet.PUBACK && f.qos == 1, ack.Type == packet.PUBCOMP && f.step == released:
+		b.finish(ack.ID, f, ack.Type == packet.PUBACK && ack.Reason.Failed())
+	case ack.Type == packet.PUBREC && f.qos == 2:
+		b.received(ack, f)
+	case !c.session.durable: // otherwise it may belong to the previous connection
+		return packet.Errorf(packet.ProtocolError, "unexpected %v for the QoS %d message with packet ID %d", ack.Type, f.qos, ack.ID)
+	}
+	return nil
+}
+
+// received handles PUBREC.
+func (b *outbox) received(ack *packet.Ack, f flight) {
+	c := b.conn
+	switch {
+	case f.step == releasing:
+		return
+	case f.step == published && ack.Reason.Failed():
+		b.finish(ack.ID, f, true)
+		return
+	case f.step == published && c.session.durable && ack.ID <= queueIDs:
+		f.step, f.noted = releasing, true
+		u := &c.openBatch().update
+		u.Release = append(u.Release, b.queue.delivery(f.seq))
+	default:
+		f.step = released
+		c.out.sendAck(packet.PUBREL, ack.ID, packet.Success)
+	}
+	b.flights[ack.ID] = f
+}
+
+// released sends PUBREL for messages that the record now lists as released.
+func (b *outbox) released(deliveries []mqttstate.Delivery) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, d := range deliveries {
+		id := queueID(d.Seq)
+		f := b.flights[id]
+		f.step = released
+		b.flights[id] = f
+		b.conn.out.sendAck(packet.PUBREL, id, packet.Success)
+	}
+}
+
+// resendPubrels continues the exchanges of the previous connection, in their original order.
+func (b *outbox) resendPubrels() {
+	for _, f := range slices.SortedFunc(maps.Values(b.flights), func(x, y flight) int { return cmp.Compare(x.seq, y.seq) }) {
+		b.conn.out.sendAck(packet.PUBREL, queueID(f.seq), packet.Success)
+	}
+}
+
+// finish ends a flight, and settles its message.
+func (b *outbox) finish(id uint16, f flight, rejected bool) {
+	delete(b.flights, id)
+	s := f.from
+	if s == nil {
+		return
+	}
+	s.inFlight--
+	s.finished.add(f.seq)
+	if f.held {
+		s.credit++
+		if rejected {
+			s.settle(f.seq, leader.Reject)
+		} else {
+			s.settle(f.seq, leader.Ack)
+			b.conn.core.CountAck(s.subscriber.Type)
+		}
+	}
+	if f.noted {
+		b.queue.completed(f.seq, f.lease, f.held)
+	}
+}

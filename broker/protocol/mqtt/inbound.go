@@ -1,0 +1,165 @@
+package mqtt
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// publisher holds what a connection reuses from one PUBLISH packet to the next.
+type publisher struct {
+	encoder     convert.Encoder
+	publication core.Publication
+	stamp       queue.Stamp
+	topic       string
+	aliases     map[uint16]string
+	properties  packet.Properties // of the packets that were read together
+}
+
+// incoming is a message from the client. Its slices are valid until the next read from the socket.
+type incoming struct {
+	convert.Message
+	at time.Time // when it arrived, if it expires
+	receipt
+}
+
+func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) error {
+	var p packet.Publish
+	if err := p.Parse(c.version, flags, body); err != nil {
+		return err
+	}
+	if c.publisher == nil {
+		c.publisher = &publisher{encoder: convert.Encoder{Converter: c.server.converter}}
+	}
+	in := incoming{Message: convert.Message{QoS: p.QoS, Retain: p.Retain, Payload: p.Payload, ClientID: c.key.ClientID}}
+	err := c.publisher.read(&p, &in, c.server.cfg.TopicAliasMaximum)
+	if err != nil {
+		return err
+	}
+	if p.QoS > 0 {
+		if in.receipt, err = c.acks.expect(p.QoS, p.ID); err != nil || in.forwarded {
+			return err
+		}
+	}
+	if p.Retain || p.QoS == 2 && c.session.durable || c.batch.hasMessages() {
+		return c.stage(ctx, &in)
+	}
+	return c.publish(ctx, &in, nil)
+}
+
+// read fills in the topic and the properties of a message.
+func (pub *publisher) read(p *packet.Publish, in *incoming, maxAlias int) error {
+	if len(p.Topic) > 0 {
+		if string(p.Topic) != pub.topic {
+			pub.topic = string(p.Topic)
+		}
+		in.Topic = pub.topic
+	}
+	if len(p.Properties) == 0 {
+		return nil
+	}
+	for property := range p.Properties.All() {
+		switch property.ID {
+		case packet.SubscriptionIdentifier:
+			return packet.Errorf(packet.ProtocolError, "a client must not publish with a Subscription Identifier")
+		case packet.MessageExpiry:
+			in.at = time.Now()
+			in.ExpiresAt = in.at.Add(time.Duration(property.Number) * time.Second)
+		case packet.TopicAlias:
+			if err := pub.applyAlias(uint16(property.Number), in, maxAlias); err != nil {
+				return err
+			}
+		}
+	}
+	start := len(pub.properties)
+	pub.properties = convert.Forwarded(pub.properties, p.Properties)
+	in.Properties = pub.properties[start:]
+	return nil
+}
+
+func (pub *publisher) applyAlias(alias uint16, in *incoming, limit int) error {
+	switch {
+	case int(alias) > limit:
+		return packet.Errorf(packet.TopicAliasInvalid, "Topic Alias %d exceeds the Topic Alias Maximum of %d", alias, limit)
+	case in.Topic == "":
+		if in.Topic = pub.aliases[alias]; in.Topic == "" {
+			return packet.Errorf(packet.ProtocolError, "Topic Alias %d was not defined on this connection", alias)
+		}
+	case pub.aliases == nil:
+		pub.aliases = map[uint16]string{alias: in.Topic}
+	default:
+		pub.aliases[alias] = in.Topic
+	}
+	return nil
+}
+
+// release drops the references to the packets that were read together.
+func (pub *publisher) release() {
+	if pub == nil {
+		return
+	}
+	pub.encoder.Release()
+	pub.publication = core.Publication{}
+	if pub.properties = pub.properties[:0]; cap(pub.properties) > largeBuffer/8 {
+		pub.properties = nil
+	}
+}
+
+// route checks a message, finds its queues and waits for resource alarms. The result is c.publisher.publication.
+func (c *conn) route(ctx context.Context, in *incoming) error {
+	stored, err := c.publisher.encoder.Encode(&in.Message, in.at)
+	if err != nil {
+		return err
+	}
+	p := &c.publisher.publication
+	p.Message, p.AliasKeys, p.Reliable = *stored, stored.Blind, in.QoS > 0
+	if p.View, err = message.Parse(stored.Properties); err != nil {
+		return err
+	}
+	err = c.core.Route(ctx, p)
+	p.Message.Blind = stored.Blind // dead-lettering routes with these keys again
+	return err
+}
+
+// publish sends a message to its queues. Its acknowledgement follows their confirms.
+func (c *conn) publish(ctx context.Context, in *incoming, stamp *queue.Stamp) error {
+	if err := c.route(ctx, in); err != nil {
+		return c.reject(in, err)
+	}
+	p := &c.publisher.publication
+	if p.Message.Stamp = stamp; in.QoS > 0 && p.Route.Unroutable() {
+		c.acks.markUnroutable(in.tag)
+	}
+	return c.core.Publish(ctx, p, in.tag)
+}
+
+// reject handles a message that cannot be routed. It returns the error, unless the connection stays open.
+func (c *conn) reject(in *incoming, err error) error {
+	if c.server.cfg.DisconnectOnUnauthorized || !denied(err) {
+		return err
+	}
+	c.deny("publish", err)
+	if in.QoS > 0 {
+		c.acks.Confirmed([]uint64{in.tag}, err)
+	}
+	return nil
+}
+
+func (c *conn) handlePubrel(ctx context.Context, id uint16) error {
+	if c.acks.isStaged(id) { // the client has not waited for PUBREC
+		if err := c.commit(ctx); err != nil {
+			return err
+		}
+	}
+	if !c.session.durable {
+		return c.acks.release(id)
+	}
+	b := c.openBatch()
+	b.update.Forget = append(b.update.Forget, id)
+	return nil
+}

@@ -1,0 +1,123 @@
+package mqtt
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/broker/protocol/socket"
+)
+
+const (
+	smallBuffer = 256      // all that an idle connection keeps
+	largeBuffer = 32 << 10 // pooled, for a busy connection
+	// shrinkAfter is how long a connection may be silent before it gives up its large buffer.
+	shrinkAfter = 100 * time.Millisecond
+)
+
+var largeBuffers = sync.Pool{New: func() any { return new([largeBuffer]byte) }}
+
+// input splits a client's byte stream into packets.
+type input struct {
+	socket.Reader
+	version packet.Version
+	limit   int // on the size of a packet
+
+	data     []byte // received and not yet consumed; its capacity reaches to the end of the current buffer
+	want     int    // the size of the incomplete packet at the start of data, or 0 if that is not known
+	busy     bool   // the last read filled the buffer
+	large    *[largeBuffer]byte
+	reserved int // the size of a buffer that was allocated for one oversized packet
+	small    [smallBuffer]byte
+}
+
+// next returns the next complete packet, or false if fill must be called first. Bodies are valid until then.
+func (in *input) next() (h packet.Header, body []byte, ok bool, err error) {
+	in.want = 0
+	if h, ok, err = packet.ParseHeader(in.version, in.data); !ok {
+		return h, nil, false, err
+	}
+	size := h.PacketSize()
+	if size > in.limit {
+		return h, nil, false, packet.Errorf(packet.PacketTooLarge, "%v packet of %d bytes exceeds the limit of %d bytes", h.Type, size, in.limit)
+	}
+	if size > len(in.data) {
+		in.want = size
+		return h, nil, false, nil
+	}
+	body, in.data = in.data[h.Size:size:size], in.data[size:]
+	return h, body, true, nil
+}
+
+// fill waits for more data.
+func (in *input) fill(ctx context.Context) error {
+	if err := in.makeRoom(); err != nil {
+		return err
+	}
+	if in.large != nil && len(in.data) == 0 && in.Deadline.IsZero() {
+		in.Deadline = time.Now().Add(shrinkAfter)
+		err := in.read(ctx)
+		if in.Deadline = (time.Time{}); !errors.Is(err, socket.ErrIdle) {
+			return err
+		}
+		in.release()
+	}
+	return in.read(ctx)
+}
+
+func (in *input) read(ctx context.Context) error {
+	n, err := in.Read(ctx, in.data[len(in.data):cap(in.data)])
+	in.data = in.data[:len(in.data)+n]
+	in.busy = len(in.data) == cap(in.data)
+	if err != nil && !errors.Is(err, socket.ErrIdle) && ctx.Err() == nil {
+		return fmt.Errorf("%w: %w", errSocket, err)
+	}
+	return err
+}
+
+// makeRoom moves the unconsumed data to the start of a buffer that has room for more.
+func (in *input) makeRoom() error {
+	switch {
+	case in.want > largeBuffer && len(in.data) >= largeBuffer:
+		return in.grow()
+	case in.large == nil && !in.busy && in.want <= smallBuffer:
+		in.data = append(in.small[:0], in.data...)
+		return nil
+	case in.large == nil:
+		in.large = largeBuffers.Get().(*[largeBuffer]byte)
+	}
+	in.data = append(in.large[:0], in.data...)
+	in.unreserve()
+	return nil
+}
+
+// grow enlarges the buffer of an oversized packet in step with the data that has arrived, so a client cannot
+// claim memory with a length alone.
+func (in *input) grow() error {
+	if len(in.data) < cap(in.data) {
+		return nil
+	}
+	size := min(in.want, 4*len(in.data))
+	in.unreserve()
+	if err := in.Client.Reserve(uint64(size)); err != nil {
+		return packet.Errorf(packet.QuotaExceeded, "%v", err)
+	}
+	in.data, in.reserved = append(make([]byte, 0, size), in.data...), size
+	return nil
+}
+
+func (in *input) unreserve() {
+	in.Client.Unreserve(uint64(in.reserved))
+	in.reserved = 0
+}
+
+// release discards the data and returns to the small buffer.
+func (in *input) release() {
+	if in.large != nil {
+		largeBuffers.Put(in.large)
+	}
+	in.large, in.data = nil, in.small[:0]
+}

@@ -1,0 +1,143 @@
+package mqtt
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+)
+
+// outbox decides which messages a client is sent, and when. They come from the session's queue, the queues of shared
+// subscriptions, the feed, and the retained store.
+type outbox struct {
+	conn *conn
+
+	mu sync.Mutex
+	// subs and queue are changed only by the connection's goroutine, which therefore reads them without the lock.
+	subs    subscriptions
+	queue   *sessionQueue // nil until a subscription needs it
+	sources []*source     // the session's queue and the shared ones
+	turn    int           // the source that is served first
+	running bool          // false before CONNACK, and while subscriptions change
+	closed  bool
+
+	flights     map[uint16]flight // by packet ID
+	lastLocalID uint16
+	backlog     backlog
+}
+
+// start begins deliveries after CONNACK.
+func (b *outbox) start() {
+	b.mu.Lock()
+	b.resendPubrels()
+	b.mu.Unlock()
+	b.resume(nil)
+}
+
+// pause holds back deliveries until resume.
+func (b *outbox) pause() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.running = false
+}
+
+// resume continues deliveries, starting with the given retained messages.
+func (b *outbox) resume(retained []retainedMessage) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.running = true
+	b.backlog.resume(b, retained)
+	b.pump()
+}
+
+func (b *outbox) put(s *subscription) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.subs.put(s); s.source != nil {
+		s.source.share = s
+	}
+}
+
+func (b *outbox) remove(s *subscription) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.subs.remove(s)
+}
+
+// flush sends the messages that the client's acknowledgements have made room for, and passes those on to the queues.
+func (b *outbox) flush() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.pump()
+}
+
+func (b *outbox) hasRoom() bool { return len(b.flights) < b.conn.settings.window }
+
+// pump sends what may be sent. Retained messages come first, and the queues take turns. The caller holds b.mu.
+func (b *outbox) pump() {
+	if b.closed {
+		return
+	}
+	if b.running && b.backlog.sendRetained(b) {
+		for idle := 0; idle < len(b.sources) && b.hasRoom(); idle++ {
+			if b.turn = (b.turn + 1) % len(b.sources); b.sources[b.turn].sendNext() {
+				idle = -1
+			}
+		}
+	}
+	b.sources = slices.DeleteFunc(b.sources, func(s *source) bool {
+		s.flush()
+		return s.finishLeaving()
+	})
+}
+
+// close ends all deliveries.
+func (b *outbox) close() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.closed, b.running = true, false
+}
+
+// release returns the unacknowledged messages to their queues. It follows close, and the end of the connection's tasks.
+func (b *outbox) release(ctx context.Context) (err error) {
+	b.mu.Lock()
+	for _, f := range b.flights {
+		if f.from != nil && f.held {
+			f.from.settle(f.seq, f.outcomeAtClose())
+		}
+	}
+	var released []core.Subscription
+	for _, s := range b.sources {
+		if s.release(); s.sub != nil {
+			released = append(released, s.sub)
+		}
+	}
+	b.mu.Unlock()
+	for _, sub := range released {
+		err = errors.Join(err, sub.Released(ctx), sub.Settled(ctx))
+	}
+	if q := b.queue; q != nil && err == nil {
+		err = unlessFenced(q.sweep(ctx))
+	}
+	if errors.Is(err, leader.ErrNoQueue) {
+		return nil
+	}
+	return err
+}
+
+func (b *outbox) counts() (unacknowledged, subscriptions int, dropped uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.flights), b.subs.len(), b.backlog.dropped
+}
+
+// expired reports whether a message that has not been sent before is past its expiry. The margin lets a message with
+// an interval of 0 reach the subscribers that are connected, and allows for the clocks of different nodes.
+func expired(at time.Time) bool {
+	const margin = 500 * time.Millisecond
+	return !at.IsZero() && time.Since(at) > margin
+}

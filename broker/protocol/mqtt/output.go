@@ -1,0 +1,155 @@
+package mqtt
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/broker/protocol/socket"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// item is a packet that waits to be written.
+type item struct {
+	kind   packet.Type // 0: payload is an encoded packet
+	id     uint16
+	reason packet.Reason // of an acknowledgement
+
+	// The other fields belong to PUBLISH.
+	qos         uint8
+	dup, retain bool
+	expires     bool
+	expiry      uint32 // in seconds
+	ids         subscriptionIDs
+	topic       string
+	properties  packet.Properties
+	payload     []byte
+	from        *source // nil for a message that no credit limits, which counts as backlog
+	cost        int64   // in the source's byte credit, or in the backlog
+}
+
+// itemBytes is about the memory of an item.
+const itemBytes = 160
+
+func publishItem(m *convert.Message, g grant) item {
+	it := item{
+		kind: packet.PUBLISH, qos: g.qos, retain: g.retain, ids: g.ids, topic: m.Topic, properties: m.Properties, payload: m.Payload,
+		cost: int64(itemBytes + len(m.Topic) + len(m.Properties) + len(m.Payload)),
+	}
+	if !m.ExpiresAt.IsZero() {
+		it.expires, it.expiry = true, m.Remaining(time.Now())
+	}
+	return it
+}
+
+// output encodes and writes a connection's packets. Any goroutine may send.
+type output struct {
+	socket.Writer[item]
+	conn          *conn
+	maxPacketSize int // the client's
+	maxAliases    int
+
+	// Used only by the writing goroutine.
+	aliases    map[string]uint16
+	topic      []byte
+	properties packet.Properties
+}
+
+func (o *output) sendEncoded(encoded []byte) { o.Send(item{payload: encoded}, itemBytes+len(encoded)) }
+
+func (o *output) sendAck(t packet.Type, id uint16, reason packet.Reason) {
+	o.Send(item{kind: t, id: id, reason: reason}, itemBytes)
+}
+
+// appendProperties appends all properties of a PUBLISH packet but the topic alias.
+func (it *item) appendProperties(dst packet.Properties) packet.Properties {
+	dst = append(dst, it.properties...)
+	if it.expires {
+		dst = dst.AppendNumber(packet.MessageExpiry, it.expiry)
+	}
+	return it.ids.appendTo(dst)
+}
+
+// fits reports whether a PUBLISH packet is within the client's Maximum Packet Size.
+func (o *output) fits(it *item) bool {
+	const slack = 32 // the fixed-size fields, and one subscription identifier
+	if len(it.topic)+len(it.properties)+len(it.payload)+5*len(it.ids.more)+slack <= o.maxPacketSize {
+		return true
+	}
+	p := packet.Publish{QoS: it.qos, Topic: []byte(it.topic), Properties: it.appendProperties(nil), Payload: it.payload}
+	return p.Size(o.conn.version) <= o.maxPacketSize
+}
+
+// Encode implements socket.Encoder.
+func (o *output) Encode(out *socket.Output, it *item) {
+	v := o.conn.version
+	switch it.kind {
+	case 0:
+		out.B = append(out.B, it.payload...)
+	case packet.PUBLISH:
+		o.topic = append(o.topic[:0], it.topic...)
+		p := packet.Publish{Dup: it.dup, QoS: it.qos, Retain: it.retain, Topic: o.topic, ID: it.id, Payload: it.payload}
+		if v == packet.V5 {
+			p.Properties = it.appendProperties(o.properties[:0])
+			if o.addAlias(&p, it.topic); cap(p.Properties) <= smallBuffer {
+				o.properties = p.Properties
+			}
+		}
+		out.B = p.AppendHead(out.B, v)
+		out.Body(it.payload)
+	default:
+		ack := packet.Ack{Type: it.kind, ID: it.id, Reason: it.reason}
+		out.B = ack.Append(out.B, v)
+	}
+}
+
+// addAlias gives the first topics of a connection an alias each, and leaves out a topic whose alias the client knows.
+func (o *output) addAlias(p *packet.Publish, topic string) {
+	const aliasBytes, growth = 3, 5 // the property, and what it can add to two lengths
+	if o.maxAliases == 0 || len(topic) <= aliasBytes {
+		return
+	}
+	alias, known := o.aliases[topic]
+	switch {
+	case p.Size(packet.V5)+growth > o.maxPacketSize, !known && len(o.aliases) == o.maxAliases:
+		return
+	case known:
+		p.Topic = nil
+	default:
+		if o.aliases == nil {
+			o.aliases = make(map[string]uint16)
+		}
+		alias = uint16(len(o.aliases) + 1)
+		o.aliases[strings.Clone(topic)] = alias
+	}
+	p.Properties = p.Properties.AppendNumber(packet.TopicAlias, uint32(alias))
+}
+
+// Written implements socket.Encoder. It counts the deliveries, and frees their credit or backlog.
+func (o *output) Written(items []item) {
+	for len(items) > 0 {
+		from := items[0].from
+		var messages, redelivered int
+		var bytes int64
+		for ; len(items) > 0 && items[0].from == from; items = items[1:] {
+			if it := &items[0]; it.kind == packet.PUBLISH {
+				messages, bytes = messages+1, bytes+it.cost
+				if it.dup {
+					redelivered++
+				}
+			}
+		}
+		if from != nil {
+			from.subscriber.CountDeliveries(messages, redelivered)
+			from.written(bytes)
+		} else if messages > 0 {
+			o.conn.core.Count(stats.Classic, stats.DeliverNoAck, messages)
+			o.conn.box.written(messages, bytes)
+		}
+	}
+}
+
+// Failed implements socket.Encoder.
+func (o *output) Failed(err error) { o.conn.stop(fmt.Errorf("%w: %w", errSocket, err)) }

@@ -1,0 +1,57 @@
+package mqtt
+
+import (
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/mqttstate"
+)
+
+// checkTopic checks the permissions for the exchange, and for a topic or filter in it.
+func (c *conn) checkTopic(a auth.Access, topic string) error {
+	exchange := auth.Resource{VHost: c.key.VHost, Name: c.server.cfg.Exchange, Exchange: true}
+	if err := c.client.CheckExchangeAccess(a, exchange.Name); err != nil {
+		return err
+	}
+	return c.client.Identity().CheckTopicAccess(a, exchange, c.server.converter.RoutingKey(topic))
+}
+
+// checkSubscription checks read permission for a subscription's topics, and the given permissions for its queue.
+// A subscription on the feed has no queue, but needs the permissions that RabbitMQ asks for.
+func (c *conn) checkSubscription(s *subscription, queueAccess ...auth.Access) error {
+	name := qos0QueueName(c.key.ClientID)
+	if s.share != "" {
+		name = mqttstate.ShareQueueName(s.share, s.filter)
+	} else if s.queued {
+		name = mqttstate.QueueName(c.key.ClientID)
+	}
+	for _, a := range queueAccess {
+		if err := c.client.CheckQueueAccess(a, name); err != nil {
+			return err
+		}
+	}
+	return c.checkTopic(auth.Read, s.filter)
+}
+
+// checkPermissions checks that the client may still use its virtual host and all its subscriptions.
+func (c *conn) checkPermissions() error {
+	if err := c.client.Identity().VHostAccess(c.key.VHost); err != nil {
+		return err
+	}
+	return c.checkSubscriptions()
+}
+
+func (c *conn) checkSubscriptions() error {
+	for s := range c.box.subs.all() {
+		if err := c.checkSubscription(s, auth.Read); err != nil {
+			return err
+		}
+	}
+	if q := c.box.queue; q != nil {
+		return q.subscriber.CheckAccess()
+	}
+	return nil
+}
+
+// deny logs a denial that does not close the connection.
+func (c *conn) deny(what string, err error) {
+	c.server.denials.Log(c.client.Logger(), "MQTT "+what+" refused", "client_id", c.key.ClientID, "user", c.client.Info.User, "error", err)
+}

@@ -1,0 +1,113 @@
+package mqtt
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+)
+
+// takeoverTimeout bounds the wait for the previous connection of a client ID to clean up. The new connection is safe
+// without it, because the record fences the old one.
+const takeoverTimeout = 2 * time.Second
+
+// registry holds this node's connections by client ID.
+type registry struct {
+	mu    sync.Mutex
+	conns map[mqttstate.Key]*registration
+}
+
+type registration struct {
+	conn *conn
+	// rank is not zero while the connection is taking over its client ID on the other nodes. Of two connections that
+	// do so at the same time, the one with the higher rank keeps the ID. Guarded by registry.mu.
+	rank uint64
+	done chan struct{} // closed when the connection has cleaned up
+}
+
+// takeOver makes c the only connection with its client ID on all nodes that respond. generated says that the ID is
+// known to be unique.
+func (s *Server) takeOver(ctx context.Context, c *conn, generated bool) error {
+	r := &s.clients
+	const tieBreak = 1<<10 - 1
+	rank := uint64(time.Now().UnixNano())&^tieBreak | rand.Uint64N(tieBreak)
+	c.registration = registration{conn: c, rank: rank, done: make(chan struct{})}
+	r.mu.Lock()
+	old := r.conns[c.key]
+	if r.conns == nil {
+		r.conns = make(map[mqttstate.Key]*registration)
+	}
+	r.conns[c.key] = &c.registration
+	r.mu.Unlock()
+
+	old.displace(ctx)
+	won := generated || s.cluster.TakeOver == nil || s.cluster.TakeOver(ctx, c.key.VHost, c.key.ClientID, rank)
+	r.mu.Lock()
+	c.registration.rank = 0
+	r.mu.Unlock()
+	if !won {
+		return errTakenOver
+	}
+	return c.stopReason()
+}
+
+// Yield closes this node's connection with a client ID, for a new connection on another node, and waits until it has
+// cleaned up. It returns false if the connection is itself taking over the ID with a higher rank.
+func (s *Server) Yield(ctx context.Context, vhost, clientID string, rank uint64) bool {
+	r := &s.clients
+	r.mu.Lock()
+	old := r.conns[mqttstate.Key{VHost: vhost, ClientID: clientID}]
+	outranks := old != nil && old.rank > rank
+	r.mu.Unlock()
+	if !outranks {
+		old.displace(ctx)
+	}
+	return !outranks
+}
+
+// displace stops the connection, if there is one, and waits for it.
+func (old *registration) displace(ctx context.Context) {
+	if old == nil {
+		return
+	}
+	old.conn.stop(errTakenOver)
+	select {
+	case <-old.done:
+	case <-ctx.Done():
+	case <-time.After(takeoverTimeout):
+	}
+}
+
+// remove ends a registration. It does nothing for a connection that has none.
+func (r *registry) remove(c *conn) {
+	if c.registration.conn == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.conns[c.key] == &c.registration {
+		delete(r.conns, c.key)
+	}
+	close(c.registration.done)
+}
+
+// evict stops a connection that has lost its record.
+func (r *registry) evict(e mqttstate.Eviction) {
+	r.mu.Lock()
+	old := r.conns[e.Key]
+	r.mu.Unlock()
+	if old == nil || old.conn.client.Info.ID != e.Connection {
+		return
+	}
+	switch e.Reason {
+	case mqttstate.Abandoned:
+		old.conn.stop(packet.Errorf(packet.ServerShuttingDown, "the cluster has declared this node dead; connect to another node"))
+	case mqttstate.Removed:
+		old.conn.stop(packet.Errorf(packet.SessionTakenOver, "the session was discarded by a new connection or by an operator"))
+	default:
+		old.conn.stop(errTakenOver)
+	}
+}

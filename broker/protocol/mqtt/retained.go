@@ -1,0 +1,117 @@
+package mqtt
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// maxPendingRetained limits the retained messages that wait for one client.
+const maxPendingRetained = 1 << 20
+
+// retainedMessage is a retained message for a new subscription.
+type retainedMessage struct {
+	*mqttstate.Retained
+	qos            uint8
+	subscriptionID uint32
+}
+
+func (r retainedMessage) message() convert.Message {
+	m := convert.FromState(&r.Message, true, r.Stored)
+	m.QoS, m.Direct.SubscriptionID = r.qos, r.subscriptionID
+	return m
+}
+
+// appendRetained appends the retained messages that match a subscription.
+func (c *conn) appendRetained(ctx context.Context, list []retainedMessage, s *subscription) ([]retainedMessage, error) {
+	store := c.server.cluster.Store
+	ctx, cancel := c.client.CallContext(ctx)
+	defer cancel()
+	if err := store.Sync(ctx); err != nil {
+		return list, err
+	}
+	limit := maxPendingRetained - c.box.pendingRetained()
+	for r := range mqttstate.MatchRetained(store, c.key.VHost, s.filter, time.Now()) {
+		if len(list) >= limit {
+			return list, packet.Errorf(packet.QuotaExceeded, "more than %d retained messages wait for this client; subscribe to fewer topics", maxPendingRetained)
+		}
+		if r.ClientID != c.key.ClientID || !s.options.Has(packet.NoLocal) {
+			list = append(list, retainedMessage{r, min(r.QoS, s.options.QoS()), s.id})
+		}
+	}
+	return list, nil
+}
+
+// enqueueRetained puts a durable session's retained messages with QoS 1 and 2 into its queue, so that their delivery
+// survives the connection. It returns the other messages, which are sent from memory.
+func (c *conn) enqueueRetained(ctx context.Context, list []retainedMessage) (others []retainedMessage, err error) {
+	if !c.session.durable || len(list) == 0 {
+		return list, nil
+	}
+	copies := c.newCopier(len(list))
+	for _, r := range list {
+		if r.qos == 0 {
+			others = append(others, r)
+			continue
+		}
+		m := r.message()
+		m.Direct.Queue = c.box.queue.subscriber.Queue.ID
+		if err := copies.send(ctx, &m, nil); err != nil {
+			return nil, err
+		}
+	}
+	return others, copies.wait(ctx)
+}
+
+// copier publishes messages straight into the queues of sessions, without routing. See convert.Direct.
+type copier struct {
+	server   *Server
+	encoder  convert.Encoder
+	sent     int
+	outcomes chan error
+}
+
+// newCopier returns a copier for at most n messages.
+func (c *conn) newCopier(n int) *copier {
+	return &copier{server: c.server, encoder: convert.Encoder{Converter: c.server.converter}, outcomes: make(chan error, n)}
+}
+
+func (p *copier) send(ctx context.Context, m *convert.Message, stamp *queue.Stamp) error {
+	stored, err := p.encoder.Encode(m, time.Now())
+	if err != nil {
+		return err
+	}
+	stored.Stamp = stamp
+	p.sent++
+	return p.server.node.Publisher.Publish(ctx, []queue.ID{m.Direct.Queue}, stored, confirm.Receipt{Confirms: p, MayFail: true})
+}
+
+// Confirmed implements confirm.Hearer.
+func (p *copier) Confirmed(tags []uint64, err error) {
+	for range tags {
+		p.outcomes <- err
+	}
+}
+
+// wait returns when all messages are committed, or one has failed.
+func (p *copier) wait(ctx context.Context) error { return awaitAll(ctx, p.outcomes, p.sent) }
+
+// awaitAll receives n outcomes, and returns at the first error.
+func awaitAll(ctx context.Context, outcomes <-chan error, n int) error {
+	for range n {
+		select {
+		case err := <-outcomes:
+			if err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}

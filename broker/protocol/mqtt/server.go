@@ -1,0 +1,100 @@
+package mqtt
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/broker/protocol/socket"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Cluster is what a Server needs from its node, besides the core.
+type Cluster struct {
+	Store mqttstate.Store
+	// TakeOver calls Server.Yield on the other nodes, within its own timeout, and returns false if one of them does.
+	// Nil means that there are no other nodes.
+	TakeOver func(ctx context.Context, vhost, clientID string, rank uint64) bool
+	// CertName selects the user name in a client's certificate, for the parameter mqtt_default_vhosts.
+	CertName auth.CertLogin
+}
+
+// Server serves the MQTT clients of one node, over any transport.
+type Server struct {
+	cfg       Config
+	broker    *core.Broker
+	node      *core.Config
+	cluster   Cluster
+	converter convert.Converter
+
+	clients registry
+	feeds   feeds
+	queues  socket.Pool[item]
+
+	open, openWeb    atomic.Int64
+	dropped          atomic.Uint64
+	denials, dropLog auth.Refusals
+}
+
+// New returns a Server. Call Close after its listeners have stopped.
+func New(b *core.Broker, cluster Cluster, cfg Config) (*Server, error) {
+	if cluster.Store == nil {
+		return nil, errors.New("mqtt: Cluster requires a Store")
+	}
+	if err := cfg.Validate(); err != nil {
+		return nil, err
+	}
+	s := &Server{cfg: cfg, broker: b, node: b.Config(), cluster: cluster}
+	s.cfg.MaxPacketSize = int(min(uint64(cfg.MaxPacketSize), s.node.MaxMessageBytes))
+	s.converter = convert.Converter{Exchange: cfg.Exchange, Sparkplug: cfg.Sparkplug}
+	s.feeds.server = s
+	cluster.Store.Watch(s.clients.evict)
+	return s, nil
+}
+
+// Serve serves one client until its connection or ctx ends. It is a listener.Handler.
+func (s *Server) Serve(ctx context.Context, nc *listener.Conn) { newConn(s, nc).serve(ctx) }
+
+// Close deletes the queues that feed this node's QoS 0 subscriptions.
+func (s *Server) Close() { s.feeds.close() }
+
+// Dropped returns the number of QoS 0 messages that were dropped because their subscribers read too slowly.
+func (s *Server) Dropped() uint64 { return s.dropped.Load() }
+
+// admit counts a connection against the limit of its transport.
+func (s *Server) admit(webSocket bool) (count *atomic.Int64, err error) {
+	count, limit, key := &s.open, s.cfg.MaxConnections, "mqtt.max_connections"
+	if webSocket {
+		count, limit, key = &s.openWeb, s.cfg.MaxWebConnections, "web_mqtt.max_connections"
+	}
+	if n := count.Add(1); limit > 0 && n > int64(limit) {
+		count.Add(-1)
+		return nil, packet.Errorf(packet.QuotaExceeded, "this node has reached its limit of %d connections (%s)", limit, key)
+	}
+	return count, nil
+}
+
+// findQueue returns a queue as this node knows it, or nil.
+func (s *Server) findQueue(vhost, name string) (q *topology.Queue) {
+	s.node.Definitions.View(func(t *topology.Topology) { q = t.Queue(vhost, name) })
+	return q
+}
+
+// change changes the definitions on the broker's own authority.
+func (s *Server) change(ctx context.Context, command topology.Command) (topology.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.node.CallTimeout)
+	defer cancel()
+	return s.node.Definitions.Apply(ctx, command)
+}
+
+// deleteQueue deletes a queue even if it is exclusive or has no leader.
+func (s *Server) deleteQueue(ctx context.Context, q *topology.Queue) error {
+	_, err := s.change(ctx, topology.DeleteQueue{VHost: q.VHost, Name: q.Name, ID: q.ID})
+	return err
+}

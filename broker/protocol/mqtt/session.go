@@ -1,0 +1,223 @@
+package mqtt
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// willTimeout bounds the wait for the will of the previous connection, which should precede the new one's messages.
+const willTimeout = 2 * time.Second
+
+// session is a connection's hold on its session.
+type session struct {
+	// generation fences the commands for the record. It is 0 without a record, and is set before any task needs it.
+	generation uint64
+	durable    bool // the session's state is replicated, because it was resumed or outlives the connection
+	producer   queue.ProducerID
+
+	// What happens at the end. Used only by the connection's goroutine.
+	dropWill    bool
+	finalExpiry *uint32 // from DISCONNECT
+}
+
+// qos0QueueName is RabbitMQ's queue for a client's QoS 0 subscriptions. Warren only imports it.
+func qos0QueueName(clientID string) string { return "mqtt-subscription-" + clientID + "qos0" }
+
+// durableQueue returns a queue that can hold a stored session, or nil.
+func (c *conn) durableQueue(name string) *topology.Queue {
+	if q := c.server.findQueue(c.key.VHost, name); q != nil && !q.Exclusive {
+		return q
+	}
+	return nil
+}
+
+// openSession takes over the client ID, and resumes or discards the stored session. It reports whether it resumed one.
+func (c *conn) openSession(ctx context.Context, w *packet.Will) (present bool, err error) {
+	will, err := c.prepareWill(w)
+	if err != nil {
+		return false, err
+	}
+	if _, err := c.findSession(ctx); err != nil { // a client without permission must not displace the session's owner
+		return false, err
+	}
+	if err := c.server.takeOver(ctx, c, c.settings.assignedID); err != nil {
+		return false, err
+	}
+	stored, err := c.findSession(ctx)
+	if err != nil {
+		return false, err
+	}
+	record, resumed, err := c.claimRecord(ctx, stored, will)
+	if err != nil {
+		return false, err
+	}
+	c.awaitWills(ctx)
+	imported := c.durableQueue(qos0QueueName(c.key.ClientID))
+	if c.settings.cleanStart || record == nil {
+		c.session.durable = c.settings.expiry > 0
+		if imported != nil {
+			return false, c.server.deleteQueue(ctx, imported)
+		}
+		return false, nil
+	}
+	present = resumed || imported != nil || c.durableQueue(mqttstate.QueueName(c.key.ClientID)) != nil
+	if c.session.durable = present || c.settings.expiry > 0; !present {
+		return false, nil
+	}
+	return true, c.resume(ctx, record, imported)
+}
+
+// findSession reports whether the client ID has a record or a queue. It fails if the user may not use the queue.
+func (c *conn) findSession(ctx context.Context) (stored bool, err error) {
+	store := c.server.cluster.Store
+	ctx, cancel := c.client.CallContext(ctx)
+	defer cancel()
+	if err := store.Sync(ctx); err != nil {
+		return false, err
+	}
+	store.Read(func(s *mqttstate.State) { stored = s.Has(c.key) })
+	access := auth.Read
+	if c.settings.cleanStart {
+		access = auth.Configure
+	}
+	for _, name := range [...]string{mqttstate.QueueName(c.key.ClientID), qos0QueueName(c.key.ClientID)} {
+		if c.durableQueue(name) == nil {
+			continue
+		}
+		if err := c.client.CheckQueueAccess(access, name); err != nil {
+			return false, err
+		}
+		stored = true
+	}
+	return stored, nil
+}
+
+// claimRecord opens the session's record. It returns nil for a session that needs none.
+func (c *conn) claimRecord(ctx context.Context, stored bool, will *mqttstate.Will) (record *mqttstate.Session, resumed bool, err error) {
+	s := &c.settings
+	if s.expiry > 0 || will != nil || stored && !s.cleanStart {
+		result, err := c.openRecord(ctx, mqttstate.Open{CleanStart: s.cleanStart, Expiry: s.expiry, Will: will})
+		return result.Session, result.Resumed, err
+	}
+	if stored {
+		_, err = c.server.cluster.Store.Apply(ctx, mqttstate.Remove{Key: c.key})
+	}
+	return nil, false, err
+}
+
+func (c *conn) openRecord(ctx context.Context, open mqttstate.Open) (mqttstate.Result, error) {
+	open.Key, open.Connection, open.User = c.key, c.client.Info.ID, c.client.Info.User
+	result, err := c.server.cluster.Store.Apply(ctx, open)
+	if err == nil {
+		c.session.generation, c.session.producer = result.Session.Generation, result.Session.Producer
+		c.acks.restore(result.Session)
+	}
+	return result, err
+}
+
+// resume restores the subscriptions and the messages in flight. imported is RabbitMQ's QoS 0 queue, or nil.
+func (c *conn) resume(ctx context.Context, record *mqttstate.Session, imported *topology.Queue) error {
+	if imported != nil {
+		if err := c.mergeQoS0Queue(ctx, imported); err != nil {
+			return err
+		}
+	}
+	if q := c.durableQueue(mqttstate.QueueName(c.key.ClientID)); q != nil {
+		if err := c.openQueue(ctx, q.Name, record); err != nil {
+			return err
+		}
+		for _, s := range c.storedSubscriptions(q.Name, 1) {
+			c.box.put(s)
+		}
+	}
+	for _, share := range record.Shares {
+		s := &subscription{share: share.Name, filter: share.Filter, options: packet.Options(share.Options), id: share.ID, queued: true}
+		if err := c.openShare(ctx, s); err != nil {
+			return err
+		}
+		c.box.put(s)
+	}
+	return c.checkSubscriptions()
+}
+
+// update changes the session's record.
+func (c *conn) update(ctx context.Context, u mqttstate.Update) error {
+	u.Key, u.Generation = c.key, c.session.generation
+	_, err := c.server.cluster.Store.Apply(ctx, u)
+	return err
+}
+
+// prepareWill returns the will to store. It is nil if there is none, or if the user may not publish it.
+func (c *conn) prepareWill(w *packet.Will) (*mqttstate.Will, error) {
+	if w == nil {
+		return nil, nil
+	}
+	will := &mqttstate.Will{
+		Retain: w.Retain, Delay: w.Properties.Number(packet.WillDelay, 0),
+		Message: mqttstate.Message{
+			Topic: w.Topic, QoS: w.QoS, Payload: bytes.Clone(w.Payload), Properties: convert.Forwarded(nil, w.Properties), ClientID: c.key.ClientID,
+		},
+	}
+	if expiry, ok := w.Properties.Find(packet.MessageExpiry); ok {
+		will.Expiry = max(1, expiry.Number) // 0 would mean no expiry
+	}
+	if _, err := c.server.converter.Will(&will.Message, will.Retain, time.Now()); err != nil {
+		return nil, err
+	}
+	if !c.mayPublishWill() {
+		c.session.dropWill = true
+		return nil, nil
+	}
+	return will, nil
+}
+
+func (c *conn) mayPublishWill() bool {
+	err := c.checkTopic(auth.Write, c.settings.willTopic)
+	if err != nil {
+		c.deny("will", err)
+	}
+	return err == nil
+}
+
+func (c *conn) awaitWills(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, willTimeout)
+	defer cancel()
+	if err := c.server.cluster.Store.AwaitWills(ctx, c.key); err != nil {
+		c.client.Logger().Debug("accepting an MQTT client whose previous will is not published yet", "client_id", c.key.ClientID, "error", err)
+	}
+}
+
+// closeSession gives up the record, which releases the will. The Store retries the command even after ctx ends.
+func (c *conn) closeSession(ctx context.Context) error {
+	s := &c.session
+	if s.generation == 0 {
+		return nil
+	}
+	drop := s.dropWill || c.settings.willTopic != "" && !c.mayPublishWill()
+	done := make(chan error, 1)
+	c.server.cluster.Store.Submit(mqttstate.Close{Key: c.key, Generation: s.generation, DropWill: drop, Expiry: s.finalExpiry},
+		func(_ mqttstate.Result, err error) { done <- err })
+	select {
+	case err := <-done:
+		return unlessFenced(err)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// unlessFenced hides the error of a connection that has lost its record. The new owner finishes its work.
+func unlessFenced(err error) error {
+	if errors.Is(err, mqttstate.ErrFenced) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,296 @@
+package mqtt
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+)
+
+// sweepDelay lets the completions of many messages share one change of the record.
+const sweepDelay = 50 * time.Millisecond
+
+// sessionQueue is the source of a session's own queue. It is guarded by outbox.mu.
+//
+// In a durable session, the record notes two kinds of messages. A released one has had its PUBREC, and must get PUBREL
+// in place of PUBLISH. A pinned one was in flight when the subscriptions changed, and must keep its QoS. A note is
+// removed only when its message is known to have left the queue.
+type sessionQueue struct {
+	*source
+
+	// resuming is true until the first message that no earlier connection can have sent. Later messages that are
+	// flagged as redelivered are new to the client, unless source.absorb knows them.
+	resuming bool
+	before   *subscriptions   // the table at CONNECT, if it has changed while resuming
+	pinned   map[uint64]uint8 // QoS by sequence number, from the record
+
+	acknowledged []completion        // noted messages whose acknowledgement may not be committed yet
+	uncertain    map[uint64]struct{} // noted messages that may or may not be in the queue
+	gone         []uint64            // noted messages that have left the queue
+	sweeping     bool
+
+	// floor is the lowest message that was sent and can still be redelivered, as far as is known. A packet ID is
+	// reused only when its previous message is below the floor. It is 0 until a message has been sent.
+	floor     uint64
+	nextFloor uint64 // for the next sweep
+}
+
+type completion struct {
+	seq   uint64
+	lease *leader.Lease
+}
+
+// openQueue starts to consume from the session's queue. record is nil unless the session is being resumed.
+func (c *conn) openQueue(ctx context.Context, name string, record *mqttstate.Session) error {
+	// Twice the window keeps the next messages at hand while the client acknowledges.
+	s, err := c.newSource(ctx, name, core.ConsumeOptions{Exclusive: true, Prefetch: 2 * c.settings.window})
+	if err != nil {
+		return err
+	}
+	b, q := &c.box, &sessionQueue{source: s, resuming: record != nil}
+	b.mu.Lock()
+	if b.queue = q; record != nil {
+		q.restore(record)
+	}
+	b.mu.Unlock()
+	b.add(ctx, s, record == nil)
+	return nil
+}
+
+// restore takes over the record's notes. Notes for another queue belong to one that was deleted.
+func (q *sessionQueue) restore(record *mqttstate.Session) {
+	q.pinned = make(map[uint64]uint8, len(record.Pinned))
+	for _, p := range record.Pinned {
+		if p.Delivery == q.delivery(p.Seq) {
+			q.pinned[p.Seq] = p.QoS
+			q.markUncertain(p.Seq)
+			q.lowerFloor(p.Seq)
+		}
+	}
+	for _, d := range record.Released {
+		if d == q.delivery(d.Seq) {
+			delete(q.pinned, d.Seq)
+			delete(q.uncertain, d.Seq)
+			q.box.addFlight(queueID(d.Seq), flight{from: q.source, seq: d.Seq, qos: 2, step: released, noted: true})
+			q.lowerFloor(d.Seq)
+		}
+	}
+}
+
+func (q *sessionQueue) delivery(seq uint64) mqttstate.Delivery {
+	return mqttstate.Delivery{Queue: q.subscriber.Queue.ID, Seq: seq}
+}
+
+func (q *sessionQueue) lowerFloor(seq uint64) {
+	if q.floor == 0 || seq < q.floor {
+		q.floor = seq
+	}
+}
+
+func (q *sessionQueue) markUncertain(seq uint64) {
+	if q.uncertain == nil {
+		q.uncertain = make(map[uint64]struct{})
+	}
+	q.uncertain[seq] = struct{}{}
+}
+
+// arrived resolves uncertain notes. The queue delivers in order, so lower messages that it has skipped are gone. Only a
+// message from MQTT proves that, because others can have a higher priority.
+func (q *sessionQueue) arrived(d *leader.Delivery) {
+	if len(q.uncertain) == 0 {
+		return
+	}
+	delete(q.uncertain, d.Seq)
+	for seq := range q.uncertain {
+		if seq < d.Seq && len(d.Message.Extensions) > 0 {
+			delete(q.uncertain, seq)
+			q.gone = append(q.gone, seq)
+			q.scheduleSweep()
+		}
+	}
+}
+
+// send sends or discards a message, and returns false if its packet ID is not free yet.
+func (q *sessionQueue) send(d *leader.Delivery) bool {
+	if !q.idIsFree(d.Seq) {
+		return false
+	}
+	if q.resuming && !d.Redelivered && len(d.Message.Extensions) > 0 {
+		q.resuming, q.before = false, nil
+	}
+	m := q.decoder.Decode(&d.Message)
+	dup := q.resuming && d.Redelivered
+	g := q.grant(d, &m, dup)
+	qos, noted := q.pinned[d.Seq]
+	if noted {
+		g.matched, g.qos, dup = true, qos, true
+		delete(q.pinned, d.Seq)
+	}
+	q.lowerFloor(d.Seq)
+	q.source.send(d, &m, g, dup, noted)
+	if noted && q.finished.has(d.Seq) {
+		q.completed(d.Seq, d.Lease, true)
+	}
+	q.handover.progress++
+	return true
+}
+
+// grant matches a message against the subscriptions. Bindings match more than their filters do, so some match none.
+func (q *sessionQueue) grant(d *leader.Delivery, m *convert.Message, dup bool) grant {
+	c := q.box.conn
+	if m.Direct.Queue == q.subscriber.Queue.ID {
+		return directGrant(m)
+	}
+	if dup && q.before != nil {
+		if g := q.before.match(m, c.key.ClientID); g.queued {
+			return g
+		}
+	}
+	g := q.box.subs.match(m, c.key.ClientID)
+	if !g.matched && d.Message.Exchange != c.server.cfg.Exchange { // addressed to the queue, or through an operator's binding
+		return grant{matched: true, qos: min(m.QoS, 1)}
+	}
+	g.matched = g.queued || g.matched && d.Message.Exchange == "" // otherwise the feed delivers it
+	return g
+}
+
+// idIsFree reports whether no other message can appear with the packet ID of seq.
+func (q *sessionQueue) idIsFree(seq uint64) bool {
+	if _, used := q.box.flights[queueID(seq)]; used {
+		return false
+	}
+	if !q.box.conn.session.durable || q.floor == 0 || seq < q.floor+queueIDs {
+		return true
+	}
+	oldest := seq
+	for _, f := range q.box.flights {
+		if f.from == q.source {
+			oldest = min(oldest, f.seq)
+		}
+	}
+	if seq < oldest+queueIDs {
+		q.nextFloor = oldest
+		q.scheduleSweep()
+	}
+	return false
+}
+
+// completed reports that the client is done with a noted message. settled is false if the queue has not delivered it
+// to this connection.
+func (q *sessionQueue) completed(seq uint64, lease *leader.Lease, settled bool) {
+	switch {
+	case !q.box.conn.session.durable:
+	case settled:
+		q.acknowledged = append(q.acknowledged, completion{seq, lease})
+		q.scheduleSweep()
+	default:
+		q.markUncertain(seq)
+	}
+}
+
+func (q *sessionQueue) needsSweep() bool {
+	return len(q.acknowledged)+len(q.gone) > 0 || q.nextFloor > 0
+}
+
+func (q *sessionQueue) scheduleSweep() {
+	b := q.box
+	if q.sweeping || b.closed {
+		return
+	}
+	q.sweeping = true
+	b.conn.spawn(func(ctx context.Context) {
+		core.Sleep(ctx, sweepDelay)
+		if err := q.sweep(ctx); err != nil {
+			q.fail(err)
+			return
+		}
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		if q.sweeping = false; q.needsSweep() {
+			q.scheduleSweep()
+		}
+		b.pump()
+	})
+}
+
+// sweep waits until the acknowledgements so far are committed. It then removes their notes and raises the floor.
+// The caller does not hold the lock.
+func (q *sessionQueue) sweep(ctx context.Context) error {
+	b := q.box
+	b.mu.Lock()
+	needed, n, floor := q.needsSweep(), len(q.acknowledged), q.nextFloor
+	q.nextFloor = 0
+	q.flushSettlements()
+	b.mu.Unlock()
+	if !needed {
+		return nil
+	}
+	if err := q.sub.Settled(ctx); err != nil {
+		return err
+	}
+	b.mu.Lock()
+	u := q.removals(n, floor)
+	b.mu.Unlock()
+	if err := b.conn.update(ctx, u); err != nil {
+		return err
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	q.gone = slices.Delete(q.gone, 0, len(u.Complete))
+	q.floor = max(q.floor, floor)
+	return nil
+}
+
+// removals returns the change of the record after the first n acknowledgements are committed. The queue has ignored
+// those that came after it took their messages back, which is possible only once their lease has expired.
+func (q *sessionQueue) removals(n int, floor uint64) mqttstate.Update {
+	now := time.Now()
+	for _, c := range q.acknowledged[:n] {
+		if c.lease.Expired(now) {
+			q.markUncertain(c.seq)
+		} else {
+			q.gone = append(q.gone, c.seq)
+		}
+	}
+	q.acknowledged = slices.Delete(q.acknowledged, 0, n)
+	maps.DeleteFunc(q.uncertain, func(seq uint64, _ struct{}) bool { return seq < floor })
+	u := mqttstate.Update{CompleteBelow: q.delivery(floor)}
+	for _, seq := range q.gone {
+		u.Complete = append(u.Complete, q.delivery(seq))
+	}
+	return u
+}
+
+// pinInFlight precedes the removal or change of a subscription, while the outbox is paused. Messages that were sent
+// under it must keep their QoS if they are sent again (MQTT 5.0, 3.10.4).
+func (c *conn) pinInFlight(ctx context.Context) error {
+	b, q := &c.box, c.box.queue
+	if q == nil || !c.session.durable {
+		return nil
+	}
+	var pins []mqttstate.Pinned
+	b.mu.Lock()
+	if q.resuming && q.before == nil {
+		q.before = new(subscriptions)
+		for _, s := range b.subs.plain {
+			q.before.put(s)
+		}
+	}
+	for id, f := range b.flights {
+		if f.from == q.source && !f.noted {
+			f.noted = true
+			b.flights[id] = f
+			pins = append(pins, mqttstate.Pinned{Delivery: q.delivery(f.seq), QoS: f.qos})
+		}
+	}
+	b.mu.Unlock()
+	if len(pins) == 0 {
+		return nil
+	}
+	return c.update(ctx, mqttstate.Update{Pin: pins})
+}

@@ -1,0 +1,111 @@
+package mqtt
+
+import (
+	"context"
+	"errors"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/topicfilter"
+)
+
+func (s *subscription) asShare() []mqttstate.Share {
+	return []mqttstate.Share{{Name: s.share, Filter: s.filter, Options: uint8(s.options), ID: s.id}}
+}
+
+// joinShare makes the session a member of a shared subscription, or changes the options of old. The membership is
+// recorded first, because the queue is deleted when it has no members.
+func (c *conn) joinShare(ctx context.Context, old, s *subscription) error {
+	if c.session.generation == 0 {
+		if _, err := c.openRecord(ctx, mqttstate.Open{IfAbsent: true}); err != nil {
+			return err
+		}
+	}
+	if err := c.prepareHandovers(ctx, s); err != nil {
+		return err
+	}
+	if err := c.update(ctx, mqttstate.Update{Join: s.asShare()}); err != nil {
+		return err
+	}
+	if old != nil {
+		s.source = old.source
+	} else if err := c.openShare(ctx, s); err != nil {
+		return errors.Join(err, c.update(ctx, mqttstate.Update{Leave: s.asShare()}))
+	}
+	c.box.put(s)
+	return nil
+}
+
+// prepareHandovers gives the session a queue, if it will move the messages of s there.
+func (c *conn) prepareHandovers(ctx context.Context, s *subscription) error {
+	if !c.session.durable || s.options.QoS() < 2 {
+		return nil
+	}
+	return c.ensureQueue(ctx)
+}
+
+// openShare declares, binds and consumes the queue of a shared subscription.
+func (c *conn) openShare(ctx context.Context, s *subscription) (err error) {
+	if err := c.prepareHandovers(ctx, s); err != nil {
+		return err
+	}
+	name := mqttstate.ShareQueueName(s.share, s.filter)
+	if err := c.declareQueue(ctx, name, true); err != nil {
+		return err
+	}
+	if _, err := c.bind(ctx, s, name); err != nil {
+		return err
+	}
+	if s.source, err = c.newSource(ctx, name, core.ConsumeOptions{Prefetch: c.settings.window}); err != nil {
+		return err
+	}
+	s.source.share = s
+	c.box.add(ctx, s.source, true)
+	return nil
+}
+
+// leaveShare ends a membership. The messages in flight can still be acknowledged, and the others go to other members.
+func (c *conn) leaveShare(ctx context.Context, s *subscription) error {
+	b, from := &c.box, s.source
+	b.mu.Lock()
+	sub := from.sub
+	b.mu.Unlock()
+	if sub != nil {
+		from.subscriber.Cancel(ctx)
+	}
+	b.mu.Lock()
+	from.leaving = true
+	for sub != nil && from.pending.len() > 0 {
+		from.settle(from.pending.pop().Seq, leader.Unseen)
+	}
+	b.subs.remove(s)
+	b.pump()
+	b.mu.Unlock()
+	return c.update(ctx, mqttstate.Update{Leave: s.asShare()})
+}
+
+// sharedGrant matches a message from a shared subscription's queue.
+func (s *source) sharedGrant(d *leader.Delivery, m *convert.Message) (g grant) {
+	if topicfilter.Match(s.share.filter, m.Topic) || d.Message.Exchange != s.decoder.Exchange {
+		g.add(s.share, m, false)
+	}
+	return g
+}
+
+// sendShared deals with the first pending message of a shared subscription, and reports whether it could.
+func (s *source) sendShared(d *leader.Delivery) bool {
+	if s.handover.running {
+		return false
+	}
+	m := s.decoder.Decode(&d.Message)
+	g := s.sharedGrant(d, &m)
+	if s.needsClaim(d, &m, g) {
+		s.startHandover()
+		return false
+	}
+	s.send(d, &m, g, false, false)
+	s.pending.pop()
+	return true
+}

@@ -1,0 +1,290 @@
+package mqtt
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+const (
+	consumerTag = "mqtt"
+	// attachTimeout bounds the wait for a queue's leader, or for the consumer of the previous connection to go. It is
+	// longer than a leader takes to drop the consumers of an unreachable node.
+	attachTimeout = time.Minute
+	attachRetry   = 20 * time.Millisecond
+	// qos0Credit is added to a source's credit once it has a QoS 0 message, which the client's window does not limit.
+	qos0Credit = 256
+)
+
+// source is a consumer of the session's queue or of a shared subscription's queue. It is guarded by outbox.mu.
+type source struct {
+	box        *outbox
+	subscriber *core.Subscriber
+	sub        core.Subscription // nil until it is attached
+	share      *subscription     // nil for the session's queue
+	decoder    convert.Decoder
+
+	pending  fifo[leader.Delivery] // not sent yet
+	inFlight int
+	// finished are the messages that this connection is done with. A queue delivers such a message again if it has
+	// not heard from this node for a while, and the client must not get it twice.
+	finished seqSet
+	handover handoverState
+
+	// What the next flush passes on.
+	outcome leader.Answer
+	settled []queue.Range
+	credit  int
+	bytes   int64
+
+	widened  bool // by qos0Credit
+	leaving  bool // unsubscribed; it is released when no message is in flight
+	released bool
+}
+
+// newSource checks that the client may consume from a queue.
+func (c *conn) newSource(ctx context.Context, name string, o core.ConsumeOptions) (*source, error) {
+	o.Tag = consumerTag
+	subscriber, err := c.core.NewSubscriber(ctx, name, o)
+	if err != nil {
+		return nil, err
+	}
+	return &source{box: &c.box, subscriber: subscriber, decoder: convert.Decoder{Converter: c.server.converter}}, nil
+}
+
+// add starts a source. If wait is set, it tries to attach before it returns. Further attempts run in the background,
+// so the client can publish and ping meanwhile.
+func (b *outbox) add(ctx context.Context, s *source, wait bool) {
+	attached := wait && s.tryAttach(ctx) == nil
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.sources = append(b.sources, s); !attached {
+		b.conn.spawn(s.attach)
+	}
+}
+
+// attach retries until the consumer stands. The session's queue has an exclusive consumer, so it attaches only after
+// the previous connection's messages are back in the queue, and gets them first.
+func (s *source) attach(ctx context.Context) {
+	deadline := time.Now().Add(attachTimeout)
+	for pause := attachRetry; ; pause = min(2*pause, 10*attachRetry) {
+		err := s.tryAttach(ctx)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		temporary := errors.Is(err, leader.ErrExclusive) || errors.Is(err, leader.ErrUnavailable) || errors.Is(err, leader.ErrNotLeading)
+		if !temporary || time.Now().After(deadline) {
+			s.fail(fmt.Errorf("consume from the subscription's queue: %w", err))
+			return
+		}
+		core.Sleep(ctx, pause)
+	}
+}
+
+func (s *source) tryAttach(ctx context.Context) error {
+	sub, err := s.subscriber.Subscribe(ctx, s.subscriber.Prefetch, s.subscriber.Window, s)
+	s.box.mu.Lock()
+	defer s.box.mu.Unlock()
+	early := s.pending
+	if s.pending = (fifo[leader.Delivery]{}); err != nil {
+		return err
+	}
+	if s.sub = sub; s.released {
+		s.release()
+		return nil
+	}
+	s.receive(early.items)
+	return nil
+}
+
+// Deliver implements core.Deliveries.
+func (s *source) Deliver(ds []leader.Delivery) {
+	s.box.mu.Lock()
+	defer s.box.mu.Unlock()
+	if s.sub == nil {
+		s.pending.items = append(s.pending.items, ds...)
+	} else if !s.released {
+		s.receive(ds)
+	}
+}
+
+// Cancelled implements core.Deliveries.
+func (s *source) Cancelled(error) {
+	s.fail(packet.Errorf(packet.ImplementationSpecificError, "the subscription's queue %q was deleted", s.subscriber.Queue.Name))
+}
+
+// fail closes the connection, unless it no longer needs the source.
+func (s *source) fail(err error) {
+	s.box.mu.Lock()
+	defer s.box.mu.Unlock()
+	if !s.leaving && !s.box.closed {
+		s.box.conn.stop(err)
+	}
+}
+
+func (s *source) receive(ds []leader.Delivery) {
+	for i := range ds {
+		if s.share == nil {
+			s.box.queue.arrived(&ds[i])
+		}
+		if !s.absorb(&ds[i]) {
+			s.pending.push(ds[i])
+		}
+	}
+	s.box.pump()
+}
+
+// absorb handles a message that is in flight or finished, and reports whether d is one. It is never sent again.
+func (s *source) absorb(d *leader.Delivery) bool {
+	if s.finished.has(d.Seq) {
+		if s.discard(d, leader.Ack); s.share == nil {
+			s.box.queue.completed(d.Seq, d.Lease, true)
+		}
+		return true
+	}
+	id, f, ok := s.findFlight(d)
+	if !ok {
+		return false
+	}
+	if s.bytes += d.Cost(); f.held { // otherwise the flight now holds the delivery's credit
+		s.credit++
+	}
+	f.held, f.lease = true, d.Lease
+	s.box.flights[id] = f
+	return true
+}
+
+func (s *source) findFlight(d *leader.Delivery) (uint16, flight, bool) {
+	if s.share == nil {
+		f, ok := s.box.flights[queueID(d.Seq)]
+		return queueID(d.Seq), f, ok && f.seq == d.Seq
+	}
+	if d.Redelivered {
+		for id, f := range s.box.flights {
+			if f.from == s && f.seq == d.Seq {
+				return id, f, true
+			}
+		}
+	}
+	return 0, flight{}, false
+}
+
+// sendNext deals with the first pending message, and reports whether it could.
+func (s *source) sendNext() bool {
+	if s.sub == nil || s.pending.len() == 0 || s.leaving {
+		return false
+	}
+	d := s.pending.at(0)
+	switch {
+	case s.absorb(d):
+	case s.share != nil:
+		return s.sendShared(d)
+	case !s.box.queue.send(d):
+		return false
+	}
+	s.pending.pop()
+	return true
+}
+
+// send sends a message, or discards it if it must not be sent. dup and noted describe earlier connections.
+func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, noted bool) {
+	b := s.box
+	it := publishItem(m, g)
+	it.from, it.cost, it.dup = s, d.Cost(), dup
+	switch {
+	case !g.matched, dup && g.qos == 0: // QoS 0 is at most once
+		s.discard(d, leader.Ack)
+	case !dup && expired(m.ExpiresAt), !b.conn.out.fits(&it):
+		s.discard(d, leader.Reject)
+	case g.qos == 0:
+		b.conn.out.Send(it, 0)
+		s.finished.add(d.Seq)
+		s.settle(d.Seq, leader.Ack)
+		if s.credit++; !s.widened && s.share == nil {
+			s.widened, s.credit = true, s.credit+qos0Credit
+		}
+	default:
+		if it.id = queueID(d.Seq); s.share != nil {
+			it.id = b.localID()
+		}
+		b.addFlight(it.id, flight{from: s, seq: d.Seq, lease: d.Lease, qos: g.qos, held: true, noted: noted})
+		b.conn.out.Send(it, 0)
+	}
+}
+
+// discard settles a message that is not sent, and returns its credit.
+func (s *source) discard(d *leader.Delivery, outcome leader.Answer) {
+	if outcome != leader.Requeue {
+		s.finished.add(d.Seq)
+	}
+	s.settle(d.Seq, outcome)
+	s.credit++
+	s.bytes += d.Cost()
+}
+
+// settle gathers a settlement for the next flush.
+func (s *source) settle(seq uint64, outcome leader.Answer) {
+	if outcome != s.outcome {
+		s.flushSettlements()
+		s.outcome = outcome
+	}
+	if n := len(s.settled); n > 0 && s.settled[n-1].Last+1 == seq {
+		s.settled[n-1].Last = seq
+	} else {
+		s.settled = append(s.settled, queue.Range{First: seq, Last: seq})
+	}
+}
+
+func (s *source) flushSettlements() {
+	if len(s.settled) > 0 {
+		s.sub.Settle(s.outcome, s.settled)
+		s.settled = nil
+	}
+}
+
+// flush passes on the settlements and the credit. Byte credit is returned in a few large grants.
+func (s *source) flush() {
+	s.flushSettlements()
+	var bytes int64
+	if s.bytes >= s.subscriber.Window/4 {
+		bytes, s.bytes = s.bytes, 0
+	}
+	if s.credit > 0 || bytes > 0 {
+		s.sub.Credit(s.credit, bytes)
+		s.credit = 0
+	}
+}
+
+// written returns the byte credit of messages that have been written to the socket.
+func (s *source) written(bytes int64) {
+	s.box.mu.Lock()
+	defer s.box.mu.Unlock()
+	if s.bytes += bytes; !s.box.closed && !s.released {
+		s.flush()
+	}
+}
+
+// finishLeaving releases a source that was unsubscribed, once its messages are acknowledged. It reports whether it did.
+func (s *source) finishLeaving() bool {
+	done := s.leaving && s.inFlight == 0 && !s.handover.running
+	if done {
+		s.release()
+	}
+	return done
+}
+
+// release ends the consumer. The messages that it has not settled have never reached the client.
+func (s *source) release() {
+	if s.released = true; s.sub != nil {
+		s.flushSettlements()
+		s.sub.Release(leader.Unseen)
+		s.subscriber.Unlist()
+	}
+}

@@ -1,0 +1,150 @@
+package mqtt
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/broker/topicfilter"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// subscription is one topic filter of a session. It is constant once it is in a table.
+type subscription struct {
+	share   string // the name of a shared subscription, or ""
+	filter  string
+	options packet.Options
+	queued  bool   // its messages come from a queue, and not from the feed
+	id      uint32 // the subscription identifier, or 0
+
+	bindings []topology.Binding // to the session's queue; several only after an interrupted change
+	entry    *feedEntry
+	source   *source // of a shared subscription
+}
+
+// subscriptionIDs lists subscription identifiers, without allocating for the first.
+type subscriptionIDs struct {
+	first uint32
+	more  []uint32
+}
+
+func (ids *subscriptionIDs) add(id uint32) {
+	if ids.first == 0 {
+		ids.first = id
+	} else if id != 0 {
+		ids.more = append(ids.more, id)
+	}
+}
+
+func (ids *subscriptionIDs) appendTo(p packet.Properties) packet.Properties {
+	if ids.first != 0 {
+		p = p.AppendNumber(packet.SubscriptionIdentifier, ids.first)
+	}
+	for _, id := range ids.more {
+		p = p.AppendNumber(packet.SubscriptionIdentifier, id)
+	}
+	return p
+}
+
+// grant says how a message is delivered, according to all subscriptions that match it.
+type grant struct {
+	matched bool
+	queued  bool // one of them uses a queue, whose copy of the message is then the one to deliver
+	qos     uint8
+	retain  bool
+	ids     subscriptionIDs
+}
+
+// add includes a subscription whose filter matches m. own says that the session itself has published m.
+func (g *grant) add(s *subscription, m *convert.Message, own bool) {
+	if own && s.options.Has(packet.NoLocal) {
+		return
+	}
+	g.matched, g.queued = true, g.queued || s.queued
+	g.qos = max(g.qos, min(s.options.QoS(), m.QoS))
+	g.retain = g.retain || m.Retain && s.options.Has(packet.RetainAsPublished)
+	g.ids.add(s.id)
+}
+
+const (
+	// maxSubscriptions limits the subscriptions of one session.
+	maxSubscriptions = 10_000
+	// maxUnindexed is the number of filters that are searched without an index.
+	maxUnindexed = 8
+)
+
+// subscriptions is the table of a session's subscriptions. The zero value is empty.
+type subscriptions struct {
+	plain, shared []*subscription
+	index         *topicfilter.Filters[*subscription] // of plain; nil while there are few
+}
+
+func (t *subscriptions) len() int { return len(t.plain) + len(t.shared) }
+
+func (t *subscriptions) all() iter.Seq[*subscription] {
+	return slices.Values(slices.Concat(t.plain, t.shared))
+}
+
+func (t *subscriptions) list(share string) *[]*subscription {
+	if share != "" {
+		return &t.shared
+	}
+	return &t.plain
+}
+
+// find returns a subscription, or nil.
+func (t *subscriptions) find(share, filter string) *subscription {
+	if share == "" && t.index != nil {
+		s, _ := t.index.Get(filter)
+		return s
+	}
+	for _, s := range *t.list(share) {
+		if s.share == share && s.filter == filter {
+			return s
+		}
+	}
+	return nil
+}
+
+// put adds a subscription, or replaces the one with the same filter.
+func (t *subscriptions) put(s *subscription) {
+	if old := t.find(s.share, s.filter); old != nil {
+		t.remove(old)
+	}
+	list := t.list(s.share)
+	*list = append(*list, s)
+	switch {
+	case s.share != "":
+	case t.index != nil:
+		t.index.Set(s.filter, s)
+	case len(t.plain) > maxUnindexed:
+		t.index = new(topicfilter.Filters[*subscription])
+		for _, s := range t.plain {
+			t.index.Set(s.filter, s)
+		}
+	}
+}
+
+func (t *subscriptions) remove(s *subscription) {
+	list := t.list(s.share)
+	*list = slices.DeleteFunc(*list, func(other *subscription) bool { return other == s })
+	if s.share == "" && t.index != nil {
+		t.index.Delete(s.filter)
+	}
+}
+
+// match combines the subscriptions that match a message, except for shared ones, which get their own copies.
+func (t *subscriptions) match(m *convert.Message, clientID string) (g grant) {
+	own := m.ClientID == clientID
+	if t.index != nil {
+		t.index.Match(m.Topic, func(s *subscription) { g.add(s, m, own) })
+		return g
+	}
+	for _, s := range t.plain {
+		if topicfilter.Match(s.filter, m.Topic) {
+			g.add(s, m, own)
+		}
+	}
+	return g
+}
