@@ -57,6 +57,12 @@ func (f *fixture) publish(_ context.Context, vhost string, wills []Will, outcome
 	}
 }
 
+func (f *fixture) published(clientID string) []queue.Stamp {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.stamps[clientID]
+}
+
 func (f *fixture) setOutcome(clientID string, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -77,7 +83,7 @@ func (f *fixture) expect(after time.Duration, clientID string, publishes, pendin
 	synctest.Wait()
 	var stats mqttstate.Stats
 	f.store.Read(func(s *mqttstate.State) { stats = s.Stats() })
-	if got := len(f.stamps[clientID]); got != publishes || stats.PendingWills != pending {
+	if got := len(f.published(clientID)); got != publishes || stats.PendingWills != pending {
 		f.t.Fatalf("%s: %d publishes and %d pending wills, want %d and %d", clientID, got, stats.PendingWills, publishes, pending)
 	}
 }
@@ -105,7 +111,7 @@ func TestAFailedWillIsRepeatedWithItsStampAndDelaysNoOther(t *testing.T) {
 		f.setOutcome("failing", nil)
 		f.expect(5*retryInterval, "failing", 32, 1)
 		f.expect(0, "slow", 1, 1)
-		if stamps := f.stamps["failing"]; stamps[0] != stamps[31] || stamps[0].Floor != f.stamps["slow"][0].Number {
+		if stamps := f.published("failing"); stamps[0] != stamps[31] || stamps[0].Floor != f.published("slow")[0].Number {
 			f.t.Errorf("stamps %+v and %+v", stamps[0], stamps[31])
 		}
 	})
