@@ -5,7 +5,6 @@ import (
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/metrics"
 	"github.com/warrenmq/warren/broker/mqttstate"
-	"github.com/warrenmq/warren/broker/protocol/mqtt"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/janitor"
 )
@@ -16,7 +15,7 @@ import (
 func (n *Node) MQTTState() mqttstate.Store { return n.meta.MQTT() }
 
 func (n *Node) mqttConverter() convert.Converter {
-	settings := mqtt.DefaultConfig()
+	settings := &n.cfg.Protocols.MQTTSettings
 	return convert.Converter{Exchange: settings.Exchange, Sparkplug: settings.Sparkplug}
 }
 
