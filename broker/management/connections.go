@@ -44,6 +44,8 @@ type Connection struct {
 	SSLHash          *string        `json:"ssl_hash"`
 	ClientProperties map[string]any `json:"client_properties"`
 	ConnectedAt      int64          `json:"connected_at"` // milliseconds since 1970
+	// ProtocolDetails has the columns that only list_stomp_connections or list_mqtt_connections shows.
+	ProtocolDetails map[string]any `json:"protocol_details,omitempty"`
 
 	ReceivedBytes uint64  `json:"recv_oct"`
 	ReceivedMove  details `json:"recv_oct_details"`
@@ -58,6 +60,14 @@ type Connection struct {
 	PeerCertSerial   *string `json:"peer_cert_serial_number"`
 	PeerCertValidity *string `json:"peer_cert_validity"`
 	erlangProcess
+}
+
+// names are what a search by name matches. An MQTT connection is also found by its client ID.
+func (c *Connection) names() []string {
+	if id, ok := c.ClientProperties["client_id"].(string); ok && strings.Contains(c.Protocol, "MQTT") {
+		return []string{c.Name, id}
+	}
+	return []string{c.Name}
 }
 
 // erlangProcess are the figures of the process that a connection or a channel is in RabbitMQ:
@@ -77,9 +87,9 @@ type minorCount struct {
 func DescribeConnection(node string, i *core.Info, second int64, r *stats.Ranges) Connection {
 	c := Connection{
 		Name: i.Name, UserProvidedName: i.ClientName(), Node: node, VHost: i.VHost, User: i.User, WhoPerformed: i.User,
-		Type: "network", Protocol: "AMQP 0-9-1", AuthMechanism: i.Mechanism, State: i.State, BlockedReason: i.Blocked,
+		Type: "network", Protocol: cmp.Or(i.Protocol, "AMQP 0-9-1"), AuthMechanism: i.Mechanism, State: i.State, BlockedReason: i.Blocked,
 		Channels: i.Channels, ChannelMax: int(i.ChannelMax), FrameMax: int64(i.FrameMax), Timeout: int(i.Heartbeat.Seconds()),
-		ClientProperties: message.JSONTable(i.ClientProperties), ConnectedAt: i.ConnectedAt.UnixMilli(),
+		ClientProperties: message.JSONTable(i.ClientProperties), ConnectedAt: i.ConnectedAt.UnixMilli(), ProtocolDetails: i.Details,
 	}
 	c.Host, c.Port = hostPort(i.Local)
 	c.PeerHost, c.PeerPort = hostPort(i.Peer)

@@ -3,7 +3,6 @@ package management
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/http"
 	"slices"
 
@@ -57,9 +56,11 @@ func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core
 		Queue: QueueName{q.Name, q.VHost}, Tag: i.Tag, Timeout: i.Timeout.Milliseconds(), Exclusive: i.Exclusive, AckRequired: !i.NoAck,
 		Prefetch: i.Prefetch, Active: true, ActivityStatus: "up", Arguments: message.JSONTable(i.Arguments),
 		ChannelDetails: ChannelDetails{
-			Name: fmt.Sprintf("%s (%d)", i.Connection.Name, i.Channel), Number: i.Channel,
-			User: i.Connection.User, ConnectionName: i.Connection.Name, Node: node,
+			Number: i.Channel, User: i.Connection.User, ConnectionName: i.Connection.Name, Node: node,
 		},
+	}
+	if i.Channel != 0 { // an MQTT consumer has no channel
+		c.ChannelDetails.Name = (&core.ChannelInfo{Connection: i.Connection, Number: i.Channel}).Name()
 	}
 	c.ChannelDetails.PeerHost, c.ChannelDetails.PeerPort = hostPort(i.Connection.Peer)
 	switch {
