@@ -66,8 +66,9 @@ type Client struct {
 
 	// Used by any goroutine.
 	traffic            stats.Connection
-	history            stats.History // of stats.ConnectionSchema
-	vhostStats         *stats.VHost  // nil before Start
+	history            stats.History   // of stats.ConnectionSchema
+	vhostStats         *stats.VHost    // nil before Start
+	protocolStats      *stats.Protocol // nil before Start
 	started            atomic.Bool
 	dirty              atomic.Bool // is in the broker's dirty set
 	flow               flow
@@ -144,9 +145,11 @@ func (c *Client) Open(ctx context.Context, vhost string) error {
 // Start makes an open client visible to operators. All later calls must use the returned context, or one derived from it.
 func (c *Client) Start(ctx context.Context) context.Context {
 	c.vhostStats = c.cfg.Stats.VHosts.Of(c.Info.VHost)
+	c.protocolStats = c.cfg.Stats.ForProtocol(c.Info.ProtocolLabel)
 	c.started.Store(true)
-	c.cfg.Stats.AddChurn(stats.ConnectionCreated, 1)
 	if !c.Info.Internal {
+		c.cfg.Stats.AddChurn(stats.ConnectionCreated, 1)
+		c.protocolStats.Connections.Add(1)
 		c.b.mu.Lock()
 		c.b.clients[c.Info.Name] = c
 		c.b.mu.Unlock()
@@ -251,8 +254,9 @@ func (c *Client) Close() {
 	c.DeleteExclusiveQueues()
 	c.stopExpiry()
 	c.b.buffered.Add(-c.buffer.reported)
-	if c.started.Load() {
+	if c.started.Load() && !c.Info.Internal {
 		c.cfg.Stats.AddChurn(stats.ConnectionClosed, 1)
+		c.protocolStats.Connections.Add(-1)
 		c.b.mu.Lock()
 		if c.b.clients[c.Info.Name] == c {
 			delete(c.b.clients, c.Info.Name)

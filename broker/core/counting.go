@@ -64,7 +64,7 @@ func (s *Session) CountAck(t stats.QueueType) { s.pendingTally().acks[t]++ }
 // Count counts n events at once, for events that are rare or come in batches. Any goroutine may call it.
 func (s *Session) Count(t stats.QueueType, e stats.Event, n int) {
 	s.messages.Add(e, uint64(n))
-	s.c.cfg.Stats.Messages(t).Add(e, uint64(n))
+	s.c.protocolStats.Messages(t).Add(e, uint64(n))
 	s.c.vhostStats.Add(e, uint64(n))
 	s.c.markDirty()
 }
@@ -73,20 +73,19 @@ func (c *Client) flushCounts() {
 	if len(c.tallied) == 0 {
 		return
 	}
-	node := c.cfg.Stats
 	for _, s := range c.tallied {
 		n := &s.tally
 		n.flushExchange()
 		if n.published[stats.Publish] > 0 {
-			node.Messages(stats.NoQueue).AddAll(&n.published)
-			node.Sizes.AddAll(&n.sizes)
+			c.protocolStats.Messages(stats.NoQueue).AddAll(&n.published)
+			c.protocolStats.Sizes.AddAll(&n.sizes)
 			s.messages.AddAll(&n.published)
 			s.publishes.flushed.Store(s.publishes.sent)
 			c.vhostStats.AddAll(&n.published)
 			n.published, n.sizes = stats.Tally{}, stats.SizeTally{}
 			if !n.publisher {
 				n.publisher = true
-				node.Publishers.Add(1)
+				c.protocolStats.Publishers.Add(1)
 			}
 		}
 		for t, acks := range n.acks {

@@ -80,7 +80,7 @@ func (s *Session) Stop() {
 	s.stopped.Store(true)
 	if s.tally.publisher {
 		s.tally.publisher = false
-		s.c.cfg.Stats.Publishers.Add(-1)
+		s.c.protocolStats.Publishers.Add(-1)
 	}
 }
 

@@ -146,7 +146,7 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 		c.subscribers = make(map[*Subscriber]struct{})
 	}
 	k.sub, c.subscribers[k] = sub, struct{}{}
-	c.cfg.Stats.Consumers.Add(1)
+	c.protocolStats.Consumers.Add(1)
 	return sub, nil
 }
 
@@ -157,7 +157,7 @@ func (k *Subscriber) Unlist() {
 	defer c.mu.Unlock()
 	if _, listed := c.subscribers[k]; listed {
 		delete(c.subscribers, k)
-		c.cfg.Stats.Consumers.Add(-1)
+		c.protocolStats.Consumers.Add(-1)
 	}
 }
 

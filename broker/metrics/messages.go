@@ -1,8 +1,10 @@
 package metrics
 
-import "github.com/warrenmq/warren/broker/stats"
+import (
+	"strings"
 
-const protocol = "amqp091"
+	"github.com/warrenmq/warren/broker/stats"
+)
 
 // event is a counter of stats under RabbitMQ's names.
 type event struct {
@@ -42,11 +44,21 @@ func queueTypeLabel(t stats.QueueType) string { return "rabbit_" + t.String() + 
 
 // messages adds what the node's clients have done with messages.
 func (f *Families) messages(s *stats.Node) {
+	s.EachProtocol(f.protocol)
+	f.deadLetters(s)
+}
+
+// protocol adds the metrics that have the protocol label.
+func (f *Families) protocol(protocol string, s *stats.Protocol) {
 	in := s.Messages(stats.NoQueue).Read()
 	for _, e := range incoming {
 		f.Counter("rabbitmq_global_messages_"+e.global+"_total", e.help, in[e.event], "protocol", protocol)
 	}
-	for _, t := range stats.QueueTypes {
+	types := stats.QueueTypes[:]
+	if strings.HasPrefix(protocol, "mqtt") {
+		types = []stats.QueueType{stats.Classic, stats.Quorum, stats.MQTTQoS0}
+	}
+	for _, t := range types {
 		out := s.Messages(t).Read()
 		labels := []string{"protocol", protocol, "queue_type", queueTypeLabel(t)}
 		for _, e := range outgoing {
@@ -54,13 +66,13 @@ func (f *Families) messages(s *stats.Node) {
 		}
 		f.Counter("rabbitmq_global_messages_delivered_total", "Messages delivered to consumers or fetched with basic.get.", out.DeliverGet(), labels...)
 	}
-	f.Gauge("rabbitmq_global_publishers", "Open channels that have published at least one message.", float64(s.Publishers.Load()), "protocol", protocol)
+	f.Gauge("rabbitmq_global_publishers", "Open channels and MQTT connections that have published at least one message.", float64(s.Publishers.Load()), "protocol", protocol)
 	f.Gauge("rabbitmq_global_consumers", "Consumers connected to this node.", float64(s.Consumers.Load()), "protocol", protocol)
-	f.sizes(s)
-	f.deadLetters(s)
+	f.Gauge("warren_protocol_connections", "Open connections, by protocol.", float64(s.Connections.Load()), "protocol", protocol)
+	f.sizes(protocol, s)
 }
 
-func (f *Families) sizes(s *stats.Node) {
+func (f *Families) sizes(protocol string, s *stats.Protocol) {
 	sizes := s.Sizes.Read()
 	bounds := make([]float64, len(stats.SizeBounds))
 	for i, b := range stats.SizeBounds {
@@ -86,6 +98,9 @@ func (f *Families) deadLetters(s *stats.Node) {
 				s.DeadLetters(t, stats.AtLeastOnce, d), "queue_type", queueTypeLabel(t), "dead_letter_strategy", stats.AtLeastOnce.String())
 		}
 	}
+	// RabbitMQ counts the QoS 0 messages that it drops for a slow MQTT subscriber in the same family.
+	f.Counter("rabbitmq_global_messages_dead_lettered_maxlen_total", deadLetterHelp[stats.MaxLen], s.DeadLetters(stats.MQTTQoS0, stats.Disabled, stats.MaxLen),
+		"queue_type", queueTypeLabel(stats.MQTTQoS0), "dead_letter_strategy", stats.Disabled.String())
 }
 
 // What is said of a queue, and of all together.
@@ -121,6 +136,6 @@ func (f *Families) sums(n *Node, s *stats.Node) {
 	f.Gauge("rabbitmq_queue_messages_unacked", helpUnacked, float64(q.Unacked))
 	f.Gauge("rabbitmq_queue_messages", helpMessages, float64(q.Ready+q.Unacked))
 	f.Gauge("rabbitmq_queue_messages_bytes", helpBytes, float64(q.Bytes))
-	f.Gauge("rabbitmq_queue_consumers", helpConsumers, float64(s.Consumers.Load()))
+	f.Gauge("rabbitmq_queue_consumers", helpConsumers, float64(s.TotalConsumers()))
 	f.Gauge("warren_oldest_message_age_seconds", "Age of the oldest message in the queues that this node leads.", age(q.Oldest))
 }

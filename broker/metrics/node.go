@@ -103,7 +103,7 @@ func (f *Families) totals(n *Node, s *stats.Node) {
 		f.Seconds("warren_publisher_wait_seconds_total", "Time that publishing connections have waited, by cause.", time.Duration(waits.Nanoseconds.Load()).Seconds(), "cause", cause.String())
 	}
 	f.Gauge("rabbitmq_channels", "Open channels.", float64(n.Channels))
-	f.Gauge("rabbitmq_consumers", "Consumers connected to this node.", float64(s.Consumers.Load()))
+	f.Gauge("rabbitmq_consumers", "Consumers connected to this node.", float64(s.TotalConsumers()))
 	f.Gauge("rabbitmq_queues", "Queues that this node leads.", float64(n.Queues.Count))
 }
 

@@ -156,7 +156,7 @@ func (r *Recorder) Totals(ctx context.Context, ranges *stats.Ranges) (t Totals) 
 	})
 	t.Connections = int(n.Churn(stats.ConnectionCreated) - n.Churn(stats.ConnectionClosed))
 	t.Channels = int(n.Churn(stats.ChannelCreated) - n.Churn(stats.ChannelClosed))
-	t.Consumers, t.Sizes = int(n.Consumers.Load()), n.Sizes.Read()
+	t.Consumers, t.Sizes = int(n.TotalConsumers()), n.TotalSizes()
 	return t
 }
 

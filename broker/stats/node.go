@@ -26,30 +26,17 @@ func (c Churn) String() string { return churnNames[c] }
 // Node counts what one node does. All of its fields may be used by any goroutine; its
 // zero value is ready.
 type Node struct {
-	messages    [queueTypes]Messages
+	Protocol // AMQP 0-9-1 only; see ForProtocol and the Total methods
+
+	protocols   registry[string, Protocol]
 	churn       [churns]atomic.Uint64
 	deadLetters [queueTypes][strategies][reasons]atomic.Uint64
 
-	Sizes      Sizes         // of published messages
-	Publishers atomic.Int64  // open channels that have published
-	Consumers  atomic.Int64  // open ones
-	Blocked    atomic.Int64  // connections whose publishes wait for the end of an alarm
-	Crowded    atomic.Uint64 // connections that were refused, since too many of their address had not logged in
-	Waits      [WaitCauses]Waits
-	Exchanges  Exchanges
-	VHosts     VHosts
-}
-
-// Messages are the counters of a type of queue; NoQueue has those of publishing.
-func (n *Node) Messages(t QueueType) *Messages { return &n.messages[t] }
-
-// Total is what became of messages of all types.
-func (n *Node) Total() (sum Tally) {
-	for t := range n.messages {
-		of := n.messages[t].Read()
-		sum.Add(&of)
-	}
-	return sum
+	Blocked   atomic.Int64  // connections whose publishes wait for the end of an alarm
+	Crowded   atomic.Uint64 // connections that were refused, since too many of their address had not logged in
+	Waits     [WaitCauses]Waits
+	Exchanges Exchanges
+	VHosts    VHosts
 }
 
 // AddChurn counts n of c.

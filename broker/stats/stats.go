@@ -16,14 +16,15 @@ const (
 	Classic
 	Quorum
 	Stream
+	MQTTQoS0 // stands for the in-memory delivery of QoS 0 messages, which has no acknowledgements
 	queueTypes
 )
 
-// QueueTypes are those that messages come from.
+// QueueTypes are the types of queues that store messages.
 var QueueTypes = [...]QueueType{Classic, Quorum, Stream}
 
 func (t QueueType) String() string {
-	return [queueTypes]string{"", "classic", "quorum", "stream"}[t]
+	return [queueTypes]string{"", "classic", "quorum", "stream", "mqtt_qos0"}[t]
 }
 
 // TypeOf is the type with that name, classic for an unknown one.

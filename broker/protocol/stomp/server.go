@@ -26,6 +26,7 @@ func New(b *core.Broker, cfg Config) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+	b.Config().Stats.ForProtocol(protocolLabel)
 	return &Server{broker: b, cfg: cfg}, nil
 }
 

@@ -26,7 +26,7 @@ func (p Publisher) Publish(ctx context.Context, vhost string, wills []Will, outc
 	ctx, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
 	// The client is not opened, because connection limits must not hold wills back.
-	client := p.Broker.NewClient(conn{interrupt}, core.Info{Name: "MQTT wills", VHost: vhost, Internal: true})
+	client := p.Broker.NewClient(conn{interrupt}, core.Info{Name: "MQTT wills", ProtocolLabel: "mqtt50", VHost: vhost, Internal: true})
 	defer client.Close()
 	client.SetIdentity(auth.Trusted("mqtt-wills", func(string) bool { return true }))
 	ctx, cancel := client.CallContext(client.Start(ctx))

@@ -1,0 +1,42 @@
+package metrics
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+func TestProtocolsAreLabeledAndSummed(t *testing.T) {
+	s, cfg := newServer(t)
+	if _, body := get(s, "/metrics", "text/plain"); strings.Contains(body, `protocol="mqtt`) {
+		t.Error("a protocol that never started has metrics")
+	}
+	cfg.Stats.ForProtocol("stomp").Consumers.Add(1)
+	mqtt := cfg.Stats.ForProtocol("mqtt50")
+	mqtt.Messages(stats.NoQueue).Add(stats.Publish, 4)
+	mqtt.Messages(stats.MQTTQoS0).Add(stats.DeliverNoAck, 3)
+	mqtt.Connections.Add(5)
+	mqtt.Consumers.Add(2)
+	cfg.Stats.AddDeadLetters(stats.MQTTQoS0, stats.Disabled, stats.MaxLen, 6)
+
+	_, body := get(s, "/metrics", "text/plain")
+	lines := strings.Split(body, "\n")
+	for _, want := range []string{
+		`rabbitmq_global_messages_received_total{protocol="amqp091"} 7`,
+		`rabbitmq_global_messages_received_total{protocol="mqtt50"} 4`,
+		`rabbitmq_global_messages_received_total{protocol="stomp"} 0`,
+		`rabbitmq_channel_messages_published_total 11`,
+		`rabbitmq_global_messages_delivered_total{protocol="mqtt50",queue_type="rabbit_mqtt_qos0_queue"} 3`,
+		`rabbitmq_global_messages_dead_lettered_maxlen_total{dead_letter_strategy="disabled",queue_type="rabbit_mqtt_qos0_queue"} 6`,
+		`rabbitmq_global_consumers{protocol="mqtt50"} 2`,
+		`rabbitmq_consumers 3`,
+		`rabbitmq_message_size_bytes_count{protocol="stomp"} 0`,
+		`warren_protocol_connections{protocol="mqtt50"} 5`,
+	} {
+		if !slices.Contains(lines, want) {
+			t.Errorf("missing: %s", want)
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package stats
+
+import "sync/atomic"
+
+// AMQP091 is the label of AMQP 0-9-1.
+const AMQP091 = "amqp091"
+
+// Protocol counts what the clients of one protocol do on a node.
+type Protocol struct {
+	messages [queueTypes]Messages
+
+	Sizes       Sizes        // of published messages
+	Connections atomic.Int64 // open connections
+	Publishers  atomic.Int64 // open channels, or connections without channels, that have published
+	Consumers   atomic.Int64
+}
+
+// Messages returns the counters of a queue type. NoQueue has the counters of publishing.
+func (p *Protocol) Messages(t QueueType) *Messages { return &p.messages[t] }
+
+// ForProtocol returns the counters of the protocol with a label such as "stomp" or "mqtt311". The first call creates
+// them. A front end calls it when it starts, so that its metrics start at zero.
+func (n *Node) ForProtocol(label string) *Protocol {
+	if label == AMQP091 {
+		return &n.Protocol
+	}
+	return n.protocols.Of(label)
+}
+
+// EachProtocol calls f for AMQP 0-9-1, and then for the other protocols in no order. f must not call ForProtocol.
+func (n *Node) EachProtocol(f func(label string, p *Protocol)) {
+	f(AMQP091, &n.Protocol)
+	n.protocols.All(f)
+}
+
+// Total sums the message counters of all protocols and queue types.
+func (n *Node) Total() (sum Tally) {
+	n.EachProtocol(func(_ string, p *Protocol) {
+		for t := range p.messages {
+			of := p.messages[t].Read()
+			sum.Add(&of)
+		}
+	})
+	return sum
+}
+
+// TotalSizes sums the message sizes of all protocols.
+func (n *Node) TotalSizes() (sum SizeTally) {
+	n.EachProtocol(func(_ string, p *Protocol) {
+		of := p.Sizes.Read()
+		sum.Add(&of)
+	})
+	return sum
+}
+
+// TotalConsumers sums the consumers of all protocols.
+func (n *Node) TotalConsumers() (sum int64) {
+	n.EachProtocol(func(_ string, p *Protocol) { sum += p.Consumers.Load() })
+	return sum
+}
