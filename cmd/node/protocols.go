@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/protocol/stomp"
 	"github.com/warrenmq/warren/cmd/plugins"
 	"github.com/warrenmq/warren/cmd/plugins/runner"
 )
@@ -55,12 +56,24 @@ func (n *Node) openPlugins() (err error) {
 // startPlugins creates the servers of all optional protocols, because a command can enable one at any time, and serves
 // those that are enabled.
 func (n *Node) startPlugins(p *parts, broker *core.Broker, sockets *listener.Server, amqp listener.Handler) error {
-	n.frontEnds = frontEnds{sockets, map[string]listener.Handler{plugins.WebAMQP: amqp}}
+	stompServer, err := stomp.New(broker, validOr(n.cfg.Protocols.STOMPSettings, stomp.DefaultConfig()))
+	if err != nil {
+		return err
+	}
+	n.frontEnds = frontEnds{sockets, map[string]listener.Handler{plugins.WebAMQP: amqp, plugins.STOMP: stompServer.Serve}}
 	if err := n.plugins.Start(); err != nil {
 		return err
 	}
 	p.start("optional protocols", n.plugins.Run)
 	return nil
+}
+
+// validOr replaces invalid settings. The plugin that has them never starts, but the node must.
+func validOr[T interface{ Validate() error }](settings, defaults T) T {
+	if settings.Validate() != nil {
+		return defaults
+	}
+	return settings
 }
 
 func (n *Node) servePort(ctx context.Context, t transport, e listener.Endpoint) error {
