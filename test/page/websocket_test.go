@@ -1,0 +1,48 @@
+package page
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/docs"
+	"github.com/warrenmq/warren/test/script"
+)
+
+// The example in docs/websocket.md works in a browser, from a page on another port of localhost.
+func TestWebSocketExample(t *testing.T) {
+	root, err := cluster.Root()
+	if err != nil {
+		t.Fatal(err)
+	}
+	document, err := os.ReadFile(filepath.Join(root, "docs", "websocket.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	defer cancel()
+	w, err := cluster.Run(ctx, cluster.Options{Size: 1, Protocols: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := w.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html></html>") }))
+	defer site.Close()
+	program := strings.ReplaceAll(docs.Blocks(string(document))[0].Text, "localhost:15672", w.Nodes[0].HTTP)
+	if _, err := script.Run(ctx, script.Command{
+		Argv: []string{"node", "websocket.mjs", site.URL, "{" + program + "}; undefined"},
+		Env:  []string{"NODE_PATH=" + filepath.Join(root, "bin", "test", "node", "node_modules")},
+	}); err != nil {
+		t.Error(err)
+	}
+}
