@@ -56,7 +56,9 @@ func (n *Node) openPlugins() (err error) {
 // startPlugins creates the servers of all optional protocols, because a command can enable one at any time, and serves
 // those that are enabled.
 func (n *Node) startPlugins(p *parts, broker *core.Broker, sockets *listener.Server, amqp listener.Handler) error {
-	stompServer, err := stomp.New(broker, validOr(n.cfg.Protocols.STOMPSettings, stomp.DefaultConfig()))
+	stompConfig := validOr(n.cfg.Protocols.STOMPSettings, stomp.DefaultConfig())
+	stompConfig.ServerInfo = n.cfg.Product + "/" + n.cfg.ProductVersion
+	stompServer, err := stomp.New(broker, stompConfig)
 	if err != nil {
 		return err
 	}

@@ -96,7 +96,7 @@ func (c *conn) run(ctx context.Context) (written <-chan struct{}) {
 	c.frames.Version, c.frames.MaxSize = c.version, c.server.cfg.MaxFrameSize
 	c.input.loggedIn(ctx, request.receiveInterval)
 	defer c.writer.Close()
-	if isConnect(first) {
+	if first.IsConnect() {
 		connected := c.appendConnected(nil, &request)
 		c.writer.Send(output{encoded: connected}, len(connected))
 		c.sendReceipt(first)

@@ -26,10 +26,6 @@ type connectRequest struct {
 	hasLogin, hasPasscode bool
 }
 
-func isConnect(f *frame.Frame) bool {
-	return string(f.Command) == "CONNECT" || string(f.Command) == "STOMP"
-}
-
 func parseConnect(f *frame.Frame, defaultVHost string) (r connectRequest, err error) {
 	if accepted, ok := f.Header("accept-version"); ok {
 		if r.version, err = negotiateVersion(string(accepted)); err != nil {
@@ -117,7 +113,7 @@ var errLoginRefused = errors.New("login refused")
 // login handles the client's first frame, and opens its vhost.
 func (c *conn) login(ctx context.Context, first *frame.Frame) (r connectRequest, err error) {
 	cfg := &c.server.cfg
-	implicit := !isConnect(first)
+	implicit := !first.IsConnect()
 	if implicit {
 		if !cfg.ImplicitConnect || c.nc.WebSocket {
 			return r, errorf("Illegal command", "You must log in using CONNECT first")

@@ -27,6 +27,13 @@ type Frame struct {
 	Body    []byte
 }
 
+// IsConnect reports whether f is CONNECT or its synonym STOMP.
+func (f *Frame) IsConnect() bool { return isConnect(f.Command) }
+
+func isConnect(command []byte) bool {
+	return string(command) == "CONNECT" || string(command) == "STOMP"
+}
+
 // Header returns the value of the named header.
 func (f *Frame) Header(name string) (value []byte, ok bool) {
 	for i := range f.Headers {

@@ -70,7 +70,7 @@ var decodeCases = []struct {
 	{"1.0 has no escape sequences and trims values", V10, "A\na:  c\\temp\\n \n\n\x00", []string{`A|a=c\temp\n |`}},
 	{"1.2 keeps spaces", V12, "A\na: b \n\n\x00", []string{"A|a= b |"}},
 	{"CONNECT has no escape sequences", V12, "CONNECT\npasscode: a\\c\\x\n\n\x00", []string{`CONNECT|passcode= a\c\x|`}},
-	{"STOMP has escape sequences", V10, "STOMP\npasscode:a\\c\n\n\x00", []string{"STOMP|passcode=a:|"}},
+	{"STOMP has none either", V12, "STOMP\npasscode:a\\c\n\n\x00", []string{`STOMP|passcode=a\c|`}},
 	{"content-length admits NULs", V12, "SEND\ncontent-length: 3\n\na\x00b\x00", []string{"SEND|content-length= 3|a\x00b"}},
 	{"content-length counts only on SEND", V12, "ACK\ncontent-length:9\n\n\x00", []string{"ACK|content-length=9|"}},
 	{"a frame may have the maximum size", V12, "A\n\n" + strings.Repeat("x", 60) + "\x00", []string{"A|" + strings.Repeat("x", 60)}},

@@ -214,9 +214,9 @@ func (r *Reader) parseLine(line span) error {
 		return malformed("the header %.64q has no colon", r.bytes(line))
 	}
 	name, value := span{line.from, line.from + colon}, span{line.from + colon + 1, line.to}
-	switch command := r.bytes(r.command); {
-	case string(command) == "CONNECT": // never escaped, and its version is not known yet
-	case r.Version > V10 || string(command) == "STOMP":
+	switch {
+	case isConnect(r.bytes(r.command)): // never escaped, and its version is not known yet
+	case r.Version > V10:
 		if !r.unescape(&name) || !r.unescape(&value) {
 			return malformed(`header %d has an undefined escape sequence; use only \n, \r, \c and \\`, r.lines)
 		}
