@@ -21,10 +21,8 @@ import (
 // and it neither downloads definitions nor checks their entries.
 func (s *Settings) Check() error {
 	syslog := s.log.Syslog
-	cfg := s.Node
-	cfg.Origins = s.origins()
 	s.warnOfTransientLimit()
-	errs := []error{cfg.Check(), s.reachSyslog(&syslog), s.checkDefinitions()}
+	errs := []error{s.Node.Check(), s.reachSyslog(&syslog), s.checkDefinitions()}
 	// The default is relative to the working directory, which differs between a check and the server.
 	if s.isSet("data") || s.dataParent != "" {
 		if err := writableDir(s.Node.DataDir); err != nil {

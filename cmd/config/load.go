@@ -29,6 +29,7 @@ func (s *Settings) Load(from conf.Sources) error {
 		return err
 	}
 	s.joins()
+	s.Node.Origins = s.origins()
 	return errors.Join(s.discovers(), s.complete(from))
 }
 

@@ -114,9 +114,7 @@ func (s *Settings) completePlugins() (errs error) {
 // CheckPlugins reports the errors that keep a protocol that a file turns on from starting. Unlike those of Check, they
 // do not stop the server, which logs them. Errors in the settings of protocols that are off are added to the warnings.
 func (s *Settings) CheckPlugins() error {
-	cfg := s.Node
-	cfg.Origins = s.origins()
-	enabled, disabled := cfg.CheckPlugins()
+	enabled, disabled := s.Node.CheckPlugins()
 	if disabled != nil {
 		s.warn("if it is enabled, %s", strings.ReplaceAll(disabled.Error(), "\n", "; "))
 	}

@@ -1,6 +1,8 @@
 package config
 
 import (
+	"maps"
+	"net"
 	"reflect"
 	"slices"
 	"strings"
@@ -113,5 +115,26 @@ func TestErrorsInFilesFailTheCheckButNotTheServer(t *testing.T) {
 	s, err := with("mqtt.prefetch = many").load("--name", "n")
 	if err != nil || s.CheckPlugins() != nil || len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0], "mqtt.prefetch") {
 		t.Errorf("an error in a protocol that is off: %v, warnings %q", err, s.Warnings)
+	}
+}
+
+func TestANodeStartsWithoutTheProtocolsThatAFileMisconfigures(t *testing.T) {
+	t.Parallel()
+	busy, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer busy.Close()
+	c := trial{maps.Clone(isolated), map[string]string{
+		"stomp.listeners.tcp.1": busy.Addr().String(), "mqtt.listeners.ssl.1": "127.0.0.1:0", "mqtt.prefetch": "0", "stomp.max_frame_size": "1",
+	}}
+	maps.DeleteFunc(c.flags, func(flag, _ string) bool { return strings.Contains(flag, "stomp") || strings.Contains(flag, "mqtt") })
+	c.flags["data"] = t.TempDir()
+	s, err := c.check()
+	if err == nil {
+		err = startAndStop(t.Context(), s)
+	}
+	if err != nil {
+		t.Error(err)
 	}
 }
