@@ -45,6 +45,9 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Cause }
 
+// MaintenanceReason is the reason with which a node closes its connections when it is drained.
+const MaintenanceReason = "Node was put into maintenance mode"
+
 var (
 	// ErrCredentialExpired is passed to Conn.Disconnect when a client's token expires.
 	ErrCredentialExpired = &Error{Kind: Forced, Text: "credential expired"}

@@ -6,13 +6,14 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cluster/tick"
 )
 
 const (
 	// maintenanceText is what clients of a node that is drained are told, in RabbitMQ's words.
-	maintenanceText = "Node was put into maintenance mode"
+	maintenanceText = core.MaintenanceReason
 	// maintenanceEvery is how often a drained node looks whether it leads or serves anything.
 	maintenanceEvery = time.Second
 	// transferTimeout bounds how long a node that stops, or is drained, waits for others to

@@ -23,6 +23,7 @@ import (
 	"github.com/warrenmq/warren/broker/listener/httpserver"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/observe"
+	"github.com/warrenmq/warren/broker/protocol/mqtt"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/stats"
@@ -86,6 +87,7 @@ type Node struct {
 	clientsTLS *listener.Suspendable       // nil without TLS
 	clientTLS  *tls.Config                 // for clientsTLS
 	broker     atomic.Pointer[core.Broker] // nil before clients are served
+	mqtt       atomic.Pointer[mqtt.Server] // nil before clients are served
 	plugins    *runner.Runner
 	frontEnds  frontEnds
 	peerAddr   string

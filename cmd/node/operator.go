@@ -27,7 +27,7 @@ import (
 // assembleOperators makes what counts, lists and closes clients, and the HTTP API.
 func (n *Node) assembleOperators() (err error) {
 	n.roster, err = roster.New(roster.Config{
-		Conns: n.conns, Others: n.others, Limits: limits{n.meta}, Local: n, Logger: n.logger,
+		Conns: n.conns, Others: n.others, Limits: limits{n.meta}, Local: n, Yield: n.yieldClientID, Logger: n.logger,
 	})
 	if err != nil {
 		return err

@@ -62,7 +62,11 @@ func (n *Node) startPlugins(p *parts, broker *core.Broker, sockets *listener.Ser
 	if err != nil {
 		return err
 	}
-	n.frontEnds = frontEnds{sockets, map[string]listener.Handler{plugins.WebAMQP: amqp, plugins.STOMP: stompServer.Serve}}
+	serveMQTT, err := n.startMQTT(p, broker)
+	if err != nil {
+		return err
+	}
+	n.frontEnds = frontEnds{sockets, map[string]listener.Handler{plugins.WebAMQP: amqp, plugins.STOMP: stompServer.Serve, plugins.MQTT: serveMQTT}}
 	if err := n.plugins.Start(); err != nil {
 		return err
 	}

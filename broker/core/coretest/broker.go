@@ -88,6 +88,13 @@ func New(tb testing.TB) *Broker {
 	return b
 }
 
+// SetLevel raises the cluster level, which starts at the first.
+func (b *Broker) SetLevel(n uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.Routes.Apply(b.topology.SetLevel(n))
+}
+
 // Allow changes what user guest may do.
 func (b *Broker) Allow(configure, write, read string) {
 	b.access.Lock()
@@ -246,6 +253,7 @@ func (b *Broker) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r
 	kept := *m
 	kept.Properties = append([]byte(nil), m.Properties...)
 	kept.Body = append([]byte(nil), m.Body...)
+	kept.Extensions, kept.Stamp = append(queue.Extensions(nil), m.Extensions...), nil
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.refuse == nil {

@@ -54,7 +54,7 @@ func (q *mailbox) dispatch() {
 		d := q.ready[0]
 		q.ready = q.ready[1:]
 		best.messages--
-		best.bytes -= int64(len(d.Message.Body) + len(d.Message.Properties) + 64)
+		best.bytes -= d.Cost()
 		if !best.consumer.NoAck {
 			best.held[d.Seq] = d
 		}

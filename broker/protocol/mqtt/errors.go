@@ -61,6 +61,9 @@ func explain(err error) (packet.Reason, string) {
 		}
 		return row.reason, e.Text
 	}
+	if e.Kind == core.Forced && e.Text == core.MaintenanceReason {
+		return packet.ServerShuttingDown, e.Text
+	}
 	if e.Kind == core.Forced {
 		return packet.AdministrativeAction, e.Text
 	}

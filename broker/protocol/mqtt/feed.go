@@ -86,7 +86,9 @@ func (f *feed) close() {
 	if f.err == nil {
 		f.sub.Release(leader.Ack)
 	}
-	if err := f.server.deleteQueue(context.Background(), f.queue); err != nil {
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout) // a node without a majority must stop promptly
+	defer cancel()
+	if err := f.server.deleteQueue(ctx, f.queue); err != nil {
 		f.server.node.Logger.Warn("cannot delete the unused queue for QoS 0 subscriptions", "vhost", f.vhost, "queue", f.queue.Name, "error", err)
 	}
 }
