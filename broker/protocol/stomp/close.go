@@ -28,7 +28,7 @@ func (c *conn) refuse(ctx context.Context, first *frame.Frame, err error) {
 		return
 	}
 	c.nc.LogFailure(e, first != nil && ctx.Err() == nil, "protocol", protocolLabel)
-	// The client is told at once, but keeps its connection slot so that guessing is slow.
+	// ERROR is sent at once. The connection then counts against its address, which slows password guessing.
 	if errors.Is(err, errLoginRefused) {
 		defer c.nc.BeginPenalty()()
 		defer core.Sleep(ctx, c.server.broker.Config().LoginPenalty)

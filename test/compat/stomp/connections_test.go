@@ -43,7 +43,7 @@ func connectionScenarios() []scenario {
 		{name: "a silent client is disconnected", run: func(s *script) {
 			s.connect("a", "heart-beat:1000,0").end("")
 		}, differences: []difference{{
-			"the client is told why", "a is closed\n",
+			"ERROR names the cause", "a is closed\n",
 			warrenError("Heartbeat timeout", `The client has sent nothing for 2.5s. Send heartbeats as negotiated in CONNECT.\n`) + "a is closed\n",
 		}}},
 		{name: "a wrong password is refused", run: func(s *script) {
@@ -105,8 +105,8 @@ func connectionScenarios() []scenario {
 			f, err := a.response()
 			s.notef("a frame of 5 MiB is refused: %t", err != nil || f.Command == "ERROR")
 		}, differences: []difference{
-			{"the client is told why", "no colon\n", "no colon\n" + warrenError("Malformed frame", `the header "no colon" has no colon`)},
-			{"the client is told why", `h:\t` + "\n", `h:\t` + "\n" + warrenError("Malformed frame", `header 2 has an undefined escape sequence; use only \n, \r, \c and \\`)},
+			{"ERROR names the cause", "no colon\n", "no colon\n" + warrenError("Malformed frame", `the header "no colon" has no colon`)},
+			{"ERROR names the cause", `h:\t` + "\n", `h:\t` + "\n" + warrenError("Malformed frame", `header 2 has an undefined escape sequence; use only \n, \r, \c and \\`)},
 		}},
 		{name: "permissions are those of the AMQP methods", run: func(s *script) {
 			s.user("$none", "^x", "^x", "^x")

@@ -81,7 +81,7 @@ func messageScenarios() []scenario {
 			a.do("SEND|destination:/amq/queue/$q")
 			a.fail("SEND|destination:/amq/queue/$q")
 		}, differences: []difference{{
-			"the client is told why", "a is closed\n",
+			"ERROR names the cause", "a is closed\n",
 			warrenError("Message refused", `The message was not confirmed: a destination queue is full or unavailable. Reconnect and send it again.\n`) + "a is closed\n",
 		}}},
 		{name: "a transaction takes effect at COMMIT", run: func(s *script) {
