@@ -18,6 +18,7 @@ import (
 
 const (
 	amqpPort   = ":5672"
+	mqttPort   = ":1883"
 	gossipPort = ":7946"
 	peerPort   = ":7947"
 
@@ -46,6 +47,7 @@ type Cluster struct {
 	limits  group.SnapshotLimits
 
 	replicateTransient bool          // the nodes are told so
+	mqtt               bool          // the nodes listen on mqttPort
 	spillFails         bool          // no file can be created for transient messages
 	stallTimeout       time.Duration // of the nodes; 0: their default
 

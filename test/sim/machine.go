@@ -294,6 +294,9 @@ func (m *Machine) config(p *process) node.Config {
 			Resources:      func(...string) alarm.Resources { return roomy{} },
 		},
 	}
+	if m.c.mqtt {
+		cfg.Protocols.MQTT.Listen = m.host + mqttPort
+	}
 	if m.c.spillFails {
 		cfg.World.FS = noSpillFiles{p.files}
 	}

@@ -35,7 +35,7 @@ func TestRefusedConnects(t *testing.T) {
 		{"wrong password", v3, login("guest", "wrong"), nil, "CONNACK 0x86"},
 		{"user without password", v5, login("guest", ""), nil, "CONNACK 0x86"},
 		{"unknown vhost", v5, login("nowhere:guest", "guest"), nil, "CONNACK 0x86"},
-		{"vhost without access", v5, login("other:guest", "guest"), func(r *rig) { r.apply(topology.PutVHost{VHost: topology.VHost{Name: "other"}}) }, "CONNACK 0x87"},
+		{"vhost without access", v5, login("other:guest", "guest"), func(r *rig) { r.apply(topology.DeclareVHost{VHost: topology.VHost{Name: "other"}}) }, "CONNACK 0x87"},
 		{"anonymous", v3, mc.Clean("c"), func(r *rig) { r.cfg.AllowAnonymous = false }, "CONNACK 0x86"},
 		{"no anonymous user", v3, mc.Clean("c"), func(r *rig) { r.cfg.DefaultUser = "" }, "CONNACK 0x86"},
 		{"persistent without ID", packet.V31, mc.Persistent(""), nil, "CONNACK 0x85"},
@@ -148,8 +148,8 @@ func TestVHostSelection(t *testing.T) {
 		}
 		check("u", "", "/ u")
 		check("a:b:u", "cert", "a:b u")
-		r.apply(topology.PutParameter{Parameter: topology.Parameter{Name: portMapping, Value: map[string]any{"1883": "port"}}},
-			topology.PutParameter{Parameter: topology.Parameter{Name: certMapping, Value: map[string]any{"known": "cert"}}})
+		r.apply(topology.SetParameter{Parameter: topology.Parameter{Name: portMapping, Value: map[string]any{"1883": "port"}}},
+			topology.SetParameter{Parameter: topology.Parameter{Name: certMapping, Value: map[string]any{"known": "cert"}}})
 		check("u", "", "port u")
 		check("v:u", "", "v u")
 		check("u", "unknown", "port u")
