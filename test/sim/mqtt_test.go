@@ -194,11 +194,20 @@ func TestMQTTAcrossNodes(t *testing.T) {
 		publisher := connectMQTT(t, c, c.other(leader), mc.Clean(""), "CONNACK")
 		publisher.exchange(mc.Publish(1, "a", "2", 1), "PUBACK #1")
 		third.exchange(nil, "PUBLISH #2 a=2 q1")
+		// Nor does the queue's leader, when it takes back the messages of a node that was cut off.
+		publisher.exchange(mc.Publish(1, "a", "acknowledged late", 1), "PUBACK #1")
+		third.exchange(nil, "PUBLISH #3 a=acknowledged late q1")
+		heal := c.Isolate(c.other(leader))
+		time.Sleep(5 * time.Second)
+		third.exchange(mc.Ack(packet.PUBACK, 3))
+		heal()
+		time.Sleep(10 * time.Second)
+		leader = c.Leads(mqttstate.QueueName("c"))
 		doomed := connectMQTT(t, c, leader, mc.Clean(""), "CONNACK")
 		doomed.exchange(mc.Subscribe("a", 0), "SUBACK #1 0x00")
 		c.Machines[leader].Crash()
 		publisher.exchange(mc.Publish(2, "a", "3", 1), "PUBACK #2") // although a subscriber is gone with its node
-		third.exchange(nil, "PUBLISH #3 a=3 q1")
+		third.exchange(nil, "PUBLISH #4 a=3 q1")
 		c.Machines[leader].Start()
 		c.AwaitReady(time.Minute)
 		for _, s := range []mqttScript{watcher, first, second, third, publisher, doomed} {

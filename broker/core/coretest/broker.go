@@ -88,7 +88,7 @@ func New(tb testing.TB) *Broker {
 	return b
 }
 
-// SetLevel raises the cluster level, which starts at the first.
+// SetLevel changes the cluster level, which starts at the highest one.
 func (b *Broker) SetLevel(n uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -12,7 +12,6 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
-	"github.com/warrenmq/warren/broker/core/coretest"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
@@ -45,7 +44,7 @@ func TestRefusedConnects(t *testing.T) {
 		{"Receive Maximum 0", v5, packet.Connect{Properties: number(packet.ReceiveMaximum, 0)}, nil, "CONNACK 0x82"},
 		{"long will topic", v5, packet.Connect{Will: &packet.Will{Topic: strings.Repeat("x", 256)}}, nil, "CONNACK 0x90"},
 		{"large CONNECT", v3, login("guest", "guest"), func(r *rig) { r.cfg.MaxPacketSizeUnauthenticated = 16 }, ""},
-		{"level 1", v3, mc.Clean("c"), func(r *rig) { r.coreCfg = coretest.New(r.t).Config() }, "CONNACK 0x88"},
+		{"level 1", v3, mc.Clean("c"), func(r *rig) { r.SetLevel(1) }, "CONNACK 0x88"},
 		{"MQTT connection limit", v5, mc.Clean("c"), func(r *rig) { r.cfg.MaxConnections = 1; r.connect(v5, mc.Clean("")) }, "CONNACK 0x97"},
 		{"node connection limit", v3, mc.Clean("c"), func(r *rig) { r.coreCfg.MaxConnections = 1; r.connect(v5, mc.Clean("")) }, "CONNACK 0x87"},
 		{"outranked takeover", v5, mc.Clean("c"), func(r *rig) {

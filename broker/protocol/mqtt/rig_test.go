@@ -10,7 +10,6 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/core/coretest"
-	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/mqttstate/memstore"
@@ -46,7 +45,6 @@ func run(t *testing.T, test func(*testing.T, *rig)) {
 
 func newRig(t *testing.T) *rig {
 	b := coretest.New(t)
-	b.SetLevel(level.Second)
 	r := &rig{Broker: b, t: t, cfg: DefaultConfig(), coreCfg: b.Config(), accept: func(*listener.Conn) {}}
 	r.state = memstore.New(func(vhost, name string) {
 		if q := b.Queue(vhost, name); q != nil && !q.Exclusive {
