@@ -54,9 +54,10 @@ func (f *Families) protocol(protocol string, s *stats.Protocol) {
 	for _, e := range incoming {
 		f.Counter("rabbitmq_global_messages_"+e.global+"_total", e.help, in[e.event], "protocol", protocol)
 	}
-	types := stats.QueueTypes[:]
+	types, consumers := stats.QueueTypes[:], &s.Consumers
 	if strings.HasPrefix(protocol, "mqtt") {
 		types = []stats.QueueType{stats.Classic, stats.Quorum, stats.MQTTQoS0}
+		consumers = &s.Subscribers
 	}
 	for _, t := range types {
 		out := s.Messages(t).Read()
@@ -67,7 +68,7 @@ func (f *Families) protocol(protocol string, s *stats.Protocol) {
 		f.Counter("rabbitmq_global_messages_delivered_total", "Messages delivered to consumers or fetched with basic.get.", out.DeliverGet(), labels...)
 	}
 	f.Gauge("rabbitmq_global_publishers", "Open channels and MQTT connections that have published at least one message.", float64(s.Publishers.Load()), "protocol", protocol)
-	f.Gauge("rabbitmq_global_consumers", "Consumers connected to this node.", float64(s.Consumers.Load()), "protocol", protocol)
+	f.Gauge("rabbitmq_global_consumers", "Consumers connected to this node. All subscriptions of an MQTT connection count as one.", float64(consumers.Load()), "protocol", protocol)
 	f.Gauge("warren_protocol_connections", "Open connections, by protocol.", float64(s.Connections.Load()), "protocol", protocol)
 	f.sizes(protocol, s)
 }

@@ -19,6 +19,7 @@ func TestProtocolsAreLabeledAndSummed(t *testing.T) {
 	mqtt.Messages(stats.MQTTQoS0).Add(stats.DeliverNoAck, 3)
 	mqtt.Connections.Add(5)
 	mqtt.Consumers.Add(2)
+	mqtt.Subscribers.Add(4)
 	cfg.Stats.AddDeadLetters(stats.MQTTQoS0, stats.Disabled, stats.MaxLen, 6)
 
 	_, body := get(s, "/metrics", "text/plain")
@@ -30,7 +31,7 @@ func TestProtocolsAreLabeledAndSummed(t *testing.T) {
 		`rabbitmq_channel_messages_published_total 11`,
 		`rabbitmq_global_messages_delivered_total{protocol="mqtt50",queue_type="rabbit_mqtt_qos0_queue"} 3`,
 		`rabbitmq_global_messages_dead_lettered_maxlen_total{dead_letter_strategy="disabled",queue_type="rabbit_mqtt_qos0_queue"} 6`,
-		`rabbitmq_global_consumers{protocol="mqtt50"} 2`,
+		`rabbitmq_global_consumers{protocol="mqtt50"} 4`,
 		`rabbitmq_consumers 3`,
 		`rabbitmq_message_size_bytes_count{protocol="stomp"} 0`,
 		`warren_protocol_connections{protocol="mqtt50"} 5`,

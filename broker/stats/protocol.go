@@ -12,7 +12,8 @@ type Protocol struct {
 	Sizes       Sizes        // of published messages
 	Connections atomic.Int64 // open connections
 	Publishers  atomic.Int64 // open channels, or connections without channels, that have published
-	Consumers   atomic.Int64
+	Consumers   atomic.Int64 // of queues
+	Subscribers atomic.Int64 // MQTT connections that have at least one subscription
 }
 
 // Messages returns the counters of a queue type. NoQueue has the counters of publishing.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/stats"
 )
 
 const (
@@ -43,7 +44,8 @@ func (b *outbox) offer(m *convert.Message, now time.Time) {
 		return
 	}
 	if limit := c.server.cfg.MailboxSoftLimit; l.bytes > maxBacklogBytes || limit > 0 && l.messages >= limit && b.running && now.Sub(l.progressed) > busyAfter {
-		if c.server.dropped.Add(1); l.dropped == 0 {
+		c.server.node.Stats.AddDeadLetters(stats.MQTTQoS0, stats.Disabled, stats.MaxLen, 1)
+		if l.dropped == 0 {
 			c.server.dropLog.Log(c.client.Logger(), "dropping QoS 0 messages for an MQTT client that reads too slowly", "client_id", c.key.ClientID)
 		}
 		l.dropped++

@@ -24,6 +24,7 @@ type outbox struct {
 	turn    int           // the source that is served first
 	running bool          // false before CONNACK, and while subscriptions change
 	closed  bool
+	counted bool // as a subscriber in the metrics
 
 	flights     map[uint16]flight // by packet ID
 	lastLocalID uint16
@@ -60,12 +61,28 @@ func (b *outbox) put(s *subscription) {
 	if b.subs.put(s); s.source != nil {
 		s.source.share = s
 	}
+	b.countSubscriber()
 }
 
 func (b *outbox) remove(s *subscription) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.subs.remove(s)
+	b.countSubscriber()
+}
+
+// countSubscriber keeps the metrics up to date after a change of the subscriptions. The caller holds b.mu.
+func (b *outbox) countSubscriber() {
+	subscribed := !b.closed && b.subs.len() > 0
+	if subscribed == b.counted {
+		return
+	}
+	subscribers := &b.conn.server.node.Stats.ForProtocol(b.conn.client.Info.ProtocolLabel).Subscribers
+	if b.counted = subscribed; subscribed {
+		subscribers.Add(1)
+	} else {
+		subscribers.Add(-1)
+	}
 }
 
 // flush sends the messages that the client's acknowledgements have made room for, and passes those on to the queues.
@@ -100,6 +117,7 @@ func (b *outbox) close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.closed, b.running = true, false
+	b.countSubscriber()
 }
 
 // release returns the unacknowledged messages to their queues. It follows close, and the end of the connection's tasks.

@@ -145,7 +145,7 @@ func (o *output) Written(items []item) {
 			from.subscriber.CountDeliveries(messages, redelivered)
 			from.written(bytes)
 		} else if messages > 0 {
-			o.conn.core.Count(stats.Classic, stats.DeliverNoAck, messages)
+			o.conn.core.Count(stats.MQTTQoS0, stats.DeliverNoAck, messages)
 			o.conn.box.written(messages, bytes)
 		}
 	}

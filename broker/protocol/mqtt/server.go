@@ -38,7 +38,6 @@ type Server struct {
 	queues  socket.Pool[item]
 
 	open, openWeb    atomic.Int64
-	dropped          atomic.Uint64
 	denials, dropLog auth.Refusals
 }
 
@@ -54,6 +53,9 @@ func New(b *core.Broker, cluster Cluster, cfg Config) (*Server, error) {
 	s.cfg.MaxPacketSize = int(min(uint64(cfg.MaxPacketSize), s.node.MaxMessageBytes))
 	s.converter = convert.Converter{Exchange: cfg.Exchange, Sparkplug: cfg.Sparkplug}
 	s.feeds.server = s
+	for _, label := range protocolLabels {
+		s.node.Stats.ForProtocol(label)
+	}
 	cluster.Store.Watch(s.clients.evict)
 	return s, nil
 }
@@ -63,9 +65,6 @@ func (s *Server) Serve(ctx context.Context, nc *listener.Conn) { newConn(s, nc).
 
 // Close deletes the queues that feed this node's QoS 0 subscriptions.
 func (s *Server) Close() { s.feeds.close() }
-
-// Dropped returns the number of QoS 0 messages that were dropped because their subscribers read too slowly.
-func (s *Server) Dropped() uint64 { return s.dropped.Load() }
 
 // admit counts a connection against the limit of its transport.
 func (s *Server) admit(webSocket bool) (count *atomic.Int64, err error) {

@@ -81,6 +81,7 @@ func (c *conn) leaveShare(ctx context.Context, s *subscription) error {
 		from.settle(from.pending.pop().Seq, leader.Unseen)
 	}
 	b.subs.remove(s)
+	b.countSubscriber()
 	b.pump()
 	b.mu.Unlock()
 	return c.update(ctx, mqttstate.Update{Leave: s.asShare()})
