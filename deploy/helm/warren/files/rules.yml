@@ -100,8 +100,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses more than 90% of its file descriptors"
           description: At the limit, clients cannot connect and publishes can stall. Look for clients that leak connections, or raise the limit (LimitNOFILE, ulimit -n).
+      # In MQTT, it is normal to publish to a topic that has no subscribers.
       - alert: WarrenUnroutableMessages
-        expr: sum by (job) (rate(rabbitmq_global_messages_unroutable_dropped_total[5m]) + rate(rabbitmq_global_messages_unroutable_returned_total[5m])) > 0
+        expr: sum by (job) (rate(rabbitmq_global_messages_unroutable_dropped_total{protocol!~"mqtt.*"}[5m]) + rate(rabbitmq_global_messages_unroutable_returned_total[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
