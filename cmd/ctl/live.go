@@ -32,7 +32,8 @@ func liveCommands() []*command {
 			path: at("connections"), defaults: columns("user peer_host peer_port state"), banner: bannerFunc("Listing connections ...", nil), query: columnsQuery("name node", nil),
 			shape: func(r row) { r["pid"] = pid(r["node"], r["name"]) },
 		}.lists(command{
-			use: "list_connections [--no-table-headers] [<column> ...]", short: "Lists the AMQP connections on all nodes", section: connections, tools: inBoth,
+			use: "list_connections [--no-table-headers] [<column> ...]", short: "Lists the connections on all nodes", section: connections, tools: inBoth,
+			long: "Unlike in RabbitMQ, STOMP and MQTT connections are included. The `protocol` column tells them apart.",
 			columns: columns(`pid name port host peer_port peer_host ssl ssl_protocol ssl_key_exchange ssl_cipher ssl_hash
 				peer_cert_subject peer_cert_issuer peer_cert_serial_number peer_cert_validity state blocked_reason channels protocol auth_mechanism
 				user vhost container_id timeout frame_max channel_max client_properties recv_oct recv_cnt send_oct send_cnt
@@ -142,6 +143,9 @@ func listQueues() *command {
 // channelPID is the short name of a consumer's channel.
 func channelPID(consumer row) any {
 	channel, _ := consumer["channel_details"].(map[string]any)
+	if channel["name"] == "" { // an MQTT consumer belongs to its connection
+		return pid(channel["node"], channel["connection_name"])
+	}
 	return pid(channel["node"], channel["name"])
 }
 

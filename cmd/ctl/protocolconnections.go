@@ -1,0 +1,129 @@
+package ctl
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+)
+
+const (
+	stompColumns = `conn_name connection connection_state session_id channel version implicit_connect auth_login auth_mechanism
+		peer_addr host port peer_host peer_port protocol channels channel_max frame_max client_properties
+		ssl ssl_protocol ssl_key_exchange ssl_cipher ssl_hash`
+	mqttColumns = `pid protocol host port peer_host peer_port ssl ssl_protocol ssl_key_exchange ssl_cipher ssl_hash vhost user
+		client_id conn_name user_property connection_state ssl_login_name recv_cnt recv_oct send_cnt send_oct send_pend
+		clean_sess will_msg retainer_pid exchange prefetch messages_unconfirmed messages_unacknowledged`
+	// extraMQTTColumns are not in RabbitMQ, so --verbose omits them.
+	extraMQTTColumns = "node subscriptions messages_dropped"
+
+	mqttColumnsHelp = "`will_msg` is `true` for a client that has a will, and `retainer_pid` is always empty. " +
+		"`messages_dropped` counts the QoS 0 messages that were dropped because the client read too slowly."
+)
+
+// protocolConnectionCommands list the connections of one protocol with the columns of RabbitMQ's plugin commands.
+func protocolConnectionCommands() []*command {
+	return []*command{
+		protocolListing{
+			name: "list_stomp_connections", title: "STOMP", protocols: []string{"STOMP", "Web STOMP"}, shape: shapeSTOMP,
+			defaults: "session_id conn_name", verbose: stompColumns, extra: "node user vhost", long: "Connections over WebSocket are included.",
+		}.command(),
+		protocolListing{
+			name: "list_mqtt_connections", title: "MQTT", protocols: []string{"MQTT"}, shape: shapeMQTT,
+			defaults: "client_id conn_name", verbose: mqttColumns, extra: extraMQTTColumns,
+			long: "For connections over WebSocket, use `list_web_mqtt_connections`. " + mqttColumnsHelp,
+		}.command(),
+		protocolListing{
+			name: "list_web_mqtt_connections", title: "Web MQTT", protocols: []string{"Web MQTT"}, shape: shapeMQTT,
+			defaults: "client_id conn_name", verbose: mqttColumns, extra: extraMQTTColumns, long: mqttColumnsHelp,
+		}.command(),
+	}
+}
+
+type protocolListing struct {
+	name, title, long        string
+	protocols                []string // as in the HTTP API, without the version
+	defaults, verbose, extra string   // columns
+	shape                    func(r row, protocol, version string)
+}
+
+func (p protocolListing) command() *command {
+	l := listing{
+		path: at("connections"), defaults: columns(p.defaults), banner: bannerFunc("Listing "+p.title+" connections ...", nil),
+		query: columnsQuery("name node state protocol protocol_details client_properties peer_host", nil),
+		from:  map[string]string{"conn_name": "name", "connection_state": "state"},
+		keep: func(_ *call, r row) bool {
+			full, _ := r["protocol"].(string)
+			space := strings.LastIndexByte(full, ' ')
+			if space < 0 || !slices.Contains(p.protocols, full[:space]) {
+				return false
+			}
+			details, _ := r["protocol_details"].(map[string]any)
+			maps.Copy(r, details)
+			p.shape(r, full[:space], full[space+1:])
+			return true
+		},
+	}
+	var verbose bool
+	cmd := l.lists(command{
+		use: p.name + " [--verbose] [--no-table-headers] [<column> ...]", short: "Lists the " + p.title + " connections on all nodes", long: p.long,
+		section: connections, tools: inBoth, columns: columns(p.verbose + " " + p.extra),
+		flags: func(f *pflag.FlagSet) { f.BoolVarP(&verbose, "verbose", "V", false, "show all of RabbitMQ's columns") },
+	})
+	cmd.run = func(c *call, args []string) error {
+		if verbose {
+			args = columns(p.verbose)
+		}
+		return l.run(c, args)
+	}
+	return cmd
+}
+
+// erlangValue is a value that RabbitMQ's tables show in Erlang's syntax.
+type erlangValue struct {
+	text string
+	json any
+}
+
+func (v erlangValue) String() string               { return v.text }
+func (v erlangValue) MarshalJSON() ([]byte, error) { return encode(v.json) }
+
+var undefined = erlangValue{"undefined", "undefined"}
+
+func shapeSTOMP(r row, protocol, version string) {
+	r["connection"], r["channel"] = pid(r["node"], r["name"]), pid(r["node"], fmt.Sprint(r["name"], " (1)"))
+	r["peer_addr"], r["version"] = r["peer_host"], erlangValue{strconv.Quote(version), version}
+	r["protocol"] = erlangValue{"{'" + protocol + "', 0}", []any{protocol, 0}} // RabbitMQ shows 0 for every version
+	if id, ok := r["session_id"].(string); ok {
+		r["session_id"] = erlangValue{strconv.Quote(id), id}
+	}
+	for _, column := range columns("ssl_protocol ssl_key_exchange ssl_cipher ssl_hash") {
+		if r[column] == nil {
+			r[column] = undefined
+		}
+	}
+}
+
+func shapeMQTT(r row, protocol, version string) {
+	numbers := map[string]string{"3-1": "3,1,0", "3-1-1": "3,1,1", "5-0": "5, 0"}[version]
+	r["protocol"] = erlangValue{fmt.Sprintf("{'%s', {%s}}", protocol, numbers), []any{protocol, json.RawMessage("[" + numbers + "]")}}
+	r["pid"] = pid(r["node"], r["name"])
+
+	properties, _ := r["client_properties"].(map[string]any)
+	user, _ := properties["user_property"].(map[string]any)
+	pairs, texts := []any{}, []string{}
+	for _, name := range slices.Sorted(maps.Keys(user)) {
+		pairs, texts = append(pairs, []any{name, user[name]}), append(texts, "{"+term(name)+", "+cell(user[name])+"}")
+	}
+	r["client_id"], r["user_property"] = properties["client_id"], erlangValue{"[" + strings.Join(texts, ", ") + "]", pairs}
+	if r["will_msg"] == false {
+		r["will_msg"] = undefined
+	}
+	if r["ssl_login_name"] == nil {
+		r["ssl_login_name"] = "none"
+	}
+}
