@@ -39,7 +39,7 @@ func TestPage(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), within)
 	defer cancel()
 	p := idp.New(t, false)
-	w, err := cluster.Run(ctx, cluster.Options{Args: []string{
+	w, err := cluster.Run(ctx, cluster.Options{Protocols: true, Args: []string{
 		"--zone", "eu-1a",
 		"--auth-backends", "internal,oauth2", "--oauth2-issuer", p.URL, "--oauth2-resource-server-id", idp.Audience,
 		"--management-oauth", "true", "--management-oauth-client-id", "page", "--management-oauth-only", "false",
@@ -62,6 +62,7 @@ func TestPage(t *testing.T) {
 		Env: []string{
 			"NODE_PATH=" + filepath.Join(root, "bin", "test", "node", "node_modules"),
 			"PATH=" + commands + ":" + os.Getenv("PATH"), "WARREN_URL=" + url, "WARREN_USERNAME=guest", "WARREN_PASSWORD=guest",
+			"MQTT=" + w.Nodes[1].MQTT,
 		},
 	})
 	if err != nil {
@@ -90,6 +91,11 @@ func TestPage(t *testing.T) {
 		return nil
 	})
 	cases, err := person.Wait()
+	report(t, cases, err)
+}
+
+// report turns a script's cases into subtests.
+func report(t *testing.T, cases []script.Case, err error) {
 	for _, c := range cases {
 		t.Run(c.Name, func(t *testing.T) {
 			if c.Err != nil {
