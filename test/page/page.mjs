@@ -1151,8 +1151,63 @@ await test("a_connection_is_closed", async () => {
   await closed;
 });
 
+// Topics and client IDs are untrusted text, with characters that are special in HTML, URLs and shells.
+const device = `<img src=x onerror="alert(1)"> 'a/b' 50%?`;
+const deviceTopic = `/home/${device}/v1.2`;
+const mqttOptions = { protocolVersion: 5, reconnectPeriod: 0, clean: false, properties: { sessionExpiryInterval: 3600 } };
+/** @param {string} clientId */
+const mqttClient = (clientId) => require("mqtt").connectAsync("mqtt://" + process.env.MQTT, { ...mqttOptions, clientId }, false);
+
+await test("mqtt_connections_are_found_by_client_id", async () => {
+  const sensor = await mqttClient(device);
+  await sensor.publishAsync(deviceTopic, "<b>21 °C</b>", { qos: 1, retain: true });
+  await sensor.publishAsync("home/binary", Buffer.from([0xff, 0]), { qos: 1, retain: true });
+  await sensor.subscribeAsync("commands/#", { qos: 1 });
+  await goto("connections");
+  await page.getByRole("row", { name: /shop running AMQP 0-9-1/ }).waitFor();
+  await page.getByLabel("Search by name or client ID").fill("onerror");
+  await page.getByRole("row", { name: /shop/ }).waitFor({ state: "detached" });
+  await page.getByRole("row", { name: /MQTT 5-0/ }).filter({ hasText: device }).getByRole("link").first().click();
+  await says(page, { Protocol: "MQTT 5-0", "Client ID": device, "Clean start": "no", Subscriptions: "1", Node: "n2" });
+  const closed = once(sensor, "close");
+  await page.getByRole("button", { name: "Close" }).click();
+  await confirm(await wanted(), "Close");
+  await closed;
+  await page.getByRole("heading", { name: "Connections" }).waitFor();
+  await goto("");
+  await page.getByRole("row", { name: /^mqtt n1:\d+, n2:\d+, n3:\d+$/ }).waitFor();
+});
+
+await test("a_retained_message_is_deleted", async () => {
+  await goto("retained");
+  const row = page.getByRole("row").filter({ hasText: deviceTopic });
+  await see("<b>21 °C</b>", row);
+  await page.getByRole("row", { name: /home\/binary \/wA= Base64/ }).waitFor();
+  await row.getByRole("checkbox").check();
+  await page.getByRole("button", { name: "Delete (1)" }).click();
+  await confirm(deviceTopic, "Delete");
+  await row.waitFor({ state: "detached" });
+  const left = (await api("GET", "warren/mqtt/retained/%2F")).map((m) => m.topic).join();
+  if (left !== "home/binary") throw new Error("retained topics: " + left);
+});
+
+await test("an_mqtt_session_is_deleted", async () => {
+  const other = await mqttClient("thermostat");
+  await goto("mqtt-sessions");
+  await page.getByRole("row", { name: /thermostat Queue connected guest n2 1 h/ }).waitFor();
+  await other.endAsync();
+  const row = page.getByRole("row").filter({ hasText: device });
+  await see("disconnected", row);
+  await row.getByRole("checkbox").check();
+  await page.getByRole("button", { name: "Delete (1)" }).click();
+  await confirm(device, "Delete");
+  await row.waitFor({ state: "detached" });
+  const left = (await api("GET", "warren/mqtt/sessions/%2F")).map((s) => s.client_id).join();
+  if (left !== "thermostat") throw new Error("sessions: " + left);
+});
+
 const places = ["", "nodes", "nodes/n1", "nodes/n1?tab=log", "replication", "queues", ...["", "?tab=messages", "?tab=settings", "?tab=replicas", "?tab=bindings"].map((tab) => "queues/%2F/orders.eu" + tab),
-  "exchanges", "exchanges/%2F/amq.default", "exchanges/%2F/orders", "connections", "channels", "consumers", "stuck", "policies", "policies?tab=operator-policies", "vhosts", "users", "users/guest", "definitions", "audit"];
+  "exchanges", "exchanges/%2F/amq.default", "exchanges/%2F/orders", "connections", "channels", "consumers", "mqtt-sessions", "retained", "stuck", "policies", "policies?tab=operator-policies", "vhosts", "users", "users/guest", "definitions", "audit"];
 
 await test("what_cannot_be_told_does_not_look_empty", async () => {
   const reader = await open("light");

@@ -12,6 +12,7 @@ import { Overview } from "./pages/overview.js";
 import { Nodes, OneNode } from "./pages/nodes.js";
 import { Replication } from "./pages/replication.js";
 import { Connections, OneConnection, Channels, Consumers } from "./pages/clients.js";
+import { MQTTSessions, RetainedMessages } from "./pages/mqtt.js";
 import { Exchanges, OneExchange } from "./pages/exchanges.js";
 import { Queues } from "./pages/queues.js";
 import { OneQueue } from "./pages/queue.js";
@@ -32,6 +33,8 @@ const places = [
   ["Connections", "connections", Connections, OneConnection],
   ["Channels", "channels", Channels],
   ["Consumers", "consumers", Consumers],
+  ["MQTT sessions", "mqtt-sessions", MQTTSessions],
+  ["Retained messages", "retained", RetainedMessages],
   ["Why is it stuck?", "stuck", Stuck],
   ["Policies", "policies", Policies, null, may.policies],
   ["Virtual hosts", "vhosts", VHosts, null, may.administer],

@@ -11,8 +11,12 @@ import { Listing, Paged, usePage } from "../parts/table.js";
 
 const state = (v) => html`<${Badge} is=${{ running: "ok", blocked: "bad", blocking: "warn", flow: "warn" }[v] || ""}>${v}<//>`;
 const connection = (name) => html`<a class="line" href=${link(["connections", name])}>${name}</a>`;
+/** @param {{protocol?: string}} c */
+const isMQTT = (c) => !!c.protocol?.includes("MQTT");
+/** @param {{protocol?: string, client_properties?: {client_id?: string}}} c */
+const clientID = (c) => (isMQTT(c) ? c.client_properties?.client_id : undefined);
 /** A connection by its address, and what its client calls itself. */
-export const client = (c) => html`${connection(c.name)}${c.user_provided_name && html`<small>${c.user_provided_name}</small>`}`;
+export const client = (c) => html`${connection(c.name)}${(c.user_provided_name || clientID(c)) && html`<small>${c.user_provided_name || clientID(c)}</small>`}`;
 const queue = (q) => html`<a href=${link(["queues", q.vhost, q.name])}>${q.name}</a>`;
 
 /** A text for a header, in which a character is one octet: in UTF-8, as the node reads it. */
@@ -27,19 +31,26 @@ const close = (connections, done) =>
 
 export const Connections = () => html`
   <h1>Connections</h1>
-  <${Listing} source="connections" id=${(c) => c.name} empty="No connections."
+  <${Listing} source="connections" by="name or client ID" id=${(c) => c.name} empty="No connections."
     actions=${[{ name: "Close", danger: true, run: close }]}
     columns=${[
       { name: "Name", key: "name", show: client },
       { name: "State", key: "state", show: (c) => html`${state(c.state)}${c.blocked_reason && html`<small>${c.blocked_reason}</small>`}` },
+      { name: "Protocol", key: "protocol", minor: true, show: (c) => html`<span class="line">${c.protocol}</span>` },
       { name: "User", key: "user", minor: true, show: (c) => c.user },
       { name: "Virtual host", key: "vhost", minor: true, show: (c) => c.vhost },
       { name: "Node", key: "node", minor: true, show: (c) => html`<${Node} name=${c.node} />` },
       { name: "TLS", key: "ssl", minor: true, show: (c) => (c.ssl ? c.ssl_protocol : "–") },
-      { name: "Channels", key: "channels", number: true, show: (c) => count(c.channels) },
+      { name: "Channels", key: "channels", number: true, show: (c) => (isMQTT(c) ? "–" : count(c.channels)) },
       { name: "From client", key: "recv_oct_details.rate", number: true, show: (c) => bytes(c.recv_oct_details?.rate) + "/s" },
       { name: "To client", key: "send_oct_details.rate", number: true, show: (c) => bytes(c.send_oct_details?.rate) + "/s" },
     ]} />`;
+
+/** The members of protocol_details that a connection's page shows: key, label and format. */
+const protocolFacts = [
+  ["session_id", "Session ID"], ["clean_sess", "Clean start", yes], ["will_msg", "Will", yes], ["subscriptions", "Subscriptions", count], ["prefetch", "Prefetch", count],
+  ["messages_unacknowledged", "Unacked", count], ["messages_unconfirmed", "Unconfirmed", count], ["messages_dropped", "QoS 0 messages dropped", count],
+];
 
 export function OneConnection({ name: [name] }) {
   const { data: c, error } = useWatched(path("connections", name));
@@ -52,13 +63,15 @@ export function OneConnection({ name: [name] }) {
     <${Section} title="Client">
       <${Facts} of=${[
         c.blocked_reason && ["Reason for blocking", c.blocked_reason],
-        ["Client-provided name", c.user_provided_name], ["User", c.user], ["Virtual host", c.vhost], ["Node", html`<${Node} name=${c.node} />`], ["Connected at", when(c.connected_at)],
-        ["Authentication", c.auth_mechanism], ["TLS", c.ssl ? `${c.ssl_protocol} ${c.ssl_cipher}` : "no"], ["Heartbeat", c.timeout + " s"], ["Frame max", bytes(c.frame_max)],
+        ["Protocol", c.protocol], isMQTT(c) ? ["Client ID", clientID(c)] : ["Client-provided name", c.user_provided_name],
+        ["User", c.user], ["Virtual host", c.vhost], ["Node", html`<${Node} name=${c.node} />`], ["Connected at", when(c.connected_at)],
+        ["Authentication", c.auth_mechanism], ["TLS", c.ssl ? `${c.ssl_protocol} ${c.ssl_cipher}` : "no"], [isMQTT(c) ? "Keep alive" : "Heartbeat", c.timeout + " s"], c.frame_max > 0 && ["Frame max", bytes(c.frame_max)],
         ["From client", bytes(c.recv_oct)], ["To client", bytes(c.send_oct)],
+        ...protocolFacts.filter(([key]) => c.protocol_details?.[key] !== undefined).map(([key, label, show = String]) => [label, show(c.protocol_details[key])]),
       ]} />
     <//>
     <${Section} title="Client properties"><${Arguments} of=${c.client_properties} /><//>
-    <${Section} title="Channels"><${Paged} list=${channels} by="channel name" caption="Channels" columns=${[{ name: "Number", number: true, show: (c) => c.number }, ...channelColumns.slice(1)]} empty="No channels." /><//>`;
+    ${!isMQTT(c) && html`<${Section} title="Channels"><${Paged} list=${channels} by="channel name" caption="Channels" columns=${[{ name: "Number", number: true, show: (c) => c.number }, ...channelColumns.slice(1)]} empty="No channels." /><//>`}`;
 }
 
 const channelColumns = [
@@ -90,4 +103,4 @@ export const consumerColumns = [
 
 export const Consumers = () => html`
   <h1>Consumers</h1>
-  <${Listing} source="consumers" by="queue, tag or connection" id=${(c) => `${c.channel_details.name} ${c.consumer_tag}`} columns=${consumerColumns} empty="No consumers." />`;
+  <${Listing} source="consumers" by="queue, tag or connection" id=${(c) => `${c.channel_details.connection_name} ${c.channel_details.number} ${c.consumer_tag} ${c.queue.name}`} columns=${consumerColumns} empty="No consumers." />`;

@@ -39,6 +39,7 @@ export function Overview() {
         lines=${[["ready", "Ready", "--orange"], ["unacked", "Unacked", "--blue"]]} />
     </div>
     ${nodes && html`<${Section} title="Nodes"><${NodeTable} nodes=${nodes} /><//>`}
+    ${o?.listeners?.length > 0 && html`<${Section} title="Listeners"><${ListenerTable} listeners=${o.listeners} /><//>`}
     <${Section} title="Message totals since node startup">
       <${Table} caption="Totals" rows=${o && totals.filter(([key]) => stats[key] !== undefined)} columns=${[
         { name: "", show: ([, text]) => text },
@@ -57,6 +58,15 @@ const totals = [
   ["return_unroutable", "Unroutable (returned)"],
   ["drop_unroutable", "Unroutable (dropped)"],
 ];
+
+/**
+ * Shows one row per protocol, with each node's ports.
+ * @param {{listeners: {protocol: string, node: string, port: number}[]}} props
+ */
+const ListenerTable = ({ listeners }) => html`<${Table} caption="Listeners" rows=${[...new Set(listeners.map((l) => l.protocol))].sort()} columns=${[
+  { name: "Protocol", show: (protocol) => protocol },
+  { name: "Node and port", show: (protocol) => [...new Set(listeners.filter((l) => l.protocol === protocol).map((l) => `${l.node}:${l.port}`))].join(", ") },
+]} />`;
 
 const NodeTable = ({ nodes }) => html`<${Table} caption="Nodes" rows=${nodes} columns=${[
         { name: "Node", show: (n) => html`<${Node} name=${n.name} />` },
