@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
@@ -266,7 +267,7 @@ func TestSlowSubscriberLosesQoS0MessagesAndDelaysNobody(t *testing.T) {
 			fast.next()
 			time.Sleep(busyAfter)
 		}
-		if synctest.Wait(); r.server.Dropped() == 0 {
+		if synctest.Wait(); r.server.node.Stats.DeadLetters(stats.MQTTQoS0, stats.Disabled, stats.MaxLen) == 0 {
 			t.Error("nothing was dropped")
 		}
 	})
