@@ -52,6 +52,8 @@ type Client struct {
 	cfg  *Config
 	conn Conn
 
+	request *Request // nil for a connection
+
 	// Used only by the client's goroutine.
 	identity      *auth.Identity
 	expiry        *time.Timer // nil if the identity does not expire

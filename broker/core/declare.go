@@ -42,6 +42,7 @@ func (s *Session) DeclareQueue(ctx context.Context, spec QueueSpec) (QueueInfo, 
 	}
 	find := s.findOrCreateQueue
 	switch {
+	case c.request != nil: // direct reply-to needs a connection
 	case spec.Name == topology.ReplyTo:
 		return QueueInfo{Name: topology.ReplyTo, Consumers: 1}, nil
 	case topology.IsReplyQueue(spec.Name):
@@ -55,7 +56,7 @@ func (s *Session) DeclareQueue(ctx context.Context, spec QueueSpec) (QueueInfo, 
 			return QueueInfo{}, err
 		}
 		info := QueueInfo{Name: q.Name, Queue: q, Created: created}
-		if created {
+		if created || c.cfg.Queues == nil {
 			return info, nil
 		}
 		if err := c.awaitVisible(ctx); err != nil {
@@ -117,7 +118,7 @@ func (c *Client) declaration(spec *QueueSpec) (d topology.DeclareQueue, err erro
 	if q.Exclusive {
 		q.Owner = c.Info.ID
 	}
-	if d.ServerNamed = q.Name == ""; d.ServerNamed {
+	if d.ServerNamed = q.Name == "" && c.request == nil; d.ServerNamed {
 		var random [16]byte
 		rand.Read(random[:])
 		if q.Name, err = topology.ServerName(random, spec.Arguments); err != nil {

@@ -49,10 +49,13 @@ func (c *Client) readBarrier(ctx context.Context) bool {
 	return err == nil
 }
 
-// findQueue finds a queue that the client may use, which excludes the exclusive queues of other clients.
+// findQueue finds a queue that the client may use, which excludes the exclusive queues of other clients
+// unless an administrator requests them.
 func (c *Client) findQueue(ctx context.Context, name string) (q *topology.Queue, err error) {
 	err = c.lookup(ctx, func(t *topology.Topology) (err error) {
-		q, err = t.FindQueue(c.Info.VHost, name, c.Info.ID)
+		if q = t.Queue(c.Info.VHost, name); q == nil || c.request == nil || !c.request.Administrator {
+			q, err = t.FindQueue(c.Info.VHost, name, c.Info.ID)
+		}
 		return err
 	})
 	return q, err
@@ -73,10 +76,14 @@ func (c *Client) apply(ctx context.Context, command topology.Command) (topology.
 	return r, err
 }
 
-// reportChange calls Config.Changed, except for exclusive server-named queues and their bindings.
+// reportChange calls Request.Changed, or Config.Changed except for exclusive server-named queues and their bindings.
 func (c *Client) reportChange(change topology.Change) {
 	private := change.Queue != nil && change.Queue.Exclusive && strings.HasPrefix(change.Queue.Name, "amq.")
-	if change.Kind != 0 && !private && c.cfg.Changed != nil {
+	switch {
+	case change.Kind == 0:
+	case c.request != nil:
+		c.request.Changed(change)
+	case !private && c.cfg.Changed != nil:
 		c.cfg.Changed(&c.Info, change)
 	}
 }

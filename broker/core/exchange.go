@@ -87,7 +87,7 @@ func (s *Session) CheckExchange(ctx context.Context, name string) error {
 
 // DeleteExchange deletes an exchange. A missing exchange is not an error.
 func (s *Session) DeleteExchange(ctx context.Context, name string, ifUnused bool) error {
-	name = topology.CleanName(name)
+	name = s.c.existingName(name)
 	if err := s.c.RequireLease(ctx); err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func (s *Session) prepareBinding(ctx context.Context, b *topology.Binding) error
 	if err := s.c.RequireLease(ctx); err != nil {
 		return err
 	}
-	b.VHost, b.Source, b.Destination = s.vhost(), topology.CleanName(b.Source), topology.CleanName(b.Destination)
+	b.VHost, b.Source, b.Destination = s.vhost(), s.c.existingName(b.Source), s.c.existingName(b.Destination)
 	if !b.ToExchange && topology.IsReplyQueue(b.Destination) {
 		return errorf(AccessRefused, "cannot bind or unbind to a volatile (direct reply-to) queue")
 	}

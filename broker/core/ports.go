@@ -34,14 +34,19 @@ type Definitions interface {
 
 // Queues gives access to all queues of the cluster. Its errors are those of broker/leader and broker/topology.
 type Queues interface {
+	QueueAdmin
 	// Subscribe adds a consumer. Messages may reach sink before Subscribe returns.
 	Subscribe(ctx context.Context, q queue.ID, c leader.Consumer, sink Deliveries) (Subscription, error)
 	// Get takes one message. The subscription is for settling it, and is nil with noAck.
 	Get(ctx context.Context, q queue.ID, noAck bool) (d leader.Delivery, remaining uint64, sub Subscription, ok bool, err error)
-	// Purge removes the ready messages and returns their number.
-	Purge(ctx context.Context, q queue.ID) (uint64, error)
 	// Counts returns the number of ready messages and consumers.
 	Counts(ctx context.Context, q queue.ID) (ready uint64, consumers int, err error)
+}
+
+// QueueAdmin purges and deletes queues.
+type QueueAdmin interface {
+	// Purge removes the ready messages and returns their number.
+	Purge(ctx context.Context, q queue.ID) (uint64, error)
 	// Delete deletes the queue and its definition if the conditions hold, and returns the number of ready messages.
 	Delete(ctx context.Context, q topology.Queue, ifUnused, ifEmpty bool, connection string) (uint64, error)
 }

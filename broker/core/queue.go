@@ -12,7 +12,7 @@ import (
 
 // readableQueue finds a queue that the client may consume from.
 func (c *Client) readableQueue(ctx context.Context, name string) (*topology.Queue, error) {
-	name = topology.CleanName(name)
+	name = c.existingName(name)
 	if err := c.preferLease(ctx); err != nil {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func (s *Session) Purge(ctx context.Context, name string) (uint64, error) {
 	ctx, cancel := s.c.CallContext(ctx)
 	defer cancel()
 	s.catchUp(ctx, q.ID)
-	purged, err := s.c.cfg.Queues.Purge(ctx, q.ID)
+	purged, err := s.c.queueAdmin().Purge(ctx, q.ID)
 	return purged, aboutQueue(q.VHost, q.Name, err)
 }
 
@@ -47,7 +47,7 @@ func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpt
 	if err := c.RequireLease(ctx); err != nil {
 		return 0, aboutQueue(s.vhost(), name, err)
 	}
-	name = topology.CleanName(name)
+	name = c.existingName(name)
 	if err := c.CheckQueueAccess(auth.Configure, name); err != nil {
 		return 0, err
 	}
@@ -65,7 +65,7 @@ func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpt
 	defer cancel()
 	s.catchUp(ctx, q.ID)
 	stream := q.Stream() // as in RabbitMQ, a stream ignores the conditions and reports no messages
-	deleted, err := c.cfg.Queues.Delete(ctx, *q, ifUnused && !stream, ifEmpty && !stream, c.Info.ID)
+	deleted, err := c.queueAdmin().Delete(ctx, *q, ifUnused && !stream, ifEmpty && !stream, c.Info.ID)
 	switch {
 	case err == nil:
 		c.reportChange(topology.Change{Kind: topology.QueueRemoved, Queue: q})

@@ -11,3 +11,8 @@ type Unfit = spec.InvalidError
 //
 // Deprecated: Use [spec.NoTracer].
 const NoTracer = spec.NoTracer
+
+// Door is the former name of Dialer.
+//
+// Deprecated: Use [Dialer].
+type Door = Dialer

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
@@ -106,19 +105,13 @@ func (s between) post(w http.ResponseWriter, r *http.Request, p params) {
 		badRequest(w, reason)
 		return
 	}
-	if !s.binds(w, r, &b) {
-		return
-	}
-	if _, ok := s.change(w, r, topology.Bind{Binding: b}); !ok {
-		return
-	}
-	w.Header().Set("Location", escaped(p["destination"])+"/"+escaped(showBinding(&b).PropertiesKey))
-	done(w, true)
-}
-
-// binds says whether the caller may bind and unbind; if not, it answers the request.
-func (s *Server) binds(w http.ResponseWriter, r *http.Request, b *topology.Binding) bool {
-	return s.passes(w, r, b.VHost, func(id *auth.Identity) error { return core.CheckBinding(id, s.cfg.Definitions.View, b) })
+	s.perform(w, r, b.VHost, func(session *core.Session) (bool, error) {
+		err := session.Bind(r.Context(), b)
+		if err == nil {
+			w.Header().Set("Location", escaped(p["destination"])+"/"+escaped(showBinding(&b).PropertiesKey))
+		}
+		return true, err
+	})
 }
 
 func (s between) del(w http.ResponseWriter, r *http.Request, p params) {
@@ -127,12 +120,7 @@ func (s between) del(w http.ResponseWriter, r *http.Request, p params) {
 		missing(w)
 		return
 	}
-	if !s.binds(w, r, b) {
-		return
-	}
-	if _, ok := s.change(w, r, topology.Unbind{Binding: *b}); ok {
-		done(w, false)
-	}
+	s.perform(w, r, b.VHost, func(session *core.Session) (bool, error) { return false, session.Unbind(r.Context(), *b) })
 }
 
 // ofExchange lists the bindings that lead from an exchange, or to one.

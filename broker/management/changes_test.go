@@ -111,7 +111,7 @@ func (r route) changes(t *testing.T) (all []change) {
 	w := inhabited(t)
 	if strings.HasSuffix(r.pattern, "/publish") || strings.HasSuffix(r.pattern, "/get") {
 		messages, b := withBroker(t)
-		w.server.cfg.Door = messages.server.cfg.Door
+		w.server.cfg.Dialer = messages.server.cfg.Dialer
 		if _, err := b.Apply(t.Context(), topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "q1", Durable: true}}); err != nil {
 			t.Fatal(err)
 		}

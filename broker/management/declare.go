@@ -1,36 +1,48 @@
 package management
 
 import (
+	"errors"
 	"net/http"
 	"net/url"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// permits says whether the caller may do over AMQP what it asks for here; if not, it
-// answers the request.
-func (s *Server) permits(w http.ResponseWriter, r *http.Request, a auth.Access, on auth.Resource) bool {
-	return s.passes(w, r, on.VHost, func(id *auth.Identity) error { return id.CheckAccess(a, on) })
-}
-
-// passes is permits with any check of AMQP's in a vhost.
-func (s *Server) passes(w http.ResponseWriter, r *http.Request, vhost string, check func(*auth.Identity) error) bool {
+// perform runs an operation of the core as the caller, and responds with its error or with success.
+func (s *Server) perform(w http.ResponseWriter, r *http.Request, vhost string, operation func(*core.Session) (created bool, err error)) {
 	c := callerOf(r.Context())
+	request := core.Request{
+		Identity: c.id, VHost: vhost, Administrator: c.administers(), Queues: s.cfg.Queues,
+		Changed: func(change topology.Change) { s.auditChange(r, change) },
+	}
 	if c.operator {
-		return true
+		request.Identity = auth.Trusted(c.user(), s.hasVHost)
 	}
-	err := c.id.VHostAccess(vhost)
+	cfg := s.cfg.Core
+	cfg.Definitions, cfg.ReviseQueues, cfg.CallTimeout, cfg.Logger = s.cfg.Definitions, s.cfg.ReviseQueues, s.cfg.Timeout, s.logger
+	created := false
+	session, err := request.Session(cfg)
 	if err == nil {
-		err = check(c.id)
+		created, err = operation(session)
 	}
-	if err != nil {
+	_, denied := errors.AsType[*auth.Error](err)
+	if denied {
 		s.denied("user", c.name(), "from", c.From, "error", err)
-		reply(w, http.StatusUnauthorized, problem{"not_authorised", "Access refused."})
 	}
-	return err == nil
+	switch refusal, _ := errors.AsType[*core.Error](err); {
+	case err == nil:
+		done(w, created)
+	case denied, refusal != nil && refusal.Kind == core.AccessRefused:
+		reply(w, http.StatusUnauthorized, problem{"not_authorised", "Access refused."})
+	case refusal != nil && refusal.Kind == core.NotImplemented:
+		badRequest(w, "NOT_IMPLEMENTED - "+refusal.Text)
+	default:
+		failed(w, core.WithoutResource(err))
+	}
 }
 
 func (s *Server) putQueue(w http.ResponseWriter, r *http.Request, p params) {
@@ -43,36 +55,10 @@ func (s *Server) putQueue(w http.ResponseWriter, r *http.Request, p params) {
 		badRequest(w, reason)
 		return
 	}
-	to, passesOn := q.Arguments["x-dead-letter-exchange"].(string)
-	q.User = callerOf(r.Context()).user()
-	var c topology.Command = topology.DeclareQueue{Queue: q}
-	if s.cfg.ReviseQueues {
-		s.cfg.Definitions.View(func(t *topology.Topology) {
-			known := t.Queue(q.VHost, q.Name)
-			if known == nil {
-				return
-			}
-			t.Complete(&q) // its type may be the virtual host's
-			c = topology.ReviseQueue{Queue: q}
-			if now, err := topology.Revise(known, &q); err == nil { // its dead letters may go where the request says nothing of
-				to, passesOn = now.Arguments["x-dead-letter-exchange"].(string)
-			}
-		})
-	}
-	s.declare(w, r, c, auth.Resource{VHost: q.VHost, Name: q.Name}, to, passesOn)
-}
-
-// declare makes own, if the caller may: also have it pass messages on to an exchange, where it does.
-func (s *Server) declare(w http.ResponseWriter, r *http.Request, c topology.Command, own auth.Resource, to string, passesOn bool) {
-	if !s.permits(w, r, auth.Configure, own) {
-		return
-	}
-	if passesOn && !(s.permits(w, r, auth.Read, own) && s.permits(w, r, auth.Write, auth.Resource{VHost: own.VHost, Name: to, Exchange: true})) {
-		return
-	}
-	if result, ok := s.change(w, r, c); ok {
-		done(w, result.Created)
-	}
+	s.perform(w, r, q.VHost, func(session *core.Session) (bool, error) {
+		info, err := session.DeclareQueue(r.Context(), core.QueueSpec{Name: q.Name, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.Arguments})
+		return info.Created, err
+	})
 }
 
 // bodyIn is the body of a request for something in a vhost, which must exist.
@@ -94,16 +80,7 @@ func (s *Server) putExchange(w http.ResponseWriter, r *http.Request, p params) {
 		badRequest(w, reason)
 		return
 	}
-	if x.Name == topology.LogExchange { // nodes alone make it
-		known := false
-		s.cfg.Definitions.View(func(t *topology.Topology) { known = t.Exchange(x.VHost, x.Name) != nil })
-		if !known {
-			failed(w, topology.CheckNewExchange(&x))
-			return
-		}
-	}
-	to, passesOn := x.AlternateExchange()
-	s.declare(w, r, topology.DeclareExchange{Exchange: x}, auth.Resource{VHost: x.VHost, Name: x.Name, Exchange: true}, to, passesOn)
+	s.perform(w, r, x.VHost, func(session *core.Session) (bool, error) { return session.DeclareExchange(r.Context(), x) })
 }
 
 func (s *Server) deleteExchange(w http.ResponseWriter, r *http.Request, p params) {
@@ -113,12 +90,9 @@ func (s *Server) deleteExchange(w http.ResponseWriter, r *http.Request, p params
 		missing(w)
 		return
 	}
-	if !s.permits(w, r, auth.Configure, auth.Resource{VHost: p["vhost"], Name: name, Exchange: true}) {
-		return
-	}
-	if _, ok := s.change(w, r, topology.DeleteExchange{VHost: p["vhost"], Name: name, IfUnused: r.URL.Query().Get("if-unused") == "true"}); ok {
-		done(w, false)
-	}
+	s.perform(w, r, p["vhost"], func(session *core.Session) (bool, error) {
+		return false, session.DeleteExchange(r.Context(), name, r.URL.Query().Get("if-unused") == "true")
+	})
 }
 
 // escaped writes a segment so that it means itself wherever it is read.

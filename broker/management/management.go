@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -54,8 +54,7 @@ type Access interface {
 type Queues interface {
 	// Place is what this node knows; it asks nobody.
 	Place(q *topology.Queue) Place
-	Purge(ctx context.Context, id queue.ID) (uint64, error)
-	Delete(ctx context.Context, q topology.Queue, ifUnused, ifEmpty bool, connection string) (uint64, error)
+	core.QueueAdmin
 }
 
 // Clients are the connections of all nodes.
@@ -93,7 +92,7 @@ type Config struct {
 	Nodes       Nodes
 	Replicas    Replicas
 	Balancer    Balancer
-	Door        Door
+	Dialer      Dialer
 	Messages    Messages
 	Health      func() Health // of this node
 	Observer    Observer      // of what it serves
@@ -107,6 +106,14 @@ type Config struct {
 	Attempts  *auth.Attempts    // to log in on this node, here and elsewhere; nil: only here
 	Passwords auth.PasswordRule // of new ones
 	Settings  []Setting         // that this node was started with
+
+	// Core configures the rules for declaring, binding, purging and deleting, and is optional. The Server sets
+	// its Definitions, ReviseQueues, CallTimeout and Logger.
+	Core core.Config
+	// Door is used if Dialer is nil.
+	//
+	// Deprecated: Use Dialer.
+	Door Dialer
 
 	// DefaultQueueType is that of queues in virtual hosts that are made without one: "classic".
 	DefaultQueueType string
@@ -149,9 +156,12 @@ type route struct {
 
 // New makes a Server.
 func New(cfg Config) (*Server, error) {
+	if cfg.Dialer == nil {
+		cfg.Dialer = cfg.Door
+	}
 	if cfg.Definitions == nil || cfg.Access == nil || cfg.Queues == nil || cfg.Clients == nil || cfg.Nodes == nil || cfg.Replicas == nil || cfg.Balancer == nil ||
-		cfg.Door == nil || cfg.Messages == nil || cfg.Health == nil || cfg.Authenticator == nil || cfg.Observer == nil || cfg.Local == nil {
-		return nil, errors.New("management: Config requires Definitions, Access, Queues, Clients, Nodes, Replicas, Balancer, Door, Messages, Health, Authenticator, Observer and Local")
+		cfg.Dialer == nil || cfg.Messages == nil || cfg.Health == nil || cfg.Authenticator == nil || cfg.Observer == nil || cfg.Local == nil {
+		return nil, errors.New("management: Config requires Definitions, Access, Queues, Clients, Nodes, Replicas, Balancer, Dialer, Messages, Health, Authenticator, Observer and Local")
 	}
 	cfg.Version = cmp.Or(cfg.Version, "dev")
 	cfg.RabbitMQVersion = cmp.Or(cfg.RabbitMQVersion, RabbitMQVersion)
@@ -197,13 +207,6 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request, c topology.Comman
 		failed(w, err)
 	}
 	return result, err == nil
-}
-
-// change is apply for what clients can change, too, and audits it.
-func (s *Server) change(w http.ResponseWriter, r *http.Request, c topology.Command) (topology.Result, bool) {
-	result, ok := s.apply(w, r, c)
-	s.auditChange(r, result.Main())
-	return result, ok
 }
 
 // hasVHost says whether a vhost exists.

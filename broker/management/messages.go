@@ -16,9 +16,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Door lets callers take and publish messages as AMQP clients, with the rights that they
-// have as such. It is broker/direct's.
-type Door interface {
+// Dialer opens the in-process clients that publish and get messages with a caller's permissions. See direct.Dialer.
+type Dialer interface {
 	Open(ctx context.Context, id *auth.Identity, from, vhost string) (*direct.Client, error)
 }
 
@@ -34,7 +33,7 @@ func (s *Server) withChannel(w http.ResponseWriter, r *http.Request, vhost strin
 	if caller.operator {
 		id = auth.Trusted(caller.name(), s.hasVHost)
 	}
-	c, err := s.cfg.Door.Open(r.Context(), id, caller.From, vhost)
+	c, err := s.cfg.Dialer.Open(r.Context(), id, caller.From, vhost)
 	if err != nil {
 		refusedByBroker(w, r, err)
 		return

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/observe"
@@ -257,16 +257,11 @@ func (s *Server) deleteQueue(w http.ResponseWriter, r *http.Request, p params) {
 	if !ok {
 		return
 	}
-	if !s.permits(w, r, auth.Configure, auth.Resource{VHost: q.VHost, Name: q.Name}) || !open(w, r, &q) {
-		return
-	}
 	query := r.URL.Query()
-	if _, err := s.cfg.Queues.Delete(r.Context(), q, query.Get("if-unused") == "true", query.Get("if-empty") == "true", ""); err != nil {
-		failed(w, err)
-		return
-	}
-	s.auditChange(r, topology.Change{Kind: topology.QueueRemoved, Queue: &q})
-	done(w, false)
+	s.perform(w, r, q.VHost, func(session *core.Session) (bool, error) {
+		_, err := session.DeleteQueue(r.Context(), q.Name, query.Get("if-unused") == "true", query.Get("if-empty") == "true")
+		return false, err
+	})
 }
 
 func (s *Server) purgeQueue(w http.ResponseWriter, r *http.Request, p params) {
@@ -274,20 +269,13 @@ func (s *Server) purgeQueue(w http.ResponseWriter, r *http.Request, p params) {
 	if !ok {
 		return
 	}
-	if !s.permits(w, r, auth.Read, auth.Resource{VHost: q.VHost, Name: q.Name}) || !open(w, r, &q) {
-		return
-	}
-	if q.Stream() {
-		badRequest(w, fmt.Sprintf("NOT_IMPLEMENTED - queue.purge not supported by stream queues queue '%s' in vhost '%s'", q.Name, q.VHost))
-		return
-	}
-	n, err := s.cfg.Queues.Purge(r.Context(), q.ID)
-	if err != nil {
-		failed(w, err)
-		return
-	}
-	s.audit(r, "queue.purge", "vhost", q.VHost, "queue", q.Name, "messages", n)
-	done(w, false)
+	s.perform(w, r, q.VHost, func(session *core.Session) (bool, error) {
+		n, err := session.Purge(r.Context(), q.Name)
+		if err == nil {
+			s.audit(r, "queue.purge", "vhost", q.VHost, "queue", q.Name, "messages", n)
+		}
+		return false, err
+	})
 }
 
 // queueAction refuses all actions, as RabbitMQ 4 does: they were those of mirrored queues.

@@ -46,10 +46,13 @@ func (n *Node) assembleOperators() (err error) {
 	}
 	n.management, err = management.New(management.Config{
 		Definitions: newVHosts{n.definitions, n}, Access: n.meta, Queues: operatorsQueues{queues{n.edge, n.definitions}, n, &leaderCache{node: n}},
-		Clients: n.roster, Nodes: operatorsNodes{n}, Replicas: operatorsReplicas{n.meta, n}, Door: operatorsDoor{n}, Messages: n.edge, Health: n.health, Authenticator: leasedLogins{n.apiChecker, n},
+		Clients: n.roster, Nodes: operatorsNodes{n}, Replicas: operatorsReplicas{n.meta, n}, Dialer: apiDialer{n}, Messages: n.edge, Health: n.health, Authenticator: leasedLogins{n.apiChecker, n},
 		Penalty: httpserver.Penalize, Login: login, Restrictions: n.cfg.Management.Restrictions, Attempts: &n.attempts, Passwords: n.cfg.Auth.Passwords, Settings: managementSettings(n.cfg.Settings),
 		Observer: n.recorder, Local: local{n}, Balancer: balancer{n},
 		DefaultQueueType: n.cfg.First.QueueType, ReviseQueues: n.cfg.ReviseQueues, ClusterTags: n.cfg.Management.ClusterTags, NodeTags: n.cfg.Management.NodeTags,
+		Core: core.Config{
+			Queues: queues{n.edge, n.definitions}, Cleanup: n.definitions, Lease: n.meta.Lease(), Stats: &n.stats, RelaxedRedeclare: n.cfg.RelaxedRedeclare,
+		},
 		MaxBodyBytes: n.cfg.Management.MaxBodyBytes, SessionTimeout: n.cfg.Management.SessionTimeout,
 		Version: n.cfg.Version, RabbitMQVersion: n.cfg.ProductVersion, ClusterName: n.cfg.ClusterName, Logger: n.logger,
 	})
@@ -244,10 +247,10 @@ func (q operatorsQueues) Place(d *topology.Queue) (p management.Place) {
 	return p
 }
 
-// operatorsDoor is management.Door; it opens when clients are served.
-type operatorsDoor struct{ *Node }
+// apiDialer is management.Dialer. It fails until the node serves clients.
+type apiDialer struct{ *Node }
 
-func (d operatorsDoor) Open(ctx context.Context, id *auth.Identity, from, vhost string) (*direct.Client, error) {
+func (d apiDialer) Open(ctx context.Context, id *auth.Identity, from, vhost string) (*direct.Client, error) {
 	broker := d.broker.Load()
 	if broker == nil {
 		return nil, leader.ErrUnavailable

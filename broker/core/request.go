@@ -1,0 +1,56 @@
+package core
+
+import (
+	"errors"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Request is the caller of an operation that arrives without a connection, as those of the HTTP API do.
+type Request struct {
+	Identity *auth.Identity
+	VHost    string
+	// Administrator lets the caller purge and delete the exclusive queues of connections.
+	Administrator bool
+	// Queues is used instead of Config.Queues to purge and delete.
+	Queues QueueAdmin
+	// Changed is called instead of Config.Changed, and for every change.
+	Changed func(topology.Change)
+}
+
+// Session checks the caller's access to the virtual host, and returns a session that can only declare, bind, unbind,
+// purge and delete. It needs no running Broker and no Close, is not listed, and counts against no limit.
+// Of cfg's dependencies only Definitions is required. Without cfg.Queues, a declare does not contact the queue's leader.
+func (r *Request) Session(cfg Config) (*Session, error) {
+	if err := r.Identity.VHostAccess(r.VHost); err != nil {
+		return nil, err
+	}
+	cfg = cfg.withDefaults()
+	return &Session{c: &Client{Info: Info{VHost: r.VHost}, cfg: &cfg, request: r, identity: r.Identity, receivedAt: time.Now()}}, nil
+}
+
+func (c *Client) queueAdmin() QueueAdmin {
+	if c.request != nil {
+		return c.request.Queues
+	}
+	return c.cfg.Queues
+}
+
+// existingName returns the name under which to look up a queue or an exchange. A Request addresses the exact name,
+// because a definitions import can create one with line breaks, and the stripped name may belong to another object.
+func (c *Client) existingName(name string) string {
+	if c.request != nil {
+		return name
+	}
+	return topology.CleanName(name)
+}
+
+// WithoutResource returns err without the name of the queue that this package has added to it.
+func WithoutResource(err error) error {
+	if e, ok := errors.AsType[*queueError](err); ok {
+		return e.err
+	}
+	return err
+}
