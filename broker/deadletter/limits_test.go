@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 )
@@ -26,7 +27,7 @@ func TestRepeatedDeathsKeepEveryHeader(t *testing.T) {
 		for death := range maxDeaths + 1 {
 			m = write(t, queue.Settings{Name: fmt.Sprint("q", death), DeadLetters: true}, queue.Rejected, died, m).Message
 		}
-		got := (&content{properties: m.Properties}).Headers() // what a headers exchange routes by
+		got := message.Stored(m.Properties).Headers() // what a headers exchange routes by
 		if deaths, _ := got["x-death"].([]any); len(got) != n+7 || len(deaths) != maxDeaths || got["x-first-death-queue"] != "q0" {
 			t.Fatalf("%d headers became %d, with %d deaths, the first in %v", n, len(got), len(deaths), got["x-first-death-queue"])
 		}

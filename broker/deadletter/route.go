@@ -3,15 +3,14 @@ package deadletter
 import (
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/routing"
-	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -30,7 +29,7 @@ func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay t
 		return nil, nil, nil, 0, err
 	}
 	m = &l.Message
-	routed := r.cfg.Routes.Route(s.VHost, m.Exchange, m.RoutingKey, l.Keys, &content{properties: m.Properties})
+	routed := r.cfg.Routes.Route(s.VHost, m.Exchange, m.RoutingKey, l.Keys, message.Stored(m.Properties))
 	if routed.Exchange == nil {
 		r.once("dead-letter exchange does not exist; dead-lettered messages "+fate(s), "vhost", s.VHost, "queue", s.Name, "exchange", m.Exchange)
 		return m, nil, nil, 0, nil
@@ -40,7 +39,7 @@ func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay t
 
 // readable refuses a message that a node of an older release could not decode, and would drop when it dies again.
 func (r *Router) readable(m *queue.Message) error {
-	view, err := wire.ViewProperties(m.Properties)
+	view, err := message.Parse(m.Properties)
 	if err != nil || r.cfg.Level == nil || !view.ExceedsTableEntries() {
 		return err
 	}
@@ -75,17 +74,20 @@ func (r *Router) routeDelayed(j *job) (m *queue.Message, now, later []queue.ID, 
 	if err != nil {
 		return nil, nil, nil, 0, err
 	}
-	also := append(keysOf(p.Headers, "CC"), j.dead.Message.Blind...)
-	if ms, ok := routing.Delay((&content{properties: j.dead.Message.Properties}).Headers()); ok {
+	also, view := append(keysOf(p.Headers, "CC"), j.dead.Message.Blind...), message.Stored(j.dead.Message.Properties)
+	if ms, ok := routing.Delay(view.Headers()); ok {
 		p.Headers = waited(p.Headers, ms)
 	}
-	message := j.dead.Message
-	message.TTL = ttlOf(p.Expiration)
-	if message.Properties, err = p.Join(make([]byte, 0, len(message.Properties))); err != nil {
+	next := j.dead.Message
+	next.TTL = queue.NoTTL
+	if ttl, ok, _ := view.TTL(); ok { // it was validated at publish
+		next.TTL = ttl
+	}
+	if next.Properties, err = p.Join(make([]byte, 0, len(next.Properties))); err != nil {
 		return nil, nil, nil, 0, err
 	}
-	routed := r.cfg.Routes.RouteDelayed(j.settings.VHost, j.settings.Delays, message.RoutingKey, also, &content{properties: message.Properties})
-	return &message, routed.Queues, routed.Delayed, routed.Delay, nil
+	routed := r.cfg.Routes.RouteDelayed(j.settings.VHost, j.settings.Delays, next.RoutingKey, also, message.Stored(next.Properties))
+	return &next, routed.Queues, routed.Delayed, routed.Delay, nil
 }
 
 // errNeverDied: there is no way back for a message that no queue has dead-lettered.
@@ -98,60 +100,27 @@ func (r *Router) routeMoved(j *job) (m *queue.Message, now, later []queue.ID, de
 	if err != nil {
 		return nil, nil, nil, 0, err
 	}
-	to, message := *j.dead.To, j.dead.Message
+	to, next := *j.dead.To, j.dead.Message
 	if to.Back {
 		deaths := deathsIn(p.Headers)
-		if !message.Died || len(deaths) == 0 {
+		if !next.Died || len(deaths) == 0 {
 			return nil, nil, nil, 0, errNeverDied
 		}
 		to.Queue = deaths[0].Queue
 	}
 	if to.Queue != "" {
-		return &message, r.cfg.Routes.Route(j.settings.VHost, "", to.Queue, nil, &content{}).Queues, nil, 0, nil
+		return &next, r.cfg.Routes.Route(j.settings.VHost, "", to.Queue, nil, new(message.View)).Queues, nil, 0, nil
 	}
 	if to == (leader.Destination{}) {
 		return nil, nil, nil, 0, errNowhere
 	}
-	message.Exchange = to.Exchange
-	also := append(keysOf(p.Headers, "CC"), message.Blind...)
+	next.Exchange = to.Exchange
+	also := append(keysOf(p.Headers, "CC"), next.Blind...)
 	if to.HasKey {
-		message.RoutingKey, also = to.Key, nil
+		next.RoutingKey, also = to.Key, nil
 	}
-	routed := r.cfg.Routes.Route(j.settings.VHost, message.Exchange, message.RoutingKey, also, &content{properties: message.Properties})
-	return &message, routed.Queues, routed.Delayed, routed.Delay, nil
-}
-
-// ttlOf reads the property expiration, with its length, which was checked at publish.
-func ttlOf(expiration []byte) time.Duration {
-	if len(expiration) == 0 {
-		return queue.NoTTL
-	}
-	ms, err := strconv.ParseInt(strings.TrimPrefix(string(expiration[1:]), "+"), 10, 64)
-	if err != nil || ms < 0 || ms > int64(time.Duration(1<<63-1)/time.Millisecond) {
-		return queue.NoTTL
-	}
-	return time.Duration(ms) * time.Millisecond
-}
-
-// content is a message as exchanges look at it.
-type content struct{ properties []byte }
-
-// Headers decodes the message's headers.
-func (c *content) Headers() topology.Arguments {
-	p, err := wire.ParseAcceptedProperties(c.properties)
-	if err != nil {
-		return nil // cannot be: Write made them
-	}
-	return p.Headers
-}
-
-// Property decodes one of the properties that a hash exchange may be told to look at.
-func (c *content) Property(name string) (string, bool) {
-	p, err := wire.ParseAcceptedProperties(c.properties)
-	if err != nil {
-		return "", false
-	}
-	return p.Text(name)
+	routed := r.cfg.Routes.Route(j.settings.VHost, next.Exchange, next.RoutingKey, also, message.Stored(next.Properties))
+	return &next, routed.Queues, routed.Delayed, routed.Delay, nil
 }
 
 // maxLogged limits how many distinct warnings once remembers.
@@ -180,5 +149,3 @@ func (r *Router) once(text string, args ...any) {
 		r.logger.Warn(text, args...)
 	}
 }
-
-var _ routing.Message = (*content)(nil)

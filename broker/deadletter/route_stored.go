@@ -1,6 +1,7 @@
 package deadletter
 
 import (
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/wire"
@@ -14,6 +15,6 @@ func Queues(t *routing.Table, vhost, exchange string, m *queue.Message) []queue.
 		return nil
 	}
 	also := append(keysOf(p.Headers, "CC"), m.Blind...)
-	routed := t.RouteDelayed(vhost, exchange, m.RoutingKey, also, &content{properties: m.Properties})
+	routed := t.RouteDelayed(vhost, exchange, m.RoutingKey, also, message.Stored(m.Properties))
 	return routed.Queues
 }

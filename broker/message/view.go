@@ -38,6 +38,13 @@ func Parse(properties []byte) (View, error) {
 	return View{v, properties}, err
 }
 
+// Stored returns a view of the properties of a stored message, which were validated when it was published.
+// The view of invalid properties is empty.
+func Stored(properties []byte) *View {
+	v, _ := Parse(properties)
+	return &v
+}
+
 // NeedsChecks reports whether the message has a property that the broker must validate or act on.
 func (v *View) NeedsChecks() bool {
 	return v.Present&(wire.HasHeaders|wire.HasReplyTo|wire.HasExpiration|wire.HasUserID) != 0 || v.DeliveryMode > persistent
@@ -48,6 +55,9 @@ func (v *View) HasHeaders() bool { return len(v.PropertyView.Headers) > emptyTab
 
 // HasPriority reports whether the publisher set a priority.
 func (v *View) HasPriority() bool { return v.Present&wire.HasPriority != 0 }
+
+// HasTimestamp reports whether the publisher set a timestamp.
+func (v *View) HasTimestamp() bool { return v.Present&wire.HasTimestamp != 0 }
 
 // HasUserID reports whether the publisher set the user-id property.
 func (v *View) HasUserID() bool { return v.Present&wire.HasUserID != 0 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/wire"
 )
 
 // headsTime bounds how long messages are read for one question about the first ones: a node whose answer takes long is left out.
@@ -27,17 +27,12 @@ func (r *Recorder) Heads(ctx context.Context, ids []queue.ID) map[queue.ID]int64
 			continue // it leads no more, or the time is over
 		}
 		for _, h := range heads {
-			if stamp, ok := timestampOf(h.Properties); ok {
-				stamps[h.Queue] = stamp
+			if v := message.Stored(h.Properties); v.HasTimestamp() {
+				stamps[h.Queue] = v.Timestamp
 			}
 		}
 	}
 	return stamps
-}
-
-func timestampOf(properties []byte) (seconds int64, ok bool) {
-	v, err := wire.ViewProperties(properties)
-	return v.Timestamp, err == nil && v.Present&wire.HasTimestamp != 0
 }
 
 // headColumn returns a column of kind HeadTimestamp. The groups read concurrently, because they may wait for the disk.
@@ -72,8 +67,8 @@ func (r *Recorder) headColumn(ctx context.Context, c *Column) map[uint64]leader.
 }
 
 func headValue(properties []byte) float64 {
-	if stamp, ok := timestampOf(properties); ok {
-		return cmp.Or(float64(stamp), math.SmallestNonzeroFloat64)
+	if v := message.Stored(properties); v.HasTimestamp() {
+		return cmp.Or(float64(v.Timestamp), math.SmallestNonzeroFloat64)
 	}
 	return 0
 }

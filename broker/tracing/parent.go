@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 
-	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/broker/message"
 )
 
 // header is where W3C's trace context is in a message.
@@ -18,11 +18,8 @@ func parentOf(properties []byte) (parent, bool) {
 	if !bytes.Contains(properties, []byte(header)) { // most have none, and need not be decoded
 		return parent{}, false
 	}
-	p, err := wire.ParseAcceptedProperties(properties)
-	if err != nil {
-		return parent{}, false
-	}
-	switch v := p.Headers[header].(type) {
+	value, _ := message.Stored(properties).Header(header)
+	switch v := value.(type) {
 	case string:
 		return parseParent(v)
 	case []byte:

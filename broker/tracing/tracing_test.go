@@ -35,7 +35,7 @@ func (b *broker) Subscribe(_ context.Context, _ queue.ID, _ leader.Consumer, sin
 }
 
 func (b *broker) Get(context.Context, queue.ID, bool) (leader.Delivery, uint64, core.Subscription, bool, error) {
-	return leader.Delivery{Message: message(sampled)}, 0, nil, true, nil
+	return leader.Delivery{Message: testMessage(sampled)}, 0, nil, true, nil
 }
 
 // client hears confirms and takes deliveries.
@@ -47,7 +47,7 @@ func (c *client) Cancelled(error)                  {}
 
 const sampled = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 
-func message(traceparent string) queue.Message {
+func testMessage(traceparent string) queue.Message {
 	p := wire.Properties{Headers: wire.Table{"other": true}}
 	if traceparent != "" {
 		p.Headers["traceparent"] = traceparent
@@ -78,7 +78,7 @@ func TestSpansJoinTheTraceOfTheirMessage(t *testing.T) {
 	var c client
 	publish := func(traceparent string, want error) {
 		t.Helper()
-		m := message(traceparent)
+		m := testMessage(traceparent)
 		if err := tracer.Publisher(&b).Publish(ctx, []queue.ID{1, 2}, &m, confirm.Receipt{Confirms: &c, Tag: 7}); !errors.Is(err, want) {
 			t.Errorf("Publish: %v, want %v", err, want)
 		}
@@ -95,7 +95,7 @@ func TestSpansJoinTheTraceOfTheirMessage(t *testing.T) {
 	if _, err := q.Subscribe(ctx, 1, leader.Consumer{}, &c); err != nil {
 		t.Fatal(err)
 	}
-	b.sink.Deliver([]leader.Delivery{{Message: message(sampled)}, {Message: message("")}})
+	b.sink.Deliver([]leader.Delivery{{Message: testMessage(sampled)}, {Message: testMessage("")}})
 	if _, _, _, ok, err := q.Get(ctx, 1, true); !ok || err != nil {
 		t.Errorf("Get: %v, %v", ok, err)
 	}
@@ -129,7 +129,7 @@ func TestSpansJoinTheTraceOfTheirMessage(t *testing.T) {
 func TestSpansThatNobodyTakesAreDropped(t *testing.T) {
 	tracer := newTracer(t, "http://127.0.0.1:1")
 	var b broker
-	m := message(sampled)
+	m := testMessage(sampled)
 	for range spansMax + 10 {
 		if err := tracer.Publisher(&b).Publish(t.Context(), nil, &m, confirm.Receipt{}); err != nil {
 			t.Fatal(err)
@@ -173,7 +173,7 @@ func TestEndpoints(t *testing.T) {
 // off there is nothing of it.
 func BenchmarkPublish(b *testing.B) {
 	tracer := newTracer(b, "http://127.0.0.1:1")
-	m := message("")
+	m := testMessage("")
 	for name, p := range map[string]core.Publisher{"off": nowhere{}, "on": tracer.Publisher(nowhere{})} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
