@@ -72,6 +72,16 @@ func (s *Server) audit(r *http.Request, what string, attrs ...any) {
 	s.auditCaller(callerOf(r.Context()), what, attrs...)
 }
 
+// finish responds to a change that ended with err, and audits it if it succeeded.
+func (s *Server) finish(w http.ResponseWriter, r *http.Request, err error, created bool, what string, attrs ...any) {
+	if err != nil {
+		failed(w, err)
+		return
+	}
+	s.audit(r, what, attrs...)
+	done(w, created)
+}
+
 func (s *Server) auditCaller(c *Caller, what string, attrs ...any) {
 	s.changes.add(s.line(s.logger, c.name(), c.From, what, attrs))
 }

@@ -27,20 +27,23 @@ func (s between) ends(p params) topology.Binding {
 	return b
 }
 
-// all are the bindings between the two ends, the implicit one among them.
-func (s between) all(_ context.Context, p params) []bindingJSON {
-	list := []bindingJSON{}
+// candidates returns the bindings between the two ends, including the implicit one.
+func (s between) candidates(p params) (list []*topology.Binding) {
 	ends := s.ends(p)
 	s.cfg.Definitions.View(func(t *topology.Topology) {
 		if ends.Source == "" && !s.toExchange && t.Queue(ends.VHost, ends.Destination) != nil {
-			list = append(list, showBinding(implicit(ends.VHost, ends.Destination)))
+			list = append(list, implicit(ends.VHost, ends.Destination))
 		}
-		for _, b := range t.BindingsTo(ends.VHost, ends.Destination, s.toExchange) {
-			if b.Source == ends.Source {
-				list = append(list, showBinding(b))
-			}
-		}
+		list = append(list, t.BindingsTo(ends.VHost, ends.Destination, s.toExchange)...)
 	})
+	return slices.DeleteFunc(list, func(b *topology.Binding) bool { return b.Source != ends.Source })
+}
+
+func (s between) all(_ context.Context, p params) []bindingJSON {
+	list := []bindingJSON{}
+	for _, b := range s.candidates(p) {
+		list = append(list, showBinding(b))
+	}
 	slices.SortStableFunc(list, func(a, b bindingJSON) int {
 		return cmp.Or(cmp.Compare(a.RoutingKey, b.RoutingKey), cmp.Compare(a.PropertiesKey, b.PropertiesKey))
 	})
@@ -54,20 +57,13 @@ func implicit(vhost, queue string) *topology.Binding {
 
 // one finds a binding by the properties key in the path.
 func (s between) one(p params) *topology.Binding {
-	ends, key := s.ends(p), canonical(p["props"])
-	var found *topology.Binding
-	s.cfg.Definitions.View(func(t *topology.Topology) {
-		candidates := t.BindingsTo(ends.VHost, ends.Destination, s.toExchange)
-		if ends.Source == "" && !s.toExchange && t.Queue(ends.VHost, ends.Destination) != nil {
-			candidates = append(candidates, implicit(ends.VHost, ends.Destination))
+	key := canonical(p["props"])
+	for _, b := range slices.Backward(s.candidates(p)) {
+		if showBinding(b).PropertiesKey == key {
+			return b
 		}
-		for _, b := range candidates {
-			if b.Source == ends.Source && showBinding(b).PropertiesKey == key {
-				found = b
-			}
-		}
-	})
-	return found
+	}
+	return nil
 }
 
 // canonical is a properties key however often a client has escaped it.

@@ -110,7 +110,14 @@ func (s *Server) messageQueue(w http.ResponseWriter, r *http.Request, p params) 
 		name = p["queue"]
 		q, _, ok = s.findQueue(w, p)
 	}
-	return q, ok && permitted(w, r, auth.Read, auth.Resource{VHost: p["vhost"], Name: name, Exchange: ofExchange}) && open(w, r, &q)
+	if !ok || !permitted(w, r, auth.Read, auth.Resource{VHost: p["vhost"], Name: name, Exchange: ofExchange}) {
+		return q, false
+	}
+	if err := topology.CheckExclusive(&q, ""); err != nil && !callerOf(r.Context()).administers() {
+		failed(w, err)
+		return q, false
+	}
+	return q, true
 }
 
 // permitted says whether the caller may do something as a client of AMQP; if not, it

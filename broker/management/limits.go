@@ -79,11 +79,8 @@ func (s *Server) changeVHostLimit(w http.ResponseWriter, r *http.Request, p para
 	var limits map[string]int64
 	s.cfg.Definitions.View(func(t *topology.Topology) { limits = t.Limits(p["vhost"]) })
 	limits = changed(limits, p["name"], value)
-	if _, ok := s.apply(w, r, topology.SetVHostLimits{VHost: p["vhost"], Limits: limits}); !ok {
-		return
-	}
-	s.audit(r, limitsEvent("vhost", value), "vhost", p["vhost"], "limits", limits)
-	done(w, false)
+	_, err := s.cfg.Definitions.Apply(r.Context(), topology.SetVHostLimits{VHost: p["vhost"], Limits: limits})
+	s.finish(w, r, err, false, limitsEvent("vhost", value), "vhost", p["vhost"], "limits", limits)
 }
 
 func (s *Server) putVHostLimit(w http.ResponseWriter, r *http.Request, p params) {
@@ -109,12 +106,8 @@ func (s *Server) changeUserLimit(w http.ResponseWriter, r *http.Request, p param
 	if value == nil && p["name"] == "all" {
 		limits = map[string]int64{}
 	}
-	if err := s.cfg.Access.SetUserLimits(r.Context(), p["user"], limits); err != nil {
-		failed(w, err)
-		return
-	}
-	s.audit(r, limitsEvent("user", value), "user", p["user"], "limits", limits)
-	done(w, false)
+	err := s.cfg.Access.SetUserLimits(r.Context(), p["user"], limits)
+	s.finish(w, r, err, false, limitsEvent("user", value), "user", p["user"], "limits", limits)
 }
 
 func (s *Server) putUserLimit(w http.ResponseWriter, r *http.Request, p params) {

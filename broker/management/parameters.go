@@ -82,11 +82,7 @@ func (s *Server) findParameter(p params) (found parameterJSON, ok bool) {
 
 func (s *Server) getParameter(w http.ResponseWriter, _ *http.Request, p params) {
 	found, ok := s.findParameter(p)
-	if !ok {
-		missing(w)
-		return
-	}
-	reply(w, http.StatusOK, found)
+	replyFound(w, found, ok)
 }
 
 func (s *Server) putParameter(w http.ResponseWriter, r *http.Request, p params) {
@@ -143,11 +139,8 @@ func (s *Server) deleteParameter(w http.ResponseWriter, r *http.Request, p param
 	case spec.VHostLimitsComponent:
 		c = topology.SetVHostLimits{VHost: p["vhost"]}
 	}
-	if _, ok := s.apply(w, r, c); !ok {
-		return
-	}
-	s.audit(r, "parameter.cleared", "vhost", p["vhost"], "component", p["component"], "name", p["name"])
-	done(w, false)
+	_, err := s.cfg.Definitions.Apply(r.Context(), c)
+	s.finish(w, r, err, false, "parameter.cleared", "vhost", p["vhost"], "component", p["component"], "name", p["name"])
 }
 
 // globals are the parameters of the cluster: its name and its id are always among them.
@@ -180,11 +173,7 @@ func (s *Server) findGlobal(name string) (found globalJSON, ok bool) {
 
 func (s *Server) getGlobal(w http.ResponseWriter, _ *http.Request, p params) {
 	found, ok := s.findGlobal(p["name"])
-	if !ok {
-		missing(w)
-		return
-	}
-	reply(w, http.StatusOK, found)
+	replyFound(w, found, ok)
 }
 
 func (s *Server) putGlobal(w http.ResponseWriter, r *http.Request, p params) {
@@ -212,11 +201,8 @@ func (s *Server) deleteGlobal(w http.ResponseWriter, r *http.Request, p params) 
 		missing(w)
 		return
 	}
-	if _, ok := s.apply(w, r, topology.ClearParameter{Name: p["name"]}); !ok {
-		return
-	}
-	s.audit(r, "parameter.cleared", "component", "global", "name", p["name"])
-	done(w, false)
+	_, err := s.cfg.Definitions.Apply(r.Context(), topology.ClearParameter{Name: p["name"]})
+	s.finish(w, r, err, false, "parameter.cleared", "component", "global", "name", p["name"])
 }
 
 // clusterName is what the cluster is called: as it was named last, or as it is configured.
@@ -262,9 +248,6 @@ func (s *Server) putClusterName(w http.ResponseWriter, r *http.Request, _ params
 		badRequest(w, f.NotString("name"))
 		return
 	}
-	if _, ok := s.apply(w, r, topology.SetParameter{Parameter: topology.Parameter{Name: clusterName, Value: name}}); !ok {
-		return
-	}
-	s.audit(r, "parameter.set", "component", "global", "name", clusterName, "value", name)
-	done(w, false)
+	_, err := s.cfg.Definitions.Apply(r.Context(), topology.SetParameter{Parameter: topology.Parameter{Name: clusterName, Value: name}})
+	s.finish(w, r, err, false, "parameter.set", "component", "global", "name", clusterName, "value", name)
 }

@@ -119,12 +119,8 @@ func (s *Server) putPermission(w http.ResponseWriter, r *http.Request, p params)
 	}
 	created := len(s.permissions(r.Context(), p)) == 0
 	x := auth.Permission{User: p["user"], VHost: p["vhost"], Configure: rules[0], Write: rules[1], Read: rules[2]}
-	if err := s.cfg.Access.SetPermission(r.Context(), x); err != nil {
-		failed(w, err)
-		return
-	}
-	s.audit(r, "permission.created", audit.PermissionAttrs(&x)...)
-	done(w, created)
+	err = s.cfg.Access.SetPermission(r.Context(), x)
+	s.finish(w, r, err, created, "permission.created", audit.PermissionAttrs(&x)...)
 }
 
 func (s *Server) deletePermission(w http.ResponseWriter, r *http.Request, p params) {
@@ -132,12 +128,8 @@ func (s *Server) deletePermission(w http.ResponseWriter, r *http.Request, p para
 		missing(w)
 		return
 	}
-	if err := s.cfg.Access.ClearPermission(r.Context(), p["user"], p["vhost"]); err != nil {
-		failed(w, err)
-		return
-	}
-	s.audit(r, "permission.deleted", "user", p["user"], "vhost", p["vhost"])
-	done(w, false)
+	err := s.cfg.Access.ClearPermission(r.Context(), p["user"], p["vhost"])
+	s.finish(w, r, err, false, "permission.deleted", "user", p["user"], "vhost", p["vhost"])
 }
 
 func (s *Server) putTopicPermission(w http.ResponseWriter, r *http.Request, p params) {
@@ -161,12 +153,8 @@ func (s *Server) putTopicPermission(w http.ResponseWriter, r *http.Request, p pa
 	}
 	created := len(s.topicPermissions(r.Context(), p)) == 0
 	x := auth.TopicPermission{User: p["user"], VHost: p["vhost"], Exchange: exchange, Write: rules[0], Read: rules[1]}
-	if err := s.cfg.Access.SetTopicPermission(r.Context(), x); err != nil {
-		failed(w, err)
-		return
-	}
-	s.audit(r, "topic.permission.created", audit.TopicPermissionAttrs(&x)...)
-	done(w, created)
+	err = s.cfg.Access.SetTopicPermission(r.Context(), x)
+	s.finish(w, r, err, created, "topic.permission.created", audit.TopicPermissionAttrs(&x)...)
 }
 
 func (s *Server) deleteTopicPermission(w http.ResponseWriter, r *http.Request, p params) {
@@ -174,10 +162,6 @@ func (s *Server) deleteTopicPermission(w http.ResponseWriter, r *http.Request, p
 		missing(w)
 		return
 	}
-	if err := s.cfg.Access.ClearTopicPermission(r.Context(), p["user"], p["vhost"], p["exchange"]); err != nil {
-		failed(w, err)
-		return
-	}
-	s.audit(r, "topic.permission.deleted", "user", p["user"], "vhost", p["vhost"], "exchange", p["exchange"])
-	done(w, false)
+	err := s.cfg.Access.ClearTopicPermission(r.Context(), p["user"], p["vhost"], p["exchange"])
+	s.finish(w, r, err, false, "topic.permission.deleted", "user", p["user"], "vhost", p["vhost"], "exchange", p["exchange"])
 }

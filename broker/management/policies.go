@@ -64,19 +64,11 @@ func (s policies) one(p params) (j policyJSON, ok bool) {
 
 func (s policies) get(w http.ResponseWriter, _ *http.Request, p params) {
 	j, ok := s.one(p)
-	if !ok {
-		missing(w)
-		return
-	}
-	reply(w, http.StatusOK, j)
+	replyFound(w, j, ok)
 }
 
 func (s policies) put(w http.ResponseWriter, r *http.Request, p params) {
-	if !s.hasVHost(p["vhost"]) {
-		notFound(w, "vhost_not_found")
-		return
-	}
-	f, ok := body(w, r, "pattern", "definition")
+	f, ok := s.bodyIn(w, r, p, "pattern", "definition")
 	if !ok {
 		return
 	}
@@ -104,9 +96,6 @@ func (s policies) del(w http.ResponseWriter, r *http.Request, p params) {
 		missing(w)
 		return
 	}
-	if _, ok := s.apply(w, r, topology.ClearPolicy{VHost: p["vhost"], Operator: s.operator, Name: p["name"]}); !ok {
-		return
-	}
-	s.audit(r, audit.PolicyKind(s.operator)+".cleared", "vhost", p["vhost"], "name", p["name"])
-	done(w, false)
+	_, err := s.cfg.Definitions.Apply(r.Context(), topology.ClearPolicy{VHost: p["vhost"], Operator: s.operator, Name: p["name"]})
+	s.finish(w, r, err, false, audit.PolicyKind(s.operator)+".cleared", "vhost", p["vhost"], "name", p["name"])
 }

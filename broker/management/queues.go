@@ -239,19 +239,6 @@ func (s *Server) getQueue(w http.ResponseWriter, r *http.Request, p params) {
 	replyOne(w, r, list[0])
 }
 
-// open tells whether the caller may change or read what is in a queue: of one that belongs to a connection only
-// administrators may, here as over AMQP. If not, it answers the request.
-func open(w http.ResponseWriter, r *http.Request, q *topology.Queue) bool {
-	if callerOf(r.Context()).administers() {
-		return true
-	}
-	if err := topology.CheckExclusive(q, ""); err != nil {
-		failed(w, err)
-		return false
-	}
-	return true
-}
-
 func (s *Server) deleteQueue(w http.ResponseWriter, r *http.Request, p params) {
 	q, _, ok := s.findQueue(w, p)
 	if !ok {

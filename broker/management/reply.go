@@ -43,6 +43,15 @@ func missing(w http.ResponseWriter) {
 	reply(w, http.StatusNotFound, problem{"Object Not Found", "Not Found"})
 }
 
+// replyFound responds with body, or with 404 if it was not found.
+func replyFound(w http.ResponseWriter, body any, found bool) {
+	if !found {
+		missing(w)
+		return
+	}
+	reply(w, http.StatusOK, body)
+}
+
 // notFound is the answer for a change that needs what does not exist.
 func notFound(w http.ResponseWriter, reason string) {
 	reply(w, http.StatusNotFound, problem{"not_found", reason})
