@@ -1,22 +1,16 @@
 package amqp091
 
 import (
+	"cmp"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/core/unacked"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
 // span is a range of tags, both ends included.
-type span struct{ first, last uint64 }
-
-// addTag adds a tag to spans. Consecutive tags form one span.
-func addTag(spans []span, tag uint64) []span {
-	if n := len(spans); n > 0 && spans[n-1].last+1 == tag {
-		spans[n-1].last = tag
-		return spans
-	}
-	return append(spans, span{tag, tag})
-}
+type span = queue.Range
 
 // outcomes are confirms that have not been sent.
 type outcomes struct{ acks, nacks []span }
@@ -48,7 +42,7 @@ func (ch *channel) Confirmed(tags []uint64, err error) {
 		spans = &ch.outcomes.nacks
 	}
 	for _, tag := range tags {
-		*spans = addTag(*spans, tag)
+		*spans = unacked.AppendSeq(*spans, tag)
 	}
 }
 
@@ -62,12 +56,12 @@ type confirmWindow struct {
 
 // append appends the frames for o.
 func (w *confirmWindow) append(dst []byte, channel uint16, o *outcomes) []byte {
-	for _, s := range merge(o.nacks) {
+	for _, s := range unacked.Normalize(o.nacks) {
 		dst = w.appendSpan(dst, s, func(dst []byte, tag uint64, multiple bool) []byte {
 			return wire.AppendNack(dst, channel, tag, multiple)
 		})
 	}
-	for _, s := range merge(o.acks) {
+	for _, s := range unacked.Normalize(o.acks) {
 		dst = w.appendSpan(dst, s, func(dst []byte, tag uint64, multiple bool) []byte {
 			return wire.AppendAck(dst, channel, tag, multiple)
 		})
@@ -75,40 +69,18 @@ func (w *confirmWindow) append(dst []byte, channel uint16, o *outcomes) []byte {
 	return dst
 }
 
-// merge sorts spans and merges adjacent ones.
-func merge(spans []span) []span {
-	if len(spans) < 2 {
-		return spans
-	}
-	slices.SortFunc(spans, func(a, b span) int {
-		if a.first < b.first {
-			return -1
-		}
-		return 1
-	})
-	out := spans[:1]
-	for _, s := range spans[1:] {
-		if last := &out[len(out)-1]; last.last+1 == s.first {
-			last.last = s.last
-			continue
-		}
-		out = append(out, s)
-	}
-	return out
-}
-
 func (w *confirmWindow) appendSpan(dst []byte, s span, frame func([]byte, uint64, bool) []byte) []byte {
-	if s.first != w.next {
-		for tag := s.first; tag <= s.last; tag++ {
+	if s.First != w.next {
+		for tag := s.First; tag <= s.Last; tag++ {
 			dst = frame(dst, tag, false)
 		}
 		w.insert(s)
 		return dst
 	}
-	dst = frame(dst, s.last, s.last > s.first)
-	w.next = s.last + 1
-	if len(w.ahead) > 0 && w.ahead[0].first == w.next {
-		w.next = w.ahead[0].last + 1
+	dst = frame(dst, s.Last, s.Last > s.First)
+	w.next = s.Last + 1
+	if len(w.ahead) > 0 && w.ahead[0].First == w.next {
+		w.next = w.ahead[0].Last + 1
 		w.ahead = slices.Delete(w.ahead, 0, 1)
 	}
 	return dst
@@ -116,22 +88,17 @@ func (w *confirmWindow) appendSpan(dst []byte, s span, frame func([]byte, uint64
 
 // insert adds s, which overlaps nothing in ahead.
 func (w *confirmWindow) insert(s span) {
-	i, _ := slices.BinarySearchFunc(w.ahead, s.first, func(t span, first uint64) int {
-		if t.first < first {
-			return -1
-		}
-		return 1
-	})
-	before := i > 0 && w.ahead[i-1].last+1 == s.first
-	after := i < len(w.ahead) && w.ahead[i].first == s.last+1
+	i, _ := slices.BinarySearchFunc(w.ahead, s.First, func(t span, first uint64) int { return cmp.Compare(t.First, first) })
+	before := i > 0 && w.ahead[i-1].Last+1 == s.First
+	after := i < len(w.ahead) && w.ahead[i].First == s.Last+1
 	switch {
 	case before && after:
-		w.ahead[i-1].last = w.ahead[i].last
+		w.ahead[i-1].Last = w.ahead[i].Last
 		w.ahead = slices.Delete(w.ahead, i, i+1)
 	case before:
-		w.ahead[i-1].last = s.last
+		w.ahead[i-1].Last = s.Last
 	case after:
-		w.ahead[i].first = s.first
+		w.ahead[i].First = s.First
 	default:
 		w.ahead = slices.Insert(w.ahead, i, s)
 	}

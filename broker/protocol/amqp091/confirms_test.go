@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/core/unacked"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -76,9 +77,9 @@ func TestI1ConfirmWindow(t *testing.T) {
 				tag := uint64(tag) + 1
 				want[tag] = rng.IntN(5) > 0
 				if want[tag] {
-					o.acks = addTag(o.acks, tag)
+					o.acks = unacked.AppendSeq(o.acks, tag)
 				} else {
-					o.nacks = addTag(o.nacks, tag)
+					o.nacks = unacked.AppendSeq(o.nacks, tag)
 				}
 			}
 			tags = tags[n:]
@@ -98,7 +99,7 @@ func TestI1ConfirmWindow(t *testing.T) {
 // I1: confirms that follow each other go out as one.
 func TestI1ConfirmsAreCoalesced(t *testing.T) {
 	w := confirmWindow{next: 1}
-	frames := w.append(nil, 1, &outcomes{acks: []span{{5, 9}, {1, 4}}})
+	frames := w.append(nil, 1, &outcomes{acks: []span{{First: 5, Last: 9}, {First: 1, Last: 4}}})
 	if n := answers(t, make(map[uint64]bool), frames); n != 1 {
 		t.Errorf("%d frames, want 1", n)
 	}
