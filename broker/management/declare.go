@@ -12,6 +12,30 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
+// permits checks one permission for a route that is not an operation of the core. If the check fails, it responds.
+//
+//lint:ignore U1000 It is for the routes of other protocols.
+func (s *Server) permits(w http.ResponseWriter, r *http.Request, a auth.Access, on auth.Resource) bool {
+	return s.passes(w, r, on.VHost, func(id *auth.Identity) error { return id.CheckAccess(a, on) })
+}
+
+// passes is permits with any check in a virtual host.
+func (s *Server) passes(w http.ResponseWriter, r *http.Request, vhost string, check func(*auth.Identity) error) bool {
+	c := callerOf(r.Context())
+	if c.operator {
+		return true
+	}
+	err := c.id.VHostAccess(vhost)
+	if err == nil {
+		err = check(c.id)
+	}
+	if err != nil {
+		s.denied("user", c.name(), "from", c.From, "error", err)
+		reply(w, http.StatusUnauthorized, problem{"not_authorised", "Access refused."})
+	}
+	return err == nil
+}
+
 // perform runs an operation of the core as the caller, and responds with its error or with success.
 func (s *Server) perform(w http.ResponseWriter, r *http.Request, vhost string, operation func(*core.Session) (created bool, err error)) {
 	c := callerOf(r.Context())

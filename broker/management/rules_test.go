@@ -1,10 +1,14 @@
 package management
 
 import (
+	"context"
 	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -114,4 +118,30 @@ func TestRelaxedRedeclareApplies(t *testing.T) {
 		{`PUT /api/queues/%2F/q {"durable":true,"arguments":{"x-queue-type":"quorum"}}`, 201, ""},
 		{`PUT /api/queues/%2F/q {"durable":true}`, 204, ""},
 	})
+}
+
+// countingQueues counts the declares that reach a queue's leader, which restart its x-expires timer.
+type countingQueues struct {
+	core.Queues
+	declares int
+}
+
+func (q *countingQueues) Counts(context.Context, queue.ID) (uint64, int, error) {
+	q.declares++
+	return 0, 0, nil
+}
+
+func TestDeclaresAreCountedAndReachTheLeader(t *testing.T) {
+	w, counters, queues := newWorld(t), new(stats.Node), new(countingQueues)
+	w.server.cfg.Core = core.Config{Stats: counters, Queues: queues}
+	const put = `PUT /api/queues/%2F/q {"arguments":{"x-expires":60000}}`
+	w.steps([]step{{put, 201, ""}, {put, 204, ""}})
+	if queues.declares != 1 {
+		t.Errorf("%d declares reached the leader, want 1", queues.declares)
+	}
+	for churn, want := range map[stats.Churn]uint64{stats.QueueDeclared: 2, stats.ConnectionCreated: 0, stats.ChannelCreated: 0} {
+		if got := counters.Churn(churn); got != want {
+			t.Errorf("%v is %d, want %d", churn, got, want)
+		}
+	}
 }
