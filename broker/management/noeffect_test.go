@@ -31,7 +31,7 @@ func TestSettingsWithoutEffectAreWarnedOf(t *testing.T) {
 		`PUT /api/operator-policies/%2F/p {"pattern":"","definition":{"max-in-memory-length":1}}`:                             spec.OneStorageEngine,
 		`PUT /api/policies/%2F/p {"pattern":"","definition":{"federation-upstream-pattern":"a","max-length":1}}`:              spec.NoFederation,
 		`PUT /api/policies/%2F/p {"pattern":"","definition":{"shards-per-node":2}}`:                                           spec.NoSharding,
-		`PUT /api/global-parameters/mqtt_default_vhosts {"value":{}}`:                                                         spec.NoMQTT,
+		`PUT /api/global-parameters/mqtt_default_vhosts {"value":{}}`:                                                         "",
 		`PUT /api/vhosts/v {"tracing":true}`:                                                                                  spec.NoTracer,
 		`POST /api/definitions {"parameters":[{"vhost":"/","component":"shovel","name":"s","value":{"src-uri":"secret"}}]}`:   spec.NoShovels,
 		`POST /api/definitions {"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"federation-upstream":"u"}}]}`: spec.NoFederation,

@@ -189,7 +189,6 @@ func (s *Server) putGlobal(w http.ResponseWriter, r *http.Request, p params) {
 		return
 	}
 	s.audit(r, "parameter.set", "component", "global", "name", p["name"])
-	s.warnCaller(w, fmt.Sprintf("global parameter %q", p["name"]), spec.GlobalWarnings(p["name"]))
 	done(w, !known)
 }
 

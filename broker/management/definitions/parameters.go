@@ -77,7 +77,6 @@ func (i *importer) global(ctx context.Context, e entry) error {
 	if err := i.change(ctx, topology.SetParameter{Parameter: topology.Parameter{Name: name[0], Value: value}}); err != nil {
 		return err
 	}
-	i.warn(e, spec.GlobalWarnings(name[0])...)
 	return nil
 }
 

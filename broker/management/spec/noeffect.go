@@ -13,7 +13,6 @@ const (
 	NoFederation     = "federation is not supported, so no messages are federated"
 	NoSharding       = "the sharding plugin is not supported; declare the queues and bind them to the x-modulus-hash exchange"
 	NoMirroring      = "durable queues are always replicated, and non-durable queues never are"
-	NoMQTT           = "MQTT is not supported"
 	NoTracer         = "Warren has no firehose tracer; to see messages, bind an extra queue to their exchange, or browse their queue"
 	OneStorageEngine = "Warren has one storage engine and manages its memory automatically"
 )
@@ -22,7 +21,6 @@ var (
 	inactiveComponents = map[string]string{
 		"shovel": NoShovels, "federation": NoFederation, "federation-upstream": NoFederation, "federation-upstream-set": NoFederation,
 	}
-	inactiveGlobals = map[string]string{"mqtt_default_vhosts": NoMQTT, "mqtt_port_to_vhost_mapping": NoMQTT}
 
 	inactivePolicyKeys = []struct{ keys, reason string }{
 		{"federation-upstream federation-upstream-pattern federation-upstream-set", NoFederation},
@@ -62,9 +60,6 @@ func ParameterWarnings(x topology.Parameter) []string {
 	}
 	return storedOnly(inactiveComponents[x.Component])
 }
-
-// GlobalWarnings returns the warnings for a global parameter that has no effect.
-func GlobalWarnings(name string) []string { return storedOnly(inactiveGlobals[name]) }
 
 func storedOnly(reason string) []string {
 	if reason == "" {
