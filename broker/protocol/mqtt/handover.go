@@ -49,7 +49,7 @@ func (s *source) needsClaim(d *leader.Delivery, m *convert.Message, g grant) boo
 	return g.matched && m.QoS == 2 && (s.keeps(g) || d.Redelivered && !s.handover.unclaimed.has(d.Seq))
 }
 
-// startHandover hands over the leading pending messages. It waits while the session's own queue has a backlog, so a
+// startHandover starts a handover of the leading pending messages. It waits while the session's own queue has a backlog, so a
 // slow member leaves the messages to the others.
 func (s *source) startHandover() {
 	c := s.box.conn

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -40,6 +41,11 @@ func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) erro
 	err := c.publisher.read(&p, &in, c.server.cfg.TopicAliasMaximum)
 	if err != nil {
 		return err
+	}
+	if p.QoS == 2 && c.batch != nil && slices.Contains(c.batch.update.Forget, p.ID) { // the client has not waited for PUBCOMP
+		if err := c.commit(ctx); err != nil {
+			return err
+		}
 	}
 	if p.QoS > 0 {
 		if in.receipt, err = c.acks.expect(p.QoS, p.ID); err != nil || in.forwarded {

@@ -83,6 +83,18 @@ func TestResentQoS2MessageKeepsItsStamp(t *testing.T) {
 	})
 }
 
+func TestPacketIDReusedRightAfterPubrelIsANewMessage(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.bindQueue("t")
+		c := r.connect(v3, mc.Persistent("c"))
+		c.send(mc.Publish(1, "t", "a", 2)).expect("PUBREC #1")
+		c.send(mc.Ack(packet.PUBREL, 1), mc.Publish(1, "t", "b", 2)).expect("PUBCOMP #1", "PUBREC #1")
+		if n := r.stored("q"); n != 2 {
+			t.Errorf("the queue has %d messages", n)
+		}
+	})
+}
+
 func TestReceiveMaximumIsEnforced(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c := r.connect(v5, mc.Clean(""))

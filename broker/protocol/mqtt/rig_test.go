@@ -76,6 +76,11 @@ func (r *rig) start() {
 	r.stop = coretest.Go(r.t, func(ctx context.Context) error {
 		defer r.server.Close()
 		return listeners.Serve(ctx, func(ctx context.Context, c *listener.Conn) {
+			defer func() {
+				if p := recover(); p != nil { // the listener would only log it
+					r.t.Errorf("panic: %v", p)
+				}
+			}()
 			r.accept(c)
 			r.server.Serve(ctx, c)
 		}, endpoint)
