@@ -116,8 +116,8 @@ func (s *source) Deliver(ds []leader.Delivery) {
 }
 
 // Cancelled implements core.Deliveries.
-func (s *source) Cancelled(error) {
-	s.fail(packet.Errorf(packet.ImplementationSpecificError, "the subscription's queue %q was deleted", s.subscriber.Queue.Name))
+func (s *source) Cancelled(err error) {
+	s.fail(packet.Errorf(packet.ImplementationSpecificError, "deliveries from the subscription's queue %q have ended: %v", s.subscriber.Queue.Name, err))
 }
 
 // fail closes the connection, unless it no longer needs the source.
