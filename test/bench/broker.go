@@ -46,6 +46,11 @@ type Client interface {
 	Declare(ctx context.Context, t Topology, queue int) error
 	// Delete reverses Declare.
 	Delete(ctx context.Context, t Topology, queue int) error
+	Messenger
+}
+
+// Messenger is a connection that publishes or consumes. Its methods are not called concurrently.
+type Messenger interface {
 	// Consume starts a consumer, which acknowledges each message and then calls delivered.
 	// For a transient topology, Consume creates the queue and sends no acknowledgements.
 	Consume(ctx context.Context, t Topology, queue int, delivered func(error)) error
@@ -67,6 +72,15 @@ const (
 	Topic  Routing = "topic"  // each message matches one of topicBindings patterns
 )
 
+// Protocol is the protocol of the publishers and consumers.
+type Protocol int
+
+const (
+	Native Protocol = iota // AMQP 0-9-1, or the NATS protocol
+	MQTT
+	STOMP
+)
+
 const topicBindings = 1000
 
 // Topology describes the queues of one measurement.
@@ -76,10 +90,31 @@ type Topology struct {
 	Routing    Routing
 	Transient  bool // exclusive, non-durable queues
 	NoConsumer bool // the queues will have no consumers
+	Protocol   Protocol
+	QoS        uint8 // of MQTT
 }
 
 // Queue returns the name of a queue.
-func (t Topology) Queue(i int) string { return fmt.Sprintf("%s-%d", t.Name, i) }
+func (t Topology) Queue(i int) string {
+	if t.Protocol == MQTT {
+		return "mqtt-subscription-" + t.id(i) + "qos1"
+	}
+	return t.id(i)
+}
+
+// id identifies a queue. With MQTT, it is the consumer's client ID.
+func (t Topology) id(queue int) string { return fmt.Sprintf("%s-%d", t.Name, queue) }
+
+// address returns the routing key, MQTT topic or STOMP destination that leads directly to a queue.
+func (t Topology) address(queue int) string {
+	switch t.Protocol {
+	case MQTT:
+		return "bench/" + t.id(queue)
+	case STOMP:
+		return "/amq/queue/" + t.Queue(queue)
+	}
+	return t.Queue(queue)
+}
 
 // Leader returns the node that must lead a queue.
 func (t Topology) Leader(queue int) int { return queue % Nodes }
@@ -110,7 +145,7 @@ func (t Topology) routingKeys(publisher, publishers int) []string {
 		}
 	default:
 		for i := publisher % t.Queues; i < t.Queues; i += publishers {
-			keys = append(keys, t.Queue(i))
+			keys = append(keys, t.address(i))
 		}
 	}
 	return keys

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"slices"
-	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -79,13 +78,24 @@ func onCurve(b Broker, curve string) bool {
 	return b.ID != IDNATS && b.ID != IDNATSSync || curve != curveQueues && curve != curveBacklog
 }
 
-// curvePlan groups the curves that share a cluster. A curve that reports memory use must start on a new cluster.
-func curvePlan() ([][]curve, error) {
+// mostConnections returns how many idle connections to open: maxConnections, or as many as the open file limit allows.
+func mostConnections() (int, error) {
 	var files syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil {
-		return nil, fmt.Errorf("read the open file limit: %w", err)
+		return 0, fmt.Errorf("read the open file limit: %w", err)
 	}
-	most := int(min(files.Cur, maxConnections+spareFiles)) - spareFiles
+	if files.Cur <= spareFiles {
+		return 0, fmt.Errorf("the open file limit is %d; raise it above %d with ulimit -n", files.Cur, spareFiles)
+	}
+	return int(min(files.Cur, maxConnections+spareFiles)) - spareFiles, nil
+}
+
+// curvePlan groups the curves that share a cluster. A curve that reports memory use must start on a new cluster.
+func curvePlan() ([][]curve, error) {
+	most, err := mostConnections()
+	if err != nil {
+		return nil, err
+	}
 	connections := slices.DeleteFunc([]int{200, 2000, 6000}, func(n int) bool { return n >= most })
 	backlog := []int{0, 100_000}
 	for n := backlogStep; n <= maxBacklog; n += backlogStep {
@@ -184,27 +194,16 @@ func (c *curveRun) atQueues(ctx context.Context, queues int) (r Result, err erro
 
 // atConnections adds idle connections, spread over the nodes. They close when the cluster is killed.
 func (c *curveRun) atConnections(ctx context.Context, connections int) (Result, error) {
-	var claimed atomic.Int64
-	claimed.Store(int64(c.reached))
-	deadline := time.Now().Add(c.stepLimit)
-	err := c.within(ctx, c.stepLimit+overheadLimit, func(context.Context) error {
-		return parallel(dialers, func(int) error {
-			for time.Now().Before(deadline) {
-				n := int(claimed.Add(1))
-				if n > connections {
-					break
-				}
-				if _, err := c.Connect(n % Nodes); err != nil {
-					return err
-				}
-			}
-			return nil
+	err := c.within(ctx, c.stepLimit+overheadLimit, func(context.Context) (err error) {
+		c.reached, err = dialEach(c.reached, connections, time.Now().Add(c.stepLimit), func(i int) error {
+			_, err := c.Connect(i % Nodes)
+			return err
 		})
+		return err
 	})
 	if err != nil {
 		return Result{}, err
 	}
-	c.reached = min(int(claimed.Load()), connections)
 	r, err := c.measure(ctx, c.probe(fmt.Sprint(curveConnections, connections), 1))
 	if err != nil {
 		return r, err

@@ -17,7 +17,7 @@ type load struct {
 	workload   Workload
 	topology   Topology
 	body       []byte
-	clients    []Client
+	clients    []Messenger
 	publishers []*publisher
 	fail       context.CancelCauseFunc // reports an error of a callback
 
@@ -50,12 +50,12 @@ func withLoad(ctx context.Context, c Cluster, w Workload, t Topology, use func(c
 }
 
 // connect opens a connection to the leader of a queue, or to the given follower (1 or 2) if the workload requires that.
-func (l *load) connect(c Cluster, queue, follower int) (Client, error) {
+func (l *load) connect(c Cluster, queue, follower int, clientID string) (Messenger, error) {
 	node := l.topology.Leader(queue)
 	if l.workload.Apart {
 		node = (node + follower) % Nodes
 	}
-	client, err := c.Connect(node)
+	client, err := dial(c, l.topology, node, clientID)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func (l *load) connect(c Cluster, queue, follower int) (Client, error) {
 func (l *load) connectPublishers(c Cluster) error {
 	w, t := l.workload, l.topology
 	for i := range w.Publishers {
-		client, err := l.connect(c, i%t.Queues, 1)
+		client, err := l.connect(c, i%t.Queues, 1, fmt.Sprintf("%s-publisher-%d", t.Name, i))
 		if err != nil {
 			return err
 		}
@@ -80,10 +80,10 @@ func (l *load) connectPublishers(c Cluster) error {
 }
 
 func (l *load) connectConsumers(ctx context.Context, c Cluster) error {
-	clients := make([]Client, min(l.topology.Queues, maxConsumerConnections))
+	clients := make([]Messenger, min(l.topology.Queues, maxConsumerConnections))
 	for i := range clients {
 		var err error
-		if clients[i], err = l.connect(c, i, 2); err != nil {
+		if clients[i], err = l.connect(c, i, 2, l.topology.id(i)); err != nil {
 			return err
 		}
 	}

@@ -33,6 +33,8 @@ func (s *session) measure(ctx context.Context, w Workload) (r Result, err error)
 			return s.measureIdle(ctx, w, &r)
 		case Declare:
 			return s.measureDeclares(ctx, w, &r)
+		case IdleClients:
+			return s.measureIdleClients(ctx, &r)
 		}
 		t := w.topology()
 		if err := s.declare(ctx, t); err != nil {
@@ -50,6 +52,11 @@ func (s *session) measure(ctx context.Context, w Workload) (r Result, err error)
 // measured messages, from the first publish to the last acknowledgement, so a broker gains nothing by building a backlog.
 func (s *session) measureMessages(ctx context.Context, w Workload, t Topology, r *Result) error {
 	return withLoad(ctx, s, w, t, func(ctx context.Context, l *load) error {
+		if t.Protocol == MQTT { // the subscription has just created the queue
+			if err := s.awaitLeaders(ctx, t); err != nil {
+				return err
+			}
+		}
 		if err := l.publish(ctx, w.Warm, warmUpDeliveries/int(t.deliveriesPerMessage())); err != nil {
 			return err
 		}

@@ -24,7 +24,7 @@ func Run(ctx context.Context, out io.Writer, workloads []Workload) (warren, rabb
 	if err != nil {
 		return warren, nil, err
 	}
-	rabbit, err = runTurn(ctx, out, RabbitMQ("", ""), 1, workloads)
+	rabbit, err = runTurn(ctx, out, RabbitMQ("", "", false), 1, workloads)
 	if errors.Is(err, cluster.ErrNotInstalled) {
 		fmt.Fprintf(out, "no comparison: %v\n", err)
 		return warren, nil, nil

@@ -13,8 +13,7 @@ func Publish(docs string, table, curves *Report) error {
 		return err
 	}
 	sections := map[string]string{
-		"setup": table.setup() + fmt.Sprintf("- **Samples:** %d per broker and workload, each with %g s of load.\n",
-			table.Rounds, table.Duration.Seconds()),
+		"setup":    table.setup() + table.sampling(),
 		"table":    table.Table(),
 		"limits":   fmt.Sprintf("In the same run, %s.\n\n%s", table.Limits, table.boundsTable()),
 		"estimate": table.estimateTable(),
@@ -26,6 +25,19 @@ func Publish(docs string, table, curves *Report) error {
 		sections[curve] = curves.curveSection(curve)
 		files[imagePath(curve)] = curves.plot(curve).svg()
 	}
+	return write(docs, sections, files)
+}
+
+// PublishProtocols writes the table of an MQTT and STOMP run into benchmarks.md, and leaves the other results there unchanged.
+func PublishProtocols(docs string, r *Report) error {
+	if err := r.checkSamples(ProtocolWorkloads(0)); err != nil {
+		return err
+	}
+	return write(docs, map[string]string{"protocols": r.setup() + r.sampling() + "\n" + r.Table()}, map[string]string{})
+}
+
+// write fills the named sections of benchmarks.md, and writes the other files beside it.
+func write(docs string, sections, files map[string]string) error {
 	const page = "benchmarks.md"
 	text, err := os.ReadFile(filepath.Join(docs, page))
 	if err != nil {
@@ -44,12 +56,8 @@ func Publish(docs string, table, curves *Report) error {
 
 // checkComplete keeps the results of a partial or interrupted run out of the documentation.
 func checkComplete(table, curves *Report) error {
-	for _, broker := range []string{IDRabbitMQ, IDWarren} {
-		for _, w := range Workloads(0) {
-			if s := table.summary(broker, w.Name, cpuPerMessage); s.valid == 0 || s.valid+s.failed < table.Rounds {
-				return fmt.Errorf("the table run has %d of %d samples of workload %s on %s; publish a complete run", s.valid, table.Rounds, w.Name, broker)
-			}
-		}
+	if err := table.checkSamples(Workloads(0)); err != nil {
+		return err
 	}
 	for _, curve := range Curves() {
 		if len(curves.points(IDWarren, curve)) == 0 {
@@ -57,6 +65,25 @@ func checkComplete(table, curves *Report) error {
 		}
 	}
 	return nil
+}
+
+func (r *Report) checkSamples(workloads []Workload) error {
+	for _, broker := range []string{IDRabbitMQ, IDWarren} {
+		for _, w := range workloads {
+			want := r.Rounds
+			if w.Kind == IdleClients {
+				want = 1
+			}
+			if s := r.summary(broker, w.Name, cpuPerMessage); w.runsOn(broker) && (s.valid == 0 || s.valid+s.failed < want) {
+				return fmt.Errorf("the %s run has %d of %d samples of workload %s on %s; publish a complete run", r.Mode, s.valid, want, w.Name, broker)
+			}
+		}
+	}
+	return nil
+}
+
+func (r *Report) sampling() string {
+	return fmt.Sprintf("- **Samples:** %d per broker and workload, each with %g s of load.\n", r.Rounds, r.Duration.Seconds())
 }
 
 func (r *Report) setup() string {

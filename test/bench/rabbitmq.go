@@ -13,12 +13,18 @@ import (
 // The management plugin is there only to report the queue leaders. Collecting statistics would cost RabbitMQ CPU time.
 const rabbitMQConfig = "management.disable_stats = true\nmanagement_agent.disable_metrics_collector = true\n"
 
+// rabbitMQProtocolConfig gives persistent MQTT sessions quorum queues, and keeps RabbitMQ from dropping QoS 0 messages.
+var rabbitMQProtocolConfig = fmt.Sprintf("mqtt.durable_queue_type = quorum\nmqtt.prefetch = %d\nmqtt.mailbox_soft_limit = 0\n", Prefetch)
+
 // RabbitMQ returns a broker that runs the conda-forge installation in prefix, or Debian's if prefix is empty.
-func RabbitMQ(prefix, version string) Broker {
+// If protocols is set, it also serves MQTT and STOMP.
+func RabbitMQ(prefix, version string, protocols bool) Broker {
+	o := cluster.RabbitMQOptions{Size: Nodes, Prefix: prefix, Discover: true, Plugins: []string{"rabbitmq_management"}, Config: rabbitMQConfig}
+	if protocols {
+		o.Plugins, o.Config = append(o.Plugins, "rabbitmq_mqtt", "rabbitmq_stomp"), o.Config+rabbitMQProtocolConfig
+	}
 	return Broker{ID: IDRabbitMQ, Title: "RabbitMQ", Version: version, Start: func(ctx context.Context) (Cluster, error) {
-		set, err := cluster.RunRabbitMQWith(ctx, cluster.RabbitMQOptions{
-			Size: Nodes, Prefix: prefix, Discover: true, Plugins: []string{"rabbitmq_management"}, Config: rabbitMQConfig,
-		})
+		set, err := cluster.RunRabbitMQWith(ctx, o)
 		if err != nil {
 			return nil, err
 		}
@@ -43,6 +49,7 @@ func (c rabbitMQCluster) Leaders(ctx context.Context, t Topology) ([]int, error)
 	}
 	var queues []struct {
 		Name    string
+		Type    string
 		Leader  string
 		Members []string
 	}
@@ -51,7 +58,7 @@ func (c rabbitMQCluster) Leaders(ctx context.Context, t Topology) ([]int, error)
 	}
 	leaders := map[string]string{}
 	for _, q := range queues {
-		if len(q.Members) == Nodes {
+		if q.Type == "quorum" && len(q.Members) == Nodes {
 			leaders[q.Name], _, _ = strings.Cut(q.Leader, "@")
 		}
 	}

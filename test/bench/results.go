@@ -19,7 +19,7 @@ type Result struct {
 	X       int    `json:"x,omitempty"`       // the position on a curve
 	Stopped string `json:"stopped,omitempty"` // why the broker's curve ends early at this point
 
-	Count           int64         `json:"count"`                // deliveries; without consumers, messages or declared queues
+	Count           int64         `json:"count"`                // deliveries; without consumers, messages, declared queues or connections
 	Seconds         float64       `json:"seconds"`              // until the last confirm and the last delivery
 	PerSec          float64       `json:"per_second"`           // confirms while publishing, or declared queues
 	DeliveredPerSec float64       `json:"delivered_per_second"` // while publishing
@@ -30,6 +30,8 @@ type Result struct {
 	ClientCPU       float64       `json:"client_cpu_us"` // microseconds of the load generator, divided by Count
 	IdlePercent     float64       `json:"idle_percent"`  // of one core, for all nodes
 	NodeRSS         []int64       `json:"node_rss"`      // bytes per node when publishing ended
+
+	KBPerConnection float64 `json:"kb_per_connection,omitempty"` // growth of the resident memory of all nodes, divided by Count
 }
 
 // megabytes returns the resident memory of all nodes.
@@ -43,8 +45,9 @@ func (r Result) megabytes() float64 {
 
 // The modes of a run.
 const (
-	ModeTable  = "table"
-	ModeCurves = "curves"
+	ModeTable     = "table"
+	ModeCurves    = "curves"
+	ModeProtocols = "protocols"
 )
 
 // Report is everything that one run measured.
@@ -92,7 +95,7 @@ func Load(path string) (*Report, error) {
 	if err := json.Unmarshal(data, &r); err != nil {
 		return nil, fmt.Errorf("read results from %s: %w", path, err)
 	}
-	if r.Mode != ModeTable && r.Mode != ModeCurves {
+	if r.Mode != ModeTable && r.Mode != ModeCurves && r.Mode != ModeProtocols {
 		return nil, fmt.Errorf("%s has the unknown mode %q; use a file that make bench saved", path, r.Mode)
 	}
 	return &r, nil

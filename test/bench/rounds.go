@@ -16,7 +16,8 @@ func RunTable(ctx context.Context, progress io.Writer, report *Report, workloads
 	for round := range report.Rounds {
 		for _, b := range order(report.Brokers, round, report.Rounds) {
 			// After a failure, the remaining workloads run on a new cluster.
-			for left := workloads; len(left) > 0; {
+			left := slices.DeleteFunc(slices.Clone(workloads), func(w Workload) bool { return !w.runsOn(b.ID) })
+			for len(left) > 0 {
 				samples, err := runTurn(ctx, progress, b, round+1, left)
 				report.Samples = append(report.Samples, samples...)
 				failures = append(failures, err)
@@ -67,6 +68,8 @@ func printSample(out io.Writer, label string, r Result, took time.Duration) {
 	switch {
 	case r.Error != "":
 		fmt.Fprintf(out, "failed: %s\n", r.Error)
+	case r.KBPerConnection != 0:
+		fmt.Fprintf(out, "%d connections in %.1f s, each with %.1f KB and %.0f µs of CPU time\n", r.Count, r.Seconds, r.KBPerConnection, r.CPU)
 	case r.Count == 0:
 		fmt.Fprintf(out, "%.2f%% of a core, %.0f MB\n", r.IdlePercent, r.megabytes())
 	default:

@@ -122,9 +122,9 @@ func (s *session) eachQueue(t Topology, first int, deadline time.Time, do func(c
 	return end - first, err
 }
 
-// declare creates the queues of a topology.
+// declare creates the queues of a topology, unless its consumers do that.
 func (s *session) declare(ctx context.Context, t Topology) error {
-	if t.Transient {
+	if t.Transient || t.Protocol == MQTT {
 		return nil
 	}
 	c, err := s.Connect(t.Leader(0))

@@ -26,6 +26,11 @@ var (
 	idleCPU        = figure{"CPU, % of a core", func(r Result) float64 { return r.IdlePercent }, false}
 	memory         = figure{"Resident memory, MB", Result.megabytes, false}
 	deliveredShare = figure{"Deliveries per 100 confirms", func(r Result) float64 { return 100 * r.DeliveredPerSec / max(r.PerSec, 1) }, true}
+
+	connectionMemory = figure{"KB per connection", func(r Result) float64 { return r.KBPerConnection }, false}
+	connectionCount  = figure{"Connections opened", func(r Result) float64 { return float64(r.Count) }, true}
+	connectTime      = figure{"Seconds to connect and subscribe", func(r Result) float64 { return r.Seconds }, false}
+	connectRate      = figure{"Connections/s", func(r Result) float64 { return r.PerSec }, true}
 )
 
 // row is a line of the comparison table. It has at most one of the two targets.
@@ -59,6 +64,21 @@ var rows = []row{
 	{"declare", "Declaring queues", declareRate, 0, 1500},
 	{"idle", "Idle", idleCPU, 0, 1.5},
 	{"idle", "Idle", memory, 0, 0},
+
+	{"mqtt0", "MQTT QoS 0", cpuPerMessage, 2, 0},
+	{"mqtt0", "MQTT QoS 0", throughput, 0, 0},
+	{"mqtt0apart", "MQTT QoS 0 between two nodes", cpuPerMessage, 2, 0},
+	{"mqtt0apart", "MQTT QoS 0 between two nodes", throughput, 0, 0},
+	{"mqtt1", "MQTT QoS 1", cpuPerMessage, 2, 0},
+	{"mqtt1", "MQTT QoS 1", throughput, 0, 0},
+	{"mqtt2", "MQTT QoS 2", cpuPerMessage, 0, 0},
+	{"mqtt2", "MQTT QoS 2", throughput, 0, 0},
+	{"stomp", "STOMP", cpuPerMessage, 2, 0},
+	{"stomp", "STOMP", throughput, 0, 0},
+	{"mqttidle", "Idle MQTT clients", connectionMemory, 0, 15},
+	{"mqttidle", "Idle MQTT clients", connectionCount, 0, 0},
+	{"mqttidle", "Idle MQTT clients", connectTime, 0, 0},
+	{"mqttidle", "Idle MQTT clients", connectRate, 0, 0},
 }
 
 // advantage returns how many times better a is than b.

@@ -27,6 +27,6 @@ func parallel(n int, do func(i int) error) error {
 	return errors.Join(errs...)
 }
 
-func closeAll(clients []Client) error {
+func closeAll(clients []Messenger) error {
 	return parallel(len(clients), func(i int) error { return clients[i].Close() })
 }

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/warrenmq/warren/test/cluster"
@@ -9,6 +10,9 @@ import (
 
 // Warren returns a broker that runs Warren with the given options.
 func Warren(id, title, version string, o cluster.Options) Broker {
+	if o.Protocols { // the same settings as RabbitMQ's
+		o.Args = append(slices.Clip(o.Args), "--mqtt-durable-queue-type=quorum", fmt.Sprint("--mqtt-prefetch=", Prefetch), "--mqtt-mailbox-soft-limit=0")
+	}
 	return Broker{ID: id, Title: title, Version: version, Start: func(ctx context.Context) (Cluster, error) {
 		w, err := cluster.Run(ctx, o)
 		if err != nil {

@@ -6,9 +6,11 @@ import "time"
 type Workload struct {
 	Name       string // identifies the workload in flags and saved results
 	Kind       Kind
-	Size       int // bytes per message body
-	Queues     int // each has one consumer
-	Publishers int // each has its own connection
+	Protocol   Protocol
+	QoS        uint8 // of MQTT; 0 goes with Transient
+	Size       int   // bytes per message body
+	Queues     int   // each has one consumer
+	Publishers int   // each has its own connection
 	Routing    Routing
 	Transient  bool // an exclusive queue, without confirms or acknowledgements
 	Apart      bool // the publisher and the consumer connect to the queue's two followers
@@ -22,9 +24,10 @@ type Workload struct {
 type Kind int
 
 const (
-	Messages Kind = iota // publish and consume
-	Idle                 // nothing
-	Declare              // declare queues, and leave them in the cluster
+	Messages    Kind = iota // publish and consume
+	Idle                    // nothing
+	Declare                 // declare queues, and leave them in the cluster
+	IdleClients             // connect idle MQTT clients
 )
 
 const (
@@ -74,5 +77,8 @@ func (w Workload) withDefaults(duration time.Duration) Workload {
 }
 
 func (w Workload) topology() Topology {
-	return Topology{Name: w.Name, Queues: w.Queues, Routing: w.Routing, Transient: w.Transient}
+	return Topology{Name: w.Name, Queues: w.Queues, Routing: w.Routing, Transient: w.Transient, Protocol: w.Protocol, QoS: w.QoS}
 }
+
+// runsOn reports whether a broker supports the workload. RabbitMQ has no QoS 2.
+func (w Workload) runsOn(broker string) bool { return w.QoS < 2 || broker != IDRabbitMQ }

@@ -20,15 +20,15 @@ const secret = "the secret of the benchmark cluster"
 func prepare(ctx context.Context, id string, o options) (bench.Broker, error) {
 	switch id {
 	case bench.IDRabbitMQ:
-		return prepareRabbitMQ(ctx)
+		return prepareRabbitMQ(ctx, o.protocols)
 	case bench.IDNATSSync:
 		return prepareNATS(ctx, id, "NATS, fsync always", true)
 	case bench.IDNATS:
 		return prepareNATS(ctx, id, "NATS, no fsync", false)
 	case bench.IDBefore:
-		return prepareWarren(ctx, id, "Warren before", o.before)
+		return prepareWarren(ctx, id, "Warren before", o.before, o.protocols)
 	}
-	return prepareWarren(ctx, id, "Warren", o.warren)
+	return prepareWarren(ctx, id, "Warren", o.warren, o.protocols)
 }
 
 // install makes a target of the Makefile and returns the absolute path of what it installs.
@@ -41,7 +41,7 @@ func install(ctx context.Context, target, path string) (string, error) {
 	return filepath.Abs(path)
 }
 
-func prepareRabbitMQ(ctx context.Context) (bench.Broker, error) {
+func prepareRabbitMQ(ctx context.Context, protocols bool) (bench.Broker, error) {
 	prefix, err := install(ctx, "rabbitmq", "bin/rabbitmq")
 	if err != nil {
 		return bench.Broker{}, err
@@ -59,7 +59,7 @@ func prepareRabbitMQ(ctx context.Context) (bench.Broker, error) {
 	if len(versions) != 2 {
 		return bench.Broker{}, fmt.Errorf("%s lacks RabbitMQ or Erlang; remove the directory to reinstall them", prefix)
 	}
-	return bench.RabbitMQ(prefix, versions["rabbitmq-server"]+" on Erlang "+versions["erlang"]), nil
+	return bench.RabbitMQ(prefix, versions["rabbitmq-server"]+" on Erlang "+versions["erlang"], protocols), nil
 }
 
 func prepareNATS(ctx context.Context, id, title string, syncAlways bool) (bench.Broker, error) {
@@ -75,7 +75,7 @@ func prepareNATS(ctx context.Context, id, title string, syncAlways bool) (bench.
 }
 
 // prepareWarren accepts the path of an executable or a git revision.
-func prepareWarren(ctx context.Context, id, title, build string) (bench.Broker, error) {
+func prepareWarren(ctx context.Context, id, title, build string, protocols bool) (bench.Broker, error) {
 	binary, err := filepath.Abs(build)
 	if err != nil {
 		return bench.Broker{}, err
@@ -89,7 +89,7 @@ func prepareWarren(ctx context.Context, id, title, build string) (bench.Broker, 
 	if err != nil {
 		return bench.Broker{}, err
 	}
-	return bench.Warren(id, title, version, cluster.Options{Binary: binary, Secret: secret}), nil
+	return bench.Warren(id, title, version, cluster.Options{Binary: binary, Secret: secret, Protocols: protocols}), nil
 }
 
 // buildRevision builds Warren at a git revision, with the flags of make build, and caches the executable in bin/bench.

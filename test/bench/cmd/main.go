@@ -25,13 +25,15 @@ type options struct {
 	rounds              int
 	duration, stepLimit time.Duration
 	curves, publish     bool
+	protocols           bool
 	results             string
 }
 
 func main() {
 	var o options
-	flag.StringVar(&o.brokers, "brokers", "", "comma-separated brokers to measure: "+strings.Join(brokerIDs, ", ")+" (default: all; with -curves, all but nats)")
-	flag.StringVar(&o.workloads, "workloads", "", "comma-separated workloads to run: "+strings.Join(workloadNames(), ", ")+
+	flag.StringVar(&o.brokers, "brokers", "", "comma-separated brokers to measure: "+strings.Join(brokerIDs, ", ")+" (default: all; with -curves, all but nats; with -protocols, all but nats and nats-sync)")
+	flag.StringVar(&o.workloads, "workloads", "", "comma-separated workloads to run: "+strings.Join(names(bench.Workloads(0)), ", ")+
+		"; with -protocols: "+strings.Join(names(bench.ProtocolWorkloads(0)), ", ")+
 		"; with -curves: "+strings.Join(bench.Curves(), ", ")+" (default: all)")
 	flag.StringVar(&o.warren, "warren", "bin/warren", "executable or git revision of the Warren build to measure")
 	flag.StringVar(&o.before, "before", "", "executable or git revision of a second Warren build to compare with")
@@ -39,6 +41,7 @@ func main() {
 	flag.DurationVar(&o.duration, "duration", 0, "publishing time of each sample (default 2s; with -curves, 1.5s)")
 	flag.StringVar(&o.results, "results", "data/bench", "directory for the saved samples")
 	flag.BoolVar(&o.curves, "curves", false, "measure latency against load, and cost against size, queues, connections and backlog, instead of the table")
+	flag.BoolVar(&o.protocols, "protocols", false, "measure MQTT and STOMP instead of AMQP 0-9-1; with -publish, write only their results")
 	flag.DurationVar(&o.stepLimit, "step-limit", 20*time.Second, "with -curves, the time that a broker has to grow from one point to the next")
 	flag.BoolVar(&o.publish, "publish", false, "write the newest saved table and curves, or the files given as arguments, into docs/benchmarks.md")
 	flag.Parse()
@@ -61,6 +64,8 @@ func run(ctx context.Context, o options) error {
 		return err
 	}
 	switch {
+	case o.publish && o.protocols:
+		return publishProtocols(o.results, flag.Args())
 	case o.publish:
 		return publish(o.results, flag.Args())
 	case o.curves:
@@ -72,7 +77,7 @@ func run(ctx context.Context, o options) error {
 func (o options) validate() (err error) {
 	flag.Visit(func(f *flag.Flag) {
 		switch {
-		case o.publish && f.Name != "publish" && f.Name != "results":
+		case o.publish && f.Name != "publish" && f.Name != "results" && f.Name != "protocols":
 			err = fmt.Errorf("-publish measures nothing; remove -%s", f.Name)
 		case o.curves && f.Name == "rounds":
 			err = errors.New("-curves measures each point once; remove -rounds")
@@ -83,6 +88,8 @@ func (o options) validate() (err error) {
 	switch {
 	case flag.NArg() > 0 && !o.publish:
 		return fmt.Errorf("unexpected argument %q; see -help", flag.Arg(0))
+	case o.curves && o.protocols:
+		return errors.New("-curves and -protocols are separate runs; remove one of them")
 	case o.rounds < 1:
 		return fmt.Errorf("-rounds is %d; use 1 or more", o.rounds)
 	case o.duration < 100*time.Millisecond:
@@ -94,7 +101,11 @@ func (o options) validate() (err error) {
 }
 
 func runTable(ctx context.Context, o options) error {
-	names, err := selection("-workloads", o.workloads, workloadNames())
+	mode, workloads, measure := bench.ModeTable, bench.Workloads(o.duration), bench.RunTable
+	if o.protocols {
+		mode, workloads, measure = bench.ModeProtocols, bench.ProtocolWorkloads(o.duration), bench.RunProtocols
+	}
+	selected, err := selection("-workloads", o.workloads, names(workloads))
 	if err != nil {
 		return err
 	}
@@ -102,9 +113,9 @@ func runTable(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	report.Mode, report.Rounds = bench.ModeTable, o.rounds
-	workloads := slices.DeleteFunc(bench.Workloads(o.duration), func(w bench.Workload) bool { return !slices.Contains(names, w.Name) })
-	err = bench.RunTable(ctx, os.Stderr, report, workloads)
+	report.Mode, report.Rounds = mode, o.rounds
+	workloads = slices.DeleteFunc(workloads, func(w bench.Workload) bool { return !slices.Contains(selected, w.Name) })
+	err = measure(ctx, os.Stderr, report, workloads)
 	fmt.Printf("\n%s", report.Table())
 	return errors.Join(err, save(report, o.results))
 }
@@ -152,7 +163,11 @@ func newReport(ctx context.Context, o options) (*bench.Report, error) {
 }
 
 func selectBrokers(o options) ([]string, error) {
-	ids, err := selection("-brokers", o.brokers, brokerIDs)
+	known := brokerIDs
+	if o.protocols {
+		known = []string{bench.IDRabbitMQ, bench.IDBefore, bench.IDWarren}
+	}
+	ids, err := selection("-brokers", o.brokers, known)
 	if err != nil {
 		return nil, err
 	}
@@ -182,8 +197,8 @@ func selection(flagName, list string, known []string) ([]string, error) {
 	return slices.DeleteFunc(slices.Clone(known), func(name string) bool { return !slices.Contains(chosen, name) }), nil
 }
 
-func workloadNames() (names []string) {
-	for _, w := range bench.Workloads(0) {
+func names(workloads []bench.Workload) (names []string) {
+	for _, w := range workloads {
 		names = append(names, w.Name)
 	}
 	return names

@@ -3,19 +3,49 @@ package main
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/test/bench"
 )
 
-// publish updates the documentation from saved results. For a mode without a file in files, it uses the newest one in dir.
+// publish updates the AMQP 0-9-1 results in the documentation.
 func publish(dir string, files []string) error {
+	reports, err := loadReports(dir, files, bench.ModeTable, bench.ModeCurves)
+	if err != nil {
+		return err
+	}
+	if err := bench.Publish("docs", reports[bench.ModeTable], reports[bench.ModeCurves]); err != nil {
+		return err
+	}
+	fmt.Println("Updated docs/benchmarks.md and its plots in docs/images.")
+	return nil
+}
+
+// publishProtocols updates the MQTT and STOMP results in the documentation.
+func publishProtocols(dir string, files []string) error {
+	reports, err := loadReports(dir, files, bench.ModeProtocols)
+	if err != nil {
+		return err
+	}
+	if err := bench.PublishProtocols("docs", reports[bench.ModeProtocols]); err != nil {
+		return err
+	}
+	fmt.Println("Updated the MQTT and STOMP results in docs/benchmarks.md.")
+	return nil
+}
+
+// loadReports reads one report of each mode. For a mode without a file in files, it uses the newest one in dir.
+func loadReports(dir string, files []string, modes ...string) (map[string]*bench.Report, error) {
 	reports := map[string]*bench.Report{}
 	load := func(path string) error {
 		r, err := bench.Load(path)
-		if err != nil {
+		switch {
+		case err != nil:
 			return err
-		}
-		if reports[r.Mode] != nil {
+		case !slices.Contains(modes, r.Mode):
+			return fmt.Errorf("%s is a %s run; give a %s run, or add or remove -protocols", path, r.Mode, strings.Join(modes, " or "))
+		case reports[r.Mode] != nil:
 			return fmt.Errorf("%s is a second %s run; give at most one file of each mode", path, r.Mode)
 		}
 		reports[r.Mode] = r
@@ -24,27 +54,27 @@ func publish(dir string, files []string) error {
 	}
 	for _, path := range files {
 		if err := load(path); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	for _, mode := range []string{bench.ModeTable, bench.ModeCurves} {
+	for _, mode := range modes {
 		if reports[mode] != nil {
 			continue
 		}
 		saved, err := filepath.Glob(filepath.Join(dir, mode+"-*.json")) // sorted, and the names contain the date
 		if err != nil {
-			return fmt.Errorf("list the results in %s: %w", dir, err)
+			return nil, fmt.Errorf("list the results in %s: %w", dir, err)
 		}
 		if len(saved) == 0 {
-			return fmt.Errorf("%s has no %s run; run make bench once without and once with -curves", dir, mode)
+			command := "make bench"
+			if mode != bench.ModeTable {
+				command += " BENCH_FLAGS=-" + mode
+			}
+			return nil, fmt.Errorf("%s has no %s run; run %s first", dir, mode, command)
 		}
 		if err := load(saved[len(saved)-1]); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	if err := bench.Publish("docs", reports[bench.ModeTable], reports[bench.ModeCurves]); err != nil {
-		return err
-	}
-	fmt.Println("Updated docs/benchmarks.md and its plots in docs/images.")
-	return nil
+	return reports, nil
 }

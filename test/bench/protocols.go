@@ -1,0 +1,137 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/test/mqttclient"
+)
+
+const (
+	// connectLimit is the time that a broker has to accept the idle MQTT connections.
+	connectLimit = 30 * time.Second
+	// settleDelay lets a broker shrink its idle connections. RabbitMQ hibernates their processes after one second.
+	settleDelay = 3 * time.Second
+)
+
+// ProtocolWorkloads returns the workloads of the MQTT and STOMP table.
+func ProtocolWorkloads(duration time.Duration) []Workload {
+	all := []Workload{
+		{Name: "mqtt0", Protocol: MQTT, Size: kib, Transient: true},
+		{Name: "mqtt0apart", Protocol: MQTT, Size: kib, Transient: true, Apart: true},
+		{Name: "mqtt1", Protocol: MQTT, Size: kib, QoS: 1},
+		{Name: "mqtt2", Protocol: MQTT, Size: kib, QoS: 2},
+		{Name: "stomp", Protocol: STOMP, Size: kib},
+		{Name: "mqttidle", Protocol: MQTT, Kind: IdleClients},
+	}
+	for i, w := range all {
+		all[i] = w.withDefaults(duration)
+	}
+	return all
+}
+
+// RunProtocols is RunTable for the MQTT and STOMP workloads. Idle connections are measured only once per broker, because
+// they need a cluster of their own.
+func RunProtocols(ctx context.Context, progress io.Writer, report *Report, workloads []Workload) error {
+	i := slices.IndexFunc(workloads, func(w Workload) bool { return w.Kind == IdleClients })
+	if i < 0 {
+		return RunTable(ctx, progress, report, workloads)
+	}
+	failures := []error{RunTable(ctx, progress, report, slices.Concat(workloads[:i], workloads[i+1:]))}
+	for _, b := range report.Brokers {
+		if ctx.Err() == nil {
+			samples, err := runTurn(ctx, progress, b, 1, workloads[i:i+1])
+			report.Samples, failures = append(report.Samples, samples...), append(failures, err)
+		}
+	}
+	return errors.Join(failures...)
+}
+
+// dial connects a publisher or a consumer with the topology's protocol. Only MQTT uses the client ID.
+func dial(c Cluster, t Topology, node int, clientID string) (Messenger, error) {
+	switch n := c.Processes().Nodes[node]; t.Protocol {
+	case MQTT:
+		return dialMQTT(n.MQTT, clientID, t.QoS)
+	case STOMP:
+		return dialSTOMP(n.STOMP)
+	}
+	return c.Connect(node)
+}
+
+// measureIdleClients connects MQTT clients to a new cluster, each with a QoS 0 subscription to its own topic, and measures
+// how much the resident memory grows. Then every client must still receive a message on its topic.
+func (s *session) measureIdleClients(ctx context.Context, r *Result) (err error) {
+	most, err := mostConnections()
+	if err != nil {
+		return err
+	}
+	if err := sleep(ctx, idleDelay); err != nil {
+		return err
+	}
+	var before Result
+	if before.NodeRSS, err = s.meter.RSS(); err != nil {
+		return err
+	}
+	topic := func(i int) string { return fmt.Sprintf("devices/%d/commands", i) }
+	clients := make([]*mqttClient, most)
+	defer func() {
+		for _, c := range clients {
+			if c != nil {
+				err = errors.Join(err, c.Close())
+			}
+		}
+	}()
+	var connected int
+	cpu, err := s.observe(r, func() (err error) {
+		connected, err = dialEach(0, most, time.Now().Add(connectLimit), func(i int) (err error) {
+			if clients[i], err = dialMQTT(s.Processes().Nodes[i%Nodes].MQTT, fmt.Sprint("device-", i), 0); err != nil {
+				return err
+			}
+			return clients[i].subscribe(topic(i))
+		})
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if err := sleep(ctx, settleDelay); err != nil {
+		return err
+	}
+	if r.NodeRSS, err = s.meter.RSS(); err != nil {
+		return err
+	}
+	n := float64(connected)
+	r.Count, r.PerSec, r.CPU, r.KBPerConnection = int64(connected), n/r.Seconds, micros(cpu)/n, (r.megabytes()-before.megabytes())*1000/n
+	_, err = dialEach(0, connected, time.Time{}, func(i int) error {
+		if err := clients[i].request(mqttclient.Publish(0, topic(i), "check", 0), packet.PUBLISH, packet.Success); err != nil {
+			return fmt.Errorf("check the subscription of idle client %d: %w", i, err)
+		}
+		return nil
+	})
+	return err
+}
+
+// dialEach calls do for the connections from first up to end, several at a time. It starts no call after a nonzero deadline,
+// and returns the first connection that it skipped.
+func dialEach(first, end int, deadline time.Time, do func(i int) error) (int, error) {
+	var claimed atomic.Int64
+	err := parallel(dialers, func(int) error {
+		for deadline.IsZero() || time.Now().Before(deadline) {
+			i := first + int(claimed.Add(1)) - 1
+			if i >= end {
+				break
+			}
+			if err := do(i); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return min(first+int(claimed.Load()), end), err
+}
