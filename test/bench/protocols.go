@@ -16,8 +16,9 @@ import (
 const (
 	// connectLimit is the time that a broker has to accept the idle MQTT connections.
 	connectLimit = 30 * time.Second
-	// settleDelay lets a broker shrink its idle connections. RabbitMQ hibernates their processes after one second.
-	settleDelay = 3 * time.Second
+	// settleDelay lets a broker free the garbage of the logins. RabbitMQ hibernates a connection's process after 1 s, and
+	// Warren returns spare memory within 20 s.
+	settleDelay = 22 * time.Second
 )
 
 // ProtocolWorkloads returns the workloads of the MQTT and STOMP table.
@@ -100,14 +101,16 @@ func (s *session) measureIdleClients(ctx context.Context, r *Result) (err error)
 	if err != nil {
 		return err
 	}
+	n := float64(connected)
+	growth := func() float64 { return (r.megabytes() - before.megabytes()) * 1000 / n }
+	r.Count, r.PerSec, r.CPU, r.KBPerNewConnection = int64(connected), n/r.Seconds, micros(cpu)/n, growth()
 	if err := sleep(ctx, settleDelay); err != nil {
 		return err
 	}
 	if r.NodeRSS, err = s.meter.RSS(); err != nil {
 		return err
 	}
-	n := float64(connected)
-	r.Count, r.PerSec, r.CPU, r.KBPerConnection = int64(connected), n/r.Seconds, micros(cpu)/n, (r.megabytes()-before.megabytes())*1000/n
+	r.KBPerConnection = growth()
 	_, err = dialEach(0, connected, time.Time{}, func(i int) error {
 		if err := clients[i].request(mqttclient.Publish(0, topic(i), "check", 0), packet.PUBLISH, packet.Success); err != nil {
 			return fmt.Errorf("check the subscription of idle client %d: %w", i, err)

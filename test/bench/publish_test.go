@@ -103,6 +103,40 @@ func TestPublishRefusesAPartialRun(t *testing.T) {
 	}
 }
 
+func TestPublishProtocolsChangesOnlyItsSection(t *testing.T) {
+	docs, before := t.TempDir(), readFile(t, "../../docs/benchmarks.md")
+	check(t, os.WriteFile(filepath.Join(docs, "benchmarks.md"), []byte(before), 0o644))
+	r := &Report{Mode: ModeProtocols, Brokers: brokers(IDRabbitMQ, IDWarren), Rounds: 1}
+	for _, w := range ProtocolWorkloads(0) {
+		if err := PublishProtocols(docs, r); err == nil {
+			t.Errorf("a run without workload %s was published", w.Name)
+		}
+		r.Samples = append(r.Samples, Result{Broker: IDWarren, Workload: w.Name, Count: 1, Seconds: 1, CPU: 10, KBPerConnection: 16})
+		if w.runsOn(IDRabbitMQ) {
+			r.Samples = append(r.Samples, Result{Broker: IDRabbitMQ, Workload: w.Name, Count: 1, Seconds: 1, CPU: 25, KBPerConnection: 24})
+		}
+	}
+	check(t, PublishProtocols(docs, r))
+	after := readFile(t, docs, "benchmarks.md")
+	for _, want := range []string{
+		"| MQTT QoS 1 | CPU µs per message | 25.0 | 10.0 | 2.5x | 2x, met |",
+		"| MQTT QoS 2 | CPU µs per message | not run | 10.0 | | |",
+		"| KB per connection | 24.0 | 16.0 | 1.5x | ≤ 15, missed |",
+	} {
+		if !strings.Contains(strings.Join(strings.Fields(after), " "), want) {
+			t.Errorf("the page lacks %q", want)
+		}
+	}
+	withoutSection := func(page string) string {
+		page, err := fillSections(page, map[string]string{"protocols": ""})
+		check(t, err)
+		return page
+	}
+	if withoutSection(after) != withoutSection(before) {
+		t.Error("the page changed outside the protocols section")
+	}
+}
+
 func TestAMissingMarkerIsAnError(t *testing.T) {
 	if _, err := fillSections("<!-- begin generated: table -->", map[string]string{"table": ""}); err == nil {
 		t.Error("no error")

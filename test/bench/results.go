@@ -31,7 +31,9 @@ type Result struct {
 	IdlePercent     float64       `json:"idle_percent"`  // of one core, for all nodes
 	NodeRSS         []int64       `json:"node_rss"`      // bytes per node when publishing ended
 
-	KBPerConnection float64 `json:"kb_per_connection,omitempty"` // growth of the resident memory of all nodes, divided by Count
+	// The growth of the resident memory of all nodes, divided by Count: after the last client has connected, and after a pause.
+	KBPerNewConnection float64 `json:"kb_per_new_connection,omitempty"`
+	KBPerConnection    float64 `json:"kb_per_connection,omitempty"`
 }
 
 // megabytes returns the resident memory of all nodes.

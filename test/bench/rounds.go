@@ -69,7 +69,8 @@ func printSample(out io.Writer, label string, r Result, took time.Duration) {
 	case r.Error != "":
 		fmt.Fprintf(out, "failed: %s\n", r.Error)
 	case r.KBPerConnection != 0:
-		fmt.Fprintf(out, "%d connections in %.1f s, each with %.1f KB and %.0f µs of CPU time\n", r.Count, r.Seconds, r.KBPerConnection, r.CPU)
+		fmt.Fprintf(out, "%d connections in %.1f s, each with %.0f µs of CPU time, %.1f KB at first and %.1f KB when idle\n",
+			r.Count, r.Seconds, r.CPU, r.KBPerNewConnection, r.KBPerConnection)
 	case r.Count == 0:
 		fmt.Fprintf(out, "%.2f%% of a core, %.0f MB\n", r.IdlePercent, r.megabytes())
 	default:

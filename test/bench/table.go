@@ -27,10 +27,11 @@ var (
 	memory         = figure{"Resident memory, MB", Result.megabytes, false}
 	deliveredShare = figure{"Deliveries per 100 confirms", func(r Result) float64 { return 100 * r.DeliveredPerSec / max(r.PerSec, 1) }, true}
 
-	connectionMemory = figure{"KB per connection", func(r Result) float64 { return r.KBPerConnection }, false}
-	connectionCount  = figure{"Connections opened", func(r Result) float64 { return float64(r.Count) }, true}
-	connectTime      = figure{"Seconds to connect and subscribe", func(r Result) float64 { return r.Seconds }, false}
-	connectRate      = figure{"Connections/s", func(r Result) float64 { return r.PerSec }, true}
+	connectionMemory    = figure{"KB per connection", func(r Result) float64 { return r.KBPerConnection }, false}
+	newConnectionMemory = figure{"KB per connection, just connected", func(r Result) float64 { return r.KBPerNewConnection }, false}
+	connectionCount     = figure{"Connections opened", func(r Result) float64 { return float64(r.Count) }, true}
+	connectTime         = figure{"Seconds to connect and subscribe", func(r Result) float64 { return r.Seconds }, false}
+	connectRate         = figure{"Connections/s", func(r Result) float64 { return r.PerSec }, true}
 )
 
 // row is a line of the comparison table. It has at most one of the two targets.
@@ -76,6 +77,7 @@ var rows = []row{
 	{"stomp", "STOMP", cpuPerMessage, 2, 0},
 	{"stomp", "STOMP", throughput, 0, 0},
 	{"mqttidle", "Idle MQTT clients", connectionMemory, 0, 15},
+	{"mqttidle", "Idle MQTT clients", newConnectionMemory, 0, 0},
 	{"mqttidle", "Idle MQTT clients", connectionCount, 0, 0},
 	{"mqttidle", "Idle MQTT clients", connectTime, 0, 0},
 	{"mqttidle", "Idle MQTT clients", connectRate, 0, 0},

@@ -73,6 +73,9 @@ func (w Workload) withDefaults(duration time.Duration) Workload {
 	if w.Kind == Idle { // by default 5 s, so that the sample includes slow periodic work
 		w.Measure = duration * 5 / 2
 	}
+	if w.Kind == IdleClients {
+		w.Measure = connectLimit + settleDelay
+	}
 	return w
 }
 
