@@ -72,7 +72,7 @@ func TestTableShowsRatiosTargetsAndWinningPeers(t *testing.T) {
 
 func TestEveryWorkloadHasARowAndEveryRowAWorkload(t *testing.T) {
 	var workloads, shown []string
-	for _, w := range Workloads(time.Second) {
+	for _, w := range slices.Concat(Workloads(time.Second), ProtocolWorkloads(time.Second)) {
 		workloads = append(workloads, w.Name)
 	}
 	for _, row := range rows {
