@@ -36,6 +36,7 @@ func (s *state) access(index uint64, c *pb.MetaCommand, eff *effects) error {
 		delete(s.permissions, permissionKey{p.GetUser(), p.GetVhost()})
 		return nil
 	case *pb.MetaCommand_PutTopicPermission:
+		eff.permitted = append(eff.permitted, body.PutTopicPermission.GetUser())
 		return s.setTopicPermission(topicFromProto(body.PutTopicPermission))
 	case *pb.MetaCommand_DeleteTopicPermission:
 		p := body.DeleteTopicPermission
@@ -223,9 +224,8 @@ func (m *Meta) UserLimits(user string) (limits map[string]int64) {
 	return limits
 }
 
-// WatchPermissions calls w with the name of each user whose permissions, but for those of
-// topics, may have changed, and with "" when that may be anybody's. w must not block and
-// must not call WatchPermissions.
+// WatchPermissions calls w with the name of each user who may have lost a permission or a topic permission, and with ""
+// if that may be any user. w must not block and must not call WatchPermissions.
 func (m *Meta) WatchPermissions(w func(user string)) { m.fsm.watchPermissions(w) }
 
 func (s *state) sortedUsers() []auth.User {
