@@ -11,6 +11,11 @@ import (
 func (u Update) apply(c *change) (Result, error) {
 	s, err := c.fenced(u.Key, u.Generation)
 	if err != nil {
+		for _, sub := range u.Leave { // the connection may have declared the queue after its session ended
+			if c.Members(u.VHost, sub.Name, sub.Filter) == 0 {
+				c.deleteQueue(u.VHost, ShareQueueName(sub.Name, sub.Filter))
+			}
+		}
 		return Result{}, err
 	}
 	for _, sub := range u.Join {

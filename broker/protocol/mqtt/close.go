@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
 
@@ -17,10 +19,23 @@ func (c *conn) handleDisconnect(p *packet.Control) error {
 		if c.settings.expiry == 0 && expiry.Number != 0 {
 			return packet.Errorf(packet.ProtocolError, "DISCONNECT cannot set a Session Expiry Interval, because it was 0 in CONNECT")
 		}
+		if err := c.checkExpiryChange(expiry.Number); err != nil {
+			return err
+		}
 		c.session.finalExpiry = new(min(expiry.Number, c.server.cfg.MaxSessionExpiry))
 	}
-	c.session.dropWill = p.Reason == packet.Success
+	c.session.dropWill = c.session.dropWill || p.Reason == packet.Success
 	return errDisconnected
+}
+
+// checkExpiryChange requires permission to delete the session's queues for an expiry that ends it sooner.
+func (c *conn) checkExpiryChange(expiry uint32) error {
+	if expiry >= c.settings.expiry {
+		return nil
+	}
+	var record *mqttstate.Session
+	c.server.cluster.Store.Read(func(s *mqttstate.State) { record, _ = s.Session(c.key) })
+	return c.checkQueues(auth.Configure, c.storedQueues(record))
 }
 
 // close ends the connection. connected says whether the client was sent a successful CONNACK.

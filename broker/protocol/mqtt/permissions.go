@@ -31,8 +31,18 @@ func (c *conn) checkSubscription(s *subscription, queueAccess ...auth.Access) er
 	return c.checkTopic(auth.Read, s.filter)
 }
 
-// checkPermissions checks that the client may still use its virtual host and all its subscriptions.
+func (c *conn) checkQueues(a auth.Access, names []string) error {
+	for _, name := range names {
+		if err := c.client.CheckQueueAccess(a, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkPermissions checks that the client may still use its virtual host, its will and all its subscriptions.
 func (c *conn) checkPermissions() error {
+	c.dropRevokedWill()
 	if err := c.client.Identity().VHostAccess(c.key.VHost); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -32,7 +33,7 @@ func (c *conn) appendRetained(ctx context.Context, list []retainedMessage, s *su
 	store := c.server.cluster.Store
 	ctx, cancel := c.client.CallContext(ctx)
 	defer cancel()
-	if err := store.Sync(ctx); err != nil {
+	if err := cmp.Or(ctx.Err(), store.Sync(ctx)); err != nil { // one packet can ask for thousands of searches
 		return list, err
 	}
 	limit := maxPendingRetained - c.box.pendingRetained()
@@ -48,14 +49,16 @@ func (c *conn) appendRetained(ctx context.Context, list []retainedMessage, s *su
 }
 
 // enqueueRetained puts a durable session's retained messages with QoS 1 and 2 into its queue, so that their delivery
-// survives the connection. It returns the other messages, which are sent from memory.
+// survives the connection. It returns the other messages, which are sent from memory. During a resource alarm that is
+// all of them, because a subscriber that waited could not drain its queue.
 func (c *conn) enqueueRetained(ctx context.Context, list []retainedMessage) (others []retainedMessage, err error) {
 	if !c.session.durable || len(list) == 0 {
 		return list, nil
 	}
 	copies := c.newCopier(len(list))
 	for _, r := range list {
-		if r.qos == 0 {
+		if r.qos == 0 || c.queueHasAlarm() {
+			r.qos = min(r.qos, 1) // the next connection could not finish a QoS 2 exchange
 			others = append(others, r)
 			continue
 		}
@@ -66,6 +69,13 @@ func (c *conn) enqueueRetained(ctx context.Context, list []retainedMessage) (oth
 		}
 	}
 	return others, copies.wait(ctx)
+}
+
+func (c *conn) queueHasAlarm() (blocked bool) {
+	if alarms := c.server.node.Alarms; alarms != nil {
+		_, _, blocked = alarms.Blocked([]queue.ID{c.box.queue.subscriber.Queue.ID})
+	}
+	return blocked
 }
 
 // copier publishes messages straight into the queues of sessions, without routing. See convert.Direct.

@@ -76,7 +76,7 @@ func (c *conn) openSession(ctx context.Context, w *packet.Will) (present bool, e
 	return true, c.resume(ctx, record, imported)
 }
 
-// findSession reports whether the client ID has a record or a queue. It fails if the user may not use the queue.
+// findSession reports whether the client ID has a record or a queue. It fails if the user may not use the session's queues.
 func (c *conn) findSession(ctx context.Context) (stored bool, err error) {
 	store := c.server.cluster.Store
 	ctx, cancel := c.client.CallContext(ctx)
@@ -84,21 +84,37 @@ func (c *conn) findSession(ctx context.Context) (stored bool, err error) {
 	if err := store.Sync(ctx); err != nil {
 		return false, err
 	}
-	store.Read(func(s *mqttstate.State) { stored = s.Has(c.key) })
-	access := auth.Read
-	if c.settings.cleanStart {
-		access = auth.Configure
+	var record *mqttstate.Session
+	store.Read(func(s *mqttstate.State) { record, _ = s.Session(c.key) })
+	queues := c.storedQueues(record)
+	if !c.settings.cleanStart {
+		err = c.checkQueues(auth.Read, queues)
 	}
+	if err == nil && c.shortens(record) {
+		err = c.checkQueues(auth.Configure, queues)
+	}
+	return record != nil || len(queues) > 0, err
+}
+
+// shortens reports whether the connection ends a stored session, or lowers its expiry. record may be nil.
+func (c *conn) shortens(record *mqttstate.Session) bool {
+	s := &c.settings
+	return s.cleanStart || s.expiry == 0 || record != nil && s.expiry < min(record.Expiry, c.server.cfg.MaxSessionExpiry)
+}
+
+// storedQueues lists the queues that the end of the session can delete. record may be nil.
+func (c *conn) storedQueues(record *mqttstate.Session) (names []string) {
 	for _, name := range [...]string{mqttstate.QueueName(c.key.ClientID), qos0QueueName(c.key.ClientID)} {
-		if c.durableQueue(name) == nil {
-			continue
+		if c.durableQueue(name) != nil {
+			names = append(names, name)
 		}
-		if err := c.client.CheckQueueAccess(access, name); err != nil {
-			return false, err
-		}
-		stored = true
 	}
-	return stored, nil
+	if record != nil {
+		for _, share := range record.Shares {
+			names = append(names, mqttstate.ShareQueueName(share.Name, share.Filter))
+		}
+	}
+	return names
 }
 
 // claimRecord opens the session's record. It returns nil for a session that needs none.
@@ -156,6 +172,16 @@ func (c *conn) update(ctx context.Context, u mqttstate.Update) error {
 	return err
 }
 
+// submit is update without the wait. A failure closes the connection.
+func (c *conn) submit(u mqttstate.Update) {
+	u.Key, u.Generation = c.key, c.session.generation
+	c.server.cluster.Store.Submit(u, func(_ mqttstate.Result, err error) {
+		if err != nil {
+			c.stop(err)
+		}
+	})
+}
+
 // prepareWill returns the will to store. It is nil if there is none, or if the user may not publish it.
 func (c *conn) prepareWill(w *packet.Will) (*mqttstate.Will, error) {
 	if w == nil {
@@ -186,6 +212,17 @@ func (c *conn) mayPublishWill() bool {
 		c.deny("will", err)
 	}
 	return err == nil
+}
+
+// dropRevokedWill removes the will from the record if the user may no longer publish it. If this node failed, the
+// will would otherwise be released, and retained if it has the flag.
+func (c *conn) dropRevokedWill() {
+	s := &c.session
+	if s.generation == 0 || s.dropWill || c.settings.willTopic == "" || c.mayPublishWill() {
+		return
+	}
+	s.dropWill = true
+	c.submit(mqttstate.Update{DropWill: true})
 }
 
 func (c *conn) awaitWills(ctx context.Context) {

@@ -27,7 +27,7 @@ type sessionQueue struct {
 	// flagged as redelivered are new to the client, unless source.absorb knows them.
 	resuming bool
 	before   *subscriptions   // the table at CONNECT, if it has changed while resuming
-	pinned   map[uint64]uint8 // QoS by sequence number, from the record
+	pinned   map[uint64]uint8 // QoS by sequence number, of the pinned messages that are not sent yet
 
 	acknowledged []completion        // noted messages whose acknowledgement may not be committed yet
 	uncertain    map[uint64]struct{} // noted messages that may or may not be in the queue
@@ -288,9 +288,30 @@ func (c *conn) pinInFlight(ctx context.Context) error {
 			pins = append(pins, mqttstate.Pinned{Delivery: q.delivery(f.seq), QoS: f.qos})
 		}
 	}
+	pins = append(pins, q.pinPending()...)
 	b.mu.Unlock()
 	if len(pins) == 0 {
 		return nil
 	}
 	return c.update(ctx, mqttstate.Update{Pin: pins})
+}
+
+// pinPending pins the redeliveries that wait to be sent, if the subscriptions have changed since CONNECT. An earlier
+// connection may have sent them. It returns the pins that the record lacks.
+func (q *sessionQueue) pinPending() (pins []mqttstate.Pinned) {
+	if q.before == nil || q.sub == nil {
+		return nil
+	}
+	for i := range q.pending.len() {
+		d := q.pending.at(i)
+		if _, pinned := q.pinned[d.Seq]; pinned || !d.Redelivered {
+			continue
+		}
+		m := q.decoder.Decode(&d.Message)
+		if g := q.grant(d, &m, true); g.matched && g.qos > 0 {
+			q.pinned[d.Seq] = g.qos
+			pins = append(pins, mqttstate.Pinned{Delivery: q.delivery(d.Seq), QoS: g.qos})
+		}
+	}
+	return pins
 }

@@ -55,6 +55,9 @@ func (c *conn) openShare(ctx context.Context, s *subscription) (err error) {
 	if err := c.declareQueue(ctx, name, true); err != nil {
 		return err
 	}
+	if err := c.confirmMembership(ctx, s, name); err != nil {
+		return err
+	}
 	if _, err := c.bind(ctx, s, name); err != nil {
 		return err
 	}
@@ -64,6 +67,19 @@ func (c *conn) openShare(ctx context.Context, s *subscription) (err error) {
 	s.source.share = s
 	c.box.add(ctx, s.source, true)
 	return nil
+}
+
+// confirmMembership precedes the first binding of a shared queue. If the session was ended before the queue was
+// declared, the queue has no member whose leaving would delete it, and must not collect messages.
+func (c *conn) confirmMembership(ctx context.Context, s *subscription, queueName string) error {
+	if c.server.bound(new(c.binding(s, queueName))) {
+		return nil
+	}
+	err := c.update(ctx, mqttstate.Update{})
+	if errors.Is(err, mqttstate.ErrFenced) {
+		c.submit(mqttstate.Update{Leave: s.asShare()}) // deletes the queue, unless it has members
+	}
+	return err
 }
 
 // leaveShare ends a membership. The messages in flight can still be acknowledged, and the others go to other members.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
@@ -136,6 +137,11 @@ func (s *source) receive(ds []leader.Delivery) {
 		}
 		if !s.absorb(&ds[i]) {
 			s.pending.push(ds[i])
+		}
+	}
+	if s.share == nil {
+		if pins := s.box.queue.pinPending(); len(pins) > 0 {
+			s.box.conn.submit(mqttstate.Update{Pin: pins})
 		}
 	}
 	s.box.pump()
