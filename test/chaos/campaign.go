@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,18 +50,29 @@ func runCampaign(ctx context.Context, cfg childConfig) (err error) {
 	c := &campaign{rec: history.NewRecorder(file)}
 	defer func() { err = errors.Join(err, c.rec.Flush(), file.Close()) }()
 	c.rec.Record(history.Event{Type: history.Start, Detail: cfg.Replay, Name: time.Now().UTC().Format(time.RFC3339Nano)})
-	if c.bed, err = testbed.New(testbed.Config{Binary: cfg.Warren, Scratch: cfg.Scratch, Logs: cfg.Out, OnExit: c.recordExit}); err != nil {
+	if c.bed, err = testbed.New(testbed.Config{Binary: cfg.Warren, Scratch: cfg.Scratch, Logs: cfg.Out, Flags: listenFlags(cfg.Protocols), OnExit: c.recordExit}); err != nil {
 		return err
 	}
-	var addresses []string
+	var hosts []string
 	for _, n := range c.bed.Nodes {
-		addresses = append(addresses, testbed.AMQPAddress(n.ID))
+		hosts = append(hosts, testbed.Host(n.ID))
 	}
-	c.clients = workload.New(c.rec, addresses, cfg.Seed)
+	c.clients = workload.New(c.rec, hosts, cfg.Protocols, cfg.Seed)
 	c.abortOn(c.run(ctx, cfg.Config))
 	err = c.bed.Close()
 	c.rec.Record(history.Event{Type: history.End})
 	return err
+}
+
+// listenFlags turns on only the protocols in use, because the first release has no other flags.
+func listenFlags(protocols []string) (flags []string) {
+	if slices.Contains(protocols, workload.STOMP) {
+		flags = append(flags, "--stomp-listen", ":"+workload.STOMPPort)
+	}
+	if slices.Contains(protocols, workload.MQTT) {
+		flags = append(flags, "--mqtt-listen", ":"+workload.MQTTPort)
+	}
+	return flags
 }
 
 func (c *campaign) run(ctx context.Context, cfg Config) error {

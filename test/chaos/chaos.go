@@ -16,12 +16,14 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/testbed"
+	"github.com/warrenmq/warren/test/chaos/workload"
 	"github.com/warrenmq/warren/test/cluster"
 )
 
@@ -33,10 +35,11 @@ const (
 
 // Config describes a campaign.
 type Config struct {
-	Duration time.Duration // no fault begins after this time
-	Seed     uint64
-	Warren   string   // the program under test; empty means $WARREN_BIN, or a build of this tree
-	Faults   []string // the kinds of faults; empty means all
+	Duration  time.Duration // no fault begins after this time
+	Seed      uint64
+	Warren    string   // the program under test; empty means $WARREN_BIN, or a build of this tree
+	Faults    []string // the kinds of faults; empty means all
+	Protocols []string // the protocols whose clients run; empty means all
 	// Out is the directory for the history and the node logs. If it is empty, a temporary
 	// directory is used, and removed when the campaign passes.
 	Out string
@@ -52,6 +55,9 @@ func (c Config) replay() string {
 	if len(c.Faults) > 0 {
 		command += " -faults " + strings.Join(c.Faults, ",")
 	}
+	if len(c.Protocols) > 0 {
+		command += " -protocols " + strings.Join(c.Protocols, ",")
+	}
 	if c.Warren != "" {
 		command += " -warren " + c.Warren
 	}
@@ -65,6 +71,11 @@ func (c Config) replay() string {
 func Run(ctx context.Context, cfg Config, progress io.Writer) (*history.Report, error) {
 	if _, err := selectFaults(cfg.Faults); err != nil {
 		return nil, err
+	}
+	for _, p := range cfg.Protocols {
+		if !slices.Contains(workload.Protocols(), p) {
+			return nil, fmt.Errorf("unknown protocol %q; choose from %s", p, strings.Join(workload.Protocols(), ", "))
+		}
 	}
 	if err := testbed.Supported(); err != nil {
 		return nil, err
@@ -92,6 +103,9 @@ func prepare(cfg Config) (child childConfig, err error) {
 		cfg.Warren = os.Getenv("WARREN_BIN")
 	}
 	child = childConfig{Config: cfg, Replay: cfg.replay()}
+	if len(cfg.Protocols) == 0 {
+		child.Protocols = workload.Protocols()
+	}
 	if cfg.Warren == "" {
 		if child.Warren, err = cluster.Binary(); err != nil {
 			return child, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/testbed"
+	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
 var (
@@ -61,7 +62,8 @@ func TestCatchesKnownBugs(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			report := runOrSkip(t, Config{Duration: time.Minute, Seed: 1, Warren: *released, Faults: []string{test.fault}, Out: t.TempDir()})
+			report := runOrSkip(t, Config{Duration: time.Minute, Seed: 1, Warren: *released, Faults: []string{test.fault},
+				Protocols: []string{workload.AMQP}, Out: t.TempDir()})
 			if !slices.ContainsFunc(report.Violations, func(v history.Violation) bool { return v.Kind == test.want }) {
 				t.Errorf("the campaign found no violation of kind %q", test.want)
 			}

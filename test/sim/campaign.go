@@ -81,10 +81,11 @@ type campaign struct {
 	clients *workload.Clients
 }
 
-// Campaign runs the episodes of a seed under the workloads of test/chaos. It is called in a bubble.
-// If kind is not empty, every episode begins with that kind of fault.
-func Campaign(tb testing.TB, seed uint64, kind string, trace bool) {
+// Campaign runs the episodes of a seed under the workloads that test/chaos has for the protocols.
+// It is called in a bubble. If kind is not empty, every episode begins with that kind of fault.
+func Campaign(tb testing.TB, seed uint64, kind string, protocols []string, trace bool) {
 	c := NewCluster(tb, seed, 3)
+	c.protocols = protocols
 	c.stallTimeout = scheduleStallTimeout
 	defer c.Close()
 	if seed%2 == 0 {
@@ -111,11 +112,11 @@ func Campaign(tb testing.TB, seed uint64, kind string, trace bool) {
 func (c *Cluster) campaign(seed uint64, episodes []episode) string {
 	k := &campaign{c: c, faults: &Workload{c: c, h: newHistory(c)}}
 	k.rec = history.NewRecorder(&k.events) // its clock equals that of the log
-	var addresses []string
+	var hosts []string
 	for _, m := range c.Machines {
-		addresses = append(addresses, m.host+amqpPort)
+		hosts = append(hosts, m.host)
 	}
-	k.clients = workload.New(k.rec, addresses, seed)
+	k.clients = workload.New(k.rec, hosts, c.protocols, seed)
 	k.clients.Dial = func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return c.network.Dialer("clients")(ctx, addr)
 	}

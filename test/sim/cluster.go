@@ -14,11 +14,12 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 	"github.com/warrenmq/warren/cluster/membership/memnet"
 	"github.com/warrenmq/warren/cluster/peer/memconn"
+	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
 const (
 	amqpPort   = ":5672"
-	mqttPort   = ":1883"
+	mqttPort   = ":" + workload.MQTTPort
 	gossipPort = ":7946"
 	peerPort   = ":7947"
 
@@ -46,8 +47,8 @@ type Cluster struct {
 	running sync.WaitGroup // processes that have been started
 	limits  group.SnapshotLimits
 
+	protocols          []string      // of the clients, as named by test/chaos/workload; AMQP is always served
 	replicateTransient bool          // the nodes are told so
-	mqtt               bool          // the nodes listen on mqttPort
 	spillFails         bool          // no file can be created for transient messages
 	stallTimeout       time.Duration // of the nodes; 0: their default
 

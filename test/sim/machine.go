@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"path"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -22,6 +23,7 @@ import (
 	"github.com/warrenmq/warren/cluster/membership/memnet"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
 // errDead is what a process that has ended meets everywhere.
@@ -294,7 +296,10 @@ func (m *Machine) config(p *process) node.Config {
 			Resources:      func(...string) alarm.Resources { return roomy{} },
 		},
 	}
-	if m.c.mqtt {
+	if slices.Contains(m.c.protocols, workload.STOMP) {
+		cfg.Protocols.STOMP.Listen = m.host + ":" + workload.STOMPPort
+	}
+	if slices.Contains(m.c.protocols, workload.MQTT) {
 		cfg.Protocols.MQTT.Listen = m.host + mqttPort
 	}
 	if m.c.spillFails {

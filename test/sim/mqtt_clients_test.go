@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/test/chaos/workload"
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
-func withMQTT(c *Cluster) { c.mqtt = true }
+func withMQTT(c *Cluster) { c.protocols = []string{workload.MQTT} }
 
 // mqttDevice is an MQTT client with a persistent session, which keeps its QoS 2 state and moves on to the next node
 // when its connection fails or falls silent.

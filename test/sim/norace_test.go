@@ -2,4 +2,4 @@
 
 package sim
 
-const defaultSchedules, defaultCampaigns = 4, 3
+const defaultSchedules, defaultCampaigns, defaultProtocolCampaigns = 4, 3, 2

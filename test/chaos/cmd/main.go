@@ -16,6 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/test/chaos"
 	"github.com/warrenmq/warren/test/chaos/history"
+	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
 func main() {
@@ -38,6 +39,10 @@ func run() (passed bool, err error) {
 	flag.StringVar(&cfg.Out, "out", "", "`directory` for the history and node logs (default: a temporary one, kept on failure)")
 	flag.Func("faults", "comma-separated `kinds` of faults (default: all of "+strings.Join(chaos.FaultNames(), ", ")+")", func(list string) error {
 		cfg.Faults = strings.Split(list, ",")
+		return nil
+	})
+	flag.Func("protocols", "comma-separated `protocols` whose clients run (default: all of "+strings.Join(workload.Protocols(), ", ")+")", func(list string) error {
+		cfg.Protocols = strings.Split(list, ",")
 		return nil
 	})
 	judge := flag.String("judge", "", "judge the history in this `directory` instead of running a campaign")

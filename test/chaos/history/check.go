@@ -16,6 +16,10 @@ const (
 	Stuck           Kind = "stuck"
 	Reordered       Kind = "reordered"
 	Duplicate       Kind = "unflagged-duplicate"
+	Repeated        Kind = "qos2-duplicate"
+	SessionLost     Kind = "session-lost"
+	StaleRetained   Kind = "stale-retained"
+	ProtocolError   Kind = "protocol-error"
 	Unexpected      Kind = "unexpected-message"
 	ExpiredEarly    Kind = "expired-early"
 	TwoActive       Kind = "two-active-consumers"
@@ -49,6 +53,7 @@ func Check(events []Event) []Violation {
 	found := slices.Concat(
 		checkDeadlines(events, final), checkOrigins(events, final), checkDuplicates(events, final),
 		checkOrder(events, final), checkStreams(events, final), checkSingleActive(events, final),
+		checkExactlyOnce(events, final), checkSessionOrder(events, final), checkSessions(events), checkRetained(events, final),
 		checkTransientQueues(events), checkMetadata(events), checkDigests(events), checkCampaign(events),
 	)
 	slices.SortFunc(found, func(a, b Violation) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Detail, b.Detail)) })

@@ -53,7 +53,7 @@ func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 		case Resuming:
 			resumedAt[e.Node] = e.At
 		}
-		if e.Type != Deliver || l.rules[e.Queue].DeadLetters {
+		if r := l.rules[e.Queue]; e.Type != Deliver || r.DeadLetters || r.AtLeastOnce || r.ExactlyOnce {
 			continue
 		}
 		s, m := copies[e.copy()], l.messages[e.message()]

@@ -14,16 +14,17 @@ type Type string
 const (
 	// Declare sets the Rules for Queue. A queue without this event has the zero Rules.
 	Declare Type = "declare"
-	// Publisher announces a Client on Node that publishes until the campaign ends.
+	// Publisher announces a Client on Node that publishes until the campaign ends. Node is 0 if it changes.
 	Publisher Type = "publisher"
 	// Publish is recorded before Client sends message Seq through Node. If the message is
 	// confirmed, it must arrive in all Queues.
 	Publish Type = "publish"
-	// Confirm is the basic.ack for message Seq of Client.
+	// Confirm is the basic.ack, RECEIPT, PUBACK or PUBREC for message Seq of Client.
 	Confirm Type = "confirm"
-	// Unconfirmed is a basic.nack or a closed channel. The message may still arrive.
+	// Unconfirmed is a refusal or a closed channel. The message may still arrive.
 	Unconfirmed Type = "unconfirmed"
 	// Deliver is message Seq of Client, received from Queue by Subscription on Node.
+	// An MQTT subscriber has a Name in place of a Subscription.
 	Deliver Type = "deliver"
 	// Corrupt is a delivery from Queue with a body that no client published.
 	Corrupt Type = "corrupt"
@@ -33,6 +34,16 @@ const (
 	Metadata Type = "metadata"
 	// Depth is the Count of messages left in Queue after the final drain.
 	Depth Type = "depth"
+	// Complete is the PUBCOMP that ends an Open Confirm, or the PUBREL that ends an Open Deliver from Queue.
+	Complete Type = "complete"
+	// Resume is the CONNACK for Client on Node. Client has a persistent MQTT session.
+	Resume Type = "resume"
+	// BadPacket is a packet from Node to Client that the protocol forbids.
+	BadPacket Type = "bad-packet"
+	// RetainedReader announces a reader on Node for the retained messages of Client.
+	RetainedReader Type = "retained-reader"
+	// Retained is the retained message Seq of Client, received by a subscription on Node that began at Since.
+	Retained Type = "retained"
 )
 
 // Events of the fault injector.
@@ -87,6 +98,8 @@ type Event struct {
 	Detail    string `json:"detail,omitempty"`
 	Explained bool   `json:"explained,omitempty"` // Exit: a fault allows it, and it was no panic
 	Final     bool   `json:"final,omitempty"`     // Checkpoint, Digests: publishing has stopped
+	Open      bool   `json:"open,omitempty"`      // Confirm, Deliver: a QoS 2 exchange goes on until Complete
+	Present   bool   `json:"present,omitempty"`   // Resume: Session Present
 
 	Rules     *Rules     `json:"rules,omitempty"`
 	Operation *Operation `json:"operation,omitempty"`
@@ -102,6 +115,12 @@ type Rules struct {
 	Deferred bool `json:"deferred,omitempty"`
 	// DeadLetters arrive at least once, so a duplicate need not be flagged.
 	DeadLetters bool `json:"dead_letters,omitempty"`
+	// AtLeastOnce queues get the messages that MQTT publishers resend, so a duplicate need not be flagged.
+	AtLeastOnce bool `json:"at_least_once,omitempty"`
+	// ExactlyOnce queues never deliver a message twice, not even with a flag.
+	ExactlyOnce bool `json:"exactly_once,omitempty"`
+	// SessionOrdered queues make the first deliveries of each publisher's messages in order, across connections.
+	SessionOrdered bool `json:"session_ordered,omitempty"`
 	// SingleActive queues have several consumers, of which one is active.
 	SingleActive bool `json:"single_active,omitempty"`
 	// Delay is the TTL that must pass between a publish and the delivery from this queue.

@@ -38,6 +38,12 @@ type progress struct {
 	consumed             bool // at least one of its queues has a consumer during the faults
 }
 
+// retainedReader reads the retained messages of a publisher through a node.
+type retainedReader struct {
+	client string
+	node   int
+}
+
 // Ledger tracks the work that the broker still owes. A running campaign uses it to know when
 // to stop waiting, and Check replays the history through it.
 type Ledger struct {
@@ -48,6 +54,8 @@ type Ledger struct {
 	delivered  map[copyID]bool
 	owed       map[copyID]bool // confirmed and not delivered
 	lostQueues map[string]bool
+	open       map[copyID]time.Duration         // when QoS 2 exchanges began; a publisher's has no queue
+	lastRead   map[retainedReader]time.Duration // when the newest successful subscription began
 }
 
 // NewLedger returns an empty ledger.
@@ -55,13 +63,21 @@ func NewLedger() *Ledger {
 	return &Ledger{
 		rules: map[string]Rules{}, publishers: map[string]*progress{}, messages: map[messageID]*message{},
 		unanswered: map[messageID]bool{}, delivered: map[copyID]bool{}, owed: map[copyID]bool{}, lostQueues: map[string]bool{},
+		open: map[copyID]time.Duration{}, lastRead: map[retainedReader]time.Duration{},
 	}
 }
 
 // Apply accounts for the next event.
 func (l *Ledger) Apply(e Event) {
 	m, p := l.messages[e.message()], l.publishers[e.Client]
+	if e.Open {
+		l.open[e.copy()] = e.At
+	}
 	switch e.Type {
+	case Complete:
+		delete(l.open, e.copy())
+	case RetainedReader, Retained:
+		l.lastRead[retainedReader{e.Client, e.Node}] = e.Since
 	case Declare:
 		if e.Rules != nil {
 			l.rules[e.Queue] = *e.Rules
@@ -107,6 +123,10 @@ func (l *Ledger) Apply(e Event) {
 //     of such a message. This does not apply to the Final checkpoint.
 //   - Every message sent before Since needs an answer, and a delivery if it was confirmed.
 //     Deferred queues owe their deliveries only at the Final checkpoint.
+//   - Every QoS 2 exchange that was open at Since must be complete. At the Final checkpoint, this applies
+//     to all messages that were sent before Since.
+//   - Every reader of retained messages needs one from a subscription that began after Since, except
+//     at the Final checkpoint.
 //
 // While the checkpoint's Nodes are down, only the confirms on the other nodes are required.
 func (l *Ledger) Overdue(checkpoint Event) []Violation {
@@ -130,6 +150,20 @@ func (l *Ledger) Overdue(checkpoint Event) []Violation {
 	for id := range l.unanswered {
 		if m := l.messages[id]; m.sent < checkpoint.Since {
 			add(copyID{}, "%s, sent through n%d at %s, was neither confirmed nor rejected", id, m.node, seconds(m.sent))
+		}
+	}
+	for c, began := range l.open {
+		switch m := l.messages[c.messageID]; {
+		case began >= checkpoint.Since && !(checkpoint.Final && m != nil && m.sent < checkpoint.Since):
+		case c.queue == "":
+			add(copyID{}, "%s got PUBREC at %s, but no PUBCOMP", c.messageID, seconds(began))
+		default:
+			add(copyID{}, "%s delivered %s at %s, but sent no PUBREL", c.queue, c.messageID, seconds(began))
+		}
+	}
+	for r, began := range l.lastRead {
+		if began < checkpoint.Since && !checkpoint.Final {
+			add(copyID{}, "no subscription through n%d after %s got a retained message of %s", r.node, seconds(checkpoint.Since), r.client)
 		}
 	}
 	for c := range l.owed {

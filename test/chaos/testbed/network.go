@@ -9,7 +9,6 @@ import (
 
 // The nodes' default ports. Each node has its own address.
 const (
-	amqpPort       = "5672"
 	gossipPort     = "7946"
 	peerPort       = "7947"
 	managementPort = "15672"
@@ -20,8 +19,8 @@ func nodeName(id int) string { return fmt.Sprintf("n%d", id) }
 
 func nodeIP(id int) string { return fmt.Sprintf("10.77.0.%d", id) }
 
-// AMQPAddress is where clients reach a node. No Block affects them.
-func AMQPAddress(id int) string { return nodeIP(id) + ":" + amqpPort }
+// Host is where clients reach a node. No Block affects them.
+func Host(id int) string { return nodeIP(id) }
 
 func createBridge() error {
 	return runWithInput("link set lo up\nlink add name br0 type bridge\naddr add 10.77.0.254/24 dev br0\nlink set br0 up\n", "ip", "-batch", "-")

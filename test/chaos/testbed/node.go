@@ -23,6 +23,7 @@ type Node struct {
 	Disk *Disk
 
 	binary, netns, log string
+	flags              []string
 	onExit             func(Exit)
 	process            *process
 }
@@ -60,6 +61,7 @@ func (n *Node) Start() error {
 	cmd := exec.Command("nsenter", "--net="+n.netns, n.binary, "server", "--config", "none", "--name", nodeName(n.ID),
 		"--data", n.Disk.DataDir(), "--advertise", nodeIP(n.ID), "--seeds", strings.Join(seeds, ","), "--expect", fmt.Sprint(Size),
 		"--secret", "secret of the chaos testbed", "--loopback-users", "none")
+	cmd.Args = append(cmd.Args, n.flags...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {

@@ -57,9 +57,10 @@ func Supported() error {
 
 // Config describes a testbed.
 type Config struct {
-	Binary  string // the warren program
-	Scratch string // an empty directory, on which a tmpfs is mounted
-	Logs    string // the directory for the nodes' logs
+	Binary  string   // the warren program
+	Scratch string   // an empty directory, on which a tmpfs is mounted
+	Logs    string   // the directory for the nodes' logs
+	Flags   []string // additional flags of every node
 	// OnExit is called when a process ends that was not killed.
 	OnExit func(Exit)
 }
@@ -91,7 +92,7 @@ func New(cfg Config) (*Testbed, error) {
 		base := filepath.Join(cfg.Scratch, nodeName(id))
 		n := &Node{
 			ID: id, Disk: &Disk{image: base + ".img", dir: base}, netns: base + ".net",
-			binary: binary, log: filepath.Join(cfg.Logs, nodeName(id)+".log"), onExit: cfg.OnExit,
+			binary: binary, flags: cfg.Flags, log: filepath.Join(cfg.Logs, nodeName(id)+".log"), onExit: cfg.OnExit,
 		}
 		t.Nodes = append(t.Nodes, n)
 		if err := errors.Join(n.connect(), n.Disk.Format()); err != nil {

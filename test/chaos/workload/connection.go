@@ -24,19 +24,46 @@ type session struct {
 	*amqp.Channel
 	conn   *amqp.Connection
 	socket net.Conn
+}
+
+// socket is a connection that is also closed when a context ends.
+type socket struct {
+	net.Conn
 	detach func() bool
+}
+
+func (s socket) Close() error {
+	s.detach()
+	return s.Conn.Close()
+}
+
+// dialSocket opens a socket that is closed when ctx ends. It has a deadline of requestLimit.
+func (c *Clients) dialSocket(ctx context.Context, node int, port string) (net.Conn, error) {
+	dialing, cancel := context.WithTimeout(ctx, handshakeLimit)
+	defer cancel()
+	conn, err := c.Dial(dialing, "tcp", net.JoinHostPort(c.hosts[node-1], port))
+	if err != nil {
+		return nil, err
+	}
+	if err := conn.SetDeadline(time.Now().Add(requestLimit)); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return socket{conn, context.AfterFunc(ctx, func() { conn.Close() })}, nil
 }
 
 // dial opens a session whose socket is closed when ctx ends.
 func (c *Clients) dial(ctx context.Context, node int) (*session, error) {
-	dialing, cancel := context.WithTimeout(ctx, handshakeLimit)
-	defer cancel()
-	socket, err := c.Dial(dialing, "tcp", c.addresses[node-1])
+	socket, err := c.dialSocket(ctx, node, amqpPort)
 	if err != nil {
 		return nil, err
 	}
-	s := &session{socket: socket, detach: context.AfterFunc(ctx, func() { socket.Close() })}
+	s := &session{socket: socket}
 	defer time.AfterFunc(handshakeLimit, func() { socket.Close() }).Stop()
+	if err := socket.SetDeadline(time.Time{}); err != nil {
+		s.drop()
+		return nil, err
+	}
 	s.conn, err = amqp.Open(socket, amqp.Config{
 		SASL: []amqp.Authentication{&amqp.PlainAuth{Username: "guest", Password: "guest"}}, Vhost: "/", Locale: "en_US", Heartbeat: heartbeat,
 	})
@@ -51,10 +78,7 @@ func (c *Clients) dial(ctx context.Context, node int) (*session, error) {
 }
 
 // drop closes the socket without the AMQP handshake, which a faulty node would not answer.
-func (s *session) drop() {
-	s.detach()
-	s.socket.Close()
-}
+func (s *session) drop() { s.socket.Close() }
 
 // do runs synchronous methods, and drops the session if they take longer than requestLimit.
 func (s *session) do(methods func(*amqp.Channel) error) error {
@@ -100,12 +124,17 @@ func sleep(ctx context.Context, d time.Duration) bool {
 
 // pace waits before the next piece of work, and reports false if there must be none.
 func (c *Clients) pace(ctx context.Context, d time.Duration) bool {
-	ok := sleep(ctx, d)
+	return sleep(ctx, d) && !c.isDraining()
+}
+
+func (c *Clients) isDraining() bool { return isClosed(c.stopping) }
+
+func isClosed(ch <-chan struct{}) bool {
 	select {
-	case <-c.stopping:
-		return false
+	case <-ch:
+		return true
 	default:
-		return ok
+		return false
 	}
 }
 

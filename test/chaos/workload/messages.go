@@ -142,10 +142,15 @@ func (c *Clients) subscribe(s *session, node int, queue, name string, prefetch i
 func (s *subscription) record(d amqp.Delivery) history.Event {
 	e := history.Event{Type: history.Deliver, Queue: s.name, Node: s.node, Subscription: s.id, Redelivered: d.Redelivered}
 	e.Offset, _ = d.Headers["x-stream-offset"].(int64)
-	if _, err := fmt.Sscan(string(d.Body), &e.Client, &e.Seq); err != nil || !bytes.Equal(d.Body, body(e.Client, e.Seq)) {
-		e.Type, e.Detail = history.Corrupt, fmt.Sprintf("%.200q", d.Body)
+	return s.recordMessage(e, d.Body)
+}
+
+// recordMessage records and returns an event about the message with this body.
+func (c *Clients) recordMessage(e history.Event, payload []byte) history.Event {
+	if _, err := fmt.Sscan(string(payload), &e.Client, &e.Seq); err != nil || !bytes.Equal(payload, body(e.Client, e.Seq)) {
+		e.Type, e.Detail = history.Corrupt, fmt.Sprintf("%.200q", payload)
 	}
-	s.rec.Record(e)
+	c.rec.Record(e)
 	return e
 }
 
