@@ -115,6 +115,7 @@ func (c *coder) command(kind uint8, in Command) Command {
 		v, _ := in.(Retain)
 		text(c, &v.VHost)
 		c.message(&v.Message)
+		number(c, &v.Generation)
 		return v
 	case kindClaim:
 		v, _ := in.(Claim)

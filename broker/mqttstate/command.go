@@ -80,6 +80,9 @@ type Remove struct{ Key }
 type Retain struct {
 	VHost   string
 	Message Message
+	// Generation, unless it is 0, is that of the session of Message.ClientID. The command then fails with ErrFenced
+	// after a takeover, so a delayed message cannot replace one that the new connection has published.
+	Generation uint64
 }
 
 // Claim assigns a QoS 2 message of a shared subscription to a session. The first claim wins, and later ones return

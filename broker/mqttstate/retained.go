@@ -14,6 +14,11 @@ func (r Retain) apply(c *change) (Result, error) {
 	if err := c.checkVHost(r.VHost); err != nil {
 		return Result{}, err
 	}
+	if r.Generation != 0 {
+		if _, err := c.fenced(Key{r.VHost, r.Message.ClientID}, r.Generation); err != nil {
+			return Result{}, err
+		}
+	}
 	return c.retain(r.VHost, r.Message)
 }
 

@@ -100,6 +100,9 @@ func TestTakeoverResumesTheSessionAndFencesTheOldOwner(t *testing.T) {
 	m.refuse(Update{Key: alice, Generation: old.Generation, Forget: []uint16{7}}, ErrFenced)
 	m.refuse(Close{Key: alice, Generation: old.Generation}, ErrFenced)
 	m.refuse(Claim{Key: alice, Generation: old.Generation}, ErrFenced)
+	state := Message{Topic: "state", Payload: []byte("x"), ClientID: alice.ClientID}
+	m.refuse(Retain{VHost: "/", Message: state, Generation: old.Generation}, ErrFenced)
+	m.do(Retain{VHost: "/", Message: state, Generation: r.Session.Generation})
 	m.refuse(Open{Key: alice, Connection: "late", IfAbsent: true}, ErrFenced)
 	m.refuse(Abort{alice, "c1"}, nil)
 
@@ -238,7 +241,7 @@ func TestLimits(t *testing.T) {
 	m := newMachine(t)
 	m.header.Limits = Limits{Sessions: 1, WillBytes: 10, RetainedMessages: 2, RetainedBytes: 10}
 	retain := func(topic string, size int) Retain {
-		return Retain{"/", Message{Topic: topic, Payload: make([]byte, size)}}
+		return Retain{VHost: "/", Message: Message{Topic: topic, Payload: make([]byte, size)}}
 	}
 	m.do(retain("a", 4))
 	m.refuse(retain("b", 5), ErrRetainedLimit)
@@ -247,7 +250,7 @@ func TestLimits(t *testing.T) {
 	m.do(retain("b", 4))
 	m.refuse(retain("b", MaxMessageBytes), ErrTooLarge)
 	m.refuse(retain("+", 1), ErrInvalid)
-	m.refuse(Retain{"missing", Message{Topic: "a"}}, ErrNoVHost)
+	m.refuse(Retain{VHost: "missing", Message: Message{Topic: "a"}}, ErrNoVHost)
 	if !m.do(retain("a", 0)).Removed || m.do(retain("a", 0)).Removed {
 		t.Error("clearing does not report whether there was a message")
 	}
@@ -283,9 +286,9 @@ func (r *readOnly) Read(read func(*State)) { r.reads++; read(r.state) }
 func TestRetainedMessagesMatchInPiecesAndExpire(t *testing.T) {
 	m := newMachine(t)
 	for i := range 3 * matchPiece {
-		m.do(Retain{"/", Message{Topic: fmt.Sprint("t/", i), Payload: []byte("x"), Expiry: uint32(i % 2 * 10)}})
+		m.do(Retain{VHost: "/", Message: Message{Topic: fmt.Sprint("t/", i), Payload: []byte("x"), Expiry: uint32(i % 2 * 10)}})
 	}
-	m.do(Retain{"other", Message{Topic: "t/x", Payload: []byte("x")}})
+	m.do(Retain{VHost: "other", Message: Message{Topic: "t/x", Payload: []byte("x")}})
 	store := &readOnly{state: m.State}
 	count := func(now time.Time) int { return len(slices.Collect(MatchRetained(store, "/", "t/+", now))) }
 	if n := count(m.header.Now); n != 3*matchPiece || store.reads != 3 {

@@ -88,6 +88,9 @@ func (c *conn) storeRetained(ctx context.Context, messages []staged) error {
 		}
 		retain, done := mqttstate.Retain{VHost: c.key.VHost, Message: m.State(time.Now())}, outcomes
 		retain.Message.Payload, retain.Message.Properties = bytes.Clone(m.Payload), bytes.Clone(m.Properties)
+		if c.session.durable {
+			retain.Generation = c.session.generation
+		}
 		c.server.cluster.Store.Submit(retain, func(_ mqttstate.Result, err error) { done <- outcome{m, err} })
 	}
 	for range pending {
