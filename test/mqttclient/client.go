@@ -1,5 +1,5 @@
-// Package mqttclient is a minimal MQTT client for tests. It keeps no session state and acknowledges nothing by itself,
-// so a test controls every packet.
+// Package mqttclient is a minimal MQTT client for tests. A Client keeps no session state and acknowledges nothing by
+// itself, so a test controls every packet. A Session adds the state of a persistent session.
 package mqttclient
 
 import (

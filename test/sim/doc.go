@@ -8,7 +8,8 @@
 //   - Schedule runs publishers, consumers and definition changes under overlapping faults. It then
 //     replays the nodes' logs and compares them with what the clients saw.
 //   - Campaign runs the clients and checks of test/chaos under the same faults, and adds wiped disks
-//     and rolling restarts. The cluster must recover after each episode of faults.
+//     and rolling restarts. The cluster must recover after each episode of faults. TestCampaigns uses
+//     the AMQP clients, and TestProtocolCampaigns the STOMP and MQTT clients.
 //   - Elastic adds, replaces and removes nodes under load.
 //
 // The faults are listed in faults.go. They include killed and paused processes, power loss, partitions
