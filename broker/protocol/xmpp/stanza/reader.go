@@ -1,0 +1,181 @@
+package stanza
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+)
+
+// The limits of a stanza, beside its size.
+const (
+	MaxDepth    = 32
+	MaxElements = 4096
+)
+
+// maxHeaderBytes limits the tag that opens the stream.
+const maxHeaderBytes = 4096
+
+// Reader reads the server's side of a stream.
+//
+// The stream carries the stanzas of all users, so one user's stanza must not end it. The Reader therefore finds the
+// end of a stanza in constant memory, and parses the stanza only if it is within the limits.
+type Reader struct {
+	in      *bufio.Reader
+	maxSize int
+	header  []byte // declares the namespaces that stanzas inherit
+
+	buf  []byte // the current stanza, up to maxSize
+	size int    // of the current stanza, including what did not fit
+}
+
+// NewReader returns a Reader for stanzas of up to maxSize bytes.
+func NewReader(r io.Reader, maxSize int) *Reader {
+	return &Reader{in: bufio.NewReader(r), maxSize: maxSize}
+}
+
+// Size returns the length in bytes of the stanza that Next returned last.
+func (r *Reader) Size() int { return r.size }
+
+// ReadHeader reads the opening of the stream and returns the stream ID.
+func (r *Reader) ReadHeader() (id string, err error) {
+	if err := r.skipSpace(); err != nil {
+		return "", err
+	}
+	if start, _ := r.in.Peek(len("<?xml")); string(start) == "<?xml" { // a failed read fails again below
+		if _, err := r.in.ReadSlice('>'); err != nil {
+			return "", fmt.Errorf("read the XML declaration: %w", err)
+		}
+		if err := r.skipSpace(); err != nil {
+			return "", err
+		}
+	}
+	kind, err := r.scanMarkup()
+	if err != nil {
+		return "", err
+	}
+	if limit := min(maxHeaderBytes, r.maxSize); r.size > limit {
+		return "", &StreamError{Condition: "policy-violation", Text: fmt.Sprintf("the stream header is larger than %d bytes", limit)}
+	}
+	r.header = bytes.Clone(r.buf)
+	token, err := xml.NewDecoder(bytes.NewReader(r.header)).Token()
+	start, _ := token.(xml.StartElement)
+	if err != nil || kind != startTag || start.Name != (xml.Name{Space: NSStream, Local: "stream"}) {
+		return "", &StreamError{Condition: "invalid-namespace", Text: "expected a stream header"}
+	}
+	return newElement(start).Attr("id"), nil
+}
+
+// Next returns the next stanza. At the end of the stream, the error is io.EOF or a *StreamError.
+//
+// After an *Error, the stanza was skipped and the stream is still usable. The element then has only the stanza's
+// name and attributes, or is nil if even those are unreadable.
+func (r *Reader) Next() (*Element, error) {
+	if err := r.skipSpace(); err != nil {
+		return nil, err
+	}
+	depth, deepest, elements := 0, 0, 0
+	for {
+		kind, err := r.scanMarkup()
+		switch {
+		case err != nil:
+			return nil, err
+		case kind == endTag && depth == 0:
+			return nil, io.EOF
+		case kind == cdata && depth == 0:
+			return nil, errStrayText
+		case kind == endTag:
+			depth--
+		case kind != cdata:
+			elements, deepest = elements+1, max(deepest, depth+1)
+			if kind == startTag {
+				depth++
+			}
+		}
+		if depth == 0 {
+			return r.finish(deepest, elements)
+		}
+	}
+}
+
+func (r *Reader) finish(depth, elements int) (*Element, error) {
+	var violation string
+	switch {
+	case r.size > r.maxSize:
+		violation = fmt.Sprintf("the stanza has %d bytes, and the limit is %d", r.size, r.maxSize)
+	case depth > MaxDepth:
+		violation = fmt.Sprintf("the stanza is nested %d levels deep, and the limit is %d", depth, MaxDepth)
+	case elements > MaxElements:
+		violation = fmt.Sprintf("the stanza has %d elements, and the limit is %d", elements, MaxElements)
+	}
+	e, err := r.parse(violation != "")
+	switch {
+	case violation != "":
+		return e, &Error{Type: "modify", Condition: "policy-violation", Text: violation}
+	case err != nil:
+		e, _ = r.parse(true) // nil if the first tag is at fault
+		return e, &Error{Type: "modify", Condition: "bad-request", Text: fmt.Sprintf("%.200v", err)}
+	case e.Space == NSStream && e.Name == "error":
+		return nil, parseStreamError(e)
+	}
+	return e, nil
+}
+
+// parse decodes the buffered stanza, or only its first tag.
+func (r *Reader) parse(firstTag bool) (*Element, error) {
+	d := xml.NewDecoder(io.MultiReader(bytes.NewReader(r.header), bytes.NewReader(r.buf)))
+	if _, err := d.Token(); err != nil {
+		return nil, err
+	}
+	token, err := d.Token()
+	start, ok := token.(xml.StartElement)
+	switch {
+	case err != nil:
+		return nil, err
+	case !ok:
+		return nil, errors.New("expected an element")
+	case firstTag:
+		return newElement(start), nil
+	}
+	return parseElement(d, start)
+}
+
+func parseElement(d *xml.Decoder, start xml.StartElement) (*Element, error) {
+	e := newElement(start)
+	var text strings.Builder
+	for {
+		token, err := d.Token()
+		if err != nil {
+			return nil, err
+		}
+		switch t := token.(type) {
+		case xml.CharData:
+			text.Write(t)
+		case xml.StartElement:
+			child, err := parseElement(d, t)
+			if err != nil {
+				return nil, err
+			}
+			e.Add(child)
+		case xml.EndElement:
+			e.Text = text.String()
+			return e, nil
+		}
+	}
+}
+
+func newElement(start xml.StartElement) *Element {
+	e := &Element{Space: start.Name.Space, Name: start.Name.Local}
+	if e.Space == "jabber:client" || e.Space == "jabber:server" { // some servers forward the sender's namespace
+		e.Space = NSComponent
+	}
+	for _, a := range start.Attr {
+		if a.Name.Space == "" && a.Name.Local != "xmlns" {
+			e.Attrs = append(e.Attrs, Attr{a.Name.Local, a.Value})
+		}
+	}
+	return e
+}
