@@ -8,13 +8,16 @@ import (
 
 // awaitAlarms delays a publish while an alarm blocks one of its queues. The connection is not read meanwhile, so
 // missed heartbeats do not count, but deliveries continue. The wait also ends with the connection.
-func (s *Session) awaitAlarms(ctx context.Context, to []queue.ID) error {
+func (s *Session) awaitAlarms(ctx context.Context, to []queue.ID, fail bool) error {
 	if s.c.cfg.Alarms == nil || len(to) == 0 {
 		return nil
 	}
 	reason, changed, blocked := s.c.cfg.Alarms.Blocked(to)
 	if !blocked {
 		return nil
+	}
+	if fail {
+		return errorf(ResourceError, "publishing is blocked by a resource alarm: %s", reason)
 	}
 	if err := s.c.block(ctx, to, reason, changed); err != nil || !s.stopped.Load() {
 		return err

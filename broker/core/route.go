@@ -21,6 +21,9 @@ type Publication struct {
 	// only with the metadata lease.
 	Reliable  bool
 	Mandatory bool
+	// FailOnAlarm makes Route fail with ResourceError where it would wait for a resource alarm. It is for
+	// a connection that carries the traffic of many clients.
+	FailOnAlarm bool
 	// AliasKeys are other spellings of the routing key. They are routed too, without a permission check of their own.
 	AliasKeys []string
 
@@ -73,10 +76,10 @@ func (s *Session) Route(ctx context.Context, p *Publication) error {
 			}
 		}
 	}
-	if err := s.awaitAlarms(ctx, p.Route.Queues); err != nil {
+	if err := s.awaitAlarms(ctx, p.Route.Queues, p.FailOnAlarm); err != nil {
 		return err
 	}
-	return s.awaitAlarms(ctx, p.Route.Delayed)
+	return s.awaitAlarms(ctx, p.Route.Delayed, p.FailOnAlarm)
 }
 
 func (s *Session) findQueues(p *Publication, moreKeys []string) {

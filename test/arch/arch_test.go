@@ -42,6 +42,12 @@ var mayImport = map[string][]string{
 	"broker/management/audit":       {"broker/auth", "broker/policy", "broker/topology"},
 	"broker/management/definitions": {"broker/auth", "broker/management/audit", "broker/management/spec", "broker/policy", "broker/topology"},
 
+	"broker/protocol/xmpp/stanza": {},
+	"broker/protocol/xmpp": {
+		"broker/protocol/xmpp", "broker/protocol/socket", "broker/core", "broker/message",
+		"broker/auth", "broker/confirm", "broker/leader", "broker/queue", "broker/tlsfiles/tlstest", "broker/topology", "broker/wire",
+	},
+
 	"broker/protocol/stomp/frame": {},
 	"broker/protocol/stomp": {
 		"broker/protocol/stomp", "broker/protocol/socket", "broker/core", "broker/listener", "broker/message",
@@ -145,7 +151,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages hold no clock, no socket, no file and no goroutine's tools.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"broker/wire", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/protocol/stomp/frame", "cluster/placement", "cmd/conf"}
+	pure := []string{"broker/wire", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
 	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall"}
 	for _, pkg := range pure {
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))

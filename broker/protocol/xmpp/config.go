@@ -1,0 +1,61 @@
+package xmpp
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/protocol/xmpp/stanza"
+)
+
+// The range of Config.MaxStanzaSize.
+const (
+	MinStanzaSize     = 16 << 10
+	LargestStanzaSize = 16 << 20
+)
+
+// Config holds the gateway's settings. All are required, except that one allow-list may be empty.
+type Config struct {
+	Server string // host:port of the XMPP server's component listener
+	Domain string // of the component, in lowercase
+	Secret string
+	VHost  string
+	User   string // whose permissions and limits apply
+
+	Senders    AllowList // may publish and subscribe
+	Commanders AllowList // may send commands
+
+	MaxStanzaSize int // in both directions
+	MaxOnline     int // subscribers that receive messages at the same time
+}
+
+// AllowList holds bare JIDs, "*@domain" for all users of a domain, or "*" for everyone.
+type AllowList []string
+
+// ParseAllowList reads a comma-separated list.
+func ParseAllowList(text string) (list AllowList, err error) {
+	for entry := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || r == ' ' }) {
+		j, err := stanza.ParseJID(entry)
+		if err != nil {
+			return nil, err
+		}
+		if entry != "*" && (j.Local == "" || j.Resource != "" || strings.Contains(j.Domain, "*") || j.Local != "*" && strings.Contains(j.Local, "*")) {
+			return nil, fmt.Errorf("invalid entry %q; use user@domain, *@domain or *", entry)
+		}
+		list = append(list, j.String())
+	}
+	return list, nil
+}
+
+func (l AllowList) allows(j stanza.JID) bool {
+	return slices.Contains(l, "*") || j.Local != "" && (slices.Contains(l, j.Bare().String()) || slices.Contains(l, "*@"+j.Domain))
+}
+
+// ParseDomain checks and normalizes Config.Domain.
+func ParseDomain(text string) (string, error) {
+	j, err := stanza.ParseJID(text)
+	if err == nil && (j.Local != "" || j.Resource != "") {
+		err = fmt.Errorf("%q is not a domain; use a name such as amqp.example.org", text)
+	}
+	return j.Domain, err
+}

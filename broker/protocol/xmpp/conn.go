@@ -1,0 +1,267 @@
+package xmpp
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/protocol/socket"
+	"github.com/warrenmq/warren/broker/protocol/xmpp/stanza"
+)
+
+const (
+	// closeTimeout limits each step of an orderly disconnect.
+	closeTimeout = 2 * time.Second
+	// tickInterval is the resolution of retries and keepalives.
+	tickInterval = time.Second
+	// readAhead is the number of parsed stanzas that may wait to be handled.
+	readAhead = 8
+)
+
+// conn is one connection to the XMPP server. It implements core.Conn. One goroutine parses the input, one writes, and
+// the goroutine of serve does everything else.
+type conn struct {
+	cfg     *Config
+	host    *Host
+	nc      net.Conn
+	reader  *stanza.Reader
+	client  *core.Client
+	session *core.Session
+	ids     string // random prefix of the IDs of deliveries and pings
+
+	// Used only by the goroutine of serve.
+	publication core.Publication
+	online      map[stanza.JID]*subscriber // by bare JID
+	unprobed    []stanza.JID               // subscribers whose presence has not been requested yet
+	pings       pings
+	closing     bool
+
+	// Used by any goroutine.
+	writer    socket.Writer[output]
+	encoder   encoder
+	publishes publishes
+	wake      chan struct{}
+	stop      chan error // the reason for an orderly disconnect
+	abort     context.CancelCauseFunc
+}
+
+func newConn(g *Gateway, nc net.Conn, state *tls.ConnectionState) *conn {
+	c := &conn{
+		cfg: &g.cfg, host: &g.host, nc: nc, reader: stanza.NewReader(nc, g.cfg.MaxStanzaSize), ids: core.RandomName() + "-",
+		online: make(map[stanza.JID]*subscriber), wake: make(chan struct{}, 1), stop: make(chan error, 1),
+	}
+	c.client = g.host.Broker.NewClient(c, core.Info{
+		Protocol: "XMPP", ProtocolLabel: protocolLabel, Peer: nc.RemoteAddr(), Local: nc.LocalAddr(), TLS: state, ChannelMax: 1,
+		Heartbeat: keepaliveInterval, ClientProperties: map[string]any{"product": "XMPP gateway", "connection_name": g.cfg.Domain},
+	})
+	c.encoder.c = c
+	c.publishes = publishes{c: c, slots: make(chan struct{}, maxUnconfirmed), pending: make(map[uint64]publish)}
+	c.writer.Init(nc, c.client, &c.encoder, g.host.Broker.Config().WriteTimeout, new(socket.Pool[output]))
+	return c
+}
+
+// open logs in to the broker first, so that the XMPP server routes nothing to a gateway that cannot work.
+func (c *conn) open(ctx context.Context) error {
+	id, err := c.host.Identify(ctx, c.cfg.User, c.nc.RemoteAddr())
+	if err != nil {
+		return fmt.Errorf("cannot act as xmpp.user %q: %w", c.cfg.User, err)
+	}
+	c.client.SetIdentity(id)
+	if err := c.client.Open(ctx, c.cfg.VHost); err != nil {
+		return err
+	}
+	c.session, err = c.client.NewSession(ctx, core.SessionOptions{
+		Channel: 1, Confirms: &c.publishes, Describe: func(i *core.ChannelInfo) { i.Confirms, i.Prefetch = true, prefetch },
+	})
+	if err != nil {
+		return err
+	}
+	return c.handshake()
+}
+
+func (c *conn) handshake() error {
+	if _, err := c.nc.Write(stanza.AppendHeader(nil, c.cfg.Domain)); err != nil {
+		return err
+	}
+	id, err := c.reader.ReadHeader()
+	if err != nil {
+		return fmt.Errorf("read the stream header: %w", err)
+	}
+	if id != "" { // otherwise a stream error follows
+		if _, err := c.nc.Write(stanza.Handshake(id, c.cfg.Secret).Append(nil)); err != nil {
+			return err
+		}
+	}
+	e, err := c.reader.Next()
+	if err == nil && (e.Name != "handshake" || id == "") {
+		err = fmt.Errorf("expected a handshake but got <%.64s>; check that xmpp.server is the port for components", e.Name)
+	}
+	return err
+}
+
+// input is one result of stanza.Reader.Next.
+type input struct {
+	element *stanza.Element
+	size    int
+	refusal *stanza.Error
+	err     error // the stream has ended
+}
+
+// serve handles the stream until it ends or Disconnect is called, closes the connection, and returns the reason.
+func (c *conn) serve(ctx context.Context) error {
+	ctx, c.abort = context.WithCancelCause(context.WithoutCancel(ctx))
+	ctx = c.client.Start(ctx)
+	c.client.Logger().Info("XMPP gateway connected", "user", c.cfg.User, "vhost", c.cfg.VHost)
+
+	inputs := make(chan input, readAhead)
+	var running sync.WaitGroup
+	running.Go(func() { c.read(inputs) })
+	stopping := make(chan error, 1)
+	running.Go(func() { // also ends a call that run is blocked in
+		select {
+		case reason := <-c.stop:
+			stopping <- reason
+			core.Sleep(ctx, closeTimeout)
+			c.abort(reason)
+		case <-ctx.Done():
+		}
+	})
+	err := c.run(ctx, inputs, stopping)
+	c.abort(err)
+	c.close(context.WithoutCancel(ctx), err, inputs)
+	running.Wait()
+	return err
+}
+
+func (c *conn) read(inputs chan<- input) {
+	defer close(inputs)
+	for {
+		e, err := c.reader.Next()
+		if refusal, skipped := errors.AsType[*stanza.Error](err); skipped || err == nil {
+			inputs <- input{element: e, size: c.reader.Size(), refusal: refusal}
+			continue
+		}
+		if err == io.EOF {
+			err = errors.New("the XMPP server closed the connection")
+		}
+		inputs <- input{err: err}
+		return
+	}
+}
+
+// run returns why the connection must end. Before an orderly disconnect, it waits for a last ping, so that the
+// stanzas on their way are handled and the deliveries so far are acknowledged.
+func (c *conn) run(ctx context.Context, inputs <-chan input, stopping <-chan error) (reason error) {
+	if err := c.findSubscribers(ctx); err != nil {
+		return err
+	}
+	ticker := time.NewTicker(tickInterval)
+	defer ticker.Stop()
+	c.pings.heardAt = time.Now()
+	for !c.closing || !c.pings.idle() {
+		c.pingIfNeeded()
+		c.client.Flush()
+		select {
+		case in := <-inputs:
+			if in.err != nil {
+				return in.err
+			}
+			c.client.Received(in.size)
+			c.handle(ctx, in)
+			c.writer.AwaitRoom(ctx)
+			c.pings.heardAt = time.Now()
+		case <-c.wake:
+			if c.client.TakeWake() {
+				c.client.Attend(ctx)
+			}
+		case <-ticker.C:
+			if err := c.keepAlive(len(inputs) > 0); err != nil {
+				return err
+			}
+			c.retrySubscribers(ctx)
+		case reason = <-stopping:
+			c.closing, c.pings.wanted = true, true
+			for _, s := range c.online {
+				c.stopFeed(s)
+			}
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return reason
+}
+
+// close requeues the unacknowledged deliveries, reports the outcome of every publish, and closes the stream.
+func (c *conn) close(ctx context.Context, reason error, inputs <-chan input) {
+	c.encoder.closed.Store(true)
+	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
+	defer cancel()
+	if err := c.session.Shutdown(ctx, leader.Requeue); err != nil {
+		c.publishes.abandon(err)
+	}
+	c.client.Close()
+	var last []byte
+	if e, ok := errors.AsType[*stanza.StreamError](reason); ok && !e.Remote {
+		last = e.Element().Append(nil)
+	}
+	timeout := time.AfterFunc(closeTimeout, func() { c.nc.Close() })
+	defer timeout.Stop()
+	written := c.writer.Close(output{encoded: append(last, stanza.Footer...)})
+	for range inputs { // until the server closes its side, and so is ready for the next node
+	}
+	<-written
+	c.nc.Close()
+}
+
+// send queues a stanza. Any goroutine may call it.
+func (c *conn) send(e *stanza.Element) {
+	encoded := e.Append(nil)
+	if len(encoded) > c.cfg.MaxStanzaSize { // the server might close the stream
+		c.client.Logger().Warn("XMPP response dropped: it is larger than xmpp.max_stanza_size", "to", e.Attr("to"), "bytes", len(encoded))
+		return
+	}
+	c.writer.Send(output{encoded: encoded}, len(encoded))
+}
+
+// Blocked does nothing: a publish that an alarm would block is refused.
+func (c *conn) Blocked(string) {}
+
+// Flush does nothing: the core gathers the acknowledgements.
+func (c *conn) Flush() {}
+
+// Attend stops the feeds whose consumers the broker has cancelled.
+func (c *conn) Attend(_ context.Context, permissionsChanged bool) {
+	if permissionsChanged {
+		if err := c.client.Identity().VHostAccess(c.cfg.VHost); err != nil {
+			c.client.Disconnect(core.Classify(err))
+		}
+	}
+	for _, s := range c.online {
+		if s.feed != nil && s.feed.cancelled.Load() {
+			c.stopFeed(s)
+		}
+	}
+}
+
+func (c *conn) Interrupt() {
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (c *conn) Disconnect(reason *core.Error) {
+	select {
+	case c.stop <- reason:
+	default: // the first reason counts
+	}
+}
+
+func (c *conn) Status() core.Status { return c.writer.Status() }

@@ -1,0 +1,141 @@
+package xmpp
+
+import (
+	"encoding/base64"
+	"fmt"
+	"strconv"
+	"sync"
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/protocol/socket"
+	"github.com/warrenmq/warren/broker/protocol/xmpp/stanza"
+)
+
+// prefetch limits the unacknowledged deliveries of one subscriber. The core's byte credit limits those not yet written.
+const prefetch = 32
+
+// feed is the consumer of a subscriber's queue. It implements core.Sink. A stopped feed writes nothing more, and
+// is closed after the next ping, which acknowledges what it has written.
+type feed struct {
+	c         *conn
+	owner     *subscriber
+	consumer  *core.Consumer
+	to        atomic.Pointer[stanza.JID] // nil once the feed is stopped
+	cancelled atomic.Bool                // by the broker
+	bounced   map[uint64]bool            // delivery tags; used only by the goroutine of serve
+}
+
+func (f *feed) Deliver(ds []core.Delivery) {
+	for _, d := range ds {
+		o := output{feed: f, delivery: d, bodyBytes: len(d.Message.Body)}
+		if o.delivery.Message.Properties = nil; o.bodyBytes > f.c.cfg.MaxStanzaSize {
+			o.delivery.Message.Body = nil // it will not be sent, so it must not wait in memory
+		}
+		f.c.writer.Send(o, 0)
+	}
+}
+
+func (f *feed) Cancelled(*core.Consumer, error) {
+	f.cancelled.Store(true)
+	f.c.client.Wake()
+}
+
+// output is a delivery if feed is set, and otherwise an encoded stanza.
+type output struct {
+	feed      *feed
+	delivery  core.Delivery
+	bodyBytes int
+	skipped   bool // the delivery was not written
+
+	encoded []byte
+	isPing  bool
+}
+
+// sentDelivery is a delivery that waits for a ping.
+type sentDelivery struct {
+	feed    *feed
+	tag     uint64
+	outcome leader.Answer
+}
+
+// encoder implements socket.Encoder, and records which deliveries precede the ping on the stream.
+type encoder struct {
+	c      *conn
+	closed atomic.Bool // the unacknowledged deliveries have been requeued
+
+	mu                    sync.Mutex
+	beforePing, afterPing []sentDelivery
+}
+
+func (e *encoder) Encode(out *socket.Output, o *output) {
+	if o.feed != nil {
+		e.encodeDelivery(out, o)
+		return
+	}
+	out.B = append(out.B, o.encoded...)
+	if o.isPing {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.beforePing, e.afterPing = append(e.beforePing, e.afterPing...), nil
+	}
+}
+
+func (e *encoder) encodeDelivery(out *socket.Output, o *output) {
+	c, d, to := e.c, &o.delivery, o.feed.to.Load()
+	if o.skipped = to == nil || e.closed.Load() || o.feed.cancelled.Load(); o.skipped {
+		return
+	}
+	from := c.address(d.Message.Exchange, d.Message.RoutingKey)
+	m := stanza.New("", "message", "type", "chat", "id", c.ids+strconv.FormatUint(d.Tag, 10), "from", from.String(), "to", to.String())
+	if body := string(d.Message.Body); stanza.IsText(body) {
+		m.Add(stanza.NewText("", "body", body))
+	} else {
+		m.Add(stanza.NewText("", "body", base64.StdEncoding.EncodeToString(d.Message.Body)), stanza.New(nsWarren, "base64"))
+	}
+	if d.MayBeDuplicate(out.Now) {
+		m.Add(stanza.New(nsWarren, "redelivered"))
+	}
+	start, outcome := len(out.B), leader.Ack
+	if out.B = m.Append(out.B); max(len(out.B)-start, o.bodyBytes) > c.cfg.MaxStanzaSize {
+		// The server would close the stream, again after every redelivery.
+		c.client.Logger().Warn("message rejected: its stanza is larger than xmpp.max_stanza_size", "queue", d.Consumer.Queue.Name, "bytes", o.bodyBytes, "limit", c.cfg.MaxStanzaSize)
+		notice := fmt.Sprintf("A message of %d bytes was not delivered, because stanzas are limited to %d bytes.", o.bodyBytes, c.cfg.MaxStanzaSize)
+		m.Children = []*stanza.Element{stanza.NewText("", "body", notice), stanza.New(nsWarren, "undelivered")}
+		out.B, outcome = m.Append(out.B[:start]), leader.Reject
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.afterPing = append(e.afterPing, sentDelivery{o.feed, d.Tag, outcome})
+}
+
+func (e *encoder) Written(items []output) {
+	var written core.Written
+	for i := range items {
+		switch o := &items[i]; {
+		case o.skipped:
+			o.delivery.Discard()
+		case o.feed != nil:
+			written.Add(&o.delivery)
+			e.c.Interrupt() // a ping is needed
+		}
+	}
+	written.Flush()
+}
+
+func (e *encoder) Failed(err error) { e.c.abort(err) }
+
+func (e *encoder) needsPing() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return len(e.afterPing) > 0
+}
+
+// takeBeforePing returns the deliveries that the XMPP server has processed once the ping has come back.
+func (e *encoder) takeBeforePing() (sent []sentDelivery) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	sent, e.beforePing = e.beforePing, nil
+	return sent
+}

@@ -1,0 +1,153 @@
+package xmpp
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/protocol/xmpp/stanza"
+)
+
+const (
+	maxNameBytes = 255  // of a queue, an exchange or a routing key
+	maxIDBytes   = 1024 // of a stanza ID, which the response repeats
+)
+
+// envelope is the part of a stanza that a response needs.
+type envelope struct {
+	name, kind, id string // kind is the type attribute
+	from, to       stanza.JID
+}
+
+// response returns a stanza that goes back to the sender.
+func (e *envelope) response(kind string) *stanza.Element {
+	return stanza.New("", e.name, "type", kind, "id", e.id, "from", e.to.String(), "to", e.from.String())
+}
+
+// handle acts on one stanza, and responds with an error if that fails.
+func (c *conn) handle(ctx context.Context, in input) {
+	e := in.element
+	env, err := c.parseEnvelope(e)
+	switch {
+	case err != nil:
+		c.client.Logger().Debug("XMPP stanza ignored: it cannot be answered", "error", err)
+		return
+	case env.from.Domain == c.cfg.Domain: // never answered, which could start a loop
+		c.handleEcho(ctx, &env)
+		return
+	case env.name == "message" && env.kind == "error":
+		c.handleBounce(&env)
+	case in.refusal != nil:
+		err = in.refusal
+	case env.name == "message":
+		err = c.handleMessage(ctx, &env, e)
+	case env.name == "presence":
+		err = c.handlePresence(ctx, &env, e)
+	case env.name == "iq":
+		err = c.handleIQ(ctx, &env, e)
+	}
+	if err != nil {
+		c.refuse(&env, err)
+	}
+}
+
+func (c *conn) parseEnvelope(e *stanza.Element) (env envelope, err error) {
+	if e == nil || e.Space != stanza.NSComponent {
+		return env, errors.New("not a stanza")
+	}
+	env = envelope{name: e.Name, kind: e.Attr("type"), id: e.Attr("id")}
+	if env.name != "message" && env.name != "presence" && env.name != "iq" {
+		return env, errors.New("not a stanza")
+	}
+	if len(env.id) > maxIDBytes {
+		env.id = ""
+	}
+	if env.from, err = stanza.ParseJID(e.Attr("from")); err != nil {
+		return env, err
+	}
+	if env.to, err = stanza.ParseJID(e.Attr("to")); err == nil && env.to.Domain != c.cfg.Domain {
+		err = fmt.Errorf("address %q is outside the gateway's domain", env.to)
+	}
+	return env, err
+}
+
+func (c *conn) handleMessage(ctx context.Context, env *envelope, e *stanza.Element) error {
+	body := e.ChildText(stanza.NSComponent, "body")
+	switch {
+	case body == "":
+		return nil // a typing notification, for example
+	case env.to.Local == "":
+		return c.handleCommand(ctx, env, body)
+	}
+	return c.publish(ctx, env, e, body)
+}
+
+// refuse sends a stanza error, unless the stanza was itself a response. Any goroutine may call it.
+func (c *conn) refuse(env *envelope, err error) {
+	c.client.Logger().Debug("XMPP stanza refused", "from", env.from, "to", env.to, "error", err)
+	if env.kind != "error" && env.kind != "result" {
+		c.send(env.response("error").Add(toStanzaError(err).Element()))
+	}
+}
+
+func toStanzaError(err error) *stanza.Error {
+	if e, ok := errors.AsType[*stanza.Error](err); ok {
+		return e
+	}
+	e := core.Classify(err)
+	switch e.Kind {
+	case core.AccessRefused:
+		return errorf("auth", "forbidden", "%s", e.Text)
+	case core.NotFound:
+		return errorf("cancel", "item-not-found", "%s", e.Text)
+	case core.ResourceLocked:
+		return errorf("cancel", "conflict", "%s", e.Text)
+	case core.ResourceError:
+		return errorf("wait", "resource-constraint", "%s", e.Text)
+	case core.NotAllowed, core.NotImplemented:
+		return errorf("cancel", "not-allowed", "%s", e.Text)
+	case core.PreconditionFailed:
+		return errorf("modify", "not-acceptable", "%s", e.Text)
+	}
+	return errorf("wait", "internal-server-error", "the broker could not complete the request; try again later")
+}
+
+func errorf(kind, condition, format string, args ...any) *stanza.Error {
+	return &stanza.Error{Type: kind, Condition: condition, Text: fmt.Sprintf(format, args...)}
+}
+
+func (c *conn) checkSender(j stanza.JID) error {
+	if j.Domain == c.cfg.Domain || !c.cfg.Senders.allows(j) {
+		return errorf("auth", "forbidden", "%s may not use this gateway; an operator can add the address to xmpp.allow_senders", j.Bare())
+	}
+	return nil
+}
+
+// address returns the JID of an exchange and a routing key. For the default exchange, it has no localpart.
+func (c *conn) address(exchange, key string) stanza.JID {
+	return stanza.JID{Local: stanza.EscapeLocal(exchange), Domain: c.cfg.Domain, Resource: stanza.EscapeResource(key)}
+}
+
+// parseAddress reverses address. An exchange has only one spelling, because rosters compare addresses literally.
+func parseAddress(j stanza.JID) (exchange, key string, err error) {
+	if exchange, err = parseName("exchange name", j.Local); err != nil {
+		return "", "", err
+	}
+	if escaped := stanza.EscapeLocal(exchange); escaped != j.Local {
+		return "", "", errorf("modify", "jid-malformed", "write this exchange's address as %s@%s", escaped, j.Domain)
+	}
+	key, err = parseName("routing key", j.Resource)
+	return exchange, key, err
+}
+
+func parseName(what, escaped string) (string, error) {
+	name := stanza.Unescape(escaped)
+	if len(name) > maxNameBytes || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
+		return "", errorf("modify", "not-acceptable", "invalid %s %.64q; use at most %d bytes of UTF-8 without control characters", what, name, maxNameBytes)
+	}
+	return name, nil
+}

@@ -1,0 +1,69 @@
+package xmpp
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+)
+
+// The election needs no consensus. A node connects when no reachable node says that it is connected, and nodes take
+// turns by rank. A node without the settings, or without a route to the XMPP server, just lets its turn pass. If two
+// nodes connect anyway, the XMPP server refuses one, or the one with the higher rank disconnects. Until then they are
+// two consumers of the same queues, which loses nothing.
+
+const (
+	electionPoll = 250 * time.Millisecond
+	// rankDelay separates the turns of two nodes. It covers a connect and its announcement.
+	rankDelay = 750 * time.Millisecond
+	// leaderlessLimit is how long a connected node may be without a majority. It outlasts a Raft election.
+	leaderlessLimit = 5 * time.Second
+)
+
+// Cluster is the gateway's view of the other nodes.
+type Cluster interface {
+	// Standing reports this node's position. It must be cheap.
+	Standing() Standing
+	// Announce tells the other nodes whether this node's gateway is connected.
+	Announce(connected bool)
+}
+
+// Standing is a node's position in the election.
+type Standing struct {
+	Eligible      bool // the node is not drained or stopping
+	Majority      bool // the node is in touch with a majority
+	Rank          int  // number of reachable nodes that precede it
+	PeerConnected bool // the gateway of a reachable node is connected
+	Outranked     bool // that node precedes this one
+}
+
+// awaitTurn returns when this node should connect, or ctx has ended.
+func (g *Gateway) awaitTurn(ctx context.Context) {
+	for vacant := time.Duration(0); ctx.Err() == nil; core.Sleep(ctx, electionPoll) {
+		switch s := g.host.Cluster.Standing(); {
+		case !s.Eligible || !s.Majority || s.PeerConnected:
+			vacant = 0
+		case vacant >= time.Duration(s.Rank)*rankDelay:
+			return
+		default:
+			vacant += electionPoll
+		}
+	}
+}
+
+// awaitResignation returns why this node must disconnect, or nil when ctx ends.
+func (g *Gateway) awaitResignation(ctx context.Context) *core.Error {
+	for majorityAt := time.Now(); ctx.Err() == nil; core.Sleep(ctx, electionPoll) {
+		switch s := g.host.Cluster.Standing(); {
+		case !s.Eligible:
+			return &core.Error{Kind: core.Forced, Text: "this node is in maintenance mode or stopping"}
+		case s.Outranked:
+			return &core.Error{Kind: core.Forced, Text: "the gateway of another node is connected"}
+		case s.Majority:
+			majorityAt = time.Now()
+		case time.Since(majorityAt) > leaderlessLimit:
+			return &core.Error{Kind: core.Forced, Text: "this node cannot reach a majority of the cluster"}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,144 @@
+package xmpp
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/protocol/xmpp/stanza"
+)
+
+const protocolLabel = "xmpp"
+
+const (
+	connectTimeout = 10 * time.Second // from the dial to the end of the handshake
+	minBackoff     = 250 * time.Millisecond
+	maxBackoff     = 5 * time.Second
+	// repeatWarning is how often the same failure to connect is logged.
+	repeatWarning = time.Minute
+)
+
+// Host is what the gateway needs from its node.
+type Host struct {
+	Broker  *core.Broker
+	Cluster Cluster
+	Dial    func(ctx context.Context, address string) (net.Conn, error)
+	// TLS returns the configuration for the next connection. Nil means no TLS.
+	TLS func() (*tls.Config, error)
+	// Identify returns the identity of Config.User, without a password.
+	Identify func(ctx context.Context, user string, peer net.Addr) (*auth.Identity, error)
+}
+
+// Gateway connects to the XMPP server whenever this node is elected.
+type Gateway struct {
+	cfg    Config
+	host   Host
+	logger *slog.Logger
+}
+
+// New returns a gateway for valid settings.
+func New(cfg Config, host Host) *Gateway {
+	host.Broker.Config().Stats.ForProtocol(protocolLabel) // so that its series start at 0
+	return &Gateway{cfg: cfg, host: host, logger: host.Broker.Config().Logger.With("xmpp_server", cfg.Server, "domain", cfg.Domain)}
+}
+
+// Run takes part in the election, and connects and reconnects, until ctx ends.
+func (g *Gateway) Run(ctx context.Context) error {
+	var warnedAt time.Time
+	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
+		if g.awaitTurn(ctx); ctx.Err() != nil {
+			return nil
+		}
+		c, err := g.connect(ctx)
+		if err == nil {
+			began := time.Now()
+			if g.serve(ctx, c); time.Since(began) > maxBackoff {
+				backoff = minBackoff
+			}
+			warnedAt = time.Time{}
+		} else if ctx.Err() == nil && time.Since(warnedAt) >= repeatWarning {
+			warnedAt = time.Now()
+			g.logger.Warn("XMPP gateway cannot connect, and keeps trying", "error", withRemedy(err))
+		}
+		core.Sleep(ctx, backoff)
+	}
+}
+
+func (g *Gateway) serve(ctx context.Context, c *conn) {
+	g.host.Cluster.Announce(true)
+	defer g.host.Cluster.Announce(false)
+
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watching.Go(func() {
+		if reason := g.awaitResignation(ctx); reason != nil {
+			c.Disconnect(reason)
+		} else {
+			c.Disconnect(core.ErrShutdown)
+		}
+	})
+	err, level := c.serve(ctx), slog.LevelWarn
+	if _, intended := errors.AsType[*core.Error](err); intended {
+		level = slog.LevelInfo
+	}
+	g.logger.Log(ctx, level, "XMPP gateway disconnected", "reason", withRemedy(err))
+}
+
+// connect returns a connection that has completed the handshake.
+func (g *Gateway) connect(ctx context.Context) (*conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	nc, state, err := g.dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c := newConn(g, nc, state)
+	stop := context.AfterFunc(ctx, func() { nc.Close() })
+	if err = c.open(ctx); !stop() {
+		err = fmt.Errorf("the handshake did not complete within %v: %w", connectTimeout, ctx.Err())
+	}
+	if err != nil {
+		nc.Close()
+		c.client.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+func (g *Gateway) dial(ctx context.Context) (net.Conn, *tls.ConnectionState, error) {
+	nc, err := g.host.Dial(ctx, g.cfg.Server)
+	if err != nil || g.host.TLS == nil {
+		return nc, nil, err
+	}
+	cfg, err := g.host.TLS()
+	if err == nil {
+		secure := tls.Client(nc, cfg)
+		if err = secure.HandshakeContext(ctx); err == nil {
+			return secure, new(secure.ConnectionState()), nil
+		}
+	}
+	nc.Close()
+	return nil, nil, fmt.Errorf("TLS: %w", err)
+}
+
+var remedies = map[string]string{
+	"not-authorized": "check that xmpp.secret equals the component's secret",
+	"host-unknown":   "check that the XMPP server has a component named as in xmpp.domain",
+	"conflict":       "another connection holds the domain; if it belongs to a failed node, configure the XMPP server to replace old connections",
+}
+
+func withRemedy(err error) error {
+	if e, ok := errors.AsType[*stanza.StreamError](err); ok && remedies[e.Condition] != "" {
+		return fmt.Errorf("%w; %s", err, remedies[e.Condition])
+	}
+	return err
+}

@@ -1,0 +1,77 @@
+package xmpp
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/protocol/xmpp/stanza"
+)
+
+const (
+	nsPing            = "urn:xmpp:ping"
+	keepaliveInterval = 15 * time.Second
+	pingTimeout       = 30 * time.Second
+)
+
+// pings are XEP-0199 requests from the gateway to its own domain, one at a time. The server handles a stream in
+// order, so when it routes a ping back, it has routed or bounced every earlier stanza.
+type pings struct {
+	count   uint64
+	id      string // of the ping in flight, or ""
+	wanted  bool   // even without a delivery
+	sentAt  time.Time
+	heardAt time.Time // when the last stanza was handled
+
+	stopped []*feed // closed after the next ping
+	closing []*feed // closed after the ping in flight
+}
+
+func (p *pings) idle() bool { return p.id == "" && !p.wanted }
+
+func (c *conn) pingIfNeeded() {
+	p := &c.pings
+	if p.id != "" || !p.wanted && len(p.stopped) == 0 && !c.encoder.needsPing() && (len(c.unprobed) == 0 || c.closing) {
+		return
+	}
+	c.probeSome()
+	p.count++
+	p.id, p.wanted, p.sentAt = c.ids+"ping"+strconv.FormatUint(p.count, 10), false, time.Now()
+	p.closing, p.stopped = p.stopped, nil
+	ping := stanza.New("", "iq", "type", "get", "id", p.id, "from", c.cfg.Domain, "to", c.cfg.Domain).Add(stanza.New(nsPing, "ping"))
+	c.writer.Send(output{encoded: ping.Append(nil), isPing: true}, 0)
+}
+
+// handleEcho settles the deliveries that preceded the ping, if the stanza is that ping or the server's response to it.
+func (c *conn) handleEcho(ctx context.Context, env *envelope) {
+	p := &c.pings
+	if env.name != "iq" || p.id == "" || env.id != p.id {
+		return
+	}
+	p.id = ""
+	for _, d := range c.encoder.takeBeforePing() {
+		if !d.feed.bounced[d.tag] {
+			d.feed.consumer.Settle(d.tag, d.outcome)
+		}
+	}
+	closing := p.closing
+	p.closing = nil
+	for _, f := range closing {
+		f.consumer.Close(leader.Unseen) // the rest was skipped or has bounced
+		f.owner.feed = nil
+		c.updateFeed(ctx, f.owner)
+	}
+}
+
+// keepAlive fails if the server has stopped responding. A backlog of input is a sign of life.
+func (c *conn) keepAlive(backlog bool) error {
+	p := &c.pings
+	silence := time.Since(p.heardAt)
+	if p.id != "" && !backlog && min(silence, time.Since(p.sentAt)) > pingTimeout {
+		return fmt.Errorf("the XMPP server did not return a ping within %v", pingTimeout)
+	}
+	p.wanted = p.wanted || p.id == "" && silence >= keepaliveInterval
+	return nil
+}
