@@ -58,6 +58,7 @@ func (s *Settings) complete(from conf.Sources) error {
 	s.completeEmpty()
 	s.completeProtocols()
 	s.warnOfCleartext()
+	s.warnOfXMPP()
 	s.warnOfInvalidPermissions()
 	switch given := c.TLS.Cert != "" || c.TLS.Key != ""; {
 	case c.TLSListen != "" && (c.TLS.Cert == "" || c.TLS.Key == ""):

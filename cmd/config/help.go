@@ -41,6 +41,11 @@ func Topics() []Topic {
 		{"websocket", "STOMP, MQTT and AMQP over WebSocket",
 			"The management port serves /ws/stomp while STOMP is on, /ws/mqtt while MQTT is on, and /ws/amqp while rabbitmq_web_amqp is enabled. " +
 				"Web STOMP and Web MQTT add ports of their own, as in RabbitMQ."},
+		{"xmpp", "The gateway to an XMPP server",
+			"To connect to an XMPP server as an external component:\n\n" +
+				"  warren server --xmpp-server localhost:5347 --xmpp-domain amqp.example.org \\\n" +
+				"    --xmpp-secret-file secret --xmpp-user xmpp --xmpp-allow-senders '*@example.org'\n\n" +
+				"One node of the cluster connects, and another node with these settings takes over when it fails."},
 		{"auth", "Logins, passwords and authentication backends", "The external backends have their own topics: auth-http, ldap and oauth2."},
 		{"auth-http", "Authentication through an HTTP service", "To enable this backend, add http to --auth-backends."},
 		{"ldap", "Authentication through LDAP", "To enable this backend, add ldap to --auth-backends."},

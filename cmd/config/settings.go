@@ -101,6 +101,7 @@ func (s *Settings) parts() []part {
 		{"websocket", "WebSocket", s.webSocket()},
 		{"websocket", "Web STOMP", s.webSTOMP()},
 		{"websocket", "Web MQTT", s.webMQTT()},
+		{"xmpp", "XMPP gateway", s.xmpp()},
 		{"management", "Management UI and HTTP API", s.management()},
 		{"metrics", "Metrics, health probes and tracing", s.monitoring()},
 		{"definitions", "Default user and definitions", s.first()},

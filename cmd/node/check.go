@@ -37,7 +37,7 @@ func (c Config) Check() error {
 	_, errLogin := n.login()
 	return errors.Join(
 		c.checkLimits(), cmp.Or(c.checkClientLimits(), n.validateClientLimits()), c.checkPathPrefix(),
-		c.checkCertificates(), cmp.Or(errBackends, errLogin), cmp.Or(c.checkListeners(), n.checkPeering()), c.checkRequiredPlugins(),
+		c.checkCertificates(), cmp.Or(errBackends, errLogin), cmp.Or(c.checkListeners(), n.checkPeering()), c.checkRequiredPlugins(), c.checkXMPP(),
 	)
 }
 

@@ -87,6 +87,9 @@ func (n *Node) serveClients(p *parts) error {
 	if err := n.startPlugins(p, broker, sockets, amqp.Serve); err != nil {
 		return err
 	}
+	if err := n.startXMPP(p, broker); err != nil {
+		return err
+	}
 	if n.cfg.Log != nil && n.cfg.Log.Published() != nil {
 		p.start("log exchange", n.publishLog)
 	}

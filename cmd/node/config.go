@@ -54,6 +54,7 @@ type Config struct {
 	ClusterName    string   // likewise: "warren"
 
 	Protocols Protocols // STOMP, MQTT and WebSocket
+	XMPP      XMPP
 
 	Auth      Auth
 	First     First

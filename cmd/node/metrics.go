@@ -50,6 +50,7 @@ func (n *Node) startMetrics(p *parts) error {
 			n.disk.addMetrics(f)
 			n.addTransientMetrics(f)
 			n.addMQTTStateMetrics(f)
+			n.addXMPPMetrics(f)
 		},
 		Path: n.cfg.MetricsPath, PerObject: n.cfg.MetricsPerObject,
 		Logger: n.logger,

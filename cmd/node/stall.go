@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -35,6 +36,8 @@ type diskHealth struct {
 
 	announcing sync.Mutex // keeps announcements to the peers in order
 	alarms     uint32     // of the latest announcement, without the flags above
+
+	xmppConnected atomic.Bool // travels in the same announcements
 
 	peers sync.Map // ServerID to the uint32 that the peer announced last
 }
@@ -80,7 +83,7 @@ func (n *Node) watchDisk(ctx context.Context) error {
 	})
 }
 
-// announce sends the state of the disk and the alarms to all peers. With nil, the alarms are unchanged.
+// announce sends the alarms and the state of the disk and of the XMPP gateway to all peers. With nil, the alarms are unchanged.
 func (n *Node) announce(alarms *uint32) {
 	n.disk.announcing.Lock()
 	defer n.disk.announcing.Unlock()
@@ -93,6 +96,9 @@ func (n *Node) announce(alarms *uint32) {
 		flags |= flagDiskStalled
 	case stall.Recovering:
 		flags |= flagDiskRecovering
+	}
+	if n.disk.xmppConnected.Load() {
+		flags |= flagXMPPConnected
 	}
 	n.conns.TellAlarms(flags)
 }
