@@ -2,6 +2,7 @@ package core
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -130,11 +131,11 @@ func (k *Consumer) deliver(ds []leader.Delivery) {
 	}
 }
 
-// abort ends the consumer from the broker's side.
+// abort ends the consumer from the broker's side. After Cancel, only a timeout of the remaining deliveries is reported.
 func (k *Consumer) abort(reason error) {
 	k.events.Lock()
 	defer k.events.Unlock()
-	if !k.end() {
+	if active := k.end(); k.cancelErr != nil || !active && !errors.Is(reason, ErrAckTimeout) {
 		return
 	}
 	if k.cancelErr = reason; k.started {
@@ -153,7 +154,7 @@ func (k *Consumer) end() bool {
 }
 
 // Cancel stops deliveries, and deletes an auto-delete queue that has no other consumer. Unacknowledged messages can
-// still be settled until Close.
+// still be settled until Close, and can still time out.
 func (k *Consumer) Cancel(ctx context.Context) {
 	if k.released {
 		return

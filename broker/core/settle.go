@@ -154,7 +154,7 @@ func (k *Consumer) checkTimeout() {
 		break
 	}
 	k.mu.Unlock()
-	if overdue {
+	if overdue && k.currentQueue() != nil { // otherwise there is nothing to requeue
 		k.session.Logger().Warn("consumer cancelled: delivery acknowledgement timed out", "consumer", k.Tag, "timeout", k.Timeout.Milliseconds())
 		k.abort(&Error{Kind: PreconditionFailed, Cause: ErrAckTimeout, Text: fmt.Sprintf(
 			"delivery acknowledgement for queue '%s' timed out. Timeout value used: %d ms", k.Queue.Name, k.Timeout.Milliseconds())})

@@ -194,6 +194,12 @@ func (k *Subscriber) CountDeliveries(delivered, redelivered int) {
 	}
 }
 
+// currentQueue returns the queue's current definition, or nil if it was deleted.
+func (k *Subscriber) currentQueue() (q *topology.Queue) {
+	k.session.c.cfg.Definitions.View(func(t *topology.Topology) { q = t.QueueByID(k.Queue.ID) })
+	return q
+}
+
 // DeleteQueueIfUnused deletes the auto-delete queue of a cancelled consumer, if it has no other consumer. That
 // must happen before the client learns of the cancellation. Otherwise a client that declares the queue again at
 // once, as kombu does, would get the old one. Any goroutine may call it.
@@ -202,8 +208,8 @@ func (k *Subscriber) DeleteQueueIfUnused(ctx context.Context) {
 		return
 	}
 	c := k.session.c
-	var q *topology.Queue
-	if c.cfg.Definitions.View(func(t *topology.Topology) { q = t.QueueByID(k.Queue.ID) }); q == nil {
+	q := k.currentQueue()
+	if q == nil {
 		return
 	}
 	ctx, cancel := c.CallContext(ctx)

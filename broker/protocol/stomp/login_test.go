@@ -170,6 +170,42 @@ func TestSlowLoginTimesOut(t *testing.T) {
 	})
 }
 
+func TestIncompleteFrameTimesOut(t *testing.T) {
+	for _, c := range []struct{ heartbeat, trickle string }{{"0,0", ""}, {"0,0", "x"}, {"10000,0", "\n"}} {
+		run(t, func(t *testing.T, r *rig) {
+			a := r.connect("heart-beat:" + c.heartbeat)
+			must(io.WriteString(a.Conn, "SEND\ndestination:q\n\n"))
+			for range 5 {
+				time.Sleep(10 * time.Second)
+				must(io.WriteString(a.Conn, c.trickle))
+			}
+			a.expectNothing()
+			time.Sleep(11 * time.Second)
+			if n := r.broker.Open(); n != 0 {
+				t.Fatalf("%q: the connection is still open", c)
+			}
+			a.expectLast("ERROR|message:Frame timeout")
+		})
+	}
+}
+
+func TestSlowClientThatMakesProgressStaysConnected(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		a := r.connect()
+		const begin = "SEND\ndestination:q\n\n"
+		chunk := strings.Repeat("x", 16<<10)
+		for _, part := range []string{begin, "\x00" + begin, "\x00" + begin, chunk, chunk, chunk, "\x00"} {
+			must(io.WriteString(a.Conn, part))
+			time.Sleep(50 * time.Second)
+		}
+		time.Sleep(time.Hour)
+		a.expectNothing()
+		if n := r.ready("q"); n != 3 {
+			t.Errorf("the queue has %d messages, want 3", n)
+		}
+	})
+}
+
 func TestHeartbeats(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		a := r.connect("heart-beat:1000,0")

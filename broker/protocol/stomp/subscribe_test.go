@@ -41,6 +41,23 @@ func TestAckAfterUnsubscribe(t *testing.T) {
 	})
 }
 
+func TestConsumerTimeoutAppliesAfterUnsubscribe(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		a, b := r.connect(), r.connect()
+		for c, destination := range map[*client]string{a: "q", b: "/topic/k"} {
+			c.send("SUBSCRIBE|id:1|ack:client|destination:"+destination, "SEND|destination:"+destination)
+			c.expect("MESSAGE")
+			c.send("UNSUBSCRIBE|id:1")
+		}
+		time.Sleep(30 * time.Minute)
+		b.expectNothing() // its message was deleted with its queue
+		if n := r.ready("q"); n != 1 {
+			t.Fatalf("%d messages were requeued, want 1", n)
+		}
+		a.expectLast("ERROR|message:precondition_failed|subscription:1||timed out")
+	})
+}
+
 func TestAckNeedsAnOutstandingMessageOfThisSession(t *testing.T) {
 	for _, c := range []struct{ old, new, want string }{
 		{"@@1", "@@0", "unknown delivery tag 0"},
