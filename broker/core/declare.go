@@ -118,7 +118,9 @@ func (c *Client) declaration(spec *QueueSpec) (d topology.DeclareQueue, err erro
 	if q.Exclusive {
 		q.Owner = c.Info.ID
 	}
-	if d.ServerNamed = q.Name == "" && c.request == nil; d.ServerNamed {
+	if c.redeclares(spec.Name, false) {
+		q.Name = spec.Name
+	} else if d.ServerNamed = q.Name == "" && c.request == nil; d.ServerNamed {
 		var random [16]byte
 		rand.Read(random[:])
 		if q.Name, err = topology.ServerName(random, spec.Arguments); err != nil {

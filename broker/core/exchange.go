@@ -11,9 +11,11 @@ import (
 // DeclareExchange creates an exchange in the client's virtual host, unless an equivalent one exists.
 func (s *Session) DeclareExchange(ctx context.Context, x topology.Exchange) (created bool, err error) {
 	c := s.c
-	x.VHost, x.Name = s.vhost(), topology.CleanName(x.Name)
 	if err := c.RequireLease(ctx); err != nil {
 		return false, err
+	}
+	if x.VHost = s.vhost(); !c.redeclares(x.Name, true) {
+		x.Name = topology.CleanName(x.Name)
 	}
 	if err := topology.CheckDeclared(&x); err != nil {
 		return false, err

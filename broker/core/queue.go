@@ -64,7 +64,8 @@ func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpt
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
 	s.catchUp(ctx, q.ID)
-	stream := q.Stream() // as in RabbitMQ, a stream ignores the conditions and reports no messages
+	// As in RabbitMQ, a stream ignores a connection's conditions and reports no messages. Operators rely on those of a Request.
+	stream := q.Stream() && c.request == nil
 	deleted, err := c.queueAdmin().Delete(ctx, *q, ifUnused && !stream, ifEmpty && !stream, c.Info.ID)
 	switch {
 	case err == nil:

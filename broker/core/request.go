@@ -47,6 +47,17 @@ func (c *Client) existingName(name string) string {
 	return topology.CleanName(name)
 }
 
+// redeclares reports whether a Request declares an existing queue or exchange by its exact name. The rules for new
+// names do not apply then, so that a client of the HTTP API can declare everything that the API lists.
+func (c *Client) redeclares(name string, exchange bool) (exists bool) {
+	if c.request != nil {
+		c.cfg.Definitions.View(func(t *topology.Topology) {
+			exists = exchange && t.Exchange(c.Info.VHost, name) != nil || !exchange && t.Queue(c.Info.VHost, name) != nil
+		})
+	}
+	return exists
+}
+
 // WithoutResource returns err without the name of the queue that this package has added to it.
 func WithoutResource(err error) error {
 	if e, ok := errors.AsType[*queueError](err); ok {

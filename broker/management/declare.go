@@ -13,8 +13,6 @@ import (
 )
 
 // permits checks one permission for a route that is not an operation of the core. If the check fails, it responds.
-//
-//lint:ignore U1000 It is for the routes of other protocols.
 func (s *Server) permits(w http.ResponseWriter, r *http.Request, a auth.Access, on auth.Resource) bool {
 	return s.passes(w, r, on.VHost, func(id *auth.Identity) error { return id.CheckAccess(a, on) })
 }

@@ -49,6 +49,18 @@ func TestDeleteUsesTheExactName(t *testing.T) {
 	})
 }
 
+func TestRedeclareKeepsLineBreaksInAnExistingName(t *testing.T) {
+	w := newWorld(t)
+	w.define(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "a\n"}},
+		topology.DeclareExchange{Exchange: topology.Exchange{VHost: "/", Name: "a\n", Type: topology.Direct}})
+	w.steps([]step{
+		{"PUT /api/queues/%2F/a%0A {}", 204, ""},
+		{"PUT /api/exchanges/%2F/a%0A {}", 204, ""},
+		{"GET /api/queues/%2F/a", 404, objectNotFound},
+		{"GET /api/exchanges/%2F/a", 404, objectNotFound},
+	})
+}
+
 func TestRedeclareNeedsOnlyTheConfigurePermission(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("m", "management")
@@ -76,20 +88,22 @@ func TestExchangeTypeIsCheckedBeforePermissions(t *testing.T) {
 	}
 }
 
-func TestReservedQueueNamesCannotBeDeclared(t *testing.T) {
+func TestReservedQueueNamesCanOnlyBeRedeclared(t *testing.T) {
 	w := newWorld(t)
 	w.define(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "amq.gen-1"}, ServerNamed: true})
 	w.steps([]step{
-		{"PUT /api/queues/%2F/amq.gen-1 {}", 401, "Access refused."},
+		{"PUT /api/queues/%2F/amq.gen-1 {}", 204, ""},
+		{"PUT /api/queues/%2F/amq.gen-2 {}", 401, "Access refused."},
 		{"PUT /api/queues/%2F/amq.rabbitmq.reply-to {}", 401, "Access refused."},
 	})
 }
 
-func TestDeletingAStreamIgnoresConditions(t *testing.T) {
+func TestDeletingAStreamRespectsConditions(t *testing.T) {
 	newWorld(t).steps([]step{
 		{`PUT /api/queues/%2F/s {"durable":true,"arguments":{"x-queue-type":"stream"}}`, 201, ""},
 		{"DELETE /api/queues/%2F/s/contents", 400, "NOT_IMPLEMENTED - queue.purge not supported by stream queues queue 's' in vhost '/'"},
-		{"DELETE /api/queues/%2F/s?if-empty=true", 204, ""},
+		{"DELETE /api/queues/%2F/s?if-empty=true", 400, "not empty"},
+		{"DELETE /api/queues/%2F/s", 204, ""},
 	})
 }
 
