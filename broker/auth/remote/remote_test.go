@@ -172,3 +172,27 @@ func TestAddresses(t *testing.T) {
 		}
 	}
 }
+
+func TestTheServiceGetsTheMQTTClientID(t *testing.T) {
+	s := &service{answers: map[string]string{"/user": "allow", "/vhost": "allow", "/resource": "allow", "/topic": "allow"}}
+	device := anna
+	device.ClientID, device.VHost = "d&1", "v"
+	account, err := s.backend(t, nil).Authenticate(t.Context(), device)
+	if err != nil {
+		t.Fatal(err)
+	}
+	exchange := auth.Resource{VHost: "v", Name: "x", Exchange: true}
+	_, vhostErr := account.Rights.MayEnter("v")
+	_, resourceErr := account.Rights.May(auth.Write, exchange)
+	_, topicErr := account.Rights.MayRoute(auth.Write, exchange, "a")
+	if err := errors.Join(vhostErr, resourceErr, topicErr); err != nil {
+		t.Fatal(err)
+	}
+	want := `GET /user client_id=d%261&password=geheim%26&username=anna&vhost=v
+GET /vhost client_id=d%261&ip=192.0.2.1&tags=&username=anna&vhost=v
+GET /resource client_id=d%261&name=x&permission=write&resource=exchange&tags=&username=anna&vhost=v
+GET /topic client_id=d%261&name=x&permission=write&resource=topic&routing_key=a&tags=&username=anna&variable_map.client_id=d%261&variable_map.username=anna&variable_map.vhost=v&vhost=v`
+	if got := strings.Join(s.asked, "\n"); got != want {
+		t.Errorf("the requests are\n%s\nwant\n%s", got, want)
+	}
+}
