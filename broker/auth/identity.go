@@ -34,6 +34,20 @@ func Trusted(name string, vhost func(name string) bool) *Identity {
 	return &Identity{Name: name, vhost: vhost}
 }
 
+// InternalIdentity returns the identity of an internal user, without a login. A user that does not exist has no
+// permissions. clientID is that of an MQTT client, or "".
+func (c *Checker) InternalIdentity(user, clientID string) *Identity {
+	return &Identity{Name: user, vhost: c.cfg.VHost, grants: []grant{{c.Name(), &stored{c, user, clientID}}}}
+}
+
+// Internal reports whether the permissions of an internal user apply to the client, without a cache in between.
+func (id *Identity) Internal() bool {
+	return slices.ContainsFunc(id.grants, func(g grant) bool {
+		s, ok := g.permissions.(*stored)
+		return ok && s.user == id.Name
+	})
+}
+
 // Tags are the user's, by the word of who has authenticated it and of all who authorize it.
 func (id *Identity) Tags() (tags []string) {
 	add := func(rights Rights) {

@@ -202,6 +202,7 @@ func (c *coder) will(v *Will) {
 	c.message(&v.Message)
 	c.flag(&v.Retain)
 	number(c, &v.Delay)
+	c.flag(&v.InternalUser)
 }
 
 func (c *coder) inbound(v *Inbound) {

@@ -39,7 +39,7 @@ type Open struct {
 }
 
 // Update changes a connected session. Removals are applied before additions. It is idempotent, and changes nothing
-// if it fails.
+// if it fails, except that a fenced Leave still deletes the queue of a shared subscription without members.
 type Update struct {
 	Key
 	Generation uint64

@@ -30,7 +30,7 @@ func randomCommand(rng *rand.Rand, s *State) Command {
 	connection := fmt.Sprint("c", rng.IntN(4))
 	switch rng.IntN(16) {
 	case 0, 1, 2:
-		will := pick(rng, nil, &Will{message, coin(), pick[uint32](rng, 0, 2, 9)})
+		will := pick(rng, nil, &Will{message, coin(), pick[uint32](rng, 0, 2, 9), coin()})
 		return Open{key, connection, "user", coin(), rng.IntN(9) == 0, pick(rng, 0, 5, NeverExpires), will}
 	case 3, 4, 5:
 		return Update{key, generation, []Inbound{{pick[uint16](rng, 1, 2, 3), rng.Uint64N(99)}}, []uint16{pick[uint16](rng, 1, 2, 3)},
@@ -161,7 +161,7 @@ func TestReplicasAgree(t *testing.T) {
 		}
 	}
 	// Logs are replayed by later versions, so the meaning and the encoding of commands must not change.
-	if got, want := fmt.Sprintf("%.8x", history.Sum(nil)), "ffca2acfaa6cfaf6"; *seed == 1 && got != want {
+	if got, want := fmt.Sprintf("%.8x", history.Sum(nil)), "7f77119efa7f3e9e"; *seed == 1 && got != want {
 		t.Errorf("the batches and snapshots have hash %s, want %s", got, want)
 	}
 }

@@ -129,6 +129,8 @@ type Will struct {
 	Message
 	Retain bool
 	Delay  uint32 // Will Delay Interval in seconds
+	// InternalUser says that the cluster stores the user's permissions, so they can be checked without the client.
+	InternalUser bool
 }
 
 // Inbound maps the packet ID of a received QoS 2 message to its publish number, until PUBREL.

@@ -20,7 +20,7 @@ func (n *Node) mqttConverter() convert.Converter {
 }
 
 func (n *Node) mqttJanitor(broker *core.Broker) *janitor.Janitor {
-	store, publisher := n.meta.MQTT(), janitor.Publisher{Broker: broker, Converter: n.mqttConverter()}
+	store, publisher := n.meta.MQTT(), janitor.Publisher{Broker: broker, Users: n.checker, Converter: n.mqttConverter()}
 	return janitor.New(janitor.Config{Store: store, Leads: store.Leads, Publish: publisher.Publish, Logger: n.logger})
 }
 

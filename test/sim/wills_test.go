@@ -90,3 +90,21 @@ func TestWillIsStoredOnceWhenTheMetaLeaderFails(t *testing.T) {
 		}
 	})
 }
+
+func TestDelayedWillOfADeletedUserIsDropped(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[0]
+		subscriber, store := subscribeToWills(c, m), m.Node().MQTTState()
+		for _, user := range []string{"deleted", "guest"} {
+			will := &mqttstate.Will{Message: mqttstate.Message{Topic: "status", Payload: []byte(user)}, Delay: 2, InternalUser: true}
+			r, err := store.Apply(t.Context(), mqttstate.Open{Key: mqttstate.Key{VHost: "/", ClientID: user}, Connection: user, User: user, Expiry: 30, Will: will})
+			if err != nil {
+				t.Fatal(err)
+			}
+			store.Submit(mqttstate.Close{Key: r.Session.Key, Generation: r.Session.Generation}, nil)
+		}
+		if got := subscriber.Deliveries(2, 6*time.Second); got != "guest" || mqttStats(m).PendingWills != 0 {
+			t.Errorf("delivered %q; %+v", got, mqttStats(m))
+		}
+	})
+}

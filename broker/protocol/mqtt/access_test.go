@@ -4,6 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	mc "github.com/warrenmq/warren/test/mqttclient"
@@ -52,4 +53,21 @@ func TestRevokedWillIsNotReleasedWhenItsNodeFails(t *testing.T) {
 			}
 		})
 	})
+}
+
+func TestWillNotesWhetherItsUserIsInternal(t *testing.T) {
+	for _, internal := range []bool{true, false} {
+		run(t, func(t *testing.T, r *rig) {
+			p := login("guest", "guest")
+			if !internal {
+				r.coreCfg.Authenticator = auth.New(auth.Config{VHost: func(string) bool { return true }, Backends: []auth.Step{{Authenticates: tokens{Backend: r.Checker}}}})
+				p.Password = "1h"
+			}
+			p.Will = &packet.Will{Topic: "status"}
+			r.connect(v5, p)
+			if got := r.record("c").Will.InternalUser; got != internal {
+				t.Errorf("InternalUser is %v, want %v", got, internal)
+			}
+		})
+	}
 }

@@ -188,7 +188,7 @@ func (c *conn) prepareWill(w *packet.Will) (*mqttstate.Will, error) {
 		return nil, nil
 	}
 	will := &mqttstate.Will{
-		Retain: w.Retain, Delay: w.Properties.Number(packet.WillDelay, 0),
+		Retain: w.Retain, Delay: w.Properties.Number(packet.WillDelay, 0), InternalUser: c.client.Identity().Internal(),
 		Message: mqttstate.Message{
 			Topic: w.Topic, QoS: w.QoS, Payload: bytes.Clone(w.Payload), Properties: convert.Forwarded(nil, w.Properties), ClientID: c.key.ClientID,
 		},

@@ -13,10 +13,11 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 )
 
-// Publisher publishes wills through the core. The front end has checked the client's permissions before it stored
-// a will, so they are not checked again.
+// Publisher publishes wills through the core. It checks the permissions of internal users again. Other backends need
+// the client's credentials, so for their users the front end's last check stands.
 type Publisher struct {
 	Broker    *core.Broker
+	Users     *auth.Checker
 	Converter convert.Converter
 }
 
@@ -46,6 +47,9 @@ func (p Publisher) Publish(ctx context.Context, vhost string, wills []Will, outc
 
 // publish reports the will's outcome through the session, unless it returns an error.
 func (p Publisher) publish(ctx context.Context, session *core.Session, w Will) error {
+	if err := p.checkPermissions(w); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnpublishable, err)
+	}
 	m, err := p.Converter.Will(&w.Will.Message, w.Will.Retain, time.Now())
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnpublishable, err)
@@ -62,6 +66,17 @@ func (p Publisher) publish(ctx context.Context, session *core.Session, w Will) e
 		return err
 	}
 	return session.Publish(ctx, &publication, w.ID)
+}
+
+func (p Publisher) checkPermissions(w Will) error {
+	if !w.Will.InternalUser {
+		return nil
+	}
+	user, exchange := p.Users.InternalIdentity(w.User, w.ClientID), auth.Resource{VHost: w.VHost, Name: p.Converter.Exchange, Exchange: true}
+	if err := user.CheckAccess(auth.Write, exchange); err != nil {
+		return err
+	}
+	return user.CheckTopicAccess(auth.Write, exchange, p.Converter.RoutingKey(w.Will.Topic))
 }
 
 // conn is the core's view of a Publisher. It interrupts a publish that would wait for a resource alarm.

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core/coretest"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
@@ -73,5 +74,28 @@ func TestPublisher(t *testing.T) {
 		if got := publish("a"); !errors.Is(got[0], ErrUnpublishable) {
 			t.Errorf("without an exchange: %v", got[0])
 		}
+	})
+}
+
+func TestWillsOfInternalUsersAreCheckedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := coretest.New(t)
+		b.Topic = &auth.TopicPermission{Write: `^status\.{client_id}$`}
+		p := Publisher{Broker: coretest.Run(t, b.Config()), Users: b.Checker, Converter: convert.Converter{Exchange: "amq.topic"}}
+		check := func(user, topic string, internal bool, want error) {
+			t.Helper()
+			will := &mqttstate.Will{Message: mqttstate.Message{Topic: topic}, InternalUser: internal}
+			got := outcomes{errPending}
+			p.Publish(t.Context(), "/", []Will{{PendingWill: &mqttstate.PendingWill{Key: mqttstate.Key{VHost: "/", ClientID: "c"}, ID: 1, User: user, Will: will}}}, got)
+			if synctest.Wait(); !errors.Is(got[0], want) {
+				t.Errorf("user %s, topic %s: got %v, want %v", user, topic, got[0], want)
+			}
+		}
+		check("guest", "status/c", true, nil)
+		check("guest", "status/other", true, ErrUnpublishable)
+		check("deleted", "status/c", true, ErrUnpublishable)
+		check("from-a-token", "status/c", false, nil)
+		b.Allow(".*", "", ".*")
+		check("guest", "status/c", true, ErrUnpublishable)
 	})
 }
