@@ -99,6 +99,8 @@ type Node struct {
 	disk       diskHealth
 	shutdowns  peerShutdowns
 
+	xmppConnected atomic.Bool // this node holds the connection to the XMPP server
+
 	resetMu      sync.Mutex                   // held while a reset or join command is checked; taken only with TryLock
 	pendingReset atomic.Pointer[pendingReset] // nil until one is accepted
 	afterReset   bool                         // this start follows a reset or join

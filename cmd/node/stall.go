@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -36,8 +35,6 @@ type diskHealth struct {
 
 	announcing sync.Mutex // keeps announcements to the peers in order
 	alarms     uint32     // of the latest announcement, without the flags above
-
-	xmppConnected atomic.Bool // travels in the same announcements
 
 	peers sync.Map // ServerID to the uint32 that the peer announced last
 }
@@ -97,7 +94,7 @@ func (n *Node) announce(alarms *uint32) {
 	case stall.Recovering:
 		flags |= flagDiskRecovering
 	}
-	if n.disk.xmppConnected.Load() {
+	if n.xmppConnected.Load() {
 		flags |= flagXMPPConnected
 	}
 	n.conns.TellAlarms(flags)

@@ -108,7 +108,7 @@ func (c xmppCluster) Standing() xmpp.Standing {
 }
 
 func (c xmppCluster) Announce(connected bool) {
-	c.n.disk.xmppConnected.Store(connected)
+	c.n.xmppConnected.Store(connected)
 	c.n.announce(nil)
 }
 
@@ -117,7 +117,7 @@ func (n *Node) addXMPPMetrics(f *metrics.Families) {
 		return
 	}
 	connected := 0.0
-	if n.disk.xmppConnected.Load() {
+	if n.xmppConnected.Load() {
 		connected = 1
 	}
 	f.Gauge("warren_xmpp_connected", "1 while this node's XMPP gateway is connected to the XMPP server.", connected)
