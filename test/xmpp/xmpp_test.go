@@ -26,6 +26,7 @@ import (
 const (
 	python = "/usr/bin/python3" // Debian's, which has slixmpp
 	domain = "amqp.localhost"
+	secret = "change-this-secret"
 	bob    = "bob@localhost"
 	// repeatEvery is how often a client repeats a request. A stanza is lost if the gateway moves at that moment.
 	repeatEvery = 3 * time.Second
@@ -36,6 +37,7 @@ type fixture struct {
 	ctx        context.Context
 	warren     *cluster.Warren
 	prosody    *cluster.Set
+	binary     string
 	clientPort string
 	examples   map[string]string // the code blocks of docs/xmpp.md, by language
 }
@@ -49,9 +51,13 @@ func (f *fixture) check(err error) {
 
 // start runs Prosody and Warren with the configuration that docs/xmpp.md shows.
 func start(t *testing.T) *fixture {
+	binary, err := cluster.Binary() // the build does not count toward the timeout
+	if err != nil {
+		t.Fatal(err)
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	t.Cleanup(cancel)
-	f := &fixture{T: t, ctx: ctx, examples: make(map[string]string)}
+	f := &fixture{T: t, ctx: ctx, binary: binary, examples: make(map[string]string)}
 	addresses, err := ports.Addresses(2)
 	f.check(err)
 	_, f.clientPort, _ = net.SplitHostPort(addresses[0])
@@ -109,6 +115,32 @@ func (f *fixture) get(url string) string {
 	defer response.Body.Close()
 	body, _ := io.ReadAll(response.Body) // the caller polls
 	return string(body)
+}
+
+// ctl returns the output of a warrenctl command, which it repeats until the command succeeds.
+func (f *fixture) ctl(n *cluster.Node, args ...string) string {
+	var out []byte
+	f.await(args[0]+" succeeds", func() bool {
+		var err error
+		if out, err = exec.CommandContext(f.ctx, f.binary, append([]string{"ctl", "--data", n.Dir}, args...)...).CombinedOutput(); err != nil {
+			f.Logf("%v\n%s", err, out)
+		}
+		return err == nil
+	})
+	return string(out)
+}
+
+// runExample runs the Python example. It starts again if the example hangs, as it does when the gateway moves meanwhile.
+func (f *fixture) runExample() {
+	f.await("the example completes", func() bool {
+		ctx, cancel := context.WithTimeout(f.ctx, 30*time.Second)
+		defer cancel()
+		out, err := exec.CommandContext(ctx, python, "-c", f.examples["python"]).CombinedOutput()
+		if ctx.Err() == nil && (err != nil || !strings.Contains(string(out), "hello")) {
+			f.Fatalf("%v\n%s", err, out)
+		}
+		return err == nil
+	})
 }
 
 // gateway waits until exactly one node is connected, and that node is not the excluded one.
@@ -206,9 +238,8 @@ func TestGateway(t *testing.T) {
 	ch := f.channel(others[0])
 
 	t.Log("the example of the documentation")
-	if out, err := exec.CommandContext(f.ctx, python, "-c", f.examples["python"]).CombinedOutput(); err != nil || !strings.Contains(string(out), "hello") {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	f.runExample()
+	f.runExample() // now the user is already subscribed
 
 	t.Log("commands and discovery")
 	admin, user := f.login("alice"), f.login("bob")
@@ -226,6 +257,15 @@ func TestGateway(t *testing.T) {
 	f.await("the API lists the connection and its consumer", func() bool {
 		return strings.Contains(f.get(api+"connections"), `"protocol":"XMPP"`) && strings.Contains(f.get(api+"consumers"), bob)
 	})
+	f.await("the CLI lists the connection", func() bool {
+		return strings.Contains(f.ctl(others[1], "list_connections", "user", "protocol"), "guest\tXMPP")
+	})
+	f.await("the metrics count the connection", func() bool {
+		return strings.Contains(f.get("http://"+f.gateway(nil).Metrics+"/metrics"), `warren_protocol_connections{protocol="xmpp"} 1`)
+	})
+	if shown := f.ctl(first, "environment") + f.ctl(first, "status") + f.get(api+"connections") + first.Log.Tail(1000); strings.Contains(shown, secret) || !strings.Contains(f.examples["ini"], secret) {
+		t.Errorf("the secret is shown, or is not the one in the documentation:\n%s", shown)
+	}
 
 	t.Log("XMPP to AMQP")
 	_, err := ch.QueueDeclare("inbox", true, false, false, false, nil)
@@ -272,8 +312,8 @@ func TestGateway(t *testing.T) {
 	user.expect("<body>during the restart<")
 
 	t.Log("the last binding takes the queue along")
-	f.check(user.in.Encode([]string{"presence", "unsubscribe", news}))
 	f.await("the queue is deleted", func() bool {
+		f.check(user.in.Encode([]string{"presence", "unsubscribe", news}))
 		return strings.Contains(f.get("http://guest:guest@"+third.HTTP+"/api/queues/%2F/"+bob), "Not Found")
 	})
 }
