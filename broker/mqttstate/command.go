@@ -115,7 +115,7 @@ type WillsPublished struct{ IDs []uint64 }
 type Handover struct {
 	ClientID string
 	Stamp    queue.Stamp
-	Ended    bool // the winner's session has ended, so the message must be discarded (MQTT-4.8.2-5)
+	Ended    bool // the winner's session has ended, and its queue with it
 }
 
 // Result is the result of a command.

@@ -65,6 +65,7 @@ func (p Publisher) publish(ctx context.Context, session *core.Session, w Will) e
 		}
 		return err
 	}
+	publication.Message.Blind = m.Blind // dead-lettering routes with these keys again
 	return session.Publish(ctx, &publication, w.ID)
 }
 

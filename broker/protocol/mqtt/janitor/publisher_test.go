@@ -44,6 +44,9 @@ func TestPublisher(t *testing.T) {
 		var stamps []uint64
 		b.OnPublish = func(_ context.Context, m *queue.Message) error {
 			stamps = append(stamps, m.Stamp.Number)
+			if !slices.Equal(m.Blind, []string{"status.a/b"}) {
+				t.Errorf("the will is stored with the further keys %q", m.Blind)
+			}
 			return nil
 		}
 		cfg := b.Config()
