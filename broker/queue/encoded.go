@@ -16,8 +16,8 @@ func EncodedMessage(batch []byte, ordinal uint32) ([]byte, error) {
 
 // DecodeMessage decodes a result of EncodedMessage. The slices of the message point into encoded.
 func DecodeMessage(encoded []byte) (Message, error) {
-	m, ok := parseMessage(encoded)
-	if !ok || m.end != len(encoded) {
+	var m rawMessage
+	if !m.parse(encoded) || m.end != len(encoded) {
 		return Message{}, malformed("encoded message")
 	}
 	return m.whole(), nil

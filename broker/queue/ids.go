@@ -34,17 +34,19 @@ type Message struct {
 	Extensions           Extensions // from level 2
 	// Stamp, if set, lets each queue recognize duplicates (from level 2). It is never returned when a message is read,
 	// so a copy that is dead-lettered, moved or replayed is not dropped as a duplicate.
-	Stamp       *Stamp
-	Priority    uint8
-	HasPriority bool // the message names its priority: 0 is not everywhere what it has without
+	Stamp *Stamp
 	// TTL is the message's own expiration. Zero expires it at once unless a
 	// consumer waits for it; a message without one has a negative TTL (NoTTL).
-	TTL time.Duration
-	// What the broker knows of a message beyond what its publisher said, and no client is told.
-	Died  bool     // the header x-death is the broker's: a further death adds to it
+	TTL   time.Duration
 	Blind []string // the routing keys from the BCC header, which is removed from the message
-	Hops  uint8    // how often it was passed on by a queue in which it had died; counted up to MaxHops
-	Moves bool     // a dead letter that stays in its node's memory, which has its room again once it has arrived; not kept
+
+	// The one-byte fields are adjacent to avoid padding, because every delivery copies the struct several times.
+	Priority    uint8
+	HasPriority bool // the message names its priority: 0 is not everywhere what it has without
+	// What the broker knows of a message beyond what its publisher said, and no client is told.
+	Died  bool  // the header x-death is the broker's: a further death adds to it
+	Hops  uint8 // how often it was passed on by a queue in which it had died; counted up to MaxHops
+	Moves bool  // a dead letter that stays in its node's memory, which has its room again once it has arrived; not kept
 	// Passed says that a queue passes it on, dead or delayed, and sends it again until it is told to be safe; not kept.
 	Passed bool
 }

@@ -179,11 +179,11 @@ func (m *rawMessage) decodeStamp() *Stamp {
 	if m.stamp == nil {
 		return nil
 	}
-	s, _ := parseStamp(m.stamp) // parseMessage has checked it
+	s, _ := parseStamp(m.stamp) // parse has checked it
 	return &s
 }
 
-func (p *publishBatch) message(ordinal uint32) (rawMessage, error) {
+func (p *publishBatch) message(ordinal uint32) (m rawMessage, err error) {
 	if uint64(ordinal) >= uint64(p.count()) {
 		return rawMessage{}, fmt.Errorf("%w: message %d was requested from a batch of %d messages", ErrMalformed, ordinal, p.count())
 	}
@@ -191,18 +191,17 @@ func (p *publishBatch) message(ordinal uint32) (rawMessage, error) {
 	if offset < publishHead || offset > p.trailer {
 		return rawMessage{}, malformed("offset of a message")
 	}
-	m, ok := parseMessage(p.batch[offset:p.trailer])
-	if !ok {
+	if !m.parse(p.batch[offset:p.trailer]) {
 		return rawMessage{}, fmt.Errorf("%w: message %d", ErrMalformed, ordinal)
 	}
 	m.end += offset
 	return m, nil
 }
 
-// parseMessage parses the message at the start of b.
-func parseMessage(b []byte) (m rawMessage, ok bool) {
+// parse sets m, which must be zero, to the message at the start of b. It works in place because the struct is large.
+func (m *rawMessage) parse(b []byte) (ok bool) {
 	r := reader{b: b}
-	m = rawMessage{Message: Message{TTL: NoTTL}, flags: r.u8()}
+	m.flags, m.TTL = r.u8(), NoTTL
 	if m.flags&hasTTL != 0 {
 		ttl := r.uvarint()
 		if ttl > math.MaxInt64 {
@@ -228,7 +227,7 @@ func parseMessage(b []byte) (m rawMessage, ok bool) {
 	m.Properties = r.take(r.uvarint())
 	m.Body = r.take(r.uvarint())
 	m.end = len(b) - len(r.b)
-	return m, !r.bad
+	return !r.bad
 }
 
 // keys reads routing keys. Each takes a byte at least, so that a count costs no more than its batch.
