@@ -20,11 +20,14 @@ type tally struct {
 }
 
 func (s *Session) pendingTally() *tally {
+	if s.tally == nil {
+		s.tally = new(tally)
+	}
 	if !s.tally.listed {
 		s.tally.listed = true
 		s.c.tallied = append(s.c.tallied, s)
 	}
-	return &s.tally
+	return s.tally
 }
 
 func (s *Session) countPublish(p *Publication, confirmed bool) {
@@ -74,7 +77,7 @@ func (c *Client) flushCounts() {
 		return
 	}
 	for _, s := range c.tallied {
-		n := &s.tally
+		n := s.tally
 		n.flushExchange()
 		if n.published[stats.Publish] > 0 {
 			c.protocolStats.Messages(stats.NoQueue).AddAll(&n.published)

@@ -49,6 +49,12 @@ type Detailer interface {
 	Details() map[string]any
 }
 
+// PropertyLister is a Conn that builds Info.ClientProperties for each listing, so that an idle connection keeps no map.
+type PropertyLister interface {
+	// ClientProperties is called on any goroutine after Client.Start.
+	ClientProperties() map[string]any
+}
+
 // ClientName returns the name that the client gave its connection, or "".
 func (i *Info) ClientName() string {
 	name, _ := i.ClientProperties["connection_name"].(string)
@@ -114,6 +120,9 @@ func (c *Client) describe() Info {
 	}
 	if d, ok := c.conn.(Detailer); ok {
 		i.Details = d.Details()
+	}
+	if p, ok := c.conn.(PropertyLister); ok {
+		i.ClientProperties = p.ClientProperties()
 	}
 	if status.Closing {
 		i.State = "closing"

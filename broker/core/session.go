@@ -37,7 +37,7 @@ type Session struct {
 	routes      *routing.Cache
 	writable    writableExchanges
 	replyQueue  string // of the direct reply-to consumer
-	tally       tally
+	tally       *tally // nil until the first publish or acknowledgement
 	settlements settlements
 	closed      bool
 
@@ -78,7 +78,7 @@ func (s *Session) Logger() *slog.Logger {
 func (s *Session) Stop() {
 	s.c.Flush()
 	s.stopped.Store(true)
-	if s.tally.publisher {
+	if s.tally != nil && s.tally.publisher {
 		s.tally.publisher = false
 		s.c.protocolStats.Publishers.Add(-1)
 	}

@@ -28,12 +28,12 @@ type conn struct {
 
 	channels    map[uint16]*channel
 	closeOks    pendingCloseOks
-	settling    []*subscription // have settlements that are not passed on yet
-	earlier     []settlement    // those from before the client changed the outcome
-	publication core.Publication
-	grants      []grant // scratch
-	spareBody   []byte  // scratch for messages of several frames
-	ended       bool    // all channels are shut down
+	settling    []*subscription   // have settlements that are not passed on yet
+	earlier     []settlement      // those from before the client changed the outcome
+	publication *core.Publication // scratch; nil until the first publish
+	grants      []grant           // scratch
+	spareBody   []byte            // scratch for messages of several frames
+	ended       bool              // all channels are shut down
 
 	interrupted  bool      // the last read was interrupted, so the silence began earlier
 	silentSince  time.Time // when the reader began to wait

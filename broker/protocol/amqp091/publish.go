@@ -12,7 +12,10 @@ import (
 
 // publish routes and publishes the message in ch.content.
 func (ch *channel) publish(ctx context.Context, body []byte) error {
-	in, p := &ch.content, &ch.c.publication
+	if ch.c.publication == nil {
+		ch.c.publication = new(core.Publication)
+	}
+	in, p := &ch.content, ch.c.publication
 	p.Message = queue.Message{Exchange: in.publish.Exchange, RoutingKey: in.publish.RoutingKey, Properties: in.header.Properties, Body: body}
 	p.View = message.View{PropertyView: in.header.View, Encoded: in.header.Properties}
 	p.Mandatory, p.Reliable = in.publish.Mandatory, ch.mode.confirms || ch.tx != nil

@@ -24,6 +24,8 @@ type clientSettings struct {
 	expiry     uint32 // of the session, in seconds
 	window     int    // how many QoS 1 and 2 messages it may have in flight from the server
 	willTopic  string
+
+	userProperties map[string]any // for listings; nil if there are none
 }
 
 // connect reads CONNECT, opens the session and sends CONNACK. It returns the context for all later calls of the core.
@@ -118,7 +120,6 @@ func (c *conn) describe(p *packet.Connect) {
 		info.Protocol = "Web " + info.Protocol
 	}
 	info.Heartbeat = time.Duration(p.KeepAlive) * time.Second
-	info.ClientProperties = map[string]any{"client_id": c.key.ClientID}
 	user := make(map[string]any)
 	for property := range p.Properties.All() {
 		if property.ID == packet.UserProperty && len(user) < maxListedProperties {
@@ -126,8 +127,17 @@ func (c *conn) describe(p *packet.Connect) {
 		}
 	}
 	if len(user) > 0 {
-		info.ClientProperties["user_property"] = user
+		c.settings.userProperties = user
 	}
+}
+
+// ClientProperties implements core.PropertyLister.
+func (c *conn) ClientProperties() map[string]any {
+	properties := map[string]any{"client_id": c.key.ClientID}
+	if user := c.settings.userProperties; user != nil {
+		properties["user_property"] = user
+	}
+	return properties
 }
 
 // maxListedProperties limits the user properties of CONNECT that are kept for listings.
