@@ -45,7 +45,8 @@ func (s *Settings) fromPluginLines(rows table, lines []conf.Setting) (others []c
 		}
 	}
 	for _, name := range plugins.Names() {
-		if _, err := s.fromLines(rows, byPlugin[name]); err != nil {
+		if applied, err := s.fromLines(rows, byPlugin[name]); err != nil {
+			rows.keepInvalidListeners(applied)
 			if s.Node.Protocols.Invalid == nil {
 				s.Node.Protocols.Invalid = make(map[string]error)
 			}
@@ -53,6 +54,21 @@ func (s *Settings) fromPluginLines(rows table, lines []conf.Setting) (others []c
 		}
 	}
 	return others
+}
+
+// keepInvalidListeners stores the listener addresses that could not be parsed as they were written. Their plugin then
+// counts as turned on, so its failure is reported as an error instead of leaving the protocol off without a word.
+func (t table) keepInvalidListeners(lines []conf.Setting) {
+	for _, row := range t {
+		v, isText := row.Value.(*value[string])
+		found := row.found(lines)
+		if !isText || !strings.HasSuffix(row.Flag, "-listen") || len(found) == 0 {
+			continue
+		}
+		if _, err := v.parse(row.text(found)); err != nil {
+			*v.to, row.source, row.setAs = row.text(found), found[0].Place(), found[0].Key
+		}
+	}
 }
 
 // fromRabbitMQsPlugins reads RabbitMQ's list of enabled plugins. Its variables override the key enabled_plugins,
@@ -103,7 +119,11 @@ func (s *Settings) completePlugins() (errs error) {
 		case i >= 0:
 			s.warn("%s: plugin %s is not available: %s", origin.Prefix(), name, unsupported[i].Description)
 		case origin.Place != "":
-			s.warn("%s: plugin %s is unknown and has no effect in Warren", origin.Prefix(), name)
+			hint := ""
+			if near := conf.Nearest(name, plugins.Names()); near != "" {
+				hint = "; did you mean " + near + "?"
+			}
+			s.warn("%s: plugin %s is unknown and has no effect in Warren%s", origin.Prefix(), name, hint)
 		default:
 			errs = errors.Join(errs, fmt.Errorf("%s: unknown plugin %q; use one of: %s", origin.Prefix(), name, strings.Join(plugins.Names(), ", ")))
 		}

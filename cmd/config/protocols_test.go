@@ -97,6 +97,9 @@ func TestEveryProtocolKeyIsReadOrReported(t *testing.T) {
 func TestErrorsInFilesFailTheCheckButNotTheServer(t *testing.T) {
 	for lines, want := range map[string]string{
 		"mqtt.listeners.tcp.1 = 5672":                                 "rabbitmq.conf:1: mqtt.listeners.tcp.1: address :5672 is also used by",
+		"stomp.listeners.tcp.1 = 99999":                               `"99999" is not a valid address`,
+		"mqtt.listeners.ssl.1 = 8883x":                                `"8883x" is not a valid address`,
+		"web_mqtt.tcp.port = ws":                                      "rabbitmq_web_mqtt cannot start",
 		"stomp.listeners.ssl.1 = 61614":                               "cannot set up TLS",
 		"mqtt.allow_anonymous = no\nmqtt.listeners.tcp.1 = 1883":      `rabbitmq.conf:1: mqtt.allow_anonymous: invalid value "no"`,
 		"stomp.default_pass = encrypted:AAAA\nweb_stomp.tcp.port = 1": "rabbitmq_stomp cannot start: /etc/rabbitmq/rabbitmq.conf:1: stomp.default_pass cannot be decrypted",
@@ -115,6 +118,13 @@ func TestErrorsInFilesFailTheCheckButNotTheServer(t *testing.T) {
 	s, err := with("mqtt.prefetch = many").load("--name", "n")
 	if err != nil || s.CheckPlugins() != nil || len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0], "mqtt.prefetch") {
 		t.Errorf("an error in a protocol that is off: %v, warnings %q", err, s.Warnings)
+	}
+}
+
+func TestMisspelledPluginGetsASuggestion(t *testing.T) {
+	s, err := with("enabled_plugins = rabbitmq_mqt").load("--name", "n")
+	if err != nil || len(s.Warnings) != 1 || !strings.HasSuffix(s.Warnings[0], "did you mean rabbitmq_mqtt?") {
+		t.Errorf("got %v, warnings %q", err, s.Warnings)
 	}
 }
 
