@@ -23,7 +23,11 @@ func (c *conn) handshake(ctx context.Context, socket *listener.Conn) error {
 	}
 	if g := wire.ParseGreeting(greeting); g != wire.GreetingAMQP091 {
 		err := c.writeNow([]byte(g.Refusal()))
-		return errors.Join(fmt.Errorf("protocol header % x: %v", greeting, g), err)
+		cause := g.String()
+		if wrong := listener.WrongProtocol(greeting[:], "AMQP"); wrong != nil {
+			cause = wrong.Error()
+		}
+		return errors.Join(fmt.Errorf("protocol header % x: %s", greeting, cause), err)
 	}
 	err = c.negotiate(ctx, socket)
 	if e, ok := errors.AsType[*wire.Error](err); ok && c.writeRefusal(e) == nil {

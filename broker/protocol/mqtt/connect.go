@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/topology"
@@ -63,6 +64,9 @@ func (c *conn) connect(ctx context.Context) (context.Context, error) {
 
 func (c *conn) readConnect(ctx context.Context) (*packet.Connect, error) {
 	for {
+		if err := listener.WrongProtocol(c.in.data, "MQTT"); err != nil {
+			return nil, err
+		}
 		h, body, ok, err := c.in.next()
 		switch {
 		case len(c.in.data)+h.Size > 0 && h.Type != packet.CONNECT:

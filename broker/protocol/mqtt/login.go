@@ -22,7 +22,8 @@ const (
 	certMapping = "mqtt_default_vhosts"
 )
 
-var errBadCredentials = packet.Errorf(packet.BadUserNameOrPassword, "login refused; see the broker's log for details")
+// errBadCredentials is all that the client is told. Only the log has the cause.
+var errBadCredentials = packet.Errorf(packet.BadUserNameOrPassword, "login refused")
 
 // login authenticates the client and admits it to its virtual host.
 func (c *conn) login(ctx context.Context, p *packet.Connect) error {

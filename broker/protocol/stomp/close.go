@@ -92,7 +92,7 @@ func (c *conn) close(reason error) <-chan struct{} {
 	case reason == errDisconnected:
 		c.nc.MarkGraceful()
 	default:
-		c.client.Logger().Info("connection lost", "user", c.client.Info.User, "error", reason)
+		c.client.Logger().Info("STOMP connection lost", "user", c.client.Info.User, "error", reason)
 	}
 	return c.writer.Close()
 }

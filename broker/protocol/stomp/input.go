@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 )
 
@@ -20,6 +21,7 @@ type input struct {
 	socket    socket.Reader
 	reserved  uint64        // the part of the client's buffer limit that an incomplete frame takes
 	heartbeat time.Duration // the longest silence; 0: no limit
+	started   bool          // the client has sent its first bytes
 
 	// Since the current frame began or last made progress. Only time in Read counts, so backpressure does not.
 	waited   time.Duration
@@ -68,6 +70,12 @@ func (in *input) continueFrame(p []byte) (int, error) {
 func (in *input) read(p []byte, timeout time.Duration) (int, error) {
 	in.socket.IdleTimeout = timeout
 	n, err := in.socket.Read(in.ctx, p)
+	if n > 0 && !in.started {
+		in.started = true
+		if wrong := listener.WrongProtocol(p[:n], "STOMP"); wrong != nil {
+			return 0, errorf("Malformed frame", "%v", wrong)
+		}
+	}
 	switch {
 	case err != socket.ErrIdle:
 		return n, err

@@ -1,0 +1,38 @@
+package listener
+
+import (
+	"bytes"
+	"fmt"
+)
+
+// WrongProtocol returns an error that names the client's protocol if the first bytes of a connection
+// belong to a known protocol other than served, which is "AMQP", "MQTT" or "STOMP". Otherwise it returns nil.
+func WrongProtocol(first []byte, served string) error {
+	switch spoken := protocolOf(first); spoken {
+	case "", served:
+		return nil
+	case "TLS":
+		return fmt.Errorf("the client began a TLS handshake, but this listener expects %s; connect to a TLS port, or turn off TLS in the client", served)
+	case "HTTP":
+		return fmt.Errorf("the client sent an HTTP request, but this listener expects %s; for WebSocket, connect to a WebSocket port", served)
+	default:
+		return fmt.Errorf("the client uses %s, but this listener expects %s; connect to the %[1]s port", spoken, served)
+	}
+}
+
+func protocolOf(first []byte) string {
+	begins := func(prefix string) bool { return bytes.HasPrefix(first, []byte(prefix)) }
+	switch {
+	case begins("\x16\x03"):
+		return "TLS"
+	case begins("GET /"):
+		return "HTTP"
+	case begins("AMQP"):
+		return "AMQP"
+	case begins("CONNECT\n"), begins("CONNECT\r"), begins("STOMP\n"), begins("STOMP\r"):
+		return "STOMP"
+	case begins("\x10") && bytes.Contains(first[:min(len(first), 9)], []byte("MQ")): // "MQTT" or "MQIsdp", after two lengths
+		return "MQTT"
+	}
+	return ""
+}
