@@ -51,7 +51,7 @@ var mayImport = map[string][]string{
 	"broker/protocol/stomp/frame": {},
 	"broker/protocol/stomp": {
 		"broker/protocol/stomp", "broker/protocol/socket", "broker/core", "broker/listener", "broker/message",
-		"broker/auth", "broker/leader", "broker/queue", "broker/tlsfiles/tlstest", "broker/topology", "broker/wire",
+		"broker/auth", "broker/confirm", "broker/leader", "broker/queue", "broker/tlsfiles/tlstest", "broker/topology", "broker/wire",
 	},
 
 	"broker":             {"broker"},
