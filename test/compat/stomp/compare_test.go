@@ -3,18 +3,15 @@ package stomp
 import (
 	"context"
 	"flag"
-	"fmt"
-	"os"
+	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/compat/transcript"
 )
-
-const recordingsFile = "testdata/rabbitmq-4.2.txt"
 
 var record = flag.String("record", "", "record the transcripts of the RabbitMQ that conda-forge installed in this `directory`")
 
@@ -24,81 +21,25 @@ type scenario struct {
 	differences []difference
 }
 
-// difference is an intended one: where RabbitMQ's transcript has one text, Warren's has the other.
-type difference struct{ reason, rabbitMQ, warren string }
+type difference transcript.Difference
 
-// expected turns RabbitMQ's transcript into the one that Warren must produce.
-func (sc scenario) expected(t *testing.T, transcript string) string {
-	for _, d := range sc.differences {
-		if !strings.Contains(transcript, d.rabbitMQ) {
-			t.Errorf("the difference %q does not apply: the recording lacks %q", d.reason, d.rabbitMQ)
-		}
-		transcript = strings.ReplaceAll(transcript, d.rabbitMQ, d.warren)
-	}
-	// STOMP requires the server to close the connection after every ERROR.
-	return strings.ReplaceAll(transcript, " stays open\n", " is closed\n")
-}
+var variable = regexp.MustCompile(`(session-|amq\.gen-|subscription-)[\w-]{22}|(RabbitMQ/)[\d.]+|("time"\\c)\d+`)
 
 func TestScenarios(t *testing.T) {
-	all := slices.Concat(connectionScenarios(), destinationScenarios(), messageScenarios(), subscriptionScenarios())
-	nodes := startBroker(t)
-	transcripts := make([]string, len(all))
-	var running sync.WaitGroup
-	slots := make(chan struct{}, 8) // scenarios mostly wait
-	for i, sc := range all {
-		running.Go(func() {
-			slots <- struct{}{}
-			defer func() { <-slots }()
-			t.Run(sc.name, func(t *testing.T) {
-				s := &script{t: t, nodes: nodes, prefix: fmt.Sprintf("scenario%d-", i), dialed: i}
-				defer func() {
-					if t.Failed() {
-						t.Logf("transcript:\n%s", s.transcript())
-					}
-				}()
-				sc.run(s)
-				if transcripts[i] = s.transcript(); *record == "" {
-					compare(t, transcripts[i], sc.expected(t, recording(t, sc.name)))
-				}
-			})
-		})
-	}
-	running.Wait()
-	if *record == "" || t.Failed() {
-		return
-	}
-	var text strings.Builder
-	for i, sc := range all {
-		if transcripts[i] == "" { // not selected by -run
-			transcripts[i] = recording(t, sc.name)
+	var all []transcript.Scenario
+	for _, sc := range slices.Concat(connectionScenarios(), destinationScenarios(), messageScenarios(), subscriptionScenarios()) {
+		next := transcript.Scenario{Name: sc.name, Run: func(s *transcript.Script) { sc.run(&script{s}) }}
+		for _, d := range sc.differences {
+			next.Differences = append(next.Differences, transcript.Difference(d))
 		}
-		fmt.Fprintf(&text, "## %s\n%s\n", sc.name, transcripts[i])
+		all = append(all, next)
 	}
-	if err := os.WriteFile(recordingsFile, []byte(text.String()), 0o644); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func recording(t *testing.T, name string) string {
-	text, err := os.ReadFile(recordingsFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, transcript, ok := strings.Cut(string(text), "## "+name+"\n")
-	if !ok {
-		t.Fatalf("%q has no recording; run `make stomp-record` and commit %s", name, recordingsFile)
-	}
-	transcript, _, _ = strings.Cut(transcript, "\n\n")
-	return transcript + "\n"
-}
-
-func compare(t *testing.T, got, want string) {
-	gotLines, wantLines := strings.Split(got, "\n"), strings.Split(want, "\n")
-	for i := range min(len(gotLines), len(wantLines)) {
-		if gotLines[i] != wantLines[i] {
-			t.Errorf("line %d\n got: %s\nwant: %s", i+1, gotLines[i], wantLines[i])
-		}
-	}
+	transcript.Suite{
+		Name: "scenario", File: "testdata/rabbitmq-4.2.txt", Command: "make stomp-record", Record: *record != "", Placeholder: "$",
+		Normalize: func(text string) string { return variable.ReplaceAllString(text, "$1$2$3*") },
+		// STOMP requires the server to close the connection after every ERROR.
+		Adjust: strings.NewReplacer(" stays open\n", " is closed\n").Replace,
+	}.Run(t, startBroker(t), all)
 }
 
 func startBroker(t *testing.T) []*cluster.Node {
@@ -118,15 +59,6 @@ func startBroker(t *testing.T) []*cluster.Node {
 		}
 		set = &w.Set
 	}
-	t.Cleanup(func() {
-		for _, n := range set.Nodes {
-			for _, line := range slices.Concat(n.Log.Matching(0, "panic"), n.Log.Matching(0, "level=ERROR")) {
-				t.Errorf("%s: %s", n.Name, line)
-			}
-		}
-		if err := set.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	transcript.CloseAfter(t, set)
 	return set.Nodes
 }

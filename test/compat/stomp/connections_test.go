@@ -35,10 +35,10 @@ func connectionScenarios() []scenario {
 			a.send("CONNECT|accept-version:1.1|heart-beat:0,1000")
 			in, next := bufio.NewReader(a.client.Conn), make([]byte, 2)
 			_, err := in.ReadString(0)
-			s.check(err)
+			s.Check(err)
 			_, err = io.ReadFull(in, next)
-			s.check(err)
-			s.notef("after the NUL of CONNECTED: %s", next)
+			s.Check(err)
+			s.Notef("after the NUL of CONNECTED: %s", next)
 		}},
 		{name: "a silent client is disconnected", run: func(s *script) {
 			s.connect("a", "heart-beat:1000,0").end("")
@@ -47,12 +47,12 @@ func connectionScenarios() []scenario {
 			warrenError("Heartbeat timeout", `The client has sent nothing for 2.5s. Send heartbeats as negotiated in CONNECT.\n`) + "a is closed\n",
 		}}},
 		{name: "a wrong password is refused", run: func(s *script) {
-			s.user("$u", ".*", ".*", ".*")
+			s.User("$u", ".*", ".*", ".*")
 			s.dial("a").fail("CONNECT|login:$u|passcode:wrong")
 		}},
 		{name: "a login needs its passcode", run: func(s *script) {
-			s.user("$u", ".*", ".*", ".*")
-			s.change("PUT", "users/$u", `{"password":"guest","tags":""}`)
+			s.User("$u", ".*", ".*", ".*")
+			s.Change("PUT", "users/$u", `{"password":"guest","tags":""}`)
 			a := s.dial("a")
 			a.send("CONNECT|login:$u")
 			a.read(1)
@@ -61,11 +61,11 @@ func connectionScenarios() []scenario {
 			warrenError("Bad CONNECT", "Access refused for user '$u'"),
 		}}},
 		{name: "the vhost must exist and be permitted", run: func(s *script) {
-			s.user("$u", ".*", ".*", ".*")
-			s.change("PUT", "vhosts/$v", "{}")
+			s.User("$u", ".*", ".*", ".*")
+			s.Change("PUT", "vhosts/$v", "{}")
 			s.dial("a").fail("CONNECT|host:$missing")
 			s.dial("a").fail("CONNECT|host:$v|login:$u|passcode:secret")
-			s.change("PUT", "permissions/$v/$u", `{"configure":".*","write":".*","read":".*"}`)
+			s.Change("PUT", "permissions/$v/$u", `{"configure":".*","write":".*","read":".*"}`)
 			s.connect("a", "host:$v", "login:$u", "passcode:secret").fail("SUBSCRIBE|id:1|destination:/amq/queue/q")
 		}},
 		{name: "commands need a login and must be known", run: func(s *script) {
@@ -100,18 +100,18 @@ func connectionScenarios() []scenario {
 		{name: "unparsable and oversized frames close the connection", run: func(s *script) {
 			s.refused("SEND|no colon", `SEND|h:\t`)
 			a := s.connect("a")
-			a.client.Write("SEND", make([]byte, 5<<20), "destination:/queue/"+s.expand("$q"), "receipt:r")
+			a.client.Write("SEND", make([]byte, 5<<20), "destination:/queue/"+s.Expand("$q"), "receipt:r")
 			go a.client.Flush() // fails if the server closes first
 			f, err := a.response()
-			s.notef("a frame of 5 MiB is refused: %t", err != nil || f.Command == "ERROR")
+			s.Notef("a frame of 5 MiB is refused: %t", err != nil || f.Command == "ERROR")
 		}, differences: []difference{
 			{"ERROR names the cause", "no colon\n", "no colon\n" + warrenError("Malformed frame", `the header "no colon" has no colon`)},
 			{"ERROR names the cause", `h:\t` + "\n", `h:\t` + "\n" + warrenError("Malformed frame", `header 2 has an undefined escape sequence; use only \n, \r, \c and \\`)},
 		}},
 		{name: "permissions are those of the AMQP methods", run: func(s *script) {
-			s.user("$none", "^x", "^x", "^x")
-			s.user("$topic", ".*", ".*", ".*")
-			s.change("PUT", "topic-permissions/%2F/$topic", `{"exchange":"amq.topic","write":"^$ok","read":"^$ok"}`)
+			s.User("$none", "^x", "^x", "^x")
+			s.User("$topic", ".*", ".*", ".*")
+			s.Change("PUT", "topic-permissions/%2F/$topic", `{"exchange":"amq.topic","write":"^$ok","read":"^$ok"}`)
 			s.connect("a").do("SEND|destination:/queue/$q")
 			for _, f := range []string{
 				"SEND|destination:/queue/$new", "SEND|destination:/amq/queue/$q", "SEND|destination:/topic/$k",
@@ -128,27 +128,27 @@ func connectionScenarios() []scenario {
 			{"every refusal has the same form", "||read access to topic", "||ACCESS_REFUSED - read access to topic"},
 		}},
 		{name: "the HTTP API lists and closes a connection", run: func(s *script) {
-			s.user("$u", ".*", ".*", ".*")
+			s.User("$u", ".*", ".*", ".*")
 			a := s.connect("a", "login:$u", "passcode:secret", "accept-version:1.1")
 			var list []struct {
 				Name, User, Protocol string
 				Channels             int
 				ClientProperties     map[string]any `json:"client_properties"`
 			}
-			s.await("the connection is listed", func() bool {
-				_, body := s.api("GET", "connections", "")
+			s.Await("the connection is listed", func() bool {
+				_, body := s.API("GET", "connections", "")
 				list = nil
-				s.check(json.Unmarshal(body, &list))
+				s.Check(json.Unmarshal(body, &list))
 				for i, c := range list {
-					if strings.HasPrefix(c.User, s.prefix) && c.Channels > 0 {
+					if strings.HasPrefix(c.User, s.Prefix) && c.Channels > 0 {
 						list = list[i:]
 						return true
 					}
 				}
 				return false
 			})
-			s.notef("protocol=%s channels=%d client_properties=%v", list[0].Protocol, list[0].Channels, list[0].ClientProperties)
-			s.change("DELETE", "connections/"+url.PathEscape(list[0].Name), "")
+			s.Notef("protocol=%s channels=%d client_properties=%v", list[0].Protocol, list[0].Channels, list[0].ClientProperties)
+			s.Change("DELETE", "connections/"+url.PathEscape(list[0].Name), "")
 			a.end("")
 		}, differences: []difference{{
 			"RabbitMQ sets this property too, but its HTTP API does not show it", "client_properties=map[]", "client_properties=map[product:STOMP client]",

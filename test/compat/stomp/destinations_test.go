@@ -1,13 +1,17 @@
 package stomp
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/warrenmq/warren/test/compat/transcript"
+)
 
 func destinationScenarios() []scenario {
 	return []scenario{
 		{name: "/queue declares a durable queue", run: func(s *script) {
 			a, b := s.connect("a"), s.connect("b")
 			a.do("SEND|destination:/queue/$q||one", "SEND|destination:$q||two", "SEND|destination:/amq/queue/$q||three", "SEND|destination:/reply-queue/$q||four")
-			s.queue("$q")
+			s.Queue("$q")
 			b.do("SUBSCRIBE|id:1|destination:$q")
 			b.read(4)
 		}},
@@ -19,47 +23,47 @@ func destinationScenarios() []scenario {
 		{name: "SEND to a /queue that was deleted", run: func(s *script) {
 			a := s.connect("a")
 			a.do("SEND|destination:/queue/$q")
-			s.change("DELETE", queuePath("$q"), "")
+			s.Change("DELETE", transcript.QueuePath("$q"), "")
 			a.do("SEND|destination:/queue/$q")
-			s.queue("$q")
+			s.Queue("$q")
 		}, differences: []difference{
 			{"the queue is declared again, so that the message is not dropped", "status 404", "durable=true exclusive=false auto-delete=false {}"},
 		}},
 		{name: "/amq/queue declares nothing", run: func(s *script) {
 			s.connect("a").do("SEND|destination:/amq/queue/$q||unroutable")
-			s.queue("$q")
+			s.Queue("$q")
 			s.refused("SUBSCRIBE|id:1|destination:/amq/queue/$q", "SUBSCRIBE|id:1|destination:/reply-queue/$q")
 		}},
 		{name: "/topic gives each subscription a queue", run: func(s *script) {
 			a, b, c := s.connect("a"), s.connect("b"), s.connect("c")
 			a.do("SUBSCRIBE|id:1|destination:/topic/$k.*|x-queue-name:$q")
 			b.do("SUBSCRIBE|id:1|destination:/topic/$k.#")
-			s.queue("$q")
+			s.Queue("$q")
 			c.do("SEND|destination:/topic/$k.a.b||deep", "SEND|destination:/exchange/amq.topic/$k.a||shallow")
 			a.read(1)
 			b.read(2)
 			a.do("UNSUBSCRIBE|id:1")
-			s.awaitDeleted("$q")
+			s.AwaitDeleted("$q")
 		}},
 		{name: "/exchange binds an exclusive queue", run: func(s *script) {
-			s.change("PUT", "exchanges/%2F/$x", `{"type":"direct"}`)
+			s.Change("PUT", "exchanges/%2F/$x", `{"type":"direct"}`)
 			a, b := s.connect("a"), s.connect("b")
 			a.do("SUBSCRIBE|id:1|destination:/exchange/$x/k|x-queue-name:$q", "SUBSCRIBE|id:2|destination:/exchange/$x")
-			s.queue("$q")
+			s.Queue("$q")
 			for _, d := range []string{"$x/k", "$x", "$x/"} {
 				b.do("SEND|destination:/exchange/" + d)
 				a.read(1)
 			}
 			a.client.Close()
-			s.awaitDeleted("$q")
+			s.AwaitDeleted("$q")
 			s.refused("SEND|destination:/exchange/$missing", "SUBSCRIBE|id:1|destination:/exchange/$missing|x-queue-name:$r")
-			s.awaitDeleted("$r")
+			s.AwaitDeleted("$r")
 		}},
 		{name: "only %2F is decoded", run: func(s *script) {
 			a := s.connect("a")
 			a.do("SUBSCRIBE|id:1|destination:/queue/$a%2Fb%20%2fé", "SEND|destination:/reply-queue/$a/b%20%2fé")
 			a.read(1)
-			s.queue("$a/b%20%2fé")
+			s.Queue("$a/b%20%2fé")
 		}},
 		{name: "invalid destinations", run: func(s *script) {
 			s.refused("SEND", "SUBSCRIBE|id:1", "SUBSCRIBE|id:1|destination:/temp-queue/t")
@@ -72,12 +76,12 @@ func destinationScenarios() []scenario {
 			b.do("SUBSCRIBE|id:1|destination:/queue/$q")
 			a.do("SEND|destination:/queue/$q|reply-to:/temp-queue/t||one", "SEND|destination:/queue/$q|reply-to:/temp-queue/t||two")
 			replyTo := b.read(1).Header("reply-to")
-			s.notef("both have the same queue: %t", b.read(1).Header("reply-to") == replyTo)
-			s.queue(strings.TrimPrefix(replyTo, "/reply-queue/"))
+			s.Notef("both have the same queue: %t", b.read(1).Header("reply-to") == replyTo)
+			s.Queue(strings.TrimPrefix(replyTo, "/reply-queue/"))
 			b.do("SEND|destination:" + replyTo + "||reply")
 			a.read(1)
 			a.fail("UNSUBSCRIBE|id:/temp-queue/t")
-			s.awaitDeleted(strings.TrimPrefix(replyTo, "/reply-queue/"))
+			s.AwaitDeleted(strings.TrimPrefix(replyTo, "/reply-queue/"))
 		}},
 		{name: "declaration headers", run: func(s *script) {
 			a := s.connect("a")
@@ -89,7 +93,7 @@ func destinationScenarios() []scenario {
 			} {
 				name := "$q" + string(rune('0'+i))
 				a.do("SEND|destination:/queue/" + name + "|" + headers)
-				s.queue(name)
+				s.Queue(name)
 			}
 			s.refused("SEND|destination:/queue/$r|x-max-length:-1", "SEND|destination:/queue/$r|x-max-length:many")
 		}, differences: []difference{
@@ -101,14 +105,14 @@ func destinationScenarios() []scenario {
 			const durable, queue = "destination:/topic/durable.é|id:d|durable:true|auto-delete:false", "stomp-subscription-6tlA2CdKnBG19k_LR_mP0Q"
 			a := s.connect("a")
 			a.do("SUBSCRIBE|"+durable, "UNSUBSCRIBE|id:d", "SEND|destination:/topic/durable.é||kept", "DISCONNECT")
-			s.queue(queue)
+			s.Queue(queue)
 			b := s.connect("b")
 			b.do("SUBSCRIBE|" + strings.Replace(durable, "durable:", "persistent:", 1))
 			b.read(1)
 			b.do("UNSUBSCRIBE|id:d|durable:true")
-			s.queue(queue)
+			s.Queue(queue)
 			b.do("SUBSCRIBE|destination:/exchange/amq.direct|id:d|durable:true|auto-delete:false|exclusive:false", "UNSUBSCRIBE|id:d|durable:true")
-			s.queue("stomp-subscription-oI9UkGr9foM-KkSc5IjWJg")
+			s.Queue("stomp-subscription-oI9UkGr9foM-KkSc5IjWJg")
 			s.refused("SUBSCRIBE|destination:/topic/$k|durable:true", "UNSUBSCRIBE|destination:/topic/$k|persistent:true", "UNSUBSCRIBE|"+durable)
 		}},
 	}

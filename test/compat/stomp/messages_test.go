@@ -4,10 +4,12 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/compat/transcript"
 )
 
 func (s *script) publish(queue string, m amqp.Publishing) {
-	s.check(s.amqp().PublishWithContext(s.t.Context(), "", s.expand(queue), false, false, m))
+	s.Check(s.AMQP().PublishWithContext(s.T.Context(), "", s.Expand(queue), false, false, m))
 }
 
 func messageScenarios() []scenario {
@@ -16,15 +18,15 @@ func messageScenarios() []scenario {
 		{name: "headers become AMQP properties", run: func(s *script) {
 			a := s.connect("a")
 			a.do("SEND|destination:/queue/$q|"+properties+"|custom:1|content-length:4||body", "SEND|destination:/queue/$q|persistent:false")
-			deliveries, err := s.amqp().Consume(s.expand("$q"), "", true, false, false, false, nil)
-			s.check(err)
+			deliveries, err := s.AMQP().Consume(s.Expand("$q"), "", true, false, false, false, nil)
+			s.Check(err)
 			for range 2 {
 				select {
 				case d := <-deliveries:
-					s.notef("AMQP < %q", []any{d.ContentType, d.ContentEncoding, d.CorrelationId, d.ReplyTo, d.Expiration, d.MessageId, d.Type, d.UserId, d.AppId, d.Headers, d.Body})
-					s.notef("AMQP < mode=%d priority=%d timestamp=%d", d.DeliveryMode, d.Priority, max(d.Timestamp.Unix(), 0))
-				case <-time.After(patience):
-					s.t.Fatal("no delivery")
+					s.Notef("AMQP < %q", []any{d.ContentType, d.ContentEncoding, d.CorrelationId, d.ReplyTo, d.Expiration, d.MessageId, d.Type, d.UserId, d.AppId, d.Headers, d.Body})
+					s.Notef("AMQP < mode=%d priority=%d timestamp=%d", d.DeliveryMode, d.Priority, max(d.Timestamp.Unix(), 0))
+				case <-time.After(transcript.Timeout):
+					s.T.Fatal("no delivery")
 				}
 			}
 			a.do("SUBSCRIBE|id:1|destination:/queue/$r", "SEND|destination:/queue/$r|"+properties, "SEND|destination:/queue/$r|reply-to:/topic/t")
@@ -76,7 +78,7 @@ func messageScenarios() []scenario {
 			a.do("SEND|destination:/topic/$unroutable")
 		}},
 		{name: "a full queue refuses a SEND", run: func(s *script) {
-			s.change("PUT", queuePath("$q"), `{"durable":true,"arguments":{"x-max-length":1,"x-overflow":"reject-publish"}}`)
+			s.Change("PUT", transcript.QueuePath("$q"), `{"durable":true,"arguments":{"x-max-length":1,"x-overflow":"reject-publish"}}`)
 			a := s.connect("a")
 			a.do("SEND|destination:/amq/queue/$q")
 			a.fail("SEND|destination:/amq/queue/$q")
@@ -91,8 +93,8 @@ func messageScenarios() []scenario {
 				a.send("SEND|destination:/queue/$q|transaction:" + t + "||" + t)
 			}
 			a.do("ABORT|transaction:t")
-			s.await("SEND has declared the queue", func() bool {
-				status, _ := s.api("GET", queuePath("$q"), "")
+			s.Await("SEND has declared the queue", func() bool {
+				status, _ := s.API("GET", transcript.QueuePath("$q"), "")
 				return status == 200
 			})
 			b.do("SUBSCRIBE|id:1|destination:/queue/$q")

@@ -1,5 +1,7 @@
 package stomp
 
+import "github.com/warrenmq/warren/test/compat/transcript"
+
 // remaining records the n messages that are left in the queue $q, and shows that no other one is.
 func (s *script) remaining(n int) {
 	c := s.connect("c")
@@ -123,7 +125,7 @@ func subscriptionScenarios() []scenario {
 		{name: "deleting a queue cancels its subscription", run: func(s *script) {
 			a := s.connect("a")
 			a.do("SUBSCRIBE|id:1|destination:/queue/$q")
-			s.change("DELETE", queuePath("$q"), "")
+			s.Change("DELETE", transcript.QueuePath("$q"), "")
 			a.end("")
 		}},
 		{name: "invalid subscriptions", run: func(s *script) {

@@ -1,0 +1,53 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/warrenmq/warren/test/ports"
+)
+
+const mosquittoConfig = `listener %s 127.0.0.1
+allow_anonymous true
+log_dest stderr
+`
+
+// RunMosquitto starts Debian's Mosquitto as a set of one node, which has only an MQTT address.
+func RunMosquitto(ctx context.Context) (*Set, error) {
+	dir, err := os.MkdirTemp("", "mosquitto-")
+	if err != nil {
+		return nil, fmt.Errorf("create Mosquitto's directory: %w", err)
+	}
+	s := &Set{Dir: dir}
+	if err := s.startMosquitto(ctx); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+func (s *Set) startMosquitto(ctx context.Context) error {
+	addr, err := ports.Address()
+	if err != nil {
+		return err
+	}
+	config := fmt.Sprintf(mosquittoConfig, port(addr))
+	if os.Getuid() == 0 { // a change of user would cancel the signal that ends the process with its parent
+		config += "user root\n"
+	}
+	base := filepath.Join(s.Dir, "mosquitto")
+	if err := os.WriteFile(base+".conf", []byte(config), 0o644); err != nil {
+		return fmt.Errorf("write Mosquitto's configuration: %w", err)
+	}
+	log, err := newLines(base + ".log")
+	if err != nil {
+		return err
+	}
+	s.Nodes = []*Node{{
+		Name: "mosquitto", Protocols: Protocols{MQTT: addr}, Dir: s.Dir, Log: log, readyLine: " running",
+		argv: []string{"/usr/sbin/mosquitto", "-c", base + ".conf"}, env: os.Environ(),
+	}}
+	return s.Start(ctx)
+}

@@ -1,0 +1,91 @@
+package transcript
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// AMQP opens a channel on a new connection.
+func (s *Script) AMQP() *amqp.Channel {
+	conn, err := amqp.Dial("amqp://guest:guest@" + s.Node().AMQP)
+	s.Check(err)
+	s.T.Cleanup(func() { conn.Close() })
+	ch, err := conn.Channel()
+	s.Check(err)
+	return ch
+}
+
+// API calls the HTTP API.
+func (s *Script) API(method, path, body string) (status int, response []byte) {
+	req, err := http.NewRequest(method, "http://"+s.Node().HTTP+"/api/"+s.Expand(path), strings.NewReader(s.Expand(body)))
+	s.Check(err)
+	req.SetBasicAuth("guest", "guest")
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := (&http.Client{Timeout: Timeout}).Do(req)
+	s.Check(err)
+	defer resp.Body.Close()
+	response, err = io.ReadAll(resp.Body)
+	s.Check(err)
+	return resp.StatusCode, response
+}
+
+// Change calls the HTTP API, which must succeed.
+func (s *Script) Change(method, path, body string) {
+	if status, response := s.API(method, path, body); status >= 300 {
+		s.T.Fatalf("%s %s: %d %s", method, path, status, response)
+	}
+}
+
+// User creates a user with the password "secret" and permissions in the vhost /.
+func (s *Script) User(name, configure, write, read string) {
+	s.Change("PUT", "users/"+name, `{"password":"secret","tags":""}`)
+	s.Change("PUT", "permissions/%2F/"+name, fmt.Sprintf(`{"configure":%q,"write":%q,"read":%q}`, configure, write, read))
+}
+
+// QueuePath returns the API path of a queue in the vhost /.
+func QueuePath(name string) string { return "queues/%2F/" + strings.ReplaceAll(name, "/", "%2F") }
+
+// Queue records how a queue was declared.
+func (s *Script) Queue(name string) {
+	var q struct {
+		Durable, Exclusive bool
+		AutoDelete         bool `json:"auto_delete"`
+		Arguments          map[string]any
+	}
+	status, body := s.API("GET", QueuePath(name), "")
+	if status != http.StatusOK {
+		s.Notef("queue %s: status %d", name, status)
+		return
+	}
+	s.Check(json.Unmarshal(body, &q))
+	if q.Arguments["x-queue-type"] == "classic" { // RabbitMQ adds it
+		delete(q.Arguments, "x-queue-type")
+	}
+	arguments, err := json.Marshal(q.Arguments)
+	s.Check(err)
+	s.Notef("queue %s: durable=%t exclusive=%t auto-delete=%t %s", name, q.Durable, q.Exclusive, q.AutoDelete, arguments)
+}
+
+// Await polls until done returns true, and records what it waited for.
+func (s *Script) Await(what string, done func() bool) {
+	for deadline := time.Now().Add(Timeout); !done(); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			s.T.Fatalf("timed out waiting until %s", what)
+		}
+	}
+	s.Notef("%s", what)
+}
+
+// AwaitDeleted waits until a queue does not exist.
+func (s *Script) AwaitDeleted(queue string) {
+	s.Await("queue "+queue+" is deleted", func() bool {
+		status, _ := s.API("GET", QueuePath(queue), "")
+		return status == http.StatusNotFound
+	})
+}

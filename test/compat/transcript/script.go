@@ -1,0 +1,50 @@
+package transcript
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+// Timeout bounds every wait. No passing scenario uses it up.
+const Timeout = time.Minute
+
+// Script is one run of a scenario.
+type Script struct {
+	T *testing.T
+	// Prefix keeps the names of this scenario apart from those of others.
+	// The suite's placeholder stands for it in arguments and in the transcript.
+	Prefix string
+
+	placeholder string
+	nodes       []*cluster.Node
+	dialed      int
+	lines       strings.Builder
+}
+
+// Check ends the scenario if err is not nil.
+func (s *Script) Check(err error) {
+	s.T.Helper()
+	if err != nil {
+		s.T.Fatal(err)
+	}
+}
+
+// Expand replaces the placeholder with the prefix.
+func (s *Script) Expand(text string) string { return strings.ReplaceAll(text, s.placeholder, s.Prefix) }
+
+// Node returns the nodes in turn, so that consecutive connections use different ones.
+func (s *Script) Node() *cluster.Node {
+	s.dialed++
+	return s.nodes[s.dialed%len(s.nodes)]
+}
+
+// Notef adds a line to the transcript, with unprintable characters escaped.
+func (s *Script) Notef(format string, args ...any) {
+	line := strconv.Quote(strings.ReplaceAll(fmt.Sprintf(format, args...), s.Prefix, s.placeholder))
+	s.lines.WriteString(strings.NewReplacer(`\"`, `"`, `\\`, `\`).Replace(line[1:len(line)-1]) + "\n")
+}
