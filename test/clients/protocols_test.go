@@ -1,0 +1,76 @@
+package clients
+
+import (
+	"context"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/broker/tlsfiles/tlstest"
+	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/ports"
+)
+
+// protocolCluster is three nodes that serve all protocols.
+type protocolCluster struct {
+	*cluster.Set
+	*toolbox
+	tlsAddress string         // of the first node
+	device     tlsfiles.Files // the certificate of the user "device"
+}
+
+// startProtocols starts a cluster whose first node also serves protocol over TLS, with certificate login.
+func startProtocols(ctx context.Context, t *testing.T, protocol string) protocolCluster {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	b, err := newToolbox(t.TempDir())
+	check(err)
+
+	ca := tlstest.NewCA(t)
+	certificate := func(name string) tlsfiles.Files {
+		base := filepath.Join(b.scratch, name)
+		files := tlsfiles.Files{Cert: base + ".pem", Key: base + ".key", CA: base + "-ca.pem"}
+		ca.Write(t, files, name, time.Now())
+		return files
+	}
+	server, device := certificate("server"), certificate("device")
+	secure, err := ports.Address()
+	check(err)
+	config := filepath.Join(b.scratch, "rabbitmq.conf")
+	check(os.WriteFile(config, []byte(strings.Join([]string{
+		protocol + ".listeners.ssl.default = " + secure, protocol + ".ssl_cert_login = true", "ssl_cert_login_from = common_name",
+		"ssl_options.certfile = " + server.Cert, "ssl_options.keyfile = " + server.Key, "ssl_options.cacertfile = " + server.CA,
+		"ssl_options.verify = verify_peer", "ssl_options.fail_if_no_peer_cert = false", "",
+	}, "\n")), 0o644))
+	w, err := cluster.New(cluster.Options{Protocols: true})
+	check(err)
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("the log of %s ends with:\n%s", w.Nodes[0].Name, w.Nodes[0].Log.Tail(20))
+		}
+		check(w.Close())
+	})
+	w.Nodes[0].Use("--config", config)
+	check(w.Serve(ctx))
+
+	put := func(path, body string) {
+		req, err := http.NewRequestWithContext(ctx, http.MethodPut, "http://guest:guest@"+w.Nodes[0].HTTP+"/api/"+path, strings.NewReader(body))
+		check(err)
+		resp, err := http.DefaultClient.Do(req)
+		check(err)
+		if resp.Body.Close(); resp.StatusCode != http.StatusCreated {
+			t.Fatalf("PUT %s: %s", path, resp.Status)
+		}
+	}
+	put("users/device", `{"password":"a:b\\c","tags":""}`)
+	put("permissions/%2F/device", `{"configure":".*","write":".*","read":".*"}`)
+	return protocolCluster{Set: &w.Set, toolbox: b, tlsAddress: secure, device: device}
+}
