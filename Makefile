@@ -16,7 +16,7 @@ BENCH_FLAGS ?=
 export CGO_ENABLED ?= 0
 export PATH := $(TOOLS):$(PATH)
 
-.PHONY: all build run test test-full chaos compat-record stomp-record test-compose test-kubernetes kubernetes check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools rootfs image release release-tools charts manifests deps clean
+.PHONY: all build run test test-full chaos compat-record stomp-record mqtt-record test-compose test-kubernetes kubernetes check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools rootfs image release release-tools charts manifests deps clean
 
 all: build
 
@@ -93,6 +93,10 @@ compat-record: ## record RabbitMQ's transcripts of the compatibility scenarios, 
 
 stomp-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's transcripts of the STOMP scenarios, which make test compares against
 	$(GO) test ./test/compat/stomp -count=1 -record '$(BIN)/rabbitmq'
+
+mqtt-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's and Mosquitto's transcripts of the MQTT scenarios, which make test compares against
+	@./test/deps mosquitto
+	$(GO) test ./test/compat/mqtt -count=1 -record '$(BIN)/rabbitmq'
 
 compat-latest: deps $(BIN)/rabbitmq/.made ## compare all scenarios with the newest RabbitMQ on conda-forge, allowing the known differences
 	$(GO) run ./test/compat/latest -prefix $(BIN)/rabbitmq

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -49,7 +50,7 @@ func (s *Script) User(name, configure, write, read string) {
 }
 
 // QueuePath returns the API path of a queue in the vhost /.
-func QueuePath(name string) string { return "queues/%2F/" + strings.ReplaceAll(name, "/", "%2F") }
+func QueuePath(name string) string { return "queues/%2F/" + url.PathEscape(name) }
 
 // Queue records how a queue was declared.
 func (s *Script) Queue(name string) {
