@@ -159,6 +159,7 @@ func (c *coder) update(v *Update) {
 	list(c, &v.Join, (*coder).subscription)
 	list(c, &v.Leave, (*coder).subscription)
 	c.flag(&v.DropWill)
+	c.flag(&v.HasQueue)
 }
 
 func (c *coder) version() {

@@ -54,6 +54,7 @@ type Update struct {
 	Join          []Share // replaces the options of an existing subscription
 	Leave         []Share // only Name and Filter are used
 	DropWill      bool
+	HasQueue      bool // sets Session.HasQueue
 }
 
 // Close disconnects a session. With an expiry of 0 the session ends. A will that is not dropped is released after

@@ -34,7 +34,7 @@ func randomCommand(rng *rand.Rand, s *State) Command {
 		return Open{key, connection, "user", coin(), rng.IntN(9) == 0, pick(rng, 0, 5, NeverExpires), will}
 	case 3, 4, 5:
 		return Update{key, generation, []Inbound{{pick[uint16](rng, 1, 2, 3), rng.Uint64N(99)}}, []uint16{pick[uint16](rng, 1, 2, 3)},
-			[]Delivery{delivery()}, []Pinned{{delivery(), 1}}, []Delivery{delivery()}, pick(rng, Delivery{}, delivery()), []Share{share()}, []Share{share()}, rng.IntN(9) == 0}
+			[]Delivery{delivery()}, []Pinned{{delivery(), 1}}, []Delivery{delivery()}, pick(rng, Delivery{}, delivery()), []Share{share()}, []Share{share()}, rng.IntN(9) == 0, coin()}
 	case 6:
 		return Close{key, generation, coin(), pick(rng, nil, new(uint32(0)), new(uint32(3)))}
 	case 7:
@@ -161,7 +161,7 @@ func TestReplicasAgree(t *testing.T) {
 		}
 	}
 	// Logs are replayed by later versions, so the meaning and the encoding of commands must not change.
-	if got, want := fmt.Sprintf("%.8x", history.Sum(nil)), "7f77119efa7f3e9e"; *seed == 1 && got != want {
+	if got, want := fmt.Sprintf("%.8x", history.Sum(nil)), "22130ece569f1c07"; *seed == 1 && got != want {
 		t.Errorf("the batches and snapshots have hash %s, want %s", got, want)
 	}
 }

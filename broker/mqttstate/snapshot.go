@@ -118,6 +118,7 @@ func (c *coder) session(v *Session) {
 	number(c, &v.Expiry)
 	c.time(&v.Disconnected)
 	optional(c, &v.Will, (*coder).will)
+	c.flag(&v.HasQueue)
 	number(c, &v.NextNumber)
 	list(c, &v.Inbound, (*coder).inbound)
 	list(c, &v.Released, (*coder).delivery)

@@ -177,6 +177,7 @@ type Session struct {
 	Expiry       uint32    // Session Expiry Interval in seconds
 	Disconnected time.Time // zero while connected
 	Will         *Will
+	HasQueue     bool       // its queue was created, so a missing queue means that the subscriptions are lost
 	NextNumber   uint64     // the next inbound publish number
 	Inbound      []Inbound  // sorted by packet ID
 	Released     []Delivery // outbound QoS 2 messages after PUBREC, sorted

@@ -32,6 +32,7 @@ func (u Update) apply(c *change) (Result, error) {
 	if len(u.Join)+len(u.Leave) > 0 {
 		c.setShares(s, u.editShares(slices.Clone(s.Shares)))
 	}
+	s.HasQueue = s.HasQueue || u.HasQueue
 	if u.DropWill {
 		c.dropWill(s)
 	}

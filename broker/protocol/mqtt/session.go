@@ -23,6 +23,7 @@ type session struct {
 	generation uint64
 	durable    bool // the session's state is replicated, because it was resumed or outlives the connection
 	producer   queue.ProducerID
+	cleanStart bool // the client asked for it, or the stored session has lost its queue
 
 	// What happens at the end. Used only by the connection's goroutine.
 	dropWill    bool
@@ -42,6 +43,7 @@ func (c *conn) durableQueue(name string) *topology.Queue {
 
 // openSession takes over the client ID, and resumes or discards the stored session. It reports whether it resumed one.
 func (c *conn) openSession(ctx context.Context, w *packet.Will) (present bool, err error) {
+	c.session.cleanStart = c.settings.cleanStart
 	will, err := c.prepareWill(w)
 	if err != nil {
 		return false, err
@@ -53,6 +55,11 @@ func (c *conn) openSession(ctx context.Context, w *packet.Will) (present bool, e
 		return false, err
 	}
 	stored, err := c.findSession(ctx)
+	if err == nil && !c.session.cleanStart && c.queueIsLost() {
+		c.client.Logger().Warn("starting a new MQTT session, because the queue of the stored one was deleted", "client_id", c.key.ClientID)
+		c.session.cleanStart = true
+		stored, err = c.findSession(ctx)
+	}
 	if err != nil {
 		return false, err
 	}
@@ -62,7 +69,7 @@ func (c *conn) openSession(ctx context.Context, w *packet.Will) (present bool, e
 	}
 	c.awaitWills(ctx)
 	imported := c.durableQueue(qos0QueueName(c.key.ClientID))
-	if c.settings.cleanStart || record == nil {
+	if c.session.cleanStart || record == nil {
 		c.session.durable = c.settings.expiry > 0
 		if imported != nil {
 			return false, c.server.deleteQueue(ctx, imported)
@@ -87,7 +94,7 @@ func (c *conn) findSession(ctx context.Context) (stored bool, err error) {
 	var record *mqttstate.Session
 	store.Read(func(s *mqttstate.State) { record, _ = s.Session(c.key) })
 	queues := c.storedQueues(record)
-	if !c.settings.cleanStart {
+	if !c.session.cleanStart {
 		err = c.checkQueues(auth.Read, queues)
 	}
 	if err == nil && c.shortens(record) {
@@ -96,10 +103,18 @@ func (c *conn) findSession(ctx context.Context) (stored bool, err error) {
 	return record != nil || len(queues) > 0, err
 }
 
+// queueIsLost reports whether the session's queue, and with it the subscriptions, was deleted by an operator or a
+// policy. Such a session must not be resumed: a client that is told Session Present does not subscribe again.
+func (c *conn) queueIsLost() bool {
+	var record *mqttstate.Session
+	c.server.cluster.Store.Read(func(s *mqttstate.State) { record, _ = s.Session(c.key) })
+	return record != nil && record.HasQueue && c.durableQueue(mqttstate.QueueName(c.key.ClientID)) == nil
+}
+
 // shortens reports whether the connection ends a stored session, or lowers its expiry. record may be nil.
 func (c *conn) shortens(record *mqttstate.Session) bool {
 	s := &c.settings
-	return s.cleanStart || s.expiry == 0 || record != nil && s.expiry < min(record.Expiry, c.server.cfg.MaxSessionExpiry)
+	return c.session.cleanStart || s.expiry == 0 || record != nil && s.expiry < min(record.Expiry, c.server.cfg.MaxSessionExpiry)
 }
 
 // storedQueues lists the queues that the end of the session can delete. record may be nil.
@@ -120,8 +135,8 @@ func (c *conn) storedQueues(record *mqttstate.Session) (names []string) {
 // claimRecord opens the session's record. It returns nil for a session that needs none.
 func (c *conn) claimRecord(ctx context.Context, stored bool, will *mqttstate.Will) (record *mqttstate.Session, resumed bool, err error) {
 	s := &c.settings
-	if s.expiry > 0 || will != nil || stored && !s.cleanStart {
-		result, err := c.openRecord(ctx, mqttstate.Open{CleanStart: s.cleanStart, Expiry: s.expiry, Will: will})
+	if s.expiry > 0 || will != nil || stored && !c.session.cleanStart {
+		result, err := c.openRecord(ctx, mqttstate.Open{CleanStart: c.session.cleanStart, Expiry: s.expiry, Will: will})
 		return result.Session, result.Resumed, err
 	}
 	if stored {
@@ -148,6 +163,11 @@ func (c *conn) resume(ctx context.Context, record *mqttstate.Session, imported *
 		}
 	}
 	if q := c.durableQueue(mqttstate.QueueName(c.key.ClientID)); q != nil {
+		if !record.HasQueue { // imported, or the previous connection ended right after declaring it
+			if err := c.update(ctx, mqttstate.Update{HasQueue: true}); err != nil {
+				return err
+			}
+		}
 		if err := c.openQueue(ctx, q.Name, record); err != nil {
 			return err
 		}

@@ -144,6 +144,11 @@ func (c *conn) ensureQueue(ctx context.Context) error {
 	if err := c.declareQueue(ctx, name, c.session.durable); err != nil {
 		return err
 	}
+	if c.session.durable {
+		if err := c.update(ctx, mqttstate.Update{HasQueue: true}); err != nil {
+			return err
+		}
+	}
 	return c.openQueue(ctx, name, nil)
 }
 
