@@ -23,6 +23,16 @@ var record = flag.String("record", "", "record the transcripts of Mosquitto and 
 
 const startTimeout = 3 * time.Minute
 
+// startContext bounds the start of a broker. Building Warren does not count toward the limit.
+func startContext(t *testing.T) (context.Context, context.CancelFunc) {
+	if *record == "" {
+		if _, err := cluster.Binary(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return context.WithTimeout(t.Context(), startTimeout)
+}
+
 type scenario struct {
 	name      string
 	versions  []string      // runs once for each; the default is 5.0
@@ -41,7 +51,7 @@ var (
 func TestScenarios(t *testing.T) {
 	t.Parallel()
 	start := func(t *testing.T, run func(context.Context) (*cluster.Set, error)) []*cluster.Node {
-		ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
+		ctx, cancel := startContext(t)
 		defer cancel()
 		set, err := run(ctx)
 		if err != nil {
@@ -94,7 +104,7 @@ func (l *secureListener) config(t *testing.T, name string) *tls.Config {
 // TestSettings runs on one node with the settings of changedSettings.
 func TestSettings(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
+	ctx, cancel := startContext(t)
 	defer cancel()
 	check := func(err error) {
 		t.Helper()
