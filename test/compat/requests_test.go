@@ -107,6 +107,7 @@ func messageFor(key string) string {
 
 // usual are the values of variables, by themselves or with the last word of the path before them.
 var usual = map[string]string{
+	"topic": "t", "client_id": "c",
 	"vhost": "v", "queue": "q", "exchange": "x", "source": "x", "q destination": "q", "e destination": "y", "props": "k", "user": "target",
 	"component": "vhost-limits", "parameters name": "limits", "global-parameters name": "g", "policies name": "p", "operator-policies name": "p",
 	"vhost-limits name": "max-queues", "user-limits name": "max-channels", "feature-flags name": "quorum_queue", "topic-permissions exchange": "amq.topic",
