@@ -48,6 +48,7 @@ func (in *input) next() (h packet.Header, body []byte, ok bool, err error) {
 		in.want = size
 		return h, nil, false, nil
 	}
+	in.BeginPacket()
 	body, in.data = in.data[h.Size:size:size], in.data[size:]
 	return h, body, true, nil
 }
@@ -69,9 +70,16 @@ func (in *input) fill(ctx context.Context) error {
 }
 
 func (in *input) read(ctx context.Context) error {
-	n, err := in.Read(ctx, in.data[len(in.data):cap(in.data)])
+	read := in.Read
+	if len(in.data) > 0 {
+		read = in.ReadMore
+	}
+	n, err := read(ctx, in.data[len(in.data):cap(in.data)])
 	in.data = in.data[:len(in.data)+n]
 	in.busy = len(in.data) == cap(in.data)
+	if errors.Is(err, socket.ErrSlow) {
+		return packet.Errorf(packet.KeepAliveTimeout, "a packet is incomplete, and fewer than %d bytes of it have arrived in %v", socket.PacketProgress, socket.PacketTimeout)
+	}
 	if err != nil && !errors.Is(err, socket.ErrIdle) && ctx.Err() == nil {
 		return fmt.Errorf("%w: %w", errSocket, err)
 	}

@@ -16,6 +16,15 @@ import (
 // ErrIdle is returned by Reader.Read when the client has been silent for too long, or the deadline has passed.
 var ErrIdle = errors.New("timed out waiting for the client")
 
+// ErrSlow is returned by Reader.ReadMore when an incomplete packet makes too little progress.
+var ErrSlow = errors.New("timed out waiting for the rest of a packet")
+
+// A client has PacketTimeout to finish a packet, or to send PacketProgress more bytes of it.
+const (
+	PacketTimeout  = time.Minute
+	PacketProgress = 16 << 10
+)
+
 // lastCheck is the timeout of one more read after a silence. If this process was paused, the client's data is
 // already in the socket.
 const lastCheck = 50 * time.Millisecond
@@ -29,15 +38,50 @@ type Reader struct {
 	// IdleTimeout limits each read, unless there is a Deadline. Time between reads does not count, so a client is
 	// not penalized for backpressure. Zero means none.
 	IdleTimeout time.Duration
+
+	// Since the current packet began or last made progress. Only time in ReadMore counts.
+	waited   time.Duration
+	received int
+}
+
+// BeginPacket restarts the timeout of ReadMore. The front end calls it after each complete packet.
+func (r *Reader) BeginPacket() { r.waited, r.received = 0, 0 }
+
+// ReadMore is Read for the rest of an incomplete packet. Unless there is a Deadline, PacketTimeout applies too.
+func (r *Reader) ReadMore(ctx context.Context, p []byte) (int, error) {
+	if !r.Deadline.IsZero() {
+		return r.Read(ctx, p)
+	}
+	timeout, timeoutErr := PacketTimeout-r.waited, ErrSlow
+	if timeout <= 0 {
+		return 0, ErrSlow
+	}
+	if r.IdleTimeout > 0 && r.IdleTimeout <= timeout {
+		timeout, timeoutErr = r.IdleTimeout, ErrIdle
+	}
+	began := time.Now()
+	n, err := r.read(ctx, p, timeout)
+	r.waited += time.Since(began)
+	if r.received += n; r.received >= PacketProgress {
+		r.BeginPacket()
+	}
+	if err == ErrIdle {
+		err = timeoutErr
+	}
+	return n, err
 }
 
 // Read flushes the client's settlements and counts, and waits for data. While it waits, it calls Client.Attend after
 // each Client.Wake, so the front end's Attend runs inside Read and must not read. If ctx ends and Interrupt is
 // called, Read returns the context's cause.
 func (r *Reader) Read(ctx context.Context, p []byte) (int, error) {
+	return r.read(ctx, p, r.IdleTimeout)
+}
+
+func (r *Reader) read(ctx context.Context, p []byte, timeout time.Duration) (int, error) {
 	deadline, checked := r.Deadline, !r.Deadline.IsZero()
-	if deadline.IsZero() && r.IdleTimeout > 0 {
-		deadline = time.Now().Add(r.IdleTimeout)
+	if deadline.IsZero() && timeout > 0 {
+		deadline = time.Now().Add(timeout)
 	}
 	for {
 		r.Client.Flush()

@@ -131,7 +131,7 @@ var errDisconnected = errors.New("the client has disconnected")
 func (c *conn) handleFrames(ctx context.Context, f *frame.Frame) (err error) {
 	for ; ; f = nil {
 		if f == nil {
-			c.input.progressed()
+			c.input.socket.BeginPacket()
 			f, err = c.frames.Next()
 		}
 		if err == nil && ctx.Err() == nil {
