@@ -14,6 +14,7 @@ type input struct {
 	ctx      context.Context // of the current phase; io.Reader cannot pass one
 	socket   socket.Reader
 	reserved uint64 // the part of the client's buffer limit that an incomplete frame takes
+	started  bool   // the client has sent its first bytes
 }
 
 func (in *input) loggedIn(ctx context.Context, heartbeat time.Duration) {
@@ -32,7 +33,14 @@ func (in *input) Read(p []byte) (int, error) {
 	if partial > 0 {
 		read = in.socket.ReadMore
 	}
-	switch n, err := read(in.ctx, p); {
+	n, err := read(in.ctx, p)
+	if n > 0 && !in.started {
+		in.started = true
+		if wrong := listener.WrongProtocol(p[:n], "STOMP"); wrong != nil {
+			return 0, errorf("Malformed frame", "%v", wrong)
+		}
+	}
+	switch {
 	case err == socket.ErrSlow:
 		return 0, errorf("Frame timeout", "A frame is incomplete, and fewer than %d bytes of it have arrived in %v. Check its content-length and its final NUL.\n",
 			socket.PacketProgress, socket.PacketTimeout)
