@@ -47,6 +47,14 @@ var (
 	old         = []string{"3.1.1"}
 )
 
+func rabbitMQScenarios() []scenario {
+	return slices.Concat(connectionScenarios(), accessScenarios(), sessionScenarios(), messageScenarios(), conversionScenarios())
+}
+
+func mosquittoScenarios() []scenario {
+	return slices.Concat(qos2Scenarios(), sharedScenarios(), topicScenarios(), resumeScenarios(), validationScenarios())
+}
+
 // TestScenarios runs on three nodes with the default settings.
 func TestScenarios(t *testing.T) {
 	t.Parallel()
@@ -75,10 +83,8 @@ func TestScenarios(t *testing.T) {
 		run       func(context.Context) (*cluster.Set, error)
 		scenarios []scenario
 	}{
-		{"rabbitmq-4.2", func(ctx context.Context) (*cluster.Set, error) { return runRabbitMQ(ctx, "") },
-			slices.Concat(connectionScenarios(), accessScenarios(), sessionScenarios(), messageScenarios(), conversionScenarios())},
-		{"mosquitto-2.0", cluster.RunMosquitto,
-			slices.Concat(qos2Scenarios(), sharedScenarios(), topicScenarios(), resumeScenarios(), validationScenarios())},
+		{"rabbitmq-4.2", func(ctx context.Context) (*cluster.Set, error) { return runRabbitMQ(ctx, "") }, rabbitMQScenarios()},
+		{"mosquitto-2.0", cluster.RunMosquitto, mosquittoScenarios()},
 	} {
 		t.Run(reference.name, func(t *testing.T) {
 			t.Parallel()

@@ -1,6 +1,10 @@
 package mqtt
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+	"testing"
+)
 
 // difference is an intended one: where the reference's transcript has one text, Warren's has the other.
 // It applies to the protocol versions that start with version. Clause numbers are those of MQTT 5.0.
@@ -131,4 +135,13 @@ var differences = map[string][]difference{
 	"Receive Maximum 0 is refused":                          {refused("0x82")},
 	"invalid UTF-8 in a client ID is refused":               {refused("0x81")},
 	"a wildcard in a will's topic is refused":               {refused("0x90")},
+}
+
+func TestDifferencesNameScenarios(t *testing.T) {
+	all := slices.Concat(rabbitMQScenarios(), mosquittoScenarios(), settingScenarios())
+	for name := range differences {
+		if !slices.ContainsFunc(all, func(sc scenario) bool { return sc.name == name }) {
+			t.Errorf("differences lists %q, which is not a scenario", name)
+		}
+	}
 }
