@@ -98,7 +98,7 @@ func (p *mqttPipeline) Submit(c mqttstate.Command, done func(mqttstate.Result, e
 
 func (p *mqttPipeline) enqueue(r mqttRequest) error {
 	if len(r.encoded) > maxMQTTCommandBytes {
-		return fmt.Errorf("%w: the change has %d bytes; a retained message or will may have %d", mqttstate.ErrTooLarge, len(r.encoded), mqttstate.MaxMessageBytes)
+		return fmt.Errorf("%w: about %d bytes; the limit for a retained message or will is %d", mqttstate.ErrTooLarge, len(r.encoded), mqttstate.MaxMessageBytes)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
