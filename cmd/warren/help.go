@@ -90,9 +90,8 @@ Users:
   --default-user text    User to create in a new cluster (default: guest)
   --default-pass text    Password of the default user (default: guest)
 
-Each flag also has an environment variable (--log-level is WARREN_LOG_LEVEL) and a configuration
-file key. Flags override variables, and variables override files. To see the effective settings,
-run "warren config show".
+Each flag also has an environment variable (--log-level is WARREN_LOG_LEVEL) and a file key. Flags
+override variables, which override files. "warren config show" prints the effective settings.
 
 `
 

@@ -2,4 +2,4 @@
 
 package sim
 
-const defaultSchedules, defaultCampaigns, defaultProtocolCampaigns = 4, 3, 2
+const defaultSchedules, defaultCampaigns, defaultProtocolCampaigns = 4, 3, 1

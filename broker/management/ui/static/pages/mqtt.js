@@ -50,9 +50,9 @@ const sessionColumns = [
 
 /**
  * Lists one collection of the virtual host in the URL, and deletes the selected rows.
- * @param {{title: string, collection: string, nameKey: string, by: string, kind: string, what: string, command: string, columns: Column<any>[]}} props
+ * @param {{title: string, collection: string, nameKey: string, by: string, kind: string, what: string, deletion: {command: string}, columns: Column<any>[]}} props
  */
-function Collection({ title, collection, nameKey, by, kind, what, command, columns }) {
+function Collection({ title, collection, nameKey, by, kind, what, deletion: { command }, columns }) {
   const [all, error] = useVHosts();
   /** @type {string[]} */
   const vhosts = all;
@@ -74,8 +74,8 @@ function Collection({ title, collection, nameKey, by, kind, what, command, colum
 }
 
 export const RetainedMessages = () => html`<${Collection} title="Retained messages" collection="retained" nameKey="topic" by="topic" kind="retained messages"
-  what="New subscribers will no longer receive it. Current subscribers are not notified." command="delete_retained_message" columns=${retainedColumns} />`;
+  what="New subscribers will no longer receive it. Current subscribers are not notified." deletion=${{ command: "delete_retained_message" }} columns=${retainedColumns} />`;
 
 export const MQTTSessions = () => html`<${Collection} title="MQTT sessions" collection="sessions" nameKey="client_id" by="client ID" kind="MQTT sessions"
   what="The session's subscriptions and queued messages are deleted. A connected client is disconnected, and its will is published."
-  command="delete_mqtt_session" columns=${sessionColumns} />`;
+  deletion=${{ command: "delete_mqtt_session" }} columns=${sessionColumns} />`;
