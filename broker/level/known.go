@@ -1,6 +1,6 @@
-//go:build !level3
+//go:build !nextlevel
 
 package level
 
 // Known is the highest level that this build knows.
-const Known = Second
+const Known = Third

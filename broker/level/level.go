@@ -19,6 +19,13 @@ const First = 1
 // that the broker adds to a message exceed the limit on table entries.
 const Second = 2
 
+// Third adds deduplication, atomic transactions, message groups, scheduled messages, consumer filters, quotas and
+// paused queues.
+const Third = 3
+
+// Trial is the level after the newest real one. Only a build with the tag nextlevel supports it.
+const Trial = Third + 1
+
 // Require refuses a feature while the cluster is below the level that introduces it.
 func Require(feature string, needed, cluster uint64) error {
 	if cluster >= needed {

@@ -45,7 +45,7 @@ type Section struct {
 }
 
 // Level returns the lowest level that supports the batch. Applying the batch raises the state to that level.
-func (c *Publish) Level() uint64 {
+func (c Publish) Level() uint64 {
 	for i := range c.Sections {
 		if c.Sections[i].Extended {
 			return level.Second

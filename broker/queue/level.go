@@ -6,8 +6,22 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// trialLevel is the level that turns trial on.
-const trialLevel = 3
+// leveled is a command that may need a level above the first.
+type leveled interface {
+	// Level returns the lowest level that supports the command. Applying the command raises the state to that level.
+	Level() uint64
+}
+
+// LevelFor returns the lowest level that supports all of the commands.
+func LevelFor(commands []Command) uint64 {
+	needed := uint64(level.First)
+	for _, c := range commands {
+		if l, ok := c.(leveled); ok {
+			needed = max(needed, l.Level())
+		}
+	}
+	return needed
+}
 
 // Level is the level that the group's log has turned on.
 func (s *State) Level() uint64 { return s.level }
@@ -26,7 +40,7 @@ func (s *State) appendHead(dst []byte) []byte {
 
 func (s *State) appendLevel(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, s.level)
-	if s.level >= trialLevel {
+	if s.level >= level.Trial {
 		dst = s.trial.append(dst)
 	}
 	return dst
@@ -41,7 +55,7 @@ func (s *State) restoreLevel(r *reader) error {
 	if err := level.Check("a snapshot", s.level, level.Known); err != nil {
 		return err
 	}
-	if s.level >= trialLevel {
+	if s.level >= level.Trial {
 		s.trial.restore(r)
 	}
 	return nil

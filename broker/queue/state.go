@@ -201,7 +201,7 @@ func (s *State) publish(m moment, c Publish) Answer {
 	slices.Sort(sealed)   // sections may share queues
 	sealed = slices.Compact(sealed)
 	p.advance(c.Seq, out.refused, sealed)
-	if s.level >= trialLevel {
+	if s.level >= level.Trial {
 		s.trial.published()
 	}
 	s.sessions[c.Session.Incarnation] = p

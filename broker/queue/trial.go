@@ -1,4 +1,4 @@
-//go:build !level3
+//go:build !nextlevel
 
 package queue
 
@@ -11,5 +11,5 @@ func (trial) append(dst []byte) []byte { return dst }
 
 func (trial) restore(*reader) {}
 
-// Batches is what level 3, which this build does not know, adds to the state.
+// Batches is what the trial level, which this build does not know, adds to the state.
 func (s *State) Batches() uint64 { return 0 }

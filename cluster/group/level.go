@@ -5,16 +5,12 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// raiseFor proposes the level that a publish needs, unless the group has reached it. A publisher may learn of a new
+// raiseFor proposes the level that a batch needs, unless the group has reached it. A publisher may learn of a new
 // cluster level before the group's leader does. The Level entry then precedes the batch in the log, so a replica that
 // runs an older binary stops there and never reads the batch.
 func (g *Group) raiseFor(commands []queue.Command) {
-	if len(commands) != 1 {
-		return
-	}
-	publish, ok := commands[0].(queue.Publish)
-	needed := publish.Level()
-	if !ok || needed <= max(g.level.Load(), level.First) {
+	needed := queue.LevelFor(commands)
+	if needed <= max(g.level.Load(), level.First) {
 		return
 	}
 	g.fsm.locked(func(s *queue.State) { g.level.Store(s.Level()) })

@@ -10,7 +10,7 @@ import (
 )
 
 // NextBinary is the program of this tree that knows one level more than the one under test.
-var NextBinary = sync.OnceValues(func() (string, error) { return build("warren-level3", "-tags", "level3") })
+var NextBinary = sync.OnceValues(func() (string, error) { return build("warren-nextlevel", "-tags", "nextlevel") })
 
 // Become has all later starts run another program.
 func (n *Node) Become(binary string) {

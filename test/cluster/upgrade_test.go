@@ -8,11 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
 // tooOldText is what an older build says on what a newer one wrote.
-const tooOldText = "was written at level 3, but this version supports only levels up to 2"
+var tooOldText = fmt.Sprintf("was written at level %d, but this version supports only levels up to %d", level.Trial, level.Known)
 
 // upgrade is a cluster under load whose nodes change between two builds.
 type upgrade struct {
@@ -45,24 +46,24 @@ func TestARollingUpgradeRaisesTheLevelAndIsFinal(t *testing.T) {
 	defer stop()
 	a, b, c := w.Nodes[0], w.Nodes[1], w.Nodes[2]
 
-	u.stays(ctx, 2, 2, 2)
+	u.stays(ctx, level.Known, level.Known, level.Known)
 	u.restart(ctx, a, u.new)
-	u.stays(ctx, 3, 2, 2)
+	u.stays(ctx, level.Trial, level.Known, level.Known)
 	u.restart(ctx, b, u.new)
-	u.stays(ctx, 3, 3, 2)
+	u.stays(ctx, level.Trial, level.Trial, level.Known)
 	u.restart(ctx, a, u.old) // nothing was written that it could not read
-	u.stays(ctx, 2, 3, 2)
+	u.stays(ctx, level.Known, level.Trial, level.Known)
 	u.restart(ctx, c, u.new)
-	u.stays(ctx, 2, 3, 3)
-	u.equal(ctx, func(d Digest) bool { return d.Level == 2 && d.Batches == 0 })
+	u.stays(ctx, level.Known, level.Trial, level.Trial)
+	u.equal(ctx, func(d Digest) bool { return d.Level == level.Known && d.Batches == 0 })
 	u.restart(ctx, a, u.new)
 	u.await(w.Await(ctx, func(all []Status) string {
 		for _, s := range all {
-			if s.Level != 3 {
+			if s.Level != level.Trial {
 				return fmt.Sprintf("%s sees level %d", s.Name, s.Level)
 			}
 			for _, g := range s.Groups {
-				if g.Level != 3 {
+				if g.Level != level.Trial {
 					return fmt.Sprintf("group %d at level %d on %s", g.ID, g.Level, s.Name)
 				}
 			}
@@ -92,9 +93,9 @@ func TestARollingUpgradeRaisesTheLevelAndIsFinal(t *testing.T) {
 		u.await(l.AllDelivered(ctx))
 		u.await(l.Settled())
 	}
-	u.equal(ctx, func(d Digest) bool { return d.Level == 3 })
+	u.equal(ctx, func(d Digest) bool { return d.Level == level.Trial })
 	if all := u.digests(ctx); !slices.ContainsFunc(all[0], func(d Digest) bool { return d.Batches > 0 }) {
-		t.Errorf("level 3 does nothing: %+v", all[0])
+		t.Errorf("the trial level does nothing: %+v", all[0])
 	}
 }
 
@@ -139,13 +140,13 @@ func (u *upgrade) confirms(ctx context.Context) {
 	}
 }
 
-// stays looks that all nodes see the levels that their builds know, and that the cluster stays at 2.
+// stays looks that all nodes see the levels that their builds know, and that the cluster stays at the older level.
 func (u *upgrade) stays(ctx context.Context, knows ...uint64) {
 	u.t.Helper()
 	u.confirms(ctx)
 	u.await(u.Await(ctx, func(all []Status) string {
 		for _, s := range all {
-			if len(s.Nodes) != len(knows) || s.Level != 2 {
+			if len(s.Nodes) != len(knows) || s.Level != level.Known {
 				u.t.Fatalf("%s sees level %d of %d nodes", s.Name, s.Level, len(s.Nodes))
 			}
 			for i, n := range u.Nodes {
@@ -155,7 +156,7 @@ func (u *upgrade) stays(ctx context.Context, knows ...uint64) {
 				}
 			}
 			for _, g := range s.Groups {
-				if g.Level != 2 {
+				if g.Level != level.Known {
 					u.t.Fatalf("group %d is at level %d on %s", g.ID, g.Level, s.Name)
 				}
 			}

@@ -1,10 +1,10 @@
-//go:build level3
+//go:build nextlevel
 
 package queue
 
 import "encoding/binary"
 
-// trial is what level 3 adds to a state, to try upgrades with: it counts the batches that were
+// trial is what the trial level adds to a state, to try upgrades with: it counts the batches that were
 // published since the level was turned on. What follows levels in a snapshot has it then:
 //
 //	batches uv
@@ -16,5 +16,5 @@ func (t *trial) append(dst []byte) []byte { return binary.AppendUvarint(dst, t.b
 
 func (t *trial) restore(r *reader) { t.batches = r.uvarint() }
 
-// Batches counts the batches that were published since level 3.
+// Batches counts the batches that were published since the trial level was turned on.
 func (s *State) Batches() uint64 { return s.trial.batches }

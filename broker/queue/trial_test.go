@@ -1,4 +1,4 @@
-//go:build level3
+//go:build nextlevel
 
 package queue
 
@@ -6,10 +6,12 @@ import (
 	"bytes"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
-// Until level 3 is on, a build that knows it keeps and writes what the lower levels do.
-func TestLevel3AddsNothingBeforeItIsOn(t *testing.T) {
+// Until the trial level is on, a build that knows it keeps and writes what the lower levels do.
+func TestTheTrialLevelAddsNothingBeforeItIsOn(t *testing.T) {
 	var b Builder
 	s, seq := NewState(), uint64(0)
 	publish := func() {
@@ -23,14 +25,14 @@ func TestLevel3AddsNothingBeforeItIsOn(t *testing.T) {
 		t.Fatalf("%d batches counted at level 1, snapshot % x", s.Batches(), before)
 	}
 	hash := s.Hash()
-	s.Apply(decoded(t, 100, time.Time{}, EncodeCommands(Level{3})))
+	s.Apply(decoded(t, 100, time.Time{}, EncodeCommands(Level{level.Trial})))
 	if s.Hash() == hash {
 		t.Error("a raised level makes no other state")
 	}
 	publish()
 	s = restored(t, s)
 	publish()
-	if s.Batches() != 2 || s.Level() != 3 {
-		t.Errorf("%d batches at level %d, want 2 at 3", s.Batches(), s.Level())
+	if s.Batches() != 2 || s.Level() != level.Trial {
+		t.Errorf("%d batches at level %d, want 2 at the trial level", s.Batches(), s.Level())
 	}
 }
