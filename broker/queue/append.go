@@ -8,6 +8,8 @@ type moment struct {
 	term  uint64 // of the entry
 	at    int64  // when it was appended, Unix nanoseconds
 	apply uint64 // State.applies
+
+	admitted bool // the messages already have their room, so no limit refuses them
 }
 
 // outcome lists the messages of a batch that its queues did not store.
@@ -20,7 +22,7 @@ type outcome struct {
 func (q *Queue) publish(m moment, l *load, out *outcome) {
 	s := l.section
 	q.expireDeduplication(m)
-	if q.deduplicates(s) || !q.fit(q.waiting(m), 0, 0, uint64(s.Count), s.Bytes) {
+	if q.deduplicates(s) || !m.admitted && !q.fit(q.waiting(m), 0, 0, uint64(s.Count), s.Bytes) {
 		q.publishEach(m, l, out)
 		return
 	}
@@ -128,7 +130,7 @@ func (l Limit) reached(have, floor uint64) bool {
 // fits is fit for one message of a section.
 func (q *Queue) fits(m moment, l *load, i uint32, taken, takenBytes uint64) bool {
 	w := q.waiting(m).beyond(&q.settings, l.passed.get(i))
-	return q.fit(w, taken, takenBytes, 1, uint64(l.sizes.get(i)))
+	return m.admitted || q.fit(w, taken, takenBytes, 1, uint64(l.sizes.get(i)))
 }
 
 // publishEach decides for each message in order whether it is dropped as a duplicate, stored or refused. A small

@@ -26,12 +26,13 @@ import (
 //
 // Extensions exist from level 2. All message flags are in use, so further fields are extensions.
 //
-// A control batch (kind 2) is a list of commands, see control.go.
+// A control batch (kind 2) is a list of commands, see control.go. A mixed batch (kind 3) holds both, see mixed.go.
 const (
 	batchVersion = 1
 
 	kindPublish = 1
 	kindControl = 2
+	kindMixed   = 3
 
 	publishHead  = 2 + 8 + 8 + 8
 	sectionBytes = 4 + 4 + 8 + 1 // without its ids

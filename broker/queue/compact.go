@@ -23,12 +23,12 @@ func Thin(batch []byte, keep []uint32) []byte {
 	if bytes += 4 * count; bytes >= len(batch) {
 		return batch
 	}
-	compacted := append(make([]byte, 0, bytes), batch[:publishHead]...)
+	compacted := append(make([]byte, 0, bytes), p.batch[:publishHead]...)
 	offsets := make([]byte, 4*count) // 0 is no message's
 	for _, ordinal := range keep {
 		if m, err := p.message(ordinal); err == nil {
 			binary.LittleEndian.PutUint32(offsets[4*int(ordinal):], uint32(len(compacted)))
-			compacted = append(compacted, batch[p.offset(ordinal):m.end]...)
+			compacted = append(compacted, p.batch[p.offset(ordinal):m.end]...)
 		}
 	}
 	trailer := uint32(len(compacted))

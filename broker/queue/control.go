@@ -158,7 +158,8 @@ func (r *reader) ranges() []Range {
 }
 
 // Decode reads a batch. A publish batch gives one Publish, which reads more of the batch when it
-// is applied. Nothing else of the result points into batch. A batch that turns a level on that this
+// is applied. So do the commands that use the messages of a mixed batch.
+// Nothing else of the result points into batch. A batch that turns a level on that this
 // build does not know is level.ErrUnknown.
 func Decode(batch []byte) ([]Command, error) {
 	kind, err := kindOf(batch)
@@ -177,6 +178,8 @@ func Decode(batch []byte) ([]Command, error) {
 		return []Command{c}, nil
 	case kind == kindControl:
 		return decodeControl(reader{b: batch[2:]})
+	case kind == kindMixed:
+		return decodeMixed(batch)
 	default:
 		return nil, fmt.Errorf("%w: batch kind %d", ErrMalformed, kind)
 	}

@@ -11,7 +11,7 @@ func EncodedMessage(batch []byte, ordinal uint32) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return batch[p.offset(ordinal):m.end], nil
+	return p.batch[p.offset(ordinal):m.end], nil
 }
 
 // DecodeMessage decodes a result of EncodedMessage. The slices of the message point into encoded.

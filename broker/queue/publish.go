@@ -16,8 +16,13 @@ type publishBatch struct {
 	sections reader // from the count of sections on
 }
 
+// openPublish opens a publish batch, or the one inside a mixed batch.
 func openPublish(batch []byte) (publishBatch, error) {
 	kind, err := kindOf(batch)
+	if kind == kindMixed {
+		kind = kindPublish
+		_, batch, err = splitMixed(batch)
+	}
 	switch {
 	case err != nil:
 		return publishBatch{}, err
@@ -252,15 +257,21 @@ func (r *reader) keys() []string {
 // came from elsewhere, for what is committed must be readable for ever.
 func Verify(batch []byte) error {
 	commands, err := Decode(batch)
-	if err != nil || batch[1] != kindPublish {
+	if err != nil || batch[1] == kindControl {
 		return err
 	}
 	p, err := openPublish(batch)
 	if err != nil {
 		return err
 	}
+	c, ok := commands[0].(Publish)
+	if !ok {
+		if c, err = p.command(); err != nil {
+			return err
+		}
+	}
 	total := 0
-	for _, s := range commands[0].(Publish).Sections {
+	for _, s := range c.Sections {
 		n, err := p.verifySection(s)
 		if err != nil {
 			return err

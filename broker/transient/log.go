@@ -203,7 +203,10 @@ func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Answer, []q
 	l.index++
 	returned := l.returned(commands)
 	answers, touched := l.state.Apply(queue.Entry{Index: l.index, AppendedAt: time.Now(), Commands: commands})
-	if stored(commands, answers) {
+	carried := queue.CarriedMessages(commands)
+	l.live += carried
+	l.settled += carried // they replace messages of an earlier entry, or they may not have been stored
+	if carried > 0 || stored(commands, answers) {
 		l.batches[l.index] = batch
 		l.kept += uint64(len(batch)) + entryBytes
 		l.moved += uint64(len(batch))

@@ -1,0 +1,137 @@
+package queue
+
+import "encoding/binary"
+
+// A mixed batch (kind 3, from level 3) holds commands together with messages that those commands append:
+//
+//	version, kind, length of the control batch u32, the control batch, a publish batch
+//
+// The publish batch belongs to no session, and is not applied by itself. Its messages are read, compacted and
+// transferred like those of any other entry.
+const mixedHead = 2 + 4
+
+// Carried is the publish batch of a mixed batch. Its zero value has no messages.
+type Carried struct {
+	Sections []Section
+
+	batch []byte
+}
+
+// carrier is a command that uses the messages of a mixed batch. It must require level 3. In a control batch, it
+// gets no messages.
+type carrier interface {
+	// carry returns a copy of the command that has the messages.
+	carry(Carried) Command
+	// carried returns the messages that carry has set.
+	carried() Carried
+}
+
+// SealCarried ends the batch for use in EncodeMixed. The Builder is empty again.
+func (b *Builder) SealCarried() []byte { return b.Seal(Session{}, 1) }
+
+// EncodeMixed makes a batch of commands and of messages from Builder.SealCarried. At least one command must use the
+// messages. If messages is empty, the result is a control batch.
+func EncodeMixed(messages []byte, cs ...Command) []byte {
+	control := EncodeCommands(cs...)
+	if len(messages) == 0 {
+		return control
+	}
+	dst := append(make([]byte, 0, mixedHead+len(control)+len(messages)), batchVersion, kindMixed)
+	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(control)))
+	return append(append(dst, control...), messages...)
+}
+
+// splitMixed returns the control batch and the publish batch of a mixed batch.
+func splitMixed(batch []byte) (control, messages []byte, err error) {
+	r := reader{b: batch[2:]}
+	control = r.take(uint64(r.u32()))
+	if r.bad || len(batch) > MaxBatchBytes || !isKind(control, kindControl) || !isKind(r.b, kindPublish) {
+		return nil, nil, malformed("parts of a mixed batch")
+	}
+	return control, r.b, nil
+}
+
+func isKind(batch []byte, want byte) bool {
+	kind, err := kindOf(batch)
+	return err == nil && kind == want
+}
+
+// openCarried reads the sections of a result of Builder.SealCarried.
+func openCarried(messages []byte) (Carried, error) {
+	p, err := openPublish(messages)
+	if err != nil {
+		return Carried{}, err
+	}
+	c, err := p.command()
+	if err != nil {
+		return Carried{}, err
+	}
+	if c.Session != (Session{}) || c.Seq != 1 {
+		return Carried{}, malformed("session in a mixed batch")
+	}
+	return Carried{Sections: c.Sections, batch: p.batch}, nil
+}
+
+func decodeMixed(batch []byte) ([]Command, error) {
+	control, messages, err := splitMixed(batch)
+	if err != nil {
+		return nil, err
+	}
+	commands, err := decodeControl(reader{b: control[2:]})
+	if err != nil {
+		return nil, err
+	}
+	carried, err := openCarried(messages)
+	if err != nil {
+		return nil, err
+	}
+	used := false
+	for i, c := range commands {
+		if c, ok := c.(carrier); ok {
+			commands[i], used = c.carry(carried), true
+		}
+	}
+	if !used {
+		return nil, malformed("no command uses the messages of a mixed batch")
+	}
+	return commands, nil
+}
+
+// CarriedMessages returns the number of messages in the mixed batch that the commands were decoded from, with a
+// message counted once for each of its queues. It is 0 for any other batch.
+func CarriedMessages(commands []Command) (n uint64) {
+	for _, c := range commands {
+		if c, ok := c.(carrier); ok {
+			for _, s := range c.carried().Sections {
+				n += uint64(s.Count) * uint64(len(s.Queues))
+			}
+			return n
+		}
+	}
+	return 0
+}
+
+// eachCarried calls f for each section of c and each of its queues that exists. f may change the queue.
+func (s *State) eachCarried(c Carried, f func(q *Queue, l *load)) {
+	for i := range c.Sections {
+		s.load.open(c.batch, &c.Sections[i])
+		for _, id := range c.Sections[i].Queues {
+			s.on(id, func(q *Queue) uint64 {
+				f(q, &s.load)
+				s.touch(q)
+				return 0
+			})
+		}
+	}
+	s.load.open(nil, nil) // a large batch must not outlive its entry
+}
+
+// publishCarried takes the messages of c through the steps of a publish, except that no limit refuses them: the
+// caller has checked the limits, or has reserved room. It returns the number of duplicates that were dropped.
+// Sealed queues take the messages too, because their deletion may still be canceled.
+func (s *State) publishCarried(m moment, c Carried) (duplicates uint64) {
+	var out outcome
+	m.admitted = true
+	s.eachCarried(c, func(q *Queue, l *load) { q.publish(m, l, &out) })
+	return out.duplicates
+}
