@@ -29,8 +29,16 @@ func (q *Queue) publish(m moment, l *load, out *outcome) {
 	q.take(m, l, 0, s.Count, s.Bytes)
 }
 
-// take appends the messages from place i up to place j of a section.
+// take stores the messages from place i up to place j of a section.
 func (q *Queue) take(m moment, l *load, i, j uint32, bytes uint64) {
+	if l.section.Scheduled && !q.defersDueTimes() {
+		q.scheduleOrAppend(m, l, i, j)
+		return
+	}
+	q.appendToTail(m, l, i, j, bytes)
+}
+
+func (q *Queue) appendToTail(m moment, l *load, i, j uint32, bytes uint64) {
 	count := j - i
 	r := run{index: m.index, at: m.at, first: q.next, ordinal: l.section.First + i, count: count, live: count, bytes: clamp32(bytes)}
 	q.next += uint64(count)
@@ -117,6 +125,7 @@ func (q *Queue) fit(w waiting, taken, takenBytes, messages, bytes uint64) bool {
 	if s.Overflow == DropHead {
 		return !s.MaxLength.reached(w.messages, deadLettersFloor) && !s.MaxLengthBytes.reached(w.bytes, deadLetterBytesFloor)
 	}
+	taken, takenBytes = taken+q.Scheduled(), takenBytes+q.ScheduledBytes()
 	return !s.MaxLength.exceeded(q.messages+w.messages+taken, q.heldMessages, messages) &&
 		!s.MaxLengthBytes.exceeded(q.bytes+w.bytes+takenBytes, q.heldBytes, bytes)
 }
@@ -183,8 +192,9 @@ type load struct {
 	ttls       column[uint64]
 	priorities column[uint16]
 	sizes      column[uint32]
-	passed     column[uint8] // on by queues: how often
-	stamps     []*Stamp      // nil unless the section is stamped
+	dues       column[uint64] // of dueTag
+	passed     column[uint8]  // on by queues: how often
+	stamps     []*Stamp       // nil unless the section is stamped
 }
 
 func (l *load) open(batch []byte, s *Section) {
@@ -205,6 +215,10 @@ func (l *load) read() *load {
 	if l.section.Stamped {
 		l.stamps = make([]*Stamp, n)
 	}
+	var dues []uint64
+	if l.section.Scheduled {
+		dues = make([]uint64, n)
+	}
 	p, err := openPublish(l.batch)
 	for i := range n {
 		if err != nil {
@@ -220,11 +234,14 @@ func (l *load) read() *load {
 		if l.stamps != nil {
 			l.stamps[i] = m.decodeStamp()
 		}
+		if dues != nil {
+			dues[i] = uint64(m.Extensions.dueTag())
+		}
 		if m.flags&hasPassed != 0 {
 			passed[i] = max(m.Hops, 1) // one that was delayed is not counted
 		}
 	}
 	l.ttls, l.priorities, l.sizes = newColumn(ttls), newColumn(priorities), newColumn(sizes)
-	l.passed = newColumn(passed)
+	l.passed, l.dues = newColumn(passed), newColumn(dues)
 	return l
 }

@@ -73,7 +73,7 @@ func (b *Builder) Add(to []ID, m *Message) {
 	s := &b.sections[section]
 	s.count++
 	s.bytes += uint64(len(m.Body))
-	s.flags |= sectionFlagsOf(flags, m.Stamp != nil)
+	s.flags |= sectionFlagsOf(flags, m.Stamp != nil, m.Extensions)
 	b.buf = appendMessage(b.buf, flags, m)
 }
 

@@ -40,18 +40,23 @@ type Section struct {
 	Ranked bool   // a message in it has a priority
 	Moves  bool   // a message in it is a dead letter that stays in its node's memory
 
-	Extended bool // a message in it has extensions or a stamp
-	Stamped  bool // a message in it has a stamp
+	Extended  bool // a message in it has extensions or a stamp
+	Stamped   bool // a message in it has a stamp
+	Scheduled bool // a message in it has a due time
 }
 
 // Level returns the lowest level that supports the batch. Applying the batch raises the state to that level.
 func (c Publish) Level() uint64 {
+	needed := uint64(level.First)
 	for i := range c.Sections {
-		if c.Sections[i].Extended {
-			return level.Second
+		switch s := &c.Sections[i]; {
+		case s.Scheduled:
+			return level.Third
+		case s.Extended:
+			needed = level.Second
 		}
 	}
-	return level.First
+	return needed
 }
 
 // Settle finishes with messages. Those already settled are passed over. Unless they were

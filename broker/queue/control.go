@@ -23,6 +23,7 @@ import (
 //	held      10, queue u64, messages u64, bytes u64
 //	level     11, level u64
 //	renew     12, queue u64, life u64
+//	schedule  13, queue u64, see scheduleCommand
 //
 // Ranges are a count u32 and for each range gap u16, extent u16: First less the Last before
 // it, and Last less First. What does not fit stands behind a gap of 0xffff as First u64, Last u64.
@@ -39,6 +40,7 @@ const (
 	tagHeld
 	tagLevel
 	tagRenew
+	tagSchedule
 
 	commandBytes = 1 + 8 // the least
 	rangeBytes   = 4
@@ -90,6 +92,8 @@ func appendCommand(dst []byte, c Command) []byte {
 		return appendTag(dst, tagUnseal, c.Queue)
 	case Level:
 		return appendTag(dst, tagLevel, ID(c.Level))
+	case scheduleCommand:
+		return c.appendKind(appendTag(dst, tagSchedule, c.queue()))
 	case Renew:
 		return binary.LittleEndian.AppendUint64(appendTag(dst, tagRenew, c.Queue), c.Life)
 	default:
@@ -233,6 +237,8 @@ func (r *reader) command() (Command, error) {
 		if err := level.Check("a log entry", uint64(q), level.Known); err != nil {
 			return nil, err // and what follows it may be of any kind
 		}
+	case tagSchedule:
+		c = r.scheduleCommand(q)
 	case tagRenew:
 		c = Renew{Queue: q, Life: r.u64()}
 		r.bad = r.bad || c.(Renew).Life > maxEpoch

@@ -57,6 +57,9 @@ func (s *State) Settling(lost map[uint64][]uint32) (cs []Command) {
 		if live := of(&q.list); len(live) > 0 {
 			cs = append(cs, Settle{Queue: id, Kind: Ack, Ranges: live, Bytes: UnknownBytes})
 		}
+		if scheduled := q.schedule.inEntries(lost); len(scheduled) > 0 {
+			cs = append(cs, CancelScheduled{Queue: id, Ranges: scheduled})
+		}
 		if dead := of(&q.dead); len(dead) > 0 {
 			cs = append(cs, DeadLettered{Queue: id, Ranges: dead})
 		}

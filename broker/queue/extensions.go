@@ -18,6 +18,8 @@ const (
 	extensionStamp ExtensionTag = 1
 	// ExtensionMQTT is the original form of a message that was published with MQTT. This package does not interpret it.
 	ExtensionMQTT ExtensionTag = 2
+	// ExtensionSchedule is the time before which a queue does not deliver the message (due.go), from level 3.
+	ExtensionSchedule ExtensionTag = 3
 )
 
 // Append adds a value and returns the extended list, like the built-in append.

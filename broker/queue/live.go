@@ -7,7 +7,7 @@ import (
 	"sort"
 )
 
-// LiveEntries calls yield for each entry of [first, last] that holds an unsettled message or a
+// LiveEntries calls yield for each entry of [first, last] that holds an unsettled or scheduled message or a
 // pending dead letter, ascending, with their ordinals, ascending and none twice, in a slice that
 // is used again; yield ends the call with false. It costs O(queues that hold any + runs of
 // dead letters), and what it yields; callers who hold a lock ask for few entries at a time.
@@ -50,6 +50,8 @@ type stretch struct {
 	at    position
 	chunk *chunk
 	index uint64
+
+	schedule *schedule // if set, at is a position in its pages, and list and chunk are nil
 }
 
 // stretches finds the first run of each queue in [first, last], and all of dead letters, which are
@@ -58,6 +60,9 @@ func (s *State) stretches(first, last uint64) stretches {
 	var found stretches
 	for _, q := range s.holding {
 		if at, ok := q.list.from(first); ok && at.index <= last {
+			found = append(found, at)
+		}
+		if at, ok := q.schedule.stretchFrom(first); ok && at.index <= last {
 			found = append(found, at)
 		}
 		for _, c := range q.dead.chunks {
@@ -79,11 +84,14 @@ func (l *list) from(first uint64) (stretch, bool) {
 	}
 	c := l.at(at)
 	run := sort.Search(len(c.runs), func(i int) bool { return c.runs[i].index >= first })
-	return stretch{l, position{at, run}, c, c.runs[run].index}, true
+	return stretch{list: l, at: position{at, run}, chunk: c, index: c.runs[run].index}, true
 }
 
 // next goes on to the queue's next run, if that is of an entry up to last.
 func (s *stretch) next(last uint64) bool {
+	if s.schedule != nil {
+		return s.nextScheduled(last)
+	}
 	if s.list == nil {
 		return false
 	}
@@ -98,6 +106,9 @@ func (s *stretch) next(last uint64) bool {
 
 // ordinals appends those of the run's unsettled messages.
 func (s *stretch) ordinals(ordinals []uint32) []uint32 {
+	if s.schedule != nil {
+		return append(ordinals, s.scheduledRecord().ordinal)
+	}
 	c := s.chunk
 	r := &c.runs[s.at.run]
 	x := c.extra(s.at.run)

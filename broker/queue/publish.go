@@ -78,7 +78,7 @@ func (p *publishBatch) command() (Publish, error) {
 		flags := r.u8()
 		s.setFlags(flags)
 		first += uint64(s.Count)
-		if r.bad || s.Count == 0 || first > uint64(p.count()) || s.Bytes > uint64(len(p.batch)) || flags&^sectionFlags != 0 || s.Stamped && !s.Extended {
+		if r.bad || s.Count == 0 || first > uint64(p.count()) || s.Bytes > uint64(len(p.batch)) || flags&^sectionFlags != 0 || (s.Stamped || s.Scheduled) && !s.Extended {
 			return Publish{}, malformed("section")
 		}
 	}
@@ -90,7 +90,7 @@ func (p *publishBatch) command() (Publish, error) {
 
 func (s *Section) setFlags(flags byte) {
 	s.Timed, s.Ranked, s.Moves = flags&hasTTL != 0, flags&hasPriority != 0, flags&hasMoves != 0
-	s.Extended, s.Stamped = flags&hasExtensions != 0, flags&hasStamps != 0
+	s.Extended, s.Stamped, s.Scheduled = flags&hasExtensions != 0, flags&hasStamps != 0, flags&hasDueTimes != 0
 }
 
 // queueIDs appends the ids of one section: at least one, ascending, none twice, none 0.
@@ -304,11 +304,11 @@ func (p *publishBatch) verifySection(s Section) (int, error) {
 		before = m.end
 		total += m.end - offset
 		body += uint64(len(m.Body))
-		flags |= sectionFlagsOf(m.flags, m.stamp != nil)
+		flags |= sectionFlagsOf(m.flags, m.stamp != nil, m.Extensions)
 	}
 	var want Section
 	want.setFlags(flags)
-	if body != s.Bytes || s.Timed != want.Timed || s.Ranked != want.Ranked || s.Moves != want.Moves || s.Extended != want.Extended || s.Stamped != want.Stamped {
+	if body != s.Bytes || s.Timed != want.Timed || s.Ranked != want.Ranked || s.Moves != want.Moves || s.Extended != want.Extended || s.Stamped != want.Stamped || s.Scheduled != want.Scheduled {
 		return 0, malformed("totals of a section")
 	}
 	return total, nil

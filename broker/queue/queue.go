@@ -24,6 +24,7 @@ type Queue struct {
 	died      uint64 // the number of the last dead letter, pending or not
 
 	producers *producers // nil if there are none
+	schedule  *schedule  // nil if no message was ever scheduled
 
 	place           int    // in State.holding, from 1; 0: it is not there
 	touched         uint64 // the Apply that touched it last
@@ -151,6 +152,9 @@ func (q *Queue) deadline(at int64, ttl uint64) time.Time {
 func (q *Queue) oldest() (index uint64, ok bool) {
 	if len(q.chunks) > 0 {
 		index, ok = q.at(0).runs[0].index, true
+	}
+	if first, found := q.schedule.stretchFrom(0); found && (!ok || first.index < index) {
+		index, ok = first.index, true
 	}
 	for _, c := range q.dead.chunks {
 		for i := range c.runs {

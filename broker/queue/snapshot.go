@@ -17,9 +17,9 @@ import (
 //	version u8 = 1, level uv, then what levels add to the state (trial_nextlevel.go)
 //	sessions uv, by incarnation: incarnation u64, epoch uv, seq uv, batches with refusals uv
 //	batch with refusals: seq uv, ordinals uv, each uv, sealed queues uv, each uv
-//	queues uv, by id: id uv as the step from the one before, settings, flags u8 (1: sealed, 2: producers),
+//	queues uv, by id: id uv as the step from the one before, settings, flags u8 (1: sealed, 2: producers, 8: schedule),
 //	    [producers, from level 2: see producers.append], next uv, mark uv, bytes uv, held messages uv, held bytes uv, runs uv, last dead letter uv,
-//	    bytes of dead letters uv, runs of dead letters uv
+//	    bytes of dead letters uv, runs of dead letters uv, [schedule, from level 3: see schedule_snapshot.go]
 //	run: flags u8, index as a step, zigzag uv, appended-at as a step, zigzag uv,
 //	    first uv as the gap behind the run before, ordinal uv, count uv, bytes uv,
 //	    of a dead letter: reason u8, died zigzag uv as the step from appended-at, sequence number uv (0: it had none),
@@ -60,7 +60,7 @@ func (s *State) AppendSnapshot(dst []byte) []byte {
 	before := ID(0)
 	for _, id := range ids {
 		dst = binary.AppendUvarint(dst, uint64(id-before))
-		dst = s.queues[id].appendSnapshot(dst)
+		dst = s.queues[id].schedule.append(s.queues[id].appendSnapshot(dst))
 		before = id
 	}
 	return dst
@@ -75,6 +75,9 @@ func (s *State) Hash() uint64 {
 		buf = binary.AppendUvarint(buf[:0], uint64(id))
 		buf = s.queues[id].appendSnapshot(buf)
 		h.Write(buf)
+		for part := range s.queues[id].schedule.parts {
+			h.Write(part)
+		}
 	}
 	return h.Sum64()
 }
@@ -102,11 +105,15 @@ func (s *State) appendSessions(dst []byte) []byte {
 	return dst
 }
 
+// appendSnapshot encodes all of a queue but its schedule.
 func (q *Queue) appendSnapshot(dst []byte) []byte {
 	dst = q.settings.append(dst)
 	var flags byte
 	if q.sealed {
 		flags = isSealed
+	}
+	if q.schedule != nil {
+		flags |= hasSchedule
 	}
 	if q.producers == nil {
 		dst = append(dst, flags)
@@ -262,6 +269,9 @@ func RestoreState(snapshot []byte) (*State, error) {
 		if err := q.restore(&r, s.level); err != nil {
 			return nil, fmt.Errorf("queue %d: %w", id, err)
 		}
+		if err := q.schedule.restore(&r); err != nil {
+			return nil, fmt.Errorf("queue %d: %w", id, err)
+		}
 		s.queues[id] = q
 		s.count(q)
 	}
@@ -297,6 +307,9 @@ func (s *State) restoreSessions(r *reader) error {
 func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 	q.settings = r.settings()
 	flags := r.u8()
+	if flags&hasSchedule != 0 && stateLevel >= level.Third {
+		q.schedule, flags = new(schedule), flags&^hasSchedule
+	}
 	if flags > isSealed|hasProducers || flags&hasProducers != 0 && stateLevel < level.Second {
 		return malformed("flags of a queue")
 	}

@@ -13,6 +13,8 @@ type Frozen struct {
 	ids   []ID
 	parts [][]byte // of ids; nil: not encoded yet
 	next  int      // all before it are encoded
+
+	schedules map[ID]*schedule // frozen with their queues' parts, and encoded by Parts
 }
 
 // Freeze begins a snapshot of the state as it is. The one before must have ended.
@@ -31,7 +33,17 @@ func (f *Frozen) keep(q *Queue) {
 		return
 	}
 	if i, found := slices.BinarySearch(f.ids, q.id); found && f.parts[i] == nil {
-		f.parts[i] = q.appendSnapshot(nil)
+		f.encode(i, q)
+	}
+}
+
+func (f *Frozen) encode(i int, q *Queue) {
+	f.parts[i] = q.appendSnapshot(nil)
+	if q.schedule != nil {
+		if f.schedules == nil {
+			f.schedules = make(map[ID]*schedule)
+		}
+		f.schedules[q.id] = q.schedule.freeze()
 	}
 }
 
@@ -39,7 +51,7 @@ func (f *Frozen) keep(q *Queue) {
 func (f *Frozen) Encode(bytes int) (more bool) {
 	for ; f.next < len(f.ids) && bytes > 0; f.next++ {
 		if f.parts[f.next] == nil {
-			f.parts[f.next] = f.state.queues[f.ids[f.next]].appendSnapshot(nil)
+			f.encode(f.next, f.state.queues[f.ids[f.next]])
 			bytes -= len(f.parts[f.next])
 		}
 	}
@@ -72,6 +84,11 @@ func (f *Frozen) Parts(yield func([]byte) bool) {
 	for i, id := range f.ids {
 		if !yield(binary.AppendUvarint(nil, uint64(id-before))) || !yield(f.parts[i]) {
 			return
+		}
+		for part := range f.schedules[id].parts {
+			if !yield(part) {
+				return
+			}
 		}
 		before = id
 	}

@@ -118,6 +118,8 @@ func (s *State) apply(m moment, c Command) Answer {
 		return s.on(c.Queue, func(q *Queue) uint64 { return s.purge(q, c) })
 	case Level:
 		return s.raise(c)
+	case scheduleCommand:
+		return s.applyScheduleCommand(m, c)
 	case Renew:
 		return s.enterEpoch(c)
 	case Mark:
@@ -188,7 +190,7 @@ func (s *State) publish(m moment, c Publish) Answer {
 			s.totals.remove(q)
 			q.publish(m, &s.load, &out)
 			s.count(q)
-			if q.next > next || q.died > died {
+			if q.next > next || q.died > died || c.Sections[i].Scheduled {
 				s.touch(q)
 			}
 		}
@@ -291,6 +293,7 @@ func (s *State) requeue(m moment, q *Queue, c Requeue) (n uint64) {
 
 // seal counts what is not held, and seals unless that had to be nothing.
 func (s *State) seal(q *Queue, c Seal) (n uint64) {
+	n = q.Scheduled()
 	for r := range between(c.Held, q.next-1) {
 		n += q.live(r)
 	}
@@ -313,7 +316,7 @@ func (s *State) forget(q *Queue) uint64 {
 	s.touch(q)
 	delete(s.queues, q.id)
 	s.holding.remove(q)
-	return q.messages
+	return q.messages + q.Scheduled()
 }
 
 func (s *State) purge(q *Queue, c Purge) uint64 {

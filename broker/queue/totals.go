@@ -7,11 +7,15 @@ type Totals struct {
 	Bytes       uint64 // of them, as exact as Queue.Bytes
 	DeadLetters uint64 // pending ones
 	Unfinished  uint64 // queues that are only coming or going: they have no settings yet, or are sealed
+
+	Scheduled, ScheduledBytes uint64 // not part of Messages and Bytes
 }
 
 func (t *Totals) add(q *Queue) {
 	t.Messages += q.messages
 	t.Bytes += q.bytes
+	t.Scheduled += q.Scheduled()
+	t.ScheduledBytes += q.ScheduledBytes()
 	t.DeadLetters += q.dead.messages
 	if q.unfinished() {
 		t.Unfinished++
@@ -21,6 +25,8 @@ func (t *Totals) add(q *Queue) {
 func (t *Totals) remove(q *Queue) {
 	t.Messages -= q.messages
 	t.Bytes -= q.bytes
+	t.Scheduled -= q.Scheduled()
+	t.ScheduledBytes -= q.ScheduledBytes()
 	t.DeadLetters -= q.dead.messages
 	if q.unfinished() {
 		t.Unfinished--
@@ -30,7 +36,7 @@ func (t *Totals) remove(q *Queue) {
 // count takes a queue into the sums that is new, or was taken out of them to be changed.
 func (s *State) count(q *Queue) {
 	s.totals.add(q)
-	if q.messages+q.dead.messages > 0 {
+	if q.messages+q.dead.messages+q.Scheduled() > 0 {
 		s.holding.add(q)
 	} else {
 		s.holding.remove(q)

@@ -255,7 +255,7 @@ func (l *Log) count(c queue.Command, a queue.Answer) {
 		if c.Bytes != queue.UnknownBytes {
 			l.moved += c.Bytes
 		}
-	case queue.Purge, queue.DeadLettered:
+	case queue.Purge, queue.DeadLettered, queue.CancelScheduled:
 		l.settled += a.Count
 	case queue.Forget:
 		l.settled += a.Count + 1 // its pending dead letters go as well, which no answer counts
@@ -316,7 +316,7 @@ func (l *Log) sweep() {
 	l.live, l.settled, l.moved, l.kept = 0, 0, 0, 0
 	for id := range l.state.Queues() {
 		q := l.state.Queue(id)
-		l.live += q.Messages() + q.PendingDeadLetters()
+		l.live += q.Messages() + q.PendingDeadLetters() + q.Scheduled()
 	}
 	batches := make(map[uint64][]byte)
 	l.state.LiveEntries(l.spilled.Load()+1, l.index, func(index uint64, ordinals []uint32) bool {

@@ -1,0 +1,209 @@
+package queue
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+)
+
+// schedule holds the messages of a queue that are not due yet. They are outside the queue's list, and have numbers
+// of their own, which ascend in the order of the log.
+//
+// There is no index by due time, which would add half as much memory again. Instead, each page knows its earliest
+// message, so a search skips most pages.
+type schedule struct {
+	pages    []schedulePage // none is empty
+	last     uint64         // the number given last. It is never given again, so a schedule outlives its messages
+	messages uint64
+	bytes    uint64 // of their bodies
+
+	earliest      int64 // the earliest due time, if earliestKnown
+	earliestKnown bool
+}
+
+// scheduledRecord is one scheduled message in 32 bytes. It holds no pointer, so the collector does not scan it.
+type scheduledRecord struct {
+	number  uint64
+	index   uint64 // of the entry
+	tag     dueTag
+	ordinal uint32
+	size    uint32 // of the body
+}
+
+func (r *scheduledRecord) key() ScheduleKey { return ScheduleKey{r.tag.due(), r.number} }
+
+// schedulePage is a short list of records, so that removing one moves little.
+type schedulePage struct {
+	records  []scheduledRecord
+	earliest ScheduleKey
+	shared   bool // a snapshot may be reading the records, so they are copied before they change
+}
+
+var schedulePageRecords = 256 // tests lower it
+
+// ScheduleKey orders scheduled messages: by due time, and then in the order in which they were published.
+type ScheduleKey struct {
+	Due    int64 // Unix milliseconds
+	Number uint64
+}
+
+// Compare returns a negative number if k comes before o, 0 if they are equal, and a positive number otherwise.
+func (k ScheduleKey) Compare(o ScheduleKey) int {
+	if k.Due != o.Due {
+		return cmp.Compare(k.Due, o.Due)
+	}
+	return cmp.Compare(k.Number, o.Number)
+}
+
+func (k ScheduleKey) before(o ScheduleKey) bool {
+	return k.Due < o.Due || k.Due == o.Due && k.Number < o.Number
+}
+
+func (p *schedulePage) last() *scheduledRecord { return &p.records[len(p.records)-1] }
+
+// push appends a record whose number is above all others.
+func (s *schedule) push(r scheduledRecord) {
+	if n := len(s.pages); n == 0 || len(s.pages[n-1].records) >= schedulePageRecords {
+		s.pages = append(s.pages, schedulePage{earliest: r.key()})
+	}
+	p := &s.pages[len(s.pages)-1]
+	p.records = append(p.records, r) // a snapshot does not read beyond the length that it saw
+	if r.key().before(p.earliest) {
+		p.earliest = r.key()
+	}
+	s.earliest = min(s.earliest, r.tag.due())
+	s.messages++
+	s.bytes += uint64(r.size)
+}
+
+// seek returns the position of the first record whose number is at least the given one. page is len(s.pages) if
+// there is none.
+func (s *schedule) seek(number uint64) (page, i int) {
+	page = sort.Search(len(s.pages), func(p int) bool { return s.pages[p].last().number >= number })
+	if page < len(s.pages) {
+		records := s.pages[page].records
+		i = sort.Search(len(records), func(i int) bool { return records[i].number >= number })
+	}
+	return page, i
+}
+
+// find returns the record with the given number, or nil. The receiver may be nil.
+func (s *schedule) find(number uint64) *scheduledRecord {
+	if s == nil {
+		return nil
+	}
+	if page, i := s.seek(number); page < len(s.pages) && s.pages[page].records[i].number == number {
+		return &s.pages[page].records[i]
+	}
+	return nil
+}
+
+// edit calls change for each page that has records in r, which are p.records[i:j], and returns how many those were.
+// change may alter or remove them. The receiver may be nil.
+func (s *schedule) edit(r Range, change func(p *schedulePage, i, j int)) (n uint64) {
+	if s == nil {
+		return 0
+	}
+	from, i := s.seek(r.First)
+	to := from
+	for ; to < len(s.pages) && s.pages[to].records[i].number <= r.Last; to, i = to+1, 0 {
+		p := &s.pages[to]
+		if p.shared {
+			p.records, p.shared = slices.Clone(p.records), false
+		}
+		j := sort.Search(len(p.records), func(j int) bool { return p.records[j].number > r.Last })
+		change(p, i, j)
+		n += uint64(j - i)
+	}
+	if n > 0 {
+		s.repack(from, to)
+	}
+	return n
+}
+
+// repack follows a change of pages[from:to]. It frees unused memory, and merges pages that have become short.
+func (s *schedule) repack(from, to int) {
+	kept := from
+	for _, p := range s.pages[from:to] {
+		switch {
+		case len(p.records) == 0:
+			continue
+		case kept > 0 && len(s.pages[kept-1].records)+len(p.records) <= schedulePageRecords/2:
+			kept--
+			p.records = slices.Concat(s.pages[kept].records, p.records)
+		case cap(p.records) > len(p.records)*3/2+8:
+			p.records = slices.Clone(p.records)
+		}
+		first := &p.records[0]
+		for i := range p.records {
+			if p.records[i].tag.due() < first.tag.due() {
+				first = &p.records[i]
+			}
+		}
+		p.earliest = first.key()
+		s.pages[kept] = p
+		kept++
+	}
+	if s.pages = slices.Delete(s.pages, kept, to); len(s.pages) == 0 {
+		s.pages = nil
+	}
+	s.earliestKnown = false
+}
+
+// remove drops the messages in r, and returns how many there were.
+func (s *schedule) remove(r Range) uint64 {
+	return s.edit(r, func(p *schedulePage, i, j int) {
+		for _, record := range p.records[i:j] {
+			s.bytes -= uint64(record.size)
+		}
+		s.messages -= uint64(j - i)
+		p.records = slices.Delete(p.records, i, j)
+	})
+}
+
+// setDue gives the messages in r another due time, and returns how many there were.
+func (s *schedule) setDue(r Range, due int64) uint64 {
+	return s.edit(r, func(p *schedulePage, i, j int) {
+		for ; i < j; i++ {
+			p.records[i].tag = p.records[i].tag.withDue(due)
+		}
+	})
+}
+
+// scheduleOrAppend is take for a section with due times. A message that is already due goes straight to the tail.
+func (q *Queue) scheduleOrAppend(m moment, l *load, i, j uint32) {
+	l.read()
+	q.appendUnless(m, l, i, j, func(k uint32) bool {
+		tag := dueTag(l.dues.get(k))
+		if tag.dueBy(m.at) {
+			return false
+		}
+		if q.schedule == nil {
+			q.schedule = new(schedule)
+		}
+		s := q.schedule
+		s.last = max(s.last, q.next-withoutEpoch(q.next)) + 1 // in the queue's recovery epoch
+		s.push(scheduledRecord{number: s.last, index: m.index, tag: tag, ordinal: l.section.First + k, size: l.sizes.get(k)})
+		return true
+	})
+}
+
+// appendUnless appends the messages from place i up to place j of a section that was read, except those for which
+// skip returns true. skip is called once for each message, in order.
+func (q *Queue) appendUnless(m moment, l *load, i, j uint32, skip func(place uint32) bool) {
+	bytes := uint64(0)
+	for k := i; k <= j; k++ {
+		if k < j && !skip(k) {
+			bytes += uint64(l.sizes.get(k))
+			continue
+		}
+		if k > i {
+			q.appendToTail(m, l, i, k, bytes)
+		}
+		i, bytes = k+1, 0
+	}
+}
+
+// defersDueTimes reports whether the queue belongs to a delayed message exchange. Such a queue leaves a message's due
+// time to the queues that the exchange routes it to, so the message waits for the later of the two times.
+func (q *Queue) defersDueTimes() bool { return q.settings.Delays != "" }

@@ -1,0 +1,194 @@
+package queue
+
+import (
+	"encoding/binary"
+
+	"github.com/warrenmq/warren/broker/level"
+)
+
+// Release appends scheduled messages to their queue's tail, and removes them from its schedule. It comes in a mixed
+// batch that has a copy of each message, because a queue's list must be in the order of the log. A message is skipped
+// if it is no longer scheduled, or not due by the entry's time. The answer's Count is how many were appended.
+type Release struct{ Copies }
+
+// Redelay replaces messages in the queue of a delayed message exchange with copies that have another TTL. Numbers are
+// sequence numbers, and a message that is already settled is skipped. The answer's Count is how many were replaced.
+type Redelay struct{ Copies }
+
+// Copies pairs messages of a queue with their copies in a mixed batch.
+type Copies struct {
+	Queue   ID
+	Section uint32   // the section with the copies, which must be for Queue alone
+	Numbers []uint64 // of the originals, in the order of the section
+
+	messages Carried
+}
+
+// Reschedule gives scheduled messages another due time. The answer's Count is how many it found.
+type Reschedule struct {
+	Queue  ID
+	Due    int64 // Unix milliseconds, from 0 to MaxDue
+	Ranges []Range
+}
+
+// CancelScheduled drops scheduled messages without dead-lettering them. The answer's Count is how many it found.
+type CancelScheduled struct {
+	Queue  ID
+	Ranges []Range
+}
+
+func (Release) command()         {}
+func (Redelay) command()         {}
+func (Reschedule) command()      {}
+func (CancelScheduled) command() {}
+
+// Level returns the lowest level that supports the command.
+func (Copies) Level() uint64 { return level.Third }
+
+// Level returns the lowest level that supports the command.
+func (Reschedule) Level() uint64 { return level.Third }
+
+// Level returns the lowest level that supports the command.
+func (CancelScheduled) Level() uint64 { return level.Third }
+
+func (c Release) carry(m Carried) Command { c.messages = m; return c }
+func (c Redelay) carry(m Carried) Command { c.messages = m; return c }
+func (c Copies) carried() Carried         { return c.messages }
+
+// scheduleCommand is a command that changes the scheduled or delayed messages of one queue. All of them share a tag
+// in a control batch. The queue is followed by a kind u8 and by:
+//
+//	release    1, section u32, count u32, numbers u64
+//	redelay    2, likewise
+//	reschedule 3, due u64, ranges
+//	cancel     4, ranges
+type scheduleCommand interface {
+	Command
+	leveled
+	queue() ID
+	appendKind(dst []byte) []byte
+	// applyTo returns how many messages the command concerned.
+	applyTo(q *Queue, m moment, l *load) uint64
+}
+
+const (
+	kindRelease = iota + 1
+	kindRedelay
+	kindReschedule
+	kindCancelScheduled
+)
+
+func (c Copies) queue() ID          { return c.Queue }
+func (c Reschedule) queue() ID      { return c.Queue }
+func (c CancelScheduled) queue() ID { return c.Queue }
+
+func (c Release) appendKind(dst []byte) []byte { return c.append(append(dst, kindRelease)) }
+func (c Redelay) appendKind(dst []byte) []byte { return c.append(append(dst, kindRedelay)) }
+
+func (c Reschedule) appendKind(dst []byte) []byte {
+	return appendRanges(binary.LittleEndian.AppendUint64(append(dst, kindReschedule), uint64(c.Due)), c.Ranges)
+}
+
+func (c CancelScheduled) appendKind(dst []byte) []byte {
+	return appendRanges(append(dst, kindCancelScheduled), c.Ranges)
+}
+
+func (c Copies) append(dst []byte) []byte {
+	dst = binary.LittleEndian.AppendUint32(dst, c.Section)
+	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(c.Numbers)))
+	for _, n := range c.Numbers {
+		dst = binary.LittleEndian.AppendUint64(dst, n)
+	}
+	return dst
+}
+
+func (r *reader) scheduleCommand(q ID) Command {
+	switch r.u8() {
+	case kindRelease:
+		return Release{r.copies(q)}
+	case kindRedelay:
+		return Redelay{r.copies(q)}
+	case kindReschedule:
+		if due := r.u64(); due <= MaxDue {
+			return Reschedule{Queue: q, Due: int64(due), Ranges: r.ranges()}
+		}
+	case kindCancelScheduled:
+		return CancelScheduled{Queue: q, Ranges: r.ranges()}
+	}
+	r.fail()
+	return nil
+}
+
+func (r *reader) copies(q ID) Copies {
+	c := Copies{Queue: q, Section: r.u32()}
+	c.Numbers = make([]uint64, r.count32(8))
+	for i := range c.Numbers {
+		c.Numbers[i] = r.u64()
+	}
+	return c
+}
+
+func (s *State) applyScheduleCommand(m moment, c scheduleCommand) Answer {
+	s.level = max(s.level, c.Level())
+	return s.on(c.queue(), func(q *Queue) uint64 {
+		n := c.applyTo(q, m, &s.load)
+		if n > 0 {
+			s.touch(q)
+		}
+		return n
+	})
+}
+
+func (c Release) applyTo(q *Queue, m moment, l *load) uint64 {
+	return c.replace(q, m, l, func(number uint64, _ uint32) bool {
+		r := q.schedule.find(number)
+		return r != nil && (r.tag.dueBy(m.at) || q.defersDueTimes()) && q.schedule.remove(Range{number, number}) > 0
+	})
+}
+
+func (c Redelay) applyTo(q *Queue, m moment, l *load) uint64 {
+	return c.replace(q, m, l, func(seq uint64, size uint32) bool {
+		var total removed
+		if q.list.settle(Range{seq, seq}, &total); total.messages == 0 {
+			return false
+		}
+		q.spend(uint64(size))
+		return true
+	})
+}
+
+// replace appends the copy of each message that remove finds. It changes nothing if the section does not match.
+func (c Copies) replace(q *Queue, m moment, l *load, remove func(number uint64, size uint32) bool) (n uint64) {
+	if uint64(c.Section) >= uint64(len(c.messages.Sections)) {
+		return 0
+	}
+	section := &c.messages.Sections[c.Section]
+	if len(section.Queues) != 1 || section.Queues[0] != q.id || uint64(section.Count) != uint64(len(c.Numbers)) {
+		return 0
+	}
+	l.open(c.messages.batch, section)
+	defer l.open(nil, nil) // a large batch must not outlive its entry
+	l.read()
+	found := make([]bool, len(c.Numbers)) // all originals go first, so that no number can name a copy
+	for i, number := range c.Numbers {
+		if found[i] = remove(number, l.sizes.get(uint32(i))); found[i] {
+			n++
+		}
+	}
+	q.appendUnless(m, l, 0, section.Count, func(i uint32) bool { return !found[i] })
+	return n
+}
+
+func (c Reschedule) applyTo(q *Queue, _ moment, _ *load) (n uint64) {
+	for _, r := range c.Ranges {
+		n += q.schedule.setDue(r, c.Due)
+	}
+	return n
+}
+
+func (c CancelScheduled) applyTo(q *Queue, _ moment, _ *load) (n uint64) {
+	for _, r := range c.Ranges {
+		n += q.schedule.remove(r)
+	}
+	return n
+}

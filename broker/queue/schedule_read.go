@@ -1,0 +1,194 @@
+package queue
+
+import (
+	"math"
+	"slices"
+	"sort"
+)
+
+// ScheduledItem is a scheduled message without its body.
+type ScheduledItem struct {
+	ScheduleKey
+	Ref  Ref
+	Size uint32 // of the body
+}
+
+func (r *scheduledRecord) item() ScheduledItem {
+	return ScheduledItem{r.key(), Ref{r.index, r.ordinal}, r.size}
+}
+
+// Scheduled returns the number of scheduled messages. Messages does not include them.
+func (q *Queue) Scheduled() uint64 {
+	if q.schedule == nil {
+		return 0
+	}
+	return q.schedule.messages
+}
+
+// ScheduledBytes returns the size of the scheduled messages' bodies. Bytes does not include them.
+func (q *Queue) ScheduledBytes() uint64 {
+	if q.schedule == nil {
+		return 0
+	}
+	return q.schedule.bytes
+}
+
+// LastScheduled returns the number of the message that was scheduled last, or 0.
+func (q *Queue) LastScheduled() uint64 {
+	if q.schedule == nil {
+		return 0
+	}
+	return q.schedule.last
+}
+
+// NextDue returns the earliest due time in Unix milliseconds. ok is false if no message is scheduled.
+func (q *Queue) NextDue() (due int64, ok bool) {
+	if q.Scheduled() == 0 {
+		return 0, false
+	}
+	s := q.schedule
+	if !s.earliestKnown {
+		s.earliest, s.earliestKnown = math.MaxInt64, true
+		for i := range s.pages {
+			s.earliest = min(s.earliest, s.pages[i].earliest.Due)
+		}
+	}
+	return s.earliest, true
+}
+
+// LookupScheduled returns the scheduled message with the given number.
+func (q *Queue) LookupScheduled(number uint64) (it ScheduledItem, ok bool) {
+	if r := q.schedule.find(number); r != nil {
+		return r.item(), true
+	}
+	return it, false
+}
+
+// EarliestScheduled lists, in order, the first limit messages that come after a key and are due by a time. It reads
+// about limit pages, and those that have a message up to after.
+func (q *Queue) EarliestScheduled(after ScheduleKey, dueBy int64, limit int) []ScheduledItem {
+	if q.schedule == nil || limit <= 0 {
+		return nil
+	}
+	var pages []*schedulePage
+	for i := range q.schedule.pages {
+		if p := &q.schedule.pages[i]; p.earliest.Due <= dueBy {
+			pages = append(pages, p)
+		}
+	}
+	slices.SortFunc(pages, func(a, b *schedulePage) int { return a.earliest.Compare(b.earliest) })
+	found := NewEarliest(after, dueBy, limit)
+	for _, p := range pages {
+		if !p.earliest.before(found.bound) {
+			break
+		}
+		for i := range p.records {
+			if r := &p.records[i]; found.wants(r.key()) {
+				found.Add(r.item())
+			}
+		}
+	}
+	return found.List()
+}
+
+// Earliest selects the first few of many scheduled messages, with memory for only those few.
+type Earliest struct {
+	after, bound ScheduleKey // both exclusive
+	limit        int
+	items        []ScheduledItem
+}
+
+// NewEarliest selects up to limit messages that come after a key and are due by a time. limit must be positive.
+func NewEarliest(after ScheduleKey, dueBy int64, limit int) *Earliest {
+	return &Earliest{after: after, bound: ScheduleKey{dueBy, math.MaxUint64}, limit: limit}
+}
+
+func (e *Earliest) wants(k ScheduleKey) bool { return k.before(e.bound) && e.after.before(k) }
+
+// Add offers a message.
+func (e *Earliest) Add(it ScheduledItem) {
+	if !e.wants(it.ScheduleKey) {
+		return
+	}
+	if e.items = append(e.items, it); len(e.items) >= 2*e.limit {
+		e.bound = e.List()[e.limit-1].ScheduleKey
+	}
+}
+
+// List returns the selected messages in order.
+func (e *Earliest) List() []ScheduledItem {
+	slices.SortFunc(e.items, func(a, b ScheduledItem) int { return a.Compare(b.ScheduleKey) })
+	e.items = e.items[:min(len(e.items), e.limit)]
+	return e.items
+}
+
+// FindScheduled lists the messages with numbers in r that may have a message ID. Only a digest of the ID is compared,
+// so the caller must check each message. The search stops after about scan messages or after limit results. rest is
+// the part of r that was not searched.
+func (q *Queue) FindScheduled(messageID string, r Range, scan, limit int) (found []ScheduledItem, rest Range) {
+	done := Range{First: 1}
+	if q.schedule == nil {
+		return nil, done
+	}
+	digest := digestOf(messageID)
+	page, i := q.schedule.seek(r.First)
+	for _, p := range q.schedule.pages[page:] {
+		for ; i < len(p.records); i, scan = i+1, scan-1 {
+			switch record := &p.records[i]; {
+			case record.number > r.Last:
+				return found, done
+			case scan <= 0 || len(found) >= limit:
+				return found, Range{record.number, r.Last}
+			case record.tag.digest() == digest:
+				found = append(found, record.item())
+			}
+		}
+		i = 0
+	}
+	return found, done
+}
+
+// stretchFrom returns the first record of an entry from first on, for LiveEntries. The receiver may be nil.
+func (s *schedule) stretchFrom(first uint64) (stretch, bool) {
+	if s == nil {
+		return stretch{}, false
+	}
+	page := sort.Search(len(s.pages), func(p int) bool { return s.pages[p].last().index >= first })
+	if page == len(s.pages) {
+		return stretch{}, false
+	}
+	records := s.pages[page].records
+	i := sort.Search(len(records), func(i int) bool { return records[i].index >= first })
+	return stretch{schedule: s, at: position{page, i}, index: records[i].index}, true
+}
+
+func (s *stretch) scheduledRecord() *scheduledRecord {
+	return &s.schedule.pages[s.at.chunk].records[s.at.run]
+}
+
+// nextScheduled is stretch.next for scheduled messages.
+func (s *stretch) nextScheduled(last uint64) bool {
+	if s.at.run++; s.at.run == len(s.schedule.pages[s.at.chunk].records) {
+		if s.at = (position{chunk: s.at.chunk + 1}); s.at.chunk == len(s.schedule.pages) {
+			return false
+		}
+	}
+	s.index = s.scheduledRecord().index
+	return s.index <= last
+}
+
+// inEntries lists the messages that are in the given entries; see State.Settling. The receiver may be nil.
+func (s *schedule) inEntries(entries map[uint64][]uint32) (numbers []Range) {
+	if s == nil {
+		return nil
+	}
+	for _, p := range s.pages {
+		for _, r := range p.records {
+			ordinals, found := entries[r.index]
+			if _, named := slices.BinarySearch(ordinals, r.ordinal); named || found && ordinals == nil {
+				numbers = append(numbers, Range{r.number, r.number})
+			}
+		}
+	}
+	return numbers
+}

@@ -1,0 +1,76 @@
+package queue
+
+import (
+	"encoding/binary"
+	"slices"
+)
+
+// In a snapshot, the schedule of a queue that has the flag hasSchedule follows everything else of that queue:
+//
+//	last number uv, messages uv
+//	message: number uv and index uv as steps from the message before, due time and digest u64, ordinal uv, size uv
+const (
+	hasSchedule = 8
+
+	leastScheduled = 1 + 1 + 8 + 1 + 1
+)
+
+// append encodes the schedule. The receiver may be nil.
+func (s *schedule) append(dst []byte) []byte {
+	for part := range s.parts {
+		dst = append(dst, part...)
+	}
+	return dst
+}
+
+// parts yields the encoding of the schedule page by page. The receiver may be nil.
+func (s *schedule) parts(yield func([]byte) bool) {
+	if s == nil || !yield(binary.AppendUvarint(binary.AppendUvarint(nil, s.last), s.messages)) {
+		return
+	}
+	var before scheduledRecord
+	for _, p := range s.pages {
+		part := make([]byte, 0, 16*len(p.records))
+		for _, r := range p.records {
+			part = binary.AppendUvarint(part, r.number-before.number)
+			part = binary.AppendUvarint(part, r.index-before.index)
+			part = binary.LittleEndian.AppendUint64(part, uint64(r.tag))
+			part = binary.AppendUvarint(part, uint64(r.ordinal))
+			part = binary.AppendUvarint(part, uint64(r.size))
+			before = r
+		}
+		if !yield(part) {
+			return
+		}
+	}
+}
+
+// freeze returns a copy that never changes, in O(pages). A snapshot encodes the copy without holding up Apply.
+func (s *schedule) freeze() *schedule {
+	for i := range s.pages {
+		s.pages[i].shared = true
+	}
+	return &schedule{pages: slices.Clone(s.pages), last: s.last, messages: s.messages}
+}
+
+// restore reads what append wrote. The receiver may be nil.
+func (s *schedule) restore(r *reader) error {
+	if s == nil {
+		return nil
+	}
+	s.last = r.uvarint()
+	var before scheduledRecord
+	for range r.countUvarint(leastScheduled) {
+		record := scheduledRecord{number: before.number + r.uvarint(), index: before.index + r.uvarint()}
+		record.tag, record.ordinal, record.size = dueTag(r.u64()), r.uvarint32(), r.uvarint32()
+		if r.bad || record.number <= before.number || record.number > s.last || record.index < before.index {
+			return malformed("scheduled message")
+		}
+		s.push(record)
+		before = record
+	}
+	if r.bad || s.last == 0 || s.last > highest {
+		return malformed("scheduled messages")
+	}
+	return nil
+}
