@@ -20,7 +20,23 @@ type amqpCluster struct{ set *cluster.Set }
 func (c amqpCluster) Processes() *cluster.Set { return c.set }
 
 func (c amqpCluster) Connect(node int) (Client, error) {
-	addr := c.set.Nodes[node].AMQP
+	client, err := dialAMQP(c.set.Nodes[node].AMQP)
+	if err != nil {
+		return nil, err
+	}
+	return client, nil
+}
+
+// withChannel calls use with a channel on a new connection to a node, and then closes the connection.
+func (s *session) withChannel(node int, use func(*amqp.Channel) error) error {
+	c, err := dialAMQP(s.Processes().Nodes[node].AMQP)
+	if err != nil {
+		return err
+	}
+	return errors.Join(use(c.ch), c.Close())
+}
+
+func dialAMQP(addr string) (*amqpClient, error) {
 	conn, err := amqp.DialConfig("amqp://guest:guest@"+addr+"/", amqp.Config{Heartbeat: Heartbeat})
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)

@@ -14,6 +14,8 @@ import (
 const (
 	// overheadLimit is the time that a measurement may take in addition to its duration.
 	overheadLimit = time.Minute
+	// featureLimit replaces overheadLimit for the feature workloads, which have several phases or a fixed number of messages.
+	featureLimit = 3 * time.Minute
 	// tailLimit caps the wait for work that follows the last delivery, such as replicating acknowledgements.
 	tailLimit = 300 * time.Millisecond
 	// warmUpDeliveries limits the warm-up, so that a slow broker does not take seconds to drain it.
@@ -24,9 +26,16 @@ const (
 
 // measure runs one workload on the cluster. After an error, the cluster must not be used again.
 func (s *session) measure(ctx context.Context, w Workload) (r Result, err error) {
-	err = s.within(ctx, w.Measure+overheadLimit, func(ctx context.Context) error {
+	limit := w.Measure + overheadLimit
+	if w.custom != nil {
+		limit = 2*tenantPhases*w.Measure + featureLimit
+	}
+	err = s.within(ctx, limit, func(ctx context.Context) error {
 		if err := s.isolate(ctx); err != nil {
 			return err
+		}
+		if w.custom != nil {
+			return w.custom(ctx, s, w, &r)
 		}
 		switch w.Kind {
 		case Idle:

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -29,29 +27,12 @@ func ProtocolWorkloads(duration time.Duration) []Workload {
 		{Name: "mqtt1", Protocol: MQTT, Size: kib, QoS: 1},
 		{Name: "mqtt2", Protocol: MQTT, Size: kib, QoS: 2},
 		{Name: "stomp", Protocol: STOMP, Size: kib},
-		{Name: "mqttidle", Protocol: MQTT, Kind: IdleClients},
+		{Name: "mqttidle", Protocol: MQTT, Kind: IdleClients, Once: true},
 	}
 	for i, w := range all {
 		all[i] = w.withDefaults(duration)
 	}
 	return all
-}
-
-// RunProtocols is RunTable for the MQTT and STOMP workloads. Idle connections are measured only once per broker, because
-// they need a cluster of their own.
-func RunProtocols(ctx context.Context, progress io.Writer, report *Report, workloads []Workload) error {
-	i := slices.IndexFunc(workloads, func(w Workload) bool { return w.Kind == IdleClients })
-	if i < 0 {
-		return RunTable(ctx, progress, report, workloads)
-	}
-	failures := []error{RunTable(ctx, progress, report, slices.Concat(workloads[:i], workloads[i+1:]))}
-	for _, b := range report.Brokers {
-		if ctx.Err() == nil {
-			samples, err := runTurn(ctx, progress, b, 1, workloads[i:i+1])
-			report.Samples, failures = append(report.Samples, samples...), append(failures, err)
-		}
-	}
-	return errors.Join(failures...)
 }
 
 // dial connects a publisher or a consumer with the topology's protocol. Only MQTT uses the client ID.

@@ -70,10 +70,7 @@ func checkComplete(table, curves *Report) error {
 func (r *Report) checkSamples(workloads []Workload) error {
 	for _, broker := range []string{IDRabbitMQ, IDWarren} {
 		for _, w := range workloads {
-			want := r.Rounds
-			if w.Kind == IdleClients {
-				want = 1
-			}
+			want := w.samples(r.Rounds)
 			if s := r.summary(broker, w.Name, cpuPerMessage); w.runsOn(broker) && (s.valid == 0 || s.valid+s.failed < want) {
 				return fmt.Errorf("the %s run has %d of %d samples of workload %s on %s; publish a complete run", r.Mode, s.valid, want, w.Name, broker)
 			}

@@ -137,6 +137,43 @@ func TestPublishProtocolsChangesOnlyItsSection(t *testing.T) {
 	}
 }
 
+func TestPublishFeaturesComparesEachSampleWithItsBaseline(t *testing.T) {
+	docs := t.TempDir()
+	check(t, os.WriteFile(filepath.Join(docs, "benchmarks.md"), []byte(readFile(t, "../../docs/benchmarks.md")), 0o644))
+	r := &Report{Mode: ModeFeatures, Brokers: brokers(IDWarren), Rounds: 1, Duration: fullScheduleDuration}
+	for _, w := range FeatureWorkloads(0) {
+		sample := Result{Broker: IDWarren, Workload: w.Name, PerSec: 900, CPU: 25, P99: 5 * time.Millisecond, RSSGrowth: 101e6, MaxLateness: time.Second}
+		if !w.Once && !strings.HasPrefix(w.Name, "tx") {
+			sample.Baseline = &Result{CPU: 20, P99: 4 * time.Millisecond}
+		}
+		r.Samples = append(r.Samples, Result{Broker: IDWarren, Workload: w.Name, Error: "not in effect"})
+		if err := PublishFeatures(docs, r); err == nil || !strings.Contains(err.Error(), w.Name) {
+			t.Errorf("with a failed sample of workload %s: %v", w.Name, err)
+		}
+		r.Samples[len(r.Samples)-1] = sample
+	}
+	path, err := r.Save(docs)
+	check(t, err)
+	r, err = Load(path)
+	check(t, err)
+	check(t, PublishFeatures(docs, r))
+	page := strings.Join(strings.Fields(readFile(t, docs, "benchmarks.md")), " ")
+	for _, want := range []string{
+		"| Deduplication | CPU µs per message | 20.0 | 25.0 | 1.25 | ≤ 1.3, met |",
+		"| Flood under a rate quota | Confirm p99, ms | 4.00 | 5.00 | 1.25 | ≤ 1.2, missed |",
+		"| Transactions across groups | Commits/s | | 900 | | |",
+		"| Memory growth of the worst node, MB | | 101 | | ≤ 100, missed |",
+		"| Maximum lateness, ms | | 1,000 | | ≤ 1,000, met |",
+	} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page lacks %q", want)
+		}
+	}
+	if r.Duration /= 2; PublishFeatures(docs, r) == nil {
+		t.Error("a run with fewer scheduled messages was published")
+	}
+}
+
 func TestAMissingMarkerIsAnError(t *testing.T) {
 	if _, err := fillSections("<!-- begin generated: table -->", map[string]string{"table": ""}); err == nil {
 		t.Error("no error")

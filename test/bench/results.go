@@ -34,6 +34,10 @@ type Result struct {
 	// The growth of the resident memory of all nodes, divided by Count: after the last client has connected, and after a pause.
 	KBPerNewConnection float64 `json:"kb_per_new_connection,omitempty"`
 	KBPerConnection    float64 `json:"kb_per_connection,omitempty"`
+
+	Baseline    *Result       `json:"baseline,omitempty"`        // the same load without the feature or the flood
+	RSSGrowth   int64         `json:"rss_growth,omitempty"`      // bytes on the node that grew most
+	MaxLateness time.Duration `json:"max_lateness_ns,omitempty"` // from the due time of a scheduled message to its delivery
 }
 
 // megabytes returns the resident memory of all nodes.
@@ -50,6 +54,7 @@ const (
 	ModeTable     = "table"
 	ModeCurves    = "curves"
 	ModeProtocols = "protocols"
+	ModeFeatures  = "features"
 )
 
 // Report is everything that one run measured.
@@ -97,7 +102,7 @@ func Load(path string) (*Report, error) {
 	if err := json.Unmarshal(data, &r); err != nil {
 		return nil, fmt.Errorf("read results from %s: %w", path, err)
 	}
-	if r.Mode != ModeTable && r.Mode != ModeCurves && r.Mode != ModeProtocols {
+	if !slices.Contains([]string{ModeTable, ModeCurves, ModeProtocols, ModeFeatures}, r.Mode) {
 		return nil, fmt.Errorf("%s has the unknown mode %q; use a file that make bench saved", path, r.Mode)
 	}
 	return &r, nil

@@ -11,7 +11,22 @@ import (
 
 // RunTable measures every workload on every broker of the report, once per round, and adds the samples to the report.
 // It prints each sample to progress. A failed sample does not end the run, but is part of the returned error.
+// Workloads with Once set run after the last round.
 func RunTable(ctx context.Context, progress io.Writer, report *Report, workloads []Workload) error {
+	repeated := slices.DeleteFunc(slices.Clone(workloads), func(w Workload) bool { return w.Once })
+	failures := []error{runRounds(ctx, progress, report, repeated)}
+	for _, w := range workloads {
+		for _, b := range report.Brokers {
+			if w.Once && ctx.Err() == nil {
+				samples, err := runTurn(ctx, progress, b, 1, []Workload{w})
+				report.Samples, failures = append(report.Samples, samples...), append(failures, err)
+			}
+		}
+	}
+	return errors.Join(failures...)
+}
+
+func runRounds(ctx context.Context, progress io.Writer, report *Report, workloads []Workload) error {
 	var failures []error
 	for round := range report.Rounds {
 		for _, b := range order(report.Brokers, round, report.Rounds) {
@@ -76,5 +91,8 @@ func printSample(out io.Writer, label string, r Result, took time.Duration) {
 	default:
 		fmt.Fprintf(out, "%7.0f/s %7.0f delivered/s  CPU %7.1f µs (clients %5.1f)  p50 %7.2f ms  p99 %7.2f ms %5.0f MB\n",
 			r.PerSec, r.DeliveredPerSec, r.CPU, r.ClientCPU, millis(r.P50), millis(r.P99), r.megabytes())
+	}
+	if r.Baseline != nil {
+		fmt.Fprintf(out, "  %-10s %6s  %7.0f/s %20s CPU %7.1f µs %31s p99 %7.2f ms\n", "  baseline", "", r.Baseline.PerSec, "", r.Baseline.CPU, "", millis(r.Baseline.P99))
 	}
 }

@@ -18,6 +18,9 @@ type Workload struct {
 	Rate       int  // messages per second per publisher; 0 means as fast as the window allows
 	Warm       time.Duration
 	Measure    time.Duration
+	Once       bool // measured once per broker instead of once per round, on a cluster of its own
+
+	custom measureFunc // replaces the measurement that Kind selects
 }
 
 // Kind selects what a workload does.
@@ -81,6 +84,14 @@ func (w Workload) withDefaults(duration time.Duration) Workload {
 
 func (w Workload) topology() Topology {
 	return Topology{Name: w.Name, Queues: w.Queues, Routing: w.Routing, Transient: w.Transient, Protocol: w.Protocol, QoS: w.QoS}
+}
+
+// samples returns the number of samples per broker in a complete run.
+func (w Workload) samples(rounds int) int {
+	if w.Once {
+		return 1
+	}
+	return rounds
 }
 
 // runsOn reports whether a broker supports the workload. RabbitMQ has no QoS 2.

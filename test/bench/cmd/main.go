@@ -25,27 +25,29 @@ type options struct {
 	rounds              int
 	duration, stepLimit time.Duration
 	curves, publish     bool
-	protocols           bool
+	protocols, features bool
 	results             string
 }
 
 func main() {
 	var o options
-	flag.StringVar(&o.brokers, "brokers", "", "comma-separated brokers to measure: "+strings.Join(brokerIDs, ", ")+" (default: all; with -curves, all but nats; with -protocols, all but nats and nats-sync)")
+	flag.StringVar(&o.brokers, "brokers", "", "comma-separated brokers to measure: "+strings.Join(brokerIDs, ", ")+" (default: all; with -curves, all but nats; with -protocols, all but nats and nats-sync; with -features, only warren)")
 	flag.StringVar(&o.workloads, "workloads", "", "comma-separated workloads to run: "+strings.Join(names(bench.Workloads(0)), ", ")+
 		"; with -protocols: "+strings.Join(names(bench.ProtocolWorkloads(0)), ", ")+
+		"; with -features: "+strings.Join(names(bench.FeatureWorkloads(0)), ", ")+
 		"; with -curves: "+strings.Join(bench.Curves(), ", ")+" (default: all)")
 	flag.StringVar(&o.warren, "warren", "bin/warren", "executable or git revision of the Warren build to measure")
 	flag.StringVar(&o.before, "before", "", "executable or git revision of a second Warren build to compare with")
-	flag.IntVar(&o.rounds, "rounds", 3, "number of samples per broker and workload; with -protocols, the default is 2")
+	flag.IntVar(&o.rounds, "rounds", 3, "number of samples per broker and workload; with -protocols or -features, the default is 2")
 	flag.DurationVar(&o.duration, "duration", 0, "publishing time of each sample (default 2s; with -curves, 1.5s)")
 	flag.StringVar(&o.results, "results", "data/bench", "directory for the saved samples")
 	flag.BoolVar(&o.curves, "curves", false, "measure latency against load, and cost against size, queues, connections and backlog, instead of the table")
 	flag.BoolVar(&o.protocols, "protocols", false, "measure MQTT and STOMP instead of AMQP 0-9-1; with -publish, write only their results")
+	flag.BoolVar(&o.features, "features", false, "measure Warren's deduplication, message groups, selectors, transactions, quotas and scheduling; with -publish, write only their results")
 	flag.DurationVar(&o.stepLimit, "step-limit", 20*time.Second, "with -curves, the time that a broker has to grow from one point to the next")
 	flag.BoolVar(&o.publish, "publish", false, "write the newest saved table and curves, or the files given as arguments, into docs/benchmarks.md")
 	flag.Parse()
-	if o.protocols && !isSet("rounds") {
+	if (o.protocols || o.features) && !isSet("rounds") {
 		o.rounds = 2
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -73,7 +75,9 @@ func run(ctx context.Context, o options) error {
 	}
 	switch {
 	case o.publish && o.protocols:
-		return publishProtocols(o.results, flag.Args())
+		return publishSection(o.results, flag.Args(), bench.ModeProtocols, bench.PublishProtocols)
+	case o.publish && o.features:
+		return publishSection(o.results, flag.Args(), bench.ModeFeatures, bench.PublishFeatures)
 	case o.publish:
 		return publish(o.results, flag.Args())
 	case o.curves:
@@ -85,8 +89,10 @@ func run(ctx context.Context, o options) error {
 func (o options) validate() (err error) {
 	flag.Visit(func(f *flag.Flag) {
 		switch {
-		case o.publish && f.Name != "publish" && f.Name != "results" && f.Name != "protocols":
+		case o.publish && f.Name != "publish" && f.Name != "results" && f.Name != "protocols" && f.Name != "features":
 			err = fmt.Errorf("-publish measures nothing; remove -%s", f.Name)
+		case o.features && (f.Name == "brokers" || f.Name == "before"):
+			err = fmt.Errorf("-features measures one build of Warren; remove -%s", f.Name)
 		case o.curves && f.Name == "rounds":
 			err = errors.New("-curves measures each point once; remove -rounds")
 		case !o.curves && f.Name == "step-limit":
@@ -96,8 +102,8 @@ func (o options) validate() (err error) {
 	switch {
 	case flag.NArg() > 0 && !o.publish:
 		return fmt.Errorf("unexpected argument %q; see -help", flag.Arg(0))
-	case o.curves && o.protocols:
-		return errors.New("-curves and -protocols are separate runs; remove one of them")
+	case o.curves && o.protocols, o.features && (o.curves || o.protocols):
+		return errors.New("-curves, -protocols and -features are separate runs; use only one of them")
 	case o.rounds < 1:
 		return fmt.Errorf("-rounds is %d; use 1 or more", o.rounds)
 	case o.duration < 100*time.Millisecond:
@@ -109,9 +115,12 @@ func (o options) validate() (err error) {
 }
 
 func runTable(ctx context.Context, o options) error {
-	mode, workloads, measure := bench.ModeTable, bench.Workloads(o.duration), bench.RunTable
-	if o.protocols {
-		mode, workloads, measure = bench.ModeProtocols, bench.ProtocolWorkloads(o.duration), bench.RunProtocols
+	mode, workloads, table := bench.ModeTable, bench.Workloads(o.duration), (*bench.Report).Table
+	switch {
+	case o.protocols:
+		mode, workloads = bench.ModeProtocols, bench.ProtocolWorkloads(o.duration)
+	case o.features:
+		mode, workloads, table = bench.ModeFeatures, bench.FeatureWorkloads(o.duration), (*bench.Report).FeatureTable
 	}
 	selected, err := selection("-workloads", o.workloads, names(workloads))
 	if err != nil {
@@ -123,8 +132,8 @@ func runTable(ctx context.Context, o options) error {
 	}
 	report.Mode, report.Rounds = mode, o.rounds
 	workloads = slices.DeleteFunc(workloads, func(w bench.Workload) bool { return !slices.Contains(selected, w.Name) })
-	err = measure(ctx, os.Stderr, report, workloads)
-	fmt.Printf("\n%s", report.Table())
+	err = bench.RunTable(ctx, os.Stderr, report, workloads)
+	fmt.Printf("\n%s", table(report))
 	return errors.Join(err, save(report, o.results))
 }
 
@@ -171,6 +180,9 @@ func newReport(ctx context.Context, o options) (*bench.Report, error) {
 }
 
 func selectBrokers(o options) ([]string, error) {
+	if o.features {
+		return []string{bench.IDWarren}, nil
+	}
 	known := brokerIDs
 	if o.protocols {
 		known = []string{bench.IDRabbitMQ, bench.IDBefore, bench.IDWarren}

@@ -22,16 +22,16 @@ func publish(dir string, files []string) error {
 	return nil
 }
 
-// publishProtocols updates the MQTT and STOMP results in the documentation.
-func publishProtocols(dir string, files []string) error {
-	reports, err := loadReports(dir, files, bench.ModeProtocols)
+// publishSection updates the results of one mode in the documentation.
+func publishSection(dir string, files []string, mode string, write func(docs string, r *bench.Report) error) error {
+	reports, err := loadReports(dir, files, mode)
 	if err != nil {
 		return err
 	}
-	if err := bench.PublishProtocols("docs", reports[bench.ModeProtocols]); err != nil {
+	if err := write("docs", reports[mode]); err != nil {
 		return err
 	}
-	fmt.Println("Updated the MQTT and STOMP results in docs/benchmarks.md.")
+	fmt.Printf("Updated the results of -%s in docs/benchmarks.md.\n", mode)
 	return nil
 }
 
@@ -44,7 +44,7 @@ func loadReports(dir string, files []string, modes ...string) (map[string]*bench
 		case err != nil:
 			return err
 		case !slices.Contains(modes, r.Mode):
-			return fmt.Errorf("%s is a %s run; give a %s run, or add or remove -protocols", path, r.Mode, strings.Join(modes, " or "))
+			return fmt.Errorf("%s is a %s run; give a %s run, or add or remove -protocols or -features", path, r.Mode, strings.Join(modes, " or "))
 		case reports[r.Mode] != nil:
 			return fmt.Errorf("%s is a second %s run; give at most one file of each mode", path, r.Mode)
 		}

@@ -1,0 +1,70 @@
+package bench
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+// FeatureWorkloads returns the workloads of the feature table, which run only on Warren.
+// Each one fails if its feature has no effect.
+func FeatureWorkloads(duration time.Duration) []Workload {
+	all := []Workload{
+		{Name: "dedup", Size: kib, custom: againstPlainQueue(deduplication)},
+		{Name: "groups", Size: kib, custom: againstPlainQueue(messageGroups)},
+		{Name: "selectors", Size: kib, custom: againstPlainQueue(selectors)},
+		{Name: "tx", Size: kib, Queues: txQueues, custom: transactions(withinGroup)},
+		{Name: "txacross", Size: kib, Queues: txQueues, custom: transactions(acrossGroups)},
+		{Name: "ratequota", Size: kib, Window: openWindow, Rate: tenantRate, custom: rateQuota.measure},
+		{Name: "bytequota", Size: kib, Window: openWindow, Rate: tenantRate, custom: storageQuota.measure},
+		{Name: "scheduled", Size: backlogSize, Once: true, custom: measureScheduling},
+	}
+	for i, w := range all {
+		all[i] = w.withDefaults(duration)
+	}
+	return all
+}
+
+// measureFunc takes one sample of a feature workload.
+type measureFunc func(ctx context.Context, s *session, w Workload, r *Result) error
+
+// add includes another phase of the same load in the count, the time and the CPU time of r.
+func (r *Result) add(phase Result) {
+	count := r.Count + phase.Count
+	mean := func(a, b float64) float64 { return (a*float64(r.Count) + b*float64(phase.Count)) / float64(count) }
+	r.CPU, r.ClientCPU = mean(r.CPU, phase.CPU), mean(r.ClientCPU, phase.ClientCPU)
+	r.Count, r.Seconds, r.NodeRSS = count, r.Seconds+phase.Seconds, phase.NodeRSS
+	r.PerSec = float64(count) / r.Seconds
+	r.DeliveredPerSec = r.PerSec
+}
+
+// callAPI sends a request to a node's HTTP API, and decodes the response into response unless that is nil.
+func callAPI(ctx context.Context, n *cluster.Node, method, path, body string, response any) error {
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+n.HTTP+"/api"+path, strings.NewReader(body))
+	if err != nil {
+		return err
+	}
+	req.SetBasicAuth("guest", "guest")
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%s %s: %w", method, req.URL.Path, err)
+	case resp.StatusCode/100 != 2:
+		return fmt.Errorf("%s %s: %s: %s", method, req.URL.Path, resp.Status, text)
+	case response != nil:
+		return json.Unmarshal(text, response)
+	}
+	return nil
+}

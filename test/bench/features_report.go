@@ -1,0 +1,62 @@
+package bench
+
+import (
+	"fmt"
+	"slices"
+)
+
+var (
+	commitRate   = figure{"Commits/s", func(r Result) float64 { return r.PerSec }, true}
+	cpuPerCommit = figure{"CPU µs per commit", cpuPerMessage.value, false}
+	memoryGrowth = figure{"Memory growth of the worst node, MB", func(r Result) float64 { return float64(r.RSSGrowth) / 1e6 }, false}
+	maxLateness  = figure{"Maximum lateness, ms", func(r Result) float64 { return millis(r.MaxLateness) }, false}
+)
+
+// featureRows are the lines of the feature table. If a workload has a baseline, the target applies to the ratio.
+var featureRows = []row{
+	{"dedup", "Deduplication", cpuPerMessage, 0, 1.3},
+	{"groups", "Message groups", cpuPerMessage, 0, 1.3},
+	{"selectors", "Selectors", cpuPerMessage, 0, 0},
+	{"tx", "Transactions within a group", commitRate, 0, 0},
+	{"tx", "Transactions within a group", cpuPerCommit, 0, 0},
+	{"txacross", "Transactions across groups", commitRate, 0, 0},
+	{"txacross", "Transactions across groups", cpuPerCommit, 0, 0},
+	{"ratequota", "Flood under a rate quota", confirmP99, 0, 1.2},
+	{"bytequota", "Flood at a stored-bytes quota", confirmP99, 0, 1.2},
+	{"scheduled", "Scheduled messages", memoryGrowth, 0, 100},
+	{"scheduled", "Scheduled messages", maxLateness, 0, 1000},
+}
+
+// FeatureTable renders the results of FeatureWorkloads as Markdown.
+func (r *Report) FeatureTable() string {
+	lines := [][]string{{"Workload", "Figure", "Baseline", "Result", "Ratio", "Target"}}
+	for _, row := range featureRows {
+		samples, value := r.samples(IDWarren, row.workload), row.figure.value
+		if len(samples) == 0 {
+			continue
+		}
+		result := summarize(samples, value)
+		baseline, ratio, compared := "", "", result
+		if slices.ContainsFunc(samples, func(s Result) bool { return s.Baseline != nil }) {
+			compared = summarize(samples, func(s Result) float64 { return value(s) / value(*s.Baseline) })
+			baseline, ratio = summarize(samples, func(s Result) float64 { return value(*s.Baseline) }).String(), compared.String()
+		}
+		lines = append(lines, []string{row.title, row.figure.title, baseline, result.String(), ratio, row.verdict(compared, summary{})})
+	}
+	return markdownTable(lines, 2)
+}
+
+// PublishFeatures writes the table of a feature run into benchmarks.md, and leaves the other results there unchanged.
+// It refuses a run with any failed sample, because a failure can mean that a feature broke its guarantee.
+func PublishFeatures(docs string, r *Report) error {
+	if r.Duration < fullScheduleDuration {
+		return fmt.Errorf("the run has a duration of %v, which schedules too few messages; publish a run with at least %v", r.Duration, fullScheduleDuration)
+	}
+	for _, w := range FeatureWorkloads(0) {
+		if s, want := r.summary(IDWarren, w.Name, cpuPerMessage), w.samples(r.Rounds); s.valid < want {
+			return fmt.Errorf("the %s run has %d of %d samples of workload %s; publish a complete run", r.Mode, s.valid, want, w.Name)
+		}
+	}
+	sampling := fmt.Sprintf("- **Samples:** %d per workload, with `-duration %v`. Scheduling is measured once.\n", r.Rounds, r.Duration)
+	return write(docs, map[string]string{"features": r.setup() + sampling + "\n" + r.FeatureTable()}, map[string]string{})
+}

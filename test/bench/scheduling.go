@@ -1,0 +1,113 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+const (
+	scheduledMessages = 1_000_000
+	// With a -duration below fullScheduleDuration, the workload schedules proportionally fewer messages.
+	fullScheduleDuration = 2 * time.Second
+	// dueEvery is the number of messages that stay scheduled for each one that becomes due during the measurement.
+	dueEvery = 250
+	// countLimit is the time that the HTTP API has to report the number of scheduled messages.
+	countLimit = 15 * time.Second
+)
+
+// measureScheduling fills a queue on a new cluster with scheduled messages. An early delivery fails the sample.
+func measureScheduling(ctx context.Context, s *session, w Workload, r *Result) error {
+	due := int(scheduledMessages / dueEvery * min(w.Measure, fullScheduleDuration) / fullScheduleDuration)
+	var lateness atomic.Int64 // the maximum; written only by the consumer
+	v := &variant{
+		consumers: make([]amqp.Table, 1),
+		headers: func(n int) amqp.Table {
+			delay := time.Hour + rand.N(time.Hour)
+			if n%(dueEvery+1) == 0 {
+				delay = time.Second + rand.N(time.Second)
+			}
+			at := time.Now().Add(delay).UnixMilli()
+			return amqp.Table{"x-deliver-at": at, "due": at} // the check must not depend on the broker keeping its header
+		},
+		check: func(_ int, d *amqp.Delivery) error {
+			at, ok := d.Headers["due"].(int64)
+			if !ok {
+				return fmt.Errorf("message %s lost its due header", d.MessageId)
+			}
+			late := time.Since(time.UnixMilli(at))
+			if late < 0 {
+				return fmt.Errorf("scheduling is not in effect: a message was delivered %v early", -late)
+			}
+			lateness.Store(max(lateness.Load(), int64(late)))
+			return nil
+		},
+	}
+	s, t := v.applyTo(s), w.topology()
+	t.NoConsumer = true // the load must not wait for the delivery of every message
+	if err := errors.Join(s.declare(ctx, t), sleep(ctx, idleDelay)); err != nil {
+		return err
+	}
+	before, err := s.meter.RSS()
+	if err != nil {
+		return err
+	}
+	err = withLoad(ctx, s, w, t, func(ctx context.Context, l *load) error {
+		consumer, err := l.connect(s, 0, 0, "")
+		if err != nil {
+			return err
+		}
+		var delivered atomic.Int64 // separate from the load's count, which is the divisor of the CPU time
+		err = consumer.Consume(ctx, t, 0, func(err error) {
+			if delivered.Add(1); err != nil {
+				l.fail(err)
+			}
+		})
+		if err != nil {
+			return err
+		}
+		if err := s.measureLoad(ctx, l, featureLimit, due*(dueEvery+1), r); err != nil {
+			return err
+		}
+		for delivered.Load() < int64(due) {
+			if err := sleep(ctx, quietInterval); err != nil {
+				return fmt.Errorf("got %d of %d due messages: %w", delivered.Load(), due, err)
+			}
+		}
+		return context.Cause(ctx)
+	})
+	if err != nil {
+		return err
+	}
+	after, err := s.meter.RSS()
+	if err != nil {
+		return err
+	}
+	for node := range before {
+		r.RSSGrowth = max(r.RSSGrowth, r.NodeRSS[node]-before[node], after[node]-before[node])
+	}
+	r.MaxLateness = time.Duration(lateness.Load())
+	return s.awaitScheduled(ctx, t, due*dueEvery)
+}
+
+// awaitScheduled waits until the statistics of a topology's first queue show the given number of scheduled messages.
+func (s *session) awaitScheduled(ctx context.Context, t Topology, want int) error {
+	for deadline := time.Now().Add(countLimit); ; {
+		var queue struct {
+			Scheduled int `json:"messages_scheduled"`
+		}
+		err := callAPI(ctx, s.Processes().Nodes[t.Leader(0)], http.MethodGet, "/queues/%2F/"+t.Queue(0), "", &queue)
+		if err != nil || queue.Scheduled == want {
+			return err
+		}
+		if time.Now().After(deadline) || sleep(ctx, quietInterval) != nil {
+			return fmt.Errorf("queue %s has %d scheduled messages instead of %d", t.Queue(0), queue.Scheduled, want)
+		}
+	}
+}

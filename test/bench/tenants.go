@@ -1,0 +1,198 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"net/http"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+const (
+	tenantRate   = 500 // messages per second of the measured tenant
+	tenantPhases = 4   // with a flood, and as many without one
+
+	floodRate        = 200 // messages per second
+	floodBytes       = 10 * mib
+	floodConnections = 2
+	// floodQueues is twice the number of groups that a node leads, so that the flood reaches the measured tenant's group.
+	floodQueues = 8
+	// A flood must stay within its quota for one holdInterval before the measurement begins, and must do so within holdLimit.
+	holdInterval = 500 * time.Millisecond
+	holdLimit    = 15 * time.Second
+)
+
+// quota is a limit of the flooding virtual host.
+type quota struct {
+	name    string
+	value   int
+	rate    float64 // the messages per second that the quota admits once it is reached
+	minimum int64   // fewer confirms than this cannot have reached the quota
+}
+
+var (
+	rateQuota    = quota{name: "max-publish-rate", value: floodRate, rate: floodRate, minimum: 1}
+	storageQuota = quota{name: "max-stored-bytes", value: floodBytes, minimum: floodBytes / kib / 2}
+)
+
+// measure alternates between phases in which a tenant is alone, which are the baseline, and phases with a flood.
+func (q quota) measure(ctx context.Context, s *session, w Workload, r *Result) error {
+	t := w.topology()
+	if err := s.declare(ctx, t); err != nil {
+		return err
+	}
+	var baseline Result
+	var alone, flooded histogram
+	err := withLoad(ctx, s, w, t, func(ctx context.Context, l *load) error {
+		phase := func(total *Result, latency *histogram) error {
+			var r Result
+			if err := s.measureLoad(ctx, l, w.Measure, math.MaxInt, &r); err != nil {
+				return err
+			}
+			total.add(r)
+			latency.merge(l.latency())
+			total.P50, total.P99 = latency.quantile(0.5), latency.quantile(0.99)
+			return nil
+		}
+		if err := errors.Join(l.publish(ctx, w.Warm, math.MaxInt), l.drain(ctx)); err != nil {
+			return fmt.Errorf("warm-up: %w", err)
+		}
+		for i := range tenantPhases {
+			if err := errors.Join(s.isolate(ctx), phase(&baseline, &alone)); err != nil {
+				return fmt.Errorf("baseline: %w", err)
+			}
+			vhost := fmt.Sprint(w.Name, "-flood-", i)
+			if err := q.withFlood(ctx, s.Processes().Nodes[t.Leader(0)], vhost, func() error { return phase(r, &flooded) }); err != nil {
+				return err
+			}
+		}
+		return s.checkLeaders(ctx, t)
+	})
+	if err != nil {
+		return err
+	}
+	r.Baseline = &baseline
+	return s.delete(ctx, t)
+}
+
+// withFlood calls do while the quota holds back a flood in a new virtual host. It then deletes the virtual host,
+// because the broker would otherwise go on reading the messages that wait in its sockets.
+func (q quota) withFlood(ctx context.Context, n *cluster.Node, vhost string, do func() error) (err error) {
+	for _, put := range [][2]string{
+		{"/vhosts/" + vhost, "{}"},
+		{"/permissions/" + vhost + "/guest", `{"configure":".*","write":".*","read":".*"}`},
+		{"/vhost-limits/" + vhost + "/" + q.name, fmt.Sprintf(`{"value":%d}`, q.value)},
+	} {
+		if err := callAPI(ctx, n, http.MethodPut, put[0], put[1], nil); err != nil {
+			return err
+		}
+	}
+	f := &flood{failed: make(chan error, floodConnections)}
+	defer func() {
+		f.stop()
+		err = errors.Join(err, callAPI(ctx, n, http.MethodDelete, "/vhosts/"+vhost, "", nil))
+	}()
+	if err := f.start(n.AMQP, vhost); err != nil {
+		return fmt.Errorf("start the flood: %w", err)
+	}
+	for deadline := time.Now().Add(holdLimit); ; {
+		err := f.checkHeld(q, func() error { return sleep(ctx, holdInterval) })
+		if err == nil {
+			return f.checkHeld(q, do)
+		}
+		if !errors.Is(err, errNotHeld) || time.Now().After(deadline) {
+			return err
+		}
+	}
+}
+
+var errNotHeld = errors.New("the quota is not in effect")
+
+// flood is a tenant that has no consumers and publishes without waiting for confirms.
+type flood struct {
+	sockets    []net.Conn
+	publishers sync.WaitGroup
+	failed     chan error
+	confirmed  atomic.Int64
+}
+
+func (f *flood) start(addr, vhost string) error {
+	var channels []*amqp.Channel
+	for range floodConnections {
+		socket, err := net.Dial("tcp", addr)
+		if err != nil {
+			return err
+		}
+		f.sockets = append(f.sockets, socket)
+		login := &amqp.PlainAuth{Username: "guest", Password: "guest"}
+		conn, err := amqp.Open(socket, amqp.Config{SASL: []amqp.Authentication{login}, Vhost: vhost, Heartbeat: Heartbeat, Locale: "en_US"})
+		if err != nil {
+			return err
+		}
+		ch, err := conn.Channel()
+		if err != nil {
+			return err
+		}
+		if err := ch.Confirm(false); err != nil {
+			return err
+		}
+		go forwardConfirms(ch.NotifyPublish(make(chan amqp.Confirmation, saturatedWindow)), func(refusal error) {
+			if refusal == nil {
+				f.confirmed.Add(1)
+			}
+		})
+		channels = append(channels, ch)
+	}
+	for i := range floodQueues {
+		if _, err := channels[0].QueueDeclare(strconv.Itoa(i), true, false, false, false, amqp.Table{"x-queue-type": "quorum"}); err != nil {
+			return err
+		}
+	}
+	m := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: make([]byte, kib)}
+	for _, ch := range channels {
+		f.publishers.Go(func() {
+			var err error
+			for i := 0; err == nil; i++ {
+				err = ch.Publish("", strconv.Itoa(i%floodQueues), false, false, m)
+			}
+			f.failed <- err
+		})
+	}
+	return nil
+}
+
+// stop closes the sockets directly, because a connection that is held back cannot complete the closing handshake.
+func (f *flood) stop() {
+	for _, socket := range f.sockets {
+		socket.Close() // fails only if the client library has already closed it
+	}
+	f.publishers.Wait()
+}
+
+// checkHeld calls do, and verifies that the flood went on meanwhile and was limited by the quota.
+func (f *flood) checkHeld(q quota, do func() error) error {
+	before, start := f.confirmed.Load(), time.Now()
+	if err := do(); err != nil {
+		return err
+	}
+	admitted, elapsed := f.confirmed.Load()-before, time.Since(start)
+	const burst = 2 * time.Second // of the quota's rate
+	switch {
+	case len(f.failed) > 0:
+		return fmt.Errorf("the flood ended: %w", <-f.failed)
+	case float64(admitted) > q.rate*(elapsed+burst).Seconds():
+		return fmt.Errorf("%w: with %s = %d, the flood got %d confirms in %.1f s", errNotHeld, q.name, q.value, admitted, elapsed.Seconds())
+	case before+admitted < q.minimum:
+		return fmt.Errorf("%w: the flood stalled after %d confirms, before it reached %s = %d", errNotHeld, before+admitted, q.name, q.value)
+	}
+	return nil
+}

@@ -1,0 +1,246 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"strconv"
+	"sync/atomic"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+const (
+	variantWarmUp  = 10_000 // messages
+	dedupWindow    = 100_000
+	groupKeys      = 10_000
+	groupConsumers = 4
+)
+
+// variant changes the queue, the messages and the consumers of a workload that has one queue and one publisher.
+type variant struct {
+	queueArgs amqp.Table
+	consumers []amqp.Table // the arguments of each consumer
+	warmUp    int          // messages in addition to variantWarmUp
+
+	// The functions are optional.
+	headers func(n int) amqp.Table                     // of the nth message
+	check   func(consumer int, d *amqp.Delivery) error // is called before each acknowledgement
+	probe   func(ch *amqp.Channel, queue string) error // proves on the drained queue that the feature is in effect
+
+	sent int // messages so far
+}
+
+// messageID returns an ID with the length of a UUID. Such IDs sort in the order of their numbers.
+func messageID(n int) string { return fmt.Sprintf("%036d", n) }
+
+func deduplication() *variant {
+	v := &variant{
+		queueArgs: amqp.Table{"x-message-deduplication": true, "x-cache-size": dedupWindow, "x-cache-ttl": 600_000},
+		consumers: make([]amqp.Table, 1),
+		warmUp:    dedupWindow,
+	}
+	v.probe = func(ch *amqp.Channel, queue string) error {
+		duplicate, unique := messageID(v.sent-dedupWindow*9/10), messageID(v.sent)
+		got, err := firstDeliveries(ch, queue, 1, amqp.Publishing{MessageId: duplicate}, amqp.Publishing{MessageId: unique})
+		if err == nil && !got[unique] {
+			return errors.New("deduplication is not in effect: a duplicate was delivered")
+		}
+		return err
+	}
+	return v
+}
+
+func messageGroups() *variant {
+	var newest [groupKeys]atomic.Int64 // the number of each key's last delivered message
+	header := func(key int) amqp.Table { return amqp.Table{"key": strconv.Itoa(key)} }
+	return &variant{
+		queueArgs: amqp.Table{"x-group-key": "header:key"},
+		consumers: make([]amqp.Table, groupConsumers),
+		// With keys in rotation, a key would never be busy when its next message arrives.
+		headers: func(int) amqp.Table { return header(rand.IntN(groupKeys)) },
+		check: func(_ int, d *amqp.Delivery) error {
+			text, _ := d.Headers["key"].(string)
+			key, keyErr := strconv.Atoi(text)
+			n, idErr := strconv.ParseInt(d.MessageId, 10, 64)
+			if err := errors.Join(keyErr, idErr); err != nil {
+				return err
+			}
+			if previous := newest[key].Swap(n); previous > n {
+				return fmt.Errorf("message groups are not in effect: message %d of key %d arrived after message %d", n, key, previous)
+			}
+			return nil
+		},
+		probe: func(ch *amqp.Channel, queue string) error {
+			got, err := firstDeliveries(ch, queue, 2, amqp.Publishing{MessageId: "first", Headers: header(0)},
+				amqp.Publishing{MessageId: "same key", Headers: header(0)}, amqp.Publishing{MessageId: "other key", Headers: header(1)})
+			if err == nil && got["same key"] {
+				return errors.New("message groups are not in effect: two consumers held the same key")
+			}
+			return err
+		},
+	}
+}
+
+func selectors() *variant {
+	regions := [...]string{"east", "west"}
+	return &variant{
+		consumers: []amqp.Table{{"x-filter": "region = 'east'"}, {"x-filter": "region = 'west'"}},
+		// Alternating regions would let round-robin delivery pass the check.
+		headers: func(int) amqp.Table { return amqp.Table{"region": regions[rand.IntN(len(regions))]} },
+		check: func(consumer int, d *amqp.Delivery) error {
+			if got := d.Headers["region"]; got != regions[consumer] {
+				return fmt.Errorf("selectors are not in effect: the consumer of region %s received region %v", regions[consumer], got)
+			}
+			return nil
+		},
+	}
+}
+
+// firstDeliveries publishes messages and returns the IDs that a number of consumers receive if each takes only one message.
+func firstDeliveries(ch *amqp.Channel, queue string, consumers int, messages ...amqp.Publishing) (map[string]bool, error) {
+	for _, m := range messages {
+		if err := ch.Publish("", queue, false, false, m); err != nil {
+			return nil, fmt.Errorf("publish to %s: %w", queue, err)
+		}
+	}
+	if err := ch.Qos(1, 0, false); err != nil {
+		return nil, fmt.Errorf("set the prefetch count: %w", err)
+	}
+	ids := map[string]bool{}
+	for range consumers {
+		deliveries, err := ch.Consume(queue, "", false, false, false, false, nil)
+		if err != nil {
+			return nil, fmt.Errorf("consume from %s: %w", queue, err)
+		}
+		d, ok := <-deliveries
+		if !ok {
+			return nil, fmt.Errorf("a consumer of %s ended without a delivery", queue)
+		}
+		ids[d.MessageId] = true
+	}
+	return ids, nil
+}
+
+// againstPlainQueue compares a variant with a plain queue that has the same messages and as many consumers.
+// The baseline is measured before and after the variant, so that a drift in the machine's speed cancels out.
+func againstPlainQueue(newVariant func() *variant) measureFunc {
+	return func(ctx context.Context, s *session, w Workload, r *Result) error {
+		v := newVariant()
+		plain := &variant{consumers: make([]amqp.Table, len(v.consumers)), headers: v.headers}
+		var before, after Result
+		if err := plain.measure(ctx, s, w, &before); err != nil {
+			return fmt.Errorf("baseline: %w", err)
+		}
+		if err := v.measure(ctx, s, w, r); err != nil {
+			return err
+		}
+		if err := plain.measure(ctx, s, w, &after); err != nil {
+			return fmt.Errorf("baseline: %w", err)
+		}
+		before.add(after)
+		r.Baseline = &before
+		return nil
+	}
+}
+
+// measure takes a sample on a new queue.
+func (v *variant) measure(ctx context.Context, s *session, w Workload, r *Result) error {
+	s, t := v.applyTo(s), w.topology()
+	if err := errors.Join(s.declare(ctx, t), s.isolate(ctx)); err != nil {
+		return err
+	}
+	err := withLoad(ctx, s, w, t, func(ctx context.Context, l *load) error {
+		if err := l.publish(ctx, featureLimit, variantWarmUp+v.warmUp); err != nil {
+			return err
+		}
+		return l.drain(ctx)
+	})
+	if err != nil {
+		return fmt.Errorf("warm-up: %w", err)
+	}
+	if err := s.measureMessages(ctx, w, t, r); err != nil {
+		return err
+	}
+	if v.probe != nil {
+		if err := s.withChannel(t.Leader(0), func(ch *amqp.Channel) error { return v.probe(ch, t.Queue(0)) }); err != nil {
+			return err
+		}
+	}
+	return s.delete(ctx, t)
+}
+
+// applyTo returns a session on the same cluster whose clients use the variant.
+func (v *variant) applyTo(s *session) *session {
+	return &session{Cluster: variantCluster{s.Cluster, v}, meter: s.meter}
+}
+
+type variantCluster struct {
+	Cluster
+	variant *variant
+}
+
+func (c variantCluster) Connect(node int) (Client, error) {
+	client, err := dialAMQP(c.Processes().Nodes[node].AMQP)
+	if err != nil {
+		return nil, err
+	}
+	return variantClient{client, c.variant}, nil
+}
+
+type variantClient struct {
+	*amqpClient
+	*variant
+}
+
+func (c variantClient) Declare(_ context.Context, t Topology, queue int) error {
+	args := amqp.Table{"x-queue-type": "quorum"}
+	maps.Copy(args, c.queueArgs)
+	if _, err := c.ch.QueueDeclare(t.Queue(queue), true, false, false, false, args); err != nil {
+		return fmt.Errorf("declare queue %s: %w", t.Queue(queue), err)
+	}
+	return nil
+}
+
+// Consume starts each consumer on a channel of its own.
+func (c variantClient) Consume(_ context.Context, t Topology, queue int, delivered func(error)) error {
+	for i, args := range c.consumers {
+		ch, err := c.conn.Channel()
+		if err != nil {
+			return fmt.Errorf("open a channel: %w", err)
+		}
+		if err := ch.Qos(Prefetch, 0, false); err != nil {
+			return fmt.Errorf("set the prefetch count: %w", err)
+		}
+		deliveries, err := ch.Consume(t.Queue(queue), "", false, false, false, false, args)
+		if err != nil {
+			return fmt.Errorf("consume from %s: %w", t.Queue(queue), err)
+		}
+		go func() {
+			for d := range deliveries {
+				var err error
+				if c.check != nil {
+					err = c.check(i, &d)
+				}
+				delivered(errors.Join(err, d.Ack(false)))
+			}
+		}()
+	}
+	return nil
+}
+
+func (c variantClient) Publisher(t Topology, window int, confirmed func(error)) (PublishFunc, error) {
+	if _, err := c.amqpClient.Publisher(t, window, confirmed); err != nil {
+		return nil, err
+	}
+	return func(key string, body []byte) error {
+		m := amqp.Publishing{DeliveryMode: amqp.Persistent, MessageId: messageID(c.sent), Body: body}
+		if c.headers != nil {
+			m.Headers = c.headers(c.sent)
+		}
+		c.sent++
+		return c.ch.Publish("", key, false, false, m)
+	}, nil
+}
