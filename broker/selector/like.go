@@ -1,7 +1,9 @@
 package selector
 
 import (
+	"errors"
 	"fmt"
+	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker/pattern"
 )
@@ -9,12 +11,10 @@ import (
 // Pattern decides whether a whole string matches.
 type Pattern interface{ Match(s string) bool }
 
-// wildcards is a LIKE pattern. Each element is a byte that matches itself, anyByte or anyBytes.
-type wildcards []int16
-
+// The elements of a LIKE pattern that are not literal.
 const (
-	anyByte  = -1
-	anyBytes = -2
+	anyOne  rune = -1 // _
+	anyMany rune = -2 // %
 )
 
 // CompileLike compiles a LIKE pattern, in which _ matches one byte and % any number of bytes. As in RabbitMQ, neither
@@ -23,42 +23,143 @@ func CompileLike(text, escape string) (Pattern, error) {
 	if len(escape) > 1 {
 		return nil, fmt.Errorf("the LIKE escape %.20q must be one ASCII character", escape)
 	}
-	p := make(wildcards, 0, len(text))
+	elements := make([]rune, 0, len(text))
 	for i := 0; i < len(text); i++ {
-		switch c := text[i]; {
-		case text[i:i+1] == escape && i+1 < len(text):
+		if text[i:i+1] == escape && i+1 < len(text) {
 			i++
-			p = append(p, int16(text[i]))
-		case c == '_':
-			p = append(p, anyByte)
-		case c == '%':
-			p = append(p, anyBytes)
-		default:
-			p = append(p, int16(c))
+			elements = append(elements, rune(text[i]))
+		} else {
+			elements = append(elements, wildcard(rune(text[i])))
 		}
 	}
-	return p, nil
+	return newWildcards(elements, false), nil
 }
 
-// Match takes at most len(p) steps for each byte of s, because only the last % ever has to match more.
-func (p wildcards) Match(s string) bool {
-	at, i := 0, 0           // in p and in s
-	resume, matched := 0, 0 // the element after the last %, or 0; and where that % ends in s
-	for i < len(s) || at < len(p) {
+// NoEscape is the escape of a pattern that has none.
+const NoEscape rune = -1
+
+// CompileCharacterLike compiles a LIKE pattern as JMS defines it: _ matches one UTF-8 character and % any number of
+// characters, including line feeds. The escape makes the character after it literal.
+func CompileCharacterLike(text string, escape rune) (Pattern, error) {
+	var elements []rune
+	escaped := false
+	for _, c := range text {
 		switch {
-		case at < len(p) && p[at] == anyBytes:
-			at++
-			resume, matched = at, i
-		case at < len(p) && i < len(s) && (p[at] == int16(s[i]) || p[at] == anyByte && s[i] != '\n'):
-			at, i = at+1, i+1
-		case resume > 0 && matched < len(s) && s[matched] != '\n':
-			matched++
-			at, i = resume, matched
+		case escaped:
+			elements, escaped = append(elements, c), false
+		case c == escape:
+			escaped = true
 		default:
+			elements = append(elements, wildcard(c))
+		}
+	}
+	if escaped {
+		return nil, errors.New("the LIKE pattern ends with its escape character")
+	}
+	return newWildcards(elements, true), nil
+}
+
+func wildcard(c rune) rune {
+	switch c {
+	case '_':
+		return anyOne
+	case '%':
+		return anyMany
+	}
+	return c
+}
+
+// wildcards is a LIKE pattern as a bit-parallel automaton (the shift-and algorithm). Bit n of a state says that the
+// input so far can match the first n elements other than %. Matching never backtracks: each input byte costs one
+// step per 64 elements.
+type wildcards struct {
+	characters bool     // the input is UTF-8, and wildcards match line feeds
+	last       int      // the bit of a complete match
+	loops      []uint64 // the bits that a % follows
+	// rows holds one bit set per distinct literal, each as long as loops, with the elements that accept that literal.
+	// Row 0 is for any other input.
+	rows  []uint64
+	ascii [utf8.RuneSelf]uint16 // the row of each literal
+	other map[rune]uint16
+}
+
+func newWildcards(elements []rune, characters bool) *wildcards {
+	p := &wildcards{characters: characters}
+	rows := uint16(1)
+	if !characters {
+		p.ascii['\n'], rows = 1, 2
+	}
+	for _, c := range elements {
+		if c != anyMany {
+			p.last++
+		}
+		if c < 0 || p.row(c) != 0 {
+			continue
+		}
+		if c < utf8.RuneSelf {
+			p.ascii[c] = rows
+		} else {
+			if p.other == nil {
+				p.other = make(map[rune]uint16)
+			}
+			p.other[c] = rows
+		}
+		rows++
+	}
+	words := p.last/64 + 1
+	p.loops, p.rows = make([]uint64, words), make([]uint64, int(rows)*words)
+	bit := 0
+	for _, c := range elements {
+		if c == anyMany {
+			p.loops[bit/64] |= 1 << (bit % 64)
+			continue
+		}
+		bit++
+		for row := range int(rows) {
+			if c == anyOne && (characters || row != p.row('\n')) || c != anyOne && row == p.row(c) {
+				p.rows[row*words+bit/64] |= 1 << (bit % 64)
+			}
+		}
+	}
+	return p
+}
+
+func (p *wildcards) row(c rune) int {
+	if c < utf8.RuneSelf {
+		return int(p.ascii[c])
+	}
+	return int(p.other[c])
+}
+
+func (p *wildcards) Match(s string) bool {
+	var small [2]uint64
+	words := len(p.loops)
+	state := small[:min(words, len(small))]
+	if words > len(small) {
+		state = make([]uint64, words)
+	}
+	state[0] = 1
+	for i := 0; i < len(s); {
+		c, size := rune(s[i]), 1
+		if c >= utf8.RuneSelf && p.characters {
+			c, size = utf8.DecodeRuneInString(s[i:])
+		}
+		i += size
+		stay := ^uint64(0)
+		if c == '\n' && !p.characters {
+			stay = 0
+		}
+		accepts := p.rows[p.row(c)*words:][:words]
+		var carry, alive uint64
+		for w, bits := range state {
+			state[w] = (bits<<1|carry)&accepts[w] | bits&p.loops[w]&stay
+			carry, alive = bits>>63, alive|state[w]
+		}
+		if alive == 0 {
 			return false
 		}
 	}
-	return true
+	return state[p.last/64]>>(p.last%64)&1 != 0
 }
 
 // CompileRegexp compiles a PCRE expression. As in RabbitMQ, its first match must be the whole string, so "a|ab" does

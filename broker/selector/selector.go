@@ -1,9 +1,11 @@
 // Package selector holds the expression tree of JMS message selectors and evaluates it over a message's headers.
-// It has no syntax of its own: package erlang parses the form that rabbitmq-jms-client sends.
+// It has no syntax of its own: package jms parses selector text, and package erlang parses the form that
+// rabbitmq-jms-client sends.
 //
 // Evaluation uses SQL's three-valued logic. A missing header is null, an operation on null is null, and a selector
-// matches only if it is true. Values of different types compare as in RabbitMQ. Where RabbitMQ fails the publisher's
-// channel, as for arithmetic on a string, the result is null.
+// matches only if it is true. The nodes in this file compare values of different types as RabbitMQ does, and those
+// in strict.go follow the JMS specification. Where RabbitMQ fails the publisher's channel, as for arithmetic on a
+// string, the result is null.
 package selector
 
 import "slices"
@@ -14,26 +16,32 @@ type Headers = map[string]any
 
 // Expr is a node of an expression tree. A tree is immutable and safe for concurrent use. Evaluation is recursive, so a
 // parser must limit the depth.
-type Expr interface{ eval(Headers) value }
+type Expr interface{ eval(scope) value }
+
+// scope holds the values of one evaluation: headers for an Identifier, or fields for a Field.
+type scope struct {
+	headers Headers
+	fields  *Fields
+}
 
 // Matches reports whether e is true for the headers.
-func Matches(e Expr, h Headers) bool { return e.eval(h) == isTrue }
+func Matches(e Expr, h Headers) bool { return e.eval(scope{headers: h}) == isTrue }
 
 // Literal is a constant of a type that Headers supports.
 type Literal struct{ Value any }
 
-func (e Literal) eval(Headers) value { return valueOf(e.Value) }
+func (e Literal) eval(scope) value { return valueOf(e.Value) }
 
 // Identifier is the value of a header.
 type Identifier struct{ Name string }
 
-func (e Identifier) eval(h Headers) value { return valueOf(h[e.Name]) }
+func (e Identifier) eval(s scope) value { return valueOf(s.headers[e.Name]) }
 
 // Not negates a boolean. It also expresses NOT BETWEEN, NOT IN, NOT LIKE and IS NOT NULL.
 type Not struct{ Operand Expr }
 
-func (e Not) eval(h Headers) value {
-	switch e.Operand.eval(h) {
+func (e Not) eval(s scope) value {
+	switch e.Operand.eval(s) {
 	case isTrue:
 		return isFalse
 	case isFalse:
@@ -45,20 +53,20 @@ func (e Not) eval(h Headers) value {
 // And is false if either operand is false, even if the other is null.
 type And struct{ Left, Right Expr }
 
-func (e And) eval(h Headers) value { return logical(e.Left, e.Right, h, isFalse, isTrue) }
+func (e And) eval(s scope) value { return logical(e.Left, e.Right, s, isFalse, isTrue) }
 
 // Or is true if either operand is true, even if the other is null.
 type Or struct{ Left, Right Expr }
 
-func (e Or) eval(h Headers) value { return logical(e.Left, e.Right, h, isTrue, isFalse) }
+func (e Or) eval(s scope) value { return logical(e.Left, e.Right, s, isTrue, isFalse) }
 
 // logical returns decisive if either operand has that value, and neutral if both have that value.
-func logical(left, right Expr, h Headers, decisive, neutral value) value {
-	l := left.eval(h)
+func logical(left, right Expr, s scope, decisive, neutral value) value {
+	l := left.eval(s)
 	if l == decisive {
 		return l
 	}
-	if r := right.eval(h); r == decisive || r == neutral && l == neutral {
+	if r := right.eval(s); r == decisive || r == neutral && l == neutral {
 		return r
 	}
 	return null
@@ -67,7 +75,7 @@ func logical(left, right Expr, h Headers, decisive, neutral value) value {
 // IsNull tests for null, and is never null itself.
 type IsNull struct{ Operand Expr }
 
-func (e IsNull) eval(h Headers) value { return boolean(e.Operand.eval(h) == null) }
+func (e IsNull) eval(s scope) value { return boolean(e.Operand.eval(s) == null) }
 
 // Comparison is the set of outcomes for which a Compare is true.
 type Comparison uint8
@@ -89,8 +97,8 @@ type Compare struct {
 	Left, Right Expr
 }
 
-func (e Compare) eval(h Headers) value {
-	l, r := e.Left.eval(h), e.Right.eval(h)
+func (e Compare) eval(s scope) value {
+	l, r := e.Left.eval(s), e.Right.eval(s)
 	if l == null || r == null {
 		return null
 	}
@@ -100,8 +108,8 @@ func (e Compare) eval(h Headers) value {
 // Between tests whether a value lies in a range, including both ends.
 type Between struct{ Operand, Low, High Expr }
 
-func (e Between) eval(h Headers) value {
-	v, low, high := e.Operand.eval(h), e.Low.eval(h), e.High.eval(h)
+func (e Between) eval(s scope) value {
+	v, low, high := e.Operand.eval(s), e.Low.eval(s), e.High.eval(s)
 	if v == null || low == null || high == null {
 		return null
 	}
@@ -114,8 +122,8 @@ type In struct {
 	List    []Literal
 }
 
-func (e In) eval(h Headers) value {
-	v := e.Operand.eval(h)
+func (e In) eval(s scope) value {
+	v := e.Operand.eval(s)
 	if v == null {
 		return null
 	}
@@ -128,8 +136,11 @@ type Like struct {
 	Pattern Pattern
 }
 
-func (e Like) eval(h Headers) value {
-	if v := e.Operand.eval(h); v.kind == kindString {
+func (e Like) eval(s scope) value {
+	if v := e.Operand.eval(s); v.kind == kindString {
+		if p, ok := e.Pattern.(*wildcards); ok {
+			s.spend(len(v.text) * len(p.loops))
+		}
 		return boolean(e.Pattern.Match(v.text))
 	}
 	return null
@@ -152,4 +163,4 @@ type Arithmetic struct {
 	Left, Right Expr
 }
 
-func (e Arithmetic) eval(h Headers) value { return calculate(e.Op, e.Left.eval(h), e.Right.eval(h)) }
+func (e Arithmetic) eval(s scope) value { return calculate(e.Op, e.Left.eval(s), e.Right.eval(s)) }

@@ -13,14 +13,14 @@ import (
 func TestThreeValuedLogic(t *testing.T) {
 	operands := []any{false, nil, true} // in the order in which AND is the minimum and OR the maximum
 	for i, a := range operands {
-		if got := (Not{Literal{a}}).eval(nil); got != valueOf(operands[2-i]) {
+		if got := (Not{Literal{a}}).eval(scope{}); got != valueOf(operands[2-i]) {
 			t.Errorf("NOT %v = %v", a, got)
 		}
 		for j, b := range operands {
-			if got := (And{Literal{a}, Literal{b}}).eval(nil); got != valueOf(operands[min(i, j)]) {
+			if got := (And{Literal{a}, Literal{b}}).eval(scope{}); got != valueOf(operands[min(i, j)]) {
 				t.Errorf("%v AND %v = %v", a, b, got)
 			}
-			if got := (Or{Literal{a}, Literal{b}}).eval(nil); got != valueOf(operands[max(i, j)]) {
+			if got := (Or{Literal{a}, Literal{b}}).eval(scope{}); got != valueOf(operands[max(i, j)]) {
 				t.Errorf("%v OR %v = %v", a, b, got)
 			}
 		}
@@ -35,7 +35,7 @@ func TestValuesAreOrdered(t *testing.T) {
 	for i, a := range ascending {
 		for j, b := range ascending {
 			for op, want := range map[Comparison]bool{Less: i < j, LessOrEqual: i <= j, Equal: i == j, NotEqual: i != j, GreaterOrEqual: i >= j, Greater: i > j} {
-				if got := (Compare{op, Literal{a}, Literal{b}}).eval(nil); got != boolean(want) {
+				if got := (Compare{op, Literal{a}, Literal{b}}).eval(scope{}); got != boolean(want) {
 					t.Errorf("comparison %03b of %#v and %#v = %v", op, a, b, got)
 				}
 			}
@@ -50,7 +50,7 @@ func TestUnsupportedOperandsAreNull(t *testing.T) {
 		Arithmetic{Add, Literal{"1"}, Literal{int64(1)}}, Arithmetic{Multiply, Literal{1e300}, Literal{1e300}},
 		Like{Literal{int64(1)}, all}, Not{Literal{"true"}},
 	} {
-		if got := e.eval(nil); got != null {
+		if got := e.eval(scope{}); got != null {
 			t.Errorf("%#v = %v", e, got)
 		}
 	}
@@ -99,5 +99,38 @@ func TestMatchingDoesNotAllocate(t *testing.T) {
 	h := Headers{"color": "red", "price": int32(1000)}
 	if n := testing.AllocsPerRun(10, func() { Matches(e, h) }); n > 0 || !Matches(e, h) {
 		t.Errorf("%v allocations, matches = %v", n, Matches(e, h))
+	}
+}
+
+func TestCharacterLikeAgreesWithARegularExpression(t *testing.T) {
+	translate := strings.NewReplacer("é%", "%", "éé", "é", "é_", "_", "%", ".*", "_", ".")
+	rapid.Check(t, func(t *rapid.T) {
+		// Patterns of up to 200 elements need several words of state.
+		elements := rapid.SliceOfN(rapid.SampledFrom([]string{"%", "_", "a", "a", "ü", "\n", "é%", "éé", "é_"}), 0, 6).Draw(t, "elements")
+		text := strings.Repeat(strings.Join(elements, ""), rapid.SampledFrom([]int{1, 11, 33}).Draw(t, "repeats"))
+		like, err := CompileCharacterLike(text, 'é')
+		if err != nil {
+			t.Fatal(err)
+		}
+		re := regexp.MustCompile(`(?s)\A` + translate.Replace(text) + `\z`)
+		fill := rapid.SampledFrom([]string{"", "a", "ü", "\n", "aü"})
+		s := strings.NewReplacer("é%", "%", "éé", "é", "é_", "_", "%", fill.Draw(t, "any"), "_", fill.Draw(t, "one")).Replace(text)
+		for _, s := range []string{s, s + "a", "ü" + s, strings.Replace(s, "a", "", 1)} {
+			if got := like.Match(s); got != re.MatchString(s) {
+				t.Fatalf("%q LIKE %q = %v", s, text, got)
+			}
+		}
+	})
+}
+
+func TestTheLongestLikeTakes65StepsPerByte(t *testing.T) {
+	like, _ := CompileLike("%"+strings.Repeat("a", 4094)+"b", "")
+	fields := NewFields(1)
+	for _, last := range []string{"a", "b"} {
+		text := strings.Repeat("a", 128<<10) + last
+		fields.SetString(0, text)
+		if ok, work := fields.Matches(Like{Field{0}, like}); ok != (last == "b") || work > 65*len(text) {
+			t.Errorf("last byte %s: matches = %v after %d steps", last, ok, work)
+		}
 	}
 }

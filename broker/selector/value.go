@@ -15,6 +15,7 @@ const (
 	kindFloat
 	kindSymbol
 	kindString
+	kindOpaque // a table or an array in Fields, which is not null but cannot be compared
 )
 
 // value is the result of an expression. Only the field of its kind is set.

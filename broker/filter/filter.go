@@ -1,0 +1,153 @@
+// Package filter decides whether a stored message is meant for a consumer. It evaluates JMS selectors (x-filter) and
+// RabbitMQ's stream filters (x-stream-filter) on the encoded properties, and decodes only the values that they name.
+//
+// A name in a selector refers to the header of that name. If the message has no such header, a JMS or AMQP property
+// name refers to the property. A name in double quotes is always a header, and amqp.NAME is always a property.
+//
+// The package is pure, and a result depends on nothing but the message.
+package filter
+
+import (
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/selector"
+	"github.com/warrenmq/warren/broker/selector/jms"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// Work is counted in steps, each of which takes a few nanoseconds at most.
+const (
+	// PassWork is how much work a queue should do before it yields to the other queues of its group.
+	PassWork = 512 << 10
+	// MessageWork is the work of finding a message and reading it from memory.
+	MessageWork = 256
+)
+
+// StreamValueHeader is the header that a stream filter looks at.
+const StreamValueHeader = "x-stream-filter-value"
+
+// Stream is a stream filter: it selects messages by their StreamValueHeader.
+type Stream struct {
+	Values     []string
+	Unfiltered bool // also select messages that have no such header, or one that is not a string
+}
+
+// Filter is a compiled filter. It is not safe for concurrent use.
+type Filter struct {
+	expr   selector.Expr
+	size   int // of the selector's text, which bounds the number of operations
+	fields *selector.Fields
+	names  []source // by field
+
+	headers  map[string]int // the index in encoded of each header that is needed
+	encoded  [][]byte       // the values of those headers in the current message; nil if absent
+	needed   wire.PropertyFlags
+	property [16][]byte // the needed properties of the current message, by slot; nil if absent
+
+	streamValues map[string]bool // nil without a stream filter
+	unfiltered   bool
+}
+
+// source says where the value of a name comes from.
+type source struct {
+	header   int       // index in Filter.encoded, or noHeader
+	property *property // used if the header is absent; may be nil
+}
+
+const noHeader = -1
+
+// Compile compiles a JMS selector. The error is a *jms.Error.
+func Compile(text string) (*Filter, error) { return CompileWithStream(text, nil) }
+
+// CompileWithStream compiles a filter that selects the messages that match both the selector and, unless it is nil,
+// the stream filter.
+func CompileWithStream(text string, stream *Stream) (*Filter, error) {
+	parsed, err := jms.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	f := &Filter{expr: parsed.Expr, size: len(text), fields: selector.NewFields(len(parsed.Names)), headers: make(map[string]int)}
+	if stream != nil {
+		f.needHeader(StreamValueHeader) // it gets index 0
+		f.streamValues, f.unfiltered = make(map[string]bool, len(stream.Values)), stream.Unfiltered
+		for _, v := range stream.Values {
+			f.streamValues[v] = true
+		}
+	}
+	for _, name := range parsed.Names {
+		p, only := propertyNamed(name)
+		s := source{header: noHeader, property: p}
+		if !only {
+			s.header = f.needHeader(name.Text)
+		}
+		if p != nil {
+			f.needed |= p.flag
+		}
+		f.names = append(f.names, s)
+	}
+	f.encoded = make([][]byte, len(f.headers))
+	return f, nil
+}
+
+func (f *Filter) needHeader(name string) int {
+	f.needed |= wire.HasHeaders
+	i, ok := f.headers[name]
+	if !ok {
+		i = len(f.headers)
+		f.headers[name] = i
+	}
+	return i
+}
+
+// Match reports whether the filter selects m, and how much work that took. It keeps no reference to m.
+func (f *Filter) Match(m *queue.Message) (ok bool, work int) {
+	work = MessageWork + f.locate(m.Properties)
+	if f.matchesStream() {
+		for i, s := range f.names {
+			if s.header != noHeader && f.encoded[s.header] != nil {
+				setHeader(f.fields, i, f.encoded[s.header])
+			} else if s.property != nil {
+				s.property.set(f.fields, i, m, f.property[slot(s.property.flag)])
+			}
+		}
+		var steps int
+		ok, steps = f.fields.Matches(f.expr)
+		work += f.size + steps
+	}
+	clear(f.encoded)
+	clear(f.property[:])
+	return ok, work
+}
+
+// locate finds the encoded values that the filter needs, and returns how many header bytes it passed.
+func (f *Filter) locate(properties []byte) (work int) {
+	left := f.needed
+	for flag, value := range wire.PropertyValues(properties) {
+		if left&flag != 0 {
+			f.property[slot(flag)] = value
+		}
+		if left &^= flag; left == 0 {
+			break
+		}
+	}
+	missing := len(f.encoded)
+	for key, value := range wire.Entries(f.property[slot(wire.HasHeaders)]) {
+		work += len(key) + len(value)
+		if i, ok := f.headers[string(key)]; ok && f.encoded[i] == nil { // the first of duplicate keys counts
+			f.encoded[i] = value
+			if missing--; missing == 0 {
+				break
+			}
+		}
+	}
+	return work
+}
+
+func (f *Filter) matchesStream() bool {
+	if f.streamValues == nil {
+		return true
+	}
+	if value, ok := stringHeader(f.encoded[0]); ok {
+		return f.streamValues[value]
+	}
+	return f.unfiltered
+}

@@ -1,0 +1,39 @@
+package wire
+
+import (
+	"encoding/binary"
+	"iter"
+)
+
+// PropertyValues iterates over the properties that are present, and yields each encoded value, borrowed from raw. A
+// string comes without its length, and the headers come with theirs, as Entries expects. Unlike ViewProperties, it does
+// not look into the headers. It stops at a property that is truncated.
+func PropertyValues(raw []byte) iter.Seq2[PropertyFlags, []byte] {
+	return func(yield func(PropertyFlags, []byte) bool) {
+		if len(raw) < 2 {
+			return
+		}
+		present := PropertyFlags(binary.BigEndian.Uint16(raw))
+		d := decoder{b: raw[2:]}
+		for flag := HasContentType; flag >= HasClusterID; flag >>= 1 {
+			if present&flag == 0 {
+				continue
+			}
+			value := d.b
+			switch flag {
+			case HasHeaders:
+				d.longOctets()
+				value = value[:len(value)-len(d.b)]
+			case HasDeliveryMode, HasPriority:
+				value = d.take(1)
+			case HasTimestamp:
+				value = d.take(8)
+			default:
+				value = d.take(int(d.octet()))
+			}
+			if d.err != nil || !yield(flag, value) {
+				return
+			}
+		}
+	}
+}
