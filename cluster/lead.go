@@ -24,9 +24,10 @@ type Leading struct {
 	Stopping func() bool // reports whether this process is stopping; used for transient queues only
 	// DeadLetter takes dead letters on, as leader.Config says.
 	DeadLetter func(ctx context.Context, s queue.Settings, d leader.Dead, done func(error))
-	// CountReturns and VHosts are leader.Config's.
+	// CountReturns, VHosts and Filters are leader.Config's.
 	CountReturns bool
 	VHosts       *stats.VHosts
+	Filters      *stats.Filters
 	Logger       *slog.Logger
 
 	inFlight leader.Underway
@@ -68,6 +69,7 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 		DeadLetter: l.DeadLetter,
 
 		CountReturns: l.CountReturns,
+		Filters:      l.Filters,
 		Logger:       l.Logger.With("group", group),
 	}
 	if group == TransientGroup {

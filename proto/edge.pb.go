@@ -215,17 +215,21 @@ func (x *Span) GetReturned() uint32 {
 }
 
 type Consumer struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tag           string                 `protobuf:"bytes,1,opt,name=tag,proto3" json:"tag,omitempty"`
-	NoAck         bool                   `protobuf:"varint,2,opt,name=no_ack,json=noAck,proto3" json:"no_ack,omitempty"`
-	Exclusive     bool                   `protobuf:"varint,3,opt,name=exclusive,proto3" json:"exclusive,omitempty"`
-	Priority      int32                  `protobuf:"zigzag32,4,opt,name=priority,proto3" json:"priority,omitempty"`
-	Messages      int64                  `protobuf:"zigzag64,5,opt,name=messages,proto3" json:"messages,omitempty"`
-	Bytes         int64                  `protobuf:"zigzag64,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	Since         int64                  `protobuf:"zigzag64,7,opt,name=since,proto3" json:"since,omitempty"` // Unix nanoseconds, by its edge's clock
-	From          uint32                 `protobuf:"varint,8,opt,name=from,proto3" json:"from,omitempty"`     // broker/leader's From, of a stream's consumer
-	FromSeq       uint64                 `protobuf:"varint,9,opt,name=from_seq,json=fromSeq,proto3" json:"from_seq,omitempty"`
-	FromTime      int64                  `protobuf:"zigzag64,10,opt,name=from_time,json=fromTime,proto3" json:"from_time,omitempty"` // Unix nanoseconds
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Tag       string                 `protobuf:"bytes,1,opt,name=tag,proto3" json:"tag,omitempty"`
+	NoAck     bool                   `protobuf:"varint,2,opt,name=no_ack,json=noAck,proto3" json:"no_ack,omitempty"`
+	Exclusive bool                   `protobuf:"varint,3,opt,name=exclusive,proto3" json:"exclusive,omitempty"`
+	Priority  int32                  `protobuf:"zigzag32,4,opt,name=priority,proto3" json:"priority,omitempty"`
+	Messages  int64                  `protobuf:"zigzag64,5,opt,name=messages,proto3" json:"messages,omitempty"`
+	Bytes     int64                  `protobuf:"zigzag64,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Since     int64                  `protobuf:"zigzag64,7,opt,name=since,proto3" json:"since,omitempty"` // Unix nanoseconds, by its edge's clock
+	From      uint32                 `protobuf:"varint,8,opt,name=from,proto3" json:"from,omitempty"`     // broker/leader's From, of a stream's consumer
+	FromSeq   uint64                 `protobuf:"varint,9,opt,name=from_seq,json=fromSeq,proto3" json:"from_seq,omitempty"`
+	FromTime  int64                  `protobuf:"zigzag64,10,opt,name=from_time,json=fromTime,proto3" json:"from_time,omitempty"` // Unix nanoseconds
+	// The following fields are set only from level 3.
+	Filter        string        `protobuf:"bytes,11,opt,name=filter,proto3" json:"filter,omitempty"` // a JMS selector
+	StreamFilter  *StreamFilter `protobuf:"bytes,12,opt,name=stream_filter,json=streamFilter,proto3" json:"stream_filter,omitempty"`
+	Browse        bool          `protobuf:"varint,13,opt,name=browse,proto3" json:"browse,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -330,6 +334,80 @@ func (x *Consumer) GetFromTime() int64 {
 	return 0
 }
 
+func (x *Consumer) GetFilter() string {
+	if x != nil {
+		return x.Filter
+	}
+	return ""
+}
+
+func (x *Consumer) GetStreamFilter() *StreamFilter {
+	if x != nil {
+		return x.StreamFilter
+	}
+	return nil
+}
+
+func (x *Consumer) GetBrowse() bool {
+	if x != nil {
+		return x.Browse
+	}
+	return false
+}
+
+// broker/filter's Stream.
+type StreamFilter struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Values        [][]byte               `protobuf:"bytes,1,rep,name=values,proto3" json:"values,omitempty"`
+	Unfiltered    bool                   `protobuf:"varint,2,opt,name=unfiltered,proto3" json:"unfiltered,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StreamFilter) Reset() {
+	*x = StreamFilter{}
+	mi := &file_edge_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamFilter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamFilter) ProtoMessage() {}
+
+func (x *StreamFilter) ProtoReflect() protoreflect.Message {
+	mi := &file_edge_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamFilter.ProtoReflect.Descriptor instead.
+func (*StreamFilter) Descriptor() ([]byte, []int) {
+	return file_edge_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *StreamFilter) GetValues() [][]byte {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+func (x *StreamFilter) GetUnfiltered() bool {
+	if x != nil {
+		return x.Unfiltered
+	}
+	return false
+}
+
 type ConsumeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Request:
@@ -350,7 +428,7 @@ type ConsumeRequest struct {
 
 func (x *ConsumeRequest) Reset() {
 	*x = ConsumeRequest{}
-	mi := &file_edge_proto_msgTypes[4]
+	mi := &file_edge_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -362,7 +440,7 @@ func (x *ConsumeRequest) String() string {
 func (*ConsumeRequest) ProtoMessage() {}
 
 func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[4]
+	mi := &file_edge_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -375,7 +453,7 @@ func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeRequest.ProtoReflect.Descriptor instead.
 func (*ConsumeRequest) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{4}
+	return file_edge_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ConsumeRequest) GetRequest() isConsumeRequest_Request {
@@ -533,7 +611,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_edge_proto_msgTypes[5]
+	mi := &file_edge_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -545,7 +623,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[5]
+	mi := &file_edge_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -558,7 +636,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{5}
+	return file_edge_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Attach) GetGroup() uint64 {
@@ -579,7 +657,7 @@ type Subscribe struct {
 
 func (x *Subscribe) Reset() {
 	*x = Subscribe{}
-	mi := &file_edge_proto_msgTypes[6]
+	mi := &file_edge_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -591,7 +669,7 @@ func (x *Subscribe) String() string {
 func (*Subscribe) ProtoMessage() {}
 
 func (x *Subscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[6]
+	mi := &file_edge_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -604,7 +682,7 @@ func (x *Subscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscribe.ProtoReflect.Descriptor instead.
 func (*Subscribe) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{6}
+	return file_edge_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Subscribe) GetSub() uint64 {
@@ -643,7 +721,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_edge_proto_msgTypes[7]
+	mi := &file_edge_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -655,7 +733,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[7]
+	mi := &file_edge_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -668,7 +746,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{7}
+	return file_edge_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Resume) GetSub() uint64 {
@@ -728,7 +806,7 @@ type Resumed struct {
 
 func (x *Resumed) Reset() {
 	*x = Resumed{}
-	mi := &file_edge_proto_msgTypes[8]
+	mi := &file_edge_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -740,7 +818,7 @@ func (x *Resumed) String() string {
 func (*Resumed) ProtoMessage() {}
 
 func (x *Resumed) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[8]
+	mi := &file_edge_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -753,7 +831,7 @@ func (x *Resumed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resumed.ProtoReflect.Descriptor instead.
 func (*Resumed) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{8}
+	return file_edge_proto_rawDescGZIP(), []int{9}
 }
 
 type Get struct {
@@ -767,7 +845,7 @@ type Get struct {
 
 func (x *Get) Reset() {
 	*x = Get{}
-	mi := &file_edge_proto_msgTypes[9]
+	mi := &file_edge_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -779,7 +857,7 @@ func (x *Get) String() string {
 func (*Get) ProtoMessage() {}
 
 func (x *Get) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[9]
+	mi := &file_edge_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -792,7 +870,7 @@ func (x *Get) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Get.ProtoReflect.Descriptor instead.
 func (*Get) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{9}
+	return file_edge_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Get) GetSub() uint64 {
@@ -829,7 +907,7 @@ type Settle struct {
 
 func (x *Settle) Reset() {
 	*x = Settle{}
-	mi := &file_edge_proto_msgTypes[10]
+	mi := &file_edge_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -841,7 +919,7 @@ func (x *Settle) String() string {
 func (*Settle) ProtoMessage() {}
 
 func (x *Settle) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[10]
+	mi := &file_edge_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -854,7 +932,7 @@ func (x *Settle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settle.ProtoReflect.Descriptor instead.
 func (*Settle) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{10}
+	return file_edge_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Settle) GetSub() uint64 {
@@ -903,7 +981,7 @@ type Credit struct {
 
 func (x *Credit) Reset() {
 	*x = Credit{}
-	mi := &file_edge_proto_msgTypes[11]
+	mi := &file_edge_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -915,7 +993,7 @@ func (x *Credit) String() string {
 func (*Credit) ProtoMessage() {}
 
 func (x *Credit) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[11]
+	mi := &file_edge_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -928,7 +1006,7 @@ func (x *Credit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credit.ProtoReflect.Descriptor instead.
 func (*Credit) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{11}
+	return file_edge_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Credit) GetSub() uint64 {
@@ -963,7 +1041,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_edge_proto_msgTypes[12]
+	mi := &file_edge_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -975,7 +1053,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[12]
+	mi := &file_edge_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -988,7 +1066,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{12}
+	return file_edge_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Cancel) GetSub() uint64 {
@@ -1007,7 +1085,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_edge_proto_msgTypes[13]
+	mi := &file_edge_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1019,7 +1097,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[13]
+	mi := &file_edge_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1032,7 +1110,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{13}
+	return file_edge_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Release) GetSub() uint64 {
@@ -1055,6 +1133,7 @@ type ConsumeEvent struct {
 	//	*ConsumeEvent_Settled
 	//	*ConsumeEvent_Attached
 	//	*ConsumeEvent_Active
+	//	*ConsumeEvent_Position
 	Event         isConsumeEvent_Event `protobuf_oneof:"event"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1062,7 +1141,7 @@ type ConsumeEvent struct {
 
 func (x *ConsumeEvent) Reset() {
 	*x = ConsumeEvent{}
-	mi := &file_edge_proto_msgTypes[14]
+	mi := &file_edge_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1074,7 +1153,7 @@ func (x *ConsumeEvent) String() string {
 func (*ConsumeEvent) ProtoMessage() {}
 
 func (x *ConsumeEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[14]
+	mi := &file_edge_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1087,7 +1166,7 @@ func (x *ConsumeEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeEvent.ProtoReflect.Descriptor instead.
 func (*ConsumeEvent) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{14}
+	return file_edge_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ConsumeEvent) GetTerm() uint64 {
@@ -1174,6 +1253,15 @@ func (x *ConsumeEvent) GetActive() bool {
 	return false
 }
 
+func (x *ConsumeEvent) GetPosition() uint64 {
+	if x != nil {
+		if x, ok := x.Event.(*ConsumeEvent_Position); ok {
+			return x.Position
+		}
+	}
+	return 0
+}
+
 type isConsumeEvent_Event interface {
 	isConsumeEvent_Event()
 }
@@ -1206,6 +1294,10 @@ type ConsumeEvent_Active struct {
 	Active bool `protobuf:"varint,9,opt,name=active,proto3,oneof"` // whether sub is the single active consumer of its queue
 }
 
+type ConsumeEvent_Position struct {
+	Position uint64 `protobuf:"varint,10,opt,name=position,proto3,oneof"` // broker/leader's Position; only for a subscription that filters or browses
+}
+
 func (*ConsumeEvent_Deliveries) isConsumeEvent_Event() {}
 
 func (*ConsumeEvent_Subscribed) isConsumeEvent_Event() {}
@@ -1220,6 +1312,8 @@ func (*ConsumeEvent_Attached) isConsumeEvent_Event() {}
 
 func (*ConsumeEvent_Active) isConsumeEvent_Event() {}
 
+func (*ConsumeEvent_Position) isConsumeEvent_Event() {}
+
 type Subscribed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Outcome       *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
@@ -1231,7 +1325,7 @@ type Subscribed struct {
 
 func (x *Subscribed) Reset() {
 	*x = Subscribed{}
-	mi := &file_edge_proto_msgTypes[15]
+	mi := &file_edge_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1243,7 +1337,7 @@ func (x *Subscribed) String() string {
 func (*Subscribed) ProtoMessage() {}
 
 func (x *Subscribed) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[15]
+	mi := &file_edge_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1256,7 +1350,7 @@ func (x *Subscribed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscribed.ProtoReflect.Descriptor instead.
 func (*Subscribed) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{15}
+	return file_edge_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Subscribed) GetOutcome() *Outcome {
@@ -1291,7 +1385,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_edge_proto_msgTypes[16]
+	mi := &file_edge_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1303,7 +1397,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[16]
+	mi := &file_edge_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1316,7 +1410,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{16}
+	return file_edge_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Outcome) GetCode() uint32 {
@@ -1344,7 +1438,7 @@ type GotMessage struct {
 
 func (x *GotMessage) Reset() {
 	*x = GotMessage{}
-	mi := &file_edge_proto_msgTypes[17]
+	mi := &file_edge_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1356,7 +1450,7 @@ func (x *GotMessage) String() string {
 func (*GotMessage) ProtoMessage() {}
 
 func (x *GotMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[17]
+	mi := &file_edge_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1369,7 +1463,7 @@ func (x *GotMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GotMessage.ProtoReflect.Descriptor instead.
 func (*GotMessage) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{17}
+	return file_edge_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GotMessage) GetOutcome() *Outcome {
@@ -1417,7 +1511,7 @@ type CallRequest struct {
 
 func (x *CallRequest) Reset() {
 	*x = CallRequest{}
-	mi := &file_edge_proto_msgTypes[18]
+	mi := &file_edge_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1429,7 +1523,7 @@ func (x *CallRequest) String() string {
 func (*CallRequest) ProtoMessage() {}
 
 func (x *CallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[18]
+	mi := &file_edge_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1442,7 +1536,7 @@ func (x *CallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallRequest.ProtoReflect.Descriptor instead.
 func (*CallRequest) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{18}
+	return file_edge_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CallRequest) GetGroup() uint64 {
@@ -1618,7 +1712,7 @@ type BrowseCall struct {
 
 func (x *BrowseCall) Reset() {
 	*x = BrowseCall{}
-	mi := &file_edge_proto_msgTypes[19]
+	mi := &file_edge_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1630,7 +1724,7 @@ func (x *BrowseCall) String() string {
 func (*BrowseCall) ProtoMessage() {}
 
 func (x *BrowseCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[19]
+	mi := &file_edge_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1643,7 +1737,7 @@ func (x *BrowseCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseCall.ProtoReflect.Descriptor instead.
 func (*BrowseCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{19}
+	return file_edge_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *BrowseCall) GetAfter() uint64 {
@@ -1706,7 +1800,7 @@ type Browsed struct {
 
 func (x *Browsed) Reset() {
 	*x = Browsed{}
-	mi := &file_edge_proto_msgTypes[20]
+	mi := &file_edge_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1718,7 +1812,7 @@ func (x *Browsed) String() string {
 func (*Browsed) ProtoMessage() {}
 
 func (x *Browsed) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[20]
+	mi := &file_edge_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1731,7 +1825,7 @@ func (x *Browsed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Browsed.ProtoReflect.Descriptor instead.
 func (*Browsed) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{20}
+	return file_edge_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Browsed) GetNumber() uint64 {
@@ -1815,7 +1909,7 @@ type OperateCall struct {
 
 func (x *OperateCall) Reset() {
 	*x = OperateCall{}
-	mi := &file_edge_proto_msgTypes[21]
+	mi := &file_edge_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1827,7 +1921,7 @@ func (x *OperateCall) String() string {
 func (*OperateCall) ProtoMessage() {}
 
 func (x *OperateCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[21]
+	mi := &file_edge_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1840,7 +1934,7 @@ func (x *OperateCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperateCall.ProtoReflect.Descriptor instead.
 func (*OperateCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{21}
+	return file_edge_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *OperateCall) GetNumbers() []uint64 {
@@ -1877,7 +1971,7 @@ type Destination struct {
 
 func (x *Destination) Reset() {
 	*x = Destination{}
-	mi := &file_edge_proto_msgTypes[22]
+	mi := &file_edge_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1889,7 +1983,7 @@ func (x *Destination) String() string {
 func (*Destination) ProtoMessage() {}
 
 func (x *Destination) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[22]
+	mi := &file_edge_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1902,7 +1996,7 @@ func (x *Destination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Destination.ProtoReflect.Descriptor instead.
 func (*Destination) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{22}
+	return file_edge_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Destination) GetQueue() string {
@@ -1951,7 +2045,7 @@ type SealCall struct {
 
 func (x *SealCall) Reset() {
 	*x = SealCall{}
-	mi := &file_edge_proto_msgTypes[23]
+	mi := &file_edge_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1963,7 +2057,7 @@ func (x *SealCall) String() string {
 func (*SealCall) ProtoMessage() {}
 
 func (x *SealCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[23]
+	mi := &file_edge_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1976,7 +2070,7 @@ func (x *SealCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealCall.ProtoReflect.Descriptor instead.
 func (*SealCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{23}
+	return file_edge_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SealCall) GetIfUnused() bool {
@@ -2021,7 +2115,7 @@ type CallReply struct {
 
 func (x *CallReply) Reset() {
 	*x = CallReply{}
-	mi := &file_edge_proto_msgTypes[24]
+	mi := &file_edge_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2033,7 +2127,7 @@ func (x *CallReply) String() string {
 func (*CallReply) ProtoMessage() {}
 
 func (x *CallReply) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[24]
+	mi := &file_edge_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2046,7 +2140,7 @@ func (x *CallReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallReply.ProtoReflect.Descriptor instead.
 func (*CallReply) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{24}
+	return file_edge_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CallReply) GetOutcome() *Outcome {
@@ -2150,7 +2244,7 @@ type AnnounceRequest struct {
 
 func (x *AnnounceRequest) Reset() {
 	*x = AnnounceRequest{}
-	mi := &file_edge_proto_msgTypes[25]
+	mi := &file_edge_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2162,7 +2256,7 @@ func (x *AnnounceRequest) String() string {
 func (*AnnounceRequest) ProtoMessage() {}
 
 func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[25]
+	mi := &file_edge_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2175,7 +2269,7 @@ func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceRequest) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{25}
+	return file_edge_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AnnounceRequest) GetGroup() uint64 {
@@ -2201,7 +2295,7 @@ type AnnounceReply struct {
 
 func (x *AnnounceReply) Reset() {
 	*x = AnnounceReply{}
-	mi := &file_edge_proto_msgTypes[26]
+	mi := &file_edge_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2307,7 @@ func (x *AnnounceReply) String() string {
 func (*AnnounceReply) ProtoMessage() {}
 
 func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[26]
+	mi := &file_edge_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2320,7 @@ func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceReply.ProtoReflect.Descriptor instead.
 func (*AnnounceReply) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{26}
+	return file_edge_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AnnounceReply) GetAttached() bool {
@@ -2245,7 +2339,7 @@ type LeaderRequest struct {
 
 func (x *LeaderRequest) Reset() {
 	*x = LeaderRequest{}
-	mi := &file_edge_proto_msgTypes[27]
+	mi := &file_edge_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2257,7 +2351,7 @@ func (x *LeaderRequest) String() string {
 func (*LeaderRequest) ProtoMessage() {}
 
 func (x *LeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[27]
+	mi := &file_edge_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2270,7 +2364,7 @@ func (x *LeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderRequest.ProtoReflect.Descriptor instead.
 func (*LeaderRequest) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{27}
+	return file_edge_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LeaderRequest) GetGroup() uint64 {
@@ -2289,7 +2383,7 @@ type LeaderReply struct {
 
 func (x *LeaderReply) Reset() {
 	*x = LeaderReply{}
-	mi := &file_edge_proto_msgTypes[28]
+	mi := &file_edge_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2301,7 +2395,7 @@ func (x *LeaderReply) String() string {
 func (*LeaderReply) ProtoMessage() {}
 
 func (x *LeaderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[28]
+	mi := &file_edge_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2314,7 +2408,7 @@ func (x *LeaderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderReply.ProtoReflect.Descriptor instead.
 func (*LeaderReply) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{28}
+	return file_edge_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LeaderReply) GetLeader() string {
@@ -2342,7 +2436,7 @@ const file_edge_proto_rawDesc = "" +
 	"\x04Span\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x1a\n" +
-	"\breturned\x18\x03 \x01(\rR\breturned\"\x81\x02\n" +
+	"\breturned\x18\x03 \x01(\rR\breturned\"\xef\x02\n" +
 	"\bConsumer\x12\x10\n" +
 	"\x03tag\x18\x01 \x01(\tR\x03tag\x12\x15\n" +
 	"\x06no_ack\x18\x02 \x01(\bR\x05noAck\x12\x1c\n" +
@@ -2354,7 +2448,15 @@ const file_edge_proto_rawDesc = "" +
 	"\x04from\x18\b \x01(\rR\x04from\x12\x19\n" +
 	"\bfrom_seq\x18\t \x01(\x04R\afromSeq\x12\x1b\n" +
 	"\tfrom_time\x18\n" +
-	" \x01(\x12R\bfromTime\"\xb6\x03\n" +
+	" \x01(\x12R\bfromTime\x12\x16\n" +
+	"\x06filter\x18\v \x01(\tR\x06filter\x12<\n" +
+	"\rstream_filter\x18\f \x01(\v2\x17.warren.v1.StreamFilterR\fstreamFilter\x12\x16\n" +
+	"\x06browse\x18\r \x01(\bR\x06browse\"F\n" +
+	"\fStreamFilter\x12\x16\n" +
+	"\x06values\x18\x01 \x03(\fR\x06values\x12\x1e\n" +
+	"\n" +
+	"unfiltered\x18\x02 \x01(\bR\n" +
+	"unfiltered\"\xb6\x03\n" +
 	"\x0eConsumeRequest\x12+\n" +
 	"\x06attach\x18\x01 \x01(\v2\x11.warren.v1.AttachH\x00R\x06attach\x124\n" +
 	"\tsubscribe\x18\x02 \x01(\v2\x14.warren.v1.SubscribeH\x00R\tsubscribe\x12+\n" +
@@ -2398,7 +2500,7 @@ const file_edge_proto_rawDesc = "" +
 	"\x06Cancel\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\x1b\n" +
 	"\aRelease\x12\x10\n" +
-	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\xcb\x02\n" +
+	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\xe9\x02\n" +
 	"\fConsumeEvent\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03sub\x18\x02 \x01(\x04R\x03sub\x12 \n" +
@@ -2412,7 +2514,9 @@ const file_edge_proto_rawDesc = "" +
 	"\tcancelled\x18\x06 \x01(\v2\x12.warren.v1.OutcomeH\x00R\tcancelled\x12\x1a\n" +
 	"\asettled\x18\a \x01(\x04H\x00R\asettled\x12\x1c\n" +
 	"\battached\x18\b \x01(\bH\x00R\battached\x12\x18\n" +
-	"\x06active\x18\t \x01(\bH\x00R\x06activeB\a\n" +
+	"\x06active\x18\t \x01(\bH\x00R\x06active\x12\x1c\n" +
+	"\bposition\x18\n" +
+	" \x01(\x04H\x00R\bpositionB\a\n" +
 	"\x05event\"f\n" +
 	"\n" +
 	"Subscribed\x12,\n" +
@@ -2522,78 +2626,80 @@ func file_edge_proto_rawDescGZIP() []byte {
 	return file_edge_proto_rawDescData
 }
 
-var file_edge_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_edge_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_edge_proto_goTypes = []any{
 	(*PublishRequest)(nil),  // 0: warren.v1.PublishRequest
 	(*PublishReply)(nil),    // 1: warren.v1.PublishReply
 	(*Span)(nil),            // 2: warren.v1.Span
 	(*Consumer)(nil),        // 3: warren.v1.Consumer
-	(*ConsumeRequest)(nil),  // 4: warren.v1.ConsumeRequest
-	(*Attach)(nil),          // 5: warren.v1.Attach
-	(*Subscribe)(nil),       // 6: warren.v1.Subscribe
-	(*Resume)(nil),          // 7: warren.v1.Resume
-	(*Resumed)(nil),         // 8: warren.v1.Resumed
-	(*Get)(nil),             // 9: warren.v1.Get
-	(*Settle)(nil),          // 10: warren.v1.Settle
-	(*Credit)(nil),          // 11: warren.v1.Credit
-	(*Cancel)(nil),          // 12: warren.v1.Cancel
-	(*Release)(nil),         // 13: warren.v1.Release
-	(*ConsumeEvent)(nil),    // 14: warren.v1.ConsumeEvent
-	(*Subscribed)(nil),      // 15: warren.v1.Subscribed
-	(*Outcome)(nil),         // 16: warren.v1.Outcome
-	(*GotMessage)(nil),      // 17: warren.v1.GotMessage
-	(*CallRequest)(nil),     // 18: warren.v1.CallRequest
-	(*BrowseCall)(nil),      // 19: warren.v1.BrowseCall
-	(*Browsed)(nil),         // 20: warren.v1.Browsed
-	(*OperateCall)(nil),     // 21: warren.v1.OperateCall
-	(*Destination)(nil),     // 22: warren.v1.Destination
-	(*SealCall)(nil),        // 23: warren.v1.SealCall
-	(*CallReply)(nil),       // 24: warren.v1.CallReply
-	(*AnnounceRequest)(nil), // 25: warren.v1.AnnounceRequest
-	(*AnnounceReply)(nil),   // 26: warren.v1.AnnounceReply
-	(*LeaderRequest)(nil),   // 27: warren.v1.LeaderRequest
-	(*LeaderReply)(nil),     // 28: warren.v1.LeaderReply
+	(*StreamFilter)(nil),    // 4: warren.v1.StreamFilter
+	(*ConsumeRequest)(nil),  // 5: warren.v1.ConsumeRequest
+	(*Attach)(nil),          // 6: warren.v1.Attach
+	(*Subscribe)(nil),       // 7: warren.v1.Subscribe
+	(*Resume)(nil),          // 8: warren.v1.Resume
+	(*Resumed)(nil),         // 9: warren.v1.Resumed
+	(*Get)(nil),             // 10: warren.v1.Get
+	(*Settle)(nil),          // 11: warren.v1.Settle
+	(*Credit)(nil),          // 12: warren.v1.Credit
+	(*Cancel)(nil),          // 13: warren.v1.Cancel
+	(*Release)(nil),         // 14: warren.v1.Release
+	(*ConsumeEvent)(nil),    // 15: warren.v1.ConsumeEvent
+	(*Subscribed)(nil),      // 16: warren.v1.Subscribed
+	(*Outcome)(nil),         // 17: warren.v1.Outcome
+	(*GotMessage)(nil),      // 18: warren.v1.GotMessage
+	(*CallRequest)(nil),     // 19: warren.v1.CallRequest
+	(*BrowseCall)(nil),      // 20: warren.v1.BrowseCall
+	(*Browsed)(nil),         // 21: warren.v1.Browsed
+	(*OperateCall)(nil),     // 22: warren.v1.OperateCall
+	(*Destination)(nil),     // 23: warren.v1.Destination
+	(*SealCall)(nil),        // 24: warren.v1.SealCall
+	(*CallReply)(nil),       // 25: warren.v1.CallReply
+	(*AnnounceRequest)(nil), // 26: warren.v1.AnnounceRequest
+	(*AnnounceReply)(nil),   // 27: warren.v1.AnnounceReply
+	(*LeaderRequest)(nil),   // 28: warren.v1.LeaderRequest
+	(*LeaderReply)(nil),     // 29: warren.v1.LeaderReply
 }
 var file_edge_proto_depIdxs = []int32{
-	5,  // 0: warren.v1.ConsumeRequest.attach:type_name -> warren.v1.Attach
-	6,  // 1: warren.v1.ConsumeRequest.subscribe:type_name -> warren.v1.Subscribe
-	7,  // 2: warren.v1.ConsumeRequest.resume:type_name -> warren.v1.Resume
-	8,  // 3: warren.v1.ConsumeRequest.resumed:type_name -> warren.v1.Resumed
-	9,  // 4: warren.v1.ConsumeRequest.get:type_name -> warren.v1.Get
-	10, // 5: warren.v1.ConsumeRequest.settle:type_name -> warren.v1.Settle
-	11, // 6: warren.v1.ConsumeRequest.credit:type_name -> warren.v1.Credit
-	12, // 7: warren.v1.ConsumeRequest.cancel:type_name -> warren.v1.Cancel
-	13, // 8: warren.v1.ConsumeRequest.release:type_name -> warren.v1.Release
-	3,  // 9: warren.v1.Subscribe.consumer:type_name -> warren.v1.Consumer
-	3,  // 10: warren.v1.Resume.consumer:type_name -> warren.v1.Consumer
-	2,  // 11: warren.v1.Resume.held:type_name -> warren.v1.Span
-	2,  // 12: warren.v1.Settle.spans:type_name -> warren.v1.Span
-	15, // 13: warren.v1.ConsumeEvent.subscribed:type_name -> warren.v1.Subscribed
-	17, // 14: warren.v1.ConsumeEvent.got:type_name -> warren.v1.GotMessage
-	16, // 15: warren.v1.ConsumeEvent.cancelled:type_name -> warren.v1.Outcome
-	16, // 16: warren.v1.Subscribed.outcome:type_name -> warren.v1.Outcome
-	16, // 17: warren.v1.GotMessage.outcome:type_name -> warren.v1.Outcome
-	23, // 18: warren.v1.CallRequest.seal:type_name -> warren.v1.SealCall
-	19, // 19: warren.v1.CallRequest.browse:type_name -> warren.v1.BrowseCall
-	21, // 20: warren.v1.CallRequest.operate:type_name -> warren.v1.OperateCall
-	22, // 21: warren.v1.OperateCall.to:type_name -> warren.v1.Destination
-	16, // 22: warren.v1.CallReply.outcome:type_name -> warren.v1.Outcome
-	20, // 23: warren.v1.CallReply.browsed:type_name -> warren.v1.Browsed
-	0,  // 24: warren.v1.Edge.Publish:input_type -> warren.v1.PublishRequest
-	4,  // 25: warren.v1.Edge.Consume:input_type -> warren.v1.ConsumeRequest
-	18, // 26: warren.v1.Edge.Call:input_type -> warren.v1.CallRequest
-	25, // 27: warren.v1.Edge.Announce:input_type -> warren.v1.AnnounceRequest
-	27, // 28: warren.v1.Edge.Leader:input_type -> warren.v1.LeaderRequest
-	1,  // 29: warren.v1.Edge.Publish:output_type -> warren.v1.PublishReply
-	14, // 30: warren.v1.Edge.Consume:output_type -> warren.v1.ConsumeEvent
-	24, // 31: warren.v1.Edge.Call:output_type -> warren.v1.CallReply
-	26, // 32: warren.v1.Edge.Announce:output_type -> warren.v1.AnnounceReply
-	28, // 33: warren.v1.Edge.Leader:output_type -> warren.v1.LeaderReply
-	29, // [29:34] is the sub-list for method output_type
-	24, // [24:29] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	4,  // 0: warren.v1.Consumer.stream_filter:type_name -> warren.v1.StreamFilter
+	6,  // 1: warren.v1.ConsumeRequest.attach:type_name -> warren.v1.Attach
+	7,  // 2: warren.v1.ConsumeRequest.subscribe:type_name -> warren.v1.Subscribe
+	8,  // 3: warren.v1.ConsumeRequest.resume:type_name -> warren.v1.Resume
+	9,  // 4: warren.v1.ConsumeRequest.resumed:type_name -> warren.v1.Resumed
+	10, // 5: warren.v1.ConsumeRequest.get:type_name -> warren.v1.Get
+	11, // 6: warren.v1.ConsumeRequest.settle:type_name -> warren.v1.Settle
+	12, // 7: warren.v1.ConsumeRequest.credit:type_name -> warren.v1.Credit
+	13, // 8: warren.v1.ConsumeRequest.cancel:type_name -> warren.v1.Cancel
+	14, // 9: warren.v1.ConsumeRequest.release:type_name -> warren.v1.Release
+	3,  // 10: warren.v1.Subscribe.consumer:type_name -> warren.v1.Consumer
+	3,  // 11: warren.v1.Resume.consumer:type_name -> warren.v1.Consumer
+	2,  // 12: warren.v1.Resume.held:type_name -> warren.v1.Span
+	2,  // 13: warren.v1.Settle.spans:type_name -> warren.v1.Span
+	16, // 14: warren.v1.ConsumeEvent.subscribed:type_name -> warren.v1.Subscribed
+	18, // 15: warren.v1.ConsumeEvent.got:type_name -> warren.v1.GotMessage
+	17, // 16: warren.v1.ConsumeEvent.cancelled:type_name -> warren.v1.Outcome
+	17, // 17: warren.v1.Subscribed.outcome:type_name -> warren.v1.Outcome
+	17, // 18: warren.v1.GotMessage.outcome:type_name -> warren.v1.Outcome
+	24, // 19: warren.v1.CallRequest.seal:type_name -> warren.v1.SealCall
+	20, // 20: warren.v1.CallRequest.browse:type_name -> warren.v1.BrowseCall
+	22, // 21: warren.v1.CallRequest.operate:type_name -> warren.v1.OperateCall
+	23, // 22: warren.v1.OperateCall.to:type_name -> warren.v1.Destination
+	17, // 23: warren.v1.CallReply.outcome:type_name -> warren.v1.Outcome
+	21, // 24: warren.v1.CallReply.browsed:type_name -> warren.v1.Browsed
+	0,  // 25: warren.v1.Edge.Publish:input_type -> warren.v1.PublishRequest
+	5,  // 26: warren.v1.Edge.Consume:input_type -> warren.v1.ConsumeRequest
+	19, // 27: warren.v1.Edge.Call:input_type -> warren.v1.CallRequest
+	26, // 28: warren.v1.Edge.Announce:input_type -> warren.v1.AnnounceRequest
+	28, // 29: warren.v1.Edge.Leader:input_type -> warren.v1.LeaderRequest
+	1,  // 30: warren.v1.Edge.Publish:output_type -> warren.v1.PublishReply
+	15, // 31: warren.v1.Edge.Consume:output_type -> warren.v1.ConsumeEvent
+	25, // 32: warren.v1.Edge.Call:output_type -> warren.v1.CallReply
+	27, // 33: warren.v1.Edge.Announce:output_type -> warren.v1.AnnounceReply
+	29, // 34: warren.v1.Edge.Leader:output_type -> warren.v1.LeaderReply
+	30, // [30:35] is the sub-list for method output_type
+	25, // [25:30] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_edge_proto_init() }
@@ -2601,7 +2707,7 @@ func file_edge_proto_init() {
 	if File_edge_proto != nil {
 		return
 	}
-	file_edge_proto_msgTypes[4].OneofWrappers = []any{
+	file_edge_proto_msgTypes[5].OneofWrappers = []any{
 		(*ConsumeRequest_Attach)(nil),
 		(*ConsumeRequest_Subscribe)(nil),
 		(*ConsumeRequest_Resume)(nil),
@@ -2612,7 +2718,7 @@ func file_edge_proto_init() {
 		(*ConsumeRequest_Cancel)(nil),
 		(*ConsumeRequest_Release)(nil),
 	}
-	file_edge_proto_msgTypes[14].OneofWrappers = []any{
+	file_edge_proto_msgTypes[15].OneofWrappers = []any{
 		(*ConsumeEvent_Deliveries)(nil),
 		(*ConsumeEvent_Subscribed)(nil),
 		(*ConsumeEvent_Got)(nil),
@@ -2620,8 +2726,9 @@ func file_edge_proto_init() {
 		(*ConsumeEvent_Settled)(nil),
 		(*ConsumeEvent_Attached)(nil),
 		(*ConsumeEvent_Active)(nil),
+		(*ConsumeEvent_Position)(nil),
 	}
-	file_edge_proto_msgTypes[18].OneofWrappers = []any{
+	file_edge_proto_msgTypes[19].OneofWrappers = []any{
 		(*CallRequest_Counts)(nil),
 		(*CallRequest_Purge)(nil),
 		(*CallRequest_Seal)(nil),
@@ -2637,7 +2744,7 @@ func file_edge_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_edge_proto_rawDesc), len(file_edge_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -15,6 +15,12 @@ const (
 
 // applyArguments validates the consumer's arguments and applies them. The error texts quote Erlang terms, as RabbitMQ's do.
 func (k *Subscriber) applyArguments() error {
+	if err := k.applyBrowse(); err != nil {
+		return err
+	}
+	if err := k.applyFilter(); err != nil {
+		return err
+	}
 	if k.Queue.Stream() {
 		return k.applyStreamArguments()
 	}
@@ -48,7 +54,7 @@ func (k *Subscriber) integerArgument(name string) (n int64, ok bool, err error) 
 		return 0, false, nil
 	}
 	if n, ok = topology.Integer(value); !ok {
-		return 0, false, k.invalidArgument(name, fmt.Sprintf("%q", "expected integer, got "+topology.FieldType(value)))
+		return 0, false, k.wrongType(name, "integer", value)
 	}
 	return n, true, nil
 }

@@ -49,7 +49,7 @@ func (k *Consumer) gather(e unacked.Entry[Consumer]) {
 		s.c.settling = append(s.c.settling, k)
 	}
 	k.gathered = unacked.AppendSeq(k.gathered, e.Seq)
-	if k.outcome == leader.Ack {
+	if k.outcome == leader.Ack && !k.Browse {
 		s.CountAck(k.Type)
 	}
 }
@@ -79,7 +79,7 @@ func (k *Consumer) SettleNow(outcome leader.Answer, tags ...uint64) {
 	}
 	k.sub.Settle(outcome, unacked.Normalize(ranges))
 	k.refill()
-	if outcome == leader.Ack {
+	if outcome == leader.Ack && !k.Browse {
 		k.session.Count(k.Type, stats.Ack, settled)
 	}
 }

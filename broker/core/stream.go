@@ -11,11 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-const (
-	streamOffset    = message.StreamOffset
-	streamFilter    = "x-stream-filter"
-	matchUnfiltered = "x-stream-match-unfiltered"
-)
+const streamOffset = message.StreamOffset
 
 // applyStreamArguments validates a stream consumer and sets its starting position.
 func (k *Subscriber) applyStreamArguments() (err error) {
@@ -25,10 +21,10 @@ func (k *Subscriber) applyStreamArguments() (err error) {
 	if err := k.rejectArguments(priorityArgument, timeoutArgument); err != nil {
 		return err
 	}
-	_, filtered := k.Arguments[streamFilter]
+	if err := k.applyStreamFilter(); err != nil {
+		return err
+	}
 	switch q := k.Queue; {
-	case filtered: // ignoring the filter would deliver messages that the consumer does not expect
-		return k.invalidArgument(streamFilter, "stream filters are not supported")
 	case k.Prefetch == 0:
 		return errorf(PreconditionFailed, "consumer prefetch count is not set for stream queue '%s' in vhost '%s'", q.Name, q.VHost)
 	case k.NoAck:

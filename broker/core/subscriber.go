@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/stats"
@@ -57,7 +58,7 @@ type ConsumeOptions struct {
 	NoAck     bool
 	Exclusive bool
 	Prefetch  int            // 0: no limit
-	Arguments map[string]any // x-priority, x-consumer-timeout and x-stream-offset; must not be changed
+	Arguments map[string]any // such as x-priority and x-filter; must not be changed
 }
 
 // Subscriber is a validated consumer. The front end manages its credit and its unacknowledged messages.
@@ -68,10 +69,15 @@ type Subscriber struct {
 	Priority int32
 	Window   int64 // its byte credit
 	Replies  bool  // it is the session's direct reply-to consumer
+	// Browse says that it reads a queue without consuming. Its acknowledgements only return credit, and a message
+	// that it gives back as leader.Unseen does not come again.
+	Browse bool
 
-	session *Session
-	start   leader.Start
-	sub     Subscription
+	session      *Session
+	start        leader.Start
+	filter       string
+	streamFilter *filter.Stream
+	sub          Subscription
 }
 
 const (
@@ -133,6 +139,7 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 	sub, err := c.cfg.Queues.Subscribe(ctx, k.Queue.ID, leader.Consumer{
 		Tag: k.Tag, NoAck: k.NoAck, Exclusive: k.Exclusive && k.Type != stats.Stream, Priority: k.Priority,
 		Messages: messages, Bytes: bytes, Since: time.Now(), Start: k.start,
+		Filter: k.filter, StreamFilter: k.streamFilter, Browse: k.Browse,
 	}, sink)
 	if err != nil {
 		return nil, aboutQueue(k.Queue.VHost, k.Queue.Name, err)
@@ -184,6 +191,9 @@ func (k *Subscriber) CheckAccess() error {
 
 // CountDeliveries counts messages that were written to the client. Any goroutine may call it.
 func (k *Subscriber) CountDeliveries(delivered, redelivered int) {
+	if k.Browse {
+		return
+	}
 	event := stats.Deliver
 	if k.NoAck {
 		event = stats.DeliverNoAck
@@ -204,7 +214,7 @@ func (k *Subscriber) currentQueue() (q *topology.Queue) {
 // must happen before the client learns of the cancellation. Otherwise a client that declares the queue again at
 // once, as kombu does, would get the old one. Any goroutine may call it.
 func (k *Subscriber) DeleteQueueIfUnused(ctx context.Context) {
-	if !k.Queue.AutoDelete {
+	if !k.Queue.AutoDelete || k.Browse {
 		return
 	}
 	c := k.session.c

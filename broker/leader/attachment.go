@@ -175,6 +175,8 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 	switch {
 	case q.sealing, time.Now().Before(q.deletingUntil):
 		return nil, ErrDying
+	case r.Consumer.Browse:
+		return e.addBrowser(at, r.Sub, q, r.Consumer)
 	case r.Consumer.Exclusive && q.settings.SingleActive,
 		q.exclusive() || r.Consumer.Exclusive && q.consumers() > 0:
 		return nil, ErrExclusive
@@ -183,7 +185,9 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 	if s.consumer.Since.IsZero() {
 		s.consumer.Since = time.Now()
 	}
-	e.begin(s)
+	if err := e.begin(s); err != nil {
+		return nil, err
+	}
 	e.elect(q) // those that wait come first
 	at.subs[r.Sub] = s
 	q.add(s)
@@ -235,6 +239,10 @@ func (e *Engine) deactivate(s *sub) {
 		return
 	}
 	s.active = false
+	if s.consumer.Browse {
+		s.q.dropBrowser(s)
+		return
+	}
 	if e.queues[s.q.id] == s.q {
 		e.schedule(s.q)
 		e.abandoned(s.q)

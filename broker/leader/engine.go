@@ -57,6 +57,8 @@ type Config struct {
 	CountReturns bool
 	// VHosts count the messages that are written to disk and read from it. Nil where the log is in memory.
 	VHosts *stats.VHosts
+	// Filters counts the work of consumer filters. It may be nil.
+	Filters *stats.Filters
 	// Grace bounds how long a live edge that cannot be reached is waited for
 	// before what it holds is delivered again. Default 5 s.
 	Grace  time.Duration
@@ -240,7 +242,8 @@ func (e *Engine) serve(q *queueRuntime) {
 		return
 	}
 	if q.stream {
-		e.feed(q)
+		q.stalled = false
+		e.feed(q, q.subs, &q.turn)
 		e.retain(q)
 		return
 	}
@@ -249,6 +252,7 @@ func (e *Engine) serve(q *queueRuntime) {
 	e.dispatch(q)
 	e.expire(q)
 	e.enforce(q)
+	e.feedBrowsers(q)
 	e.sendDeadLetters(q)
 	e.checkUnused(q)
 	e.scheduleRetries(q)
@@ -344,7 +348,7 @@ func (e *Engine) forget(q *queueRuntime) {
 
 // dismiss tells the consumers of a queue that it is gone.
 func (e *Engine) dismiss(q *queueRuntime) {
-	for _, s := range q.subs {
+	for _, s := range append(q.takeBrowsers(), q.subs...) {
 		s.at.out.Send(Cancelled{Sub: s.id, Err: ErrNoQueue})
 		delete(s.at.subs, s.id)
 		s.active = false

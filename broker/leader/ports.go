@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -42,10 +43,14 @@ type Consumer struct {
 	Messages  int       // first message credit; < 0: not counted
 	Bytes     int64     // first byte credit
 	Since     time.Time // when it began, by its edge's clock: the order of waiting consumers at a new leader
-	Start     Start     // where in a stream it begins
+	Start     Start     // where a stream's consumer or a browser begins
+
+	Filter       string         // x-filter, a valid selector; "": none
+	StreamFilter *filter.Stream // x-stream-filter; nil: none
+	Browse       bool           // it reads a queue's ready messages from Start on, without consuming them
 }
 
-// Start is a place in a stream. Its zero value says that the queue is none.
+// Start is a position in a stream or a browsed queue. It is zero for a consumer that removes messages.
 type Start struct {
 	From From
 	Seq  uint64    // FromSeq
@@ -201,6 +206,10 @@ type Active struct {
 	Active bool
 }
 
+// Position says that a stream's consumer or a browser has skipped the messages before Next that it did not get.
+// It follows the deliveries of those that it got.
+type Position struct{ Sub, Next uint64 }
+
 // Settled says that every settlement up to and including Number is committed.
 type Settled struct{ Number uint64 }
 
@@ -217,6 +226,7 @@ func (Subscribed) event() {}
 func (Got) event()        {}
 func (Cancelled) event()  {}
 func (Active) event()     {}
+func (Position) event()   {}
 func (Settled) event()    {}
 
 // Request is what an edge asks of an engine through its attachment.

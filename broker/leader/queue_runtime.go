@@ -38,6 +38,8 @@ type queueRuntime struct {
 	aside  *sub   // holds what an operator moves; no consumer
 	had    bool   // has had a consumer
 
+	browsers *browsers // nil if there are none
+
 	mark          uint64   // numbers <= mark are reserved in the log: may be delivered
 	handed        uint64   // the highest number that this or an earlier leader may have handed out
 	seenBefore    uint64   // numbers <= seenBefore may have been delivered by an earlier leader

@@ -26,16 +26,23 @@ func (e *Engine) resume(at *attachment, r Resume) {
 		at.out.Send(Cancelled{Sub: r.Sub, Err: ErrNoQueue})
 		return
 	}
+	if r.Consumer.Browse {
+		e.resumeBrowser(at, q, r, old)
+		return
+	}
 	s := &sub{id: r.Sub, at: at, q: q, consumer: r.Consumer, messages: r.Consumer.Messages, bytes: r.Consumer.Bytes, active: !r.Cancelled}
 	rivals := q.rivals(s, old)
+	err := e.begin(s)
 	if len(rivals) > 0 && e.serving { // it came too late: another has its place
+		err = ErrExclusive
+	}
+	if err != nil {
 		if old != nil {
 			e.release(old)
 		}
-		at.out.Send(Cancelled{Sub: r.Sub, Err: ErrExclusive})
+		at.out.Send(Cancelled{Sub: r.Sub, Err: err})
 		return
 	}
-	e.begin(s)
 	at.subs[r.Sub] = s
 	q.had = q.had || !r.Get
 	if old != nil {

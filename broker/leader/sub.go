@@ -17,7 +17,9 @@ type sub struct {
 	fresh    bool   // subscribed during the takeover: an exclusive one may turn up
 	unacked  int    // how many entries of q.unacked belong to this subscription
 	deferred int    // deliveries that wait for a commit
-	next     uint64 // of a stream: the message that comes next
+	next     uint64 // of a stream's consumer or a browser: the message that comes next
+
+	reader *reader // of a browser, or a stream's consumer with a filter
 }
 
 // hasCredit is false while the edge is away: what it would get it would not see,

@@ -37,6 +37,7 @@ type Node struct {
 	Waits     [WaitCauses]Waits
 	Exchanges Exchanges
 	VHosts    VHosts
+	Filters   Filters
 }
 
 // AddChurn counts n of c.

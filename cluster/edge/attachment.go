@@ -292,6 +292,10 @@ func (a *attachment) event(link *consumeLink, ev leader.Event) {
 		if s := a.subs[ev.Sub]; s != nil {
 			s.active = ev.Active
 		}
+	case leader.Position:
+		if s := a.subs[ev.Sub]; s != nil {
+			s.next = ev.Next
+		}
 	case leader.Settled:
 		a.settled(ev.Number)
 	case leader.Pong:

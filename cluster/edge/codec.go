@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	pb "github.com/warrenmq/warren/proto"
@@ -222,7 +223,13 @@ func fromSpans(rs []*pb.Span) []leader.Span {
 func toConsumer(c leader.Consumer) *pb.Consumer {
 	p := &pb.Consumer{
 		Tag: c.Tag, NoAck: c.NoAck, Exclusive: c.Exclusive, Priority: c.Priority,
-		Messages: int64(c.Messages), Bytes: c.Bytes,
+		Messages: int64(c.Messages), Bytes: c.Bytes, Filter: c.Filter, Browse: c.Browse,
+	}
+	if f := c.StreamFilter; f != nil {
+		p.StreamFilter = &pb.StreamFilter{Unfiltered: f.Unfiltered}
+		for _, v := range f.Values {
+			p.StreamFilter.Values = append(p.StreamFilter.Values, []byte(v))
+		}
 	}
 	if !c.Since.IsZero() {
 		p.Since = c.Since.UnixNano()
@@ -237,7 +244,13 @@ func toConsumer(c leader.Consumer) *pb.Consumer {
 func fromConsumer(c *pb.Consumer) leader.Consumer {
 	l := leader.Consumer{
 		Tag: c.GetTag(), NoAck: c.GetNoAck(), Exclusive: c.GetExclusive(), Priority: c.GetPriority(),
-		Messages: int(c.GetMessages()), Bytes: c.GetBytes(),
+		Messages: int(c.GetMessages()), Bytes: c.GetBytes(), Filter: c.GetFilter(), Browse: c.GetBrowse(),
+	}
+	if f := c.GetStreamFilter(); f != nil {
+		l.StreamFilter = &filter.Stream{Unfiltered: f.Unfiltered}
+		for _, v := range f.Values {
+			l.StreamFilter.Values = append(l.StreamFilter.Values, string(v))
+		}
 	}
 	if since := c.GetSince(); since != 0 {
 		l.Since = time.Unix(0, since)
@@ -329,6 +342,8 @@ func toEvent(term uint64, ev leader.Event) *pb.ConsumeEvent {
 		return toEvent(term, leader.Cancelled{Sub: pingSub})
 	case leader.Active:
 		return &pb.ConsumeEvent{Term: term, Sub: ev.Sub, Event: &pb.ConsumeEvent_Active{Active: ev.Active}}
+	case leader.Position:
+		return &pb.ConsumeEvent{Term: term, Sub: ev.Sub, Event: &pb.ConsumeEvent_Position{Position: ev.Next}}
 	case leader.Settled:
 		return &pb.ConsumeEvent{Term: term, Event: &pb.ConsumeEvent_Settled{Settled: ev.Number}}
 	}
@@ -360,6 +375,8 @@ func fromEvent(e *pb.ConsumeEvent) (leader.Event, error) {
 		return leader.Cancelled{Sub: e.Sub, Err: fromOutcome(ev.Cancelled)}, nil
 	case *pb.ConsumeEvent_Active:
 		return leader.Active{Sub: e.Sub, Active: ev.Active}, nil
+	case *pb.ConsumeEvent_Position:
+		return leader.Position{Sub: e.Sub, Next: ev.Position}, nil
 	case *pb.ConsumeEvent_Settled:
 		return leader.Settled{Number: ev.Settled}, nil
 	}

@@ -31,7 +31,7 @@ type subscription struct {
 	messages  int               // credit left
 	bytes     int64             // credit left
 	unacked   map[uint64]uint32 // leader.Delivery.Returned by sequence number
-	next      uint64            // of a stream: the message that comes next, 0 while nobody knows
+	next      uint64            // if it reads: the message that comes next, or 0 if that is not known yet
 	active    bool              // gets messages: false while another is the single active consumer
 	queued    bool
 	requested bool                             // Subscribe or Get was sent over the current link
@@ -124,8 +124,7 @@ func (e *Edge) begin(id queue.ID, c leader.Consumer, sink Deliveries, state subS
 // Subscription is a channel's handle on a consumer, or on what basic.get took.
 type Subscription struct{ s *subscription }
 
-// reads tells whether s is a stream's consumer: it holds nothing, and what becomes of
-// what it has got is nobody's business.
+// reads reports whether s is a stream's consumer or a browser. It holds nothing, so its acknowledgements settle nothing.
 func (s *subscription) reads() bool { return s.consumer.Start.From != 0 }
 
 // Settle answers deliveries. It never blocks.

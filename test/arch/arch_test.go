@@ -30,7 +30,8 @@ var mayImport = map[string][]string{
 	"broker/routing":  {"broker/topology", "broker/queue", "broker/selector"},
 	"broker/policy":   {"broker/queue", "broker/pattern", "broker/level"},
 	"broker/listener": {"broker/listener", "broker/auth", "broker/stats", "broker/tlsfiles"},
-	"broker/leader":   {"broker/queue", "broker/stats"},
+	"broker/filter":   {"broker/queue", "broker/selector", "broker/wire"},
+	"broker/leader":   {"broker/filter", "broker/queue", "broker/stats"},
 	"broker/mqttstate": {
 		"broker/mqttstate", "broker/queue", "broker/topicfilter",
 	},
@@ -61,7 +62,7 @@ var mayImport = map[string][]string{
 	"cluster/membership": {"cluster/membership", "cluster/security"},
 	"cluster/placement":  {},
 	"cluster": {
-		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/mqttstate",
+		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/filter", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/mqttstate",
 	},
 	"cmd/datadir": {"cluster/log", "cluster/group", "cluster/meta"},
 	"cmd/process": {},
@@ -151,7 +152,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages hold no clock, no socket, no file and no goroutine's tools.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"broker/wire", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
+	pure := []string{"broker/filter", "broker/selector", "broker/selector/jms", "broker/wire", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
 	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall"}
 	for _, pkg := range pure {
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))

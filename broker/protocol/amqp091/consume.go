@@ -36,6 +36,9 @@ func (ch *channel) consume(ctx context.Context, m *wire.BasicConsume) error {
 	if s.Type == stats.Stream && ch.shared.limit > 0 {
 		return protocolError(wire.NotImplemented, "queue '%s' in vhost '%s' does not support global qos", s.Queue.Name, s.Queue.VHost)
 	}
+	if s.Browse && !s.NoAck && ch.shared.limit > 0 {
+		return protocolError(wire.NotImplemented, "a browser of queue '%s' in vhost '%s' does not support global qos; set a prefetch per consumer", s.Queue.Name, s.Queue.VHost)
+	}
 	k := &consumer{Subscriber: s, subscription: ch.newSubscription(&s.Source), gated: s.NoAck && s.Type != stats.Quorum && !s.Replies}
 	k.subscription.consumer = k
 	messages, bytes := ch.addConsumer(k)
@@ -72,7 +75,7 @@ func (ch *channel) addConsumer(k *consumer) (messages int, bytes int64) {
 	if k.NoAck {
 		return -1, bytes
 	}
-	if k.Type != stats.Stream {
+	if k.Type != stats.Stream && !k.Browse {
 		ch.shared.add(k)
 	}
 	if k.pool == nil || ch.shared.limit == 0 || k.pool.idle() {

@@ -20,7 +20,7 @@ type consumer struct {
 	delivered, redelivered int   // not counted yet
 
 	// Guarded by the outbox.
-	pool      *pool             // nil if the global prefetch does not apply: without acknowledgements, and for streams
+	pool      *pool             // nil if the global prefetch does not apply: without acknowledgements, for streams and for browsers
 	granted   int               // message credit that the queue's leader has
 	waiting   []leader.Delivery // arrived before consume-ok or, without a pool, while the channel is paused
 	stopped   bool              // its byte credit is withdrawn

@@ -90,7 +90,7 @@ func (ch *channel) gather(d delivery, outcome leader.Answer) {
 		return
 	}
 	s.unacked--
-	if outcome == leader.Ack {
+	if outcome == leader.Ack && (s.consumer == nil || !s.consumer.Browse) {
 		ch.session.CountAck(s.queueType)
 	}
 	if s.consumer != nil && s.consumer.pool != nil {

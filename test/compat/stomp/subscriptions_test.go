@@ -114,9 +114,6 @@ func subscriptionScenarios() []scenario {
 			b.read(1)
 			s.refused(subscribe+"ack:client", subscribe+"prefetch-count:1", subscribe+"ack:client|prefetch-count:1|x-stream-filter:a,b|x-stream-match-unfiltered:true")
 		}, differences: []difference{{
-			"Warren has no stream filters", "a < RECEIPT|receipt-id:r||\n",
-			warrenError("precondition_failed", `PRECONDITION_FAILED - invalid arg 'x-stream-filter' for queue '$q' in vhost '/': stream filters are not supported`),
-		}, {
 			"the error names the cause", processingError,
 			warrenError("not_implemented", "NOT_IMPLEMENTED - automatic acknowledgement not supported by stream queue '$q' in vhost '/'"),
 		}, {

@@ -1,0 +1,142 @@
+package core
+
+import (
+	"fmt"
+
+	"github.com/warrenmq/warren/broker/filter"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// The consumer arguments that select messages.
+const (
+	FilterArgument = "x-filter"
+	BrowseArgument = "x-browse"
+
+	streamFilter    = "x-stream-filter"
+	matchUnfiltered = "x-stream-match-unfiltered"
+)
+
+// The limits of a stream filter.
+const (
+	maxStreamFilterValues = 4096
+	maxStreamFilterBytes  = 64 << 10
+)
+
+// requireFilters refuses an argument that a leader running an older release would ignore.
+func (k *Subscriber) requireFilters(argument string) error {
+	if k.Replies {
+		return errorf(PreconditionFailed, "invalid arg '%s': direct reply-to does not support it", argument)
+	}
+	return k.session.c.view(func(t *topology.Topology) error {
+		return t.RequireLevel(level.Third, fmt.Sprintf("consumer argument '%s'", argument))
+	})
+}
+
+// applyFilter validates x-filter. As in JMS, an empty selector is the same as none.
+func (k *Subscriber) applyFilter() error {
+	value, ok := k.Arguments[FilterArgument]
+	if !ok {
+		return nil
+	}
+	text, ok := stringArgument(value)
+	if !ok {
+		return k.wrongType(FilterArgument, "string", value)
+	}
+	if text == "" {
+		return nil
+	}
+	if err := k.requireFilters(FilterArgument); err != nil {
+		return err
+	}
+	if _, err := filter.Compile(text); err != nil {
+		// The queue comes last, because a long name would push the reason out of the 255 bytes of a reply text.
+		return errorf(PreconditionFailed, "invalid arg '%s' %v (queue '%s' in vhost '%s')", FilterArgument, err, k.Queue.Name, k.Queue.VHost)
+	}
+	if !k.Queue.Stream() && !k.Browse {
+		return k.invalidArgument(FilterArgument, "not supported on queues, except with x-browse")
+	}
+	k.filter = text
+	return nil
+}
+
+// applyBrowse validates x-browse. A stream's consumers never remove messages, so there it changes nothing.
+func (k *Subscriber) applyBrowse() error {
+	browse, err := k.booleanArgument(BrowseArgument)
+	if err != nil || !browse || k.Queue.Stream() {
+		return err
+	}
+	if err := k.requireFilters(BrowseArgument); err != nil {
+		return err
+	}
+	if k.Exclusive {
+		return k.invalidArgument(BrowseArgument, "a browser cannot be exclusive")
+	}
+	for _, name := range []string{priorityArgument, timeoutArgument} {
+		if _, ok := k.Arguments[name]; ok {
+			return k.invalidArgument(name, "it does not apply to a browser")
+		}
+	}
+	k.Browse, k.start = true, leader.Start{From: leader.FromFirst}
+	k.Timeout, k.SingleActive = 0, false
+	return nil
+}
+
+// applyStreamFilter validates x-stream-filter. As in RabbitMQ, x-stream-match-unfiltered has no effect without it.
+// RabbitMQ ignores values of the wrong type, and then delivers messages that the consumer does not expect.
+func (k *Subscriber) applyStreamFilter() error {
+	value, ok := k.Arguments[streamFilter]
+	if !ok {
+		return nil
+	}
+	if err := k.requireFilters(streamFilter); err != nil {
+		return err
+	}
+	list, ok := value.([]any)
+	if !ok {
+		list = []any{value}
+	}
+	if len(list) > maxStreamFilterValues {
+		return k.invalidArgument(streamFilter, fmt.Sprintf("it has %d values, but the limit is %d", len(list), maxStreamFilterValues))
+	}
+	f, size := &filter.Stream{Values: make([]string, len(list))}, 0
+	for i, element := range list {
+		if f.Values[i], ok = stringArgument(element); !ok {
+			return k.wrongType(streamFilter, "string or array of strings", element)
+		}
+		size += len(f.Values[i])
+	}
+	if size > maxStreamFilterBytes {
+		return k.invalidArgument(streamFilter, fmt.Sprintf("its values have %d bytes, but the limit is %d", size, maxStreamFilterBytes))
+	}
+	var err error
+	f.Unfiltered, err = k.booleanArgument(matchUnfiltered)
+	k.streamFilter = f
+	return err
+}
+
+// stringArgument also accepts a byte array, which is how some clients send text.
+func stringArgument(value any) (string, bool) {
+	if b, ok := value.([]byte); ok {
+		return string(b), true
+	}
+	text, ok := value.(string)
+	return text, ok
+}
+
+// booleanArgument also accepts "true" and "false", for tools that can send only strings.
+func (k *Subscriber) booleanArgument(name string) (bool, error) {
+	value, ok := k.Arguments[name]
+	if b, isBool := value.(bool); isBool || !ok {
+		return b, nil
+	}
+	if text, _ := stringArgument(value); text == "true" || text == "false" {
+		return text == "true", nil
+	}
+	return false, k.wrongType(name, "true or false", value)
+}
+
+func (k *Subscriber) wrongType(name, expected string, value any) error {
+	return k.invalidArgument(name, fmt.Sprintf("%q", "expected "+expected+", got "+topology.FieldType(value)))
+}
