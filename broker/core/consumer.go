@@ -113,6 +113,9 @@ const maxScratch = 256
 
 // deliver tags messages and passes them to the sink. The caller holds k.events.
 func (k *Consumer) deliver(ds []leader.Delivery) {
+	if k.localFilter != nil {
+		ds = k.discardUnselected(ds)
+	}
 	if len(ds) == 0 {
 		return
 	}

@@ -20,7 +20,7 @@ const (
 
 // The limits of a stream filter.
 const (
-	maxStreamFilterValues = 4096
+	maxStreamFilterValues = 1024
 	maxStreamFilterBytes  = 64 << 10
 )
 
@@ -50,9 +50,14 @@ func (k *Subscriber) applyFilter() error {
 	if err := k.requireFilters(FilterArgument); err != nil {
 		return err
 	}
-	if _, err := filter.Compile(text); err != nil {
+	compiled, err := filter.Compile(text)
+	if err != nil {
 		// The queue comes last, because a long name would push the reason out of the 255 bytes of a reply text.
 		return errorf(PreconditionFailed, "invalid arg '%s' %v (queue '%s' in vhost '%s')", FilterArgument, err, k.Queue.Name, k.Queue.VHost)
+	}
+	if k.DiscardUnselected && !k.Queue.Stream() {
+		k.localFilter = compiled
+		return nil
 	}
 	if !k.Queue.Stream() && !k.Browse {
 		return k.invalidArgument(FilterArgument, "not supported on queues, except with x-browse")
@@ -69,6 +74,9 @@ func (k *Subscriber) applyBrowse() error {
 	}
 	if err := k.requireFilters(BrowseArgument); err != nil {
 		return err
+	}
+	if k.DiscardUnselected {
+		return k.invalidArgument(BrowseArgument, "a subscription's own queue cannot be browsed")
 	}
 	if k.Exclusive {
 		return k.invalidArgument(BrowseArgument, "a browser cannot be exclusive")

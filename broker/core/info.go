@@ -96,6 +96,8 @@ type ConsumerInfo struct {
 	Timeout    time.Duration  // for an acknowledgement; 0: none
 	Arguments  map[string]any // as the client sent them; must not be changed
 	Active     bool           // false while another consumer is the queue's single active consumer
+	Filter     string         // x-filter
+	Browse     bool
 }
 
 // Connections lists the open connection with that name, or all of them for "", sorted by name.
@@ -191,9 +193,11 @@ func (b *Broker) Consumers() (list []ConsumerInfo) {
 		subscribers := slices.Collect(maps.Keys(c.subscribers))
 		c.mu.Unlock()
 		for _, k := range subscribers {
+			filter, _ := stringArgument(k.Arguments[FilterArgument])
 			list = append(list, ConsumerInfo{
 				Connection: &c.Info, Channel: k.session.options.Channel, Queue: k.Queue.ID, Tag: k.Tag, NoAck: k.NoAck,
 				Exclusive: k.Exclusive, Prefetch: k.Prefetch, Timeout: k.Timeout, Arguments: k.Arguments, Active: k.sub.Active(),
+				Filter: filter, Browse: k.Browse,
 			})
 		}
 	}

@@ -59,6 +59,9 @@ type ConsumeOptions struct {
 	Exclusive bool
 	Prefetch  int            // 0: no limit
 	Arguments map[string]any // such as x-priority and x-filter; must not be changed
+	// DiscardUnselected says that the queue exists only for this subscription, so no other consumer would take the
+	// messages that x-filter does not select. Session.Consume then receives all messages and acknowledges those itself.
+	DiscardUnselected bool
 }
 
 // Subscriber is a validated consumer. The front end manages its credit and its unacknowledged messages.
@@ -77,6 +80,7 @@ type Subscriber struct {
 	start        leader.Start
 	filter       string
 	streamFilter *filter.Stream
+	localFilter  *filter.Filter // replaces filter if the unselected messages are discarded
 	sub          Subscription
 }
 

@@ -25,6 +25,8 @@ type Consumer struct {
 	Active         bool           `json:"active"`
 	ActivityStatus string         `json:"activity_status"`
 	Arguments      map[string]any `json:"arguments"`
+	Filter         string         `json:"filter"` // x-filter; empty: none
+	Browse         bool           `json:"browse"` // it reads a queue without consuming
 }
 
 // names: a consumer has none of its own.
@@ -54,7 +56,7 @@ type ChannelDetails struct {
 func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core.ConsumerInfo) Consumer {
 	c := Consumer{
 		Queue: QueueName{q.Name, q.VHost}, Tag: i.Tag, Timeout: i.Timeout.Milliseconds(), Exclusive: i.Exclusive, AckRequired: !i.NoAck,
-		Prefetch: i.Prefetch, Active: true, ActivityStatus: "up", Arguments: message.JSONTable(i.Arguments),
+		Prefetch: i.Prefetch, Active: true, ActivityStatus: "up", Arguments: message.JSONTable(i.Arguments), Filter: i.Filter, Browse: i.Browse,
 		ChannelDetails: ChannelDetails{
 			Number: i.Channel, User: i.Connection.User, ConnectionName: i.Connection.Name, Node: node,
 		},
@@ -64,6 +66,7 @@ func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core
 	}
 	c.ChannelDetails.PeerHost, c.ChannelDetails.PeerPort = hostPort(i.Connection.Peer)
 	switch {
+	case i.Browse:
 	case s.SingleActive && i.Active:
 		c.ActivityStatus = "single_active"
 	case s.SingleActive:

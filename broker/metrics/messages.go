@@ -46,6 +46,13 @@ func queueTypeLabel(t stats.QueueType) string { return "rabbit_" + t.String() + 
 func (f *Families) messages(s *stats.Node) {
 	s.EachProtocol(f.protocol)
 	f.deadLetters(s)
+	f.filtered("queue", &s.Filters.Queues)
+	f.filtered("stream", &s.Filters.Streams)
+}
+
+func (f *Families) filtered(source string, s *stats.Filtered) {
+	f.Counter("warren_filter_messages_evaluated_total", "Evaluations of a consumer's filter for a message.", s.Evaluated.Load(), "source", source)
+	f.Counter("warren_filter_messages_skipped_total", "Evaluations of a consumer's filter that did not select the message.", s.Skipped.Load(), "source", source)
 }
 
 // protocol adds the metrics that have the protocol label.

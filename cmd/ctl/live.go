@@ -57,7 +57,7 @@ func liveCommands() []*command {
 			},
 		}.lists(command{
 			use: "list_consumers [--vhost <vhost>] [--no-table-headers] [<column> ...]", short: "Lists the consumers in a virtual host", section: connections, tools: inBoth,
-			columns: columns("queue_name channel_pid consumer_tag ack_required prefetch_count active activity_status arguments"),
+			columns: columns("queue_name channel_pid consumer_tag ack_required prefetch_count active activity_status arguments filter browse"),
 		}),
 	}
 }

@@ -30,7 +30,7 @@ var (
 		{"queue-master-locator", "use queue-leader-locator"},
 		{"member-placement-tag", "replicas are not placed by node tags"},
 		{"consumer-disconnected-timeout", "the timeout for the consumers of an unreachable node is fixed"},
-		{"stream-filter-size-bytes", "stream filters are not supported"},
+		{"stream-filter-size-bytes", "stream filters are exact and need no Bloom filter"},
 	}
 )
 

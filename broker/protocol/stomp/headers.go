@@ -102,8 +102,14 @@ func consumerArguments(f *frame.Frame) topology.Arguments {
 	args := topology.Arguments{}
 	for _, h := range f.Headers {
 		switch name := string(h.Name); name {
-		case "x-priority", "x-stream-match-unfiltered":
+		case "x-priority", "x-stream-match-unfiltered", core.BrowseArgument:
 			args[name] = argumentValue(name, h.Value)
+		case core.FilterArgument:
+			args[name] = string(h.Value)
+		case "selector": // the name that ActiveMQ uses
+			if _, ok := f.Header(core.FilterArgument); !ok {
+				args[core.FilterArgument] = string(h.Value)
+			}
 		case "x-stream-offset":
 			args[name] = streamOffset(string(h.Value))
 		case "x-stream-filter":

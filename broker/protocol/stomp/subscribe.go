@@ -161,6 +161,8 @@ func (c *conn) consumeOwnQueue(ctx context.Context, f *frame.Frame, s *subscript
 		return err
 	}
 	s.randomQueue = !chosen
+	named, _ := f.Header("x-queue-name")
+	o.DiscardUnselected = len(named) == 0 // subscriptions with other selectors can share a named queue
 	if err = c.session.Bind(ctx, topology.Binding{Source: d.exchange, Destination: q.Name, RoutingKey: d.key}); err == nil {
 		err = c.consume(ctx, s, q.Name, o)
 	}
