@@ -31,6 +31,7 @@ type modelQueue struct {
 	died        uint64                  // dead letters so far
 	unaccounted bool                    // Bytes is not exact until the queue is empty
 	producers   map[ProducerID]*modelProducer
+	scheduled   modelSchedule
 }
 
 // modelProducer remembers every number that was stored.
@@ -112,6 +113,9 @@ func (m *model) publish(index uint64, at time.Time, s Session, seq uint64, sent 
 		if sm.stamp != nil {
 			m.level = max(m.level, level.Second)
 		}
+		if sm.due != 0 {
+			m.level = max(m.level, level.Third)
+		}
 		taken := true
 		for _, id := range sm.to {
 			if m.queue(id).sealed {
@@ -155,8 +159,9 @@ func (q *modelQueue) waiting(at time.Time) (n, bytes int64) {
 }
 
 func (q *modelQueue) overflows(sm sentMessage, letters, letterBytes int64) bool {
-	ready := len(q.live) - min(int(q.held.Messages), len(q.live)+int(letters))
-	bytes := int64(q.bytes()) + letterBytes
+	stored := len(q.live) + len(q.scheduled.messages)
+	ready := stored - min(int(q.held.Messages), stored+int(letters))
+	bytes := int64(q.bytes()+q.scheduled.bytes()) + letterBytes
 	bytes -= min(int64(q.held.Bytes), bytes)
 	s := &q.settings
 	return s.MaxLength.Set && int64(ready)+letters+1 > s.MaxLength.N || s.MaxLengthBytes.Set && bytes+int64(sm.size) > s.MaxLengthBytes.N
@@ -182,9 +187,11 @@ func (q *modelQueue) take(sm sentMessage, ref Ref, at time.Time) bool {
 		q.bury(0, msg, MaxLen, at)
 		return sm.passed
 	}
-	life := &q.lives[len(q.lives)-1]
-	q.live[life.next] = msg
-	life.next++
+	if !q.schedules(sm, ref, at) {
+		life := &q.lives[len(q.lives)-1]
+		q.live[life.next] = msg
+		life.next++
+	}
 	if sm.stamp != nil {
 		q.producers[sm.stamp.Producer].stored[sm.stamp.Number] = true
 	}
@@ -344,7 +351,7 @@ func (m *model) apply(c Command, at time.Time) Answer {
 		return on(c.Queue, func(q *modelQueue) uint64 { q.held = c; return 0 })
 	case Seal:
 		return on(c.Queue, func(q *modelQueue) uint64 {
-			n := len(q.live) - len(q.in(c.Held))
+			n := len(q.live) - len(q.in(c.Held)) + len(q.scheduled.messages)
 			q.sealed = q.sealed || !c.IfEmpty || n == 0
 			return uint64(n)
 		})
@@ -365,7 +372,7 @@ func (m *model) apply(c Command, at time.Time) Answer {
 	case Forget:
 		return on(c.Queue, func(q *modelQueue) uint64 {
 			delete(m.queues, c.Queue)
-			return uint64(len(q.live))
+			return uint64(len(q.live) + len(q.scheduled.messages))
 		})
 	}
 	panic(fmt.Sprintf("%T", c))
@@ -378,6 +385,7 @@ type sentMessage struct {
 	priority *uint8 // nil: none
 	passed   bool
 	stamp    *Stamp
+	due      int64 // 0: none
 }
 
 // check compares a state with the model, message by message.
@@ -391,6 +399,10 @@ func (m *model) check(t rapid.TB, s *State) {
 		want.check(t, s.Queue(id))
 		for _, msg := range want.live {
 			oldest, any = min(oldest, msg.ref.Index), true
+		}
+		want.scheduled.check(t, s, s.Queue(id))
+		for _, it := range want.scheduled.messages {
+			oldest, any = min(oldest, it.Ref.Index), true
 		}
 		for _, letter := range want.dead {
 			oldest, any = min(oldest, letter.Ref.Index), true

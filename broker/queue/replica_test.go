@@ -19,6 +19,7 @@ type script struct {
 	model   *model
 	builder Builder
 	index   uint64
+	now     time.Time // about when the next entry is appended
 }
 
 func (s *script) queue() ID { return ID(rapid.IntRange(1, 4).Draw(s.t, "queue")) }
@@ -150,6 +151,7 @@ func (s *script) publish() (batch []byte, session Session, seq uint64, sent []se
 	}
 	seq = max(1, seq+uint64(rapid.SampledFrom([]int{1, 1, 1, 1, 1, 1, 0, 2}).Draw(s.t, "step")))
 	stamped := rapid.Bool().Draw(s.t, "stamped")
+	scheduled := rapid.IntRange(0, 2).Draw(s.t, "scheduled") == 2
 	for range rapid.IntRange(1, 90).Draw(s.t, "messages") {
 		set := rapid.SampledFrom([][]ID{{1}, {1}, {1}, {2}, {1, 2}, {2, 1}, {3}, {1, 2, 3}, {4}, {5}}).Draw(s.t, "to")
 		m := sentMessage{to: set, size: rapid.IntRange(0, 40).Draw(s.t, "size"), ttl: NoTTL}
@@ -167,6 +169,10 @@ func (s *script) publish() (batch []byte, session Session, seq uint64, sent []se
 			m.stamp = s.stamp()
 		}
 		full := Message{Body: make([]byte, m.size), TTL: m.ttl, Passed: m.passed, Stamp: m.stamp}
+		if scheduled && rapid.Bool().Draw(s.t, "has a due time") {
+			m.due = s.due()
+			full.Extensions = full.Extensions.WithDue(m.due, "")
+		}
 		if m.priority != nil {
 			full.Priority, full.HasPriority = *m.priority, true
 		}
@@ -185,6 +191,8 @@ func (s *script) publish() (batch []byte, session Session, seq uint64, sent []se
 // replica from snapshots now and then.
 func TestReplicasAgree(t *testing.T) {
 	smaller(t, chunkRuns, newChunks)
+	defer func(n int) { schedulePageRecords = n }(schedulePageRecords)
+	schedulePageRecords = 4
 	rapid.Check(t, func(rt *rapid.T) {
 		chunkRuns = rapid.SampledFrom([]int{64, 2, 3}).Draw(rt, "runs of a chunk")
 		newChunks = rapid.IntRange(0, 2).Draw(rt, "chunks that are not packed")
@@ -203,6 +211,7 @@ func TestReplicasAgree(t *testing.T) {
 				start = start.Add(ProducerIdleLimit)
 			}
 			at := start.Add(time.Duration(rapid.Int64Range(-1e9, 1e9).Draw(rt, "at")))
+			s.now = start
 			var (
 				batch []byte
 				want  []Answer
@@ -219,6 +228,9 @@ func TestReplicasAgree(t *testing.T) {
 					rt.Fatalf("Verify of a built batch: %v", err)
 				}
 				want = append(want, s.model.publish(s.index, at, session, seq, sent, ordinals))
+			} else if rapid.IntRange(0, 4).Draw(rt, "schedule") == 4 {
+				want = make([]Answer, 1)
+				batch, want[0] = s.scheduleEntry(at)
 			} else {
 				var cs []Command
 				for range rapid.IntRange(1, 3).Draw(rt, "commands") {
@@ -257,6 +269,8 @@ func addedUp(s *State) (t Totals) {
 		q := s.Queue(id)
 		t.Messages += q.Messages()
 		t.Bytes += q.Bytes()
+		t.Scheduled += q.Scheduled()
+		t.ScheduledBytes += q.ScheduledBytes()
 		t.DeadLetters += q.PendingDeadLetters()
 		if q.Sealed() || q.Settings() == (Settings{}) {
 			t.Unfinished++
