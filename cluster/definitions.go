@@ -117,6 +117,8 @@ func (d *Definitions) Apply(ctx context.Context, c topology.Command) (topology.R
 		return d.redeclareQueue(ctx, &c.Queue, func() (topology.Result, error) { return d.declareQueue(ctx, c) })
 	case topology.ReviseQueue:
 		return d.redeclareQueue(ctx, &c.Queue, func() (topology.Result, error) { return d.reviseQueue(ctx, c) })
+	case topology.PauseQueue:
+		return d.pauseQueue(ctx, c)
 	case topology.DeclareExchange:
 		if err := d.AwaitExchangeCleanup(ctx, c.Exchange.VHost, c.Exchange.Name); err != nil {
 			return topology.Result{}, err
@@ -190,9 +192,17 @@ func (d *Definitions) reviseQueue(ctx context.Context, c topology.ReviseQueue) (
 	if err != nil || r.Changes == nil {
 		return r, err
 	}
-	for q := r.Queue; q != nil; {
+	if err := d.reconfigure(ctx, r.Queue); err != nil {
+		return r, fmt.Errorf("the arguments of queue %q were changed but have not taken effect yet: %w", r.Queue.Name, err)
+	}
+	return r, nil
+}
+
+// reconfigure sends the settings of a changed queue to its group.
+func (d *Definitions) reconfigure(ctx context.Context, q *topology.Queue) error {
+	for q != nil {
 		if err := d.configure(ctx, q); err != nil {
-			return r, fmt.Errorf("the arguments of queue %q were changed but have not taken effect yet: %w", q.Name, err)
+			return err
 		}
 		sent := q
 		d.View(func(t *topology.Topology) { q = t.QueueByID(sent.ID) })
@@ -200,7 +210,7 @@ func (d *Definitions) reviseQueue(ctx context.Context, c topology.ReviseQueue) (
 			break
 		}
 	}
-	return r, nil
+	return nil
 }
 
 // declareExchange gives an exchange that keeps messages a place for them, as a

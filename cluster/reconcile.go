@@ -142,11 +142,13 @@ func (r *reconciler) pass(ctx context.Context) error {
 		p = r.differences(time.Now())
 		r.lastFullPass, r.unsure = time.Now(), p.early
 	}
+	resuming := r.takeResuming(p.configure)
 	err := errors.Join(
 		r.raise(ctx),
 		forEach(slices.Values(p.forget), func(id queue.ID) error { return r.engine.Forget(ctx, id) }),
 		forEach(maps.Keys(p.configure), func(id queue.ID) error { return r.engine.Configure(ctx, id, p.configure[id]) }),
 		r.unseal(ctx, p.unseal),
+		r.resume(ctx, resuming),
 	)
 	r.unsure = r.unsure || err != nil
 	return err

@@ -243,13 +243,19 @@ func (e *Engine) serve(q *queueRuntime) {
 	}
 	if q.stream {
 		q.stalled = false
-		e.feed(q, q.subs, &q.turn)
+		if !q.settings.Paused {
+			e.feed(q, q.subs, &q.turn)
+		}
 		e.retain(q)
 		return
 	}
 	e.retry(q)
 	e.elect(q)
-	e.dispatch(q)
+	if q.settings.Paused {
+		e.servePaused(q)
+	} else {
+		e.dispatch(q)
+	}
 	e.expire(q)
 	e.enforce(q)
 	e.feedBrowsers(q)

@@ -146,6 +146,9 @@ func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJS
 	j := queueJSON{
 		Name: q.Name, VHost: q.VHost, Type: q.Type(), Durable: q.Durable, AutoDelete: q.AutoDelete, Exclusive: q.Exclusive, State: "running",
 	}
+	if q.Paused {
+		j.State = "paused"
+	}
 	if wanted("arguments") {
 		j.Arguments = message.JSONTable(q.Arguments)
 	}

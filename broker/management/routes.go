@@ -206,6 +206,8 @@ func (s *Server) queueRoutes() {
 	h(del, "/api/queues/{vhost}/{queue}", vhostUser, s.deleteQueue)
 	h(get, "/api/queues/{vhost}/{queue}/bindings", vhostUser, s.queueBindings)
 	h(del, "/api/queues/{vhost}/{queue}/contents", vhostUser, s.purgeQueue)
+	h(put, "/api/queues/{vhost}/{queue}/pause", vhostUser, s.pauseQueue(true))
+	h(put, "/api/queues/{vhost}/{queue}/resume", vhostUser, s.pauseQueue(false))
 	h(post, "/api/queues/{vhost}/{queue}/get", vhostUser, s.getMessages)
 	h(post, "/api/queues/{vhost}/{queue}/actions", administrator, s.queueAction)
 	h(get, "/api/users/{user}/queues", vhostUser, s.userQueues)

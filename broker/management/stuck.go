@@ -32,6 +32,7 @@ type stuckJSON struct {
 	Unacknowledged []stuckQueue        `json:"unacknowledged"` // whose consumers have messages and answer none
 	Unconsumed     []stuckQueue        `json:"unconsumed"`     // with messages, without consumers
 	Undelivered    []stuckQueue        `json:"undelivered"`    // with both, and nothing moves
+	Paused         []stuckQueue        `json:"paused"`         // with ready messages
 	Unroutable     []stuckChannel      `json:"unroutable"`     // that publish what no queue is bound for
 	Transactional  []stuckChannel      `json:"transactional"`
 	Turnover       float64             `json:"turnover" renamed:"connection_churn_rate"` // connections opened and closed per second; 0 if below minChurnRate
@@ -105,6 +106,7 @@ func (j *stuckJSON) add(part *stuckJSON) {
 	j.Unacknowledged = append(j.Unacknowledged, part.Unacknowledged...)
 	j.Unconsumed = append(j.Unconsumed, part.Unconsumed...)
 	j.Undelivered = append(j.Undelivered, part.Undelivered...)
+	j.Paused = append(j.Paused, part.Paused...)
 	j.Unroutable = append(j.Unroutable, part.Unroutable...)
 	j.Transactional = append(j.Transactional, part.Transactional...)
 	j.Turnover += part.Turnover
@@ -116,7 +118,7 @@ func (j *stuckJSON) cut() {
 	j.Newcomers = together(j.Newcomers)
 	worst(&j.Blocked)
 	worst(&j.Leaderless)
-	worst(&j.Unacknowledged, &j.Unconsumed, &j.Undelivered)
+	worst(&j.Unacknowledged, &j.Unconsumed, &j.Undelivered, &j.Paused)
 	worst(&j.Unroutable, &j.Transactional)
 	worst(&j.Newcomers)
 }
@@ -249,7 +251,9 @@ func (s *Server) addStuckQueues(ctx context.Context, j *stuckJSON, req *nodequer
 	}
 	j.Unacknowledged = find(moving("ack"), func(_ uint64, f *leader.Figures) float64 { return when(f.Consumers > 0, f.Unacked) })
 	j.Unconsumed = find(nil, func(_ uint64, f *leader.Figures) float64 { return when(f.Consumers == 0, f.Ready) })
-	j.Undelivered = find(moving("deliver_get"), func(_ uint64, f *leader.Figures) float64 { return when(f.Consumers > 0, f.Ready) })
+	paused := s.pausedQueues()
+	j.Undelivered = find(moving("deliver_get"), func(_ uint64, f *leader.Figures) float64 { return when(f.Consumers > 0 && !paused[f.Queue], f.Ready) })
+	j.Paused = find(nil, func(_ uint64, f *leader.Figures) float64 { return when(paused[f.Queue], f.Ready) })
 }
 
 // largest returns up to limit listed queues of some vhosts, in descending order of value. It sorts values.

@@ -62,7 +62,7 @@ func TestWhatHoldsMessagesUpIsFound(t *testing.T) {
 	if want := `{"blocked":[` + boss + `,{"name":"c","user":"boss","node":"n1","state":"flow"}],"leaderless":[],` +
 		`"unacknowledged":[` + queue("q3", 0, 7, 2) + `,` + queue("q7", 1, 2, 10) + `],` +
 		`"unconsumed":[` + queue("q5", 20, 0, 0) + `,` + queue("q1", 9, 0, 0) + `],` +
-		`"undelivered":[` + queue("q2", 4, 0, 1) + `,` + queue("q7", 1, 2, 10) + `],` + unroutable + `,` +
+		`"undelivered":[` + queue("q2", 4, 0, 1) + `,` + queue("q7", 1, 2, 10) + `],"paused":[],` + unroutable + `,` +
 		`"transactional":[{"connection":` + boss + `,"number":1,"returned":0,"dropped":0,"messages_uncommitted":3,"acks_uncommitted":1}],` +
 		`"turnover":1,"newcomers":[{"user":"boss","peer_host":"h","user_provided_name":"mine","connections":2},{"user":"clerk","peer_host":"h","connections":1}],` +
 		`"connection_churn_rate":1,"recent_connections":[{"user":"boss","peer_host":"h","user_provided_name":"mine","connections":2},{"user":"clerk","peer_host":"h","connections":1}]}`; answer.Code != http.StatusOK || answer.Body.String() != want {
@@ -70,7 +70,7 @@ func TestWhatHoldsMessagesUpIsFound(t *testing.T) {
 	}
 	// Who monitors nothing and may enter no virtual host knows of its own clients.
 	answer = w.as("clerk", "GET /api/warren/stuck")
-	if want := `{"blocked":[],"leaderless":[],"unacknowledged":[],"unconsumed":[],"undelivered":[],` + unroutable + `,"transactional":[],` +
+	if want := `{"blocked":[],"leaderless":[],"unacknowledged":[],"unconsumed":[],"undelivered":[],"paused":[],` + unroutable + `,"transactional":[],` +
 		`"turnover":1,"newcomers":[{"user":"clerk","peer_host":"h","connections":1}],` +
 		`"connection_churn_rate":1,"recent_connections":[{"user":"clerk","peer_host":"h","connections":1}]}`; answer.Code != http.StatusOK || answer.Body.String() != want {
 		t.Errorf("%d %s\nwant %s", answer.Code, answer.Body, want)

@@ -31,6 +31,7 @@ type Node struct {
 // Queues are the totals of the queues that a node leads.
 type Queues struct {
 	Count          int
+	Paused         int
 	Ready, Unacked uint64
 	Bytes          uint64    // of all messages
 	DeadLetters    uint64    // on their way
@@ -105,6 +106,7 @@ func (f *Families) totals(n *Node, s *stats.Node) {
 	f.Gauge("rabbitmq_channels", "Open channels.", float64(n.Channels))
 	f.Gauge("rabbitmq_consumers", "Consumers connected to this node.", float64(s.TotalConsumers()))
 	f.Gauge("rabbitmq_queues", "Queues that this node leads.", float64(n.Queues.Count))
+	f.Gauge("warren_queues_paused", "Paused queues that this node leads.", float64(n.Queues.Paused))
 }
 
 // churn adds what has come and gone.

@@ -31,9 +31,10 @@ type Queue struct {
 	Bytes          uint64 // of all messages
 	OutBytes       uint64 // of those that consumers have, as far as known
 	Consumers      int
-	Capacity       float64     // the part of the last seconds in which nothing waited for them
-	Memory         uint64      // that it takes
-	InMemory       bool        // its messages are in the memory of one node
+	Capacity       float64 // the part of the last seconds in which nothing waited for them
+	Memory         uint64  // that it takes
+	InMemory       bool    // its messages are in the memory of one node
+	Paused         bool
 	Spilled        uint64      // of an InMemory queue: messages that were moved to disk
 	SpilledBytes   uint64      // their size
 	Oldest         time.Time   // when its first message was published; zero without one
@@ -216,6 +217,7 @@ func (s *scrape) queueSizes() {
 	s.stored("persistent", "messages that a replicated queue stores on disk", func(q *Queue) bool { return !q.InMemory })
 	addColumn(s, s.heads, func(line []byte, h *head) []byte { return queueLabels(line, h.of) }, "rabbitmq_queue_head_message_timestamp", "Timestamp property of the first message in the queue, if the property is set.",
 		func(h *head) float64 { return float64(h.stamp) })
+	s.perQueue("warren_queue_paused", "1 if deliveries from the queue are paused, otherwise 0.", func(q *Queue) float64 { return flag(q.Paused) })
 	s.perQueue("warren_queue_oldest_message_age_seconds", "Age of the oldest message in the queue.", func(q *Queue) float64 { return age(q.Oldest) })
 }
 

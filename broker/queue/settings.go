@@ -60,6 +60,9 @@ type Settings struct {
 	MaxAge       Limit // milliseconds
 	SegmentBytes Limit // of the bodies that go from the head together
 
+	// Paused stops deliveries from the queue. Only the leader reads it.
+	Paused bool
+
 	unknown string // fields of newer versions, well formed
 }
 
@@ -179,6 +182,7 @@ const (
 	fieldDefaultPriority
 	fieldAgeless
 	fieldCounting
+	fieldPaused
 	fieldsKnown
 )
 
@@ -211,6 +215,7 @@ func (s *Settings) append(dst []byte) []byte {
 	dst = appendByte(dst, fieldDefaultPriority, s.DefaultPriority)
 	dst = appendFlag(dst, fieldAgeless, s.Ageless)
 	dst = appendByte(dst, fieldCounting, byte(s.Counting))
+	dst = appendFlag(dst, fieldPaused, s.Paused)
 	dst = append(dst, s.unknown...)
 	binary.LittleEndian.PutUint32(dst[at:], uint32(len(dst)-at-4))
 	return dst
@@ -335,6 +340,8 @@ func (s *Settings) field(tag byte, v *reader) {
 		s.RetryMax = v.limit()
 	case fieldDefaultPriority:
 		s.DefaultPriority = v.nonzero()
+	case fieldPaused:
+		s.Paused = true
 	case fieldAgeless:
 		s.Ageless = true
 	case fieldCounting:

@@ -33,6 +33,7 @@ const (
 	kindSetParameter
 	kindClearParameter
 	kindReviseQueue
+	kindPauseQueue
 )
 
 // EncodeCommand is the form of a command in the meta group's log: a version byte, a
@@ -93,6 +94,11 @@ func EncodeCommand(c Command) []byte {
 		w.byte(kindReviseQueue)
 		w.string(c.Queue.VHost)
 		w.queue(&c.Queue)
+	case PauseQueue:
+		w.byte(kindPauseQueue)
+		w.string(c.VHost)
+		w.string(c.Name)
+		w.bool(c.Paused)
 	case DeleteQueue:
 		w.byte(kindDeleteQueue)
 		w.string(c.VHost)
@@ -166,6 +172,8 @@ func (r *reader) command() Command {
 		return DeclareQueue{Queue: r.queue(r.string()), ServerNamed: r.bool(), Max: r.uint(math.MaxUint64)}
 	case kindReviseQueue:
 		return ReviseQueue{r.queue(r.string())}
+	case kindPauseQueue:
+		return PauseQueue{VHost: r.string(), Name: r.string(), Paused: r.bool()}
 	case kindDeleteQueue:
 		return DeleteQueue{VHost: r.string(), Name: r.string(), ID: r.id(), Connection: r.string()}
 	case kindDeleteOwned:
@@ -274,7 +282,7 @@ func (w *writer) queue(q *Queue) {
 	w.string(q.Name)
 	w.bool(q.Durable)
 	w.bool(q.Exclusive)
-	w.bool(q.AutoDelete)
+	w.queueFlags(q)
 	w.table(q.Arguments)
 	w.uint(q.Group)
 	w.string(q.Home)
@@ -286,15 +294,39 @@ func (w *writer) queue(q *Queue) {
 }
 
 func (r *reader) queue(vhost string) Queue {
-	return Queue{
-		VHost: vhost, ID: r.id(), Name: r.string(),
-		Durable: r.bool(), Exclusive: r.bool(), AutoDelete: r.bool(),
-		Arguments: r.table(0),
-		Group:     r.uint(math.MaxUint64),
-		Home:      r.string(), HomeEpoch: r.uint(math.MaxUint64),
-		Owner: r.string(), User: r.string(),
-		Delays: r.string(), Keeps: r.string(),
+	q := Queue{VHost: vhost, ID: r.id(), Name: r.string(), Durable: r.bool(), Exclusive: r.bool()}
+	r.queueFlags(&q)
+	q.Arguments, q.Group = r.table(0), r.uint(math.MaxUint64)
+	q.Home, q.HomeEpoch = r.string(), r.uint(math.MaxUint64)
+	q.Owner, q.User = r.string(), r.string()
+	q.Delays, q.Keeps = r.string(), r.string()
+	return q
+}
+
+// The flags of a queue share one byte. Below level 3 only flagAutoDelete is set, so the byte is a boolean.
+const (
+	flagAutoDelete = 1 << iota
+	flagPaused
+	flagsKnown
+)
+
+func (w *writer) queueFlags(q *Queue) {
+	var flags byte
+	if q.AutoDelete {
+		flags |= flagAutoDelete
 	}
+	if q.Paused {
+		flags |= flagPaused
+	}
+	w.byte(flags)
+}
+
+func (r *reader) queueFlags(q *Queue) {
+	flags := r.byte()
+	if flags >= flagsKnown {
+		r.fail("unknown flag of a queue")
+	}
+	q.AutoDelete, q.Paused = flags&flagAutoDelete != 0, flags&flagPaused != 0
 }
 
 func (w *writer) binding(b *Binding) {

@@ -175,7 +175,7 @@ func (t *Topology) policiesChanged(v *vhost) []Change {
 // Settings is what is in force for a queue: its arguments, its policy and its
 // operator policy; for a hidden queue what its exchange asks for.
 func (t *Topology) Settings(q *Queue) queue.Settings {
-	base := queue.Settings{VHost: q.VHost, Name: q.Name, Delays: q.Delays}
+	base := queue.Settings{VHost: q.VHost, Name: q.Name, Paused: q.Paused, Delays: q.Delays}
 	switch {
 	case q.Delays != "":
 		return base

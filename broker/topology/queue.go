@@ -17,6 +17,7 @@ func (t *Topology) declareQueue(c DeclareQueue) (Result, error) {
 		q.Owner = ""
 	}
 	q.Delays, q.Keeps = "", "" // these are made with their exchanges alone
+	q.Paused = false
 	t.Complete(&q)
 	if old := v.queues[q.Name]; old != nil {
 		if err := checkQueueEquivalent(old, &q, t.level); err != nil {
@@ -202,6 +203,9 @@ func (t *Topology) keep(v *vhost, q *Queue) {
 		}
 	}
 	t.byID[q.ID] = q
+	if q.Paused {
+		t.paused[q.ID] = q
+	}
 	t.owned.add(q.Owner, q)
 	t.homes.add(q.Home, q)
 	t.groups.add(groupKey(q.Group), q)
@@ -220,6 +224,7 @@ func (t *Topology) forget(q *Queue) {
 		}
 	}
 	delete(t.byID, q.ID)
+	delete(t.paused, q.ID)
 	t.owned.remove(q.Owner, q)
 	t.homes.remove(q.Home, q)
 	t.groups.remove(groupKey(q.Group), q)

@@ -28,6 +28,7 @@ const DefaultVHost = "/"
 type Topology struct {
 	vhosts map[string]*vhost
 	byID   map[queue.ID]*Queue
+	paused map[queue.ID]*Queue
 	owned  index // exclusive queues by owning connection
 	homes  index // transient queues by the node they live at
 	groups index // replicated queues by their group
@@ -52,6 +53,7 @@ func empty() *Topology {
 	return &Topology{
 		vhosts: make(map[string]*vhost),
 		byID:   make(map[queue.ID]*Queue),
+		paused: make(map[queue.ID]*Queue),
 		owned:  make(index),
 		homes:  make(index),
 		groups: make(index),
@@ -63,7 +65,7 @@ func empty() *Topology {
 
 // Result is what a command that was carried out has to say.
 type Result struct {
-	Queue    *Queue    // DeclareQueue, ReviseQueue: the queue as it is; DeleteQueue: the queue that went
+	Queue    *Queue    // DeclareQueue, ReviseQueue, PauseQueue: the queue as it is; DeleteQueue: the queue that went
 	Exchange *Exchange // DeclareExchange: the exchange as it is; DeleteExchange: the one that went
 	Created  bool      // a declare made something new
 	Changes  []Change  // what was added and removed, in order
@@ -138,6 +140,8 @@ func (t *Topology) Apply(c Command) (Result, error) {
 		return t.declareQueue(c)
 	case ReviseQueue:
 		return t.reviseQueue(c)
+	case PauseQueue:
+		return t.pauseQueue(c)
 	case DeleteQueue:
 		return t.deleteQueue(c)
 	case DeleteOwned:

@@ -69,6 +69,7 @@ type Queue struct {
 	HomeEpoch   uint64 // transient: that node's epoch at the declaration
 	Owner       string // exclusive: unique id of the owning connection
 	User        string // who declared it; "": nobody whom the broker knows
+	Paused      bool   // delivers nothing; only PauseQueue changes it
 
 	// A hidden queue belongs to an exchange: clients cannot name it, and Queues does not list it.
 	Delays string // the x-delayed-message exchange whose delayed messages it keeps

@@ -35,7 +35,25 @@ func queueCommands() []*command {
 				return c.succeeded(err)
 			},
 		},
+		{
+			use: "pause_queue <queue>", minArgs: 1, maxArgs: 1, section: queues, tools: inCtl, short: "Stops deliveries from a queue until it is resumed; publishing continues",
+			run: func(c *call, args []string) error { return c.changeDeliveries("Pausing", args[0], "pause") },
+		},
+		{
+			use: "resume_queue <queue>", minArgs: 1, maxArgs: 1, section: queues, tools: inCtl, short: "Resumes deliveries from a paused queue",
+			run: func(c *call, args []string) error { return c.changeDeliveries("Resuming", args[0], "resume") },
+		},
 	}
+}
+
+// changeDeliveries pauses or resumes a queue.
+func (c *call) changeDeliveries(verb, name, action string) error {
+	c.banner("%s queue '%s' in vhost '%s' ...", verb, name, c.vhost)
+	_, err := c.node.Put(c.ctx, control.Path("queues", c.vhost, name, action), nil)
+	if isMissing(err) {
+		return noObject()
+	}
+	return c.succeeded(err)
 }
 
 func noObject() error {

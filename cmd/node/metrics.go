@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/metrics"
 	"github.com/warrenmq/warren/broker/queue"
@@ -144,6 +145,11 @@ func (n *Node) nodeMetrics() metrics.Node {
 		for _, group := range led {
 			f.Queues.Count += t.CountIn(group)
 		}
+		for _, q := range t.PausedQueues() {
+			if q.Home == n.self.Node || slices.Contains(led, q.Group) {
+				f.Queues.Paused++
+			}
+		}
 	})
 	return f
 }
@@ -164,7 +170,7 @@ func (n *Node) queuesLed(ctx context.Context) (list []metrics.Queue) {
 			one := metrics.Queue{
 				ID: q.ID, VHost: q.VHost, Name: q.Name, Type: stats.TypeOf(q.Type()),
 				Ready: f.Ready, Unacked: f.Unacked, Bytes: f.Bytes, OutBytes: f.OutBytes, Consumers: f.Consumers,
-				Capacity: capacities[q.ID], Memory: f.Memory(), InMemory: q.Group == 0,
+				Capacity: capacities[q.ID], Memory: f.Memory(), InMemory: q.Group == 0, Paused: q.Paused,
 				Published: f.Published, Events: f.Events, Unread: f.Unread,
 			}
 			if one.InMemory {

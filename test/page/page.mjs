@@ -1274,7 +1274,7 @@ await test("how_many_messages_are_meant_is_said_before", async () => {
 
 await test("queues_without_a_leader_and_who_waits_for_it_are_found", async () => {
   const reader = await open("light");
-  const none = Object.fromEntries(["unacknowledged", "unconsumed", "undelivered", "unroutable", "transactional", "newcomers"].map((kind) => [kind, []]));
+  const none = Object.fromEntries(["unacknowledged", "unconsumed", "undelivered", "paused", "unroutable", "transactional", "newcomers"].map((kind) => [kind, []]));
   const blocked = [{ name: "client -> n1", user: "app", node: "n1", state: "flow" }];
   const leaderless = [{ name: "lost", vhost: "/", members: ["n1", "n2", "n3"], online: ["n2"] }];
   const told = { "/api/warren/stuck": { ...none, turnover: 0, blocked, leaderless }, "/api/nodes": [] };

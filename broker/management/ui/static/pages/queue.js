@@ -16,6 +16,7 @@ import { Age, Arguments, Badge, Facts, Figure, Meter, Node, Section, Trouble } f
 import { Paged, Table, usePage } from "../parts/table.js";
 import { Messages } from "../parts/messages.js";
 import { publish } from "../parts/publish.js";
+import { PauseButton } from "../parts/pause.js";
 import { consumerColumns } from "./clients.js";
 import { purgeQueues, removeQueues, queueState, queueType, oldestAt } from "./queues.js";
 
@@ -41,6 +42,7 @@ export function OneQueue({ name: [vhost, name] }) {
       <nav class="tabs" aria-label="Views">${Object.entries(tabs).filter(([key]) => key !== "replicas" || q.members).map(([key, text]) => html`<a href=${link(["queues", vhost, name], { tab: key })} aria-current=${key === tab ? "page" : undefined}>${text}</a>`)}</nav>
       <span class="grow" />
       <button type="button" onClick=${() => publish(vhost, "", name, reload)}>Publish</button>
+      <${PauseButton} q=${q} done=${reload} />
       <button type="button" class="danger" onClick=${() => purgeQueues([q], reload)}>Purge</button>
       <button type="button" class="danger" onClick=${() => removeQueues([q], () => go(["queues"]))}>Delete</button>
     </div>

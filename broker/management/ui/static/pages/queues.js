@@ -73,7 +73,7 @@ export const oldestAt = (q) => Math.min(q.oldest_ready_at || Infinity, q.oldest_
 export const queueType = (q) => html`${q.type}${q.members?.length > 1 && html` <${Badge} title=${`Replicas on ${q.members.join(", ")}`}>×${q.members.length}<//>`}`;
 
 export const queueState = (q) =>
-  q.state === "running" ? (q.members && q.online && q.online.length < q.members.length ? html`<${Badge} is="warn" title=${`${q.online.length} of ${q.members.length} replicas are online`}>under-replicated<//>` : html`<${Badge} is="ok">running<//>`) : html`<${Badge} is="bad">${q.state}<//>`;
+  q.state === "running" ? (q.members && q.online && q.online.length < q.members.length ? html`<${Badge} is="warn" title=${`${q.online.length} of ${q.members.length} replicas are online`}>under-replicated<//>` : html`<${Badge} is="ok">running<//>`) : html`<${Badge} is=${q.state === "paused" ? "warn" : "bad"}>${q.state}<//>`;
 
 export function Queues() {
   const [vhosts, unknown] = useVHosts();

@@ -45,6 +45,10 @@ export function Stuck() {
         why="These queues have messages but no consumers. Check that the consumer application is running and uses the correct queue name.">
         <${Table} rows=${data.unconsumed} columns=${[queue, ready, oldest]} />
       <//>
+      <${Finding} title="Paused queues" count=${data.paused.length} fine="No paused queue has ready messages."
+        why="An operator has paused deliveries from these queues. Open a queue to resume it.">
+        <${Table} rows=${data.paused} columns=${[queue, ready, consumers, oldest]} />
+      <//>
       <${Finding} title="Stalled deliveries" count=${data.undelivered.length} fine="No deliveries are stalled."
         why="These queues have ready messages and consumers, but are not delivering. Usually the consumers have reached their prefetch limit. With single active consumer, only the active consumer receives messages.">
         <${Table} rows=${data.undelivered} columns=${[queue, ready, unacked, consumers]} />
