@@ -109,6 +109,8 @@ func Classify(err error) *Error {
 		kind, text = NotImplemented, "not supported by stream "+resource(err)
 	case errors.Is(err, leader.ErrExclusive):
 		kind, text = AccessRefused, resource(err)+" in exclusive use"
+	case errors.Is(err, leader.ErrFilterWithGroups):
+		kind, text = PreconditionFailed, leader.ErrFilterWithGroups.Error()+": remove the filter, or x-group-key from "+resource(err)
 	case errors.Is(err, leader.ErrInUse):
 		kind, text = PreconditionFailed, resource(err)+" in use"
 	case errors.Is(err, leader.ErrNotEmpty):

@@ -59,9 +59,6 @@ func (k *Subscriber) applyFilter() error {
 		k.localFilter = compiled
 		return nil
 	}
-	if !k.Queue.Stream() && !k.Browse {
-		return k.invalidArgument(FilterArgument, "not supported on queues, except with x-browse")
-	}
 	k.filter = text
 	return nil
 }

@@ -180,12 +180,17 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 	case r.Consumer.Exclusive && q.settings.SingleActive,
 		q.exclusive() || r.Consumer.Exclusive && q.consumers() > 0:
 		return nil, ErrExclusive
+	case r.Consumer.Filter != "" && q.groups != nil:
+		return nil, ErrFilterWithGroups
 	}
 	s := &sub{id: r.Sub, at: at, q: q, consumer: r.Consumer, messages: r.Consumer.Messages, bytes: r.Consumer.Bytes, active: true, fresh: !e.serving}
 	if s.consumer.Since.IsZero() {
 		s.consumer.Since = time.Now()
 	}
 	if err := e.begin(s); err != nil {
+		return nil, err
+	}
+	if err := e.openView(s, nil); err != nil {
 		return nil, err
 	}
 	e.elect(q) // those that wait come first
@@ -299,6 +304,9 @@ func (e *Engine) settleDelivery(q *queueRuntime, s *sub, seq uint64, a Answer) {
 	if !ok {
 		return
 	}
+	if q.groups != nil && (f.returns() || a == Unseen) {
+		q.groups.requeue(seq)
+	}
 	if a == Unseen {
 		e.unseen(q, seq, h)
 		return
@@ -326,9 +334,10 @@ func (e *Engine) countsReturns(q *queueRuntime) bool {
 
 // unseen makes a message ready again that never reached a client.
 func (e *Engine) unseen(q *queueRuntime, seq uint64, h unackedMessage) {
-	if q.prioritized() { // others of its priority may have gone out since
+	if q.prioritized() && seq > q.overtaken { // others of its priority may have gone out since
 		q.seenBefore = max(q.seenBefore, seq)
 	}
+	q.left(seq)
 	if q.hasTTL() {
 		e.comeBack(q, []queue.Range{{First: seq, Last: seq}})
 	} else {
@@ -351,7 +360,12 @@ func (e *Engine) get(at *attachment, r Get) {
 	}
 	e.upToDate(q)
 	q.used = time.Now()
-	q.gets = append(q.gets, pendingGet{at.holder(r.Sub, q, r.NoAck), r.NoAck})
+	get := pendingGet{at.holder(r.Sub, q, r.NoAck), r.NoAck}
+	if q.groups != nil && q.leaving > 0 {
+		e.getAfterCommit(q, get)
+		return
+	}
+	q.gets = append(q.gets, get)
 	e.schedule(q)
 }
 

@@ -204,13 +204,15 @@ func (e *Engine) flushControl() {
 // of the process: what is still to be acknowledged needs the lease once more.
 func (e *Engine) sendDeferred(events []deferred) {
 	for _, d := range events {
+		withheld := d.s != nil && d.s.withheld
 		if d.s != nil {
 			d.s.deferred--
+			d.s.withheld = withheld && d.s.deferred > 0
 		}
 		if !d.at.attached {
 			continue
 		}
-		if d.s == nil || d.s.consumer.NoAck || e.cfg.Log.Leased() {
+		if d.s == nil || d.s.consumer.NoAck || !withheld && e.cfg.Log.Leased() {
 			d.at.out.Send(d.event)
 			continue
 		}
@@ -220,6 +222,7 @@ func (e *Engine) sendDeferred(events []deferred) {
 		switch event := d.event.(type) {
 		case Deliveries:
 			e.withhold(d.s, event.List)
+			d.s.withheld = d.s.q.groups != nil && d.s.deferred > 0
 		case Got:
 			e.settleDelivery(d.s.q, d.s, event.Delivery.Seq, Unseen)
 			d.s.q.gets = append([]pendingGet{{s: d.s}}, d.s.q.gets...)
@@ -265,6 +268,9 @@ func (e *Engine) committed(settles []settling, answers []queue.Answer) {
 				}
 			}
 			q.gone = lean(q.gone, &q.goneMost)
+		}
+		if q.groups != nil {
+			e.releaseKeys(q, s)
 		}
 		switch {
 		case s.fate.returns():

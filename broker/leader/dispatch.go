@@ -42,11 +42,17 @@ func (r *round) of(s *sub) *outgoing {
 // It leaves q.stalled when somebody must wait for what is there.
 func (e *Engine) dispatch(q *queueRuntime) {
 	q.stalled = false
+	if q.filtered > 0 {
+		e.checkViews(q)
+		if q.groups != nil {
+			e.cancelFiltered(q)
+		}
+	}
 	if !q.wanted() {
 		return
 	}
 	q.stalled = true
-	if q.returning > 0 { // a message goes back to its place before what is behind it goes out
+	if q.returning > 0 && q.groups == nil { // a message goes back to its place before what is behind it goes out
 		return
 	}
 	if e.resigns || q.markRollbacks > 0 {
@@ -56,12 +62,20 @@ func (e *Engine) dispatch(q *queueRuntime) {
 		e.later(q, leaseRetry)
 		return
 	}
+	if q.groups != nil {
+		e.dispatchGroups(q)
+		return
+	}
 	e.admit(q)
 	q.behind = q.highestSeen()
 	if !e.serveGets(q) {
 		return
 	}
 	q.stalled = false
+	if q.filtered > 0 {
+		e.dispatchFiltered(q)
+		return
+	}
 	var r round
 	for {
 		s := q.pick()
@@ -73,20 +87,30 @@ func (e *Engine) dispatch(q *queueRuntime) {
 			break
 		}
 		q.pass()
-		if s.consumer.Messages >= 0 {
-			s.messages--
-		}
-		size := int(d.Cost())
-		s.bytes -= int64(size)
-		o := r.of(s)
-		if o.list == nil {
-			o.list = make([]Delivery, 0, 1+q.expectedAfter(s, size))
-		}
-		o.list = append(o.list, d)
-		if o.bytes += size; o.bytes >= chunkBytes && !e.send(o) {
+		if !e.enlist(&r, s, &d) {
 			break
 		}
 	}
+	e.sendRound(&r)
+}
+
+// enlist charges d to the credit of s and adds it to the round. It returns false if the lease was lost.
+func (e *Engine) enlist(r *round, s *sub, d *Delivery) bool {
+	if s.consumer.Messages >= 0 {
+		s.messages--
+	}
+	size := int(d.Cost())
+	s.bytes -= int64(size)
+	o := r.of(s)
+	if o.list == nil {
+		o.list = make([]Delivery, 0, 1+s.q.expectedAfter(s, size))
+	}
+	o.list = append(o.list, *d)
+	o.bytes += size
+	return o.bytes < chunkBytes || e.send(o)
+}
+
+func (e *Engine) sendRound(r *round) {
 	for _, o := range r.subs {
 		e.send(o)
 	}
@@ -96,6 +120,11 @@ func (e *Engine) dispatch(q *queueRuntime) {
 // The estimate only sizes the event's list.
 func (q *queueRuntime) expectedAfter(s *sub, size int) int {
 	ready := less(q.next, q.cursor+1) + uint64(len(q.back))
+	if q.groups != nil {
+		ready = less(q.next, q.groups.cursor+1) + uint64(len(q.groups.free))
+	} else if s.view != nil {
+		ready = less(q.next, s.view.cursor+1) + s.view.count
+	}
 	n := int(min(ready/uint64(len(q.subs)), uint64(min(max(s.bytes, 0), chunkBytes))/uint64(size)+1))
 	if s.consumer.Messages >= 0 {
 		n = min(n, s.messages)
@@ -151,8 +180,12 @@ func (e *Engine) withhold(s *sub, list []Delivery) {
 
 // afterCommit reports whether deliveries to s must wait for a commit. For a no-ack consumer, that is the commit of
 // the settlement, which makes delivery at most once. For a queue that reports its unacknowledged totals, it is the
-// commit of the report, which must precede later publishes. A delivery never overtakes one that is waiting.
-func (s *sub) afterCommit() bool { return s.consumer.NoAck || s.q.reportsUnacked() || s.deferred > 0 }
+// commit of the report, which must precede later publishes. With message groups, it is the commit of the messages that
+// were dropped or expired, which a failover could otherwise bring back after later ones of their key. A delivery
+// never overtakes one that is waiting.
+func (s *sub) afterCommit() bool {
+	return s.consumer.NoAck || s.q.reportsUnacked() || s.deferred > 0 || s.q.groups != nil && s.q.groups.dropping > 0
+}
 
 // handTo delivers the next ready message to s. The message becomes unacknowledged, or is settled if s is a no-ack
 // consumer. It returns false if there is no message, or none that may be delivered yet.
@@ -189,7 +222,7 @@ func (e *Engine) handTo(q *queueRuntime, s *sub) (Delivery, bool) {
 		Seq: it.Seq,
 		// One that was lost on its way has the flag too when others have got later ones
 		// since: first deliveries are in the order of the queue.
-		Redelivered: it.Returned > 0 || it.Seq <= q.seenBefore || it.Seq < q.behind,
+		Redelivered: it.Returned > 0 || it.Seq <= q.seenBefore || it.Seq < q.behind && it.Seq > q.overtaken,
 		Returned:    it.Returned,
 		Failed:      it.Failed,
 		Message:     m,
@@ -241,7 +274,7 @@ func (f *search) in(st *queue.State) {
 
 // end settles a message that was taken from where it was.
 func (e *Engine) end(q *queueRuntime, f fate, seq uint64, bytes int) {
-	if seq > q.cursor || q.hasTTL() || f.returns() { // an edge whose stream breaks now still holds what it returned
+	if seq > q.cursor || q.hasTTL() || f.returns() || q.selective() { // an edge whose stream breaks now still holds what it returned
 		q.gone[seq] = f.returns()
 	}
 	e.markStatsDirty(q)
@@ -259,6 +292,9 @@ func (e *Engine) kill(q *queueRuntime, f fate, it queue.Item) {
 	bytes := unknownBytes
 	if q.settings.MaxLengthBytes.Set {
 		bytes = e.size(it.Ref)
+	}
+	if q.groups != nil {
+		e.discard(q, f, it)
 	}
 	e.end(q, f, it.Seq, bytes)
 }
@@ -304,7 +340,14 @@ func (e *Engine) serveGets(q *queueRuntime) bool {
 			q.gets = q.gets[1:] // it asks again when it is back
 			continue
 		}
-		d, ok := e.handTo(q, g.s)
+		hand := e.handTo
+		if q.groups != nil {
+			hand = e.getGrouped
+		}
+		d, ok := hand(q, g.s)
+		if !ok && q.groups != nil && q.groups.budget.spent() {
+			return false // the next pass continues the search
+		}
 		if !ok && q.marking && e.readyCount(q) > 0 {
 			return false // there is one, and it may be delivered as soon as the Mark is committed
 		}

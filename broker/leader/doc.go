@@ -10,7 +10,9 @@
 //
 //   - It delivers a message only while the Log reports that no other node can be the leader.
 //   - A message is never held by two subscriptions at once.
-//   - Ready messages are delivered by priority, then by sequence number.
+//   - Ready messages are delivered by priority, then by sequence number. Only message groups and consumer filters
+//     pass over a ready message (see scan.go).
+//   - With message groups, the messages of a key are delivered by sequence number, to one subscription at a time.
 //   - A delivery lacks the redelivered flag only if no client can have seen the message.
 //
 // The engine processes a queue (Engine.serve) when a log entry changes it, when a request refers to it, and when

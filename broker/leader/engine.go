@@ -338,6 +338,9 @@ func (e *Engine) configured(q *queueRuntime, before queue.Settings) {
 	if !before.MaxLengthBytes.Set && q.settings.MaxLengthBytes.Set {
 		e.weigh(q)
 	}
+	if before.GroupKey != q.settings.GroupKey {
+		e.regroup(q)
+	}
 	q.lastReported.known = false
 	q.head = head{trimming: q.head.trimming}
 }

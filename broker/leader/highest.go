@@ -27,7 +27,7 @@ func (q *queueRuntime) highestSeen() uint64 {
 
 // rise records that seq is unacknowledged.
 func (q *queueRuntime) rise(seq uint64) {
-	if seq <= q.seen || q.prioritized() {
+	if seq <= q.seen || seq <= q.overtaken || q.prioritized() {
 		return
 	}
 	if len(q.above) >= 2*len(q.unacked)+64 { // most of them are settled

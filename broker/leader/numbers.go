@@ -38,34 +38,48 @@ func (s *numbers) first() uint64 {
 	return b.high<<blockBits | uint64(b.first())
 }
 
-// add puts a number in its place.
-func (s *numbers) add(number uint64) {
+// add puts a number in its place. It returns false if the number was there already.
+func (s *numbers) add(number uint64) bool {
 	high, at := number>>blockBits, len(s.blocks)-1
 	if at < 0 || s.blocks[at].high != high { // it mostly belongs to the last
 		var ok bool
-		at, ok = slices.BinarySearchFunc(s.blocks, high, func(b block, high uint64) int { return cmp.Compare(b.high, high) })
-		if !ok {
+		if at, ok = s.find(high); !ok {
 			s.blocks = slices.Insert(s.blocks, at, block{high: high})
 			s.bytes += blockBytes
 		}
 	}
 	b := &s.blocks[at]
+	before := b.count
 	s.bytes -= b.bytes()
 	b.add(uint16(number))
 	s.bytes += b.bytes()
+	return b.count > before
+}
+
+func (s *numbers) find(high uint64) (at int, ok bool) {
+	return slices.BinarySearchFunc(s.blocks, high, func(b block, high uint64) int { return cmp.Compare(b.high, high) })
 }
 
 // take removes the lowest number; there must be one.
-func (s *numbers) take() {
-	b := &s.blocks[0]
+func (s *numbers) take() { s.removeFrom(0, s.blocks[0].first()) }
+
+// remove removes a number. It returns false if the number was not there.
+func (s *numbers) remove(number uint64) bool {
+	at, ok := s.find(number >> blockBits)
+	return ok && s.removeFrom(at, uint16(number))
+}
+
+func (s *numbers) removeFrom(at int, low uint16) bool {
+	b := &s.blocks[at]
 	s.bytes -= b.bytes()
-	b.take()
+	removed := b.remove(low)
 	if b.count > 0 {
 		s.bytes += b.bytes()
-		return
+		return removed
 	}
 	s.bytes -= blockBytes
-	s.blocks = slices.Delete(s.blocks, 0, 1)
+	s.blocks = slices.Delete(s.blocks, at, at+1)
+	return removed
 }
 
 // bytes is what the numbers take.
@@ -121,18 +135,26 @@ func (b *block) add(low uint16) {
 	}
 }
 
-func (b *block) take() {
+func (b *block) remove(low uint16) bool {
 	if b.full() {
 		b.bits = new([1 << blockBits / 64]uint64)
 		for i := range b.bits {
 			b.bits[i] = ^uint64(0)
 		}
 	}
-	if b.bits == nil {
+	if b.bits != nil {
+		word, bit := &b.bits[low/64], uint64(1)<<(low%64)
+		if *word&bit == 0 {
+			return false
+		}
+		*word &^= bit
+	} else if b.list[0] == low {
 		b.list = b.list[1:]
+	} else if at, ok := slices.BinarySearch(b.list, low); ok {
+		b.list = slices.Delete(b.list, at, at+1)
 	} else {
-		low := b.first()
-		b.bits[low/64] &^= 1 << (low % 64)
+		return false
 	}
 	b.count--
+	return true
 }

@@ -185,6 +185,10 @@ func (e *Engine) purge(id queue.ID, done func(reply)) {
 	})
 	e.control.submit(purge, func(a queue.Answer) {
 		q.settled += a.Count
+		if q.groups != nil {
+			q.groups.purged()
+			e.schedule(q)
+		}
 		done(reply{answer: a})
 	})
 }

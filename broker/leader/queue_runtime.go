@@ -40,6 +40,10 @@ type queueRuntime struct {
 
 	browsers *browsers // nil if there are none
 
+	groups    *grouping // nil without message groups
+	filtered  int       // how many of subs have a filter
+	overtaken uint64    // the highest number that was delivered out of order; see scan.go
+
 	mark          uint64   // numbers <= mark are reserved in the log: may be delivered
 	handed        uint64   // the highest number that this or an earlier leader may have handed out
 	seenBefore    uint64   // numbers <= seenBefore may have been delivered by an earlier leader
@@ -74,7 +78,7 @@ type unackedMessage struct {
 	bytes    int    // unknownBytes: claimed by an edge, and never read here
 	returned uint32 // which of its deliveries this is: see Span
 	priority uint8
-	claimed  bool // by an edge, not taken from its place here: it may be in back still
+	claimed  bool // by an edge, or delivered out of order; not taken from its place here: it may be in back still
 }
 
 const unknownBytes = -1
@@ -91,6 +95,7 @@ func (e *Engine) newRuntime(sq *queue.Queue) *queueRuntime {
 		used: time.Now(),
 	}
 	q.settled = sq.NextSeq() - 1 - sq.Messages()
+	q.groups = newGrouping(e.cfg.Log, q)
 	q.note(sq)
 	q.expiry.fresh = q.next // no consumer was waiting for the existing messages
 	return q
@@ -194,10 +199,16 @@ func lean[V any](m map[uint64]V, most *int) map[uint64]V {
 
 // putBack makes a message ready again.
 func (q *queueRuntime) putBack(seq uint64, priority uint8) {
-	if seq <= q.cursor {
+	if seq <= q.cursor { // otherwise the cursor will reach it
 		q.back.push(q.key(seq, priority))
 	}
-	// else: the cursor comes to it by itself
+	if q.groups != nil {
+		q.groups.requeue(seq)
+		q.groups.release(seq)
+	}
+	if q.filtered > 0 {
+		q.offer(seq, priority)
+	}
 }
 
 // isUnacked reports whether a subscription holds seq.

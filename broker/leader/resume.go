@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -32,7 +33,7 @@ func (e *Engine) resume(at *attachment, r Resume) {
 	}
 	s := &sub{id: r.Sub, at: at, q: q, consumer: r.Consumer, messages: r.Consumer.Messages, bytes: r.Consumer.Bytes, active: !r.Cancelled}
 	rivals := q.rivals(s, old)
-	err := e.begin(s)
+	err := errors.Join(e.begin(s), e.openView(s, old))
 	if len(rivals) > 0 && e.serving { // it came too late: another has its place
 		err = ErrExclusive
 	}
@@ -45,11 +46,11 @@ func (e *Engine) resume(at *attachment, r Resume) {
 	}
 	at.subs[r.Sub] = s
 	q.had = q.had || !r.Get
+	q.add(s)
 	if old != nil {
 		e.transferUnacked(q, old, s, r.Held)
 	}
 	e.claim(s, r.Held)
-	q.add(s)
 	e.resumeSingle(q, s, old, r.Active)
 	for _, o := range rivals {
 		if o.fresh {
@@ -68,6 +69,7 @@ func (e *Engine) resume(at *attachment, r Resume) {
 // others become ready again.
 func (e *Engine) transferUnacked(q *queueRuntime, old, s *sub, arrived []Span) {
 	q.drop(old)
+	s.owner = old.owner
 	if q.sole == old && !s.active {
 		q.sole = nil
 	}
@@ -88,6 +90,9 @@ func (e *Engine) claim(s *sub, named []Span) {
 	for _, span := range named {
 		for _, it := range e.live(q, []queue.Range{{First: span.First, Last: span.Last}}) {
 			if it.Returned > span.Returned || q.taken(it.Seq) { // it is less where a group has lost the end of its log
+				continue
+			}
+			if q.groups != nil && !e.claimKey(q, s, &it) {
 				continue
 			}
 			bytes := unknownBytes

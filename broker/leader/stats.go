@@ -38,6 +38,8 @@ type Figures struct {
 	// when there is none.
 	OldestReady, OldestUnacked time.Time
 
+	GroupStats
+
 	Details // for who asks about one queue alone
 }
 
@@ -186,6 +188,9 @@ func (e *Engine) statsOf(sq *queue.Queue) Figures {
 	f.Consumers = q.consumers()
 	f.Delayed = min(uint64(len(q.retries.until)), f.Ready)
 	f.Starved = f.Consumers > 0 && f.Ready > f.Delayed
+	if q.groups != nil {
+		f.GroupStats = q.groups.stats(f.Ready)
+	}
 	if q.stream {
 		for _, s := range q.subs {
 			f.Unread = max(f.Unread, less(sq.NextSeq(), s.next))

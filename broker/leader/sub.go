@@ -20,6 +20,10 @@ type sub struct {
 	next     uint64 // of a stream's consumer or a browser: the message that comes next
 
 	reader *reader // of a browser, or a stream's consumer with a filter
+
+	view     *filteredView // of a queue's consumer with a filter
+	owner    *keyOwner     // its keys, in a queue with message groups
+	withheld bool          // with message groups: a deferred delivery was taken back, so those behind it must be too
 }
 
 // hasCredit is false while the edge is away: what it would get it would not see,
@@ -107,6 +111,9 @@ func (q *queueRuntime) add(s *sub) {
 		at--
 	}
 	q.subs = slices.Insert(q.subs, at, s)
+	if s.view != nil {
+		q.filtered++
+	}
 	if at < q.turn {
 		q.turn++
 	}
@@ -117,6 +124,9 @@ func (q *queueRuntime) drop(s *sub) {
 	q.gets = slices.DeleteFunc(q.gets, func(g pendingGet) bool { return g.s == s })
 	if i := slices.Index(q.subs, s); i >= 0 {
 		q.subs = slices.Delete(q.subs, i, i+1)
+		if s.view != nil {
+			q.filtered--
+		}
 		if i < q.turn {
 			q.turn--
 		}

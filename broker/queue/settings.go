@@ -63,6 +63,8 @@ type Settings struct {
 	// Paused stops deliveries from the queue. Only the leader reads it.
 	Paused bool
 
+	GroupKey GroupKey // from level 3
+
 	unknown string // fields of newer versions, well formed
 }
 
@@ -183,6 +185,7 @@ const (
 	fieldAgeless
 	fieldCounting
 	fieldPaused
+	fieldGroupKey
 	fieldsKnown
 )
 
@@ -216,6 +219,7 @@ func (s *Settings) append(dst []byte) []byte {
 	dst = appendFlag(dst, fieldAgeless, s.Ageless)
 	dst = appendByte(dst, fieldCounting, byte(s.Counting))
 	dst = appendFlag(dst, fieldPaused, s.Paused)
+	dst = appendName(dst, fieldGroupKey, string(s.GroupKey))
 	dst = append(dst, s.unknown...)
 	binary.LittleEndian.PutUint32(dst[at:], uint32(len(dst)-at-4))
 	return dst
@@ -342,6 +346,8 @@ func (s *Settings) field(tag byte, v *reader) {
 		s.DefaultPriority = v.nonzero()
 	case fieldPaused:
 		s.Paused = true
+	case fieldGroupKey:
+		s.GroupKey = GroupKey(v.name())
 	case fieldAgeless:
 		s.Ageless = true
 	case fieldCounting:

@@ -171,15 +171,16 @@ func decodeDeliveries(b []byte) ([]leader.Delivery, error) {
 
 // The errors of broker/leader by number, for travelling.
 var outcomes = []error{
-	1: leader.ErrNoQueue,
-	2: leader.ErrExclusive,
-	3: leader.ErrUnavailable,
-	4: leader.ErrNotLeading,
-	5: leader.ErrInUse,
-	6: leader.ErrNotEmpty,
-	7: leader.ErrSingleActive,
-	8: leader.ErrStream,
-	9: leader.ErrDying,
+	1:  leader.ErrNoQueue,
+	2:  leader.ErrExclusive,
+	3:  leader.ErrUnavailable,
+	4:  leader.ErrNotLeading,
+	5:  leader.ErrInUse,
+	6:  leader.ErrNotEmpty,
+	7:  leader.ErrSingleActive,
+	8:  leader.ErrStream,
+	9:  leader.ErrDying,
+	10: leader.ErrFilterWithGroups,
 }
 
 func toOutcome(err error) *pb.Outcome {

@@ -250,7 +250,9 @@ func (s *subscription) recordOutcomes(kind leader.Answer, ranges []queue.Range) 
 		s.a.releasing++
 	}
 	s.a.returns = s.a.returns || kind != leader.Ack
-	s.a.queue(s, s.a.returns && s.a.rests)
+	// The last acknowledgement of a canceled consumer may free a message group for the consumer that replaces it.
+	last := s.state == holding && len(s.unacked) == 0
+	s.a.queue(s, last || s.a.returns && s.a.rests)
 }
 
 // recordOutcome records the outcome of one message, if s holds it. The caller holds a.mu.

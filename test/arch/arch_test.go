@@ -31,7 +31,7 @@ var mayImport = map[string][]string{
 	"broker/policy":   {"broker/queue", "broker/pattern", "broker/level"},
 	"broker/listener": {"broker/listener", "broker/auth", "broker/stats", "broker/tlsfiles"},
 	"broker/filter":   {"broker/queue", "broker/selector", "broker/wire"},
-	"broker/leader":   {"broker/filter", "broker/queue", "broker/stats"},
+	"broker/leader":   {"broker/filter", "broker/message", "broker/queue", "broker/stats"},
 	"broker/mqttstate": {
 		"broker/mqttstate", "broker/queue", "broker/topicfilter",
 	},

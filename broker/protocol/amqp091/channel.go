@@ -39,6 +39,7 @@ type channel struct {
 	outcomes      outcomes
 	subscriptions map[*subscription]struct{} // not released yet
 	cancelled     []*subscription            // those that the broker has ended since the last basic.consume
+	failure       error                      // why a queue's leader ended a consumer, if the channel must be closed for it
 }
 
 func newChannel(ctx context.Context, c *conn, id uint16) (ch *channel, err error) {

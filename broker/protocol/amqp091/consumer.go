@@ -1,6 +1,7 @@
 package amqp091
 
 import (
+	"errors"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/core/unacked"
 	"github.com/warrenmq/warren/broker/leader"
@@ -169,10 +170,19 @@ func (k *consumer) credit(g grant, bytes int64) {
 }
 
 // Cancelled ends the consumer from the broker's side.
-func (k *consumer) Cancelled(error) {
+func (k *consumer) Cancelled(reason error) {
 	ch, o := k.ch, k.ch.out
 	o.mu.Lock()
 	if o.ended || ch.shut || k.ended {
+		o.mu.Unlock()
+		return
+	}
+	if errors.Is(reason, leader.ErrFilterWithGroups) {
+		// basic.cancel has no reason, and the client must learn that its unacknowledged messages were requeued.
+		// Only the reader may close a channel, and the timer wakes it.
+		ch.failure = protocolError(wire.PreconditionFailed, "%v: queue '%s' now has x-group-key", reason, k.Queue.Name)
+		now := ch.c.clock()
+		ch.c.setAckTimer(now, now)
 		o.mu.Unlock()
 		return
 	}

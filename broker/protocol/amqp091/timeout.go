@@ -86,10 +86,13 @@ func (ch *channel) expire(ctx context.Context, now int64) error {
 }
 
 // takeOverdue returns the overdue deliveries and their consumers. It fails if a delivery has no consumer that
-// could be cancelled.
+// could be cancelled, or if the channel has a failure.
 func (ch *channel) takeOverdue(now int64) (overdue []delivery, slow []*consumer, err error) {
 	ch.out.mu.Lock()
 	defer ch.out.mu.Unlock()
+	if ch.failure != nil {
+		return nil, nil, ch.failure
+	}
 	next := int64(math.MaxInt64)
 	for d := range ch.unacked.All() {
 		timeout, k := d.Owner.timeout, d.Owner.consumer

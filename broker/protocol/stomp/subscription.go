@@ -34,7 +34,7 @@ func (s *subscription) Deliver(ds []core.Delivery) {
 // Cancelled ends the connection, because STOMP can report a cancellation only with ERROR.
 func (s *subscription) Cancelled(_ *core.Consumer, reason error) {
 	var e *protocolError
-	if errors.Is(reason, auth.ErrRefused) || errors.Is(reason, core.ErrAckTimeout) {
+	if errors.Is(reason, auth.ErrRefused) || errors.Is(reason, core.ErrAckTimeout) || errors.Is(reason, leader.ErrFilterWithGroups) {
 		e = toProtocolError(reason)
 	} else {
 		e = errorf("Server cancelled subscription", "The server has canceled a subscription.\nNo more messages will be delivered for %q.\n", s.name.describe())

@@ -1,0 +1,116 @@
+package leader_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// publishColored publishes messages whose header color is the first letter of their body.
+func (g *groupRig) publishColored(bodies string) {
+	g.send(colored(g.t, bodies)...)
+	synctest.Wait()
+}
+
+func colored(t *testing.T, bodies string) (list []queue.Message) {
+	for body := range strings.FieldsSeq(bodies) {
+		list = append(list, withHeaders(t, body, wire.Table{"color": body[:1]}))
+	}
+	return list
+}
+
+func (g *groupRig) consumeFiltered(sub uint64, credit int, filter string) {
+	g.do(leader.Subscribe{Sub: sub, Queue: q1, Consumer: leader.Consumer{Messages: credit, Bytes: 1 << 40, Filter: filter}})
+}
+
+func TestUnselectedMessagesStayInPlaceUnflagged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newEdgeRig(t, nil, queue.Settings{})
+		g.publishColored("b1 r1 b2 r2 b3 r3")
+		g.consumeFiltered(1, 3, "color = 'r'")
+		g.expect("selected", "1:r1 1:r2 1:r3")
+		if c := g.counts(); c.Ready != 3 || c.Unacked != 3 {
+			t.Errorf("counts: %+v", c)
+		}
+		g.do(leader.Get{Sub: 2, Queue: q1})
+		g.expect("basic.get", "2:got true b1 left 2")
+		g.answer(2, leader.Requeue, 1)
+		g.answer(1, leader.Ack, 6)
+		g.do(leader.Release{Sub: 1})
+		g.consume(3, 9)
+		g.expect("a later consumer", "3:b1* 3:r1* 3:b2 3:r2* 3:b3")
+	})
+}
+
+func TestUnselectedMessagesExpireAndAreDropped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newEdgeRig(t, nil, queue.Settings{MaxLength: limit(1), MessageTTL: limit(1000), DeadLetters: true})
+		g.consumeFiltered(1, 9, "color = 'r'")
+		g.publishColored("b1 r1 b2")
+		g.expect("selected", "1:r1")
+		time.Sleep(2 * time.Second)
+		want(t, "dead-lettered", g.letters.take(), "q1:b1 maxlen", "q1:b2 expired")
+	})
+}
+
+func TestOnlyTheSingleActiveConsumersFilterApplies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newEdgeRig(t, nil, queue.Settings{SingleActive: true})
+		g.consumeFiltered(1, 9, "color = 'r'")
+		g.consumeFiltered(2, 9, "color = 'b'")
+		g.publishColored("b1 r1")
+		g.expect("active", "1:r1")
+		g.do(leader.Cancel{Sub: 1})
+		g.expect("its successor", "2:b1")
+	})
+}
+
+func TestFiltersAndGroupsExcludeEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newEdgeRig(t, nil, queue.Settings{})
+		g.consumeFiltered(1, 9, "color = 'r'")
+		g.publishColored("r1")
+		g.expect("selected", "1:r1")
+		g.configure(queue.Settings{GroupKey: "header:color"})
+		g.expect("groups are turned on", "1:cancelled "+leader.ErrFilterWithGroups.Error())
+		g.consumeFiltered(2, 9, "color = 'r'")
+		g.expect("a new consumer", "2:subscribed "+leader.ErrFilterWithGroups.Error())
+		g.consume(3, 9)
+		g.expect("the canceled consumer's message", "3:r1*")
+	})
+}
+
+func TestDisjointFiltersReadEachMessageOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newEdgeRig(t, nil, queue.Settings{})
+		log := g.countReads()
+		batch := colored(t, strings.Repeat("r b ", 500))
+		for range backlog() / 1000 {
+			g.send(batch...)
+		}
+		g.consumeFiltered(3, 1, "color = 'none'")
+		if most := log.most.Load(); most > 5000 {
+			t.Errorf("%d reads in one pass", most)
+		}
+		for i, color := range []string{"r", "b"} { // the first is done before the second starts
+			sub, last := uint64(i+1), uint64(backlog()-1+i)
+			g.consumeFiltered(sub, 0, "color = '"+color+"'")
+			for first := sub; first <= last; first += 2000 {
+				g.do(leader.Credit{Sub: sub, Messages: 1000})
+				if got := g.deliveries(); len(got) != 1000 || strings.Count(strings.Join(got, ""), color) != 1000 {
+					t.Fatalf("%d deliveries from %d on, want 1000 of color %s", len(got), first, color)
+				}
+				g.number++
+				g.do(leader.Settle{Sub: sub, Queue: q1, Number: g.number, Answer: leader.Ack, Spans: seqs(first, first+1999)})
+			}
+		}
+		if left, reads := g.messages(), log.reads.Load(); left != 0 || reads > int64(backlog())*251/100 {
+			t.Errorf("%d messages are left after %d reads of %d", left, reads, backlog())
+		}
+	})
+}

@@ -1,0 +1,398 @@
+package leader_test
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// Random clients, delayed commits and leader changes run against an oracle that knows only who holds which message.
+func TestGroupsAndFiltersAgainstAnOracle(t *testing.T) {
+	seeds := uint64(200)
+	if testing.Short() {
+		seeds = 12
+	}
+	for name, settings := range map[string]queue.Settings{
+		"groups":                  {GroupKey: "header:key"},
+		"groups and priorities":   {GroupKey: "header:key", MaxPriority: 2},
+		"groups and retry delays": {GroupKey: "header:key", Retry: queue.RetryAll, RetryMin: limit(500), RetryMax: limit(500)},
+		"groups and a limit":      {GroupKey: "header:key", MaxLength: limit(1 << 20), Overflow: queue.RejectPublish},
+		"filters":                 {},
+		"filters and priorities":  {MaxPriority: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for seed := range seeds {
+				synctest.Test(t, func(t *testing.T) { newOracle(t, settings, seed).run(300) })
+			}
+		})
+	}
+}
+
+type oracleMessage struct {
+	key      int // 0: none
+	priority uint8
+	holder   *oracleClient
+	returned uint32
+	sent     bool // a client has seen it
+	first    bool // its current delivery is the first
+}
+
+type oracleClient struct {
+	id       uint64
+	edge     int
+	consumer leader.Consumer // Messages is the credit that is left
+	selects  int             // the key that its filter selects; 0: all
+	active   bool
+	get      bool
+}
+
+type oracle struct {
+	*rig
+	rng      *rand.Rand
+	seed     uint64
+	slow     *slowLog
+	settings queue.Settings
+	filters  bool
+
+	edges    [2]*leader.Attachment
+	messages map[uint64]*oracleMessage
+	clients  map[uint64]*oracleClient
+	last     uint64 // sequence number
+	numbers  uint64 // of subscriptions and settlements
+	exact    bool   // the redelivered flag has had no reason to be conservative
+	holding  bool   // commits are delayed
+	pauses   bool   // a key may wait for its holder: time has passed, so it may be yielded, or it had several holders
+
+	mu     sync.Mutex
+	events []leader.Event
+}
+
+func newOracle(t *testing.T, settings queue.Settings, seed uint64) *oracle {
+	o := &oracle{
+		rng: rand.New(rand.NewPCG(seed, 1)), seed: seed, slow: new(slowLog), settings: settings, filters: settings.GroupKey == "", exact: true,
+		messages: make(map[uint64]*oracleMessage), clients: make(map[uint64]*oracleClient),
+	}
+	o.rig = newRig(t, leader.Config{Log: o.slow})
+	o.configure(settings)
+	o.resume(0)
+	o.resume(1)
+	return o
+}
+
+func (o *oracle) Send(ev leader.Event) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.events = append(o.events, ev)
+}
+
+func (o *oracle) failf(format string, args ...any) {
+	o.t.Helper()
+	o.t.Fatalf("seed %d: %s", o.seed, fmt.Sprintf(format, args...))
+}
+
+func (o *oracle) number() uint64 {
+	o.numbers++
+	return o.numbers
+}
+
+func (o *oracle) run(steps int) {
+	for range steps {
+		// A limit makes deliveries wait for commits, and the oracle cannot follow a requeue that crosses one.
+		if o.rng.IntN(15) > 0 || o.settings.MaxLength.Set {
+			o.step()
+			o.check()
+			continue
+		}
+		o.holding = true
+		o.slow.hold(true)
+		for range 8 {
+			o.step()
+			o.check()
+		}
+		o.slow.hold(false)
+		o.check()
+		o.holding = false
+	}
+	for _, id := range slices.Sorted(maps.Keys(o.clients)) {
+		o.release(o.clients[id])
+		o.check()
+	}
+	last := o.subscribe(leader.Consumer{Messages: 1 << 20}, 0)
+	for left := -1; len(o.messages) > 0; left = len(o.messages) {
+		o.sleep()
+		o.check()
+		if left == len(o.messages) && len(o.heldBy(last)) == 0 {
+			o.failf("%d messages are never delivered", left)
+		}
+		for _, seq := range o.heldBy(last) {
+			o.settle(last, seq, leader.Ack)
+		}
+	}
+}
+
+func (o *oracle) sleep() {
+	o.pauses = true
+	time.Sleep(time.Second)
+}
+
+func (o *oracle) step() {
+	var c *oracleClient
+	var held []uint64
+	if ids := slices.Sorted(maps.Keys(o.clients)); len(ids) > 0 {
+		c = o.clients[ids[o.rng.IntN(len(ids))]]
+		held = o.heldBy(c)
+	}
+	switch n := o.rng.IntN(100); {
+	case n < 15 && len(o.messages) < 20:
+		o.publishSome()
+	case n < 22 && len(o.clients) < 6:
+		selects := 0
+		if o.filters {
+			selects = o.rng.IntN(4)
+		}
+		o.subscribe(leader.Consumer{Messages: 1 + o.rng.IntN(5), NoAck: o.rng.IntN(8) == 0, Priority: int32(o.rng.IntN(5) / 4)}, selects)
+	case n < 25:
+		c = &oracleClient{id: o.number(), edge: o.rng.IntN(2), get: true}
+		o.clients[c.id] = c
+		request(o.t, o.edges[c.edge], leader.Get{Sub: c.id, Queue: q1})
+	case n < 65 && len(held) > 0:
+		o.settle(c, held[o.rng.IntN(len(held))], leader.Ack)
+	case n < 80 && len(held) > 0:
+		o.settle(c, held[o.rng.IntN(len(held))], leader.Requeue)
+	case n < 84 && len(held) > 0:
+		o.exact = o.exact && !o.filters // a consumer without a filter flags it if it is out of order
+		o.settle(c, held[len(held)-1], leader.Unseen)
+	case n < 84 || o.holding:
+	case n < 87 && c != nil:
+		c.active = false
+		request(o.t, o.edges[c.edge], leader.Cancel{Sub: c.id})
+	case n < 93 && c != nil:
+		o.release(c)
+	case n == 93:
+		o.resume(o.rng.IntN(2))
+	case n == 94 && o.seed%2 == 1:
+		o.failOver()
+	case n == 95 && !o.filters && o.seed%4 == 1:
+		o.toggleGroups()
+	case n == 96 && o.rng.IntN(4) == 0:
+		if _, err := o.engine.Purge(o.t.Context(), q1); err != nil {
+			o.failf("purge: %v", err)
+		}
+		maps.DeleteFunc(o.messages, func(_ uint64, m *oracleMessage) bool { return m.holder == nil })
+	case n > 96 && o.seed%3 == 0:
+		o.sleep()
+	}
+}
+
+func (o *oracle) publishSome() {
+	var list []queue.Message
+	for range 1 + o.rng.IntN(6) {
+		m := &oracleMessage{key: o.rng.IntN(6), priority: uint8(o.rng.IntN(int(o.settings.MaxPriority) + 1))}
+		o.last++
+		o.messages[o.last] = m
+		headers := wire.Table{}
+		if m.key != 0 {
+			headers["key"] = int32(m.key)
+		}
+		published := withHeaders(o.t, "", headers)
+		published.Priority = m.priority
+		list = append(list, published)
+	}
+	o.send(list...)
+}
+
+func (o *oracle) subscribe(consumer leader.Consumer, selects int) *oracleClient {
+	if consumer.Bytes = 1 << 40; selects != 0 {
+		consumer.Filter = fmt.Sprintf("key = %d", selects)
+	}
+	c := &oracleClient{id: o.number(), edge: o.rng.IntN(2), consumer: consumer, selects: selects, active: true}
+	o.clients[c.id] = c
+	request(o.t, o.edges[c.edge], leader.Subscribe{Sub: c.id, Queue: q1, Consumer: consumer})
+	return c
+}
+
+func (o *oracle) heldBy(c *oracleClient) (held []uint64) {
+	for seq, m := range o.messages {
+		if m.holder == c {
+			held = append(held, seq)
+		}
+	}
+	slices.Sort(held)
+	return held
+}
+
+func (o *oracle) span(seq uint64) leader.Span {
+	return leader.Span{First: seq, Last: seq, Returned: o.messages[seq].returned}
+}
+
+func (o *oracle) settle(c *oracleClient, seq uint64, answer leader.Answer) {
+	request(o.t, o.edges[c.edge],
+		leader.Settle{Sub: c.id, Queue: q1, Number: o.number(), Answer: answer, Spans: []leader.Span{o.span(seq)}},
+		leader.Credit{Sub: c.id, Messages: 1})
+	c.consumer.Messages++
+	m := o.messages[seq]
+	m.holder = nil
+	if answer == leader.Ack {
+		delete(o.messages, seq)
+	} else if answer == leader.Unseen && m.first {
+		m.sent = false
+	}
+}
+
+func (o *oracle) release(c *oracleClient) {
+	request(o.t, o.edges[c.edge], leader.Release{Sub: c.id})
+	o.forget(c)
+}
+
+func (o *oracle) forget(c *oracleClient) {
+	for _, seq := range o.heldBy(c) {
+		o.messages[seq].holder = nil
+	}
+	delete(o.clients, c.id)
+}
+
+// resume attaches an edge, with all that its clients hold.
+func (o *oracle) resume(edge int) {
+	at, err := o.engine.Attach(leader.EdgeID{Node: fmt.Sprint(edge), Epoch: 1}, o)
+	if err != nil {
+		o.failf("attach: %v", err)
+	}
+	o.edges[edge] = at
+	for _, id := range slices.Sorted(maps.Keys(o.clients)) {
+		if c := o.clients[id]; c.edge == edge {
+			r := leader.Resume{Sub: id, Queue: q1, Consumer: c.consumer, Cancelled: !c.active, Get: c.get}
+			for _, seq := range o.heldBy(c) {
+				r.Held = append(r.Held, o.span(seq))
+			}
+			request(o.t, at, r)
+		}
+	}
+	request(o.t, at, leader.Resumed{})
+}
+
+// failOver starts a new leader. Half of the time, edge 0 fails with the old one.
+func (o *oracle) failOver() {
+	o.exact = false
+	if o.rng.IntN(2) == 0 {
+		for _, c := range o.clients {
+			if c.edge == 0 {
+				o.forget(c)
+			}
+		}
+	}
+	o.end()
+	o.start(leader.Config{
+		Log:      o.slow,
+		Edges:    func() []leader.EdgeID { return []leader.EdgeID{{Node: "0", Epoch: 1}, {Node: "1", Epoch: 1}} },
+		Announce: func(_ context.Context, id leader.EdgeID) (bool, error) { return resumes(id) },
+	})
+	o.resume(0)
+	synctest.Wait()
+	o.resume(1)
+}
+
+func (o *oracle) toggleGroups() {
+	o.exact, o.pauses = false, true
+	if o.settings.GroupKey == "" {
+		o.settings.GroupKey = "header:key"
+	} else {
+		o.settings.GroupKey = ""
+	}
+	o.configure(o.settings)
+}
+
+// check takes the events of one step, and then looks for a message that should have been delivered.
+func (o *oracle) check() {
+	synctest.Wait()
+	o.mu.Lock()
+	events := o.events
+	o.events = nil
+	o.mu.Unlock()
+	delivered := make(map[*oracleClient][]uint64) // the positions of the messages
+	for _, ev := range events {
+		switch ev := ev.(type) {
+		case leader.Deliveries:
+			c := o.clients[ev.Sub]
+			for i := range ev.List {
+				delivered[c] = append(delivered[c], o.deliver(c, &ev.List[i]))
+				c.consumer.Messages--
+			}
+		case leader.Got:
+			if c := o.clients[ev.Sub]; ev.OK {
+				delivered[c] = append(delivered[c], o.deliver(c, &ev.Delivery))
+			} else {
+				o.release(c)
+			}
+		}
+	}
+	if o.holding || o.settings.Retry != queue.RetryAtOnce {
+		return
+	}
+	for _, c := range o.clients {
+		if o.filters && !slices.IsSorted(delivered[c]) {
+			o.failf("client %d got the positions %v", c.id, delivered[c])
+		}
+		for seq, m := range o.messages {
+			if m.holder != nil || o.refusal(c, seq) != "" {
+				continue
+			}
+			if n := len(delivered[c]); o.filters && n > 0 && delivered[c][n-1] > position(seq, m) {
+				o.failf("client %d got a message after %d, which is still ready", c.id, seq)
+			}
+			mayPause := o.pauses && !o.filters && slices.ContainsFunc(o.heldBy(c), func(h uint64) bool { return o.messages[h].key == m.key })
+			if c.active && c.consumer.Messages > 0 && !mayPause {
+				o.failf("client %d has credit, but does not get message %d", c.id, seq)
+			}
+		}
+	}
+}
+
+func position(seq uint64, m *oracleMessage) uint64 { return uint64(9-m.priority)<<32 | seq }
+
+// refusal says why c must not get seq now.
+func (o *oracle) refusal(c *oracleClient, seq uint64) string {
+	m := o.messages[seq]
+	if c.selects != 0 && c.selects != m.key {
+		return "its filter does not select it"
+	}
+	if o.settings.GroupKey == "" || m.key == 0 {
+		return ""
+	}
+	for other, x := range o.messages {
+		switch {
+		case x.key != m.key:
+		case x.holder != nil && x.holder != c:
+			return "another client holds its key"
+		case x.holder == nil && other < seq:
+			return "an earlier message of its key is waiting"
+		}
+	}
+	return ""
+}
+
+func (o *oracle) deliver(c *oracleClient, d *leader.Delivery) uint64 {
+	m := o.messages[d.Seq]
+	switch {
+	case m == nil || m.holder != nil:
+		o.failf("message %d is delivered, but is not ready", d.Seq)
+	case o.refusal(c, d.Seq) != "":
+		o.failf("client %d got message %d, but %s", c.id, d.Seq, o.refusal(c, d.Seq))
+	case m.sent && !d.Redelivered, o.exact && !m.sent && d.Redelivered:
+		o.failf("message %d: sent before %v, redelivered %v", d.Seq, m.sent, d.Redelivered)
+	}
+	m.holder, m.returned, m.first, m.sent = c, d.Returned, !m.sent, true
+	if c.consumer.NoAck {
+		delete(o.messages, d.Seq)
+	}
+	return position(d.Seq, m)
+}
