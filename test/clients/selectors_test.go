@@ -1,0 +1,40 @@
+package clients
+
+import (
+	"context"
+	"net"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/docs"
+)
+
+// TestSelectorsExample runs the pika program in docs/selectors.md, and compares its output with the block after it.
+func TestSelectorsExample(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), startLimit+featuresLimit)
+	defer cancel()
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	b, err := newToolbox(t.TempDir())
+	check(err)
+	check(b.check(program{name: "pika", has: python + " -c 'import pika'"}))
+	w, err := cluster.Run(ctx, cluster.Options{})
+	check(err)
+	defer func() { check(w.Close()) }()
+	page, err := os.ReadFile("../../docs/selectors.md")
+	check(err)
+	_, port, err := net.SplitHostPort(w.Nodes[0].AMQP)
+	check(err)
+	blocks := docs.Blocks(string(page))
+	out, err := exec.CommandContext(ctx, python, "-c", strings.ReplaceAll(blocks[0].Text, "5672", port)).CombinedOutput()
+	if err != nil || string(out) != blocks[1].Text {
+		t.Errorf("the example in docs/selectors.md: %v\n%s", err, out)
+	}
+}
