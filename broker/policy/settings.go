@@ -97,8 +97,8 @@ func Settings(base queue.Settings, args map[string]any, user, operator *Policy) 
 	return s
 }
 
-// streamSettings is what is in force for a stream. It is told no leader of
-// stream-filter-size-bytes, for there is no filter that is kept.
+// streamSettings is what is in force for a stream. It omits
+// stream-filter-size-bytes, because stream filters need no Bloom filter.
 func streamSettings(s queue.Settings, o origin) queue.Settings {
 	value := func(key string) sourced { return o.value(key, "x-"+key, ofStreams[key]) }
 	s.Stream = true

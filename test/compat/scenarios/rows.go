@@ -201,7 +201,7 @@ func Sections() []Section {
 			{"H23", Must, "Unacknowledged messages of a consumer whose node fails"},
 			{"H24", Beyond, "Extending the acknowledgement timeout of a delivery"},
 			{"H25", Beyond, "basic.nack with a per-message delay"},
-			{"H26", Beyond, "Browsing a queue over AMQP (the HTTP API supports browsing)"},
+			{"H26", Beyond, "Browsing a queue over AMQP"},
 		}},
 		{"I", "Confirms and transactions", true, []Row{
 			{"I1", Must, "confirm.select and confirm sequence numbers"},
