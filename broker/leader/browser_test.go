@@ -204,3 +204,18 @@ func TestAFilteredReaderSkipsInBoundedPasses(t *testing.T) {
 		})
 	}
 }
+
+func TestAPausedQueueCanBeBrowsed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, leader.Config{})
+		r.configure(queue.Settings{Paused: true})
+		r.publish("1")
+		at, o := r.attach("a")
+		request(t, at, leader.Resumed{},
+			leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(9)},
+			leader.Subscribe{Sub: 2, Queue: q1, Consumer: browser(9, "")})
+		want(t, "present messages", messagesOnly(o.take()), "2:1")
+		r.publish("2")
+		want(t, "later arrivals", o.take(), "2:2")
+	})
+}
