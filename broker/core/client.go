@@ -17,8 +17,8 @@ import (
 
 // Conn is what the core needs from a front end's connection.
 type Conn interface {
-	// Blocked reports that a publish waits for a resource alarm, or with "" that the wait is over. It is called on
-	// the client's goroutine, and must not block.
+	// Blocked reports that a publish waits for a resource alarm or a full storage quota, or with "" that the wait is
+	// over. It is called on the client's goroutine, and must not block.
 	Blocked(reason string)
 	// Flush passes on acknowledgements that the front end has gathered, because the client's goroutine is about to
 	// wait. It is called on that goroutine, and must not block.
@@ -65,6 +65,7 @@ type Client struct {
 	tallied       []*Session  // have counts that Flush adds up
 	settling      []*Consumer // have gathered settlements
 	buffer        bufferUse
+	quotas        clientQuotas
 
 	// Used by any goroutine.
 	traffic            stats.Connection
@@ -148,6 +149,7 @@ func (c *Client) Open(ctx context.Context, vhost string) error {
 func (c *Client) Start(ctx context.Context) context.Context {
 	c.vhostStats = c.cfg.Stats.VHosts.Of(c.Info.VHost)
 	c.protocolStats = c.cfg.Stats.ForProtocol(c.Info.ProtocolLabel)
+	c.quotas.Publisher = c.cfg.Quotas.Publisher(c.Info.VHost, c.Info.User)
 	c.started.Store(true)
 	if !c.Info.Internal {
 		c.cfg.Stats.AddChurn(stats.ConnectionCreated, 1)

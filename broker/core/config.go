@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
@@ -24,12 +25,13 @@ type Config struct {
 	Authenticator Authenticator
 	Routes        *routing.Table // the caller keeps it in step with Definitions
 
-	Lease     Lease        // nil: Definitions are always current
-	Alarms    Alarms       // nil: there are no alarms
-	Admission Admission    // nil: virtual hosts and users have no limits
-	Cleanup   Cleanup      // nil: declares do not wait for pending removals
-	Stats     *stats.Node  // nil: counters that nobody reads
-	Logger    *slog.Logger // slog.Default()
+	Lease     Lease          // nil: Definitions are always current
+	Alarms    Alarms         // nil: there are no alarms
+	Quotas    *quota.Limiter // nil: there are no quotas
+	Admission Admission      // nil: virtual hosts and users have no limits
+	Cleanup   Cleanup        // nil: declares do not wait for pending removals
+	Stats     *stats.Node    // nil: counters that nobody reads
+	Logger    *slog.Logger   // slog.Default()
 	// ChannelsElsewhere counts a user's channels on other nodes, within its own timeout. It is called only for users
 	// with a channel limit.
 	ChannelsElsewhere func(ctx context.Context, user string) int

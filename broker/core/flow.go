@@ -33,24 +33,39 @@ type flow struct {
 	queue    confirm.Wait           // for room in a queue's publish buffer
 	commit   confirm.Wait           // for the messages of a transaction; short waits are normal
 	metadata confirm.Wait           // for the metadata lease
-	watched  atomic.Bool            // the flow monitor will sample the connection again
-	sampled  atomic.Uint32          // a stats.WaitCause that only sampling can detect
+	quota    quotaFlow
+	watched  atomic.Bool   // the flow monitor will sample the connection again
+	sampled  atomic.Uint32 // a stats.WaitCause that only sampling can detect
 }
 
 // blocking reports whether the connection's reader is in one of the waits.
-func (f *flow) blocking() bool { return f.queue.Long(0) || f.commit.Long(0) || f.metadata.Long(0) }
+func (f *flow) blocking() bool {
+	return f.queue.Long(0) || f.commit.Long(0) || f.metadata.Long(0) || f.quota.throttled.Long(0)
+}
 
 // cause returns why the connection's publishes wait.
 func (f *flow) cause() stats.WaitCause {
 	switch {
 	case f.alarm.Load() != nil:
 		return stats.WaitAlarm
+	case f.quota.full.Load() != nil:
+		return stats.WaitStorageQuota
+	case f.quota.throttled.Long(flowAfter):
+		return f.quota.throttleCause()
 	case f.metadata.Long(flowAfter):
 		return stats.WaitMetadata
 	case f.queue.Long(flowAfter), f.commit.Long(flowAfter):
 		return stats.WaitQueue
 	}
 	return stats.WaitCause(f.sampled.Load())
+}
+
+// reason explains the state "flow". It returns "" for a cause that is not one of that state.
+func (f *flow) reason(cause stats.WaitCause) string {
+	if (cause == stats.WaitRateQuota || cause == stats.WaitStorageQuota) && f.quota.full.Load() == nil {
+		return f.quota.last.Load().Reason
+	}
+	return flowReasons[cause]
 }
 
 // watchFlow precedes everything that can make a publisher wait. It usually costs one atomic load.
@@ -134,7 +149,7 @@ func (m *flowMonitor) sampleAll(interval time.Duration) {
 
 // sample updates the connection's state and the metrics.
 func (s *flowState) sample(c *Client, interval time.Duration) {
-	queue, metadata := c.flow.queue.Take(), c.flow.metadata.Take()
+	queue, metadata, throttled := c.flow.queue.Take(), c.flow.metadata.Take(), c.flow.quota.throttled.Take()
 	unconfirmed, unread := s.stalls(c)
 	sampled := stats.NotWaiting
 	switch {
@@ -144,12 +159,17 @@ func (s *flowState) sample(c *Client, interval time.Duration) {
 		sampled = stats.WaitQueue
 	case metadata.Waits > 1 && metadata.Time >= interval/2:
 		sampled = stats.WaitMetadata
+	case throttled.Time >= interval/2, throttled.Waits > 0 && c.flow.quota.throttled.Long(0):
+		sampled = c.flow.quota.throttleCause()
 	}
 	c.flow.sampled.Store(uint32(sampled))
 	s.change(c, c.flow.cause())
 
 	var waited [stats.WaitCauses]time.Duration
 	waited[stats.WaitQueue], waited[stats.WaitMetadata] = min(queue.Time, interval), min(metadata.Time, interval)
+	if throttled.Waits > 0 {
+		waited[c.flow.quota.throttleCause()] = min(throttled.Time, interval)
+	}
 	waited[s.cause] = interval // includes the wait that is still going on
 	for cause := stats.WaitAlarm; cause < stats.WaitCauses; cause++ {
 		if waited[cause] > 0 {
@@ -194,12 +214,13 @@ func (s *flowState) change(c *Client, cause stats.WaitCause) {
 	s.cause, s.since, s.logged = cause, time.Now(), false
 }
 
-// log reports a lasting wait. Alarms are logged where they block.
+// log reports a lasting wait. Alarms and full storage quotas are logged where they block.
 func (m *flowMonitor) log(c *Client, s *flowState) {
-	if flowReasons[s.cause] == "" || s.logged || time.Since(s.since) < flowLogAfter || time.Since(m.logged[s.cause]) < flowLogEvery {
+	reason := c.flow.reason(s.cause)
+	if reason == "" || s.logged || time.Since(s.since) < flowLogAfter || time.Since(m.logged[s.cause]) < flowLogEvery {
 		return
 	}
 	s.logged, m.logged[s.cause] = true, time.Now()
-	c.Logger().Info("publisher under flow control", "user", c.Info.User, "cause", s.cause.String(), "reason", flowReasons[s.cause],
+	c.Logger().Info("publisher under flow control", "user", c.Info.User, "cause", s.cause.String(), "reason", reason,
 		"connections_waiting", c.cfg.Stats.Waits[s.cause].Connections.Load())
 }

@@ -130,7 +130,9 @@ func (c *Client) describe() Info {
 		i.State = "closing"
 	} else if reason := c.flow.alarm.Load(); reason != nil {
 		i.State, i.Blocked = "blocked", *reason
-	} else if reason := flowReasons[c.flow.cause()]; reason != "" {
+	} else if cause := c.flow.quota.full.Load(); cause != nil {
+		i.State, i.Blocked = "blocked", cause.Reason
+	} else if reason := c.flow.reason(c.flow.cause()); reason != "" {
 		i.State, i.Blocked = "flow", reason
 	}
 	return i

@@ -21,9 +21,11 @@ type Publication struct {
 	// only with the metadata lease.
 	Reliable  bool
 	Mandatory bool
-	// FailOnAlarm makes Route fail with ResourceError where it would wait for a resource alarm. It is for
+	// FailOnAlarm makes Route fail with ResourceError where it would wait for a resource alarm or a quota. It is for
 	// a connection that carries the traffic of many clients.
 	FailOnAlarm bool
+	// FailOnQuota makes Route fail with ErrQuota if a storage quota is full, or after a short wait for any quota.
+	FailOnQuota bool
 	// AliasKeys are other spellings of the routing key. They are routed too, without a permission check of their own.
 	AliasKeys []string
 
@@ -37,7 +39,7 @@ func (p *Publication) Returned() bool {
 }
 
 // Route checks a message's permissions and properties in RabbitMQ's order, finds its queues, and waits while
-// a resource alarm blocks them. After ErrNoLease the session is still usable: see Reject.
+// a resource alarm or a quota blocks the message. After ErrNoLease the session is still usable: see Reject.
 func (s *Session) Route(ctx context.Context, p *Publication) error {
 	c, m := s.c, &p.Message
 	m.Priority, m.HasPriority, m.TTL, m.Blind = p.View.Priority, p.View.HasPriority(), queue.NoTTL, nil
@@ -79,7 +81,10 @@ func (s *Session) Route(ctx context.Context, p *Publication) error {
 	if err := s.awaitAlarms(ctx, p.Route.Queues, p.FailOnAlarm); err != nil {
 		return err
 	}
-	return s.awaitAlarms(ctx, p.Route.Delayed, p.FailOnAlarm)
+	if err := s.awaitAlarms(ctx, p.Route.Delayed, p.FailOnAlarm); err != nil {
+		return err
+	}
+	return s.awaitQuotas(ctx, p)
 }
 
 func (s *Session) findQueues(p *Publication, moreKeys []string) {

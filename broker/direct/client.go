@@ -119,7 +119,7 @@ func (c *Client) Reject(tag uint64, requeue bool) error {
 func (c *Client) Publish(m *Message) (routed bool, err error) {
 	p := core.Publication{
 		Message:  queue.Message{Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties, Body: m.Body},
-		Reliable: true, Mandatory: true,
+		Reliable: true, Mandatory: true, FailOnQuota: true,
 	}
 	if p.View, err = message.Parse(m.Properties); err == nil {
 		err = c.session.Route(c.ctx, &p)

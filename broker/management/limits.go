@@ -6,17 +6,20 @@ import (
 	"net/http"
 
 	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
 type vhostLimitsJSON struct {
 	VHost string           `json:"vhost"`
 	Value map[string]int64 `json:"value"`
+	Usage map[string]int64 `json:"usage,omitempty"` // of the quotas among the limits
 }
 
 type userLimitsJSON struct {
 	User  string           `json:"user"`
 	Value map[string]int64 `json:"value"`
+	Usage map[string]int64 `json:"usage,omitempty"` // of the quotas among the limits
 }
 
 func (s *Server) vhostLimits(ctx context.Context, p params) []vhostLimitsJSON {
@@ -28,7 +31,7 @@ func (s *Server) vhostLimits(ctx context.Context, p params) []vhostLimitsJSON {
 	s.cfg.Definitions.View(func(t *topology.Topology) {
 		for _, vhost := range vhosts {
 			if limits := t.Limits(vhost); len(limits) > 0 {
-				list = append(list, vhostLimitsJSON{vhost, limits})
+				list = append(list, vhostLimitsJSON{vhost, limits, s.quotaUsage(quota.Tenant{Name: vhost})})
 			}
 		}
 	})
@@ -42,10 +45,20 @@ func (s *Server) userLimits(_ context.Context, p params) []userLimitsJSON {
 			continue
 		}
 		if limits := s.cfg.Access.UserLimits(u.Name); len(limits) > 0 {
-			list = append(list, userLimitsJSON{u.Name, limits})
+			list = append(list, userLimitsJSON{u.Name, limits, s.quotaUsage(quota.Tenant{User: true, Name: u.Name})})
 		}
 	}
 	return list
+}
+
+func (s *Server) quotaUsage(t quota.Tenant) map[string]int64 {
+	used := make(map[string]int64)
+	if quotas := s.cfg.Core.Quotas; quotas != nil {
+		for _, u := range quotas.Usage(t) {
+			used[u.Quota] = u.Used
+		}
+	}
+	return used
 }
 
 // limit reads a limit's value; where it is none it answers the request.

@@ -73,6 +73,9 @@ func notPublished(w http.ResponseWriter, r *http.Request, err error) {
 	switch {
 	case ok && closed.Code == wire.NotFound:
 		notFound(w, "exchange_not_found")
+	case ok && closed.Code == wire.ResourceError: // a quota
+		w.Header().Set("Retry-After", "1")
+		reply(w, http.StatusTooManyRequests, problem{"too_many_requests", closed.Text})
 	case ok:
 		badRequest(w, closed.Error())
 	case errors.Is(err, direct.ErrRefused):

@@ -39,11 +39,20 @@ func (q *Queue) take(m moment, l *load, i, j uint32, bytes uint64) {
 }
 
 func (q *Queue) appendToTail(m moment, l *load, i, j uint32, bytes uint64) {
+	if len(l.readOwners()) > 1 {
+		q.appendByOwner(m, l, i, j)
+		return
+	}
+	q.appendRun(m, l, i, j, bytes)
+}
+
+// appendRun appends messages that have the same owner.
+func (q *Queue) appendRun(m moment, l *load, i, j uint32, bytes uint64) {
 	count := j - i
 	r := run{index: m.index, at: m.at, first: q.next, ordinal: l.section.First + i, count: count, live: count, bytes: clamp32(bytes)}
 	q.next += uint64(count)
 	q.bytes += bytes
-	q.extend(r, q.extra(l, i, j))
+	q.extend(r, q.extra(l, i, j).withOwner(l.owners.get(i), r.first))
 }
 
 // extra is what the queue must remember of single messages.
@@ -178,7 +187,7 @@ func (q *Queue) refuse(m moment, l *load, i uint32) (safe bool) {
 		w.messages > 0 && (s.MaxLength.exceeded(w.messages, 0, 1) || s.MaxLengthBytes.exceeded(w.bytes, 0, uint64(size))) {
 		return false
 	}
-	q.deadLetterRefused(m, l.section.First+i, size)
+	q.deadLetterRefused(m, l.section.First+i, size, l.readOwners().get(i))
 	return l.passed.get(i) != 0
 }
 
@@ -188,6 +197,9 @@ type load struct {
 	batch   []byte
 	section *Section
 	done    bool
+
+	ownersRead bool // owners are read on their own: see readOwners
+	owners     column[uint64]
 
 	ttls       column[uint64]
 	priorities column[uint16]
@@ -199,7 +211,7 @@ type load struct {
 
 func (l *load) open(batch []byte, s *Section) {
 	l.batch, l.section = batch, s
-	if l.done {
+	if l.done || l.ownersRead {
 		*l = load{batch: batch, section: s}
 	}
 }

@@ -115,7 +115,7 @@ func (q *Queue) deadLetterRange(m moment, c *chunk, i int, first, last uint64, w
 		if !sized {
 			bytes = uint32(uint64(from.bytes) * uint64(count) / uint64(from.live))
 		}
-		q.appendDeadLetters(m, run{index: from.index, at: from.at, ordinal: from.ordinal + uint32(first-from.first), count: count, bytes: bytes}, dead, first)
+		q.appendDeadLetters(m, run{index: from.index, at: from.at, ordinal: from.ordinal + uint32(first-from.first), count: count, bytes: bytes}, dead.withOwner(x.detail().owner, 0), first)
 		if end == last {
 			return
 		}
@@ -124,12 +124,12 @@ func (q *Queue) deadLetterRange(m moment, c *chunk, i int, first, last uint64, w
 }
 
 // deadLetterRefused dead-letters a message that the queue rejected.
-func (q *Queue) deadLetterRefused(m moment, ordinal, size uint32) {
+func (q *Queue) deadLetterRefused(m moment, ordinal, size uint32, owner uint64) {
 	x := &extra{death: &death{reason: MaxLen, refused: true, at: m.at}}
 	if size > 0 && q.settings.MaxLengthBytes.Set {
 		x.details = &details{sizes: column[uint32]{size}}
 	}
-	q.appendDeadLetters(m, run{index: m.index, at: m.at, ordinal: ordinal, count: 1, bytes: size}, x, 0)
+	q.appendDeadLetters(m, run{index: m.index, at: m.at, ordinal: ordinal, count: 1, bytes: size}, x.withOwner(owner, 0), 0)
 }
 
 // appendDeadLetters appends a run of dead-lettered messages. seq is the sequence number that the first one had in

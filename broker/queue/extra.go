@@ -22,6 +22,7 @@ type details struct {
 	ttls       column[uint64] // nanoseconds + 1; 0: none
 	priorities column[uint16] // as the messages name them: see Message.named
 	sizes      column[uint32] // of the bodies, where the run's bytes do not say enough
+	owner      uint64         // an Owner, of all messages of the run
 }
 
 // death is how all messages of a run of dead letters died.
@@ -88,7 +89,7 @@ func (x *extra) like(y *extra) bool {
 	}
 	d, e := x.detail(), y.detail()
 	return x.settled == nil && y.settled == nil && x.returned.like(y.returned) && x.death.like(y.death) &&
-		d.failed.like(e.failed) && d.ttls.like(e.ttls) && d.priorities.like(e.priorities) && d.sizes.like(e.sizes)
+		d.failed.like(e.failed) && d.ttls.like(e.ttls) && d.priorities.like(e.priorities) && d.sizes.like(e.sizes) && d.owner == e.owner
 }
 
 // own is a copy of a shared extra, for the run that begins at base.

@@ -13,6 +13,7 @@ type list struct {
 	spare    *chunk   // an empty one, for the next message
 	messages uint64
 	kinds    kinds // of runs
+	owned    ownedBytes
 
 	read  position // where reading was last
 	write position // where settling was last
@@ -79,6 +80,7 @@ func (l *list) push(r run, x *extra) {
 	l.at(n-1).push(r, x)
 	l.messages += uint64(r.live)
 	l.kinds.count(x, 1)
+	l.owned.add(x, r.bytes)
 }
 
 // extend appends a run, to the last one if it goes on with that and is like it. Only runs that
@@ -93,6 +95,7 @@ func (l *list) extend(r run, x *extra) {
 			last.live += r.count
 			last.bytes = clamp32(uint64(last.bytes) + uint64(r.bytes))
 			l.messages += uint64(r.count)
+			l.owned.add(x, r.bytes)
 			return
 		}
 	}
@@ -115,7 +118,7 @@ func (l *list) settle(r Range, total *removed) {
 			break
 		}
 		c := l.at(i)
-		more := c.settle(run, r.First, r.Last, total, &l.kinds)
+		more := c.settle(run, r.First, r.Last, total, l)
 		if len(c.runs) == 0 {
 			if from == to {
 				from = i

@@ -14,6 +14,7 @@ import (
 
 // model is the naive queue group: every message by itself.
 type model struct {
+	owners   map[Ref]Owner
 	queues   map[ID]*modelQueue
 	sessions map[uint64]progress
 	level    uint64
@@ -379,6 +380,7 @@ func (m *model) apply(c Command, at time.Time) Answer {
 }
 
 type sentMessage struct {
+	owner    Owner
 	to       []ID
 	size     int
 	ttl      time.Duration
@@ -408,6 +410,7 @@ func (m *model) check(t rapid.TB, s *State) {
 			oldest, any = min(oldest, letter.Ref.Index), true
 		}
 	}
+	m.checkOwners(t, s)
 	if got, ok := s.OldestLive(); ok != any || ok && got != oldest {
 		t.Fatalf("OldestLive() = %d, %v; want %d, %v", got, ok, oldest, any)
 	}

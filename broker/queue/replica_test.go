@@ -176,6 +176,7 @@ func (s *script) publish() (batch []byte, session Session, seq uint64, sent []se
 		if m.priority != nil {
 			full.Priority, full.HasPriority = *m.priority, true
 		}
+		s.drawOwner(&m, &full)
 		s.builder.Add(m.to, &full)
 		sent = append(sent, m)
 	}
@@ -228,6 +229,7 @@ func TestReplicasAgree(t *testing.T) {
 					rt.Fatalf("Verify of a built batch: %v", err)
 				}
 				want = append(want, s.model.publish(s.index, at, session, seq, sent, ordinals))
+				s.model.noteOwners(s.index, sent, ordinals)
 			} else if rapid.IntRange(0, 4).Draw(rt, "schedule") == 4 {
 				want = make([]Answer, 1)
 				batch, want[0] = s.scheduleEntry(at)

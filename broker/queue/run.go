@@ -147,7 +147,7 @@ type removed struct {
 
 // settle finishes with [first, last] in the runs from i on, and removes those that have no
 // other message, which of counts no more. It returns false when it met a run behind last.
-func (c *chunk) settle(i int, first, last uint64, total *removed, of *kinds) (more bool) {
+func (c *chunk) settle(i int, first, last uint64, total *removed, of *list) (more bool) {
 	kept := i // runs[kept:i] are gone
 	more = true
 	for ; i < len(c.runs); i++ {
@@ -169,8 +169,10 @@ func (c *chunk) settle(i int, first, last uint64, total *removed, of *kinds) (mo
 		r.bytes -= share
 		total.messages += uint64(n)
 		total.bytes += uint64(share)
+		of.owned.remove(c.extra(i), share)
 		if r.live == 0 {
-			of.count(c.extra(i), -1)
+			of.owned.remove(c.extra(i), r.bytes)
+			of.kinds.count(c.extra(i), -1)
 			continue
 		}
 		if kept != i {

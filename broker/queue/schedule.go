@@ -16,6 +16,7 @@ type schedule struct {
 	last     uint64         // the number given last. It is never given again, so a schedule outlives its messages
 	messages uint64
 	bytes    uint64 // of their bodies
+	owners   *list  // the messages that have an Owner, by number; nil if there are none
 
 	earliest      int64 // the earliest due time, if earliestKnown
 	earliestKnown bool
@@ -152,6 +153,7 @@ func (s *schedule) repack(from, to int) {
 
 // remove drops the messages in r, and returns how many there were.
 func (s *schedule) remove(r Range) uint64 {
+	s.forgetOwners(r)
 	return s.edit(r, func(p *schedulePage, i, j int) {
 		for _, record := range p.records[i:j] {
 			s.bytes -= uint64(record.size)
@@ -184,6 +186,7 @@ func (q *Queue) scheduleOrAppend(m moment, l *load, i, j uint32) {
 		s := q.schedule
 		s.last = max(s.last, q.next-withoutEpoch(q.next)) + 1 // in the queue's recovery epoch
 		s.push(scheduledRecord{number: s.last, index: m.index, tag: tag, ordinal: l.section.First + k, size: l.sizes.get(k)})
+		s.recordOwner(m, l.section.First+k, l.sizes.get(k), l.readOwners().get(k))
 		return true
 	})
 }

@@ -19,13 +19,13 @@ import (
 //	batch with refusals: seq uv, ordinals uv, each uv, sealed queues uv, each uv
 //	queues uv, by id: id uv as the step from the one before, settings, flags u8 (1: sealed, 2: producers, 8: schedule),
 //	    [producers, from level 2: see producers.append], next uv, mark uv, bytes uv, held messages uv, held bytes uv, runs uv, last dead letter uv,
-//	    bytes of dead letters uv, runs of dead letters uv, [schedule, from level 3: see schedule_snapshot.go]
+//	    bytes of dead letters uv, runs of dead letters uv, [flag 32: runs of schedule.owners uv], [schedule, from level 3: see schedule_snapshot.go]
 //	run: flags u8, index as a step, zigzag uv, appended-at as a step, zigzag uv,
 //	    first uv as the gap behind the run before, ordinal uv, count uv, bytes uv,
 //	    of a dead letter: reason u8, died zigzag uv as the step from appended-at, sequence number uv (0: it had none),
 //	    by flags 1: bitmap of count bits of the settled ones, u64 each 64,
-//	    2: returned, 4: failed, 8: ttls, 16: priorities, 32: sizes
-//	each of these a column, which is left out when all are 0: 0 u8 and count times uv, 0 for a
+//	    2: returned, 4: failed, 8: ttls, 16: priorities, 32: sizes, and from level 3, 64: owner u64
+//	each of 2 to 32 is a column, which is left out when all are 0: 0 u8 and count times uv, 0 for a
 //	settled message; or 1 u8 and uv, when all unsettled ones have the same
 const (
 	snapshotVersion = 1
@@ -39,7 +39,8 @@ const (
 	hasTTLs       = 8
 	hasPriorities = 16
 	hasSizes      = 32
-	allRunFlags   = 63
+	hasOwner      = 64
+	allRunFlags   = 127
 
 	differ = 0
 	same   = 1
@@ -115,6 +116,9 @@ func (q *Queue) appendSnapshot(dst []byte) []byte {
 	if q.schedule != nil {
 		flags |= hasSchedule
 	}
+	if q.schedule.hasOwners() {
+		flags |= hasScheduledOwners
+	}
 	if q.producers == nil {
 		dst = append(dst, flags)
 	} else {
@@ -128,7 +132,11 @@ func (q *Queue) appendSnapshot(dst []byte) []byte {
 	dst = q.list.append(dst, false)
 	dst = binary.AppendUvarint(dst, q.died)
 	dst = binary.AppendUvarint(dst, q.deadBytes)
-	return q.dead.append(dst, true)
+	dst = q.dead.append(dst, true)
+	if q.schedule.hasOwners() {
+		dst = q.schedule.owners.append(dst, false)
+	}
+	return dst
 }
 
 func (l *list) append(dst []byte, dead bool) []byte {
@@ -180,6 +188,10 @@ func appendRun(dst []byte, r, before *run, x *extra, dead bool) []byte {
 	dst = appendColumn(dst, &flags, hasTTLs, d.ttls, r, x)
 	dst = appendColumn(dst, &flags, hasPriorities, d.priorities, r, x)
 	dst = appendColumn(dst, &flags, hasSizes, d.sizes, r, x)
+	if d.owner != 0 {
+		flags |= hasOwner
+		dst = binary.LittleEndian.AppendUint64(dst, d.owner)
+	}
 	dst[at] = flags
 	return dst
 }
@@ -310,6 +322,10 @@ func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 	if flags&hasSchedule != 0 && stateLevel >= level.Third {
 		q.schedule, flags = new(schedule), flags&^hasSchedule
 	}
+	scheduledOwners := flags&hasScheduledOwners != 0 && q.schedule != nil
+	if scheduledOwners {
+		flags &^= hasScheduledOwners
+	}
 	if flags > isSealed|hasProducers || flags&hasProducers != 0 && stateLevel < level.Second {
 		return malformed("flags of a queue")
 	}
@@ -328,6 +344,9 @@ func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 	q.died = r.uvarint()
 	q.deadBytes = r.uvarint()
 	deadEnd, err := q.dead.restore(r, true)
+	if err == nil && scheduledOwners {
+		err = q.schedule.restoreOwners(r)
+	}
 	if err != nil {
 		return err
 	}
@@ -386,6 +405,11 @@ func (r *reader) run(before *run, dead bool) (run, *extra, error) {
 	d.ttls = readColumn[uint64](r, flags&hasTTLs, &v, x)
 	d.priorities = readColumn[uint16](r, flags&hasPriorities, &v, x)
 	d.sizes = readColumn[uint32](r, flags&hasSizes, &v, x)
+	if flags&hasOwner != 0 {
+		if d.owner = r.u64(); d.owner == 0 {
+			r.fail()
+		}
+	}
 	if r.bad {
 		return run{}, nil, malformed("columns of a run")
 	}

@@ -194,6 +194,9 @@ func (s *State) publish(m moment, c Publish) Answer {
 				s.touch(q)
 			}
 		}
+		if s.load.owners != nil { // a section's flags do not show them
+			s.level = max(s.level, level.Third)
+		}
 		if len(out.refused) > before && len(c.Sections[i].Queues) > 1 { // one queue's refusal is the message's
 			slices.Sort(out.refused[before:])
 			out.refused = append(out.refused[:before], slices.Compact(out.refused[before:])...)

@@ -20,7 +20,7 @@ type UpdateVHost struct{ VHost VHost }
 // DeleteVHost removes a vhost and all that is in it; a missing one is fine, a protected one is refused.
 type DeleteVHost struct{ Name string }
 
-// SetVHostLimits replaces the limits of a vhost: MaxQueues, MaxConnections. What is
+// SetVHostLimits replaces the limits of a vhost: MaxQueues, MaxConnections and the Quotas. What is
 // missing or negative is not limited.
 type SetVHostLimits struct {
 	VHost  string

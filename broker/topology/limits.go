@@ -88,9 +88,12 @@ func (t *Topology) setVHostLimits(c SetVHostLimits) (Result, error) {
 		return Result{}, err
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Limits)) {
-		if name != MaxQueues && name != MaxConnections {
+		if name != MaxQueues && name != MaxConnections && !slices.Contains(Quotas(), name) {
 			return Result{}, refuse(ErrPreconditionFailed, "Unrecognised terms [%s] in limits", term(name))
 		}
+	}
+	if err := t.RequireQuotas(c.Limits); err != nil {
+		return Result{}, err
 	}
 	if maps.Equal(v.limits, c.Limits) {
 		return Result{}, nil

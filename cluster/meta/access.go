@@ -6,13 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/topology"
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// The limits that a user can have.
+// The limits that a user can have, besides topology.Quotas.
 const (
 	MaxConnections = "max-connections"
 	MaxChannels    = "max-channels"
@@ -26,6 +28,7 @@ func (s *state) access(index uint64, c *pb.MetaCommand, eff *effects) error {
 		return nil
 	case *pb.MetaCommand_DeleteUser:
 		eff.permitted = append(eff.permitted, body.DeleteUser)
+		eff.limited = append(eff.limited, body.DeleteUser)
 		return s.deleteUser(body.DeleteUser)
 	case *pb.MetaCommand_PutPermission:
 		eff.permitted = append(eff.permitted, body.PutPermission.GetUser())
@@ -45,6 +48,7 @@ func (s *state) access(index uint64, c *pb.MetaCommand, eff *effects) error {
 		})
 		return nil
 	case *pb.MetaCommand_SetUserLimits:
+		eff.limited = append(eff.limited, body.SetUserLimits.GetUser())
 		return s.setUserLimits(body.SetUserLimits)
 	default:
 		panic(fmt.Sprintf("meta: log entry %d contains an unknown command type %T", index, body)) // a replica that skipped it would diverge
@@ -156,9 +160,13 @@ func (m *Meta) ClearTopicPermission(ctx context.Context, user, vhost, exchange s
 // SetUserLimits replaces a user's limits. What is missing or negative is not limited.
 func (m *Meta) SetUserLimits(ctx context.Context, user string, limits map[string]int64) error {
 	for name := range limits {
-		if name != MaxConnections && name != MaxChannels {
-			return fmt.Errorf("unknown user limit %q (use max-connections or max-channels): %w", name, ErrInvalid)
+		if name != MaxConnections && name != MaxChannels && !slices.Contains(topology.Quotas(), name) {
+			return fmt.Errorf("unknown user limit %q (use max-connections, max-channels, %s): %w", name, strings.Join(topology.Quotas(), ", "), ErrInvalid)
 		}
+	}
+	var err error
+	if m.View(func(t *topology.Topology) { err = t.RequireQuotas(limits) }); err != nil {
+		return err // an older node would store the quota without enforcing it
 	}
 	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetUserLimits{
 		SetUserLimits: &pb.MetaUserLimits{User: user, Limits: limits}}})

@@ -37,6 +37,7 @@ type fsm struct {
 	watchers  []func([]topology.Change)
 	groups    []func([]GroupInfo)
 	permitted []func(user string)
+	limited   []func(user string, limits map[string]int64)
 	evicted   []func(mqttstate.Eviction)
 
 	mu     sync.RWMutex
@@ -123,6 +124,7 @@ func (f *fsm) notify(eff effects) {
 			watch(user)
 		}
 	}
+	f.notifyUserLimits(eff.limited)
 	for _, e := range eff.evictions {
 		if e.Process == f.self {
 			for _, watch := range f.evicted {
@@ -186,10 +188,11 @@ func (f *fsm) Restore(from io.ReadCloser) error {
 		f.shrunk = time.Now()
 	}
 	evictions := s.mqtt.EvictedSince(f.state.mqtt, f.self)
+	limited := usersWithLimits(f.state, s)
 	f.state = s
 	f.defined.Store(s.applied)
 	f.mu.Unlock()
-	f.notify(effects{changes: s.topology.Contents(), groups: true, permitted: []string{""}, evictions: evictions})
+	f.notify(effects{changes: s.topology.Contents(), groups: true, permitted: []string{""}, limited: limited, evictions: evictions})
 	f.order.Unlock()
 	f.reach()
 

@@ -85,6 +85,7 @@ type effects struct {
 	changes   []topology.Change
 	groups    bool     // groups or nodes changed
 	permitted []string // users whose permissions changed; "" for all
+	limited   []string // users whose limits may have changed
 	evictions []mqttstate.Eviction
 }
 

@@ -11,15 +11,18 @@ import (
 )
 
 // The limits that there are.
-func vhostLimits() []string { return []string{"max-connections", "max-queues"} }
-func userLimits() []string  { return []string{"max-connections", "max-channels"} }
+func vhostLimits() []string { return append([]string{"max-connections", "max-queues"}, quotas()...) }
+func userLimits() []string  { return append([]string{"max-connections", "max-channels"}, quotas()...) }
+func quotas() []string {
+	return []string{"max-publish-rate", "max-publish-byte-rate", "max-stored-bytes"}
+}
 
 func limitCommands() []*command {
 	return []*command{
 		{
 			use: "set_vhost_limits [--vhost <vhost>] <definition>", minArgs: 1, maxArgs: 1, section: vhosts, tools: inCtl,
-			short: "Sets a virtual host's connection and queue limits",
-			long:  "The definition is a JSON object with the keys max-connections and max-queues. A limit that you omit is cleared.",
+			short: "Sets a virtual host's limits and quotas",
+			long:  "The definition is a JSON object with the keys max-connections, max-queues, max-publish-rate (messages per second), max-publish-byte-rate (bytes per second) and max-stored-bytes. A limit that you omit is cleared.",
 			run: func(c *call, args []string) error {
 				c.banner("Setting vhost limits to \"%s\" for vhost %q ...", args[0], c.vhost)
 				return c.setLimits(args[0], "vhost-limits", c.vhost, vhostLimits(), noVHost(c.vhost))
@@ -35,8 +38,8 @@ func limitCommands() []*command {
 		listLimits("list_vhost_limits [--vhost <vhost>] [--global] [--no-table-headers]", "vhost", vhosts),
 		{
 			use: "set_user_limits <username> <definition>", minArgs: 2, maxArgs: 2, section: users, tools: inCtl,
-			short: "Sets a user's connection and channel limits",
-			long:  "The definition is a JSON object with the keys max-connections and max-channels. A limit that you omit keeps its value.",
+			short: "Sets a user's limits and quotas",
+			long:  "The definition is a JSON object with the keys max-connections, max-channels, max-publish-rate (messages per second), max-publish-byte-rate (bytes per second) and max-stored-bytes. A limit that you omit keeps its value.",
 			run: func(c *call, args []string) error {
 				c.banner("Setting user limits to \"%s\" for user %q ...", args[1], args[0])
 				return c.setLimits(args[1], "user-limits", args[0], nil, noUser(args[0]))

@@ -75,6 +75,7 @@ func (n *Node) assemble(peerAddr string) error {
 		n.forgetCounters(changes)
 	})
 	n.meta.WatchGroups(func([]meta.GroupInfo) { n.engines.Raised() })
+	n.assembleQuotas()
 	return n.assembleOperators()
 }
 

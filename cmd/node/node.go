@@ -25,6 +25,7 @@ import (
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/protocol/mqtt"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/transient"
@@ -38,6 +39,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cluster/roster"
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/cluster/usage"
 	"github.com/warrenmq/warren/cmd/datadir"
 	"github.com/warrenmq/warren/cmd/plugins/runner"
 	"github.com/warrenmq/warren/cmd/process"
@@ -76,6 +78,8 @@ type Node struct {
 	attempts    auth.Attempts
 	alarms      *alarm.Alarms
 	roster      *roster.Roster
+	quotas      *quota.Limiter
+	usage       *usage.Exchange
 	management  *management.Server
 	stats       stats.Node
 	recorder    *observe.Recorder
@@ -324,6 +328,7 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 	p.start("queue groups", n.host.Run)
 	p.start("edge", n.edge.Run)
 	p.start("definitions", n.definitions.Run)
+	p.start("quotas", n.usage.Run)
 	n.leading.Stopping = func() bool { return n.ineligible.is(shuttingDown) }
 	p.start("transient queues", func(ctx context.Context) error {
 		n.leading.Lead(ctx, cluster.TransientGroup, n.self.Epoch, n.transient)

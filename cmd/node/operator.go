@@ -48,7 +48,7 @@ func (n *Node) assembleOperators() (err error) {
 		Observer: n.recorder, Local: local{n}, Balancer: balancer{n}, MQTT: n.mqttManagement(),
 		DefaultQueueType: n.cfg.First.QueueType, ReviseQueues: n.cfg.ReviseQueues, ClusterTags: n.cfg.Management.ClusterTags, NodeTags: n.cfg.Management.NodeTags,
 		Core: core.Config{
-			Queues: queues{n.edge, n.definitions}, Cleanup: n.definitions, Lease: n.meta.Lease(), Stats: &n.stats, RelaxedRedeclare: n.cfg.RelaxedRedeclare,
+			Queues: queues{n.edge, n.definitions}, Cleanup: n.definitions, Lease: n.meta.Lease(), Stats: &n.stats, Quotas: n.quotas, RelaxedRedeclare: n.cfg.RelaxedRedeclare,
 		},
 		MaxBodyBytes: n.cfg.Management.MaxBodyBytes, SessionTimeout: n.cfg.Management.SessionTimeout,
 		Version: n.cfg.Version, RabbitMQVersion: n.cfg.ProductVersion, ClusterName: n.cfg.ClusterName, Logger: n.logger,

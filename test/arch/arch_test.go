@@ -25,6 +25,7 @@ var mayImport = map[string][]string{
 	"broker/auth":     {"broker/auth", "broker/pattern", "broker/wire"},
 	"broker/pattern":  {"broker/pattern"},
 	"broker/stats":    {},
+	"broker/quota":    {"broker/topology"},
 	"broker/selector": {"broker/selector", "broker/pattern"},
 	"broker/topology": {"broker/queue", "broker/policy", "broker/level", "broker/selector"},
 	"broker/routing":  {"broker/topology", "broker/queue", "broker/selector"},
@@ -62,7 +63,7 @@ var mayImport = map[string][]string{
 	"cluster/membership": {"cluster/membership", "cluster/security"},
 	"cluster/placement":  {},
 	"cluster": {
-		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/filter", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/mqttstate",
+		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/filter", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/mqttstate", "broker/quota",
 	},
 	"cmd/datadir": {"cluster/log", "cluster/group", "cluster/meta"},
 	"cmd/process": {},

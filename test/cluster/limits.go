@@ -28,6 +28,11 @@ func (n *Node) FreeMemory(ctx context.Context) error {
 	return n.order(ctx, http.MethodPost, "/api/warren/nodes/"+url.PathEscape(n.Name)+"/collection", "")
 }
 
+// LimitVHost sets one limit of a virtual host.
+func (n *Node) LimitVHost(ctx context.Context, vhost, name string, value int64) error {
+	return n.order(ctx, http.MethodPut, "/api/vhost-limits/"+url.PathEscape(vhost)+"/"+name, fmt.Sprintf(`{"value":%d}`, value))
+}
+
 func (n *Node) limit(ctx context.Context, resource, value string) error {
 	return n.order(ctx, http.MethodPut, "/api/warren/nodes/"+url.PathEscape(n.Name)+"/limits/"+resource, fmt.Sprintf(`{"value":%q}`, value))
 }

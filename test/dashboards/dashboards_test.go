@@ -35,6 +35,9 @@ func TestEverySelectorFindsSeries(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { w.Close() })
+	if err := w.Nodes[0].LimitVHost(ctx, "/", "max-stored-bytes", 1<<30); err != nil { // quotas have series only while they are set
+		t.Fatal(err)
+	}
 	for _, n := range w.Nodes {
 		publish(t, ctx, n.AMQP)
 	}

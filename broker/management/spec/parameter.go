@@ -83,12 +83,12 @@ func Policy(name string, f Object) (x policy.Policy, reason string) {
 
 // VHostLimits parses the limits of a virtual host.
 func VHostLimits(f Object) (map[string]int64, string) {
-	return parseLimits(f, VHostLimitsComponent, "max-connections", "max-queues")
+	return parseLimits(f, VHostLimitsComponent, append(topology.Quotas(), "max-connections", "max-queues")...)
 }
 
 // UserLimits parses the limits of a user.
 func UserLimits(f Object) (map[string]int64, string) {
-	return parseLimits(f, "user-limits", "max-connections", "max-channels")
+	return parseLimits(f, "user-limits", append(topology.Quotas(), "max-connections", "max-channels")...)
 }
 
 func parseLimits(f Object, kind string, names ...string) (map[string]int64, string) {

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/queue"
 )
 
 // sweepDelay lets the completions of many messages share one change of the record.
@@ -107,7 +108,7 @@ func (q *sessionQueue) arrived(d *leader.Delivery) {
 	}
 	delete(q.uncertain, d.Seq)
 	for seq := range q.uncertain {
-		if seq < d.Seq && len(d.Message.Extensions) > 0 {
+		if seq < d.Seq && isFromMQTT(d) {
 			delete(q.uncertain, seq)
 			q.gone = append(q.gone, seq)
 			q.scheduleSweep()
@@ -115,12 +116,17 @@ func (q *sessionQueue) arrived(d *leader.Delivery) {
 	}
 }
 
+func isFromMQTT(d *leader.Delivery) bool {
+	_, ok := d.Message.Extensions.Get(queue.ExtensionMQTT)
+	return ok
+}
+
 // send sends or discards a message, and returns false if its packet ID is not free yet.
 func (q *sessionQueue) send(d *leader.Delivery) bool {
 	if !q.idIsFree(d.Seq) {
 		return false
 	}
-	if q.resuming && !d.Redelivered && len(d.Message.Extensions) > 0 {
+	if q.resuming && !d.Redelivered && isFromMQTT(d) {
 		q.resuming, q.before = false, nil
 	}
 	m := q.decoder.Decode(&d.Message)

@@ -83,7 +83,7 @@ func (p Publisher) checkPermissions(w Will) error {
 // conn is the core's view of a Publisher. It interrupts a publish that would wait for a resource alarm.
 type conn struct{ interrupt context.CancelCauseFunc }
 
-func (c conn) Blocked(reason string)      { c.interrupt(fmt.Errorf("resource alarm: %s", reason)) }
+func (c conn) Blocked(reason string)      { c.interrupt(fmt.Errorf("publishing is blocked: %s", reason)) }
 func (c conn) Disconnect(why *core.Error) { c.interrupt(why) }
 func (conn) Flush()                       {}
 func (conn) Attend(context.Context, bool) {}

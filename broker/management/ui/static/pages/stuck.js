@@ -27,7 +27,7 @@ export function Stuck() {
     <${Trouble} error=${error} />
     ${data && html`
       <${Finding} title="Blocked publishers" count=${data.blocked.length} fine="No publishers are blocked."
-        why=${html`${short.map((n) => html`<${Node} name=${n.name} /> has a ${n.mem_alarm ? "memory" : "disk"} alarm. `)} A publisher is blocked while its queue's leader is on a node with a memory or disk alarm. To clear an alarm, consume or purge messages, or add memory or disk space. Flow control also slows publishers when a queue has no leader or its leader is overloaded.`}>
+        why=${html`${short.map((n) => html`<${Node} name=${n.name} /> has a ${n.mem_alarm ? "memory" : "disk"} alarm. `)} A publisher is blocked while its queue's leader is on a node with a memory or disk alarm. To clear an alarm, consume or purge messages, or add memory or disk space. Flow control also slows publishers when a queue has no leader or its leader is overloaded. If the reason names a quota, raise that limit of the virtual host or user, or consume messages to free stored bytes.`}>
         <${Table} rows=${data.blocked} columns=${[
           { name: "Connection", show: client }, { name: "User", show: (c) => c.user },
           { name: "Node", show: (c) => html`<${Node} name=${c.node} />` }, { name: "Reason", show: (c) => html`<${Badge} is="bad">${c.blocked_reason || (c.state === "flow" ? "flow control" : c.state)}<//>` },

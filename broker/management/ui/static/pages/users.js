@@ -4,6 +4,7 @@ import { link, go } from "../lib/route.js";
 import { useWatched } from "../lib/watch.js";
 import { ctl, inVHost, lines } from "../lib/shell.js";
 import { ask, destroy } from "../parts/dialog.js";
+import { Limits, quotas } from "../parts/limits.js";
 import { Arguments, Badge, Section, Trouble } from "../parts/small.js";
 import { Listing, Paged, usePage } from "../parts/table.js";
 import { useVHosts } from "./queues.js";
@@ -54,6 +55,7 @@ const permissionFields = (vhosts, p) => [
 
 export function OneUser({ name: [name] }) {
   const { data: user, error, reload } = useWatched(path("users", name));
+  const { data: limits, reload: reloadLimits } = useWatched(path("user-limits", name));
   const permissions = usePage(path("users", name, "permissions"));
   const topics = usePage(path("users", name, "topic-permissions"), {}, "topic-");
   const [vhosts, unknown] = useVHosts();
@@ -87,7 +89,7 @@ export function OneUser({ name: [name] }) {
   const limit = () =>
     ask({
       title: `Limits for ${name}`,
-      fields: [["max-connections", "Max connections"], ["max-channels", "Max channels"]].map(([key, label]) => ({ name: key, label, type: "number", value: user.limits?.[key] ?? "", hint: "Leave empty for no limit" })),
+      fields: [["max-connections", "Max connections"], ["max-channels", "Max channels"], ...quotas].map(([key, label]) => ({ name: key, label, type: "number", value: user.limits?.[key] ?? "", hint: "Leave empty for no limit" })),
       command: (v) => {
         const set = Object.entries(v).filter(([, n]) => n !== "").map(([key, n]) => [key, Number(n)]);
         const lifted = Object.keys(user.limits || {}).filter((key) => v[key] === "");
@@ -99,6 +101,7 @@ export function OneUser({ name: [name] }) {
           else if (user.limits?.[key] !== undefined) await del(path("user-limits", name, key));
         }
         reload();
+        reloadLimits();
       },
     });
   const remove = () =>
@@ -114,6 +117,7 @@ export function OneUser({ name: [name] }) {
       <button type="button" onClick=${limit}>Limits</button>
       <button type="button" class="danger" onClick=${remove}>Delete</button>
     </div>
+    ${limits?.[0]?.usage && html`<${Section} title="Quotas"><${Limits} of=${limits[0]} /><//>`}
     <${Section} title="Permissions" aside=${html`<button type="button" onClick=${() => allow()}>Set permissions</button>`}>
       <${Paged} list=${permissions} by="virtual host" caption="Permissions" empty="This user has no access to any virtual host." columns=${[
         { name: "Virtual host", show: (p) => p.vhost },

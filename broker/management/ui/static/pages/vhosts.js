@@ -5,7 +5,8 @@ import { useWatched } from "../lib/watch.js";
 import { count } from "../lib/format.js";
 import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { ask, destroy } from "../parts/dialog.js";
-import { Arguments, Trouble } from "../parts/small.js";
+import { Limits, quotas } from "../parts/limits.js";
+import { Trouble } from "../parts/small.js";
 import { Listing } from "../parts/table.js";
 
 const types = [["", "Not set"], "quorum", "classic", "stream"];
@@ -32,7 +33,7 @@ export function VHosts() {
   const limit = (name) =>
     ask({
       title: `Limits for ${name}`,
-      fields: [["max-connections", "Max connections"], ["max-queues", "Max queues"]].map(([key, label]) => ({ name: key, label, type: "number", value: limitsOf(name)[key] ?? "", hint: "Leave empty for no limit" })),
+      fields: [["max-connections", "Max connections"], ["max-queues", "Max queues"], ...quotas].map(([key, label]) => ({ name: key, label, type: "number", value: limitsOf(name)[key] ?? "", hint: "Leave empty for no limit" })),
       command: (v) => ctl("set_vhost_limits", ...inVHost(name), JSON.stringify(Object.fromEntries(Object.entries(v).filter(([, n]) => n !== "").map(([k, n]) => [k, Number(n)])))),
       action: async (v) => {
         for (const [key, n] of Object.entries(v)) {
@@ -49,7 +50,7 @@ export function VHosts() {
       { name: "Name", key: "name", show: (v) => html`<a href=${link(["queues"], { vhost: v.name })}>${v.name}</a>${v.description && html`<small>${v.description}</small>`}` },
       { name: "Messages", key: "messages", number: true, show: (v) => count(v.messages) },
       { name: "Default queue type", key: "default_queue_type", show: (v) => (v.default_queue_type && v.default_queue_type !== "undefined" ? v.default_queue_type : "not set") },
-      { name: "Limits", show: (v) => html`<${Arguments} of=${limitsOf(v.name)} />` },
+      { name: "Limits", show: (v) => html`<${Limits} of=${limits?.find((l) => l.vhost === v.name)} />` },
       { name: "", show: (v, reload) => html`<button type="button" onClick=${() => change(v, reload)}>Edit</button> <button type="button" onClick=${() => limit(v.name)}>Limits</button> <button type="button" class="danger" onClick=${() =>
         destroy({ title: `Delete ${v.name}`, name: v.name, what: "This deletes all queues, messages, exchanges, policies and permissions in the virtual host, and closes its connections.", command: ctl("delete_vhost", v.name), action: async () => (await del(path("vhosts", v.name)), reload()) })}>Delete</button>` },
     ]} />`;

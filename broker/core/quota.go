@@ -1,0 +1,116 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// ErrQuota is the cause of the error for a publish that cannot wait for a quota.
+var ErrQuota = errors.New("quota reached")
+
+// quotaPatience is how long a publish with FailOnQuota waits for its turn.
+const quotaPatience = time.Second
+
+// clientQuotas is a client's state for the quotas of its user and virtual host. Only its goroutine uses it.
+type clientQuotas struct {
+	quota.Publisher
+	owner      queue.Owner      // of the user; 0 until it is needed
+	extensions queue.Extensions // of the message that was routed last
+}
+
+// quotaFlow is what other goroutines can see of a publisher's waits for quotas.
+type quotaFlow struct {
+	full      atomic.Pointer[quota.Cause] // while a full storage quota blocks the publisher
+	throttled confirm.Wait                // the other waits, which are short
+	last      atomic.Pointer[quota.Cause] // of the latest of those
+}
+
+// throttleCause is the cause of the short waits. There must have been one.
+func (f *quotaFlow) throttleCause() stats.WaitCause {
+	if f.last.Load().Storage {
+		return stats.WaitStorageQuota
+	}
+	return stats.WaitRateQuota
+}
+
+// awaitQuotas delays a routed message until the quotas admit it, and marks it with its owner if the user's stored bytes
+// are limited. Like an alarm, the wait keeps the connection from being read.
+func (s *Session) awaitQuotas(ctx context.Context, p *Publication) error {
+	q, m := &s.c.quotas, &p.Message
+	if !q.Limited() {
+		return nil
+	}
+	queues := len(p.Route.Queues) + len(p.Route.Delayed)
+	if w := q.Admit(len(m.Body), queues); w.Cause != nil {
+		if err := s.c.waitForQuotas(ctx, p, queues, w); err != nil {
+			q.Cancel()
+			return err
+		}
+		if s.stopped.Load() {
+			return ErrSessionStopped
+		}
+	}
+	if q.UserStorageLimited() {
+		if q.owner == 0 {
+			q.owner = queue.OwnerOf(s.c.Info.User)
+		}
+		q.extensions = append(q.extensions[:0], m.Extensions...).AppendOwner(q.owner)
+		m.Extensions = q.extensions
+	}
+	return nil
+}
+
+// waitForQuotas waits until the message is admitted. A client that was told that it is blocked stays blocked until then.
+func (c *Client) waitForQuotas(ctx context.Context, p *Publication, queues int, w quota.Wait) error {
+	f, began := &c.flow.quota, time.Now()
+	var giveUp <-chan time.Time
+	if p.FailOnQuota {
+		giveUp = time.After(quotaPatience)
+	}
+	c.Flush() // acknowledgements free space
+	f.last.Store(w.Cause)
+	f.throttled.Begin(&began)
+	defer f.throttled.End()
+	defer f.full.Store(nil)
+	for ; w.Cause != nil; w = c.quotas.Admit(len(p.Message.Body), queues) {
+		if p.FailOnAlarm || p.FailOnQuota && w.Cause.Full {
+			return quotaError(w.Cause)
+		}
+		if f.last.Store(w.Cause); w.Cause.Full && f.full.Swap(w.Cause) == nil {
+			f.throttled.End()
+			c.b.quotaBlocks.Log(c.Logger(), "publisher blocked", "user", c.Info.User, "reason", w.Cause.Reason)
+			c.conn.Blocked(w.Cause.Reason)
+		}
+		var retry <-chan time.Time
+		if w.Retry > 0 {
+			retry = time.After(w.Retry)
+		}
+		select {
+		case <-w.Ready:
+		case <-retry:
+		case <-giveUp:
+			return quotaError(w.Cause)
+		case <-c.wake:
+			if c.TakeWake() {
+				c.Attend(ctx)
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	if f.full.Load() != nil {
+		c.conn.Blocked("")
+	}
+	return nil
+}
+
+func quotaError(cause *quota.Cause) error {
+	return &Error{Kind: ResourceError, Text: "message not published: " + cause.Reason + "; try again later", Cause: ErrQuota}
+}

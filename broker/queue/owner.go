@@ -1,0 +1,145 @@
+package queue
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+)
+
+// Owner identifies the user who published a message, for that user's quota on stored bytes. 0 is no owner.
+//
+// All messages of a run have the same owner, so an owner's bytes are the sum of the bytes of its runs. That sum is not
+// stored: it is rebuilt from the runs, and it is zero when the owner's last message is gone.
+type Owner uint64
+
+// extensionOwner holds an Owner as u64. Messages may have it from level 3.
+const extensionOwner ExtensionTag = 5
+
+// OwnerOf returns the Owner for a user name.
+func OwnerOf(user string) Owner {
+	sum := sha256.Sum256([]byte(user))
+	return Owner(max(binary.LittleEndian.Uint64(sum[:]), 1))
+}
+
+// AppendOwner adds the owner of a message.
+func (e Extensions) AppendOwner(o Owner) Extensions {
+	return binary.LittleEndian.AppendUint64(append(e, byte(extensionOwner), 8), uint64(o))
+}
+
+// Owner returns the owner of a message, or 0.
+func (e Extensions) Owner() Owner {
+	if value, _ := e.Get(extensionOwner); len(value) == 8 {
+		return Owner(binary.LittleEndian.Uint64(value))
+	}
+	return 0
+}
+
+// readOwners returns the owners of the section's messages. It allocates nothing if they have none.
+func (l *load) readOwners() column[uint64] {
+	if l.ownersRead || !l.section.Extended {
+		return l.owners
+	}
+	l.ownersRead = true
+	p, err := openPublish(l.batch)
+	if err != nil {
+		return nil // no leader proposes such a batch: see Verify
+	}
+	var owners []uint64
+	for i := range l.section.Count {
+		m, err := p.message(l.section.First + i)
+		if owner := m.Extensions.Owner(); err == nil && owner != 0 {
+			if owners == nil {
+				owners = make([]uint64, l.section.Count)
+			}
+			owners[i] = uint64(owner)
+		}
+	}
+	l.owners = newColumn(owners)
+	return l.owners
+}
+
+// appendByOwner is appendToTail for a section whose messages have different owners.
+func (q *Queue) appendByOwner(m moment, l *load, i, j uint32) {
+	for l.read(); i < j; {
+		end, bytes := i, uint64(0)
+		for ; end < j && l.owners[end] == l.owners[i]; end++ {
+			bytes += uint64(l.sizes.get(end))
+		}
+		q.appendRun(m, l, i, end, bytes)
+		i = end
+	}
+}
+
+// withOwner records the owner of a run in its extra, which may be nil.
+func (x *extra) withOwner(owner, base uint64) *extra {
+	if owner == 0 {
+		return x
+	}
+	if x == nil {
+		x = &extra{base: base}
+	}
+	if x.details == nil {
+		x.details = &details{}
+	}
+	x.details.owner = owner
+	return x
+}
+
+// ownedBytes are the bytes of a list's runs by owner. It is nil while there are none.
+type ownedBytes map[Owner]uint64
+
+func (o *ownedBytes) add(x *extra, bytes uint32) {
+	if owner := Owner(x.detail().owner); owner != 0 && bytes > 0 {
+		if *o == nil {
+			*o = make(ownedBytes)
+		}
+		(*o)[owner] += uint64(bytes)
+	}
+}
+
+func (o *ownedBytes) remove(x *extra, bytes uint32) {
+	if owner := Owner(x.detail().owner); owner != 0 && bytes > 0 {
+		if (*o)[owner] -= uint64(bytes); (*o)[owner] == 0 {
+			delete(*o, owner)
+		}
+		if len(*o) == 0 {
+			*o = nil
+		}
+	}
+}
+
+// hasScheduledOwners is the flag of a queue in a snapshot that ends with the runs of schedule.owners.
+const hasScheduledOwners = 32
+
+// recordOwner notes the owner of the scheduled message that was pushed last.
+func (s *schedule) recordOwner(m moment, ordinal, size uint32, owner uint64) {
+	if owner == 0 {
+		return
+	}
+	if s.owners == nil {
+		s.owners = new(list)
+	}
+	r := run{index: m.index, at: m.at, first: s.last, ordinal: ordinal, count: 1, live: 1, bytes: size}
+	s.owners.extend(r, (*extra)(nil).withOwner(owner, r.first))
+}
+
+func (s *schedule) forgetOwners(r Range) {
+	if s == nil || s.owners == nil {
+		return
+	}
+	if s.owners.settle(r, new(removed)); s.owners.messages == 0 {
+		s.owners = nil
+	}
+}
+
+func (s *schedule) hasOwners() bool { return s != nil && s.owners != nil }
+
+func (s *schedule) restoreOwners(r *reader) error {
+	s.owners = new(list)
+	if _, err := s.owners.restore(r, false); err != nil {
+		return err
+	}
+	if s.owners.messages == 0 {
+		return malformed("owners of scheduled messages")
+	}
+	return nil
+}

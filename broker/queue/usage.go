@@ -1,0 +1,27 @@
+package queue
+
+// Usage is the size of the message bodies that a group stores. A message counts once for each queue that holds it.
+type Usage struct {
+	VHosts map[string]uint64
+	Owners map[Owner]uint64
+}
+
+// Usage adds up the stored bytes. It visits only the queues that hold messages.
+func (s *State) Usage() Usage {
+	u := Usage{VHosts: make(map[string]uint64), Owners: make(map[Owner]uint64)}
+	for _, q := range s.holding {
+		u.VHosts[q.settings.VHost] += q.bytes + q.deadBytes + q.ScheduledBytes()
+		u.addOwned(q.list.owned)
+		u.addOwned(q.dead.owned)
+		if q.schedule.hasOwners() {
+			u.addOwned(q.schedule.owners.owned)
+		}
+	}
+	return u
+}
+
+func (u *Usage) addOwned(owned ownedBytes) {
+	for owner, bytes := range owned {
+		u.Owners[owner] += bytes
+	}
+}

@@ -1,0 +1,200 @@
+package quota
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// account is the state of one tenant's quotas on this node.
+type account struct {
+	tenant        Tenant
+	limitsStorage atomic.Bool
+
+	mu         sync.Mutex
+	limits     limits
+	causes     [kinds]*Cause
+	fullCause  *Cause
+	buckets    [rates]bucket
+	measuredAt time.Time
+	// waiters are the publishes that wait for a rate, in the order of their arrival. Only the first one watches the
+	// buckets. A connection has one publish waiting at most, so connections take turns.
+	waiters     []chan struct{}
+	peakWaiters int // since measuredAt
+	storage     storage
+	roomChanged chan struct{} // nil while no publish waits for storage
+}
+
+// setLimits changes the quotas, and lets the waiting publishes check again.
+func (a *account) setLimits(l limits, now time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for k := range rates {
+		if l[k] != a.limits[k] { // forgives the debt, which may be large compared with the new rate
+			a.buckets[k] = bucket{share: float64(max(l[k], 0)), filledAt: now}
+		}
+	}
+	if a.limits[storedBytes] < 0 {
+		a.storage = storage{nodes: 1}
+	}
+	a.limits = l
+	a.limitsStorage.Store(l[storedBytes] >= 0)
+	for k := range kinds {
+		a.causes[k] = newCause(a.tenant, k, l[k], false)
+	}
+	a.fullCause = newCause(a.tenant, storedBytes, l[storedBytes], true)
+	a.wakeFirst()
+	a.wakeStorageWaiters()
+}
+
+// takeRate takes the tokens for one message, or puts the publish in line. *turn is its place, and nil if it has none.
+func (a *account) takeRate(bytes int, turn *chan struct{}) Wait {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	first := len(a.waiters) == 0 || a.waiters[0] == *turn
+	var w Wait
+	if a.limits[messageRate] >= 0 || a.limits[byteRate] >= 0 {
+		w = a.checkRates(first)
+	}
+	if w.Cause == nil {
+		for k, cost := range [rates]int{1, bytes} {
+			if a.limits[k] >= 0 {
+				a.buckets[k].tokens -= float64(cost)
+			}
+		}
+		a.removeWaiter(turn)
+		return w
+	}
+	if *turn == nil {
+		*turn = make(chan struct{}, 1)
+		a.waiters = append(a.waiters, *turn)
+		a.peakWaiters = max(a.peakWaiters, len(a.waiters))
+	}
+	w.Ready = *turn
+	return w
+}
+
+// checkRates returns the wait for the rate that is furthest in debt. A publish that is not first in line waits for its
+// turn in any case.
+func (a *account) checkRates(first bool) (w Wait) {
+	now, scarcest := time.Now(), kind(-1)
+	for k := range rates {
+		if a.limits[k] < 0 {
+			continue
+		}
+		b := &a.buckets[k]
+		b.fill(now)
+		if wait := b.wait(); wait > w.Retry {
+			w = Wait{Cause: a.causes[k], Retry: wait}
+		}
+		if scarcest < 0 || b.tokens*a.buckets[scarcest].share < a.buckets[scarcest].tokens*b.share {
+			scarcest = k
+		}
+	}
+	if !first {
+		return Wait{Cause: a.causes[scarcest]}
+	}
+	return w
+}
+
+func (a *account) leave(turn *chan struct{}) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.removeWaiter(turn)
+}
+
+func (a *account) removeWaiter(turn *chan struct{}) {
+	if *turn == nil {
+		return
+	}
+	if i := slices.Index(a.waiters, *turn); i > 0 {
+		a.waiters = slices.Delete(a.waiters, i, i+1)
+	} else {
+		a.waiters[0], a.waiters = nil, a.waiters[1:]
+		a.wakeFirst()
+	}
+	*turn = nil
+}
+
+func (a *account) wakeFirst() {
+	if len(a.waiters) > 0 {
+		select {
+		case a.waiters[0] <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// takeStorage admits bytes if there is room for any.
+func (a *account) takeStorage(bytes uint64) Wait {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	limit := a.limits[storedBytes]
+	if a.storage.hasRoom(limit) {
+		a.storage.recent[0] += bytes
+		return Wait{}
+	}
+	if a.roomChanged == nil {
+		a.roomChanged = make(chan struct{})
+	}
+	if a.storage.full(limit) {
+		return Wait{Cause: a.fullCause, Ready: a.roomChanged}
+	}
+	return Wait{Cause: a.causes[storedBytes], Ready: a.roomChanged}
+}
+
+func (a *account) refundStorage(bytes uint64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.storage.refund(bytes)
+}
+
+func (a *account) wakeStorageWaiters() {
+	if a.roomChanged != nil {
+		close(a.roomChanged)
+		a.roomChanged = nil
+	}
+}
+
+// tick ends an interval and returns the demand in it.
+func (a *account) tick(now time.Time) Demand {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.storage.tick()
+	if interval := now.Sub(a.measuredAt); interval > 0 {
+		for k := range a.buckets {
+			a.buckets[k].fill(now)
+			a.buckets[k].measure(interval, a.peakWaiters)
+		}
+		a.measuredAt, a.peakWaiters = now, len(a.waiters)
+	}
+	return Demand{a.buckets[messageRate].demand, a.buckets[byteRate].demand}
+}
+
+// update takes in the tenant's stored bytes in the cluster, and its demand on each of the other nodes.
+func (a *account) update(now time.Time, stored uint64, others []Demand) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	demands := make([]RateDemand, len(others))
+	for k := range rates {
+		if a.limits[k] < 0 {
+			continue
+		}
+		for i, d := range others {
+			demands[i] = d.of(k)
+		}
+		b := &a.buckets[k]
+		b.fill(now)
+		before := b.share
+		if b.share = fairShare(float64(a.limits[k]), b.demand, demands); b.share > before {
+			a.wakeFirst()
+		}
+	}
+	limit := a.limits[storedBytes]
+	wasFull := a.storage.full(limit)
+	a.storage.reported, a.storage.nodes = stored, uint64(len(others)+1)
+	if a.storage.hasRoom(limit) || a.storage.full(limit) != wasFull {
+		a.wakeStorageWaiters()
+	}
+}

@@ -1,0 +1,177 @@
+package quota
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Limiter holds the quotas of all tenants on one node. It is safe for concurrent use, and runs no goroutine.
+type Limiter struct {
+	version atomic.Uint64 // increases when a tenant gains its first quota or loses its last
+	changed chan struct{}
+
+	mu       sync.RWMutex
+	accounts map[Tenant]*account
+	own      Report
+	peers    map[string]peerReport
+	// groups has the latest report of each replicated group, from whichever node led it. The entry stays while the
+	// group has no leader, so a failover neither frees space nor counts a group twice.
+	groups map[uint64]map[Tenant]uint64
+}
+
+type peerReport struct {
+	Report
+	at time.Time
+}
+
+// NewLimiter returns a Limiter without quotas.
+func NewLimiter() *Limiter {
+	return &Limiter{
+		changed:  make(chan struct{}, 1),
+		accounts: make(map[Tenant]*account), peers: make(map[string]peerReport), groups: make(map[uint64]map[Tenant]uint64),
+	}
+}
+
+// Set replaces a tenant's quotas with those among its configured limits. Waiting publishes see the change at once.
+func (l *Limiter) Set(t Tenant, configured map[string]int64) {
+	want, now := limitsOf(configured), time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	a := l.accounts[t]
+	switch {
+	case a == nil && want == unlimited, a != nil && a.limits == want: // only Set writes a.limits
+		return
+	case a == nil:
+		a = &account{tenant: t, limits: unlimited, measuredAt: now}
+		l.accounts[t] = a
+		l.version.Add(1)
+	case want == unlimited:
+		delete(l.accounts, t)
+		l.version.Add(1)
+	}
+	a.setLimits(want, now)
+	l.update(a, now)
+	if len(l.accounts) == 0 {
+		l.own = Report{}
+		clear(l.peers)
+		clear(l.groups)
+	}
+	select {
+	case l.changed <- struct{}{}:
+	default:
+	}
+}
+
+// Changed receives after Set has changed a quota. It is for the one goroutine that calls Tick.
+func (l *Limiter) Changed() <-chan struct{} { return l.changed }
+
+// Tenants lists the tenants that have a quota, in no order.
+func (l *Limiter) Tenants() []Tenant {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return slices.Collect(maps.Keys(l.accounts))
+}
+
+// StorageTenants lists the tenants that have a quota on stored bytes, in no order.
+func (l *Limiter) StorageTenants() (tenants []Tenant) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for t, a := range l.accounts {
+		if a.limitsStorage.Load() {
+			tenants = append(tenants, t)
+		}
+	}
+	return tenants
+}
+
+// Tick ends an Interval and returns the report for the other nodes. stored becomes Report.Stored, and groups are all
+// replicated queue groups of the cluster.
+func (l *Limiter) Tick(stored map[uint64]map[Tenant]uint64, groups map[uint64]bool) Report {
+	now := time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.own = Report{Demand: make(map[Tenant]Demand), Stored: stored}
+	for t, a := range l.accounts {
+		if d := a.tick(now); d != (Demand{}) {
+			l.own.Demand[t] = d
+		}
+	}
+	maps.DeleteFunc(l.peers, func(_ string, p peerReport) bool { return now.Sub(p.at) > reportTTL })
+	maps.DeleteFunc(l.groups, func(id uint64, _ map[Tenant]uint64) bool { return !groups[id] })
+	l.record(l.own, now)
+	return l.own
+}
+
+// Receive takes in another node's report.
+func (l *Limiter) Receive(node string, r Report) {
+	now := time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.accounts) > 0 {
+		l.peers[node] = peerReport{r, now}
+		l.record(r, now)
+	}
+}
+
+func (l *Limiter) record(r Report, now time.Time) {
+	for group, stored := range r.Stored {
+		if group != LocalGroup {
+			l.groups[group] = stored
+		}
+	}
+	for _, a := range l.accounts {
+		l.update(a, now)
+	}
+}
+
+func (l *Limiter) update(a *account, now time.Time) {
+	others := make([]Demand, 0, len(l.peers))
+	for _, p := range l.peers {
+		others = append(others, p.Demand[a.tenant])
+	}
+	a.update(now, l.stored(a.tenant), others)
+}
+
+func (l *Limiter) stored(t Tenant) uint64 {
+	bytes := l.own.Stored[LocalGroup][t]
+	for _, p := range l.peers {
+		bytes += p.Stored[LocalGroup][t]
+	}
+	for _, group := range l.groups {
+		bytes += group[t]
+	}
+	return bytes
+}
+
+// Usage is a tenant's use of one quota in the whole cluster, in the unit of the quota.
+type Usage struct {
+	Quota       string
+	Limit, Used int64
+}
+
+// Usage lists the quotas of a tenant with their use.
+func (l *Limiter) Usage(t Tenant) (list []Usage) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	a := l.accounts[t]
+	if a == nil {
+		return nil
+	}
+	for k := range rates {
+		if a.limits[k] >= 0 {
+			used := l.own.Demand[t].of(k).PerSecond
+			for _, p := range l.peers {
+				used += p.Demand[t].of(k).PerSecond
+			}
+			list = append(list, Usage{names[k], a.limits[k], int64(math.Round(used))})
+		}
+	}
+	if limit := a.limits[storedBytes]; limit >= 0 {
+		list = append(list, Usage{names[storedBytes], limit, int64(l.stored(t))})
+	}
+	return list
+}

@@ -1,0 +1,126 @@
+// Package quota enforces the quotas of virtual hosts and users on one node, so that they hold for the whole cluster.
+//
+// Once per Interval, each node measures its publishers and the queues that it leads (Limiter.Tick), and sends the
+// Report to the other nodes (Limiter.Receive). Nothing is replicated, and no publish waits for another node's response.
+//
+//   - A rate is a token bucket on each node. The bucket fills at the node's share of the rate, which follows from
+//     the demand that the other nodes report (rate.go).
+//   - Stored bytes are the sum of what the leaders report. Between reports, each node may use an equal part of the
+//     remaining space (storage.go).
+//
+// Limiter.mu is taken before account.mu. No two accounts are locked at once.
+package quota
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+const (
+	// Interval is the time between two reports of a node.
+	Interval = 200 * time.Millisecond
+	// reportTTL is how long a silent node keeps its share of the rates.
+	reportTTL = time.Second
+)
+
+// Tenant is a virtual host or a user.
+type Tenant struct {
+	User bool
+	Name string
+}
+
+// Scope returns "vhost" or "user".
+func (t Tenant) Scope() string {
+	if t.User {
+		return "user"
+	}
+	return "vhost"
+}
+
+// kind is one of a tenant's quotas. The rates come first.
+type kind int
+
+const (
+	messageRate kind = iota
+	byteRate
+	storedBytes
+	kinds
+
+	rates = storedBytes
+)
+
+var names = [kinds]string{topology.MaxPublishRate, topology.MaxPublishByteRate, topology.MaxStoredBytes}
+
+// limits are a tenant's quotas. A negative value is no limit.
+type limits [kinds]int64
+
+var unlimited = limits{-1, -1, -1}
+
+func limitsOf(configured map[string]int64) limits {
+	l := unlimited
+	for k, name := range names {
+		if n, set := configured[name]; set && n >= 0 {
+			l[k] = n
+		}
+	}
+	return l
+}
+
+// Cause says which quota delays a publish. It is immutable.
+type Cause struct {
+	// Reason is a text for clients and operators. It fits an AMQP short string.
+	Reason string
+	// Storage is set for a quota on stored bytes, and not for a rate.
+	Storage bool
+	// Full says that the wait lasts until messages are removed or the quota changes.
+	Full bool
+}
+
+// maxNameInReason keeps a reason below 256 bytes.
+const maxNameInReason = 128
+
+func newCause(t Tenant, k kind, limit int64, full bool) *Cause {
+	name := t.Name
+	if len(name) > maxNameInReason {
+		name = name[:maxNameInReason] + "..."
+	}
+	state := "is reached"
+	if k == storedBytes && !full {
+		state = "may be reached by the messages in flight"
+	}
+	reason := fmt.Sprintf("quota %s (%d) of %s '%s' %s", names[k], limit, t.Scope(), strings.ToValidUTF8(name, "?"), state)
+	return &Cause{Reason: reason, Storage: k == storedBytes, Full: full}
+}
+
+// Report is what a node has measured in one Interval. It is immutable.
+type Report struct {
+	// Demand has the tenants with recent publishes under a rate quota.
+	Demand map[Tenant]Demand
+	// Stored has an entry for each queue group that the node leads, with the bytes of the tenants that have a quota on
+	// them. The node's non-durable queues are LocalGroup.
+	Stored map[uint64]map[Tenant]uint64
+}
+
+// LocalGroup stands for a node's non-durable queues in Report.Stored.
+const LocalGroup = 0
+
+// Demand is a tenant's use of its rates on one node.
+type Demand struct{ Messages, Bytes RateDemand }
+
+// RateDemand is the use of one rate.
+type RateDemand struct {
+	PerSecond float64
+	// Waiting is 0 if the node's share was enough. Otherwise it is the number of connections that compete for the
+	// share, and at least 1.
+	Waiting uint32
+}
+
+func (d Demand) of(k kind) RateDemand {
+	if k == byteRate {
+		return d.Bytes
+	}
+	return d.Messages
+}

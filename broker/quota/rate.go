@@ -1,0 +1,84 @@
+package quota
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+const (
+	// burst is how much of its rate an unused bucket saves up.
+	burst = 100 * time.Millisecond
+	// minWait is the shortest wait for tokens. Messages then pass in small groups, which share a log entry and a sync.
+	minWait = 10 * time.Millisecond
+	// maxWait keeps the wait for a very large debt from overflowing.
+	maxWait = time.Minute
+	// saturation is the part of its share that a node must use to count as wanting more.
+	saturation = 0.9
+	// negligible is a rate that is reported as none.
+	negligible = 0.01
+)
+
+// bucket is a token bucket that may go into debt. A message passes whenever there is no debt, so a message of any
+// size passes, and the next one waits until it is paid for.
+type bucket struct {
+	share    float64 // tokens per second
+	tokens   float64
+	filledAt time.Time
+
+	// Demand is measured by the tokens that the bucket takes in, so a debt counts for as long as it is being paid.
+	offered, absorbed float64 // since the last measurement
+	demand            RateDemand
+}
+
+func (b *bucket) fill(now time.Time) {
+	if !now.After(b.filledAt) {
+		return
+	}
+	offered := b.share * now.Sub(b.filledAt).Seconds()
+	tokens := min(b.tokens+offered, b.share*burst.Seconds())
+	b.offered += offered
+	b.absorbed += max(tokens-b.tokens, 0)
+	b.tokens, b.filledAt = tokens, now
+}
+
+// wait returns how long it takes to pay the debt, or 0 if there is none.
+func (b *bucket) wait() time.Duration {
+	if b.tokens >= 0 && b.share > 0 {
+		return 0
+	}
+	if b.share*maxWait.Seconds() <= -b.tokens || b.share == 0 {
+		return maxWait
+	}
+	return max(time.Duration(-b.tokens/b.share*float64(time.Second)), minWait)
+}
+
+// measure ends an interval. waiting is the highest number of connections that waited at once.
+func (b *bucket) measure(interval time.Duration, waiting int) {
+	d := RateDemand{PerSecond: (b.demand.PerSecond + b.absorbed/interval.Seconds()) / 2}
+	if d.PerSecond < negligible {
+		d.PerSecond = 0
+	}
+	if b.absorbed > 0 && b.absorbed >= saturation*b.offered {
+		d.Waiting = uint32(max(waiting, 1))
+	}
+	b.demand, b.offered, b.absorbed = d, 0, 0
+}
+
+// fairShare returns the part of limit that this node gets if it wants more than its share, by weighted max-min
+// fairness. Nodes that need less keep what they use, and the others divide the rest by their waiting connections.
+// An idle node thus holds nothing back, and can still start at once. fairShare reorders others.
+func fairShare(limit float64, own RateDemand, others []RateDemand) float64 {
+	weight := float64(max(own.Waiting, 1))
+	total := weight
+	for _, d := range others {
+		total += float64(max(d.Waiting, 1))
+	}
+	slices.SortFunc(others, func(a, b RateDemand) int { return cmp.Compare(a.PerSecond, b.PerSecond) })
+	for _, d := range others {
+		if d.Waiting == 0 && d.PerSecond < limit/total {
+			limit, total = limit-d.PerSecond, total-1
+		}
+	}
+	return limit * weight / total
+}

@@ -1,0 +1,49 @@
+package quota
+
+const (
+	// recentIntervals is for how many intervals, the current one included, a node counts the bytes that it has
+	// admitted. By then they are committed and appear in their leader's report.
+	recentIntervals = 4
+	// warmupTicks is how often a node must have reported until it can expect all reports for a new quota.
+	warmupTicks = 2
+)
+
+// storage is a node's view of a tenant's stored bytes.
+type storage struct {
+	reported uint64 // by all leaders
+	nodes    uint64 // that may be admitting messages
+	recent   [recentIntervals]uint64
+	ticks    int // since the quota was set, up to warmupTicks
+}
+
+func (s *storage) tick() {
+	copy(s.recent[1:], s.recent[:])
+	s.recent[0] = 0
+	s.ticks = min(s.ticks+1, warmupTicks)
+}
+
+func (s *storage) full(limit int64) bool { return limit >= 0 && s.reported >= uint64(limit) }
+
+// hasRoom reports whether this node has admitted less than its part of the remaining space. Each node can exceed its
+// part by one message, which bounds the overshoot.
+func (s *storage) hasRoom(limit int64) bool {
+	if limit < 0 {
+		return true
+	}
+	if s.full(limit) || s.ticks < warmupTicks {
+		return false
+	}
+	var recent uint64
+	for _, bytes := range s.recent {
+		recent += bytes
+	}
+	return recent <= (uint64(limit)-s.reported-1)/s.nodes
+}
+
+// refund takes back bytes that were just admitted.
+func (s *storage) refund(bytes uint64) {
+	for i := range s.recent {
+		n := min(bytes, s.recent[i])
+		s.recent[i], bytes = s.recent[i]-n, bytes-n
+	}
+}

@@ -1,0 +1,23 @@
+package topology
+
+import "github.com/warrenmq/warren/broker/level"
+
+// The quotas, which are limits that both virtual hosts and users can have.
+const (
+	MaxPublishRate     = "max-publish-rate"      // messages per second
+	MaxPublishByteRate = "max-publish-byte-rate" // bytes of message bodies per second
+	MaxStoredBytes     = "max-stored-bytes"      // of message bodies
+)
+
+// Quotas lists the names of the quotas.
+func Quotas() []string { return []string{MaxPublishRate, MaxPublishByteRate, MaxStoredBytes} }
+
+// RequireQuotas refuses limits that include a quota below the level that introduces quotas.
+func (t *Topology) RequireQuotas(limits map[string]int64) error {
+	for _, name := range Quotas() {
+		if _, set := limits[name]; set {
+			return t.RequireLevel(level.Third, "the limit "+name)
+		}
+	}
+	return nil
+}

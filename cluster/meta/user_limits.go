@@ -1,0 +1,35 @@
+package meta
+
+import (
+	"maps"
+	"slices"
+)
+
+// WatchUserLimits calls w with the limits of each user who has any, and again whenever a user's limits change. limits is
+// empty when the user has none left, and must not be changed. w must not block and must not call WatchUserLimits.
+func (m *Meta) WatchUserLimits(w func(user string, limits map[string]int64)) {
+	f := m.fsm
+	f.order.Lock()
+	defer f.order.Unlock()
+	var all map[string]map[string]int64
+	f.view(func(s *state) { all = maps.Clone(s.limits) })
+	for user, limits := range all {
+		w(user, limits)
+	}
+	f.limited = append(f.limited, w)
+}
+
+func (f *fsm) notifyUserLimits(users []string) {
+	for _, user := range users {
+		var limits map[string]int64
+		f.view(func(s *state) { limits = s.limits[user] })
+		for _, watch := range f.limited {
+			watch(user, limits)
+		}
+	}
+}
+
+// usersWithLimits lists the users who have limits in either state.
+func usersWithLimits(before, after *state) []string {
+	return slices.AppendSeq(slices.Collect(maps.Keys(before.limits)), maps.Keys(after.limits))
+}

@@ -1,0 +1,126 @@
+// Package usage exchanges the reports by which nodes enforce quotas together (see broker/quota). While no quota is set,
+// it measures and sends nothing.
+package usage
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/cluster/tick"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// sendTimeout bounds one report to one node. A lost report is not repeated, because the next one replaces it.
+const sendTimeout = time.Second
+
+// Config holds the dependencies of an Exchange. All are required.
+type Config struct {
+	Limiter *quota.Limiter
+	Conn    func(serverID string) (*grpc.ClientConn, error)
+	Others  func() []string                  // ServerIDs of the other nodes that may be running
+	Engines func() map[uint64]*leader.Engine // by group; that of the non-durable queues is quota.LocalGroup
+	Groups  func() map[uint64]bool           // the replicated queue groups of the cluster
+	Logger  *slog.Logger
+}
+
+// Exchange sends this node's reports and receives those of the other nodes.
+type Exchange struct {
+	pb.UnimplementedQuotaServer
+	cfg Config
+
+	sending sync.Map // has the ServerIDs to which a report is in flight
+}
+
+// New returns an Exchange. Run starts it.
+func New(cfg Config) *Exchange { return &Exchange{cfg: cfg} }
+
+// Register adds the service to a gRPC server.
+func (e *Exchange) Register(s grpc.ServiceRegistrar) { pb.RegisterQuotaServer(s, e) }
+
+// Run reports once per quota.Interval while any quota is set, until ctx ends.
+func (e *Exchange) Run(ctx context.Context) error {
+	var senders sync.WaitGroup
+	defer senders.Wait()
+	for {
+		for len(e.cfg.Limiter.Tenants()) == 0 {
+			select {
+			case <-e.cfg.Limiter.Changed():
+			case <-ctx.Done():
+				return nil
+			}
+		}
+		select {
+		case <-tick.Next(quota.Interval):
+		case <-ctx.Done():
+			return nil
+		}
+		report := encode(e.cfg.Limiter.Tick(e.measure(), e.cfg.Groups()))
+		for _, node := range e.cfg.Others() {
+			if _, busy := e.sending.LoadOrStore(node, true); !busy {
+				senders.Go(func() { e.send(ctx, node, report) })
+			}
+		}
+	}
+}
+
+// measure returns the stored bytes in the groups that this node leads, for the tenants that have a quota on them.
+func (e *Exchange) measure() map[uint64]map[quota.Tenant]uint64 {
+	tenants := e.cfg.Limiter.StorageTenants()
+	owners := make([]queue.Owner, len(tenants))
+	for i, t := range tenants {
+		if t.User {
+			owners[i] = queue.OwnerOf(t.Name)
+		}
+	}
+	groups := make(map[uint64]map[quota.Tenant]uint64)
+	for group, engine := range e.cfg.Engines() {
+		if groups[group] = nil; len(tenants) == 0 {
+			continue // the empty entry still replaces the group's last one
+		}
+		used, stored := engine.Usage(), make(map[quota.Tenant]uint64)
+		for i, t := range tenants {
+			bytes := used.VHosts[t.Name]
+			if t.User {
+				bytes = used.Owners[owners[i]]
+			}
+			if bytes > 0 {
+				stored[t] = bytes
+			}
+		}
+		groups[group] = stored
+	}
+	return groups
+}
+
+func (e *Exchange) send(ctx context.Context, node string, report *pb.QuotaReport) {
+	defer e.sending.Delete(node)
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	conn, err := e.cfg.Conn(node)
+	if err == nil {
+		_, err = pb.NewQuotaClient(conn).Report(ctx, report)
+	}
+	if err != nil {
+		e.cfg.Logger.Debug("cannot send a quota report", "node", node, "error", err)
+	}
+}
+
+// Report receives another node's report.
+func (e *Exchange) Report(ctx context.Context, r *pb.QuotaReport) (*pb.QuotaReportReply, error) {
+	caller, ok := peer.CallerOf(ctx)
+	if !ok {
+		return nil, status.Error(codes.Unauthenticated, "the caller is not a cluster node")
+	}
+	e.cfg.Limiter.Receive(caller.ServerID, decode(r))
+	return &pb.QuotaReportReply{}, nil
+}

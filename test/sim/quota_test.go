@@ -1,0 +1,168 @@
+package sim
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// flood publishes n messages in the background, because the node stops reading while a quota delays them.
+func (c *Cluster) flood(m *Machine, queue, body string, n int) *Script {
+	s := c.Connect("flood", m)
+	s.Must(&wire.ConfirmSelect{})
+	go func() {
+		for range n {
+			if s.Publish("", queue, body) != nil {
+				return // the test has closed the connection, or finds too few confirms
+			}
+		}
+	}()
+	return s
+}
+
+// waiting lists the states and reasons of the connections that are not running.
+func (s *Script) waiting(m *Machine) string {
+	var connections []struct {
+		State  string
+		Reason string `json:"blocked_reason"`
+	}
+	s.api(m, "GET", "/api/connections", "", &connections)
+	var list []string
+	for _, c := range connections {
+		if c.State != "running" {
+			list = append(list, c.State+": "+c.Reason)
+		}
+	}
+	return strings.Join(slices.Compact(list), ", ")
+}
+
+func (s *Script) quotaUsage(m *Machine, path, name string) int {
+	var limits []struct{ Usage map[string]int }
+	s.api(m, "GET", path, "", &limits)
+	return limits[0].Usage[name]
+}
+
+func TestARateQuotaHoldsForTheCluster(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		setup := c.Connect("setup", c.Machines[0])
+		setup.Must(&wire.QueueDeclare{Queue: "q", Durable: true})
+		c.change(c.Machines[1], "PUT", "/api/vhost-limits/%2F/max-publish-rate", `{"value":30}`)
+		expect := func(publishers ...*Script) {
+			t.Helper()
+			time.Sleep(3 * time.Second)
+			var before []int
+			for _, p := range publishers {
+				before = append(before, p.Confirmed())
+			}
+			time.Sleep(3 * time.Second)
+			for i, p := range publishers {
+				if got, want := p.Confirmed()-before[i], 90/len(publishers); got < want-4 || got > want+4 {
+					t.Errorf("one of %d publishers got %d confirms in 3 s, want %d", len(publishers), got, want)
+				}
+			}
+		}
+		a := c.flood(c.Machines[1], "q", "m", 500)
+		expect(a)
+		b, d := c.flood(c.Machines[2], "q", "m", 500), c.flood(c.Machines[0], "q", "m", 500)
+		expect(a, b, d)
+		if got, want := setup.waiting(c.Machines[0]), "flow: quota max-publish-rate (30) of vhost '/' is reached"; got != want {
+			t.Errorf("the connections are %q, want %q", got, want)
+		}
+		c.Machines[0].Kill() // the queue's leader
+		expect(a, b)
+		c.change(c.Machines[1], "DELETE", "/api/vhost-limits/%2F/max-publish-rate", "")
+		c.Await(2*time.Second, "all messages are confirmed", func() bool { return a.Confirmed()+b.Confirmed() == 1000 })
+	})
+}
+
+func TestAStorageQuotaSurvivesFailoverAndRestart(t *testing.T) {
+	for tenant, path := range map[string]string{"vhost '/'": "/api/vhost-limits/%2F", "user 'guest'": "/api/user-limits/guest"} {
+		directed(t, func(t *testing.T, c *Cluster) {
+			const quota = "max-stored-bytes"
+			body, reason := strings.Repeat("x", 100), "quota max-stored-bytes (1000) of "+tenant+" is reached"
+			c.Connect("setup", c.Machines[0]).Must(&wire.QueueDeclare{Queue: "q", Durable: true})
+			leader := c.Leads("q")
+			here := c.Machines[c.other(leader)]
+			c.change(here, "PUT", path+"/"+quota, `{"value":1000}`)
+			expectBlocked := func(when string, p *Script, confirmed int) {
+				t.Helper()
+				time.Sleep(8 * time.Second)
+				if got, used := p.waiting(here), p.quotaUsage(here, path, quota); got != "blocked: "+reason || used != 1000 || p.Confirmed() != confirmed {
+					t.Fatalf("%s: %q with %d bytes and %d confirms", when, got, used, p.Confirmed())
+				}
+			}
+			p := c.flood(here, "q", body, 15)
+			expectBlocked("at first", p, 10)
+			if strings.HasPrefix(tenant, "vhost") { // the operator is not guest
+				rec := httptest.NewRecorder()
+				here.Node().API().ServeHTTP(rec, httptest.NewRequest("POST", "/api/exchanges/%2F/amq.default/publish",
+					strings.NewReader(`{"routing_key":"q","payload":"x","payload_encoding":"string","properties":{}}`)))
+				if rec.Code != http.StatusTooManyRequests || !strings.Contains(rec.Body.String(), reason) {
+					t.Errorf("a publish through the HTTP API: %d %s", rec.Code, rec.Body)
+				}
+			}
+			c.Machines[leader].Kill()
+			expectBlocked("after failover", p, 10)
+
+			for i, m := range c.Machines {
+				if i != leader {
+					m.Kill()
+				}
+			}
+			c.Start()
+			c.Await(time.Minute, "the cluster is complete", c.settled)
+			p = c.flood(here, "q", body, 5)
+			expectBlocked("after a restart", p, 0)
+
+			k := c.Connect("consumer", here)
+			k.Must(&wire.BasicConsume{Queue: "q", ConsumerTag: "c", NoAck: true})
+			c.Await(10*time.Second, "the queue is drained", func() bool { return p.Confirmed() == 5 && k.quotaUsage(here, path, quota) == 0 })
+			if got := strings.Count(k.Deliveries(15, time.Second), body); got != 15 {
+				t.Errorf("%d messages were delivered, want 15", got)
+			}
+		})
+	}
+}
+
+// A message counts wherever the broker keeps it, and dead-lettering goes on while the quota is full.
+func TestStoredBytesIncludeEveryQueueType(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		const quota = "max-stored-bytes"
+		paths := []string{"/api/vhost-limits/%2F", "/api/user-limits/guest"}
+		for _, path := range paths {
+			c.change(c.Machines[1], "PUT", path+"/"+quota, `{"value":30}`)
+		}
+		s := c.Connect("client", c.Machines[0])
+		s.Must(&wire.QueueDeclare{Queue: "transient"}, &wire.QueueDeclare{Queue: "dead", Durable: true},
+			&wire.QueueDeclare{Queue: "stream", Durable: true, Arguments: wire.Table{"x-queue-type": "stream"}},
+			&wire.QueueDeclare{Queue: "expiring", Durable: true, Arguments: wire.Table{
+				"x-message-ttl": int32(5000), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}})
+		s.Must(&wire.TxSelect{})
+		for _, name := range []string{"transient", "stream", "expiring"} {
+			s.PublishTo(name, "ten bytes.")
+		}
+		s.Must(&wire.TxCommit{})
+		expect := func(want int) {
+			t.Helper()
+			time.Sleep(time.Second)
+			for _, path := range paths {
+				if got := s.quotaUsage(c.Machines[2], path, quota); got != want {
+					t.Errorf("%s has %d bytes, want %d", path, got, want)
+				}
+			}
+		}
+		expect(30)
+		time.Sleep(5 * time.Second)
+		if got := s.browsed(c.Machines[2], "dead"); got != "ten bytes." {
+			t.Errorf("dead-lettered: %q", got)
+		}
+		expect(30)
+		s.Must(&wire.QueuePurge{Queue: "dead"}, &wire.QueuePurge{Queue: "transient"}, &wire.QueueDelete{Queue: "stream"})
+		expect(0)
+	})
+}
