@@ -3,9 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"maps"
 
-	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -22,31 +20,4 @@ func (d *Definitions) pauseQueue(ctx context.Context, c topology.PauseQueue) (r 
 		return r, fmt.Errorf("the change to queue %q is stored, and takes effect when its leader responds: %w", c.Name, err)
 	}
 	return r, nil
-}
-
-// takeResuming removes the queues that the new settings would resume from configure, and returns them.
-func (r *reconciler) takeResuming(configure map[queue.ID]queue.Settings) map[queue.ID]struct{} {
-	resuming := make(map[queue.ID]struct{})
-	r.log.Locked(func(s *queue.State) {
-		for id, want := range configure {
-			if q := s.Queue(id); q != nil && q.Settings().Paused && !want.Paused {
-				resuming[id] = struct{}{}
-				delete(configure, id)
-			}
-		}
-	})
-	return resuming
-}
-
-// resume configures paused queues after a read barrier. This node's definitions can be older than the pause, for
-// example just after a restart, and a delivery cannot be taken back.
-func (r *reconciler) resume(ctx context.Context, queues map[queue.ID]struct{}) error {
-	if len(queues) == 0 {
-		return nil
-	}
-	if err := r.meta.Current(ctx); err != nil {
-		return err
-	}
-	configure := r.changes(queues).configure
-	return forEach(maps.Keys(configure), func(id queue.ID) error { return r.engine.Configure(ctx, id, configure[id]) })
 }

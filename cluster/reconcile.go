@@ -107,6 +107,9 @@ func (r *reconciler) run(ctx context.Context) {
 			if r.unsure || r.hasPendingQueues() || r.due(time.Now()) {
 				r.noteAll()
 			}
+			if err := r.trimWindows(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, leader.ErrNotLeading) {
+				r.logger.Warn("failed to release deduplication windows; will retry", "group", r.group, "error", err)
+			}
 		}
 	}
 }
@@ -142,13 +145,13 @@ func (r *reconciler) pass(ctx context.Context) error {
 		p = r.differences(time.Now())
 		r.lastFullPass, r.unsure = time.Now(), p.early
 	}
-	resuming := r.takeResuming(p.configure)
+	irreversible := r.takeIrreversible(p.configure)
 	err := errors.Join(
 		r.raise(ctx),
 		forEach(slices.Values(p.forget), func(id queue.ID) error { return r.engine.Forget(ctx, id) }),
 		forEach(maps.Keys(p.configure), func(id queue.ID) error { return r.engine.Configure(ctx, id, p.configure[id]) }),
 		r.unseal(ctx, p.unseal),
-		r.resume(ctx, resuming),
+		r.configureCurrent(ctx, irreversible),
 	)
 	r.unsure = r.unsure || err != nil
 	return err

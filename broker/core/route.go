@@ -89,6 +89,7 @@ func (s *Session) Route(ctx context.Context, p *Publication) error {
 
 func (s *Session) findQueues(p *Publication, moreKeys []string) {
 	p.Route = s.routes.Route(p.Message.Exchange, p.Message.RoutingKey, moreKeys, &p.View)
+	p.Message.DuplicateCheck = p.Route.DuplicateCheck
 }
 
 // maxNameBytes is the longest exchange name or routing key that every protocol can deliver.

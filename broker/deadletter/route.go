@@ -1,6 +1,7 @@
 package deadletter
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -87,7 +88,20 @@ func (r *Router) routeDelayed(j *job) (m *queue.Message, now, later []queue.ID, 
 		return nil, nil, nil, 0, err
 	}
 	routed := r.cfg.Routes.RouteDelayed(j.settings.VHost, j.settings.Delays, next.RoutingKey, also, message.Stored(next.Properties))
+	next.DuplicateCheck = r.duplicateCheck(&next, &routed)
 	return &next, routed.Queues, routed.Delayed, routed.Delay, nil
+}
+
+// firstArrival has queues check a message against their own windows, although a queue passes it on.
+var firstArrival = queue.NewDuplicateCheck()
+
+// duplicateCheck returns the check for a message that leaves a delayed exchange. It is nil if the message was
+// dead-lettered or moved to that exchange, because then it is not a publisher's duplicate.
+func (r *Router) duplicateCheck(m *queue.Message, routed *routing.Result) *queue.DuplicateCheck {
+	if m.Died || m.Hops > 0 || r.cfg.Level != nil && r.cfg.Level() < level.Third {
+		return nil
+	}
+	return cmp.Or(routed.DuplicateCheck, firstArrival)
 }
 
 // errNeverDied: there is no way back for a message that no queue has dead-lettered.

@@ -34,6 +34,9 @@ type Figures struct {
 	Gone        bool        // Changed tells so of a deleted queue
 	Events      stats.Tally // since this node leads it; but for publishes, which are those of all time
 
+	Duplicates       uint64 // dropped by deduplication, since the queue was created
+	DeduplicationIDs uint64 // in its windows
+
 	// When the oldest message that waits, and the oldest that is held, were published; zero
 	// when there is none.
 	OldestReady, OldestUnacked time.Time
@@ -178,6 +181,7 @@ func (e *Engine) statsOf(sq *queue.Queue) Figures {
 		Ready: sq.Messages(), DeadLetters: sq.PendingDeadLetters(), DeadBytes: sq.PendingDeadLetterBytes(), Bytes: sq.Bytes(), Published: sq.Published(),
 		Spilled: e.spilled(sq),
 	}
+	f.Duplicates, f.DeduplicationIDs = sq.Duplicates(), sq.DeduplicationIDs()
 	q := e.queues[f.Queue]
 	if q == nil {
 		return f
@@ -261,7 +265,9 @@ func (q *queueRuntime) oldestUnacked(sq *queue.Queue, scanLimit int) (it queue.I
 }
 
 // idle says whether there is nothing to tell of a queue.
-func (f *Figures) idle() bool { return f.Published == 0 && f.Consumers == 0 && f.DeadLetters == 0 }
+func (f *Figures) idle() bool {
+	return f.Published == 0 && f.DeduplicationIDs == 0 && f.Consumers == 0 && f.DeadLetters == 0
+}
 
 // All returns the statistics of the queues that were ever used, in no particular order.
 func (e *Engine) All(ctx context.Context) ([]Figures, error) {

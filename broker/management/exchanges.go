@@ -25,6 +25,8 @@ type exchangeJSON struct {
 	Arguments  map[string]any `json:"arguments"`
 	Policy     *string        `json:"policy,omitempty"`
 
+	Deduplication *deduplicationJSON `json:"deduplication,omitempty"`
+
 	MessageStats statsMap `json:"message_stats,omitempty"`
 	*exchangeDetails
 }
@@ -41,6 +43,7 @@ func showExchange(t *topology.Topology, x *topology.Exchange) exchangeJSON {
 	return exchangeJSON{
 		Name: x.Name, VHost: x.VHost, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete, Internal: x.Internal,
 		Arguments: message.JSONTable(x.Arguments), Policy: policyName(user),
+		Deduplication: showDeduplication(x.Deduplication(), t.ExchangeAwaitsOptIn(x)),
 	}
 }
 

@@ -37,6 +37,8 @@ type queueJSON struct {
 	EffectivePolicy map[string]any `json:"effective_policy_definition"`
 	DeliveryLimit   any            `json:"delivery_limit,omitempty"` // a number, or Erlang's word for none
 
+	Deduplication *deduplicationJSON `json:"deduplication,omitempty"`
+
 	Owner *ConnectionDetails `json:"owner_pid_details,omitempty"` // the connection that an exclusive queue belongs to
 	*lengthsJSON
 	*queueStats
@@ -66,6 +68,9 @@ type queueStats struct {
 	OldestReady    int64    `json:"oldest_ready_at,omitempty"` // when it was published, ms since 1970; 0: there is none
 	OldestUnacked  int64    `json:"oldest_unacknowledged_at,omitempty"`
 	Messages       statsMap `json:"message_stats"`
+
+	Duplicates       uint64 `json:"messages_deduplicated"`
+	DeduplicationIDs uint64 `json:"deduplication_ids"`
 
 	from       *observe.Queue
 	publishers int // of one that was asked about alone
@@ -158,6 +163,9 @@ func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJS
 		if j.EffectivePolicy = policy.Effective(user, operator); j.EffectivePolicy == nil {
 			j.EffectivePolicy = map[string]any{}
 		}
+	}
+	if wanted("deduplication") {
+		j.Deduplication = showDeduplication(t.Deduplication(q), t.AwaitsOptIn(q))
 	}
 	if wanted("delivery_limit") && policy.KindOf(q.Arguments) == policy.QuorumQueue {
 		j.DeliveryLimit = "unlimited"

@@ -35,6 +35,8 @@ type Queue struct {
 	Memory         uint64  // that it takes
 	InMemory       bool    // its messages are in the memory of one node
 	Paused         bool
+	Duplicates     uint64      // dropped by deduplication
+	WindowIDs      uint64      // in its deduplication windows
 	Spilled        uint64      // of an InMemory queue: messages that were moved to disk
 	SpilledBytes   uint64      // their size
 	Oldest         time.Time   // when its first message was published; zero without one
@@ -218,6 +220,8 @@ func (s *scrape) queueSizes() {
 	addColumn(s, s.heads, func(line []byte, h *head) []byte { return queueLabels(line, h.of) }, "rabbitmq_queue_head_message_timestamp", "Timestamp property of the first message in the queue, if the property is set.",
 		func(h *head) float64 { return float64(h.stamp) })
 	s.perQueue("warren_queue_paused", "1 if deliveries from the queue are paused, otherwise 0.", func(q *Queue) float64 { return flag(q.Paused) })
+	s.perQueue("warren_queue_messages_deduplicated_total", "Duplicate messages that the queue has confirmed and dropped.", func(q *Queue) float64 { return float64(q.Duplicates) })
+	s.perQueue("warren_queue_deduplication_ids", "Message IDs in the queue's deduplication windows.", func(q *Queue) float64 { return float64(q.WindowIDs) })
 	s.perQueue("warren_queue_oldest_message_age_seconds", "Age of the oldest message in the queue.", func(q *Queue) float64 { return age(q.Oldest) })
 }
 

@@ -154,7 +154,7 @@ type Effect struct {
 func Explain(args map[string]any, user, operator *Policy) []Effect {
 	o := origin{args, user, operator}
 	resolves := resolvesFor(KindOf(args))
-	var effects []Effect
+	effects := explainDeduplication(o)
 	if v := o.policy(deliveryCountSemantics); v.source != "" {
 		effects = append(effects, Effect{deliveryCountSemantics, v.value, v.source})
 	}

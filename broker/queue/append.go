@@ -9,6 +9,9 @@ type moment struct {
 	at    int64  // when it was appended, Unix nanoseconds
 	apply uint64 // State.applies
 
+	level  uint64  // of the state before the entry
+	totals *Totals // of the state, without the queue that is being changed
+
 	admitted bool // the messages already have their room, so no limit refuses them
 }
 
@@ -22,7 +25,7 @@ type outcome struct {
 func (q *Queue) publish(m moment, l *load, out *outcome) {
 	s := l.section
 	q.expireDeduplication(m)
-	if q.deduplicates(s) || !m.admitted && !q.fit(q.waiting(m), 0, 0, uint64(s.Count), s.Bytes) {
+	if q.deduplicates(m, s) || !m.admitted && !q.fit(q.waiting(m), 0, 0, uint64(s.Count), s.Bytes) {
 		q.publishEach(m, l, out)
 		return
 	}
@@ -159,7 +162,7 @@ func (q *Queue) publishEach(m moment, l *load, out *outcome) {
 	for i := range l.section.Count {
 		duplicate := q.isDuplicate(m, l, i)
 		if !duplicate && q.fits(m, l, i, uint64(i-from), bytes) {
-			q.recordStored(l, i)
+			q.recordStored(m, l, i)
 			bytes += uint64(l.sizes.get(i))
 			continue
 		}
@@ -207,6 +210,7 @@ type load struct {
 	dues       column[uint64] // of dueTag
 	passed     column[uint8]  // on by queues: how often
 	stamps     []*Stamp       // nil unless the section is stamped
+	arrivals   []arrival      // nil until readArrivals
 }
 
 func (l *load) open(batch []byte, s *Section) {

@@ -21,7 +21,7 @@ import (
 //	          then exchange, routing key, properties, body: each uv length and bytes
 //	trailer   count u32, offset u32 of each message by ordinal,
 //	          sections u32, each: queues u32, ids u64 ascending, count u32, bytes u64,
-//	          flags u8 (1: timed, 2: ranked, 4: stamped, 8: scheduled, 16: moves, 128: extended)
+//	          flags u8 (1: timed, 2: ranked, 4: stamped, 8: scheduled, 16: moves, 32: checked, 128: extended)
 //	last      offset of the trailer u32
 //
 // Extensions exist from level 2. All message flags are in use, so further fields are extensions.
@@ -49,14 +49,18 @@ const (
 	inheritedFlags = hasTTL | hasPriority | hasMoves | hasExtensions // a section has these if one of its messages does
 	hasStamps      = 4                                               // only in the flags of a section
 	hasDueTimes    = 8                                               // only in the flags of a section, from level 3
-	sectionFlags   = inheritedFlags | hasStamps | hasDueTimes
+	hasChecks      = 32                                              // only in the flags of a section, from level 3
+	sectionFlags   = inheritedFlags | hasStamps | hasDueTimes | hasChecks
 )
 
 // sectionFlagsOf returns the flags that a message gives to its section.
-func sectionFlagsOf(messageFlags byte, stamped bool, e Extensions) byte {
+func sectionFlagsOf(messageFlags byte, stamped, checked bool, e Extensions) byte {
 	flags := messageFlags & inheritedFlags
 	if stamped {
 		flags |= hasStamps
+	}
+	if checked {
+		flags |= hasChecks
 	}
 	if len(e) > 0 && e.dueTag() != 0 {
 		flags |= hasDueTimes

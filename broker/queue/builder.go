@@ -53,7 +53,7 @@ func (b *Builder) Add(to []ID, m *Message) {
 		if err := m.Validate(); err != nil {
 			panic("queue: " + err.Error()) // it would be confirmed and unreadable
 		}
-		size += 5 + maxStampBytes
+		size += 5 + maxStampBytes + m.DuplicateCheck.size()
 	}
 	for _, key := range m.Blind {
 		size += 5 + len(key)
@@ -73,7 +73,7 @@ func (b *Builder) Add(to []ID, m *Message) {
 	s := &b.sections[section]
 	s.count++
 	s.bytes += uint64(len(m.Body))
-	s.flags |= sectionFlagsOf(flags, m.Stamp != nil, m.Extensions)
+	s.flags |= sectionFlagsOf(flags, m.Stamp != nil, m.DuplicateCheck != nil, m.Extensions)
 	b.buf = appendMessage(b.buf, flags, m)
 }
 
@@ -107,7 +107,7 @@ func messageFlags(m *Message) (flags byte) {
 	if m.Hops > 0 {
 		flags |= hasHops
 	}
-	if len(m.Extensions) > 0 || m.Stamp != nil {
+	if len(m.Extensions) > 0 || m.Stamp != nil || m.DuplicateCheck != nil {
 		flags |= hasExtensions
 	}
 	return flags
@@ -194,7 +194,7 @@ func (b *Builder) index(section uint32) {
 }
 
 // AddFrom copies those messages of a sealed batch into this one that keep says so of, in the order that their queues
-// have them in. They keep their stamps.
+// have them in. They keep their stamps and duplicate checks.
 func (b *Builder) AddFrom(batch []byte, keep func(ordinal uint32, m *Message) bool) error {
 	p, err := openPublish(batch)
 	if err != nil {
@@ -212,7 +212,7 @@ func (b *Builder) AddFrom(batch []byte, keep func(ordinal uint32, m *Message) bo
 			}
 			m := raw.whole()
 			m.Moves, m.Passed = raw.flags&hasMoves != 0, raw.flags&hasPassed != 0
-			m.Stamp = raw.decodeStamp()
+			m.Stamp, m.DuplicateCheck = raw.decodeStamp(), decodeDuplicateCheck(raw.check, nil)
 			if keep(ordinal, &m) {
 				b.Add(s.Queues, &m)
 			}

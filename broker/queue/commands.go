@@ -43,6 +43,7 @@ type Section struct {
 	Extended  bool // a message in it has extensions or a stamp
 	Stamped   bool // a message in it has a stamp
 	Scheduled bool // a message in it has a due time
+	Checked   bool // a message in it has a DuplicateCheck
 }
 
 // Level returns the lowest level that supports the batch. Applying the batch raises the state to that level.
@@ -50,7 +51,7 @@ func (c Publish) Level() uint64 {
 	needed := uint64(level.First)
 	for i := range c.Sections {
 		switch s := &c.Sections[i]; {
-		case s.Scheduled:
+		case s.Scheduled, s.Checked:
 			return level.Third
 		case s.Extended:
 			needed = level.Second
@@ -92,6 +93,9 @@ type Configure struct {
 	Queue    ID
 	Settings Settings
 }
+
+// Level returns the lowest level that supports the settings.
+func (c Configure) Level() uint64 { return c.Settings.level() }
 
 // Held tells what consumers hold unsettled, which a limit on ready messages does not count.
 // The leader proposes it before what is published later, for queues that refuse messages.

@@ -9,7 +9,7 @@ import (
 
 // A control batch is version, kind = 2, count u32, and so many commands. Widths are fixed
 // where a command opens, so that no command takes more than four times its encoding in memory,
-// but for configure, which takes sixteen times as much at most:
+// but for configure, which takes twenty times as much at most:
 //
 //	settle    1, queue u64, kind u8, bytes u64, ranges
 //	requeue   2, queue u64, flags u32 (1: failed), ranges
@@ -24,6 +24,7 @@ import (
 //	level     11, level u64
 //	renew     12, queue u64, life u64
 //	schedule  13, queue u64, see scheduleCommand
+//	trim windows 14, queue u64, exchange u64
 //
 // Ranges are a count u32 and for each range gap u16, extent u16: First less the Last before
 // it, and Last less First. What does not fit stands behind a gap of 0xffff as First u64, Last u64.
@@ -41,6 +42,7 @@ const (
 	tagLevel
 	tagRenew
 	tagSchedule
+	tagTrimWindows
 
 	commandBytes = 1 + 8 // the least
 	rangeBytes   = 4
@@ -94,6 +96,8 @@ func appendCommand(dst []byte, c Command) []byte {
 		return appendTag(dst, tagLevel, ID(c.Level))
 	case scheduleCommand:
 		return c.appendKind(appendTag(dst, tagSchedule, c.queue()))
+	case TrimWindows:
+		return binary.LittleEndian.AppendUint64(appendTag(dst, tagTrimWindows, c.Queue), c.Exchange)
 	case Renew:
 		return binary.LittleEndian.AppendUint64(appendTag(dst, tagRenew, c.Queue), c.Life)
 	default:
@@ -239,6 +243,8 @@ func (r *reader) command() (Command, error) {
 		}
 	case tagSchedule:
 		c = r.scheduleCommand(q)
+	case tagTrimWindows:
+		c = TrimWindows{Queue: q, Exchange: r.u64()}
 	case tagRenew:
 		c = Renew{Queue: q, Life: r.u64()}
 		r.bad = r.bad || c.(Renew).Life > maxEpoch

@@ -1,33 +1,136 @@
 package queue
 
-// These methods are all that publishing knows about deduplication. Another way to recognize duplicates adds its check
-// to each of them.
+import "github.com/warrenmq/warren/broker/level"
+
+// These methods are all that publishing knows about deduplication. A message is a duplicate if the queue knows its
+// stamp (producers.go), or has its ID in a window (windows.go).
 
 // deduplicates reports whether a section may hold duplicates. Only then are its messages examined one by one.
-func (q *Queue) deduplicates(s *Section) bool { return s.Stamped }
+func (q *Queue) deduplicates(m moment, s *Section) bool {
+	return s.Stamped || s.Checked || q.ownWindow(m).Enabled()
+}
+
+// ownWindow returns the settings of the queue's own window. A queue that a publish has created before its Configure
+// records IDs in case it turns out to deduplicate, but drops nothing yet.
+func (q *Queue) ownWindow(m moment) Deduplication {
+	if q.settings.Name == "" && m.level >= level.Third && q.unconfigured() {
+		return Deduplication{TTL: DefaultDeduplicationTTL, Size: DefaultDeduplicationSize}
+	}
+	return q.settings.Deduplication
+}
+
+// configureDeduplication applies the queue's new settings to its own window.
+func (q *Queue) configureDeduplication() {
+	if q.windows == nil {
+		return
+	}
+	q.windows.configure(0, q.settings.Deduplication)
+	if q.windows.ids == 0 && q.windows.dropped == 0 {
+		q.windows = nil
+	}
+}
 
 // expireDeduplication forgets the deduplication state that has become too old.
 func (q *Queue) expireDeduplication(m moment) {
 	if q.producers != nil {
 		q.producers = q.producers.expire(m.at)
 	}
+	if q.windows != nil {
+		q.windows.trim(m.at)
+	}
 }
 
 // isDuplicate reports whether message i of a section is dropped and confirmed. It is called once for each message,
 // in order.
 func (q *Queue) isDuplicate(m moment, l *load, i uint32) bool {
-	if l.stamps == nil || l.stamps[i] == nil {
+	if l.stamps != nil && l.stamps[i] != nil {
+		if q.producers == nil {
+			q.producers = newProducers()
+		}
+		if q.producers.observe(l.stamps[i], m.at) {
+			return true
+		}
+	}
+	if q.windows == nil {
 		return false
 	}
-	if q.producers == nil {
-		q.producers = newProducers()
+	duplicate := false
+	q.eachWindow(m, l, i, func(exchange uint64, settings Deduplication, id messageID) {
+		if w := q.windows.configure(exchange, settings); w != nil && (exchange != 0 || q.settings.Deduplication.Enabled()) {
+			duplicate = duplicate || w.contains(id.digest, m.at)
+		}
+	})
+	if duplicate {
+		q.windows.dropped++
 	}
-	return q.producers.observe(l.stamps[i], m.at)
+	return duplicate
 }
 
 // recordStored follows isDuplicate if the queue accepts the message. A refused message is not recorded.
-func (q *Queue) recordStored(l *load, i uint32) {
+func (q *Queue) recordStored(m moment, l *load, i uint32) {
 	if l.stamps != nil && l.stamps[i] != nil {
 		q.producers.record(l.stamps[i])
 	}
+	q.eachWindow(m, l, i, func(exchange uint64, settings Deduplication, id messageID) {
+		if q.windows == nil {
+			q.windows = new(windows)
+		}
+		q.windows.add(exchange, settings, id, m.at, m.totals.DeduplicationIDs)
+	})
+}
+
+// eachWindow calls f for each window that applies to message i of a section and for which the message has an ID.
+func (q *Queue) eachWindow(m moment, l *load, i uint32, f func(exchange uint64, settings Deduplication, id messageID)) {
+	own := q.ownWindow(m)
+	if !own.Enabled() && !l.section.Checked {
+		return
+	}
+	a := &l.readArrivals()[i]
+	if own.Enabled() && a.identify(own.Header) {
+		f(0, own, a.id)
+	}
+	for _, w := range a.check.Windows() {
+		if w.appliesTo(q.id) && a.identify(w.Settings.Header) {
+			f(w.Exchange, w.Settings, a.id)
+		}
+	}
+}
+
+// arrival caches what deduplication reads from one message, because several queues and windows may need it.
+type arrival struct {
+	properties []byte // nil if the message is exempt from deduplication
+	check      *DuplicateCheck
+	header     string // that id was read with
+	id         messageID
+	identified bool
+}
+
+// identify sets a.id, and reports whether the message has an ID.
+func (a *arrival) identify(header string) bool {
+	if !a.identified || a.header != header {
+		a.id, a.header, a.identified = readMessageID(a.properties, header), header, true
+	}
+	return a.id.found
+}
+
+// readArrivals reads the section's messages on first use. A message that was dead-lettered or moved is exempt: it has
+// the ID of its first arrival, but it is the only copy.
+func (l *load) readArrivals() []arrival {
+	if l.read().arrivals != nil {
+		return l.arrivals
+	}
+	l.arrivals = make([]arrival, l.section.Count)
+	p, err := openPublish(l.batch)
+	if err != nil { // no leader proposes such a batch, see Verify
+		return l.arrivals
+	}
+	var check *DuplicateCheck
+	for i := range l.arrivals {
+		m, err := p.message(l.section.First + uint32(i))
+		check = decodeDuplicateCheck(m.check, check)
+		if err == nil && (check != nil || m.flags&(hasPassed|hasDied|hasHops) == 0) {
+			l.arrivals[i] = arrival{properties: m.Properties, check: check}
+		}
+	}
+	return l.arrivals
 }

@@ -20,6 +20,9 @@ const (
 	ExtensionMQTT ExtensionTag = 2
 	// ExtensionSchedule is the time before which a queue does not deliver the message (due.go), from level 3.
 	ExtensionSchedule ExtensionTag = 3
+	// extensionCheck holds Message.DuplicateCheck in a batch, from level 3. It follows the stamp, and is never part of
+	// Message.Extensions.
+	extensionCheck ExtensionTag = 4
 )
 
 // Append adds a value and returns the extended list, like the built-in append.
@@ -41,7 +44,7 @@ func (e Extensions) Get(tag ExtensionTag) (value []byte, ok bool) {
 func (e Extensions) valid() bool {
 	r := reader{b: e}
 	for len(r.b) > 0 {
-		if tag, _ := r.extension(); tag <= extensionStamp {
+		if tag, _ := r.extension(); tag <= extensionStamp || tag == extensionCheck {
 			return false
 		}
 	}
@@ -52,23 +55,30 @@ func (r *reader) extension() (ExtensionTag, []byte) {
 	return ExtensionTag(r.u8()), r.take(r.uvarint())
 }
 
-// appendExtensions appends the extensible field of a message in a batch: its length, the stamp and the other values.
+// appendExtensions appends the extensible field of a message in a batch: its length, the stamp, the duplicate
+// check and the other values.
 func appendExtensions(dst []byte, m *Message) []byte {
-	var buf [maxStampBytes]byte
-	var stamp Extensions
+	var buf [maxStampBytes + 1 + binary.MaxVarintLen32]byte
+	var head Extensions
+	var check []byte
 	if m.Stamp != nil {
-		stamp = m.Stamp.appendExtension(buf[:0])
+		head = m.Stamp.appendExtension(buf[:0])
 	}
-	dst = binary.AppendUvarint(dst, uint64(len(stamp)+len(m.Extensions)))
-	return append(append(dst, stamp...), m.Extensions...)
+	if m.DuplicateCheck != nil {
+		check = m.DuplicateCheck.encoded
+		head = binary.AppendUvarint(append(buf[:len(head)], byte(extensionCheck)), uint64(len(check)))
+	}
+	dst = binary.AppendUvarint(dst, uint64(len(head)+len(check)+len(m.Extensions)))
+	return append(append(append(dst, head...), check...), m.Extensions...)
 }
 
-// extensions reads what appendExtensions wrote. It returns the encoded stamp separately from the other values.
-func (r *reader) extensions() (stamp []byte, others Extensions) {
+// extensions reads what appendExtensions wrote. It returns the encoded stamp and duplicate check separately from
+// the other values.
+func (r *reader) extensions() (stamp, check []byte, others Extensions) {
 	field := reader{b: r.take(r.uvarint())}
 	if len(field.b) == 0 {
 		r.fail()
-		return nil, nil
+		return nil, nil, nil
 	}
 	if ExtensionTag(field.b[0]) == extensionStamp {
 		_, stamp = field.extension()
@@ -76,11 +86,14 @@ func (r *reader) extensions() (stamp []byte, others Extensions) {
 			r.fail()
 		}
 	}
+	if len(field.b) > 0 && ExtensionTag(field.b[0]) == extensionCheck {
+		_, check = field.extension()
+	}
 	if len(field.b) > 0 {
 		others = field.b
 	}
-	if !others.valid() {
+	if field.bad || !others.valid() {
 		r.fail()
 	}
-	return stamp, others
+	return stamp, check, others
 }

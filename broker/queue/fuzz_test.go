@@ -81,7 +81,7 @@ func fuzzSettings(id ID) Settings {
 	case 2:
 		s.MaxLength.Set, s.MaxLengthBytes.N = false, 40
 	default:
-		s.Overflow = DropHead
+		s.Overflow, s.Deduplication = DropHead, modelWindow
 	}
 	return s
 }
@@ -89,6 +89,9 @@ func fuzzSettings(id ID) Settings {
 // FuzzDecode: to refuse is right; what is read must encode to the same bytes, and must be
 // fit to apply.
 func FuzzDecode(f *testing.F) {
+	for _, b := range deduplicatingBatches() {
+		f.Add(b)
+	}
 	for _, b := range scheduleSeeds() {
 		f.Add(b)
 	}
@@ -180,6 +183,7 @@ func FuzzRestore(f *testing.F) {
 	f.Add(NewState().AppendSnapshot(nil))
 	f.Add(seedState(f).AppendSnapshot(nil))
 	f.Add(extendedState(f).AppendSnapshot(nil))
+	f.Add(deduplicatingState(f).AppendSnapshot(nil))
 	f.Add(scheduledState(f, 3).AppendSnapshot(nil))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		s, err := RestoreState(in)

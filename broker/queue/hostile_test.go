@@ -91,13 +91,13 @@ func hostileBatches(t testing.TB) map[string][]byte {
 }
 
 // TestHostileBatchesCostLittle: whatever a batch claims, reading it allocates no more than
-// four times its length and 64 KiB; sixteen times where it is made of settings.
+// four times its length and 64 KiB; twenty times where it is made of settings.
 func TestHostileBatchesCostLittle(t *testing.T) {
 	check := func(name string, batch []byte) {
 		t.Helper()
 		limit := uint64(4*len(batch) + 64<<10)
 		if strings.Contains(name, "configures") {
-			limit *= 4
+			limit *= 5
 		}
 		if got := allocated(func() { _, _ = Decode(batch) }); got > limit {
 			t.Errorf("%s: Decode of %d bytes allocates %d, limit %d", name, len(batch), got, limit)

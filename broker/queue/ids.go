@@ -35,6 +35,8 @@ type Message struct {
 	// Stamp, if set, lets each queue recognize duplicates (from level 2). It is never returned when a message is read,
 	// so a copy that is dead-lettered, moved or replayed is not dropped as a duplicate.
 	Stamp *Stamp
+	// DuplicateCheck is set by routing (from level 3). Like Stamp, it is never returned when a message is read.
+	DuplicateCheck *DuplicateCheck
 	// TTL is the message's own expiration. Zero expires it at once unless a
 	// consumer waits for it; a message without one has a negative TTL (NoTTL).
 	TTL   time.Duration

@@ -33,6 +33,7 @@ type modelQueue struct {
 	unaccounted bool                    // Bytes is not exact until the queue is empty
 	producers   map[ProducerID]*modelProducer
 	scheduled   modelSchedule
+	windows     modelWindows
 }
 
 // modelProducer remembers every number that was stored.
@@ -110,11 +111,12 @@ func (m *model) publish(index uint64, at time.Time, s Session, seq uint64, sent 
 	var refused []uint32
 	var sealed []ID
 	var duplicates uint64
+	levelBefore := m.level
 	for i, sm := range sent {
 		if sm.stamp != nil {
 			m.level = max(m.level, level.Second)
 		}
-		if sm.due != 0 {
+		if sm.due != 0 || sm.exchange != 0 {
 			m.level = max(m.level, level.Third)
 		}
 		taken := true
@@ -123,7 +125,8 @@ func (m *model) publish(index uint64, at time.Time, s Session, seq uint64, sent 
 				sealed = append(sealed, id)
 				continue
 			}
-			if m.queue(id).duplicate(sm.stamp, at) {
+			sm.windows = m.windowsFor(id, sm, levelBefore)
+			if m.queue(id).duplicate(sm.stamp, at) || m.queue(id).hasID(sm.windows, sm.id, at) {
 				duplicates++
 				continue
 			}
@@ -188,6 +191,7 @@ func (q *modelQueue) take(sm sentMessage, ref Ref, at time.Time) bool {
 		q.bury(0, msg, MaxLen, at)
 		return sm.passed
 	}
+	q.recordID(sm.windows, sm.sentID, at)
 	if !q.schedules(sm, ref, at) {
 		life := &q.lives[len(q.lives)-1]
 		q.live[life.next] = msg
@@ -339,6 +343,7 @@ func (m *model) apply(c Command, at time.Time) Answer {
 		return Answer{Status: Applied, Count: m.level}
 	case Configure:
 		m.queue(c.Queue).settings = c.Settings
+		m.configureWindows(c)
 		return Answer{Status: Applied}
 	case Settle:
 		return on(c.Queue, func(q *modelQueue) uint64 { return q.settle(c, at) })
@@ -388,6 +393,7 @@ type sentMessage struct {
 	passed   bool
 	stamp    *Stamp
 	due      int64 // 0: none
+	sentID
 }
 
 // check compares a state with the model, message by message.

@@ -78,7 +78,7 @@ func (p *publishBatch) command() (Publish, error) {
 		flags := r.u8()
 		s.setFlags(flags)
 		first += uint64(s.Count)
-		if r.bad || s.Count == 0 || first > uint64(p.count()) || s.Bytes > uint64(len(p.batch)) || flags&^sectionFlags != 0 || (s.Stamped || s.Scheduled) && !s.Extended {
+		if r.bad || s.Count == 0 || first > uint64(p.count()) || s.Bytes > uint64(len(p.batch)) || flags&^sectionFlags != 0 || (s.Stamped || s.Scheduled || s.Checked) && !s.Extended {
 			return Publish{}, malformed("section")
 		}
 	}
@@ -91,6 +91,7 @@ func (p *publishBatch) command() (Publish, error) {
 func (s *Section) setFlags(flags byte) {
 	s.Timed, s.Ranked, s.Moves = flags&hasTTL != 0, flags&hasPriority != 0, flags&hasMoves != 0
 	s.Extended, s.Stamped, s.Scheduled = flags&hasExtensions != 0, flags&hasStamps != 0, flags&hasDueTimes != 0
+	s.Checked = flags&hasChecks != 0
 }
 
 // queueIDs appends the ids of one section: at least one, ascending, none twice, none 0.
@@ -169,6 +170,7 @@ type rawMessage struct {
 	Message
 	exchange, key []byte
 	stamp         []byte // encoded; nil if there is none
+	check         []byte // the encoded DuplicateCheck; nil if there is none
 	flags         byte
 	end           int // where the next one begins in the batch
 }
@@ -225,7 +227,7 @@ func (m *rawMessage) parse(b []byte) (ok bool) {
 		m.Blind = r.keys()
 	}
 	if m.flags&hasExtensions != 0 {
-		m.stamp, m.Extensions = r.extensions()
+		m.stamp, m.check, m.Extensions = r.extensions()
 	}
 	m.exchange = r.take(r.uvarint())
 	m.key = r.take(r.uvarint())
@@ -290,6 +292,7 @@ func (p *publishBatch) verifySection(s Section) (int, error) {
 		total  int
 		body   uint64
 		flags  byte
+		check  *DuplicateCheck
 		before = 0 // within a section messages keep the order of arrival
 	)
 	for i := range s.Count {
@@ -301,14 +304,17 @@ func (p *publishBatch) verifySection(s Section) (int, error) {
 		if offset < before {
 			return 0, malformed("order of messages")
 		}
+		if check = decodeDuplicateCheck(m.check, check); check == nil && m.check != nil {
+			return 0, malformed("duplicate check of a message")
+		}
 		before = m.end
 		total += m.end - offset
 		body += uint64(len(m.Body))
-		flags |= sectionFlagsOf(m.flags, m.stamp != nil, m.Extensions)
+		flags |= sectionFlagsOf(m.flags, m.stamp != nil, m.check != nil, m.Extensions)
 	}
 	var want Section
 	want.setFlags(flags)
-	if body != s.Bytes || s.Timed != want.Timed || s.Ranked != want.Ranked || s.Moves != want.Moves || s.Extended != want.Extended || s.Stamped != want.Stamped || s.Scheduled != want.Scheduled {
+	if body != s.Bytes || s.Timed != want.Timed || s.Ranked != want.Ranked || s.Moves != want.Moves || s.Extended != want.Extended || s.Stamped != want.Stamped || s.Scheduled != want.Scheduled || s.Checked != want.Checked {
 		return 0, malformed("totals of a section")
 	}
 	return total, nil

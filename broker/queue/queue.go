@@ -24,6 +24,7 @@ type Queue struct {
 	died      uint64 // the number of the last dead letter, pending or not
 
 	producers *producers // nil if there are none
+	windows   *windows   // nil unless it has deduplicated by message ID
 	schedule  *schedule  // nil if no message was ever scheduled
 
 	place           int    // in State.holding, from 1; 0: it is not there

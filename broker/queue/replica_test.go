@@ -74,6 +74,7 @@ func (s *script) settings(id ID) Settings {
 	if c.Retry != RetryAtOnce {
 		c.RetryMin, c.RetryMax = drawLimit(t, "retry from", 1000), drawLimit(t, "retry up to", 60_000)
 	}
+	c.Deduplication = s.deduplication()
 	switch id {
 	case 3:
 		c.MaxLengthBytes = Limit{true, rapid.Int64Range(0, 2000).Draw(t, "bytes")}
@@ -151,6 +152,7 @@ func (s *script) publish() (batch []byte, session Session, seq uint64, sent []se
 	}
 	seq = max(1, seq+uint64(rapid.SampledFrom([]int{1, 1, 1, 1, 1, 1, 0, 2}).Draw(s.t, "step")))
 	stamped := rapid.Bool().Draw(s.t, "stamped")
+	identified := rapid.Bool().Draw(s.t, "identified")
 	scheduled := rapid.IntRange(0, 2).Draw(s.t, "scheduled") == 2
 	for range rapid.IntRange(1, 90).Draw(s.t, "messages") {
 		set := rapid.SampledFrom([][]ID{{1}, {1}, {1}, {2}, {1, 2}, {2, 1}, {3}, {1, 2, 3}, {4}, {5}}).Draw(s.t, "to")
@@ -169,6 +171,7 @@ func (s *script) publish() (batch []byte, session Session, seq uint64, sent []se
 			m.stamp = s.stamp()
 		}
 		full := Message{Body: make([]byte, m.size), TTL: m.ttl, Passed: m.passed, Stamp: m.stamp}
+		m.sentID = s.identify(&full, identified)
 		if scheduled && rapid.Bool().Draw(s.t, "has a due time") {
 			m.due = s.due()
 			full.Extensions = full.Extensions.WithDue(m.due, "")
@@ -271,6 +274,7 @@ func addedUp(s *State) (t Totals) {
 		q := s.Queue(id)
 		t.Messages += q.Messages()
 		t.Bytes += q.Bytes()
+		t.DeduplicationIDs += q.DeduplicationIDs()
 		t.Scheduled += q.Scheduled()
 		t.ScheduledBytes += q.ScheduledBytes()
 		t.DeadLetters += q.PendingDeadLetters()

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"time"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
 // Settings are what a queue's group must know about it: the effective ones, from the queue's
@@ -63,9 +65,18 @@ type Settings struct {
 	// Paused stops deliveries from the queue. Only the leader reads it.
 	Paused bool
 
-	GroupKey GroupKey // from level 3
+	GroupKey      GroupKey      // from level 3
+	Deduplication Deduplication // of the queue's own window, from level 3
 
 	unknown string // fields of newer versions, well formed
+}
+
+// level returns the lowest level that supports the settings.
+func (s *Settings) level() uint64 {
+	if s.Deduplication.Enabled() {
+		return level.Third
+	}
+	return level.First
 }
 
 // Limit is a number that may be set. Its zero value is none.
@@ -186,6 +197,7 @@ const (
 	fieldCounting
 	fieldPaused
 	fieldGroupKey
+	fieldDeduplication
 	fieldsKnown
 )
 
@@ -220,6 +232,9 @@ func (s *Settings) append(dst []byte) []byte {
 	dst = appendByte(dst, fieldCounting, byte(s.Counting))
 	dst = appendFlag(dst, fieldPaused, s.Paused)
 	dst = appendName(dst, fieldGroupKey, string(s.GroupKey))
+	if s.Deduplication.Enabled() {
+		dst = appendName(dst, fieldDeduplication, string(s.Deduplication.append(nil)))
+	}
 	dst = append(dst, s.unknown...)
 	binary.LittleEndian.PutUint32(dst[at:], uint32(len(dst)-at-4))
 	return dst
@@ -350,6 +365,8 @@ func (s *Settings) field(tag byte, v *reader) {
 		s.GroupKey = GroupKey(v.name())
 	case fieldAgeless:
 		s.Ageless = true
+	case fieldDeduplication:
+		s.Deduplication = v.deduplication()
 	case fieldCounting:
 		if s.Counting = Counting(v.nonzero()); s.Counting > CountReturns {
 			v.fail()

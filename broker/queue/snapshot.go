@@ -17,9 +17,10 @@ import (
 //	version u8 = 1, level uv, then what levels add to the state (trial_nextlevel.go)
 //	sessions uv, by incarnation: incarnation u64, epoch uv, seq uv, batches with refusals uv
 //	batch with refusals: seq uv, ordinals uv, each uv, sealed queues uv, each uv
-//	queues uv, by id: id uv as the step from the one before, settings, flags u8 (1: sealed, 2: producers, 8: schedule),
+//	queues uv, by id: id uv as the step from the one before, settings, flags u8 (1: sealed, 2: producers, 4: windows, 8: schedule),
 //	    [producers, from level 2: see producers.append], next uv, mark uv, bytes uv, held messages uv, held bytes uv, runs uv, last dead letter uv,
-//	    bytes of dead letters uv, runs of dead letters uv, [flag 32: runs of schedule.owners uv], [schedule, from level 3: see schedule_snapshot.go]
+//	    bytes of dead letters uv, runs of dead letters uv, [flag 32: runs of schedule.owners uv], [schedule, from level 3: see schedule_snapshot.go],
+//	    [deduplication windows, from level 3: see windows.parts]
 //	run: flags u8, index as a step, zigzag uv, appended-at as a step, zigzag uv,
 //	    first uv as the gap behind the run before, ordinal uv, count uv, bytes uv,
 //	    of a dead letter: reason u8, died zigzag uv as the step from appended-at, sequence number uv (0: it had none),
@@ -32,6 +33,7 @@ const (
 
 	isSealed     = 1
 	hasProducers = 2
+	hasWindows   = 4
 
 	hasSettled    = 1
 	hasReturned   = 2
@@ -62,6 +64,9 @@ func (s *State) AppendSnapshot(dst []byte) []byte {
 	for _, id := range ids {
 		dst = binary.AppendUvarint(dst, uint64(id-before))
 		dst = s.queues[id].schedule.append(s.queues[id].appendSnapshot(dst))
+		for _, part := range s.queues[id].windows.parts() {
+			dst = append(dst, part...)
+		}
 		before = id
 	}
 	return dst
@@ -77,6 +82,9 @@ func (s *State) Hash() uint64 {
 		buf = s.queues[id].appendSnapshot(buf)
 		h.Write(buf)
 		for part := range s.queues[id].schedule.parts {
+			h.Write(part)
+		}
+		for _, part := range s.queues[id].windows.parts() {
 			h.Write(part)
 		}
 	}
@@ -106,12 +114,15 @@ func (s *State) appendSessions(dst []byte) []byte {
 	return dst
 }
 
-// appendSnapshot encodes all of a queue but its schedule.
+// appendSnapshot encodes all of a queue but its schedule and its windows.
 func (q *Queue) appendSnapshot(dst []byte) []byte {
 	dst = q.settings.append(dst)
 	var flags byte
 	if q.sealed {
 		flags = isSealed
+	}
+	if q.windows != nil {
+		flags |= hasWindows
 	}
 	if q.schedule != nil {
 		flags |= hasSchedule
@@ -284,6 +295,9 @@ func RestoreState(snapshot []byte) (*State, error) {
 		if err := q.schedule.restore(&r); err != nil {
 			return nil, fmt.Errorf("queue %d: %w", id, err)
 		}
+		if err := q.windows.restore(&r); err != nil {
+			return nil, fmt.Errorf("queue %d: %w", id, err)
+		}
 		s.queues[id] = q
 		s.count(q)
 	}
@@ -319,6 +333,12 @@ func (s *State) restoreSessions(r *reader) error {
 func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 	q.settings = r.settings()
 	flags := r.u8()
+	if q.settings.level() > stateLevel {
+		return malformed("settings above the level of the snapshot")
+	}
+	if flags&hasWindows != 0 && stateLevel >= level.Third {
+		q.windows, flags = new(windows), flags&^hasWindows
+	}
 	if flags&hasSchedule != 0 && stateLevel >= level.Third {
 		q.schedule, flags = new(schedule), flags&^hasSchedule
 	}

@@ -15,6 +15,7 @@ type Frozen struct {
 	next  int      // all before it are encoded
 
 	schedules map[ID]*schedule // frozen with their queues' parts, and encoded by Parts
+	windows   map[ID][][]byte  // shared with the state, which never modifies them
 }
 
 // Freeze begins a snapshot of the state as it is. The one before must have ended.
@@ -39,6 +40,12 @@ func (f *Frozen) keep(q *Queue) {
 
 func (f *Frozen) encode(i int, q *Queue) {
 	f.parts[i] = q.appendSnapshot(nil)
+	if q.windows != nil {
+		if f.windows == nil {
+			f.windows = make(map[ID][][]byte)
+		}
+		f.windows[q.id] = q.windows.parts()
+	}
 	if q.schedule != nil {
 		if f.schedules == nil {
 			f.schedules = make(map[ID]*schedule)
@@ -86,6 +93,11 @@ func (f *Frozen) Parts(yield func([]byte) bool) {
 			return
 		}
 		for part := range f.schedules[id].parts {
+			if !yield(part) {
+				return
+			}
+		}
+		for _, part := range f.windows[id] {
 			if !yield(part) {
 				return
 			}

@@ -86,7 +86,7 @@ func NewState() *State {
 func (s *State) Apply(e Entry) (answers []Answer, touched []ID) {
 	s.applies++
 	s.touched = s.touched[:0]
-	m := moment{index: e.Index, term: e.Term, at: e.AppendedAt.UnixNano(), apply: s.applies}
+	m := moment{index: e.Index, term: e.Term, at: e.AppendedAt.UnixNano(), apply: s.applies, level: s.level, totals: &s.totals}
 	answers = make([]Answer, len(e.Commands))
 	for i, c := range e.Commands {
 		answers[i] = s.apply(m, c)
@@ -116,6 +116,8 @@ func (s *State) apply(m moment, c Command) Answer {
 		return s.on(c.Queue, func(q *Queue) uint64 { return s.forget(q) })
 	case Purge:
 		return s.on(c.Queue, func(q *Queue) uint64 { return s.purge(q, c) })
+	case TrimWindows:
+		return s.trimWindows(m, c)
 	case Level:
 		return s.raise(c)
 	case scheduleCommand:
@@ -217,10 +219,12 @@ func (s *State) configure(c Configure) Answer {
 	if c.Queue == 0 {
 		return Answer{Status: NoQueue}
 	}
+	s.level = max(s.level, c.Level())
 	q, isNew := s.made(c.Queue)
 	if isNew || q.settings != c.Settings {
 		s.totals.remove(q)
 		q.settings = c.Settings
+		q.configureDeduplication()
 		s.count(q)
 		s.touch(q)
 	}

@@ -9,11 +9,14 @@ type Totals struct {
 	Unfinished  uint64 // queues that are only coming or going: they have no settings yet, or are sealed
 
 	Scheduled, ScheduledBytes uint64 // not part of Messages and Bytes
+
+	DeduplicationIDs uint64 // in all windows
 }
 
 func (t *Totals) add(q *Queue) {
 	t.Messages += q.messages
 	t.Bytes += q.bytes
+	t.DeduplicationIDs += q.DeduplicationIDs()
 	t.Scheduled += q.Scheduled()
 	t.ScheduledBytes += q.ScheduledBytes()
 	t.DeadLetters += q.dead.messages
@@ -25,6 +28,7 @@ func (t *Totals) add(q *Queue) {
 func (t *Totals) remove(q *Queue) {
 	t.Messages -= q.messages
 	t.Bytes -= q.bytes
+	t.DeduplicationIDs -= q.DeduplicationIDs()
 	t.Scheduled -= q.Scheduled()
 	t.ScheduledBytes -= q.ScheduledBytes()
 	t.DeadLetters -= q.dead.messages

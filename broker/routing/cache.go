@@ -33,12 +33,13 @@ type Cache struct {
 type routeKey struct{ exchange, key string }
 
 // route is a kept result: good while x is of that generation. Only results that are
-// nothing but queues are kept.
+// neither delayed nor silent are kept.
 type route struct {
 	x          *exchange
 	definition *topology.Exchange
 	generation uint64
 	queues     []queue.ID
+	check      *queue.DuplicateCheck
 }
 
 // NewCache returns an empty cache for publishing in a vhost.
@@ -55,19 +56,19 @@ func (c *Cache) Route(exchange, key string, also []string, m Message) Result {
 	}
 	old := c.routes[at]
 	if old != nil && old.generation == old.x.generation.Load() {
-		return Result{Exchange: old.definition, Queues: old.queues}
+		return Result{Exchange: old.definition, Queues: old.queues, DuplicateCheck: old.check}
 	}
 	out, x, generation, keep := c.find(exchange, &r)
 	switch {
 	case old != nil && keep:
 		c.queues += len(c.fresh) - len(old.queues)
-		*old = route{x, out.Exchange, generation, append(old.queues[:0], c.fresh...)}
+		*old = route{x, out.Exchange, generation, append(old.queues[:0], c.fresh...), out.DuplicateCheck}
 	case old != nil:
 		c.queues -= len(old.queues)
 		delete(c.routes, at)
 	case keep:
 		if c.missed++; c.missed%admitEvery == 0 {
-			c.admit(at, &route{x, out.Exchange, generation, slices.Clone(c.fresh)})
+			c.admit(at, &route{x, out.Exchange, generation, slices.Clone(c.fresh), out.DuplicateCheck})
 		}
 	}
 	if c.queues > maxCachedQueues {

@@ -22,6 +22,8 @@ type Result struct {
 	// whatever its expiration says. The slice is borrowed.
 	Delayed []queue.ID
 	Delay   time.Duration
+	// DuplicateCheck goes into the message if it has passed a deduplicating exchange, and is nil otherwise.
+	DuplicateCheck *queue.DuplicateCheck
 }
 
 // Unroutable reports whether the message goes to no queue of a client, now or later.

@@ -97,6 +97,7 @@ type walk struct {
 	seen      map[*exchange]struct{}
 	delayed   []queue.ID // the hidden queues of x-delayed-message exchanges, each once as each exchange is
 	histories []queue.ID // those of x-recent-history exchanges
+	deferred  []deferredExchange
 
 	topic topicScratch
 }
@@ -106,24 +107,38 @@ var walks = sync.Pool{New: func() any { return new(walk) }}
 
 func (w *walk) run(v *vhost, x *exchange) {
 	w.reach(x)
-	for i := 0; i < len(w.path); i++ { // the path grows on the way
-		x := w.path[i]
-		if w.waits(x) {
-			continue
-		}
-		before := w.arrivals
-		if x.matcher != nil {
-			x.matcher.match(w)
+	w.follow(v, 0, 0)
+	w.enterDeferred(v)
+}
+
+// follow enters the exchanges of the path from an index on, and defers those that deduplicate.
+func (w *walk) follow(v *vhost, from, parent int) {
+	for i := from; i < len(w.path); i++ { // the path grows on the way
+		if x := w.path[i]; x.check == nil {
+			w.enter(v, x)
 		} else {
-			w.matchDefault(v)
+			w.deferred = append(w.deferred, deferredExchange{x: x, parent: parent})
 		}
-		if x.hasAlt && w.arrivals == before {
-			if alternate := v.exchanges[x.alternate]; alternate != nil {
-				w.reach(alternate)
-			}
-		}
-		w.remember(x)
 	}
+}
+
+// enter matches the message against the bindings of x.
+func (w *walk) enter(v *vhost, x *exchange) {
+	if w.waits(x) {
+		return
+	}
+	before := w.arrivals
+	if x.matcher != nil {
+		x.matcher.match(w)
+	} else {
+		w.matchDefault(v)
+	}
+	if x.hasAlt && w.arrivals == before {
+		if alternate := v.exchanges[x.alternate]; alternate != nil {
+			w.reach(alternate)
+		}
+	}
+	w.remember(x)
 }
 
 func (w *walk) matchDefault(v *vhost) {
@@ -212,6 +227,7 @@ func (w *walk) reach(x *exchange) {
 
 // result gives the queues without doubles, the histories behind them.
 func (w *walk) result(out *Result) {
+	out.DuplicateCheck = w.duplicateCheck()
 	if w.lists > 1 {
 		found := w.queues[w.from:]
 		slices.Sort(found)
@@ -228,6 +244,7 @@ func (w *walk) result(out *Result) {
 // release returns the scratch space, without what it pointed to.
 func (w *walk) release() {
 	clear(w.path)
-	*w = walk{path: w.path[:0], delayed: w.delayed[:0], histories: w.histories[:0], topic: w.topic}
+	clear(w.deferred)
+	*w = walk{path: w.path[:0], delayed: w.delayed[:0], histories: w.histories[:0], deferred: w.deferred[:0], topic: w.topic}
 	walks.Put(w)
 }

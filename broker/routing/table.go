@@ -1,6 +1,6 @@
 // Package routing finds the queues for a message from its exchange, routing key and headers. It supports direct,
-// fanout, topic, headers, hash, random, JMS topic, delayed-message and recent-history exchanges, as well as the
-// default exchange, exchange-to-exchange bindings and alternate exchanges.
+// fanout, topic, headers, hash, random, JMS topic, delayed-message, recent-history and deduplicating exchanges, as well
+// as the default exchange, exchange-to-exchange bindings and alternate exchanges.
 //
 // It does not check permissions, store messages or track whether a queue is available. It applies changes from
 // package topology incrementally, so a declare costs the same with 10 queues as with 20,000.
@@ -63,8 +63,9 @@ type exchange struct {
 	definition *topology.Exchange
 	alternate  string
 	hasAlt     bool
-	matcher    matcher     // nil for the default exchange
-	sources    []*exchange // the exchanges that have bindings to this one, one for each binding
+	check      *queue.DuplicateCheck // nil unless it deduplicates
+	matcher    matcher               // nil for the default exchange
+	sources    []*exchange           // the exchanges that have bindings to this one, one for each binding
 
 	// generation changes with every change of what this exchange or one behind it
 	// does: a result that a Cache holds is good while it stays the same.
@@ -141,7 +142,7 @@ func (t *Table) apply(c *topology.Change) {
 }
 
 func (v *vhost) addExchange(def *topology.Exchange) {
-	x := &exchange{definition: def, matcher: newMatcher(def)}
+	x := &exchange{definition: def, check: checkFor(def), matcher: newMatcher(def)}
 	alternate, has := def.AlternateExchange()
 	v.setAlternate(x, alternate, has)
 	v.exchanges[def.Name] = x
@@ -154,7 +155,7 @@ func (v *vhost) changeExchange(def *topology.Exchange) {
 	if x == nil {
 		return
 	}
-	x.definition = def
+	x.definition, x.check = def, checkFor(def)
 	alternate, has := def.AlternateExchange()
 	v.setAlternate(x, alternate, has)
 	v.changed(x)
@@ -165,7 +166,7 @@ func newMatcher(def *topology.Exchange) matcher {
 		return nil
 	}
 	switch def.RoutingType() {
-	case topology.Fanout, topology.RecentHistory:
+	case topology.Fanout, topology.RecentHistory, topology.Deduplicating:
 		return &fanout{}
 	case topology.Topic:
 		return newTopic()

@@ -1,8 +1,14 @@
 package topology
 
-import "slices"
+import (
+	"slices"
 
-// IsQueueArgument reports whether the broker knows a queue argument of this name.
+	"github.com/warrenmq/warren/broker/policy"
+)
+
+// IsQueueArgument reports whether the broker knows a queue argument of this name. It excludes x-cache-ttl and
+// x-deduplication-header, which are also message headers.
 func IsQueueArgument(name string) bool {
-	return slices.ContainsFunc(arguments[:], func(a argument) bool { return a.name == name })
+	return slices.ContainsFunc(arguments[:], func(a argument) bool { return a.name == name }) ||
+		name == policy.MessageDeduplication || name == policy.CacheSize
 }

@@ -256,12 +256,22 @@ func (r *reader) policy() policy.Policy {
 
 // The vhost of what follows is written once, before it, by whoever writes it.
 
+// An exchange has two flags, which share one byte: this one and flagSinceLevel3.
+const flagInternal = 1
+
 func (w *writer) exchange(x *Exchange) {
 	w.string(x.Name)
 	w.string(x.Type)
 	w.bool(x.Durable)
 	w.bool(x.AutoDelete)
-	w.bool(x.Internal)
+	var flags byte // below level 3, a boolean
+	if x.Internal {
+		flags |= flagInternal
+	}
+	if x.sinceLevel3 {
+		flags |= flagSinceLevel3
+	}
+	w.byte(flags)
 	w.table(x.Arguments)
 	w.uint(x.Serial)
 	w.uint(uint64(x.DelayQueue))
@@ -269,12 +279,15 @@ func (w *writer) exchange(x *Exchange) {
 }
 
 func (r *reader) exchange(vhost string) Exchange {
-	return Exchange{
-		VHost: vhost, Name: r.string(), Type: r.string(),
-		Durable: r.bool(), AutoDelete: r.bool(), Internal: r.bool(),
-		Arguments: r.table(0), Serial: r.uint(math.MaxUint64),
-		DelayQueue: r.id(), HistoryQueue: r.id(),
+	x := Exchange{VHost: vhost, Name: r.string(), Type: r.string(), Durable: r.bool(), AutoDelete: r.bool()}
+	flags := r.byte()
+	if flags&^(flagInternal|flagSinceLevel3) != 0 {
+		r.fail("unknown flag of an exchange")
 	}
+	x.Internal, x.sinceLevel3 = flags&flagInternal != 0, flags&flagSinceLevel3 != 0
+	x.Arguments, x.Serial = r.table(0), r.uint(math.MaxUint64)
+	x.DelayQueue, x.HistoryQueue = r.id(), r.id()
+	return x
 }
 
 func (w *writer) queue(q *Queue) {
@@ -307,6 +320,7 @@ func (r *reader) queue(vhost string) Queue {
 const (
 	flagAutoDelete = 1 << iota
 	flagPaused
+	flagSinceLevel3
 	flagsKnown
 )
 
@@ -318,6 +332,9 @@ func (w *writer) queueFlags(q *Queue) {
 	if q.Paused {
 		flags |= flagPaused
 	}
+	if q.sinceLevel3 {
+		flags |= flagSinceLevel3
+	}
 	w.byte(flags)
 }
 
@@ -327,6 +344,7 @@ func (r *reader) queueFlags(q *Queue) {
 		r.fail("unknown flag of a queue")
 	}
 	q.AutoDelete, q.Paused = flags&flagAutoDelete != 0, flags&flagPaused != 0
+	q.sinceLevel3 = flags&flagSinceLevel3 != 0
 }
 
 func (w *writer) binding(b *Binding) {

@@ -42,10 +42,15 @@ func (t *Topology) declareExchange(c DeclareExchange) (Result, error) {
 			return Result{}, err
 		}
 	}
+	if err := t.checkDeduplicatingExchange(&x); err != nil {
+		return Result{}, err
+	}
 	t.serial++
 	x.Serial = t.serial
 	changes := t.addHidden(v, &x, c.Group, nil)
 	x.alternate, x.hasAlternate = v.policies.alternate(&x)
+	x.sinceLevel3 = t.level >= level.Third && x.asksForDeduplication()
+	x.deduplication = v.exchangeDeduplication(&x)
 	v.exchanges[x.Name] = &x
 	changes = append(changes, Change{Kind: ExchangeAdded, VHost: x.VHost, Exchange: &x})
 	return Result{Exchange: &x, Created: true, Changes: changes}, nil

@@ -18,12 +18,13 @@ const (
 	LocalRandom    = "x-local-random"
 	RecentHistory  = "x-recent-history"
 	Delayed        = "x-delayed-message"
-	JMSTopic       = "x-jms-topic" // from level 2
+	JMSTopic       = "x-jms-topic"             // from level 2
+	Deduplicating  = "x-message-deduplication" // from level 3
 )
 
 // ExchangeTypes lists the types by name.
 func ExchangeTypes() []string {
-	return []string{Direct, Fanout, Headers, Topic, ConsistentHash, Delayed, JMSTopic, LocalRandom, ModulusHash, Random, RecentHistory}
+	return []string{Direct, Fanout, Headers, Topic, ConsistentHash, Delayed, JMSTopic, LocalRandom, Deduplicating, ModulusHash, Random, RecentHistory}
 }
 
 // The arguments of exchanges that mean something.

@@ -161,11 +161,12 @@ func (t *Topology) policiesChanged(v *vhost) []Change {
 	}
 	for _, x := range t.Exchanges(v.name) {
 		name, ok := v.policies.alternate(x)
-		if name == x.alternate && ok == x.hasAlternate {
+		deduplication := v.exchangeDeduplication(x)
+		if name == x.alternate && ok == x.hasAlternate && deduplication == x.deduplication {
 			continue
 		}
 		now := *x // whoever has the old value keeps it as it was
-		now.alternate, now.hasAlternate = name, ok
+		now.alternate, now.hasAlternate, now.deduplication = name, ok, deduplication
 		v.exchanges[x.Name] = &now
 		changes = append(changes, Change{Kind: ExchangeChanged, VHost: v.name, Exchange: &now})
 	}
@@ -187,6 +188,7 @@ func (t *Topology) Settings(q *Queue) queue.Settings {
 		return base
 	}
 	user, operator := t.QueuePolicies(q)
+	base.Deduplication = t.Deduplication(q)
 	return policy.Settings(base, q.Arguments, user, operator)
 }
 

@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"maps"
 
 	"github.com/warrenmq/warren/broker/level"
@@ -17,7 +18,7 @@ func (t *Topology) declareQueue(c DeclareQueue) (Result, error) {
 		q.Owner = ""
 	}
 	q.Delays, q.Keeps = "", "" // these are made with their exchanges alone
-	q.Paused = false
+	q.Paused, q.sinceLevel3 = false, t.level >= level.Third
 	t.Complete(&q)
 	if old := v.queues[q.Name]; old != nil {
 		if err := checkQueueEquivalent(old, &q, t.level); err != nil {
@@ -82,7 +83,7 @@ func checkNewQueue(q *Queue, serverNamed bool, at uint64) error {
 	if serverNamed && q.Type() == stream {
 		return refuse(ErrPreconditionFailed, "Cannot declare a server-named queue for type rabbit_stream_queue")
 	}
-	return checkQueueArguments(q, at)
+	return cmp.Or(checkQueueArguments(q, at), checkDeduplication(q.Arguments, false, queueNamed(q.VHost, q.Name), at))
 }
 
 // CheckQueueEquivalent compares a queue with a declaration under its name; the
@@ -112,7 +113,7 @@ func checkQueueEquivalent(old, declared *Queue, at uint64) error {
 		}
 		return err
 	}
-	return nil
+	return checkDeduplicationEquivalent(old, declared)
 }
 
 // CheckRelaxed is CheckQueueEquivalent for clients that do not know that their classic queue has
@@ -131,7 +132,7 @@ func CheckRelaxed(old, declared *Queue) error {
 			return err
 		}
 	}
-	return nil
+	return checkDeduplicationEquivalent(old, declared)
 }
 
 // CheckExclusive refuses a queue that belongs to another connection.

@@ -22,7 +22,7 @@ func revise(old, declared *Queue, at uint64) (*Queue, error) {
 	now.Arguments, same.Arguments = make(Arguments), make(Arguments)
 	maps.Copy(now.Arguments, old.Arguments)
 	maps.Copy(same.Arguments, declared.Arguments)
-	for _, name := range knownArguments {
+	for _, name := range slices.Concat(knownArguments[:], revisableDeduplication(old)) {
 		if slices.Contains(fixedArguments, name) {
 			continue
 		}
@@ -42,6 +42,11 @@ func revise(old, declared *Queue, at uint64) (*Queue, error) {
 	}
 	if sameJSON(old.Arguments, now.Arguments) {
 		return old, nil
+	}
+	if old.sinceLevel3 {
+		if err := checkDeduplication(now.Arguments, false, queueNamed(now.VHost, now.Name), at); err != nil {
+			return nil, err
+		}
 	}
 	return &now, checkQueueArguments(&now, at)
 }

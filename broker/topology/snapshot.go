@@ -106,6 +106,7 @@ func (t *Topology) restoreExchanges(v *vhost, r *reader) {
 			return
 		}
 		x.alternate, x.hasAlternate = v.policies.alternate(&x)
+		x.deduplication = v.exchangeDeduplication(&x)
 		v.exchanges[x.Name] = &x
 	}
 }

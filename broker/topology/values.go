@@ -45,6 +45,9 @@ type Exchange struct {
 
 	alternate    string // the alternate exchange that its policy says
 	hasAlternate bool
+
+	deduplication queue.Deduplication // from its arguments and policies
+	sinceLevel3   bool                // it asked for deduplication at level 3 or later
 }
 
 // AlternateExchange is the name of the exchange that takes what x cannot route,
@@ -74,6 +77,8 @@ type Queue struct {
 	// A hidden queue belongs to an exchange: clients cannot name it, and Queues does not list it.
 	Delays string // the x-delayed-message exchange whose delayed messages it keeps
 	Keeps  string // the x-recent-history exchange whose last messages it keeps
+
+	sinceLevel3 bool // it was declared at level 3 or later: see deduplication.go
 }
 
 // Hidden tells the queues that exchanges keep messages in.

@@ -32,6 +32,7 @@ type leaderState struct {
 	polled          time.Time               // when the progress of the moves was last polled
 	uneven          time.Time               // since when some nodes lead more queues than others; zero: they do not
 	underReplicated map[uint64]int          // the size that a policy requests, for groups that cannot reach it
+	warnedOfOptIns  bool
 }
 
 // lead runs housekeeping while this node leads the meta group.
@@ -82,6 +83,7 @@ func (t *leaderState) housekeep(ctx context.Context) error {
 	if t.m.bootstrap.standalonePending() {
 		return t.standAlone(ctx)
 	}
+	t.warnOfOptIns(v)
 	return errors.Join(
 		t.forget(ctx, v),
 		t.members(ctx, v),

@@ -154,6 +154,7 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 	switch {
 	case old != nil:
 		i.warnOfDifference(e, topology.CheckQueueEquivalent(old, &q))
+		i.warnOfDeduplication(e, vhost, name, false)
 		return nil
 	case i.full[vhost] != "":
 		return spec.Invalid(i.full[vhost])
@@ -164,9 +165,7 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 	if exported != nil && exported != q.Type() {
 		i.warn(e, fmt.Sprintf(`it is a %s queue: as in RabbitMQ, "type" is ignored and the argument %s sets the type`, q.Type(), typeArgument))
 	}
-	if deduplicates, _ := spec.Object(arguments).Bool("x-message-deduplication"); deduplicates {
-		i.warn(e, "x-message-deduplication has no effect: the deduplication plugin is not supported")
-	}
+	i.warnOfDeduplication(e, vhost, name, true)
 	return nil
 }
 

@@ -31,6 +31,8 @@ var queueColumns = func() map[string]observe.Column {
 		"oldest_unacknowledged_at": {Kind: observe.Age, Of: func(_ uint64, f *leader.Figures) float64 { return since(f.OldestUnacked) }},
 	}
 	now := func(name string, of statistic) { columns[name] = observe.Column{Kind: observe.Figure, Of: of} }
+	now("messages_deduplicated", func(_ uint64, f *leader.Figures) float64 { return float64(f.Duplicates) })
+	now("deduplication_ids", func(_ uint64, f *leader.Figures) float64 { return float64(f.DeduplicationIDs) })
 	now("consumers", func(_ uint64, f *leader.Figures) float64 { return float64(f.Consumers) })
 	now("message_bytes", bytesOf)
 	now("message_bytes_ready", func(_ uint64, f *leader.Figures) float64 { return float64(f.Bytes - f.OutBytes) })

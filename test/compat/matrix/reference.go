@@ -52,7 +52,7 @@ var methodNotes = map[string]string{
 
 	"access.request": "Accepted for old clients. Tickets are ignored (C4)",
 
-	"exchange.declare": "Fails with 406 if the exchange exists with other properties (D1). Types: direct, fanout, topic, headers (D13, D14, D15), x-consistent-hash, x-delayed-message, x-random, x-local-random, x-modulus-hash, x-recent-history, x-jms-topic (D17, D18, D19, D20, D21, D22, D23)",
+	"exchange.declare": "Fails with 406 if the exchange exists with other properties (D1). Types: direct, fanout, topic, headers (D13, D14, D15), x-consistent-hash, x-delayed-message, x-random, x-local-random, x-modulus-hash, x-recent-history, x-jms-topic, x-message-deduplication (D17, D18, D19, D20, D21, D22, D23, D24)",
 	"exchange.delete":  "Succeeds even if the exchange does not exist (D10)",
 	"exchange.bind":    "Routes messages from the source exchange to the destination exchange (D11)",
 	"exchange.unbind":  "Succeeds even if the binding does not exist (D11)",

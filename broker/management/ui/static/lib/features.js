@@ -9,6 +9,7 @@ import { bytes, count, duration } from "./format.js";
  * @property {boolean} [exclusive]
  * @property {Record<string, unknown>} [arguments]
  * @property {Record<string, unknown>} [effective_policy_definition]
+ * @property {{state: string}} [deduplication]
  */
 
 /**
@@ -37,6 +38,8 @@ export function featuresOf(q) {
   add("D", "Durable", q.durable);
   add("AD", "Auto-delete", q.auto_delete);
   add("Excl", "Exclusive", q.exclusive);
+  add("Dedup", "Drops duplicates", q.deduplication?.state === "on");
+  add("Dedup off", "Deduplication needs an opt-in", q.deduplication?.state === "needs_opt_in");
   if (q.type === "stream") {
     add("Age", "Max age", policyFirst("max-age"));
     add("Lim B", "Size limit", policyFirst("max-length-bytes"), bytes);

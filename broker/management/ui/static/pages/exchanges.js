@@ -7,12 +7,13 @@ import { ctl, given, inVHost, option } from "../lib/shell.js";
 import { bind, unbind } from "../parts/binding.js";
 import { ask, destroy } from "../parts/dialog.js";
 import { Arguments, Badge, Facts, Section, Trouble } from "../parts/small.js";
+import { deduplicationFacts } from "../parts/deduplication.js";
 import { Listing, Paged, usePage } from "../parts/table.js";
 import { Messages } from "../parts/messages.js";
 import { publish } from "../parts/publish.js";
 import { life, living, useVHosts, VHostChoice } from "./queues.js";
 
-const types = ["direct", "fanout", "topic", "headers", "x-consistent-hash", "x-modulus-hash", "x-random", "x-local-random", "x-recent-history", "x-delayed-message", "x-jms-topic"];
+const types = ["direct", "fanout", "topic", "headers", "x-consistent-hash", "x-modulus-hash", "x-random", "x-local-random", "x-recent-history", "x-delayed-message", "x-jms-topic", "x-message-deduplication"];
 const features = (x) => [x.durable && "durable", x.auto_delete && "auto-delete", x.internal && "internal"].filter(Boolean).map((f) => html`<${Badge}>${f}<//> `);
 const shown = (name) => name || "(default)";
 
@@ -25,7 +26,7 @@ const add = (vhosts, done) =>
       { name: "type", label: "Type", options: types },
       ...life,
       { name: "internal", label: "Internal (clients cannot publish to it directly)", type: "checkbox" },
-      { name: "arguments", label: "Arguments", type: "textarea", hint: 'JSON, such as {"alternate-exchange": "unrouted"}' },
+      { name: "arguments", label: "Arguments", type: "textarea", hint: 'JSON, such as {"alternate-exchange": "unrouted"}. For x-message-deduplication: x-cache-ttl, x-cache-size' },
     ],
     button: "Add",
     command: (v) => ctl("declare_exchange", ...inVHost(v.vhost), ...option("--type", v.type), ...living(v), ...(v.internal ? option("--internal") : []), ...given("--arguments", v.arguments), v.name || "NAME"),
@@ -70,6 +71,7 @@ export function OneExchange({ name: [vhost, name] }) {
     <${Section} title="Details">
       <${Facts} of=${[
         ["Virtual host", vhost], ["Type", x.type], ["Policy", x.policy], ["Arguments", html`<${Arguments} of=${x.arguments} />`],
+        ...deduplicationFacts(x),
         ["Message rate in", rate(x.message_stats?.publish_in_details?.rate || 0)], ["Message rate out", rate(x.message_stats?.publish_out_details?.rate || 0)],
         x.messages_delayed !== undefined && ["Delayed", `${count(x.messages_delayed)}, ${trend(x.messages_delayed_details.rate)}`],
       ]} />

@@ -13,6 +13,7 @@ import { Chart, TimeRange } from "../parts/chart.js";
 import { bind, unbind } from "../parts/binding.js";
 import { ask, destroy } from "../parts/dialog.js";
 import { Age, Arguments, Badge, Facts, Figure, Meter, Node, Section, Trouble } from "../parts/small.js";
+import { deduplicationFacts } from "../parts/deduplication.js";
 import { Paged, Table, usePage } from "../parts/table.js";
 import { Messages } from "../parts/messages.js";
 import { publish } from "../parts/publish.js";
@@ -25,7 +26,7 @@ const tabs = { "": "Overview", messages: "Messages", settings: "Settings", repli
 const lines = { ready: "messages_ready", unacked: "messages_unacknowledged", letters: "messages_dlx", delayed: "messages_delayed", in: "publish", out: "deliver_get", ack: "ack", again: "redeliver" };
 
 // All but the consumers, who may be thousands.
-const columns = "name,vhost,type,durable,auto_delete,exclusive,arguments,effective_policy_definition,node,members,online,state,policy,operator_policy,idle_since,consumers,message_bytes,message_stats," +
+const columns = "name,vhost,type,durable,auto_delete,exclusive,arguments,effective_policy_definition,deduplication,deduplication_ids,messages_deduplicated,node,members,online,state,policy,operator_policy,idle_since,consumers,message_bytes,message_stats," +
   "oldest_ready_at,oldest_unacknowledged_at,consumer_capacity,commit_latency,message_returns,publishers,messages_by_priority,next_delayed_at," + ["messages", "messages_ready", "messages_unacknowledged", "messages_dlx", "messages_delayed"].map((c) => `${c},${c}_details`);
 
 export function OneQueue({ name: [vhost, name] }) {
@@ -74,6 +75,7 @@ function Overview({ q, vhost, name, past, at }) {
     <${Facts} of=${[
       ["Type", queueType(q)], ["Virtual host", q.vhost], ["Leader", html`<${Node} name=${q.node} />`],
       ["Features", featuresOf(q).map(({ title }) => html`<div>${title}</div>`).concat(q.durable ? [] : html`<div>Transient</div>`)],
+      ...deduplicationFacts(q),
       ["Policy", q.policy], ["Operator policy", q.operator_policy], ["Idle since", when(q.idle_since)],
       q.members && ["Commit latency", duration(q.commit_latency)], ["Publishing channels", count(q.publishers)],
       q.messages_by_priority && ["Ready by priority", Object.entries(q.messages_by_priority).map(([priority, n]) => `${priority}: ${count(n)}`).join(", ")],

@@ -1,0 +1,156 @@
+package queue
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"math"
+)
+
+// This file finds the deduplication ID in a message's stored properties. The result is part of the replicated state, so
+// it must be the same in every version. That is why it does not use the AMQP codec, which is free to change.
+
+const (
+	// DeduplicationHeader holds a message's deduplication ID, unless Deduplication.Header names another header.
+	DeduplicationHeader = "x-deduplication-header"
+	// ttlHeader replaces Deduplication.TTL for one message.
+	ttlHeader = "x-cache-ttl"
+)
+
+// digest is the first half of the SHA-256 hash of a deduplication ID.
+type digest [16]byte
+
+// messageID is what deduplication needs to know about a message.
+type messageID struct {
+	digest digest
+	ttl    uint32 // milliseconds; 0: the window's
+	found  bool
+}
+
+// readMessageID reads the ID from the given header, or else from the message_id property.
+func readMessageID(properties []byte, header string) (id messageID) {
+	if header == "" {
+		header = DeduplicationHeader
+	}
+	headers, property := splitProperties(properties)
+	for r := (reader{b: headers}); len(r.b) > 0; {
+		switch name, f := r.shortString(), r.headerField(); {
+		case r.bad:
+		case !id.found && string(name) == header:
+			id.digest, id.found = f.digest()
+		case id.ttl == 0 && string(name) == ttlHeader:
+			id.ttl = f.ttl()
+		}
+	}
+	if !id.found {
+		id.digest, id.found = headerField{'S', property}.digest()
+	}
+	return id
+}
+
+// splitProperties returns the entries of the header table and the message_id property.
+func splitProperties(properties []byte) (headers, messageID []byte) {
+	// The properties up to message_id, in wire order: s is a short string, t a table and o an octet.
+	const layout = "sstoossss"
+	r := reader{b: properties}
+	flags := r.bigEndian(2)
+	for i := range len(layout) {
+		switch {
+		case flags&(1<<(15-i)) == 0:
+		case layout[i] == 't':
+			headers = r.take(r.bigEndian(4))
+		case layout[i] == 'o':
+			r.u8()
+		case i == len(layout)-1:
+			messageID = r.shortString()
+		default:
+			r.shortString()
+		}
+	}
+	return headers, messageID
+}
+
+func (r *reader) shortString() []byte { return r.take(uint64(r.u8())) }
+
+func (r *reader) bigEndian(size uint64) (n uint64) {
+	for _, b := range r.take(size) {
+		n = n<<8 | uint64(b)
+	}
+	return n
+}
+
+// headerField is an AMQP field value without its length prefix.
+type headerField struct {
+	kind  byte
+	value []byte
+}
+
+func (r *reader) headerField() headerField {
+	kind, size := r.u8(), uint64(0)
+	switch kind {
+	case 'V':
+	case 't', 'b', 'B':
+		size = 1
+	case 's', 'u':
+		size = 2
+	case 'I', 'i', 'f':
+		size = 4
+	case 'D':
+		size = 5
+	case 'l', 'L', 'd', 'T':
+		size = 8
+	case 'S', 'x', 'A', 'F':
+		size = r.bigEndian(4)
+	default:
+		r.fail()
+	}
+	return headerField{kind, r.take(size)}
+}
+
+func (f headerField) integer() (n int64, ok bool) {
+	r, size := reader{b: f.value}, uint64(len(f.value))
+	switch f.kind {
+	case 'B', 'u', 'i':
+		return int64(r.bigEndian(size)), true
+	case 'b', 's', 'I', 'l', 'L':
+		unused := 64 - 8*size
+		return int64(r.bigEndian(size)<<unused) >> unused, true
+	}
+	return 0, false
+}
+
+// digest hashes a value and its type. Integers of all widths are one type, and so are strings and byte arrays,
+// because client libraries choose among them. A void or empty value is not an ID.
+func (f headerField) digest() (d digest, ok bool) {
+	if len(f.value) == 0 {
+		return d, false
+	}
+	var number [8]byte
+	kind, value := f.kind, f.value
+	if n, ok := f.integer(); ok {
+		kind, value = 'l', binary.BigEndian.AppendUint64(number[:0], uint64(n))
+	} else if kind == 'x' {
+		kind = 'S'
+	}
+	sum := sha256.Sum256(value)
+	sum[0] ^= kind
+	return digest(sum[:len(d)]), true
+}
+
+// ttl reads a positive number or a string of digits, and caps it at MaxDeduplicationTTL. It returns 0 for anything else.
+func (f headerField) ttl() uint32 {
+	n, _ := f.integer()
+	switch f.kind {
+	case 'd': // JavaScript and JSON have no other numbers
+		if ms := math.Float64frombits(binary.BigEndian.Uint64(f.value)); ms > 0 {
+			n = int64(min(ms, MaxDeduplicationTTL))
+		}
+	case 'S':
+		for _, c := range f.value {
+			if c < '0' || c > '9' {
+				return 0
+			}
+			n = min(10*n+int64(c-'0'), MaxDeduplicationTTL)
+		}
+	}
+	return uint32(min(max(n, 0), MaxDeduplicationTTL))
+}

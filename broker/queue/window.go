@@ -1,0 +1,179 @@
+package queue
+
+import (
+	"encoding/binary"
+	"maps"
+	"slices"
+	"time"
+)
+
+// These limits are part of the state machine, so changing one needs a new level.
+const (
+	// DefaultDeduplicationTTL and MaxDeduplicationTTL are one hour and 30 days, in milliseconds.
+	DefaultDeduplicationTTL = 60 * 60 * 1000
+	MaxDeduplicationTTL     = 30 * 24 * 60 * 60 * 1000
+
+	// DefaultDeduplicationSize and MaxDeduplicationSize are numbers of IDs.
+	DefaultDeduplicationSize = 250_000
+	MaxDeduplicationSize     = 5_000_000
+
+	// MaxDeduplicationIDs limits the IDs of all windows of a group, which keeps its snapshot far below the size limit.
+	// At the limit, a window that has guaranteedIDs or more stops growing.
+	MaxDeduplicationIDs = 20_000_000
+	guaranteedIDs       = 100
+
+	// TrimLimit is how many IDs one step removes from a window, so that Apply never takes long.
+	TrimLimit = 4096
+)
+
+// Deduplication says how long and how many IDs a window keeps. The zero value turns deduplication off.
+type Deduplication struct {
+	TTL    uint32 // milliseconds
+	Size   uint32
+	Header string // holds the ID; "" is DeduplicationHeader
+}
+
+// Enabled reports whether duplicates are dropped.
+func (d Deduplication) Enabled() bool { return d.Size > 0 }
+
+// append encodes enabled settings: TTL uv, size uv, header uv length and bytes.
+func (d Deduplication) append(dst []byte) []byte {
+	dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(d.TTL)), uint64(d.Size))
+	return append(binary.AppendUvarint(dst, uint64(len(d.Header))), d.Header...)
+}
+
+func (r *reader) deduplication() Deduplication {
+	d := Deduplication{TTL: r.uvarint32(), Size: r.uvarint32(), Header: string(r.take(r.uvarint()))}
+	if d.TTL == 0 || d.TTL > MaxDeduplicationTTL || d.Size == 0 || d.Size > MaxDeduplicationSize {
+		r.fail()
+	}
+	return d
+}
+
+const (
+	// An entry of a window is: digest, time of the log entry in Unix nanoseconds i64, the message's own TTL u32.
+	entryTime  = len(digest{})
+	entryTTL   = entryTime + 8
+	entryBytes = entryTTL + 4
+
+	blockEntries = 1024
+	blockBytes   = blockEntries * entryBytes
+)
+
+// window holds the IDs of the messages that a queue has stored most recently, oldest first.
+//
+// Entries are kept in their snapshot encoding and never modified, so a snapshot shares them instead of copying them.
+// Each entry has a position, which may wrap around. Positions are not part of the state. An expired entry stays until
+// trim reaches it, and contains ignores it until then.
+type window struct {
+	exchange uint64 // the serial number of the exchange that it belongs to, or 0 for the queue's own window
+	settings Deduplication
+
+	blocks [][]byte          // all but the last are full
+	base   uint32            // position of the first entry in blocks
+	first  uint32            // position of the oldest entry
+	end    uint32            // position of the next entry
+	newest map[digest]uint32 // position of each ID's newest entry
+	peak   int               // the most entries since newest was allocated
+}
+
+func (w *window) len() uint32 { return w.end - w.first }
+
+func (w *window) entry(position uint32) []byte {
+	i := int(position - w.base)
+	return w.blocks[i/blockEntries][i%blockEntries*entryBytes:][:entryBytes]
+}
+
+// expired reports whether an entry is outside the window, because of its age or the number of newer entries.
+func (w *window) expired(position uint32, now int64) bool {
+	e := w.entry(position)
+	ttl := binary.LittleEndian.Uint32(e[entryTTL:])
+	if ttl == 0 {
+		ttl = w.settings.TTL
+	}
+	age := now - int64(binary.LittleEndian.Uint64(e[entryTime:])) // negative if a new leader's clock is behind
+	return w.end-position > w.settings.Size || age >= int64(ttl)*int64(time.Millisecond)
+}
+
+func (w *window) contains(d digest, now int64) bool {
+	position, ok := w.newest[d]
+	return ok && !w.expired(position, now)
+}
+
+func (w *window) add(id messageID, now int64) {
+	var e [entryBytes]byte
+	copy(e[:], id.digest[:])
+	binary.LittleEndian.PutUint64(e[entryTime:], uint64(now))
+	binary.LittleEndian.PutUint32(e[entryTTL:], id.ttl)
+	w.push(e[:])
+}
+
+func (w *window) push(entry []byte) {
+	switch n := len(w.blocks); {
+	case n == 0: // grows on demand, because many windows stay small
+		w.blocks = append(w.blocks, nil)
+	case len(w.blocks[n-1]) == blockBytes:
+		w.blocks = append(w.blocks, make([]byte, 0, blockBytes))
+	}
+	last := &w.blocks[len(w.blocks)-1]
+	*last = append(*last, entry...)
+	if w.newest == nil {
+		w.newest = make(map[digest]uint32)
+	}
+	w.newest[digest(entry)] = w.end
+	w.end++
+}
+
+func (w *window) removeOldest() {
+	if d := digest(w.entry(w.first)); w.newest[d] == w.first {
+		delete(w.newest, d)
+	}
+	if w.first++; w.first-w.base == blockEntries {
+		w.blocks[0] = nil
+		w.blocks, w.base = w.blocks[1:], w.first
+	}
+}
+
+// trim removes up to TrimLimit expired entries from the front, and returns their number.
+func (w *window) trim(now int64) (removed uint64) {
+	w.peak = max(w.peak, int(w.len()))
+	for ; removed < TrimLimit && w.len() > 0 && w.expired(w.first, now); removed++ {
+		w.removeOldest()
+	}
+	// A Go map does not shrink. Copying it is quick only when little is left.
+	if n := len(w.newest); w.peak > blockEntries && n <= min(w.peak/8, 16*TrimLimit) {
+		smaller := make(map[digest]uint32, n)
+		maps.Copy(smaller, w.newest)
+		w.newest, w.peak = smaller, n
+	}
+	return removed
+}
+
+// worthTrimming reports whether trim would empty the window or release a block.
+func (w *window) worthTrimming(now int64) bool {
+	return w.expired(w.first, now) && w.expired(w.first+min(w.len(), blockEntries)-1, now)
+}
+
+// appendParts appends the window's encoding in pieces that later changes do not affect:
+//
+//	exchange uv, settings, entries uv (not 0), the entries
+func (w *window) appendParts(parts [][]byte) [][]byte {
+	head := w.settings.append(binary.AppendUvarint(nil, w.exchange))
+	parts = append(parts, binary.AppendUvarint(head, uint64(w.len())), w.blocks[0][int(w.first-w.base)*entryBytes:])
+	return append(parts, w.blocks[1:]...)
+}
+
+// window decodes what appendParts wrote.
+func (r *reader) window() *window {
+	w := &window{exchange: r.uvarint(), settings: r.deduplication()}
+	count := r.countUvarint(uint64(entryBytes))
+	if count == 0 || count > MaxDeduplicationSize {
+		r.fail()
+		return w
+	}
+	w.newest = make(map[digest]uint32, count)
+	for entry := range slices.Chunk(r.take(count*uint64(entryBytes)), entryBytes) {
+		w.push(entry)
+	}
+	return w
+}

@@ -1,0 +1,175 @@
+package queue
+
+import (
+	"cmp"
+	"encoding/binary"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/level"
+)
+
+// windows is a queue's state for deduplication by message ID. It exists once the queue has recorded an ID.
+type windows struct {
+	list    []*window // ascending by exchange; none is empty
+	ids     uint64    // entries of all windows
+	dropped uint64    // duplicates, since the queue was created
+}
+
+func (ws *windows) search(exchange uint64) (int, bool) {
+	return slices.BinarySearchFunc(ws.list, exchange, func(w *window, exchange uint64) int { return cmp.Compare(w.exchange, exchange) })
+}
+
+// find returns the window of an exchange, or nil. The receiver may be nil.
+func (ws *windows) find(exchange uint64) *window {
+	if ws == nil {
+		return nil
+	}
+	if i, ok := ws.search(exchange); ok {
+		return ws.list[i]
+	}
+	return nil
+}
+
+// configure applies settings to a window, if it exists, and returns the window. It removes the window if the settings
+// are off or name another header, whose values have nothing to do with the recorded IDs.
+func (ws *windows) configure(exchange uint64, settings Deduplication) *window {
+	w := ws.find(exchange)
+	if w == nil {
+		return nil
+	}
+	if !settings.Enabled() || settings.Header != w.settings.Header {
+		ws.remove(w)
+		return nil
+	}
+	w.settings = settings
+	return w
+}
+
+func (ws *windows) remove(w *window) {
+	i, _ := ws.search(w.exchange)
+	ws.list = slices.Delete(ws.list, i, i+1)
+	ws.ids -= uint64(w.len())
+}
+
+// add records an ID. others is the number of IDs that the group's other queues have.
+func (ws *windows) add(exchange uint64, settings Deduplication, id messageID, now int64, others uint64) {
+	i, ok := ws.search(exchange)
+	if !ok {
+		ws.list = slices.Insert(ws.list, i, &window{exchange: exchange, settings: settings})
+	}
+	w := ws.list[i]
+	if w.len() >= settings.Size || w.len() >= guaranteedIDs && others+ws.ids >= MaxDeduplicationIDs {
+		w.removeOldest()
+		ws.ids--
+	}
+	w.add(id, now)
+	ws.ids++
+}
+
+// trim removes expired IDs, and returns their number. It stops after the window in which it reaches TrimLimit.
+func (ws *windows) trim(now int64) (removed uint64) {
+	for _, w := range ws.list {
+		if removed += w.trim(now); removed >= TrimLimit {
+			break
+		}
+	}
+	if removed > 0 {
+		ws.ids -= removed
+		ws.list = slices.DeleteFunc(ws.list, func(w *window) bool { return w.len() == 0 })
+	}
+	return removed
+}
+
+// DeduplicationIDs returns the number of IDs in the queue's windows, including expired ones that are not removed yet.
+func (q *Queue) DeduplicationIDs() uint64 {
+	if q.windows == nil {
+		return 0
+	}
+	return q.windows.ids
+}
+
+// Duplicates returns how many messages the queue has dropped because their ID was in one of its windows.
+func (q *Queue) Duplicates() uint64 {
+	if q.windows == nil {
+		return 0
+	}
+	return q.windows.dropped
+}
+
+// ExchangeWindows lists the serial numbers of the exchanges that the queue keeps a window for.
+func (q *Queue) ExchangeWindows() iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		if q.windows == nil {
+			return
+		}
+		for _, w := range q.windows.list {
+			if w.exchange != 0 && !yield(w.exchange) {
+				return
+			}
+		}
+	}
+}
+
+// NeedsTrim reports whether TrimWindows would release enough memory to be worth a log entry.
+func (q *Queue) NeedsTrim(now time.Time) bool {
+	return q.windows != nil && slices.ContainsFunc(q.windows.list, func(w *window) bool { return w.worthTrimming(now.UnixNano()) })
+}
+
+// TrimWindows releases deduplication state that no publish releases. Without an Exchange, it removes about TrimLimit
+// expired IDs at most. With one, it removes the queue's window for that exchange, which has been deleted. The answer's
+// Count is the number of removed IDs.
+type TrimWindows struct {
+	Queue    ID
+	Exchange uint64
+}
+
+func (TrimWindows) command() {}
+
+// Level returns the lowest level that supports the command.
+func (TrimWindows) Level() uint64 { return level.Third }
+
+func (s *State) trimWindows(m moment, c TrimWindows) Answer {
+	s.level = max(s.level, c.Level())
+	return s.on(c.Queue, func(q *Queue) uint64 {
+		before := q.DeduplicationIDs()
+		if c.Exchange != 0 {
+			q.windows.configure(c.Exchange, Deduplication{})
+		} else if q.windows != nil {
+			q.windows.trim(m.at)
+		}
+		return before - q.DeduplicationIDs()
+	})
+}
+
+// parts returns the encoding of the windows, which ends a queue's snapshot. Later changes do not affect it. The
+// receiver may be nil.
+//
+//	dropped duplicates uv, windows uv, each as in window.appendParts
+func (ws *windows) parts() [][]byte {
+	if ws == nil {
+		return nil
+	}
+	parts := [][]byte{binary.AppendUvarint(binary.AppendUvarint(nil, ws.dropped), uint64(len(ws.list)))}
+	for _, w := range ws.list {
+		parts = w.appendParts(parts)
+	}
+	return parts
+}
+
+// restore decodes what parts wrote. The receiver may be nil.
+func (ws *windows) restore(r *reader) error {
+	if ws == nil {
+		return nil
+	}
+	ws.dropped = r.uvarint()
+	for i := range r.countUvarint(uint64(entryBytes)) {
+		w := r.window()
+		if r.bad || i > 0 && w.exchange <= ws.list[i-1].exchange {
+			return malformed("deduplication window")
+		}
+		ws.list, ws.ids = append(ws.list, w), ws.ids+uint64(w.len())
+	}
+	return nil
+}

@@ -1,0 +1,123 @@
+package topology
+
+import (
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Below level 3, the deduplication arguments are stored and have no effect. A queue or exchange from that time must
+// not begin to drop messages because of an upgrade. So a declaration records whether it was made at level 3, and
+// without that mark only a policy can turn deduplication on. No policy could have those keys below level 3.
+
+// Deduplication returns the effective settings of a queue's own window.
+func (t *Topology) Deduplication(q *Queue) queue.Deduplication {
+	user, operator := t.QueuePolicies(q)
+	on, source := policy.DeduplicationSwitch(q.Arguments, user, operator)
+	if !on || !q.sinceLevel3 && source == policy.Argument {
+		return queue.Deduplication{}
+	}
+	return policy.DeduplicationWindow(q.Arguments, user, operator)
+}
+
+// AwaitsOptIn reports whether a queue's x-message-deduplication argument has no effect, because the queue was declared
+// below level 3 and no policy sets that key.
+func (t *Topology) AwaitsOptIn(q *Queue) bool {
+	user, operator := t.QueuePolicies(q)
+	return !q.sinceLevel3 && onByArgument(q.Arguments, user, operator)
+}
+
+// ExchangeAwaitsOptIn is AwaitsOptIn for an exchange.
+func (t *Topology) ExchangeAwaitsOptIn(x *Exchange) bool {
+	user, operator := t.ExchangePolicies(x)
+	return !x.sinceLevel3 && onByArgument(x.Arguments, user, operator)
+}
+
+func onByArgument(args Arguments, user, operator *policy.Policy) bool {
+	on, source := policy.DeduplicationSwitch(args, user, operator)
+	return on && source == policy.Argument
+}
+
+// Deduplication returns the window that the queues behind the exchange keep for it. It is zero for most exchanges.
+func (x *Exchange) Deduplication() queue.Deduplication { return x.deduplication }
+
+// asksForDeduplication reports whether the declaration of x asks for it, by its type or, as in LavinMQ, by an argument.
+func (x *Exchange) asksForDeduplication() bool {
+	on, _ := policy.DeduplicationSwitch(x.Arguments, nil, nil)
+	return on || x.RoutingType() == Deduplicating
+}
+
+// exchangeDeduplication computes Exchange.Deduplication. A policy cannot make an ordinary exchange deduplicate,
+// because policies for queues often apply to all objects.
+func (v *vhost) exchangeDeduplication(x *Exchange) queue.Deduplication {
+	if !x.asksForDeduplication() {
+		return queue.Deduplication{}
+	}
+	user, operator := v.policies.ofExchange(x)
+	on, source := policy.DeduplicationSwitch(x.Arguments, user, operator)
+	if source == "" || source == policy.Argument {
+		on = x.sinceLevel3
+	}
+	if !on {
+		return queue.Deduplication{}
+	}
+	return policy.DeduplicationWindow(x.Arguments, user, operator)
+}
+
+// DeduplicatingExchanges returns the serial numbers of the exchanges that deduplicate.
+func (t *Topology) DeduplicatingExchanges() map[uint64]bool {
+	serials := make(map[uint64]bool)
+	for _, v := range t.vhosts {
+		for _, x := range v.exchanges {
+			if x.deduplication.Enabled() {
+				serials[x.Serial] = true
+			}
+		}
+	}
+	return serials
+}
+
+// checkDeduplication refuses invalid deduplication arguments of a new queue or exchange. They are not checked if the
+// declaration does not ask for deduplication, because earlier levels accept any value.
+func checkDeduplication(args Arguments, byType bool, r resource, at uint64) error {
+	_, named := args[policy.MessageDeduplication]
+	if on, source := policy.DeduplicationSwitch(args, nil, nil); at < level.Third || !byType && (!named || source != "" && !on) {
+		return nil
+	}
+	if name, reason := policy.CheckDeduplication(args); name != "" {
+		return invalidArgument(name, r, reason)
+	}
+	return nil
+}
+
+// checkDeduplicatingExchange checks the level and the arguments that a new exchange needs for deduplication.
+func (t *Topology) checkDeduplicatingExchange(x *Exchange) error {
+	byType := x.RoutingType() == Deduplicating
+	if byType {
+		if err := t.RequireLevel(level.Third, "exchange type '"+Deduplicating+"'"); err != nil {
+			return err
+		}
+	}
+	return checkDeduplication(x.Arguments, byType, exchangeNamed(x.VHost, x.Name), t.level)
+}
+
+// checkDeduplicationEquivalent refuses a redeclaration that asks for other deduplication than the queue has, because
+// the client would rely on it in vain. Omitting the arguments is accepted, as in RabbitMQ. So is any redeclaration of
+// a queue from before level 3, which earlier levels accepted.
+func checkDeduplicationEquivalent(old, declared *Queue) error {
+	if !old.sinceLevel3 {
+		return nil
+	}
+	if name := policy.DeduplicationDifference(old.Arguments, declared.Arguments); name != "" {
+		return checkArgumentEquivalent(name, queueNamed(old.VHost, old.Name), old.Arguments, declared.Arguments)
+	}
+	return nil
+}
+
+// revisableDeduplication lists the deduplication arguments that a redeclaration may change.
+func revisableDeduplication(q *Queue) []string {
+	if !q.sinceLevel3 {
+		return nil
+	}
+	return policy.DeduplicationArguments()
+}

@@ -1,0 +1,98 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// trimAtOnce is about how many IDs one log entry removes from deduplication windows.
+const trimAtOnce = 8 * queue.TrimLimit
+
+// trimWindows releases the deduplication windows that no publish releases: the expired IDs of idle queues, and the
+// windows of exchanges that no longer deduplicate. It costs nothing in a group without windows.
+func (r *reconciler) trimWindows(ctx context.Context) error {
+	var ids uint64
+	if r.log.Locked(func(s *queue.State) { ids = s.Totals().DeduplicationIDs }); ids == 0 {
+		return nil
+	}
+	obsolete, err := r.obsoleteWindows(ctx)
+	if err == nil {
+		_, err = r.proposeTrims(ctx, obsolete)
+	}
+	for more := err == nil; more; {
+		more, err = r.proposeTrims(ctx, r.expiredWindows())
+	}
+	return err
+}
+
+func (r *reconciler) expiredWindows() (trims []queue.Command) {
+	now, ids := time.Now(), uint64(0)
+	r.log.Locked(func(s *queue.State) {
+		s.Each(func(q *queue.Queue) {
+			if ids < trimAtOnce && q.NeedsTrim(now) {
+				trims = append(trims, queue.TrimWindows{Queue: q.ID()})
+				ids += min(q.DeduplicationIDs(), queue.TrimLimit)
+			}
+		})
+	})
+	return trims
+}
+
+// obsoleteWindows finds the windows of exchanges that were deleted or turned off. This node's definitions may be older
+// than a window, so it checks again after a read barrier.
+func (r *reconciler) obsoleteWindows(ctx context.Context) ([]queue.Command, error) {
+	var windows []queue.TrimWindows
+	r.log.Locked(func(s *queue.State) {
+		s.Each(func(q *queue.Queue) {
+			for exchange := range q.ExchangeWindows() {
+				windows = append(windows, queue.TrimWindows{Queue: q.ID(), Exchange: exchange})
+			}
+		})
+	})
+	if len(windows) == 0 || len(r.withoutExchange(windows)) == 0 {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
+	defer cancel()
+	if err := r.meta.Current(ctx); err != nil {
+		return nil, fmt.Errorf("look up deduplicating exchanges: %w", err)
+	}
+	return r.withoutExchange(windows), nil
+}
+
+func (r *reconciler) withoutExchange(windows []queue.TrimWindows) (trims []queue.Command) {
+	var exchanges map[uint64]bool
+	r.meta.View(func(t *topology.Topology) { exchanges = t.DeduplicatingExchanges() })
+	for _, w := range windows {
+		if !exchanges[w.Exchange] {
+			trims = append(trims, w)
+		}
+	}
+	return trims
+}
+
+// proposeTrims appends the commands in one entry, and reports whether they removed anything.
+func (r *reconciler) proposeTrims(ctx context.Context, trims []queue.Command) (removed bool, err error) {
+	if len(trims) == 0 {
+		return false, nil
+	}
+	type result struct {
+		removed bool
+		err     error
+	}
+	done := make(chan result, 1)
+	r.log.Propose(queue.EncodeCommands(trims...), func(answers []queue.Answer, err error) {
+		done <- result{err == nil && slices.ContainsFunc(answers, func(a queue.Answer) bool { return a.Count > 0 }), err}
+	})
+	select {
+	case res := <-done:
+		return res.removed, res.err
+	case <-ctx.Done():
+		return false, ctx.Err()
+	}
+}

@@ -1,0 +1,187 @@
+package sim
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// publishIDs publishes messages whose body is their message_id.
+func (s *Script) publishIDs(exchange, key string, headers wire.Table, ids ...string) {
+	s.tb.Helper()
+	for _, id := range ids {
+		properties, err := wire.Properties{DeliveryMode: 2, MessageID: id, Headers: headers}.Append(nil)
+		if err == nil {
+			frames := wire.AppendMethodFrame(nil, channelNo, &wire.BasicPublish{Exchange: exchange, RoutingKey: key})
+			err = s.write(wire.AppendContent(frames, channelNo, frameMax, wire.ClassBasic, properties, []byte(id)))
+		}
+		if err != nil {
+			s.tb.Fatalf("publish %s: %v", id, err)
+		}
+		s.tag++
+	}
+}
+
+// expectStored waits for the confirms, and compares the contents of a queue.
+func (s *Script) expectStored(m *Machine, queue, want string) {
+	s.tb.Helper()
+	s.AwaitConfirms(20 * time.Second)
+	if got := s.browsed(m, queue); got != want {
+		s.tb.Errorf("queue %s holds %q, want %q", queue, got, want)
+	}
+}
+
+type windowStats struct {
+	Duplicates int `json:"messages_deduplicated"`
+	IDs        int `json:"deduplication_ids"`
+}
+
+func (s *Script) windowStats(m *Machine, queue string) (stats windowStats) {
+	s.api(m, "GET", "/api/queues/%2F/"+queue, "", &stats)
+	return stats
+}
+
+func TestEveryQueueTypeDropsDuplicates(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		for _, declare := range []*wire.QueueDeclare{
+			{Queue: "classic", Durable: true, Arguments: wire.Table{}},
+			{Queue: "quorum", Durable: true, Arguments: wire.Table{"x-queue-type": "quorum"}},
+			{Queue: "stream", Durable: true, Arguments: wire.Table{"x-queue-type": "stream"}},
+			{Queue: "transient", Arguments: wire.Table{}},
+			{Queue: "exclusive", Exclusive: true, Arguments: wire.Table{}},
+		} {
+			name := declare.Queue
+			declare.Arguments["x-message-deduplication"], declare.Arguments["x-cache-ttl"] = true, int32(5000)
+			k, p := c.Connect("consumer", c.Machines[0]), c.Connect("publisher", c.Machines[1])
+			p.Must(&wire.ConfirmSelect{})
+			k.Must(declare, &wire.BasicQos{PrefetchCount: 10}, &wire.BasicConsume{Queue: name, ConsumerTag: "c"})
+			p.publishIDs("", name, nil, "a", "a", "b")
+			k.Deliveries(2, time.Second)
+			k.Ack()
+			p.publishIDs("", name, wire.Table{"x-deduplication-header": "b"}, "dropped")
+			p.publishIDs("", name, wire.Table{"x-deduplication-header": int32(1)}, "a", "dropped")
+			p.AwaitConfirms(time.Second)
+			if got := k.Deliveries(4, time.Second); got != "a b a" {
+				t.Errorf("queue %s delivered %q", name, got)
+			}
+			if got := p.windowStats(c.Machines[2], name); got != (windowStats{3, 3}) {
+				t.Errorf("queue %s reports %+v", name, got)
+			}
+		}
+		s := c.Connect("operator", c.Machines[2])
+		for _, name := range []string{"classic", "transient"} {
+			c.Await(15*time.Second, "the idle window is released", func() bool { return s.windowStats(c.Machines[2], name) == windowStats{3, 0} })
+		}
+	})
+}
+
+func TestWindowsSurviveFailoverAndRestart(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		c.Connect("declarer", c.Machines[0]).Must(
+			&wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-message-deduplication": true}},
+			&wire.QueueDeclare{Queue: "bound", Durable: true},
+			&wire.ExchangeDeclare{Exchange: "x", Type: "x-message-deduplication", Durable: true},
+			&wire.QueueBind{Exchange: "x", Queue: "bound"})
+		leader := c.Leads("q")
+		other := c.Machines[c.other(leader)]
+		var p *Script
+		publish := func(ids ...string) {
+			p = c.Connect("publisher", other)
+			p.Must(&wire.ConfirmSelect{})
+			p.publishIDs("", "q", nil, ids...)
+			p.publishIDs("x", "", nil, ids...)
+		}
+		expect := func(want string) {
+			t.Helper()
+			p.expectStored(other, "q", want)
+			p.expectStored(other, "bound", want)
+		}
+		publish("1", "2")
+		expect("1 2")
+		publish("2", "3") // in flight when the leader dies
+		c.Machines[leader].Kill()
+		publish("1", "3", "4")
+		expect("1 2 3 4")
+		for i, m := range c.Machines {
+			if i != leader {
+				m.Kill()
+			}
+		}
+		c.Start()
+		c.Await(time.Minute, "the cluster is complete", c.settled)
+		publish("1", "2", "3", "4", "5")
+		expect("1 2 3 4 5")
+	})
+}
+
+func TestOnlyFirstArrivalsAreDeduplicated(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[1]
+		p := c.Connect("publisher", m)
+		p.Must(&wire.ConfirmSelect{},
+			&wire.ExchangeDeclare{Exchange: "x", Type: "x-message-deduplication", Durable: true},
+			&wire.ExchangeDeclare{Exchange: "later", Type: "x-delayed-message", Durable: true, Arguments: wire.Table{"x-delayed-type": "fanout"}},
+			&wire.ExchangeBind{Source: "later", Destination: "x"})
+		for _, durable := range []bool{true, false} {
+			name := map[bool]string{true: "durable", false: "transient"}[durable]
+			p.Must(&wire.QueueDeclare{Queue: name, Durable: durable, Arguments: wire.Table{"x-message-deduplication": true, "x-dead-letter-exchange": "later"}},
+				&wire.QueueBind{Exchange: "x", Queue: name})
+			k := c.Connect("consumer", c.Machines[2])
+			k.Must(&wire.BasicConsume{Queue: name, ConsumerTag: "c"})
+			p.publishIDs("", name, nil, "direct")
+			p.publishIDs("later", "", wire.Table{"x-delay": int32(100)}, "direct", "delayed", "delayed")
+			if got := k.Deliveries(3, time.Second); got != "direct delayed" {
+				t.Errorf("queue %s delivered %q", name, got)
+			}
+			// Both come back through x, and the second one also waits in the delayed exchange again.
+			if err := k.Send(&wire.BasicNack{DeliveryTag: 2, Multiple: true}); err != nil {
+				t.Fatal(err)
+			}
+			if got := k.Deliveries(4, 2*time.Second); got != "direct delayed direct delayed" {
+				t.Errorf("after dead-lettering, queue %s delivered %q", name, got)
+			}
+			p.Must(&wire.QueueUnbind{Exchange: "x", Queue: name})
+		}
+	})
+}
+
+func TestADeduplicatingExchangeAffectsOnlyItsOwnPaths(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[1]
+		c.Connect("declarer", c.Machines[0]).Must(
+			&wire.ExchangeDeclare{Exchange: "x", Type: "x-message-deduplication", Arguments: wire.Table{"x-cache-size": "100"}},
+			&wire.QueueDeclare{Queue: "once", Durable: true}, &wire.QueueDeclare{Queue: "all", Durable: true},
+			&wire.ExchangeBind{Source: "amq.fanout", Destination: "x"},
+			&wire.QueueBind{Exchange: "x", Queue: "once"}, &wire.QueueBind{Exchange: "amq.fanout", Queue: "all"})
+		p := c.Connect("publisher", m)
+		p.Must(&wire.ConfirmSelect{})
+		p.publishIDs("amq.fanout", "", nil, "a", "a", "b")
+		p.publishIDs("", "once", nil, "a")
+		p.expectStored(m, "once", "a b a")
+		p.expectStored(m, "all", "a a b")
+
+		tx := c.Connect("transaction", m)
+		tx.Must(&wire.TxSelect{}, &wire.QueueDeclare{Queue: "elsewhere", Durable: true})
+		tx.publishIDs("x", "", nil, "b", "c", "c")
+		tx.publishIDs("", "elsewhere", nil, "c")
+		tx.Must(&wire.TxCommit{})
+		p.expectStored(m, "once", "a b a c")
+
+		p.Must(&wire.ExchangeDelete{Exchange: "x"})
+		c.Await(15*time.Second, "the exchange's window is released", func() bool { return p.windowStats(m, "once") == windowStats{3, 0} })
+
+		rec := httptest.NewRecorder()
+		m.Node().API().ServeHTTP(rec, httptest.NewRequest("PUT", "/api/policies/%2F/p",
+			strings.NewReader(`{"pattern": "^all$", "definition": {"message-deduplication": true}}`)))
+		if rec.Code != http.StatusCreated {
+			t.Fatalf("set the policy: %d %s", rec.Code, rec.Body)
+		}
+		time.Sleep(time.Second)
+		p.publishIDs("", "all", nil, "c", "c")
+		p.expectStored(m, "all", "a a b c")
+	})
+}
