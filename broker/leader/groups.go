@@ -158,12 +158,13 @@ func (g *grouping) purged() {
 
 // GroupStats are the statistics of a queue with message groups.
 type GroupStats struct {
-	KeysOwned uint64 // keys of which a consumer holds messages
+	GroupKey  queue.GroupKey // "" if the queue has no groups
+	KeysOwned uint64         // keys of which a consumer holds messages
 	// KeyWaiting counts the ready messages that were passed over because their key was busy. The leader looks ahead
 	// only while a consumer has credit, so there may be more.
 	KeyWaiting uint64
 }
 
-func (g *grouping) stats(ready uint64) GroupStats {
-	return GroupStats{KeysOwned: uint64(g.busy - g.busyKeyless), KeyWaiting: min(uint64(g.parked-len(g.free)), ready)}
+func (g *grouping) count(s *GroupStats, ready uint64) {
+	s.KeysOwned, s.KeyWaiting = uint64(g.busy-g.busyKeyless), min(uint64(g.parked-len(g.free)), ready)
 }

@@ -116,7 +116,7 @@ func TestAKeyChangesHandsAfterTheCommit(t *testing.T) {
 		g.consume(2, 9)
 		g.publishKeyed("a1 a2 b1 a3 b2")
 		g.expect("b overtakes a", "1:a1 2:b1 2:b2")
-		if got := g.groupStats(); got != (leader.GroupStats{KeysOwned: 2, KeyWaiting: 2}) {
+		if got := g.groupStats(); got != (leader.GroupStats{GroupKey: "routing-key", KeysOwned: 2, KeyWaiting: 2}) {
 			t.Errorf("statistics: %+v", got)
 		}
 		log.hold(true)

@@ -182,6 +182,7 @@ func (e *Engine) statsOf(sq *queue.Queue) Figures {
 		Spilled: e.spilled(sq),
 	}
 	f.Duplicates, f.DeduplicationIDs = sq.Duplicates(), sq.DeduplicationIDs()
+	f.GroupKey = sq.Settings().GroupKey
 	q := e.queues[f.Queue]
 	if q == nil {
 		return f
@@ -193,7 +194,7 @@ func (e *Engine) statsOf(sq *queue.Queue) Figures {
 	f.Delayed = min(uint64(len(q.retries.until)), f.Ready)
 	f.Starved = f.Consumers > 0 && f.Ready > f.Delayed
 	if q.groups != nil {
-		f.GroupStats = q.groups.stats(f.Ready)
+		q.groups.count(&f.GroupStats, f.Ready)
 	}
 	if q.stream {
 		for _, s := range q.subs {

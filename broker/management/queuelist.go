@@ -206,6 +206,7 @@ func (j *queueJSON) setStats(q *observe.Queue, r *stats.Ranges, now time.Time) {
 		OldestReady: milliseconds(q.OldestReady), OldestUnacked: milliseconds(q.OldestUnacked), from: q,
 		Duplicates: q.Duplicates, DeduplicationIDs: q.DeduplicationIDs,
 	}
+	f.messageGroupsJSON = showMessageGroups(q.GroupStats)
 	f.Messages["disk_writes"], f.Messages["disk_writes_details"] = f.Messages["publish"], f.Messages["publish_details"]
 	if j.Leader == "" { // in the memory of one node
 		f.Messages["disk_writes"], f.Messages["disk_writes_details"] = 0, detail(stats.QueueSchema, &unused(r).Sampled, r, stats.Publishes)

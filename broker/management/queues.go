@@ -72,6 +72,8 @@ type queueStats struct {
 	Duplicates       uint64 `json:"messages_deduplicated"`
 	DeduplicationIDs uint64 `json:"deduplication_ids"`
 
+	*messageGroupsJSON
+
 	from       *observe.Queue
 	publishers int // of one that was asked about alone
 }

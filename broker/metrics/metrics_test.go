@@ -35,7 +35,7 @@ func newServer(t testing.TB) (*Server, *Config) {
 		View: func(look func(*topology.Topology)) { look(definitions) },
 		Queues: func(context.Context) []Queue {
 			return []Queue{
-				{ID: 1, VHost: "/", Name: "q1", Type: stats.Classic, Ready: 3, Unacked: 1, Bytes: 40, OutBytes: 10, Consumers: 2, Capacity: 0.5, Memory: 1024, Oldest: time.Now().Add(-time.Hour), Published: 13, Events: stats.Tally{stats.Ack: 9}},
+				{ID: 1, VHost: "/", Name: "q1", Type: stats.Classic, Grouped: true, KeysOwned: 1, KeyWaiting: 2, Ready: 3, Unacked: 1, Bytes: 40, OutBytes: 10, Consumers: 2, Capacity: 0.5, Memory: 1024, Oldest: time.Now().Add(-time.Hour), Published: 13, Events: stats.Tally{stats.Ack: 9}},
 				{ID: 2, VHost: "v", Name: "q2", Type: stats.Quorum, Ready: 5},
 			}
 		},
@@ -187,6 +187,8 @@ func TestSingleObjects(t *testing.T) {
 			`rabbitmq_queue_info{membership="leader",queue="q2",queue_type="rabbit_quorum_queue",vhost="v"} 1`,
 		}},
 		{"/metrics/per-object", "rabbitmq_queues ", []string{"rabbitmq_queues 2"}},
+		{"/metrics/per-object", "warren_queue_group_keys_owned", []string{`warren_queue_group_keys_owned{queue="q1",vhost="/"} 1`}},
+		{"/metrics/per-object", "warren_queue_messages_waiting_for_key", []string{`warren_queue_messages_waiting_for_key{queue="q1",vhost="/"} 2`}},
 		{"/metrics/detailed", "rabbitmq_detailed_", nil},
 		{"/metrics/detailed", "rabbitmq_identity_info", []string{
 			`rabbitmq_identity_info{rabbitmq_cluster="c",rabbitmq_cluster_permanent_id="id",rabbitmq_endpoint="detailed",rabbitmq_node="n1"} 1`,

@@ -35,6 +35,9 @@ type Queue struct {
 	Memory         uint64  // that it takes
 	InMemory       bool    // its messages are in the memory of one node
 	Paused         bool
+	Grouped        bool        // it has message groups
+	KeysOwned      uint64      // by consumers
+	KeyWaiting     uint64      // messages that wait for their key
 	Duplicates     uint64      // dropped by deduplication
 	WindowIDs      uint64      // in its deduplication windows
 	Spilled        uint64      // of an InMemory queue: messages that were moved to disk
@@ -219,6 +222,7 @@ func (s *scrape) queueSizes() {
 	s.stored("persistent", "messages that a replicated queue stores on disk", func(q *Queue) bool { return !q.InMemory })
 	addColumn(s, s.heads, func(line []byte, h *head) []byte { return queueLabels(line, h.of) }, "rabbitmq_queue_head_message_timestamp", "Timestamp property of the first message in the queue, if the property is set.",
 		func(h *head) float64 { return float64(h.stamp) })
+	s.messageGroups()
 	s.perQueue("warren_queue_paused", "1 if deliveries from the queue are paused, otherwise 0.", func(q *Queue) float64 { return flag(q.Paused) })
 	s.perQueue("warren_queue_messages_deduplicated_total", "Duplicate messages that the queue has confirmed and dropped.", func(q *Queue) float64 { return float64(q.Duplicates) })
 	s.perQueue("warren_queue_deduplication_ids", "Message IDs in the queue's deduplication windows.", func(q *Queue) float64 { return float64(q.WindowIDs) })

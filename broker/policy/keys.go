@@ -65,6 +65,9 @@ var keys = map[string]key{
 	// Warren's own. It excludes no queue type, so adding it never changes which queues a policy applies to.
 	deliveryCountSemantics: {operator: true, level: level.Second, check: countSemantics},
 
+	groupKey:         groupKeyKey,
+	GroupKeyArgument: groupKeyKey,
+
 	"federation-upstream":         {},
 	"federation-upstream-pattern": {},
 	"federation-upstream-set":     {},

@@ -155,6 +155,9 @@ func Explain(args map[string]any, user, operator *Policy) []Effect {
 	o := origin{args, user, operator}
 	resolves := resolvesFor(KindOf(args))
 	effects := explainDeduplication(o)
+	if v := o.groupKey(); v.source != "" {
+		effects = append(effects, Effect{groupKey, v.value, v.source})
+	}
 	if v := o.policy(deliveryCountSemantics); v.source != "" {
 		effects = append(effects, Effect{deliveryCountSemantics, v.value, v.source})
 	}

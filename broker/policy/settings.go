@@ -93,6 +93,7 @@ func Settings(base queue.Settings, args map[string]any, user, operator *Policy) 
 	} else if s.Quorum {
 		s.MaxPriority, s.DefaultPriority = quorumPriority, quorumDefaultPriority
 	}
+	s.GroupKey = ParseGroupKey(o.groupKey().value)
 	s.SingleActive, _ = args["x-single-active-consumer"].(bool)
 	return s
 }

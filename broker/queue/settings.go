@@ -73,7 +73,7 @@ type Settings struct {
 
 // level returns the lowest level that supports the settings.
 func (s *Settings) level() uint64 {
-	if s.Deduplication.Enabled() {
+	if s.Deduplication.Enabled() || s.GroupKey != "" {
 		return level.Third
 	}
 	return level.First

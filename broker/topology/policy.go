@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -189,7 +190,11 @@ func (t *Topology) Settings(q *Queue) queue.Settings {
 	}
 	user, operator := t.QueuePolicies(q)
 	base.Deduplication = t.Deduplication(q)
-	return policy.Settings(base, q.Arguments, user, operator)
+	s := policy.Settings(base, q.Arguments, user, operator)
+	if t.level < level.Third {
+		s.GroupKey = ""
+	}
+	return s
 }
 
 // QueuePolicies are the policy and the operator policy that are in force for a queue, nil where there is none.

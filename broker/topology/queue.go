@@ -83,7 +83,7 @@ func checkNewQueue(q *Queue, serverNamed bool, at uint64) error {
 	if serverNamed && q.Type() == stream {
 		return refuse(ErrPreconditionFailed, "Cannot declare a server-named queue for type rabbit_stream_queue")
 	}
-	return cmp.Or(checkQueueArguments(q, at), checkDeduplication(q.Arguments, false, queueNamed(q.VHost, q.Name), at))
+	return cmp.Or(checkQueueArguments(q, at), checkGroupKey(q, at), checkDeduplication(q.Arguments, false, queueNamed(q.VHost, q.Name), at))
 }
 
 // CheckQueueEquivalent compares a queue with a declaration under its name; the
@@ -113,7 +113,7 @@ func checkQueueEquivalent(old, declared *Queue, at uint64) error {
 		}
 		return err
 	}
-	return checkDeduplicationEquivalent(old, declared)
+	return cmp.Or(checkDeduplicationEquivalent(old, declared), checkGroupKeyEquivalent(old, declared))
 }
 
 // CheckRelaxed is CheckQueueEquivalent for clients that do not know that their classic queue has
@@ -132,7 +132,7 @@ func CheckRelaxed(old, declared *Queue) error {
 			return err
 		}
 	}
-	return checkDeduplicationEquivalent(old, declared)
+	return cmp.Or(checkDeduplicationEquivalent(old, declared), checkGroupKeyEquivalent(old, declared))
 }
 
 // CheckExclusive refuses a queue that belongs to another connection.

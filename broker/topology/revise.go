@@ -22,7 +22,7 @@ func revise(old, declared *Queue, at uint64) (*Queue, error) {
 	now.Arguments, same.Arguments = make(Arguments), make(Arguments)
 	maps.Copy(now.Arguments, old.Arguments)
 	maps.Copy(same.Arguments, declared.Arguments)
-	for _, name := range slices.Concat(knownArguments[:], revisableDeduplication(old)) {
+	for _, name := range slices.Concat(knownArguments[:], revisableDeduplication(old), revisableGroupKey(declared, at)) {
 		if slices.Contains(fixedArguments, name) {
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -68,6 +69,10 @@ func (t *leaderState) raise(ctx context.Context, v view) error {
 		const changed = "effective policy changed because patterns now match as in RabbitMQ"
 		switch c.Kind {
 		case topology.QueueChanged:
+			if key := policy.ParseGroupKey(c.Queue.Arguments[policy.GroupKeyArgument]); key != "" && v.level < level.Third && to >= level.Third {
+				t.m.log.Warn("message groups enabled because the queue's x-group-key is now supported", "vhost", c.VHost, "queue", c.Queue.Name, "group_key", key)
+				continue
+			}
 			t.m.log.Warn(changed, "vhost", c.VHost, "queue", c.Queue.Name)
 		case topology.ExchangeChanged:
 			t.m.log.Warn(changed, "vhost", c.VHost, "exchange", c.Exchange.Name)

@@ -173,6 +173,7 @@ func (n *Node) queuesLed(ctx context.Context) (list []metrics.Queue) {
 				Capacity: capacities[q.ID], Memory: f.Memory(), InMemory: q.Group == 0, Paused: q.Paused,
 				Published: f.Published, Events: f.Events, Unread: f.Unread,
 			}
+			one.Grouped, one.KeysOwned, one.KeyWaiting = f.GroupKey != "", f.KeysOwned, f.KeyWaiting
 			one.Duplicates, one.WindowIDs = f.Duplicates, f.DeduplicationIDs
 			if one.InMemory {
 				resident := f.Resident().Bytes

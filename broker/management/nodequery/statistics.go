@@ -32,6 +32,8 @@ var queueColumns = func() map[string]observe.Column {
 	}
 	now := func(name string, of statistic) { columns[name] = observe.Column{Kind: observe.Figure, Of: of} }
 	now("messages_deduplicated", func(_ uint64, f *leader.Figures) float64 { return float64(f.Duplicates) })
+	now("group_keys_owned", func(_ uint64, f *leader.Figures) float64 { return float64(f.KeysOwned) })
+	now("messages_waiting_for_key", func(_ uint64, f *leader.Figures) float64 { return float64(f.KeyWaiting) })
 	now("deduplication_ids", func(_ uint64, f *leader.Figures) float64 { return float64(f.DeduplicationIDs) })
 	now("consumers", func(_ uint64, f *leader.Figures) float64 { return float64(f.Consumers) })
 	now("message_bytes", bytesOf)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -73,11 +74,17 @@ func parseQueueSpec(f *frame.Frame, kind destinationKind) (o core.QueueSpec, err
 	}
 	o.Arguments = topology.Arguments{}
 	for _, h := range f.Headers {
-		if name := string(h.Name); topology.IsQueueArgument(name) {
+		if name := string(h.Name); topology.IsQueueArgument(name) || isGroupKeyArgument(f, h.Name, h.Value) {
 			o.Arguments[name] = argumentValue(name, h.Value)
 		}
 	}
 	return o, nil
+}
+
+// isGroupKeyArgument reports whether a header asks for message groups. On a SEND, x-group-key may instead be the
+// header that holds the message's key.
+func isGroupKeyArgument(f *frame.Frame, name, value []byte) bool {
+	return string(name) == "x-group-key" && (string(f.Command) == "SUBSCRIBE" || queue.GroupKey(value).Valid())
 }
 
 // argumentValue gives a header the type that its text suggests. The core refuses

@@ -122,6 +122,7 @@ Most arguments can also be set by a policy, without the ` + "`x-`" + ` prefix (K
 | x-dead-letter-exchange, x-dead-letter-routing-key, x-dead-letter-strategy | Where and how to republish messages that are rejected, expire or exceed the length limit (E20, E21) |
 | x-max-priority | The highest priority, up to 255 (E22). Quorum queues have priorities 0 to 31 without this argument (J11) |
 | x-single-active-consumer | Delivers to one consumer at a time (E23) |
+| x-group-key | Delivers the messages of each key in order, to one consumer at a time. See [Message groups](message-groups.md) |
 | x-delivery-limit | Maximum number of failed deliveries, which are the requeues that count toward this limit. A message that exceeds it is dropped or dead-lettered (E30). See [Delivery limits](delivery-limits.md) |
 | x-delayed-retry-type | Which requeued messages are delayed before redelivery: all, failed or returned (E32) |
 | x-delayed-retry-min, x-delayed-retry-max | The minimum and maximum delay, in milliseconds. The delay is the minimum multiplied by the number of failed deliveries (E32) |

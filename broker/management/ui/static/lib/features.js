@@ -53,6 +53,7 @@ export function featuresOf(q) {
   add("DLX", "Dead letter exchange", argumentFirst("dead-letter-exchange"), (name) => String(name || "(default)"));
   add("DLK", "Dead letter routing key", argumentFirst("dead-letter-routing-key"));
   add("Pri", "Maximum priority", args["x-max-priority"]);
+  add("Grp", "Message groups by", argumentFirst("group-key") ?? policy["x-group-key"]);
   add("SAC", "Single active consumer", args["x-single-active-consumer"] === true);
   return features;
 }

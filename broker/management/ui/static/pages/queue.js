@@ -27,7 +27,7 @@ const lines = { ready: "messages_ready", unacked: "messages_unacknowledged", let
 
 // All but the consumers, who may be thousands.
 const columns = "name,vhost,type,durable,auto_delete,exclusive,arguments,effective_policy_definition,deduplication,deduplication_ids,messages_deduplicated,node,members,online,state,policy,operator_policy,idle_since,consumers,message_bytes,message_stats," +
-  "oldest_ready_at,oldest_unacknowledged_at,consumer_capacity,commit_latency,message_returns,publishers,messages_by_priority,next_delayed_at," + ["messages", "messages_ready", "messages_unacknowledged", "messages_dlx", "messages_delayed"].map((c) => `${c},${c}_details`);
+  "oldest_ready_at,oldest_unacknowledged_at,consumer_capacity,commit_latency,message_returns,publishers,messages_by_priority,next_delayed_at,group_key,group_keys_owned,messages_waiting_for_key," + ["messages", "messages_ready", "messages_unacknowledged", "messages_dlx", "messages_delayed"].map((c) => `${c},${c}_details`);
 
 export function OneQueue({ name: [vhost, name] }) {
   const past = usePast(path("queues", vhost, name), lines);
@@ -79,6 +79,7 @@ function Overview({ q, vhost, name, past, at }) {
       ["Policy", q.policy], ["Operator policy", q.operator_policy], ["Idle since", when(q.idle_since)],
       q.members && ["Commit latency", duration(q.commit_latency)], ["Publishing channels", count(q.publishers)],
       q.messages_by_priority && ["Ready by priority", Object.entries(q.messages_by_priority).map(([priority, n]) => `${priority}: ${count(n)}`).join(", ")],
+      q.group_key && ["Keys owned by consumers", count(q.group_keys_owned)], q.group_key && ["Messages waiting for their key", count(q.messages_waiting_for_key)],
       q.next_delayed_at && ["Next delayed retry", when(q.next_delayed_at)],
     ]} />
   <//>

@@ -44,7 +44,7 @@ export const addQueue = (vhosts, done) =>
       { name: "name", label: "Name", required: true, autofocus: true },
       { name: "type", label: "Type", options: [["quorum", "Quorum (replicated)"], ["classic", "Classic (replicated if durable)"], ["stream", "Stream (replayable log)"]] },
       ...life,
-      { name: "arguments", label: "Arguments", type: "textarea", hint: 'JSON, such as {"x-max-length": 1000, "x-dead-letter-exchange": "dead"}. To drop duplicates: x-message-deduplication, x-cache-ttl, x-cache-size' },
+      { name: "arguments", label: "Arguments", type: "textarea", hint: 'JSON, such as {"x-max-length": 1000, "x-dead-letter-exchange": "dead"}. To drop duplicates: x-message-deduplication, x-cache-ttl, x-cache-size. For message groups: x-group-key' },
     ],
     button: "Add",
     command: (v) => ctl("declare_queue", ...inVHost(v.vhost), ...option("--type", v.type), ...living(v), ...given("--arguments", v.arguments), v.name || "NAME"),
