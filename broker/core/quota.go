@@ -21,6 +21,7 @@ const quotaPatience = time.Second
 // clientQuotas is a client's state for the quotas of its user and virtual host. Only its goroutine uses it.
 type clientQuotas struct {
 	quota.Publisher
+	checking   bool             // in Session.Check
 	owner      queue.Owner      // of the user; 0 until it is needed
 	extensions queue.Extensions // of the message that was routed last
 }
@@ -40,11 +41,18 @@ func (f *quotaFlow) throttleCause() stats.WaitCause {
 	return stats.WaitRateQuota
 }
 
+// Check is Route for a message that will be routed again before it is published. It does not count against quotas.
+func (s *Session) Check(ctx context.Context, p *Publication) error {
+	s.c.quotas.checking = true
+	defer func() { s.c.quotas.checking = false }()
+	return s.Route(ctx, p)
+}
+
 // awaitQuotas delays a routed message until the quotas admit it, and marks it with its owner if the user's stored bytes
 // are limited. Like an alarm, the wait keeps the connection from being read.
 func (s *Session) awaitQuotas(ctx context.Context, p *Publication) error {
 	q, m := &s.c.quotas, &p.Message
-	if !q.Limited() {
+	if !q.Limited() || q.checking {
 		return nil
 	}
 	queues := len(p.Route.Queues) + len(p.Route.Delayed)

@@ -47,6 +47,9 @@ func TestAFullStorageQuotaBlocksUntilItIsRaised(t *testing.T) {
 				t.Errorf("a publish that cannot wait: %v", err)
 			}
 		}
+		if err := session.Check(ctx, &core.Publication{Message: m, FailOnQuota: true}); err != nil {
+			t.Errorf("a check was held against the quota: %v", err)
+		}
 
 		p, routed := core.Publication{Message: m}, make(chan error)
 		conn.flushes = 0

@@ -25,8 +25,8 @@ type Consumer struct {
 	Active         bool           `json:"active"`
 	ActivityStatus string         `json:"activity_status"`
 	Arguments      map[string]any `json:"arguments"`
-	Filter         string         `json:"filter,omitempty"` // x-filter
-	Browse         bool           `json:"browse,omitempty"` // it reads a queue without consuming
+	Filter         string         `json:"filter"` // x-filter; empty: none
+	Browse         bool           `json:"browse"` // it reads a queue without consuming
 }
 
 // names: a consumer has none of its own.

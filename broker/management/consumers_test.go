@@ -35,7 +35,7 @@ func TestConsumers(t *testing.T) {
 	w.steps([]step{
 		{"GET /api/consumers/%2F", 200, `[{"queue":{"name":"q","vhost":"/"},"channel_details":{"name":"127.0.0.1:4 -> 127.0.0.1:5672 (1)","number":1,` + details +
 			`,"consumer_tag":"gets","consumer_timeout":60000,"exclusive":false,"ack_required":true,"prefetch_count":3,"active":true,` +
-			`"activity_status":"single_active","arguments":{"x-priority":5}},`},
+			`"activity_status":"single_active","arguments":{"x-priority":5},"filter":"","browse":false},`},
 		{"GET /api/consumers?columns=consumer_tag,ack_required,consumer_timeout,exclusive,active,activity_status", 200,
 			`{"ack_required":false,"active":false,"activity_status":"waiting","consumer_tag":"waits","consumer_timeout":0,"exclusive":false},` +
 				`{"ack_required":true,"active":true,"activity_status":"up","consumer_tag":"one of many","consumer_timeout":0,"exclusive":true}]`},

@@ -54,8 +54,6 @@ func liveCommands() []*command {
 			banner: bannerFunc("Listing consumers in vhost %s ...", itsVHost),
 			shape: func(r row) {
 				r["queue_name"], r["channel_pid"] = nameIn(r["queue"]), channelPID(r)
-				r["filter"], _ = r["filter"].(string) // the API omits both for an ordinary consumer
-				r["browse"] = r["browse"] == true
 			},
 		}.lists(command{
 			use: "list_consumers [--vhost <vhost>] [--no-table-headers] [<column> ...]", short: "Lists the consumers in a virtual host", section: connections, tools: inBoth,

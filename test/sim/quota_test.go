@@ -166,3 +166,17 @@ func TestStoredBytesIncludeEveryQueueType(t *testing.T) {
 		expect(0)
 	})
 }
+
+// An MQTT message has its own extension beside the owner, and QoS 2 must stay exactly once while the publisher waits.
+func TestQuotasDelayMQTTPublishers(t *testing.T) {
+	runMQTTFlow(t, func(f *mqttFlow) {
+		f.c.change(f.c.Machines[0], "PUT", "/api/user-limits/guest/max-stored-bytes", `{"value":100000}`)
+		f.c.change(f.c.Machines[0], "PUT", "/api/user-limits/guest/max-publish-rate", `{"value":2}`)
+		f.publish(8) // as many as the device sends without waiting
+		time.Sleep(2 * time.Second)
+		if received, _ := f.subscriber.state(); len(received) == 0 || len(received) > 5 {
+			f.t.Errorf("%d messages arrived in 2 s at 2 per second", len(received))
+		}
+		f.verify("under a quota")
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
@@ -37,7 +38,7 @@ func (c *conn) openBatch() *batch {
 // stage adds a message to the batch.
 func (c *conn) stage(ctx context.Context, in *incoming) error {
 	if in.Retain { // check it before it is stored
-		if err := c.route(ctx, in); err != nil {
+		if err := c.route(ctx, in, (*core.Session).Check); err != nil {
 			return c.reject(in, err)
 		}
 	}

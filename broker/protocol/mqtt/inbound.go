@@ -117,7 +117,8 @@ func (pub *publisher) release() {
 }
 
 // route checks a message, finds its queues and waits for resource alarms. The result is c.publisher.publication.
-func (c *conn) route(ctx context.Context, in *incoming) error {
+// step is the core's Route or Check.
+func (c *conn) route(ctx context.Context, in *incoming, step func(*core.Session, context.Context, *core.Publication) error) error {
 	stored, err := c.publisher.encoder.Encode(&in.Message, in.at)
 	if err != nil {
 		return err
@@ -127,14 +128,14 @@ func (c *conn) route(ctx context.Context, in *incoming) error {
 	if p.View, err = message.Parse(stored.Properties); err != nil {
 		return err
 	}
-	err = c.core.Route(ctx, p)
+	err = step(c.core, ctx, p)
 	p.Message.Blind = stored.Blind // dead-lettering routes with these keys again
 	return err
 }
 
 // publish sends a message to its queues. Its acknowledgement follows their confirms.
 func (c *conn) publish(ctx context.Context, in *incoming, stamp *queue.Stamp) error {
-	if err := c.route(ctx, in); err != nil {
+	if err := c.route(ctx, in, (*core.Session).Route); err != nil {
 		return c.reject(in, err)
 	}
 	p := &c.publisher.publication
