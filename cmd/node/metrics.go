@@ -52,6 +52,7 @@ func (n *Node) startMetrics(p *parts) error {
 			n.addTransientMetrics(f)
 			n.addMQTTStateMetrics(f)
 			n.addXMPPMetrics(f)
+			n.addQuotaMetrics(f)
 		},
 		Path: n.cfg.MetricsPath, PerObject: n.cfg.MetricsPerObject,
 		Logger: n.logger,

@@ -93,6 +93,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot spill non-durable queues to disk"
           description: The disk is full or failing, so the messages stay in memory. Free disk space, and check the node's log for write errors.
+      - alert: WarrenStorageQuotaNearlyFull
+        expr: max without (instance, pod) (warren_quota_usage{quota="max-stored-bytes"} / (warren_quota_limit{quota="max-stored-bytes"} > 0)) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.scope }} {{ $labels.name }} uses more than 90% of its storage quota"
+          description: At 100%, its publishers are blocked. Consume or purge its queues, or raise max-stored-bytes.
       - alert: WarrenFewFileDescriptors
         expr: rabbitmq_process_open_fds > 0.9 * rabbitmq_process_max_fds
         for: 10m
