@@ -113,6 +113,7 @@ func (e *Engines) Totals() (sum leader.Totals) {
 		t := engine.Totals()
 		sum.Ready += t.Ready
 		sum.Unacked += t.Unacked
+		sum.Scheduled += t.Scheduled
 		sum.Bytes += t.Bytes
 		sum.DeadLetters += t.DeadLetters
 		if sum.Oldest.IsZero() || !t.Oldest.IsZero() && t.Oldest.Before(sum.Oldest) {

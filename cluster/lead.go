@@ -24,10 +24,11 @@ type Leading struct {
 	Stopping func() bool // reports whether this process is stopping; used for transient queues only
 	// DeadLetter takes dead letters on, as leader.Config says.
 	DeadLetter func(ctx context.Context, s queue.Settings, d leader.Dead, done func(error))
-	// CountReturns, VHosts and Filters are leader.Config's.
+	// CountReturns, VHosts, Filters and Releases are leader.Config's.
 	CountReturns bool
 	VHosts       *stats.VHosts
 	Filters      *stats.Filters
+	Releases     *stats.Releases
 	Logger       *slog.Logger
 
 	inFlight leader.Underway
@@ -70,6 +71,7 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 
 		CountReturns: l.CountReturns,
 		Filters:      l.Filters,
+		Releases:     l.Releases,
 		Logger:       l.Logger.With("group", group),
 	}
 	if group == TransientGroup {

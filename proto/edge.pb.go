@@ -1501,6 +1501,8 @@ type CallRequest struct {
 	//	*CallRequest_Observe
 	//	*CallRequest_Browse
 	//	*CallRequest_Operate
+	//	*CallRequest_ListScheduled
+	//	*CallRequest_ChangeScheduled
 	Call isCallRequest_Call `protobuf_oneof:"call"`
 	// With observe: reply with removal_pending and abandoned instead of the counts. Older nodes reply with neither.
 	Removal       bool `protobuf:"varint,20,opt,name=removal,proto3" json:"removal,omitempty"`
@@ -1632,6 +1634,24 @@ func (x *CallRequest) GetOperate() *OperateCall {
 	return nil
 }
 
+func (x *CallRequest) GetListScheduled() *ListScheduledCall {
+	if x != nil {
+		if x, ok := x.Call.(*CallRequest_ListScheduled); ok {
+			return x.ListScheduled
+		}
+	}
+	return nil
+}
+
+func (x *CallRequest) GetChangeScheduled() *ChangeScheduledCall {
+	if x != nil {
+		if x, ok := x.Call.(*CallRequest_ChangeScheduled); ok {
+			return x.ChangeScheduled
+		}
+	}
+	return nil
+}
+
 func (x *CallRequest) GetRemoval() bool {
 	if x != nil {
 		return x.Removal
@@ -1682,6 +1702,14 @@ type CallRequest_Operate struct {
 	Operate *OperateCall `protobuf:"bytes,10,opt,name=operate,proto3,oneof"`
 }
 
+type CallRequest_ListScheduled struct {
+	ListScheduled *ListScheduledCall `protobuf:"bytes,30,opt,name=list_scheduled,json=listScheduled,proto3,oneof"` // from level 3, like the next
+}
+
+type CallRequest_ChangeScheduled struct {
+	ChangeScheduled *ChangeScheduledCall `protobuf:"bytes,31,opt,name=change_scheduled,json=changeScheduled,proto3,oneof"`
+}
+
 func (*CallRequest_Counts) isCallRequest_Call() {}
 
 func (*CallRequest_Purge) isCallRequest_Call() {}
@@ -1697,6 +1725,10 @@ func (*CallRequest_Observe) isCallRequest_Call() {}
 func (*CallRequest_Browse) isCallRequest_Call() {}
 
 func (*CallRequest_Operate) isCallRequest_Call() {}
+
+func (*CallRequest_ListScheduled) isCallRequest_Call() {}
+
+func (*CallRequest_ChangeScheduled) isCallRequest_Call() {}
 
 type BrowseCall struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1958,6 +1990,152 @@ func (x *OperateCall) GetTo() *Destination {
 	return nil
 }
 
+// The reply has the messages in browsed, with their due times as deadlines. Its next is 0 on the last page.
+type ListScheduledCall struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	AfterDue      int64                  `protobuf:"zigzag64,1,opt,name=after_due,json=afterDue,proto3" json:"after_due,omitempty"` // Unix milliseconds
+	AfterNumber   uint64                 `protobuf:"varint,2,opt,name=after_number,json=afterNumber,proto3" json:"after_number,omitempty"`
+	Limit         uint32                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	Bytes         uint32                 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"` // of each body
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListScheduledCall) Reset() {
+	*x = ListScheduledCall{}
+	mi := &file_edge_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListScheduledCall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListScheduledCall) ProtoMessage() {}
+
+func (x *ListScheduledCall) ProtoReflect() protoreflect.Message {
+	mi := &file_edge_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListScheduledCall.ProtoReflect.Descriptor instead.
+func (*ListScheduledCall) Descriptor() ([]byte, []int) {
+	return file_edge_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ListScheduledCall) GetAfterDue() int64 {
+	if x != nil {
+		return x.AfterDue
+	}
+	return 0
+}
+
+func (x *ListScheduledCall) GetAfterNumber() uint64 {
+	if x != nil {
+		return x.AfterNumber
+	}
+	return 0
+}
+
+func (x *ListScheduledCall) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *ListScheduledCall) GetBytes() uint32 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+// broker/leader's ScheduleChange. The reply has the count in ready, and the numbers that are left in next and last_number.
+type ChangeScheduledCall struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	MessageId     []byte                 `protobuf:"bytes,1,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
+	First         uint64                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
+	Last          uint64                 `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`
+	Cancel        bool                   `protobuf:"varint,4,opt,name=cancel,proto3" json:"cancel,omitempty"`
+	Due           int64                  `protobuf:"zigzag64,5,opt,name=due,proto3" json:"due,omitempty"` // Unix milliseconds
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeScheduledCall) Reset() {
+	*x = ChangeScheduledCall{}
+	mi := &file_edge_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeScheduledCall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeScheduledCall) ProtoMessage() {}
+
+func (x *ChangeScheduledCall) ProtoReflect() protoreflect.Message {
+	mi := &file_edge_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeScheduledCall.ProtoReflect.Descriptor instead.
+func (*ChangeScheduledCall) Descriptor() ([]byte, []int) {
+	return file_edge_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *ChangeScheduledCall) GetMessageId() []byte {
+	if x != nil {
+		return x.MessageId
+	}
+	return nil
+}
+
+func (x *ChangeScheduledCall) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *ChangeScheduledCall) GetLast() uint64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *ChangeScheduledCall) GetCancel() bool {
+	if x != nil {
+		return x.Cancel
+	}
+	return false
+}
+
+func (x *ChangeScheduledCall) GetDue() int64 {
+	if x != nil {
+		return x.Due
+	}
+	return 0
+}
+
 type Destination struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Queue         string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -1971,7 +2149,7 @@ type Destination struct {
 
 func (x *Destination) Reset() {
 	*x = Destination{}
-	mi := &file_edge_proto_msgTypes[23]
+	mi := &file_edge_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1983,7 +2161,7 @@ func (x *Destination) String() string {
 func (*Destination) ProtoMessage() {}
 
 func (x *Destination) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[23]
+	mi := &file_edge_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1996,7 +2174,7 @@ func (x *Destination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Destination.ProtoReflect.Descriptor instead.
 func (*Destination) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{23}
+	return file_edge_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Destination) GetQueue() string {
@@ -2045,7 +2223,7 @@ type SealCall struct {
 
 func (x *SealCall) Reset() {
 	*x = SealCall{}
-	mi := &file_edge_proto_msgTypes[24]
+	mi := &file_edge_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2057,7 +2235,7 @@ func (x *SealCall) String() string {
 func (*SealCall) ProtoMessage() {}
 
 func (x *SealCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[24]
+	mi := &file_edge_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2070,7 +2248,7 @@ func (x *SealCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealCall.ProtoReflect.Descriptor instead.
 func (*SealCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{24}
+	return file_edge_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SealCall) GetIfUnused() bool {
@@ -2109,13 +2287,14 @@ type CallReply struct {
 	Held           uint64                 `protobuf:"varint,9,opt,name=held,proto3" json:"held,omitempty"` // for operate, like the next two fields
 	Failed         uint64                 `protobuf:"varint,10,opt,name=failed,proto3" json:"failed,omitempty"`
 	Cause          string                 `protobuf:"bytes,11,opt,name=cause,proto3" json:"cause,omitempty"`
+	LastNumber     uint64                 `protobuf:"varint,30,opt,name=last_number,json=lastNumber,proto3" json:"last_number,omitempty"` // for change_scheduled
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CallReply) Reset() {
 	*x = CallReply{}
-	mi := &file_edge_proto_msgTypes[25]
+	mi := &file_edge_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2127,7 +2306,7 @@ func (x *CallReply) String() string {
 func (*CallReply) ProtoMessage() {}
 
 func (x *CallReply) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[25]
+	mi := &file_edge_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2140,7 +2319,7 @@ func (x *CallReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallReply.ProtoReflect.Descriptor instead.
 func (*CallReply) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{25}
+	return file_edge_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CallReply) GetOutcome() *Outcome {
@@ -2234,6 +2413,13 @@ func (x *CallReply) GetCause() string {
 	return ""
 }
 
+func (x *CallReply) GetLastNumber() uint64 {
+	if x != nil {
+		return x.LastNumber
+	}
+	return 0
+}
+
 type AnnounceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -2244,7 +2430,7 @@ type AnnounceRequest struct {
 
 func (x *AnnounceRequest) Reset() {
 	*x = AnnounceRequest{}
-	mi := &file_edge_proto_msgTypes[26]
+	mi := &file_edge_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2256,7 +2442,7 @@ func (x *AnnounceRequest) String() string {
 func (*AnnounceRequest) ProtoMessage() {}
 
 func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[26]
+	mi := &file_edge_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2269,7 +2455,7 @@ func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceRequest) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{26}
+	return file_edge_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AnnounceRequest) GetGroup() uint64 {
@@ -2295,7 +2481,7 @@ type AnnounceReply struct {
 
 func (x *AnnounceReply) Reset() {
 	*x = AnnounceReply{}
-	mi := &file_edge_proto_msgTypes[27]
+	mi := &file_edge_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2307,7 +2493,7 @@ func (x *AnnounceReply) String() string {
 func (*AnnounceReply) ProtoMessage() {}
 
 func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[27]
+	mi := &file_edge_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2320,7 +2506,7 @@ func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceReply.ProtoReflect.Descriptor instead.
 func (*AnnounceReply) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{27}
+	return file_edge_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AnnounceReply) GetAttached() bool {
@@ -2339,7 +2525,7 @@ type LeaderRequest struct {
 
 func (x *LeaderRequest) Reset() {
 	*x = LeaderRequest{}
-	mi := &file_edge_proto_msgTypes[28]
+	mi := &file_edge_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2351,7 +2537,7 @@ func (x *LeaderRequest) String() string {
 func (*LeaderRequest) ProtoMessage() {}
 
 func (x *LeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[28]
+	mi := &file_edge_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2364,7 +2550,7 @@ func (x *LeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderRequest.ProtoReflect.Descriptor instead.
 func (*LeaderRequest) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{28}
+	return file_edge_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LeaderRequest) GetGroup() uint64 {
@@ -2383,7 +2569,7 @@ type LeaderReply struct {
 
 func (x *LeaderReply) Reset() {
 	*x = LeaderReply{}
-	mi := &file_edge_proto_msgTypes[29]
+	mi := &file_edge_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2395,7 +2581,7 @@ func (x *LeaderReply) String() string {
 func (*LeaderReply) ProtoMessage() {}
 
 func (x *LeaderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[29]
+	mi := &file_edge_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2408,7 +2594,7 @@ func (x *LeaderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderReply.ProtoReflect.Descriptor instead.
 func (*LeaderReply) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{29}
+	return file_edge_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LeaderReply) GetLeader() string {
@@ -2530,7 +2716,7 @@ const file_edge_proto_rawDesc = "" +
 	"GotMessage\x12,\n" +
 	"\aoutcome\x18\x01 \x01(\v2\x12.warren.v1.OutcomeR\aoutcome\x12\x1a\n" +
 	"\bdelivery\x18\x02 \x01(\fR\bdelivery\x12\x1c\n" +
-	"\tremaining\x18\x03 \x01(\x04R\tremaining\"\x94\x03\n" +
+	"\tremaining\x18\x03 \x01(\x04R\tremaining\"\xa8\x04\n" +
 	"\vCallRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x18\n" +
@@ -2542,7 +2728,9 @@ const file_edge_proto_rawDesc = "" +
 	"\aobserve\x18\b \x01(\bH\x00R\aobserve\x12/\n" +
 	"\x06browse\x18\t \x01(\v2\x15.warren.v1.BrowseCallH\x00R\x06browse\x122\n" +
 	"\aoperate\x18\n" +
-	" \x01(\v2\x16.warren.v1.OperateCallH\x00R\aoperate\x12\x18\n" +
+	" \x01(\v2\x16.warren.v1.OperateCallH\x00R\aoperate\x12E\n" +
+	"\x0elist_scheduled\x18\x1e \x01(\v2\x1c.warren.v1.ListScheduledCallH\x00R\rlistScheduled\x12K\n" +
+	"\x10change_scheduled\x18\x1f \x01(\v2\x1e.warren.v1.ChangeScheduledCallH\x00R\x0fchangeScheduled\x12\x18\n" +
 	"\aremoval\x18\x14 \x01(\bR\aremoval\x12\x1f\n" +
 	"\vauto_delete\x18\x15 \x01(\bR\n" +
 	"autoDeleteB\x06\n" +
@@ -2571,7 +2759,19 @@ const file_edge_proto_rawDesc = "" +
 	"\vOperateCall\x12\x18\n" +
 	"\anumbers\x18\x01 \x03(\x04R\anumbers\x12\x18\n" +
 	"\aletters\x18\x02 \x01(\bR\aletters\x12&\n" +
-	"\x02to\x18\x03 \x01(\v2\x16.warren.v1.DestinationR\x02to\"~\n" +
+	"\x02to\x18\x03 \x01(\v2\x16.warren.v1.DestinationR\x02to\"\x7f\n" +
+	"\x11ListScheduledCall\x12\x1b\n" +
+	"\tafter_due\x18\x01 \x01(\x12R\bafterDue\x12!\n" +
+	"\fafter_number\x18\x02 \x01(\x04R\vafterNumber\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x14\n" +
+	"\x05bytes\x18\x04 \x01(\rR\x05bytes\"\x88\x01\n" +
+	"\x13ChangeScheduledCall\x12\x1d\n" +
+	"\n" +
+	"message_id\x18\x01 \x01(\fR\tmessageId\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x12\n" +
+	"\x04last\x18\x03 \x01(\x04R\x04last\x12\x16\n" +
+	"\x06cancel\x18\x04 \x01(\bR\x06cancel\x12\x10\n" +
+	"\x03due\x18\x05 \x01(\x12R\x03due\"~\n" +
 	"\vDestination\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
 	"\bexchange\x18\x02 \x01(\tR\bexchange\x12\x10\n" +
@@ -2582,7 +2782,7 @@ const file_edge_proto_rawDesc = "" +
 	"\tif_unused\x18\x01 \x01(\bR\bifUnused\x12\x19\n" +
 	"\bif_empty\x18\x02 \x01(\bR\aifEmpty\x12\x1d\n" +
 	"\n" +
-	"if_expired\x18\x03 \x01(\bR\tifExpired\"\x8d\x03\n" +
+	"if_expired\x18\x03 \x01(\bR\tifExpired\"\xae\x03\n" +
 	"\tCallReply\x12,\n" +
 	"\aoutcome\x18\x01 \x01(\v2\x12.warren.v1.OutcomeR\aoutcome\x12\x14\n" +
 	"\x05ready\x18\x02 \x01(\x04R\x05ready\x12\x18\n" +
@@ -2597,7 +2797,9 @@ const file_edge_proto_rawDesc = "" +
 	"\x04held\x18\t \x01(\x04R\x04held\x12\x16\n" +
 	"\x06failed\x18\n" +
 	" \x01(\x04R\x06failed\x12\x14\n" +
-	"\x05cause\x18\v \x01(\tR\x05cause\";\n" +
+	"\x05cause\x18\v \x01(\tR\x05cause\x12\x1f\n" +
+	"\vlast_number\x18\x1e \x01(\x04R\n" +
+	"lastNumber\";\n" +
 	"\x0fAnnounceRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\"+\n" +
@@ -2626,38 +2828,40 @@ func file_edge_proto_rawDescGZIP() []byte {
 	return file_edge_proto_rawDescData
 }
 
-var file_edge_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_edge_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_edge_proto_goTypes = []any{
-	(*PublishRequest)(nil),  // 0: warren.v1.PublishRequest
-	(*PublishReply)(nil),    // 1: warren.v1.PublishReply
-	(*Span)(nil),            // 2: warren.v1.Span
-	(*Consumer)(nil),        // 3: warren.v1.Consumer
-	(*StreamFilter)(nil),    // 4: warren.v1.StreamFilter
-	(*ConsumeRequest)(nil),  // 5: warren.v1.ConsumeRequest
-	(*Attach)(nil),          // 6: warren.v1.Attach
-	(*Subscribe)(nil),       // 7: warren.v1.Subscribe
-	(*Resume)(nil),          // 8: warren.v1.Resume
-	(*Resumed)(nil),         // 9: warren.v1.Resumed
-	(*Get)(nil),             // 10: warren.v1.Get
-	(*Settle)(nil),          // 11: warren.v1.Settle
-	(*Credit)(nil),          // 12: warren.v1.Credit
-	(*Cancel)(nil),          // 13: warren.v1.Cancel
-	(*Release)(nil),         // 14: warren.v1.Release
-	(*ConsumeEvent)(nil),    // 15: warren.v1.ConsumeEvent
-	(*Subscribed)(nil),      // 16: warren.v1.Subscribed
-	(*Outcome)(nil),         // 17: warren.v1.Outcome
-	(*GotMessage)(nil),      // 18: warren.v1.GotMessage
-	(*CallRequest)(nil),     // 19: warren.v1.CallRequest
-	(*BrowseCall)(nil),      // 20: warren.v1.BrowseCall
-	(*Browsed)(nil),         // 21: warren.v1.Browsed
-	(*OperateCall)(nil),     // 22: warren.v1.OperateCall
-	(*Destination)(nil),     // 23: warren.v1.Destination
-	(*SealCall)(nil),        // 24: warren.v1.SealCall
-	(*CallReply)(nil),       // 25: warren.v1.CallReply
-	(*AnnounceRequest)(nil), // 26: warren.v1.AnnounceRequest
-	(*AnnounceReply)(nil),   // 27: warren.v1.AnnounceReply
-	(*LeaderRequest)(nil),   // 28: warren.v1.LeaderRequest
-	(*LeaderReply)(nil),     // 29: warren.v1.LeaderReply
+	(*PublishRequest)(nil),      // 0: warren.v1.PublishRequest
+	(*PublishReply)(nil),        // 1: warren.v1.PublishReply
+	(*Span)(nil),                // 2: warren.v1.Span
+	(*Consumer)(nil),            // 3: warren.v1.Consumer
+	(*StreamFilter)(nil),        // 4: warren.v1.StreamFilter
+	(*ConsumeRequest)(nil),      // 5: warren.v1.ConsumeRequest
+	(*Attach)(nil),              // 6: warren.v1.Attach
+	(*Subscribe)(nil),           // 7: warren.v1.Subscribe
+	(*Resume)(nil),              // 8: warren.v1.Resume
+	(*Resumed)(nil),             // 9: warren.v1.Resumed
+	(*Get)(nil),                 // 10: warren.v1.Get
+	(*Settle)(nil),              // 11: warren.v1.Settle
+	(*Credit)(nil),              // 12: warren.v1.Credit
+	(*Cancel)(nil),              // 13: warren.v1.Cancel
+	(*Release)(nil),             // 14: warren.v1.Release
+	(*ConsumeEvent)(nil),        // 15: warren.v1.ConsumeEvent
+	(*Subscribed)(nil),          // 16: warren.v1.Subscribed
+	(*Outcome)(nil),             // 17: warren.v1.Outcome
+	(*GotMessage)(nil),          // 18: warren.v1.GotMessage
+	(*CallRequest)(nil),         // 19: warren.v1.CallRequest
+	(*BrowseCall)(nil),          // 20: warren.v1.BrowseCall
+	(*Browsed)(nil),             // 21: warren.v1.Browsed
+	(*OperateCall)(nil),         // 22: warren.v1.OperateCall
+	(*ListScheduledCall)(nil),   // 23: warren.v1.ListScheduledCall
+	(*ChangeScheduledCall)(nil), // 24: warren.v1.ChangeScheduledCall
+	(*Destination)(nil),         // 25: warren.v1.Destination
+	(*SealCall)(nil),            // 26: warren.v1.SealCall
+	(*CallReply)(nil),           // 27: warren.v1.CallReply
+	(*AnnounceRequest)(nil),     // 28: warren.v1.AnnounceRequest
+	(*AnnounceReply)(nil),       // 29: warren.v1.AnnounceReply
+	(*LeaderRequest)(nil),       // 30: warren.v1.LeaderRequest
+	(*LeaderReply)(nil),         // 31: warren.v1.LeaderReply
 }
 var file_edge_proto_depIdxs = []int32{
 	4,  // 0: warren.v1.Consumer.stream_filter:type_name -> warren.v1.StreamFilter
@@ -2679,27 +2883,29 @@ var file_edge_proto_depIdxs = []int32{
 	17, // 16: warren.v1.ConsumeEvent.cancelled:type_name -> warren.v1.Outcome
 	17, // 17: warren.v1.Subscribed.outcome:type_name -> warren.v1.Outcome
 	17, // 18: warren.v1.GotMessage.outcome:type_name -> warren.v1.Outcome
-	24, // 19: warren.v1.CallRequest.seal:type_name -> warren.v1.SealCall
+	26, // 19: warren.v1.CallRequest.seal:type_name -> warren.v1.SealCall
 	20, // 20: warren.v1.CallRequest.browse:type_name -> warren.v1.BrowseCall
 	22, // 21: warren.v1.CallRequest.operate:type_name -> warren.v1.OperateCall
-	23, // 22: warren.v1.OperateCall.to:type_name -> warren.v1.Destination
-	17, // 23: warren.v1.CallReply.outcome:type_name -> warren.v1.Outcome
-	21, // 24: warren.v1.CallReply.browsed:type_name -> warren.v1.Browsed
-	0,  // 25: warren.v1.Edge.Publish:input_type -> warren.v1.PublishRequest
-	5,  // 26: warren.v1.Edge.Consume:input_type -> warren.v1.ConsumeRequest
-	19, // 27: warren.v1.Edge.Call:input_type -> warren.v1.CallRequest
-	26, // 28: warren.v1.Edge.Announce:input_type -> warren.v1.AnnounceRequest
-	28, // 29: warren.v1.Edge.Leader:input_type -> warren.v1.LeaderRequest
-	1,  // 30: warren.v1.Edge.Publish:output_type -> warren.v1.PublishReply
-	15, // 31: warren.v1.Edge.Consume:output_type -> warren.v1.ConsumeEvent
-	25, // 32: warren.v1.Edge.Call:output_type -> warren.v1.CallReply
-	27, // 33: warren.v1.Edge.Announce:output_type -> warren.v1.AnnounceReply
-	29, // 34: warren.v1.Edge.Leader:output_type -> warren.v1.LeaderReply
-	30, // [30:35] is the sub-list for method output_type
-	25, // [25:30] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	23, // 22: warren.v1.CallRequest.list_scheduled:type_name -> warren.v1.ListScheduledCall
+	24, // 23: warren.v1.CallRequest.change_scheduled:type_name -> warren.v1.ChangeScheduledCall
+	25, // 24: warren.v1.OperateCall.to:type_name -> warren.v1.Destination
+	17, // 25: warren.v1.CallReply.outcome:type_name -> warren.v1.Outcome
+	21, // 26: warren.v1.CallReply.browsed:type_name -> warren.v1.Browsed
+	0,  // 27: warren.v1.Edge.Publish:input_type -> warren.v1.PublishRequest
+	5,  // 28: warren.v1.Edge.Consume:input_type -> warren.v1.ConsumeRequest
+	19, // 29: warren.v1.Edge.Call:input_type -> warren.v1.CallRequest
+	28, // 30: warren.v1.Edge.Announce:input_type -> warren.v1.AnnounceRequest
+	30, // 31: warren.v1.Edge.Leader:input_type -> warren.v1.LeaderRequest
+	1,  // 32: warren.v1.Edge.Publish:output_type -> warren.v1.PublishReply
+	15, // 33: warren.v1.Edge.Consume:output_type -> warren.v1.ConsumeEvent
+	27, // 34: warren.v1.Edge.Call:output_type -> warren.v1.CallReply
+	29, // 35: warren.v1.Edge.Announce:output_type -> warren.v1.AnnounceReply
+	31, // 36: warren.v1.Edge.Leader:output_type -> warren.v1.LeaderReply
+	32, // [32:37] is the sub-list for method output_type
+	27, // [27:32] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_edge_proto_init() }
@@ -2737,6 +2943,8 @@ func file_edge_proto_init() {
 		(*CallRequest_Observe)(nil),
 		(*CallRequest_Browse)(nil),
 		(*CallRequest_Operate)(nil),
+		(*CallRequest_ListScheduled)(nil),
+		(*CallRequest_ChangeScheduled)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2744,7 +2952,7 @@ func file_edge_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_edge_proto_rawDesc), len(file_edge_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   30,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,7 +24,7 @@ type Broker struct {
 	revoked  revocations
 	orphans  chan string // IDs of closed connections whose exclusive queues could not be deleted yet
 
-	refusedPublishes, quotaBlocks, slowCloses auth.Refusals
+	refusedPublishes, quotaBlocks, slowCloses, ignoredDueTimes auth.Refusals
 
 	mu      sync.Mutex
 	clients map[string]*Client // by name

@@ -126,6 +126,9 @@ func (s *Session) checkProperties(p *Publication, x *topology.Exchange) (keys []
 		if keys, err = c.checkHeaders(m, v); err != nil {
 			return nil, err
 		}
+		if err := s.setDueTime(p); err != nil {
+			return nil, err
+		}
 	}
 	if err := c.checkTopicWrite(x, m.RoutingKey, keys); err != nil {
 		return nil, err

@@ -61,6 +61,7 @@ func Write(s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Mess
 
 	l := &Letter{Message: *m, Deaths: deaths}
 	l.Message.Exchange, l.Message.TTL, l.Message.Died = s.DeadLetterExchange, queue.NoTTL, true
+	l.Message.Extensions = m.Extensions.WithoutDue() // a full queue may have refused it before it was due
 	p.Expiration = nil
 	if s.HasDeadLetterKey {
 		l.Message.RoutingKey, l.Message.Blind = s.DeadLetterKey, nil

@@ -59,6 +59,8 @@ type Config struct {
 	VHosts *stats.VHosts
 	// Filters counts the work of consumer filters. It may be nil.
 	Filters *stats.Filters
+	// Releases counts the scheduled messages that became due. It may be nil.
+	Releases *stats.Releases
 	// Grace bounds how long a live edge that cannot be reached is waited for
 	// before what it holds is delivered again. Default 5 s.
 	Grace  time.Duration
@@ -129,6 +131,8 @@ type Engine struct {
 	found      search
 	find       func(*queue.State)                      // found.in
 	deadLetter func(queue.Settings, Dead, func(error)) // calls Config.DeadLetter; nil if that is nil
+	releaser   releaser
+	helpers    sync.WaitGroup // the goroutines that Run waits for
 	lengths    lengths
 	writes     writes
 	before     map[queue.ID]uint64 // the last message when this leader began, where more numbers were reserved
@@ -172,11 +176,10 @@ func (e *Engine) Run(ctx context.Context) error {
 			e.cfg.DeadLetter(ctx, s, d, e.cfg.Underway.carry(d.Message.PayloadSize(), done))
 		}
 	}
-	var asking sync.WaitGroup
-	defer asking.Wait()
+	defer e.helpers.Wait()
 	defer cancel()
 	defer e.inbox.close()
-	e.takeOver(ctx, &asking)
+	e.takeOver(ctx, &e.helpers)
 	for {
 		e.work()
 		e.clock.arm()
@@ -214,6 +217,7 @@ func (e *Engine) work() {
 		}
 		clear(e.processing)
 	}
+	e.releaseDue()
 	e.flushControl()
 	if e.serving && len(e.dirty) > 0 { // another pass is needed
 		e.inbox.wake()
@@ -281,8 +285,10 @@ func (e *Engine) touched(id queue.ID) {
 	q := e.queues[id]
 	if q == nil {
 		e.cfg.Log.Locked(func(s *queue.State) {
-			if sq := s.Queue(id); sq != nil && busy(sq) {
-				q = e.newRuntime(sq)
+			if sq := s.Queue(id); sq != nil {
+				if e.watchSchedule(sq); busy(sq) {
+					q = e.newRuntime(sq)
+				}
 			}
 		})
 		if q != nil {
@@ -320,6 +326,7 @@ func (e *Engine) refresh(q *queueRuntime) bool {
 			q.stream = q.stream || now.Stream
 		}
 		q.note(sq)
+		e.watchSchedule(sq)
 	})
 	if changed {
 		e.configured(q, before)

@@ -3,6 +3,7 @@ package leader
 import (
 	"context"
 	"errors"
+	"math"
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -159,7 +160,7 @@ func (e *Engine) beginDrain(id queue.ID) bool {
 	return true
 }
 
-// Purge drops the ready messages and counts them; what consumers hold stays.
+// Purge drops the ready and the scheduled messages and counts them; what consumers hold stays.
 func (e *Engine) Purge(ctx context.Context, id queue.ID) (uint64, error) {
 	r := e.call(ctx, func(done func(reply)) { e.takenOver(func() { e.handedOut(id, func() { e.purge(id, done) }) }) })
 	return r.answer.Count, r.err
@@ -178,17 +179,24 @@ func (e *Engine) purge(id queue.ID, done func(reply)) {
 	e.upToDate(q)
 	purge := queue.Purge{Queue: id, Keep: q.unackedRanges()}
 	q.retries = retries{}
+	var scheduled uint64
 	e.cfg.Log.Locked(func(s *queue.State) {
 		if sq := s.Queue(id); sq != nil {
-			purge.Through = sq.NextSeq() - 1
+			purge.Through, scheduled = sq.NextSeq()-1, sq.Scheduled()
 		}
 	})
+	if scheduled > 0 {
+		purge.Through = math.MaxUint64 // a release may be ahead of this entry in the log
+		all := []queue.Range{{First: 1, Last: math.MaxUint64}}
+		e.control.submit(queue.CancelScheduled{Queue: id, Ranges: all}, func(a queue.Answer) { scheduled = a.Count })
+	}
 	e.control.submit(purge, func(a queue.Answer) {
 		q.settled += a.Count
 		if q.groups != nil {
 			q.groups.purged()
 			e.schedule(q)
 		}
+		a.Count += scheduled
 		done(reply{answer: a})
 	})
 }

@@ -21,6 +21,7 @@ type Figures struct {
 	Ready       uint64 // messages that wait for a consumer
 	Delayed     uint64 // of these, returned ones that have to wait before they have any
 	Unacked     uint64 // delivered and not yet settled
+	Scheduled   uint64 // not due yet, and not part of Ready or Bytes
 	DeadLetters uint64
 	DeadBytes   uint64 // of their bodies
 	Bytes       uint64 // of the bodies of all messages
@@ -179,7 +180,7 @@ func (e *Engine) statsOf(sq *queue.Queue) Figures {
 	f := Figures{
 		Queue: sq.ID(), VHost: sq.Settings().VHost,
 		Ready: sq.Messages(), DeadLetters: sq.PendingDeadLetters(), DeadBytes: sq.PendingDeadLetterBytes(), Bytes: sq.Bytes(), Published: sq.Published(),
-		Spilled: e.spilled(sq),
+		Spilled: e.spilled(sq), Scheduled: sq.Scheduled(),
 	}
 	f.Duplicates, f.DeduplicationIDs = sq.Duplicates(), sq.DeduplicationIDs()
 	f.GroupKey = sq.Settings().GroupKey
@@ -267,7 +268,7 @@ func (q *queueRuntime) oldestUnacked(sq *queue.Queue, scanLimit int) (it queue.I
 
 // idle says whether there is nothing to tell of a queue.
 func (f *Figures) idle() bool {
-	return f.Published == 0 && f.DeduplicationIDs == 0 && f.Consumers == 0 && f.DeadLetters == 0
+	return f.Published == 0 && f.DeduplicationIDs == 0 && f.Consumers == 0 && f.DeadLetters == 0 && f.Scheduled == 0
 }
 
 // All returns the statistics of the queues that were ever used, in no particular order.

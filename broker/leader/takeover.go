@@ -59,6 +59,7 @@ func (e *Engine) takeUpBusy() {
 	e.cfg.Log.Locked(func(s *queue.State) {
 		for id := range s.Queues() {
 			sq := s.Queue(id)
+			e.watchSchedule(sq)
 			if last := sq.NextSeq() - 1; sq.Mark() > last {
 				e.before[id] = last
 			}

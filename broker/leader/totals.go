@@ -11,6 +11,7 @@ type Totals struct {
 	Ready, Unacked uint64
 	Bytes          uint64 // of both, as far as known
 	DeadLetters    uint64 // dead-lettered messages that have not reached their targets
+	Scheduled      uint64 // messages that are not due yet
 	// Oldest is when the oldest message in any queue but streams was published, as Changed found last;
 	// zero when there is none.
 	Oldest time.Time
@@ -21,7 +22,7 @@ func (e *Engine) Totals() Totals {
 	var t queue.Totals
 	e.cfg.Log.Locked(func(s *queue.State) { t = s.Totals() })
 	away := min(uint64(max(e.away.Load(), 0)), t.Messages)
-	sum := Totals{Ready: t.Messages - away, Unacked: away, Bytes: t.Bytes, DeadLetters: t.DeadLetters}
+	sum := Totals{Ready: t.Messages - away, Unacked: away, Bytes: t.Bytes, DeadLetters: t.DeadLetters, Scheduled: t.Scheduled}
 	if oldest := e.lengths.waiting.Load(); oldest != 0 {
 		sum.Oldest = time.Unix(0, oldest)
 	}

@@ -86,7 +86,7 @@ func (r route) example() string {
 	values := map[string]string{
 		"vhost": "%2F", "user": "u", "queue": "q1", "exchange": "x", "source": "x", "destination": "q1", "props": "k", "node": "n1", "group": "1",
 		"component": "shovel", "within": "1", "unit": "weeks", "port": "5672", "protocols": "amqp", "password": "x", "pattern": ".*", "name": "p", "filter": "rabbit",
-		"topic": "status", "client_id": "device",
+		"topic": "status", "client_id": "device", "message_id": "m", "number": "3",
 	}
 	switch {
 	case r.pattern == "/api/warren/audit":
@@ -107,7 +107,7 @@ func (r route) example() string {
 		values["name"] = "max-channels"
 	case strings.HasPrefix(r.pattern, "/api/feature-flags/"):
 		values["name"] = "stream_queue"
-	case strings.HasPrefix(r.pattern, "/api/warren/exchanges/"):
+	case strings.HasPrefix(r.pattern, "/api/warren/exchanges/"), strings.Contains(r.pattern, "/{exchange}/scheduled"):
 		values["exchange"] = "delayed"
 	case strings.Contains(r.pattern, "/e/{source}/e/"):
 		values["destination"] = "x"

@@ -19,6 +19,7 @@ import (
 
 // Messages are those of all queues, in their places.
 type Messages interface {
+	Schedules
 	// Browse looks at messages; nothing becomes of them. filter is for MatchMessages.
 	Browse(ctx context.Context, id queue.ID, b leader.Browse, filter string) (leader.Sight, error)
 	// Operate drops or moves messages that nobody holds.

@@ -43,6 +43,8 @@ var orders = map[string]string{
 	"PUT /api/user-limits/":                                       `{"value":9}`,
 	"PUT /api/exchanges/":                                         `{"type":"topic","durable":true}`,
 	"PUT /api/queues/{vhost}/{queue}":                             `{"durable":true,"arguments":{"x-max-length":7}}`,
+	"PUT /api/queues/{vhost}/{queue}/scheduled":                   `{"deliver_at":1000}`,
+	"PUT /api/exchanges/{vhost}/{exchange}/scheduled":             `{"deliver_at":1000}`,
 	"POST /api/bindings/":                                         `{"routing_key":"new"}`,
 	"POST /api/exchanges/":                                        `{"routing_key":"q1","properties":{},"payload":"hello","payload_encoding":"string"}`,
 	"POST /api/definitions":                                       `{"queues":[{"name":"imported","vhost":"/","durable":true,"auto_delete":false,"arguments":{}}]}`,

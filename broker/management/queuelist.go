@@ -200,7 +200,7 @@ func (j *queueJSON) setStats(q *observe.Queue, r *stats.Ranges, now time.Time) {
 	j.lengthsJSON = &lengths
 	f := &queueStats{
 		DeadLetters: q.DeadLetters, LettersMove: detail(stats.QueueSchema, &q.Sampled, r, stats.DeadLetters), DeadBytes: q.DeadBytes,
-		Bytes: q.Bytes, ReadyBytes: q.Bytes - q.OutBytes, UnackedBytes: q.OutBytes,
+		Scheduled: q.Scheduled, Bytes: q.Bytes, ReadyBytes: q.Bytes - q.OutBytes, UnackedBytes: q.OutBytes,
 		Consumers: q.Consumers, Capacity: q.Served, Utilisation: q.Served, Memory: q.Memory(),
 		Messages:    statsOf(stats.QueueSchema, &q.Sampled, r, stats.Rates),
 		OldestReady: milliseconds(q.OldestReady), OldestUnacked: milliseconds(q.OldestUnacked), from: q,

@@ -51,6 +51,7 @@ type queueStats struct {
 	InMemory       uint64   `json:"messages_ram"`
 	InMemoryReady  uint64   `json:"messages_ready_ram"`
 	InMemoryOut    uint64   `json:"messages_unacknowledged_ram"`
+	Scheduled      uint64   `json:"messages_scheduled"`
 	DeadLetters    uint64   `json:"messages_dlx"`
 	LettersMove    details  `json:"messages_dlx_details"`
 	DeadBytes      uint64   `json:"message_bytes_dlx"`

@@ -38,6 +38,7 @@ func (s *Server) routes() {
 	s.queueRoutes()
 	s.exchangeRoutes()
 	s.messageRoutes()
+	s.scheduleRoutes()
 	s.clientRoutes()
 	s.mqttRoutes()
 	s.pluginRoutes()

@@ -27,6 +27,9 @@ const (
 	operateBody     = "numbers:array filter:object state:string limit:integer after:integer"
 )
 
+const scheduledPaths = "/api/queues/{vhost}/{queue}/scheduled/{message_id} /api/queues/{vhost}/{queue}/scheduled/number/{number} " +
+	"/api/exchanges/{vhost}/{exchange}/scheduled/{message_id} /api/exchanges/{vhost}/{exchange}/scheduled/number/{number}"
+
 // status is what checks say.
 type status map[string]any
 
@@ -87,6 +90,10 @@ var usages = []usage{
 		routes: "POST /api/warren/queues/{vhost}/{queue}/messages/move /api/warren/exchanges/{vhost}/{exchange}/messages/move",
 		body:   operateBody + " to:object", answer: operatedJSON{},
 	},
+
+	{routes: "GET /api/queues/{vhost}/{queue}/scheduled /api/exchanges/{vhost}/{exchange}/scheduled", query: "after limit truncate encoding", answer: scheduledPage{}},
+	{routes: "PUT " + scheduledPaths, body: "deliver_at:integer!", answer: map[string]uint64{}},
+	{routes: "DELETE " + scheduledPaths, answer: map[string]uint64{}},
 
 	{routes: "GET /api/exchanges /api/exchanges/{vhost}", query: listing + "disable_stats " + sampling, answer: []exchangeJSON{}},
 	{routes: "GET /api/exchanges/{vhost}/{exchange}", query: "columns " + sampling, answer: exchangeJSON{}},

@@ -46,6 +46,7 @@ func queueTypeLabel(t stats.QueueType) string { return "rabbit_" + t.String() + 
 func (f *Families) messages(s *stats.Node) {
 	s.EachProtocol(f.protocol)
 	f.deadLetters(s)
+	f.releases(&s.Releases)
 	f.filtered("queue", &s.Filters.Queues)
 	f.filtered("stream", &s.Filters.Streams)
 }
@@ -53,6 +54,14 @@ func (f *Families) messages(s *stats.Node) {
 func (f *Families) filtered(source string, s *stats.Filtered) {
 	f.Counter("warren_filter_messages_evaluated_total", "Evaluations of a consumer's filter for a message.", s.Evaluated.Load(), "source", source)
 	f.Counter("warren_filter_messages_skipped_total", "Evaluations of a consumer's filter that did not select the message.", s.Skipped.Load(), "source", source)
+}
+
+const helpScheduled = "Scheduled messages that are not due yet."
+
+func (f *Families) releases(s *stats.Releases) {
+	f.Counter("warren_scheduled_messages_released_total", "Scheduled messages that became due and were appended to their queues.", s.Released.Load())
+	f.Counter("warren_scheduled_messages_late_total", "Scheduled messages that were appended more than a second after their due time.", s.Late.Load())
+	f.Seconds("warren_scheduled_messages_lateness_seconds_total", "Time between the due times of scheduled messages and their release, added up.", float64(s.Lateness.Load())/1000)
 }
 
 // protocol adds the metrics that have the protocol label.
@@ -143,6 +152,7 @@ func (f *Families) sums(n *Node, s *stats.Node) {
 	f.Gauge("rabbitmq_queue_messages_ready", helpReady, float64(q.Ready))
 	f.Gauge("rabbitmq_queue_messages_unacked", helpUnacked, float64(q.Unacked))
 	f.Gauge("rabbitmq_queue_messages", helpMessages, float64(q.Ready+q.Unacked))
+	f.Gauge("warren_queue_messages_scheduled", helpScheduled, float64(q.Scheduled))
 	f.Gauge("rabbitmq_queue_messages_bytes", helpBytes, float64(q.Bytes))
 	f.Gauge("rabbitmq_queue_consumers", helpConsumers, float64(s.TotalConsumers()))
 	f.Gauge("warren_oldest_message_age_seconds", "Age of the oldest message in the queues that this node leads.", age(q.Oldest))

@@ -35,6 +35,7 @@ type Queues struct {
 	Ready, Unacked uint64
 	Bytes          uint64    // of all messages
 	DeadLetters    uint64    // on their way
+	Scheduled      uint64    // not due yet
 	Oldest         time.Time // when the oldest message was published, but for streams; zero without any
 }
 

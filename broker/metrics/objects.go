@@ -42,6 +42,7 @@ type Queue struct {
 	WindowIDs      uint64      // in its deduplication windows
 	Spilled        uint64      // of an InMemory queue: messages that were moved to disk
 	SpilledBytes   uint64      // their size
+	Scheduled      uint64      // messages that are not due yet
 	Oldest         time.Time   // when its first message was published; zero without one
 	Unread         uint64      // of a stream: what the consumer that is behind most has not got
 	Published      uint64      // messages that ever came into it
@@ -204,6 +205,7 @@ func (s *scrape) queueLengths() {
 	s.perQueue("rabbitmq_queue_messages_ready", helpReady, func(q *Queue) float64 { return float64(q.Ready) })
 	s.perQueue("rabbitmq_queue_messages_unacked", helpUnacked, func(q *Queue) float64 { return float64(q.Unacked) })
 	s.perQueue("rabbitmq_queue_messages", helpMessages, func(q *Queue) float64 { return float64(q.Ready + q.Unacked) })
+	s.perQueue("warren_queue_messages_scheduled", helpScheduled, func(q *Queue) float64 { return float64(q.Scheduled) })
 }
 
 func (s *scrape) queueConsumers() {

@@ -38,6 +38,7 @@ type Node struct {
 	Exchanges Exchanges
 	VHosts    VHosts
 	Filters   Filters
+	Releases  Releases
 }
 
 // AddChurn counts n of c.

@@ -105,7 +105,7 @@ const tryTimeout = 1500 * time.Millisecond
 
 func (e *Edge) try(ctx context.Context, t Target, r *pb.CallRequest) (*pb.CallReply, error) {
 	timeout := tryTimeout
-	if r.GetOperate() != nil {
+	if r.GetOperate() != nil || r.GetListScheduled() != nil || r.GetChangeScheduled() != nil {
 		timeout = operateTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -160,6 +160,10 @@ func (e *Edge) callEngine(ctx context.Context, engine *leader.Engine, r *pb.Call
 		err = engine.Forget(ctx, id)
 	case *pb.CallRequest_Browse:
 		reply, err = e.browse(ctx, engine, id, call.Browse)
+	case *pb.CallRequest_ListScheduled:
+		reply, err = listScheduled(ctx, engine, id, call.ListScheduled)
+	case *pb.CallRequest_ChangeScheduled:
+		reply, err = changeScheduled(ctx, engine, id, call.ChangeScheduled)
 	case *pb.CallRequest_Operate:
 		reply, err = operate(ctx, engine, id, call.Operate)
 	default:

@@ -124,11 +124,16 @@ func (c *Client) Put(ctx context.Context, path string, v any) (created bool, err
 
 // Post posts a JSON value and, unless into is nil, reads the one that is answered.
 func (c *Client) Post(ctx context.Context, path string, v, into any) error {
+	return c.Request(ctx, http.MethodPost, path, v, into)
+}
+
+// Request is Post with any method.
+func (c *Client) Request(ctx context.Context, method, path string, v, into any) error {
 	body, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
-	b, _, err := c.do(ctx, http.MethodPost, path, body, nil)
+	b, _, err := c.do(ctx, method, path, body, nil)
 	if err != nil || into == nil || len(b) == 0 {
 		return err
 	}

@@ -82,7 +82,7 @@ func allCommands() []*command {
 	return slices.Concat(
 		helpCommands(), userCommands(), permissionCommands(), vhostCommands(), policyCommands(), limitCommands(), parameterCommands(),
 		queueCommands(), connectionCommands(), listingCommands(), liveCommands(), nodeCommands(), memberCommands(), joiningCommands(), lifecycleCommands(), awaitCommands(),
-		definitionCommands(), settingCommands(), diagnosticCommands(), logCommands(), attemptCommands(), deprecationCommands(), environmentCommands(), machineCommands(), replicaCommands(), recoveryCommands(), messageCommands(), declareCommands(), stubCommands(),
+		definitionCommands(), settingCommands(), diagnosticCommands(), logCommands(), attemptCommands(), deprecationCommands(), environmentCommands(), machineCommands(), replicaCommands(), recoveryCommands(), messageCommands(), scheduleCommands(), declareCommands(), stubCommands(),
 		checkCommands(), listenerCommands(), pluginCommands(), encryptionCommands(), mqttStateCommands(), protocolConnectionCommands(),
 	)
 }

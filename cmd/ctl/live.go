@@ -108,7 +108,7 @@ func listQueues() *command {
 		short: "Lists queues and their properties", section: queues, tools: inBoth,
 		columns: columns(`name durable auto_delete arguments policy operator_policy effective_policy_definition pid owner_pid exclusive
 			exclusive_consumer_pid exclusive_consumer_tag messages_ready messages_unacknowledged messages messages_ready_ram
-			messages_unacknowledged_ram messages_ram messages_paged_out messages_dlx messages_persistent message_bytes message_bytes_ready message_bytes_unacknowledged
+			messages_unacknowledged_ram messages_ram messages_paged_out messages_dlx messages_scheduled messages_persistent message_bytes message_bytes_ready message_bytes_unacknowledged
 			message_bytes_ram message_bytes_persistent head_message_timestamp disk_reads disk_writes consumers consumer_utilisation
 			consumer_capacity memory state type leader members online oldest_message_age messages_deduplicated deduplication_ids`),
 		flags: func(f *pflag.FlagSet) {

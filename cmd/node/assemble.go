@@ -225,7 +225,7 @@ func (n *Node) assembleQueues() (err error) {
 	n.leading = &cluster.Leading{
 		Self: n.self, Meta: n.meta, Edge: n.edge, Engines: n.engines, Liveness: n.liveness,
 		Unused: n.definitions.Unused, Expired: n.definitions.Expired, DeadLetter: n.countDeadLetters(n.deadLetters.DeadLetter),
-		CountReturns: n.cfg.CountReturns, VHosts: &n.stats.VHosts, Filters: &n.stats.Filters, Logger: ofQueues,
+		CountReturns: n.cfg.CountReturns, VHosts: &n.stats.VHosts, Filters: &n.stats.Filters, Releases: &n.stats.Releases, Logger: ofQueues,
 	}
 	if err := n.assembleTransient(); err != nil {
 		return err

@@ -139,7 +139,7 @@ func (n *Node) nodeMetrics() metrics.Node {
 		}
 	}
 	t := n.engines.Totals()
-	f.Queues = metrics.Queues{Ready: t.Ready, Unacked: t.Unacked, Bytes: t.Bytes, DeadLetters: t.DeadLetters, Oldest: t.Oldest}
+	f.Queues = metrics.Queues{Ready: t.Ready, Unacked: t.Unacked, Bytes: t.Bytes, DeadLetters: t.DeadLetters, Scheduled: t.Scheduled, Oldest: t.Oldest}
 	led := n.engines.Led()
 	n.meta.View(func(t *topology.Topology) {
 		f.Queues.Count = t.CountAt(n.self.Node)
@@ -172,7 +172,7 @@ func (n *Node) queuesLed(ctx context.Context) (list []metrics.Queue) {
 				ID: q.ID, VHost: q.VHost, Name: q.Name, Type: stats.TypeOf(q.Type()),
 				Ready: f.Ready, Unacked: f.Unacked, Bytes: f.Bytes, OutBytes: f.OutBytes, Consumers: f.Consumers,
 				Capacity: capacities[q.ID], Memory: f.Memory(), InMemory: q.Group == 0, Paused: q.Paused,
-				Published: f.Published, Events: f.Events, Unread: f.Unread,
+				Published: f.Published, Events: f.Events, Unread: f.Unread, Scheduled: f.Scheduled,
 			}
 			one.Grouped, one.KeysOwned, one.KeyWaiting = f.GroupKey != "", f.KeysOwned, f.KeyWaiting
 			one.Duplicates, one.WindowIDs = f.Duplicates, f.DeduplicationIDs

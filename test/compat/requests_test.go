@@ -91,6 +91,14 @@ var requests = map[string][]request{
 	"POST /api/warren/exchanges/{vhost}/{exchange}/messages/delete":  {{path: "/api/warren/exchanges/v/later/messages/delete", body: `{"filter":{}}`, before: delayed}},
 	"POST /api/warren/exchanges/{vhost}/{exchange}/messages/move":    {{path: "/api/warren/exchanges/v/later/messages/move", body: `{"filter":{},"to":{"queue":"q"}}`, before: delayed}},
 	"POST /api/warren/exchanges/{vhost}/{exchange}/messages/requeue": {{path: "/api/warren/exchanges/v/later/messages/requeue", body: `{"filter":{}}`, before: delayed}},
+
+	"PUT /api/queues/{vhost}/{queue}/scheduled/{message_id}":             {{body: `{"deliver_at":1}`}},
+	"PUT /api/queues/{vhost}/{queue}/scheduled/number/{number}":          {{body: `{"deliver_at":1}`}},
+	"GET /api/exchanges/{vhost}/{exchange}/scheduled":                    {{path: "/api/exchanges/v/later/scheduled"}},
+	"PUT /api/exchanges/{vhost}/{exchange}/scheduled/{message_id}":       {{path: "/api/exchanges/v/later/scheduled/m", body: `{"deliver_at":1}`}},
+	"PUT /api/exchanges/{vhost}/{exchange}/scheduled/number/{number}":    {{path: "/api/exchanges/v/later/scheduled/number/99999", body: `{"deliver_at":1}`}},
+	"DELETE /api/exchanges/{vhost}/{exchange}/scheduled/{message_id}":    {{path: "/api/exchanges/v/later/scheduled/m"}},
+	"DELETE /api/exchanges/{vhost}/{exchange}/scheduled/number/{number}": {{path: "/api/exchanges/v/later/scheduled/number/99999"}},
 }
 
 const (
@@ -107,7 +115,7 @@ func messageFor(key string) string {
 
 // usual are the values of variables, by themselves or with the last word of the path before them.
 var usual = map[string]string{
-	"topic": "t", "client_id": "c",
+	"topic": "t", "client_id": "c", "message_id": "m", "number": "99999",
 	"vhost": "v", "queue": "q", "exchange": "x", "source": "x", "q destination": "q", "e destination": "y", "props": "k", "user": "target",
 	"component": "vhost-limits", "parameters name": "limits", "global-parameters name": "g", "policies name": "p", "operator-policies name": "p",
 	"vhost-limits name": "max-queues", "user-limits name": "max-channels", "feature-flags name": "quorum_queue", "topic-permissions exchange": "amq.topic",

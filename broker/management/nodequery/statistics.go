@@ -36,6 +36,7 @@ var queueColumns = func() map[string]observe.Column {
 	now("messages_waiting_for_key", func(_ uint64, f *leader.Figures) float64 { return float64(f.KeyWaiting) })
 	now("deduplication_ids", func(_ uint64, f *leader.Figures) float64 { return float64(f.DeduplicationIDs) })
 	now("consumers", func(_ uint64, f *leader.Figures) float64 { return float64(f.Consumers) })
+	now("messages_scheduled", func(_ uint64, f *leader.Figures) float64 { return float64(f.Scheduled) })
 	now("message_bytes", bytesOf)
 	now("message_bytes_ready", func(_ uint64, f *leader.Figures) float64 { return float64(f.Bytes - f.OutBytes) })
 	now("message_bytes_unacknowledged", func(_ uint64, f *leader.Figures) float64 { return float64(f.OutBytes) })

@@ -41,6 +41,9 @@ func (c *conn) stage(ctx context.Context, in *incoming) error {
 		if err := c.route(ctx, in, (*core.Session).Check); err != nil {
 			return c.reject(in, err)
 		}
+		if _, scheduled := c.publisher.publication.Message.Extensions.Get(queue.ExtensionSchedule); scheduled {
+			return packet.Errorf(packet.ImplementationSpecificError, "a retained message cannot have x-deliver-at, because new subscribers would receive it before it is due")
+		}
 	}
 	b := c.openBatch()
 	b.messages = append(b.messages, staged{incoming: *in})

@@ -11,6 +11,7 @@ import { deduplicationFacts } from "../parts/deduplication.js";
 import { Listing, Paged, usePage } from "../parts/table.js";
 import { Messages } from "../parts/messages.js";
 import { publish } from "../parts/publish.js";
+import { Scheduled } from "../parts/scheduled.js";
 import { life, living, useVHosts, VHostChoice } from "./queues.js";
 
 const types = ["direct", "fanout", "topic", "headers", "x-consistent-hash", "x-modulus-hash", "x-random", "x-local-random", "x-recent-history", "x-delayed-message", "x-jms-topic", "x-message-deduplication"];
@@ -84,7 +85,7 @@ export function OneExchange({ name: [vhost, name] }) {
         { name: "", show: (b) => html`<button type="button" class="danger" onClick=${() => unbind(b, b.destination, out.reload)}>Unbind</button>` },
       ]}><${Picture} exchange=${x} into=${into} out=${out.data} /><//>` : html`<p>Every queue is implicitly bound to the default exchange, with the queue name as the routing key.</p>`}
     <//>
-    ${x.messages_delayed !== undefined && html`<${Messages} q=${x} vhost=${vhost} name=${name} reload=${again} />`}`;
+    ${x.messages_delayed !== undefined && html`<${Messages} q=${x} vhost=${vhost} name=${name} reload=${again} /><${Scheduled} q=${x} vhost=${vhost} name=${name} reload=${again} />`}`;
 }
 
 export const destination = (b) => html`<a href=${link([b.destination_type === "queue" ? "queues" : "exchanges", b.vhost, b.destination])}>${b.destination}</a> <small>${b.destination_type}</small>`;

@@ -21,13 +21,13 @@ import { PauseButton } from "../parts/pause.js";
 import { consumerColumns } from "./clients.js";
 import { purgeQueues, removeQueues, queueState, queueType, oldestAt } from "./queues.js";
 
-const tabs = { "": "Overview", messages: "Messages", settings: "Settings", replicas: "Replicas", bindings: "Bindings" };
+const tabs = { "": "Overview", messages: "Messages", scheduled: "Scheduled", settings: "Settings", replicas: "Replicas", bindings: "Bindings" };
 
 const lines = { ready: "messages_ready", unacked: "messages_unacknowledged", letters: "messages_dlx", delayed: "messages_delayed", in: "publish", out: "deliver_get", ack: "ack", again: "redeliver" };
 
 // All but the consumers, who may be thousands.
 const columns = "name,vhost,type,durable,auto_delete,exclusive,arguments,effective_policy_definition,deduplication,deduplication_ids,messages_deduplicated,node,members,online,state,policy,operator_policy,idle_since,consumers,message_bytes,message_stats," +
-  "oldest_ready_at,oldest_unacknowledged_at,consumer_capacity,commit_latency,message_returns,publishers,messages_by_priority,next_delayed_at,group_key,group_keys_owned,messages_waiting_for_key," + ["messages", "messages_ready", "messages_unacknowledged", "messages_dlx", "messages_delayed"].map((c) => `${c},${c}_details`);
+  "oldest_ready_at,oldest_unacknowledged_at,consumer_capacity,commit_latency,message_returns,publishers,messages_by_priority,next_delayed_at,messages_scheduled,group_key,group_keys_owned,messages_waiting_for_key," + ["messages", "messages_ready", "messages_unacknowledged", "messages_dlx", "messages_delayed"].map((c) => `${c},${c}_details`);
 
 export function OneQueue({ name: [vhost, name] }) {
   const past = usePast(path("queues", vhost, name), lines);
@@ -35,7 +35,7 @@ export function OneQueue({ name: [vhost, name] }) {
   if (!q) return html`<h1>${name}</h1><${Trouble} error=${error} />`;
   past.add(at, q);
   const tab = route.value.query.tab || "";
-  const View = { "": Overview, messages: Messages, settings: Settings, replicas: Replicas, bindings: Bindings }[tab] || Overview;
+  const View = { "": Overview, messages: Messages, scheduled: Scheduled, settings: Settings, replicas: Replicas, bindings: Bindings }[tab] || Overview;
   return html`
     <h1>${name} ${queueState(q)}</h1>
     <${Trouble} error=${error} />
@@ -59,6 +59,7 @@ function Overview({ q, vhost, name, past, at }) {
     <${Figure} name="Ready" value=${q.messages_ready} move=${q.messages_ready_details?.rate} />
     <${Figure} name="Unacked" value=${q.messages_unacknowledged} href=${messages("unacknowledged")} move=${q.messages_unacknowledged_details?.rate} />
     ${delayed && html`<${Figure} name="Delayed" value=${q.messages_delayed} move=${q.messages_delayed_details.rate} />`}
+    ${q.messages_scheduled > 0 && html`<${Figure} name="Scheduled" value=${q.messages_scheduled} href=${link(["queues", vhost, name], { tab: "scheduled" })} />`}
     <${Figure} name="Dead-lettered" title="Dead-lettered messages that this queue holds until their target queues confirm them" value=${q.messages_dlx} href=${messages("dead_lettered")} move=${q.messages_dlx_details?.rate} is=${q.messages_dlx > 0 ? "warn" : ""} />
     <${Figure} name="Oldest message" value=${html`<${Age} of=${oldestAt(q)} />`} />
     <${Figure} name="Consumers" value=${q.consumers} note=${q.consumers > 0 && `capacity ${percent(q.consumer_capacity)}`} is=${q.consumers || !q.messages_ready ? "" : "warn"} />

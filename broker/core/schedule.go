@@ -1,0 +1,27 @@
+package core
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// setDueTime turns the header x-deliver-at into the extension that queues act on. Below level 3 it only logs
+// a warning: earlier releases accept the header, so a refusal would break publishers during a rolling upgrade.
+func (s *Session) setDueTime(p *Publication) error {
+	value, ok := p.View.DeliverAtHeader()
+	if !ok {
+		return nil
+	}
+	if err := s.c.view(func(t *topology.Topology) error { return t.RequireLevel(level.Third, "scheduling") }); err != nil {
+		s.c.b.ignoredDueTimes.Log(s.Logger(), "x-deliver-at header ignored; the message is delivered immediately", "reason", err)
+		return nil
+	}
+	due, err := message.DueTime(message.DeliverAt, value, time.Now())
+	if err == nil {
+		p.Message.Extensions = p.Message.Extensions.WithoutDue().WithDue(due, p.View.MessageID())
+	}
+	return err
+}

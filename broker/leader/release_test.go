@@ -1,0 +1,159 @@
+package leader_test
+
+import (
+	"math"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// identified sets a message's ID to its body.
+func identified(m queue.Message) queue.Message {
+	m.Properties = append([]byte{0, 0x80, byte(len(m.Body))}, m.Body...)
+	return m
+}
+
+func dueIn(wait time.Duration, m queue.Message) queue.Message {
+	m.Extensions = m.Extensions.WithDue(time.Now().Add(wait).UnixMilli(), string(m.Body))
+	return identified(m)
+}
+
+// listed returns the bodies of the messages in the queue's list.
+func (r *rig) listed() (bodies []string) {
+	r.t.Helper()
+	synctest.Wait()
+	page, err := r.engine.Browse(r.t.Context(), q1, leader.Browse{Limit: 100, Bytes: 100})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	for _, m := range page.Messages {
+		bodies = append(bodies, string(m.Message.Body))
+	}
+	return bodies
+}
+
+// scheduled returns the bodies of the scheduled messages, which it lists two at a time.
+func (r *rig) scheduled() (bodies []string) {
+	r.t.Helper()
+	for query, more := (leader.ScheduleQuery{Limit: 2, Bytes: 100}), true; more; {
+		page, err := r.engine.ListScheduled(r.t.Context(), q1, query)
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		for _, m := range page.Messages {
+			bodies, query.After = append(bodies, string(m.Message.Body)), queue.ScheduleKey{Due: m.Deadline.UnixMilli(), Number: m.Number}
+		}
+		more = page.More
+	}
+	return bodies
+}
+
+// change applies c to all messages with an ID, and checks how many there were.
+func (r *rig) change(id string, c leader.ScheduleChange, count uint64) {
+	r.t.Helper()
+	got := uint64(0)
+	for c.MessageID, c.Numbers = id, (queue.Range{First: 1, Last: math.MaxUint64}); c.Numbers.First <= c.Numbers.Last; {
+		done, err := r.engine.ChangeScheduled(r.t.Context(), q1, c)
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		got, c.Numbers = got+done.Count, done.Rest
+	}
+	if got != count {
+		r.t.Fatalf("changed %d messages with the ID %q, want %d", got, id, count)
+	}
+}
+
+var cancellation = leader.ScheduleChange{Cancel: true}
+
+func moveTo(wait time.Duration) leader.ScheduleChange {
+	return leader.ScheduleChange{Due: time.Now().Add(wait).UnixMilli()}
+}
+
+func TestScheduledMessagesAreReleasedInOrderAndOnTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var counted stats.Releases
+		r := newRig(t, leader.Config{Releases: &counted})
+		r.send(dueIn(time.Hour, plain("c")), dueIn(time.Minute, plain("a")), plain("now"), dueIn(time.Minute, plain("b")), dueIn(-time.Second, plain("past")))
+		want(t, "scheduled", r.scheduled(), "a", "b", "c")
+		time.Sleep(time.Minute - time.Millisecond)
+		want(t, "just before", r.listed(), "now", "past")
+		time.Sleep(time.Millisecond)
+		want(t, "at the due time", r.listed(), "now", "past", "a", "b")
+		if n, late := counted.Released.Load(), counted.Lateness.Load(); n != 2 || late != 0 {
+			t.Errorf("counted %d releases that were %d ms late", n, late)
+		}
+		r.succeed(resumes)
+		time.Sleep(59 * time.Minute)
+		want(t, "under the next leader", r.listed(), "now", "past", "a", "b", "c")
+	})
+}
+
+func TestTTLStartsAtTheRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, leader.Config{})
+		r.send(dueIn(time.Minute, mortal("a", 10*time.Second)))
+		time.Sleep(69 * time.Second)
+		want(t, "9 s after the release", r.listed(), "a")
+		time.Sleep(2 * time.Second)
+		want(t, "11 s after the release", r.listed())
+	})
+}
+
+func TestManyMessagesWithOneDueTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, leader.Config{})
+		var list []queue.Message
+		for i := range 7000 {
+			list = append(list, dueIn(time.Minute, plain(strconv.Itoa(i%3))))
+		}
+		r.send(list...)
+		r.change("1", cancellation, 2333)
+		time.Sleep(time.Minute)
+		if got := r.messages(); got != 7000-2333 {
+			t.Errorf("%d messages were released", got)
+		}
+	})
+}
+
+func TestCancelAndReschedule(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, leader.Config{})
+		r.send(dueIn(time.Minute, plain("a")), dueIn(time.Minute, plain("b")), dueIn(time.Hour, plain("c")), dueIn(time.Hour, plain("a")))
+		r.change("a", cancellation, 2)
+		r.change("b", moveTo(time.Hour), 1)
+		r.change("c", moveTo(-time.Hour), 1)
+		time.Sleep(2 * time.Minute)
+		want(t, "released", r.listed(), "c")
+		r.change("c", cancellation, 0)
+		if n, err := r.engine.Purge(t.Context(), q1); n != 2 || err != nil {
+			t.Errorf("purged %d messages, %v", n, err)
+		}
+		want(t, "after the purge", r.scheduled())
+	})
+}
+
+func TestCancelAndRescheduleInADelayedMessageExchange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, leader.Config{})
+		r.configure(queue.Settings{Delays: "x"})
+		r.send(identified(mortal("a", 3*time.Minute)), identified(mortal("b", time.Minute)), dueIn(time.Hour, mortal("c", 2*time.Minute)))
+		want(t, "delayed", r.scheduled(), "b", "c", "a")
+		r.change("b", moveTo(10*time.Minute), 1)
+		r.change("a", cancellation, 1)
+		want(t, "after the changes", r.scheduled(), "c", "b")
+		time.Sleep(10*time.Minute - time.Millisecond)
+		if routed := r.letters.take(); len(routed) != 1 {
+			t.Errorf("routed %q, want c alone", routed)
+		}
+		time.Sleep(time.Millisecond)
+		if routed := r.letters.take(); len(routed) != 1 || r.messages() != 0 {
+			t.Errorf("routed %q, want b, which is the last", routed)
+		}
+	})
+}

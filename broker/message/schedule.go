@@ -1,0 +1,50 @@
+package message
+
+import (
+	"bytes"
+	"strconv"
+	"time"
+
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// DeliverAt is the header with the time before which a message is not delivered, in Unix milliseconds.
+const DeliverAt = "x-deliver-at"
+
+// MessageID returns the message-id property, or "" if there is none.
+func (v *View) MessageID() string {
+	id, _ := v.Property("message_id")
+	return id
+}
+
+// DeliverAtHeader returns the value of the header DeliverAt. It is cheap for a message that has none.
+func (v *View) DeliverAtHeader() (value any, ok bool) {
+	if !bytes.Contains(v.PropertyView.Headers, []byte(DeliverAt)) {
+		return nil, false
+	}
+	return v.Header(DeliverAt)
+}
+
+// DueTime converts an integer, a timestamp or a decimal string to Unix milliseconds. A time before 1970 becomes 0.
+// A time that is more than ten years after now is refused, because it is probably in another unit. name is the header
+// or field that the value came from.
+func DueTime(name string, value any, now time.Time) (int64, error) {
+	due, ok := topology.Integer(value)
+	switch v := value.(type) {
+	case time.Time:
+		due, ok = min(max(v.Unix(), 0), 1<<50)*1000, true
+	case string:
+		var err error
+		if due, err = strconv.ParseInt(v, 10, 64); err != nil {
+			return 0, invalid("invalid %s %.40q: expected a whole number of milliseconds since 1970", name, v)
+		}
+		ok = true
+	}
+	switch {
+	case !ok:
+		return 0, invalid("invalid %s of type %s: expected an integer with milliseconds since 1970, or a timestamp", name, topology.FieldType(value))
+	case due > now.UnixMilli()+maxExpiration:
+		return 0, invalid("invalid %s %d: the time is more than 10 years ahead; the unit is milliseconds since 1970", name, due)
+	}
+	return max(due, 0), nil
+}

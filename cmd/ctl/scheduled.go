@@ -1,0 +1,175 @@
+package ctl
+
+import (
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+func scheduleCommands() []*command {
+	return []*command{listScheduled(), cancelScheduled(), reschedule()}
+}
+
+// scheduleTarget selects scheduled messages of a queue or of a delayed message exchange.
+type scheduleTarget struct {
+	exchange  bool
+	messageID string
+	number    uint64
+}
+
+func (t *scheduleTarget) exchangeFlag(f *pflag.FlagSet) {
+	f.BoolVar(&t.exchange, "exchange", false, "use a delayed-message exchange; pass the exchange name as <queue>")
+}
+
+func (t *scheduleTarget) flags(f *pflag.FlagSet) {
+	t.exchangeFlag(f)
+	f.StringVar(&t.messageID, "message-id", "", "select all scheduled messages with this message ID")
+	f.Uint64Var(&t.number, "number", 0, "select one message by the number that list_scheduled shows")
+}
+
+func (t *scheduleTarget) kind() string {
+	if t.exchange {
+		return "exchange"
+	}
+	return "queue"
+}
+
+func (t *scheduleTarget) path(vhost, name string, more ...string) string {
+	return control.Path(append([]string{t.kind() + "s", vhost, name, "scheduled"}, more...)...)
+}
+
+func listScheduled() *command {
+	var t scheduleTarget
+	limit := 50
+	return &command{
+		use: "list_scheduled [--vhost <vhost>] [--exchange] [--limit <limit>] <queue> [<column> ...]", minArgs: 1, maxArgs: -1, section: messages,
+		short:   "Lists scheduled messages in the order of their due times",
+		long:    "The column due is the due time in UTC, and deliver_at is the same time in milliseconds since 1970.",
+		columns: columns("number message_id due deliver_at exchange routing_key payload_bytes payload payload_encoding properties"),
+		flags: func(f *pflag.FlagSet) {
+			t.exchangeFlag(f)
+			f.IntVar(&limit, "limit", limit, "maximum number of messages to list")
+		},
+		run: func(c *call, args []string) error {
+			shown := columns("number message_id due routing_key payload_bytes payload")
+			if len(args) > 1 {
+				shown = args[1:]
+			}
+			for _, column := range shown {
+				if !slices.Contains(c.columns, column) {
+					return misuse("Info key(s) " + column + " are not supported")
+				}
+			}
+			if limit < 1 {
+				return misuse("--limit must be a positive integer")
+			}
+			c.banner("Listing scheduled messages in %s '%s' in vhost '%s' ...", t.kind(), args[0], c.vhost)
+			rows, err := c.scheduledRows(t.path(c.vhost, args[0]), limit)
+			if err != nil {
+				return err
+			}
+			return c.rows(shown, rows)
+		},
+	}
+}
+
+func (c *call) scheduledRows(path string, limit int) (rows []row, err error) {
+	for after := new(""); after != nil && len(rows) < limit; {
+		var page struct {
+			Messages []row
+			Next     *string
+		}
+		query := url.Values{"after": {*after}, "limit": {strconv.Itoa(min(limit-len(rows), 500))}}
+		if err := c.node.Get(c.ctx, path+"?"+query.Encode(), &page); err != nil {
+			return nil, orMissing(err, noObject())
+		}
+		for _, m := range page.Messages {
+			ms, _ := m["deliver_at"].(float64)
+			m["due"] = time.UnixMilli(int64(ms)).UTC().Format("2006-01-02T15:04:05.000Z")
+		}
+		rows, after = append(rows, page.Messages...), page.Next
+	}
+	return rows, nil
+}
+
+func cancelScheduled() *command {
+	var t scheduleTarget
+	return &command{
+		use: "cancel_scheduled [--vhost <vhost>] [--exchange] [--message-id <id>] [--number <number>] <queue>", minArgs: 1, maxArgs: 1, section: messages,
+		short: "Deletes scheduled messages before they are due",
+		long:  "Select the messages with either --message-id or --number. A canceled message is neither delivered nor dead-lettered.",
+		flags: t.flags,
+		run: func(c *call, args []string) error {
+			return c.changeScheduled(&t, args[0], http.MethodDelete, nil, "Canceling", "Canceled")
+		},
+	}
+}
+
+func reschedule() *command {
+	var t scheduleTarget
+	var at string
+	return &command{
+		use: "reschedule [--vhost <vhost>] [--exchange] [--message-id <id>] [--number <number>] --at <time> <queue>", minArgs: 1, maxArgs: 1, section: messages,
+		short: "Changes the due time of scheduled messages",
+		long:  "Select the messages with either --message-id or --number. A time in the past makes them due now.",
+		flags: func(f *pflag.FlagSet) {
+			t.flags(f)
+			f.StringVar(&at, "at", "", "new due time: "+dueTimeForms)
+		},
+		run: func(c *call, args []string) error {
+			due, ok := parseDueTime(at, time.Now())
+			if !ok {
+				return misuse("--at must be " + dueTimeForms)
+			}
+			return c.changeScheduled(&t, args[0], http.MethodPut, map[string]int64{"deliver_at": due}, "Rescheduling", "Rescheduled")
+		},
+	}
+}
+
+const dueTimeForms = "now, a duration from now such as +90m, a time such as 2030-01-31T09:00:00Z, or milliseconds since 1970"
+
+// parseDueTime returns Unix milliseconds.
+func parseDueTime(text string, now time.Time) (due int64, ok bool) {
+	switch {
+	case text == "now":
+		return 0, true // by the leader's clock
+	case text != "" && text[0] == '+':
+		d, err := time.ParseDuration(text)
+		return now.Add(d).UnixMilli(), err == nil
+	}
+	if at, err := time.Parse(time.RFC3339, text); err == nil {
+		return at.UnixMilli(), true
+	}
+	due, err := strconv.ParseInt(text, 10, 64)
+	return due, err == nil
+}
+
+func (c *call) changeScheduled(t *scheduleTarget, name, method string, body any, doing, done string) error {
+	if (t.messageID == "") == (t.number == 0) {
+		return misuse("select the messages with either --message-id or --number")
+	}
+	path := t.path(c.vhost, name, t.messageID)
+	if t.number != 0 {
+		path = t.path(c.vhost, name, "number", strconv.FormatUint(t.number, 10))
+	}
+	c.banner("%s messages in %s '%s' in vhost '%s' ...", doing, t.kind(), name, c.vhost)
+	var changed struct{ Count uint64 }
+	err := c.node.Request(c.ctx, method, path, body, &changed)
+	if refusal, ok := errors.AsType[*control.Refusal](err); ok && refusal.Code == http.StatusNotFound {
+		if refusal.Reason == "Not Found" {
+			return noObject()
+		}
+		return &failure{code: exitData, text: refusal.Reason}
+	}
+	if err != nil {
+		return err
+	}
+	return c.printResult(done+" "+messageCount(changed.Count), map[string]any{"result": "ok", "count": changed.Count})
+}
