@@ -208,7 +208,9 @@ func TestSingleObjects(t *testing.T) {
 		}},
 		{"/metrics/detailed?family=queue_metrics&queue=1$", "rabbitmq_detailed_queue_process_", []string{`rabbitmq_detailed_queue_process_memory_bytes{queue="q1",vhost="/"} 1024`}},
 		{"/metrics/detailed?family=queue_metrics", "rabbitmq_detailed_queue_head_", []string{`rabbitmq_detailed_queue_head_message_timestamp{queue="q1",vhost="/"} 1.7e+09`}},
-		{"/metrics/detailed?family=queue_metrics&queue=2$", "warren_", []string{`warren_queue_paused{queue="q2",vhost="v"} 0`, `warren_queue_oldest_message_age_seconds{queue="q2",vhost="v"} 0`}},
+		{"/metrics/detailed?family=queue_metrics&queue=2$", "warren_", []string{`warren_queue_paused{queue="q2",vhost="v"} 0`,
+			`warren_queue_messages_deduplicated_total{queue="q2",vhost="v"} 0`, `warren_queue_deduplication_ids{queue="q2",vhost="v"} 0`,
+			`warren_queue_oldest_message_age_seconds{queue="q2",vhost="v"} 0`}},
 		{"/metrics/detailed?family=queue_delivery_metrics&queue=1", "rabbitmq_detailed_queue_messages_acked_total", []string{
 			`rabbitmq_detailed_queue_messages_acked_total{queue="q1",vhost="/"} 9`,
 		}},
