@@ -68,6 +68,7 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 		Unused:     l.Unused,
 		Expired:    l.Expired,
 		DeadLetter: l.DeadLetter,
+		TxPeers:    l.Edge,
 
 		CountReturns: l.CountReturns,
 		Filters:      l.Filters,

@@ -25,6 +25,7 @@ type Config struct {
 	Authenticator Authenticator
 	Routes        *routing.Table // the caller keeps it in step with Definitions
 
+	Committer Committer      // nil: transactions are not atomic
 	Lease     Lease          // nil: Definitions are always current
 	Alarms    Alarms         // nil: there are no alarms
 	Quotas    *quota.Limiter // nil: there are no quotas

@@ -73,6 +73,9 @@ type settlements struct {
 
 // Settle settles deliveries from queue q, and remembers that for AwaitEffects. It takes ownership of ranges.
 func (s *Session) Settle(q queue.ID, sub Subscription, outcome leader.Answer, ranges []queue.Range) {
+	if s.committed {
+		return
+	}
 	sub.Settle(outcome, ranges)
 	t := &s.settlements
 	if t.latest == nil {

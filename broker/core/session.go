@@ -39,6 +39,7 @@ type Session struct {
 	replyQueue  string // of the direct reply-to consumer
 	tally       *tally // nil until the first publish or acknowledgement
 	settlements settlements
+	committed   bool // the settlements that follow were applied by a transaction
 	closed      bool
 
 	// Used by any goroutine.

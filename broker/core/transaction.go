@@ -14,12 +14,13 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Transaction buffers routed messages until a commit. As in RabbitMQ, a commit is not atomic across queues or
-// failures. The front end applies the transaction's acknowledgements after the commit has succeeded.
+// Transaction buffers routed messages and settlements until a commit. From cluster level 3, a commit is atomic. Below
+// that level, as in RabbitMQ, it publishes the messages independently and then applies the settlements.
 type Transaction struct {
-	s        *Session
-	messages []Publication
-	bytes    uint64 // reserved
+	s           *Session
+	messages    []Publication
+	settlements []Settlement
+	bytes       uint64 // reserved
 }
 
 // txMessageBytes is what a buffered message costs in addition to its contents.
@@ -53,10 +54,10 @@ func (tx *Transaction) Add(p *Publication) error {
 	return nil
 }
 
-// Rollback discards the buffered messages.
+// Rollback discards the buffered messages and settlements.
 func (tx *Transaction) Rollback() {
 	tx.s.c.Unreserve(tx.bytes)
-	tx.messages, tx.bytes = nil, 0
+	tx.messages, tx.settlements, tx.bytes = nil, nil, 0
 }
 
 // CommitHooks let a front end take part in a commit. Each may be nil.
@@ -66,14 +67,59 @@ type CommitHooks struct {
 	// Waiting is called when all messages are sent, if any went to a queue. It may block until the client is woken,
 	// which happens when all outcomes are known.
 	Waiting func()
+	// Settle is called after a successful commit. In it, the front end settles the deliveries that it has added to the
+	// transaction, as it would outside a transaction. After an atomic commit, that only updates credit and counters.
+	Settle func()
 }
 
-// Commit publishes the buffered messages and waits until all are committed. The transaction is empty afterward.
+// Commit returns when the transaction's messages and settlements are applied. The transaction is empty afterward.
 func (tx *Transaction) Commit(ctx context.Context, hooks CommitHooks) error {
-	s, c, messages := tx.s, tx.s.c, tx.messages
-	if tx.Rollback(); len(messages) == 0 {
+	s, messages, settlements := tx.s, tx.messages, tx.settlements
+	tx.Rollback()
+	if s.c.commitsAtomically() {
+		if err := s.commitAtomically(ctx, messages, settlements, hooks); err != nil {
+			return err
+		}
+		s.committed = true
+		s.settleCommitted(hooks)
+		s.committed = false
 		return nil
 	}
+	if err := s.publishAll(ctx, messages, hooks); err != nil {
+		return err
+	}
+	s.settleCommitted(hooks)
+	return s.awaitSettled(ctx, settlements)
+}
+
+func (s *Session) settleCommitted(hooks CommitHooks) {
+	if hooks.Settle != nil {
+		hooks.Settle()
+	}
+	s.c.Flush()
+}
+
+// awaitSettled waits until the settlements of a commit that is not atomic are applied.
+func (s *Session) awaitSettled(ctx context.Context, settlements []Settlement) error {
+	ctx, cancel := s.c.CallContext(ctx)
+	defer cancel()
+	for _, t := range settlements {
+		if t.Subscription == nil {
+			continue
+		}
+		if err := t.Subscription.Settled(ctx); err != nil {
+			return partialCommit(err)
+		}
+	}
+	return nil
+}
+
+// publishAll publishes the messages of a commit that is not atomic, and waits for their outcomes.
+func (s *Session) publishAll(ctx context.Context, messages []Publication, hooks CommitHooks) error {
+	if len(messages) == 0 {
+		return nil
+	}
+	c := s.c
 	c.watchFlow()
 	outcomes := &commitOutcomes{client: c, done: make(chan struct{})}
 	outcomes.left.Store(int64(len(messages)))
@@ -101,13 +147,13 @@ func (tx *Transaction) Commit(ctx context.Context, hooks CommitHooks) error {
 		return ctx.Err()
 	}
 	if failed := outcomes.failed.Load(); failed != nil {
-		return PartialCommit(*failed)
+		return partialCommit(*failed)
 	}
 	return nil
 }
 
-// PartialCommit is the error for a commit that failed after a part of it may have taken effect.
-func PartialCommit(cause error) error {
+// partialCommit is the error for a commit that failed after a part of it may have taken effect.
+func partialCommit(cause error) error {
 	return &Error{Kind: PreconditionFailed, Text: "partial tx completion", Cause: fmt.Errorf("commit: %w", cause)}
 }
 

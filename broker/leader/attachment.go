@@ -300,6 +300,10 @@ func (e *Engine) settleDelivery(q *queueRuntime, s *sub, seq uint64, a Answer) {
 	if !logged && a != Unseen {
 		return // an edge of a version to come
 	}
+	if q.pins.has(seq) {
+		q.postponeOutcome(s, seq, a)
+		return
+	}
 	h, ok := q.removeUnacked(s, seq)
 	if !ok {
 		return

@@ -48,6 +48,8 @@ type Config struct {
 	// again. Before that it may hear of Silent targets, but for what an operator moves.
 	// It must not block. Nil: dead letters wait.
 	DeadLetter func(ctx context.Context, s queue.Settings, d Dead, done func(error))
+	// TxPeers reaches the other logs of a transaction. Nil: only its coordinator can end a transaction.
+	TxPeers TxPeers
 	// Underway limits the dead-lettered messages that all engines of a node have in flight, because their bodies are
 	// in memory. If it is nil, this engine has its own limit.
 	Underway *Underway
@@ -135,6 +137,7 @@ type Engine struct {
 	helpers    sync.WaitGroup // the goroutines that Run waits for
 	lengths    lengths
 	writes     writes
+	txs        transactions
 	before     map[queue.ID]uint64 // the last message when this leader began, where more numbers were reserved
 	stop       context.CancelFunc
 	err        error

@@ -150,6 +150,8 @@ type Log interface {
 	Propose(batch []byte, done func(answers []queue.Answer, err error))
 	// Message reads the message at ref. Its slices are immutable. fromDisk says that it was in memory no more.
 	Message(ref queue.Ref) (m queue.Message, fromDisk bool, err error)
+	// Encoded reads the message at ref in the form of queue.EncodedMessage. The result is immutable.
+	Encoded(ref queue.Ref) ([]byte, error)
 	// Locked runs f while nothing is applied to the state. f must not block.
 	Locked(f func(*queue.State))
 	// Leased tells whether nobody else can be leading the group at this instant.

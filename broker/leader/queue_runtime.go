@@ -36,6 +36,7 @@ type queueRuntime struct {
 	picked int    // whom pick returned
 	sole   *sub   // the single active consumer
 	aside  *sub   // holds what an operator moves; no consumer
+	pins   *pins  // the deliveries that transactions are settling
 	had    bool   // has had a consumer
 
 	browsers *browsers // nil if there are none
@@ -319,7 +320,7 @@ func (q *queueRuntime) ready(sq *queue.Queue) uint64 {
 // holds the state's lock.
 func (q *queueRuntime) away(sq *queue.Queue) uint64 {
 	settled := sq.NextSeq() - 1 - sq.Messages()
-	if q.leaving == 0 {
+	if q.leaving == 0 && q.pins == nil {
 		q.ended, q.settled = 0, settled
 	}
 	return uint64(len(q.unacked)+q.returning) + less(q.ended, less(settled, q.settled))

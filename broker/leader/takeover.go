@@ -14,6 +14,7 @@ import (
 // consumer while the first one lives and can answer.
 func (e *Engine) takeOver(ctx context.Context, asking *sync.WaitGroup) {
 	e.takeUpBusy()
+	e.resumeTransactions(ctx, asking)
 	for _, edge := range e.cfg.Edges() {
 		e.pending[edge] = false
 		asking.Go(func() { e.announceTo(ctx, edge) })

@@ -138,6 +138,8 @@ func (q *Queue) fit(w waiting, taken, takenBytes, messages, bytes uint64) bool {
 		return !s.MaxLength.reached(w.messages, deadLettersFloor) && !s.MaxLengthBytes.reached(w.bytes, deadLetterBytesFloor)
 	}
 	taken, takenBytes = taken+q.Scheduled(), takenBytes+q.ScheduledBytes()
+	reserved, reservedBytes := q.tx.reserved()
+	taken, takenBytes = taken+reserved, takenBytes+reservedBytes
 	return !s.MaxLength.exceeded(q.messages+w.messages+taken, q.heldMessages, messages) &&
 		!s.MaxLengthBytes.exceeded(q.bytes+w.bytes+takenBytes, q.heldBytes, bytes)
 }

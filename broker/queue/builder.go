@@ -210,15 +210,32 @@ func (b *Builder) AddFrom(batch []byte, keep func(ordinal uint32, m *Message) bo
 			if err != nil {
 				return err
 			}
-			m := raw.whole()
-			m.Moves, m.Passed = raw.flags&hasMoves != 0, raw.flags&hasPassed != 0
-			m.Stamp, m.DuplicateCheck = raw.decodeStamp(), decodeDuplicateCheck(raw.check, nil)
+			m := raw.asPublished()
 			if keep(ordinal, &m) {
 				b.Add(s.Queues, &m)
 			}
 		}
 	}
 	return nil
+}
+
+// AddEncoded is like Add for a result of EncodedMessage. Like AddFrom, it keeps what reading a message omits.
+func (b *Builder) AddEncoded(to []ID, encoded []byte) error {
+	var raw rawMessage
+	if !raw.parse(encoded) || raw.end != len(encoded) {
+		return malformed("encoded message")
+	}
+	m := raw.asPublished()
+	b.Add(to, &m)
+	return nil
+}
+
+// asPublished returns the message with the fields that only the publish path uses.
+func (raw *rawMessage) asPublished() Message {
+	m := raw.whole()
+	m.Moves, m.Passed = raw.flags&hasMoves != 0, raw.flags&hasPassed != 0
+	m.Stamp, m.DuplicateCheck = raw.decodeStamp(), decodeDuplicateCheck(raw.check, nil)
+	return m
 }
 
 // Len is how many messages the batch has so far.

@@ -25,6 +25,7 @@ import (
 //	renew     12, queue u64, life u64
 //	schedule  13, queue u64, see scheduleCommand
 //	trim windows 14, queue u64, exchange u64
+//	tx        15, see tx_encoding.go
 //
 // Ranges are a count u32 and for each range gap u16, extent u16: First less the Last before
 // it, and Last less First. What does not fit stands behind a gap of 0xffff as First u64, Last u64.
@@ -43,6 +44,7 @@ const (
 	tagRenew
 	tagSchedule
 	tagTrimWindows
+	tagTx
 
 	commandBytes = 1 + 8 // the least
 	rangeBytes   = 4
@@ -98,6 +100,8 @@ func appendCommand(dst []byte, c Command) []byte {
 		return c.appendKind(appendTag(dst, tagSchedule, c.queue()))
 	case TrimWindows:
 		return binary.LittleEndian.AppendUint64(appendTag(dst, tagTrimWindows, c.Queue), c.Exchange)
+	case Tx:
+		return c.append(dst)
 	case Renew:
 		return binary.LittleEndian.AppendUint64(appendTag(dst, tagRenew, c.Queue), c.Life)
 	default:
@@ -245,6 +249,8 @@ func (r *reader) command() (Command, error) {
 		c = r.scheduleCommand(q)
 	case tagTrimWindows:
 		c = TrimWindows{Queue: q, Exchange: r.u64()}
+	case tagTx:
+		c = r.tx(uint64(q))
 	case tagRenew:
 		c = Renew{Queue: q, Life: r.u64()}
 		r.bad = r.bad || c.(Renew).Life > maxEpoch

@@ -52,6 +52,7 @@ func (s *State) Settling(lost map[uint64][]uint32) (cs []Command) {
 		}
 		return ranges
 	}
+	cs = s.txs.abortLost(lost)
 	for _, id := range slices.Sorted(maps.Keys(s.queues)) {
 		q := s.queues[id]
 		if live := of(&q.list); len(live) > 0 {

@@ -142,6 +142,8 @@ type Answer struct {
 	// forgotten ones, or dead letters; for Requeue and Seal see there. For an applied
 	// publish, it counts the duplicates that were dropped, once for each queue.
 	Count uint64
+	// Tx is the state of the transaction after a Tx command.
+	Tx TxResult
 }
 
 // Item is an unsettled message of a queue, without its body.

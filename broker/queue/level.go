@@ -40,6 +40,9 @@ func (s *State) appendHead(dst []byte) []byte {
 
 func (s *State) appendLevel(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, s.level)
+	if s.level >= level.Third {
+		dst = s.txs.append(dst)
+	}
 	if s.level >= level.Trial {
 		dst = s.trial.append(dst)
 	}
@@ -54,6 +57,9 @@ func (s *State) restoreLevel(r *reader) error {
 	}
 	if err := level.Check("a snapshot", s.level, level.Known); err != nil {
 		return err
+	}
+	if s.level >= level.Third {
+		s.restoreTransactions(r)
 	}
 	if s.level >= level.Trial {
 		s.trial.restore(r)

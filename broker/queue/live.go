@@ -57,7 +57,7 @@ type stretch struct {
 // stretches finds the first run of each queue in [first, last], and all of dead letters, which are
 // in the order of their deaths.
 func (s *State) stretches(first, last uint64) stretches {
-	var found stretches
+	found := s.txs.stretches(first, last)
 	for _, q := range s.holding {
 		if at, ok := q.list.from(first); ok && at.index <= last {
 			found = append(found, at)

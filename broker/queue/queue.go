@@ -25,6 +25,7 @@ type Queue struct {
 
 	producers *producers // nil if there are none
 	windows   *windows   // nil unless it has deduplicated by message ID
+	tx        *txHold    // nil unless a prepared transaction concerns the queue
 	schedule  *schedule  // nil if no message was ever scheduled
 
 	place           int    // in State.holding, from 1; 0: it is not there

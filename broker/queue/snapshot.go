@@ -14,7 +14,7 @@ import (
 // A snapshot is the whole state but the bodies; equal states have equal snapshots. uv is a
 // minimal unsigned varint, fixed-width numbers are little-endian:
 //
-//	version u8 = 1, level uv, then what levels add to the state (trial_nextlevel.go)
+//	version u8 = 1, level uv, then what levels add to the state (tx_encoding.go, trial_nextlevel.go)
 //	sessions uv, by incarnation: incarnation u64, epoch uv, seq uv, batches with refusals uv
 //	batch with refusals: seq uv, ordinals uv, each uv, sealed queues uv, each uv
 //	queues uv, by id: id uv as the step from the one before, settings, flags u8 (1: sealed, 2: producers, 4: windows, 8: schedule),
@@ -289,6 +289,7 @@ func RestoreState(snapshot []byte) (*State, error) {
 		}
 		id += step
 		q := newQueue(id)
+		q.tx = s.txs.holds[id]
 		if err := q.restore(&r, s.level); err != nil {
 			return nil, fmt.Errorf("queue %d: %w", id, err)
 		}

@@ -22,6 +22,7 @@ type State struct {
 	totals   Totals              // of queues
 	holding  holding
 	trial    trial
+	txs      transactions
 
 	snapshot *Frozen // the snapshot that is being encoded, or nil
 
@@ -122,6 +123,8 @@ func (s *State) apply(m moment, c Command) Answer {
 		return s.raise(c)
 	case scheduleCommand:
 		return s.applyScheduleCommand(m, c)
+	case Tx:
+		return s.transact(m, c)
 	case Renew:
 		return s.enterEpoch(c)
 	case Mark:
@@ -238,6 +241,7 @@ func (s *State) made(id ID) (q *Queue, isNew bool) {
 		return q, false
 	}
 	q = newQueue(id)
+	q.tx = s.txs.holds[id]
 	s.queues[id] = q
 	s.count(q)
 	return q, true
@@ -261,6 +265,9 @@ func (s *State) settle(m moment, q *Queue, c Settle) uint64 {
 	var total removed
 	why := c.Kind.reason()
 	died := q.died
+	if why != 0 { // an acknowledgement also removes a locked message whose body was lost; see Settling
+		c.Ranges = q.tx.unlocked(c.Ranges)
+	}
 	for _, r := range c.Ranges {
 		if why == 0 {
 			q.list.settle(r, &total)
@@ -283,7 +290,7 @@ func (s *State) settle(m moment, q *Queue, c Settle) uint64 {
 
 func (s *State) requeue(m moment, q *Queue, c Requeue) (n uint64) {
 	var total removed
-	for _, r := range c.Ranges {
+	for _, r := range q.tx.unlocked(c.Ranges) {
 		n += q.requeue(r, c.Failed)
 		for _, over := range q.overLimit(r) {
 			q.kill(m, over, DeliveryLimited, &total)
@@ -328,7 +335,7 @@ func (s *State) forget(q *Queue) uint64 {
 
 func (s *State) purge(q *Queue, c Purge) uint64 {
 	var total removed
-	for r := range between(c.Keep, min(c.Through, q.next-1)) {
+	for r := range between(q.tx.withLocked(c.Keep), min(c.Through, q.next-1)) {
 		q.list.settle(r, &total)
 	}
 	if total.messages > 0 {
@@ -389,6 +396,7 @@ func (s *State) ids() []ID { return slices.Sorted(maps.Keys(s.queues)) }
 // OldestLive is the lowest entry index that still holds an unsettled message or a pending dead
 // letter, in O(queues and runs of dead letters): a queue's other runs are in the order of the log.
 func (s *State) OldestLive() (index uint64, ok bool) {
+	index, ok = s.txs.oldest()
 	for _, q := range s.queues {
 		if o, live := q.oldest(); live && (!ok || o < index) {
 			index, ok = o, true

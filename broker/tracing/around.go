@@ -47,20 +47,24 @@ func (p publisher) Publish(ctx context.Context, to []queue.ID, m *queue.Message,
 	if !traced {
 		return p.next.Publish(ctx, to, m, r)
 	}
-	exchange := m.Exchange
-	if exchange == "" {
-		exchange = "amq.default"
-	}
-	w := &waiting{t: p.t, next: r.Confirms, span: begin(from, "publish "+exchange, trace.Span_SPAN_KIND_SERVER,
-		text("messaging.operation.name", "publish"), text("messaging.destination.name", exchange),
-		text("messaging.rabbitmq.destination.routing_key", m.RoutingKey),
-		number("messaging.message.body.size", len(m.Body)), number("warren.queues", len(to)))}
+	w := &waiting{t: p.t, next: r.Confirms, span: beginPublish(from, to, m)}
 	r.Confirms = w
 	err := p.next.Publish(ctx, to, m, r)
 	if err != nil { // w hears nothing
 		p.t.end(w.span, err)
 	}
 	return err
+}
+
+func beginPublish(from parent, to []queue.ID, m *queue.Message) *trace.Span {
+	exchange := m.Exchange
+	if exchange == "" {
+		exchange = "amq.default"
+	}
+	return begin(from, "publish "+exchange, trace.Span_SPAN_KIND_SERVER,
+		text("messaging.operation.name", "publish"), text("messaging.destination.name", exchange),
+		text("messaging.rabbitmq.destination.routing_key", m.RoutingKey),
+		number("messaging.message.body.size", len(m.Body)), number("warren.queues", len(to)))
 }
 
 // waiting ends a span when the outcome of its message is known.

@@ -255,6 +255,8 @@ func (l *Log) count(c queue.Command, a queue.Answer) {
 		if c.Bytes != queue.UnknownBytes {
 			l.moved += c.Bytes
 		}
+	case queue.Tx:
+		l.settled += 1 + a.Count // an abort may have dropped prepared messages
 	case queue.Purge, queue.DeadLettered, queue.CancelScheduled:
 		l.settled += a.Count
 	case queue.Forget:
@@ -286,6 +288,24 @@ func (l *Log) Message(ref queue.Ref) (m queue.Message, fromDisk bool, err error)
 	m, err = l.reader.Read(batch, ref.Ordinal)
 	return m, false, err
 }
+
+// Encoded reads the encoding of a message from memory, or from disk if it was spilled.
+func (l *Log) Encoded(ref queue.Ref) ([]byte, error) {
+	l.mu.Lock()
+	batch := l.batches[ref.Index]
+	l.mu.Unlock()
+	switch {
+	case batch != nil:
+		return queue.EncodedMessage(batch, ref.Ordinal)
+	case ref.Index <= l.spilled.Load() && l.spiller != nil:
+		return l.spiller.readEncoded(ref)
+	}
+	return nil, fmt.Errorf("transient queues: no entry %d", ref.Index)
+}
+
+// HasRoom reports whether a transaction may add a batch now. A transaction retries instead of waiting in line, so it
+// may exceed the limit by one step. Otherwise the waiting publishes could take all freed memory.
+func (l *Log) HasRoom(bytes int) bool { return l.fits(1, bytes) }
 
 // Locked runs f while nothing is applied.
 func (l *Log) Locked(f func(*queue.State)) {

@@ -179,12 +179,20 @@ func (s *Spiller) reclaim() <-chan time.Time {
 
 // read returns a spilled message.
 func (s *Spiller) read(ref queue.Ref) (queue.Message, error) {
+	encoded, err := s.readEncoded(ref)
+	if err != nil {
+		return queue.Message{}, err
+	}
+	return queue.DecodeMessage(encoded)
+}
+
+func (s *Spiller) readEncoded(ref queue.Ref) ([]byte, error) {
 	encoded, err := s.store.Read(ref)
 	if err != nil {
 		s.readFailed(err)
-		return queue.Message{}, fmt.Errorf("transient queues: entry %d: %w", ref.Index, err)
+		return nil, fmt.Errorf("transient queues: entry %d: %w", ref.Index, err)
 	}
-	return queue.DecodeMessage(encoded)
+	return encoded, nil
 }
 
 // readFailed ends Run if err means that stored messages are lost, and reports whether it does.

@@ -56,6 +56,9 @@ type Config struct {
 	// HomeAlive tells whether a process with transient queues still counts as
 	// running: false once the meta group has dropped its queues.
 	HomeAlive func(home leader.EdgeID) bool
+	// AnyGroup returns a queue group that can record the decision of a transaction over transient queues only. If it
+	// is nil or finds none, that decision is lost when one of their nodes fails.
+	AnyGroup func() (group uint64, ok bool)
 	// Caller finds who sent an RPC.
 	Caller func(context.Context) (leader.EdgeID, bool)
 	// Match reads a filter of messages that are browsed. Nil: none is known.
@@ -87,6 +90,7 @@ type Edge struct {
 	cfg    Config
 	logger *slog.Logger
 	stats  publishStats
+	txs    coordinator
 
 	mu          sync.RWMutex
 	targets     map[queue.ID]Target

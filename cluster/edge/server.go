@@ -23,6 +23,7 @@ type Server struct {
 // Register adds the service to a gRPC server, which must use peer.Codec.
 func (e *Edge) Register(r grpc.ServiceRegistrar) {
 	pb.RegisterEdgeServer(r, &Server{edge: e})
+	pb.RegisterTransactionsServer(r, &txServer{edge: e})
 }
 
 func notLeading(group uint64) error {

@@ -203,6 +203,15 @@ func (g *Group) Message(ref queue.Ref) (m queue.Message, fromDisk bool, err erro
 	return m, fromDisk, err
 }
 
+// Encoded reads the encoding of a message from its log entry.
+func (g *Group) Encoded(ref queue.Ref) ([]byte, error) {
+	batch, _, err := g.entries.Payload(ref.Index)
+	if err != nil {
+		return nil, fmt.Errorf("group %d: %w", g.id, err)
+	}
+	return queue.EncodedMessage(batch, ref.Ordinal)
+}
+
 // Locked runs f while nothing is applied.
 func (g *Group) Locked(f func(*queue.State)) { g.fsm.locked(f) }
 

@@ -270,6 +270,7 @@ func (n *Node) assembleEdge() error {
 		Locate:    func(id queue.ID) (edge.Target, bool) { return cluster.Locate(n.meta, id) },
 		Replicas:  n.replicas,
 		HomeAlive: n.homeAlive,
+		AnyGroup:  n.anyLedGroup,
 		Caller:    caller,
 		Match:     management.MatchMessages,
 		Logger:    n.logger,

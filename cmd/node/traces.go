@@ -23,5 +23,6 @@ func (n *Node) trace(p *parts, clients *core.Config) error {
 	}
 	p.start("traces", t.Run)
 	clients.Publisher, clients.Queues = t.Publisher(clients.Publisher), t.Queues(clients.Queues)
+	clients.Committer = t.Committer(clients.Committer)
 	return nil
 }

@@ -59,20 +59,28 @@ func (ch *channel) restore(settlements []txSettlement) {
 	ch.unacked.Restore(deliveries)
 }
 
-// commit waits until the publishes are committed, and only then applies the settlements.
+// commit commits the transaction. If that fails, its deliveries are unacknowledged again.
 func (ch *channel) commit(ctx context.Context, settlements []txSettlement) error {
-	var premature error
-	if err := ch.tx.messages.Commit(ctx, core.CommitHooks{Return: ch.sendReturn, Waiting: func() { premature = ch.prematureMethod() }}); err != nil {
-		ch.restore(settlements)
-		return cmp.Or(premature, err)
-	}
-	ch.out.mu.Lock()
 	for _, s := range settlements {
-		ch.gather(s.delivery, s.outcome)
+		ch.tx.messages.Settle(s.delivery.Owner.sub, s.delivery.Seq, s.outcome)
 	}
-	ch.out.mu.Unlock()
-	ch.c.Flush()
-	return cmp.Or(premature, ch.awaitSettled(ctx, settlements))
+	var premature error
+	err := ch.tx.messages.Commit(ctx, core.CommitHooks{
+		Return:  ch.sendReturn,
+		Waiting: func() { premature = ch.prematureMethod() },
+		Settle: func() {
+			ch.out.mu.Lock()
+			defer ch.out.mu.Unlock()
+			for _, s := range settlements {
+				ch.gather(s.delivery, s.outcome)
+			}
+			settlements = nil
+		},
+	})
+	if err != nil {
+		ch.restore(settlements)
+	}
+	return cmp.Or(premature, err)
 }
 
 // prematureMethod detects a client that continues on the channel before it has tx.commit-ok. As in RabbitMQ, its
@@ -84,22 +92,4 @@ func (ch *channel) prematureMethod() error {
 	}
 	class, id := method.IDs()
 	return &wire.Error{Code: wire.ChannelError, Text: "unexpected command while processing 'tx.commit'", ClassID: class, MethodID: id}
-}
-
-// awaitSettled waits until a transaction's settlements are applied, so that they are visible before commit-ok.
-func (ch *channel) awaitSettled(ctx context.Context, settlements []txSettlement) error {
-	ctx, cancel := ch.c.client.CallContext(ctx)
-	defer cancel()
-	var last *subscription
-	for i := range settlements {
-		s := settlements[i].delivery.Owner
-		if s == last || s == &ch.timedOut {
-			continue
-		}
-		last = s
-		if err := s.sub.Settled(ctx); err != nil {
-			return core.PartialCommit(err)
-		}
-	}
-	return nil
 }

@@ -104,30 +104,26 @@ func (tx *transaction) addAcknowledgement(a acknowledgement) error {
 	return tx.reserve(entryBytes)
 }
 
-// commit applies the acknowledgements only after every message is committed. A
-// failure in between can therefore duplicate work, but cannot lose it.
+// commit commits the transaction's messages and acknowledgements, and then sends the receipts of its SEND frames.
 func (tx *transaction) commit(ctx context.Context) error {
 	c := tx.c
+	outcomes := make(map[*subscription][]core.TagOutcome)
 	for _, a := range tx.acknowledgements {
 		if !a.outstanding() { // it was settled outside the transaction
 			return unknownTag(a.tag)
 		}
+		outcomes[a.s] = append(outcomes[a.s], core.TagOutcome{Tag: a.tag, Outcome: a.outcome})
 	}
-	if err := tx.sends.Commit(ctx, core.CommitHooks{}); err != nil {
-		return err
+	for s, list := range outcomes {
+		tx.sends.SettleTags(s.consumer, list, s.cumulative)
 	}
-	settled := make(map[*subscription]struct{})
-	for _, a := range tx.acknowledgements {
-		a.apply()
-		settled[a.s] = struct{}{}
-	}
-	c.client.Flush()
-	ctx, cancel := c.client.CallContext(ctx)
-	defer cancel()
-	for s := range settled {
-		if err := s.consumer.Settled(ctx); err != nil {
-			return core.PartialCommit(err)
+	err := tx.sends.Commit(ctx, core.CommitHooks{Settle: func() {
+		for _, a := range tx.acknowledgements {
+			a.apply()
 		}
+	}})
+	if err != nil {
+		return err
 	}
 	for _, id := range tx.receipts {
 		c.receipts.add(id, true)

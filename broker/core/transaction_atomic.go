@@ -1,0 +1,187 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core/unacked"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Committer commits transactions atomically. It requires cluster level 3.
+type Committer interface {
+	// Commit returns nil when all messages and settlements are applied, and the subscriptions no longer hold the
+	// settled deliveries. Its errors are *leader.TxAbortedError, leader.ErrTxUnknown and leader.ErrTxUnfinished.
+	// It returns after the publish timeout at the latest, or when the node stops.
+	Commit(ctx context.Context, messages []queue.Routed, settlements []Settlement) error
+}
+
+// Settlement is one outcome for deliveries of a subscription.
+type Settlement struct {
+	Subscription Subscription
+	Outcome      leader.Answer
+	Ranges       []queue.Range
+}
+
+// Settle adds the outcome of a delivery to the transaction. sub is nil if the broker has already requeued the message
+// because it was not acknowledged in time. An atomic commit then fails.
+func (tx *Transaction) Settle(sub Subscription, seq uint64, outcome leader.Answer) {
+	if n := len(tx.settlements); n == 0 || tx.settlements[n-1].Subscription != sub || tx.settlements[n-1].Outcome != outcome {
+		tx.settlements = append(tx.settlements, Settlement{Subscription: sub, Outcome: outcome})
+	}
+	last := &tx.settlements[len(tx.settlements)-1]
+	last.Ranges = unacked.AppendSeq(last.Ranges, seq)
+}
+
+// TagOutcome is the outcome of a Consumer's delivery.
+type TagOutcome struct {
+	Tag     uint64
+	Outcome leader.Answer
+}
+
+// SettleTags calls Settle for the deliveries that Consumer.Settle would settle for these tags, or
+// Consumer.SettleThrough if cumulative is set. They stay unacknowledged in the Consumer.
+func (tx *Transaction) SettleTags(k *Consumer, outcomes []TagOutcome, cumulative bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var taken []unacked.Entry[Consumer]
+	for _, o := range outcomes {
+		settle := func(e unacked.Entry[Consumer]) {
+			taken = append(taken, e)
+			tx.Settle(k.sub, e.Seq, o.Outcome)
+		}
+		if cumulative {
+			k.unacked.TakeThrough(o.Tag, settle)
+		} else if e, ok := k.unacked.Take(o.Tag); ok {
+			settle(e)
+		}
+	}
+	k.unacked.Restore(taken)
+}
+
+// commitsAtomically reports whether the cluster supports atomic transactions.
+func (c *Client) commitsAtomically() (yes bool) {
+	if c.cfg.Committer != nil {
+		c.cfg.Definitions.View(func(t *topology.Topology) { yes = t.Level() >= level.Third })
+	}
+	return yes
+}
+
+// commitAtomically commits all of the messages and settlements, or none.
+func (s *Session) commitAtomically(ctx context.Context, messages []Publication, settlements []Settlement, hooks CommitHooks) error {
+	c := s.c
+	c.Flush() // earlier settlements are not part of the transaction
+	if slices.ContainsFunc(settlements, func(t Settlement) bool { return t.Subscription == nil }) {
+		return txAborted("a message in it was requeued because its acknowledgement timed out", nil)
+	}
+	routed, ordered := s.routedMessages(messages, hooks)
+	if len(routed)+len(settlements) == 0 {
+		return nil
+	}
+	c.watchFlow()
+	began := time.Now()
+	c.flow.commit.Begin(&began)
+	defer c.flow.commit.End()
+	if ordered {
+		if err := s.awaitEarlierPublishes(ctx); err != nil {
+			return txAborted("timed out waiting for messages that were published before it", err)
+		}
+	}
+	done := make(chan error, 1)
+	go func() {
+		// The commit continues if the client disconnects. Otherwise its prepared parts would wait for a timeout.
+		done <- c.cfg.Committer.Commit(context.WithoutCancel(ctx), routed, settlements)
+		c.Wake()
+	}()
+	if len(routed) > 0 && hooks.Waiting != nil {
+		hooks.Waiting()
+	}
+	select {
+	case err := <-done:
+		return c.commitError(err)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// routedMessages counts a transaction's messages, returns the unroutable ones to the client, and lists the others.
+// ordered reports that they may have to follow earlier publishes of the session.
+func (s *Session) routedMessages(messages []Publication, hooks CommitHooks) (routed []queue.Routed, ordered bool) {
+	routed = make([]queue.Routed, 0, len(messages))
+	pending := s.publishes.pending()
+	for i := range messages {
+		p := &messages[i]
+		s.countPublish(p, false)
+		if p.Returned() && hooks.Return != nil {
+			hooks.Return(&p.Message)
+		}
+		if len(p.Route.Delayed) > 0 {
+			delayed := queue.Routed{Queues: p.Route.Delayed, Message: p.Message}
+			delayed.Message.TTL = p.Route.Delay
+			routed = append(routed, delayed)
+		}
+		if len(p.Route.Queues) > 0 {
+			routed = append(routed, queue.Routed{Queues: p.Route.Queues, Message: p.Message})
+			ordered = ordered || pending && slices.ContainsFunc(p.Route.Queues, s.targets.has)
+			s.targets.add(p.Route.Queues)
+		}
+	}
+	return routed, ordered
+}
+
+func (s *Session) awaitEarlierPublishes(ctx context.Context) error {
+	if timeout := s.c.cfg.PublishTimeout; timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	return s.publishes.await(ctx)
+}
+
+func txAborted(why string, cause error) error {
+	return &Error{Kind: PreconditionFailed, Text: "transaction aborted, nothing was committed: " + why, Cause: cause}
+}
+
+// commitError translates a result of Committer.Commit for the client.
+func (c *Client) commitError(err error) error {
+	abort, aborted := errors.AsType[*leader.TxAbortedError](err)
+	switch {
+	case err == nil:
+		return nil
+	case aborted:
+		return txAborted(c.explainAbort(abort.TxRefusal), err)
+	case errors.Is(err, leader.ErrTxUnfinished):
+		return &Error{Kind: PreconditionFailed, Cause: err, Text: leader.ErrTxUnfinished.Error() + ": a queue has no leader; do not repeat the transaction"}
+	}
+	return &Error{Kind: PreconditionFailed, Cause: err, Text: leader.ErrTxUnknown.Error() + ": a queue's leader did not respond; either all of it or none of it is committed"}
+}
+
+func (c *Client) explainAbort(f queue.TxRefusal) string {
+	name := "a queue"
+	c.cfg.Definitions.View(func(t *topology.Topology) {
+		if q := t.QueueByID(f.Queue); q != nil {
+			name = fmt.Sprintf("queue '%s' in vhost '%s'", q.Name, q.VHost)
+		}
+	})
+	switch f.Reason {
+	case queue.TxQueueFull:
+		return name + " is full"
+	case queue.TxQueueDeleting:
+		return name + " is being deleted"
+	case queue.TxQueueDeleted:
+		return "it acknowledges a message from a queue that was deleted"
+	case queue.TxRedelivered:
+		return "a message from " + name + " was requeued or redelivered before the commit"
+	case queue.TxLocked:
+		return "another transaction is acknowledging the same message from " + name
+	case queue.TxTooLarge:
+		return fmt.Sprintf("it is larger than the maximum of %d bytes; commit more often", leader.MaxTxBytes)
+	}
+	return "timed out waiting for a queue's leader"
+}

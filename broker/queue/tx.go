@@ -1,0 +1,160 @@
+package queue
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/warrenmq/warren/broker/level"
+)
+
+// A transaction has one part for each log that it touches. A part consists of messages to publish and deliveries to
+// settle. A transaction with one part is a single TxCommit. Otherwise its coordinator first sends TxPrepare for
+// all parts but one, the primary's. The primary's TxCommit then decides for all of them, and TxFinish or TxAbort
+// ends the prepared parts. Every step may be repeated, and may arrive late.
+
+// TxID identifies a transaction. A coordinator process numbers its transactions from 1.
+type TxID struct {
+	Coordinator Session
+	Number      uint64
+}
+
+func (a TxID) compare(b TxID) int {
+	return cmp.Or(cmp.Compare(a.Coordinator.Incarnation, b.Coordinator.Incarnation),
+		cmp.Compare(a.Coordinator.Epoch, b.Coordinator.Epoch), cmp.Compare(a.Number, b.Number))
+}
+
+// TxTarget is the log that holds a part: a queue group, or the transient queues of a process.
+type TxTarget struct {
+	Group uint64 // 0: transient
+	Home  string // ServerID of the node with the transient queues
+	Epoch uint64 // process epoch of that node
+}
+
+// TxStep is a step of the commit protocol.
+type TxStep uint8
+
+const (
+	// TxCommit checks a part and applies it. If there are participants, it also records the decision for them.
+	TxCommit TxStep = iota + 1
+	// TxPrepare checks a part and holds it: it reserves room for its messages and locks its deliveries.
+	TxPrepare
+	// TxFinish applies a prepared part. It must carry the part's messages again.
+	TxFinish
+	// TxAbort drops a prepared part, and refuses later steps. It has no effect on a committed transaction.
+	TxAbort
+	// TxForget only applies Tx.Floor and Tx.Finished.
+	TxForget
+)
+
+// Tx is the command for one step of a transaction. Its result is in Answer.Tx. Answer.Count is by how many
+// messages the queues have shrunk.
+type Tx struct {
+	Step TxStep
+	ID   TxID
+	// Floor makes the log forget the results of the coordinator's transactions with lower numbers, and refuse to
+	// start them. Prepared parts and decisions are not affected.
+	Floor uint64
+	// Finished lists transactions of the coordinator whose parts are all applied, so their decisions can be dropped.
+	Finished []uint64
+	// Peers are the participants for TxCommit, and only the primary for TxPrepare.
+	Peers       []TxTarget
+	Settlements []TxSettlement // for TxCommit and TxPrepare
+	Refusal     TxRefusal      // for TxAbort
+	Messages    Carried        // set by Decode
+}
+
+func (Tx) command() {}
+
+// Level returns the lowest level that supports transactions.
+func (Tx) Level() uint64 { return level.Third }
+
+func (c Tx) carry(m Carried) Command { c.Messages = m; return c }
+func (c Tx) carried() Carried        { return c.Messages }
+
+// TxOutcome is how a transaction settles a delivery.
+type TxOutcome uint8
+
+// The outcomes of a delivery.
+const (
+	TxAck     TxOutcome = iota + 1
+	TxReject            // dead-letter or drop
+	TxRequeue           // requeue
+	TxFail              // requeue, and count against the delivery limit
+)
+
+// TxSettlement settles deliveries of one queue.
+type TxSettlement struct {
+	Queue    ID
+	Outcome  TxOutcome
+	Returned uint32 // the requeue count that the messages were delivered with
+	Bytes    uint64 // as in Settle
+	Ranges   []Range
+}
+
+// command returns the command that has the same effect outside a transaction.
+func (t *TxSettlement) command() Command {
+	switch t.Outcome {
+	case TxAck:
+		return Settle{Queue: t.Queue, Kind: Ack, Ranges: t.Ranges, Bytes: t.Bytes}
+	case TxReject:
+		return Settle{Queue: t.Queue, Kind: Reject, Ranges: t.Ranges, Bytes: t.Bytes}
+	default:
+		return Requeue{Queue: t.Queue, Failed: t.Outcome == TxFail, Ranges: t.Ranges}
+	}
+}
+
+// TxStatus is the state of a transaction in one log.
+type TxStatus uint8
+
+// The states of a transaction.
+const (
+	TxPrepared TxStatus = iota + 1
+	TxCommitted
+	TxAborted
+	// TxForgotten means that the log holds no part of the transaction and no decision that a participant still
+	// needs. It will not start the transaction. The transaction may have been committed earlier.
+	TxForgotten
+)
+
+// TxReason is why a transaction was aborted.
+type TxReason uint8
+
+// The reasons for an abort.
+const (
+	TxTimedOut      TxReason = iota + 1 // the coordinator or a participant stopped waiting
+	TxQueueFull                         // a queue has no room for the messages
+	TxQueueDeleting                     // a queue that would get messages is sealed
+	TxQueueDeleted                      // the queue of a settled message no longer exists
+	TxRedelivered                       // a settled message was requeued or removed since its delivery
+	TxLocked                            // another transaction is settling the same message
+	TxTooLarge                          // a part does not fit into a log entry
+
+	// TxReasons is the length of an array that is indexed by reason.
+	TxReasons
+)
+
+// String returns the reason as a metric label.
+func (r TxReason) String() string {
+	if r == 0 || r >= TxReasons {
+		return fmt.Sprintf("TxReason(%d)", uint8(r))
+	}
+	return [...]string{"timeout", "queue_full", "queue_deleting", "queue_deleted", "redelivered", "locked", "too_large"}[r-1]
+}
+
+// TxRefusal is the reason for an abort, with the queue that caused it, if any.
+type TxRefusal struct {
+	Reason TxReason
+	Queue  ID
+}
+
+// TxResult is the state of a transaction after a step.
+type TxResult struct {
+	Status  TxStatus
+	Refusal TxRefusal // if the status is TxAborted
+}
+
+// Routed is a message with the queues that it goes to.
+type Routed struct {
+	Queues  []ID
+	Message Message
+}

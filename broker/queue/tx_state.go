@@ -1,0 +1,442 @@
+package queue
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+	"sort"
+)
+
+// transactions is what a State knows about transactions. Its zero value is empty.
+type transactions struct {
+	// coordinators has one entry for each node incarnation that ever sent a transaction, like State.sessions.
+	coordinators map[uint64]*coordinator
+	prepared     map[TxID]*PreparedPart
+	// decisions lists the participants of committed transactions, until all of them have applied their parts. A
+	// participant that finds no decision aborts its part.
+	decisions map[TxID][]TxTarget
+	holds     map[ID]*txHold // derived from prepared; a hold outlives a deleted queue
+}
+
+// coordinator remembers the results of one process's recent transactions, so that a repeated step has no effect.
+type coordinator struct {
+	epoch   uint64
+	floor   uint64     // lower numbers are forgotten
+	records []txRecord // ascending, none below floor
+}
+
+type txRecord struct {
+	number uint64
+	result TxResult // committed or aborted
+}
+
+func (c *coordinator) search(number uint64) (int, bool) {
+	return slices.BinarySearchFunc(c.records, number, func(r txRecord, n uint64) int { return cmp.Compare(r.number, n) })
+}
+
+// transact applies one step of a transaction.
+func (s *State) transact(m moment, c Tx) Answer {
+	s.level = max(s.level, c.Level())
+	m.level = s.level
+	t := &s.txs
+	t.advance(c)
+	result, messages := t.result(c.ID), s.totals.Messages
+	switch prepared := result.Status == TxPrepared; {
+	case c.Step == TxFinish && prepared:
+		result = s.finishPart(m, c)
+	case c.Step == TxAbort && (prepared || result.Status == 0):
+		s.releasePart(c.ID)
+		result = t.record(c.ID, TxResult{Status: TxAborted, Refusal: c.Refusal})
+	case result.Status != 0:
+	case c.Step == TxCommit || c.Step == TxPrepare:
+		result = s.beginPart(m, c)
+	default: // TxForget, or a TxFinish whose part was lost in a forced recovery
+		result.Status = TxForgotten
+	}
+	a := Answer{Status: Applied, Tx: result}
+	a.Count = messages - min(messages, s.totals.Messages)
+	return a
+}
+
+// advance drops what the coordinator no longer needs.
+func (t *transactions) advance(c Tx) {
+	from := c.ID.Coordinator
+	for _, number := range c.Finished {
+		delete(t.decisions, TxID{from, number})
+	}
+	known := t.coordinators[from.Incarnation]
+	if known == nil || known.epoch < from.Epoch {
+		known = &coordinator{epoch: from.Epoch}
+		put(&t.coordinators, from.Incarnation, known)
+	}
+	if known.epoch == from.Epoch && c.Floor > known.floor {
+		known.floor = c.Floor
+		kept, _ := known.search(c.Floor)
+		if known.records = known.records[kept:]; len(known.records) == 0 {
+			known.records = nil
+		}
+	}
+}
+
+// put sets an entry of a map that may be nil.
+func put[K comparable, V any](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = make(map[K]V)
+	}
+	(*m)[key] = value
+}
+
+// result returns the state of a transaction, with the status 0 if it is new. It must follow advance.
+func (t *transactions) result(id TxID) TxResult {
+	if t.prepared[id] != nil {
+		return TxResult{Status: TxPrepared}
+	}
+	if t.decisions[id] != nil {
+		return TxResult{Status: TxCommitted}
+	}
+	c := t.coordinators[id.Coordinator.Incarnation]
+	if c.forgot(id) {
+		return TxResult{Status: TxForgotten}
+	}
+	if i, found := c.search(id.Number); found {
+		return c.records[i].result
+	}
+	return TxResult{}
+}
+
+func (c *coordinator) forgot(id TxID) bool {
+	return id.Coordinator.Epoch < c.epoch || id.Number < c.floor
+}
+
+// record remembers a final result, and returns it.
+func (t *transactions) record(id TxID, result TxResult) TxResult {
+	if c := t.coordinators[id.Coordinator.Incarnation]; !c.forgot(id) {
+		if i, found := c.search(id.Number); !found {
+			c.records = slices.Insert(c.records, i, txRecord{id.Number, result})
+		}
+	}
+	return result
+}
+
+// beginPart checks a new part, and then commits or prepares it.
+func (s *State) beginPart(m moment, c Tx) TxResult {
+	refusal := cmp.Or(s.checkSettlements(c.Settlements), s.checkRoom(m, c.Messages.Sections))
+	if refusal.Reason != 0 {
+		return s.txs.record(c.ID, TxResult{Status: TxAborted, Refusal: refusal})
+	}
+	if c.Step == TxPrepare {
+		s.holdPart(newPreparedPart(m.index, c))
+		return TxResult{Status: TxPrepared}
+	}
+	if len(c.Peers) > 0 {
+		put(&s.txs.decisions, c.ID, c.Peers)
+	}
+	return s.applyPart(m, c.ID, c.Settlements, c.Messages)
+}
+
+// finishPart commits a prepared part, unless the command lacks its messages.
+func (s *State) finishPart(m moment, c Tx) TxResult {
+	p := s.txs.prepared[c.ID]
+	if messagesIn(c.Messages.Sections) != messagesIn(p.Sections) {
+		return TxResult{Status: TxPrepared}
+	}
+	s.releasePart(c.ID)
+	return s.applyPart(m, c.ID, p.Settlements, c.Messages)
+}
+
+func messagesIn(sections []Section) (n uint32) {
+	for i := range sections {
+		n += sections[i].Count
+	}
+	return n
+}
+
+func (s *State) applyPart(m moment, id TxID, settlements []TxSettlement, messages Carried) TxResult {
+	for i := range settlements {
+		t := &settlements[i]
+		s.apply(m, t.command())
+		if q := s.queues[t.Queue]; q != nil { // until the next Held command
+			for _, r := range t.Ranges {
+				q.heldMessages -= min(q.heldMessages, r.Last-r.First+1)
+			}
+			q.heldBytes -= min(q.heldBytes, t.Bytes)
+		}
+	}
+	s.publishCarried(m, messages)
+	return s.txs.record(id, TxResult{Status: TxCommitted})
+}
+
+// checkSettlements requires that each message is named once, is unsettled, was not requeued since its delivery and
+// is not locked. That keeps two transactions from committing the same message.
+func (s *State) checkSettlements(settlements []TxSettlement) TxRefusal {
+	type named struct {
+		queue ID
+		Range
+	}
+	var all []named
+	for _, t := range settlements {
+		for _, r := range t.Ranges {
+			all = append(all, named{t.Queue, r})
+		}
+	}
+	slices.SortFunc(all, func(a, b named) int { return cmp.Or(cmp.Compare(a.queue, b.queue), byFirst(a.Range, b.Range)) })
+	for i := 1; i < len(all); i++ {
+		if all[i].queue == all[i-1].queue && all[i].First <= all[i-1].Last {
+			return TxRefusal{TxRedelivered, all[i].queue}
+		}
+	}
+	for _, t := range settlements {
+		q := s.queues[t.Queue]
+		if q == nil {
+			return TxRefusal{TxQueueDeleted, t.Queue}
+		}
+		for _, r := range t.Ranges {
+			if !q.delivered(r, t.Returned) {
+				return TxRefusal{TxRedelivered, t.Queue}
+			}
+			if len(q.tx.locksIn(r)) > 0 {
+				return TxRefusal{TxLocked, t.Queue}
+			}
+		}
+	}
+	return TxRefusal{}
+}
+
+// delivered reports whether all messages of r are unsettled and were requeued at most the given number of times.
+// The count is lower than that of a delivery only after a forced recovery.
+func (q *Queue) delivered(r Range, returned uint32) bool {
+	for seq := r.First; seq <= r.Last; seq++ {
+		if it, ok := q.Lookup(seq); !ok || it.Returned > returned {
+			return false
+		}
+	}
+	return true
+}
+
+// checkRoom requires that each queue accepts the sum of its messages. Like a publish, it creates missing queues.
+func (s *State) checkRoom(m moment, sections []Section) TxRefusal {
+	sums := make(map[ID]waiting)
+	for _, section := range sections {
+		for _, id := range section.Queues {
+			sum := waiting{sums[id].messages + uint64(section.Count), sums[id].bytes + section.Bytes}
+			sums[id] = sum
+			switch q, _ := s.made(id); {
+			case q.sealed:
+				return TxRefusal{TxQueueDeleting, id}
+			case !q.fit(q.waiting(m), 0, 0, sum.messages, sum.bytes):
+				return TxRefusal{TxQueueFull, id}
+			}
+		}
+	}
+	return TxRefusal{}
+}
+
+// PreparedPart is a part of a transaction that waits for the primary's decision. It must not be changed.
+type PreparedPart struct {
+	ID          TxID
+	Primary     TxTarget
+	Index       uint64    // of the entry that holds its messages
+	Sections    []Section // of that entry, without their flags
+	Settlements []TxSettlement
+}
+
+func newPreparedPart(index uint64, c Tx) *PreparedPart {
+	p := &PreparedPart{ID: c.ID, Primary: c.Peers[0], Index: index, Settlements: c.Settlements}
+	for _, s := range c.Messages.Sections {
+		p.Sections = append(p.Sections, Section{Queues: s.Queues, First: s.First, Count: s.Count, Bytes: s.Bytes})
+	}
+	return p
+}
+
+// txHold is what prepared parts hold in one queue. Its methods accept a nil receiver.
+type txHold struct {
+	messages, bytes uint64   // reserved
+	locks           []txLock // ascending and disjoint
+}
+
+type txLock struct {
+	Range
+	part *PreparedPart
+}
+
+// reserved returns the number and the body bytes of the prepared messages.
+func (h *txHold) reserved() (messages, bytes uint64) {
+	if h == nil {
+		return 0, 0
+	}
+	return h.messages, h.bytes
+}
+
+// ReservedBytes is the body size of the messages that prepared transactions may still append to the queue.
+func (q *Queue) ReservedBytes() uint64 {
+	_, bytes := q.tx.reserved()
+	return bytes
+}
+
+// locksIn returns the locks that overlap r.
+func (h *txHold) locksIn(r Range) []txLock {
+	if h == nil {
+		return nil
+	}
+	rest := h.locks[sort.Search(len(h.locks), func(i int) bool { return h.locks[i].Last >= r.First }):]
+	return rest[:sort.Search(len(rest), func(i int) bool { return rest[i].First > r.Last })]
+}
+
+// unlocked returns ranges without the locked messages.
+func (h *txHold) unlocked(ranges []Range) []Range {
+	if h == nil || len(h.locks) == 0 {
+		return ranges
+	}
+	var free []Range
+	for _, r := range ranges {
+		if r.First > r.Last {
+			continue
+		}
+		for _, l := range h.locksIn(r) {
+			if l.First > r.First {
+				free = append(free, Range{r.First, l.First - 1})
+			}
+			r.First = l.Last + 1 // a lock ends at or below highest
+		}
+		if r.First <= r.Last {
+			free = append(free, r)
+		}
+	}
+	return free
+}
+
+// withLocked returns ranges together with the locked messages.
+func (h *txHold) withLocked(ranges []Range) []Range {
+	ranges = slices.Clip(ranges)
+	for _, l := range h.locksIn(Range{0, highest}) {
+		ranges = append(ranges, l.Range)
+	}
+	return ranges
+}
+
+func (s *State) holdOf(id ID) *txHold {
+	if s.txs.holds[id] == nil {
+		put(&s.txs.holds, id, &txHold{})
+		if q := s.queues[id]; q != nil {
+			q.tx = s.txs.holds[id]
+		}
+	}
+	return s.txs.holds[id]
+}
+
+// lockedQueues returns the queues in which a part locks messages, each once.
+func (p *PreparedPart) lockedQueues() []ID {
+	ids := make([]ID, len(p.Settlements))
+	for i := range ids {
+		ids[i] = p.Settlements[i].Queue
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// holdPart reserves room for a part's messages and locks its deliveries.
+func (s *State) holdPart(p *PreparedPart) {
+	put(&s.txs.prepared, p.ID, p)
+	for _, section := range p.Sections {
+		for _, id := range section.Queues {
+			h := s.holdOf(id)
+			h.messages += uint64(section.Count)
+			h.bytes += section.Bytes
+		}
+	}
+	for _, t := range p.Settlements {
+		h := s.holdOf(t.Queue)
+		for _, r := range t.Ranges {
+			h.locks = append(h.locks, txLock{r, p})
+		}
+	}
+	for _, id := range p.lockedQueues() {
+		slices.SortFunc(s.holdOf(id).locks, func(a, b txLock) int { return byFirst(a.Range, b.Range) })
+	}
+}
+
+// releasePart undoes holdPart, if the transaction has a prepared part.
+func (s *State) releasePart(tx TxID) {
+	p := s.txs.prepared[tx]
+	if p == nil {
+		return
+	}
+	delete(s.txs.prepared, tx)
+	for _, id := range p.lockedQueues() {
+		h := s.holdOf(id)
+		h.locks = slices.DeleteFunc(h.locks, func(l txLock) bool { return l.part == p })
+		s.dropEmptyHold(id)
+	}
+	for _, section := range p.Sections {
+		for _, id := range section.Queues {
+			h := s.holdOf(id)
+			h.messages -= uint64(section.Count)
+			h.bytes -= section.Bytes
+			s.dropEmptyHold(id)
+		}
+	}
+}
+
+func (s *State) dropEmptyHold(id ID) {
+	if h := s.txs.holds[id]; h.messages == 0 && len(h.locks) == 0 {
+		delete(s.txs.holds, id)
+		if q := s.queues[id]; q != nil {
+			q.tx = nil
+		}
+	}
+}
+
+// stretches lists the messages of the prepared parts in the entries first to last.
+func (t *transactions) stretches(first, last uint64) (found stretches) {
+	for _, p := range t.prepared {
+		if n := messagesIn(p.Sections); n > 0 && first <= p.Index && p.Index <= last {
+			found = append(found, stretch{chunk: &chunk{runs: []run{{index: p.Index, count: n, live: n}}}, index: p.Index})
+		}
+	}
+	return found
+}
+
+// oldest returns the lowest entry index that holds a prepared message.
+func (t *transactions) oldest() (index uint64, ok bool) {
+	for _, p := range t.prepared {
+		if len(p.Sections) > 0 && (!ok || p.Index < index) {
+			index, ok = p.Index, true
+		}
+	}
+	return index, ok
+}
+
+// abortLost returns commands that drop the prepared parts with messages in lost entries; see State.Settling.
+func (t *transactions) abortLost(lost map[uint64][]uint32) (cs []Command) {
+	for _, id := range slices.SortedFunc(maps.Keys(t.prepared), TxID.compare) {
+		if _, found := lost[t.prepared[id].Index]; found {
+			cs = append(cs, Tx{Step: TxAbort, ID: id, Refusal: TxRefusal{Reason: TxTimedOut}})
+		}
+	}
+	return cs
+}
+
+// PreparedPart returns the prepared part of a transaction, or nil.
+func (s *State) PreparedPart(id TxID) *PreparedPart { return s.txs.prepared[id] }
+
+// PreparedParts returns the prepared parts, in no order.
+func (s *State) PreparedParts() iter.Seq[*PreparedPart] { return maps.Values(s.txs.prepared) }
+
+// PreparedCount returns the number of prepared parts.
+func (s *State) PreparedCount() int { return len(s.txs.prepared) }
+
+// TxDecisions returns the committed transactions whose participants may not have applied their parts yet, with those
+// participants, in no order.
+func (s *State) TxDecisions() iter.Seq2[TxID, []TxTarget] { return maps.All(s.txs.decisions) }
+
+// TxRecords returns the first and the last number of each coordinator's remembered results, in no order.
+func (s *State) TxRecords() iter.Seq2[Session, Range] {
+	return func(yield func(Session, Range) bool) {
+		for incarnation, c := range s.txs.coordinators {
+			if n := len(c.records); n > 0 && !yield(Session{incarnation, c.epoch}, Range{c.records[0].number, c.records[n-1].number}) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,94 @@
+package queue
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"time"
+)
+
+var (
+	txFirst   = TxID{Session{7, 1}, 1}
+	txPrimary = []TxTarget{{Group: 2}}
+	txAckOne  = []TxSettlement{{Queue: 1, Outcome: TxAck, Ranges: []Range{{1, 1}}, Bytes: 1}}
+)
+
+// preparedState has a queue for 3 messages. One is in it and locked, and two are prepared in entry 3.
+func preparedState(t testing.TB) *State {
+	s := NewState()
+	for i, batch := range [][]byte{
+		EncodeCommands(Configure{Queue: 1, Settings: Settings{MaxLength: Limit{Set: true, N: 3}, Overflow: RejectPublish}}),
+		EncodeMixed(carriedBodies("a"), Tx{Step: TxCommit, ID: TxID{Session{6, 1}, 1}, Peers: txPrimary}),
+		EncodeMixed(carriedBodies("b", "c"), Tx{Step: TxPrepare, ID: txFirst, Peers: txPrimary, Settlements: txAckOne}),
+	} {
+		s.Apply(decoded(t, uint64(i+1), time.Unix(1, 0), batch))
+	}
+	if s.PreparedCount() != 1 {
+		t.Fatal("the part was not prepared")
+	}
+	return s
+}
+
+func TestPreparedMessagesKeepTheirRoom(t *testing.T) {
+	s := preparedState(t)
+	var b Builder
+	b.Add([]ID{1}, &Message{TTL: NoTTL})
+	if a, _ := s.Apply(decoded(t, 4, time.Unix(1, 0), b.Seal(Session{1, 1}, 1))); len(a[0].Refused) != 1 {
+		t.Errorf("a publish took reserved room: %+v", a[0])
+	}
+	s.Apply(decoded(t, 5, time.Unix(1, 0), EncodeCommands(Tx{Step: TxAbort, ID: txFirst, Refusal: TxRefusal{Reason: TxTimedOut}})))
+	b.Add([]ID{1}, &Message{TTL: NoTTL})
+	if a, _ := s.Apply(decoded(t, 6, time.Unix(1, 0), b.Seal(Session{1, 1}, 2))); len(a[0].Refused) != 0 {
+		t.Errorf("the abort freed no room: %+v", a[0])
+	}
+}
+
+func TestAPartIsNotFinishedWithoutItsMessages(t *testing.T) {
+	s := preparedState(t)
+	if a, _ := s.Apply(decoded(t, 4, time.Unix(1, 0), EncodeCommands(Tx{Step: TxFinish, ID: txFirst}))); a[0].Tx.Status != TxPrepared {
+		t.Errorf("the result is %+v", a[0].Tx)
+	}
+}
+
+func TestATransactionCannotSettleAMessageTwice(t *testing.T) {
+	s := preparedState(t)
+	s.Apply(decoded(t, 4, time.Unix(1, 0), EncodeCommands(Tx{Step: TxAbort, ID: txFirst, Refusal: TxRefusal{Reason: TxTimedOut}})))
+	twice := Tx{Step: TxCommit, ID: TxID{Session{7, 1}, 2}, Settlements: slices.Concat(txAckOne, txAckOne)}
+	if a, _ := s.Apply(decoded(t, 5, time.Unix(1, 0), EncodeCommands(twice))); a[0].Tx.Refusal.Reason != TxRedelivered {
+		t.Errorf("the result is %+v", a[0].Tx)
+	}
+}
+
+func TestForcedRecoveryDropsAPartWhoseMessagesAreLost(t *testing.T) {
+	s := preparedState(t)
+	s.Apply(decoded(t, 4, time.Unix(1, 0), EncodeCommands(s.Settling(map[uint64][]uint32{3: nil})...)))
+	if s.PreparedCount() != 0 || s.Queue(1).tx != nil || s.Queue(1).Messages() != 1 {
+		t.Errorf("%d prepared parts and %d messages remain", s.PreparedCount(), s.Queue(1).Messages())
+	}
+}
+
+func FuzzTransactions(f *testing.F) {
+	f.Add(preparedState(f).AppendSnapshot(nil), EncodeCommands(Tx{Step: TxFinish, ID: txFirst, Floor: 1}), carriedBodies("b", "c"))
+	f.Add(NewState().AppendSnapshot(nil), EncodeCommands(Tx{Step: TxPrepare, ID: txFirst, Finished: []uint64{4}, Peers: txPrimary, Settlements: txAckOne}), []byte{})
+	f.Fuzz(func(t *testing.T, snapshot, command, messages []byte) {
+		s, err := RestoreState(snapshot)
+		if err != nil {
+			s = preparedState(t)
+		} else if again := s.AppendSnapshot(nil); !bytes.Equal(again, snapshot) {
+			t.Fatalf("% x\ncame back as\n% x", snapshot, again)
+		}
+		c, err := DecodeTx(command, messages)
+		if err != nil {
+			return
+		}
+		if again := EncodeCommands(c); !bytes.Equal(again, command) {
+			t.Fatalf("% x\ncame back as\n% x", command, again)
+		}
+		if len(c.Settlements) > 0 && s.Totals().Messages > 1<<16 {
+			return // checking takes time for each message
+		}
+		if a, _ := s.Apply(decoded(t, highest, time.Unix(1, 0), EncodeMixed(messages, c))); a[0].Tx.Status == 0 {
+			t.Fatalf("%+v has no result", c)
+		}
+	})
+}

@@ -1,0 +1,200 @@
+package edge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// abortTimeout is how long a coordinator tries to abort prepared parts. After that, they ask the primary themselves.
+const abortTimeout = 2 * time.Second
+
+// Transaction is a set of publishes and settlements that take effect together or not at all.
+type Transaction struct {
+	Messages    []queue.Routed
+	Settlements []Settlement
+}
+
+// Settlement is one outcome for deliveries of a subscription.
+type Settlement struct {
+	Subscription *Subscription
+	Outcome      leader.Answer
+	Ranges       []queue.Range
+}
+
+// Commit coordinates a transaction, and returns nil when all of it is applied. Its errors are *leader.TxAbortedError,
+// leader.ErrTxUnknown and leader.ErrTxUnfinished. After an abort, the subscriptions still hold their deliveries.
+// Commit takes at most Config.PublishTimeout, and the time for an abort. The cluster must be at level 3.
+func (e *Edge) Commit(ctx context.Context, tx Transaction) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	e.mu.RLock()
+	if e.ctx != nil {
+		defer context.AfterFunc(e.ctx, cancel)()
+	}
+	e.mu.RUnlock()
+	if e.cfg.PublishTimeout > 0 {
+		ctx, cancel = context.WithTimeout(ctx, e.cfg.PublishTimeout)
+		defer cancel()
+	}
+	held, err := heldDeliveries(tx.Settlements)
+	if err == nil {
+		err = e.commitWithRetries(ctx, tx.Messages, held)
+	}
+	if err == nil {
+		for _, h := range held {
+			h.forget()
+		}
+	}
+	e.txs.count(err)
+	return err
+}
+
+func aborted(reason queue.TxReason, id queue.ID) error {
+	return &leader.TxAbortedError{TxRefusal: queue.TxRefusal{Reason: reason, Queue: id}}
+}
+
+// commitWithRetries starts a transaction again, under a new ID, after an abort whose cause may pass.
+func (e *Edge) commitWithRetries(ctx context.Context, messages []queue.Routed, held []heldDelivery) error {
+	began := time.Now()
+	for tries := 0; ; tries++ {
+		parts, err := e.split(messages, held)
+		if err == nil {
+			err = e.commitParts(ctx, parts)
+		}
+		abort, ok := errors.AsType[*leader.TxAbortedError](err)
+		switch {
+		case !ok:
+			return err
+		case abort.Reason == queue.TxQueueDeleted && len(messages) == 0:
+			// Settling a deleted queue's messages has no effect. With publishes it is refused, because another consumer
+			// may have committed the same messages before the deletion.
+			held = slices.DeleteFunc(slices.Clone(held), func(h heldDelivery) bool { return h.Queue == abort.Queue })
+			continue
+		case abort.Reason == queue.TxQueueDeleting && time.Since(began) < deletionTimeout:
+		case abort.Reason != queue.TxTimedOut && abort.Reason != queue.TxLocked:
+			return err
+		}
+		if !pause(ctx, tries) {
+			return err
+		}
+	}
+}
+
+// commitParts runs the commit protocol once. The first part is the primary's.
+func (e *Edge) commitParts(ctx context.Context, parts []*txPart) error {
+	if len(parts) == 0 {
+		return nil
+	}
+	primary, participants := parts[0], parts[1:]
+	id := queue.TxID{Coordinator: e.cfg.Session, Number: e.txs.begin(parts)}
+	defer e.txs.end(id.Number, parts)
+	alive, stop := context.WithCancel(ctx)
+	defer stop()
+	var peers []queue.TxTarget
+	for _, p := range participants {
+		peers = append(peers, p.target.tx())
+		defer repeat(alive, leader.KeepPreparedInterval, func() { e.keepPrepared(alive, p.target, id) })()
+	}
+
+	err := eachPart(ctx, participants, func(ctx context.Context, p *txPart) error { return e.prepare(ctx, id, p, primary) })
+	if err == nil {
+		err = e.decide(ctx, id, primary, peers)
+	}
+	if abort, ok := errors.AsType[*leader.TxAbortedError](err); ok {
+		e.abort(ctx, id, participants, abort.TxRefusal)
+	}
+	if err != nil || len(participants) == 0 {
+		return err
+	}
+	err = eachPart(ctx, participants, func(ctx context.Context, p *txPart) error {
+		return e.finishPart(ctx, p.target, e.txs.command(queue.TxFinish, id, p.target))
+	})
+	if err != nil {
+		return fmt.Errorf("%w: %w", leader.ErrTxUnfinished, err)
+	}
+	e.txs.finished(primary.target, id.Number)
+	return nil
+}
+
+// eachPart calls f for all parts concurrently. It cancels the other calls at the first error, and returns that error.
+func eachPart(ctx context.Context, parts []*txPart, f func(context.Context, *txPart) error) (first error) {
+	if len(parts) == 1 {
+		return f(ctx, parts[0])
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var calls sync.WaitGroup
+	var failed sync.Once
+	for _, p := range parts {
+		calls.Go(func() {
+			if err := f(ctx, p); err != nil {
+				failed.Do(func() { first = err })
+				cancel()
+			}
+		})
+	}
+	calls.Wait()
+	return first
+}
+
+// beginPart sends a part to its log with TxPrepare or TxCommit.
+func (e *Edge) beginPart(ctx context.Context, step queue.TxStep, id queue.TxID, p *txPart, peers []queue.TxTarget) (queue.TxResult, error) {
+	c := e.txs.command(step, id, p.target)
+	c.Peers, c.Settlements = peers, p.settlements
+	return e.step(ctx, p.target, leader.TxRequest{Command: c, Messages: p.messages})
+}
+
+// prepare prepares a participant's part. Every failure is an abort, because the decision is not requested afterward.
+func (e *Edge) prepare(ctx context.Context, id queue.TxID, p, primary *txPart) error {
+	result, err := e.beginPart(ctx, queue.TxPrepare, id, p, []queue.TxTarget{primary.target.tx()})
+	switch {
+	case err == nil && result.Status == queue.TxPrepared:
+		return nil
+	case err == nil && result.Status == queue.TxAborted:
+		return &leader.TxAbortedError{TxRefusal: result.Refusal}
+	}
+	return errors.Join(aborted(queue.TxTimedOut, 0), err)
+}
+
+// decide commits the primary's part, and with it the transaction.
+func (e *Edge) decide(ctx context.Context, id queue.TxID, primary *txPart, participants []queue.TxTarget) error {
+	result, err := e.beginPart(ctx, queue.TxCommit, id, primary, participants)
+	switch {
+	case errors.Is(err, errNotSent):
+		return errors.Join(aborted(queue.TxTimedOut, 0), err)
+	case err != nil:
+		return fmt.Errorf("%w: %w", leader.ErrTxUnknown, err)
+	case result.Status == queue.TxCommitted:
+		return nil
+	case result.Status == queue.TxAborted:
+		return &leader.TxAbortedError{TxRefusal: result.Refusal}
+	}
+	return fmt.Errorf("%w: group %d no longer remembers the transaction", leader.ErrTxUnknown, primary.target.Group)
+}
+
+// abort drops the prepared parts of a transaction that will never be committed.
+func (e *Edge) abort(ctx context.Context, id queue.TxID, participants []*txPart, why queue.TxRefusal) {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return // the node is stopping
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
+	defer cancel()
+	var calls sync.WaitGroup
+	for _, p := range participants {
+		calls.Go(func() {
+			c := e.txs.command(queue.TxAbort, id, p.target)
+			c.Refusal = why
+			if _, err := e.step(ctx, p.target, leader.TxRequest{Command: c}); err != nil {
+				e.logger.Debug("cannot reach a participant of an aborted transaction", "group", p.target.Group, "error", err)
+			}
+		})
+	}
+	calls.Wait()
+}

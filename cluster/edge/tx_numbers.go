@@ -1,0 +1,109 @@
+package edge
+
+import (
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// maxFinished limits the finished transactions that wait to be reported to one primary. The primary finds out about
+// any others by itself.
+const maxFinished = 4096
+
+// coordinator numbers and counts this process's transactions. Its zero value is ready.
+type coordinator struct {
+	mu    sync.Mutex
+	last  uint64
+	open  map[Target][]uint64 // the numbers of the running transactions with a part there, ascending
+	done  map[uint64][]uint64 // by group: the finished transactions whose decisions it still keeps
+	stats TxStats
+}
+
+// TxStats counts the transactions that this node has coordinated or resolved since it started.
+type TxStats struct {
+	Commits uint64
+	Aborts  [queue.TxReasons]uint64 // by reason
+	Unknown uint64                  // commits that timed out with an unknown outcome
+	// ResolvedCommits and ResolvedAborts count the prepared parts that a leader on this node has resolved with their
+	// primary, because their coordinator was silent.
+	ResolvedCommits, ResolvedAborts uint64
+}
+
+// TxStats returns this node's transaction counters.
+func (e *Edge) TxStats() TxStats {
+	e.txs.mu.Lock()
+	defer e.txs.mu.Unlock()
+	return e.txs.stats
+}
+
+// begin returns the number of a new transaction.
+func (c *coordinator) begin(parts []*txPart) uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.open == nil {
+		c.open, c.done = make(map[Target][]uint64), make(map[uint64][]uint64)
+	}
+	c.last++
+	for _, p := range parts {
+		c.open[p.target] = append(c.open[p.target], c.last)
+	}
+	return c.last
+}
+
+// end records that the coordinator sends no further step of a transaction.
+func (c *coordinator) end(number uint64, parts []*txPart) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range parts {
+		open := c.open[p.target]
+		i, _ := slices.BinarySearch(open, number)
+		if c.open[p.target] = slices.Delete(open, i, i+1); len(open) == 1 {
+			delete(c.open, p.target)
+		}
+	}
+}
+
+// finished records that all participants have applied a transaction.
+func (c *coordinator) finished(primary Target, number uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if done := c.done[primary.Group]; primary.Group != 0 && len(done) < maxFinished {
+		c.done[primary.Group] = append(done, number)
+	}
+}
+
+// command returns a step of a running transaction for t. The step also tells t what it may forget.
+func (c *coordinator) command(step queue.TxStep, id queue.TxID, t Target) queue.Tx {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	done := c.done[t.Group]
+	delete(c.done, t.Group)
+	return queue.Tx{Step: step, ID: id, Floor: c.open[t][0], Finished: done}
+}
+
+// count counts a result of Edge.Commit.
+func (c *coordinator) count(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch abort, ok := errors.AsType[*leader.TxAbortedError](err); {
+	case ok && abort.Reason < queue.TxReasons:
+		c.stats.Aborts[abort.Reason]++
+	case err == nil || errors.Is(err, leader.ErrTxUnfinished):
+		c.stats.Commits++
+	default:
+		c.stats.Unknown++
+	}
+}
+
+func (c *coordinator) countResolved(committed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if committed {
+		c.stats.ResolvedCommits++
+	} else {
+		c.stats.ResolvedAborts++
+	}
+}

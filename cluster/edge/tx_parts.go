@@ -1,0 +1,156 @@
+package edge
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// heldDelivery is a transaction's settlement of deliveries that have the same subscription and requeue count.
+type heldDelivery struct {
+	queue.TxSettlement
+	s *subscription
+}
+
+// heldDeliveries adds the requeue counts to a transaction's settlements. It omits those of streams, which settle
+// nothing. A message that a subscription no longer holds was delivered twice, and the other delivery was settled.
+func heldDeliveries(settlements []Settlement) (held []heldDelivery, err error) {
+	for _, t := range settlements {
+		if s := t.Subscription.s; !s.reads() {
+			if held, err = s.appendHeld(held, t); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return held, nil
+}
+
+func (s *subscription) appendHeld(held []heldDelivery, t Settlement) ([]heldDelivery, error) {
+	s.a.mu.Lock()
+	defer s.a.mu.Unlock()
+	first := len(held)
+	for _, r := range t.Ranges {
+		for seq := r.First; seq <= r.Last; seq++ {
+			returned, ok := s.unacked[seq]
+			if !ok && s.state != released { // otherwise the leader knows why, for example that the queue is gone
+				return nil, aborted(queue.TxRedelivered, s.queue)
+			}
+			if len(held) == first || held[len(held)-1].Returned != returned {
+				held = append(held, heldDelivery{queue.TxSettlement{Queue: s.queue, Outcome: t.Outcome.TxOutcome(), Returned: returned}, s})
+			}
+			h := &held[len(held)-1]
+			if n := len(h.Ranges); n > 0 && h.Ranges[n-1].Last+1 == seq {
+				h.Ranges[n-1].Last = seq
+			} else {
+				h.Ranges = append(h.Ranges, queue.Range{First: seq, Last: seq})
+			}
+		}
+	}
+	return held, nil
+}
+
+// forget removes committed deliveries from their subscription. A requeued message may already be there again, with a
+// higher requeue count.
+func (h heldDelivery) forget() {
+	s := h.s
+	s.a.mu.Lock()
+	defer s.a.mu.Unlock()
+	for _, r := range h.Ranges {
+		for seq := r.First; seq <= r.Last; seq++ {
+			if s.unacked[seq] == h.Returned {
+				delete(s.unacked, seq)
+			}
+		}
+	}
+	if s.sink == nil && s.state == holding {
+		s.recordOutcomes(leader.Ack, nil) // releases the subscription of a basic.get
+	}
+}
+
+// txPart is the part of a transaction for one target.
+type txPart struct {
+	target      Target
+	builder     queue.Builder
+	messages    []byte // sealed; nil if there are none
+	settlements []queue.TxSettlement
+	controlSize int // an upper bound for the encoded settlements
+}
+
+// txParts collects the parts of a transaction.
+type txParts []*txPart
+
+func (parts *txParts) of(t Target) *txPart {
+	for _, p := range *parts {
+		if p.target == t {
+			return p
+		}
+	}
+	*parts = append(*parts, &txPart{target: t})
+	return (*parts)[len(*parts)-1]
+}
+
+// locate is like Edge.target, but does not find transient queues whose node is gone.
+func (e *Edge) locate(id queue.ID) (Target, bool) {
+	t, ok := e.target(id)
+	return t, ok && !e.homeGone(t)
+}
+
+// split divides a transaction into parts, with the primary's first. As for any publish, a queue that was deleted
+// since the message was routed gets nothing.
+func (e *Edge) split(messages []queue.Routed, held []heldDelivery) ([]*txPart, error) {
+	var parts txParts
+	for _, h := range held {
+		t, ok := e.locate(h.Queue)
+		if !ok {
+			return nil, aborted(queue.TxQueueDeleted, h.Queue)
+		}
+		p := parts.of(t)
+		p.settlements = append(p.settlements, h.TxSettlement)
+		if p.controlSize += 32 * (1 + len(h.Ranges)); p.controlSize > leader.MaxTxBytes {
+			return nil, aborted(queue.TxTooLarge, 0)
+		}
+	}
+	queues := make(map[*txPart][]queue.ID)
+	for i := range messages {
+		m := &messages[i]
+		for _, id := range m.Queues {
+			if t, ok := e.locate(id); ok {
+				p := parts.of(t)
+				queues[p] = append(queues[p], id)
+			}
+		}
+		for p, to := range queues {
+			if p.controlSize+p.builder.Bytes()+messageBytes(&m.Message)+8*len(to) > leader.MaxTxBytes {
+				return nil, aborted(queue.TxTooLarge, 0)
+			}
+			p.builder.Add(to, &m.Message)
+		}
+		clear(queues)
+	}
+	for _, p := range parts {
+		if p.builder.Len() > 0 {
+			p.messages = p.builder.SealCarried()
+		}
+	}
+	return e.primaryFirst(parts), nil
+}
+
+// primaryFirst moves the replicated part with the most bytes to the front: the primary's messages are written once,
+// and the others twice. If all parts are transient, it adds an empty one, so that the decision survives their nodes.
+func (e *Edge) primaryFirst(parts []*txPart) []*txPart {
+	weight := func(p *txPart) int {
+		if p.target.Group == 0 {
+			return -1
+		}
+		return len(p.messages)
+	}
+	slices.SortStableFunc(parts, func(a, b *txPart) int { return cmp.Compare(weight(b), weight(a)) })
+	if len(parts) > 1 && parts[0].target.Group == 0 && e.cfg.AnyGroup != nil {
+		if group, ok := e.cfg.AnyGroup(); ok {
+			return slices.Insert(parts, 0, &txPart{target: Target{Group: group}})
+		}
+	}
+	return parts
+}

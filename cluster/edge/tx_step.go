@@ -1,0 +1,175 @@
+package edge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// errNotSent marks the failure of a step that no leader has received.
+var errNotSent = errors.New("no leader was reachable")
+
+func (t Target) tx() queue.TxTarget {
+	return queue.TxTarget{Group: t.Group, Home: t.Home, Epoch: t.Epoch}
+}
+
+func fromTxTarget(t queue.TxTarget) Target {
+	return Target{Group: t.Group, Home: t.Home, Epoch: t.Epoch}
+}
+
+// step applies a step of a transaction to the log of t. It retries until ctx ends or t's home is gone.
+func (e *Edge) step(ctx context.Context, t Target, r leader.TxRequest) (queue.TxResult, error) {
+	r.From = e.cfg.Self
+	sent := false
+	for tries := 0; ; tries++ {
+		node, err := e.leaderOf(ctx, t)
+		if err == nil && ctx.Err() == nil {
+			var result queue.TxResult
+			if result, err = e.stepAt(ctx, t, node, r); err == nil {
+				return result, nil
+			}
+			sent = true
+		}
+		if errors.Is(err, errHomeGone) || !pause(ctx, tries) {
+			if err = errors.Join(err, ctx.Err()); !sent {
+				err = errors.Join(errNotSent, err)
+			}
+			return queue.TxResult{}, err
+		}
+	}
+}
+
+// stepAt sends a step to one node. It has no timeout, because a large transaction or a slow disk can take long.
+// It ends when another node is known to lead, since a node that failed silently never responds.
+func (e *Edge) stepAt(ctx context.Context, t Target, node string, r leader.TxRequest) (queue.TxResult, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer repeat(ctx, followEvery, func() {
+		if now, err := e.leaderOf(ctx, t); errors.Is(err, errHomeGone) || err == nil && now != node {
+			cancel()
+		}
+	})()
+	if node == e.cfg.Self.Node {
+		engine, _, ok := e.cfg.Local.Engine(t.Group)
+		if !ok {
+			return queue.TxResult{}, leader.ErrNotLeading
+		}
+		return engine.Transact(ctx, r)
+	}
+	reply, err := e.sendStep(ctx, node, &pb.TransactionStepRequest{Group: t.Group, Command: queue.EncodeCommands(r.Command), Messages: r.Messages})
+	refusal := queue.TxRefusal{Reason: queue.TxReason(reply.GetReason()), Queue: queue.ID(reply.GetQueue())}
+	return queue.TxResult{Status: queue.TxStatus(reply.GetStatus()), Refusal: refusal}, err
+}
+
+func (e *Edge) sendStep(ctx context.Context, node string, r *pb.TransactionStepRequest) (*pb.TransactionStepReply, error) {
+	conn, err := e.cfg.Conns.Conn(node)
+	if err != nil {
+		return nil, err
+	}
+	return pb.NewTransactionsClient(conn).Step(ctx, r)
+}
+
+// repeat calls f after each interval until ctx ends. Before the first call it costs only a timer, which stop releases.
+func repeat(ctx context.Context, interval time.Duration, f func()) (stop func() bool) {
+	return time.AfterFunc(interval, func() {
+		ticker := time.NewTicker(interval)
+		defer ticker.Stop()
+		for ctx.Err() == nil {
+			f()
+			select {
+			case <-ticker.C:
+			case <-ctx.Done():
+			}
+		}
+	}).Stop
+}
+
+// keepPrepared tells a participant that the transaction's coordinator is running. If that fails repeatedly, the
+// participant aborts the transaction, and Commit starts it again.
+func (e *Edge) keepPrepared(ctx context.Context, t Target, id queue.TxID) {
+	ctx, cancel := context.WithTimeout(ctx, leader.KeepPreparedInterval)
+	defer cancel()
+	node, err := e.leaderOf(ctx, t)
+	switch {
+	case err != nil:
+	case node != e.cfg.Self.Node:
+		_, err = e.sendStep(ctx, node, &pb.TransactionStepRequest{
+			Group: t.Group, Command: queue.EncodeCommands(queue.Tx{Step: queue.TxForget, ID: id}), KeepAlive: true,
+		})
+	default:
+		if engine, _, ok := e.cfg.Local.Engine(t.Group); ok {
+			engine.KeepPrepared(id)
+		}
+	}
+	if err != nil {
+		e.logger.Debug("cannot reach a participant of a transaction", "group", t.Group, "error", err)
+	}
+}
+
+// Resolve implements leader.TxPeers. A decision that was in transient queues is lost with their node.
+func (e *Edge) Resolve(ctx context.Context, primary queue.TxTarget, id queue.TxID) (committed bool, err error) {
+	abort := queue.Tx{Step: queue.TxAbort, ID: id, Refusal: queue.TxRefusal{Reason: queue.TxTimedOut}}
+	result, err := e.step(ctx, fromTxTarget(primary), leader.TxRequest{Command: abort})
+	if err != nil && !errors.Is(err, errHomeGone) {
+		return false, err
+	}
+	committed = result.Status == queue.TxCommitted
+	e.txs.countResolved(committed)
+	return committed, nil
+}
+
+// Finish implements leader.TxPeers.
+func (e *Edge) Finish(ctx context.Context, participant queue.TxTarget, id queue.TxID) error {
+	return e.finishPart(ctx, fromTxTarget(participant), queue.Tx{Step: queue.TxFinish, ID: id})
+}
+
+// finishPart applies a TxFinish. A part in transient queues whose node is gone needs none.
+func (e *Edge) finishPart(ctx context.Context, t Target, finish queue.Tx) error {
+	result, err := e.step(ctx, t, leader.TxRequest{Command: finish})
+	switch {
+	case errors.Is(err, errHomeGone):
+		return nil
+	case err == nil && result.Status == queue.TxPrepared:
+		return fmt.Errorf("group %d did not apply its prepared part: %w", t.Group, leader.ErrUnavailable)
+	}
+	return err
+}
+
+// txServer applies the steps that other nodes send.
+type txServer struct {
+	pb.UnimplementedTransactionsServer
+	edge *Edge
+}
+
+// Step applies one step of a transaction to a log that is led here.
+func (s *txServer) Step(ctx context.Context, r *pb.TransactionStepRequest) (*pb.TransactionStepReply, error) {
+	caller, ok := s.edge.cfg.Caller(ctx)
+	if !ok {
+		return nil, status.Error(codes.Unauthenticated, "the calling node is not authenticated")
+	}
+	engine, _, ok := s.edge.cfg.Local.Engine(r.Group)
+	if !ok {
+		return nil, notLeading(r.Group)
+	}
+	c, err := queue.DecodeTx(r.Command, r.Messages)
+	if err != nil {
+		return nil, status.Errorf(codes.InvalidArgument, "transaction step: %v", err)
+	}
+	if r.KeepAlive {
+		engine.KeepPrepared(c.ID)
+		return &pb.TransactionStepReply{}, nil
+	}
+	result, err := engine.Transact(ctx, leader.TxRequest{Command: c, Messages: r.Messages, From: caller})
+	if err != nil {
+		return nil, status.Error(codes.Unavailable, err.Error())
+	}
+	return &pb.TransactionStepReply{Status: uint32(result.Status), Reason: uint32(result.Refusal.Reason), Queue: uint64(result.Refusal.Queue)}, nil
+}
