@@ -23,6 +23,18 @@ type Sight struct {
 	Groups     []GroupMember      `json:"groups"`
 
 	MetadataLost bool `json:"metadata_lost"` // its replica of the meta group is being rebuilt and does not vote
+
+	Transactions *TransactionStats `json:"transactions,omitempty"` // nil from an older node
+}
+
+// TransactionStats counts the atomic transactions of a node since it started.
+type TransactionStats struct {
+	Committed       uint64            `json:"committed"`
+	Aborted         map[string]uint64 `json:"aborted"` // by reason
+	Unknown         uint64            `json:"unknown"`
+	Prepared        int               `json:"prepared_parts"`   // now, in the queue groups that it leads
+	ResolvedCommits uint64            `json:"resolved_commits"` // prepared parts whose coordinator was silent
+	ResolvedAborts  uint64            `json:"resolved_aborts"`
 }
 
 // GroupMember is a node's replica of a group.
@@ -140,6 +152,8 @@ type clusterNodeJSON struct {
 	Leads    int     `json:"leads" renamed:"groups_led"`
 	Groups   int     `json:"groups"`
 	SyncTime float64 `json:"fsync_p99"` // ms
+
+	Transactions *TransactionStats `json:"transactions,omitempty"`
 }
 
 func (s *Server) getCluster(w http.ResponseWriter, r *http.Request, _ params) {
@@ -153,7 +167,7 @@ func (s *Server) getCluster(w http.ResponseWriter, r *http.Request, _ params) {
 				leads++
 			}
 		}
-		all.Nodes = append(all.Nodes, clusterNodeJSON{n.Node, n.Zone, leads, len(n.Groups), n.SyncTime})
+		all.Nodes = append(all.Nodes, clusterNodeJSON{n.Node, n.Zone, leads, len(n.Groups), n.SyncTime, n.Transactions})
 		all.Sight[n.Node], all.RoundTrips[n.Node] = make(map[string]bool), make(map[string]float64)
 		maps.Copy(all.RoundTrips[n.Node], n.RoundTrips)
 		for _, other := range s.cfg.Nodes.Names() {

@@ -92,3 +92,9 @@ func FuzzTransactions(f *testing.F) {
 		}
 	})
 }
+
+func TestPreparedMessagesCountAsStoredBytes(t *testing.T) {
+	if got := preparedState(t).Usage().VHosts[""]; got != 3 {
+		t.Errorf("%d bytes are stored, want 1 in the queue and 2 prepared", got)
+	}
+}

@@ -17,6 +17,11 @@ func (s *State) Usage() Usage {
 			u.addOwned(q.schedule.owners.owned)
 		}
 	}
+	for id, hold := range s.txs.holds {
+		if q := s.queues[id]; q != nil && hold.bytes > 0 {
+			u.VHosts[q.settings.VHost] += q.ReservedBytes()
+		}
+	}
 	return u
 }
 

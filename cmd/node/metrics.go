@@ -50,6 +50,7 @@ func (n *Node) startMetrics(p *parts) error {
 			replication.Add(f)
 			n.disk.addMetrics(f)
 			n.addTransientMetrics(f)
+			n.addTransactionMetrics(f)
 			n.addMQTTStateMetrics(f)
 			n.addXMPPMetrics(f)
 			n.addQuotaMetrics(f)

@@ -78,7 +78,7 @@ var methodNotes = map[string]string{
 	"basic.get-empty":     "The response to basic.get when no message is ready (H16)",
 
 	"tx.select":   "Fails with 406 on a channel in confirm mode (I5)",
-	"tx.commit":   "Applies the publishes and acknowledgements of the current transaction (I6, I7)",
+	"tx.commit":   "Atomically applies the publishes and acknowledgements of the current transaction (I6, I7)",
 	"tx.rollback": "Discards the publishes and acknowledgements of the current transaction (I6)",
 
 	"confirm.select": "Numbers publishes starting at 1. The server responds to each with basic.ack or basic.nack, possibly out of order or for several at once (I1). An ack means that, for every durable target queue, a majority of the replicas has the message on disk (I2)",

@@ -264,7 +264,9 @@ func transactions() []Scenario {
 			ch.Conn().Expect()
 			s.Connect().Channel().Await(q, 1, 0)
 		}},
-		{Name: "I6/a full queue in a transaction", Kinds: Everywhere(), Run: func(s *S) {
+		{Name: "I6/a full queue in a transaction", Kinds: Everywhere(), Differs: "I6", Delta: `
+			- c1.1 < channel.close 406 "PRECONDITION_FAILED - partial tx completion" (90,20)
+			+ c1.1 < channel.close 406 "PRECONDITION_FAILED - transaction aborted, nothing was committed: queue 'q' in vhost '/' is full" (90,20)`, Run: func(s *S) {
 			ch := s.Connect().Channel()
 			q := ch.Queue("q", T{"x-max-length": int32(0), "x-overflow": "reject-publish"})
 			ch.Do(&wire.TxSelect{})

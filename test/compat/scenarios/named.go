@@ -45,6 +45,8 @@ func Differences() []Difference {
 			"Counts every declaration as use, for every queue type"},
 		{"H11", "4.3 applies the consumer timeout only to quorum queues",
 			"Applies the same timeout behavior to classic queues too"},
+		{"I6", `A commit that a queue refuses fails with "partial tx completion", and the rest of the transaction may have taken effect`,
+			`A commit is atomic. It fails with "transaction aborted, nothing was committed" and the reason, also if a message that it acknowledges was redelivered in the meantime`},
 		{"J9", "Pending dead-lettered messages are discarded when their queue is deleted, is purged or expires",
 			"A deleted or expired queue keeps forwarding them for up to 30 s. A purge does not affect them"},
 		{"K14", "Existing consumers keep working after a permission is revoked, and so do channels that have cached the permission",

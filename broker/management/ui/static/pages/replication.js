@@ -7,6 +7,7 @@ import { bytes, count } from "../lib/format.js";
 import { may } from "../lib/session.js";
 import { ctl, option } from "../lib/shell.js";
 import { ask } from "../parts/dialog.js";
+import { Transactions } from "../parts/transactions.js";
 import { Age, Badge, Figure, Node, Section, Trouble } from "../parts/small.js";
 import { Table } from "../parts/table.js";
 
@@ -108,5 +109,6 @@ export function Replication() {
         { name: "Snapshot", number: true, show: (g) => (g.snapshot ? html`${bytes(g.snapshot_bytes)}<small>${g.snapshot_at ? html`<${Age} of=${g.snapshot_at} /> old` : "before restart"}</small>` : "–") },
         ...(may.administer.value ? [{ name: "", show: (g) => g.leader && heirs(g).length > 0 && html`<button type="button" title="Transfer leadership to another node" onClick=${() => transfer(g, reload)}>Transfer</button>` }] : []),
       ]} />
-    <//>`;
+    <//>
+    <${Transactions} />`;
 }

@@ -62,7 +62,7 @@ export function Stuck() {
         ]} />
       <//>
       <${Finding} title="Transactional channels" count=${data.transactional.length} fine="No channels use transactions."
-        why="On these channels, publishes and acknowledgements take effect only on commit, and the client waits for every commit. Publisher confirms are faster.">
+        why="On these channels, publishes and acknowledgements take effect only on commit, and the client waits for every commit. Publisher confirms are faster if you do not need atomicity.">
         <${Table} rows=${data.transactional} columns=${[
           ...callers,
           { name: "Uncommitted messages", number: true, show: (c) => count(c.messages_uncommitted) },
