@@ -123,6 +123,9 @@ func (r route) changes(t *testing.T) (all []change) {
 	if r.method == http.MethodPut { // what is there already is made anew
 		w.ask(http.MethodDelete, path, "")
 	}
+	if queue, ok := strings.CutSuffix(path, "/resume"); ok {
+		w.ask(http.MethodPut, queue+"/pause", "")
+	}
 	bodies := []string{body, body}
 	if body != "" {
 		bodies = append(bodies, "{", "{}")

@@ -115,3 +115,15 @@ func TestSchedulingOnOtherQueueTypesAndExchanges(t *testing.T) {
 		s.expectAt(at(20), "refused a b both", "refused a b both moved")
 	})
 }
+
+func TestAScheduledMessageIsDeduplicatedOnlyWhenItIsPublished(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		s := c.Connect("s", c.Machines[0])
+		s.Must(&wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-message-deduplication": true}}, &wire.BasicConsume{Queue: "q", ConsumerTag: "c"})
+		due := time.Now().Add(5 * time.Second)
+		for _, id := range []string{"a", "a", "b"} {
+			s.publishWithID("", "q", id, wire.Table{"x-deliver-at": due.UnixMilli()})
+		}
+		s.expectAt(due, "", "a b")
+	})
+}

@@ -36,27 +36,26 @@ export function Scheduled({ q, vhost, name, reload }) {
     title: row ? `message ${row.number}` : "by message ID",
     fields: row ? [] : [{ name: "id", label: "Message ID", hint: "Applies to all scheduled messages with this ID.", required: true, autofocus: true }],
     url: (/** @type {Values} */ v) => `${where}/${row ? path("number", row.number) : path(v.id)}`,
-    options: (/** @type {Values} */ v) => (row ? option("--number", row.number) : option("--message-id", v.id || "ID")),
   });
 
   /** @param {Row} [row] */
   const reschedule = (row) => {
-    const { title, fields, url, options } = selection(row);
+    const { title, fields, url } = selection(row);
     const due = (/** @type {Values} */ v) => new Date(v.at || "").getTime();
     ask({
       title: `Reschedule ${title}`, text: "A time in the past makes the message due now.", button: "Reschedule",
       fields: [...fields, { name: "at", label: "Due (local time)", type: "datetime-local", required: true, value: localTime(row?.deliver_at ?? Date.now()) }],
-      command: (/** @type {Values} */ v) => ctl("reschedule", ...target, ...options(v), ...option("--at", due(v) || "TIME")),
+      command: (/** @type {Values} */ v) => ctl("reschedule", ...target, ...(row ? option("--number", row.number) : option("--message-id", v.id || "ID")), ...option("--at", due(v) || "TIME")),
       action: (/** @type {Values} */ v) => put(url(v), { deliver_at: due(v) }).then(refresh),
     });
   };
 
   /** @param {Row} [row] */
   const cancel = (row) => {
-    const { title, fields, url, options } = selection(row);
+    const { title, fields, url } = selection(row);
     ask({
       title: `Cancel ${title}`, text: "A canceled message is deleted. It is neither delivered nor dead-lettered.", button: "Delete", danger: true, fields,
-      command: (/** @type {Values} */ v) => ctl("cancel_scheduled", ...target, ...options(v)),
+      command: (/** @type {Values} */ v) => ctl("cancel_scheduled", ...target, ...(row ? option("--number", row.number) : option("--message-id", v.id || "ID"))),
       action: (/** @type {Values} */ v) => del(url(v)).then(refresh),
     });
   };
