@@ -18,6 +18,7 @@ import { Paged, Table, usePage } from "../parts/table.js";
 import { Messages } from "../parts/messages.js";
 import { publish } from "../parts/publish.js";
 import { PauseButton } from "../parts/pause.js";
+import { Scheduled } from "../parts/scheduled.js";
 import { consumerColumns } from "./clients.js";
 import { purgeQueues, removeQueues, queueState, queueType, oldestAt } from "./queues.js";
 
