@@ -121,7 +121,10 @@ func (t *transactions) record(id TxID, result TxResult) TxResult {
 
 // beginPart checks a new part, and then commits or prepares it.
 func (s *State) beginPart(m moment, c Tx) TxResult {
-	refusal := cmp.Or(s.checkSettlements(c.Settlements), s.checkRoom(m, c.Messages.Sections))
+	refusal := s.checkSettlements(c.Settlements)
+	if refusal.Reason == 0 {
+		refusal = s.checkRoom(m, c.Messages.Sections)
+	}
 	if refusal.Reason != 0 {
 		return s.txs.record(c.ID, TxResult{Status: TxAborted, Refusal: refusal})
 	}

@@ -12,8 +12,10 @@ import (
 	"github.com/warrenmq/warren/test/docs"
 )
 
-// TestSelectorsExample runs the pika program in docs/selectors.md, and compares its output with the block after it.
-func TestSelectorsExample(t *testing.T) {
+func TestSelectorsExample(t *testing.T) { runPikaExample(t, "docs/selectors.md") }
+
+// runPikaExample runs the pika program in the first block of a page, and compares its output with the second block.
+func runPikaExample(t *testing.T, file string) {
 	ctx, cancel := context.WithTimeout(t.Context(), startLimit+featuresLimit)
 	defer cancel()
 	check := func(err error) {
@@ -28,13 +30,13 @@ func TestSelectorsExample(t *testing.T) {
 	w, err := cluster.Run(ctx, cluster.Options{})
 	check(err)
 	defer func() { check(w.Close()) }()
-	page, err := os.ReadFile("../../docs/selectors.md")
+	page, err := os.ReadFile("../../" + file)
 	check(err)
 	_, port, err := net.SplitHostPort(w.Nodes[0].AMQP)
 	check(err)
 	blocks := docs.Blocks(string(page))
 	out, err := exec.CommandContext(ctx, python, "-c", strings.ReplaceAll(blocks[0].Text, "5672", port)).CombinedOutput()
 	if err != nil || string(out) != blocks[1].Text {
-		t.Errorf("the example in docs/selectors.md: %v\n%s", err, out)
+		t.Errorf("the example in %s: %v\n%s", file, err, out)
 	}
 }

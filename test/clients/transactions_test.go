@@ -1,0 +1,5 @@
+package clients
+
+import "testing"
+
+func TestTransactionsExample(t *testing.T) { runPikaExample(t, "docs/transactions.md") }
