@@ -156,12 +156,8 @@ func (s *Server) changeScheduled(w http.ResponseWriter, r *http.Request, p param
 
 // dueInBody reads the new due time. If there is none, it responds to the request.
 func dueInBody(w http.ResponseWriter, r *http.Request) (due int64, ok bool) {
-	f, ok := body(w, r)
+	f, ok := body(w, r, "deliver_at")
 	if !ok {
-		return 0, false
-	}
-	if f["deliver_at"] == nil {
-		badRequest(w, "deliver_at is required: the new due time in milliseconds since 1970")
 		return 0, false
 	}
 	due, err := message.DueTime("deliver_at", f["deliver_at"], time.Now())

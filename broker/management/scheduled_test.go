@@ -47,7 +47,7 @@ func TestScheduledMessageRoutes(t *testing.T) {
 		{"DELETE " + path + "/number/4", 404, "the number 4"},
 		{"DELETE " + path + "/number/x", 400, "positive integer"},
 		{"PUT " + path + `/m {"deliver_at":5}`, 200, `{"count":3}`},
-		{"PUT " + path + `/m {}`, 400, "deliver_at is required"},
+		{"PUT " + path + `/m {}`, 400, "key_missing,deliver_at"},
 		{"PUT " + path + `/m {"deliver_at":1.5}`, 400, "invalid deliver_at"},
 		{"PUT " + path + `/m {"deliver_at":1800000000000000}`, 400, "10 years"},
 	})
