@@ -7,7 +7,6 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
-	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -63,7 +62,7 @@ func TestCommitIsOneAtomicTransaction(t *testing.T) {
 
 func TestCommitIsNotAtomicBelowLevel3(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
-		r.SetLevel(level.Second)
+		r.SetLevel(2)
 		r.coreCfg.Committer = commitFunc(func([]queue.Routed, []core.Settlement) error { return leader.ErrTxUnknown })
 		a := r.connect()
 		a.send("BEGIN|transaction:t", "SEND|destination:out|transaction:t", "COMMIT|transaction:t|receipt:commit")
