@@ -42,6 +42,7 @@ func (r *round) of(s *sub) *outgoing {
 // It leaves q.stalled when somebody must wait for what is there.
 func (e *Engine) dispatch(q *queueRuntime) {
 	q.stalled = false
+	q.scanLag.beginPass()
 	if q.filtered > 0 {
 		e.checkViews(q)
 		if q.groups != nil {

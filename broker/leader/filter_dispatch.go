@@ -187,7 +187,7 @@ func (e *Engine) handMatching(q *queueRuntime, s *sub) (d Delivery, ok bool) {
 		v.pass(it.Seq)
 		v.budget.skip(size)
 	}
-	e.schedule(q)
+	e.continueScan(q)
 	return d, false
 }
 

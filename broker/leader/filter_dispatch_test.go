@@ -94,7 +94,7 @@ func TestDisjointFiltersReadEachMessageOnce(t *testing.T) {
 			g.send(batch...)
 		}
 		g.consumeFiltered(3, 1, "color = 'none'")
-		if most := log.most.Load(); most > 5000 {
+		if most := log.most.Load(); most == 0 || most > 5000 {
 			t.Errorf("%d reads in one pass", most)
 		}
 		for i, color := range []string{"r", "b"} { // the first is done before the second starts
@@ -111,6 +111,47 @@ func TestDisjointFiltersReadEachMessageOnce(t *testing.T) {
 		}
 		if left, reads := g.messages(), log.reads.Load(); left != 0 || reads > int64(backlog())*251/100 {
 			t.Errorf("%d messages are left after %d reads of %d", left, reads, backlog())
+		}
+	})
+}
+
+// Many consumers share the work of a pass, so each needs several passes to examine one batch.
+func TestAScanThatIsBehindLosesNoMessage(t *testing.T) {
+	for name, settings := range map[string]queue.Settings{
+		"length limit": {MaxLength: limit(1)},
+		"TTL of 0":     {MessageTTL: limit(0)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				g := newEdgeRig(t, nil, settings)
+				g.consumeFiltered(1, 999, "color = 'r'")
+				g.publishColored("r")
+				g.expect("the first message reserves the others", "1:r")
+				for sub := range uint64(50) {
+					g.consumeFiltered(2+sub, 1, "color = 'none'")
+				}
+				g.publishColored(strings.Repeat("r b ", 200))
+				if got := len(g.deliveries()); got != 200 {
+					t.Errorf("the waiting consumer got %d of its 200 messages", got)
+				}
+				if left := g.counts().Ready; left > 1 {
+					t.Errorf("%d unselected messages are left", left)
+				}
+			})
+		})
+	}
+}
+
+func TestASlowScanDoesNotSuspendTheLengthLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newEdgeRig(t, nil, queue.Settings{MaxLength: limit(1)})
+		log := g.countReads()
+		g.consumeFiltered(1, 1, "color = 'none'")
+		log.delay.Store(int64(time.Millisecond))
+		g.publishColored(strings.Repeat("b ", 10_000))
+		time.Sleep(time.Minute)
+		if left, reads := g.messages(), log.reads.Load(); left != 1 || reads > 5000 {
+			t.Errorf("%d messages are left after %d reads, want the limit to apply before the scan ends", left, reads)
 		}
 	})
 }

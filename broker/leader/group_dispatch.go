@@ -77,7 +77,7 @@ func (e *Engine) handGrouped(q *queueRuntime, takers []*sub, d *Delivery) *sub {
 	g := q.groups
 	for e.err == nil {
 		if g.budget.spent() {
-			e.schedule(q)
+			e.continueScan(q)
 			return nil
 		}
 		if q.prioritized() && g.cursor < g.horizon && len(g.free) < rankedKeys {

@@ -279,9 +279,11 @@ func TestAWithheldDeliveryIsNotOvertaken(t *testing.T) {
 type readCounter struct {
 	*transient.Log
 	reads, pass, most atomic.Int64
+	delay             atomic.Int64 // of each read, in nanoseconds
 }
 
 func (l *readCounter) Message(ref queue.Ref) (queue.Message, bool, error) {
+	time.Sleep(time.Duration(l.delay.Load()))
 	l.reads.Add(1)
 	l.most.Store(max(l.most.Load(), l.pass.Add(1)))
 	return l.Log.Message(ref)
@@ -295,7 +297,7 @@ func (l *readCounter) Leased() bool {
 
 func (g *groupRig) countReads() *readCounter {
 	g.end()
-	log := &readCounter{Log: g.log}
+	log := new(readCounter)
 	g.start(leader.Config{Log: log})
 	g.at, g.out = g.attach("a")
 	g.do(leader.Resumed{})
@@ -324,8 +326,19 @@ func TestABusyKeyWithALongBacklogBlocksNoOther(t *testing.T) {
 			g.publishKeyed(fmt.Sprint("b", i))
 			g.expect("another key", fmt.Sprint("2:b", i))
 		}
-		if reads, most := log.reads.Load(), log.most.Load(); reads > int64(backlog())+10 || most > 5000 {
+		if reads, most := log.reads.Load(), log.most.Load(); reads < int64(backlog()) || reads > int64(backlog())+10 || most > 5000 {
 			t.Errorf("%d reads for %d messages, and %d in one pass", reads, backlog(), most)
 		}
+	})
+}
+
+func TestAFreeKeyBehindABurstIsNotExpired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroupRig(t, nil, queue.Settings{MessageTTL: limit(0)})
+		g.consume(1, 1)
+		g.consume(2, 1)
+		g.publishKeyed("a")
+		g.publishKeyed(strings.Repeat("a ", 5000) + "b")
+		g.expect("b needs a second pass", "1:a 2:b")
 	})
 }

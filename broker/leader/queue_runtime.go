@@ -44,6 +44,7 @@ type queueRuntime struct {
 	groups    *grouping // nil without message groups
 	filtered  int       // how many of subs have a filter
 	overtaken uint64    // the highest number that was delivered out of order; see scan.go
+	scanLag   scanLag
 
 	mark          uint64   // numbers <= mark are reserved in the log: may be delivered
 	handed        uint64   // the highest number that this or an earlier leader may have handed out

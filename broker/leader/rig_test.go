@@ -207,6 +207,8 @@ func (r *rig) start(cfg leader.Config) {
 		log.Log = r.log
 	case *marks:
 		log.Log = r.log
+	case *readCounter:
+		log.Log = r.log
 	default:
 		cfg.Log = r.log
 	}

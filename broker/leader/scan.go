@@ -28,6 +28,31 @@ func (b *scanBudget) skip(size int) {
 	b.bytes -= size
 }
 
+// scanLag records for how long the passes over a queue have ended before its waiting consumers had seen everything.
+type scanLag struct {
+	since     int64 // Unix nanoseconds; 0 if the previous pass was complete
+	continues bool  // the latest pass was not complete
+}
+
+func (l *scanLag) beginPass() {
+	if !l.continues {
+		l.since = 0
+	}
+	l.continues = false
+}
+
+// continueScan gives q another pass. A waiting consumer may want the messages that are not examined yet, so the queue
+// is stalled, and neither its length limit nor a short TTL removes them. That lasts only for expiryGrace, because a
+// scan that never catches up must not suspend the limit.
+func (e *Engine) continueScan(q *queueRuntime) {
+	l, now := &q.scanLag, time.Now().UnixNano()
+	if l.continues = true; l.since == 0 {
+		l.since = now
+	}
+	q.stalled = q.stalled || now-l.since < int64(expiryGrace)
+	e.schedule(q)
+}
+
 // probe finds single messages of a queue without allocating.
 type probe struct {
 	log    Log
