@@ -50,6 +50,19 @@ func (e *Engines) Resign(ctx context.Context, group uint64) (stay func()) {
 	return engine.Stay
 }
 
+// LowerMarks calls leader.Engine.LowerMarks on all engines, and waits for at most resignTime.
+func (e *Engines) LowerMarks(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, resignTime)
+	defer cancel()
+	var calls sync.WaitGroup
+	e.mu.RLock()
+	for _, r := range e.running {
+		calls.Go(func() { _ = r.engine.LowerMarks(ctx) }) // after a failure, more messages are flagged as redelivered
+	}
+	e.mu.RUnlock()
+	calls.Wait()
+}
+
 // Leader tells what this node knows of a group's leader.
 func (e *Engines) Leader(group uint64) (string, bool) { return e.LeaderOf(group) }
 

@@ -160,3 +160,33 @@ func TestAResignedLeaderThatStaysWaitsForItsWord(t *testing.T) {
 		})
 	})
 }
+
+func TestTheFinalMarkExcludesMessagesThatWerePassedOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, log := newEdgeRig(t, nil, queue.Settings{}), new(marks)
+		resign := func(what string, want uint64) {
+			t.Helper()
+			log.take()
+			if err := g.engine.Resign(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if got := log.take(); len(got) != 1 || got[0].Seq != want {
+				t.Errorf("%s: the marks are %+v, want %d", what, got, want)
+			}
+			g.engine.Stay()
+		}
+		g.end()
+		g.start(leader.Config{Log: log, Term: 7})
+		g.at, g.out = g.attach("a")
+		g.do(leader.Resumed{})
+		g.publishColored("b1 r1 b2 r2 b3 r3")
+		g.consumeFiltered(1, 3, "color = 'r'")
+		g.expect("selected", "1:r1 1:r2 1:r3")
+		resign("all are unacknowledged", 6)
+		g.answer(1, leader.Requeue, 6)
+		g.answer(1, leader.Ack, 4)
+		resign("r1 is unacknowledged", 2)
+		g.answer(1, leader.Ack, 2)
+		resign("none is unacknowledged", 0)
+	})
+}

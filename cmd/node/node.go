@@ -155,6 +155,9 @@ func (n *Node) run(ctx context.Context) error {
 	stopping := time.Now()
 	var left untransferred
 	if n.ready.Load() {
+		if !n.disk.stalled() {
+			n.engines.LowerMarks(context.WithoutCancel(ctx))
+		}
 		n.setIneligible(shuttingDown, true)
 		n.announceAlarms(n.alarms.Short(n.self.Node))
 		left = n.transferLeadership(context.WithoutCancel(ctx)) // the others go on at once, and need not find out

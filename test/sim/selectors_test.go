@@ -3,6 +3,7 @@ package sim
 import (
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -123,4 +124,36 @@ func TestANonDurableQueueIsBrowsedThroughAnotherNode(t *testing.T) {
 		expectDelivered(subscribeWith(c, "consumer", 2, "q", 1, nil), "consumed", "1")
 		expectDelivered(subscribeWith(c, "browser", 0, "q", 0, wire.Table{"x-browse": true, "x-filter": "n <> 3"}), "browsed", "2 4")
 	})
+}
+
+func TestUnselectedMessagesStayUnflaggedAfterACleanStop(t *testing.T) {
+	for name, stop := range map[string]func(c *Cluster) []*Machine{
+		"leader":    func(c *Cluster) []*Machine { return []*Machine{c.Machines[c.Leads("q")]} },
+		"all nodes": func(c *Cluster) []*Machine { return c.Machines },
+	} {
+		t.Run(name, func(t *testing.T) {
+			directed(t, func(t *testing.T, c *Cluster) {
+				p := c.Connect("p", c.Machines[0])
+				p.Must(&wire.QueueDeclare{Queue: "q", Durable: true}, &wire.ConfirmSelect{})
+				publishNumbered(p, "q", 1, 6)
+				held := subscribeWith(c, "held", 1, "q", 9, wire.Table{"x-filter": "n = 2"})
+				expectDelivered(held, "never acknowledged", "2")
+				expectDelivered(subscribeWith(c, "settled", 2, "q", 0, wire.Table{"x-filter": "n = 5"}), "settled", "5")
+
+				stopped := stop(c)
+				var stopping sync.WaitGroup
+				for _, m := range stopped {
+					stopping.Go(m.Stop)
+				}
+				stopping.Wait()
+				held.Abort()
+				for _, m := range stopped {
+					m.Start()
+				}
+				if c.AwaitReady(time.Minute) {
+					expectDelivered(subscribeWith(c, "later", 0, "q", 9, nil), "after the restart", "1* 2* 3 4 6")
+				}
+			})
+		})
+	}
 }
