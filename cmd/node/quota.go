@@ -15,7 +15,7 @@ func (n *Node) assembleQuotas() {
 	n.meta.Watch(n.followVHostQuotas)
 	n.meta.WatchUserLimits(func(user string, limits map[string]int64) { n.quotas.Set(quota.Tenant{User: true, Name: user}, limits) })
 	n.usage = usage.New(usage.Config{
-		Limiter: n.quotas, Conn: n.conns.Conn, Others: n.others, Engines: n.engines.All, Logger: n.logger,
+		Limiter: n.quotas, Conn: n.conns.Conn, Others: n.quotaPeers, Engines: n.engines.All, Logger: n.logger,
 		Groups: func() map[uint64]bool {
 			groups := make(map[uint64]bool)
 			for _, g := range n.meta.Groups() {
@@ -25,6 +25,17 @@ func (n *Node) assembleQuotas() {
 		},
 	})
 	n.usage.Register(n.server)
+}
+
+// quotaPeers lists the other nodes that may be admitting messages. Gossip alone is not enough: after a partition,
+// a node confirms messages for several seconds before gossip finds it again.
+func (n *Node) quotaPeers() (ids []string) {
+	for _, e := range n.liveness.Holders() {
+		if e != n.self {
+			ids = append(ids, e.Node)
+		}
+	}
+	return ids
 }
 
 func (n *Node) followVHostQuotas(changes []topology.Change) {

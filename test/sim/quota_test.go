@@ -180,3 +180,18 @@ func TestQuotasDelayMQTTPublishers(t *testing.T) {
 		f.verify("under a quota")
 	})
 }
+
+// After a partition, nodes confirm messages for several seconds before gossip finds them again.
+func TestAQuotaHoldsWhileOnlyGossipIsDown(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		c.Connect("setup", c.Machines[0]).Must(&wire.QueueDeclare{Queue: "q", Durable: true})
+		c.change(c.Machines[0], "PUT", "/api/vhost-limits/%2F/max-publish-rate", `{"value":10}`)
+		c.dropGossip(append(c.linksFrom(1), c.linksTo(1)...))
+		time.Sleep(15 * time.Second)
+		a, b := c.flood(c.Machines[0], "q", "m", 100), c.flood(c.Machines[1], "q", "m", 100)
+		time.Sleep(5 * time.Second)
+		if got := a.Confirmed() + b.Confirmed(); got < 45 || got > 60 {
+			t.Errorf("got %d confirms in 5 s, want about 50", got)
+		}
+	})
+}
