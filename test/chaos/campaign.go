@@ -50,14 +50,14 @@ func runCampaign(ctx context.Context, cfg childConfig) (err error) {
 	c := &campaign{rec: history.NewRecorder(file)}
 	defer func() { err = errors.Join(err, c.rec.Flush(), file.Close()) }()
 	c.rec.Record(history.Event{Type: history.Start, Detail: cfg.Replay, Name: time.Now().UTC().Format(time.RFC3339Nano)})
-	if c.bed, err = testbed.New(testbed.Config{Binary: cfg.Warren, Scratch: cfg.Scratch, Logs: cfg.Out, Flags: listenFlags(cfg.Protocols), OnExit: c.recordExit}); err != nil {
+	if c.bed, err = testbed.New(testbed.Config{Binary: cfg.Warren, Scratch: cfg.Scratch, Logs: cfg.Out, Flags: listenFlags(cfg.Workloads), OnExit: c.recordExit}); err != nil {
 		return err
 	}
 	var hosts []string
 	for _, n := range c.bed.Nodes {
 		hosts = append(hosts, testbed.Host(n.ID))
 	}
-	c.clients = workload.New(c.rec, hosts, cfg.Protocols, cfg.Seed)
+	c.clients = workload.New(c.rec, hosts, cfg.Workloads, cfg.Seed)
 	c.abortOn(c.run(ctx, cfg.Config))
 	err = c.bed.Close()
 	c.rec.Record(history.Event{Type: history.End})
@@ -65,11 +65,11 @@ func runCampaign(ctx context.Context, cfg childConfig) (err error) {
 }
 
 // listenFlags turns on only the protocols in use, because the first release has no other flags.
-func listenFlags(protocols []string) (flags []string) {
-	if slices.Contains(protocols, workload.STOMP) {
+func listenFlags(workloads []string) (flags []string) {
+	if slices.Contains(workloads, workload.STOMP) {
 		flags = append(flags, "--stomp-listen", ":"+workload.STOMPPort)
 	}
-	if slices.Contains(protocols, workload.MQTT) {
+	if slices.Contains(workloads, workload.MQTT) {
 		flags = append(flags, "--mqtt-listen", ":"+workload.MQTTPort)
 	}
 	return flags

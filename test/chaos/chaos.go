@@ -39,7 +39,7 @@ type Config struct {
 	Seed      uint64
 	Warren    string   // the program under test; empty means $WARREN_BIN, or a build of this tree
 	Faults    []string // the kinds of faults; empty means all
-	Protocols []string // the protocols whose clients run; empty means all
+	Workloads []string // the workloads that run; empty means all
 	// Out is the directory for the history and the node logs. If it is empty, a temporary
 	// directory is used, and removed when the campaign passes.
 	Out string
@@ -55,8 +55,8 @@ func (c Config) replay() string {
 	if len(c.Faults) > 0 {
 		command += " -faults " + strings.Join(c.Faults, ",")
 	}
-	if len(c.Protocols) > 0 {
-		command += " -protocols " + strings.Join(c.Protocols, ",")
+	if len(c.Workloads) > 0 {
+		command += " -workloads " + strings.Join(c.Workloads, ",")
 	}
 	if c.Warren != "" {
 		command += " -warren " + c.Warren
@@ -72,9 +72,9 @@ func Run(ctx context.Context, cfg Config, progress io.Writer) (*history.Report, 
 	if _, err := selectFaults(cfg.Faults); err != nil {
 		return nil, err
 	}
-	for _, p := range cfg.Protocols {
-		if !slices.Contains(workload.Protocols(), p) {
-			return nil, fmt.Errorf("unknown protocol %q; choose from %s", p, strings.Join(workload.Protocols(), ", "))
+	for _, p := range cfg.Workloads {
+		if !slices.Contains(workload.Names(), p) {
+			return nil, fmt.Errorf("unknown workload %q; choose from %s", p, strings.Join(workload.Names(), ", "))
 		}
 	}
 	if err := testbed.Supported(); err != nil {
@@ -103,8 +103,8 @@ func prepare(cfg Config) (child childConfig, err error) {
 		cfg.Warren = os.Getenv("WARREN_BIN")
 	}
 	child = childConfig{Config: cfg, Replay: cfg.replay()}
-	if len(cfg.Protocols) == 0 {
-		child.Protocols = workload.Protocols()
+	if len(cfg.Workloads) == 0 {
+		child.Workloads = workload.Names()
 	}
 	if cfg.Warren == "" {
 		if child.Warren, err = cluster.Binary(); err != nil {

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -22,6 +24,8 @@ const (
 	campaignEpisodes = 3
 	// catchUpTime is how long clients may wait for confirms and messages once the cluster is healthy.
 	catchUpTime = time.Minute
+	// featureQuietTime is added between episodes, for the checks that apply only to a healthy cluster.
+	featureQuietTime = 3 * time.Second
 )
 
 // episode is one fault, or several that overlap. The cluster recovers after each episode.
@@ -81,11 +85,12 @@ type campaign struct {
 	clients *workload.Clients
 }
 
-// Campaign runs the episodes of a seed under the workloads that test/chaos has for the protocols.
+// Campaign runs the episodes of a seed under the named workloads of test/chaos.
 // It is called in a bubble. If kind is not empty, every episode begins with that kind of fault.
-func Campaign(tb testing.TB, seed uint64, kind string, protocols []string, trace bool) {
+func Campaign(tb testing.TB, seed uint64, kind string, workloads []string, trace bool) {
 	c := NewCluster(tb, seed, 3)
-	c.protocols = protocols
+	c.protocols = workloads
+	c.serveHTTP = usesFeatures(workloads)
 	c.stallTimeout = scheduleStallTimeout
 	defer c.Close()
 	if seed%2 == 0 {
@@ -108,6 +113,10 @@ func Campaign(tb testing.TB, seed uint64, kind string, protocols []string, trace
 	}
 }
 
+func usesFeatures(workloads []string) bool {
+	return slices.ContainsFunc(workload.Features(), func(f string) bool { return slices.Contains(workloads, f) })
+}
+
 // campaign reports violations through c.failure and returns a summary.
 func (c *Cluster) campaign(seed uint64, episodes []episode) string {
 	k := &campaign{c: c, faults: &Workload{c: c, h: newHistory(c)}}
@@ -117,6 +126,7 @@ func (c *Cluster) campaign(seed uint64, episodes []episode) string {
 		hosts = append(hosts, m.host)
 	}
 	k.clients = workload.New(k.rec, hosts, c.protocols, seed)
+	k.clients.Lateness = time.Second
 	k.clients.Dial = func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return c.network.Dialer("clients")(ctx, addr)
 	}
@@ -141,18 +151,39 @@ func (c *Cluster) campaign(seed uint64, episodes []episode) string {
 	running.Wait()
 	k.rec.Record(history.Event{Type: history.End})
 	flushErr := k.rec.Flush()
-	events, err := history.Read(&k.events)
+	events, err := history.Read(bytes.NewReader(k.events.Bytes()))
 	if err = errors.Join(flushErr, err); err != nil {
 		c.failure("the history is unreadable: %v", err)
 	}
 	for _, v := range history.Check(events) {
 		c.failure("%.4f %s: %s", v.At.Seconds(), v.Kind, v.Detail)
 	}
-	return fmt.Sprintf("%d events in %v", len(events), k.rec.Now())
+	summary := fmt.Sprintf("%d events in %v", len(events), k.rec.Now())
+	if len(c.Failed()) == 0 {
+		return summary
+	}
+	dir, err := k.save()
+	if err != nil {
+		c.failure("cannot save the history: %v", err)
+	}
+	return summary + ", history and log in " + dir
+}
+
+// save keeps the evidence of a failed campaign, because its seed may not fail again.
+func (k *campaign) save() (dir string, err error) {
+	if dir, err = os.MkdirTemp("", "warren-sim-"); err != nil {
+		return "", err
+	}
+	return dir, errors.Join(
+		os.WriteFile(filepath.Join(dir, "history.jsonl"), k.events.Bytes(), 0o644),
+		os.WriteFile(filepath.Join(dir, "nodes.log"), []byte(k.c.log.String()), 0o644))
 }
 
 func (k *campaign) inject(e episode) bool {
 	time.Sleep(time.Second)
+	if usesFeatures(k.c.protocols) {
+		time.Sleep(featureQuietTime)
+	}
 	k.rec.Record(history.Event{Type: history.Fault, Name: e[0].Kind, Nodes: e.victims()})
 	switch f := e[0]; f.Kind {
 	case "wipe":

@@ -3,6 +3,8 @@ package sim
 import (
 	"flag"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -12,6 +14,8 @@ import (
 var (
 	campaigns         = flag.Int("campaigns", defaultCampaigns, "how many campaigns with the AMQP workloads of test/chaos to run")
 	protocolCampaigns = flag.Int("protocol-campaigns", defaultProtocolCampaigns, "how many campaigns with the STOMP and MQTT workloads to run")
+	featureCampaigns  = flag.Int("feature-campaigns", defaultFeatureCampaigns, "how many campaigns with the feature workloads to run")
+	onlyFeatures      = flag.String("features", strings.Join(workload.Features(), ","), "the comma-separated workloads of TestFeatureCampaigns")
 	onlyFault         = flag.String("fault", "", "begin every episode of a campaign with this kind of fault")
 )
 
@@ -21,16 +25,26 @@ func TestProtocolCampaigns(t *testing.T) {
 	runCampaigns(t, *protocolCampaigns, workload.STOMP, workload.MQTT)
 }
 
-func runCampaigns(t *testing.T, count int, protocols ...string) {
+func TestFeatureCampaigns(t *testing.T) {
+	names := strings.Split(*onlyFeatures, ",")
+	for _, name := range names {
+		if !slices.Contains(workload.Features(), name) {
+			t.Fatalf("unknown feature %q; choose from %v", name, workload.Features())
+		}
+	}
+	runCampaigns(t, *featureCampaigns, names...)
+}
+
+func runCampaigns(t *testing.T, count int, workloads ...string) {
 	if *seed != 0 {
-		synctest.Test(t, func(t *testing.T) { Campaign(t, *seed, *onlyFault, protocols, true) })
+		synctest.Test(t, func(t *testing.T) { Campaign(t, *seed, *onlyFault, workloads, true) })
 		return
 	}
 	for i := range count {
 		n := *from + uint64(i)
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) { Campaign(t, n, *onlyFault, protocols, false) })
+			synctest.Test(t, func(t *testing.T) { Campaign(t, n, *onlyFault, workloads, false) })
 		})
 	}
 }

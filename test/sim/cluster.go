@@ -48,6 +48,7 @@ type Cluster struct {
 	limits  group.SnapshotLimits
 
 	protocols          []string      // of the clients, as named by test/chaos/workload; AMQP is always served
+	serveHTTP          bool          // the nodes listen for the HTTP API
 	replicateTransient bool          // the nodes are told so
 	spillFails         bool          // no file can be created for transient messages
 	stallTimeout       time.Duration // of the nodes; 0: their default

@@ -2,4 +2,4 @@
 
 package sim
 
-const defaultSchedules, defaultCampaigns, defaultProtocolCampaigns = 4, 3, 1
+const defaultSchedules, defaultCampaigns, defaultProtocolCampaigns, defaultFeatureCampaigns = 4, 3, 1, 1

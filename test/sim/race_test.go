@@ -3,4 +3,4 @@
 package sim
 
 // The race detector makes everything ten times as slow.
-const defaultSchedules, defaultCampaigns, defaultProtocolCampaigns = 2, 1, 1
+const defaultSchedules, defaultCampaigns, defaultProtocolCampaigns, defaultFeatureCampaigns = 2, 1, 1, 1

@@ -41,8 +41,8 @@ func run() (passed bool, err error) {
 		cfg.Faults = strings.Split(list, ",")
 		return nil
 	})
-	flag.Func("protocols", "comma-separated `protocols` whose clients run (default: all of "+strings.Join(workload.Protocols(), ", ")+")", func(list string) error {
-		cfg.Protocols = strings.Split(list, ",")
+	flag.Func("workloads", "comma-separated `names` of the workloads to run (default: all of "+strings.Join(workload.Names(), ", ")+")", func(list string) error {
+		cfg.Workloads = strings.Split(list, ",")
 		return nil
 	})
 	judge := flag.String("judge", "", "judge the history in this `directory` instead of running a campaign")

@@ -12,23 +12,34 @@ type Kind string
 
 // The kinds of violations.
 const (
-	Lost            Kind = "lost"
-	Stuck           Kind = "stuck"
-	Reordered       Kind = "reordered"
-	Duplicate       Kind = "unflagged-duplicate"
-	Repeated        Kind = "qos2-duplicate"
-	SessionLost     Kind = "session-lost"
-	StaleRetained   Kind = "stale-retained"
-	ProtocolError   Kind = "protocol-error"
-	Unexpected      Kind = "unexpected-message"
-	ExpiredEarly    Kind = "expired-early"
-	TwoActive       Kind = "two-active-consumers"
-	StreamOffset    Kind = "stream-offset"
-	QueueDropped    Kind = "transient-queue-dropped"
-	NotLinearizable Kind = "not-linearizable"
-	Diverged        Kind = "digests-differ"
-	Crashed         Kind = "unexplained-exit"
-	Incomplete      Kind = "incomplete"
+	Lost              Kind = "lost"
+	Stuck             Kind = "stuck"
+	Reordered         Kind = "reordered"
+	Duplicate         Kind = "unflagged-duplicate"
+	Repeated          Kind = "qos2-duplicate"
+	SessionLost       Kind = "session-lost"
+	StaleRetained     Kind = "stale-retained"
+	ProtocolError     Kind = "protocol-error"
+	Unexpected        Kind = "unexpected-message"
+	ExpiredEarly      Kind = "expired-early"
+	StoredTwice       Kind = "stored-twice"
+	HalfCommit        Kind = "half-commit"
+	WrongCommitResult Kind = "wrong-commit-result"
+	KeyReordered      Kind = "key-reordered"
+	KeyShared         Kind = "key-shared"
+	DeliveredEarly    Kind = "delivered-early"
+	DeliveredLate     Kind = "delivered-late"
+	CancelIgnored     Kind = "cancel-ignored"
+	BrowseSkipped     Kind = "browse-skipped"
+	PauseIgnored      Kind = "pause-ignored"
+	TwoActive         Kind = "two-active-consumers"
+	StreamOffset      Kind = "stream-offset"
+	QuotaExceeded     Kind = "quota-exceeded"
+	QueueDropped      Kind = "transient-queue-dropped"
+	NotLinearizable   Kind = "not-linearizable"
+	Diverged          Kind = "digests-differ"
+	Crashed           Kind = "unexplained-exit"
+	Incomplete        Kind = "incomplete"
 )
 
 // Violation is one broken guarantee.
@@ -54,6 +65,8 @@ func Check(events []Event) []Violation {
 		checkDeadlines(events, final), checkOrigins(events, final), checkDuplicates(events, final),
 		checkOrder(events, final), checkStreams(events, final), checkSingleActive(events, final),
 		checkExactlyOnce(events, final), checkSessionOrder(events, final), checkSessions(events), checkRetained(events, final),
+		checkStoredOnce(events), checkTransactions(events, final), checkKeyOrder(events, final), checkKeyOwners(events, final),
+		checkSchedules(events, final), checkBrowsers(events, final), checkPauses(events, final), checkRates(events, final), checkCapacities(events, final),
 		checkTransientQueues(events), checkMetadata(events), checkDigests(events), checkCampaign(events),
 	)
 	slices.SortFunc(found, func(a, b Violation) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Detail, b.Detail)) })

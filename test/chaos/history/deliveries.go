@@ -107,7 +107,7 @@ func checkOrder(events []Event, l *Ledger) (found []Violation) {
 }
 
 // checkStreams requires that each reader gets consecutive offsets from 0, across reconnects,
-// and that all readers get the same message at an offset.
+// and that all readers get the same message at an offset. A filtered reader may skip offsets.
 func checkStreams(events []Event, l *Ledger) (found []Violation) {
 	type position struct {
 		stream string
@@ -120,7 +120,7 @@ func checkStreams(events []Event, l *Ledger) (found []Violation) {
 		if e.Type != Deliver || stream == "" {
 			continue
 		}
-		if e.Offset != next[e.Queue] {
+		if e.Offset < next[e.Queue] || e.Offset > next[e.Queue] && !l.rules[e.Queue].Filtered {
 			found = append(found, violation(StreamOffset, e, "%s got offset %d instead of %d", e.Queue, e.Offset, next[e.Queue]))
 		}
 		next[e.Queue] = e.Offset + 1

@@ -44,6 +44,23 @@ const (
 	RetainedReader Type = "retained-reader"
 	// Retained is the retained message Seq of Client, received by a subscription on Node that began at Since.
 	Retained Type = "retained"
+	// Commit is the Outcome of transaction Attempt, which acknowledges message Seq of Client and
+	// publishes it to all Queues. A rollback has the outcome Refused.
+	Commit Type = "commit"
+	// Ack is recorded before Subscription acknowledges message Seq of Client from a Grouped Queue.
+	Ack Type = "ack"
+	// Cancel is the Outcome of a request to cancel the scheduled message Seq of Client.
+	Cancel Type = "cancel"
+	// Reschedule is the Outcome of a request to make the scheduled message Seq of Client Due at another time.
+	Reschedule Type = "reschedule"
+	// Browse is message Seq of Client, shown to Subscription while no consumer reads Queue.
+	Browse Type = "browse"
+	// QueuePaused is recorded after a request to pause Queue has succeeded.
+	QueuePaused Type = "queue-paused"
+	// QueueResuming is recorded before a request to resume Queue.
+	QueueResuming Type = "queue-resuming"
+	// QueueResumed is the Outcome of that request.
+	QueueResumed Type = "queue-resumed"
 )
 
 // Events of the fault injector.
@@ -94,6 +111,13 @@ type Event struct {
 	Offset       int64    `json:"offset,omitempty"`
 	Count        int      `json:"count,omitempty"`
 
+	// Attempt tells apart the publishes of a message that is sent more than once.
+	Attempt int64         `json:"attempt,omitempty"`
+	Key     string        `json:"key,omitempty"`    // Publish: the message group
+	Due     time.Duration `json:"due,omitempty"`    // Publish, Reschedule: the scheduled time
+	Serial  bool          `json:"serial,omitempty"` // Deliver: the subscription's prefetch count is 1
+	Outcome Outcome       `json:"outcome,omitempty"`
+
 	Name      string `json:"name,omitempty"`
 	Detail    string `json:"detail,omitempty"`
 	Explained bool   `json:"explained,omitempty"` // Exit: a fault allows it, and it was no panic
@@ -127,6 +151,20 @@ type Rules struct {
 	Delay time.Duration `json:"delay,omitempty"`
 	// Stream names the stream that this reader reads from its first offset.
 	Stream string `json:"stream,omitempty"`
+	// Filtered readers of a stream skip offsets.
+	Filtered bool `json:"filtered,omitempty"`
+	// Grouped queues deliver the messages of a key in order, to one consumer at a time.
+	Grouped bool `json:"grouped,omitempty"`
+	// Lateness is how long after its time a healthy cluster may deliver a scheduled message.
+	Lateness time.Duration `json:"lateness,omitempty"`
+	// RelativeTimes queues get messages whose delay begins when the broker stores them.
+	RelativeTimes bool `json:"relative_times,omitempty"`
+	// Rate is a quota in messages per second, which publishers on RateNodes nodes share. They may exceed it by Burst messages.
+	Rate      int `json:"rate,omitempty"`
+	RateNodes int `json:"rate_nodes,omitempty"`
+	Burst     int `json:"burst,omitempty"`
+	// Capacity is the number of messages that a storage quota allows. The publisher may be blocked until the final drain.
+	Capacity int `json:"capacity,omitempty"`
 	// Measured queues count for confirm and delivery gaps. Their clients use these two nodes.
 	Measured      bool `json:"measured,omitempty"`
 	PublisherNode int  `json:"publisher_node,omitempty"`

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// messageID identifies a message. No message is published twice.
+// messageID identifies a message. It has one Publish event, even if it is sent again.
 type messageID struct {
 	client string
 	seq    int
@@ -29,6 +29,8 @@ type message struct {
 	sent      time.Duration
 	queues    []string
 	confirmed bool
+	key       string
+	due       time.Duration // the latest time that it was scheduled for
 }
 
 // progress holds the send times of a publisher's newest confirmed and delivered messages.
@@ -85,7 +87,7 @@ func (l *Ledger) Apply(e Event) {
 	case Publisher:
 		l.publishers[e.Client] = &progress{node: e.Node}
 	case Publish:
-		l.messages[e.message()] = &message{node: e.Node, sent: e.At, queues: e.Queues}
+		l.messages[e.message()] = &message{node: e.Node, sent: e.At, queues: e.Queues, key: e.Key, due: e.Due}
 		l.unanswered[e.message()] = true
 		if p != nil {
 			p.consumed = slices.ContainsFunc(e.Queues, func(q string) bool { return !l.rules[q].Deferred })
@@ -112,6 +114,16 @@ func (l *Ledger) Apply(e Event) {
 		if p != nil && m != nil {
 			p.delivered = max(p.delivered, m.sent)
 		}
+	case Cancel:
+		if m != nil && e.Outcome != NotFound {
+			for _, q := range m.queues {
+				delete(l.owed, copyID{e.message(), q})
+			}
+		}
+	case Reschedule:
+		if m != nil {
+			m.due = max(m.due, e.Due)
+		}
 	case QueueLost:
 		l.lostQueues[e.Queue] = true
 	}
@@ -122,7 +134,8 @@ func (l *Ledger) Apply(e Event) {
 //   - Every publisher needs a confirm for a message that it sent after Since, and a delivery
 //     of such a message. This does not apply to the Final checkpoint.
 //   - Every message sent before Since needs an answer, and a delivery if it was confirmed.
-//     Deferred queues owe their deliveries only at the Final checkpoint.
+//     Only the Final checkpoint requires the messages of deferred queues, and those scheduled for after Since.
+//     The same applies to the answer for a message that a storage quota may block.
 //   - Every QoS 2 exchange that was open at Since must be complete. At the Final checkpoint, this applies
 //     to all messages that were sent before Since.
 //   - Every reader of retained messages needs one from a subscription that began after Since, except
@@ -148,7 +161,9 @@ func (l *Ledger) Overdue(checkpoint Event) []Violation {
 		return found
 	}
 	for id := range l.unanswered {
-		if m := l.messages[id]; m.sent < checkpoint.Since {
+		m := l.messages[id]
+		mayBlock := slices.ContainsFunc(m.queues, func(q string) bool { return l.rules[q].Capacity > 0 })
+		if m.sent < checkpoint.Since && (checkpoint.Final || !mayBlock) {
 			add(copyID{}, "%s, sent through n%d at %s, was neither confirmed nor rejected", id, m.node, seconds(m.sent))
 		}
 	}
@@ -168,7 +183,7 @@ func (l *Ledger) Overdue(checkpoint Event) []Violation {
 	}
 	for c := range l.owed {
 		m := l.messages[c.messageID]
-		if m.sent < checkpoint.Since && !l.lostQueues[c.queue] && (checkpoint.Final || !l.rules[c.queue].Deferred) {
+		if m.sent < checkpoint.Since && !l.lostQueues[c.queue] && (checkpoint.Final || !l.rules[c.queue].Deferred && m.due < checkpoint.Since) {
 			add(c, "%s, sent through n%d at %s and confirmed, was not delivered from %s", c.messageID, m.node, seconds(m.sent), c.queue)
 		}
 	}

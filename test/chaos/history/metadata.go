@@ -17,7 +17,7 @@ const (
 	Delete  Verb = "delete"
 )
 
-// Outcome is how the broker answered a metadata operation.
+// Outcome is how the broker answered a request.
 type Outcome string
 
 // The outcomes. An Unknown operation may take effect at any later time, or never.
@@ -25,6 +25,7 @@ const (
 	OK       Outcome = "ok"
 	NotFound Outcome = "not-found"
 	Conflict Outcome = "conflict" // the object exists with other arguments
+	Refused  Outcome = "refused"  // a transaction took no effect
 	Unknown  Outcome = "unknown"
 )
 

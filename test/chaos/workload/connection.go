@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -54,6 +55,12 @@ func (c *Clients) dialSocket(ctx context.Context, node int, port string) (net.Co
 
 // dial opens a session whose socket is closed when ctx ends.
 func (c *Clients) dial(ctx context.Context, node int) (*session, error) {
+	return c.dialVHost(ctx, node, "")
+}
+
+// dialVHost is dial for a virtual host. It logs in as the user of the same name. The empty name
+// stands for "/" and guest.
+func (c *Clients) dialVHost(ctx context.Context, node int, vhost string) (*session, error) {
 	socket, err := c.dialSocket(ctx, node, amqpPort)
 	if err != nil {
 		return nil, err
@@ -65,7 +72,7 @@ func (c *Clients) dial(ctx context.Context, node int) (*session, error) {
 		return nil, err
 	}
 	s.conn, err = amqp.Open(socket, amqp.Config{
-		SASL: []amqp.Authentication{&amqp.PlainAuth{Username: "guest", Password: "guest"}}, Vhost: "/", Locale: "en_US", Heartbeat: heartbeat,
+		SASL: []amqp.Authentication{&amqp.PlainAuth{Username: cmp.Or(vhost, "guest"), Password: "guest"}}, Vhost: cmp.Or(vhost, "/"), Locale: "en_US", Heartbeat: heartbeat,
 	})
 	if err == nil {
 		s.Channel, err = s.conn.Channel()
@@ -94,7 +101,11 @@ func (s *session) close() {
 
 // request runs synchronous methods on a new connection.
 func (c *Clients) request(ctx context.Context, node int, methods func(*amqp.Channel) error) error {
-	s, err := c.dial(ctx, node)
+	return c.requestVHost(ctx, node, "", methods)
+}
+
+func (c *Clients) requestVHost(ctx context.Context, node int, vhost string, methods func(*amqp.Channel) error) error {
+	s, err := c.dialVHost(ctx, node, vhost)
 	if err != nil {
 		return err
 	}
@@ -104,8 +115,12 @@ func (c *Clients) request(ctx context.Context, node int, methods func(*amqp.Chan
 
 // reconnecting calls use with one session after another until ctx ends.
 func (c *Clients) reconnecting(ctx context.Context, node int, use func(*session)) {
+	c.reconnectingVHost(ctx, node, "", use)
+}
+
+func (c *Clients) reconnectingVHost(ctx context.Context, node int, vhost string, use func(*session)) {
 	for ok := true; ok; ok = sleep(ctx, retryDelay) {
-		if s, err := c.dial(ctx, node); err == nil {
+		if s, err := c.dialVHost(ctx, node, vhost); err == nil {
 			use(s)
 			s.drop()
 		}

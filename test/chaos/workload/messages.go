@@ -5,8 +5,10 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -19,6 +21,15 @@ const (
 	drainPrefetch = 500
 )
 
+const (
+	// consumerTag can be constant, because a channel has at most one consumer.
+	consumerTag = "chaos"
+	// attemptHeader holds history.Event.Attempt.
+	attemptHeader = "attempt"
+	// workPeriod is the time between the breaks of a consumer.
+	workPeriod = 4 * time.Second
+)
+
 // body names a message and carries a checksum of that name.
 func body(client string, seq int) []byte {
 	name := fmt.Appendf(nil, "%s %d ", client, seq)
@@ -28,13 +39,24 @@ func body(client string, seq int) []byte {
 // publisher publishes with confirms through one node, and reconnects when it has to.
 type publisher struct {
 	*Clients
-	name string
-	node int
+	name  string
+	node  int
+	vhost string
+	// customize, if set, changes each message before it is sent.
+	customize func(seq int, m *message)
 
 	mu      sync.Mutex // keeps sequence numbers in the order of sending
 	session *session
 	seq     int
 	waiters sync.WaitGroup
+}
+
+// message is a message that is about to be published.
+type message struct {
+	amqp.Publishing
+	destinations []string // the queues that it must arrive in, by their names in the history
+	key          string   // its message group
+	due          time.Duration
 }
 
 // receipt is the pending answer to a publish.
@@ -57,7 +79,7 @@ func (p *publisher) connect(ctx context.Context) error {
 	if p.isOpen() {
 		return nil
 	}
-	s, err := p.dial(ctx, p.node)
+	s, err := p.dialVHost(ctx, p.node, p.vhost)
 	if err != nil {
 		return err
 	}
@@ -92,8 +114,12 @@ func (p *publisher) publish(exchange, key string, destinations ...string) *recei
 		close(r.done)
 		return r
 	}
-	p.rec.Record(history.Event{Type: history.Publish, Client: p.name, Seq: r.seq, Node: p.node, Queues: destinations})
-	answer, err := p.session.PublishWithDeferredConfirm(exchange, key, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body(p.name, r.seq)})
+	m := message{Publishing: amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body(p.name, r.seq)}, destinations: destinations}
+	if p.customize != nil {
+		p.customize(r.seq, &m)
+	}
+	p.rec.Record(history.Event{Type: history.Publish, Client: p.name, Seq: r.seq, Node: p.node, Queues: m.destinations, Key: m.key, Due: m.due})
+	answer, err := p.session.PublishWithDeferredConfirm(exchange, key, false, false, m.Publishing)
 	p.waiters.Go(func() {
 		defer close(r.done)
 		outcome := history.Unconfirmed
@@ -107,7 +133,7 @@ func (p *publisher) publish(exchange, key string, destinations ...string) *recei
 }
 
 func (c *Clients) publishSteadily(ctx context.Context, q queue) {
-	p := &publisher{Clients: c, name: q.name, node: q.publisher}
+	p := &publisher{Clients: c, name: q.name, node: q.publisher, vhost: q.vhost, customize: q.customize}
 	defer p.waiters.Wait()
 	for c.pace(ctx, q.period) {
 		if p.connect(ctx) != nil {
@@ -125,14 +151,15 @@ type subscription struct {
 	*Clients
 	id, node   int
 	name       string // of the queue in the history
+	prefetch   int
 	deliveries <-chan amqp.Delivery
 }
 
 func (c *Clients) subscribe(s *session, node int, queue, name string, prefetch int, args amqp.Table) (*subscription, error) {
-	sub := &subscription{Clients: c, id: int(c.subscriptions.Add(1)), node: node, name: name}
+	sub := &subscription{Clients: c, id: int(c.subscriptions.Add(1)), node: node, name: name, prefetch: prefetch}
 	return sub, s.do(func(ch *amqp.Channel) (err error) {
 		if err = ch.Qos(prefetch, 0, false); err == nil {
-			sub.deliveries, err = ch.Consume(queue, "", false, false, false, false, args)
+			sub.deliveries, err = ch.Consume(queue, consumerTag, false, false, false, false, args)
 		}
 		return err
 	})
@@ -140,7 +167,8 @@ func (c *Clients) subscribe(s *session, node int, queue, name string, prefetch i
 
 // record adds a delivery to the history and returns the event.
 func (s *subscription) record(d amqp.Delivery) history.Event {
-	e := history.Event{Type: history.Deliver, Queue: s.name, Node: s.node, Subscription: s.id, Redelivered: d.Redelivered}
+	e := history.Event{Type: history.Deliver, Queue: s.name, Node: s.node, Subscription: s.id, Redelivered: d.Redelivered, Serial: s.prefetch == 1}
+	e.Attempt, _ = d.Headers[attemptHeader].(int64)
 	e.Offset, _ = d.Headers["x-stream-offset"].(int64)
 	return s.recordMessage(e, d.Body)
 }
@@ -154,9 +182,12 @@ func (c *Clients) recordMessage(e history.Event, payload []byte) history.Event {
 	return e
 }
 
-func (c *Clients) consumeSteadily(ctx context.Context, queue string, r reader, node int) {
+func (c *Clients) consumeSteadily(ctx context.Context, q queue, r reader, node int) {
 	credit := prefetch
-	if r.rules.Deferred {
+	if r.breaks > 0 {
+		credit = 1
+	}
+	if r.rules.Deferred && !r.early {
 		credit = drainPrefetch
 		select {
 		case <-c.stopping:
@@ -165,17 +196,23 @@ func (c *Clients) consumeSteadily(ctx context.Context, queue string, r reader, n
 		}
 	}
 	var nextOffset int64
-	c.reconnecting(ctx, node, func(s *session) {
-		var args amqp.Table
+	lastBreak := time.Now()
+	c.reconnectingVHost(ctx, node, q.vhost, func(s *session) {
+		args := amqp.Table{}
+		maps.Copy(args, r.args)
 		if r.rules.Stream != "" {
-			args = amqp.Table{"x-stream-offset": nextOffset}
+			args["x-stream-offset"] = nextOffset
 		}
-		sub, err := c.subscribe(s, node, queue, r.name, credit, args)
+		sub, err := c.subscribe(s, node, q.name, r.name, credit, args)
 		if err != nil {
 			return
 		}
 		for d := range sub.deliveries {
 			nextOffset = sub.record(d).Offset + 1
+			if r.breaks > 0 && time.Since(lastBreak) > workPeriod && !c.isDraining() {
+				sleep(ctx, r.breaks)
+				lastBreak = time.Now()
+			}
 			if r.reject {
 				err = d.Reject(false)
 			} else {

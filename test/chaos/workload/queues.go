@@ -24,14 +24,16 @@ const (
 
 // queue is a permanent queue and its clients.
 type queue struct {
-	name string
-	args amqp.Table
-	home int // the node that it is declared through, which Warren prefers as its leader
+	name  string
+	vhost string // empty for "/"
+	args  amqp.Table
+	home  int // the node that it is declared through, which Warren prefers as its leader
 
 	publisher int           // the publisher's node
 	period    time.Duration // between publishes; 0 means no publisher
-	alsoIn    string        // the dead-letter queue that its messages must reach
+	alsoIn    string        // another queue that its messages must reach
 	readers   []reader
+	customize func(seq int, m *message) // see publisher
 	// oneAtATime waits for each message to reach alsoIn. A publish makes the broker look for
 	// expired messages, so only an otherwise idle queue shows that timers have stopped.
 	oneAtATime bool
@@ -39,11 +41,19 @@ type queue struct {
 
 // reader is a set of consumers that must together receive every message of a queue.
 type reader struct {
-	name   string // the queue's name in the history
+	name   string // in the history; the default is the name of the queue
 	nodes  []int  // one consumer on each
 	rules  history.Rules
 	reject bool
+	args   amqp.Table // of basic.consume
+	// breaks is how long the consumers regularly stop, so that the queue fills up.
+	breaks time.Duration
+	// early consumers subscribe at once, although the queue is deferred.
+	early bool
 }
+
+// on returns a queue's only reader, with one consumer on each of the nodes.
+func on(rules history.Rules, nodes ...int) []reader { return []reader{{nodes: nodes, rules: rules}} }
 
 func (c *Clients) permanentQueues() (all []queue) {
 	add := func(q queue, args amqp.Table) {
@@ -51,14 +61,8 @@ func (c *Clients) permanentQueues() (all []queue) {
 		for k, v := range args {
 			q.args[k] = v
 		}
-		for i := range q.readers {
-			if q.readers[i].name == "" {
-				q.readers[i].name = q.name
-			}
-		}
 		all = append(all, q)
 	}
-	on := func(rules history.Rules, nodes ...int) []reader { return []reader{{nodes: nodes, rules: rules}} }
 	everywhere := []int{1, 2, 3}
 
 	for _, home := range everywhere {

@@ -5,68 +5,83 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/test/chaos/history"
 )
 
-// The protocols that have a workload.
+// The workloads that test a protocol.
 const (
 	AMQP  = "amqp"
 	STOMP = "stomp"
 	MQTT  = "mqtt"
 )
 
-// Protocols lists all protocols that have a workload.
-func Protocols() []string { return []string{AMQP, STOMP, MQTT} }
+// Names lists all workloads.
+func Names() []string { return append([]string{AMQP, STOMP, MQTT}, Features()...) }
 
 // The ports that the nodes must listen on.
 const (
 	amqpPort  = "5672"
 	STOMPPort = "61613"
 	MQTTPort  = "1883"
+	HTTPPort  = "15672"
 )
 
 // Clients is the set of all workloads.
 type Clients struct {
 	// Dial opens a socket to a node. The simulator replaces it before it calls Declare.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// Lateness is how long after its time a healthy cluster may deliver a scheduled message.
+	// The simulator lowers it before it calls Declare.
+	Lateness time.Duration
 
 	rec       *history.Recorder
 	hosts     []string
-	protocols []string
+	workloads []string
 	seed      uint64
 
 	queues        []queue
+	features      []feature
 	subscriptions atomic.Int64
 	stopping      chan struct{} // closed when no new work may begin and the final drain starts
 }
 
-// New returns clients of the given protocols for the nodes on these hosts. Node 1 is on the first host.
-func New(rec *history.Recorder, hosts, protocols []string, seed uint64) *Clients {
-	c := &Clients{Dial: new(net.Dialer).DialContext, rec: rec, hosts: hosts, protocols: protocols, seed: seed, stopping: make(chan struct{})}
-	if c.uses(AMQP) {
-		c.queues = c.permanentQueues()
-	}
-	return c
+// New returns the clients of the named workloads for the nodes on these hosts. Node 1 is on the first host.
+func New(rec *history.Recorder, hosts, workloads []string, seed uint64) *Clients {
+	return &Clients{Dial: new(net.Dialer).DialContext, Lateness: defaultLateness, rec: rec, hosts: hosts, workloads: workloads, seed: seed, stopping: make(chan struct{})}
 }
 
-func (c *Clients) uses(protocol string) bool { return slices.Contains(c.protocols, protocol) }
+func (c *Clients) uses(workload string) bool { return slices.Contains(c.workloads, workload) }
 
 // after returns the node that is a number of steps after another one, wrapping around.
 func (c *Clients) after(node, steps int) int { return (node-1+steps)%len(c.hosts) + 1 }
 
 // Declare creates the queues and sessions that exist for the whole campaign.
 func (c *Clients) Declare(ctx context.Context) error {
+	if c.uses(AMQP) {
+		c.queues = c.permanentQueues()
+	}
+	for _, f := range features {
+		if c.uses(f.name) {
+			selected := f.build(c)
+			c.features, c.queues = append(c.features, selected), append(c.queues, selected.queues...)
+		}
+	}
 	for _, q := range c.queues {
-		err := c.request(ctx, q.home, func(ch *amqp.Channel) error {
+		if err := c.createVHost(ctx, q.vhost); err != nil {
+			return err
+		}
+		err := c.requestVHost(ctx, q.home, q.vhost, func(ch *amqp.Channel) error {
 			if _, err := ch.QueueDeclare(q.name, true, false, false, false, q.args); err != nil || q.name != olderQueue {
 				return err
 			}
@@ -75,11 +90,21 @@ func (c *Clients) Declare(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("declare %s: %w", q.name, err)
 		}
-		for _, r := range q.readers {
+		for i := range q.readers {
+			r := &q.readers[i]
+			r.name = cmp.Or(r.name, q.name)
 			c.rec.Record(history.Event{Type: history.Declare, Queue: r.name, Rules: &r.rules})
 		}
 		if q.period > 0 {
 			c.rec.Record(history.Event{Type: history.Publisher, Client: q.name, Node: q.publisher})
+		}
+	}
+	for _, f := range c.features {
+		if f.setUp == nil {
+			continue
+		}
+		if err := f.setUp(ctx); err != nil {
+			return err
 		}
 	}
 	if c.uses(STOMP) {
@@ -97,8 +122,16 @@ func (c *Clients) Declare(ctx context.Context) error {
 func (c *Clients) Run(ctx context.Context) {
 	var clients sync.WaitGroup
 	defer clients.Wait()
-	if c.uses(AMQP) {
-		c.startAMQP(ctx, &clients)
+	c.startQueueClients(ctx, &clients)
+	for _, f := range c.features {
+		for _, run := range f.clients {
+			clients.Go(func() { run(ctx) })
+		}
+	}
+	for node := 1; c.uses(AMQP) && node <= len(c.hosts); node++ {
+		clients.Go(func() { c.changeTopology(ctx, node) })
+		clients.Go(func() { c.useTransientQueues(ctx, node) })
+		clients.Go(func() { c.changeMetadata(ctx, node) })
 	}
 	if c.uses(STOMP) {
 		for _, f := range stompFlows {
@@ -116,21 +149,16 @@ func (c *Clients) Run(ctx context.Context) {
 	}
 }
 
-func (c *Clients) startAMQP(ctx context.Context, clients *sync.WaitGroup) {
+func (c *Clients) startQueueClients(ctx context.Context, clients *sync.WaitGroup) {
 	for _, q := range c.queues {
 		if q.period > 0 {
 			clients.Go(func() { c.publishSteadily(ctx, q) })
 		}
 		for _, r := range q.readers {
 			for _, node := range r.nodes {
-				clients.Go(func() { c.consumeSteadily(ctx, q.name, r, node) })
+				clients.Go(func() { c.consumeSteadily(ctx, q, r, node) })
 			}
 		}
-	}
-	for node := 1; node <= len(c.hosts); node++ {
-		clients.Go(func() { c.changeTopology(ctx, node) })
-		clients.Go(func() { c.useTransientQueues(ctx, node) })
-		clients.Go(func() { c.changeMetadata(ctx, node) })
 	}
 }
 
@@ -156,21 +184,27 @@ func (c *Clients) protocolQueues() (queues []queue) {
 
 // Depths returns the number of ready messages in each permanent queue that is not a stream.
 func (c *Clients) Depths(ctx context.Context) (map[string]int, error) {
+	byVHost := map[string][]queue{}
+	for _, q := range slices.Concat(c.queues, c.protocolQueues()) {
+		byVHost[q.vhost] = append(byVHost[q.vhost], q)
+	}
 	depths := map[string]int{}
-	err := c.request(ctx, 1, func(ch *amqp.Channel) error {
-		for _, q := range slices.Concat(c.queues, c.protocolQueues()) {
-			state, err := ch.QueueDeclarePassive(q.name, true, false, false, false, nil)
-			if err != nil {
-				return fmt.Errorf("count the messages in %s: %w", q.name, err)
+	for vhost, queues := range byVHost {
+		err := c.requestVHost(ctx, 1, vhost, func(ch *amqp.Channel) error {
+			for _, q := range queues {
+				state, err := ch.QueueDeclarePassive(q.name, true, false, false, false, nil)
+				if err != nil {
+					return fmt.Errorf("count the messages in %s: %w", q.name, err)
+				}
+				if q.args[queueType] != "stream" {
+					depths[q.name] = state.Messages
+				}
 			}
-			if q.args[queueType] != "stream" {
-				depths[q.name] = state.Messages
-			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
 		}
-		return nil
-	})
-	if err != nil {
-		return nil, err
 	}
 	return depths, nil
 }

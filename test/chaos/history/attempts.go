@@ -1,0 +1,54 @@
+package history
+
+import "slices"
+
+// checkStoredOnce finds queues that delivered two different attempts of one message. Unlike a
+// redelivery, that shows two stored copies: a resend was not deduplicated, or two transactions
+// consumed the same input.
+func checkStoredOnce(events []Event) (found []Violation) {
+	attempts := map[copyID][]int64{}
+	for _, e := range events {
+		if e.Type != Deliver || slices.Contains(attempts[e.copy()], e.Attempt) {
+			continue
+		}
+		if earlier := attempts[e.copy()]; len(earlier) > 0 {
+			found = append(found, violation(StoredTwice, e, "%s stored %s from attempt %d and from attempt %d", e.Queue, e.message(), earlier[0], e.Attempt))
+		}
+		attempts[e.copy()] = append(attempts[e.copy()], e.Attempt)
+	}
+	return found
+}
+
+// checkTransactions requires that a transaction's messages arrive in all their queues or in none,
+// and that this matches the result that its client got.
+//
+// The final drain does not wait for an unconfirmed input, so its outputs may be missing.
+func checkTransactions(events []Event, l *Ledger) (found []Violation) {
+	type output struct {
+		copyID
+		attempt int64
+	}
+	arrived := map[output]bool{}
+	for _, e := range events {
+		if e.Type == Deliver && e.Attempt != 0 {
+			arrived[output{e.copy(), e.Attempt}] = true
+		}
+	}
+	for _, e := range events {
+		m := l.messages[e.message()]
+		if e.Type != Commit || m == nil {
+			continue
+		}
+		reached := slices.DeleteFunc(slices.Clone(e.Queues), func(q string) bool { return !arrived[output{copyID{e.message(), q}, e.Attempt}] })
+		switch {
+		case e.Outcome == Refused && len(reached) > 0:
+			found = append(found, violation(WrongCommitResult, e, "transaction %d for %s on n%d was not committed (%s), but reached %v", e.Attempt, e.message(), e.Node, e.Detail, reached))
+		case !m.confirmed || len(reached) == len(e.Queues):
+		case len(reached) > 0:
+			found = append(found, violation(HalfCommit, e, "transaction %d for %s on n%d reached only %v of %v", e.Attempt, e.message(), e.Node, reached, e.Queues))
+		case e.Outcome == OK:
+			found = append(found, violation(WrongCommitResult, e, "transaction %d for %s got commit-ok from n%d, but reached none of %v", e.Attempt, e.message(), e.Node, e.Queues))
+		}
+	}
+	return found
+}

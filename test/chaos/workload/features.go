@@ -1,0 +1,33 @@
+package workload
+
+import "context"
+
+// feature is the workload of one broker feature. It uses AMQP and the HTTP API.
+type feature struct {
+	queues []queue
+	// setUp, if set, runs after the queues have been declared.
+	setUp func(context.Context) error
+	// clients run beside the publishers and consumers of the queues.
+	clients []func(context.Context)
+}
+
+var features = []struct {
+	name  string
+	build func(*Clients) feature
+}{
+	{"dedup", (*Clients).deduplication},
+	{"transactions", (*Clients).transactions},
+	{"groups", (*Clients).groups},
+	{"scheduling", (*Clients).scheduling},
+	{"selectors", (*Clients).selectors},
+	{"quotas", (*Clients).quotas},
+	{"pause", (*Clients).pauses},
+}
+
+// Features lists the workloads that test a feature instead of a protocol.
+func Features() (names []string) {
+	for _, f := range features {
+		names = append(names, f.name)
+	}
+	return names
+}

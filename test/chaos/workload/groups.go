@@ -1,0 +1,95 @@
+package workload
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/chaos/history"
+)
+
+const (
+	groupedQueue = "grouped"
+	groupKeys    = 3
+	groupPeriod  = 150 * time.Millisecond
+	// A consumer works on a message for up to groupWork. That is long enough for the next message
+	// of the key to arrive in the meantime.
+	groupWork     = 400 * time.Millisecond
+	groupLifetime = 6 * time.Second // of a subscription, at most
+)
+
+// groups has consumers that come and go, and that requeue some messages, on a queue with message groups.
+func (c *Clients) groups() feature {
+	rng := rand.New(rand.NewPCG(c.seed, 0))
+	f := feature{queues: []queue{{
+		name: groupedQueue, home: 2, args: amqp.Table{"x-group-key": "header:group"},
+		publisher: 1, period: groupPeriod, readers: on(history.Rules{Grouped: true}),
+		customize: func(_ int, m *message) {
+			m.key = fmt.Sprint("k", rng.IntN(groupKeys))
+			m.Headers, m.Timestamp = amqp.Table{"group": m.key}, time.Now()
+		},
+	}}}
+	for i := range 4 {
+		node, rng := c.after(1, i), rand.New(rand.NewPCG(c.seed, uint64(1+i)))
+		f.clients = append(f.clients, func(ctx context.Context) {
+			c.reconnecting(ctx, node, func(s *session) { c.consumeGroups(ctx, s, node, rng) })
+		})
+	}
+	return f
+}
+
+// consumeGroups runs one subscription. It ends by canceling and finishing the messages that it
+// holds, or by leaving them to be requeued.
+func (c *Clients) consumeGroups(ctx context.Context, s *session, node int, rng *rand.Rand) {
+	sub, err := c.subscribe(s, node, groupedQueue, groupedQueue, 1+3*rng.IntN(2), nil)
+	if err != nil {
+		return
+	}
+	type held struct {
+		amqp.Delivery
+		event history.Event
+	}
+	// Deliveries are recorded as they arrive, so the history shows all that the consumer holds.
+	inbox := make(chan held, prefetch)
+	go func() {
+		defer close(inbox)
+		for d := range sub.deliveries {
+			inbox <- held{d, sub.record(d)}
+		}
+	}()
+	defer func() {
+		s.drop()
+		for range inbox {
+		}
+	}()
+	leave := time.After(time.Duration(rng.Int64N(int64(groupLifetime))))
+	for {
+		select {
+		case <-leave:
+			if rng.IntN(2) == 0 || s.do(func(ch *amqp.Channel) error { return ch.Cancel(consumerTag, false) }) != nil {
+				return
+			}
+		case d, ok := <-inbox:
+			if !ok {
+				s.close()
+				return
+			}
+			// Only a current message takes time, so that the backlog of an outage is consumed quickly.
+			if time.Since(d.Timestamp) < 2*time.Second && !sleep(ctx, time.Duration(rng.Int64N(int64(groupWork)))) {
+				return
+			}
+			if rng.IntN(6) == 0 {
+				err = d.Nack(false, true)
+			} else {
+				c.rec.Record(history.Event{Type: history.Ack, Client: d.event.Client, Seq: d.event.Seq, Queue: groupedQueue, Subscription: sub.id})
+				err = d.Ack(false)
+			}
+			if err != nil {
+				return
+			}
+		}
+	}
+}

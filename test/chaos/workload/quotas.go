@@ -1,0 +1,61 @@
+package workload
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/warrenmq/warren/test/chaos/history"
+)
+
+const (
+	quotaRate     = 4  // messages per second
+	quotaMessages = 15 // that fit a storage quota
+)
+
+// quotas has three tenants that try to exceed a quota. One publishes too fast through two nodes.
+// The others fill the storage quota of a virtual host and of a user, and stay blocked until the final drain.
+func (c *Clients) quotas() feature {
+	rateNodes := []int{1, 2}
+	// For each node, the documented burst is 0.5 s of the rate. One more message can be admitted
+	// on credit, and another can be waiting for its confirm.
+	throttled := history.Rules{Rate: quotaRate, RateNodes: len(rateNodes), Burst: len(rateNodes) * (quotaRate/2 + 2)}
+	capped := history.Rules{Ordered: true, Deferred: true, Capacity: quotaMessages + len(c.hosts)}
+	tenant := func(name string, home int, rules history.Rules) queue {
+		return queue{name: name, vhost: name, home: home, readers: on(rules, 3)}
+	}
+	f := feature{queues: []queue{tenant("throttled", 3, throttled), tenant("full-vhost", 1, capped), tenant("full-user", 2, capped)}}
+	addPublisher := func(q queue, name string, node int) {
+		f.clients = append(f.clients, func(ctx context.Context) {
+			p := &publisher{Clients: c, name: name, node: node, vhost: q.vhost}
+			defer p.waiters.Wait()
+			for c.pace(ctx, retryDelay) {
+				if p.connect(ctx) == nil {
+					p.publish("", q.name, q.name).wait()
+				}
+			}
+		})
+	}
+	for _, node := range rateNodes {
+		addPublisher(f.queues[0], fmt.Sprint("throttled-", node), node)
+	}
+	for _, q := range f.queues[1:] {
+		addPublisher(q, q.name, c.after(q.home, 1))
+	}
+	f.setUp = func(ctx context.Context) error {
+		for _, node := range rateNodes {
+			c.rec.Record(history.Event{Type: history.Publisher, Client: fmt.Sprint("throttled-", node), Node: node})
+		}
+		for path, value := range map[string]int{
+			"/api/vhost-limits/throttled/max-publish-rate":  quotaRate,
+			"/api/vhost-limits/full-vhost/max-stored-bytes": quotaMessages * len(body("full-vhost", 1)),
+			"/api/user-limits/full-user/max-stored-bytes":   quotaMessages * len(body("full-user", 1)),
+		} {
+			if _, err := c.callAPI(ctx, 1, http.MethodPut, path, fmt.Sprintf(`{"value":%d}`, value)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return f
+}

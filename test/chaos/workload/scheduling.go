@@ -1,0 +1,99 @@
+package workload
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/chaos/history"
+)
+
+const (
+	// defaultLateness adds an allowance for an overloaded machine to the 1 s that Warren promises.
+	defaultLateness = 5 * time.Second
+	// maxDelay is the longest time between a publish or a reschedule and the message's time.
+	maxDelay        = 4 * time.Second
+	schedulePeriod  = 400 * time.Millisecond
+	delayedExchange = "delayed"
+)
+
+// scheduling publishes scheduled messages to a queue, a stream and a delayed exchange. It cancels
+// and reschedules some of them.
+func (c *Clients) scheduling() feature {
+	f := feature{queues: []queue{
+		{name: "scheduled", home: 3, args: amqp.Table{queueType: "quorum"}, readers: on(history.Rules{Lateness: c.Lateness}, 1)},
+		{name: "scheduled-stream", home: 1, args: amqp.Table{queueType: "stream"}, readers: on(history.Rules{Lateness: c.Lateness, Stream: "scheduled-stream"}, 2)},
+		// A delayed exchange forwards its messages like dead letters.
+		{name: "delayed", home: 2, readers: on(history.Rules{Lateness: c.Lateness, DeadLetters: true, RelativeTimes: true}, 3)},
+	}}
+	schedulers := []*scheduler{
+		{queue: "scheduled", node: 2, key: "scheduled", resource: "/api/queues/%2F/scheduled"},
+		{queue: "scheduled-stream", node: 3, key: "scheduled-stream", resource: "/api/queues/%2F/scheduled-stream"},
+		{queue: "delayed", node: 1, exchange: delayedExchange, resource: "/api/exchanges/%2F/" + delayedExchange},
+	}
+	for _, s := range schedulers {
+		s.Clients = c
+		f.clients = append(f.clients, s.run)
+	}
+	f.setUp = func(ctx context.Context) error {
+		for _, s := range schedulers {
+			c.rec.Record(history.Event{Type: history.Publisher, Client: s.queue, Node: s.node})
+		}
+		return c.declareExchange(ctx, delayedExchange, "x-delayed-message", amqp.Table{"x-delayed-type": "fanout"}, "delayed")
+	}
+	return f
+}
+
+// scheduler publishes the scheduled messages for one queue.
+type scheduler struct {
+	*Clients
+	queue         string
+	node          int
+	exchange, key string
+	resource      string // the path in the HTTP API of the queue or exchange that holds the messages
+}
+
+func (s *scheduler) run(ctx context.Context) {
+	rng := rand.New(rand.NewPCG(s.seed, uint64(s.node)))
+	// Delays near zero are the most frequent, so requests often race with the message's time.
+	delay := func() time.Duration { return time.Duration(rng.Float64() * rng.Float64() * float64(maxDelay)) }
+	p := &publisher{Clients: s.Clients, name: s.queue, node: s.node, customize: func(seq int, m *message) {
+		d := delay()
+		due, epoch := s.timeAfter(d)
+		m.due, m.MessageId, m.Headers = due, fmt.Sprint(seq), amqp.Table{"x-deliver-at": epoch}
+		if s.exchange != "" {
+			m.Headers = amqp.Table{"x-delay": d.Milliseconds()}
+		}
+	}}
+	defer p.waiters.Wait()
+	for s.pace(ctx, schedulePeriod) {
+		if p.connect(ctx) != nil {
+			continue
+		}
+		r := p.publish(s.exchange, s.key, s.queue)
+		action, node, newDelay := rng.IntN(4), 1+rng.IntN(len(s.hosts)), delay()
+		p.waiters.Go(func() {
+			if action > 1 || !r.wait() {
+				return
+			}
+			e := history.Event{Type: history.Cancel, Client: p.name, Seq: r.seq, Node: node}
+			path := fmt.Sprintf("%s/scheduled/%d", s.resource, r.seq)
+			if action == 0 {
+				s.recordCall(ctx, e, http.MethodDelete, path, "")
+				return
+			}
+			due, epoch := s.timeAfter(newDelay)
+			e.Type, e.Due = history.Reschedule, due
+			s.recordCall(ctx, e, http.MethodPut, path, fmt.Sprintf(`{"deliver_at":%d}`, epoch))
+		})
+	}
+}
+
+// timeAfter returns a time on the history's clock, and in milliseconds since the Unix epoch.
+func (c *Clients) timeAfter(d time.Duration) (time.Duration, int64) {
+	return c.rec.Now() + d, time.Now().Add(d).UnixMilli()
+}

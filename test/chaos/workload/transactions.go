@@ -1,0 +1,106 @@
+package workload
+
+import (
+	"context"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/chaos/history"
+)
+
+const (
+	txInput   = "tx-input"
+	txOutput  = "tx-output"
+	txLimited = "tx-limited"
+	// txPrefetch lets a worker hold messages that are not part of its transaction.
+	txPrefetch = 3
+)
+
+// transactions moves each message from an input queue to two output queues. The three queues have
+// different leaders. One output queue is short, and refuses messages while its consumer takes a break.
+func (c *Clients) transactions() feature {
+	outputs := []string{txOutput, txLimited}
+	f := feature{queues: []queue{
+		{name: txInput, home: 1, publisher: 2, period: slowPeriod, readers: on(history.Rules{}),
+			customize: func(_ int, m *message) { m.destinations = append(m.destinations, outputs...) }},
+		{name: txOutput, home: 2, args: amqp.Table{queueType: "quorum"}, readers: on(history.Rules{}, 3)},
+		{name: txLimited, home: 3, args: amqp.Table{"x-max-length": 2, "x-overflow": "reject-publish"},
+			readers: []reader{{nodes: []int{1}, breaks: 1500 * time.Millisecond}}},
+	}}
+	var attempts atomic.Int64
+	for node := 1; node <= len(c.hosts); node++ {
+		w := &txWorker{Clients: c, node: node, outputs: outputs, attempts: &attempts, rng: rand.New(rand.NewPCG(c.seed, uint64(node)))}
+		f.clients = append(f.clients, w.run)
+	}
+	return f
+}
+
+type txWorker struct {
+	*Clients
+	node     int
+	outputs  []string
+	attempts *atomic.Int64 // shared by all workers
+	rng      *rand.Rand
+}
+
+func (w *txWorker) run(ctx context.Context) {
+	w.reconnecting(ctx, w.node, func(s *session) {
+		if s.do((*amqp.Channel).Tx) != nil {
+			return
+		}
+		sub, err := w.subscribe(s, w.node, txInput, txInput, txPrefetch, nil)
+		if err != nil {
+			return
+		}
+		for d := range sub.deliveries {
+			input := sub.record(d)
+			if w.rng.IntN(5) == 0 && w.transact(s, d, input, true) != nil || w.transact(s, d, input, false) != nil {
+				sleep(ctx, retryDelay)
+				return
+			}
+		}
+	})
+}
+
+// transact acknowledges a delivery and publishes it to the output queues in one transaction.
+func (w *txWorker) transact(s *session, d amqp.Delivery, input history.Event, rollBack bool) error {
+	e := history.Event{Type: history.Commit, Client: input.Client, Seq: input.Seq, Node: w.node, Queues: w.outputs, Attempt: w.attempts.Add(1),
+		Outcome: history.Refused, Detail: "rolled back"}
+	err := s.do(func(ch *amqp.Channel) error {
+		for _, q := range w.outputs {
+			m := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: d.Body, Headers: amqp.Table{attemptHeader: e.Attempt}}
+			if err := ch.Publish("", q, false, false, m); err != nil {
+				return err
+			}
+		}
+		if err := d.Ack(false); err != nil {
+			return err
+		}
+		if rollBack {
+			return ch.TxRollback()
+		}
+		err := ch.TxCommit()
+		e.Outcome, e.Detail = CommitOutcome(err), ""
+		return err
+	})
+	if err != nil {
+		e.Detail = err.Error()
+	}
+	w.rec.Record(e)
+	return err
+}
+
+// CommitOutcome interprets the result of tx.commit. All failures have the code 406, so only their texts differ.
+func CommitOutcome(err error) history.Outcome {
+	switch reason := brokerError(err).Reason; {
+	case err == nil, strings.Contains(reason, "transaction committed"):
+		return history.OK
+	case strings.Contains(reason, "nothing was committed"):
+		return history.Refused
+	}
+	return history.Unknown
+}
