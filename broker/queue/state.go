@@ -311,6 +311,9 @@ func (s *State) seal(q *Queue, c Seal) (n uint64) {
 	for r := range between(c.Held, q.next-1) {
 		n += q.live(r)
 	}
+	if prepared, _ := q.tx.reserved(); c.IfEmpty { // their transaction may be committed already
+		n += prepared
+	}
 	if !q.sealed && (!c.IfEmpty || n == 0) {
 		q.sealed = true
 		s.touch(q)

@@ -20,7 +20,7 @@ import (
 //	coordinators count, each: incarnation u64, epoch u64, floor u64,
 //	             records: count, each: number u64, refusal (zero if committed)
 //	decisions    count, each: id, targets
-//	prepared     count, each: id, targets, index u64, settlements,
+//	prepared     count, each: id, targets, index u64, owner u64, settlements,
 //	             sections: count, each: queues as count and u64 each, messages u32, bytes u64
 //	id           incarnation u64, epoch u64, number u64
 const (
@@ -141,7 +141,7 @@ func (t *transactions) append(dst []byte) []byte {
 }
 
 func (p *PreparedPart) append(dst []byte) []byte {
-	dst = appendTxSettlements(appendU64s(appendTxTargets(p.ID.append(dst), p.Primary), p.Index), p.Settlements)
+	dst = appendTxSettlements(appendU64s(appendTxTargets(p.ID.append(dst), p.Primary), p.Index, uint64(p.Owner)), p.Settlements)
 	dst = appendCount32(dst, len(p.Sections))
 	for _, s := range p.Sections {
 		dst = appendCount32(dst, len(s.Queues))
@@ -209,7 +209,7 @@ func (r *reader) preparedPart(id TxID) *PreparedPart {
 		r.fail()
 		return nil
 	}
-	p := &PreparedPart{ID: id, Primary: primary[0], Index: r.u64(), Settlements: r.txSettlements()}
+	p := &PreparedPart{ID: id, Primary: primary[0], Index: r.u64(), Owner: Owner(r.u64()), Settlements: r.txSettlements()}
 	first := uint64(0)
 	for range r.count32(4 + 8 + 4 + 8) {
 		s := Section{First: uint32(first)}

@@ -74,6 +74,14 @@ func (m *txModel) other(c Command, at time.Time) Answer {
 			}
 			c = o
 		}
+	case Seal:
+		if prepared, _ := m.reserved(o.Queue); m.queues[o.Queue] != nil && o.IfEmpty && prepared > 0 {
+			q := m.queues[o.Queue]
+			sealed := q.sealed
+			a := m.apply(c, at)
+			q.sealed, a.Count = sealed, a.Count+uint64(prepared)
+			return a
+		}
 	}
 	return m.apply(c, at)
 }

@@ -129,7 +129,7 @@ func (s *State) beginPart(m moment, c Tx) TxResult {
 		return s.txs.record(c.ID, TxResult{Status: TxAborted, Refusal: refusal})
 	}
 	if c.Step == TxPrepare {
-		s.holdPart(newPreparedPart(m.index, c))
+		s.holdPart(s.newPreparedPart(m.index, c))
 		return TxResult{Status: TxPrepared}
 	}
 	if len(c.Peers) > 0 {
@@ -241,13 +241,19 @@ type PreparedPart struct {
 	Primary     TxTarget
 	Index       uint64    // of the entry that holds its messages
 	Sections    []Section // of that entry, without their flags
+	Owner       Owner     // of its messages, which all come from one user
 	Settlements []TxSettlement
 }
 
-func newPreparedPart(index uint64, c Tx) *PreparedPart {
+func (s *State) newPreparedPart(index uint64, c Tx) *PreparedPart {
 	p := &PreparedPart{ID: c.ID, Primary: c.Peers[0], Index: index, Settlements: c.Settlements}
-	for _, s := range c.Messages.Sections {
-		p.Sections = append(p.Sections, Section{Queues: s.Queues, First: s.First, Count: s.Count, Bytes: s.Bytes})
+	for _, section := range c.Messages.Sections {
+		p.Sections = append(p.Sections, Section{Queues: section.Queues, First: section.First, Count: section.Count, Bytes: section.Bytes})
+	}
+	if len(p.Sections) > 0 {
+		s.load.open(c.Messages.batch, &c.Messages.Sections[0])
+		p.Owner = Owner(s.load.readOwners().get(0))
+		s.load.open(nil, nil) // a large batch must not outlive its entry
 	}
 	return p
 }

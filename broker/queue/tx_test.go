@@ -98,3 +98,33 @@ func TestPreparedMessagesCountAsStoredBytes(t *testing.T) {
 		t.Errorf("%d bytes are stored, want 1 in the queue and 2 prepared", got)
 	}
 }
+
+func TestPreparedMessagesCountTowardTheirOwner(t *testing.T) {
+	owner := OwnerOf("guest")
+	var b Builder
+	b.Add([]ID{1, 2}, &Message{TTL: NoTTL, Body: []byte("abc"), Extensions: Extensions(nil).AppendOwner(owner)})
+	s := NewState()
+	s.Apply(decoded(t, 1, time.Unix(1, 0), EncodeMixed(b.SealCarried(), Tx{Step: TxPrepare, ID: txFirst, Peers: txPrimary})))
+	restored, err := RestoreState(s.AppendSnapshot(nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range []*State{s, restored} {
+		if got := s.Usage().Owners[owner]; got != 6 {
+			t.Errorf("the owner has %d bytes, want 3 in each of 2 queues", got)
+		}
+		s.Apply(decoded(t, 2, time.Unix(1, 0), EncodeCommands(Tx{Step: TxAbort, ID: txFirst, Refusal: TxRefusal{Reason: TxTimedOut}})))
+		if got := s.Usage().Owners; len(got) > 0 {
+			t.Errorf("after the abort, the owners have %v", got)
+		}
+	}
+}
+
+// The primary may already have committed the transaction, and with it the acknowledgement of its input.
+func TestAQueueWithPreparedMessagesIsNotEmpty(t *testing.T) {
+	s := preparedState(t)
+	seal := Seal{Queue: 1, IfEmpty: true, Held: []Range{{1, 1}}}
+	if a, _ := s.Apply(decoded(t, 4, time.Unix(1, 0), EncodeCommands(seal))); a[0].Count != 2 || s.Queue(1).sealed {
+		t.Errorf("sealed: %v, with %d messages", s.Queue(1).sealed, a[0].Count)
+	}
+}

@@ -22,6 +22,13 @@ func (s *State) Usage() Usage {
 			u.VHosts[q.settings.VHost] += q.ReservedBytes()
 		}
 	}
+	for _, p := range s.txs.prepared {
+		for _, section := range p.Sections {
+			if p.Owner != 0 {
+				u.Owners[p.Owner] += section.Bytes * uint64(len(section.Queues))
+			}
+		}
+	}
 	return u
 }
 
