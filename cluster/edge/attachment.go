@@ -189,6 +189,7 @@ func (a *attachment) resumption() []leader.Request {
 	for _, id := range slices.Sorted(maps.Keys(a.subs)) {
 		s := a.subs[id]
 		s.outcomes[leader.Unseen] = nil
+		s.resumed = s.resumed || len(s.unacked) > 0
 		for kind, spans := range s.outcomes {
 			if len(spans) > 0 {
 				s.newSettle(leader.Answer(kind))

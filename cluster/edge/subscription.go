@@ -40,6 +40,11 @@ type subscription struct {
 	cancel    bool                             // not sent yet
 	last      uint64                           // number of its last settlement
 
+	// resumed is set if s held messages while its link was replaced. The leader may have given them to another consumer.
+	resumed bool
+	// heldUntilDeleted is set if the queue was deleted and no other consumer can have got the messages of s.
+	heldUntilDeleted bool
+
 	outcome chan error      // of Subscribe
 	ended   chan struct{}   // closed when Cancel is done
 	got     chan leader.Got // of Get
@@ -399,6 +404,7 @@ func (s *subscription) gotten(got leader.Got, lease *leader.Lease) {
 // gone. The caller holds a.mu.
 func (s *subscription) cancelled(err error) (Deliveries, error) {
 	if err != nil {
+		s.heldUntilDeleted = errors.Is(err, leader.ErrNoQueue) && !s.resumed && s.state < releasing
 		delete(s.a.subs, s.id)
 		defer s.a.progressed()
 		return s.abandoned(), err

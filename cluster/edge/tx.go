@@ -72,8 +72,8 @@ func (e *Edge) commitWithRetries(ctx context.Context, messages []queue.Routed, h
 		switch {
 		case !ok:
 			return err
-		case abort.Reason == queue.TxQueueDeleted && len(messages) == 0:
-			// Settling a deleted queue's messages has no effect. With publishes it is refused, because another consumer
+		case abort.Reason == queue.TxQueueDeleted && (len(messages) == 0 || heldUntilDeleted(ctx, held, abort.Queue)):
+			// Settling a deleted queue's messages has no effect. With publishes it is refused if another consumer
 			// may have committed the same messages before the deletion.
 			held = slices.DeleteFunc(slices.Clone(held), func(h heldDelivery) bool { return h.Queue == abort.Queue })
 			continue

@@ -2,6 +2,7 @@ package edge
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -66,6 +67,29 @@ func (h heldDelivery) forget() {
 	}
 	if s.sink == nil && s.state == holding {
 		s.recordOutcomes(leader.Ack, nil) // releases the subscription of a basic.get
+	}
+}
+
+// heldUntilDeleted reports whether no other consumer can have got the deliveries from a deleted queue.
+func heldUntilDeleted(ctx context.Context, held []heldDelivery, id queue.ID) bool {
+	return !slices.ContainsFunc(held, func(h heldDelivery) bool { return h.Queue == id && !h.s.awaitDeletion(ctx) })
+}
+
+// awaitDeletion waits until the leader has reported that the queue of s is deleted, and returns s.heldUntilDeleted.
+func (s *subscription) awaitDeletion(ctx context.Context) bool {
+	for {
+		s.a.mu.Lock()
+		known, held := s.resumed || s.state >= releasing, s.heldUntilDeleted
+		progress := s.a.progressing()
+		s.a.mu.Unlock()
+		if known {
+			return held
+		}
+		select {
+		case <-progress:
+		case <-ctx.Done():
+			return false
+		}
 	}
 }
 

@@ -435,13 +435,19 @@ func TestTransactionsAndDeletedQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTxRig(t)
 		r.fill(txInput, "a")
-		tx, _ := r.take(r.edge(), leader.Ack, txLeft)
+		resumed, _ := r.take(r.edge(), leader.Ack, txLeft)
+		r.inject(func(step int) txFault { return map[int]txFault{0: stepLost}[step] })
+		r.fill(txInput, "b") // under the next leader
+		held, _ := r.take(r.edge(), leader.Ack, txLocal)
 		if err := r.peers.ForgetQueue(r.ctx, txInput, Target{Group: 1}); err != nil {
 			t.Fatal(err)
 		}
-		synctest.Wait()
-		wantAbort(t, r.edge().Commit(r.ctx, tx), queue.TxQueueDeleted)
-		if err := r.edge().Commit(r.ctx, Transaction{Settlements: tx.Settlements}); err != nil {
+		if err := r.edge().Commit(r.ctx, held); err != nil {
+			t.Errorf("a message that was held until the deletion: %v", err)
+		}
+		r.want(txLocal, "b")
+		wantAbort(t, r.edge().Commit(r.ctx, resumed), queue.TxQueueDeleted)
+		if err := r.edge().Commit(r.ctx, Transaction{Settlements: resumed.Settlements}); err != nil {
 			t.Errorf("acknowledging only: %v", err)
 		}
 
