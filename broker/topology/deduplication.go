@@ -1,6 +1,8 @@
 package topology
 
 import (
+	"maps"
+
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
@@ -97,6 +99,9 @@ func (t *Topology) checkDeduplicatingExchange(x *Exchange) error {
 		if err := t.RequireLevel(level.Third, "exchange type '"+Deduplicating+"'"); err != nil {
 			return err
 		}
+		if on, source := policy.DeduplicationSwitch(x.Arguments, nil, nil); source != "" && !on {
+			return invalidArgument(policy.MessageDeduplication, exchangeNamed(x.VHost, x.Name), "must not be false for an exchange of this type")
+		}
 	}
 	return checkDeduplication(x.Arguments, byType, exchangeNamed(x.VHost, x.Name), t.level)
 }
@@ -110,6 +115,19 @@ func checkDeduplicationEquivalent(old, declared *Queue) error {
 	}
 	if name := policy.DeduplicationDifference(old.Arguments, declared.Arguments); name != "" {
 		return checkArgumentEquivalent(name, queueNamed(old.VHost, old.Name), old.Arguments, declared.Arguments)
+	}
+	return nil
+}
+
+// checkExchangeDeduplicationEquivalent is checkDeduplicationEquivalent for an exchange.
+func checkExchangeDeduplicationEquivalent(old, declared *Exchange) error {
+	if !old.sinceLevel3 {
+		return nil
+	}
+	current := Arguments{policy.MessageDeduplication: old.asksForDeduplication()} // its type may imply the argument
+	maps.Copy(current, old.Arguments)
+	if name := policy.DeduplicationDifference(current, declared.Arguments); name != "" {
+		return checkArgumentEquivalent(name, exchangeNamed(old.VHost, old.Name), old.Arguments, declared.Arguments)
 	}
 	return nil
 }

@@ -72,6 +72,28 @@ func TestInvalidDeduplicationIsRefused(t *testing.T) {
 	}
 }
 
+func TestAnExchangeCannotBeRedeclaredWithOtherDeduplication(t *testing.T) {
+	top := atLevel(level.Second)
+	must(t, top, exchange("old", Fanout))
+	top.SetLevel(level.Third)
+	size := Arguments{"x-cache-size": int32(5)}
+	must(t, top, exchange("plain", Fanout), ofType("argument", Fanout, deduplicating(size)), ofType("type", Deduplicating, size),
+		ofType("old", Fanout, deduplicating(nil)), ofType("plain", Fanout, size), exchange("argument", Fanout),
+		exchange("type", Deduplicating), ofType("type", Deduplicating, deduplicating(Arguments{"x-cache-size": "5"})))
+	for i, c := range []Command{
+		ofType("plain", Fanout, deduplicating(nil)),
+		ofType("argument", Fanout, Arguments{"x-message-deduplication": false}),
+		ofType("argument", Fanout, deduplicating(Arguments{"x-cache-size": int32(6)})),
+		ofType("type", Deduplicating, Arguments{"x-cache-ttl": int32(1)}),
+		ofType("type", Deduplicating, Arguments{"x-message-deduplication": false}),
+		ofType("new", Deduplicating, Arguments{"x-message-deduplication": false}),
+	} {
+		if _, err := top.Apply(c); !errors.Is(err, ErrPreconditionFailed) {
+			t.Errorf("command %d: %v", i, err)
+		}
+	}
+}
+
 func TestDefinitionsFromBeforeLevel3NeedAnOptIn(t *testing.T) {
 	top := atLevel(level.Second)
 	odd := deduplicating(Arguments{"x-cache-size": "many"})

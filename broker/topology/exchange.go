@@ -49,7 +49,7 @@ func (t *Topology) declareExchange(c DeclareExchange) (Result, error) {
 	x.Serial = t.serial
 	changes := t.addHidden(v, &x, c.Group, nil)
 	x.alternate, x.hasAlternate = v.policies.alternate(&x)
-	x.sinceLevel3 = t.level >= level.Third && x.asksForDeduplication()
+	x.sinceLevel3 = t.level >= level.Third
 	x.deduplication = v.exchangeDeduplication(&x)
 	v.exchanges[x.Name] = &x
 	changes = append(changes, Change{Kind: ExchangeAdded, VHost: x.VHost, Exchange: &x})
@@ -128,7 +128,10 @@ func CheckExchangeEquivalent(old, declared *Exchange) error {
 			return inequivalent(f.name, r, quoted(f.declared), quoted(f.old))
 		}
 	}
-	return checkArgumentEquivalent(alternateExchange, r, old.Arguments, declared.Arguments)
+	if err := checkArgumentEquivalent(alternateExchange, r, old.Arguments, declared.Arguments); err != nil {
+		return err
+	}
+	return checkExchangeDeduplicationEquivalent(old, declared)
 }
 
 func (t *Topology) deleteExchange(c DeleteExchange) (Result, error) {

@@ -47,7 +47,7 @@ type Exchange struct {
 	hasAlternate bool
 
 	deduplication queue.Deduplication // from its arguments and policies
-	sinceLevel3   bool                // it asked for deduplication at level 3 or later
+	sinceLevel3   bool                // it was declared at level 3 or later: see deduplication.go
 }
 
 // AlternateExchange is the name of the exchange that takes what x cannot route,
