@@ -63,7 +63,7 @@ func (s *Session) DeclareQueue(ctx context.Context, spec QueueSpec) (QueueInfo, 
 			return QueueInfo{}, aboutQueue(q.VHost, q.Name, err)
 		}
 		attempt := time.Now()
-		if !spec.SkipCounts || q.AutoDelete || c.expires(q) { // only the leader knows whether these are being deleted
+		if !spec.SkipCounts || c.redeclareNeedsLeader(q) {
 			err = s.fillCounts(ctx, &info)
 		}
 		if errors.Is(err, leader.ErrNoQueue) && q.ID != missed && c.readBarrier(ctx) {
@@ -74,6 +74,14 @@ func (s *Session) DeclareQueue(ctx context.Context, spec QueueSpec) (QueueInfo, 
 			return info, aboutQueue(q.VHost, q.Name, err)
 		}
 	}
+}
+
+// redeclareNeedsLeader reports whether a redeclaration must reach the queue's leader even if it needs no counts. Only
+// the leader knows whether an auto-delete or expiring queue is being deleted. A new deduplicating queue stores
+// duplicates until its leader has its settings, which the client that created it may not have sent yet.
+func (c *Client) redeclareNeedsLeader(q *topology.Queue) bool {
+	s := c.settings(q)
+	return q.AutoDelete || s.Expires.Set || s.Deduplication.Enabled()
 }
 
 // countTimeout is longer than another node usually needs to take over a queue whose leader has died.
