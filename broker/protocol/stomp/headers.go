@@ -74,7 +74,7 @@ func parseQueueSpec(f *frame.Frame, kind destinationKind) (o core.QueueSpec, err
 	}
 	o.Arguments = topology.Arguments{}
 	for _, h := range f.Headers {
-		if name := string(h.Name); topology.IsQueueArgument(name) || isGroupKeyArgument(f, h.Name, h.Value) {
+		if name := string(h.Name); topology.IsQueueArgument(name) || isGroupKeyArgument(f, h.Name, h.Value) || isWindowArgument(f, name) {
 			o.Arguments[name] = argumentValue(name, h.Value)
 		}
 	}
@@ -87,12 +87,17 @@ func isGroupKeyArgument(f *frame.Frame, name, value []byte) bool {
 	return string(name) == "x-group-key" && (string(f.Command) == "SUBSCRIBE" || queue.GroupKey(value).Valid())
 }
 
+// isWindowArgument reports whether a header configures the queue's deduplication. On a SEND, these headers belong to the message.
+func isWindowArgument(f *frame.Frame, name string) bool {
+	return string(f.Command) == "SUBSCRIBE" && (name == "x-cache-ttl" || name == queue.DeduplicationHeader)
+}
+
 // argumentValue gives a header the type that its text suggests. The core refuses
 // a type that does not fit the argument.
 func argumentValue(name string, value []byte) any {
 	value = bytes.Trim(value, " ")
 	switch name {
-	case "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-member-placement-tag":
+	case "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-member-placement-tag", queue.DeduplicationHeader:
 		return string(value) // a name can look like a number
 	}
 	if n, err := strconv.ParseInt(string(value), 10, 64); err == nil {
