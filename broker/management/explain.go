@@ -48,13 +48,12 @@ func explainQueue(t *topology.Topology, q *topology.Queue) explainJSON {
 	known := make(map[string]bool)
 	for _, e := range policy.Explain(q.Arguments, user, operator) {
 		known["x-"+e.Key] = true
-		effect := effectJSON{Key: e.Key, Value: message.JSONValue(e.Value), Source: e.Source}
-		said := map[policy.Source]any{policy.Argument: q.Arguments["x-"+e.Key]}
-		if user != nil {
-			said[policy.UserPolicy] = user.Definition[e.Key]
+		if "x-"+e.Key == policy.MessageDeduplication && t.AwaitsOptIn(q) {
+			e.Value, e.Source = false, policy.Default
 		}
-		if operator != nil {
-			said[policy.OperatorPolicy] = operator.Definition[e.Key]
+		effect := effectJSON{Key: e.Key, Value: message.JSONValue(e.Value), Source: e.Source}
+		said := map[policy.Source]any{
+			policy.Argument: q.Arguments["x-"+e.Key], policy.UserPolicy: policyValue(user, e.Key), policy.OperatorPolicy: policyValue(operator, e.Key),
 		}
 		for source, other := range said {
 			if source != e.Source && other != nil {
@@ -72,4 +71,15 @@ func explainQueue(t *topology.Topology, q *topology.Queue) explainJSON {
 		}
 	}
 	return j
+}
+
+// policyValue returns what a policy sets a key to, or nil. Some keys can also be written with "x-". p may be nil.
+func policyValue(p *policy.Policy, key string) any {
+	if p == nil {
+		return nil
+	}
+	if value, ok := p.Definition[key]; ok {
+		return value
+	}
+	return p.Definition["x-"+key]
 }
