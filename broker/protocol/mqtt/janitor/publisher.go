@@ -21,7 +21,7 @@ type Publisher struct {
 	Converter convert.Converter
 }
 
-// Publish implements Config.Publish. After a temporary failure, such as a resource alarm, it fails the remaining
+// Publish implements Config.Publish. After a temporary failure, such as a resource alarm or a quota, it fails the remaining
 // wills too, so that it does not delay other virtual hosts for long.
 func (p Publisher) Publish(ctx context.Context, vhost string, wills []Will, outcomes confirm.Hearer) {
 	ctx, interrupt := context.WithCancelCause(ctx)
@@ -54,13 +54,13 @@ func (p Publisher) publish(ctx context.Context, session *core.Session, w Will) e
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnpublishable, err)
 	}
-	publication := core.Publication{Message: *m, AliasKeys: m.Blind, Reliable: true}
+	publication := core.Publication{Message: *m, AliasKeys: m.Blind, Reliable: true, FailOnQuota: true}
 	publication.Message.Stamp = &w.Stamp
 	if publication.View, err = message.Parse(m.Properties); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnpublishable, err)
 	}
 	if err := session.Route(ctx, &publication); err != nil {
-		if core.Classify(err).Kind != core.Internal {
+		if core.Classify(err).Kind != core.Internal && !errors.Is(err, core.ErrQuota) {
 			return fmt.Errorf("%w: %w", ErrUnpublishable, err)
 		}
 		return err

@@ -7,12 +7,14 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core/coretest"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -50,7 +52,7 @@ func TestPublisher(t *testing.T) {
 			return nil
 		}
 		cfg := b.Config()
-		cfg.Alarms, cfg.MaxMessageBytes = alarm, 10
+		cfg.Alarms, cfg.MaxMessageBytes, cfg.Quotas = alarm, 10, quota.NewLimiter()
 		p := Publisher{Broker: coretest.Run(t, cfg), Converter: convert.Converter{Exchange: "amq.topic"}}
 		publish := func(payloads ...string) outcomes {
 			var wills []Will
@@ -72,6 +74,17 @@ func TestPublisher(t *testing.T) {
 			if err == nil || errors.Is(err, ErrUnpublishable) || !strings.Contains(err.Error(), alarm.reason) {
 				t.Errorf("during an alarm: %v", err)
 			}
+		}
+		alarm.reason = ""
+		cfg.Quotas.Set(quota.Tenant{Name: "/"}, map[string]int64{topology.MaxPublishRate: 0})
+		began := time.Now()
+		for _, err := range publish("a", "b") {
+			if err == nil || errors.Is(err, ErrUnpublishable) || !strings.Contains(err.Error(), topology.MaxPublishRate) {
+				t.Errorf("under a quota: %v", err)
+			}
+		}
+		if waited := time.Since(began); waited > time.Second {
+			t.Errorf("a quota delayed the wills of other virtual hosts for %v", waited)
 		}
 		p.Converter.Exchange = "missing"
 		if got := publish("a"); !errors.Is(got[0], ErrUnpublishable) {
