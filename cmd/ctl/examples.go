@@ -57,7 +57,7 @@ func exampleArguments() map[string][]string {
 		"set_topic_permissions":        {`alice amq.topic '^orders\.' '.*'`},
 		"set_user_limits":              {`alice '{"max-connections":10,"max-channels":100}'`},
 		"set_user_tags":                {"alice monitoring policymaker"},
-		"set_vhost_limits":             {`-p shop '{"max-connections":100,"max-queues":1000}'`},
+		"set_vhost_limits":             {`-p shop '{"max-connections":100,"max-queues":1000}'`, `-p shop '{"max-publish-rate":1000,"max-stored-bytes":1000000000}'`},
 		"set_vm_memory_high_watermark": {"0.6", "absolute 4GiB"},
 		"transfer_leadership":          {"orders n2", "--group 3 n2"},
 		"update_vhost_metadata":        {"shop --tags production,eu"},

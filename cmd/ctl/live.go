@@ -110,7 +110,8 @@ func listQueues() *command {
 			exclusive_consumer_pid exclusive_consumer_tag messages_ready messages_unacknowledged messages messages_ready_ram
 			messages_unacknowledged_ram messages_ram messages_paged_out messages_dlx messages_scheduled messages_persistent message_bytes message_bytes_ready message_bytes_unacknowledged
 			message_bytes_ram message_bytes_persistent head_message_timestamp disk_reads disk_writes consumers consumer_utilisation
-			consumer_capacity memory state type leader members online oldest_message_age messages_deduplicated deduplication_ids`),
+			consumer_capacity memory state type leader members online oldest_message_age messages_deduplicated deduplication_ids
+			group_key group_keys_owned messages_waiting_for_key`),
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&online, "online", false, "list only queues that have a leader")
 			f.BoolVar(&offline, "offline", false, "list only queues that have no leader")

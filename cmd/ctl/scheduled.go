@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -45,6 +46,14 @@ func (t *scheduleTarget) path(vhost, name string, more ...string) string {
 	return control.Path(append([]string{t.kind() + "s", vhost, name, "scheduled"}, more...)...)
 }
 
+func (t *scheduleTarget) notFound(vhost, name string) error {
+	text := fmt.Sprintf("no queue '%s' in vhost '%s'; for a delayed-message exchange, add --exchange", name, vhost)
+	if t.exchange {
+		text = fmt.Sprintf("no exchange '%s' of type x-delayed-message in vhost '%s'", name, vhost)
+	}
+	return &failure{code: exitData, text: text}
+}
+
 func listScheduled() *command {
 	var t scheduleTarget
 	limit := 50
@@ -71,24 +80,29 @@ func listScheduled() *command {
 				return misuse("--limit must be a positive integer")
 			}
 			c.banner("Listing scheduled messages in %s '%s' in vhost '%s' ...", t.kind(), args[0], c.vhost)
-			rows, err := c.scheduledRows(t.path(c.vhost, args[0]), limit)
+			rows, more, err := c.scheduledRows(&t, args[0], limit)
 			if err != nil {
 				return err
+			}
+			if more && !c.terse() {
+				defer c.warn("more messages are scheduled; raise --limit to list them")
 			}
 			return c.rows(shown, rows)
 		},
 	}
 }
 
-func (c *call) scheduledRows(path string, limit int) (rows []row, err error) {
-	for after := new(""); after != nil && len(rows) < limit; {
+// scheduledRows returns up to limit messages, and reports whether more follow.
+func (c *call) scheduledRows(t *scheduleTarget, name string, limit int) (rows []row, more bool, err error) {
+	after := new("")
+	for after != nil && len(rows) < limit {
 		var page struct {
 			Messages []row
 			Next     *string
 		}
 		query := url.Values{"after": {*after}, "limit": {strconv.Itoa(min(limit-len(rows), 500))}}
-		if err := c.node.Get(c.ctx, path+"?"+query.Encode(), &page); err != nil {
-			return nil, orMissing(err, noObject())
+		if err := c.node.Get(c.ctx, t.path(c.vhost, name)+"?"+query.Encode(), &page); err != nil {
+			return nil, false, orMissing(err, t.notFound(c.vhost, name))
 		}
 		for _, m := range page.Messages {
 			ms, _ := m["deliver_at"].(float64)
@@ -96,7 +110,7 @@ func (c *call) scheduledRows(path string, limit int) (rows []row, err error) {
 		}
 		rows, after = append(rows, page.Messages...), page.Next
 	}
-	return rows, nil
+	return rows, after != nil, nil
 }
 
 func cancelScheduled() *command {
@@ -128,12 +142,18 @@ func reschedule() *command {
 			if !ok {
 				return misuse("--at must be " + dueTimeForms)
 			}
+			if due > 0 && due < minDueMillis {
+				return misuse("--at " + at + " is before 1974; give the time in milliseconds, not seconds, or use --at now")
+			}
 			return c.changeScheduled(&t, args[0], http.MethodPut, map[string]int64{"deliver_at": due}, "Rescheduling", "Rescheduled")
 		},
 	}
 }
 
 const dueTimeForms = "now, a duration from now such as +90m, a time such as 2030-01-31T09:00:00Z, or milliseconds since 1970"
+
+// minDueMillis separates milliseconds from seconds given by mistake, which would release the messages at once.
+const minDueMillis = 100_000_000_000
 
 // parseDueTime returns Unix milliseconds.
 func parseDueTime(text string, now time.Time) (due int64, ok bool) {
@@ -164,11 +184,11 @@ func (c *call) changeScheduled(t *scheduleTarget, name, method string, body any,
 	err := c.node.Request(c.ctx, method, path, body, &changed)
 	if refusal, ok := errors.AsType[*control.Refusal](err); ok && refusal.Code == http.StatusNotFound {
 		if refusal.Reason == "Not Found" {
-			return noObject()
+			return t.notFound(c.vhost, name)
 		}
 		return &failure{code: exitData, text: refusal.Reason}
 	}
-	if err != nil {
+	if err != nil || c.dryRun {
 		return err
 	}
 	return c.printResult(done+" "+messageCount(changed.Count), map[string]any{"result": "ok", "count": changed.Count})

@@ -98,6 +98,8 @@ func parseLimits(f Object, kind string, names ...string) (map[string]int64, stri
 		switch {
 		case !slices.Contains(names, name):
 			return nil, fmt.Sprintf("Validation failed\n\nUnrecognised terms [{%s,%s}] in %s\n", policy.Term(name), policy.Term(f[name]), kind)
+		case !ok && slices.Contains(topology.Quotas(), name):
+			return nil, fmt.Sprintf("Validation failed\n\n%s must be an integer without a unit, fraction or exponent, such as 1000000\n", name)
 		case !ok:
 			return nil, fmt.Sprintf("Validation failed\n\n%s should be a number, actually was %s\n", name, policy.Term(f[name]))
 		}
