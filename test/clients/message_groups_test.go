@@ -1,0 +1,5 @@
+package clients
+
+import "testing"
+
+func TestMessageGroupsExample(t *testing.T) { runPikaExample(t, "docs/message-groups.md") }
