@@ -360,6 +360,116 @@ await test("what_is_delayed_is_seen_moved_deleted_and_let_go", async () => {
   await see("urgent");
 });
 
+const publishTo = (exchange, key, payload, properties = {}) =>
+  api("POST", `exchanges/%2F/${exchange}/publish`, { routing_key: key, payload, payload_encoding: "string", properties });
+
+await test("scheduled_messages_are_rescheduled_and_canceled", async () => {
+  await api("PUT", "queues/%2F/reminders", { durable: true });
+  for (const id of ["order/1", "order/2", "café #3", "<b>4</b>"]) await publishTo("amq.default", "reminders", `about ${id}`, { message_id: id, headers: { "x-deliver-at": Date.now() + 3600000 } });
+  const row = (id) => page.getByRole("row", { name: `about ${id}` });
+  await goto("queues");
+  await see("+4 scheduled");
+  await goto("queues/%2F/reminders");
+  await says(page, { Scheduled: /^4/, Ready: /^0/ });
+  await page.getByRole("button", { name: "Purge" }).click();
+  await dialog.getByText("Scheduled messages are deleted too (currently 4).").waitFor();
+  await dialog.getByRole("button", { name: "Cancel" }).click();
+  await goto("queues/%2F/reminders?tab=scheduled");
+  await row("<b>4</b>").waitFor();
+  await forAll(page, "scheduled messages");
+
+  await row("order/1").getByRole("button", { name: "Cancel" }).click();
+  await confirm("message 1", "Delete");
+  await row("order/1").waitFor({ state: "detached" });
+  await page.getByRole("button", { name: "Cancel by ID" }).click();
+  await dialog.getByLabel("Message ID").fill("café #3");
+  await confirm("reminders", "Delete");
+  await row("café #3").waitFor({ state: "detached" });
+
+  const reschedule = async (time) => {
+    await dialog.getByLabel("Due").fill(time);
+    await dialog.getByRole("button", { name: "Reschedule" }).click();
+    await dialog.waitFor({ state: "detached" });
+  };
+  const later = `${new Date().getFullYear() + 2}-01-31T09:30`;
+  await row("<b>4</b>").getByRole("button", { name: "Reschedule" }).click();
+  await reschedule(later);
+  await page.getByRole("button", { name: "Reschedule by ID" }).click();
+  await dialog.getByLabel("Message ID").fill("order/2");
+  await reschedule("2020-01-01T00:00");
+  await row("order/2").waitFor({ state: "detached" });
+  const { messages } = await api("GET", "queues/%2F/reminders/scheduled");
+  if (messages.length !== 1 || messages[0].deliver_at !== new Date(later).getTime()) throw new Error(`scheduled: ${JSON.stringify(messages)}`);
+  await goto("queues/%2F/reminders?tab=messages");
+  await see("about order/2");
+  await api("DELETE", "queues/%2F/reminders");
+
+  await publishTo("later", "", "postponed", { headers: { "x-delay": 3600000 } });
+  await goto("exchanges/%2F/later");
+  await page.getByRole("row", { name: "postponed" }).getByRole("button", { name: "Cancel" }).click();
+  await dialog.getByText("warrenctl cancel_scheduled --exchange later").waitFor();
+  await confirm(await wanted(), "Delete");
+  await page.getByText(/^No messages are scheduled/).waitFor();
+});
+
+await test("a_queue_is_paused_and_resumed", async () => {
+  await api("PUT", "queues/%2F/invoices", { durable: true });
+  await publishTo("amq.default", "invoices", "invoice");
+  await goto("queues/%2F/invoices");
+  for (const [button, state] of [["Pause", "paused"], ["Resume", "running"]]) {
+    await page.getByRole("button", { name: button }).click();
+    await dialog.getByRole("button", { name: button }).click();
+    await dialog.waitFor({ state: "detached" });
+    await page.getByRole("heading", { name: `invoices ${state}` }).waitFor();
+    const got = await api("POST", "queues/%2F/invoices/get", { count: 1, ackmode: "ack_requeue_false", encoding: "auto" });
+    if (got.length !== (state === "paused" ? 0 : 1)) throw new Error(`a ${state} queue returned ${got.length} messages`);
+  }
+  await api("DELETE", "queues/%2F/invoices");
+});
+
+await test("duplicates_groups_filters_and_transactions_are_shown", async () => {
+  const worker = await client("worker");
+  try {
+    const channel = await worker.createChannel();
+    await channel.assertQueue("carts", { arguments: { "x-message-deduplication": true, "x-group-key": "routing-key" } });
+    for (const id of ["a", "a", "b"]) await publishTo("amq.default", "carts", id, { message_id: id });
+    await channel.prefetch(1);
+    await channel.consume("carts", () => {});
+    await channel.consume("carts", () => {}, { consumerTag: "auditor", noAck: true, arguments: { "x-browse": true, "x-filter": "total > 100" } });
+    await goto("queues/%2F/carts");
+    await says(page, { "Duplicates dropped": "1", "Deduplication IDs": "2", "Keys owned by consumers": "1", Features: /Message groups by: routing-key/ });
+    await page.getByRole("row", { name: "auditor browsing Filter: total > 100" }).waitFor();
+    await forAll(page, "a queue with deduplication and groups");
+
+    const { AMQPClient } = require("@cloudamqp/amqp-client"); // amqplib has no transactions
+    const publisher = await new AMQPClient(`amqp://${user}:${user}@${broker}`).connect();
+    const transactional = await publisher.channel();
+    await transactional.txSelect();
+    await transactional.basicPublish("", "carts", "c");
+    await transactional.txCommit();
+    await publisher.close();
+    await goto("replication");
+    await page.locator("section", { hasText: "Resolved without coordinator" }).getByRole("row", { name: /^\S+ 1 0 0 0 0$/ }).waitFor();
+  } finally {
+    await worker.close();
+  }
+  await api("DELETE", "queues/%2F/carts");
+});
+
+await test("a_quota_is_set_and_its_usage_is_shown", async () => {
+  await api("PUT", "vhosts/metered", {});
+  await api("PUT", "permissions/metered/guest", { configure: ".*", write: ".*", read: ".*" });
+  await api("PUT", "queues/metered/stored", { durable: true });
+  await api("POST", "exchanges/metered/amq.default/publish", { routing_key: "stored", payload: "x".repeat(100), payload_encoding: "string", properties: {} });
+  await goto("vhosts");
+  const row = page.getByRole("row", { name: /^metered/ });
+  await row.getByRole("button", { name: "Limits" }).click();
+  await dialog.getByLabel("Max stored bytes").fill("500");
+  await dialog.getByRole("button", { name: "Save" }).click();
+  await see("max-stored-bytes: 100 B of 500 B", row);
+  await api("DELETE", "vhosts/metered");
+});
+
 await test("a_queue_with_thousands_of_consumers_is_shown", async () => {
   const crowd = await client("crowd");
   const channel = await crowd.createChannel();

@@ -90,20 +90,18 @@ export const Channels = () => html`
   <h1>Channels</h1>
   <${Listing} source="channels" id=${(c) => c.name} columns=${channelColumns} empty="No channels." />`;
 
-/** @param {{filter?: string, arguments?: Record<string, unknown>}} c */
-const filters = (c) => {
+/** @param {{consumer_tag: string, browse?: boolean, filter?: string, arguments?: Record<string, unknown>}} c */
+const tagAndFilters = (c) => {
   const values = c.arguments?.["x-stream-filter"];
   const list = [c.filter, values !== undefined && `x-stream-filter: ${[values].flat().join(", ")}`].filter(Boolean);
-  return list.length ? html`<code>${list.join("; ")}</code>` : "–";
+  return html`${c.consumer_tag}${c.browse && html` <${Badge} title="Reads messages without consuming them">browsing<//>`}${list.map((text) => html`<small>Filter: <code>${text}</code></small>`)}`;
 };
 
 export const consumerColumns = [
   { name: "Queue", key: "queue.name", show: (c) => queue(c.queue) },
-  { name: "Consumer tag", key: "consumer_tag", show: (c) => c.consumer_tag },
+  { name: "Consumer tag", key: "consumer_tag", show: tagAndFilters },
   { name: "Connection", key: "channel_details.connection_name", show: (c) => connection(c.channel_details.connection_name) },
   { name: "Active", key: "active", show: (c) => yes(c.active) },
-  { name: "Browsing", key: "browse", minor: true, show: (c) => yes(c.browse) },
-  { name: "Filter", key: "filter", show: filters },
   { name: "Ack required", key: "ack_required", show: (c) => yes(c.ack_required) },
   { name: "Exclusive", key: "exclusive", minor: true, show: (c) => yes(c.exclusive) },
   { name: "Prefetch", key: "prefetch_count", number: true, show: (c) => c.prefetch_count || "unlimited" },

@@ -10,16 +10,17 @@ import { Age, Badge, Node, Trouble } from "../parts/small.js";
 import { Listing } from "../parts/table.js";
 
 const sum = (rows, figure) => count(rows.reduce((n, q) => n + (q[figure] || 0), 0));
+const scheduledToo = (rows) => (rows.some((q) => q.messages_scheduled > 0) ? ` Scheduled messages are deleted too (currently ${sum(rows, "messages_scheduled")}).` : "");
 
 export const removeQueues = (rows, done) =>
   destroyAll(rows, {
-    kind: "queues", verb: "Delete", what: `This also deletes all messages in the ${rows.length === 1 ? "queue" : "queues"} (currently ${sum(rows, "messages")}).`,
+    kind: "queues", verb: "Delete", what: `This also deletes all messages in the ${rows.length === 1 ? "queue" : "queues"} (currently ${sum(rows, "messages")}).${scheduledToo(rows)}`,
     command: (q) => ctl("delete_queue", ...inVHost(q.vhost), q.name), action: (q) => del(path("queues", q.vhost, q.name)),
   }, done);
 
 export const purgeQueues = (rows, done) =>
   destroyAll(rows, {
-    kind: "queues", verb: "Purge", what: `This deletes all ready messages (currently ${sum(rows, "messages_ready")}). Unacked messages are not affected.`,
+    kind: "queues", verb: "Purge", what: `This deletes all ready messages (currently ${sum(rows, "messages_ready")}).${scheduledToo(rows)} Unacked messages are not affected.`,
     command: (q) => ctl("purge_queue", ...inVHost(q.vhost), q.name), action: (q) => del(path("queues", q.vhost, q.name, "contents")),
   }, done);
 
@@ -44,7 +45,7 @@ export const addQueue = (vhosts, done) =>
       { name: "name", label: "Name", required: true, autofocus: true },
       { name: "type", label: "Type", options: [["quorum", "Quorum (replicated)"], ["classic", "Classic (replicated if durable)"], ["stream", "Stream (replayable log)"]] },
       ...life,
-      { name: "arguments", label: "Arguments", type: "textarea", hint: 'JSON, such as {"x-max-length": 1000, "x-dead-letter-exchange": "dead"}. To drop duplicates: x-message-deduplication, x-cache-ttl, x-cache-size. For message groups: x-group-key' },
+      { name: "arguments", label: "Arguments", type: "textarea", hint: 'JSON, such as {"x-max-length": 1000, "x-dead-letter-exchange": "dead"}. To drop duplicates, add "x-message-deduplication": true. For message groups, add "x-group-key": "header:NAME".' },
     ],
     button: "Add",
     command: (v) => ctl("declare_queue", ...inVHost(v.vhost), ...option("--type", v.type), ...living(v), ...given("--arguments", v.arguments), v.name || "NAME"),
@@ -93,7 +94,7 @@ export function Queues() {
         { name: "Leader", key: "node", minor: true, show: (q) => html`<${Node} name=${q.node} />` },
         { name: "Policy", key: "policy", minor: true, show: (q) => q.policy || "–" },
         { name: "Consumers", key: "consumers", number: true, show: (q) => count(q.consumers) },
-        { name: "Ready", key: "messages_ready", number: true, show: (q) => count(q.messages_ready) },
+        { name: "Ready", key: "messages_ready", number: true, show: (q) => html`${count(q.messages_ready)}${q.messages_scheduled > 0 && html`<small>+${count(q.messages_scheduled)} scheduled</small>`}` },
         { name: "Unacked", key: "messages_unacknowledged", number: true, show: (q) => count(q.messages_unacknowledged) },
         { name: "Oldest", number: true, show: (q) => html`<${Age} of=${oldestAt(q)} />` },
         { name: "Incoming", key: "message_stats.publish_details.rate", number: true, show: (q) => rate(q.message_stats?.publish_details?.rate || 0) },

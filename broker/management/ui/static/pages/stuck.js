@@ -50,7 +50,7 @@ export function Stuck() {
         <${Table} rows=${data.paused} columns=${[queue, ready, consumers, oldest]} />
       <//>
       <${Finding} title="Stalled deliveries" count=${data.undelivered.length} fine="No deliveries are stalled."
-        why="These queues have ready messages and consumers, but are not delivering. Usually the consumers have reached their prefetch limit. With single active consumer, only the active consumer receives messages.">
+        why="These queues have ready messages and consumers, but are not delivering. Usually the consumers have reached their prefetch limit. With single active consumer, only the active consumer receives messages. Messages also wait if no consumer's filter selects them, or if their message group is busy.">
         <${Table} rows=${data.undelivered} columns=${[queue, ready, unacked, consumers]} />
       <//>
       <${Finding} title="Unroutable messages" count=${data.unroutable.length} fine="No unroutable messages are being published."

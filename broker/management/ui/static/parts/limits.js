@@ -20,7 +20,7 @@ export function Limits({ of }) {
   const meters = Object.entries(usage).map(([key, used]) => {
     const show = key === "max-publish-rate" ? count : bytes, stored = key === "max-stored-bytes";
     const text = `${key}: ${show(used)} of ${show(limits[key])}${stored ? "" : " per second"}`;
-    return html`<div><${Meter} value=${used} most=${limits[key]} text=${text} bad=${stored && used >= limits[key]} /></div>`;
+    return html`<div class="quota"><${Meter} value=${used} most=${limits[key]} text=${text} bad=${stored && used >= limits[key]} /></div>`;
   });
   return html`${(plain.length > 0 || !meters.length) && html`<${Arguments} of=${Object.fromEntries(plain)} />`}${meters}`;
 }

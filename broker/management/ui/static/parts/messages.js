@@ -100,13 +100,13 @@ export function Messages({ q, vhost, name, reload }) {
       <button type="button" disabled=${!data?.next} onClick=${() => look(data.next + 1, [...passed, asked.from])}>Next</button>
     </div>
     <${Trouble} error=${error} />
-    ${(data?.messages || []).map((m) => html`<${Message} key=${m.number} m=${m} ticked=${chosen.has(m.number)} tick=${() => tick(m.number)} />`)}
+    ${(data?.messages || []).map((m) => html`<${Message} key=${m.number} m=${m} delayed=${delayed} ticked=${chosen.has(m.number)} tick=${() => tick(m.number)} />`)}
     ${data && !data.messages.length && html`<${Empty}>${data.next ? "No matches in this part of the queue. Select Next to continue the search." : `No messages${after ? " at or after this position" : ""}.`}<//>`}
     <${Command}>${ctl("list_messages", ...(held ? option("--unacknowledged") : []), ...meant)}<//>
   <//>`;
 }
 
-function Message({ m, ticked, tick }) {
+function Message({ m, delayed, ticked, tick }) {
   const { headers = {}, ...properties } = m.properties;
   const own = Object.entries(headers).filter(([name]) => !/^x-(first-|last-)?death/.test(name)); // of deaths there is a list
   return html`<article class="message">
@@ -118,7 +118,7 @@ function Message({ m, ticked, tick }) {
       ${m.reason && html`<${Badge}>${m.reason}<//>`}
       <span>${m.exchange || "(default)"} → <code>${m.routing_key || "(empty)"}</code></span>
       <span>${bytes(m.payload_bytes)}${m.payload_bytes > shown && " (preview truncated)"}</span>${m.payload_encoding === "base64" && html`<${Badge}>base64<//>`}<span>${when(m.published_at)}, <${Age} of=${m.published_at} /> old</span>
-      ${m.expires_at && html`<span>expires ${when(m.expires_at)}</span>`}
+      ${m.expires_at && html`<span>${delayed ? "due" : "expires"} ${when(m.expires_at)}</span>`}
     </header>
     ${[headers["x-death"]].flat().filter((d) => d?.reason).map((d) => html`<div><${Badge} is="warn">${d.reason}<//> ${d.count > 1 && `${count(d.count)} times `}in ${d.queue}, ${when(1000 * d.time)}, originally published to ${d.exchange || "(default)"} → <code>${[d["routing-keys"]].flat().join(", ")}</code></div>`)}
     <pre>${m.payload}</pre>

@@ -5,10 +5,10 @@ import { bytes, when } from "../lib/format.js";
 import { ctl, inVHost, option } from "../lib/shell.js";
 import { useWatched } from "../lib/watch.js";
 import { ask } from "./dialog.js";
-import { Command, Section } from "./small.js";
+import { Badge, Command, Section } from "./small.js";
 import { Table } from "./table.js";
 
-/** @typedef {{number: number, message_id: string, deliver_at: number, routing_key: string, payload: string, payload_bytes: number}} Row */
+/** @typedef {{number: number, message_id: string, deliver_at: number, routing_key: string, payload: string, payload_bytes: number, payload_encoding: string}} Row */
 /** @typedef {{id?: string, at?: string}} Values */
 
 const previewBytes = 120;
@@ -44,7 +44,7 @@ export function Scheduled({ q, vhost, name, reload }) {
     const due = (/** @type {Values} */ v) => new Date(v.at || "").getTime();
     ask({
       title: `Reschedule ${title}`, text: "A time in the past makes the message due now.", button: "Reschedule",
-      fields: [...fields, { name: "at", label: "Due (local time)", type: "datetime-local", required: true, value: localTime(row?.deliver_at ?? Date.now()) }],
+      fields: [...fields, { name: "at", label: "Due (local time)", type: "datetime-local", required: true, value: row ? localTime(row.deliver_at) : "" }],
       command: (/** @type {Values} */ v) => ctl("reschedule", ...target, ...(row ? option("--number", row.number) : option("--message-id", v.id || "ID")), ...option("--at", due(v) || "TIME")),
       action: (/** @type {Values} */ v) => put(url(v), { deliver_at: due(v) }).then(refresh),
     });
@@ -53,8 +53,10 @@ export function Scheduled({ q, vhost, name, reload }) {
   /** @param {Row} [row] */
   const cancel = (row) => {
     const { title, fields, url } = selection(row);
+    const match = row ? title : name;
     ask({
-      title: `Cancel ${title}`, text: "A canceled message is deleted. It is neither delivered nor dead-lettered.", button: "Delete", danger: true, fields,
+      title: `Delete ${title}`, text: "Canceling a scheduled message deletes it. It is neither delivered nor dead-lettered.", button: "Delete", danger: true,
+      fields: [...fields, { name: "confirmation", label: `Type ${match} to confirm`, required: true, match }],
       command: (/** @type {Values} */ v) => ctl("cancel_scheduled", ...target, ...(row ? option("--number", row.number) : option("--message-id", v.id || "ID"))),
       action: (/** @type {Values} */ v) => del(url(v)).then(refresh),
     });
@@ -67,7 +69,7 @@ export function Scheduled({ q, vhost, name, reload }) {
     { name: "Number", number: true, minor: true, show: (m) => m.number },
     { name: "Routing key", minor: true, show: (m) => html`<code>${m.routing_key || "(empty)"}</code>` },
     { name: "Size", number: true, minor: true, show: (m) => bytes(m.payload_bytes) },
-    { name: "Payload", minor: true, show: (m) => html`<code>${m.payload}${m.payload_bytes > previewBytes ? "…" : ""}</code>` },
+    { name: "Payload", minor: true, show: (m) => html`<code>${m.payload}${m.payload_bytes > previewBytes ? "…" : ""}</code> ${m.payload_encoding === "base64" && html`<${Badge}>base64<//>`}` },
     {
       name: "",
       show: (m) => html`<button type="button" onClick=${() => reschedule(m)}>Reschedule</button> <button type="button" class="danger" onClick=${() => cancel(m)}>Cancel</button>`,
@@ -75,6 +77,7 @@ export function Scheduled({ q, vhost, name, reload }) {
   ];
   const empty = cursors.length ? "No further messages." : `No messages are scheduled. Publish with the header ${exchange ? "x-delay" : "x-deliver-at"} to schedule one.`;
   return html`<${Section} title="Scheduled messages">
+    ${exchange && html`<p>These are the same delayed messages, in the order of their due times.</p>`}
     <div class="tools">
       <button type="button" onClick=${() => reschedule()}>Reschedule by ID</button>
       <button type="button" class="danger" onClick=${() => cancel()}>Cancel by ID</button>

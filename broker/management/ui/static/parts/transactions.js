@@ -38,7 +38,7 @@ export function Transactions() {
   const { data } = useWatched("warren/cluster");
   /** @type {{name: string, transactions?: Omit<NodeTransactions, "name">}[]} */
   const nodes = data?.nodes || [];
-  const rows = nodes.flatMap((n) => (n.transactions ? [{ name: n.name, ...n.transactions }] : []));
+  const rows = nodes.flatMap((n) => (n.transactions ? [{ name: n.name, ...n.transactions }] : [])).sort((a, b) => a.name.localeCompare(b.name));
   const used = rows.some((n) => [n.committed, n.unknown, n.prepared_parts, n.resolved_commits, n.resolved_aborts, ...Object.values(n.aborted)].some(Boolean));
   return used && html`
     <${Section} title="Transactions">
