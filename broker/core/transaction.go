@@ -75,7 +75,8 @@ type CommitHooks struct {
 // Commit returns when the transaction's messages and settlements are applied. The transaction is empty afterward.
 func (tx *Transaction) Commit(ctx context.Context, hooks CommitHooks) error {
 	s, messages, settlements := tx.s, tx.messages, tx.settlements
-	tx.Rollback()
+	defer s.c.Unreserve(tx.bytes) // the messages stay in memory until the commit ends
+	*tx = Transaction{s: s}
 	if s.c.commitsAtomically() {
 		if err := s.commitAtomically(ctx, messages, settlements, hooks); err != nil {
 			return err
