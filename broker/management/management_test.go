@@ -461,7 +461,7 @@ func TestQueues(t *testing.T) {
 			`"arguments":{"x-max-length":7,"x-queue-type":"quorum"},"node":"n1","leader":"n1","members":["n1"],"online":["n1"],"state":"running",` +
 			`"policy":null,"operator_policy":null,"effective_policy_definition":{},` +
 			`"delivery_limit":20,"messages":7,"messages_details":{"rate":1},"messages_ready":5,"messages_ready_details":{"rate":1},` +
-			`"messages_unacknowledged":2,"messages_unacknowledged_details":{"rate":1},"messages_persistent":7,"messages_ram":0,"messages_ready_ram":0,"messages_unacknowledged_ram":0,"messages_dlx":0,"messages_dlx_details":{"rate":1},"message_bytes_dlx":0,` +
+			`"messages_unacknowledged":2,"messages_unacknowledged_details":{"rate":1},"messages_persistent":7,"messages_ram":0,"messages_ready_ram":0,"messages_unacknowledged_ram":0,"messages_scheduled":0,"messages_dlx":0,"messages_dlx_details":{"rate":1},"message_bytes_dlx":0,` +
 			`"message_bytes":70,"message_bytes_ready":50,"message_bytes_unacknowledged":20,"message_bytes_persistent":70,"message_bytes_ram":0,` +
 			`"consumers":1,"consumer_capacity":0,"consumer_utilisation":0,"memory":1152,"head_message_timestamp":1700000000,` +
 			`"message_stats":{"ack":3,"ack_details":{"rate":1},"deliver":9,"deliver_details":{"rate":1},"deliver_get":10,`},

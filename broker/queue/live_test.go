@@ -25,6 +25,9 @@ func liveRefs(s *State) map[uint64][]uint32 {
 		for _, d := range q.DeadLetters(0, math.MaxInt32) {
 			refs[d.Ref.Index] = append(refs[d.Ref.Index], d.Ref.Ordinal)
 		}
+		for _, it := range q.EarliestScheduled(ScheduleKey{Due: math.MinInt64}, math.MaxInt64, int(q.Scheduled())) {
+			refs[it.Ref.Index] = append(refs[it.Ref.Index], it.Ref.Ordinal)
+		}
 	}
 	for index, ordinals := range refs {
 		slices.Sort(ordinals)
@@ -37,7 +40,7 @@ func liveRefs(s *State) map[uint64][]uint32 {
 func checkLive(t rapid.TB, s *State, first, last uint64) {
 	t.Helper()
 	for _, q := range s.holding {
-		if s.Queue(q.id) != q || q.Messages()+q.PendingDeadLetters() == 0 {
+		if s.Queue(q.id) != q || q.Messages()+q.PendingDeadLetters()+q.Scheduled() == 0 {
 			t.Fatalf("queue %d is looked at, and holds nothing", q.id)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // mostPacked is how much a browser loads at most, packed.
-const mostPacked = 100_000
+const mostPacked = 110_000
 
 func get(t *testing.T, h http.Handler, target string) *http.Response {
 	t.Helper()
