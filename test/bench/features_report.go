@@ -8,7 +8,8 @@ import (
 var (
 	commitRate   = figure{"Commits/s", func(r Result) float64 { return r.PerSec }, true}
 	cpuPerCommit = figure{"CPU µs per commit", cpuPerMessage.value, false}
-	memoryGrowth = figure{"Memory growth of the worst node, MB", func(r Result) float64 { return float64(r.RSSGrowth) / 1e6 }, false}
+	memoryGrowth = figure{"Memory growth while filling, MB", func(r Result) float64 { return float64(r.RSSGrowth) / 1e6 }, false}
+	memoryAtRest = figure{"Memory growth at rest, MB", func(r Result) float64 { return float64(r.RSSGrowthAtRest) / 1e6 }, false}
 	maxLateness  = figure{"Maximum lateness, ms", func(r Result) float64 { return millis(r.MaxLateness) }, false}
 )
 
@@ -24,6 +25,7 @@ var featureRows = []row{
 	{"ratequota", "Flood under a rate quota", confirmP99, 0, 1.2},
 	{"bytequota", "Flood at a stored-bytes quota", confirmP99, 0, 1.2},
 	{"scheduled", "Scheduled messages", memoryGrowth, 0, 100},
+	{"scheduled", "Scheduled messages", memoryAtRest, 0, 100},
 	{"scheduled", "Scheduled messages", maxLateness, 0, 1000},
 }
 

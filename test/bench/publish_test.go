@@ -142,7 +142,7 @@ func TestPublishFeaturesComparesEachSampleWithItsBaseline(t *testing.T) {
 	check(t, os.WriteFile(filepath.Join(docs, "benchmarks.md"), []byte(readFile(t, "../../docs/benchmarks.md")), 0o644))
 	r := &Report{Mode: ModeFeatures, Brokers: brokers(IDWarren), Rounds: 1, Duration: fullScheduleDuration}
 	for _, w := range FeatureWorkloads(0) {
-		sample := Result{Broker: IDWarren, Workload: w.Name, PerSec: 900, CPU: 25, P99: 5 * time.Millisecond, RSSGrowth: 101e6, MaxLateness: time.Second}
+		sample := Result{Broker: IDWarren, Workload: w.Name, PerSec: 900, CPU: 25, P99: 5 * time.Millisecond, RSSGrowth: 101e6, RSSGrowthAtRest: 50e6, MaxLateness: time.Second}
 		if !w.Once && !strings.HasPrefix(w.Name, "tx") {
 			sample.Baseline = &Result{CPU: 20, P99: 4 * time.Millisecond}
 		}
@@ -162,7 +162,8 @@ func TestPublishFeaturesComparesEachSampleWithItsBaseline(t *testing.T) {
 		"| Deduplication | CPU µs per message | 20.0 | 25.0 | 1.25 | ≤ 1.3, met |",
 		"| Flood under a rate quota | Confirm p99, ms | 4.00 | 5.00 | 1.25 | ≤ 1.2, missed |",
 		"| Transactions across groups | Commits/s | | 900 | | |",
-		"| Memory growth of the worst node, MB | | 101 | | ≤ 100, missed |",
+		"| Memory growth while filling, MB | | 101 | | ≤ 100, missed |",
+		"| Memory growth at rest, MB | | 50.0 | | ≤ 100, met |",
 		"| Maximum lateness, ms | | 1,000 | | ≤ 1,000, met |",
 	} {
 		if !strings.Contains(page, want) {

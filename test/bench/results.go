@@ -35,9 +35,10 @@ type Result struct {
 	KBPerNewConnection float64 `json:"kb_per_new_connection,omitempty"`
 	KBPerConnection    float64 `json:"kb_per_connection,omitempty"`
 
-	Baseline    *Result       `json:"baseline,omitempty"`        // the same load without the feature or the flood
-	RSSGrowth   int64         `json:"rss_growth,omitempty"`      // bytes on the node that grew most
-	MaxLateness time.Duration `json:"max_lateness_ns,omitempty"` // from the due time of a scheduled message to its delivery
+	Baseline        *Result       `json:"baseline,omitempty"`           // the same load without the feature or the flood
+	RSSGrowth       int64         `json:"rss_growth,omitempty"`         // bytes on the node that grew most
+	RSSGrowthAtRest int64         `json:"rss_growth_at_rest,omitempty"` // the same, once the nodes have been idle
+	MaxLateness     time.Duration `json:"max_lateness_ns,omitempty"`    // from the due time of a scheduled message to its delivery
 }
 
 // megabytes returns the resident memory of all nodes.

@@ -89,7 +89,15 @@ func measureScheduling(ctx context.Context, s *session, w Workload, r *Result) e
 	if err != nil {
 		return err
 	}
+	if err := sleep(ctx, settleDelay/(fullScheduleDuration/min(w.Measure, fullScheduleDuration))); err != nil {
+		return err
+	}
+	atRest, err := s.meter.RSS()
+	if err != nil {
+		return err
+	}
 	for node := range before {
+		r.RSSGrowthAtRest = max(r.RSSGrowthAtRest, atRest[node]-before[node])
 		r.RSSGrowth = max(r.RSSGrowth, r.NodeRSS[node]-before[node], after[node]-before[node])
 	}
 	r.MaxLateness = time.Duration(lateness.Load())

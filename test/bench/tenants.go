@@ -21,14 +21,14 @@ const (
 	tenantRate   = 500 // messages per second of the measured tenant
 	tenantPhases = 4   // with a flood, and as many without one
 
-	floodRate        = 200 // messages per second
-	floodBytes       = 10 * mib
+	floodRate        = 200       // messages per second
+	floodBytes       = 128 * kib // small, because a publisher slows down as it nears the quota
 	floodConnections = 2
 	// floodQueues is twice the number of groups that a node leads, so that the flood reaches the measured tenant's group.
 	floodQueues = 8
 	// A flood must stay within its quota for one holdInterval before the measurement begins, and must do so within holdLimit.
 	holdInterval = 500 * time.Millisecond
-	holdLimit    = 15 * time.Second
+	holdLimit    = 30 * time.Second
 )
 
 // quota is a limit of the flooding virtual host.
@@ -41,7 +41,7 @@ type quota struct {
 
 var (
 	rateQuota    = quota{name: "max-publish-rate", value: floodRate, rate: floodRate, minimum: 1}
-	storageQuota = quota{name: "max-stored-bytes", value: floodBytes, minimum: floodBytes / kib / 2}
+	storageQuota = quota{name: "max-stored-bytes", value: floodBytes, minimum: floodBytes / kib}
 )
 
 // measure alternates between phases in which a tenant is alone, which are the baseline, and phases with a flood.
