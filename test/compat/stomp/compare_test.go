@@ -25,6 +25,9 @@ type difference transcript.Difference
 
 var variable = regexp.MustCompile(`(session-|amq\.gen-|subscription-)[\w-]{22}|(RabbitMQ/)[\d.]+|("time"\\c)\d+`)
 
+// accepted is a recorded SUBSCRIBE that gets no ERROR, so its connection stays open in Warren too.
+const accepted = "x-stream-match-unfiltered:true\na < RECEIPT|receipt-id:r||\na stays open\n"
+
 func TestScenarios(t *testing.T) {
 	var all []transcript.Scenario
 	for _, sc := range slices.Concat(connectionScenarios(), destinationScenarios(), messageScenarios(), subscriptionScenarios()) {
@@ -38,7 +41,7 @@ func TestScenarios(t *testing.T) {
 		Name: "scenario", File: "testdata/rabbitmq-4.2.txt", Command: "make stomp-record", Record: *record != "", Placeholder: "$",
 		Normalize: func(text string) string { return variable.ReplaceAllString(text, "$1$2$3*") },
 		// STOMP requires the server to close the connection after every ERROR.
-		Adjust: strings.NewReplacer(" stays open\n", " is closed\n").Replace,
+		Adjust: strings.NewReplacer(accepted, accepted, " stays open\n", " is closed\n").Replace,
 	}.Run(t, startBroker(t), all)
 }
 
