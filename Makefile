@@ -65,7 +65,7 @@ $(BIN)/kubernetes/.made: test/kubernetes/programs.yaml
 
 check: lint generated race fuzz ## run the linters, the check of generated files, the race detector and the fuzz targets
 
-lint: ## run gofmt, go vet (also for macOS), a Windows build, staticcheck, and the JavaScript and Python linters
+lint: ## run gofmt, go vet, staticcheck, and the JavaScript and Python linters
 	@./test/all lint
 
 generated: proto compat-docs config-docs cli-docs
