@@ -104,6 +104,30 @@ func TestOneDeckHasEveryFault(t *testing.T) {
 	}
 }
 
+func TestAPlanDestroysNoSecondReplicaWhileALogMayBeCorrupt(t *testing.T) {
+	corrupt, count := 0, 0
+	for p := range plan(7, faultKinds()) {
+		if count++; count > 1000 {
+			break
+		}
+		if p.a == p.b || p.a == p.c || p.b == p.c {
+			t.Fatalf("fault %d names a node twice: %+v", count, p)
+		}
+		wipes := p.kind.name == "wipe" || p.kind.name == "wipe-then-stop"
+		if !wipes && p.kind.name != "bit-flip" && p.kind.name != "bit-flip-metadata" {
+			continue
+		}
+		if corrupt != 0 && p.a != corrupt {
+			t.Fatalf("fault %d is %v while the log of n%d may be corrupt", count, p, corrupt)
+		}
+		if wipes {
+			corrupt = 0
+		} else if p.kind.name == "bit-flip" {
+			corrupt = p.a
+		}
+	}
+}
+
 func TestUnknownFaultIsRefused(t *testing.T) {
 	if _, err := selectFaults([]string{"kill", "flood"}); err == nil {
 		t.Error("selectFaults accepted an unknown name")

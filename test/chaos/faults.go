@@ -179,8 +179,7 @@ func diskFull(f *injection) {
 	f.disks((*testbed.Disk).Free, f.a)
 }
 
-// bitFlip corrupts a stopped node. The start verifies its files, so the corruption does not
-// stay hidden until a later fault hits another replica.
+// bitFlip corrupts a stopped node. The corruption may stay undetected for a while: see corruptNode.
 func bitFlip(pattern string) func(*injection) {
 	return func(f *injection) {
 		f.outage(f.a)

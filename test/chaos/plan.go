@@ -29,6 +29,7 @@ func (p plannedFault) String() string {
 func plan(seed uint64, kinds []faultKind) iter.Seq[plannedFault] {
 	return func(yield func(plannedFault) bool) {
 		rng := rand.New(rand.NewPCG(seed, 0))
+		var corrupt corruptNode
 		var deck []faultKind
 		for _, k := range kinds {
 			deck = append(deck, slices.Repeat([]faultKind{k}, k.weight)...)
@@ -37,12 +38,35 @@ func plan(seed uint64, kinds []faultKind) iter.Seq[plannedFault] {
 			rng.Shuffle(len(deck), func(i, j int) { deck[i], deck[j] = deck[j], deck[i] })
 			for _, k := range deck {
 				order := rng.Perm(testbed.Size)
+				corrupt.aim(k, order)
 				hold := k.shortest + time.Duration(rng.Float64()*float64(k.longest-k.shortest))
 				if !yield(plannedFault{kind: k, a: order[0] + 1, b: order[1] + 1, c: order[2] + 1, hold: hold, seed: rng.Uint64()}) {
 					return
 				}
 			}
 		}
+	}
+}
+
+// corruptNode is the ID of the node whose log may hold undetected corruption, or 0. A start does not read the records
+// of sealed segments, so only a later read or the scrub finds a flipped bit there. Destroying another replica before
+// that would cost a group its majority, which needs a forced recovery.
+type corruptNode int
+
+// aim makes the corrupt node the victim, order[0], of a fault that destroys data, until a wipe has cleared that node.
+func (n *corruptNode) aim(k faultKind, order []int) {
+	wipes := strings.HasPrefix(k.name, "wipe")
+	if !wipes && !strings.HasPrefix(k.name, "bit-flip") {
+		return
+	}
+	if i := slices.Index(order, int(*n)-1); i > 0 {
+		order[0], order[i] = order[i], order[0]
+	}
+	switch {
+	case wipes:
+		*n = 0
+	case k.name == "bit-flip":
+		*n = corruptNode(order[0] + 1)
 	}
 }
 
