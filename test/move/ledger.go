@@ -1,0 +1,238 @@
+package move
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+const (
+	window     = 200 // unconfirmed publishes, and unacknowledged deliveries
+	numberSize = 8
+)
+
+// Route says where messages are published. With the default exchange, Key is the name of a queue.
+type Route struct{ VHost, Exchange, Key string }
+
+// Counts summarizes a Ledger.
+type Counts struct {
+	Confirmed  int // publishes that the broker confirmed
+	Received   int // distinct messages that were delivered
+	Missing    int // confirmed but not delivered
+	Duplicates int // deliveries after a message's first
+	Reordered  int // first deliveries that followed a message with a higher number
+	Foreign    int // deliveries of messages that this ledger did not publish
+}
+
+// Ledger tracks one sequence of numbered, persistent messages from their confirms to their deliveries.
+// Its publishers and consumers reconnect until they are stopped, so brokers may be killed at any time.
+// A publish without a confirm is not repeated, so only the brokers can cause duplicates.
+type Ledger struct {
+	Size int // bytes in each body; set it before publishing
+
+	t        testing.TB
+	mu       sync.Mutex
+	messages []messageState // by number
+	highest  uint64
+	counts   Counts
+	lastErr  error // the latest connection failure, to explain a timeout
+}
+
+type messageState struct{ confirmed, received bool }
+
+// NewLedger returns an empty ledger for messages of 128 bytes.
+func NewLedger(t testing.TB) *Ledger { return &Ledger{t: t, Size: 128} }
+
+// Counts returns the current counts.
+func (l *Ledger) Counts() Counts {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.counts
+}
+
+// Publish returns when n more messages are confirmed.
+func (l *Ledger) Publish(b *Broker, r Route, n int) {
+	l.t.Helper()
+	goal := l.Counts().Confirmed + n
+	defer l.start(b, r.VHost, func(ctx context.Context, ch *amqp.Channel) error {
+		return l.publish(ctx, ch, r, func() int { return min(window, goal-l.Counts().Confirmed) }, 0)
+	})()
+	l.Await(func(c Counts) bool { return c.Confirmed >= goal })
+}
+
+// StartPublisher publishes up to rate messages per second until stop is called or the test ends.
+func (l *Ledger) StartPublisher(b *Broker, r Route, rate int) (stop func()) {
+	batch := min(max(rate/20, 1), window)
+	return l.start(b, r.VHost, func(ctx context.Context, ch *amqp.Channel) error {
+		return l.publish(ctx, ch, r, func() int { return batch }, time.Second*time.Duration(batch)/time.Duration(rate))
+	})
+}
+
+// StartConsumer consumes a queue until stop is called or the test ends. The arguments may be nil.
+func (l *Ledger) StartConsumer(b *Broker, vhost, queue string, arguments amqp.Table) (stop func()) {
+	return l.start(b, vhost, func(ctx context.Context, ch *amqp.Channel) error {
+		if err := ch.Qos(window, 0, false); err != nil {
+			return err
+		}
+		deliveries, err := ch.ConsumeWithContext(ctx, queue, "", false, false, false, false, arguments)
+		if err != nil {
+			return err
+		}
+		for d := range deliveries {
+			l.Record(d.Body)
+			if err := d.Ack(false); err != nil {
+				return err
+			}
+		}
+		return fmt.Errorf("the consumer of %s ended", queue)
+	})
+}
+
+// start runs a session on a new connection each time that the previous one fails.
+func (l *Ledger) start(b *Broker, vhost string, session func(context.Context, *amqp.Channel) error) (stop func()) {
+	ctx, cancel := context.WithCancel(l.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for ctx.Err() == nil {
+			conn, ch, err := b.dial(vhost)
+			if err == nil {
+				err = session(ctx, ch)
+				disconnect(conn)
+			}
+			if err == nil {
+				return
+			}
+			l.mu.Lock()
+			l.lastErr = err
+			l.mu.Unlock()
+			pause(ctx, pollInterval)
+		}
+	})
+	stop = func() { cancel(); running.Wait() }
+	l.t.Cleanup(stop)
+	return stop
+}
+
+func pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}
+
+// publish sends a batch and waits for its confirms, until next returns 0.
+func (l *Ledger) publish(ctx context.Context, ch *amqp.Channel, r Route, next func() int, interval time.Duration) error {
+	if err := ch.Confirm(false); err != nil {
+		return err
+	}
+	for n := next(); n > 0 && ctx.Err() == nil; n = next() {
+		began := time.Now()
+		l.mu.Lock()
+		first := len(l.messages)
+		l.messages = append(l.messages, make([]messageState, n)...)
+		l.mu.Unlock()
+		confirms := make([]*amqp.DeferredConfirmation, n)
+		for i := range confirms {
+			body := make([]byte, max(l.Size, numberSize))
+			binary.BigEndian.PutUint64(body, uint64(first+i))
+			var err error
+			if confirms[i], err = ch.PublishWithDeferredConfirm(r.Exchange, r.Key, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body}); err != nil {
+				return err
+			}
+		}
+		for i, c := range confirms {
+			acked, err := c.WaitContext(ctx)
+			if err != nil {
+				return err
+			}
+			if acked {
+				l.confirm(first + i)
+			}
+		}
+		pause(ctx, interval-time.Since(began))
+	}
+	return nil
+}
+
+func (l *Ledger) confirm(number int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	m := &l.messages[number]
+	m.confirmed = true
+	l.counts.Confirmed++
+	if !m.received {
+		l.counts.Missing++
+	}
+}
+
+// Record counts the delivery of a message. Only tests with consumers of their own need to call it.
+func (l *Ledger) Record(body []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(body) != max(l.Size, numberSize) || binary.BigEndian.Uint64(body) >= uint64(len(l.messages)) {
+		l.counts.Foreign++
+		return
+	}
+	number := binary.BigEndian.Uint64(body)
+	m := &l.messages[number]
+	if m.received {
+		l.counts.Duplicates++
+		return
+	}
+	m.received = true
+	l.counts.Received++
+	if m.confirmed {
+		l.counts.Missing--
+	}
+	if number < l.highest {
+		l.counts.Reordered++
+	}
+	l.highest = max(l.highest, number)
+}
+
+// Await waits until the counts satisfy done, and returns them. It fails the test if they stop changing before that.
+func (l *Ledger) Await(done func(Counts) bool) Counts {
+	l.t.Helper()
+	last, changed := l.Counts(), time.Now()
+	for !done(last) {
+		pause(l.t.Context(), pollInterval/10)
+		if now := l.Counts(); now != last {
+			last, changed = now, time.Now()
+		} else if time.Since(changed) > patience {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			l.t.Fatalf("no progress for %v at %+v; the last client error was: %v", patience, last, l.lastErr)
+		}
+	}
+	return last
+}
+
+// AwaitConfirmed waits until n more messages are confirmed.
+func (l *Ledger) AwaitConfirmed(n int) {
+	l.t.Helper()
+	goal := l.Counts().Confirmed + n
+	l.Await(func(c Counts) bool { return c.Confirmed >= goal })
+}
+
+// AwaitReceived waits until n more distinct messages are delivered.
+func (l *Ledger) AwaitReceived(n int) {
+	l.t.Helper()
+	goal := l.Counts().Received + n
+	l.Await(func(c Counts) bool { return c.Received >= goal })
+}
+
+// CheckNoLoss waits until every confirmed message is delivered. Stop the publishers first.
+// It fails the test if a message is lost or foreign, or if none was confirmed. The caller judges duplicates and order.
+func (l *Ledger) CheckNoLoss() Counts {
+	l.t.Helper()
+	c := l.Await(func(c Counts) bool { return c.Missing == 0 })
+	if c.Confirmed == 0 || c.Foreign > 0 {
+		l.t.Fatalf("got %+v, want confirmed messages and no foreign ones", c)
+	}
+	return c
+}
