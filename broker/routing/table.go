@@ -168,6 +168,8 @@ func newMatcher(def *topology.Exchange) matcher {
 	switch def.RoutingType() {
 	case topology.Fanout, topology.RecentHistory, topology.Deduplicating:
 		return &fanout{}
+	case topology.FederationUpstream:
+		return newFederationUpstream(def)
 	case topology.Topic:
 		return newTopic()
 	case topology.Headers:

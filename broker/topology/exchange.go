@@ -45,6 +45,9 @@ func (t *Topology) declareExchange(c DeclareExchange) (Result, error) {
 	if err := t.checkDeduplicatingExchange(&x); err != nil {
 		return Result{}, err
 	}
+	if err := t.checkFederationExchange(&x); err != nil {
+		return Result{}, err
+	}
 	t.serial++
 	x.Serial = t.serial
 	changes := t.addHidden(v, &x, c.Group, nil)
@@ -129,6 +132,9 @@ func CheckExchangeEquivalent(old, declared *Exchange) error {
 		}
 	}
 	if err := checkArgumentEquivalent(alternateExchange, r, old.Arguments, declared.Arguments); err != nil {
+		return err
+	}
+	if err := checkFederationEquivalent(old, declared); err != nil {
 		return err
 	}
 	return checkExchangeDeduplicationEquivalent(old, declared)

@@ -67,7 +67,7 @@ var otherWords = []string{"queue", "exchange", "binding", "policy", "operator_po
 // checkExchangeType refuses what is no type of exchanges.
 func checkExchangeType(name string) error {
 	switch {
-	case slices.Contains(ExchangeTypes(), name):
+	case slices.Contains(ExchangeTypes(), name), name == FederationUpstream:
 		return nil
 	case name == "" || slices.Contains(otherWords, name):
 		return refuse(ErrPreconditionFailed, "invalid exchange type '%s'", name)
@@ -86,7 +86,7 @@ func checkExchangeArguments(x *Exchange) error {
 		if err := checkExchangeType(inner); err != nil {
 			return err
 		}
-		if inner == Delayed || inner == RecentHistory { // these keep messages themselves
+		if inner == Delayed || inner == RecentHistory || inner == FederationUpstream { // the first two keep messages themselves
 			return refuse(ErrPreconditionFailed, "Invalid argument, '%s' can't be used for 'x-delayed-type'", inner)
 		}
 		kind = inner

@@ -1,0 +1,26 @@
+package routing
+
+import "github.com/warrenmq/warren/broker/topology"
+
+// federationUpstream is a fanout that drops a message that has reached the hop limit or has been at the downstream.
+type federationUpstream struct {
+	fanout
+	maxHops        int64
+	cluster, vhost string
+	named          bool // links of RabbitMQ before 3.8.9 do not name the downstream
+}
+
+func newFederationUpstream(def *topology.Exchange) *federationUpstream {
+	cluster, hasCluster := def.Arguments[topology.DownstreamName].(string)
+	vhost, hasVHost := def.Arguments[topology.DownstreamVHost].(string)
+	maxHops, _ := topology.Integer(def.Arguments[topology.MaxHops])
+	return &federationUpstream{maxHops: maxHops, cluster: cluster, vhost: vhost, named: hasCluster && hasVHost}
+}
+
+func (f *federationUpstream) match(w *walk) {
+	hops, federated := w.readHeaders()[topology.ReceivedFrom].([]any)
+	if federated && (int64(len(hops)) >= f.maxHops || f.named && topology.Visited(hops, f.cluster, f.vhost)) {
+		return
+	}
+	f.fanout.match(w)
+}

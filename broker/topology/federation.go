@@ -1,0 +1,73 @@
+package topology
+
+import (
+	"iter"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/policy"
+)
+
+// FederationUpstream is the type of the exchange that a downstream's federation link declares on its upstream, from
+// level 3. It is a fanout exchange that drops the messages that the downstream would drop. ExchangeTypes omits it,
+// because applications have no use for it.
+const FederationUpstream = "x-federation-upstream"
+
+// The arguments of a FederationUpstream exchange.
+const (
+	MaxHops         = "x-max-hops"
+	DownstreamName  = "x-downstream-name"
+	DownstreamVHost = "x-downstream-vhost"
+)
+
+// ReceivedFrom is the header that lists the federation links that a message has crossed, the latest first.
+const ReceivedFrom = "x-received-from"
+
+// Visited reports whether a list of federation hops, such as the header ReceivedFrom, names a cluster's vhost.
+func Visited(hops []any, cluster, vhost string) bool {
+	for _, hop := range hops {
+		if table, _ := hop.(map[string]any); table["cluster-name"] == cluster && table["vhost"] == vhost {
+			return true
+		}
+	}
+	return false
+}
+
+func (t *Topology) checkFederationExchange(x *Exchange) error {
+	if x.Type != FederationUpstream {
+		return nil
+	}
+	if err := t.RequireLevel(level.Third, "exchange type '"+FederationUpstream+"'"); err != nil {
+		return err
+	}
+	hops, given := x.Arguments[MaxHops]
+	if !given {
+		return refuse(ErrPreconditionFailed, "Argument %s missing", MaxHops)
+	}
+	if _, long := hops.(int64); !long {
+		return refuse(ErrPreconditionFailed, "Argument %s must be of type long", MaxHops)
+	}
+	return nil
+}
+
+func checkFederationEquivalent(old, declared *Exchange) error {
+	if old.Type != FederationUpstream {
+		return nil
+	}
+	return checkArgumentEquivalent(MaxHops, exchangeNamed(old.VHost, old.Name), old.Arguments, declared.Arguments)
+}
+
+// EachQueuePolicy yields the queues of a vhost that have a user policy, with that policy, in no particular order.
+// The definitions must not change during the iteration.
+func (t *Topology) EachQueuePolicy(vhost string) iter.Seq2[*Queue, *policy.Policy] {
+	return func(yield func(*Queue, *policy.Policy) bool) {
+		v := t.vhosts[vhost]
+		if v == nil {
+			return
+		}
+		for id, f := range v.policies.effective {
+			if f.user != nil && !yield(t.byID[id], f.user) {
+				return
+			}
+		}
+	}
+}
