@@ -1,0 +1,232 @@
+package backup
+
+import (
+	"encoding/binary"
+	"math"
+	"time"
+
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// maxListItems bounds a list. An item takes more memory than its encoding, so the record's length is not enough.
+const maxListItems = 1 << 20
+
+// coder encodes or decodes the fields of a record. One description of each record serves both directions, so they
+// cannot disagree. Encoding never modifies the record.
+type coder struct {
+	buf      []byte // the output so far, or the remaining input
+	rest     []byte // when encoding, the last field, which is not copied to buf
+	decoding bool
+	invalid  bool
+}
+
+func (c *coder) fail() {
+	if c.invalid = true; c.decoding {
+		c.buf = nil
+	}
+}
+
+func (c *coder) require(ok bool) {
+	if !ok {
+		c.fail()
+	}
+}
+
+func number[T ~uint8 | ~uint32 | ~uint64](c *coder, v *T) {
+	if !c.decoding {
+		c.buf = binary.AppendUvarint(c.buf, uint64(*v))
+		return
+	}
+	u, n := binary.Uvarint(c.buf)
+	if n <= 0 || n > 1 && c.buf[n-1] == 0 || uint64(T(u)) != u {
+		c.fail()
+		*v = 0
+		return
+	}
+	*v, c.buf = T(u), c.buf[n:]
+}
+
+func signed[T ~int64](c *coder, v *T) {
+	u := uint64(*v<<1) ^ uint64(*v>>63)
+	if number(c, &u); c.decoding {
+		*v = T(u>>1) ^ -T(u&1)
+	}
+}
+
+func (c *coder) flag(v *bool) {
+	var u uint8
+	if *v {
+		u = 1
+	}
+	if number(c, &u); c.decoding {
+		c.require(u <= 1)
+		*v = u == 1
+	}
+}
+
+func (c *coder) time(v *time.Time) {
+	var nanos int64
+	if !v.IsZero() {
+		nanos = v.UnixNano()
+	}
+	if signed(c, &nanos); c.decoding {
+		if *v = (time.Time{}); nanos != 0 {
+			*v = time.Unix(0, nanos)
+		}
+	}
+}
+
+// take returns the next length-prefixed value of the input, or nil if it is empty.
+func (c *coder) take() (v []byte) {
+	var n uint64
+	if number(c, &n); n > uint64(len(c.buf)) {
+		c.fail()
+	} else if n > 0 {
+		v, c.buf = c.buf[:n:n], c.buf[n:]
+	}
+	return v
+}
+
+func (c *coder) bytes(v *[]byte) {
+	if c.decoding {
+		*v = c.take()
+	} else {
+		c.buf = append(binary.AppendUvarint(c.buf, uint64(len(*v))), *v...)
+	}
+}
+
+func (c *coder) text(v *string) {
+	if !c.decoding {
+		c.buf = append(binary.AppendUvarint(c.buf, uint64(len(*v))), *v...)
+	} else if b := c.take(); *v != string(b) { // consecutive messages usually have the same exchange and key
+		*v = string(b)
+	}
+}
+
+// remainder codes a field that extends to the end of the record.
+func (c *coder) remainder(v *[]byte) {
+	if !c.decoding {
+		c.rest = *v
+	} else if *v, c.buf = c.buf[:len(c.buf):len(c.buf)], nil; len(*v) == 0 {
+		*v = nil
+	}
+}
+
+func list[T any](c *coder, v *[]T, item func(*coder, *T)) {
+	n := uint64(len(*v))
+	number(c, &n)
+	c.require(n <= maxListItems)
+	if c.decoding {
+		c.require(n <= uint64(len(c.buf)))
+		if *v = nil; n > 0 && !c.invalid {
+			*v = make([]T, n)
+		}
+	}
+	for i := range *v {
+		item(c, &(*v)[i])
+	}
+}
+
+func (h *Header) code(c *coder) {
+	c.time(&h.Created)
+	c.text(&h.Cluster)
+	c.text(&h.WarrenVersion)
+	number(c, &h.Level)
+	c.text(&h.VHost)
+	c.text(&h.Queue)
+	number(c, &h.EstimatedMessages)
+	number(c, &h.EstimatedBytes)
+	c.remainder(&h.Definitions)
+}
+
+func (q *Queue) code(c *coder) {
+	c.text(&q.VHost)
+	c.text(&q.Name)
+	number(c, &q.Kind)
+	c.flag(&q.Paused)
+	c.time(&q.Captured)
+	number(c, &q.NextSeq)
+	number(c, &q.Queued)
+	number(c, &q.Scheduled)
+	number(c, &q.DeadLettered)
+	c.require(KindQueue <= q.Kind && q.Kind <= KindHistory && 1 <= q.NextSeq && q.NextSeq <= math.MaxInt64)
+	c.require(max(q.Queued, q.Scheduled, q.DeadLettered) < 1<<62) // their sum must not overflow
+}
+
+func (m *Message) code(c *coder) {
+	if c.decoding {
+		*m = Message{Message: queue.Message{Exchange: m.Exchange, RoutingKey: m.RoutingKey}}
+	}
+	switch number(c, &m.State); m.State {
+	case Queued:
+		number(c, &m.Seq)
+	case Scheduled:
+		signed(c, &m.Due)
+		c.require(0 <= m.Due && m.Due <= queue.MaxDue)
+	case DeadLettered:
+		number(c, &m.Reason)
+		c.time(&m.DeadLetteredAt)
+		c.require(queue.Rejected <= m.Reason && m.Reason <= queue.DeliveryLimited)
+	default:
+		c.fail()
+	}
+	c.time(&m.Enqueued)
+	number(c, &m.Returned)
+	number(c, &m.Failed)
+	c.flag(&m.Delivered)
+
+	signed(c, &m.TTL)
+	c.flag(&m.HasPriority)
+	number(c, &m.Priority)
+	c.flag(&m.Died)
+	number(c, &m.Hops)
+	list(c, &m.Blind, (*coder).text)
+	c.text(&m.Exchange)
+	c.text(&m.RoutingKey)
+	c.bytes((*[]byte)(&m.Extensions))
+	c.bytes(&m.Properties)
+	c.remainder(&m.Body)
+	c.require(m.TTL >= queue.NoTTL && m.Validate() == nil)
+}
+
+func (r *Retained) code(c *coder) {
+	c.text(&r.VHost)
+	c.text(&r.Topic)
+	c.text(&r.ClientID)
+	number(c, &r.QoS)
+	c.time(&r.Stored)
+	number(c, &r.Expiry)
+	c.bytes(&r.Properties)
+	c.remainder(&r.Payload)
+	c.require(r.QoS <= 2)
+}
+
+func (s *Session) code(c *coder) {
+	c.text(&s.VHost)
+	c.text(&s.ClientID)
+	c.text(&s.User)
+	number(c, &s.Expiry)
+	c.time(&s.Disconnected)
+	c.flag(&s.HasQueue)
+	list(c, &s.Shares, func(c *coder, share *mqttstate.Share) {
+		c.text(&share.Name)
+		c.text(&share.Filter)
+		number(c, &share.Options)
+		number(c, &share.ID)
+	})
+}
+
+func (o *Omitted) code(c *coder) {
+	c.text(&o.VHost)
+	c.text(&o.Name)
+	c.text(&o.Reason)
+}
+
+func (t *Totals) code(c *coder) {
+	for _, n := range []*uint64{&t.Queues, &t.Messages, &t.BodyBytes, &t.Retained, &t.Sessions, &t.Omitted} {
+		number(c, n)
+	}
+}
+
+func (f *failure) code(c *coder) { c.text(&f.reason) }

@@ -1,0 +1,30 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+)
+
+// The causes for which a Reader refuses its input. Each is wrapped in an *Error.
+var (
+	ErrNotBackup = errors.New("not a Warren backup")
+	ErrVersion   = errors.New("unsupported backup format")
+	ErrTruncated = errors.New("backup is truncated")
+	ErrCorrupt   = errors.New("backup is corrupt")
+	// ErrFailed means that the writer gave up and recorded its reason.
+	ErrFailed = errors.New("backup was aborted")
+)
+
+// Error says why and where a backup is invalid.
+type Error struct {
+	Cause  error // one of the errors above, or an error of the underlying reader
+	Offset int64 // in the file
+	Detail string
+}
+
+func (e *Error) Error() string { return fmt.Sprintf("%v at byte %d: %s", e.Cause, e.Offset, e.Detail) }
+func (e *Error) Unwrap() error { return e.Cause }
+
+func errorAt(cause error, offset int64, format string, args ...any) error {
+	return &Error{cause, offset, fmt.Sprintf(format, args...)}
+}

@@ -1,0 +1,175 @@
+// Package backup reads, writes and verifies backup files. docs/backup-format.md specifies the format.
+//
+// A file is a header, a sequence of records and a trailer, split into checksummed blocks. The Reader returns no data
+// of a block before it has verified that block. Only the end of the file proves that a backup is complete.
+//
+// The package knows nothing about clusters, and uses no clock, goroutine or file. Its memory use depends on the
+// largest record, not on the size of the backup.
+package backup
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Version is the format version that Writer writes, and the newest that Reader reads.
+const Version = 1
+
+// ContentType is the media type of a backup in the HTTP API.
+const ContentType = "application/vnd.warren.backup"
+
+// Header describes a backup and holds its definitions.
+type Header struct {
+	Created       time.Time
+	Cluster       string // name of the source cluster
+	WarrenVersion string // of the node that wrote the backup
+	Level         uint64 // of the source cluster; its messages may need this level
+	VHost         string // if set, the backup has the messages of only this virtual host
+	Queue         string // if set, the backup has the messages of only this queue
+	// EstimatedMessages and EstimatedBytes predict Totals.Messages and Totals.BodyBytes, for progress reports.
+	EstimatedMessages, EstimatedBytes uint64
+	// Definitions is a definitions file in the format of GET /api/definitions.
+	Definitions []byte
+}
+
+// Record is a *Queue, *Message, *Retained, *Session or *Omitted.
+type Record interface {
+	recordType() recordType
+	code(*coder)
+}
+
+// Kind distinguishes the types of queues whose messages are restored differently.
+type Kind uint8
+
+// The kinds of queues.
+const (
+	KindQueue   Kind = iota + 1 // a classic or quorum queue
+	KindStream                  // a stream
+	KindDelayed                 // the hidden queue of an x-delayed-message exchange
+	KindHistory                 // the hidden queue of an x-recent-history exchange
+)
+
+func (k Kind) String() string {
+	if k < KindQueue || k > KindHistory {
+		return fmt.Sprintf("Kind(%d)", uint8(k))
+	}
+	return [...]string{"queue", "stream", "delayed", "history"}[k-KindQueue]
+}
+
+// Hidden reports whether queues of this kind belong to an exchange.
+func (k Kind) Hidden() bool { return k == KindDelayed || k == KindHistory }
+
+// Queue starts the section of one queue. Its messages follow it directly: first the Queued ones, then the Scheduled
+// ones, and then the DeadLettered ones. An empty queue has a section too.
+type Queue struct {
+	VHost    string
+	Name     string // of the exchange if Kind is hidden
+	Kind     Kind
+	Paused   bool
+	Captured time.Time
+	// NextSeq is the sequence number of the next message, at least 1. A stream's next offset is NextSeq - 1.
+	NextSeq uint64
+	// The exact numbers of messages that follow, by State.
+	Queued, Scheduled, DeadLettered uint64
+}
+
+// Messages returns the number of messages in the section.
+func (q *Queue) Messages() uint64 { return q.Queued + q.Scheduled + q.DeadLettered }
+
+func (q *Queue) String() string {
+	if q.Kind.Hidden() {
+		return fmt.Sprintf("exchange %q in virtual host %q", q.Name, q.VHost)
+	}
+	return fmt.Sprintf("%v %q in virtual host %q", q.Kind, q.Name, q.VHost)
+}
+
+// State is the part of its queue that a message is in.
+type State uint8
+
+// The states of a message.
+const (
+	Queued       State = iota + 1 // ready or unacknowledged
+	Scheduled                     // not due yet
+	DeadLettered                  // waiting to be confirmed by its dead-letter targets, or to leave a delayed exchange
+)
+
+// Message is a message of the preceding Queue.
+type Message struct {
+	// Message holds the stored fields. Stamp, DuplicateCheck, Moves and Passed are not stored.
+	queue.Message
+
+	State State
+	// Seq is the sequence number of a Queued message, and 0 in other states. It ascends within a queue and may have
+	// gaps. A stream's offset is Seq - 1.
+	Seq uint64
+	// Enqueued is the start of the message's TTL, and its timestamp in a stream. It is zero for a Scheduled message.
+	Enqueued  time.Time
+	Returned  uint32 // how often the message was requeued
+	Failed    uint32 // how many of those requeues count toward the delivery limit
+	Delivered bool   // the message may have been delivered, so its next delivery must be flagged as redelivered
+
+	// Due is the due time of a Scheduled message in Unix milliseconds. It overrides the due time in Extensions,
+	// which rescheduling does not update.
+	Due int64
+
+	// Reason and DeadLetteredAt are set for a DeadLettered message. Its x-death header does not have them yet.
+	Reason         queue.Reason
+	DeadLetteredAt time.Time
+}
+
+// Retained is an MQTT retained message.
+type Retained struct {
+	VHost string
+	mqttstate.Retained
+}
+
+// Session is a persistent MQTT session. Its subscriptions and messages are the bindings and the section of the queue
+// named mqttstate.QueueName(ClientID).
+type Session struct {
+	VHost, ClientID string
+	User            string
+	Expiry          uint32    // Session Expiry Interval in seconds
+	Disconnected    time.Time // zero if the client was connected
+	HasQueue        bool
+	Shares          []mqttstate.Share
+}
+
+// Omitted names a queue whose messages are not in the backup.
+type Omitted struct {
+	VHost, Name string
+	Reason      string
+}
+
+// Totals counts the records of a backup. The trailer repeats them.
+type Totals struct {
+	Queues, Messages, BodyBytes uint64
+	Retained, Sessions, Omitted uint64
+}
+
+// failure ends a backup that could not be completed.
+type failure struct{ reason string }
+
+type recordType uint8
+
+const (
+	typeHeader recordType = iota + 1
+	typeQueue
+	typeMessage
+	typeRetained
+	typeSession
+	typeOmitted
+	typeTrailer
+	typeFailure
+)
+
+func (*Header) recordType() recordType   { return typeHeader }
+func (*Queue) recordType() recordType    { return typeQueue }
+func (*Message) recordType() recordType  { return typeMessage }
+func (*Retained) recordType() recordType { return typeRetained }
+func (*Session) recordType() recordType  { return typeSession }
+func (*Omitted) recordType() recordType  { return typeOmitted }
+func (*Totals) recordType() recordType   { return typeTrailer }
+func (*failure) recordType() recordType  { return typeFailure }

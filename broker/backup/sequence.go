@@ -1,0 +1,70 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+)
+
+// sequence checks the order of records and counts them. Reader and Writer share it, so a Writer refuses what a
+// Reader would.
+type sequence struct {
+	started bool
+	totals  Totals
+	queue   Queue  // the current section
+	seen    uint64 // of its messages
+	lastSeq uint64
+}
+
+func (s *sequence) add(r Record) error {
+	if _, isHeader := r.(*Header); isHeader == s.started {
+		return errors.New("a backup must start with exactly one header")
+	}
+	s.started = true
+	if m, ok := r.(*Message); ok {
+		return s.addMessage(m)
+	}
+	if s.seen < s.queue.Messages() {
+		return fmt.Errorf("%v has only %d of its %d messages", &s.queue, s.seen, s.queue.Messages())
+	}
+	switch r := r.(type) {
+	case *Queue:
+		s.queue, s.seen, s.lastSeq = *r, 0, 0
+		s.totals.Queues++
+	case *Retained:
+		s.totals.Retained++
+	case *Session:
+		s.totals.Sessions++
+	case *Omitted:
+		s.totals.Omitted++
+	case *Totals:
+		if *r != s.totals {
+			return fmt.Errorf("the trailer counts %+v, but the backup holds %+v", *r, s.totals)
+		}
+	}
+	return nil
+}
+
+func (s *sequence) addMessage(m *Message) error {
+	q, want := &s.queue, Queued
+	switch {
+	case s.seen == q.Messages():
+		return errors.New("a message is outside a queue's section")
+	case s.seen >= q.Queued+q.Scheduled:
+		want = DeadLettered
+	case s.seen >= q.Queued:
+		want = Scheduled
+	}
+	if m.State != want {
+		return fmt.Errorf("message %d of %v has state %d instead of %d", s.seen+1, q, m.State, want)
+	}
+	if m.State == Queued {
+		if m.Seq <= s.lastSeq || m.Seq >= q.NextSeq {
+			return fmt.Errorf("sequence number %d in %v is not between %d and %d", m.Seq, q, s.lastSeq+1, q.NextSeq-1)
+		}
+		s.lastSeq = m.Seq
+	}
+	s.seen++
+	s.totals.Messages++
+	s.totals.BodyBytes += uint64(len(m.Body))
+	return nil
+}

@@ -1,0 +1,65 @@
+package backup
+
+import (
+	"encoding/json"
+	"io"
+)
+
+// Summary lists the contents of a valid backup.
+type Summary struct {
+	Header  Header
+	Totals  Totals
+	Bytes   int64 // size of the file
+	Queues  []QueueSummary
+	Omitted []Omitted
+}
+
+// QueueSummary describes the section of one queue.
+type QueueSummary struct {
+	Queue
+	BodyBytes uint64
+}
+
+// Verify reads a whole backup and returns its contents, or the first error.
+func Verify(r io.Reader) (*Summary, error) {
+	br, err := NewReader(r)
+	if err != nil {
+		return nil, err
+	}
+	return br.Verify()
+}
+
+// Verify is like the function Verify, for a Reader whose Next was not called yet. Besides the checks of Next, it
+// requires that the definitions are JSON and that no queue has two sections.
+func (r *Reader) Verify() (*Summary, error) {
+	if !json.Valid(r.header.Definitions) {
+		return nil, errorAt(ErrCorrupt, r.start, "the definitions are not valid JSON")
+	}
+	type name struct {
+		vhost, name string
+		hidden      bool
+	}
+	s, seen := &Summary{Header: r.header}, make(map[name]bool)
+	for {
+		record, err := r.Next()
+		if err == io.EOF {
+			s.Totals, s.Bytes = r.Totals(), r.Offset()
+			return s, nil
+		} else if err != nil {
+			return nil, err
+		}
+		switch record := record.(type) {
+		case *Queue:
+			n := name{record.VHost, record.Name, record.Kind.Hidden()}
+			if seen[n] {
+				return nil, errorAt(ErrCorrupt, r.start, "%v has two sections", record)
+			}
+			seen[n] = true
+			s.Queues = append(s.Queues, QueueSummary{Queue: *record})
+		case *Message:
+			s.Queues[len(s.Queues)-1].BodyBytes += uint64(len(record.Body))
+		case *Omitted:
+			s.Omitted = append(s.Omitted, *record)
+		}
+	}
+}
