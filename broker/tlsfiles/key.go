@@ -38,6 +38,16 @@ func (f *Files) pair() (tls.Certificate, error) {
 	return tls.X509KeyPair(cert, key)
 }
 
+// KeyPair is tls.X509KeyPair for a key that is encrypted with password, unless that is empty.
+func KeyPair(cert, key []byte, password string) (_ tls.Certificate, err error) {
+	if password != "" {
+		if key, err = decrypt(key, password); err != nil {
+			return tls.Certificate{}, err
+		}
+	}
+	return tls.X509KeyPair(cert, key)
+}
+
 // decrypt returns a PEM file with its encrypted key in the clear; others stay as they are.
 func decrypt(file []byte, password string) ([]byte, error) {
 	var plain []byte

@@ -1,0 +1,200 @@
+package amqpclient
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// Channel is an AMQP channel. Its methods are safe for concurrent use.
+type Channel struct {
+	conn     *Conn
+	id       uint16
+	calling  chan struct{} // holds a token during a call, because AMQP allows one at a time
+	done     chan struct{}
+	released chan struct{} // closed when the server has no such channel anymore
+
+	in incoming // used only by the reader
+
+	mu        sync.Mutex // taken before the outbox's lock, so that no frame follows channel.close
+	err       error
+	reply     chan<- reply // nil unless a call waits
+	consumers map[string]*Consumer
+	lastTag   int // of generated consumer tags
+	confirms  confirms
+}
+
+type reply struct {
+	method  wire.Method
+	content Message
+}
+
+func newChannel(c *Conn, id uint16) *Channel {
+	return &Channel{
+		conn: c, id: id, calling: make(chan struct{}, 1), done: make(chan struct{}), released: make(chan struct{}),
+		consumers: make(map[string]*Consumer),
+	}
+}
+
+// Conn returns the channel's connection.
+func (ch *Channel) Conn() *Conn { return ch.conn }
+
+// Done is closed when the channel or its connection has ended.
+func (ch *Channel) Done() <-chan struct{} { return ch.done }
+
+// Err returns why the channel has ended, or nil while it is open.
+func (ch *Channel) Err() error {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	return ch.err
+}
+
+// Send buffers a method that has no reply.
+func (ch *Channel) Send(m wire.Method) error {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	return ch.sendLocked(m)
+}
+
+func (ch *Channel) sendLocked(m wire.Method) error {
+	if ch.err != nil {
+		return ch.err
+	}
+	return ch.conn.out.method(ch.id, m)
+}
+
+// Call sends a request and returns its reply, which must be an R. If ctx ends first, the channel is closed, because
+// the outcome is unknown. If the server refuses the request, it closes the channel and the error is an *Error.
+func Call[R wire.Method](ctx context.Context, ch *Channel, request wire.Method) (R, error) {
+	r, err := ch.call(ctx, request)
+	m, ok := r.method.(R)
+	if err == nil && !ok {
+		err = protocolError("%s in reply to %s", r.method.Name(), request.Name())
+	}
+	return m, err
+}
+
+// Do is Call for a request whose reply carries nothing of interest.
+func (ch *Channel) Do(ctx context.Context, request wire.Method) error {
+	_, err := ch.call(ctx, request)
+	return err
+}
+
+func (ch *Channel) call(ctx context.Context, request wire.Method) (r reply, err error) {
+	select {
+	case ch.calling <- struct{}{}:
+		r, err = ch.roundTrip(ctx, request)
+	case <-ch.done:
+		err = ch.Err()
+	case <-ctx.Done():
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		ch.startClose(err)
+		return reply{}, fmt.Errorf("%s: %w", request.Name(), err)
+	}
+	return r, nil
+}
+
+// roundTrip needs the token in calling.
+func (ch *Channel) roundTrip(ctx context.Context, request wire.Method) (reply, error) {
+	replies := make(chan reply, 1)
+	ch.mu.Lock()
+	ch.reply = replies
+	err := ch.sendLocked(request)
+	ch.mu.Unlock()
+	if err != nil {
+		return reply{}, err
+	}
+	ch.conn.StartFlush()
+	// After an error the token is kept, so that no other call can receive a late reply.
+	select {
+	case r := <-replies:
+		<-ch.calling
+		return r, nil
+	case <-ch.done:
+		if len(replies) > 0 {
+			return <-replies, nil
+		}
+		return reply{}, ch.Err()
+	case <-ctx.Done():
+		return reply{}, context.Cause(ctx)
+	}
+}
+
+// Close closes the channel, which requeues its unacknowledged deliveries. A nil result means that the server has
+// processed all that was sent on it. If the channel had ended before, the result is the reason.
+func (ch *Channel) Close(ctx context.Context) error {
+	ch.startClose(ErrClosed)
+	select {
+	case <-ch.released:
+	case <-ch.conn.done:
+		return ch.conn.Err()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	if err := ch.Err(); err != ErrClosed {
+		return err
+	}
+	return nil
+}
+
+// startClose ends the channel and sends channel.close, unless the channel has ended before.
+func (ch *Channel) startClose(reason error) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	// If that cannot be buffered, the connection is closing or stuck, and takes the channel with it.
+	_ = ch.sendLocked(&wire.ChannelClose{ReplyCode: wire.ReplySuccess, ReplyText: "OK"})
+	ch.endLocked(reason)
+	ch.conn.StartFlush()
+}
+
+func (ch *Channel) closedByServer(m *wire.ChannelClose) error {
+	reason := &Error{Code: m.ReplyCode, Text: m.ReplyText}
+	ch.mu.Lock()
+	if ch.err == ErrClosed {
+		ch.err = reason // the closes crossed, so the server has refused something that was sent before
+	}
+	ch.endLocked(reason)
+	ch.mu.Unlock()
+	err := ch.conn.out.method(ch.id, &wire.ChannelCloseOk{})
+	ch.conn.StartFlush()
+	ch.release()
+	if err == ErrClosed {
+		return reason // Conn.Close must not report that the server has accepted everything
+	}
+	return err
+}
+
+// release frees the channel's number. It runs on the reader.
+func (ch *Channel) release() {
+	ch.conn.mu.Lock()
+	defer ch.conn.mu.Unlock()
+	delete(ch.conn.channels, ch.id)
+	close(ch.released)
+}
+
+func (ch *Channel) end(err error) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	ch.endLocked(err)
+}
+
+func (ch *Channel) endLocked(err error) {
+	if ch.err != nil {
+		return
+	}
+	ch.err = err
+	for tag, k := range ch.consumers {
+		if !k.noAck {
+			k.discard() // the server requeues them
+		}
+		ch.endConsumer(tag, err)
+	}
+	if ch.confirms.inbox != nil {
+		ch.confirms.inbox.end(err)
+	}
+	close(ch.done)
+}

@@ -1,0 +1,200 @@
+package amqpclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// closeTimeout is how long either side's connection.close may take.
+const closeTimeout = 3 * time.Second
+
+// Conn is an open connection. Its methods are safe for concurrent use.
+type Conn struct {
+	// Constant after the handshake.
+	socket         net.Conn // closing it never blocks, unlike closing a TLS connection
+	stream         net.Conn // the socket, or TLS on top of it
+	properties     wire.Table
+	frameMax       uint32
+	channelMax     uint16
+	heartbeat      time.Duration
+	messageSizeMax int
+
+	// Used only by the reader.
+	frames *wire.Reader
+
+	out        *outbox
+	backlog    atomic.Int64  // bytes of the deliveries in all inboxes
+	readerWake chan struct{} // the backlog has shrunk, or closing is set
+	closing    atomic.Bool
+	running    sync.WaitGroup
+	done       chan struct{}
+
+	mu             sync.Mutex
+	err            error
+	channels       map[uint16]*Channel // including those that wait for channel.close-ok
+	lastChannel    uint16
+	blocked        bool
+	blockedChanged chan struct{}
+}
+
+func newConn(socket, stream net.Conn, messageSizeMax int) *Conn {
+	c := &Conn{
+		socket: socket, stream: stream, messageSizeMax: messageSizeMax, out: newOutbox(), readerWake: make(chan struct{}, 1),
+		done: make(chan struct{}), channels: make(map[uint16]*Channel), blockedChanged: make(chan struct{}),
+	}
+	c.frames = wire.NewReader(source{c}, defaultFrameMax)
+	return c
+}
+
+// ServerProperties returns the table from connection.start. The caller must not change it.
+func (c *Conn) ServerProperties() wire.Table { return c.properties }
+
+// ClusterName returns the name that the server reported for its cluster, or "".
+func (c *Conn) ClusterName() string {
+	name, _ := c.properties["cluster_name"].(string)
+	return name
+}
+
+// Blocked reports whether the server has blocked publishing. changed is closed at the next change.
+func (c *Conn) Blocked() (blocked bool, changed <-chan struct{}) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.blocked, c.blockedChanged
+}
+
+func (c *Conn) setBlocked(blocked bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.blocked != blocked {
+		close(c.blockedChanged)
+		c.blocked, c.blockedChanged = blocked, make(chan struct{})
+	}
+}
+
+// Channel opens a channel.
+func (c *Conn) Channel(ctx context.Context) (*Channel, error) {
+	ch, err := c.addChannel()
+	if err != nil {
+		return nil, err
+	}
+	// The request is sent even if ctx has ended, because closing a channel that was never opened is a connection error.
+	ch.calling <- struct{}{}
+	if _, err := ch.roundTrip(ctx, &wire.ChannelOpen{}); err != nil {
+		ch.startClose(err)
+		return nil, fmt.Errorf("channel.open: %w", err)
+	}
+	return ch, nil
+}
+
+// addChannel uses the numbers in rotation, so that a late frame for a closed channel does not reach a new one.
+func (c *Conn) addChannel() (*Channel, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err != nil {
+		return nil, c.err
+	}
+	for range c.channelMax {
+		c.lastChannel = c.lastChannel%c.channelMax + 1
+		if c.channels[c.lastChannel] == nil {
+			ch := newChannel(c, c.lastChannel)
+			c.channels[ch.id] = ch
+			return ch, nil
+		}
+	}
+	return nil, fmt.Errorf("all %d channels of the connection are in use; raise channel_max", c.channelMax)
+}
+
+// StartFlush starts to write the buffered frames, and does not wait.
+func (c *Conn) StartFlush() { signal(c.out.wake) }
+
+// Flush returns when the frames that were buffered before the call are written to the socket.
+func (c *Conn) Flush(ctx context.Context) error {
+	target := c.out.position()
+	c.StartFlush()
+	for {
+		written, progress := c.out.progress()
+		if written >= target {
+			return nil
+		}
+		select {
+		case <-progress:
+		case <-c.done:
+			return c.Err()
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// Done is closed when the connection has ended.
+func (c *Conn) Done() <-chan struct{} { return c.done }
+
+// Err returns why the connection has ended, or nil while it is open.
+func (c *Conn) Err() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.err
+}
+
+// errCloseConfirmed is the result of an orderly close.
+var errCloseConfirmed = fmt.Errorf("connection %w", ErrClosed)
+
+// Close writes the buffered frames and closes the connection within closeTimeout. A nil result means that the server
+// has read all frames. Deliveries that arrive in the meantime are dropped.
+func (c *Conn) Close() error {
+	c.closing.Store(true)
+	signal(c.readerWake)
+	c.out.end(&wire.ConnectionClose{ReplyCode: wire.ReplySuccess, ReplyText: "OK"})
+	timeout := time.AfterFunc(closeTimeout, func() { c.fail(fmt.Errorf("no reply to connection.close within %v", closeTimeout)) })
+	defer timeout.Stop()
+	c.running.Wait()
+	if err := c.Err(); !errors.Is(err, errCloseConfirmed) {
+		return err
+	}
+	return nil
+}
+
+// Abort closes the socket at once. Buffered frames are lost.
+func (c *Conn) Abort() {
+	c.fail(ErrClosed)
+	c.running.Wait()
+}
+
+// fail ends the connection and closes its socket.
+func (c *Conn) fail(err error) {
+	c.end(err)
+	c.socket.Close()
+}
+
+// end ends the connection and its channels. The first reason counts.
+func (c *Conn) end(err error) {
+	c.mu.Lock()
+	if c.err != nil {
+		c.mu.Unlock()
+		return
+	}
+	c.err = err
+	channels := slices.Collect(maps.Values(c.channels))
+	c.mu.Unlock()
+	for _, ch := range channels {
+		ch.end(err)
+	}
+	close(c.done)
+}
+
+// signal leaves a token in a channel of capacity 1.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

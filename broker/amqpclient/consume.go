@@ -1,0 +1,113 @@
+package amqpclient
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// Message is a message with the exchange and routing key that it was published to.
+type Message struct {
+	Exchange   string
+	RoutingKey string
+	Properties []byte // the flags and the property list, as on the wire
+	Body       []byte
+}
+
+// Delivery is a message from the server. It owns its memory.
+type Delivery struct {
+	Message
+	Tag         uint64
+	Redelivered bool
+}
+
+// deliveryOverhead is about the memory that a delivery takes besides its strings and bytes.
+const deliveryOverhead = 128
+
+// Consumer receives the deliveries of one basic.consume.
+//
+// The connection is not read while backlogBytesMax of deliveries wait in its inboxes. Replies and confirms then wait
+// too, so a goroutine must not depend on them before it takes the next deliveries.
+type Consumer struct {
+	*Inbox[Delivery]
+	ch    *Channel
+	tag   string
+	noAck bool
+}
+
+// Consume starts a consumer. It generates a tag if m has none, and ignores m.NoWait.
+func (ch *Channel) Consume(ctx context.Context, m wire.BasicConsume) (*Consumer, error) {
+	ch.mu.Lock()
+	if m.NoWait = false; m.ConsumerTag == "" {
+		ch.lastTag++
+		m.ConsumerTag = "warren-" + strconv.Itoa(ch.lastTag)
+	}
+	m.ConsumerTag = m.ConsumerTag[:min(len(m.ConsumerTag), shortStringMax)] // as the encoder would
+	if ch.consumers[m.ConsumerTag] != nil {
+		ch.mu.Unlock()
+		return nil, fmt.Errorf("consumer tag %q is in use on this channel", m.ConsumerTag)
+	}
+	k := &Consumer{Inbox: newInbox[Delivery](ch.conn), ch: ch, tag: m.ConsumerTag, noAck: m.NoAck}
+	ch.consumers[k.tag] = k
+	ch.mu.Unlock()
+	if _, err := Call[*wire.BasicConsumeOk](ctx, ch, &m); err != nil {
+		k.discard()
+		return nil, err
+	}
+	return k, nil
+}
+
+// Cancel asks the server to stop, and does not wait. The inbox yields the deliveries that are on their way, and then ErrCanceled.
+func (k *Consumer) Cancel() error {
+	defer k.ch.conn.StartFlush()
+	return k.ch.Send(&wire.BasicCancel{ConsumerTag: k.tag})
+}
+
+func (ch *Channel) deliver(tag string, d Delivery) error {
+	k := ch.consumers[tag]
+	switch {
+	case ch.conn.closing.Load():
+	case k != nil:
+		k.put(d, deliveryOverhead+len(d.Exchange)+len(d.RoutingKey)+len(d.Properties)+len(d.Body))
+	default:
+		// The consumer is canceled. If the delivery were dropped, a later ack with multiple would cover it.
+		defer ch.conn.StartFlush()
+		return ch.sendLocked(&wire.BasicReject{DeliveryTag: d.Tag, Requeue: true})
+	}
+	return nil
+}
+
+func (ch *Channel) endConsumer(tag string, reason error) {
+	if k := ch.consumers[tag]; k != nil {
+		delete(ch.consumers, tag)
+		k.end(reason)
+	}
+}
+
+// Get fetches one message. ok is false if the queue is empty.
+func (ch *Channel) Get(ctx context.Context, queue string, noAck bool) (d Delivery, ok bool, err error) {
+	r, err := ch.call(ctx, &wire.BasicGet{Queue: queue, NoAck: noAck})
+	if err != nil {
+		return d, false, err
+	}
+	switch m := r.method.(type) {
+	case *wire.BasicGetEmpty:
+		return d, false, nil
+	case *wire.BasicGetOk:
+		r.content.Exchange, r.content.RoutingKey = m.Exchange, m.RoutingKey
+		return Delivery{Message: r.content, Tag: m.DeliveryTag, Redelivered: m.Redelivered}, true, nil
+	}
+	return d, false, protocolError("%s in reply to basic.get", r.method.Name())
+}
+
+// Ack buffers a basic.ack. It never blocks.
+func (ch *Channel) Ack(tag uint64, multiple bool) error {
+	return ch.Send(&wire.BasicAck{DeliveryTag: tag, Multiple: multiple})
+}
+
+// Nack buffers a basic.nack. It never blocks.
+func (ch *Channel) Nack(tag uint64, multiple, requeue bool) error {
+	return ch.Send(&wire.BasicNack{DeliveryTag: tag, Multiple: multiple, Requeue: requeue})
+}

@@ -1,0 +1,80 @@
+package amqpclient
+
+import (
+	"context"
+	"sync"
+)
+
+// Inbox holds the deliveries or confirms that have arrived. One goroutine reads it, a batch at a time.
+type Inbox[T any] struct {
+	ready chan struct{}
+	conn  *Conn
+
+	mu    sync.Mutex
+	items []T
+	bytes int64 // the items' part of the connection's backlog
+	err   error
+}
+
+func newInbox[T any](c *Conn) *Inbox[T] { return &Inbox[T]{ready: make(chan struct{}, 1), conn: c} }
+
+// Ready receives a value when Poll may have something to return.
+func (b *Inbox[T]) Ready() <-chan struct{} { return b.ready }
+
+// Poll appends the waiting items to buf, and does not block. It returns an error only when no more items will come.
+func (b *Inbox[T]) Poll(buf []T) ([]T, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.err != nil {
+		signal(b.ready)
+	}
+	if len(b.items) == 0 {
+		return buf, b.err
+	}
+	buf = append(buf, b.items...)
+	b.clear()
+	return buf, nil
+}
+
+// Receive is like Poll, but waits for at least one item.
+func (b *Inbox[T]) Receive(ctx context.Context, buf []T) ([]T, error) {
+	for {
+		if more, err := b.Poll(buf); err != nil || len(more) > len(buf) {
+			return more, err
+		}
+		select {
+		case <-b.ready:
+		case <-ctx.Done():
+			return buf, context.Cause(ctx)
+		}
+	}
+}
+
+func (b *Inbox[T]) put(item T, bytes int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.items = append(b.items, item)
+	b.bytes += int64(bytes)
+	b.conn.backlog.Add(int64(bytes))
+	signal(b.ready)
+}
+
+func (b *Inbox[T]) end(err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.err = err
+	signal(b.ready)
+}
+
+func (b *Inbox[T]) discard() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.clear()
+}
+
+func (b *Inbox[T]) clear() {
+	b.conn.backlog.Add(-b.bytes)
+	signal(b.conn.readerWake)
+	clear(b.items)
+	b.items, b.bytes = b.items[:0], 0
+}

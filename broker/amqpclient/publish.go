@@ -1,0 +1,160 @@
+package amqpclient
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"hash/maphash"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+const shortStringMax = 255
+
+// Confirm is the outcome of one publish.
+type Confirm struct {
+	Seq      uint64
+	Ack      bool // false for basic.nack
+	Returned bool // the message was mandatory and unroutable; see confirms.returned
+}
+
+// EnableConfirms puts the channel in confirm mode. It must return before the first Publish. The inbox yields exactly
+// one Confirm per publish, not necessarily in order, unless the channel ends first.
+func (ch *Channel) EnableConfirms(ctx context.Context) (*Inbox[Confirm], error) {
+	if _, err := Call[*wire.ConfirmSelectOk](ctx, ch, &wire.ConfirmSelect{}); err != nil {
+		return nil, err
+	}
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	if ch.confirms.inbox == nil {
+		ch.confirms = confirms{inbox: newInbox[Confirm](ch.conn), first: 1, seed: maphash.MakeSeed()}
+	}
+	return ch.confirms.inbox, ch.err
+}
+
+// Publish copies a message to the connection's buffer, and waits only while that is full. seq counts from 1, and is 0
+// without confirms. After an error the message was not sent. The caller limits the number of unconfirmed messages.
+func (ch *Channel) Publish(ctx context.Context, m Message, mandatory bool) (seq uint64, err error) {
+	if len(m.Exchange) > shortStringMax || len(m.RoutingKey) > shortStringMax {
+		return 0, errors.New("cannot publish: the exchange name or routing key is longer than 255 bytes")
+	}
+	if len(m.Properties) == 0 {
+		m.Properties = []byte{0, 0}
+	}
+	for {
+		seq, full, err := ch.tryPublish(&m, mandatory)
+		if full == nil {
+			return seq, err
+		}
+		select {
+		case <-full:
+		case <-ch.done:
+		case <-ctx.Done():
+			return 0, context.Cause(ctx)
+		}
+	}
+}
+
+func (ch *Channel) tryPublish(m *Message, mandatory bool) (seq uint64, full <-chan struct{}, err error) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	if ch.err != nil {
+		return 0, nil, ch.err
+	}
+	if full, err = ch.conn.out.message(ch.id, ch.conn.frameMax, m, mandatory); full != nil || err != nil {
+		return 0, full, err
+	}
+	return ch.confirms.add(m, mandatory), nil, nil
+}
+
+// confirms tracks the unconfirmed publishes of a channel.
+type confirms struct {
+	inbox   *Inbox[Confirm] // nil unless the channel is in confirm mode
+	seed    maphash.Seed
+	first   uint64 // the sequence number of pending[0], which is never settled
+	pending []publish
+}
+
+type publish struct {
+	mandatory, returned, settled bool
+	// For a mandatory message: hashes of the parts that no server changes, and of the properties.
+	content, properties uint64
+	hasBCC              bool // a server removes that header, so the properties of a return differ
+}
+
+func (c *confirms) add(m *Message, mandatory bool) (seq uint64) {
+	if c.inbox == nil {
+		return 0
+	}
+	var p publish
+	if mandatory {
+		p = c.fingerprint(m)
+	}
+	c.pending = append(c.pending, p)
+	return c.first + uint64(len(c.pending)) - 1
+}
+
+func (c *confirms) fingerprint(m *Message) publish {
+	type content struct {
+		exchange, routingKey string
+		body                 uint64
+	}
+	return publish{
+		mandatory:  true,
+		content:    maphash.Comparable(c.seed, content{m.Exchange, m.RoutingKey, maphash.Bytes(c.seed, m.Body)}),
+		properties: maphash.Bytes(c.seed, m.Properties),
+		hasBCC:     bytes.Contains(m.Properties, []byte("\x03BCC")),
+	}
+}
+
+// returned marks the publish that m was returned for. basic.return has no sequence number, so the publish is found by
+// its content. If several fit, all are marked: taking a routed message for unroutable costs a duplicate, but the
+// opposite mistake loses a message.
+func (c *confirms) returned(m *Message) {
+	if c.inbox == nil {
+		return
+	}
+	r := c.fingerprint(m)
+	sameContent := func(p *publish) bool { return p.content == r.content }
+	switch {
+	case c.markReturned(func(p *publish) bool { return sameContent(p) && p.properties == r.properties }):
+		c.markReturned(func(p *publish) bool { return sameContent(p) && p.hasBCC })
+	case c.markReturned(sameContent): // an interceptor has changed the properties
+	default:
+		c.markReturned(func(*publish) bool { return true })
+	}
+}
+
+func (c *confirms) markReturned(fits func(*publish) bool) (found bool) {
+	for i := range c.pending {
+		if p := &c.pending[i]; p.mandatory && !p.settled && fits(p) {
+			p.returned, found = true, true
+		}
+	}
+	return found
+}
+
+// settle handles a basic.ack or basic.nack.
+func (c *confirms) settle(tag uint64, multiple, ack bool) error {
+	next := c.first + uint64(len(c.pending))
+	if multiple && tag == 0 {
+		tag = next - 1
+	}
+	if c.inbox == nil || tag >= next {
+		return protocolError("the server confirmed message %d, which was not published", tag)
+	}
+	from := max(tag, c.first)
+	if multiple {
+		from = c.first
+	}
+	for seq := from; seq <= tag; seq++ {
+		if p := &c.pending[seq-c.first]; !p.settled {
+			p.settled = true
+			c.inbox.put(Confirm{Seq: seq, Ack: ack, Returned: p.returned}, 0)
+		}
+	}
+	for len(c.pending) > 0 && c.pending[0].settled {
+		c.pending, c.first = c.pending[1:], c.first+1
+	}
+	return nil
+}
