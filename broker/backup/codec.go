@@ -129,6 +129,11 @@ func list[T any](c *coder, v *[]T, item func(*coder, *T)) {
 }
 
 func (h *Header) code(c *coder) {
+	id := h.ID[:]
+	if c.bytes(&id); c.decoding {
+		c.require(len(id) == len(h.ID))
+		copy(h.ID[:], id)
+	}
 	c.time(&h.Created)
 	c.text(&h.Cluster)
 	c.text(&h.WarrenVersion)

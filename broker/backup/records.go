@@ -23,6 +23,7 @@ const ContentType = "application/vnd.warren.backup"
 
 // Header describes a backup and holds its definitions.
 type Header struct {
+	ID            [16]byte // random; it identifies the backup
 	Created       time.Time
 	Cluster       string // name of the source cluster
 	WarrenVersion string // of the node that wrote the backup
