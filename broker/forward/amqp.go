@@ -1,0 +1,213 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// Subscription describes an AMQP 0-9-1 consumer.
+type Subscription struct {
+	Queue, ConsumerTag string
+	Arguments          wire.Table
+	Exclusive          bool
+}
+
+// FromQueue consumes on a new channel of conn. The destination must use another connection, because
+// unread deliveries would delay its confirms.
+func FromQueue(conn *amqpclient.Conn, s Subscription) OpenSource {
+	return func(ctx context.Context, prefetch int, noAck bool) (Source, error) {
+		ch, err := conn.Channel(ctx)
+		if err != nil {
+			return nil, err
+		}
+		// A call that fails closes its channel.
+		if err := ch.Do(ctx, &wire.BasicQos{PrefetchCount: uint16(prefetch)}); err != nil {
+			return nil, err
+		}
+		consumer, err := ch.Consume(ctx, wire.BasicConsume{
+			Queue: s.Queue, ConsumerTag: s.ConsumerTag, Arguments: s.Arguments, Exclusive: s.Exclusive, NoAck: noAck,
+		})
+		if err != nil {
+			return nil, err
+		}
+		return &amqpSource{ch: ch, consumer: consumer, noAck: noAck}, nil
+	}
+}
+
+type amqpSource struct {
+	ch       *amqpclient.Channel
+	consumer *amqpclient.Consumer
+	noAck    bool
+
+	mu      sync.Mutex
+	unacked []uint64 // ascending
+}
+
+func (s *amqpSource) Receive(ctx context.Context) ([]Message, error) {
+	deliveries, err := s.consumer.Receive(ctx, nil)
+	if errors.Is(err, amqpclient.ErrCanceled) {
+		err = io.EOF
+	}
+	messages := make([]Message, len(deliveries))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i, d := range deliveries {
+		messages[i] = Message{d.Tag, d.Exchange, d.RoutingKey, d.Redelivered, d.Properties, d.Body}
+		if !s.noAck {
+			s.unacked = append(s.unacked, d.Tag)
+		}
+	}
+	return messages, err
+}
+
+func (s *amqpSource) Ack(tags []uint64) error {
+	slices.Sort(tags)
+	oldest := s.remove(tags)
+	for i := max(oldest-1, 0); i < len(tags); i++ {
+		if err := s.ch.Ack(tags[i], i < oldest); err != nil {
+			return err
+		}
+	}
+	s.ch.Conn().StartFlush()
+	return nil
+}
+
+// remove forgets sorted tags. It returns how many of them were the oldest deliveries, which one acknowledgement can cover.
+func (s *amqpSource) remove(tags []uint64) (oldest int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for oldest < len(tags) && s.unacked[oldest] == tags[oldest] {
+		oldest++
+	}
+	s.unacked = s.unacked[oldest:]
+	if rest := tags[oldest:]; len(rest) > 0 {
+		s.unacked = slices.DeleteFunc(s.unacked, func(tag uint64) bool {
+			_, found := slices.BinarySearch(rest, tag)
+			return found
+		})
+	}
+	return oldest
+}
+
+func (s *amqpSource) Cancel() error                   { return s.consumer.Cancel() }
+func (s *amqpSource) Close(ctx context.Context) error { return s.ch.Close(ctx) }
+
+// ToConnection publishes on a new channel of conn, and leaves conn open.
+func ToConnection(conn *amqpclient.Conn) OpenDestination {
+	return func(ctx context.Context) (Destination, error) {
+		return openDestination(ctx, &amqpDestination{conn: conn})
+	}
+}
+
+// ToDialed publishes on a connection of its own, which connect opens and prepares. Set queue if all messages go to
+// one queue. An unroutable message then means that the queue is gone, and fails the destination.
+func ToDialed(connect func(context.Context) (*amqpclient.Conn, error), queue bool) OpenDestination {
+	return func(ctx context.Context) (Destination, error) {
+		conn, err := connect(ctx)
+		if err != nil {
+			return nil, err
+		}
+		d, err := openDestination(ctx, &amqpDestination{conn: conn, ownsConn: true, toQueue: queue})
+		if err != nil {
+			conn.Abort()
+		}
+		return d, err
+	}
+}
+
+type amqpDestination struct {
+	conn              *amqpclient.Conn
+	ownsConn, toQueue bool
+	ch                *amqpclient.Channel
+	confirms          *amqpclient.Inbox[amqpclient.Confirm]
+}
+
+func openDestination(ctx context.Context, d *amqpDestination) (_ Destination, err error) {
+	if d.ch, err = d.conn.Channel(ctx); err != nil {
+		return nil, err
+	}
+	if d.confirms, err = d.ch.EnableConfirms(ctx); err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+func (d *amqpDestination) Send(ctx context.Context, messages []Message) error {
+	for _, m := range messages {
+		out := amqpclient.Message{Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties, Body: m.Body}
+		if _, err := d.ch.Publish(ctx, out, true); err != nil {
+			return err
+		}
+	}
+	return d.conn.Flush(ctx)
+}
+
+var errQueueGone = errors.New("the queue no longer exists")
+
+func (d *amqpDestination) Confirms(ctx context.Context) ([]Confirm, error) {
+	received, err := d.confirms.Receive(ctx, nil)
+	confirms := make([]Confirm, 0, len(received))
+	for _, c := range received {
+		switch {
+		case !c.Ack:
+			confirms = append(confirms, Confirm{c.Seq, Nacked})
+		case !c.Returned:
+			confirms = append(confirms, Confirm{c.Seq, Accepted})
+		case d.toQueue:
+			err = errQueueGone
+		default:
+			confirms = append(confirms, Confirm{c.Seq, Unroutable})
+		}
+	}
+	return confirms, err
+}
+
+func (d *amqpDestination) Blocked() (bool, <-chan struct{}) { return d.conn.Blocked() }
+
+// Close ignores errors: only confirms decide what has been forwarded.
+func (d *amqpDestination) Close(ctx context.Context) {
+	if d.ownsConn {
+		Disconnect(ctx, d.conn)
+	} else {
+		_ = d.ch.Close(ctx)
+	}
+}
+
+// Disconnect closes a connection on which nothing is pending, and aborts it if ctx ends first.
+func Disconnect(ctx context.Context, conn *amqpclient.Conn) {
+	stop := context.AfterFunc(ctx, conn.Abort)
+	defer stop()
+	_ = conn.Close() // a failure only keeps the peer from seeing a clean close
+}
+
+// EnsureQueue checks that a queue exists. If it is missing and declare is set, EnsureQueue declares it as durable.
+// An existing queue is accepted whatever its arguments are.
+func EnsureQueue(ctx context.Context, conn *amqpclient.Conn, name string, declare bool, args wire.Table) (*wire.QueueDeclareOk, error) {
+	ok, err := Call[*wire.QueueDeclareOk](ctx, conn, &wire.QueueDeclare{Queue: name, Passive: true})
+	if declare && amqpclient.HasCode(err, wire.NotFound) {
+		ok, err = Call[*wire.QueueDeclareOk](ctx, conn, &wire.QueueDeclare{Queue: name, Durable: true, Arguments: args})
+	}
+	if err != nil {
+		return nil, fmt.Errorf("declare queue %q: %w", name, err)
+	}
+	return ok, nil
+}
+
+// Call makes one synchronous call on a channel of its own, so that a refusal affects no other channel.
+func Call[R wire.Method](ctx context.Context, conn *amqpclient.Conn, request wire.Method) (reply R, err error) {
+	ch, err := conn.Channel(ctx)
+	if err != nil {
+		return reply, err
+	}
+	if reply, err = amqpclient.Call[R](ctx, ch, request); err != nil {
+		return reply, err
+	}
+	return reply, ch.Close(ctx)
+}

@@ -1,0 +1,151 @@
+// Package forward moves messages from a source to a destination. Shovels, federation links and warrenctl migrate use it.
+//
+// A message is acknowledged at the source only after the destination has confirmed it, unless the acknowledgement mode
+// says otherwise. A failure can therefore duplicate a message but cannot lose it.
+//
+// Requeuing is not safe, because a quorum queue drops a message that has been requeued too often. Run avoids it:
+//   - It opens the destination before it consumes.
+//   - It holds a refused message and publishes it again.
+//   - It keeps the source open while it reconnects to the destination.
+//   - It forwards the prefetched messages before it stops.
+//   - If it loses a source that counts deliveries while the destination refuses messages, it does not return until
+//     the destination accepts one. Otherwise every consumer timeout would cost a delivery.
+//
+// The package knows nothing of a node, so that warrenctl can import it.
+package forward
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// Message is a message in the encoding of AMQP 0-9-1.
+type Message struct {
+	Tag                  uint64 // identifies the delivery at the source
+	Exchange, RoutingKey string
+	Redelivered          bool
+	Properties, Body     []byte
+}
+
+func (m *Message) size() int { return len(m.Properties) + len(m.Body) }
+
+// Source delivers messages. Receive runs concurrently with the other methods.
+type Source interface {
+	// Receive waits for at least one message. After Cancel it returns the remaining deliveries and then io.EOF.
+	Receive(ctx context.Context) ([]Message, error)
+	// Ack acknowledges deliveries without blocking. It may reorder tags.
+	Ack(tags []uint64) error
+	// Cancel asks for the end of deliveries without blocking.
+	Cancel() error
+	// Close requeues the unacknowledged deliveries. It returns nil if the source has received all acknowledgements.
+	Close(ctx context.Context) error
+}
+
+// Destination accepts messages, which it numbers from 1 in the order they are sent. Its methods run concurrently.
+type Destination interface {
+	// Send publishes messages. It blocks under backpressure.
+	Send(ctx context.Context, messages []Message) error
+	// Confirms waits for at least one confirm. It fails once the destination has failed or is closed, and may
+	// return confirms along with the error.
+	Confirms(ctx context.Context) ([]Confirm, error)
+	// Blocked reports whether the destination has a resource alarm. The channel is closed at the next change.
+	Blocked() (bool, <-chan struct{})
+	// Close releases the destination, without waiting any longer than ctx allows.
+	Close(ctx context.Context)
+}
+
+// OpenSource starts a consumer. With noAck, the source expects no acknowledgements.
+type OpenSource func(ctx context.Context, prefetch int, noAck bool) (Source, error)
+
+// OpenDestination connects to a destination and checks that it can be published to.
+type OpenDestination func(ctx context.Context) (Destination, error)
+
+// Confirm is the destination's response to one message.
+type Confirm struct {
+	Seq     uint64
+	Outcome Outcome
+}
+
+// Outcome is what the destination did with a message.
+type Outcome uint8
+
+// The outcomes.
+const (
+	Accepted Outcome = iota
+	Nacked
+	Unroutable
+)
+
+// AckMode selects when a message is acknowledged at the source.
+type AckMode uint8
+
+// The acknowledgement modes. Only OnConfirm survives every failure without loss.
+const (
+	OnConfirm AckMode = iota // after the destination has confirmed the message
+	OnPublish                // after the message has been sent
+	NoAck                    // never: the source removes the message when it delivers it
+)
+
+// ParseAckMode parses the value of the key ack-mode.
+func ParseAckMode(s string) (AckMode, bool) {
+	mode, ok := map[string]AckMode{"on-confirm": OnConfirm, "on-publish": OnPublish, "no-ack": NoAck}[s]
+	return mode, ok
+}
+
+// ErrSkip is returned by Config.Rewrite to acknowledge a message without forwarding it.
+var ErrSkip = errors.New("message skipped")
+
+// Config controls Run. The zero value forwards every message at least once until the context ends.
+type Config struct {
+	AckMode  AckMode
+	Prefetch int // 0 means DefaultPrefetch; it is lowered to fit Limit and the rates
+	MaxBytes int // Run stops receiving while it holds this much; 0 means 64 MiB
+
+	// Limit is the number of messages to move; 0 means no limit. With NoAck, the messages that are delivered
+	// beyond the limit are forwarded too, because they cannot be requeued.
+	Limit int64
+
+	MessageRate, ByteRate float64 // per second; 0 means no limit
+	KeepUnroutable        bool    // hold and retry unroutable messages instead of dropping them
+
+	// Rewrite is called once for each message before it is sent. An error other than ErrSkip ends Run.
+	Rewrite func(*Message) error
+	// Finished is called once a second while there is nothing to forward. Run completes when it returns true.
+	Finished func(context.Context) (bool, error)
+	// Report is called when both ends are open and whenever the statistics change. It must not block.
+	Report func(Stats)
+
+	// ReconnectDelay is the first delay before a failed destination is opened again. With 0, Run returns the failure.
+	ReconnectDelay time.Duration
+	// StopTimeout bounds the wait for confirms after the context has ended; 0 means 10 seconds.
+	StopTimeout time.Duration
+	// UrgentCauses are the causes of the context for which Run returns within 2 seconds.
+	UrgentCauses []error
+}
+
+// DefaultPrefetch is the prefetch count that RabbitMQ's shovels and federation links use.
+const DefaultPrefetch = 1000
+
+// State says whether messages are moving.
+type State uint8
+
+// The states.
+const (
+	Running      State = iota
+	Blocked            // the destination has a resource alarm
+	Retrying           // nacked or unroutable messages are held
+	Reconnecting       // the destination has failed
+)
+
+// Stats describes one call of Run.
+type Stats struct {
+	Forwarded, Bytes int64 // accepted by the destination
+	Dropped          int64 // unroutable or skipped
+	Retries          int64
+	Acked            int64 // settled at the source
+	Pending          int   // received and not yet confirmed
+	State            State
+	Reason           string // why State is not Running
+	Complete         bool   // Limit was reached, or Finished returned true
+}

@@ -1,0 +1,113 @@
+package forward
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// entry is a message that has been received and not yet confirmed.
+type entry struct {
+	Message
+	order       int64 // of arrival
+	counted     bool  // the source has counted a failed delivery of it
+	settled     bool  // the source no longer has it
+	attempts    int
+	interrupted int // destinations that failed while it was in flight
+}
+
+// isolated reports whether the message must be sent alone. A message that makes the destination close the channel
+// would otherwise have its neighbors duplicated on every attempt.
+func (e *entry) isolated() bool { return e.interrupted >= 2 }
+
+func byOrder(a, b *entry) int { return cmp.Compare(a.order, b.order) }
+
+// hasDeliveryCount reports whether a queue with a delivery limit has redelivered the message.
+func hasDeliveryCount(m *Message) bool {
+	if !m.Redelivered {
+		return false
+	}
+	for flag, value := range wire.PropertyValues(m.Properties) {
+		if flag == wire.HasHeaders {
+			_, found := wire.LookupTable(value, "x-delivery-count")
+			return found
+		}
+	}
+	return false
+}
+
+// window holds every entry in exactly one of three places.
+type window struct {
+	waiting  []*entry          // to be sent, oldest first
+	inFlight map[uint64]*entry // by the destination's sequence number
+	held     []*entry          // refused, until the next retry
+	bytes    int
+}
+
+func (w *window) len() int { return len(w.waiting) + len(w.inFlight) + len(w.held) }
+
+// canSend reports whether the first waiting message can join those in flight.
+func (w *window) canSend() bool {
+	if len(w.waiting) == 0 || len(w.inFlight) == 0 {
+		return len(w.waiting) > 0
+	}
+	if len(w.inFlight) == 1 {
+		for _, e := range w.inFlight {
+			if e.isolated() {
+				return false
+			}
+		}
+	}
+	return !w.waiting[0].isolated()
+}
+
+// send moves the first waiting message in flight.
+func (w *window) send(seq uint64) *entry {
+	e := w.waiting[0]
+	w.waiting[0], w.waiting = nil, w.waiting[1:]
+	w.inFlight[seq] = e
+	e.attempts++
+	return e
+}
+
+// retry makes the held messages wait to be sent again.
+func (w *window) retry() {
+	w.waiting, w.held = append(w.waiting, w.held...), nil
+	slices.SortFunc(w.waiting, byOrder)
+}
+
+// interrupt makes the messages in flight wait for the next destination.
+func (w *window) interrupt() {
+	for _, e := range w.inFlight {
+		e.interrupted++
+		w.waiting = append(w.waiting, e)
+	}
+	clear(w.inFlight)
+	slices.SortFunc(w.waiting, byOrder)
+}
+
+// anyCounted reports whether the source has counted a failed delivery of any message.
+func (w *window) anyCounted() bool {
+	all := slices.Concat(w.waiting, w.held, slices.Collect(maps.Values(w.inFlight)))
+	return slices.ContainsFunc(all, func(e *entry) bool { return e.counted })
+}
+
+// abandon forgets the unsent and held messages that a lost source will deliver again. With probe, it keeps
+// one that has been refused, whose acceptance will show that consuming is useful again.
+func (w *window) abandon(probe bool) {
+	forget := func(e *entry) bool {
+		if e.settled {
+			return false
+		}
+		if probe && e.attempts > 0 {
+			probe = false
+			return false
+		}
+		w.bytes -= e.size()
+		return true
+	}
+	w.waiting = slices.DeleteFunc(w.waiting, forget)
+	w.held = slices.DeleteFunc(w.held, forget)
+}
