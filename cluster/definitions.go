@@ -119,6 +119,8 @@ func (d *Definitions) Apply(ctx context.Context, c topology.Command) (topology.R
 		return d.redeclareQueue(ctx, &c.Queue, func() (topology.Result, error) { return d.reviseQueue(ctx, c) })
 	case topology.PauseQueue:
 		return d.pauseQueue(ctx, c)
+	case topology.PauseLink, topology.SetPausedParameter:
+		return d.applyToLink(ctx, c)
 	case topology.DeclareExchange:
 		if err := d.AwaitExchangeCleanup(ctx, c.Exchange.VHost, c.Exchange.Name); err != nil {
 			return topology.Result{}, err

@@ -1045,6 +1045,7 @@ type MetaCommand struct {
 	//	*MetaCommand_Stand
 	//	*MetaCommand_Rebalance
 	//	*MetaCommand_Mqtt
+	//	*MetaCommand_Workers
 	//	*MetaCommand_Imported
 	Body          isMetaCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
@@ -1293,6 +1294,15 @@ func (x *MetaCommand) GetMqtt() []byte {
 	return nil
 }
 
+func (x *MetaCommand) GetWorkers() []byte {
+	if x != nil {
+		if x, ok := x.Body.(*MetaCommand_Workers); ok {
+			return x.Workers
+		}
+	}
+	return nil
+}
+
 func (x *MetaCommand) GetImported() string {
 	if x != nil {
 		if x, ok := x.Body.(*MetaCommand_Imported); ok {
@@ -1394,6 +1404,10 @@ type MetaCommand_Mqtt struct {
 	Mqtt []byte `protobuf:"bytes,23,opt,name=mqtt,proto3,oneof"` // a batch in the encoding of broker/mqttstate; from level 2
 }
 
+type MetaCommand_Workers struct {
+	Workers []byte `protobuf:"bytes,24,opt,name=workers,proto3,oneof"` // a batch in the encoding of broker/workerstate; from level 3
+}
+
 type MetaCommand_Imported struct {
 	Imported string `protobuf:"bytes,30,opt,name=imported,proto3,oneof"` // digest of the definitions that were imported at startup
 }
@@ -1441,6 +1455,8 @@ func (*MetaCommand_Stand) isMetaCommand_Body() {}
 func (*MetaCommand_Rebalance) isMetaCommand_Body() {}
 
 func (*MetaCommand_Mqtt) isMetaCommand_Body() {}
+
+func (*MetaCommand_Workers) isMetaCommand_Body() {}
 
 func (*MetaCommand_Imported) isMetaCommand_Body() {}
 
@@ -2732,7 +2748,8 @@ type MetaSnapshot struct {
 	UserLimits       []*MetaUserLimits      `protobuf:"bytes,12,rep,name=user_limits,json=userLimits,proto3" json:"user_limits,omitempty"`
 	Forgotten        []string               `protobuf:"bytes,13,rep,name=forgotten,proto3" json:"forgotten,omitempty"` // removed nodes, in the order of removal
 	Level            uint64                 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`
-	Mqtt             []byte                 `protobuf:"bytes,15,opt,name=mqtt,proto3" json:"mqtt,omitempty"` // snapshot of broker/mqttstate; empty if MQTT was never used
+	Mqtt             []byte                 `protobuf:"bytes,15,opt,name=mqtt,proto3" json:"mqtt,omitempty"`       // snapshot of broker/mqttstate; empty if MQTT was never used
+	Workers          []byte                 `protobuf:"bytes,16,opt,name=workers,proto3" json:"workers,omitempty"` // snapshot of broker/workerstate; empty if there never was a shovel or federation link
 	Imported         string                 `protobuf:"bytes,30,opt,name=imported,proto3" json:"imported,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -2869,6 +2886,13 @@ func (x *MetaSnapshot) GetLevel() uint64 {
 func (x *MetaSnapshot) GetMqtt() []byte {
 	if x != nil {
 		return x.Mqtt
+	}
+	return nil
+}
+
+func (x *MetaSnapshot) GetWorkers() []byte {
+	if x != nil {
+		return x.Workers
 	}
 	return nil
 }
@@ -3042,7 +3066,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06origin\x18\x01 \x01(\tR\x06origin\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05floor\x18\x03 \x01(\x04R\x05floor\x122\n" +
-	"\bcommands\x18\x04 \x03(\v2\x16.warren.v1.MetaCommandR\bcommands\"\xbc\t\n" +
+	"\bcommands\x18\x04 \x03(\v2\x16.warren.v1.MetaCommandR\bcommands\"\xd8\t\n" +
 	"\vMetaCommand\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1c\n" +
 	"\btopology\x18\x02 \x01(\fH\x00R\btopology\x12)\n" +
@@ -3069,7 +3093,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x05renew\x18\x14 \x01(\v2\x14.warren.v1.MetaRenewH\x00R\x05renew\x12,\n" +
 	"\x05stand\x18\x15 \x01(\v2\x14.warren.v1.MetaStandH\x00R\x05stand\x12\x1e\n" +
 	"\trebalance\x18\x16 \x01(\bH\x00R\trebalance\x12\x14\n" +
-	"\x04mqtt\x18\x17 \x01(\fH\x00R\x04mqtt\x12\x1c\n" +
+	"\x04mqtt\x18\x17 \x01(\fH\x00R\x04mqtt\x12\x1a\n" +
+	"\aworkers\x18\x18 \x01(\fH\x00R\aworkers\x12\x1c\n" +
 	"\bimported\x18\x1e \x01(\tH\x00R\bimportedB\x06\n" +
 	"\x04body\"\xc5\x01\n" +
 	"\bMetaForm\x12\x1d\n" +
@@ -3173,7 +3198,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05floor\x18\x03 \x01(\x04R\x05floor\x12\x12\n" +
 	"\x04done\x18\x04 \x03(\x04R\x04done\x12\x1b\n" +
-	"\tlast_mqtt\x18\x05 \x01(\x04R\blastMqtt\"\xf9\x04\n" +
+	"\tlast_mqtt\x18\x05 \x01(\x04R\blastMqtt\"\x93\x05\n" +
 	"\fMetaSnapshot\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x1d\n" +
 	"\n" +
@@ -3193,7 +3218,8 @@ const file_meta_proto_rawDesc = "" +
 	"userLimits\x12\x1c\n" +
 	"\tforgotten\x18\r \x03(\tR\tforgotten\x12\x14\n" +
 	"\x05level\x18\x0e \x01(\x04R\x05level\x12\x12\n" +
-	"\x04mqtt\x18\x0f \x01(\fR\x04mqtt\x12\x1a\n" +
+	"\x04mqtt\x18\x0f \x01(\fR\x04mqtt\x12\x18\n" +
+	"\aworkers\x18\x10 \x01(\fR\aworkers\x12\x1a\n" +
 	"\bimported\x18\x1e \x01(\tR\bimported\"\xd8\x01\n" +
 	"\n" +
 	"MetaLedger\x12\x1d\n" +
@@ -3367,6 +3393,7 @@ func file_meta_proto_init() {
 		(*MetaCommand_Stand)(nil),
 		(*MetaCommand_Rebalance)(nil),
 		(*MetaCommand_Mqtt)(nil),
+		(*MetaCommand_Workers)(nil),
 		(*MetaCommand_Imported)(nil),
 	}
 	type x struct{}

@@ -65,6 +65,8 @@ func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list
 		list = objects(s, []Node{s.ownNode(ctx, &req.Ranges)})
 	case nodequery.ClusterView:
 		list = objects(s, []Sight{local.Sight()})
+	case nodequery.Workers:
+		list = objects(s, s.ownWorkers())
 	case nodequery.Audit:
 		list = append(s.changes.all(), s.byClients.all()...)
 	case nodequery.Log:

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/worker"
 )
 
 // Definitions are the cluster's vhosts, exchanges, queues and bindings. They are
@@ -98,6 +99,8 @@ type Config struct {
 	Observer    Observer      // of what it serves
 	Local       Local
 	MQTT        MQTT // optional
+	// Workers returns the supervisor of shovels and federation links, or nil while the node starts. It is optional.
+	Workers func() *worker.Supervisor
 
 	Authenticator Authenticator
 	// Penalty takes the time that a refused login costs, before it is answered; nil: none.

@@ -34,6 +34,8 @@ const (
 	kindClearParameter
 	kindReviseQueue
 	kindPauseQueue
+	kindSetPausedParameter
+	kindPauseLink
 )
 
 // EncodeCommand is the form of a command in the meta group's log: a version byte, a
@@ -68,6 +70,15 @@ func EncodeCommand(c Command) []byte {
 	case SetParameter:
 		w.byte(kindSetParameter)
 		w.parameter(&c.Parameter)
+	case SetPausedParameter:
+		w.byte(kindSetPausedParameter)
+		w.parameter(&c.Parameter)
+	case PauseLink:
+		w.byte(kindPauseLink)
+		w.string(c.VHost)
+		w.string(c.Component)
+		w.string(c.Name)
+		w.bool(c.Paused)
 	case ClearParameter:
 		w.byte(kindClearParameter)
 		w.string(c.VHost)
@@ -158,6 +169,10 @@ func (r *reader) command() Command {
 		return ClearPolicy{VHost: r.string(), Operator: r.bool(), Name: r.string()}
 	case kindSetParameter:
 		return SetParameter{r.parameter()}
+	case kindSetPausedParameter:
+		return SetPausedParameter{r.parameter()}
+	case kindPauseLink:
+		return PauseLink{VHost: r.string(), Component: r.string(), Name: r.string(), Paused: r.bool()}
 	case kindClearParameter:
 		return ClearParameter{VHost: r.string(), Component: r.string(), Name: r.string()}
 	case kindDropVolatile:

@@ -11,15 +11,16 @@ func (t *Topology) Level() uint64 { return t.level }
 // SetLevel returns the changes that the new rules make to existing definitions.
 func (t *Topology) SetLevel(n uint64) (changes []Change) {
 	rematch := (t.level < level.Second) != (n < level.Second) // patterns match differently
-	groups := t.level < level.Third && n >= level.Third
+	third := t.level < level.Third && n >= level.Third
 	t.level = n
 	for _, name := range t.VHosts() {
 		if v := t.vhosts[name]; rematch && len(v.policies.user.byName)+len(v.policies.operator.byName) > 0 {
 			changes = append(changes, t.policiesChanged(v)...)
 		}
 	}
-	if groups {
+	if third {
 		changes = append(changes, t.groupsTurnedOn()...)
+		changes = append(changes, t.linksTurnedOn()...)
 	}
 	return changes
 }

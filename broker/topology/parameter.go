@@ -7,7 +7,7 @@ import (
 )
 
 // Parameter is a runtime parameter: JSON that clients, plugins and tools keep with the
-// definitions. The definitions keep it, and give it no meaning.
+// definitions. They do not interpret its value. Shovels and federation upstreams also have a Link.
 type Parameter struct {
 	VHost     string // "" for one of the whole cluster
 	Component string // likewise
@@ -33,6 +33,7 @@ func (t *Topology) setParameter(c SetParameter) (Result, error) {
 	if old, known := t.parameters[p.key()]; known && sameJSON(old.Value, p.Value) {
 		return Result{}, nil
 	}
+	t.reviseLink(p.key())
 	t.parameters[p.key()] = p
 	return Result{Changes: []Change{{Kind: ParametersChanged, VHost: p.VHost}}}, nil
 }
@@ -46,6 +47,7 @@ func (t *Topology) clearParameter(c ClearParameter) (Result, error) {
 		return Result{}, refuse(ErrNotFound, "Parameter does not exist")
 	}
 	delete(t.parameters, key)
+	delete(t.links, key)
 	return Result{Changes: []Change{{Kind: ParametersChanged, VHost: c.VHost}}}, nil
 }
 
@@ -90,6 +92,7 @@ func (t *Topology) ClusterName(configured string) string {
 
 func (t *Topology) forgetParameters(vhost string) {
 	maps.DeleteFunc(t.parameters, func(k parameterKey, _ Parameter) bool { return k.vhost == vhost })
+	maps.DeleteFunc(t.links, func(k parameterKey, _ Link) bool { return k.vhost == vhost })
 }
 
 func (w *writer) parameter(p *Parameter) {

@@ -12,7 +12,7 @@ const snapshotVersion = 1
 
 // AppendSnapshot appends the whole state to dst: version, the last queue id and serial,
 // then each vhost with its limits, policies, exchanges, queues and bindings, then the
-// parameters, all in sorted order.
+// parameters and their links, all in sorted order.
 func (t *Topology) AppendSnapshot(dst []byte) []byte {
 	w := &writer{buf: append(dst, snapshotVersion)}
 	w.uint(uint64(t.lastID))
@@ -50,6 +50,7 @@ func (t *Topology) AppendSnapshot(dst []byte) []byte {
 	for i := range parameters {
 		w.parameter(&parameters[i])
 	}
+	t.appendLinks(w, parameters)
 	return w.buf
 }
 
@@ -69,6 +70,7 @@ func RestoreTopology(snapshot []byte) (*Topology, error) {
 		}
 	}
 	t.restoreParameters(r)
+	t.restoreLinks(r)
 	if err := r.end(); err != nil {
 		return nil, err
 	}

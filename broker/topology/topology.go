@@ -33,7 +33,9 @@ type Topology struct {
 	homes  index // transient queues by the node they live at
 	groups index // replicated queues by their group
 
-	parameters map[parameterKey]Parameter
+	parameters   map[parameterKey]Parameter
+	links        map[parameterKey]Link // of the shovels and upstreams that were set, paused or resumed at level 3
+	linkRevision uint64                // the last Link.Revision
 
 	lastID queue.ID
 	serial uint64 // of the last exchange or binding
@@ -59,6 +61,7 @@ func empty() *Topology {
 		groups: make(index),
 
 		parameters: make(map[parameterKey]Parameter),
+		links:      make(map[parameterKey]Link),
 		level:      level.Known,
 	}
 }
@@ -130,6 +133,10 @@ func (t *Topology) Apply(c Command) (Result, error) {
 		return t.clearPolicy(c)
 	case SetParameter:
 		return t.setParameter(c)
+	case SetPausedParameter:
+		return t.setPausedParameter(c)
+	case PauseLink:
+		return t.pauseLink(c)
 	case ClearParameter:
 		return t.clearParameter(c)
 	case DeclareExchange:

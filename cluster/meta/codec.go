@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/workerstate"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -42,7 +43,7 @@ func (s *state) snapshot() ([]byte, error) {
 	p := &pb.MetaSnapshot{
 		Applied: s.applied, ClusterId: s.clusterID, Expect: uint32(s.expect),
 		Topology: s.topology.AppendSnapshot(nil), LastGroup: s.lastGroup, Origins: s.sessions.toProto(),
-		Forgotten: s.forgotten, Level: s.level, Imported: s.imported, Mqtt: s.mqtt.Snapshot(),
+		Forgotten: s.forgotten, Level: s.level, Imported: s.imported, Mqtt: s.mqtt.Snapshot(), Workers: s.workers.Snapshot(),
 	}
 	for _, u := range s.sortedUsers() {
 		p.Users = append(p.Users, userToProto(u))
@@ -86,6 +87,9 @@ func restoreState(b []byte, known uint64) (*state, error) {
 	s := newState()
 	if s.mqtt, err = mqttstate.Restore(p.GetMqtt()); err != nil {
 		return nil, fmt.Errorf("restore MQTT state: %w", err)
+	}
+	if s.workers, err = workerstate.Restore(p.GetWorkers()); err != nil {
+		return nil, fmt.Errorf("restore shovels and federation links: %w", err)
 	}
 	s.applied, s.clusterID, s.expect = p.GetApplied(), p.GetClusterId(), int(p.GetExpect())
 	s.topology, s.lastGroup, s.sessions = t, p.GetLastGroup(), sessionsFromProto(p.GetOrigins())

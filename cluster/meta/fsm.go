@@ -33,12 +33,13 @@ type fsm struct {
 	logBytes  atomic.Int64  // of entries since the last snapshot
 	lastBytes atomic.Int64  // of the last snapshot
 
-	order     sync.Mutex // watchers are called in the order of the log; taken before mu
-	watchers  []func([]topology.Change)
-	groups    []func([]GroupInfo)
-	permitted []func(user string)
-	limited   []func(user string, limits map[string]int64)
-	evicted   []func(mqttstate.Eviction)
+	order      sync.Mutex // watchers are called in the order of the log; taken before mu
+	watchers   []func([]topology.Change)
+	groups     []func([]GroupInfo)
+	permitted  []func(user string)
+	limited    []func(user string, limits map[string]int64)
+	evicted    []func(mqttstate.Eviction)
+	reassigned []func()
 
 	mu     sync.RWMutex
 	state  *state
@@ -132,6 +133,11 @@ func (f *fsm) notify(eff effects) {
 			}
 		}
 	}
+	if eff.reassigned {
+		for _, watch := range f.reassigned {
+			watch()
+		}
+	}
 	if eff.groups {
 		for _, watch := range f.groups {
 			watch(f.groupList())
@@ -192,7 +198,7 @@ func (f *fsm) Restore(from io.ReadCloser) error {
 	f.state = s
 	f.defined.Store(s.applied)
 	f.mu.Unlock()
-	f.notify(effects{changes: s.topology.Contents(), groups: true, permitted: []string{""}, limited: limited, evictions: evictions})
+	f.notify(effects{changes: s.topology.Contents(), groups: true, permitted: []string{""}, limited: limited, evictions: evictions, reassigned: true})
 	f.order.Unlock()
 	f.reach()
 

@@ -33,6 +33,7 @@ type leaderState struct {
 	uneven          time.Time               // since when some nodes lead more queues than others; zero: they do not
 	underReplicated map[uint64]int          // the size that a policy requests, for groups that cannot reach it
 	warnedOfOptIns  bool
+	workers         workerTimers
 }
 
 // lead runs housekeeping while this node leads the meta group.
@@ -92,6 +93,7 @@ func (t *leaderState) housekeep(ctx context.Context) error {
 		t.groups(ctx, v),
 		t.transients(ctx, v),
 		t.mqttSessions(ctx, v),
+		t.assignWorkers(ctx, v),
 		t.reinstate(ctx, v),
 		t.lifetimes(ctx, v),
 	)

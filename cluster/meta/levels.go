@@ -74,6 +74,8 @@ func (t *leaderState) raise(ctx context.Context, v view) error {
 				continue
 			}
 			t.m.log.Warn(changed, "vhost", c.VHost, "queue", c.Queue.Name)
+		case topology.ParametersChanged:
+			t.m.warnOfPausedLinks(c.VHost)
 		case topology.ExchangeChanged:
 			t.m.log.Warn(changed, "vhost", c.VHost, "exchange", c.Exchange.Name)
 		}

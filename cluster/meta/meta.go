@@ -29,6 +29,7 @@ type Meta struct {
 	barriers     *barriers
 	lease        *Lease
 	mqtt         *MQTTStore
+	workers      WorkerStore
 	grants       grants
 	calls        calls
 	began        time.Time     // to look for a cluster
@@ -62,6 +63,7 @@ func New(cfg Config) (*Meta, error) {
 	m.lease = newLease(func(ctx context.Context) error { return m.AwaitVisible(ctx, m.fsm.defined.Load()) })
 	m.appender = newAppender(cfg.Self.ID, &m.calls)
 	m.mqtt = newMQTTStore(m)
+	m.workers.m = m
 	m.fsm = &fsm{
 		state: newState(), committed: m.committed, finish: m.proposals.finish, restored: m.proposals.restored,
 		reached: m.reached, refused: m.refuse, self: m.mqtt.process,

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/workerstate"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -40,6 +41,7 @@ type state struct {
 	imported    string   // digest of the definitions that were imported last at a start
 	sessions    sessions
 	mqtt        *mqttstate.State
+	workers     *workerstate.State
 }
 
 type permissionKey struct{ user, vhost string }
@@ -59,6 +61,7 @@ func newState() *state {
 		groups:      make(map[uint64]GroupInfo),
 		sessions:    make(sessions),
 		mqtt:        mqttstate.New(),
+		workers:     workerstate.New(),
 		level:       level.First,
 		known:       level.Known,
 	}
@@ -66,10 +69,11 @@ func newState() *state {
 
 // outcome is what a command came to.
 type outcome struct {
-	index  uint64
-	result topology.Result
-	mqtt   []mqttstate.Outcome // of the commands in an MQTT batch
-	err    error
+	index    uint64
+	result   topology.Result
+	mqtt     []mqttstate.Outcome // of the commands in an MQTT batch
+	accepted []bool              // of the commands in a batch of broker/workerstate
+	err      error
 }
 
 // commandResult is the outcome of a command, identified by its origin, epoch and number.
@@ -81,12 +85,13 @@ type commandResult struct {
 
 // effects is what an entry came to.
 type effects struct {
-	results   []commandResult // none for a command that was applied before
-	changes   []topology.Change
-	groups    bool     // groups or nodes changed
-	permitted []string // users whose permissions changed; "" for all
-	limited   []string // users whose limits may have changed
-	evictions []mqttstate.Eviction
+	results    []commandResult // none for a command that was applied before
+	changes    []topology.Change
+	groups     bool     // groups or nodes changed
+	permitted  []string // users whose permissions changed; "" for all
+	limited    []string // users whose limits may have changed
+	evictions  []mqttstate.Eviction
+	reassigned bool // the assignments of shovels and federation links changed
 }
 
 func (s *state) apply(index uint64, e *pb.MetaEntry) effects {
@@ -105,9 +110,12 @@ func (s *state) apply(index uint64, e *pb.MetaEntry) effects {
 				continue
 			}
 			out := outcome{index: index}
-			if _, ok := c.GetBody().(*pb.MetaCommand_Mqtt); ok {
+			switch body := c.GetBody().(type) {
+			case *pb.MetaCommand_Mqtt:
 				out.result, out.mqtt, out.err = s.applyMQTT(rec, c, &eff)
-			} else {
+			case *pb.MetaCommand_Workers:
+				out.result, out.accepted, out.err = s.applyWorkers(body.Workers, &eff)
+			default:
 				out.result, out.err = s.command(index, c, &eff)
 			}
 			if s.unsupported != nil {

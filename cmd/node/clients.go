@@ -95,6 +95,7 @@ func (n *Node) serveClients(p *parts) error {
 	if n.cfg.Log != nil && n.cfg.Log.Published() != nil {
 		p.start("log exchange", n.publishLog)
 	}
+	n.startWorkers(p, broker)
 	p.start("maintenance", n.maintain)
 	n.ready.Store(true)
 	n.logger.Info("started TCP listener on " + n.clients.Addr().String()) // scripts wait for these words

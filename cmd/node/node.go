@@ -29,6 +29,7 @@ import (
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/transient"
+	"github.com/warrenmq/warren/broker/worker"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cluster/edge"
@@ -88,10 +89,11 @@ type Node struct {
 	scraped httpserver.Service // metrics and probes
 
 	clients    *listener.Suspendable
-	clientsTLS *listener.Suspendable       // nil without TLS
-	clientTLS  *tls.Config                 // for clientsTLS
-	broker     atomic.Pointer[core.Broker] // nil before clients are served
-	mqtt       atomic.Pointer[mqtt.Server] // nil before clients are served
+	clientsTLS *listener.Suspendable             // nil without TLS
+	clientTLS  *tls.Config                       // for clientsTLS
+	broker     atomic.Pointer[core.Broker]       // nil before clients are served
+	mqtt       atomic.Pointer[mqtt.Server]       // nil before clients are served
+	workers    atomic.Pointer[worker.Supervisor] // nil before clients are served
 	plugins    *runner.Runner
 	frontEnds  frontEnds
 	peerAddr   string

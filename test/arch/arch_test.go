@@ -37,6 +37,8 @@ var mayImport = map[string][]string{
 		"broker/mqttstate", "broker/queue", "broker/topicfilter",
 	},
 	"broker/topicfilter": {},
+	"broker/workerstate": {"broker/topology"},
+	"broker/worker":      {"broker/events", "broker/level", "broker/topology", "broker/workerstate"},
 	"broker/transient": {
 		"broker/queue", "broker/leader", "broker/transient",
 	},
@@ -63,7 +65,7 @@ var mayImport = map[string][]string{
 	"cluster/membership": {"cluster/membership", "cluster/security"},
 	"cluster/placement":  {},
 	"cluster": {
-		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/filter", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/mqttstate", "broker/quota",
+		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/filter", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/mqttstate", "broker/quota", "broker/workerstate",
 	},
 	"cmd/datadir": {"cluster/log", "cluster/group", "cluster/meta"},
 	"cmd/process": {},
@@ -153,7 +155,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages hold no clock, no socket, no file and no goroutine's tools.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"broker/filter", "broker/selector", "broker/selector/jms", "broker/wire", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
+	pure := []string{"broker/filter", "broker/selector", "broker/selector/jms", "broker/wire", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
 	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall"}
 	for _, pkg := range pure {
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))

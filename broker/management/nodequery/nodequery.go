@@ -34,7 +34,8 @@ const (
 	Node        Kind = "node"
 	ClusterView Kind = "sight"
 	Audit       Kind = "audit"
-	Stuck       Kind = "stuck" // clients of the user Name, or all, and at most Limit queues of VHosts
+	Stuck       Kind = "stuck"   // clients of the user Name, or all, and at most Limit queues of VHosts
+	Workers     Kind = "workers" // shovels and federation links
 	Rebalance   Kind = "leaders, where they shall be"
 	ResetStats  Kind = "figures, sampled anew" // of the node Name, or all
 

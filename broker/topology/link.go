@@ -1,0 +1,178 @@
+package topology
+
+import (
+	"math"
+
+	"github.com/warrenmq/warren/broker/level"
+)
+
+// The components of the parameters that make the cluster move messages.
+const (
+	ShovelComponent   = "shovel"
+	UpstreamComponent = "federation-upstream"
+)
+
+// IsLink reports whether the parameters of a component are shovels or federation upstreams.
+func IsLink(component string) bool {
+	return component == ShovelComponent || component == UpstreamComponent
+}
+
+// Pause is the reason that a shovel or federation upstream is paused.
+type Pause uint8
+
+// The values are stored and must not change.
+const (
+	NotPaused        Pause = iota
+	PausedByOperator       // with PauseLink
+	PausedByImport         // with SetPausedParameter
+	PausedByUpgrade        // stored below level 3, when it had no effect
+)
+
+// Link is the state of a shovel or federation upstream, apart from the value of its parameter.
+type Link struct {
+	// Revision increases when the value changes, and when the parameter is deleted and created again.
+	Revision uint64
+	Pause    Pause
+}
+
+// PauseLink pauses or resumes a shovel or federation upstream. Repeating it changes nothing.
+type PauseLink struct {
+	VHost, Component, Name string
+	Paused                 bool
+}
+
+// SetPausedParameter is SetParameter for a shovel or federation upstream that must not start. If the parameter
+// already has this value, nothing changes, so repeating an import does not undo a resume.
+type SetPausedParameter struct{ Parameter Parameter }
+
+func (PauseLink) command()          {}
+func (SetPausedParameter) command() {}
+
+// RequireLinks refuses PauseLink and SetPausedParameter below the level that introduces them. The proposer must
+// call it, because an older node cannot decode these commands.
+func (t *Topology) RequireLinks() error {
+	return t.RequireLevel(level.Third, "pausing or resuming a shovel or federation upstream")
+}
+
+// Link returns the state of a shovel or federation upstream.
+func (t *Topology) Link(vhost, component, name string) (Link, bool) {
+	key := parameterKey{vhost, component, name}
+	if _, known := t.parameters[key]; !known || !IsLink(component) {
+		return Link{}, false
+	}
+	return t.link(key), true
+}
+
+// link returns the state of an existing parameter. Only parameters from before level 3 have no entry.
+func (t *Topology) link(key parameterKey) Link {
+	if l, ok := t.links[key]; ok {
+		return l
+	}
+	return Link{Pause: PausedByUpgrade}
+}
+
+// HasLinks reports whether there is any shovel or federation upstream.
+func (t *Topology) HasLinks() bool {
+	if len(t.links) > 0 {
+		return true
+	}
+	for key := range t.parameters {
+		if IsLink(key.component) {
+			return true
+		}
+	}
+	return false
+}
+
+// reviseLink records a new value of a parameter. It must be called before the value is stored.
+func (t *Topology) reviseLink(key parameterKey) {
+	if t.level < level.Third || !IsLink(key.component) {
+		return
+	}
+	old, _ := t.Link(key.vhost, key.component, key.name)
+	t.linkRevision++
+	t.links[key] = Link{Revision: t.linkRevision, Pause: old.Pause}
+}
+
+func (t *Topology) setPausedParameter(c SetPausedParameter) (Result, error) {
+	if err := t.RequireLinks(); err != nil {
+		return Result{}, err
+	}
+	if !IsLink(c.Parameter.Component) {
+		return Result{}, refuse(ErrPreconditionFailed, "a parameter of component '%s' cannot be paused", c.Parameter.Component)
+	}
+	r, err := t.setParameter(SetParameter(c))
+	if l := t.links[c.Parameter.key()]; len(r.Changes) > 0 && l.Pause == NotPaused {
+		t.links[c.Parameter.key()] = Link{Revision: l.Revision, Pause: PausedByImport}
+	}
+	return r, err
+}
+
+func (t *Topology) pauseLink(c PauseLink) (Result, error) {
+	if err := t.RequireLinks(); err != nil {
+		return Result{}, err
+	}
+	l, known := t.Link(c.VHost, c.Component, c.Name)
+	if !known {
+		return Result{}, refuse(ErrNotFound, "no %s '%s' in vhost '%s'", c.Component, c.Name, c.VHost)
+	}
+	pause := NotPaused
+	if c.Paused {
+		pause = PausedByOperator
+	}
+	if l.Pause == pause {
+		return Result{}, nil
+	}
+	if l.Revision == 0 {
+		t.linkRevision++
+		l.Revision = t.linkRevision
+	}
+	t.links[parameterKey{c.VHost, c.Component, c.Name}] = Link{Revision: l.Revision, Pause: pause}
+	return Result{Changes: []Change{{Kind: ParametersChanged, VHost: c.VHost}}}, nil
+}
+
+// linksTurnedOn returns a change for each virtual host that has a shovel or federation upstream.
+func (t *Topology) linksTurnedOn() (changes []Change) {
+	for _, p := range t.Parameters() {
+		if IsLink(p.Component) && (len(changes) == 0 || changes[len(changes)-1].VHost != p.VHost) {
+			changes = append(changes, Change{Kind: ParametersChanged, VHost: p.VHost})
+		}
+	}
+	return changes
+}
+
+// appendLinks ends a snapshot with the state of each link, in the order of the parameters. It writes nothing until
+// a link is set or resumed at level 3, so older versions can read the snapshots of the lower levels.
+func (t *Topology) appendLinks(w *writer, parameters []Parameter) {
+	if t.linkRevision == 0 {
+		return
+	}
+	w.uint(t.linkRevision)
+	for i := range parameters {
+		if p := &parameters[i]; IsLink(p.Component) {
+			l := t.link(p.key())
+			w.uint(l.Revision)
+			w.uint(uint64(l.Pause))
+		}
+	}
+}
+
+func (t *Topology) restoreLinks(r *reader) {
+	if len(r.buf) == 0 {
+		return
+	}
+	if t.linkRevision = r.uint(math.MaxUint64); t.linkRevision == 0 {
+		r.fail("links without a revision")
+	}
+	for _, p := range t.Parameters() {
+		if !IsLink(p.Component) {
+			continue
+		}
+		l := Link{Revision: r.uint(t.linkRevision), Pause: Pause(r.uint(uint64(PausedByUpgrade)))}
+		if l.Revision > 0 {
+			t.links[p.key()] = l
+		} else if l.Pause != PausedByUpgrade {
+			r.fail("link without a revision")
+		}
+	}
+}

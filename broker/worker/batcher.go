@@ -1,0 +1,97 @@
+package worker
+
+import (
+	"context"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/workerstate"
+)
+
+// maxBatch is the number of commands in one log entry. With the largest checkpoints, it is about 0.5 MiB.
+const maxBatch = 512
+
+// batcher sends the commands of all workers on a node, with one batch in flight, so that they share commits.
+// Its queue is bounded by the number of workers, because each waits for the result of its command.
+type batcher struct {
+	store Store
+	wake  chan struct{}
+
+	mu       sync.Mutex
+	waiting  []submission
+	sequence uint64
+}
+
+type submission struct {
+	command workerstate.Command
+	done    func(error) // with ErrFenced if the command was refused; must not block
+}
+
+func (b *batcher) submit(c workerstate.Command, done func(error)) {
+	b.mu.Lock()
+	b.sequence++
+	c.Sequence = b.sequence
+	b.waiting = append(b.waiting, submission{c, done})
+	b.mu.Unlock()
+	signal(b.wake)
+}
+
+// apply submits a command and waits for its result.
+func (b *batcher) apply(ctx context.Context, c workerstate.Command) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	result := make(chan error, 1)
+	b.submit(c, func(err error) { result <- err })
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// run sends batches until ctx ends, and then fails the commands that are left.
+func (b *batcher) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		select {
+		case <-b.wake:
+		case <-ctx.Done():
+		}
+		for next := b.take(); len(next) > 0; next = b.take() {
+			b.send(ctx, next)
+		}
+	}
+}
+
+func (b *batcher) take() (next []submission) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.waiting) <= maxBatch {
+		next, b.waiting = b.waiting, nil
+	} else {
+		next, b.waiting = b.waiting[:maxBatch], b.waiting[maxBatch:]
+	}
+	return next
+}
+
+func (b *batcher) send(ctx context.Context, next []submission) {
+	batch := make([]workerstate.Command, len(next))
+	for i := range next {
+		batch[i] = next[i].command
+	}
+	accepted, err := b.store.Apply(ctx, batch)
+	for i, s := range next {
+		if err == nil && !accepted[i] {
+			s.done(ErrFenced)
+		} else {
+			s.done(err)
+		}
+	}
+}
+
+func signal(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,94 @@
+package worker
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/workerstate"
+)
+
+// defined is a worker that the definitions call for. It is not modified.
+type defined struct {
+	Spec
+	topology.Link
+	since time.Time // when this node first saw this Link
+}
+
+// runnable reports whether the worker's owner should run it.
+func (d *defined) runnable() bool { return d.Pause == topology.NotPaused && d.Err == nil }
+
+// catalog caches the providers' lists of workers.
+type catalog struct {
+	definitions Definitions
+	providers   map[Kind]Provider
+	outdated    atomic.Bool
+	inUse       atomic.Bool // there was a shovel or upstream at the last change of parameters
+
+	mu      sync.Mutex
+	workers map[Key]*defined // replaced, never modified
+	wanted  []workerstate.Wanted
+}
+
+// changed takes note of changed definitions, and reports whether they can affect a worker.
+// Calls must not overlap.
+func (c *catalog) changed(changes []topology.Change) (relevant bool) {
+	var parameters bool
+	for _, change := range changes {
+		switch change.Kind {
+		case topology.Reset, topology.ParametersChanged, topology.VHostRemoved:
+			parameters = true
+		case topology.BindingAdded, topology.BindingRemoved:
+		default:
+			relevant = relevant || c.inUse.Load()
+		}
+	}
+	if parameters {
+		c.definitions.View(func(t *topology.Topology) {
+			inUse := t.Level() >= level.Third && t.HasLinks()
+			relevant = c.inUse.Swap(inUse) || inUse
+		})
+	}
+	if relevant {
+		c.outdated.Store(true)
+	}
+	return relevant
+}
+
+// current returns the defined workers, by key and as a sorted list.
+func (c *catalog) current() (map[Key]*defined, []workerstate.Wanted) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.outdated.Swap(false) {
+		c.workers, c.wanted = c.list(), nil
+		for _, key := range slices.SortedFunc(maps.Keys(c.workers), Key.Compare) {
+			d := c.workers[key]
+			c.wanted = append(c.wanted, workerstate.Wanted{Key: key, Revision: d.Revision, KeepCheckpoint: d.KeepCheckpoint, Sticky: d.Sticky})
+		}
+	}
+	return c.workers, c.wanted
+}
+
+func (c *catalog) list() map[Key]*defined {
+	workers, now := make(map[Key]*defined, len(c.workers)), time.Now()
+	c.definitions.View(func(t *topology.Topology) {
+		if t.Level() < level.Third || !t.HasLinks() {
+			return
+		}
+		for kind, provider := range c.providers {
+			for _, spec := range provider.Specs(t) {
+				link, _ := t.Link(spec.Key.VHost, kind.Component(), spec.Parameter)
+				d := &defined{Spec: spec, Link: link, since: now}
+				if old := c.workers[spec.Key]; old != nil && old.Link == link {
+					d.since = old.since
+				}
+				workers[spec.Key] = d
+			}
+		}
+	})
+	return workers
+}

@@ -1,0 +1,50 @@
+package worker
+
+import (
+	"maps"
+	"time"
+
+	"github.com/warrenmq/warren/broker/events"
+)
+
+// The keys, fields and state names of the events are RabbitMQ's. Only the state "paused" is new.
+
+func publishStatus(p events.Publisher, spec *Spec, state State, reason string) {
+	if !p.Wanted() {
+		return
+	}
+	fields := eventFields(spec)
+	fields["status"] = string(state)
+	if spec.Key.Kind == Shovel {
+		fields["type"] = "dynamic"
+		if state == Failed {
+			fields["status"], fields["reason"] = "terminated", reason
+		}
+		p.Publish("shovel.worker.status", fields)
+		return
+	}
+	fields["timestamp"] = time.Now().Format(time.DateTime)
+	if state == Failed {
+		fields["status"], fields["error"] = "error", reason
+	}
+	p.Publish("federation.link.status", fields)
+}
+
+func publishRemoved(p events.Publisher, spec *Spec) {
+	switch {
+	case !p.Wanted():
+	case spec.Key.Kind == Shovel:
+		p.Publish("shovel.worker.removed", events.Fields{"name": spec.Key.Name, "vhost": spec.Key.VHost})
+	default:
+		p.Publish("federation.link.removed", eventFields(spec))
+	}
+}
+
+func eventFields(spec *Spec) events.Fields {
+	fields := events.Fields{"vhost": spec.Key.VHost}
+	maps.Copy(fields, spec.Info)
+	if spec.Key.Kind == Shovel {
+		fields["name"] = spec.Key.Name
+	}
+	return fields
+}

@@ -1,0 +1,223 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/workerstate"
+)
+
+const (
+	// maxBackoff is the longest delay between attempts, unless the worker's ReconnectDelay is longer.
+	maxBackoff = time.Minute
+	// stableAfter is how long an attempt must have been running for its failure to count as the first one.
+	stableAfter = 10 * time.Second
+	// finishRetry is the delay between attempts to delete the parameter of a finished worker.
+	finishRetry = time.Second
+)
+
+// slot is a worker that is assigned to this node, or that is still stopping here.
+type slot struct {
+	s      *Supervisor
+	logger *slog.Logger
+	run    *run // guarded by Supervisor.mu
+
+	mu         sync.Mutex
+	defined    *defined
+	assignment workerstate.Assignment
+	state      State
+	reason     string
+	since      time.Time
+	attempt    *Handle // nil between attempts
+	forwarded  uint64  // by the attempts that have ended
+	failures   uint64
+}
+
+// run is a series of attempts with one definition and one assignment. It ends only when it is stopped.
+type run struct {
+	*defined
+	assignment workerstate.Assignment
+	cancel     context.CancelCauseFunc
+	ended      atomic.Bool
+}
+
+func newSlot(s *Supervisor, key Key) *slot {
+	return &slot{s: s, logger: s.cfg.Logger.With("kind", string(key.Kind), "vhost", key.VHost, "name", key.Name)}
+}
+
+func (sl *slot) idle() bool { return sl.run == nil || sl.run.ended.Load() }
+
+func (sl *slot) stop(cause error) {
+	if sl.run != nil {
+		sl.run.cancel(cause)
+	}
+}
+
+// adopt sets what the next run uses. The slot must be idle.
+func (sl *slot) adopt(d *defined, a workerstate.Assignment) {
+	sl.run = nil
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	sl.defined, sl.assignment = d, a
+}
+
+func (sl *slot) start() {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	r := &run{defined: sl.defined, assignment: sl.assignment, cancel: cancel}
+	sl.run = r
+	sl.set(Starting, "")
+	sl.s.runs.Go(func() {
+		sl.supervise(ctx, r)
+		sl.logger.Info("shovel or federation link stopped", "reason", context.Cause(ctx))
+		r.ended.Store(true)
+		signal(sl.s.wake)
+	})
+}
+
+// supervise makes attempts until ctx ends. During a retry the state stays Failed, so that the reason remains visible
+// for as long as the worker is down.
+func (sl *slot) supervise(ctx context.Context, r *run) {
+	for delay := r.ReconnectDelay; ctx.Err() == nil; delay = max(r.ReconnectDelay, min(2*delay, maxBackoff)) {
+		ranFor, err := sl.try(ctx, r)
+		if errors.Is(err, ErrFinished) {
+			sl.finish(ctx, r)
+			break
+		}
+		if ctx.Err() != nil {
+			break
+		}
+		sl.set(Failed, err.Error())
+		if r.ReconnectDelay <= 0 {
+			break
+		}
+		if ranFor >= stableAfter {
+			delay = r.ReconnectDelay
+		}
+		sleep(ctx, delay+rand.N(delay/4+1)) // links that failed together do not reconnect together
+	}
+	<-ctx.Done()
+}
+
+// try makes one attempt, and returns how long it was Running. The error is never nil.
+func (sl *slot) try(ctx context.Context, r *run) (ranFor time.Duration, err error) {
+	h := &Handle{logger: sl.logger, save: func(ctx context.Context, checkpoint []byte) error {
+		return sl.s.batcher.apply(ctx, workerstate.Command{Action: workerstate.Save, Key: r.Key, Assignment: r.assignment, Checkpoint: checkpoint})
+	}}
+	h.running = func() { sl.setRunning(h) }
+	var record workerstate.Record
+	sl.s.cfg.Store.Read(func(s *workerstate.State) { record, _ = s.Record(r.Key) })
+	if record.Owner != r.assignment { // the checkpoint may belong to a later assignment
+		<-ctx.Done()
+		return 0, context.Cause(ctx)
+	}
+	h.checkpoint = record.Checkpoint
+
+	sl.mu.Lock()
+	sl.attempt = h
+	sl.mu.Unlock()
+	err = sl.call(ctx, r, h)
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	sl.attempt = nil
+	sl.forwarded += h.Stats().Forwarded
+	if ctx.Err() == nil && !errors.Is(err, ErrFinished) {
+		sl.failures++
+	}
+	if sl.state == Running {
+		ranFor = time.Since(sl.since)
+	}
+	return ranFor, err
+}
+
+// call runs the provider. A panic fails the worker instead of the node.
+func (sl *slot) call(ctx context.Context, r *run, h *Handle) (err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // ends the goroutines that a panic has left behind
+	defer func() {
+		if v := recover(); v != nil {
+			// The value is omitted because it could contain a URI.
+			sl.logger.Error("shovel or federation link panicked", "type", fmt.Sprintf("%T", v), "stack", string(debug.Stack()))
+			err = errors.New("internal error; see the node's log")
+		}
+	}()
+	if err := sl.s.cfg.Providers[r.Key.Kind].Run(ctx, r.Spec, h); err != nil {
+		return err
+	}
+	return errors.New("stopped unexpectedly")
+}
+
+// finish deletes the parameter of a worker that has done its job.
+func (sl *slot) finish(ctx context.Context, r *run) {
+	c := workerstate.Command{Action: workerstate.Finish, Key: r.Key, Assignment: r.assignment, Revision: r.Revision, Parameter: r.Parameter}
+	for {
+		// A stop must not keep this from being sent: the next run could repeat the job. The store has a timeout.
+		accepted, err := sl.s.cfg.Store.Apply(context.WithoutCancel(ctx), []workerstate.Command{c})
+		if err == nil {
+			if accepted[0] {
+				sl.logger.Info("shovel finished and was deleted")
+			}
+			return
+		}
+		sl.set(Failed, "finished, but its parameter could not be deleted: "+err.Error())
+		if sleep(ctx, finishRetry); ctx.Err() != nil {
+			return
+		}
+	}
+}
+
+func (sl *slot) setRunning(h *Handle) {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	if sl.attempt == h {
+		sl.setLocked(Running, "")
+	}
+}
+
+// set changes the state, and logs and publishes the change.
+func (sl *slot) set(state State, reason string) {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	sl.setLocked(state, reason)
+}
+
+func (sl *slot) setLocked(state State, reason string) {
+	changed := state != sl.state
+	if !changed && reason == sl.reason {
+		return
+	}
+	if sl.state, sl.reason = state, reason; changed {
+		sl.since = time.Now()
+	}
+	switch {
+	case state == Running:
+		sl.logger.Info("shovel or federation link running")
+	case state == Failed:
+		sl.logger.Warn("shovel or federation link failed", "error", reason)
+	case state == Paused && sl.defined.Pause == topology.PausedByUpgrade:
+		sl.logger.Warn("shovel or federation link is paused", "reason", reason)
+	case state == Paused:
+		sl.logger.Info("shovel or federation link is paused", "reason", reason)
+	case !changed:
+		return
+	}
+	publishStatus(sl.s.cfg.Events, &sl.defined.Spec, state, reason)
+}
+
+func (sl *slot) report() Report {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	r := Report{Key: sl.defined.Key, Generation: sl.assignment.Generation, State: sl.state, Reason: sl.reason, Since: sl.since, Failures: sl.failures}
+	if sl.attempt != nil {
+		r.Stats = sl.attempt.Stats()
+	}
+	r.Forwarded += sl.forwarded
+	return r
+}

@@ -1,0 +1,144 @@
+package worker
+
+import (
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/workerstate"
+)
+
+// State is what a worker is doing.
+type State string
+
+// The states of a worker.
+const (
+	Starting State = "starting" // connecting for the first time, or waiting for a node
+	Running  State = "running"
+	Failed   State = "failed" // until an attempt is Running again
+	Paused   State = "paused"
+)
+
+// Stats are a worker's counters.
+type Stats struct {
+	Forwarded uint64         // by an attempt; in a Report or Status, by all attempts since the worker came to its node
+	Pending   uint64         // received and not yet settled
+	Blocked   string         // "", "flow" or "blocked"
+	Details   map[string]any // other changing fields of the status; they are sent between nodes as JSON
+}
+
+// Report is what a node knows of one of its workers. Nodes exchange it as JSON, so its field names must not change.
+type Report struct {
+	Key        Key
+	Generation uint64
+	State      State
+	Reason     string
+	Since      time.Time
+	Failures   uint64 // failed attempts since the worker came to this node
+	Stats
+}
+
+// Status is the state of a worker in the cluster.
+type Status struct {
+	Key       Key
+	Parameter string
+	Info      map[string]any // of the Spec; must not be modified
+	State     State
+	Reason    string // why the worker is not running
+	Pause     topology.Pause
+	Node      string // "" if the worker is not assigned
+	Since     time.Time
+	Stats
+}
+
+const (
+	reasonUnassigned = "waiting to be assigned to a node"
+	reasonNoNode     = "no node can run it, because all nodes are down or in maintenance mode"
+	reasonHandover   = "waiting for its previous run to stop"
+	reasonNoLease    = "its node cannot confirm the assignment with a majority of the cluster"
+	reasonNoReport   = "its node has not reported on it; the node is unreachable or still starting"
+)
+
+func pauseReason(d *defined) string {
+	resume := "resume it with warrenctl resume_shovel"
+	if d.Key.Kind == Federation {
+		resume = "resume it with warrenctl resume_federation_upstream"
+	}
+	switch d.Pause {
+	case topology.PausedByUpgrade:
+		return "it was stored by a version of Warren that did not run it; check that it is still needed and does not run elsewhere, then " + resume
+	case topology.PausedByImport:
+		return "it was imported as paused; check that it does not run elsewhere, then " + resume
+	}
+	return "paused by an operator"
+}
+
+// Reports returns the state of the workers on this node, sorted by key.
+func (s *Supervisor) Reports() []Report {
+	s.mu.Lock()
+	reports := make([]Report, 0, len(s.slots))
+	for _, slot := range s.slots {
+		reports = append(reports, slot.report())
+	}
+	s.mu.Unlock()
+	slices.SortFunc(reports, func(a, b Report) int { return a.Key.Compare(b.Key) })
+	return reports
+}
+
+// Statuses returns the status of every defined worker that matches, sorted by key. collect returns the Reports of
+// all reachable nodes. It is not called if no worker matches.
+func (s *Supervisor) Statuses(match func(Key) bool, collect func() []Report) []Status {
+	workers, wanted := s.catalog.current()
+	var keys []Key
+	for _, w := range wanted {
+		if match(w.Key) {
+			keys = append(keys, w.Key)
+		}
+	}
+	if len(keys) == 0 {
+		return nil
+	}
+	reports := make(map[uint64]Report)
+	for _, r := range collect() {
+		reports[r.Generation] = r
+	}
+	records := make([]workerstate.Record, len(keys))
+	s.cfg.Store.Read(func(state *workerstate.State) {
+		for i, key := range keys {
+			records[i], _ = state.Record(key)
+		}
+	})
+	list := make([]Status, len(keys))
+	for i, key := range keys {
+		list[i] = s.status(workers[key], &records[i], reports)
+	}
+	return list
+}
+
+func (s *Supervisor) status(d *defined, r *workerstate.Record, reports map[uint64]Report) Status {
+	status := Status{Key: d.Key, Parameter: d.Parameter, Info: d.Info, Pause: d.Pause, State: Starting, Since: d.since}
+	if r.Owner.Process.Node != "" {
+		status.Node = s.cfg.NodeName(r.Owner.Process.Node)
+	}
+	report, reported := reports[r.Owner.Generation]
+	if reported {
+		status.Stats, status.Since = report.Stats, report.Since
+	}
+	switch {
+	case d.Pause != topology.NotPaused:
+		status.State, status.Reason = Paused, pauseReason(d)
+	case d.Err != nil:
+		status.State, status.Reason = Failed, d.Err.Error()
+	case r.Owner.Generation == 0 || r.Removed:
+		status.Reason = reasonUnassigned
+	case r.Owner.Process.Node == "":
+		status.Reason = reasonNoNode
+	case len(r.Stopping) > 0 || r.Revision != d.Revision:
+		status.Reason = reasonHandover
+	case !reported:
+		status.Reason = reasonNoReport
+	case report.State != Paused: // otherwise its node has not seen the resume yet
+		status.State, status.Reason = report.State, report.Reason
+	}
+	return status
+}

@@ -1,0 +1,306 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/events"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/workerstate"
+)
+
+const (
+	// leaseCheck is how often a node with running workers checks its lease, and leaseRetry how often one without a
+	// lease does. A node without runnable workers has no timer.
+	leaseCheck = 500 * time.Millisecond
+	leaseRetry = 50 * time.Millisecond
+	// reconcileShare limits the time spent on reconciling to one part in this many while definitions keep changing.
+	reconcileShare = 20
+	// shutdownWait is how long a stopping node waits for its workers.
+	shutdownWait = 3 * time.Second
+)
+
+// Config holds the dependencies of a Supervisor. All are required.
+type Config struct {
+	Self        workerstate.Process
+	Store       Store
+	Definitions Definitions
+	Providers   map[Kind]Provider
+	NodeName    func(serverID string) string
+	Events      events.Publisher
+	Logger      *slog.Logger
+}
+
+// Supervisor runs the workers that are assigned to this node.
+type Supervisor struct {
+	cfg     Config
+	catalog catalog
+	batcher batcher
+	wake    chan struct{}
+	runs    sync.WaitGroup
+
+	// Only Run's goroutine uses these.
+	verified time.Time // when this node last held the metadata lease
+	planned  []workerstate.Wanted
+
+	mu        sync.Mutex
+	slots     map[Key]*slot
+	releasing map[workerstate.Assignment]bool // a Release is in flight
+}
+
+// New returns a supervisor that follows the definitions. It starts no worker before Run.
+func New(cfg Config) *Supervisor {
+	s := &Supervisor{
+		cfg:       cfg,
+		catalog:   catalog{definitions: cfg.Definitions, providers: cfg.Providers},
+		batcher:   batcher{store: cfg.Store, wake: make(chan struct{}, 1)},
+		wake:      make(chan struct{}, 1),
+		slots:     make(map[Key]*slot),
+		releasing: make(map[workerstate.Assignment]bool),
+	}
+	cfg.Definitions.Watch(func(changes []topology.Change) {
+		if s.catalog.changed(changes) {
+			signal(s.wake)
+		}
+	})
+	cfg.Store.Watch(func() { signal(s.wake) })
+	return s
+}
+
+// Run supervises the workers until ctx ends, and then stops them.
+func (s *Supervisor) Run(ctx context.Context) error {
+	s.cfg.Store.Manage(func() []workerstate.Wanted {
+		_, wanted := s.catalog.current()
+		return wanted
+	})
+	// Workers save their last checkpoints after ctx has ended.
+	sending, stopSending := context.WithCancel(context.WithoutCancel(ctx))
+	var sender sync.WaitGroup
+	sender.Go(func() { s.batcher.run(sending) })
+	defer sender.Wait()
+	defer stopSending()
+
+	for ctx.Err() == nil {
+		began := time.Now()
+		active := s.reconcile()
+		sleep(ctx, min(reconcileShare*time.Since(began), leaseCheck))
+		s.awaitChange(ctx, active)
+	}
+	s.shutDown()
+	return nil
+}
+
+// awaitChange returns when there is something to reconcile. If the node has workers to run, that includes losing
+// and regaining the lease.
+func (s *Supervisor) awaitChange(ctx context.Context, active bool) {
+	for owned := s.owns(); ; {
+		var check <-chan time.Time
+		if active && owned {
+			check = time.After(min(leaseCheck, workerstate.FenceAfter-time.Since(s.verified)))
+		} else if active {
+			check = time.After(leaseRetry)
+		}
+		select {
+		case <-check:
+			if !owned && s.cfg.Store.Current() || owned && !s.verify() {
+				return
+			}
+		case <-s.wake:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// owns reports whether this node has held the lease recently enough to trust its copy of the assignments.
+func (s *Supervisor) owns() bool { return time.Since(s.verified) < workerstate.FenceAfter }
+
+// verify checks the lease, and then returns owns.
+func (s *Supervisor) verify() bool {
+	if now := time.Now(); s.cfg.Store.Current() {
+		s.verified = now
+	}
+	return s.owns()
+}
+
+// reconcile starts and stops workers to match the assignments and the definitions. It reports whether any worker
+// should run on this node.
+func (s *Supervisor) reconcile() (active bool) {
+	// A lease vouches only for what is read after it was checked. The definitions are read last, so that they are
+	// at least as new as the assignments.
+	records := s.ownRecords()
+	workers, _ := s.catalog.current()
+	for key, r := range records {
+		d := workers[key]
+		active = active || r.Owner.Process == s.cfg.Self && d != nil && d.runnable()
+	}
+	owned := active && s.verify()
+	if active {
+		records = s.ownRecords()
+	}
+	workers, wanted := s.catalog.current()
+	if !slices.Equal(wanted, s.planned) {
+		s.planned = wanted
+		s.cfg.Store.Replan()
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for key, slot := range s.slots {
+		r, d := records[key], workers[key]
+		if cause := s.stopCause(slot, &r, d, owned); cause != nil {
+			slot.stop(cause)
+		}
+		if slot.idle() && (d == nil || r.Owner.Process != s.cfg.Self) {
+			delete(s.slots, key)
+			if d == nil {
+				publishRemoved(s.cfg.Events, &slot.defined.Spec)
+			}
+		}
+	}
+	for key, r := range records {
+		s.release(&r)
+		if d := workers[key]; d != nil && r.Owner.Process == s.cfg.Self {
+			s.start(&r, d, owned)
+		}
+	}
+	return active
+}
+
+// ownRecords returns the records that name this process.
+func (s *Supervisor) ownRecords() map[Key]workerstate.Record {
+	records := make(map[Key]workerstate.Record)
+	own := func(a workerstate.Assignment) bool { return a.Process == s.cfg.Self }
+	s.cfg.Store.Read(func(state *workerstate.State) {
+		for r := range state.Records() {
+			if own(r.Owner) || slices.ContainsFunc(r.Stopping, own) {
+				records[r.Key] = r
+			}
+		}
+	})
+	return records
+}
+
+// stopCause returns why a slot's run must stop, or nil. r is the zero value if the record does not name this process.
+func (s *Supervisor) stopCause(slot *slot, r *workerstate.Record, d *defined, owned bool) error {
+	run := slot.run
+	switch {
+	case run == nil:
+		return nil
+	case r.Key == Key{} && d != nil:
+		return ErrFenced // another node may already be running it
+	case d == nil:
+		return ErrDeleted
+	case d.Pause != topology.NotPaused:
+		return ErrPaused
+	case d.Revision != run.Revision || d.Err != nil || !sameDefinition(d, run.defined):
+		return ErrChanged
+	case r.Owner.Process != s.cfg.Self:
+		return ErrMoved
+	case r.Owner != run.assignment:
+		return ErrRestarted
+	case !owned:
+		return ErrFenced
+	}
+	return nil
+}
+
+func sameDefinition(a, b *defined) bool {
+	return a == b || a.Parameter == b.Parameter && a.ReconnectDelay == b.ReconnectDelay && reflect.DeepEqual(a.Definition, b.Definition)
+}
+
+// start runs a worker that is assigned to this process, or records why it does not. The caller holds mu.
+func (s *Supervisor) start(r *workerstate.Record, d *defined, owned bool) {
+	slot := s.slots[r.Key]
+	if slot == nil {
+		slot = newSlot(s, r.Key)
+		s.slots[r.Key] = slot
+	}
+	if !slot.idle() {
+		return
+	}
+	slot.adopt(d, r.Owner)
+	switch {
+	case d.Pause != topology.NotPaused:
+		slot.set(Paused, pauseReason(d))
+	case d.Err != nil:
+		slot.set(Failed, d.Err.Error())
+	case r.Revision != d.Revision || len(r.Stopping) > 0:
+		slot.set(Starting, reasonHandover)
+	case !owned:
+		slot.set(Starting, reasonNoLease)
+	default:
+		slot.start()
+	}
+}
+
+// release reports the earlier assignments of this process that have stopped. The caller holds mu.
+func (s *Supervisor) release(r *workerstate.Record) {
+	for _, a := range r.Stopping {
+		slot := s.slots[r.Key]
+		if a.Process != s.cfg.Self || s.releasing[a] || slot != nil && !slot.idle() {
+			continue
+		}
+		s.releasing[a] = true
+		s.batcher.submit(workerstate.Command{Action: workerstate.Release, Key: r.Key, Assignment: a}, func(err error) {
+			s.mu.Lock()
+			delete(s.releasing, a)
+			s.mu.Unlock()
+			if err != nil && !errors.Is(err, ErrFenced) { // the store has already waited for its timeout
+				signal(s.wake)
+			}
+		})
+	}
+}
+
+func (s *Supervisor) shutDown() {
+	s.mu.Lock()
+	for _, slot := range s.slots {
+		slot.stop(ErrShutdown)
+	}
+	s.mu.Unlock()
+	stopped := make(chan struct{})
+	go func() {
+		s.runs.Wait()
+		close(stopped)
+	}()
+	select {
+	case <-stopped:
+	case <-time.After(shutdownWait):
+		s.cfg.Logger.Warn("some shovels or federation links did not stop in time", "waited", shutdownWait)
+	}
+}
+
+// The errors of Restart.
+var (
+	ErrNotFound    = errors.New("no such shovel or federation link")
+	ErrNotRunnable = errors.New("a paused shovel or federation link cannot be restarted; resume it instead")
+)
+
+// Restart restarts a worker on whichever node runs it. That also ends its backoff.
+func (s *Supervisor) Restart(ctx context.Context, key Key) error {
+	workers, _ := s.catalog.current()
+	switch d := workers[key]; {
+	case d == nil:
+		return ErrNotFound
+	case d.Pause != topology.NotPaused:
+		return ErrNotRunnable
+	}
+	// The command is refused only if the worker has no assignment yet, and then it is about to start anyway.
+	_, err := s.cfg.Store.Apply(ctx, []workerstate.Command{{Action: workerstate.Restart, Key: key}})
+	return err
+}
+
+// sleep waits for d or the end of ctx.
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}

@@ -1,0 +1,169 @@
+package workerstate
+
+import (
+	"encoding/binary"
+	"errors"
+)
+
+// formatVersion is the first value of a batch and of a snapshot.
+const formatVersion = 1
+
+var errFormat = errors.New("unrecognized format of shovel and federation link state; it is corrupt or was written by a newer version of Warren")
+
+// EncodeBatch returns the form of a batch in the meta group's log.
+func EncodeBatch(batch []Command) []byte {
+	var w writer
+	w.uint(formatVersion, uint64(len(batch)))
+	for i := range batch {
+		c := &batch[i]
+		w.uint(uint64(c.Action), c.Revision, c.Sequence)
+		w.key(c.Key)
+		w.assignment(c.Assignment)
+		w.bool(c.KeepCheckpoint)
+		w.string(string(c.Checkpoint), c.Parameter)
+	}
+	return w
+}
+
+// DecodeBatch reverses EncodeBatch.
+func DecodeBatch(b []byte) (batch []Command, err error) {
+	r := newReader(b)
+	for n := r.uint(); n > 0 && !r.failed; n-- {
+		action := r.uint()
+		r.require(action >= uint64(Assign) && action <= uint64(Finish))
+		batch = append(batch, Command{Action: Action(action), Revision: r.uint(), Sequence: r.uint(), Key: r.key(),
+			Assignment: r.assignment(), KeepCheckpoint: r.bool(), Checkpoint: r.bytes(), Parameter: r.string()})
+	}
+	if err := r.end(); err != nil {
+		return nil, err
+	}
+	return batch, nil
+}
+
+// Snapshot encodes the state. Equal states give equal bytes. It is empty if there never was a worker.
+func (s *State) Snapshot() []byte {
+	if s.generation == 0 {
+		return nil
+	}
+	var w writer
+	w.uint(formatVersion, s.generation, uint64(len(s.records)))
+	for _, r := range s.sorted() {
+		w.key(r.Key)
+		w.assignment(r.Owner)
+		w.uint(r.Revision, r.savedGeneration, r.savedSequence)
+		w.bool(r.Removed)
+		w.string(string(r.Checkpoint))
+		w.uint(uint64(len(r.Stopping)))
+		for _, a := range r.Stopping {
+			w.assignment(a)
+		}
+	}
+	return w
+}
+
+// Restore reverses Snapshot.
+func Restore(snapshot []byte) (*State, error) {
+	s := New()
+	if len(snapshot) == 0 {
+		return s, nil
+	}
+	r := newReader(snapshot)
+	s.generation = r.uint()
+	for n := r.uint(); n > 0 && !r.failed; n-- {
+		rec := Record{Key: r.key(), Owner: r.assignment(), Revision: r.uint(), savedGeneration: r.uint(), savedSequence: r.uint(),
+			Removed: r.bool(), Checkpoint: r.bytes()}
+		for n := r.uint(); n > 0 && !r.failed; n-- {
+			rec.Stopping = append(rec.Stopping, r.assignment())
+		}
+		_, duplicate := s.records[rec.Key]
+		r.require(!duplicate && rec.Owner.Generation > 0 && rec.Owner.Generation <= s.generation)
+		s.records[rec.Key] = rec
+	}
+	if err := r.end(); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+type writer []byte
+
+func (w *writer) uint(values ...uint64) {
+	for _, n := range values {
+		*w = binary.AppendUvarint(*w, n)
+	}
+}
+
+func (w *writer) bool(b bool) {
+	if b {
+		w.uint(1)
+	} else {
+		w.uint(0)
+	}
+}
+
+func (w *writer) string(values ...string) {
+	for _, s := range values {
+		w.uint(uint64(len(s)))
+		*w = append(*w, s...)
+	}
+}
+
+func (w *writer) key(k Key) { w.string(string(k.Kind), k.VHost, k.Name) }
+
+func (w *writer) assignment(a Assignment) {
+	w.string(a.Process.Node)
+	w.uint(a.Process.Epoch, a.Generation)
+}
+
+// reader returns zero values after its first failure.
+type reader struct {
+	rest   []byte
+	failed bool
+}
+
+func newReader(b []byte) *reader {
+	r := &reader{rest: b}
+	r.require(r.uint() == formatVersion)
+	return r
+}
+
+func (r *reader) require(ok bool) bool {
+	if !ok {
+		r.rest, r.failed = nil, true
+	}
+	return ok
+}
+
+func (r *reader) uint() uint64 {
+	n, size := binary.Uvarint(r.rest)
+	if !r.require(size > 0) {
+		return 0
+	}
+	r.rest = r.rest[size:]
+	return n
+}
+
+func (r *reader) bool() bool { return r.uint() != 0 }
+
+func (r *reader) bytes() []byte {
+	n := r.uint()
+	if !r.require(n <= uint64(len(r.rest))) {
+		return nil
+	}
+	b := append([]byte(nil), r.rest[:n]...)
+	r.rest = r.rest[n:]
+	return b
+}
+
+func (r *reader) string() string { return string(r.bytes()) }
+
+func (r *reader) key() Key { return Key{Kind(r.string()), r.string(), r.string()} }
+
+func (r *reader) assignment() Assignment { return Assignment{Process{r.string(), r.uint()}, r.uint()} }
+
+func (r *reader) end() error {
+	if r.failed || len(r.rest) > 0 {
+		return errFormat
+	}
+	return nil
+}

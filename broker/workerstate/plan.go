@@ -1,0 +1,80 @@
+package workerstate
+
+import "slices"
+
+// Wanted is a worker that the definitions call for.
+type Wanted struct {
+	Key            Key
+	Revision       uint64
+	KeepCheckpoint bool
+	Sticky         bool // not moved merely to balance the nodes
+}
+
+// Cluster is the meta group leader's view of the processes.
+type Cluster struct {
+	// Eligible are the processes that can take new workers, in a stable order.
+	Eligible []Process
+	// Keeps reports whether a process may keep the workers that it has.
+	Keeps func(Process) bool
+	// Stopped reports whether an earlier assignment is certain to have stopped, although it has not said so.
+	Stopped func(Assignment) bool
+	// Balance allows moving workers until the nodes' counts of each kind differ by at most one.
+	Balance bool
+}
+
+// Plan returns the commands that bring the state closer to the wanted workers.
+func (s *State) Plan(wanted []Wanted, c Cluster) (batch []Command) {
+	loads := make(map[Kind]load)
+	defined := make(map[Key]bool, len(wanted))
+	for _, w := range wanted {
+		defined[w.Key] = true
+		if loads[w.Key.Kind] == nil {
+			loads[w.Key.Kind] = make(load)
+		}
+		if owner := s.records[w.Key].Owner.Process; owner != (Process{}) {
+			loads[w.Key.Kind][owner]++
+		}
+	}
+	for _, w := range wanted {
+		r, known := s.records[w.Key]
+		to := loads[w.Key.Kind].place(r.Owner.Process, w.Sticky, &c)
+		if !known || r.Removed || to != r.Owner.Process || w.Revision > r.Revision {
+			batch = append(batch, Command{Action: Assign, Key: w.Key, Assignment: Assignment{to, r.Owner.Generation},
+				Revision: w.Revision, KeepCheckpoint: w.KeepCheckpoint})
+		}
+	}
+	assigned := len(batch)
+	for key, r := range s.records {
+		if !defined[key] && !r.Removed {
+			batch = append(batch, Command{Action: Remove, Key: key, Assignment: r.Owner})
+		}
+		for _, a := range r.Stopping {
+			if c.Stopped(a) {
+				batch = append(batch, Command{Action: Release, Key: key, Assignment: a})
+			}
+		}
+	}
+	slices.SortStableFunc(batch[assigned:], func(a, b Command) int { return a.Key.Compare(b.Key) })
+	return batch
+}
+
+// load is the number of workers of one kind that each process has.
+type load map[Process]int
+
+// place returns the process that should run a worker, and updates the counts.
+func (l load) place(owner Process, sticky bool, c *Cluster) Process {
+	var least Process
+	for i, p := range c.Eligible {
+		if i == 0 || l[p] < l[least] {
+			least = p
+		}
+	}
+	if owner != (Process{}) && c.Keeps(owner) {
+		if !c.Balance || sticky || len(c.Eligible) == 0 || l[owner]-l[least] <= 1 {
+			return owner
+		}
+	}
+	l[owner]--
+	l[least]++
+	return least
+}

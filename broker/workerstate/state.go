@@ -1,0 +1,240 @@
+// Package workerstate is the replicated state of shovels and federation links: which process runs each of these
+// workers, and its checkpoint. It is part of the meta group's state machine, and uses no clocks, goroutines or I/O.
+//
+// Every assignment has a generation that is unique in the cluster. A new assignment puts the previous one on the
+// record's Stopping list, and the new owner starts only when that list is empty. A process can save a checkpoint
+// only while it is the owner or on that list, so the next owner always starts from the last checkpoint.
+package workerstate
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// MaxCheckpointBytes is the size limit of a checkpoint.
+const MaxCheckpointBytes = 1 << 10
+
+// FenceAfter is how long a process may run its workers without holding the metadata lease. The meta group's leader
+// relies on it, so all nodes must agree on it.
+const FenceAfter = 5 * time.Second
+
+// Kind is the type of a worker.
+type Kind string
+
+// The values are stored and must not change.
+const (
+	Shovel     Kind = "shovel"
+	Federation Kind = "federation"
+)
+
+// Component returns the component of the parameters that define workers of this kind.
+func (k Kind) Component() string {
+	if k == Shovel {
+		return topology.ShovelComponent
+	}
+	return topology.UpstreamComponent
+}
+
+// Key identifies a worker.
+type Key struct {
+	Kind        Kind
+	VHost, Name string
+}
+
+// Compare orders keys by kind, virtual host and name.
+func (k Key) Compare(other Key) int {
+	return cmp.Or(cmp.Compare(k.Kind, other.Kind), cmp.Compare(k.VHost, other.VHost), cmp.Compare(k.Name, other.Name))
+}
+
+// Process is one execution of a node. The zero value means no process.
+type Process struct {
+	Node  string // ServerID
+	Epoch uint64
+}
+
+// Assignment gives a process the right to run a worker.
+type Assignment struct {
+	Process    Process
+	Generation uint64
+}
+
+// Record is the state of one worker. Its slices are replaced, never modified, so readers may keep them.
+type Record struct {
+	Key        Key
+	Owner      Assignment   // without a process if no node can run the worker
+	Stopping   []Assignment // earlier owners that may still be running the worker
+	Revision   uint64       // of the parameter that the owner must run (topology.Link)
+	Removed    bool         // the worker is no longer defined; the record is deleted when Stopping is empty
+	Checkpoint []byte
+
+	// The last save, or the generation that reset the checkpoint. Older saves are refused.
+	savedGeneration, savedSequence uint64
+}
+
+// heldBy reports whether the assignment may still be running the worker.
+func (r *Record) heldBy(a Assignment) bool {
+	return !r.Removed && (r.Owner == a || slices.Contains(r.Stopping, a))
+}
+
+// State is the state machine. It is not safe for concurrent use.
+type State struct {
+	records    map[Key]Record
+	generation uint64 // of the last assignment
+}
+
+// New returns a state without workers.
+func New() *State { return &State{records: make(map[Key]Record)} }
+
+// Len returns the number of records.
+func (s *State) Len() int { return len(s.records) }
+
+// Record returns the record of a worker.
+func (s *State) Record(key Key) (Record, bool) {
+	r, ok := s.records[key]
+	return r, ok
+}
+
+// Records yields all records, in no particular order.
+func (s *State) Records() iter.Seq[Record] { return maps.Values(s.records) }
+
+func (s *State) sorted() []Record {
+	return slices.SortedFunc(s.Records(), func(a, b Record) int { return a.Key.Compare(b.Key) })
+}
+
+// Action is what a Command does.
+type Action uint8
+
+// The values are stored and must not change.
+const (
+	// Assign gives a worker to Process. It is refused unless Generation is the owner's, or 0 for a new worker.
+	// A higher Revision resets the checkpoint, unless KeepCheckpoint is set.
+	Assign Action = iota + 1
+	// Remove deletes a worker and its checkpoint. It is refused unless Generation is the owner's.
+	Remove
+	// Restart gives a worker to its owner again, with a new generation.
+	Restart
+	// Release states that an earlier assignment is no longer running.
+	Release
+	// Save replaces the checkpoint. Sequence orders the saves of one assignment.
+	Save
+	// Finish deletes the worker's Parameter, unless it has changed since Revision.
+	Finish
+)
+
+// Command is one change. Its Action decides which of the other fields apply.
+type Command struct {
+	Action Action
+	Key    Key
+	Assignment
+	Revision       uint64
+	KeepCheckpoint bool
+	Sequence       uint64
+	Checkpoint     []byte
+	Parameter      string
+}
+
+// Result is the outcome of a batch of commands.
+type Result struct {
+	Accepted   []bool            // by command; a refused command changes nothing
+	Reassigned bool              // an owner or a Stopping list changed
+	Changes    []topology.Change // caused by Finish
+}
+
+// Apply applies a batch of commands in order.
+func (s *State) Apply(definitions *topology.Topology, batch []Command) Result {
+	result := Result{Accepted: make([]bool, len(batch))}
+	for i := range batch {
+		c := &batch[i]
+		r, known := s.records[c.Key]
+		var ok bool
+		switch {
+		case c.Action == Assign:
+			ok = s.assign(&r, c)
+		case !known:
+		case c.Action == Finish:
+			changes := finish(definitions, &r, c)
+			result.Changes, ok = append(result.Changes, changes...), len(changes) > 0
+		default:
+			ok = s.update(&r, c)
+		}
+		if result.Accepted[i] = ok; !ok {
+			continue
+		}
+		result.Reassigned = result.Reassigned || c.Action != Save
+		if r.Removed && len(r.Stopping) == 0 {
+			delete(s.records, c.Key)
+		} else {
+			s.records[c.Key] = r
+		}
+	}
+	return result
+}
+
+func (s *State) assign(r *Record, c *Command) bool {
+	if c.Generation != r.Owner.Generation || c.Revision < r.Revision {
+		return false
+	}
+	s.replaceOwner(r, c.Process)
+	if r.Removed || c.Revision != r.Revision && !c.KeepCheckpoint {
+		r.Checkpoint, r.savedGeneration, r.savedSequence = nil, r.Owner.Generation, 0
+	}
+	r.Key, r.Revision, r.Removed = c.Key, c.Revision, false
+	return true
+}
+
+func (s *State) replaceOwner(r *Record, p Process) {
+	if r.Owner.Process != (Process{}) {
+		r.Stopping = append(slices.Clip(r.Stopping), r.Owner)
+	}
+	s.generation++
+	r.Owner = Assignment{p, s.generation}
+}
+
+func (s *State) update(r *Record, c *Command) bool {
+	switch c.Action {
+	case Remove:
+		if r.Removed || c.Generation != r.Owner.Generation {
+			return false
+		}
+		s.replaceOwner(r, Process{})
+		r.Removed, r.Revision, r.Checkpoint = true, 0, nil
+	case Restart:
+		if r.Removed {
+			return false
+		}
+		s.replaceOwner(r, r.Owner.Process)
+	case Release:
+		i := slices.Index(r.Stopping, c.Assignment)
+		if i < 0 {
+			return false
+		}
+		r.Stopping = slices.Concat(r.Stopping[:i], r.Stopping[i+1:])
+	case Save:
+		outdated := cmp.Or(cmp.Compare(c.Generation, r.savedGeneration), cmp.Compare(c.Sequence, r.savedSequence)) < 0
+		if outdated || !r.heldBy(c.Assignment) || len(c.Checkpoint) > MaxCheckpointBytes {
+			return false
+		}
+		r.Checkpoint, r.savedGeneration, r.savedSequence = c.Checkpoint, c.Generation, c.Sequence
+	default:
+		return false
+	}
+	return true
+}
+
+// finish returns no changes if it refuses the command.
+func finish(definitions *topology.Topology, r *Record, c *Command) []topology.Change {
+	component := c.Key.Kind.Component()
+	if link, ok := definitions.Link(c.Key.VHost, component, c.Parameter); !ok || link.Revision != c.Revision || !r.heldBy(c.Assignment) {
+		return nil
+	}
+	cleared, err := definitions.Apply(topology.ClearParameter{VHost: c.Key.VHost, Component: component, Name: c.Parameter})
+	if err != nil {
+		panic("workerstate: cannot clear an existing parameter: " + err.Error())
+	}
+	return cleared.Changes
+}

@@ -1,0 +1,181 @@
+package meta
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/workerstate"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+const (
+	// workerFailover is how long gossip must report a node as down before its workers are moved.
+	workerFailover = 2 * time.Second
+	// workerFenceWait is how long the next owner of a worker waits for an unreachable one. By then that node has
+	// either seen the new assignment or failed to renew its lease for FenceAfter. The rest is its time to stop.
+	workerFenceWait = leaseBound + workerstate.FenceAfter + 3*time.Second
+	// workerStopWait is that time for a reachable node, whose worker may be cleaning up on a remote broker.
+	workerStopWait = 30 * time.Second
+	// workerBalanceAfter is how long the set of eligible nodes must be unchanged before workers move for balance,
+	// so that a rolling restart does not move them more often than necessary.
+	workerBalanceAfter = 30 * time.Second
+	// workerBatch is the number of commands in one log entry of the leader's plan.
+	workerBatch = 1024
+)
+
+// applyWorkers applies a batch of broker/workerstate.
+func (s *state) applyWorkers(encoded []byte, eff *effects) (topology.Result, []bool, error) {
+	if err := s.topology.RequireLevel(level.Third, "running shovels and federation links"); err != nil {
+		return topology.Result{}, nil, err
+	}
+	batch, err := workerstate.DecodeBatch(encoded)
+	if err != nil {
+		return topology.Result{}, nil, err
+	}
+	r := s.workers.Apply(s.topology, batch)
+	eff.reassigned = eff.reassigned || r.Reassigned
+	return topology.Result{Changes: r.Changes}, r.Accepted, nil
+}
+
+// WorkerStore is this node's access to the replicated state of shovels and federation links.
+type WorkerStore struct {
+	m      *Meta
+	wanted atomic.Pointer[func() []workerstate.Wanted]
+}
+
+// Workers returns the store of shovels and federation links.
+func (m *Meta) Workers() *WorkerStore { return &m.workers }
+
+// Manage sets the function that lists the defined workers. While this node leads the meta group, it assigns them.
+func (w *WorkerStore) Manage(wanted func() []workerstate.Wanted) {
+	w.wanted.Store(&wanted)
+	w.Replan()
+}
+
+// Replan makes the leader, if it is this node, check the assignments now instead of within a second.
+func (w *WorkerStore) Replan() { w.m.wakeHousekeeping() }
+
+// Watch calls changed after assignments change. It must not block.
+func (w *WorkerStore) Watch(changed func()) {
+	f := w.m.fsm
+	f.order.Lock()
+	defer f.order.Unlock()
+	f.reassigned = append(f.reassigned, changed)
+}
+
+// Read calls read with the state that this node has applied. read must not keep it or call back into Meta.
+func (w *WorkerStore) Read(read func(*workerstate.State)) {
+	w.m.fsm.view(func(s *state) { read(s.workers) })
+}
+
+// Current reports whether this node holds the metadata lease, and keeps the lease in use. It does not block.
+func (w *WorkerStore) Current() bool {
+	if w.m.lease.Covers(time.Now()) {
+		return true
+	}
+	w.m.lease.resume()
+	return false
+}
+
+// Apply replicates a batch, and returns for each command whether it was accepted, once this node has applied it.
+// After an error, the batch may or may not be applied.
+func (w *WorkerStore) Apply(ctx context.Context, batch []workerstate.Command) ([]bool, error) {
+	if err := level.Require("running shovels and federation links", level.Third, w.m.Level()); err != nil {
+		return nil, err // an older node cannot decode the command
+	}
+	out := w.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Workers{Workers: workerstate.EncodeBatch(batch)}})
+	if out.err == nil && len(out.accepted) != len(batch) { // it was applied as part of a snapshot
+		return nil, fmt.Errorf("%w: the result of the change is unknown", ErrUnavailable)
+	}
+	return out.accepted, out.err
+}
+
+// workerTimers is what the leader has observed of the workers. A new leader starts all waits again.
+type workerTimers struct {
+	eligible      []workerstate.Process
+	eligibleSince time.Time
+	stopping      map[workerstate.Assignment]time.Time // when each was first seen on a Stopping list
+}
+
+// assignWorkers brings the assignments in line with the definitions and the nodes.
+func (t *leaderState) assignWorkers(ctx context.Context, v view) error {
+	store := &t.m.workers
+	list := store.wanted.Load()
+	if list == nil {
+		return nil
+	}
+	wanted := (*list)()
+	// The second round releases the assignments that the first one took from processes that have exited.
+	for range 2 {
+		var batch []workerstate.Command
+		store.Read(func(s *workerstate.State) {
+			if len(wanted) > 0 || s.Len() > 0 {
+				batch = s.Plan(wanted, t.workerCluster(v))
+			}
+		})
+		if len(batch) == 0 {
+			return nil
+		}
+		for part := range slices.Chunk(batch, workerBatch) {
+			if _, err := store.Apply(ctx, part); err != nil {
+				return fmt.Errorf("assign shovels and federation links to nodes: %w", err)
+			}
+		}
+	}
+	return nil
+}
+
+func (t *leaderState) workerCluster(v view) workerstate.Cluster {
+	now, timers := time.Now(), &t.workers
+	nodes := make(map[string]Node, len(v.nodes))
+	exited := func(p workerstate.Process) bool { return p.Epoch < nodes[p.Node].Epoch || p.Epoch <= v.ended[p.Node] }
+	var eligible []workerstate.Process
+	for _, n := range v.nodes {
+		nodes[n.ID] = n
+		if p := (workerstate.Process{Node: n.ID, Epoch: n.Epoch}); v.alive[n.ID] && !n.Drained && !exited(p) {
+			eligible = append(eligible, p)
+		}
+	}
+	if !slices.Equal(eligible, timers.eligible) {
+		timers.eligible, timers.eligibleSince = eligible, now
+	}
+	earlier := timers.stopping
+	timers.stopping = make(map[workerstate.Assignment]time.Time)
+	return workerstate.Cluster{
+		Eligible: eligible,
+		Balance:  now.Sub(timers.eligibleSince) >= workerBalanceAfter,
+		Keeps: func(p workerstate.Process) bool {
+			n, known := nodes[p.Node]
+			return known && !n.Drained && !exited(p) && !t.deadFor(p.Node, workerFailover)
+		},
+		Stopped: func(a workerstate.Assignment) bool {
+			since, seen := earlier[a]
+			if !seen {
+				since = now
+			}
+			timers.stopping[a] = since
+			wait := workerFenceWait
+			if _, known := nodes[a.Process.Node]; known && v.alive[a.Process.Node] {
+				wait = workerStopWait
+			}
+			return exited(a.Process) || now.Sub(since) >= wait
+		},
+	}
+}
+
+// warnOfPausedLinks names the shovels and federation upstreams that the upgrade to level 3 has found.
+func (m *Meta) warnOfPausedLinks(vhost string) {
+	var parameters []topology.Parameter
+	m.View(func(t *topology.Topology) { parameters = t.Parameters() })
+	for _, p := range parameters {
+		if p.VHost == vhost && topology.IsLink(p.Component) {
+			m.log.Warn("shovel or federation upstream starts paused because it was stored while it had no effect; resume it with warrenctl resume_shovel or resume_federation_upstream",
+				"vhost", vhost, "component", p.Component, "name", p.Name)
+		}
+	}
+}
