@@ -1503,6 +1503,7 @@ type CallRequest struct {
 	//	*CallRequest_Operate
 	//	*CallRequest_ListScheduled
 	//	*CallRequest_ChangeScheduled
+	//	*CallRequest_RestoreStatus
 	Call isCallRequest_Call `protobuf_oneof:"call"`
 	// With observe: reply with removal_pending and abandoned instead of the counts. Older nodes reply with neither.
 	Removal       bool `protobuf:"varint,20,opt,name=removal,proto3" json:"removal,omitempty"`
@@ -1652,6 +1653,15 @@ func (x *CallRequest) GetChangeScheduled() *ChangeScheduledCall {
 	return nil
 }
 
+func (x *CallRequest) GetRestoreStatus() bool {
+	if x != nil {
+		if x, ok := x.Call.(*CallRequest_RestoreStatus); ok {
+			return x.RestoreStatus
+		}
+	}
+	return false
+}
+
 func (x *CallRequest) GetRemoval() bool {
 	if x != nil {
 		return x.Removal
@@ -1710,6 +1720,10 @@ type CallRequest_ChangeScheduled struct {
 	ChangeScheduled *ChangeScheduledCall `protobuf:"bytes,31,opt,name=change_scheduled,json=changeScheduled,proto3,oneof"`
 }
 
+type CallRequest_RestoreStatus struct {
+	RestoreStatus bool `protobuf:"varint,50,opt,name=restore_status,json=restoreStatus,proto3,oneof"` // from level 3
+}
+
 func (*CallRequest_Counts) isCallRequest_Call() {}
 
 func (*CallRequest_Purge) isCallRequest_Call() {}
@@ -1729,6 +1743,8 @@ func (*CallRequest_Operate) isCallRequest_Call() {}
 func (*CallRequest_ListScheduled) isCallRequest_Call() {}
 
 func (*CallRequest_ChangeScheduled) isCallRequest_Call() {}
+
+func (*CallRequest_RestoreStatus) isCallRequest_Call() {}
 
 type BrowseCall struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2288,6 +2304,7 @@ type CallReply struct {
 	Failed         uint64                 `protobuf:"varint,10,opt,name=failed,proto3" json:"failed,omitempty"`
 	Cause          string                 `protobuf:"bytes,11,opt,name=cause,proto3" json:"cause,omitempty"`
 	LastNumber     uint64                 `protobuf:"varint,30,opt,name=last_number,json=lastNumber,proto3" json:"last_number,omitempty"` // for change_scheduled
+	RestoreStatus  *RestoreStatus         `protobuf:"bytes,50,opt,name=restore_status,json=restoreStatus,proto3" json:"restore_status,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2420,6 +2437,90 @@ func (x *CallReply) GetLastNumber() uint64 {
 	return 0
 }
 
+func (x *CallReply) GetRestoreStatus() *RestoreStatus {
+	if x != nil {
+		return x.RestoreStatus
+	}
+	return nil
+}
+
+// RestoreStatus is what a restore needs to know about a queue. See leader.RestoreStatus.
+type RestoreStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Backup        uint64                 `protobuf:"varint,1,opt,name=backup,proto3" json:"backup,omitempty"`
+	Loaded        uint64                 `protobuf:"varint,2,opt,name=loaded,proto3" json:"loaded,omitempty"`
+	Complete      bool                   `protobuf:"varint,3,opt,name=complete,proto3" json:"complete,omitempty"`
+	Stored        uint64                 `protobuf:"varint,4,opt,name=stored,proto3" json:"stored,omitempty"`
+	NextSeq       uint64                 `protobuf:"varint,5,opt,name=next_seq,json=nextSeq,proto3" json:"next_seq,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreStatus) Reset() {
+	*x = RestoreStatus{}
+	mi := &file_edge_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreStatus) ProtoMessage() {}
+
+func (x *RestoreStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_edge_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreStatus.ProtoReflect.Descriptor instead.
+func (*RestoreStatus) Descriptor() ([]byte, []int) {
+	return file_edge_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *RestoreStatus) GetBackup() uint64 {
+	if x != nil {
+		return x.Backup
+	}
+	return 0
+}
+
+func (x *RestoreStatus) GetLoaded() uint64 {
+	if x != nil {
+		return x.Loaded
+	}
+	return 0
+}
+
+func (x *RestoreStatus) GetComplete() bool {
+	if x != nil {
+		return x.Complete
+	}
+	return false
+}
+
+func (x *RestoreStatus) GetStored() uint64 {
+	if x != nil {
+		return x.Stored
+	}
+	return 0
+}
+
+func (x *RestoreStatus) GetNextSeq() uint64 {
+	if x != nil {
+		return x.NextSeq
+	}
+	return 0
+}
+
 type AnnounceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -2430,7 +2531,7 @@ type AnnounceRequest struct {
 
 func (x *AnnounceRequest) Reset() {
 	*x = AnnounceRequest{}
-	mi := &file_edge_proto_msgTypes[28]
+	mi := &file_edge_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2442,7 +2543,7 @@ func (x *AnnounceRequest) String() string {
 func (*AnnounceRequest) ProtoMessage() {}
 
 func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[28]
+	mi := &file_edge_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2455,7 +2556,7 @@ func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceRequest) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{28}
+	return file_edge_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AnnounceRequest) GetGroup() uint64 {
@@ -2481,7 +2582,7 @@ type AnnounceReply struct {
 
 func (x *AnnounceReply) Reset() {
 	*x = AnnounceReply{}
-	mi := &file_edge_proto_msgTypes[29]
+	mi := &file_edge_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2493,7 +2594,7 @@ func (x *AnnounceReply) String() string {
 func (*AnnounceReply) ProtoMessage() {}
 
 func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[29]
+	mi := &file_edge_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2506,7 +2607,7 @@ func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceReply.ProtoReflect.Descriptor instead.
 func (*AnnounceReply) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{29}
+	return file_edge_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AnnounceReply) GetAttached() bool {
@@ -2525,7 +2626,7 @@ type LeaderRequest struct {
 
 func (x *LeaderRequest) Reset() {
 	*x = LeaderRequest{}
-	mi := &file_edge_proto_msgTypes[30]
+	mi := &file_edge_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2537,7 +2638,7 @@ func (x *LeaderRequest) String() string {
 func (*LeaderRequest) ProtoMessage() {}
 
 func (x *LeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[30]
+	mi := &file_edge_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2550,7 +2651,7 @@ func (x *LeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderRequest.ProtoReflect.Descriptor instead.
 func (*LeaderRequest) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{30}
+	return file_edge_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LeaderRequest) GetGroup() uint64 {
@@ -2569,7 +2670,7 @@ type LeaderReply struct {
 
 func (x *LeaderReply) Reset() {
 	*x = LeaderReply{}
-	mi := &file_edge_proto_msgTypes[31]
+	mi := &file_edge_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2581,7 +2682,7 @@ func (x *LeaderReply) String() string {
 func (*LeaderReply) ProtoMessage() {}
 
 func (x *LeaderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[31]
+	mi := &file_edge_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2594,7 +2695,7 @@ func (x *LeaderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderReply.ProtoReflect.Descriptor instead.
 func (*LeaderReply) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{31}
+	return file_edge_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LeaderReply) GetLeader() string {
@@ -2716,7 +2817,7 @@ const file_edge_proto_rawDesc = "" +
 	"GotMessage\x12,\n" +
 	"\aoutcome\x18\x01 \x01(\v2\x12.warren.v1.OutcomeR\aoutcome\x12\x1a\n" +
 	"\bdelivery\x18\x02 \x01(\fR\bdelivery\x12\x1c\n" +
-	"\tremaining\x18\x03 \x01(\x04R\tremaining\"\xa8\x04\n" +
+	"\tremaining\x18\x03 \x01(\x04R\tremaining\"\xd1\x04\n" +
 	"\vCallRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x18\n" +
@@ -2730,7 +2831,8 @@ const file_edge_proto_rawDesc = "" +
 	"\aoperate\x18\n" +
 	" \x01(\v2\x16.warren.v1.OperateCallH\x00R\aoperate\x12E\n" +
 	"\x0elist_scheduled\x18\x1e \x01(\v2\x1c.warren.v1.ListScheduledCallH\x00R\rlistScheduled\x12K\n" +
-	"\x10change_scheduled\x18\x1f \x01(\v2\x1e.warren.v1.ChangeScheduledCallH\x00R\x0fchangeScheduled\x12\x18\n" +
+	"\x10change_scheduled\x18\x1f \x01(\v2\x1e.warren.v1.ChangeScheduledCallH\x00R\x0fchangeScheduled\x12'\n" +
+	"\x0erestore_status\x182 \x01(\bH\x00R\rrestoreStatus\x12\x18\n" +
 	"\aremoval\x18\x14 \x01(\bR\aremoval\x12\x1f\n" +
 	"\vauto_delete\x18\x15 \x01(\bR\n" +
 	"autoDeleteB\x06\n" +
@@ -2782,7 +2884,7 @@ const file_edge_proto_rawDesc = "" +
 	"\tif_unused\x18\x01 \x01(\bR\bifUnused\x12\x19\n" +
 	"\bif_empty\x18\x02 \x01(\bR\aifEmpty\x12\x1d\n" +
 	"\n" +
-	"if_expired\x18\x03 \x01(\bR\tifExpired\"\xae\x03\n" +
+	"if_expired\x18\x03 \x01(\bR\tifExpired\"\xef\x03\n" +
 	"\tCallReply\x12,\n" +
 	"\aoutcome\x18\x01 \x01(\v2\x12.warren.v1.OutcomeR\aoutcome\x12\x14\n" +
 	"\x05ready\x18\x02 \x01(\x04R\x05ready\x12\x18\n" +
@@ -2799,7 +2901,14 @@ const file_edge_proto_rawDesc = "" +
 	" \x01(\x04R\x06failed\x12\x14\n" +
 	"\x05cause\x18\v \x01(\tR\x05cause\x12\x1f\n" +
 	"\vlast_number\x18\x1e \x01(\x04R\n" +
-	"lastNumber\";\n" +
+	"lastNumber\x12?\n" +
+	"\x0erestore_status\x182 \x01(\v2\x18.warren.v1.RestoreStatusR\rrestoreStatus\"\x8e\x01\n" +
+	"\rRestoreStatus\x12\x16\n" +
+	"\x06backup\x18\x01 \x01(\x04R\x06backup\x12\x16\n" +
+	"\x06loaded\x18\x02 \x01(\x04R\x06loaded\x12\x1a\n" +
+	"\bcomplete\x18\x03 \x01(\bR\bcomplete\x12\x16\n" +
+	"\x06stored\x18\x04 \x01(\x04R\x06stored\x12\x19\n" +
+	"\bnext_seq\x18\x05 \x01(\x04R\anextSeq\";\n" +
 	"\x0fAnnounceRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\"+\n" +
@@ -2828,7 +2937,7 @@ func file_edge_proto_rawDescGZIP() []byte {
 	return file_edge_proto_rawDescData
 }
 
-var file_edge_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_edge_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_edge_proto_goTypes = []any{
 	(*PublishRequest)(nil),      // 0: warren.v1.PublishRequest
 	(*PublishReply)(nil),        // 1: warren.v1.PublishReply
@@ -2858,10 +2967,11 @@ var file_edge_proto_goTypes = []any{
 	(*Destination)(nil),         // 25: warren.v1.Destination
 	(*SealCall)(nil),            // 26: warren.v1.SealCall
 	(*CallReply)(nil),           // 27: warren.v1.CallReply
-	(*AnnounceRequest)(nil),     // 28: warren.v1.AnnounceRequest
-	(*AnnounceReply)(nil),       // 29: warren.v1.AnnounceReply
-	(*LeaderRequest)(nil),       // 30: warren.v1.LeaderRequest
-	(*LeaderReply)(nil),         // 31: warren.v1.LeaderReply
+	(*RestoreStatus)(nil),       // 28: warren.v1.RestoreStatus
+	(*AnnounceRequest)(nil),     // 29: warren.v1.AnnounceRequest
+	(*AnnounceReply)(nil),       // 30: warren.v1.AnnounceReply
+	(*LeaderRequest)(nil),       // 31: warren.v1.LeaderRequest
+	(*LeaderReply)(nil),         // 32: warren.v1.LeaderReply
 }
 var file_edge_proto_depIdxs = []int32{
 	4,  // 0: warren.v1.Consumer.stream_filter:type_name -> warren.v1.StreamFilter
@@ -2891,21 +3001,22 @@ var file_edge_proto_depIdxs = []int32{
 	25, // 24: warren.v1.OperateCall.to:type_name -> warren.v1.Destination
 	17, // 25: warren.v1.CallReply.outcome:type_name -> warren.v1.Outcome
 	21, // 26: warren.v1.CallReply.browsed:type_name -> warren.v1.Browsed
-	0,  // 27: warren.v1.Edge.Publish:input_type -> warren.v1.PublishRequest
-	5,  // 28: warren.v1.Edge.Consume:input_type -> warren.v1.ConsumeRequest
-	19, // 29: warren.v1.Edge.Call:input_type -> warren.v1.CallRequest
-	28, // 30: warren.v1.Edge.Announce:input_type -> warren.v1.AnnounceRequest
-	30, // 31: warren.v1.Edge.Leader:input_type -> warren.v1.LeaderRequest
-	1,  // 32: warren.v1.Edge.Publish:output_type -> warren.v1.PublishReply
-	15, // 33: warren.v1.Edge.Consume:output_type -> warren.v1.ConsumeEvent
-	27, // 34: warren.v1.Edge.Call:output_type -> warren.v1.CallReply
-	29, // 35: warren.v1.Edge.Announce:output_type -> warren.v1.AnnounceReply
-	31, // 36: warren.v1.Edge.Leader:output_type -> warren.v1.LeaderReply
-	32, // [32:37] is the sub-list for method output_type
-	27, // [27:32] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	28, // 27: warren.v1.CallReply.restore_status:type_name -> warren.v1.RestoreStatus
+	0,  // 28: warren.v1.Edge.Publish:input_type -> warren.v1.PublishRequest
+	5,  // 29: warren.v1.Edge.Consume:input_type -> warren.v1.ConsumeRequest
+	19, // 30: warren.v1.Edge.Call:input_type -> warren.v1.CallRequest
+	29, // 31: warren.v1.Edge.Announce:input_type -> warren.v1.AnnounceRequest
+	31, // 32: warren.v1.Edge.Leader:input_type -> warren.v1.LeaderRequest
+	1,  // 33: warren.v1.Edge.Publish:output_type -> warren.v1.PublishReply
+	15, // 34: warren.v1.Edge.Consume:output_type -> warren.v1.ConsumeEvent
+	27, // 35: warren.v1.Edge.Call:output_type -> warren.v1.CallReply
+	30, // 36: warren.v1.Edge.Announce:output_type -> warren.v1.AnnounceReply
+	32, // 37: warren.v1.Edge.Leader:output_type -> warren.v1.LeaderReply
+	33, // [33:38] is the sub-list for method output_type
+	28, // [28:33] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_edge_proto_init() }
@@ -2945,6 +3056,7 @@ func file_edge_proto_init() {
 		(*CallRequest_Operate)(nil),
 		(*CallRequest_ListScheduled)(nil),
 		(*CallRequest_ChangeScheduled)(nil),
+		(*CallRequest_RestoreStatus)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2952,7 +3064,7 @@ func file_edge_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_edge_proto_rawDesc), len(file_edge_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -182,7 +182,7 @@ func lowest(unacked map[uint64]unackedMessage, after uint64) []uint64 {
 }
 
 func (q *queueRuntime) browsed(it queue.Item) Browsed {
-	m := Browsed{Item: it, Number: it.Seq, Redelivered: !q.stream && (it.Returned > 0 || it.Seq <= q.seenBefore)}
+	m := Browsed{Item: it, Number: it.Seq, Redelivered: !q.stream && (it.Returned > 0 || it.Delivered || it.Seq <= q.seenBefore)}
 	if h := q.unacked[it.Seq]; h.s != nil {
 		m.Held, m.Consumer = true, h.s.consumer.Tag
 	}

@@ -223,7 +223,7 @@ func (e *Engine) handTo(q *queueRuntime, s *sub) (Delivery, bool) {
 		Seq: it.Seq,
 		// One that was lost on its way has the flag too when others have got later ones
 		// since: first deliveries are in the order of the queue.
-		Redelivered: it.Returned > 0 || it.Seq <= q.seenBefore || it.Seq < q.behind && it.Seq > q.overtaken,
+		Redelivered: it.Returned > 0 || it.Delivered || it.Seq <= q.seenBefore || it.Seq < q.behind && it.Seq > q.overtaken,
 		Returned:    it.Returned,
 		Failed:      it.Failed,
 		Message:     m,

@@ -153,7 +153,7 @@ func (e *Engine) handOver(q *queueRuntime, s *sub, it *queue.Item, d *Delivery) 
 		q.addUnacked(it.Seq, unackedMessage{s: s, bytes: len(d.Message.Body), returned: it.Returned, priority: it.Priority, claimed: true})
 	}
 	d.Seq, d.Returned, d.Failed = it.Seq, it.Returned, it.Failed
-	d.Redelivered = it.Returned > 0 || it.Seq <= q.seenBefore
+	d.Redelivered = it.Returned > 0 || it.Delivered || it.Seq <= q.seenBefore
 }
 
 // spareEntries is how many obsolete entries an index of ready messages may have, in addition to one per message.

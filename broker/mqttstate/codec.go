@@ -18,6 +18,8 @@ const (
 	kindAbandon
 	kindExpire
 	kindWillsPublished
+	kindRestoreRetained
+	kindRestoreSession
 )
 
 // AppendHeader appends the beginning of a batch. Encoded commands follow it directly.
@@ -74,6 +76,10 @@ func kindOf(command Command) uint8 {
 		return kindExpire
 	case WillsPublished:
 		return kindWillsPublished
+	case RestoreRetained:
+		return kindRestoreRetained
+	case RestoreSession:
+		return kindRestoreSession
 	}
 	panic(fmt.Sprintf("mqttstate: cannot encode a command of type %T", command))
 }
@@ -141,6 +147,14 @@ func (c *coder) command(kind uint8, in Command) Command {
 	case kindWillsPublished:
 		v, _ := in.(WillsPublished)
 		list(c, &v.IDs, number)
+		return v
+	case kindRestoreRetained:
+		v, _ := in.(RestoreRetained)
+		c.restoreRetained(&v)
+		return v
+	case kindRestoreSession:
+		v, _ := in.(RestoreSession)
+		c.restoreSession(&v)
 		return v
 	}
 	c.fail()

@@ -125,6 +125,7 @@ type Result struct {
 	Resumed  bool     // Open: the session existed
 	Removed  bool     // Remove, and Retain with an empty payload: something was removed
 	Handover Handover // Claim
+	Kept     bool     // RestoreRetained and RestoreSession: an existing one was left unchanged
 }
 
 // Outcome is the result of a command, or its error.

@@ -18,10 +18,8 @@ func (u Update) apply(c *change) (Result, error) {
 		}
 		return Result{}, err
 	}
-	for _, sub := range u.Join {
-		if name, _, err := topicfilter.Parse("$share/" + sub.Name + "/" + sub.Filter); err != nil || name != sub.Name {
-			return Result{}, fmt.Errorf("%w: shared subscription %.300q with filter %.300q", ErrInvalid, sub.Name, sub.Filter)
-		}
+	if err := u.validateShares(); err != nil {
+		return Result{}, err
 	}
 	if max(len(s.Released)+len(u.Release), len(s.Pinned)+len(u.Pin)) > MaxInFlight || len(s.Shares)+len(u.Join) > MaxShares {
 		if err := u.checkLimits(s.Clone()); err != nil {
@@ -37,6 +35,15 @@ func (u Update) apply(c *change) (Result, error) {
 		c.dropWill(s)
 	}
 	return Result{}, nil
+}
+
+func (u Update) validateShares() error {
+	for _, sub := range u.Join {
+		if name, _, err := topicfilter.Parse("$share/" + sub.Name + "/" + sub.Filter); err != nil || name != sub.Name {
+			return fmt.Errorf("%w: shared subscription %.300q with filter %.300q", ErrInvalid, sub.Name, sub.Filter)
+		}
+	}
+	return nil
 }
 
 // checkLimits applies u to a copy of the session. Inbound needs no check, because packet IDs have 16 bits.

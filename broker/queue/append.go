@@ -131,6 +131,9 @@ func (q *Queue) waiting(m moment) waiting {
 // are in the queue that were taken already.
 func (q *Queue) fit(w waiting, taken, takenBytes, messages, bytes uint64) bool {
 	s := &q.settings
+	if q.restored.rejectsPublishes() {
+		return false
+	}
 	if s.Stream {
 		return true // its limits are the leader's to keep
 	}

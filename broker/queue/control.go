@@ -26,6 +26,7 @@ import (
 //	schedule  13, queue u64, see scheduleCommand
 //	trim windows 14, queue u64, exchange u64
 //	tx        15, see tx_encoding.go
+//	restore   16, queue u64, see restore_encoding.go
 //
 // Ranges are a count u32 and for each range gap u16, extent u16: First less the Last before
 // it, and Last less First. What does not fit stands behind a gap of 0xffff as First u64, Last u64.
@@ -45,6 +46,7 @@ const (
 	tagSchedule
 	tagTrimWindows
 	tagTx
+	tagRestore
 
 	commandBytes = 1 + 8 // the least
 	rangeBytes   = 4
@@ -102,6 +104,8 @@ func appendCommand(dst []byte, c Command) []byte {
 		return binary.LittleEndian.AppendUint64(appendTag(dst, tagTrimWindows, c.Queue), c.Exchange)
 	case Tx:
 		return c.append(dst)
+	case Restore:
+		return c.append(appendTag(dst, tagRestore, c.Queue))
 	case Renew:
 		return binary.LittleEndian.AppendUint64(appendTag(dst, tagRenew, c.Queue), c.Life)
 	default:
@@ -251,6 +255,8 @@ func (r *reader) command() (Command, error) {
 		c = TrimWindows{Queue: q, Exchange: r.u64()}
 	case tagTx:
 		c = r.tx(uint64(q))
+	case tagRestore:
+		c = r.restoreCommand(q)
 	case tagRenew:
 		c = Renew{Queue: q, Life: r.u64()}
 		r.bad = r.bad || c.(Renew).Life > maxEpoch

@@ -30,6 +30,7 @@ func seedBatches() [][]byte {
 			Settle{1, Expire, []Range{{1, 9}}, UnknownBytes}, DeadLettered{1, []Range{{1, 2}, {9, 9}}}, Held{1, 7, 700}, Level{level.First}),
 		EncodeCommands(Renew{1, 2}),
 		extendedBatch(),
+		restoreSeed(),
 	}
 }
 
@@ -184,6 +185,7 @@ func FuzzRestore(f *testing.F) {
 	f.Add(seedState(f).AppendSnapshot(nil))
 	f.Add(extendedState(f).AppendSnapshot(nil))
 	f.Add(deduplicatingState(f).AppendSnapshot(nil))
+	f.Add(restoredState(f).AppendSnapshot(nil))
 	f.Add(scheduledState(f, 3).AppendSnapshot(nil))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		s, err := RestoreState(in)

@@ -148,11 +148,12 @@ type Answer struct {
 
 // Item is an unsettled message of a queue, without its body.
 type Item struct {
-	Seq      uint64
-	Ref      Ref
-	Returned uint32    // how often it was requeued
-	Failed   uint32    // how often a delivery of it failed: in a queue that is not Quorum, each return counts
-	At       time.Time // when its entry was appended, by the clock of that time's leader
-	Priority uint8     // at most the queue's MaxPriority; its DefaultPriority when the message names none
-	Deadline time.Time // when its time to live ends, its own or the queue's; zero: never
+	Seq       uint64
+	Ref       Ref
+	Returned  uint32    // how often it was requeued
+	Failed    uint32    // how often a delivery of it failed: in a queue that is not Quorum, each return counts
+	At        time.Time // when its entry was appended, by the clock of that time's leader
+	Priority  uint8     // at most the queue's MaxPriority; its DefaultPriority when the message names none
+	Delivered bool      // it came from a backup, and may have been delivered before that was made
+	Deadline  time.Time // when its time to live ends, its own or the queue's; zero: never
 }

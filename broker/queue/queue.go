@@ -28,6 +28,8 @@ type Queue struct {
 	tx        *txHold    // nil unless a prepared transaction concerns the queue
 	schedule  *schedule  // nil if no message was ever scheduled
 
+	restored *RestoreProgress // nil if it was never restored from a backup
+
 	place           int    // in State.holding, from 1; 0: it is not there
 	touched         uint64 // the Apply that touched it last
 	deadLetterApply uint64 // the last Apply that dead-lettered messages
@@ -112,6 +114,7 @@ func (q *Queue) item(it *Item, c *chunk, i int, seq uint64) {
 	if q.settings.Stream {
 		return // what its messages brought along before that was known means nothing
 	}
+	it.Delivered = q.restored != nil && seq <= q.restored.delivered
 	if x := c.extra(i); x != nil {
 		o, d := uint32(seq-x.base), x.detail()
 		it.Returned = x.returned.get(o)

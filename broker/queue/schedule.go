@@ -180,15 +180,20 @@ func (q *Queue) scheduleOrAppend(m moment, l *load, i, j uint32) {
 		if tag.dueBy(m.at) {
 			return false
 		}
-		if q.schedule == nil {
-			q.schedule = new(schedule)
-		}
-		s := q.schedule
-		s.last = max(s.last, q.next-withoutEpoch(q.next)) + 1 // in the queue's recovery epoch
-		s.push(scheduledRecord{number: s.last, index: m.index, tag: tag, ordinal: l.section.First + k, size: l.sizes.get(k)})
-		s.recordOwner(m, l.section.First+k, l.sizes.get(k), l.readOwners().get(k))
+		q.addScheduled(m, l, k, tag)
 		return true
 	})
+}
+
+// addScheduled adds the message at place k of a section that was read to the schedule.
+func (q *Queue) addScheduled(m moment, l *load, k uint32, tag dueTag) {
+	if q.schedule == nil {
+		q.schedule = new(schedule)
+	}
+	s := q.schedule
+	s.last = max(s.last, q.next-withoutEpoch(q.next)) + 1 // in the queue's recovery epoch
+	s.push(scheduledRecord{number: s.last, index: m.index, tag: tag, ordinal: l.section.First + k, size: l.sizes.get(k)})
+	s.recordOwner(m, l.section.First+k, l.sizes.get(k), l.readOwners().get(k))
 }
 
 // appendUnless appends the messages from place i up to place j of a section that was read, except those for which

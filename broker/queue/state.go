@@ -125,6 +125,8 @@ func (s *State) apply(m moment, c Command) Answer {
 		return s.applyScheduleCommand(m, c)
 	case Tx:
 		return s.transact(m, c)
+	case Restore:
+		return s.restoreBackup(m, c)
 	case Renew:
 		return s.enterEpoch(c)
 	case Mark:

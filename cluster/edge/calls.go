@@ -164,6 +164,8 @@ func (e *Edge) callEngine(ctx context.Context, engine *leader.Engine, r *pb.Call
 		reply, err = listScheduled(ctx, engine, id, call.ListScheduled)
 	case *pb.CallRequest_ChangeScheduled:
 		reply, err = changeScheduled(ctx, engine, id, call.ChangeScheduled)
+	case *pb.CallRequest_RestoreStatus:
+		reply, err = restoreStatus(ctx, engine, id)
 	case *pb.CallRequest_Operate:
 		reply, err = operate(ctx, engine, id, call.Operate)
 	default:

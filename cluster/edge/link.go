@@ -10,35 +10,38 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
+// responseHandler handles the response to batch number seq, which was sent over link. It must not block.
+type responseHandler func(link *publishLink, a queue.Answer, seq uint64, err error)
+
 // connect opens a link to the target's current leader.
-func (s *session) connect(ctx context.Context) (*publishLink, error) {
-	node, err := s.e.leaderOf(ctx, s.target)
+func (e *Edge) connect(ctx context.Context, t Target, handle responseHandler) (*publishLink, error) {
+	node, err := e.leaderOf(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	if node == s.e.cfg.Self.Node {
-		return s.connectLocal()
+	if node == e.cfg.Self.Node {
+		return e.connectLocal(t.Group, handle)
 	}
-	return s.connectRemote(ctx, node)
+	return e.connectRemote(ctx, node, t.Group, handle)
 }
 
 // connectLocal publishes to an engine in this process.
-func (s *session) connectLocal() (*publishLink, error) {
-	engine, _, ok := s.e.cfg.Local.Engine(s.target.Group)
+func (e *Edge) connectLocal(group uint64, handle responseHandler) (*publishLink, error) {
+	engine, _, ok := e.cfg.Local.Engine(group)
 	if !ok {
 		return nil, leader.ErrNotLeading
 	}
-	link := &publishLink{node: s.e.cfg.Self.Node, stats: s.e.stats.forNode(s.e.cfg.Self.Node), broken: make(chan struct{}), close: func() {}}
+	link := &publishLink{node: e.cfg.Self.Node, stats: e.stats.forNode(e.cfg.Self.Node), broken: make(chan struct{}), close: func() {}}
 	link.send = func(f *flight) error {
-		engine.Publish(f.batch, func(a queue.Answer, err error) { s.handleResponse(link, a, f.seq, err) })
+		engine.Publish(f.batch, func(a queue.Answer, err error) { handle(link, a, f.seq, err) })
 		return nil
 	}
 	return link, nil
 }
 
 // connectRemote publishes over a stream to another node.
-func (s *session) connectRemote(ctx context.Context, node string) (*publishLink, error) {
-	conn, err := s.e.cfg.Conns.Conn(node)
+func (e *Edge) connectRemote(ctx context.Context, node string, group uint64, handle responseHandler) (*publishLink, error) {
+	conn, err := e.cfg.Conns.Conn(node)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", node, err)
 	}
@@ -48,12 +51,11 @@ func (s *session) connectRemote(ctx context.Context, node string) (*publishLink,
 		cancel()
 		return nil, fmt.Errorf("publish stream to %s: %w", node, err)
 	}
-	link := &publishLink{node: node, stats: s.e.stats.forNode(node), broken: make(chan struct{}), close: cancel}
-	group := s.target.Group
+	link := &publishLink{node: node, stats: e.stats.forNode(node), broken: make(chan struct{}), close: cancel}
 	link.send = func(f *flight) error {
 		return stream.Send(&pb.PublishRequest{Group: group, Batch: f.batch, Seq: f.seq})
 	}
-	s.e.running.Go(func() {
+	e.running.Go(func() {
 		defer link.fail()
 		for {
 			r, err := stream.Recv()
@@ -64,7 +66,7 @@ func (s *session) connectRemote(ctx context.Context, node string) (*publishLink,
 			for _, id := range r.Sealed {
 				a.Sealed = append(a.Sealed, queue.ID(id))
 			}
-			s.handleResponse(link, a, r.Seq, nil)
+			handle(link, a, r.Seq, nil)
 		}
 	})
 	return link, nil

@@ -183,7 +183,7 @@ func (s *session) run(ctx context.Context) {
 		if !s.waitForWork(ctx) {
 			return
 		}
-		link, err := s.connect(ctx)
+		link, err := s.e.connect(ctx, s.target, s.handleResponse)
 		if errors.Is(err, errHomeGone) {
 			s.end()
 			return

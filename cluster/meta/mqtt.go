@@ -18,6 +18,8 @@ const expireRounds = 8
 // errOvertaken refuses an MQTT batch that its origin gave up on before it sent a later one.
 var errOvertaken = errors.New("a later MQTT batch of the same node was already applied")
 
+var errRestoreLevel = errors.New("restoring MQTT state requires cluster level 3; upgrade all nodes")
+
 // applyMQTT applies a batch of MQTT commands and deletes the queues of the sessions and shared subscriptions that it
 // ends. Unless it deletes a queue, it changes no definitions and so calls no topology watcher.
 func (s *state) applyMQTT(origin *session, c *pb.MetaCommand, eff *effects) (r topology.Result, outcomes []mqttstate.Outcome, err error) {
@@ -31,6 +33,9 @@ func (s *state) applyMQTT(origin *session, c *pb.MetaCommand, eff *effects) (r t
 	batch, err := mqttstate.DecodeBatch(c.GetMqtt())
 	if err != nil {
 		return r, nil, err
+	}
+	if s.level < level.Third && batch.Restores() {
+		return r, nil, errRestoreLevel
 	}
 	outcomes, effects := s.mqtt.Apply(batch, func(name string) bool { return s.topology.VHost(name) != nil })
 	eff.evictions = append(eff.evictions, effects.Evictions...)

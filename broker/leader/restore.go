@@ -1,0 +1,45 @@
+package leader
+
+import (
+	"context"
+	"errors"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// RestoreStatus is what a restore needs to know about a queue before it loads messages.
+type RestoreStatus struct {
+	Backup   uint64 // of the queue's latest restore; 0 if there was none
+	Loaded   uint64 // messages of that backup
+	Complete bool
+
+	Stored  uint64 // messages, including scheduled ones and pending dead letters
+	NextSeq uint64
+}
+
+// RestoreStatus returns the restore status of a queue. It does not count as use.
+func (e *Engine) RestoreStatus(ctx context.Context, id queue.ID) (RestoreStatus, error) {
+	status := make(chan RestoreStatus, 1)
+	r := e.call(ctx, func(done func(reply)) {
+		err := ErrNoQueue
+		e.cfg.Log.Locked(func(s *queue.State) {
+			if q := s.Queue(id); q != nil {
+				p, stored := q.RestoreProgress(), q.Messages()+q.Scheduled()+q.PendingDeadLetters()
+				status <- RestoreStatus{Backup: p.Backup, Loaded: p.Messages, Complete: p.Complete, Stored: stored, NextSeq: q.NextSeq()}
+				err = nil
+			}
+		})
+		done(reply{err: err})
+	})
+	if r.err != nil {
+		return RestoreStatus{}, r.err
+	}
+	return <-status, nil
+}
+
+var (
+	// ErrRestoreRefused means that a queue cannot start the restore of a backup.
+	ErrRestoreRefused = errors.New("the queue has an unfinished restore of another backup, or messages at the offsets of this one")
+	// ErrRestoreGap means that a restore does not continue at the message that the queue needs next.
+	ErrRestoreGap = errors.New("the restore does not continue where the queue's last one ended; another restore may be running")
+)

@@ -1,0 +1,107 @@
+package mqttstate
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// RestoreRetained stores a retained message from a backup, with its original time. It needs cluster level 3.
+type RestoreRetained struct {
+	VHost     string
+	Retained  Retained
+	Overwrite bool // replace a different message for the topic, instead of keeping it
+}
+
+// RestoreSession creates a disconnected session from a backup. It needs cluster level 3. The session gets a new
+// producer ID, so no queue can mistake its messages for duplicates.
+type RestoreSession struct {
+	Key
+	User         string
+	Expiry       uint32
+	Disconnected time.Time // zero means now
+	HasQueue     bool
+	Shares       []Share
+	Overwrite    bool // replace an existing session and evict its client, instead of keeping it
+}
+
+// Restores reports whether the batch has a RestoreRetained or a RestoreSession.
+func (b *Batch) Restores() bool {
+	return slices.ContainsFunc(b.Commands, func(c Command) bool {
+		kind := kindOf(c)
+		return kind == kindRestoreRetained || kind == kindRestoreSession
+	})
+}
+
+func (r RestoreRetained) apply(c *change) (Result, error) {
+	m := r.Retained.Message
+	if err := m.validate(); err != nil {
+		return Result{}, err
+	}
+	if err := c.checkVHost(r.VHost); err != nil {
+		return Result{}, err
+	}
+	if len(m.Payload) == 0 || m.QoS > 2 || r.Retained.Stored.IsZero() {
+		return Result{}, fmt.Errorf("%w: the retained message for topic %q needs a payload, a QoS of at most 2 and a time", ErrInvalid, m.Topic)
+	}
+	if old := c.findRetained(r.VHost, m.Topic); old != nil && !r.Overwrite {
+		same := old.QoS == m.QoS && slices.Equal(old.Payload, m.Payload) && slices.Equal(old.Properties, m.Properties)
+		return Result{Kept: !same}, nil
+	}
+	past := change{State: c.State, Header: c.Header}
+	past.Now = r.Retained.Stored
+	return past.retain(r.VHost, m)
+}
+
+func (r RestoreSession) apply(c *change) (Result, error) {
+	if err := (Open{Key: r.Key, Connection: "restore"}).validate(c); err != nil {
+		return Result{}, err
+	}
+	join := Update{Join: r.Shares}
+	if err := join.validateShares(); err != nil {
+		return Result{}, err
+	}
+	if len(r.Shares) > MaxShares {
+		return Result{}, fmt.Errorf("%w: client %q has %d shared subscriptions, and %d are allowed", ErrLimit, r.ClientID, len(r.Shares), MaxShares)
+	}
+	s := c.find(r.Key)
+	if s != nil && !r.Overwrite {
+		return Result{Kept: s.User != r.User || s.Expiry != r.Expiry || !slices.Equal(s.Shares, join.editShares(nil))}, nil
+	}
+	if err := c.checkSessionLimits(s, nil); err != nil {
+		return Result{}, err
+	}
+	if s == nil {
+		s = &Session{Key: r.Key}
+		c.sessions.ReplaceOrInsert(s)
+	}
+	c.evict(s, Removed)
+	c.releaseWill(s)
+	c.setShares(s, join.editShares(nil))
+	c.modify(s, func() {
+		*s = Session{
+			Key: r.Key, Generation: c.nextSerial(), Producer: c.newProducer(), NextNumber: 1, Shares: s.Shares,
+			User: r.User, Expiry: r.Expiry, Disconnected: r.Disconnected, HasQueue: r.HasQueue,
+		}
+		if s.Disconnected.IsZero() {
+			s.Disconnected = c.Now
+		}
+	})
+	return Result{}, nil
+}
+
+func (c *coder) restoreRetained(v *RestoreRetained) {
+	text(c, &v.VHost)
+	c.retained(&v.Retained)
+	c.flag(&v.Overwrite)
+}
+
+func (c *coder) restoreSession(v *RestoreSession) {
+	c.key(&v.Key)
+	text(c, &v.User)
+	number(c, &v.Expiry)
+	c.time(&v.Disconnected)
+	c.flag(&v.HasQueue)
+	list(c, &v.Shares, (*coder).subscription)
+	c.flag(&v.Overwrite)
+}

@@ -1,0 +1,47 @@
+package mqttstate
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+func TestRestoredRetainedMessageKeepsItsTimeAndReplacesOnlyOnRequest(t *testing.T) {
+	m := newMachine(t)
+	stored := func() *Retained { return m.findRetained("/", "t") }
+	r := RestoreRetained{VHost: "/", Retained: Retained{Message{Topic: "t", Payload: []byte("old"), Expiry: 60}, time.UnixMilli(5000)}}
+	if m.do(r).Kept || m.do(r).Kept || !stored().ExpiresAt().Equal(time.UnixMilli(65000)) {
+		t.Fatalf("restored twice: %+v", stored())
+	}
+	m.do(Retain{VHost: "/", Message: Message{Topic: "t", Payload: []byte("new")}})
+	if !m.do(r).Kept || string(stored().Payload) != "new" {
+		t.Errorf("without Overwrite: %+v", stored())
+	}
+	if r.Overwrite = true; m.do(r).Kept || string(stored().Payload) != "old" {
+		t.Errorf("with Overwrite: %+v", stored())
+	}
+	r.Retained.Payload = nil
+	m.refuse(r, ErrInvalid)
+}
+
+func TestRestoredSessionIsResumedAndReplacesOnlyOnRequest(t *testing.T) {
+	m, key := newMachine(t), Key{"/", "c"}
+	r := RestoreSession{Key: key, User: "u", Expiry: NeverExpires, HasQueue: true, Shares: []Share{{Name: "g", Filter: "a/#"}}}
+	if m.do(r).Kept || m.do(r).Kept {
+		t.Error("an equal session counts as kept")
+	}
+	opened := m.do(Open{Key: key, Connection: "1", User: "other", Expiry: 9})
+	if s := opened.Session; !opened.Resumed || !s.HasQueue || !slices.Equal(s.Shares, r.Shares) {
+		t.Fatalf("connecting after the restore: %+v", s)
+	}
+	if !m.do(r).Kept || !m.find(key).Connected() {
+		t.Error("a session was replaced without Overwrite")
+	}
+	r.Overwrite = true
+	m.do(r)
+	if s := m.find(key); s.Connected() || s.User != "u" || s.Producer == opened.Session.Producer || m.Members("/", "g", "a/#") != 1 || m.deleted(QueueName("c")) {
+		t.Errorf("with Overwrite: %+v", s)
+	}
+	r.Shares = []Share{{Name: "a/b", Filter: "x"}}
+	m.refuse(r, ErrInvalid)
+}

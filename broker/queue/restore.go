@@ -1,0 +1,198 @@
+package queue
+
+import "github.com/warrenmq/warren/broker/level"
+
+// Restore loads a part of a backup into a queue. It comes in a mixed batch with one section, or in a control batch if
+// it has no messages. The messages bypass deduplication and length limits, and keep their times and counts.
+//
+// The queue counts the messages that it has loaded, so a command can be repeated by any node at any time. The
+// answer's Status is:
+//
+//   - Applied or Repeated if the queue now has the command's messages;
+//   - Gap if the command does not start where the previous one ended;
+//   - Stale if the queue cannot take this backup: see Queue.acceptsRestore;
+//   - NoQueue if the queue does not exist, or has no settings yet.
+type Restore struct {
+	Queue  ID
+	Backup uint64 // identifies the backup; not 0
+	From   uint64 // how many of the queue's messages precede this command in the backup
+	// Next, unless it is 0, preserves sequence numbers and is the first one after those of the backup. The queue
+	// then rejects publishes until the restore is complete, because they would take the numbers of restored messages.
+	Next  uint64
+	Last  bool          // the restore is complete with this command
+	Spans []RestoreSpan // cover the section, in order
+
+	messages Carried
+}
+
+// RestoreSpan describes consecutive messages that have the same history. A span has at most one of Due and Reason.
+type RestoreSpan struct {
+	Count    uint32
+	Returned uint32
+	Failed   uint32
+	Reason   Reason // not 0: they are pending dead letters
+	// Delivered says that they may have been delivered although they were never requeued. Such messages are at the
+	// head of their queue.
+	Delivered bool
+	Seq       uint64 // of the first message, if Restore.Next is set and they are neither scheduled nor dead
+	At        int64  // when they were enqueued, in Unix nanoseconds
+	Died      int64  // of dead letters, in Unix nanoseconds
+	Due       int64  // not 0: they are scheduled for this time, in Unix milliseconds
+}
+
+// MaxRestoredSeq is the highest sequence number that a Restore may name.
+const MaxRestoredSeq = (maxEpoch+1)<<epochShift - 1<<32
+
+func (Restore) command() {}
+
+// Level returns the lowest level that supports the command.
+func (Restore) Level() uint64 { return level.Third }
+
+func (c Restore) carry(m Carried) Command { c.messages = m; return c }
+func (c Restore) carried() Carried        { return c.messages }
+
+// RestoreProgress is how much of a backup a queue has loaded. It is zero for a queue that was never restored.
+type RestoreProgress struct {
+	Backup   uint64
+	Messages uint64
+	Complete bool
+	Numbered bool // sequence numbers are preserved: see Restore.Next
+
+	delivered uint64 // sequence number of the last message with RestoreSpan.Delivered
+}
+
+// RestoreProgress returns the progress of the queue's latest restore.
+func (q *Queue) RestoreProgress() RestoreProgress {
+	if q.restored == nil {
+		return RestoreProgress{}
+	}
+	return *q.restored
+}
+
+// rejectsPublishes reports whether a restore needs the queue's next sequence numbers. The receiver may be nil.
+func (p *RestoreProgress) rejectsPublishes() bool { return p != nil && p.Numbered && !p.Complete }
+
+// acceptsRestore reports whether c may start a new restore. Another restore must not be unfinished, and sequence
+// numbers can be preserved only in a queue that has never had a message.
+func (q *Queue) acceptsRestore(c *Restore) bool {
+	reserved, _ := q.tx.reserved()
+	unused := q.next == 1 && q.Scheduled() == 0 && reserved == 0
+	return (q.restored == nil || q.restored.Complete) && (c.Next == 0 || unused)
+}
+
+// count returns the number of the command's messages. ok is false if the spans do not match the batch.
+func (c *Restore) count() (n uint64, ok bool) {
+	for i := range c.Spans {
+		n += uint64(c.Spans[i].Count)
+	}
+	sections := c.messages.Sections
+	return n, n == 0 || len(sections) == 1 && uint64(sections[0].Count) == n
+}
+
+func (s *State) restoreBackup(m moment, c Restore) Answer {
+	s.level = max(s.level, c.Level())
+	q := s.queues[c.Queue]
+	if q == nil || q.unconfigured() {
+		return Answer{Status: NoQueue}
+	}
+	p := q.RestoreProgress()
+	if p.Backup != c.Backup {
+		if !q.acceptsRestore(&c) {
+			return Answer{Status: Stale}
+		}
+		p.Backup, p.Messages, p.Complete, p.Numbered = c.Backup, 0, false, c.Next != 0
+	}
+	n, ok := c.count()
+	switch {
+	case ok && c.From <= p.Messages && n <= p.Messages-c.From && (p.Complete || n > 0 && !c.Last || c.From+n < p.Messages):
+		return Answer{Status: Repeated}
+	case !ok || c.From != p.Messages || p.Complete:
+		return Answer{Status: Gap}
+	}
+	return s.on(c.Queue, func(q *Queue) uint64 {
+		q.restored = &p
+		if n > 0 {
+			s.load.open(c.messages.batch, &c.messages.Sections[0])
+			q.loadSpans(m, &c, s.load.read())
+			s.load.open(nil, nil) // a large batch must not outlive its entry
+		}
+		if c.Last {
+			q.next = max(q.next, c.Next)
+		}
+		p.Messages, p.Complete = p.Messages+n, c.Last
+		s.touch(q)
+		return n
+	})
+}
+
+func (q *Queue) loadSpans(m moment, c *Restore, l *load) {
+	i := uint32(0)
+	for n := range c.Spans {
+		span := &c.Spans[n]
+		m.at = span.At
+		switch j := i + span.Count; {
+		case span.Reason != 0:
+			q.loadDeadLetters(m, span, l, i, j)
+		case span.Due != 0:
+			q.next = max(q.next, c.Next) // one of them may be released before the restore is complete
+			for k := i; k < j; k++ {
+				q.addScheduled(m, l, k, dueTag(l.dues.get(k)).withDue(span.Due))
+			}
+		default:
+			q.loadQueued(m, span, l, i, j)
+		}
+		i += span.Count
+	}
+}
+
+func (q *Queue) loadQueued(m moment, span *RestoreSpan, l *load, i, j uint32) {
+	q.next = max(q.next, span.Seq)
+	first := q.next
+	q.appendUnless(m, l, i, j, func(uint32) bool { return false })
+	if span.Delivered {
+		q.restored.delivered = q.next - 1
+	}
+	if span.Returned == 0 && span.Failed == 0 {
+		return
+	}
+	q.runsIn(Range{first, q.next - 1}, func(c *chunk, run int, first, last uint64) {
+		x := c.needExtra(run)
+		size := uint32(c.runs[run].last()-x.base) + 1
+		from, to := uint32(first-x.base), uint32(last-x.base)+1
+		x.returned = x.returned.fill(size, from, to, span.Returned)
+		if q.settings.Quorum && span.Failed > 0 {
+			if x.details == nil {
+				x.details = &details{}
+			}
+			x.details.failed = x.details.failed.fill(size, from, to, span.Failed)
+		}
+	})
+}
+
+// fill sets the places from i up to j in a column of n messages.
+func (c column[T]) fill(n, i, j uint32, v T) column[T] {
+	for c = c.each(n); i < j; i++ {
+		c[i] = v
+	}
+	return c
+}
+
+// loadDeadLetters adds pending dead letters. They have no sequence number, like those that the queue refused.
+func (q *Queue) loadDeadLetters(m moment, span *RestoreSpan, l *load, i, j uint32) {
+	for ; i < j; i++ {
+		size := l.sizes.get(i)
+		x := &extra{death: &death{reason: span.Reason, refused: true, at: span.Died}, returned: newColumn([]uint32{span.Returned})}
+		var d details
+		if q.settings.Quorum {
+			d.failed = newColumn([]uint32{span.Failed})
+		}
+		if q.settings.MaxLengthBytes.Set {
+			d.sizes = newColumn([]uint32{size})
+		}
+		if d.failed != nil || d.sizes != nil {
+			x.details = &d
+		}
+		r := run{index: m.index, at: m.at, ordinal: l.section.First + i, count: 1, bytes: size}
+		q.appendDeadLetters(m, r, x.withOwner(l.readOwners().get(i), 0), 0)
+	}
+}

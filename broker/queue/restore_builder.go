@@ -1,0 +1,69 @@
+package queue
+
+import "fmt"
+
+// RestoreBuilder turns the messages of one queue in a backup into batches with Restore commands.
+type RestoreBuilder struct {
+	command  Restore
+	to       []ID
+	messages Builder
+}
+
+// NewRestoreBuilder returns a builder whose first command has the Queue, Backup, From and Next of first.
+func NewRestoreBuilder(first Restore) (*RestoreBuilder, error) {
+	if first.Queue == 0 || first.Backup == 0 || first.Next > MaxRestoredSeq {
+		return nil, fmt.Errorf("%w: restore of queue %d from backup %x with next sequence number %d", ErrMalformed, first.Queue, first.Backup, first.Next)
+	}
+	first.Spans = nil
+	return &RestoreBuilder{command: first, to: []ID{first.Queue}}, nil
+}
+
+// Add copies m into the batch. history.Count is ignored, and so is history.Seq unless
+// sequence numbers are preserved.
+func (b *RestoreBuilder) Add(m *Message, history RestoreSpan) error {
+	if err := m.Validate(); err != nil {
+		return err
+	}
+	history.Count = 1
+	if b.command.Next == 0 || history.Due != 0 || history.Reason != 0 {
+		history.Seq = 0
+	}
+	if !history.valid() || history.Seq != 0 && history.Seq >= b.command.Next || m.PayloadSize() > MaxBatchBytes/2 {
+		return fmt.Errorf("%w: restored message of %d bytes with the history %+v", ErrMalformed, m.PayloadSize(), history)
+	}
+	b.messages.Add(b.to, m)
+	if n := len(b.command.Spans); n > 0 && b.command.Spans[n-1].continuesWith(history) {
+		b.command.Spans[n-1].Count++
+	} else {
+		b.command.Spans = append(b.command.Spans, history)
+	}
+	return nil
+}
+
+// continuesWith reports whether a span of one message can become part of s.
+func (s RestoreSpan) continuesWith(next RestoreSpan) bool {
+	if s.Seq != 0 {
+		s.Seq += uint64(s.Count)
+	}
+	s.Count = 1
+	return s == next
+}
+
+// Bytes is about how long the batch would be if it were sealed now.
+func (b *RestoreBuilder) Bytes() int {
+	return b.messages.Bytes() + restoreSpanBytes*len(b.command.Spans)
+}
+
+// Seal returns the batch, which may have no messages, and starts the next one. last completes the restore.
+func (b *RestoreBuilder) Seal(last bool) []byte {
+	var messages []byte
+	n := b.messages.Len()
+	if n > 0 {
+		messages = b.messages.SealCarried()
+	}
+	b.command.Last = last
+	batch := EncodeMixed(messages, b.command)
+	b.command.From += uint64(n)
+	b.command.Spans = b.command.Spans[:0]
+	return batch
+}

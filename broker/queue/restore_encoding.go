@@ -1,0 +1,69 @@
+package queue
+
+import "encoding/binary"
+
+// In a control batch, the queue of a Restore is followed by:
+//
+//	backup u64, from u64, next u64, last u8, spans u32
+//	span: count u32, returned u32, failed u32, reason u8, delivered u8, seq u64, at u64, died u64, due u64
+//
+// In a snapshot, a queue with the flag hasRestore has this after its producers:
+//
+//	backup u64, messages uv, complete u8, numbered u8, delivered uv
+const (
+	restoreSpanBytes = 3*4 + 2 + 4*8
+	hasRestore       = 16
+)
+
+func (c Restore) append(dst []byte) []byte {
+	le := binary.LittleEndian
+	dst = le.AppendUint64(le.AppendUint64(le.AppendUint64(dst, c.Backup), c.From), c.Next)
+	dst = le.AppendUint32(appendBool(dst, c.Last), uint32(len(c.Spans)))
+	for _, s := range c.Spans {
+		dst = le.AppendUint32(le.AppendUint32(le.AppendUint32(dst, s.Count), s.Returned), s.Failed)
+		dst = le.AppendUint64(appendBool(append(dst, byte(s.Reason)), s.Delivered), s.Seq)
+		dst = le.AppendUint64(le.AppendUint64(le.AppendUint64(dst, uint64(s.At)), uint64(s.Died)), uint64(s.Due))
+	}
+	return dst
+}
+
+func (r *reader) restoreCommand(q ID) Restore {
+	c := Restore{Queue: q, Backup: r.u64(), From: r.u64(), Next: r.u64(), Last: r.boolean()}
+	if n := r.count32(restoreSpanBytes); n > 0 {
+		c.Spans = make([]RestoreSpan, n)
+	}
+	valid := c.Backup != 0 && c.Next <= MaxRestoredSeq
+	for i := range c.Spans {
+		c.Spans[i] = RestoreSpan{
+			Count: r.u32(), Returned: r.u32(), Failed: r.u32(), Reason: Reason(r.u8()), Delivered: r.boolean(),
+			Seq: r.u64(), At: int64(r.u64()), Died: int64(r.u64()), Due: int64(r.u64()),
+		}
+		valid = valid && c.Spans[i].valid()
+	}
+	if !valid {
+		r.fail()
+	}
+	return c
+}
+
+func (s *RestoreSpan) valid() bool {
+	return s.Count > 0 && s.Seq <= MaxRestoredSeq && s.Reason <= DeliveryLimited && s.Due >= 0 && s.Due <= MaxDue && (s.Due == 0 || s.Reason == 0)
+}
+
+// append encodes the progress for a snapshot. The receiver may be nil.
+func (p *RestoreProgress) append(dst []byte) []byte {
+	if p == nil {
+		return dst
+	}
+	dst = binary.AppendUvarint(binary.LittleEndian.AppendUint64(dst, p.Backup), p.Messages)
+	dst = appendBool(appendBool(dst, p.Complete), p.Numbered)
+	return binary.AppendUvarint(dst, p.delivered)
+}
+
+func (r *reader) restoreProgress() *RestoreProgress {
+	p := &RestoreProgress{Backup: r.u64(), Messages: r.uvarint(), Complete: r.boolean(), Numbered: r.boolean()}
+	if p.delivered = r.uvarint(); p.Backup == 0 {
+		r.fail()
+	}
+	return p
+}
