@@ -28,7 +28,7 @@ func randomCommand(rng *rand.Rand, s *State) Command {
 	delivery := func() Delivery { return Delivery{1, rng.Uint64N(4)} }
 	share := func() Share { return Share{pick(rng, "g", "h"), "f", 1, 2} }
 	connection := fmt.Sprint("c", rng.IntN(4))
-	switch rng.IntN(17) {
+	switch rng.IntN(16) {
 	case 0, 1, 2:
 		will := pick(rng, nil, &Will{message, coin(), pick[uint32](rng, 0, 2, 9), coin()})
 		return Open{key, connection, "user", coin(), rng.IntN(9) == 0, pick(rng, 0, 5, NeverExpires), will}
@@ -47,9 +47,6 @@ func randomCommand(rng *rand.Rand, s *State) Command {
 		return Unclaim{key.VHost, share().Name, "f", delivery()}
 	case 13:
 		return Expire{}
-	case 14:
-		return pick[Command](rng, RestoreRetained{key.VHost, Retained{message, time.UnixMilli(1)}, coin()},
-			RestoreSession{key, "user", pick(rng, 5, NeverExpires), pick(rng, time.Time{}, time.UnixMilli(1)), coin(), []Share{share()}, coin()})
 	}
 	var published WillsPublished
 	for w := range s.PendingWills(0) {

@@ -1,6 +1,7 @@
 package mqttstate
 
 import (
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -44,4 +45,24 @@ func TestRestoredSessionIsResumedAndReplacesOnlyOnRequest(t *testing.T) {
 	}
 	r.Shares = []Share{{Name: "a/b", Filter: "x"}}
 	m.refuse(r, ErrInvalid)
+}
+
+// TestReplicasAgree pins the encoding of its commands, so the restore commands are mixed with them here.
+func TestReplicasAgreeOnRestores(t *testing.T) {
+	rng, a, b := rand.New(rand.NewPCG(1, 2)), New(), New()
+	for step := range 1000 {
+		batch, key, overwrite := randomBatch(rng, a, step), Key{pick(rng, "/", "v"), pick(rng, "a", "b")}, rng.IntN(2) == 0
+		batch.Commands = append(batch.Commands, pick[Command](rng,
+			RestoreRetained{key.VHost, Retained{Message{Topic: key.ClientID, Payload: []byte("r"), Expiry: 3}, batch.Now}, overwrite},
+			RestoreSession{key, "user", pick(rng, 5, NeverExpires), pick(rng, time.Time{}, batch.Now), true, []Share{{Name: "g", Filter: "f"}}, overwrite}))
+		decoded, err := DecodeBatch(encodeBatch(batch))
+		if err != nil || !decoded.Restores() {
+			t.Fatalf("step %d: %+v, %v", step, decoded, err)
+		}
+		a.Apply(batch, anyVHost)
+		b.Apply(decoded, anyVHost)
+		if b = restored(t, b); !slices.Equal(a.Snapshot(), b.Snapshot()) || indexes(a) != indexes(b) {
+			t.Fatalf("step %d: the replicas differ:\n%s\n%s", step, indexes(a), indexes(b))
+		}
+	}
 }
