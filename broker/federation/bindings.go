@@ -1,0 +1,176 @@
+package federation
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// boundFrom is the binding argument that lists the links that have copied a binding, the latest first.
+const boundFrom = "x-bound-from"
+
+// upstreamBinding is the copy of one or more local bindings with the same key and arguments.
+type upstreamBinding struct {
+	identity  string
+	key       string
+	arguments wire.Table
+	users     int
+}
+
+// bindingCopier tracks which bindings a link has copied to its upstream.
+type bindingCopier struct {
+	maxHops                        int16
+	cluster, vhost, exchange       string // of the downstream; exchange is in the form that x-bound-from uses
+	upstreamCluster, upstreamVHost string
+
+	local  map[*topology.Binding]*upstreamBinding // nil for a binding that must not travel further
+	copies map[string]*upstreamBinding
+}
+
+// bindingChanges lists additions in the order in which the local bindings were made. They must be applied before the
+// removals, so that a client that replaces one binding with another misses no message.
+type bindingChanges struct{ add, remove []*upstreamBinding }
+
+// update takes all current bindings of the local exchange, and returns the changes for the upstream.
+func (c *bindingCopier) update(current []*topology.Binding) (changes bindingChanges) {
+	if c.copies == nil {
+		c.copies = make(map[string]*upstreamBinding)
+	}
+	gone := c.local
+	c.local = make(map[*topology.Binding]*upstreamBinding, len(current))
+	var added []*topology.Binding
+	for _, b := range current {
+		if copied, known := gone[b]; known {
+			c.local[b] = copied
+			delete(gone, b)
+		} else {
+			added = append(added, b)
+		}
+	}
+	slices.SortFunc(added, bySerial)
+	for _, b := range added {
+		copied := c.copyOf(b)
+		if c.local[b] = copied; copied == nil {
+			continue
+		}
+		if copied.users++; copied.users == 1 {
+			c.copies[copied.identity] = copied
+			changes.add = append(changes.add, copied)
+		}
+	}
+	for _, b := range slices.SortedFunc(maps.Keys(gone), bySerial) {
+		if copied := gone[b]; copied != nil {
+			if copied.users--; copied.users == 0 {
+				delete(c.copies, copied.identity)
+				changes.remove = append(changes.remove, copied)
+			}
+		}
+	}
+	return changes
+}
+
+func bySerial(a, b *topology.Binding) int { return cmp.Compare(a.Serial, b.Serial) }
+
+// copyOf returns the upstream's copy of b, or nil if b has no hops left or came from that upstream.
+func (c *bindingCopier) copyOf(b *topology.Binding) *upstreamBinding {
+	identity := (&topology.Binding{RoutingKey: b.RoutingKey, Arguments: b.Arguments}).Identity()
+	if copied := c.copies[identity]; copied != nil {
+		return copied
+	}
+	hops := int64(c.maxHops)
+	path, _ := b.Arguments[boundFrom].([]any)
+	if len(path) > 0 {
+		latest, _ := path[0].(map[string]any)
+		left, _ := topology.Integer(latest["hops"])
+		if left <= 1 || topology.Visited(path, c.upstreamCluster, c.upstreamVHost) {
+			return nil
+		}
+		hops = min(hops, left-1)
+	}
+	arguments := wire.Table{}
+	maps.Copy(arguments, b.Arguments)
+	hop := wire.Table{"cluster-name": c.cluster, "vhost": c.vhost, "exchange": c.exchange, "hops": int16(hops)}
+	arguments[boundFrom] = append([]any{hop}, path...)
+	return &upstreamBinding{identity: identity, key: b.RoutingKey, arguments: wireTable(arguments)}
+}
+
+// wireTable converts the arguments of a definition for the codec, which has its own type for decimals.
+func wireTable(arguments topology.Arguments) wire.Table {
+	table := make(wire.Table, len(arguments))
+	for name, value := range arguments {
+		table[name] = wireValue(value)
+	}
+	return table
+}
+
+func wireValue(value any) any {
+	switch v := value.(type) {
+	case topology.Decimal:
+		return wire.Decimal(v)
+	case map[string]any:
+		return wireTable(v)
+	case []any:
+		list := make([]any, len(v))
+		for i := range v {
+			list[i] = wireValue(v[i])
+		}
+		return list
+	}
+	return value
+}
+
+// bindingWatchers wakes links when the bindings of their exchanges change.
+type bindingWatchers struct {
+	mu        sync.Mutex
+	exchanges map[exchangeName][]chan struct{}
+}
+
+type exchangeName struct{ vhost, name string }
+
+// watch returns a channel that receives a value after changes, and the function that ends the watch.
+func (w *bindingWatchers) watch(x exchangeName) (changed <-chan struct{}, stop func()) {
+	c := make(chan struct{}, 1)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.exchanges == nil {
+		w.exchanges = make(map[exchangeName][]chan struct{})
+	}
+	w.exchanges[x] = append(w.exchanges[x], c)
+	return c, func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if w.exchanges[x] = slices.DeleteFunc(w.exchanges[x], func(other chan struct{}) bool { return other == c }); len(w.exchanges[x]) == 0 {
+			delete(w.exchanges, x)
+		}
+	}
+}
+
+func (w *bindingWatchers) notify(changes []topology.Change) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.exchanges) == 0 {
+		return
+	}
+	for _, c := range changes {
+		if c.Binding != nil {
+			wake(w.exchanges[exchangeName{c.VHost, c.Binding.Source}])
+		} else if c.Kind == topology.Reset {
+			for _, watchers := range w.exchanges {
+				wake(watchers)
+			}
+		}
+	}
+}
+
+func wake(watchers []chan struct{}) {
+	for _, c := range watchers {
+		select {
+		case c <- struct{}{}:
+		default:
+		}
+	}
+}

@@ -1,0 +1,414 @@
+package federation
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/broker/worker"
+)
+
+const (
+	// checkInterval is how often a link repairs its bindings on the upstream. An operator or a former owner of the link
+	// may have removed them, and AMQP has no notification for that.
+	checkInterval = 30 * time.Second
+	// bindingBatch is how many bindings are sent before waiting for the upstream, and how many one check repairs.
+	bindingBatch   = 1000
+	callTimeout    = time.Minute
+	cleanupTimeout = 10 * time.Second
+)
+
+// exchangeLink is one attempt to run the link of an exchange. On the upstream, messages take this path:
+//
+//	upstream exchange -> copies of the local bindings -> internal exchange -> queue
+//
+// AMQP cannot list bindings, so each attempt builds a new internal exchange and then deletes the previous one. Their
+// names end in " A" and " B" in turn, and the worker's checkpoint holds the suffix of the complete one.
+type exchangeLink struct {
+	*endpoints
+	view      func(func(*topology.Topology))
+	queue     string
+	suffix    string
+	bindings  bindingCopier
+	unchecked []*upstreamBinding // the rest of the current round of checks
+}
+
+func (p *Provider) runExchangeLink(ctx context.Context, l *Link, h *worker.Handle) error {
+	e, err := p.connect(ctx, l, h)
+	if err != nil {
+		return err
+	}
+	defer e.close()
+	x := &exchangeLink{endpoints: e, view: p.cfg.View, queue: upstreamQueueName(l, e.upstreamVHost, e.localCluster)}
+	if n := len(x.internal("A")); n > maxNameBytes {
+		return fmt.Errorf("the name of the link's upstream exchange would have %d bytes, and the limit is %d; use a shorter exchange, vhost or cluster name", n, maxNameBytes)
+	}
+	if err := x.checkIdentity(ctx); err != nil {
+		return err
+	}
+	changed, stop := p.watchers.watch(exchangeName{l.VHost, l.Name})
+	defer stop()
+	if err = x.setUp(ctx); err == nil {
+		err = x.run(ctx, changed)
+	}
+	if errors.Is(context.Cause(ctx), worker.ErrDeleted) {
+		x.cleanUp(ctx)
+	}
+	return err
+}
+
+// upstreamQueueName is the name that RabbitMQ uses, so that a downstream that moves to Warren finds its queue.
+func upstreamQueueName(l *Link, upstreamVHost, cluster string) string {
+	name := "federation: " + l.Upstream.Exchange + " -> " + cluster
+	switch {
+	case l.VHost != upstreamVHost:
+		return name + ":" + l.VHost + ":" + l.Name
+	case l.Name != l.Upstream.Exchange:
+		return name + ":" + l.Name
+	}
+	return name
+}
+
+func (x *exchangeLink) internal(suffix string) string { return x.queue + " " + suffix }
+
+// checkIdentity refuses an upstream that cycle detection cannot tell from the downstream.
+func (x *exchangeLink) checkIdentity(ctx context.Context) error {
+	if x.upstreamCluster != x.localCluster || x.upstreamVHost != x.link.VHost {
+		return nil
+	}
+	same, err := x.upstreamIsThisCluster(ctx)
+	switch {
+	case err != nil:
+		return fmt.Errorf("cannot tell whether the upstream named %q is this cluster: %w", x.upstreamCluster, err)
+	case !same:
+		return fmt.Errorf("the upstream has the same cluster name as this cluster, %q; give each cluster its own name with warrenctl set_cluster_name", x.localCluster)
+	case x.link.Upstream.Exchange == x.link.Name:
+		return errors.New("the exchange is its own upstream; name another host, vhost or exchange in the upstream")
+	}
+	return nil
+}
+
+// upstreamIsThisCluster declares a temporary queue on the upstream and looks for it locally.
+func (x *exchangeLink) upstreamIsThisCluster(ctx context.Context) (bool, error) {
+	if x.uri.Local() {
+		return true, nil
+	}
+	probe := "federation: probe " + rand.Text()
+	if err := x.call(ctx, &wire.QueueDeclare{Queue: probe, Exclusive: true}); err != nil {
+		return false, err
+	}
+	local, err := x.dialLocal(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer local.Abort()
+	err = call(ctx, local, &wire.QueueDeclare{Queue: probe, Passive: true})
+	same := amqpclient.HasCode(err, wire.ResourceLocked)
+	if !same && !amqpclient.HasCode(err, wire.NotFound) {
+		return false, err
+	}
+	return same, x.call(ctx, &wire.QueueDelete{Queue: probe})
+}
+
+// setUp declares the link's objects on the upstream. If it stops at any point, an internal exchange that was complete
+// before is still complete, or has been replaced by a complete one.
+func (x *exchangeLink) setUp(ctx context.Context) error {
+	if err := x.declareQueue(ctx); err != nil {
+		return err
+	}
+	previous, err := x.previousSuffix(ctx)
+	if err != nil {
+		return err
+	}
+	x.suffix = otherSuffix(previous)
+	x.bindings = bindingCopier{
+		maxHops: x.link.Upstream.MaxHops, cluster: x.localCluster, vhost: x.link.VHost, exchange: x.link.VHost + ":" + x.link.Name + " " + x.suffix,
+		upstreamCluster: x.upstreamCluster, upstreamVHost: x.upstreamVHost,
+	}
+	for _, step := range []func(context.Context) error{
+		func(ctx context.Context) error { return x.keepOnly(ctx, previous) },
+		x.declareInternalExchange, x.declareUpstreamExchange, x.bindQueue, x.copyBindings,
+		func(ctx context.Context) error { return x.keepOnly(ctx, x.suffix) },
+	} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func otherSuffix(suffix string) string {
+	if suffix == "A" {
+		return "B"
+	}
+	return "A"
+}
+
+// previousSuffix returns the suffix of the internal exchange that must be kept while the new one is built. If the
+// checkpoint's exchange is missing, the other one may be complete: a RabbitMQ downstream may have left it.
+func (x *exchangeLink) previousSuffix(ctx context.Context) (string, error) {
+	suffix := "B"
+	if string(x.handle.Checkpoint()) == "A" {
+		suffix = "A"
+	}
+	switch err := x.call(ctx, &wire.ExchangeDeclare{Exchange: x.internal(suffix), Passive: true}); {
+	case amqpclient.HasCode(err, wire.NotFound):
+		return otherSuffix(suffix), nil
+	case err != nil:
+		return "", fmt.Errorf("cannot look up upstream exchange %q: %w", x.internal(suffix), err)
+	}
+	return suffix, nil
+}
+
+// keepOnly saves suffix and deletes the other internal exchange. Saving fails if another node has taken over the link.
+func (x *exchangeLink) keepOnly(ctx context.Context, suffix string) error {
+	if err := x.handle.Save(ctx, []byte(suffix)); err != nil {
+		return fmt.Errorf("cannot save the link's state: %w", err)
+	}
+	other := x.internal(otherSuffix(suffix))
+	if err := x.call(ctx, &wire.ExchangeDelete{Exchange: other}); err != nil {
+		return fmt.Errorf("cannot delete upstream exchange %q: %w", other, err)
+	}
+	return nil
+}
+
+// declareQueue keeps an existing queue that has other arguments, because replacing it would lose its messages.
+func (x *exchangeLink) declareQueue(ctx context.Context) error {
+	u := &x.link.Upstream
+	arguments := wire.Table{internalPurpose: "federation", "x-queue-type": u.QueueType}
+	if u.ExpiresMs != notSet {
+		arguments["x-expires"] = u.ExpiresMs
+	}
+	if u.MessageTTLMs != notSet {
+		arguments["x-message-ttl"] = u.MessageTTLMs
+	}
+	err := x.call(ctx, &wire.QueueDeclare{Queue: x.queue, Durable: true, Arguments: arguments})
+	if amqpclient.HasCode(err, wire.PreconditionFailed) && x.call(ctx, &wire.QueueDeclare{Queue: x.queue, Passive: true}) == nil {
+		x.warn(fmt.Sprintf("the upstream queue keeps its earlier settings; to apply the new ones, delete it when it is empty: %v", err))
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("cannot declare upstream queue %q: %w", x.queue, err)
+	}
+	return nil
+}
+
+// declareInternalExchange falls back to a fanout exchange if the upstream lacks the type for federation. The link then
+// receives the messages that have reached the hop limit too, and drops them itself.
+func (x *exchangeLink) declareInternalExchange(ctx context.Context) error {
+	declare := &wire.ExchangeDeclare{
+		Exchange: x.internal(x.suffix), Type: topology.FederationUpstream, Durable: true, AutoDelete: true, Internal: true,
+		Arguments: wire.Table{
+			internalPurpose: "federation", topology.MaxHops: int64(x.link.Upstream.MaxHops),
+			topology.DownstreamName: x.localCluster, topology.DownstreamVHost: x.link.VHost,
+		},
+	}
+	err := x.call(ctx, declare)
+	closed := amqpclient.HasCode(err, wire.CommandInvalid) // older RabbitMQ versions close the connection
+	if closed {
+		x.upstream.Abort()
+		if err := x.dialUpstream(ctx); err != nil {
+			return err
+		}
+	}
+	if closed || amqpclient.HasCode(err, wire.PreconditionFailed) {
+		declare.Type, declare.Arguments = topology.Fanout, wire.Table{internalPurpose: "federation"}
+		err = x.call(ctx, declare)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot declare upstream exchange %q: %w", declare.Exchange, err)
+	}
+	return nil
+}
+
+// declareUpstreamExchange declares a missing upstream exchange like the local one.
+func (x *exchangeLink) declareUpstreamExchange(ctx context.Context) error {
+	name := x.link.Upstream.Exchange
+	err := x.call(ctx, &wire.ExchangeDeclare{Exchange: name, Passive: true})
+	if amqpclient.HasCode(err, wire.NotFound) {
+		var local *topology.Exchange
+		x.view(func(t *topology.Topology) { local = t.Exchange(x.link.VHost, x.link.Name) })
+		if local == nil {
+			return topology.ExchangeNotFound(x.link.VHost, x.link.Name)
+		}
+		err = x.call(ctx, &wire.ExchangeDeclare{
+			Exchange: name, Type: local.Type, Durable: local.Durable, AutoDelete: local.AutoDelete, Arguments: wireTable(local.Arguments),
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("cannot declare upstream exchange %q: %w", name, err)
+	}
+	return nil
+}
+
+func (x *exchangeLink) bindQueue(ctx context.Context) error {
+	if err := x.call(ctx, &wire.QueueBind{Queue: x.queue, Exchange: x.internal(x.suffix)}); err != nil {
+		return fmt.Errorf("cannot bind upstream queue %q: %w", x.queue, err)
+	}
+	return nil
+}
+
+// run forwards messages and follows the local bindings until either fails or ctx ends.
+func (x *exchangeLink) run(ctx context.Context, changed <-chan struct{}) error {
+	// Deliveries that wait for a slow destination stop their connection, and must not delay bindings.
+	consuming := x.upstream
+	if !x.link.Upstream.SingleConnection {
+		var err error
+		if consuming, err = x.dial(ctx); err != nil {
+			return err
+		}
+		defer x.closeConnection(consuming)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	followed := make(chan error, 1)
+	go func() {
+		defer cancel()
+		followed <- x.followBindings(ctx, changed)
+	}()
+	subscribe := forward.FromQueue(consuming, forward.Subscription{Queue: x.queue})
+	from := func(ctx context.Context, prefetch int, noAck bool) (forward.Source, error) {
+		source, err := subscribe(ctx, prefetch, noAck)
+		if err == nil {
+			x.handle.Running()
+		}
+		return source, err
+	}
+	err := x.forward(ctx, from, forward.ToDialed(x.dialLocal, false), x.rewrite)
+	cancel()
+	return cmp.Or(<-followed, err)
+}
+
+// followBindings returns nil when ctx ends.
+func (x *exchangeLink) followBindings(ctx context.Context, changed <-chan struct{}) (err error) {
+	check := time.NewTicker(checkInterval)
+	defer check.Stop()
+	for err == nil && ctx.Err() == nil {
+		select {
+		case <-changed:
+			err = x.copyBindings(ctx)
+		case <-check.C:
+			err = x.repairBindings(ctx)
+		case <-x.upstream.Done():
+			err = fmt.Errorf("lost the connection to the upstream: %w", x.upstream.Err())
+		case <-ctx.Done():
+		}
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+func (x *exchangeLink) copyBindings(ctx context.Context) error {
+	var current []*topology.Binding
+	x.view(func(t *topology.Topology) { current = slices.Collect(t.EachBindingFrom(x.link.VHost, x.link.Name)) })
+	return x.send(ctx, x.bindings.update(current))
+}
+
+// repairBindings repeats the next batch of bindings, which changes nothing if they exist. It fails if an exchange is
+// missing, and the next attempt then sets everything up again.
+func (x *exchangeLink) repairBindings(ctx context.Context) error {
+	if err := x.bindQueue(ctx); err != nil {
+		return err
+	}
+	if len(x.unchecked) == 0 {
+		x.unchecked = slices.Collect(maps.Values(x.bindings.copies))
+	}
+	n := min(len(x.unchecked), bindingBatch)
+	batch := x.unchecked[:n]
+	x.unchecked = x.unchecked[n:]
+	return x.send(ctx, bindingChanges{add: slices.DeleteFunc(batch, func(b *upstreamBinding) bool { return b.users == 0 })})
+}
+
+// send applies changes on the upstream. Only the last request of a batch asks for a reply: a refusal of any other
+// closes the channel, which fails the last one too.
+func (x *exchangeLink) send(ctx context.Context, changes bindingChanges) error {
+	source, destination := x.link.Upstream.Exchange, x.internal(x.suffix)
+	all := slices.Concat(changes.add, changes.remove)
+	var batch []wire.Method
+	for i, b := range all {
+		last := len(batch) == bindingBatch-1 || i == len(all)-1
+		bind := wire.ExchangeBind{Source: source, Destination: destination, RoutingKey: b.key, Arguments: b.arguments, NoWait: !last}
+		if i < len(changes.add) {
+			batch = append(batch, &bind)
+		} else {
+			batch = append(batch, (*wire.ExchangeUnbind)(&bind))
+		}
+		if last {
+			if err := x.call(ctx, batch...); err != nil {
+				return fmt.Errorf("cannot copy bindings to upstream exchange %q: %w", source, err)
+			}
+			batch = nil
+		}
+	}
+	return nil
+}
+
+// cleanUp deletes the link's objects on the upstream after the link was removed, unless another link succeeds it.
+func (x *exchangeLink) cleanUp(ctx context.Context) {
+	var remaining []*Link
+	x.view(func(t *topology.Topology) { remaining = exchangeLinks(t, x.link.VHost, x.link.Name) })
+	if x.link.Upstream.KeepsResources || slices.ContainsFunc(remaining, x.mayShareQueue) {
+		return
+	}
+	requests := []wire.Method{&wire.ExchangeDelete{Exchange: x.internal("A")}, &wire.ExchangeDelete{Exchange: x.internal("B")}}
+	if slices.ContainsFunc(remaining, func(l *Link) bool { return l.Upstream.Name == x.link.Upstream.Name }) {
+		x.handle.Logger().Warn("upstream queue unbound and kept, because the upstream now names another exchange; drain and delete the queue", "queue", x.queue)
+	} else {
+		requests = append(requests, &wire.QueueDelete{Queue: x.queue})
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	for _, request := range requests {
+		if err := x.call(ctx, request); err != nil {
+			x.handle.Logger().Warn("upstream queue of a removed federation link was not cleaned up; delete it on the upstream", "queue", x.queue, "error", err)
+			return
+		}
+	}
+}
+
+// mayShareQueue reports whether another link of the same exchange may use this link's upstream queue.
+func (x *exchangeLink) mayShareQueue(other *Link) bool {
+	if other.Err != nil {
+		return true
+	}
+	address := func(u amqpclient.URI) string { return u.WithDefaultVHost(other.VHost).String() }
+	return other.Upstream.Exchange == x.link.Upstream.Exchange && (other.Upstream.Name == x.link.Upstream.Name ||
+		slices.ContainsFunc(other.Upstream.URIs, func(u amqpclient.URI) bool {
+			return slices.ContainsFunc(x.link.Upstream.URIs, func(own amqpclient.URI) bool { return address(own) == address(u) })
+		}))
+}
+
+func (x *exchangeLink) call(ctx context.Context, requests ...wire.Method) error {
+	return call(ctx, x.upstream, requests...)
+}
+
+// call sends requests on a channel of their own, because a refusal closes the channel. All but the last must be no-wait.
+func call(ctx context.Context, conn *amqpclient.Conn, requests ...wire.Method) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	ch, err := conn.Channel(ctx)
+	if err != nil {
+		return err
+	}
+	last := len(requests) - 1
+	for _, request := range requests[:last] {
+		if err := ch.Send(request); err != nil {
+			return err
+		}
+	}
+	if err := ch.Do(ctx, requests[last]); err != nil {
+		return err
+	}
+	return ch.Close(ctx)
+}

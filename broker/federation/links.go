@@ -1,0 +1,194 @@
+package federation
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/worker"
+)
+
+// The types of links.
+const (
+	ExchangeLink = "exchange"
+	QueueLink    = "queue"
+)
+
+// internalPurpose is the argument that marks the queues and exchanges that a link declares on its upstream.
+const internalPurpose = "x-internal-purpose"
+
+// Link connects one local exchange or queue to one upstream.
+type Link struct {
+	VHost    string
+	Type     string
+	Name     string // of the local exchange or queue
+	Policy   string
+	Upstream Upstream
+	Err      error // the stored upstream, set or policy is malformed
+}
+
+// source is the name of the exchange or queue on the upstream.
+func (l *Link) source() string {
+	if l.Type == ExchangeLink {
+		return l.Upstream.Exchange
+	}
+	return l.Upstream.Queue
+}
+
+// key omits the settings that can change while the link keeps its upstream queue.
+func (l *Link) key() worker.Key {
+	name := fmt.Sprintf("%s %q from %q", l.Type, l.Name, l.Upstream.Name)
+	if l.source() != l.Name {
+		name += fmt.Sprintf(" %s %q", l.Type, l.source())
+	}
+	return worker.Key{Kind: worker.Federation, VHost: l.VHost, Name: name}
+}
+
+func (l *Link) spec() worker.Spec {
+	key := l.key()
+	id := sha256.Sum256([]byte(key.VHost + "\x00" + key.Name))
+	info := map[string]any{
+		"id": hex.EncodeToString(id[:6]), "type": l.Type, "upstream": l.Upstream.Name, l.Type: l.Name, "upstream_" + l.Type: l.source(), "uri": "",
+	}
+	if len(l.Upstream.URIs) > 0 {
+		info["uri"] = l.Upstream.URIs[0].String()
+	}
+	if l.Type == QueueLink {
+		info["consumer_tag"] = l.Upstream.ConsumerTag
+	}
+	return worker.Spec{
+		Key: key, Parameter: l.Upstream.Name, Definition: l, Info: info,
+		ReconnectDelay: l.Upstream.ReconnectDelay, KeepCheckpoint: true, Err: l.Err,
+	}
+}
+
+// Links lists the links that the definitions ask for, in no particular order. It looks at the exchanges and queues of
+// a vhost only if the vhost has an upstream and a policy that chooses it.
+func Links(t *topology.Topology) (links []*Link) {
+	for vhost, upstreams := range upstreamsByVHost(t) {
+		chosen := make(map[*policy.Policy][]parsedUpstream)
+		for _, p := range t.Policies(vhost, false) {
+			if list := choose(t, vhost, p, upstreams); len(list) > 0 {
+				chosen[p] = list
+			}
+		}
+		if len(chosen) == 0 {
+			continue
+		}
+		for _, x := range t.Exchanges(vhost) {
+			if p, _ := t.ExchangePolicies(x); chosen[p] != nil && federates(x) {
+				links = appendLinks(links, Link{VHost: vhost, Type: ExchangeLink, Name: x.Name, Policy: p.Name}, chosen[p])
+			}
+		}
+		for q, p := range t.EachQueuePolicy(vhost) {
+			if chosen[p] != nil && queueFederates(q) {
+				links = appendLinks(links, Link{VHost: vhost, Type: QueueLink, Name: q.Name, Policy: p.Name}, chosen[p])
+			}
+		}
+	}
+	return links
+}
+
+// exchangeLinks lists the links that the definitions ask for one exchange.
+func exchangeLinks(t *topology.Topology, vhost, name string) []*Link {
+	x := t.Exchange(vhost, name)
+	if x == nil || !federates(x) {
+		return nil
+	}
+	p, _ := t.ExchangePolicies(x)
+	if p == nil {
+		return nil
+	}
+	return appendLinks(nil, Link{VHost: vhost, Type: ExchangeLink, Name: name, Policy: p.Name}, choose(t, vhost, p, upstreamsByVHost(t)[vhost]))
+}
+
+func federates(x *topology.Exchange) bool { return x.Name != "" && !x.Internal }
+
+func queueFederates(q *topology.Queue) bool {
+	_, internal := q.Arguments[internalPurpose].(string)
+	return !internal && !q.Exclusive && !q.Stream() && !q.Hidden()
+}
+
+// appendLinks appends a copy of base for each upstream. If a set repeats a source, its first member counts.
+func appendLinks(links []*Link, base Link, upstreams []parsedUpstream) []*Link {
+	first := len(links)
+	for _, u := range upstreams {
+		l := base
+		l.Upstream, l.Err = u.Upstream, u.err
+		l.Upstream.Exchange, l.Upstream.Queue = cmp.Or(u.Exchange, l.Name), cmp.Or(u.Queue, l.Name)
+		if !slices.ContainsFunc(links[first:], func(o *Link) bool { return o.Upstream.Name == u.Name && o.source() == l.source() }) {
+			links = append(links, &l)
+		}
+	}
+	return links
+}
+
+type parsedUpstream struct {
+	Upstream
+	err error
+}
+
+// upstreamsByVHost parses all upstreams. Those of a vhost are sorted by name.
+func upstreamsByVHost(t *topology.Topology) map[string][]parsedUpstream {
+	all := make(map[string][]parsedUpstream)
+	for _, p := range t.Parameters() {
+		if p.Component != UpstreamComponent {
+			continue
+		}
+		u, err := ParseUpstream(p.Name, p.Value)
+		if err != nil {
+			err = fmt.Errorf("invalid upstream %q: %w", p.Name, err)
+		}
+		all[p.VHost] = append(all[p.VHost], parsedUpstream{u, err})
+	}
+	return all
+}
+
+// choose returns the upstreams that a policy chooses among those of its vhost. A malformed policy or set chooses all of
+// them with an error, so that the problem shows as failed links.
+func choose(t *topology.Topology, vhost string, p *policy.Policy, upstreams []parsedUpstream) (chosen []parsedUpstream) {
+	c, err := parseChoice(p.Definition)
+	if err != nil {
+		return failed(upstreams, fmt.Errorf("invalid policy %q: %w", p.Name, err))
+	}
+	if c.key == bySet && c.value != allUpstreams {
+		return chooseSet(t, vhost, c.value, upstreams)
+	}
+	for _, u := range upstreams {
+		if c.key == bySet || c.key == byName && u.Name == c.value || c.key == byPattern && c.pattern.Match(u.Name) {
+			chosen = append(chosen, u)
+		}
+	}
+	return chosen
+}
+
+func chooseSet(t *topology.Topology, vhost, name string, upstreams []parsedUpstream) (chosen []parsedUpstream) {
+	set, found := t.Parameter(vhost, SetComponent, name)
+	if !found {
+		return nil
+	}
+	members, err := parseSet(name, set.Value)
+	if err != nil {
+		return failed(upstreams, fmt.Errorf("invalid upstream set %q: %w", name, err))
+	}
+	for _, m := range members {
+		if i := slices.IndexFunc(upstreams, func(u parsedUpstream) bool { return u.Name == m.upstream }); i >= 0 {
+			u := upstreams[i]
+			u.err = cmp.Or(u.err, u.apply(m.overrides, "upstream"))
+			chosen = append(chosen, u)
+		}
+	}
+	return chosen
+}
+
+func failed(upstreams []parsedUpstream, err error) []parsedUpstream {
+	list := slices.Clone(upstreams)
+	for i := range list {
+		list[i].err = err
+	}
+	return list
+}

@@ -1,0 +1,59 @@
+package federation
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/broker/policy"
+)
+
+// The policy keys that choose upstreams.
+const (
+	byName    = "federation-upstream"
+	bySet     = "federation-upstream-set"
+	byPattern = "federation-upstream-pattern"
+)
+
+// allUpstreams is the implicit set of all upstreams in a vhost.
+const allUpstreams = "all"
+
+// choice is how a policy chooses upstreams. Its key is empty if the policy does not federate.
+type choice struct {
+	key, value string
+	pattern    *pattern.Pattern
+}
+
+// CheckPolicy validates the federation keys of a policy definition. The state machine accepts any values, because
+// earlier releases stored them without a check.
+func CheckPolicy(definition map[string]any) error {
+	_, err := parseChoice(definition)
+	return err
+}
+
+func parseChoice(definition map[string]any) (c choice, err error) {
+	for _, k := range [...]struct{ key, noun string }{{byName, "upstream"}, {bySet, "upstream set"}, {byPattern, "upstream pattern"}} {
+		value, given := definition[k.key]
+		if !given {
+			continue
+		}
+		if c.key != "" {
+			return c, errors.New("cannot specify federation-upstream, federation-upstream-set or federation-upstream-pattern together")
+		}
+		text, ok := value.(string)
+		if !ok {
+			return c, fmt.Errorf("%s is not a valid federation %s name", policy.Term(value), k.noun)
+		}
+		c.key, c.value = k.key, text
+	}
+	if c.key != byPattern {
+		return c, nil
+	}
+	if pattern.TooLarge(c.value) {
+		return c, errors.New("federation-upstream-pattern is too large")
+	}
+	if c.pattern, err = pattern.Compile(c.value); err != nil {
+		return c, fmt.Errorf("could not compile pattern %s to a regular expression. Error: %w", c.value, err)
+	}
+	return c, nil
+}

@@ -1,0 +1,59 @@
+// Package federation implements RabbitMQ's exchange and queue federation. A link pulls messages from an exchange or
+// queue on an upstream broker over AMQP 0-9-1, and publishes them to the local exchange or queue.
+//
+// The package parses upstreams, lists the links that the policies ask for, and runs one link at a time for the
+// supervisor in package worker, which decides where links run and retries them. Package forward moves the messages.
+// Serving as an upstream needs only the exchange type topology.FederationUpstream.
+//
+// An exchange link deletes its upstream queue only when the federation itself is removed. No error, log line or status
+// contains the credentials of a URI.
+package federation
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/worker"
+)
+
+// Config is what links need from their node.
+type Config struct {
+	// Client is the base configuration of all connections.
+	Client amqpclient.Config
+	// View calls read with the node's current definitions.
+	View func(read func(*topology.Topology))
+	// ClusterName is the configured name, which the global parameter cluster_name overrides.
+	ClusterName string
+}
+
+// Provider lists and runs federation links. It implements worker.Provider.
+type Provider struct {
+	cfg      Config
+	watchers bindingWatchers
+}
+
+// NewProvider returns a Provider. The node must pass all later changes of the definitions to its Apply method.
+func NewProvider(cfg Config) *Provider { return &Provider{cfg: cfg} }
+
+// Apply wakes the exchange links whose bindings have changed. It does not block.
+func (p *Provider) Apply(changes []topology.Change) { p.watchers.notify(changes) }
+
+// Specs lists the wanted links.
+func (p *Provider) Specs(t *topology.Topology) []worker.Spec {
+	links := Links(t)
+	specs := make([]worker.Spec, len(links))
+	for i, l := range links {
+		specs[i] = l.spec()
+	}
+	return specs
+}
+
+// Run runs a link until it fails or ctx ends.
+func (p *Provider) Run(ctx context.Context, spec worker.Spec, h *worker.Handle) error {
+	l := spec.Definition.(*Link)
+	if l.Type == QueueLink {
+		return p.runQueueLink(ctx, l, h)
+	}
+	return p.runExchangeLink(ctx, l, h)
+}
