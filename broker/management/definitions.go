@@ -29,7 +29,7 @@ type definitionsJSON struct {
 	VHosts           *[]vhostDefinition     `json:"vhosts,omitempty"`
 	Permissions      *[]permissionJSON      `json:"permissions,omitempty"`
 	TopicPermissions *[]topicPermissionJSON `json:"topic_permissions,omitempty"`
-	Parameters       []parameterJSON        `json:"parameters"`
+	Parameters       []parameterDefinition  `json:"parameters"`
 	GlobalParameters *[]globalJSON          `json:"global_parameters,omitempty"`
 	Policies         []policyJSON           `json:"policies"`
 	Queues           []queueDefinition      `json:"queues"`
@@ -49,6 +49,12 @@ type vhostAbout struct {
 	Metadata    map[string]any `json:"metadata"`
 	// Limits stand among the parameters, too.
 	Limits map[string]int64 `json:"limits"`
+}
+
+type parameterDefinition struct {
+	parameterJSON
+	// Paused marks a shovel or federation upstream. RabbitMQ ignores it.
+	Paused bool `json:"paused,omitempty"`
 }
 
 type queueDefinition struct {
@@ -94,7 +100,7 @@ func (s *Server) exportDefinitions(w http.ResponseWriter, r *http.Request, p par
 	}
 	d := definitionsJSON{
 		RabbitVersion: s.cfg.RabbitMQVersion, RabbitMQVersion: s.cfg.RabbitMQVersion, ProductName: "Warren", ProductVersion: s.cfg.Version,
-		Parameters: []parameterJSON{}, Policies: []policyJSON{}, Queues: []queueDefinition{}, Exchanges: []exchangeDefinition{}, Bindings: []bindingDefinition{},
+		Parameters: []parameterDefinition{}, Policies: []policyJSON{}, Queues: []queueDefinition{}, Exchanges: []exchangeDefinition{}, Bindings: []bindingDefinition{},
 	}
 	if one {
 		d.Format, d.VHost, d.Explanation = "single_virtual_host", vhost, fmt.Sprintf("Definitions of virtual host '%s'", vhost)
@@ -159,8 +165,9 @@ func defineVHost(t *topology.Topology, v *topology.VHost) vhostDefinition {
 // the vhost alone. What belongs to the broker or to a connection is left out.
 func (d *definitionsJSON) add(t *topology.Topology, vhost, exportedName string) {
 	for _, x := range parametersOf(t, vhost) {
+		link, _ := t.Link(vhost, x.Component, x.Name)
 		x.VHost = exportedName
-		d.Parameters = append(d.Parameters, x)
+		d.Parameters = append(d.Parameters, parameterDefinition{x, link.Pause != topology.NotPaused && t.RequireLinks() == nil})
 	}
 	for _, x := range t.Policies(vhost, false) {
 		d.Policies = append(d.Policies, showPolicy(exportedName, x))

@@ -41,6 +41,7 @@ func (s *Server) routes() {
 	s.scheduleRoutes()
 	s.clientRoutes()
 	s.mqttRoutes()
+	s.linkRoutes()
 	s.pluginRoutes()
 }
 

@@ -33,6 +33,11 @@ func (s *Server) importDefinitions(w http.ResponseWriter, r *http.Request, p par
 		notFound(w, "vhost_not_found")
 		return
 	}
+	links, pauseLinks := r.URL.Query()["links"]
+	if pauseLinks && !slices.Equal(links, []string{"paused"}) {
+		badRequest(w, `the only supported value of links is "paused"`)
+		return
+	}
 	until := time.Now().Add(importTime)
 	connection := http.NewResponseController(w)
 	if err := errors.Join(connection.SetReadDeadline(until), connection.SetWriteDeadline(until)); err != nil && !errors.Is(err, http.ErrNotSupported) {
@@ -47,7 +52,7 @@ func (s *Server) importDefinitions(w http.ResponseWriter, r *http.Request, p par
 		badRequest(w, err.Error())
 		return
 	}
-	report, err := s.importAs(ctx, callerOf(ctx), p["vhost"], false, file)
+	report, err := s.importAs(ctx, callerOf(ctx), definitions.Config{VHost: p["vhost"], PauseLinks: pauseLinks}, file)
 	incomplete, isIncomplete := errors.AsType[*definitions.ImportError](err)
 	_, unreadable := errors.AsType[spec.InvalidError](err)
 	switch {
@@ -99,19 +104,18 @@ func (s *Server) bodyLimit(r *http.Request) int64 {
 // ImportFrom imports a file that the node's configuration names. With keepExisting, existing objects are
 // left unchanged. If some entries fail, each is logged, and the error is a *definitions.ImportError.
 func (s *Server) ImportFrom(ctx context.Context, name string, file []byte, keepExisting bool) error {
-	_, err := s.importAs(ctx, configuration(name), "", keepExisting, file)
+	_, err := s.importAs(ctx, configuration(name), definitions.Config{KeepExisting: keepExisting}, file)
 	return err
 }
 
-// importAs imports a file on behalf of a caller, and audits the import.
-func (s *Server) importAs(ctx context.Context, c *Caller, vhost string, keepExisting bool, file []byte) (definitions.ImportReport, error) {
+// importAs imports a file on behalf of a caller, and audits the import. cfg holds only the options.
+func (s *Server) importAs(ctx context.Context, c *Caller, cfg definitions.Config, file []byte) (definitions.ImportReport, error) {
 	changes := importAudit{server: s, caller: c, shared: make(map[string]*auditLine)}
-	report, err := definitions.Import(ctx, definitions.Config{
-		Topology: s.cfg.Definitions, Users: s.cfg.Access, Passwords: s.cfg.Passwords, Logger: s.logger, Audit: changes.add,
-		User: c.user(), VHost: vhost, KeepExisting: keepExisting,
-	}, file)
+	cfg.Topology, cfg.Users, cfg.Passwords = s.cfg.Definitions, s.cfg.Access, s.cfg.Passwords
+	cfg.Logger, cfg.Audit, cfg.User = s.logger, changes.add, c.user()
+	report, err := definitions.Import(ctx, cfg, file)
 	changes.flush()
-	attrs := []any{"vhost", vhost}
+	attrs := []any{"vhost", cfg.VHost}
 	for _, category := range sortedKeys(report.Entries) {
 		attrs = append(attrs, category, report.Entries[category])
 	}

@@ -14,18 +14,18 @@ func publishStatus(p events.Publisher, spec *Spec, state State, reason string) {
 		return
 	}
 	fields := eventFields(spec)
-	fields["status"] = string(state)
+	fields["status"] = rabbitMQState(spec.Key.Kind, state)
 	if spec.Key.Kind == Shovel {
 		fields["type"] = "dynamic"
 		if state == Failed {
-			fields["status"], fields["reason"] = "terminated", reason
+			fields["reason"] = reason
 		}
 		p.Publish("shovel.worker.status", fields)
 		return
 	}
 	fields["timestamp"] = time.Now().Format(time.DateTime)
 	if state == Failed {
-		fields["status"], fields["error"] = "error", reason
+		fields["error"] = reason
 	}
 	p.Publish("federation.link.status", fields)
 }

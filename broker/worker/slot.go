@@ -218,6 +218,9 @@ func (sl *slot) report() Report {
 	if sl.attempt != nil {
 		r.Stats = sl.attempt.Stats()
 	}
+	if r.Failure != "" {
+		r.State, r.Reason = Failed, r.Failure
+	}
 	r.Forwarded += sl.forwarded
 	return r
 }

@@ -24,6 +24,7 @@ type Stats struct {
 	Forwarded uint64         // by an attempt; in a Report or Status, by all attempts since the worker came to its node
 	Pending   uint64         // received and not yet settled
 	Blocked   string         // "", "flow" or "blocked"
+	Failure   string         // if set, the worker is shown as Failed with this reason, while it reconnects within one attempt
 	Details   map[string]any // other changing fields of the status; they are sent between nodes as JSON
 }
 
@@ -59,12 +60,13 @@ const (
 	reasonNoReport   = "its node has not reported on it; the node is unreachable or still starting"
 )
 
-func pauseReason(d *defined) string {
+// PauseReason explains a pause to an operator.
+func PauseReason(kind Kind, pause topology.Pause) string {
 	resume := "resume it with warrenctl resume_shovel"
-	if d.Key.Kind == Federation {
+	if kind == Federation {
 		resume = "resume it with warrenctl resume_federation_upstream"
 	}
-	switch d.Pause {
+	switch pause {
 	case topology.PausedByUpgrade:
 		return "it was stored by a version of Warren that did not run it; check that it is still needed and does not run elsewhere, then " + resume
 	case topology.PausedByImport:
@@ -126,7 +128,7 @@ func (s *Supervisor) status(d *defined, r *workerstate.Record, reports map[uint6
 	}
 	switch {
 	case d.Pause != topology.NotPaused:
-		status.State, status.Reason = Paused, pauseReason(d)
+		status.State, status.Reason = Paused, PauseReason(d.Key.Kind, d.Pause)
 	case d.Err != nil:
 		status.State, status.Reason = Failed, d.Err.Error()
 	case r.Owner.Generation == 0 || r.Removed:

@@ -228,7 +228,7 @@ func (s *Supervisor) start(r *workerstate.Record, d *defined, owned bool) {
 	slot.adopt(d, r.Owner)
 	switch {
 	case d.Pause != topology.NotPaused:
-		slot.set(Paused, pauseReason(d))
+		slot.set(Paused, PauseReason(d.Key.Kind, d.Pause))
 	case d.Err != nil:
 		slot.set(Failed, d.Err.Error())
 	case r.Revision != d.Revision || len(r.Stopping) > 0:

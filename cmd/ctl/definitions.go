@@ -17,7 +17,7 @@ import (
 
 func definitionCommands() []*command {
 	var format, vhost string
-	var skip bool
+	var skip, pauseLinks bool
 	shared := func(f *pflag.FlagSet) {
 		f.StringVar(&format, "format", "json", "file format; only json is supported")
 		f.StringVar(&vhost, "only-vhost", "", "use the single-virtual-host format, which has only the exchanges, queues, bindings, policies and parameters of this virtual host") // RabbitMQ ignores --vhost here
@@ -35,17 +35,18 @@ func definitionCommands() []*command {
 			},
 		},
 		{
-			use: "import_definitions <file_path> [--format <json | erlang>] [--skip-if-unchanged]", maxArgs: 1, section: definitions, tools: inCtl, defaultTimeout: 3600,
+			use: "import_definitions <file_path> [--format <json | erlang>] [--skip-if-unchanged] [--pause-links]", maxArgs: 1, section: definitions, tools: inCtl, defaultTimeout: 3600,
 			short: "Imports definitions from a JSON file, or from standard input if no path is given",
 			flags: func(f *pflag.FlagSet) {
 				shared(f)
 				f.BoolVar(&skip, "skip-if-unchanged", false, "ignored; importing unchanged definitions is already fast")
+				f.BoolVar(&pauseLinks, "pause-links", false, "import new and changed shovels and federation upstreams as paused")
 			},
 			run: func(c *call, args []string) error {
 				if err := checkFormat(format); err != nil {
 					return err
 				}
-				return c.importFrom(strings.Join(args, ""), vhost)
+				return c.importFrom(strings.Join(args, ""), vhost, pauseLinks)
 			},
 		},
 	}
@@ -90,7 +91,7 @@ func (c *call) export(path, vhost string) error {
 	return nil
 }
 
-func (c *call) importFrom(path, vhost string) error {
+func (c *call) importFrom(path, vhost string, pauseLinks bool) error {
 	var b []byte
 	var err error
 	if path == "" || path == "-" {
@@ -114,8 +115,12 @@ func (c *call) importFrom(path, vhost string) error {
 	if json.Unmarshal(b, new(struct{})) != nil {
 		return &failure{code: exitData, text: "Failed to deserialise input (format: JSON): a definitions file must contain one JSON object"}
 	}
+	target := definitionsPath(vhost)
+	if pauseLinks {
+		target += "?links=paused"
+	}
 	done := c.showProgress("importing", c.countQueues, queuesIn(b))
-	response, err := c.node.Upload(c.ctx, definitionsPath(vhost), b)
+	response, err := c.node.Upload(c.ctx, target, b)
 	done()
 	return c.reportImport(response, err)
 }

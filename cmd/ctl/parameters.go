@@ -7,7 +7,7 @@ import (
 )
 
 func parameterCommands() []*command {
-	return []*command{
+	return append([]*command{
 		listing{path: func(c *call, _ []string) []string { return []string{"parameters"} }, shape: asJSON("value"), banner: bannerFunc("Listing runtime parameters for vhost %q ...", itsVHost),
 			keep: func(c *call, r row) bool { return r["vhost"] == c.vhost }}.lists(command{
 			use: "list_parameters [--vhost <vhost>] [--no-table-headers]", section: parameters, tools: inBoth, short: "Lists the runtime parameters in a virtual host",
@@ -49,7 +49,7 @@ func parameterCommands() []*command {
 				return c.clearParameter("global-parameters", args[0])
 			},
 		},
-	}
+	}, linkCommands()...)
 }
 
 func (c *call) setParameter(value string, body map[string]any, path ...string) error {

@@ -54,6 +54,9 @@ func (n *Node) startMetrics(p *parts) error {
 			n.addMQTTStateMetrics(f)
 			n.addXMPPMetrics(f)
 			n.addQuotaMetrics(f)
+			if workers := n.workers.Load(); workers != nil {
+				workers.AddMetrics(f)
+			}
 		},
 		Path: n.cfg.MetricsPath, PerObject: n.cfg.MetricsPerObject,
 		Logger: n.logger,

@@ -45,6 +45,9 @@ func Command(c topology.Command) (what string, attrs []any) {
 		return "vhost.limits.set", []any{"vhost", c.VHost, "limits", c.Limits}
 	case topology.SetPolicy:
 		return PolicyKind(c.Operator) + ".set", PolicyAttrs(c.VHost, &c.Policy)
+	case topology.SetPausedParameter:
+		what, attrs = Command(topology.SetParameter(c))
+		return what, append(attrs, "paused", true)
 	case topology.SetParameter: // its value may hold a password
 		if p := c.Parameter; p.VHost != "" {
 			return "parameter.set", []any{"vhost", p.VHost, "component", p.Component, "name", p.Name}

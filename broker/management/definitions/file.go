@@ -157,7 +157,7 @@ var entryFields = map[string]string{
 	"permissions":       "user vhost configure write read",
 	"topic_permissions": "user vhost exchange write read",
 	"global_parameters": "name value",
-	"parameters":        "name vhost component value",
+	"parameters":        "name vhost component value paused",
 	"policies":          "name vhost pattern apply-to definition priority",
 	"exchanges":         "name vhost type durable auto_delete internal arguments",
 	"queues":            "name vhost type durable auto_delete arguments",

@@ -51,6 +51,7 @@ type Config struct {
 	User         string // is recorded as the creator of new queues
 	VHost        string // the target of a single-vhost import; "" if each entry names its own
 	KeepExisting bool   // leaves all existing objects unchanged
+	PauseLinks   bool   // stores new and changed shovels and federation upstreams as paused
 }
 
 // importer holds the state of one import.
@@ -63,6 +64,7 @@ type importer struct {
 	report ImportReport
 	failed map[objectID]bool
 	limits []entry           // vhost limits that are set after the queues
+	links  []entry           // shovels and federation upstreams, which are set after the bindings
 	inline []auth.Permission // permissions found inside user entries
 }
 
@@ -116,6 +118,7 @@ func (i *importer) importFile(ctx context.Context, text []byte) (err error) {
 		{i.queues, maxConcurrency, i.queue},
 		{func() []entry { return i.limits }, 1, i.setParameter},
 		{list("bindings"), maxConcurrency, i.binding},
+		{func() []entry { return i.links }, 1, i.setParameter},
 		{list("topic_permissions"), maxConcurrency, i.topicPermission},
 		{i.permissionEntries, maxConcurrency, i.permission},
 	} {

@@ -145,6 +145,8 @@ func (i *importer) parameter(ctx context.Context, e entry) error {
 		return i.setPolicy(ctx, e, e.Object["value"])
 	case slices.Contains(internalComponents, component):
 		return skipped("it is internal state of RabbitMQ")
+	case topology.IsLink(component):
+		return i.deferLink(e)
 	case component == spec.VHostLimitsComponent && !i.hasQueueLimit(i.vhostOf(e)):
 		// A vhost can have more queues than a limit that was set later, and its export then has too.
 		i.mu.Lock()
@@ -189,7 +191,7 @@ func (i *importer) setParameter(ctx context.Context, e entry) error {
 	if reason != "" || i.keeps(exists) {
 		return spec.Invalid(reason)
 	}
-	if err := i.change(ctx, c); err != nil {
+	if err := i.storeParameter(ctx, e, c); err != nil {
 		return err
 	}
 	i.warn(e, spec.ParameterWarnings(x)...)

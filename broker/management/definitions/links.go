@@ -1,0 +1,33 @@
+package definitions
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// deferLink postpones a shovel or federation upstream until the queues, exchanges and bindings exist. It starts as
+// soon as it is stored, and would otherwise declare its queues with other arguments or drop unroutable messages.
+func (i *importer) deferLink(e entry) error {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.links = append(i.links, e)
+	return errDeferred
+}
+
+// storeParameter applies the command of a parameter entry. A shovel or upstream is stored as paused if the import
+// or the entry says so.
+func (i *importer) storeParameter(ctx context.Context, e entry, c topology.Command) error {
+	paused, valid := e.Object["paused"].(bool)
+	set, _ := c.(topology.SetParameter)
+	switch link := topology.IsLink(set.Parameter.Component); {
+	case !valid && e.Object["paused"] != nil:
+		return spec.Invalid("paused must be true or false")
+	case paused && !link:
+		return spec.Invalid("only a shovel or a federation upstream can be paused")
+	case link && (paused || i.cfg.PauseLinks):
+		c = topology.SetPausedParameter(set)
+	}
+	return i.change(ctx, c)
+}
