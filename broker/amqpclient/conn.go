@@ -37,6 +37,7 @@ type Conn struct {
 	closing    atomic.Bool
 	running    sync.WaitGroup
 	done       chan struct{}
+	writerDone chan struct{}
 
 	mu             sync.Mutex
 	err            error
@@ -49,7 +50,8 @@ type Conn struct {
 func newConn(socket, stream net.Conn, messageSizeMax int) *Conn {
 	c := &Conn{
 		socket: socket, stream: stream, messageSizeMax: messageSizeMax, out: newOutbox(), readerWake: make(chan struct{}, 1),
-		done: make(chan struct{}), channels: make(map[uint16]*Channel), blockedChanged: make(chan struct{}),
+		done: make(chan struct{}), writerDone: make(chan struct{}),
+		channels: make(map[uint16]*Channel), blockedChanged: make(chan struct{}),
 	}
 	c.frames = wire.NewReader(source{c}, defaultFrameMax)
 	return c

@@ -72,6 +72,7 @@ func Dial(ctx context.Context, u URI, cfg Config) (*Conn, error) {
 	}
 	c.running.Go(func() { c.fail(c.read()) })
 	c.running.Go(func() {
+		defer close(c.writerDone)
 		if err := c.out.run(c.stream, c.heartbeat/2, c.done); err != nil {
 			c.fail(err)
 		}
@@ -157,9 +158,6 @@ func (c *Conn) handshake(u URI, name string) error {
 	c.frames.SetPayloadMax(frameMaxLimit)
 	proposed := time.Duration(tune.Heartbeat) * time.Second
 	heartbeat := min(cmp.Or(u.heartbeat, proposed), cmp.Or(proposed, u.heartbeat))
-	if u.Local() {
-		heartbeat = 0 // both ends are in one process
-	}
 	frames := wire.AppendMethodFrame(nil, 0, &wire.ConnectionTuneOk{
 		ChannelMax: c.channelMax, FrameMax: c.frameMax, Heartbeat: uint16(heartbeat / time.Second),
 	})

@@ -98,9 +98,7 @@ func (c *Conn) handle(f wire.Frame) error {
 	case *wire.ConnectionClose:
 		reason := &Error{Code: m.ReplyCode, Text: m.ReplyText, Connection: true}
 		c.end(reason)
-		// A write is atomic, so this cannot split the writer's frames. The server's reason matters more than a failed reply.
-		_ = c.stream.SetWriteDeadline(time.Now().Add(closeTimeout))
-		_, _ = c.stream.Write(wire.AppendMethodFrame(nil, 0, &wire.ConnectionCloseOk{}))
+		c.confirmClose()
 		return reason
 	case *wire.ConnectionCloseOk:
 		if c.closing.Load() {
@@ -108,6 +106,14 @@ func (c *Conn) handle(f wire.Frame) error {
 		}
 	}
 	return protocolError("unexpected %s", m.Name())
+}
+
+// confirmClose sends connection.close-ok after the connection has ended. The server's reason matters more than a
+// failure to reply, so there is no error.
+func (c *Conn) confirmClose() {
+	defer time.AfterFunc(closeTimeout, func() { c.socket.Close() }).Stop()
+	<-c.writerDone
+	_, _ = c.stream.Write(wire.AppendMethodFrame(nil, 0, &wire.ConnectionCloseOk{}))
 }
 
 // incoming is a message whose frames are arriving.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/inprocess"
 )
 
 // loginLeaseWait is how long a login waits for the metadata lease.
@@ -25,7 +26,11 @@ type leasedLogins struct {
 
 func (l leasedLogins) Login(ctx context.Context, a auth.Attempt) (*auth.Identity, error) {
 	l.awaitLease(ctx)
-	return l.Checker.Login(ctx, a)
+	return inprocess.Authenticator{Checker: l.Checker}.Login(ctx, a)
+}
+
+func (l leasedLogins) Offer(a auth.Attempt) []string {
+	return inprocess.Authenticator{Checker: l.Checker}.Offer(a)
 }
 
 func (l leasedLogins) LoginPassword(ctx context.Context, user, password string, peer net.Addr) (*auth.Identity, error) {

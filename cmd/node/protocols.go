@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/inprocess"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/stomp"
 	"github.com/warrenmq/warren/cmd/plugins"
@@ -15,6 +16,8 @@ import (
 type frontEnds struct {
 	server   *listener.Server
 	handlers map[string]listener.Handler // by plugin
+
+	inProcess *inprocess.Listener
 }
 
 // openPlugins binds the ports of the enabled protocols. It runs after the node's other ports are bound, which have priority.
@@ -66,7 +69,11 @@ func (n *Node) startPlugins(p *parts, broker *core.Broker, sockets *listener.Ser
 	if err != nil {
 		return err
 	}
-	n.frontEnds = frontEnds{sockets, map[string]listener.Handler{plugins.WebAMQP: amqp, plugins.STOMP: stompServer.Serve, plugins.MQTT: serveMQTT}}
+	n.frontEnds.server = sockets
+	n.frontEnds.handlers = map[string]listener.Handler{plugins.WebAMQP: amqp, plugins.STOMP: stompServer.Serve, plugins.MQTT: serveMQTT}
+	if err := n.serveInProcess(p, amqp); err != nil {
+		return err
+	}
 	if err := n.plugins.Start(); err != nil {
 		return err
 	}

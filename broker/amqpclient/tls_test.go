@@ -1,0 +1,88 @@
+package amqpclient
+
+import (
+	"crypto/tls"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/broker/tlsfiles/tlstest"
+	"github.com/warrenmq/warren/cluster/peer/memconn"
+)
+
+func TestTLS(t *testing.T) {
+	dir, ca := t.TempDir(), tlstest.NewCA(t)
+	files := tlsfiles.Files{CA: filepath.Join(dir, "ca"), Cert: filepath.Join(dir, "cert"), Key: filepath.Join(dir, "key")}
+	ca.Write(t, files, "ann", time.Now())
+	sub := ca.Sub(t, "intermediate")
+	certificate := sub.Sign(t, "server")
+	certificate.Certificate = append(certificate.Certificate, sub.Cert.Raw)
+	serverConfig := &tls.Config{Certificates: []tls.Certificate{certificate}, ClientCAs: ca.Roots(), ClientAuth: tls.VerifyClientCertIfGiven}
+	trusted := "?cacertfile=" + files.CA
+	network := memconn.New()
+	listener := must(network.Listen("server:5671"))
+	defer listener.Close()
+
+	for uri, want := range map[string]string{ // the login, or a part of the error
+		"localhost" + trusted:                "PLAIN",
+		"localhost?cacertfile=" + files.Cert: "unknown authority",
+		"other":                              "not other",
+		"other?verify=verify_none":           "PLAIN",
+		"other" + trusted + "&server_name_indication=localhost":                                             "PLAIN",
+		"other" + trusted + "&server_name_indication=disable":                                               "PLAIN",
+		"other?server_name_indication=disable&cacertfile=" + files.Cert:                                     "unknown authority",
+		"other" + trusted + "&depth=1":                                                                      "not other",
+		"localhost" + trusted + "&depth=1":                                                                  "PLAIN",
+		"localhost" + trusted + "&depth=0":                                                                  "raise depth",
+		"localhost" + trusted + "&auth_mechanism=external&certfile=" + files.Cert + "&keyfile=" + files.Key: "EXTERNAL ann",
+	} {
+		client := must(network.Dialer("client")(t.Context(), "server:5671"))
+		server := tls.Server(must(listener.Accept()), serverConfig)
+		logins := make(chan string, 1)
+		go func() {
+			defer close(logins)
+			if login := newScript(t, server).greet(); login != nil {
+				for _, c := range server.ConnectionState().PeerCertificates {
+					login.Mechanism += " " + c.Subject.CommonName
+				}
+				logins <- login.Mechanism
+			}
+		}()
+		conn, err := Dial(t.Context(), mustParse(t, "amqps://"+uri), Config{Dialer: dialerOf(client)})
+		got := <-logins
+		if err != nil {
+			got = err.Error()
+		} else {
+			conn.Abort()
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q", uri, got, want)
+		}
+	}
+}
+
+func TestErrorsRevealNothingAboutFiles(t *testing.T) {
+	dir := t.TempDir()
+	text := filepath.Join(dir, "text")
+	if err := os.WriteFile(text, []byte("secret"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	unused, _ := net.Pipe()
+	for _, key := range []string{"cacertfile", "certfile"} {
+		texts := make(map[string]bool)
+		for _, path := range []string{text, dir, filepath.Join(dir, "missing")} {
+			_, err := Dial(t.Context(), mustParse(t, "amqps://host?"+key+"="+path), Config{Dialer: dialerOf(unused)})
+			if err == nil || !strings.Contains(err.Error(), "cannot load "+key) {
+				t.Fatalf("%s=%s: got %v", key, path, err)
+			}
+			texts[err.Error()] = true
+		}
+		if len(texts) != 1 {
+			t.Errorf("the errors differ: %v", texts)
+		}
+	}
+}

@@ -1,0 +1,43 @@
+package inprocess
+
+import (
+	"context"
+	"net"
+
+	"github.com/warrenmq/warren/broker/auth"
+)
+
+// InternalUser is the user of a connection whose URI names none. RabbitMQ uses this name for its own actions.
+const InternalUser = "rmq-internal"
+
+// Authenticator is a core.Authenticator that handles in-process connections, and passes all others to the Checker.
+type Authenticator struct{ Checker *auth.Checker }
+
+// Offer offers PLAIN to an in-process connection, whichever mechanisms are enabled for the network.
+func (a Authenticator) Offer(attempt auth.Attempt) []string {
+	if _, ok := attempt.Peer.(*peer); ok {
+		return []string{auth.Plain}
+	}
+	return a.Checker.Offer(attempt)
+}
+
+// Login gives an in-process connection the identity that its URI asks for. As in RabbitMQ, a user without a password
+// is not authenticated. That grants nothing, because the URI could leave out the user and get all permissions.
+func (a Authenticator) Login(ctx context.Context, attempt auth.Attempt) (*auth.Identity, error) {
+	p, ok := attempt.Peer.(*peer)
+	switch {
+	case !ok:
+		return a.Checker.Login(ctx, attempt)
+	case p.User == "":
+		return a.Checker.VHostIdentity(InternalUser, p.VHost, p.TrustUserID), nil
+	case !p.HasPassword:
+		return a.Checker.InternalIdentity(p.User, ""), nil
+	}
+	credentials, err := auth.ParsePlain(attempt.Response)
+	if err != nil {
+		return nil, err
+	}
+	attempt.WithoutSASL, attempt.User, attempt.Password = true, credentials.User, credentials.Password
+	attempt.Peer = &net.UnixAddr{Net: "unix", Name: network} // counts as loopback
+	return a.Checker.Login(ctx, attempt)
+}
