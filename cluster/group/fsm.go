@@ -33,6 +33,8 @@ type fsm struct {
 	last    uint64 // the entry that was applied last: of those that Raft hands on
 	awaited awaited
 	halted  error // level.ErrUnknown, errDamaged, or log.NoDescriptor: nothing is applied any more
+
+	captures []*Capture // that are not cut yet; guarded by mu
 }
 
 // awaited lists the entries that have unsettled messages according to a restored snapshot, but no body. Entries
@@ -79,6 +81,9 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		f.growth.add(l.Index, len(l.Data))
 		if l.Type != raft.LogCommand {
 			continue
+		}
+		for _, c := range f.captures {
+			c.observe(commands)
 		}
 		list, changed := f.state.Apply(queue.Entry{Index: l.Index, Term: l.Term, AppendedAt: l.AppendedAt, Commands: commands})
 		answers[i] = list

@@ -122,6 +122,7 @@ func (e entries) Adopt(uint64, uint64, []byte) error { return errors.ErrUnsuppor
 func (e entries) SyncAdopted() error                 { return errors.ErrUnsupported }
 func (e entries) Adopted() bool                      { return false }
 func (e entries) SetLive(log.Live)                   {}
+func (e entries) Hold() *log.Hold                    { return nil }
 
 // shelf keeps snapshots in memory.
 type shelf struct {

@@ -34,6 +34,8 @@ type Entries interface {
 	Adopted() bool
 	// SetLive says whom to ask which released entries are still needed.
 	SetLive(log.Live)
+	// Hold keeps entries readable for a backup.
+	Hold() *log.Hold
 }
 
 // Transport carries a group's Raft traffic. Its addresses are ServerIDs.

@@ -34,6 +34,7 @@ type Group struct {
 	corrupt  error
 	changed  uint64 // counts truncates and drops
 	live     Live   // nil until SetLive
+	holds    []*Hold
 
 	appended atomic.Uint64 // bytes of entries since Open
 
@@ -125,7 +126,7 @@ func (g *Group) retryIfCompacted(do func() error) error {
 // compacted, or never here; if it has live messages, the group will be found corrupt. fromDisk says
 // that it was in memory no more when it was needed.
 func (g *Group) Payload(index uint64) (payload []byte, fromDisk bool, err error) {
-	e, fromDisk, err := g.bodyAgain(index)
+	e, fromDisk, err := g.bodyAgain(index, g.log.fetch)
 	return e.Data, fromDisk, err
 }
 

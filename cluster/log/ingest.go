@@ -11,13 +11,16 @@ import (
 // Body returns the Data and the term of an entry, which Adopt needs on the node that receives a snapshot. It
 // returns raft.ErrLogNotFound if the entry was compacted or never stored.
 func (g *Group) Body(index uint64) (term uint64, payload []byte, err error) {
-	e, _, err := g.bodyAgain(index)
+	e, _, err := g.bodyAgain(index, g.log.fetch)
 	return e.Term, e.Data, err
 }
 
-func (g *Group) bodyAgain(index uint64) (e raft.Log, fromDisk bool, err error) {
+// fetchFunc returns the entry at a location.
+type fetchFunc func(location) (e raft.Log, fromDisk bool, err error)
+
+func (g *Group) bodyAgain(index uint64, fetch fetchFunc) (e raft.Log, fromDisk bool, err error) {
 	err = g.retryIfCompacted(func() (err error) {
-		e, fromDisk, err = g.body(index)
+		e, fromDisk, err = g.body(index, fetch)
 		return err
 	})
 	if errors.Is(err, raft.ErrLogNotFound) {
@@ -33,8 +36,8 @@ const epochShift = 32
 // body reads the newest ingested body, or else the entry itself. An entry of a different term than the ingested
 // body was never committed, and an entry of the same term has the same content. An entry of a later recovery epoch
 // takes precedence, because the snapshot that the ingested body belongs to was never restored.
-func (g *Group) body(index uint64) (e raft.Log, fromDisk bool, err error) {
-	ingested, ingestedDisk, err := g.ingestedBody(index)
+func (g *Group) body(index uint64, fetch fetchFunc) (e raft.Log, fromDisk bool, err error) {
+	ingested, ingestedDisk, err := g.ingestedBody(index, fetch)
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
 		return raft.Log{}, false, err
 	}
@@ -42,7 +45,7 @@ func (g *Group) body(index uint64) (e raft.Log, fromDisk bool, err error) {
 	var own raft.Log
 	ownDisk := false
 	if errOwn == nil {
-		own, ownDisk, errOwn = g.log.fetch(p)
+		own, ownDisk, errOwn = fetch(p)
 	}
 	if errOwn != nil && !errors.Is(errOwn, raft.ErrLogNotFound) {
 		return raft.Log{}, false, errOwn // it may belong to a later epoch
@@ -53,7 +56,7 @@ func (g *Group) body(index uint64) (e raft.Log, fromDisk bool, err error) {
 	return own, ownDisk, errOwn
 }
 
-func (g *Group) ingestedBody(index uint64) (e raft.Log, fromDisk bool, err error) {
+func (g *Group) ingestedBody(index uint64, fetch fetchFunc) (e raft.Log, fromDisk bool, err error) {
 	for n := 0; ; n++ {
 		p, ok, err := g.locateIngested(index, n)
 		if err != nil {
@@ -62,7 +65,7 @@ func (g *Group) ingestedBody(index uint64) (e raft.Log, fromDisk bool, err error
 		if !ok {
 			return raft.Log{}, false, raft.ErrLogNotFound
 		}
-		if e, fromDisk, err = g.log.fetch(p); !errors.Is(err, raft.ErrLogNotFound) {
+		if e, fromDisk, err = fetch(p); !errors.Is(err, raft.ErrLogNotFound) {
 			return e, fromDisk, err
 		}
 	}
@@ -120,7 +123,7 @@ func (g *Group) Adopt(index, term uint64, payload []byte) error {
 	g.mu.Unlock()
 	var have uint64
 	err := g.retryIfCompacted(func() error {
-		e, _, err := g.body(index)
+		e, _, err := g.body(index, g.log.fetch)
 		have = e.Term
 		return err
 	})

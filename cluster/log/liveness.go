@@ -41,7 +41,7 @@ type count struct {
 	ordinals uint64 // of those
 	kept     uint64 // entries that Raft needs
 	used     bool   // a group has something in it, needed or not
-	pinned   bool   // holds data of a group whose liveness cannot be computed now
+	pinned   bool   // holds data of a group whose liveness cannot be computed now, or that a Hold protects
 }
 
 // total is a sum that goes down with whatever is needed no more.
@@ -61,6 +61,8 @@ type view struct {
 	ingested []extent
 	live     Live
 	pinned   bool
+
+	heldThrough uint64 // see Hold
 }
 
 func (g *Group) view() view {
@@ -69,7 +71,7 @@ func (g *Group) view() view {
 	return view{
 		bounds: g.bounds, group: g, live: g.live,
 		extents: slices.Clone(g.extents), ingested: slices.Clone(g.ingested),
-		pinned: g.corrupt != nil || g.live == nil || g.held,
+		pinned: g.corrupt != nil || g.live == nil || g.held, heldThrough: g.heldThroughLocked(),
 	}
 }
 
@@ -104,14 +106,14 @@ func (cs counts) of(s *segment) *count {
 func (v *view) outline(cs counts) {
 	for _, x := range v.extents {
 		c := cs.of(x.seg)
-		c.used, c.pinned = true, c.pinned || v.pinned
+		c.used, c.pinned = true, c.pinned || v.pinned || x.first <= v.heldThrough
 		if x.last > v.released {
 			c.kept += x.last - max(x.first, v.released+1) + 1
 		}
 	}
 	for _, x := range v.ingested {
 		c := cs.of(x.seg)
-		c.used, c.pinned = true, c.pinned || v.pinned || x.last > v.released
+		c.used, c.pinned = true, c.pinned || v.pinned || x.last > v.released || x.first <= v.heldThrough
 	}
 }
 
@@ -247,7 +249,13 @@ func (v *view) survivors(segs []*segment, files []File) ([]survivor, error) {
 	if n := len(bodies); n > 0 && bodies[n-1].index > v.released {
 		return nil, errPinned
 	}
-	return append(v.filterLive(own), v.filterLive(bodies)...), nil
+	oldest := slices.Concat(own[:min(1, len(own))], bodies[:min(1, len(bodies))]) // filterLive overwrites its input
+	live := append(v.filterLive(own), v.filterLive(bodies)...)
+	// A Hold that starts after this check protects only what is live after it, and all of that was just found live.
+	if slices.ContainsFunc(oldest, v.group.isHeld) {
+		return nil, errPinned
+	}
+	return live, nil
 }
 
 func compareSurvivor(a, b survivor) int { return cmp.Compare(a.index, b.index) }

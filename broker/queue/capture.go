@@ -1,0 +1,135 @@
+package queue
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+)
+
+// Capture is an immutable copy of a queue's index of messages, for a backup. It shares packed runs and schedule pages
+// with the queue, so a long backlog costs little time and memory. It may be read while entries are applied.
+type Capture struct {
+	NextSeq uint64
+	Mark    uint64 // messages up to this one may have been delivered
+	// The numbers of items that the methods of the same names yield.
+	QueuedCount, ScheduledCount, DeadLetterCount uint64
+	Bytes                                        uint64 // of all bodies, as exact as Queue.Bytes
+
+	settings     Settings
+	queued, dead []encodedChunk
+	schedule     *schedule
+	completed    []DeadLetter
+}
+
+// encodedChunk holds runs in the encoding of a snapshot.
+type encodedChunk struct {
+	runs  []byte
+	count int
+}
+
+// Capture copies the queue's index. completed are dead letters that have left the queue, but belong in the copy.
+func (q *Queue) Capture(completed []DeadLetter) *Capture {
+	c := &Capture{
+		NextSeq: q.next, Mark: q.mark, Bytes: q.bytes + q.deadBytes + q.ScheduledBytes(),
+		QueuedCount: q.messages, ScheduledCount: q.Scheduled(), DeadLetterCount: q.dead.messages + uint64(len(completed)),
+		settings: q.settings, queued: q.list.encodeChunks(false), dead: q.dead.encodeChunks(true), completed: completed,
+	}
+	slices.SortFunc(completed, func(a, b DeadLetter) int { return cmp.Compare(a.Number, b.Number) })
+	if q.schedule != nil {
+		c.schedule = q.schedule.freeze()
+	}
+	return c
+}
+
+func (l *list) encodeChunks(dead bool) []encodedChunk {
+	chunks := make([]encodedChunk, len(l.chunks))
+	var buf []byte
+	for n, c := range l.chunks {
+		if c.packed != nil {
+			chunks[n] = encodedChunk{c.packed.runs, c.packed.size}
+			continue
+		}
+		var before run
+		buf = buf[:0]
+		for i := range c.runs {
+			buf = appendRun(buf, &c.runs[i], &before, c.extra(i), dead)
+			before = c.runs[i]
+		}
+		chunks[n] = encodedChunk{slices.Clone(buf), len(c.runs)}
+	}
+	return chunks
+}
+
+// eachEncoded calls visit with the number of each unsettled message and a chunk that holds only its run, until visit
+// returns false.
+func eachEncoded(chunks []encodedChunk, dead bool, visit func(c *chunk, number uint64) bool) {
+	c := chunk{runs: make([]run, 1), extras: make([]*extra, 1)}
+	for _, encoded := range chunks {
+		r, before := reader{b: encoded.runs}, run{}
+		for range encoded.count {
+			var err error
+			if c.runs[0], c.extras[0], err = r.run(&before, dead); err != nil {
+				panic("queue: a captured run is malformed") // only encodeChunks and pack write them
+			}
+			before = c.runs[0]
+			for number := before.first; number <= before.last(); number++ {
+				if number = c.nextIn(0, number); !visit(&c, number) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Queued yields the ready and unacknowledged messages in order.
+func (c *Capture) Queued() iter.Seq[Item] {
+	return func(yield func(Item) bool) {
+		q := Queue{settings: c.settings}
+		eachEncoded(c.queued, false, func(runs *chunk, seq uint64) bool {
+			var it Item
+			q.item(&it, runs, 0, seq)
+			return yield(it)
+		})
+	}
+}
+
+// Scheduled yields the scheduled messages in the order in which they were published.
+func (c *Capture) Scheduled() iter.Seq[ScheduledItem] {
+	return func(yield func(ScheduledItem) bool) {
+		if c.schedule == nil {
+			return
+		}
+		for _, p := range c.schedule.pages {
+			for i := range p.records {
+				if !yield(p.records[i].item()) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// DeadLetters yields the completed dead letters, and then the pending ones.
+func (c *Capture) DeadLetters() iter.Seq[DeadLetter] {
+	return func(yield func(DeadLetter) bool) {
+		for _, letter := range c.completed {
+			if !yield(letter) {
+				return
+			}
+		}
+		q := Queue{settings: c.settings}
+		eachEncoded(c.dead, true, func(runs *chunk, number uint64) bool { return yield(q.deadLetterAt(runs, 0, number)) })
+	}
+}
+
+// AppendDeadLetters appends the pending dead letters whose numbers are in r.
+func (q *Queue) AppendDeadLetters(letters []DeadLetter, r Range) []DeadLetter {
+	q.dead.runsIn(r, func(c *chunk, i int, first, last uint64) {
+		for number := first; number <= last; number++ {
+			if number = c.nextIn(i, number); number <= last {
+				letters = append(letters, q.deadLetterAt(c, i, number))
+			}
+		}
+	})
+	return letters
+}

@@ -1,0 +1,260 @@
+// Package capture reads the messages of replicated queues for a backup, while the cluster keeps running.
+//
+// One node coordinates a backup. For each queue group it uses its own replica if it can, and otherwise a replica on
+// another node. A capture has three steps, and each finishes in all groups before the next begins:
+//
+//  1. Start. The replica catches up with its leader, waits for its prepared transactions, holds its log against
+//     compaction, and begins to record the dead letters that leave its queues.
+//  2. Cut. The replica catches up again and copies the index of each queue.
+//  3. Read. The groups stream their messages, one group at a time, and release their holds.
+//
+// The first two steps are separate so that no dead letter is missed. If it reached its target after that group's cut,
+// then it left its source after that group's start, so the source has recorded it.
+//
+// After the cut, a capture needs neither a leader nor a majority. If its replica stops, it fails.
+package capture
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/group"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+const (
+	// stepTimeout bounds the start or the cut on one replica. It covers an election after a node has hung.
+	stepTimeout = 10 * time.Second
+	// maxBackups is how many backups a node coordinates at a time.
+	maxBackups = 2
+)
+
+// Config holds the dependencies of a Service. All are required.
+type Config struct {
+	Self  string // ServerID
+	Group func(id uint64) (*group.Group, bool)
+	// Replicas returns the ServerIDs of a group's replicas on nodes that seem to be running.
+	Replicas  func(group uint64) []string
+	Conn      func(serverID string) (*grpc.ClientConn, error)
+	NodeName  func(serverID string) string
+	DiskAlarm func() bool // of this node
+}
+
+// Service coordinates this node's backups, and serves its replicas to the backups of other nodes.
+type Service struct {
+	cfg   Config
+	slots chan struct{}
+}
+
+// New returns a Service. It runs nothing between backups.
+func New(cfg Config) *Service { return &Service{cfg: cfg, slots: make(chan struct{}, maxBackups)} }
+
+// Register adds the service to a gRPC server.
+func (s *Service) Register(r grpc.ServiceRegistrar) { pb.RegisterBackupServer(r, server{service: s}) }
+
+// source is a started capture of one group, on this node or another.
+type source interface {
+	cut() (messages, bytes uint64, err error)
+	// read emits one unnamed section for each queue, in order.
+	read(queues []queue.ID, emit func(backup.Record) error) error
+	close()
+}
+
+// Capture is a point-in-time copy of queues. The caller must close it.
+type Capture struct {
+	service *Service
+	cancel  context.CancelFunc
+
+	mu              sync.Mutex // guards the fields below until Service.Capture returns
+	sources         map[uint64]source
+	nodes           map[uint64]string // the name of each source's node
+	messages, bytes uint64
+}
+
+// Capture captures replicated queues. The result has everything that was confirmed before the call, and is usable
+// until ctx ends. Errors wrap leader.ErrUnavailable.
+func (s *Service) Capture(ctx context.Context, queues []*topology.Queue) (*Capture, error) {
+	select {
+	case s.slots <- struct{}{}:
+	default:
+		return nil, unavailable{fmt.Errorf("this node is already writing %d backups; wait for one to finish or use another node", maxBackups)}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	c := &Capture{service: s, cancel: cancel, sources: make(map[uint64]source), nodes: make(map[uint64]string)}
+	groups := byGroup(queues)
+	err := inEach(groups, func(id uint64) error { return c.start(ctx, id, idsOf(groups[id])) })
+	if err == nil {
+		err = inEach(groups, c.cut)
+	}
+	if err != nil {
+		c.Close()
+		return nil, unavailable{err}
+	}
+	return c, nil
+}
+
+// unavailable makes an error match leader.ErrUnavailable without changing its text.
+type unavailable struct{ error }
+
+func (u unavailable) Unwrap() []error { return []error{u.error, leader.ErrUnavailable} }
+
+func byGroup(queues []*topology.Queue) map[uint64][]*topology.Queue {
+	groups := make(map[uint64][]*topology.Queue)
+	for _, q := range queues {
+		groups[q.Group] = append(groups[q.Group], q)
+	}
+	return groups
+}
+
+func idsOf(queues []*topology.Queue) []queue.ID {
+	ids := make([]queue.ID, len(queues))
+	for i, q := range queues {
+		ids[i] = q.ID
+	}
+	return ids
+}
+
+// inEach runs a step for all groups concurrently, and returns the error of the lowest group that failed.
+func inEach(groups map[uint64][]*topology.Queue, step func(group uint64) error) error {
+	ids := slices.Sorted(maps.Keys(groups))
+	errs := make([]error, len(ids))
+	var steps sync.WaitGroup
+	for i, id := range ids {
+		steps.Go(func() { errs[i] = step(id) })
+	}
+	steps.Wait()
+	for i, err := range errs {
+		if err != nil {
+			return fmt.Errorf("cannot capture queue group %d, which holds %v: %w", ids[i], label(groups[ids[i]][0], backup.Queue{}), err)
+		}
+	}
+	return nil
+}
+
+// start tries each replica of a group, beginning with the local one.
+func (c *Capture) start(ctx context.Context, id uint64, queues []queue.ID) error {
+	s := c.service
+	var errs []error
+	for _, node := range s.replicas(id) {
+		var src source
+		var err error
+		if node == s.cfg.Self {
+			src, err = s.startLocal(ctx, id, queues)
+		} else {
+			src, err = s.startRemote(ctx, node, id, queues)
+		}
+		if err == nil {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.sources[id], c.nodes[id] = src, s.cfg.NodeName(node)
+			return nil
+		}
+		errs = append(errs, fmt.Errorf("node %s: %w", s.cfg.NodeName(node), err))
+		if errors.Is(err, errNoLeader) { // another replica would not find one either
+			break
+		}
+	}
+	if len(errs) == 0 {
+		return errors.New("none of its replicas is on a running node")
+	}
+	return errors.Join(errs...)
+}
+
+// replicas lists the running replicas of a group, with the local one first.
+func (s *Service) replicas(group uint64) []string {
+	nodes := slices.Clone(s.cfg.Replicas(group))
+	if i := slices.Index(nodes, s.cfg.Self); i > 0 {
+		nodes[0], nodes[i] = nodes[i], nodes[0]
+	}
+	return nodes
+}
+
+func (c *Capture) cut(id uint64) error {
+	messages, bytes, err := c.sources[id].cut()
+	if err != nil {
+		return fmt.Errorf("node %s: %w", c.nodes[id], err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.messages += messages
+	c.bytes += bytes
+	return nil
+}
+
+// Size returns the number of captured messages and the approximate size of their bodies.
+func (c *Capture) Size() (messages, bytes uint64) { return c.messages, c.bytes }
+
+// Read emits a section for each queue, ordered by group. A queue that was declared after the capture began is empty.
+// Read may be called once.
+func (c *Capture) Read(queues []*topology.Queue, emit func(backup.Record) error) error {
+	groups := byGroup(queues)
+	for _, id := range slices.Sorted(maps.Keys(groups)) {
+		if err := c.readGroup(id, groups[id], emit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Capture) readGroup(id uint64, queues []*topology.Queue, emit func(backup.Record) error) error {
+	src := c.sources[id]
+	if src == nil {
+		for _, q := range queues {
+			if err := emit(label(q, backup.Queue{NextSeq: 1, Captured: time.Now()})); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	defer src.close()
+	sections := 0
+	err := src.read(idsOf(queues), func(r backup.Record) error {
+		if section, ok := r.(*backup.Queue); ok {
+			if sections++; sections <= len(queues) {
+				r = label(queues[sections-1], *section)
+			}
+		}
+		return emit(r)
+	})
+	if err == nil && sections != len(queues) {
+		err = fmt.Errorf("received %d queues instead of %d", sections, len(queues))
+	}
+	if err != nil {
+		return fmt.Errorf("read queue group %d on node %s: %w", id, c.nodes[id], err)
+	}
+	return nil
+}
+
+// label completes a section with the fields that come from the queue's definition.
+func label(q *topology.Queue, section backup.Queue) *backup.Queue {
+	section.VHost, section.Name, section.Kind, section.Paused = q.VHost, q.Name, backup.KindQueue, q.Paused
+	switch {
+	case q.Delays != "":
+		section.Name, section.Kind = q.Delays, backup.KindDelayed
+	case q.Keeps != "":
+		section.Name, section.Kind = q.Keeps, backup.KindHistory
+	case q.Stream():
+		section.Kind = backup.KindStream
+	}
+	return &section
+}
+
+// Close releases all holds. It must be called exactly once.
+func (c *Capture) Close() {
+	c.cancel()
+	for _, src := range c.sources {
+		src.close()
+	}
+	<-c.service.slots
+}

@@ -1,0 +1,151 @@
+package capture
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/group"
+)
+
+const (
+	// readIndexTimeout bounds one request to a leader, which may have hung.
+	readIndexTimeout = 2 * time.Second
+	retryPause       = 50 * time.Millisecond
+	alarmPoll        = time.Second
+)
+
+var (
+	errNoReplica = errors.New("it has no replica of the group")
+	errNoLeader  = errors.New("the group has no reachable leader; a majority of its replicas must be running")
+	errTimeout   = fmt.Errorf("timed out after %v", stepTimeout)
+	errDiskAlarm = errors.New("a disk alarm was raised, and the backup was keeping disk space from being freed; add disk space, or back up when the backlog is smaller")
+)
+
+// localSource is a capture of a replica on this node.
+type localSource struct {
+	service *Service
+	group   *group.Group
+	capture *group.Capture
+	// ctx ends when the hold is released, and its cause says why.
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	ended  chan struct{}
+
+	copies map[queue.ID]*queue.Capture
+	cutAt  time.Time
+}
+
+func (s *Service) startLocal(ctx context.Context, id uint64, queues []queue.ID) (source, error) {
+	g, ok := s.cfg.Group(id)
+	if !ok {
+		return nil, errNoReplica
+	}
+	step, cancel := context.WithTimeoutCause(ctx, stepTimeout, errTimeout)
+	defer cancel()
+	if err := s.catchUp(step, g); err != nil {
+		return nil, err
+	}
+	if err := g.AwaitTransactions(step); err != nil {
+		return nil, fmt.Errorf("wait for the outcome of a transaction: %w", err)
+	}
+	src := &localSource{service: s, group: g, capture: g.StartCapture(queues), ended: make(chan struct{})}
+	src.ctx, src.cancel = context.WithCancelCause(ctx)
+	go src.holdUntilEnd(s.cfg.DiskAlarm())
+	return src, nil
+}
+
+// catchUp is a read barrier. It returns when the replica has applied everything that was committed before the call.
+func (s *Service) catchUp(ctx context.Context, g *group.Group) error {
+	for {
+		index, err := s.readIndex(ctx, g)
+		if err == nil {
+			if err := g.AwaitApplied(ctx, index); err != nil {
+				return fmt.Errorf("wait for the replica to catch up: %w", err)
+			}
+			return nil
+		}
+		select {
+		case <-time.After(retryPause):
+		case <-ctx.Done():
+			return fmt.Errorf("%w (%w)", errNoLeader, err)
+		}
+	}
+}
+
+func (s *Service) readIndex(ctx context.Context, g *group.Group) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, readIndexTimeout)
+	defer cancel()
+	switch leader := g.Leader(); leader {
+	case "":
+		return 0, errors.New("no leader is elected")
+	case s.cfg.Self:
+		return g.ReadIndex(ctx, false)
+	default:
+		return s.remoteReadIndex(ctx, leader, g.ID())
+	}
+}
+
+// holdUntilEnd releases the hold when the capture ends. It also ends the capture when a disk alarm is raised, because
+// the hold could keep publishers blocked. An alarm that preceded the capture does not end it: an operator may well
+// want a backup then.
+func (src *localSource) holdUntilEnd(alarmed bool) {
+	defer close(src.ended)
+	defer src.capture.Release()
+	poll := time.NewTicker(alarmPoll)
+	defer poll.Stop()
+	for {
+		select {
+		case <-src.ctx.Done():
+			return
+		case <-poll.C:
+		}
+		before := alarmed
+		if alarmed = src.service.cfg.DiskAlarm(); alarmed && !before {
+			src.cancel(errDiskAlarm)
+		}
+	}
+}
+
+func (src *localSource) close() {
+	src.cancel(nil)
+	<-src.ended
+}
+
+func (src *localSource) cut() (messages, bytes uint64, err error) {
+	step, cancel := context.WithTimeoutCause(src.ctx, stepTimeout, errTimeout)
+	defer cancel()
+	if err = src.service.catchUp(step, src.group); err == nil {
+		src.copies, err = src.capture.Cut()
+		src.cutAt = time.Now()
+	}
+	if src.ctx.Err() != nil { // dead letters are no longer recorded
+		return 0, 0, context.Cause(src.ctx)
+	}
+	for _, c := range src.copies {
+		messages += c.QueuedCount + c.ScheduledCount + c.DeadLetterCount
+		bytes += c.Bytes
+	}
+	return messages, bytes, err
+}
+
+func (src *localSource) read(queues []queue.ID, emit func(backup.Record) error) error {
+	copies := make([]*queue.Capture, len(queues))
+	for i, id := range queues {
+		if copies[i] = src.copies[id]; copies[i] == nil { // it has had neither settings nor messages yet
+			copies[i] = &queue.Capture{NextSeq: 1}
+		}
+	}
+	return writeSections(copies, src.cutAt, src.payload, emit)
+}
+
+func (src *localSource) payload(index uint64) ([]byte, error) {
+	payload, err := src.capture.Payload(index)
+	if src.ctx.Err() != nil {
+		return nil, context.Cause(src.ctx)
+	}
+	return payload, err
+}

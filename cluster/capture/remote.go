@@ -1,0 +1,209 @@
+package capture
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/queue"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// replyTimeout bounds the wait for one reply of another node. That node reports its own timeouts first.
+const replyTimeout = time.Minute
+
+// remoteSource is a capture of a replica on another node, which holds it while the stream is open.
+type remoteSource struct {
+	stream pb.Backup_CaptureClient
+	cancel context.CancelFunc
+	data   []byte // received and not yet read
+}
+
+func (s *Service) remoteReadIndex(ctx context.Context, node string, group uint64) (uint64, error) {
+	conn, err := s.cfg.Conn(node)
+	if err != nil {
+		return 0, err
+	}
+	reply, err := pb.NewBackupClient(conn).ReadIndex(ctx, &pb.BackupReadIndexRequest{Group: group})
+	if err != nil {
+		return 0, fmt.Errorf("node %s: %w", s.cfg.NodeName(node), fromStatus(err))
+	}
+	return reply.Index, nil
+}
+
+func (s *Service) startRemote(ctx context.Context, node string, group uint64, queues []queue.ID) (source, error) {
+	conn, err := s.cfg.Conn(node)
+	if err != nil {
+		return nil, err
+	}
+	src := new(remoteSource)
+	ctx, src.cancel = context.WithCancel(ctx)
+	if src.stream, err = pb.NewBackupClient(conn).Capture(ctx); err != nil {
+		err = fromStatus(err)
+	} else {
+		_, err = src.call(&pb.BackupCaptureRequest{Group: group, Queues: convert[uint64](queues)})
+	}
+	if err != nil {
+		src.close()
+		return nil, err
+	}
+	return src, nil
+}
+
+func convert[To, From ~uint64](from []From) []To {
+	to := make([]To, len(from))
+	for i, v := range from {
+		to[i] = To(v)
+	}
+	return to
+}
+
+// fromStatus turns the error of a gRPC call into one for an operator.
+func fromStatus(err error) error {
+	switch s, ok := status.FromError(err); {
+	case err == nil || !ok:
+		return err
+	case s.Code() == codes.Unimplemented:
+		return errors.New("its version of Warren does not support backups; finish the upgrade first")
+	case s.Code() == codes.Aborted:
+		return errNoLeader
+	case s.Code() == codes.Unavailable:
+		return fmt.Errorf("it is unreachable: %s", s.Message())
+	default:
+		return errors.New(s.Message())
+	}
+}
+
+// call sends a request, if there is one, and returns the next reply.
+func (src *remoteSource) call(request *pb.BackupCaptureRequest) (*pb.BackupCaptureReply, error) {
+	timeout := time.AfterFunc(replyTimeout, src.cancel)
+	if request != nil {
+		if err := src.stream.Send(request); err != nil && err != io.EOF { // after EOF, Recv has the reason
+			timeout.Stop()
+			return nil, fromStatus(err)
+		}
+	}
+	reply, err := src.stream.Recv()
+	if !timeout.Stop() {
+		return nil, fmt.Errorf("it has not responded for %v", replyTimeout)
+	}
+	return reply, fromStatus(err)
+}
+
+func (src *remoteSource) close() { src.cancel() }
+
+func (src *remoteSource) cut() (messages, bytes uint64, err error) {
+	reply, err := src.call(&pb.BackupCaptureRequest{})
+	return reply.GetMessages(), reply.GetBytes(), err
+}
+
+func (src *remoteSource) read(queues []queue.ID, emit func(backup.Record) error) error {
+	reply, err := src.call(&pb.BackupCaptureRequest{Queues: convert[uint64](queues)})
+	if err != nil {
+		return err
+	}
+	src.data = reply.Data
+	r, err := backup.NewReader(src)
+	for err == nil {
+		var record backup.Record
+		if record, err = r.Next(); err == io.EOF {
+			return nil
+		} else if err == nil {
+			err = emit(record)
+		}
+	}
+	if e, ok := errors.AsType[*backup.Error](err); ok && !errors.Is(e, backup.ErrCorrupt) {
+		return e.Cause // an offset in the transfer would be mistaken for one in the backup
+	}
+	return err
+}
+
+// Read returns the data of the replies.
+func (src *remoteSource) Read(p []byte) (int, error) {
+	for len(src.data) == 0 {
+		reply, err := src.call(nil)
+		if err != nil {
+			return 0, err
+		}
+		src.data = reply.Data
+	}
+	n := copy(p, src.data)
+	src.data = src.data[n:]
+	return n, nil
+}
+
+// server is the other side of remoteSource.
+type server struct {
+	pb.UnimplementedBackupServer
+	service *Service
+}
+
+func (s server) ReadIndex(ctx context.Context, request *pb.BackupReadIndexRequest) (*pb.BackupReadIndexReply, error) {
+	g, ok := s.service.cfg.Group(request.Group)
+	if !ok {
+		return nil, errNoReplica
+	}
+	index, err := g.ReadIndex(ctx, true)
+	return &pb.BackupReadIndexReply{Index: index}, err
+}
+
+func (s server) Capture(stream pb.Backup_CaptureServer) error {
+	err := s.capture(stream)
+	if errors.Is(err, errNoLeader) {
+		return status.Error(codes.Aborted, err.Error())
+	}
+	return err
+}
+
+func (s server) capture(stream pb.Backup_CaptureServer) error {
+	request, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	src, err := s.service.startLocal(stream.Context(), request.Group, convert[queue.ID](request.Queues))
+	if err != nil {
+		return err
+	}
+	defer src.close()
+	if _, err := replyAndReceive(stream, &pb.BackupCaptureReply{}); err != nil {
+		return err
+	}
+	messages, bytes, err := src.cut()
+	if err != nil {
+		return err
+	}
+	if request, err = replyAndReceive(stream, &pb.BackupCaptureReply{Messages: messages, Bytes: bytes}); err != nil {
+		return err
+	}
+	w, err := backup.NewWriter(replyWriter{stream}, backup.Header{})
+	if err != nil {
+		return err
+	}
+	if err := src.read(convert[queue.ID](request.Queues), w.Write); err != nil {
+		return err
+	}
+	return w.Close()
+}
+
+func replyAndReceive(stream pb.Backup_CaptureServer, reply *pb.BackupCaptureReply) (*pb.BackupCaptureRequest, error) {
+	if err := stream.Send(reply); err != nil {
+		return nil, err
+	}
+	return stream.Recv()
+}
+
+type replyWriter struct{ stream pb.Backup_CaptureServer }
+
+func (w replyWriter) Write(p []byte) (int, error) {
+	if err := w.stream.Send(&pb.BackupCaptureReply{Data: bytes.Clone(p)}); err != nil { // gRPC may keep the message
+		return 0, err
+	}
+	return len(p), nil
+}

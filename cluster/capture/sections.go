@@ -1,0 +1,155 @@
+package capture
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+const (
+	// prefetchBytes bounds the messages of small queues that are read together.
+	prefetchBytes = 24 << 20
+	// messageOverhead estimates the memory of a prefetched message beyond its body.
+	messageOverhead = 256
+)
+
+// writeSections emits an unnamed section for each queue. payload reads a log entry.
+//
+// Queues share log entries, so reading one queue after another would read an entry once per queue. Consecutive small
+// queues are therefore read in one pass over the log.
+func writeSections(queues []*queue.Capture, at time.Time, payload func(index uint64) ([]byte, error), emit func(backup.Record) error) error {
+	r := entryReader{payload: payload}
+	for len(queues) > 0 {
+		n := smallQueues(queues)
+		if err := r.prefetch(queues[:n]); err != nil {
+			return err
+		}
+		for _, q := range queues[:n] {
+			if err := r.writeSection(q, at, emit); err != nil {
+				return err
+			}
+		}
+		queues = queues[n:]
+	}
+	return nil
+}
+
+// smallQueues returns how many of the first queues fit into prefetchBytes together, but at least 1.
+func smallQueues(queues []*queue.Capture) int {
+	size := uint64(0)
+	for i, q := range queues {
+		if size += q.Bytes + messageOverhead*(q.QueuedCount+q.ScheduledCount+q.DeadLetterCount); size > prefetchBytes {
+			return max(i, 1)
+		}
+	}
+	return len(queues)
+}
+
+// messagesOf yields the location of each message with its record, which lacks the stored fields and is reused.
+func messagesOf(q *queue.Capture) iter.Seq2[queue.Ref, *backup.Message] {
+	return func(yield func(queue.Ref, *backup.Message) bool) {
+		var m backup.Message
+		for it := range q.Queued() {
+			m = backup.Message{
+				State: backup.Queued, Seq: it.Seq, Enqueued: it.At,
+				Returned: it.Returned, Failed: it.Failed, Delivered: it.Seq <= q.Mark || it.Returned > 0,
+			}
+			if !yield(it.Ref, &m) {
+				return
+			}
+		}
+		for it := range q.Scheduled() {
+			if m = (backup.Message{State: backup.Scheduled, Due: it.Due}); !yield(it.Ref, &m) {
+				return
+			}
+		}
+		for it := range q.DeadLetters() {
+			m = backup.Message{
+				State: backup.DeadLettered, Reason: it.Reason, DeadLetteredAt: it.Died,
+				Enqueued: it.At, Returned: it.Returned, Failed: it.Failed,
+			}
+			if !yield(it.Ref, &m) {
+				return
+			}
+		}
+	}
+}
+
+// entryReader reads messages from log entries.
+type entryReader struct {
+	payload    func(index uint64) ([]byte, error)
+	messages   queue.MessageReader
+	prefetched map[uint64][]byte // entries, compacted to the messages of the queues that were prefetched
+	index      uint64            // of batch; 0 if there is none
+	batch      []byte
+}
+
+// prefetch reads the messages of several queues in the order of the log. It stops early if they are larger than
+// estimated; the others are then read when they are needed.
+func (r *entryReader) prefetch(queues []*queue.Capture) error {
+	if r.prefetched, r.index = nil, 0; len(queues) < 2 {
+		return nil
+	}
+	var refs []queue.Ref
+	for _, q := range queues {
+		for ref := range messagesOf(q) {
+			refs = append(refs, ref)
+		}
+	}
+	slices.SortFunc(refs, func(a, b queue.Ref) int {
+		return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Ordinal, b.Ordinal))
+	})
+	refs = slices.Compact(refs)
+	r.prefetched = make(map[uint64][]byte)
+	var ordinals []uint32
+	for size := 0; len(refs) > 0 && size < prefetchBytes; {
+		index := refs[0].Index
+		for ordinals = ordinals[:0]; len(refs) > 0 && refs[0].Index == index; refs = refs[1:] {
+			ordinals = append(ordinals, refs[0].Ordinal)
+		}
+		batch, err := r.payload(index)
+		if err != nil {
+			return fmt.Errorf("log entry %d: %w", index, err)
+		}
+		r.prefetched[index] = queue.Thin(batch, ordinals)
+		size += len(r.prefetched[index])
+	}
+	return nil
+}
+
+func (r *entryReader) writeSection(q *queue.Capture, at time.Time, emit func(backup.Record) error) error {
+	err := emit(&backup.Queue{
+		Kind: backup.KindQueue, Captured: at, NextSeq: q.NextSeq,
+		Queued: q.QueuedCount, Scheduled: q.ScheduledCount, DeadLettered: q.DeadLetterCount,
+	})
+	if err != nil {
+		return err
+	}
+	for ref, m := range messagesOf(q) {
+		if m.Message, err = r.message(ref); err != nil {
+			return fmt.Errorf("log entry %d: %w", ref.Index, err)
+		}
+		if err := emit(m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *entryReader) message(ref queue.Ref) (m queue.Message, err error) {
+	if ref.Index != r.index {
+		batch, ok := r.prefetched[ref.Index]
+		if !ok {
+			if batch, err = r.payload(ref.Index); err != nil {
+				return m, err
+			}
+		}
+		r.index, r.batch = ref.Index, batch
+	}
+	return r.messages.Read(r.batch, ref.Ordinal)
+}

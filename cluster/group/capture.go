@@ -1,0 +1,190 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/log"
+)
+
+const (
+	// capturePoll is how often a capture checks a condition that it waits for. Polling keeps the cost out of Apply.
+	capturePoll = 2 * time.Millisecond
+	// queuesPerLock is how many queues are captured while no entry is applied.
+	queuesPerLock = 1024
+	// maxRecordedDeadLetters bounds the memory of a capture between its start and its cut, to 32 MiB.
+	maxRecordedDeadLetters = 256 << 10
+)
+
+var errReplicaStopped = errors.New("the replica has stopped")
+
+// ReadIndex returns an index that covers every entry that was committed before the call. It fails unless this replica
+// leads the group. A follower may not know yet that the index is committed; forFollower makes the leader tell it now.
+func (g *Group) ReadIndex(ctx context.Context, forFollower bool) (uint64, error) {
+	if err := g.barrier(ctx); err != nil {
+		return 0, err
+	}
+	index := g.fsm.position()
+	if forFollower { // Raft sends the commit index with the next entry
+		return index, g.barrier(ctx)
+	}
+	return index, nil
+}
+
+func (g *Group) barrier(ctx context.Context) error {
+	done := make(chan error, 1)
+	go func() { // ends when Raft responds, at the latest when the replica stops
+		done <- g.callRaft(func() raft.Future { return g.raft.Barrier(barrierTimeout) })
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// AwaitApplied returns when this replica has applied the entry at index.
+func (g *Group) AwaitApplied(ctx context.Context, index uint64) error {
+	return g.await(ctx, func() bool { return g.fsm.last >= index })
+}
+
+// AwaitTransactions returns when every transaction that is prepared now has been applied or aborted. Such a
+// transaction may be committed already.
+func (g *Group) AwaitTransactions(ctx context.Context) error {
+	var prepared []*queue.PreparedPart
+	g.Locked(func(s *queue.State) { prepared = slices.Collect(s.PreparedParts()) })
+	return g.await(ctx, func() bool {
+		return !slices.ContainsFunc(prepared, func(p *queue.PreparedPart) bool { return g.fsm.state.PreparedPart(p.ID) != nil })
+	})
+}
+
+// await polls a condition under the state's lock.
+func (g *Group) await(ctx context.Context, condition func() bool) error {
+	for {
+		g.fsm.mu.Lock()
+		met, halted := condition(), g.fsm.halted
+		g.fsm.mu.Unlock()
+		if met || halted != nil {
+			return halted
+		}
+		select {
+		case <-time.After(capturePoll):
+		case <-g.closed:
+			return errReplicaStopped
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// Capture copies queues of a replica for a backup, and keeps their messages readable until Release. It changes no
+// replicated state.
+//
+// Between its start and its cut, it records the dead letters that leave these queues. Their target may be in a group
+// that is cut a moment earlier, so they would otherwise be in neither queue's copy.
+type Capture struct {
+	group *Group
+	hold  *log.Hold
+
+	// The remaining fields are guarded by the state's lock.
+	state    *queue.State                    // a restored snapshot replaces it, and skips entries
+	waiting  map[queue.ID][]queue.DeadLetter // the queues that are not cut yet
+	recorded int
+}
+
+// StartCapture begins to capture the given queues.
+func (g *Group) StartCapture(queues []queue.ID) *Capture {
+	c := &Capture{group: g, hold: g.entries.Hold(), waiting: make(map[queue.ID][]queue.DeadLetter, len(queues))}
+	for _, id := range queues {
+		c.waiting[id] = nil
+	}
+	g.Locked(func(s *queue.State) {
+		c.state = s
+		g.fsm.captures = append(g.fsm.captures, c)
+	})
+	return c
+}
+
+// observe is called under the state's lock, before an entry's commands are applied.
+func (c *Capture) observe(commands []queue.Command) {
+	for _, command := range commands {
+		done, ok := command.(queue.DeadLettered)
+		if !ok || c.recorded > maxRecordedDeadLetters {
+			continue
+		}
+		letters, wanted := c.waiting[done.Queue]
+		if q := c.state.Queue(done.Queue); wanted && q != nil {
+			for _, r := range done.Ranges {
+				letters = q.AppendDeadLetters(letters, r)
+			}
+			c.recorded += len(letters) - len(c.waiting[done.Queue])
+			c.waiting[done.Queue] = letters
+		}
+	}
+}
+
+// Cut copies each queue as it is now. It omits the queues that the group does not have. It may be called once.
+func (c *Capture) Cut() (copies map[queue.ID]*queue.Capture, err error) {
+	defer c.stopObserving()
+	f := c.group.fsm
+	var ids []queue.ID
+	f.locked(func(*queue.State) { ids = slices.Collect(maps.Keys(c.waiting)) })
+	copies = make(map[queue.ID]*queue.Capture, len(ids))
+	for part := range slices.Chunk(ids, queuesPerLock) {
+		if f.locked(func(*queue.State) { err = c.cutLocked(part, copies) }); err != nil {
+			return nil, err
+		}
+	}
+	c.hold.Limit(f.position())
+	return copies, nil
+}
+
+func (c *Capture) cutLocked(ids []queue.ID, copies map[queue.ID]*queue.Capture) error {
+	switch f := c.group.fsm; {
+	case f.halted != nil:
+		return f.halted
+	case f.state != c.state:
+		return errors.New("the replica fell behind and installed a snapshot")
+	case c.recorded > maxRecordedDeadLetters:
+		return fmt.Errorf("more than %d messages were dead-lettered while the backup was starting", maxRecordedDeadLetters)
+	}
+	for _, id := range ids {
+		if q := c.state.Queue(id); q != nil {
+			copies[id] = q.Capture(c.waiting[id])
+		}
+		delete(c.waiting, id)
+	}
+	return nil
+}
+
+func (c *Capture) stopObserving() {
+	f := c.group.fsm
+	f.locked(func(*queue.State) {
+		f.captures = slices.DeleteFunc(f.captures, func(other *Capture) bool { return other == c })
+	})
+}
+
+// Payload reads a log entry that holds captured messages. It is not safe for concurrent use.
+func (c *Capture) Payload(index uint64) ([]byte, error) {
+	payload, err := c.hold.Payload(index)
+	select {
+	case <-c.group.closed: // its log may have been replaced since, and the index may name another entry
+		return nil, errReplicaStopped
+	default:
+		return payload, err
+	}
+}
+
+// Release lets compaction continue. It may be called more than once, and from any goroutine.
+func (c *Capture) Release() {
+	c.stopObserving()
+	c.hold.Release()
+}

@@ -1,0 +1,145 @@
+package log
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/hashicorp/raft"
+)
+
+// holdWindowMax is the most that a Hold reads at once. The kernel's read-ahead does the rest.
+const holdWindowMax = 128 << 10
+
+// Hold keeps a group's entries readable after their messages are settled, and reads them without filling the log's
+// caches. It pins whole segments, so they are neither freed nor copied while it lasts.
+//
+// Everything that is live at any time after Group.Hold has returned stays readable until Release.
+type Hold struct {
+	group   *Group
+	through uint64 // the last entry that is held; guarded by group.mu
+
+	// The window is the part of a segment that was read last. Only Payload uses these fields.
+	at     location
+	places []pair
+	limit  int64 // end of the segment's records
+	base   int64 // offset of window
+	window []byte
+}
+
+// Hold holds all entries of the group, including future ones.
+func (g *Group) Hold() *Hold {
+	h := &Hold{group: g, through: math.MaxUint64}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.holds = append(g.holds, h)
+	return h
+}
+
+// Limit stops holding the entries after index.
+func (h *Hold) Limit(index uint64) {
+	h.group.mu.Lock()
+	defer h.group.mu.Unlock()
+	h.through = min(h.through, index)
+}
+
+// Release ends the hold. It may be called more than once, and from any goroutine.
+func (h *Hold) Release() {
+	g := h.group
+	g.mu.Lock()
+	g.holds = slices.DeleteFunc(g.holds, func(other *Hold) bool { return other == h })
+	g.mu.Unlock()
+	g.log.wakeCompactor()
+}
+
+// heldThroughLocked returns the last entry that a Hold protects, or 0.
+func (g *Group) heldThroughLocked() (index uint64) {
+	for _, h := range g.holds {
+		index = max(index, h.through)
+	}
+	return index
+}
+
+// isHeld reports whether a Hold protects an entry.
+func (g *Group) isHeld(s survivor) bool {
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	return s.index <= g.heldThroughLocked()
+}
+
+// Payload is like Group.Payload, for a committed entry. It is fastest for ascending indexes, and is not safe for
+// concurrent use.
+func (h *Hold) Payload(index uint64) ([]byte, error) {
+	e, _, err := h.group.bodyAgain(index, h.fetch)
+	return e.Data, err
+}
+
+func (h *Hold) fetch(p location) (e raft.Log, fromDisk bool, err error) {
+	l := h.group.log
+	if e, ok := l.recent.get(cacheKey{p.group.id, p.index, p.ingested}); ok {
+		return e, false, nil
+	}
+	if offset, ok := h.find(p); ok && h.covers(offset) {
+		if e, err := p.seg.entry(nil, h.window[offset-h.base:], offset, p, h.limit); err == nil {
+			return e, true, nil
+		} // it extends past the window, or read will find it corrupt
+	}
+	l.activity.reads.Begin()
+	e, err = h.read(p)
+	l.activity.reads.End()
+	if err != nil && !errors.Is(err, raft.ErrLogNotFound) && !errors.Is(err, errGone) {
+		err = fmt.Errorf("group %d entry %d: %w", p.group.id, p.index, err)
+	}
+	return e, true, err
+}
+
+// find returns the offset of an entry, if it was looked up together with an earlier one.
+func (h *Hold) find(p location) (offset int64, ok bool) {
+	if p.seg != h.at.seg || p.ingested != h.at.ingested || p.changed != h.at.changed {
+		return 0, false
+	}
+	i, ok := slices.BinarySearchFunc(h.places, p.index, comparePair)
+	if !ok {
+		return 0, false
+	}
+	return int64(h.places[i].offset), true
+}
+
+func (h *Hold) covers(offset int64) bool {
+	return h.base <= offset && offset < h.base+int64(len(h.window))
+}
+
+// read moves the window to an entry and returns that entry. The window grows while the entries are close together.
+func (h *Hold) read(p location) (raft.Log, error) {
+	l := h.group.log
+	f, err := l.files.acquire(p.seg)
+	if err != nil {
+		return raft.Log{}, err
+	}
+	defer l.files.release(p.seg)
+	size := int64(len(h.window))
+	h.window = h.window[:0]
+	offset, found := h.find(p)
+	if !found {
+		h.at = p
+		if h.places, h.limit, err = p.seg.places(f, p, int(min(aheadEntries, p.last-p.index+1))); err != nil {
+			return raft.Log{}, l.reportCorruption(p, err)
+		}
+		offset = int64(h.places[0].offset)
+	}
+	if err := checkOffset(uint32(offset), h.limit); err != nil {
+		return raft.Log{}, l.reportCorruption(p, err)
+	}
+	if offset < h.base || offset > h.base+2*size {
+		size = 0
+	}
+	size = min(max(2*size, firstRead), holdWindowMax, h.limit-offset)
+	window, err := readStart(f, slices.Grow(h.window, int(size))[:size], offset)
+	if err != nil {
+		return raft.Log{}, l.reportCorruption(p, fmt.Errorf("read segment %d: %w", p.seg.number, err))
+	}
+	h.base, h.window = offset, window
+	e, err := p.seg.entry(f, window, offset, p, h.limit)
+	return e, l.reportCorruption(p, err)
+}
