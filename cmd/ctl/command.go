@@ -84,5 +84,6 @@ func allCommands() []*command {
 		queueCommands(), connectionCommands(), listingCommands(), liveCommands(), nodeCommands(), memberCommands(), joiningCommands(), lifecycleCommands(), awaitCommands(),
 		definitionCommands(), settingCommands(), diagnosticCommands(), logCommands(), attemptCommands(), deprecationCommands(), environmentCommands(), machineCommands(), replicaCommands(), recoveryCommands(), messageCommands(), scheduleCommands(), declareCommands(), stubCommands(),
 		checkCommands(), listenerCommands(), pluginCommands(), encryptionCommands(), mqttStateCommands(), protocolConnectionCommands(),
+		migrateCommands(),
 	)
 }

@@ -42,6 +42,7 @@ func exampleArguments() map[string][]string {
 		"list_policies_that_match":     {"orders.eu"},
 		"list_queues":                  {"-p shop name messages_ready messages_unacknowledged consumers", "name leader members --formatter json"},
 		"log_tail":                     {"-N 50"},
+		"migrate":                      {"--from http://admin@rabbit:15672 --from-password-file secret.txt --dry-run", `--from https://admin@rabbit:15671 -p shop --queues '^orders\.'`},
 		"move_messages":                {"orders orders.eu --header region=eu"},
 		"peek":                         {"orders 1"},
 		"publish":                      {"orders 'hello'", `--exchange events order.created '{"id":1}'`},

@@ -25,7 +25,7 @@ type Tool struct {
 
 // Run carries out one command and returns the process's exit code.
 func (t *Tool) Run(ctx context.Context, args []string) int {
-	t.rawArgs = args
+	t.rawArgs = hidePasswords(args)
 	root := t.root()
 	root.SetArgs(t.ordered(root.PersistentFlags(), args))
 	err := root.ExecuteContext(ctx)

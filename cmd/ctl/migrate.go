@@ -1,0 +1,186 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/cmd/migrate"
+)
+
+const (
+	migrateTimeout = 30 * 24 * 3600 // seconds
+	maxParallel    = 64
+	// progressLineEvery is the interval between progress lines if standard error is not a terminal.
+	progressLineEvery = 5 * time.Second
+)
+
+// migrateOptions are the flags of migrate.
+type migrateOptions struct {
+	from   target // the source
+	queues string
+	migrate.Config
+}
+
+func migrateCommands() []*command {
+	var o migrateOptions
+	return []*command{{
+		use: "migrate --from <url> [--dry-run] [--vhost <vhost>] [--queues <pattern>]", section: definitions, defaultTimeout: migrateTimeout,
+		short: "Moves the definitions and messages of a running RabbitMQ cluster to Warren",
+		long: "The command reports what will behave differently, imports the definitions, moves the messages of all queues and compares the counts. " +
+			"With --dry-run, it stops after the report. It covers all virtual hosts unless you pass --vhost.\n\n" +
+			"A message is removed from the source only after Warren has confirmed it. After an interruption, run the same command again. " +
+			"The exit code is 69 if a definition was not imported, messages remain at the source, or the counts do not match.",
+		flags: o.flags,
+		run:   func(c *call, _ []string) error { return c.migrate(&o) },
+	}}
+}
+
+func (o *migrateOptions) flags(f *pflag.FlagSet) {
+	f.StringVar(&o.from.url, "from", "", "HTTP API address of the source with an administrator, such as https://admin@rabbit:15671 (env WARREN_FROM)")
+	f.StringVar(&o.from.passwordFile, "from-password-file", "", "file that contains the password for --from; the URL or WARREN_FROM_PASSWORD can hold it instead")
+	f.StringVar(&o.from.ca, "from-cacert", "", "PEM file of CA certificates used to verify the source's certificate")
+	f.StringVar(&o.from.cert, "from-cert", "", "PEM file of the TLS client certificate for the source")
+	f.StringVar(&o.from.key, "from-key", "", "PEM file of the private key for --from-cert")
+	f.BoolVar(&o.from.insecure, "from-insecure", false, "do not verify the source's TLS certificate")
+	f.StringVar(&o.Source.AMQP, "from-amqp", "", "AMQP URI of the source, such as amqps://rabbit:5671 (default: the host of --from and the port that the source reports)")
+	f.StringVar(&o.Target.AMQP, "to-amqp", "", "AMQP URI of Warren; if it names no user, a temporary one is created (default: the node's own listener)")
+	f.StringVar(&o.queues, "queues", "", "regular expression; only the messages of matching queues are moved")
+	f.BoolVar(&o.SkipMessages, "definitions-only", false, "import the definitions and move no messages")
+	f.BoolVar(&o.SkipDefinitions, "messages-only", false, "move messages to the queues that Warren has, and import no definitions")
+	f.StringVar(&o.StateFile, "state", "warren-migrate.state", "file that records the progress, so that the migration can be resumed")
+	f.IntVar(&o.Parallel, "parallel", 4, "number of queues to move at the same time")
+	f.BoolVar(&o.IgnoreDeliveryLimit, "ignore-delivery-limit", false, "move a queue even if an interruption could exceed its delivery limit at the source")
+}
+
+// configure checks the flags and completes the configuration.
+func (o *migrateOptions) configure(c *call) (err error) {
+	o.from.url = cmp.Or(o.from.url, c.env("WARREN_FROM"))
+	o.from.env = func(name string) string { return c.env(strings.Replace(name, "WARREN_", "WARREN_FROM_", 1)) }
+	from, err := url.Parse(o.from.url)
+	switch {
+	case err != nil || from.Scheme != "http" && from.Scheme != "https" || from.Host == "" || from.User.Username() == "" || strings.Contains(from.Path+from.RawQuery+from.Fragment, "@"):
+		return misuse("--from must be the address of the source's HTTP API with a user, such as http://admin@rabbit:15672. Percent-encode special characters in a password.")
+	case o.SkipDefinitions && o.SkipMessages:
+		return misuse("--definitions-only and --messages-only cannot be used together.")
+	case o.Parallel < 1 || o.Parallel > maxParallel:
+		return misuse(fmt.Sprintf("--parallel must be between 1 and %d.", maxParallel))
+	}
+	if o.queues != "" {
+		if o.Queues, err = regexp.Compile(o.queues); err != nil {
+			return misuse("invalid --queues: " + err.Error())
+		}
+	}
+	if c.changed("vhost") {
+		o.VHost = c.vhost
+	}
+	if o.Source.API, err = o.from.remote(o.from.url); err == nil {
+		err = o.from.describe(&o.Source)
+	}
+	if err != nil { // the texts name the flags for Warren's side
+		return misuse(strings.ReplaceAll(err.Error(), "--", "--from-"))
+	}
+	o.Target.API = c.node
+	return c.describe(&o.Target)
+}
+
+// describe fills in the credentials and TLS settings of an endpoint.
+func (t *target) describe(e *migrate.Endpoint) (err error) {
+	if e.TLS, err = t.tls(); err != nil {
+		return err
+	}
+	if e.User, e.Password = e.API.Login(); e.API.IsLocal() {
+		e.Password, err = t.userPassword() // for a user that --to-amqp names
+	}
+	return err
+}
+
+func (c *call) migrate(o *migrateOptions) error {
+	if err := o.configure(c); err != nil {
+		return err
+	}
+	m, err := migrate.Prepare(c.ctx, o.Config)
+	if err != nil {
+		return c.migrationFailure(err, "Nothing was changed.")
+	}
+	report := migrationReport{Result: "ok", DryRun: c.dryRun, Plan: &m.Plan}
+	if c.formatter != "json" && !c.silent {
+		if _, err := fmt.Fprint(c.Out, printable(planText(&m.Plan))); err != nil {
+			return err
+		}
+	}
+	if c.dryRun {
+		return c.printResult("Dry run: nothing was changed.", report)
+	}
+	done := c.showMigration(m)
+	report.Comparison, err = m.Run(c.ctx)
+	done()
+	if report.Comparison == nil {
+		return c.migrationFailure(err, fmt.Sprintf("This run moved %d messages. Run the same command again to continue.", m.Progress().Moved))
+	}
+	if err != nil {
+		c.warn(err.Error())
+	}
+	if !report.Comparison.OK() {
+		report.Result = "incomplete"
+	}
+	if err := c.printResult(comparisonText(report.Comparison, o.SkipMessages), report); err != nil || report.Comparison.OK() {
+		return err
+	}
+	return &failure{code: exitUnavailable, text: "The migration is incomplete. Fix the causes listed above, and run the same command again."}
+}
+
+// migrationFailure keeps the text of err, which says which of the two brokers failed.
+func (c *call) migrationFailure(err error, outcome string) error {
+	f := &failure{code: exitUnavailable, text: err.Error() + "\n" + outcome}
+	refusal, refused := errors.AsType[*control.Refusal](err)
+	switch {
+	case errors.Is(c.ctx.Err(), context.Canceled):
+		f.code, f.text, f.bare = exitInterrupted, "Interrupted. "+outcome, true
+	case c.ctx.Err() != nil:
+		f.code, f.text = exitTempFail, fmt.Sprintf("The timeout of %v seconds has expired. %s", c.timeout, outcome)
+	case refused && c.failureOf(refusal).code == exitNoPerm:
+		f.code = exitNoPerm
+	}
+	f.json = map[string]any{"result": "error", "message": f.text}
+	return f
+}
+
+// showMigration shows the progress on standard error until done is called: a bar on a terminal, and lines elsewhere.
+func (c *call) showMigration(m *migrate.Migration) (done func()) {
+	if c.terse() {
+		return func() {}
+	}
+	terminal, interval := isTerminal(c.Err), progressLineEvery
+	if terminal {
+		interval = progressEvery
+	}
+	ended := make(chan struct{})
+	var showing sync.WaitGroup
+	showing.Go(func() {
+		for tick := time.Tick(interval); ; {
+			select {
+			case <-tick:
+				fmt.Fprint(c.Err, progressText(m.Progress(), terminal))
+			case <-ended:
+				if terminal {
+					fmt.Fprint(c.Err, "\r\x1b[K")
+				}
+				return
+			}
+		}
+	})
+	return func() {
+		close(ended)
+		showing.Wait()
+	}
+}

@@ -1,0 +1,187 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+const dialTimeout = 30 * time.Second
+
+// broker is what a migration knows about its source or its target.
+type broker struct {
+	Endpoint
+	title, flag string // for errors: what to call it, and the flag that sets its AMQP address
+
+	id          string // identifies the cluster
+	level       uint64 // Warren's cluster level
+	overview    overview
+	definitions file
+	uri         amqpclient.URI // set by findAMQP
+	namedUser   bool           // Endpoint.AMQP names a user
+}
+
+type overview struct {
+	Product     string     `json:"product_name"`
+	Version     string     `json:"rabbitmq_version"`
+	ClusterName string     `json:"cluster_name"`
+	Node        string     `json:"node"`
+	Listeners   []listener `json:"listeners"`
+}
+
+type listener struct {
+	Node     string `json:"node"`
+	Protocol string `json:"protocol"`
+	Address  string `json:"ip_address"`
+	Port     int    `json:"port"`
+}
+
+// queueName identifies a queue.
+type queueName struct{ vhost, name string }
+
+func (q queueName) String() string { return fmt.Sprintf("queue %q in vhost %q", q.name, q.vhost) }
+
+// listedQueue is a queue in the HTTP API. RabbitMQ's counts there can be several seconds old.
+type listedQueue struct {
+	VHost      string `json:"vhost"`
+	Name       string `json:"name"`
+	Type       string `json:"type"`
+	Exclusive  bool   `json:"exclusive"`
+	AutoDelete bool   `json:"auto_delete"`
+	Messages   int64  `json:"messages"`
+	Unacked    int64  `json:"messages_unacknowledged"`
+	ReadyBytes int64  `json:"message_bytes_ready"`
+	Consumers  int64  `json:"consumers"`
+}
+
+const queueColumns = "?columns=vhost,name,type,exclusive,auto_delete,messages,messages_unacknowledged,message_bytes_ready,consumers"
+
+func inspect(ctx context.Context, e Endpoint, title, flag string) (*broker, error) {
+	b := &broker{Endpoint: e, title: title, flag: flag}
+	if err := b.get(ctx, control.Path("overview"), &b.overview); err != nil {
+		return nil, err
+	}
+	text, err := e.API.Read(ctx, control.Path("definitions"))
+	if err != nil {
+		return nil, b.readError(err)
+	}
+	if b.definitions, err = parseFile(text); err != nil {
+		return nil, b.readError(err)
+	}
+	if !b.isWarren() {
+		b.id = cmp.Or(b.definitions.find("global_parameters", "", "internal_cluster_id").String("value"), b.overview.ClusterName)
+		return b, nil
+	}
+	var status control.Status // an earlier import may have given Warren the internal_cluster_id of the source
+	err = b.get(ctx, control.Path("warren", "status"), &status)
+	b.id, b.level = status.ClusterID, status.Level
+	return b, err
+}
+
+func (b *broker) isWarren() bool { return b.overview.Product == "Warren" }
+
+func (b *broker) get(ctx context.Context, path string, into any) error {
+	return b.readError(b.API.Get(ctx, path, into))
+}
+
+func (b *broker) readError(err error) error {
+	refusal, refused := errors.AsType[*control.Refusal](err)
+	switch {
+	case err == nil:
+		return nil
+	case refused && (refusal.Code == http.StatusUnauthorized || refusal.Code == http.StatusForbidden):
+		return fmt.Errorf("%s at %s refused user %q, who needs a valid password and the administrator tag: %w", b.title, b.API.Place(), b.User, err)
+	}
+	return fmt.Errorf("cannot read the HTTP API of %s at %s: %w", b.title, b.API.Place(), err)
+}
+
+func (b *broker) queues(ctx context.Context) (list []listedQueue, err error) {
+	err = b.get(ctx, control.Path("queues")+queueColumns, &list)
+	return list, err
+}
+
+// findAMQP sets the AMQP URI, with the credentials in Endpoint.AMQP or else those of the HTTP API.
+func (b *broker) findAMQP() (err error) {
+	address := b.AMQP
+	if address == "" {
+		if address, err = b.listenerURI(); err != nil {
+			return err
+		}
+	}
+	if b.uri, err = amqpclient.ParseURI(address); err != nil {
+		return fmt.Errorf("invalid %s: %w", b.flag, err)
+	}
+	if b.uri.Local() {
+		return fmt.Errorf("%s needs a host, as in amqp://host:5672", b.flag)
+	}
+	b.namedUser = b.uri.User() != ""
+	switch {
+	case !b.namedUser:
+		b.uri = b.uri.WithCredentials(b.User, b.Password)
+	case !hasPassword(address): // so that the password need not be on the command line
+		b.uri = b.uri.WithCredentials(b.uri.User(), b.Password)
+	}
+	return nil
+}
+
+func hasPassword(address string) bool {
+	u, err := url.Parse(address)
+	if err != nil {
+		return true // amqpclient accepted it, so keep what it found
+	}
+	_, set := u.User.Password()
+	return set
+}
+
+// listenerURI combines the host of the HTTP API with the port of an AMQP listener.
+// If the HTTP API uses TLS, AMQP must use it too, so that no password is sent in the clear by surprise.
+func (b *broker) listenerURI() (string, error) {
+	api := &url.URL{Scheme: "http", Host: "localhost"}
+	if !b.API.IsLocal() {
+		var err error
+		if api, err = url.Parse(b.API.Place()); err != nil {
+			return "", err
+		}
+	}
+	protocols := []string{"amqp", "amqp/ssl"}
+	if api.Scheme == "https" {
+		protocols = protocols[1:]
+	}
+	for _, protocol := range protocols {
+		for _, l := range b.overview.Listeners {
+			if l.Protocol != protocol || l.Node != b.overview.Node {
+				continue
+			}
+			host := api.Hostname()
+			if ip := net.ParseIP(l.Address); b.API.IsLocal() && ip != nil && !ip.IsUnspecified() {
+				host = l.Address
+			}
+			scheme := map[string]string{"amqp": "amqp://", "amqp/ssl": "amqps://"}[protocol]
+			return scheme + net.JoinHostPort(host, strconv.Itoa(l.Port)), nil
+		}
+	}
+	return "", fmt.Errorf("%s reports no listener for %s; set its AMQP address with %s", b.title, protocols[0], b.flag)
+}
+
+// dial connects to a virtual host. The error is fatal unless the broker refused the login.
+func (b *broker) dial(ctx context.Context, vhost string) (*amqpclient.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	conn, err := amqpclient.Dial(ctx, b.uri.WithVHost(vhost), amqpclient.Config{Name: "warrenctl migrate", TLS: b.TLS})
+	if _, refused := errors.AsType[*amqpclient.Error](err); refused {
+		return nil, fmt.Errorf("%s refused the AMQP login: %w", b.title, err)
+	} else if err != nil {
+		// %v: a dial that times out is not the timeout of the command.
+		return nil, fatal{fmt.Errorf("cannot connect to %s at %s: %v; if that address is wrong, set %s", b.title, b.uri, err, b.flag)}
+	}
+	return conn, nil
+}

@@ -1,0 +1,142 @@
+package migrate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management/definitions"
+	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+// file is a decoded definitions file.
+type file map[string]any
+
+// identityParameters are the global parameters that identify a cluster. Warren keeps its own: federation
+// treats a message that comes from a cluster of the same name as a loop.
+var identityParameters = []string{"cluster_name", "internal_cluster_id", "imported_definition_hash_value"}
+
+// overwritten are the sections whose entries replace existing objects in an import.
+var overwritten = []string{"vhosts", "users", "permissions", "topic_permissions", "global_parameters", "policies", "parameters"}
+
+func parseFile(text []byte) (file, error) {
+	object, reason := spec.ParseObject(text)
+	if _, isList := object["vhosts"].([]any); reason != "" || !isList {
+		return nil, errors.New("the response to GET /api/definitions is not a definitions file")
+	}
+	return file(object), nil
+}
+
+func (f file) entries(section string) (entries []spec.Object) {
+	list, _ := f[section].([]any)
+	for _, e := range list {
+		entries = append(entries, spec.ObjectOf(e))
+	}
+	return entries
+}
+
+// find returns the first entry with a name or a user, or nil.
+func (f file) find(section, vhost, name string) spec.Object {
+	for _, e := range f.entries(section) {
+		if id := idOf(e); id.vhost == vhost && id.name == name {
+			return e
+		}
+	}
+	return nil
+}
+
+// keep removes the entries of a section that are not wanted. It leaves the old list unchanged.
+func (f file) keep(section string, wanted func(spec.Object) bool) {
+	if list, ok := f[section].([]any); ok {
+		f[section] = slices.DeleteFunc(slices.Clone(list), func(e any) bool { return !wanted(spec.ObjectOf(e)) })
+	}
+}
+
+// entryID identifies an entry within one of the overwritten sections.
+type entryID struct{ vhost, name, qualifier string }
+
+func idOf(e spec.Object) entryID {
+	return entryID{e.String("vhost"), e.String("name") + e.String("user"), e.String("component") + e.String("exchange")}
+}
+
+// selectDefinitions returns the part of the source's definitions that belongs to the selected virtual hosts.
+func (m *Migration) selectDefinitions() file {
+	f := maps.Clone(m.source.definitions)
+	vhost := m.cfg.VHost
+	f.keep("global_parameters", func(e spec.Object) bool { return vhost == "" && !slices.Contains(identityParameters, e.String("name")) })
+	if vhost == "" {
+		return f
+	}
+	f.keep("vhosts", func(e spec.Object) bool { return e.String("name") == vhost })
+	for _, section := range []string{"permissions", "topic_permissions", "policies", "parameters", "exchanges", "queues", "bindings"} {
+		f.keep(section, func(e spec.Object) bool { return e.String("vhost") == vhost })
+	}
+	users := make(map[string]bool)
+	for _, e := range slices.Concat(f.entries("permissions"), f.entries("topic_permissions")) {
+		users[e.String("user")] = true
+	}
+	f.keep("users", func(e spec.Object) bool { return users[e.String("name")] })
+	return f
+}
+
+// protectTarget removes the entries that must not replace Warren's, and reports the users that are replaced.
+// After a migration's first import, nothing is replaced, because the operator may have adjusted it since.
+func (m *Migration) protectTarget(selected file) file {
+	f := maps.Clone(selected)
+	for _, section := range overwritten {
+		existing := make(map[entryID]spec.Object)
+		for _, e := range m.target.definitions.entries(section) {
+			existing[idOf(e)] = e
+		}
+		f.keep(section, func(e spec.Object) bool {
+			old, user := existing[idOf(e)], fmt.Sprintf("user %q", e.String("name"))
+			switch {
+			case old == nil:
+			case m.header.Imported:
+				return false
+			case section != "users":
+			case m.target.wouldLockOut(e):
+				m.Plan.add(Differs, user, "keeps the password and tags that it has in Warren, because this command logs in with them; "+
+					"if applications use it, run change_password and set_user_tags afterward")
+				return false
+			case old.String("password_hash") != e.String("password_hash"):
+				m.Plan.add(Differs, user, "exists in Warren, and gets the password and tags that it has at the source")
+			}
+			return true
+		})
+	}
+	return f
+}
+
+// wouldLockOut reports whether importing a user would invalidate one of the migration's own logins.
+func (b *broker) wouldLockOut(e spec.Object) bool {
+	name := e.String("name")
+	if b.namedUser && name == b.uri.User() {
+		return true
+	}
+	if name != b.User {
+		return false
+	}
+	u, reason, _ := spec.User(name, e, auth.PasswordRule{})
+	return reason != "" || !u.CheckPassword(b.Password) || !slices.Contains(u.Tags, "administrator")
+}
+
+// importDefinitions imports shovels and federation upstreams paused, because they still run at the source.
+func (m *Migration) importDefinitions(ctx context.Context, result *Result) error {
+	response, err := m.target.API.Upload(ctx, control.Path("definitions")+"?links=paused", m.file)
+	if refusal, refused := errors.AsType[*control.Refusal](err); refused {
+		response = refusal.Body
+	}
+	var report definitions.ImportReport
+	if err != nil && (json.Unmarshal(response, &report) != nil || report.FailedCount == 0) {
+		return fmt.Errorf("cannot import the definitions: %w", err)
+	}
+	result.NotImported = append(result.NotImported, report.Failed...)
+	m.header.Imported = true
+	return m.state.saveHeader(m.header)
+}

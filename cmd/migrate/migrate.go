@@ -1,0 +1,206 @@
+// Package migrate moves the definitions and messages of a running RabbitMQ cluster to Warren.
+//
+// It is a client of both brokers. Prepare reads them and reports what will behave differently. Run imports the
+// definitions, moves each queue's messages over AMQP, and compares the counts. A message is acknowledged at the
+// source only after Warren has confirmed it, so an interruption can duplicate messages but cannot lose them.
+package migrate
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/management/definitions"
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+const (
+	// rounds is how often the queues are emptied. Later rounds pick up messages that arrived in the meantime,
+	// and the limit ends the migration even if a publisher never stops.
+	rounds = 3
+	// cleanupTimeout bounds the removal of temporary objects, which also happens after an interruption.
+	cleanupTimeout = 15 * time.Second
+)
+
+// Endpoint says how to reach one of the two brokers.
+type Endpoint struct {
+	API            *control.Client
+	User, Password string      // of API; empty for the control socket
+	AMQP           string      // an AMQP URI; if empty, the broker's listeners are used
+	TLS            *tls.Config // for AMQP
+}
+
+// Config describes a migration.
+type Config struct {
+	Source, Target Endpoint
+	StateFile      string
+
+	VHost           string         // the only virtual host to migrate; "" for all
+	Queues          *regexp.Regexp // the queues whose messages are moved; nil for all
+	SkipDefinitions bool
+	SkipMessages    bool
+	Parallel        int // queues that are moved at the same time; at least 1
+	// IgnoreDeliveryLimit moves a queue even if one more interruption would exceed its delivery limit at the source.
+	IgnoreDeliveryLimit bool
+}
+
+// Migration is a prepared migration.
+type Migration struct {
+	Plan Plan
+
+	cfg            Config
+	source, target *broker
+	header         header
+	file           []byte // the definitions to import
+	jobs           []*job
+	delayed        []DelayedMessages
+	maxMessageSize uint64 // of Warren
+
+	state        *state
+	moved, total atomic.Int64
+	blocked      atomic.Bool
+}
+
+// Prepare reads both brokers and the state file, and fills in the Plan. It changes nothing.
+func Prepare(ctx context.Context, cfg Config) (*Migration, error) {
+	m := &Migration{cfg: cfg}
+	var err error
+	if m.source, err = inspect(ctx, cfg.Source, "the source", "--from-amqp"); err != nil {
+		return nil, err
+	}
+	if m.target, err = inspect(ctx, cfg.Target, "Warren", "--to-amqp"); err != nil {
+		return nil, err
+	}
+	switch {
+	case !m.target.isWarren():
+		return nil, fmt.Errorf("the target at %s is not Warren; --from names the old broker, and --url names Warren", cfg.Target.API.Place())
+	case m.source.id == m.target.id:
+		return nil, fmt.Errorf("--from %s is the target cluster itself; it must name the broker that you are migrating from", cfg.Source.API.Place())
+	case cfg.VHost != "" && m.source.definitions.find("vhosts", "", cfg.VHost) == nil:
+		return nil, fmt.Errorf("the source has no virtual host %q", cfg.VHost)
+	}
+	if m.header, err = readHeader(cfg.StateFile, m.source.id, m.target.id); err != nil {
+		return nil, err
+	}
+	if err := m.plan(ctx); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// Progress describes the current run.
+type Progress struct {
+	Moved, Total int64 // Total is 0 until the queues are counted
+	Blocked      bool  // Warren has a resource alarm
+}
+
+// Progress is safe to call during Run.
+func (m *Migration) Progress() Progress {
+	moved := m.moved.Load()
+	return Progress{moved, max(m.total.Load(), moved), m.blocked.Load()}
+}
+
+// Run carries out the migration. Canceling ctx stops it without causing duplicates.
+// After an error, a new migration with the same state file continues where this one stopped.
+func (m *Migration) Run(ctx context.Context) (result *Result, err error) {
+	if m.state, err = openState(m.cfg.StateFile, m.header); err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, m.state.close()) }()
+	result = &Result{Queues: []QueueResult{}, NotImported: []definitions.ImportNote{}}
+	if !m.cfg.SkipDefinitions {
+		if err := m.importDefinitions(ctx, result); err != nil {
+			return nil, err
+		}
+	}
+	if m.cfg.SkipMessages {
+		return result, nil
+	}
+	for _, j := range m.jobs {
+		if j.record, err = m.state.load(j.queueName); err != nil {
+			return nil, err
+		}
+	}
+	defer func() { err = errors.Join(err, m.deleteUser(ctx)) }()
+	if err := m.createUser(ctx); err != nil {
+		return nil, err
+	}
+	if err := m.moveAll(ctx); err != nil {
+		return nil, err
+	}
+	if err := m.compare(ctx, result); err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
+// moveAll alternates between counting all queues and emptying those that have messages. It ends with a count.
+func (m *Migration) moveAll(ctx context.Context) error {
+	reachable := slices.DeleteFunc(slices.Clone(m.jobs), func(j *job) bool { return j.problem != "" })
+	if len(reachable) > 0 {
+		if err := m.each(ctx, reachable[:1], (*mover).checkDistinct); err != nil {
+			return err
+		}
+	}
+	for round := 0; ; round++ {
+		if err := m.each(ctx, reachable, (*mover).survey); err != nil {
+			return err
+		}
+		waiting := slices.DeleteFunc(slices.Clone(reachable), func(j *job) bool { return j.problem != "" || j.source.messages == 0 })
+		if len(waiting) == 0 || round == rounds {
+			return nil
+		}
+		total := m.moved.Load()
+		for _, j := range waiting {
+			total += j.source.messages
+		}
+		m.total.Store(total)
+		if err := m.each(ctx, waiting, (*mover).move); err != nil {
+			return err
+		}
+	}
+}
+
+// fatal marks an error that stops the whole migration. Any other error of a job stops only its queue.
+type fatal struct{ error }
+
+func (f fatal) Unwrap() error { return f.error }
+
+// each runs a step for every job, on Config.Parallel pairs of connections.
+func (m *Migration) each(ctx context.Context, jobs []*job, step func(*mover, context.Context, *job) error) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	var next atomic.Int64
+	var movers sync.WaitGroup
+	for range min(m.cfg.Parallel, len(jobs)) {
+		movers.Go(func() {
+			v := &mover{Migration: m}
+			defer v.disconnect()
+			for i := int(next.Add(1)) - 1; i < len(jobs) && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
+				err := v.connect(ctx, jobs[i].vhost)
+				if err == nil {
+					err = step(v, ctx, jobs[i])
+				}
+				if err == nil {
+					continue
+				}
+				if _, isFatal := errors.AsType[fatal](err); isFatal {
+					stop(err)
+				} else if lost := v.lost(); lost != nil {
+					stop(lost)
+				} else if jobs[i].problem == "" {
+					jobs[i].problem = err.Error()
+				}
+				v.disconnect()
+			}
+		})
+	}
+	movers.Wait()
+	return context.Cause(ctx)
+}

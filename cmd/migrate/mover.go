@@ -1,0 +1,353 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+const (
+	// window is the number of unacknowledged messages per queue, and so the most that one interruption duplicates.
+	window = 1000
+	// stopTimeout bounds the wait for confirms after an interruption, and for a killed run's consumer to disappear.
+	stopTimeout = 30 * time.Second
+	// refusalTimeout is how long Warren may nack or return a queue's messages before the queue is given up.
+	refusalTimeout = 30 * time.Second
+
+	deliveryLimitProblem = "an interruption could exceed its delivery limit at the source, which then drops or dead-letters messages; " +
+		"raise the limit there, or pass --ignore-delivery-limit"
+)
+
+var (
+	errActiveConsumer = errors.New("it has a single active consumer at the source, which gets all its messages; stop its consumers and migrate again")
+	errFull           = errors.New("it has reached its length limit in Warren; raise the limit or consume from it, and migrate again")
+)
+
+// job is the migration of one queue. One goroutine uses it at a time.
+type job struct {
+	queueName
+	record
+	listed             listedQueue
+	atSource, atTarget queue.Settings
+
+	problem        string // why its messages cannot be moved
+	counted        bool   // source and target are up to date
+	source, target count
+	deleted        bool   // the source no longer has the queue
+	lastOffset     int64  // of a stream, when it was counted
+	freeBytes      *int64 // below the length limit in Warren; nil until the first pass
+}
+
+// count is the number of ready messages, or of a stream's messages that are not copied yet.
+type count struct{ messages, consumers int64 }
+
+func (j *job) isStream() bool { return j.listed.Type == "stream" }
+
+// risksDeliveryLimit reports whether one more requeue could make the source give up on a message.
+func (m *Migration) risksDeliveryLimit(j *job) bool {
+	limit := j.atSource.DeliveryLimit
+	return limit.Set && limit.N >= 0 && j.Requeues >= limit.N && !m.cfg.IgnoreDeliveryLimit
+}
+
+// mover works on one queue at a time, with a connection to each broker.
+type mover struct {
+	*Migration
+	vhost    string
+	from, to *amqpclient.Conn
+}
+
+func (v *mover) connect(ctx context.Context, vhost string) (err error) {
+	if v.to != nil && v.vhost == vhost {
+		return nil
+	}
+	v.disconnect()
+	v.vhost = vhost
+	if v.from, err = v.source.dial(ctx, vhost); err != nil {
+		return err
+	}
+	v.to, err = v.target.dial(ctx, vhost)
+	return err
+}
+
+func (v *mover) disconnect() {
+	for _, conn := range []*amqpclient.Conn{v.from, v.to} {
+		if conn != nil {
+			_ = conn.Close() // each pass has already closed its channels and checked the result
+		}
+	}
+	v.from, v.to = nil, nil
+}
+
+// lost returns an error if a connection failed for a reason that is not specific to one queue.
+func (v *mover) lost() error {
+	for title, conn := range map[string]*amqpclient.Conn{v.source.title: v.from, v.target.title: v.to} {
+		if conn == nil || conn.Err() == nil {
+			continue
+		}
+		if refusal, refused := errors.AsType[*amqpclient.Error](conn.Err()); !refused || refusal.Code == wire.ConnectionForced {
+			return fmt.Errorf("lost the connection to %s: %v", title, conn.Err())
+		}
+	}
+	return nil
+}
+
+// checkDistinct makes sure that the two AMQP addresses lead to different clusters. A port that the source reports
+// can belong to Warren on this side of a container or proxy, and the messages would then go around in a circle.
+func (v *mover) checkDistinct(ctx context.Context, _ *job) error {
+	probe := v.temporaryName() + ".probe"
+	_, err := forward.Call[*wire.QueueDeclareOk](ctx, v.to, &wire.QueueDeclare{Queue: probe, Exclusive: true})
+	if err == nil { // the queue is deleted with its connection
+		_, err = forward.Call[*wire.QueueDeclareOk](ctx, v.from, &wire.QueueDeclare{Queue: probe, Passive: true})
+	}
+	if err == nil || amqpclient.HasCode(err, wire.ResourceLocked) {
+		return fatal{fmt.Errorf("%s and %s are the same cluster; set the AMQP addresses with --from-amqp and --to-amqp", v.source.uri, v.target.uri)}
+	}
+	if _, refused := errors.AsType[*amqpclient.Error](err); refused {
+		return nil // not found, or a limit or permission prevents the check
+	}
+	return err
+}
+
+// count reads a queue's counts on both sides.
+func (v *mover) count(ctx context.Context, j *job) (err error) {
+	j.counted = false
+	if j.source, err = countQueue(ctx, v.from, j.name); err != nil {
+		return fmt.Errorf("cannot count it at the source: %w", err)
+	}
+	if j.isStream() {
+		if j.lastOffset, err = lastOffset(ctx, v.from, j.name, j.source.messages > 0); err != nil {
+			return fmt.Errorf("cannot find the end of the stream: %w", err)
+		}
+		stored := cmp.Or(j.source.messages, math.MaxInt64) // fewer than the offsets suggest, if retention has removed some
+		j.source.messages = min(max(j.lastOffset+1-j.NextOffset, 0), stored)
+	}
+	if j.target, err = countQueue(ctx, v.to, j.name); err != nil {
+		return fmt.Errorf("cannot count it in Warren: %w", err)
+	}
+	j.counted, j.Consumed = true, j.Consumed && j.Unchecked || j.target.consumers > 0
+	return nil
+}
+
+func countQueue(ctx context.Context, conn *amqpclient.Conn, name string) (count, error) {
+	ok, err := forward.Call[*wire.QueueDeclareOk](ctx, conn, &wire.QueueDeclare{Queue: name, Passive: true})
+	if err != nil {
+		return count{}, err
+	}
+	return count{int64(ok.MessageCount), int64(ok.ConsumerCount)}, nil
+}
+
+// survey counts a queue, and accounts for a pass that did not end cleanly.
+func (v *mover) survey(ctx context.Context, j *job) error {
+	if err := v.count(ctx, j); err != nil {
+		return err
+	}
+	if p := j.Pass; p != nil {
+		// The source requeues the messages in flight when it notices that their consumer is gone.
+		for deadline := time.Now().Add(stopTimeout); !j.isStream() && j.source.consumers > p.SourceConsumers && time.Now().Before(deadline); {
+			if err := cmp.Or(wait(ctx, pollInterval), v.count(ctx, j)); err != nil {
+				return err
+			}
+		}
+		j.closeInterruptedPass()
+		if err := v.state.save(j); err != nil {
+			return err
+		}
+	}
+	return v.deleteExchange(ctx, j)
+}
+
+// closeInterruptedPass counts the messages that have left the source as moved. The comparison then shows
+// anything beyond them in Warren as duplicates, and anything less as a mismatch.
+func (j *job) closeInterruptedPass() {
+	taken := j.Pass.Source - j.source.messages
+	switch {
+	case j.isStream():
+		taken = 0 // the pass is repeated
+	case j.Pass.SourceConsumers > 0:
+		taken = min(taken, j.target.messages-j.Pass.Target) // the other consumers took the rest
+	}
+	j.Moved += max(taken, 0)
+	j.Requeues++
+	j.Pass, j.Interrupted = nil, true
+}
+
+// exchange names the fanout exchange through which a queue's messages keep their routing keys.
+func (v *mover) exchange(j *job) string {
+	sum := sha256.Sum256([]byte(j.name))
+	return fmt.Sprintf("%s.%x", v.temporaryName(), sum[:12])
+}
+
+func (v *mover) declareExchange(ctx context.Context, j *job) error {
+	j.Exchange = true
+	if err := v.state.save(j); err != nil {
+		return err
+	}
+	_, err := forward.Call[*wire.ExchangeDeclareOk](ctx, v.to, &wire.ExchangeDeclare{Exchange: v.exchange(j), Type: "fanout", Durable: true})
+	if err == nil {
+		_, err = forward.Call[*wire.QueueBindOk](ctx, v.to, &wire.QueueBind{Queue: j.name, Exchange: v.exchange(j)})
+	}
+	if err != nil {
+		return fmt.Errorf("cannot bind it to a temporary exchange in Warren: %w", err)
+	}
+	return nil
+}
+
+func (v *mover) deleteExchange(ctx context.Context, j *job) error {
+	if !j.Exchange {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	if _, err := forward.Call[*wire.ExchangeDeleteOk](ctx, v.to, &wire.ExchangeDelete{Exchange: v.exchange(j)}); err != nil {
+		return fmt.Errorf("cannot delete the temporary exchange %s in Warren: %w", v.exchange(j), err)
+	}
+	j.Exchange = false
+	return v.state.save(j)
+}
+
+// move moves the messages that a queue has now. A stream is copied in several passes, each of which saves its offset.
+func (v *mover) move(ctx context.Context, j *job) (err error) {
+	if err := v.count(ctx, j); err != nil || j.source.messages == 0 {
+		return err
+	}
+	switch {
+	case j.isStream():
+	case j.atSource.SingleActive && j.source.consumers > 0:
+		return errActiveConsumer
+	case v.risksDeliveryLimit(j):
+		return errors.New(deliveryLimitProblem)
+	}
+	defer func() { err = cmp.Or(err, v.deleteExchange(ctx, j)) }()
+	if err := v.declareExchange(ctx, j); err != nil {
+		return err
+	}
+	for {
+		offset := j.NextOffset
+		if err := v.runPass(ctx, j); err != nil || j.NextOffset == offset || j.NextOffset > j.lastOffset || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+// room returns how many messages a pass may move; 0 means any number. A queue in Warren is never filled
+// beyond its length limit, where it would drop its oldest messages.
+func (v *mover) room(ctx context.Context, j *job) (messages int64, err error) {
+	s := &j.atTarget
+	if j.freeBytes == nil {
+		free := int64(math.MaxInt64)
+		if s.MaxLengthBytes.Set && !s.Stream {
+			var q listedQueue
+			if err := v.target.get(ctx, control.Path("queues", j.vhost, j.name), &q); err != nil {
+				return 0, err
+			}
+			free = s.MaxLengthBytes.N - q.ReadyBytes
+		}
+		j.freeBytes = &free
+	}
+	if s.MaxLength.Set && !s.Stream {
+		if messages = s.MaxLength.N - j.target.messages; messages <= 0 {
+			return 0, errFull
+		}
+	}
+	if j.isStream() {
+		messages = min(cmp.Or(messages, streamPass), streamPass)
+	}
+	return messages, nil
+}
+
+// admit returns why Warren would not keep a message.
+func (v *mover) admit(j *job, m *forward.Message) error {
+	size := int64(len(m.Body))
+	switch {
+	case uint64(size) > v.maxMessageSize:
+		return fmt.Errorf("its next message has %d bytes, and Warren's max_message_size is %d; raise the limit or remove the message, and migrate again", size, v.maxMessageSize)
+	case size > *j.freeBytes:
+		return errFull
+	}
+	*j.freeBytes -= size
+	return nil
+}
+
+// runPass forwards messages once. The state file shows the pass as open until its outcome is certain.
+func (v *mover) runPass(ctx context.Context, j *job) error {
+	limit, err := v.room(ctx, j)
+	if err != nil {
+		return err
+	}
+	if !j.Unchecked {
+		j.Before, j.Unchecked = j.target.messages-j.Moved-j.Duplicates, true
+	}
+	j.Pass = &pass{Source: j.source.messages, SourceConsumers: j.source.consumers, Target: j.target.messages}
+	if err := v.state.save(j); err != nil {
+		return err
+	}
+
+	passCtx, stop := context.WithCancel(ctx)
+	defer stop()
+	source := &gate{admit: func(m *forward.Message) error { return v.admit(j, m) }, stop: stop}
+	rewriter := rewriter{queue: j.name, exchange: v.exchange(j), stream: j.isStream(), offset: j.NextOffset - 1}
+	var reported forward.Stats
+	var refusal error
+	progressed := time.Now()
+	stats, err := forward.Run(passCtx, source.before(v.open(j)), forward.ToConnection(v.to), forward.Config{
+		Prefetch: window, Limit: limit, KeepUnroutable: true, StopTimeout: stopTimeout,
+		Rewrite: rewriter.rewrite,
+		Finished: func(ctx context.Context) (bool, error) { // messages have expired, or other consumers took them
+			if j.isStream() {
+				return true, nil
+			}
+			now, err := countQueue(ctx, v.from, j.name)
+			return now.messages == 0, err
+		},
+		Report: func(s forward.Stats) {
+			v.moved.Add(s.Forwarded - reported.Forwarded)
+			v.blocked.Store(s.State == forward.Blocked)
+			if s.Forwarded > reported.Forwarded || s.State == forward.Blocked {
+				progressed = time.Now()
+			}
+			reported = s
+			switch {
+			case s.State == forward.Retrying && time.Since(progressed) > refusalTimeout:
+				refusal = fmt.Errorf("Warren does not accept its messages: %s", s.Reason) //lint:ignore ST1005 Warren is a name
+				stop()
+			case s.Pending == 0 && j.isStream() && rewriter.offset >= j.lastOffset, !j.isStream() && s.Forwarded >= j.source.messages:
+				stop() // unlike Limit, a stop requeues nothing
+			}
+		},
+	})
+	if err != nil || j.isStream() && stats.Pending > 0 {
+		return cmp.Or(err, refusal, ctx.Err())
+	}
+
+	j.Pass, j.Moved, j.target.messages = nil, j.Moved+stats.Acked, j.target.messages+stats.Forwarded
+	j.Interrupted = j.Interrupted || stats.Retries > 0 || stats.Pending > 0 // a nacked message may have been stored
+	switch {
+	case j.isStream():
+		j.NextOffset = rewriter.offset + 1
+	case stats.Acked < source.received:
+		j.Requeues++
+	case stats.Acked >= min(window, j.source.messages):
+		j.Requeues = 0
+	}
+	return cmp.Or(v.state.save(j), source.refusal, refusal)
+}
+
+func (v *mover) open(j *job) forward.OpenSource {
+	switch {
+	case j.isStream():
+		return forward.FromQueue(v.from, forward.Subscription{Queue: j.name, Arguments: wire.Table{streamOffset: j.NextOffset}})
+	case j.listed.AutoDelete:
+		return fromGets(v.from, j.name)
+	}
+	return forward.FromQueue(v.from, forward.Subscription{Queue: j.name})
+}

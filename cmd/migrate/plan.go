@@ -1,0 +1,240 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/management/definitions"
+	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/cluster/alarm"
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+// Plan says what a migration will do. It contains no secrets.
+type Plan struct {
+	Source      string         `json:"source"` // product and version
+	SourceAMQP  string         `json:"source_amqp,omitempty"`
+	TargetAMQP  string         `json:"target_amqp,omitempty"`
+	Resumed     bool           `json:"resumed"`     // an earlier run has imported the definitions
+	Definitions map[string]int `json:"definitions"` // entries to import, by section
+	Queues      int            `json:"queues"`
+	Messages    int64          `json:"messages"` // according to the source's statistics
+	Findings    []Finding      `json:"findings"`
+
+	findingAt map[[2]string]int
+}
+
+// Kind classifies a Finding.
+type Kind string
+
+// The kinds of findings.
+const (
+	NotImported Kind = "not_imported" // a definition that Warren refuses
+	NotMoved    Kind = "not_moved"    // messages that stay at the source
+	Differs     Kind = "differs"      // something that will behave differently
+)
+
+// Finding is one statement about one or more objects.
+type Finding struct {
+	Kind    Kind     `json:"kind"`
+	Text    string   `json:"text"`
+	Objects []string `json:"objects"`
+}
+
+func (p *Plan) add(kind Kind, object, text string) {
+	key := [2]string{string(kind), text}
+	at, known := p.findingAt[key]
+	if !known {
+		at, p.findingAt[key] = len(p.Findings), len(p.Findings)
+		p.Findings = append(p.Findings, Finding{Kind: kind, Text: text})
+	}
+	p.Findings[at].Objects = append(p.Findings[at].Objects, object)
+}
+
+func (p *Plan) addNotes(kind Kind, prefix string, notes []definitions.ImportNote, count int) {
+	for _, note := range notes {
+		p.add(kind, note.Object, prefix+note.Reason)
+	}
+	if count > len(notes) {
+		p.add(kind, fmt.Sprintf("%d more definitions", count-len(notes)), prefix+"too many to list")
+	}
+}
+
+func (m *Migration) plan(ctx context.Context) (err error) {
+	m.Plan = Plan{
+		Source: cmp.Or(m.source.overview.Product, "RabbitMQ"), Resumed: m.header.Imported,
+		Definitions: map[string]int{}, Findings: []Finding{}, findingAt: map[[2]string]int{},
+	}
+	if !m.source.isWarren() {
+		m.Plan.Source += " " + m.source.overview.Version
+	}
+	if !m.cfg.SkipMessages {
+		if err := errors.Join(m.source.findAMQP(), m.target.findAMQP()); err != nil {
+			return err
+		}
+		m.Plan.SourceAMQP, m.Plan.TargetAMQP = m.source.uri.String(), m.target.uri.String()
+	}
+	selected, imported := m.selectDefinitions(), file{}
+	if !m.cfg.SkipDefinitions {
+		imported = m.protectTarget(selected)
+	}
+	if m.file, err = json.Marshal(imported); err != nil {
+		return err
+	}
+	after, report, err := simulate(ctx, m.target.level, m.target.definitions, imported)
+	if err != nil {
+		return fmt.Errorf("cannot check the definitions: %w", err)
+	}
+	m.Plan.Definitions = report.Entries
+	m.Plan.addNotes(NotImported, "", report.Failed, report.FailedCount)
+	m.Plan.addNotes(Differs, "skipped: ", report.Skipped, report.SkippedCount)
+	m.Plan.addNotes(Differs, "", report.Warnings, report.WarningCount)
+	m.describeDefinitions(imported, after)
+	if err := m.describeClients(ctx); err != nil || m.cfg.SkipMessages {
+		return err
+	}
+	before, _, err := simulate(ctx, level.Known, selected)
+	if err != nil {
+		return fmt.Errorf("cannot check the definitions: %w", err)
+	}
+	if err := m.planQueues(ctx, before, after); err != nil {
+		return err
+	}
+	return m.planDelayedMessages(ctx, selected)
+}
+
+// planQueues makes a job for each selected queue. The topologies are the source's, and Warren's after the import.
+func (m *Migration) planQueues(ctx context.Context, before, after *topology.Topology) error {
+	queues, err := m.source.queues(ctx)
+	if err != nil {
+		return err
+	}
+	existing, err := m.target.queues(ctx)
+	if err != nil {
+		return err
+	}
+	inTarget := make(map[queueName]listedQueue, len(existing))
+	for _, q := range existing {
+		inTarget[queueName{q.VHost, q.Name}] = q
+	}
+	if m.maxMessageSize, err = m.readMaxMessageSize(ctx); err != nil {
+		return err
+	}
+	slices.SortFunc(queues, func(a, b listedQueue) int { return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Name, b.Name)) })
+	accessTo := make(map[string]func(queue string) string)
+	for _, q := range queues {
+		if m.cfg.VHost != "" && q.VHost != m.cfg.VHost || m.cfg.Queues != nil && !m.cfg.Queues.MatchString(q.Name) {
+			continue
+		}
+		if accessTo[q.VHost] == nil {
+			if accessTo[q.VHost], err = m.checkAccess(ctx, q.VHost); err != nil {
+				return err
+			}
+		}
+		j := &job{queueName: queueName{q.VHost, q.Name}, listed: q}
+		if declared := before.Queue(q.VHost, q.Name); declared != nil {
+			j.atSource = before.Settings(declared)
+		}
+		switch target := after.Queue(q.VHost, q.Name); {
+		case q.Exclusive:
+			j.problem = "it is exclusive, so only its own connection can read it; its client declares a new one in Warren"
+		case target == nil:
+			j.problem = "it does not exist in Warren and is not imported"
+		default:
+			j.atTarget, j.problem = after.Settings(target), accessTo[q.VHost](q.Name)
+		}
+		m.jobs = append(m.jobs, j)
+		if j.problem != "" {
+			m.Plan.add(NotMoved, j.String(), j.problem)
+			continue
+		}
+		m.Plan.Queues++
+		m.Plan.Messages += q.Messages
+		m.describeQueue(j, inTarget[j.queueName])
+	}
+	if m.cfg.Queues != nil && len(m.jobs) == 0 {
+		return fmt.Errorf("no queue at the source matches --queues %q", m.cfg.Queues)
+	}
+	return nil
+}
+
+// checkAccess logs in to a virtual host of the source. It returns a function that says why a queue cannot be read, or "".
+func (m *Migration) checkAccess(ctx context.Context, vhost string) (func(queue string) string, error) {
+	user := m.source.uri.User()
+	granted := m.source.definitions.find("permissions", vhost, user)
+	remedy := fmt.Sprintf("rabbitmqctl set_permissions -p %s %s %s %s '.*'",
+		shellQuote(vhost), shellQuote(user), shellQuote(granted.String("configure")), shellQuote(granted.String("write")))
+	conn, err := m.source.dial(ctx, vhost)
+	switch _, isFatal := errors.AsType[fatal](err); {
+	case isFatal:
+		return nil, err
+	case err != nil && granted == nil && m.source.definitions.find("users", "", user) != nil:
+		return func(string) string {
+			return fmt.Sprintf("user %q has no permissions in this virtual host; run this at the source: %s", user, remedy)
+		}, nil
+	case err != nil:
+		return func(string) string { return err.Error() }, nil
+	}
+	defer conn.Close() // nothing was sent that a failure could lose
+	if name := conn.ClusterName(); name != m.source.overview.ClusterName {
+		return nil, fmt.Errorf("%s belongs to cluster %q, but the source is cluster %q; set the source's AMQP address with --from-amqp", m.source.uri, name, m.source.overview.ClusterName)
+	}
+	readable, err := pattern.Compile(cmp.Or(granted.String("read"), "^$"))
+	return func(queue string) string {
+		if granted == nil || err != nil || readable.Match(queue) { // in doubt, the source decides when the queue is read
+			return ""
+		}
+		return fmt.Sprintf("user %q may not read it; run this at the source: %s", user, remedy)
+	}, nil
+}
+
+func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+
+var maxMessageSizeSetting = regexp.MustCompile(`\{max_message_size,<<"([^"]+)">>\}`)
+
+// readMaxMessageSize returns Warren's limit. If the node reports none, it still refuses an oversized message itself.
+func (m *Migration) readMaxMessageSize(ctx context.Context) (uint64, error) {
+	text, err := m.target.API.Read(ctx, control.Path("config", "effective"))
+	if err != nil {
+		return 0, m.target.readError(err)
+	}
+	if found := maxMessageSizeSetting.FindSubmatch(text); found != nil {
+		return alarm.ParseBytes(string(found[1]))
+	}
+	return wire.BodySizeMax, nil
+}
+
+// planDelayedMessages names the exchanges that hold messages which no AMQP client can reach.
+func (m *Migration) planDelayedMessages(ctx context.Context, selected file) error {
+	for _, x := range selected.entries("exchanges") {
+		if x.String("type") != topology.Delayed {
+			continue
+		}
+		d := DelayedMessages{VHost: x.String("vhost"), Exchange: x.String("name")}
+		if err := m.countDelayed(ctx, &d); err != nil {
+			return err
+		}
+		m.delayed = append(m.delayed, d)
+		m.Plan.add(NotMoved, fmt.Sprintf("exchange %q in vhost %q (%d now)", d.Exchange, d.VHost, d.Messages),
+			"delayed messages cannot be read before they are due; keep the source running until they have reached their queues, and migrate again")
+	}
+	return nil
+}
+
+func (m *Migration) countDelayed(ctx context.Context, d *DelayedMessages) error {
+	var exchange struct {
+		Delayed int64 `json:"messages_delayed"`
+	}
+	err := m.source.get(ctx, control.Path("exchanges", d.VHost, d.Exchange), &exchange)
+	d.Messages = exchange.Delayed
+	return err
+}

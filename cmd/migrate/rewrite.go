@@ -1,0 +1,73 @@
+package migrate
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// Headers that keep what a second publish would lose.
+const (
+	exchangeHeader = "x-migrated-exchange"
+	offsetHeader   = "x-migrated-offset"
+)
+
+// rewriter addresses messages to one queue in Warren, and to no other.
+//
+// The original exchange would route a message to all its queues again. The default exchange would replace the
+// routing key, which consumers and dead-letter exchanges depend on, and would follow the CC header. So a message goes
+// through a fanout exchange that is bound only to its queue, unless the default exchange reproduces it exactly.
+type rewriter struct {
+	queue, exchange string
+	stream          bool
+	offset          int64 // of the latest message from a stream
+}
+
+func (r *rewriter) rewrite(m *forward.Message) error {
+	view, err := wire.ViewProperties(m.Properties)
+	if err != nil {
+		return err
+	}
+	_, hasCC := view.Header("CC")
+	_, hasBCC := view.Header("BCC")
+	direct := m.Exchange == "" && m.RoutingKey == r.queue && !hasCC && !hasBCC
+	if direct && !m.Redelivered && !r.stream {
+		return nil
+	}
+	p, err := wire.SplitProperties(m.Properties)
+	if err != nil {
+		return err
+	}
+	if m.Redelivered { // the source added these for this delivery, and Warren counts from zero
+		p.DropHeader("x-delivery-count")
+		p.DropHeader("x-acquired-count")
+	}
+	if r.stream {
+		if r.offset, err = offsetOf(m.Properties); err != nil {
+			return err
+		}
+		p.DropHeader(streamOffset)
+		p.SetHeader(offsetHeader, binary.BigEndian.AppendUint64([]byte{'l'}, uint64(r.offset)))
+	}
+	if !direct {
+		p.SetHeader(exchangeHeader, wire.AppendLongstr(nil, m.Exchange))
+		m.Exchange = r.exchange
+	}
+	m.Properties, err = p.Join(nil)
+	return err
+}
+
+func offsetOf(properties []byte) (int64, error) {
+	view, err := wire.ViewProperties(properties)
+	if err != nil {
+		return 0, err
+	}
+	value, _ := view.Header(streamOffset)
+	if offset, ok := topology.Integer(value); ok {
+		return offset, nil
+	}
+	return 0, errors.New("a stream message has no " + streamOffset + " header")
+}

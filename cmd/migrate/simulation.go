@@ -1,0 +1,72 @@
+package migrate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management/definitions"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// simulation is an in-memory stand-in for a cluster's definitions. Running the real import against it gives
+// the real errors and warnings, and the effective settings of each queue, without changing a broker.
+type simulation struct {
+	mu       sync.RWMutex
+	topology *topology.Topology
+	users    sync.Map // name to auth.User
+}
+
+// simulate imports files in order at a cluster level, and returns the report on the last one.
+func simulate(ctx context.Context, level uint64, files ...file) (*topology.Topology, definitions.ImportReport, error) {
+	s := &simulation{topology: topology.New()}
+	s.topology.SetLevel(level)
+	cfg := definitions.Config{Topology: s, Users: s, Logger: slog.New(slog.DiscardHandler), Audit: func(string, ...any) {}}
+	var report definitions.ImportReport
+	for _, f := range files {
+		text, err := json.Marshal(f)
+		if err != nil {
+			return nil, report, err
+		}
+		report, err = definitions.Import(ctx, cfg, text)
+		if _, reported := errors.AsType[*definitions.ImportError](err); err != nil && !reported {
+			return nil, report, err
+		}
+	}
+	return s.topology, report, nil
+}
+
+func (s *simulation) View(read func(*topology.Topology)) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	read(s.topology)
+}
+
+func (s *simulation) Apply(_ context.Context, c topology.Command) (topology.Result, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.topology.Apply(c)
+}
+
+func (s *simulation) User(name string) (auth.User, bool) {
+	stored, _ := s.users.Load(name)
+	u, ok := stored.(auth.User)
+	return u, ok
+}
+
+func (s *simulation) PutUser(_ context.Context, u auth.User) error {
+	s.users.Store(u.Name, u)
+	return nil
+}
+
+// Permissions and limits are validated by the import but need not be kept: it reads them only to skip unchanged ones.
+
+func (*simulation) Permissions() []auth.Permission                                 { return nil }
+func (*simulation) TopicPermissions() []auth.TopicPermission                       { return nil }
+func (*simulation) UserLimits(string) map[string]int64                             { return nil }
+func (*simulation) SetPermission(context.Context, auth.Permission) error           { return nil }
+func (*simulation) SetTopicPermission(context.Context, auth.TopicPermission) error { return nil }
+func (*simulation) SetUserLimits(context.Context, string, map[string]int64) error  { return nil }

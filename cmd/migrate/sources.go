@@ -1,0 +1,152 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+const (
+	streamOffset = "x-stream-offset"
+	// streamPass is the number of stream messages between two saved offsets, and so the most that one interruption duplicates.
+	streamPass = 10_000
+	// emptyStreamTimeout is how long a stream must stay silent to count as empty, if its statistics say so too.
+	emptyStreamTimeout = time.Second
+)
+
+// gate ends a pass in an orderly way before the first message that must not be sent. That message and
+// all later ones are requeued when the source closes. Read its fields only after the pass.
+type gate struct {
+	forward.Source
+	admit func(*forward.Message) error
+	stop  func()
+
+	received int64
+	refusal  error
+}
+
+func (g *gate) before(open forward.OpenSource) forward.OpenSource {
+	return func(ctx context.Context, prefetch int, noAck bool) (_ forward.Source, err error) {
+		g.Source, err = open(ctx, prefetch, noAck)
+		return g, err
+	}
+}
+
+func (g *gate) Receive(ctx context.Context) ([]forward.Message, error) {
+	messages, err := g.Source.Receive(ctx)
+	g.received += int64(len(messages))
+	if g.refusal != nil {
+		return nil, err
+	}
+	for i := range messages {
+		if g.refusal = g.admit(&messages[i]); g.refusal != nil {
+			g.stop()
+			return messages[:i], err
+		}
+	}
+	return messages, err
+}
+
+// getter reads a queue with basic.get. An auto-delete queue must not be consumed: when the consumer
+// leaves, even by a crash, the source deletes the queue with the messages that it still has.
+type getter struct {
+	ch       *amqpclient.Channel
+	queue    string
+	canceled chan struct{}
+	held     chan struct{} // one element for each unacknowledged message
+	stopped  atomic.Bool
+}
+
+func fromGets(conn *amqpclient.Conn, queue string) forward.OpenSource {
+	return func(ctx context.Context, prefetch int, _ bool) (forward.Source, error) {
+		ch, err := conn.Channel(ctx)
+		return &getter{ch: ch, queue: queue, canceled: make(chan struct{}), held: make(chan struct{}, prefetch)}, err
+	}
+}
+
+func (g *getter) Receive(ctx context.Context) ([]forward.Message, error) {
+	for !g.stopped.Load() {
+		select {
+		case g.held <- struct{}{}:
+		case <-g.canceled:
+			return nil, io.EOF
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+		d, ok, err := g.ch.Get(ctx, g.queue, false)
+		if err != nil {
+			return nil, err
+		}
+		if ok {
+			return []forward.Message{{Tag: d.Tag, Exchange: d.Exchange, RoutingKey: d.RoutingKey, Redelivered: d.Redelivered, Properties: d.Properties, Body: d.Body}}, nil
+		}
+		<-g.held
+		select {
+		case <-time.After(pollInterval):
+		case <-g.canceled:
+		}
+	}
+	return nil, io.EOF
+}
+
+func (g *getter) Ack(tags []uint64) error {
+	for _, tag := range tags {
+		if err := g.ch.Ack(tag, false); err != nil {
+			return err
+		}
+		<-g.held
+	}
+	g.ch.Conn().StartFlush()
+	return nil
+}
+
+func (g *getter) Cancel() error {
+	if !g.stopped.Swap(true) {
+		close(g.canceled)
+	}
+	return nil
+}
+
+func (g *getter) Close(ctx context.Context) error { return g.ch.Close(ctx) }
+
+// lastOffset returns the offset of a stream's newest message, or -1 if it is empty. AMQP has no method for that,
+// so it reads the last chunk, which the broker sends in full before it confirms the cancellation.
+func lastOffset(ctx context.Context, conn *amqpclient.Conn, stream string, hasMessages bool) (last int64, err error) {
+	const largestChunk = 1<<16 - 1
+	source, err := forward.FromQueue(conn, forward.Subscription{Queue: stream, Arguments: wire.Table{streamOffset: "last"}})(ctx, largestChunk, false)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, source.Close(ctx)) }()
+	timeout := emptyStreamTimeout
+	if hasMessages {
+		timeout = stopTimeout
+	}
+	first, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	messages, err := source.Receive(first)
+	switch {
+	case err == nil:
+		err = source.Cancel()
+	case ctx.Err() != nil || first.Err() == nil:
+	case hasMessages:
+		return 0, errors.New("the source reports messages but delivers none")
+	default:
+		return -1, nil
+	}
+	for ; err == nil; messages, err = source.Receive(ctx) {
+		if last, err = offsetOf(messages[len(messages)-1].Properties); err != nil {
+			return 0, err
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		return last, nil
+	}
+	return 0, err
+}

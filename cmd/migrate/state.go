@@ -1,0 +1,143 @@
+package migrate
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	bolt "go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
+)
+
+const stateVersion = 1
+
+var (
+	stateBucket = []byte("migration")
+	headerKey   = []byte("header")
+)
+
+// header identifies a migration.
+type header struct {
+	Version        int
+	ID             string // is part of the names of the temporary user and exchanges
+	Source, Target string // cluster IDs
+	Imported       bool
+}
+
+// record is the progress of one queue, over all runs.
+type record struct {
+	Before     int64 // Warren's count that the moved messages are added to
+	Moved      int64 // distinct messages
+	Duplicates int64 // found by earlier comparisons
+	NextOffset int64 // of a stream: all earlier messages are copied
+	Requeues   int64 // passes that may have returned messages to the source
+
+	Unchecked   bool  // messages were moved since the counts last matched
+	Interrupted bool  // one of those passes did not end cleanly
+	Consumed    bool  // since then, the queue has had consumers in Warren
+	Exchange    bool  // the temporary exchange may exist
+	Pass        *pass // the pass that is running, or that did not end cleanly
+}
+
+// pass holds the counts from before messages were moved. After a crash, they show how far the pass got.
+type pass struct{ Source, SourceConsumers, Target int64 }
+
+// state is the state file. It is locked while it is open, and every write is synced. It holds no secrets.
+type state struct{ db *bolt.DB }
+
+func open(path string, readOnly bool) (*state, error) {
+	db, err := bolt.Open(path, 0o600, &bolt.Options{ReadOnly: readOnly, Timeout: time.Nanosecond}) // do not wait for the lock
+	switch {
+	case errors.Is(err, bolterrors.ErrTimeout):
+		return nil, fmt.Errorf("another migration is running with the state file %s", path)
+	case err != nil:
+		return nil, fmt.Errorf("cannot open the state file %s: %w; choose another file with --state", path, err)
+	}
+	return &state{db}, nil
+}
+
+// readHeader returns the header of the migration between two clusters, or a new one if the file has none.
+func readHeader(path, source, target string) (h header, err error) {
+	h = header{Version: stateVersion, ID: strings.ToLower(rand.Text()[:8]), Source: source, Target: target}
+	if info, err := os.Stat(path); errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0 {
+		return h, nil
+	}
+	s, err := open(path, true)
+	if err != nil {
+		return h, err
+	}
+	switch err := errors.Join(s.get(headerKey, &h), s.close()); {
+	case err != nil:
+		return h, err
+	case h.Version != stateVersion:
+		return h, fmt.Errorf("the state file %s has version %d; continue with the warrenctl that wrote it", path, h.Version)
+	case h.Source != source || h.Target != target:
+		return h, fmt.Errorf("the state file %s belongs to a migration between other clusters; choose another file with --state", path)
+	}
+	return h, nil
+}
+
+func openState(path string, h header) (*state, error) {
+	s, err := open(path, false)
+	if err != nil {
+		return nil, err
+	}
+	stored := h
+	if err = s.get(headerKey, &stored); err == nil && stored.ID != h.ID {
+		err = fmt.Errorf("another migration has just created the state file %s", path)
+	}
+	if err == nil {
+		err = s.saveHeader(h)
+	}
+	if err != nil {
+		return nil, errors.Join(err, s.close())
+	}
+	return s, nil
+}
+
+func (s *state) close() error { return s.db.Close() }
+
+func (s *state) saveHeader(h header) error { return s.put(headerKey, h) }
+
+func (s *state) save(j *job) error { return s.put([]byte(j.queueName.String()), j.record) }
+
+func (s *state) load(q queueName) (r record, err error) {
+	err = s.get([]byte(q.String()), &r)
+	return r, err
+}
+
+// get leaves into unchanged if the key is missing.
+func (s *state) get(key []byte, into any) error {
+	return s.db.View(func(tx *bolt.Tx) error {
+		bucket := tx.Bucket(stateBucket)
+		if bucket == nil || bucket.Get(key) == nil {
+			return nil
+		}
+		if err := json.Unmarshal(bucket.Get(key), into); err != nil {
+			return fmt.Errorf("the state file %s is corrupt: %w", s.db.Path(), err)
+		}
+		return nil
+	})
+}
+
+func (s *state) put(key []byte, v any) error {
+	err := s.db.Update(func(tx *bolt.Tx) error {
+		value, err := json.Marshal(v)
+		if err != nil {
+			return err
+		}
+		bucket, err := tx.CreateBucketIfNotExists(stateBucket)
+		if err != nil {
+			return err
+		}
+		return bucket.Put(key, value)
+	})
+	if err != nil {
+		return fatal{fmt.Errorf("cannot write the state file %s: %w", s.db.Path(), err)}
+	}
+	return nil
+}

@@ -1,0 +1,60 @@
+package migrate
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+// temporaryName is the name of the temporary user, and the prefix of the temporary exchanges.
+func (m *Migration) temporaryName() string { return "warren-migrate-" + m.header.ID }
+
+// createUser adds the Warren user that publishes the messages, unless the operator named one.
+// A user of its own survives the import, needs no password from the operator, and has the impersonator tag,
+// without which Warren refuses messages that carry their original user-id.
+func (m *Migration) createUser(ctx context.Context) error {
+	if m.target.namedUser {
+		return nil
+	}
+	name, password := m.temporaryName(), rand.Text()
+	user := map[string]any{"password_hash": auth.NewPasswordHash(auth.SHA256, password), "hashing_algorithm": auth.SHA256, "tags": []string{"impersonator"}}
+	if _, err := m.target.API.Put(ctx, control.Path("users", name), user); err != nil {
+		return fmt.Errorf("cannot create the temporary user %s in Warren: %w", name, err)
+	}
+	m.target.uri = m.target.uri.WithCredentials(name, password)
+	own := "^" + regexp.QuoteMeta(name)
+	permissions := map[string]string{"configure": own, "write": ".*", "read": own}
+	granted := make(map[string]bool)
+	for _, j := range m.jobs {
+		if j.problem != "" || granted[j.vhost] {
+			continue
+		}
+		granted[j.vhost] = true
+		// A virtual host that could not be imported shows as a problem of its queues.
+		if _, err := m.target.API.Put(ctx, control.Path("permissions", j.vhost, name), permissions); err != nil && !hasStatus(err, http.StatusBadRequest) {
+			return fmt.Errorf("cannot give the temporary user %s access to vhost %q: %w", name, j.vhost, err)
+		}
+	}
+	return nil
+}
+
+// deleteUser also removes a user that a killed run left behind, because its name is the same.
+func (m *Migration) deleteUser(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	if err := m.target.API.Delete(ctx, control.Path("users", m.temporaryName()), ""); err != nil && !hasStatus(err, http.StatusNotFound) {
+		return fmt.Errorf("the temporary user %s remains in Warren until the next run: %v", m.temporaryName(), err)
+	}
+	return nil
+}
+
+func hasStatus(err error, code int) bool {
+	refusal, refused := errors.AsType[*control.Refusal](err)
+	return refused && refusal.Code == code
+}
