@@ -1504,6 +1504,7 @@ type CallRequest struct {
 	//	*CallRequest_ListScheduled
 	//	*CallRequest_ChangeScheduled
 	//	*CallRequest_RestoreStatus
+	//	*CallRequest_AwaitDemand
 	Call isCallRequest_Call `protobuf_oneof:"call"`
 	// With observe: reply with removal_pending and abandoned instead of the counts. Older nodes reply with neither.
 	Removal       bool `protobuf:"varint,20,opt,name=removal,proto3" json:"removal,omitempty"`
@@ -1662,6 +1663,15 @@ func (x *CallRequest) GetRestoreStatus() bool {
 	return false
 }
 
+func (x *CallRequest) GetAwaitDemand() bool {
+	if x != nil {
+		if x, ok := x.Call.(*CallRequest_AwaitDemand); ok {
+			return x.AwaitDemand
+		}
+	}
+	return false
+}
+
 func (x *CallRequest) GetRemoval() bool {
 	if x != nil {
 		return x.Removal
@@ -1724,6 +1734,10 @@ type CallRequest_RestoreStatus struct {
 	RestoreStatus bool `protobuf:"varint,50,opt,name=restore_status,json=restoreStatus,proto3,oneof"` // from level 3
 }
 
+type CallRequest_AwaitDemand struct {
+	AwaitDemand bool `protobuf:"varint,60,opt,name=await_demand,json=awaitDemand,proto3,oneof"` // from level 3; the value is the demand that the caller knows
+}
+
 func (*CallRequest_Counts) isCallRequest_Call() {}
 
 func (*CallRequest_Purge) isCallRequest_Call() {}
@@ -1745,6 +1759,8 @@ func (*CallRequest_ListScheduled) isCallRequest_Call() {}
 func (*CallRequest_ChangeScheduled) isCallRequest_Call() {}
 
 func (*CallRequest_RestoreStatus) isCallRequest_Call() {}
+
+func (*CallRequest_AwaitDemand) isCallRequest_Call() {}
 
 type BrowseCall struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2304,6 +2320,7 @@ type CallReply struct {
 	Failed         uint64                 `protobuf:"varint,10,opt,name=failed,proto3" json:"failed,omitempty"`
 	Cause          string                 `protobuf:"bytes,11,opt,name=cause,proto3" json:"cause,omitempty"`
 	LastNumber     uint64                 `protobuf:"varint,30,opt,name=last_number,json=lastNumber,proto3" json:"last_number,omitempty"` // for change_scheduled
+	Demand         bool                   `protobuf:"varint,60,opt,name=demand,proto3" json:"demand,omitempty"`                           // for await_demand
 	RestoreStatus  *RestoreStatus         `protobuf:"bytes,50,opt,name=restore_status,json=restoreStatus,proto3" json:"restore_status,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2435,6 +2452,13 @@ func (x *CallReply) GetLastNumber() uint64 {
 		return x.LastNumber
 	}
 	return 0
+}
+
+func (x *CallReply) GetDemand() bool {
+	if x != nil {
+		return x.Demand
+	}
+	return false
 }
 
 func (x *CallReply) GetRestoreStatus() *RestoreStatus {
@@ -2817,7 +2841,7 @@ const file_edge_proto_rawDesc = "" +
 	"GotMessage\x12,\n" +
 	"\aoutcome\x18\x01 \x01(\v2\x12.warren.v1.OutcomeR\aoutcome\x12\x1a\n" +
 	"\bdelivery\x18\x02 \x01(\fR\bdelivery\x12\x1c\n" +
-	"\tremaining\x18\x03 \x01(\x04R\tremaining\"\xd1\x04\n" +
+	"\tremaining\x18\x03 \x01(\x04R\tremaining\"\xf6\x04\n" +
 	"\vCallRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x18\n" +
@@ -2832,7 +2856,8 @@ const file_edge_proto_rawDesc = "" +
 	" \x01(\v2\x16.warren.v1.OperateCallH\x00R\aoperate\x12E\n" +
 	"\x0elist_scheduled\x18\x1e \x01(\v2\x1c.warren.v1.ListScheduledCallH\x00R\rlistScheduled\x12K\n" +
 	"\x10change_scheduled\x18\x1f \x01(\v2\x1e.warren.v1.ChangeScheduledCallH\x00R\x0fchangeScheduled\x12'\n" +
-	"\x0erestore_status\x182 \x01(\bH\x00R\rrestoreStatus\x12\x18\n" +
+	"\x0erestore_status\x182 \x01(\bH\x00R\rrestoreStatus\x12#\n" +
+	"\fawait_demand\x18< \x01(\bH\x00R\vawaitDemand\x12\x18\n" +
 	"\aremoval\x18\x14 \x01(\bR\aremoval\x12\x1f\n" +
 	"\vauto_delete\x18\x15 \x01(\bR\n" +
 	"autoDeleteB\x06\n" +
@@ -2884,7 +2909,7 @@ const file_edge_proto_rawDesc = "" +
 	"\tif_unused\x18\x01 \x01(\bR\bifUnused\x12\x19\n" +
 	"\bif_empty\x18\x02 \x01(\bR\aifEmpty\x12\x1d\n" +
 	"\n" +
-	"if_expired\x18\x03 \x01(\bR\tifExpired\"\xef\x03\n" +
+	"if_expired\x18\x03 \x01(\bR\tifExpired\"\x87\x04\n" +
 	"\tCallReply\x12,\n" +
 	"\aoutcome\x18\x01 \x01(\v2\x12.warren.v1.OutcomeR\aoutcome\x12\x14\n" +
 	"\x05ready\x18\x02 \x01(\x04R\x05ready\x12\x18\n" +
@@ -2901,7 +2926,8 @@ const file_edge_proto_rawDesc = "" +
 	" \x01(\x04R\x06failed\x12\x14\n" +
 	"\x05cause\x18\v \x01(\tR\x05cause\x12\x1f\n" +
 	"\vlast_number\x18\x1e \x01(\x04R\n" +
-	"lastNumber\x12?\n" +
+	"lastNumber\x12\x16\n" +
+	"\x06demand\x18< \x01(\bR\x06demand\x12?\n" +
 	"\x0erestore_status\x182 \x01(\v2\x18.warren.v1.RestoreStatusR\rrestoreStatus\"\x8e\x01\n" +
 	"\rRestoreStatus\x12\x16\n" +
 	"\x06backup\x18\x01 \x01(\x04R\x06backup\x12\x16\n" +
@@ -3057,6 +3083,7 @@ func file_edge_proto_init() {
 		(*CallRequest_ListScheduled)(nil),
 		(*CallRequest_ChangeScheduled)(nil),
 		(*CallRequest_RestoreStatus)(nil),
+		(*CallRequest_AwaitDemand)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

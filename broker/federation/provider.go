@@ -13,6 +13,7 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
 )
@@ -25,6 +26,8 @@ type Config struct {
 	View func(read func(*topology.Topology))
 	// ClusterName is the configured name, which the global parameter cluster_name overrides.
 	ClusterName string
+	// AwaitDemand calls leader.Engine.AwaitDemand on a queue's leader. With an error, the result is false.
+	AwaitDemand func(ctx context.Context, id queue.ID, known bool) (bool, error)
 }
 
 // Provider lists and runs federation links. It implements worker.Provider.

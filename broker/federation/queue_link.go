@@ -2,11 +2,158 @@ package federation
 
 import (
 	"context"
-	"errors"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"time"
 
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/worker"
 )
 
-func (p *Provider) runQueueLink(context.Context, *Link, *worker.Handle) error {
-	return errors.New("queue federation is not supported")
+// demandRetryDelay is the pause after the local queue's leader could not be reached.
+const demandRetryDelay = time.Second
+
+// queueLink moves messages from an upstream queue to the local queue while that has demand.
+type queueLink struct {
+	*endpoints
+	cfg *Config
+}
+
+func (p *Provider) runQueueLink(ctx context.Context, l *Link, h *worker.Handle) error {
+	e, err := p.connect(ctx, l, h)
+	if err != nil {
+		return err
+	}
+	defer e.close()
+	q := &queueLink{e, &p.cfg}
+	if err := q.prepareUpstream(ctx); err != nil {
+		return err
+	}
+	consume := wire.BasicConsume{Queue: l.Upstream.Queue, ConsumerTag: l.Upstream.ConsumerTag, Arguments: wire.Table{"x-priority": int64(-1)}}
+	from := func(ctx context.Context, prefetch int, noAck bool) (forward.Source, error) {
+		consume.NoAck = noAck
+		source, err := openDemandSource(ctx, e.upstream, consume, prefetch, q.awaitDemand)
+		if err == nil {
+			h.Running()
+		}
+		return source, err
+	}
+	return e.forward(ctx, from, forward.ToDialed(e.dialLocal, true), q.rewrite)
+}
+
+// local returns the definition of the local queue.
+func (q *queueLink) local() (definition topology.Queue, err error) {
+	q.cfg.View(func(t *topology.Topology) {
+		if found := t.Queue(q.link.VHost, q.link.Name); found != nil {
+			definition = *found
+		} else {
+			err = fmt.Errorf("the local queue %q no longer exists", q.link.Name)
+		}
+	})
+	return definition, err
+}
+
+// prepareUpstream declares the upstream queue like the local one, unless it exists.
+func (q *queueLink) prepareUpstream(ctx context.Context) error {
+	if capabilities, _ := q.upstream.ServerProperties()["capabilities"].(wire.Table); capabilities["consumer_priorities"] != true {
+		return fmt.Errorf("the upstream %v does not support consumer priorities, which queue federation needs", q.uri)
+	}
+	local, err := q.local()
+	if err != nil {
+		return err
+	}
+	name := q.link.Upstream.Queue
+	_, err = forward.Call[*wire.QueueDeclareOk](ctx, q.upstream, &wire.QueueDeclare{Queue: name, Passive: true})
+	if amqpclient.HasCode(err, wire.NotFound) {
+		_, err = forward.Call[*wire.QueueDeclareOk](ctx, q.upstream, &wire.QueueDeclare{
+			Queue: name, Durable: local.Durable, AutoDelete: local.AutoDelete, Arguments: wireTable(local.Arguments),
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("declare upstream queue %q: %w", name, err)
+	}
+	return nil
+}
+
+// awaitDemand waits until the local queue's demand equals want, or ctx ends. A queue without a reachable leader has no demand.
+func (q *queueLink) awaitDemand(ctx context.Context, want bool) {
+	for ctx.Err() == nil {
+		demand := false
+		local, err := q.local()
+		if err == nil {
+			demand, err = q.cfg.AwaitDemand(ctx, local.ID, !want)
+		}
+		if demand == want {
+			return
+		}
+		if err != nil {
+			q.handle.Logger().Debug("cannot check whether the federated queue needs messages", "error", err)
+			select {
+			case <-time.After(demandRetryDelay):
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// rewrite addresses a message to the local queue and records the hop.
+func (q *queueLink) rewrite(m *forward.Message) error {
+	p, err := q.splitProperties(m)
+	if err != nil {
+		return err
+	}
+	uri, source := q.uri.String(), q.link.Upstream.Queue
+	visits, moved := takeVisits(&p, uri, source)
+	if !moved {
+		p.SetHeader("x-original-exchange", wire.AppendLongstr(nil, m.Exchange))
+		p.SetHeader("x-original-routing-key", wire.AppendLongstr(nil, m.RoutingKey))
+	}
+	// The default exchange would route a copy to each queue that CC names.
+	if i := headerIndex(&p, "CC"); i >= 0 {
+		p.SetHeader("x-original-cc", p.Headers[i].Value)
+		p.DropHeader("CC")
+	}
+	hop := []wire.Entry{stringEntry("uri", uri), stringEntry("queue", source), boolEntry("redelivered", m.Redelivered), longEntry("visit-count", visits+1)}
+	if err := forward.PrependTable(&p, topology.ReceivedFrom, hop); err != nil {
+		return err
+	}
+	m.Exchange, m.RoutingKey = "", q.link.Name
+	m.Properties, err = p.Join(nil)
+	return err
+}
+
+// takeVisits removes an upstream queue's entry from x-received-from and returns its count, so the header does not grow
+// when a message returns to a queue. moved reports whether a link has moved the message before.
+func takeVisits(p *wire.PropertyPieces, uri, queue string) (visits int64, moved bool) {
+	i := headerIndex(p, topology.ReceivedFrom)
+	if i < 0 {
+		return 0, false
+	}
+	hops, err := wire.SplitArray(p.Headers[i].Value)
+	if err != nil {
+		return 0, false // a publisher has set the header to something else
+	}
+	hops = slices.DeleteFunc(hops, func(encoded []byte) bool {
+		value, _ := wire.ParseValue(encoded)
+		hop, _ := value.(wire.Table)
+		if hop["uri"] != uri || hop["queue"] != queue {
+			return false
+		}
+		visits, _ = topology.Integer(hop["visit-count"])
+		return true
+	})
+	p.SetHeader(topology.ReceivedFrom, wire.JoinArray(nil, hops))
+	return visits, true
+}
+
+func headerIndex(p *wire.PropertyPieces, key string) int {
+	return slices.IndexFunc(p.Headers, func(e wire.Entry) bool { return e.Key == key })
+}
+
+func longEntry(key string, value int64) wire.Entry {
+	return wire.Entry{Key: key, Value: binary.BigEndian.AppendUint64([]byte{'l'}, uint64(value))}
 }

@@ -141,6 +141,8 @@ type Engine struct {
 	before     map[queue.ID]uint64 // the last message when this leader began, where more numbers were reserved
 	stop       context.CancelFunc
 	err        error
+
+	demandWatches map[queue.ID][]*demandWatch // of federated queues; nil until the first one
 }
 
 // New makes an engine; Run starts it.
@@ -270,6 +272,7 @@ func (e *Engine) serve(q *queueRuntime) {
 	e.checkUnused(q)
 	e.scheduleRetries(q)
 	e.queueUnackedReport(q)
+	e.reportDemand(q)
 }
 
 // later schedules q for processing after d.

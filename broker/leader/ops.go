@@ -23,6 +23,7 @@ type reply struct {
 	answer  queue.Answer
 	counts  Counts
 	removal Removal
+	demand  bool
 	err     error
 }
 

@@ -107,6 +107,8 @@ func (e *Edge) try(ctx context.Context, t Target, r *pb.CallRequest) (*pb.CallRe
 	timeout := tryTimeout
 	if r.GetOperate() != nil || r.GetListScheduled() != nil || r.GetChangeScheduled() != nil {
 		timeout = operateTimeout
+	} else if _, waits := r.Call.(*pb.CallRequest_AwaitDemand); waits {
+		timeout = demandTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -146,6 +148,8 @@ func (e *Edge) callEngine(ctx context.Context, engine *leader.Engine, r *pb.Call
 		var c leader.Counts
 		c, err = engine.Observe(ctx, id)
 		reply = toCounts(c)
+	case *pb.CallRequest_AwaitDemand:
+		reply.Demand, err = engine.AwaitDemand(ctx, id, call.AwaitDemand)
 	case *pb.CallRequest_Purge:
 		reply.Ready, err = engine.Purge(ctx, id)
 	case *pb.CallRequest_Seal:

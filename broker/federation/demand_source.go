@@ -1,0 +1,166 @@
+package federation
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// minConsumeTime is how long a consumer that has received nothing is kept. Local traffic can change the demand with
+// every message, and each consume and cancel is work for the upstream.
+const minConsumeTime = 250 * time.Millisecond
+
+// demandSource is a forward.Source that consumes only while there is demand. All its consumers share one channel, so
+// the end of demand requeues nothing. A requeue would count against the delivery limit of a quorum queue.
+type demandSource struct {
+	ch      *amqpclient.Channel
+	request wire.BasicConsume
+
+	stop      context.CancelFunc
+	stopped   chan struct{}             // closed when follow has returned
+	err       error                     // follow's result
+	consumers chan *amqpclient.Consumer // from follow to Receive
+	current   *amqpclient.Consumer      // used only by Receive
+
+	// outstanding counts the unacknowledged deliveries, plus 1 while a consumer may deliver more.
+	outstanding atomic.Int64
+	idle        chan struct{} // gets a token when outstanding reaches 0
+	delivered   chan struct{} // gets a token with each batch of deliveries
+}
+
+// awaitDemand returns when the demand equals want, or ctx ends.
+type awaitDemand func(ctx context.Context, want bool)
+
+func openDemandSource(ctx context.Context, conn *amqpclient.Conn, request wire.BasicConsume, prefetch int, await awaitDemand) (forward.Source, error) {
+	ch, err := conn.Channel(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := ch.Do(ctx, &wire.BasicQos{PrefetchCount: uint16(prefetch)}); err != nil {
+		return nil, err
+	}
+	following, stop := context.WithCancel(ctx)
+	s := &demandSource{
+		ch: ch, request: request, stop: stop, stopped: make(chan struct{}),
+		consumers: make(chan *amqpclient.Consumer, 1), idle: make(chan struct{}, 1), delivered: make(chan struct{}, 1),
+	}
+	go func() {
+		defer close(s.stopped)
+		defer close(s.consumers)
+		s.err = s.follow(ctx, following, await)
+	}()
+	return s, nil
+}
+
+// follow starts and cancels consumers until following ends. It returns io.EOF after an orderly end.
+func (s *demandSource) follow(ctx, following context.Context, await awaitDemand) error {
+	for {
+		if await(following, true); following.Err() != nil {
+			return io.EOF
+		}
+		consumer, err := s.ch.Consume(ctx, s.request)
+		if err != nil {
+			return err
+		}
+		s.outstanding.Add(1)
+		s.consumers <- consumer
+		select {
+		case <-s.delivered:
+		case <-time.After(minConsumeTime):
+		case <-following.Done():
+		}
+		await(following, false)
+		if err := consumer.Cancel(); err != nil {
+			return err
+		}
+		// The prefetch count applies to each consumer, so the next one must wait, or the link could hold any number of messages.
+		select {
+		case <-s.idle:
+		case <-following.Done():
+		}
+		select {
+		case <-s.delivered:
+		default:
+		}
+	}
+}
+
+func (s *demandSource) Receive(ctx context.Context) ([]forward.Message, error) {
+	for {
+		if s.current == nil {
+			select {
+			case s.current = <-s.consumers:
+			case <-s.ch.Done():
+				return nil, s.ch.Err()
+			case <-ctx.Done():
+				return nil, context.Cause(ctx)
+			}
+			if s.current == nil {
+				return nil, s.err
+			}
+		}
+		deliveries, err := s.current.Receive(ctx, nil)
+		if !errors.Is(err, amqpclient.ErrCanceled) {
+			return s.accept(deliveries), err
+		}
+		s.current = nil
+		s.release(1)
+	}
+}
+
+func (s *demandSource) accept(deliveries []amqpclient.Delivery) []forward.Message {
+	messages := make([]forward.Message, len(deliveries))
+	for i, d := range deliveries {
+		messages[i] = forward.Message{
+			Tag: d.Tag, Exchange: d.Exchange, RoutingKey: d.RoutingKey, Redelivered: d.Redelivered, Properties: d.Properties, Body: d.Body,
+		}
+	}
+	if !s.request.NoAck {
+		s.outstanding.Add(int64(len(messages)))
+	}
+	notify(s.delivered)
+	return messages
+}
+
+func (s *demandSource) release(n int) {
+	if n > 0 && s.outstanding.Add(int64(-n)) == 0 {
+		notify(s.idle)
+	}
+}
+
+func (s *demandSource) Ack(tags []uint64) error {
+	for _, tag := range tags {
+		if err := s.ch.Ack(tag, false); err != nil {
+			return err
+		}
+	}
+	s.ch.Conn().StartFlush()
+	s.release(len(tags))
+	return nil
+}
+
+func (s *demandSource) Cancel() error {
+	s.stop()
+	return nil
+}
+
+func (s *demandSource) Close(ctx context.Context) error {
+	s.stop()
+	err := s.ch.Close(ctx)
+	<-s.stopped
+	return err
+}
+
+// notify leaves a token in a channel of capacity 1.
+func notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

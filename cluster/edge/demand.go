@@ -1,0 +1,20 @@
+package edge
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// demandTimeout replaces tryTimeout for AwaitDemand.
+const demandTimeout = leader.DemandWait + tryTimeout
+
+// AwaitDemand calls leader.Engine.AwaitDemand on the queue's leader. It needs level 3.
+func (e *Edge) AwaitDemand(ctx context.Context, id queue.ID, known bool) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, demandTimeout)
+	defer cancel()
+	r, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_AwaitDemand{AwaitDemand: known}})
+	return r.GetDemand(), err
+}
