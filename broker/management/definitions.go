@@ -98,11 +98,8 @@ func (s *Server) exportDefinitions(w http.ResponseWriter, r *http.Request, p par
 	if name := r.URL.Query().Get("download"); name != "" {
 		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
 	}
-	d := definitionsJSON{
-		RabbitVersion: s.cfg.RabbitMQVersion, RabbitMQVersion: s.cfg.RabbitMQVersion, ProductName: "Warren", ProductVersion: s.cfg.Version,
-		Parameters: []parameterDefinition{}, Policies: []policyJSON{}, Queues: []queueDefinition{}, Exchanges: []exchangeDefinition{}, Bindings: []bindingDefinition{},
-	}
 	if one {
+		d := s.emptyDefinitions()
 		d.Format, d.VHost, d.Explanation = "single_virtual_host", vhost, fmt.Sprintf("Definitions of virtual host '%s'", vhost)
 		s.cfg.Definitions.View(func(t *topology.Topology) {
 			if v := t.VHost(vhost); v != nil { // it may have gone since
@@ -113,9 +110,22 @@ func (s *Server) exportDefinitions(w http.ResponseWriter, r *http.Request, p par
 		reply(w, http.StatusOK, d)
 		return
 	}
+	reply(w, http.StatusOK, s.clusterDefinitions(r.Context(), func(*topology.Topology) {}))
+}
+
+func (s *Server) emptyDefinitions() definitionsJSON {
+	return definitionsJSON{
+		RabbitVersion: s.cfg.RabbitMQVersion, RabbitMQVersion: s.cfg.RabbitMQVersion, ProductName: "Warren", ProductVersion: s.cfg.Version,
+		Parameters: []parameterDefinition{}, Policies: []policyJSON{}, Queues: []queueDefinition{}, Exchanges: []exchangeDefinition{}, Bindings: []bindingDefinition{},
+	}
+}
+
+// clusterDefinitions exports all definitions. It calls inspect with the version of the topology that it exports.
+func (s *Server) clusterDefinitions(ctx context.Context, inspect func(*topology.Topology)) definitionsJSON {
+	d := s.emptyDefinitions()
 	d.Format, d.ClusterName = "cluster", s.clusterName()
 	d.Explanation = fmt.Sprintf("Definitions of cluster '%s'", d.ClusterName)
-	s.exportAccess(r.Context(), &d)
+	s.exportAccess(ctx, &d)
 	s.cfg.Definitions.View(func(t *topology.Topology) {
 		vhosts, globals := []vhostDefinition{}, []globalJSON{}
 		for _, name := range t.VHosts() {
@@ -128,8 +138,9 @@ func (s *Server) exportDefinitions(w http.ResponseWriter, r *http.Request, p par
 			}
 		}
 		d.VHosts, d.GlobalParameters = &vhosts, &globals
+		inspect(t)
 	})
-	reply(w, http.StatusOK, d)
+	return d
 }
 
 func (s *Server) exportAccess(ctx context.Context, d *definitionsJSON) {

@@ -14,6 +14,8 @@ import (
 
 // model is the naive queue group: every message by itself.
 type model struct {
+	captures []captured
+
 	owners   map[Ref]Owner
 	queues   map[ID]*modelQueue
 	sessions map[uint64]progress
@@ -417,6 +419,7 @@ func (m *model) check(t rapid.TB, s *State) {
 		}
 	}
 	m.checkOwners(t, s)
+	m.checkCaptures(t, s)
 	if got, ok := s.OldestLive(); ok != any || ok && got != oldest {
 		t.Fatalf("OldestLive() = %d, %v; want %d, %v", got, ok, oldest, any)
 	}
