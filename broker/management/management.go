@@ -16,6 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
 )
@@ -98,7 +99,8 @@ type Config struct {
 	Health      func() Health // of this node
 	Observer    Observer      // of what it serves
 	Local       Local
-	MQTT        MQTT // optional
+	MQTT        MQTT             // optional
+	Restore     *restore.Service // optional
 	// Workers returns the supervisor of shovels and federation links, or nil while the node starts. It is optional.
 	Workers func() *worker.Supervisor
 
@@ -192,7 +194,7 @@ func New(cfg Config) (*Server, error) {
 
 // ServeHTTP answers a request within the bound of its time; a stream of events has none.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Path == eventsPath {
+	if r.URL.Path == eventsPath || r.URL.Path == restoreMessagesPath {
 		s.router.ServeHTTP(w, r)
 		return
 	}

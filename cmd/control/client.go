@@ -170,6 +170,16 @@ func (c *Client) Delete(ctx context.Context, path, reason string) error {
 }
 
 func (c *Client) do(ctx context.Context, method, path string, body []byte, header http.Header) ([]byte, int, error) {
+	return c.exchange(ctx, method, path, bytes.NewReader(body), header)
+}
+
+// Exchange sends a request whose body, which may be nil, is streamed. It returns the body of the response.
+func (c *Client) Exchange(ctx context.Context, method, path string, header http.Header, body io.Reader) ([]byte, error) {
+	b, _, err := c.exchange(ctx, method, path, body, header)
+	return b, err
+}
+
+func (c *Client) exchange(ctx context.Context, method, path string, body io.Reader, header http.Header) ([]byte, int, error) {
 	if !c.IsLocal() && !strings.HasPrefix(path, "/api/") {
 		return nil, 0, &Refusal{Code: http.StatusNotFound, Reason: "this command works only over the node's control socket; run it on the node's machine, without --url"}
 	}
@@ -177,7 +187,7 @@ func (c *Client) do(ctx context.Context, method, path string, body []byte, heade
 		c.Dry(method, path)
 		return nil, http.StatusNoContent, nil
 	}
-	r, err := http.NewRequestWithContext(ctx, method, c.base+path, bytes.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, method, c.base+path, body)
 	if err != nil {
 		return nil, 0, err
 	}

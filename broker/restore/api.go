@@ -1,0 +1,103 @@
+// Package restore loads the queues and the MQTT state of a backup into a cluster. It is a node's part of a restore,
+// behind the routes under /api/restore. Package cmd/restore decides what to restore, and calls these routes.
+//
+// A node keeps no state between requests. Each queue records which backup it is loading and how many messages it has,
+// so every operation can be repeated through any node.
+package restore
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/warrenmq/warren/broker/backup"
+)
+
+// IDOf returns the number under which queues record a backup. It is never 0.
+func IDOf(h *backup.Header) uint64 { return max(binary.BigEndian.Uint64(h.ID[:]), 1) }
+
+// Name identifies a queue or an exchange.
+type Name struct {
+	VHost    string `json:"vhost"`
+	Name     string `json:"name"`
+	Exchange bool   `json:"exchange,omitempty"` // where messages are concerned, the exchange's hidden queue
+}
+
+// NameOf returns the name of a backup's queue.
+func NameOf(q *backup.Queue) Name { return Name{q.VHost, q.Name, q.Kind.Hidden()} }
+
+func (n Name) String() string {
+	if n.Exchange {
+		return fmt.Sprintf("exchange %q in virtual host %q", n.Name, n.VHost)
+	}
+	return fmt.Sprintf("queue %q in virtual host %q", n.Name, n.VHost)
+}
+
+// Queue describes a queue of a backup.
+type Queue struct {
+	Name
+	Messages uint64 `json:"messages,omitempty"`
+	NextSeq  uint64 `json:"next_seq,omitempty"` // only of a stream
+	Paused   bool   `json:"paused,omitempty"`
+}
+
+// QueueOf describes a section of a backup.
+func QueueOf(q *backup.Queue) Queue {
+	described := Queue{Name: NameOf(q), Messages: q.Messages(), Paused: q.Paused}
+	if q.Kind == backup.KindStream {
+		described.NextSeq = q.NextSeq
+	}
+	return described
+}
+
+// MaxQueues is the highest number of queues in a Request.
+const MaxQueues = 500
+
+// Request is the argument of Check, Delete and Begin.
+type Request struct {
+	Backup uint64  `json:"backup,string"` // see IDOf
+	Level  uint64  `json:"level"`         // of the backup's cluster
+	Queues []Queue `json:"queues"`
+}
+
+// State compares a queue of the cluster with a queue of a backup.
+type State string
+
+// The states of a queue.
+const (
+	Missing  State = "missing"
+	Empty    State = "empty"
+	Occupied State = "occupied" // it has other messages, used offsets, or an unfinished restore of another backup
+	Partial  State = "partial"  // the restore has begun
+	Complete State = "complete"
+	Failed   State = "failed"
+)
+
+// Status is the state of one queue.
+type Status struct {
+	Name
+	State  State  `json:"state"`
+	Loaded uint64 `json:"loaded"` // messages of the backup, including those of earlier attempts
+	// Reason explains the state Occupied or Failed. With Complete, it is a warning.
+	Reason string `json:"reason,omitempty"`
+}
+
+// Report is the result of an operation.
+type Report struct {
+	Queues []Status `json:"queues"`
+
+	// Check also names the user and the virtual host that a new cluster is created with.
+	DefaultUser  string `json:"default_user,omitempty"`
+	DefaultVHost string `json:"default_vhost,omitempty"`
+
+	// Load also counts MQTT retained messages and sessions.
+	Retained Counts `json:"retained,omitzero"`
+	Sessions Counts `json:"sessions,omitzero"`
+}
+
+// Counts are the outcomes for one type of MQTT record.
+type Counts struct {
+	Restored uint64 `json:"restored"`
+	Kept     uint64 `json:"kept"` // the cluster has a different one, which was not overwritten
+	Failed   uint64 `json:"failed"`
+	Reason   string `json:"reason,omitempty"` // of the first failure
+}

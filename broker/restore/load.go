@@ -1,0 +1,177 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+const (
+	// batchBytes is the size at which a batch is sealed, as for publishes.
+	batchBytes = 256 << 10
+	// patience is how long a restore waits for a resource alarm to clear, or for a queue to have a leader.
+	patience = time.Minute
+)
+
+// Load loads the messages, retained messages and sessions of a backup. Its queues must exist. It skips the messages
+// that a queue has already loaded from this backup. With overwrite, it replaces existing MQTT state.
+//
+// The report is valid even with an error, and then ends with the queue that was being loaded.
+func (s *Service) Load(ctx context.Context, file io.Reader, overwrite bool) (report Report, err error) {
+	report.Queues = []Status{}
+	r, err := backup.NewReader(file)
+	if err != nil {
+		return report, err
+	}
+	header := r.Header()
+	if err := s.requireLevel(header.Level); err != nil {
+		return report, err
+	}
+	mqtt := mqttLoader{store: s.MQTT, overwrite: overwrite}
+	defer func() { report.Retained, report.Sessions = mqtt.finish() }()
+	for {
+		record, err := r.Next()
+		switch record := record.(type) {
+		case *backup.Queue:
+			status, loadErr := s.loadQueue(ctx, IDOf(&header), record, r)
+			status, err = outcome(NameOf(record), status, loadErr)
+			report.Queues = append(report.Queues, status)
+		case *backup.Retained:
+			mqtt.addRetained(record)
+		case *backup.Session:
+			mqtt.addSession(record)
+		} // a message here belongs to a queue that is complete or has failed
+		switch {
+		case err == io.EOF:
+			return report, nil
+		case err != nil:
+			return report, err
+		case ctx.Err() != nil:
+			return report, context.Cause(ctx)
+		}
+	}
+}
+
+func (s *Service) loadQueue(ctx context.Context, id uint64, section *backup.Queue, r *backup.Reader) (Status, error) {
+	want := QueueOf(section)
+	q, err := s.findReplicated(want)
+	if err != nil {
+		return Status{}, err
+	}
+	asking, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	status, err := s.status(asking, q.ID, id, want)
+	switch {
+	case err != nil || status.State == Complete:
+		return status, err
+	case status.Loaded > want.Messages:
+		return status, leader.ErrRestoreGap
+	}
+	b := batcher{reader: r, skip: status.Loaded, left: want.Messages}
+	if b.builder, err = queue.NewRestoreBuilder(queue.Restore{Queue: q.ID, Backup: id, From: status.Loaded, Next: want.NextSeq}); err != nil {
+		return status, err
+	}
+	err = s.Groups.Restore(ctx, q.ID, func() ([]byte, error) {
+		if b.done {
+			return nil, io.EOF
+		}
+		if err := s.awaitAlarms(ctx, q.ID); err != nil {
+			return nil, err
+		}
+		return b.next()
+	})
+	if err != nil {
+		return status, err
+	}
+	return Status{State: Complete, Loaded: want.Messages, Reason: limitWarning(s.settings(&q), section.Queued, b.queuedBytes)}, nil
+}
+
+// awaitAlarms waits while a publish to the queue would be blocked.
+func (s *Service) awaitAlarms(ctx context.Context, id queue.ID) error {
+	var timeout <-chan time.Time
+	for {
+		reason, changed, blocked := s.Alarms.Blocked([]queue.ID{id})
+		if !blocked {
+			return nil
+		}
+		if timeout == nil {
+			timeout = time.After(patience)
+		}
+		select {
+		case <-changed:
+		case <-timeout:
+			return fmt.Errorf("%w: its nodes have been %s for %v; clear the resource alarm", leader.ErrUnavailable, reason, patience)
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// limitWarning describes what a length limit does with restored messages that exceed it.
+func limitWarning(s queue.Settings, messages, bytes uint64) string {
+	var excess string
+	switch {
+	case s.MaxLength.Set && messages > uint64(s.MaxLength.N):
+		excess = fmt.Sprintf("its %d messages exceed its limit of %d", messages, s.MaxLength.N)
+	case s.MaxLengthBytes.Set && bytes > uint64(s.MaxLengthBytes.N):
+		excess = fmt.Sprintf("its %d bytes exceed its limit of %d", bytes, s.MaxLengthBytes.N)
+	default:
+		return ""
+	}
+	switch {
+	case s.Stream:
+		return excess + ", so retention may remove its oldest segments"
+	case s.Overflow == queue.DropHead:
+		return excess + ", so it drops or dead-letters the oldest messages"
+	}
+	return excess + ", so it rejects publishes until it is shorter"
+}
+
+// batcher reads the messages of one section into batches.
+type batcher struct {
+	reader  *backup.Reader
+	builder *queue.RestoreBuilder
+	skip    uint64 // messages that the queue already has
+	left    uint64 // unread messages
+	done    bool
+
+	queuedBytes uint64 // of the bodies that were read in the state Queued
+}
+
+func (b *batcher) next() ([]byte, error) {
+	for ; b.left > 0 && b.builder.Bytes() < batchBytes; b.left-- {
+		record, err := b.reader.Next()
+		m, ok := record.(*backup.Message)
+		if !ok { // the Reader checks the counts, so this is an error other than io.EOF
+			return nil, fmt.Errorf("read the queue's messages: %w", err)
+		}
+		if m.State == backup.Queued {
+			b.queuedBytes += uint64(len(m.Body))
+		}
+		if b.skip > 0 {
+			b.skip--
+		} else if err := b.builder.Add(&m.Message, historyOf(m)); err != nil {
+			return nil, err
+		}
+	}
+	b.done = b.left == 0
+	return b.builder.Seal(b.done), nil
+}
+
+func historyOf(m *backup.Message) queue.RestoreSpan {
+	if m.State == backup.Scheduled {
+		return queue.RestoreSpan{Due: max(m.Due, 1)}
+	}
+	h := queue.RestoreSpan{At: m.Enqueued.UnixNano(), Returned: m.Returned, Failed: m.Failed}
+	if m.State == backup.DeadLettered {
+		h.Reason, h.Died = m.Reason, m.DeadLetteredAt.UnixNano()
+	} else {
+		h.Seq, h.Delivered = m.Seq, m.Delivered && m.Returned == 0
+	}
+	return h
+}

@@ -1,0 +1,209 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// concurrency limits the queues that one request works on at a time.
+const concurrency = 64
+
+// ErrInvalid means that a request cannot be carried out as it is.
+var ErrInvalid = errors.New("invalid restore request")
+
+// Groups reaches the leaders of all queues.
+type Groups interface {
+	RestoreStatus(ctx context.Context, id queue.ID) (leader.RestoreStatus, error)
+	// Restore applies the batches of a queue.RestoreBuilder once each and in order, until next returns io.EOF.
+	Restore(ctx context.Context, id queue.ID, next func() ([]byte, error)) error
+}
+
+// Service is a node's part of a restore. All its fields are required.
+type Service struct {
+	Definitions core.Definitions
+	Queues      core.QueueAdmin
+	Groups      Groups
+	Alarms      core.Alarms
+	MQTT        mqttstate.Store
+
+	DefaultUser, DefaultVHost string
+}
+
+// Check returns the state of each queue, and changes nothing.
+func (s *Service) Check(ctx context.Context, r Request) (Report, error) {
+	report, err := s.each(ctx, r, func(want Queue) (Status, error) {
+		q, ok := s.find(want.Name)
+		if !ok {
+			return Status{State: Missing}, nil
+		}
+		return s.status(ctx, q.ID, r.Backup, want)
+	})
+	report.DefaultUser, report.DefaultVHost = s.DefaultUser, s.DefaultVHost
+	return report, err
+}
+
+// Delete deletes queues and exchanges with their messages, so that they can be restored. It calls deleted for each one
+// that existed, possibly concurrently.
+func (s *Service) Delete(ctx context.Context, r Request, deleted func(Name)) (Report, error) {
+	return s.each(ctx, r, func(want Queue) (Status, error) {
+		var err error
+		if want.Exchange {
+			var result topology.Result
+			result, err = s.Definitions.Apply(ctx, topology.DeleteExchange{VHost: want.VHost, Name: want.Name.Name})
+			if len(result.Changes) > 0 {
+				deleted(want.Name)
+			}
+		} else if q, ok := s.find(want.Name); ok {
+			if _, err = s.Queues.Delete(ctx, q, false, false, q.Owner); err == nil {
+				deleted(want.Name)
+			}
+		}
+		return Status{State: Missing}, err
+	})
+}
+
+// Begin records in each queue that it is being restored, which completes a queue without messages. Messages that are
+// published afterwards are no conflict when the restore is resumed.
+func (s *Service) Begin(ctx context.Context, r Request) (Report, error) {
+	return s.each(ctx, r, func(want Queue) (Status, error) {
+		q, err := s.findReplicated(want)
+		if err != nil {
+			return Status{}, err
+		}
+		if want.Paused && !want.Exchange { // first, because a repeated restore skips a complete queue
+			if _, err := s.Definitions.Apply(ctx, topology.PauseQueue{VHost: q.VHost, Name: q.Name, Paused: true}); err != nil {
+				return Status{}, err
+			}
+		}
+		b, err := queue.NewRestoreBuilder(queue.Restore{Queue: q.ID, Backup: r.Backup, Next: want.NextSeq})
+		if err != nil {
+			return Status{}, err
+		}
+		status, sent := Status{State: Partial}, false
+		if want.Messages == 0 {
+			status.State = Complete
+		}
+		return status, s.Groups.Restore(ctx, q.ID, func() ([]byte, error) {
+			if sent {
+				return nil, io.EOF
+			}
+			sent = true
+			return b.Seal(want.Messages == 0), nil
+		})
+	})
+}
+
+// each runs do for the queues of a request. An error that concerns only one queue becomes its status.
+func (s *Service) each(ctx context.Context, r Request, do func(Queue) (Status, error)) (Report, error) {
+	if r.Backup == 0 || len(r.Queues) > MaxQueues {
+		return Report{}, fmt.Errorf("%w: it needs a backup ID and at most %d queues", ErrInvalid, MaxQueues)
+	}
+	if err := s.requireLevel(r.Level); err != nil {
+		return Report{}, err
+	}
+	report, errs := Report{Queues: make([]Status, len(r.Queues))}, make([]error, len(r.Queues))
+	var running sync.WaitGroup
+	slots := make(chan struct{}, concurrency)
+	for i, q := range r.Queues {
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			status, err := do(q)
+			report.Queues[i], errs[i] = outcome(q.Name, status, err)
+		})
+	}
+	running.Wait()
+	return report, cmp.Or(errs...)
+}
+
+// outcome completes the status of a queue. It returns the errors that must stop the restore of all queues.
+func outcome(name Name, status Status, err error) (Status, error) {
+	status.Name = name
+	if err == nil {
+		return status, nil
+	}
+	status.State, status.Reason = Failed, err.Error()
+	_, refused := errors.AsType[*topology.Error](err)
+	for _, own := range []error{errOtherType, leader.ErrNoQueue, leader.ErrRestoreRefused, leader.ErrRestoreGap, queue.ErrMalformed} {
+		refused = refused || errors.Is(err, own)
+	}
+	if refused && !errors.Is(err, leader.ErrUnavailable) {
+		return status, nil
+	}
+	return status, fmt.Errorf("%v: %w", name, err)
+}
+
+// requireLevel requires the level of the restore commands, and that of the backup's messages.
+func (s *Service) requireLevel(ofBackup uint64) (err error) {
+	if ofBackup > level.Known {
+		return fmt.Errorf("%w: the backup is from a cluster at level %d, and this node supports up to level %d; upgrade Warren", ErrInvalid, ofBackup, level.Known)
+	}
+	s.Definitions.View(func(t *topology.Topology) { err = t.RequireLevel(max(level.Third, ofBackup), "restoring this backup") })
+	return err
+}
+
+func (s *Service) find(n Name) (q topology.Queue, ok bool) {
+	s.Definitions.View(func(t *topology.Topology) {
+		var found *topology.Queue
+		if !n.Exchange {
+			found = t.Queue(n.VHost, n.Name)
+		} else if x := t.Exchange(n.VHost, n.Name); x != nil {
+			found = t.QueueByID(cmp.Or(x.DelayQueue, x.HistoryQueue))
+		}
+		if ok = found != nil; ok {
+			q = *found
+		}
+	})
+	return q, ok
+}
+
+var errOtherType = errors.New("the queue is not replicated, or has another type than in the backup")
+
+// findReplicated finds a queue that can take the messages of want.
+func (s *Service) findReplicated(want Queue) (topology.Queue, error) {
+	q, ok := s.find(want.Name)
+	switch {
+	case !ok:
+		return q, leader.ErrNoQueue
+	case q.Group == 0 || s.settings(&q).Stream != (want.NextSeq != 0):
+		return q, errOtherType
+	}
+	return q, nil
+}
+
+func (s *Service) settings(q *topology.Queue) (settings queue.Settings) {
+	s.Definitions.View(func(t *topology.Topology) { settings = t.Settings(q) })
+	return settings
+}
+
+func (s *Service) status(ctx context.Context, id queue.ID, backup uint64, want Queue) (Status, error) {
+	have, err := s.Groups.RestoreStatus(ctx, id)
+	switch {
+	case errors.Is(err, leader.ErrNoQueue): // its group has not created it yet
+		return Status{State: Empty}, nil
+	case err != nil:
+		return Status{}, err
+	case have.Backup == backup && have.Complete:
+		return Status{State: Complete, Loaded: have.Loaded}, nil
+	case have.Backup == backup:
+		return Status{State: Partial, Loaded: have.Loaded}, nil
+	case have.Backup != 0 && !have.Complete:
+		return Status{State: Occupied, Reason: "has an unfinished restore of another backup"}, nil
+	case have.Stored > 0:
+		return Status{State: Occupied, Reason: fmt.Sprintf("has %d message(s)", have.Stored)}, nil
+	case want.NextSeq != 0 && have.NextSeq > 1:
+		return Status{State: Occupied, Reason: "has already used offsets"}, nil
+	}
+	return Status{State: Empty}, nil
+}

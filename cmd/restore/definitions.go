@@ -1,0 +1,180 @@
+package restore
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/broker/restore"
+)
+
+// definition is one entry of a definitions file.
+type definition struct {
+	list   string // the list that it is in, such as "queues"
+	fields map[string]any
+}
+
+// lists are the lists of a definitions file, with the fields that identify an entry in each.
+var lists = []struct {
+	name, noun string
+	key        []string
+}{
+	{"vhosts", "virtual host", []string{"name"}},
+	{"users", "user", []string{"name"}},
+	{"global_parameters", "global parameter", []string{"name"}},
+	{"permissions", "permission of user", []string{"user", "vhost"}},
+	{"topic_permissions", "topic permission of user", []string{"user", "exchange", "vhost"}},
+	{"parameters", "parameter", []string{"component", "name", "vhost"}},
+	{"policies", "policy", []string{"name", "vhost"}},
+	{"exchanges", "exchange", []string{"name", "vhost"}},
+	{"queues", "queue", []string{"name", "vhost"}},
+	{"bindings", "binding", []string{"source", "destination_type", "destination", "routing_key", "arguments", "vhost"}},
+}
+
+func parseDefinitions(text []byte) ([]definition, error) {
+	var file map[string]json.RawMessage
+	if err := json.Unmarshal(text, &file); err != nil {
+		return nil, err
+	}
+	var all []definition
+	for _, list := range lists {
+		if file[list.name] == nil {
+			continue
+		}
+		var entries []map[string]any
+		decoder := json.NewDecoder(bytes.NewReader(file[list.name]))
+		decoder.UseNumber() // large integers must not be rounded
+		if err := decoder.Decode(&entries); err != nil {
+			return nil, fmt.Errorf("%s: %w", list.name, err)
+		}
+		for _, fields := range entries {
+			all = append(all, definition{list.name, fields})
+		}
+	}
+	return all, nil
+}
+
+func encodeDefinitions(all []definition) ([]byte, error) {
+	file := make(map[string][]map[string]any)
+	for _, d := range all {
+		file[d.list] = append(file[d.list], d.fields)
+	}
+	return json.Marshal(file)
+}
+
+func (d definition) text(field string) string {
+	s, _ := d.fields[field].(string)
+	return s
+}
+
+// String identifies the object. It has none of the fields that may hold a secret.
+func (d definition) String() string {
+	var b strings.Builder
+	for _, list := range lists {
+		if list.name != d.list {
+			continue
+		}
+		b.WriteString(list.noun)
+		for _, field := range list.key {
+			if field == "vhost" {
+				b.WriteString(" in virtual host")
+			}
+			if s, ok := d.fields[field].(string); ok {
+				fmt.Fprintf(&b, " %q", s)
+			} else {
+				fmt.Fprintf(&b, " %#v", d.fields[field])
+			}
+		}
+	}
+	return b.String()
+}
+
+// equal compares two definitions of one object. It ignores whether a shovel or upstream is paused, and the limits of
+// a virtual host, which are also a parameter.
+func (d definition) equal(other definition) bool {
+	a, b := maps.Clone(d.fields), maps.Clone(other.fields)
+	ignored := map[string]string{"parameters": "paused", "vhosts": "limits"}[d.list]
+	delete(a, ignored)
+	delete(b, ignored)
+	return reflect.DeepEqual(a, b)
+}
+
+func (d definition) vhost() string {
+	if d.list == "vhosts" {
+		return d.text("name")
+	}
+	return d.text("vhost")
+}
+
+// name returns the name of a queue or an exchange. ok is false for other objects.
+func (d definition) name() (n restore.Name, ok bool) {
+	return restore.Name{VHost: d.vhost(), Name: d.text("name"), Exchange: d.list == "exchanges"}, d.list == "queues" || d.list == "exchanges"
+}
+
+// ends returns the source and the destination of a binding.
+func (d definition) ends() (source, destination restore.Name) {
+	return restore.Name{VHost: d.vhost(), Name: d.text("source"), Exchange: true},
+		restore.Name{VHost: d.vhost(), Name: d.text("destination"), Exchange: d.text("destination_type") == "exchange"}
+}
+
+// isContent reports whether an application or an operator has put the object into a virtual host.
+func (d definition) isContent() bool {
+	return slices.Contains([]string{"parameters", "policies", "exchanges", "queues", "bindings"}, d.list)
+}
+
+// mayApplyTo reports whether d is a policy or an operator policy whose pattern matches a queue.
+func (d definition) mayApplyTo(queue string) bool {
+	policy := d.fields
+	if d.list == "parameters" && d.text("component") == "operator_policy" {
+		policy, _ = d.fields["value"].(map[string]any)
+	} else if d.list != "policies" {
+		return false
+	}
+	expression, _ := policy["pattern"].(string)
+	p, err := pattern.Compile(expression)
+	return policy["apply-to"] != "exchanges" && (err != nil || p.Match(queue)) // the import reports an invalid pattern
+}
+
+// scope is the part of a backup that is restored. Its zero value is everything.
+type scope struct{ vhost, queue string }
+
+// has reports whether a queue or an exchange is in the scope.
+func (s scope) has(n restore.Name) bool {
+	return s.vhost == "" || n.VHost == s.vhost && (s.queue == "" || n.Name == s.queue && !n.Exchange)
+}
+
+// choose returns the definitions in the scope, and those outside it that they need.
+func (s scope) choose(all []definition) (inside, needed []definition) {
+	users, sources := make(map[string]bool), make(map[restore.Name]bool)
+	for _, d := range all {
+		if source, destination := d.ends(); d.list == "bindings" && s.has(destination) {
+			sources[source] = true
+		} else if d.list == "permissions" && d.vhost() == s.vhost {
+			users[d.text("user")] = true
+		}
+	}
+	for _, d := range all {
+		name, named := d.name()
+		_, destination := d.ends()
+		switch {
+		case d.list == "global_parameters" && d.text("name") == "internal_cluster_id": // it is this cluster's own
+		case s.vhost == "", s.queue == "" && d.vhost() == s.vhost:
+			inside = append(inside, d)
+		case s.queue == "":
+			if d.list == "users" && users[d.text("name")] {
+				needed = append(needed, d)
+			}
+		case d.vhost() != s.vhost:
+		case named && s.has(name), d.list == "bindings" && s.has(destination):
+			inside = append(inside, d)
+		case d.list == "vhosts", named && sources[name], d.mayApplyTo(s.queue):
+			needed = append(needed, d)
+		}
+	}
+	return inside, needed
+}

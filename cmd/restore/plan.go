@@ -1,0 +1,152 @@
+package restore
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/restore"
+)
+
+// plan lists the changes of a restore. Making one changes nothing.
+type plan struct {
+	conflicts []string
+	warnings  []string
+
+	deletions   []restore.Queue // queues and exchanges
+	definitions []definition
+	bindings    []definition // imported once the queues have begun, so that no routed message takes a stream's offset
+	login       []definition // the user of the requests, imported last because its password may change
+	queues      []restore.Queue
+	complete    int // queues that an earlier run has restored
+}
+
+// cluster is the state of the target.
+type cluster struct {
+	definitions               []definition
+	queues                    map[restore.Name]restore.Status // of the queues that are restored
+	defaultUser, defaultVHost string
+}
+
+type planner struct {
+	plan
+	opts     Options
+	cluster  cluster
+	existing map[string]definition
+	used     map[string]bool // virtual hosts that have contents
+	resuming bool
+	deleted  map[restore.Name]bool
+}
+
+func makePlan(opts Options, inside, needed []definition, queues []restore.Queue, c cluster) plan {
+	p := planner{opts: opts, cluster: c, existing: make(map[string]definition), used: make(map[string]bool), deleted: make(map[restore.Name]bool)}
+	for _, d := range c.definitions {
+		if p.existing[d.String()] = d; d.isContent() {
+			p.used[d.vhost()] = true
+		}
+	}
+	for _, q := range queues {
+		p.addQueue(q)
+	}
+	for _, d := range inside {
+		p.addInside(d)
+	}
+	for _, d := range needed {
+		p.addNeeded(d)
+	}
+	p.keepBindings()
+	return p.plan
+}
+
+func (p *planner) addQueue(q restore.Queue) {
+	switch status := p.cluster.queues[q.Name]; {
+	case status.State == restore.Missing || status.State == restore.Empty:
+	case p.opts.Overwrite:
+		p.delete(q.Name)
+	case status.State == restore.Complete:
+		p.complete++
+		return
+	case status.State == restore.Partial:
+		p.resuming = true
+	default:
+		p.conflicts = append(p.conflicts, fmt.Sprintf("%v %s", q.Name, status.Reason))
+	}
+	p.queues = append(p.queues, q)
+}
+
+func (p *planner) delete(n restore.Name) {
+	if !p.deleted[n] {
+		p.deleted[n] = true
+		p.deletions = append(p.deletions, restore.Queue{Name: n})
+	}
+}
+
+// addInside adds a definition in the scope. Equal ones are imported too, because a deletion may remove them.
+func (p *planner) addInside(d definition) {
+	old, exists := p.existing[d.String()]
+	differs := exists && !d.equal(old)
+	isLogin := d.list == "users" && d.text("name") == p.opts.User
+	name, named := d.name()
+	switch {
+	case !differs:
+	case p.opts.Overwrite && named: // an import never changes a queue or an exchange
+		p.delete(name)
+	case !p.opts.Overwrite && !p.isUnusedDefault(d) && !(isLogin && p.resuming && p.opts.User == p.cluster.defaultUser):
+		p.conflicts = append(p.conflicts, fmt.Sprintf("%v has a different definition", d))
+	}
+	switch {
+	case differs && isLogin:
+		p.login = append(p.login, d)
+	case d.list == "bindings":
+		p.bindings = append(p.bindings, d)
+	default:
+		p.definitions = append(p.definitions, d)
+	}
+}
+
+// isUnusedDefault reports whether d is one of the objects that a cluster is created with, and nothing relies on it yet.
+func (p *planner) isUnusedDefault(d definition) bool {
+	switch d.list {
+	case "vhosts":
+		return d.vhost() == p.cluster.defaultVHost && !p.used[d.vhost()]
+	case "permissions":
+		return d.vhost() == p.cluster.defaultVHost && !p.used[d.vhost()] && d.text("user") == p.cluster.defaultUser
+	case "users":
+		return d.text("name") == p.cluster.defaultUser && len(p.used) == 0
+	}
+	return false
+}
+
+// addNeeded adds a definition outside the scope if it is missing. Other objects may rely on an existing one.
+func (p *planner) addNeeded(d definition) {
+	old, exists := p.existing[d.String()]
+	switch {
+	case !exists:
+		p.definitions = append(p.definitions, d)
+		if p.used[d.vhost()] && d.mayApplyTo(p.opts.Queue) {
+			p.warnings = append(p.warnings, fmt.Sprintf("%v is created, and also applies to any other queue that it matches", d))
+		}
+	case !d.equal(old) && !p.isUnusedDefault(d):
+		p.warnings = append(p.warnings, fmt.Sprintf("%v differs from the backup, and is kept because it is outside the restored part", d))
+	}
+}
+
+// keepBindings re-creates the cluster's own bindings of the deleted objects, and the auto-delete exchanges that
+// disappear with those bindings.
+func (p *planner) keepBindings() {
+	planned, sources := make(map[string]bool), make(map[restore.Name]bool)
+	for _, d := range slices.Concat(p.definitions, p.bindings) {
+		planned[d.String()] = true
+	}
+	for _, d := range p.cluster.definitions {
+		if source, destination := d.ends(); d.list == "bindings" && (p.deleted[source] || p.deleted[destination]) {
+			if sources[source] = true; !planned[d.String()] {
+				p.bindings = append(p.bindings, d)
+			}
+		}
+	}
+	for _, d := range p.cluster.definitions {
+		if name, named := d.name(); named && sources[name] && !planned[d.String()] {
+			p.definitions = append(p.definitions, d)
+		}
+	}
+}

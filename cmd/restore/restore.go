@@ -1,0 +1,314 @@
+// Package restore runs a restore from the command line: it verifies a backup, compares it with a cluster, and
+// sends it to one node over the HTTP API. Package broker/restore is the node's part.
+//
+// Nothing changes until the whole backup is verified and all conflicts are known. Every later step can be repeated,
+// so running the same restore again resumes it.
+package restore
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/management/definitions"
+	"github.com/warrenmq/warren/broker/restore"
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+// statusTimeout limits the query for what an interrupted restore has loaded.
+const statusTimeout = 15 * time.Second
+
+// Node sends requests to a node's HTTP API. Its errors are those of control.Client.
+type Node interface {
+	Exchange(ctx context.Context, method, path string, header http.Header, body io.Reader) ([]byte, error)
+}
+
+// Options select what is restored. The functions are required.
+type Options struct {
+	VHost, Queue string // Queue requires VHost
+	Overwrite    bool
+	DryRun       bool   // stop after the check for conflicts
+	User         string // whom the requests log in as; "" on the control socket
+
+	Warn func(text string)
+	// Progress reports how many bytes of the file a phase has read. Calls do not overlap.
+	Progress func(phase string, offset int64)
+}
+
+// Result says what the cluster has of the backup, including the work of earlier runs.
+type Result struct {
+	Definitions int            `json:"definitions"`
+	Replaced    int            `json:"replaced"`         // queues and exchanges that were deleted first
+	Queues      int            `json:"queues"`           // that are complete
+	Skipped     int            `json:"already_complete"` // how many of those were complete before this run
+	Messages    uint64         `json:"messages"`         // of the complete queues
+	BodyBytes   uint64         `json:"body_bytes"`
+	Retained    restore.Counts `json:"mqtt_retained"`
+	Sessions    restore.Counts `json:"mqtt_sessions"`
+	Incomplete  []Incomplete   `json:"incomplete"`
+	Failures    []string       `json:"failures"` // of definitions and MQTT records
+}
+
+// Incomplete is a queue that lacks messages of the backup.
+type Incomplete struct {
+	restore.Status
+	Messages uint64 `json:"messages"` // in the backup
+}
+
+// ConflictError lists the objects that a restore would overwrite.
+type ConflictError struct{ Conflicts []string }
+
+func (e *ConflictError) Error() string { return strings.Join(e.Conflicts, "; ") }
+
+var (
+	// ErrNotInBackup means that the selected virtual host or queue is not in the backup.
+	ErrNotInBackup = errors.New("not in the backup")
+	// ErrIncomplete means that the restore ran to its end, but its Result lists failures.
+	ErrIncomplete = errors.New("some parts of the backup were not restored")
+)
+
+// run is one restore.
+type run struct {
+	Options
+	node    Node
+	file    io.ReadSeeker
+	summary *backup.Summary
+	scope   scope
+	queues  []restore.Queue // in the scope
+	status  map[restore.Name]restore.Status
+	result  Result
+}
+
+// Run restores a backup. If the result is nil, nothing was changed. In a dry run, the result predicts the
+// definitions, queues and messages.
+func Run(ctx context.Context, node Node, file io.ReadSeeker, opts Options) (*Result, error) {
+	r := &run{Options: opts, node: node, file: file, status: make(map[restore.Name]restore.Status)}
+	r.result.Incomplete, r.result.Failures = []Incomplete{}, []string{}
+	var err error
+	if r.summary, err = backup.Verify(&progressReader{ctx: ctx, file: file, phase: "verifying", report: opts.Progress}); err != nil {
+		return nil, cmp.Or(ctx.Err(), err)
+	}
+	p, err := r.plan(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(p.conflicts) > 0 {
+		return nil, &ConflictError{p.conflicts}
+	}
+	for _, text := range p.warnings {
+		r.Warn(text)
+	}
+	r.result.Skipped = p.complete
+	if r.DryRun {
+		r.result.Definitions, r.result.Replaced = len(p.definitions)+len(p.bindings)+len(p.login), len(p.deletions)
+		for _, q := range p.queues {
+			r.status[q.Name] = restore.Status{State: restore.Complete}
+		}
+	} else if err = r.apply(ctx, &p); err != nil {
+		r.refreshStatus(ctx)
+	}
+	if r.count(); err == nil && len(r.result.Incomplete)+len(r.result.Failures) > 0 {
+		err = ErrIncomplete
+	}
+	return &r.result, err
+}
+
+func (r *run) plan(ctx context.Context) (plan, error) {
+	header := &r.summary.Header
+	all, err := parseDefinitions(header.Definitions)
+	if err != nil {
+		return plan{}, &backup.Error{Cause: backup.ErrCorrupt, Detail: "invalid definitions: " + err.Error()}
+	}
+	if err := r.chooseScope(all); err != nil {
+		return plan{}, err
+	}
+	for _, q := range r.summary.Queues {
+		if r.scope.has(restore.NameOf(&q.Queue)) {
+			r.queues = append(r.queues, restore.QueueOf(&q.Queue))
+		}
+	}
+	report, err := r.step(ctx, "check", r.queues)
+	if err != nil {
+		return plan{}, err
+	}
+	c := cluster{queues: r.status, defaultUser: report.DefaultUser, defaultVHost: report.DefaultVHost}
+	text, err := r.node.Exchange(ctx, http.MethodGet, control.Path("definitions"), nil, nil)
+	if err != nil {
+		return plan{}, err
+	}
+	if c.definitions, err = parseDefinitions(text); err != nil {
+		return plan{}, fmt.Errorf("invalid definitions from the node: %w", err)
+	}
+	inside, needed := r.scope.choose(all)
+	opts := r.Options
+	opts.Queue = r.scope.queue
+	p := makePlan(opts, inside, needed, r.queues, c)
+	if n := r.omitted(); n > 0 {
+		p.warnings = append(p.warnings, fmt.Sprintf("the backup has no messages for %d queue(s) that were not replicated; backup --verify lists them", n))
+	}
+	return p, nil
+}
+
+// chooseScope narrows the selection to what the backup was made of, and checks that the backup has it.
+func (r *run) chooseScope(all []definition) error {
+	made := scope{r.summary.Header.VHost, r.summary.Header.Queue}
+	r.scope = scope{cmp.Or(r.VHost, made.vhost), cmp.Or(r.Queue, made.queue)}
+	name := restore.Name{VHost: r.scope.vhost, Name: r.scope.queue}
+	isVHost := func(d definition) bool { return d.list == "vhosts" && d.vhost() == name.VHost }
+	isQueue := func(d definition) bool { n, named := d.name(); return named && n == name }
+	switch {
+	case name.VHost != "" && (!slices.ContainsFunc(all, isVHost) || made.vhost != "" && made.vhost != name.VHost):
+		return fmt.Errorf("virtual host %q is %w", name.VHost, ErrNotInBackup)
+	case name.Name != "" && (!slices.ContainsFunc(all, isQueue) || !made.has(name)):
+		return fmt.Errorf("%v is %w", name, ErrNotInBackup)
+	}
+	return nil
+}
+
+func (r *run) omitted() (n int) {
+	for _, o := range r.summary.Omitted {
+		if r.scope.has(restore.Name{VHost: o.VHost, Name: o.Name}) {
+			n++
+		}
+	}
+	return n
+}
+
+func (r *run) apply(ctx context.Context, p *plan) error {
+	if len(p.deletions) > 0 {
+		report, err := r.step(ctx, "delete", p.deletions)
+		if err != nil {
+			return err
+		}
+		for _, q := range report.Queues {
+			if q.State == restore.Failed {
+				return fmt.Errorf("cannot delete %v: %s", q.Name, q.Reason)
+			}
+		}
+		r.result.Replaced = len(p.deletions)
+	}
+	if err := r.importDefinitions(ctx, p.definitions); err != nil {
+		return err
+	}
+	if _, err := r.step(ctx, "begin", p.queues); err != nil {
+		return err
+	}
+	// Restored messages may expire at once, so their dead-letter routes must exist first.
+	if err := r.importDefinitions(ctx, p.bindings); err != nil {
+		return err
+	}
+	if err := r.loadQueues(ctx); err != nil {
+		return err
+	}
+	// Sessions follow their queues, because a session that has expired deletes its queue.
+	if err := r.loadMQTT(ctx); err != nil {
+		return err
+	}
+	if len(p.login) > 0 {
+		if err := r.importDefinitions(ctx, p.login); err != nil {
+			return err
+		}
+		r.Warn(fmt.Sprintf("user %q now has the password and tags from the backup", r.User))
+	}
+	return nil
+}
+
+// step calls one of the operations that take a list of queues, and records their states. It makes one request even
+// for no queues, because the node also checks the cluster level.
+func (r *run) step(ctx context.Context, operation string, queues []restore.Queue) (all restore.Report, err error) {
+	for more := true; more; more = len(queues) > 0 {
+		n := min(len(queues), restore.MaxQueues)
+		body, err := json.Marshal(restore.Request{Backup: restore.IDOf(&r.summary.Header), Level: r.summary.Header.Level, Queues: queues[:n]})
+		if err != nil {
+			return all, err
+		}
+		report, err := r.post(ctx, control.Path("restore", operation), "application/json", bytes.NewReader(body))
+		if err != nil {
+			return all, err
+		}
+		report.Queues = append(all.Queues, report.Queues...)
+		all, queues = report, queues[n:]
+	}
+	return all, nil
+}
+
+// post sends a request to a route under /api/restore, and records the states of the queues in the response.
+func (r *run) post(ctx context.Context, path, contentType string, body io.Reader) (report restore.Report, err error) {
+	response, err := r.node.Exchange(ctx, http.MethodPost, path, http.Header{"Content-Type": {contentType}}, body)
+	if refusal, ok := errors.AsType[*control.Refusal](err); ok && (refusal.Code == http.StatusNotFound || refusal.Code == http.StatusMethodNotAllowed) {
+		return report, &control.Refusal{Code: refusal.Code, Reason: "the node does not support restoring backups; upgrade Warren"}
+	} else if err != nil {
+		return report, err
+	}
+	if err := json.Unmarshal(response, &report); err != nil {
+		return report, fmt.Errorf("invalid response from the node: %w", err)
+	}
+	for _, status := range report.Queues {
+		r.status[status.Name] = status
+	}
+	return report, nil
+}
+
+// importDefinitions returns only errors that stop the restore. One invalid entry must not block all messages.
+func (r *run) importDefinitions(ctx context.Context, list []definition) error {
+	if len(list) == 0 {
+		return nil
+	}
+	file, err := encodeDefinitions(list)
+	if err != nil {
+		return err
+	}
+	header := http.Header{"Content-Type": {"application/json"}, "Prefer": {"return=representation"}}
+	response, err := r.node.Exchange(ctx, http.MethodPost, control.Path("definitions")+"?links=paused", header, bytes.NewReader(file))
+	if refusal, ok := errors.AsType[*control.Refusal](err); ok {
+		response = refusal.Body
+	}
+	var report definitions.ImportReport
+	if invalid := json.Unmarshal(response, &report); invalid != nil || err != nil && report.FailedCount == 0 {
+		return fmt.Errorf("import the definitions: %w", cmp.Or(err, invalid))
+	}
+	for _, note := range slices.Concat(report.Warnings, report.Skipped) {
+		r.Warn(note.String())
+	}
+	for _, note := range report.Failed {
+		r.result.Failures = append(r.result.Failures, note.String())
+	}
+	if unlisted := report.FailedCount - len(report.Failed); unlisted > 0 {
+		r.result.Failures = append(r.result.Failures, fmt.Sprintf("%d more definition(s); see the node's log", unlisted))
+	}
+	r.result.Definitions += max(len(list)-report.FailedCount-report.SkippedCount, 0)
+	return nil
+}
+
+// refreshStatus asks what an interrupted restore has loaded.
+func (r *run) refreshStatus(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), statusTimeout)
+	defer cancel()
+	if _, err := r.step(ctx, "check", r.queues); err != nil {
+		r.Warn("cannot query the progress of the restore, so the queues may have more messages than are reported: " + err.Error())
+	}
+}
+
+func (r *run) count() {
+	for _, q := range r.summary.Queues {
+		name := restore.NameOf(&q.Queue)
+		switch status := r.status[name]; {
+		case !r.scope.has(name):
+		case status.State == restore.Complete:
+			r.result.Queues++
+			r.result.Messages += q.Messages()
+			r.result.BodyBytes += q.BodyBytes
+		default:
+			r.result.Incomplete = append(r.result.Incomplete, Incomplete{status, q.Messages()})
+		}
+	}
+}

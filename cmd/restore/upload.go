@@ -1,0 +1,164 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/restore"
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+// keepAliveInterval is how often an upload sends an empty record while it skips a large part of the file. A node
+// closes an upload that is idle for a minute.
+const keepAliveInterval = 10 * time.Second
+
+// loadQueues sends the queues that have begun and are not complete.
+func (r *run) loadQueues(ctx context.Context) error {
+	wanted, records := make(map[restore.Name]bool), uint64(0)
+	for _, q := range r.queues {
+		if r.status[q.Name].State == restore.Partial {
+			wanted[q.Name] = true
+			records += 1 + q.Messages
+		}
+	}
+	if records == 0 {
+		return nil
+	}
+	sending := false
+	report, err := r.upload(ctx, "restoring", func(record backup.Record) (send, last bool) {
+		switch record := record.(type) {
+		case *backup.Queue:
+			sending = wanted[restore.NameOf(record)]
+		case *backup.Message:
+		default:
+			return false, false
+		}
+		if sending {
+			records--
+		}
+		return sending, records == 0
+	})
+	for _, q := range report.Queues {
+		if q.State == restore.Complete && q.Reason != "" {
+			r.Warn(fmt.Sprintf("%v: %s", q.Name, q.Reason))
+		}
+	}
+	return err
+}
+
+// loadMQTT sends the retained messages and sessions in the scope.
+func (r *run) loadMQTT(ctx context.Context) error {
+	records := r.summary.Totals.Retained + r.summary.Totals.Sessions
+	if records == 0 {
+		return nil
+	}
+	report, err := r.upload(ctx, "", func(record backup.Record) (send, last bool) {
+		switch record := record.(type) {
+		case *backup.Retained:
+			send = r.scope.queue == "" && r.scope.has(restore.Name{VHost: record.VHost})
+		case *backup.Session:
+			send = r.scope.has(restore.Name{VHost: record.VHost, Name: mqttstate.QueueName(record.ClientID)})
+		default:
+			return false, false
+		}
+		records--
+		return send, records == 0
+	})
+	r.result.Retained, r.result.Sessions = report.Retained, report.Sessions
+	r.reportMQTT("retained message(s)", report.Retained)
+	r.reportMQTT("session(s)", report.Sessions)
+	return err
+}
+
+func (r *run) reportMQTT(what string, c restore.Counts) {
+	if c.Kept > 0 {
+		r.Warn(fmt.Sprintf("%d existing MQTT %s differ from the backup and were kept; --overwrite replaces them", c.Kept, what))
+	}
+	if c.Failed > 0 {
+		r.result.Failures = append(r.result.Failures, fmt.Sprintf("%d MQTT %s: %s", c.Failed, what, c.Reason))
+	}
+}
+
+// filter decides whether a record is sent, and whether it is the last one that must be read.
+type filter func(backup.Record) (send, last bool)
+
+// upload reads the file again, and sends the chosen records to the node as a backup of their own.
+func (r *run) upload(ctx context.Context, phase string, choose filter) (restore.Report, error) {
+	copying, cancel := context.WithCancel(ctx)
+	defer cancel()
+	body, pipe := io.Pipe()
+	copied := make(chan error, 1)
+	go func() {
+		err := r.copyRecords(&progressReader{ctx: copying, file: r.file, phase: phase, report: r.Progress}, pipe, choose)
+		pipe.CloseWithError(err)
+		copied <- err
+	}()
+	path := fmt.Sprintf("%s?overwrite=%t", control.Path("restore", "messages"), r.Overwrite)
+	report, err := r.post(ctx, path, backup.ContentType, body)
+	cancel()
+	body.Close()
+	if copyErr := <-copied; copyErr != nil && !errors.Is(copyErr, io.ErrClosedPipe) && !errors.Is(copyErr, context.Canceled) && ctx.Err() == nil {
+		return report, fmt.Errorf("read the backup again: %w", copyErr)
+	}
+	return report, err
+}
+
+func (r *run) copyRecords(from io.Reader, to io.Writer, choose filter) error {
+	if _, err := r.file.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	reader, err := backup.NewReader(from)
+	if err != nil {
+		return err
+	}
+	header := reader.Header()
+	if header.ID != r.summary.Header.ID {
+		return errors.New("the file has changed since it was verified")
+	}
+	header.Definitions = nil
+	writer, err := backup.NewWriter(to, header)
+	if err != nil {
+		return err
+	}
+	flushed := time.Now()
+	for send, last := false, false; !last; {
+		record, err := reader.Next()
+		if err != nil {
+			return err
+		}
+		if send, last = choose(record); send {
+			err = writer.Write(record)
+		} else if time.Since(flushed) >= keepAliveInterval {
+			err, flushed = errors.Join(writer.Write(&backup.Omitted{}), writer.Flush()), time.Now()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return writer.Close()
+}
+
+// progressReader reports how far a file was read, unless phase is empty. It fails when ctx ends.
+type progressReader struct {
+	ctx    context.Context
+	file   io.Reader
+	phase  string
+	report func(phase string, offset int64)
+	offset int64
+}
+
+func (p *progressReader) Read(b []byte) (int, error) {
+	if err := p.ctx.Err(); err != nil {
+		return 0, err
+	}
+	n, err := p.file.Read(b)
+	if p.offset += int64(n); p.phase != "" {
+		p.report(p.phase, p.offset)
+	}
+	return n, err
+}
