@@ -372,3 +372,15 @@ func TestSetPropertyChangesNothingElse(t *testing.T) {
 		}
 	}
 }
+
+func TestOneAcknowledgementNeverCoversAHeldMessage(t *testing.T) {
+	s := amqpSource{unacked: []uint64{1, 2, 3, 4, 5, 6, 7}}
+	for _, c := range []struct {
+		tags   []uint64
+		oldest int
+	}{{[]uint64{1, 2, 4}, 2}, {[]uint64{5, 6}, 0}, {[]uint64{3, 7}, 2}} {
+		if got := s.remove(c.tags); got != c.oldest {
+			t.Errorf("remove(%v) = %d, want %d", c.tags, got, c.oldest)
+		}
+	}
+}

@@ -358,7 +358,7 @@ func TestAnImportTellsWhatItChanged(t *testing.T) {
 		"permissions":[{"user":"u","vhost":"v","configure":"","write":".*","read":""}],"topic_permissions":[{"user":"u","vhost":"v","exchange":"x","write":"","read":""}],
 		"global_parameters":[{"name":"g","value":"secret"}],"policies":[{"vhost":"v","name":"p","pattern":"^q","definition":{"max-length":1}}],
 		"parameters":[{"vhost":"v","component":"operator_policy","name":"o","value":{"pattern":"","definition":{"max-length":1}}},
-			{"vhost":"v","component":"vhost-limits","name":"limits","value":{"max-queues":1}},{"vhost":"v","component":"shovel","name":"s","value":{"src-uri":"secret"}}]}`
+			{"vhost":"v","component":"vhost-limits","name":"limits","value":{"max-queues":1}},{"vhost":"v","component":"shovel","name":"s","value":{"src-uri":"amqp://u:secret@h","src-queue":"a","dest-uri":"amqp://"}}]}`
 	lines := []string{
 		"what=user.created user=u tags=administrator", "what=user.limits.set user=u", "what=vhost.created vhost=v", "what=permission.created user=u vhost=v configure=\"\" write=.*",
 		"what=topic.permission.created user=u vhost=v exchange=x", "what=parameter.set component=global name=g", "what=policy.set vhost=v name=p pattern=^q",

@@ -130,7 +130,7 @@ func TestARealExportOfOneVHostIsImported(t *testing.T) {
 	file := read(t, "definitions-plugins-vhost-4.2.5.json")
 	_, report := w.post("/api/definitions/%2F", string(file))
 	wantNotes(t, "failed", report.Failed, `invalid JMS selector`) // the exported binding has none
-	wantNotes(t, "warnings", report.Warnings, `policy "shards"`, `policy "federate"`, `shovel parameter "move"`, `shovel parameter "tap"`,
+	wantNotes(t, "warnings", report.Warnings, `policy "shards"`, `policy "federate"`,
 		`federation-upstream parameter "up"`, `federation-upstream-set parameter "set"`, `federation-upstream-set parameter "empty"`)
 	_, got := w.do("GET /api/definitions/%2F")
 	sameDefinitions(t, withoutReported(t, file, report), []byte(got), sinceThen)
@@ -259,7 +259,7 @@ func TestImportWarningHeadersAreBounded(t *testing.T) {
 	w := newWorld(t)
 	var shovels []string
 	for n := range 100 {
-		shovels = append(shovels, fmt.Sprintf(`{"vhost":"/","component":"shovel","name":"s%d","value":{}}`, n))
+		shovels = append(shovels, fmt.Sprintf(`{"vhost":"/","component":"shovel","name":"s%d","value":%s}`, n, shovelValue(`"src-exchange-key":"k"`)))
 	}
 	warnings := w.warnings(`POST /api/definitions {"parameters":[` + strings.Join(shovels, ",") + `]}`)
 	if len(warnings) > 2*maxWarningBytes || !strings.Contains(warnings, "more warning(s) are in the node's log") {

@@ -24,7 +24,6 @@ func (w *world) warnings(request string) string {
 
 func TestSettingsWithoutEffectAreWarnedOf(t *testing.T) {
 	for request, want := range map[string]string{
-		`PUT /api/parameters/shovel/%2F/s {"value":{"src-uri":"amqp://u:secret@h"}}`:                                          spec.NoShovels,
 		`PUT /api/parameters/federation-upstream/%2F/f {"value":{"uri":"amqp://u:secret@h"}}`:                                 spec.NoFederation,
 		`PUT /api/parameters/federation-upstream-set/%2F/f {"value":[]}`:                                                      spec.NoFederation,
 		`PUT /api/parameters/operator_policy/%2F/p {"value":{"pattern":"","definition":{"ha-mode":"all"}}}`:                   spec.NoMirroring,
@@ -33,10 +32,13 @@ func TestSettingsWithoutEffectAreWarnedOf(t *testing.T) {
 		`PUT /api/policies/%2F/p {"pattern":"","definition":{"shards-per-node":2}}`:                                           spec.NoSharding,
 		`PUT /api/global-parameters/mqtt_default_vhosts {"value":{}}`:                                                         "",
 		`PUT /api/vhosts/v {"tracing":true}`:                                                                                  spec.NoTracer,
-		`POST /api/definitions {"parameters":[{"vhost":"/","component":"shovel","name":"s","value":{"src-uri":"secret"}}]}`:   spec.NoShovels,
 		`POST /api/definitions {"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"federation-upstream":"u"}}]}`: spec.NoFederation,
 		`PUT /api/policies/%2F/p {"pattern":"","definition":{"max-length":1}}`:                                                "",
 		`PUT /api/global-parameters/team {"value":{}}`:                                                                        "",
+
+		`PUT /api/parameters/shovel/%2F/s {"value":` + shovelValue(`"dest-queue":"b"`) + `}`:                                                 "",
+		`PUT /api/parameters/shovel/%2F/s {"value":` + shovelValue(`"src-exchange-key":"k"`) + `}`:                                           "src-exchange-key has no effect",
+		`POST /api/definitions/%2F {"parameters":[{"component":"shovel","name":"s","value":` + shovelValue(`"src-exchange-key":"k"`) + `}]}`: "src-exchange-key has no effect",
 	} {
 		w := newWorld(t)
 		got, log := w.warnings(request), w.log.String()

@@ -9,9 +9,9 @@ import (
 func TestParameters(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
-		{`PUT /api/parameters/shovel/%2F/s {"value":{"src-uri":"amqp://"}}`, 201, ""},
-		{`PUT /api/parameters/shovel/%2F/s {"value":{"src-uri":"amqps://"}}`, 204, ""},
-		{`GET /api/parameters/shovel/%2F/s`, 200, `{"value":{"src-uri":"amqps://"},"vhost":"/","component":"shovel","name":"s"}`},
+		{`PUT /api/parameters/shovel/%2F/s {"value":{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://"}}`, 201, ""},
+		{`PUT /api/parameters/shovel/%2F/s {"value":{"src-uri":"amqps://h","src-queue":"a","dest-uri":"amqp://"}}`, 204, ""},
+		{`GET /api/parameters/shovel/%2F/s`, 200, `{"value":{"dest-uri":"amqp://","src-queue":"a","src-uri":"amqps://h"},"vhost":"/","component":"shovel","name":"s"}`},
 		{`PUT /api/parameters/none/%2F/s {"value":{}}`, 400, `Validation failed\n\ncomponent none not found\n`},
 		{`PUT /api/parameters/policy/%2F/s {"value":{}}`, 400, "policies may not be set using this method"},
 		{`PUT /api/parameters/shovel/%2F/s {}`, 400, "[{key_missing,value}]"},

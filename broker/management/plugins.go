@@ -27,6 +27,9 @@ func Plugins() []Plugin {
 		{"rabbitmq_prometheus", "Prometheus metrics"},
 		{"rabbitmq_random_exchange", "Exchange type x-random"},
 		{"rabbitmq_recent_history_exchange", "Exchange type x-recent-history"},
+		{"rabbitmq_shovel", "Dynamic shovels"},
+		{"rabbitmq_shovel_management", "Shovels in the HTTP API and management UI"},
+		{"rabbitmq_shovel_prometheus", "Prometheus metrics of shovels"},
 		{"rabbitmq_web_dispatch", "HTTP listeners"},
 	}
 }
@@ -44,7 +47,6 @@ func UnsupportedPlugins() (list []Plugin) {
 		{"event_exchange", "there is no amq.rabbitmq.event exchange; use the audit log"},
 		{"exchange_federation federation federation_common federation_management federation_prometheus queue_federation", spec.NoFederation},
 		{"sharding", spec.NoSharding},
-		{"shovel shovel_management shovel_prometheus", spec.NoShovels},
 		{"stream stream_common stream_management", "the stream protocol is not supported; use streams over AMQP 0-9-1"},
 		{"top", "there are no Erlang processes"},
 		{"tracing", spec.NoTracer},

@@ -41,6 +41,7 @@ func (s *Server) routes() {
 	s.scheduleRoutes()
 	s.clientRoutes()
 	s.mqttRoutes()
+	s.shovelRoutes()
 	s.linkRoutes()
 	s.pluginRoutes()
 }
@@ -276,7 +277,7 @@ func (s *Server) clientRoutes() {
 // pluginRoutes are RabbitMQ's plugins', of which there are none here.
 func (s *Server) pluginRoutes() {
 	s.handle(get, "/api/extensions", manager, nothing)
-	for _, path := range []string{"/api/shovels", "/api/federation-links"} {
+	for _, path := range []string{"/api/federation-links"} {
 		s.handle(get, path, monitor, nothing)
 		s.handle(get, path+"/{vhost}", monitor, nothing)
 	}

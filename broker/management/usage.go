@@ -172,7 +172,8 @@ var usages = []usage{
 	{routes: "GET /api/policies/{vhost}/{name} /api/operator-policies/{vhost}/{name}", answer: policyJSON{}},
 	{routes: "PUT /api/policies/{vhost}/{name} /api/operator-policies/{vhost}/{name}", body: policyBody},
 	{routes: "GET /api/parameters /api/parameters/{component} /api/parameters/{component}/{vhost}", query: listing, answer: []parameterJSON{}},
-	{routes: "GET /api/parameters/{component}/{vhost}/{name}", answer: parameterJSON{}},
+	{routes: "GET /api/parameters/{component}/{vhost}/{name} /api/shovels/vhost/{vhost}/{name}", answer: parameterJSON{}},
+	{routes: "GET /api/shovels /api/shovels/{vhost}", query: listing, answer: []map[string]any{}},
 	{routes: "PUT /api/parameters/{component}/{vhost}/{name} /api/global-parameters/{name}", body: "value:any!"},
 	{routes: "GET /api/global-parameters", query: listing, answer: []globalJSON{}},
 	{routes: "GET /api/global-parameters/{name}", answer: globalJSON{}},
@@ -201,7 +202,7 @@ var usages = []usage{
 	{routes: "GET /api/feature-flags", query: listing, answer: []featureJSON{}},
 	{routes: "GET /api/deprecated-features /api/deprecated-features/used", query: listing, answer: []deprecatedJSON{}},
 	{
-		routes: "GET /api/extensions /api/shovels /api/shovels/{vhost} /api/federation-links /api/federation-links/{vhost}",
+		routes: "GET /api/extensions /api/federation-links /api/federation-links/{vhost}",
 		query:  listing, answer: []any{},
 	},
 }

@@ -11,6 +11,7 @@ import (
 // workerProviders returns the implementations of shovels and federation links.
 func (n *Node) workerProviders(broker *core.Broker) map[worker.Kind]worker.Provider {
 	providers := make(map[worker.Kind]worker.Provider)
+	providers[worker.Shovel] = n.shovelProvider()
 	return providers
 }
 

@@ -42,7 +42,9 @@ var mayImport = map[string][]string{
 	"broker/transient": {
 		"broker/queue", "broker/leader", "broker/transient",
 	},
-	"broker/management/spec":        {"broker/auth", "broker/pattern", "broker/policy", "broker/topology"},
+	"broker/forward":                {"broker/amqpclient", "broker/wire"},
+	"broker/shovel":                 {"broker/amqpclient", "broker/forward", "broker/policy", "broker/topology", "broker/wire", "broker/worker"},
+	"broker/management/spec":        {"broker/auth", "broker/pattern", "broker/policy", "broker/shovel", "broker/topology"},
 	"broker/management/audit":       {"broker/auth", "broker/policy", "broker/topology"},
 	"broker/management/definitions": {"broker/auth", "broker/management/audit", "broker/management/spec", "broker/policy", "broker/topology"},
 

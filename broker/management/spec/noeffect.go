@@ -9,7 +9,6 @@ import (
 // Warren stores some of RabbitMQ's parameters and policy keys without acting on them, so that
 // definitions survive a round trip. These tables give the reason that the caller is warned with.
 const (
-	NoShovels        = "shovels are not supported, so no messages are moved"
 	NoFederation     = "federation is not supported, so no messages are federated"
 	NoSharding       = "the sharding plugin is not supported; declare the queues and bind them to the x-modulus-hash exchange"
 	NoMirroring      = "durable queues are always replicated, and non-durable queues never are"
@@ -19,7 +18,7 @@ const (
 
 var (
 	inactiveComponents = map[string]string{
-		"shovel": NoShovels, "federation": NoFederation, "federation-upstream": NoFederation, "federation-upstream-set": NoFederation,
+		"federation": NoFederation, "federation-upstream": NoFederation, "federation-upstream-set": NoFederation,
 	}
 
 	inactivePolicyKeys = []struct{ keys, reason string }{
@@ -57,6 +56,9 @@ func PolicyWarnings(definition map[string]any) (warnings []string) {
 func ParameterWarnings(x topology.Parameter) []string {
 	if x.Component == OperatorPolicyComponent {
 		return PolicyWarnings(ObjectOf(ObjectOf(x.Value)["definition"]))
+	}
+	if x.Component == topology.ShovelComponent {
+		return shovelWarnings(x)
 	}
 	return storedOnly(inactiveComponents[x.Component])
 }

@@ -22,6 +22,8 @@ func ParameterCommand(x topology.Parameter) (topology.Command, string) {
 	switch {
 	case x.Component == "policy":
 		return nil, "policies may not be set using this method"
+	case x.Component == topology.ShovelComponent:
+		return shovelCommand(x)
 	case x.Component == OperatorPolicyComponent && isObject:
 		rule, reason := Policy(x.Name, value)
 		if reason == "" {

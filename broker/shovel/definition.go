@@ -1,0 +1,186 @@
+// Package shovel implements RabbitMQ's dynamic shovels. It validates a shovel's runtime parameter and connects the
+// two ends. Package worker decides where a shovel runs, and package forward moves the messages.
+package shovel
+
+import (
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+const (
+	amqp091 = "amqp091"
+	amqp10  = "amqp10"
+	local   = "local"
+
+	defaultReconnectDelay = 5 * time.Second
+	maxReconnectSeconds   = 365 * 24 * 60 * 60
+)
+
+// Values of Definition.deleteAfter that are not counts.
+const (
+	never       = -1
+	queueLength = -2
+)
+
+// ErrAMQP10 is the error for a shovel with an AMQP 1.0 end.
+var ErrAMQP10 = errors.New("shovels with the protocol amqp10 are not supported; use amqp091 or local")
+
+// Definition is a validated shovel parameter.
+type Definition struct {
+	// Warnings name the keys that have no effect in this combination.
+	Warnings []string
+
+	source, destination end
+	consumerArguments   wire.Table
+	prefetch            int
+	deleteAfter         int64
+
+	properties                      []property
+	forwardHeaders, timestampHeader bool
+	keepUnroutable                  bool
+
+	ackMode               forward.AckMode
+	reconnectDelay        time.Duration
+	messageRate, byteRate float64
+}
+
+// end is the source or the destination. Nil means that a key was not given.
+type end struct {
+	prefix               string // of its keys
+	protocol             string
+	uris                 []amqpclient.URI
+	queue, exchange, key *string
+	queueArguments       wire.Table
+	predeclared          *bool
+}
+
+// Parse validates the value of a shovel parameter. The error lists one problem per line, in RabbitMQ's words where
+// RabbitMQ has the same check, and never quotes a URI.
+func Parse(name string, value any) (*Definition, error) {
+	f := newFields(name, value)
+	if f.err() != nil {
+		return nil, f.err()
+	}
+	d := &Definition{source: parseEnd(f, "src"), destination: parseEnd(f, "dest")}
+	if d.source.protocol == amqp10 || d.destination.protocol == amqp10 {
+		return nil, ErrAMQP10
+	}
+	d.parseSource(f)
+	d.parseDestination(f)
+
+	d.ackMode, _ = forward.ParseAckMode(f.enum("ack-mode", "on-confirm", "on-publish", "no-ack"))
+	d.reconnectDelay = defaultReconnectDelay
+	if seconds, ok := f.number("reconnect-delay", maxReconnectSeconds); ok {
+		d.reconnectDelay = time.Duration(seconds * float64(time.Second))
+	}
+	d.messageRate, _ = f.number("max-message-rate", math.MaxInt64)
+	d.byteRate, _ = f.number("max-byte-rate", math.MaxInt64)
+	f.boolean("internal")      // protects the shovel from deletion through the API of shovels
+	f.object("internal_owner") // only names the owner of a protected shovel
+
+	if d.ackMode == forward.NoAck && d.deleteAfter >= 0 {
+		f.fail("Cannot specify 'no-ack' and numerical 'delete-after'")
+	}
+	if d.ackMode != forward.OnConfirm && d.keepUnroutable {
+		f.fail("on-unroutable can be keep only if ack-mode is on-confirm")
+	}
+	f.rejectUnknown()
+	if f.err() != nil {
+		return nil, f.err()
+	}
+	d.Warnings = f.warnings
+	return d, nil
+}
+
+func parseEnd(f *fields, prefix string) end {
+	e := end{
+		prefix: prefix, protocol: f.enum(prefix+"-protocol", amqp091, local, amqp10), uris: f.uris(prefix + "-uri"),
+		queue: f.shortString(prefix + "-queue"), exchange: f.shortString(prefix + "-exchange"), key: f.shortString(prefix + "-exchange-key"),
+		queueArguments: f.table(prefix + "-queue-args"), predeclared: f.boolean(prefix + "-predeclared"),
+	}
+	if e.queue != nil && e.exchange != nil {
+		f.fail("Cannot specify '%s-exchange' and '%[1]s-queue'", prefix)
+	}
+	if e.queue != nil && *e.queue == "" {
+		f.fail("%s-queue must not be empty", prefix)
+	}
+	if e.protocol == local && slices.ContainsFunc(e.uris, func(u amqpclient.URI) bool { return !u.Local() }) {
+		f.fail("%s-uri must have no host if %[1]s-protocol is local; use amqp:///VHOST", prefix)
+	}
+	if e.queue != nil && e.key != nil && *e.key != "" {
+		f.warn("%s-exchange-key has no effect with %[1]s-queue", prefix)
+	}
+	if len(e.queueArguments) > 0 && (e.queue == nil || isTrue(e.predeclared)) {
+		f.warn("%s-queue-args has no effect unless the shovel declares %[1]s-queue", prefix)
+	}
+	return e
+}
+
+func (d *Definition) parseSource(f *fields) {
+	if !f.has("src-queue") && !f.has("src-exchange") {
+		f.fail("Must specify 'src-exchange' or 'src-queue'")
+	}
+	if d.source.exchange != nil && d.source.key == nil {
+		d.source.key = new("")
+	}
+	d.consumerArguments = f.table("src-consumer-args")
+	if n, ok := f.integer(f.either("src-", "prefetch-count"), math.MaxUint16); ok {
+		if d.prefetch = int(n); n == 0 {
+			d.prefetch = math.MaxUint16 // RabbitMQ's 0 means no limit
+		}
+	}
+
+	key := f.either("src-", "delete-after")
+	value, given := f.take(key)
+	switch n, isCount := value.(int64); {
+	case !given || value == "never":
+		d.deleteAfter = never
+	case value == "queue-length":
+		d.deleteAfter = queueLength
+	case isCount && n >= 0:
+		d.deleteAfter = n
+	default:
+		d.deleteAfter = never
+		f.fail(`%s should be a number greater than or equal to 0, "never" or "queue-length", actually was %s`, key, show(value))
+	}
+}
+
+func (d *Definition) parseDestination(f *fields) {
+	d.forwardHeaders = isTrue(f.boolean(f.either("dest-", "add-forward-headers")))
+	d.timestampHeader = isTrue(f.boolean(f.either("dest-", "add-timestamp-header")))
+	d.keepUnroutable = f.enum("on-unroutable", "drop", "keep") == "keep"
+	key := f.either("dest-", "publish-properties")
+	if object := f.object(key); object != nil {
+		nested := newFields(key, object)
+		d.properties = parseProperties(nested)
+		f.problems = append(f.problems, nested.problems...)
+	}
+}
+
+func isTrue(b *bool) bool { return b != nil && *b }
+
+// LocalVHosts returns the virtual hosts of this cluster that the shovel connects to through URIs without a host.
+func (d *Definition) LocalVHosts() (vhosts []string) {
+	for _, u := range slices.Concat(d.source.uris, d.destination.uris) {
+		if u.Local() {
+			vhosts = append(vhosts, u.VHost())
+		}
+	}
+	return vhosts
+}
+
+// describe adds the end's status fields to info.
+func (e *end) describe(info map[string]any) {
+	info[e.prefix+"_protocol"], info[e.prefix+"_uri"] = e.protocol, e.uris[0].String()
+	for name, value := range map[string]*string{"_queue": e.queue, "_exchange": e.exchange, "_exchange_key": e.key} {
+		if value != nil {
+			info[e.prefix+name] = *value
+		}
+	}
+}

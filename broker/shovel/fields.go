@@ -1,0 +1,217 @@
+package shovel
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// fields reads the keys of a JSON object and collects their problems. It never changes the object.
+type fields struct {
+	name               string
+	values             map[string]any
+	read               map[string]bool
+	problems, warnings []string
+}
+
+func newFields(name string, value any) *fields {
+	f := &fields{name: name, read: make(map[string]bool)}
+	var ok bool
+	if f.values, ok = value.(map[string]any); !ok {
+		f.wrongType(name, "an object", value)
+	}
+	return f
+}
+
+func (f *fields) fail(format string, args ...any) {
+	f.problems = append(f.problems, fmt.Sprintf(format, args...))
+}
+
+func (f *fields) warn(format string, args ...any) {
+	f.warnings = append(f.warnings, fmt.Sprintf(format, args...))
+}
+
+func (f *fields) wrongType(key, want string, value any) {
+	f.fail("%s should be %s, actually was %s", key, want, show(value))
+}
+
+func (f *fields) err() error {
+	if f.problems == nil {
+		return nil
+	}
+	return errors.New(strings.Join(f.problems, "\n"))
+}
+
+// show formats a value for an error. It hides anything that could hold a misplaced URI.
+func show(value any) string {
+	switch v := value.(type) {
+	case []any:
+		return "a list"
+	case map[string]any:
+		return "an object"
+	case string:
+		if len(v) > 64 || strings.ContainsAny(v, ":@=") {
+			return "a string"
+		}
+	}
+	return policy.Term(value)
+}
+
+func (f *fields) has(key string) bool {
+	_, ok := f.values[key]
+	return ok
+}
+
+func (f *fields) take(key string) (any, bool) {
+	f.read[key] = true
+	value, ok := f.values[key]
+	return value, ok
+}
+
+// either returns the key to read for a setting whose old name has no prefix.
+func (f *fields) either(prefix, old string) string {
+	if !f.has(prefix + old) {
+		return old
+	}
+	if _, both := f.take(old); both {
+		f.warn("%s has no effect, because %s%[1]s is set", old, prefix)
+	}
+	return prefix + old
+}
+
+func (f *fields) rejectUnknown() {
+	var unknown []string
+	for _, key := range slices.Sorted(maps.Keys(f.values)) {
+		if !f.read[key] {
+			unknown = append(unknown, "{"+show(key)+","+show(f.values[key])+"}")
+		}
+	}
+	if unknown != nil {
+		f.fail("Unrecognised terms [%s] in %s", strings.Join(unknown, ","), f.name)
+	}
+}
+
+// typed returns a key's value, or nil if it is missing or not a T.
+func typed[T any](f *fields, key, want string) *T {
+	value, given := f.take(key)
+	if v, ok := value.(T); ok {
+		return &v
+	}
+	if given {
+		f.wrongType(key, want, value)
+	}
+	return nil
+}
+
+func (f *fields) boolean(key string) *bool { return typed[bool](f, key, "boolean") }
+
+func (f *fields) shortString(key string) *string {
+	s := typed[string](f, key, "binary")
+	if s != nil && len(*s) > math.MaxUint8 {
+		f.fail("%s should be less than 255 bytes, actually was %d", key, len(*s))
+	}
+	return s
+}
+
+// enum returns the key's value, or the first choice.
+func (f *fields) enum(key string, choices ...string) string {
+	s := typed[string](f, key, "binary")
+	if s == nil {
+		return choices[0]
+	}
+	if !slices.Contains(choices, *s) {
+		f.wrongType(key, `one of [<<"`+strings.Join(choices, `">>,<<"`)+`">>]`, *s)
+	}
+	return *s
+}
+
+func (f *fields) number(key string, limit int64) (n float64, ok bool) {
+	value, given := f.take(key)
+	switch v := value.(type) {
+	case int64:
+		n, ok = float64(v), true
+	case float64:
+		n, ok = v, true
+	}
+	if given && !ok {
+		f.wrongType(key, "a number", value)
+	} else if !(n >= 0 && n <= float64(limit)) {
+		f.wrongType(key, fmt.Sprintf("between 0 and %d", limit), value)
+		return 0, false
+	}
+	return n, ok
+}
+
+func (f *fields) integer(key string, limit int64) (int64, bool) {
+	n, ok := f.number(key, limit)
+	if n != math.Trunc(n) {
+		f.wrongType(key, "an integer", n)
+	}
+	return int64(n), ok
+}
+
+// object accepts an empty list too, which is how Erlang programs write an empty object.
+func (f *fields) object(key string) map[string]any {
+	value, given := f.take(key)
+	object, ok := value.(map[string]any)
+	if list, isList := value.([]any); given && !ok && (!isList || len(list) > 0) {
+		f.wrongType(key, "an object", value)
+	}
+	return object
+}
+
+func (f *fields) table(key string) wire.Table {
+	table := fieldValue(f.object(key)).(wire.Table)
+	if _, err := wire.AppendTable(nil, table); err != nil {
+		f.fail("%s is not a valid field table: %v", key, err)
+	}
+	return table
+}
+
+// fieldValue converts a JSON value to a value of a field table.
+func fieldValue(value any) any {
+	switch v := value.(type) {
+	case map[string]any:
+		table := make(wire.Table, len(v))
+		for key, element := range v {
+			table[key] = fieldValue(element)
+		}
+		return table
+	case []any:
+		array := make([]any, len(v))
+		for i, element := range v {
+			array[i] = fieldValue(element)
+		}
+		return array
+	}
+	return value
+}
+
+func (f *fields) uris(key string) (uris []amqpclient.URI) {
+	value, given := f.take(key)
+	list, isList := value.([]any)
+	switch {
+	case !given:
+		f.fail("Key %q not found in %s", key, f.name)
+	case !isList:
+		list = []any{value}
+	case len(list) == 0:
+		f.fail("%s must not be an empty list", key)
+	}
+	for _, element := range list {
+		text, _ := element.(string)
+		if u, err := amqpclient.ParseURI(text); err != nil {
+			f.fail("%s: %v", key, err)
+		} else {
+			uris = append(uris, u)
+		}
+	}
+	return uris
+}

@@ -1,0 +1,203 @@
+package shovel
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/broker/worker"
+)
+
+// disconnectTimeout is short, because the acknowledgements are already safe when the source connection is closed.
+const disconnectTimeout = 200 * time.Millisecond
+
+// Provider runs shovels for the worker supervisor.
+type Provider struct {
+	Client      amqpclient.Config
+	ClusterName func() string
+	Predeclared bool // the default of src-predeclared and dest-predeclared
+}
+
+// Specs lists all shovels, including malformed ones.
+func (p *Provider) Specs(t *topology.Topology) (specs []worker.Spec) {
+	for _, x := range t.Parameters() {
+		if x.Component != topology.ShovelComponent {
+			continue
+		}
+		spec := worker.Spec{Key: worker.Key{Kind: worker.Shovel, VHost: x.VHost, Name: x.Name}, Parameter: x.Name, Info: map[string]any{}}
+		if d, err := Parse(x.Name, x.Value); err != nil {
+			spec.Err = errors.New("invalid definition: " + strings.ReplaceAll(err.Error(), "\n", "; "))
+		} else {
+			spec.Definition, spec.ReconnectDelay = d, d.reconnectDelay
+			d.source.describe(spec.Info)
+			d.destination.describe(spec.Info)
+		}
+		specs = append(specs, spec)
+	}
+	return specs
+}
+
+// attempt is one run of a shovel, which lasts as long as its source connection.
+type attempt struct {
+	*Definition
+	provider *Provider
+	key      worker.Key
+	handle   *worker.Handle
+
+	clusterName string
+	progress    *progress // nil unless the shovel deletes itself
+
+	// Only the forwarding goroutine writes these, so it reads them without the lock.
+	mu                        sync.Mutex
+	sourceURI, destinationURI string
+	stats                     forward.Stats
+}
+
+// Run connects a shovel and forwards messages until ctx ends, the source fails or the shovel has finished.
+func (p *Provider) Run(ctx context.Context, spec worker.Spec, h *worker.Handle) error {
+	a := &attempt{Definition: spec.Definition.(*Definition), provider: p, key: spec.Key, handle: h, clusterName: p.ClusterName()}
+	conn, err := a.dial(ctx, &a.source, &a.sourceURI)
+	if err != nil {
+		return fmt.Errorf("source: %w", err)
+	}
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), disconnectTimeout)
+		defer cancel()
+		forward.Disconnect(ctx, conn)
+	}()
+	queue, err := a.sourceQueue(ctx, conn)
+	if err != nil {
+		return fmt.Errorf("source: %w", err)
+	}
+
+	from := forward.FromQueue(conn, forward.Subscription{Queue: queue.Queue, Arguments: a.consumerArguments})
+	to := forward.ToDialed(a.connectDestination, a.destination.queue != nil)
+	cfg := forward.Config{
+		AckMode: a.ackMode, Prefetch: a.prefetch, MessageRate: a.messageRate, ByteRate: a.byteRate, KeepUnroutable: a.keepUnroutable,
+		ReconnectDelay: a.reconnectDelay, UrgentCauses: []error{worker.ErrFenced, worker.ErrShutdown},
+		Rewrite: a.rewrite, Report: a.report,
+	}
+	if a.deleteAfter != never {
+		if a.progress, err = newProgress(a, conn, queue); err != nil {
+			return err
+		}
+	}
+	h.Observe(a.observe)
+	if a.progress != nil {
+		return a.progress.run(ctx, from, to, cfg)
+	}
+	_, err = forward.Run(ctx, from, to, cfg)
+	return err
+}
+
+// dial tries the end's URIs in random order, and records the one that it connects to.
+func (a *attempt) dial(ctx context.Context, e *end, connected *string) (*amqpclient.Conn, error) {
+	cfg := a.provider.Client
+	cfg.Name = "Shovel " + a.key.Name
+	var failures []string
+	for _, i := range rand.Perm(len(e.uris)) {
+		uri := e.uris[i]
+		cfg.TrustUserID = uri.User() == ""
+		conn, err := amqpclient.Dial(ctx, uri, cfg)
+		if err == nil {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			*connected = uri.String()
+			return conn, nil
+		}
+		failures = append(failures, err.Error())
+	}
+	return nil, errors.New(strings.Join(failures, "; "))
+}
+
+func (a *attempt) ensureQueue(ctx context.Context, conn *amqpclient.Conn, e *end) (*wire.QueueDeclareOk, error) {
+	predeclared := *cmp.Or(e.predeclared, &a.provider.Predeclared)
+	return forward.EnsureQueue(ctx, conn, *e.queue, !predeclared, e.queueArguments)
+}
+
+// sourceQueue returns the queue to consume from. For an exchange, it is an exclusive queue of conn.
+func (a *attempt) sourceQueue(ctx context.Context, conn *amqpclient.Conn) (*wire.QueueDeclareOk, error) {
+	e := &a.source
+	if e.queue != nil {
+		return a.ensureQueue(ctx, conn, e)
+	}
+	queue, err := forward.Call[*wire.QueueDeclareOk](ctx, conn, &wire.QueueDeclare{Exclusive: true})
+	if err == nil {
+		_, err = forward.Call[*wire.QueueBindOk](ctx, conn, &wire.QueueBind{Queue: queue.Queue, Exchange: *e.exchange, RoutingKey: *e.key})
+	}
+	return queue, err
+}
+
+// connectDestination connects and checks the queue or exchange, so that nothing is consumed that cannot be published.
+func (a *attempt) connectDestination(ctx context.Context) (*amqpclient.Conn, error) {
+	e := &a.destination
+	conn, err := a.dial(ctx, e, &a.destinationURI)
+	if err != nil {
+		return nil, err
+	}
+	if e.queue != nil {
+		_, err = a.ensureQueue(ctx, conn, e)
+	} else if e.exchange != nil && *e.exchange != "" {
+		_, err = forward.Call[*wire.ExchangeDeclareOk](ctx, conn, &wire.ExchangeDeclare{Exchange: *e.exchange, Passive: true})
+	}
+	if err != nil {
+		forward.Disconnect(ctx, conn)
+		return nil, err
+	}
+	return conn, nil
+}
+
+func (a *attempt) report(s forward.Stats) {
+	a.mu.Lock()
+	before := a.stats
+	a.stats = s
+	a.mu.Unlock()
+	a.handle.Running()
+	if s.State == forward.Reconnecting && s.Reason != before.Reason {
+		a.handle.Logger().Warn("shovel lost its destination; reconnecting", "error", s.Reason)
+	} else if s.State != forward.Reconnecting && before.State == forward.Reconnecting {
+		a.handle.Logger().Info("shovel reconnected to its destination")
+	}
+	if before.Dropped == 0 && s.Dropped > 0 {
+		a.handle.Logger().Warn("shovel is dropping unroutable messages; bind a queue at the destination, or set on-unroutable to keep")
+	}
+}
+
+func (a *attempt) observe() worker.Stats {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	s := a.stats
+	stats := worker.Stats{Forwarded: uint64(s.Forwarded), Pending: uint64(s.Pending), Details: map[string]any{"src_uri": a.sourceURI, "dropped": s.Dropped}}
+	if a.destinationURI != "" {
+		stats.Details["dest_uri"] = a.destinationURI
+	}
+	if a.progress != nil {
+		remaining := max(0, a.progress.remaining-s.Acked)
+		stats.Details["remaining"], stats.Details["remaining_unacked"] = remaining, max(0, remaining-int64(s.Pending))
+	}
+	switch s.State {
+	case forward.Blocked:
+		stats.Blocked, stats.Details["reason"] = "blocked", s.Reason
+	case forward.Retrying:
+		stats.Blocked, stats.Details["reason"] = "flow", s.Reason
+	case forward.Reconnecting:
+		stats.Failure = s.Reason
+	}
+	return stats
+}
+
+// acked returns the number of messages that this attempt has settled at the source.
+func (a *attempt) acked() int64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.stats.Acked
+}

@@ -1,0 +1,123 @@
+package shovel
+
+import (
+	"encoding/binary"
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// property is one entry of dest-publish-properties, encoded as on the wire.
+type property struct {
+	flag  wire.PropertyFlags
+	value []byte
+}
+
+// propertyNames are in the order of the property flags. Headers cannot be overridden.
+var propertyNames = []string{
+	"content_type", "content_encoding", "", "delivery_mode", "priority", "correlation_id", "reply_to",
+	"expiration", "message_id", "timestamp", "type", "user_id", "app_id", "cluster_id",
+}
+
+func parseProperties(f *fields) (properties []property) {
+	for i, name := range propertyNames {
+		switch flag := wire.HasContentType >> i; flag {
+		case wire.HasHeaders:
+		case wire.HasDeliveryMode, wire.HasPriority:
+			if n, ok := f.integer(name, math.MaxUint8); ok {
+				properties = append(properties, property{flag, []byte{byte(n)}})
+			}
+		case wire.HasTimestamp:
+			if n, ok := f.integer(name, 1<<53); ok {
+				properties = append(properties, property{flag, binary.BigEndian.AppendUint64(nil, uint64(n))})
+			}
+		default:
+			s := f.shortString(name)
+			if s == nil {
+				continue
+			}
+			if _, err := strconv.ParseUint(*s, 10, 63); err != nil && flag == wire.HasExpiration {
+				f.wrongType(name, "a number of milliseconds in a string", *s) // every broker would refuse the messages
+			}
+			properties = append(properties, property{flag, append([]byte{byte(len(*s))}, *s...)})
+		}
+	}
+	f.rejectUnknown()
+	return properties
+}
+
+// rewrite applies the destination's keys to a message. Whatever no key names stays as it is, byte for byte.
+func (a *attempt) rewrite(m *forward.Message) error {
+	to := &a.destination
+	if to.exchange != nil {
+		m.Exchange = *to.exchange
+	}
+	if to.key != nil {
+		m.RoutingKey = *to.key
+	}
+	if to.queue != nil {
+		m.Exchange, m.RoutingKey = "", *to.queue
+	}
+	for _, p := range a.properties {
+		m.Properties = forward.SetProperty(m.Properties, p.flag, p.value)
+	}
+	if !a.forwardHeaders && !a.timestampHeader {
+		return nil
+	}
+	pieces, err := wire.SplitProperties(m.Properties)
+	if err != nil {
+		return err
+	}
+	if err := a.addHeaders(&pieces); err != nil {
+		return err
+	}
+	m.Properties, err = pieces.Join(nil)
+	return err
+}
+
+func (a *attempt) addHeaders(p *wire.PropertyPieces) error {
+	long := func(n int64) []byte { return binary.BigEndian.AppendUint64([]byte{'l'}, uint64(n)) }
+	if a.destination.protocol == local {
+		// RabbitMQ's local shovels set annotations, which an AMQP 0-9-1 consumer sees as these headers.
+		if a.forwardHeaders {
+			for _, e := range a.hop()[:3] {
+				p.SetHeader("x-opt-"+e.Key, e.Value)
+			}
+		}
+		if a.timestampHeader {
+			p.SetHeader("x-opt-shovelled-timestamp", long(time.Now().UnixMilli()))
+		}
+		return nil
+	}
+	if a.timestampHeader {
+		p.SetHeader("x-shovelled-timestamp", long(time.Now().Unix()))
+	}
+	if a.forwardHeaders {
+		return forward.PrependTable(p, "x-shovelled", a.hop())
+	}
+	return nil
+}
+
+// hop returns this shovel's entry in the header x-shovelled.
+func (a *attempt) hop() (table []wire.Entry) {
+	add := func(key string, value *string) {
+		if value != nil {
+			table = append(table, wire.Entry{Key: key, Value: wire.AppendLongstr(nil, *value)})
+		}
+	}
+	add("shovelled-by", &a.clusterName)
+	add("shovel-type", new("dynamic"))
+	add("shovel-name", &a.key.Name)
+	add("shovel-vhost", &a.key.VHost)
+	add("src-uri", &a.sourceURI)
+	add("dest-uri", &a.destinationURI)
+	for _, e := range []*end{&a.source, &a.destination} {
+		add(e.prefix+"-exchange", e.exchange)
+		add(e.prefix+"-exchange-key", e.key)
+		add(e.prefix+"-queue", e.queue)
+	}
+	return table
+}

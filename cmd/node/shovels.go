@@ -1,0 +1,16 @@
+package node
+
+import (
+	"github.com/warrenmq/warren/broker/shovel"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+func (n *Node) shovelProvider() *shovel.Provider {
+	return &shovel.Provider{
+		Client: n.linkDialing(),
+		ClusterName: func() (name string) {
+			n.meta.View(func(t *topology.Topology) { name = t.ClusterName(n.cfg.ClusterName) })
+			return name
+		},
+	}
+}
