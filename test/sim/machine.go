@@ -11,6 +11,7 @@ import (
 	"net"
 	"path"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -348,6 +349,9 @@ func (p *process) dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	if strings.HasSuffix(addr, amqpPort) { // a shovel or federation link
+		return nc, nil
 	}
 	return newRPCConn(nc, &p.machine.c.delays), nil
 }
