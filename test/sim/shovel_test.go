@@ -26,7 +26,9 @@ func (c shovelScript) up() *Machine {
 	return c.Machines[slices.IndexFunc(c.Machines, func(m *Machine) bool { return m.Node() != nil })]
 }
 
-func (c shovelScript) get(m *Machine, path string, v any) { (&Script{tb: c.t}).api(m, "GET", path, "", v) }
+func (c shovelScript) get(m *Machine, path string, v any) {
+	(&Script{tb: c.t}).api(m, "GET", path, "", v)
+}
 
 // define sets the parameter. Later keys override the defaults.
 func (c shovelScript) define(keys string) {
