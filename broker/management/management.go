@@ -11,6 +11,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -100,6 +101,7 @@ type Config struct {
 	Observer    Observer      // of what it serves
 	Local       Local
 	MQTT        MQTT             // optional
+	Capture     CaptureFunc      // for backups; optional
 	Restore     *restore.Service // optional
 	// Workers returns the supervisor of shovels and federation links, or nil while the node starts. It is optional.
 	Workers func() *worker.Supervisor
@@ -192,9 +194,9 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// ServeHTTP answers a request within the bound of its time; a stream of events has none.
+// ServeHTTP handles a request within Config.Timeout. Event streams, backups and restores have no time limit.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Path == eventsPath || r.URL.Path == restoreMessagesPath {
+	if r.URL.Path == eventsPath || strings.TrimSuffix(r.URL.Path, "/") == backupPath || r.URL.Path == restoreMessagesPath {
 		s.router.ServeHTTP(w, r)
 		return
 	}

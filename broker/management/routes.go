@@ -197,6 +197,7 @@ func (s *Server) definitionRoutes() {
 		s.handle(get, path, administrator, s.exportDefinitions)
 		s.handle(post, path, administrator, s.importDefinitions)
 	}
+	s.handle(get, backupPath, administrator, s.getBackup)
 }
 
 func (s *Server) queueRoutes() {

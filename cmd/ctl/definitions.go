@@ -23,6 +23,7 @@ func definitionCommands() []*command {
 		f.StringVar(&vhost, "only-vhost", "", "use the single-virtual-host format, which has only the exchanges, queues, bindings, policies and parameters of this virtual host") // RabbitMQ ignores --vhost here
 	}
 	return []*command{
+		backupCommand(),
 		{
 			use: "export_definitions <file_path | \"-\"> [--format <json | erlang>]", minArgs: 1, maxArgs: 1, section: definitions, tools: inCtl, defaultTimeout: 300,
 			short: "Exports users, virtual hosts, permissions, policies, queues, exchanges and bindings to a JSON file (- for standard output)",

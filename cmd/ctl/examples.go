@@ -19,6 +19,7 @@ func exampleArguments() map[string][]string {
 		"consume_event_stream":         {"--pattern '^queue' --duration 60"},
 		"declare_binding":              {"events orders --routing-key 'order.#'"},
 		"declare_exchange":             {"events --type topic"},
+		"backup":                       {"warren.backup", "--vhost shop shop.backup", "--verify warren.backup"},
 		"declare_queue":                {`orders --type quorum --arguments '{"x-max-length":10000}'`},
 		"delete_binding":               {"events orders --routing-key 'order.#'"},
 		"delete_member":                {"orders n1"},

@@ -67,7 +67,7 @@ var mayImport = map[string][]string{
 	"cluster/membership": {"cluster/membership", "cluster/security"},
 	"cluster/placement":  {},
 	"cluster": {
-		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/filter", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/mqttstate", "broker/quota", "broker/workerstate",
+		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/filter", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/backup", "broker/mqttstate", "broker/quota", "broker/workerstate",
 	},
 	"cmd/datadir": {"cluster/log", "cluster/group", "cluster/meta"},
 	"cmd/process": {},
@@ -157,7 +157,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages hold no clock, no socket, no file and no goroutine's tools.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"broker/filter", "broker/selector", "broker/selector/jms", "broker/wire", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
+	pure := []string{"broker/backup", "broker/filter", "broker/selector", "broker/selector/jms", "broker/wire", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
 	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall"}
 	for _, pkg := range pure {
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))

@@ -1,0 +1,277 @@
+package management
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+const (
+	backupPath = "/api/warren/backup"
+	// backupStall is how long a client may leave a block unread. The cluster cannot free disk space meanwhile.
+	backupStall = 2 * time.Minute
+)
+
+// CaptureFunc captures replicated queues with everything that was confirmed before the call. The Capture is usable
+// until ctx ends.
+type CaptureFunc func(ctx context.Context, queues []*topology.Queue) (Capture, error)
+
+// Capture is a point-in-time copy of queues.
+type Capture interface {
+	// Size returns the number of messages and the approximate size of their bodies.
+	Size() (messages, bytes uint64)
+	// Read emits a section for each queue. A queue that was not captured is empty.
+	Read(queues []*topology.Queue, emit func(backup.Record) error) error
+	Close()
+}
+
+// backupScope selects the messages of a backup. An empty field selects all.
+type backupScope struct{ vhost, queue string }
+
+// backupContents is what a scope selects from the definitions.
+type backupContents struct {
+	vhosts  []string
+	queues  []*topology.Queue
+	omitted []*backup.Omitted
+}
+
+func (scope backupScope) contents(t *topology.Topology) (c backupContents) {
+	for _, vhost := range t.VHosts() {
+		if scope.vhost != "" && vhost != scope.vhost {
+			continue
+		}
+		c.vhosts = append(c.vhosts, vhost)
+		for _, q := range t.Queues(vhost) {
+			switch {
+			case scope.queue != "" && q.Name != scope.queue, topology.IsReplyQueue(q.Name):
+			case q.Exclusive:
+				c.omitted = append(c.omitted, &backup.Omitted{VHost: vhost, Name: q.Name, Reason: "exclusive"})
+			case q.Group == 0:
+				c.omitted = append(c.omitted, &backup.Omitted{VHost: vhost, Name: q.Name, Reason: "not replicated"})
+			default:
+				c.queues = append(c.queues, q)
+			}
+		}
+		for _, x := range t.Exchanges(vhost) {
+			if q := t.QueueByID(x.DelayQueue | x.HistoryQueue); q != nil && scope.queue == "" { // at most one is set
+				c.queues = append(c.queues, q)
+			}
+		}
+	}
+	return c
+}
+
+// check requires that the virtual host and the queue of a scope exist, so that a typo gives no empty backup.
+func (scope backupScope) check(c backupContents) error {
+	switch {
+	case scope.vhost != "" && len(c.vhosts) == 0:
+		return &topology.Error{Kind: topology.ErrNotFound, Text: fmt.Sprintf("virtual host %q does not exist", scope.vhost)}
+	case scope.queue != "" && len(c.omitted) > 0:
+		return &topology.Error{Kind: topology.ErrPreconditionFailed, Text: fmt.Sprintf("queue %q cannot be backed up because it is %s", scope.queue, c.omitted[0].Reason)}
+	case scope.queue != "" && len(c.queues) == 0:
+		return &topology.Error{Kind: topology.ErrNotFound, Text: fmt.Sprintf("queue %q does not exist in virtual host %q", scope.queue, scope.vhost)}
+	}
+	return nil
+}
+
+// backupScopeOf reads the query of a request, or returns why it is invalid.
+func backupScopeOf(r *http.Request) (scope backupScope, reason string) {
+	query := r.URL.Query()
+	for key, values := range query {
+		if key != "vhost" && key != "queue" || len(values) != 1 || values[0] == "" {
+			return scope, fmt.Sprintf("invalid query parameter %q; a backup takes at most one vhost and one queue, which must not be empty", key)
+		}
+	}
+	if scope = (backupScope{query.Get("vhost"), query.Get("queue")}); scope.queue != "" && scope.vhost == "" {
+		return scope, "the queue parameter requires the vhost parameter"
+	}
+	return scope, ""
+}
+
+func (s *Server) getBackup(w http.ResponseWriter, r *http.Request, _ params) {
+	scope, reason := backupScopeOf(r)
+	switch {
+	case callerOf(r.Context()).watching: // it would keep the whole response in memory
+		badRequest(w, "an event stream cannot watch a backup")
+		return
+	case reason != "":
+		badRequest(w, reason)
+		return
+	case s.cfg.Capture == nil:
+		reply(w, http.StatusNotImplemented, problem{"not_implemented", "this server has no replicated queues to back up"})
+		return
+	case r.Method == http.MethodHead:
+		w.Header().Set("Content-Type", backup.ContentType)
+		return
+	}
+	out := backupResponse{w, http.NewResponseController(w)}
+	out.setDeadline(time.Time{})
+	b, err := s.startBackup(r.Context(), scope)
+	if out.setDeadline(time.Now().Add(backupStall)); err != nil {
+		failed(w, err)
+		return
+	}
+	defer b.capture.Close()
+	id := fmt.Sprintf("%x", b.header.ID)
+	s.audit(r, "backup.started", "id", id, "vhost", scope.vhost, "queue", scope.queue)
+	w.Header().Set("Content-Type", backup.ContentType)
+	totals, err := s.writeBackup(out, b, scope)
+	if err != nil {
+		s.audit(r, "backup.failed", "id", id, "error", err.Error())
+		out.breakOff()
+		return
+	}
+	s.audit(r, "backup.completed", "id", id, "queues", totals.Queues, "messages", totals.Messages, "body_bytes", totals.BodyBytes)
+}
+
+// startedBackup is a backup that is captured but not written yet.
+type startedBackup struct {
+	header backup.Header
+	backupContents
+	capture Capture
+}
+
+// startBackup captures the queues, and only then exports the definitions. A queue that is deleted during the capture
+// is thus absent from both, rather than defined and empty.
+func (s *Server) startBackup(ctx context.Context, scope backupScope) (*startedBackup, error) {
+	b := &startedBackup{header: backup.Header{Created: time.Now(), WarrenVersion: s.cfg.Version, VHost: scope.vhost, Queue: scope.queue}}
+	rand.Read(b.header.ID[:]) // never fails
+	list := func(t *topology.Topology) { b.backupContents, b.header.Level = scope.contents(t), t.Level() }
+	err := s.awaitDefinitions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.cfg.Definitions.View(list)
+	if err := scope.check(b.backupContents); err != nil {
+		return nil, err
+	}
+	if b.capture, err = s.cfg.Capture(ctx, b.queues); err != nil {
+		return nil, err
+	}
+	if err = s.awaitDefinitions(ctx); err == nil {
+		d := s.clusterDefinitions(ctx, list)
+		b.header.Cluster = d.ClusterName
+		b.header.Definitions, err = json.Marshal(d)
+	}
+	if err == nil {
+		err = scope.check(b.backupContents)
+	}
+	if err != nil {
+		b.capture.Close()
+		return nil, err
+	}
+	b.header.EstimatedMessages, b.header.EstimatedBytes = b.capture.Size()
+	return b, nil
+}
+
+func (s *Server) awaitDefinitions(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
+	defer cancel()
+	if err := s.cfg.Definitions.Current(ctx); err != nil {
+		return fmt.Errorf("cannot read the current definitions for a backup: %w", err)
+	}
+	return nil
+}
+
+// writeBackup ends the file with the reason if it cannot complete it.
+func (s *Server) writeBackup(out backupResponse, b *startedBackup, scope backupScope) (backup.Totals, error) {
+	w, err := backup.NewWriter(out, b.header)
+	if err != nil {
+		return backup.Totals{}, err
+	}
+	if err := s.writeRecords(w, b, scope); err != nil {
+		_ = w.Abort(err.Error()) // if this fails too, the client has gone
+		return backup.Totals{}, err
+	}
+	return w.Totals(), w.Close()
+}
+
+func (s *Server) writeRecords(w *backup.Writer, b *startedBackup, scope backupScope) error {
+	for _, o := range b.omitted {
+		if err := w.Write(o); err != nil {
+			return err
+		}
+	}
+	if store := s.cfg.MQTT.Store; store != nil {
+		for _, vhost := range b.vhosts {
+			if err := writeMQTTState(w, store, vhost, scope.queue); err != nil {
+				return err
+			}
+		}
+	}
+	return b.capture.Read(b.queues, w.Write)
+}
+
+// writeMQTTState writes the persistent sessions and the retained messages of a virtual host. If onlyQueue is set, it
+// writes only the session that owns that queue.
+func writeMQTTState(w *backup.Writer, store mqttstate.Store, vhost, onlyQueue string) error {
+	for from, more := (mqttstate.Key{VHost: vhost}), true; more; {
+		var sessions []*backup.Session
+		store.Read(func(state *mqttstate.State) {
+			more = false
+			for s := range state.Sessions(from) {
+				if more = len(sessions) == sessionsPerLock; more {
+					from = s.Key
+					return
+				}
+				sessions = append(sessions, &backup.Session{
+					VHost: vhost, ClientID: s.ClientID, User: s.User, Expiry: s.Expiry, Disconnected: s.Disconnected,
+					HasQueue: s.HasQueue, Shares: slices.Clone(s.Shares),
+				})
+			}
+		})
+		for _, s := range sessions {
+			if s.Expiry == 0 || onlyQueue != "" && onlyQueue != mqttstate.QueueName(s.ClientID) {
+				continue
+			}
+			if err := w.Write(s); err != nil {
+				return err
+			}
+		}
+	}
+	if onlyQueue != "" {
+		return nil
+	}
+	for r := range mqttstate.MatchRetained(store, vhost, "", time.Now()) {
+		if err := w.Write(&backup.Retained{VHost: vhost, Retained: *r}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// backupResponse replaces the server's limit on the whole response with a limit on each write.
+type backupResponse struct {
+	w       http.ResponseWriter
+	control *http.ResponseController
+}
+
+func (b backupResponse) setDeadline(t time.Time) {
+	_ = b.control.SetWriteDeadline(t) // it fails only without a connection, and then no write can block
+}
+
+func (b backupResponse) Write(p []byte) (int, error) {
+	b.setDeadline(time.Now().Add(backupStall))
+	n, err := b.w.Write(p)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		err = fmt.Errorf("the client has not read the backup for %v", backupStall)
+	}
+	return n, err
+}
+
+// breakOff keeps the response from ending properly, so that even a client that does not verify it sees an error.
+func (b backupResponse) breakOff() {
+	if b.control.Flush() == nil {
+		b.setDeadline(time.Unix(1, 0))
+	}
+}

@@ -1,0 +1,95 @@
+package ctl
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+)
+
+// syncEvery keeps the amount of unsynced data small. One large sync at the end could stall a node on the same disk.
+const syncEvery = 32 << 20
+
+var errFileExists = errors.New("it already exists; use --force to replace it")
+
+// atomicFile is a file with mode 0600 that appears under its name only when it is complete and durable.
+type atomicFile struct {
+	temp     *os.File
+	path     string
+	replace  bool
+	unsynced int
+	synced   chan error // holds the result of the last background sync, unless one is running
+}
+
+func createAtomic(path string, replace bool) (*atomicFile, error) {
+	if err := checkReplaceable(path, replace); err != nil {
+		return nil, err
+	}
+	temp, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*.tmp")
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		return nil, e.Err // the temporary name would only confuse
+	} else if err != nil {
+		return nil, err
+	}
+	f := &atomicFile{temp: temp, path: path, replace: replace, synced: make(chan error, 1)}
+	f.synced <- nil
+	return f, nil
+}
+
+func checkReplaceable(path string, replace bool) error {
+	switch info, err := os.Lstat(path); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return errors.Unwrap(err)
+	case !info.Mode().IsRegular(): // a rename would replace the device or link itself
+		return errors.New("it is not a regular file; name a file, or use - and redirect the output")
+	case !replace:
+		return errFileExists
+	}
+	return nil
+}
+
+func (f *atomicFile) Write(p []byte) (int, error) {
+	if f.unsynced += len(p); f.unsynced >= syncEvery {
+		if err := <-f.synced; err != nil {
+			f.synced <- err
+			return 0, err
+		}
+		f.unsynced = 0
+		go func() { f.synced <- f.temp.Sync() }()
+	}
+	return f.temp.Write(p)
+}
+
+// commit gives the file its name. It may be called once.
+func (f *atomicFile) commit() error {
+	if err := errors.Join(<-f.synced, f.temp.Sync(), f.temp.Close()); err != nil {
+		return err
+	}
+	// Unlike a rename, a link never replaces a file that has appeared meanwhile. Not all file systems have links.
+	if f.replace || os.Link(f.temp.Name(), f.path) != nil {
+		if err := checkReplaceable(f.path, f.replace); err != nil {
+			return err
+		}
+		if err := os.Rename(f.temp.Name(), f.path); err != nil {
+			return err
+		}
+	}
+	f.discard()
+	if runtime.GOOS == "windows" { // it cannot sync a directory
+		return nil
+	}
+	dir, err := os.Open(filepath.Dir(f.path))
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// discard removes the temporary name. It does not affect a committed file.
+func (f *atomicFile) discard() {
+	f.temp.Close() // both calls fail harmlessly if they are repeated
+	os.Remove(f.temp.Name())
+}

@@ -1,0 +1,235 @@
+package ctl
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+const (
+	// backupLogEvery is how often progress is reported if standard error is not a terminal.
+	backupLogEvery = 10 * time.Second
+	// omittedWarnings is how many omitted queues a backup names on standard error. --verify lists all.
+	omittedWarnings = 10
+)
+
+func backupCommand() *command {
+	var verify, force bool
+	var queue string
+	return &command{
+		use: "backup <file_path | \"-\"> [--vhost <vhost>] [--queue <queue>] [--force] [--verify]", minArgs: 1, maxArgs: 1,
+		section: definitions, tools: inCtl, defaultTimeout: year,
+		offline: true, // --verify needs no node
+		short:   "Writes the definitions and all replicated messages to a file (- for standard output), or verifies such a file",
+		long: "The cluster keeps running, and no message is consumed. The backup covers all virtual hosts unless --vhost or --queue is given. " +
+			"These options limit only the messages: a backup always has all definitions, including password hashes.\n\n" +
+			"Queues that are not replicated are left out, with a warning.",
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVar(&verify, "verify", false, "check an existing backup (- for standard input) and list its contents, without contacting a node")
+			f.BoolVar(&force, "force", false, "replace an existing file")
+			f.StringVar(&queue, "queue", "", "back up the messages of only this queue")
+		},
+		run: func(c *call, args []string) error {
+			query := url.Values{}
+			if c.changed("queue") {
+				query.Set("queue", queue)
+			}
+			if c.changed("queue") || c.changed("vhost") {
+				query.Set("vhost", c.vhost)
+			}
+			switch {
+			case verify && (force || len(query) > 0):
+				return misuse("--verify cannot be combined with --force, --vhost or --queue.")
+			case verify:
+				return c.verifyBackupFile(args[0])
+			}
+			return c.takeBackup(args[0], query, force)
+		},
+	}
+}
+
+func (c *call) takeBackup(path string, query url.Values, force bool) (err error) {
+	if path == "-" && isTerminal(c.Out) {
+		return misuse("a backup is binary; redirect standard output to a file or a pipe.")
+	}
+	if c.node, err = c.find(); err != nil {
+		return err
+	}
+	request := control.Path("warren", "backup")
+	if len(query) > 0 {
+		request += "?" + query.Encode()
+	}
+	if c.dryRun {
+		fmt.Fprintln(c.Err, printable(fmt.Sprintf("Dry run: would write GET %s to %s", request, path)))
+		return nil
+	}
+	if path == "-" {
+		s, err := c.downloadBackup(request, c.Out)
+		if err == nil && !c.terse() {
+			fmt.Fprintln(c.Err, "Backed up", backupTotals(s))
+		}
+		return err
+	}
+	file, err := createAtomic(path, force)
+	if err != nil {
+		return &failure{code: exitData, text: fmt.Sprintf("Could not write to file %s: %v", path, err)}
+	}
+	defer file.discard()
+	c.banner("Writing a backup to %q ...", path)
+	s, err := c.downloadBackup(request, file)
+	if err != nil {
+		return err
+	}
+	if err := file.commit(); err != nil {
+		return &failure{code: exitData, text: fmt.Sprintf("Could not write to file %s: %v", path, err)}
+	}
+	if c.terse() && !c.machineReadable() {
+		return nil
+	}
+	return c.printResult("Backed up "+backupTotals(s), backupJSON(s))
+}
+
+// downloadBackup copies a backup from the node to w, and verifies it on the way.
+func (c *call) downloadBackup(request string, w io.Writer) (*backup.Summary, error) {
+	body, err := c.node.Download(c.ctx, request)
+	if r, ok := errors.AsType[*control.Refusal](err); ok && isMissing(err) {
+		if r.Reason == "Not Found" {
+			return nil, &failure{code: exitUnavailable, text: "This node does not support backups. Upgrade it first."}
+		}
+		return nil, &failure{code: exitData, text: r.Reason}
+	} else if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	s, err := c.scanBackup("backing up", io.TeeReader(body, w))
+	switch {
+	case err != nil && c.ctx.Err() != nil:
+		return nil, c.ctx.Err()
+	case err != nil:
+		return nil, &failure{code: exitUnavailable, text: "The backup is incomplete and must not be used: " + err.Error()}
+	}
+	for _, o := range s.Omitted[:min(len(s.Omitted), omittedWarnings)] {
+		c.warn(fmt.Sprintf("left out queue %q in virtual host %q: it is %s", o.Name, o.VHost, o.Reason))
+	}
+	if more := len(s.Omitted) - omittedWarnings; more > 0 {
+		c.warn(fmt.Sprintf("left out %d more queues; backup --verify lists them", more))
+	}
+	return s, nil
+}
+
+func (c *call) verifyBackupFile(path string) error {
+	in := c.In
+	if path != "-" {
+		file, err := os.Open(path)
+		if err != nil {
+			return &failure{code: exitData, text: fmt.Sprintf("Could not read file %s: %v", path, errors.Unwrap(err))}
+		}
+		defer file.Close()
+		in = file
+	}
+	s, err := c.scanBackup("verifying", in)
+	switch {
+	case err != nil && c.ctx.Err() != nil:
+		return c.ctx.Err()
+	case err != nil:
+		return &failure{code: exitData, text: "Invalid backup: " + err.Error()}
+	case c.formatter == "csv":
+		return c.rows(backupColumns(), backupRows(s))
+	case c.terse() && !c.machineReadable():
+		return nil
+	}
+	return c.printResult(describeBackup(s), backupJSON(s))
+}
+
+// scanBackup verifies a backup and shows the progress on standard error.
+func (c *call) scanBackup(what string, in io.Reader) (*backup.Summary, error) {
+	var r *backup.Reader
+	every, format := backupLogEvery, "%s\n"
+	if isTerminal(c.Err) && !c.terse() {
+		every, format = progressEvery, "\r%s\x1b[K"
+		defer fmt.Fprintf(c.Err, format, "")
+	}
+	shown := time.Now()
+	r, err := backup.NewReader(readerFunc(func(p []byte) (int, error) {
+		if err := c.ctx.Err(); err != nil {
+			return 0, err
+		}
+		if r != nil && !c.terse() && time.Since(shown) >= every {
+			shown = time.Now()
+			progress := bar(what, int(r.Totals().Messages), max(1, int(r.Header().EstimatedMessages)))
+			fmt.Fprintf(c.Err, format, fmt.Sprintf("%s messages, %d MB", progress, r.Offset()/1e6))
+		}
+		return in.Read(p)
+	}))
+	if err != nil {
+		return nil, err
+	}
+	return r.Verify()
+}
+
+type readerFunc func(p []byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
+
+func backupTotals(s *backup.Summary) string {
+	t := s.Totals
+	return fmt.Sprintf("%d message(s) in %d queue(s), %d retained message(s) and %d MQTT session(s): %d bytes",
+		t.Messages, t.Queues, t.Retained, t.Sessions, s.Bytes)
+}
+
+func backupColumns() []string {
+	return columns("vhost name kind messages scheduled dead_lettered body_bytes")
+}
+
+func backupRows(s *backup.Summary) []row {
+	rows := make([]row, len(s.Queues))
+	for i, q := range s.Queues {
+		rows[i] = row{
+			"vhost": q.VHost, "name": q.Name, "kind": q.Kind.String(),
+			"messages": q.Queued, "scheduled": q.Scheduled, "dead_lettered": q.DeadLettered, "body_bytes": q.BodyBytes,
+		}
+	}
+	return rows
+}
+
+func describeBackup(s *backup.Summary) string {
+	var b strings.Builder
+	h := &s.Header
+	fmt.Fprintf(&b, "Backup %x of cluster %q, taken at %s by Warren %s\n", h.ID, h.Cluster, h.Created.UTC().Format(time.RFC3339), escape(h.WarrenVersion))
+	if h.Queue != "" {
+		fmt.Fprintf(&b, "Limited to queue %q in virtual host %q\n", h.Queue, h.VHost)
+	} else if h.VHost != "" {
+		fmt.Fprintf(&b, "Limited to virtual host %q\n", h.VHost)
+	}
+	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	fmt.Fprint(table, "\n", tableRows(backupColumns(), backupRows(s), true), "\n")
+	table.Flush() // a strings.Builder cannot fail
+	for _, o := range s.Omitted {
+		fmt.Fprintf(&b, "Left out queue %q in virtual host %q: it is %s\n", o.Name, o.VHost, escape(o.Reason))
+	}
+	return b.String() + "The backup is intact. It has " + backupTotals(s)
+}
+
+func backupJSON(s *backup.Summary) map[string]any {
+	omitted := make([]row, len(s.Omitted))
+	for i, o := range s.Omitted {
+		omitted[i] = row{"vhost": o.VHost, "name": o.Name, "reason": o.Reason}
+	}
+	h, t := &s.Header, s.Totals
+	return map[string]any{
+		"result": "ok", "id": fmt.Sprintf("%x", h.ID), "cluster": h.Cluster, "created": h.Created.UTC().Format(time.RFC3339),
+		"warren_version": h.WarrenVersion, "vhost": h.VHost, "queue": h.Queue, "bytes": s.Bytes,
+		"messages": t.Messages, "retained_messages": t.Retained, "mqtt_sessions": t.Sessions,
+		"queues": backupRows(s), "omitted": omitted,
+	}
+}

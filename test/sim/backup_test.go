@@ -1,0 +1,197 @@
+package sim
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/wire"
+	mc "github.com/warrenmq/warren/test/mqttclient"
+)
+
+// interruptedResponse calls a function before its first write, which follows the capture.
+type interruptedResponse struct {
+	*httptest.ResponseRecorder
+	interrupt func()
+}
+
+func (r *interruptedResponse) Write(p []byte) (int, error) {
+	if interrupt := r.interrupt; interrupt != nil {
+		r.interrupt = nil
+		interrupt()
+	}
+	return r.ResponseRecorder.Write(p)
+}
+
+// takeBackup requests a backup, and calls interrupt, if it is not nil, before any message is read.
+func takeBackup(m *Machine, query string, interrupt func()) *httptest.ResponseRecorder {
+	r := &interruptedResponse{httptest.NewRecorder(), interrupt}
+	m.Node().API().ServeHTTP(r, httptest.NewRequest("GET", "/api/warren/backup"+query, nil))
+	return r.ResponseRecorder
+}
+
+// backupContents describes each section and record of a backup in a line of text.
+func backupContents(t *testing.T, response *httptest.ResponseRecorder) map[string]string {
+	t.Helper()
+	if _, err := backup.Verify(bytes.NewReader(response.Body.Bytes())); err != nil {
+		t.Fatalf("status %d, %v: %.200q", response.Code, err, response.Body)
+	}
+	contents, section := map[string]string{}, ""
+	r, err := backup.NewReader(response.Body)
+	for err == nil {
+		var record backup.Record
+		switch record, err = r.Next(); v := record.(type) {
+		case *backup.Queue:
+			section = fmt.Sprint(v.Kind, " ", v.Name)
+			contents[section] = fmt.Sprintf("next %d:", v.NextSeq)
+		case *backup.Message:
+			contents[section] += " " + strings.TrimRight(string(v.Body), ".") + strings.Repeat("+", int(v.Returned)) + mark(v.Delivered) +
+				map[backup.State]string{backup.Scheduled: fmt.Sprint("@", v.Due), backup.DeadLettered: "/" + v.Reason.String()}[v.State]
+		case *backup.Omitted:
+			contents["omitted "+v.Name] = v.Reason
+		case *backup.Retained:
+			contents["retained "+v.Topic] = string(v.Payload)
+		case *backup.Session:
+			contents["session "+v.ClientID] = v.User
+		}
+	}
+	if err != io.EOF {
+		t.Fatal(err)
+	}
+	return contents
+}
+
+func wantBackup(t *testing.T, response *httptest.ResponseRecorder, want map[string]string) {
+	t.Helper()
+	if got := backupContents(t, response); !maps.Equal(got, want) {
+		t.Errorf("the backup holds\n%q, want\n%q", got, want)
+	}
+}
+
+// spareWithoutReplicas starts a fourth node, and returns it before any existing group has moved to it.
+func spareWithoutReplicas(c *Cluster) *Machine {
+	m := c.Spare()
+	m.Start()
+	c.Await(time.Minute, "the new node serves clients", func() bool { return m.Node() != nil })
+	return m
+}
+
+func TestABackupHoldsEveryKindOfMessageAndChangesNothing(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		transferQueues(c, "1", "2", "3")
+		s := c.Connect("client", c.Machines[1])
+		s.Must(&wire.ConfirmSelect{},
+			&wire.QueueDeclare{Queue: "events", Durable: true, Arguments: wire.Table{"x-queue-type": "stream"}},
+			&wire.QueueDeclare{Queue: "stuck", Durable: true, Arguments: wire.Table{"x-queue-type": "quorum", "x-message-ttl": int32(0),
+				"x-dead-letter-exchange": "amq.fanout", "x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"}},
+			&wire.QueueDeclare{Queue: "transient"}, &wire.QueueDeclare{Queue: "private", Exclusive: true},
+			&wire.ExchangeDeclare{Exchange: "later", Type: "x-delayed-message", Durable: true, Arguments: wire.Table{"x-delayed-type": "direct"}},
+			&wire.ExchangeDeclare{Exchange: "news", Type: "x-recent-history", Durable: true},
+			&wire.BasicGet{Queue: "in"}, &wire.BasicGet{Queue: "in"})
+		if err := s.Send(&wire.BasicReject{DeliveryTag: 2, Requeue: true}); err != nil {
+			t.Fatal(err)
+		}
+		due := time.Now().Add(time.Hour).UnixMilli()
+		s.PublishTo("stuck", "expired")
+		s.publishWithID("", "left", "scheduled", wire.Table{"x-deliver-at": due - 1000})
+		s.publishWithID("later", "k", "delayed", wire.Table{"x-delay": int32(3_600_000)})
+		s.publishWithID("news", "k", "headline", nil)
+		s.AwaitConfirms(time.Second)
+		s.api(c.Machines[0], "PUT", "/api/queues/%2F/left/scheduled/scheduled", fmt.Sprintf(`{"deliver_at":%d}`, due), new(any))
+		device := connectMQTT(t, c, 0, mc.Persistent("device"), "CONNACK")
+		device.exchange(mc.Subscribe("commands", 1), "SUBACK #1 0x01")
+		retained := mc.Publish(2, "state", "on", 1)
+		retained.Retain = true
+		device.exchange(retained, "PUBACK #2 0x10")
+		device.Close()
+		time.Sleep(time.Second)
+
+		want := map[string]string{
+			"queue in": "next 4: 1* 2+* 3*", "queue left": fmt.Sprint("next 1: scheduled@", due), "queue right": "next 1:",
+			"queue stuck": "next 2: expired/expired", "stream events": "next 1:", "delayed later": "next 2: delayed", "history news": "next 2: headline",
+			"omitted transient": "not replicated", "omitted private": "exclusive",
+			"retained state": "on", "session device": "guest", "queue mqtt-subscription-deviceqos1": "next 1:",
+		}
+		for i, m := range append(slices.Clone(c.Machines), spareWithoutReplicas(c)) {
+			s.PublishTo("events", fmt.Sprint(i)) // only its leader knows that it is committed
+			s.AwaitConfirms(time.Second)
+			want["stream events"] = fmt.Sprintf("next %d: %s", i+2, strings.Join(numbers(0, i), " "))
+			began := time.Now()
+			if wantBackup(t, takeBackup(m, "", nil), want); time.Since(began) > time.Second {
+				t.Errorf("the backup through %s took %v", m.Name, time.Since(began))
+			}
+		}
+		wantBackup(t, takeBackup(c.Machines[2], "?vhost=%2F&queue=in", nil), map[string]string{"queue in": want["queue in"]})
+
+		k := c.Connect("consumer", c.Machines[2])
+		k.Must(&wire.BasicConsume{Queue: "in", ConsumerTag: "c"})
+		if got := k.Deliveries(3, time.Second); got != "2* 3" {
+			t.Errorf("deliveries after the backups: %q", got)
+		}
+	}, withMQTT)
+}
+
+func TestABackupOutlastsCompactionAndItsLeaderButNotItsReplica(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		durable(c, "q", 1)
+		s := c.Connect("client", c.Machines[0])
+		s.Must(&wire.ConfirmSelect{})
+		fill := func(n int) {
+			for _, number := range numbers(1, n) {
+				s.PublishTo("q", number+strings.Repeat(".", segmentBytes/4))
+				s.AwaitConfirms(5 * time.Second)
+			}
+		}
+		fill(16)
+		wantBackup(t, takeBackup(c.Machines[0], "", func() {
+			s.Must(&wire.QueueDelete{Queue: "q"}, &wire.QueueDeclare{Queue: "q", Durable: true})
+			time.Sleep(15 * time.Second) // the group takes a snapshot, and the log is compacted
+			c.Machines[1].Kill()
+		}), map[string]string{"queue q": "next 17: " + strings.Join(numbers(1, 16), " ")})
+
+		fill(1)
+		wantBackup(t, takeBackup(c.Machines[2], "", nil), map[string]string{"queue q": "next 2: 1"})
+
+		c.Machines[1].Start()
+		c.AwaitReady(time.Minute)
+		broken := takeBackup(spareWithoutReplicas(c), "", func() {
+			for _, m := range c.Machines {
+				m.Kill()
+			}
+		})
+		if _, err := backup.Verify(broken.Body); !errors.Is(err, backup.ErrFailed) || !strings.Contains(err.Error(), "read queue group") {
+			t.Errorf("verifying a backup whose source died: %v", err)
+		}
+	}, func(c *Cluster) { c.limits = shortLogs })
+}
+
+// The coordinator dies after the primary has committed, and the backup begins before the participants know it.
+func TestABackupWaitsForCommittedTransactions(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		transferQueues(c, "1")
+		for _, m := range c.Machines {
+			m.SlowDisk(20 * time.Millisecond) // each step of the commit takes about that long
+		}
+		s := beginTransfer(c, c.Machines[2])
+		if err := s.Send(&wire.TxCommit{}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(50 * time.Millisecond)
+		c.Machines[2].Kill()
+		wantBackup(t, takeBackup(c.Machines[0], "", nil), map[string]string{"queue in": "next 2:", "queue left": "next 2: 1", "queue right": "next 2: 1"})
+
+		c.Machines[1].Kill()
+		if r := takeBackup(c.Machines[0], "", nil); r.Code != http.StatusServiceUnavailable {
+			t.Errorf("without a majority: %d %.200q", r.Code, r.Body)
+		}
+	})
+}
