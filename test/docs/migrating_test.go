@@ -3,8 +3,6 @@ package docs
 import (
 	"context"
 	"flag"
-	"os"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -24,8 +22,8 @@ const (
 
 var move = flag.Bool("move", false, "move clients from RabbitMQ, too, which takes half a minute")
 
-// TestMoveFromRabbitMQ does what the document says with clients at work: a publisher and a consumer
-// that move, and a queue that nobody has consumed.
+// TestMoveFromRabbitMQ runs the guide's commands. It first migrates a queue without clients. It then takes
+// the blue-green route with a publisher and a consumer at work, and a queue that has no consumer.
 func TestMoveFromRabbitMQ(t *testing.T) {
 	if !*move {
 		t.Skip("it is run with -move")
@@ -41,7 +39,7 @@ func TestMoveFromRabbitMQ(t *testing.T) {
 	if len(blocks) != 4 {
 		t.Fatalf("%s has %d blocks for this test, want 4", migrating, len(blocks))
 	}
-	rabbit, err := cluster.RunRabbitMQ(ctx, 1)
+	rabbit, err := cluster.RunRabbitMQWith(ctx, cluster.RabbitMQOptions{Size: 1, Plugins: []string{"rabbitmq_management"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,14 +50,15 @@ func TestMoveFromRabbitMQ(t *testing.T) {
 	})
 	w := start(ctx, t)
 	there, here := rabbit.Nodes[0].AMQP, w.Nodes[0].AMQP
-	folder := t.TempDir()
-	env := slices.Concat(rabbit.Nodes[0].Environment(), []string{
-		"WARREN_DATA=" + w.Nodes[0].Dir,
-		"PATH=" + cluster.RabbitMQTools + ":" + programs(t, t.TempDir()) + ":" + os.Getenv("PATH"), // whose rabbitmqctl is RabbitMQ's
-	})
+	folder, bin := t.TempDir(), programs(t, t.TempDir())
+	addresses := strings.NewReplacer(
+		"admin@rabbit.example.org:15672", "guest@"+rabbit.Nodes[0].HTTP, "admin:secret@rabbit.example.org:5672", "guest:guest@"+there, "=secret", "=guest")
 	do := func(block string) {
 		t.Helper()
-		run(ctx, t, folder, "", strings.ReplaceAll(block, "mover:secret@warren.example.org:5672", "guest:guest@"+here), env...)
+		if block = addresses.Replace(block); strings.Contains(block, "example.org") {
+			t.Fatalf("this block has an address that the test does not replace:\n%s", block)
+		}
+		run(ctx, t, folder, bin, block, "WARREN_DATA="+w.Nodes[0].Dir, "WARREN_FROM_PASSWORD=guest")
 		if t.Failed() {
 			t.FailNow()
 		}
@@ -69,11 +68,10 @@ func TestMoveFromRabbitMQ(t *testing.T) {
 	defer clients.Wait()
 	working, stop := context.WithCancel(ctx)
 	defer stop()
-	publish := func(ctx context.Context, ledger *traffic.Ledger, queue string) *traffic.Publisher {
+	publish := func(ctx context.Context, ledger *traffic.Ledger, queue string) {
 		declare(t, there, queue)
 		p := traffic.NewPublisher(traffic.Publisher{Ledger: ledger, Addrs: []string{there, here}, Queue: queue, Rate: enough, Window: 100, Size: 128})
 		clients.Go(func() { _ = p.Run(ctx) }) // it ends with its context alone
-		return p
 	}
 	consume := func(ledger *traffic.Ledger, queue string, addrs ...string) *traffic.Consumer {
 		c := traffic.NewConsumer(traffic.Consumer{Ledger: ledger, Addrs: addrs, Queue: queue, Prefetch: 20})
@@ -87,26 +85,38 @@ func TestMoveFromRabbitMQ(t *testing.T) {
 		}
 	}
 
-	orders, left := traffic.NewLedger(), traffic.NewLedger()
+	backlog := func(queue string) *traffic.Ledger {
+		ledger := traffic.NewLedger()
+		filling, stop := context.WithCancel(working)
+		defer stop()
+		publish(filling, ledger, queue)
+		must(ledger.MoreConfirmed(ctx, enough))
+		return ledger
+	}
+
+	stopped := backlog("stopped")
+	clients.Wait()
+	do(blocks[0]) // the dry run
+	do(blocks[1]) // the migration
+
+	orders, left := traffic.NewLedger(), backlog("left behind")
 	publishing, stopPublishing := context.WithCancel(working)
 	defer stopPublishing()
-	leaving, stopLeaving := context.WithCancel(working)
-	defer stopLeaving()
-	publisher, consumer := publish(publishing, orders, "orders"), consume(orders, "orders", there, here)
-	publish(leaving, left, "left behind")
+	publish(publishing, orders, "orders")
+	consumer := consume(orders, "orders", there, here)
 	must(orders.MoreConfirmed(ctx, enough))
-	must(left.MoreConfirmed(ctx, enough))
-	stopLeaving()
-
-	do(blocks[0] + blocks[1]) // the definitions
-	must(publisher.Move(ctx, here))
+	do(blocks[2]) // the definitions and the federation
 	must(consumer.Move(ctx, here))
-	must(orders.MoreConfirmed(ctx, enough))
-	do(blocks[2]) // the shovels
-	do(blocks[3]) // the end of RabbitMQ
-	stopPublishing()
+	delivered := orders.Count().Delivered
+	must(orders.Await(ctx, "federated deliveries", func(c traffic.Count) bool { return c.Delivered >= delivered+enough }))
+	stopPublishing() // the ledger expects one order, which two paths do not keep
+	must(orders.AllDelivered(ctx))
+	do(blocks[3]) // the remaining messages
+	must(rabbit.Kill())
+
+	consume(stopped, "stopped", here)
 	consume(left, "left behind", here)
-	for _, ledger := range []*traffic.Ledger{orders, left} {
+	for _, ledger := range []*traffic.Ledger{stopped, orders, left} {
 		must(ledger.AllDelivered(ctx))
 		must(ledger.Settled())
 		t.Logf("%+v", ledger.Count())
