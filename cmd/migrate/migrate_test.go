@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"regexp"
 	"strings"
@@ -23,6 +24,7 @@ func TestMigration(t *testing.T) {
 	source, target := startPair(t)
 	for name, test := range map[string]func(*testing.T, *scene){
 		"messages":      messagesKeepTheirPropertiesAndReachOnlyTheirQueue,
+		"links":         shovelsAndUpstreamsAreImportedPaused,
 		"dry run":       preparingReportsAndChangesNothing,
 		"credentials":   theImportKeepsTheLoginOfTheMigration,
 		"permissions":   missingPermissionsAreNamedAndNotGranted,
@@ -87,6 +89,24 @@ func preparingReportsAndChangesNothing(t *testing.T, s *scene) {
 	if result := s.migrate(false); len(result.NotImported) != 2 {
 		t.Errorf("got %+v, want the two queues that the plan announced", result.NotImported)
 	}
+}
+
+func shovelsAndUpstreamsAreImportedPaused(t *testing.T, s *scene) {
+	uri := "amqp://guest:link-secret@" + s.source.AMQP
+	s.source.put(`{"value":{"uri":"`+uri+`"}}`, "parameters", "federation-upstream", s.source.vhost, "up")
+	s.source.put(`{"value":{"src-uri":"`+uri+`","src-queue":"a","dest-uri":"`+uri+`","dest-queue":"b"}}`, "parameters", "shovel", s.source.vhost, "move")
+	s.cfg.SkipMessages = true
+	plan := &s.prepare().Plan
+	wantFinding(t, plan, Differs, `shovel "move"`, "resume_shovel")
+	wantFinding(t, plan, Differs, `federation-upstream "up"`, "resume_federation_upstream")
+	if text := fmt.Sprint(plan); strings.Contains(text, "link-secret") {
+		t.Errorf("the plan has a password: %s", text)
+	}
+	s.migrate(true)
+	if exported := s.target.read("definitions", s.target.vhost); strings.Count(exported, `"paused":true`) != 2 {
+		t.Errorf("want two paused parameters in %s", exported)
+	}
+	check(t, s.source.api.Delete(t.Context(), control.Path("vhosts", s.source.vhost), "")) // its shovel retries
 }
 
 func theImportKeepsTheLoginOfTheMigration(t *testing.T, s *scene) {
@@ -199,13 +219,18 @@ func messagesThatClientsHoldAreNamed(t *testing.T, s *scene) {
 		check(t, err)
 		<-deliveries
 	}
-	_, err := ch.QueueDeclare("private", false, false, true, false, nil)
+	s.source.fill("taken", durable, 0, 2)
+	deliveries, err := ch.Consume("taken", "", false, true, false, false, nil)
+	check(t, err)
+	<-deliveries
+	_, err = ch.QueueDeclare("private", false, false, true, false, nil)
 	check(t, err)
 	s.source.publish("", "private", amqp.Publishing{})
 
 	result := s.migrate(false)
 	wantQueue(t, result, "shared", Incomplete, 2, 1, "unacknowledged")
 	wantQueue(t, result, "single", Incomplete, 0, 3, "single active consumer")
+	wantQueue(t, result, "taken", Incomplete, 0, 2, "in exclusive use")
 	wantQueue(t, result, "private", Incomplete, 0, 1, "exclusive")
 }
 

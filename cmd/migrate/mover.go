@@ -304,7 +304,7 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 		Rewrite: rewriter.rewrite,
 		Finished: func(ctx context.Context) (bool, error) { // messages have expired, or other consumers took them
 			if j.isStream() {
-				return true, nil
+				return time.Since(progressed) > stopTimeout, nil
 			}
 			now, err := countQueue(ctx, v.from, j.name)
 			return now.messages == 0, err
@@ -325,6 +325,10 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 			}
 		},
 	})
+	if source.Source == nil { // nothing was delivered
+		j.Pass = nil
+		return cmp.Or(v.state.save(j), err)
+	}
 	if err != nil || j.isStream() && stats.Pending > 0 {
 		return cmp.Or(err, refusal, ctx.Err())
 	}

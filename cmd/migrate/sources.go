@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -20,6 +21,11 @@ const (
 	emptyStreamTimeout = time.Second
 )
 
+// ackBatch is the number of acknowledgements that are sent together. A RabbitMQ channel buffers acknowledgements
+// when 32 commands are waiting for a quorum queue, and discards them if it closes then. That would duplicate messages
+// after a clean stop. With batches, one window cannot amount to that many commands.
+const ackBatch = window / 16
+
 // gate ends a pass in an orderly way before the first message that must not be sent. That message and
 // all later ones are requeued when the source closes. Read its fields only after the pass.
 type gate struct {
@@ -29,6 +35,7 @@ type gate struct {
 
 	received int64
 	refusal  error
+	acks     []uint64 // not sent yet
 }
 
 func (g *gate) before(open forward.OpenSource) forward.OpenSource {
@@ -53,6 +60,21 @@ func (g *gate) Receive(ctx context.Context) ([]forward.Message, error) {
 	return messages, err
 }
 
+func (g *gate) Ack(tags []uint64) error {
+	if g.acks = append(g.acks, tags...); len(g.acks) < ackBatch {
+		return nil
+	}
+	return g.flush()
+}
+
+func (g *gate) flush() error {
+	tags := g.acks
+	g.acks = nil
+	return g.Source.Ack(tags)
+}
+
+func (g *gate) Close(ctx context.Context) error { return cmp.Or(g.flush(), g.Source.Close(ctx)) }
+
 // getter reads a queue with basic.get. An auto-delete queue must not be consumed: when the consumer
 // leaves, even by a crash, the source deletes the queue with the messages that it still has.
 type getter struct {
@@ -66,7 +88,10 @@ type getter struct {
 func fromGets(conn *amqpclient.Conn, queue string) forward.OpenSource {
 	return func(ctx context.Context, prefetch int, _ bool) (forward.Source, error) {
 		ch, err := conn.Channel(ctx)
-		return &getter{ch: ch, queue: queue, canceled: make(chan struct{}), held: make(chan struct{}, prefetch)}, err
+		if err != nil {
+			return nil, err
+		}
+		return &getter{ch: ch, queue: queue, canceled: make(chan struct{}), held: make(chan struct{}, prefetch)}, nil
 	}
 }
 

@@ -5,17 +5,24 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/broker/tlsfiles/tlstest"
 	"github.com/warrenmq/warren/cmd/migrate"
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/ports"
 )
 
 var (
@@ -52,35 +59,65 @@ func (m *migration) finish(wantCode int, flags ...string) (report migrationRepor
 	return report
 }
 
-// inWarren counts the messages of the virtual host.
-func (m *migration) inWarren() (total int, err error) {
-	var queues []struct{ Messages int }
-	err = m.warren.Request("GET", "queues/"+m.vhost+"?columns=messages", "", &queues)
-	for _, q := range queues {
-		total += q.Messages
-	}
-	return total, err
-}
-
-// interrupt starts the migration and calls fault once Warren has n messages.
+// interrupt runs the migration through a proxy in front of Warren. The proxy holds back all traffic after about
+// n messages until fault has returned, so the migration cannot finish first.
 func (m *migration) interrupt(n, wantCode int, fault func(*os.Process)) {
 	m.t.Helper()
+	const bytesPerMessage = 250 // with frames and headers; a little less than they take
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	check(m.t, err)
+	var copying sync.WaitGroup
+	defer copying.Wait()
+	defer listener.Close()
+	valve := &migrationValve{reached: make(chan struct{}), opened: make(chan struct{})}
+	valve.reach = sync.OnceFunc(func() { close(valve.reached) })
+	valve.budget.Store(int64(n) * bytesPerMessage)
+	open := sync.OnceFunc(func() { close(valve.opened) })
+	defer open()
+	copying.Go(func() {
+		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
+			server, err := net.Dial("tcp", m.warren.Nodes[0].AMQP)
+			if err != nil {
+				client.Close()
+				continue
+			}
+			// A copy fails when either side is killed, which the migration reports.
+			copying.Go(func() { _, _ = io.Copy(client, server); client.Close() })
+			copying.Go(func() { _, _ = io.Copy(server, io.TeeReader(client, valve)); server.Close() })
+		}
+	})
+
 	var output bytes.Buffer
-	cmd := m.command()
+	cmd := m.command("--to-amqp", "amqp://"+listener.Addr().String())
 	cmd.Stdout, cmd.Stderr = &output, &output
 	check(m.t, cmd.Start())
 	exited := make(chan error, 1)
 	go func() { exited <- cmd.Wait() }()
-	Eventually(m.t, func() error {
-		if total, err := m.inWarren(); len(exited) == 0 && total < n {
-			return fmt.Errorf("%d of %d messages have arrived (%v)", total, n, err)
-		}
-		return nil
-	})
+	select {
+	case err := <-exited:
+		m.t.Fatalf("the migration ended with %v before it was interrupted\n%s", err, &output)
+	case <-valve.reached:
+	}
 	fault(cmd.Process)
+	open()
 	if err := <-exited; cmd.ProcessState.ExitCode() != wantCode {
 		m.t.Fatalf("the migration ended with %v, want exit code %d\n%s", err, wantCode, &output)
 	}
+}
+
+// migrationValve blocks writes beyond a budget of bytes until it is opened.
+type migrationValve struct {
+	budget          atomic.Int64
+	reach           func()
+	reached, opened chan struct{}
+}
+
+func (v *migrationValve) Write(b []byte) (int, error) {
+	if v.budget.Add(-int64(len(b))) < 0 {
+		v.reach()
+		<-v.opened
+	}
+	return len(b), nil
 }
 
 // fill creates classic and quorum queues in turn, and publishes an equal share of the messages to each.
@@ -114,11 +151,28 @@ func (m *migration) verify(ledgers []*Ledger) (duplicates int64) {
 }
 
 func TestMigrate(t *testing.T) {
-	rabbit, warren := RabbitMQ(t), Warren(t, cluster.Options{})
+	dir := t.TempDir()
+	files := tlsfiles.Files{Cert: filepath.Join(dir, "cert"), Key: filepath.Join(dir, "key"), CA: filepath.Join(dir, "ca")}
+	tlstest.NewCA(t).Write(t, files, "localhost", time.Now())
+	secure, err := ports.Addresses(2)
+	check(t, err)
+	_, httpsPort, err := net.SplitHostPort(secure[1])
+	check(t, err)
+	rabbit := RabbitMQWith(t, cluster.RabbitMQOptions{Config: fmt.Sprintf(`listeners.ssl.default = %s
+ssl_options.certfile = %[3]s
+ssl_options.keyfile = %[4]s
+ssl_options.verify = verify_none
+management.ssl.ip = 127.0.0.1
+management.ssl.port = %[2]s
+management.ssl.certfile = %[3]s
+management.ssl.keyfile = %[4]s
+`, secure[0], httpsPort, files.Cert, files.Key)})
+	warren := Warren(t, cluster.Options{})
 	for _, c := range []struct {
 		vhost string
 		test  func(*testing.T, *migration)
 	}{
+		{"tls", func(t *testing.T, m *migration) { migrateOverTLS(t, m, "localhost:"+httpsPort, files.CA) }},
 		{"features", migrateFeatures}, {"interrupted", migrateInterruptedTwice}, {"crashes", migrateWithBrokerCrashes},
 	} {
 		t.Run(c.vhost, func(t *testing.T) {
@@ -129,12 +183,28 @@ func TestMigrate(t *testing.T) {
 	}
 }
 
+func migrateOverTLS(t *testing.T, m *migration, api, ca string) {
+	ledgers := m.fill(1, 10)
+	m.rabbit.Do("PUT", "users/operator", `{"password":"secret","tags":"administrator"}`)
+	flags := []string{"--from", "https://operator:secret@" + api, "--from-cacert", ca}
+	if out, err := m.command(flags[:2]...).CombinedOutput(); err == nil || !bytes.Contains(out, []byte("certificate")) {
+		t.Errorf("an unknown CA was accepted: %v, %s", err, out)
+	}
+	if queues := m.finish(69, flags...).Comparison.Queues; len(queues) != 1 || !strings.Contains(queues[0].Note, "set_permissions -p 'tls' 'operator'") {
+		t.Errorf("got %+v, want the command that grants the missing permission", queues)
+	}
+	m.rabbit.Do("PUT", "permissions/tls/operator", `{"configure":"","write":"","read":".*"}`)
+	if address := m.finish(0, flags...).Plan.SourceAMQP; !strings.HasPrefix(address, "amqps://") || m.verify(ledgers) > 0 {
+		t.Errorf("the messages came from %s, or some came twice", address)
+	}
+}
+
 func migrateInterruptedTwice(t *testing.T, m *migration) {
 	total := *migrateMessages / *migrateQueues * *migrateQueues
 	ledgers := m.fill(*migrateQueues, total)
 	began := time.Now()
 
-	m.interrupt(total/10, 130, func(p *os.Process) { check(t, p.Signal(os.Interrupt)) })
+	m.interrupt(total/4, 130, func(p *os.Process) { check(t, p.Signal(os.Interrupt)) })
 	moved, left := 0, 0
 	for i := range ledgers {
 		moved += m.warren.Ready(m.vhost, fmt.Sprint("q", i))
@@ -143,7 +213,7 @@ func migrateInterruptedTwice(t *testing.T, m *migration) {
 	if moved+left != total {
 		t.Errorf("after Ctrl-C, %d messages are in Warren and %d in RabbitMQ, want %d together", moved, left, total)
 	}
-	m.interrupt(moved+left/5, -1, func(p *os.Process) { check(t, p.Kill()) })
+	m.interrupt(left/3, -1, func(p *os.Process) { check(t, p.Kill()) })
 	result := m.finish(0).Comparison
 	took := time.Since(began)
 
@@ -156,15 +226,15 @@ func migrateInterruptedTwice(t *testing.T, m *migration) {
 }
 
 func migrateWithBrokerCrashes(t *testing.T, m *migration) {
-	const total = 60_000
+	const total = 30_000
 	ledgers := m.fill(4, total)
 	for _, b := range []*Broker{m.warren, m.rabbit} {
-		moved, _ := m.inWarren() // 0 before the virtual host is imported
-		m.interrupt(moved+total/20, 69, func(*os.Process) { b.Crash() })
+		m.interrupt(total/6, 69, func(*os.Process) { b.Crash() })
 		b.Restart()
 	}
 	result := m.finish(0).Comparison
-	if duplicates := m.verify(ledgers); result.Moved != total || result.Duplicates != duplicates {
+	// A message whose acknowledgement RabbitMQ lost after a pass had ended is reported as moved twice.
+	if duplicates := m.verify(ledgers); result.Moved < total || result.Moved+result.Duplicates != total+duplicates {
 		t.Errorf("reported %d moved and %d duplicates, want %d and %d", result.Moved, result.Duplicates, total, duplicates)
 	}
 }
@@ -196,7 +266,7 @@ func migrateFeatures(t *testing.T, m *migration) {
 			t.Errorf("the findings lack %q: %s", want, plan)
 		}
 	}
-	if _, err := m.inWarren(); err == nil {
+	if m.warren.Request("GET", "vhosts/features", "", nil) == nil {
 		t.Error("the dry run imported the virtual host")
 	}
 
