@@ -1,13 +1,17 @@
 package sim
 
 import (
+	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +19,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/test/chaos/workload"
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
@@ -77,7 +82,7 @@ func wantBackup(t *testing.T, response *httptest.ResponseRecorder, want map[stri
 	}
 }
 
-// spareWithoutReplicas starts a fourth node, and returns it before any existing group has moved to it.
+// spareWithoutReplicas starts a fourth node, and returns it before the existing groups have moved to it.
 func spareWithoutReplicas(c *Cluster) *Machine {
 	m := c.Spare()
 	m.Start()
@@ -194,4 +199,77 @@ func TestABackupWaitsForCommittedTransactions(t *testing.T) {
 			t.Errorf("without a majority: %d %.200q", r.Code, r.Body)
 		}
 	})
+}
+
+func TestBackupsOverHTTPEndWhenTheyStallOrFillTheDisk(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates several minutes")
+	}
+	directed(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[0]
+		s := c.Connect("client", m)
+		s.Must(&wire.ConfirmSelect{}, &wire.QueueDeclare{Queue: "q", Durable: true})
+		for range 32 {
+			s.PublishTo("q", strings.Repeat(".", segmentBytes/4))
+			s.AwaitConfirms(5 * time.Second)
+		}
+		dial := c.network.Dialer("operator")
+		client := http.Client{Transport: &http.Transport{
+			DisableKeepAlives: true,
+			DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr) },
+		}}
+		get := func(path string, status int) io.ReadCloser {
+			t.Helper()
+			r, err := client.Get("http://guest:guest@" + m.host + ":" + workload.HTTPPort + path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if r.StatusCode != status || status == http.StatusOK && r.Uncompressed {
+				t.Errorf("GET %s: status %d, compressed %v", path, r.StatusCode, r.Uncompressed)
+			}
+			return r.Body
+		}
+		wantAudit := func(text string) {
+			t.Helper()
+			var lines []struct{ What string }
+			if s.api(m, "GET", "/api/warren/audit?text="+url.QueryEscape(text), "", &lines); len(lines) != 1 {
+				t.Errorf("audit lines with %q: %v", text, lines)
+			}
+		}
+
+		slow, stalled := get("/api/warren/backup", http.StatusOK), get("/api/warren/backup", http.StatusOK)
+		defer slow.Close()
+		defer stalled.Close()
+		get("/api/warren/backup", http.StatusServiceUnavailable).Close()
+		time.Sleep(70 * time.Second) // longer than any other response may take
+		if summary, err := backup.Verify(slow); err != nil || summary.Totals.Messages != 32 {
+			t.Errorf("the slow client read %+v, %v", summary, err)
+		}
+		time.Sleep(time.Minute)
+		wantAudit("backup.completed")
+		wantAudit("has not read the backup for 2m0s")
+		if _, err := backup.Verify(stalled); !errors.Is(err, backup.ErrTruncated) {
+			t.Errorf("the stalled client read %v", err)
+		}
+
+		events := get("/api/warren/events?watch=/api/warren/backup", http.StatusOK)
+		lines := bufio.NewScanner(events)
+		for lines.Scan() && !strings.HasPrefix(lines.Text(), "data:") {
+		}
+		if events.Close(); !strings.Contains(lines.Text(), "cannot watch a backup") {
+			t.Errorf("watching a backup: %.200s", lines.Text())
+		}
+
+		interrupted := get("/api/warren/backup", http.StatusOK)
+		defer interrupted.Close()
+		c.change(m, "PUT", "/api/warren/nodes/n1/limits/disk", `{"value":"2000GB"}`)
+		time.Sleep(3 * time.Second)
+		file, broken := io.ReadAll(interrupted)
+		if _, err := backup.Verify(bytes.NewReader(file)); broken == nil || !errors.Is(err, backup.ErrFailed) || !strings.Contains(err.Error(), "disk alarm") {
+			t.Errorf("with a new disk alarm, the response ended with %v and verified with %v", broken, err)
+		}
+		if contents := backupContents(t, takeBackup(m, "", func() { time.Sleep(3 * time.Second) })); len(contents) != 1 {
+			t.Errorf("with an earlier disk alarm, the backup holds %q", contents)
+		}
+	}, func(c *Cluster) { c.serveHTTP = true })
 }

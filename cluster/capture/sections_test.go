@@ -1,0 +1,64 @@
+package capture
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// interleaved returns captures of queues that each have one message in every entry, and those entries.
+func interleaved(t *testing.T, queues, entries int) (captures []*queue.Capture, log [][]byte) {
+	s := queue.NewState()
+	for n := range uint64(entries) {
+		var b queue.Builder
+		for q := range queue.ID(queues) {
+			b.Add([]queue.ID{q + 1}, &queue.Message{Body: fmt.Appendf(nil, "%d.%d", q, n), TTL: queue.NoTTL})
+		}
+		log = append(log, slices.Clone(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, n+1)))
+		commands, err := queue.Decode(log[n])
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Apply(queue.Entry{Index: n + 1, Commands: commands})
+	}
+	for id := range s.Queues() {
+		captures = append(captures, s.Queue(id).Capture(nil))
+	}
+	return captures, log
+}
+
+func TestSmallQueuesShareOnePassOverTheLog(t *testing.T) {
+	captures, log := interleaved(t, 5, 2)
+	captures[2].Bytes = prefetchBytes
+	var read []uint64
+	var bodies []string
+	err := writeSections(captures, time.Time{},
+		func(index uint64) ([]byte, error) { read = append(read, index); return log[index-1], nil },
+		func(r backup.Record) error {
+			if m, ok := r.(*backup.Message); ok {
+				bodies = append(bodies, string(m.Body))
+			}
+			return nil
+		})
+	if got, want := fmt.Sprint(bodies), "[0.0 0.1 1.0 1.1 2.0 2.1 3.0 3.1 4.0 4.1]"; err != nil || got != want {
+		t.Errorf("wrote %s, %v; want %s", got, err, want)
+	}
+	if want := []uint64{1, 2, 1, 2, 1, 2}; !slices.Equal(read, want) { // before the large queue, for it, and after it
+		t.Errorf("read the entries %v, want %v", read, want)
+	}
+}
+
+func TestAMissingMessageFailsTheBackup(t *testing.T) {
+	for _, queues := range []int{1, 2} {
+		captures, log := interleaved(t, queues, 1)
+		compacted := func(uint64) ([]byte, error) { return queue.Thin(log[0], nil), nil }
+		if err := writeSections(captures, time.Time{}, compacted, func(backup.Record) error { return nil }); !errors.Is(err, queue.ErrMalformed) {
+			t.Errorf("with %d queues: %v", queues, err)
+		}
+	}
+}
