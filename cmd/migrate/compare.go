@@ -134,8 +134,8 @@ func wait(ctx context.Context, d time.Duration) error {
 func (j *job) compare() (q QueueResult, matches bool) {
 	q = QueueResult{VHost: j.vhost, Name: j.name, Status: Complete, Moved: j.Moved, Duplicates: j.Duplicates}
 	if !j.counted {
-		// An unreadable queue is harmless only if nothing is in it, and nothing is in doubt.
-		harmless := j.deleted || j.listed.Messages == 0 && j.listed.Exclusive
+		// A queue that could not be counted is harmless only if it is gone, or is empty and its client declares a new one.
+		harmless := j.deleted || j.listed.Messages == 0 && (j.listed.Exclusive || j.isServerNamed())
 		if q.Remaining = j.listed.Messages; !harmless || j.Unchecked {
 			q.Status, q.Note = Incomplete, j.problem
 		}

@@ -226,11 +226,14 @@ func messagesThatClientsHoldAreNamed(t *testing.T, s *scene) {
 	_, err = ch.QueueDeclare("private", false, false, true, false, nil)
 	check(t, err)
 	s.source.publish("", "private", amqp.Publishing{})
+	replies, err := ch.QueueDeclare("", false, true, false, false, nil)
+	check(t, err)
 
 	result := s.migrate(false)
 	wantQueue(t, result, "shared", Incomplete, 2, 1, "unacknowledged")
 	wantQueue(t, result, "single", Incomplete, 0, 3, "single active consumer")
 	wantQueue(t, result, "taken", Incomplete, 0, 2, "in exclusive use")
+	wantQueue(t, result, replies.Name, Complete, 0, 0, "")
 	wantQueue(t, result, "private", Incomplete, 0, 1, "exclusive")
 }
 

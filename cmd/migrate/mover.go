@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
@@ -52,6 +53,8 @@ type job struct {
 type count struct{ messages, consumers int64 }
 
 func (j *job) isStream() bool { return j.listed.Type == "stream" }
+
+func (j *job) isServerNamed() bool { return strings.HasPrefix(j.name, "amq.") }
 
 // risksDeliveryLimit reports whether one more requeue could make the source give up on a message.
 func (m *Migration) risksDeliveryLimit(j *job) bool {

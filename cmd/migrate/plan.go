@@ -147,6 +147,8 @@ func (m *Migration) planQueues(ctx context.Context, before, after *topology.Topo
 		switch target := after.Queue(q.VHost, q.Name); {
 		case q.Exclusive:
 			j.problem = "it is exclusive, so only its own connection can read it; its client declares a new one in Warren"
+		case target == nil && j.isServerNamed():
+			j.problem = "it is server-named and cannot be imported; its client declares a new one in Warren"
 		case target == nil:
 			j.problem = "it does not exist in Warren and is not imported"
 		default:

@@ -103,10 +103,12 @@ func (s *state) close() error { return s.db.Close() }
 
 func (s *state) saveHeader(h header) error { return s.put(headerKey, h) }
 
-func (s *state) save(j *job) error { return s.put([]byte(j.queueName.String()), j.record) }
+func (q queueName) key() []byte { return fmt.Appendf(nil, "%q %q", q.vhost, q.name) }
+
+func (s *state) save(j *job) error { return s.put(j.key(), j.record) }
 
 func (s *state) load(q queueName) (r record, err error) {
-	err = s.get([]byte(q.String()), &r)
+	err = s.get(q.key(), &r)
 	return r, err
 }
 
