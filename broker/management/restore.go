@@ -14,15 +14,15 @@ import (
 
 const (
 	// restoreMessagesPath takes a body of any size, for any length of time.
-	restoreMessagesPath = "/api/restore/messages"
+	restoreMessagesPath = "/api/warren/restore/messages"
 	// restoreIdleTime is how long that body may pause.
 	restoreIdleTime = time.Minute
 )
 
 func (s *Server) restoreRoutes() {
-	s.handle(post, "/api/restore/check", administrator, s.restoreStep(s.checkRestore))
-	s.handle(post, "/api/restore/delete", administrator, s.restoreStep(s.deleteForRestore))
-	s.handle(post, "/api/restore/begin", administrator, s.restoreStep(s.beginRestore))
+	s.handle(post, "/api/warren/restore/check", administrator, s.restoreStep(s.checkRestore))
+	s.handle(post, "/api/warren/restore/delete", administrator, s.restoreStep(s.deleteForRestore))
+	s.handle(post, "/api/warren/restore/begin", administrator, s.restoreStep(s.beginRestore))
 	s.handle(post, restoreMessagesPath, administrator, s.restoreMessages)
 }
 

@@ -30,7 +30,7 @@ type encodedChunk struct {
 // Capture copies the queue's index. completed are dead letters that have left the queue, but belong in the copy.
 func (q *Queue) Capture(completed []DeadLetter) *Capture {
 	c := &Capture{
-		NextSeq: q.next, Mark: q.mark, Bytes: q.bytes + q.deadBytes + q.ScheduledBytes(),
+		NextSeq: q.next, Mark: max(q.mark, q.RestoreProgress().delivered), Bytes: q.bytes + q.deadBytes + q.ScheduledBytes(),
 		QueuedCount: q.messages, ScheduledCount: q.Scheduled(), DeadLetterCount: q.dead.messages + uint64(len(completed)),
 		settings: q.settings, queued: q.list.encodeChunks(false), dead: q.dead.encodeChunks(true), completed: completed,
 	}

@@ -1,5 +1,5 @@
 // Package restore loads the queues and the MQTT state of a backup into a cluster. It is a node's part of a restore,
-// behind the routes under /api/restore. Package cmd/restore decides what to restore, and calls these routes.
+// behind the routes under /api/warren/restore. Package cmd/restore decides what to restore, and calls these routes.
 //
 // A node keeps no state between requests. Each queue records which backup it is loading and how many messages it has,
 // so every operation can be repeated through any node.

@@ -231,7 +231,7 @@ func (r *run) step(ctx context.Context, operation string, queues []restore.Queue
 		if err != nil {
 			return all, err
 		}
-		report, err := r.post(ctx, control.Path("restore", operation), "application/json", bytes.NewReader(body))
+		report, err := r.post(ctx, control.Path("warren", "restore", operation), "application/json", bytes.NewReader(body))
 		if err != nil {
 			return all, err
 		}
@@ -241,7 +241,7 @@ func (r *run) step(ctx context.Context, operation string, queues []restore.Queue
 	return all, nil
 }
 
-// post sends a request to a route under /api/restore, and records the states of the queues in the response.
+// post sends a request to a route under /api/warren/restore, and records the states of the queues in the response.
 func (r *run) post(ctx context.Context, path, contentType string, body io.Reader) (report restore.Report, err error) {
 	response, err := r.node.Exchange(ctx, http.MethodPost, path, http.Header{"Content-Type": {contentType}}, body)
 	if refusal, ok := errors.AsType[*control.Refusal](err); ok && (refusal.Code == http.StatusNotFound || refusal.Code == http.StatusMethodNotAllowed) {

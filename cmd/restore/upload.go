@@ -98,7 +98,7 @@ func (r *run) upload(ctx context.Context, phase string, choose filter) (restore.
 		pipe.CloseWithError(err)
 		copied <- err
 	}()
-	path := fmt.Sprintf("%s?overwrite=%t", control.Path("restore", "messages"), r.Overwrite)
+	path := fmt.Sprintf("%s?overwrite=%t", control.Path("warren", "restore", "messages"), r.Overwrite)
 	report, err := r.post(ctx, path, backup.ContentType, body)
 	cancel()
 	body.Close()

@@ -41,6 +41,7 @@ func proofs() []proof {
 		{"lists", "the first page of 100,000 queues in 1 s, later ones in 200 ms, a scrape in 100 ms (-n: hundreds of thousands)", 15 * time.Minute, lists},
 		{"backlog", "10,000,000 messages in one queue, then drained in order: memory, disk, drain rate, start (-n: millions)", 2 * time.Hour, backlog},
 		{"spill", "10 GB in one non-durable queue, then drained in order: memory, disk, round trips on the same node (-n: GB)", time.Hour, spill},
+		{"backup", "5 GB backed up and restored under load, equal message for message: speed against the disk's, extra memory (-n: GB)", time.Hour, backupAndRestore},
 		{"churn", "100 GiB through a queue behind one message that is never acknowledged: disk (-n: GiB)", 2 * time.Hour, churn},
 		{"returning", "a node is away for hundreds of MiB: it returns by a snapshot with its bodies, and serves them", 10 * time.Minute, returning},
 		{"slowfollower", "a follower is stopped for five minutes under load: the throughput stays, and it catches up (-n: minutes)", 20 * time.Minute, slowFollower},
