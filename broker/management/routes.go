@@ -198,6 +198,7 @@ func (s *Server) definitionRoutes() {
 		s.handle(post, path, administrator, s.importDefinitions)
 	}
 	s.handle(get, backupPath, administrator, s.getBackup)
+	s.restoreRoutes()
 }
 
 func (s *Server) queueRoutes() {

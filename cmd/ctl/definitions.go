@@ -24,6 +24,7 @@ func definitionCommands() []*command {
 	}
 	return []*command{
 		backupCommand(),
+		restoreCommand(),
 		{
 			use: "export_definitions <file_path | \"-\"> [--format <json | erlang>]", minArgs: 1, maxArgs: 1, section: definitions, tools: inCtl, defaultTimeout: 300,
 			short: "Exports users, virtual hosts, permissions, policies, queues, exchanges and bindings to a JSON file (- for standard output)",

@@ -40,6 +40,7 @@ func exampleArguments() map[string][]string {
 		"list_scheduled":               {"reminders --limit 10", "--exchange later message_id due"},
 		"cancel_scheduled":             {"reminders --message-id order-17"},
 		"reschedule":                   {"reminders --message-id order-17 --at +90m", "reminders --number 4 --at 2030-01-31T09:00:00Z"},
+		"restore":                      {"warren.backup", "warren.backup --vhost shop --queue orders --overwrite"},
 		"list_policies_that_match":     {"orders.eu"},
 		"list_queues":                  {"-p shop name messages_ready messages_unacknowledged consumers", "name leader members --formatter json"},
 		"log_tail":                     {"-N 50"},

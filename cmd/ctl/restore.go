@@ -1,0 +1,230 @@
+package ctl
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/cmd/restore"
+)
+
+// maxListed limits the conflicts and incomplete queues in text output. JSON output has all of them.
+const maxListed = 50
+
+func restoreCommand() *command {
+	var opts restore.Options
+	var tempDir string
+	return &command{
+		use: `restore <file_path | "-"> [--vhost <vhost> [--queue <queue>]] [--overwrite] [--temp-dir <directory>]`, minArgs: 1, maxArgs: 1,
+		section: definitions, tools: inCtl, defaultTimeout: year,
+		short: "Restores definitions and messages from a backup (- for standard input)",
+		long: "Restores everything in the backup, or only the virtual host given with --vhost, or only one of its queues. " +
+			"The command verifies the whole backup and checks for conflicts before it changes anything. --dry-run stops there.\n\n" +
+			"If a restore is interrupted, run the same command again without --overwrite. It continues where it stopped. " +
+			"Shovels and federation upstreams are restored as paused.",
+		flags: func(f *pflag.FlagSet) {
+			f.StringVar(&opts.Queue, "queue", "", "restore only this queue, with its bindings and the definitions that it needs")
+			f.BoolVar(&opts.Overwrite, "overwrite", false, "replace conflicting definitions, and delete the current messages of the restored queues")
+			f.StringVar(&tempDir, "temp-dir", "", "directory for a temporary copy of a backup that is read from a pipe (default: the system's temporary directory)")
+		},
+		run: func(c *call, args []string) error {
+			if c.changed("vhost") || c.changed("queue") {
+				opts.VHost = c.vhost
+			}
+			if c.changed("vhost") && c.vhost == "" || c.changed("queue") && opts.Queue == "" {
+				return misuse("--vhost and --queue must not be empty")
+			}
+			return c.restore(args[0], tempDir, opts)
+		},
+	}
+}
+
+func (c *call) restore(path, tempDir string, opts restore.Options) error {
+	file, closeFile, err := c.openForRestore(path, tempDir)
+	if err != nil {
+		return err
+	}
+	defer closeFile()
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	progress := restoreProgress{call: c, size: info.Size(), terminal: isTerminal(c.Err)}
+	opts.User, _ = c.node.Login()
+	opts.DryRun, c.node.Dry = c.dryRun, nil // a dry run must send its check, which is a POST
+	opts.Progress = progress.show
+	opts.Warn = func(text string) { progress.clear(); c.warn(text) }
+	result, err := restore.Run(c.ctx, c.node, file, opts)
+	progress.clear()
+	switch {
+	case result == nil:
+		return restoreRefusal(err)
+	case err != nil:
+		return c.incompleteRestore(result, err)
+	case c.terse() && !c.machineReadable():
+		return nil
+	}
+	return c.printResult(restoreSummary(result, c.dryRun), restoreJSON{Outcome: "ok", DryRun: c.dryRun, Result: result})
+}
+
+type restoreJSON struct {
+	Outcome string `json:"result"`
+	Message string `json:"message,omitempty"`
+	DryRun  bool   `json:"dry_run,omitempty"`
+	*restore.Result
+}
+
+// openForRestore opens a backup so that it can be read several times. It copies a pipe to a private temporary file.
+func (c *call) openForRestore(path, tempDir string) (file *os.File, closeFile func(), err error) {
+	from := c.In
+	if path != "-" {
+		if file, err = os.Open(path); err != nil {
+			return nil, nil, &failure{code: exitData, text: "Cannot open the backup: " + err.Error()}
+		}
+		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
+			return file, func() { file.Close() }, nil
+		}
+		defer file.Close()
+		from = file
+	}
+	spool, err := os.CreateTemp(tempDir, "warren-restore-*")
+	if err != nil {
+		return nil, nil, &failure{code: exitData, text: fmt.Sprintf("Cannot create a temporary file: %v. Choose another directory with --temp-dir.", err)}
+	}
+	unlinked := os.Remove(spool.Name()) == nil // so that no copy outlives a killed process; Windows refuses this
+	closeFile = func() {
+		if spool.Close(); !unlinked {
+			if err := os.Remove(spool.Name()); err != nil {
+				c.warn("cannot remove the temporary copy of the backup: " + err.Error())
+			}
+		}
+	}
+	copied := make(chan error, 1)
+	go func() { // a read from a pipe cannot be canceled
+		_, err := io.Copy(spool, from)
+		if err == nil {
+			_, err = spool.Seek(0, io.SeekStart)
+		}
+		copied <- err
+	}()
+	select {
+	case err = <-copied:
+		if err == nil {
+			return spool, closeFile, nil
+		}
+		err = &failure{code: exitData, text: fmt.Sprintf("Cannot copy the backup to a temporary file: %v. If the disk is full, choose another with --temp-dir.", err)}
+	case <-c.ctx.Done():
+		err = c.ctx.Err()
+	}
+	closeFile()
+	return nil, nil, err
+}
+
+// restoreRefusal describes an error that occurred before the first change.
+func restoreRefusal(err error) error {
+	if conflict, ok := errors.AsType[*restore.ConflictError](err); ok {
+		const message = "The restore would overwrite existing objects, so nothing was changed."
+		return &failure{
+			code: exitSoftware,
+			text: message + bullets(conflict.Conflicts) + "\nPass --overwrite to replace them. That deletes the current messages of all restored queues.",
+			json: map[string]any{"result": "error", "message": message, "conflicts": conflict.Conflicts},
+		}
+	}
+	if _, invalid := errors.AsType[*backup.Error](err); invalid || errors.Is(err, restore.ErrNotInBackup) {
+		message := fmt.Sprintf("Cannot restore: %v. Nothing was changed.", err)
+		return &failure{code: exitData, text: message, json: map[string]any{"result": "error", "message": message}}
+	}
+	return err
+}
+
+// incompleteRestore says what a failed restore has completed, and how to go on.
+func (c *call) incompleteRestore(r *restore.Result, err error) error {
+	code, message := exitUnavailable, "The restore is incomplete: "+err.Error()
+	if !errors.Is(err, restore.ErrIncomplete) {
+		code = c.failureOf(err).code
+	}
+	missing := r.Failures
+	for _, q := range r.Incomplete {
+		missing = append(missing, fmt.Sprintf("%v: %s", q.Name, cmp.Or(q.Reason, fmt.Sprintf("%d of %d messages restored", q.Loaded, q.Messages))))
+	}
+	text := message + "\n" + restoreSummary(r, false)
+	if len(missing) > 0 {
+		text += "\nNot complete:" + bullets(missing)
+	}
+	return &failure{
+		code: code,
+		text: text + "\nTo continue, run the command again without --overwrite. No message is restored twice.",
+		json: restoreJSON{Outcome: "error", Message: message, Result: r},
+	}
+}
+
+func bullets(lines []string) string {
+	text := "\n * " + strings.Join(lines[:min(len(lines), maxListed)], "\n * ")
+	if len(lines) > maxListed {
+		text += fmt.Sprintf("\n * %d more; --formatter json lists all", len(lines)-maxListed)
+	}
+	return text
+}
+
+func restoreSummary(r *restore.Result, dryRun bool) string {
+	verb, replaced := "Restored", "Replaced"
+	if dryRun {
+		verb, replaced = "Would restore", "Would replace"
+	}
+	text := fmt.Sprintf("%s %d definition(s) and %d queue(s) with %d message(s) (%d bytes).", verb, r.Definitions, r.Queues, r.Messages, r.BodyBytes)
+	if r.Retained.Restored+r.Sessions.Restored > 0 {
+		text += fmt.Sprintf("\n%s %d MQTT retained message(s) and %d MQTT session(s).", verb, r.Retained.Restored, r.Sessions.Restored)
+	}
+	if r.Replaced > 0 {
+		text += fmt.Sprintf("\n%s %d existing queue(s) and exchange(s).", replaced, r.Replaced)
+	}
+	if r.Skipped > 0 {
+		text += fmt.Sprintf("\n%d queue(s) were already restored from this backup, and were left as they are. --overwrite restores them again.", r.Skipped)
+	}
+	return text
+}
+
+// restoreProgress shows how much of the file a restore has read: as a bar on a terminal, and otherwise as a line
+// every few seconds.
+type restoreProgress struct {
+	*call
+	size     int64
+	terminal bool
+	next     time.Time
+	drawn    bool
+}
+
+func (p *restoreProgress) show(phase string, offset int64) {
+	interval := 10 * time.Second
+	if p.terminal {
+		interval = progressEvery
+	}
+	now := time.Now()
+	if p.terse() || p.machineReadable() || now.Before(p.next) {
+		return
+	}
+	first := p.next.IsZero()
+	p.next = now.Add(interval)
+	switch done, all := int(offset>>20), int(p.size>>20)+1; {
+	case first:
+	case p.terminal:
+		p.drawn = true
+		fmt.Fprintf(p.Err, "\r%s MiB\x1b[K", bar(phase, done, all))
+	default:
+		fmt.Fprintf(p.Err, "%s: %d of %d MiB\n", phase, done, all)
+	}
+}
+
+func (p *restoreProgress) clear() {
+	if p.drawn {
+		p.drawn = false
+		fmt.Fprint(p.Err, "\r\x1b[K")
+	}
+}
