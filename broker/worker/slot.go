@@ -124,10 +124,11 @@ func (sl *slot) try(ctx context.Context, r *run) (ranFor time.Duration, err erro
 	sl.attempt = h
 	sl.mu.Unlock()
 	err = sl.call(ctx, r, h)
+	forwarded := h.Stats().Forwarded
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	sl.attempt = nil
-	sl.forwarded += h.Stats().Forwarded
+	sl.forwarded += forwarded
 	if ctx.Err() == nil && !errors.Is(err, ErrFinished) {
 		sl.failures++
 	}
@@ -213,14 +214,15 @@ func (sl *slot) setLocked(state State, reason string) {
 
 func (sl *slot) report() Report {
 	sl.mu.Lock()
-	defer sl.mu.Unlock()
+	attempt, earlier := sl.attempt, sl.forwarded
 	r := Report{Key: sl.defined.Key, Generation: sl.assignment.Generation, State: sl.state, Reason: sl.reason, Since: sl.since, Failures: sl.failures}
-	if sl.attempt != nil {
-		r.Stats = sl.attempt.Stats()
+	sl.mu.Unlock() // the provider may hold its own lock both in Stats and when it calls Running
+	if attempt != nil {
+		r.Stats = attempt.Stats()
 	}
 	if r.Failure != "" {
 		r.State, r.Reason = Failed, r.Failure
 	}
-	r.Forwarded += sl.forwarded
+	r.Forwarded += earlier
 	return r
 }

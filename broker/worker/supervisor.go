@@ -252,8 +252,8 @@ func (s *Supervisor) release(r *workerstate.Record) {
 			s.mu.Lock()
 			delete(s.releasing, a)
 			s.mu.Unlock()
-			if err != nil && !errors.Is(err, ErrFenced) { // the store has already waited for its timeout
-				signal(s.wake)
+			if err != nil && !errors.Is(err, ErrFenced) {
+				time.AfterFunc(leaseCheck, func() { signal(s.wake) }) // reconcile sends it again
 			}
 		})
 	}
@@ -274,6 +274,19 @@ func (s *Supervisor) shutDown() {
 	case <-stopped:
 	case <-time.After(shutdownWait):
 		s.cfg.Logger.Warn("some shovels or federation links did not stop in time", "waited", shutdownWait)
+	}
+}
+
+// AwaitEmpty waits until all workers have left this node, or ctx ends.
+func (s *Supervisor) AwaitEmpty(ctx context.Context) {
+	for ctx.Err() == nil {
+		s.mu.Lock()
+		left := len(s.slots)
+		s.mu.Unlock()
+		if left == 0 {
+			return
+		}
+		sleep(ctx, leaseRetry)
 	}
 }
 

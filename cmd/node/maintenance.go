@@ -29,6 +29,7 @@ func (n *Node) Drain(ctx context.Context) error {
 	if err := n.meta.Maintain(ctx, true); err != nil {
 		return err
 	}
+	n.awaitWorkersMoved(ctx)
 	n.setIneligible(maintenance, true)
 	err := n.suspendListeners()
 	n.withdraw(ctx)
