@@ -107,6 +107,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses more than 90% of its file descriptors"
           description: At the limit, clients cannot connect and publishes can stall. Look for clients that leak connections, or raise the limit (LimitNOFILE, ulimit -n).
+      - alert: WarrenLinkDown
+        expr: warren_links_down > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} shovels or federation links on {{ $labels.instance }} are down"
+          description: Their messages wait at the source. Find the reason with `warrenctl shovel_status` or `warrenctl federation_status`. Pause a link that is meant to be down.
       # In MQTT, it is normal to publish to a topic that has no subscribers.
       - alert: WarrenUnroutableMessages
         expr: sum by (job) (rate(rabbitmq_global_messages_unroutable_dropped_total{protocol!~"mqtt.*"}[5m]) + rate(rabbitmq_global_messages_unroutable_returned_total[5m])) > 0
