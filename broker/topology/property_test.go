@@ -87,8 +87,13 @@ func randomCommand(r *rand.Rand) Command {
 		return ClearPolicy{VHost: vhost, Operator: r.IntN(3) == 0, Name: pick("p", "r")}
 	case n < 11:
 		p := Parameter{VHost: pick("", vhost), Component: pick("", "shovel"), Name: pick("a", "b", ""), Value: randomValue(r, 0)}
-		if r.IntN(4) == 0 {
+		switch r.IntN(6) {
+		case 0:
 			return ClearParameter{p.VHost, p.Component, p.Name}
+		case 1:
+			return SetPausedParameter{p}
+		case 2:
+			return PauseLink{p.VHost, p.Component, p.Name, r.IntN(2) == 0}
 		}
 		return SetParameter{p}
 	case n < 12:

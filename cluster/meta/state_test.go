@@ -33,7 +33,7 @@ func randomCommand(rng *rand.Rand, number uint64) *pb.MetaCommand {
 	define := func(c topology.Command) *pb.MetaCommand {
 		return &pb.MetaCommand{Number: number, Body: &pb.MetaCommand_Topology{Topology: topology.EncodeCommand(c)}}
 	}
-	switch rng.IntN(26) {
+	switch rng.IntN(29) {
 	case 0:
 		return &pb.MetaCommand{Number: number, Body: &pb.MetaCommand_Form{Form: &pb.MetaForm{ClusterId: name, Expect: 3, Users: []*pb.MetaUser{{Name: name}}}}}
 	case 1, 2:
@@ -85,6 +85,12 @@ func randomCommand(rng *rand.Rand, number uint64) *pb.MetaCommand {
 		return &pb.MetaCommand{Number: number, Body: &pb.MetaCommand_Rebalance{Rebalance: true}}
 	case 24:
 		return &pb.MetaCommand{Number: number, Body: &pb.MetaCommand_Raise{Raise: rng.Uint64N(someLevel + 1)}}
+	case 26:
+		return randomWorkerCommand(rng, number)
+	case 27:
+		return define(topology.SetParameter{Parameter: topology.Parameter{VHost: "/", Component: topology.ShovelComponent, Name: "s", Value: name}})
+	case 28:
+		return define(topology.PauseLink{VHost: "/", Component: topology.ShovelComponent, Name: "s", Paused: rng.IntN(2) == 0})
 	case 20:
 		return &pb.MetaCommand{Number: number, Body: &pb.MetaCommand_Topology{Topology: []byte{0xff, byte(rng.Uint32())}}}
 	default:

@@ -1,0 +1,94 @@
+package move
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+var releasedBinary = flag.String("released", "bin/releases/820c1b98065a99f3cd4d798db662f620a23b6ca8/warren",
+	"the first release's program, relative to the repository; test/promises builds it")
+
+// The first release stores shovels and upstreams without running them, also while some nodes are already upgraded.
+func TestLinksStoredByTheFirstReleaseStartPaused(t *testing.T) {
+	root, err := cluster.Root()
+	check(t, err)
+	released := filepath.Join(root, *releasedBinary)
+	if _, err := os.Stat(released); err != nil {
+		t.Skipf("the first release is not built; run go test ./test/promises first: %v", err)
+	}
+	current, err := cluster.Binary()
+	check(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	w, err := cluster.New(cluster.Options{})
+	check(t, err)
+	b := newBroker(t, w.Set, w)
+	for _, n := range w.Nodes {
+		n.Become(released)
+	}
+	check(t, w.Serve(ctx))
+
+	const shovel = `{"value":{"src-uri":"amqp://","src-queue":"in","dest-uri":"amqp://","dest-queue":"out"}}`
+	b.Declare("/", "in", nil)
+	b.Do("POST", "exchanges/%2F/amq.default/publish", `{"properties":{},"routing_key":"in","payload":"m","payload_encoding":"string"}`)
+	b.Do("PUT", "parameters/shovel/%2F/before", shovel)
+	b.Do("PUT", "parameters/shovel/%2F/malformed", `{"value":{"src-uri":7}}`)
+	b.Do("PUT", "parameters/federation-upstream/%2F/origin", `{"value":{"uri":"amqp:///other"}}`)
+	b.Do("PUT", "policies/%2F/federate", `{"pattern":"^amq.topic$","apply-to":"exchanges","definition":{"federation-upstream-set":"all"}}`)
+	for i, n := range w.Nodes {
+		check(t, n.Stop(ctx))
+		n.Become(current)
+		b.Restart()
+		if i == 0 {
+			b.Do("PUT", "parameters/shovel/%2F/during", shovel)
+		}
+	}
+
+	expect := func(want ...string) {
+		t.Helper()
+		Eventually(t, func() error {
+			var links []struct {
+				Kind, Parameter, State string
+				PausedBy               string `json:"paused_by"`
+			}
+			err := b.Request("GET", "warren/links", "", &links)
+			var got []string
+			for _, l := range links {
+				got = append(got, fmt.Sprintf("%s %s: %s %s", l.Kind, l.Parameter, l.State, l.PausedBy))
+			}
+			if err != nil || !slices.Equal(got, want) {
+				return fmt.Errorf("the links are %q (%v), want %q", got, err, want)
+			}
+			return nil
+		})
+	}
+	expect("federation origin: paused upgrade", "shovel before: paused upgrade", "shovel during: paused upgrade", "shovel malformed: paused upgrade")
+	Eventually(t, func() error {
+		if !slices.ContainsFunc(w.Nodes, func(n *cluster.Node) bool { return len(n.Log.Matching(0, "starts paused", "before")) > 0 }) {
+			return fmt.Errorf("no node has warned of the paused shovel")
+		}
+		return nil
+	})
+	if n := b.Ready("/", "in"); n != 1 {
+		t.Errorf("the source queue has %d messages, want 1", n)
+	}
+
+	b.Declare("/", "out", nil)
+	b.Ctl("resume_shovel", "before")
+	b.Ctl("resume_shovel", "malformed")
+	expect("federation origin: paused upgrade", "shovel before: running ", "shovel during: paused upgrade", "shovel malformed: failed ")
+	Eventually(t, func() error {
+		if n := b.Ready("/", "out"); n != 1 {
+			return fmt.Errorf("the destination queue has %d messages, want 1", n)
+		}
+		return nil
+	})
+}
