@@ -29,6 +29,7 @@ type URI struct {
 	secure     bool
 	host, port string // "" if not given
 	vhost      string // "" if not given
+	path       string // the virtual host as it was written, because tools compare the status with their own URI
 	user       string
 	// Secrets are behind pointers, because fmt does not call the methods of a URI in an unexported field.
 	password *string // nil if not given
@@ -67,7 +68,7 @@ func parseURI(s string) (u URI, err error) {
 	}
 	u = URI{
 		secure: scheme == "amqps", host: parsed.Hostname(), port: parsed.Port(), user: parsed.User.Username(),
-		vhost: strings.TrimPrefix(parsed.Path, "/"), heartbeat: defaultHeartbeat, connectTimeout: defaultConnectTimeout,
+		vhost: strings.TrimPrefix(parsed.Path, "/"), path: parsed.EscapedPath(), heartbeat: defaultHeartbeat, connectTimeout: defaultConnectTimeout,
 	}
 	if password, ok := parsed.User.Password(); ok {
 		u.password = &password
@@ -165,7 +166,7 @@ func (u URI) User() string { return u.user }
 
 // WithVHost returns u with another virtual host.
 func (u URI) WithVHost(vhost string) URI {
-	u.vhost = vhost
+	u.vhost, u.path = vhost, ""
 	return u
 }
 
@@ -200,7 +201,7 @@ func (u URI) String() string {
 		s += ":" + u.port
 	}
 	if u.vhost != "" {
-		s += "/" + strings.ReplaceAll(url.PathEscape(u.vhost), "@", "%40")
+		s += cmp.Or(u.path, "/"+strings.ReplaceAll(url.PathEscape(u.vhost), "@", "%40"))
 	}
 	return s
 }

@@ -22,7 +22,7 @@ func TestParseURI(t *testing.T) {
 	for _, c := range []struct{ uri, shown, vhost, user, address string }{
 		{"amqp://", "amqp://", "/", "", ""},
 		{"amqp:///prod", "amqp:///prod", "prod", "", ""},
-		{"amqp://ann:hunter2@/%2f", "amqp:///%2F", "/", "ann", ""},
+		{"amqp://ann:hunter2@/%2f", "amqp:///%2f", "/", "ann", ""},
 		{"amqp://host/", "amqp://host", "/", "", "host:5672"},
 		{"AMQP://a%40b:hunter2@x@host:1/a%2Fb%40", "amqp://host:1/a%2Fb%40", "a/b@", "a@b", "host:1"},
 		{"amqps://[::1]/v?certfile=c&password=hunter2", "amqps://[::1]/v", "v", "", "[::1]:5671"},

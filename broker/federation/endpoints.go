@@ -113,8 +113,11 @@ func (e *endpoints) observe() worker.Stats {
 		Forwarded: e.earlier + uint64(e.stats.Forwarded), Pending: uint64(e.stats.Pending),
 		Details: map[string]any{"uri": e.uri.String(), "local_connection": e.client.Name},
 	}
-	if e.stats.State != forward.Running {
-		s.Blocked, s.Details["blocked_reason"] = "blocked", e.stats.Reason
+	switch e.stats.State {
+	case forward.Reconnecting:
+		s.Failure = e.stats.Reason
+	case forward.Blocked, forward.Retrying:
+		s.Blocked, s.Details["reason"] = "blocked", e.stats.Reason
 	}
 	if e.warning != "" {
 		s.Details["warning"] = e.warning

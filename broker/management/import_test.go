@@ -130,8 +130,7 @@ func TestARealExportOfOneVHostIsImported(t *testing.T) {
 	file := read(t, "definitions-plugins-vhost-4.2.5.json")
 	_, report := w.post("/api/definitions/%2F", string(file))
 	wantNotes(t, "failed", report.Failed, `invalid JMS selector`) // the exported binding has none
-	wantNotes(t, "warnings", report.Warnings, `policy "shards"`, `policy "federate"`,
-		`federation-upstream parameter "up"`, `federation-upstream-set parameter "set"`, `federation-upstream-set parameter "empty"`)
+	wantNotes(t, "warnings", report.Warnings, `policy "shards"`)
 	_, got := w.do("GET /api/definitions/%2F")
 	sameDefinitions(t, withoutReported(t, file, report), []byte(got), sinceThen)
 }

@@ -95,7 +95,7 @@ func (s *Server) putParameter(w http.ResponseWriter, r *http.Request, p params) 
 	}
 	x := topology.Parameter{VHost: p["vhost"], Component: p["component"], Name: p["name"], Value: f["value"]}
 	c, reason := spec.ParameterCommand(x)
-	reason = cmp.Or(reason, s.checkShovelAccess(callerOf(r.Context()), x))
+	reason = cmp.Or(reason, s.checkShovelAccess(callerOf(r.Context()), x), checkUpstreamAccess(callerOf(r.Context()), x))
 	if reason != "" {
 		badRequest(w, reason)
 		return

@@ -42,6 +42,7 @@ func (s *Server) routes() {
 	s.clientRoutes()
 	s.mqttRoutes()
 	s.shovelRoutes()
+	s.federationRoutes()
 	s.linkRoutes()
 	s.pluginRoutes()
 }
@@ -279,8 +280,4 @@ func (s *Server) clientRoutes() {
 // pluginRoutes are RabbitMQ's plugins', of which there are none here.
 func (s *Server) pluginRoutes() {
 	s.handle(get, "/api/extensions", manager, nothing)
-	for _, path := range []string{"/api/federation-links"} {
-		s.handle(get, path, monitor, nothing)
-		s.handle(get, path+"/{vhost}", monitor, nothing)
-	}
 }

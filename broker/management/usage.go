@@ -201,8 +201,9 @@ var usages = []usage{
 	{routes: "GET /api/version", answer: ""},
 	{routes: "GET /api/feature-flags", query: listing, answer: []featureJSON{}},
 	{routes: "GET /api/deprecated-features /api/deprecated-features/used", query: listing, answer: []deprecatedJSON{}},
+	{routes: "GET /api/extensions", query: listing, answer: []any{}},
 	{
-		routes: "GET /api/extensions /api/federation-links /api/federation-links/{vhost}",
-		query:  listing, answer: []any{},
+		routes: "GET /api/federation-links /api/federation-links/{vhost} /api/federation-links/state/down /api/federation-links/{vhost}/state/down",
+		query:  listing, answer: []federationLinkJSON{},
 	},
 }

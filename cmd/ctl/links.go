@@ -1,6 +1,10 @@
 package ctl
 
-import "github.com/warrenmq/warren/cmd/control"
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/cmd/control"
+)
 
 // linkCommands control shovels and federation upstreams.
 func linkCommands() []*command {
@@ -14,7 +18,7 @@ func linkCommands() []*command {
 			return c.changeLink(verb, "federation upstream", args[0], control.Path("federation-upstreams", c.vhost, args[0], action))
 		}
 	}
-	return append(shovelCommands(), []*command{
+	return slices.Concat(shovelCommands(), federationCommands(), []*command{
 		{
 			use: "pause_shovel [--vhost <vhost>] <name>", minArgs: 1, maxArgs: 1, section: parameters, tools: inCtl,
 			short: "Stops a shovel until it is resumed", run: shovel("Pausing", "pause"),
@@ -31,7 +35,7 @@ func linkCommands() []*command {
 			use: "resume_federation_upstream [--vhost <vhost>] <name>", minArgs: 1, maxArgs: 1, section: parameters, tools: inCtl,
 			short: "Starts the links of a paused federation upstream", run: upstream("Resuming", "resume"),
 		},
-	}...)
+	})
 }
 
 func (c *call) changeLink(verb, kind, name, path string) error {

@@ -12,6 +12,7 @@ import (
 func (n *Node) workerProviders(broker *core.Broker) map[worker.Kind]worker.Provider {
 	providers := make(map[worker.Kind]worker.Provider)
 	providers[worker.Shovel] = n.shovelProvider()
+	providers[worker.Federation] = n.federationProvider()
 	return providers
 }
 

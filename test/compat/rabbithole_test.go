@@ -24,9 +24,8 @@ const rabbitHole = "github.com/michaelklishin/rabbit-hole/v3@v3.5.0"
 
 // foreign are its tests that need what Warren does not have, by a part of their names.
 var foreign = map[string]string{
-	"GET /api/federation-links/{vhost} when there are links": "federation is kept among the parameters and does nothing",
-	"declares a shovel using AMQP 1.0 protocol":              "shovels with AMQP 1.0 ends are refused",
-	"PUT /api/parameters/{component}/{vhost}/{name} when":    "the first of these leaves its upstream behind",
+	"declares a shovel using AMQP 1.0 protocol":           "shovels with AMQP 1.0 ends are refused",
+	"PUT /api/parameters/{component}/{vhost}/{name} when": "the first of these leaves its upstream behind",
 }
 
 const (

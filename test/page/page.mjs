@@ -741,9 +741,9 @@ await test("settings_without_effect_and_failed_imports_are_shown", async () => {
   await page.getByRole("button", { name: "Add", exact: true }).click();
   await dialog.getByLabel("Name", { exact: true }).fill("fédéré");
   await dialog.getByLabel("Pattern").fill("^federated$");
-  await dialog.getByLabel("Definition").fill('{"federation-upstream-set": "all"}');
+  await dialog.getByLabel("Definition").fill('{"shards-per-node": 2}');
   await dialog.getByRole("button", { name: "Save" }).click();
-  await page.getByText(/^Warning: policy "fédéré" .* federation is not supported/).waitFor();
+  await page.getByText(/^Warning: policy "fédéré" .* sharding plugin is not supported/).waitFor();
   await api("DELETE", `policies/%2F/${encodeURIComponent("fédéré")}`);
 
   await goto("definitions");

@@ -13,7 +13,6 @@ import (
 
 // Names that RabbitMQ and its plugins give to their own objects.
 const (
-	federationLinkType   = "x-federation-upstream"
 	federationLinkPrefix = "federation: "
 	eventExchange        = "amq.rabbitmq.event"
 	traceExchange        = "amq.rabbitmq.trace"
@@ -80,8 +79,8 @@ func (i *importer) exchange(ctx context.Context, e entry) error {
 	case old != nil:
 		i.warnOfDifference(e, topology.CheckExchangeEquivalent(old, &x))
 		return nil
-	case x.Type == federationLinkType:
-		return skipped("it belongs to a federation link, and federation is not supported")
+	case x.Type == topology.FederationUpstream:
+		return skipped("it belongs to a federation link, which declares it again when it connects")
 	case !slices.Contains(topology.ExchangeTypes(), x.Type):
 		return fmt.Errorf("%w; the supported types are %s", topology.CheckDeclared(&x), strings.Join(topology.ExchangeTypes(), ", "))
 	}
@@ -224,7 +223,7 @@ func (i *importer) missingExchange(vhost, name string) error {
 	case i.hasFailed(objectID{"exchanges", vhost, name}):
 		return spec.Invalid(fmt.Sprintf("exchange %q was not imported", name))
 	case strings.HasPrefix(name, federationLinkPrefix):
-		return skipped("it belongs to a federation link, and federation is not supported")
+		return skipped("it belongs to a federation link, which declares it again when it connects")
 	case name == eventExchange:
 		return spec.Invalid(missing + ": the event exchange plugin is not supported; remove the binding from the file")
 	case reserved(name):

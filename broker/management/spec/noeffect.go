@@ -9,7 +9,6 @@ import (
 // Warren stores some of RabbitMQ's parameters and policy keys without acting on them, so that
 // definitions survive a round trip. These tables give the reason that the caller is warned with.
 const (
-	NoFederation     = "federation is not supported, so no messages are federated"
 	NoSharding       = "the sharding plugin is not supported; declare the queues and bind them to the x-modulus-hash exchange"
 	NoMirroring      = "durable queues are always replicated, and non-durable queues never are"
 	NoTracer         = "Warren has no firehose tracer; to see messages, bind an extra queue to their exchange, or browse their queue"
@@ -18,11 +17,10 @@ const (
 
 var (
 	inactiveComponents = map[string]string{
-		"federation": NoFederation, "federation-upstream": NoFederation, "federation-upstream-set": NoFederation,
+		"federation": "this component is obsolete; use federation-upstream and set_cluster_name",
 	}
 
 	inactivePolicyKeys = []struct{ keys, reason string }{
-		{"federation-upstream federation-upstream-pattern federation-upstream-set", NoFederation},
 		{"shards-per-node routing-key", NoSharding},
 		{"ha-mode ha-params ha-sync-mode ha-sync-batch-size ha-promote-on-shutdown ha-promote-on-failure", NoMirroring},
 		{"queue-mode queue-version max-in-memory-length max-in-memory-bytes", OneStorageEngine},

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/federation"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
@@ -24,6 +25,8 @@ func ParameterCommand(x topology.Parameter) (topology.Command, string) {
 		return nil, "policies may not be set using this method"
 	case x.Component == topology.ShovelComponent:
 		return shovelCommand(x)
+	case x.Component == federation.UpstreamComponent, x.Component == federation.SetComponent:
+		return federationCommand(x)
 	case x.Component == OperatorPolicyComponent && isObject:
 		rule, reason := Policy(x.Name, value)
 		if reason == "" {
@@ -37,21 +40,10 @@ func ParameterCommand(x topology.Parameter) (topology.Command, string) {
 		return topology.SetVHostLimits{VHost: x.VHost, Limits: limits}, reason
 	case x.Component != OperatorPolicyComponent && x.Component != VHostLimitsComponent && inactiveComponents[x.Component] == "":
 		return nil, "Validation failed\n\ncomponent " + x.Component + " not found\n"
-	case x.Component == "federation-upstream" && isObject && !hasURI(value["uri"]):
-		return nil, "Validation failed\n\nKey \"uri\" not found in " + x.Name + "\n"
-	case !isObject && x.Component != "federation-upstream-set" && x.Component != "federation":
+	case !isObject && x.Component != "federation":
 		return nil, "Validation failed\n\n" + x.Name + " should be an object, actually was " + policy.Term(x.Value) + "\n"
 	}
 	return topology.SetParameter{Parameter: x}, ""
-}
-
-// hasURI reports whether v is a nonempty string or a nonempty list of them.
-func hasURI(v any) bool {
-	if list, many := v.([]any); many {
-		return len(list) > 0 && !slices.ContainsFunc(list, func(one any) bool { return !hasURI(one) })
-	}
-	text, _ := v.(string)
-	return text != ""
 }
 
 // Policy parses a policy and checks the types of its fields. policy.Check validates the definition.
@@ -66,6 +58,9 @@ func Policy(name string, f Object) (x policy.Policy, reason string) {
 	}
 	if x.Definition, ok = f["definition"].(map[string]any); !ok {
 		return x, "Validation failed\n\ndefinition not a list " + policy.Term(f["definition"]) + "\n"
+	}
+	if err := federation.CheckPolicy(x.Definition); err != nil {
+		return x, "Validation failed\n\n" + err.Error() + "\n"
 	}
 	if _, given := f["priority"]; given && f["priority"] != nil {
 		if x.Priority, ok = f.Int("priority"); !ok {
