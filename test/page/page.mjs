@@ -51,6 +51,12 @@ async function confirm(name, button) {
   await dialog.waitFor({ state: "detached" });
 }
 
+/** Submits a dialog, and waits until it has closed. */
+async function agree(button) {
+  await dialog.getByRole("button", { name: button }).click();
+  await dialog.waitFor({ state: "detached" });
+}
+
 /** What a dialog wants to be typed. */
 const wanted = async () => /^Type (.*) to confirm$/.exec(await dialog.locator("label").last().textContent())[1];
 
@@ -1316,8 +1322,52 @@ await test("an_mqtt_session_is_deleted", async () => {
   if (left !== "thermostat") throw new Error("sessions: " + left);
 });
 
+await test("a_shovel_is_added_paused_restarted_and_deleted", async () => {
+  await goto("links");
+  await page.getByRole("button", { name: "Add a shovel" }).click();
+  await dialog.getByLabel("Name", { exact: true }).fill(device);
+  await dialog.getByLabel("Source queue").fill("dug");
+  await dialog.getByLabel("Destination queue").fill("heaped");
+  await agree("Save");
+  const row = page.getByRole("row").filter({ hasText: device });
+  await see("running", row);
+  await api("POST", "exchanges/%2F/amq.default/publish", { properties: {}, routing_key: "dug", payload: "m", payload_encoding: "string" });
+  await see("1", row.locator('[data-label="Forwarded"]'));
+  for (const [action, state] of [["Pause", "paused"], ["Resume", "running"], ["Restart", "running"]]) {
+    await row.getByRole("button", { name: action }).click();
+    await agree(action);
+    await see(state, row);
+  }
+  await row.getByRole("button", { name: "Delete" }).click();
+  await confirm(device, "Delete");
+  await row.waitFor({ state: "detached" });
+  for (const name of ["dug", "heaped"]) await api("DELETE", `queues/%2F/${name}`);
+});
+
+await test("a_failed_federation_link_shows_its_reason_without_the_password", async () => {
+  await goto("links");
+  await page.getByRole("button", { name: "Add an upstream" }).click();
+  await dialog.getByLabel("Name", { exact: true }).fill("origin");
+  await dialog.getByLabel("URI").fill(`amqp://nobody:hunter2@${broker}`);
+  await agree("Save");
+  const row = page.getByRole("row").filter({ hasText: "origin" });
+  await see("unused", row);
+  await api("PUT", "policies/%2F/federated", { pattern: "^amq\\.match$", "apply-to": "exchanges", definition: { "federation-upstream": "origin" } });
+  await row.getByText(/ACCESS_REFUSED/).waitFor();
+  if ((await row.textContent()).includes("hunter2")) throw new Error("the password is shown");
+  for (const [action, state] of [["Pause", "paused"], ["Resume", "failed"], ["Restart", "failed"]]) {
+    await row.getByRole("button", { name: action }).click();
+    await agree(action);
+    await see(state, row);
+  }
+  await row.getByRole("button", { name: "Delete" }).click();
+  await confirm("origin", "Delete");
+  await row.waitFor({ state: "detached" });
+  await api("DELETE", "policies/%2F/federated");
+});
+
 const places = ["", "nodes", "nodes/n1", "nodes/n1?tab=log", "replication", "queues", ...["", "?tab=messages", "?tab=settings", "?tab=replicas", "?tab=bindings"].map((tab) => "queues/%2F/orders.eu" + tab),
-  "exchanges", "exchanges/%2F/amq.default", "exchanges/%2F/orders", "connections", "channels", "consumers", "mqtt-sessions", "retained", "stuck", "policies", "policies?tab=operator-policies", "vhosts", "users", "users/guest", "definitions", "audit"];
+  "exchanges", "exchanges/%2F/amq.default", "exchanges/%2F/orders", "connections", "channels", "consumers", "mqtt-sessions", "retained", "links", "stuck", "policies", "policies?tab=operator-policies", "vhosts", "users", "users/guest", "definitions", "audit"];
 
 await test("what_cannot_be_told_does_not_look_empty", async () => {
   const reader = await open("light");

@@ -13,6 +13,7 @@ import { Nodes, OneNode } from "./pages/nodes.js";
 import { Replication } from "./pages/replication.js";
 import { Connections, OneConnection, Channels, Consumers } from "./pages/clients.js";
 import { MQTTSessions, RetainedMessages } from "./pages/mqtt.js";
+import { Links } from "./pages/links.js";
 import { Exchanges, OneExchange } from "./pages/exchanges.js";
 import { Queues } from "./pages/queues.js";
 import { OneQueue } from "./pages/queue.js";
@@ -35,6 +36,7 @@ const places = [
   ["Consumers", "consumers", Consumers],
   ["MQTT sessions", "mqtt-sessions", MQTTSessions],
   ["Retained messages", "retained", RetainedMessages],
+  ["Shovels and federation", "links", Links, null, may.monitor],
   ["Why is it stuck?", "stuck", Stuck],
   ["Policies", "policies", Policies, null, may.policies],
   ["Virtual hosts", "vhosts", VHosts, null, may.administer],
