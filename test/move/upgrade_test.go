@@ -30,7 +30,7 @@ func TestLinksStoredByTheFirstReleaseStartPaused(t *testing.T) {
 	defer cancel()
 	w, err := cluster.New(cluster.Options{})
 	check(t, err)
-	b := newBroker(t, w.Set, w)
+	b := newBroker(t, &w.Set, w)
 	for _, n := range w.Nodes {
 		n.Become(released)
 	}
