@@ -217,6 +217,7 @@ func (c *Capture) readGroup(id uint64, queues []*topology.Queue, emit func(backu
 		}
 		return nil
 	}
+	delete(c.sources, id) // frees its buffers and its copies of the queues
 	defer src.close()
 	sections := 0
 	err := src.read(idsOf(queues), func(r backup.Record) error {
@@ -231,7 +232,7 @@ func (c *Capture) readGroup(id uint64, queues []*topology.Queue, emit func(backu
 		err = fmt.Errorf("received %d queues instead of %d", sections, len(queues))
 	}
 	if err != nil {
-		return fmt.Errorf("read queue group %d on node %s: %w", id, c.nodes[id], err)
+		return fmt.Errorf("copy queue group %d from node %s: %w", id, c.nodes[id], err)
 	}
 	return nil
 }

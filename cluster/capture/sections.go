@@ -18,7 +18,7 @@ const (
 	messageOverhead = 256
 )
 
-// writeSections emits an unnamed section for each queue. payload reads a log entry.
+// writeSections emits an unnamed section for each queue. payload reads a log entry, which is valid until its next call.
 //
 // Queues share log entries, so reading one queue after another would read an entry once per queue. Consecutive small
 // queues are therefore read in one pass over the log.
@@ -116,7 +116,7 @@ func (r *entryReader) prefetch(queues []*queue.Capture) error {
 		if err != nil {
 			return fmt.Errorf("log entry %d: %w", index, err)
 		}
-		r.prefetched[index] = queue.Thin(batch, ordinals)
+		r.prefetched[index] = slices.Clone(queue.Thin(batch, ordinals)) // Thin may return batch itself
 		size += len(r.prefetched[index])
 	}
 	return nil

@@ -37,8 +37,12 @@ func TestSmallQueuesShareOnePassOverTheLog(t *testing.T) {
 	captures[2].Bytes = prefetchBytes
 	var read []uint64
 	var bodies []string
+	buf := make([]byte, 1<<10)
 	err := writeSections(captures, time.Time{},
-		func(index uint64) ([]byte, error) { read = append(read, index); return log[index-1], nil },
+		func(index uint64) ([]byte, error) {
+			read = append(read, index)
+			return buf[:copy(buf, log[index-1])], nil
+		},
 		func(r backup.Record) error {
 			if m, ok := r.(*backup.Message); ok {
 				bodies = append(bodies, string(m.Body))

@@ -172,7 +172,7 @@ func (c *Capture) stopObserving() {
 	})
 }
 
-// Payload reads a log entry that holds captured messages. It is not safe for concurrent use.
+// Payload reads a log entry that holds captured messages. The result is valid until the next call.
 func (c *Capture) Payload(index uint64) ([]byte, error) {
 	payload, err := c.hold.Payload(index)
 	select {

@@ -9,8 +9,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// holdWindowMax is the most that a Hold reads at once. The kernel's read-ahead does the rest.
-const holdWindowMax = 128 << 10
+const (
+	// holdWindowMax is the most that a Hold reads at once. The kernel's read-ahead does the rest.
+	holdWindowMax = 128 << 10
+	// holdBodyBytes is the size up to which a Hold reads entries without allocating.
+	holdBodyBytes = 2 << 20
+)
 
 // Hold keeps a group's entries readable after their messages are settled, and reads them without filling the log's
 // caches. It pins whole segments, so they are neither freed nor copied while it lasts.
@@ -26,6 +30,8 @@ type Hold struct {
 	limit  int64 // end of the segment's records
 	base   int64 // offset of window
 	window []byte
+	// An index may have both an entry and an ingested body, and Group.body compares them.
+	own, ingested []byte
 }
 
 // Hold holds all entries of the group, including future ones.
@@ -68,8 +74,8 @@ func (g *Group) isHeld(s survivor) bool {
 	return s.index <= g.heldThroughLocked()
 }
 
-// Payload is like Group.Payload, for a committed entry. It is fastest for ascending indexes, and is not safe for
-// concurrent use.
+// Payload is like Group.Payload, for a committed entry. The result is valid until the next call. Payload is fastest
+// for ascending indexes, and is not safe for concurrent use.
 func (h *Hold) Payload(index uint64) ([]byte, error) {
 	e, _, err := h.group.bodyAgain(index, h.fetch)
 	return e.Data, err
@@ -81,7 +87,7 @@ func (h *Hold) fetch(p location) (e raft.Log, fromDisk bool, err error) {
 		return e, false, nil
 	}
 	if offset, ok := h.find(p); ok && h.covers(offset) {
-		if e, err := p.seg.entry(nil, h.window[offset-h.base:], offset, p, h.limit); err == nil {
+		if e, err := p.seg.entryInto(h.buffer(p), nil, h.window[offset-h.base:], offset, p, h.limit); err == nil {
 			return e, true, nil
 		} // it extends past the window, or read will find it corrupt
 	}
@@ -92,6 +98,17 @@ func (h *Hold) fetch(p location) (e raft.Log, fromDisk bool, err error) {
 		err = fmt.Errorf("group %d entry %d: %w", p.group.id, p.index, err)
 	}
 	return e, true, err
+}
+
+func (h *Hold) buffer(p location) []byte {
+	buf := &h.own
+	if p.ingested {
+		buf = &h.ingested
+	}
+	if *buf == nil {
+		*buf = make([]byte, holdBodyBytes)
+	}
+	return *buf
 }
 
 // find returns the offset of an entry, if it was looked up together with an earlier one.
@@ -140,6 +157,6 @@ func (h *Hold) read(p location) (raft.Log, error) {
 		return raft.Log{}, l.reportCorruption(p, fmt.Errorf("read segment %d: %w", p.seg.number, err))
 	}
 	h.base, h.window = offset, window
-	e, err := p.seg.entry(f, window, offset, p, h.limit)
+	e, err := p.seg.entryInto(h.buffer(p), f, window, offset, p, h.limit)
 	return e, l.reportCorruption(p, err)
 }

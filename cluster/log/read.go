@@ -174,6 +174,11 @@ func checkOffset(offset uint32, limit int64) error {
 
 // entry returns the entry of p, of which b holds the beginning; the rest is read from f, if that is given.
 func (s *segment) entry(f File, b []byte, offset int64, p location, limit int64) (raft.Log, error) {
+	return s.entryInto(nil, f, b, offset, p, limit)
+}
+
+// entryInto is like entry, but stores the body in buf if it fits.
+func (s *segment) entryInto(buf []byte, f File, b []byte, offset int64, p location, limit int64) (raft.Log, error) {
 	h, ok := parseHead(b, s.seed)
 	want := kindEntry
 	if p.ingested {
@@ -187,7 +192,10 @@ func (s *segment) entry(f File, b []byte, offset int64, p location, limit int64)
 	if f == nil && len(have) < int(h.bodyBytes) {
 		return raft.Log{}, errShort
 	}
-	body := make([]byte, h.bodyBytes)
+	if len(buf) < int(h.bodyBytes) {
+		buf = make([]byte, h.bodyBytes)
+	}
+	body := buf[:h.bodyBytes]
 	for n := copy(body, have); n < len(body); n += readMax {
 		if err := readWritten(f, body[n:min(n+readMax, len(body))], offset+headBytes+int64(n)); err != nil {
 			return raft.Log{}, fmt.Errorf("read segment %d: %w", s.number, err)

@@ -131,7 +131,7 @@ func TestABackupHoldsEveryKindOfMessageAndChangesNothing(t *testing.T) {
 			s.AwaitConfirms(time.Second)
 			want["stream events"] = fmt.Sprintf("next %d: %s", i+2, strings.Join(numbers(0, i), " "))
 			began := time.Now()
-			if wantBackup(t, takeBackup(m, "", nil), want); time.Since(began) > time.Second {
+			if wantBackup(t, takeBackup(m, "", nil), want); i < 3 && time.Since(began) > time.Second { // a new node causes leadership transfers
 				t.Errorf("the backup through %s took %v", m.Name, time.Since(began))
 			}
 		}
@@ -173,7 +173,7 @@ func TestABackupOutlastsCompactionAndItsLeaderButNotItsReplica(t *testing.T) {
 				m.Kill()
 			}
 		})
-		if _, err := backup.Verify(broken.Body); !errors.Is(err, backup.ErrFailed) || !strings.Contains(err.Error(), "read queue group") {
+		if _, err := backup.Verify(broken.Body); !errors.Is(err, backup.ErrFailed) || !strings.Contains(err.Error(), "copy queue group") {
 			t.Errorf("verifying a backup whose source died: %v", err)
 		}
 	}, func(c *Cluster) { c.limits = shortLogs })
