@@ -78,7 +78,8 @@ func (b *backupProof) source(ctx context.Context, w *cluster.Warren) error {
 }
 
 func (b *backupProof) target(ctx context.Context, w *cluster.Warren) error {
-	if err := b.measure(ctx, w, "restore", len(w.Nodes)); err != nil {
+	// The load uses the cluster first, so its default user, which has another salt, is a conflict.
+	if err := b.measure(ctx, w, "restore", len(w.Nodes), "--overwrite"); err != nil {
 		return err
 	}
 	file, err := os.Open(b.path)
@@ -116,7 +117,7 @@ func (b *backupProof) target(ctx context.Context, w *cluster.Warren) error {
 }
 
 // measure runs warrenctl backup or restore while clients publish and consume. The command writes the data copies times.
-func (b *backupProof) measure(ctx context.Context, w *cluster.Warren, command string, copies int) error {
+func (b *backupProof) measure(ctx context.Context, w *cluster.Warren, command string, copies int, flags ...string) error {
 	program, err := cluster.Binary()
 	if err != nil {
 		return err
@@ -126,6 +127,7 @@ func (b *backupProof) measure(ctx context.Context, w *cluster.Warren, command st
 		return err
 	}
 	cmd := exec.CommandContext(ctx, program, "ctl", "--data", w.Nodes[0].Dir, "--quiet", command, b.path)
+	cmd.Args = append(cmd.Args, flags...)
 	began := time.Now()
 	nodes, tool, err := runWatchingMemory(w, cmd)
 	took := time.Since(began).Seconds()
