@@ -38,6 +38,7 @@ type Error struct {
 	Kind   error
 	Text   string
 	Reason string
+	User   string // the name that a refused login claimed
 }
 
 func (e *Error) Error() string {

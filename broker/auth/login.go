@@ -36,6 +36,9 @@ func (c *Checker) Login(ctx context.Context, a Attempt) (id *Identity, err error
 			err = refusedLogin(a.Mechanism, err)
 		}
 	}
+	if refusal, ok := errors.AsType[*Error](err); ok {
+		refusal.User = claim.User
+	}
 	if a.Protocol != "" && c.cfg.Attempts != nil && !errors.Is(err, ErrUnknownMechanism) {
 		c.cfg.Attempts.Count(a.Protocol, a.Peer, claim.User, err == nil)
 	}

@@ -118,6 +118,9 @@ func (c *Client) Login(ctx context.Context, a auth.Attempt) error {
 	if err == nil {
 		c.SetIdentity(id)
 	}
+	if c.reportsEvents() {
+		c.cfg.Events.Login(&c.Info, a, err)
+	}
 	return err
 }
 
@@ -157,6 +160,9 @@ func (c *Client) Start(ctx context.Context) context.Context {
 		c.b.mu.Lock()
 		c.b.clients[c.Info.Name] = c
 		c.b.mu.Unlock()
+	}
+	if c.reportsEvents() {
+		c.cfg.Events.ConnectionOpened(c.withProperties())
 	}
 	c.watchExpiry()
 	return c.flow.queue.Context(ctx)
@@ -266,6 +272,9 @@ func (c *Client) Close() {
 			delete(c.b.clients, c.Info.Name)
 		}
 		c.b.mu.Unlock()
+		if c.reportsEvents() {
+			c.cfg.Events.ConnectionClosed(c.withProperties())
+		}
 	}
 	if c.release != nil {
 		c.release()

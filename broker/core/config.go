@@ -31,6 +31,8 @@ type Config struct {
 	Quotas    *quota.Limiter // nil: there are no quotas
 	Admission Admission      // nil: virtual hosts and users have no limits
 	Cleanup   Cleanup        // nil: declares do not wait for pending removals
+	Events    Events         // nil: there are no events
+	Firehose  Firehose       // nil: nothing is traced
 	Stats     *stats.Node    // nil: counters that nobody reads
 	Logger    *slog.Logger   // slog.Default()
 	// ChannelsElsewhere counts a user's channels on other nodes, within its own timeout. It is called only for users
@@ -39,7 +41,9 @@ type Config struct {
 	// Changed is told of each change that a client makes to the definitions, except for exclusive server-named queues.
 	Changed func(*Info, topology.Change)
 
-	Node string // this node's name in error texts: "warren"
+	Node string // this node's name in error texts and in the header x-routed-by: "warren"
+
+	Interceptors message.Interceptors
 
 	LoginPenalty   time.Duration // how long a client is kept after a refused login: 3 s
 	WriteTimeout   time.Duration // of a write to a client that does not read: 30 s

@@ -120,10 +120,12 @@ func (k *Consumer) deliver(ds []leader.Delivery) {
 		return
 	}
 	tag := k.session.lastTag.Add(uint64(len(ds))) - uint64(len(ds))
-	out := k.scratch[:0]
+	out, intercepted := k.scratch[:0], k.Intercepted()
 	for i := range ds {
 		out = append(out, Delivery{Delivery: ds[i], Consumer: k, Tag: tag + uint64(i) + 1, cost: ds[i].Cost()})
-		k.Annotate(&out[i].Delivery)
+		if k.Annotate(&out[i].Delivery); intercepted {
+			k.Intercept(&out[i].Delivery)
+		}
 	}
 	if !k.NoAck {
 		k.track(out)

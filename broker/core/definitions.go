@@ -71,7 +71,7 @@ func (c *Client) settings(q *topology.Queue) (s queue.Settings) {
 func (c *Client) apply(ctx context.Context, command topology.Command) (topology.Result, error) {
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
-	r, err := c.cfg.Definitions.Apply(ctx, command)
+	r, err := c.cfg.Definitions.Apply(c.asActor(ctx), command)
 	c.reportChange(r.Main())
 	return r, err
 }

@@ -13,6 +13,7 @@ import (
 // happen before Publish returns. If Publish itself fails, the front end must close the session.
 func (s *Session) Publish(ctx context.Context, p *Publication, tag uint64) error {
 	s.countPublish(p, tag != 0)
+	s.tracePublish(p)
 	return s.send(ctx, p, s.receipt(tag))
 }
 

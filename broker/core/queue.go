@@ -66,7 +66,7 @@ func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpt
 	s.catchUp(ctx, q.ID)
 	// As in RabbitMQ, a stream ignores a connection's conditions and reports no messages. Operators rely on those of a Request.
 	stream := q.Stream() && c.request == nil
-	deleted, err := c.queueAdmin().Delete(ctx, *q, ifUnused && !stream, ifEmpty && !stream, c.Info.ID)
+	deleted, err := c.queueAdmin().Delete(c.asActor(ctx), *q, ifUnused && !stream, ifEmpty && !stream, c.Info.ID)
 	switch {
 	case err == nil:
 		c.reportChange(topology.Change{Kind: topology.QueueRemoved, Queue: q})
@@ -123,5 +123,6 @@ func (s *Session) Get(ctx context.Context, name string, noAck bool) (f Fetched, 
 		s.Count(f.Type, stats.Redeliver, 1)
 	}
 	f.Annotate(&f.Delivery)
+	s.interceptDelivery(q.Name, &f.Delivery)
 	return f, true, nil
 }

@@ -43,6 +43,11 @@ func (p *Publication) Returned() bool {
 func (s *Session) Route(ctx context.Context, p *Publication) error {
 	c, m := s.c, &p.Message
 	m.Priority, m.HasPriority, m.TTL, m.Blind = p.View.Priority, p.View.HasPriority(), queue.NoTTL, nil
+	if c.cfg.Interceptors.Incoming() {
+		if err := c.intercept(p); err != nil {
+			return err
+		}
+	}
 	if err := c.checkSize(m); err != nil {
 		return err
 	}

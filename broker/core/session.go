@@ -34,13 +34,14 @@ type Session struct {
 	openedAt time.Time
 
 	// Used only by the client's goroutine.
-	routes      *routing.Cache
-	writable    writableExchanges
-	replyQueue  string // of the direct reply-to consumer
-	tally       *tally // nil until the first publish or acknowledgement
-	settlements settlements
-	committed   bool // the settlements that follow were applied by a transaction
-	closed      bool
+	routes        *routing.Cache
+	writable      writableExchanges
+	replyQueue    string // of the direct reply-to consumer
+	tally         *tally // nil until the first publish or acknowledgement
+	settlements   settlements
+	committed     bool // the settlements that follow were applied by a transaction
+	closed        bool
+	lastConsumers int32 // see countConsumers
 
 	// Used by any goroutine.
 	publishes publishes
@@ -58,6 +59,9 @@ func (c *Client) NewSession(ctx context.Context, o SessionOptions) (*Session, er
 	if o.Channel != 0 {
 		if err := c.addChannel(ctx); err != nil {
 			return nil, err
+		}
+		if c.reportsEvents() {
+			c.cfg.Events.ChannelOpened(&c.Info, o.Channel)
 		}
 	}
 	s := &Session{c: c, options: o, openedAt: time.Now(), routes: routing.NewCache(c.cfg.Routes, c.Info.VHost)}
@@ -78,7 +82,9 @@ func (s *Session) Logger() *slog.Logger {
 // Stop ends the session's activity. It stays listed as closing, and counts against limits, until Close.
 func (s *Session) Stop() {
 	s.c.Flush()
-	s.stopped.Store(true)
+	if !s.stopped.Swap(true) && s.c.reportsEvents() {
+		s.countConsumers()
+	}
 	if s.tally != nil && s.tally.publisher {
 		s.tally.publisher = false
 		s.c.protocolStats.Publishers.Add(-1)
@@ -100,6 +106,9 @@ func (s *Session) Close() {
 	c.mu.Unlock()
 	if s.options.Channel != 0 {
 		c.removeChannel()
+		if c.reportsEvents() {
+			c.cfg.Events.ChannelClosed(&c.Info, s.options.Channel, int(s.lastConsumers))
+		}
 	}
 }
 

@@ -158,6 +158,9 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 	}
 	k.sub, c.subscribers[k] = sub, struct{}{}
 	c.protocolStats.Consumers.Add(1)
+	if !k.Replies && c.reportsEvents() {
+		c.cfg.Events.ConsumerAdded(&c.Info, k.session.options.Channel, k)
+	}
 	return sub, nil
 }
 
@@ -169,6 +172,9 @@ func (k *Subscriber) Unlist() {
 	if _, listed := c.subscribers[k]; listed {
 		delete(c.subscribers, k)
 		c.protocolStats.Consumers.Add(-1)
+		if !k.Replies && c.reportsEvents() {
+			c.cfg.Events.ConsumerRemoved(&c.Info, k.session.options.Channel, k)
+		}
 	}
 }
 

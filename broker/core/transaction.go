@@ -129,6 +129,7 @@ func (s *Session) publishAll(ctx context.Context, messages []Publication, hooks 
 		p := &messages[i]
 		routed = routed || len(p.Route.Queues)+len(p.Route.Delayed) > 0
 		s.countPublish(p, false)
+		s.tracePublish(p)
 		if p.Returned() && hooks.Return != nil {
 			hooks.Return(&p.Message)
 		}

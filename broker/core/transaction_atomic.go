@@ -118,6 +118,7 @@ func (s *Session) routedMessages(messages []Publication, hooks CommitHooks) (rou
 	for i := range messages {
 		p := &messages[i]
 		s.countPublish(p, false)
+		s.tracePublish(p)
 		if p.Returned() && hooks.Return != nil {
 			hooks.Return(&p.Message)
 		}

@@ -1,9 +1,13 @@
-// Package events publishes the messages that the broker itself originates: events to amq.rabbitmq.event, and the
-// firehose's traces to amq.rabbitmq.trace.
+// Package events defines the events of the exchange amq.rabbitmq.event, with the routing keys and fields that RabbitMQ
+// uses. Package outbox delivers them.
 //
-// Both are delivered at most once. They wait in a bounded buffer and are dropped when it is full, so they never
-// block the operation that caused them.
+// No event contains a password, a password hash or the credentials of a URI.
 package events
+
+import (
+	"cmp"
+	"context"
+)
 
 // Fields become the headers of an event. A value is a string, bool, int, int64, float64, []string, []any or
 // map[string]any. Fields must not contain passwords, password hashes or the credentials of a URI.
@@ -23,3 +27,50 @@ type Discard struct{}
 
 func (Discard) Wanted() bool           { return false }
 func (Discard) Publish(string, Fields) {}
+
+// ActorField is the field that names the user who caused an event.
+const ActorField = "user_who_performed_action"
+
+// RabbitMQ's names for the actors that are not users.
+const (
+	Broker = "rmq-internal" // the broker itself
+	CLI    = "rmq-cli"      // a command on the control socket
+)
+
+type actorKey struct{}
+
+// WithActor returns a context whose changes are attributed to the user.
+func WithActor(ctx context.Context, user string) context.Context {
+	return context.WithValue(ctx, actorKey{}, user)
+}
+
+// Actor returns the user of WithActor, or "".
+func Actor(ctx context.Context) string {
+	user, _ := ctx.Value(actorKey{}).(string)
+	return user
+}
+
+// Recorder collects the events of changes to definitions and users, so that they can be published after the
+// changes have taken effect. The zero value is ready.
+type Recorder struct {
+	Actor  string // of the events that follow; "" is the broker
+	events []event
+}
+
+type event struct {
+	key    string
+	fields Fields
+}
+
+func (r *Recorder) add(key string, fields Fields) {
+	fields[ActorField] = cmp.Or(r.Actor, Broker)
+	r.events = append(r.events, event{key, fields})
+}
+
+// Flush publishes the collected events in order.
+func (r *Recorder) Flush(to Publisher) {
+	for _, e := range r.events {
+		to.Publish(e.key, e.fields)
+	}
+	r.events = nil
+}

@@ -37,6 +37,8 @@ func (s *Server) adminCommandRoutes() {
 	order(post, "collection", FreeMemory, false) // see deprecatedRoutes
 	order(put, "suspension", SuspendListeners, false)
 	order(del, "suspension", ResumeListeners, false)
+	s.handle(put, "/api/warren/vhosts/{vhost}/tracing", administrator, s.switchTracing(true))
+	s.handle(del, "/api/warren/vhosts/{vhost}/tracing", administrator, s.switchTracing(false))
 	s.handle(get, "/api/warren/message-sizes", monitor, s.messageSizes)
 	s.handle(get, "/api/warren/status", administrator, s.status)
 	s.handle(post, "/api/warren/authenticate", administrator, s.tryLogin)

@@ -7,7 +7,7 @@ import "github.com/warrenmq/warren/broker/management/spec"
 // Deprecated: Use [spec.InvalidError].
 type Unfit = spec.InvalidError
 
-// NoTracer explains why tracing a virtual host has no effect.
+// NoTracer explains why the plugin rabbitmq_tracing is not available.
 //
 // Deprecated: Use [spec.NoTracer].
 const NoTracer = spec.NoTracer

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/events"
 )
 
 // The tags that let a user use the HTTP API. An administrator may do what all others
@@ -38,7 +39,11 @@ func configuration(from string) *Caller { return &Caller{operator: true, configu
 type callerKey struct{}
 
 func withCaller(ctx context.Context, c *Caller) context.Context {
-	return context.WithValue(ctx, callerKey{}, c)
+	actor := c.user()
+	if c.operator && !c.configured {
+		actor = events.CLI
+	}
+	return context.WithValue(events.WithActor(ctx, actor), callerKey{}, c)
 }
 
 // callerOf is who sent the request that ctx belongs to: every handler has one.

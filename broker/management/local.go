@@ -73,6 +73,8 @@ func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list
 		list = objects(s, []logJSON{s.ownLog(req.After, req.Lines)})
 	case nodequery.Stuck:
 		list = objects(s, []stuckJSON{s.ownStuck(ctx, req)})
+	case nodequery.Tracing:
+		return nil, s.applyTracing(req)
 	case nodequery.AdminCommand:
 		list = objects(s, []adminCommandResult{s.runAdminCommand(Order(req.Command), req.Value)})
 	case nodequery.Rebalance:

@@ -103,6 +103,7 @@ type Config struct {
 	MQTT        MQTT             // optional
 	Capture     CaptureFunc      // for backups; optional
 	Restore     *restore.Service // optional
+	Firehose    Firehose         // optional
 	// Workers returns the supervisor of shovels and federation links, or nil while the node starts. It is optional.
 	Workers func() *worker.Supervisor
 

@@ -74,7 +74,7 @@ func (s *Server) showVHost(v *topology.VHost) vhostJSON {
 	}
 	j := vhostJSON{
 		Name: v.Name, Description: m.Description, Tags: m.Tags, DefaultQueueType: m.DefaultQueueType,
-		Metadata: m, Protected: v.Protected, ClusterState: make(map[string]string),
+		Metadata: m, Protected: v.Protected, Tracing: s.traces(v.Name), ClusterState: make(map[string]string),
 	}
 	for _, name := range s.cfg.Nodes.Names() {
 		j.ClusterState[name] = "running" // a vhost is no process that could be down
@@ -146,9 +146,10 @@ func (s *Server) putVHost(w http.ResponseWriter, r *http.Request, p params) {
 	if !ok {
 		return
 	}
-	if traced, _ := f.Bool("tracing"); traced { // not an error: tools such as rabbitmqadmin ask for it, and still need the vhost
-		s.logger.Warn("virtual host tracing has no effect", "vhost", v.Name, "reason", spec.NoTracer)
-		addWarning(w, "tracing has no effect: "+spec.NoTracer)
+	if on, _ := f.Bool("tracing"); on || known && f["tracing"] != nil {
+		if err := s.setTracing(w, r, v.Name, "", on); err != nil { // the virtual host is stored, so the request has not failed
+			addWarning(w, err.Error())
+		}
 	}
 	if maker := callerOf(r.Context()); !known && !maker.operator { // who makes a vhost may use it
 		if _, stored := s.cfg.Access.User(maker.name()); stored {

@@ -23,7 +23,7 @@ func (t *Topology) declareExchange(c DeclareExchange) (Result, error) {
 		}
 		return Result{Exchange: old}, nil
 	}
-	if x.Name != LogExchange { // a node's: whoever declares for clients has asked CheckNewExchange before
+	if !t.declaredByNodes(x.Name) {
 		if err := CheckNewExchange(&x); err != nil {
 			return Result{}, err
 		}

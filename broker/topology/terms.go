@@ -71,6 +71,9 @@ func FieldType(v any) string {
 	return ""
 }
 
+// Term formats a field value as an Erlang term, as it appears in RabbitMQ's texts.
+func Term(v any) string { return term(v) }
+
 // term writes a value as Erlang's ~tp does.
 func term(v any) string {
 	if n, ok := Integer(v); ok {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/broker/events"
 	"github.com/warrenmq/warren/broker/topology"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -41,7 +42,7 @@ func (m *Meta) SetReplicas(ctx context.Context, group uint64, replicas []string,
 func (m *Meta) propose(ctx context.Context, c *pb.MetaCommand) outcome {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.ApplyTimeout)
 	defer cancel()
-	prop, err := m.proposals.add(c)
+	prop, err := m.proposals.add(events.Actor(ctx), c)
 	if err != nil {
 		return outcome{err: err}
 	}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/events"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
@@ -94,6 +95,9 @@ type Config struct {
 	ForgetAfter     time.Duration // a dead node is forgotten; default 0: never
 	SnapshotBytes   int           // log bytes that make a snapshot worth while; default 4 MiB
 	TrailingEntries uint64        // kept behind a snapshot; default 2048
+
+	// Events, if set, receives the events of the changes that this node proposes.
+	Events events.Publisher
 
 	Logger *slog.Logger // default slog.Default()
 }

@@ -27,6 +27,7 @@ type fsm struct {
 	reached   func(level uint64) error                  // the cluster is at a level, perhaps for long
 	refused   func(error)                               // nothing is applied any more; must not block
 	self      mqttstate.Process                         // only its evictions are reported
+	events    *eventSource
 	progress  progress
 	changed   atomic.Uint64 // the last entry of commands that is applied
 	defined   atomic.Uint64 // the last entry that changed definitions; stored before View shows it
@@ -63,7 +64,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	f.order.Lock()
 	f.mu.Lock()
 	forgotten := lastForgotten(f.state)
-	eff := f.state.apply(l.Index, &e)
+	eff := f.state.applyWithEvents(l.Index, &e, f.events)
 	if lastForgotten(f.state) != forgotten {
 		f.shrunk = time.Now()
 	}
@@ -78,6 +79,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	}
 	f.notify(eff)
 	f.order.Unlock()
+	f.events.flush()
 	f.reach()
 
 	f.progress.reach(l.Index)

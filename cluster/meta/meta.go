@@ -67,6 +67,7 @@ func New(cfg Config) (*Meta, error) {
 	m.fsm = &fsm{
 		state: newState(), committed: m.committed, finish: m.proposals.finish, restored: m.proposals.restored,
 		reached: m.reached, refused: m.refuse, self: m.mqtt.process,
+		events: &eventSource{to: cfg.Events, proposals: m.proposals},
 	}
 	m.fsm.state.known = cfg.Self.Level
 	m.cfg.Stores.Log = monitoredLog{cfg.Stores.Log, m.stalls}

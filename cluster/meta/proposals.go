@@ -36,6 +36,7 @@ type proposals struct {
 
 type proposal struct {
 	command *pb.MetaCommand
+	actor   string // the user that its events name
 	bytes   int
 	done    chan outcome // buffered, sent to once
 }
@@ -44,10 +45,14 @@ func newProposals(origin string, epoch uint64) *proposals {
 	return &proposals{origin: origin, epoch: epoch, wake: make(chan struct{}, 1), waiting: make(map[uint64]*proposal)}
 }
 
-func (p *proposals) add(c *pb.MetaCommand) (*proposal, error) {
+func (p *proposals) add(actor string, c *pb.MetaCommand) (*proposal, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.enqueue(c)
+	prop, err := p.enqueue(c)
+	if err == nil {
+		prop.actor = actor
+	}
+	return prop, err
 }
 
 // addAll adds commands so that no batch is taken between them. After an error it returns those that it added.

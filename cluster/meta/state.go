@@ -94,7 +94,10 @@ type effects struct {
 	reassigned bool // the assignments of shovels and federation links changed
 }
 
-func (s *state) apply(index uint64, e *pb.MetaEntry) effects {
+func (s *state) apply(index uint64, e *pb.MetaEntry) effects { return s.applyWithEvents(index, e, nil) }
+
+// applyWithEvents is apply. The source, which may be nil, has no influence on the state.
+func (s *state) applyWithEvents(index uint64, e *pb.MetaEntry, source *eventSource) effects {
 	var eff effects
 	s.applied = index
 	for _, b := range e.GetBatches() {
@@ -109,7 +112,7 @@ func (s *state) apply(index uint64, e *pb.MetaEntry) effects {
 			if !rec.first(c.GetNumber()) {
 				continue
 			}
-			out := outcome{index: index}
+			out, recordEvents := outcome{index: index}, source.begin(s, b, c)
 			switch body := c.GetBody().(type) {
 			case *pb.MetaCommand_Mqtt:
 				out.result, out.mqtt, out.err = s.applyMQTT(rec, c, &eff)
@@ -120,6 +123,9 @@ func (s *state) apply(index uint64, e *pb.MetaEntry) effects {
 			}
 			if s.unsupported != nil {
 				return effects{}
+			}
+			if recordEvents != nil {
+				recordEvents(out)
 			}
 			eff.changes = append(eff.changes, out.result.Changes...)
 			eff.results = append(eff.results, commandResult{b.GetOrigin(), b.GetEpoch(), c.GetNumber(), out})

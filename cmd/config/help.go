@@ -46,6 +46,8 @@ func Topics() []Topic {
 				"  warren server --xmpp-server localhost:5347 --xmpp-domain amqp.example.org \\\n" +
 				"    --xmpp-secret-file secret --xmpp-user xmpp --xmpp-allow-senders '*@example.org'\n\n" +
 				"One node of the cluster connects, and another node with these settings takes over when it fails."},
+		{"events", "The event exchange and message interceptors",
+			"To publish events to the exchange amq.rabbitmq.event:\n\n  warren server --enabled-plugins rabbitmq_event_exchange"},
 		{"auth", "Logins, passwords and authentication backends", "The external backends have their own topics: auth-http, ldap and oauth2."},
 		{"auth-http", "Authentication through an HTTP service", "To enable this backend, add http to --auth-backends."},
 		{"ldap", "Authentication through LDAP", "To enable this backend, add ldap to --auth-backends."},

@@ -19,7 +19,7 @@ const enabledPlugins = "enabled_plugins"
 func (s *Settings) plugins() []Setting {
 	return []Setting{
 		{Flag: "enabled-plugins", InFile: true, Value: parsed(&s.pluginNames, "list", func(text string) ([]string, error) { return plugins.Parse(text), nil }),
-			Meaning: "Protocols to turn on, comma separated: " + strings.Join(plugins.Names(), ", ") + ". " +
+			Meaning: "Plugins to turn on, comma separated: " + strings.Join(plugins.Names(), ", ") + ". " +
 				"The default is the list in the file enabled_plugins beside the configuration files."},
 	}
 }

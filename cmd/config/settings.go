@@ -102,6 +102,7 @@ func (s *Settings) parts() []part {
 		{"websocket", "Web STOMP", s.webSTOMP()},
 		{"websocket", "Web MQTT", s.webMQTT()},
 		{"xmpp", "XMPP gateway", s.xmpp()},
+		{"events", "Event exchange and message interceptors", s.events()},
 		{"management", "Management UI and HTTP API", s.management()},
 		{"metrics", "Metrics, health probes and tracing", s.monitoring()},
 		{"definitions", "Default user and definitions", s.first()},

@@ -80,7 +80,7 @@ func (t *Tool) commands() []*command {
 // allCommands returns the commands of every tool.
 func allCommands() []*command {
 	return slices.Concat(
-		helpCommands(), userCommands(), permissionCommands(), vhostCommands(), policyCommands(), limitCommands(), parameterCommands(),
+		helpCommands(), userCommands(), permissionCommands(), vhostCommands(), traceCommands(), policyCommands(), limitCommands(), parameterCommands(),
 		queueCommands(), connectionCommands(), listingCommands(), liveCommands(), nodeCommands(), memberCommands(), joiningCommands(), lifecycleCommands(), awaitCommands(),
 		definitionCommands(), settingCommands(), diagnosticCommands(), logCommands(), attemptCommands(), deprecationCommands(), environmentCommands(), machineCommands(), replicaCommands(), recoveryCommands(), messageCommands(), scheduleCommands(), declareCommands(), stubCommands(),
 		checkCommands(), listenerCommands(), pluginCommands(), encryptionCommands(), mqttStateCommands(), protocolConnectionCommands(),

@@ -2,8 +2,6 @@ package ctl
 
 import (
 	"strings"
-
-	"github.com/warrenmq/warren/broker/management/spec"
 )
 
 // stubCommands are the RabbitMQ commands that do not apply to Warren. Each prints one line with the reason and
@@ -54,7 +52,6 @@ func offlineStubs() []*command {
 		refused(inCtl, "eval_file <file path>", erlang),
 		refused(inCtl, "exec <expression> [--offline]", erlang),
 		refused(inCtl, "encode value passphrase", advanced), refused(inCtl, "decode value passphrase", advanced),
-		refused(inCtl, "trace_on [--vhost <vhost>]", spec.NoTracer),
 		refused(inCtl, "set_channel_interceptor_priorities <interceptor> <priority>", "Warren has no channel interceptors"),
 		refused(inDiagnostics, "remote_shell", erlang),
 		refused(inDiagnostics, "runtime_thread_stats [--sample-interval <interval>]", erlang+"; Go profiles are available at /debug/pprof on the node's control socket"),
@@ -64,7 +61,6 @@ func offlineStubs() []*command {
 		done(inCtl, "update_cluster_nodes <seed_node>", "nodes exchange their addresses automatically"),
 		done(inCtl, "restart_vhost [--vhost <vhost>]", "virtual hosts are always running"),
 		done(inCtl, "reconcile_vhosts", "virtual hosts are always consistent across nodes"),
-		done(inCtl, "trace_off [--vhost <vhost>]", "Warren has no firehose tracer, so tracing is always off"),
 		done(inCtl, "remove_classic_queue_mirroring_from_policies", mirrors),
 		done(inBoth, "activate_free_disk_space_monitoring", "free disk space is always monitored"),
 		refused(inBoth, "deactivate_free_disk_space_monitoring", "free disk space is always monitored; use set_disk_free_limit 0 to remove the limit"),

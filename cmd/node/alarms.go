@@ -58,6 +58,7 @@ func (n *Node) announceAlarms(k alarm.Kind) {
 		told |= flagShuttingDown
 	}
 	n.announce(&told)
+	n.reportAlarms(k)
 	n.setIneligible(diskAlarm, k&alarm.Disk != 0)
 }
 

@@ -39,6 +39,7 @@ const lease = 700 * time.Millisecond
 // assemble makes the parts; nothing runs yet.
 func (n *Node) assemble(peerAddr string) error {
 	n.peerAddr = peerAddr
+	n.assembleOutboxes()
 	if err := n.assemblePeers(peerAddr); err != nil {
 		return err
 	}
@@ -158,7 +159,7 @@ func (n *Node) assembleMeta(peerAddr string) (err error) {
 		Replica:   n.transports.Replica,
 		Limits:    n.cfg.ClusterLimits,
 
-		MQTTLimits: n.cfg.Protocols.MQTTLimits,
+		MQTTLimits: n.cfg.Protocols.MQTTLimits, Events: n.eventPublisher(),
 
 		GroupsPerNode: n.cfg.GroupsPerNode, Replicas: n.cfg.Replicas,
 		RebuildAfter: n.cfg.RebuildAfter, ForgetAfter: n.cfg.ForgetAfter,

@@ -74,6 +74,8 @@ type Config struct {
 	Prefetch        int
 	ConsumerTimeout time.Duration
 
+	// Events configures the event exchange and the message interceptors.
+	Events Events
 	// RelaxedRedeclare lets clients declare a classic queue that is a quorum queue by now.
 	RelaxedRedeclare bool
 	// ReviseQueues lets a declaration change a queue that is there, where that can be.

@@ -57,6 +57,7 @@ func (n *Node) startMetrics(p *parts) error {
 			if workers := n.workers.Load(); workers != nil {
 				workers.AddMetrics(f)
 			}
+			n.addOutboxMetrics(f)
 		},
 		Path: n.cfg.MetricsPath, PerObject: n.cfg.MetricsPerObject,
 		Logger: n.logger,

@@ -96,6 +96,7 @@ type Node struct {
 	workers    atomic.Pointer[worker.Supervisor] // nil before clients are served
 	plugins    *runner.Runner
 	frontEnds  frontEnds
+	outboxes   outboxes
 	peerAddr   string
 	started    time.Time
 	closers    []io.Closer // in the order they were opened
@@ -333,6 +334,7 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 	p.start("queue groups", n.host.Run)
 	p.start("edge", n.edge.Run)
 	p.start("definitions", n.definitions.Run)
+	n.startOutboxes(p)
 	p.start("quotas", n.usage.Run)
 	n.leading.Stopping = func() bool { return n.ineligible.is(shuttingDown) }
 	p.start("transient queues", func(ctx context.Context) error {

@@ -46,7 +46,7 @@ func (n *Node) assembleOperators() (err error) {
 		Clients: n.roster, Nodes: operatorsNodes{n}, Replicas: operatorsReplicas{n.meta, n}, Dialer: apiDialer{n}, Messages: n.edge, Health: n.health, Authenticator: leasedLogins{n.apiChecker, n},
 		Penalty: httpserver.Penalize, Login: login, Restrictions: n.cfg.Management.Restrictions, Attempts: &n.attempts, Passwords: n.cfg.Auth.Passwords, Settings: managementSettings(n.cfg.Settings),
 		Observer: n.recorder, Local: local{n}, Balancer: balancer{n}, MQTT: n.mqttManagement(), Capture: n.assembleCapture(), Workers: n.workers.Load,
-		Restore:          n.restoreService(),
+		Restore: n.restoreService(), Firehose: n.outboxes.firehose,
 		DefaultQueueType: n.cfg.First.QueueType, ReviseQueues: n.cfg.ReviseQueues, ClusterTags: n.cfg.Management.ClusterTags, NodeTags: n.cfg.Management.NodeTags,
 		Core: core.Config{
 			Queues: queues{n.edge, n.definitions}, Cleanup: n.definitions, Lease: n.meta.Lease(), Stats: &n.stats, Quotas: n.quotas, RelaxedRedeclare: n.cfg.RelaxedRedeclare,

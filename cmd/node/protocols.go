@@ -25,7 +25,7 @@ func (n *Node) openPlugins() (err error) {
 	c, p := &n.cfg, &n.cfg.Protocols
 	cfg := runner.Config{
 		Dir: c.DataDir, Named: p.Plugins, Configured: make(map[string]string), Required: c.requiredPlugins(), Invalid: p.invalidPlugins(),
-		Listen: c.World.Listen, Logger: n.logger,
+		Changed: n.pluginsChanged, Listen: c.World.Listen, Logger: n.logger,
 	}
 	for name, flag := range p.enablingFlags() {
 		cfg.Configured[name] = c.origin(flag).String()

@@ -12,14 +12,15 @@ import (
 
 // The names of the optional plugins.
 const (
-	MQTT     = "rabbitmq_mqtt"
-	STOMP    = "rabbitmq_stomp"
-	WebAMQP  = "rabbitmq_web_amqp"
-	WebMQTT  = "rabbitmq_web_mqtt"
-	WebSTOMP = "rabbitmq_web_stomp"
+	EventExchange = "rabbitmq_event_exchange"
+	MQTT          = "rabbitmq_mqtt"
+	STOMP         = "rabbitmq_stomp"
+	WebAMQP       = "rabbitmq_web_amqp"
+	WebMQTT       = "rabbitmq_web_mqtt"
+	WebSTOMP      = "rabbitmq_web_stomp"
 )
 
-// Plugin is a protocol that is off until an operator turns it on.
+// Plugin is a protocol or a feature that is off until an operator turns it on.
 type Plugin struct {
 	Name, Description string
 	Needs             []string // dependencies, including indirect ones
@@ -28,6 +29,7 @@ type Plugin struct {
 // Optional returns the plugins that can be turned on and off, sorted by name. Dependencies come first.
 func Optional() []Plugin {
 	return []Plugin{
+		{EventExchange, "Publishes events to the exchange amq.rabbitmq.event", nil},
 		{MQTT, "MQTT 3.1, 3.1.1 and 5.0", nil},
 		{STOMP, "STOMP 1.0 to 1.2", nil},
 		{WebAMQP, "AMQP 0-9-1 over WebSocket, at /ws/amqp on the management port", nil},

@@ -24,6 +24,7 @@ var mayImport = map[string][]string{
 	"broker/queue":    {"broker/level"},
 	"broker/auth":     {"broker/auth", "broker/pattern", "broker/wire"},
 	"broker/pattern":  {"broker/pattern"},
+	"broker/events":   {"broker/auth", "broker/policy", "broker/topology"},
 	"broker/stats":    {},
 	"broker/quota":    {"broker/topology"},
 	"broker/selector": {"broker/selector", "broker/pattern"},
@@ -68,7 +69,7 @@ var mayImport = map[string][]string{
 	"cluster/membership": {"cluster/membership", "cluster/security"},
 	"cluster/placement":  {},
 	"cluster": {
-		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/filter", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/backup", "broker/mqttstate", "broker/quota", "broker/workerstate",
+		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/events", "broker/filter", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/backup", "broker/mqttstate", "broker/quota", "broker/workerstate",
 	},
 	"cmd/datadir": {"cluster/log", "cluster/group", "cluster/meta"},
 	"cmd/process": {},

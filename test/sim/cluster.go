@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 	"github.com/warrenmq/warren/cluster/membership/memnet"
 	"github.com/warrenmq/warren/cluster/peer/memconn"
+	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
@@ -52,6 +53,8 @@ type Cluster struct {
 	replicateTransient bool          // the nodes are told so
 	spillFails         bool          // no file can be created for transient messages
 	stallTimeout       time.Duration // of the nodes; 0: their default
+
+	configure func(*node.Config) // if set, it changes the configuration of each node
 
 	mu       sync.Mutex
 	cuts     map[[2]int]int // from, to: how many faults cut it

@@ -306,6 +306,9 @@ func (m *Machine) config(p *process) node.Config {
 	if m.c.serveHTTP {
 		cfg.Management.Listen = m.host + ":" + workload.HTTPPort
 	}
+	if m.c.configure != nil {
+		m.c.configure(&cfg)
+	}
 	if m.c.spillFails {
 		cfg.World.FS = noSpillFiles{p.files}
 	}

@@ -33,7 +33,7 @@ func (i *importer) vhost(ctx context.Context, e entry) error {
 		return spec.Invalid(reason)
 	}
 	if traced, _ := e.Bool("tracing"); traced {
-		i.warn(e, "tracing has no effect: "+spec.NoTracer)
+		i.warn(e, "tracing is not imported, because it lasts only until a node restarts; run warrenctl trace_on")
 	}
 	if i.keeps(known) {
 		return nil

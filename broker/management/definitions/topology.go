@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
@@ -14,8 +15,6 @@ import (
 // Names that RabbitMQ and its plugins give to their own objects.
 const (
 	federationLinkPrefix = "federation: "
-	eventExchange        = "amq.rabbitmq.event"
-	traceExchange        = "amq.rabbitmq.trace"
 )
 
 // reserved reports whether only the broker may give a name. RabbitMQ does not import such objects either.
@@ -70,7 +69,7 @@ func (i *importer) exchange(ctx context.Context, e entry) error {
 	i.cfg.Topology.View(func(t *topology.Topology) { old = t.Exchange(vhost, x.Name) })
 	switch {
 	case reserved(name):
-		if old == nil && name != topology.LogExchange {
+		if old == nil && name != topology.LogExchange && name != topology.EventExchange {
 			i.warn(e, "ignored, as in RabbitMQ: names that start with amq. are reserved")
 		}
 		return nil
@@ -204,16 +203,27 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 		return nil
 	case !hasDestination:
 		return i.missingQueue(vhost, b.Destination)
+	case !hasSource && b.Source == topology.EventExchange:
+		if err := i.declareEventExchange(ctx, e, vhost); err != nil {
+			return err
+		}
 	case !hasSource && b.Source != topology.LogExchange:
 		return i.missingExchange(vhost, b.Source)
 	case !hasSource: // exports have the bindings of the log exchange, but not the exchange
 		if err := i.declare(ctx, topology.DeclareExchange{Exchange: topology.NewLogExchange(vhost)}); err != nil {
 			return err
 		}
-	case b.Source == traceExchange:
-		i.warn(e, "it receives no messages: "+spec.NoTracer)
 	}
 	return i.declare(ctx, topology.Bind{Binding: b})
+}
+
+// declareEventExchange creates the source of a binding. A node imports its definitions before it starts its plugins.
+func (i *importer) declareEventExchange(ctx context.Context, e entry, vhost string) (err error) {
+	if i.cfg.Topology.View(func(t *topology.Topology) { err = t.RequireLevel(level.Third, "the event exchange") }); err != nil {
+		return err
+	}
+	i.warn(e, "it receives events only from nodes that enable the plugin rabbitmq_event_exchange for this virtual host")
+	return i.declare(ctx, topology.DeclareExchange{Exchange: topology.NewEventExchange(vhost)})
 }
 
 // missingExchange explains why a binding to or from an exchange cannot be imported.
@@ -224,8 +234,6 @@ func (i *importer) missingExchange(vhost, name string) error {
 		return spec.Invalid(fmt.Sprintf("exchange %q was not imported", name))
 	case strings.HasPrefix(name, federationLinkPrefix):
 		return skipped("it belongs to a federation link, which declares it again when it connects")
-	case name == eventExchange:
-		return spec.Invalid(missing + ": the event exchange plugin is not supported; remove the binding from the file")
 	case reserved(name):
 		return spec.Invalid(missing + ": names that start with amq. are reserved; use another name")
 	}

@@ -38,6 +38,7 @@ const (
 	Workers     Kind = "workers" // shovels and federation links
 	Rebalance   Kind = "leaders, where they shall be"
 	ResetStats  Kind = "figures, sampled anew" // of the node Name, or all
+	Tracing     Kind = "tracing"               // sets tracing of VHosts[0] to Value, on the node Name or on all
 
 	// Only the node Name responds to these.
 	Log            Kind = "log" // the newest Lines lines, skipping the first After lines

@@ -11,7 +11,7 @@ import (
 const (
 	NoSharding       = "the sharding plugin is not supported; declare the queues and bind them to the x-modulus-hash exchange"
 	NoMirroring      = "durable queues are always replicated, and non-durable queues never are"
-	NoTracer         = "Warren has no firehose tracer; to see messages, bind an extra queue to their exchange, or browse their queue"
+	NoTracer         = "Warren writes no trace files; run warrenctl trace_on, and consume from a queue that is bound to amq.rabbitmq.trace"
 	OneStorageEngine = "Warren has one storage engine and manages its memory automatically"
 )
 

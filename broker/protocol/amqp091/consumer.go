@@ -19,6 +19,7 @@ type consumer struct {
 	// Used only by the writer.
 	written                int64 // bytes that were sent and not given back as credit
 	delivered, redelivered int   // not counted yet
+	intercepted            bool  // as of the first of them
 
 	// Guarded by the outbox.
 	pool      *pool             // nil if the global prefetch does not apply: without acknowledgements, for streams and for browsers

@@ -125,13 +125,15 @@ func (w *writer) encodeDelivery(p *item) error {
 	k, m := p.to, &p.delivery.Message
 	k.written += p.delivery.Cost()
 	if k.delivered == 0 {
-		w.consumers = append(w.consumers, k)
+		w.consumers, k.intercepted = append(w.consumers, k), k.Intercepted()
 	}
 	k.delivered++
 	if p.delivery.Redelivered {
 		k.redelivered++
 	}
-	k.Annotate(&p.delivery)
+	if k.Annotate(&p.delivery); k.intercepted {
+		k.Intercept(&p.delivery)
+	}
 	w.noteFresh(&p.delivery, deliverFlagOffset+len(k.Tag))
 	w.buf = wire.AppendDeliver(w.buf, k.ch.id, k.Tag, p.tag, p.delivery.Redelivered, m.Exchange, m.RoutingKey)
 	if len(m.Body) > wholeBodyMax {

@@ -30,18 +30,18 @@ type backlog struct {
 	superseded map[string]struct{}
 }
 
-// offer sends a message from the feed, if it is for this client and the client keeps up.
-func (b *outbox) offer(m *convert.Message, now time.Time) {
+// offer sends a message from the feed, if it is for this client and the client keeps up, and reports whether it did.
+func (b *outbox) offer(m *convert.Message, now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c, l := b.conn, &b.backlog
 	g := b.subs.match(m, c.key.ClientID)
 	if !g.matched || g.queued || b.closed {
-		return
+		return false
 	}
 	it := publishItem(m, g)
 	if !c.out.fits(&it) {
-		return
+		return false
 	}
 	if limit := c.server.cfg.MailboxSoftLimit; l.bytes > maxBacklogBytes || limit > 0 && l.messages >= limit && b.running && now.Sub(l.progressed) > busyAfter {
 		c.server.node.Stats.AddDeadLetters(stats.MQTTQoS0, stats.Disabled, stats.MaxLen, 1)
@@ -49,14 +49,15 @@ func (b *outbox) offer(m *convert.Message, now time.Time) {
 			c.server.dropLog.Log(c.client.Logger(), "dropping QoS 0 messages for an MQTT client that reads too slowly", "client_id", c.key.ClientID)
 		}
 		l.dropped++
-		return
+		return false
 	}
 	if l.count(&it, now); !b.running {
 		l.held = append(l.held, it)
-		return
+		return true
 	}
 	l.supersede(m)
 	c.out.Send(it, 0)
+	return true
 }
 
 func (l *backlog) count(it *item, now time.Time) {

@@ -143,7 +143,9 @@ func (f *feed) Deliver(ds []leader.Delivery) {
 			for _, e := range *list {
 				if c := e.conn; c.feedSerial != f.serial {
 					c.feedSerial = f.serial
-					c.box.offer(&m, now)
+					if c.box.offer(&m, now) {
+						c.core.TraceDelivery(f.queue.Name, &ds[i].Message, false)
+					}
 				}
 			}
 		})

@@ -210,6 +210,7 @@ func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, note
 	case !dup && expired(m.ExpiresAt), !b.conn.out.fits(&it):
 		s.discard(d, leader.Reject)
 	case g.qos == 0:
+		b.conn.core.TraceDelivery(s.subscriber.Queue.Name, &d.Message, d.Redelivered)
 		b.conn.out.Send(it, 0)
 		s.finished.add(d.Seq)
 		s.settle(d.Seq, leader.Ack)
@@ -221,6 +222,7 @@ func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, note
 			it.id = b.localID()
 		}
 		b.addFlight(it.id, flight{from: s, seq: d.Seq, lease: d.Lease, qos: g.qos, held: true, noted: noted})
+		b.conn.core.TraceDelivery(s.subscriber.Queue.Name, &d.Message, d.Redelivered)
 		b.conn.out.Send(it, 0)
 	}
 }

@@ -31,6 +31,8 @@ type Config struct {
 	Invalid map[string]error
 	Ports   []Port
 	Mounts  []Mount
+	// Changed, if set, is given the running plugins after the start and after each command.
+	Changed func(running []string)
 
 	Listen func(addr string) (net.Listener, error)
 	Logger *slog.Logger
@@ -263,6 +265,9 @@ func (r *Runner) commit(next state, serving bool) {
 	}
 	if !serving {
 		return
+	}
+	if r.cfg.Changed != nil {
+		defer r.cfg.Changed(slices.Sorted(maps.Keys(next.plugins)))
 	}
 	for _, name := range slices.Sorted(maps.Keys(next.plugins)) {
 		if !wasServing || old.plugins[name] == nil {

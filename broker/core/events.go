@@ -1,0 +1,57 @@
+package core
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/events"
+)
+
+// Events learns of logins, and of the connections, channels and consumers that operators can list. Any goroutine may
+// call its methods, also while it holds locks. They never block.
+type Events interface {
+	// Wanted reports whether the other methods need to be called.
+	Wanted() bool
+	// Login reports a login, which has failed unless err is nil.
+	Login(c *Info, a auth.Attempt, err error)
+	ConnectionOpened(c *Info)
+	ConnectionClosed(c *Info)
+	ChannelOpened(c *Info, channel uint16)
+	ChannelClosed(c *Info, channel uint16, consumers int)
+	ConsumerAdded(c *Info, channel uint16, k *Subscriber)
+	ConsumerRemoved(c *Info, channel uint16, k *Subscriber)
+}
+
+// reportsEvents reports whether Config.Events wants to learn what the client does.
+func (c *Client) reportsEvents() bool {
+	return c.cfg.Events != nil && !c.Info.Internal && c.cfg.Events.Wanted()
+}
+
+// asActor attributes the changes that are made with the returned context to the client's user.
+func (c *Client) asActor(ctx context.Context) context.Context {
+	if c.request != nil { // the caller has set the actor
+		return ctx
+	}
+	return events.WithActor(ctx, c.Info.User)
+}
+
+// withProperties returns the Info of a started client, with the client properties that a PropertyLister builds.
+func (c *Client) withProperties() *Info {
+	i := c.Info
+	if p, ok := c.conn.(PropertyLister); ok {
+		i.ClientProperties = p.ClientProperties()
+	}
+	return &i
+}
+
+// countConsumers notes how many consumers a session has when it stops, for the event of its closing.
+func (s *Session) countConsumers() {
+	c := s.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for k := range c.subscribers {
+		if k.session == s {
+			s.lastConsumers++
+		}
+	}
+}

@@ -1,0 +1,73 @@
+package events
+
+import (
+	"fmt"
+	"maps"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// PID returns the value that stands in for the Erlang process ID of a connection or a channel, or "" for "".
+func PID(id string) string {
+	if id == "" {
+		return ""
+	}
+	return "<" + id + ">"
+}
+
+// Table formats arguments or client properties as RabbitMQ's events do: as a list of Erlang tuples, such as
+// {<<"x-max-length">>,long,5}. Secrets are redacted.
+func Table(table map[string]any) (entries []string) {
+	for _, key := range slices.Sorted(maps.Keys(table)) {
+		v := redact(key, table[key])
+		entries = append(entries, fmt.Sprintf("{%s,%s,%s}", topology.Term(key), topology.FieldType(v), topology.Term(v)))
+	}
+	return entries
+}
+
+const redacted = "[redacted]"
+
+var (
+	secretKey = regexp.MustCompile(`(?i)passw|passphrase|secret|token|credential|(private|api|access)[-_]?key`)
+	uriKey    = regexp.MustCompile(`(?i)(^|[-_])ur[il]s?$`)
+)
+
+// redact returns a copy of a value without secrets. key is the name under which the value is stored.
+func redact(key string, v any) any {
+	if secretKey.MatchString(key) {
+		return redacted
+	}
+	switch v := v.(type) {
+	case map[string]any:
+		table := make(map[string]any, len(v))
+		for key, item := range v {
+			table[key] = redact(key, item)
+		}
+		return table
+	case []any:
+		list := make([]any, len(v))
+		for i, item := range v {
+			list[i] = redact(key, item)
+		}
+		return list
+	case string:
+		if uriKey.MatchString(key) || strings.Contains(v, "://") && strings.ContainsAny(v, "@?") {
+			return redactURI(v)
+		}
+	}
+	return v
+}
+
+// redactURI keeps the scheme, host and path. It hides everything if an unescaped character in a password could have
+// moved a part of the credentials there.
+func redactURI(text string) string {
+	u, err := url.Parse(text)
+	if err != nil || !strings.Contains(text, "://") || u.Opaque != "" || strings.Contains(u.EscapedPath()+u.RawQuery+u.Fragment, "@") {
+		return redacted
+	}
+	return u.Scheme + "://" + u.Host + u.EscapedPath()
+}

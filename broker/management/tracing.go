@@ -1,0 +1,78 @@
+package management
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/management/nodequery"
+)
+
+// Firehose holds which virtual hosts this node traces.
+type Firehose interface {
+	SetTracing(vhost string, on bool)
+	Tracing(vhost string) bool
+}
+
+var errNoFirehose = errors.New("this server has no firehose")
+
+// switchTracing returns the handler that turns tracing on or off, on the node in the query or else on all nodes.
+func (s *Server) switchTracing(on bool) handler {
+	return func(w http.ResponseWriter, r *http.Request, p params) {
+		node := r.URL.Query().Get("node")
+		if !s.hasVHost(p["vhost"]) || node != "" && !slices.Contains(s.cfg.Nodes.Names(), node) {
+			missing(w)
+			return
+		}
+		if err := s.setTracing(w, r, p["vhost"], node, on); err != nil {
+			unavailable(w, err)
+			return
+		}
+		done(w, false)
+	}
+}
+
+// setTracing fails if the named node does not respond. For all nodes (""), it adds a warning to the response instead.
+func (s *Server) setTracing(w http.ResponseWriter, r *http.Request, vhost, node string, on bool) error {
+	if s.cfg.Firehose == nil {
+		return errNoFirehose
+	}
+	what, silent := "vhost.tracing.off", s.cfg.Nodes.Names()
+	if on {
+		what = "vhost.tracing.on"
+	}
+	if node != "" {
+		silent = []string{node}
+	}
+	s.audit(r, what, "vhost", vhost, "nodes", strings.Join(silent, ",")) // first, because it may take effect without a response
+	request := nodequery.Request{Kind: nodequery.Tracing, Name: node, VHosts: []string{vhost}, Value: strconv.FormatBool(on)}
+	responded := make(map[string]bool)
+	for _, response := range s.nodeClient().Query(r.Context(), request) {
+		responded[response.Node] = true
+	}
+	silent = slices.DeleteFunc(slices.Clone(silent), func(name string) bool { return responded[name] })
+	if len(silent) == 0 {
+		return nil
+	}
+	problem := "tracing is unchanged on nodes that are stopped, unreachable or too old: " + strings.Join(silent, ", ")
+	if node != "" {
+		return errors.New(problem)
+	}
+	addWarning(w, problem)
+	return nil
+}
+
+// applyTracing serves a request of the kind nodequery.Tracing, and reports whether it is for this node.
+func (s *Server) applyTracing(req *nodequery.Request) bool {
+	if s.cfg.Firehose == nil || len(req.VHosts) != 1 || req.Name != "" && req.Name != s.cfg.Nodes.Self() {
+		return false
+	}
+	s.cfg.Firehose.SetTracing(req.VHosts[0], req.Value == "true")
+	return true
+}
+
+func (s *Server) traces(vhost string) bool {
+	return s.cfg.Firehose != nil && s.cfg.Firehose.Tracing(vhost)
+}

@@ -1,0 +1,112 @@
+package message
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// The headers that interceptors set.
+const (
+	receivedTime = "timestamp_in_ms"
+	routedBy     = "x-routed-by"
+	sentTime     = "x-opt-rabbitmq-sent-time"
+)
+
+// Mode says whether an interceptor is on, and what it does with a value that the publisher has set.
+type Mode uint8
+
+const (
+	Off Mode = iota
+	Keep
+	Overwrite
+)
+
+func (m Mode) sets(present bool) bool { return m == Overwrite || m == Keep && !present }
+
+// Interceptors add the time and the node to messages. With the zero value, all are off.
+type Interceptors struct {
+	Timestamp   Mode // sets the timestamp property and the header timestamp_in_ms of a published message
+	RoutingNode Mode // sets the header x-routed-by of a published message
+	SentTime    bool // sets the header x-opt-rabbitmq-sent-time of a delivery
+}
+
+// Incoming reports whether published messages are intercepted.
+func (i Interceptors) Incoming() bool { return i.Timestamp != Off || i.RoutingNode != Off }
+
+// Received returns the properties of a message that the node has just received.
+func (i Interceptors) Received(properties []byte, node string, now time.Time) ([]byte, error) {
+	p, err := wire.SplitProperties(properties)
+	if err != nil {
+		return nil, err
+	}
+	if i.Timestamp.sets(hasHeader(&p, receivedTime)) {
+		replaceHeader(&p, receivedTime, encodeInt64(uint64(now.UnixMilli())))
+	}
+	if i.RoutingNode.sets(hasHeader(&p, routedBy)) {
+		replaceHeader(&p, routedBy, wire.AppendLongstr(nil, node))
+	}
+	const added = emptyTable + 1 + len(receivedTime) + 9 + 1 + len(routedBy) + 5 + 8
+	out, err := p.Join(make([]byte, 0, len(properties)+added+len(node)))
+	if err != nil {
+		return nil, invalid("cannot add the headers of the message interceptors: %v", err)
+	}
+	if i.Timestamp.sets(flagsOf(out)&wire.HasTimestamp != 0) {
+		out = setTimestamp(out, now)
+	}
+	return out, nil
+}
+
+// WithSentTime returns properties with the time of a delivery. Properties that cannot be changed, or that would
+// exceed maxBytes, are returned as they are.
+func WithSentTime(properties []byte, now time.Time, maxBytes int) []byte {
+	p, err := wire.SplitProperties(properties)
+	if err != nil {
+		return properties
+	}
+	replaceHeader(&p, sentTime, encodeInt64(uint64(now.UnixMilli())))
+	out, err := p.Join(make([]byte, 0, len(properties)+emptyTable+1+len(sentTime)+9))
+	if err != nil || len(out) > maxBytes {
+		return properties
+	}
+	return out
+}
+
+func flagsOf(properties []byte) wire.PropertyFlags {
+	return wire.PropertyFlags(binary.BigEndian.Uint16(properties))
+}
+
+func hasHeader(p *wire.PropertyPieces, name string) bool {
+	for _, h := range p.Headers {
+		if h.Key == name {
+			return true
+		}
+	}
+	return false
+}
+
+// replaceHeader also removes duplicates of the header, which a client library might prefer to the broker's value.
+func replaceHeader(p *wire.PropertyPieces, name string, value []byte) {
+	p.DropHeader(name)
+	p.SetHeader(name, value)
+}
+
+// setTimestamp changes valid properties in place. The timestamp is followed only by short strings.
+func setTimestamp(properties []byte, now time.Time) []byte {
+	flags, at := flagsOf(properties), len(properties)
+	for flag, value := range wire.PropertyValues(properties) {
+		if flag < wire.HasTimestamp {
+			at -= 1 + len(value)
+		}
+	}
+	if flags&wire.HasTimestamp != 0 {
+		at -= 8
+	} else {
+		properties = append(properties, make([]byte, 8)...)
+		copy(properties[at+8:], properties[at:])
+		binary.BigEndian.PutUint16(properties, uint16(flags|wire.HasTimestamp))
+	}
+	binary.BigEndian.PutUint64(properties[at:], uint64(now.Unix()))
+	return properties
+}

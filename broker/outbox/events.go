@@ -1,0 +1,150 @@
+package outbox
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/events"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// shortenedBytes is the length to which the strings of an oversized event are cut.
+const shortenedBytes = 255
+
+// Events is the events.Publisher of a node.
+type Events struct {
+	buffer
+	vhost            string
+	maxPropertyBytes int
+	wanted           atomic.Bool
+
+	state    sync.Mutex
+	enabled  bool
+	bindings int // of the event exchange
+}
+
+// NewEvents returns a disabled publisher for the event exchange in a virtual host.
+func NewEvents(vhost string, maxPropertyBytes int) *Events {
+	return &Events{buffer: buffer{wake: make(chan struct{}, 1)}, vhost: vhost, maxPropertyBytes: maxPropertyBytes}
+}
+
+// SetEnabled turns events on or off, and reports whether that is a change.
+func (e *Events) SetEnabled(enabled bool) (changed bool) {
+	e.state.Lock()
+	defer e.state.Unlock()
+	changed, e.enabled = e.enabled != enabled, enabled
+	e.wanted.Store(e.enabled && e.bindings > 0)
+	return changed
+}
+
+// Enabled reports the last value of SetEnabled.
+func (e *Events) Enabled() bool {
+	e.state.Lock()
+	defer e.state.Unlock()
+	return e.enabled
+}
+
+// Changed follows the definitions. It must be given all changes in order.
+func (e *Events) Changed(changes []topology.Change) {
+	e.state.Lock()
+	defer e.state.Unlock()
+	for i := range changes {
+		if c := &changes[i]; c.Kind == topology.Reset {
+			e.bindings = 0
+		} else if c.VHost == e.vhost {
+			e.bindings += bindingDelta(c, topology.EventExchange)
+		}
+	}
+	e.wanted.Store(e.enabled && e.bindings > 0)
+}
+
+// bindingDelta returns by how much a change alters the number of bindings from an exchange.
+func bindingDelta(c *topology.Change, exchange string) int {
+	switch {
+	case c.Kind == topology.BindingAdded && c.Binding.Source == exchange:
+		return 1
+	case c.Kind == topology.BindingRemoved && c.Binding.Source == exchange:
+		return -1
+	}
+	return 0
+}
+
+// Wanted implements events.Publisher.
+func (e *Events) Wanted() bool { return e.wanted.Load() }
+
+// Publish implements events.Publisher. An event that does not fit into a frame is shortened instead of dropped,
+// so that a client cannot hide from the event exchange by sending large arguments or client properties.
+func (e *Events) Publish(key string, fields events.Fields) {
+	if !e.Wanted() {
+		return
+	}
+	now := time.Now()
+	properties, ok := e.encode(fields, now)
+	if !ok {
+		properties, ok = e.encode(shorten(fields), now)
+	}
+	e.add(e.vhost, len(properties), func() (queue.Message, bool) {
+		return queue.Message{Exchange: topology.EventExchange, RoutingKey: key, Properties: properties}, ok
+	})
+}
+
+func (e *Events) encode(fields events.Fields, now time.Time) (properties []byte, ok bool) {
+	headers := fieldTable(fields)
+	headers["timestamp_in_ms"] = now.UnixMilli()
+	properties, err := wire.Properties{Headers: headers, DeliveryMode: 2, Timestamp: now}.Append(nil)
+	return properties, err == nil && deliverable(properties, e.maxPropertyBytes)
+}
+
+// deliverable reports whether properties meet the limits that apply to a publisher's.
+func deliverable(properties []byte, maxBytes int) bool {
+	_, err := message.Parse(properties)
+	return err == nil && len(properties) <= maxBytes
+}
+
+// shorten leaves out lists and tables, and cuts long strings.
+func shorten(fields events.Fields) events.Fields {
+	short := events.Fields{"truncated": true}
+	for name, v := range fields {
+		switch v := v.(type) {
+		case string:
+			short[name] = v[:min(len(v), shortenedBytes)]
+		case bool, int, int64, float64:
+			short[name] = v
+		}
+	}
+	return short
+}
+
+func fieldTable(fields map[string]any) wire.Table {
+	table := make(wire.Table, len(fields)+1)
+	for name, v := range fields {
+		table[name] = fieldValue(v)
+	}
+	return table
+}
+
+func fieldValue(v any) any {
+	switch v := v.(type) {
+	case int:
+		return int64(v)
+	case map[string]any:
+		return fieldTable(v)
+	case []string:
+		return fieldArray(v)
+	case []any:
+		return fieldArray(v)
+	}
+	return v
+}
+
+func fieldArray[T any](items []T) []any {
+	array := make([]any, len(items))
+	for i, item := range items {
+		array[i] = fieldValue(item)
+	}
+	return array
+}

@@ -1,0 +1,191 @@
+package outbox
+
+import (
+	"bytes"
+	"encoding/binary"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+const maxRoutingKeyBytes = 255
+
+// Firehose is the core.Firehose of a node. Which virtual hosts it traces is kept only in memory.
+type Firehose struct {
+	buffer
+	node             string
+	maxPropertyBytes int
+	wanted           atomic.Pointer[map[string]bool] // the traced virtual hosts that have bindings; nil if there are none
+
+	state    sync.Mutex
+	traced   map[string]bool
+	bindings map[string]int // of the trace exchange, with an entry for each virtual host
+}
+
+// NewFirehose returns a Firehose that traces nothing yet.
+func NewFirehose(node string, maxPropertyBytes int) *Firehose {
+	return &Firehose{
+		buffer: buffer{wake: make(chan struct{}, 1)}, node: node, maxPropertyBytes: maxPropertyBytes,
+		traced: make(map[string]bool), bindings: make(map[string]int),
+	}
+}
+
+// SetTracing turns tracing of a virtual host on or off. Deleting the virtual host also turns it off.
+func (f *Firehose) SetTracing(vhost string, on bool) {
+	f.state.Lock()
+	defer f.state.Unlock()
+	if delete(f.traced, vhost); on {
+		f.traced[vhost] = true
+	}
+	f.update()
+}
+
+// Tracing reports whether tracing of a virtual host is on.
+func (f *Firehose) Tracing(vhost string) bool {
+	f.state.Lock()
+	defer f.state.Unlock()
+	return f.traced[vhost]
+}
+
+// Changed follows the definitions. It must be given all changes in order.
+func (f *Firehose) Changed(changes []topology.Change) {
+	f.state.Lock()
+	defer f.state.Unlock()
+	for i := range changes {
+		switch c := &changes[i]; c.Kind {
+		case topology.Reset:
+			clear(f.bindings)
+		case topology.VHostAdded:
+			f.bindings[c.VHost] = 0
+		case topology.VHostRemoved:
+			delete(f.bindings, c.VHost)
+			delete(f.traced, c.VHost)
+		case topology.BindingAdded, topology.BindingRemoved:
+			f.bindings[c.VHost] += bindingDelta(c, topology.TraceExchange)
+		}
+	}
+	if len(changes) > 0 && changes[0].Kind == topology.Reset { // a snapshot may have skipped a deletion
+		maps.DeleteFunc(f.traced, func(vhost string, _ bool) bool {
+			_, exists := f.bindings[vhost]
+			return !exists
+		})
+	}
+	f.update()
+}
+
+// update recomputes wanted. The caller holds state.
+func (f *Firehose) update() {
+	var wanted *map[string]bool
+	for vhost := range f.traced {
+		if f.bindings[vhost] == 0 {
+			continue
+		}
+		if wanted == nil {
+			wanted = &map[string]bool{}
+		}
+		(*wanted)[vhost] = true
+	}
+	f.wanted.Store(wanted)
+}
+
+// Wants implements core.Firehose.
+func (f *Firehose) Wants(vhost string) bool {
+	wanted := f.wanted.Load()
+	return wanted != nil && (*wanted)[vhost]
+}
+
+// Published implements core.Firehose.
+func (f *Firehose) Published(by *core.Info, channel uint16, m *queue.Message, queues []string) {
+	f.trace("publish."+m.Exchange, by, channel, m, wire.Entry{Key: "routed_queues", Value: stringArray(queues)})
+}
+
+// Delivered implements core.Firehose.
+func (f *Firehose) Delivered(to *core.Info, channel uint16, m *queue.Message, queue string, redelivered bool) {
+	flag := uint64(0)
+	if redelivered {
+		flag = 1
+	}
+	f.trace("deliver."+queue, to, channel, m, wire.Entry{Key: "redelivered", Value: integer(flag)})
+}
+
+func (f *Firehose) trace(key string, c *core.Info, channel uint16, m *queue.Message, detail wire.Entry) {
+	if m.Exchange == topology.TraceExchange {
+		return
+	}
+	f.add(c.VHost, len(m.Body)+len(m.Properties)+len(detail.Value), func() (queue.Message, bool) {
+		original, err := propertyTable(m.Properties)
+		if err != nil {
+			return queue.Message{}, false
+		}
+		cc, _, _ := message.Stored(m.Properties).RoutingKeys("CC") // an invalid header has routed nothing
+		properties, err := wire.JoinTable(binary.BigEndian.AppendUint16(nil, uint16(wire.HasHeaders)), []wire.Entry{
+			{Key: "exchange_name", Value: text(m.Exchange)},
+			{Key: "routing_keys", Value: stringArray(slices.Concat([]string{m.RoutingKey}, cc, m.Blind))},
+			{Key: "properties", Value: original},
+			{Key: "node", Value: text(f.node)},
+			{Key: "vhost", Value: text(c.VHost)},
+			{Key: "connection", Value: text(c.Name)},
+			{Key: "channel", Value: integer(uint64(channel))},
+			{Key: "user", Value: text(c.User)},
+			detail,
+		})
+		if err != nil || !deliverable(properties, f.maxPropertyBytes) {
+			return queue.Message{}, false
+		}
+		return queue.Message{
+			Exchange: topology.TraceExchange, RoutingKey: key[:min(len(key), maxRoutingKeyBytes)], Properties: properties, Body: bytes.Clone(m.Body),
+		}, true
+	})
+}
+
+var propertyNames = map[wire.PropertyFlags]string{
+	wire.HasContentType: "content_type", wire.HasContentEncoding: "content_encoding", wire.HasHeaders: "headers",
+	wire.HasDeliveryMode: "delivery_mode", wire.HasPriority: "priority", wire.HasCorrelationID: "correlation_id",
+	wire.HasReplyTo: "reply_to", wire.HasExpiration: "expiration", wire.HasMessageID: "message_id", wire.HasTimestamp: "timestamp",
+	wire.HasType: "type", wire.HasUserID: "user_id", wire.HasAppID: "app_id", wire.HasClusterID: "cluster_id",
+}
+
+// propertyTable encodes a message's properties as a field value. The headers keep their bytes.
+func propertyTable(properties []byte) ([]byte, error) {
+	var entries []wire.Entry
+	for flag, value := range wire.PropertyValues(properties) {
+		switch flag {
+		case wire.HasHeaders:
+			value = append([]byte{'F'}, value...)
+		case wire.HasDeliveryMode, wire.HasPriority:
+			value = integer(uint64(value[0]))
+		case wire.HasTimestamp:
+			value = integer(binary.BigEndian.Uint64(value))
+		default:
+			value = text(string(value))
+		}
+		entries = append(entries, wire.Entry{Key: propertyNames[flag], Value: value})
+	}
+	return wire.JoinTable([]byte{'F'}, entries)
+}
+
+func text(s string) []byte { return wire.AppendLongstr(nil, s) }
+
+// integer uses 32 bits as RabbitMQ does, unless the value needs more.
+func integer(n uint64) []byte {
+	if n > math.MaxInt32 {
+		return binary.BigEndian.AppendUint64([]byte{'l'}, n)
+	}
+	return binary.BigEndian.AppendUint32([]byte{'I'}, uint32(n))
+}
+
+func stringArray(items []string) []byte {
+	values := make([][]byte, len(items))
+	for i, item := range items {
+		values[i] = text(item)
+	}
+	return wire.JoinArray(nil, values)
+}

@@ -1,0 +1,20 @@
+package topology
+
+import "github.com/warrenmq/warren/broker/level"
+
+// The exchanges to which nodes publish events and traces. Clients can only bind to them.
+const (
+	EventExchange = "amq.rabbitmq.event"
+	TraceExchange = "amq.rabbitmq.trace"
+)
+
+// NewEventExchange returns the definition of the event exchange.
+func NewEventExchange(vhost string) Exchange {
+	return Exchange{VHost: vhost, Name: EventExchange, Type: Topic, Durable: true, Internal: true}
+}
+
+// declaredByNodes reports whether an exchange is exempt from CheckNewExchange, which has already refused the
+// declarations of clients.
+func (t *Topology) declaredByNodes(name string) bool {
+	return name == LogExchange || name == EventExchange && t.level >= level.Third
+}

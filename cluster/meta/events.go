@@ -1,0 +1,147 @@
+package meta
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/events"
+	"github.com/warrenmq/warren/broker/topology"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// eventSource publishes the events of the commands that this process has proposed. Every command has one origin
+// and is applied once, and a restart begins a new process epoch. So neither other replicas nor a replay of the log
+// repeat an event. Only Raft's apply goroutine uses it.
+type eventSource struct {
+	to        events.Publisher // nil: there are no events
+	proposals *proposals
+	recorder  events.Recorder
+}
+
+// begin is called before a command is applied to s, and the function that it returns afterward. It only reads s.
+// It returns nil if the command causes no events on this node.
+func (e *eventSource) begin(s *state, b *pb.MetaBatch, c *pb.MetaCommand) (end func(outcome)) {
+	if e == nil || e.to == nil || b.GetOrigin() != e.proposals.origin || b.GetEpoch() != e.proposals.epoch || !e.to.Wanted() {
+		return nil
+	}
+	e.recorder.Actor = e.proposals.actor(c.GetNumber())
+	applied := e.prepare(s, c)
+	return func(out outcome) {
+		if out.err == nil {
+			applied()
+		}
+		e.recorder.Changes(s.topology, out.result.Changes, eventNodes{s})
+	}
+}
+
+// flush is called when the watchers have seen the entry, so its events are routed with its bindings.
+func (e *eventSource) flush() {
+	if e != nil {
+		e.recorder.Flush(e.to)
+	}
+}
+
+// prepare reads what a command is about to replace, and returns the function that records its events.
+func (e *eventSource) prepare(s *state, c *pb.MetaCommand) (applied func()) {
+	r := &e.recorder
+	switch body := c.GetBody().(type) {
+	case *pb.MetaCommand_Topology:
+		if command, err := topology.DecodeCommand(body.Topology); err == nil { // otherwise the command fails
+			return e.prepareDefinition(s, command)
+		}
+	case *pb.MetaCommand_PutUser:
+		old, existed := s.users[body.PutUser.GetName()]
+		return func() { r.UserStored(old, existed, userFromProto(body.PutUser)) }
+	case *pb.MetaCommand_DeleteUser:
+		revoked := e.prepareRevocation(s, func(k permissionKey) bool { return k.user == body.DeleteUser })
+		return func() {
+			revoked()
+			r.UserDeleted(body.DeleteUser)
+		}
+	case *pb.MetaCommand_SetUserLimits:
+		return func() { r.UserLimits(body.SetUserLimits.GetUser(), body.SetUserLimits.GetLimits()) }
+	case *pb.MetaCommand_PutPermission:
+		return func() { r.PermissionSet(permissionFromProto(body.PutPermission)) }
+	case *pb.MetaCommand_DeletePermission:
+		k := permissionKey{body.DeletePermission.GetUser(), body.DeletePermission.GetVhost()}
+		if _, exists := s.permissions[k]; exists {
+			return func() { r.PermissionDeleted(k.user, k.vhost) }
+		}
+	case *pb.MetaCommand_PutTopicPermission:
+		return func() { r.TopicPermissionSet(topicFromProto(body.PutTopicPermission)) }
+	case *pb.MetaCommand_DeleteTopicPermission:
+		p, before := body.DeleteTopicPermission, len(s.topics)
+		return func() {
+			if len(s.topics) < before {
+				r.TopicPermissionsDeleted(p.GetUser(), p.GetVhost())
+			}
+		}
+	}
+	return func() {}
+}
+
+func (e *eventSource) prepareDefinition(s *state, c topology.Command) (applied func()) {
+	defined := e.recorder.Command(s.topology, c)
+	gone, ok := c.(topology.DeleteVHost)
+	if !ok {
+		return defined
+	}
+	revoked := e.prepareRevocation(s, func(k permissionKey) bool { return k.vhost == gone.Name })
+	return func() {
+		revoked()
+		defined()
+	}
+}
+
+// prepareRevocation finds the permissions that are deleted with a user or a virtual host.
+func (e *eventSource) prepareRevocation(s *state, deleted func(permissionKey) bool) (applied func()) {
+	var permissions []permissionKey
+	for k := range s.permissions {
+		if deleted(k) {
+			permissions = append(permissions, k)
+		}
+	}
+	topics := make(map[permissionKey]bool)
+	for k := range s.topics {
+		if k := (permissionKey{k.user, k.vhost}); deleted(k) {
+			topics[k] = true
+		}
+	}
+	return func() {
+		for _, k := range permissions {
+			e.recorder.PermissionDeleted(k.user, k.vhost)
+		}
+		for k := range topics {
+			e.recorder.TopicPermissionsDeleted(k.user, k.vhost)
+		}
+	}
+}
+
+// eventNodes is events.Cluster.
+type eventNodes struct{ s *state }
+
+func (n eventNodes) Nodes() []string { return n.names(slices.Sorted(maps.Keys(n.s.nodes))...) }
+
+func (n eventNodes) Place(q *topology.Queue) (leader string, members []string) {
+	if g, replicated := n.s.groups[q.Group]; replicated {
+		return n.s.nodes[g.Preferred].Name, n.names(g.Replicas...)
+	}
+	return n.s.nodes[q.Home].Name, n.names(q.Home)
+}
+
+func (n eventNodes) names(ids ...string) (names []string) {
+	for _, id := range ids {
+		names = append(names, n.s.nodes[id].Name)
+	}
+	return names
+}
+
+// actor returns the user for whom a command was proposed, or "" if there is none or the caller has stopped waiting.
+func (p *proposals) actor(number uint64) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if prop := p.waiting[number]; prop != nil {
+		return prop.actor
+	}
+	return ""
+}
