@@ -19,7 +19,6 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/direct"
 	"github.com/warrenmq/warren/broker/leader"
-	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
@@ -95,7 +94,7 @@ func newWorld(t testing.TB) *world {
 	var err error
 	w.server, err = New(Config{
 		Definitions: w, Access: w, Queues: w, Clients: w, Nodes: w, Door: w, Messages: w, Replicas: &w.replicas, Balancer: &w.balancer, Authenticator: checker, Local: local{w}, Observer: w,
-		MQTT:   testMQTT(),
+		MQTT: testMQTT(), Firehose: new(tracedVHosts),
 		Health: func() Health { return w.health }, Logger: slog.New(slog.NewTextHandler(&w.log, nil)),
 	})
 	if err != nil {
@@ -301,8 +300,8 @@ func TestVHosts(t *testing.T) {
 	if want := []string{"c1: vhost 'a/b' is deleted"}; !slices.Equal(w.closed, want) {
 		t.Errorf("closed %q, want %q", w.closed, want)
 	}
-	if !strings.Contains(w.log.String(), spec.NoTracer) {
-		t.Error("nobody is told that a traced virtual host is not traced")
+	if !w.server.traces("a/b") {
+		t.Error("PUT with tracing did not turn the firehose on")
 	}
 }
 
