@@ -87,7 +87,7 @@ func unexpected(notes []definitions.ImportNote, known ...string) []definitions.I
 func TestEveryEntryOfARealExportIsImportedOrReported(t *testing.T) {
 	file := read(t, "definitions-plugins-http-4.2.5.json")
 	unsupported := []string{
-		`invalid JMS selector`, `"amq.rabbitmq.event"`, `key "#.a.#.b.#"`,
+		`invalid JMS selector`, `key "#.a.#.b.#"`,
 		`queue "lax-timeout"`, `queue "lax-tag"`, // invalid values of arguments that RabbitMQ 4.2 does not read
 	}
 	w := newWorld(t)

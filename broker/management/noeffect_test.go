@@ -32,7 +32,6 @@ func TestSettingsWithoutEffectAreWarnedOf(t *testing.T) {
 		`PUT /api/parameters/federation/%2F/local-nodename {"value":"n"}`:                                               "obsolete",
 		`PUT /api/policies/%2F/p {"pattern":"","definition":{"shards-per-node":2}}`:                                     spec.NoSharding,
 		`PUT /api/global-parameters/mqtt_default_vhosts {"value":{}}`:                                                   "",
-		`PUT /api/vhosts/v {"tracing":true}`:                                                                            spec.NoTracer,
 		`POST /api/definitions {"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"shards-per-node":2}}]}`: spec.NoSharding,
 		`PUT /api/policies/%2F/p {"pattern":"","definition":{"max-length":1}}`:                                          "",
 		`PUT /api/global-parameters/team {"value":{}}`:                                                                  "",
