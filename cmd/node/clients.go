@@ -87,6 +87,9 @@ func (n *Node) serveClients(p *parts) error {
 		endpoints = append(endpoints, listener.Endpoint{Listener: n.clientsTLS, TLS: n.clientTLS, Proxy: proxy})
 	}
 	p.start("AMQP", func(ctx context.Context) error { return sockets.Serve(ctx, amqp.Serve, endpoints...) })
+	if err := n.serveInProcess(p, amqp.Serve); err != nil {
+		return err
+	}
 	if err := n.startPlugins(p, broker, sockets, amqp.Serve); err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ type frontEnds struct {
 	server   *listener.Server
 	handlers map[string]listener.Handler // by plugin
 
-	inProcess *inprocess.Listener
+	inProcess *inprocess.Listener // for URIs without a host
 }
 
 // openPlugins binds the ports of the enabled protocols. It runs after the node's other ports are bound, which have priority.
@@ -71,9 +71,6 @@ func (n *Node) startPlugins(p *parts, broker *core.Broker, sockets *listener.Ser
 	}
 	n.frontEnds.server = sockets
 	n.frontEnds.handlers = map[string]listener.Handler{plugins.WebAMQP: amqp, plugins.STOMP: stompServer.Serve, plugins.MQTT: serveMQTT}
-	if err := n.serveInProcess(p, amqp); err != nil {
-		return err
-	}
 	if err := n.plugins.Start(); err != nil {
 		return err
 	}
