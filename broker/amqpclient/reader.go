@@ -136,7 +136,7 @@ func (in *incoming) add(f wire.Frame, sizeMax int) (complete bool, err error) {
 			return false, protocolError("%w", err)
 		}
 		if h.BodySize > uint64(sizeMax) {
-			return false, fmt.Errorf("the server sent a message of %d bytes, which exceeds the limit of %d; raise max_message_size", h.BodySize, sizeMax)
+			return false, fmt.Errorf("the server sent a message of %d bytes, which exceeds the limit of %d", h.BodySize, sizeMax)
 		}
 		in.hasHeader, in.size = true, int(h.BodySize)
 		n := len(h.Properties)
