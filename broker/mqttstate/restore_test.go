@@ -11,7 +11,7 @@ func TestRestoredRetainedMessageKeepsItsTimeAndReplacesOnlyOnRequest(t *testing.
 	m := newMachine(t)
 	stored := func() *Retained { return m.findRetained("/", "t") }
 	r := RestoreRetained{VHost: "/", Retained: Retained{Message{Topic: "t", Payload: []byte("old"), Expiry: 60}, time.UnixMilli(5000)}}
-	if m.do(r).Kept || m.do(r).Kept || !stored().ExpiresAt().Equal(time.UnixMilli(65000)) {
+	if first, again := m.do(r), m.do(r); first.Kept || again.Kept || !stored().ExpiresAt().Equal(time.UnixMilli(65000)) {
 		t.Fatalf("restored twice: %+v", stored())
 	}
 	m.do(Retain{VHost: "/", Message: Message{Topic: "t", Payload: []byte("new")}})
@@ -28,7 +28,7 @@ func TestRestoredRetainedMessageKeepsItsTimeAndReplacesOnlyOnRequest(t *testing.
 func TestRestoredSessionIsResumedAndReplacesOnlyOnRequest(t *testing.T) {
 	m, key := newMachine(t), Key{"/", "c"}
 	r := RestoreSession{Key: key, User: "u", Expiry: NeverExpires, HasQueue: true, Shares: []Share{{Name: "g", Filter: "a/#"}}}
-	if m.do(r).Kept || m.do(r).Kept {
+	if first, again := m.do(r), m.do(r); first.Kept || again.Kept {
 		t.Error("an equal session counts as kept")
 	}
 	opened := m.do(Open{Key: key, Connection: "1", User: "other", Expiry: 9})
