@@ -43,7 +43,7 @@ var mayImport = map[string][]string{
 	"broker/transient": {
 		"broker/queue", "broker/leader", "broker/transient",
 	},
-	"broker/federation":             {"broker/amqpclient", "broker/forward", "broker/pattern", "broker/policy", "broker/queue", "broker/topology", "broker/wire", "broker/worker"},
+	"broker/federation":             {"broker/amqpclient", "broker/forward", "broker/level", "broker/pattern", "broker/policy", "broker/queue", "broker/topology", "broker/wire", "broker/worker"},
 	"broker/forward":                {"broker/amqpclient", "broker/wire"},
 	"broker/shovel":                 {"broker/amqpclient", "broker/forward", "broker/policy", "broker/topology", "broker/wire", "broker/worker"},
 	"broker/management/spec":        {"broker/auth", "broker/federation", "broker/pattern", "broker/policy", "broker/shovel", "broker/topology"},

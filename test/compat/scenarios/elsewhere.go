@@ -76,6 +76,7 @@ func Elsewhere() map[string][]string {
 		"O11": {"test/proof restart", "test/sim TestAllStopAndStartInAnyOrder"},
 		"O13": {"cmd/logs TestEachOutputHasItsLevelUntilAllGetOne", "cmd/logs TestAFileThatWasMovedAwayIsBegunAnew", "cmd/logs TestSyslog"},
 		"O14": {"broker/management TestAllThatAnImportChangesIsFound", "broker/protocol/amqp091 TestChangesAreTold", "cmd/node TestWhatTheConfigurationMakesIsAudited"},
+		"O15": {"test/sim TestShovelsSurviveTheLossOfTheirNode", "test/sim TestAnExchangeLinkLosesNothingThroughFailuresAndPauses"},
 		"O16": {"cluster/security TestAClientWithoutCertificateOrOfTLS12IsRefused", "test/proof stranger"},
 		"O17": {"broker/management TestReplicasOfQueues", "broker/management TestMessagesAreBrowsed", "cmd/ctl TestScripts"},
 		"P2":  {"broker/protocol/mqtt TestResumedSessionContinuesEveryStep", "test/sim TestMQTTAcrossNodes", "test/sim TestMQTTQoS2UnderFaults", "test/clients TestMQTTExample"},
