@@ -109,7 +109,8 @@ type Config struct {
 	MessageRate, ByteRate float64 // per second; 0 means no limit
 	KeepUnroutable        bool    // hold and retry unroutable messages instead of dropping them
 
-	// Rewrite is called once for each message before it is sent. An error other than ErrSkip ends Run.
+	// Rewrite is called once for each message before it is sent. After an error other than ErrSkip, Run holds the
+	// message without sending it. If ReconnectDelay is 0, Run returns the error instead.
 	Rewrite func(*Message) error
 	// Finished is called once a second while there is nothing to forward. Run completes when it returns true.
 	Finished func(context.Context) (bool, error)

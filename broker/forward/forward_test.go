@@ -337,6 +337,17 @@ func TestFailures(t *testing.T) {
 		after(maxReconnectDelay)
 		w.want("acknowledged", len(w.acked), 10)
 	})
+	scenario(t, "a message that cannot be rewritten stays at the source", 100, func(w *world) {
+		w.respond = func(n int) (Outcome, error) { return map[int]Outcome{6: Nacked}[n], nil }
+		w.start(Config{ReconnectDelay: time.Second, Rewrite: func(m *Message) error { return map[uint64]error{5: broken}[m.Tag] }})
+		w.do(func() { w.respond = nil })
+		after(time.Minute)
+		w.want("acknowledged", len(w.acked), 99)
+		w.want("sent", slices.Contains(w.stored, 5), false)
+		w.want("state", w.stats.State, Retrying)
+		w.stop(nil)
+		w.want("error", <-w.done, nil)
+	})
 	for name, headers := range map[string]wire.Table{"counts": {"x-delivery-count": int64(1)}, "does not count": nil} {
 		scenario(t, "the lost source "+name+" deliveries", 10, func(w *world) {
 			w.properties, _ = wire.Properties{Headers: headers}.Append(nil)

@@ -208,8 +208,12 @@ func (f *forwarder) receive(b batch[Message]) error {
 		case errors.Is(err, ErrSkip):
 			f.stats.Dropped++
 			f.settle(e)
-		case err != nil:
+		case err != nil && f.cfg.ReconnectDelay <= 0:
 			return fmt.Errorf("rewrite message: %w", err)
+		case err != nil: // returning would requeue the whole window on every attempt
+			e.unsendable, f.refusal = true, "a message cannot be forwarded and must be removed from the source: "+err.Error()
+			f.window.held = append(f.window.held, e)
+			f.window.bytes += e.size()
 		default:
 			f.window.waiting = append(f.window.waiting, e)
 			f.window.bytes += e.size()

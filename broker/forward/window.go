@@ -14,6 +14,7 @@ type entry struct {
 	order       int64 // of arrival
 	counted     bool  // the source has counted a failed delivery of it
 	settled     bool  // the source no longer has it
+	unsendable  bool  // Rewrite failed
 	attempts    int
 	interrupted int // destinations that failed while it was in flight
 }
@@ -74,7 +75,12 @@ func (w *window) send(seq uint64) *entry {
 
 // retry makes the held messages wait to be sent again.
 func (w *window) retry() {
-	w.waiting, w.held = append(w.waiting, w.held...), nil
+	w.held = slices.DeleteFunc(w.held, func(e *entry) bool {
+		if !e.unsendable {
+			w.waiting = append(w.waiting, e)
+		}
+		return !e.unsendable
+	})
 	slices.SortFunc(w.waiting, byOrder)
 }
 
@@ -98,10 +104,10 @@ func (w *window) anyCounted() bool {
 // one that has been refused, whose acceptance will show that consuming is useful again.
 func (w *window) abandon(probe bool) {
 	forget := func(e *entry) bool {
-		if e.settled {
+		if e.settled && !e.unsendable {
 			return false
 		}
-		if probe && e.attempts > 0 {
+		if probe && (e.attempts > 0 || e.unsendable) {
 			probe = false
 			return false
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/forward"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/broker/worker"
 )
 
 type keys = map[string]any
@@ -116,5 +117,21 @@ func TestRewriteChangesOnlyWhatTheKeysName(t *testing.T) {
 	hops, _ := p.Headers["x-shovelled"].([]any)
 	if err != nil || len(hops) != 2 || hops[0].(wire.Table)["shovelled-by"] != "second" || !bytes.Contains(m.Properties, []byte(headers[4:])) {
 		t.Errorf("after two hops: %+v, %v", p, err)
+	}
+}
+
+func TestAMessageWithNoRoomForHeadersIsForwardedWithoutThem(t *testing.T) {
+	d, err := parse(keys{"dest-add-forward-headers": true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	full, err := wire.Properties{Headers: wire.Table{"x-shovelled": make([]any, wire.ArrayEntriesMax)}}.Append(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := forward.Message{Properties: full}
+	a := &attempt{Definition: d, handle: worker.NewTestHandle(nil)}
+	if err := a.rewrite(&m); err != nil || !a.warnedOfHeaders || !bytes.Equal(m.Properties, full) {
+		t.Errorf("error %v, warned %v, %d bytes instead of %d", err, a.warnedOfHeaders, len(m.Properties), len(full))
 	}
 }

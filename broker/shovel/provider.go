@@ -38,6 +38,7 @@ func (p *Provider) Specs(t *topology.Topology) (specs []worker.Spec) {
 			spec.Err = errors.New("invalid definition: " + strings.ReplaceAll(err.Error(), "\n", "; "))
 		} else {
 			spec.Definition, spec.ReconnectDelay = d, d.reconnectDelay
+			spec.Sticky = d.source.exchange != nil || d.ackMode != forward.OnConfirm
 			d.source.describe(spec.Info)
 			d.destination.describe(spec.Info)
 		}
@@ -53,8 +54,9 @@ type attempt struct {
 	key      worker.Key
 	handle   *worker.Handle
 
-	clusterName string
-	progress    *progress // nil unless the shovel deletes itself
+	clusterName     string
+	progress        *progress // nil unless the shovel deletes itself
+	warnedOfHeaders bool
 
 	// Only the forwarding goroutine writes these, so it reads them without the lock.
 	mu                        sync.Mutex

@@ -67,15 +67,29 @@ func (a *attempt) rewrite(m *forward.Message) error {
 	if !a.forwardHeaders && !a.timestampHeader {
 		return nil
 	}
-	pieces, err := wire.SplitProperties(m.Properties)
+	// The headers are only informative, so they do not hold up the message.
+	if properties, err := a.withHeaders(m.Properties); err == nil {
+		m.Properties = properties
+	} else if !a.warnedOfHeaders {
+		a.warnedOfHeaders = true
+		a.handle.Logger().Warn("shovel cannot add its headers to a message; forwarding it without them", "error", err)
+	}
+	return nil
+}
+
+func (a *attempt) withHeaders(properties []byte) ([]byte, error) {
+	pieces, err := wire.SplitProperties(properties)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := a.addHeaders(&pieces); err != nil {
-		return err
+		return nil, err
 	}
-	m.Properties, err = pieces.Join(nil)
-	return err
+	if properties, err = pieces.Join(nil); err != nil {
+		return nil, err
+	}
+	_, err = wire.ViewProperties(properties) // x-shovelled may have outgrown the limit for arrays
+	return properties, err
 }
 
 func (a *attempt) addHeaders(p *wire.PropertyPieces) error {

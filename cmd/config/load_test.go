@@ -161,6 +161,7 @@ func TestRabbitMQsFilesMeanTheSame(t *testing.T) {
 		{"guest from anywhere", []string{"loopback_users.guest = false"}, func(s *Settings) any { return s.Node.LoopbackUsers }, []string{}},
 		{"guest from anywhere, in a word", []string{"loopback_users = none"}, func(s *Settings) any { return s.Node.LoopbackUsers }, []string{}},
 		{"another user from here", []string{"loopback_users.guest = false", `loopback_users.a\.b = true`}, func(s *Settings) any { return s.Node.LoopbackUsers }, []string{"a.b"}},
+		{"shovels that declare nothing", []string{"shovel.topology.predeclared = true"}, func(s *Settings) any { return s.Node.PredeclaredShovels }, true},
 		{"queues that a declaration changes", []string{"on_mismatch = update"}, func(s *Settings) any { return s.Node.ReviseQueues }, true},
 		{"queues that became quorum queues", []string{"quorum_queue.property_equivalence.relaxed_checks_on_redeclaration = true"}, func(s *Settings) any { return s.Node.RelaxedRedeclare }, true},
 		{"queues that are not durable", []string{"replicate_transient = true"}, func(s *Settings) any { return s.Node.ReplicateTransient }, true},
@@ -511,7 +512,8 @@ func TestFilesOfRabbitMQsThatAreNotReadAreNamed(t *testing.T) {
 		"/etc/rabbitmq/advanced.config": "[].", "/etc/rabbitmq/rabbitmq.config": "[].", "/etc/rabbitmq/rabbitmq-env.conf": "NODENAME=n",
 		"/my/rabbit.conf": "", "/my/advanced.config": "[].", "/other/rabbit.conf": "", "/other/rabbitmq-env.conf": "NODENAME=n",
 	}}
-	usual := []string{"/etc/rabbitmq/advanced.config" + terms, "/etc/rabbitmq/rabbitmq.config" + terms, "/etc/rabbitmq/rabbitmq-env.conf" + variables}
+	const shovels = ", and replace its static shovels with dynamic ones (warrenctl set_parameter shovel)"
+	usual := []string{"/etc/rabbitmq/advanced.config" + terms + shovels, "/etc/rabbitmq/rabbitmq.config" + terms, "/etc/rabbitmq/rabbitmq-env.conf" + variables}
 	for _, c := range []struct {
 		there string
 		flags []string
@@ -520,7 +522,7 @@ func TestFilesOfRabbitMQsThatAreNotReadAreNamed(t *testing.T) {
 		{"/etc/rabbitmq/advanced.config", nil, usual}, // and no other
 		{"/etc/rabbitmq/conf.d/1.conf", nil, usual},
 		{"/etc/rabbitmq/rabbitmq.conf", nil, usual},
-		{"/my/more.conf", []string{"--config", "/my/rabbit.conf,/my/more.conf"}, []string{"/my/advanced.config" + terms}},
+		{"/my/more.conf", []string{"--config", "/my/rabbit.conf,/my/more.conf"}, []string{"/my/advanced.config" + terms + shovels}},
 		{"/other/rabbit.conf", []string{"--config", "/other"}, []string{"/other/rabbitmq-env.conf" + variables}},
 		{"/other/rabbit.conf", []string{"--config", "none"}, nil},
 		{"/etc/warren/warren.conf", nil, nil}, // RabbitMQ's folder does not count then

@@ -228,6 +228,8 @@ func (s *Settings) cluster() []Setting {
 			Meaning: "Maximum number of queues in the cluster. 0 means no limit. Use the same value on all nodes."},
 		{Keys: "cluster_exchange_limit", Flag: "cluster-exchange-limit", Default: "0", Value: number(&c.ClusterLimits.Exchanges, 0),
 			Meaning: "Maximum number of exchanges in the cluster, including predeclared exchanges. 0 means no limit. Use the same value on all nodes."},
+		{Keys: "shovel.topology.predeclared", Flag: "shovel-topology-predeclared", Default: "false", Value: boolean(&c.PredeclaredShovels),
+			Meaning: "Default of src-predeclared and dest-predeclared: shovels wait for missing queues instead of declaring them. Use the same value on all nodes."},
 		{Flag: "delivery-count-semantics", Default: "4.3", Value: oneOf(&c.CountReturns, choice[bool]{"4.3", false}, choice[bool]{"4.2", true}),
 			Meaning: "Which requeues count toward the delivery limit of a quorum queue. With 4.3, basic.reject and closed channels count. " +
 				"With 4.2, every requeue counts, including basic.nack, as in RabbitMQ 3.x to 4.2. The policy key delivery-count-semantics overrides this setting. " +

@@ -88,7 +88,7 @@ func usualFiles(from conf.Sources) ([]string, error) {
 
 // unread are files of RabbitMQ's that stand beside those that are read, with what does the same here.
 var unread = []struct{ name, instead string }{
-	{"advanced.config", "move its settings to a file in the rabbitmq.conf format"},
+	{"advanced.config", "move its settings to a file in the rabbitmq.conf format, and replace its static shovels with dynamic ones (warrenctl set_parameter shovel)"},
 	{"rabbitmq.config", "move its settings to a file in the rabbitmq.conf format"},
 	{"rabbitmq-env.conf", "set its variables in the environment instead, with the prefix RABBITMQ_"},
 }

@@ -80,6 +80,8 @@ type Config struct {
 	RelaxedRedeclare bool
 	// ReviseQueues lets a declaration change a queue that is there, where that can be.
 	ReviseQueues bool
+	// PredeclaredShovels makes shovels wait for missing queues instead of declaring them, unless their definition says otherwise.
+	PredeclaredShovels bool
 
 	Sockets Sockets // of AMQP clients
 

@@ -15,8 +15,8 @@ import (
 )
 
 var (
-	shovelMessages = flag.Int("shovel.messages", 500, "messages that a shovel moves before and after each kill")
-	shovelRate     = flag.Int("shovel.rate", 500, "messages per second published to each shovel's source")
+	shovelMessages = flag.Int("shovel-messages", 500, "messages that a shovel moves before and after each kill")
+	shovelRate     = flag.Int("shovel-rate", 500, "messages per second published to each shovel's source")
 )
 
 type shovelKeys = map[string]any

@@ -20,6 +20,7 @@ type shovelScript struct {
 type shovelStatus struct {
 	State, Reason, Node string
 	Forwarded           int
+	DestURI             string `json:"dest_uri"`
 }
 
 func (c shovelScript) up() *Machine {
@@ -172,6 +173,15 @@ func TestShovelsWaitForAFailingDestination(t *testing.T) {
 		c.change(c.up(), "PUT", "/api/queues/%2F/dst", `{"durable":true}`)
 		c.await(c.up(), "all is forwarded", func(s shovelStatus) bool { return s.Forwarded == 9 })
 		c.wantQueue("dst", numbers(6, 9))
+
+		c.change(c.up(), "PUT", "/api/parameters/shovel/%2F/s",
+			`{"value":{"src-uri":"amqp://","src-queue":"src","dest-uri":"amqp://","dest-exchange":"amq.fanout","on-unroutable":"keep"}}`)
+		c.await(c.up(), "the new definition runs", func(s shovelStatus) bool { return s.State == "running" && s.DestURI == "amqp://" })
+		c.fill(10, 12, 0)
+		c.awaitState("flow", "cannot route")
+		c.change(c.up(), "POST", "/api/bindings/%2F/e/amq.fanout/q/dst", "{}")
+		c.await(c.up(), "all is forwarded", func(s shovelStatus) bool { return s.Forwarded == 12 })
+		c.wantQueue("dst", numbers(10, 12))
 
 		log := c.log.String()
 		if !strings.Contains(log, "ACCESS_REFUSED") || strings.Contains(log+fmt.Sprintf("%s", statuses), password) {
