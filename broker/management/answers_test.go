@@ -55,6 +55,7 @@ func inhabited(t *testing.T) *world {
 	w.server.cfg.Login = Login{Page: "https://warren/", At: []*oauth2.SignIn{oauth2.NewSignIn(oauth2.SignInConfig{
 		Server: "warren", ClientID: "page", Provider: "https://idp", Client: provider(func(*http.Request) {}),
 	})}}
+	w.server.cfg.Workers = w.idleSupervisor
 	declare(t, w, "led")
 	w.retain("status", "online")
 	w.openSession("device")
@@ -86,7 +87,7 @@ func (r route) example() string {
 	values := map[string]string{
 		"vhost": "%2F", "user": "u", "queue": "q1", "exchange": "x", "source": "x", "destination": "q1", "props": "k", "node": "n1", "group": "1",
 		"component": "shovel", "within": "1", "unit": "weeks", "port": "5672", "protocols": "amqp", "password": "x", "pattern": ".*", "name": "p", "filter": "rabbit",
-		"topic": "status", "client_id": "device", "message_id": "m", "number": "3",
+		"topic": "status", "client_id": "device", "message_id": "m", "number": "3", "kind": "shovel", "id": exampleLinkID,
 	}
 	switch {
 	case r.pattern == "/api/warren/audit":

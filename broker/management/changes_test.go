@@ -119,6 +119,9 @@ func (r route) changes(t *testing.T) (all []change) {
 		}
 		w.ask(http.MethodPost, "/api/exchanges/%2F/amq.default/publish", orders["POST /api/exchanges/"])
 	}
+	if strings.HasPrefix(r.pattern, "/api/federation-") {
+		w.federate()
+	}
 	path, body := r.example(), r.order()
 	if r.method == http.MethodPut { // what is there already is made anew
 		w.ask(http.MethodDelete, path, "")

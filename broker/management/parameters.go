@@ -105,7 +105,9 @@ func (s *Server) putParameter(w http.ResponseWriter, r *http.Request, p params) 
 		return
 	}
 	s.audit(r, "parameter.set", "vhost", p["vhost"], "component", p["component"], "name", p["name"]) // its value may hold a password
-	s.warnCaller(w, fmt.Sprintf("%s parameter %q in vhost %q", x.Component, x.Name, x.VHost), spec.ParameterWarnings(x))
+	warnings := spec.ParameterWarnings(x)
+	s.cfg.Definitions.View(func(t *topology.Topology) { warnings = append(warnings, spec.LinkWarnings(t, x)...) })
+	s.warnCaller(w, fmt.Sprintf("%s parameter %q in vhost %q", x.Component, x.Name, x.VHost), warnings)
 	done(w, !known)
 }
 

@@ -3,6 +3,8 @@ package management
 import (
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
 // shovelValue returns a valid definition in which keys override the defaults.
@@ -55,4 +57,18 @@ func TestAnImportSkipsAMQP10Shovels(t *testing.T) {
 	}
 	wantNotes(t, "skipped", report.Skipped, "amqp10 are not supported")
 	w.steps([]step{{"GET /api/parameters/shovel?columns=name", 200, `[{"name":"old"}]`}})
+}
+
+func TestAShovelThatCannotRunYetIsWarnedOf(t *testing.T) {
+	value := shovelValue(`"dest-queue":"b"`)
+	for _, request := range []string{
+		`PUT /api/parameters/shovel/%2F/s {"value":` + value + `}`,
+		`POST /api/definitions/%2F {"parameters":[{"component":"shovel","name":"s","value":` + value + `}]}`,
+	} {
+		w := newWorld(t)
+		w.top.SetLevel(level.Second)
+		if got := w.warnings(request); !strings.Contains(got, "until all nodes are upgraded") {
+			t.Errorf("%s warns %q", request, got)
+		}
+	}
 }

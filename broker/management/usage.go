@@ -173,6 +173,7 @@ var usages = []usage{
 	{routes: "PUT /api/policies/{vhost}/{name} /api/operator-policies/{vhost}/{name}", body: policyBody},
 	{routes: "GET /api/parameters /api/parameters/{component} /api/parameters/{component}/{vhost}", query: listing, answer: []parameterJSON{}},
 	{routes: "GET /api/parameters/{component}/{vhost}/{name} /api/shovels/vhost/{vhost}/{name}", answer: parameterJSON{}},
+	{routes: "GET /api/warren/links /api/warren/links/{vhost}", query: listing, answer: []linkJSON{}},
 	{routes: "GET /api/shovels /api/shovels/{vhost}", query: listing, answer: []map[string]any{}},
 	{routes: "PUT /api/parameters/{component}/{vhost}/{name} /api/global-parameters/{name}", body: "value:any!"},
 	{routes: "GET /api/global-parameters", query: listing, answer: []globalJSON{}},

@@ -29,5 +29,11 @@ func (i *importer) storeParameter(ctx context.Context, e entry, c topology.Comma
 	case link && (paused || i.cfg.PauseLinks):
 		c = topology.SetPausedParameter(set)
 	}
-	return i.change(ctx, c)
+	if err := i.change(ctx, c); err != nil {
+		return err
+	}
+	var warnings []string
+	i.cfg.Topology.View(func(t *topology.Topology) { warnings = spec.LinkWarnings(t, set.Parameter) })
+	i.warn(e, warnings...)
+	return nil
 }

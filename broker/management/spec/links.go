@@ -1,0 +1,11 @@
+package spec
+
+import "github.com/warrenmq/warren/broker/topology"
+
+// LinkWarnings returns a warning if x is a shovel or federation upstream that the cluster's level does not run.
+func LinkWarnings(t *topology.Topology, x topology.Parameter) []string {
+	if !topology.IsLink(x.Component) || t.RequireLinks() == nil {
+		return nil
+	}
+	return storedOnly("it cannot run until all nodes are upgraded, and must then be resumed")
+}
