@@ -2,11 +2,15 @@ package move
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -91,4 +95,31 @@ func TestLinksStoredByTheFirstReleaseStartPaused(t *testing.T) {
 		}
 		return nil
 	})
+	Eventually(t, func() error {
+		return hasSeries(w.Nodes,
+			`rabbitmq_shovel_dynamic{status="terminated"} 1`, `rabbitmq_federation_links{status="paused"} 1`, "warren_links_down 1",
+			`warren_link_state{kind="shovel",name="during",state="paused",vhost="/"} 1`,
+			`warren_link_forwarded_messages_total{kind="shovel",name="before",vhost="/"} 1`)
+	})
+}
+
+// hasSeries checks that each line is in the metrics of some node.
+func hasSeries(nodes []*cluster.Node, lines ...string) error {
+	var all strings.Builder
+	for _, n := range nodes {
+		response, err := http.Get("http://" + n.Metrics + "/metrics")
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(&all, response.Body)
+		if err := errors.Join(err, response.Body.Close()); err != nil {
+			return err
+		}
+	}
+	for _, line := range lines {
+		if !strings.Contains(all.String(), line+"\n") {
+			return fmt.Errorf("no node reports %s", line)
+		}
+	}
+	return nil
 }
