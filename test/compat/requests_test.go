@@ -120,6 +120,7 @@ var usual = map[string]string{
 	"component": "vhost-limits", "parameters name": "limits", "global-parameters name": "g", "policies name": "p", "operator-policies name": "p",
 	"vhost-limits name": "max-queues", "user-limits name": "max-channels", "feature-flags name": "quorum_queue", "topic-permissions exchange": "amq.topic",
 	"within": "1", "unit": "weeks", "protocols": "amqp", "pattern": "q", "password": "secret", "filter": "rabbit", "group": "1",
+	"kind": "shovel", "id": "none", "links name": "none", "vhost name": "none", "federation-upstreams name": "none",
 }
 
 // there is what all requests are about.
