@@ -37,7 +37,7 @@ func TestTracingIsSetOnAllNodesOrOne(t *testing.T) {
 			t.Errorf("%s: %d %s, traced: %v", step.request, code, body, w.server.traces("/"))
 		}
 	}
-	if got := w.warnings("PUT" + path); !strings.Contains(got, "n2") {
+	if got := w.warnings("PUT" + path + " {}"); !strings.Contains(got, "n2") {
 		t.Errorf("the warning is %q", got)
 	}
 }
