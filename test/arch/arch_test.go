@@ -48,7 +48,7 @@ var mayImport = map[string][]string{
 	"broker/shovel":                 {"broker/amqpclient", "broker/forward", "broker/policy", "broker/topology", "broker/wire", "broker/worker"},
 	"broker/management/spec":        {"broker/auth", "broker/federation", "broker/pattern", "broker/policy", "broker/shovel", "broker/topology"},
 	"broker/management/audit":       {"broker/auth", "broker/policy", "broker/topology"},
-	"broker/management/definitions": {"broker/auth", "broker/management/audit", "broker/management/spec", "broker/policy", "broker/topology"},
+	"broker/management/definitions": {"broker/auth", "broker/level", "broker/management/audit", "broker/management/spec", "broker/policy", "broker/topology"},
 
 	"broker/protocol/xmpp/stanza": {},
 	"broker/protocol/xmpp": {
