@@ -113,6 +113,7 @@ type Config struct {
 	// message without sending it. If ReconnectDelay is 0, Run returns the error instead.
 	Rewrite func(*Message) error
 	// Finished is called once a second while there is nothing to forward. Run completes when it returns true.
+	// It runs concurrently with Rewrite and Report.
 	Finished func(context.Context) (bool, error)
 	// Report is called when both ends are open and whenever the statistics change. It must not block.
 	Report func(Stats)

@@ -215,6 +215,21 @@ func TestForwarding(t *testing.T) {
 		w.wantMoved(5)
 		w.want("complete", w.stats.Complete, true)
 	})
+	scenario(t, "deliveries are read while Finished waits for a reply behind them", 0, func(w *world) {
+		w.start(Config{Finished: func(ctx context.Context) (bool, error) {
+			w.do(func() { w.total = 50 })
+			return true, w.await(ctx, func() bool { return w.delivered == w.total })
+		}})
+		w.want("error", <-w.done, nil)
+		w.wantMoved(50)
+		w.want("complete", w.stats.Complete, true)
+	})
+	scenario(t, "a stop does not wait for Finished", 0, func(w *world) {
+		w.start(Config{Finished: func(ctx context.Context) (bool, error) { <-ctx.Done(); return false, ctx.Err() }})
+		after(time.Minute)
+		w.stop(nil)
+		w.want("error", <-w.done, nil)
+	})
 	scenario(t, "memory is bounded", 500, func(w *world) {
 		w.size, w.silent = 100, true
 		w.start(Config{MaxBytes: 2000})

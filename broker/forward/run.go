@@ -65,7 +65,7 @@ func Run(ctx context.Context, from OpenSource, to OpenDestination, cfg Config) (
 		return Stats{}, fmt.Errorf("source: %w", err)
 	}
 	f.deliveries = pump(work, &wg, f.source.Receive)
-	err = f.loop(ctx, work)
+	err = f.loop(ctx, work, &wg)
 	f.closeDestination(ctx)
 	f.acknowledge()
 	closing, done := f.closing(ctx)
@@ -105,8 +105,15 @@ type forwarder struct {
 	retryDue       <-chan time.Time
 }
 
-func (f *forwarder) loop(ctx, work context.Context) error {
+// finishCheck is the result of Config.Finished.
+type finishCheck struct {
+	finished bool
+	err      error
+}
+
+func (f *forwarder) loop(ctx, work context.Context, wg *sync.WaitGroup) error {
 	var idleDue <-chan time.Time
+	var checked <-chan finishCheck // nil unless Config.Finished is running
 	for {
 		stopping := ctx.Err() != nil
 		if stopping || f.finished || f.limitReached() {
@@ -128,7 +135,7 @@ func (f *forwarder) loop(ctx, work context.Context) error {
 		sendDue := f.send(stopping)
 		if f.window.len() > 0 || f.canceled {
 			idleDue = nil
-		} else if idleDue == nil && f.cfg.Finished != nil {
+		} else if idleDue == nil && checked == nil && f.cfg.Finished != nil {
 			idleDue = time.After(idleInterval)
 		}
 		_, blockedChanged := f.outlet.Blocked()
@@ -153,8 +160,11 @@ func (f *forwarder) loop(ctx, work context.Context) error {
 			f.retryDue = nil
 			f.window.retry()
 		case <-idleDue:
-			idleDue = nil
-			f.finished, err = f.cfg.Finished(work)
+			idleDue, checked = nil, f.checkFinished(work, wg)
+		case c := <-checked:
+			if checked = nil; !f.canceled { // otherwise the source may have been inspected without this consumer
+				f.finished, err = c.finished, c.err
+			}
 		case <-sendDue:
 		case <-blockedChanged:
 		case <-stop:
@@ -168,6 +178,17 @@ func (f *forwarder) loop(ctx, work context.Context) error {
 			return err
 		}
 	}
+}
+
+// checkFinished calls Config.Finished in the background. Its reply from the source can be queued behind deliveries,
+// which the loop must keep reading.
+func (f *forwarder) checkFinished(ctx context.Context, wg *sync.WaitGroup) <-chan finishCheck {
+	checked := make(chan finishCheck, 1)
+	wg.Go(func() {
+		finished, err := f.cfg.Finished(ctx)
+		checked <- finishCheck{finished, err}
+	})
+	return checked
 }
 
 func (f *forwarder) limitReached() bool { return f.cfg.Limit > 0 && f.received >= f.cfg.Limit }
