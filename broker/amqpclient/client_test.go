@@ -142,6 +142,14 @@ func TestReturnsAreMatchedToTheirPublishes(t *testing.T) {
 	}
 	a, b := message("k", "a", nil), message("k", "b", nil)
 	tagged, hidden := message("k", "a", wire.Table{"h": true}), message("k", "a", wire.Table{"BCC": []any{"q"}})
+	ordered := func(first, second string) Message {
+		p := must(wire.SplitProperties(noProperties))
+		p.SetHeader(first, []byte{'t', 1})
+		p.SetHeader(second, []byte{'t', 1})
+		return Message{RoutingKey: "k", Properties: must(p.Join(nil))}
+	}
+	sorted, unsorted, other := ordered("a", "b"), ordered("b", "a"), ordered("c", "a")
+	stamped := message("k", "a", wire.Table{"x-routed-by": "node", "timestamp_in_ms": int64(1)})
 	for name, c := range map[string]struct {
 		published []Message
 		returned  Message
@@ -153,6 +161,8 @@ func TestReturnsAreMatchedToTheirPublishes(t *testing.T) {
 		"all that are identical":        {[]Message{a, b, a}, a, []bool{true, false, true}},
 		"the server has added a header": {[]Message{b, a}, tagged, []bool{false, true}},
 		"the server has removed BCC":    {[]Message{hidden, a, b}, a, []bool{true, true, false}},
+		"the server has sorted headers": {[]Message{unsorted, sorted, other}, sorted, []bool{true, true, false}},
+		"an interceptor has stamped it": {[]Message{a, stamped, tagged}, stamped, []bool{true, true, false}},
 		"all if none fits":              {[]Message{a, b}, message("k", "c", nil), []bool{true, true}},
 	} {
 		scripted(t, func(t *testing.T, s *script, ch *Channel) {
@@ -216,6 +226,20 @@ func TestReadingPausesWhileDeliveriesWait(t *testing.T) {
 			if got := len(must(consumer.Poll(nil))); got != want {
 				t.Errorf("%d deliveries were waiting, want %d", got, want)
 			}
+		}
+	})
+}
+
+func TestAnEndedConsumerDoesNotPauseReading(t *testing.T) {
+	scripted(t, func(t *testing.T, s *script, ch *Channel) {
+		frames := withContent(&wire.BasicDeliver{ConsumerTag: "c"}, noProperties, make([]byte, 1<<20))
+		consumer := s.consume(ch)
+		s.write(frames)
+		s.send(1, &wire.BasicCancel{ConsumerTag: "c"})
+		synctest.Wait()
+		unread := ch.conn.backlog.Load()
+		if got := len(must(consumer.Poll(nil))); got != 1 || unread != 0 || ch.conn.backlog.Load() != 0 {
+			t.Errorf("got %d deliveries, and a backlog of %d before and %d after reading them", got, unread, ch.conn.backlog.Load())
 		}
 	})
 }

@@ -59,10 +59,12 @@ func (b *Inbox[T]) put(item T, bytes int) {
 	signal(b.ready)
 }
 
+// end takes the remaining items out of the backlog, because the reader must not wait for an inbox that may be abandoned.
 func (b *Inbox[T]) end(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.err = err
+	b.releaseBacklog()
 	signal(b.ready)
 }
 
@@ -73,8 +75,13 @@ func (b *Inbox[T]) discard() {
 }
 
 func (b *Inbox[T]) clear() {
-	b.conn.backlog.Add(-b.bytes)
-	signal(b.conn.readerWake)
+	b.releaseBacklog()
 	clear(b.items)
-	b.items, b.bytes = b.items[:0], 0
+	b.items = b.items[:0]
+}
+
+func (b *Inbox[T]) releaseBacklog() {
+	b.conn.backlog.Add(-b.bytes)
+	b.bytes = 0
+	signal(b.conn.readerWake)
 }

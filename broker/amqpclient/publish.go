@@ -1,7 +1,6 @@
 package amqpclient
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"hash/maphash"
@@ -77,9 +76,8 @@ type confirms struct {
 
 type publish struct {
 	mandatory, returned, settled bool
-	// For a mandatory message: hashes of the parts that no server changes, and of the properties.
-	content, properties uint64
-	hasBCC              bool // a server removes that header, so the properties of a return differ
+	// For a mandatory message: a hash of the exchange, routing key and body, and a hash of the headers.
+	content, headers uint64
 }
 
 func (c *confirms) add(m *Message, mandatory bool) (seq uint64) {
@@ -100,15 +98,32 @@ func (c *confirms) fingerprint(m *Message) publish {
 		body                 uint64
 	}
 	return publish{
-		mandatory:  true,
-		content:    maphash.Comparable(c.seed, content{m.Exchange, m.RoutingKey, maphash.Bytes(c.seed, m.Body)}),
-		properties: maphash.Bytes(c.seed, m.Properties),
-		hasBCC:     bytes.Contains(m.Properties, []byte("\x03BCC")),
+		mandatory: true,
+		content:   maphash.Comparable(c.seed, content{m.Exchange, m.RoutingKey, maphash.Bytes(c.seed, m.Body)}),
+		headers:   c.hashHeaders(m.Properties),
 	}
 }
 
+// hashHeaders ignores what a server changes before it returns a message: the order of the headers, BCC, and the headers
+// of interceptors. Otherwise the return of one message could look exactly like the publish of another.
+func (c *confirms) hashHeaders(properties []byte) (sum uint64) {
+	for flag, table := range wire.PropertyValues(properties) {
+		if flag != wire.HasHeaders {
+			continue
+		}
+		for key, value := range wire.Entries(table) {
+			switch string(key) {
+			case "BCC", "timestamp_in_ms", "x-routed-by":
+			default:
+				sum += maphash.Comparable(c.seed, [2]uint64{maphash.Bytes(c.seed, key), maphash.Bytes(c.seed, value)})
+			}
+		}
+	}
+	return sum
+}
+
 // returned marks the publish that m was returned for. basic.return has no sequence number, so the publish is found by
-// its content. If several fit, all are marked: taking a routed message for unroutable costs a duplicate, but the
+// its content. If several fit, all are marked: treating a routed message as unroutable costs a duplicate, but the
 // opposite mistake loses a message.
 func (c *confirms) returned(m *Message) {
 	if c.inbox == nil {
@@ -117,9 +132,8 @@ func (c *confirms) returned(m *Message) {
 	r := c.fingerprint(m)
 	sameContent := func(p *publish) bool { return p.content == r.content }
 	switch {
-	case c.markReturned(func(p *publish) bool { return sameContent(p) && p.properties == r.properties }):
-		c.markReturned(func(p *publish) bool { return sameContent(p) && p.hasBCC })
-	case c.markReturned(sameContent): // an interceptor has changed the properties
+	case c.markReturned(func(p *publish) bool { return sameContent(p) && p.headers == r.headers }):
+	case c.markReturned(sameContent): // the server has changed other headers
 	default:
 		c.markReturned(func(*publish) bool { return true })
 	}
