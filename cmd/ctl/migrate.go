@@ -72,6 +72,8 @@ func (o *migrateOptions) configure(c *call) (err error) {
 		return misuse("--from must be the address of the source's HTTP API with a user, such as http://admin@rabbit:15672. Percent-encode special characters in a password.")
 	case o.SkipDefinitions && o.SkipMessages:
 		return misuse("--definitions-only and --messages-only cannot be used together.")
+	case o.SkipMessages && o.queues != "":
+		return misuse("--queues selects the messages to move, so it cannot be used with --definitions-only.")
 	case o.Parallel < 1 || o.Parallel > maxParallel:
 		return misuse(fmt.Sprintf("--parallel must be between 1 and %d.", maxParallel))
 	}

@@ -110,7 +110,8 @@ func (b *broker) queues(ctx context.Context) (list []listedQueue, err error) {
 }
 
 // findAMQP sets the AMQP URI, with the credentials in Endpoint.AMQP or else those of the HTTP API.
-func (b *broker) findAMQP() (err error) {
+// selected is the only virtual host to migrate, or "".
+func (b *broker) findAMQP(selected string) (err error) {
 	address := b.AMQP
 	if address == "" {
 		if address, err = b.listenerURI(); err != nil {
@@ -122,6 +123,9 @@ func (b *broker) findAMQP() (err error) {
 	}
 	if b.uri.Local() {
 		return fmt.Errorf("%s needs a host, as in amqp://host:5672", b.flag)
+	}
+	if vhost := b.uri.VHost(); vhost != "/" && vhost != selected {
+		return fmt.Errorf("%s must not name a virtual host; select one with --vhost, which keeps its name in Warren", b.flag)
 	}
 	b.namedUser = b.uri.User() != ""
 	switch {

@@ -106,6 +106,7 @@ func (m *Migration) awaitStatistics(ctx context.Context) error {
 		for _, q := range queues {
 			listed[queueName{q.VHost, q.Name}] = q
 		}
+		m.addLateQueues(queues)
 		stale := false
 		for _, j := range m.jobs {
 			q, exists := listed[j.queueName]
@@ -121,6 +122,19 @@ func (m *Migration) awaitStatistics(ctx context.Context) error {
 	}
 }
 
+// addLateQueues adds a job for each selected queue that the plan does not have, so that the comparison reports it.
+func (m *Migration) addLateQueues(queues []listedQueue) {
+	known := make(map[queueName]bool, len(m.jobs))
+	for _, j := range m.jobs {
+		known[j.queueName] = true
+	}
+	for _, q := range queues {
+		if name := (queueName{q.VHost, q.Name}); !known[name] && m.selects(q) {
+			m.jobs = append(m.jobs, &job{queueName: name, listed: q, problem: "it was declared after this run started; migrate again"})
+		}
+	}
+}
+
 func wait(ctx context.Context, d time.Duration) error {
 	select {
 	case <-ctx.Done():
@@ -130,7 +144,7 @@ func wait(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// compare judges a queue by its latest counts. It also reports whether Warren's count is accounted for.
+// compare derives a queue's status from its latest counts. It also reports whether Warren's count is accounted for.
 func (j *job) compare() (q QueueResult, matches bool) {
 	q = QueueResult{VHost: j.vhost, Name: j.name, Status: Complete, Moved: j.Moved, Duplicates: j.Duplicates}
 	if !j.counted {

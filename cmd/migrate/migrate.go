@@ -113,6 +113,7 @@ func (m *Migration) Run(ctx context.Context) (result *Result, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, m.state.close()) }()
+	defer func() { err = errors.Join(err, m.deleteUser(ctx)) }()
 	result = &Result{Queues: []QueueResult{}, NotImported: []definitions.ImportNote{}}
 	if !m.cfg.SkipDefinitions {
 		if err := m.importDefinitions(ctx, result); err != nil {
@@ -127,7 +128,6 @@ func (m *Migration) Run(ctx context.Context) (result *Result, err error) {
 			return nil, err
 		}
 	}
-	defer func() { err = errors.Join(err, m.deleteUser(ctx)) }()
 	if err := m.createUser(ctx); err != nil {
 		return nil, err
 	}

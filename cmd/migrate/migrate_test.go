@@ -35,6 +35,8 @@ func TestMigration(t *testing.T) {
 		"clients":       messagesThatClientsHoldAreNamed,
 		"stream":        aStreamIsCopiedAndResumedByOffset,
 		"mismatch":      droppedMessagesAreAMismatch,
+		"new queue":     aQueueDeclaredDuringTheRunIsReported,
+		"leftover user": anyRunDeletesTheUserOfAKilledRun,
 		"wrong address": aWrongAddressOrStateFileIsRefused,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, newScene(t, source, target)) })
@@ -258,6 +260,28 @@ func droppedMessagesAreAMismatch(t *testing.T, s *scene) {
 	}
 }
 
+func aQueueDeclaredDuringTheRunIsReported(t *testing.T, s *scene) {
+	s.source.fill("early", durable, 0, 1)
+	s.cfg.Queues = regexp.MustCompile(`^(early|late)$`)
+	m := s.prepare()
+	s.source.fill("late", durable, 0, 2)
+	s.source.fill("unselected", durable, 0, 1)
+	result, err := m.Run(t.Context())
+	check(t, err)
+	wantQueue(t, result, "late", Incomplete, 0, 2, "declared after")
+	if result.OK() || len(result.Queues) != 2 {
+		t.Errorf("got %+v, want an incomplete migration of two queues", result)
+	}
+	wantQueue(t, s.migrate(true), "late", Complete, 2, 0, "")
+}
+
+func anyRunDeletesTheUserOfAKilledRun(t *testing.T, s *scene) {
+	s.cfg.SkipMessages = true
+	s.migrate(true)
+	s.target.put(`{"password":"p","tags":"impersonator"}`, "users", s.prepare().temporaryName())
+	s.migrate(true)
+}
+
 func aWrongAddressOrStateFileIsRefused(t *testing.T, s *scene) {
 	refused := func(cfg Config, text string) {
 		t.Helper()
@@ -279,6 +303,9 @@ func aWrongAddressOrStateFileIsRefused(t *testing.T, s *scene) {
 	cfg = s.cfg
 	cfg.VHost = "missing"
 	refused(cfg, "no virtual host")
+	cfg = s.cfg
+	cfg.Target.AMQP = "amqp://" + s.target.AMQP + "/renamed"
+	refused(cfg, "--to-amqp must not name a virtual host")
 
 	running, err := open(s.cfg.StateFile, false)
 	check(t, err)

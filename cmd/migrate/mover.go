@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
@@ -22,7 +23,7 @@ const (
 	window = 1000
 	// stopTimeout bounds the wait for confirms after an interruption, and for a killed run's consumer to disappear.
 	stopTimeout = 30 * time.Second
-	// refusalTimeout is how long Warren may nack or return a queue's messages before the queue is given up.
+	// refusalTimeout is how long Warren may nack or return a queue's messages before the migration skips the queue.
 	refusalTimeout = 30 * time.Second
 
 	deliveryLimitProblem = "an interruption could exceed its delivery limit at the source, which then drops or dead-letters messages; " +
@@ -56,7 +57,7 @@ func (j *job) isStream() bool { return j.listed.Type == "stream" }
 
 func (j *job) isServerNamed() bool { return strings.HasPrefix(j.name, "amq.") }
 
-// risksDeliveryLimit reports whether one more requeue could make the source give up on a message.
+// risksDeliveryLimit reports whether one more requeue could make the source drop or dead-letter a message.
 func (m *Migration) risksDeliveryLimit(j *job) bool {
 	limit := j.atSource.DeliveryLimit
 	return limit.Set && limit.N >= 0 && j.Requeues >= limit.N && !m.cfg.IgnoreDeliveryLimit
@@ -301,13 +302,14 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 	rewriter := rewriter{queue: j.name, exchange: v.exchange(j), stream: j.isStream(), offset: j.NextOffset - 1}
 	var reported forward.Stats
 	var refusal error
-	progressed := time.Now()
+	var progressed atomic.Pointer[time.Time]
+	progressed.Store(new(time.Now()))
 	stats, err := forward.Run(passCtx, source.before(v.open(j)), forward.ToConnection(v.to), forward.Config{
 		Prefetch: window, Limit: limit, KeepUnroutable: true, StopTimeout: stopTimeout,
 		Rewrite: rewriter.rewrite,
 		Finished: func(ctx context.Context) (bool, error) { // messages have expired, or other consumers took them
 			if j.isStream() {
-				return time.Since(progressed) > stopTimeout, nil
+				return time.Since(*progressed.Load()) > stopTimeout, nil
 			}
 			now, err := countQueue(ctx, v.from, j.name)
 			return now.messages == 0, err
@@ -316,11 +318,11 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 			v.moved.Add(s.Forwarded - reported.Forwarded)
 			v.blocked.Store(s.State == forward.Blocked)
 			if s.Forwarded > reported.Forwarded || s.State == forward.Blocked {
-				progressed = time.Now()
+				progressed.Store(new(time.Now()))
 			}
 			reported = s
 			switch {
-			case s.State == forward.Retrying && time.Since(progressed) > refusalTimeout:
+			case s.State == forward.Retrying && time.Since(*progressed.Load()) > refusalTimeout:
 				refusal = fmt.Errorf("Warren does not accept its messages: %s", s.Reason) //lint:ignore ST1005 Warren is a name
 				stop()
 			case s.Pending == 0 && j.isStream() && rewriter.offset >= j.lastOffset, !j.isStream() && s.Forwarded >= j.source.messages:

@@ -78,7 +78,7 @@ func (m *Migration) plan(ctx context.Context) (err error) {
 		m.Plan.Source += " " + m.source.overview.Version
 	}
 	if !m.cfg.SkipMessages {
-		if err := errors.Join(m.source.findAMQP(), m.target.findAMQP()); err != nil {
+		if err := errors.Join(m.source.findAMQP(m.cfg.VHost), m.target.findAMQP(m.cfg.VHost)); err != nil {
 			return err
 		}
 		m.Plan.SourceAMQP, m.Plan.TargetAMQP = m.source.uri.String(), m.target.uri.String()
@@ -132,7 +132,7 @@ func (m *Migration) planQueues(ctx context.Context, before, after *topology.Topo
 	slices.SortFunc(queues, func(a, b listedQueue) int { return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Name, b.Name)) })
 	accessTo := make(map[string]func(queue string) string)
 	for _, q := range queues {
-		if m.cfg.VHost != "" && q.VHost != m.cfg.VHost || m.cfg.Queues != nil && !m.cfg.Queues.MatchString(q.Name) {
+		if !m.selects(q) {
 			continue
 		}
 		if accessTo[q.VHost] == nil {
@@ -167,6 +167,11 @@ func (m *Migration) planQueues(ctx context.Context, before, after *topology.Topo
 		return fmt.Errorf("no queue at the source matches --queues %q", m.cfg.Queues)
 	}
 	return nil
+}
+
+// selects reports whether the migration covers a queue's messages.
+func (m *Migration) selects(q listedQueue) bool {
+	return (m.cfg.VHost == "" || q.VHost == m.cfg.VHost) && (m.cfg.Queues == nil || m.cfg.Queues.MatchString(q.Name))
 }
 
 // checkAccess logs in to a virtual host of the source. It returns a function that says why a queue cannot be read, or "".
