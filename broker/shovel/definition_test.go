@@ -36,6 +36,7 @@ func TestInvalidDefinitionsAreRefusedWithoutTheirPasswords(t *testing.T) {
 		"Cannot specify 'no-ack' and numerical 'delete-after'": {"ack-mode": "no-ack", "delete-after": int64(0)},
 		"on-unroutable can be keep only":                       {"ack-mode": "on-publish", "on-unroutable": "keep"},
 		`Unrecognised terms [{<<"src-url">>,a string}] in s`:   {"src-url": uri},
+		`[{<<"src-password">>,a string}] in s`:                 {"src-password": "secret"},
 		`ack-mode should be one of [<<"on-confirm">>,`:         {"ack-mode": uri},
 		"src-queue should be binary, actually was a list":      {"src-queue": []any{uri}},
 		"src-queue must not be empty":                          {"src-queue": ""},

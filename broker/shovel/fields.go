@@ -89,9 +89,14 @@ func (f *fields) either(prefix, old string) string {
 func (f *fields) rejectUnknown() {
 	var unknown []string
 	for _, key := range slices.Sorted(maps.Keys(f.values)) {
-		if !f.read[key] {
-			unknown = append(unknown, "{"+show(key)+","+show(f.values[key])+"}")
+		if f.read[key] {
+			continue
 		}
+		value := show(f.values[key])
+		if _, isString := f.values[key].(string); isString {
+			value = "a string" // the key could be something like src-password
+		}
+		unknown = append(unknown, "{"+show(key)+","+value+"}")
 	}
 	if unknown != nil {
 		f.fail("Unrecognised terms [%s] in %s", strings.Join(unknown, ","), f.name)
