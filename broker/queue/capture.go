@@ -16,6 +16,7 @@ type Capture struct {
 	Bytes                                        uint64 // of all bodies, as exact as Queue.Bytes
 
 	settings     Settings
+	restored     RestoreProgress
 	queued, dead []encodedChunk
 	schedule     *schedule
 	completed    []DeadLetter
@@ -33,6 +34,7 @@ func (q *Queue) Capture(completed []DeadLetter) *Capture {
 		NextSeq: q.next, Mark: max(q.mark, q.RestoreProgress().delivered), Bytes: q.bytes + q.deadBytes + q.ScheduledBytes(),
 		QueuedCount: q.messages, ScheduledCount: q.Scheduled(), DeadLetterCount: q.dead.messages + uint64(len(completed)),
 		settings: q.settings, queued: q.list.encodeChunks(false), dead: q.dead.encodeChunks(true), completed: completed,
+		restored: q.RestoreProgress(),
 	}
 	slices.SortFunc(completed, func(a, b DeadLetter) int { return cmp.Compare(a.Number, b.Number) })
 	if q.schedule != nil {
@@ -84,7 +86,7 @@ func eachEncoded(chunks []encodedChunk, dead bool, visit func(c *chunk, number u
 // Queued yields the ready and unacknowledged messages in order.
 func (c *Capture) Queued() iter.Seq[Item] {
 	return func(yield func(Item) bool) {
-		q := Queue{settings: c.settings}
+		q := Queue{settings: c.settings, restored: &c.restored}
 		eachEncoded(c.queued, false, func(runs *chunk, seq uint64) bool {
 			var it Item
 			q.item(&it, runs, 0, seq)

@@ -16,7 +16,11 @@ const (
 // and its settings follow in a later command.
 func (s *State) enterEpoch(c Renew) Answer {
 	q, _ := s.made(c.Queue)
-	q.next = max(q.next, c.Life<<epochShift|withoutEpoch(q.next))
+	epoch := c.Life
+	if q.RestoreProgress().Numbered { // its numbers come from another cluster, and may be in a later epoch than its group
+		epoch = max(epoch, min(q.next>>epochShift+1, maxEpoch))
+	}
+	q.next = max(q.next, epoch<<epochShift|withoutEpoch(q.next))
 	s.touch(q)
 	return Answer{Status: Applied}
 }

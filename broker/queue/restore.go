@@ -11,7 +11,7 @@ import "github.com/warrenmq/warren/broker/level"
 //   - Applied or Repeated if the queue now has the command's messages;
 //   - Gap if the command does not start where the previous one ended;
 //   - Stale if the queue cannot take this backup: see Queue.acceptsRestore;
-//   - NoQueue if the queue does not exist, or has no settings yet.
+//   - NoQueue if the queue does not exist, has no settings yet, or is being deleted.
 type Restore struct {
 	Queue  ID
 	Backup uint64 // identifies the backup; not 0
@@ -92,7 +92,7 @@ func (c *Restore) count() (n uint64, ok bool) {
 func (s *State) restoreBackup(m moment, c Restore) Answer {
 	s.level = max(s.level, c.Level())
 	q := s.queues[c.Queue]
-	if q == nil || q.unconfigured() {
+	if q == nil || q.unconfigured() || q.sealed {
 		return Answer{Status: NoQueue}
 	}
 	p := q.RestoreProgress()

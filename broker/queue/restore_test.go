@@ -3,6 +3,7 @@ package queue
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -180,4 +181,31 @@ func TestRestoreKeepsTheHistoryOfEveryMessageOnAllReplicas(t *testing.T) {
 			rt.Fatal("the replicas differ")
 		}
 	})
+}
+
+func TestRestoreWaitsForTheOutcomeOfADeletion(t *testing.T) {
+	g, c := newGroup(t), Restore{Queue: 1, Backup: 7, Last: true}
+	g.do(Configure{1, Settings{Name: "q"}}, Seal{Queue: 1, IfEmpty: true})
+	g.restore(NoQueue, c, RestoreSpan{At: 1})
+	g.do(Unseal{Queue: 1})
+	g.restore(Applied, c, RestoreSpan{At: 1})
+}
+
+func TestForcedRecoveryRenumbersAStreamRestoredFromALaterEpoch(t *testing.T) {
+	g := newGroup(t)
+	g.do(Configure{1, Settings{Name: "s", Stream: true}})
+	g.restore(Applied, Restore{Queue: 1, Backup: 7, Next: 2<<epochShift + 5, Last: true})
+	for life := uint64(1); life <= 3; life++ {
+		g.do(Renew{1, life})
+		if got, want := g.state.Queue(1).NextSeq(), (2+life)<<epochShift+5; got != want {
+			t.Errorf("after recovery %d, the next sequence number is %#x, want %#x", life, got, want)
+		}
+	}
+}
+
+func TestCaptureKeepsTheDeliveredFlagOfRestoredMessages(t *testing.T) {
+	q := restoredState(t).Queue(1)
+	if got, want := slices.Collect(q.Capture(nil).Queued()), q.List(nil, 0, 9); !slices.Equal(got, want) || !want[0].Delivered {
+		t.Errorf("captured %+v, want %+v", got, want)
+	}
 }

@@ -57,7 +57,7 @@ func messagesOf(q *queue.Capture) iter.Seq2[queue.Ref, *backup.Message] {
 		for it := range q.Queued() {
 			m = backup.Message{
 				State: backup.Queued, Seq: it.Seq, Enqueued: it.At,
-				Returned: it.Returned, Failed: it.Failed, Delivered: it.Seq <= q.Mark || it.Returned > 0,
+				Returned: it.Returned, Failed: it.Failed, Delivered: it.Delivered || it.Seq <= q.Mark || it.Returned > 0,
 			}
 			if !yield(it.Ref, &m) {
 				return

@@ -158,7 +158,7 @@ func (r *restorer) handle(a queue.Answer) (retry bool, err error) {
 		r.flights = slices.Delete(r.flights, 0, 1)
 		r.confirmed, r.progressed = r.confirmed+1, time.Now()
 		return false, nil
-	case queue.NoQueue: // a new queue reaches its group a moment after its definition
+	case queue.NoQueue: // a new queue reaches its group a moment after its definition, and a deletion may be abandoned
 		return true, leader.ErrNoQueue
 	case queue.Stale:
 		return false, leader.ErrRestoreRefused
