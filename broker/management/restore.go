@@ -59,7 +59,9 @@ func (s *Server) readyToRestore(w http.ResponseWriter, r *http.Request) bool {
 }
 
 func (s *Server) checkRestore(r *http.Request, request restore.Request) (restore.Report, error) {
-	return s.cfg.Restore.Check(r.Context(), request)
+	report, err := s.cfg.Restore.Check(r.Context(), request)
+	report.MaxImportBytes = s.importLimit(r)
+	return report, err
 }
 
 func (s *Server) deleteForRestore(r *http.Request, request restore.Request) (restore.Report, error) {

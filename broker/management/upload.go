@@ -38,6 +38,11 @@ func (s *Server) importDefinitions(w http.ResponseWriter, r *http.Request, p par
 		badRequest(w, `the only supported value of links is "paused"`)
 		return
 	}
+	named, serverNamed := r.URL.Query()["server_named"]
+	if serverNamed && !slices.Equal(named, []string{"true"}) {
+		badRequest(w, `the only supported value of server_named is "true"`)
+		return
+	}
 	until := time.Now().Add(importTime)
 	connection := http.NewResponseController(w)
 	if err := errors.Join(connection.SetReadDeadline(until), connection.SetWriteDeadline(until)); err != nil && !errors.Is(err, http.ErrNotSupported) {
@@ -52,7 +57,7 @@ func (s *Server) importDefinitions(w http.ResponseWriter, r *http.Request, p par
 		badRequest(w, err.Error())
 		return
 	}
-	report, err := s.importAs(ctx, callerOf(ctx), definitions.Config{VHost: p["vhost"], PauseLinks: pauseLinks}, file)
+	report, err := s.importAs(ctx, callerOf(ctx), definitions.Config{VHost: p["vhost"], PauseLinks: pauseLinks, ServerNamed: serverNamed}, file)
 	incomplete, isIncomplete := errors.AsType[*definitions.ImportError](err)
 	_, unreadable := errors.AsType[spec.InvalidError](err)
 	switch {
@@ -95,7 +100,15 @@ func addImportWarnings(w http.ResponseWriter, r *definitions.ImportReport) {
 // bodyLimit returns the maximum size of a request's body. As in RabbitMQ, the limit of the
 // HTTP API does not apply to an import with the command line on the node's own host.
 func (s *Server) bodyLimit(r *http.Request) int64 {
-	if callerOf(r.Context()).operator && strings.HasPrefix(r.URL.Path, "/api/definitions") {
+	if strings.HasPrefix(r.URL.Path, "/api/definitions") {
+		return s.importLimit(r)
+	}
+	return s.cfg.MaxBodyBytes
+}
+
+// importLimit returns the maximum size of a definitions file from the caller of r.
+func (s *Server) importLimit(r *http.Request) int64 {
+	if callerOf(r.Context()).operator {
 		return max(s.cfg.MaxBodyBytes, maxLocalImportBytes)
 	}
 	return s.cfg.MaxBodyBytes

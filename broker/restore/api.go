@@ -66,7 +66,7 @@ type State string
 const (
 	Missing  State = "missing"
 	Empty    State = "empty"
-	Occupied State = "occupied" // it has other messages, used offsets, or an unfinished restore of another backup
+	Occupied State = "occupied" // it has other messages, used offsets, another type, or an unfinished restore of another backup
 	Partial  State = "partial"  // the restore has begun
 	Complete State = "complete"
 	Failed   State = "failed"
@@ -88,6 +88,8 @@ type Report struct {
 	// Check also names the user and the virtual host that a new cluster is created with.
 	DefaultUser  string `json:"default_user,omitempty"`
 	DefaultVHost string `json:"default_vhost,omitempty"`
+	// MaxImportBytes, in the response to a check, is the largest definitions file that the caller may import.
+	MaxImportBytes int64 `json:"max_import_bytes,omitempty"`
 
 	// Load also counts MQTT retained messages and sessions.
 	Retained Counts `json:"retained,omitzero"`

@@ -43,11 +43,14 @@ type Service struct {
 // Check returns the state of each queue, and changes nothing.
 func (s *Service) Check(ctx context.Context, r Request) (Report, error) {
 	report, err := s.each(ctx, r, func(want Queue) (Status, error) {
-		q, ok := s.find(want.Name)
-		if !ok {
+		switch q, err := s.findReplicated(want); {
+		case errors.Is(err, errOtherType): // the definitions do not show this for an exclusive queue
+			return Status{State: Occupied, Reason: otherType}, nil
+		case err != nil:
 			return Status{State: Missing}, nil
+		default:
+			return s.status(ctx, q.ID, r.Backup, want)
 		}
-		return s.status(ctx, q.ID, r.Backup, want)
 	})
 	report.DefaultUser, report.DefaultVHost = s.DefaultUser, s.DefaultVHost
 	return report, err
@@ -168,7 +171,9 @@ func (s *Service) find(n Name) (q topology.Queue, ok bool) {
 	return q, ok
 }
 
-var errOtherType = errors.New("the queue is not replicated, or has another type than in the backup")
+const otherType = "is not replicated, or has a different type than in the backup"
+
+var errOtherType = errors.New("the queue " + otherType)
 
 // findReplicated finds a queue that can take the messages of want.
 func (s *Service) findReplicated(want Queue) (topology.Queue, error) {

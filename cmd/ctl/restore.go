@@ -137,11 +137,14 @@ func restoreRefusal(err error) error {
 			json: map[string]any{"result": "error", "message": message, "conflicts": conflict.Conflicts},
 		}
 	}
-	if _, invalid := errors.AsType[*backup.Error](err); invalid || errors.Is(err, restore.ErrNotInBackup) {
-		message := fmt.Sprintf("Cannot restore: %v. Nothing was changed.", err)
-		return &failure{code: exitData, text: message, json: map[string]any{"result": "error", "message": message}}
+	code := exitData
+	if errors.Is(err, restore.ErrLimit) {
+		code = exitSoftware
+	} else if _, invalid := errors.AsType[*backup.Error](err); !invalid && !errors.Is(err, restore.ErrNotInBackup) {
+		return err
 	}
-	return err
+	message := fmt.Sprintf("Cannot restore: %v. Nothing was changed.", err)
+	return &failure{code: code, text: message, json: map[string]any{"result": "error", "message": message}}
 }
 
 // incompleteRestore says what a failed restore has completed, and how to go on.

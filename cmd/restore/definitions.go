@@ -94,13 +94,20 @@ func (d definition) String() string {
 	return b.String()
 }
 
-// equal compares two definitions of one object. It ignores whether a shovel or upstream is paused, and the limits of
-// a virtual host, which are also a parameter.
+// equal compares two definitions of one object. It ignores whether a shovel or upstream is paused, the limits of
+// a virtual host, which are also a parameter, and a queue's x-queue-type, which an import may add and "type" repeats.
 func (d definition) equal(other definition) bool {
 	a, b := maps.Clone(d.fields), maps.Clone(other.fields)
 	ignored := map[string]string{"parameters": "paused", "vhosts": "limits"}[d.list]
 	delete(a, ignored)
 	delete(b, ignored)
+	for _, fields := range []map[string]any{a, b} {
+		if arguments, ok := fields["arguments"].(map[string]any); ok && d.list == "queues" && fields["type"] != nil {
+			arguments = maps.Clone(arguments)
+			delete(arguments, "x-queue-type")
+			fields["arguments"] = arguments
+		}
+	}
 	return reflect.DeepEqual(a, b)
 }
 

@@ -25,6 +25,7 @@ type cluster struct {
 	definitions               []definition
 	queues                    map[restore.Name]restore.Status // of the queues that are restored
 	defaultUser, defaultVHost string
+	maxImportBytes            int64
 }
 
 type planner struct {

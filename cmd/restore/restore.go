@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -140,7 +141,7 @@ func (r *run) plan(ctx context.Context) (plan, error) {
 	if err != nil {
 		return plan{}, err
 	}
-	c := cluster{queues: r.status, defaultUser: report.DefaultUser, defaultVHost: report.DefaultVHost}
+	c := cluster{queues: r.status, defaultUser: report.DefaultUser, defaultVHost: report.DefaultVHost, maxImportBytes: report.MaxImportBytes}
 	text, err := r.node.Exchange(ctx, http.MethodGet, control.Path("definitions"), nil, nil)
 	if err != nil {
 		return plan{}, err
@@ -155,7 +156,7 @@ func (r *run) plan(ctx context.Context) (plan, error) {
 	if n := r.omitted(); n > 0 {
 		p.warnings = append(p.warnings, fmt.Sprintf("the backup has no messages for %d queue(s) that were not replicated; backup --verify lists them", n))
 	}
-	return p, nil
+	return p, p.checkLimits(c)
 }
 
 // chooseScope narrows the selection to what the backup was made of, and checks that the backup has it.
@@ -206,7 +207,13 @@ func (r *run) apply(ctx context.Context, p *plan) error {
 	if err := r.importDefinitions(ctx, p.bindings); err != nil {
 		return err
 	}
-	if err := r.loadQueues(ctx); err != nil {
+	// Streams come first. They reject publishes until they are complete, so they would lose those dead letters.
+	for _, streams := range []bool{true, false} {
+		if err := r.loadQueues(ctx, streams); err != nil {
+			return err
+		}
+	}
+	if err := r.warnOfDeletedQueues(ctx); err != nil {
 		return err
 	}
 	// Sessions follow their queues, because a session that has expired deletes its queue.
@@ -218,6 +225,23 @@ func (r *run) apply(ctx context.Context, p *plan) error {
 			return err
 		}
 		r.Warn(fmt.Sprintf("user %q now has the password and tags from the backup", r.User))
+	}
+	return nil
+}
+
+// warnOfDeletedQueues names the queues that were restored and no longer exist. They still count as complete, because
+// consumers may have received their messages.
+func (r *run) warnOfDeletedQueues(ctx context.Context) error {
+	before := maps.Clone(r.status)
+	report, err := r.step(ctx, "check", r.queues)
+	r.status = before
+	if err != nil {
+		return err
+	}
+	for _, q := range report.Queues {
+		if before[q.Name].State == restore.Complete && q.State != restore.Complete {
+			r.Warn(fmt.Sprintf("%v was deleted after it was restored, for example because it expired (x-expires); restore it again if you need its messages", q.Name))
+		}
 	}
 	return nil
 }
@@ -268,7 +292,7 @@ func (r *run) importDefinitions(ctx context.Context, list []definition) error {
 		return err
 	}
 	header := http.Header{"Content-Type": {"application/json"}, "Prefer": {"return=representation"}}
-	response, err := r.node.Exchange(ctx, http.MethodPost, control.Path("definitions")+"?links=paused", header, bytes.NewReader(file))
+	response, err := r.node.Exchange(ctx, http.MethodPost, control.Path("definitions")+"?links=paused&server_named=true", header, bytes.NewReader(file))
 	if refusal, ok := errors.AsType[*control.Refusal](err); ok {
 		response = refusal.Body
 	}

@@ -52,6 +52,7 @@ type Config struct {
 	VHost        string // the target of a single-vhost import; "" if each entry names its own
 	KeepExisting bool   // leaves all existing objects unchanged
 	PauseLinks   bool   // stores new and changed shovels and federation upstreams as paused
+	ServerNamed  bool   // imports server-named queues, which are otherwise ignored
 }
 
 // importer holds the state of one import.

@@ -20,6 +20,17 @@ const (
 // reserved reports whether only the broker may give a name. RabbitMQ does not import such objects either.
 func reserved(name string) bool { return name == "" || strings.HasPrefix(name, "amq.") }
 
+// ignoresQueue reports whether a queue is left out because of its name.
+func (i *importer) ignoresQueue(name string) bool {
+	return reserved(name) && !(i.cfg.ServerNamed && serverNamed(name))
+}
+
+// serverNamed reports whether a name has the form that topology.ServerName gives it: a prefix, a hyphen and 22 random
+// characters.
+func serverNamed(name string) bool {
+	return len(name) > 23 && name[len(name)-23] == '-' && !topology.IsReplyQueue(name)
+}
+
 // durable returns the flag of a queue or an exchange. In a definitions file it defaults to true.
 func (e entry) durable() bool {
 	durable, _ := e.Bool("durable")
@@ -94,7 +105,7 @@ func (i *importer) queues() []entry {
 	i.cfg.Topology.View(func(t *topology.Topology) {
 		more := make(map[string]int)
 		for _, e := range entries {
-			if vhost, name := i.vhostOf(e), e.String("name"); !reserved(name) && t.Queue(vhost, name) == nil {
+			if vhost, name := i.vhostOf(e), e.String("name"); !i.ignoresQueue(name) && t.Queue(vhost, name) == nil {
 				more[vhost]++
 			}
 		}
@@ -127,7 +138,7 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 	if err != nil {
 		return err
 	}
-	if reserved(name) {
+	if i.ignoresQueue(name) {
 		i.warn(e, "ignored, as in RabbitMQ: names that are empty or start with amq. are reserved")
 		return nil
 	}
@@ -157,7 +168,7 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 	case i.full[vhost] != "":
 		return spec.Invalid(i.full[vhost])
 	}
-	if err := i.declare(ctx, topology.DeclareQueue{Queue: q}); err != nil {
+	if err := i.declare(ctx, topology.DeclareQueue{Queue: q, ServerNamed: reserved(name)}); err != nil {
 		return err
 	}
 	if exported != nil && exported != q.Type() {
@@ -198,7 +209,7 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 		return nil
 	case !hasDestination && b.ToExchange:
 		return i.missingExchange(vhost, b.Destination)
-	case !hasDestination && reserved(b.Destination):
+	case !hasDestination && i.ignoresQueue(b.Destination):
 		i.warn(e, "ignored: its queue is server-named, and server-named queues are not imported")
 		return nil
 	case !hasDestination:
