@@ -22,9 +22,8 @@ const (
 	// may have removed them, and AMQP has no notification for that.
 	checkInterval = 30 * time.Second
 	// bindingBatch is how many bindings are sent before waiting for the upstream, and how many one check repairs.
-	bindingBatch   = 1000
-	callTimeout    = time.Minute
-	cleanupTimeout = 10 * time.Second
+	bindingBatch = 1000
+	callTimeout  = time.Minute
 )
 
 // exchangeLink is one attempt to run the link of an exchange. On the upstream, messages take this path:
@@ -352,41 +351,6 @@ func (x *exchangeLink) send(ctx context.Context, changes bindingChanges) error {
 		}
 	}
 	return nil
-}
-
-// cleanUp deletes the link's objects on the upstream after the link was removed, unless another link succeeds it.
-func (x *exchangeLink) cleanUp(ctx context.Context) {
-	var remaining []*Link
-	x.view(func(t *topology.Topology) { remaining = exchangeLinks(t, x.link.VHost, x.link.Name) })
-	if x.link.Upstream.KeepsResources || slices.ContainsFunc(remaining, x.mayShareQueue) {
-		return
-	}
-	requests := []wire.Method{&wire.ExchangeDelete{Exchange: x.internal("A")}, &wire.ExchangeDelete{Exchange: x.internal("B")}}
-	if slices.ContainsFunc(remaining, func(l *Link) bool { return l.Upstream.Name == x.link.Upstream.Name }) {
-		x.handle.Logger().Warn("upstream queue unbound and kept, because the upstream now names another exchange; drain and delete the queue", "queue", x.queue)
-	} else {
-		requests = append(requests, &wire.QueueDelete{Queue: x.queue})
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
-	defer cancel()
-	for _, request := range requests {
-		if err := x.call(ctx, request); err != nil {
-			x.handle.Logger().Warn("upstream queue of a removed federation link was not cleaned up; delete it on the upstream", "queue", x.queue, "error", err)
-			return
-		}
-	}
-}
-
-// mayShareQueue reports whether another link of the same exchange may use this link's upstream queue.
-func (x *exchangeLink) mayShareQueue(other *Link) bool {
-	if other.Err != nil {
-		return true
-	}
-	address := func(u amqpclient.URI) string { return u.WithDefaultVHost(other.VHost).String() }
-	return other.Upstream.Exchange == x.link.Upstream.Exchange && (other.Upstream.Name == x.link.Upstream.Name ||
-		slices.ContainsFunc(other.Upstream.URIs, func(u amqpclient.URI) bool {
-			return slices.ContainsFunc(x.link.Upstream.URIs, func(own amqpclient.URI) bool { return address(own) == address(u) })
-		}))
 }
 
 func (x *exchangeLink) call(ctx context.Context, requests ...wire.Method) error {

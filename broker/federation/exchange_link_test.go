@@ -201,6 +201,9 @@ func TestOnlyRemovingTheFederationDeletesTheUpstreamQueue(t *testing.T) {
 		{cause: worker.ErrDeleted, before: plain},
 		{cause: worker.ErrDeleted, before: plain, successor: `{"uri":"amqp://elsewhere"}`},
 		{cause: worker.ErrDeleted, before: plain, successor: `{"uri":"amqp://user:password@up/%2f"}`, queue: true, binding: true},
+		{cause: worker.ErrDeleted, before: plain, successor: `{"uri":"amqp://up/other"}`},
+		{cause: worker.ErrDeleted, before: plain, successor: `{"uri":"amqp://another-node"}`, queue: true, binding: true},
+		{cause: worker.ErrDeleted, before: plain, successor: `{"uri":"amqp://unreachable"}`, queue: true, binding: true},
 		{cause: worker.ErrDeleted, before: plain, after: `{"uri":"amqp://up","exchange":"y"}`, queue: true},
 		{cause: worker.ErrDeleted, before: plain, after: plain, queue: true, binding: true},
 		{cause: worker.ErrDeleted, before: `{"uri":"amqp://up","resource-cleanup-mode":"never"}`, queue: true, binding: true},
@@ -227,6 +230,15 @@ func TestOnlyRemovingTheFederationDeletesTheUpstreamQueue(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTheLeftoversOfALinkNameItsQueueWithoutCredentials(t *testing.T) {
+	withExchangeLink(t, func(t *testing.T, f *exchangeFixture) {
+		f.down.set(UpstreamComponent, "u", `{"uri":"amqp://user:secret@up"}`)
+		if got := f.provider.Specs(f.down.Topology)[0].Leftovers; !strings.Contains(got, `"`+linkQueue+`" on amqp://up`) || strings.Contains(got, "secret") {
+			t.Errorf("the leftovers are %q", got)
+		}
+	})
 }
 
 func TestNewQueueSettingsKeepTheQueueWithAWarning(t *testing.T) {

@@ -28,7 +28,14 @@ func (b *fakeBroker) view(read func(*topology.Topology)) {
 	read(b.Topology)
 }
 
-func (b *fakeBroker) DialContext(context.Context, string, string) (net.Conn, error) {
+// DialContext treats all hosts as nodes of this broker, except for "elsewhere" and "unreachable".
+func (b *fakeBroker) DialContext(_ context.Context, _, address string) (net.Conn, error) {
+	switch address {
+	case "elsewhere:5672":
+		b = &fakeBroker{cluster: "elsewhere"}
+	case "unreachable:5672":
+		return nil, errors.New("connection refused")
+	}
 	client, server := net.Pipe()
 	go b.serve(server)
 	return client, nil

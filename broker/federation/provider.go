@@ -46,8 +46,10 @@ func (p *Provider) Apply(changes []topology.Change) { p.watchers.notify(changes)
 func (p *Provider) Specs(t *topology.Topology) []worker.Spec {
 	links := Links(t)
 	specs := make([]worker.Spec, len(links))
+	cluster := t.ClusterName(p.cfg.ClusterName)
 	for i, l := range links {
 		specs[i] = l.spec()
+		specs[i].Leftovers = leftovers(l, cluster)
 	}
 	return specs
 }

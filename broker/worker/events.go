@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/events"
 )
 
-// The keys, fields and state names of the events are RabbitMQ's. Only the state "paused" is new.
+// The keys, fields and state names of the events are RabbitMQ's. Only the state "paused" and the field "leftovers" are new.
 
 func publishStatus(p events.Publisher, spec *Spec, state State, reason string) {
 	if !p.Wanted() {
@@ -30,14 +30,18 @@ func publishStatus(p events.Publisher, spec *Spec, state State, reason string) {
 	p.Publish("federation.link.status", fields)
 }
 
-func publishRemoved(p events.Publisher, spec *Spec) {
-	switch {
-	case !p.Wanted():
-	case spec.Key.Kind == Shovel:
-		p.Publish("shovel.worker.removed", events.Fields{"name": spec.Key.Name, "vhost": spec.Key.VHost})
-	default:
-		p.Publish("federation.link.removed", eventFields(spec))
+func publishRemoved(p events.Publisher, spec *Spec, leftovers string) {
+	if !p.Wanted() {
+		return
 	}
+	key, fields := "federation.link.removed", eventFields(spec)
+	if spec.Key.Kind == Shovel {
+		key, fields = "shovel.worker.removed", events.Fields{"name": spec.Key.Name, "vhost": spec.Key.VHost}
+	}
+	if leftovers != "" {
+		fields["leftovers"] = leftovers
+	}
+	p.Publish(key, fields)
 }
 
 func eventFields(spec *Spec) events.Fields {

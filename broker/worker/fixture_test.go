@@ -30,6 +30,7 @@ type fixture struct {
 	stop       func()
 	run        func(ctx context.Context, h *Handle) error
 	delay      time.Duration // the workers' ReconnectDelay
+	leftovers  string
 	noLease    atomic.Bool
 	calls      atomic.Int64 // of Specs and Current
 	batches    atomic.Int64
@@ -82,7 +83,7 @@ func (f *fixture) Watch(changed func([]topology.Change)) { f.changed = changed }
 func (f *fixture) Specs(t *topology.Topology) (specs []Spec) {
 	f.calls.Add(1)
 	for _, p := range t.Parameters() {
-		spec := Spec{Key: Key{Kind: Shovel, VHost: p.VHost, Name: p.Name}, Parameter: p.Name, Definition: p.Value, ReconnectDelay: f.delay}
+		spec := Spec{Key: Key{Kind: Shovel, VHost: p.VHost, Name: p.Name}, Parameter: p.Name, Definition: p.Value, ReconnectDelay: f.delay, Leftovers: f.leftovers}
 		if p.Value == "malformed" {
 			spec.Err = errors.New("malformed")
 		}
@@ -104,9 +105,10 @@ func (f *fixture) Wanted() bool { return true }
 
 func (f *fixture) Publish(key string, fields events.Fields) {
 	status, _ := fields["status"].(string)
+	leftovers, _ := fields["leftovers"].(string)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.events = append(f.events, strings.TrimSpace(key+" "+status))
+	f.events = append(f.events, strings.TrimSpace(key+" "+status+leftovers))
 }
 
 type fakeStore struct{ *fixture }

@@ -18,6 +18,7 @@ type Handle struct {
 
 	mu         sync.Mutex
 	started    bool
+	cleanedUp  bool
 	observe    func() Stats
 	checkpoint []byte
 }
@@ -40,6 +41,19 @@ func (h *Handle) Running() {
 	if first {
 		h.running()
 	}
+}
+
+// CleanedUp reports that a deleted worker has removed its Spec.Leftovers, or that they are still needed.
+func (h *Handle) CleanedUp() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.cleanedUp = true
+}
+
+func (h *Handle) hasCleanedUp() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.cleanedUp
 }
 
 // State returns Running once that has been reported, and Starting before.

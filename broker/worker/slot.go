@@ -39,6 +39,7 @@ type slot struct {
 	attempt    *Handle // nil between attempts
 	forwarded  uint64  // by the attempts that have ended
 	failures   uint64
+	cleanedUp  bool // by the last attempt
 }
 
 // run is a series of attempts with one definition and one assignment. It ends only when it is stopped.
@@ -66,7 +67,7 @@ func (sl *slot) adopt(d *defined, a workerstate.Assignment) {
 	sl.run = nil
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	sl.defined, sl.assignment = d, a
+	sl.defined, sl.assignment, sl.cleanedUp = d, a, false
 }
 
 func (sl *slot) start() {
@@ -124,10 +125,10 @@ func (sl *slot) try(ctx context.Context, r *run) (ranFor time.Duration, err erro
 	sl.attempt = h
 	sl.mu.Unlock()
 	err = sl.call(ctx, r, h)
-	forwarded := h.Stats().Forwarded
+	forwarded, cleanedUp := h.Stats().Forwarded, h.hasCleanedUp()
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	sl.attempt = nil
+	sl.attempt, sl.cleanedUp = nil, cleanedUp
 	sl.forwarded += forwarded
 	if ctx.Err() == nil && !errors.Is(err, ErrFinished) {
 		sl.failures++
@@ -172,6 +173,20 @@ func (sl *slot) finish(ctx context.Context, r *run) {
 			return
 		}
 	}
+}
+
+// removed reports that the worker's definition was deleted. The slot must be idle.
+func (sl *slot) removed() {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	var leftovers string
+	if !sl.cleanedUp {
+		leftovers = sl.defined.Leftovers
+	}
+	if leftovers != "" {
+		sl.logger.Warn("shovel or federation link removed without cleanup", "leftovers", leftovers)
+	}
+	publishRemoved(sl.s.cfg.Events, &sl.defined.Spec, leftovers)
 }
 
 func (sl *slot) setRunning(h *Handle) {

@@ -160,7 +160,7 @@ func (s *Supervisor) reconcile() (active bool) {
 		if slot.idle() && (d == nil || r.Owner.Process != s.cfg.Self) {
 			delete(s.slots, key)
 			if d == nil {
-				publishRemoved(s.cfg.Events, &slot.defined.Spec)
+				slot.removed()
 			}
 		}
 	}

@@ -249,3 +249,31 @@ func TestWorkersShareCommits(t *testing.T) {
 		}
 	})
 }
+
+func TestAWorkerThatIsDeletedWithoutCleanupIsReported(t *testing.T) {
+	for state, want := range map[State]string{
+		Running: "shovel.worker.removed", Paused: "shovel.worker.removed a queue", Failed: "shovel.worker.removed a queue",
+	} {
+		withSupervisor(t, func(t *testing.T, f *fixture) {
+			f.leftovers = "a queue"
+			f.run = func(ctx context.Context, h *Handle) error {
+				if state == Failed {
+					return errors.New("refused")
+				}
+				if <-ctx.Done(); errors.Is(context.Cause(ctx), ErrDeleted) {
+					h.CleanedUp()
+				}
+				return nil
+			}
+			f.define(set("s", "first"))
+			f.assignTo(self)
+			f.define(pause(state == Paused))
+			f.assignTo(self)
+			f.define(topology.ClearParameter{VHost: "/", Component: topology.ShovelComponent, Name: "s"})
+			f.assignTo(self)
+			if got := f.events[len(f.events)-1]; got != want {
+				t.Errorf("deleted while %s: the last event is %q, want %q", state, got, want)
+			}
+		})
+	}
+}

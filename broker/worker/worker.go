@@ -78,6 +78,9 @@ type Spec struct {
 	KeepCheckpoint bool
 	// Sticky is for a worker that can miss messages when it stops. It is not moved merely to balance the nodes.
 	Sticky bool
+	// Leftovers names what remains on another broker if the worker is deleted and does not call Handle.CleanedUp,
+	// for example because it was paused. The supervisor then warns with this text. It contains no secrets.
+	Leftovers string
 	// Err is set if the definition is malformed. The worker is not run, and is shown as Failed.
 	Err error
 }
