@@ -8,6 +8,7 @@ type Wanted struct {
 	Revision       uint64
 	KeepCheckpoint bool
 	Sticky         bool // not moved merely to balance the nodes
+	Runnable       bool // neither paused nor malformed, so its owner keeps renewing its lease
 }
 
 // Cluster is the meta group leader's view of the processes.

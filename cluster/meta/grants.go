@@ -20,12 +20,14 @@ type grants struct {
 	term   uint64
 	since  time.Time            // leases of earlier terms were requested before this time
 	latest map[string]time.Time // the latest request of each node
+	seen   map[string]time.Time // the same, including the requests whose leases have expired
 }
 
 // begin notes that this node leads in term. The caller holds mu.
 func (g *grants) begin(term uint64) {
 	if term > g.term {
 		g.term, g.since, g.latest = term, time.Now(), make(map[string]time.Time)
+		g.seen = make(map[string]time.Time)
 	}
 }
 
@@ -36,8 +38,17 @@ func (g *grants) record(term uint64, id string) {
 	defer g.mu.Unlock()
 	g.begin(term)
 	if id != "" {
-		g.latest[id] = time.Now()
+		now := time.Now()
+		g.latest[id], g.seen[id] = now, now
 	}
+}
+
+// lastRequest returns when a node last requested a lease in term, or the zero time.
+func (g *grants) lastRequest(term uint64, id string) time.Time {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.begin(term)
+	return g.seen[id]
 }
 
 // remaining reports how long the leases requested so far can last.

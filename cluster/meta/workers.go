@@ -1,8 +1,10 @@
 package meta
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -24,6 +26,12 @@ const (
 	// workerBalanceAfter is how long the set of eligible nodes must be unchanged before workers move for balance,
 	// so that a rolling restart does not move them more often than necessary.
 	workerBalanceAfter = 30 * time.Second
+	// workerLeaseWait is how long a node with runnable workers may request no lease before they are moved. Such a
+	// node has stopped them, although gossip reports it as alive: its disk is stalled, or it cannot reach the leader.
+	workerLeaseWait = 2 * workerstate.FenceAfter
+	// workerExclusion is how long that node then gets no workers, unless it requests a lease. The limit is needed
+	// because a node that has recovered requests no lease while it is idle.
+	workerExclusion = 5 * time.Minute
 	// workerBatch is the number of commands in one log entry of the leader's plan.
 	workerBatch = 1024
 )
@@ -100,6 +108,8 @@ type workerTimers struct {
 	eligible      []workerstate.Process
 	eligibleSince time.Time
 	stopping      map[workerstate.Assignment]time.Time // when each was first seen on a Stopping list
+	runnable      map[workerstate.Process]time.Time    // since when each has owned a runnable worker
+	excluded      map[workerstate.Process]time.Time    // when each was found not to renew its lease
 }
 
 // assignWorkers brings the assignments in line with the definitions and the nodes.
@@ -115,6 +125,7 @@ func (t *leaderState) assignWorkers(ctx context.Context, v view) error {
 		var batch []workerstate.Command
 		store.Read(func(s *workerstate.State) {
 			if len(wanted) > 0 || s.Len() > 0 {
+				t.checkLeases(s, wanted)
 				batch = s.Plan(wanted, t.workerCluster(v))
 			}
 		})
@@ -130,6 +141,33 @@ func (t *leaderState) assignWorkers(ctx context.Context, v view) error {
 	return nil
 }
 
+// checkLeases excludes the processes that should be running workers and do not renew their leases.
+func (t *leaderState) checkLeases(s *workerstate.State, wanted []workerstate.Wanted) {
+	now, timers := time.Now(), &t.workers
+	if timers.excluded == nil {
+		timers.excluded = make(map[workerstate.Process]time.Time)
+	}
+	maps.DeleteFunc(timers.excluded, func(p workerstate.Process, since time.Time) bool {
+		return now.Sub(since) >= workerExclusion || t.m.grants.lastRequest(t.term, p.Node).After(since)
+	})
+	runnable := make(map[workerstate.Process]time.Time)
+	for _, w := range wanted {
+		r, _ := s.Record(w.Key)
+		if p := r.Owner.Process; w.Runnable && p.Node != "" && p.Node != t.m.cfg.Self.ID {
+			runnable[p] = cmp.Or(timers.runnable[p], now)
+		}
+	}
+	timers.runnable = runnable
+	for p, since := range runnable {
+		if !timers.isExcluded(p) && min(now.Sub(since), now.Sub(t.m.grants.lastRequest(t.term, p.Node))) >= workerLeaseWait {
+			timers.excluded[p] = now
+			t.m.log.Warn("node does not renew its metadata lease; moving its shovels and federation links", "node", p.Node)
+		}
+	}
+}
+
+func (t *workerTimers) isExcluded(p workerstate.Process) bool { return !t.excluded[p].IsZero() }
+
 func (t *leaderState) workerCluster(v view) workerstate.Cluster {
 	now, timers := time.Now(), &t.workers
 	nodes := make(map[string]Node, len(v.nodes))
@@ -141,6 +179,12 @@ func (t *leaderState) workerCluster(v view) workerstate.Cluster {
 			eligible = append(eligible, p)
 		}
 	}
+	excluded := timers.isExcluded
+	if others := slices.DeleteFunc(slices.Clone(eligible), excluded); len(others) > 0 {
+		eligible = others
+	} else { // a node that may recover is better than none
+		excluded = func(workerstate.Process) bool { return false }
+	}
 	if !slices.Equal(eligible, timers.eligible) {
 		timers.eligible, timers.eligibleSince = eligible, now
 	}
@@ -151,7 +195,7 @@ func (t *leaderState) workerCluster(v view) workerstate.Cluster {
 		Balance:  now.Sub(timers.eligibleSince) >= workerBalanceAfter,
 		Keeps: func(p workerstate.Process) bool {
 			n, known := nodes[p.Node]
-			return known && !n.Drained && !exited(p) && !t.deadFor(p.Node, workerFailover)
+			return known && !n.Drained && !exited(p) && !excluded(p) && !t.deadFor(p.Node, workerFailover)
 		},
 		Stopped: func(a workerstate.Assignment) bool {
 			since, seen := earlier[a]
@@ -160,7 +204,7 @@ func (t *leaderState) workerCluster(v view) workerstate.Cluster {
 			}
 			timers.stopping[a] = since
 			wait := workerFenceWait
-			if _, known := nodes[a.Process.Node]; known && v.alive[a.Process.Node] {
+			if _, known := nodes[a.Process.Node]; known && v.alive[a.Process.Node] && !excluded(a.Process) {
 				wait = workerStopWait
 			}
 			return exited(a.Process) || now.Sub(since) >= wait

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -100,5 +101,71 @@ func TestTheNextOwnerWaitsUntilAnIsolatedOneIsFenced(t *testing.T) {
 			}
 			return err == nil
 		})
+	})
+}
+
+// manageWorkers defines one runnable worker for each node.
+func manageWorkers(nodes []*simNode) {
+	var wanted []workerstate.Wanted
+	for i := range nodes {
+		wanted = append(wanted, workerstate.Wanted{Key: workerstate.Key{Kind: workerstate.Shovel, VHost: "/", Name: fmt.Sprint(i)}, Runnable: true})
+	}
+	for _, n := range nodes {
+		n.running().Workers().Manage(func() []workerstate.Wanted { return wanted })
+	}
+}
+
+// workersOf counts the records in which the leader has the node as the owner or as a previous owner.
+func (c *simCluster) workersOf(n *simNode) (count int) {
+	c.leader().running().Workers().Read(func(s *workerstate.State) {
+		for r := range s.Records() {
+			if r.Owner.Process.Node == n.id() || slices.ContainsFunc(r.Stopping, func(a workerstate.Assignment) bool { return a.Process.Node == n.id() }) {
+				count++
+			}
+		}
+	})
+	return count
+}
+
+func TestWorkersLeaveALiveNodeThatDoesNotRenewItsLease(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		nodes := c.addAll(knows(level.Third), "a", "b", "c")
+		c.comesTo(t, level.Third)
+		silent := c.follower()
+		for _, n := range nodes {
+			if n != silent {
+				defer useLease(t, n)()
+			}
+		}
+		manageWorkers(nodes)
+		eventually(t, time.Minute, "the follower has a worker", func() bool { return c.workersOf(silent) == 1 })
+		eventually(t, workerLeaseWait+workerFenceWait+5*time.Second, "its worker has moved", func() bool { return c.workersOf(silent) == 0 })
+		if time.Sleep(workerBalanceAfter + 5*time.Second); c.workersOf(silent) > 0 {
+			t.Fatal("balancing gave a worker to the node without a lease")
+		}
+
+		defer useLease(t, silent)()
+		eventually(t, time.Minute, "the follower has a worker again", func() bool { return c.workersOf(silent) == 1 })
+		if time.Sleep(workerLeaseWait + workerFenceWait + 5*time.Second); c.workersOf(silent) != 1 {
+			t.Error("a node that renews its lease lost its worker")
+		}
+	})
+}
+
+func TestTheWorkersOfAForgottenNodeMove(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		nodes := c.addAll(knows(level.Third), "a", "b", "c")
+		c.comesTo(t, level.Third)
+		c.awaitVoters(3)
+		leader, lost := c.leader().running(), c.follower()
+		manageWorkers(nodes)
+		eventually(t, time.Minute, "the follower has a worker", func() bool { return c.workersOf(lost) == 1 })
+		c.isolate(lost)
+		isolated := time.Now()
+		eventually(t, time.Minute, "the node is forgotten", func() bool { return leader.forget(t.Context(), lost.id()) == nil })
+		eventually(t, time.Minute, "its worker has moved", func() bool { return c.workersOf(lost) == 0 })
+		if waited := time.Since(isolated); waited < workerFenceWait {
+			t.Errorf("the next owner could start after %v, when the forgotten node may still have run the worker", waited)
+		}
 	})
 }
