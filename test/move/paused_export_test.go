@@ -1,0 +1,32 @@
+package move
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+// RabbitMQ cannot pause a link. It must still accept the export, and it starts the shovel.
+func TestRabbitMQImportsAnExportWithPausedLinks(t *testing.T) {
+	r := RabbitMQ(t, "rabbitmq_federation", "rabbitmq_shovel", "rabbitmq_shovel_management")
+	w := Warren(t, cluster.Options{})
+	w.Do("POST", "definitions?links=paused", `{"parameters":[
+		{"vhost":"/","component":"shovel","name":"s","value":{"src-uri":"amqp://","src-queue":"in","dest-uri":"amqp://","dest-queue":"out"}},
+		{"vhost":"/","component":"federation-upstream","name":"u","value":{"uri":"amqp:///other"}}]}`)
+	var export json.RawMessage
+	if w.Get("definitions", &export); strings.Count(string(export), `"paused":true`) != 2 {
+		t.Fatalf("the export does not mark both links as paused: %s", export)
+	}
+	r.Do("POST", "definitions", string(export))
+	r.Get("parameters/federation-upstream/%2F/u", new(any))
+	Eventually(t, func() error {
+		var shovels []struct{ Name, State string }
+		if r.Get("shovels", &shovels); len(shovels) != 1 || shovels[0].State != "running" {
+			return fmt.Errorf("RabbitMQ's shovels are %+v", shovels)
+		}
+		return nil
+	})
+}
