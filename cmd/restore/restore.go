@@ -207,11 +207,8 @@ func (r *run) apply(ctx context.Context, p *plan) error {
 	if err := r.importDefinitions(ctx, p.bindings); err != nil {
 		return err
 	}
-	// Streams come first. They reject publishes until they are complete, so they would lose those dead letters.
-	for _, streams := range []bool{true, false} {
-		if err := r.loadQueues(ctx, streams); err != nil {
-			return err
-		}
+	if err := r.loadQueues(ctx); err != nil {
+		return err
 	}
 	if err := r.warnOfDeletedQueues(ctx); err != nil {
 		return err

@@ -17,11 +17,11 @@ import (
 // closes an upload that is idle for a minute.
 const keepAliveInterval = 10 * time.Second
 
-// loadQueues sends either the streams or the other queues, if they have begun and are not complete.
-func (r *run) loadQueues(ctx context.Context, streams bool) error {
+// loadQueues sends the queues that have begun and are not complete.
+func (r *run) loadQueues(ctx context.Context) error {
 	wanted, records := make(map[restore.Name]bool), uint64(0)
 	for _, q := range r.queues {
-		if r.status[q.Name].State == restore.Partial && (q.NextSeq != 0) == streams {
+		if r.status[q.Name].State == restore.Partial {
 			wanted[q.Name] = true
 			records += 1 + q.Messages
 		}
