@@ -135,6 +135,7 @@ func (c *call) report() error {
 		return err
 	}
 	all := allCommands()
+	all[slices.IndexFunc(all, func(cmd *command) bool { return cmd.name() == "list_parameters" })] = listParameters(valueWithoutSecrets)
 	show := func(name string) error {
 		for _, cmd := range all {
 			if cmd.name() != name {

@@ -2,17 +2,15 @@ package ctl
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 
 	"github.com/warrenmq/warren/cmd/control"
 )
 
 func parameterCommands() []*command {
 	return append([]*command{
-		listing{path: func(c *call, _ []string) []string { return []string{"parameters"} }, shape: asJSON("value"), banner: bannerFunc("Listing runtime parameters for vhost %q ...", itsVHost),
-			keep: func(c *call, r row) bool { return r["vhost"] == c.vhost }}.lists(command{
-			use: "list_parameters [--vhost <vhost>] [--no-table-headers]", section: parameters, tools: inBoth, short: "Lists the runtime parameters in a virtual host",
-			columns: columns("component name value"),
-		}),
+		listParameters(asJSON("value")),
 		listing{path: at("global-parameters"), shape: asJSON("value"), banner: bannerFunc("Listing global runtime parameters ...", nil)}.lists(command{
 			use: "list_global_parameters [--no-table-headers]", section: parameters, tools: inBoth, short: "Lists the global runtime parameters",
 			columns: columns("name value"),
@@ -21,7 +19,7 @@ func parameterCommands() []*command {
 			use: "set_parameter [--vhost <vhost>] <component_name> <name> <value>", minArgs: 3, maxArgs: 3, section: parameters, tools: inCtl,
 			short: "Sets a runtime parameter in a virtual host to a JSON value",
 			run: func(c *call, args []string) error {
-				c.banner("Setting runtime parameter %q for component %q to \"%s\" in vhost %q ...", args[1], args[0], args[2], c.vhost)
+				c.banner("Setting runtime parameter %q for component %q to \"%s\" in vhost %q ...", args[1], args[0], hideURISecrets(args[2]), c.vhost)
 				return c.setParameter(args[2], map[string]any{"component": args[0], "vhost": c.vhost, "name": args[1]}, "parameters", args[0], c.vhost, args[1])
 			},
 		},
@@ -37,7 +35,7 @@ func parameterCommands() []*command {
 			use: "set_global_parameter <name> <value>", minArgs: 2, maxArgs: 2, section: parameters, tools: inCtl,
 			short: "Sets a global runtime parameter to a JSON value",
 			run: func(c *call, args []string) error {
-				c.banner("Setting global runtime parameter %q to \"%s\" ...", args[0], args[1])
+				c.banner("Setting global runtime parameter %q to \"%s\" ...", args[0], hideURISecrets(args[1]))
 				return c.setParameter(args[1], map[string]any{"name": args[0]}, "global-parameters", args[0])
 			},
 		},
@@ -52,8 +50,26 @@ func parameterCommands() []*command {
 	}, linkCommands()...)
 }
 
+func listParameters(shape func(row)) *command {
+	return listing{path: at("parameters"), shape: shape, banner: bannerFunc("Listing runtime parameters for vhost %q ...", itsVHost),
+		keep: func(c *call, r row) bool { return r["vhost"] == c.vhost }}.lists(command{
+		use: "list_parameters [--vhost <vhost>] [--no-table-headers]", section: parameters, tools: inBoth, short: "Lists the runtime parameters in a virtual host",
+		columns: columns("component name value"),
+	})
+}
+
+// valueWithoutSecrets formats a parameter for a report, which users attach to support requests.
+func valueWithoutSecrets(r row) {
+	asJSON("value")(r)
+	value, _ := r["value"].(string)
+	r["value"] = hideURISecrets(value)
+}
+
 func (c *call) setParameter(value string, body map[string]any, path ...string) error {
-	if !json.Valid([]byte(value)) {
+	if invalid, ok := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(value), new(json.RawMessage))); ok {
+		if hideURISecrets(value) != value {
+			return &failure{code: exitUnavailable, text: fmt.Sprintf("JSON decoding error at byte %d of the value, which is not shown because it may contain a password", invalid.Offset)}
+		}
 		return &failure{code: exitUnavailable, text: "JSON decoding error: " + value}
 	}
 	body["value"] = json.RawMessage(value)

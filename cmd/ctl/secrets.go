@@ -1,14 +1,43 @@
 package ctl
 
 import (
+	"encoding/json"
+	"regexp"
 	"slices"
 	"strings"
 )
 
+const hidden = "(hidden)"
+
+// jsonURI matches the scheme and the rest of a URI in a JSON string, in which slashes may be escaped.
+var jsonURI = regexp.MustCompile(`(\w+:\\?/\\?/)((?:[^"\\]|\\.)*)`)
+
+// hideURISecrets returns a JSON value without the credentials and queries of its URIs.
+// If the value is not valid JSON, the end of a URI is unknown, so nothing is kept.
+func hideURISecrets(value string) string {
+	if jsonURI.MatchString(value) && strings.ContainsAny(value, "@?") && !json.Valid([]byte(value)) {
+		return hidden
+	}
+	return jsonURI.ReplaceAllStringFunc(value, func(uri string) string {
+		parts := jsonURI.FindStringSubmatch(uri)
+		scheme := parts[1]
+		address, query, hasQuery := strings.Cut(parts[2], "?")
+		if strings.Contains(query, "@") { // the question mark may be part of a password
+			return scheme + hidden
+		}
+		if at := strings.LastIndex(address, "@"); at >= 0 {
+			address = hidden + address[at:]
+		}
+		if hasQuery {
+			address += "?" + hidden
+		}
+		return scheme + address
+	})
+}
+
 // hidePasswords returns the arguments for repeating them in an error. It hides the value of --password,
 // and addresses that may hold a password. They need not be valid URLs, so no part of them is kept.
 func hidePasswords(args []string) []string {
-	const hidden = "(hidden)"
 	shown := slices.Clone(args)
 	for i, arg := range args {
 		flag, value, inline := strings.Cut(arg, "=")
@@ -23,6 +52,8 @@ func hidePasswords(args []string) []string {
 		isAddress := slices.Contains([]string{"--url", "--from", "--from-amqp", "--to-amqp"}, flag) || slices.Contains([]string{"http", "https", "amqp", "amqps"}, scheme)
 		if flag == "--password" || isAddress && strings.ContainsAny(value, "@?") {
 			shown[i] = prefix + hidden
+		} else {
+			shown[i] = hideURISecrets(arg)
 		}
 	}
 	return shown
