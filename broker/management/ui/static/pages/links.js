@@ -79,9 +79,12 @@ function Actions({ link, done }) {
     <button type="button" class="danger" onClick=${remove}>Delete</button>`;
 }
 
+/** @type {(uri?: string, name?: string) => string | undefined} */
+const end = (uri, name) => (name ? `${name} (${uri})` : uri);
+
 /** @type {(link: Link) => string | undefined} */
 const route = ({ info = {} }) =>
-  info.src_uri ? `${info.src_uri} ${info.src_queue ?? info.src_exchange ?? ""} → ${info.dest_uri} ${info.dest_queue ?? info.dest_exchange ?? ""}` : info.uri;
+  info.src_uri ? `${end(info.src_uri, info.src_queue ?? info.src_exchange)} → ${end(info.dest_uri, info.dest_queue ?? info.dest_exchange)}` : info.uri;
 
 /** @type {{name: string, key?: string, number?: boolean, minor?: boolean, show: (link: Link, reload: () => void) => unknown}[]} */
 const columns = [
