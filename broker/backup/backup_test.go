@@ -276,12 +276,14 @@ func TestVerifyRefuses(t *testing.T) {
 	h, empty := new(sampleHeader()), &Queue{Name: "q", Kind: KindQueue, NextSeq: 1}
 	for want, file := range map[string][]byte{
 		`not a Warren backup at byte 0: it starts with "{}"`: []byte("{}"),
-		"it has version 2":       appendChecksum(le.AppendUint32([]byte(magic), 2)),
-		"exactly one header":     framed(unchecked(empty)),
-		"unknown record type 99": framed(append(unchecked(h), 99, 0, 0, 0, 0)),
-		"after the trailer":      framed(append(unchecked(h, &Totals{}), 0)),
-		"not valid JSON":         encode(t, Header{}, nil, false),
-		"two sections":           encode(t, *h, []Record{empty, empty}, false),
+		"decompress it with gunzip":                          []byte("\x1f\x8b\x08"),
+		"decompress it with unzstd":                          []byte("\x28\xb5\x2f\xfd"),
+		"it has version 2":                                   appendChecksum(le.AppendUint32([]byte(magic), 2)),
+		"exactly one header":                                 framed(unchecked(empty)),
+		"unknown record type 99":                             framed(append(unchecked(h), 99, 0, 0, 0, 0)),
+		"after the trailer":                                  framed(append(unchecked(h, &Totals{}), 0)),
+		"not valid JSON":                                     encode(t, Header{}, nil, false),
+		"two sections":                                       encode(t, *h, []Record{empty, empty}, false),
 	} {
 		if e := refusal(t, file); !strings.Contains(e.Error(), want) {
 			t.Errorf("got %v, want %q", e, want)

@@ -83,13 +83,26 @@ type blockReader struct {
 	joined []byte // holds a value that spans blocks
 }
 
+// formatHint says what to do with a file that is often mistaken for a backup.
+func formatHint(start string) string {
+	switch {
+	case strings.HasPrefix(start, "\x1f\x8b"):
+		return "; decompress it with gunzip first"
+	case strings.HasPrefix(start, "\x28\xb5\x2f\xfd"):
+		return "; decompress it with unzstd first"
+	case strings.HasPrefix(start, "{"):
+		return "; for a JSON file of definitions, use import_definitions"
+	}
+	return ""
+}
+
 func newBlockReader(r io.Reader) (*blockReader, error) {
 	b := &blockReader{r: r}
 	var p [preambleBytes]byte
 	err := b.fill(p[:], "inside the preamble")
 	switch start := string(p[:min(int(b.offset), len(magic))]); {
 	case !strings.HasPrefix(magic, start):
-		return nil, errorAt(ErrNotBackup, 0, "it starts with %q instead of %q", start, magic)
+		return nil, errorAt(ErrNotBackup, 0, "it starts with %q instead of %q%s", start, magic, formatHint(start))
 	case err != nil:
 		return nil, err
 	case !checksumMatches(p[:]):

@@ -23,6 +23,8 @@ const (
 	omittedWarnings = 10
 )
 
+const errBackupFromTerminal = misuse("- reads the backup from standard input; redirect a file or a pipe to it.")
+
 func backupCommand() *command {
 	var verify, force bool
 	var queue string
@@ -112,6 +114,9 @@ func (c *call) downloadBackup(request string, w io.Writer) (*backup.Summary, err
 	}
 	defer body.Close()
 	s, err := c.scanBackup("backing up", io.TeeReader(body, w))
+	if write, ok := errors.AsType[*os.PathError](err); ok {
+		err = write // the reader reports a failed write as a failed read
+	}
 	switch {
 	case err != nil && c.ctx.Err() != nil:
 		return nil, c.ctx.Err()
@@ -129,6 +134,9 @@ func (c *call) downloadBackup(request string, w io.Writer) (*backup.Summary, err
 
 func (c *call) verifyBackupFile(path string) error {
 	in := c.In
+	if path == "-" && isTerminal(in) {
+		return errBackupFromTerminal
+	}
 	if path != "-" {
 		file, err := os.Open(path)
 		if err != nil {

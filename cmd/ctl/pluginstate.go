@@ -92,7 +92,7 @@ func (s *pluginState) change(change plugins.Change) (before, after plugins.Statu
 	case s.node == nil, !s.node.IsLocal() && !affectsProtocols:
 		return before, before, nil
 	case !s.node.IsLocal():
-		return before, before, &failure{code: exitUsage, text: "Protocol plugins cannot be changed over the HTTP API. Run this command on the node's machine, without --url."}
+		return before, before, &failure{code: exitUsage, text: "Plugins cannot be enabled or disabled over the HTTP API. Run this command on the node's machine, without --url or WARREN_URL."}
 	case s.dryRun:
 		fmt.Fprintln(s.Err, "Dry run: would change the plugins of the node at", s.node.Place())
 		return before, before, nil

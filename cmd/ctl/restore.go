@@ -84,12 +84,18 @@ type restoreJSON struct {
 // openForRestore opens a backup so that it can be read several times. It copies a pipe to a private temporary file.
 func (c *call) openForRestore(path, tempDir string) (file *os.File, closeFile func(), err error) {
 	from := c.In
+	if path == "-" && isTerminal(from) {
+		return nil, nil, errBackupFromTerminal
+	}
 	if path != "-" {
 		if file, err = os.Open(path); err != nil {
 			return nil, nil, &failure{code: exitData, text: "Cannot open the backup: " + err.Error()}
 		}
 		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
 			return file, func() { file.Close() }, nil
+		} else if err == nil && info.IsDir() {
+			file.Close()
+			return nil, nil, &failure{code: exitData, text: fmt.Sprintf("Cannot open the backup: %s is a directory; name the backup file", path)}
 		}
 		defer file.Close()
 		from = file
@@ -153,6 +159,9 @@ func (c *call) incompleteRestore(r *restore.Result, err error) error {
 	if !errors.Is(err, restore.ErrIncomplete) {
 		code = c.failureOf(err).code
 	}
+	if code == exitInterrupted {
+		message = "The restore was interrupted."
+	}
 	missing := r.Failures
 	for _, q := range r.Incomplete {
 		missing = append(missing, fmt.Sprintf("%v: %s", q.Name, cmp.Or(q.Reason, fmt.Sprintf("%d of %d messages restored", q.Loaded, q.Messages))))
@@ -189,7 +198,7 @@ func restoreSummary(r *restore.Result, dryRun bool) string {
 		text += fmt.Sprintf("\n%s %d existing queue(s) and exchange(s).", replaced, r.Replaced)
 	}
 	if r.Skipped > 0 {
-		text += fmt.Sprintf("\n%d queue(s) were already restored from this backup, and were left as they are. --overwrite restores them again.", r.Skipped)
+		text += fmt.Sprintf("\nThese totals include %d queue(s) that an earlier run restored from this backup. This run added no messages to them; --overwrite restores them again.", r.Skipped)
 	}
 	return text
 }

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
@@ -98,6 +99,10 @@ func (b *broker) readError(err error) error {
 	switch {
 	case err == nil:
 		return nil
+	case refused && refusal.Code == http.StatusUnauthorized && b.Password == "" && b.title == "the source":
+		return fmt.Errorf("%s at %s refused user %q without a password; set WARREN_FROM_PASSWORD or --from-password-file: %w", b.title, b.API.Place(), b.User, err)
+	case strings.Contains(err.Error(), `malformed HTTP response "AMQP`): // net/http has no type for this error
+		return fmt.Errorf("the address of %s, %s, is an AMQP port; use the port of its HTTP API, usually 15672: %w", b.title, b.API.Place(), err)
 	case refused && (refusal.Code == http.StatusUnauthorized || refusal.Code == http.StatusForbidden):
 		return fmt.Errorf("%s at %s refused user %q, who needs a valid password and the administrator tag: %w", b.title, b.API.Place(), b.User, err)
 	}
