@@ -85,8 +85,6 @@ Cluster:
   --seeds list           Addresses of other nodes, as host:7946, comma separated
   --expect number        Number of nodes that form a new cluster; omit it to join an existing one
   --secret-file path     File with the cluster's shared secret, at least 16 bytes long
-
-Users:
   --default-user text    User to create in a new cluster (default: guest)
   --default-pass text    Password of the default user (default: guest)
 
