@@ -35,6 +35,7 @@ func TestMigration(t *testing.T) {
 		"clients":       messagesThatClientsHoldAreNamed,
 		"stream":        aStreamIsCopiedAndResumedByOffset,
 		"mismatch":      droppedMessagesAreAMismatch,
+		"deduplication": aQueueThatDeduplicatesInWarrenIsNotMoved,
 		"new queue":     aQueueDeclaredDuringTheRunIsReported,
 		"leftover user": anyRunDeletesTheUserOfAKilledRun,
 		"wrong address": aWrongAddressOrStateFileIsRefused,
@@ -252,11 +253,37 @@ func aStreamIsCopiedAndResumedByOffset(t *testing.T, s *scene) {
 
 func droppedMessagesAreAMismatch(t *testing.T, s *scene) {
 	s.target.put(`{}`, "vhosts", s.target.vhost)
-	s.target.put(`{"durable":true,"arguments":{"x-message-deduplication":true}}`, "queues", s.target.vhost, "q")
-	s.source.put(durable, "queues", s.source.vhost, "q")
-	s.source.publish("", "q", amqp.Publishing{MessageId: "same"}, amqp.Publishing{MessageId: "same"})
+	s.target.put(`{"durable":true,"arguments":{"x-message-ttl":0}}`, "queues", s.target.vhost, "q")
+	s.source.fill("q", durable, 0, 2)
 	for range 2 { // a repetition does not hide it
-		wantQueue(t, s.migrate(false), "q", Mismatch, 2, 0, "1 ready messages fewer")
+		wantQueue(t, s.migrate(false), "q", Mismatch, 2, 0, "2 ready messages fewer")
+	}
+}
+
+func aQueueThatDeduplicatesInWarrenIsNotMoved(t *testing.T, s *scene) {
+	vhost, queues := s.target.vhost, []string{"argument", "late policy"}
+	s.target.put(`{}`, "vhosts", vhost)
+	s.target.put(`{"durable":true,"arguments":{"x-message-deduplication":true}}`, "queues", vhost, "argument")
+	for _, queue := range queues {
+		s.source.put(durable, "queues", vhost, queue)
+		s.source.publish("", queue, amqp.Publishing{MessageId: "same", Body: []byte("0")}, amqp.Publishing{MessageId: "same", Body: []byte("1")})
+	}
+	m := s.prepare()
+	wantFinding(t, &m.Plan, NotMoved, "argument", "deduplicates in Warren")
+	s.target.put(`{"pattern":"late","apply-to":"queues","definition":{"message-deduplication":true}}`, "policies", vhost, "on")
+	result, err := m.Run(t.Context())
+	check(t, err)
+	for _, queue := range queues {
+		wantQueue(t, result, queue, Incomplete, 0, 2, "deduplicates in Warren")
+	}
+
+	s.target.put(`{"pattern":".*","apply-to":"queues","definition":{"message-deduplication":false}}`, "operator-policies", vhost, "off")
+	if plan := fmt.Sprint(s.prepare().Plan.Findings); strings.Contains(plan, "deduplicates in Warren") {
+		t.Errorf("with deduplication off, the findings are %s", plan)
+	}
+	s.migrate(true)
+	for _, queue := range queues {
+		wantNumbers(t, s.target.receive(queue, nil), 2)
 	}
 }
 

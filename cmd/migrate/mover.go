@@ -33,6 +33,8 @@ const (
 var (
 	errActiveConsumer = errors.New("it has a single active consumer at the source, which gets all its messages; stop its consumers and migrate again")
 	errFull           = errors.New("it has reached its length limit in Warren; raise the limit or consume from it, and migrate again")
+	errDeduplicates   = errors.New("it deduplicates in Warren, which would drop distinct messages that share an ID; " +
+		`turn that off with an operator policy that sets "message-deduplication" to false, migrate again, and then clear the policy`)
 )
 
 // job is the migration of one queue. One goroutine uses it at a time.
@@ -269,6 +271,19 @@ func (v *mover) room(ctx context.Context, j *job) (messages int64, err error) {
 	return messages, nil
 }
 
+// checkDeduplication refuses a queue that deduplicates, because it confirms the messages that it drops.
+// It queries Warren instead of using the plan, since a policy may have changed in the meantime.
+func (v *mover) checkDeduplication(ctx context.Context, j *job) error {
+	var q struct{ Deduplication struct{ State string } }
+	if err := v.target.get(ctx, control.Path("queues", j.vhost, j.name), &q); err != nil {
+		return err
+	}
+	if q.Deduplication.State == "on" {
+		return errDeduplicates
+	}
+	return nil
+}
+
 // admit returns why Warren would not keep a message.
 func (v *mover) admit(j *job, m *forward.Message) error {
 	size := int64(len(m.Body))
@@ -284,6 +299,9 @@ func (v *mover) admit(j *job, m *forward.Message) error {
 
 // runPass forwards messages once. The state file shows the pass as open until its outcome is certain.
 func (v *mover) runPass(ctx context.Context, j *job) error {
+	if err := v.checkDeduplication(ctx, j); err != nil {
+		return err
+	}
 	limit, err := v.room(ctx, j)
 	if err != nil {
 		return err
