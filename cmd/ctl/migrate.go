@@ -77,6 +77,11 @@ func (o *migrateOptions) configure(c *call) (err error) {
 	case o.Parallel < 1 || o.Parallel > maxParallel:
 		return misuse(fmt.Sprintf("--parallel must be between 1 and %d.", maxParallel))
 	}
+	for _, name := range []string{"parallel", "ignore-delivery-limit", "from-amqp", "to-amqp"} {
+		if o.SkipMessages && c.changed(name) {
+			return misuse("--" + name + " applies only to moving messages, so it cannot be used with --definitions-only.")
+		}
+	}
 	if o.queues != "" {
 		if o.Queues, err = regexp.Compile(o.queues); err != nil {
 			return misuse("invalid --queues: " + err.Error())
