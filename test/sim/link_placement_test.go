@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/broker/workerstate"
 )
 
 // awaitLinks waits until a node's list has exactly these numbers of links, by "node state".
@@ -48,8 +49,16 @@ func TestShovelsMoveWithFailuresAndMaintenance(t *testing.T) {
 		c.change(first, "DELETE", "/api/warren/nodes/"+second.Name+"/maintenance", "")
 
 		mend := c.Isolate(2)
-		time.Sleep(7 * time.Second)
+		// The node's lease lasts up to 1 s. It fences its shovel FenceAfter later, and the shovel then has 2 s to stop.
+		time.Sleep(time.Second + workerstate.FenceAfter + 2*time.Second)
 		awaitLinks(t, third, 0, map[string]int{first.Name + " starting": 2, third.Name + " starting": 1})
+		var links []struct{ Node, State string }
+		mustCall(t, second, http.MethodGet, "/api/warren/links", "", http.StatusOK, &links)
+		for _, l := range links {
+			if l.State == "running" && l.Node != first.Name {
+				t.Fatalf("the isolated node's shovel moved before its time to stop was over: %+v", links)
+			}
+		}
 		awaitLinks(t, first, 30*time.Second, map[string]int{running(first): 2, running(second): 1})
 		mend()
 		awaitLinks(t, first, time.Minute, map[string]int{running(first): 1, running(second): 1, running(third): 1})
