@@ -26,7 +26,6 @@ var own = []string{"password_hash", "mem_used", "rabbitmq_version", "cluster_nam
 
 // differs are the commands whose answers are others, and why.
 var differs = map[string]string{
-	"list vhosts name tracing": "nothing is traced yet",
 	"-V / list bindings source destination routing_key properties_key": "the key of arguments is a hash, of which each has its own",
 	"list queues name arguments":                                       "RabbitMQ 4 adds a queue's type to its arguments",
 	"list exchanges":                                                   "there is no exchange for the log",
