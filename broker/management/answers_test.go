@@ -25,7 +25,7 @@ var rewrite = flag.Bool("update", false, "write the answers of today into testda
 const recordedAnswers = "testdata/answers.json"
 
 // unrecorded are the routes whose answer goes on for ever, or has a test of its own.
-var unrecorded = []string{eventsPath, "/api/warren/openapi.json", "/api/config/effective"}
+var unrecorded = []string{eventsPath, backupPath, restoreMessagesPath, "/api/warren/openapi.json", "/api/config/effective"}
 
 // refusing are the routes that clients of RabbitMQ ask for what there never is.
 var refusing = []string{
@@ -55,7 +55,8 @@ func inhabited(t *testing.T) *world {
 	w.server.cfg.Login = Login{Page: "https://warren/", At: []*oauth2.SignIn{oauth2.NewSignIn(oauth2.SignInConfig{
 		Server: "warren", ClientID: "page", Provider: "https://idp", Client: provider(func(*http.Request) {}),
 	})}}
-	w.server.cfg.Workers = w.idleSupervisor
+	w.server.cfg.Workers = w.idleSupervisor()
+	w.enableBackups()
 	declare(t, w, "led")
 	w.retain("status", "online")
 	w.openSession("device")

@@ -33,6 +33,7 @@ var orders = map[string]string{
 	"POST /api/users/bulk-delete":                                 `{"users":["v"]}`,
 	"POST /api/login":                                             "username=u&password=p",
 	"POST /api/warren/authenticate":                               `{"username":"u","password":"p"}`,
+	"POST /api/warren/restore/":                                   `{"backup":"1","level":3,"queues":[{"vhost":"/","name":"led"}]}`,
 	"PUT /api/global-parameters/":                                 `{"value":1}`,
 	"PUT /api/parameters/":                                        `{"value":{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://","dest-queue":"b"}}`,
 	"PUT /api/policies/":                                          `{"pattern":"^q","definition":{"max-length":5}}`,
@@ -69,7 +70,7 @@ var orders = map[string]string{
 
 // silent are the routes that leave no line in the audit: they change nothing, or publish or take messages.
 var silent = []string{
-	"POST /api/login", "DELETE /api/login", "POST /api/warren/authenticate",
+	"POST /api/login", "DELETE /api/login", "POST /api/warren/authenticate", "POST /api/warren/restore/check",
 	"POST /api/exchanges/{vhost}//publish", "POST /api/exchanges/{vhost}/{exchange}/publish", "POST /api/queues/{vhost}/{queue}/get",
 	"POST /api/queues/{vhost}/{queue}/actions", "POST /api/vhosts/{vhost}/start/{node}", "PUT /api/feature-flags/{name}/enable",
 }

@@ -23,18 +23,25 @@ func (w *world) federate() {
 }
 
 // idleSupervisor lists the world's current shovels and federation links, and runs none of them.
-func (w *world) idleSupervisor() *worker.Supervisor {
-	return worker.New(worker.Config{
-		Store: emptyWorkerStore{}, Definitions: unwatched{w}, Logger: slog.New(slog.DiscardHandler),
+func (w *world) idleSupervisor() func() *worker.Supervisor {
+	definitions := &unwatched{world: w}
+	s := worker.New(worker.Config{
+		Store: emptyWorkerStore{}, Definitions: definitions, Logger: slog.New(slog.DiscardHandler),
 		Providers: map[worker.Kind]worker.Provider{worker.Shovel: &shovel.Provider{}, worker.Federation: federation.NewProvider(federation.Config{})},
 	})
+	return func() *worker.Supervisor {
+		definitions.changed([]topology.Change{{Kind: topology.Reset}})
+		return s
+	}
 }
 
-type unwatched struct{ *world }
-
-func (unwatched) Watch(changed func([]topology.Change)) {
-	changed([]topology.Change{{Kind: topology.Reset}})
+// unwatched keeps the supervisor's callback, because a world reports no changes.
+type unwatched struct {
+	*world
+	changed func([]topology.Change)
 }
+
+func (u *unwatched) Watch(changed func([]topology.Change)) { u.changed = changed }
 
 // emptyWorkerStore accepts every command and assigns nothing. Its other methods are only for a running supervisor.
 type emptyWorkerStore struct{ worker.Store }

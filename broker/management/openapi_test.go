@@ -188,7 +188,7 @@ func TestAnswersFitTheirSchemas(t *testing.T) {
 	w := inhabited(t)
 	d := documented(t, w)
 	for _, r := range w.server.served {
-		if r.method != http.MethodGet || r.pattern == eventsPath || r.pattern == "/api/config/effective" {
+		if r.method != http.MethodGet || r.pattern == eventsPath || r.pattern == backupPath || r.pattern == "/api/config/effective" {
 			continue
 		}
 		o := d.operation(r)

@@ -1,5 +1,10 @@
 package management
 
+import (
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/restore"
+)
+
 // usage is what routes take and answer beside what their paths say: the OpenAPI document has it
 // from here, and a test compares it with what they do.
 type usage struct {
@@ -59,6 +64,8 @@ var usages = []usage{
 	{routes: "POST /api/warren/recovery/{group}", answer: Remains{}},
 	{routes: "GET /api/warren/audit", query: listing + "text", answer: []auditLine{}},
 	{routes: "GET /api/warren/stuck", answer: stuckJSON{}},
+	{routes: "GET " + backupPath, answer: "", media: backup.ContentType},
+	{routes: "POST /api/warren/restore/check /api/warren/restore/delete /api/warren/restore/begin " + restoreMessagesPath, answer: restore.Report{}},
 	{routes: "GET " + eventsPath, query: "watch interval", answer: "", media: "text/event-stream"},
 	{routes: "GET /api/warren/openapi.json", answer: map[string]any{}},
 
