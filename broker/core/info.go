@@ -31,6 +31,7 @@ type Info struct {
 	ChannelMax       uint16
 	FrameMax         uint32
 	Heartbeat        time.Duration
+	ContainerID      string // of an AMQP 1.0 client
 
 	// Set only in listings.
 	State         string // "running", "blocked" by an alarm, "flow" while publishes wait for another cause, or "closing"

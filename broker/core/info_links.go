@@ -1,0 +1,55 @@
+package core
+
+// SessionLister is a Conn that has AMQP 1.0 sessions and links.
+type SessionLister interface {
+	// Sessions returns a copy of the sessions' state, in any order. It is called on any goroutine after Client.Start,
+	// and must not wait for the client's goroutine, which an alarm can block.
+	Sessions() []SessionInfo
+}
+
+// SessionInfo describes an AMQP 1.0 session to operators. Directions are the broker's.
+type SessionInfo struct {
+	Channel              uint16
+	HandleMax            uint32
+	NextIncomingID       uint32
+	IncomingWindow       uint32
+	NextOutgoingID       uint32
+	RemoteIncomingWindow uint32
+	RemoteOutgoingWindow uint32
+	OutgoingUnsettled    int
+	Incoming             []LinkInfo // the client sends
+	Outgoing             []LinkInfo // the client receives
+}
+
+// LinkInfo describes an AMQP 1.0 link to operators.
+type LinkInfo struct {
+	Handle         uint32
+	Name           string
+	Address        string // the target of an incoming link, "" if it is null, or the source of an outgoing link
+	SettleMode     string // of the sender: "unsettled", "settled" or "mixed"
+	MaxMessageSize uint64 // 0: no limit
+	DeliveryCount  uint32
+	Credit         uint32
+
+	Unconfirmed int // incoming links only
+
+	Queue   string       // outgoing links only
+	Filters []LinkFilter // outgoing links only: the effective filters
+}
+
+// LinkFilter is one entry of a source's filter set.
+type LinkFilter struct {
+	Name       string
+	Descriptor any // a string or a uint64
+	Value      any // nil, a bool, a number, a string, or a []any or map[string]any of these; must not be changed
+}
+
+// Sessions lists the AMQP 1.0 sessions of the open connection with that name, in no order.
+func (b *Broker) Sessions(connection string) (list []SessionInfo) {
+	for _, c := range b.named(connection) {
+		if l, ok := c.conn.(SessionLister); ok {
+			list = append(list, l.Sessions()...)
+		}
+	}
+	return list
+}
