@@ -19,6 +19,7 @@ const module = "github.com/warrenmq/warren/"
 var mayImport = map[string][]string{
 	"proto":           {},
 	"broker/wire":     {},
+	"broker/wire10":   {},
 	"broker/confirm":  {},
 	"broker/level":    {},
 	"broker/queue":    {"broker/level"},
@@ -78,7 +79,7 @@ var mayImport = map[string][]string{
 }
 
 // alsoInTests widens the rule for _test.go files: an engine is tested over a real log.
-var alsoInTests = []string{"broker/transient", "broker/policy", "broker/quota", "broker/wire", "cluster/peer/memconn", "cluster/membership/memnet", "cluster/log", "proto", "test"}
+var alsoInTests = []string{"broker/transient", "broker/policy", "broker/quota", "broker/wire", "broker/wire10", "cluster/peer/memconn", "cluster/membership/memnet", "cluster/log", "proto", "test"}
 
 func TestImportsGoOneWay(t *testing.T) {
 	root, err := filepath.Abs("../..")
@@ -159,7 +160,7 @@ func under(pkg, parent string) bool {
 
 // Pure packages hold no clock, no socket, no file and no goroutine's tools.
 func TestPurePackages(t *testing.T) {
-	pure := []string{"broker/backup", "broker/filter", "broker/selector", "broker/selector/jms", "broker/wire", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
+	pure := []string{"broker/backup", "broker/filter", "broker/selector", "broker/selector/jms", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
 	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall"}
 	for _, pkg := range pure {
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))

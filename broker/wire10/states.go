@@ -1,0 +1,125 @@
+package wire10
+
+// The names of the outcomes, as a source lists them.
+const (
+	OutcomeAccepted Symbol = "amqp:accepted:list"
+	OutcomeRejected Symbol = "amqp:rejected:list"
+	OutcomeReleased Symbol = "amqp:released:list"
+	OutcomeModified Symbol = "amqp:modified:list"
+)
+
+// DeliveryState is an Accepted, Rejected, Released, Modified, Received, Declared
+// or TransactionalState. Decoding returns values, not pointers. nil means absent.
+type DeliveryState interface {
+	// Append appends the encoded state.
+	Append(dst []byte) []byte
+	deliveryState()
+}
+
+type (
+	// Accepted is the outcome of a message that was processed.
+	Accepted struct{}
+	// Rejected is the outcome of a message that cannot be processed.
+	Rejected struct{ Error *Error }
+	// Released is the outcome of a message that was not processed.
+	Released struct{}
+	// Modified is the outcome of a message that was not processed and is to be changed.
+	Modified struct {
+		DeliveryFailed, UndeliverableHere bool
+		MessageAnnotations                Map
+	}
+	// Received says how much of a message has arrived. It is not an outcome.
+	Received struct {
+		SectionNumber uint32
+		SectionOffset uint64
+	}
+	// Declared is the outcome of a Declare.
+	Declared struct{ TxnID []byte }
+	// TransactionalState ties a delivery, and its outcome if any, to a transaction.
+	TransactionalState struct {
+		TxnID   []byte
+		Outcome DeliveryState
+	}
+)
+
+func (Accepted) deliveryState()           {}
+func (Rejected) deliveryState()           {}
+func (Released) deliveryState()           {}
+func (Modified) deliveryState()           {}
+func (Received) deliveryState()           {}
+func (Declared) deliveryState()           {}
+func (TransactionalState) deliveryState() {}
+
+func (Accepted) Append(dst []byte) []byte {
+	return append(AppendDescriptor(dst, CodeAccepted), fcList0)
+}
+func (Released) Append(dst []byte) []byte {
+	return append(AppendDescriptor(dst, CodeReleased), fcList0)
+}
+func (s Rejected) Append(dst []byte) []byte { return appendWithError(dst, CodeRejected, s.Error) }
+func (s Declared) Append(dst []byte) []byte { return appendWithBinary(dst, CodeDeclared, s.TxnID) }
+
+func (s Modified) Append(dst []byte) []byte {
+	w := beginComposite(dst, CodeModified)
+	w.flag(s.DeliveryFailed)
+	w.flag(s.UndeliverableHere)
+	w.entries(s.MessageAnnotations)
+	return w.end()
+}
+
+func (s Received) Append(dst []byte) []byte {
+	w := beginComposite(dst, CodeReceived)
+	w.uint(s.SectionNumber)
+	w.put(AppendUlong(w.b, s.SectionOffset))
+	return w.end()
+}
+
+func (s TransactionalState) Append(dst []byte) []byte {
+	w := beginComposite(dst, CodeTransactionalState)
+	w.put(AppendBinary(w.b, s.TxnID))
+	w.put(appendState(w.b, s.Outcome))
+	return w.end()
+}
+
+func appendState(dst []byte, s DeliveryState) []byte {
+	if s == nil {
+		return AppendNull(dst)
+	}
+	return s.Append(dst)
+}
+
+func (f *fields) state() DeliveryState {
+	code, outer, ok := f.enter()
+	if !ok {
+		return nil
+	}
+	defer f.leave(outer)
+	switch code {
+	case CodeAccepted:
+		return Accepted{}
+	case CodeReleased:
+		return Released{}
+	case CodeRejected:
+		return Rejected{f.error()}
+	case CodeModified:
+		return Modified{f.flag(), f.flag(), f.entries()}
+	case CodeReceived:
+		return Received{f.must("section-number").uint().Value, f.must("section-offset").ulong()}
+	case CodeDeclared:
+		return Declared{f.must("txn-id").binary()}
+	case CodeTransactionalState:
+		return TransactionalState{f.must("txn-id").binary(), f.outcome()}
+	}
+	f.expect(false, "a delivery state")
+	return nil
+}
+
+// outcome reads a delivery state that must be terminal.
+func (f *fields) outcome() DeliveryState {
+	s := f.state()
+	switch s.(type) {
+	case Received, TransactionalState:
+		f.fail(DecodeError, "field %d of %s is not an outcome", f.index, Name(f.code))
+	}
+	return s
+}
