@@ -27,9 +27,9 @@ const recordedAnswers = "testdata/answers.json"
 // unrecorded are the routes whose answer goes on for ever, or has a test of its own.
 var unrecorded = []string{eventsPath, backupPath, restoreMessagesPath, "/api/warren/openapi.json", "/api/config/effective"}
 
-// refusing are the routes that clients of RabbitMQ ask for what there never is.
+// refusing are the routes that refuse their example.
 var refusing = []string{
-	"GET /api/connections/{name}/sessions",     // of AMQP 1.0
+	"GET /api/connections/{name}/sessions",     // the example connection uses AMQP 0-9-1
 	"POST /api/queues/{vhost}/{queue}/actions", // on mirrors
 }
 

@@ -129,10 +129,3 @@ func (s *Server) getChannel(w http.ResponseWriter, r *http.Request, p params) {
 	}
 	replyOne(w, r, c)
 }
-
-// connectionSessions would be those of AMQP 1.0.
-func (s *Server) connectionSessions(w http.ResponseWriter, r *http.Request, p params) {
-	if _, ok := s.findConnection(w, r, p); ok {
-		badRequest(w, "connection does not use AMQP 1.0")
-	}
-}

@@ -26,6 +26,7 @@ type Connection struct {
 	WhoPerformed     string         `json:"user_who_performed_action"`
 	Type             string         `json:"type"`
 	Protocol         string         `json:"protocol"`
+	ContainerID      string         `json:"container_id,omitempty"` // AMQP 1.0 only
 	AuthMechanism    string         `json:"auth_mechanism"`
 	State            string         `json:"state"`
 	BlockedReason    string         `json:"blocked_reason,omitempty"` // as the client was told
@@ -62,8 +63,12 @@ type Connection struct {
 	erlangProcess
 }
 
-// names are what a search by name matches. An MQTT connection is also found by its client ID.
+// names are what a search by name matches. An MQTT connection is also found by its client ID, and an AMQP 1.0
+// connection by its container ID.
 func (c *Connection) names() []string {
+	if c.ContainerID != "" {
+		return []string{c.Name, c.ContainerID}
+	}
 	if id, ok := c.ClientProperties["client_id"].(string); ok && strings.Contains(c.Protocol, "MQTT") {
 		return []string{c.Name, id}
 	}
@@ -90,6 +95,7 @@ func DescribeConnection(node string, i *core.Info, second int64, r *stats.Ranges
 		Type: "network", Protocol: cmp.Or(i.Protocol, "AMQP 0-9-1"), AuthMechanism: i.Mechanism, State: i.State, BlockedReason: i.Blocked,
 		Channels: i.Channels, ChannelMax: int(i.ChannelMax), FrameMax: int64(i.FrameMax), Timeout: int(i.Heartbeat.Seconds()),
 		ClientProperties: message.JSONTable(i.ClientProperties), ConnectedAt: i.ConnectedAt.UnixMilli(), ProtocolDetails: i.Details,
+		ContainerID: i.ContainerID,
 	}
 	c.Host, c.Port = hostPort(i.Local)
 	c.PeerHost, c.PeerPort = hostPort(i.Peer)

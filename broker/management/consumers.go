@@ -61,7 +61,7 @@ func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core
 			Number: i.Channel, User: i.Connection.User, ConnectionName: i.Connection.Name, Node: node,
 		},
 	}
-	if i.Channel != 0 { // an MQTT consumer has no channel
+	if i.Channel != 0 { // MQTT and AMQP 1.0 have no channels
 		c.ChannelDetails.Name = (&core.ChannelInfo{Connection: i.Connection, Number: i.Channel}).Name()
 	}
 	c.ChannelDetails.PeerHost, c.ChannelDetails.PeerPort = hostPort(i.Connection.Peer)

@@ -25,6 +25,7 @@ type Local interface {
 	Connections(name string, second int64, ranges *stats.Ranges) []Connection
 	Owners(ids []string) []Owner
 	Channels(connection string, second int64, ranges *stats.Ranges) []Channel
+	Sessions(connection string) []Session
 	Consumers(vhost string) []Consumer // "": of all
 	Publishers(to queue.ID) int        // channels that have published to a queue
 	Node() (n Node, machine []uint64)  // by observe.NodeSchema
@@ -57,6 +58,8 @@ func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list
 		list = objects(s, local.Owners(req.Owners))
 	case nodequery.Channels:
 		list = objects(s, local.Channels(req.Name, s.cfg.Observer.Second(ctx), &req.Ranges))
+	case nodequery.Sessions:
+		list = objects(s, local.Sessions(req.Name))
 	case nodequery.Consumers:
 		list = objects(s, local.Consumers(req.Name))
 	case nodequery.Memory:

@@ -31,31 +31,32 @@ type world struct {
 	server *Server
 	log    bytes.Buffer
 
-	mu          sync.RWMutex // imports change much at the same time
-	top         *topology.Topology
-	users       map[string]auth.User
-	limits      map[string]map[string]int64
-	permissions []auth.Permission
-	topics      []auth.TopicPermission
-	clients     []Connection
-	consumers   []Consumer
-	channels    []Channel
-	all         []observe.Queue // what AllQueues answers, when set
-	closed      []string        // name, reason
-	node        Node
-	health      Health
-	place       Place
-	replicas    shelf
-	leaderless  bool  // no queue has a leader
-	unready     error // of what is defined all the same
-	groups      []GroupPlan
-	sight       Sight
-	browse      func(queue.ID, leader.Browse, string) (leader.Sight, error)
-	operated    []leader.Operation
-	maintained  []string
-	obeyed      []string
-	logged      atomic.Uint64 // lines, beside the first twelve
-	forgot      int           // how often its figures were
+	mu           sync.RWMutex // imports change much at the same time
+	top          *topology.Topology
+	users        map[string]auth.User
+	limits       map[string]map[string]int64
+	permissions  []auth.Permission
+	topics       []auth.TopicPermission
+	clients      []Connection
+	consumers    []Consumer
+	channels     []Channel
+	amqpSessions []Session
+	all          []observe.Queue // what AllQueues answers, when set
+	closed       []string        // name, reason
+	node         Node
+	health       Health
+	place        Place
+	replicas     shelf
+	leaderless   bool  // no queue has a leader
+	unready      error // of what is defined all the same
+	groups       []GroupPlan
+	sight        Sight
+	browse       func(queue.ID, leader.Browse, string) (leader.Sight, error)
+	operated     []leader.Operation
+	maintained   []string
+	obeyed       []string
+	logged       atomic.Uint64 // lines, beside the first twelve
+	forgot       int           // how often its figures were
 
 	described            int // how many connections were
 	placed, looked, told int // how many queues were placed, and looked at for their figures, and how many bytes nodes answered

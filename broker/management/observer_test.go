@@ -187,6 +187,7 @@ func (w local) Consumers(vhost string) (list []Consumer) {
 }
 func (w local) Publishers(to queue.ID) int                      { return int(to) + 1 }
 func (w local) Channels(string, int64, *stats.Ranges) []Channel { return w.channels }
+func (w local) Sessions(string) []Session                       { return w.amqpSessions }
 func (w local) Node() (Node, []uint64)                          { return w.node, make([]uint64, len(observe.NodeSchema)) }
 func (w local) Memory() Memory {
 	return Memory{Node: "n1", Binary: 50, OtherProc: 1, AllocatedUnused: 9, Allocated: 60, Total: 1000, ReservedUnallocated: 940}

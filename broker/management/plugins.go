@@ -12,6 +12,7 @@ type Plugin struct{ Name, Description string }
 // Plugins are the built-in plugins, which always run. Package cmd/plugins has the optional ones.
 func Plugins() []Plugin {
 	return []Plugin{
+		{"rabbitmq_amqp1_0", "AMQP 1.0 on the AMQP listeners"},
 		{"rabbitmq_auth_backend_cache", "Cache for the results of other authentication backends"},
 		{"rabbitmq_auth_backend_http", "Authentication and authorization with an HTTP service"},
 		{"rabbitmq_auth_backend_ldap", "Authentication and authorization with LDAP"},
@@ -47,7 +48,6 @@ const ShardingPlugin = "rabbitmq_sharding"
 // description says what is missing, or what to use instead.
 func UnsupportedPlugins() (list []Plugin) {
 	for _, group := range []struct{ names, reason string }{
-		{"amqp1_0", "AMQP 1.0 is not supported"},
 		{"auth_backend_internal_loopback", "use loopback_users"},
 		{"aws peer_discovery_aws peer_discovery_consul peer_discovery_etcd", "use seed addresses, DNS or Kubernetes for peer discovery"},
 		{"message_timestamp", "set message_interceptors.incoming.set_header_timestamp.overwrite instead"},

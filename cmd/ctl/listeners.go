@@ -144,7 +144,7 @@ func described(list []listener) []map[string]any {
 func protocol(name string) string {
 	name = strings.ToLower(name)
 	switch name {
-	case "amqp091", "amqp0.9.1", "amqp0-9-1", "amqp0_9_1":
+	case "amqp091", "amqp0.9.1", "amqp0-9-1", "amqp0_9_1", "amqp10", "amqp1.0", "amqp1-0", "amqp1_0":
 		return "amqp"
 	case "amqps":
 		return "amqp/ssl"

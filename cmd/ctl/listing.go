@@ -10,6 +10,7 @@ import (
 // listing is what a command lists.
 type listing struct {
 	path     func(c *call, args []string) []string // under /api
+	fetch    func(c *call) ([]row, error)          // replaces path and query if the rows take several requests
 	defaults []string                              // columns, where none are asked for; nil: all, and none can be
 	query    func(asked []string) string           // nil: none
 	banner   func(c *call, args []string)
@@ -56,7 +57,10 @@ func (l listing) run(c *call, args []string) error {
 	return c.rows(columns, rows)
 }
 
-func (l listing) find(c *call, args, columns []string) ([]row, error) {
+func (l listing) get(c *call, args, columns []string) ([]row, error) {
+	if l.fetch != nil {
+		return l.fetch(c)
+	}
 	path, query := l.path(c, args), ""
 	if l.query != nil {
 		query = l.query(columns)
@@ -71,6 +75,14 @@ func (l listing) find(c *call, args, columns []string) ([]row, error) {
 		case path[0] == "users" && len(path) > 1:
 			return nil, noUser(path[1])
 		}
+		return nil, err
+	}
+	return found, nil
+}
+
+func (l listing) find(c *call, args, columns []string) ([]row, error) {
+	found, err := l.get(c, args, columns)
+	if err != nil {
 		return nil, err
 	}
 	rows := found[:0]

@@ -144,7 +144,7 @@ func listQueues() *command {
 // channelPID is the short name of a consumer's channel.
 func channelPID(consumer row) any {
 	channel, _ := consumer["channel_details"].(map[string]any)
-	if channel["name"] == "" { // an MQTT consumer belongs to its connection
+	if channel["name"] == "" { // an MQTT or AMQP 1.0 consumer belongs to its connection
 		return pid(channel["node"], channel["connection_name"])
 	}
 	return pid(channel["node"], channel["name"])

@@ -12,6 +12,9 @@ import (
 )
 
 const (
+	amqp10Columns = `pid name container_id node vhost user state protocol auth_mechanism host port peer_host peer_port frame_max timeout
+		ssl ssl_protocol ssl_key_exchange ssl_cipher ssl_hash peer_cert_subject peer_cert_issuer peer_cert_validity
+		recv_oct recv_cnt send_oct send_cnt`
 	stompColumns = `conn_name connection connection_state session_id channel version implicit_connect auth_login auth_mechanism
 		peer_addr host port peer_host peer_port protocol channels channel_max frame_max client_properties
 		ssl ssl_protocol ssl_key_exchange ssl_cipher ssl_hash`
@@ -27,7 +30,11 @@ const (
 
 // protocolConnectionCommands list the connections of one protocol with the columns of RabbitMQ's plugin commands.
 func protocolConnectionCommands() []*command {
-	return []*command{
+	return append(sessionCommands(),
+		protocolListing{
+			name: "list_amqp10_connections", title: "AMQP 1.0", protocols: []string{"AMQP", "Web AMQP"}, version: "1-0", shape: shapeAMQP10,
+			defaults: "container_id name", verbose: amqp10Columns, extra: "client_properties connected_at", long: "Connections over WebSocket are included.",
+		}.command(),
 		protocolListing{
 			name: "list_stomp_connections", title: "STOMP", protocols: []string{"STOMP", "Web STOMP"}, shape: shapeSTOMP,
 			defaults: "session_id conn_name", verbose: stompColumns, extra: "node user vhost", long: "Connections over WebSocket are included.",
@@ -41,12 +48,13 @@ func protocolConnectionCommands() []*command {
 			name: "list_web_mqtt_connections", title: "Web MQTT", protocols: []string{"Web MQTT"}, shape: shapeMQTT,
 			defaults: "client_id conn_name", verbose: mqttColumns, extra: extraMQTTColumns, long: mqttColumnsHelp,
 		}.command(),
-	}
+	)
 }
 
 type protocolListing struct {
 	name, title, long        string
 	protocols                []string // as in the HTTP API, without the version
+	version                  string   // "": any
 	defaults, verbose, extra string   // columns
 	shape                    func(r row, protocol, version string)
 }
@@ -59,7 +67,7 @@ func (p protocolListing) command() *command {
 		keep: func(_ *call, r row) bool {
 			full, _ := r["protocol"].(string)
 			space := strings.LastIndexByte(full, ' ')
-			if space < 0 || !slices.Contains(p.protocols, full[:space]) {
+			if space < 0 || !slices.Contains(p.protocols, full[:space]) || p.version != "" && p.version != full[space+1:] {
 				return false
 			}
 			details, _ := r["protocol_details"].(map[string]any)
@@ -93,6 +101,8 @@ func (v erlangValue) String() string               { return v.text }
 func (v erlangValue) MarshalJSON() ([]byte, error) { return encode(v.json) }
 
 var undefined = erlangValue{"undefined", "undefined"}
+
+func shapeAMQP10(r row, _, _ string) { r["pid"] = pid(r["node"], r["name"]) }
 
 func shapeSTOMP(r row, protocol, version string) {
 	r["connection"], r["channel"] = pid(r["node"], r["name"]), pid(r["node"], fmt.Sprint(r["name"], " (1)"))

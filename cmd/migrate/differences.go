@@ -55,7 +55,7 @@ func (m *Migration) describeDefinitions(imported file, after *topology.Topology)
 
 const defaultDeliveryLimit = 20
 
-// describeClients reports the protocols that the source serves and Warren does not.
+// describeClients reports the protocols that Warren does not serve, and those whose messages change when they are moved.
 func (m *Migration) describeClients(ctx context.Context) error {
 	seen := make(map[string]bool)
 	for _, l := range m.source.overview.Listeners {
@@ -82,7 +82,8 @@ func (m *Migration) describeClients(ctx context.Context) error {
 	}
 	for _, c := range connections {
 		if strings.Contains(c.Protocol, "AMQP 1") && (m.cfg.VHost == "" || c.VHost == m.cfg.VHost) {
-			m.Plan.add(Differs, fmt.Sprintf("connection %q", c.Name), "uses AMQP 1.0, which Warren does not support")
+			m.Plan.add(Differs, fmt.Sprintf("connection %q", c.Name), "uses AMQP 1.0; messages are moved over AMQP 0-9-1, so the source converts "+
+				"AMQP 1.0 messages and drops fields such as subject and to; let consumers drain the queues whose messages must stay unchanged")
 		}
 	}
 	return nil

@@ -61,6 +61,16 @@ func (l local) Channels(connection string, second int64, r *stats.Ranges) (list 
 	return list
 }
 
+// Sessions lists the sessions of an AMQP 1.0 connection.
+func (l local) Sessions(connection string) (list []management.Session) {
+	if clients := l.n.broker.Load(); clients != nil {
+		for _, i := range clients.Sessions(connection) {
+			list = append(list, management.DescribeSession(&i))
+		}
+	}
+	return list
+}
+
 // Publishers counts the channels that have published to a queue.
 func (l local) Publishers(to queue.ID) int {
 	if clients := l.n.broker.Load(); clients != nil {

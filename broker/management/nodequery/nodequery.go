@@ -29,6 +29,7 @@ const (
 	Connections Kind = "connections" // the connection Name, or all
 	Owners      Kind = "owners"      // the connections Request.Owners
 	Channels    Kind = "channels"    // of the connection Name, or all
+	Sessions    Kind = "sessions"    // of the AMQP 1.0 connection Name
 	Consumers   Kind = "consumers"   // of the vhost Name, or all
 	Memory      Kind = "memory"
 	Node        Kind = "node"

@@ -7,14 +7,16 @@ import { bytes, count, duration, rate, when, yes } from "../lib/format.js";
 import { ctl } from "../lib/shell.js";
 import { destroyAll } from "../parts/dialog.js";
 import { Arguments, Badge, Facts, Node, Section, Trouble } from "../parts/small.js";
-import { Listing, Paged, usePage } from "../parts/table.js";
+import { Listing, Paged, Table, usePage } from "../parts/table.js";
 
 const state = (v) => html`<${Badge} is=${{ running: "ok", blocked: "bad", blocking: "warn", flow: "warn" }[v] || ""}>${v}<//>`;
 const connection = (name) => html`<a class="line" href=${link(["connections", name])}>${name}</a>`;
 /** @param {{protocol?: string}} c */
 const isMQTT = (c) => !!c.protocol?.includes("MQTT");
-/** @param {{protocol?: string, client_properties?: {client_id?: string}}} c */
-const clientID = (c) => (isMQTT(c) ? c.client_properties?.client_id : undefined);
+/** @param {{protocol?: string}} c */
+const isAMQP10 = (c) => !!c.protocol?.endsWith("AMQP 1-0");
+/** @param {{protocol?: string, container_id?: string, client_properties?: {client_id?: string}}} c */
+const clientID = (c) => (isMQTT(c) ? c.client_properties?.client_id : c.container_id);
 /** A connection by its address, and what its client calls itself. */
 export const client = (c) => html`${connection(c.name)}${(c.user_provided_name || clientID(c)) && html`<small>${c.user_provided_name || clientID(c)}</small>`}`;
 const queue = (q) => html`<a href=${link(["queues", q.vhost, q.name])}>${q.name}</a>`;
@@ -41,7 +43,7 @@ export const Connections = () => html`
       { name: "Virtual host", key: "vhost", minor: true, show: (c) => c.vhost },
       { name: "Node", key: "node", minor: true, show: (c) => html`<${Node} name=${c.node} />` },
       { name: "TLS", key: "ssl", minor: true, show: (c) => (c.ssl ? c.ssl_protocol : "–") },
-      { name: "Channels", key: "channels", number: true, show: (c) => (isMQTT(c) ? "–" : count(c.channels)) },
+      { name: "Channels", key: "channels", number: true, show: (c) => (isMQTT(c) || isAMQP10(c) ? "–" : count(c.channels)) },
       { name: "From client", key: "recv_oct_details.rate", number: true, show: (c) => bytes(c.recv_oct_details?.rate) + "/s" },
       { name: "To client", key: "send_oct_details.rate", number: true, show: (c) => bytes(c.send_oct_details?.rate) + "/s" },
     ]} />`;
@@ -63,7 +65,7 @@ export function OneConnection({ name: [name] }) {
     <${Section} title="Client">
       <${Facts} of=${[
         c.blocked_reason && ["Reason for blocking", c.blocked_reason],
-        ["Protocol", c.protocol], isMQTT(c) ? ["Client ID", clientID(c)] : ["Client-provided name", c.user_provided_name],
+        ["Protocol", c.protocol], isMQTT(c) ? ["Client ID", clientID(c)] : ["Client-provided name", c.user_provided_name], isAMQP10(c) && ["Container ID", c.container_id],
         ["User", c.user], ["Virtual host", c.vhost], ["Node", html`<${Node} name=${c.node} />`], ["Connected at", when(c.connected_at)],
         ["Authentication", c.auth_mechanism], ["TLS", c.ssl ? `${c.ssl_protocol} ${c.ssl_cipher}` : "no"], [isMQTT(c) ? "Keep alive" : "Heartbeat", c.timeout + " s"], c.frame_max > 0 && ["Frame max", bytes(c.frame_max)],
         ["From client", bytes(c.recv_oct)], ["To client", bytes(c.send_oct)],
@@ -71,7 +73,35 @@ export function OneConnection({ name: [name] }) {
       ]} />
     <//>
     <${Section} title="Client properties"><${Arguments} of=${c.client_properties} /><//>
-    ${!isMQTT(c) && html`<${Section} title="Channels"><${Paged} list=${channels} by="channel name" caption="Channels" columns=${[{ name: "Number", number: true, show: (c) => c.number }, ...channelColumns.slice(1)]} empty="No channels." /><//>`}`;
+    ${isAMQP10(c) ? html`<${Sessions} name=${name} vhost=${c.vhost} />` : !isMQTT(c) && html`<${Section} title="Channels"><${Paged} list=${channels} by="channel name" caption="Channels" columns=${[{ name: "Number", number: true, show: (c) => c.number }, ...channelColumns.slice(1)]} empty="No channels." /><//>`}`;
+}
+
+/** @param {string} name @param {string} key */
+const numberColumn = (name, key) => ({ name, number: true, show: (row) => count(row[key]) });
+
+/**
+ * The sessions and links of an AMQP 1.0 connection.
+ * @param {{name: string, vhost: string}} props
+ */
+function Sessions({ name, vhost }) {
+  const { data, error } = useWatched(path("connections", name, "sessions"));
+  const session = { name: "Session", number: true, show: (s) => s.channel_number };
+  const links = (title, key, columns) => html`<${Section} title=${title}><${Table} caption=${title} empty="No links."
+    rows=${data?.flatMap((s) => s[key].map((l) => ({ ...s, ...l })))}
+    columns=${[session, { name: "Link", show: (l) => l.link_name }, ...columns, numberColumn("Delivery count", "delivery_count"), numberColumn("Credit", "credit")]} /><//>`;
+  return html`
+    <${Section} title="Sessions"><${Table} caption="Sessions" rows=${data} error=${error} empty="No sessions." columns=${[
+      session, numberColumn("Incoming window", "incoming_window"), numberColumn("Client's incoming window", "remote_incoming_window"),
+      numberColumn("Unsettled deliveries", "outgoing_unsettled_deliveries"),
+    ]} /><//>
+    ${links("Publishing links", "incoming_links", [
+      { name: "Target", show: (l) => l.target_address ?? "–" }, { name: "Settle mode", minor: true, show: (l) => l.snd_settle_mode },
+      numberColumn("Unconfirmed", "unconfirmed_messages"),
+    ])}
+    ${links("Consuming links", "outgoing_links", [
+      { name: "Source", show: (l) => html`${l.source_address}${l.filter.map((f) => html`<small>${f.name}: <code>${JSON.stringify(f.value)}</code></small>`)}` },
+      { name: "Queue", show: (l) => (l.queue_name ? queue({ vhost, name: l.queue_name }) : "–") }, { name: "Ack required", minor: true, show: (l) => yes(!l.send_settled) },
+    ])}`;
 }
 
 const channelColumns = [
