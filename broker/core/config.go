@@ -40,6 +40,8 @@ type Config struct {
 	ChannelsElsewhere func(ctx context.Context, user string) int
 	// Changed is told of each change that a client makes to the definitions, except for exclusive server-named queues.
 	Changed func(*Info, topology.Change)
+	// Replicas returns the names of the nodes that hold a queue, with "" for an unknown leader. nil: only this node.
+	Replicas func(*topology.Queue) (leader string, replicas []string)
 
 	Node string // this node's name in error texts and in the header x-routed-by: "warren"
 

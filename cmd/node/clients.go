@@ -52,6 +52,7 @@ func (n *Node) startCore(p *parts) (*core.Broker, error) {
 	cfg.Authenticator, cfg.Admission, cfg.ChannelsElsewhere = leasedLogins{n.checker, n}, admission{n.roster, n.meta}, n.roster.ChannelsElsewhere
 	cfg.Alarms, cfg.Stats, cfg.Changed, cfg.Logger = n.alarms, &n.stats, n.management.ClientChanged, n.logger
 	cfg.Quotas = n.quotas
+	cfg.Replicas = operatorsQueues{node: n, leaders: &leaderCache{node: n}}.replicas
 	n.observeClients(&cfg)
 	if err := n.trace(p, &cfg); err != nil {
 		return nil, err

@@ -168,6 +168,15 @@ func (q operatorsQueues) Place(d *topology.Queue) (p management.Place) {
 	return p
 }
 
+// replicas is core.Config.Replicas.
+func (q operatorsQueues) replicas(d *topology.Queue) (leader string, replicas []string) {
+	p := q.Place(d)
+	if d.Group == 0 {
+		return p.Leader, []string{p.Leader}
+	}
+	return p.Leader, p.Members
+}
+
 // apiDialer is management.Dialer. It fails until the node serves clients.
 type apiDialer struct{ *Node }
 

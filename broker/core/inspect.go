@@ -1,0 +1,61 @@
+package core
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// InspectQueue returns a queue and its counts. Unlike a passive declare it checks no permission, and it also finds
+// the exclusive queues of other connections.
+func (s *Session) InspectQueue(ctx context.Context, name string) (QueueInfo, error) {
+	c, info := s.c, QueueInfo{Name: name}
+	if err := c.RequireLease(ctx); err != nil {
+		return info, aboutQueue(s.vhost(), name, err)
+	}
+	if err := c.awaitCleanup(ctx, Cleanup.AwaitQueueCleanup, name); err != nil {
+		return info, err
+	}
+	if err := c.lookup(ctx, func(t *topology.Topology) (err error) {
+		if info.Queue = t.Queue(s.vhost(), name); info.Queue == nil {
+			_, err = t.FindQueue(s.vhost(), name, c.Info.ID)
+		}
+		return err
+	}); err != nil {
+		return info, err
+	}
+	err := c.awaitVisible(ctx)
+	if err == nil {
+		err = s.fillCounts(ctx, &info)
+	}
+	return info, aboutQueue(s.vhost(), name, err)
+}
+
+// Replicas returns the names of the nodes that hold a queue. leader is "" while none is known.
+func (s *Session) Replicas(q *topology.Queue) (leader string, replicas []string) {
+	if s.c.cfg.Replicas == nil {
+		return s.c.cfg.Node, []string{s.c.cfg.Node}
+	}
+	return s.c.cfg.Replicas(q)
+}
+
+// Bindings returns the bindings that differ from like only in their arguments, which must not be changed.
+// It checks no permission.
+func (s *Session) Bindings(ctx context.Context, like topology.Binding) (list []topology.Binding, err error) {
+	if err := s.c.RequireLease(ctx); err != nil {
+		return nil, err
+	}
+	s.c.cfg.Definitions.View(func(t *topology.Topology) {
+		for _, b := range t.BindingsTo(s.vhost(), like.Destination, like.ToExchange) {
+			if b.Source == like.Source && b.RoutingKey == like.RoutingKey {
+				list = append(list, *b)
+			}
+		}
+	})
+	return list, nil
+}
+
+// CheckBinding checks the permissions for adding or removing a binding, and changes nothing.
+func (s *Session) CheckBinding(ctx context.Context, b topology.Binding) error {
+	return s.prepareBinding(ctx, &b)
+}

@@ -1,0 +1,212 @@
+// Package managementnode serves the requests that AMQP 1.0 clients send to the address /management: HTTP-style
+// operations on queues, exchanges and bindings, and token refresh. The requests and responses are RabbitMQ's.
+//
+// The package turns one encoded request into one encoded response. The links that carry them are in package amqp10.
+package managementnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// Address is the address of both links of a pair.
+const Address = "/management"
+
+// MaxRequestBytes is the size limit of a request.
+const MaxRequestBytes = 128 << 10
+
+// Result is the outcome of a request.
+type Result struct {
+	Response []byte // an encoded message
+	// Refresh is set if the client sent Token. The caller applies it after it has queued the response.
+	Refresh bool
+	Token   string
+}
+
+// Handle serves a request on the client's goroutine. Most failures are responses with an HTTP status. There are two
+// errors instead: a *wire10.Error for a message that cannot be answered, and auth.ErrRefused for a missing permission.
+func Handle(ctx context.Context, s *core.Session, message []byte) (Result, error) {
+	r, err := parseRequest(message)
+	if err != nil {
+		return Result{}, err
+	}
+	r.session = s
+	status, body, err := r.serve(ctx)
+	if errors.Is(err, auth.ErrRefused) {
+		return Result{}, err
+	}
+	if err != nil {
+		refused := asRefusal(err)
+		status, body = refused.status, strings.ToValidUTF8(refused.text, "\uFFFD")
+		if status >= statusUnavailable {
+			s.Logger().Warn("management request failed", "method", r.method, "path", r.target, "error", err)
+		}
+	}
+	r.result.Response = encodeResponse(r.id, status, body)
+	return r.result, nil
+}
+
+const (
+	statusOK          = 200
+	statusCreated     = 201
+	statusNoContent   = 204
+	statusBadRequest  = 400
+	statusForbidden   = 403
+	statusNotFound    = 404
+	statusConflict    = 409
+	statusUnavailable = 503
+)
+
+type request struct {
+	session        *core.Session
+	id             wire10.Raw
+	method, target string
+	body           wire10.Raw
+	result         Result
+}
+
+func parseRequest(message []byte) (*request, error) {
+	sections, err := wire10.ScanMessage(message)
+	if err != nil {
+		return nil, err
+	}
+	if sections.Properties == nil || sections.BodyKind != wire10.BodyValue {
+		return nil, wire10.Errorf(wire10.InvalidField, "a management request needs properties and an amqp-value body")
+	}
+	p, err := wire10.ParseProperties(sections.Properties)
+	if err != nil {
+		return nil, err
+	}
+	method, _ := p.Subject.Text()
+	target, _ := p.To.Text()
+	if replyTo, _ := p.ReplyTo.Text(); string(replyTo) != "$me" || len(method) == 0 || len(target) == 0 {
+		return nil, wire10.Errorf(wire10.InvalidField, "a management request needs the method in 'subject', the path in 'to', and '$me' in 'reply-to'")
+	}
+	return &request{id: p.MessageID, method: string(method), target: string(target), body: wire10.SectionValue(sections.Body)}, nil
+}
+
+func encodeResponse(id wire10.Raw, status int, body any) []byte {
+	p := wire10.Properties{Subject: wire10.AppendString(nil, strconv.Itoa(status)), CorrelationID: id}
+	b := wire10.AppendDescriptor(p.Append(nil), wire10.CodeApplicationProperties)
+	b = wire10.AppendValue(b, wire10.Map{{Key: "http:response", Value: "1.1"}})
+	return wire10.AppendValue(wire10.AppendDescriptor(b, wire10.CodeValue), body)
+}
+
+// operations are keyed by the method and the path, with * for its second segment.
+var operations = map[string]func(r *request, ctx context.Context, segment string) (status int, body any, err error){
+	"GET /queues/*":             (*request).getQueue,
+	"PUT /queues/*":             (*request).declareQueue,
+	"DELETE /queues/*":          (*request).deleteQueue,
+	"DELETE /queues/*/messages": (*request).purgeQueue,
+	"PUT /exchanges/*":          (*request).declareExchange,
+	"DELETE /exchanges/*":       (*request).deleteExchange,
+	"POST /bindings":            (*request).bind,
+	"GET /bindings":             (*request).listBindings,
+	"DELETE /bindings/*":        (*request).unbind,
+	"PUT /auth/tokens":          (*request).setToken,
+}
+
+func (r *request) serve(ctx context.Context) (status int, body any, err error) {
+	path, query, _ := strings.Cut(r.target, "?")
+	segments, variable := strings.Split(path, "/"), ""
+	if len(segments) > 2 && segments[1] != "auth" {
+		variable, segments[2] = segments[2], "*"
+	}
+	route := r.method + " " + strings.Join(segments, "/")
+	operation := operations[route]
+	switch {
+	case operation == nil:
+		return 0, nil, refuse(statusBadRequest, "unsupported request %s %s", r.method, path)
+	case route == "GET /bindings":
+		variable = query
+	case query != "":
+		return 0, nil, refuse(statusBadRequest, "%s %s takes no query parameters", r.method, path)
+	}
+	if (r.method == "GET" || r.method == "DELETE") && !r.body.IsNull() {
+		return 0, nil, refuse(statusBadRequest, "the body of a %s request must be null", r.method)
+	}
+	return operation(r, ctx, variable)
+}
+
+func (r *request) setToken(context.Context, string) (int, any, error) {
+	if r.body.Type() != wire10.TypeBinary {
+		return 0, nil, refuse(statusBadRequest, "the token must be of type binary, not %v", r.body.Type())
+	}
+	token, _ := r.body.Bytes()
+	r.result.Refresh, r.result.Token = true, string(token)
+	return statusNoContent, nil, nil
+}
+
+// refusal is a failure that is sent as a response.
+type refusal struct {
+	status int
+	text   string
+}
+
+func (e *refusal) Error() string { return e.text }
+
+func refuse(status int, format string, args ...any) error {
+	return &refusal{status, fmt.Sprintf(format, args...)}
+}
+
+func asRefusal(err error) *refusal {
+	if e, ok := errors.AsType[*refusal](err); ok {
+		return e
+	}
+	switch e := core.Classify(err); {
+	case e.Kind == core.AccessRefused:
+		return &refusal{statusForbidden, e.Text}
+	case e.Kind != core.Internal:
+		return &refusal{statusBadRequest, e.Text}
+	case e.Text == "":
+		return &refusal{statusUnavailable, "the request failed; see the broker's log"}
+	default:
+		return &refusal{statusUnavailable, e.Text}
+	}
+}
+
+// withStatus gives the errors of one kind a status other than the default of asRefusal.
+func withStatus(err error, kind core.Kind, status int) error {
+	if e := core.Classify(err); e.Kind == kind {
+		return &refusal{status, e.Text}
+	}
+	return err
+}
+
+// maxShortString is the limit of names and keys in AMQP 0-9-1, whose clients share these objects.
+const maxShortString = 255
+
+func checkShortString(what, text string) error {
+	switch {
+	case len(text) > maxShortString:
+		return refuse(statusBadRequest, "%s has %d bytes; the limit is %d", what, len(text), maxShortString)
+	case !utf8.ValidString(text):
+		return refuse(statusBadRequest, "%s %q is not valid UTF-8", what, text)
+	}
+	return nil
+}
+
+// checkName refuses line breaks, which the core would strip, so that a request never reaches another object than it names.
+func checkName(name string) error {
+	if strings.ContainsAny(name, "\r\n") {
+		return refuse(statusBadRequest, "Bad name '%s': line feed and carriage return characters not allowed", name)
+	}
+	return checkShortString("the name", name)
+}
+
+func parseName(segment string) (string, error) {
+	name, err := url.PathUnescape(segment)
+	if err != nil {
+		return "", refuse(statusBadRequest, "bad path segment '%s': %v", segment, err)
+	}
+	return name, checkName(name)
+}

@@ -1,0 +1,146 @@
+package managementnode
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// decodeFields stores the entries of the request's body through the pointers in fields, and refuses any other entry.
+func (r *request) decodeFields(what string, fields map[string]any) error {
+	body, err := r.body.Decode()
+	if err != nil {
+		return refuse(statusBadRequest, "bad request body: %v", err)
+	}
+	m, ok := body.(wire10.Map)
+	if !ok {
+		return refuse(statusBadRequest, "the request body must be a map, not %v", r.body.Type())
+	}
+	for _, e := range m {
+		key, _ := keyText(e.Key)
+		switch field := fields[key].(type) {
+		case *bool:
+			*field, ok = e.Value.(bool)
+		case *string:
+			*field, ok = e.Value.(string)
+		case *map[string]any:
+			var arguments wire10.Map
+			if arguments, ok = e.Value.(wire10.Map); ok {
+				*field, err = toTable(arguments, 1)
+			}
+			ok = ok || e.Value == nil
+		default:
+			return refuse(statusBadRequest, "bad %s '%v': unknown name", what, e.Key)
+		}
+		if !ok {
+			return refuse(statusBadRequest, "bad %s '%s': wrong type", what, key)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func keyText(key any) (string, bool) {
+	if symbol, ok := key.(wire10.Symbol); ok {
+		return string(symbol), true
+	}
+	text, ok := key.(string)
+	return text, ok
+}
+
+// maxDepth is the nesting limit of arguments, as in AMQP 0-9-1.
+const maxDepth = 32
+
+// toTable converts arguments to the AMQP 0-9-1 types that the definitions store. Unlike the conversion of message
+// headers, it refuses a value that has no such type instead of dropping it.
+func toTable(m wire10.Map, depth int) (map[string]any, error) {
+	table := make(map[string]any, len(m))
+	for _, e := range m {
+		key, ok := keyText(e.Key)
+		if !ok {
+			return nil, refuse(statusBadRequest, "unsupported argument %v: its name must be a string or a symbol", e.Key)
+		}
+		err := checkShortString("an argument name", key)
+		if err == nil {
+			table[key], err = toField(key, e.Value, depth)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return table, nil
+}
+
+func toField(key string, value any, depth int) (_ any, err error) {
+	if depth > maxDepth {
+		return nil, refuse(statusBadRequest, "argument '%s' is nested more than %d levels deep", key, maxDepth)
+	}
+	switch v := value.(type) {
+	case nil, bool, string, int8, int16, int32, int64, uint8, uint16, uint32, float32, float64:
+		return v, nil
+	case uint64:
+		if v <= math.MaxInt64 {
+			return int64(v), nil
+		}
+	case wire10.Symbol:
+		return string(v), nil
+	case []byte:
+		return string(v), nil
+	case wire10.Timestamp:
+		return time.Unix(int64(v)/1000, 0).UTC(), nil
+	case wire10.Map:
+		return toTable(v, depth+1)
+	case wire10.Array:
+		if v.Descriptor == nil {
+			return toField(key, wire10.List(v.Items), depth)
+		}
+	case wire10.List:
+		items := make([]any, len(v))
+		for i := 0; i < len(v) && err == nil; i++ {
+			items[i], err = toField(key, v[i], depth+1)
+		}
+		return items, err
+	}
+	return nil, refuse(statusBadRequest, "unsupported argument '%s': AMQP 0-9-1 cannot represent its value", key)
+}
+
+func fromTable(table map[string]any) wire10.Map {
+	m := make(wire10.Map, 0, len(table))
+	for _, key := range slices.Sorted(maps.Keys(table)) {
+		m = append(m, wire10.Entry{Key: strings.ToValidUTF8(key, "\uFFFD"), Value: fromField(table[key])})
+	}
+	return m
+}
+
+func fromField(value any) any {
+	switch v := value.(type) {
+	case bool, []byte, int, int8, int16, int32, int64, uint8, uint16, uint32, float32, float64:
+		return v
+	case string:
+		if !utf8.ValidString(v) {
+			return []byte(v)
+		}
+		return v
+	case time.Time:
+		return wire10.Timestamp(v.UnixMilli())
+	case topology.Decimal:
+		return float64(v.Value) / math.Pow10(int(v.Scale))
+	case map[string]any:
+		return fromTable(v)
+	case []any:
+		list := make(wire10.List, len(v))
+		for i := range v {
+			list[i] = fromField(v[i])
+		}
+		return list
+	}
+	return nil
+}
