@@ -1,0 +1,76 @@
+package selector
+
+import "strings"
+
+// SQLCompare compares two values as RabbitMQ's AMQP 1.0 filters do. Numbers and strings are ordered. Values of different
+// types are unequal and have no order.
+type SQLCompare struct {
+	Op          Comparison
+	Left, Right Expr
+}
+
+func (e SQLCompare) eval(s scope) value { return compareSQL(s, e.Op, e.Left.eval(s), e.Right.eval(s)) }
+
+func compareSQL(s scope, op Comparison, l, r value) value {
+	switch {
+	case l.kind == kindNull || r.kind == kindNull:
+		return null
+	case l.isNumber() && r.isNumber(), l.kind == kindString && r.kind == kindString:
+		s.spend(min(len(l.text), len(r.text)) / bytesPerStep)
+		return boolean(op&(Less<<(compare(l, r)+1)) != 0)
+	case op != Equal && op != NotEqual:
+		return isFalse
+	}
+	return boolean((l == r && l.kind != kindOpaque) == (op == Equal))
+}
+
+// SQLIn tests whether a value equals one of several expressions, in the sense of SQLCompare.
+type SQLIn struct {
+	Operand Expr
+	List    []Expr
+}
+
+func (e SQLIn) eval(s scope) value {
+	v := e.Operand.eval(s)
+	if v == null {
+		return null
+	}
+	for _, element := range e.List {
+		if compareSQL(s, Equal, v, element.eval(s)) == isTrue {
+			return isTrue
+		}
+	}
+	return isFalse
+}
+
+// SQLDivide divides without truncating. A division by zero is null.
+type SQLDivide struct{ Left, Right Expr }
+
+func (e SQLDivide) eval(s scope) value {
+	if v := calculate(Divide, e.Left.eval(s), e.Right.eval(s)); v.isNumber() {
+		return v
+	}
+	return null
+}
+
+// Remainder is the remainder of an integer division. It is null for other types, and for a division by zero.
+type Remainder struct{ Left, Right Expr }
+
+func (e Remainder) eval(s scope) value {
+	l, r := e.Left.eval(s), e.Right.eval(s)
+	if l.kind != kindInteger || r.kind != kindInteger || r.integer == 0 {
+		return null
+	}
+	return integer(l.integer % r.integer)
+}
+
+// Affix tests whether a string has a prefix and a suffix. It is false for other types.
+type Affix struct {
+	Operand        Expr
+	Prefix, Suffix string
+}
+
+func (e Affix) eval(s scope) value {
+	v := e.Operand.eval(s)
+	return boolean(v.kind == kindString && strings.HasPrefix(v.text, e.Prefix) && strings.HasSuffix(v.text, e.Suffix))
+}
