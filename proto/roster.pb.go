@@ -24,9 +24,11 @@ const (
 )
 
 type RosterCountRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Vhost         string                 `protobuf:"bytes,1,opt,name=vhost,proto3" json:"vhost,omitempty"` // counted if user is empty
-	User          string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`   // if set, counts this user's connections and channels in all virtual hosts
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Vhost string                 `protobuf:"bytes,1,opt,name=vhost,proto3" json:"vhost,omitempty"` // counted if user is empty
+	User  string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`   // if set, counts this user's connections and channels in all virtual hosts
+	// If set, the request only asks whether an AMQP 1.0 connection to the virtual host has claimed this container ID.
+	ContainerId   string `protobuf:"bytes,3,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -75,12 +77,20 @@ func (x *RosterCountRequest) GetUser() string {
 	return ""
 }
 
+func (x *RosterCountRequest) GetContainerId() string {
+	if x != nil {
+		return x.ContainerId
+	}
+	return ""
+}
+
 type RosterCountReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Connections   uint64                 `protobuf:"varint,1,opt,name=connections,proto3" json:"connections,omitempty"`
-	Channels      uint64                 `protobuf:"varint,2,opt,name=channels,proto3" json:"channels,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Connections      uint64                 `protobuf:"varint,1,opt,name=connections,proto3" json:"connections,omitempty"`
+	Channels         uint64                 `protobuf:"varint,2,opt,name=channels,proto3" json:"channels,omitempty"`
+	ContainerClaimed bool                   `protobuf:"varint,3,opt,name=container_claimed,json=containerClaimed,proto3" json:"container_claimed,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RosterCountReply) Reset() {
@@ -125,6 +135,13 @@ func (x *RosterCountReply) GetChannels() uint64 {
 		return x.Channels
 	}
 	return 0
+}
+
+func (x *RosterCountReply) GetContainerClaimed() bool {
+	if x != nil {
+		return x.ContainerClaimed
+	}
+	return false
 }
 
 type RosterCloseRequest struct {
@@ -472,13 +489,15 @@ var File_roster_proto protoreflect.FileDescriptor
 
 const file_roster_proto_rawDesc = "" +
 	"\n" +
-	"\froster.proto\x12\twarren.v1\">\n" +
+	"\froster.proto\x12\twarren.v1\"a\n" +
 	"\x12RosterCountRequest\x12\x14\n" +
 	"\x05vhost\x18\x01 \x01(\tR\x05vhost\x12\x12\n" +
-	"\x04user\x18\x02 \x01(\tR\x04user\"P\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12!\n" +
+	"\fcontainer_id\x18\x03 \x01(\tR\vcontainerId\"}\n" +
 	"\x10RosterCountReply\x12 \n" +
 	"\vconnections\x18\x01 \x01(\x04R\vconnections\x12\x1a\n" +
-	"\bchannels\x18\x02 \x01(\x04R\bchannels\"w\n" +
+	"\bchannels\x18\x02 \x01(\x04R\bchannels\x12+\n" +
+	"\x11container_claimed\x18\x03 \x01(\bR\x10containerClaimed\"w\n" +
 	"\x12RosterCloseRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x125\n" +

@@ -68,6 +68,8 @@ type Roster struct {
 	mu     sync.Mutex
 	vhosts map[string]int // connections that were let in, by vhost
 	users  map[string]int
+
+	containers sync.Map // the containers that this node's connections have claimed
 }
 
 // New makes a Roster.
@@ -246,6 +248,10 @@ func queryOthers[T any](ctx context.Context, r *Roster, question func(context.Co
 
 // Count answers another node.
 func (r *Roster) Count(_ context.Context, q *pb.RosterCountRequest) (*pb.RosterCountReply, error) {
+	if id := q.GetContainerId(); id != "" {
+		_, claimed := r.containers.Load(container{q.GetVhost(), id})
+		return &pb.RosterCountReply{ContainerClaimed: claimed}, nil
+	}
 	connections, channels := r.own(q.GetVhost(), q.GetUser())
 	return &pb.RosterCountReply{Connections: uint64(connections), Channels: uint64(channels)}, nil
 }
