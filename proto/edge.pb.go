@@ -421,6 +421,7 @@ type ConsumeRequest struct {
 	//	*ConsumeRequest_Credit
 	//	*ConsumeRequest_Cancel
 	//	*ConsumeRequest_Release
+	//	*ConsumeRequest_Drain
 	Request       isConsumeRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -544,6 +545,15 @@ func (x *ConsumeRequest) GetRelease() *Release {
 	return nil
 }
 
+func (x *ConsumeRequest) GetDrain() *Drain {
+	if x != nil {
+		if x, ok := x.Request.(*ConsumeRequest_Drain); ok {
+			return x.Drain
+		}
+	}
+	return nil
+}
+
 type isConsumeRequest_Request interface {
 	isConsumeRequest_Request()
 }
@@ -584,6 +594,10 @@ type ConsumeRequest_Release struct {
 	Release *Release `protobuf:"bytes,9,opt,name=release,proto3,oneof"`
 }
 
+type ConsumeRequest_Drain struct {
+	Drain *Drain `protobuf:"bytes,10,opt,name=drain,proto3,oneof"` // from level 3
+}
+
 func (*ConsumeRequest_Attach) isConsumeRequest_Request() {}
 
 func (*ConsumeRequest_Subscribe) isConsumeRequest_Request() {}
@@ -601,6 +615,8 @@ func (*ConsumeRequest_Credit) isConsumeRequest_Request() {}
 func (*ConsumeRequest_Cancel) isConsumeRequest_Request() {}
 
 func (*ConsumeRequest_Release) isConsumeRequest_Request() {}
+
+func (*ConsumeRequest_Drain) isConsumeRequest_Request() {}
 
 type Attach struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -901,6 +917,7 @@ type Settle struct {
 	Number        uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
 	Answer        uint32                 `protobuf:"varint,4,opt,name=answer,proto3" json:"answer,omitempty"` // broker/leader's Answer
 	Spans         []*Span                `protobuf:"bytes,5,rep,name=spans,proto3" json:"spans,omitempty"`
+	Modification  *Modification          `protobuf:"bytes,6,opt,name=modification,proto3" json:"modification,omitempty"` // from level 3
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -970,6 +987,172 @@ func (x *Settle) GetSpans() []*Span {
 	return nil
 }
 
+func (x *Settle) GetModification() *Modification {
+	if x != nil {
+		return x.Modification
+	}
+	return nil
+}
+
+// broker/leader's Modification.
+type Modification struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Annotations   []byte                 `protobuf:"bytes,1,opt,name=annotations,proto3" json:"annotations,omitempty"`                 // broker/queue's encoding
+	NotBefore     int64                  `protobuf:"zigzag64,2,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"` // Unix milliseconds
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Modification) Reset() {
+	*x = Modification{}
+	mi := &file_edge_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Modification) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Modification) ProtoMessage() {}
+
+func (x *Modification) ProtoReflect() protoreflect.Message {
+	mi := &file_edge_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Modification.ProtoReflect.Descriptor instead.
+func (*Modification) Descriptor() ([]byte, []int) {
+	return file_edge_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Modification) GetAnnotations() []byte {
+	if x != nil {
+		return x.Annotations
+	}
+	return nil
+}
+
+func (x *Modification) GetNotBefore() int64 {
+	if x != nil {
+		return x.NotBefore
+	}
+	return 0
+}
+
+// broker/leader's Drain.
+type Drain struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Sub           uint64                 `protobuf:"varint,1,opt,name=sub,proto3" json:"sub,omitempty"`
+	KeepCredit    bool                   `protobuf:"varint,2,opt,name=keep_credit,json=keepCredit,proto3" json:"keep_credit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Drain) Reset() {
+	*x = Drain{}
+	mi := &file_edge_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Drain) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Drain) ProtoMessage() {}
+
+func (x *Drain) ProtoReflect() protoreflect.Message {
+	mi := &file_edge_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Drain.ProtoReflect.Descriptor instead.
+func (*Drain) Descriptor() ([]byte, []int) {
+	return file_edge_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Drain) GetSub() uint64 {
+	if x != nil {
+		return x.Sub
+	}
+	return 0
+}
+
+func (x *Drain) GetKeepCredit() bool {
+	if x != nil {
+		return x.KeepCredit
+	}
+	return false
+}
+
+// broker/leader's Drained.
+type Drained struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Unused        int64                  `protobuf:"zigzag64,1,opt,name=unused,proto3" json:"unused,omitempty"`
+	Ready         uint64                 `protobuf:"varint,2,opt,name=ready,proto3" json:"ready,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Drained) Reset() {
+	*x = Drained{}
+	mi := &file_edge_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Drained) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Drained) ProtoMessage() {}
+
+func (x *Drained) ProtoReflect() protoreflect.Message {
+	mi := &file_edge_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Drained.ProtoReflect.Descriptor instead.
+func (*Drained) Descriptor() ([]byte, []int) {
+	return file_edge_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Drained) GetUnused() int64 {
+	if x != nil {
+		return x.Unused
+	}
+	return 0
+}
+
+func (x *Drained) GetReady() uint64 {
+	if x != nil {
+		return x.Ready
+	}
+	return 0
+}
+
 type Credit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sub           uint64                 `protobuf:"varint,1,opt,name=sub,proto3" json:"sub,omitempty"`
@@ -981,7 +1164,7 @@ type Credit struct {
 
 func (x *Credit) Reset() {
 	*x = Credit{}
-	mi := &file_edge_proto_msgTypes[12]
+	mi := &file_edge_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -993,7 +1176,7 @@ func (x *Credit) String() string {
 func (*Credit) ProtoMessage() {}
 
 func (x *Credit) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[12]
+	mi := &file_edge_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1006,7 +1189,7 @@ func (x *Credit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credit.ProtoReflect.Descriptor instead.
 func (*Credit) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{12}
+	return file_edge_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Credit) GetSub() uint64 {
@@ -1041,7 +1224,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_edge_proto_msgTypes[13]
+	mi := &file_edge_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1053,7 +1236,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[13]
+	mi := &file_edge_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1066,7 +1249,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{13}
+	return file_edge_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Cancel) GetSub() uint64 {
@@ -1085,7 +1268,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_edge_proto_msgTypes[14]
+	mi := &file_edge_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1097,7 +1280,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[14]
+	mi := &file_edge_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1110,7 +1293,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{14}
+	return file_edge_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Release) GetSub() uint64 {
@@ -1134,6 +1317,7 @@ type ConsumeEvent struct {
 	//	*ConsumeEvent_Attached
 	//	*ConsumeEvent_Active
 	//	*ConsumeEvent_Position
+	//	*ConsumeEvent_Drained
 	Event         isConsumeEvent_Event `protobuf_oneof:"event"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1141,7 +1325,7 @@ type ConsumeEvent struct {
 
 func (x *ConsumeEvent) Reset() {
 	*x = ConsumeEvent{}
-	mi := &file_edge_proto_msgTypes[15]
+	mi := &file_edge_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1153,7 +1337,7 @@ func (x *ConsumeEvent) String() string {
 func (*ConsumeEvent) ProtoMessage() {}
 
 func (x *ConsumeEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[15]
+	mi := &file_edge_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1166,7 +1350,7 @@ func (x *ConsumeEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeEvent.ProtoReflect.Descriptor instead.
 func (*ConsumeEvent) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{15}
+	return file_edge_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ConsumeEvent) GetTerm() uint64 {
@@ -1262,6 +1446,15 @@ func (x *ConsumeEvent) GetPosition() uint64 {
 	return 0
 }
 
+func (x *ConsumeEvent) GetDrained() *Drained {
+	if x != nil {
+		if x, ok := x.Event.(*ConsumeEvent_Drained); ok {
+			return x.Drained
+		}
+	}
+	return nil
+}
+
 type isConsumeEvent_Event interface {
 	isConsumeEvent_Event()
 }
@@ -1298,6 +1491,10 @@ type ConsumeEvent_Position struct {
 	Position uint64 `protobuf:"varint,10,opt,name=position,proto3,oneof"` // broker/leader's Position; only for a subscription that filters or browses
 }
 
+type ConsumeEvent_Drained struct {
+	Drained *Drained `protobuf:"bytes,11,opt,name=drained,proto3,oneof"`
+}
+
 func (*ConsumeEvent_Deliveries) isConsumeEvent_Event() {}
 
 func (*ConsumeEvent_Subscribed) isConsumeEvent_Event() {}
@@ -1314,6 +1511,8 @@ func (*ConsumeEvent_Active) isConsumeEvent_Event() {}
 
 func (*ConsumeEvent_Position) isConsumeEvent_Event() {}
 
+func (*ConsumeEvent_Drained) isConsumeEvent_Event() {}
+
 type Subscribed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Outcome       *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
@@ -1325,7 +1524,7 @@ type Subscribed struct {
 
 func (x *Subscribed) Reset() {
 	*x = Subscribed{}
-	mi := &file_edge_proto_msgTypes[16]
+	mi := &file_edge_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1337,7 +1536,7 @@ func (x *Subscribed) String() string {
 func (*Subscribed) ProtoMessage() {}
 
 func (x *Subscribed) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[16]
+	mi := &file_edge_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1350,7 +1549,7 @@ func (x *Subscribed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscribed.ProtoReflect.Descriptor instead.
 func (*Subscribed) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{16}
+	return file_edge_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Subscribed) GetOutcome() *Outcome {
@@ -1385,7 +1584,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_edge_proto_msgTypes[17]
+	mi := &file_edge_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1397,7 +1596,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[17]
+	mi := &file_edge_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1410,7 +1609,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{17}
+	return file_edge_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Outcome) GetCode() uint32 {
@@ -1438,7 +1637,7 @@ type GotMessage struct {
 
 func (x *GotMessage) Reset() {
 	*x = GotMessage{}
-	mi := &file_edge_proto_msgTypes[18]
+	mi := &file_edge_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1450,7 +1649,7 @@ func (x *GotMessage) String() string {
 func (*GotMessage) ProtoMessage() {}
 
 func (x *GotMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[18]
+	mi := &file_edge_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1463,7 +1662,7 @@ func (x *GotMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GotMessage.ProtoReflect.Descriptor instead.
 func (*GotMessage) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{18}
+	return file_edge_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GotMessage) GetOutcome() *Outcome {
@@ -1515,7 +1714,7 @@ type CallRequest struct {
 
 func (x *CallRequest) Reset() {
 	*x = CallRequest{}
-	mi := &file_edge_proto_msgTypes[19]
+	mi := &file_edge_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1527,7 +1726,7 @@ func (x *CallRequest) String() string {
 func (*CallRequest) ProtoMessage() {}
 
 func (x *CallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[19]
+	mi := &file_edge_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1540,7 +1739,7 @@ func (x *CallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallRequest.ProtoReflect.Descriptor instead.
 func (*CallRequest) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{19}
+	return file_edge_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CallRequest) GetGroup() uint64 {
@@ -1776,7 +1975,7 @@ type BrowseCall struct {
 
 func (x *BrowseCall) Reset() {
 	*x = BrowseCall{}
-	mi := &file_edge_proto_msgTypes[20]
+	mi := &file_edge_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1788,7 +1987,7 @@ func (x *BrowseCall) String() string {
 func (*BrowseCall) ProtoMessage() {}
 
 func (x *BrowseCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[20]
+	mi := &file_edge_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1801,7 +2000,7 @@ func (x *BrowseCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseCall.ProtoReflect.Descriptor instead.
 func (*BrowseCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{20}
+	return file_edge_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *BrowseCall) GetAfter() uint64 {
@@ -1864,7 +2063,7 @@ type Browsed struct {
 
 func (x *Browsed) Reset() {
 	*x = Browsed{}
-	mi := &file_edge_proto_msgTypes[21]
+	mi := &file_edge_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1876,7 +2075,7 @@ func (x *Browsed) String() string {
 func (*Browsed) ProtoMessage() {}
 
 func (x *Browsed) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[21]
+	mi := &file_edge_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1889,7 +2088,7 @@ func (x *Browsed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Browsed.ProtoReflect.Descriptor instead.
 func (*Browsed) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{21}
+	return file_edge_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Browsed) GetNumber() uint64 {
@@ -1973,7 +2172,7 @@ type OperateCall struct {
 
 func (x *OperateCall) Reset() {
 	*x = OperateCall{}
-	mi := &file_edge_proto_msgTypes[22]
+	mi := &file_edge_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1985,7 +2184,7 @@ func (x *OperateCall) String() string {
 func (*OperateCall) ProtoMessage() {}
 
 func (x *OperateCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[22]
+	mi := &file_edge_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1998,7 +2197,7 @@ func (x *OperateCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperateCall.ProtoReflect.Descriptor instead.
 func (*OperateCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{22}
+	return file_edge_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *OperateCall) GetNumbers() []uint64 {
@@ -2035,7 +2234,7 @@ type ListScheduledCall struct {
 
 func (x *ListScheduledCall) Reset() {
 	*x = ListScheduledCall{}
-	mi := &file_edge_proto_msgTypes[23]
+	mi := &file_edge_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2047,7 +2246,7 @@ func (x *ListScheduledCall) String() string {
 func (*ListScheduledCall) ProtoMessage() {}
 
 func (x *ListScheduledCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[23]
+	mi := &file_edge_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2060,7 +2259,7 @@ func (x *ListScheduledCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListScheduledCall.ProtoReflect.Descriptor instead.
 func (*ListScheduledCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{23}
+	return file_edge_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListScheduledCall) GetAfterDue() int64 {
@@ -2105,7 +2304,7 @@ type ChangeScheduledCall struct {
 
 func (x *ChangeScheduledCall) Reset() {
 	*x = ChangeScheduledCall{}
-	mi := &file_edge_proto_msgTypes[24]
+	mi := &file_edge_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2117,7 +2316,7 @@ func (x *ChangeScheduledCall) String() string {
 func (*ChangeScheduledCall) ProtoMessage() {}
 
 func (x *ChangeScheduledCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[24]
+	mi := &file_edge_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2130,7 +2329,7 @@ func (x *ChangeScheduledCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduledCall.ProtoReflect.Descriptor instead.
 func (*ChangeScheduledCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{24}
+	return file_edge_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ChangeScheduledCall) GetMessageId() []byte {
@@ -2181,7 +2380,7 @@ type Destination struct {
 
 func (x *Destination) Reset() {
 	*x = Destination{}
-	mi := &file_edge_proto_msgTypes[25]
+	mi := &file_edge_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2193,7 +2392,7 @@ func (x *Destination) String() string {
 func (*Destination) ProtoMessage() {}
 
 func (x *Destination) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[25]
+	mi := &file_edge_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2206,7 +2405,7 @@ func (x *Destination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Destination.ProtoReflect.Descriptor instead.
 func (*Destination) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{25}
+	return file_edge_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Destination) GetQueue() string {
@@ -2255,7 +2454,7 @@ type SealCall struct {
 
 func (x *SealCall) Reset() {
 	*x = SealCall{}
-	mi := &file_edge_proto_msgTypes[26]
+	mi := &file_edge_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2267,7 +2466,7 @@ func (x *SealCall) String() string {
 func (*SealCall) ProtoMessage() {}
 
 func (x *SealCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[26]
+	mi := &file_edge_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2280,7 +2479,7 @@ func (x *SealCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealCall.ProtoReflect.Descriptor instead.
 func (*SealCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{26}
+	return file_edge_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SealCall) GetIfUnused() bool {
@@ -2328,7 +2527,7 @@ type CallReply struct {
 
 func (x *CallReply) Reset() {
 	*x = CallReply{}
-	mi := &file_edge_proto_msgTypes[27]
+	mi := &file_edge_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2340,7 +2539,7 @@ func (x *CallReply) String() string {
 func (*CallReply) ProtoMessage() {}
 
 func (x *CallReply) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[27]
+	mi := &file_edge_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2353,7 +2552,7 @@ func (x *CallReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallReply.ProtoReflect.Descriptor instead.
 func (*CallReply) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{27}
+	return file_edge_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CallReply) GetOutcome() *Outcome {
@@ -2482,7 +2681,7 @@ type RestoreStatus struct {
 
 func (x *RestoreStatus) Reset() {
 	*x = RestoreStatus{}
-	mi := &file_edge_proto_msgTypes[28]
+	mi := &file_edge_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2494,7 +2693,7 @@ func (x *RestoreStatus) String() string {
 func (*RestoreStatus) ProtoMessage() {}
 
 func (x *RestoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[28]
+	mi := &file_edge_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2507,7 +2706,7 @@ func (x *RestoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreStatus.ProtoReflect.Descriptor instead.
 func (*RestoreStatus) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{28}
+	return file_edge_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RestoreStatus) GetBackup() uint64 {
@@ -2555,7 +2754,7 @@ type AnnounceRequest struct {
 
 func (x *AnnounceRequest) Reset() {
 	*x = AnnounceRequest{}
-	mi := &file_edge_proto_msgTypes[29]
+	mi := &file_edge_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2567,7 +2766,7 @@ func (x *AnnounceRequest) String() string {
 func (*AnnounceRequest) ProtoMessage() {}
 
 func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[29]
+	mi := &file_edge_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2580,7 +2779,7 @@ func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceRequest) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{29}
+	return file_edge_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AnnounceRequest) GetGroup() uint64 {
@@ -2606,7 +2805,7 @@ type AnnounceReply struct {
 
 func (x *AnnounceReply) Reset() {
 	*x = AnnounceReply{}
-	mi := &file_edge_proto_msgTypes[30]
+	mi := &file_edge_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2618,7 +2817,7 @@ func (x *AnnounceReply) String() string {
 func (*AnnounceReply) ProtoMessage() {}
 
 func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[30]
+	mi := &file_edge_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2631,7 +2830,7 @@ func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceReply.ProtoReflect.Descriptor instead.
 func (*AnnounceReply) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{30}
+	return file_edge_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AnnounceReply) GetAttached() bool {
@@ -2650,7 +2849,7 @@ type LeaderRequest struct {
 
 func (x *LeaderRequest) Reset() {
 	*x = LeaderRequest{}
-	mi := &file_edge_proto_msgTypes[31]
+	mi := &file_edge_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2662,7 +2861,7 @@ func (x *LeaderRequest) String() string {
 func (*LeaderRequest) ProtoMessage() {}
 
 func (x *LeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[31]
+	mi := &file_edge_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2675,7 +2874,7 @@ func (x *LeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderRequest.ProtoReflect.Descriptor instead.
 func (*LeaderRequest) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{31}
+	return file_edge_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LeaderRequest) GetGroup() uint64 {
@@ -2694,7 +2893,7 @@ type LeaderReply struct {
 
 func (x *LeaderReply) Reset() {
 	*x = LeaderReply{}
-	mi := &file_edge_proto_msgTypes[32]
+	mi := &file_edge_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2706,7 +2905,7 @@ func (x *LeaderReply) String() string {
 func (*LeaderReply) ProtoMessage() {}
 
 func (x *LeaderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[32]
+	mi := &file_edge_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2719,7 +2918,7 @@ func (x *LeaderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderReply.ProtoReflect.Descriptor instead.
 func (*LeaderReply) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{32}
+	return file_edge_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LeaderReply) GetLeader() string {
@@ -2767,7 +2966,7 @@ const file_edge_proto_rawDesc = "" +
 	"\x06values\x18\x01 \x03(\fR\x06values\x12\x1e\n" +
 	"\n" +
 	"unfiltered\x18\x02 \x01(\bR\n" +
-	"unfiltered\"\xb6\x03\n" +
+	"unfiltered\"\xe0\x03\n" +
 	"\x0eConsumeRequest\x12+\n" +
 	"\x06attach\x18\x01 \x01(\v2\x11.warren.v1.AttachH\x00R\x06attach\x124\n" +
 	"\tsubscribe\x18\x02 \x01(\v2\x14.warren.v1.SubscribeH\x00R\tsubscribe\x12+\n" +
@@ -2777,7 +2976,9 @@ const file_edge_proto_rawDesc = "" +
 	"\x06settle\x18\x06 \x01(\v2\x11.warren.v1.SettleH\x00R\x06settle\x12+\n" +
 	"\x06credit\x18\a \x01(\v2\x11.warren.v1.CreditH\x00R\x06credit\x12+\n" +
 	"\x06cancel\x18\b \x01(\v2\x11.warren.v1.CancelH\x00R\x06cancel\x12.\n" +
-	"\arelease\x18\t \x01(\v2\x12.warren.v1.ReleaseH\x00R\areleaseB\t\n" +
+	"\arelease\x18\t \x01(\v2\x12.warren.v1.ReleaseH\x00R\arelease\x12(\n" +
+	"\x05drain\x18\n" +
+	" \x01(\v2\x10.warren.v1.DrainH\x00R\x05drainB\t\n" +
 	"\arequest\"\x1e\n" +
 	"\x06Attach\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\"d\n" +
@@ -2797,13 +2998,25 @@ const file_edge_proto_rawDesc = "" +
 	"\x03Get\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x15\n" +
-	"\x06no_ack\x18\x03 \x01(\bR\x05noAck\"\x87\x01\n" +
+	"\x06no_ack\x18\x03 \x01(\bR\x05noAck\"\xc4\x01\n" +
 	"\x06Settle\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x16\n" +
 	"\x06number\x18\x03 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06answer\x18\x04 \x01(\rR\x06answer\x12%\n" +
-	"\x05spans\x18\x05 \x03(\v2\x0f.warren.v1.SpanR\x05spans\"L\n" +
+	"\x05spans\x18\x05 \x03(\v2\x0f.warren.v1.SpanR\x05spans\x12;\n" +
+	"\fmodification\x18\x06 \x01(\v2\x17.warren.v1.ModificationR\fmodification\"O\n" +
+	"\fModification\x12 \n" +
+	"\vannotations\x18\x01 \x01(\fR\vannotations\x12\x1d\n" +
+	"\n" +
+	"not_before\x18\x02 \x01(\x12R\tnotBefore\":\n" +
+	"\x05Drain\x12\x10\n" +
+	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x1f\n" +
+	"\vkeep_credit\x18\x02 \x01(\bR\n" +
+	"keepCredit\"7\n" +
+	"\aDrained\x12\x16\n" +
+	"\x06unused\x18\x01 \x01(\x12R\x06unused\x12\x14\n" +
+	"\x05ready\x18\x02 \x01(\x04R\x05ready\"L\n" +
 	"\x06Credit\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x12R\bmessages\x12\x14\n" +
@@ -2811,7 +3024,7 @@ const file_edge_proto_rawDesc = "" +
 	"\x06Cancel\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\x1b\n" +
 	"\aRelease\x12\x10\n" +
-	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\xe9\x02\n" +
+	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\x99\x03\n" +
 	"\fConsumeEvent\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03sub\x18\x02 \x01(\x04R\x03sub\x12 \n" +
@@ -2827,7 +3040,8 @@ const file_edge_proto_rawDesc = "" +
 	"\battached\x18\b \x01(\bH\x00R\battached\x12\x18\n" +
 	"\x06active\x18\t \x01(\bH\x00R\x06active\x12\x1c\n" +
 	"\bposition\x18\n" +
-	" \x01(\x04H\x00R\bpositionB\a\n" +
+	" \x01(\x04H\x00R\bposition\x12.\n" +
+	"\adrained\x18\v \x01(\v2\x12.warren.v1.DrainedH\x00R\adrainedB\a\n" +
 	"\x05event\"f\n" +
 	"\n" +
 	"Subscribed\x12,\n" +
@@ -2963,7 +3177,7 @@ func file_edge_proto_rawDescGZIP() []byte {
 	return file_edge_proto_rawDescData
 }
 
-var file_edge_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_edge_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_edge_proto_goTypes = []any{
 	(*PublishRequest)(nil),      // 0: warren.v1.PublishRequest
 	(*PublishReply)(nil),        // 1: warren.v1.PublishReply
@@ -2977,27 +3191,30 @@ var file_edge_proto_goTypes = []any{
 	(*Resumed)(nil),             // 9: warren.v1.Resumed
 	(*Get)(nil),                 // 10: warren.v1.Get
 	(*Settle)(nil),              // 11: warren.v1.Settle
-	(*Credit)(nil),              // 12: warren.v1.Credit
-	(*Cancel)(nil),              // 13: warren.v1.Cancel
-	(*Release)(nil),             // 14: warren.v1.Release
-	(*ConsumeEvent)(nil),        // 15: warren.v1.ConsumeEvent
-	(*Subscribed)(nil),          // 16: warren.v1.Subscribed
-	(*Outcome)(nil),             // 17: warren.v1.Outcome
-	(*GotMessage)(nil),          // 18: warren.v1.GotMessage
-	(*CallRequest)(nil),         // 19: warren.v1.CallRequest
-	(*BrowseCall)(nil),          // 20: warren.v1.BrowseCall
-	(*Browsed)(nil),             // 21: warren.v1.Browsed
-	(*OperateCall)(nil),         // 22: warren.v1.OperateCall
-	(*ListScheduledCall)(nil),   // 23: warren.v1.ListScheduledCall
-	(*ChangeScheduledCall)(nil), // 24: warren.v1.ChangeScheduledCall
-	(*Destination)(nil),         // 25: warren.v1.Destination
-	(*SealCall)(nil),            // 26: warren.v1.SealCall
-	(*CallReply)(nil),           // 27: warren.v1.CallReply
-	(*RestoreStatus)(nil),       // 28: warren.v1.RestoreStatus
-	(*AnnounceRequest)(nil),     // 29: warren.v1.AnnounceRequest
-	(*AnnounceReply)(nil),       // 30: warren.v1.AnnounceReply
-	(*LeaderRequest)(nil),       // 31: warren.v1.LeaderRequest
-	(*LeaderReply)(nil),         // 32: warren.v1.LeaderReply
+	(*Modification)(nil),        // 12: warren.v1.Modification
+	(*Drain)(nil),               // 13: warren.v1.Drain
+	(*Drained)(nil),             // 14: warren.v1.Drained
+	(*Credit)(nil),              // 15: warren.v1.Credit
+	(*Cancel)(nil),              // 16: warren.v1.Cancel
+	(*Release)(nil),             // 17: warren.v1.Release
+	(*ConsumeEvent)(nil),        // 18: warren.v1.ConsumeEvent
+	(*Subscribed)(nil),          // 19: warren.v1.Subscribed
+	(*Outcome)(nil),             // 20: warren.v1.Outcome
+	(*GotMessage)(nil),          // 21: warren.v1.GotMessage
+	(*CallRequest)(nil),         // 22: warren.v1.CallRequest
+	(*BrowseCall)(nil),          // 23: warren.v1.BrowseCall
+	(*Browsed)(nil),             // 24: warren.v1.Browsed
+	(*OperateCall)(nil),         // 25: warren.v1.OperateCall
+	(*ListScheduledCall)(nil),   // 26: warren.v1.ListScheduledCall
+	(*ChangeScheduledCall)(nil), // 27: warren.v1.ChangeScheduledCall
+	(*Destination)(nil),         // 28: warren.v1.Destination
+	(*SealCall)(nil),            // 29: warren.v1.SealCall
+	(*CallReply)(nil),           // 30: warren.v1.CallReply
+	(*RestoreStatus)(nil),       // 31: warren.v1.RestoreStatus
+	(*AnnounceRequest)(nil),     // 32: warren.v1.AnnounceRequest
+	(*AnnounceReply)(nil),       // 33: warren.v1.AnnounceReply
+	(*LeaderRequest)(nil),       // 34: warren.v1.LeaderRequest
+	(*LeaderReply)(nil),         // 35: warren.v1.LeaderReply
 }
 var file_edge_proto_depIdxs = []int32{
 	4,  // 0: warren.v1.Consumer.stream_filter:type_name -> warren.v1.StreamFilter
@@ -3007,42 +3224,45 @@ var file_edge_proto_depIdxs = []int32{
 	9,  // 4: warren.v1.ConsumeRequest.resumed:type_name -> warren.v1.Resumed
 	10, // 5: warren.v1.ConsumeRequest.get:type_name -> warren.v1.Get
 	11, // 6: warren.v1.ConsumeRequest.settle:type_name -> warren.v1.Settle
-	12, // 7: warren.v1.ConsumeRequest.credit:type_name -> warren.v1.Credit
-	13, // 8: warren.v1.ConsumeRequest.cancel:type_name -> warren.v1.Cancel
-	14, // 9: warren.v1.ConsumeRequest.release:type_name -> warren.v1.Release
-	3,  // 10: warren.v1.Subscribe.consumer:type_name -> warren.v1.Consumer
-	3,  // 11: warren.v1.Resume.consumer:type_name -> warren.v1.Consumer
-	2,  // 12: warren.v1.Resume.held:type_name -> warren.v1.Span
-	2,  // 13: warren.v1.Settle.spans:type_name -> warren.v1.Span
-	16, // 14: warren.v1.ConsumeEvent.subscribed:type_name -> warren.v1.Subscribed
-	18, // 15: warren.v1.ConsumeEvent.got:type_name -> warren.v1.GotMessage
-	17, // 16: warren.v1.ConsumeEvent.cancelled:type_name -> warren.v1.Outcome
-	17, // 17: warren.v1.Subscribed.outcome:type_name -> warren.v1.Outcome
-	17, // 18: warren.v1.GotMessage.outcome:type_name -> warren.v1.Outcome
-	26, // 19: warren.v1.CallRequest.seal:type_name -> warren.v1.SealCall
-	20, // 20: warren.v1.CallRequest.browse:type_name -> warren.v1.BrowseCall
-	22, // 21: warren.v1.CallRequest.operate:type_name -> warren.v1.OperateCall
-	23, // 22: warren.v1.CallRequest.list_scheduled:type_name -> warren.v1.ListScheduledCall
-	24, // 23: warren.v1.CallRequest.change_scheduled:type_name -> warren.v1.ChangeScheduledCall
-	25, // 24: warren.v1.OperateCall.to:type_name -> warren.v1.Destination
-	17, // 25: warren.v1.CallReply.outcome:type_name -> warren.v1.Outcome
-	21, // 26: warren.v1.CallReply.browsed:type_name -> warren.v1.Browsed
-	28, // 27: warren.v1.CallReply.restore_status:type_name -> warren.v1.RestoreStatus
-	0,  // 28: warren.v1.Edge.Publish:input_type -> warren.v1.PublishRequest
-	5,  // 29: warren.v1.Edge.Consume:input_type -> warren.v1.ConsumeRequest
-	19, // 30: warren.v1.Edge.Call:input_type -> warren.v1.CallRequest
-	29, // 31: warren.v1.Edge.Announce:input_type -> warren.v1.AnnounceRequest
-	31, // 32: warren.v1.Edge.Leader:input_type -> warren.v1.LeaderRequest
-	1,  // 33: warren.v1.Edge.Publish:output_type -> warren.v1.PublishReply
-	15, // 34: warren.v1.Edge.Consume:output_type -> warren.v1.ConsumeEvent
-	27, // 35: warren.v1.Edge.Call:output_type -> warren.v1.CallReply
-	30, // 36: warren.v1.Edge.Announce:output_type -> warren.v1.AnnounceReply
-	32, // 37: warren.v1.Edge.Leader:output_type -> warren.v1.LeaderReply
-	33, // [33:38] is the sub-list for method output_type
-	28, // [28:33] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	15, // 7: warren.v1.ConsumeRequest.credit:type_name -> warren.v1.Credit
+	16, // 8: warren.v1.ConsumeRequest.cancel:type_name -> warren.v1.Cancel
+	17, // 9: warren.v1.ConsumeRequest.release:type_name -> warren.v1.Release
+	13, // 10: warren.v1.ConsumeRequest.drain:type_name -> warren.v1.Drain
+	3,  // 11: warren.v1.Subscribe.consumer:type_name -> warren.v1.Consumer
+	3,  // 12: warren.v1.Resume.consumer:type_name -> warren.v1.Consumer
+	2,  // 13: warren.v1.Resume.held:type_name -> warren.v1.Span
+	2,  // 14: warren.v1.Settle.spans:type_name -> warren.v1.Span
+	12, // 15: warren.v1.Settle.modification:type_name -> warren.v1.Modification
+	19, // 16: warren.v1.ConsumeEvent.subscribed:type_name -> warren.v1.Subscribed
+	21, // 17: warren.v1.ConsumeEvent.got:type_name -> warren.v1.GotMessage
+	20, // 18: warren.v1.ConsumeEvent.cancelled:type_name -> warren.v1.Outcome
+	14, // 19: warren.v1.ConsumeEvent.drained:type_name -> warren.v1.Drained
+	20, // 20: warren.v1.Subscribed.outcome:type_name -> warren.v1.Outcome
+	20, // 21: warren.v1.GotMessage.outcome:type_name -> warren.v1.Outcome
+	29, // 22: warren.v1.CallRequest.seal:type_name -> warren.v1.SealCall
+	23, // 23: warren.v1.CallRequest.browse:type_name -> warren.v1.BrowseCall
+	25, // 24: warren.v1.CallRequest.operate:type_name -> warren.v1.OperateCall
+	26, // 25: warren.v1.CallRequest.list_scheduled:type_name -> warren.v1.ListScheduledCall
+	27, // 26: warren.v1.CallRequest.change_scheduled:type_name -> warren.v1.ChangeScheduledCall
+	28, // 27: warren.v1.OperateCall.to:type_name -> warren.v1.Destination
+	20, // 28: warren.v1.CallReply.outcome:type_name -> warren.v1.Outcome
+	24, // 29: warren.v1.CallReply.browsed:type_name -> warren.v1.Browsed
+	31, // 30: warren.v1.CallReply.restore_status:type_name -> warren.v1.RestoreStatus
+	0,  // 31: warren.v1.Edge.Publish:input_type -> warren.v1.PublishRequest
+	5,  // 32: warren.v1.Edge.Consume:input_type -> warren.v1.ConsumeRequest
+	22, // 33: warren.v1.Edge.Call:input_type -> warren.v1.CallRequest
+	32, // 34: warren.v1.Edge.Announce:input_type -> warren.v1.AnnounceRequest
+	34, // 35: warren.v1.Edge.Leader:input_type -> warren.v1.LeaderRequest
+	1,  // 36: warren.v1.Edge.Publish:output_type -> warren.v1.PublishReply
+	18, // 37: warren.v1.Edge.Consume:output_type -> warren.v1.ConsumeEvent
+	30, // 38: warren.v1.Edge.Call:output_type -> warren.v1.CallReply
+	33, // 39: warren.v1.Edge.Announce:output_type -> warren.v1.AnnounceReply
+	35, // 40: warren.v1.Edge.Leader:output_type -> warren.v1.LeaderReply
+	36, // [36:41] is the sub-list for method output_type
+	31, // [31:36] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_edge_proto_init() }
@@ -3060,8 +3280,9 @@ func file_edge_proto_init() {
 		(*ConsumeRequest_Credit)(nil),
 		(*ConsumeRequest_Cancel)(nil),
 		(*ConsumeRequest_Release)(nil),
+		(*ConsumeRequest_Drain)(nil),
 	}
-	file_edge_proto_msgTypes[15].OneofWrappers = []any{
+	file_edge_proto_msgTypes[18].OneofWrappers = []any{
 		(*ConsumeEvent_Deliveries)(nil),
 		(*ConsumeEvent_Subscribed)(nil),
 		(*ConsumeEvent_Got)(nil),
@@ -3070,8 +3291,9 @@ func file_edge_proto_init() {
 		(*ConsumeEvent_Attached)(nil),
 		(*ConsumeEvent_Active)(nil),
 		(*ConsumeEvent_Position)(nil),
+		(*ConsumeEvent_Drained)(nil),
 	}
-	file_edge_proto_msgTypes[19].OneofWrappers = []any{
+	file_edge_proto_msgTypes[22].OneofWrappers = []any{
 		(*CallRequest_Counts)(nil),
 		(*CallRequest_Purge)(nil),
 		(*CallRequest_Seal)(nil),
@@ -3091,7 +3313,7 @@ func file_edge_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_edge_proto_rawDesc), len(file_edge_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   33,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,8 @@ type Receipt struct {
 	// MayFail: the publisher hears of a failure and can try again. The message may then fail where nobody answers for
 	// its queue; others wait until somebody does.
 	MayFail bool
+	// Admitted says that the publisher has already waited for capacity, so the publish must not block.
+	Admitted bool
 }
 
 // Hearer hears of publishes by their tags: with nil when they are committed and applied in every group, with an error
@@ -47,7 +49,7 @@ func (r Receipt) Split(publishes int) Receipt {
 	}
 	p := &parts{whole: r.Confirms, tag: [1]uint64{r.Tag}}
 	p.left.Store(int32(publishes))
-	return Receipt{Confirms: p, Tag: r.Tag, MayFail: r.MayFail}
+	return Receipt{Confirms: p, Tag: r.Tag, MayFail: r.MayFail, Admitted: r.Admitted}
 }
 
 // parts waits for the publishes of one message.

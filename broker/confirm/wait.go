@@ -51,6 +51,9 @@ func (w *Wait) Begin(since *time.Time) {
 	w.since.Store(since)
 }
 
+// Mark is like Begin without calling First, so any goroutine may call it.
+func (w *Wait) Mark(since *time.Time) { w.since.Store(since) }
+
 // End notes that it goes on.
 func (w *Wait) End() {
 	if w == nil {

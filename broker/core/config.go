@@ -20,6 +20,7 @@ import (
 // replaced by the defaults in the comments.
 type Config struct {
 	Publisher     Publisher
+	Capacity      Capacity // of Publisher; nil: it never blocks
 	Definitions   Definitions
 	Queues        Queues
 	Authenticator Authenticator

@@ -50,6 +50,9 @@ type Consumer struct {
 	written int64       // bytes that are not given back as credit yet
 	timer   *time.Timer // for the oldest unacknowledged delivery
 	timing  bool
+
+	credit      int                          // with ExplicitCredit: how many more deliveries the sink may get
+	annotations map[uint64]queue.Annotations // by tag; see keepAnnotations
 }
 
 // Consume subscribes to a queue. Nothing reaches the sink before Start.
@@ -62,7 +65,9 @@ func (s *Session) Consume(ctx context.Context, name string, o ConsumeOptions, si
 		return nil, err
 	}
 	k := &Consumer{Subscriber: subscriber, sink: sink, granted: -1}
-	if !k.NoAck {
+	if k.ExplicitCredit {
+		k.granted = 0
+	} else if !k.NoAck {
 		k.granted = k.Credit(0)
 	}
 	if _, err := k.Subscribe(ctx, k.granted, k.Window, consumerEvents{k}); err != nil {
@@ -127,6 +132,9 @@ func (k *Consumer) deliver(ds []leader.Delivery) {
 			k.Intercept(&out[i].Delivery)
 		}
 	}
+	if k.ExplicitCredit {
+		k.spendCredit(len(out))
+	}
 	if !k.NoAck {
 		k.track(out)
 	}
@@ -184,7 +192,7 @@ func (k *Consumer) Close(outcome leader.Answer) Subscription {
 	k.started, k.cancelErr = true, ErrSessionStopped
 	k.events.Unlock()
 	k.mu.Lock()
-	k.unacked = unacked.List[Consumer]{}
+	k.unacked, k.annotations = unacked.List[Consumer]{}, nil
 	if k.timer != nil {
 		k.timer.Stop()
 	}

@@ -25,6 +25,8 @@ func (k *Consumer) discardUnselected(ds []leader.Delivery) (selected []leader.De
 	counters.Skipped.Add(uint64(skipped))
 	switch {
 	case skipped == 0:
+	case k.NoAck && k.ExplicitCredit:
+		k.sub.Credit(skipped, bytes)
 	case k.NoAck:
 		k.sub.Credit(0, bytes)
 	default:

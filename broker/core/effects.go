@@ -77,6 +77,10 @@ func (s *Session) Settle(q queue.ID, sub Subscription, outcome leader.Answer, ra
 		return
 	}
 	sub.Settle(outcome, ranges)
+	s.noteSettlement(q, sub, outcome)
+}
+
+func (s *Session) noteSettlement(q queue.ID, sub Subscription, outcome leader.Answer) {
 	t := &s.settlements
 	if t.latest == nil {
 		t.latest = make(map[queue.ID]Subscription)

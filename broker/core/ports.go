@@ -67,6 +67,13 @@ type Subscription interface {
 	Settled(ctx context.Context) error
 	// Credit adds to the consumer's credit. Negative values reduce it.
 	Credit(messages int, bytes int64)
+	// Modify is like Settle for one delivery that is requeued or rejected with a modification.
+	Modify(outcome leader.Answer, seq uint64, m leader.Modification)
+	// Drain calls done once, in order with the deliveries, when the message credit is used or the queue has nothing
+	// more for the consumer. Unless keepCredit is set, it takes the unused credit back.
+	Drain(keepCredit bool, done func(leader.Drained))
+	// WatchActive calls changed, in order with the deliveries, when the result of Active changes.
+	WatchActive(changed func(active bool))
 	// Cancel stops deliveries: none arrives after it returns. Unacknowledged messages can still be settled.
 	Cancel(ctx context.Context) error
 	// Active is false while another consumer is the queue's single active consumer.

@@ -14,7 +14,14 @@ import (
 func (s *Session) Publish(ctx context.Context, p *Publication, tag uint64) error {
 	s.countPublish(p, tag != 0)
 	s.tracePublish(p)
-	return s.send(ctx, p, s.receipt(tag))
+	r := s.receipt(tag)
+	if w := p.Waiter; w != nil {
+		if r.Admitted = true; w.failed != nil {
+			s.fail(r, w.failed)
+			return nil
+		}
+	}
+	return s.send(ctx, p, r)
 }
 
 // Reject reports a publish that could not be routed as failed, through SessionOptions.Confirms.

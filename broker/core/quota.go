@@ -66,13 +66,19 @@ func (s *Session) awaitQuotas(ctx context.Context, p *Publication) error {
 		}
 	}
 	if q.UserStorageLimited() {
-		if q.owner == 0 {
-			q.owner = queue.OwnerOf(s.c.Info.User)
-		}
-		q.extensions = append(q.extensions[:0], m.Extensions...).AppendOwner(q.owner)
-		m.Extensions = q.extensions
+		s.c.setOwner(m)
 	}
 	return nil
+}
+
+// setOwner makes m count against the stored bytes of the client's user.
+func (c *Client) setOwner(m *queue.Message) {
+	q := &c.quotas
+	if q.owner == 0 {
+		q.owner = queue.OwnerOf(c.Info.User)
+	}
+	q.extensions = append(q.extensions[:0], m.Extensions...).AppendOwner(q.owner)
+	m.Extensions = q.extensions
 }
 
 // waitForQuotas waits until the message is admitted. A client that was told that it is blocked stays blocked until then.

@@ -2,6 +2,7 @@ package core
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/warrenmq/warren/broker/level"
@@ -28,6 +29,8 @@ type Publication struct {
 	FailOnQuota bool
 	// AliasKeys are other spellings of the routing key. They are routed too, without a permission check of their own.
 	AliasKeys []string
+	// Waiter, if set, makes Route fail with ErrWouldWait where Route or Publish would wait.
+	Waiter *Waiter
 
 	// Route is set by Session.Route. Its slices are valid until the session routes again.
 	Route routing.Result
@@ -41,6 +44,13 @@ func (p *Publication) Returned() bool {
 // Route checks a message's permissions and properties in RabbitMQ's order, finds its queues, and waits while
 // a resource alarm or a quota blocks the message. After ErrNoLease the session is still usable: see Reject.
 func (s *Session) Route(ctx context.Context, p *Publication) error {
+	if p.Waiter != nil {
+		return p.Waiter.route(ctx, p)
+	}
+	return s.route(ctx, p)
+}
+
+func (s *Session) route(ctx context.Context, p *Publication) error {
 	c, m := s.c, &p.Message
 	m.Priority, m.HasPriority, m.TTL, m.Blind = p.View.Priority, p.View.HasPriority(), queue.NoTTL, nil
 	if c.cfg.Interceptors.Incoming() {
@@ -55,7 +65,13 @@ func (s *Session) Route(ctx context.Context, p *Publication) error {
 	received := c.requestTime()
 	if !c.cfg.Lease.Covers(received) {
 		s.writable.valid = false // may have been filled without a lease
-		if err := c.awaitPublishLease(ctx, received, p.Reliable); err != nil {
+		var err error
+		if p.Waiter == nil {
+			err = c.awaitPublishLease(ctx, received, p.Reliable)
+		} else if err = p.Waiter.awaitLease(received, p.Reliable); errors.Is(err, ErrWouldWait) {
+			return err
+		}
+		if err != nil {
 			return fmt.Errorf("%w: %w", ErrNoLease, err)
 		}
 	}
@@ -82,6 +98,9 @@ func (s *Session) Route(ctx context.Context, p *Publication) error {
 				return topology.ExchangeNotFound(s.vhost(), m.Exchange)
 			}
 		}
+	}
+	if p.Waiter != nil {
+		return p.Waiter.admit(p)
 	}
 	if err := s.awaitAlarms(ctx, p.Route.Queues, p.FailOnAlarm); err != nil {
 		return err

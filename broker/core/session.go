@@ -41,6 +41,7 @@ type Session struct {
 	settlements   settlements
 	committed     bool // the settlements that follow were applied by a transaction
 	closed        bool
+	waiters       []*Waiter
 	lastConsumers int32 // see countConsumers
 
 	// Used by any goroutine.
@@ -100,6 +101,9 @@ func (s *Session) Close() {
 	s.closed = true
 	s.Stop()
 	s.CloseConsumers(leader.Fail)
+	for len(s.waiters) > 0 {
+		s.waiters[len(s.waiters)-1].Close()
+	}
 	c := s.c
 	c.mu.Lock()
 	c.sessions = without(c.sessions, s)

@@ -107,8 +107,11 @@ func (k *Consumer) track(ds []Delivery) {
 	k.mu.Lock()
 	for i := range ds {
 		k.unacked.Add(ds[i].Tag, ds[i].Seq, k, now)
+		k.keepAnnotations(&ds[i])
 	}
-	k.granted -= len(ds)
+	if !k.ExplicitCredit {
+		k.granted -= len(ds)
+	}
 	if k.Timeout > 0 && !k.timing {
 		k.timing = true
 		if k.timer == nil {
@@ -118,13 +121,17 @@ func (k *Consumer) track(ds []Delivery) {
 		}
 	}
 	k.mu.Unlock()
-	if k.Prefetch == 0 {
+	if k.Prefetch == 0 && !k.ExplicitCredit {
 		k.refill()
 	}
 }
 
 // refill grants the message credit that the consumer lacks.
 func (k *Consumer) refill() {
+	if k.ExplicitCredit {
+		k.syncCredit()
+		return
+	}
 	k.mu.Lock()
 	want := k.Credit(k.unacked.Len())
 	more := want - k.granted

@@ -62,6 +62,9 @@ type ConsumeOptions struct {
 	// DiscardUnselected says that the queue exists only for this subscription, so no other consumer would take the
 	// messages that x-filter does not select. Session.Consume then receives all messages and acknowledges those itself.
 	DiscardUnselected bool
+	// ExplicitCredit makes Session.Consume ignore Prefetch. The consumer starts without message credit, and gets it
+	// only from Consumer.AddCredit. It needs level 3.
+	ExplicitCredit bool
 }
 
 // Subscriber is a validated consumer. The front end manages its credit and its unacknowledged messages.

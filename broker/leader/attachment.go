@@ -109,6 +109,8 @@ func (e *Engine) do(at *attachment, r Request) {
 			s.bytes += r.Bytes
 			e.schedule(s.q)
 		}
+	case Drain:
+		e.requestDrain(at, r)
 	case Cancel:
 		s := at.subs[r.Sub]
 		if s != nil {
@@ -152,6 +154,8 @@ func (at *attachment) waits(e *Engine, r Request) bool {
 func subOf(r Request) uint64 {
 	switch r := r.(type) {
 	case Credit:
+		return r.Sub
+	case Drain:
 		return r.Sub
 	case Cancel:
 		return r.Sub
@@ -291,7 +295,12 @@ func (e *Engine) settle(at *attachment, r Settle) {
 		e.schedule(s.q) // it may have been all that a better one waited for
 	}
 	e.queueUnackedReport(s.q)
-	s.eachUnacked(r.Spans, func(seq uint64) { e.settleDelivery(s.q, s, seq, r.Answer) })
+	s.eachUnacked(r.Spans, func(seq uint64) {
+		if r.Modification != nil {
+			e.modify(s.q, seq, r.Answer, r.Modification)
+		}
+		e.settleDelivery(s.q, s, seq, r.Answer)
+	})
 }
 
 // settleDelivery applies a consumer's outcome to one unacknowledged delivery.

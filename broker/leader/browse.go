@@ -69,7 +69,7 @@ func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, er
 			scanned++
 			m := &page[i]
 			b.After = m.Number
-			if m.Message, _, err = e.cfg.Log.Message(m.Ref); err != nil {
+			if m.Message, _, err = e.readMessage(&m.Item); err != nil {
 				if e.settledMeanwhile(id, m, b.Letters) {
 					continue
 				}

@@ -24,6 +24,9 @@ type controlBatch struct {
 	then     []func()              // done once it is committed
 	toReport map[queue.ID]struct{} // queues whose unacknowledged totals must be reported to the log
 	flights  [][]settling          // settlements of the batches in flight, oldest first
+
+	modifies        []queue.Modify // of messages in settles
+	annotationBytes int            // of modifies
 }
 
 type settleKey struct {
@@ -131,10 +134,13 @@ func (c *controlBatch) submit(command queue.Command, done func(queue.Answer)) {
 
 func (c *controlBatch) empty() bool { return len(c.settles) == 0 && len(c.requests) == 0 }
 
-// commands lists the batch: settlements first, so that what is asked about a
-// queue sees them.
+// commands lists the batch: modifications, then settlements, and last the requests, so that they see the
+// settlements.
 func (c *controlBatch) commands() []queue.Command {
-	cs := make([]queue.Command, 0, len(c.settles)+len(c.requests))
+	cs := make([]queue.Command, 0, len(c.modifies)+len(c.settles)+len(c.requests))
+	for _, m := range c.modifies {
+		cs = append(cs, m)
+	}
 	for i := range c.settles {
 		cs = append(cs, c.settles[i].command())
 	}
@@ -167,7 +173,8 @@ func (e *Engine) flushControl() {
 		return
 	}
 	settles, requests, acked, events, then := c.settles, c.requests, c.acked, c.events, c.then
-	commands := c.commands()
+	commands, modifies := c.commands(), c.modifies
+	c.modifies, c.annotationBytes = nil, 0
 	numbers := make([]uint64, len(acked))
 	for i, at := range acked {
 		numbers[i] = at.number
@@ -183,7 +190,9 @@ func (e *Engine) flushControl() {
 				e.fail(err)
 				return
 			}
+			modified, answers := answers[:len(modifies)], answers[len(modifies):]
 			e.committed(settles, answers)
+			e.modified(modifies, modified)
 			for i, q := range requests {
 				if q.done != nil {
 					q.done(answers[len(settles)+i])
@@ -208,6 +217,9 @@ func (e *Engine) sendDeferred(events []deferred) {
 		if d.s != nil {
 			d.s.deferred--
 			d.s.withheld = withheld && d.s.deferred > 0
+			if len(d.s.q.drains) > 0 {
+				e.schedule(d.s.q)
+			}
 		}
 		if !d.at.attached {
 			continue

@@ -174,7 +174,7 @@ func (e *Engine) sendDeadLetter(q *queueRuntime, m *deadLetterAttempt, retrying 
 		e.sendLater(q, m)
 		return true
 	}
-	message, _, err := e.cfg.Log.Message(m.Ref)
+	message, _, err := e.readMessage(&m.Item)
 	if err != nil {
 		e.logger.Error("cannot read a dead-lettered message from the log", "queue", q.id, "number", m.Number, "error", err)
 		e.fail(err)

@@ -201,7 +201,7 @@ func (e *Engine) handTo(q *queueRuntime, s *sub) (Delivery, bool) {
 		return Delivery{}, false
 	}
 	q.handed = max(q.handed, it.Seq)
-	m, fromDisk, err := e.cfg.Log.Message(it.Ref)
+	m, fromDisk, err := e.readMessage(&it)
 	if err != nil {
 		// A body that cannot be read is never skipped: it stays in its place, and
 		// another replica may have it.

@@ -143,6 +143,8 @@ type Engine struct {
 	err        error
 
 	demandWatches map[queue.ID][]*demandWatch // of federated queues; nil until the first one
+
+	annotationsWarned time.Time // when dropped annotations were last logged
 }
 
 // New makes an engine; Run starts it.
@@ -256,6 +258,7 @@ func (e *Engine) serve(q *queueRuntime) {
 			e.feed(q, q.subs, &q.turn)
 		}
 		e.retain(q)
+		e.finishDrains(q)
 		return
 	}
 	e.retry(q)
@@ -273,6 +276,7 @@ func (e *Engine) serve(q *queueRuntime) {
 	e.scheduleRetries(q)
 	e.queueUnackedReport(q)
 	e.reportDemand(q)
+	e.finishDrains(q)
 }
 
 // later schedules q for processing after d.
@@ -375,7 +379,7 @@ func (e *Engine) dismiss(q *queueRuntime) {
 		delete(s.at.subs, s.id)
 		s.active = false
 	}
-	q.subs, q.gets, q.sole = nil, nil, nil
+	q.subs, q.gets, q.drains, q.sole = nil, nil, nil, nil
 }
 
 // runtimeOf returns the runtime state of a queue, and creates it on first use. It returns nil if the group does

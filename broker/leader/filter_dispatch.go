@@ -28,6 +28,8 @@ type filteredView struct {
 	// left for the current pass
 	budget scanBudget
 	work   int
+
+	scanning bool // the last pass ended before the consumer had seen every message
 }
 
 // openView gives a consumer with a filter its view. old is the subscription that s resumes, or nil.
@@ -155,6 +157,7 @@ func (e *Engine) handToAny(q *queueRuntime, s *sub) (Delivery, bool) {
 // handMatching is handTo for a filtered consumer. If its part of the pass ends first, q gets another pass.
 func (e *Engine) handMatching(q *queueRuntime, s *sub) (d Delivery, ok bool) {
 	v := s.view
+	v.scanning = false
 	evaluated, skipped := 0, 0
 	defer func() { e.countFiltered(q, evaluated, skipped) }()
 	for !v.budget.spent() && v.work > 0 && e.sortView(q, v) {
@@ -187,6 +190,7 @@ func (e *Engine) handMatching(q *queueRuntime, s *sub) (d Delivery, ok bool) {
 		v.pass(it.Seq)
 		v.budget.skip(size)
 	}
+	v.scanning = true
 	e.continueScan(q)
 	return d, false
 }

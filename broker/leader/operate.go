@@ -128,7 +128,7 @@ func (o *operation) take(q *queueRuntime, seq uint64) {
 		q.gone[seq] = false // nobody gets it before that is committed
 		o.e.kill(q, acked, it)
 	default:
-		sent := o.send(q, Dead{}, it.Ref, func(bytes int) { q.setAside(it, bytes) }, func(err error) { o.moved(it, err) })
+		sent := o.send(q, Dead{}, &it, func(bytes int) { q.setAside(it, bytes) }, func(err error) { o.moved(it, err) })
 		if waits && !sent {
 			q.retries.until[seq] = until
 		}
@@ -166,12 +166,12 @@ func (o *operation) takeDeadLetter(q *queueRuntime, number uint64) {
 		end(nil)
 		return
 	}
-	o.send(q, Dead{Reason: dead.Reason, Died: dead.Died}, dead.Ref, begin, end)
+	o.send(q, Dead{Reason: dead.Reason, Died: dead.Died}, &dead.Item, begin, end)
 }
 
 // send passes a message on, if it can be read; then hears on the engine's goroutine what became of it.
-func (o *operation) send(q *queueRuntime, d Dead, ref queue.Ref, begin func(bytes int), then func(error)) (sent bool) {
-	m, _, err := o.e.cfg.Log.Message(ref)
+func (o *operation) send(q *queueRuntime, d Dead, it *queue.Item, begin func(bytes int), then func(error)) (sent bool) {
+	m, _, err := o.e.readMessage(it)
 	if err != nil {
 		o.fail(err)
 		return false

@@ -272,6 +272,8 @@ type Settle struct {
 	Number uint64
 	Answer Answer
 	Spans  []Span
+
+	Modification *Modification // of each of the deliveries; nil: none
 }
 
 // Credit lets Sub have that much more, or less where it is negative.

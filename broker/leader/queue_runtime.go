@@ -40,6 +40,7 @@ type queueRuntime struct {
 	had    bool   // has had a consumer
 
 	browsers *browsers // nil if there are none
+	drains   []pendingDrain
 
 	groups    *grouping // nil without message groups
 	filtered  int       // how many of subs have a filter

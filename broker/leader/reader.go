@@ -196,7 +196,7 @@ func (e *Engine) itemsAt(q *queueRuntime, s *sub, items []queue.Item) []queue.It
 
 // readItem reads one message. ok is false if it was removed after it was looked up.
 func (e *Engine) readItem(q *queueRuntime, it *queue.Item) (d Delivery, ok bool, err error) {
-	m, fromDisk, err := e.cfg.Log.Message(it.Ref)
+	m, fromDisk, err := e.readMessage(it)
 	if fromDisk {
 		e.countRead(q)
 	}

@@ -117,7 +117,7 @@ func (q *queueRuntime) ending(seq uint64) bool {
 func (e *Engine) load(q *queueRuntime, it *queue.Item, m *queue.Message) bool {
 	var fromDisk bool
 	var err error
-	if *m, fromDisk, err = e.cfg.Log.Message(it.Ref); err != nil {
+	if *m, fromDisk, err = e.readMessage(it); err != nil {
 		e.logger.Error("cannot read a message from the log", "queue", q.id, "seq", it.Seq, "error", err)
 		e.fail(err)
 		return false

@@ -3,6 +3,7 @@ package queue
 import (
 	"cmp"
 	"iter"
+	"maps"
 	"slices"
 )
 
@@ -20,6 +21,7 @@ type Capture struct {
 	queued, dead []encodedChunk
 	schedule     *schedule
 	completed    []DeadLetter
+	modified     modifications
 }
 
 // encodedChunk holds runs in the encoding of a snapshot.
@@ -34,7 +36,7 @@ func (q *Queue) Capture(completed []DeadLetter) *Capture {
 		NextSeq: q.next, Mark: max(q.mark, q.RestoreProgress().delivered), Bytes: q.bytes + q.deadBytes + q.ScheduledBytes(),
 		QueuedCount: q.messages, ScheduledCount: q.Scheduled(), DeadLetterCount: q.dead.messages + uint64(len(completed)),
 		settings: q.settings, queued: q.list.encodeChunks(false), dead: q.dead.encodeChunks(true), completed: completed,
-		restored: q.RestoreProgress(),
+		restored: q.RestoreProgress(), modified: modifications{bySeq: maps.Clone(q.modified.bySeq)},
 	}
 	slices.SortFunc(completed, func(a, b DeadLetter) int { return cmp.Compare(a.Number, b.Number) })
 	if q.schedule != nil {
@@ -86,7 +88,7 @@ func eachEncoded(chunks []encodedChunk, dead bool, visit func(c *chunk, number u
 // Queued yields the ready and unacknowledged messages in order.
 func (c *Capture) Queued() iter.Seq[Item] {
 	return func(yield func(Item) bool) {
-		q := Queue{settings: c.settings, restored: &c.restored}
+		q := Queue{settings: c.settings, restored: &c.restored, modified: c.modified}
 		eachEncoded(c.queued, false, func(runs *chunk, seq uint64) bool {
 			var it Item
 			q.item(&it, runs, 0, seq)
@@ -119,7 +121,7 @@ func (c *Capture) DeadLetters() iter.Seq[DeadLetter] {
 				return
 			}
 		}
-		q := Queue{settings: c.settings}
+		q := Queue{settings: c.settings, modified: c.modified}
 		eachEncoded(c.dead, true, func(runs *chunk, number uint64) bool { return yield(q.deadLetterAt(runs, 0, number)) })
 	}
 }

@@ -27,6 +27,7 @@ import (
 //	trim windows 14, queue u64, exchange u64
 //	tx        15, see tx_encoding.go
 //	restore   16, queue u64, see restore_encoding.go
+//	modify    17, queue u64, see modify.go
 //
 // Ranges are a count u32 and for each range gap u16, extent u16: First less the Last before
 // it, and Last less First. What does not fit stands behind a gap of 0xffff as First u64, Last u64.
@@ -47,6 +48,7 @@ const (
 	tagTrimWindows
 	tagTx
 	tagRestore
+	tagModify
 
 	commandBytes = 1 + 8 // the least
 	rangeBytes   = 4
@@ -106,6 +108,8 @@ func appendCommand(dst []byte, c Command) []byte {
 		return c.append(dst)
 	case Restore:
 		return c.append(appendTag(dst, tagRestore, c.Queue))
+	case Modify:
+		return c.append(appendTag(dst, tagModify, c.Queue))
 	case Renew:
 		return binary.LittleEndian.AppendUint64(appendTag(dst, tagRenew, c.Queue), c.Life)
 	default:
@@ -257,6 +261,8 @@ func (r *reader) command() (Command, error) {
 		c = r.tx(uint64(q))
 	case tagRestore:
 		c = r.restoreCommand(q)
+	case tagModify:
+		c = r.modify(q)
 	case tagRenew:
 		c = Renew{Queue: q, Life: r.u64()}
 		r.bad = r.bad || c.(Renew).Life > maxEpoch

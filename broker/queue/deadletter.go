@@ -75,6 +75,8 @@ func (q *Queue) deadLetterAt(c *chunk, i int, number uint64) DeadLetter {
 	}
 	if !d.refused {
 		letter.Seq = number + d.shift
+		letter.Modification = q.modified.bySeq[letter.Seq]
+		letter.Failed = letter.Modification.failures(letter.Failed)
 	}
 	return letter
 }
@@ -85,6 +87,7 @@ func (q *Queue) kill(m moment, r Range, why Reason, total *removed) {
 	if q.settings.deadLetters(why) {
 		q.runsIn(r, func(c *chunk, i int, first, last uint64) { q.deadLetterRange(m, c, i, first, last, why) })
 	}
+	q.modified.settle(r, q.settings.deadLetters(why))
 	q.list.settle(r, total)
 }
 
@@ -165,7 +168,7 @@ func (q *Queue) overLimit(r Range) (over []Range) {
 		}
 		for seq := first; seq <= last; seq++ {
 			o := uint32(seq - x.base)
-			if uint64(q.failures(x, o)) <= limit || x.settledAt(o) {
+			if uint64(q.modified.bySeq[seq].failures(q.failures(x, o))) <= limit || x.settledAt(o) {
 				continue
 			}
 			if n := len(over); n > 0 && over[n-1].Last == seq-1 {
@@ -182,6 +185,7 @@ func (q *Queue) overLimit(r Range) (over []Range) {
 func (q *Queue) deadLettered(c DeadLettered) uint64 {
 	var total removed
 	for _, r := range c.Ranges {
+		q.removeDeadModifications(r)
 		q.dead.settle(r, &total)
 	}
 	q.deadBytes -= min(total.bytes, q.deadBytes)

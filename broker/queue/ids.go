@@ -156,4 +156,6 @@ type Item struct {
 	Priority  uint8     // at most the queue's MaxPriority; its DefaultPriority when the message names none
 	Delivered bool      // it came from a backup, and may have been delivered before that was made
 	Deadline  time.Time // when its time to live ends, its own or the queue's; zero: never
+
+	Modification *Modification // nil unless a consumer has modified it
 }

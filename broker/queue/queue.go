@@ -30,6 +30,8 @@ type Queue struct {
 
 	restored *RestoreProgress // nil if it was never restored from a backup
 
+	modified modifications
+
 	place           int    // in State.holding, from 1; 0: it is not there
 	touched         uint64 // the Apply that touched it last
 	deadLetterApply uint64 // the last Apply that dead-lettered messages
@@ -114,11 +116,12 @@ func (q *Queue) item(it *Item, c *chunk, i int, seq uint64) {
 	if q.settings.Stream {
 		return // what its messages brought along before that was known means nothing
 	}
+	it.Modification = q.modified.bySeq[seq]
 	it.Delivered = q.restored != nil && seq <= q.restored.delivered
 	if x := c.extra(i); x != nil {
 		o, d := uint32(seq-x.base), x.detail()
 		it.Returned = x.returned.get(o)
-		it.Failed = q.failures(x, o)
+		it.Failed = it.Modification.failures(q.failures(x, o))
 		priority = d.priorities.get(o)
 		ttl = d.ttls.get(o)
 	}

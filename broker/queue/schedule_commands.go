@@ -149,7 +149,7 @@ func (c Release) applyTo(q *Queue, m moment, l *load) uint64 {
 func (c Redelay) applyTo(q *Queue, m moment, l *load) uint64 {
 	return c.replace(q, m, l, func(seq uint64, size uint32) bool {
 		var total removed
-		if q.list.settle(Range{seq, seq}, &total); total.messages == 0 {
+		if q.remove(Range{seq, seq}, &total); total.messages == 0 {
 			return false
 		}
 		q.spend(uint64(size))

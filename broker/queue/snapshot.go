@@ -17,10 +17,11 @@ import (
 //	version u8 = 1, level uv, then what levels add to the state (tx_encoding.go, trial_nextlevel.go)
 //	sessions uv, by incarnation: incarnation u64, epoch uv, seq uv, batches with refusals uv
 //	batch with refusals: seq uv, ordinals uv, each uv, sealed queues uv, each uv
-//	queues uv, by id: id uv as the step from the one before, settings, flags u8 (1: sealed, 2: producers, 4: windows, 8: schedule, 16: restore),
+//	queues uv, by id: id uv as the step from the one before, settings, flags u8 (1: sealed, 2: producers, 4: windows, 8: schedule, 16: restore, 64: modifications),
 //	    [producers, from level 2: see producers.append], [restore, from level 3: see restore_encoding.go],
 //	    next uv, mark uv, bytes uv, held messages uv, held bytes uv, runs uv, last dead letter uv,
-//	    bytes of dead letters uv, runs of dead letters uv, [flag 32: runs of schedule.owners uv], [schedule, from level 3: see schedule_snapshot.go],
+//	    bytes of dead letters uv, runs of dead letters uv, [modifications, from level 3: see modify.go],
+//	    [flag 32: runs of schedule.owners uv], [schedule, from level 3: see schedule_snapshot.go],
 //	    [deduplication windows, from level 3: see windows.parts]
 //	run: flags u8, index as a step, zigzag uv, appended-at as a step, zigzag uv,
 //	    first uv as the gap behind the run before, ordinal uv, count uv, bytes uv,
@@ -134,6 +135,9 @@ func (q *Queue) appendSnapshot(dst []byte) []byte {
 	if q.restored != nil {
 		flags |= hasRestore
 	}
+	if q.modified.bySeq != nil {
+		flags |= hasModifications
+	}
 	if q.producers == nil {
 		dst = append(dst, flags)
 	} else {
@@ -147,7 +151,7 @@ func (q *Queue) appendSnapshot(dst []byte) []byte {
 	dst = q.list.append(dst, false)
 	dst = binary.AppendUvarint(dst, q.died)
 	dst = binary.AppendUvarint(dst, q.deadBytes)
-	dst = q.dead.append(dst, true)
+	dst = q.modified.append(q.dead.append(dst, true))
 	if q.schedule.hasOwners() {
 		dst = q.schedule.owners.append(dst, false)
 	}
@@ -355,6 +359,10 @@ func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 	if restored {
 		flags &^= hasRestore
 	}
+	modified := flags&hasModifications != 0 && stateLevel >= level.Third
+	if modified {
+		flags &^= hasModifications
+	}
 	if flags > isSealed|hasProducers || flags&hasProducers != 0 && stateLevel < level.Second {
 		return malformed("flags of a queue")
 	}
@@ -376,6 +384,9 @@ func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 	q.died = r.uvarint()
 	q.deadBytes = r.uvarint()
 	deadEnd, err := q.dead.restore(r, true)
+	if err == nil && modified {
+		err = q.restoreModifications(r)
+	}
 	if err == nil && scheduledOwners {
 		err = q.schedule.restoreOwners(r)
 	}

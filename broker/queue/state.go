@@ -105,6 +105,8 @@ func (s *State) apply(m moment, c Command) Answer {
 		return s.on(c.Queue, func(q *Queue) uint64 { return s.settle(m, q, c) })
 	case Requeue:
 		return s.on(c.Queue, func(q *Queue) uint64 { return s.requeue(m, q, c) })
+	case Modify:
+		return s.modify(c)
 	case DeadLettered:
 		return s.on(c.Queue, func(q *Queue) uint64 { return q.deadLettered(c) })
 	case Held:
@@ -272,7 +274,7 @@ func (s *State) settle(m moment, q *Queue, c Settle) uint64 {
 	}
 	for _, r := range c.Ranges {
 		if why == 0 {
-			q.list.settle(r, &total)
+			q.remove(r, &total)
 		} else {
 			q.kill(m, r, why, &total)
 		}
@@ -341,7 +343,7 @@ func (s *State) forget(q *Queue) uint64 {
 func (s *State) purge(q *Queue, c Purge) uint64 {
 	var total removed
 	for r := range between(q.tx.withLocked(c.Keep), min(c.Through, q.next-1)) {
-		q.list.settle(r, &total)
+		q.remove(r, &total)
 	}
 	if total.messages > 0 {
 		q.spend(total.bytes)

@@ -50,21 +50,27 @@ func smallQueues(queues []*queue.Capture) int {
 	return len(queues)
 }
 
+// location is where a message is in the log, with what consumers have changed about it since.
+type location struct {
+	queue.Ref
+	modification *queue.Modification
+}
+
 // messagesOf yields the location of each message with its record, which lacks the stored fields and is reused.
-func messagesOf(q *queue.Capture) iter.Seq2[queue.Ref, *backup.Message] {
-	return func(yield func(queue.Ref, *backup.Message) bool) {
+func messagesOf(q *queue.Capture) iter.Seq2[location, *backup.Message] {
+	return func(yield func(location, *backup.Message) bool) {
 		var m backup.Message
 		for it := range q.Queued() {
 			m = backup.Message{
 				State: backup.Queued, Seq: it.Seq, Enqueued: it.At,
 				Returned: it.Returned, Failed: it.Failed, Delivered: it.Delivered || it.Seq <= q.Mark || it.Returned > 0,
 			}
-			if !yield(it.Ref, &m) {
+			if !yield(location{it.Ref, it.Modification}, &m) {
 				return
 			}
 		}
 		for it := range q.Scheduled() {
-			if m = (backup.Message{State: backup.Scheduled, Due: it.Due}); !yield(it.Ref, &m) {
+			if m = (backup.Message{State: backup.Scheduled, Due: it.Due}); !yield(location{Ref: it.Ref}, &m) {
 				return
 			}
 		}
@@ -73,7 +79,7 @@ func messagesOf(q *queue.Capture) iter.Seq2[queue.Ref, *backup.Message] {
 				State: backup.DeadLettered, Reason: it.Reason, DeadLetteredAt: it.Died,
 				Enqueued: it.At, Returned: it.Returned, Failed: it.Failed,
 			}
-			if !yield(it.Ref, &m) {
+			if !yield(location{it.Ref, it.Modification}, &m) {
 				return
 			}
 		}
@@ -98,7 +104,7 @@ func (r *entryReader) prefetch(queues []*queue.Capture) error {
 	var refs []queue.Ref
 	for _, q := range queues {
 		for ref := range messagesOf(q) {
-			refs = append(refs, ref)
+			refs = append(refs, ref.Ref)
 		}
 	}
 	slices.SortFunc(refs, func(a, b queue.Ref) int {
@@ -131,9 +137,10 @@ func (r *entryReader) writeSection(q *queue.Capture, at time.Time, emit func(bac
 		return err
 	}
 	for ref, m := range messagesOf(q) {
-		if m.Message, err = r.message(ref); err != nil {
+		if m.Message, err = r.message(ref.Ref); err != nil {
 			return fmt.Errorf("log entry %d: %w", ref.Index, err)
 		}
+		ref.modification.ApplyTo(&m.Message)
 		if err := emit(m); err != nil {
 			return err
 		}

@@ -190,6 +190,8 @@ func (a *attachment) resumption() []leader.Request {
 		s := a.subs[id]
 		s.outcomes[leader.Unseen] = nil
 		s.resumed = s.resumed || len(s.unacked) > 0
+		s.drainSent = false // the next flush repeats it
+		s.numberModified(nil)
 		for kind, spans := range s.outcomes {
 			if len(spans) > 0 {
 				s.newSettle(leader.Answer(kind))
@@ -271,6 +273,7 @@ func (a *attachment) event(link *consumeLink, ev leader.Event) {
 	var sink Deliveries
 	var list []leader.Delivery
 	var gone error
+	var notify func()
 	switch ev := ev.(type) {
 	case leader.Deliveries:
 		if s := a.subs[ev.Sub]; s != nil {
@@ -291,7 +294,11 @@ func (a *attachment) event(link *consumeLink, ev leader.Event) {
 		a.cancelConfirmed(ev.Sub)
 	case leader.Active:
 		if s := a.subs[ev.Sub]; s != nil {
-			s.active = ev.Active
+			notify = s.activated(ev.Active)
+		}
+	case leader.Drained:
+		if s := a.subs[ev.Sub]; s != nil {
+			notify = s.drained(ev)
 		}
 	case leader.Position:
 		if s := a.subs[ev.Sub]; s != nil {
@@ -304,6 +311,8 @@ func (a *attachment) event(link *consumeLink, ev leader.Event) {
 	}
 	a.mu.Unlock()
 	switch {
+	case notify != nil:
+		notify()
 	case sink != nil && gone != nil:
 		sink.Cancelled(gone)
 	case sink != nil:

@@ -221,6 +221,20 @@ func fromSpans(rs []*pb.Span) []leader.Span {
 	return list
 }
 
+func toModification(m *leader.Modification) *pb.Modification {
+	if m == nil {
+		return nil
+	}
+	return &pb.Modification{Annotations: m.Annotations, NotBefore: m.NotBefore}
+}
+
+func fromModification(m *pb.Modification) *leader.Modification {
+	if m == nil {
+		return nil
+	}
+	return &leader.Modification{Annotations: m.Annotations, NotBefore: m.NotBefore}
+}
+
 func toConsumer(c leader.Consumer) *pb.Consumer {
 	p := &pb.Consumer{
 		Tag: c.Tag, NoAck: c.NoAck, Exclusive: c.Exclusive, Priority: c.Priority,
@@ -282,7 +296,9 @@ func toRequest(r leader.Request) *pb.ConsumeRequest {
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Get{Get: &pb.Get{Sub: r.Sub, Queue: uint64(r.Queue), NoAck: r.NoAck}}}
 	case leader.Settle:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Settle{Settle: &pb.Settle{
-			Sub: r.Sub, Queue: uint64(r.Queue), Number: r.Number, Answer: uint32(r.Answer), Spans: toSpans(r.Spans)}}}
+			Sub: r.Sub, Queue: uint64(r.Queue), Number: r.Number, Answer: uint32(r.Answer), Spans: toSpans(r.Spans), Modification: toModification(r.Modification)}}}
+	case leader.Drain:
+		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Drain{Drain: &pb.Drain{Sub: r.Sub, KeepCredit: r.KeepCredit}}}
 	case leader.Credit:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Credit{Credit: &pb.Credit{Sub: r.Sub, Messages: int64(r.Messages), Bytes: r.Bytes}}}
 	case leader.Cancel:
@@ -308,7 +324,9 @@ func fromRequest(r *pb.ConsumeRequest) (leader.Request, bool) {
 		return leader.Get{Sub: r.Get.Sub, Queue: queue.ID(r.Get.Queue), NoAck: r.Get.NoAck}, true
 	case *pb.ConsumeRequest_Settle:
 		return leader.Settle{Sub: r.Settle.Sub, Queue: queue.ID(r.Settle.Queue), Number: r.Settle.Number,
-			Answer: leader.Answer(r.Settle.Answer), Spans: fromSpans(r.Settle.Spans)}, true
+			Answer: leader.Answer(r.Settle.Answer), Spans: fromSpans(r.Settle.Spans), Modification: fromModification(r.Settle.Modification)}, true
+	case *pb.ConsumeRequest_Drain:
+		return leader.Drain{Sub: r.Drain.Sub, KeepCredit: r.Drain.KeepCredit}, true
 	case *pb.ConsumeRequest_Credit:
 		return leader.Credit{Sub: r.Credit.Sub, Messages: int(r.Credit.Messages), Bytes: r.Credit.Bytes}, true
 	case *pb.ConsumeRequest_Cancel:
@@ -345,6 +363,8 @@ func toEvent(term uint64, ev leader.Event) *pb.ConsumeEvent {
 		return &pb.ConsumeEvent{Term: term, Sub: ev.Sub, Event: &pb.ConsumeEvent_Active{Active: ev.Active}}
 	case leader.Position:
 		return &pb.ConsumeEvent{Term: term, Sub: ev.Sub, Event: &pb.ConsumeEvent_Position{Position: ev.Next}}
+	case leader.Drained:
+		return &pb.ConsumeEvent{Term: term, Sub: ev.Sub, Event: &pb.ConsumeEvent_Drained{Drained: &pb.Drained{Unused: int64(ev.Unused), Ready: ev.Ready}}}
 	case leader.Settled:
 		return &pb.ConsumeEvent{Term: term, Event: &pb.ConsumeEvent_Settled{Settled: ev.Number}}
 	}
@@ -378,6 +398,8 @@ func fromEvent(e *pb.ConsumeEvent) (leader.Event, error) {
 		return leader.Active{Sub: e.Sub, Active: ev.Active}, nil
 	case *pb.ConsumeEvent_Position:
 		return leader.Position{Sub: e.Sub, Next: ev.Position}, nil
+	case *pb.ConsumeEvent_Drained:
+		return leader.Drained{Sub: e.Sub, Unused: int(ev.Drained.GetUnused()), Ready: ev.Drained.GetReady()}, nil
 	case *pb.ConsumeEvent_Settled:
 		return leader.Settled{Number: ev.Settled}, nil
 	}

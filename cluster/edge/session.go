@@ -92,11 +92,12 @@ func messageBytes(m *queue.Message) int {
 // add puts m into the open batch.
 func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
 	size := messageBytes(m)
-	switch err := s.budget.acquire(ctx, size, r.MayFail); {
-	case errors.Is(err, ErrUnanswered):
+	if r.Admitted {
+		s.budget.overdraw(size)
+	} else if err := s.budget.acquire(ctx, size, r.MayFail); errors.Is(err, ErrUnanswered) {
 		r.Tell(err)
 		return nil
-	case err != nil:
+	} else if err != nil {
 		return err
 	}
 	s.mu.Lock()

@@ -43,7 +43,7 @@ func (s *subscription) hasUnsentOutcomes() bool {
 			return true
 		}
 	}
-	return false
+	return len(s.modified) > 0
 }
 
 // progressing is closed when more is settled, or subscriptions end. The caller holds mu.

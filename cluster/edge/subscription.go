@@ -40,6 +40,12 @@ type subscription struct {
 	cancel    bool                             // not sent yet
 	last      uint64                           // number of its last settlement
 
+	modified      []leader.Settle // outcomes with a modification; not numbered or sent yet
+	drains        []drainRequest  // without a response
+	drainSent     bool            // the first of them was sent over the current link
+	peakCredit    int             // the highest message credit so far, if it began with none
+	activeChanged func(bool)      // may be nil
+
 	// resumed is set if s held messages while its link was replaced. The leader may have given them to another consumer.
 	resumed bool
 	// heldUntilDeleted is set if the queue was deleted and no other consumer can have got the messages of s.
@@ -152,6 +158,10 @@ func (h *Subscription) Credit(messages int, bytes int64) {
 		return
 	}
 	low := messages < 0 || bytes < 0 || s.consumer.Messages >= 0 && s.messages*2 <= s.consumer.Messages || s.bytes*2 <= s.consumer.Bytes
+	if s.consumer.Messages == 0 {
+		s.peakCredit = max(s.peakCredit, s.messages+messages)
+		low = low || s.messages*2 <= s.peakCredit
+	}
 	s.messages += messages
 	s.bytes += bytes
 	s.credit.Messages += messages
@@ -282,6 +292,7 @@ func (s *subscription) flush(requests []leader.Request) []leader.Request {
 			requests = append(requests, s.startRequest())
 		}
 	}
+	requests = s.numberModified(requests)
 	for kind, spans := range s.outcomes {
 		if len(spans) == 0 {
 			continue
@@ -297,6 +308,7 @@ func (s *subscription) flush(requests []leader.Request) []leader.Request {
 		requests = append(requests, c)
 		s.clearPendingCredit()
 	}
+	requests = s.flushDrain(requests)
 	if s.state == releasing && s.committed() {
 		delete(s.a.subs, s.id)
 		s.state = released
@@ -308,11 +320,16 @@ func (s *subscription) flush(requests []leader.Request) []leader.Request {
 
 // newSettle turns the unsent outcomes of one kind into a numbered Settle request. The caller holds a.mu.
 func (s *subscription) newSettle(kind leader.Answer) leader.Settle {
-	s.a.number++
-	s.last = s.a.number
-	settle := leader.Settle{Sub: s.id, Queue: s.queue, Number: s.last, Answer: kind, Spans: s.outcomes[kind]}
-	s.a.unsettled = append(s.a.unsettled, settle)
+	settle := s.number(leader.Settle{Sub: s.id, Queue: s.queue, Answer: kind, Spans: s.outcomes[kind]})
 	s.outcomes[kind] = nil
+	return settle
+}
+
+// number gives a settlement the next number, and keeps it until it is committed. The caller holds a.mu.
+func (s *subscription) number(settle leader.Settle) leader.Settle {
+	s.a.number++
+	s.last, settle.Number = s.a.number, s.a.number
+	s.a.unsettled = append(s.a.unsettled, settle)
 	return settle
 }
 

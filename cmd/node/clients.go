@@ -47,7 +47,7 @@ func (n *Node) validateClientLimits() error {
 func (n *Node) startCore(p *parts) (*core.Broker, error) {
 	cfg := n.coreLimits()
 	cfg.Publisher, cfg.Queues, cfg.Routes = n.edge, queues{n.edge, n.definitions}, n.routes
-	cfg.Committer = committer{n.edge}
+	cfg.Committer, cfg.Capacity = committer{n.edge}, n.edge
 	cfg.Definitions, cfg.Cleanup, cfg.Lease = n.definitions, n.definitions, n.meta.Lease()
 	cfg.Authenticator, cfg.Admission, cfg.ChannelsElsewhere = leasedLogins{n.checker, n}, admission{n.roster, n.meta}, n.roster.ChannelsElsewhere
 	cfg.Alarms, cfg.Stats, cfg.Changed, cfg.Logger = n.alarms, &n.stats, n.management.ClientChanged, n.logger

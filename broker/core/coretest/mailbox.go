@@ -30,6 +30,7 @@ type sub struct {
 	bytes    int64
 	held     map[uint64]leader.Delivery
 	active   bool
+	drains   []drain
 }
 
 func (q *mailbox) add(m queue.Message) {
@@ -40,6 +41,7 @@ func (q *mailbox) add(m queue.Message) {
 
 // dispatch hands out what is ready, to the consumers of the highest priority in turn.
 func (q *mailbox) dispatch() {
+	defer q.finishDrains()
 	for len(q.ready) > 0 {
 		var best *sub
 		for _, s := range q.subs {

@@ -136,6 +136,11 @@ func (f *fountain) Release(leader.Answer)               {}
 func (f *fountain) Active() bool                        { return true }
 func (f *fountain) Settled(context.Context) error       { return nil }
 func (f *fountain) Released(context.Context) error      { return nil }
+
+func (f *fountain) Modify(leader.Answer, uint64, leader.Modification) {}
+func (f *fountain) Drain(bool, func(leader.Drained))                  {}
+func (f *fountain) WatchActive(func(bool))                            {}
+
 func (f *fountain) Credit(messages int, bytes int64) {
 	f.mu.Lock()
 	f.messages += messages

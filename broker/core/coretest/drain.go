@@ -1,0 +1,36 @@
+package coretest
+
+import "github.com/warrenmq/warren/broker/leader"
+
+// drain is a call of Drain that waits for byte credit.
+type drain struct {
+	keepCredit bool
+	done       func(leader.Drained)
+}
+
+func (h handle) Drain(keepCredit bool, done func(leader.Drained)) {
+	h.b.mu.Lock()
+	defer h.b.mu.Unlock()
+	h.s.drains = append(h.s.drains, drain{keepCredit, done})
+	h.s.q.dispatch()
+}
+
+// finishDrains responds to the drains of the consumers that can get nothing more.
+func (q *mailbox) finishDrains() {
+	for _, s := range q.subs {
+		if !s.active || s.messages > 0 && len(q.ready) > 0 {
+			continue
+		}
+		for _, d := range s.drains {
+			ev := leader.Drained{Ready: uint64(len(q.ready))}
+			if !d.keepCredit && s.messages > 0 {
+				ev.Unused, s.messages = s.messages, 0
+			}
+			q.b.later(func() { d.done(ev) })
+		}
+		s.drains = nil
+	}
+}
+
+// WatchActive does nothing, because a Broker has no single active consumers.
+func (h handle) WatchActive(func(bool)) {}

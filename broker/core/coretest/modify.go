@@ -1,0 +1,31 @@
+package coretest
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+)
+
+// Modify keeps a delayed message with its consumer until the time has come, and requeues it earlier if the consumer is
+// released.
+func (h handle) Modify(outcome leader.Answer, seq uint64, m leader.Modification) {
+	if wait := time.Until(time.UnixMilli(m.NotBefore)); wait > 0 && outcome != leader.Reject {
+		time.AfterFunc(wait, func() { h.Modify(outcome, seq, m) })
+		return
+	}
+	h.b.mu.Lock()
+	defer h.b.mu.Unlock()
+	d, ok := h.s.held[seq]
+	if !ok {
+		return
+	}
+	if len(m.Annotations) > 0 {
+		d.Message.Extensions = d.Message.Extensions.WithAnnotations(m.Annotations)
+	}
+	if outcome == leader.Requeue && h.s.q.def.Type() != "quorum" {
+		d.Failed-- // settle counts it
+	}
+	h.s.held[seq] = d
+	h.s.settle(seq, outcome)
+	h.s.q.dispatch()
+}

@@ -1,0 +1,84 @@
+package core
+
+import "github.com/warrenmq/warren/broker/leader"
+
+// The methods in this file are for a Consumer with ConsumeOptions.ExplicitCredit. Any goroutine may call them after
+// Start, also from the Sink or from one of their callbacks. The callbacks are called like methods of the Sink, and not
+// after the consumer has ended.
+
+// AddCredit lets the Sink receive n more deliveries. After a negative n, deliveries that were in flight still arrive,
+// and the credit may become negative.
+func (k *Consumer) AddCredit(n int) {
+	k.mu.Lock()
+	k.credit += n
+	k.mu.Unlock()
+	k.refill()
+}
+
+// Drain calls done once, behind all deliveries, when the credit is used or the queue has nothing more for the consumer.
+// All credit that is left at that time is taken back and reported as unused.
+func (k *Consumer) Drain(done func(unused int, ready uint64)) {
+	k.sub.Drain(false, func(ev leader.Drained) {
+		k.notify(func() {
+			k.mu.Lock()
+			k.granted -= ev.Unused
+			// The leader ran out of credit, but has got more since, for example for messages that were discarded here.
+			again := ev.Unused == 0 && k.credit > 0 && k.granted > 0
+			unused := max(k.credit, 0)
+			if !again {
+				k.credit -= unused
+			}
+			k.mu.Unlock()
+			if k.refill(); again {
+				k.Drain(done)
+			} else {
+				done(unused, ev.Ready)
+			}
+		})
+	})
+}
+
+// CountReady is like Drain, but takes no credit back.
+func (k *Consumer) CountReady(done func(ready uint64)) {
+	k.sub.Drain(true, func(ev leader.Drained) { k.notify(func() { done(ev.Ready) }) })
+}
+
+// WatchActive reports when the consumer becomes the queue's single active consumer, or stops being it.
+func (k *Consumer) WatchActive(changed func(active bool)) {
+	k.sub.WatchActive(func(active bool) { k.notify(func() { changed(active) }) })
+}
+
+// Active is false while another consumer is the queue's single active consumer.
+func (k *Consumer) Active() bool { return k.sub.Active() }
+
+// notify calls f in order with the sink's events, unless the consumer has ended.
+func (k *Consumer) notify(f func()) {
+	k.events.Lock()
+	defer k.events.Unlock()
+	if k.cancelErr == nil {
+		f()
+	}
+}
+
+// spendCredit records deliveries to the sink.
+func (k *Consumer) spendCredit(deliveries int) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.credit -= deliveries
+	k.granted -= deliveries
+}
+
+// syncCredit gives the leader the consumer's credit, as far as MaxUnacked allows. It keeps k.mu during the call, so that
+// a drain cannot overtake credit that is already counted in k.granted.
+func (k *Consumer) syncCredit() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	want := k.credit
+	if !k.NoAck {
+		want = min(want, MaxUnacked-k.unacked.Len())
+	}
+	if more := want - k.granted; more != 0 && !k.ended {
+		k.granted = want
+		k.sub.Credit(more, 0)
+	}
+}

@@ -1,0 +1,68 @@
+package core
+
+import (
+	"bytes"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Modify requeues or rejects one delivery, and merges annotations into the message. The outcome is leader.Requeue,
+// which does not count as a failed delivery on any queue type, leader.Fail or leader.Reject. A requeued message is not
+// delivered before notBefore, in Unix milliseconds. An unknown tag is ignored, and after an error the delivery is
+// still unacknowledged. For a stream's consumer or a browser, Modify is the same as Settle.
+func (k *Consumer) Modify(tag uint64, outcome leader.Answer, annotations queue.Annotations, notBefore int64) error {
+	if k.start.From != 0 || len(annotations) == 0 && notBefore <= 0 && (outcome != leader.Requeue || k.Queue.Type() == "quorum") {
+		k.Settle(tag, outcome)
+		return nil
+	}
+	s := k.session
+	if err := s.c.view(func(t *topology.Topology) error { return t.RequireLevel(level.Third, "modifying a message") }); err != nil {
+		return err
+	}
+	m := leader.Modification{NotBefore: notBefore}
+	if len(annotations) > 0 {
+		k.mu.Lock()
+		older := k.annotations[tag]
+		k.mu.Unlock()
+		size := len(annotations)
+		if size <= queue.MaxAnnotationBytes {
+			m.Annotations = older.Merge(annotations)
+			size = len(m.Annotations)
+		}
+		if size > queue.MaxAnnotationBytes {
+			return errorf(PreconditionFailed, "message annotations of %d bytes are larger than the maximum of %d", size, queue.MaxAnnotationBytes)
+		}
+	}
+	k.mu.Lock()
+	e, ok := k.unacked.Take(tag)
+	k.mu.Unlock()
+	if ok {
+		k.sub.Modify(outcome, e.Seq, m)
+		s.noteSettlement(k.Queue.ID, k.sub, outcome)
+		k.refill()
+	}
+	return nil
+}
+
+// keepAnnotations remembers the annotations of an unacknowledged delivery, so that Modify can merge and check them.
+// Those of settled deliveries are removed in bulk, so that settling costs nothing extra. The caller holds k.mu.
+func (k *Consumer) keepAnnotations(d *Delivery) {
+	a := d.Message.Extensions.Annotations()
+	if len(a) == 0 || k.start.From != 0 {
+		return
+	}
+	if k.annotations == nil {
+		k.annotations = make(map[uint64]queue.Annotations)
+	}
+	if len(k.annotations) > 2*k.unacked.Len() {
+		for tag := range k.annotations {
+			if !k.unacked.Has(tag) {
+				delete(k.annotations, tag)
+			}
+		}
+	}
+	k.annotations[d.Tag] = bytes.Clone(a) // the original keeps a whole batch of deliveries in memory
+}

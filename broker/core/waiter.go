@@ -1,0 +1,251 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/quota"
+)
+
+// ErrWouldWait is the result of Route for a Publication with a Waiter that cannot be published yet.
+var ErrWouldWait = errors.New("the message cannot be published yet")
+
+// Capacity says when a Publisher accepts a message without blocking.
+type Capacity interface {
+	HasCapacity(to []queue.ID, m *queue.Message) bool
+	// AwaitCapacity waits for the turn of a message of this size. If mayFail is set, it can time out like a publish.
+	AwaitCapacity(ctx context.Context, to []queue.ID, size int, mayFail bool) error
+}
+
+// Waiter lets one ordered flow of messages, such as an AMQP 1.0 link, wait for the metadata lease, an alarm, a full
+// publish buffer or a quota without blocking its connection. It has a goroutine only while it waits.
+//
+// After ErrWouldWait, the front end keeps the message and those behind it. When it is woken, it builds the Publication
+// again, because Route changes it, and routes the same message again. A message that Route accepts must be published
+// at once. It may exceed the publish buffer, so that buffer grows by at most one message for each Waiter.
+type Waiter struct {
+	s     *Session
+	wake  func()
+	quota quota.Publisher
+
+	// The waits for the current message. A finished one is not repeated, so that the message cannot starve.
+	lease, capacity *wait
+	latest          *wait
+	alarm           bool      // latest is for a resource alarm
+	leaseTimedOut   time.Time // see backlogTime
+	failed          error     // why the message that was routed last must fail
+}
+
+// wait is one goroutine that waits for a Waiter.
+type wait struct {
+	cancel context.CancelFunc
+	done   chan struct{}
+	err    error // set before done is closed
+}
+
+func (w *wait) running() bool {
+	if w == nil {
+		return false
+	}
+	select {
+	case <-w.done:
+		return false
+	default:
+		return true
+	}
+}
+
+// NewWaiter returns a Waiter that calls wake when Route should be repeated. wake is called on any goroutine, perhaps
+// even after Close, and must not block.
+func (s *Session) NewWaiter(wake func()) *Waiter {
+	c := s.c
+	w := &Waiter{s: s, wake: wake, quota: c.cfg.Quotas.Publisher(c.Info.VHost, c.Info.User)}
+	s.waiters = append(s.waiters, w)
+	return w
+}
+
+// Close abandons the message that waits. Session.Close calls it too.
+func (w *Waiter) Close() {
+	w.reset()
+	w.s.waiters = without(w.s.waiters, w)
+}
+
+// Alarm reports whether the last ErrWouldWait was caused by a resource alarm.
+func (w *Waiter) Alarm() bool { return w.alarm }
+
+// reset ends the waits of the current message.
+func (w *Waiter) reset() {
+	if w.latest != nil {
+		w.latest.cancel()
+	}
+	w.lease, w.capacity, w.latest, w.alarm = nil, nil, nil, false
+	w.quota.Cancel()
+}
+
+// route is Route for a Publication with a Waiter.
+func (w *Waiter) route(ctx context.Context, p *Publication) error {
+	if w.latest.running() {
+		return ErrWouldWait
+	}
+	w.failed = nil
+	err := w.s.route(ctx, p)
+	if !errors.Is(err, ErrWouldWait) {
+		w.reset()
+	}
+	return err
+}
+
+// start calls await on a new goroutine, and then wakes the front end.
+func (w *Waiter) start(await func(context.Context) error) *wait {
+	w.s.c.Flush() // acknowledgements free space
+	ctx, cancel := context.WithCancel(context.Background())
+	t := &wait{cancel: cancel, done: make(chan struct{})}
+	w.latest, w.alarm = t, false
+	go func() {
+		defer cancel()
+		t.err = await(ctx)
+		close(t.done)
+		if ctx.Err() == nil {
+			w.wake()
+		}
+	}()
+	return t
+}
+
+// awaitLease replaces Client.awaitPublishLease.
+func (w *Waiter) awaitLease(received time.Time, reliable bool) error {
+	c, now := w.s.c, time.Now()
+	switch {
+	case w.lease != nil && w.lease.err != nil:
+		w.leaseTimedOut = now
+		return unavailable(w.lease.err)
+	case w.lease != nil:
+		return nil
+	case reliable && now.Sub(w.leaseTimedOut) < backlogTime:
+		return unavailable(context.DeadlineExceeded)
+	}
+	w.quota.Cancel() // a place in line would delay other publishers
+	w.lease = w.start(func(ctx context.Context) error {
+		c.flow.metadata.Mark(&now)
+		defer c.flow.metadata.End()
+		if !reliable {
+			return c.cfg.Lease.AwaitUnlessOffline(ctx, received)
+		}
+		if c.cfg.PublishTimeout >= 0 {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, c.cfg.PublishTimeout)
+			defer cancel()
+		}
+		return c.cfg.Lease.Await(ctx, received)
+	})
+	return ErrWouldWait
+}
+
+// admit replaces the waits for alarms and quotas, and that of Publisher.Publish.
+func (w *Waiter) admit(p *Publication) error {
+	to := p.Route.Queues
+	if len(p.Route.Delayed) > 0 {
+		to = slices.Concat(to, p.Route.Delayed)
+	}
+	if !w.checkAlarms(to) || !w.checkCapacity(to, p) {
+		w.quota.Cancel()
+		return ErrWouldWait
+	}
+	if w.failed != nil || !w.quota.Limited() || w.s.c.quotas.checking {
+		return nil
+	}
+	if !w.checkQuotas(len(to), p) {
+		return ErrWouldWait
+	}
+	if w.quota.UserStorageLimited() {
+		w.s.c.setOwner(&p.Message)
+	}
+	return nil
+}
+
+func (w *Waiter) checkAlarms(to []queue.ID) bool {
+	c := w.s.c
+	if c.cfg.Alarms == nil || len(to) == 0 {
+		return true
+	}
+	reason, changed, blocked := c.cfg.Alarms.Blocked(to)
+	if blocked {
+		w.awaitAlarms(slices.Clone(to), reason, changed)
+	}
+	return !blocked
+}
+
+func (w *Waiter) awaitAlarms(to []queue.ID, reason string, changed <-chan struct{}) {
+	c := w.s.c
+	w.start(func(ctx context.Context) error {
+		if c.flow.alarm.CompareAndSwap(nil, &reason) { // the first of the connection's waiters reports the alarm
+			defer c.flow.alarm.Store(nil)
+			c.Logger().Info("publisher blocked", "user", c.Info.User, "reason", reason)
+			c.cfg.Stats.Blocked.Add(1)
+			defer c.cfg.Stats.Blocked.Add(-1)
+		}
+		for blocked := true; blocked; {
+			select {
+			case <-changed:
+				_, changed, blocked = c.cfg.Alarms.Blocked(to)
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+		return nil
+	})
+	w.alarm = true
+}
+
+func (w *Waiter) checkCapacity(to []queue.ID, p *Publication) bool {
+	c := w.s.c
+	if w.capacity != nil {
+		w.failed = w.capacity.err
+		return true
+	}
+	if c.cfg.Capacity == nil || c.cfg.Capacity.HasCapacity(to, &p.Message) {
+		return true
+	}
+	queues, size, mayFail := slices.Clone(to), p.Message.PayloadSize(), p.Reliable
+	w.capacity = w.start(func(ctx context.Context) error {
+		c.flow.queue.Mark(new(time.Now()))
+		defer c.flow.queue.End()
+		return c.cfg.Capacity.AwaitCapacity(ctx, queues, size, mayFail)
+	})
+	return false
+}
+
+func (w *Waiter) checkQuotas(queues int, p *Publication) bool {
+	turn := w.quota.Admit(len(p.Message.Body), queues)
+	if turn.Cause != nil {
+		w.awaitQuota(turn)
+	}
+	return turn.Cause == nil
+}
+
+func (w *Waiter) awaitQuota(turn quota.Wait) {
+	c := w.s.c
+	w.start(func(ctx context.Context) error {
+		f, began := &c.flow.quota, time.Now()
+		if f.last.Store(turn.Cause); !turn.Cause.Full {
+			f.throttled.Begin(&began)
+			defer f.throttled.End()
+		} else if f.full.CompareAndSwap(nil, turn.Cause) {
+			defer f.full.Store(nil)
+			c.b.quotaBlocks.Log(c.Logger(), "publisher blocked", "user", c.Info.User, "reason", turn.Cause.Reason)
+		}
+		var retry <-chan time.Time
+		if turn.Retry > 0 {
+			retry = time.After(turn.Retry)
+		}
+		select {
+		case <-turn.Ready:
+		case <-retry:
+		case <-ctx.Done():
+		}
+		return nil
+	})
+}

@@ -1,0 +1,79 @@
+package leader
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Modification is what a consumer changes about a message when it requeues or rejects it. It needs level 3.
+type Modification struct {
+	Annotations queue.Annotations // all of the message's annotations, or empty to keep them; immutable
+	NotBefore   int64             // the earliest time of the next delivery in Unix milliseconds; 0: none
+}
+
+// modify adds a modification to the control batch that also gets the outcome of the delivery. Both are therefore
+// applied together, and a repeated settlement has no effect, because its Span no longer names a delivery.
+func (e *Engine) modify(q *queueRuntime, seq uint64, a Answer, m *Modification) {
+	if a != Requeue && a != Fail && a != Reject || q.pins.has(seq) {
+		return
+	}
+	c := queue.Modify{Queue: q.id, Seq: seq, Annotations: m.Annotations, Uncounted: a == Requeue && !e.countsReturns(q)}
+	if a != Reject {
+		c.NotBefore = min(max(m.NotBefore, 0), queue.MaxNotBefore)
+	}
+	// The second limit bounds the size of the log entry.
+	if n := len(c.Annotations); n > queue.MaxAnnotationBytes || e.control.annotationBytes+n > 4*queue.MaxQueueAnnotationBytes {
+		c.Annotations = nil
+		e.warnAnnotationsDropped(q)
+	}
+	e.control.annotationBytes += len(c.Annotations)
+	e.control.modifies = append(e.control.modifies, c)
+}
+
+// modified follows the commit of modifications and their requeues. A time that a consumer has set replaces the delay
+// of the queue's retry policy.
+func (e *Engine) modified(modifies []queue.Modify, answers []queue.Answer) {
+	for i, c := range modifies {
+		q := e.queues[c.Queue]
+		if q == nil {
+			continue
+		}
+		if answers[i].Count == 0 && len(c.Annotations) > 0 {
+			e.warnAnnotationsDropped(q)
+		}
+		if c.NotBefore == 0 {
+			continue
+		}
+		if _, gone := q.gone[c.Seq]; !gone && len(e.live(q, []queue.Range{{First: c.Seq, Last: c.Seq}})) > 0 {
+			if at := time.UnixMilli(c.NotBefore); at.After(time.Now()) || q.retries.waits(c.Seq) {
+				q.retries.add(c.Seq, at)
+				e.schedule(q)
+			}
+		}
+	}
+}
+
+// annotationWarnInterval is the minimum time between an engine's warnings about dropped annotations.
+const annotationWarnInterval = time.Minute
+
+func (e *Engine) warnAnnotationsDropped(q *queueRuntime) {
+	if now := time.Now(); now.Sub(e.annotationsWarned) > annotationWarnInterval {
+		e.annotationsWarned = now
+		e.logger.Warn("annotation limit reached; messages are requeued or dead-lettered without their new annotations",
+			"vhost", q.settings.VHost, "queue", q.settings.Name, "limit_bytes", queue.MaxQueueAnnotationBytes)
+	}
+}
+
+// readMessage reads a message from the log, with the annotations that consumers have added.
+func (e *Engine) readMessage(it *queue.Item) (m queue.Message, fromDisk bool, err error) {
+	m, fromDisk, err = e.cfg.Log.Message(it.Ref)
+	it.Modification.ApplyTo(&m)
+	return m, fromDisk, err
+}
+
+// Equal reports whether two modifications have the same effect.
+func (m Modification) Equal(other Modification) bool {
+	return m.NotBefore == other.NotBefore && bytes.Equal(m.Annotations, other.Annotations)
+}

@@ -1,0 +1,229 @@
+package queue
+
+import (
+	"bytes"
+	"encoding/binary"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
+)
+
+// Modify records what a consumer has changed about an unsettled message. It precedes the Requeue or Settle of that
+// delivery in the same entry. The answer's Count is 1, or 0 if the message is settled or the annotations were dropped
+// because of MaxQueueAnnotationBytes. The other fields are applied in the latter case too.
+type Modify struct {
+	Queue       ID
+	Seq         uint64
+	Annotations Annotations // replace the message's earlier ones, unless they are empty
+	NotBefore   int64       // the earliest time of the next delivery in Unix milliseconds, up to MaxNotBefore; 0: none
+	Uncounted   bool        // the requeue is not a failed delivery, even in a queue where every requeue is one
+}
+
+const (
+	// MaxQueueAnnotationBytes limits the annotations that one queue keeps in memory and in snapshots.
+	MaxQueueAnnotationBytes = 16 << 20
+	// MaxNotBefore is the latest Modify.NotBefore. It is in the year 2262.
+	MaxNotBefore = math.MaxInt64 / 1_000_000
+
+	hasModifications = 64 // a queue's flag in a snapshot
+)
+
+func (Modify) command() {}
+
+// Level returns the lowest level that supports the command.
+func (Modify) Level() uint64 { return level.Third }
+
+// Modification is the result of the Modify commands for one message. It is immutable.
+type Modification struct {
+	Annotations Annotations
+	NotBefore   int64
+	Uncounted   uint32 // requeues that were not failed deliveries, unless the queue is a quorum queue
+
+	dead bool // the message is a pending dead letter
+}
+
+// ApplyTo adds the annotations to a message that was read from the log. The receiver may be nil.
+func (d *Modification) ApplyTo(m *Message) {
+	if d != nil && len(d.Annotations) > 0 {
+		m.Extensions = m.Extensions.WithAnnotations(d.Annotations)
+	}
+}
+
+// failures returns a message's failed deliveries, given those that its run has counted. The receiver may be nil.
+func (d *Modification) failures(counted uint32) uint32 {
+	if d == nil {
+		return counted
+	}
+	return counted - min(counted, d.Uncounted)
+}
+
+// modifications are those of one queue's unsettled messages and pending dead letters.
+type modifications struct {
+	bySeq map[uint64]*Modification // nil if there are none
+	bytes int                      // of their annotations
+}
+
+func (ms *modifications) set(seq uint64, d *Modification) {
+	ms.remove(seq)
+	if ms.bySeq == nil {
+		ms.bySeq = make(map[uint64]*Modification)
+	}
+	ms.bySeq[seq] = d
+	ms.bytes += len(d.Annotations)
+}
+
+func (ms *modifications) remove(seq uint64) {
+	if d := ms.bySeq[seq]; d != nil {
+		ms.bytes -= len(d.Annotations)
+		if delete(ms.bySeq, seq); len(ms.bySeq) == 0 {
+			ms.bySeq = nil
+		}
+	}
+}
+
+// settle removes the modifications of the unsettled messages in r, or keeps them for their dead letters.
+func (ms *modifications) settle(r Range, deadLettered bool) {
+	if ms.bySeq == nil || r.First > r.Last {
+		return
+	}
+	visit := func(seq uint64) {
+		switch d := ms.bySeq[seq]; {
+		case d == nil || d.dead:
+		case deadLettered:
+			dead := *d
+			dead.dead = true
+			ms.bySeq[seq] = &dead
+		default:
+			ms.remove(seq)
+		}
+	}
+	if r.Last-r.First < uint64(len(ms.bySeq)) {
+		for n := range r.Last - r.First + 1 {
+			visit(r.First + n)
+		}
+		return
+	}
+	for seq := range ms.bySeq { // the order does not affect the result
+		if r.First <= seq && seq <= r.Last {
+			visit(seq)
+		}
+	}
+}
+
+// remove settles the messages of one range without dead-lettering them.
+func (q *Queue) remove(r Range, total *removed) {
+	q.modified.settle(r, false)
+	q.list.settle(r, total)
+}
+
+// removeDeadModifications precedes the removal of the pending dead letters whose numbers are in r.
+func (q *Queue) removeDeadModifications(r Range) {
+	if q.modified.bySeq == nil {
+		return
+	}
+	for _, letter := range q.AppendDeadLetters(nil, r) {
+		q.modified.remove(letter.Seq)
+	}
+}
+
+func (s *State) modify(c Modify) Answer {
+	s.level = max(s.level, c.Level())
+	return s.on(c.Queue, func(q *Queue) (applied uint64) {
+		if _, live := q.Lookup(c.Seq); !live {
+			return 0
+		}
+		var d Modification
+		if old := q.modified.bySeq[c.Seq]; old != nil {
+			d = *old
+		}
+		if q.modified.bytes-len(d.Annotations)+len(c.Annotations) <= MaxQueueAnnotationBytes {
+			if applied = 1; len(c.Annotations) > 0 {
+				d.Annotations = c.Annotations
+			}
+		}
+		if d.NotBefore = c.NotBefore; c.Uncounted && !q.settings.Quorum {
+			d.Uncounted++
+		}
+		if len(d.Annotations) == 0 && d.NotBefore == 0 && d.Uncounted == 0 {
+			q.modified.remove(c.Seq)
+		} else {
+			q.modified.set(c.Seq, &d)
+		}
+		return applied
+	})
+}
+
+// In a control batch, the queue of a Modify is followed by:
+//
+//	seq u64, not before u64, uncounted u8, annotations: length uv, bytes
+//
+// In a snapshot, a queue with the flag hasModifications has this after its dead letters:
+//
+//	count uv, by seq: seq uv as the step from the one before, not before uv, uncounted uv, annotations: length uv, bytes
+
+func (c Modify) append(dst []byte) []byte {
+	dst = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(dst, c.Seq), uint64(c.NotBefore))
+	return c.Annotations.appendTo(appendBool(dst, c.Uncounted))
+}
+
+func (a Annotations) appendTo(dst []byte) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(a))), a...)
+}
+
+func (r *reader) modify(q ID) Modify {
+	return Modify{Queue: q, Seq: r.u64(), NotBefore: r.notBefore(r.u64()), Uncounted: r.boolean(), Annotations: r.annotations()}
+}
+
+func (r *reader) notBefore(ms uint64) int64 {
+	if ms > MaxNotBefore {
+		r.fail()
+	}
+	return int64(ms)
+}
+
+func (r *reader) annotations() Annotations {
+	n := r.uvarint()
+	if n > MaxAnnotationBytes {
+		r.fail()
+	}
+	if n == 0 || r.bad {
+		return nil
+	}
+	return bytes.Clone(r.take(n))
+}
+
+func (ms *modifications) append(dst []byte) []byte {
+	if ms.bySeq == nil {
+		return dst
+	}
+	dst = binary.AppendUvarint(dst, uint64(len(ms.bySeq)))
+	before := uint64(0)
+	for _, seq := range slices.Sorted(maps.Keys(ms.bySeq)) {
+		d := ms.bySeq[seq]
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, seq-before), uint64(d.NotBefore))
+		dst = d.Annotations.appendTo(binary.AppendUvarint(dst, uint64(d.Uncounted)))
+		before = seq
+	}
+	return dst
+}
+
+// restoreModifications follows the restore of the queue's messages.
+func (q *Queue) restoreModifications(r *reader) error {
+	const least = 4
+	seq := uint64(0)
+	for range r.countUvarint(least) {
+		step := r.uvarint()
+		if seq+step <= seq {
+			return malformed("order of modifications")
+		}
+		seq += step
+		_, live := q.Lookup(seq)
+		q.modified.set(seq, &Modification{NotBefore: r.notBefore(r.uvarint()), Uncounted: r.uvarint32(), Annotations: r.annotations(), dead: !live})
+	}
+	if r.bad || q.modified.bySeq == nil || q.modified.bytes > MaxQueueAnnotationBytes {
+		return malformed("modifications")
+	}
+	return nil
+}

@@ -1,0 +1,30 @@
+package edge
+
+import "github.com/warrenmq/warren/broker/leader"
+
+// Modify requeues or rejects one delivery with a modification. It never blocks, and needs level 3.
+func (h *Subscription) Modify(outcome leader.Answer, seq uint64, m leader.Modification) {
+	s := h.s
+	s.a.mu.Lock()
+	defer s.a.mu.Unlock()
+	returned, ok := s.unacked[seq]
+	if !ok {
+		return
+	}
+	delete(s.unacked, seq)
+	if n := len(s.modified); n > 0 && s.modified[n-1].Answer == outcome && s.modified[n-1].Modification.Equal(m) {
+		s.modified[n-1].Spans = appendSpan(s.modified[n-1].Spans, seq, returned)
+	} else {
+		s.modified = append(s.modified, leader.Settle{Sub: s.id, Queue: s.queue, Answer: outcome, Spans: appendSpan(nil, seq, returned), Modification: &m})
+	}
+	s.recordOutcomes(outcome, nil)
+}
+
+// numberModified numbers the unsent modifications, and appends them to requests. The caller holds a.mu.
+func (s *subscription) numberModified(requests []leader.Request) []leader.Request {
+	for _, settle := range s.modified {
+		requests = append(requests, s.number(settle))
+	}
+	s.modified = nil
+	return requests
+}
