@@ -21,7 +21,7 @@ type Firehose interface {
 // intercept applies the incoming interceptors to a message that is about to be routed.
 func (c *Client) intercept(p *Publication) (err error) {
 	if p.Message.Properties, err = c.cfg.Interceptors.Received(p.Message.Properties, c.cfg.Node, time.Now()); err == nil {
-		p.View, err = message.Parse(p.Message.Properties)
+		p.View = message.Of(&p.Message)
 	}
 	return err
 }

@@ -11,7 +11,7 @@ import (
 // setDueTime turns the header x-deliver-at into the extension that queues act on. Below level 3 it only logs
 // a warning: earlier releases accept the header, so a refusal would break publishers during a rolling upgrade.
 func (s *Session) setDueTime(p *Publication) error {
-	value, ok := p.View.DeliverAtHeader()
+	name, value, ok := p.View.RequestedDueTime()
 	if !ok {
 		return nil
 	}
@@ -19,7 +19,7 @@ func (s *Session) setDueTime(p *Publication) error {
 		s.c.b.ignoredDueTimes.Log(s.Logger(), "x-deliver-at header ignored; the message is delivered immediately", "reason", err)
 		return nil
 	}
-	due, err := message.DueTime(message.DeliverAt, value, time.Now())
+	due, err := message.DueTime(name, value, time.Now())
 	if err == nil {
 		p.Message.Extensions = p.Message.Extensions.WithoutDue().WithDue(due, p.View.MessageID())
 	}

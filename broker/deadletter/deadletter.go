@@ -25,6 +25,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 )
@@ -87,6 +88,9 @@ func record(headers []wire.Entry, s *queue.Settings, reason queue.Reason, died t
 		earlier = slices.Delete(earlier, i, i+1)
 	} else {
 		this.entry = entry(&this, died, m, cc)
+	}
+	if format10.Is(m) {
+		this.entry = format10.WithDeathTime(this.entry, died)
 	}
 	deaths := append([]Death{this}, earlier...)
 	size := 0

@@ -30,7 +30,7 @@ func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay t
 		return nil, nil, nil, 0, err
 	}
 	m = &l.Message
-	routed := r.cfg.Routes.Route(s.VHost, m.Exchange, m.RoutingKey, l.Keys, message.Stored(m.Properties))
+	routed := r.cfg.Routes.Route(s.VHost, m.Exchange, m.RoutingKey, l.Keys, new(message.Of(m)))
 	if routed.Exchange == nil {
 		r.once("dead-letter exchange does not exist; dead-lettered messages "+fate(s), "vhost", s.VHost, "queue", s.Name, "exchange", m.Exchange)
 		return m, nil, nil, 0, nil
@@ -75,7 +75,7 @@ func (r *Router) routeDelayed(j *job) (m *queue.Message, now, later []queue.ID, 
 	if err != nil {
 		return nil, nil, nil, 0, err
 	}
-	also, view := append(keysOf(p.Headers, "CC"), j.dead.Message.Blind...), message.Stored(j.dead.Message.Properties)
+	also, view := append(keysOf(p.Headers, "CC"), j.dead.Message.Blind...), message.Of(&j.dead.Message)
 	if ms, ok := routing.Delay(view.Headers()); ok {
 		p.Headers = waited(p.Headers, ms)
 	}
@@ -87,7 +87,7 @@ func (r *Router) routeDelayed(j *job) (m *queue.Message, now, later []queue.ID, 
 	if next.Properties, err = p.Join(make([]byte, 0, len(next.Properties))); err != nil {
 		return nil, nil, nil, 0, err
 	}
-	routed := r.cfg.Routes.RouteDelayed(j.settings.VHost, j.settings.Delays, next.RoutingKey, also, message.Stored(next.Properties))
+	routed := r.cfg.Routes.RouteDelayed(j.settings.VHost, j.settings.Delays, next.RoutingKey, also, new(message.Of(&next)))
 	next.DuplicateCheck = r.duplicateCheck(&next, &routed)
 	return &next, routed.Queues, routed.Delayed, routed.Delay, nil
 }
@@ -133,7 +133,7 @@ func (r *Router) routeMoved(j *job) (m *queue.Message, now, later []queue.ID, de
 	if to.HasKey {
 		next.RoutingKey, also = to.Key, nil
 	}
-	routed := r.cfg.Routes.Route(j.settings.VHost, next.Exchange, next.RoutingKey, also, message.Stored(next.Properties))
+	routed := r.cfg.Routes.Route(j.settings.VHost, next.Exchange, next.RoutingKey, also, new(message.Of(&next)))
 	return &next, routed.Queues, routed.Delayed, routed.Delay, nil
 }
 

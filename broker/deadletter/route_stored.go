@@ -15,6 +15,6 @@ func Queues(t *routing.Table, vhost, exchange string, m *queue.Message) []queue.
 		return nil
 	}
 	also := append(keysOf(p.Headers, "CC"), m.Blind...)
-	routed := t.RouteDelayed(vhost, exchange, m.RoutingKey, also, message.Stored(m.Properties))
+	routed := t.RouteDelayed(vhost, exchange, m.RoutingKey, also, new(message.Of(m)))
 	return routed.Queues
 }

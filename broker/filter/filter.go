@@ -8,6 +8,7 @@
 package filter
 
 import (
+	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/selector"
 	"github.com/warrenmq/warren/broker/selector/jms"
@@ -20,6 +21,8 @@ const (
 	PassWork = 512 << 10
 	// MessageWork is the work of finding a message and reading it from memory.
 	MessageWork = 256
+	// conversionWork is the work of converting one byte of an AMQP 1.0 message's properties.
+	conversionWork = 8
 )
 
 // StreamValueHeader is the header that a stream filter looks at.
@@ -100,7 +103,11 @@ func (f *Filter) needHeader(name string) int {
 
 // Match reports whether the filter selects m, and how much work that took. It keeps no reference to m.
 func (f *Filter) Match(m *queue.Message) (ok bool, work int) {
-	work = MessageWork + f.locate(m.Properties)
+	work = MessageWork
+	if len(m.Extensions) > 0 && format10.Is(m) {
+		work += conversionWork * len(m.Extensions)
+	}
+	work += f.locate(format10.Properties091(m))
 	if f.matchesStream() {
 		for i, s := range f.names {
 			if s.header != noHeader && f.encoded[s.header] != nil {

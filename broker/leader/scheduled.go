@@ -138,6 +138,7 @@ func (e *Engine) ListScheduled(ctx context.Context, id queue.ID, query ScheduleQ
 			return page, err
 		}
 		if ok {
+			m = message.Converted(&m) // before the body is cut
 			b := Browsed{Item: queue.Item{Deadline: time.UnixMilli(it.Due)}, Number: it.Number, BodyBytes: len(m.Body)}
 			m.Body = m.Body[:min(query.Bytes, len(m.Body))]
 			b.Message = detached(m)
@@ -230,7 +231,7 @@ func (s *scheduleSearch) run(messageID string, r queue.Range) (rest queue.Range,
 			if err != nil {
 				return r, err
 			}
-			if ok && (messageID == "" || message.Stored(m.Properties).MessageID() == messageID) {
+			if ok && (messageID == "" || new(message.Of(&m)).MessageID() == messageID) {
 				if s.numbers = append(s.numbers, it.Number); s.keepCopies {
 					s.copies, s.bytes = append(s.copies, detached(m)), s.bytes+m.PayloadSize()
 				}

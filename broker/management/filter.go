@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
@@ -48,7 +49,7 @@ func MatchMessages(filter string) (func(*queue.Message) bool, error) {
 }
 
 func hasHeader(m *queue.Message, name, want string, valued bool) bool {
-	p, err := wire.ParseAcceptedProperties(m.Properties)
+	p, err := wire.ParseAcceptedProperties(format10.Properties091(m))
 	if err != nil {
 		return false // cannot be: they were checked when it was published
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"strconv"
 
+	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 )
@@ -14,11 +15,18 @@ func AppendGroupKey(dst []byte, source queue.GroupKey, m *queue.Message) []byte 
 	if source == queue.GroupByRoutingKey {
 		return append(dst, m.RoutingKey...)
 	}
-	if source == queue.GroupByCorrelationID {
-		return append(dst, encodedProperty(m, wire.HasCorrelationID)...)
+	switch amqp10 := format10.Is(m); {
+	case source == queue.GroupByCorrelationID && amqp10:
+		return format10.AppendCorrelationID(dst, m)
+	case source == queue.GroupByCorrelationID:
+		return append(dst, encodedProperty(m.Properties, wire.HasCorrelationID)...)
+	case source == queue.GroupByGroupID && amqp10:
+		return format10.AppendGroupID(dst, m)
+	case source == queue.GroupByGroupID:
+		return append(dst, encodedProperty(m.Properties, wire.HasAppID)...)
 	}
 	wanted := source.Header()
-	for name, value := range wire.Entries(encodedProperty(m, wire.HasHeaders)) {
+	for name, value := range wire.Entries(encodedProperty(published(m), wire.HasHeaders)) {
 		if string(name) == wanted {
 			return appendKeyValue(dst, value)
 		}
@@ -26,8 +34,16 @@ func AppendGroupKey(dst []byte, source queue.GroupKey, m *queue.Message) []byte 
 	return dst
 }
 
-func encodedProperty(m *queue.Message, wanted wire.PropertyFlags) []byte {
-	for flag, value := range wire.PropertyValues(m.Properties) {
+// published returns m's properties without the annotations of modified outcomes, which must not change its group.
+func published(m *queue.Message) []byte {
+	if !format10.Is(m) {
+		return m.Properties
+	}
+	return format10.Properties091(&queue.Message{Properties: m.Properties, Extensions: m.Extensions.Without(8)})
+}
+
+func encodedProperty(properties []byte, wanted wire.PropertyFlags) []byte {
+	for flag, value := range wire.PropertyValues(properties) {
 		if flag == wanted {
 			return value
 		}

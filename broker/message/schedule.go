@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -15,6 +16,24 @@ const DeliverAt = "x-deliver-at"
 func (v *View) MessageID() string {
 	id, _ := v.Property("message_id")
 	return id
+}
+
+// deliveryTime is the AMQP 1.0 annotation that JMS clients use instead of DeliverAt.
+const deliveryTime = "x-opt-delivery-time"
+
+// RequestedDueTime returns the value of DeliverAt or, in an AMQP 1.0 message, of x-opt-delivery-time, with the name
+// that it was found under. It is cheap for a message that has neither.
+func (v *View) RequestedDueTime() (name string, value any, ok bool) {
+	if v.amqp10 == nil {
+		value, ok = v.DeliverAtHeader()
+		return DeliverAt, value, ok
+	}
+	for _, name := range [...]string{DeliverAt, deliveryTime} {
+		if value, ok := format10.LookupTime(v.amqp10, name); ok {
+			return name, value, true
+		}
+	}
+	return "", nil, false
 }
 
 // DeliverAtHeader returns the value of the header DeliverAt. It is cheap for a message that has none.

@@ -1,5 +1,6 @@
 // Package message reads and annotates the properties of a stored message. Every stored message has its properties
-// in the encoding of AMQP 0-9-1, whichever protocol it was published with.
+// in the encoding of AMQP 0-9-1. Those of an AMQP 1.0 message hold only what the broker acts on (see package format10),
+// so a reader of other properties or of headers uses Of or Converted.
 //
 // The package is pure. It never changes the bytes that it is given, and a change keeps all other properties byte for byte.
 package message
@@ -11,6 +12,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/warrenmq/warren/broker/format10"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 )
@@ -30,12 +33,46 @@ const (
 type View struct {
 	wire.PropertyView
 	Encoded []byte // the properties that the view was made from
+
+	amqp10    queue.Extensions // of a message that was published with AMQP 1.0
+	converted *View            // its complete properties, made on first use
 }
+
+// Of returns a view of a valid message of any protocol. The embedded PropertyView shows m.Properties, whereas Header,
+// Headers and Property also read the sections of an AMQP 1.0 message.
+func Of(m *queue.Message) View {
+	v, _ := Parse(m.Properties) // the view of invalid properties is empty
+	if format10.Is(m) {
+		v.amqp10 = m.Extensions
+	}
+	return v
+}
+
+// Converted returns m as a 0-9-1 consumer with the default frame size would get it.
+func Converted(m *queue.Message) queue.Message {
+	converted := *m
+	format10.To091(&converted, format10.DefaultPropertyBytes)
+	return converted
+}
+
+// complete returns the view that has all properties and headers.
+func (v *View) complete() *View {
+	if v.amqp10 == nil {
+		return v
+	}
+	if v.converted == nil {
+		v.converted = Stored(format10.Properties091(&queue.Message{Properties: v.Encoded, Extensions: v.amqp10}))
+	}
+	return v.converted
+}
+
+// Header decodes one header's value.
+func (v *View) Header(name string) (any, bool) { return v.complete().PropertyView.Header(name) }
 
 // Parse validates encoded properties and returns a view of them.
 func Parse(properties []byte) (View, error) {
 	v, err := wire.ViewProperties(properties)
-	return View{v, properties}, err
+	return View{PropertyView: v, Encoded: properties}, err
 }
 
 // Stored returns a view of the properties of a stored message, which were validated when it was published.
@@ -47,7 +84,7 @@ func Stored(properties []byte) *View {
 
 // NeedsChecks reports whether the message has a property that the broker must validate or act on.
 func (v *View) NeedsChecks() bool {
-	return v.Present&(wire.HasHeaders|wire.HasReplyTo|wire.HasExpiration|wire.HasUserID) != 0 || v.DeliveryMode > persistent
+	return v.Present&(wire.HasHeaders|wire.HasReplyTo|wire.HasExpiration|wire.HasUserID) != 0 || v.DeliveryMode > persistent || v.amqp10 != nil
 }
 
 // HasHeaders reports whether the message has at least one header.
@@ -64,7 +101,7 @@ func (v *View) HasUserID() bool { return v.Present&wire.HasUserID != 0 }
 
 // Headers decodes the headers. A view is only made of valid properties, so decoding cannot fail.
 func (v *View) Headers() topology.Arguments {
-	headers, err := v.HeaderTable()
+	headers, err := v.complete().HeaderTable()
 	if err != nil {
 		return nil
 	}
@@ -73,7 +110,7 @@ func (v *View) Headers() topology.Arguments {
 
 // Property decodes one of the properties that a hash exchange can route by.
 func (v *View) Property(name string) (string, bool) {
-	p, err := wire.ParseAcceptedProperties(v.Encoded)
+	p, err := wire.ParseAcceptedProperties(v.complete().Encoded)
 	if err != nil {
 		return "", false
 	}
@@ -128,7 +165,7 @@ func (v *View) TTL() (ttl time.Duration, ok bool, err error) {
 
 // RoutingKeys returns the additional routing keys in a header such as CC or BCC. ok is false if the header is absent.
 func (v *View) RoutingKeys(header string) (keys []string, ok bool, err error) {
-	value, ok := v.Header(header)
+	value, ok := v.PropertyView.Header(header)
 	if !ok {
 		return nil, false, nil
 	}

@@ -120,7 +120,8 @@ func (f *Firehose) trace(key string, c *core.Info, channel uint16, m *queue.Mess
 	if m.Exchange == topology.TraceExchange {
 		return
 	}
-	f.add(c.VHost, len(m.Body)+len(m.Properties)+len(detail.Value), func() (queue.Message, bool) {
+	f.add(c.VHost, m.PayloadSize()+len(detail.Value), func() (queue.Message, bool) {
+		m := message.Converted(m)
 		original, err := propertyTable(m.Properties)
 		if err != nil {
 			return queue.Message{}, false

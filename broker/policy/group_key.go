@@ -18,7 +18,7 @@ var groupKeyKey = key{operator: true, noStream: true, level: level.Third, check:
 }}
 
 // GroupKeyValues describes the valid values, for an error message.
-const GroupKeyValues = "header:NAME, routing-key or correlation-id"
+const GroupKeyValues = "header:NAME, routing-key, correlation-id or group-id"
 
 // ParseGroupKey returns "" if v is not a valid value of GroupKeyArgument.
 func ParseGroupKey(v any) queue.GroupKey {

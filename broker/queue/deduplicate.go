@@ -99,6 +99,7 @@ func (q *Queue) eachWindow(m moment, l *load, i uint32, f func(exchange uint64, 
 // arrival caches what deduplication reads from one message, because several queues and windows may need it.
 type arrival struct {
 	properties []byte // nil if the message is exempt from deduplication
+	extensions Extensions
 	check      *DuplicateCheck
 	header     string // that id was read with
 	id         messageID
@@ -108,7 +109,12 @@ type arrival struct {
 // identify sets a.id, and reports whether the message has an ID.
 func (a *arrival) identify(header string) bool {
 	if !a.identified || a.header != header {
-		a.id, a.header, a.identified = readMessageID(a.properties, header), header, true
+		if _, parts, ok := a.extensions.AMQP10(); ok {
+			a.id = readMessageID10(&parts, header)
+		} else {
+			a.id = readMessageID(a.properties, header)
+		}
+		a.header, a.identified = header, true
 	}
 	return a.id.found
 }
@@ -129,7 +135,7 @@ func (l *load) readArrivals() []arrival {
 		m, err := p.message(l.section.First + uint32(i))
 		check = decodeDuplicateCheck(m.check, check)
 		if err == nil && (check != nil || m.flags&(hasPassed|hasDied|hasHops) == 0) {
-			l.arrivals[i] = arrival{properties: m.Properties, check: check}
+			l.arrivals[i] = arrival{properties: m.Properties, extensions: m.Extensions, check: check}
 		}
 	}
 	return l.arrivals

@@ -10,6 +10,7 @@ type GroupKey string
 const (
 	GroupByRoutingKey    GroupKey = "routing-key"
 	GroupByCorrelationID GroupKey = "correlation-id"
+	GroupByGroupID       GroupKey = "group-id" // of AMQP 1.0, which is app-id in 0-9-1
 
 	groupByHeader = "header:"
 	maxHeaderName = 255
@@ -25,5 +26,5 @@ func (k GroupKey) Header() string {
 
 // Valid reports whether k names a part of a message.
 func (k GroupKey) Valid() bool {
-	return k == GroupByRoutingKey || k == GroupByCorrelationID || k.Header() != ""
+	return k == GroupByRoutingKey || k == GroupByCorrelationID || k == GroupByGroupID || k.Header() != ""
 }

@@ -43,7 +43,7 @@ type publisher struct {
 }
 
 func (p publisher) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
-	from, traced := parentOf(m.Properties)
+	from, traced := parentOf(m)
 	if !traced {
 		return p.next.Publish(ctx, to, m, r)
 	}
@@ -116,7 +116,7 @@ func (d *deliveries) Deliver(ds []leader.Delivery) {
 
 // delivered notes the moment at which a message reached the node of its consumer.
 func (t *Tracer) delivered(id queue.ID, d *leader.Delivery) {
-	from, traced := parentOf(d.Message.Properties)
+	from, traced := parentOf(&d.Message)
 	if !traced {
 		return
 	}

@@ -20,7 +20,7 @@ type committer struct {
 func (c committer) Commit(ctx context.Context, messages []queue.Routed, settlements []core.Settlement) error {
 	var spans []*trace.Span
 	for i := range messages {
-		if from, traced := parentOf(messages[i].Message.Properties); traced {
+		if from, traced := parentOf(&messages[i].Message); traced {
 			spans = append(spans, beginPublish(from, messages[i].Queues, &messages[i].Message))
 		}
 	}

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"encoding/hex"
 
+	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/queue"
 )
 
 // header is where W3C's trace context is in a message.
@@ -14,11 +16,11 @@ const header = "traceparent"
 type parent struct{ trace, span []byte }
 
 // parentOf reads a message's properties; false when it has no trace or is not sampled.
-func parentOf(properties []byte) (parent, bool) {
-	if !bytes.Contains(properties, []byte(header)) { // most have none, and need not be decoded
-		return parent{}, false
+func parentOf(m *queue.Message) (parent, bool) {
+	value, ok := format10.Lookup(m.Extensions, header)
+	if !ok && bytes.Contains(m.Properties, []byte(header)) { // most have none, and need not be decoded
+		value, _ = message.Stored(m.Properties).Header(header)
 	}
-	value, _ := message.Stored(properties).Header(header)
 	switch v := value.(type) {
 	case string:
 		return parseParent(v)

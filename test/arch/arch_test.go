@@ -33,7 +33,8 @@ var mayImport = map[string][]string{
 	"broker/routing":  {"broker/topology", "broker/queue", "broker/selector"},
 	"broker/policy":   {"broker/queue", "broker/pattern", "broker/level"},
 	"broker/listener": {"broker/listener", "broker/auth", "broker/stats", "broker/tlsfiles"},
-	"broker/filter":   {"broker/queue", "broker/selector", "broker/wire"},
+	"broker/format10": {"broker/queue", "broker/wire", "broker/wire10"},
+	"broker/filter":   {"broker/format10", "broker/queue", "broker/selector", "broker/wire"},
 	"broker/leader":   {"broker/filter", "broker/message", "broker/queue", "broker/stats"},
 	"broker/mqttstate": {
 		"broker/mqttstate", "broker/queue", "broker/topicfilter",

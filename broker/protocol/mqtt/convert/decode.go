@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
@@ -30,6 +31,10 @@ func (d *Decoder) Decode(s *queue.Message) Message {
 	value, _ := s.Extensions.Get(queue.ExtensionMQTT)
 	topic, clientID, ok := parseOriginal(value, &m)
 	if !ok {
+		if len(s.Extensions) > 0 {
+			converted := message.Converted(s)
+			return d.fromAMQP(&converted)
+		}
 		return d.fromAMQP(s)
 	}
 	if string(clientID) != d.clientID {

@@ -1,0 +1,156 @@
+package format10
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// ErrInvalidField marks a well-formed message with a value that the broker cannot act on.
+var ErrInvalidField = errors.New("invalid message field")
+
+// maxKeptBytes is the largest buffer that an Incoming reuses.
+const maxKeptBytes = 16 << 10
+
+// Incoming turns the payloads of transfers into stored messages. The zero value is ready. It reuses its buffers, and
+// is not safe for concurrent use.
+type Incoming struct {
+	To, Subject []byte // of the last message; nil if absent; they point into its payload
+
+	properties []byte
+	extensions queue.Extensions
+}
+
+// Read validates a message and sets m.Properties, m.Body and m.Extensions. They point into encoded and into buffers
+// that the next Read overwrites. An error wraps ErrInvalidField, or else is a decoding error.
+func (in *Incoming) Read(encoded []byte, m *queue.Message) error {
+	if cap(in.properties)+cap(in.extensions) > maxKeptBytes {
+		in.properties, in.extensions = nil, nil
+	}
+	in.To, in.Subject = nil, nil
+	sections, err := wire10.ScanMessage(encoded)
+	if err != nil {
+		return err
+	}
+	s := stored{
+		form: typedBody, annotations: wire10.SectionValue(sections.MessageAnnotations), properties: sections.Properties,
+		applicationProperties: sections.ApplicationProperties, footer: sections.Footer,
+	}
+	body := sections.Body
+	switch {
+	case sections.BodyKind == wire10.BodyNone:
+		return wire10.Errorf(wire10.DecodeError, "the message has no body section")
+	case sections.BodyKind == wire10.BodyData && sections.BodyCount > 1:
+		s.form = dataSections
+	case sections.BodyKind == wire10.BodyData:
+		content, _ := wire10.SectionValue(body).Bytes()
+		at := len(body) - len(content)
+		s.form, s.dataPrefix, body = payload, body[:at], body[at:]
+	}
+	fields := s.fields()
+	if err := in.writeProperties(sections.Header, s.annotations, &fields); err != nil {
+		return err
+	}
+	in.extensions = s.appendTo(in.extensions[:0])
+	in.To, _ = fields.To.Text()
+	in.Subject, _ = fields.Subject.Text()
+	m.Properties, m.Body, m.Extensions = in.properties, body, in.extensions
+	return nil
+}
+
+// writeProperties encodes the values that the broker acts on into in.properties.
+func (in *Incoming) writeProperties(header []byte, annotations wire10.Raw, fields *wire10.Properties) error {
+	var flags wire.PropertyFlags
+	b, err := appendBrokerHeaders(append(in.properties[:0], 0, 0, 0, 0, 0, 0), annotations)
+	if err != nil {
+		return err
+	}
+	if size := len(b) - 6; size > 0 {
+		flags |= wire.HasHeaders
+		binary.BigEndian.PutUint32(b[2:], uint32(size))
+	} else {
+		b = b[:2]
+	}
+	if header != nil {
+		h, err := wire10.ParseHeader(header)
+		if err != nil {
+			return err
+		}
+		mode := byte(transient)
+		if h.Durable {
+			mode = persistent
+		}
+		flags, b = flags|wire.HasDeliveryMode, append(b, mode)
+		if h.Priority.Set {
+			flags, b = flags|wire.HasPriority, append(b, h.Priority.Value)
+		}
+		if h.TTL.Set {
+			var digits [10]byte
+			flags, b = flags|wire.HasExpiration, appendShortString(b, strconv.AppendUint(digits[:0], uint64(h.TTL.Value), 10))
+		}
+	}
+	if t, ok := fields.CreationTime.Timestamp(); ok && t >= 0 {
+		flags, b = flags|wire.HasTimestamp, binary.BigEndian.AppendUint64(b, uint64(t/1000))
+	}
+	if user, ok := fields.UserID.Bytes(); len(user) > maxShortString {
+		return fmt.Errorf("%w: user-id has %d bytes; the maximum is %d", ErrInvalidField, len(user), maxShortString)
+	} else if ok && len(user) > 0 { // Qpid Proton encodes an unset user-id as an empty one
+		flags, b = flags|wire.HasUserID, appendShortString(b, user)
+	}
+	binary.BigEndian.PutUint16(b, uint16(flags))
+	in.properties = b
+	return nil
+}
+
+// The delivery modes of 0-9-1.
+const (
+	transient  = 1
+	persistent = 2
+)
+
+// appendBrokerHeaders appends a table entry for each annotation that routing or an interceptor reads. Of duplicate
+// annotations, the first counts.
+func appendBrokerHeaders(b []byte, annotations wire10.Raw) (_ []byte, err error) {
+	var hasCC, hasNode, hasTime bool
+	for it := annotations.Map(); ; {
+		key, value, ok := it.Next()
+		if !ok {
+			return b, nil
+		}
+		switch name, _ := key.Text(); {
+		case string(name) == annotationCC && !hasCC:
+			if b, err = appendCC(b, value); err != nil {
+				return nil, err
+			}
+			hasCC = true
+		case string(name) == routedBy && !hasNode && value.Type() == wire10.TypeString:
+			node, _ := value.Text()
+			b, hasNode = appendLongString(appendShortString(b, routedBy), 'S', node), true
+		case string(name) == annotationReceivedTime && !hasTime && value.Type() == wire10.TypeTimestamp:
+			t, _ := value.Timestamp()
+			b, hasTime = appendLong(appendShortString(b, headerReceivedTime), int64(t)), true
+		}
+	}
+}
+
+func appendCC(b []byte, value wire10.Raw) ([]byte, error) {
+	keys := value.List()
+	if value.Type() != wire10.TypeList || keys.Len() > wire.ArrayEntriesMax {
+		return nil, fmt.Errorf("%w: the annotation x-cc must be a list of at most %d strings", ErrInvalidField, wire.ArrayEntriesMax)
+	}
+	b = append(appendShortString(b, headerCC), 'A', 0, 0, 0, 0)
+	start := len(b)
+	for key, ok := keys.Next(); ok; key, ok = keys.Next() {
+		if key.Type() != wire10.TypeString {
+			return nil, fmt.Errorf("%w: the annotation x-cc must be a list of strings, but contains a value of type %v", ErrInvalidField, key.Type())
+		}
+		text, _ := key.Text()
+		b = appendLongString(b, 'S', text)
+	}
+	return closeLength(b, start), nil
+}

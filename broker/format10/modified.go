@@ -1,0 +1,58 @@
+package format10
+
+import (
+	"encoding/binary"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// modifications returns the annotations that consumers have added with the modified outcome as an encoded map, or nil
+// if there are none. They cannot replace the death history or the routing keys.
+func modifications(e queue.Extensions) wire10.Raw {
+	added, _ := e.Get(8)
+	if len(added) == 0 {
+		return nil
+	}
+	out, mark := wire10.BeginMap(make([]byte, 0, len(added)+64))
+	pairs := 0
+	next := func() []byte {
+		size, n := binary.Uvarint(added)
+		b := added[n : n+int(size)]
+		added = added[n+int(size):]
+		return b
+	}
+	for len(added) > 0 {
+		name, value := next(), next()
+		if _, rest, err := wire10.Split(value); err == nil && len(rest) == 0 && string(name) != annotationDeaths && string(name) != annotationCC {
+			out, pairs = append(wire10.AppendSymbol(out, name), value...), pairs+1
+		}
+	}
+	return wire10.EndMap(out, mark, pairs)
+}
+
+// withModifications returns the properties of a message of another protocol with the modifications as headers, as far
+// as they fit.
+func withModifications(properties []byte, modified wire10.Raw, maxBytes int) []byte {
+	if modified == nil {
+		return properties
+	}
+	p, err := wire.SplitProperties(properties)
+	if err != nil { // they were validated at publish
+		return properties
+	}
+	t := headerTable{maxBytes: maxBytes - len(properties)}
+	t.addAnnotations(modified)
+	for name, value := range wire.Entries(t.encoded) {
+		if len(p.Headers) < wire.TableEntriesMax {
+			p.DropHeader(string(name))
+			p.SetHeader(string(name), value)
+		}
+	}
+	out, err := p.Join(nil)
+	if err != nil { // the limits were checked above
+		return properties
+	}
+	return out
+}

@@ -1,0 +1,82 @@
+package format10
+
+import (
+	"bytes"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// Sections are encoded values without their section descriptors. An absent section is nil.
+type Sections struct {
+	Annotations           []byte // a map
+	Properties            []byte // a list
+	ApplicationProperties []byte // a map
+}
+
+// SectionsOf returns the sections that filters read. Those of a 1.0 message point into it, and lack the annotations
+// that were added after it was published. Any other message is converted into *scratch, which can be reused.
+func SectionsOf(m *queue.Message, scratch *[]byte) Sections {
+	var s stored
+	if !s.load(m.Extensions) {
+		var p basic
+		p.parse(m.Properties)
+		b := appendAnnotations((*scratch)[:0], m, &p, nil, Delivery{Forward: true})
+		first := len(b)
+		b = appendProperties(b, &p)
+		second := len(b)
+		b = appendApplicationProperties(b, &p)
+		*scratch, s.annotations, s.properties, s.applicationProperties = b, b[:first], b[first:second], b[second:]
+	}
+	return Sections{s.annotations, sectionValue(s.properties), sectionValue(s.applicationProperties)}
+}
+
+func sectionValue(section []byte) []byte {
+	if len(section) == 0 {
+		return nil
+	}
+	return wire10.SectionValue(section)
+}
+
+// AppendGroupID appends the group-id of a 1.0 message.
+func AppendGroupID(dst []byte, m *queue.Message) []byte {
+	var s stored
+	s.load(m.Extensions)
+	return appendID(dst, s.fields().GroupID)
+}
+
+// AppendCorrelationID appends the correlation-id of a 1.0 message as 0-9-1 spells it, whatever its type and length.
+func AppendCorrelationID(dst []byte, m *queue.Message) []byte {
+	var s stored
+	s.load(m.Extensions)
+	return appendID(dst, s.fields().CorrelationID)
+}
+
+// Lookup decodes the annotation with the given name, or else the application property, of the 1.0 message that has
+// these extensions. It is cheap if there is neither.
+func Lookup(e queue.Extensions, name string) (value any, ok bool) {
+	var s stored
+	if !bytes.Contains(e, []byte(name)) || !s.load(e) {
+		return nil, false
+	}
+	raw, ok := s.annotations.Lookup(name)
+	if !ok {
+		if raw, ok = wire10.Raw(sectionValue(s.applicationProperties)).Lookup(name); !ok {
+			return nil, false
+		}
+	}
+	value, err := raw.Decode()
+	return value, err == nil
+}
+
+// LookupTime is Lookup for a point in time. It returns a timestamp or a ulong as an int64.
+func LookupTime(e queue.Extensions, name string) (value any, ok bool) {
+	value, ok = Lookup(e, name)
+	switch v := value.(type) {
+	case wire10.Timestamp:
+		return int64(v), true
+	case uint64:
+		return int64(min(v, 1<<62)), true
+	}
+	return value, ok && value != nil
+}

@@ -1,0 +1,155 @@
+package queue
+
+import (
+	"encoding/binary"
+	"encoding/hex"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// ExtensionAMQP10 marks a message that was published with AMQP 1.0, from level 3. Package format10 writes it:
+//
+//	form of the body u8, four lengths uv, annotations, properties, application properties, data prefix, footer
+//
+// The annotations are an encoded map, and the properties and application properties are encoded sections.
+const ExtensionAMQP10 ExtensionTag = 7
+
+// AMQP10 splits the value of ExtensionAMQP10 into its five parts. An empty part is nil.
+func (e Extensions) AMQP10() (form uint8, parts [5][]byte, ok bool) {
+	value, ok := e.Get(ExtensionAMQP10)
+	if !ok {
+		return 0, parts, false
+	}
+	r := reader{b: value}
+	form = r.u8()
+	for i, size := range [...]uint64{r.uvarint(), r.uvarint(), r.uvarint(), r.uvarint()} {
+		if size > 0 {
+			parts[i] = r.take(size)
+		}
+	}
+	if len(r.b) > 0 {
+		parts[4] = r.b
+	}
+	return form, parts, !r.bad
+}
+
+// Without returns a new list that lacks the values with the given tag.
+func (e Extensions) Without(tag ExtensionTag) (others Extensions) {
+	for r := (reader{b: e}); len(r.b) > 0; {
+		if t, value := r.extension(); t != tag && !r.bad {
+			others = others.Append(t, value)
+		}
+	}
+	return slices.Clip(others)
+}
+
+// The rest of this file is the counterpart of message_id.go for AMQP 1.0, and for the same reason does not use the
+// codec. An ID equals the one that a 0-9-1 client sends if the conversion makes them equal.
+
+// readMessageID10 reads the ID from the annotation or application property with the given name, or else from
+// the message-id property.
+func readMessageID10(parts *[5][]byte, header string) (id messageID) {
+	if header == "" {
+		header = DeduplicationHeader
+	}
+	for i, entries := range [...]reader{elements10(parts[0]), elements10(parts[2])} {
+		for len(entries.b) > 0 {
+			switch name, v := entries.value10(), entries.value10(); {
+			case entries.bad:
+			case !id.found && string(name.data) == header && (i > 0 || strings.HasPrefix(header, "x-")):
+				id.digest, id.found = v.field().digest()
+			case id.ttl == 0 && string(name.data) == ttlHeader:
+				id.ttl = v.field().ttl()
+			}
+		}
+	}
+	if properties := elements10(parts[1]); !id.found && len(properties.b) > 0 {
+		f := properties.value10().field()
+		if n, ok := f.integer(); ok {
+			f = headerField{'S', strconv.AppendUint(nil, uint64(n), 10)}
+		}
+		id.digest, id.found = f.digest()
+	}
+	return id
+}
+
+// value10 is an AMQP 1.0 value without its descriptors and its size.
+type value10 struct {
+	code byte
+	data []byte
+}
+
+func (r *reader) value10() (v value10) {
+	for pending := 1; pending > 0 && !r.bad; pending-- {
+		var size uint64
+		switch v.code = r.u8(); v.code >> 4 {
+		case 0: // a descriptor and a value follow
+			pending += 2
+		case 4:
+		case 5, 6, 7, 8, 9:
+			size = 1 << (v.code>>4 - 5)
+		case 0xa, 0xc, 0xe:
+			size = r.bigEndian(1)
+		case 0xb, 0xd, 0xf:
+			size = r.bigEndian(4)
+		default:
+			r.fail()
+		}
+		v.data = r.take(size)
+	}
+	return v
+}
+
+// elements10 returns a reader of the elements of an encoded list or map.
+func elements10(encoded []byte) reader {
+	outer := reader{b: encoded}
+	v := outer.value10()
+	r := reader{b: v.data}
+	switch v.code {
+	case 0xc0, 0xc1:
+		r.take(1)
+	case 0xd0, 0xd1:
+		r.take(4)
+	default:
+		return reader{}
+	}
+	return r
+}
+
+// field converts a simple value to its 0-9-1 equivalent. Any other value is empty, and so not an ID.
+func (v value10) field() headerField {
+	switch v.code {
+	case 0x41:
+		return headerField{'t', []byte{1}}
+	case 0x42:
+		return headerField{'t', []byte{0}}
+	case 0x56:
+		return headerField{'t', v.data}
+	case 0x43, 0x44: // uint0, ulong0
+		return headerField{'B', []byte{0}}
+	case 0x50, 0x52, 0x53, 0x60, 0x70: // unsigned; headerField.integer takes the width from the data
+		return headerField{'i', v.data}
+	case 0x51, 0x54, 0x55, 0x61, 0x71, 0x80, 0x81:
+		return headerField{'l', v.data}
+	case 0x72:
+		return headerField{'f', v.data}
+	case 0x82:
+		if len(v.data) == 8 {
+			return headerField{'d', v.data}
+		}
+	case 0x83: // with its milliseconds, because two IDs within a second differ
+		return headerField{'m', v.data}
+	case 0xa0, 0xa1, 0xa3, 0xb0, 0xb1, 0xb3:
+		return headerField{'S', v.data}
+	case 0x73:
+		if len(v.data) == 4 {
+			return headerField{'S', []byte(string(rune(binary.BigEndian.Uint32(v.data))))}
+		}
+	case 0x98:
+		if h := hex.EncodeToString(v.data); len(h) == 32 {
+			return headerField{'S', []byte("urn:uuid:" + h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:])}
+		}
+	}
+	return headerField{}
+}
