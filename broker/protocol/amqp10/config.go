@@ -1,0 +1,61 @@
+package amqp10
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// Config holds the settings of the protocol. Zero values are replaced by the defaults in the comments.
+type Config struct {
+	// The properties in the server's open. Clients enable features by Product and Version.
+	Product     string // "RabbitMQ"
+	Version     string // "4.2.0"
+	Information string // "Warren"
+	ClusterName string // the container ID until an operator names the cluster: "warren"
+
+	DefaultVHost    string        // for a hostname without the prefix "vhost:": "/"
+	FrameMax        uint32        // 131072
+	InitialFrameMax uint32        // before open: 8192
+	Heartbeat       time.Duration // half of it is announced as the idle timeout: 60 s; negative: none
+	MaxSessions     int           // of one connection: 64
+	MaxLinks        int           // of one session: 256
+	LinkCredit      uint32        // of a publishing link: 1024
+	ForbidAddressV1 bool
+}
+
+func (c Config) withDefaults() Config {
+	c.Product = cmp.Or(c.Product, "RabbitMQ")
+	c.Version = cmp.Or(c.Version, "4.2.0")
+	c.Information = cmp.Or(c.Information, "Warren")
+	c.ClusterName = cmp.Or(c.ClusterName, "warren")
+	c.DefaultVHost = cmp.Or(c.DefaultVHost, "/")
+	c.FrameMax = cmp.Or(c.FrameMax, 131072)
+	c.InitialFrameMax = cmp.Or(c.InitialFrameMax, 8192)
+	c.Heartbeat = cmp.Or(c.Heartbeat, 60*time.Second)
+	c.MaxSessions = cmp.Or(c.MaxSessions, 64)
+	c.MaxLinks = cmp.Or(c.MaxLinks, 256)
+	c.LinkCredit = cmp.Or(c.LinkCredit, 1024)
+	return c
+}
+
+// Validate reports invalid settings.
+func (c Config) Validate() error {
+	c = c.withDefaults()
+	var errs []error
+	check := func(name string, value, least, most int64) {
+		if value < least || value > most {
+			errs = append(errs, fmt.Errorf("AMQP 1.0: %s %d is not in %d..%d", name, value, least, most))
+		}
+	}
+	check("frame max", int64(c.FrameMax), wire10.MinMaxFrameSize, 64<<20)
+	check("initial frame max", int64(c.InitialFrameMax), wire10.MinMaxFrameSize, 64<<20)
+	check("session limit", int64(c.MaxSessions), 1, math.MaxUint16)
+	check("link limit", int64(c.MaxLinks), 1, math.MaxUint32)
+	check("link credit", int64(c.LinkCredit), 1, 1<<20)
+	return errors.Join(errs...)
+}

@@ -1,0 +1,129 @@
+package amqp10
+
+import (
+	"github.com/warrenmq/warren/broker/core/unacked"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// maxKeptControlBytes is the capacity of the frame buffer that a session keeps between writes.
+const maxKeptControlBytes = 4 << 10
+
+// controlFrames is a session's output that does not wait for the client's window. It is written before the transfers
+// that are still queued.
+type controlFrames struct {
+	encoded []byte
+	counted int // the bytes of encoded that the writer has counted as pending
+	// Delivery IDs whose dispositions follow encoded. They are gathered so that they can be sent as ranges.
+	accepted, released []queue.Range
+}
+
+func (s *session) sendFrame(p wire10.Performative) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sendFrameLocked(p)
+}
+
+func (s *session) sendFrameLocked(p wire10.Performative) {
+	if !s.ended {
+		s.encodeOutcomesLocked()
+		s.control.encoded = wire10.AppendFrame(s.control.encoded, s.channel, p)
+		s.scheduleLocked()
+	}
+}
+
+// scheduleLocked makes the writer visit the session. It also reports new control frames, so that the connection is
+// not read while the client leaves too many of them unread.
+func (s *session) scheduleLocked() {
+	added := len(s.control.encoded) - s.control.counted
+	if added > 0 || !s.scheduled {
+		s.scheduled, s.control.counted = true, len(s.control.encoded)
+		s.c.writer.Send(output{session: s}, added+outputBytes)
+	}
+}
+
+// appendControlLocked moves the control frames to dst.
+func (s *session) appendControlLocked(dst []byte) []byte {
+	s.encodeOutcomesLocked()
+	c := &s.control
+	dst = append(dst, c.encoded...)
+	if c.encoded, c.counted = c.encoded[:0], 0; cap(c.encoded) > maxKeptControlBytes {
+		c.encoded = nil
+	}
+	return dst
+}
+
+// sendOutcomeLocked settles a delivery that the client has sent.
+func (s *session) sendOutcomeLocked(id uint32, state wire10.DeliveryState) {
+	if s.ended {
+		return
+	}
+	switch state := state.(type) {
+	case wire10.Accepted:
+		s.control.accepted = unacked.AppendSeq(s.control.accepted, uint64(id))
+	case wire10.Released:
+		s.control.released = unacked.AppendSeq(s.control.released, uint64(id))
+	case wire10.Rejected:
+		s.encodeDispositionLocked(wire10.Receiver, id, id, wire10.Rejected{Error: s.c.fit(state.Error)})
+	default:
+		s.encodeDispositionLocked(wire10.Receiver, id, id, state)
+	}
+	s.scheduleLocked()
+}
+
+func (s *session) encodeOutcomesLocked() {
+	c := &s.control
+	for _, r := range unacked.Normalize(c.accepted) {
+		s.encodeDispositionLocked(wire10.Receiver, uint32(r.First), uint32(r.Last), wire10.Accepted{})
+	}
+	for _, r := range unacked.Normalize(c.released) {
+		s.encodeDispositionLocked(wire10.Receiver, uint32(r.First), uint32(r.Last), wire10.Released{})
+	}
+	c.accepted, c.released = c.accepted[:0], c.released[:0]
+}
+
+func (s *session) encodeDispositionLocked(role wire10.Role, first, last uint32, state wire10.DeliveryState) {
+	d := wire10.Disposition{Role: role, First: first, Settled: true, State: state}
+	if last != first {
+		d.Last = wire10.Some(last)
+	}
+	b, mark := wire10.BeginFrame(s.control.encoded, wire10.FrameAMQP, s.channel)
+	s.control.encoded = wire10.EndFrame(d.Append(b), mark)
+}
+
+// appendFlowLocked completes a flow with the session's state and appends its frame. Every flow renews the window.
+func (s *session) appendFlowLocked(dst []byte, f *wire10.Flow) []byte {
+	s.incomingWindow = incomingWindow
+	f.NextIncomingID, f.IncomingWindow = wire10.Some(s.nextIncomingID), incomingWindow
+	f.NextOutgoingID, f.OutgoingWindow = s.nextOutgoingID, outgoingWindow
+	dst, mark := wire10.BeginFrame(dst, wire10.FrameAMQP, s.channel)
+	return wire10.EndFrame(f.Append(dst), mark)
+}
+
+func (s *session) sendSessionFlowLocked() {
+	s.control.encoded = s.appendFlowLocked(s.control.encoded, &wire10.Flow{})
+	s.scheduleLocked()
+}
+
+// linkFlow is the link's part of a flow.
+type linkFlow struct {
+	deliveryCount, credit uint32
+	available             wire10.Optional[uint32]
+	drain                 bool
+	properties            wire10.Map
+}
+
+func (l *link) appendFlowLocked(dst []byte, f *linkFlow) []byte {
+	return l.s.appendFlowLocked(dst, &wire10.Flow{
+		Handle: wire10.Some(l.handle), DeliveryCount: wire10.Some(f.deliveryCount), LinkCredit: wire10.Some(f.credit),
+		Available: f.available, Drain: f.drain, Properties: f.properties,
+	})
+}
+
+// sendFlowNowLocked sends a flow ahead of the queued transfers.
+func (l *link) sendFlowNowLocked(f linkFlow) {
+	s := l.s
+	s.encodeOutcomesLocked()
+	s.control.encoded = l.appendFlowLocked(s.control.encoded, &f)
+	s.scheduleLocked()
+}

@@ -1,0 +1,138 @@
+package amqp10
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/core/unacked"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// maxKeptSettlements is the capacity of the scratch slices that a session keeps.
+const maxKeptSettlements = 1024
+
+// settleScratch holds the deliveries of one disposition.
+type settleScratch struct {
+	links []*link
+	tags  []uint64
+}
+
+// disposition passes the client's outcome to the links of the deliveries. Unknown delivery IDs are ignored, because
+// their link may have just been detached.
+func (s *session) disposition(ctx context.Context, d *wire10.Disposition) error {
+	first, last, state := d.First, d.Last.Or(d.First), d.State
+	if int32(last-first) < 0 {
+		return sessionErrorf(wire10.InvalidField, "disposition has last (%d) before first (%d)", last, first)
+	}
+	if !isTerminal(state) {
+		if _, transactional := state.(wire10.TransactionalState); !d.Settled {
+			return nil
+		} else if !transactional {
+			state = nil
+		}
+	}
+	if d.Role == wire10.Sender { // the server settles what it receives first, so it keeps no state for this
+		return nil
+	}
+	s.takeUnsettled(first, last)
+	links, tags := s.settling.links, s.settling.tags
+	applied := len(links) > 0
+	for len(links) > 0 {
+		l, n := links[0], 1
+		for n < len(links) && links[n] == l {
+			n++
+		}
+		if !l.detached {
+			if err := l.sender.settle(ctx, tags[:n], state); err != nil {
+				l.fail(ctx, err)
+			}
+		}
+		applied = applied && !l.detached
+		links, tags = links[n:], tags[n:]
+	}
+	if clear(s.settling.links); cap(s.settling.links) > maxKeptSettlements {
+		s.settling = settleScratch{}
+	}
+	if !d.Settled && applied {
+		s.c.client.Flush() // the client may act on the response through another connection
+		s.sendFrame(&wire10.Disposition{Role: wire10.Sender, First: first, Last: d.Last, Settled: true, State: s.c.echo(state)})
+	}
+	return nil
+}
+
+// echo returns the state for the response to an unsettled disposition: the same one, if it fits into a frame.
+func (c *conn) echo(state wire10.DeliveryState) wire10.DeliveryState {
+	if len(state.Append(nil))+errorOverhead <= int(c.frameMax) {
+		return state
+	}
+	return nil
+}
+
+func isTerminal(state wire10.DeliveryState) bool {
+	switch state := state.(type) {
+	case nil, wire10.Received:
+		return false
+	case wire10.TransactionalState:
+		return isTerminal(state.Outcome)
+	}
+	return true
+}
+
+// takeUnsettled moves a range of deliveries to s.settling. Its cost is limited by the number of unsettled
+// deliveries, however wide the range is.
+func (s *session) takeUnsettled(first, last uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := &s.settling
+	out.links, out.tags = out.links[:0], out.tags[:0]
+	take := func(id uint64) {
+		if e, ok := s.unsettled.Take(id); ok {
+			out.links, out.tags = append(out.links, e.Owner), append(out.tags, e.Seq)
+		}
+	}
+	if width := last - first; int64(width) < int64(s.unsettled.Len()) {
+		for i := range width + 1 {
+			take(s.deliveries - uint64(uint32(s.deliveries)-(first+i)))
+		}
+		return
+	}
+	var ids []uint64
+	for e := range s.unsettled.All() {
+		if uint32(e.Tag)-first <= last-first {
+			ids = append(ids, e.Tag)
+		}
+	}
+	for _, id := range ids {
+		take(id)
+	}
+}
+
+// takeUnsettledLocked removes the link's unsettled deliveries, and returns their delivery IDs and tags.
+func (l *link) takeUnsettledLocked() (ids []queue.Range, tags []uint64) {
+	list := &l.s.unsettled
+	for e := range list.All() {
+		if e.Owner == l {
+			ids, tags = unacked.AppendSeq(ids, e.Tag), append(tags, e.Seq)
+		}
+	}
+	for _, r := range ids {
+		for id := r.First; id <= r.Last; id++ {
+			list.Take(id)
+		}
+	}
+	return ids, tags
+}
+
+// settleSent settles all of the link's unsettled deliveries from the server's side, and returns their tags. Any
+// goroutine may call it.
+func (l *link) settleSent(state wire10.DeliveryState) (tags []uint64) {
+	s := l.s
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ids, tags := l.takeUnsettledLocked()
+	for _, r := range ids {
+		s.encodeDispositionLocked(wire10.Sender, uint32(r.First), uint32(r.Last), state)
+		s.scheduleLocked()
+	}
+	return tags
+}

@@ -1,0 +1,113 @@
+package amqp10
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// scope is what an error ends.
+type scope uint8
+
+const (
+	linkScope scope = iota
+	sessionScope
+	connectionScope
+)
+
+// failure is an error as the client is told about it.
+type failure struct {
+	scope     scope
+	reason    *wire10.Error
+	cause     error // for the log only; may be nil
+	blameless bool  // the broker ends the connection through no fault of the client
+}
+
+func (f *failure) Error() string {
+	if f.cause == nil {
+		return f.reason.Error()
+	}
+	return f.reason.Error() + ": " + f.cause.Error()
+}
+
+func (f *failure) Unwrap() error { return f.cause }
+
+func linkErrorf(condition wire10.Symbol, format string, args ...any) error {
+	return &failure{scope: linkScope, reason: wire10.Errorf(condition, format, args...)}
+}
+
+func sessionErrorf(condition wire10.Symbol, format string, args ...any) error {
+	return &failure{scope: sessionScope, reason: wire10.Errorf(condition, format, args...)}
+}
+
+func connectionErrorf(condition wire10.Symbol, format string, args ...any) error {
+	return &failure{scope: connectionScope, reason: wire10.Errorf(condition, format, args...)}
+}
+
+var conditions = map[core.Kind]wire10.Symbol{
+	core.Forced:             wire10.ConnectionForced,
+	core.AccessRefused:      wire10.UnauthorizedAccess,
+	core.NotFound:           wire10.NotFound,
+	core.ResourceLocked:     wire10.ResourceLocked,
+	core.PreconditionFailed: wire10.PreconditionFailed,
+	core.Malformed:          wire10.DecodeError,
+	core.ResourceError:      wire10.ResourceLimitExceeded,
+	core.NotAllowed:         wire10.ResourceLimitExceeded,
+	core.NotImplemented:     wire10.NotImplemented,
+}
+
+// classify returns the scope and condition of any error. A missing permission ends the session, as in RabbitMQ.
+// Other errors of the core, and a plain *wire10.Error, end the link. The result must not be changed.
+func classify(err error) *failure {
+	if f, ok := errors.AsType[*failure](err); ok {
+		return f
+	}
+	if e, ok := errors.AsType[*wire10.Error](err); ok {
+		return &failure{reason: e}
+	}
+	e := core.Classify(err)
+	f := &failure{cause: e.Cause, reason: &wire10.Error{
+		Condition:   cmp.Or(conditions[e.Kind], wire10.InternalError),
+		Description: cmp.Or(e.Text, "internal error; see the broker's log"),
+	}}
+	switch {
+	case e == core.ErrCredentialExpired:
+		f.scope, f.blameless, f.reason.Condition = connectionScope, true, wire10.UnauthorizedAccess
+	case e.Kind == core.Forced:
+		f.scope, f.blameless = connectionScope, true
+	case errors.Is(err, auth.ErrRefused):
+		f.scope = sessionScope
+	}
+	return f
+}
+
+// atLeast widens the scope of an error.
+func atLeast(s scope, err error) *failure {
+	f := *classify(err)
+	f.scope = max(f.scope, s)
+	return &f
+}
+
+// errorOverhead is room for the frame, the performative and the condition around an error's description.
+const errorOverhead = 160
+
+// fit returns an error whose frame does not exceed the client's frame size. Descriptions quote the client's input.
+func (c *conn) fit(e *wire10.Error) *wire10.Error {
+	limit := min(int(c.frameMax)-errorOverhead, 2048)
+	if e == nil {
+		return nil
+	}
+	short := *e
+	if len(e.Description) > limit {
+		short.Description = e.Description[:limit] + "..."
+	}
+	short.Description = strings.ToValidUTF8(short.Description, "?")
+	if e.Info != nil && len(short.Description)+len(wire10.AppendValue(nil, e.Info)) > int(c.frameMax)-errorOverhead {
+		short.Info = nil
+	}
+	return &short
+}

@@ -1,0 +1,219 @@
+package amqp10
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+const (
+	// minIdleTimeout is the shortest idle timeout that a client may ask for.
+	minIdleTimeout = time.Second
+	// handshakeWriteTimeout limits each write before the connection is open.
+	handshakeWriteTimeout = 5 * time.Second
+)
+
+// refusal marks a handshake error that is the client's fault, as opposed to a broken socket.
+type refusal struct{ error }
+
+func (r refusal) Unwrap() error { return r.error }
+
+// handshake takes the connection from the protocol header to the client's open, and returns the server's. It runs on
+// the reader alone, with small frames and within the login deadline.
+func (c *conn) handshake(ctx context.Context) (*wire10.Open, error) {
+	if err := c.exchangeHeaders(ctx, wire10.HeaderSASL); err != nil {
+		return nil, err
+	}
+	if err := c.login(ctx); err != nil {
+		return nil, err
+	}
+	if err := c.exchangeHeaders(ctx, wire10.HeaderAMQP); err != nil {
+		return nil, err
+	}
+	reply := c.serverOpen()
+	err := c.acceptOpen(ctx, reply)
+	if f, ok := errors.AsType[*failure](err); ok {
+		// A close must follow an open. The property tells Qpid JMS to wait for it.
+		reply.Properties = wire10.Map{{Key: wire10.Symbol("amqp:connection-establishment-failed"), Value: true}}
+		frames := wire10.AppendFrame(wire10.AppendFrame(nil, 0, reply), 0, &wire10.Close{Error: c.fit(f.reason)})
+		return nil, refusal{errors.Join(err, c.writeNow(frames))}
+	}
+	return reply, err
+}
+
+// exchangeHeaders reads a protocol header. Whatever it is, the response is the only header that is valid here.
+func (c *conn) exchangeHeaders(ctx context.Context, want string) error {
+	c.nc.AwaitClient()
+	got, err := c.input.header(ctx)
+	if err != nil {
+		return fmt.Errorf("read protocol header: %w", err)
+	}
+	if err := c.writeNow([]byte(want)); err != nil || got == want {
+		return err
+	}
+	if want == wire10.HeaderSASL {
+		return refusal{errors.New("AMQP 1.0 requires SASL; enable it in the client, with the mechanism ANONYMOUS if it has no credentials")}
+	}
+	return refusal{fmt.Errorf("unexpected protocol header % x after SASL", got)}
+}
+
+// await reads the only performative that is allowed at this step of the handshake.
+func await[P wire10.Performative](ctx context.Context, c *conn, frameType uint8, name string) (p P, err error) {
+	c.nc.AwaitClient()
+	var f wire10.Frame
+	for len(f.Body) == 0 {
+		if f, err = c.input.next(ctx); err != nil {
+			return p, fmt.Errorf("read %s: %w", name, err)
+		}
+	}
+	body, _, err := wire10.Decode(f.Body)
+	if err != nil {
+		return p, atLeast(connectionScope, err)
+	}
+	p, ok := body.(P)
+	if !ok || f.Type != frameType {
+		return p, connectionErrorf(wire10.IllegalState, "expected %s", name)
+	}
+	return p, nil
+}
+
+func (c *conn) login(ctx context.Context) error {
+	info := &c.client.Info
+	attempt := auth.Attempt{Protocol: protocolLabel, Peer: info.Peer, TLS: info.TLS}
+	var offer wire10.SASLMechanisms
+	for _, name := range c.limits.Authenticator.Offer(attempt) {
+		offer.Mechanisms = append(offer.Mechanisms, wire10.Symbol(name))
+	}
+	if err := c.writeFrame(&offer); err != nil {
+		return err
+	}
+	init, err := await[*wire10.SASLInit](ctx, c, wire10.FrameSASL, "sasl-init")
+	if err != nil {
+		return err
+	}
+	attempt.Mechanism, attempt.Response = string(init.Mechanism), init.InitialResponse
+	if attempt.Mechanism == auth.Plain && len(attempt.Response) == 0 { // SASL lets a client wait for an empty challenge
+		if err := c.writeFrame(&wire10.SASLChallenge{Challenge: []byte{}}); err != nil {
+			return err
+		}
+		response, err := await[*wire10.SASLResponse](ctx, c, wire10.FrameSASL, "sasl-response")
+		if err != nil {
+			return err
+		}
+		attempt.Response = response.Response
+	}
+	info.Mechanism = attempt.Mechanism
+	c.nc.AwaitServer()
+	bounded, cancel := context.WithDeadline(ctx, c.nc.LoginDeadline())
+	defer cancel()
+	if err = c.client.Login(bounded, attempt); err == nil {
+		return c.writeFrame(&wire10.SASLOutcome{Result: wire10.SASLOK})
+	}
+	outcome := wire10.SASLSysTemp
+	if core.Classify(err).Kind != core.Internal {
+		outcome = wire10.SASLAuth
+		c.penalize(ctx)
+	}
+	return refusal{errors.Join(fmt.Errorf("login refused: %w", err), c.writeFrame(&wire10.SASLOutcome{Result: outcome}))}
+}
+
+// penalize delays a refusal, which slows down guessing.
+func (c *conn) penalize(ctx context.Context) {
+	defer c.nc.BeginPenalty()()
+	core.Sleep(ctx, c.limits.LoginPenalty)
+}
+
+func (c *conn) serverOpen() *wire10.Open {
+	cfg := &c.server.cfg
+	name := cfg.ClusterName
+	c.limits.Definitions.View(func(t *topology.Topology) { name = t.ClusterName(name) })
+	open := &wire10.Open{
+		ContainerID: name, MaxFrameSize: cfg.FrameMax, ChannelMax: uint16(cfg.MaxSessions - 1),
+		IdleTimeout: uint32(max(cfg.Heartbeat, 0).Milliseconds() / 2),
+	}
+	for _, p := range [][2]string{
+		{"node", c.limits.Node}, {"cluster_name", name}, {"copyright", "Copyright (c) the Warren authors"},
+		{"information", cfg.Information}, {"platform", "Go"}, {"product", cfg.Product}, {"version", cfg.Version},
+	} {
+		open.Properties = append(open.Properties, wire10.Entry{Key: wire10.Symbol(p[0]), Value: p[1]})
+	}
+	return open
+}
+
+// acceptOpen reads the client's open and admits the client to its virtual host.
+func (c *conn) acceptOpen(ctx context.Context, reply *wire10.Open) error {
+	open, err := await[*wire10.Open](ctx, c, wire10.FrameAMQP, "open")
+	if err != nil {
+		return err
+	}
+	cfg, info := &c.server.cfg, &c.client.Info
+	c.open, info.ContainerID, info.ClientProperties = open, open.ContainerID, clientProperties(open.Properties)
+	if open.MaxFrameSize < wire10.MinMaxFrameSize {
+		return connectionErrorf(wire10.FrameSizeTooSmall, "max_frame_size (%d) < minimum maximum frame size (%d)", open.MaxFrameSize, wire10.MinMaxFrameSize)
+	}
+	c.frameMax = min(open.MaxFrameSize, cfg.FrameMax)
+	if idle := time.Duration(open.IdleTimeout) * time.Millisecond; idle > 0 && idle < minIdleTimeout {
+		return connectionErrorf(wire10.NotAllowed, "idle-time-out (%d ms) < minimum idle-time-out (%d ms)", open.IdleTimeout, minIdleTimeout.Milliseconds())
+	}
+	reply.ChannelMax = min(reply.ChannelMax, open.ChannelMax)
+	info.ChannelMax, info.FrameMax, info.Heartbeat = reply.ChannelMax, cfg.FrameMax, max(cfg.Heartbeat, 0)
+
+	c.limits.Definitions.View(func(t *topology.Topology) { err = t.RequireLevel(level.Third, "AMQP 1.0") })
+	if err != nil {
+		return connectionErrorf(wire10.NotImplemented, "%s", core.Classify(err).Text)
+	}
+	vhost, ok := strings.CutPrefix(open.Hostname, "vhost:")
+	if !ok {
+		vhost = cfg.DefaultVHost
+	}
+	c.nc.AwaitServer()
+	if err := c.client.Open(ctx, vhost); err != nil {
+		// As with RabbitMQ, there is no open, because several clients report success as soon as they receive one.
+		c.penalize(ctx)
+		return refusal{err}
+	}
+	if err := c.completeOpen(ctx, reply); err != nil {
+		return atLeast(connectionScope, err)
+	}
+	return nil
+}
+
+// clientProperties converts the properties of an open for listings. Values other than texts, integers and booleans
+// are listed in their printed form.
+func clientProperties(m wire10.Map) map[string]any {
+	properties := make(map[string]any, len(m))
+	for _, e := range m {
+		value := e.Value
+		switch value.(type) {
+		case string, bool, int32, int64:
+		default:
+			value = fmt.Sprint(value)
+		}
+		properties[fmt.Sprint(e.Key)] = value
+	}
+	return properties
+}
+
+func (c *conn) writeFrame(p wire10.Performative) error {
+	return c.writeNow(wire10.AppendFrame(nil, 0, p))
+}
+
+// writeNow writes during the handshake, before the writer is used.
+func (c *conn) writeNow(b []byte) error {
+	err := c.nc.SetWriteDeadline(time.Now().Add(handshakeWriteTimeout))
+	if err == nil {
+		_, err = c.nc.Write(b)
+	}
+	if err != nil {
+		return fmt.Errorf("write to the client during the handshake: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,180 @@
+package amqp10
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// incoming is a delivery from the client.
+type incoming struct {
+	id      uint32
+	settled bool
+	state   wire10.DeliveryState // usually nil
+	tag     []byte
+	payload []byte
+}
+
+func (s *session) transfer(ctx context.Context, t *wire10.Transfer, payload []byte) error {
+	l, err := s.link(t.Handle)
+	if err != nil {
+		return err
+	}
+	err = l.countTransfer()
+	switch {
+	case l.detached:
+		return nil
+	case l.receiver == nil:
+		return sessionErrorf(wire10.IllegalState, "transfer on link handle %d, on which the client receives", l.handle)
+	case err == nil:
+		err = l.transfer(ctx, t, payload)
+	}
+	if err != nil {
+		l.fail(ctx, err)
+	}
+	return nil
+}
+
+// countTransfer counts a frame against the session's window, and the first frame of a delivery against the credit.
+func (l *link) countTransfer() error {
+	s := l.s
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.nextIncomingID++
+	s.remoteOutgoingWindow -= min(s.remoteOutgoingWindow, 1)
+	if s.incomingWindow--; s.incomingWindow <= incomingWindow/2 {
+		s.sendSessionFlowLocked()
+	}
+	if l.receiver == nil || l.partial != nil {
+		return nil
+	}
+	if l.credit == 0 {
+		return linkErrorf(wire10.TransferLimitExceeded, "transfer without link credit")
+	}
+	l.credit--
+	l.deliveryCount++
+	l.unfinished++
+	l.grantLocked()
+	return nil
+}
+
+// transfer adds a frame to its delivery, and passes a complete delivery to the receiver.
+func (l *link) transfer(ctx context.Context, t *wire10.Transfer, payload []byte) error {
+	if err := l.checkTransfer(t, len(payload)); err != nil {
+		return err
+	}
+	c := l.s.c
+	d := &c.incoming
+	*d = incoming{id: t.DeliveryID.Value, settled: t.Settled, state: t.State, tag: t.DeliveryTag, payload: payload}
+	defer func() { *d = incoming{} }()
+	if t.Aborted {
+		l.dropPartial()
+		l.finish(0, true, nil)
+		return nil
+	}
+	if t.More || l.partial != nil {
+		if err := l.addPart(d); err != nil || t.More {
+			return err
+		}
+		*d = *l.partial
+		l.dropPartial()
+	}
+	switch mode := l.attach.SenderSettleMode; {
+	case mode == wire10.SenderSettled && !d.settled:
+		return linkErrorf(wire10.InvalidField, "sender settle mode is 'settled' but the transfer is unsettled")
+	case mode == wire10.SenderUnsettled && d.settled:
+		return linkErrorf(wire10.InvalidField, "sender settle mode is 'unsettled' but the transfer is settled")
+	}
+	return l.receiver.receive(ctx, d)
+}
+
+// checkTransfer validates a frame before any of it is buffered.
+func (l *link) checkTransfer(t *wire10.Transfer, size int) error {
+	p := l.partial
+	switch {
+	case t.Aborted:
+		return nil
+	case p == nil && !t.DeliveryID.Set:
+		return linkErrorf(wire10.InvalidField, "the first transfer of a delivery has no delivery-id")
+	case p != nil && t.DeliveryID.Or(p.id) != p.id:
+		return linkErrorf(wire10.InvalidField, "delivery-id of continuation transfer (%d) differs from delivery-id on first transfer (%d)", t.DeliveryID.Value, p.id)
+	case len(t.DeliveryTag) > maxDeliveryTagBytes:
+		return linkErrorf(wire10.InvalidField, "delivery-tag has %d bytes, and the maximum is %d", len(t.DeliveryTag), maxDeliveryTagBytes)
+	case t.MessageFormat.Or(0) != 0:
+		return linkErrorf(wire10.NotImplemented, "message-format %d is not supported", t.MessageFormat.Value)
+	case t.Resume:
+		return linkErrorf(wire10.NotImplemented, "link recovery is not supported")
+	case t.ReceiverSettleMode.Or(wire10.ReceiverFirst) == wire10.ReceiverSecond && !t.Settled:
+		return linkErrorf(wire10.NotImplemented, "rcv-settle-mode second is not supported")
+	case p != nil:
+		size += len(p.payload)
+	}
+	if limit := l.s.c.limits.MaxMessageBytes; uint64(size) > limit {
+		return sessionErrorf(wire10.MessageSizeExceeded, "message size (%d bytes) > maximum message size (%d bytes)", size, limit)
+	}
+	return nil
+}
+
+// maxDeliveryTagBytes is the standard's limit.
+const maxDeliveryTagBytes = 32
+
+// addPart buffers a frame, which counts against the limit on partial messages.
+func (l *link) addPart(d *incoming) error {
+	if err := l.s.c.client.Reserve(uint64(len(d.payload))); err != nil {
+		return err
+	}
+	if l.partial == nil {
+		l.partial = &incoming{id: d.id, tag: append([]byte(nil), d.tag...)}
+	}
+	p := l.partial
+	p.payload, p.settled = append(p.payload, d.payload...), p.settled || d.settled
+	if d.state != nil {
+		p.state = d.state
+	}
+	return nil
+}
+
+func (l *link) dropPartial() {
+	if l.partial != nil {
+		l.s.c.client.Unreserve(uint64(len(l.partial.payload)))
+		l.partial = nil
+	}
+}
+
+// finish records the outcome of a received delivery, and sends it unless the client has settled the delivery. Any
+// goroutine may call it.
+func (l *link) finish(id uint32, settled bool, state wire10.DeliveryState) {
+	l.s.mu.Lock()
+	defer l.s.mu.Unlock()
+	l.finishLocked(id, settled, state)
+}
+
+func (l *link) finishLocked(id uint32, settled bool, state wire10.DeliveryState) {
+	if !settled && !l.detachSent {
+		l.s.sendOutcomeLocked(id, state)
+	}
+	l.unfinished--
+	l.grantLocked()
+}
+
+// grantLocked renews the credit when half of it is used, unless a whole window of deliveries has no outcome yet.
+func (l *link) grantLocked() {
+	if l.credit <= l.creditWindow/2 && l.unfinished < int(l.creditWindow) && !l.paused && !l.detached {
+		l.credit = l.creditWindow
+		l.sendFlowNowLocked(linkFlow{deliveryCount: l.deliveryCount, credit: l.credit})
+	}
+}
+
+// senderFlow handles a flow on a link on which the client sends. A sender may give up credit by advancing its count.
+func (l *link) senderFlow(f *wire10.Flow) {
+	l.s.mu.Lock()
+	defer l.s.mu.Unlock()
+	if unused := f.DeliveryCount.Or(l.deliveryCount) - l.deliveryCount; unused <= l.credit && l.partial == nil {
+		l.deliveryCount += unused
+		l.credit -= unused
+		l.grantLocked()
+	}
+	if f.Echo {
+		l.sendFlowNowLocked(linkFlow{deliveryCount: l.deliveryCount, credit: l.credit})
+	}
+}

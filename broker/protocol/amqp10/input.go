@@ -1,0 +1,83 @@
+package amqp10
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/protocol/socket"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+const (
+	minReadBuffer = 2 << 10  // of a new or idle connection
+	maxReadAhead  = 64 << 10 // of a busy one; a larger frame gets more
+	quietReads    = 16       // small reads in a row before the buffer is halved
+)
+
+// input splits the client's bytes into frames. Its buffer grows with the bytes that arrive, not with the size that a
+// frame announces, and shrinks when traffic is light.
+type input struct {
+	socket     socket.Reader
+	frameMax   uint32
+	buf        []byte
+	start, end int // buf[start:end] is unread
+	quiet      int
+}
+
+// header reads a protocol header.
+func (in *input) header(ctx context.Context) (string, error) {
+	const size = len(wire10.HeaderAMQP)
+	for in.end-in.start < size {
+		if err := in.fill(ctx); err != nil {
+			return "", err
+		}
+	}
+	in.start += size
+	return string(in.buf[in.start-size : in.start]), nil
+}
+
+// next reads a frame, whose body is valid until the next call.
+func (in *input) next(ctx context.Context) (wire10.Frame, error) {
+	for {
+		f, n, err := wire10.ParseFrame(in.buf[in.start:in.end], in.frameMax)
+		if err != nil {
+			return f, atLeast(connectionScope, err)
+		}
+		if n > 0 {
+			in.start += n
+			in.socket.BeginPacket()
+			return f, nil
+		}
+		if err := in.fill(ctx); err != nil {
+			return f, err
+		}
+	}
+}
+
+func (in *input) fill(ctx context.Context) error {
+	size, unread := max(len(in.buf), minReadBuffer), in.buf[in.start:in.end]
+	switch {
+	case len(unread) == size, in.end == size && size < maxReadAhead:
+		size *= 2
+	case len(unread) == 0 && in.quiet >= quietReads:
+		size, in.quiet = max(size/2, minReadBuffer), 0
+	}
+	if size != len(in.buf) {
+		in.buf = make([]byte, size)
+		copy(in.buf, unread)
+	} else if in.start > 0 {
+		copy(in.buf, unread)
+	}
+	in.start, in.end = 0, len(unread)
+
+	read := in.socket.Read
+	if in.end > 0 {
+		read = in.socket.ReadMore
+	}
+	n, err := read(ctx, in.buf[in.end:])
+	if in.end += n; in.end <= size/4 {
+		in.quiet++
+	} else {
+		in.quiet = 0
+	}
+	return err
+}

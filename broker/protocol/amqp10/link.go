@@ -1,0 +1,250 @@
+package amqp10
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// link is what all links have in common. An opener adds the behavior.
+type link struct {
+	s      *session
+	name   string
+	handle uint32
+	attach *wire10.Attach // the client's
+	reply  *wire10.Attach // the server's, which the opener completes
+
+	// One of them is set, unless the attach was refused.
+	receiver receiver
+	sender   sender
+
+	// For a link on which the client sends.
+	creditWindow uint32    // the credit that it is granted at a time; the opener may change it
+	partial      *incoming // the delivery whose last frame has not arrived; used only by the reader
+
+	// Guarded by session.mu. On a link on which the client receives, the sender maintains the first two.
+	deliveryCount, credit uint32
+	unfinished            int  // deliveries that were received and have no outcome yet
+	paused                bool // no credit is granted
+	detached              bool // the link has ended, perhaps with its session; written only by the reader
+	detachSent            bool
+}
+
+// endpoint is the server's end of a link. It may also have these methods, which run on the reader:
+//
+//	start(context.Context)         // called after the server's attach is queued
+//	recheck(context.Context) error // called after permissions have changed
+type endpoint interface {
+	// close is called once, before the client is told. It may wait until ctx ends.
+	close(ctx context.Context, why ending)
+}
+
+// receiver is the server's end of a link on which the client sends.
+type receiver interface {
+	endpoint
+	// receive handles a complete delivery, which is borrowed. Unless it fails, link.finish must follow.
+	receive(ctx context.Context, d *incoming) error
+}
+
+// sender is the server's end of a link on which the client receives.
+type sender interface {
+	endpoint
+	// flow handles the link's part of a flow, including echo and drain.
+	flow(ctx context.Context, f *wire10.Flow) error
+	// settle handles the outcome of the deliveries with these tags, which are borrowed. state is nil if the client
+	// has settled them without an outcome.
+	settle(ctx context.Context, tags []uint64, state wire10.DeliveryState) error
+	// encode appends the first sections of a message to dst, and returns the others without copying them. The writer
+	// calls it right before the write, with session.mu held.
+	encode(dst []byte, o *outgoing, now time.Time) (head []byte, rest [3][]byte, err error)
+}
+
+// endpoint returns nil if the attach was refused.
+func (l *link) endpoint() endpoint {
+	if l.receiver != nil {
+		return l.receiver
+	}
+	return l.sender
+}
+
+func (s *session) attach(ctx context.Context, a *wire10.Attach) error {
+	switch {
+	case a.Handle > s.handleMax:
+		return connectionErrorf(wire10.FramingError, "link handle value (%d) exceeds maximum link handle value (%d)", a.Handle, s.handleMax)
+	case s.links[a.Handle] != nil:
+		return sessionErrorf(wire10.HandleInUse, "link handle %d is already in use", a.Handle)
+	}
+	l := s.newLink(a)
+	err := l.open(ctx)
+	if err == nil {
+		err = l.checkReplySize()
+	}
+	if err != nil || s.stopped { // the session may have failed while the opener waited
+		return l.refuse(ctx, err)
+	}
+	s.addLink(l)
+	if e, ok := l.endpoint().(interface{ start(context.Context) }); ok {
+		e.start(ctx)
+	}
+	return nil
+}
+
+func (s *session) newLink(a *wire10.Attach) *link {
+	reply := &wire10.Attach{Name: a.Name, Handle: a.Handle, Role: !a.Role, SenderSettleMode: a.SenderSettleMode, Coordinator: a.Coordinator}
+	if a.Source != nil {
+		source := *a.Source
+		source.Filter, reply.Source = nil, &source
+	}
+	if a.Target != nil {
+		target := *a.Target
+		reply.Target = &target
+	}
+	l := &link{s: s, name: a.Name, handle: a.Handle, attach: a, reply: reply}
+	if a.Role == wire10.Sender {
+		reply.MaxMessageSize = s.c.limits.MaxMessageBytes
+		l.creditWindow, l.deliveryCount = s.c.server.cfg.LinkCredit, a.InitialDeliveryCount.Or(0)
+	} else {
+		reply.InitialDeliveryCount = wire10.Some[uint32](0)
+	}
+	return l
+}
+
+// open finds the opener that takes the link.
+func (l *link) open(ctx context.Context) error {
+	switch a := l.attach; {
+	case len(a.Unsettled) > 0 || a.IncompleteUnsettled:
+		return linkErrorf(wire10.NotImplemented, "link recovery is not supported")
+	case a.ReceiverSettleMode == wire10.ReceiverSecond && a.SenderSettleMode != wire10.SenderSettled:
+		return linkErrorf(wire10.NotImplemented, "rcv-settle-mode second is not supported")
+	case a.Role == wire10.Sender:
+		return tryOpeners(ctx, l, receiverOpeners, &l.receiver)
+	}
+	return tryOpeners(ctx, l, senderOpeners, &l.sender)
+}
+
+func tryOpeners[E endpoint](ctx context.Context, l *link, openers []func(context.Context, *link) (E, error), result *E) error {
+	for _, open := range openers {
+		e, err := open(ctx, l)
+		if err != nil {
+			return err
+		}
+		if any(e) != nil {
+			*result = e
+			return nil
+		}
+	}
+	return linkErrorf(wire10.NotImplemented, "this kind of link is not supported")
+}
+
+// checkReplySize fails if the server's attach, which repeats much of the client's, exceeds the client's frame size.
+func (l *link) checkReplySize() error {
+	if size, limit := len(wire10.AppendFrame(nil, 0, l.reply)), l.s.c.frameMax; size > int(limit) {
+		return connectionErrorf(wire10.FrameSizeTooSmall, "the response to attach has %d bytes, but max-frame-size is %d", size, limit)
+	}
+	return nil
+}
+
+// addLink registers the link and sends the server's attach.
+func (s *session) addLink(l *link) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.links[l.handle] = l
+	s.sendFrameLocked(l.reply)
+	l.grantLocked()
+}
+
+// refuse responds to an attach with a null terminus and a detach. It returns an error of a wider scope instead.
+func (l *link) refuse(ctx context.Context, err error) error {
+	s := l.s
+	l.stop(ctx, ending{err: err})
+	if s.stopped || ctx.Err() != nil || classify(err).scope != linkScope {
+		return err
+	}
+	if l.attach.Role == wire10.Sender {
+		l.reply.Target, l.reply.Coordinator = nil, nil
+	} else {
+		l.reply.Source = nil
+	}
+	if err := l.checkReplySize(); err != nil {
+		return err
+	}
+	s.addLink(l)
+	l.sendError(classify(err))
+	return nil
+}
+
+func (s *session) detach(ctx context.Context, d *wire10.Detach) error {
+	l, err := s.link(d.Handle)
+	if err != nil {
+		return err
+	}
+	if d.Error != nil {
+		s.c.client.Logger().Info("client detached a link with an error", "link", l.name, "error", d.Error)
+	}
+	ctx, cancel := s.c.client.CallContext(ctx)
+	defer cancel()
+	l.stop(ctx, ending{byClient: true, closed: d.Closed})
+	l.sendDetach(&wire10.Detach{Handle: l.handle, Closed: d.Closed})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.links, l.handle)
+	return nil
+}
+
+// fail ends the link, its session or its connection, depending on the scope of the error. The handle stays in use
+// until the client has responded.
+func (l *link) fail(ctx context.Context, err error) {
+	switch f := classify(err); {
+	case l.detached || ctx.Err() != nil:
+	case f.scope != linkScope:
+		l.s.fail(ctx, f)
+	default:
+		why := ending{err: f}
+		ctx, cancel := l.s.c.bound(ctx, why)
+		defer cancel()
+		l.stop(ctx, why)
+		l.sendError(f)
+	}
+}
+
+// failLater is fail for any goroutine.
+func (l *link) failLater(err error) { l.s.c.post(func(ctx context.Context) { l.fail(ctx, err) }) }
+
+func (l *link) sendError(f *failure) {
+	c := l.s.c
+	c.client.Logger().Info("link error", "link", l.name, "user", c.client.Info.User, "error", f)
+	l.sendDetach(&wire10.Detach{Handle: l.handle, Closed: true, Error: c.fit(f.reason)})
+}
+
+func (l *link) sendDetach(d *wire10.Detach) {
+	l.s.mu.Lock()
+	defer l.s.mu.Unlock()
+	if !l.detachSent {
+		l.detachSent = true
+		l.s.sendFrameLocked(d)
+	}
+}
+
+// stop drops the link's unfinished transfers in both directions, and closes its endpoint. Further calls do nothing.
+func (l *link) stop(ctx context.Context, why ending) {
+	if l.detached {
+		return
+	}
+	l.markDetached()
+	l.dropPartial()
+	if e := l.endpoint(); e != nil {
+		e.close(ctx, why)
+	}
+}
+
+func (l *link) markDetached() {
+	s := l.s
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l.detached = true; l.sender != nil {
+		s.queue.remove(l)
+		l.takeUnsettledLocked()
+		s.scheduleLocked() // other links may have waited behind it
+	}
+}

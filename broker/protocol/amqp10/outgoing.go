@@ -1,0 +1,251 @@
+package amqp10
+
+import (
+	"encoding/binary"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+const (
+	// turnBytes is how much a session adds to a write before other sessions get their turn.
+	turnBytes = 64 << 10
+	// maxQueuedResponseBytes limits the flows and responses that wait for a session's window. Byte credit limits
+	// the deliveries.
+	maxQueuedResponseBytes = 16 << 20
+	// queuedBytes is the approximate memory of a queued item.
+	queuedBytes = 512
+	// maxPooledItems is the capacity above which a queue's array is not recycled.
+	maxPooledItems = 8192
+)
+
+// outgoing is a message for the client.
+type outgoing struct {
+	delivery core.Delivery // for sender.encode; if it has a Consumer, its byte credit is returned after the write
+	payload  []byte        // a complete encoded message instead
+	tag      uint64        // the delivery tag, which sender.settle gets back
+	settled  bool
+}
+
+// queued is a message, or a flow that must not overtake the messages before it.
+type queued struct {
+	outgoing
+	link *link
+	flow *linkFlow
+}
+
+// responseBytes is the memory of an item that no credit limits.
+func (q *queued) responseBytes() int {
+	if q.flow == nil && q.payload == nil {
+		return 0
+	}
+	return queuedBytes + len(q.payload)
+}
+
+// sendQueue holds a session's output until the client's window admits it. An empty queue has no array.
+type sendQueue struct {
+	items         *[]queued
+	first         int
+	responseBytes int
+	started       bool      // some frames of the first item are written
+	parts         [4][]byte // the rest of that item
+}
+
+var queueArrays = sync.Pool{New: func() any { return new([]queued) }}
+
+func (q *sendQueue) empty() bool    { return q.items == nil }
+func (q *sendQueue) front() *queued { return &(*q.items)[q.first] }
+
+func (q *sendQueue) push(item *queued) {
+	if q.items == nil {
+		q.items = queueArrays.Get().(*[]queued)
+	}
+	if items := *q.items; len(items) == cap(items) && q.first >= len(items)/2 {
+		*q.items, q.first = slices.Delete(items, 0, q.first), 0
+	}
+	*q.items = append(*q.items, *item)
+	q.responseBytes += item.responseBytes()
+}
+
+func (q *sendQueue) pop() {
+	q.responseBytes -= q.front().responseBytes()
+	*q.front(), q.started, q.parts = queued{}, false, [4][]byte{}
+	q.first++
+	q.recycle()
+}
+
+func (q *sendQueue) recycle() {
+	if q.first < len(*q.items) {
+		return
+	}
+	if *q.items = (*q.items)[:0]; cap(*q.items) <= maxPooledItems {
+		queueArrays.Put(q.items)
+	}
+	q.items, q.first = nil, 0
+}
+
+// remove drops the items of a link, including one that is partly written.
+func (q *sendQueue) remove(l *link) {
+	if !q.empty() && q.front().link == l {
+		q.pop()
+	}
+	if q.empty() {
+		return
+	}
+	kept := slices.DeleteFunc((*q.items)[q.first:], func(item queued) bool {
+		if item.link == l {
+			q.responseBytes -= item.responseBytes()
+		}
+		return item.link == l
+	})
+	*q.items = (*q.items)[:q.first+len(kept)]
+	q.recycle()
+}
+
+// send queues a message. It neither checks nor uses link credit. Any goroutine may call it.
+func (l *link) send(o outgoing) {
+	l.s.mu.Lock()
+	defer l.s.mu.Unlock()
+	l.sendLocked(o)
+}
+
+func (l *link) sendLocked(o outgoing) {
+	s := l.s
+	atOnce := o.payload != nil && s.queue.empty()
+	if l.enqueueLocked(&queued{outgoing: o, link: l}) && atOnce {
+		// A response is not dropped if its link ends right afterward.
+		s.control.encoded = s.appendQueuedLocked(s.control.encoded, nil, time.Time{})
+		s.scheduleLocked()
+	}
+}
+
+// sendFlow queues a flow behind the link's messages. Any goroutine may call it.
+func (l *link) sendFlow(f linkFlow) {
+	l.s.mu.Lock()
+	defer l.s.mu.Unlock()
+	l.sendFlowLocked(f)
+}
+
+func (l *link) sendFlowLocked(f linkFlow) {
+	if l.s.queue.empty() && !l.detached {
+		l.sendFlowNowLocked(f)
+		return
+	}
+	flow := f // only this copy escapes
+	l.enqueueLocked(&queued{link: l, flow: &flow})
+}
+
+// enqueueLocked reports whether the item was queued.
+func (l *link) enqueueLocked(item *queued) bool {
+	s := l.s
+	if l.detached {
+		return false
+	}
+	if bytes := item.responseBytes(); bytes > 0 && s.queue.responseBytes > maxQueuedResponseBytes {
+		l.failLater(sessionErrorf(wire10.ResourceLimitExceeded,
+			"more than %d bytes of responses wait for the session's incoming-window", maxQueuedResponseBytes))
+		return false
+	}
+	s.queue.push(item)
+	if s.remoteIncomingWindow > 0 {
+		s.scheduleLocked()
+	}
+	return true
+}
+
+// appendOutput appends the frames that the session can send now. It runs on the writer.
+func (s *session) appendOutput(dst []byte, b *batch, now time.Time) []byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.scheduled = false
+	dst = s.appendQueuedLocked(s.appendControlLocked(dst), b, now)
+	if !s.queue.empty() && s.remoteIncomingWindow > 0 {
+		s.scheduleLocked()
+	}
+	return dst
+}
+
+// appendQueuedLocked appends queued items while the client's window is open, for one turn. b may be nil if no
+// delivery is queued.
+func (s *session) appendQueuedLocked(dst []byte, b *batch, now time.Time) []byte {
+	q, limit := &s.queue, len(dst)+turnBytes
+	for !q.empty() {
+		item := q.front()
+		if item.flow != nil {
+			dst = item.link.appendFlowLocked(dst, item.flow)
+			q.pop()
+			continue
+		}
+		if s.remoteIncomingWindow == 0 || len(dst) >= limit {
+			break
+		}
+		t, first := wire10.Transfer{Handle: item.link.handle, Settled: item.settled}, !q.started
+		var tag [8]byte
+		if first {
+			if err := s.startDeliveryLocked(item, b, now); err != nil {
+				item.link.failLater(err)
+				q.pop()
+				continue
+			}
+			binary.BigEndian.PutUint64(tag[:], item.tag)
+			t.DeliveryID, t.DeliveryTag, t.MessageFormat = wire10.Some(uint32(s.deliveries-1)), tag[:], wire10.Some[uint32](0)
+		}
+		switch dst = s.appendTransferLocked(dst, &t); {
+		case !t.More:
+			if item.delivery.Consumer != nil {
+				b.deliveries = append(b.deliveries, item.delivery)
+			}
+			q.pop()
+		case first && item.payload == nil:
+			q.parts[0] = slices.Clone(q.parts[0]) // it points into the batch
+		}
+	}
+	return dst
+}
+
+// startDeliveryLocked encodes a message into the queue's parts, and takes the next delivery ID for it.
+func (s *session) startDeliveryLocked(item *queued, b *batch, now time.Time) error {
+	q, l := &s.queue, item.link
+	q.parts = [4][]byte{item.payload}
+	if item.payload == nil {
+		head, rest, err := l.sender.encode(b.head[:0], &item.outgoing, now)
+		if err != nil {
+			return err
+		}
+		b.head, q.parts = head, [4][]byte{head, rest[0], rest[1], rest[2]}
+	}
+	if size, limit := q.unwritten(), l.attach.MaxMessageSize; limit > 0 && uint64(size) > limit {
+		return sessionErrorf(wire10.MessageSizeExceeded, "message size (%d bytes) > maximum message size (%d bytes)", size, limit)
+	}
+	if !item.settled {
+		s.unsettled.Add(s.deliveries, item.tag, l, 0)
+	}
+	s.deliveries++
+	q.started = true
+	return nil
+}
+
+func (q *sendQueue) unwritten() int {
+	return len(q.parts[0]) + len(q.parts[1]) + len(q.parts[2]) + len(q.parts[3])
+}
+
+// appendTransferLocked appends one frame with as much of the queue's parts as fits, and sets t.More.
+func (s *session) appendTransferLocked(dst []byte, t *wire10.Transfer) []byte {
+	q, start := &s.queue, len(dst)
+	dst, mark := wire10.BeginFrame(dst, wire10.FrameAMQP, s.channel)
+	body := len(dst)
+	dst = t.Append(dst)
+	if t.More = len(dst)-start+q.unwritten() > int(s.c.frameMax); t.More {
+		dst = t.Append(dst[:body])
+	}
+	for i, part := range q.parts {
+		n := min(len(part), int(s.c.frameMax)-(len(dst)-start))
+		dst, q.parts[i] = append(dst, part[:n]...), part[n:]
+	}
+	s.nextOutgoingID++
+	s.remoteIncomingWindow--
+	return wire10.EndFrame(dst, mark)
+}

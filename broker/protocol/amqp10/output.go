@@ -1,0 +1,98 @@
+package amqp10
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/protocol/socket"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// output is an item for the writer: an encoded frame of the connection, or a session that has something to send.
+type output struct {
+	frame   []byte
+	session *session
+}
+
+// outputBytes is the approximate memory of an output.
+const outputBytes = 32
+
+// batch is the writer's scratch space for one write.
+type batch struct {
+	head       []byte          // the first sections of the message that is being encoded
+	deliveries []core.Delivery // whose last frame is in the write
+}
+
+var batches = sync.Pool{New: func() any { return new(batch) }}
+
+// encoder implements socket.Encoder.
+type encoder struct {
+	c     *conn
+	batch *batch      // nil between writes
+	wrote atomic.Bool // since the last heartbeat check
+}
+
+func (e *encoder) Encode(out *socket.Output, o *output) {
+	if o.session == nil {
+		out.B = append(out.B, o.frame...)
+	} else {
+		if e.batch == nil {
+			e.batch = batches.Get().(*batch)
+		}
+		if err := e.c.guarded(func() error { out.B = o.session.appendOutput(out.B, e.batch, out.Now); return nil }); err != nil {
+			e.c.abort(err)
+		}
+	}
+	if len(out.B) > 0 {
+		e.wrote.Store(true)
+	}
+}
+
+func (e *encoder) Written([]output) {
+	b := e.batch
+	if b == nil {
+		return
+	}
+	var written core.Written
+	for i := range b.deliveries {
+		written.Add(&b.deliveries[i])
+	}
+	written.Flush()
+	clear(b.deliveries)
+	if b.deliveries, e.batch = b.deliveries[:0], nil; cap(b.head) <= turnBytes {
+		batches.Put(b)
+	}
+}
+
+// writeError is the end of a connection whose socket cannot be written to.
+type writeError struct{ error }
+
+func (e *encoder) Failed(err error) { e.c.cancel(writeError{err}) }
+
+var emptyFrame = wire10.AppendFrame(nil, 0, nil)
+
+// sendHeartbeats keeps the connection from being silent for longer than interval, until stop is called.
+func (c *conn) sendHeartbeats(interval time.Duration) (stop func()) {
+	if interval == 0 {
+		return func() {}
+	}
+	var mu sync.Mutex
+	var timer *time.Timer
+	mu.Lock()
+	defer mu.Unlock()
+	timer = time.AfterFunc(interval/2, func() {
+		mu.Lock()
+		defer mu.Unlock()
+		if timer != nil && (c.encoder.wrote.Swap(false) || c.writer.Send(output{frame: emptyFrame}, outputBytes)) {
+			timer.Reset(interval / 2)
+		}
+	})
+	return func() {
+		mu.Lock()
+		defer mu.Unlock()
+		timer.Stop()
+		timer = nil
+	}
+}

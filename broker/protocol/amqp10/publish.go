@@ -1,0 +1,257 @@
+package amqp10
+
+import (
+	"context"
+	"errors"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/core/unacked"
+	"github.com/warrenmq/warren/broker/format10"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// publisher is a link on which the client publishes messages.
+type publisher struct {
+	link *link
+	to   address
+
+	// The last address on an anonymous relay, because consecutive messages often have the same one.
+	lastTo     string
+	lastParsed address
+}
+
+// publishScratch is reused for all messages of a connection.
+type publishScratch struct {
+	publication core.Publication
+	message     format10.Incoming
+	names       wire.Interner
+}
+
+// pendingPublishes are a session's unsettled messages that wait for their confirm. In the list, Tag is the confirm
+// tag and Seq is the delivery ID.
+type pendingPublishes struct {
+	lastTag uint64
+	list    unacked.List[publisher]
+}
+
+// transactions takes the messages that a session publishes in a transaction.
+type transactions interface {
+	// publish gets a borrowed message that has passed core.Session.Check. Unless it fails, link.finish must follow.
+	publish(ctx context.Context, l *link, d *incoming, state wire10.TransactionalState, p *core.Publication) error
+}
+
+func newPublisher(l *link, to address) *publisher { return &publisher{link: l, to: to} }
+
+// openPublisher takes every link on which the client sends, so it is the last opener.
+func openPublisher(ctx context.Context, l *link) (receiver, error) {
+	s, target := l.s, l.attach.Target
+	switch {
+	case l.attach.Coordinator != nil:
+		return nil, linkErrorf(wire10.NotImplemented, "transactions are not supported")
+	case target == nil:
+		return nil, linkErrorf(wire10.InvalidField, "attach has no target")
+	case target.Dynamic:
+		return nil, linkErrorf(wire10.NotImplemented, "a dynamic target needs the capability temporary-queue")
+	case !target.Address.Set:
+		return newPublisher(l, address{}), nil
+	}
+	to, err := s.c.parseAddress(target.Address.Value)
+	switch {
+	case err != nil:
+	case to.declare:
+		err = s.declareV1Queue(ctx, to.queue, target.Durable)
+	case to.queue != "":
+		err = s.c.client.CheckQueueExists(ctx, to.queue)
+	}
+	if err == nil {
+		err = s.c.client.CheckDestination(ctx, to.exchange)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return newPublisher(l, to), nil
+}
+
+func (p *publisher) close(context.Context, ending) {}
+
+func (p *publisher) recheck(context.Context) error {
+	if p.to.kind == addressNone {
+		return nil
+	}
+	return p.link.s.c.client.CheckExchangeAccess(auth.Write, p.to.exchange)
+}
+
+func (p *publisher) receive(ctx context.Context, d *incoming) error {
+	c := p.link.s.c
+	if c.scratch == nil {
+		c.scratch = new(publishScratch)
+	}
+	pub := &c.scratch.publication
+	defer func() { pub.Message.Body = nil }() // it may point into a large buffer
+	if err := p.prepare(d, c.scratch); err != nil {
+		return p.reject(d, err)
+	}
+	if state, ok := d.state.(wire10.TransactionalState); ok {
+		return p.addToTransaction(ctx, d, state, pub)
+	}
+	if err := p.link.s.core.Route(ctx, pub); err != nil {
+		return p.routingFailed(d, pub, err)
+	}
+	return p.publish(ctx, d, pub)
+}
+
+// prepare fills the publication from a delivery.
+func (p *publisher) prepare(d *incoming, scratch *publishScratch) error {
+	pub, in := &scratch.publication, &scratch.message
+	*pub = core.Publication{Reliable: !d.settled || d.state != nil, Mandatory: !d.settled}
+	m := &pub.Message
+	if err := in.Read(d.payload, m); errors.Is(err, format10.ErrInvalidField) {
+		return linkErrorf(wire10.InvalidField, "%v", err)
+	} else if err != nil {
+		return linkErrorf(wire10.DecodeError, "%v", err)
+	}
+	to := &p.to
+	if to.kind == addressNone {
+		if err := p.parseTo(in.To); err != nil {
+			return err
+		}
+		to = &p.lastParsed
+	}
+	switch m.Exchange = to.exchange; {
+	case !to.hasKey:
+		m.RoutingKey = scratch.names.String(in.Subject)
+	case to.kind == addressQueue:
+		m.RoutingKey = to.queue
+	default:
+		m.RoutingKey = to.key
+	}
+	pub.View = message.Of(m)
+	return nil
+}
+
+// parseTo sets p.lastParsed to the address of a message on an anonymous relay.
+func (p *publisher) parseTo(to []byte) error {
+	if to == nil {
+		return linkErrorf(wire10.PreconditionFailed, "anonymous terminus requires 'to' address to be set")
+	}
+	if p.lastTo == string(to) && p.lastTo != "" {
+		return nil
+	}
+	text := string(to)
+	parsed, ok := parseAddressV2(text)
+	if !ok {
+		return linkErrorf(wire10.PreconditionFailed, "bad 'to' address string: %s", text)
+	}
+	p.lastTo, p.lastParsed = text, parsed
+	return nil
+}
+
+// reject handles a message that is not published because of err. If the link stays usable and the client waits for
+// an outcome, only the delivery is rejected. Otherwise the error is returned, which ends the link or the session.
+func (p *publisher) reject(d *incoming, err error) error {
+	f, relay := classify(err), p.to.kind == addressNone
+	if f.scope != linkScope {
+		return f
+	}
+	switch f.reason.Condition {
+	case wire10.PreconditionFailed:
+	case wire10.NotFound, wire10.InvalidField:
+		if relay {
+			break
+		}
+		p.link.finish(d.id, d.settled, wire10.Released{})
+		return f
+	default:
+		return f
+	}
+	if d.settled || d.state != nil {
+		reason := *f.reason
+		reason.Info = wire10.Map{{Key: wire10.Symbol("delivery-tag"), Value: append([]byte{}, d.tag...)}}
+		return &failure{reason: &reason, cause: f.cause}
+	}
+	p.link.finish(d.id, false, wire10.Rejected{Error: f.reason})
+	return nil
+}
+
+func (p *publisher) routingFailed(d *incoming, pub *core.Publication, err error) error {
+	client := p.link.s.c.client
+	switch {
+	case errors.Is(err, core.ErrSessionStopped):
+		return nil
+	case errors.Is(err, core.ErrNoLease) && !d.settled && d.state == nil:
+		p.link.s.core.Reject(p.track(d.id), err)
+		return nil
+	case classify(err).scope == linkScope && pub.View.HasUserID() && string(pub.View.UserID) != client.Info.User && !client.Identity().Impersonates():
+		return linkErrorf(wire10.UnauthorizedAccess, "user_id property set to '%s' but authenticated user was '%s'", pub.View.UserID, client.Info.User)
+	}
+	return p.reject(d, err)
+}
+
+func (p *publisher) addToTransaction(ctx context.Context, d *incoming, state wire10.TransactionalState, pub *core.Publication) error {
+	s := p.link.s
+	if s.transactions == nil {
+		return linkErrorf(wire10.TransactionUnknownID, "the session has no transaction with this ID")
+	}
+	if err := s.core.Check(ctx, pub); err != nil {
+		return p.routingFailed(d, pub, err)
+	}
+	return s.transactions.publish(ctx, p.link, d, state, pub)
+}
+
+// publish sends a routed message to its queues. It is accepted only when all of them have confirmed it.
+func (p *publisher) publish(ctx context.Context, d *incoming, pub *core.Publication) error {
+	l, m := p.link, &pub.Message
+	unroutable := pub.Route.Unroutable() && !(m.Exchange == "" && topology.IsReplyQueue(m.RoutingKey))
+	if !d.settled && !unroutable {
+		return l.s.core.Publish(ctx, pub, p.track(d.id))
+	}
+	if err := l.s.core.Publish(ctx, pub, 0); err != nil {
+		return err
+	}
+	l.finish(d.id, d.settled, wire10.Released{})
+	if unroutable && p.to.queue != "" {
+		return linkErrorf(wire10.ResourceDeleted, "queue '%s' in vhost '%s' was deleted", p.to.queue, l.s.c.client.Info.VHost)
+	}
+	return nil
+}
+
+// track returns the confirm tag for a delivery.
+func (p *publisher) track(id uint32) uint64 {
+	s := p.link.s
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.publishes.lastTag++
+	s.publishes.list.Add(s.publishes.lastTag, uint64(id), p, 0)
+	return s.publishes.lastTag
+}
+
+// Confirmed turns confirms into outcomes. It implements confirm.Hearer.
+func (s *session) Confirmed(tags []uint64, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, tag := range tags {
+		if e, ok := s.publishes.list.Take(tag); ok {
+			e.Owner.link.finishLocked(uint32(e.Seq), false, e.Owner.outcome(err))
+		}
+	}
+}
+
+func (p *publisher) outcome(err error) wire10.DeliveryState {
+	if err == nil {
+		return wire10.Accepted{}
+	}
+	reason, e := "unavailable", wire10.Errorf(wire10.InternalError, "the message was not confirmed, because a queue is unavailable; send it again")
+	if errors.Is(err, confirm.ErrRefused) {
+		reason, e = "maxlen", wire10.Errorf(wire10.ResourceLimitExceeded, "%v", confirm.ErrRefused)
+	}
+	if p.to.queue != "" {
+		e.Info = wire10.Map{{Key: wire10.Symbol("queue"), Value: p.to.queue}}
+	}
+	e.Info = append(e.Info, wire10.Entry{Key: wire10.Symbol("reason"), Value: wire10.Symbol(reason)})
+	return wire10.Rejected{Error: e}
+}

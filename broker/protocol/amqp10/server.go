@@ -1,0 +1,33 @@
+package amqp10
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/protocol/socket"
+)
+
+// protocolLabel names AMQP 1.0 in metrics and login counters.
+const protocolLabel = "amqp10"
+
+// Server serves AMQP 1.0 clients over TCP, TLS and WebSocket.
+type Server struct {
+	broker *core.Broker
+	cfg    Config
+	queues socket.Pool[output]
+}
+
+// New returns a Server. It starts nothing.
+func New(b *core.Broker, cfg Config) (*Server, error) {
+	if err := cfg.Validate(); err != nil {
+		return nil, err
+	}
+	return &Server{broker: b, cfg: cfg.withDefaults()}, nil
+}
+
+// Serve serves one client until its connection ends. received holds the bytes that were already read from nc to
+// detect the protocol, and Serve takes ownership of them. When ctx ends, the client is told that the broker stops.
+func (s *Server) Serve(ctx context.Context, nc *listener.Conn, received []byte) {
+	newConn(s, nc, received).serve(ctx)
+}

@@ -1,0 +1,167 @@
+package amqp10
+
+import (
+	"context"
+	"math"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/core/unacked"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+const (
+	// incomingWindow is the session's window in frames, which is renewed when half of it is used. It never closes:
+	// link credit provides the backpressure, so that one slow queue does not stall the session's other links.
+	incomingWindow = 1 << 16
+	// outgoingWindow is announced to the client. The server has no limit of its own.
+	outgoingWindow = math.MaxInt32
+)
+
+// session is an AMQP 1.0 session. The server uses the client's channel number and link handles as its own.
+type session struct {
+	c         *conn
+	core      *core.Session
+	channel   uint16
+	handleMax uint32
+
+	// Used only by the reader.
+	stopped      bool                // its links have ended, and frames other than end are discarded
+	released     []core.Subscription // that its end waits for
+	transactions transactions        // nil without a coordinator link
+	settling     settleScratch
+
+	mu    sync.Mutex
+	links map[uint32]*link // by handle, until both sides have detached; changed only by the reader
+	ended bool             // end is queued, so nothing else may be sent
+
+	nextIncomingID, incomingWindow             uint32
+	nextOutgoingID                             uint32
+	remoteIncomingWindow, remoteOutgoingWindow uint32
+
+	control    controlFrames
+	queue      sendQueue
+	scheduled  bool               // the writer will call appendOutput
+	deliveries uint64             // the next delivery ID, without wrapping around
+	unsettled  unacked.List[link] // Tag is the delivery ID as in deliveries, and Seq is the link's tag
+	publishes  pendingPublishes
+}
+
+func (c *conn) begin(ctx context.Context, channel uint16, b *wire10.Begin) error {
+	switch {
+	case c.sessions[channel] != nil:
+		return connectionErrorf(wire10.IllegalState, "channel %d already has a session", channel)
+	case b.RemoteChannel.Set:
+		return connectionErrorf(wire10.IllegalState, "begin responds to channel %d, but the server begins no sessions", b.RemoteChannel.Value)
+	}
+	c.awaitEnd(channel)
+	s := &session{
+		c: c, channel: channel, handleMax: min(b.HandleMax, uint32(c.server.cfg.MaxLinks-1)), links: make(map[uint32]*link),
+		nextIncomingID: b.NextOutgoingID, incomingWindow: incomingWindow,
+		remoteIncomingWindow: b.IncomingWindow, remoteOutgoingWindow: b.OutgoingWindow,
+	}
+	var err error
+	if s.core, err = c.client.NewSession(ctx, core.SessionOptions{Confirms: s}); err != nil {
+		return atLeast(connectionScope, err)
+	}
+	c.mu.Lock()
+	c.sessions[channel] = s
+	c.mu.Unlock()
+	s.sendFrame(&wire10.Begin{
+		RemoteChannel: wire10.Some(channel), IncomingWindow: incomingWindow, OutgoingWindow: outgoingWindow, HandleMax: s.handleMax,
+	})
+	return nil
+}
+
+// handle handles a frame of the session. Its errors end the session or the connection.
+func (s *session) handle(ctx context.Context, p wire10.Performative, payload []byte) error {
+	if end, ok := p.(*wire10.End); ok {
+		s.endByClient(ctx, end)
+	}
+	if s.stopped {
+		return nil
+	}
+	switch p := p.(type) {
+	case *wire10.Transfer:
+		return s.transfer(ctx, p, payload)
+	case *wire10.Disposition:
+		return s.disposition(ctx, p)
+	case *wire10.Flow:
+		return s.flow(ctx, p)
+	case *wire10.Attach:
+		return s.attach(ctx, p)
+	case *wire10.Detach:
+		return s.detach(ctx, p)
+	}
+	return nil
+}
+
+func (s *session) endByClient(ctx context.Context, e *wire10.End) {
+	if e.Error != nil {
+		s.c.client.Logger().Info("client ended a session with an error", "session", s.channel, "error", e.Error)
+	}
+	if !s.stopped {
+		s.end(ctx, ending{scope: sessionScope, byClient: true}, nil)
+	}
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	delete(s.c.sessions, s.channel)
+}
+
+// fail ends the session, or the connection if the error has that scope. The channel stays in use until the client
+// has responded.
+func (s *session) fail(ctx context.Context, err error) {
+	switch f := classify(err); {
+	case ctx.Err() != nil: // the connection is closing, which is probably what caused err
+	case f.scope == connectionScope:
+		s.c.abort(f)
+	case !s.stopped:
+		s.c.client.Logger().Info("session error", "session", s.channel, "user", s.c.client.Info.User, "error", f)
+		s.end(ctx, ending{scope: sessionScope, err: f}, f.reason)
+	}
+}
+
+// link returns the link that a frame refers to.
+func (s *session) link(handle uint32) (*link, error) {
+	if l := s.links[handle]; l != nil {
+		return l, nil
+	}
+	return nil, sessionErrorf(wire10.UnattachedHandle, "unknown link handle %d", handle)
+}
+
+func (s *session) flow(ctx context.Context, f *wire10.Flow) error {
+	if err := s.updateWindows(f); err != nil || !f.Handle.Set {
+		return err
+	}
+	l, err := s.link(f.Handle.Value)
+	switch {
+	case err != nil || l.detached:
+		return err
+	case l.receiver != nil:
+		l.senderFlow(f)
+	default:
+		if err := l.sender.flow(ctx, f); err != nil {
+			l.fail(ctx, err)
+		}
+	}
+	return nil
+}
+
+// updateWindows applies the session's part of a flow.
+func (s *session) updateWindows(f *wire10.Flow) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	inFlight := s.nextOutgoingID - f.NextIncomingID.Or(0)
+	if int32(inFlight) < 0 {
+		return sessionErrorf(wire10.WindowViolation, "next-incoming-id from flow (%d) leads next-outgoing-id (%d)", f.NextIncomingID.Value, s.nextOutgoingID)
+	}
+	s.remoteIncomingWindow = f.IncomingWindow - min(inFlight, f.IncomingWindow)
+	s.nextIncomingID, s.remoteOutgoingWindow = f.NextOutgoingID, f.OutgoingWindow
+	if f.Echo && !f.Handle.Set {
+		s.sendSessionFlowLocked()
+	}
+	if !s.queue.empty() {
+		s.scheduleLocked()
+	}
+	return nil
+}
