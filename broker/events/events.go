@@ -9,8 +9,8 @@ import (
 	"context"
 )
 
-// Fields become the headers of an event. A value is a string, bool, int, int64, float64, []string, []any or
-// map[string]any. Fields must not contain passwords, password hashes or the credentials of a URI.
+// Fields become the headers of an event. A value is a string, bool, int, int64, float64, []string, []any,
+// map[string]any or Arguments. Fields must not contain passwords, password hashes or the credentials of a URI.
 type Fields = map[string]any
 
 // Publisher publishes events. Any goroutine may call its methods, also while it holds locks. They never block.

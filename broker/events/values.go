@@ -19,12 +19,23 @@ func PID(id string) string {
 	return "<" + id + ">"
 }
 
-// Table formats arguments or client properties as RabbitMQ's events do: as a list of Erlang tuples, such as
-// {<<"x-max-length">>,long,5}. Secrets are redacted.
-func Table(table map[string]any) (entries []string) {
-	for _, key := range slices.Sorted(maps.Keys(table)) {
-		v := redact(key, table[key])
-		entries = append(entries, fmt.Sprintf("{%s,%s,%s}", topology.Term(key), topology.FieldType(v), topology.Term(v)))
+// Arguments are the arguments or client properties in an event.
+type Arguments map[string]any
+
+// Table returns a copy of arguments or client properties without secrets.
+func Table(table map[string]any) Arguments {
+	copied := make(Arguments, len(table))
+	for key, v := range table {
+		copied[key] = redact(key, v)
+	}
+	return copied
+}
+
+// Terms formats the arguments as RabbitMQ's AMQP 0-9-1 events do: as a list of Erlang tuples, such as
+// {<<"x-max-length">>,long,5}.
+func (a Arguments) Terms() (entries []string) {
+	for _, key := range slices.Sorted(maps.Keys(a)) {
+		entries = append(entries, fmt.Sprintf("{%s,%s,%s}", topology.Term(key), topology.FieldType(a[key]), topology.Term(a[key])))
 	}
 	return entries
 }

@@ -51,6 +51,9 @@ func (e ClientEvents) ConnectionOpened(i *core.Info) {
 			f[name] = *value
 		}
 	}
+	if i.ContainerID != "" {
+		f["container_id"] = i.ContainerID
+	}
 	e.Publish("connection.created", f)
 }
 
@@ -104,8 +107,11 @@ func channelPID(i *core.Info, channel uint16) string {
 }
 
 func protocolTerm(protocol string) string {
-	if protocol == "AMQP 0-9-1" {
+	switch protocol {
+	case "AMQP 0-9-1":
 		return "{0,9,1}"
+	case "AMQP 1-0":
+		return "{1,0}"
 	}
 	return protocol
 }

@@ -17,6 +17,9 @@ const shortenedBytes = 255
 
 // Events is the events.Publisher of a node.
 type Events struct {
+	// AMQP10 selects the AMQP 1.0 format. It must be set before the first event.
+	AMQP10 bool
+
 	buffer
 	vhost            string
 	maxPropertyBytes int
@@ -83,20 +86,22 @@ func (e *Events) Publish(key string, fields events.Fields) {
 		return
 	}
 	now := time.Now()
-	properties, ok := e.encode(fields, now)
+	m, ok := e.encode(fields, now)
 	if !ok {
-		properties, ok = e.encode(shorten(fields), now)
+		m, ok = e.encode(shorten(fields), now)
 	}
-	e.add(e.vhost, len(properties), func() (queue.Message, bool) {
-		return queue.Message{Exchange: topology.EventExchange, RoutingKey: key, Properties: properties}, ok
-	})
+	m.Exchange, m.RoutingKey = topology.EventExchange, key
+	e.add(e.vhost, len(m.Properties)+len(m.Extensions), func() (queue.Message, bool) { return m, ok })
 }
 
-func (e *Events) encode(fields events.Fields, now time.Time) (properties []byte, ok bool) {
+func (e *Events) encode(fields events.Fields, now time.Time) (m queue.Message, ok bool) {
+	if e.AMQP10 {
+		return e.encodeAMQP10(fields, now)
+	}
 	headers := fieldTable(fields)
 	headers["timestamp_in_ms"] = now.UnixMilli()
 	properties, err := wire.Properties{Headers: headers, DeliveryMode: 2, Timestamp: now}.Append(nil)
-	return properties, err == nil && deliverable(properties, e.maxPropertyBytes)
+	return queue.Message{Properties: properties}, err == nil && deliverable(properties, e.maxPropertyBytes)
 }
 
 // deliverable reports whether properties meet the limits that apply to a publisher's.
@@ -133,6 +138,8 @@ func fieldValue(v any) any {
 		return int64(v)
 	case map[string]any:
 		return fieldTable(v)
+	case events.Arguments:
+		return fieldArray(v.Terms())
 	case []string:
 		return fieldArray(v)
 	case []any:

@@ -25,6 +25,7 @@ import (
 // Events configures the event exchange and the message interceptors.
 type Events struct {
 	VHost        string // of the event exchange; "": the default virtual host
+	AMQP10       bool   // events have the AMQP 1.0 format
 	Interceptors message.Interceptors
 }
 
@@ -51,6 +52,7 @@ func (n *Node) eventVHost() string { return cmp.Or(n.cfg.Events.VHost, n.cfg.Fir
 func (n *Node) assembleOutboxes() {
 	o, maxBytes := &n.outboxes, n.cfg.amqp091().MaxPropertyBytes()
 	o.events, o.firehose = outbox.NewEvents(n.eventVHost(), maxBytes), outbox.NewFirehose(n.cfg.Name, maxBytes)
+	o.events.AMQP10 = n.cfg.Events.AMQP10
 	o.declare = make(chan struct{}, 1)
 }
 
