@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
@@ -17,7 +18,7 @@ type Publication struct {
 	// Message needs Exchange, RoutingKey, Properties and Body. Route sets the priority and the TTL from the
 	// properties. The strings must be immutable, and the byte slices are only borrowed.
 	Message queue.Message
-	View    message.View // of Message.Properties
+	View    message.View // of Message
 	// Reliable says that the client will learn the outcome, from a confirm or a commit. Such a message is routed
 	// only with the metadata lease.
 	Reliable  bool
@@ -125,6 +126,8 @@ func (c *Client) checkSize(m *queue.Message) error {
 		return errorf(PreconditionFailed, "routing key of %d bytes is longer than the maximum of %d", len(m.RoutingKey), maxNameBytes)
 	case len(m.Properties) > c.cfg.MaxPropertyBytes:
 		return errorf(PreconditionFailed, "message properties and headers of %d bytes are larger than the maximum of %d, which frame_max sets", len(m.Properties), c.cfg.MaxPropertyBytes)
+	case len(m.Extensions) > c.cfg.MaxPropertyBytes && format10.Is(m):
+		return errorf(PreconditionFailed, "message annotations, properties and footer of %d bytes are larger than the maximum of %d, which frame_max sets", len(m.Extensions), c.cfg.MaxPropertyBytes)
 	}
 	return c.CheckBodySize(uint64(len(m.Body)))
 }
@@ -150,9 +153,9 @@ func (s *Session) checkProperties(p *Publication, x *topology.Exchange) (keys []
 		if keys, err = c.checkHeaders(m, v); err != nil {
 			return nil, err
 		}
-		if err := s.setDueTime(p); err != nil {
-			return nil, err
-		}
+	}
+	if err := s.setDueTime(p); err != nil {
+		return nil, err
 	}
 	if err := c.checkTopicWrite(x, m.RoutingKey, keys); err != nil {
 		return nil, err

@@ -1,8 +1,6 @@
 package format10
 
 import (
-	"encoding/binary"
-
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
@@ -11,20 +9,13 @@ import (
 // modifications returns the annotations that consumers have added with the modified outcome as an encoded map, or nil
 // if there are none. They cannot replace the death history or the routing keys.
 func modifications(e queue.Extensions) wire10.Raw {
-	added, _ := e.Get(8)
+	added := e.Annotations()
 	if len(added) == 0 {
 		return nil
 	}
 	out, mark := wire10.BeginMap(make([]byte, 0, len(added)+64))
 	pairs := 0
-	next := func() []byte {
-		size, n := binary.Uvarint(added)
-		b := added[n : n+int(size)]
-		added = added[n+int(size):]
-		return b
-	}
-	for len(added) > 0 {
-		name, value := next(), next()
+	for name, value := range added.All() {
 		if _, rest, err := wire10.Split(value); err == nil && len(rest) == 0 && string(name) != annotationDeaths && string(name) != annotationCC {
 			out, pairs = append(wire10.AppendSymbol(out, name), value...), pairs+1
 		}

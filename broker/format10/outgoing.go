@@ -73,6 +73,9 @@ func (n names) has(name []byte) bool {
 	return slices.ContainsFunc(n, func(other []byte) bool { return bytes.Equal(other, name) })
 }
 
+// These are variables, because converting a constant would allocate for each delivery.
+var exchangeName, routingKeyName, offsetName, typeName = []byte(annotationExchange), []byte(annotationRoutingKey), []byte(streamOffset), []byte(annotationType)
+
 // appendAnnotations appends the map of message annotations. The sources of a value are, from the highest precedence
 // to the lowest: the delivery, modified outcomes, the headers, and the published annotations.
 func appendAnnotations(dst []byte, m *queue.Message, p *basic, published wire10.Raw, d Delivery) []byte {
@@ -81,13 +84,13 @@ func appendAnnotations(dst []byte, m *queue.Message, p *basic, published wire10.
 	if !d.Forward {
 		dst = appendText(wire10.AppendSymbol(dst, annotationExchange), m.Exchange)
 		dst = appendText(wire10.AppendSymbol(dst, annotationRoutingKey), m.RoutingKey)
-		seen = append(seen, []byte(annotationExchange), []byte(annotationRoutingKey))
+		seen = append(seen, exchangeName, routingKeyName)
 	}
 	if d.Stream {
-		dst, seen = wire10.AppendLong(wire10.AppendSymbol(dst, streamOffset), int64(d.Offset)), append(seen, []byte(streamOffset))
+		dst, seen = wire10.AppendLong(wire10.AppendSymbol(dst, streamOffset), int64(d.Offset)), append(seen, offsetName)
 	}
 	if kind := p.get(wire.HasType); kind != nil {
-		dst, seen = appendText(wire10.AppendSymbol(dst, annotationType), string(kind)), append(seen, []byte(annotationType))
+		dst, seen = appendText(wire10.AppendSymbol(dst, annotationType), string(kind)), append(seen, typeName)
 	}
 	for it := modifications(m.Extensions).Map(); ; {
 		key, value, ok := it.Next()
@@ -98,15 +101,8 @@ func appendAnnotations(dst []byte, m *queue.Message, p *basic, published wire10.
 			dst, seen = append(append(dst, key...), value...), append(seen, name)
 		}
 	}
+	dst, seen = appendHeaderAnnotations(dst, p.get(wire.HasHeaders), m.Died, seen)
 	pairs := len(seen)
-	if headers := p.get(wire.HasHeaders); headers != nil {
-		var all names
-		for _, name := range seen { // copied, so that seen does not escape on the path without headers
-			all = append(all, bytes.Clone(name))
-		}
-		dst, all = appendHeaderAnnotations(dst, headers, m.Died, all)
-		seen, pairs = append(seen, all[pairs:]...), len(all)
-	}
 	for it := published.Map(); ; {
 		key, value, ok := it.Next()
 		if !ok {

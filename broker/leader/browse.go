@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -78,6 +79,7 @@ func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, er
 			if b.Match != nil && !b.Match(&m.Message) {
 				continue
 			}
+			m.Message = message.Converted(&m.Message) // before the body is cut
 			m.BodyBytes = len(m.Message.Body)
 			m.Message.Body = m.Message.Body[:min(b.Bytes, m.BodyBytes)]
 			bytes += m.Message.PayloadSize()

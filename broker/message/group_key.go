@@ -39,7 +39,7 @@ func published(m *queue.Message) []byte {
 	if !format10.Is(m) {
 		return m.Properties
 	}
-	return format10.Properties091(&queue.Message{Properties: m.Properties, Extensions: m.Extensions.Without(8)})
+	return format10.Properties091(&queue.Message{Properties: m.Properties, Extensions: m.Extensions.Without(queue.ExtensionAnnotations)})
 }
 
 func encodedProperty(properties []byte, wanted wire.PropertyFlags) []byte {

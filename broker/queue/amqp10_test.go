@@ -1,0 +1,56 @@
+package queue
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+func parts10(annotations, application wire10.Map, id any) (parts [5][]byte) {
+	parts[0] = wire10.AppendValue(nil, annotations)
+	parts[1] = wire10.AppendValue(wire10.AppendDescriptor(nil, wire10.CodeProperties), wire10.List{id})
+	parts[2] = wire10.AppendValue(wire10.AppendDescriptor(nil, wire10.CodeApplicationProperties), application)
+	return parts
+}
+
+func TestDeduplicationIDsAreEqualAcrossProtocols(t *testing.T) {
+	one := func(key, value any) wire10.Map {
+		return wire10.Map{{Key: wire10.Symbol("x-other"), Value: wire10.List{1}}, {Key: key, Value: value}}
+	}
+	for name, c := range map[string]struct {
+		parts  [5][]byte
+		header string
+		same   wire.Properties
+	}{
+		"none":       {parts10(nil, nil, nil), "", wire.Properties{}},
+		"string":     {parts10(nil, nil, "a"), "", wire.Properties{MessageID: "a"}},
+		"binary":     {parts10(nil, nil, []byte("a")), "", wire.Properties{MessageID: "a"}},
+		"ulong":      {parts10(nil, nil, uint64(200)), "", wire.Properties{MessageID: "200"}},
+		"zero":       {parts10(nil, nil, uint64(0)), "", wire.Properties{MessageID: "0"}},
+		"uuid":       {parts10(nil, nil, wire10.UUID{15: 1}), "", wire.Properties{MessageID: "urn:uuid:00000000-0000-0000-0000-000000000001"}},
+		"annotation": {parts10(one(wire10.Symbol(DeduplicationHeader), "h"), nil, "a"), "", wire.Properties{Headers: wire.Table{DeduplicationHeader: "h"}}},
+		"property":   {parts10(nil, one("id", int64(-3)), "a"), "id", wire.Properties{Headers: wire.Table{"id": int32(-3)}}},
+		"ttl":        {parts10(nil, one(ttlHeader, uint32(200)), "a"), "", wire.Properties{MessageID: "a", Headers: wire.Table{ttlHeader: int32(200)}}},
+	} {
+		properties, err := c.same.Append(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, want := readMessageID10(&c.parts, c.header), readMessageID(properties, c.header); got != want || got.found == (name == "none") {
+			t.Errorf("%s: got %+v, want %+v", name, got, want)
+		}
+	}
+}
+
+func FuzzMessageID10(f *testing.F) {
+	p := parts10(wire10.Map{{Key: wire10.Symbol(ttlHeader), Value: 1.5}}, nil, wire10.UUID{})
+	f.Add(slices.Concat([]byte{1, byte(len(p[0])), byte(len(p[1])), byte(len(p[2])), 0}, p[0], p[1], p[2]))
+	f.Fuzz(func(t *testing.T, value []byte) {
+		a := arrival{extensions: Extensions{}.Append(ExtensionAMQP10, value)}
+		if found := a.identify(""); found == (a.id.digest == digest{}) || a.id.ttl > MaxDeduplicationTTL {
+			t.Fatalf("inconsistent ID %+v", a.id)
+		}
+	})
+}
