@@ -7,8 +7,11 @@ import "context"
 
 // receiverOpeners open links on which the client sends.
 var receiverOpeners = []func(context.Context, *link) (receiver, error){
+	openManagementRequests,
 	openPublisher,
 }
 
 // senderOpeners open links on which the client receives.
-var senderOpeners = []func(context.Context, *link) (sender, error){}
+var senderOpeners = []func(context.Context, *link) (sender, error){
+	openManagementResponses,
+}
