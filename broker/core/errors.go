@@ -34,6 +34,8 @@ type Error struct {
 	Kind  Kind
 	Text  string // RabbitMQ's explanation; empty for some Internal errors
 	Cause error  // for the log only
+	// TxAborted says that a commit certainly had no effect. After any other error from a commit, it may have had.
+	TxAborted bool
 }
 
 func (e *Error) Error() string {

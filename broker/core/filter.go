@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/leader"
@@ -38,7 +39,7 @@ func (k *Subscriber) requireFilters(argument string) error {
 func (k *Subscriber) applyFilter() error {
 	value, ok := k.Arguments[FilterArgument]
 	if !ok {
-		return nil
+		return k.applyFilterSet()
 	}
 	text, ok := stringArgument(value)
 	if !ok {
@@ -55,12 +56,34 @@ func (k *Subscriber) applyFilter() error {
 		// The queue comes last, because a long name would push the reason out of the 255 bytes of a reply text.
 		return errorf(PreconditionFailed, "invalid arg '%s' %v (queue '%s' in vhost '%s')", FilterArgument, err, k.Queue.Name, k.Queue.VHost)
 	}
-	if k.DiscardUnselected && !k.Queue.Stream() {
-		k.localFilter = compiled
+	k.useFilter(text, compiled)
+	return nil
+}
+
+// applyFilterSet validates ConsumeOptions.Filters.
+func (k *Subscriber) applyFilterSet() error {
+	text := k.Filters.Text()
+	if text == "" {
 		return nil
 	}
-	k.filter = text
+	if err := k.requireFilters(FilterArgument); err != nil {
+		return err
+	}
+	compiled, err := filter.Load(text, nil, time.Now)
+	if err != nil {
+		return errorf(PreconditionFailed, "%v", err)
+	}
+	k.useFilter(text, compiled)
 	return nil
+}
+
+// useFilter decides whether this node or the queue's leader evaluates a filter.
+func (k *Subscriber) useFilter(text string, compiled *filter.Filter) {
+	if k.DiscardUnselected && !k.Queue.Stream() {
+		k.localFilter = compiled
+	} else {
+		k.filter = text
+	}
 }
 
 // applyBrowse validates x-browse. A stream's consumers never remove messages, so there it changes nothing.

@@ -196,7 +196,10 @@ func (b *Broker) Consumers() (list []ConsumerInfo) {
 		subscribers := slices.Collect(maps.Keys(c.subscribers))
 		c.mu.Unlock()
 		for _, k := range subscribers {
-			filter, _ := stringArgument(k.Arguments[FilterArgument])
+			filter, ok := stringArgument(k.Arguments[FilterArgument])
+			if !ok {
+				filter = k.Filters.Text()
+			}
 			list = append(list, ConsumerInfo{
 				Connection: &c.Info, Channel: k.session.options.Channel, Queue: k.Queue.ID, Tag: k.Tag, NoAck: k.NoAck,
 				Exclusive: k.Exclusive, Prefetch: k.Prefetch, Timeout: k.Timeout, Arguments: k.Arguments, Active: k.sub.Active(),

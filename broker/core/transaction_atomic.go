@@ -146,7 +146,7 @@ func (s *Session) awaitEarlierPublishes(ctx context.Context) error {
 }
 
 func txAborted(why string, cause error) error {
-	return &Error{Kind: PreconditionFailed, Text: "transaction aborted, nothing was committed: " + why, Cause: cause}
+	return &Error{Kind: PreconditionFailed, Text: "transaction aborted, nothing was committed: " + why, Cause: cause, TxAborted: true}
 }
 
 // commitError translates a result of Committer.Commit for the client.

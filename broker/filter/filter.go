@@ -4,7 +4,9 @@
 // A name in a selector refers to the header of that name. If the message has no such header, a JMS or AMQP property
 // name refers to the property. A name in double quotes is always a header, and amqp.NAME is always a property.
 //
-// The package is pure, and a result depends on nothing but the message.
+// A Set holds the filters of an AMQP 1.0 consumer, which use the names of that protocol.
+//
+// The package is pure. A result depends on nothing but the message, unless a SQL filter calls UTC().
 package filter
 
 import (
@@ -48,6 +50,8 @@ type Filter struct {
 
 	streamValues map[string]bool // nil without a stream filter
 	unfiltered   bool
+
+	set *compiledSet // replaces the selector; nil unless the consumer uses AMQP 1.0
 }
 
 // source says where the value of a name comes from.
@@ -103,6 +107,19 @@ func (f *Filter) needHeader(name string) int {
 
 // Match reports whether the filter selects m, and how much work that took. It keeps no reference to m.
 func (f *Filter) Match(m *queue.Message) (ok bool, work int) {
+	ok, work = true, MessageWork
+	if f.set == nil || f.streamValues != nil {
+		ok, work = f.matchProperties(m)
+	}
+	if !ok || f.set == nil {
+		return ok, work
+	}
+	ok, steps := f.set.match(m)
+	return ok, work + steps
+}
+
+// matchProperties evaluates x-filter and the stream filter.
+func (f *Filter) matchProperties(m *queue.Message) (ok bool, work int) {
 	work = MessageWork
 	if len(m.Extensions) > 0 && format10.Is(m) {
 		work += conversionWork * len(m.Extensions)

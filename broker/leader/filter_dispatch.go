@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/queue"
@@ -42,7 +43,7 @@ func (e *Engine) openView(s, old *sub) error {
 		s.view = old.view
 		return nil
 	}
-	f, err := filter.Compile(s.consumer.Filter)
+	f, err := filter.Load(s.consumer.Filter, nil, time.Now)
 	if err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ type Consumer struct {
 	Since     time.Time // when it began, by its edge's clock: the order of waiting consumers at a new leader
 	Start     Start     // where a stream's consumer or a browser begins
 
-	Filter       string         // x-filter, a valid selector; "": none
+	Filter       string         // a valid text for filter.Load; "": none
 	StreamFilter *filter.Stream // x-stream-filter; nil: none
 	Browse       bool           // it reads a queue's ready messages from Start on, without consuming them
 }

@@ -38,7 +38,7 @@ func (e *Engine) begin(s *sub) (err error) {
 	}
 	if c.Filter != "" || c.StreamFilter != nil {
 		s.reader = new(reader)
-		if s.reader.filter, err = filter.CompileWithStream(c.Filter, c.StreamFilter); err != nil {
+		if s.reader.filter, err = filter.Load(c.Filter, c.StreamFilter, time.Now); err != nil {
 			return err
 		}
 	} else if c.Browse {

@@ -1,0 +1,175 @@
+package filter
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/format10"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/selector"
+	"github.com/warrenmq/warren/broker/selector/sql"
+	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// sections holds the AMQP 1.0 values of the message that a Set is examining.
+type sections struct {
+	now    func() time.Time
+	stored *queue.Message
+
+	properties  [13]wire10.Raw // in the order of sql.PropertyNames
+	needed      map[string]int // the index in application of each application property that is needed
+	application []wire10.Raw
+}
+
+// reader stores one value of a message in field i, or leaves the field null.
+type reader func(s *sections, f *selector.Fields, i int)
+
+func (s *sections) load(m *queue.Message, encoded format10.Sections) {
+	s.stored = m
+	properties := wire10.Raw(encoded.Properties).List()
+	for i := range min(properties.Len(), len(s.properties)) {
+		s.properties[i], _ = properties.Next()
+	}
+	entries := wire10.Raw(encoded.ApplicationProperties).Map()
+	for missing := len(s.application); missing > 0; {
+		key, value, ok := entries.Next()
+		if !ok {
+			break
+		}
+		name, _ := key.Text()
+		if i, ok := s.needed[string(name)]; ok && s.application[i] == nil { // the first of duplicate keys counts
+			s.application[i] = value
+			missing--
+		}
+	}
+}
+
+func (s *sections) forget() {
+	s.stored = nil
+	clear(s.properties[:])
+	clear(s.application)
+}
+
+// reader returns the reader of a name in a SQL filter.
+func (s *sections) reader(name sql.Name) reader {
+	switch name.Section {
+	case sql.Properties:
+		return readProperty(name.Field, setValue)
+	case sql.Header:
+		return readHeader("JMSPriority")
+	case sql.Clock:
+		return func(s *sections, f *selector.Fields, i int) { f.SetInteger(i, s.now().UnixMilli()) }
+	}
+	at, ok := s.needed[name.Field]
+	if !ok {
+		if s.needed == nil {
+			s.needed = make(map[string]int)
+		}
+		at = len(s.application)
+		s.needed[name.Field], s.application = at, append(s.application, nil)
+	}
+	return func(s *sections, f *selector.Fields, i int) { setValue(f, i, s.application[at]) }
+}
+
+func readProperty(name string, set func(*selector.Fields, int, wire10.Raw)) reader {
+	at := slices.Index(sql.PropertyNames, name)
+	return func(s *sections, f *selector.Fields, i int) { set(f, i, s.properties[at]) }
+}
+
+// readHeader reads a field of the header section. Messages of both formats store those as AMQP 0-9-1 properties.
+func readHeader(jmsName string) reader {
+	p := jmsProperties[jmsName]
+	return func(s *sections, f *selector.Fields, i int) {
+		p.set(f, i, s.stored, findProperty(s.stored.Properties, p.flag))
+	}
+}
+
+func findProperty(properties []byte, wanted wire.PropertyFlags) []byte {
+	for flag, value := range wire.PropertyValues(properties) {
+		if flag == wanted {
+			return value
+		}
+	}
+	return nil
+}
+
+// qpidHeaders reads the JMS headers as Qpid JMS presents them to an application. Those without a reader are refused,
+// because the broker does not know the value that the application would see.
+var qpidHeaders = map[string]reader{
+	"JMSDeliveryMode":  readHeader("JMSDeliveryMode"),
+	"JMSPriority":      readHeader("JMSPriority"),
+	"JMSMessageID":     readProperty("message_id", setID("ID:AMQP_NO_PREFIX:")),
+	"JMSCorrelationID": readProperty("correlation_id", setID("")),
+	"JMSTimestamp":     readProperty("creation_time", setTimeOrZero),
+	"JMSExpiration":    readProperty("absolute_expiry_time", setTimeOrZero),
+	"JMSType":          readProperty("subject", setValue),
+	"JMSXUserID":       readProperty("user_id", setValue),
+	"JMSXGroupID":      readProperty("group_id", setValue),
+	"JMSXGroupSeq":     readProperty("group_sequence", setValue),
+
+	"JMSDestination": nil, "JMSReplyTo": nil, "JMSDeliveryTime": nil, "JMSRedelivered": nil, "JMSXDeliveryCount": nil,
+}
+
+func setTimeOrZero(f *selector.Fields, i int, v wire10.Raw) {
+	t, _ := v.Timestamp()
+	f.SetInteger(i, int64(t))
+}
+
+// typedIDs begin the strings that Qpid JMS makes of IDs of other types. It escapes a string ID that begins the same way.
+var typedIDs = []string{"ID:AMQP_STRING:", "ID:AMQP_UUID:", "ID:AMQP_ULONG:", "ID:AMQP_BINARY:", "ID:AMQP_NO_PREFIX:"}
+
+// setID converts a message ID or a correlation ID to a string. prefix is added to a string that lacks "ID:".
+func setID(prefix string) func(*selector.Fields, int, wire10.Raw) {
+	return func(f *selector.Fields, i int, v wire10.Raw) {
+		b, _ := v.Bytes()
+		switch id := borrow(b); v.Type() {
+		case wire10.TypeString:
+			if !strings.HasPrefix(id, "ID:") {
+				id = prefix + id
+			} else if slices.ContainsFunc(typedIDs, func(p string) bool { return strings.HasPrefix(id, p) }) {
+				id = "ID:AMQP_STRING:" + id
+			}
+			f.SetString(i, id)
+		case wire10.TypeBinary:
+			f.SetString(i, fmt.Sprintf("ID:AMQP_BINARY:%X", b))
+		case wire10.TypeUlong:
+			n, _ := v.Uint()
+			f.SetString(i, fmt.Sprint("ID:AMQP_ULONG:", n))
+		case wire10.TypeUUID:
+			u, _ := v.UUID()
+			f.SetString(i, "ID:AMQP_UUID:"+u.String())
+		}
+	}
+}
+
+// setValue stores an AMQP 1.0 value. Symbols, binaries and UUIDs are strings of bytes, and timestamps are milliseconds.
+func setValue(f *selector.Fields, i int, v wire10.Raw) {
+	if v.IsNull() {
+		return
+	}
+	if b, ok := v.Bytes(); ok {
+		f.SetString(i, borrow(b))
+	} else if n, ok := v.Int(); ok {
+		f.SetInteger(i, n)
+	} else if n, ok := v.Uint(); ok && n <= math.MaxInt64 {
+		f.SetInteger(i, int64(n))
+	} else if ok {
+		f.SetFloat(i, float64(n))
+	} else if b, ok := v.Bool(); ok {
+		f.SetBool(i, b)
+	} else if x, ok := v.Float(); ok {
+		f.SetFloat(i, x)
+	} else if t, ok := v.Timestamp(); ok {
+		f.SetInteger(i, int64(t))
+	} else if c, ok := v.Char(); ok {
+		f.SetInteger(i, int64(c))
+	} else if v.Type() == wire10.TypeUUID {
+		f.SetString(i, borrow(v[1:]))
+	} else {
+		f.SetOpaque(i)
+	}
+}
