@@ -72,9 +72,12 @@ func (e *Engine) postpone(q *queueRuntime, ranges []queue.Range) {
 
 // postponed lets a message wait that an earlier leader took back, unless it has done so.
 func (q *queueRuntime) postponed(it *queue.Item) bool {
-	if m := it.Modification; m != nil && m.NotBefore > time.Now().UnixMilli() {
-		q.retries.add(it.Seq, time.UnixMilli(m.NotBefore))
-		return true
+	if m := it.Modification; m != nil && m.NotBefore > q.since.UnixMilli() { // so no earlier leader has requeued it again
+		waits := m.NotBefore > time.Now().UnixMilli()
+		if waits {
+			q.retries.add(it.Seq, time.UnixMilli(m.NotBefore))
+		}
+		return waits
 	}
 	if it.Returned == 0 || q.settings.Retry == queue.RetryAtOnce ||
 		q.settings.Retry == queue.RetryFailed && it.Failed == 0 || q.settings.Retry == queue.RetryReturned && it.Failed == it.Returned {

@@ -297,6 +297,8 @@ func (o *recorder) take() []string {
 				continue
 			}
 			list = append(list, fmt.Sprintf("%d:got %v %s%s left %d", ev.Sub, ev.OK, ev.Delivery.Message.Body, mark(ev.Delivery.Redelivered), ev.Remaining))
+		case leader.Drained:
+			list = append(list, fmt.Sprintf("%d:drained %d, %d ready", ev.Sub, ev.Unused, ev.Ready))
 		case leader.Settled:
 			list = append(list, fmt.Sprintf("settled %d", ev.Number))
 		}

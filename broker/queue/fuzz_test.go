@@ -29,6 +29,7 @@ func seedBatches() [][]byte {
 			Purge{1, 200, []Range{{101, 101}}}, Mark{1, 4096, 7}, Forget{1},
 			Settle{1, Expire, []Range{{1, 9}}, UnknownBytes}, DeadLettered{1, []Range{{1, 2}, {9, 9}}}, Held{1, 7, 700}, Level{level.First}),
 		EncodeCommands(Renew{1, 2}),
+		EncodeCommands(Modify{Queue: 1, Seq: 1, Annotations: annotations("x-a", "b"), NotBefore: 2, Uncounted: true}),
 		extendedBatch(),
 		restoreSeed(),
 	}

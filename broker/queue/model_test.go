@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"reflect"
 	"slices"
 	"time"
 
@@ -77,6 +78,7 @@ type modelMessage struct {
 	at       time.Time
 	ttl      time.Duration
 	priority *uint8 // nil: none
+	modified Modification
 }
 
 func newModel() *model {
@@ -254,11 +256,14 @@ func (q *modelQueue) item(seq uint64, msg modelMessage) Item {
 	if q.settings.Quorum {
 		it.Failed = msg.failed
 	}
+	it.Failed -= min(it.Failed, msg.modified.Uncounted)
+	it.Modification = msg.modification()
 	return it
 }
 
 func (q *modelQueue) bury(seq uint64, msg modelMessage, why Reason, at time.Time) {
 	q.died++
+	msg.modified.dead = msg.modification() != nil
 	q.dead[q.died] = DeadLetter{Number: q.died, Item: q.item(seq, msg), Reason: why, Died: at}
 	q.corpses[q.died] = msg
 }
@@ -351,6 +356,9 @@ func (m *model) apply(c Command, at time.Time) Answer {
 		return on(c.Queue, func(q *modelQueue) uint64 { return q.settle(c, at) })
 	case Requeue:
 		return on(c.Queue, func(q *modelQueue) uint64 { return q.requeue(c, at) })
+	case Modify:
+		m.level = max(m.level, level.Third)
+		return on(c.Queue, func(q *modelQueue) uint64 { return q.modify(c) })
 	case Purge:
 		return on(c.Queue, func(q *modelQueue) uint64 { return q.purge(c) })
 	case DeadLettered:
@@ -441,7 +449,7 @@ func (want *modelQueue) check(t rapid.TB, q *Queue) {
 			t.Fatalf("queue %d: After(%d) = %+v, %v; want %+v", id, seq, got, ok, item)
 		}
 		got.At, got.Deadline = item.At, item.Deadline
-		if got != item {
+		if !reflect.DeepEqual(got, item) {
 			t.Fatalf("queue %d: After(%d) = %+v; want %+v", id, seq, got, item)
 		}
 		seq = n
@@ -469,6 +477,7 @@ func (want *modelQueue) check(t rapid.TB, q *Queue) {
 		t.Fatalf("queue %d: %d bytes, want %d", id, q.Bytes(), want.bytes())
 	}
 	want.checkDead(t, q)
+	want.checkModifications(t, q)
 	checkShape(t, q)
 }
 
@@ -510,7 +519,7 @@ func (want *modelQueue) checkDead(t rapid.TB, q *Queue) {
 				t.Fatalf("queue %d: dead letter %+v, want %+v", q.ID(), got, w)
 			}
 			got.At, got.Died = w.At, w.Died
-			if got != w {
+			if !reflect.DeepEqual(got, w) {
 				t.Fatalf("queue %d: dead letter %+v, want %+v", q.ID(), got, w)
 			}
 			after, numbers = got.Number, numbers[1:]

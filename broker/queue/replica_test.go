@@ -89,7 +89,7 @@ func (s *script) settings(id ID) Settings {
 func (s *script) command() Command {
 	id := s.queue()
 	q := s.model.queues[id]
-	switch rapid.IntRange(0, 24).Draw(s.t, "kind") {
+	switch rapid.IntRange(0, 30).Draw(s.t, "kind") {
 	default:
 		c := Settle{Queue: id, Kind: SettleKind(rapid.SampledFrom([]int{1, 1, 1, 2, 3, 4}).Draw(s.t, "how")), Ranges: s.ranges(id)}
 		if q != nil {
@@ -126,6 +126,8 @@ func (s *script) command() Command {
 			c.Ranges = append(c.Ranges, Range{first, first + rapid.Uint64Range(0, 8).Draw(s.t, "extent")})
 		}
 		return c
+	case 25, 26, 27, 28, 29, 30:
+		return s.modify(id)
 	case 17:
 		return Renew{Queue: id, Life: rapid.SampledFrom([]uint64{1, 2, 3, maxEpoch}).Draw(s.t, "life")}
 	case 16:

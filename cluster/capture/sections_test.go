@@ -66,3 +66,29 @@ func TestAMissingMessageFailsTheBackup(t *testing.T) {
 		}
 	}
 }
+
+func TestABackupHasTheAnnotationsOfConsumers(t *testing.T) {
+	_, log := interleaved(t, 2, 1)
+	commands, err := queue.Decode(log[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := queue.NewState()
+	s.Apply(queue.Entry{Index: 1, Commands: append(commands,
+		queue.Configure{Queue: 2, Settings: queue.Settings{DeadLetters: true}},
+		queue.Modify{Queue: 1, Seq: 1, Annotations: []byte("queued")}, queue.Modify{Queue: 2, Seq: 1, Annotations: []byte("dead")},
+		queue.Settle{Queue: 2, Kind: queue.Reject, Ranges: []queue.Range{{First: 1, Last: 1}}},
+	)})
+	var got []string
+	err = writeSections([]*queue.Capture{s.Queue(1).Capture(nil), s.Queue(2).Capture(nil)}, time.Time{},
+		func(uint64) ([]byte, error) { return log[0], nil },
+		func(r backup.Record) error {
+			if m, ok := r.(*backup.Message); ok {
+				got = append(got, string(m.Extensions.Annotations()))
+			}
+			return nil
+		})
+	if err != nil || !slices.Equal(got, []string{"queued", "dead"}) {
+		t.Errorf("wrote the annotations %q, %v", got, err)
+	}
+}

@@ -1,0 +1,79 @@
+package core_test
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// drain returns the unused credit of a drain that delivers these bodies.
+func (f *fixture) drain(k *core.Consumer, bodies ...string) int {
+	f.Helper()
+	result := make(chan int, 1)
+	k.Drain(func(unused int, _ uint64) { result <- unused })
+	f.expect(bodies...)
+	return <-result
+}
+
+func TestExplicitCreditIsNotRestoredBySettling(t *testing.T) {
+	for _, noAck := range []bool{false, true} {
+		withQueue(t, nil, func(f *fixture) {
+			f.put("a", "b")
+			k := f.consume(core.ConsumeOptions{ExplicitCredit: true, NoAck: noAck})
+			k.Start()
+			f.expect()
+			k.AddCredit(1)
+			k.Settle(f.expect("a")[0].Tag, leader.Ack)
+			f.expect()
+			k.AddCredit(1 << 31)
+			if unused := f.drain(k, "b"); unused != 1<<31-1 {
+				f.Errorf("%d credits were unused", unused)
+			}
+			k.AddCredit(2)
+			k.AddCredit(-1)
+			f.put("c", "d")
+			f.expect("c")
+		})
+	}
+}
+
+func TestDrainContinuesPastDiscardedMessages(t *testing.T) {
+	for _, noAck := range []bool{false, true} {
+		withQueue(t, nil, func(f *fixture) {
+			f.put("a", "b", "c")
+			k := f.consume(core.ConsumeOptions{ExplicitCredit: true, NoAck: noAck, DiscardUnselected: true, Arguments: map[string]any{core.FilterArgument: "FALSE"}})
+			k.Start()
+			k.AddCredit(1)
+			unused := f.drain(k)
+			if ready, _, _ := f.backend.Counts(f.ctx, k.Queue.ID); unused != 1 || ready != 0 {
+				f.Errorf("%d credits were unused with %d messages left", unused, ready)
+			}
+		})
+	}
+}
+
+func TestModifyMergesAnnotationsWithinTheLimit(t *testing.T) {
+	withQueue(t, nil, func(f *fixture) {
+		f.put("m")
+		k := f.consume(core.ConsumeOptions{})
+		k.Start()
+		half := make([]byte, queue.MaxAnnotationBytes/2)
+		first, second := queue.Annotations(nil).Append([]byte("x-a"), half), queue.Annotations(nil).Append([]byte("x-b"), nil)
+		d := f.expect("m")[0]
+		for _, a := range []queue.Annotations{first, second} {
+			if err := k.Modify(d.Tag, leader.Requeue, a, 0); err != nil {
+				f.Fatal(err)
+			}
+			d = f.expect("m")[0]
+		}
+		if !bytes.Equal(d.Message.Extensions.Annotations(), first.Merge(second)) || d.Failed != 0 {
+			f.Errorf("%d bytes of annotations after %d failed deliveries", len(d.Message.Extensions.Annotations()), d.Failed)
+		}
+		if err := k.Modify(d.Tag, leader.Fail, queue.Annotations(nil).Append([]byte("x-c"), half), 0); err == nil || !k.IsUnacked(d.Tag) {
+			f.Errorf("beyond the limit: %v", err)
+		}
+	})
+}

@@ -1,0 +1,98 @@
+package leader_test
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+func TestDrainFollowsTheDeliveriesAndTakesCreditBack(t *testing.T) {
+	noAck, filtered := consumer(0), consumer(0)
+	noAck.NoAck, filtered.Filter = true, "TRUE"
+	for name, test := range map[string]struct {
+		settings queue.Settings
+		consumer leader.Consumer
+	}{
+		"queue":   {consumer: consumer(0)},
+		"no-ack":  {consumer: noAck},
+		"filter":  {consumer: filtered},
+		"browser": {consumer: browser(0, "")},
+		"stream":  {queue.Settings{Stream: true}, reader(0, from(leader.FromFirst))},
+		"limited": {queue.Settings{MaxLength: limit(9), Overflow: queue.RejectPublish}, consumer(0)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, leader.Config{})
+				r.configure(test.settings)
+				r.publish("a", "b", "c")
+				at, o := r.attach("a")
+				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: test.consumer})
+				request(t, at, leader.Credit{Sub: 1, Messages: 1}, leader.Drain{Sub: 1})
+				want(t, "with too little credit", messagesOnly(o.take()), "1:a", "1:drained 0, 2 ready")
+				request(t, at, leader.Credit{Sub: 1, Messages: 5}, leader.Drain{Sub: 1, KeepCredit: true})
+				want(t, "counting", o.take(), "1:b", "1:c", "1:drained 0, 0 ready")
+				request(t, at, leader.Drain{Sub: 1})
+				want(t, "with credit left", o.take(), "1:drained 3, 0 ready")
+				r.publish("d")
+				want(t, "after the drain", o.take())
+			})
+		})
+	}
+}
+
+func TestDrainWaitsForTheEndOfAScan(t *testing.T) {
+	filtered := consumer(5)
+	filtered.Filter = "routing_key = 'a'"
+	for _, c := range []leader.Consumer{filtered, browser(5, filtered.Filter)} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, leader.Config{})
+			r.publishKeys(append(slices.Repeat([]string{"b"}, 20_000), "a")...)
+			at, o := r.attach("a")
+			request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: c}, leader.Drain{Sub: 1})
+			drained := "1:drained 4, 20000 ready"
+			if c.Browse {
+				drained = "1:drained 4, 0 ready"
+			}
+			want(t, "the last message", messagesOnly(o.take()), "1:a", drained)
+		})
+	}
+}
+
+func TestDrainWaitsForByteCreditRequeuesAndTheLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &slowLog{}
+		r := newRig(t, leader.Config{Log: log})
+		r.publish("a", "b")
+		at, o := r.attach("a")
+		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: leader.Consumer{Messages: 5, Bytes: 1}}, leader.Drain{Sub: 1})
+		want(t, "without byte credit", messagesOnly(o.take()), "1:a")
+		log.hold(true)
+		request(t, at, settle(1, 1, leader.Requeue, 1, 1), leader.Credit{Sub: 1, Bytes: 1 << 20})
+		want(t, "before the requeue is committed", o.take())
+		log.leased(never)
+		log.hold(false)
+		want(t, "without the lease", messagesOnly(o.take()))
+		log.leased(nil)
+		time.Sleep(time.Second)
+		want(t, "in the end", o.take(), "1:a*", "1:b", "1:drained 2, 0 ready")
+	})
+}
+
+func TestDrainOfAConsumerThatGetsNothingNow(t *testing.T) {
+	for _, settings := range []queue.Settings{{SingleActive: true}, {Paused: true}} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, leader.Config{})
+			r.configure(settings)
+			r.publish("a")
+			at, o := r.attach("a")
+			request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(0)}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(3)})
+			o.take()
+			request(t, at, leader.Drain{Sub: 2})
+			want(t, "the drain", o.take(), "2:drained 3, 1 ready")
+		})
+	}
+}
