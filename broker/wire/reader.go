@@ -41,6 +41,9 @@ func (r *Reader) SetPayloadMax(payloadMax uint32) { r.payloadMax = payloadMax }
 // Buffered returns how many octets have been read and not given out yet.
 func (r *Reader) Buffered() int { return r.end - r.start }
 
+// Unread returns the bytes that Buffered counts. They are valid until the next read.
+func (r *Reader) Unread() []byte { return r.buf[r.start:r.end] }
+
 // ReadGreeting reads the eight octets that open a connection.
 func (r *Reader) ReadGreeting() (h [8]byte, err error) {
 	if err := r.fill(len(h)); err != nil {

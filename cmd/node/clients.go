@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/amqp091"
+	"github.com/warrenmq/warren/broker/protocol/amqp10"
 )
 
 // coreLimits returns the settings of the core, without its dependencies.
@@ -38,9 +39,17 @@ func (c *Config) amqp091() amqp091.Config {
 	}
 }
 
+func (c *Config) amqp10() amqp10.Config {
+	return amqp10.Config{
+		Product: c.Product, Version: c.ProductVersion, ClusterName: c.ClusterName, Information: "Warren " + c.Version,
+		DefaultVHost: c.First.VHost, FrameMax: c.FrameMax, InitialFrameMax: c.InitialFrameMax, Heartbeat: c.Heartbeat,
+		MaxSessions: c.MaxSessions, MaxLinks: c.MaxLinks, ForbidAddressV1: c.ForbidAddressV1,
+	}
+}
+
 // validateClientLimits runs the checks of the packages that serve clients.
 func (n *Node) validateClientLimits() error {
-	return errors.Join(n.cfg.amqp091().Validate(), n.coreLimits().ValidateLimits(), n.listenerConfig().Validate())
+	return errors.Join(n.cfg.amqp091().Validate(), n.cfg.amqp10().Validate(), n.coreLimits().ValidateLimits(), n.listenerConfig().Validate())
 }
 
 // startCore starts the broker that all protocols share.
@@ -82,6 +91,11 @@ func (n *Node) serveClients(p *parts) error {
 	if err != nil {
 		return err
 	}
+	version10, err := amqp10.New(broker, n.cfg.amqp10())
+	if err != nil {
+		return err
+	}
+	amqp.AMQP10 = version10.Serve
 	proxy := listener.ProxyProtocol(n.cfg.Auth.Proxy)
 	endpoints := []listener.Endpoint{{Listener: n.clients, Proxy: proxy}}
 	if n.clientsTLS != nil {

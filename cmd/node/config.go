@@ -74,6 +74,11 @@ type Config struct {
 	Prefetch        int
 	ConsumerTimeout time.Duration
 
+	// For AMQP 1.0 clients; zero values are the defaults of broker/protocol/amqp10.
+	MaxSessions     int // of one connection
+	MaxLinks        int // of one session
+	ForbidAddressV1 bool
+
 	// Events configures the event exchange and the message interceptors.
 	Events Events
 	// RelaxedRedeclare lets clients declare a classic queue that is a quorum queue by now.

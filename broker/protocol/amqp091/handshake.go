@@ -16,11 +16,7 @@ import (
 
 // handshake takes the connection from the protocol header to connection.open-ok. It runs on the reader alone, with
 // small frames and within the login deadline. If it fails, the client has been told why.
-func (c *conn) handshake(ctx context.Context, socket *listener.Conn) error {
-	greeting, err := c.frames.ReadGreeting()
-	if err != nil {
-		return fmt.Errorf("read protocol header: %w", err)
-	}
+func (c *conn) handshake(ctx context.Context, socket *listener.Conn, greeting [8]byte) error {
 	if g := wire.ParseGreeting(greeting); g != wire.GreetingAMQP091 {
 		err := c.writeNow([]byte(g.Refusal()))
 		cause := g.String()
@@ -29,7 +25,7 @@ func (c *conn) handshake(ctx context.Context, socket *listener.Conn) error {
 		}
 		return errors.Join(fmt.Errorf("protocol header % x: %s", greeting, cause), err)
 	}
-	err = c.negotiate(ctx, socket)
+	err := c.negotiate(ctx, socket)
 	if e, ok := errors.AsType[*wire.Error](err); ok && c.writeRefusal(e) == nil {
 		c.awaitCloseOk()
 	}

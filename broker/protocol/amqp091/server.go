@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
@@ -17,6 +18,10 @@ import (
 type Server struct {
 	broker *core.Broker
 	cfg    Config
+
+	// AMQP10 serves the clients that send an AMQP 1.0 header. It gets the bytes that were read so far, header
+	// included. If it is nil, those clients are refused. It must be set before the first call of Serve.
+	AMQP10 func(ctx context.Context, socket *listener.Conn, received []byte)
 }
 
 // New returns a Server for a broker.
@@ -24,16 +29,37 @@ func New(broker *core.Broker, cfg Config) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("AMQP 0-9-1: %w", err)
 	}
-	return &Server{broker, cfg.withDefaults()}, nil
+	return &Server{broker: broker, cfg: cfg.withDefaults()}, nil
 }
 
 // Serve runs a connection to its end. It is a listener.Handler. When ctx ends, the client is told that the
 // broker stops, and has Config.ShutdownTimeout to respond.
 func (s *Server) Serve(ctx context.Context, socket *listener.Conn) {
+	if received := s.serve(ctx, socket); received != nil {
+		s.AMQP10(ctx, socket, received)
+	}
+}
+
+// serve returns the bytes that it has read if the client is for Server.AMQP10, and nil otherwise.
+func (s *Server) serve(ctx context.Context, socket *listener.Conn) (received []byte) {
 	c := newConn(s, socket)
 	defer c.client.Close()
 	stop := context.AfterFunc(ctx, func() { c.nc.Close() })
-	err := c.guarded(func() error { return c.handshake(ctx, socket) })
+	err := c.guarded(func() error {
+		greeting, err := c.frames.ReadGreeting()
+		if err != nil {
+			return fmt.Errorf("read protocol header: %w", err)
+		}
+		if s.AMQP10 != nil && wire.ParseGreeting(greeting) == wire.GreetingAMQP10 {
+			received = slices.Concat(greeting[:], c.frames.Unread())
+			return nil
+		}
+		return c.handshake(ctx, socket, greeting)
+	})
+	if received != nil {
+		stop()
+		return received
+	}
 	socket.EndHandshake()
 	if err != nil {
 		_, refused := errors.AsType[*wire.Error](err)
@@ -46,6 +72,7 @@ func (s *Server) Serve(ctx context.Context, socket *listener.Conn) {
 	if stop() && err == nil {
 		c.run(ctx, socket)
 	}
+	return nil
 }
 
 // run serves an open connection.
