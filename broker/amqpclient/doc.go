@@ -1,5 +1,5 @@
-// Package amqpclient is the AMQP 0-9-1 client of shovels, federation links and migrations. It passes the properties
-// of a message on as bytes, so nothing is lost in a conversion.
+// Package amqpclient is the AMQP client of shovels, federation links and migrations. Conn speaks AMQP 0-9-1, and
+// Sender and Receiver speak AMQP 1.0. They pass messages on as bytes, so nothing is lost in a conversion.
 //
 // It does not reconnect, and knows nothing of the broker that it runs in. A URI without a host is handed to a
 // LocalDialer.

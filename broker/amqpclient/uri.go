@@ -40,19 +40,20 @@ type URI struct {
 	channelMax     uint16 // 0: the server's choice
 	mechanisms     string // SASL mechanisms in order of preference, separated by spaces
 	tls            tlsOptions
+	amqp10         uriOptions10
 }
 
 // ParseURI parses a URI in RabbitMQ's format. Its errors quote no part of s, because any part of a malformed URI may
 // be a password.
 func ParseURI(s string) (URI, error) {
-	u, err := parseURI(s)
+	u, err := parseURI(s, false)
 	if err != nil {
 		return URI{}, fmt.Errorf("invalid AMQP URI: %w", err)
 	}
 	return u, nil
 }
 
-func parseURI(s string) (u URI, err error) {
+func parseURI(s string, amqp10 bool) (u URI, err error) {
 	if len(s) > uriBytesMax {
 		return u, fmt.Errorf("it is longer than %d bytes", uriBytesMax)
 	}
@@ -70,6 +71,7 @@ func parseURI(s string) (u URI, err error) {
 		secure: scheme == "amqps", host: parsed.Hostname(), port: parsed.Port(), user: parsed.User.Username(),
 		vhost: strings.TrimPrefix(parsed.Path, "/"), path: parsed.EscapedPath(), heartbeat: defaultHeartbeat, connectTimeout: defaultConnectTimeout,
 	}
+	u.amqp10.enabled = amqp10
 	if password, ok := parsed.User.Password(); ok {
 		u.password = &password
 	}
@@ -93,6 +95,10 @@ func parseURI(s string) (u URI, err error) {
 }
 
 func (u *URI) parseQuery(query string) error {
+	set := u.setParameter
+	if u.amqp10.enabled {
+		set = u.setParameter10
+	}
 	for pair := range strings.SplitSeq(query, "&") {
 		if pair == "" {
 			continue
@@ -102,7 +108,7 @@ func (u *URI) parseQuery(query string) error {
 		if err != nil {
 			return errors.New("a query parameter has an invalid percent-encoding")
 		}
-		if err := u.setParameter(key, value); err != nil {
+		if err := set(key, value); err != nil {
 			return err
 		}
 	}
@@ -148,7 +154,7 @@ func parseNumber(key, value string, low, high uint64) (uint64, error) {
 
 // Redact returns a form of s that is safe to show, even if s is not a valid URI.
 func Redact(s string) string {
-	u, err := ParseURI(s)
+	u, err := parseURI(s, true) // accepts the parameters of both protocols
 	if err != nil {
 		return "(invalid URI)"
 	}

@@ -59,7 +59,7 @@ func (s *amqpSource) Receive(ctx context.Context) ([]Message, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, d := range deliveries {
-		messages[i] = Message{d.Tag, d.Exchange, d.RoutingKey, d.Redelivered, d.Properties, d.Body}
+		messages[i] = Message{Tag: d.Tag, Exchange: d.Exchange, RoutingKey: d.RoutingKey, Redelivered: d.Redelivered, Properties: d.Properties, Body: d.Body}
 		if !s.noAck {
 			s.unacked = append(s.unacked, d.Tag)
 		}

@@ -20,12 +20,14 @@ import (
 	"time"
 )
 
-// Message is a message in the encoding of AMQP 0-9-1.
+// Message is a message in the encoding of AMQP 0-9-1, unless AMQP10 is set.
 type Message struct {
 	Tag                  uint64 // identifies the delivery at the source
 	Exchange, RoutingKey string
 	Redelivered          bool
 	Properties, Body     []byte
+	// AMQP10 means that Body holds all sections of an AMQP 1.0 message, and that Redelivered means a failed delivery.
+	AMQP10 bool
 }
 
 func (m *Message) size() int { return len(m.Properties) + len(m.Body) }

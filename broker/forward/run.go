@@ -315,7 +315,9 @@ func (f *forwarder) hold(e *entry, outcome Outcome) {
 	}
 	f.retryDue = time.After(f.retryDelay.next())
 	f.refusal = "the destination nacked a message; a queue there may be full or unavailable"
-	if outcome == Unroutable {
+	if outcome == Unroutable && e.AMQP10 {
+		f.refusal = "the destination released a message, because its address routes to no queue"
+	} else if outcome == Unroutable {
 		f.refusal = fmt.Sprintf("the destination cannot route a message with exchange %q and routing key %q", e.Exchange, e.RoutingKey)
 	}
 }

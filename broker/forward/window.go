@@ -27,8 +27,8 @@ func byOrder(a, b *entry) int { return cmp.Compare(a.order, b.order) }
 
 // hasDeliveryCount reports whether a queue with a delivery limit has redelivered the message.
 func hasDeliveryCount(m *Message) bool {
-	if !m.Redelivered {
-		return false
+	if !m.Redelivered || m.AMQP10 {
+		return m.Redelivered
 	}
 	for flag, value := range wire.PropertyValues(m.Properties) {
 		if flag == wire.HasHeaders {

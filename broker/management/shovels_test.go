@@ -16,7 +16,7 @@ func TestShovelRoutes(t *testing.T) {
 	const put = `PUT /api/parameters/shovel/%2F/s {"value":`
 	newWorld(t).steps([]step{
 		{put + `{"src-uri":"amqp://","src-queue":"a"}}`, 400, `Validation failed\n\nKey \"dest-uri\" not found in s\n`},
-		{put + shovelValue(`"dest-protocol":"amqp10"`) + "}", 400, "amqp10 are not supported"},
+		{put + shovelValue(`"dest-protocol":"amqp10"`) + "}", 400, `Key \"dest-address\" not found in s`},
 		{"GET /api/shovels/vhost/%2F/s", 404, objectNotFound},
 		{put + shovelValue(`"internal":true`) + "}", 201, ""},
 		{"GET /api/shovels/vhost/%2F/s", 200, `"component":"shovel","name":"s"`},
@@ -47,16 +47,15 @@ func TestAShovelNeedsItsSettersAccessToLocalVHosts(t *testing.T) {
 	}
 }
 
-func TestAnImportSkipsAMQP10Shovels(t *testing.T) {
+func TestAnImportTakesAMQP10Shovels(t *testing.T) {
 	w := newWorld(t)
 	code, report := w.post("/api/definitions/%2F", `{"parameters":[
 		{"component":"shovel","name":"new","value":`+shovelValue(`"dest-protocol":"amqp10","dest-address":"/queues/b"`)+`},
 		{"component":"shovel","name":"old","value":`+shovelValue(`"dest-queue":"b"`)+`}]}`)
-	if code != 200 {
-		t.Errorf("the import returned %d", code)
+	if code != 200 || len(report.Skipped) > 0 {
+		t.Errorf("the import returned %d and skipped %v", code, report.Skipped)
 	}
-	wantNotes(t, "skipped", report.Skipped, "amqp10 are not supported")
-	w.steps([]step{{"GET /api/parameters/shovel?columns=name", 200, `[{"name":"old"}]`}})
+	w.steps([]step{{"GET /api/parameters/shovel?columns=name", 200, `[{"name":"new"},{"name":"old"}]`}})
 }
 
 func TestAShovelThatCannotRunYetIsWarnedOf(t *testing.T) {

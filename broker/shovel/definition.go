@@ -3,7 +3,6 @@
 package shovel
 
 import (
-	"errors"
 	"math"
 	"slices"
 	"time"
@@ -27,9 +26,6 @@ const (
 	never       = -1
 	queueLength = -2
 )
-
-// ErrAMQP10 is the error for a shovel with an AMQP 1.0 end.
-var ErrAMQP10 = errors.New("shovels with the protocol amqp10 are not supported; use amqp091 or local")
 
 // Definition is a validated shovel parameter.
 type Definition struct {
@@ -55,6 +51,7 @@ type end struct {
 	prefix               string // of its keys
 	protocol             string
 	uris                 []amqpclient.URI
+	address              *string // of an AMQP 1.0 end, which has none of the fields below
 	queue, exchange, key *string
 	queueArguments       wire.Table
 	predeclared          *bool
@@ -68,9 +65,6 @@ func Parse(name string, value any) (*Definition, error) {
 		return nil, f.err()
 	}
 	d := &Definition{source: parseEnd(f, "src"), destination: parseEnd(f, "dest")}
-	if d.source.protocol == amqp10 || d.destination.protocol == amqp10 {
-		return nil, ErrAMQP10
-	}
 	d.parseSource(f)
 	d.parseDestination(f)
 
@@ -99,8 +93,12 @@ func Parse(name string, value any) (*Definition, error) {
 }
 
 func parseEnd(f *fields, prefix string) end {
+	protocol := f.enum(prefix+"-protocol", amqp091, local, amqp10)
+	if protocol == amqp10 {
+		return parseEnd10(f, prefix)
+	}
 	e := end{
-		prefix: prefix, protocol: f.enum(prefix+"-protocol", amqp091, local, amqp10), uris: f.uris(prefix + "-uri"),
+		prefix: prefix, protocol: protocol, uris: f.uris(prefix+"-uri", amqpclient.ParseURI),
 		queue: f.shortString(prefix + "-queue"), exchange: f.shortString(prefix + "-exchange"), key: f.shortString(prefix + "-exchange-key"),
 		queueArguments: f.table(prefix + "-queue-args"), predeclared: f.boolean(prefix + "-predeclared"),
 	}
@@ -123,13 +121,15 @@ func parseEnd(f *fields, prefix string) end {
 }
 
 func (d *Definition) parseSource(f *fields) {
-	if !f.has("src-queue") && !f.has("src-exchange") {
+	if d.source.protocol != amqp10 && !f.has("src-queue") && !f.has("src-exchange") {
 		f.fail("Must specify 'src-exchange' or 'src-queue'")
 	}
 	if d.source.exchange != nil && d.source.key == nil {
 		d.source.key = new("")
 	}
-	d.consumerArguments = f.table("src-consumer-args")
+	if d.source.protocol != amqp10 {
+		d.consumerArguments = f.table("src-consumer-args")
+	}
 	if n, ok := f.integer(f.either("src-", "prefetch-count"), math.MaxUint16); ok {
 		if d.prefetch = int(n); n == 0 {
 			d.prefetch = math.MaxUint16 // RabbitMQ's 0 means no limit
@@ -141,6 +141,9 @@ func (d *Definition) parseSource(f *fields) {
 	switch n, isCount := value.(int64); {
 	case !given || value == "never":
 		d.deleteAfter = never
+	case value == "queue-length" && d.source.protocol == amqp10:
+		d.deleteAfter = never
+		f.fail(`%s should be a number greater than or equal to 0 or "never", because AMQP 1.0 has no queue length`, key)
 	case value == "queue-length":
 		d.deleteAfter = queueLength
 	case isCount && n >= 0:
@@ -155,6 +158,10 @@ func (d *Definition) parseDestination(f *fields) {
 	d.forwardHeaders = isTrue(f.boolean(f.either("dest-", "add-forward-headers")))
 	d.timestampHeader = isTrue(f.boolean(f.either("dest-", "add-timestamp-header")))
 	d.keepUnroutable = f.enum("on-unroutable", "drop", "keep") == "keep"
+	if d.destination.protocol == amqp10 {
+		warnOfIgnoredKeys10(f)
+		return
+	}
 	key := f.either("dest-", "publish-properties")
 	if object := f.object(key); object != nil {
 		nested := newFields(key, object)
@@ -178,7 +185,7 @@ func (d *Definition) LocalVHosts() (vhosts []string) {
 // describe adds the end's status fields to info.
 func (e *end) describe(info map[string]any) {
 	info[e.prefix+"_protocol"], info[e.prefix+"_uri"] = e.protocol, e.uris[0].String()
-	for name, value := range map[string]*string{"_queue": e.queue, "_exchange": e.exchange, "_exchange_key": e.key} {
+	for name, value := range map[string]*string{"_address": e.address, "_queue": e.queue, "_exchange": e.exchange, "_exchange_key": e.key} {
 		if value != nil {
 			info[e.prefix+name] = *value
 		}

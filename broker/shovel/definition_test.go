@@ -2,7 +2,6 @@ package shovel
 
 import (
 	"bytes"
-	"errors"
 	"maps"
 	"strings"
 	"testing"
@@ -59,9 +58,6 @@ func TestInvalidDefinitionsAreRefusedWithoutTheirPasswords(t *testing.T) {
 	}
 	if _, err := Parse("s", uri); err == nil || strings.Contains(err.Error(), "secret") {
 		t.Errorf("a string as the definition: %v", err)
-	}
-	if _, err := parse(keys{"dest-protocol": "amqp10", "dest-address": "/queues/q"}); !errors.Is(err, ErrAMQP10) {
-		t.Errorf("amqp10: %v", err)
 	}
 }
 

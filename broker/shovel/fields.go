@@ -199,7 +199,7 @@ func fieldValue(value any) any {
 	return value
 }
 
-func (f *fields) uris(key string) (uris []amqpclient.URI) {
+func (f *fields) uris(key string, parse func(string) (amqpclient.URI, error)) (uris []amqpclient.URI) {
 	value, given := f.take(key)
 	list, isList := value.([]any)
 	switch {
@@ -212,7 +212,7 @@ func (f *fields) uris(key string) (uris []amqpclient.URI) {
 	}
 	for _, element := range list {
 		text, _ := element.(string)
-		if u, err := amqpclient.ParseURI(text); err != nil {
+		if u, err := parse(text); err != nil {
 			f.fail("%s: %v", key, err)
 		} else {
 			uris = append(uris, u)

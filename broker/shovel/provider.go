@@ -67,7 +67,10 @@ type attempt struct {
 // Run connects a shovel and forwards messages until ctx ends, the source fails or the shovel has finished.
 func (p *Provider) Run(ctx context.Context, spec worker.Spec, h *worker.Handle) error {
 	a := &attempt{Definition: spec.Definition.(*Definition), provider: p, key: spec.Key, handle: h, clusterName: p.ClusterName()}
-	conn, err := a.dial(ctx, &a.source, &a.sourceURI)
+	if a.source.protocol == amqp10 {
+		return a.forward(ctx, forward.FromReceiver(a.connectReceiver), nil, &wire.QueueDeclareOk{})
+	}
+	conn, err := dial(ctx, a, &a.source, &a.sourceURI, amqpclient.Dial)
 	if err != nil {
 		return fmt.Errorf("source: %w", err)
 	}
@@ -80,9 +83,15 @@ func (p *Provider) Run(ctx context.Context, spec worker.Spec, h *worker.Handle) 
 	if err != nil {
 		return fmt.Errorf("source: %w", err)
 	}
+	return a.forward(ctx, forward.FromQueue(conn, forward.Subscription{Queue: queue.Queue, Arguments: a.consumerArguments}), conn, queue)
+}
 
-	from := forward.FromQueue(conn, forward.Subscription{Queue: queue.Queue, Arguments: a.consumerArguments})
+// forward moves the messages. conn and queue are needed only to measure the length of an AMQP 0-9-1 source.
+func (a *attempt) forward(ctx context.Context, from forward.OpenSource, conn *amqpclient.Conn, queue *wire.QueueDeclareOk) (err error) {
 	to := forward.ToDialed(a.connectDestination, a.destination.queue != nil)
+	if a.destination.protocol == amqp10 {
+		to = forward.ToSender(a.connectSender, *a.destination.address)
+	}
 	cfg := forward.Config{
 		AckMode: a.ackMode, Prefetch: a.prefetch, MessageRate: a.messageRate, ByteRate: a.byteRate, KeepUnroutable: a.keepUnroutable,
 		ReconnectDelay: a.reconnectDelay, UrgentCauses: []error{worker.ErrFenced, worker.ErrShutdown},
@@ -93,7 +102,7 @@ func (p *Provider) Run(ctx context.Context, spec worker.Spec, h *worker.Handle) 
 			return err
 		}
 	}
-	h.Observe(a.observe)
+	a.handle.Observe(a.observe)
 	if a.progress != nil {
 		return a.progress.run(ctx, from, to, cfg)
 	}
@@ -102,14 +111,14 @@ func (p *Provider) Run(ctx context.Context, spec worker.Spec, h *worker.Handle) 
 }
 
 // dial tries the end's URIs in random order, and records the one that it connects to.
-func (a *attempt) dial(ctx context.Context, e *end, connected *string) (*amqpclient.Conn, error) {
+func dial[C any](ctx context.Context, a *attempt, e *end, connected *string, connect func(context.Context, amqpclient.URI, amqpclient.Config) (*C, error)) (*C, error) {
 	cfg := a.provider.Client
 	cfg.Name = "Shovel " + a.key.Name
 	var failures []string
 	for _, i := range rand.Perm(len(e.uris)) {
 		uri := e.uris[i]
 		cfg.TrustUserID = uri.User() == ""
-		conn, err := amqpclient.Dial(ctx, uri, cfg)
+		conn, err := connect(ctx, uri, cfg)
 		if err == nil {
 			a.mu.Lock()
 			defer a.mu.Unlock()
@@ -142,7 +151,7 @@ func (a *attempt) sourceQueue(ctx context.Context, conn *amqpclient.Conn) (*wire
 // connectDestination connects and checks the queue or exchange, so that nothing is consumed that cannot be published.
 func (a *attempt) connectDestination(ctx context.Context) (*amqpclient.Conn, error) {
 	e := &a.destination
-	conn, err := a.dial(ctx, e, &a.destinationURI)
+	conn, err := dial(ctx, a, e, &a.destinationURI, amqpclient.Dial)
 	if err != nil {
 		return nil, err
 	}

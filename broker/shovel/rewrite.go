@@ -52,6 +52,14 @@ func parseProperties(f *fields) (properties []property) {
 // rewrite applies the destination's keys to a message. Whatever no key names stays as it is, byte for byte.
 func (a *attempt) rewrite(m *forward.Message) error {
 	to := &a.destination
+	if to.protocol == amqp10 {
+		return a.rewrite10(m)
+	}
+	if m.AMQP10 {
+		if err := a.convertTo091(m); err != nil {
+			return err
+		}
+	}
 	if to.exchange != nil {
 		m.Exchange = *to.exchange
 	}

@@ -12,13 +12,12 @@ import (
 func TestANodeStartsWithTheDefinitionsThatCanBeImported(t *testing.T) {
 	dir, data := t.TempDir(), t.TempDir()
 	const file = "\ufeff" + `{"exchanges":[{"vhost":"/","name":"latest","type":"x-lvc"}],"queues":[{"vhost":"/","name":"q"}],
-		"permissions":[{"user":"absent","vhost":"/","configure":"","write":"","read":""}],
-		"parameters":[{"vhost":"/","component":"shovel","name":"s","value":{"src-protocol":"amqp10"}}]}`
+		"permissions":[{"user":"absent","vhost":"/","configure":"","write":"","read":""}]}`
 	if err := os.WriteFile(filepath.Join(dir, "definitions.json"), []byte(file), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	out, ctx, _ := serve(t, "--config", "none", "--data", data, "--listen", "127.0.0.1:0", "--definitions", dir)
-	for _, want := range []string{`exchange \"latest\"`, `user \"absent\"`, "amqp10 are not supported", "definitions import incomplete"} {
+	for _, want := range []string{`exchange \"latest\"`, `user \"absent\"`, "definitions import incomplete"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the log lacks %s:\n%s", want, out)
 		}

@@ -24,7 +24,6 @@ const rabbitHole = "github.com/michaelklishin/rabbit-hole/v3@v3.5.0"
 
 // foreign are its tests that need what Warren does not have, by a part of their names.
 var foreign = map[string]string{
-	"declares a shovel using AMQP 1.0 protocol":           "shovels with AMQP 1.0 ends are refused",
 	"PUT /api/parameters/{component}/{vhost}/{name} when": "the first of these leaves its upstream behind",
 }
 

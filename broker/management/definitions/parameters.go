@@ -187,9 +187,6 @@ func (i *importer) setParameter(ctx context.Context, e entry) error {
 	default:
 		exists = i.hasParameter(vhost, x.Component, x.Name)
 	}
-	if reason := spec.UnsupportedShovel(x); reason != "" {
-		return skipped(reason)
-	}
 	c, reason := spec.ParameterCommand(x)
 	if reason != "" || i.keeps(exists) {
 		return spec.Invalid(reason)

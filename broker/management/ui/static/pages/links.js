@@ -84,7 +84,7 @@ const end = (uri, name) => (name ? `${name} (${uri})` : uri);
 
 /** @type {(link: Link) => string | undefined} */
 const route = ({ info = {} }) =>
-  info.src_uri ? `${end(info.src_uri, info.src_queue ?? info.src_exchange)} → ${end(info.dest_uri, info.dest_queue ?? info.dest_exchange)}` : info.uri;
+  info.src_uri ? `${end(info.src_uri, info.src_queue ?? info.src_exchange ?? info.src_address)} → ${end(info.dest_uri, info.dest_queue ?? info.dest_exchange ?? info.dest_address)}` : info.uri;
 
 /** @type {{name: string, key?: string, number?: boolean, minor?: boolean, show: (link: Link, reload: () => void) => unknown}[]} */
 const columns = [

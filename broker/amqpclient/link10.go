@@ -1,0 +1,274 @@
+package amqpclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+const (
+	// sessionWindow leaves flow control to link credit.
+	sessionWindow = math.MaxInt32
+	// sectionBytesMax is the room in a message for the sections other than the body.
+	sectionBytesMax = 1 << 20
+	// terminusDurable makes a server that declares a queue for an address declare a durable one.
+	terminusDurable = 1
+
+	mainHandle  = 0
+	probeHandle = 1
+)
+
+// link is an AMQP 1.0 connection with one session and one link. Sender and Receiver build on it.
+type link struct {
+	// Constant after the handshake.
+	socket, stream net.Conn
+	frameMax       int // of outgoing frames
+	messageSizeMax int // of incoming messages
+	readTimeout    time.Duration
+	remoteHandle   uint32
+
+	// Used only by the reader.
+	frames  *wire10.Reader
+	decoder wire10.Decoder
+
+	wake    chan struct{} // for the writer
+	done    chan struct{} // closed when err is set
+	running sync.WaitGroup
+
+	mu      sync.Mutex
+	changed chan struct{} // closed and replaced when anything below changes
+	err     error
+	out     []byte // frames for the writer
+	writing bool
+
+	nextOutgoing, nextIncoming, remoteWindow uint32 // of the session
+	deliveryCount, credit                    uint32
+	backlog                                  int // bytes that were received and not yet taken
+	detaching, detached                      bool
+}
+
+// linkSource reads the socket, and fails if the server is silent for too long.
+type linkSource struct{ l *link }
+
+func (s linkSource) Read(p []byte) (int, error) {
+	if s.l.readTimeout > 0 {
+		// If this fails, the socket is closed, and Read says by which side.
+		_ = s.l.stream.SetReadDeadline(time.Now().Add(s.l.readTimeout))
+	}
+	return s.l.stream.Read(p)
+}
+
+func (l *link) notifyLocked() {
+	close(l.changed)
+	l.changed = make(chan struct{})
+}
+
+// waitLocked waits until ready is true, the link fails or ctx ends. It releases mu meanwhile.
+func (l *link) waitLocked(ctx context.Context, ready func() bool) error {
+	for !ready() {
+		if l.err != nil {
+			return l.err
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		changed := l.changed
+		l.mu.Unlock()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+		l.mu.Lock()
+	}
+	return nil
+}
+
+func (l *link) sendLocked(p wire10.Performative, payload ...[]byte) {
+	l.out = wire10.AppendFrame(l.out, 0, p, payload...)
+	signal(l.wake)
+}
+
+func (l *link) sendBytes(b []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.out = append(l.out, b...)
+	signal(l.wake)
+}
+
+func (l *link) sendFlowLocked(drain bool) {
+	l.sendLocked(&wire10.Flow{
+		NextIncomingID: wire10.Some(l.nextIncoming), IncomingWindow: sessionWindow, NextOutgoingID: l.nextOutgoing, OutgoingWindow: sessionWindow,
+		Handle: wire10.Some[uint32](mainHandle), DeliveryCount: wire10.Some(l.deliveryCount), LinkCredit: wire10.Some(l.credit), Drain: drain,
+	})
+}
+
+func (l *link) write() {
+	var buf []byte
+	for {
+		l.mu.Lock()
+		buf, l.out = l.out, buf[:0]
+		l.writing = len(buf) > 0
+		l.notifyLocked()
+		l.mu.Unlock()
+		if len(buf) == 0 {
+			select {
+			case <-l.wake:
+			case <-l.done:
+				return
+			}
+		} else if _, err := l.stream.Write(buf); err != nil {
+			l.fail(fmt.Errorf("connection lost: %w", err))
+			return
+		}
+	}
+}
+
+func (l *link) sendHeartbeats(interval time.Duration) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-l.done:
+			return
+		case <-ticker.C:
+		}
+		l.mu.Lock()
+		if len(l.out) == 0 {
+			l.sendLocked(nil)
+		}
+		l.mu.Unlock()
+	}
+}
+
+// next returns the next performative.
+func (l *link) next() (wire10.Performative, []byte, error) {
+	for {
+		f, err := l.frames.Next()
+		switch {
+		case errors.Is(err, os.ErrDeadlineExceeded):
+			return nil, nil, fmt.Errorf("connection lost: no data or heartbeat from the server for %v", l.readTimeout)
+		case err != nil:
+			return nil, nil, fmt.Errorf("connection lost: %w", err)
+		case len(f.Body) > 0:
+			p, payload, err := l.decoder.Decode(f.Body)
+			if err != nil {
+				err = protocolError("%w", err)
+			}
+			return p, payload, err
+		}
+	}
+}
+
+// startReader passes frames to handle, with mu held, until the connection ends.
+func (l *link) startReader(handle func(wire10.Performative, []byte) error) {
+	l.running.Go(func() {
+		for {
+			p, payload, err := l.next()
+			if err == nil {
+				err = l.dispatch(p, payload, handle)
+			}
+			if err != nil {
+				l.fail(err)
+				return
+			}
+		}
+	})
+}
+
+func (l *link) dispatch(p wire10.Performative, payload []byte, handle func(wire10.Performative, []byte) error) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.out) > methodBytesMax+frameMaxLimit {
+		return errors.New("the server keeps sending, but is not reading")
+	}
+	switch p := p.(type) {
+	case *wire10.Flow:
+		l.sessionFlow(p)
+	case *wire10.End:
+		if l.detached {
+			return nil
+		}
+	case *wire10.Detach:
+		if p.Handle == l.remoteHandle {
+			if !l.detaching || p.Error != nil {
+				return unexpected(p)
+			}
+			l.detached = true
+			l.sendLocked(&wire10.End{})
+			l.sendLocked(&wire10.Close{})
+			return nil
+		}
+	}
+	if err := handle(p, payload); err != nil {
+		return err
+	}
+	l.notifyLocked()
+	return l.waitLocked(context.Background(), func() bool { return l.backlog < backlogBytesMax || l.detaching })
+}
+
+func (l *link) sessionFlow(f *wire10.Flow) {
+	l.remoteWindow = remaining(f.IncomingWindow, l.nextOutgoing-f.NextIncomingID.Value)
+}
+
+// remaining returns the part of a window or credit that is left.
+func remaining(granted, used uint32) uint32 { return granted - min(granted, used) }
+
+// unexpected returns the error for a frame that ends the link or does not belong where it is.
+func unexpected(p wire10.Performative) error {
+	switch p := p.(type) {
+	case *wire10.Detach:
+		return serverError("detached the link", p.Error)
+	case *wire10.End:
+		return serverError("ended the session", p.Error)
+	case *wire10.Close:
+		return serverError("closed the connection", p.Error)
+	}
+	return protocolError("unexpected %s", wire10.Name(p.Code()))
+}
+
+func serverError(action string, e *wire10.Error) error {
+	if e == nil {
+		return errors.New("the server " + action)
+	}
+	return fmt.Errorf("the server %s: %.500q", action, e.Error())
+}
+
+// fail ends the connection. The first reason counts.
+func (l *link) fail(err error) {
+	l.mu.Lock()
+	if l.err == nil {
+		l.err = err
+		close(l.done)
+		l.notifyLocked()
+	}
+	l.mu.Unlock()
+	l.socket.Close()
+}
+
+func (l *link) abort(err error) {
+	l.fail(err)
+	l.running.Wait()
+}
+
+// Close detaches the link and closes the connection, or aborts it when ctx ends. A nil result means that the
+// server has processed all frames that were sent on the link.
+func (l *link) Close(ctx context.Context) error {
+	defer l.abort(ErrClosed)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.detaching = true
+	l.sendLocked(&wire10.Detach{Handle: mainHandle, Closed: true})
+	l.notifyLocked()
+	err := l.waitLocked(ctx, func() bool { return false }) // the server's close ends the connection
+	if l.detached {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,204 @@
+package amqpclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// Transfer is a message that a Receiver got. It owns its memory.
+type Transfer struct {
+	ID      uint32
+	Payload []byte // the encoded sections
+}
+
+// Receiver receives from an AMQP 1.0 address on a connection of its own. Its methods are safe for concurrent use.
+type Receiver struct {
+	*link
+	prefetch uint32
+	noAck    bool
+
+	// Guarded by mu.
+	partial   *Transfer // the delivery whose frames are arriving
+	inbox     []Transfer
+	unsettled map[uint32]bool // includes the inbox; true if the server waits for an outcome
+	draining  bool
+}
+
+// DialReceiver attaches to an address, and keeps at most prefetch deliveries unsettled. With noAck, the server
+// settles deliveries as it sends them. The caller must call Close.
+func DialReceiver(ctx context.Context, u URI, cfg Config, address string, prefetch int, noAck bool) (*Receiver, error) {
+	attach := &wire10.Attach{Role: wire10.Receiver, Target: &wire10.Target{}, Source: &wire10.Source{
+		Address: wire10.Some(address), Durable: terminusDurable, DefaultOutcome: wire10.Released{},
+		Outcomes: []wire10.Symbol{wire10.OutcomeAccepted, wire10.OutcomeReleased},
+	}}
+	if noAck {
+		attach.SenderSettleMode = wire10.SenderSettled
+	}
+	l, reply, err := dialLink(ctx, u, cfg, attach)
+	if err != nil {
+		return nil, err
+	}
+	if !noAck && reply.SenderSettleMode == wire10.SenderSettled {
+		l.abort(ErrClosed)
+		return nil, errors.New("the server only sends settled messages from this address, which a failure would lose; set ack-mode to no-ack to allow that")
+	}
+	r := &Receiver{link: l, prefetch: uint32(prefetch), noAck: noAck, unsettled: make(map[uint32]bool)}
+	l.mu.Lock()
+	l.deliveryCount = reply.InitialDeliveryCount.Value
+	r.grantLocked()
+	l.mu.Unlock()
+	l.startReader(r.handle)
+	return r, nil
+}
+
+func (r *Receiver) grantLocked() {
+	if credit := remaining(r.prefetch, uint32(len(r.unsettled))); credit > r.credit && !r.draining {
+		r.credit = credit
+		r.sendFlowLocked(false)
+	}
+}
+
+func (r *Receiver) handle(p wire10.Performative, payload []byte) error {
+	switch p := p.(type) {
+	case *wire10.Transfer:
+		return r.transfer(p, payload)
+	case *wire10.Flow:
+		// After a drain, the server advances its count by the credit that it did not use.
+		if skipped := p.DeliveryCount.Value - r.deliveryCount; r.draining && p.DeliveryCount.Set && int32(skipped) > 0 {
+			r.deliveryCount, r.credit = p.DeliveryCount.Value, remaining(r.credit, skipped)
+		}
+		if p.Echo && !r.detaching {
+			r.sendFlowLocked(r.draining)
+		}
+	case *wire10.Disposition: // the server gave up on deliveries, and will send them again
+	default:
+		return unexpected(p)
+	}
+	return nil
+}
+
+func (r *Receiver) transfer(t *wire10.Transfer, payload []byte) error {
+	r.nextIncoming++
+	if r.detaching {
+		return nil // the server releases it
+	}
+	if r.partial == nil {
+		_, duplicate := r.unsettled[t.DeliveryID.Value]
+		switch {
+		case !t.DeliveryID.Set || duplicate:
+			return protocolError("a transfer has no new delivery-id")
+		case r.credit == 0:
+			return protocolError("a transfer exceeds the link credit")
+		case t.MessageFormat.Value != 0:
+			return fmt.Errorf("message format %d is not supported", t.MessageFormat.Value)
+		}
+		r.partial = &Transfer{ID: t.DeliveryID.Value}
+		r.unsettled[r.partial.ID] = true
+		r.deliveryCount++
+		r.credit--
+	}
+	d := r.partial
+	if t.Aborted {
+		r.partial = nil
+		delete(r.unsettled, d.ID)
+		r.grantLocked()
+		return nil
+	}
+	if len(d.Payload)+len(payload) > r.messageSizeMax {
+		return fmt.Errorf("a message is larger than the limit of %d bytes", r.messageSizeMax)
+	}
+	d.Payload = append(d.Payload, payload...)
+	if t.Settled {
+		r.unsettled[d.ID] = false
+	}
+	if !t.More {
+		r.inbox, r.partial = append(r.inbox, *d), nil
+		r.backlog += len(d.Payload)
+	}
+	return nil
+}
+
+// Receive waits for at least one message. After Cancel it returns the remaining ones and then ErrCanceled.
+func (r *Receiver) Receive(ctx context.Context) ([]Transfer, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	err := r.waitLocked(ctx, func() bool { return len(r.inbox) > 0 || r.drained() })
+	switch {
+	case err != nil:
+		return nil, err
+	case r.err != nil && !r.noAck:
+		return nil, r.err // the server requeues the inbox
+	case len(r.inbox) == 0:
+		return nil, ErrCanceled
+	}
+	transfers := r.inbox
+	r.inbox, r.backlog = nil, 0
+	r.notifyLocked()
+	if r.noAck {
+		ids := make([]uint32, len(transfers))
+		for i, t := range transfers {
+			ids[i] = t.ID
+		}
+		r.settleLocked(ids, wire10.Accepted{})
+	}
+	return transfers, nil
+}
+
+func (r *Receiver) drained() bool { return r.draining && r.credit == 0 && r.partial == nil }
+
+// Accept settles deliveries as accepted, and grants credit for as many. It does not block, and may reorder ids.
+func (r *Receiver) Accept(ids []uint32) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.err == nil {
+		r.settleLocked(ids, wire10.Accepted{})
+	}
+	return r.err
+}
+
+func (r *Receiver) settleLocked(ids []uint32, outcome wire10.DeliveryState) {
+	ids = slices.DeleteFunc(ids, func(id uint32) bool {
+		awaited := r.unsettled[id]
+		delete(r.unsettled, id)
+		return !awaited
+	})
+	slices.Sort(ids)
+	for len(ids) > 0 {
+		n := 1
+		for n < len(ids) && ids[n] == ids[n-1]+1 {
+			n++
+		}
+		r.sendLocked(&wire10.Disposition{Role: wire10.Receiver, First: ids[0], Last: wire10.Some(ids[n-1]), Settled: true, State: outcome})
+		ids = ids[n:]
+	}
+	r.grantLocked()
+}
+
+// Cancel drains the link and does not wait. Unlike revoking credit, a drain shows which delivery is the last.
+func (r *Receiver) Cancel() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.draining && r.credit > 0 {
+		r.sendFlowLocked(true)
+	}
+	r.draining = true
+	r.notifyLocked()
+	return r.err
+}
+
+// Close releases the unsettled deliveries and closes the connection. A nil result means that the server has
+// received all outcomes.
+func (r *Receiver) Close(ctx context.Context) error {
+	r.mu.Lock()
+	if r.drained() { // otherwise the server would deliver them again at once
+		r.settleLocked(slices.Collect(maps.Keys(r.unsettled)), wire10.Released{})
+	}
+	r.draining = true
+	r.mu.Unlock()
+	return r.link.Close(ctx)
+}

@@ -1,0 +1,97 @@
+package shovel
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/wire10"
+	"github.com/warrenmq/warren/broker/worker"
+)
+
+// parse10 adds keys to a valid definition with two AMQP 1.0 ends.
+func parse10(changes keys) (*Definition, error) {
+	value := keys{"src-protocol": amqp10, "src-queue": nil, "src-address": "/queues/a", "dest-protocol": amqp10, "dest-address": "/queues/b"}
+	maps.Copy(value, changes)
+	return parse(value)
+}
+
+func TestAMQP10Definitions(t *testing.T) {
+	for want, changes := range map[string]keys{
+		`Key "src-address" not found in s`:   {"src-address": nil},
+		"dest-address must not be empty":     {"dest-address": ""},
+		"AMQP 1.0 has no queue length":       {"src-delete-after": "queue-length"},
+		`[{<<"dest-queue">>,a string}]`:      {"dest-queue": "q"},
+		`[{<<"dest-address">>,a string}]`:    {"dest-protocol": amqp091},
+		`<<"src-consumer-args">>`:            {"src-consumer-args": keys{}},
+		"sasl must be anon, plain or":        {"src-uri": "amqp://u:secret@h?sasl=secret"},
+		"either a virtual host or the param": {"src-uri": "amqp://u:secret@h/v?hostname=vhost:w"},
+		"dest-uri: invalid AMQP URI":         {"dest-protocol": nil, "dest-address": nil, "dest-uri": "amqp://h?hostname=x"},
+	} {
+		if _, err := parse10(changes); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%v: got %v, want %q and no password", changes, err, want)
+		}
+	}
+	d, err := parse10(keys{"src-uri": "amqp://h?hostname=vhost:v&sasl=anon&idle_time_out=5000", "dest-properties": keys{"subject": "s"}})
+	if err != nil || len(d.Warnings) != 1 || !strings.Contains(d.Warnings[0], "dest-properties has no effect") {
+		t.Errorf("got %+v, %v", d, err)
+	}
+}
+
+func section(code uint64, value any) []byte {
+	return wire10.AppendValue(nil, wire10.Described{Descriptor: code, Value: value})
+}
+
+func rewritten(t *testing.T, changes keys, sections ...[]byte) (forward.Message, error) {
+	d, err := parse10(changes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := forward.Message{Body: slices.Concat(sections...), AMQP10: true}
+	err = (&attempt{Definition: d, key: worker.Key{Name: "s"}}).rewrite(&m)
+	return m, err
+}
+
+func annotations(pairs ...string) []byte {
+	var m wire10.Map
+	for pair := range slices.Chunk(pairs, 2) {
+		m = append(m, wire10.Entry{Key: wire10.Symbol(pair[0]), Value: pair[1]})
+	}
+	return section(wire10.CodeMessageAnnotations, m)
+}
+
+func TestTheBareMessagePassesByteForByte(t *testing.T) {
+	// No encoder would choose this symbolic descriptor and this wide string again.
+	bare := slices.Concat([]byte("\x00\xa3\x14amqp:properties:list\xc0\x07\x01\xb1\x00\x00\x00\x01i"), section(wire10.CodeValue, wire10.Decimal32{1}))
+	footer := section(wire10.CodeFooter, wire10.Map{})
+	m, err := rewritten(t, keys{"dest-add-forward-headers": true},
+		(&wire10.Header{Durable: true, FirstAcquirer: true, DeliveryCount: 3}).Append(nil), section(wire10.CodeDeliveryAnnotations, wire10.Map{}),
+		annotations("x-opt-shovel-name", "earlier", "x-own", "kept"), bare, footer)
+	want := slices.Concat((&wire10.Header{Durable: true}).Append(nil),
+		annotations("x-own", "kept", "x-opt-shovelled-by", "", "x-opt-shovel-type", "dynamic", "x-opt-shovel-name", "s"), bare, footer)
+	if err != nil || !bytes.Equal(m.Body, want) {
+		t.Errorf("got %q, %v, want %q", m.Body, err, want)
+	}
+	if _, err := rewritten(t, nil, []byte("malformed")); err == nil {
+		t.Error("a malformed message is forwarded")
+	}
+}
+
+func TestAnAMQP10MessageNeedsARouteAtAnAMQP091Destination(t *testing.T) {
+	to091, body := keys{"dest-protocol": nil, "dest-address": nil}, section(wire10.CodeData, []byte("body"))
+	m, err := rewritten(t, to091, annotations("x-exchange", "x", "x-routing-key", "k"), body)
+	if err != nil || m.AMQP10 || m.Exchange != "x" || m.RoutingKey != "k" || string(m.Body) != "body" {
+		t.Errorf("got %+v, %v", m, err)
+	}
+	if m, err := rewritten(t, to091, body); err == nil {
+		t.Errorf("without an exchange: got %+v", m)
+	}
+	to091["dest-exchange"] = "y"
+	m, err = rewritten(t, to091, section(wire10.CodeProperties, wire10.List{nil, nil, nil, "subject"}), body)
+	if err != nil || m.Exchange != "y" || m.RoutingKey != "subject" {
+		t.Errorf("got %+v, %v", m, err)
+	}
+}
