@@ -30,7 +30,8 @@ type Sink interface {
 // The front end must not hold a lock that its Sink takes while it calls Start, Cancel or Close.
 type Consumer struct {
 	*Subscriber
-	sink Sink
+	sink           Sink
+	requeueOverdue func() bool // see WatchTimeout
 
 	// Used only by the client's goroutine.
 	outcome  leader.Answer

@@ -201,7 +201,7 @@ func (b *Broker) Consumers() (list []ConsumerInfo) {
 				filter = k.Filters.Text()
 			}
 			list = append(list, ConsumerInfo{
-				Connection: &c.Info, Channel: k.session.options.Channel, Queue: k.Queue.ID, Tag: k.Tag, NoAck: k.NoAck,
+				Connection: &c.Info, Channel: k.session.options.Channel, Queue: k.Queue.ID, Tag: k.Tag, NoAck: k.NoAck || k.Presettled,
 				Exclusive: k.Exclusive, Prefetch: k.Prefetch, Timeout: k.Timeout, Arguments: k.Arguments, Active: k.sub.Active(),
 				Filter: filter, Browse: k.Browse,
 			})

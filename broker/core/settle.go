@@ -79,7 +79,7 @@ func (k *Consumer) SettleNow(outcome leader.Answer, tags ...uint64) {
 	}
 	k.sub.Settle(outcome, unacked.Normalize(ranges))
 	k.refill()
-	if outcome == leader.Ack && !k.Browse {
+	if outcome == leader.Ack && !k.Browse && !k.Presettled {
 		k.session.Count(k.Type, stats.Ack, settled)
 	}
 }
@@ -147,6 +147,11 @@ func (k *Consumer) refill() {
 
 func (k *Consumer) clock() int64 { return int64(time.Since(k.session.openedAt)) }
 
+// WatchTimeout lets the front end requeue overdue deliveries, and so keep the consumer. requeue is called like a method
+// of the Sink, and again while deliveries are overdue. If it returns false, the consumer is cancelled. WatchTimeout
+// must precede Start.
+func (k *Consumer) WatchTimeout(requeue func() bool) { k.requeueOverdue = requeue }
+
 func (k *Consumer) checkTimeout() {
 	overdue := false
 	k.mu.Lock()
@@ -161,6 +166,14 @@ func (k *Consumer) checkTimeout() {
 		break
 	}
 	k.mu.Unlock()
+	if overdue && k.requeueOverdue != nil {
+		requeued := false
+		if k.notify(func() { requeued = k.requeueOverdue() }); requeued {
+			k.session.Logger().Warn("deliveries requeued: acknowledgement timed out", "consumer", k.Tag, "timeout", k.Timeout.Milliseconds())
+			k.checkTimeout()
+			return
+		}
+	}
 	if overdue && k.currentQueue() != nil { // otherwise there is nothing to requeue
 		k.session.Logger().Warn("consumer cancelled: delivery acknowledgement timed out", "consumer", k.Tag, "timeout", k.Timeout.Milliseconds())
 		k.abort(&Error{Kind: PreconditionFailed, Cause: ErrAckTimeout, Text: fmt.Sprintf(

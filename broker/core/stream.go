@@ -25,7 +25,7 @@ func (k *Subscriber) applyStreamArguments() (err error) {
 		return err
 	}
 	switch q := k.Queue; {
-	case k.Prefetch == 0:
+	case k.Prefetch == 0 && !k.ExplicitCredit:
 		return errorf(PreconditionFailed, "consumer prefetch count is not set for stream queue '%s' in vhost '%s'", q.Name, q.VHost)
 	case k.NoAck:
 		return errorf(NotImplemented, "automatic acknowledgement not supported by stream queue '%s' in vhost '%s'", q.Name, q.VHost)

@@ -66,6 +66,9 @@ type ConsumeOptions struct {
 	// ExplicitCredit makes Session.Consume ignore Prefetch. The consumer starts without message credit, and gets it
 	// only from Consumer.AddCredit. It needs level 3.
 	ExplicitCredit bool
+	// Presettled says that the front end acknowledges each message with Consumer.SettleNow when it sends it. The
+	// consumer is counted and listed like one with NoAck, but a message that is never sent can be given back.
+	Presettled bool
 }
 
 // Subscriber is a validated consumer. The front end manages its credit and its unacknowledged messages.
@@ -125,6 +128,9 @@ func (s *Session) NewSubscriber(ctx context.Context, name string, o ConsumeOptio
 	k.Source = c.source(q)
 	if err := k.applyArguments(); err != nil {
 		return nil, err
+	}
+	if k.Presettled {
+		k.Timeout = 0
 	}
 	if k.Exclusive && k.SingleActive {
 		return nil, aboutQueue(q.VHost, q.Name, leader.ErrExclusive)
@@ -209,7 +215,7 @@ func (k *Subscriber) CountDeliveries(delivered, redelivered int) {
 		return
 	}
 	event := stats.Deliver
-	if k.NoAck {
+	if k.NoAck || k.Presettled {
 		event = stats.DeliverNoAck
 	}
 	k.session.Count(k.Type, event, delivered)

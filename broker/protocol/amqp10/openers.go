@@ -8,10 +8,12 @@ import "context"
 // receiverOpeners open links on which the client sends.
 var receiverOpeners = []func(context.Context, *link) (receiver, error){
 	openManagementRequests,
+	openDynamicTarget,
 	openPublisher,
 }
 
 // senderOpeners open links on which the client receives.
 var senderOpeners = []func(context.Context, *link) (sender, error){
 	openManagementResponses,
+	openConsumer,
 }

@@ -52,6 +52,7 @@ type sendQueue struct {
 	responseBytes int
 	started       bool      // some frames of the first item are written
 	parts         [4][]byte // the rest of that item
+	tag           [8]byte   // its delivery tag; a local array would escape
 }
 
 var queueArrays = sync.Pool{New: func() any { return new([]queued) }}
@@ -183,15 +184,14 @@ func (s *session) appendQueuedLocked(dst []byte, b *batch, now time.Time) []byte
 			break
 		}
 		t, first := wire10.Transfer{Handle: item.link.handle, Settled: item.settled}, !q.started
-		var tag [8]byte
 		if first {
 			if err := s.startDeliveryLocked(item, b, now); err != nil {
 				item.link.failLater(err)
 				q.pop()
 				continue
 			}
-			binary.BigEndian.PutUint64(tag[:], item.tag)
-			t.DeliveryID, t.DeliveryTag, t.MessageFormat = wire10.Some(uint32(s.deliveries-1)), tag[:], wire10.Some[uint32](0)
+			binary.BigEndian.PutUint64(q.tag[:], item.tag)
+			t.DeliveryID, t.DeliveryTag, t.MessageFormat = wire10.Some(uint32(s.deliveries-1)), q.tag[:], wire10.Some[uint32](0)
 		}
 		switch dst = s.appendTransferLocked(dst, &t); {
 		case !t.More:

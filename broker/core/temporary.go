@@ -1,0 +1,41 @@
+package core
+
+import (
+	"context"
+	"errors"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// DeclareTemporaryQueue creates an exclusive queue whose name is the prefix, a hyphen and random characters. It needs
+// the configure permission. The result must not be changed.
+func (s *Session) DeclareTemporaryQueue(ctx context.Context, prefix string) (*topology.Queue, error) {
+	c, name := s.c, topology.CleanName(prefix)+"-"+RandomName()
+	if err := c.RequireLease(ctx); err != nil {
+		return nil, aboutQueue(s.vhost(), name, err)
+	}
+	if err := c.CheckQueueAccess(auth.Configure, name); err != nil {
+		return nil, err
+	}
+	c.cfg.Stats.AddChurn(stats.QueueDeclared, 1)
+	c.ownsQueues = true // first, because a failed command may still take effect
+	result, err := c.apply(ctx, topology.DeclareQueue{ServerNamed: true, Queue: topology.Queue{
+		VHost: s.vhost(), Name: name, User: c.identity.Name, Exclusive: true, Owner: c.Info.ID,
+	}})
+	return result.Queue, aboutQueue(s.vhost(), name, err)
+}
+
+// DeleteTemporaryQueue deletes a queue from DeclareTemporaryQueue, whatever the client's permissions are by now.
+// If that fails, the queue is deleted when the connection ends.
+func (s *Session) DeleteTemporaryQueue(ctx context.Context, q *topology.Queue) {
+	if ctx.Err() != nil {
+		return // the connection is ending
+	}
+	ctx, cancel := s.c.CallContext(ctx)
+	defer cancel()
+	if _, err := s.c.cfg.Queues.Delete(ctx, *q, false, false, s.c.Info.ID); err != nil && !errors.Is(err, topology.ErrNotFound) {
+		s.Logger().Warn("cannot delete a temporary queue; it remains until its connection ends", "queue", q.Name, "error", err)
+	}
+}

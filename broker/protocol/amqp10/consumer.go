@@ -1,0 +1,196 @@
+package amqp10
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/format10"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// consumer is a link on which the client receives a queue's messages. It implements sender and core.Sink.
+//
+// The queue keeps a message until the link settles it, even if the link sends it pre-settled. A message that is
+// never sent therefore goes back to the queue unchanged. Only direct replies are consumed without acknowledgements.
+type consumer struct {
+	l    *link
+	core *core.Consumer
+	plan sourcePlan
+	// replies is the session of a direct reply-to link, or nil. A core session has only one reply address.
+	replies *core.Session
+
+	// Guarded by the session's mutex.
+	creditState
+	queued  []uint64 // tags of the deliveries that were passed to the session
+	sent    int      // how many of queued were encoded
+	failure error    // why no more deliveries are encoded
+	closed  bool
+}
+
+// openConsumer subscribes to the queue that a link's source resolves to.
+func openConsumer(ctx context.Context, l *link) (sender, error) {
+	presettled := l.attach.SenderSettleMode == wire10.SenderSettled
+	k := &consumer{l: l, plan: sourcePlan{link: l, answer: l.reply.Source, options: core.ConsumeOptions{
+		Tag: l.name, Arguments: make(map[string]any), ExplicitCredit: true, Presettled: presettled,
+	}}}
+	p := &k.plan
+	err := p.resolve(ctx)
+	if err == nil {
+		err = k.subscribe(ctx)
+	}
+	if err != nil {
+		k.release(ctx, false)
+		return nil, err
+	}
+	if p.answer.Dynamic {
+		p.answer.Address = wire10.Some(queueAddress(k.core.Queue.Name))
+	}
+	if k.core.Type == stats.Stream && p.answer.DistributionMode != "" {
+		p.answer.DistributionMode = wire10.DistributionCopy
+	}
+	if l.reply.Source = p.answer; !presettled {
+		l.reply.SenderSettleMode = wire10.SenderUnsettled
+	}
+	return k, nil
+}
+
+func (k *consumer) subscribe(ctx context.Context) (err error) {
+	session := k.l.s.core
+	if k.plan.queue == topology.ReplyTo {
+		if k.replies, err = k.l.s.c.client.NewSession(ctx, core.SessionOptions{}); err != nil {
+			return err
+		}
+		session = k.replies
+	}
+	k.core, err = session.Consume(ctx, k.plan.queue, k.plan.options, k)
+	return err
+}
+
+func (k *consumer) start(context.Context) {
+	if k.core.SingleActive {
+		k.core.WatchActive(k.activeChanged)
+	}
+	k.core.WatchTimeout(k.timedOut)
+	k.core.Start()
+}
+
+// Deliver sends messages as far as the link has credit, and holds the others.
+func (k *consumer) Deliver(ds []core.Delivery) {
+	l := k.l
+	l.s.mu.Lock()
+	defer l.s.mu.Unlock()
+	k.granted -= len(ds)
+	var skipped []uint64
+	for i := range ds {
+		switch d := &ds[i]; {
+		case k.plan.skip != nil && k.plan.skip(&d.Delivery):
+			skipped = append(skipped, d.Tag)
+			d.Discard()
+		case l.credit > 0 && !k.closed && !l.detached:
+			k.sendLocked(d)
+		default:
+			k.holdLocked(d)
+		}
+	}
+	if skipped != nil {
+		k.core.SettleNow(leader.Ack, skipped...)
+	}
+	if k.closed {
+		k.returnHeldLocked()
+	}
+	k.advanceLocked()
+}
+
+// sendLocked uses one credit for a delivery.
+func (k *consumer) sendLocked(d *core.Delivery) {
+	k.l.credit--
+	k.l.deliveryCount++
+	k.queued = append(k.queued, d.Tag)
+	k.l.sendLocked(outgoing{delivery: *d, tag: d.Tag, settled: k.core.Presettled})
+}
+
+// maxSentBatch is how many pre-settled deliveries are acknowledged together while more are waiting to be sent.
+const maxSentBatch = 256
+
+// encode runs right before the write, so the first-acquirer flag reflects the delivery lease at that time.
+func (k *consumer) encode(dst []byte, o *outgoing, now time.Time) (head []byte, rest [3][]byte, err error) {
+	d := &o.delivery
+	head, rest[0], rest[1] = format10.AppendDelivery(dst, &d.Message, format10.Delivery{
+		Redelivered: d.MayBeDuplicate(now), Failed: d.Failed, Stream: k.core.Type == stats.Stream, Offset: d.Seq - 1,
+	})
+	// The size is checked here, so that a message that is too large does not count as sent.
+	size := len(head) - len(dst) + len(rest[0]) + len(rest[1])
+	if limit := k.l.attach.MaxMessageSize; limit > 0 && uint64(size) > limit && k.failure == nil {
+		k.failure = sessionErrorf(wire10.MessageSizeExceeded, "message size (%d bytes) > maximum message size (%d bytes)", size, limit)
+	}
+	if k.failure != nil {
+		return dst, [3][]byte{}, k.failure
+	}
+	if k.sent++; k.sent == len(k.queued) || k.sent == maxSentBatch {
+		k.flushSentLocked()
+	}
+	return head, rest, nil
+}
+
+// flushSentLocked removes the encoded deliveries from k.queued, and acknowledges them if they were pre-settled.
+func (k *consumer) flushSentLocked() {
+	sent := k.queued[:k.sent]
+	if k.core.Presettled && k.replies == nil {
+		k.core.SettleNow(leader.Ack, sent...)
+	}
+	k.queued, k.sent = k.queued[:copy(k.queued, k.queued[k.sent:])], 0
+}
+
+// Cancelled ends the link, or the session if a permission was revoked.
+func (k *consumer) Cancelled(_ *core.Consumer, reason error) {
+	if q := k.core.Queue; errors.Is(reason, leader.ErrNoQueue) || errors.Is(reason, leader.ErrDying) {
+		reason = linkErrorf(wire10.ResourceDeleted, "queue '%s' in vhost '%s' was deleted", q.Name, q.VHost)
+	}
+	k.l.failLater(reason)
+}
+
+// close requeues the link's unsettled messages. Those that the client has not received do not count as redelivered.
+func (k *consumer) close(ctx context.Context, why ending) {
+	s, client := k.l.s, k.l.s.c.client
+	client.Flush()
+	s.mu.Lock()
+	k.closed = true
+	if k.replies == nil {
+		k.core.AddCredit(-k.granted) // or the returned messages would come back
+	}
+	k.flushSentLocked()
+	k.core.SettleNow(leader.Unseen, k.queued...)
+	k.returnHeldLocked()
+	s.mu.Unlock()
+
+	if k.core.Queue.AutoDelete && ctx.Err() == nil {
+		k.core.Cancel(ctx)
+	}
+	released := []core.Subscription{k.core.Close(k.answerAtEnd(why))}
+	switch {
+	case why.scope != linkScope:
+		s.awaitRelease(released[0])
+	case why.byClient:
+		client.AwaitReleased(ctx, released)
+		_ = client.AwaitClosed(ctx, released) // it logs a timeout, and the node keeps retrying
+	}
+	k.release(ctx, why.closed)
+}
+
+func (k *consumer) release(ctx context.Context, closed bool) {
+	if k.replies != nil {
+		k.replies.Close()
+	}
+	if k.plan.release != nil {
+		k.plan.release(ctx, closed)
+	}
+}
+
+func (k *consumer) describe(i *core.LinkInfo) {
+	i.Queue = k.core.Queue.Name
+}

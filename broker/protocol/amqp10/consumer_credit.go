@@ -1,0 +1,223 @@
+package amqp10
+
+import (
+	"context"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// creditState keeps the credit of the queue's leader equal to the link's credit.
+//
+// When the client lowers its credit, deliveries may be on their way from the leader, or wait for the session's
+// window. The link holds them, and sends them first if it gets credit again. It also asks the leader for its ready
+// count. The response comes behind the last of those deliveries, so the link can then give all of them back without
+// changing their order.
+type creditState struct {
+	granted int             // credit given to the leader, less the deliveries that have arrived
+	held    []core.Delivery // only while the link has no credit
+
+	drainWanted bool // the client's last flow asked for a drain that has not begun
+	draining    bool // the leader has not responded to a drain yet
+	superseded  bool // a flow arrived during the drain
+	echoWanted  bool
+	counting    bool // the leader has not responded with its ready count yet
+	recount     bool // credit was lowered after the count was requested
+	flowed      bool // the client has sent a flow
+}
+
+func (k *consumer) flow(_ context.Context, f *wire10.Flow) error {
+	l := k.l
+	if f.Drain || f.Echo {
+		l.s.c.client.Flush() // the response reflects the client's earlier dispositions
+	}
+	l.s.mu.Lock()
+	defer l.s.mu.Unlock()
+	if f.LinkCredit.Set {
+		k.setCreditLocked(f.DeliveryCount.Or(l.reply.InitialDeliveryCount.Value), f.LinkCredit.Value)
+	}
+	if !k.flowed && k.core.SingleActive {
+		k.sendActiveLocked(k.core.Active())
+	}
+	k.flowed, k.drainWanted, k.superseded = true, f.Drain, k.draining
+	k.echoWanted = k.echoWanted || f.Echo
+	switch {
+	case k.replies == nil:
+		k.advanceLocked()
+	case f.Drain || f.Echo: // direct reply-to has no buffer, so no message is available
+		k.respondLocked(0, f.Drain)
+	}
+	return nil
+}
+
+// setCreditLocked applies the credit of a flow. Deliveries that the client had not seen when it sent the flow count
+// against that credit. Delivery counts are serial numbers.
+func (k *consumer) setCreditLocked(clientCount, credit uint32) {
+	l := k.l
+	unseen := uint32(max(int32(l.deliveryCount-clientCount), 0))
+	l.credit = credit - min(unseen, credit)
+	if unseen <= credit {
+		return
+	}
+	recalled := l.s.queue.recall(l, int(unseen-credit))
+	l.deliveryCount -= uint32(len(recalled))
+	k.queued = k.queued[:len(k.queued)-len(recalled)]
+	later := k.held
+	k.held = nil
+	for i := range recalled {
+		k.holdLocked(&recalled[i])
+	}
+	k.held = append(k.held, later...)
+}
+
+// recall removes up to n of a link's last deliveries that still wait for the session's window, and returns them in
+// order. It leaves those that a queued flow has already counted.
+func (q *sendQueue) recall(l *link, n int) (recalled []core.Delivery) {
+	if q.empty() {
+		return nil
+	}
+	items := *q.items
+	from := len(items)
+	for i := len(items) - 1; i >= q.first && len(recalled) < n; i-- {
+		if items[i].link != l {
+			continue
+		}
+		if items[i].flow != nil || i == q.first && q.started {
+			break
+		}
+		from, recalled = i, append(recalled, items[i].delivery)
+	}
+	kept := slices.DeleteFunc(items[from:], func(item queued) bool { return item.link == l })
+	*q.items = items[:from+len(kept)]
+	q.recycle()
+	slices.Reverse(recalled)
+	return recalled
+}
+
+// advanceLocked does what the link's state calls for. It runs after every change of that state.
+func (k *consumer) advanceLocked() {
+	if k.closed || k.l.detached || k.replies != nil {
+		return
+	}
+	if n := int(min(uint64(len(k.held)), uint64(k.l.credit))); n > 0 {
+		for i := range n {
+			k.sendLocked(&k.held[i])
+		}
+		k.held = slices.Delete(k.held, 0, n)
+	}
+	k.grantLocked()
+	switch {
+	case k.draining: // its response answers an echo too
+	case k.drainWanted:
+		k.drainWanted, k.draining = false, true
+		k.core.Drain(k.drained)
+	case !k.counting && (k.echoWanted || len(k.held) > 0 && !k.readsOnly()):
+		k.counting, k.recount = true, false
+		k.core.CountReady(k.counted)
+	}
+}
+
+// maxGranted limits the credit that is passed on at a time, so that it fits an int on every platform.
+const maxGranted = 1 << 30
+
+// grantLocked corrects the leader's credit, except during a drain, which would take it back.
+func (k *consumer) grantLocked() {
+	if change := int(min(k.l.credit, maxGranted)) - k.granted; change != 0 && !k.draining {
+		k.granted += change
+		k.recount = k.recount || change < 0
+		k.core.AddCredit(change)
+	}
+}
+
+// drained runs behind the last delivery of a drain.
+func (k *consumer) drained(unused int, ready uint64) {
+	k.l.s.mu.Lock()
+	defer k.l.s.mu.Unlock()
+	k.draining, k.granted = false, k.granted-unused
+	ready += uint64(len(k.held))
+	if !k.readsOnly() {
+		k.returnHeldLocked()
+	}
+	switch {
+	case k.superseded: // the client's latest flow applies
+		k.superseded = false
+	case unused == 0 && k.l.credit > 0: // skipped deliveries have used the leader's credit
+		k.drainWanted = true
+	default:
+		k.respondLocked(ready, true)
+	}
+	k.advanceLocked()
+}
+
+// counted runs behind the deliveries that the leader had sent when it counted.
+func (k *consumer) counted(ready uint64) {
+	k.l.s.mu.Lock()
+	defer k.l.s.mu.Unlock()
+	k.counting = false
+	ready += uint64(len(k.held))
+	if !k.draining {
+		if !k.recount && !k.readsOnly() {
+			k.returnHeldLocked()
+		}
+		if k.echoWanted {
+			k.respondLocked(ready, false)
+		}
+	}
+	k.advanceLocked()
+}
+
+// respondLocked sends the link's state behind its transfers. A drain uses up the remaining credit.
+func (k *consumer) respondLocked(available uint64, drain bool) {
+	l := k.l
+	if drain {
+		l.deliveryCount, l.credit = l.deliveryCount+l.credit, 0
+	}
+	k.echoWanted = false
+	l.sendFlowLocked(linkFlow{deliveryCount: l.deliveryCount, credit: l.credit, available: wire10.Some(uint32(min(available, 1<<32-1))), drain: drain})
+}
+
+// readsOnly reports whether the link reads a stream or browses. It then keeps the messages that it holds, because
+// they would not come again, and no other consumer waits for them.
+func (k *consumer) readsOnly() bool { return k.core.Browse || k.core.Type == stats.Stream }
+
+// holdLocked keeps a delivery for which the link has no credit.
+func (k *consumer) holdLocked(d *core.Delivery) {
+	if k.replies != nil { // direct reply-to has no buffer
+		d.Discard()
+		return
+	}
+	k.held = append(k.held, *d)
+	if k.readsOnly() {
+		k.core.SettleNow(leader.Unseen, d.Tag) // so that it does not time out
+	}
+}
+
+// returnHeldLocked gives the held messages back to the queue, which does not count that as a delivery.
+func (k *consumer) returnHeldLocked() {
+	tags := make([]uint64, len(k.held))
+	for i := range k.held {
+		tags[i] = k.held[i].Tag
+	}
+	k.core.SettleNow(leader.Unseen, tags...)
+	for i := range k.held {
+		k.held[i].Discard()
+	}
+	k.held = nil
+}
+
+// activeChanged tells the client that it has become, or is no longer, the queue's single active consumer.
+func (k *consumer) activeChanged(active bool) {
+	k.l.s.mu.Lock()
+	defer k.l.s.mu.Unlock()
+	if k.flowed {
+		k.sendActiveLocked(active)
+	}
+}
+
+func (k *consumer) sendActiveLocked(active bool) {
+	l := k.l
+	l.sendFlowLocked(linkFlow{deliveryCount: l.deliveryCount, credit: l.credit, properties: wire10.Map{{Key: wire10.Symbol("rabbitmq:active"), Value: active}}})
+}

@@ -1,0 +1,115 @@
+package amqp10
+
+import (
+	"context"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+func (k *consumer) settle(ctx context.Context, tags []uint64, state wire10.DeliveryState) error {
+	if transactional, ok := state.(wire10.TransactionalState); ok {
+		return k.settleInTransaction(ctx, tags, transactional)
+	}
+	return k.applyOutcome(tags, state)
+}
+
+// outcomeOf returns the source's default outcome for a state that is not an outcome.
+func (k *consumer) outcomeOf(state wire10.DeliveryState) wire10.DeliveryState {
+	switch state.(type) {
+	case wire10.Accepted, wire10.Rejected, wire10.Released, wire10.Modified:
+		return state
+	}
+	return k.plan.answer.DefaultOutcome
+}
+
+// answerFor returns what a delivery state means to the queue.
+func (k *consumer) answerFor(state wire10.DeliveryState) leader.Answer {
+	switch outcome := k.outcomeOf(state).(type) {
+	case wire10.Accepted:
+		return leader.Ack
+	case wire10.Rejected:
+		return leader.Reject
+	case wire10.Modified:
+		if outcome.UndeliverableHere {
+			return leader.Reject
+		}
+		if outcome.DeliveryFailed {
+			return leader.Fail
+		}
+	}
+	return leader.Requeue
+}
+
+// answerAtEnd returns how unsettled messages are requeued when the link ends. They are requeued even if the default
+// outcome would remove them, because nothing shows that the client has received them.
+func (k *consumer) answerAtEnd(why ending) leader.Answer {
+	if !why.blameless && (why.scope != linkScope && !why.byClient || k.answerFor(nil) == leader.Fail) {
+		return leader.Fail // a message may have crashed the client
+	}
+	return leader.Requeue
+}
+
+// applyOutcome settles deliveries. After an error, the link's end requeues those that are not settled.
+func (k *consumer) applyOutcome(tags []uint64, state wire10.DeliveryState) (err error) {
+	var annotations queue.Annotations
+	var notBefore int64
+	if modified, ok := k.outcomeOf(state).(wire10.Modified); ok {
+		if annotations, notBefore, err = modifiedAnnotations(modified.MessageAnnotations); err != nil {
+			return err
+		}
+	}
+	answer := k.answerFor(state)
+	// A classic queue counts a plain requeue as a failed delivery.
+	modify := len(annotations) > 0 || answer == leader.Requeue && k.core.Type == stats.Classic
+	for _, tag := range tags {
+		if !modify {
+			k.core.Settle(tag, answer)
+		} else if err := k.core.Modify(tag, answer, annotations, notBefore); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// redeliveryTimeKey is the annotation of a modified outcome that delays the next delivery.
+const redeliveryTimeKey = "x-opt-delivery-time"
+
+// modifiedAnnotations validates and encodes the annotations of a modified outcome. notBefore is in Unix
+// milliseconds, or 0 if the message is redelivered at once.
+func modifiedAnnotations(m wire10.Map) (annotations queue.Annotations, notBefore int64, err error) {
+	var encoded []byte
+	for _, entry := range m {
+		key, _ := entry.Key.(wire10.Symbol)
+		if !strings.HasPrefix(string(key), "x-") {
+			return nil, 0, linkErrorf(wire10.InvalidField, "annotation '%.64v' of a modified outcome must be a symbol that begins with x-", entry.Key)
+		}
+		if key == redeliveryTimeKey {
+			at, ok := entry.Value.(wire10.Timestamp)
+			if notBefore = int64(at); !ok {
+				notBefore, ok = integerValue(entry.Value)
+			}
+			if !ok {
+				return nil, 0, linkErrorf(wire10.InvalidField, "annotation '%s' must be a timestamp, or milliseconds since the Unix epoch", key)
+			}
+		}
+		encoded = wire10.AppendValue(encoded[:0], entry.Value)
+		annotations = annotations.Append([]byte(key), encoded)
+	}
+	return annotations, max(notBefore, 0), nil
+}
+
+// timedOut releases the deliveries that the client has not settled, when one has reached the consumer timeout. If
+// the overdue delivery is not among them, because it is still unsent or in an open transaction, the link is detached.
+func (k *consumer) timedOut() bool {
+	tags := k.l.settleSent(wire10.Released{})
+	k.core.SettleNow(leader.Requeue, tags...)
+	return len(tags) > 0
+}
+
+func (k *consumer) settleInTransaction(context.Context, []uint64, wire10.TransactionalState) error {
+	return linkErrorf(wire10.NotImplemented, "transactional dispositions are not supported")
+}

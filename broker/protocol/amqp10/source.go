@@ -1,0 +1,144 @@
+package amqp10
+
+import (
+	"context"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// sourcePlan is what the source of a client's attach resolves to.
+type sourcePlan struct {
+	link    *link
+	answer  *wire10.Source      // in the answering attach
+	queue   string              // to consume from
+	options core.ConsumeOptions // Arguments is never nil
+	// subscription says that the queue belongs to a topic subscription, where distribution mode copy is not browsing.
+	subscription bool
+	// release undoes what a resolver has set up, after the consumer has ended or failed to start. closed says that
+	// the client sent a closing detach. It may be nil.
+	release func(ctx context.Context, closed bool)
+	// skip selects deliveries that are acknowledged without being sent. It is called on any goroutine, and may be nil.
+	skip func(*leader.Delivery) bool
+}
+
+// sourceResolvers are tried in order. A resolver sets the plan's queue, or returns false to leave the source to the
+// next one. The client's source may be nil.
+var sourceResolvers = []func(ctx context.Context, p *sourcePlan) (bool, error){
+	resolveDynamic,
+	resolveAddress,
+}
+
+// resolve checks the client's attach, and only then declares what the source needs.
+func (p *sourcePlan) resolve(ctx context.Context) error {
+	if err := p.applyProperties(); err != nil {
+		return err
+	}
+	if p.answer != nil {
+		if err := p.applyOutcomes(); err != nil {
+			return err
+		}
+		if mode := p.answer.DistributionMode; mode != "" && mode != wire10.DistributionMove && mode != wire10.DistributionCopy {
+			return linkErrorf(wire10.NotImplemented, "distribution mode '%.64s' is not supported; use move or copy", mode)
+		}
+		if err := p.applyFilters(); err != nil {
+			return err
+		}
+	}
+	for _, resolve := range sourceResolvers {
+		resolved, err := resolve(ctx, p)
+		if err != nil {
+			return err
+		}
+		if resolved {
+			if p.answer.DistributionMode == wire10.DistributionCopy && !p.subscription {
+				p.options.Arguments[core.BrowseArgument] = true
+			}
+			return nil
+		}
+	}
+	return linkErrorf(wire10.InvalidField, "a receiving link needs a source with an address, such as /queues/NAME")
+}
+
+// applyProperties turns the link's properties into consumer arguments.
+func (p *sourcePlan) applyProperties() error {
+	for _, property := range [...]struct{ key, argument string }{
+		{"rabbitmq:priority", "x-priority"},
+		{"rabbitmq:consumer-timeout", "x-consumer-timeout"},
+	} {
+		value, ok := p.link.attach.Properties.Get(property.key)
+		if !ok {
+			continue
+		}
+		if p.options.Arguments[property.argument], ok = integerValue(value); !ok {
+			return linkErrorf(wire10.InvalidField, "link property '%s' must be an integer", property.key)
+		}
+	}
+	return nil
+}
+
+var supportedOutcomes = []wire10.Symbol{wire10.OutcomeAccepted, wire10.OutcomeRejected, wire10.OutcomeReleased, wire10.OutcomeModified}
+
+// applyOutcomes checks the source's outcomes and its default outcome, and fills in those that the client left out.
+func (p *sourcePlan) applyOutcomes() error {
+	for _, outcome := range p.answer.Outcomes {
+		if !slices.Contains(supportedOutcomes, outcome) {
+			return linkErrorf(wire10.NotImplemented, "outcome '%.64s' is not supported", outcome)
+		}
+	}
+	if len(p.answer.Outcomes) == 0 {
+		p.answer.Outcomes = supportedOutcomes
+	}
+	switch outcome := p.answer.DefaultOutcome.(type) {
+	case nil:
+		p.answer.DefaultOutcome = wire10.Released{}
+	case wire10.Modified:
+		_, _, err := modifiedAnnotations(outcome.MessageAnnotations)
+		return err
+	case wire10.Declared:
+		return linkErrorf(wire10.InvalidField, "the default outcome must be accepted, rejected, released or modified")
+	}
+	return nil
+}
+
+// resolveAddress resolves a source that names a queue, or an exchange and a binding key.
+func resolveAddress(ctx context.Context, p *sourcePlan) (bool, error) {
+	s, source := p.link.s, p.link.attach.Source
+	if source == nil || !source.Address.Set {
+		return false, nil
+	}
+	from, err := s.c.parseAddress(source.Address.Value)
+	switch {
+	case err != nil:
+		return false, err
+	case from.kind == addressQueue && from.queue == topology.ReplyTo:
+		return false, linkErrorf(wire10.InvalidField, "for direct reply-to, attach to a dynamic source with capability '%s'", capabilityVolatileQueue)
+	case from.kind == addressQueue && from.queue != "":
+		if p.queue = from.queue; from.declare {
+			err = s.declareV1Queue(ctx, from.queue, source.Durable)
+		}
+		return true, err
+	case from.kind == addressExchange && from.v1 && from.hasKey:
+		if err := p.declareTemporary(ctx, "amq.gen"); err != nil {
+			return false, err
+		}
+		p.subscription, p.options.DiscardUnselected = true, true
+		return true, s.core.Bind(ctx, topology.Binding{Source: from.exchange, Destination: p.queue, RoutingKey: from.key})
+	}
+	return false, linkErrorf(wire10.InvalidField, "'%.255s' is not a source address; use /queues/NAME", source.Address.Value)
+}
+
+// declareTemporary gives the link a queue of its own, which is deleted with the link.
+func (p *sourcePlan) declareTemporary(ctx context.Context, prefix string) error {
+	session := p.link.s.core
+	q, err := session.DeclareTemporaryQueue(ctx, prefix)
+	if err != nil {
+		return err
+	}
+	p.queue = q.Name
+	p.release = func(ctx context.Context, _ bool) { session.DeleteTemporaryQueue(ctx, q) }
+	return nil
+}

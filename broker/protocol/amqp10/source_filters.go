@@ -1,0 +1,133 @@
+package amqp10
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// sourceFilter is a type of filter in a source's filter set.
+type sourceFilter struct {
+	name  wire10.Symbol // its descriptor
+	code  uint64        // its numeric descriptor; 0: none
+	byKey bool          // it is also accepted without a descriptor, under its name
+	// apply gets the value without its descriptor. An error refuses the attach.
+	apply func(p *sourcePlan, value any) error
+}
+
+const (
+	filterStreamOffset    = "rabbitmq:stream-offset-spec"
+	filterStreamValues    = "rabbitmq:stream-filter"
+	filterMatchUnfiltered = "rabbitmq:stream-match-unfiltered"
+)
+
+var sourceFilters = []sourceFilter{
+	{name: filterStreamOffset, byKey: true, apply: applyStreamOffset},
+	{name: filterStreamValues, byKey: true, apply: applyStreamValues},
+	{name: filterMatchUnfiltered, byKey: true, apply: applyMatchUnfiltered},
+}
+
+// applyFilters applies every filter of the client's source and lists it in the answer, or fails.
+func (p *sourcePlan) applyFilters() error {
+	var seen []*sourceFilter
+	for _, entry := range p.link.attach.Source.Filter {
+		if entry.Value == nil { // the standard's way to say that there is no such filter
+			continue
+		}
+		f, value := findFilter(entry)
+		switch {
+		case f == nil:
+			return linkErrorf(wire10.NotImplemented, "filter '%.64v' is of an unsupported type", entry.Key)
+		case slices.Contains(seen, f):
+			return linkErrorf(wire10.InvalidField, "the source has more than one filter of type '%s'", f.name)
+		}
+		if err := f.apply(p, value); err != nil {
+			return err
+		}
+		seen = append(seen, f)
+		p.answer.Filter = append(p.answer.Filter, entry)
+	}
+	return nil
+}
+
+// findFilter returns the type of a filter, or nil, and the filter's value.
+func findFilter(entry wire10.Entry) (*sourceFilter, any) {
+	described, isDescribed := entry.Value.(wire10.Described)
+	name, _ := textValue(entry.Key)
+	code, _ := described.Descriptor.(uint64)
+	if isDescribed {
+		name, _ = textValue(described.Descriptor)
+	}
+	for i := range sourceFilters {
+		switch f := &sourceFilters[i]; {
+		case isDescribed && (name == string(f.name) || code != 0 && code == f.code):
+			return f, described.Value
+		case f.byKey && name == string(f.name):
+			return f, entry.Value
+		}
+	}
+	return nil, nil
+}
+
+func applyStreamOffset(p *sourcePlan, value any) error {
+	var offset any
+	if at, ok := value.(wire10.Timestamp); ok {
+		offset = time.UnixMilli(int64(at))
+	} else if text, ok := textValue(value); ok {
+		offset = text
+	} else if n, ok := integerValue(value); ok && n >= 0 {
+		offset = n
+	} else {
+		return linkErrorf(wire10.InvalidField, "filter '%s' must be first, last, next, an interval, an offset or a timestamp", filterStreamOffset)
+	}
+	p.options.Arguments["x-stream-offset"] = offset
+	return nil
+}
+
+func applyStreamValues(p *sourcePlan, value any) error {
+	items := []any{value}
+	switch v := value.(type) {
+	case wire10.List:
+		items = v
+	case wire10.Array:
+		items = v.Items
+	}
+	values := make([]any, len(items))
+	for i, item := range items {
+		var ok bool
+		if values[i], ok = textValue(item); !ok {
+			return linkErrorf(wire10.InvalidField, "filter '%s' must be a string or a list of strings", filterStreamValues)
+		}
+	}
+	p.options.Arguments["x-stream-filter"] = values
+	return nil
+}
+
+func applyMatchUnfiltered(p *sourcePlan, value any) error {
+	match, ok := value.(bool)
+	if !ok {
+		return linkErrorf(wire10.InvalidField, "filter '%s' must be a boolean", filterMatchUnfiltered)
+	}
+	p.options.Arguments["x-stream-match-unfiltered"] = match
+	return nil
+}
+
+// textValue returns a string or a symbol.
+func textValue(value any) (string, bool) {
+	if symbol, ok := value.(wire10.Symbol); ok {
+		return string(symbol), true
+	}
+	text, ok := value.(string)
+	return text, ok
+}
+
+// integerValue returns an integer of any width. A ulong beyond the range of a long becomes the largest long.
+func integerValue(value any) (int64, bool) {
+	if n, ok := value.(uint64); ok {
+		return int64(min(n, math.MaxInt64)), true
+	}
+	return topology.Integer(value)
+}
