@@ -23,6 +23,7 @@ func New(b *core.Broker, cfg Config) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+	b.Config().Stats.ForProtocol(protocolLabel) // so that its series start at 0
 	return &Server{broker: b, cfg: cfg.withDefaults()}, nil
 }
 

@@ -79,6 +79,7 @@ func Elsewhere() map[string][]string {
 		"O15": {"test/sim TestShovelsSurviveTheLossOfTheirNode", "test/sim TestAnExchangeLinkLosesNothingThroughFailuresAndPauses"},
 		"O16": {"cluster/security TestAClientWithoutCertificateOrOfTLS12IsRefused", "test/proof stranger"},
 		"O17": {"broker/management TestReplicasOfQueues", "broker/management TestMessagesAreBrowsed", "cmd/ctl TestScripts"},
+		"P1":  {"broker/protocol/amqp10 TestManagementErrorsHaveTheirScope", "broker/protocol/amqp10 TestTokenRefresh"},
 		"P2":  {"broker/protocol/mqtt TestResumedSessionContinuesEveryStep", "test/sim TestMQTTAcrossNodes", "test/sim TestMQTTQoS2UnderFaults", "test/clients TestMQTTExample"},
 		"P3":  {"broker/protocol/stomp TestReceiptsFollowCommitsInOrder", "test/compat/stomp TestScenarios", "test/clients TestStompPy"},
 		"P4":  {"broker/listener TestWebSocketOnEveryKindOfPort", "cmd/node TestProtocolsAreServedOnEveryTransport", "test/page TestWebSocketClientsInABrowser"},
