@@ -91,7 +91,9 @@ func (n *Node) serveClients(p *parts) error {
 	if err != nil {
 		return err
 	}
-	version10, err := amqp10.New(broker, n.cfg.amqp10())
+	settings10 := n.cfg.amqp10()
+	settings10.ClaimContainer = n.roster.ClaimContainer
+	version10, err := amqp10.New(broker, settings10)
 	if err != nil {
 		return err
 	}

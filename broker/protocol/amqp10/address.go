@@ -28,6 +28,7 @@ type address struct {
 	hasKey               bool // false if each message's subject is the routing key or the queue name
 	declare              bool // the queue is declared if it does not exist
 	bare                 bool // a plain name
+	topic                bool // a JMS topic, which accepts a message that has no subscriber
 }
 
 // maxNameBytes is the longest name or routing key.

@@ -2,16 +2,23 @@ package amqp10
 
 import (
 	"context"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
+const capabilitySharedSubscriptions wire10.Symbol = "SHARED-SUBS"
+
 // offeredCapabilities are announced in the server's open.
-var offeredCapabilities = []wire10.Symbol{"LINK_PAIR_V1_0", "ANONYMOUS-RELAY"}
+var offeredCapabilities = []wire10.Symbol{"LINK_PAIR_V1_0", "ANONYMOUS-RELAY", "DELAYED_DELIVERY", capabilitySharedSubscriptions}
 
 // completeOpen adds the capabilities to the server's open, after the client was admitted to its virtual host. An
 // error refuses the connection.
-func (c *conn) completeOpen(_ context.Context, reply *wire10.Open) error {
+func (c *conn) completeOpen(ctx context.Context, reply *wire10.Open) error {
 	reply.OfferedCapabilities = offeredCapabilities
-	return nil
+	sole, err := c.claimContainer(ctx)
+	if sole {
+		reply.OfferedCapabilities = append(slices.Clone(offeredCapabilities), capabilitySoleConnection)
+	}
+	return err
 }

@@ -2,6 +2,7 @@ package amqp10
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -26,6 +27,10 @@ type Config struct {
 	MaxLinks        int           // of one session: 256
 	LinkCredit      uint32        // of a publishing link: 1024
 	ForbidAddressV1 bool
+
+	// ClaimContainer reserves a container ID in the cluster until release is called. If it is nil,
+	// sole-connection-for-container is not offered.
+	ClaimContainer func(ctx context.Context, vhost, id string) (release func(), ok bool)
 }
 
 func (c Config) withDefaults() Config {

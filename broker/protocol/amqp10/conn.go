@@ -32,6 +32,8 @@ type conn struct {
 	endings  map[uint16]chan struct{} // by channel; closed once the session's end is queued
 	closers  []func()
 
+	temporaryTopics map[string]bool // by name
+
 	// Used by any goroutine.
 	writer  socket.Writer[output]
 	encoder encoder

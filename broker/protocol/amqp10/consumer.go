@@ -56,6 +56,7 @@ func openConsumer(ctx context.Context, l *link) (sender, error) {
 	if l.reply.Source = p.answer; !presettled {
 		l.reply.SenderSettleMode = wire10.SenderUnsettled
 	}
+	l.reply.OfferedCapabilities = append(l.reply.OfferedCapabilities, filterCapabilities...)
 	return k, nil
 }
 

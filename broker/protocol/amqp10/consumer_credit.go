@@ -31,6 +31,9 @@ type creditState struct {
 
 func (k *consumer) flow(_ context.Context, f *wire10.Flow) error {
 	l := k.l
+	if id, _ := f.Properties.Get("txn-id"); id != nil {
+		return linkErrorf(wire10.NotImplemented, "transactional acquisition is not supported; settle the deliveries in the transaction instead")
+	}
 	if f.Drain || f.Echo {
 		l.s.c.client.Flush() // the response reflects the client's earlier dispositions
 	}

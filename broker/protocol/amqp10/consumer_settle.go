@@ -10,9 +10,9 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-func (k *consumer) settle(ctx context.Context, tags []uint64, state wire10.DeliveryState) error {
+func (k *consumer) settle(_ context.Context, tags []uint64, state wire10.DeliveryState) error {
 	if transactional, ok := state.(wire10.TransactionalState); ok {
-		return k.settleInTransaction(ctx, tags, transactional)
+		return k.settleInTransaction(tags, transactional)
 	}
 	return k.applyOutcome(tags, state)
 }
@@ -108,8 +108,4 @@ func (k *consumer) timedOut() bool {
 	tags := k.l.settleSent(wire10.Released{})
 	k.core.SettleNow(leader.Requeue, tags...)
 	return len(tags) > 0
-}
-
-func (k *consumer) settleInTransaction(context.Context, []uint64, wire10.TransactionalState) error {
-	return linkErrorf(wire10.NotImplemented, "transactional dispositions are not supported")
 }

@@ -20,6 +20,9 @@ func (s *session) transfer(ctx context.Context, t *wire10.Transfer, payload []by
 	if err != nil {
 		return err
 	}
+	if t.State != nil && l.partial == nil {
+		s.transactions.expect(t.State)
+	}
 	err = l.countTransfer()
 	switch {
 	case l.detached:

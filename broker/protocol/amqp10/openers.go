@@ -8,6 +8,8 @@ import "context"
 // receiverOpeners open links on which the client sends.
 var receiverOpeners = []func(context.Context, *link) (receiver, error){
 	openManagementRequests,
+	openCoordinator,
+	openTopicTarget,
 	openDynamicTarget,
 	openPublisher,
 }

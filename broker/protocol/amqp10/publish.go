@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/core/unacked"
 	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
@@ -39,20 +40,12 @@ type pendingPublishes struct {
 	list    unacked.List[publisher]
 }
 
-// transactions takes the messages that a session publishes in a transaction.
-type transactions interface {
-	// publish gets a borrowed message that has passed core.Session.Check. Unless it fails, link.finish must follow.
-	publish(ctx context.Context, l *link, d *incoming, state wire10.TransactionalState, p *core.Publication) error
-}
-
 func newPublisher(l *link, to address) *publisher { return &publisher{link: l, to: to} }
 
 // openPublisher takes every link on which the client sends, so it is the last opener.
 func openPublisher(ctx context.Context, l *link) (receiver, error) {
 	s, target := l.s, l.attach.Target
 	switch {
-	case l.attach.Coordinator != nil:
-		return nil, linkErrorf(wire10.NotImplemented, "transactions are not supported")
 	case target == nil:
 		return nil, linkErrorf(wire10.InvalidField, "attach has no target")
 	case target.Dynamic:
@@ -64,7 +57,7 @@ func openPublisher(ctx context.Context, l *link) (receiver, error) {
 	switch {
 	case err != nil:
 	case to.declare:
-		err = s.declareV1Queue(ctx, to.queue, target.Durable)
+		err = s.declareV1Queue(ctx, to.queue, queueDurability(target.Durable, target.Capabilities))
 	case to.queue != "":
 		err = s.c.client.CheckQueueExists(ctx, to.queue)
 	}
@@ -93,7 +86,7 @@ func (p *publisher) receive(ctx context.Context, d *incoming) error {
 	}
 	pub := &c.scratch.publication
 	defer func() { pub.Message.Body = nil }() // it may point into a large buffer
-	if err := p.prepare(d, c.scratch); err != nil {
+	if err := p.prepare(ctx, d, c.scratch); err != nil {
 		return p.reject(d, err)
 	}
 	if state, ok := d.state.(wire10.TransactionalState); ok {
@@ -106,7 +99,7 @@ func (p *publisher) receive(ctx context.Context, d *incoming) error {
 }
 
 // prepare fills the publication from a delivery.
-func (p *publisher) prepare(d *incoming, scratch *publishScratch) error {
+func (p *publisher) prepare(ctx context.Context, d *incoming, scratch *publishScratch) error {
 	pub, in := &scratch.publication, &scratch.message
 	*pub = core.Publication{Reliable: !d.settled || d.state != nil, Mandatory: !d.settled}
 	m := &pub.Message
@@ -117,7 +110,7 @@ func (p *publisher) prepare(d *incoming, scratch *publishScratch) error {
 	}
 	to := &p.to
 	if to.kind == addressNone {
-		if err := p.parseTo(in.To); err != nil {
+		if err := p.parseTo(ctx, m, in.To); err != nil {
 			return err
 		}
 		to = &p.lastParsed
@@ -130,17 +123,21 @@ func (p *publisher) prepare(d *incoming, scratch *publishScratch) error {
 	default:
 		m.RoutingKey = to.key
 	}
-	pub.View = message.Of(m)
+	pub.View, pub.Mandatory = message.Of(m), pub.Mandatory && !to.topic
 	return nil
 }
 
 // parseTo sets p.lastParsed to the address of a message on an anonymous relay.
-func (p *publisher) parseTo(to []byte) error {
+func (p *publisher) parseTo(ctx context.Context, m *queue.Message, to []byte) error {
 	if to == nil {
 		return linkErrorf(wire10.PreconditionFailed, "anonymous terminus requires 'to' address to be set")
 	}
 	if p.lastTo == string(to) && p.lastTo != "" {
 		return nil
+	}
+	if parsed, err := p.link.s.jmsDestination(ctx, m, to); err != nil || parsed.kind != addressNone {
+		p.lastTo, p.lastParsed = "", parsed
+		return err
 	}
 	text := string(to)
 	parsed, ok := parseAddressV2(text)
@@ -194,19 +191,22 @@ func (p *publisher) routingFailed(d *incoming, pub *core.Publication, err error)
 
 func (p *publisher) addToTransaction(ctx context.Context, d *incoming, state wire10.TransactionalState, pub *core.Publication) error {
 	s := p.link.s
-	if s.transactions == nil {
-		return linkErrorf(wire10.TransactionUnknownID, "the session has no transaction with this ID")
+	tx, err := s.transactions.find(state.TxnID)
+	if err != nil {
+		return err
 	}
-	if err := s.core.Check(ctx, pub); err != nil {
+	if err := s.core.Route(ctx, pub); err != nil {
 		return p.routingFailed(d, pub, err)
 	}
-	return s.transactions.publish(ctx, p.link, d, state, pub)
+	s.c.dropNoLocal(pub)
+	return tx.publish(p.link, d, pub)
 }
 
 // publish sends a routed message to its queues. It is accepted only when all of them have confirmed it.
 func (p *publisher) publish(ctx context.Context, d *incoming, pub *core.Publication) error {
 	l, m := p.link, &pub.Message
-	unroutable := pub.Route.Unroutable() && !(m.Exchange == "" && topology.IsReplyQueue(m.RoutingKey))
+	l.s.c.dropNoLocal(pub)
+	unroutable := pub.Route.Unroutable() && !p.to.topic && !p.lastParsed.topic && !(m.Exchange == "" && topology.IsReplyQueue(m.RoutingKey))
 	if !d.settled && !unroutable {
 		return l.s.core.Publish(ctx, pub, p.track(d.id))
 	}

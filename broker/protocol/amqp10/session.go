@@ -28,7 +28,7 @@ type session struct {
 	// Used only by the reader.
 	stopped      bool                // its links have ended, and frames other than end are discarded
 	released     []core.Subscription // that its end waits for
-	transactions transactions        // nil without a coordinator link
+	transactions transactions
 	settling     settleScratch
 
 	mu    sync.Mutex

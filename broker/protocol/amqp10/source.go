@@ -18,6 +18,7 @@ type sourcePlan struct {
 	options core.ConsumeOptions // Arguments is never nil
 	// subscription says that the queue belongs to a topic subscription, where distribution mode copy is not browsing.
 	subscription bool
+	noLocal      bool // the source has the no-local filter
 	// release undoes what a resolver has set up, after the consumer has ended or failed to start. closed says that
 	// the client sent a closing detach. It may be nil.
 	release func(ctx context.Context, closed bool)
@@ -28,6 +29,7 @@ type sourcePlan struct {
 // sourceResolvers are tried in order. A resolver sets the plan's queue, or returns false to leave the source to the
 // next one. The client's source may be nil.
 var sourceResolvers = []func(ctx context.Context, p *sourcePlan) (bool, error){
+	resolveTopic,
 	resolveDynamic,
 	resolveAddress,
 }
@@ -118,7 +120,7 @@ func resolveAddress(ctx context.Context, p *sourcePlan) (bool, error) {
 		return false, linkErrorf(wire10.InvalidField, "for direct reply-to, attach to a dynamic source with capability '%s'", capabilityVolatileQueue)
 	case from.kind == addressQueue && from.queue != "":
 		if p.queue = from.queue; from.declare {
-			err = s.declareV1Queue(ctx, from.queue, source.Durable)
+			err = s.declareV1Queue(ctx, from.queue, queueDurability(source.Durable, source.Capabilities))
 		}
 		return true, err
 	case from.kind == addressExchange && from.v1 && from.hasKey:

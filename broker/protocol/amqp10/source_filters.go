@@ -28,6 +28,11 @@ var sourceFilters = []sourceFilter{
 	{name: filterStreamOffset, byKey: true, apply: applyStreamOffset},
 	{name: filterStreamValues, byKey: true, apply: applyStreamValues},
 	{name: filterMatchUnfiltered, byKey: true, apply: applyMatchUnfiltered},
+	{name: "amqp:properties-filter", code: 0x173, apply: applyPropertiesFilter},
+	{name: "amqp:application-properties-filter", code: 0x174, apply: applyApplicationPropertiesFilter},
+	{name: "amqp:sql-filter", code: 0x120, apply: applySQLFilter},
+	{name: "apache.org:selector-filter:string", code: 0x468C_0000_0004, apply: applySelector},
+	{name: "apache.org:no-local-filter:list", code: 0x468C_0000_0003, apply: applyNoLocal},
 }
 
 // applyFilters applies every filter of the client's source and lists it in the answer, or fails.

@@ -38,9 +38,9 @@ func TestRefusedSources(t *testing.T) {
 		r.declareStreamS()
 		c, handle := r.connect(), uint32(0)
 		for want, sources := range map[wire10.Symbol][]*wire10.Source{
-			wire10.NotFound: {sourceAt("/queues/none"), sourceAt("/amq/queue/none"), sourceAt("/exchange/none/key")},
+			wire10.NotFound: {nil, sourceAt("/queues/none"), sourceAt("/amq/queue/none"), sourceAt("/exchange/none/key")},
 			wire10.InvalidField: {
-				nil, {}, sourceAt("/exchanges/amq.direct/key"), sourceAt("/exchange/amq.direct"), sourceAt("/queue"), sourceAt("/queues/amq.rabbitmq.reply-to"),
+				{}, sourceAt("/exchanges/amq.direct/key"), sourceAt("/exchange/amq.direct"), sourceAt("/queue"), sourceAt("/queues/amq.rabbitmq.reply-to"),
 				{Address: wire10.Some("/queues/q"), DefaultOutcome: wire10.Modified{MessageAnnotations: wire10.Map{{Key: wire10.Symbol("reserved"), Value: true}}}},
 				filtered("/queues/s", describedFilter(offset, int64(-1))),
 				filtered("/queues/s", describedFilter(offset, "first"), wire10.Entry{Key: wire10.Symbol(offset), Value: "last"}),

@@ -1,0 +1,104 @@
+package amqp10
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// maxTransactions limits the open transactions of a session.
+const maxTransactions = 64
+
+var coordinatorCapabilities = []wire10.Symbol{wire10.LocalTransactions, "amqp:multi-txns-per-ssn"}
+
+// coordinator is a link on which the client declares and discharges transactions.
+type coordinator struct{ l *link }
+
+func openCoordinator(_ context.Context, l *link) (receiver, error) {
+	if l.attach.Coordinator == nil {
+		return nil, nil
+	}
+	// The client must compare the capabilities with those that it needs.
+	l.reply.Coordinator = &wire10.Coordinator{Capabilities: coordinatorCapabilities}
+	return coordinator{l}, nil
+}
+
+// close rolls back the link's open transactions.
+func (co coordinator) close(context.Context, ending) {
+	for _, tx := range co.l.s.transactions {
+		if tx.coordinator == co {
+			tx.rollback()
+		}
+	}
+}
+
+func (co coordinator) receive(ctx context.Context, d *incoming) error {
+	if d.settled {
+		return linkErrorf(wire10.IllegalState, "a message to the transaction coordinator must not be settled")
+	}
+	sections, err := wire10.ScanMessage(d.payload)
+	if err != nil {
+		return err
+	}
+	if sections.BodyKind != wire10.BodyValue {
+		return linkErrorf(wire10.DecodeError, "a message to the transaction coordinator needs an amqp-value with declare or discharge")
+	}
+	request, err := wire10.DecodeControl(wire10.SectionValue(sections.Body))
+	if err != nil {
+		return err
+	}
+	var outcome wire10.DeliveryState = wire10.Accepted{}
+	switch request := request.(type) {
+	case *wire10.Declare:
+		outcome, err = co.declare(request)
+	case *wire10.Discharge:
+		err = co.discharge(ctx, request)
+	}
+	if refusal, ok := errors.AsType[*wire10.Error](err); ok && co.mayReject() {
+		outcome = wire10.Rejected{Error: co.l.s.c.fit(refusal)}
+	} else if err != nil {
+		return err
+	}
+	co.l.finish(d.id, false, outcome)
+	return nil
+}
+
+// mayReject reports whether the client understands the rejected outcome. If not, an error detaches the link.
+func (co coordinator) mayReject() bool {
+	source := co.l.attach.Source
+	return source == nil || len(source.Outcomes) == 0 || slices.Contains(source.Outcomes, wire10.OutcomeRejected)
+}
+
+// declare and discharge return a *wire10.Error if the request certainly had no effect other than a rollback.
+func (co coordinator) declare(request *wire10.Declare) (wire10.DeliveryState, error) {
+	s := co.l.s
+	if request.GlobalID != nil {
+		return nil, wire10.Errorf(wire10.NotImplemented, "distributed transactions are not supported")
+	}
+	if len(s.transactions) >= maxTransactions {
+		return nil, wire10.Errorf(wire10.ResourceLimitExceeded, "the session has %d open transactions, which is the limit", maxTransactions)
+	}
+	if s.transactions == nil {
+		s.transactions = make(transactions)
+	}
+	tx := &transaction{id: core.RandomName(), coordinator: co, work: s.core.Begin()}
+	s.transactions[tx.id] = tx
+	return wire10.Declared{TxnID: []byte(tx.id)}, nil
+}
+
+func (co coordinator) discharge(ctx context.Context, request *wire10.Discharge) error {
+	tx, err := co.l.s.transactions.find(request.TxnID)
+	switch {
+	case err != nil:
+		return err
+	case tx.coordinator != co:
+		return wire10.Errorf(wire10.TransactionUnknownID, "the transaction was declared on another link")
+	case request.Fail:
+		tx.rollback()
+		return nil
+	}
+	return tx.commit(ctx)
+}

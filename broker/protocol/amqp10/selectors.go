@@ -1,0 +1,47 @@
+package amqp10
+
+import "github.com/warrenmq/warren/broker/wire10"
+
+// filterCapabilities are offered on every consumer's link. RabbitMQ offers them only on streams.
+var filterCapabilities = []wire10.Symbol{"AMQP_FILTEX_PROP_V1_0", "AMQP_FILTEX_SQL_V1_0"}
+
+// The functions in this file apply the filters that select messages. See sourceFilters.
+
+func applySelector(p *sourcePlan, value any) error {
+	var ok bool
+	if p.options.Filters.Selector, ok = value.(string); !ok {
+		return linkErrorf(wire10.InvalidField, "a selector must be a string")
+	}
+	return p.checkFilters()
+}
+
+func applySQLFilter(p *sourcePlan, value any) error {
+	if p.options.Filters.SQL, _ = value.(string); p.options.Filters.SQL == "" {
+		return linkErrorf(wire10.InvalidField, "a SQL filter must be a string that is not empty")
+	}
+	return p.checkFilters()
+}
+
+func applyPropertiesFilter(p *sourcePlan, value any) error {
+	p.options.Filters.Properties = wire10.AppendValue(nil, value)
+	return p.checkFilters()
+}
+
+func applyApplicationPropertiesFilter(p *sourcePlan, value any) error {
+	p.options.Filters.ApplicationProperties = wire10.AppendValue(nil, value)
+	return p.checkFilters()
+}
+
+// checkFilters finds an invalid filter before the attach has declared anything.
+func (p *sourcePlan) checkFilters() error {
+	if err := p.options.Filters.Check(); err != nil {
+		return linkErrorf(wire10.InvalidField, "%v", err)
+	}
+	return nil
+}
+
+// applyNoLocal only records the filter, whose value has no meaning. resolveTopic applies or refuses it.
+func applyNoLocal(p *sourcePlan, _ any) error {
+	p.noLocal = true
+	return nil
+}

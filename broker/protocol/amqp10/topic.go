@@ -1,0 +1,150 @@
+package amqp10
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/format10"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// topicExchange carries the JMS topics. A topic's name is a routing key.
+const topicExchange = "amq.topic"
+
+// The capabilities with which a JMS client says what type of destination a terminus is.
+const (
+	capabilityQueue          wire10.Symbol = "queue"
+	capabilityTopic          wire10.Symbol = "topic"
+	capabilityTemporaryTopic wire10.Symbol = "temporary-topic"
+)
+
+func isTopic(capabilities []wire10.Symbol) bool {
+	return slices.Contains(capabilities, capabilityTopic) || slices.Contains(capabilities, capabilityTemporaryTopic)
+}
+
+// queueDurability returns the terminus durability for declaring the queue of a version 1 address. A JMS queue must
+// keep persistent messages, although Qpid JMS asks for no durability.
+func queueDurability(requested uint32, capabilities []wire10.Symbol) uint32 {
+	if slices.Contains(capabilities, capabilityQueue) {
+		return 1
+	}
+	return requested
+}
+
+// topicAddress parses the address of a topic: its name, or the address of an exchange.
+func (c *conn) topicAddress(text string) (a address, err error) {
+	a = address{kind: addressExchange, exchange: topicExchange, key: text, hasKey: true}
+	if strings.HasPrefix(text, "/") {
+		a, err = c.parseAddress(text)
+	}
+	if a.topic = true; err == nil && (text == "" || a.kind != addressExchange || !a.fits()) {
+		err = linkErrorf(wire10.InvalidField, "'%.255s' is not a topic; use a name of 1 to %d bytes", text, maxNameBytes)
+	}
+	return a, err
+}
+
+// sourceTopic returns the binding key for a source that is a topic.
+func (c *conn) sourceTopic(source *wire10.Source) (string, error) {
+	a, err := c.topicAddress(source.Address.Value)
+	switch {
+	case err != nil:
+		return "", err
+	case a.exchange != topicExchange || !a.hasKey:
+		return "", linkErrorf(wire10.InvalidField, "a topic subscription needs a topic's name, or a routing key of the exchange %s", topicExchange)
+	case slices.Contains(source.Capabilities, capabilityTemporaryTopic) && !c.temporaryTopics[a.key]:
+		return "", linkErrorf(wire10.NotFound, "this connection has no temporary topic '%s'", a.key)
+	}
+	return a.key, nil
+}
+
+// temporaryTopic is the link that has created a temporary topic.
+type temporaryTopic struct{ *publisher }
+
+// openTopicTarget opens a link that publishes to a topic, or creates a temporary one.
+func openTopicTarget(ctx context.Context, l *link) (receiver, error) {
+	c, target := l.s.c, l.attach.Target
+	if target == nil || !isTopic(target.Capabilities) || !target.Dynamic && !target.Address.Set {
+		return nil, nil
+	}
+	name := target.Address.Value
+	if target.Dynamic {
+		if target.Address.Set || !slices.Contains(target.Capabilities, capabilityTemporaryTopic) {
+			return nil, linkErrorf(wire10.NotImplemented, "a dynamic topic needs capability '%s' and no address", capabilityTemporaryTopic)
+		}
+		name = "jms-temporary-topic-" + core.RandomName()
+	}
+	to, err := c.topicAddress(name)
+	if err == nil {
+		err = c.client.CheckDestination(ctx, to.exchange)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if !target.Dynamic {
+		return newPublisher(l, to), nil
+	}
+	if c.temporaryTopics == nil {
+		c.temporaryTopics = make(map[string]bool)
+	}
+	c.temporaryTopics[name] = true
+	l.reply.Target = &wire10.Target{
+		Address: wire10.Some(name), ExpiryPolicy: wire10.ExpiryLinkDetach, Dynamic: true, Capabilities: []wire10.Symbol{capabilityTemporaryTopic},
+	}
+	return temporaryTopic{newPublisher(l, to)}, nil
+}
+
+func (t temporaryTopic) close(ctx context.Context, why ending) {
+	t.publisher.close(ctx, why)
+	delete(t.link.s.c.temporaryTopics, t.to.key)
+}
+
+// jmsDestination returns the destination of a message from a JMS producer that has none of its own. Such a message
+// has a plain name in its to field, and the type in an annotation. The result's kind is addressNone for other messages.
+func (s *session) jmsDestination(ctx context.Context, m *queue.Message, to []byte) (address, error) {
+	const jmsQueue, jmsTopic, jmsTemporaryTopic = 0, 1, 3
+	if len(to) == 0 || to[0] == '/' {
+		return address{}, nil
+	}
+	annotation, _ := wire10.Raw(format10.SectionsOf(m, new([]byte)).Annotations).Lookup("x-opt-jms-dest")
+	switch kind, ok := annotation.Int(); {
+	case ok && (kind == jmsTopic || kind == jmsTemporaryTopic):
+		return s.c.topicAddress(string(to))
+	case ok && kind == jmsQueue:
+		a, err := s.c.parseAddress(string(to))
+		if err == nil {
+			err = s.declareV1Queue(ctx, a.queue, 1)
+		}
+		return a, err
+	}
+	return address{}, nil
+}
+
+// origins returns the two names by which a subscription with the no-local filter can refer to this connection.
+func (c *conn) origins() (connection, container string) {
+	return "connection:" + c.client.Info.ID, "container:" + c.open.ContainerID
+}
+
+// dropNoLocal removes from a routed message's queues the subscriptions that refuse this connection's messages.
+func (c *conn) dropNoLocal(pub *core.Publication) {
+	if pub.Message.Exchange != topicExchange || len(pub.Route.Queues) == 0 {
+		return
+	}
+	c.limits.Definitions.View(func(t *topology.Topology) {
+		refuses := func(id queue.ID) bool {
+			q := t.QueueByID(id)
+			if q == nil || q.Arguments[noLocalArgument] == nil {
+				return false
+			}
+			connection, container := c.origins()
+			origin := termsOf(q).noLocal
+			return origin == connection || origin == container
+		}
+		if slices.ContainsFunc(pub.Route.Queues, refuses) { // the router may share its slice
+			pub.Route.Queues = slices.DeleteFunc(slices.Clone(pub.Route.Queues), refuses)
+		}
+	})
+}

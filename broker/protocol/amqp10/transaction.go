@@ -1,0 +1,159 @@
+package amqp10
+
+import (
+	"context"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// transactions are a session's open transactions by ID. Only the reader uses them.
+type transactions map[string]*transaction
+
+// transaction is the work that takes effect when the client commits.
+type transaction struct {
+	id          string
+	coordinator coordinator
+	work        *core.Transaction
+	// missing counts the deliveries that the client has begun to send, and that are not in work. A client need not
+	// wait for their outcomes, so the commit must fail if one was refused or dropped, or is incomplete.
+	missing     int
+	refused     bool // a disposition was refused
+	settlements []txSettlement
+	reserved    uint64 // for settlements
+}
+
+// txSettlement is one disposition. Its deliveries stay unacknowledged in the consumer until the transaction ends.
+type txSettlement struct {
+	consumer *consumer
+	tags     []uint64
+	answer   leader.Answer
+}
+
+// The memory that a settlement uses, and that each of its deliveries uses.
+const txSettlementBytes, txTagBytes = 64, 8
+
+func (ts transactions) find(id []byte) (*transaction, error) {
+	if tx := ts[string(id)]; tx != nil {
+		return tx, nil
+	}
+	return nil, wire10.Errorf(wire10.TransactionUnknownID, "the session has no open transaction with this ID")
+}
+
+// expect is called with the state of each delivery's first transfer.
+func (ts transactions) expect(state wire10.DeliveryState) {
+	if state, ok := state.(wire10.TransactionalState); ok && ts[string(state.TxnID)] != nil {
+		ts[string(state.TxnID)].missing++
+	}
+}
+
+// publish adds a copy of a routed message, and reports the outcome that the delivery has if the transaction commits.
+func (tx *transaction) publish(l *link, d *incoming, pub *core.Publication) error {
+	if err := tx.work.Add(pub); err != nil {
+		return err
+	}
+	tx.missing--
+	var outcome wire10.DeliveryState = wire10.Accepted{}
+	if pub.Returned() {
+		outcome = wire10.Released{}
+	}
+	l.finish(d.id, d.settled, wire10.TransactionalState{TxnID: []byte(tx.id), Outcome: outcome})
+	return nil
+}
+
+// settleInTransaction defers an outcome until the transaction commits.
+func (k *consumer) settleInTransaction(tags []uint64, state wire10.TransactionalState) error {
+	tx, err := k.l.s.transactions.find(state.TxnID)
+	if err != nil {
+		return err
+	}
+	if k.core.Browse || k.core.Type == stats.Stream { // an outcome changes nothing in the queue
+		return k.applyOutcome(tags, state.Outcome)
+	}
+	size := uint64(txSettlementBytes + txTagBytes*len(tags))
+	if modified, ok := k.outcomeOf(state.Outcome).(wire10.Modified); ok && len(modified.MessageAnnotations) > 0 {
+		err = linkErrorf(wire10.NotImplemented, "a modified outcome cannot have annotations in a transaction")
+	} else {
+		err = k.l.s.c.client.Reserve(size)
+	}
+	if err != nil {
+		tx.refused = true
+		return err
+	}
+	tx.reserved += size
+	tx.settlements = append(tx.settlements, txSettlement{k, slices.Clone(tags), k.answerFor(state.Outcome)})
+	return nil
+}
+
+// commit ends the transaction. It returns a *wire10.Error only if nothing was committed, because a client concludes
+// from a rejected discharge that it can repeat the transaction.
+func (tx *transaction) commit(ctx context.Context) error {
+	if reason := tx.obstacle(); reason != "" {
+		tx.rollback()
+		return wire10.Errorf(wire10.TransactionRollback, "transaction aborted, nothing was committed: %s", reason)
+	}
+	var outcomes []core.TagOutcome
+	for _, t := range tx.settlements {
+		outcomes = outcomes[:0]
+		for _, tag := range t.tags {
+			outcomes = append(outcomes, core.TagOutcome{Tag: tag, Outcome: t.answer})
+		}
+		tx.work.SettleTags(t.consumer.core, outcomes, false)
+	}
+	err := tx.work.Commit(ctx, core.CommitHooks{Settle: func() {
+		for _, t := range tx.settlements {
+			for _, tag := range t.tags {
+				t.consumer.core.Settle(tag, t.answer)
+			}
+		}
+	}})
+	switch {
+	case err == nil:
+		tx.forget()
+		return nil
+	case core.Classify(err).TxAborted:
+		tx.rollback()
+		return wire10.Errorf(wire10.TransactionRollback, "%s", core.Classify(err).Text)
+	}
+	tx.rollback() // the queues ignore the requeue of a message that the commit has removed
+	return linkErrorf(wire10.InternalError, "%s", classify(err).reason.Description)
+}
+
+// obstacle says why the transaction cannot commit, or returns "".
+func (tx *transaction) obstacle() string {
+	switch {
+	case tx.missing > 0:
+		return "a message in it was refused, aborted or not completely received"
+	case tx.refused:
+		return "a disposition in it was refused"
+	}
+	for _, t := range tx.settlements {
+		if k := t.consumer; k.l.detached || slices.ContainsFunc(t.tags, func(tag uint64) bool { return !k.core.IsUnacked(tag) }) {
+			return "a message that it settles was requeued, because its link was detached"
+		}
+	}
+	return ""
+}
+
+// rollback ends the transaction without effect. The client has settled its deliveries, so they go back to their queues.
+func (tx *transaction) rollback() {
+	tx.work.Rollback()
+	for _, t := range tx.settlements {
+		if k := t.consumer; !k.l.detached {
+			if err := k.applyOutcome(t.tags, wire10.Modified{DeliveryFailed: k.answerFor(nil) == leader.Fail}); err != nil {
+				k.l.failLater(err)
+			}
+		}
+	}
+	tx.coordinator.l.s.c.client.Flush()
+	tx.forget()
+}
+
+func (tx *transaction) forget() {
+	s := tx.coordinator.l.s
+	s.c.client.Unreserve(tx.reserved)
+	delete(s.transactions, tx.id)
+}
