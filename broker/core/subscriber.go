@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/filter"
+	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/stats"
@@ -21,13 +22,15 @@ type Source struct {
 	Timeout      time.Duration // for an acknowledgement; 0: none
 
 	countsDeliveries bool
+	amqp10           bool // see ConsumeOptions.AMQP10
+	maxPropertyBytes int
 }
 
 func (c *Client) source(q *topology.Queue) Source {
 	settings := c.settings(q)
 	s := Source{
 		Queue: q, Type: stats.Classic, SingleActive: settings.SingleActive, Timeout: max(c.cfg.ConsumerTimeout, 0),
-		countsDeliveries: settings.Quorum || settings.DeliveryLimit.Set,
+		countsDeliveries: settings.Quorum || settings.DeliveryLimit.Set, maxPropertyBytes: c.cfg.MaxPropertyBytes,
 	}
 	switch {
 	case settings.Stream:
@@ -41,8 +44,12 @@ func (c *Client) source(q *topology.Queue) Source {
 	return s
 }
 
-// Annotate adds the headers that the queue's consumers expect: the delivery counts, or the stream offset.
+// Annotate adds the headers that the queue's consumers expect: the delivery counts, or the stream offset. It also
+// converts a message that was published with AMQP 1.0. It does nothing for an AMQP 1.0 consumer.
 func (s *Source) Annotate(d *leader.Delivery) {
+	if s.amqp10 {
+		return
+	}
 	m := &d.Message
 	if s.countsDeliveries && d.Returned > 0 {
 		m.Properties = message.WithDeliveryCounts(m.Properties, d.Returned, d.Failed)
@@ -50,6 +57,7 @@ func (s *Source) Annotate(d *leader.Delivery) {
 	if s.Type == stats.Stream {
 		m.Properties = message.WithStreamOffset(m.Properties, d.Seq-1)
 	}
+	format10.To091(m, s.maxPropertyBytes)
 }
 
 // ConsumeOptions describe a consumer.
@@ -69,6 +77,8 @@ type ConsumeOptions struct {
 	// Presettled says that the front end acknowledges each message with Consumer.SettleNow when it sends it. The
 	// consumer is counted and listed like one with NoAck, but a message that is never sent can be given back.
 	Presettled bool
+	// AMQP10 says that the front end encodes deliveries with format10.AppendDelivery, so they stay in their stored form.
+	AMQP10 bool
 }
 
 // Subscriber is a validated consumer. The front end manages its credit and its unacknowledged messages.
@@ -126,6 +136,7 @@ func (s *Session) NewSubscriber(ctx context.Context, name string, o ConsumeOptio
 		return nil, err
 	}
 	k.Source = c.source(q)
+	k.amqp10 = o.AMQP10
 	if err := k.applyArguments(); err != nil {
 		return nil, err
 	}

@@ -11,7 +11,8 @@
 // So the code that changes properties works on both formats and cannot touch the bare message. Where Properties and
 // the stored annotations disagree, Properties wins.
 //
-// The package is pure, and never changes the bytes that it is given.
+// The package is pure, and never changes the bytes that it is given. Its tests are in package message, because they
+// also need the readers of that package and dead-lettering.
 package format10
 
 import (

@@ -36,7 +36,7 @@ type consumer struct {
 func openConsumer(ctx context.Context, l *link) (sender, error) {
 	presettled := l.attach.SenderSettleMode == wire10.SenderSettled
 	k := &consumer{l: l, plan: sourcePlan{link: l, answer: l.reply.Source, options: core.ConsumeOptions{
-		Tag: l.name, Arguments: make(map[string]any), ExplicitCredit: true, Presettled: presettled,
+		Tag: l.name, Arguments: make(map[string]any), ExplicitCredit: true, Presettled: presettled, AMQP10: true,
 	}}}
 	p := &k.plan
 	err := p.resolve(ctx)
