@@ -114,6 +114,17 @@ func readFilteredStream10(t *testing.T, c *Cluster, p *Script) {
 	k.Drain(0, 1, 5)
 	k.ExpectBodies("7 10")
 	k.ExpectDrained(6, 0)
+
+	// A 1.0 publisher gives the filter value as an annotation.
+	k.AttachSender(1, "/queues/s")
+	for _, value := range []string{"2", "1"} {
+		annotations := wire10.Described{Descriptor: uint64(wire10.CodeMessageAnnotations), Value: wire10.Map{{Key: wire10.Symbol("x-stream-filter-value"), Value: value}}}
+		k.Publish(1, append(wire10.AppendValue(nil, annotations), amqp10test.Data("value-"+value)...))
+		amqp10test.Expect[*wire10.Disposition](k)
+	}
+	k.Drain(0, 6, 5)
+	k.ExpectBodies("value-1")
+	k.ExpectDrained(11, 0)
 	k.Close()
 }
 

@@ -68,6 +68,7 @@ func (k *consumer) setCreditLocked(clientCount, credit uint32) {
 	recalled := l.s.queue.recall(l, int(unseen-credit))
 	l.deliveryCount -= uint32(len(recalled))
 	k.queued = k.queued[:len(k.queued)-len(recalled)]
+	k.flushSentLocked() // no later delivery may come to do it
 	later := k.held
 	k.held = nil
 	for i := range recalled {

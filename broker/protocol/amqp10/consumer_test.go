@@ -5,6 +5,7 @@ import (
 	"math"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/protocol/amqp10/amqp10test"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 )
@@ -237,6 +239,51 @@ func TestPresettledMessagesAreRemovedOnlyWhenSent(t *testing.T) {
 			t.Error("a message that was never sent counts as redelivered")
 		}
 		r.expectQueue(0, 0)
+
+		c.Credit(0, 2, 0)
+		synctest.Wait()
+		r.fillQueue("d e")
+		f = c.LinkFlow(0, 2, 2)
+		f.IncomingWindow = 1
+		c.Send(0, f)
+		c.ExpectBodies("d")
+		c.Credit(0, 3, 0)
+		r.expectQueue(1, 0)
+	})
+}
+
+// deliveryTracer is a firehose that counts the deliveries from queue q.
+type deliveryTracer struct{ delivered atomic.Int32 }
+
+func (*deliveryTracer) Wants(string) bool                                      { return true }
+func (*deliveryTracer) Published(*core.Info, uint16, *queue.Message, []string) {}
+func (f *deliveryTracer) Delivered(_ *core.Info, _ uint16, _ *queue.Message, queue string, _ bool) {
+	if queue == "q" {
+		f.delivered.Add(1)
+	}
+}
+
+func TestDeliveriesAreCountedAndTraced(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		tracer := new(deliveryTracer)
+		r.coreCfg.Stats, r.coreCfg.Firehose = new(stats.Node), tracer
+		r.fillQueue("a b")
+		c, _ := r.attachConsumer()
+		c.Credit(0, 0, 2)
+		c.ExpectBodies("a b")
+		c.Settle(0, 0, wire10.Accepted{})
+		c.Close()
+		c, _ = r.attachConsumer(presettledLink)
+		c.Credit(0, 0, 2)
+		c.ExpectBodies("b")
+		synctest.Wait()
+		want := stats.Tally{stats.Deliver: 2, stats.Ack: 1, stats.DeliverNoAck: 1, stats.Redeliver: 1}
+		if got := r.coreCfg.Stats.ForProtocol("amqp10").Messages(stats.Quorum).Read(); got != want || tracer.delivered.Load() != 3 {
+			t.Errorf("counters %v, want %v; %d deliveries traced, want 3", got, want, tracer.delivered.Load())
+		}
+		if list := r.broker.Consumers(); len(list) != 1 || list[0].Tag != "link" || !list[0].NoAck {
+			t.Errorf("listed consumers: %+v", list)
+		}
 	})
 }
 

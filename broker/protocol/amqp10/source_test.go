@@ -209,6 +209,7 @@ func TestGoClientConsumesAndReplies(t *testing.T) {
 			DynamicAddress: true, SourceCapabilities: []string{"rabbitmq:volatile-queue"}, SourceExpiryPolicy: amqp.ExpiryPolicyLinkDetach,
 			RequestedSenderSettleMode: amqp.SenderSettleModeSettled.Ptr(),
 		}))
+		synctest.Wait() // the client grants credit in the background, and a reply that comes first is dropped
 		relay := must(session.NewSender(ctx, "", nil))
 		request := amqp.NewMessage([]byte("request"))
 		request.Properties = &amqp.MessageProperties{To: new("/queues/q"), ReplyTo: new(replies.Address())}
