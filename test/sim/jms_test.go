@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/protocol/amqp10/amqp10test"
+	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
@@ -81,8 +82,22 @@ func TestJMSClientOutlivesANode(t *testing.T) {
 		p.Take(2, nil, "b")
 		time.Sleep(11 * time.Second)
 		p.Take(2, nil, "reminder")
-		succeeds(p.Consume(3, "rest", amqp10test.JMSSource("invoices", "", "queue")))
-		p.Take(3, nil, "a")
+
+		// A full queue aborts the commit, so the acknowledgement in it has no effect.
+		c.Connect("setup", c.Machines[1]).Must(&wire.QueueDeclare{
+			Queue: "full", Durable: true, Arguments: wire.Table{"x-max-length": int32(1), "x-overflow": "reject-publish"},
+		})
+		j.Produce(3, "full", "queue")
+		j.Put(3, nil, amqp10test.JMSMessage("first", ""))
+		succeeds(j.Consume(1, "rest", amqp10test.JMSSource("invoices", "", "queue")))
+		txn = j.Declare(0)
+		j.Take(1, txn, "a")
+		j.Put(3, txn, amqp10test.JMSMessage("second", ""))
+		j.Put(3, txn, amqp10test.JMSMessage("third", ""))
+		if got := j.Discharge(0, txn, false); got != wire10.TransactionRollback {
+			t.Fatalf("commit to a full queue: %q", got)
+		}
+		j.Take(1, nil, "a!")
 		p.Close()
 		j.Close()
 	})

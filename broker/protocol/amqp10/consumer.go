@@ -121,8 +121,14 @@ const maxSentBatch = 256
 // encode runs right before the write, so the first-acquirer flag reflects the delivery lease at that time.
 func (k *consumer) encode(dst []byte, o *outgoing, now time.Time) (head []byte, rest [3][]byte, err error) {
 	d := &o.delivery
+	redelivered, failed := d.MayBeDuplicate(now), d.Failed
+	// After a failover, a message may have been delivered without having been requeued. A client whose default outcome
+	// counts lost deliveries must see one, because Qpid JMS derives JMSRedelivered from the delivery count alone.
+	if redelivered && d.Returned == 0 && !k.core.Browse && k.answerFor(nil) == leader.Fail {
+		failed = max(failed, 1)
+	}
 	head, rest[0], rest[1] = format10.AppendDelivery(dst, &d.Message, format10.Delivery{
-		Redelivered: d.MayBeDuplicate(now), Failed: d.Failed, Stream: k.core.Type == stats.Stream, Offset: d.Seq - 1,
+		Redelivered: redelivered, Failed: failed, Stream: k.core.Type == stats.Stream, Offset: d.Seq - 1,
 	})
 	// The size is checked here, so that a message that is too large does not count as sent.
 	size := len(head) - len(dst) + len(rest[0]) + len(rest[1])
