@@ -5,6 +5,7 @@ import (
 	"errors"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -30,13 +31,17 @@ type conn struct {
 	incoming incoming                 // the delivery that is being handled
 	scratch  *publishScratch          // nil until the first publish
 	endings  map[uint16]chan struct{} // by channel; closed once the session's end is queued
+	backlog  backlog
+	busy     bool // a frame or a held message is being handled
 	closers  []func()
 
 	temporaryTopics map[string]bool // by name
 
 	// Used by any goroutine.
-	writer  socket.Writer[output]
-	encoder encoder
+	writer      socket.Writer[output]
+	encoder     encoder
+	congested   atomic.Bool   // so many bytes are held that session windows are not renewed
+	interrupted chan struct{} // signaled by Interrupt, for a reader that waits for its backlog
 
 	mu       sync.Mutex
 	sessions map[uint16]*session // changed only by the reader
@@ -59,7 +64,7 @@ func newConn(s *Server, nc *listener.Conn, received []byte) *conn {
 		socket:   socket.Reader{Conn: nc.Conn, Client: c.client, Deadline: nc.LoginDeadline()},
 		frameMax: s.cfg.InitialFrameMax, buf: received, end: len(received),
 	}
-	c.encoder.c = c
+	c.encoder.c, c.interrupted = c, make(chan struct{}, 1)
 	c.writer.Init(nc.Conn, c.client, &c.encoder, c.limits.WriteTimeout, &s.queues)
 	return c
 }
@@ -111,7 +116,9 @@ func (c *conn) read(ctx context.Context) error {
 		f, err := c.input.next(ctx)
 		closed := false
 		if err == nil && ctx.Err() == nil {
+			c.busy = true
 			closed, err = c.handle(ctx, f)
+			c.busy = false
 		}
 		switch {
 		case ctx.Err() != nil:
@@ -124,6 +131,7 @@ func (c *conn) read(ctx context.Context) error {
 			return err
 		}
 		c.writer.AwaitRoom(ctx)
+		c.awaitBacklog(ctx)
 	}
 }
 
@@ -194,6 +202,9 @@ func (c *conn) Attend(ctx context.Context, permissionsChanged bool) {
 	if permissionsChanged {
 		c.recheckLinks(ctx)
 	}
+	if !c.busy {
+		c.resumeLinks(ctx)
+	}
 }
 
 // recheckLinks ends the links that the client may no longer have.
@@ -216,6 +227,13 @@ func (c *conn) Blocked(string) {}
 // Flush does nothing: the core gathers the settlements.
 func (c *conn) Flush() {}
 
-func (c *conn) Interrupt()                    { c.input.socket.Interrupt() }
+func (c *conn) Interrupt() {
+	c.input.socket.Interrupt()
+	select {
+	case c.interrupted <- struct{}{}:
+	default:
+	}
+}
+
 func (c *conn) Disconnect(reason *core.Error) { c.abort(reason) }
 func (c *conn) Status() core.Status           { return c.writer.Status() }

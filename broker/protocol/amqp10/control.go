@@ -91,10 +91,13 @@ func (s *session) encodeDispositionLocked(role wire10.Role, first, last uint32, 
 	s.control.encoded = wire10.EndFrame(d.Append(b), mark)
 }
 
-// appendFlowLocked completes a flow with the session's state and appends its frame. Every flow renews the window.
+// appendFlowLocked completes a flow with the session's state and appends its frame. It renews the window, unless
+// the connection is congested.
 func (s *session) appendFlowLocked(dst []byte, f *wire10.Flow) []byte {
-	s.incomingWindow = incomingWindow
-	f.NextIncomingID, f.IncomingWindow = wire10.Some(s.nextIncomingID), incomingWindow
+	if !s.c.congested.Load() {
+		s.incomingWindow = incomingWindow
+	}
+	f.NextIncomingID, f.IncomingWindow = wire10.Some(s.nextIncomingID), s.incomingWindow
 	f.NextOutgoingID, f.OutgoingWindow = s.nextOutgoingID, outgoingWindow
 	dst, mark := wire10.BeginFrame(dst, wire10.FrameAMQP, s.channel)
 	return wire10.EndFrame(f.Append(dst), mark)

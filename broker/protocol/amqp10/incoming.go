@@ -43,11 +43,13 @@ func (l *link) countTransfer() error {
 	s := l.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.nextIncomingID++
-	s.remoteOutgoingWindow -= min(s.remoteOutgoingWindow, 1)
-	if s.incomingWindow--; s.incomingWindow <= incomingWindow/2 {
-		s.sendSessionFlowLocked()
+	if s.incomingWindow == 0 {
+		return sessionErrorf(wire10.WindowViolation, "transfer exceeds the session's incoming-window")
 	}
+	s.nextIncomingID++
+	s.incomingWindow--
+	s.remoteOutgoingWindow -= min(s.remoteOutgoingWindow, 1)
+	s.renewWindowLocked()
 	if l.receiver == nil || l.partial != nil {
 		return nil
 	}

@@ -21,6 +21,10 @@ type publisher struct {
 	link *link
 	to   address
 
+	waiter *core.Waiter  // nil until the first message
+	woken  chan struct{} // signaled by the waiter
+	held   []incoming    // oldest first
+
 	// The last address on an anonymous relay, because consecutive messages often have the same one.
 	lastTo     string
 	lastParsed address
@@ -70,8 +74,6 @@ func openPublisher(ctx context.Context, l *link) (receiver, error) {
 	return newPublisher(l, to), nil
 }
 
-func (p *publisher) close(context.Context, ending) {}
-
 func (p *publisher) recheck(context.Context) error {
 	if p.to.kind == addressNone {
 		return nil
@@ -80,6 +82,21 @@ func (p *publisher) recheck(context.Context) error {
 }
 
 func (p *publisher) receive(ctx context.Context, d *incoming) error {
+	if p.waiter == nil {
+		p.waiter, p.woken = p.link.s.core.NewWaiter(p.wake), make(chan struct{}, 1)
+	}
+	// A message in a transaction is never held, or the discharge could overtake it.
+	if _, transactional := d.state.(wire10.TransactionalState); transactional || len(p.held) == 0 {
+		if err := p.attempt(ctx, d); !errors.Is(err, core.ErrWouldWait) {
+			return err
+		}
+	}
+	p.hold(d)
+	return nil
+}
+
+// attempt routes and publishes a message, or fails with core.ErrWouldWait.
+func (p *publisher) attempt(ctx context.Context, d *incoming) error {
 	c := p.link.s.c
 	if c.scratch == nil {
 		c.scratch = new(publishScratch)
@@ -92,7 +109,10 @@ func (p *publisher) receive(ctx context.Context, d *incoming) error {
 	if state, ok := d.state.(wire10.TransactionalState); ok {
 		return p.addToTransaction(ctx, d, state, pub)
 	}
-	if err := p.link.s.core.Route(ctx, pub); err != nil {
+	pub.Waiter = p.waiter
+	if err := p.link.s.core.Route(ctx, pub); errors.Is(err, core.ErrWouldWait) {
+		return err
+	} else if err != nil {
 		return p.routingFailed(d, pub, err)
 	}
 	return p.publish(ctx, d, pub)

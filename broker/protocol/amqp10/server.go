@@ -2,6 +2,7 @@ package amqp10
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/listener"
@@ -16,6 +17,7 @@ type Server struct {
 	broker *core.Broker
 	cfg    Config
 	queues socket.Pool[output]
+	held   atomic.Int64 // bytes of the messages that all links hold back
 }
 
 // New returns a Server. It starts nothing.

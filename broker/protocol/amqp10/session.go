@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// incomingWindow is the session's window in frames, which is renewed when half of it is used. It never closes:
-	// link credit provides the backpressure, so that one slow queue does not stall the session's other links.
-	incomingWindow = 1 << 16
+	// incomingWindow is the session's window in frames, which is renewed when half of it is used. It limits
+	// the bytes that can still arrive once the connection is congested.
+	incomingWindow = 400
 	// outgoingWindow is announced to the client. The server has no limit of its own.
 	outgoingWindow = math.MaxInt32
 )

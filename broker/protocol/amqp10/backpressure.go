@@ -1,0 +1,159 @@
+package amqp10
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// A message that must wait for a queue, an alarm or a quota is held by its link, together with the link's later
+// messages, and the link gets no more credit. The connection is still read. Credit does not limit bytes, so there are
+// two more steps: a connection that holds many bytes stops renewing its sessions' windows, and one that holds even
+// more is not read.
+
+// heldOverhead is the approximate memory of a held message beside its payload.
+const heldOverhead = 128
+
+// backlog is the state of a connection's held messages. Only the reader uses it.
+type backlog struct {
+	bytes int64
+	woken []*publisher // may be able to continue
+}
+
+// hold keeps a delivery until resume publishes it.
+func (p *publisher) hold(d *incoming) {
+	kept := *d
+	kept.payload, kept.tag = bytes.Clone(d.payload), bytes.Clone(d.tag)
+	if p.held = append(p.held, kept); len(p.held) == 1 {
+		p.link.setPaused(true)
+	}
+	p.link.s.c.addHeld(int64(len(kept.payload) + heldOverhead))
+}
+
+// dropFirst forgets the oldest held delivery.
+func (p *publisher) dropFirst() {
+	p.link.s.c.addHeld(-int64(len(p.held[0].payload) + heldOverhead))
+	p.held[0] = incoming{}
+	if p.held = p.held[1:]; len(p.held) == 0 {
+		p.held = nil
+		p.link.setPaused(false)
+	}
+}
+
+func (l *link) setPaused(paused bool) {
+	l.s.mu.Lock()
+	defer l.s.mu.Unlock()
+	l.paused = paused
+	l.grantLocked()
+}
+
+// wake is called on any goroutine when the oldest held message should be routed again.
+func (p *publisher) wake() {
+	c := p.link.s.c
+	c.post(func(context.Context) { c.backlog.woken = append(c.backlog.woken, p) })
+	select {
+	case p.woken <- struct{}{}:
+	default:
+	}
+}
+
+// resume publishes held messages until one must wait.
+func (p *publisher) resume(ctx context.Context) error {
+	for len(p.held) > 0 {
+		err := p.attempt(ctx, &p.held[0])
+		if errors.Is(err, core.ErrWouldWait) {
+			return nil
+		}
+		if p.dropFirst(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// resumeLinks continues the links that were woken. It must not run while a frame is being handled, because that
+// may be waiting in the middle of routing another message.
+func (c *conn) resumeLinks(ctx context.Context) {
+	for len(c.backlog.woken) > 0 {
+		p := c.backlog.woken[0]
+		c.backlog.woken = slices.Delete(c.backlog.woken, 0, 1)
+		c.busy = true
+		if err := p.resume(ctx); err != nil {
+			p.link.fail(ctx, err)
+		}
+		c.busy = false
+	}
+}
+
+// close gives presettled messages a last chance if the client ends the link, because it cannot know that they are
+// still held. Unsettled messages are released.
+func (p *publisher) close(ctx context.Context, why ending) {
+	if p.waiter == nil {
+		return
+	}
+	defer p.waiter.Close()
+	client := p.link.s.c.client
+	for why.byClient && ctx.Err() == nil && slices.ContainsFunc(p.held, func(d incoming) bool { return d.settled }) {
+		if err := p.resume(ctx); err != nil {
+			client.Logger().Warn("message of a closing link not published", "link", p.link.name, "error", err)
+		} else if len(p.held) > 0 {
+			select {
+			case <-p.woken:
+			case <-ctx.Done():
+			}
+		}
+	}
+	dropped := 0
+	for ; len(p.held) > 0; p.dropFirst() {
+		if p.held[0].settled {
+			dropped++
+		}
+		p.link.finish(p.held[0].id, p.held[0].settled, wire10.Released{})
+	}
+	if dropped > 0 {
+		client.Logger().Warn("presettled messages dropped: their link ended while it was blocked", "link", p.link.name, "messages", dropped)
+	}
+}
+
+// addHeld counts held bytes, and stops or resumes the renewal of the session windows.
+func (c *conn) addHeld(bytes int64) {
+	c.backlog.bytes += bytes
+	c.server.held.Add(bytes)
+	congested := uint64(c.backlog.bytes) > c.limits.AssemblyBytes/8
+	if c.congested.Swap(congested) && !congested {
+		for _, s := range c.sessions {
+			s.mu.Lock()
+			s.renewWindowLocked()
+			s.mu.Unlock()
+		}
+	}
+}
+
+// renewWindowLocked renews the session's window when half of it is used. It runs on the reader.
+func (s *session) renewWindowLocked() {
+	if s.incomingWindow <= incomingWindow/2 && !s.c.congested.Load() && !s.stopped {
+		s.sendSessionFlowLocked()
+	}
+}
+
+// awaitBacklog blocks the reader while the connection holds too many bytes, or holds any while the node does.
+func (c *conn) awaitBacklog(ctx context.Context) {
+	for c.resumeLinks(ctx); c.backlog.bytes > 0; {
+		if uint64(c.backlog.bytes) <= c.limits.AssemblyBytes && uint64(c.server.held.Load()) <= c.limits.AssemblyTotal {
+			return
+		}
+		c.client.Flush()
+		select {
+		case <-c.interrupted:
+			if c.client.TakeWake() {
+				c.client.Attend(ctx)
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
