@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
@@ -21,6 +22,8 @@ func parseEnd10(f *fields, prefix string) end {
 		f.fail("Key %q not found in %s", key, f.name)
 	} else if e.address != nil && *e.address == "" {
 		f.fail("%s must not be empty", key)
+	} else if e.address != nil && strings.Contains(*e.address, "://") && strings.Contains(*e.address, "@") {
+		f.fail("%s must not contain credentials, because logs and the status show it; put them in %s-uri", key, prefix)
 	}
 	return e
 }

@@ -23,6 +23,7 @@ func TestAMQP10Definitions(t *testing.T) {
 	for want, changes := range map[string]keys{
 		`Key "src-address" not found in s`:   {"src-address": nil},
 		"dest-address must not be empty":     {"dest-address": ""},
+		"must not contain credentials":       {"dest-address": "amqp://u:secret@h/q"},
 		"AMQP 1.0 has no queue length":       {"src-delete-after": "queue-length"},
 		`[{<<"dest-queue">>,a string}]`:      {"dest-queue": "q"},
 		`[{<<"dest-address">>,a string}]`:    {"dest-protocol": amqp091},
