@@ -1,0 +1,54 @@
+package sim
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestAMQP10Shovels(t *testing.T) {
+	directed(t, func(t *testing.T, cluster *Cluster) {
+		c := shovelScript{cluster, t}
+		const password = "s3cr3t"
+		remote := fmt.Sprintf("amqp://mover:%s@%s%s", password, c.Machines[1].host, amqpPort)
+		end := func(side, uri, address string) string {
+			return fmt.Sprintf(`"%s-protocol":"amqp10","%[1]s-uri":%[2]q,"%[1]s-address":%[3]q`, side, uri, address)
+		}
+		define := func(keys ...string) {
+			c.change(c.up(), "PUT", "/api/parameters/shovel/%2F/s", `{"value":{"reconnect-delay":1,`+strings.Join(keys, ",")+`}}`)
+		}
+		finish := func() { c.await(c.up(), "the shovel finishes", func(s shovelStatus) bool { return s.State == "" }) }
+
+		// From AMQP 0-9-1 to a remote address, through each reason not to forward.
+		c.fill(1, 9, 20)
+		define(`"src-uri":"amqp://","src-queue":"src","src-delete-after":9`, end("dest", remote, "/exchanges/x"), `"on-unroutable":"keep"`)
+		c.awaitState("terminated", "login failed")
+		c.change(c.up(), "PUT", "/api/users/mover", `{"password":"`+password+`","tags":""}`)
+		c.change(c.up(), "PUT", "/api/permissions/%2F/mover", `{"configure":".*","write":".*","read":".*"}`)
+		c.awaitState("terminated", "amqp:not-found")
+		c.change(c.up(), "PUT", "/api/exchanges/%2F/x", `{"type":"fanout"}`)
+		c.awaitState("flow", "routes to no queue")
+		c.change(c.up(), "PUT", "/api/queues/%2F/a", `{"durable":true}`)
+		c.change(c.up(), "POST", "/api/bindings/%2F/e/x/q/a", "{}")
+		finish()
+
+		// From a remote address to a local one. The messages beyond the count stay at the source.
+		c.change(c.up(), "PUT", "/api/queues/%2F/b", `{"durable":true}`)
+		define(end("src", remote, "/queues/a"), `"src-prefetch-count":4,"src-delete-after":7`, end("dest", "amqp://", "/queues/b"))
+		finish()
+		c.wantQueue("a", numbers(8, 9))
+
+		// From a local address to AMQP 0-9-1. A pause drains the idle link.
+		define(end("src", "amqp://", "/queues/b"), `"dest-uri":"amqp://","dest-queue":"dst"`)
+		c.await(c.up(), "all is forwarded", func(s shovelStatus) bool { return s.Forwarded == 7 })
+		c.change(c.up(), "PUT", "/api/shovels/vhost/%2F/s/pause", "")
+		c.awaitState("paused", "")
+		c.wantQueue("dst", numbers(1, 7))
+		c.wantQueue("b", nil)
+		c.wantQueue("src", nil)
+
+		if log := c.log.String(); strings.Contains(log, password) || strings.Contains(log, "timed out while stopping") {
+			t.Error("the log has the password, or a shovel did not stop in order")
+		}
+	})
+}
