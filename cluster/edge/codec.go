@@ -18,12 +18,13 @@ import (
 // without copying bodies:
 //
 //	delivery: uvarint seq, flags, uvarint returned, uvarint failed, [extensions], exchange, routing key, properties, body
-//	flags: 1 redelivered, 2 has extensions; strings and bytes: uvarint length first
+//	flags: 1 redelivered, 2 has extensions, 4 was dead-lettered; strings and bytes: uvarint length first
 //
-// Messages have extensions only from level 2, when every node can decode them.
+// Messages have extensions only from level 2, when every node can decode them. Older nodes ignore flag 4.
 const (
 	flagRedelivered = 1
 	flagExtensions  = 2
+	flagDied        = 4
 )
 
 var errDeliveries = errors.New("malformed batch of deliveries from the queue leader")
@@ -41,6 +42,9 @@ func appendDeliveryHead(dst []byte, d *leader.Delivery) []byte {
 	}
 	if len(d.Message.Extensions) > 0 {
 		flags |= flagExtensions
+	}
+	if d.Message.Died {
+		flags |= flagDied
 	}
 	dst = append(dst, flags)
 	dst = binary.AppendUvarint(dst, uint64(d.Returned))
@@ -144,6 +148,7 @@ func (r *reader) delivery() (d leader.Delivery, err error) {
 		Body:       parts[3],
 		Extensions: extensions,
 		TTL:        queue.NoTTL,
+		Died:       flags&flagDied != 0,
 	}
 	return d, nil
 }

@@ -19,6 +19,7 @@ func sample() []leader.Delivery {
 		{Seq: 1 << 40, Redelivered: true, Returned: 300, Failed: 1 << 31, Message: queue.Message{
 			Exchange: "amq.topic", RoutingKey: "a.b", Properties: []byte{0x10, 0, 2}, Body: []byte{}, TTL: queue.NoTTL}},
 		{Seq: 2, Redelivered: true, Message: queue.Message{
+			Died:       true,
 			Properties: []byte{0, 0}, Body: []byte("two"), TTL: queue.NoTTL, Extensions: queue.Extensions(nil).Append(queue.ExtensionMQTT, []byte("a/b"))}},
 	}
 }
