@@ -19,7 +19,7 @@ const (
 	// Publish is recorded before Client sends message Seq through Node. If the message is
 	// confirmed, it must arrive in all Queues.
 	Publish Type = "publish"
-	// Confirm is the basic.ack, RECEIPT, PUBACK or PUBREC for message Seq of Client.
+	// Confirm is the basic.ack, accepted outcome, RECEIPT, PUBACK or PUBREC for message Seq of Client.
 	Confirm Type = "confirm"
 	// Unconfirmed is a refusal or a closed channel. The message may still arrive.
 	Unconfirmed Type = "unconfirmed"

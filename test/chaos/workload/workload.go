@@ -1,7 +1,7 @@
-// Package workload runs the AMQP, STOMP and MQTT clients of a chaos campaign and records what they observe.
+// Package workload runs the AMQP 0-9-1, AMQP 1.0, STOMP and MQTT clients of a chaos campaign and records what they observe.
 // It judges nothing. Each long-lived AMQP client stays with one node and waits out its faults, so
-// that connections opened before a fault are still in use after it. MQTT clients and STOMP
-// consumers move between the nodes.
+// that connections opened before a fault are still in use after it. MQTT clients, and STOMP
+// and AMQP 1.0 consumers, move between the nodes.
 package workload
 
 import (
@@ -21,13 +21,14 @@ import (
 
 // The workloads that test a protocol.
 const (
-	AMQP  = "amqp"
-	STOMP = "stomp"
-	MQTT  = "mqtt"
+	AMQP   = "amqp"
+	AMQP10 = "amqp10"
+	STOMP  = "stomp"
+	MQTT   = "mqtt"
 )
 
 // Names lists all workloads.
-func Names() []string { return append([]string{AMQP, STOMP, MQTT}, Features()...) }
+func Names() []string { return append([]string{AMQP, AMQP10, STOMP, MQTT}, Features()...) }
 
 // The ports that the nodes must listen on.
 const (
@@ -107,6 +108,11 @@ func (c *Clients) Declare(ctx context.Context) error {
 			return err
 		}
 	}
+	if c.uses(AMQP10) {
+		if err := c.declareAMQP10(ctx); err != nil {
+			return err
+		}
+	}
 	if c.uses(STOMP) {
 		if err := c.declareSTOMP(ctx); err != nil {
 			return err
@@ -132,6 +138,12 @@ func (c *Clients) Run(ctx context.Context) {
 		clients.Go(func() { c.changeTopology(ctx, node) })
 		clients.Go(func() { c.useTransientQueues(ctx, node) })
 		clients.Go(func() { c.changeMetadata(ctx, node) })
+	}
+	if c.uses(AMQP10) {
+		for _, f := range amqp10Flows {
+			clients.Go(func() { c.publishAMQP10(ctx, f) })
+			clients.Go(func() { c.consumeAMQP10(ctx, f) })
+		}
 	}
 	if c.uses(STOMP) {
 		for _, f := range stompFlows {
@@ -167,8 +179,13 @@ func (c *Clients) Drain() {
 	close(c.stopping)
 }
 
-// protocolQueues returns the queues of the STOMP and MQTT clients.
+// protocolQueues returns the queues of the AMQP 1.0, STOMP and MQTT clients.
 func (c *Clients) protocolQueues() (queues []queue) {
+	if c.uses(AMQP10) {
+		for _, f := range amqp10Flows {
+			queues = append(queues, queue{name: f.name})
+		}
+	}
 	if c.uses(STOMP) {
 		for _, f := range stompFlows {
 			queues = append(queues, queue{name: f.name})
