@@ -79,6 +79,7 @@ const (
 	Native Protocol = iota // AMQP 0-9-1, or the NATS protocol
 	MQTT
 	STOMP
+	AMQP10
 )
 
 const topicBindings = 1000
@@ -105,11 +106,13 @@ func (t Topology) Queue(i int) string {
 // id identifies a queue. With MQTT, it is the consumer's client ID.
 func (t Topology) id(queue int) string { return fmt.Sprintf("%s-%d", t.Name, queue) }
 
-// address returns the routing key, MQTT topic or STOMP destination that leads directly to a queue.
+// address returns the routing key, MQTT topic, STOMP destination or AMQP 1.0 address that leads directly to a queue.
 func (t Topology) address(queue int) string {
 	switch t.Protocol {
 	case MQTT:
 		return "bench/" + t.id(queue)
+	case AMQP10:
+		return "/queues/" + t.Queue(queue)
 	case STOMP:
 		return "/amq/queue/" + t.Queue(queue)
 	}

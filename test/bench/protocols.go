@@ -19,9 +19,11 @@ const (
 	settleDelay = 22 * time.Second
 )
 
-// ProtocolWorkloads returns the workloads of the MQTT and STOMP table.
+// ProtocolWorkloads returns the workloads of the AMQP 1.0, MQTT and STOMP table.
 func ProtocolWorkloads(duration time.Duration) []Workload {
 	all := []Workload{
+		{Name: "amqp10", Protocol: AMQP10, Size: kib},
+		{Name: "amqp091", Size: kib}, // the baseline for amqp10
 		{Name: "mqtt0", Protocol: MQTT, Size: kib, Transient: true},
 		{Name: "mqtt0apart", Protocol: MQTT, Size: kib, Transient: true, Apart: true},
 		{Name: "mqtt1", Protocol: MQTT, Size: kib, QoS: 1},
@@ -40,6 +42,8 @@ func dial(c Cluster, t Topology, node int, clientID string) (Messenger, error) {
 	switch n := c.Processes().Nodes[node]; t.Protocol {
 	case MQTT:
 		return dialMQTT(n.MQTT, clientID, t.QoS)
+	case AMQP10:
+		return dialAMQP10(n.AMQP)
 	case STOMP:
 		return dialSTOMP(n.STOMP)
 	}

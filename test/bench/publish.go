@@ -28,7 +28,7 @@ func Publish(docs string, table, curves *Report) error {
 	return write(docs, sections, files)
 }
 
-// PublishProtocols writes the table of an MQTT and STOMP run into benchmarks.md, and leaves the other results there unchanged.
+// PublishProtocols writes the table of an AMQP 1.0, MQTT and STOMP run into benchmarks.md, and leaves the other results there unchanged.
 func PublishProtocols(docs string, r *Report) error {
 	if err := r.checkSamples(ProtocolWorkloads(0)); err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 )
 
-// reader is the goroutine that reads an MQTT or STOMP connection.
+// reader is the goroutine that reads an AMQP 1.0, MQTT or STOMP connection.
 type reader struct {
 	running  sync.WaitGroup
 	stopping atomic.Bool

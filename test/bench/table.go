@@ -66,6 +66,10 @@ var rows = []row{
 	{"idle", "Idle", idleCPU, 0, 1.5},
 	{"idle", "Idle", memory, 0, 0},
 
+	{"amqp10", "AMQP 1.0", cpuPerMessage, 5, 0},
+	{"amqp10", "AMQP 1.0", throughput, 0, 0},
+	{"amqp091", "AMQP 0-9-1, same load", cpuPerMessage, 0, 0},
+	{"amqp091", "AMQP 0-9-1, same load", throughput, 0, 0},
 	{"mqtt0", "MQTT QoS 0", cpuPerMessage, 2, 0},
 	{"mqtt0", "MQTT QoS 0", throughput, 0, 0},
 	{"mqtt0apart", "MQTT QoS 0 between two nodes", cpuPerMessage, 2, 0},
@@ -125,7 +129,21 @@ func (r *Report) Table() string {
 			lines = append(lines, r.cells(row, compared))
 		}
 	}
-	return markdownTable(lines, 2)
+	return markdownTable(lines, 2) + r.amqp10Cost()
+}
+
+// amqp10Cost compares Warren's CPU time per message in its two AMQP versions, if the run measured both.
+func (r *Report) amqp10Cost() string {
+	const target = 1.3
+	ratio, ok := cpuPerMessage.ratio(r.summary(IDWarren, "amqp091", cpuPerMessage), r.summary(IDWarren, "amqp10", cpuPerMessage))
+	if !ok {
+		return ""
+	}
+	verdict := "missed"
+	if ratio <= target {
+		verdict = "met"
+	}
+	return fmt.Sprintf("\nOn Warren, AMQP 1.0 takes %.2f times the CPU per message of AMQP 0-9-1 (target: at most %g, %s).\n", math.Ceil(ratio*100-1e-9)/100, target, verdict)
 }
 
 func (r *Report) cells(row row, compared []string) []string {

@@ -42,7 +42,7 @@ func main() {
 	flag.DurationVar(&o.duration, "duration", 0, "publishing time of each sample (default 2s; with -curves, 1.5s)")
 	flag.StringVar(&o.results, "results", "data/bench", "directory for the saved samples")
 	flag.BoolVar(&o.curves, "curves", false, "measure latency against load, and cost against size, queues, connections and backlog, instead of the table")
-	flag.BoolVar(&o.protocols, "protocols", false, "measure MQTT and STOMP instead of AMQP 0-9-1; with -publish, write only their results")
+	flag.BoolVar(&o.protocols, "protocols", false, "measure AMQP 1.0, MQTT and STOMP; with -publish, write only their results")
 	flag.BoolVar(&o.features, "features", false, "measure Warren's deduplication, message groups, selectors, transactions, quotas and scheduling; with -publish, write only their results")
 	flag.DurationVar(&o.stepLimit, "step-limit", 20*time.Second, "with -curves, the time that a broker has to grow from one point to the next")
 	flag.BoolVar(&o.publish, "publish", false, "write the newest saved table and curves, or the files given as arguments, into docs/benchmarks.md")
