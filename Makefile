@@ -16,7 +16,7 @@ BENCH_FLAGS ?=
 export CGO_ENABLED ?= 0
 export PATH := $(TOOLS):$(PATH)
 
-.PHONY: all build run test test-full chaos compat-record stomp-record mqtt-record test-compose test-kubernetes kubernetes check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools rootfs image release release-tools charts manifests deps clean
+.PHONY: all build run test test-full chaos compat-record stomp-record mqtt-record amqp10-record test-compose test-kubernetes kubernetes check lint generated race fuzz sim model compat compat-docs config-docs cli-docs compat-latest bench rabbitmq nats-server proof proto tools rootfs image release release-tools charts manifests deps clean
 
 all: build
 
@@ -97,6 +97,10 @@ stomp-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's transcripts of the STOM
 mqtt-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's and Mosquitto's transcripts of the MQTT scenarios, which make test compares against
 	@./test/deps mosquitto
 	$(GO) test ./test/compat/mqtt -count=1 -record '$(BIN)/rabbitmq'
+
+amqp10-record: $(BIN)/rabbitmq/.made ## record RabbitMQ's transcripts of the AMQP 1.0 scenarios, which the amqp10 suite compares against
+	@./test/deps amqp10
+	cd test/amqp10 && $(GO) test -mod=mod -count=1 . -record '$(BIN)/rabbitmq'
 
 compat-latest: deps $(BIN)/rabbitmq/.made ## compare all scenarios with the newest RabbitMQ on conda-forge, allowing the known differences
 	$(GO) run ./test/compat/latest -prefix $(BIN)/rabbitmq
