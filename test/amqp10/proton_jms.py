@@ -1,7 +1,7 @@
 """The JMS features that open-source RabbitMQ lacks. Proton sends what Qpid JMS sends for each."""
 import time
 
-from proton import Array, Data, Delivery, Described, Link, Message, Terminus, UNDESCRIBED, symbol, ulong
+from proton import Array, Data, Described, Link, Message, Terminus, UNDESCRIBED, symbol, ulong
 from proton.handlers import TransactionHandler
 from proton.utils import LinkDetached
 
