@@ -83,6 +83,7 @@ func Elsewhere() map[string][]string {
 		"P2":  {"broker/protocol/mqtt TestResumedSessionContinuesEveryStep", "test/sim TestMQTTAcrossNodes", "test/sim TestMQTTQoS2UnderFaults", "test/clients TestMQTTExample"},
 		"P3":  {"broker/protocol/stomp TestReceiptsFollowCommitsInOrder", "test/compat/stomp TestScenarios", "test/clients TestStompPy"},
 		"P4":  {"broker/listener TestWebSocketOnEveryKindOfPort", "cmd/node TestProtocolsAreServedOnEveryTransport", "test/page TestWebSocketClientsInABrowser"},
+		"P6":  {"broker/protocol/amqp10 TestJMSCommitFailsIfAnyPartIsLost", "test/sim TestJMSClientOutlivesANode"},
 		"P7":  {"test/compat TestRabbitHole", "test/compat/admin TestRabbitmqadminIsAnsweredAsByRabbitMQ", "broker/management TestStrictClientsFindTheirFields"},
 		"Q6":  {"broker/leader TestMessagesExpireAnywhere", "broker/transient TestABacklogThatIsGoneKeepsNothing"},
 		"Q7":  {"test/proof minority", "test/sim TestWithoutAMajorityPublishesFailInTime", "cluster/edge TestQ7PublishesFailWhereNobodyAnswers", "cluster/meta TestMinorityFailsInTime"},
