@@ -106,13 +106,7 @@ func (q *sendQueue) remove(l *link) {
 	q.recycle()
 }
 
-// send queues a message. It neither checks nor uses link credit. Any goroutine may call it.
-func (l *link) send(o outgoing) {
-	l.s.mu.Lock()
-	defer l.s.mu.Unlock()
-	l.sendLocked(o)
-}
-
+// sendLocked queues a message. It neither checks nor uses link credit. Any goroutine may call it.
 func (l *link) sendLocked(o outgoing) {
 	s := l.s
 	atOnce := o.payload != nil && s.queue.empty()
@@ -123,13 +117,7 @@ func (l *link) sendLocked(o outgoing) {
 	}
 }
 
-// sendFlow queues a flow behind the link's messages. Any goroutine may call it.
-func (l *link) sendFlow(f linkFlow) {
-	l.s.mu.Lock()
-	defer l.s.mu.Unlock()
-	l.sendFlowLocked(f)
-}
-
+// sendFlowLocked queues a flow behind the link's messages. Any goroutine may call it.
 func (l *link) sendFlowLocked(f linkFlow) {
 	if l.s.queue.empty() && !l.detached {
 		l.sendFlowNowLocked(f)
