@@ -164,7 +164,7 @@ func (c *conn) handle(ctx context.Context, f wire10.Frame) (closed bool, err err
 		if s == nil {
 			return false, connectionErrorf(wire10.IllegalState, "channel %d has no session", f.Channel)
 		}
-		if err := s.handle(ctx, p, payload); err != nil {
+		if err := s.handle(ctx, p, payload, len(f.Body)); err != nil {
 			s.fail(ctx, err)
 		}
 		return false, nil

@@ -86,20 +86,12 @@ func (k *consumer) Deliver(ds []core.Delivery) {
 	l.s.mu.Lock()
 	defer l.s.mu.Unlock()
 	k.granted -= len(ds)
-	var skipped []uint64
 	for i := range ds {
-		switch d := &ds[i]; {
-		case k.plan.skip != nil && k.plan.skip(&d.Delivery):
-			skipped = append(skipped, d.Tag)
-			d.Discard()
-		case l.credit > 0 && !k.closed && !l.detached:
-			k.sendLocked(d)
-		default:
-			k.holdLocked(d)
+		if l.credit > 0 && !k.closed && !l.detached {
+			k.sendLocked(&ds[i])
+		} else {
+			k.holdLocked(&ds[i])
 		}
-	}
-	if skipped != nil {
-		k.core.SettleNow(leader.Ack, skipped...)
 	}
 	if k.closed {
 		k.returnHeldLocked()

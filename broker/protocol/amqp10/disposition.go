@@ -34,7 +34,9 @@ func (s *session) disposition(ctx context.Context, d *wire10.Disposition) error 
 	if d.Role == wire10.Sender { // the server settles what it receives first, so it keeps no state for this
 		return nil
 	}
-	s.takeUnsettled(first, last)
+	if s.takeUnsettled(first, last) {
+		s.transactions.refuse(state)
+	}
 	links, tags := s.settling.links, s.settling.tags
 	applied := len(links) > 0
 	for len(links) > 0 {
@@ -79,8 +81,9 @@ func isTerminal(state wire10.DeliveryState) bool {
 }
 
 // takeUnsettled moves a range of deliveries to s.settling. Its cost is limited by the number of unsettled
-// deliveries, however wide the range is.
-func (s *session) takeUnsettled(first, last uint32) {
+// deliveries, however wide the range is. It reports whether the range may include a delivery that the server has
+// requeued, after a detach or a consumer timeout.
+func (s *session) takeUnsettled(first, last uint32) (revoked bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := &s.settling
@@ -90,21 +93,24 @@ func (s *session) takeUnsettled(first, last uint32) {
 			out.links, out.tags = append(out.links, e.Owner), append(out.tags, e.Seq)
 		}
 	}
-	if width := last - first; int64(width) < int64(s.unsettled.Len()) {
+	unwrap := func(id uint32) uint64 { return s.deliveries - uint64(uint32(s.deliveries)-id) }
+	width := last - first
+	if int64(width) < int64(s.unsettled.Len()) {
 		for i := range width + 1 {
-			take(s.deliveries - uint64(uint32(s.deliveries)-(first+i)))
+			take(unwrap(first + i))
 		}
-		return
-	}
-	var ids []uint64
-	for e := range s.unsettled.All() {
-		if uint32(e.Tag)-first <= last-first {
-			ids = append(ids, e.Tag)
+	} else {
+		var ids []uint64
+		for e := range s.unsettled.All() {
+			if uint32(e.Tag)-first <= width {
+				ids = append(ids, e.Tag)
+			}
+		}
+		for _, id := range ids {
+			take(id)
 		}
 	}
-	for _, id := range ids {
-		take(id)
-	}
+	return int64(len(out.tags)) <= int64(width) && unwrap(first) < s.revokedEnd
 }
 
 // takeUnsettledLocked removes the link's unsettled deliveries, and returns their delivery IDs and tags.
@@ -119,6 +125,7 @@ func (l *link) takeUnsettledLocked() (ids []queue.Range, tags []uint64) {
 		for id := r.First; id <= r.Last; id++ {
 			list.Take(id)
 		}
+		l.s.revokedEnd = max(l.s.revokedEnd, r.Last+1)
 	}
 	return ids, tags
 }

@@ -103,6 +103,9 @@ func (l *link) checkTransfer(t *wire10.Transfer, size int) error {
 		return linkErrorf(wire10.InvalidField, "the first transfer of a delivery has no delivery-id")
 	case p != nil && t.DeliveryID.Or(p.id) != p.id:
 		return linkErrorf(wire10.InvalidField, "delivery-id of continuation transfer (%d) differs from delivery-id on first transfer (%d)", t.DeliveryID.Value, p.id)
+	case p != nil && t.State != nil && !sameTransaction(t.State, p.state):
+		l.s.transactions.refuse(t.State)
+		return linkErrorf(wire10.InvalidField, "a continuation transfer must be in the same transaction as the first transfer")
 	case len(t.DeliveryTag) > maxDeliveryTagBytes:
 		return linkErrorf(wire10.InvalidField, "delivery-tag has %d bytes, and the maximum is %d", len(t.DeliveryTag), maxDeliveryTagBytes)
 	case t.MessageFormat.Or(0) != 0:

@@ -14,6 +14,8 @@ type link struct {
 	handle uint32
 	attach *wire10.Attach // the client's
 	reply  *wire10.Attach // the server's, which the opener completes
+	// excessBytes is by how much the client's attach exceeds smallAttachBytes.
+	excessBytes int
 
 	// One of them is set, unless the attach was refused.
 	receiver receiver
@@ -68,14 +70,35 @@ func (l *link) endpoint() endpoint {
 	return l.sender
 }
 
-func (s *session) attach(ctx context.Context, a *wire10.Attach) error {
+// A link keeps its decoded attach, which can take 16 times the bytes of the frame. The link limits bound the memory of
+// small attach frames, and maxExcessAttachBytes bounds what the larger ones add on one connection.
+const (
+	smallAttachBytes     = 1 << 10
+	maxExcessAttachBytes = 1 << 20
+)
+
+func (c *conn) excessAttachBytes() (bytes int) {
+	for _, s := range c.sessions {
+		for _, l := range s.links {
+			bytes += l.excessBytes
+		}
+	}
+	return bytes
+}
+
+func (s *session) attach(ctx context.Context, a *wire10.Attach, frameBytes int) error {
+	excess := max(frameBytes-smallAttachBytes, 0)
 	switch {
 	case a.Handle > s.handleMax:
 		return connectionErrorf(wire10.FramingError, "link handle value (%d) exceeds maximum link handle value (%d)", a.Handle, s.handleMax)
 	case s.links[a.Handle] != nil:
 		return sessionErrorf(wire10.HandleInUse, "link handle %d is already in use", a.Handle)
+	case excess > 0 && excess+s.c.excessAttachBytes() > maxExcessAttachBytes: // a refused link would keep its attach too
+		return sessionErrorf(wire10.ResourceLimitExceeded, "the connection's attach frames total more than %d bytes, not counting the first %d of each; "+
+			"use shorter filters and properties, or more connections", maxExcessAttachBytes, smallAttachBytes)
 	}
 	l := s.newLink(a)
+	l.excessBytes = excess
 	err := l.open(ctx)
 	if err == nil {
 		err = l.checkReplySize()

@@ -44,6 +44,7 @@ type session struct {
 	scheduled  bool               // the writer will call appendOutput
 	deliveries uint64             // the next delivery ID, without wrapping around
 	unsettled  unacked.List[link] // Tag is the delivery ID as in deliveries, and Seq is the link's tag
+	revokedEnd uint64             // the server has taken back no unsettled delivery with this ID or a higher one
 	publishes  pendingPublishes
 }
 
@@ -74,7 +75,7 @@ func (c *conn) begin(ctx context.Context, channel uint16, b *wire10.Begin) error
 }
 
 // handle handles a frame of the session. Its errors end the session or the connection.
-func (s *session) handle(ctx context.Context, p wire10.Performative, payload []byte) error {
+func (s *session) handle(ctx context.Context, p wire10.Performative, payload []byte, frameBytes int) error {
 	if end, ok := p.(*wire10.End); ok {
 		s.endByClient(ctx, end)
 	}
@@ -89,7 +90,7 @@ func (s *session) handle(ctx context.Context, p wire10.Performative, payload []b
 	case *wire10.Flow:
 		return s.flow(ctx, p)
 	case *wire10.Attach:
-		return s.attach(ctx, p)
+		return s.attach(ctx, p, frameBytes)
 	case *wire10.Detach:
 		return s.detach(ctx, p)
 	}

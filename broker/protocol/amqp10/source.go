@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/core"
-	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 )
@@ -22,8 +21,6 @@ type sourcePlan struct {
 	// release undoes what a resolver has set up, after the consumer has ended or failed to start. closed says that
 	// the client sent a closing detach. It may be nil.
 	release func(ctx context.Context, closed bool)
-	// skip selects deliveries that are acknowledged without being sent. It is called on any goroutine, and may be nil.
-	skip func(*leader.Delivery) bool
 }
 
 // sourceResolvers are tried in order. A resolver sets the plan's queue, or returns false to leave the source to the

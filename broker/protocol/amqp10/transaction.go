@@ -1,6 +1,7 @@
 package amqp10
 
 import (
+	"bytes"
 	"context"
 	"slices"
 
@@ -21,7 +22,7 @@ type transaction struct {
 	// missing counts the deliveries that the client has begun to send, and that are not in work. A client need not
 	// wait for their outcomes, so the commit must fail if one was refused or dropped, or is incomplete.
 	missing     int
-	refused     bool // a disposition was refused
+	refused     bool // a frame was refused, or came too late
 	settlements []txSettlement
 	reserved    uint64 // for settlements
 }
@@ -43,11 +44,33 @@ func (ts transactions) find(id []byte) (*transaction, error) {
 	return nil, wire10.Errorf(wire10.TransactionUnknownID, "the session has no open transaction with this ID")
 }
 
+// of returns the open transaction that a delivery state names, or nil.
+func (ts transactions) of(state wire10.DeliveryState) *transaction {
+	if state, ok := state.(wire10.TransactionalState); ok {
+		return ts[string(state.TxnID)]
+	}
+	return nil
+}
+
 // expect is called with the state of each delivery's first transfer.
 func (ts transactions) expect(state wire10.DeliveryState) {
-	if state, ok := state.(wire10.TransactionalState); ok && ts[string(state.TxnID)] != nil {
-		ts[string(state.TxnID)].missing++
+	if tx := ts.of(state); tx != nil {
+		tx.missing++
 	}
+}
+
+// refuse makes the commit fail, because a frame with this state cannot take effect.
+func (ts transactions) refuse(state wire10.DeliveryState) {
+	if tx := ts.of(state); tx != nil {
+		tx.refused = true
+	}
+}
+
+// sameTransaction reports whether two delivery states name the same transaction, or both name none.
+func sameTransaction(a, b wire10.DeliveryState) bool {
+	x, xOK := a.(wire10.TransactionalState)
+	y, yOK := b.(wire10.TransactionalState)
+	return xOK == yOK && bytes.Equal(x.TxnID, y.TxnID)
 }
 
 // publish adds a copy of a routed message, and reports the outcome that the delivery has if the transaction commits.
@@ -128,7 +151,7 @@ func (tx *transaction) obstacle() string {
 	case tx.missing > 0:
 		return "a message in it was refused, aborted or not completely received"
 	case tx.refused:
-		return "a disposition in it was refused"
+		return "a frame in it was refused, or settles a message that was already requeued"
 	}
 	for _, t := range tx.settlements {
 		if k := t.consumer; k.l.detached || slices.ContainsFunc(t.tags, func(tag uint64) bool { return !k.core.IsUnacked(tag) }) {
