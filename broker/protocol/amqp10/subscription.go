@@ -39,6 +39,7 @@ type subscription struct {
 	name    string // as the client knows it
 	queue   string
 	durable bool
+	created bool // by this attach
 	terms
 }
 
@@ -121,6 +122,11 @@ func (s *session) newSubscription(p *sourcePlan) (*subscription, error) {
 	if err != nil {
 		return nil, err
 	}
+	for argument := range p.options.Arguments { // the core would refuse it only after a subscription was replaced
+		if strings.HasPrefix(argument, "x-stream-") {
+			return nil, linkErrorf(wire10.PreconditionFailed, "a topic subscription cannot have a stream filter")
+		}
+	}
 	durable, shared := source.Durable != 0, slices.Contains(source.Capabilities, capabilityShared)
 	switch {
 	case shared && p.noLocal:
@@ -170,7 +176,9 @@ func resumeSubscription(ctx context.Context, s *session, p *sourcePlan) error {
 func (sub *subscription) complete(p *sourcePlan) {
 	p.queue, p.subscription = sub.queue, true
 	p.release = func(ctx context.Context, closed bool) {
-		if err := sub.release(ctx, closed); err != nil {
+		if refused := p.link.sender == nil; refused && sub.created {
+			sub.discard(ctx) // the client does not know of it, so it would fill forever
+		} else if err := sub.release(ctx, closed); err != nil {
 			p.link.sendError(classify(err)) // as the response to the client's detach
 		}
 	}
@@ -217,7 +225,8 @@ func (sub *subscription) declare(ctx context.Context) error {
 	if termsOf(info.Queue) != sub.terms { // another client has just created it
 		return sub.inUse()
 	}
-	if err = sub.s.core.Bind(ctx, binding); err != nil && info.Created {
+	sub.created = info.Created
+	if err = sub.s.core.Bind(ctx, binding); err != nil && sub.created {
 		sub.discard(ctx)
 	}
 	return err
