@@ -27,7 +27,7 @@ type consumer struct {
 	// Guarded by the session's mutex.
 	creditState
 	queued  []uint64 // tags of the deliveries that were passed to the session
-	sent    int      // how many of queued were encoded
+	sent    int      // how many of queued were encoded up to their last frame
 	failure error    // why no more deliveries are encoded
 	closed  bool
 }
@@ -130,10 +130,13 @@ func (k *consumer) encode(dst []byte, o *outgoing, now time.Time) (head []byte, 
 	if k.failure != nil {
 		return dst, [3][]byte{}, k.failure
 	}
+	return head, rest, nil
+}
+
+func (k *consumer) encoded() {
 	if k.sent++; k.sent == len(k.queued) || k.sent == maxSentBatch {
 		k.flushSentLocked()
 	}
-	return head, rest, nil
 }
 
 // flushSentLocked removes the encoded deliveries from k.queued, and acknowledges them if they were pre-settled.

@@ -60,6 +60,8 @@ type sender interface {
 	// encode appends the first sections of a message to dst, and returns the others without copying them. The writer
 	// calls it right before the write, with session.mu held.
 	encode(dst []byte, o *outgoing, now time.Time) (head []byte, rest [3][]byte, err error)
+	// encoded is called behind the last frame of a message from encode, also with session.mu held.
+	encoded()
 }
 
 // endpoint returns nil if the attach was refused.

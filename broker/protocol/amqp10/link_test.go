@@ -34,3 +34,19 @@ func TestLargeAttachFramesAreLimitedPerConnection(t *testing.T) {
 		amqp10test.Expect[*wire10.Attach](c)
 	})
 }
+
+func TestPresettledMessageStaysQueuedUntilItsLastFrame(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.fillQueue(strings.Repeat("x", 200<<10))
+		c, _ := r.attachConsumer(presettledLink)
+		f := c.LinkFlow(0, 0, 1)
+		f.IncomingWindow = 1
+		c.Send(0, f)
+		if !amqp10test.Expect[*wire10.Transfer](c).More {
+			t.Fatal("the message fits into one frame")
+		}
+		c.Send(0, &wire10.Detach{Handle: 0, Closed: true})
+		amqp10test.Expect[*wire10.Detach](c)
+		r.expectQueue(1, 0)
+	})
+}

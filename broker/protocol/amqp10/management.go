@@ -158,5 +158,7 @@ func (managementResponses) encode(dst []byte, _ *outgoing, _ time.Time) ([]byte,
 	return dst, [3][]byte{}, errors.New("management response without a payload")
 }
 
+func (managementResponses) encoded() {}
+
 func (managementRequests) close(context.Context, ending)  {}
 func (managementResponses) close(context.Context, ending) {}

@@ -185,6 +185,7 @@ func (s *session) appendQueuedLocked(dst []byte, b *batch, now time.Time) []byte
 		case !t.More:
 			if item.delivery.Consumer != nil {
 				b.deliveries = append(b.deliveries, item.delivery)
+				item.link.sender.encoded()
 			}
 			q.pop()
 		case first && item.payload == nil:
