@@ -129,7 +129,9 @@ func (l *link) handshake(u URI, name string, attach *wire10.Attach) (*wire10.Att
 		return nil, err
 	}
 	open, err := roundTrip[*wire10.Open](l, nil)
-	if err != nil {
+	if errors.Is(err, io.EOF) { // Warren and RabbitMQ refuse a connection without giving a reason
+		return nil, fmt.Errorf("%w after the login; check the virtual host's name, the user's access to it, and the connection limits", err)
+	} else if err != nil {
 		return nil, err
 	}
 	if open.MaxFrameSize < wire10.MinMaxFrameSize {

@@ -60,7 +60,7 @@ func (c *conn) exchangeHeaders(ctx context.Context, want string) error {
 		return err
 	}
 	if want == wire10.HeaderSASL {
-		return refusal{errors.New("AMQP 1.0 requires SASL; enable it in the client, with the mechanism ANONYMOUS if it has no credentials")}
+		return refusal{errors.New("AMQP 1.0 requires SASL; enable it in the client, and give the client a user name and a password")}
 	}
 	return refusal{fmt.Errorf("unexpected protocol header % x after SASL", got)}
 }

@@ -125,6 +125,8 @@ func (p *publisher) prepare(ctx context.Context, d *incoming, scratch *publishSc
 	m := &pub.Message
 	if err := in.Read(d.payload, m); errors.Is(err, format10.ErrInvalidField) {
 		return linkErrorf(wire10.InvalidField, "%v", err)
+	} else if e, ok := errors.AsType[*wire10.Error](err); ok {
+		return linkErrorf(wire10.DecodeError, "%s", e.Description)
 	} else if err != nil {
 		return linkErrorf(wire10.DecodeError, "%v", err)
 	}
@@ -162,7 +164,7 @@ func (p *publisher) parseTo(ctx context.Context, m *queue.Message, to []byte) er
 	text := string(to)
 	parsed, ok := parseAddressV2(text)
 	if !ok {
-		return linkErrorf(wire10.PreconditionFailed, "bad 'to' address string: %s", text)
+		return linkErrorf(wire10.PreconditionFailed, "bad 'to' address string: %.255s; use /queues/NAME, /exchanges/NAME or /exchanges/NAME/KEY", text)
 	}
 	p.lastTo, p.lastParsed = text, parsed
 	return nil

@@ -45,7 +45,7 @@ func (p *sourcePlan) applyFilters() error {
 		f, value := findFilter(entry)
 		switch {
 		case f == nil:
-			return linkErrorf(wire10.NotImplemented, "filter '%.64v' is of an unsupported type", entry.Key)
+			return linkErrorf(wire10.NotImplemented, "filter '%.64v' is of an unsupported type; check its descriptor, or its name if it has no descriptor", entry.Key)
 		case slices.Contains(seen, f):
 			return linkErrorf(wire10.InvalidField, "the source has more than one filter of type '%s'", f.name)
 		}
