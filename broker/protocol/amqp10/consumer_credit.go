@@ -47,10 +47,12 @@ func (k *consumer) flow(_ context.Context, f *wire10.Flow) error {
 	}
 	k.flowed, k.drainWanted, k.superseded = true, f.Drain, k.draining
 	k.echoWanted = k.echoWanted || f.Echo
-	switch {
-	case k.replies == nil:
+	if k.replies == nil {
 		k.advanceLocked()
-	case f.Drain || f.Echo: // direct reply-to has no buffer, so no message is available
+		return nil
+	}
+	k.flushEarlyRepliesLocked()
+	if f.Drain || f.Echo { // direct reply-to has no buffer, so no message is available
 		k.respondLocked(0, f.Drain)
 	}
 	return nil
@@ -187,9 +189,28 @@ func (k *consumer) respondLocked(available uint64, drain bool) {
 // they would not come again, and no other consumer waits for them.
 func (k *consumer) readsOnly() bool { return k.core.Browse || k.core.Type == stats.Stream }
 
+// Direct reply-to has no buffer. But clients grant their first credit in the background, so a fast reply can overtake
+// it. A few small replies therefore wait for the first flow.
+const (
+	maxEarlyReplies    = 8
+	maxEarlyReplyBytes = 16 << 10
+)
+
+// flushEarlyRepliesLocked sends the replies that came before the first flow, and drops those beyond its credit.
+func (k *consumer) flushEarlyRepliesLocked() {
+	for i := range k.held {
+		if k.l.credit > 0 {
+			k.sendLocked(&k.held[i])
+		} else {
+			k.held[i].Discard()
+		}
+	}
+	k.held = nil
+}
+
 // holdLocked keeps a delivery for which the link has no credit.
 func (k *consumer) holdLocked(d *core.Delivery) {
-	if k.replies != nil { // direct reply-to has no buffer
+	if k.replies != nil && (k.flowed || len(k.held) == maxEarlyReplies || len(d.Message.Body) > maxEarlyReplyBytes) {
 		d.Discard()
 		return
 	}

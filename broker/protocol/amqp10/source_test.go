@@ -179,12 +179,16 @@ func TestDirectRepliesWithoutCreditAreDropped(t *testing.T) {
 			amqp10test.Expect[*wire10.Disposition](responder)
 			synctest.Wait()
 		}
+		respond("early") // before the first flow
+		respond("beyond the first credit")
+		c.Credit(0, 0, 1)
+		c.ExpectBodies("early")
 		respond("dropped")
-		c.Credit(0, 0, 5)
+		c.Credit(0, 1, 5)
 		respond("sent")
 		c.ExpectBodies("sent")
-		c.Drain(0, 1, 4)
-		c.ExpectDrained(5, 0)
+		c.Drain(0, 2, 4)
+		c.ExpectDrained(6, 0)
 		c.Send(0, &wire10.End{})
 		amqp10test.Expect[*wire10.End](c)
 		r.expectQueueCount(0)
@@ -209,7 +213,6 @@ func TestGoClientConsumesAndReplies(t *testing.T) {
 			DynamicAddress: true, SourceCapabilities: []string{"rabbitmq:volatile-queue"}, SourceExpiryPolicy: amqp.ExpiryPolicyLinkDetach,
 			RequestedSenderSettleMode: amqp.SenderSettleModeSettled.Ptr(),
 		}))
-		synctest.Wait() // the client grants credit in the background, and a reply that comes first is dropped
 		relay := must(session.NewSender(ctx, "", nil))
 		request := amqp.NewMessage([]byte("request"))
 		request.Properties = &amqp.MessageProperties{To: new("/queues/q"), ReplyTo: new(replies.Address())}
