@@ -152,7 +152,7 @@ func (c *conn) stopSessions(ctx context.Context, why ending) {
 	}
 }
 
-// onClose registers a function that the reader calls when the connection has ended, before the client is told.
+// onClose registers a function that the reader calls when the connection has ended, before the client is notified.
 func (c *conn) onClose(f func()) { c.closers = append(c.closers, f) }
 
 func (c *conn) runClosers() {

@@ -19,7 +19,7 @@ const (
 	connectionScope
 )
 
-// failure is an error as the client is told about it.
+// failure is an error as it is reported to the client.
 type failure struct {
 	scope     scope
 	reason    *wire10.Error

@@ -38,7 +38,7 @@ type link struct {
 //	start(context.Context)         // called after the server's attach is queued
 //	recheck(context.Context) error // called after permissions have changed
 type endpoint interface {
-	// close is called once, before the client is told. It may wait until ctx ends.
+	// close is called once, before the client is notified. It may wait until ctx ends.
 	close(ctx context.Context, why ending)
 }
 

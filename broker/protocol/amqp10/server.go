@@ -30,7 +30,7 @@ func New(b *core.Broker, cfg Config) (*Server, error) {
 }
 
 // Serve serves one client until its connection ends. received holds the bytes that were already read from nc to
-// detect the protocol, and Serve takes ownership of them. When ctx ends, the client is told that the broker stops.
+// detect the protocol, and Serve takes ownership of them. When ctx ends, the client is notified of the shutdown.
 func (s *Server) Serve(ctx context.Context, nc *listener.Conn, received []byte) {
 	newConn(s, nc, received).serve(ctx)
 }
