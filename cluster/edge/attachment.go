@@ -197,9 +197,8 @@ func (a *attachment) resumption() []leader.Request {
 				s.newSettle(leader.Answer(kind))
 			}
 		}
-		s.clearPendingCredit() // credit is in the request, and so is Cancelled
-		s.cancel = false
-		consumer := s.withCredit()
+		s.cancel = false // Resume says so
+		consumer := s.takeCredit()
 		switch {
 		case s.state == subscribing:
 			after = append(after, s.startRequest())

@@ -47,7 +47,7 @@ func TestAFilteredReaderResumesBehindWhatItHasSkipped(t *testing.T) {
 		synctest.Wait()
 		h.s.a.mu.Lock()
 		defer h.s.a.mu.Unlock()
-		if resumed := h.s.withCredit(); resumed.Start.Seq < skipped/2 || resumed.Start.Seq > skipped+1 || resumed.Messages != 1 || resumed.Filter != c.Filter {
+		if resumed := h.s.takeCredit(); resumed.Start.Seq < skipped/2 || resumed.Start.Seq > skipped+1 || resumed.Messages != 1 || resumed.Filter != c.Filter {
 			t.Errorf("it would resume as %+v", resumed)
 		}
 	})

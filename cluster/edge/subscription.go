@@ -354,14 +354,16 @@ func (s *subscription) startRequest() leader.Request {
 	if s.state == getting {
 		return leader.Get{Sub: s.id, Queue: s.queue, NoAck: s.consumer.NoAck}
 	}
-	s.clearPendingCredit()
-	return leader.Subscribe{Sub: s.id, Queue: s.queue, Consumer: s.withCredit()}
+	return leader.Subscribe{Sub: s.id, Queue: s.queue, Consumer: s.takeCredit()}
 }
 
-func (s *subscription) withCredit() leader.Consumer {
+// takeCredit returns the consumer with its current credit, for a request that replaces the unsent credit. A negative
+// message credit would mean unlimited there, so it stays for the next Credit request. The caller holds a.mu.
+func (s *subscription) takeCredit() leader.Consumer {
+	s.clearPendingCredit()
 	c := s.consumer
 	if c.Messages >= 0 {
-		c.Messages = s.messages
+		c.Messages, s.credit.Messages = max(s.messages, 0), min(s.messages, 0)
 	}
 	c.Bytes = s.bytes
 	if s.next > 0 {
