@@ -77,3 +77,17 @@ func TestModifyMergesAnnotationsWithinTheLimit(t *testing.T) {
 		}
 	})
 }
+
+func TestModifyDoesNotOvertakeEarlierRequeues(t *testing.T) {
+	withQueue(t, nil, func(f *fixture) {
+		f.put("a", "b")
+		k := f.consume(core.ConsumeOptions{})
+		k.Start()
+		ds := f.expect("a", "b")
+		k.Settle(ds[0].Tag, leader.Fail)
+		if err := k.Modify(ds[1].Tag, leader.Requeue, nil, 0); err != nil {
+			f.Fatal(err)
+		}
+		f.expect("a", "b")
+	})
+}

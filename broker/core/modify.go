@@ -36,6 +36,7 @@ func (k *Consumer) Modify(tag uint64, outcome leader.Answer, annotations queue.A
 			return errorf(PreconditionFailed, "message annotations of %d bytes are larger than the maximum of %d", size, queue.MaxAnnotationBytes)
 		}
 	}
+	k.flush() // an earlier requeue must not be overtaken
 	k.mu.Lock()
 	e, ok := k.unacked.Take(tag)
 	k.mu.Unlock()

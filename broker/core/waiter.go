@@ -29,14 +29,14 @@ type Capacity interface {
 type Waiter struct {
 	s     *Session
 	wake  func()
-	quota quota.Publisher
+	quota quota.Publisher // never has a place in line; see checkQuotas
 
 	// The waits for the current message. A finished one is not repeated, so that the message cannot starve.
-	lease, capacity *wait
-	latest          *wait
-	alarm           bool      // latest is for a resource alarm
-	leaseTimedOut   time.Time // see backlogTime
-	failed          error     // why the message that was routed last must fail
+	lease, capacity, admission *wait
+	latest                     *wait
+	alarm                      bool      // latest is for a resource alarm
+	leaseTimedOut              time.Time // see backlogTime
+	failed                     error     // why the message that was routed last must fail
 }
 
 // wait is one goroutine that waits for a Waiter.
@@ -81,8 +81,7 @@ func (w *Waiter) reset() {
 	if w.latest != nil {
 		w.latest.cancel()
 	}
-	w.lease, w.capacity, w.latest, w.alarm = nil, nil, nil, false
-	w.quota.Cancel()
+	w.lease, w.capacity, w.admission, w.latest, w.alarm = nil, nil, nil, nil, false
 }
 
 // route is Route for a Publication with a Waiter.
@@ -127,7 +126,6 @@ func (w *Waiter) awaitLease(received time.Time, reliable bool) error {
 	case reliable && now.Sub(w.leaseTimedOut) < backlogTime:
 		return unavailable(context.DeadlineExceeded)
 	}
-	w.quota.Cancel() // a place in line would delay other publishers
 	w.lease = w.start(func(ctx context.Context) error {
 		c.flow.metadata.Mark(&now)
 		defer c.flow.metadata.End()
@@ -151,7 +149,6 @@ func (w *Waiter) admit(p *Publication) error {
 		to = slices.Concat(to, p.Route.Delayed)
 	}
 	if !w.checkAlarms(to) || !w.checkCapacity(to, p) {
-		w.quota.Cancel()
 		return ErrWouldWait
 	}
 	if w.failed != nil || !w.quota.Limited() || w.s.c.quotas.checking {
@@ -218,34 +215,49 @@ func (w *Waiter) checkCapacity(to []queue.ID, p *Publication) bool {
 	return false
 }
 
+// checkQuotas leaves a place in line to the goroutine. Otherwise a connection that is too busy to route the message
+// again would delay all publishers behind it, and wait forever if it is one of them.
 func (w *Waiter) checkQuotas(queues int, p *Publication) bool {
-	turn := w.quota.Admit(len(p.Message.Body), queues)
-	if turn.Cause != nil {
-		w.awaitQuota(turn)
+	if w.admission != nil {
+		return true
 	}
-	return turn.Cause == nil
-}
-
-func (w *Waiter) awaitQuota(turn quota.Wait) {
-	c := w.s.c
-	w.start(func(ctx context.Context) error {
-		f, began := &c.flow.quota, time.Now()
-		if f.last.Store(turn.Cause); !turn.Cause.Full {
-			f.throttled.Begin(&began)
-			defer f.throttled.End()
-		} else if f.full.CompareAndSwap(nil, turn.Cause) {
-			defer f.full.Store(nil)
-			c.b.quotaBlocks.Log(c.Logger(), "publisher blocked", "user", c.Info.User, "reason", turn.Cause.Reason)
-		}
-		var retry <-chan time.Time
-		if turn.Retry > 0 {
-			retry = time.After(turn.Retry)
-		}
-		select {
-		case <-turn.Ready:
-		case <-retry:
-		case <-ctx.Done():
+	c, size := w.s.c, len(p.Message.Body)
+	first := w.quota.Admit(size, queues)
+	if first.Cause == nil {
+		return true
+	}
+	inLine := w.quota
+	w.quota = c.cfg.Quotas.Publisher(c.Info.VHost, c.Info.User)
+	w.admission = w.start(func(ctx context.Context) error {
+		defer inLine.Cancel()
+		for turn := first; turn.Cause != nil; turn = inLine.Admit(size, queues) {
+			if err := c.awaitTurn(ctx, turn); err != nil {
+				return err
+			}
 		}
 		return nil
 	})
+	return false
+}
+
+// awaitTurn waits until a Waiter should ask for its quotas again. Any goroutine may call it.
+func (c *Client) awaitTurn(ctx context.Context, turn quota.Wait) error {
+	f, began := &c.flow.quota, time.Now()
+	if f.last.Store(turn.Cause); !turn.Cause.Full {
+		f.throttled.Begin(&began)
+		defer f.throttled.End()
+	} else if f.full.CompareAndSwap(nil, turn.Cause) {
+		defer f.full.Store(nil)
+		c.b.quotaBlocks.Log(c.Logger(), "publisher blocked", "user", c.Info.User, "reason", turn.Cause.Reason)
+	}
+	var retry <-chan time.Time
+	if turn.Retry > 0 {
+		retry = time.After(turn.Retry)
+	}
+	select {
+	case <-turn.Ready:
+	case <-retry:
+	case <-ctx.Done():
+	}
+	return ctx.Err()
 }

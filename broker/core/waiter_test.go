@@ -135,3 +135,28 @@ func TestAWaiterTimesOutWithoutTheLease(t *testing.T) {
 		f.session.Close()
 	})
 }
+
+// The connection of a waiting link may be busy, for example with a transaction that waits for the same quota.
+func TestAWaiterLeavesTheLineOfARateQuotaWithoutItsConnection(t *testing.T) {
+	withQueue(t, func(cfg *core.Config) {
+		cfg.Quotas = quota.NewLimiter()
+		cfg.Quotas.Set(quota.Tenant{User: true, Name: "guest"}, map[string]int64{topology.MaxPublishRate: 1})
+	}, func(f *fixture) {
+		l := f.link()
+		l.route(nil)
+		l.route(core.ErrWouldWait)
+		began := time.Now()
+		ctx, cancel := context.WithTimeout(f.ctx, time.Minute)
+		defer cancel()
+		if err := f.session.Route(ctx, &core.Publication{Message: queue.Message{RoutingKey: "q"}}); err != nil {
+			f.Fatalf("a publish behind the link: %v", err)
+		}
+		if waited := time.Since(began); waited < 1500*time.Millisecond {
+			f.Errorf("two messages were admitted in %v", waited)
+		}
+		<-l.woken
+		l.route(nil) // it has paid already
+		l.route(core.ErrWouldWait)
+		l.waiter.Close()
+	})
+}
