@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
 )
@@ -13,6 +15,25 @@ func parts10(annotations, application wire10.Map, id any) (parts [5][]byte) {
 	parts[1] = wire10.AppendValue(wire10.AppendDescriptor(nil, wire10.CodeProperties), wire10.List{id})
 	parts[2] = wire10.AppendValue(wire10.AppendDescriptor(nil, wire10.CodeApplicationProperties), application)
 	return parts
+}
+
+// identify10 returns a value of ExtensionAMQP10 that has the ID in one of its three possible places.
+func (s *script) identify10(sent sentID) []byte {
+	var annotations, application wire10.Map
+	var id any
+	switch rapid.IntRange(0, 2).Draw(s.t, "place of the ID") {
+	case 0:
+		id = sent.id
+	case 1:
+		annotations = wire10.Map{{Key: wire10.Symbol(DeduplicationHeader), Value: sent.id}}
+	case 2:
+		application = wire10.Map{{Key: DeduplicationHeader, Value: []byte(sent.id)}}
+	}
+	if sent.longer {
+		application = append(application, wire10.Map{{Key: ttlHeader, Value: int64(99999999999)}}...)
+	}
+	p := parts10(annotations, application, id)
+	return slices.Concat([]byte{1, byte(len(p[0])), byte(len(p[1])), byte(len(p[2])), 0}, p[0], p[1], p[2])
 }
 
 func TestDeduplicationIDsAreEqualAcrossProtocols(t *testing.T) {

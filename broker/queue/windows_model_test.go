@@ -52,6 +52,9 @@ func (s *script) identify(m *Message, identified bool) (sent sentID) {
 		sent.exchange = rapid.Uint64Range(1, 2).Draw(s.t, "exchange")
 		m.DuplicateCheck = NewDuplicateCheck(ExchangeWindow{sent.exchange, modelWindow, []ID{1, 3}})
 	}
+	if s.model.level >= level.Third && rapid.Bool().Draw(s.t, "AMQP 1.0") {
+		m.Properties, m.Extensions = nil, m.Extensions.Append(ExtensionAMQP10, s.identify10(sent))
+	}
 	return sent
 }
 
