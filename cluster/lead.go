@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -30,6 +31,8 @@ type Leading struct {
 	Filters      *stats.Filters
 	Releases     *stats.Releases
 	Logger       *slog.Logger
+
+	DroppedAnnotations *atomic.Uint64 // as in leader.Config
 
 	inFlight leader.Underway
 }
@@ -74,6 +77,8 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 		Filters:      l.Filters,
 		Releases:     l.Releases,
 		Logger:       l.Logger.With("group", group),
+
+		DroppedAnnotations: l.DroppedAnnotations,
 	}
 	if group == TransientGroup {
 		cfg.Term, cfg.DeadLetter = 0, l.move // transient queues never change leader

@@ -7,7 +7,7 @@ import "slices"
 // It needs level 3.
 type Drain struct {
 	Sub        uint64
-	KeepCredit bool // only count the ready messages
+	KeepCredit bool // only count the ready messages, and do not wait for byte credit
 }
 
 // Drained is the response to Drain. It follows all deliveries that were made before it.
@@ -28,9 +28,20 @@ type pendingDrain struct {
 }
 
 func (e *Engine) requestDrain(at *attachment, r Drain) {
-	if s := at.subs[r.Sub]; s != nil && s.active {
-		s.q.drains = append(s.q.drains, pendingDrain{s: s, keepCredit: r.KeepCredit})
-		e.schedule(s.q)
+	s := at.subs[r.Sub]
+	if s == nil {
+		return
+	}
+	begin := func() {
+		if s.active {
+			s.q.drains = append(s.q.drains, pendingDrain{s: s, keepCredit: r.KeepCredit})
+			e.schedule(s.q)
+		}
+	}
+	if s.q.groups != nil && s.q.leaving > 0 { // a settlement frees its key only when it is committed
+		e.control.then = append(e.control.then, begin)
+	} else {
+		begin()
 	}
 }
 
@@ -57,7 +68,7 @@ func (e *Engine) finishDrain(q *queueRuntime, d *pendingDrain) bool {
 	if !s.active || !s.at.attached {
 		return true
 	}
-	if !s.exhausted() {
+	if !s.exhausted() && (!d.keepCredit || s.bytes > 0) { // a slow consumer would delay a count for its whole backlog
 		return false
 	}
 	if !d.keepCredit && s.messages > 0 {

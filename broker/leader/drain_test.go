@@ -96,3 +96,57 @@ func TestDrainOfAConsumerThatGetsNothingNow(t *testing.T) {
 		})
 	}
 }
+
+// A consumer that is slower than its queue never has byte credit at the end of a pass.
+func TestCountingDoesNotWaitForByteCredit(t *testing.T) {
+	for stream, c := range map[bool]leader.Consumer{false: consumer(5), true: reader(5, from(leader.FromFirst))} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, leader.Config{})
+			r.configure(queue.Settings{Stream: stream})
+			r.publish("a", "b")
+			at, o := r.attach("a")
+			c.Bytes = 1
+			request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: c})
+			want(t, "within the byte credit", messagesOnly(o.take()), "1:a")
+			request(t, at, leader.Drain{Sub: 1, KeepCredit: true})
+			want(t, "the count", o.take(), "1:drained 0, 1 ready")
+		})
+	}
+}
+
+func TestDrainWithMessageGroups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := new(slowLog)
+		g := newGroupRig(t, log, queue.Settings{})
+		g.consume(1, 1)
+		g.consume(2, 0)
+		g.publishKeyed("a1 a2 b1")
+		g.do(leader.Credit{Sub: 2, Messages: 5}, leader.Drain{Sub: 2})
+		g.expect("a key of another consumer is not waited for", "1:a1 2:b1 2:drained 4, 1 ready")
+
+		log.hold(true)
+		g.answer(2, leader.Requeue, 3)
+		g.do(leader.Credit{Sub: 2, Messages: 5}, leader.Drain{Sub: 2})
+		g.expect("before the requeue is committed", "")
+		log.hold(false)
+		g.expect("after the requeue", "2:b1* 2:drained 4, 1 ready")
+
+		log.hold(true)
+		g.answer(1, leader.Ack, 1)
+		g.do(leader.Credit{Sub: 2, Messages: 5}, leader.Drain{Sub: 2})
+		log.hold(false)
+		g.expect("after the acknowledgement that frees a key", "2:a2 2:drained 4, 0 ready")
+	})
+}
+
+func TestDrainWaitsForTheScanBehindABusyKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroupRig(t, nil, queue.Settings{})
+		g.consume(1, 1)
+		g.consume(2, 0)
+		g.publishKeys(append(slices.Repeat([]string{"a"}, 10_000), "b")...)
+		g.expect("the first of its key", "1:a")
+		g.do(leader.Credit{Sub: 2, Messages: 5}, leader.Drain{Sub: 2})
+		g.expect("the last message", "2:b 2:drained 4, 9999 ready")
+	})
+}

@@ -63,6 +63,8 @@ type Config struct {
 	Filters *stats.Filters
 	// Releases counts the scheduled messages that became due. It may be nil.
 	Releases *stats.Releases
+	// DroppedAnnotations counts the modifications whose annotations exceeded a limit. It may be nil.
+	DroppedAnnotations *atomic.Uint64
 	// Grace bounds how long a live edge that cannot be reached is waited for
 	// before what it holds is delivered again. Default 5 s.
 	Grace  time.Duration

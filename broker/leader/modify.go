@@ -26,7 +26,7 @@ func (e *Engine) modify(q *queueRuntime, seq uint64, a Answer, m *Modification) 
 	// The second limit bounds the size of the log entry.
 	if n := len(c.Annotations); n > queue.MaxAnnotationBytes || e.control.annotationBytes+n > 4*queue.MaxQueueAnnotationBytes {
 		c.Annotations = nil
-		e.warnAnnotationsDropped(q)
+		e.reportDroppedAnnotations(q)
 	}
 	e.control.annotationBytes += len(c.Annotations)
 	e.control.modifies = append(e.control.modifies, c)
@@ -41,7 +41,7 @@ func (e *Engine) modified(modifies []queue.Modify, answers []queue.Answer) {
 			continue
 		}
 		if answers[i].Count == 0 && len(c.Annotations) > 0 {
-			e.warnAnnotationsDropped(q)
+			e.reportDroppedAnnotations(q)
 		}
 		if c.NotBefore == 0 {
 			continue
@@ -58,7 +58,11 @@ func (e *Engine) modified(modifies []queue.Modify, answers []queue.Answer) {
 // annotationWarnInterval is the minimum time between an engine's warnings about dropped annotations.
 const annotationWarnInterval = time.Minute
 
-func (e *Engine) warnAnnotationsDropped(q *queueRuntime) {
+// reportDroppedAnnotations tells the operator, because a consumer gets no response to an outcome that it has settled.
+func (e *Engine) reportDroppedAnnotations(q *queueRuntime) {
+	if e.cfg.DroppedAnnotations != nil {
+		e.cfg.DroppedAnnotations.Add(1)
+	}
 	if now := time.Now(); now.Sub(e.annotationsWarned) > annotationWarnInterval {
 		e.annotationsWarned = now
 		e.logger.Warn("annotation limit reached; messages are requeued or dead-lettered without their new annotations",

@@ -1,6 +1,8 @@
 package leader_test
 
 import (
+	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,6 +32,23 @@ func TestAnnotationsReachTheDeadLetter(t *testing.T) {
 		request(t, at, modify(2, leader.Reject, 1, leader.Modification{Annotations: []byte("second")}))
 		if d := <-letters; d.Reason != queue.Rejected || string(d.Message.Extensions.Annotations()) != "second" {
 			t.Errorf("dead letter %+v", d)
+		}
+	})
+}
+
+func TestAnnotationsBeyondTheQueuesLimitAreCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const fit = queue.MaxQueueAnnotationBytes / queue.MaxAnnotationBytes
+		var dropped atomic.Uint64
+		r := newRig(t, leader.Config{DroppedAnnotations: &dropped})
+		r.publish(slices.Repeat([]string{"m"}, fit+2)...)
+		at, o := r.attach("a")
+		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(fit + 2)})
+		o.take()
+		m := &leader.Modification{Annotations: make([]byte, queue.MaxAnnotationBytes)}
+		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Requeue, Spans: seqs(1, fit+2), Modification: m})
+		if synctest.Wait(); dropped.Load() != 2 || r.counts().Ready != fit+2 {
+			t.Errorf("%d annotations were dropped, and the queue has %+v", dropped.Load(), r.counts())
 		}
 	})
 }

@@ -193,6 +193,7 @@ func (e *Engine) purge(id queue.ID, done func(reply)) {
 	}
 	e.control.submit(purge, func(a queue.Answer) {
 		q.settled += a.Count
+		e.dropSettledRetries(q)
 		if q.groups != nil {
 			q.groups.purged()
 			e.schedule(q)

@@ -98,6 +98,18 @@ func (e *Engine) retry(q *queueRuntime) {
 	}
 }
 
+// dropSettledRetries follows a purge, which also removes the messages whose delay began while it was in flight.
+func (e *Engine) dropSettledRetries(q *queueRuntime) {
+	r := &q.retries
+	r.due.keep(func(next retry) bool {
+		live := len(e.live(q, []queue.Range{{First: next.seq, Last: next.seq}})) > 0
+		if !live {
+			delete(r.until, next.seq)
+		}
+		return live
+	})
+}
+
 // scheduleRetries schedules q for the time when its next delayed retry is due.
 func (e *Engine) scheduleRetries(q *queueRuntime) {
 	if due := q.retries.due; len(due) > 0 {

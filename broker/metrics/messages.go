@@ -47,6 +47,7 @@ func (f *Families) messages(s *stats.Node) {
 	s.EachProtocol(f.protocol)
 	f.deadLetters(s)
 	f.releases(&s.Releases)
+	f.Counter("warren_modified_annotations_dropped_total", "AMQP 1.0 modified outcomes whose annotations were dropped because their queue had reached its limit.", s.DroppedAnnotations.Load())
 	f.filtered("queue", &s.Filters.Queues)
 	f.filtered("stream", &s.Filters.Streams)
 }

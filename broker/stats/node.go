@@ -39,6 +39,8 @@ type Node struct {
 	VHosts    VHosts
 	Filters   Filters
 	Releases  Releases
+
+	DroppedAnnotations atomic.Uint64 // modified outcomes whose annotations a queue had no space for
 }
 
 // AddChurn counts n of c.

@@ -112,3 +112,57 @@ func TestAwaitCapacity(t *testing.T) {
 		}
 	})
 }
+
+// Credit is negative when it was lowered while deliveries were in flight. In Resume, that would mean unlimited.
+func TestNegativeCreditSurvivesResume(t *testing.T) {
+	for _, interrupt := range []func(*consumerRig){(*consumerRig).change, func(r *consumerRig) { r.breakLink() }} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newConsumerRig(t)
+			sub, h := r.subscribe(2)
+			r.publish("1", "2", "3", "4")
+			wantBodies(t, "within the credit", h.take(), "1", "2")
+			sub.Credit(-2, 0)
+			interrupt(r)
+			time.Sleep(time.Second)
+			wantBodies(t, "with negative credit", h.take())
+			sub.Credit(3, 0)
+			if got := h.take(); len(got) != 1 {
+				t.Errorf("%d deliveries for a credit of 1", len(got))
+			}
+		})
+	}
+}
+
+func TestAPurgeEndsADelayThatWasInFlight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newConsumerRig(t)
+		sub, h := r.subscribe(1)
+		r.publish("purged")
+		wantBodies(t, "at first", h.take(), "purged")
+		r.stop()
+		log := &stepLog{Log: r.log}
+		r.leadOver(log)
+		commit := func() {
+			for time.Sleep(time.Second); log.answer() || log.apply(); {
+				time.Sleep(time.Second)
+			}
+		}
+		commit()
+		sub.Modify(leader.Requeue, 1, leader.Modification{NotBefore: time.Now().Add(time.Hour).UnixMilli()})
+		synctest.Wait()
+		go func() {
+			engine, _, _ := r.l.Engine(1)
+			if n, err := engine.Purge(t.Context(), rigQueue); n != 1 || err != nil {
+				t.Errorf("purged %d messages: %v", n, err)
+			}
+		}()
+		commit()
+		r.publish("ready")
+		commit()
+		counted := make(chan leader.Drained)
+		sub.Drain(true, func(ev leader.Drained) { counted <- ev })
+		if ev := <-counted; ev.Ready != 1 {
+			t.Errorf("%d messages are ready, want 1", ev.Ready)
+		}
+	})
+}

@@ -227,6 +227,7 @@ func (n *Node) assembleQueues() (err error) {
 		Self: n.self, Meta: n.meta, Edge: n.edge, Engines: n.engines, Liveness: n.liveness,
 		Unused: n.definitions.Unused, Expired: n.definitions.Expired, DeadLetter: n.countDeadLetters(n.deadLetters.DeadLetter),
 		CountReturns: n.cfg.CountReturns, VHosts: &n.stats.VHosts, Filters: &n.stats.Filters, Releases: &n.stats.Releases, Logger: ofQueues,
+		DroppedAnnotations: &n.stats.DroppedAnnotations,
 	}
 	if err := n.assembleTransient(); err != nil {
 		return err
