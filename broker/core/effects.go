@@ -47,16 +47,27 @@ func (p *publishes) notify() {
 	}
 }
 
+// watch returns a channel that is closed when every publish has an outcome. One goroutine at a time may call it. An
+// earlier channel that is still open then also waits for the publishes that were made since.
+func (p *publishes) watch() <-chan struct{} {
+	w := &publishWaiter{until: p.sent}
+	if earlier := p.waiter.Swap(nil); earlier != nil {
+		w.reached = earlier.reached
+	} else {
+		w.reached = make(chan struct{})
+	}
+	p.waiter.Store(w)
+	p.notify()
+	return w.reached
+}
+
 // await waits until every publish has an outcome. One goroutine at a time may call it.
 func (p *publishes) await(ctx context.Context) error {
 	if !p.pending() {
 		return nil
 	}
-	w := &publishWaiter{p.sent, make(chan struct{})}
-	p.waiter.Store(w)
-	p.notify()
 	select {
-	case <-w.reached:
+	case <-p.watch():
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

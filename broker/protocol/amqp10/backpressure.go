@@ -31,12 +31,14 @@ func (p *publisher) hold(d *incoming) {
 	if p.held = append(p.held, kept); len(p.held) == 1 {
 		p.link.setPaused(true)
 	}
+	p.link.s.countHeld(d.state, 1)
 	p.link.s.c.addHeld(int64(len(kept.payload) + heldOverhead))
 }
 
 // dropFirst forgets the oldest held delivery.
 func (p *publisher) dropFirst() {
 	p.link.s.c.addHeld(-int64(len(p.held[0].payload) + heldOverhead))
+	p.link.s.countHeld(p.held[0].state, -1)
 	p.held[0] = incoming{}
 	if p.held = p.held[1:]; len(p.held) == 0 {
 		p.held = nil

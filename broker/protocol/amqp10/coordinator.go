@@ -28,6 +28,7 @@ func openCoordinator(_ context.Context, l *link) (receiver, error) {
 
 // close rolls back the link's open transactions.
 func (co coordinator) close(context.Context, ending) {
+	co.l.s.dropRequests(co)
 	for _, tx := range co.l.s.transactions {
 		if tx.coordinator == co {
 			tx.rollback()
@@ -50,20 +51,40 @@ func (co coordinator) receive(ctx context.Context, d *incoming) error {
 	if err != nil {
 		return err
 	}
-	var outcome wire10.DeliveryState = wire10.Accepted{}
+	r := coordinatorRequest{coordinator: co, deliveryID: d.id}
 	switch request := request.(type) {
 	case *wire10.Declare:
-		outcome, err = co.declare(request)
+		if request.GlobalID != nil {
+			r.respond(ctx, nil, wire10.Errorf(wire10.NotImplemented, "distributed transactions are not supported"))
+			return nil
+		}
 	case *wire10.Discharge:
-		err = co.discharge(ctx, request)
+		if r.commit, err = co.discharge(request); r.commit == nil {
+			r.respond(ctx, wire10.Accepted{}, err)
+			return nil
+		}
 	}
-	if refusal, ok := errors.AsType[*wire10.Error](err); ok && co.mayReject() {
-		outcome = wire10.Rejected{Error: co.l.s.c.fit(refusal)}
-	} else if err != nil {
-		return err
-	}
-	co.l.finish(d.id, false, outcome)
+	co.l.s.enqueueRequest(ctx, r)
 	return nil
+}
+
+// coordinatorRequest is a declare or a discharge.
+type coordinatorRequest struct {
+	coordinator
+	deliveryID uint32
+	commit     *transaction // nil unless it is a commit
+}
+
+// respond sends the outcome, or reports err. A *wire10.Error means that the request certainly had no effect other than
+// a rollback. Any other error detaches the link.
+func (r coordinatorRequest) respond(ctx context.Context, outcome wire10.DeliveryState, err error) {
+	if refusal, ok := errors.AsType[*wire10.Error](err); ok && r.mayReject() {
+		outcome = wire10.Rejected{Error: r.l.s.c.fit(refusal)}
+	} else if err != nil {
+		r.l.fail(context.WithoutCancel(ctx), err) // ctx may be that of another link's detach
+		return
+	}
+	r.l.finish(r.deliveryID, false, outcome)
 }
 
 // mayReject reports whether the client understands the rejected outcome. If not, an error detaches the link.
@@ -72,12 +93,8 @@ func (co coordinator) mayReject() bool {
 	return source == nil || len(source.Outcomes) == 0 || slices.Contains(source.Outcomes, wire10.OutcomeRejected)
 }
 
-// declare and discharge return a *wire10.Error if the request certainly had no effect other than a rollback.
-func (co coordinator) declare(request *wire10.Declare) (wire10.DeliveryState, error) {
+func (co coordinator) declare() (wire10.DeliveryState, error) {
 	s := co.l.s
-	if request.GlobalID != nil {
-		return nil, wire10.Errorf(wire10.NotImplemented, "distributed transactions are not supported")
-	}
 	if len(s.transactions) >= maxTransactions {
 		return nil, wire10.Errorf(wire10.ResourceLimitExceeded, "the session has %d open transactions, which is the limit", maxTransactions)
 	}
@@ -89,16 +106,18 @@ func (co coordinator) declare(request *wire10.Declare) (wire10.DeliveryState, er
 	return wire10.Declared{TxnID: []byte(tx.id)}, nil
 }
 
-func (co coordinator) discharge(ctx context.Context, request *wire10.Discharge) error {
+// discharge rolls a transaction back, or returns it for the commit.
+func (co coordinator) discharge(request *wire10.Discharge) (*transaction, error) {
 	tx, err := co.l.s.transactions.find(request.TxnID)
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case tx.coordinator != co:
-		return wire10.Errorf(wire10.TransactionUnknownID, "the transaction was declared on another link")
+		return nil, wire10.Errorf(wire10.TransactionUnknownID, "the transaction was declared on another link")
 	case request.Fail:
 		tx.rollback()
-		return nil
+		return nil, nil
 	}
-	return tx.commit(ctx)
+	tx.discharged = true
+	return tx, nil
 }

@@ -253,6 +253,9 @@ func (l *link) sendDetach(d *wire10.Detach) {
 
 // stop drops the link's unfinished transfers in both directions, and closes its endpoint. Further calls do nothing.
 func (l *link) stop(ctx context.Context, why ending) {
+	if !l.detached && l.endpoint() != nil {
+		l.s.awaitCommits(ctx)
+	}
 	if l.detached {
 		return
 	}

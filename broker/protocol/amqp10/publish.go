@@ -85,8 +85,10 @@ func (p *publisher) receive(ctx context.Context, d *incoming) error {
 	if p.waiter == nil {
 		p.waiter, p.woken = p.link.s.core.NewWaiter(p.wake), make(chan struct{}, 1)
 	}
-	// A message in a transaction is never held, or the discharge could overtake it.
-	if _, transactional := d.state.(wire10.TransactionalState); transactional || len(p.held) == 0 {
+	if err := p.link.s.transactions.check(d.state); err != nil {
+		return err
+	}
+	if len(p.held) == 0 {
 		if err := p.attempt(ctx, d); !errors.Is(err, core.ErrWouldWait) {
 			return err
 		}
@@ -98,6 +100,9 @@ func (p *publisher) receive(ctx context.Context, d *incoming) error {
 // attempt routes and publishes a message, or fails with core.ErrWouldWait.
 func (p *publisher) attempt(ctx context.Context, d *incoming) error {
 	c := p.link.s.c
+	if p.link.s.commits.delays(p, d) {
+		return core.ErrWouldWait
+	}
 	if c.scratch == nil {
 		c.scratch = new(publishScratch)
 	}
@@ -106,14 +111,14 @@ func (p *publisher) attempt(ctx context.Context, d *incoming) error {
 	if err := p.prepare(ctx, d, c.scratch); err != nil {
 		return p.reject(d, err)
 	}
-	if state, ok := d.state.(wire10.TransactionalState); ok {
-		return p.addToTransaction(ctx, d, state, pub)
-	}
 	pub.Waiter = p.waiter
 	if err := p.link.s.core.Route(ctx, pub); errors.Is(err, core.ErrWouldWait) {
 		return err
 	} else if err != nil {
 		return p.routingFailed(d, pub, err)
+	}
+	if state, ok := d.state.(wire10.TransactionalState); ok {
+		return p.addToTransaction(d, state, pub)
 	}
 	return p.publish(ctx, d, pub)
 }
@@ -209,19 +214,6 @@ func (p *publisher) routingFailed(d *incoming, pub *core.Publication, err error)
 		return linkErrorf(wire10.UnauthorizedAccess, "user_id property set to '%s' but authenticated user was '%s'", pub.View.UserID, client.Info.User)
 	}
 	return p.reject(d, err)
-}
-
-func (p *publisher) addToTransaction(ctx context.Context, d *incoming, state wire10.TransactionalState, pub *core.Publication) error {
-	s := p.link.s
-	tx, err := s.transactions.find(state.TxnID)
-	if err != nil {
-		return err
-	}
-	if err := s.core.Route(ctx, pub); err != nil {
-		return p.routingFailed(d, pub, err)
-	}
-	s.c.dropNoLocal(pub)
-	return tx.publish(p.link, d, pub)
 }
 
 // publish sends a routed message to its queues. It is accepted only when all of them have confirmed it.

@@ -32,7 +32,9 @@ type rig struct {
 
 func newRig(t testing.TB) *rig {
 	b := coretest.New(t)
-	return &rig{Broker: b, t: t, coreCfg: b.Config()}
+	cfg := b.Config()
+	cfg.Committer = committer{b: b}
+	return &rig{Broker: b, t: t, coreCfg: cfg}
 }
 
 // run runs a test in virtual time.

@@ -29,6 +29,7 @@ type session struct {
 	stopped      bool                // its links have ended, and frames other than end are discarded
 	released     []core.Subscription // that its end waits for
 	transactions transactions
+	commits      commitQueue
 	settling     settleScratch
 
 	mu    sync.Mutex

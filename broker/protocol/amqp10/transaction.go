@@ -2,7 +2,6 @@ package amqp10
 
 import (
 	"bytes"
-	"context"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -22,7 +21,9 @@ type transaction struct {
 	// missing counts the deliveries that the client has begun to send, and that are not in work. A client need not
 	// wait for their outcomes, so the commit must fail if one was refused or dropped, or is incomplete.
 	missing     int
+	held        int  // how many of the missing deliveries their links hold because of backpressure
 	refused     bool // a frame was refused, or came too late
+	discharged  bool // the client has asked for the commit
 	settlements []txSettlement
 	reserved    uint64 // for settlements
 }
@@ -38,13 +39,21 @@ type txSettlement struct {
 const txSettlementBytes, txTagBytes = 64, 8
 
 func (ts transactions) find(id []byte) (*transaction, error) {
-	if tx := ts[string(id)]; tx != nil {
+	if tx := ts[string(id)]; tx != nil && !tx.discharged {
 		return tx, nil
 	}
 	return nil, wire10.Errorf(wire10.TransactionUnknownID, "the session has no open transaction with this ID")
 }
 
-// of returns the open transaction that a delivery state names, or nil.
+// check fails if a delivery state names a transaction that is not open.
+func (ts transactions) check(state wire10.DeliveryState) (err error) {
+	if state, ok := state.(wire10.TransactionalState); ok {
+		_, err = ts.find(state.TxnID)
+	}
+	return err
+}
+
+// of returns the transaction that a delivery state names, or nil.
 func (ts transactions) of(state wire10.DeliveryState) *transaction {
 	if state, ok := state.(wire10.TransactionalState); ok {
 		return ts[string(state.TxnID)]
@@ -54,7 +63,7 @@ func (ts transactions) of(state wire10.DeliveryState) *transaction {
 
 // expect is called with the state of each delivery's first transfer.
 func (ts transactions) expect(state wire10.DeliveryState) {
-	if tx := ts.of(state); tx != nil {
+	if tx := ts.of(state); tx != nil && !tx.discharged {
 		tx.missing++
 	}
 }
@@ -73,17 +82,22 @@ func sameTransaction(a, b wire10.DeliveryState) bool {
 	return xOK == yOK && bytes.Equal(x.TxnID, y.TxnID)
 }
 
-// publish adds a copy of a routed message, and reports the outcome that the delivery has if the transaction commits.
-func (tx *transaction) publish(l *link, d *incoming, pub *core.Publication) error {
-	if err := tx.work.Add(pub); err != nil {
-		return err
+// addToTransaction adds a copy of a routed message, and reports the outcome that the delivery has if the transaction
+// commits. The message is discarded if the transaction was rolled back while the link held it.
+func (p *publisher) addToTransaction(d *incoming, state wire10.TransactionalState, pub *core.Publication) error {
+	l := p.link
+	l.s.c.dropNoLocal(pub)
+	if tx := l.s.transactions.of(d.state); tx != nil {
+		if err := tx.work.Add(pub); err != nil {
+			return err
+		}
+		tx.missing--
 	}
-	tx.missing--
 	var outcome wire10.DeliveryState = wire10.Accepted{}
 	if pub.Returned() {
 		outcome = wire10.Released{}
 	}
-	l.finish(d.id, d.settled, wire10.TransactionalState{TxnID: []byte(tx.id), Outcome: outcome})
+	l.finish(d.id, d.settled, wire10.TransactionalState{TxnID: state.TxnID, Outcome: outcome})
 	return nil
 }
 
@@ -111,9 +125,8 @@ func (k *consumer) settleInTransaction(tags []uint64, state wire10.Transactional
 	return nil
 }
 
-// commit ends the transaction. It returns a *wire10.Error only if nothing was committed, because a client concludes
-// from a rejected discharge that it can repeat the transaction.
-func (tx *transaction) commit(ctx context.Context) error {
+// prepareCommit adds the settlements to the work. If the transaction cannot commit, it rolls back and fails.
+func (tx *transaction) prepareCommit() error {
 	if reason := tx.obstacle(); reason != "" {
 		tx.rollback()
 		return wire10.Errorf(wire10.TransactionRollback, "transaction aborted, nothing was committed: %s", reason)
@@ -126,13 +139,19 @@ func (tx *transaction) commit(ctx context.Context) error {
 		}
 		tx.work.SettleTags(t.consumer.core, outcomes, false)
 	}
-	err := tx.work.Commit(ctx, core.CommitHooks{Settle: func() {
+	return nil
+}
+
+// finishCommit ends the transaction. It returns a *wire10.Error only if nothing was committed, because a client
+// concludes from a rejected discharge that it can repeat the transaction.
+func (tx *transaction) finishCommit(commit *core.BackgroundCommit) error {
+	err := commit.Finish(func() {
 		for _, t := range tx.settlements {
 			for _, tag := range t.tags {
 				t.consumer.core.Settle(tag, t.answer)
 			}
 		}
-	}})
+	})
 	switch {
 	case err == nil:
 		tx.forget()

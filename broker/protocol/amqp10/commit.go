@@ -1,0 +1,120 @@
+package amqp10
+
+import (
+	"context"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// commitQueue orders a session's commits, which run one at a time while the connection is read. Only the reader uses it.
+//
+// A declare waits for the running commit too. Qpid JMS sends one right behind each commit, and would use its
+// transaction even if the commit then detaches the coordinator. A commit that waits for held messages delays nothing,
+// so that other transactions can acknowledge messages during an alarm.
+type commitQueue struct {
+	waiting []coordinatorRequest // bounded by the coordinators' link credit
+	running *core.BackgroundCommit
+	current coordinatorRequest // of the running commit
+	delayed []*publisher       // hold a message until the running commit ends
+}
+
+// delays reports whether a message must wait, because it would overtake the running commit.
+func (q *commitQueue) delays(p *publisher, d *incoming) bool {
+	if q.running == nil {
+		return false
+	}
+	_, transactional := d.state.(wire10.TransactionalState)
+	if !transactional && !slices.Contains(q.delayed, p) {
+		q.delayed = append(q.delayed, p)
+	}
+	return !transactional
+}
+
+// countHeld is called with 1 when a link begins to hold a delivery, and with -1 when it stops.
+func (s *session) countHeld(state wire10.DeliveryState, change int) {
+	if tx := s.transactions.of(state); tx != nil {
+		if tx.held += change; tx.discharged && !tx.awaitsHeld() {
+			s.c.post(s.serveRequests)
+		}
+	}
+}
+
+// awaitsHeld reports whether the transaction lacks messages, and all of them are held.
+func (tx *transaction) awaitsHeld() bool { return tx.held > 0 && tx.held == tx.missing }
+
+func (s *session) enqueueRequest(ctx context.Context, r coordinatorRequest) {
+	s.commits.waiting = append(s.commits.waiting, r)
+	s.serveRequests(ctx)
+}
+
+// serveRequests handles the waiting requests until a commit is running.
+func (s *session) serveRequests(ctx context.Context) {
+	for q := &s.commits; q.running == nil; {
+		i := slices.IndexFunc(q.waiting, func(r coordinatorRequest) bool { return r.commit == nil || !r.commit.awaitsHeld() })
+		if i < 0 {
+			return
+		}
+		r := q.waiting[i]
+		q.waiting = slices.Delete(q.waiting, i, i+1)
+		if r.commit == nil {
+			outcome, err := r.declare()
+			r.respond(ctx, outcome, err)
+		} else if err := r.commit.prepareCommit(); err != nil {
+			r.respond(ctx, nil, err)
+		} else {
+			q.current, q.running = r, r.commit.work.StartCommit(ctx, func() { s.c.post(s.pollCommit) })
+		}
+	}
+}
+
+// pollCommit responds to the running commit if it has ended.
+func (s *session) pollCommit(ctx context.Context) {
+	if s.commits.running == nil {
+		return
+	}
+	select {
+	case <-s.commits.running.Done():
+		r, err := s.endCommit()
+		r.respond(ctx, wire10.Accepted{}, err)
+		s.serveRequests(ctx)
+	default:
+	}
+}
+
+// endCommit returns the request of the running commit and its result.
+func (s *session) endCommit() (coordinatorRequest, error) {
+	q := &s.commits
+	r, err := q.current, q.current.commit.finishCommit(q.running)
+	for _, p := range q.delayed {
+		p.wake()
+	}
+	q.running, q.current, q.delayed = nil, coordinatorRequest{}, nil
+	return r, err
+}
+
+// awaitCommits waits for the commits that the client has asked for, before one of the session's links ends. Otherwise
+// the end of a consumer would requeue the messages that they acknowledge.
+func (s *session) awaitCommits(ctx context.Context) {
+	for ; s.commits.running != nil; s.pollCommit(ctx) {
+		select {
+		case <-s.commits.running.Done():
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// dropRequests forgets the requests of a coordinator that has ended. Its running commit continues without a response.
+func (s *session) dropRequests(co coordinator) {
+	q := &s.commits
+	q.waiting = slices.DeleteFunc(q.waiting, func(r coordinatorRequest) bool { return r.coordinator == co })
+	if q.current.coordinator != co {
+		return
+	}
+	if _, err := s.endCommit(); err != nil {
+		s.c.client.Logger().Warn("coordinator link ended during a commit", "link", co.l.name, "error", err)
+	}
+	s.c.post(s.serveRequests)
+}

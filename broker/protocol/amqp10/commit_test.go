@@ -1,0 +1,241 @@
+package amqp10_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/core/coretest"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/protocol/amqp10/amqp10test"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// committer commits to an in-memory broker.
+type committer struct {
+	b       *coretest.Broker
+	results chan error // if set, each commit waits for its result
+}
+
+func (c committer) Commit(ctx context.Context, messages []queue.Routed, settlements []core.Settlement) error {
+	if c.results != nil {
+		if err := <-c.results; err != nil {
+			return err
+		}
+	}
+	for _, m := range messages {
+		if err := c.b.Publish(ctx, m.Queues, &m.Message, confirm.Receipt{}); err != nil {
+			return err
+		}
+	}
+	for _, s := range settlements {
+		s.Subscription.Settle(s.Outcome, s.Ranges)
+	}
+	return nil
+}
+
+// delayCommits makes each commit wait for a result from the channel.
+func (r *rig) delayCommits() chan<- error {
+	results := make(chan error)
+	r.coreCfg.Committer = committer{r.Broker, results}
+	r.t.Cleanup(func() { close(results) })
+	return results
+}
+
+// control sends a request on link 0 without waiting for its outcome, and returns its delivery ID.
+func control(j *amqp10test.JMS, request interface{ Append([]byte) []byte }) uint32 {
+	return j.Publish(0, request.Append(wire10.AppendDescriptor(nil, wire10.CodeValue)))
+}
+
+// jmsDuringAlarm returns a client with a coordinator on link 0, a producer for the blocked queue "slow" on link 1,
+// and a consumer of the queue "q" on link 2.
+func (r *rig) jmsDuringAlarm(t *testing.T) (j *amqp10test.JMS, clear func()) {
+	r.declare("slow")
+	alarm := &queueAlarm{r.Queue("/", "slow").ID, make(chan struct{})}
+	r.coreCfg.Alarms = alarm
+	j = r.jms("a")
+	j.Coordinate(0)
+	j.Produce(1, "slow", "queue")
+	wantCondition(t, j.Consume(2, "k", amqp10test.JMSSource("q", "", "queue")), "")
+	return j, func() { close(alarm.cleared) }
+}
+
+func TestAlarmDelaysOnlyTheTransactionThatPublishes(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		j, clear := r.jmsDuringAlarm(t)
+		blocked := j.Declare(0)
+		publishPresettledTo(j, 3, "slow", "first")
+		j.Send(0, inTransaction(j.Transfer(3), blocked), amqp10test.Data("second"))
+		commit := control(j, &wire10.Discharge{TxnID: blocked})
+
+		r.Put("/", "q", "a")
+		j.Take(2, nil, "a")
+		r.Put("/", "q", "b")
+		txn := j.Declare(0)
+		j.Take(2, txn, "b")
+		wantCondition(t, j.Discharge(0, txn, false), "")
+		r.expectQueue(0, 0)
+		j.ExpectNothing()
+
+		clear()
+		expectOutcome[wire10.Accepted](t, j.Client, commit)
+		wantCondition(t, j.Consume(4, "slow", amqp10test.JMSSource("slow", "", "queue")), "")
+		j.Take(4, nil, "first second")
+	})
+}
+
+// publishPresettledTo attaches a link and sends a presettled message on it.
+func publishPresettledTo(j *amqp10test.JMS, handle uint32, queue, text string) {
+	j.AttachSender(handle, "/queues/"+queue)
+	publishPresettled(j.Client, handle, amqp10test.Data(text))
+}
+
+func inTransaction(t *wire10.Transfer, txn []byte) *wire10.Transfer {
+	t.Settled, t.State = true, wire10.TransactionalState{TxnID: txn}
+	return t
+}
+
+func TestRollbackDiscardsHeldMessages(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		j, clear := r.jmsDuringAlarm(t)
+		txn := j.Declare(0)
+		j.Start(1, txn, amqp10test.Data("dropped"))
+		wantCondition(t, j.Discharge(0, txn, true), "")
+		clear()
+		amqp10test.Expect[*wire10.Disposition](j.Client)
+		putTexts(j, 1, nil, "kept")
+		if n := r.ready("slow"); n != 1 {
+			t.Errorf("%d messages, want 1", n)
+		}
+	})
+}
+
+func TestCommitFailsIfItsHeldMessageIsDropped(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		j, _ := r.jmsDuringAlarm(t)
+		r.Put("/", "q", "a")
+		txn := j.Declare(0)
+		j.Take(2, txn, "a")
+		id := j.Transfer(1)
+		id.State = wire10.TransactionalState{TxnID: txn}
+		j.Send(0, id, amqp10test.Data("held"))
+		commit := control(j, &wire10.Discharge{TxnID: txn})
+		j.Send(0, &wire10.Detach{Handle: 1, Closed: true})
+		expectOutcome[wire10.Released](t, j.Client, id.DeliveryID.Value)
+		amqp10test.Expect[*wire10.Detach](j.Client)
+		wantCondition(t, expectOutcome[wire10.Rejected](t, j.Client, commit).Error.Condition, wire10.TransactionRollback)
+		r.expectQueue(1, 0)
+	})
+}
+
+// startCommit commits a transaction that consumes "a" from the queue "q" on link 2, and publishes "result" to the
+// queue "out" on link 1. It does not wait for the outcome.
+func (r *rig) startCommit(t *testing.T) (j *amqp10test.JMS, commit uint32) {
+	r.fillQueue("a")
+	j = r.jms("a")
+	j.Coordinate(0)
+	j.Produce(1, "out", "queue")
+	wantCondition(t, j.Consume(2, "k", amqp10test.JMSSource("q", "", "queue")), "")
+	txn := j.Declare(0)
+	j.Take(2, txn, "a")
+	putTexts(j, 1, txn, "result")
+	return j, control(j, &wire10.Discharge{TxnID: txn})
+}
+
+func TestSlowCommitDoesNotBlockItsConnection(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		results := r.delayCommits()
+		j, commit := r.startCommit(t)
+		declare := control(j, &wire10.Declare{})
+		j.Begin(1)
+		j.Channel = 0
+		r.Put("/", "q", "b")
+		j.Take(2, nil, "b")
+		r.expectQueue(0, 1)
+		publishPresettledTo(j, 3, "out", "later")
+		j.ExpectNothing()
+
+		results <- nil
+		outcomes := make(map[uint32]wire10.DeliveryState)
+		for range 2 {
+			d := amqp10test.Expect[*wire10.Disposition](j.Client)
+			outcomes[d.First] = d.State
+		}
+		if _, declared := outcomes[declare].(wire10.Declared); !declared || outcomes[commit] != (wire10.Accepted{}) {
+			t.Fatalf("outcomes %v", outcomes)
+		}
+		r.expectQueue(0, 0)
+		wantCondition(t, j.Consume(4, "out", amqp10test.JMSSource("out", "", "queue")), "")
+		j.Take(4, nil, "result later")
+	})
+}
+
+func TestCommitFollowsUnconfirmedMessages(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		j := r.jms("a")
+		j.Coordinate(0)
+		j.Produce(1, "q", "queue")
+		subscription := amqp10test.Durable(amqp10test.JMSSource("t", "", "topic"))
+		wantCondition(t, j.Consume(2, "sub", subscription), "")
+		j.Leave(2, false)
+		txn := j.Declare(0)
+		r.HoldConfirms()
+		j.Start(1, nil, amqp10test.Data("first"))
+		putTexts(j, 1, txn, "second")
+		control(j, &wire10.Discharge{TxnID: txn})
+		j.Begin(1)
+		j.Channel = 0
+		// Resuming a subscription waits for the unconfirmed message too, until that times out.
+		wantCondition(t, j.Consume(2, "sub", subscription), "")
+		r.expectQueue(1, 0)
+		r.ReleaseConfirms(nil, 1)
+		r.expectQueue(2, 0)
+	})
+}
+
+// Qpid JMS sends the next declare right behind a commit, and takes a rejected commit for a rollback.
+func TestUnknownCommitResultDetachesTheCoordinator(t *testing.T) {
+	for _, result := range []error{leader.ErrTxUnknown, leader.ErrTxUnfinished} {
+		run(t, func(t *testing.T, r *rig) {
+			results := r.delayCommits()
+			j, _ := r.startCommit(t)
+			control(j, &wire10.Declare{})
+			synctest.Wait()
+			results <- result
+			wantCondition(t, j.Detached(), wire10.InternalError)
+			j.Coordinate(0)
+			j.Take(2, j.Declare(0), "a!")
+		})
+	}
+}
+
+func TestDetachWaitsForTheCommit(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		results := r.delayCommits()
+		j, commit := r.startCommit(t)
+		j.Send(0, &wire10.Detach{Handle: 2, Closed: true})
+		j.ExpectNothing()
+		results <- nil
+		expectOutcome[wire10.Accepted](t, j.Client, commit)
+		amqp10test.Expect[*wire10.Detach](j.Client)
+		r.expectQueue(0, 0)
+	})
+}
+
+func TestCommitOutlivesItsConnection(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		results := r.delayCommits()
+		j, _ := r.startCommit(t)
+		synctest.Wait()
+		j.Conn.Close()
+		if synctest.Wait(); r.broker.Open() != 0 {
+			t.Error("the connection is still open")
+		}
+		if results <- nil; r.ready("out") != 1 {
+			t.Error("the commit was dropped")
+		}
+	})
+}
