@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -20,4 +21,15 @@ func waited(headers []wire.Entry, ms int64) []wire.Entry {
 	headers = append(without(headers, "x-delay"), wire.Entry{Key: "x-delay", Value: value})
 	slices.SortStableFunc(headers, func(a, b wire.Entry) int { return cmp.Compare(a.Key, b.Key) })
 	return headers
+}
+
+// withoutModifiedDelay removes the x-delay of a modified outcome, which would hide the header that waited sets.
+func withoutModifiedDelay(e queue.Extensions) queue.Extensions {
+	var kept queue.Annotations
+	for name, value := range e.Annotations().All() {
+		if string(name) != "x-delay" {
+			kept = kept.Append(name, value)
+		}
+	}
+	return e.WithAnnotations(kept)
 }

@@ -76,10 +76,10 @@ func (r *Router) routeDelayed(j *job) (m *queue.Message, now, later []queue.ID, 
 		return nil, nil, nil, 0, err
 	}
 	also, view := append(keysOf(p.Headers, "CC"), j.dead.Message.Blind...), message.Of(&j.dead.Message)
-	if ms, ok := routing.Delay(view.Headers()); ok {
-		p.Headers = waited(p.Headers, ms)
-	}
 	next := j.dead.Message
+	if ms, ok := routing.Delay(view.Headers()); ok {
+		p.Headers, next.Extensions = waited(p.Headers, ms), withoutModifiedDelay(next.Extensions)
+	}
 	next.TTL = queue.NoTTL
 	if ttl, ok, _ := view.TTL(); ok { // it was validated at publish
 		next.TTL = ttl

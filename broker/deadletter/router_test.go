@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/topology"
@@ -282,6 +283,17 @@ func TestALetterForAFullTargetGoesBack(t *testing.T) {
 		if slices.Sort(full.Safe); !slices.Equal(full.Safe, c.have) || len(p.queues()) != len(c.have)-len(c.safe) {
 			t.Errorf("%s: went to %v, %v are said to have it", name, p.queues(), full.Safe)
 		}
+	}
+}
+
+func TestTheDelayOfAModifiedOutcomeAppliesOnce(t *testing.T) {
+	p := &fakePublisher{}
+	const smallInt = 0x54 // of AMQP 1.0
+	added := queue.Annotations{}.Append([]byte("x-delay"), []byte{smallInt, 50}).Append([]byte("x-other"), []byte{smallInt, 1})
+	d := leader.Dead{Reason: queue.Expired, Died: died, Message: queue.Message{Properties: []byte{0, 0}, Extensions: queue.Extensions{}.WithAnnotations(added)}}
+	routed(t, &fakeRoutes{after: []queue.ID{1}}, p, queue.Settings{VHost: "/", Delays: "delayed"}, d, 0, nil)
+	if got := new(message.Of(&p.got[0].m)).Headers(); got["x-delay"] != int32(-50) || got["x-other"] != int32(1) {
+		t.Errorf("headers: %v", got)
 	}
 }
 

@@ -81,11 +81,12 @@ func (in *Incoming) writeProperties(header []byte, annotations wire10.Raw, field
 		if err != nil {
 			return err
 		}
-		mode := byte(transient)
-		if h.Durable {
-			mode = persistent
+		headerFields := wire10.SectionValue(header).List()
+		if durable, _ := headerFields.Next(); h.Durable {
+			flags, b = flags|wire.HasDeliveryMode, append(b, persistent)
+		} else if !durable.IsNull() {
+			flags, b = flags|wire.HasDeliveryMode, append(b, transient)
 		}
-		flags, b = flags|wire.HasDeliveryMode, append(b, mode)
 		if h.Priority.Set {
 			flags, b = flags|wire.HasPriority, append(b, h.Priority.Value)
 		}

@@ -1,13 +1,15 @@
 package format10
 
 import (
+	"bytes"
+
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
 // modifications returns the annotations that consumers have added with the modified outcome as an encoded map, or nil
-// if there are none. They cannot replace the death history or the routing keys.
+// if there are none.
 func modifications(e queue.Extensions) wire10.Raw {
 	added := e.Annotations()
 	if len(added) == 0 {
@@ -16,11 +18,21 @@ func modifications(e queue.Extensions) wire10.Raw {
 	out, mark := wire10.BeginMap(make([]byte, 0, len(added)+64))
 	pairs := 0
 	for name, value := range added.All() {
-		if _, rest, err := wire10.Split(value); err == nil && len(rest) == 0 && string(name) != annotationDeaths && string(name) != annotationCC {
+		if _, rest, err := wire10.Split(value); err == nil && len(rest) == 0 && !isMaintainedByBroker(name) {
 			out, pairs = append(wire10.AppendSymbol(out, name), value...), pairs+1
 		}
 	}
 	return wire10.EndMap(out, mark, pairs)
+}
+
+// isMaintainedByBroker reports whether an annotation holds the routing keys or the message's history. A consumer
+// that sends back the annotations it received would otherwise freeze their values.
+func isMaintainedByBroker(name []byte) bool {
+	switch string(name) {
+	case annotationCC, annotationDeaths, deliveryCount, "x-acquired-count", streamOffset:
+		return true
+	}
+	return bytes.HasPrefix(name, []byte("x-first-death-")) || bytes.HasPrefix(name, []byte("x-last-death-"))
 }
 
 // withModifications returns the properties of a message of another protocol with the modifications as headers, as far

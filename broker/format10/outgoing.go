@@ -17,6 +17,7 @@ import (
 type Delivery struct {
 	Redelivered bool
 	Failed      uint32 // the header's delivery-count
+	Requeued    uint32 // adds the annotation x-delivery-count, unless it is 0
 	Stream      bool   // adds the annotation x-stream-offset
 	Offset      uint64
 	Forward     bool // the message goes to another broker, so x-exchange and x-routing-key are not added
@@ -74,7 +75,10 @@ func (n names) has(name []byte) bool {
 }
 
 // These are variables, because converting a constant would allocate for each delivery.
-var exchangeName, routingKeyName, offsetName, typeName = []byte(annotationExchange), []byte(annotationRoutingKey), []byte(streamOffset), []byte(annotationType)
+var (
+	exchangeName, routingKeyName    = []byte(annotationExchange), []byte(annotationRoutingKey)
+	offsetName, countName, typeName = []byte(streamOffset), []byte(deliveryCount), []byte(annotationType)
+)
 
 // appendAnnotations appends the map of message annotations. The sources of a value are, from the highest precedence
 // to the lowest: the delivery, modified outcomes, the headers, and the published annotations.
@@ -88,6 +92,9 @@ func appendAnnotations(dst []byte, m *queue.Message, p *basic, published wire10.
 	}
 	if d.Stream {
 		dst, seen = wire10.AppendLong(wire10.AppendSymbol(dst, streamOffset), int64(d.Offset)), append(seen, offsetName)
+	}
+	if d.Requeued > 0 {
+		dst, seen = wire10.AppendLong(wire10.AppendSymbol(dst, deliveryCount), int64(d.Requeued)), append(seen, countName)
 	}
 	if kind := p.get(wire.HasType); kind != nil {
 		dst, seen = appendText(wire10.AppendSymbol(dst, annotationType), string(kind)), append(seen, typeName)
@@ -122,7 +129,7 @@ func appendHeaderAnnotations(dst, headers []byte, died bool, seen names) ([]byte
 		convert := appendValue10
 		switch {
 		case string(name) == headerCC && value[0] == 'A':
-			name = []byte(annotationCC)
+			name, convert = []byte(annotationCC), appendRoutingKeys10
 		case string(name) == headerDeaths && died:
 			name, convert = []byte(annotationDeaths), appendDeaths10
 		case string(name) == annotationDeaths && died:
@@ -137,6 +144,19 @@ func appendHeaderAnnotations(dst, headers []byte, died bool, seen names) ([]byte
 		}
 	}
 	return dst, seen
+}
+
+// appendRoutingKeys10 converts the array CC. It keeps only strings, because brokers refuse any other value in x-cc.
+func appendRoutingKeys10(dst, array []byte) []byte {
+	items, _ := wire.SplitArray(array) // it is valid
+	dst, mark := wire10.BeginList(dst)
+	count := 0
+	for _, item := range items {
+		if key, ok := wire.Longstr(item); ok && utf8.ValidString(key) {
+			dst, count = wire10.AppendString(dst, key), count+1
+		}
+	}
+	return wire10.EndList(dst, mark, count)
 }
 
 // appendProperties appends the properties section of a 0-9-1 message, unless it would be empty.

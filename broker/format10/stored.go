@@ -100,9 +100,10 @@ const (
 	headerReceivedTime = "timestamp_in_ms"
 
 	// These have the same name in both protocols.
-	routedBy     = "x-routed-by"
-	sentTime     = "x-opt-rabbitmq-sent-time"
-	streamOffset = "x-stream-offset"
+	deliveryCount = "x-delivery-count"
+	routedBy      = "x-routed-by"
+	sentTime      = "x-opt-rabbitmq-sent-time"
+	streamOffset  = "x-stream-offset"
 )
 
 const (

@@ -110,6 +110,8 @@ func TestConversionTo091(t *testing.T) {
 		"no header":      {nil, P{}, ""},
 		"header":         {[][]byte{header(true, uint8(7), uint32(1500))}, P{DeliveryMode: 2, Priority: 7, Expiration: "1500"}, ""},
 		"not durable":    {[][]byte{header(false)}, P{DeliveryMode: 1}, ""},
+		"durable unset":  {[][]byte{header(nil, uint8(7))}, P{Priority: 7}, ""},
+		"empty header":   {[][]byte{header()}, P{}, ""},
 		"uuid and ulong": {[][]byte{properties(uuid, nil, nil, nil, nil, uint64(math.MaxUint64))}, P{MessageID: urn, CorrelationID: "18446744073709551615"}, ""},
 		"binary and long IDs": {
 			[][]byte{properties([]byte{1}, nil, nil, nil, nil, long)}, P{Headers: wire.Table{"x-message-id": []byte{1}, "x-correlation-id": long}}, "",
@@ -163,17 +165,18 @@ func TestConversionFrom091(t *testing.T) {
 			from:       P{MessageID: urn, UserID: "u", ReplyTo: "a/b c", CorrelationID: "c", ContentType: "a/b", ContentEncoding: "é", Timestamp: time.Unix(5, 0), AppID: "g"},
 			properties: w.List{uuid, []byte("u"), nil, nil, "/queues/a%2Fb%20c", "c", w.Symbol("a/b"), nil, nil, w.Timestamp(5000), "g"},
 		},
-		"text":          {from: P{Headers: wire.Table{"h": "é"}}, application: pairs("h", "é")},
-		"not text":      {from: P{Headers: wire.Table{"h": "a\x00"}}, application: pairs("h", []byte("a\x00"))},
-		"number":        {from: P{Headers: wire.Table{"h": int16(-2)}}, application: pairs("h", int16(-2))},
-		"time":          {from: P{Headers: wire.Table{"h": time.Unix(2, 0)}}, application: pairs("h", w.Timestamp(2000))},
-		"void":          {from: P{Headers: wire.Table{"h": nil}}, application: pairs("h", nil)},
-		"nested":        {from: P{Headers: wire.Table{"a": []any{true}, "t": wire.Table{}}}},
-		"x- header":     {from: P{Headers: wire.Table{"x-h": wire.Table{"k": []any{true}}}}, annotations: symbols("x-h", symbols("k", w.List{true}))},
-		"CC":            {from: P{Headers: wire.Table{"CC": []any{"c"}}}, annotations: symbols("x-cc", w.List{"c"})},
-		"false routing": {from: P{Headers: wire.Table{"x-exchange": "other"}}},
-		"encoded body":  {from: P{Type: "amqp-1.0"}, body: value, annotations: symbols("x-basic-type", "amqp-1.0"), wantBody: value},
-		"false type":    {from: P{Type: "amqp-1.0"}, body: []byte("plain"), annotations: symbols("x-basic-type", "amqp-1.0"), wantBody: data("plain")},
+		"text":           {from: P{Headers: wire.Table{"h": "é"}}, application: pairs("h", "é")},
+		"not text":       {from: P{Headers: wire.Table{"h": "a\x00"}}, application: pairs("h", []byte("a\x00"))},
+		"number":         {from: P{Headers: wire.Table{"h": int16(-2)}}, application: pairs("h", int16(-2))},
+		"time":           {from: P{Headers: wire.Table{"h": time.Unix(2, 0)}}, application: pairs("h", w.Timestamp(2000))},
+		"void":           {from: P{Headers: wire.Table{"h": nil}}, application: pairs("h", nil)},
+		"nested":         {from: P{Headers: wire.Table{"a": []any{true}, "t": wire.Table{}}}},
+		"x- header":      {from: P{Headers: wire.Table{"x-h": wire.Table{"k": []any{true}}}}, annotations: symbols("x-h", symbols("k", w.List{true}))},
+		"CC":             {from: P{Headers: wire.Table{"CC": []any{"c"}}}, annotations: symbols("x-cc", w.List{"c"})},
+		"CC of any type": {from: P{Headers: wire.Table{"CC": []any{true, "c", "\xff"}}}, annotations: symbols("x-cc", w.List{"c"})},
+		"false routing":  {from: P{Headers: wire.Table{"x-exchange": "other"}}},
+		"encoded body":   {from: P{Type: "amqp-1.0"}, body: value, annotations: symbols("x-basic-type", "amqp-1.0"), wantBody: value},
+		"false type":     {from: P{Type: "amqp-1.0"}, body: []byte("plain"), annotations: symbols("x-basic-type", "amqp-1.0"), wantBody: data("plain")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			encoded, err := c.from.Append(nil)
@@ -246,6 +249,42 @@ func TestModifiedAnnotationsOfAnotherProtocolsMessage(t *testing.T) {
 	p, _ := convert(t, m)
 	equal(t, "headers", p.Headers, wire.Table{"x-a": "new"})
 	equal(t, "annotations", decode(t, deliver(t, m, format10.Delivery{Forward: true}).MessageAnnotations), symbols("x-a", w.Symbol("new")))
+}
+
+func modify(m *queue.Message, name string, value any) {
+	m.Extensions = m.Extensions.WithAnnotations(m.Extensions.Annotations().Append([]byte(name), w.AppendValue(nil, value)))
+}
+
+func inBothFormats(t *testing.T) []*queue.Message {
+	return []*queue.Message{publish(t, data("")), {Properties: []byte{0, 0}, TTL: queue.NoTTL}}
+}
+
+func TestRoutingSeesModifiedAnnotations(t *testing.T) {
+	for _, m := range inBothFormats(t) {
+		modify(m, "x-opt-category", "invalid")
+		view := message.Of(m)
+		equal(t, "headers", map[string]any(view.Headers()), map[string]any{"x-opt-category": "invalid"})
+	}
+}
+
+// A client that adds an annotation often sends back all that it received.
+func TestModifiedAnnotationsCannotReplaceTheBrokersHistory(t *testing.T) {
+	for _, m := range inBothFormats(t) {
+		for _, name := range []string{"x-first-death-queue", "x-last-death-queue", "x-delivery-count", "x-acquired-count", "x-stream-offset"} {
+			modify(m, name, "stale")
+		}
+		letter, err := deadletter.Write(&queue.Settings{Name: "q"}, queue.Rejected, time.Now(), m)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m = &letter.Message
+		if got := deliver(t, m, format10.Delivery{}).MessageAnnotations; bytes.Contains(got, []byte("stale")) {
+			t.Errorf("annotations: %q", got)
+		}
+		if got := message.Converted(m).Properties; bytes.Contains(got, []byte("stale")) {
+			t.Errorf("headers: %q", got)
+		}
+	}
 }
 
 func TestHeadersBeyondTheLimitsOf091AreLeftOut(t *testing.T) {

@@ -24,12 +24,12 @@ const deliveryTime = "x-opt-delivery-time"
 // RequestedDueTime returns the value of DeliverAt or, in an AMQP 1.0 message, of x-opt-delivery-time, with the name
 // that it was found under. It is cheap for a message that has neither.
 func (v *View) RequestedDueTime() (name string, value any, ok bool) {
-	if v.amqp10 == nil {
+	if !v.amqp10 {
 		value, ok = v.DeliverAtHeader()
 		return DeliverAt, value, ok
 	}
 	for _, name := range [...]string{DeliverAt, deliveryTime} {
-		if value, ok := format10.LookupTime(v.amqp10, name); ok {
+		if value, ok := format10.LookupTime(v.extensions, name); ok {
 			return name, value, true
 		}
 	}

@@ -34,16 +34,17 @@ type View struct {
 	wire.PropertyView
 	Encoded []byte // the properties that the view was made from
 
-	amqp10    queue.Extensions // of a message that was published with AMQP 1.0
-	converted *View            // its complete properties, made on first use
+	amqp10     bool             // the message was published with AMQP 1.0
+	extensions queue.Extensions // nil unless they hold more properties or headers
+	converted  *View            // the complete properties, made on first use
 }
 
 // Of returns a view of a valid message of any protocol. The embedded PropertyView shows m.Properties, whereas Header,
-// Headers and Property also read the sections of an AMQP 1.0 message.
+// Headers and Property also read the sections of an AMQP 1.0 message and the annotations of modified outcomes.
 func Of(m *queue.Message) View {
 	v, _ := Parse(m.Properties) // the view of invalid properties is empty
-	if format10.Is(m) {
-		v.amqp10 = m.Extensions
+	if v.amqp10 = format10.Is(m); v.amqp10 || len(m.Extensions.Annotations()) > 0 {
+		v.extensions = m.Extensions
 	}
 	return v
 }
@@ -57,11 +58,11 @@ func Converted(m *queue.Message) queue.Message {
 
 // complete returns the view that has all properties and headers.
 func (v *View) complete() *View {
-	if v.amqp10 == nil {
+	if v.extensions == nil {
 		return v
 	}
 	if v.converted == nil {
-		v.converted = Stored(format10.Properties091(&queue.Message{Properties: v.Encoded, Extensions: v.amqp10}))
+		v.converted = Stored(format10.Properties091(&queue.Message{Properties: v.Encoded, Extensions: v.extensions}))
 	}
 	return v.converted
 }
@@ -84,7 +85,7 @@ func Stored(properties []byte) *View {
 
 // NeedsChecks reports whether the message has a property that the broker must validate or act on.
 func (v *View) NeedsChecks() bool {
-	return v.Present&(wire.HasHeaders|wire.HasReplyTo|wire.HasExpiration|wire.HasUserID) != 0 || v.DeliveryMode > persistent || v.amqp10 != nil
+	return v.Present&(wire.HasHeaders|wire.HasReplyTo|wire.HasExpiration|wire.HasUserID) != 0 || v.DeliveryMode > persistent || v.amqp10
 }
 
 // HasHeaders reports whether the message has at least one header.
