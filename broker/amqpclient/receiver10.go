@@ -10,6 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
+var errReclaimed = errors.New("the server took back unsettled deliveries, probably because of its consumer timeout")
+
 // Transfer is a message that a Receiver got. It owns its memory.
 type Transfer struct {
 	ID      uint32
@@ -27,6 +29,7 @@ type Receiver struct {
 	inbox     []Transfer
 	unsettled map[uint32]bool // includes the inbox; true if the server waits for an outcome
 	draining  bool
+	reclaimed bool // the server has settled a delivery before the caller did
 }
 
 // DialReceiver attaches to an address, and keeps at most prefetch deliveries unsettled. With noAck, the server
@@ -75,11 +78,28 @@ func (r *Receiver) handle(p wire10.Performative, payload []byte) error {
 		if p.Echo && !r.detaching {
 			r.sendFlowLocked(r.draining)
 		}
-	case *wire10.Disposition: // the server gave up on deliveries, and will send them again
+	case *wire10.Disposition:
+		if p.Role == wire10.Sender && p.Settled && !r.noAck && !r.detaching {
+			r.reclaim(p.First, p.Last.Or(p.First))
+		}
 	default:
 		return unexpected(p)
 	}
 	return nil
+}
+
+// reclaim handles the server's settlement of a range of deliveries. The server sends them again, although the caller
+// still holds them, so the receiver stops. It drains the link instead of aborting the connection, which would count
+// as a failed delivery.
+func (r *Receiver) reclaim(first, last uint32) {
+	for id, awaited := range r.unsettled {
+		if awaited && id-first <= last-first {
+			r.unsettled[id], r.reclaimed = false, true
+		}
+	}
+	if r.reclaimed {
+		r.drainLocked()
+	}
 }
 
 func (r *Receiver) transfer(t *wire10.Transfer, payload []byte) error {
@@ -124,13 +144,16 @@ func (r *Receiver) transfer(t *wire10.Transfer, payload []byte) error {
 }
 
 // Receive waits for at least one message. After Cancel it returns the remaining ones and then ErrCanceled.
+// Receive and Accept fail once the server has taken back a delivery.
 func (r *Receiver) Receive(ctx context.Context) ([]Transfer, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	err := r.waitLocked(ctx, func() bool { return len(r.inbox) > 0 || r.drained() })
+	err := r.waitLocked(ctx, func() bool { return len(r.inbox) > 0 || r.drained() || r.reclaimed })
 	switch {
 	case err != nil:
 		return nil, err
+	case r.reclaimed:
+		return nil, errReclaimed
 	case r.err != nil && !r.noAck:
 		return nil, r.err // the server requeues the inbox
 	case len(r.inbox) == 0:
@@ -158,6 +181,9 @@ func (r *Receiver) Accept(ids []uint32) error {
 	if r.err == nil {
 		r.settleLocked(ids, wire10.Accepted{})
 	}
+	if r.reclaimed {
+		return errReclaimed
+	}
 	return r.err
 }
 
@@ -183,12 +209,16 @@ func (r *Receiver) settleLocked(ids []uint32, outcome wire10.DeliveryState) {
 func (r *Receiver) Cancel() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.drainLocked()
+	r.notifyLocked()
+	return r.err
+}
+
+func (r *Receiver) drainLocked() {
 	if !r.draining && r.credit > 0 {
 		r.sendFlowLocked(true)
 	}
 	r.draining = true
-	r.notifyLocked()
-	return r.err
 }
 
 // Close releases the unsettled deliveries and closes the connection. A nil result means that the server has

@@ -52,7 +52,7 @@ func (s amqp10Source) Ack(tags []uint64) error {
 // nacked, because brokers also release messages that they cannot take for the moment.
 func ToSender(connect func(context.Context) (*amqpclient.Sender, error), address string) OpenDestination {
 	released := Nacked
-	if slices.ContainsFunc([]string{"/exchanges/", "/exchange/", "/topic/"}, func(prefix string) bool { return strings.HasPrefix(address, prefix) }) {
+	if IsExchangeAddress(address) {
 		released = Unroutable
 	}
 	return func(ctx context.Context) (Destination, error) {
@@ -62,6 +62,11 @@ func ToSender(connect func(context.Context) (*amqpclient.Sender, error), address
 		}
 		return amqp10Destination{s, released}, nil
 	}
+}
+
+// IsExchangeAddress reports whether an AMQP 1.0 address names an exchange of Warren or RabbitMQ.
+func IsExchangeAddress(address string) bool {
+	return slices.ContainsFunc([]string{"/exchanges/", "/exchange/", "/topic/"}, func(prefix string) bool { return strings.HasPrefix(address, prefix) })
 }
 
 type amqp10Destination struct {

@@ -175,3 +175,38 @@ func TestAnAMQP10SourceKeepsToItsPrefetchAndReleasesTheRest(t *testing.T) {
 		checked(0, s.Close(t.Context()))
 	})
 }
+
+// Otherwise each consumer timeout would add another copy of every held message, and could use up its delivery limit.
+func TestAnAMQP10SourceEndsWhenTheServerTakesBackADelivery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, uri, cfg := newPeer10(t)
+		timeout := make(chan struct{})
+		go func() {
+			p.accept()
+			expect[*wire10.Flow](p)
+			p.send(&wire10.Transfer{DeliveryID: wire10.Some[uint32](7)}, []byte("a"))
+			p.send(&wire10.Disposition{Role: wire10.Sender, First: 5, Last: wire10.Some[uint32](6), Settled: true, State: wire10.Released{}})
+			<-timeout
+			p.send(&wire10.Disposition{Role: wire10.Sender, First: 7, Settled: true, State: wire10.Released{}})
+			p.send(&wire10.Transfer{DeliveryID: wire10.Some[uint32](8)}, []byte("a"))
+			if f, _ := expect[*wire10.Flow](p); !f.Drain {
+				t.Errorf("got %+v, want a drain", f)
+			}
+			p.close()
+		}()
+		s := checked(FromReceiver(func(ctx context.Context, prefetch int, noAck bool) (*amqpclient.Receiver, error) {
+			return amqpclient.DialReceiver(ctx, uri, cfg, "/queues/q", prefetch, noAck)
+		})(t.Context(), 3, false))
+		synctest.Wait()
+		checked(s.Receive(t.Context()))
+		close(timeout)
+		synctest.Wait()
+		if got, err := s.Receive(t.Context()); len(got) > 0 || err == nil || !strings.Contains(err.Error(), "consumer timeout") {
+			t.Fatalf("got %+v, %v", got, err)
+		}
+		if s.Ack([]uint64{7}) == nil {
+			t.Error("a delivery that the server has requeued counts as acknowledged")
+		}
+		checked(0, s.Close(t.Context()))
+	})
+}

@@ -90,20 +90,21 @@ func (a *attempt) annotations() (added wire10.Map) {
 	return added
 }
 
-// appendAnnotations appends a message annotations section in which the added entries replace those with the same keys.
+// appendAnnotations appends a message annotations section without the source queue's delivery counts. The added
+// entries replace those with the same keys.
 func appendAnnotations(dst, section []byte, added wire10.Map) []byte {
-	if len(added) == 0 {
-		return append(dst, section...)
-	}
 	var merged wire10.Map
 	for entries := wire10.SectionValue(section).Map(); entries.Len() > 0; {
 		key, value, _ := entries.Next()
 		name, _ := key.Text()
-		if _, replaced := added.Get(string(name)); !replaced {
+		if _, replaced := added.Get(string(name)); !replaced && string(name) != "x-delivery-count" && string(name) != "x-acquired-count" {
 			merged = append(merged, wire10.Entry{Key: key, Value: value})
 		}
 	}
-	return wire10.AppendValue(wire10.AppendDescriptor(dst, wire10.CodeMessageAnnotations), append(merged, added...))
+	if merged = append(merged, added...); len(merged) == 0 {
+		return dst
+	}
+	return wire10.AppendValue(wire10.AppendDescriptor(dst, wire10.CodeMessageAnnotations), merged)
 }
 
 // convertTo091 converts an AMQP 1.0 message. Its exchange and routing key come from the annotations that RabbitMQ

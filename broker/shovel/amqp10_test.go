@@ -26,7 +26,7 @@ func TestAMQP10Definitions(t *testing.T) {
 		"must not contain credentials":       {"dest-address": "amqp://u:secret@h/q"},
 		"AMQP 1.0 has no queue length":       {"src-delete-after": "queue-length"},
 		`[{<<"dest-queue">>,a string}]`:      {"dest-queue": "q"},
-		`[{<<"dest-address">>,a string}]`:    {"dest-protocol": amqp091},
+		"set dest-protocol to amqp10":        {"dest-protocol": amqp091},
 		`<<"src-consumer-args">>`:            {"src-consumer-args": keys{}},
 		"sasl must be anon, plain or":        {"src-uri": "amqp://u:secret@h?sasl=secret"},
 		"either a virtual host or the param": {"src-uri": "amqp://u:secret@h/v?hostname=vhost:w"},
@@ -39,6 +39,21 @@ func TestAMQP10Definitions(t *testing.T) {
 	d, err := parse10(keys{"src-uri": "amqp://h?hostname=vhost:v&sasl=anon&idle_time_out=5000", "dest-properties": keys{"subject": "s"}})
 	if err != nil || len(d.Warnings) != 1 || !strings.Contains(d.Warnings[0], "dest-properties has no effect") {
 		t.Errorf("got %+v, %v", d, err)
+	}
+}
+
+func TestAnAddressWithoutItsProtocolGetsOnlyAHint(t *testing.T) {
+	const want = "src-address is an AMQP 1.0 address; set src-protocol to amqp10, or use src-queue or src-exchange"
+	if _, err := parse10(keys{"src-protocol": nil}); err == nil || err.Error() != want {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}
+
+func TestAShovelFromAnExchangeAddressIsSticky(t *testing.T) {
+	for address, want := range map[string]bool{"/queues/a": false, "/exchange/x/k": true, "/topic/k": true} {
+		if d, err := parse10(keys{"src-address": address}); err != nil || d.sticky() != want {
+			t.Errorf("%s: want sticky = %v, error %v", address, want, err)
+		}
 	}
 }
 
@@ -70,11 +85,14 @@ func TestTheBareMessagePassesByteForByte(t *testing.T) {
 	footer := section(wire10.CodeFooter, wire10.Map{})
 	m, err := rewritten(t, keys{"dest-add-forward-headers": true},
 		(&wire10.Header{Durable: true, FirstAcquirer: true, DeliveryCount: 3}).Append(nil), section(wire10.CodeDeliveryAnnotations, wire10.Map{}),
-		annotations("x-opt-shovel-name", "earlier", "x-own", "kept"), bare, footer)
+		annotations("x-opt-shovel-name", "earlier", "x-own", "kept", "x-delivery-count", "3"), bare, footer)
 	want := slices.Concat((&wire10.Header{Durable: true}).Append(nil),
 		annotations("x-own", "kept", "x-opt-shovelled-by", "", "x-opt-shovel-type", "dynamic", "x-opt-shovel-name", "s"), bare, footer)
 	if err != nil || !bytes.Equal(m.Body, want) {
 		t.Errorf("got %q, %v, want %q", m.Body, err, want)
+	}
+	if m, err = rewritten(t, nil, annotations("x-delivery-count", "3", "x-acquired-count", "3"), bare); err != nil || !bytes.Equal(m.Body, bare) {
+		t.Errorf("got %q, %v, want only the bare message", m.Body, err)
 	}
 	if _, err := rewritten(t, nil, []byte("malformed")); err == nil {
 		t.Error("a malformed message is forwarded")

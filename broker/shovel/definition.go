@@ -97,6 +97,9 @@ func parseEnd(f *fields, prefix string) end {
 	if protocol == amqp10 {
 		return parseEnd10(f, prefix)
 	}
+	if _, given := f.take(prefix + "-address"); given {
+		f.fail("%s-address is an AMQP 1.0 address; set %[1]s-protocol to amqp10, or use %[1]s-queue or %[1]s-exchange", prefix)
+	}
 	e := end{
 		prefix: prefix, protocol: protocol, uris: f.uris(prefix+"-uri", amqpclient.ParseURI),
 		queue: f.shortString(prefix + "-queue"), exchange: f.shortString(prefix + "-exchange"), key: f.shortString(prefix + "-exchange-key"),
@@ -121,7 +124,7 @@ func parseEnd(f *fields, prefix string) end {
 }
 
 func (d *Definition) parseSource(f *fields) {
-	if d.source.protocol != amqp10 && !f.has("src-queue") && !f.has("src-exchange") {
+	if d.source.protocol != amqp10 && !f.has("src-queue") && !f.has("src-exchange") && !f.has("src-address") {
 		f.fail("Must specify 'src-exchange' or 'src-queue'")
 	}
 	if d.source.exchange != nil && d.source.key == nil {
@@ -168,6 +171,12 @@ func (d *Definition) parseDestination(f *fields) {
 		d.properties = parseProperties(nested)
 		f.problems = append(f.problems, nested.problems...)
 	}
+}
+
+// sticky reports whether the shovel can miss messages when it moves to another node.
+func (d *Definition) sticky() bool {
+	temporaryQueue := d.source.exchange != nil || d.source.address != nil && forward.IsExchangeAddress(*d.source.address)
+	return temporaryQueue || d.ackMode != forward.OnConfirm
 }
 
 func isTrue(b *bool) bool { return b != nil && *b }

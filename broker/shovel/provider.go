@@ -38,7 +38,7 @@ func (p *Provider) Specs(t *topology.Topology) (specs []worker.Spec) {
 			spec.Err = errors.New("invalid definition: " + strings.ReplaceAll(err.Error(), "\n", "; "))
 		} else {
 			spec.Definition, spec.ReconnectDelay = d, d.reconnectDelay
-			spec.Sticky = d.source.exchange != nil || d.ackMode != forward.OnConfirm
+			spec.Sticky = d.sticky()
 			d.source.describe(spec.Info)
 			d.destination.describe(spec.Info)
 		}
