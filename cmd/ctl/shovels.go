@@ -12,17 +12,17 @@ import (
 func shovelCommands() []*command {
 	var force bool
 	fields := columns("name vhost type state node forwarded pending remaining remaining_unacked last_changed termination_reason " +
-		"source source_protocol source_queue source_exchange source_exchange_key " +
-		"destination destination_protocol destination_queue destination_exchange destination_exchange_key")
+		"source source_protocol source_queue source_exchange source_exchange_key source_address " +
+		"destination destination_protocol destination_queue destination_exchange destination_exchange_key destination_address")
 	return []*command{
 		listing{
 			path: at("shovels"), banner: bannerFunc("Shovel status on all nodes ...", nil),
 			from: map[string]string{
 				"last_changed": "timestamp", "termination_reason": "reason",
 				"source": "src_uri", "source_protocol": "src_protocol", "source_queue": "src_queue",
-				"source_exchange": "src_exchange", "source_exchange_key": "src_exchange_key",
+				"source_exchange": "src_exchange", "source_exchange_key": "src_exchange_key", "source_address": "src_address",
 				"destination": "dest_uri", "destination_protocol": "dest_protocol", "destination_queue": "dest_queue",
-				"destination_exchange": "dest_exchange", "destination_exchange_key": "dest_exchange_key",
+				"destination_exchange": "dest_exchange", "destination_exchange_key": "dest_exchange_key", "destination_address": "dest_address",
 			},
 			shape: func(r row) {
 				for _, field := range fields {
