@@ -10,10 +10,12 @@ import (
 
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/tracing/tracetest"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/broker/wire10"
 )
 
 // broker takes publishes, which are answered when the test says so, and delivers them.
@@ -157,6 +159,17 @@ func TestParents(t *testing.T) {
 	} {
 		if _, ok := parseParent(s); ok != want {
 			t.Errorf("%q: %v, want %v", s, ok, want)
+		}
+	}
+}
+
+func TestAMQP10MessagesHaveTheirParentInASection(t *testing.T) {
+	for code, key := range map[uint64]any{wire10.CodeMessageAnnotations: wire10.Symbol(header), wire10.CodeApplicationProperties: header} {
+		encoded := wire10.AppendValue(nil, wire10.Described{Descriptor: code, Value: wire10.Map{{Key: key, Value: sampled}}})
+		var m queue.Message
+		err := new(format10.Incoming).Read(wire10.AppendBinary(wire10.AppendDescriptor(encoded, wire10.CodeData), "body"), &m)
+		if p, ok := parentOf(&m); err != nil || !ok || hex.EncodeToString(p.trace) != sampled[3:35] {
+			t.Errorf("%s: got %x, error %v", wire10.Name(code), p.trace, err)
 		}
 	}
 }

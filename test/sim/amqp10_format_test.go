@@ -168,3 +168,87 @@ func TestAMQP10MessagesWorkWithQueueFeaturesAndOtherProtocols(t *testing.T) {
 		client.Close()
 	})
 }
+
+func annotations10(name string, value any) []byte {
+	return section10(wire10.CodeMessageAnnotations, wire10.Map{{Key: wire10.Symbol(name), Value: value}})
+}
+
+// bare10 returns a bare message that a conversion to 0-9-1 would change.
+func bare10(id string) []byte {
+	return slices.Concat(section10(wire10.CodeProperties, wire10.List{id, []byte("guest"), nil, "subject"}),
+		section10(wire10.CodeApplicationProperties, wire10.Map{{Key: "id", Value: wire10.Symbol(id)}}), amqp10test.Data(id))
+}
+
+// expect accepts the first message of a queue, which must be bare10(id), and returns its annotations.
+func (f *formatClient) expect(queue, id string) wire10.Raw {
+	f.t.Helper()
+	got := f.receive(queue, wire10.Accepted{})
+	if !bytes.Equal(got.Bare, bare10(id)) {
+		f.t.Fatalf("queue %s delivered %q, want %q", queue, got.Bare, bare10(id))
+	}
+	return wire10.SectionValue(got.MessageAnnotations)
+}
+
+func TestAMQP10MessagesAreRoutedExpiredMovedAndTraced(t *testing.T) {
+	onOneNode(t, func(t *testing.T, c *Cluster, node restoreNode, s *Script) {
+		s.Must(&wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-max-priority": int32(9), "x-dead-letter-exchange": "amq.fanout"}},
+			&wire.QueueDeclare{Queue: "other", Durable: true}, &wire.QueueBind{Queue: "other", Exchange: "amq.fanout"})
+		client := dialFormatClient(t, c, c.Machines[0])
+		defer client.Close()
+
+		client.publish("/queues/q", section10(wire10.CodeHeader, wire10.List{true, nil, uint32(500)}), bare10("expires"))
+		time.Sleep(time.Second)
+		client.expect("other", "expires")
+
+		client.publish("/queues/q", annotations10("x-cc", wire10.List{"other"}), bare10("copied"))
+		client.publish("/queues/q", section10(wire10.CodeHeader, wire10.List{true, uint8(8)}), bare10("urgent"))
+		client.expect("q", "urgent")
+		client.expect("other", "copied")
+		node.must(t, "POST", "/api/warren/queues/%2F/q/messages/move", `{"filter":{"header":"id=copied"},"to":{"queue":"other"}}`)
+		client.expect("other", "copied")
+
+		s.Must(&wire.ExchangeDeclare{Exchange: "later", Type: "x-delayed-message", Arguments: wire.Table{"x-delayed-type": "headers"}},
+			&wire.QueueBind{Queue: "q", Exchange: "later", Arguments: wire.Table{"id": "delayed"}})
+		start := time.Now()
+		client.publish("/exchanges/later", annotations10("x-delay", int64(2000)), bare10("delayed"))
+		value, _ := client.expect("q", "delayed").Lookup("x-delay")
+		if delay, _ := value.Int(); delay != -2000 || time.Since(start) < 2*time.Second {
+			t.Errorf("delivered after %v with x-delay %d", time.Since(start), delay)
+		}
+
+		hashAlike10(t, c, client, s, "by-header", wire.Table{"hash-header": "id"})
+		hashAlike10(t, c, client, s, "by-property", wire.Table{"hash-property": "message_id"})
+
+		s.Must(&wire.QueueBind{Queue: "other", Exchange: "amq.rabbitmq.trace", RoutingKey: "#"})
+		node.must(t, "PUT", "/api/warren/vhosts/%2F/tracing", "")
+		client.publish("/queues/q", bare10("traced"))
+		client.expect("q", "traced")
+		time.Sleep(time.Second)
+		traces := string(node.must(t, "GET", "/api/warren/queues/%2F/other/messages", ""))
+		for _, want := range []string{`"message_id":"traced"`, `"payload":"traced"`, `"id":"traced"`} {
+			if strings.Count(traces, want) != 2 {
+				t.Errorf("want %s in the traces of the publish and of the delivery: %s", want, traces)
+			}
+		}
+	})
+}
+
+// hashAlike10 checks that a consistent hash exchange picks the same queue for an ID in both protocols.
+func hashAlike10(t *testing.T, c *Cluster, client *formatClient, s *Script, exchange string, arguments wire.Table) {
+	s.Must(&wire.ExchangeDeclare{Exchange: exchange, Type: "x-consistent-hash", Arguments: arguments})
+	queues := []string{exchange + "-1", exchange + "-2"}
+	for _, q := range queues {
+		s.Must(&wire.QueueDeclare{Queue: q, Durable: true}, &wire.QueueBind{Queue: q, Exchange: exchange, RoutingKey: "10"})
+	}
+	for _, id := range numbers(1, 8) {
+		client.publish("/exchanges/"+exchange, bare10(id))
+		s.publishIDs(exchange, "", wire.Table{"id": id}, id)
+		s.AwaitConfirms(time.Second)
+	}
+	for _, q := range queues {
+		got := shovelScript{c, t}.drain(q)
+		if len(got) == 0 || len(got) != 2*len(slices.Compact(slices.Clone(got))) {
+			t.Errorf("queue %s has %v, want pairs", q, got)
+		}
+	}
+}

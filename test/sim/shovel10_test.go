@@ -2,8 +2,11 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/wire"
 )
 
 func TestAMQP10Shovels(t *testing.T) {
@@ -49,6 +52,51 @@ func TestAMQP10Shovels(t *testing.T) {
 
 		if log := c.log.String(); strings.Contains(log, password) || strings.Contains(log, "timed out while stopping") {
 			t.Error("the log has the password, or a shovel did not stop in order")
+		}
+	})
+}
+
+func TestAMQP10ShovelSurvivesTheLossOfItsNodeAndWorksWithoutAcks(t *testing.T) {
+	directed(t, func(t *testing.T, cluster *Cluster) {
+		c := shovelScript{cluster, t}
+		define := func(keys string) {
+			c.change(c.up(), "PUT", "/api/parameters/shovel/%2F/s", `{"value":{"src-protocol":"amqp10","src-uri":"amqp://","src-address":"/queues/src",
+				"dest-protocol":"amqp10","dest-uri":"amqp://","dest-address":"/queues/dst","reconnect-delay":1,`+keys+`}}`)
+		}
+		setup := c.Connect("setup", c.up())
+		setup.Must(&wire.QueueDeclare{Queue: "dst", Durable: true})
+		setup.Abort()
+		c.fill(1, 20, 20)
+		define(`"max-message-rate":5`)
+		running := c.await(c.up(), "progress", func(s shovelStatus) bool { return s.Forwarded >= 7 })
+		c.Machines[c.owner(running)].Kill()
+		c.await(c.up(), "another node runs the shovel", func(s shovelStatus) bool { return s.State == "running" && s.Node != running.Node })
+		var moved []string
+		c.Await(time.Minute, "all messages have arrived", func() bool {
+			moved = append(moved, c.drain("dst")...)
+			return !slices.ContainsFunc(numbers(1, 20), func(n string) bool { return !slices.Contains(moved, n) })
+		})
+
+		// A pause forwards what the source has already removed. The bare message and the user-id pass unchanged.
+		c.change(c.up(), "DELETE", "/api/parameters/shovel/%2F/s", "")
+		c.awaitState("", "")
+		c.drain("src")
+		c.drain("dst")
+		client := dialFormatClient(t, cluster, c.up())
+		defer client.Close()
+		for _, id := range numbers(1, 5) {
+			client.publish("/queues/src", bare10(id))
+		}
+		define(`"ack-mode":"no-ack","max-message-rate":0.5,"src-prefetch-count":100`)
+		c.await(c.up(), "progress", func(s shovelStatus) bool { return s.Forwarded >= 1 })
+		c.change(c.up(), "PUT", "/api/shovels/vhost/%2F/s/pause", "")
+		paused := c.awaitState("paused", "")
+		if paused.SrcAddress != "/queues/src" || paused.DestAddress != "/queues/dst" {
+			t.Errorf("status: %+v", paused)
+		}
+		client.expect("dst", "1")
+		if got := append(c.drain("dst"), c.drain("src")...); !slices.Equal(got, numbers(2, 5)) {
+			t.Errorf("the two queues have %v", got)
 		}
 	})
 }

@@ -21,6 +21,8 @@ type shovelStatus struct {
 	State, Reason, Node string
 	Forwarded           int
 	DestURI             string `json:"dest_uri"`
+	SrcAddress          string `json:"src_address"`
+	DestAddress         string `json:"dest_address"`
 }
 
 func (c shovelScript) up() *Machine {

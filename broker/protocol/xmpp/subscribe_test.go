@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/queue"
 )
 
 func TestLifeOfASubscription(t *testing.T) {
@@ -62,6 +65,19 @@ func TestBodiesStayText(t *testing.T) {
 		s.expect("<body>&lt;/body&gt;&lt;/message&gt;&lt;iq/&gt;</body>", "<body>AP8=</body><base64 xmlns='"+nsWarren,
 			"8192 bytes was not delivered|<undelivered", "32768 bytes was not delivered", "last")
 		r.expectQueue(alice, 0, 0)
+	})
+}
+
+func TestAMQP10MessagesAreConverted(t *testing.T) {
+	run(t, func(r *rig) {
+		s := r.online()
+		const dataSections = 2
+		m := &queue.Message{
+			Exchange: "amq.fanout", Properties: []byte{0, 0}, Body: []byte("\x00\x53\x75\xa0\x04one \x00\x53\x75\xa0\x04body"),
+			Extensions: queue.Extensions{}.Append(queue.ExtensionAMQP10, []byte{dataSections, 0, 0, 0, 0}),
+		}
+		must(0, r.Publish(t.Context(), []queue.ID{r.Queue("/", alice).ID}, m, confirm.Receipt{}))
+		s.expect("<body>one body</body>")
 	})
 }
 
