@@ -41,6 +41,5 @@ func TestScenarios(t *testing.T) {
 	transcript.Suite{
 		Name: "scenario", File: "testdata/rabbitmq-4.2.txt", Command: "make amqp10-record", Record: *record != "", Placeholder: "$",
 		Normalize: func(text string) string { return generated.ReplaceAllString(text, "$1*") },
-		Adjust:    func(recording string) string { return countAnnotation.ReplaceAllString(recording, "") },
 	}.Run(t, startBroker(t), all)
 }

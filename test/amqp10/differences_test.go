@@ -1,18 +1,13 @@
 package amqp10
 
-import (
-	"regexp"
+import "github.com/warrenmq/warren/test/compat/transcript"
 
-	"github.com/warrenmq/warren/test/compat/transcript"
-)
-
-// countAnnotation is removed from every recording. RabbitMQ's quorum queues add this annotation, which they keep for
-// AMQP 0-9-1 consumers, beside the header's delivery-count. Warren sends only the header field.
-var countAnnotation = regexp.MustCompile(`x-delivery-count:int64\(\d+\) `)
+// failedOnce is how a recording shows one failed delivery, up to the next annotation.
+const failedOnce = " DeliveryCount=uint32(1)} Annotations={x-delivery-count:int64(1) "
 
 var countRestarts = transcript.Difference{
-	Reason:    "each queue counts its own failed deliveries, so a dead letter starts at 0",
-	Reference: " DeliveryCount=uint32(1)", Warren: "",
+	Reason:    "a dead letter starts at 0, so that its earlier failures do not use up the next queue's delivery limit",
+	Reference: failedOnce, Warren: "} Annotations={",
 }
 
 // differences lists, by scenario, where Warren intentionally differs from RabbitMQ.
@@ -24,8 +19,8 @@ var differences = map[string][]transcript.Difference{
 	"rejected":                  {countRestarts},
 	"RabbitMQ client: consumer": {countRestarts},
 	"unsettled messages are requeued": {{
-		Reason:    "after an orderly close, the source's default outcome decides whether the delivery failed",
-		Reference: " DeliveryCount=uint32(1)", Warren: "",
+		Reason:    "an orderly close applies the default outcome, released, as the standard says; RabbitMQ counts a failure",
+		Reference: failedOnce, Warren: "} Annotations={x-delivery-count:int64(1) ",
 	}},
 	"full queue": {{
 		Reason:    "a rejection states its cause",
@@ -35,12 +30,8 @@ var differences = map[string][]transcript.Difference{
 		Reason:    "a filter is applied or refused, never ignored",
 		Reference: "attach: ok", Warren: "attach: error amqp:invalid-field",
 	}},
-	"from 1.0 to 0-9-1": {{
-		Reason:    "a header without durable means the same as durable = false",
-		Reference: `{RoutingKey="$q" Body=b"not durable"}`, Warren: `{DeliveryMode=uint8(1) RoutingKey="$q" Body=b"not durable"}`,
-	}},
 	"dead letter from 0-9-1 to 1.0": {{
-		Reason:    "a dead letter has no TTL, whichever protocol published it",
+		Reason:    "a dead letter has no TTL; RabbitMQ removes it too, except in this one conversion",
 		Reference: " TTL=1ms", Warren: "",
 	}},
 	"RabbitMQ client: queues": {{

@@ -119,9 +119,11 @@ func (k *consumer) encode(dst []byte, o *outgoing, now time.Time) (head []byte, 
 	if redelivered && d.Returned == 0 && !k.core.Browse && k.answerFor(nil) == leader.Fail {
 		failed = max(failed, 1)
 	}
-	head, rest[0], rest[1] = format10.AppendDelivery(dst, &d.Message, format10.Delivery{
-		Redelivered: redelivered, Failed: failed, Stream: k.core.Type == stats.Stream, Offset: d.Seq - 1,
-	})
+	about := format10.Delivery{Redelivered: redelivered, Failed: failed, Stream: k.core.Type == stats.Stream, Offset: d.Seq - 1}
+	if k.core.Type == stats.Quorum {
+		about.Requeued = d.Returned
+	}
+	head, rest[0], rest[1] = format10.AppendDelivery(dst, &d.Message, about)
 	// The size is checked here, so that a message that is too large does not count as sent.
 	size := len(head) - len(dst) + len(rest[0]) + len(rest[1])
 	if limit := k.l.attach.MaxMessageSize; limit > 0 && uint64(size) > limit && k.failure == nil {
