@@ -129,9 +129,9 @@ func (k *consumer) advanceLocked() {
 // maxGranted limits the credit that is passed on at a time, so that it fits an int on every platform.
 const maxGranted = 1 << 30
 
-// grantLocked corrects the leader's credit, except during a drain, which would take it back.
+// grantLocked corrects the leader's credit. During a drain it adds none, because the drain would take it back.
 func (k *consumer) grantLocked() {
-	if change := int(min(k.l.credit, maxGranted)) - k.granted; change != 0 && !k.draining {
+	if change := int(min(k.l.credit, maxGranted)) - k.granted; change < 0 || change > 0 && !k.draining {
 		k.granted += change
 		k.recount = k.recount || change < 0
 		k.core.AddCredit(change)
