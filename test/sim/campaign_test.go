@@ -13,7 +13,7 @@ import (
 
 var (
 	campaigns         = flag.Int("campaigns", defaultCampaigns, "how many campaigns with the AMQP workloads of test/chaos to run")
-	protocolCampaigns = flag.Int("protocol-campaigns", defaultProtocolCampaigns, "how many campaigns with the STOMP and MQTT workloads to run")
+	protocolCampaigns = flag.Int("protocol-campaigns", defaultProtocolCampaigns, "how many campaigns with the AMQP 1.0, STOMP and MQTT workloads to run")
 	featureCampaigns  = flag.Int("feature-campaigns", defaultFeatureCampaigns, "how many campaigns with the feature workloads to run")
 	onlyFeatures      = flag.String("features", strings.Join(workload.Features(), ","), "the comma-separated workloads of TestFeatureCampaigns")
 	onlyFault         = flag.String("fault", "", "begin every episode of a campaign with this kind of fault")
@@ -22,7 +22,7 @@ var (
 func TestCampaigns(t *testing.T) { runCampaigns(t, *campaigns, workload.AMQP) }
 
 func TestProtocolCampaigns(t *testing.T) {
-	runCampaigns(t, *protocolCampaigns, workload.STOMP, workload.MQTT)
+	runCampaigns(t, *protocolCampaigns, workload.AMQP10, workload.STOMP, workload.MQTT)
 }
 
 func TestFeatureCampaigns(t *testing.T) {

@@ -9,7 +9,7 @@
 //     replays the nodes' logs and compares them with what the clients saw.
 //   - Campaign runs the clients and checks of test/chaos under the same faults, and adds wiped disks
 //     and rolling restarts. The cluster must recover after each episode of faults. TestCampaigns uses
-//     the AMQP clients, TestProtocolCampaigns the STOMP and MQTT clients, and TestFeatureCampaigns the
+//     the AMQP 0-9-1 clients, TestProtocolCampaigns the AMQP 1.0, STOMP and MQTT clients, and TestFeatureCampaigns the
 //     workloads for deduplication, transactions and the other features.
 //   - Elastic adds, replaces and removes nodes under load.
 //
