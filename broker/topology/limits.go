@@ -58,25 +58,38 @@ func (t *Topology) checkExchangeLimit(c DeclareExchange) error {
 
 // checkQueueLimits refuses one more queue than the vhost or the cluster may have (E36).
 func (t *Topology) checkQueueLimits(v *vhost, c DeclareQueue) error {
-	name := c.Queue.Name
+	return t.checkQueueCount(v, c.Queue.Name, c.Max, 0)
+}
+
+// CheckQueueReplacement fails if the limits would not allow declaring an existing queue again after its deletion.
+func (t *Topology) CheckQueueReplacement(q *Queue, limits Limits) error {
+	v, err := t.vhost(q.VHost)
+	if err != nil {
+		return err
+	}
+	return t.checkQueueCount(v, q.Name, limits.Queues, 1)
+}
+
+// checkQueueCount refuses one more queue in v, after the given number of its queues is deleted.
+func (t *Topology) checkQueueCount(v *vhost, name string, clusterMax uint64, deleted int) error {
 	if IsReplyQueue(name) {
 		return nil
 	}
 	limit, limited := v.limits[MaxQueues]
-	if limited && limit >= 0 && int64(v.countedQueues()) >= limit {
+	if limited && limit >= 0 && int64(v.countedQueues()-deleted) >= limit {
 		return refuse(ErrPreconditionFailed, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name, v.name, limit)
 	}
-	if c.Max == 0 {
+	if clusterMax == 0 {
 		return nil
 	}
 	var have uint64
 	for _, v := range t.vhosts {
 		have += uint64(v.countedQueues())
 	}
-	if have < c.Max {
+	if have-uint64(deleted) < clusterMax {
 		return nil
 	}
-	return refuse(ErrPreconditionFailed, "cannot declare queue '%s': queue limit in cluster (%d) is reached", name, c.Max)
+	return refuse(ErrPreconditionFailed, "cannot declare queue '%s': queue limit in cluster (%d) is reached", name, clusterMax)
 }
 
 // countedQueues are those that limits count.

@@ -27,6 +27,7 @@ type Config struct {
 	MaxLinks        int           // of one session: 256
 	LinkCredit      uint32        // of a publishing link: 1024
 	ForbidAddressV1 bool
+	MaxQueues       uint64 // of the cluster, as in topology.Limits; 0: no limit
 
 	// ClaimContainer reserves a container ID in the cluster until release is called. If it is nil,
 	// sole-connection-for-container is not offered.

@@ -36,6 +36,7 @@ type conn struct {
 	closers  []func()
 
 	temporaryTopics map[string]bool // by name
+	selectors       selectorCache
 
 	// Used by any goroutine.
 	writer      socket.Writer[output]

@@ -101,7 +101,7 @@ func (s *session) attach(ctx context.Context, a *wire10.Attach, frameBytes int) 
 	}
 	l := s.newLink(a)
 	l.excessBytes = excess
-	err := l.open(ctx)
+	err := l.scopeJMSRefusal(l.open(ctx))
 	if err == nil {
 		err = l.checkReplySize()
 	}

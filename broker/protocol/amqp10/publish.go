@@ -219,7 +219,7 @@ func (p *publisher) routingFailed(d *incoming, pub *core.Publication, err error)
 // publish sends a routed message to its queues. It is accepted only when all of them have confirmed it.
 func (p *publisher) publish(ctx context.Context, d *incoming, pub *core.Publication) error {
 	l, m := p.link, &pub.Message
-	l.s.c.dropNoLocal(pub)
+	l.s.c.narrowRecipients(pub)
 	unroutable := pub.Route.Unroutable() && !p.to.topic && !p.lastParsed.topic && !(m.Exchange == "" && topology.IsReplyQueue(m.RoutingKey))
 	if !d.settled && !unroutable {
 		return l.s.core.Publish(ctx, pub, p.track(d.id))

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
@@ -59,8 +60,17 @@ func termsOf(q *topology.Queue) (t terms) {
 	return t
 }
 
-func (t terms) arguments() map[string]any {
-	arguments := map[string]any{topicArgument: t.topic}
+// sharedExpiry deletes a shared subscription that is not durable if it never gets its first consumer, for example
+// because that consumer's node has failed.
+const sharedExpiry = 10 * time.Minute
+
+// arguments returns those of the subscription's queue, whose type must not depend on the virtual host's default.
+func (sub *subscription) arguments() map[string]any {
+	t := sub.terms
+	arguments := map[string]any{topicArgument: t.topic, "x-queue-type": "classic"}
+	if t.shared && !sub.durable {
+		arguments["x-expires"] = sharedExpiry.Milliseconds()
+	}
 	if t.filters != "" {
 		arguments[filtersArgument] = t.filters
 	}
@@ -103,16 +113,33 @@ func resolveTopic(ctx context.Context, p *sourcePlan) (bool, error) {
 		if p.noLocal {
 			return false, linkErrorf(wire10.NotImplemented, "the no-local filter needs a source with the capability 'topic'")
 		}
-		return false, nil
+		return false, s.c.checkPlainSource(source)
 	}
 	sub, err := s.newSubscription(p)
-	if err == nil {
-		err = sub.declare(ctx)
+	if err != nil {
+		return true, err
 	}
-	if err == nil {
-		sub.complete(p)
+	sub.configure(p)
+	if err := p.checkReply(); err != nil {
+		return true, err
 	}
-	return true, err
+	if err := sub.declare(ctx, p.options); err != nil {
+		return true, err
+	}
+	sub.releaseWithLink(p)
+	return true, nil
+}
+
+// checkReply fails if the response to a successful attach would exceed the client's frame size.
+func (p *sourcePlan) checkReply() error {
+	reply := p.link.reply
+	offered := reply.OfferedCapabilities
+	defer func() { reply.OfferedCapabilities = offered }()
+	reply.OfferedCapabilities = slices.Concat(offered, filterCapabilities)
+	if !p.options.Presettled {
+		reply.SenderSettleMode = wire10.SenderUnsettled
+	}
+	return p.link.checkReplySize()
 }
 
 // newSubscription checks a source that is a topic.
@@ -122,16 +149,11 @@ func (s *session) newSubscription(p *sourcePlan) (*subscription, error) {
 	if err != nil {
 		return nil, err
 	}
-	for argument := range p.options.Arguments { // the core would refuse it only after a subscription was replaced
-		if strings.HasPrefix(argument, "x-stream-") {
-			return nil, linkErrorf(wire10.PreconditionFailed, "a topic subscription cannot have a stream filter")
-		}
-	}
 	durable, shared := source.Durable != 0, slices.Contains(source.Capabilities, capabilityShared)
 	switch {
 	case shared && p.noLocal:
 		return nil, linkErrorf(wire10.NotImplemented, "a shared subscription cannot have the no-local filter")
-	case durable && slices.Contains(source.Capabilities, capabilityTemporaryTopic):
+	case durable && isTemporaryTopic(topic):
 		return nil, linkErrorf(wire10.NotAllowed, "a temporary topic cannot have a durable subscription")
 	}
 	sub := &subscription{s: s, name: p.link.attach.Name, queue: subscriptionPrefix + core.RandomName()}
@@ -168,13 +190,13 @@ func resumeSubscription(ctx context.Context, s *session, p *sourcePlan) error {
 	p.answer = &wire10.Source{
 		Address: wire10.Some(sub.topic), Durable: 1, DistributionMode: wire10.DistributionCopy, Capabilities: []wire10.Symbol{capabilityTopic},
 	}
-	sub.complete(p)
+	sub.configure(p)
+	sub.releaseWithLink(p)
 	return p.applyOutcomes()
 }
 
-// complete makes the subscription's queue the source of a link.
-func (sub *subscription) complete(p *sourcePlan) {
-	p.queue, p.subscription = sub.queue, true
+// releaseWithLink makes the end of a link release the subscription.
+func (sub *subscription) releaseWithLink(p *sourcePlan) {
 	p.release = func(ctx context.Context, closed bool) {
 		if refused := p.link.sender == nil; refused && sub.created {
 			sub.discard(ctx) // the client does not know of it, so it would fill forever
@@ -182,6 +204,11 @@ func (sub *subscription) complete(p *sourcePlan) {
 			p.link.sendError(classify(err)) // as the response to the client's detach
 		}
 	}
+}
+
+// configure makes the subscription's queue the source of a link.
+func (sub *subscription) configure(p *sourcePlan) {
+	p.queue, p.subscription = sub.queue, true
 	p.options.DiscardUnselected, p.options.Exclusive = true, !sub.shared
 	if slices.Contains(p.link.attach.DesiredCapabilities, capabilitySharedSubscriptions) {
 		p.link.reply.OfferedCapabilities = []wire10.Symbol{capabilitySharedSubscriptions}
@@ -201,7 +228,7 @@ func (sub *subscription) find(ctx context.Context) (core.QueueInfo, error) {
 }
 
 // declare creates or resumes the subscription. It always binds, because a failure may have interrupted the creation.
-func (sub *subscription) declare(ctx context.Context) error {
+func (sub *subscription) declare(ctx context.Context, options core.ConsumeOptions) error {
 	client, named := sub.s.c.client, sub.durable || sub.shared
 	binding := topology.Binding{VHost: client.Info.VHost, Source: topicExchange, Destination: sub.queue, RoutingKey: sub.topic}
 	// A client that may not subscribe must not replace an existing subscription.
@@ -212,7 +239,7 @@ func (sub *subscription) declare(ctx context.Context) error {
 		return err
 	}
 	if named {
-		if err := sub.deleteIfChanged(ctx); err != nil {
+		if err := sub.deleteIfChanged(ctx, options); err != nil {
 			return err
 		}
 	}
@@ -233,7 +260,7 @@ func (sub *subscription) declare(ctx context.Context) error {
 }
 
 // deleteIfChanged deletes an existing subscription of the same name that has other terms, as JMS requires.
-func (sub *subscription) deleteIfChanged(ctx context.Context) error {
+func (sub *subscription) deleteIfChanged(ctx context.Context, options core.ConsumeOptions) error {
 	existing, err := sub.find(ctx)
 	if err != nil || existing.Queue == nil {
 		return err
@@ -242,11 +269,27 @@ func (sub *subscription) deleteIfChanged(ctx context.Context) error {
 	case old.shared != sub.shared:
 		return linkErrorf(wire10.NotAllowed, "a shared and an unshared subscription cannot both have the name '%.255s'; unsubscribe first", sub.name)
 	case old != sub.terms:
+		if err := sub.checkReplacement(ctx, existing.Queue, options); err != nil {
+			return err
+		}
 		return sub.delete(ctx)
 	case !sub.shared && existing.Consumers > 0:
 		return sub.inUse()
 	}
 	return nil
+}
+
+// checkReplacement makes the checks that would otherwise refuse the link after the old queue is deleted. That queue
+// has the same name and type as the new one, so the same policies apply to it.
+func (sub *subscription) checkReplacement(ctx context.Context, old *topology.Queue, options core.ConsumeOptions) (err error) {
+	c := sub.s.c
+	c.limits.Definitions.View(func(t *topology.Topology) {
+		err = t.CheckQueueReplacement(old, topology.Limits{Queues: c.server.cfg.MaxQueues})
+	})
+	if err != nil {
+		return err
+	}
+	return sub.s.core.CheckConsume(ctx, sub.queue, options)
 }
 
 // release ends a durable subscription if the client has closed the link, and another one if it has no consumer left.

@@ -2,18 +2,24 @@ package amqp10
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
 // topicExchange carries the JMS topics. A topic's name is a routing key.
 const topicExchange = "amq.topic"
+
+// temporaryTopicPrefix begins the name of each temporary topic, and of no other.
+const temporaryTopicPrefix = "jms-temporary-topic-"
+
+func isTemporaryTopic(name string) bool { return strings.HasPrefix(name, temporaryTopicPrefix) }
 
 // The capabilities with which a JMS client says what type of destination a terminus is.
 const (
@@ -24,6 +30,34 @@ const (
 
 func isTopic(capabilities []wire10.Symbol) bool {
 	return slices.Contains(capabilities, capabilityTopic) || slices.Contains(capabilities, capabilityTemporaryTopic)
+}
+
+// scopeJMSRefusal makes a missing permission refuse only the link of a JMS client, where it would end the session.
+// Qpid JMS does not fail a pending attach when its session ends, so the application would wait forever.
+func (l *link) scopeJMSRefusal(err error) error {
+	if err == nil || !errors.Is(err, auth.ErrRefused) || !isJMSAttach(l.attach) {
+		return err
+	}
+	f := *classify(err)
+	if f.scope == sessionScope {
+		f.scope = linkScope
+	}
+	return &f
+}
+
+// isJMSAttach recognizes the links of a JMS client. RabbitMQ's own clients use temporary queues too, so only the
+// link's name identifies those of Qpid JMS.
+func isJMSAttach(a *wire10.Attach) bool {
+	var capabilities []wire10.Symbol
+	switch {
+	case strings.HasPrefix(a.Name, "qpid-jms:"), a.Role == wire10.Receiver && a.Source == nil:
+		return true
+	case a.Role == wire10.Receiver:
+		capabilities = a.Source.Capabilities
+	case a.Target != nil:
+		capabilities = a.Target.Capabilities
+	}
+	return isTopic(capabilities) || slices.Contains(capabilities, capabilityQueue)
 }
 
 // queueDurability returns the terminus durability for declaring the queue of a version 1 address. A JMS queue must
@@ -55,10 +89,19 @@ func (c *conn) sourceTopic(source *wire10.Source) (string, error) {
 		return "", err
 	case a.exchange != topicExchange || !a.hasKey:
 		return "", linkErrorf(wire10.InvalidField, "a topic subscription needs a topic's name, or a routing key of the exchange %s", topicExchange)
-	case slices.Contains(source.Capabilities, capabilityTemporaryTopic) && !c.temporaryTopics[a.key]:
+	case (isTemporaryTopic(a.key) || slices.Contains(source.Capabilities, capabilityTemporaryTopic)) && !c.temporaryTopics[a.key]:
 		return "", linkErrorf(wire10.NotFound, "this connection has no temporary topic '%s'", a.key)
 	}
 	return a.key, nil
+}
+
+// checkPlainSource refuses a source without a topic capability that would bind to a temporary topic. Its queue would
+// get no messages.
+func (c *conn) checkPlainSource(source *wire10.Source) error {
+	if a, ok := parseAddressV1(source.Address.Value); ok && a.exchange == topicExchange && isTemporaryTopic(a.key) {
+		return linkErrorf(wire10.NotFound, "only its own connection can subscribe to temporary topic '%s', with the capability '%s'", a.key, capabilityTemporaryTopic)
+	}
+	return nil
 }
 
 // temporaryTopic is the link that has created a temporary topic.
@@ -75,7 +118,7 @@ func openTopicTarget(ctx context.Context, l *link) (receiver, error) {
 		if target.Address.Set || !slices.Contains(target.Capabilities, capabilityTemporaryTopic) {
 			return nil, linkErrorf(wire10.NotImplemented, "a dynamic topic needs capability '%s' and no address", capabilityTemporaryTopic)
 		}
-		name = "jms-temporary-topic-" + core.RandomName()
+		name = temporaryTopicPrefix + core.RandomName()
 	}
 	to, err := c.topicAddress(name)
 	if err == nil {
@@ -121,30 +164,4 @@ func (s *session) jmsDestination(ctx context.Context, m *queue.Message, to []byt
 		return a, err
 	}
 	return address{}, nil
-}
-
-// origins returns the two names by which a subscription with the no-local filter can refer to this connection.
-func (c *conn) origins() (connection, container string) {
-	return "connection:" + c.client.Info.ID, "container:" + c.open.ContainerID
-}
-
-// dropNoLocal removes from a routed message's queues the subscriptions that refuse this connection's messages.
-func (c *conn) dropNoLocal(pub *core.Publication) {
-	if pub.Message.Exchange != topicExchange || len(pub.Route.Queues) == 0 {
-		return
-	}
-	c.limits.Definitions.View(func(t *topology.Topology) {
-		refuses := func(id queue.ID) bool {
-			q := t.QueueByID(id)
-			if q == nil || q.Arguments[noLocalArgument] == nil {
-				return false
-			}
-			connection, container := c.origins()
-			origin := termsOf(q).noLocal
-			return origin == connection || origin == container
-		}
-		if slices.ContainsFunc(pub.Route.Queues, refuses) { // the router may share its slice
-			pub.Route.Queues = slices.DeleteFunc(slices.Clone(pub.Route.Queues), refuses)
-		}
-	})
 }
