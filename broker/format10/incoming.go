@@ -81,11 +81,8 @@ func (in *Incoming) writeProperties(header []byte, annotations wire10.Raw, field
 		if err != nil {
 			return err
 		}
-		headerFields := wire10.SectionValue(header).List()
-		if durable, _ := headerFields.Next(); h.Durable {
+		if h.Durable { // as in RabbitMQ, any other message has no delivery mode
 			flags, b = flags|wire.HasDeliveryMode, append(b, persistent)
-		} else if !durable.IsNull() {
-			flags, b = flags|wire.HasDeliveryMode, append(b, transient)
 		}
 		if h.Priority.Set {
 			flags, b = flags|wire.HasPriority, append(b, h.Priority.Value)
@@ -108,11 +105,8 @@ func (in *Incoming) writeProperties(header []byte, annotations wire10.Raw, field
 	return nil
 }
 
-// The delivery modes of 0-9-1.
-const (
-	transient  = 1
-	persistent = 2
-)
+// persistent is the 0-9-1 delivery mode of a durable message.
+const persistent = 2
 
 // appendBrokerHeaders appends a table entry for each annotation that routing or an interceptor reads. Of duplicate
 // annotations, the first counts.

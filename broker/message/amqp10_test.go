@@ -109,7 +109,7 @@ func TestConversionTo091(t *testing.T) {
 	}{
 		"no header":      {nil, P{}, ""},
 		"header":         {[][]byte{header(true, uint8(7), uint32(1500))}, P{DeliveryMode: 2, Priority: 7, Expiration: "1500"}, ""},
-		"not durable":    {[][]byte{header(false)}, P{DeliveryMode: 1}, ""},
+		"not durable":    {[][]byte{header(false)}, P{}, ""},
 		"durable unset":  {[][]byte{header(nil, uint8(7))}, P{Priority: 7}, ""},
 		"empty header":   {[][]byte{header()}, P{}, ""},
 		"uuid and ulong": {[][]byte{properties(uuid, nil, nil, nil, nil, uint64(math.MaxUint64))}, P{MessageID: urn, CorrelationID: "18446744073709551615"}, ""},
