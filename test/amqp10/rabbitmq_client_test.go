@@ -102,9 +102,13 @@ func rabbitMQClientScenarios() []scenario {
 		}},
 		{"RabbitMQ client: requests and replies", func(s *script) {
 			s.declare("$q", "quorum")
+			// The client registers a request only at the end of Publish, and loses a direct reply that arrives earlier.
+			registered := make(chan struct{}, 2)
+			defer close(registered)
 			responder, err := s.rabbitMQClient().NewResponder(s.ctx, rmq.ResponderOptions{
 				RequestQueue: s.Expand("$q"),
 				Handler: func(_ context.Context, request *amqp.Message) (*amqp.Message, error) {
+					<-registered
 					return amqp.NewMessage(append([]byte("reply to "), request.GetData()...)), nil
 				},
 			})
@@ -115,6 +119,7 @@ func rabbitMQClientScenarios() []scenario {
 				s.Check(err)
 				replies, err := requester.Publish(s.ctx, requester.Message([]byte("request")))
 				s.Check(err)
+				registered <- struct{}{}
 				reply := <-replies // the client closes the channel after its own timeout
 				if reply == nil {
 					s.T.Fatalf("no reply with direct reply-to %t", direct)
