@@ -67,6 +67,8 @@ type Client struct {
 	buffer        bufferUse
 	quotas        clientQuotas
 
+	annotationBytes int // see Consumer.limitAnnotations; also only for the client's goroutine
+
 	// Used by any goroutine.
 	traffic            stats.Connection
 	history            stats.History   // of stats.ConnectionSchema

@@ -2,6 +2,8 @@ package core_test
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -89,5 +91,30 @@ func TestModifyDoesNotOvertakeEarlierRequeues(t *testing.T) {
 			f.Fatal(err)
 		}
 		f.expect("a", "b")
+	})
+}
+
+func TestModifyLimitsUncommittedAnnotations(t *testing.T) {
+	withQueue(t, nil, func(f *fixture) {
+		f.put("m")
+		k := f.consume(core.ConsumeOptions{})
+		k.Start()
+		f.backend.OnSettled = func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
+		large := queue.Annotations(nil).Append([]byte("x-a"), make([]byte, queue.MaxAnnotationBytes-6))
+		for range queue.MaxQueueAnnotationBytes / len(large) {
+			d := f.expect("m")[0]
+			d.Discard()
+			if err := k.Modify(d.Tag, leader.Requeue, large, 0); err != nil {
+				f.Fatal(err)
+			}
+		}
+		tag := f.expect("m")[0].Tag
+		if err := k.Modify(tag, leader.Requeue, large, 0); !errors.Is(err, leader.ErrUnavailable) || !k.IsUnacked(tag) {
+			f.Fatalf("without commits: %v", err)
+		}
+		f.backend.OnSettled = nil
+		if err := k.Modify(tag, leader.Requeue, large, 0); err != nil {
+			f.Errorf("after the commits: %v", err)
+		}
 	})
 }

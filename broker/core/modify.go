@@ -2,6 +2,8 @@ package core
 
 import (
 	"bytes"
+	"context"
+	"fmt"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
@@ -12,7 +14,8 @@ import (
 // Modify requeues or rejects one delivery, and merges annotations into the message. The outcome is leader.Requeue,
 // which does not count as a failed delivery on any queue type, leader.Fail or leader.Reject. A requeued message is not
 // delivered before notBefore, in Unix milliseconds. An unknown tag is ignored, and after an error the delivery is
-// still unacknowledged. For a stream's consumer or a browser, Modify is the same as Settle.
+// still unacknowledged. For a stream's consumer or a browser, Modify is the same as Settle. It can block for up to
+// CallTimeout; see limitAnnotations.
 func (k *Consumer) Modify(tag uint64, outcome leader.Answer, annotations queue.Annotations, notBefore int64) error {
 	if k.start.From != 0 || len(annotations) == 0 && notBefore <= 0 && (outcome != leader.Requeue || k.Queue.Type() == "quorum") {
 		k.Settle(tag, outcome)
@@ -35,6 +38,9 @@ func (k *Consumer) Modify(tag uint64, outcome leader.Answer, annotations queue.A
 		if size > queue.MaxAnnotationBytes {
 			return errorf(PreconditionFailed, "message annotations of %d bytes are larger than the maximum of %d", size, queue.MaxAnnotationBytes)
 		}
+		if err := k.limitAnnotations(size); err != nil {
+			return err
+		}
 	}
 	k.flush() // an earlier requeue must not be overtaken
 	k.mu.Lock()
@@ -45,6 +51,23 @@ func (k *Consumer) Modify(tag uint64, outcome leader.Answer, annotations queue.A
 		s.noteSettlement(k.Queue.ID, k.sub, outcome)
 		k.refill()
 	}
+	return nil
+}
+
+// limitAnnotations waits for the consumer's commits whenever its client has sent as many annotations as a queue can
+// keep. They stay in memory until they are committed, and one outcome can apply to a million deliveries.
+func (k *Consumer) limitAnnotations(size int) error {
+	c := k.session.c
+	if c.annotationBytes+size > queue.MaxQueueAnnotationBytes {
+		ctx, cancel := c.CallContext(context.Background())
+		defer cancel()
+		if err := k.sub.Settled(ctx); err != nil {
+			return &Error{Kind: ResourceError, Cause: unavailable(err), Text: fmt.Sprintf(
+				"message not modified: queue '%s' has not stored earlier annotations within %v; try again later", k.Queue.Name, c.cfg.CallTimeout)}
+		}
+		c.annotationBytes = 0
+	}
+	c.annotationBytes += size
 	return nil
 }
 
