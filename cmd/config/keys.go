@@ -39,6 +39,9 @@ var noEffectReasons = map[string]string{
 	"web_mqtt.ws_opts.compress":    "WebSocket messages are never compressed",
 	"mqtt.subscription_ttl":        "use mqtt.max_session_expiry_interval_seconds",
 	"mqtt.retained_message_store":  "retained messages are always replicated and stored on disk",
+	"amqp1_0.default_user":         "to admit clients without credentials, add ANONYMOUS to auth_mechanisms and set anonymous_login_user",
+	"amqp1_0.default_vhost":        "AMQP 1.0 clients use default_vhost, unless the hostname in their open frame is vhost:NAME",
+	"amqp1_0.protocol_strict_mode": "protocol violations are never ignored",
 }
 
 // securityKeys are unsupported RabbitMQ keys that restrict access, each with the values that turn the restriction off.
