@@ -100,7 +100,7 @@ func (c *conn) login(ctx context.Context) error {
 		return err
 	}
 	attempt.Mechanism, attempt.Response = string(init.Mechanism), init.InitialResponse
-	if attempt.Mechanism == auth.Plain && len(attempt.Response) == 0 { // SASL lets a client wait for an empty challenge
+	if (attempt.Mechanism == auth.Plain || attempt.Mechanism == auth.AMQPlain) && len(attempt.Response) == 0 { // SASL lets a client wait for an empty challenge
 		if err := c.writeFrame(&wire10.SASLChallenge{Challenge: []byte{}}); err != nil {
 			return err
 		}
