@@ -143,7 +143,12 @@ type Decoder struct {
 	transfer    Transfer
 	flow        Flow
 	disposition Disposition
+	elements    int
 }
+
+// Elements returns how many list, map and array elements the last successful Decode has copied. Each one takes
+// memory beyond its encoded bytes.
+func (d *Decoder) Elements() int { return d.elements }
 
 // Decode decodes one frame body with a new Decoder.
 func Decode(body []byte) (p Performative, payload []byte, err error) {
@@ -159,6 +164,7 @@ func (d *Decoder) Decode(body []byte) (p Performative, payload []byte, err error
 		return nil, nil, err
 	}
 	f := openFields(raw)
+	budget := f.budget
 	switch f.code {
 	case CodeTransfer:
 		d.transfer = f.transfer()
@@ -190,5 +196,6 @@ func (d *Decoder) Decode(body []byte) (p Performative, payload []byte, err error
 	if f.err != nil {
 		return nil, nil, f.err
 	}
+	d.elements = int(budget - f.budget)
 	return p, payload, nil
 }

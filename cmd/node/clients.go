@@ -97,6 +97,7 @@ func (n *Node) serveClients(p *parts) error {
 	if err != nil {
 		return err
 	}
+	n.meta.Watch(version10.DefinitionsChanged)
 	amqp.AMQP10 = version10.Serve
 	proxy := listener.ProxyProtocol(n.cfg.Auth.Proxy)
 	endpoints := []listener.Endpoint{{Listener: n.clients, Proxy: proxy}}

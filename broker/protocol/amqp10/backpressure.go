@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/wire10"
@@ -20,8 +21,35 @@ const heldOverhead = 128
 
 // backlog is the state of a connection's held messages. Only the reader uses it.
 type backlog struct {
-	bytes int64
-	woken []*publisher // may be able to continue
+	bytes     int64
+	woken     []*publisher // may be able to continue
+	postponed []*postponed
+}
+
+// nodeBacklog counts the bytes that the links of all connections hold. Any goroutine may use it.
+type nodeBacklog struct {
+	bytes atomic.Int64
+	// relief is closed when bytes falls to the limit. It is nil unless a reader has waited for that.
+	relief atomic.Pointer[chan struct{}]
+}
+
+func (b *nodeBacklog) add(bytes int64, limit uint64) {
+	if uint64(b.bytes.Add(bytes)) <= limit && b.relief.Load() != nil {
+		if relief := b.relief.Swap(nil); relief != nil {
+			close(*relief)
+		}
+	}
+}
+
+// exceeds reports whether the node holds too many bytes. If so, relief is closed when that may have changed.
+func (b *nodeBacklog) exceeds(limit uint64) (relief <-chan struct{}, exceeded bool) {
+	for uint64(b.bytes.Load()) > limit {
+		if current := b.relief.Load(); current != nil && uint64(b.bytes.Load()) > limit {
+			return *current, true
+		}
+		b.relief.CompareAndSwap(nil, new(make(chan struct{})))
+	}
+	return nil, false
 }
 
 // hold keeps a delivery until resume publishes it.
@@ -32,6 +60,9 @@ func (p *publisher) hold(d *incoming) {
 		p.link.setPaused(true)
 	}
 	p.link.s.countHeld(d.state, 1)
+	if d.settled {
+		p.presettled++
+	}
 	p.link.s.c.addHeld(int64(len(kept.payload) + heldOverhead))
 }
 
@@ -39,6 +70,9 @@ func (p *publisher) hold(d *incoming) {
 func (p *publisher) dropFirst() {
 	p.link.s.c.addHeld(-int64(len(p.held[0].payload) + heldOverhead))
 	p.link.s.countHeld(p.held[0].state, -1)
+	if p.held[0].settled {
+		p.presettled--
+	}
 	p.held[0] = incoming{}
 	if p.held = p.held[1:]; len(p.held) == 0 {
 		p.held = nil
@@ -57,10 +91,6 @@ func (l *link) setPaused(paused bool) {
 func (p *publisher) wake() {
 	c := p.link.s.c
 	c.post(func(context.Context) { c.backlog.woken = append(c.backlog.woken, p) })
-	select {
-	case p.woken <- struct{}{}:
-	default:
-	}
 }
 
 // resume publishes held messages until one must wait.
@@ -77,54 +107,42 @@ func (p *publisher) resume(ctx context.Context) error {
 	return nil
 }
 
-// resumeLinks continues the links that were woken. It must not run while a frame is being handled, because that
-// may be waiting in the middle of routing another message.
+// resumeLinks continues the links that were woken, and the frames that wait for them. It must not run while a frame
+// is being handled, because that may be waiting in the middle of routing another message.
 func (c *conn) resumeLinks(ctx context.Context) {
-	for len(c.backlog.woken) > 0 {
-		p := c.backlog.woken[0]
-		c.backlog.woken = slices.Delete(c.backlog.woken, 0, 1)
-		c.busy = true
-		if err := p.resume(ctx); err != nil {
-			p.link.fail(ctx, err)
+	c.busy = true
+	for again := true; again; again = len(c.backlog.woken) > 0 {
+		for len(c.backlog.woken) > 0 {
+			p := c.backlog.woken[0]
+			c.backlog.woken = slices.Delete(c.backlog.woken, 0, 1)
+			if err := p.resume(ctx); err != nil {
+				p.link.fail(ctx, err)
+			}
 		}
-		c.busy = false
+		c.finishPostponed(ctx)
 	}
+	c.busy = false
 }
 
-// close gives presettled messages a last chance if the client ends the link, because it cannot know that they are
-// still held. Unsettled messages are released.
-func (p *publisher) close(ctx context.Context, why ending) {
+// close drops the held messages. Unsettled ones are released.
+func (p *publisher) close(context.Context, ending) {
 	if p.waiter == nil {
 		return
 	}
-	defer p.waiter.Close()
-	client := p.link.s.c.client
-	for why.byClient && ctx.Err() == nil && slices.ContainsFunc(p.held, func(d incoming) bool { return d.settled }) {
-		if err := p.resume(ctx); err != nil {
-			client.Logger().Warn("message of a closing link not published", "link", p.link.name, "error", err)
-		} else if len(p.held) > 0 {
-			select {
-			case <-p.woken:
-			case <-ctx.Done():
-			}
-		}
+	p.waiter.Close()
+	p.unwatchQueue()
+	if p.presettled > 0 {
+		p.link.s.c.client.Logger().Warn("presettled messages dropped: their link ended while it was blocked", "link", p.link.name, "messages", p.presettled)
 	}
-	dropped := 0
 	for ; len(p.held) > 0; p.dropFirst() {
-		if p.held[0].settled {
-			dropped++
-		}
 		p.link.finish(p.held[0].id, p.held[0].settled, wire10.Released{})
-	}
-	if dropped > 0 {
-		client.Logger().Warn("presettled messages dropped: their link ended while it was blocked", "link", p.link.name, "messages", dropped)
 	}
 }
 
 // addHeld counts held bytes, and stops or resumes the renewal of the session windows.
 func (c *conn) addHeld(bytes int64) {
 	c.backlog.bytes += bytes
-	c.server.held.Add(bytes)
+	c.server.held.add(bytes, c.limits.AssemblyTotal)
 	congested := uint64(c.backlog.bytes) > c.limits.AssemblyBytes/8
 	if c.congested.Swap(congested) && !congested {
 		for _, s := range c.sessions {
@@ -145,17 +163,23 @@ func (s *session) renewWindowLocked() {
 // awaitBacklog blocks the reader while the connection holds too many bytes, or holds any while the node does.
 func (c *conn) awaitBacklog(ctx context.Context) {
 	for c.resumeLinks(ctx); c.backlog.bytes > 0; {
-		if uint64(c.backlog.bytes) <= c.limits.AssemblyBytes && uint64(c.server.held.Load()) <= c.limits.AssemblyTotal {
-			return
-		}
-		c.client.Flush()
-		select {
-		case <-c.interrupted:
-			if c.client.TakeWake() {
-				c.client.Attend(ctx)
-			}
-		case <-ctx.Done():
+		relief, exceeded := c.server.held.exceeds(c.limits.AssemblyTotal)
+		if !exceeded && uint64(c.backlog.bytes) <= c.limits.AssemblyBytes || !c.awaitWake(ctx, relief) {
 			return
 		}
 	}
+}
+
+// awaitWake waits until the reader is woken or relief is closed, without reading. It reports false if ctx has ended.
+func (c *conn) awaitWake(ctx context.Context, relief <-chan struct{}) bool {
+	c.client.Flush()
+	select {
+	case <-c.interrupted:
+		if c.client.TakeWake() {
+			c.client.Attend(ctx)
+		}
+	case <-relief:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
 }

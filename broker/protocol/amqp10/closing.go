@@ -135,6 +135,9 @@ func (c *conn) close(ctx context.Context, err error) <-chan struct{} {
 func (c *conn) stopSessions(ctx context.Context, why ending) {
 	ctx, cancel := c.bound(ctx, why)
 	defer cancel()
+	for _, p := range c.backlog.postponed {
+		p.timer.Stop()
+	}
 	var stopped []*session
 	for _, s := range c.sessions {
 		if !s.stopped {

@@ -117,9 +117,10 @@ func (c *conn) read(ctx context.Context) error {
 		f, err := c.input.next(ctx)
 		closed := false
 		if err == nil && ctx.Err() == nil {
-			c.busy = true
 			closed, err = c.handle(ctx, f)
-			c.busy = false
+		}
+		if closed {
+			c.publishBeforeClose(ctx)
 		}
 		switch {
 		case ctx.Err() != nil:
@@ -159,6 +160,12 @@ func (c *conn) handle(ctx context.Context, f wire10.Frame) (closed bool, err err
 	if err != nil {
 		return false, atLeast(connectionScope, err)
 	}
+	if _, closes := p.(*wire10.Close); !closes && len(c.backlog.postponed) > 0 &&
+		!c.awaitPostponed(ctx, func(earlier *postponed) bool { return earlier.precedes(f.Channel, p) }) {
+		return false, nil
+	}
+	c.busy = true
+	defer func() { c.busy = false }()
 	switch p := p.(type) {
 	case *wire10.Transfer, *wire10.Disposition, *wire10.Flow, *wire10.Attach, *wire10.Detach, *wire10.End:
 		s := c.sessions[f.Channel]

@@ -69,7 +69,7 @@ func (k *consumer) subscribe(ctx context.Context) (err error) {
 		session = k.replies
 	}
 	k.core, err = session.Consume(ctx, k.plan.queue, k.plan.options, k)
-	return err
+	return renameArgument(err)
 }
 
 func (k *consumer) start(context.Context) {
@@ -153,7 +153,7 @@ func (k *consumer) flushSentLocked() {
 // Cancelled ends the link, or the session if a permission was revoked.
 func (k *consumer) Cancelled(_ *core.Consumer, reason error) {
 	if q := k.core.Queue; errors.Is(reason, leader.ErrNoQueue) || errors.Is(reason, leader.ErrDying) {
-		reason = linkErrorf(wire10.ResourceDeleted, "queue '%s' in vhost '%s' was deleted", q.Name, q.VHost)
+		reason = queueDeleted(q.VHost, q.Name)
 	}
 	k.l.failLater(reason)
 }

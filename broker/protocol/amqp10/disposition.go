@@ -15,6 +15,7 @@ const maxKeptSettlements = 1024
 type settleScratch struct {
 	links []*link
 	tags  []uint64
+	ids   []uint64
 }
 
 // disposition passes the client's outcome to the links of the deliveries. Unknown delivery IDs are ignored, because
@@ -38,7 +39,6 @@ func (s *session) disposition(ctx context.Context, d *wire10.Disposition) error 
 		s.transactions.refuse(state)
 	}
 	links, tags := s.settling.links, s.settling.tags
-	applied := len(links) > 0
 	for len(links) > 0 {
 		l, n := links[0], 1
 		for n < len(links) && links[n] == l {
@@ -49,17 +49,56 @@ func (s *session) disposition(ctx context.Context, d *wire10.Disposition) error 
 				l.fail(ctx, err)
 			}
 		}
-		applied = applied && !l.detached
 		links, tags = links[n:], tags[n:]
+	}
+	if !d.Settled {
+		s.answerDisposition(state)
 	}
 	if clear(s.settling.links); cap(s.settling.links) > maxKeptSettlements {
 		s.settling = settleScratch{}
 	}
-	if !d.Settled && applied {
-		s.c.client.Flush() // the client may act on the response through another connection
-		s.sendFrame(&wire10.Disposition{Role: wire10.Sender, First: first, Last: d.Last, Settled: true, State: s.c.echo(state)})
-	}
 	return nil
+}
+
+// answerDisposition settles the deliveries in s.settling whose links have applied the state. The end of the other
+// links has requeued theirs.
+func (s *session) answerDisposition(state wire10.DeliveryState) {
+	var applied []queue.Range
+	for i, l := range s.settling.links {
+		if !l.detached {
+			applied = unacked.AppendSeq(applied, s.settling.ids[i])
+		}
+	}
+	if len(applied) == 0 {
+		return
+	}
+	s.c.client.Flush() // the client may act on the response through another connection
+	if state = s.c.echo(state); len(applied) > 1 {
+		state = withoutDetails(state) // or one frame could cause thousands of large ones
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range applied {
+		s.encodeDispositionLocked(wire10.Sender, uint32(r.First), uint32(r.Last), state)
+	}
+	s.scheduleLocked()
+}
+
+// withoutDetails removes the error and the annotations from an outcome.
+func withoutDetails(state wire10.DeliveryState) wire10.DeliveryState {
+	switch state := state.(type) {
+	case wire10.Rejected:
+		return wire10.Rejected{}
+	case wire10.Modified:
+		state.MessageAnnotations = nil
+		return state
+	case wire10.TransactionalState:
+		state.Outcome = withoutDetails(state.Outcome)
+		return state
+	case wire10.Declared:
+		return nil
+	}
+	return state
 }
 
 // echo returns the state for the response to an unsettled disposition: the same one, if it fits into a frame.
@@ -87,10 +126,10 @@ func (s *session) takeUnsettled(first, last uint32) (revoked bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := &s.settling
-	out.links, out.tags = out.links[:0], out.tags[:0]
+	out.links, out.tags, out.ids = out.links[:0], out.tags[:0], out.ids[:0]
 	take := func(id uint64) {
 		if e, ok := s.unsettled.Take(id); ok {
-			out.links, out.tags = append(out.links, e.Owner), append(out.tags, e.Seq)
+			out.links, out.tags, out.ids = append(out.links, e.Owner), append(out.tags, e.Seq), append(out.ids, id)
 		}
 	}
 	unwrap := func(id uint32) uint64 { return s.deliveries - uint64(uint32(s.deliveries)-id) }

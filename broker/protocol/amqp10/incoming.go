@@ -10,7 +10,7 @@ import (
 type incoming struct {
 	id      uint32
 	settled bool
-	state   wire10.DeliveryState // usually nil
+	state   wire10.DeliveryState // nil, or the transaction
 	tag     []byte
 	payload []byte
 }
@@ -70,8 +70,14 @@ func (l *link) transfer(ctx context.Context, t *wire10.Transfer, payload []byte)
 	}
 	c := l.s.c
 	d := &c.incoming
-	*d = incoming{id: t.DeliveryID.Value, settled: t.Settled, state: t.State, tag: t.DeliveryTag, payload: payload}
 	defer func() { *d = incoming{} }()
+	*d = incoming{id: t.DeliveryID.Value, settled: t.Settled, tag: t.DeliveryTag, payload: payload}
+	if state, ok := t.State.(wire10.TransactionalState); ok { // a sender's outcome means nothing here, and may be large
+		if len(state.TxnID) > maxTxnIDBytes {
+			return linkErrorf(wire10.TransactionUnknownID, "txn-id has %d bytes, and the maximum is %d", len(state.TxnID), maxTxnIDBytes)
+		}
+		d.state = wire10.TransactionalState{TxnID: state.TxnID}
+	}
 	if t.Aborted {
 		l.dropPartial()
 		l.finish(0, true, nil)
@@ -123,8 +129,11 @@ func (l *link) checkTransfer(t *wire10.Transfer, size int) error {
 	return nil
 }
 
-// maxDeliveryTagBytes is the standard's limit.
-const maxDeliveryTagBytes = 32
+// The standard's limits.
+const (
+	maxDeliveryTagBytes = 32
+	maxTxnIDBytes       = 32
+)
 
 // addPart buffers a frame, which counts against the limit on partial messages.
 func (l *link) addPart(d *incoming) error {

@@ -14,7 +14,7 @@ type link struct {
 	handle uint32
 	attach *wire10.Attach // the client's
 	reply  *wire10.Attach // the server's, which the opener completes
-	// excessBytes is by how much the client's attach exceeds smallAttachBytes.
+	// excessBytes is by how much the memory of the client's attach exceeds smallAttachBytes.
 	excessBytes int
 
 	// One of them is set, unless the attach was refused.
@@ -22,7 +22,7 @@ type link struct {
 	sender   sender
 
 	// For a link on which the client sends.
-	creditWindow uint32    // the credit that it is granted at a time; the opener may change it
+	creditWindow uint32    // the credit that it is granted at a time; after the opener, guarded by session.mu
 	partial      *incoming // the delivery whose last frame has not arrived; used only by the reader
 
 	// Guarded by session.mu. On a link on which the client receives, the sender maintains the first two.
@@ -72,31 +72,45 @@ func (l *link) endpoint() endpoint {
 	return l.sender
 }
 
-// A link keeps its decoded attach, which can take 16 times the bytes of the frame. The link limits bound the memory of
-// small attach frames, and maxExcessAttachBytes bounds what the larger ones add on one connection.
+// A link keeps its decoded attach, which can take 40 times the bytes of the frame. The link limits bound the memory of
+// small attaches, and maxExcessAttachBytes bounds what the larger ones add on one connection.
 const (
-	smallAttachBytes     = 1 << 10
-	maxExcessAttachBytes = 1 << 20
+	smallAttachBytes     = 2 << 10
+	maxExcessAttachBytes = 8 << 20
+
+	elementBytes    = 64 // of a decoded element of a list, map or array, at most
+	expressionBytes = 32 // of a compiled filter expression, for each byte of its text
 )
 
-func (c *conn) excessAttachBytes() (bytes int) {
-	for _, s := range c.sessions {
-		for _, l := range s.links {
-			bytes += l.excessBytes
+// attachBytes estimates the memory that a link needs for the attach that was decoded last.
+func (c *conn) attachBytes(a *wire10.Attach, frameBytes int) int {
+	bytes := frameBytes + elementBytes*c.decoder.Elements()
+	if a.Source != nil {
+		for _, filter := range a.Source.Filter {
+			described, _ := filter.Value.(wire10.Described)
+			text, _ := described.Value.(string)
+			bytes += expressionBytes * len(text)
 		}
 	}
 	return bytes
 }
 
+func (c *conn) excessAttachBytes() (bytes int) {
+	for _, s := range c.sessions {
+		bytes += s.excessBytes
+	}
+	return bytes
+}
+
 func (s *session) attach(ctx context.Context, a *wire10.Attach, frameBytes int) error {
-	excess := max(frameBytes-smallAttachBytes, 0)
+	excess := max(s.c.attachBytes(a, frameBytes)-smallAttachBytes, 0)
 	switch {
 	case a.Handle > s.handleMax:
 		return connectionErrorf(wire10.FramingError, "link handle value (%d) exceeds maximum link handle value (%d)", a.Handle, s.handleMax)
 	case s.links[a.Handle] != nil:
 		return sessionErrorf(wire10.HandleInUse, "link handle %d is already in use", a.Handle)
 	case excess > 0 && excess+s.c.excessAttachBytes() > maxExcessAttachBytes: // a refused link would keep its attach too
-		return sessionErrorf(wire10.ResourceLimitExceeded, "the connection's attach frames total more than %d bytes, not counting the first %d of each; "+
+		return sessionErrorf(wire10.ResourceLimitExceeded, "the filters and properties of the connection's links need more than %d bytes of memory, not counting %d for each link; "+
 			"use shorter filters and properties, or more connections", maxExcessAttachBytes, smallAttachBytes)
 	}
 	l := s.newLink(a)
@@ -175,6 +189,7 @@ func (s *session) addLink(l *link) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.links[l.handle] = l
+	s.excessBytes += l.excessBytes
 	s.sendFrameLocked(l.reply)
 	l.grantLocked()
 }
@@ -207,14 +222,27 @@ func (s *session) detach(ctx context.Context, d *wire10.Detach) error {
 	if d.Error != nil {
 		s.c.client.Logger().Info("client detached a link with an error", "link", l.name, "error", d.Error)
 	}
+	closed := d.Closed
+	finish := func(ctx context.Context) { l.finishDetach(ctx, closed) }
+	if l.heldPresettled() > 0 {
+		s.c.postpone(&postponed{channel: s.channel, handle: wire10.Some(l.handle), links: []*link{l}, finish: finish})
+	} else {
+		finish(ctx)
+	}
+	return nil
+}
+
+// finishDetach responds to the client's detach, and frees the handle.
+func (l *link) finishDetach(ctx context.Context, closed bool) {
+	s := l.s
 	ctx, cancel := s.c.client.CallContext(ctx)
 	defer cancel()
-	l.stop(ctx, ending{byClient: true, closed: d.Closed})
-	l.sendDetach(&wire10.Detach{Handle: l.handle, Closed: d.Closed})
+	l.stop(ctx, ending{byClient: true, closed: closed})
+	l.sendDetach(&wire10.Detach{Handle: l.handle, Closed: closed})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.links, l.handle)
-	return nil
+	s.excessBytes -= l.excessBytes
 }
 
 // fail ends the link, its session or its connection, depending on the scope of the error. The handle stays in use
@@ -248,6 +276,7 @@ func (l *link) sendDetach(d *wire10.Detach) {
 	if !l.detachSent {
 		l.detachSent = true
 		l.s.sendFrameLocked(d)
+		l.forgetPublishesLocked()
 	}
 }
 

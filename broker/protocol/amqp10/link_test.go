@@ -14,7 +14,7 @@ func TestLargeAttachFramesAreLimitedPerConnection(t *testing.T) {
 		c := r.connect()
 		attach := func(handle uint32) {
 			a := amqp10test.SenderAttach(handle, "")
-			a.Properties = wire10.Map{{Key: wire10.Symbol("padding"), Value: strings.Repeat("x", 120<<10)}}
+			a.Properties = append(costlyMap(14_000), wire10.Entry{Key: wire10.Symbol("padding"), Value: strings.Repeat("x", 100<<10)})
 			c.Send(c.Channel, a)
 		}
 		for handle := range uint32(8) {
@@ -48,5 +48,101 @@ func TestPresettledMessageStaysQueuedUntilItsLastFrame(t *testing.T) {
 		c.Send(0, &wire10.Detach{Handle: 0, Closed: true})
 		amqp10test.Expect[*wire10.Detach](c)
 		r.expectQueue(1, 0)
+	})
+}
+
+func TestADispositionIsAnsweredForTheLinksThatApplyIt(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.fillQueue("b")
+		r.declareStreamS()
+		r.Put("/", "s", "a")
+		r.Put("/", "s", "c")
+		c, _ := r.attachConsumer()
+		c.AttachReceiver(1, &wire10.Source{Address: wire10.Some("/queues/s"), Filter: wire10.Map{describedFilter("rabbitmq:stream-offset-spec", "first")}})
+		c.Credit(1, 0, 1)
+		c.ExpectBodies("a")
+		c.Credit(0, 0, 1)
+		c.ExpectBodies("b")
+		c.Credit(1, 1, 1)
+		c.ExpectBodies("c")
+
+		// The annotation is too large for a queue. A stream ignores it.
+		state := wire10.Modified{MessageAnnotations: wire10.Map{{Key: wire10.Symbol("x-large"), Value: strings.Repeat("x", 17<<10)}}}
+		c.Send(0, &wire10.Disposition{Role: wire10.Receiver, First: 0, Last: wire10.Some[uint32](2), State: state})
+		expectCondition(t, amqp10test.Expect[*wire10.Detach](c).Error, wire10.PreconditionFailed)
+		expectOutcome[wire10.Modified](t, c, 0)
+		expectOutcome[wire10.Modified](t, c, 2)
+		r.expectQueue(1, 0)
+	})
+}
+
+func TestADispositionIsNotAnsweredForRequeuedDeliveries(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.fillQueue("a b")
+		c, _ := r.attachConsumer()
+		c.AttachReceiver(1, sourceAt("/queues/q"))
+		c.Credit(0, 0, 1)
+		c.ExpectBodies("a")
+		c.Credit(1, 0, 1)
+		c.ExpectBodies("b")
+		c.Send(0, &wire10.Detach{Closed: true})
+		amqp10test.Expect[*wire10.Detach](c)
+		c.Send(0, &wire10.Disposition{Role: wire10.Receiver, First: 0, Last: wire10.Some[uint32](1), State: wire10.Accepted{}})
+		expectOutcome[wire10.Accepted](t, c, 1)
+		r.expectQueue(1, 0)
+	})
+}
+
+// Qpid Proton derives a link's name from the container ID and the address, so its clients repeat names. RabbitMQ
+// allows that, although the standard lets the second link replace the first.
+func TestLinksWithTheSameNameAreIndependent(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.fillQueue("a b c")
+		c := r.connect()
+		c.Begin(1)
+		links := [][2]uint32{{0, 0}, {0, 1}, {1, 0}} // channel and handle
+		for _, l := range links {
+			c.Send(uint16(l[0]), &wire10.Attach{Name: "same", Handle: l[1], Role: wire10.Receiver, Source: sourceAt("/queues/q")})
+			amqp10test.Expect[*wire10.Attach](c)
+		}
+		for i, l := range links {
+			c.Channel = uint16(l[0])
+			c.Credit(l[1], 0, 1)
+			d := c.ExpectBodies("abc"[i : i+1])
+			c.Settle(d.DeliveryID.Value, d.DeliveryID.Value, wire10.Accepted{})
+			c.Send(c.Channel, &wire10.Detach{Handle: l[1], Closed: true})
+			if detach := amqp10test.Expect[*wire10.Detach](c); d.Handle != l[1] || detach.Error != nil {
+				t.Errorf("link %v: transfer on handle %d, detach with %v", l, d.Handle, detach.Error)
+			}
+		}
+		r.expectQueue(0, 0)
+	})
+}
+
+func TestAttachErrorsNameWhatTheClientSent(t *testing.T) {
+	const offset, values, unfiltered = "rabbitmq:stream-offset-spec", "rabbitmq:stream-filter", "rabbitmq:stream-match-unfiltered"
+	run(t, func(t *testing.T, r *rig) {
+		r.fillQueue("")
+		r.declareStreamS()
+		for _, test := range []struct {
+			queue, name string
+			value       any
+			property    bool
+		}{
+			{"s", offset, "soon", false}, {"q", offset, "first", false},
+			{"s", values, strings.Repeat("x", 65<<10), false}, {"q", values, "a", false}, {"q", unfiltered, true, false},
+			{"s", "rabbitmq:priority", int32(1), true}, {"q", "rabbitmq:consumer-timeout", int32(-1), true},
+		} {
+			c, _ := r.attachConsumer(func(a *wire10.Attach) {
+				if a.Source = sourceAt("/queues/" + test.queue); test.property {
+					a.Properties = wire10.Map{{Key: wire10.Symbol(test.name), Value: test.value}}
+				} else {
+					a.Source.Filter = wire10.Map{describedFilter(test.name, test.value)}
+				}
+			})
+			if text := amqp10test.Expect[*wire10.Detach](c).Error.Description; !strings.Contains(text, test.name) || strings.Contains(text, "'x-") {
+				t.Errorf("%s on %s: %s", test.name, test.queue, text)
+			}
+		}
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/format10"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/broker/wire10"
@@ -21,9 +22,12 @@ type publisher struct {
 	link *link
 	to   address
 
-	waiter *core.Waiter  // nil until the first message
-	woken  chan struct{} // signaled by the waiter
-	held   []incoming    // oldest first
+	waiter     *core.Waiter // nil until the first message
+	held       []incoming   // oldest first
+	presettled int          // how many of the held messages are presettled
+
+	watching bool     // the link is detached when its target queue is deleted
+	queueID  queue.ID // of that queue
 
 	// The last address on an anonymous relay, because consecutive messages often have the same one.
 	lastTo     string
@@ -83,7 +87,7 @@ func (p *publisher) recheck(context.Context) error {
 
 func (p *publisher) receive(ctx context.Context, d *incoming) error {
 	if p.waiter == nil {
-		p.waiter, p.woken = p.link.s.core.NewWaiter(p.wake), make(chan struct{}, 1)
+		p.waiter = p.link.s.core.NewWaiter(p.wake)
 	}
 	if err := p.link.s.transactions.check(d.state); err != nil {
 		return err
@@ -221,15 +225,23 @@ func (p *publisher) publish(ctx context.Context, d *incoming, pub *core.Publicat
 	l, m := p.link, &pub.Message
 	l.s.c.narrowRecipients(pub)
 	unroutable := pub.Route.Unroutable() && !p.to.topic && !p.lastParsed.topic && !(m.Exchange == "" && topology.IsReplyQueue(m.RoutingKey))
+	if !p.watching && p.to.queue != "" && !unroutable && !topology.IsReplyQueue(p.to.queue) {
+		p.watchQueue()
+	}
+	var tag uint64
 	if !d.settled && !unroutable {
-		return l.s.core.Publish(ctx, pub, p.track(d.id))
+		tag = p.track(d.id)
+	} else if !d.settled {
+		l.s.core.Count(stats.NoQueue, stats.PublishConfirm, 1) // the core counts only messages with a tag
 	}
-	if err := l.s.core.Publish(ctx, pub, 0); err != nil {
-		return err
+	if err := l.s.core.Publish(ctx, pub, tag); err != nil {
+		return atLeast(sessionScope, err) // the core's session would wait for this message's outcome forever
 	}
-	l.finish(d.id, d.settled, wire10.Released{})
+	if tag == 0 {
+		l.finish(d.id, d.settled, wire10.Released{})
+	}
 	if unroutable && p.to.queue != "" {
-		return linkErrorf(wire10.ResourceDeleted, "queue '%s' in vhost '%s' was deleted", p.to.queue, l.s.c.client.Info.VHost)
+		return queueDeleted(l.s.c.client.Info.VHost, p.to.queue)
 	}
 	return nil
 }
@@ -242,6 +254,22 @@ func (p *publisher) track(id uint32) uint64 {
 	s.publishes.lastTag++
 	s.publishes.list.Add(s.publishes.lastTag, uint64(id), p, 0)
 	return s.publishes.lastTag
+}
+
+// forgetPublishesLocked drops the link's messages that wait for a confirm, so that they do not keep the link in memory.
+func (l *link) forgetPublishesLocked() {
+	if l.unfinished == 0 {
+		return
+	}
+	var tags []uint64
+	for e := range l.s.publishes.list.All() {
+		if e.Owner.link == l {
+			tags = append(tags, e.Tag)
+		}
+	}
+	for _, tag := range tags {
+		l.s.publishes.list.Take(tag)
+	}
 }
 
 // Confirmed turns confirms into outcomes. It implements confirm.Hearer.

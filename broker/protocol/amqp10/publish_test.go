@@ -176,6 +176,31 @@ func TestADeletedQueueDetachesItsPublisher(t *testing.T) {
 	})
 }
 
+func TestAnIdlePublisherIsDetachedWhenItsQueueIsDeleted(t *testing.T) {
+	for _, kind := range []topology.ChangeKind{topology.QueueRemoved, topology.Reset} {
+		run(t, func(t *testing.T, r *rig) {
+			r.declare("q", "other")
+			c := r.connect()
+			for handle, target := range []string{"/queues/q", "/queues/other"} {
+				c.AttachSender(uint32(handle), target)
+				expectOutcome[wire10.Accepted](t, c, c.Publish(uint32(handle), amqp10test.Data("x")))
+			}
+			c.AttachSender(2, "/queues/q") // has not published, so it can use the next queue of that name
+			synctest.Wait()
+			old := r.Queue("/", "q")
+			must(r.Delete(t.Context(), *old, false, false, ""))
+			r.declare("q")
+			r.server.DefinitionsChanged([]topology.Change{{Kind: kind, VHost: "/", Queue: old}})
+			if d := amqp10test.Expect[*wire10.Detach](c); d.Handle != 0 || d.Error.Condition != wire10.ResourceDeleted {
+				t.Errorf("%+v", d)
+			}
+			for _, handle := range []uint32{1, 2} {
+				expectOutcome[wire10.Accepted](t, c, c.Publish(handle, amqp10test.Data("x")))
+			}
+		})
+	}
+}
+
 // queueAlarm blocks one queue until clear is called.
 type queueAlarm struct {
 	queue   queue.ID

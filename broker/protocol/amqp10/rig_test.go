@@ -2,6 +2,7 @@ package amqp10_test
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 	"sync"
 	"testing"
@@ -24,9 +25,11 @@ type rig struct {
 	// These may be changed until the first client connects.
 	cfg     amqp10.Config
 	coreCfg core.Config
+	tls     *tls.ConnectionState // that every connection appears to have
 
 	network *memconn.Network
 	broker  *core.Broker
+	server  *amqp10.Server
 	stop    func() // returns when all connections have ended
 }
 
@@ -51,13 +54,17 @@ func must[T any](v T, err error) T {
 
 func (r *rig) start() {
 	r.network, r.broker = memconn.New(), coretest.Run(r.t, r.coreCfg)
-	server := must(amqp10.New(r.broker, r.cfg))
+	r.server = must(amqp10.New(r.broker, r.cfg))
 	listeners := must(listener.NewServer(listener.Config{Logger: r.coreCfg.Logger}))
 	endpoint := listener.Endpoint{Listener: must(r.network.Listen("server:1"))}
 	ctx, cancel := context.WithCancel(context.Background())
 	var serving sync.WaitGroup
+	serve := func(ctx context.Context, c *listener.Conn) {
+		c.TLS = r.tls
+		r.server.Serve(ctx, c, nil)
+	}
 	serving.Go(func() {
-		if err := listeners.Serve(ctx, func(ctx context.Context, c *listener.Conn) { server.Serve(ctx, c, nil) }, endpoint); err != nil {
+		if err := listeners.Serve(ctx, serve, endpoint); err != nil {
 			r.t.Error(err)
 		}
 	})

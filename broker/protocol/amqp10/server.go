@@ -2,7 +2,6 @@ package amqp10
 
 import (
 	"context"
-	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/listener"
@@ -14,10 +13,11 @@ const protocolLabel = "amqp10"
 
 // Server serves AMQP 1.0 clients over TCP, TLS and WebSocket.
 type Server struct {
-	broker *core.Broker
-	cfg    Config
-	queues socket.Pool[output]
-	held   atomic.Int64 // bytes of the messages that all links hold back
+	broker   *core.Broker
+	cfg      Config
+	queues   socket.Pool[output]
+	held     nodeBacklog
+	watchers queueWatchers
 }
 
 // New returns a Server. It starts nothing.

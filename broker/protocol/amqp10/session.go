@@ -31,6 +31,7 @@ type session struct {
 	transactions transactions
 	commits      commitQueue
 	settling     settleScratch
+	excessBytes  int // of its links
 
 	mu    sync.Mutex
 	links map[uint32]*link // by handle, until both sides have detached; changed only by the reader
@@ -102,6 +103,20 @@ func (s *session) endByClient(ctx context.Context, e *wire10.End) {
 	if e.Error != nil {
 		s.c.client.Logger().Info("client ended a session with an error", "session", s.channel, "error", e.Error)
 	}
+	links := s.blockedLinks()
+	if len(links) == 0 {
+		s.finishEnd(ctx)
+		return
+	}
+	s.c.postpone(&postponed{channel: s.channel, links: links, finish: s.finishEnd})
+	why := ending{scope: sessionScope, byClient: true}
+	ctx, cancel := s.c.bound(ctx, why)
+	defer cancel()
+	s.stopUnblockedLinks(ctx, why)
+}
+
+// finishEnd responds to the client's end, and frees the channel.
+func (s *session) finishEnd(ctx context.Context) {
 	if !s.stopped {
 		s.end(ctx, ending{scope: sessionScope, byClient: true}, nil)
 	}

@@ -3,6 +3,7 @@ package amqp10
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/topology"
@@ -77,6 +78,32 @@ func (p *sourcePlan) applyProperties() error {
 		}
 	}
 	return nil
+}
+
+// argumentOrigins names the part of an attach that each consumer argument comes from.
+var argumentOrigins = map[string]string{
+	"x-stream-offset":           "filter '" + filterStreamOffset + "'",
+	"x-stream-filter":           "filter '" + filterStreamValues + "'",
+	"x-stream-match-unfiltered": "filter '" + filterMatchUnfiltered + "'",
+	"x-priority":                "link property 'rabbitmq:priority'",
+	"x-consumer-timeout":        "link property 'rabbitmq:consumer-timeout'",
+	core.BrowseArgument:         "distribution mode 'copy'",
+	core.FilterArgument:         "filter",
+}
+
+// renameArgument rewrites the core's error about a consumer argument, which an AMQP 1.0 client has never sent.
+func renameArgument(err error) error {
+	if err == nil {
+		return nil
+	}
+	f := *classify(err)
+	rest, ok := strings.CutPrefix(f.reason.Description, "invalid arg '")
+	argument, rest, _ := strings.Cut(rest, "'")
+	if !ok || argumentOrigins[argument] == "" {
+		return err
+	}
+	f.reason = wire10.Errorf(f.reason.Condition, "invalid %s%s", argumentOrigins[argument], rest)
+	return &f
 }
 
 var supportedOutcomes = []wire10.Symbol{wire10.OutcomeAccepted, wire10.OutcomeRejected, wire10.OutcomeReleased, wire10.OutcomeModified}

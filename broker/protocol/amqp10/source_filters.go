@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 )
@@ -81,15 +82,20 @@ func applyStreamOffset(p *sourcePlan, value any) error {
 	var offset any
 	if at, ok := value.(wire10.Timestamp); ok {
 		offset = time.UnixMilli(int64(at))
-	} else if text, ok := textValue(value); ok {
+	} else if text, ok := textValue(value); ok && isOffsetText(text) {
 		offset = text
 	} else if n, ok := integerValue(value); ok && n >= 0 {
 		offset = n
 	} else {
-		return linkErrorf(wire10.InvalidField, "filter '%s' must be first, last, next, an interval, an offset or a timestamp", filterStreamOffset)
+		return linkErrorf(wire10.InvalidField, "filter '%s' must be first, last, next, an interval such as 10m, an offset or a timestamp", filterStreamOffset)
 	}
 	p.options.Arguments["x-stream-offset"] = offset
 	return nil
+}
+
+func isOffsetText(text string) bool {
+	_, isInterval := policy.Age(text)
+	return isInterval || text == "first" || text == "last" || text == "next"
 }
 
 func applyStreamValues(p *sourcePlan, value any) error {

@@ -43,11 +43,12 @@ func TestRefusedSources(t *testing.T) {
 				{}, sourceAt("/exchanges/amq.direct/key"), sourceAt("/exchange/amq.direct"), sourceAt("/queue"), sourceAt("/queues/amq.rabbitmq.reply-to"),
 				{Address: wire10.Some("/queues/q"), DefaultOutcome: wire10.Modified{MessageAnnotations: wire10.Map{{Key: wire10.Symbol("reserved"), Value: true}}}},
 				filtered("/queues/s", describedFilter(offset, int64(-1))),
+				filtered("/queues/s", describedFilter(offset, "soon")),
 				filtered("/queues/s", describedFilter(offset, "first"), wire10.Entry{Key: wire10.Symbol(offset), Value: "last"}),
 				filtered("/queues/s", describedFilter("rabbitmq:stream-filter", wire10.List{"a", int32(1)})),
 				filtered("/queues/s", describedFilter("rabbitmq:stream-match-unfiltered", "yes")),
 			},
-			wire10.PreconditionFailed: {filtered("/queues/s", describedFilter(offset, "soon")), filtered("/queues/q", describedFilter(offset, "first"))},
+			wire10.PreconditionFailed: {filtered("/queues/q", describedFilter(offset, "first"))},
 			wire10.NotImplemented: {
 				filtered("/queues/s", describedFilter("example:unknown", "x")),
 				{Address: wire10.Some("/queues/q"), Outcomes: []wire10.Symbol{"example:outcome"}},

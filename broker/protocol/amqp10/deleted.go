@@ -1,0 +1,93 @@
+package amqp10
+
+import (
+	"context"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// As in RabbitMQ, a link whose target is a queue is detached as soon as the queue is deleted, if it has published to
+// that queue. Until its first message, the link refers to whichever queue has the name.
+
+// queueWatchers are the links that have published to each queue. Any goroutine may use it.
+type queueWatchers struct {
+	mu      sync.Mutex
+	byQueue map[queue.ID]map[*publisher]struct{}
+}
+
+// DefinitionsChanged detaches the publishers of deleted queues. It does not block. The changes must already be
+// visible in the core's Definitions.
+func (s *Server) DefinitionsChanged(changes []topology.Change) {
+	w := &s.watchers
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	notify := func(publishers map[*publisher]struct{}) {
+		for p := range publishers {
+			p.link.s.c.post(p.checkQueue)
+		}
+	}
+	for _, change := range changes {
+		switch change.Kind {
+		case topology.QueueRemoved:
+			notify(w.byQueue[change.Queue.ID])
+		case topology.Reset:
+			for _, publishers := range w.byQueue {
+				notify(publishers)
+			}
+		}
+	}
+}
+
+// watchQueue is called before the link's first message is published.
+func (p *publisher) watchQueue() {
+	p.watching, p.queueID = true, p.currentQueue()
+	c := p.link.s.c
+	w := &c.server.watchers
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.byQueue == nil {
+		w.byQueue = make(map[queue.ID]map[*publisher]struct{})
+	}
+	if w.byQueue[p.queueID] == nil {
+		w.byQueue[p.queueID] = make(map[*publisher]struct{})
+	}
+	w.byQueue[p.queueID][p] = struct{}{}
+	c.post(p.checkQueue) // the queue may have been deleted just now
+}
+
+func (p *publisher) unwatchQueue() {
+	if !p.watching {
+		return
+	}
+	w := &p.link.s.c.server.watchers
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if delete(w.byQueue[p.queueID], p); len(w.byQueue[p.queueID]) == 0 {
+		delete(w.byQueue, p.queueID)
+	}
+}
+
+// currentQueue returns the ID of the queue that has the target's name, or 0.
+func (p *publisher) currentQueue() (id queue.ID) {
+	c := p.link.s.c
+	c.limits.Definitions.View(func(t *topology.Topology) {
+		if q := t.Queue(c.client.Info.VHost, p.to.queue); q != nil {
+			id = q.ID
+		}
+	})
+	return id
+}
+
+// checkQueue detaches the link if the queue that it has published to is gone.
+func (p *publisher) checkQueue(ctx context.Context) {
+	if id := p.currentQueue(); id == 0 || id != p.queueID {
+		p.link.fail(ctx, queueDeleted(p.link.s.c.client.Info.VHost, p.to.queue))
+	}
+}
+
+func queueDeleted(vhost, name string) error {
+	return linkErrorf(wire10.ResourceDeleted, "queue '%s' in vhost '%s' was deleted", name, vhost)
+}

@@ -1,0 +1,148 @@
+package amqp10
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// A client cannot know that a link still holds its presettled messages. So its detach, end or close is postponed
+// until they are published, or until none has been for CallTimeout. Other links and sessions continue meanwhile.
+
+// postponed is a client's frame that waits for held messages. Only the reader uses it.
+type postponed struct {
+	channel  uint16
+	handle   wire10.Optional[uint32] // of a detach
+	links    []*link
+	held     int // presettled messages at the last check
+	deadline time.Time
+	timer    *time.Timer
+	finish   func(context.Context)
+}
+
+// heldPresettled returns the number of presettled messages that the link holds.
+func (l *link) heldPresettled() int {
+	if p, ok := l.receiver.(interface{ heldPresettled() int }); ok {
+		return p.heldPresettled()
+	}
+	return 0
+}
+
+func (p *publisher) heldPresettled() int { return p.presettled }
+
+// blockedLinks returns the session's links that hold presettled messages.
+func (s *session) blockedLinks() (links []*link) {
+	for _, l := range s.links {
+		if l.heldPresettled() > 0 {
+			links = append(links, l)
+		}
+	}
+	return links
+}
+
+// stopUnblockedLinks ends the other links, so that consumers get no messages while the blocked links wait.
+func (s *session) stopUnblockedLinks(ctx context.Context, why ending) {
+	s.c.client.Flush()
+	for _, l := range s.links {
+		if l.heldPresettled() == 0 {
+			l.stop(ctx, why)
+		}
+	}
+}
+
+// postpone makes the reader call p.finish when p.links have published their presettled messages, or time out.
+func (c *conn) postpone(p *postponed) {
+	for _, l := range p.links {
+		p.held += l.heldPresettled()
+		l.s.mu.Lock()
+		l.creditWindow = 0
+		l.s.mu.Unlock()
+	}
+	p.deadline, p.timer = time.Now().Add(c.limits.CallTimeout), time.AfterFunc(c.limits.CallTimeout, c.client.Wake)
+	c.backlog.postponed = append(c.backlog.postponed, p)
+}
+
+// due reports whether the wait is over. Progress extends it.
+func (p *postponed) due(now time.Time, timeout time.Duration) bool {
+	held := 0
+	for _, l := range p.links {
+		held += l.heldPresettled()
+	}
+	if held < p.held {
+		p.held, p.deadline = held, now.Add(timeout)
+		p.timer.Reset(timeout)
+	}
+	return held == 0 || !now.Before(p.deadline)
+}
+
+// finishPostponed handles the postponed frames that are due, in the order of their arrival. A session's end is never
+// due before the detach of one of its links.
+func (c *conn) finishPostponed(ctx context.Context) {
+	if len(c.backlog.postponed) == 0 {
+		return
+	}
+	var due []*postponed
+	now := time.Now()
+	c.backlog.postponed = slices.DeleteFunc(c.backlog.postponed, func(p *postponed) bool {
+		if !p.due(now, c.limits.CallTimeout) {
+			return false
+		}
+		due = append(due, p)
+		return true
+	})
+	for _, p := range due {
+		p.timer.Stop()
+		p.finish(ctx)
+	}
+}
+
+// precedes reports whether a frame reuses the handle or the channel that p has yet to free.
+func (p *postponed) precedes(channel uint16, frame wire10.Performative) bool {
+	if channel != p.channel || !p.handle.Set {
+		return channel == p.channel
+	}
+	switch f := frame.(type) {
+	case *wire10.Attach:
+		return f.Handle == p.handle.Value
+	case *wire10.Detach:
+		return f.Handle == p.handle.Value
+	case *wire10.Transfer:
+		return f.Handle == p.handle.Value
+	case *wire10.Flow:
+		return f.Handle == p.handle
+	}
+	return false
+}
+
+// awaitPostponed blocks the reader until no postponed frame matches. It reports false if ctx has ended first.
+func (c *conn) awaitPostponed(ctx context.Context, matches func(*postponed) bool) bool {
+	for c.resumeLinks(ctx); slices.ContainsFunc(c.backlog.postponed, matches); {
+		if !c.awaitWake(ctx, nil) {
+			return false
+		}
+	}
+	return true
+}
+
+// publishBeforeClose waits for the presettled messages of all sessions, after the client has sent close.
+func (c *conn) publishBeforeClose(ctx context.Context) {
+	var links []*link
+	for _, s := range c.sessions {
+		links = append(links, s.blockedLinks()...)
+	}
+	if len(links) == 0 {
+		return
+	}
+	c.postpone(&postponed{links: links, finish: func(context.Context) {}})
+	c.busy = true
+	why := ending{scope: connectionScope, byClient: true}
+	bounded, cancel := c.bound(ctx, why)
+	defer cancel()
+	for _, s := range c.sessions {
+		s.stopUnblockedLinks(bounded, why)
+	}
+	c.busy = false
+	c.awaitPostponed(ctx, func(*postponed) bool { return true })
+}
