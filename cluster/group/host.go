@@ -299,6 +299,8 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 	}
 	delete(h.gone, id)
 	h.opening[id] = nil
+	h.running.Add(1) // Run must not return while this call has a Raft instance, because the stores are closed then
+	defer h.running.Done()
 	h.mu.Unlock()
 	g, err := h.open(id, initial) // reads the disk
 	h.mu.Lock()

@@ -117,6 +117,9 @@ type Node struct {
 
 // Run runs a node until ctx ends or a part of it fails. A node that is reset, or told to join
 // a cluster, is started again.
+//
+// If the node does not stop within Config.StopTimeout, Run returns an error and the process should exit. The data
+// directory stays open and locked until then, or until the remaining components have stopped.
 func Run(ctx context.Context, cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -152,7 +155,11 @@ func (n *Node) run(ctx context.Context) error {
 	if err != nil {
 		// Something that the node cannot be without has failed, the disk perhaps:
 		// nothing is waited for, and what was not confirmed stays unconfirmed.
-		go p.stopAll(n.cfg.StopTimeout)
+		go func() {
+			if p.stopAll(n.cfg.StopTimeout) != nil {
+				p.finishStopping()
+			}
+		}()
 		return n.withRecoveryAdvice(err)
 	}
 	stopping := time.Now()
@@ -165,18 +172,36 @@ func (n *Node) run(ctx context.Context) error {
 		n.announceAlarms(n.alarms.Short(n.self.Node))
 		left = n.transferLeadership(context.WithoutCancel(ctx)) // the others go on at once, and need not find out
 	}
-	stopped := p.stopAll(n.cfg.StopTimeout - time.Since(stopping))
-	if !stopped && n.disk.stalled() {
-		return fmt.Errorf("stopped without closing the data directory: %w", errDiskStalled) // closing would block
-	}
+	err = p.stopAll(n.cfg.StopTimeout - time.Since(stopping))
 	left.report(n.logger, n.transferFailureLevel()) // by now the others have said whether they end, too
-	if r := n.pendingReset.Load(); r != nil && stopped {
+	if err != nil {
+		return n.abandonStop(p, err)
+	}
+	if r := n.pendingReset.Load(); r != nil {
 		err = n.finishReset(r)
-	} else if r != nil { // what still runs could write into the new node's folder
-		err = errors.New("the reset or join was not completed, because a component did not stop in time; restart the node and repeat the command")
 	}
 	err = errors.Join(err, n.close())
 	n.logger.Info("stopped")
+	return err
+}
+
+// abandonStop ends a stop that has timed out, and returns its error. Raft may still be running, so the stores are
+// closed in the background once all parts have stopped. If the process exits first, the next start recovers as it does
+// after a crash.
+func (n *Node) abandonStop(p *parts, timeout error) error {
+	if n.disk.stalled() {
+		timeout = fmt.Errorf("%w: %w", timeout, errDiskStalled)
+	}
+	err := fmt.Errorf("stopped without closing the data directory: %w", timeout)
+	if n.pendingReset.Load() != nil { // a running part could write into the new data directory
+		err = fmt.Errorf("the reset or join was not completed; restart the node and repeat the command: %w", err)
+	}
+	go func() {
+		p.finishStopping()
+		if err := n.close(); err != nil {
+			n.logger.Error("cannot close the data directory", "error", err)
+		}
+	}()
 	return err
 }
 
@@ -312,7 +337,7 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 	if err := n.startMetrics(p); err != nil {
 		return err
 	}
-	p.start("log", n.log.Run)
+	p.startStore("log", n.log.Run)
 	if watched, ok := n.stores.HardState.(interface{ Run(context.Context) error }); ok {
 		p.start("votes and terms", watched.Run) // a hanging disk ends the node here, too
 	}

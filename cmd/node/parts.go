@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -21,6 +22,9 @@ type part struct {
 	name string
 	stop context.CancelFunc
 	done chan struct{}
+	// store marks a part that Raft reads and writes. Raft panics if a store fails, so even after a timeout, a store
+	// stops only when all later parts have stopped.
+	store bool
 }
 
 func newParts(logger *slog.Logger) *parts {
@@ -52,6 +56,12 @@ func (p *parts) start(name string, run func(context.Context) error) {
 	}()
 }
 
+// startStore is start for a part that Raft reads and writes.
+func (p *parts) startStore(name string, run func(context.Context) error) {
+	p.start(name, run)
+	p.running[len(p.running)-1].store = true
+}
+
 // failure is why the node cannot go on: a part has ended by itself, the log because its disk
 // does not answer, perhaps. The process should end then; whoever watches it may have to see to that.
 func (p *parts) failure() error {
@@ -61,25 +71,34 @@ func (p *parts) failure() error {
 	return nil
 }
 
-// stopAll stops the parts in reverse and waits for each, within the bound for
-// all of them together. It tells whether all have stopped.
-func (p *parts) stopAll(within time.Duration) bool {
+// stopAll stops the parts in reverse order and waits for each, within one time limit for all of them. At the limit,
+// it signals all remaining parts except the stores, and returns an error. The caller must then call finishStopping.
+func (p *parts) stopAll(within time.Duration) error {
 	deadline := time.NewTimer(within)
 	defer deadline.Stop()
-	for i := len(p.running) - 1; i >= 0; i-- {
-		one := p.running[i]
+	for i, one := range slices.Backward(p.running) {
 		one.stop()
 		select {
 		case <-one.done:
 		case <-deadline.C:
 			p.logger.Warn("component did not stop in time", "component", one.name)
 			for _, rest := range p.running[:i] {
-				rest.stop()
+				if !rest.store {
+					rest.stop()
+				}
 			}
-			return false
+			return fmt.Errorf("component %q did not stop in time", one.name)
 		}
 	}
-	return true
+	return nil
+}
+
+// finishStopping stops the remaining parts in reverse order, without a time limit.
+func (p *parts) finishStopping() {
+	for _, one := range slices.Backward(p.running) {
+		one.stop()
+		<-one.done
+	}
 }
 
 // waitFor waits for an event of the start; it fails when ctx ends or a part fails.
