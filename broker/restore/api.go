@@ -90,10 +90,19 @@ type Report struct {
 	DefaultVHost string `json:"default_vhost,omitempty"`
 	// MaxImportBytes, in the response to a check, is the largest definitions file that the caller may import.
 	MaxImportBytes int64 `json:"max_import_bytes,omitempty"`
+	// Limits, in the response to a check, has the cluster-wide limits that this node is configured with. The keys
+	// are "vhosts", "exchanges" and "queues".
+	Limits map[string]Limit `json:"limits,omitempty"`
 
 	// Load also counts MQTT retained messages and sessions.
 	Retained Counts `json:"retained,omitzero"`
 	Sessions Counts `json:"sessions,omitzero"`
+}
+
+// Limit is the highest number of objects of one kind, and how many the cluster has.
+type Limit struct {
+	Max  uint64 `json:"max"`
+	Used uint64 `json:"used"`
 }
 
 // Counts are the outcomes for one type of MQTT record.

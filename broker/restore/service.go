@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"sync"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -38,6 +39,7 @@ type Service struct {
 	MQTT        mqttstate.Store
 
 	DefaultUser, DefaultVHost string
+	Limits                    topology.Limits // that this node applies to declarations
 }
 
 // Check returns the state of each queue, and changes nothing.
@@ -53,7 +55,21 @@ func (s *Service) Check(ctx context.Context, r Request) (Report, error) {
 		}
 	})
 	report.DefaultUser, report.DefaultVHost = s.DefaultUser, s.DefaultVHost
+	report.Limits = s.limits()
 	return report, err
+}
+
+// limits returns the cluster-wide limits that are set.
+func (s *Service) limits() map[string]Limit {
+	var used topology.Limits
+	s.Definitions.View(func(t *topology.Topology) { used = t.Usage() })
+	limits := map[string]Limit{
+		"vhosts":    {s.Limits.VHosts, used.VHosts},
+		"exchanges": {s.Limits.Exchanges, used.Exchanges},
+		"queues":    {s.Limits.Queues, used.Queues},
+	}
+	maps.DeleteFunc(limits, func(_ string, l Limit) bool { return l.Max == 0 })
+	return limits
 }
 
 // Delete deletes queues and exchanges with their messages, so that they can be restored. It calls deleted for each one

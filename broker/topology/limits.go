@@ -31,6 +31,19 @@ func (l Limits) Attach(c Command) Command {
 	}
 }
 
+// PredeclaredExchanges is the number of exchanges that a new vhost has.
+const PredeclaredExchanges = len(predeclared)
+
+// Usage counts the objects that Limits apply to.
+func (t *Topology) Usage() (used Limits) {
+	used.VHosts = uint64(len(t.vhosts))
+	for _, v := range t.vhosts {
+		used.Queues += uint64(v.countedQueues())
+		used.Exchanges += uint64(len(v.exchanges))
+	}
+	return used
+}
+
 // checkVHostLimit refuses one more vhost than the cluster may have.
 func (t *Topology) checkVHostLimit(c DeclareVHost) error {
 	if c.Max != 0 && uint64(len(t.vhosts)) >= c.Max {
@@ -42,14 +55,7 @@ func (t *Topology) checkVHostLimit(c DeclareVHost) error {
 // checkExchangeLimit refuses one more exchange than the cluster may have. A new
 // vhost brings its predeclared ones whatever the limit is.
 func (t *Topology) checkExchangeLimit(c DeclareExchange) error {
-	if c.Max == 0 {
-		return nil
-	}
-	var have uint64
-	for _, v := range t.vhosts {
-		have += uint64(len(v.exchanges))
-	}
-	if have < c.Max {
+	if c.Max == 0 || t.Usage().Exchanges < c.Max {
 		return nil
 	}
 	return refuse(ErrPreconditionFailed, "cannot declare %v: exchange limit of %d is reached",
@@ -79,14 +85,7 @@ func (t *Topology) checkQueueCount(v *vhost, name string, clusterMax uint64, del
 	if limited && limit >= 0 && int64(v.countedQueues()-deleted) >= limit {
 		return refuse(ErrPreconditionFailed, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name, v.name, limit)
 	}
-	if clusterMax == 0 {
-		return nil
-	}
-	var have uint64
-	for _, v := range t.vhosts {
-		have += uint64(v.countedQueues())
-	}
-	if have-uint64(deleted) < clusterMax {
+	if clusterMax == 0 || t.Usage().Queues-uint64(deleted) < clusterMax {
 		return nil
 	}
 	return refuse(ErrPreconditionFailed, "cannot declare queue '%s': queue limit in cluster (%d) is reached", name, clusterMax)

@@ -6,6 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/restore"
+	"github.com/warrenmq/warren/broker/topology"
 )
 
 // ErrLimit means that a limit of the cluster would stop the restore, possibly after it has deleted queues.
@@ -23,7 +27,72 @@ func (p *plan) checkLimits(c cluster) error {
 				"or restore one virtual host at a time", ErrLimit, len(file), c.maxImportBytes)
 		}
 	}
+	if err := p.checkClusterLimits(c); err != nil {
+		return err
+	}
 	return p.checkQueueLimits(c)
+}
+
+// checkClusterLimits checks the limits on the numbers of virtual hosts, exchanges and queues in the whole cluster. A
+// cluster can be above a limit already, which matters only if the restore declares an object of that kind.
+func (p *plan) checkClusterLimits(c cluster) error {
+	removed, existing := p.removed(c), make(map[string]bool)
+	for _, d := range c.definitions {
+		if name, named := d.name(); d.list == "vhosts" || named && !removed[name] {
+			existing[d.String()] = true
+		}
+	}
+	declared, change := make(map[string]int), make(map[string]int)
+	for _, d := range p.definitions {
+		if !existing[d.String()] && !d.isSkippedExchange() {
+			declared[d.list]++
+		}
+	}
+	for name := range removed {
+		if name.Exchange {
+			change["exchanges"]--
+		} else {
+			change["queues"]--
+		}
+	}
+	change["exchanges"] += declared["vhosts"] * topology.PredeclaredExchanges
+	for _, kind := range []struct{ list, noun, key string }{
+		{"vhosts", "virtual hosts", "vhost_max"}, {"exchanges", "exchanges", "cluster_exchange_limit"}, {"queues", "queues", "cluster_queue_limit"},
+	} {
+		limit, limited := c.limits[kind.list]
+		total := max(0, int(limit.Used)+change[kind.list]+declared[kind.list])
+		if limited && declared[kind.list] > 0 && uint64(total) > limit.Max {
+			return fmt.Errorf("%w: the cluster would have %d %s, and %s is %d; raise the limit or delete unused %[3]s, and run the restore again",
+				ErrLimit, total, kind.noun, kind.key, limit.Max)
+		}
+	}
+	return nil
+}
+
+// removed returns the queues and exchanges that the plan deletes, with the auto-delete exchanges that may disappear
+// with their bindings. The plan declares those again.
+func (p *plan) removed(c cluster) map[restore.Name]bool {
+	removed, sources := make(map[restore.Name]bool), make(map[restore.Name]bool)
+	for _, q := range p.deletions {
+		removed[q.Name] = true
+	}
+	for _, d := range c.definitions {
+		if source, destination := d.ends(); d.list == "bindings" && removed[destination] {
+			sources[source] = true
+		}
+	}
+	for _, d := range c.definitions {
+		if name, named := d.name(); named && sources[name] && d.fields["auto_delete"] == true {
+			removed[name] = true
+		}
+	}
+	return removed
+}
+
+// isSkippedExchange reports whether d is an exchange that an import does not declare.
+func (d definition) isSkippedExchange() bool {
+	name := d.text("name")
+	return d.list == "exchanges" && (name == "" || strings.HasPrefix(name, "amq.") || d.text("type") == topology.FederationUpstream)
 }
 
 // checkQueueLimits follows the import. A virtual host without a limit gets the backup's limit only after its queues,

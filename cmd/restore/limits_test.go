@@ -41,3 +41,37 @@ func TestLimitsAreCheckedBeforeAnyChange(t *testing.T) {
 		}
 	}
 }
+
+func TestClusterLimitsCountOnlyWhatTheRestoreDeclares(t *testing.T) {
+	const (
+		x          = `"exchanges": [{"vhost": "v", "name": "x"}]`
+		autoDelete = `"exchanges": [{"vhost": "v", "name": "x", "auto_delete": true}],
+			"bindings": [{"vhost": "v", "source": "x", "destination": "q", "destination_type": "queue"}]`
+	)
+	parse := func(lists string) []definition {
+		all, err := parseDefinitions([]byte("{" + lists + "}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return all
+	}
+	for _, c := range []struct {
+		name, cluster, backup string
+		used                  uint64 // of 20 exchanges
+		refused               bool
+	}{
+		{name: "a new virtual host fits", backup: x + `, "vhosts": [{"name": "v"}]`, used: 12},
+		{name: "its predeclared exchanges count", backup: x + `, "vhosts": [{"name": "v"}]`, used: 13, refused: true},
+		{name: "they are never refused themselves", backup: `"vhosts": [{"name": "v"}]`, used: 20},
+		{name: "an existing exchange is not declared", cluster: x, backup: x, used: 21},
+		{name: "a federation exchange is skipped", backup: `"exchanges": [{"vhost": "v", "name": "f", "type": "x-federation-upstream"}]`, used: 20},
+		{name: "an auto-delete exchange returns", cluster: autoDelete, backup: autoDelete, used: 20},
+		{name: "an auto-delete exchange could not return", cluster: autoDelete, backup: autoDelete, used: 21, refused: true},
+	} {
+		p := plan{definitions: parse(c.backup), deletions: []restore.Queue{{Name: restore.Name{VHost: "v", Name: "q"}}}}
+		err := p.checkLimits(cluster{definitions: parse(c.cluster), limits: map[string]restore.Limit{"exchanges": {Max: 20, Used: c.used}}})
+		if errors.Is(err, ErrLimit) != c.refused {
+			t.Errorf("%s: %v", c.name, err)
+		}
+	}
+}

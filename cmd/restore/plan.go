@@ -26,6 +26,7 @@ type cluster struct {
 	queues                    map[restore.Name]restore.Status // of the queues that are restored
 	defaultUser, defaultVHost string
 	maxImportBytes            int64
+	limits                    map[string]restore.Limit // by the name of the list that they apply to
 }
 
 type planner struct {

@@ -141,7 +141,7 @@ func (r *run) plan(ctx context.Context) (plan, error) {
 	if err != nil {
 		return plan{}, err
 	}
-	c := cluster{queues: r.status, defaultUser: report.DefaultUser, defaultVHost: report.DefaultVHost, maxImportBytes: report.MaxImportBytes}
+	c := cluster{queues: r.status, defaultUser: report.DefaultUser, defaultVHost: report.DefaultVHost, maxImportBytes: report.MaxImportBytes, limits: report.Limits}
 	text, err := r.node.Exchange(ctx, http.MethodGet, control.Path("definitions"), nil, nil)
 	if err != nil {
 		return plan{}, err

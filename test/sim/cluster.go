@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cluster/log/memfs"
 	"github.com/warrenmq/warren/cluster/membership/memnet"
@@ -53,6 +54,7 @@ type Cluster struct {
 	replicateTransient bool          // the nodes are told so
 	spillFails         bool          // no file can be created for transient messages
 	stallTimeout       time.Duration // of the nodes; 0: their default
+	clusterLimits      topology.Limits
 
 	configure func(*node.Config) // if set, it changes the configuration of each node
 

@@ -265,7 +265,7 @@ func (m *Machine) config(p *process) node.Config {
 	cfg := node.Config{
 		Name: m.Name, DataDir: "/data", Listen: m.host + amqpPort, Gossip: m.host + gossipPort, Peer: m.host + peerPort,
 		Expect: len(m.c.Machines), LoopbackUsers: []string{}, StopTimeout: 10 * time.Second, StallTimeout: m.c.stallTimeout,
-		TransientBytes: transientBytes, ReplicateTransient: m.c.replicateTransient,
+		TransientBytes: transientBytes, ReplicateTransient: m.c.replicateTransient, ClusterLimits: m.c.clusterLimits,
 		Logger: slog.New(&nodeHandler{m.c.log, m.Name, p}),
 		World: node.World{
 			Identity: func(string, string) (node.Identity, error) { return identity{m.disk.incarnation, m.disk.epoch}, nil },
