@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/topology"
 )
 
 // The policy keys that choose upstreams.
@@ -29,6 +30,23 @@ type choice struct {
 func CheckPolicy(definition map[string]any) error {
 	_, err := parseChoice(definition)
 	return err
+}
+
+// PolicyWarnings returns a warning if a policy definition names an upstream or a set that its vhost does not have.
+func PolicyWarnings(t *topology.Topology, vhost string, definition map[string]any) []string {
+	c, err := parseChoice(definition)
+	component, noun := UpstreamComponent, "upstream"
+	switch {
+	case err == nil && c.key == byName:
+	case err == nil && c.key == bySet && c.value != allUpstreams:
+		component, noun = SetComponent, "upstream set"
+	default:
+		return nil
+	}
+	if _, exists := t.Parameter(vhost, component, c.value); exists {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s has no effect until the %s %.255q is defined in this virtual host", c.key, noun, c.value)}
 }
 
 func parseChoice(definition map[string]any) (c choice, err error) {

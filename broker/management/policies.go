@@ -86,7 +86,11 @@ func (s policies) put(w http.ResponseWriter, r *http.Request, p params) {
 	if _, ok := s.apply(w, r, topology.SetPolicy{VHost: p["vhost"], Operator: s.operator, Policy: x}); !ok {
 		return
 	}
-	s.warnCaller(w, fmt.Sprintf("policy %q in vhost %q", x.Name, p["vhost"]), spec.PolicyWarnings(x.Definition))
+	warnings := spec.PolicyWarnings(x.Definition)
+	s.cfg.Definitions.View(func(t *topology.Topology) {
+		warnings = append(warnings, spec.UpstreamWarnings(t, p["vhost"], x.Definition)...)
+	})
+	s.warnCaller(w, fmt.Sprintf("policy %q in vhost %q", x.Name, p["vhost"]), warnings)
 	s.audit(r, audit.PolicyKind(s.operator)+".set", audit.PolicyAttrs(p["vhost"], &x)...)
 	done(w, !known)
 }

@@ -29,7 +29,7 @@ const (
 
 // Definition is a validated shovel parameter.
 type Definition struct {
-	// Warnings name the keys that have no effect in this combination.
+	// Warnings name the keys that have no effect in this combination, and report a shovel that loops.
 	Warnings []string
 
 	source, destination end
@@ -88,8 +88,25 @@ func Parse(name string, value any) (*Definition, error) {
 	if f.err() != nil {
 		return nil, f.err()
 	}
+	if d.loops() {
+		f.warn("the source and the destination are the same queue, so the shovel republishes its messages in an endless loop")
+	}
 	d.Warnings = f.warnings
 	return d, nil
+}
+
+// loops reports whether the shovel publishes directly to its own source queue in this cluster, and never finishes.
+func (d *Definition) loops() bool {
+	from, to := d.source.queue, d.destination.queue
+	if x := d.destination.exchange; x != nil && *x == "" {
+		to = d.destination.key
+	}
+	if from == nil || to == nil || *from != *to || d.deleteAfter != never {
+		return false
+	}
+	return slices.ContainsFunc(d.source.uris, func(a amqpclient.URI) bool {
+		return a.Local() && slices.ContainsFunc(d.destination.uris, func(b amqpclient.URI) bool { return b.Local() && a.VHost() == b.VHost() })
+	})
 }
 
 func parseEnd(f *fields, prefix string) end {

@@ -67,6 +67,8 @@ type importer struct {
 	limits []entry           // vhost limits that are set after the queues
 	links  []entry           // shovels and federation upstreams, which are set after the bindings
 	inline []auth.Permission // permissions found inside user entries
+
+	policies []importedPolicy // checked after the upstreams are imported
 }
 
 // objectID identifies something that later entries depend on.
@@ -127,6 +129,7 @@ func (i *importer) importFile(ctx context.Context, text []byte) (err error) {
 			return err
 		}
 	}
+	i.warnOfMissingUpstreams()
 	if i.report.sort(); i.report.FailedCount > 0 {
 		return &ImportError{i.report}
 	}

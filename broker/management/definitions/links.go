@@ -37,3 +37,19 @@ func (i *importer) storeParameter(ctx context.Context, e entry, c topology.Comma
 	i.warn(e, warnings...)
 	return nil
 }
+
+// importedPolicy is a policy that the import has stored.
+type importedPolicy struct {
+	entry      entry
+	vhost      string
+	definition map[string]any
+}
+
+// warnOfMissingUpstreams reports the imported policies that name a federation upstream or set that does not exist.
+func (i *importer) warnOfMissingUpstreams() {
+	for _, p := range i.policies {
+		var warnings []string
+		i.cfg.Topology.View(func(t *topology.Topology) { warnings = spec.UpstreamWarnings(t, p.vhost, p.definition) })
+		i.warn(p.entry, warnings...)
+	}
+}

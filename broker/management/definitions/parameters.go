@@ -130,6 +130,9 @@ func (i *importer) setPolicy(ctx context.Context, e entry, value any) error {
 		return err
 	}
 	i.warn(e, spec.PolicyWarnings(p.Definition)...)
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.policies = append(i.policies, importedPolicy{e, vhost, p.Definition})
 	return nil
 }
 

@@ -1,6 +1,9 @@
 package spec
 
-import "github.com/warrenmq/warren/broker/topology"
+import (
+	"github.com/warrenmq/warren/broker/federation"
+	"github.com/warrenmq/warren/broker/topology"
+)
 
 // LinkWarnings returns a warning if x is a shovel or federation upstream that the cluster's level does not run.
 func LinkWarnings(t *topology.Topology, x topology.Parameter) []string {
@@ -8,4 +11,9 @@ func LinkWarnings(t *topology.Topology, x topology.Parameter) []string {
 		return nil
 	}
 	return storedOnly("it cannot run until all nodes are upgraded, and must then be resumed")
+}
+
+// UpstreamWarnings returns a warning if a policy definition names a federation upstream or set that does not exist.
+func UpstreamWarnings(t *topology.Topology, vhost string, definition map[string]any) []string {
+	return federation.PolicyWarnings(t, vhost, definition)
 }
