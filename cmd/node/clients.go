@@ -43,7 +43,7 @@ func (c *Config) amqp10() amqp10.Config {
 	return amqp10.Config{
 		Product: c.Product, Version: c.ProductVersion, ClusterName: c.ClusterName, Information: "Warren " + c.Version,
 		DefaultVHost: c.First.VHost, FrameMax: c.FrameMax, InitialFrameMax: c.InitialFrameMax, Heartbeat: c.Heartbeat,
-		MaxSessions: c.MaxSessions, MaxLinks: c.MaxLinks, ForbidAddressV1: c.ForbidAddressV1,
+		MaxSessions: c.MaxSessions, MaxLinks: c.MaxLinks, ForbidAddressV1: c.ForbidAddressV1, MaxQueues: c.ClusterLimits.Queues,
 	}
 }
 

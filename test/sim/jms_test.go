@@ -102,3 +102,38 @@ func TestJMSClientOutlivesANode(t *testing.T) {
 		j.Close()
 	})
 }
+
+// The leader commits, but the client's node does not learn of it. With several queue groups, the commit would abort.
+func TestJMSCommitWithAnUnknownResult(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates a partition that outlasts the publish timeout")
+	}
+	directed(t, func(t *testing.T, c *Cluster) {
+		durable(c, "q", 1)
+		j := dialJMS(t, c, 0).ConnectJMS("worker")
+		j.Coordinate(0)
+		j.Produce(1, "q", "queue")
+		j.Put(1, nil, amqp10test.JMSMessage("job", ""))
+		succeeds10(t, j.Consume(3, "k", amqp10test.JMSSource("q", "", "queue")))
+		txn := j.Declare(0)
+		j.Take(3, txn, "job")
+		j.Put(1, txn, amqp10test.JMSMessage("result", ""))
+
+		c.Cut(1, 0)
+		c.Cut(2, 0)
+		j.Publish(0, (&wire10.Discharge{TxnID: txn}).Append(wire10.AppendDescriptor(nil, wire10.CodeValue)))
+		j.Begin(1) // the connection is still served
+		if got := j.Detached(); got != wire10.InternalError {
+			t.Fatalf("the coordinator was detached with %q", got)
+		}
+		c.Mend(1, 0)
+		c.Mend(2, 0)
+		time.Sleep(15 * time.Second)
+		j.Conn.Close()
+
+		j = dialJMS(t, c, 2).ConnectJMS("auditor")
+		succeeds10(t, j.Consume(0, "q", amqp10test.JMSSource("q", "", "queue")))
+		j.Take(0, nil, "result")
+		j.Close()
+	})
+}

@@ -14,10 +14,15 @@ import (
 // publishNumbered publishes the numbers first to last with the header n, and with n modulo 3 as the stream filter value.
 func publishNumbered(p *Script, queue string, first, last int) {
 	p.tb.Helper()
+	publishNumberedTo(p, &wire.BasicPublish{RoutingKey: queue}, first, last)
+}
+
+func publishNumberedTo(p *Script, to *wire.BasicPublish, first, last int) {
+	p.tb.Helper()
 	for n := first; n <= last; n++ {
 		properties, err := wire.Properties{DeliveryMode: 2, Headers: wire.Table{"n": int32(n), filter.StreamValueHeader: strconv.Itoa(n % 3)}}.Append(nil)
 		if err == nil {
-			method := wire.AppendMethodFrame(nil, channelNo, &wire.BasicPublish{RoutingKey: queue})
+			method := wire.AppendMethodFrame(nil, channelNo, to)
 			err = p.write(wire.AppendContent(method, channelNo, frameMax, wire.ClassBasic, properties, []byte(strconv.Itoa(n))))
 		}
 		if err != nil {

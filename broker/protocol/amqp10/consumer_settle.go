@@ -105,6 +105,9 @@ func modifiedAnnotations(m wire10.Map) (annotations queue.Annotations, notBefore
 // timedOut releases the deliveries that the client has not settled, when one has reached the consumer timeout. If
 // the overdue delivery is not among them, because it is still unsent or in an open transaction, the link is detached.
 func (k *consumer) timedOut() bool {
+	if k.l.isTransactedJMS() {
+		return false
+	}
 	tags := k.l.settleSent(wire10.Released{})
 	k.core.SettleNow(leader.Requeue, tags...)
 	return len(tags) > 0

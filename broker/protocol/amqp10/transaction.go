@@ -125,6 +125,20 @@ func (k *consumer) settleInTransaction(tags []uint64, state wire10.Transactional
 	return nil
 }
 
+// isTransactedJMS reports whether the link is a JMS client's, in a session with a coordinator. The server must not
+// settle such a link's deliveries: Qpid JMS would still process them, and leave them out of its transaction. Any
+// goroutine may call it.
+func (l *link) isTransactedJMS() bool {
+	l.s.mu.Lock()
+	defer l.s.mu.Unlock()
+	for _, other := range l.s.links {
+		if _, ok := other.receiver.(coordinator); ok {
+			return isJMSAttach(l.attach)
+		}
+	}
+	return false
+}
+
 // prepareCommit adds the settlements to the work. If the transaction cannot commit, it rolls back and fails.
 func (tx *transaction) prepareCommit() error {
 	if reason := tx.obstacle(); reason != "" {

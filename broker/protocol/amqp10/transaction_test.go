@@ -70,3 +70,22 @@ func TestDeliveryCannotChangeItsTransaction(t *testing.T) {
 		})
 	}
 }
+
+// Qpid JMS keeps a prefetched message that the server has released, and does not settle it in the transaction. The
+// commit would then succeed, and the message would be processed twice.
+func TestConsumerTimeoutDetachesATransactedJMSConsumer(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.fillQueue("a")
+		j := r.jms("a")
+		j.Coordinate(0)
+		j.Send(0, &wire10.Attach{
+			Name: "k", Handle: 1, Role: wire10.Receiver, Source: amqp10test.JMSSource("q", "", "queue"),
+			Properties: wire10.Map{{Key: wire10.Symbol("rabbitmq:consumer-timeout"), Value: uint32(5000)}},
+		})
+		amqp10test.Expect[*wire10.Attach](j.Client)
+		j.Credit(1, 0, 1)
+		j.ExpectBodies("a")
+		wantCondition(t, j.Detached(), wire10.PreconditionFailed)
+		r.expectQueue(1, 0)
+	})
+}
