@@ -25,7 +25,7 @@ func (c *conn) narrowRecipients(pub *core.Publication) {
 	}
 	temporary := isTemporaryTopic(m.RoutingKey)
 	if temporary {
-		route.Delayed = nil
+		route.Delayed, route.Silent = nil, 0 // the queues that Silent counts are not subscriptions
 	}
 	if len(route.Queues) == 0 {
 		return
@@ -69,6 +69,7 @@ type selectorCache struct {
 	filters map[string]*filter.Filter // by text; nil for an invalid one
 	size    int
 	cleared time.Time
+	timed   bool // the current match has read the clock
 }
 
 const (
@@ -79,7 +80,8 @@ const (
 	selectorCacheAge = time.Minute
 )
 
-// refuses reports whether the filters with this text certainly do not select a message.
+// refuses reports whether the filters with this text certainly do not select a message. A filter that calls UTC()
+// may still select it when a consumer examines it.
 func (c *selectorCache) refuses(text string, m *queue.Message) bool {
 	if text == "" {
 		return false
@@ -91,8 +93,14 @@ func (c *selectorCache) refuses(text string, m *queue.Message) bool {
 	if f == nil {
 		return false
 	}
+	c.timed = false
 	selected, _ := f.Match(m)
-	return !selected
+	return !selected && !c.timed
+}
+
+func (c *selectorCache) now() time.Time {
+	c.timed = true
+	return time.Now()
 }
 
 func (c *selectorCache) add(text string) *filter.Filter {
@@ -103,7 +111,7 @@ func (c *selectorCache) add(text string) *filter.Filter {
 	if c.size+size > maxSelectorCache {
 		return nil
 	}
-	f, err := filter.Load(text, nil, time.Now)
+	f, err := filter.Load(text, nil, c.now)
 	if err != nil {
 		f = nil // the queue was not declared by a subscriber, whose filters are checked
 	}
