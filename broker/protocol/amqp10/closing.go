@@ -68,7 +68,7 @@ func (s *session) awaitEffects(ctx context.Context) {
 // end stops the session and sends end. The wait has its own goroutine, so that other sessions continue.
 func (s *session) end(ctx context.Context, why ending, reason *wire10.Error) {
 	c := s.c
-	bounded, cancel := c.bound(ctx, why)
+	bounded, cancel := s.boundAfterCommits(ctx, why)
 	s.stop(bounded, why)
 	finish := func() {
 		defer cancel()

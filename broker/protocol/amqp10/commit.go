@@ -18,6 +18,7 @@ type commitQueue struct {
 	running *core.BackgroundCommit
 	current coordinatorRequest // of the running commit
 	delayed []*publisher       // hold a message until the running commit ends
+	overdue bool               // a wait for the running commit has timed out, and is not repeated
 }
 
 // delays reports whether a message must wait, because it would overtake the running commit.
@@ -90,20 +91,32 @@ func (s *session) endCommit() (coordinatorRequest, error) {
 	for _, p := range q.delayed {
 		p.wake()
 	}
-	q.running, q.current, q.delayed = nil, coordinatorRequest{}, nil
+	*q = commitQueue{waiting: q.waiting}
 	return r, err
 }
 
 // awaitCommits waits for the commits that the client has asked for, before one of the session's links ends. Otherwise
 // the end of a consumer would requeue the messages that they acknowledge.
 func (s *session) awaitCommits(ctx context.Context) {
-	for ; s.commits.running != nil; s.pollCommit(ctx) {
+	q := &s.commits
+	for s.pollCommit(ctx); q.running != nil && !q.overdue; s.pollCommit(ctx) {
 		select {
-		case <-s.commits.running.Done():
+		case <-q.running.Done():
 		case <-ctx.Done():
-			return
+			q.overdue = true
 		}
 	}
+}
+
+// boundAfterCommits calls awaitCommits, and then returns the context for ending links. The wait has its own time
+// limit, so that a slow commit leaves time to release consumers and delete temporary queues.
+func (s *session) boundAfterCommits(ctx context.Context, why ending) (context.Context, context.CancelFunc) {
+	if s.commits.running != nil {
+		waiting, cancel := s.c.bound(ctx, why)
+		defer cancel()
+		s.awaitCommits(waiting)
+	}
+	return s.c.bound(ctx, why)
 }
 
 // dropRequests forgets the requests of a coordinator that has ended. Its running commit continues without a response.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/core"
@@ -11,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/protocol/amqp10/amqp10test"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
@@ -237,5 +239,63 @@ func TestCommitOutlivesItsConnection(t *testing.T) {
 		if results <- nil; r.ready("out") != 1 {
 			t.Error("the commit was dropped")
 		}
+	})
+}
+
+// The commit outlasts the wait for it, which must not use up the time that the link needs to end.
+func TestSlowCommitDoesNotKeepATemporaryQueue(t *testing.T) {
+	for _, ending := range []wire10.Performative{&wire10.Detach{Handle: 3, Closed: true}, &wire10.End{}} {
+		run(t, func(t *testing.T, r *rig) {
+			r.delayCommits()
+			j, _ := r.startCommit(t)
+			j.Produce(3, "", "temporary-queue")
+			began := time.Now()
+			j.Send(0, ending)
+			if f := j.Next(); f.Body.Code() != ending.Code() || time.Since(began) != 5*time.Second {
+				t.Errorf("%T: got %v after %v", ending, f, time.Since(began))
+			}
+			r.wantQueueCount(2)
+		})
+	}
+}
+
+func TestSlowCommitDelaysOnlyTheFirstDetach(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.delayCommits()
+		j, _ := r.startCommit(t)
+		began := time.Now()
+		j.Leave(1, true)
+		if j.Leave(2, true); time.Since(began) != 5*time.Second {
+			t.Errorf("waited %v", time.Since(began))
+		}
+	})
+}
+
+func TestClosingPublishesTheMessagesBehindASlowCommit(t *testing.T) {
+	for _, ending := range []wire10.Performative{&wire10.End{}, &wire10.Close{}} {
+		run(t, func(t *testing.T, r *rig) {
+			r.delayCommits()
+			r.declare("other")
+			j, _ := r.startCommit(t)
+			publishPresettledTo(j, 3, "other", "later")
+			j.Send(0, ending)
+			if f := j.Next(); f.Body.Code() != ending.Code() || r.ready("other") != 1 {
+				t.Errorf("%T: got %v with %d messages", ending, f, r.ready("other"))
+			}
+		})
+	}
+}
+
+// Qpid JMS does not wait for the outcomes of a transaction's messages, so only the commit can report the loss.
+func TestCommitFailsIfItsTargetQueueWasDeleted(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		j := r.jms("a")
+		j.Coordinate(0)
+		j.Produce(1, "q", "queue")
+		txn := j.Declare(0)
+		must(r.Apply(t.Context(), topology.DeleteQueue{VHost: "/", Name: "q"}))
+		j.Exchange(1, txn, amqp10test.Data("lost"))
+		wantCondition(t, j.Detached(), wire10.ResourceDeleted)
+		wantCondition(t, j.Discharge(0, txn, false), wire10.TransactionRollback)
 	})
 }

@@ -235,9 +235,12 @@ func (s *session) detach(ctx context.Context, d *wire10.Detach) error {
 // finishDetach responds to the client's detach, and frees the handle.
 func (l *link) finishDetach(ctx context.Context, closed bool) {
 	s := l.s
-	ctx, cancel := s.c.client.CallContext(ctx)
-	defer cancel()
-	l.stop(ctx, ending{byClient: true, closed: closed})
+	if !l.detached {
+		why := ending{byClient: true, closed: closed}
+		ctx, cancel := s.boundAfterCommits(ctx, why)
+		defer cancel()
+		l.stop(ctx, why)
+	}
 	l.sendDetach(&wire10.Detach{Handle: l.handle, Closed: closed})
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -254,7 +257,7 @@ func (l *link) fail(ctx context.Context, err error) {
 		l.s.fail(ctx, f)
 	default:
 		why := ending{err: f}
-		ctx, cancel := l.s.c.bound(ctx, why)
+		ctx, cancel := l.s.boundAfterCommits(ctx, why)
 		defer cancel()
 		l.stop(ctx, why)
 		l.sendError(f)

@@ -64,8 +64,9 @@ func (c *conn) postpone(p *postponed) {
 	c.backlog.postponed = append(c.backlog.postponed, p)
 }
 
-// due reports whether the wait is over. Progress extends it.
-func (p *postponed) due(now time.Time, timeout time.Duration) bool {
+// due reports whether the wait is over. Progress extends it. It does not time out while the reader has a wake-up to
+// handle, because that may let a link continue.
+func (p *postponed) due(now time.Time, timeout time.Duration, woken bool) bool {
 	held := 0
 	for _, l := range p.links {
 		held += l.heldPresettled()
@@ -74,7 +75,7 @@ func (p *postponed) due(now time.Time, timeout time.Duration) bool {
 		p.held, p.deadline = held, now.Add(timeout)
 		p.timer.Reset(timeout)
 	}
-	return held == 0 || !now.Before(p.deadline)
+	return held == 0 || !woken && !now.Before(p.deadline)
 }
 
 // finishPostponed handles the postponed frames that are due, in the order of their arrival. A session's end is never
@@ -84,9 +85,9 @@ func (c *conn) finishPostponed(ctx context.Context) {
 		return
 	}
 	var due []*postponed
-	now := time.Now()
+	now, woken := time.Now(), c.client.Woken()
 	c.backlog.postponed = slices.DeleteFunc(c.backlog.postponed, func(p *postponed) bool {
-		if !p.due(now, c.limits.CallTimeout) {
+		if !p.due(now, c.limits.CallTimeout, woken) {
 			return false
 		}
 		due = append(due, p)

@@ -121,10 +121,22 @@ func (p *publisher) attempt(ctx context.Context, d *incoming) error {
 	} else if err != nil {
 		return p.routingFailed(d, pub, err)
 	}
-	if state, ok := d.state.(wire10.TransactionalState); ok {
-		return p.addToTransaction(d, state, pub)
+	c.narrowRecipients(pub)
+	unroutable := pub.Route.Unroutable() && !p.to.topic && !p.lastParsed.topic && !(pub.Message.Exchange == "" && topology.IsReplyQueue(pub.Message.RoutingKey))
+	if !p.watching && p.to.queue != "" && !unroutable && !topology.IsReplyQueue(p.to.queue) {
+		p.watchQueue()
 	}
-	return p.publish(ctx, d, pub)
+	var err error
+	if state, ok := d.state.(wire10.TransactionalState); ok {
+		err = p.addToTransaction(d, state, pub)
+	} else {
+		err = p.publish(ctx, d, pub, unroutable)
+	}
+	if err == nil && unroutable && p.to.queue != "" {
+		p.link.s.transactions.refuse(d.state)
+		return queueDeleted(c.client.Info.VHost, p.to.queue)
+	}
+	return err
 }
 
 // prepare fills the publication from a delivery.
@@ -221,13 +233,8 @@ func (p *publisher) routingFailed(d *incoming, pub *core.Publication, err error)
 }
 
 // publish sends a routed message to its queues. It is accepted only when all of them have confirmed it.
-func (p *publisher) publish(ctx context.Context, d *incoming, pub *core.Publication) error {
-	l, m := p.link, &pub.Message
-	l.s.c.narrowRecipients(pub)
-	unroutable := pub.Route.Unroutable() && !p.to.topic && !p.lastParsed.topic && !(m.Exchange == "" && topology.IsReplyQueue(m.RoutingKey))
-	if !p.watching && p.to.queue != "" && !unroutable && !topology.IsReplyQueue(p.to.queue) {
-		p.watchQueue()
-	}
+func (p *publisher) publish(ctx context.Context, d *incoming, pub *core.Publication, unroutable bool) error {
+	l := p.link
 	var tag uint64
 	if !d.settled && !unroutable {
 		tag = p.track(d.id)
@@ -239,9 +246,6 @@ func (p *publisher) publish(ctx context.Context, d *incoming, pub *core.Publicat
 	}
 	if tag == 0 {
 		l.finish(d.id, d.settled, wire10.Released{})
-	}
-	if unroutable && p.to.queue != "" {
-		return queueDeleted(l.s.c.client.Info.VHost, p.to.queue)
 	}
 	return nil
 }

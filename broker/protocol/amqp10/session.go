@@ -110,7 +110,7 @@ func (s *session) endByClient(ctx context.Context, e *wire10.End) {
 	}
 	s.c.postpone(&postponed{channel: s.channel, links: links, finish: s.finishEnd})
 	why := ending{scope: sessionScope, byClient: true}
-	ctx, cancel := s.c.bound(ctx, why)
+	ctx, cancel := s.boundAfterCommits(ctx, why)
 	defer cancel()
 	s.stopUnblockedLinks(ctx, why)
 }

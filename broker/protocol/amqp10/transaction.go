@@ -86,7 +86,6 @@ func sameTransaction(a, b wire10.DeliveryState) bool {
 // commits. The message is discarded if the transaction was rolled back while the link held it.
 func (p *publisher) addToTransaction(d *incoming, state wire10.TransactionalState, pub *core.Publication) error {
 	l := p.link
-	l.s.c.narrowRecipients(pub)
 	if tx := l.s.transactions.of(d.state); tx != nil {
 		if err := tx.work.Add(pub); err != nil {
 			return err
