@@ -72,36 +72,6 @@ func (l *link) endpoint() endpoint {
 	return l.sender
 }
 
-// A link keeps its decoded attach, which can take 40 times the bytes of the frame. The link limits bound the memory of
-// small attaches, and maxExcessAttachBytes bounds what the larger ones add on one connection.
-const (
-	smallAttachBytes     = 2 << 10
-	maxExcessAttachBytes = 8 << 20
-
-	elementBytes    = 64 // of a decoded element of a list, map or array, at most
-	expressionBytes = 32 // of a compiled filter expression, for each byte of its text
-)
-
-// attachBytes estimates the memory that a link needs for the attach that was decoded last.
-func (c *conn) attachBytes(a *wire10.Attach, frameBytes int) int {
-	bytes := frameBytes + elementBytes*c.decoder.Elements()
-	if a.Source != nil {
-		for _, filter := range a.Source.Filter {
-			described, _ := filter.Value.(wire10.Described)
-			text, _ := described.Value.(string)
-			bytes += expressionBytes * len(text)
-		}
-	}
-	return bytes
-}
-
-func (c *conn) excessAttachBytes() (bytes int) {
-	for _, s := range c.sessions {
-		bytes += s.excessBytes
-	}
-	return bytes
-}
-
 func (s *session) attach(ctx context.Context, a *wire10.Attach, frameBytes int) error {
 	excess := max(s.c.attachBytes(a, frameBytes)-smallAttachBytes, 0)
 	switch {

@@ -1,0 +1,68 @@
+package amqp10
+
+import (
+	"errors"
+
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/core/unacked"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// pendingPublishes are a session's unsettled messages that wait for their confirm. In the list, Tag is the confirm
+// tag and Seq is the delivery ID.
+type pendingPublishes struct {
+	lastTag uint64
+	list    unacked.List[publisher]
+}
+
+// track returns the confirm tag for a delivery.
+func (p *publisher) track(id uint32) uint64 {
+	s := p.link.s
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.publishes.lastTag++
+	s.publishes.list.Add(s.publishes.lastTag, uint64(id), p, 0)
+	return s.publishes.lastTag
+}
+
+// forgetPublishesLocked drops the link's messages that wait for a confirm, so that they do not keep the link in memory.
+func (l *link) forgetPublishesLocked() {
+	if l.unfinished == 0 {
+		return
+	}
+	var tags []uint64
+	for e := range l.s.publishes.list.All() {
+		if e.Owner.link == l {
+			tags = append(tags, e.Tag)
+		}
+	}
+	for _, tag := range tags {
+		l.s.publishes.list.Take(tag)
+	}
+}
+
+// Confirmed turns confirms into outcomes. It implements confirm.Hearer.
+func (s *session) Confirmed(tags []uint64, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, tag := range tags {
+		if e, ok := s.publishes.list.Take(tag); ok {
+			e.Owner.link.finishLocked(uint32(e.Seq), false, e.Owner.outcome(err))
+		}
+	}
+}
+
+func (p *publisher) outcome(err error) wire10.DeliveryState {
+	if err == nil {
+		return wire10.Accepted{}
+	}
+	reason, e := "unavailable", wire10.Errorf(wire10.InternalError, "the message was not confirmed, because a queue is unavailable; send it again")
+	if errors.Is(err, confirm.ErrRefused) {
+		reason, e = "maxlen", wire10.Errorf(wire10.ResourceLimitExceeded, "%v", confirm.ErrRefused)
+	}
+	if p.to.queue != "" {
+		e.Info = wire10.Map{{Key: wire10.Symbol("queue"), Value: p.to.queue}}
+	}
+	e.Info = append(e.Info, wire10.Entry{Key: wire10.Symbol("reason"), Value: wire10.Symbol(reason)})
+	return wire10.Rejected{Error: e}
+}
