@@ -38,5 +38,8 @@ func TestLoopingShovelsAndMissingUpstreamsAreWarnedOf(t *testing.T) {
 		if !strings.Contains(got, want) || !strings.Contains(log, want) || (got == "") != (want == "") {
 			t.Errorf("%s\nwarns %s\nlogs  %s\nwant  %s", request, got, log, want)
 		}
+		if want == loop && strings.Contains(log, "no effect") {
+			t.Errorf("%s\nthe log says that a running shovel has no effect: %s", request, log)
+		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 func (s *Server) warnCaller(w http.ResponseWriter, object string, warnings []string) {
 	object = spec.Truncate(object)
 	for _, reason := range warnings {
-		s.logger.Warn("setting has no effect", "object", object, "reason", reason)
+		s.logger.Warn("setting accepted with a warning", "object", object, "reason", reason)
 		addWarning(w, object+": "+reason)
 	}
 }
