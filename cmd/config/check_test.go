@@ -82,6 +82,7 @@ func startAndStop(ctx context.Context, s *Settings) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	cfg := s.Node
+	cfg.StopTimeout = 3 * time.Minute // the default can be too short on a loaded machine
 	cfg.Logger, cfg.Log, cfg.World.Ready = log.Logger(), log, func(*node.Node) { cancel() }
 	err = node.Run(ctx, cfg)
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {

@@ -28,7 +28,7 @@ func TestADataFolderThatLacksAPartIsRefused(t *testing.T) {
 		})
 		return Run(ctx, Config{
 			Name: "n", DataDir: dir, Expect: 1, Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", Peer: "127.0.0.1:0",
-			Logger: slog.New(slog.NewTextHandler(log, nil)),
+			Logger: slog.New(slog.NewTextHandler(log, nil)), StopTimeout: 3 * time.Minute,
 			Definitions: func(context.Context) ([]Definitions, error) {
 				return []Definitions{{Name: "file", Text: []byte(`{"vhosts":[{"name":"/"}],"queues":[{"vhost":"/","name":"q","durable":true,"arguments":{}}]}`)}}, nil
 			},

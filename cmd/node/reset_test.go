@@ -33,6 +33,7 @@ func TestANodeThatDoesNotFindTheClusterToJoinIsOnItsOwnAgain(t *testing.T) {
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	defer stop()
 	members := 0
+	cfg.StopTimeout = 3 * time.Minute
 	cfg.World = World{NoControl: true, JoinTimeout: 100 * time.Millisecond, Ready: func(n *Node) {
 		members = len(n.outline().Nodes)
 		stop()

@@ -2,15 +2,20 @@
 package live
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/cmd/logs"
 	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/test/ports"
 )
+
+// stopTimeout is far above the default, because a stop that times out fails the test, and a loaded machine is slow.
+const stopTimeout = 3 * time.Minute
 
 // Node is a node that runs until its test ends.
 type Node struct {
@@ -23,6 +28,7 @@ type Node struct {
 // Start runs a cluster of nodes with the settings of cfg, and returns when all serve.
 func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 	t.Helper()
+	cfg.StopTimeout = cmp.Or(cfg.StopTimeout, stopTimeout)
 	free := addresses(t, 4*len(names))
 	gossip := free[:len(names)]
 	ctx, stop := context.WithCancel(context.Background())
