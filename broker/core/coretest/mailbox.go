@@ -165,9 +165,9 @@ func (b *Broker) Delete(_ context.Context, def topology.Queue, ifUnused, ifEmpty
 	case q == nil:
 		return 0, nil
 	case ifUnused && q.consumers() > 0:
-		return 0, leader.ErrInUse
+		return 0, topology.QueueInUse(&def)
 	case ifEmpty && len(q.ready) > 0:
-		return 0, leader.ErrNotEmpty
+		return 0, topology.QueueNotEmpty(&def)
 	}
 	n := len(q.ready)
 	_, err := b.apply(topology.DeleteQueue{VHost: def.VHost, Name: def.Name, ID: def.ID, Connection: connectionID})

@@ -12,7 +12,6 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/filter"
-	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 )
@@ -306,7 +305,7 @@ func (sub *subscription) release(ctx context.Context, closed bool) error {
 // delete deletes the subscription unless it has a consumer.
 func (sub *subscription) delete(ctx context.Context) error {
 	_, err := sub.s.core.DeleteQueue(ctx, sub.queue, true, false)
-	if errors.Is(err, leader.ErrInUse) {
+	if errors.Is(err, topology.ErrPreconditionFailed) { // if-unused is the only condition
 		return sub.inUse()
 	}
 	return err
@@ -318,7 +317,8 @@ func (sub *subscription) discard(ctx context.Context) {
 	if ctx.Err() != nil {
 		return // the connection is gone, which ends its consumers and deletes its exclusive queues
 	}
-	if _, err := sub.s.core.DeleteQueue(ctx, sub.queue, true, sub.durable); err != nil && !errors.Is(err, leader.ErrInUse) {
+	// A queue that has another consumer, or a durable one that has messages, is meant to stay.
+	if _, err := sub.s.core.DeleteQueue(ctx, sub.queue, true, sub.durable); err != nil && !errors.Is(err, topology.ErrPreconditionFailed) {
 		sub.s.core.Logger().Warn("cannot delete the queue of a topic subscription", "queue", sub.queue, "error", err)
 	}
 }
