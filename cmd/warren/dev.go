@@ -69,7 +69,9 @@ func devCommand() *cobra.Command {
 localhost. A node that exits is restarted, so you can kill one to try failover.
 
 The first node serves AMQP on port 5672, STOMP on 61613, MQTT on 1883, and the management UI and
-WebSocket on 15672. Each further node uses the next ports.`,
+WebSocket on 15672. Each further node uses the next ports.
+
+The nodes read no configuration file. Use WARREN_* variables, which apply to every node.`,
 		Example: `  warren dev
   warren dev --nodes 5 --offset 100`,
 		Args: cobra.NoArgs,
