@@ -54,6 +54,8 @@ type Consumer struct {
 
 	credit      int                          // with ExplicitCredit: how many more deliveries the sink may get
 	annotations map[uint64]queue.Annotations // by tag; see keepAnnotations
+
+	annotationBytes int // see limitAnnotations; only for the client's goroutine
 }
 
 // Consume subscribes to a queue. Nothing reaches the sink before Start.

@@ -118,3 +118,32 @@ func TestModifyLimitsUncommittedAnnotations(t *testing.T) {
 		}
 	})
 }
+
+func TestOneConsumersCommitsDoNotLiftTheAnnotationLimitOfAnother(t *testing.T) {
+	withQueue(t, nil, func(f *fixture) {
+		f.put("m")
+		large := queue.Annotations(nil).Append([]byte("x-a"), make([]byte, queue.MaxAnnotationBytes-6))
+		modify := func(k *core.Consumer) error {
+			k.AddCredit(1)
+			d := f.expect("m")[0]
+			d.Discard()
+			return k.Modify(d.Tag, leader.Requeue, large, 0)
+		}
+		slow, healthy := f.consume(core.ConsumeOptions{ExplicitCredit: true}), f.consume(core.ConsumeOptions{ExplicitCredit: true})
+		slow.Start()
+		healthy.Start()
+		for range queue.MaxQueueAnnotationBytes / len(large) {
+			if err := modify(slow); err != nil {
+				f.Fatal(err)
+			}
+		}
+		if err := modify(healthy); err != nil {
+			f.Fatal(err)
+		}
+		f.backend.OnSettled = func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
+		if err := modify(slow); !errors.Is(err, leader.ErrUnavailable) {
+			f.Errorf("without commits: %v", err)
+		}
+		f.backend.OnSettled = nil
+	})
+}

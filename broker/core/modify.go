@@ -54,20 +54,21 @@ func (k *Consumer) Modify(tag uint64, outcome leader.Answer, annotations queue.A
 	return nil
 }
 
-// limitAnnotations waits for the consumer's commits whenever its client has sent as many annotations as a queue can
-// keep. They stay in memory until they are committed, and one outcome can apply to a million deliveries.
+// limitAnnotations waits for the consumer's commits whenever it, or its client, has sent as many annotations as a
+// queue can keep. They stay in memory until they are committed, and one outcome can apply to a million deliveries.
 func (k *Consumer) limitAnnotations(size int) error {
 	c := k.session.c
-	if c.annotationBytes+size > queue.MaxQueueAnnotationBytes {
+	if max(c.annotationBytes, k.annotationBytes)+size > queue.MaxQueueAnnotationBytes {
 		ctx, cancel := c.CallContext(context.Background())
 		defer cancel()
 		if err := k.sub.Settled(ctx); err != nil {
 			return &Error{Kind: ResourceError, Cause: unavailable(err), Text: fmt.Sprintf(
 				"message not modified: queue '%s' has not stored earlier annotations within %v; try again later", k.Queue.Name, c.cfg.CallTimeout)}
 		}
-		c.annotationBytes = 0
+		c.annotationBytes, k.annotationBytes = 0, 0
 	}
 	c.annotationBytes += size
+	k.annotationBytes += size
 	return nil
 }
 
