@@ -48,23 +48,8 @@ func (c *Clients) consumeGroups(ctx context.Context, s *session, node int, rng *
 	if err != nil {
 		return
 	}
-	type held struct {
-		amqp.Delivery
-		event history.Event
-	}
-	// Deliveries are recorded as they arrive, so the history shows all that the consumer holds.
-	inbox := make(chan held, prefetch)
-	go func() {
-		defer close(inbox)
-		for d := range sub.deliveries {
-			inbox <- held{d, sub.record(d)}
-		}
-	}()
-	defer func() {
-		s.drop()
-		for range inbox {
-		}
-	}()
+	inbox, drop := sub.recordOnArrival(s)
+	defer drop()
 	leave := time.After(time.Duration(rng.Int64N(int64(groupLifetime))))
 	for {
 		select {

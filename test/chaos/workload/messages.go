@@ -173,6 +173,29 @@ func (s *subscription) record(d amqp.Delivery) history.Event {
 	return s.recordMessage(e, d.Body)
 }
 
+// recorded is a delivery with its event in the history.
+type recorded struct {
+	amqp.Delivery
+	event history.Event
+}
+
+// recordOnArrival records deliveries while their consumer is busy, so that the history has the time of their
+// arrival and shows all that the consumer holds. drop ends the session and waits until the recording has ended.
+func (s *subscription) recordOnArrival(on *session) (inbox <-chan recorded, drop func()) {
+	arrived := make(chan recorded, prefetch)
+	go func() {
+		defer close(arrived)
+		for d := range s.deliveries {
+			arrived <- recorded{d, s.record(d)}
+		}
+	}()
+	return arrived, func() {
+		on.drop()
+		for range arrived {
+		}
+	}
+}
+
 // recordMessage records and returns an event about the message with this body.
 func (c *Clients) recordMessage(e history.Event, payload []byte) history.Event {
 	if _, err := fmt.Sscan(string(payload), &e.Client, &e.Seq); err != nil || !bytes.Equal(payload, body(e.Client, e.Seq)) {

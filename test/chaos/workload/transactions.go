@@ -56,9 +56,10 @@ func (w *txWorker) run(ctx context.Context) {
 		if err != nil {
 			return
 		}
-		for d := range sub.deliveries {
-			input := sub.record(d)
-			if w.rng.IntN(5) == 0 && w.transact(s, d, input, true) != nil || w.transact(s, d, input, false) != nil {
+		inbox, drop := sub.recordOnArrival(s)
+		defer drop()
+		for d := range inbox {
+			if w.rng.IntN(5) == 0 && w.transact(s, d.Delivery, d.event, true) != nil || w.transact(s, d.Delivery, d.event, false) != nil {
 				sleep(ctx, retryDelay)
 				return
 			}
