@@ -70,6 +70,8 @@ type mover struct {
 	*Migration
 	vhost    string
 	from, to *amqpclient.Conn
+
+	leaderTimedOut bool // so the other queues of a failed node are not waited for, one after another
 }
 
 func (v *mover) connect(ctx context.Context, vhost string) (err error) {
@@ -127,6 +129,9 @@ func (v *mover) checkDistinct(ctx context.Context, _ *job) error {
 // count reads a queue's counts on both sides.
 func (v *mover) count(ctx context.Context, j *job) (err error) {
 	j.counted = false
+	if err := v.awaitLeader(ctx, j); err != nil {
+		return err
+	}
 	if j.source, err = countQueue(ctx, v.from, j.name); err != nil {
 		return fmt.Errorf("cannot count it at the source: %w", err)
 	}

@@ -1,0 +1,40 @@
+package move
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/cmd/migrate"
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+// RabbitMQ reports a quorum queue without a leader as empty.
+func TestMigrateDoesNotTakeALeaderlessQueueForEmpty(t *testing.T) {
+	rabbit := RabbitMQWith(t, cluster.RabbitMQOptions{Size: 3, Discover: true})
+	m := &migration{t, rabbit, Warren(t, cluster.Options{Size: 1}), "/", filepath.Join(t.TempDir(), "state")}
+	conn, err := amqp.Dial(rabbit.URIs(m.vhost)[2])
+	check(t, err)
+	ch, err := conn.Channel()
+	check(t, err)
+	_, err = ch.QueueDeclare("q0", true, false, false, false, amqp.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": 1})
+	check(t, err)
+	check(t, conn.Close())
+	rabbit.Declare(m.vhost, "q1", amqp.Table{"x-queue-type": "quorum"})
+	ledgers := []*Ledger{NewLedger(t), NewLedger(t)}
+	ledgers[0].Publish(rabbit, Route{m.vhost, "", "q0"}, 100)
+	ledgers[1].Publish(rabbit, Route{m.vhost, "", "q1"}, 100)
+
+	check(t, rabbit.Nodes[2].Stop(t.Context())) // it has the only replica of q0, and one of the three of q1
+	queues := m.finish(69).Comparison.Queues
+	if len(queues) != 2 || queues[0].Status != migrate.Incomplete || !strings.Contains(queues[0].Note, "no leader") ||
+		queues[1].Status != migrate.Complete || queues[1].Moved != 100 {
+		t.Errorf("got %+v, want q0 to have no leader, and q1 to be moved", queues)
+	}
+	rabbit.Restart()
+	if moved := m.finish(0).Comparison.Moved; moved != 200 || m.verify(ledgers) > 0 {
+		t.Errorf("%d messages were moved, want 200 without duplicates", moved)
+	}
+}
