@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -9,25 +10,36 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// leaderTimeout is how long a quorum queue at the source may take to elect a leader and recover.
-const leaderTimeout = 30 * time.Second
+const (
+	// leaderTimeout is how long a queue at the source may take to elect a leader and recover.
+	leaderTimeout = 30 * time.Second
+	// countTimeout is how long RabbitMQ waits for a leader's count before it reports the queue as empty.
+	countTimeout = 250 * time.Millisecond
+	// countAttempts limits the repetitions of a slow count, because the network alone can be that slow.
+	countAttempts = 5
+)
 
 var errNoLeader = errors.New("it has no leader at the source, or is still recovering; start its RabbitMQ nodes and migrate again")
 
-// awaitLeader waits until the source can count a queue correctly. RabbitMQ reports a quorum queue without a leader
-// as empty. While the queue recovers, it reports old counts, and can deliver messages out of order.
+// awaitLeader waits until the source can count a queue correctly. RabbitMQ reports a quorum queue or stream
+// without a leader as empty. While a quorum queue recovers, it reports old counts, and can deliver messages out of order.
 func (v *mover) awaitLeader(ctx context.Context, j *job) error {
-	if j.listed.Type != "quorum" || v.source.isWarren() {
+	if j.listed.Type != "quorum" && !j.isStream() || v.source.isWarren() {
 		return nil
 	}
-	check := leaderCheck{source: v.source, queue: j.queueName}
+	check := leaderCheck{source: v.source, queue: j.queueName, stream: j.isStream()}
 	for deadline := time.Now().Add(leaderTimeout); ; {
-		if ready, err := check.ready(ctx); ready || err != nil {
-			return err
+		ready, err := check.ready(ctx)
+		failedBefore, hasLeader := j.problem == errNoLeader.Error(), check.lastIndex > 0
+		if ready && failedBefore {
+			j.problem = ""
 		}
-		if j.problem != "" || v.leaderTimedOut || time.Now().After(deadline) {
+		switch {
+		case ready, err != nil && !hasStatus(err, http.StatusInternalServerError): // 500: a member's node has just stopped
+			return err
+		case time.Now().After(deadline), !hasLeader && (failedBefore || v.leaderTimedOut):
 			v.leaderTimedOut = true
-			return errNoLeader
+			return cmp.Or(err, errNoLeader)
 		}
 		if err := wait(ctx, pollInterval); err != nil {
 			return err
@@ -35,10 +47,22 @@ func (v *mover) awaitLeader(ctx context.Context, j *job) error {
 	}
 }
 
-// leaderCheck polls one quorum queue in RabbitMQ.
+// recountIfSlow repeats a count while the queue may only seem empty because its leader is busy.
+func recountIfSlow(read func() (count, error)) (c count, err error) {
+	for range countAttempts {
+		began := time.Now()
+		if c, err = read(); err != nil || c != (count{}) || time.Since(began) < countTimeout {
+			break
+		}
+	}
+	return c, err
+}
+
+// leaderCheck polls one quorum queue or stream in RabbitMQ.
 type leaderCheck struct {
 	source *broker
 	queue  queueName
+	stream bool
 	// lastIndex is the end of the log when a leader was first seen. A busy leader never catches up with the current end.
 	lastIndex float64
 }
@@ -52,7 +76,7 @@ func (c *leaderCheck) ready(ctx context.Context) (bool, error) {
 	switch err := c.source.get(ctx, control.Path("queues", c.queue.vhost, c.queue.name), &q); {
 	case err != nil || q.State == "down" || q.State == "minority":
 		return false, err
-	case len(q.Online) < len(q.Members): // RabbitMQ 4.2 would fail the next request, and log a crash report
+	case c.stream, len(q.Online) < len(q.Members): // RabbitMQ 4.2 would fail the next request
 		return true, nil
 	}
 	return c.recovered(ctx)
@@ -67,12 +91,9 @@ func (c *leaderCheck) recovered(ctx context.Context) (bool, error) {
 		Applied   any `json:"Last Applied"`
 	}
 	err := c.source.get(ctx, control.Path("queues", "quorum", c.queue.vhost, c.queue.name, "status"), &members)
-	switch {
-	case hasStatus(err, http.StatusNotFound):
+	if hasStatus(err, http.StatusNotFound) {
 		return true, nil
-	case hasStatus(err, http.StatusInternalServerError): // a member's node has just stopped
-		return false, nil
-	case err != nil:
+	} else if err != nil {
 		return false, err
 	}
 	for _, m := range members {

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -9,6 +8,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/warrenmq/warren/cmd/control"
 )
@@ -49,7 +50,7 @@ func TestAQuorumQueueIsReadyWhenALeaderHasAppliedItsLog(t *testing.T) {
 		"election":      {raftState("follower", 7, 7), raftState("pre_vote", 7, 7), raftState("leader", 8, 7), raftState("leader", 8, 8)},
 		"busy":          {raftState("leader", 100, 40), raftState("leader", 200, 99), raftState("leader", 300, 250)},
 		"older version": {{`{"state":"down"}`, ""}, {`{"state":"minority"}`, ""}, {allOnline, "404"}},
-		"replica stops": {{allOnline, "500"}, {`{"state":"running","members":["a","b","c"],"online":["a","b"]}`, ""}},
+		"replica down":  {{`{"state":"running","members":["a","b","c"],"online":["a","b"]}`, ""}},
 	} {
 		leader := leaderCheck{source: scriptedSource(t, polls...), queue: queueName{"/", "q"}}
 		for i, p := range polls {
@@ -66,17 +67,58 @@ func TestAQuorumQueueIsReadyWhenALeaderHasAppliedItsLog(t *testing.T) {
 	}
 }
 
-func TestAQuorumQueueIsCountedOnlyWithALeader(t *testing.T) {
-	leaderless := raftState("pre_vote", 7, 7)
-	v := &mover{Migration: &Migration{source: scriptedSource(t, leaderless, raftState("leader", 8, 8), leaderless)}}
-	j := &job{queueName: queueName{"/", "q"}, listed: listedQueue{Type: "quorum"}, counted: true}
-	check(t, v.awaitLeader(t.Context(), j))
+func TestAQueueIsCountedOnlyWithALeader(t *testing.T) {
+	down, leaderless, idle := poll{`{"state":"down"}`, ""}, raftState("pre_vote", 7, 7), raftState("leader", 8, 8)
+	for name, c := range map[string]struct {
+		kind     string
+		timedOut bool   // for another queue
+		problem  string // of this queue
+		polls    []poll
+		want     string // in the error; "" for none
+	}{
+		"classic queue":        {kind: "classic"},
+		"stream":               {kind: "stream", polls: []poll{down, {allOnline, ""}}},
+		"election":             {kind: "quorum", polls: []poll{leaderless, idle}},
+		"replica stops":        {kind: "quorum", polls: []poll{{allOnline, "500"}, idle}},
+		"other problem":        {kind: "quorum", problem: errFull.Error(), polls: []poll{leaderless, idle}},
+		"busy after a timeout": {kind: "quorum", timedOut: true, polls: []poll{raftState("leader", 8, 7), idle}},
+		"leader returns":       {kind: "quorum", problem: errNoLeader.Error(), polls: []poll{idle}},
+		"still no leader":      {kind: "quorum", problem: errNoLeader.Error(), polls: []poll{leaderless}, want: "no leader"},
+		"stream stays down":    {kind: "stream", timedOut: true, polls: []poll{down}, want: "no leader"},
+		"lasting server error": {kind: "quorum", timedOut: true, polls: []poll{{allOnline, "500"}}, want: "Internal Server Error"},
+	} {
+		v := &mover{Migration: &Migration{source: scriptedSource(t, c.polls...)}, leaderTimedOut: c.timedOut}
+		j := &job{queueName: queueName{"/", "q"}, listed: listedQueue{Type: c.kind}, problem: c.problem, counted: true}
+		if c.want == "" {
+			if err := v.awaitLeader(t.Context(), j); err != nil || j.problem == errNoLeader.Error() {
+				t.Errorf("%s: got %v and the problem %q", name, err, j.problem)
+			}
+			continue
+		}
+		err := v.count(t.Context(), j)
+		if q, _ := j.compare(); err == nil || !strings.Contains(err.Error(), c.want) || q.Status != Incomplete {
+			t.Errorf("%s: got %v and %+v, want an incomplete queue and %q", name, err, q, c.want)
+		}
+	}
+}
 
-	v.leaderTimedOut = true
-	if err := v.count(t.Context(), j); !errors.Is(err, errNoLeader) {
-		t.Fatalf("got %v, want %v", err, errNoLeader)
-	}
-	if q, _ := j.compare(); q.Status != Incomplete {
-		t.Errorf("got %+v, want an incomplete queue", q)
-	}
+func TestASlowCountOfZeroIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, c := range []struct {
+			slow, wantReads        int
+			messages, wantMessages int64
+		}{{0, 1, 0, 0}, {2, 3, 9, 9}, {2, 3, 0, 0}, {99, countAttempts, 9, 0}} {
+			reads := 0
+			got, err := recountIfSlow(func() (count, error) {
+				if reads++; reads <= c.slow {
+					time.Sleep(countTimeout)
+					return count{}, nil
+				}
+				return count{messages: c.messages}, nil
+			})
+			if err != nil || got.messages != c.wantMessages || reads != c.wantReads {
+				t.Errorf("%+v: got %+v and %v after %d reads", c, got, err, reads)
+			}
+		}
+	})
 }

@@ -132,7 +132,7 @@ func (v *mover) count(ctx context.Context, j *job) (err error) {
 	if err := v.awaitLeader(ctx, j); err != nil {
 		return err
 	}
-	if j.source, err = countQueue(ctx, v.from, j.name); err != nil {
+	if j.source, err = recountIfSlow(func() (count, error) { return countQueue(ctx, v.from, j.name) }); err != nil {
 		return fmt.Errorf("cannot count it at the source: %w", err)
 	}
 	if j.isStream() {

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// RabbitMQ reports a quorum queue without a leader as empty.
+// RabbitMQ reports a quorum queue or stream without a leader as empty.
 func TestMigrateDoesNotTakeALeaderlessQueueForEmpty(t *testing.T) {
 	rabbit := RabbitMQWith(t, cluster.RabbitMQOptions{Size: 3, Discover: true})
 	m := &migration{t, rabbit, Warren(t, cluster.Options{Size: 1}), "/", filepath.Join(t.TempDir(), "state")}
@@ -21,20 +21,33 @@ func TestMigrateDoesNotTakeALeaderlessQueueForEmpty(t *testing.T) {
 	check(t, err)
 	_, err = ch.QueueDeclare("q0", true, false, false, false, amqp.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": 1})
 	check(t, err)
+	_, err = ch.QueueDeclare("stream", true, false, false, false, amqp.Table{"x-queue-type": "stream", "x-initial-cluster-size": 1})
+	check(t, err)
 	check(t, conn.Close())
 	rabbit.Declare(m.vhost, "q1", amqp.Table{"x-queue-type": "quorum"})
 	ledgers := []*Ledger{NewLedger(t), NewLedger(t)}
 	ledgers[0].Publish(rabbit, Route{m.vhost, "", "q0"}, 100)
 	ledgers[1].Publish(rabbit, Route{m.vhost, "", "q1"}, 100)
+	NewLedger(t).Publish(rabbit, Route{m.vhost, "", "stream"}, 100)
 
-	check(t, rabbit.Nodes[2].Stop(t.Context())) // it has the only replica of q0, and one of the three of q1
+	check(t, rabbit.Nodes[2].Stop(t.Context())) // it has the only replicas of q0 and the stream, and one of the three of q1
 	queues := m.finish(69).Comparison.Queues
-	if len(queues) != 2 || queues[0].Status != migrate.Incomplete || !strings.Contains(queues[0].Note, "no leader") ||
-		queues[1].Status != migrate.Complete || queues[1].Moved != 100 {
-		t.Errorf("got %+v, want q0 to have no leader, and q1 to be moved", queues)
+	if len(queues) != 3 || queues[0].Status != migrate.Incomplete || !strings.Contains(queues[0].Note, "no leader") ||
+		queues[1].Status != migrate.Complete || queues[1].Moved != 100 || queues[2].Status != migrate.Incomplete || !strings.Contains(queues[2].Note, "no leader") {
+		t.Errorf("got %+v, want q0 and the stream to have no leader, and q1 to be moved", queues)
 	}
 	rabbit.Restart()
-	if moved := m.finish(0).Comparison.Moved; moved != 200 || m.verify(ledgers) > 0 {
-		t.Errorf("%d messages were moved, want 200 without duplicates", moved)
+	Eventually(t, func() error { // RabbitMQ serves a stream only on a node with a replica, which starts after the node
+		conn, err := amqp.Dial(rabbit.URIs(m.vhost)[2])
+		check(t, err)
+		defer disconnect(conn)
+		ch, err := conn.Channel()
+		check(t, err)
+		check(t, ch.Qos(1, 0, false))
+		_, err = ch.Consume("stream", "", false, false, false, false, nil)
+		return err
+	})
+	if moved := m.finish(0, "--from", "http://guest:guest@"+rabbit.Nodes[2].HTTP).Comparison.Moved; moved != 300 || m.verify(ledgers) > 0 {
+		t.Errorf("%d messages were moved, want 300 without duplicates", moved)
 	}
 }
