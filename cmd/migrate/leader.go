@@ -76,6 +76,8 @@ func (c *leaderCheck) ready(ctx context.Context) (bool, error) {
 	switch err := c.source.get(ctx, control.Path("queues", c.queue.vhost, c.queue.name), &q); {
 	case err != nil || q.State == "down" || q.State == "minority":
 		return false, err
+	case q.Online != nil && len(q.Online) <= len(q.Members)/2: // RabbitMQ 3.10 does not show this in the state
+		return false, nil
 	case c.stream, len(q.Online) < len(q.Members): // RabbitMQ 4.2 would fail the next request
 		return true, nil
 	}
@@ -91,7 +93,7 @@ func (c *leaderCheck) recovered(ctx context.Context) (bool, error) {
 		Applied   any `json:"Last Applied"`
 	}
 	err := c.source.get(ctx, control.Path("queues", "quorum", c.queue.vhost, c.queue.name, "status"), &members)
-	if hasStatus(err, http.StatusNotFound) {
+	if hasStatus(err, http.StatusNotFound) || hasStatus(err, http.StatusBadRequest) { // 400 if a name contains a slash
 		return true, nil
 	} else if err != nil {
 		return false, err

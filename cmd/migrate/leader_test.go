@@ -50,6 +50,7 @@ func TestAQuorumQueueIsReadyWhenALeaderHasAppliedItsLog(t *testing.T) {
 		"election":      {raftState("follower", 7, 7), raftState("pre_vote", 7, 7), raftState("leader", 8, 7), raftState("leader", 8, 8)},
 		"busy":          {raftState("leader", 100, 40), raftState("leader", 200, 99), raftState("leader", 300, 250)},
 		"older version": {{`{"state":"down"}`, ""}, {`{"state":"minority"}`, ""}, {allOnline, "404"}},
+		"3.10":          {{`{"members":["a"],"online":[]}`, ""}, {`{"state":"running","members":["a","b"],"online":["a"]}`, ""}, {allOnline, "400"}},
 		"replica down":  {{`{"state":"running","members":["a","b","c"],"online":["a","b"]}`, ""}},
 	} {
 		leader := leaderCheck{source: scriptedSource(t, polls...), queue: queueName{"/", "q"}}
