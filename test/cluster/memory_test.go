@@ -45,8 +45,9 @@ func TestATransientBacklogLargerThanTheControlGroupIsSpilled(t *testing.T) {
 // Where no bound of a queue stops a publisher first, the alarm does, at the watermark that nobody has set.
 func TestTheAlarmIsRaisedBeforeTheControlGroupIsFull(t *testing.T) {
 	n, events := confined(t, "--transient-bytes", "1GiB")
-	ch, told, socket := publisher(t, n)
+	ch, conn, socket := publisher(t, n)
 	defer socket.Close()
+	told := blockedNotices(conn)
 	if _, err := ch.QueueDeclare("flood", false, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -153,8 +154,9 @@ func nobodyKilled(t *testing.T, events string) {
 // back to more than it can ever use: a publisher is told of both.
 func raiseAlarm(t *testing.T, n *Node, queue string) {
 	t.Helper()
-	ch, told, socket := publisher(t, n)
+	ch, conn, socket := publisher(t, n)
 	defer socket.Close()
+	told := blockedNotices(conn)
 	mark := n.Log.Mark()
 	if err := n.LimitMemory(t.Context(), "0.01"); err != nil {
 		t.Fatal(err)
@@ -187,7 +189,7 @@ func raiseAlarm(t *testing.T, n *Node, queue string) {
 }
 
 // publisher is a client that ends with its socket: one that waits to write cannot be closed in good order.
-func publisher(t *testing.T, n *Node) (*amqp.Channel, <-chan amqp.Blocking, net.Conn) {
+func publisher(t *testing.T, n *Node) (*amqp.Channel, *amqp.Connection, net.Conn) {
 	t.Helper()
 	socket, err := net.Dial("tcp", n.AMQP)
 	if err != nil {
@@ -201,7 +203,13 @@ func publisher(t *testing.T, n *Node) (*amqp.Channel, <-chan amqp.Blocking, net.
 	if err != nil {
 		t.Fatal(err)
 	}
-	return ch, c.NotifyBlocked(make(chan amqp.Blocking, 2)), socket
+	return ch, c, socket
+}
+
+// blockedNotices subscribes to connection.blocked and connection.unblocked. The buffer must never fill, even
+// if the alarm flaps: amqp091-go panics when a connection closes while it waits to deliver a notice.
+func blockedNotices(c *amqp.Connection) <-chan amqp.Blocking {
+	return c.NotifyBlocked(make(chan amqp.Blocking, 4096))
 }
 
 const floodBodyBytes = 64 << 10
