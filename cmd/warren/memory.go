@@ -21,9 +21,14 @@ func setGCLimit(watermark uint64) {
 // to try the alarm: a process that only collects would do nothing else.
 const garbageFloor = 64 << 20
 
-// garbageLimit leaves a tenth of the watermark for what the limit does not count.
+// minHeadroom covers the resident pages of the executable, which count toward the watermark but not toward Go's
+// memory limit. With less, garbage alone raises the alarm on a small node.
+const minHeadroom = 48 << 20
+
+// garbageLimit leaves a tenth of the watermark, and at least minHeadroom, for what the limit does not count.
 func garbageLimit(watermark uint64) int64 {
-	return int64(min(max(watermark-watermark/10, garbageFloor), math.MaxInt64))
+	headroom := min(max(watermark/10, minHeadroom), watermark)
+	return int64(min(max(watermark-headroom, garbageFloor), math.MaxInt64))
 }
 
 const (

@@ -17,7 +17,13 @@ import (
 )
 
 func TestGarbageIsCollectedBeforeTheWatermark(t *testing.T) {
-	for watermark, want := range map[uint64]int64{1000 << 20: 900 << 20, 1 << 20: garbageFloor, 0: garbageFloor} {
+	for watermark, want := range map[uint64]int64{
+		1000 << 20: 900 << 20,
+		150 << 20:  102 << 20, // a tenth would not cover the executable
+		100 << 20:  garbageFloor,
+		1 << 20:    garbageFloor,
+		0:          garbageFloor,
+	} {
 		if got := garbageLimit(watermark); got != want {
 			t.Errorf("garbageLimit(%d) = %d, want %d", watermark, got, want)
 		}

@@ -82,10 +82,10 @@ func TestTheAlarmIsRaisedBeforeTheControlGroupIsFull(t *testing.T) {
 	nobodyKilled(t, events)
 }
 
-// Go collects its garbage a tenth below the watermark, which is a part of what the control group allows.
+// On a small node, Go's memory limit is 48 MiB below the watermark, which follows the cgroup limit.
 func TestGoMemoryLimitFollowsTheControlGroup(t *testing.T) {
 	n, _ := confined(t)
-	const want = confinedWatermark - confinedWatermark/10
+	const want = confinedWatermark - 48<<20
 	ctx, again := within(t, time.Minute), time.NewTicker(pollEvery)
 	defer again.Stop()
 	for got := goMemoryLimit(t, n); got != want; got = goMemoryLimit(t, n) { // it may serve before it has measured
