@@ -3,4 +3,4 @@
 package level
 
 // Known is the highest level that this build knows.
-const Known = Third
+const Known = Fourth

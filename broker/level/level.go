@@ -23,8 +23,11 @@ const Second = 2
 // paused queues.
 const Third = 3
 
+// Fourth adds each queue's ledger and the revision of its settings. ARCHITECTURE.md lists all of its changes.
+const Fourth = 4
+
 // Trial is the level after the newest real one. Only a build with the tag nextlevel supports it.
-const Trial = Third + 1
+const Trial = Fourth + 1
 
 // Require refuses a feature while the cluster is below the level that introduces it.
 func Require(feature string, needed, cluster uint64) error {
