@@ -189,6 +189,16 @@ func (b *Broker) Put(vhost, name, body string) {
 	b.queues[id].add(queue.Message{RoutingKey: name, Properties: []byte{0, 0}, Body: []byte(body)})
 }
 
+// FlagRedelivered flags a queue's ready messages, as a new leader does with those that may have been delivered.
+func (b *Broker) FlagRedelivered(vhost, name string) {
+	id := b.Queue(vhost, name).ID
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i := range b.queues[id].ready {
+		b.queues[id].ready[i].Redelivered = true
+	}
+}
+
 // Held counts what consumers hold of a queue.
 func (b *Broker) Held(vhost, name string) (n int) {
 	b.mu.Lock()

@@ -38,6 +38,16 @@ func TestPendingRedeliveriesOutliveTheirSubscription(t *testing.T) {
 	})
 }
 
+func TestOfflineQoS0MessagesSurviveALeaderChange(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.subscriber(v5, mc.Persistent("c"), "a", 0).send(&packet.Control{Type: packet.DISCONNECT})
+		synctest.Wait()
+		r.publish(mc.Publish(1, "a", "x", 1))
+		r.FlagRedelivered("/", mqttstate.QueueName("c"))
+		r.open(v5, mc.Persistent("c"), "CONNACK present", "PUBLISH a=x q0")
+	})
+}
+
 func TestTakeoverWhileJoiningLeavesNoSharedQueue(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.OnApply = func(ctx context.Context, c topology.Command) (err error) {

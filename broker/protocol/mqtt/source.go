@@ -203,9 +203,11 @@ func (s *source) sendNext() bool {
 func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, noted bool) {
 	b := s.box
 	it := publishItem(m, g)
+	// A new leader also flags messages that were never sent, so a flagged QoS 0 message is sent as a new one.
+	dup = dup && g.qos > 0
 	it.from, it.cost, it.dup = s, d.Cost(), dup
 	switch {
-	case !g.matched, dup && g.qos == 0: // QoS 0 is at most once
+	case !g.matched:
 		s.discard(d, leader.Ack)
 	case !dup && expired(m.ExpiresAt), !b.conn.out.fits(&it):
 		s.discard(d, leader.Reject)
