@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/cluster/edge"
+	"github.com/warrenmq/warren/internal/clustertime"
 )
 
 // Leading is what a node needs to lead groups.
@@ -35,6 +36,8 @@ type Leading struct {
 	DroppedAnnotations *atomic.Uint64 // as in leader.Config
 
 	inFlight leader.Underway
+
+	Clock *clustertime.Clock // nil: the system clock
 }
 
 // Lead serves a group in term until ctx ends. The log must be applied up to the
@@ -67,6 +70,7 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 	cfg := leader.Config{
 		Log:        log,
 		Term:       term,
+		Clock:      l.Clock,
 		EdgeGone:   l.Liveness.Exited,
 		Unused:     l.Unused,
 		Expired:    l.Expired,

@@ -261,7 +261,7 @@ func (f *search) in(st *queue.State) {
 			return
 		}
 		if it := &f.it; !it.Deadline.IsZero() && f.q.hasTTL() &&
-			f.q.expiry.over(it.Seq, it.Deadline.UnixNano(), time.Now().UnixNano(), true) {
+			f.q.expiry.over(it.Seq, it.Deadline.UnixNano(), f.q.clock.Now().UnixNano(), true) {
 			f.q.take(*it)
 			f.over = append(f.over, *it)
 			continue

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/clustertime"
 )
 
 // markAhead is how many sequence numbers a Mark reserves (design §5).
@@ -69,6 +70,8 @@ type Config struct {
 	// before what it holds is delivered again. Default 5 s.
 	Grace  time.Duration
 	Logger *slog.Logger
+
+	Clock *clustertime.Clock // nil: the system clock
 }
 
 // Dead is a message that died in a queue. Its slices are immutable and may be kept.
@@ -178,7 +181,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	e.stop = cancel
-	e.clock, e.since = newClock(), time.Now()
+	e.clock, e.since = newClock(), e.cfg.Clock.Now()
 	defer e.clock.timer.Stop()
 	if e.cfg.DeadLetter != nil {
 		e.deadLetter = func(s queue.Settings, d Dead, done func(error)) {
@@ -408,7 +411,7 @@ func (e *Engine) runtimeOf(id queue.ID) *queueRuntime {
 // takeUp serves a queue from now on.
 func (e *Engine) takeUp(q *queueRuntime) {
 	q.timer.do = func() { e.schedule(q) }
-	q.allAway, q.since = &e.away, e.since
+	q.allAway, q.since, q.clock = &e.away, e.since, e.cfg.Clock
 	e.queues[q.id] = q
 	e.schedule(q)
 }

@@ -66,7 +66,7 @@ func (e *Engine) expire(q *queueRuntime) {
 		q.expiry.fresh, q.expiry.scanned, q.expiry.own = q.next, q.next-1, nil
 		return
 	}
-	now := time.Now().UnixNano()
+	now := e.cfg.Clock.Now().UnixNano()
 	for more := true; more; {
 		if q.leaving > expireAhead {
 			return // it goes on when they are committed
@@ -106,7 +106,7 @@ func (e *Engine) due(q *queueRuntime, now int64) (due []queue.Item, more bool) {
 		}
 	}
 	if next != 0 {
-		e.scheduleBy(q, time.Unix(0, next))
+		e.later(q, e.cfg.Clock.Until(time.Unix(0, next)))
 	}
 	return due, false
 }

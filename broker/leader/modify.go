@@ -47,7 +47,7 @@ func (e *Engine) modified(modifies []queue.Modify, answers []queue.Answer) {
 			continue
 		}
 		if _, gone := q.gone[c.Seq]; !gone && len(e.live(q, []queue.Range{{First: c.Seq, Last: c.Seq}})) > 0 {
-			if at := time.UnixMilli(c.NotBefore); at.After(time.Now()) || q.retries.waits(c.Seq) {
+			if at := time.UnixMilli(c.NotBefore); at.After(e.cfg.Clock.Now()) || q.retries.waits(c.Seq) {
 				q.retries.add(c.Seq, at)
 				e.schedule(q)
 			}

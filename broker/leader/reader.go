@@ -1,8 +1,6 @@
 package leader
 
 import (
-	"time"
-
 	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -38,7 +36,7 @@ func (e *Engine) begin(s *sub) (err error) {
 	}
 	if c.Filter != "" || c.StreamFilter != nil {
 		s.reader = new(reader)
-		if s.reader.filter, err = filter.Load(c.Filter, c.StreamFilter, time.Now); err != nil {
+		if s.reader.filter, err = filter.Load(c.Filter, c.StreamFilter, e.cfg.Clock.Now); err != nil {
 			return err
 		}
 	} else if c.Browse {
@@ -87,7 +85,7 @@ func (e *Engine) read(q *queueRuntime, s *sub) (work int) {
 	}
 	var ready readiness
 	if s.consumer.Browse {
-		ready = e.readiness(q, time.Now())
+		ready = e.readiness(q, e.cfg.Clock.Now())
 	}
 	var items [feedAtOnce]queue.Item
 	var next []queue.Item

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/clustertime"
 )
 
 const (
@@ -51,12 +52,12 @@ func (e *Engine) watchSchedule(sq *queue.Queue) {
 		}
 		r.timers[id] = t
 	}
-	now := time.Now()
+	now := e.cfg.Clock.Now()
 	wait := time.Duration(0)
 	if due > dueBy(sq, now) {
 		wait = min(time.UnixMilli(due).Sub(now), dueRecheck)
 	}
-	e.clock.at(&t.timerEvent, now.Add(wait))
+	e.clock.at(&t.timerEvent, time.Now().Add(wait))
 }
 
 // dueBy returns the latest due time of the messages to release. The queue of a delayed message exchange has scheduled
@@ -77,7 +78,7 @@ func (e *Engine) releaseDue() {
 	r.busy = true
 	due := r.due // the engine only appends to it meanwhile
 	e.helpers.Go(func() {
-		b := releaseBatch{log: e.cfg.Log, readUntil: time.Now().Add(releaseReadTime)}
+		b := releaseBatch{log: e.cfg.Log, clock: e.cfg.Clock, readUntil: time.Now().Add(releaseReadTime)}
 		done := func(answers []queue.Answer, err error) { e.inbox.post(func() { e.released(&b, answers, err) }) }
 		if err := b.fill(due); err != nil || len(b.commands) == 0 {
 			done(nil, err)
@@ -94,7 +95,7 @@ func (e *Engine) released(b *releaseBatch, answers []queue.Answer, err error) {
 		return
 	}
 	for i, a := range answers {
-		e.cfg.Releases.Count(b.dues[i][:a.Count], time.Now().UnixMilli())
+		e.cfg.Releases.Count(b.dues[i][:a.Count], e.cfg.Clock.Now().UnixMilli())
 	}
 	r := &e.releaser
 	served := r.due[:b.queues]
@@ -116,6 +117,7 @@ func (e *Engine) released(b *releaseBatch, answers []queue.Answer, err error) {
 // releaseBatch is one log entry that releases messages of several queues.
 type releaseBatch struct {
 	log       Log
+	clock     *clustertime.Clock
 	readUntil time.Time
 
 	messages queue.Builder
@@ -141,7 +143,7 @@ func (b *releaseBatch) add(id queue.ID) error {
 	keepDue := false
 	b.log.Locked(func(s *queue.State) {
 		if sq := s.Queue(id); sq != nil {
-			items = sq.EarliestScheduled(queue.ScheduleKey{}, dueBy(sq, time.Now()), releaseMessages-b.messages.Len())
+			items = sq.EarliestScheduled(queue.ScheduleKey{}, dueBy(sq, b.clock.Now()), releaseMessages-b.messages.Len())
 			keepDue = sq.Settings().Delays != ""
 		}
 	})

@@ -64,7 +64,7 @@ func (q *queueRuntime) postpones(f fate) bool {
 
 // postpone lets returned messages wait.
 func (e *Engine) postpone(q *queueRuntime, ranges []queue.Range) {
-	now := time.Now()
+	now := e.cfg.Clock.Now()
 	for _, it := range e.live(q, ranges) {
 		q.retries.add(it.Seq, now.Add(q.settings.RetryAfter(it.Failed)))
 	}
@@ -73,7 +73,7 @@ func (e *Engine) postpone(q *queueRuntime, ranges []queue.Range) {
 // postponed lets a message wait that an earlier leader took back, unless it has done so.
 func (q *queueRuntime) postponed(it *queue.Item) bool {
 	if m := it.Modification; m != nil && m.NotBefore > q.since.UnixMilli() { // so no earlier leader has requeued it again
-		waits := m.NotBefore > time.Now().UnixMilli()
+		waits := m.NotBefore > q.clock.Now().UnixMilli()
 		if waits {
 			q.retries.add(it.Seq, time.UnixMilli(m.NotBefore))
 		}
@@ -84,7 +84,7 @@ func (q *queueRuntime) postponed(it *queue.Item) bool {
 		return false
 	}
 	until := q.since.Add(q.settings.RetryAfter(it.Failed))
-	if !until.After(time.Now()) {
+	if !until.After(q.clock.Now()) {
 		return false
 	}
 	q.retries.add(it.Seq, until)
@@ -93,7 +93,7 @@ func (q *queueRuntime) postponed(it *queue.Item) bool {
 
 // retry makes messages ready whose wait is over.
 func (e *Engine) retry(q *queueRuntime) {
-	if list := q.retries.over(time.Now()); list != nil {
+	if list := q.retries.over(e.cfg.Clock.Now()); list != nil {
 		e.comeBack(q, list)
 	}
 }
@@ -113,6 +113,6 @@ func (e *Engine) dropSettledRetries(q *queueRuntime) {
 // scheduleRetries schedules q for the time when its next delayed retry is due.
 func (e *Engine) scheduleRetries(q *queueRuntime) {
 	if due := q.retries.due; len(due) > 0 {
-		e.scheduleBy(q, time.Unix(0, due[0].at))
+		e.later(q, e.cfg.Clock.Until(time.Unix(0, due[0].at)))
 	}
 }

@@ -130,7 +130,7 @@ func (e *Engine) load(q *queueRuntime, it *queue.Item, m *queue.Message) bool {
 
 // expireIfDue expires a ready message whose TTL has passed, and reports whether it did.
 func (e *Engine) expireIfDue(q *queueRuntime, it *queue.Item) bool {
-	if it.Deadline.IsZero() || !q.hasTTL() || !q.expiry.over(it.Seq, it.Deadline.UnixNano(), time.Now().UnixNano(), true) {
+	if it.Deadline.IsZero() || !q.hasTTL() || !q.expiry.over(it.Seq, it.Deadline.UnixNano(), e.cfg.Clock.Now().UnixNano(), true) {
 		return false
 	}
 	e.kill(q, expired, *it)

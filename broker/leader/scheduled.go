@@ -176,7 +176,7 @@ func (e *Engine) ChangeScheduled(ctx context.Context, id queue.ID, c ScheduleCha
 		return ScheduleChanged{}, err
 	}
 	c.Numbers.Last = min(c.Numbers.Last, last) // a delayed message that is rescheduled must not be found again
-	c.Due = min(max(c.Due, time.Now().UnixMilli()), queue.MaxDue)
+	c.Due = min(max(c.Due, e.cfg.Clock.Now().UnixMilli()), queue.MaxDue)
 	s := scheduleSearch{e: e, id: id, delayed: delayed, keepCopies: delayed && !c.Cancel}
 	rest, err := s.run(c.MessageID, c.Numbers)
 	if err != nil || len(s.numbers) == 0 {
@@ -278,7 +278,7 @@ func (e *Engine) redelay(ctx context.Context, id queue.ID, seqs []uint64, copies
 			for i, seq := range seqs {
 				if !q.taken(seq) {
 					q.gone[seq] = false // otherwise a cancellation of the original could succeed and miss the copy
-					copies[i].TTL = max(time.Until(due), 0)
+					copies[i].TTL = max(e.cfg.Clock.Until(due), 0)
 					b.Add([]queue.ID{id}, &copies[i])
 					c.Numbers = append(c.Numbers, seq)
 				}

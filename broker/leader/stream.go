@@ -1,8 +1,6 @@
 package leader
 
 import (
-	"time"
-
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -45,8 +43,8 @@ func (e *Engine) retain(q *queueRuntime) {
 		if !s.MaxAge.Set {
 			return
 		}
-		if old := q.head.Newest.Add(milliseconds(s.MaxAge)); time.Now().Before(old) {
-			e.scheduleBy(q, old)
+		if left := e.cfg.Clock.Until(q.head.Newest.Add(milliseconds(s.MaxAge))); left > 0 {
+			e.later(q, left)
 			return
 		}
 	}

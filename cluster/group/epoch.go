@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -101,7 +100,7 @@ func (g *Group) beginEpoch(epoch Life, snapshots raft.SnapshotStore) error {
 		commands = append(commands, queue.Renew{Queue: id, Life: epoch.Number})
 	}
 	self := raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(g.host.cfg.Self), Address: raft.ServerAddress(g.host.cfg.Self)}
-	term, now := peer.FirstTerm(epoch.Number), time.Now()
+	term, now := peer.FirstTerm(epoch.Number), g.host.cfg.Clock.Now()
 	if err := g.stable.SetUint64(keyTerm, term); err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/clustertime"
 )
 
 // Entries is a group's part of the shared log; what its methods mean stands there.
@@ -99,6 +100,8 @@ type Config struct {
 	SnapshotLimits   SnapshotLimits
 	HeartbeatTimeout time.Duration // default 1 s; a silent leader is replaced within twice that and an election
 	Logger           *slog.Logger  // default slog.Default()
+
+	Clock *clustertime.Clock // nil: the system clock
 }
 
 // Validate reports what is missing.

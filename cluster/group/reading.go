@@ -19,6 +19,7 @@ import (
 type raftLog struct {
 	Entries
 	group *Group
+	times entryTimes
 	raft  atomic.Pointer[raft.Raft] // nil while it starts
 	lost  atomic.Pointer[error]     // why the replica was cut off
 	cut   sync.Once                 // nobody goes on before that is done: what is read from then on must not be sent

@@ -22,7 +22,8 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	if g.isCutOff.Load() {
 		return errCutOff
 	}
-	if l.raft.Load() != nil {
+	if r := l.raft.Load(); r != nil {
+		l.times.stamp(r, g.host.cfg.Clock, entries)
 		g.transport.SendEarly(entries)
 	}
 	for stored := 0; stored < len(entries); {

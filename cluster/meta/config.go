@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/log/stall"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/internal/clustertime"
 )
 
 // ErrUnavailable says that a command was not seen to be applied in time. It may
@@ -100,6 +101,8 @@ type Config struct {
 	Events events.Publisher
 
 	Logger *slog.Logger // default slog.Default()
+
+	Clock *clustertime.Clock // nil: the system clock
 }
 
 // Validate reports what is missing or wrong.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/mqttstate"
@@ -72,7 +71,7 @@ func (t *leaderState) mqttSessions(ctx context.Context, v view) error {
 	}
 	for range expireRounds {
 		var due bool
-		if t.m.mqtt.Read(func(s *mqttstate.State) { due = s.Due(time.Now()) }); !due {
+		if t.m.mqtt.Read(func(s *mqttstate.State) { due = s.Due(t.m.cfg.Clock.Now()) }); !due {
 			break
 		}
 		if _, err := t.m.mqtt.Apply(ctx, mqttstate.Expire{}); err != nil {

@@ -160,7 +160,7 @@ func (p *mqttPipeline) send(ctx context.Context, requests []mqttRequest) {
 		failAll(requests, mqttstate.ErrUnsupported)
 		return
 	}
-	header := mqttstate.Header{Now: time.Now(), Process: p.process, Limits: p.m.cfg.MQTTLimits.WithDefaults()}
+	header := mqttstate.Header{Now: p.m.cfg.Clock.Now(), Process: p.process, Limits: p.m.cfg.MQTTLimits.WithDefaults()}
 	rand.Read(header.Seed[:])
 	batch := mqttstate.AppendHeader(nil, header)
 	for _, r := range requests {

@@ -27,6 +27,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/internal/clustertime"
 )
 
 // metaGroup is the meta group's number among the Raft groups.
@@ -39,6 +40,7 @@ const lease = 700 * time.Millisecond
 // assemble makes the parts; nothing runs yet.
 func (n *Node) assemble(peerAddr string) error {
 	n.peerAddr = peerAddr
+	n.clock = clustertime.New(n.cfg.World.WallClock)
 	n.assembleOutboxes()
 	if err := n.assemblePeers(peerAddr); err != nil {
 		return err
@@ -158,6 +160,7 @@ func (n *Node) assembleMeta(peerAddr string) (err error) {
 		Members:   n.metaMembers,
 		Replica:   n.transports.Replica,
 		Limits:    n.cfg.ClusterLimits,
+		Clock:     n.clock,
 
 		MQTTLimits: n.cfg.Protocols.MQTTLimits, Events: n.eventPublisher(),
 
@@ -224,7 +227,7 @@ func (n *Node) assembleQueues() (err error) {
 		Name: n.queueName, Logger: ofQueues,
 	})
 	n.leading = &cluster.Leading{
-		Self: n.self, Meta: n.meta, Edge: n.edge, Engines: n.engines, Liveness: n.liveness,
+		Self: n.self, Meta: n.meta, Edge: n.edge, Engines: n.engines, Liveness: n.liveness, Clock: n.clock,
 		Unused: n.definitions.Unused, Expired: n.definitions.Expired, DeadLetter: n.countDeadLetters(n.deadLetters.DeadLetter),
 		CountReturns: n.cfg.CountReturns, VHosts: &n.stats.VHosts, Filters: &n.stats.Filters, Releases: &n.stats.Releases, Logger: ofQueues,
 		DroppedAnnotations: &n.stats.DroppedAnnotations,
@@ -253,6 +256,7 @@ func (n *Node) assembleQueues() (err error) {
 		Forgot:         n.stores.MayHaveLost,
 		Preferred:      n.wanted,
 		Yields:         n.cannotLead,
+		Clock:          n.clock,
 		SnapshotLimits: n.cfg.World.SnapshotLimits,
 		Logger:         n.logger,
 	})

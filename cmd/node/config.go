@@ -232,6 +232,8 @@ type World struct {
 	SnapshotLimits group.SnapshotLimits // zero: its defaults
 	// Resources measure memory, and the disks of the folders that the node writes to.
 	Resources func(folders ...string) alarm.Resources
+	// WallClock reads the machine's wall clock.
+	WallClock func() time.Time
 	// Ready hears that the node serves.
 	Ready func(*Node)
 	// NoControl leaves out the control socket.

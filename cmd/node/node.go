@@ -44,6 +44,7 @@ import (
 	"github.com/warrenmq/warren/cmd/datadir"
 	"github.com/warrenmq/warren/cmd/plugins/runner"
 	"github.com/warrenmq/warren/cmd/process"
+	"github.com/warrenmq/warren/internal/clustertime"
 )
 
 // Node is one node's parts.
@@ -55,6 +56,7 @@ type Node struct {
 
 	keys       *security.Keys // nil without a secret
 	folder     Identity
+	clock      *clustertime.Clock
 	discovery  discoveryPlan
 	log        *log.Log
 	stores     datadir.Stores

@@ -54,6 +54,9 @@ func (w World) withDefaults() World {
 	if w.Resources == nil {
 		w.Resources = func(folders ...string) alarm.Resources { return alarm.NewMachine(folders...) }
 	}
+	if w.WallClock == nil {
+		w.WallClock = time.Now
+	}
 	if w.Ready == nil {
 		w.Ready = func(*Node) {}
 	}

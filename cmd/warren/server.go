@@ -45,6 +45,7 @@ func serverCommand() *cobra.Command {
 		cfg := settings.Node
 		cfg.Version, cfg.Logger, cfg.Log, cfg.ConfigFiles, cfg.MemoryLimit = buildinfo.Version(version), log.Logger(), log, settings.Files, setGCLimit
 		cfg.Settings = settings.Effective()
+		cfg.World.WallClock = wallClock(cfg.Name)
 		calm, end := context.WithCancel(cmd.Context())
 		var giving sync.WaitGroup
 		giving.Go(func() { releaseIdleMemory(calm) })

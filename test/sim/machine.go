@@ -38,6 +38,8 @@ type Machine struct {
 
 	joins bool // a cluster that is there
 
+	clockOffset atomic.Int64 // see SetClock
+
 	mu      sync.Mutex
 	disk    *disk
 	process *process // nil while none runs
@@ -293,6 +295,7 @@ func (m *Machine) config(p *process) node.Config {
 				close(p.ready)
 			},
 			SnapshotLimits: m.c.limits,
+			WallClock:      m.wallClock,
 			NoControl:      true,
 			Resources:      func(...string) alarm.Resources { return roomy{} },
 		},

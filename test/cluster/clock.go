@@ -1,0 +1,26 @@
+package cluster
+
+import (
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+)
+
+// ClockFaultBinary is a build of this tree whose wall clock can be offset with ClockOffsets.
+var ClockFaultBinary = sync.OnceValues(func() (string, error) { return build("warren-clockfault", "-tags", "clockfault") })
+
+// ClockOffsets is an existing directory that holds the clock offsets of nodes that run ClockFaultBinary.
+type ClockOffsets string
+
+// Env returns the environment entry that the nodes need.
+func (dir ClockOffsets) Env() string { return "CLOCK_OFFSET_DIR=" + string(dir) }
+
+// Set steps a node's wall clock to the real time plus offset. The node need not be running.
+func (dir ClockOffsets) Set(node string, offset time.Duration) error {
+	path := filepath.Join(string(dir), node)
+	if err := os.WriteFile(path+".new", []byte(offset.String()), 0o644); err != nil {
+		return err
+	}
+	return os.Rename(path+".new", path)
+}
