@@ -59,6 +59,7 @@ type Client struct {
 	expiry        *time.Timer // nil if the identity does not expire
 	release       func()      // from Admission
 	counted       bool        // in Broker.open
+	mover         bool        // see mover.go
 	ownsQueues    bool        // has declared an exclusive queue
 	receivedAt    time.Time   // when data last arrived; the client sent the current request before that
 	leaseTimedOut time.Time   // when a publish last gave up waiting for the lease
@@ -155,6 +156,7 @@ func (c *Client) Start(ctx context.Context) context.Context {
 	c.vhostStats = c.cfg.Stats.VHosts.Of(c.Info.VHost)
 	c.protocolStats = c.cfg.Stats.ForProtocol(c.Info.ProtocolLabel)
 	c.quotas.Publisher = c.cfg.Quotas.Publisher(c.Info.VHost, c.Info.User)
+	c.mover = c.Info.isMover()
 	c.started.Store(true)
 	if !c.Info.Internal {
 		c.cfg.Stats.AddChurn(stats.ConnectionCreated, 1)

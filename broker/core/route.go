@@ -115,6 +115,9 @@ func (s *Session) route(ctx context.Context, p *Publication) error {
 func (s *Session) findQueues(p *Publication, moreKeys []string) {
 	p.Route = s.routes.Route(p.Message.Exchange, p.Message.RoutingKey, moreKeys, &p.View)
 	p.Message.DuplicateCheck = p.Route.DuplicateCheck
+	if s.c.mover {
+		p.exemptFromDeduplication()
+	}
 }
 
 // maxNameBytes is the longest exchange name or routing key that every protocol can deliver.

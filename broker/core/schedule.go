@@ -12,7 +12,7 @@ import (
 // a warning: earlier releases accept the header, so a refusal would break publishers during a rolling upgrade.
 func (s *Session) setDueTime(p *Publication) error {
 	name, value, ok := p.View.RequestedDueTime()
-	if !ok {
+	if !ok || s.c.mover { // a moved message was ready at its source
 		return nil
 	}
 	if err := s.c.view(func(t *topology.Topology) error { return t.RequireLevel(level.Third, "scheduling") }); err != nil {

@@ -58,11 +58,14 @@ func Write(s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Mess
 		return nil, err
 	}
 	cc := keysOf(p.Headers, "CC")
-	deaths := record(p.Headers, s, reason, died, m, cc)
+	deaths, previous := record(p.Headers, s, reason, died, m, cc)
 
 	l := &Letter{Message: *m, Deaths: deaths}
 	l.Message.Exchange, l.Message.TTL, l.Message.Died = s.DeadLetterExchange, queue.NoTTL, true
 	l.Message.Extensions = m.Extensions.WithoutDue() // a full queue may have refused it before it was due
+	if n, moved := m.Extensions.DeathsSinceMove(); moved && (previous < 0 || previous >= int(n)) {
+		l.Message.Extensions = l.Message.Extensions.WithDeathsSinceMove(min(n+1, maxDeaths))
+	}
 	p.Expiration = nil
 	if s.HasDeadLetterKey {
 		l.Message.RoutingKey, l.Message.Blind = s.DeadLetterKey, nil
@@ -75,31 +78,31 @@ func Write(s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Mess
 	return l, err
 }
 
-// record is the list of deaths with the one that has just come, which is the first.
-func record(headers []wire.Entry, s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Message, cc []string) []Death {
+// record returns the list of deaths with the new one first. previous is the index that its entry had before, or -1.
+func record(headers []wire.Entry, s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Message, cc []string) (deaths []Death, previous int) {
 	var earlier []Death
 	if m.Died { // else x-death is the publisher's, which says nothing (G14)
 		earlier = deathsIn(headers)
 	}
 	this := Death{Queue: s.Name, Reason: reason.String()}
-	i := slices.IndexFunc(earlier, func(d Death) bool { return d.Queue == this.Queue && d.Reason == this.Reason })
-	if i >= 0 {
-		this.entry = counted(earlier[i].entry)
-		earlier = slices.Delete(earlier, i, i+1)
+	previous = slices.IndexFunc(earlier, func(d Death) bool { return d.Queue == this.Queue && d.Reason == this.Reason })
+	if previous >= 0 {
+		this.entry = counted(earlier[previous].entry)
+		earlier = slices.Delete(earlier, previous, previous+1)
 	} else {
 		this.entry = entry(&this, died, m, cc)
 	}
 	if format10.Is(m) {
 		this.entry = format10.WithDeathTime(this.entry, died)
 	}
-	deaths := append([]Death{this}, earlier...)
+	deaths = append([]Death{this}, earlier...)
 	size := 0
 	for i, d := range deaths {
 		if size += len(d.entry); i == maxDeaths || i > 0 && size > maxDeathBytes {
-			return deaths[:i]
+			return deaths[:i], previous
 		}
 	}
-	return deaths
+	return deaths, previous
 }
 
 // entry is the first entry of a queue and reason: a table as a value (J5).
@@ -218,13 +221,17 @@ func without(headers []wire.Entry, name string) []wire.Entry {
 	return slices.DeleteFunc(headers, func(e wire.Entry) bool { return e.Key == name })
 }
 
-// Cycles says whether the message would come back to a queue in which it died
-// without a client's having rejected it on the way (J7): then it is not sent there.
+// Cycles reports whether the message would return to a queue that has dead-lettered it, although no client has
+// rejected it and no operator has moved it since. It is then not sent there.
 func (l *Letter) Cycles(target string) bool {
 	if l.Deaths[0].Reason == queue.Rejected.String() {
 		return false
 	}
-	for _, d := range l.Deaths {
+	deaths := l.Deaths
+	if n, moved := l.Message.Extensions.DeathsSinceMove(); moved {
+		deaths = deaths[:min(int(n), len(deaths))]
+	}
+	for _, d := range deaths {
 		switch {
 		case d.Reason == queue.Rejected.String():
 			return false

@@ -122,6 +122,7 @@ func (r *Router) routeMoved(j *job) (m *queue.Message, now, later []queue.ID, de
 		}
 		to.Queue = deaths[0].Queue
 	}
+	r.markMoved(&next)
 	if to.Queue != "" {
 		return &next, r.cfg.Routes.Route(j.settings.VHost, "", to.Queue, nil, new(message.View)).Queues, nil, 0, nil
 	}
@@ -135,6 +136,18 @@ func (r *Router) routeMoved(j *job) (m *queue.Message, now, later []queue.ID, de
 	}
 	routed := r.cfg.Routes.Route(j.settings.VHost, next.Exchange, next.RoutingKey, also, new(message.Of(&next)))
 	return &next, routed.Queues, routed.Delayed, routed.Delay, nil
+}
+
+// markMoved keeps a moved message from waiting for its due time again, and its earlier deaths from counting as a cycle.
+func (r *Router) markMoved(m *queue.Message) {
+	m.Extensions = m.Extensions.WithoutDue()
+	switch {
+	case !m.Died:
+	case r.cfg.Level != nil && r.cfg.Level() < level.Fourth:
+		m.Died = false // an older leader would ignore the extension, so x-death starts over instead
+	default:
+		m.Extensions = m.Extensions.WithDeathsSinceMove(0)
+	}
 }
 
 // maxLogged limits how many distinct warnings once remembers.

@@ -73,7 +73,7 @@ func (b *Builder) Add(to []ID, m *Message) {
 	s := &b.sections[section]
 	s.count++
 	s.bytes += uint64(len(m.Body))
-	s.flags |= sectionFlagsOf(flags, m.Stamp != nil, m.DuplicateCheck != nil, m.Extensions)
+	s.flags |= sectionFlagsOf(flags, m.Stamp != nil, m.DuplicateCheck.isExtension(), m.Extensions)
 	b.buf = appendMessage(b.buf, flags, m)
 }
 
@@ -104,10 +104,10 @@ func messageFlags(m *Message) (flags byte) {
 	if m.Passed {
 		flags |= hasPassed
 	}
-	if m.Hops > 0 {
+	if m.Hops > 0 || m.DuplicateCheck == neverDuplicate {
 		flags |= hasHops
 	}
-	if len(m.Extensions) > 0 || m.Stamp != nil || m.DuplicateCheck != nil {
+	if len(m.Extensions) > 0 || m.Stamp != nil || m.DuplicateCheck.isExtension() {
 		flags |= hasExtensions
 	}
 	return flags
@@ -235,6 +235,9 @@ func (raw *rawMessage) asPublished() Message {
 	m := raw.whole()
 	m.Moves, m.Passed = raw.flags&hasMoves != 0, raw.flags&hasPassed != 0
 	m.Stamp, m.DuplicateCheck = raw.decodeStamp(), decodeDuplicateCheck(raw.check, nil)
+	if raw.flags&hasHops != 0 && raw.Hops == 0 && raw.check == nil {
+		m.DuplicateCheck = neverDuplicate
+	}
 	return m
 }
 

@@ -42,6 +42,15 @@ func NewDuplicateCheck(windows ...ExchangeWindow) *DuplicateCheck {
 	return c
 }
 
+var neverDuplicate = new(DuplicateCheck)
+
+// NeverDuplicate returns the check for a message that is moved from another queue. No window drops it or records its ID.
+// A batch stores it as a hop count that is present even if it is 0. Every release exempts such a message, so it needs no level.
+func NeverDuplicate() *DuplicateCheck { return neverDuplicate }
+
+// isExtension reports whether a batch stores the check as extensionCheck. The receiver may be nil.
+func (c *DuplicateCheck) isExtension() bool { return c != nil && c != neverDuplicate }
+
 // Windows returns the exchange windows, which must not be modified. The receiver may be nil.
 func (c *DuplicateCheck) Windows() []ExchangeWindow {
 	if c == nil {

@@ -64,7 +64,7 @@ func appendExtensions(dst []byte, m *Message) []byte {
 	if m.Stamp != nil {
 		head = m.Stamp.appendExtension(buf[:0])
 	}
-	if m.DuplicateCheck != nil {
+	if m.DuplicateCheck.isExtension() {
 		check = m.DuplicateCheck.encoded
 		head = binary.AppendUvarint(append(buf[:len(head)], byte(extensionCheck)), uint64(len(check)))
 	}

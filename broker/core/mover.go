@@ -1,0 +1,34 @@
+package core
+
+import (
+	"strings"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// A mover is a client that takes messages out of one queue to put them into another: a shovel, a federation link or
+// a migration. It removes the original when it gets the confirm, so what it publishes is the only copy. Such a message
+// is never dropped as a duplicate, and its x-deliver-at header is not applied again.
+//
+// The mark is on the connection, because a header would stay on the message and exempt a consumer that republishes it.
+// It needs no permission: any publisher can get the same result by omitting the ID and the header.
+
+// isMover recognizes movers by the client properties that RabbitMQ and all releases of Warren send.
+func (i *Info) isMover() bool {
+	name := i.ClientName()
+	link := name == "Shovel" || strings.HasPrefix(name, "Shovel ") || strings.HasPrefix(name, "Federation link")
+	if i.ClientProperties["product"] == "Warren" {
+		return link || name == "warrenctl migrate"
+	}
+	// RabbitMQ's AMQP 1.0 shovel does not name its connections, but sets a property that is meant only for shovels.
+	platform, _ := i.ClientProperties["platform"].(string)
+	return strings.HasPrefix(platform, "Erlang") && (link || i.ClientProperties["ignore-maintenance"] == true)
+}
+
+// exemptFromDeduplication marks a mover's routed message.
+func (p *Publication) exemptFromDeduplication() {
+	p.Message.DuplicateCheck, p.Message.Hops = queue.NeverDuplicate(), 0
+	if len(p.Route.Delayed) > 0 {
+		p.Message.Hops = 1 // unlike the check, this is still known when the message leaves the delayed exchange
+	}
+}

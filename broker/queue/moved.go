@@ -1,0 +1,20 @@
+package queue
+
+import "slices"
+
+// extensionMoved marks a dead-lettered message that an operator has moved, from level 4. Its one byte is the number of
+// x-death entries that are newer than the move. Apply does not read it.
+const extensionMoved ExtensionTag = 9
+
+// DeathsSinceMove returns how many entries at the front of x-death were written since an operator last moved the message.
+func (e Extensions) DeathsSinceMove() (n uint8, moved bool) {
+	if value, _ := e.Get(extensionMoved); len(value) == 1 {
+		return value[0], true
+	}
+	return 0, false
+}
+
+// WithDeathsSinceMove returns the list with a new value for DeathsSinceMove. It does not change e.
+func (e Extensions) WithDeathsSinceMove(n uint8) Extensions {
+	return slices.Clip(e.Without(extensionMoved)).Append(extensionMoved, []byte{n})
+}

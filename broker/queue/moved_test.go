@@ -1,0 +1,15 @@
+package queue
+
+import "testing"
+
+// Older releases exempt a message from deduplication only if it has this flag and no check.
+func TestNeverDuplicateIsStoredAsAHopCountOfZero(t *testing.T) {
+	m := Message{TTL: NoTTL, DuplicateCheck: NeverDuplicate()}
+	var raw rawMessage
+	if !raw.parse(appendMessage(nil, messageFlags(&m), &m)) || raw.flags != hasHops || raw.Hops != 0 || raw.check != nil {
+		t.Fatalf("stored as %+v", raw)
+	}
+	if raw.asPublished().DuplicateCheck != NeverDuplicate() {
+		t.Error("a copy into another batch loses the exemption")
+	}
+}
