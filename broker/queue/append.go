@@ -12,6 +12,8 @@ type moment struct {
 	level  uint64  // of the state before the entry
 	totals *Totals // of the state, without the queue that is being changed
 
+	accounting *accounting // nil: nothing is counted
+
 	admitted bool // the messages already have their room, so no limit refuses them
 }
 
@@ -34,6 +36,7 @@ func (q *Queue) publish(m moment, l *load, out *outcome) {
 
 // take stores the messages from place i up to place j of a section.
 func (q *Queue) take(m moment, l *load, i, j uint32, bytes uint64) {
+	q.account(m, CountStored, uint64(j-i))
 	if l.section.Scheduled && !q.defersDueTimes() {
 		q.scheduleOrAppend(m, l, i, j)
 		return
@@ -177,6 +180,7 @@ func (q *Queue) publishEach(m moment, l *load, out *outcome) {
 		from, bytes = i+1, 0
 		if duplicate {
 			out.duplicates++
+			q.account(m, CountDuplicate, 1)
 		} else if !q.refuse(m, l, i) {
 			out.refused = append(out.refused, l.section.First+i)
 		}

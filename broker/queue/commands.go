@@ -109,7 +109,7 @@ type Held struct {
 // when the deletion has come about. The answer's Count is what the queue
 // holds beside Held, which is out with consumers. With IfEmpty it seals only when that is
 // nothing, so a Count above zero means that it did not: nothing is lost in between.
-// With IfEmpty, the messages of prepared transactions count too.
+// With IfEmpty, the messages of prepared transactions count too, and from level 4 the pending dead letters.
 type Seal struct {
 	Queue   ID
 	IfEmpty bool

@@ -28,6 +28,8 @@ import (
 //	tx        15, see tx_encoding.go
 //	restore   16, queue u64, see restore_encoding.go
 //	modify    17, queue u64, see modify.go
+//	revise    18, queue u64, revision u64, settings
+//	drop dead letters 19, queue u64, counter u8, ranges
 //
 // Ranges are a count u32 and for each range gap u16, extent u16: First less the Last before
 // it, and Last less First. What does not fit stands behind a gap of 0xffff as First u64, Last u64.
@@ -49,6 +51,8 @@ const (
 	tagTx
 	tagRestore
 	tagModify
+	tagRevise
+	tagDropDeadLetters
 
 	commandBytes = 1 + 8 // the least
 	rangeBytes   = 4
@@ -85,6 +89,10 @@ func appendCommand(dst []byte, c Command) []byte {
 		return binary.LittleEndian.AppendUint64(dst, c.Bytes)
 	case Configure:
 		return c.Settings.append(appendTag(dst, tagConfigure, c.Queue))
+	case Revise:
+		return c.Settings.append(binary.LittleEndian.AppendUint64(appendTag(dst, tagRevise, c.Queue), c.Revision))
+	case DropDeadLetters:
+		return appendRanges(append(appendTag(dst, tagDropDeadLetters, c.Queue), byte(c.As)), c.Ranges)
 	case Seal:
 		dst = appendFlags(appendTag(dst, tagSeal, c.Queue), c.IfEmpty, ifEmpty)
 		return appendRanges(dst, c.Held)
@@ -234,6 +242,10 @@ func (r *reader) command() (Command, error) {
 		c = Requeue{Queue: q, Failed: r.flag(asFailed), Ranges: r.ranges()}
 	case tagConfigure:
 		c = Configure{Queue: q, Settings: r.settings()}
+	case tagRevise:
+		c = Revise{Queue: q, Revision: r.u64(), Settings: r.settings()}
+	case tagDropDeadLetters:
+		c = DropDeadLetters{Queue: q, As: r.counter(ClassDeadLetterOutcome), Ranges: r.ranges()}
 	case tagSeal:
 		c = Seal{Queue: q, IfEmpty: r.flag(ifEmpty), Held: r.ranges()}
 	case tagForget:
@@ -269,7 +281,7 @@ func (r *reader) command() (Command, error) {
 	default:
 		return nil, fmt.Errorf("%w: command %d", ErrMalformed, tag)
 	}
-	if s, ok := c.(Settle); r.bad || q == 0 || ok && (s.Kind < Ack || s.Kind > Drop) {
+	if s, ok := c.(Settle); r.bad || q == 0 || ok && (s.Kind < Ack || s.Kind > lostInRecovery) {
 		return nil, fmt.Errorf("%w: %T", ErrMalformed, c)
 	}
 	return c, nil

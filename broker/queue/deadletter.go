@@ -84,11 +84,12 @@ func (q *Queue) deadLetterAt(c *chunk, i int, number uint64) DeadLetter {
 // kill settles the messages of one range for the given reason. They become pending dead-lettered messages if the
 // queue dead-letters for that reason.
 func (q *Queue) kill(m moment, r Range, why Reason, total *removed) {
+	as := why.discarded()
 	if q.settings.deadLetters(why) {
+		as = why.deadLettered()
 		q.runsIn(r, func(c *chunk, i int, first, last uint64) { q.deadLetterRange(m, c, i, first, last, why) })
 	}
-	q.modified.settle(r, q.settings.deadLetters(why))
-	q.list.settle(r, total)
+	q.remove(m, r, as, total)
 }
 
 // deadLetterRange dead-letters the unsettled messages in [first, last], which lies within run i.
@@ -133,6 +134,8 @@ func (q *Queue) deadLetterRefused(m moment, ordinal, size uint32, owner uint64) 
 		x.details = &details{sizes: column[uint32]{size}}
 	}
 	q.appendDeadLetters(m, run{index: m.index, at: m.at, ordinal: ordinal, count: 1, bytes: size}, x.withOwner(owner, 0), 0)
+	q.account(m, CountStored, 1)
+	q.account(m, DeadLetteredMaxLen, 1)
 }
 
 // appendDeadLetters appends a run of dead-lettered messages. seq is the sequence number that the first one had in
@@ -179,18 +182,4 @@ func (q *Queue) overLimit(r Range) (over []Range) {
 		}
 	})
 	return over
-}
-
-// deadLettered drops pending dead letters.
-func (q *Queue) deadLettered(c DeadLettered) uint64 {
-	var total removed
-	for _, r := range c.Ranges {
-		q.removeDeadModifications(r)
-		q.dead.settle(r, &total)
-	}
-	q.deadBytes -= min(total.bytes, q.deadBytes)
-	if q.dead.messages == 0 {
-		q.deadBytes = 0
-	}
-	return total.messages
 }

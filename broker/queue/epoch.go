@@ -34,6 +34,15 @@ func (q *Queue) Published() uint64 { return withoutEpoch(q.next) - 1 }
 // Settling lists the commands that finish with what is left of some messages: of lost entries, by their
 // indexes, with these ordinals, ascending; nil are all.
 func (s *State) Settling(lost map[uint64][]uint32) (cs []Command) {
+	return s.removing(lost, lostInRecovery, DeadLetterInRecovery)
+}
+
+// SettlingCorrupt is like Settling, for messages of which no intact copy exists.
+func (s *State) SettlingCorrupt(lost map[uint64][]uint32) []Command {
+	return s.removing(lost, Corrupt, DeadLetterCorrupt)
+}
+
+func (s *State) removing(lost map[uint64][]uint32, kind SettleKind, outcome Counter) (cs []Command) {
 	of := func(l *list) (ranges []Range) {
 		for n := range l.chunks {
 			c := l.at(n)
@@ -60,13 +69,18 @@ func (s *State) Settling(lost map[uint64][]uint32) (cs []Command) {
 	for _, id := range slices.Sorted(maps.Keys(s.queues)) {
 		q := s.queues[id]
 		if live := of(&q.list); len(live) > 0 {
-			cs = append(cs, Settle{Queue: id, Kind: Ack, Ranges: live, Bytes: UnknownBytes})
+			cs = append(cs, Settle{Queue: id, Kind: kind, Ranges: live, Bytes: UnknownBytes})
 		}
 		if scheduled := q.schedule.inEntries(lost); len(scheduled) > 0 {
-			cs = append(cs, CancelScheduled{Queue: id, Ranges: scheduled})
+			cs = append(cs, DropScheduled{Queue: id, As: kind.counter(), Ranges: scheduled})
 		}
 		if dead := of(&q.dead); len(dead) > 0 {
-			cs = append(cs, DeadLettered{Queue: id, Ranges: dead})
+			cs = append(cs, DropDeadLetters{Queue: id, As: outcome, Ranges: dead})
+		}
+	}
+	if !s.KeepsLedgers() {
+		for i, c := range cs {
+			cs[i] = WithoutReason(c)
 		}
 	}
 	return cs

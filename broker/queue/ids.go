@@ -82,6 +82,13 @@ const (
 	Reject                       // a consumer rejected it and did not ask for its return
 	Expire                       // its time to live ended
 	Drop                         // the queue's limit pushed it out
+
+	// These kinds need level 4. They remove a message like Ack, but the ledger counts them separately.
+	Skip           // a front end did not pass it on to its client
+	Delete         // an operator deleted it
+	Move           // an operator moved it
+	Corrupt        // no replica has an intact copy of it
+	lostInRecovery // see State.Settling
 )
 
 func (k SettleKind) String() string {
@@ -94,6 +101,8 @@ func (k SettleKind) String() string {
 		return "expire"
 	case Drop:
 		return "drop"
+	case Skip, Delete, Move, Corrupt, lostInRecovery:
+		return k.counter().Reason()
 	default:
 		return fmt.Sprintf("SettleKind(%d)", uint8(k))
 	}

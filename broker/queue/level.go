@@ -58,6 +58,7 @@ func (s *State) restoreLevel(r *reader) error {
 	if err := level.Check("a snapshot", s.level, level.Known); err != nil {
 		return err
 	}
+	s.accounting.enabled = s.level >= level.Fourth
 	if s.level >= level.Third {
 		s.restoreTransactions(r)
 	}

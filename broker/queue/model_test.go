@@ -368,6 +368,9 @@ func (m *model) apply(c Command, at time.Time) Answer {
 	case Seal:
 		return on(c.Queue, func(q *modelQueue) uint64 {
 			n := len(q.live) - len(q.in(c.Held)) + len(q.scheduled.messages)
+			if c.IfEmpty && m.level >= level.Fourth {
+				n += len(q.dead)
+			}
 			q.sealed = q.sealed || !c.IfEmpty || n == 0
 			return uint64(n)
 		})

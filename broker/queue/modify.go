@@ -112,12 +112,6 @@ func (ms *modifications) settle(r Range, deadLettered bool) {
 	}
 }
 
-// remove settles the messages of one range without dead-lettering them.
-func (q *Queue) remove(r Range, total *removed) {
-	q.modified.settle(r, false)
-	q.list.settle(r, total)
-}
-
 // removeDeadModifications precedes the removal of the pending dead letters whose numbers are in r.
 func (q *Queue) removeDeadModifications(r Range) {
 	if q.modified.bySeq == nil {

@@ -11,6 +11,7 @@ import (
 type Queue struct {
 	id       ID
 	settings Settings
+	revision uint64 // of the settings: see Revise
 	sealed   bool
 	next     uint64 // the next message's sequence number, from 1
 	mark     uint64
@@ -31,6 +32,7 @@ type Queue struct {
 	restored *RestoreProgress // nil if it was never restored from a backup
 
 	modified modifications
+	counts   *counts // of its ledger; nil while all are zero
 
 	place           int    // in State.holding, from 1; 0: it is not there
 	touched         uint64 // the Apply that touched it last

@@ -210,6 +210,10 @@ func TestReplicasAgree(t *testing.T) {
 			a.Apply(Entry{Commands: []Command{c}})
 			b.Apply(Entry{Commands: []Command{c}})
 		}
+		first := Level{rapid.SampledFrom([]uint64{level.First, level.Known}).Draw(rt, "first level")}
+		s.model.apply(first, time.Time{})
+		a.Apply(Entry{Commands: []Command{first}})
+		b.Apply(Entry{Commands: []Command{first}})
 		start := time.Unix(1_700_000_000, 0)
 		for range rapid.IntRange(1, 60).Draw(rt, "entries") {
 			s.index += rapid.Uint64Range(1, 3).Draw(rt, "step")
@@ -252,6 +256,7 @@ func TestReplicasAgree(t *testing.T) {
 			if !reflect.DeepEqual(ga, want) || !reflect.DeepEqual(gb, want) || !slices.Equal(ta, tb) {
 				rt.Fatalf("entry %d: answers %+v and %+v, touched %v and %v; want %+v", s.index, ga, gb, ta, tb, want)
 			}
+			checkLedgers(rt, a)
 			if rapid.IntRange(0, 4).Draw(rt, "restart") == 0 {
 				b = restored(rt, b)
 			}
@@ -301,6 +306,7 @@ func decoded(t rapid.TB, index uint64, at time.Time, batch []byte) Entry {
 
 func restored(t rapid.TB, s *State) *State {
 	t.Helper()
+	checkLedgers(t, s)
 	snapshot := s.AppendSnapshot(nil)
 	r, err := RestoreState(snapshot)
 	if err != nil {

@@ -130,9 +130,11 @@ func (q *Queue) loadSpans(m moment, c *Restore, l *load) {
 	for n := range c.Spans {
 		span := &c.Spans[n]
 		m.at = span.At
+		q.account(m, CountStored, uint64(span.Count))
 		switch j := i + span.Count; {
 		case span.Reason != 0:
 			q.loadDeadLetters(m, span, l, i, j)
+			q.account(m, span.Reason.deadLettered(), uint64(span.Count))
 		case span.Due != 0:
 			q.next = max(q.next, c.Next) // one of them may be released before the restore is complete
 			for k := i; k < j; k++ {

@@ -62,6 +62,7 @@ func (c Copies) carried() Carried         { return c.messages }
 //	redelay    2, likewise
 //	reschedule 3, due u64, ranges
 //	cancel     4, ranges
+//	drop       5, counter u8, ranges
 type scheduleCommand interface {
 	Command
 	leveled
@@ -76,11 +77,13 @@ const (
 	kindRedelay
 	kindReschedule
 	kindCancelScheduled
+	kindDropScheduled
 )
 
 func (c Copies) queue() ID          { return c.Queue }
 func (c Reschedule) queue() ID      { return c.Queue }
 func (c CancelScheduled) queue() ID { return c.Queue }
+func (c DropScheduled) queue() ID   { return c.Queue }
 
 func (c Release) appendKind(dst []byte) []byte { return c.append(append(dst, kindRelease)) }
 func (c Redelay) appendKind(dst []byte) []byte { return c.append(append(dst, kindRedelay)) }
@@ -91,6 +94,10 @@ func (c Reschedule) appendKind(dst []byte) []byte {
 
 func (c CancelScheduled) appendKind(dst []byte) []byte {
 	return appendRanges(append(dst, kindCancelScheduled), c.Ranges)
+}
+
+func (c DropScheduled) appendKind(dst []byte) []byte {
+	return appendRanges(append(dst, kindDropScheduled, byte(c.As)), c.Ranges)
 }
 
 func (c Copies) append(dst []byte) []byte {
@@ -112,6 +119,8 @@ func (r *reader) scheduleCommand(q ID) Command {
 		if due := r.u64(); due <= MaxDue {
 			return Reschedule{Queue: q, Due: int64(due), Ranges: r.ranges()}
 		}
+	case kindDropScheduled:
+		return DropScheduled{Queue: q, As: r.counter(ClassDiscarded), Ranges: r.ranges()}
 	case kindCancelScheduled:
 		return CancelScheduled{Queue: q, Ranges: r.ranges()}
 	}
@@ -149,7 +158,9 @@ func (c Release) applyTo(q *Queue, m moment, l *load) uint64 {
 func (c Redelay) applyTo(q *Queue, m moment, l *load) uint64 {
 	return c.replace(q, m, l, func(seq uint64, size uint32) bool {
 		var total removed
-		if q.remove(Range{seq, seq}, &total); total.messages == 0 {
+		q.modified.settle(Range{seq, seq}, false)
+		q.list.settle(Range{seq, seq}, &total)
+		if total.messages == 0 {
 			return false
 		}
 		q.spend(uint64(size))
@@ -186,9 +197,10 @@ func (c Reschedule) applyTo(q *Queue, _ moment, _ *load) (n uint64) {
 	return n
 }
 
-func (c CancelScheduled) applyTo(q *Queue, _ moment, _ *load) (n uint64) {
-	for _, r := range c.Ranges {
-		n += q.schedule.remove(r)
-	}
-	return n
+func (c CancelScheduled) applyTo(q *Queue, m moment, _ *load) uint64 {
+	return q.removeScheduled(m, c.Ranges, DiscardedByOperator)
+}
+
+func (c DropScheduled) applyTo(q *Queue, m moment, _ *load) uint64 {
+	return q.removeScheduled(m, c.Ranges, c.As)
 }

@@ -17,8 +17,9 @@ import (
 //	version u8 = 1, level uv, then what levels add to the state (tx_encoding.go, trial_nextlevel.go)
 //	sessions uv, by incarnation: incarnation u64, epoch uv, seq uv, batches with refusals uv
 //	batch with refusals: seq uv, ordinals uv, each uv, sealed queues uv, each uv
-//	queues uv, by id: id uv as the step from the one before, settings, flags u8 (1: sealed, 2: producers, 4: windows, 8: schedule, 16: restore, 64: modifications),
+//	queues uv, by id: id uv as the step from the one before, settings, flags u8 (1: sealed, 2: producers, 4: windows, 8: schedule, 16: restore, 64: modifications, 128: ledger),
 //	    [producers, from level 2: see producers.append], [restore, from level 3: see restore_encoding.go],
+//	    [ledger, from level 4: see ledger_encoding.go],
 //	    next uv, mark uv, bytes uv, held messages uv, held bytes uv, runs uv, last dead letter uv,
 //	    bytes of dead letters uv, runs of dead letters uv, [modifications, from level 3: see modify.go],
 //	    [flag 32: runs of schedule.owners uv], [schedule, from level 3: see schedule_snapshot.go],
@@ -138,12 +139,15 @@ func (q *Queue) appendSnapshot(dst []byte) []byte {
 	if q.modified.bySeq != nil {
 		flags |= hasModifications
 	}
+	if q.hasLedger() {
+		flags |= hasLedger
+	}
 	if q.producers == nil {
 		dst = append(dst, flags)
 	} else {
 		dst = q.producers.append(append(dst, flags|hasProducers))
 	}
-	dst = binary.AppendUvarint(q.restored.append(dst), q.next)
+	dst = binary.AppendUvarint(q.appendLedger(q.restored.append(dst)), q.next)
 	dst = binary.AppendUvarint(dst, q.mark)
 	dst = binary.AppendUvarint(dst, q.bytes)
 	dst = binary.AppendUvarint(dst, q.heldMessages)
@@ -363,6 +367,10 @@ func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 	if modified {
 		flags &^= hasModifications
 	}
+	ledger := flags&hasLedger != 0 && stateLevel >= level.Fourth
+	if ledger {
+		flags &^= hasLedger
+	}
 	if flags > isSealed|hasProducers || flags&hasProducers != 0 && stateLevel < level.Second {
 		return malformed("flags of a queue")
 	}
@@ -374,6 +382,9 @@ func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 	}
 	if restored {
 		q.restored = r.restoreProgress()
+	}
+	if ledger {
+		q.restoreLedger(r)
 	}
 	q.next, q.mark, q.bytes = r.uvarint(), r.uvarint(), r.uvarint()
 	q.heldMessages, q.heldBytes = r.uvarint(), r.uvarint()

@@ -24,6 +24,8 @@ type State struct {
 	trial    trial
 	txs      transactions
 
+	accounting accounting
+
 	snapshot *Frozen // the snapshot that is being encoded, or nil
 
 	applies uint64 // calls of Apply, to list a queue once in touched; no part of the state
@@ -87,10 +89,11 @@ func NewState() *State {
 func (s *State) Apply(e Entry) (answers []Answer, touched []ID) {
 	s.applies++
 	s.touched = s.touched[:0]
-	m := moment{index: e.Index, term: e.Term, at: e.AppendedAt.UnixNano(), apply: s.applies, level: s.level, totals: &s.totals}
+	m := moment{index: e.Index, term: e.Term, at: e.AppendedAt.UnixNano(), apply: s.applies, level: s.level, totals: &s.totals, accounting: &s.accounting}
 	answers = make([]Answer, len(e.Commands))
 	for i, c := range e.Commands {
 		answers[i] = s.apply(m, c)
+		s.openLedgers()
 	}
 	return answers, s.touched
 }
@@ -100,15 +103,22 @@ func (s *State) apply(m moment, c Command) Answer {
 	case Publish:
 		return s.publish(m, c)
 	case Configure:
+		return s.configure(Revise{Queue: c.Queue, Settings: c.Settings})
+	case Revise:
+		s.level = max(s.level, c.Level())
 		return s.configure(c)
 	case Settle:
+		s.level = max(s.level, c.Level())
 		return s.on(c.Queue, func(q *Queue) uint64 { return s.settle(m, q, c) })
 	case Requeue:
 		return s.on(c.Queue, func(q *Queue) uint64 { return s.requeue(m, q, c) })
 	case Modify:
 		return s.modify(c)
 	case DeadLettered:
-		return s.on(c.Queue, func(q *Queue) uint64 { return q.deadLettered(c) })
+		return s.on(c.Queue, func(q *Queue) uint64 { return q.removeDeadLetters(m, c.Ranges, DeadLetterConfirmed) })
+	case DropDeadLetters:
+		s.level = max(s.level, c.Level())
+		return s.on(c.Queue, func(q *Queue) uint64 { return q.removeDeadLetters(m, c.Ranges, c.As) })
 	case Held:
 		return s.on(c.Queue, func(q *Queue) uint64 { q.heldMessages, q.heldBytes = c.Messages, c.Bytes; return 0 })
 	case Seal:
@@ -116,9 +126,9 @@ func (s *State) apply(m moment, c Command) Answer {
 	case Unseal:
 		return s.on(c.Queue, func(q *Queue) uint64 { return s.unseal(q) })
 	case Forget:
-		return s.on(c.Queue, func(q *Queue) uint64 { return s.forget(q) })
+		return s.on(c.Queue, func(q *Queue) uint64 { return s.forget(m, q) })
 	case Purge:
-		return s.on(c.Queue, func(q *Queue) uint64 { return s.purge(q, c) })
+		return s.on(c.Queue, func(q *Queue) uint64 { return s.purge(m, q, c) })
 	case TrimWindows:
 		return s.trimWindows(m, c)
 	case Level:
@@ -222,22 +232,6 @@ func (s *State) publish(m moment, c Publish) Answer {
 	return Answer{Status: Applied, Seq: p.seq, Refused: slices.Clone(out.refused), Sealed: slices.Clone(sealed), Count: out.duplicates}
 }
 
-func (s *State) configure(c Configure) Answer {
-	if c.Queue == 0 {
-		return Answer{Status: NoQueue}
-	}
-	s.level = max(s.level, c.Level())
-	q, isNew := s.made(c.Queue)
-	if isNew || q.settings != c.Settings {
-		s.totals.remove(q)
-		q.settings = c.Settings
-		q.configureDeduplication()
-		s.count(q)
-		s.touch(q)
-	}
-	return Answer{Status: Applied}
-}
-
 // made finds a queue that is to be changed, or makes it.
 func (s *State) made(id ID) (q *Queue, isNew bool) {
 	if q = s.queues[id]; q != nil {
@@ -251,7 +245,7 @@ func (s *State) made(id ID) (q *Queue, isNew bool) {
 	return q, true
 }
 
-// reason is what a message dies of that is settled like this; 0 for an acknowledged one.
+// reason is what a message dies of that is settled like this; 0 for a kind that never dead-letters.
 func (k SettleKind) reason() Reason {
 	switch k {
 	case Reject:
@@ -274,7 +268,7 @@ func (s *State) settle(m moment, q *Queue, c Settle) uint64 {
 	}
 	for _, r := range c.Ranges {
 		if why == 0 {
-			q.remove(r, &total)
+			q.remove(m, r, c.Kind.counter(), &total)
 		} else {
 			q.kill(m, r, why, &total)
 		}
@@ -318,6 +312,9 @@ func (s *State) seal(q *Queue, c Seal) (n uint64) {
 	if prepared, _ := q.tx.reserved(); c.IfEmpty { // their transaction may be committed already
 		n += prepared
 	}
+	if c.IfEmpty && s.level >= level.Fourth {
+		n += q.dead.messages
+	}
 	if !q.sealed && (!c.IfEmpty || n == 0) {
 		q.sealed = true
 		s.touch(q)
@@ -333,17 +330,14 @@ func (s *State) unseal(q *Queue) uint64 {
 	return q.messages
 }
 
-func (s *State) forget(q *Queue) uint64 {
-	s.touch(q)
-	delete(s.queues, q.id)
-	s.holding.remove(q)
-	return q.messages + q.Scheduled()
-}
-
-func (s *State) purge(q *Queue, c Purge) uint64 {
+func (s *State) purge(m moment, q *Queue, c Purge) uint64 {
+	as := DiscardedPurged
+	if q.settings.Stream { // clients cannot purge a stream
+		as = DiscardedRetention
+	}
 	var total removed
 	for r := range between(q.tx.withLocked(c.Keep), min(c.Through, q.next-1)) {
-		q.remove(r, &total)
+		q.remove(m, r, as, &total)
 	}
 	if total.messages > 0 {
 		q.spend(total.bytes)

@@ -310,6 +310,10 @@ func TestReplicasAgreeOnTransactions(t *testing.T) {
 		s := &script{t: rt, model: newModel()}
 		m := &txModel{s.model, map[uint64]uint64{}, map[Session]uint64{}, map[TxID]TxResult{}, map[TxID]*modelPart{}, map[TxID]bool{}}
 		a, b := NewState(), NewState()
+		first := Level{rapid.SampledFrom([]uint64{level.First, level.Known}).Draw(rt, "first level")}
+		s.model.apply(first, time.Time{})
+		a.Apply(Entry{Commands: []Command{first}})
+		b.Apply(Entry{Commands: []Command{first}})
 		at := time.Unix(1_700_000_000, 0)
 		apply := func(batch []byte) Answer {
 			ga, _ := a.Apply(decoded(rt, s.index, at, batch))

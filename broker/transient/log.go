@@ -257,7 +257,7 @@ func (l *Log) count(c queue.Command, a queue.Answer) {
 		}
 	case queue.Tx:
 		l.settled += 1 + a.Count // an abort may have dropped prepared messages
-	case queue.Purge, queue.DeadLettered, queue.CancelScheduled:
+	case queue.Purge, queue.DeadLettered, queue.CancelScheduled, queue.DropDeadLetters, queue.DropScheduled:
 		l.settled += a.Count
 	case queue.Forget:
 		l.settled += a.Count + 1 // its pending dead letters go as well, which no answer counts

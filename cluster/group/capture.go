@@ -116,7 +116,7 @@ func (g *Group) StartCapture(queues []queue.ID) *Capture {
 // observe is called under the state's lock, before an entry's commands are applied.
 func (c *Capture) observe(commands []queue.Command) {
 	for _, command := range commands {
-		done, ok := command.(queue.DeadLettered)
+		done, ok := queue.WithoutReason(command).(queue.DeadLettered)
 		if !ok || c.recorded > maxRecordedDeadLetters {
 			continue
 		}

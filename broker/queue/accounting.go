@@ -1,0 +1,65 @@
+package queue
+
+import "github.com/warrenmq/warren/broker/level"
+
+// LedgerObserver is notified that a counter of a queue has risen by n. It is called during Apply, so it must not
+// block or keep the settings.
+type LedgerObserver func(settings *Settings, c Counter, n uint64)
+
+// accounting is the part of a State that updates the ledgers of its queues.
+type accounting struct {
+	enabled bool // the state has reached level 4
+
+	// The observer is local to a replica, and not part of the state.
+	observer LedgerObserver
+	term     uint64
+}
+
+// KeepsLedgers reports whether the group has reached the level at which its queues have ledgers.
+func (s *State) KeepsLedgers() bool { return s.accounting.enabled }
+
+// ObserveLedgers replaces the observer of all counters but CountStored and CountAcknowledged. It sees only the entries
+// of one term, so no two nodes count the same message if each observes the terms that it leads. It is also notified
+// below level 4, but not about the outcomes of dead letters, which those levels do not record.
+func (s *State) ObserveLedgers(term uint64, observer LedgerObserver) {
+	s.accounting.term, s.accounting.observer = term, observer
+}
+
+// account adds n messages to a counter.
+func (q *Queue) account(m moment, c Counter, n uint64) {
+	a := m.accounting
+	if n == 0 || a == nil || (!a.enabled && c == DeadLetterConfirmed) {
+		return
+	}
+	if a.enabled {
+		q.addCount(c, n)
+	}
+	if c != CountStored && c != CountAcknowledged && a.observer != nil && a.term == m.term {
+		a.observer(&q.settings, c, n)
+	}
+}
+
+func (q *Queue) addCount(c Counter, n uint64) {
+	if n == 0 {
+		return
+	}
+	if q.counts == nil {
+		q.counts = new(counts)
+	}
+	q.counts[c] += n
+}
+
+// openLedgers starts the ledgers if the state has just reached level 4. Each begins with its queue's contents.
+func (s *State) openLedgers() {
+	if s.accounting.enabled || s.level < level.Fourth {
+		return
+	}
+	s.accounting.enabled = true
+	for _, q := range s.holding {
+		s.snapshot.keep(q)
+		q.addCount(CountStored, q.messages+q.Scheduled()+q.dead.messages)
+		q.dead.runsIn(Range{0, highest}, func(c *chunk, i int, _, _ uint64) {
+			q.addCount(c.extra(i).death.reason.deadLettered(), uint64(c.runs[i].live))
+		})
+	}
+}

@@ -1,0 +1,115 @@
+package queue
+
+import "github.com/warrenmq/warren/broker/level"
+
+// A queue keeps messages in three places: its list, its schedule and its pending dead letters. They leave those places
+// only through the functions in this file, each of which takes the reason. The exceptions are Release and Redelay,
+// which replace a message with its copy.
+
+// remove takes the messages of r out of the list, and adds them to total.
+func (q *Queue) remove(m moment, r Range, as Counter, total *removed) {
+	before := total.messages
+	q.modified.settle(r, as.Class() == ClassDeadLettered)
+	q.list.settle(r, total)
+	q.account(m, as, total.messages-before)
+}
+
+// removeScheduled takes messages out of the schedule, and returns how many it found.
+func (q *Queue) removeScheduled(m moment, ranges []Range, as Counter) (n uint64) {
+	for _, r := range ranges {
+		n += q.schedule.remove(r)
+	}
+	q.account(m, as, n)
+	return n
+}
+
+// removeDeadLetters removes pending dead letters, and returns how many it found.
+func (q *Queue) removeDeadLetters(m moment, ranges []Range, as Counter) uint64 {
+	var total removed
+	for _, r := range ranges {
+		q.removeDeadModifications(r)
+		q.dead.settle(r, &total)
+	}
+	q.deadBytes -= min(total.bytes, q.deadBytes)
+	if q.dead.messages == 0 {
+		q.deadBytes = 0
+	}
+	q.account(m, as, total.messages)
+	return total.messages
+}
+
+// forget removes a queue with all its contents. Its ledger goes too, so only the observer sees these counts.
+func (s *State) forget(m moment, q *Queue) uint64 {
+	s.touch(q)
+	delete(s.queues, q.id)
+	s.holding.remove(q)
+	held := q.messages + q.Scheduled()
+	q.account(m, DiscardedWithQueue, held)
+	q.account(m, DeadLetterWithQueue, q.dead.messages)
+	return held
+}
+
+// DropScheduled is CancelScheduled with a reason, which must be of ClassDiscarded.
+type DropScheduled struct {
+	Queue  ID
+	As     Counter
+	Ranges []Range
+}
+
+// DropDeadLetters is DeadLettered with an outcome, which must be of ClassDeadLetterOutcome.
+type DropDeadLetters struct {
+	Queue  ID
+	As     Counter
+	Ranges []Range
+}
+
+func (DropScheduled) command()   {}
+func (DropDeadLetters) command() {}
+
+// Level returns the lowest level that supports the command.
+func (DropScheduled) Level() uint64 { return level.Fourth }
+
+// Level returns the lowest level that supports the command.
+func (DropDeadLetters) Level() uint64 { return level.Fourth }
+
+// Level returns the lowest level that supports the command.
+func (c Settle) Level() uint64 {
+	if c.Kind > Drop {
+		return level.Fourth
+	}
+	return level.First
+}
+
+// WithoutReason returns the command that removes the same messages as c in a group that keeps no ledgers yet.
+func WithoutReason(c Command) Command {
+	switch c := c.(type) {
+	case Settle:
+		if c.Kind > Drop {
+			c.Kind = Ack
+			return c
+		}
+	case DropScheduled:
+		return CancelScheduled{Queue: c.Queue, Ranges: c.Ranges}
+	case DropDeadLetters:
+		return DeadLettered{Queue: c.Queue, Ranges: c.Ranges}
+	}
+	return c
+}
+
+// counter returns the counter of a kind that never dead-letters.
+func (k SettleKind) counter() Counter {
+	switch k {
+	case Skip:
+		return DiscardedSkipped
+	case Delete:
+		return DiscardedByOperator
+	case Move:
+		return CountMoved
+	case Corrupt:
+		return DiscardedCorrupt
+	case lostInRecovery:
+		return DiscardedInRecovery
+	default:
+		return CountAcknowledged
+	}
+}

@@ -1,0 +1,47 @@
+package queue
+
+import "github.com/warrenmq/warren/broker/level"
+
+// Revise is Configure with the revision of the definitions that the settings were read from. It has no effect, and
+// its status is Stale, if the queue's settings are from a later revision. A Configure counts as revision 0.
+type Revise struct {
+	Queue    ID
+	Revision uint64
+	Settings Settings
+}
+
+func (Revise) command() {}
+
+// Level returns the lowest level that supports the command.
+func (Revise) Level() uint64 { return level.Fourth }
+
+// Command returns c, or the equivalent Configure if c has no revision, as below level 4.
+func (c Revise) Command() Command {
+	if c.Revision == 0 {
+		return Configure{Queue: c.Queue, Settings: c.Settings}
+	}
+	return c
+}
+
+// Revision returns the revision of the queue's settings.
+func (q *Queue) Revision() uint64 { return q.revision }
+
+func (s *State) configure(c Revise) Answer {
+	if c.Queue == 0 {
+		return Answer{Status: NoQueue}
+	}
+	s.level = max(s.level, c.Settings.level())
+	q, isNew := s.made(c.Queue)
+	if c.Revision < q.revision {
+		return Answer{Status: Stale}
+	}
+	q.revision = c.Revision
+	if isNew || q.settings != c.Settings {
+		s.totals.remove(q)
+		q.settings = c.Settings
+		q.configureDeduplication()
+		s.count(q)
+		s.touch(q)
+	}
+	return Answer{Status: Applied}
+}
