@@ -27,17 +27,21 @@ type controlBatch struct {
 
 	modifies        []queue.Modify // of messages in settles
 	annotationBytes int            // of modifies
+
+	withReasons bool // the group keeps ledgers, so commands may say why they remove messages
 }
 
 type settleKey struct {
-	queue queue.ID
-	fate  fate
+	queue   queue.ID
+	fate    fate
+	outcome queue.Counter // of dead letters
 }
 
 // settling is what became of some messages of one queue.
 type settling struct {
 	queue   queue.ID
 	fate    fate
+	outcome queue.Counter // of dead letters
 	ranges  []queue.Range
 	count   int
 	bytes   uint64 // of bodies, as far as known
@@ -60,10 +64,16 @@ func (s *settling) command() queue.Command {
 		return queue.Settle{Queue: s.queue, Kind: queue.Expire, Ranges: s.ranges, Bytes: bytes}
 	case dropped:
 		return queue.Settle{Queue: s.queue, Kind: queue.Drop, Ranges: s.ranges, Bytes: bytes}
+	case skipped:
+		return queue.Settle{Queue: s.queue, Kind: queue.Skip, Ranges: s.ranges, Bytes: bytes}
+	case deleted:
+		return queue.Settle{Queue: s.queue, Kind: queue.Delete, Ranges: s.ranges, Bytes: bytes}
+	case moved:
+		return queue.Settle{Queue: s.queue, Kind: queue.Move, Ranges: s.ranges, Bytes: bytes}
 	case requeued, failed:
 		return queue.Requeue{Queue: s.queue, Failed: s.fate == failed, Ranges: s.ranges}
 	case deadLettered:
-		return queue.DeadLettered{Queue: s.queue, Ranges: s.ranges}
+		return queue.DropDeadLetters{Queue: s.queue, As: s.outcome, Ranges: s.ranges}
 	default:
 		panic("leader: unknown settlement type") // the list above is the list of fates
 	}
@@ -109,14 +119,22 @@ func (c *controlBatch) deliver(s *sub, event Event) {
 
 // settle adds one message to the batch: see Engine.end.
 func (c *controlBatch) settle(id queue.ID, f fate, seq uint64, bytes int) {
+	c.add(settleKey{queue: id, fate: f}, seq, bytes)
+}
+
+// endDeadLetter adds the outcome of one pending dead letter to the batch.
+func (c *controlBatch) endDeadLetter(id queue.ID, number uint64, outcome queue.Counter) {
+	c.add(settleKey{id, deadLettered, outcome}, number, 0)
+}
+
+func (c *controlBatch) add(key settleKey, seq uint64, bytes int) {
 	if c.index == nil {
 		c.index = make(map[settleKey]int)
 	}
-	key := settleKey{id, f}
 	i, ok := c.index[key]
 	if !ok {
 		i = len(c.settles)
-		c.settles = append(c.settles, settling{queue: id, fate: f})
+		c.settles = append(c.settles, settling{queue: key.queue, fate: key.fate, outcome: key.outcome})
 		c.index[key] = i
 	}
 	s := &c.settles[i]
@@ -147,6 +165,11 @@ func (c *controlBatch) commands() []queue.Command {
 	for _, a := range c.requests {
 		cs = append(cs, a.command)
 	}
+	if !c.withReasons {
+		for i := range cs {
+			cs[i] = queue.WithoutReason(cs[i])
+		}
+	}
 	return cs
 }
 
@@ -173,6 +196,9 @@ func (e *Engine) flushControl() {
 		return
 	}
 	settles, requests, acked, events, then := c.settles, c.requests, c.acked, c.events, c.then
+	if !c.withReasons {
+		e.cfg.Log.Locked(func(s *queue.State) { c.withReasons = s.KeepsLedgers() })
+	}
 	commands, modifies := c.commands(), c.modifies
 	c.modifies, c.annotationBytes = nil, 0
 	numbers := make([]uint64, len(acked))
@@ -259,6 +285,9 @@ func (e *Engine) committed(settles []settling, answers []queue.Answer) {
 			continue
 		}
 		if s.fate == deadLettered {
+			if !e.control.withReasons && e.cfg.Ledger != nil { // the state machine does not know the outcome
+				e.cfg.Ledger(&q.settings, s.outcome, answers[i].Count)
+			}
 			if e.refresh(q) {
 				e.schedule(q)
 			}

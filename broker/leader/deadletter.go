@@ -68,6 +68,7 @@ type deadLetterAttempt struct {
 	silent  []retryTarget // targets whose response is overdue
 	aside   bool          // sent, but no longer counted as in flight because a response is overdue
 	hops    uint8
+	outcome queue.Counter // if the last send succeeds
 	tries   int
 	due     time.Time
 }
@@ -185,6 +186,8 @@ func (e *Engine) sendDeadLetter(q *queueRuntime, m *deadLetterAttempt, retrying 
 	q.deadLetters.inFlight++
 	q.deadLetters.bytes += size
 	dead := Dead{Reason: m.Reason, Died: m.Died, Message: message, Safe: m.safe, Avoid: q.deadLetters.avoid(m, retrying)}
+	m.outcome = queue.DeadLetterConfirmed
+	dead.Dropped = func(outcome queue.Counter) { m.outcome = outcome }
 	e.deadLetter(q.settings, dead, func(err error) {
 		e.inbox.post(func() { e.handleDeadLetterResult(q, m, size, retrying, err) })
 	})
@@ -210,7 +213,7 @@ func (e *Engine) handleDeadLetterResult(q *queueRuntime, m *deadLetterAttempt, s
 	}
 	l.blocked.release(m.skipped)
 	if err == nil {
-		e.control.settle(q.id, deadLettered, m.Number, 0)
+		e.control.endDeadLetter(q.id, m.Number, m.outcome)
 		return
 	}
 	if now := time.Now(); now.Sub(l.warned) > deadLetterWarnInterval {

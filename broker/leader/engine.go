@@ -66,6 +66,11 @@ type Config struct {
 	Releases *stats.Releases
 	// DroppedAnnotations counts the modifications whose annotations exceeded a limit. It may be nil.
 	DroppedAnnotations *atomic.Uint64
+	// Ledger is notified of the messages that are removed in this term: see queue.State.ObserveLedgers. It may be nil.
+	Ledger queue.LedgerObserver
+	// SettingsVerified is closed when the queues' settings are at least as new as the definitions were at the start of
+	// this term. Nil: they are.
+	SettingsVerified <-chan struct{}
 	// Grace bounds how long a live edge that cannot be reached is waited for
 	// before what it holds is delivered again. Default 5 s.
 	Grace  time.Duration
@@ -85,6 +90,8 @@ type Dead struct {
 	// Avoid tells, just before a target would be asked, that it is known to be full and is not
 	// to be: the error is a Full as well. Nil: all are asked.
 	Avoid func(queue.ID) bool
+	// Dropped is called before done(nil) if no queue has received the message. It may be nil.
+	Dropped func(outcome queue.Counter)
 }
 
 func (c Config) withDefaults() Config {
@@ -133,6 +140,7 @@ type Engine struct {
 	resigns    bool                  // the leadership is being handed over: nothing goes out
 	waiting    []func()              // what cannot be said before
 	control    controlBatch
+	settings   settingsCheck
 	clock      clock
 	since      time.Time // when Run began
 	found      search
@@ -170,6 +178,9 @@ func New(cfg Config) *Engine {
 	if cfg.VHosts != nil {
 		cfg.Log.Locked(e.writes.begin) // not in Run: Publish does not wait for that
 	}
+	if cfg.Ledger != nil {
+		cfg.Log.Locked(func(s *queue.State) { s.ObserveLedgers(cfg.Term, cfg.Ledger) })
+	}
 	return e
 }
 
@@ -183,6 +194,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	e.stop = cancel
 	e.clock, e.since = newClock(), e.cfg.Clock.Now()
 	defer e.clock.timer.Stop()
+	e.settings = settingsCheck{e.cfg.SettingsVerified, time.Now().Add(settingsPatience)}
 	if e.cfg.DeadLetter != nil {
 		e.deadLetter = func(s queue.Settings, d Dead, done func(error)) {
 			e.cfg.DeadLetter(ctx, s, d, e.cfg.Underway.carry(d.Message.PayloadSize(), done))
@@ -200,6 +212,11 @@ func (e *Engine) Run(ctx context.Context) error {
 			return e.err
 		case <-e.clock.timer.C:
 			e.clock.fire()
+		case <-e.settings.verified:
+			e.settings.verified = nil
+			for _, q := range e.queues {
+				e.schedule(q)
+			}
 		case <-e.inbox.ready:
 		}
 		// Applied entries are handled before requests, so a request that follows a commit
@@ -262,8 +279,14 @@ func (e *Engine) serve(q *queueRuntime) {
 		if !q.settings.Paused {
 			e.feed(q, q.subs, &q.turn)
 		}
-		e.retain(q)
+		if !e.settings.pending() {
+			e.retain(q)
+		}
 		e.finishDrains(q)
+		return
+	}
+	if e.settings.withholds(&q.settings) {
+		e.scheduleBy(q, e.settings.deadline)
 		return
 	}
 	e.retry(q)
@@ -274,10 +297,12 @@ func (e *Engine) serve(q *queueRuntime) {
 		e.dispatch(q)
 	}
 	e.expire(q)
-	e.enforce(q)
+	if !e.settings.pending() {
+		e.enforce(q)
+		e.checkUnused(q)
+	}
 	e.feedBrowsers(q)
 	e.sendDeadLetters(q)
-	e.checkUnused(q)
 	e.scheduleRetries(q)
 	e.queueUnackedReport(q)
 	e.reportDemand(q)

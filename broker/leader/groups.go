@@ -116,7 +116,7 @@ func (g *grouping) requeue(seq uint64) {
 // first message of a key may always be leaving while the queue is at its limit.
 func (e *Engine) discard(q *queueRuntime, f fate, it queue.Item) {
 	g := q.groups
-	if f != acked {
+	if f == expired || f == dropped {
 		g.dropping++
 	}
 	if it.Seq > g.cursor || g.parked == 0 {

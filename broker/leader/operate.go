@@ -126,7 +126,7 @@ func (o *operation) take(q *queueRuntime, seq uint64) {
 	case o.To == nil:
 		o.result.Done++
 		q.gone[seq] = false // nobody gets it before that is committed
-		o.e.kill(q, acked, it)
+		o.e.kill(q, deleted, it)
 	default:
 		sent := o.send(q, Dead{}, &it, func(bytes int) { q.setAside(it, bytes) }, func(err error) { o.moved(it, err) })
 		if waits && !sent {
@@ -158,7 +158,11 @@ func (o *operation) takeDeadLetter(q *queueRuntime, number uint64) {
 			return
 		}
 		o.result.Done++
-		o.e.control.settle(q.id, deadLettered, number, 0)
+		outcome := queue.DeadLetterConfirmed
+		if o.To == nil {
+			outcome = queue.DeadLetterByOperator
+		}
+		o.e.control.endDeadLetter(q.id, number, outcome)
 		o.e.control.then = append(o.e.control.then, func() { delete(q.deadLetters.moving, number) })
 	}
 	if o.To == nil {
@@ -211,7 +215,7 @@ func (o *operation) moved(it queue.Item, err error) {
 	if err == nil {
 		o.result.Done++
 		q.gone[it.Seq] = false
-		o.e.end(q, acked, it.Seq, h.bytes)
+		o.e.end(q, moved, it.Seq, h.bytes)
 		return
 	}
 	o.fail(err)

@@ -189,7 +189,7 @@ func (e *Engine) purge(id queue.ID, done func(reply)) {
 	if scheduled > 0 {
 		purge.Through = math.MaxUint64 // a release may be ahead of this entry in the log
 		all := []queue.Range{{First: 1, Last: math.MaxUint64}}
-		e.control.submit(queue.CancelScheduled{Queue: id, Ranges: all}, func(a queue.Answer) { scheduled = a.Count })
+		e.control.submit(queue.DropScheduled{Queue: id, As: queue.DiscardedPurged, Ranges: all}, func(a queue.Answer) { scheduled = a.Count })
 	}
 	e.control.submit(purge, func(a queue.Answer) {
 		q.settled += a.Count
@@ -209,11 +209,14 @@ func (e *Engine) purge(id queue.ID, done func(reply)) {
 func (e *Engine) Seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool) (uint64, error) {
 	r := e.call(ctx, func(done func(reply)) {
 		seal := func() { e.handedOut(id, func() { e.seal(ctx, id, ifUnused, ifEmpty, done) }) }
-		if ifUnused || ifEmpty {
+		switch {
+		case ifEmpty:
+			e.takenOver(func() { e.awaitForwarded(ctx, id, time.Now().Add(ifEmptyWait), seal) })
+		case ifUnused:
 			e.takenOver(seal)
-			return
+		default:
+			seal()
 		}
-		seal()
 	})
 	switch {
 	case r.err != nil:
@@ -240,7 +243,7 @@ func (e *Engine) seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool, 
 	case ifUnused && q.consumers() > 0:
 		done(reply{err: ErrInUse})
 		return
-	case ifEmpty && e.readyCount(q) > 0:
+	case ifEmpty && (e.readyCount(q) > 0 || q.forwarding()):
 		done(reply{err: ErrNotEmpty})
 		return
 	}

@@ -118,7 +118,10 @@ const (
 	failed
 	expired
 	dropped
-	deadLettered // a dead-lettered message has reached its targets
+	skipped      // by a front end
+	deleted      // by an operator
+	moved        // by an operator
+	deadLettered // a dead letter is no longer pending
 )
 
 // fate is what an answer means; Unseen means nothing to the log.

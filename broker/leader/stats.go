@@ -42,6 +42,8 @@ type Figures struct {
 	// when there is none.
 	OldestReady, OldestUnacked time.Time
 
+	Ledger *queue.Ledger // only from All and These; nil below level 4
+
 	GroupStats
 
 	Details // for who asks about one queue alone
@@ -268,14 +270,24 @@ func (q *queueRuntime) oldestUnacked(sq *queue.Queue, scanLimit int) (it queue.I
 
 // idle says whether there is nothing to tell of a queue.
 func (f *Figures) idle() bool {
-	return f.Published == 0 && f.DeduplicationIDs == 0 && f.Consumers == 0 && f.DeadLetters == 0 && f.Scheduled == 0
+	return f.Published == 0 && f.DeduplicationIDs == 0 && f.Consumers == 0 && f.DeadLetters == 0 && f.Scheduled == 0 &&
+		(f.Ledger == nil || f.Ledger.Counts == nil)
+}
+
+func ledgerOf(s *queue.State, sq *queue.Queue) *queue.Ledger {
+	if !s.KeepsLedgers() {
+		return nil
+	}
+	return new(sq.Ledger())
 }
 
 // All returns the statistics of the queues that were ever used, in no particular order.
 func (e *Engine) All(ctx context.Context) ([]Figures, error) {
 	return inspect(ctx, e, nil, func(s *queue.State) (list []Figures) {
 		s.Each(func(sq *queue.Queue) {
-			if f := e.statsOf(sq); !f.idle() {
+			f := e.statsOf(sq)
+			f.Ledger = ledgerOf(s, sq)
+			if !f.idle() {
 				f.OldestReady, f.OldestUnacked = e.oldest(sq, oldestScanLimitAll)
 				list = append(list, f)
 			}
@@ -309,6 +321,7 @@ func (e *Engine) These(ctx context.Context, ids []queue.ID) ([]Figures, error) {
 		for _, id := range ids {
 			if sq := s.Queue(id); sq != nil {
 				f := e.statsOf(sq)
+				f.Ledger = ledgerOf(s, sq)
 				f.OldestReady, f.OldestUnacked = e.oldest(sq, oldestScanLimit)
 				if len(ids) == 1 {
 					f.Details = e.details(sq)

@@ -1,0 +1,31 @@
+package leader
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Revise is Configure for settings with a revision. When it returns, the queue has those settings or newer ones.
+func (e *Engine) Revise(ctx context.Context, c queue.Revise) error {
+	return e.submit(ctx, c.Command())
+}
+
+// settingsPatience is how long a new leader withholds the deliveries of a queue with a TTL while it cannot verify its
+// settings. It is bounded so that queues can be drained while the meta group has no leader.
+const settingsPatience = 5 * time.Second
+
+// settingsCheck keeps a new leader from discarding messages under a policy that was removed while the group had no
+// leader. Until Config.SettingsVerified is closed, no length limit, retention or queue expiry is applied.
+type settingsCheck struct {
+	verified <-chan struct{} // nil once it is closed
+	deadline time.Time       // the end of settingsPatience
+}
+
+func (c *settingsCheck) pending() bool { return c.verified != nil }
+
+// withholds reports whether a queue must not be served yet. Its messages can neither expire nor be delivered late.
+func (c *settingsCheck) withholds(s *queue.Settings) bool {
+	return c.pending() && s.MessageTTL.Set && time.Now().Before(c.deadline)
+}
