@@ -129,7 +129,9 @@ func (d *Definitions) Apply(ctx context.Context, c topology.Command) (topology.R
 	case topology.Bind:
 		return d.bind(ctx, c)
 	default:
-		return d.apply(ctx, c)
+		r, err := d.apply(ctx, c)
+		d.configureChanged(ctx, r.Changes)
+		return r, err
 	}
 }
 
@@ -172,20 +174,6 @@ func (d *Definitions) declareQueue(ctx context.Context, c topology.DeclareQueue)
 		return r, fmt.Errorf("queue %q was declared but is not ready yet: %w", r.Queue.Name, err)
 	}
 	return r, nil
-}
-
-// configure sends a queue's settings to its group. A queue that has been deleted meanwhile
-// is no error: the change that is being completed came before the deletion.
-func (d *Definitions) configure(ctx context.Context, q *topology.Queue) error {
-	err := d.cfg.Edge.Configure(ctx, q.ID, settingsOf(d.cfg.Meta, q))
-	if errors.Is(err, leader.ErrNoQueue) {
-		d.View(func(t *topology.Topology) {
-			if t.QueueByID(q.ID) == nil {
-				err = nil
-			}
-		})
-	}
-	return err
 }
 
 // reviseQueue changes a queue's arguments. They are in effect when it returns.
@@ -373,7 +361,7 @@ func (d *Definitions) Counts(ctx context.Context, id queue.ID) (leader.Counts, e
 	if q == nil {
 		return c, err
 	}
-	if err := d.cfg.Edge.Configure(ctx, id, settingsOf(d.cfg.Meta, q)); err != nil {
+	if err := d.configure(ctx, q); err != nil {
 		return c, err
 	}
 	return d.cfg.Edge.Counts(ctx, id)

@@ -33,7 +33,8 @@ type Leading struct {
 	Releases     *stats.Releases
 	Logger       *slog.Logger
 
-	DroppedAnnotations *atomic.Uint64 // as in leader.Config
+	DroppedAnnotations *atomic.Uint64       // as in leader.Config
+	Ledger             queue.LedgerObserver // as in leader.Config
 
 	inFlight leader.Underway
 
@@ -83,13 +84,15 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 		Logger:       l.Logger.With("group", group),
 
 		DroppedAnnotations: l.DroppedAnnotations,
+		Ledger:             l.Ledger,
 	}
+	verified := make(chan struct{})
 	if group == TransientGroup {
 		cfg.Term, cfg.DeadLetter = 0, l.move // transient queues never change leader
 		cfg.Stopping = l.Stopping
 	} else {
 		cfg.Edges, cfg.Underway, cfg.VHosts = l.Liveness.Holders, &l.inFlight, l.VHosts
-		cfg.NetworkStable = l.Liveness.Stable
+		cfg.NetworkStable, cfg.SettingsVerified = l.Liveness.Stable, verified
 		cfg.Announce = func(ctx context.Context, e leader.EdgeID) (bool, error) {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
@@ -105,6 +108,11 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 	defer reconciling.Wait()
 	defer cancel()
 	reconciling.Go(func() { rec.run(ctx) })
+	reconciling.Go(func() {
+		if cfg.SettingsVerified != nil && rec.verifySettings(ctx) {
+			close(verified)
+		}
+	})
 	return engine.Run(ctx)
 }
 

@@ -145,13 +145,11 @@ func (r *reconciler) pass(ctx context.Context) error {
 		p = r.differences(time.Now())
 		r.lastFullPass, r.unsure = time.Now(), p.early
 	}
-	irreversible := r.takeIrreversible(p.configure)
 	err := errors.Join(
 		r.raise(ctx),
 		forEach(slices.Values(p.forget), func(id queue.ID) error { return r.engine.Forget(ctx, id) }),
-		forEach(maps.Keys(p.configure), func(id queue.ID) error { return r.engine.Configure(ctx, id, p.configure[id]) }),
+		r.configureCurrent(ctx, p.configure),
 		r.unseal(ctx, p.unseal),
-		r.configureCurrent(ctx, irreversible),
 	)
 	r.unsure = r.unsure || err != nil
 	return err

@@ -42,6 +42,8 @@ type Topology struct {
 
 	level     uint64 // stored by the owner: see SetLevel
 	revisions uint64 // no part of the state: see Revisions
+
+	appliedIndex uint64 // set by the owner: see SetAppliedIndex
 }
 
 // New returns the definitions of a new cluster: the vhost "/" with its predeclared exchanges.

@@ -57,7 +57,12 @@ func (e *Edge) SealExpired(ctx context.Context, id queue.ID) error {
 
 // Configure creates a queue in its group.
 func (e *Edge) Configure(ctx context.Context, id queue.ID, settings queue.Settings) error {
-	_, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Configure{Configure: queue.EncodeCommands(queue.Configure{Queue: id, Settings: settings})}})
+	return e.Revise(ctx, queue.Revise{Queue: id, Settings: settings})
+}
+
+// Revise is Configure for settings with a revision.
+func (e *Edge) Revise(ctx context.Context, c queue.Revise) error {
+	_, err := e.call(ctx, c.Queue, &pb.CallRequest{Call: &pb.CallRequest_Configure{Configure: queue.EncodeCommands(c.Command())}})
 	return err
 }
 
@@ -185,11 +190,15 @@ func configure(ctx context.Context, engine *leader.Engine, encoded []byte) error
 		return err
 	}
 	for _, c := range commands {
-		c, ok := c.(queue.Configure)
-		if !ok {
-			return fmt.Errorf("unexpected command %T in a request to configure queues: %w", c, leader.ErrUnavailable)
+		switch c := c.(type) {
+		case queue.Configure:
+			err = engine.Configure(ctx, c.Queue, c.Settings)
+		case queue.Revise:
+			err = engine.Revise(ctx, c)
+		default:
+			err = fmt.Errorf("unexpected command %T in a request to configure queues: %w", c, leader.ErrUnavailable)
 		}
-		if err := engine.Configure(ctx, c.Queue, c.Settings); err != nil {
+		if err != nil {
 			return err
 		}
 	}

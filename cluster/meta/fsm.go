@@ -65,6 +65,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	f.mu.Lock()
 	forgotten := lastForgotten(f.state)
 	eff := f.state.applyWithEvents(l.Index, &e, f.events)
+	f.state.topology.SetAppliedIndex(l.Index)
 	if lastForgotten(f.state) != forgotten {
 		f.shrunk = time.Now()
 	}
@@ -197,6 +198,7 @@ func (f *fsm) Restore(from io.ReadCloser) error {
 	}
 	evictions := s.mqtt.EvictedSince(f.state.mqtt, f.self)
 	limited := usersWithLimits(f.state, s)
+	s.topology.SetAppliedIndex(s.applied)
 	f.state = s
 	f.defined.Store(s.applied)
 	f.mu.Unlock()

@@ -1,0 +1,141 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// A queue's settings reach its group in two ways. The node that changes a definition sends them before it responds,
+// so they are in effect even if the group's leader lags behind the meta group. The leader's reconciler repairs
+// whatever that misses. Both attach a revision, and the group keeps the settings with the highest one.
+
+// configure sends a queue's current settings to its group. A queue that has been deleted meanwhile
+// is no error: the change that is being completed came before the deletion.
+func (d *Definitions) configure(ctx context.Context, q *topology.Queue) error {
+	c, defined := currentSettings(d.cfg.Meta, q.ID)
+	if !defined {
+		return nil
+	}
+	err := d.cfg.Edge.Revise(ctx, c)
+	if errors.Is(err, leader.ErrNoQueue) {
+		if _, defined := Locate(d.cfg.Meta, q.ID); !defined {
+			return nil
+		}
+	}
+	return err
+}
+
+// currentSettings reads a queue's settings together with their revision.
+func currentSettings(m Meta, id queue.ID) (c queue.Revise, defined bool) {
+	m.View(func(t *topology.Topology) {
+		if q := t.QueueByID(id); q != nil {
+			c, defined = queue.Revise{Queue: id, Revision: t.SettingsRevision(), Settings: t.Settings(q)}, true
+		}
+	})
+	return c, defined
+}
+
+// policyTimeout bounds how long a change of policies waits for queue groups. It is longer than an election.
+const policyTimeout = 3 * time.Second
+
+// configureChanged sends the settings that a change of policies has altered. A group that is down does not fail the
+// change, because its next leader verifies its settings before it discards anything.
+func (d *Definitions) configureChanged(ctx context.Context, changes []topology.Change) {
+	var changed []queue.ID
+	for _, c := range changes {
+		if c.Kind == topology.QueueChanged {
+			changed = append(changed, c.Queue.ID)
+		}
+	}
+	if len(changed) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, policyTimeout)
+	defer cancel()
+	err := forEach(slices.Values(changed), func(id queue.ID) error {
+		c, defined := currentSettings(d.cfg.Meta, id)
+		if !defined || c.Revision == 0 { // without a revision, a late request could overwrite newer settings
+			return nil
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if err := d.cfg.Edge.Revise(ctx, c); !errors.Is(err, leader.ErrNoQueue) {
+			return err
+		}
+		return nil
+	})
+	if err != nil {
+		d.logger.Warn("policy change is stored but not yet in effect for all of its queues; their leaders will apply it", "queues", len(changed), "error", err)
+	}
+}
+
+// configureCurrent configures queues after a read barrier. Revisions alone are not enough: a group may never have
+// seen a policy that was set and removed, and this node's definitions may be from between the two.
+func (r *reconciler) configureCurrent(ctx context.Context, queues map[queue.ID]queue.Settings) error {
+	if len(queues) == 0 {
+		return nil
+	}
+	// The definitions after the barrier are at least as new as any settings from before it. Their revision is lower
+	// all the same if a forced recovery has shortened the meta group's log.
+	floors := make(map[queue.ID]uint64, len(queues))
+	r.log.Locked(func(s *queue.State) {
+		for id := range queues {
+			if q := s.Queue(id); q != nil {
+				floors[id] = q.Revision()
+			}
+		}
+	})
+	if err := r.meta.Current(ctx); err != nil {
+		return err
+	}
+	return forEach(maps.Keys(queues), func(id queue.ID) error {
+		c, defined := currentSettings(r.meta, id)
+		if !defined || r.hasSettings(c) {
+			return nil
+		}
+		c.Revision = max(c.Revision, floors[id])
+		return r.engine.Revise(ctx, c)
+	})
+}
+
+func (r *reconciler) hasSettings(c queue.Revise) (yes bool) {
+	r.log.Locked(func(s *queue.State) {
+		q := s.Queue(c.Queue)
+		yes = q != nil && q.Settings() == c.Settings
+	})
+	return yes
+}
+
+// verifySettings brings the settings that an earlier leader has left up to date, and reports whether it did before
+// ctx ended.
+func (r *reconciler) verifySettings(ctx context.Context) bool {
+	for {
+		err := r.configureDiffering(ctx)
+		if err == nil {
+			return true
+		}
+		r.logger.Debug("cannot verify the settings of a queue group; will retry", "group", r.group, "error", err)
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
+
+func (r *reconciler) configureDiffering(ctx context.Context) error {
+	if err := r.meta.Current(ctx); err != nil {
+		return err
+	}
+	queues, _ := r.defined()
+	maps.DeleteFunc(queues, func(id queue.ID, s queue.Settings) bool { return r.hasSettings(queue.Revise{Queue: id, Settings: s}) })
+	return r.configureCurrent(ctx, queues)
+}
