@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -306,7 +307,7 @@ func (c *simCluster) list() (nodes []*simNode) {
 	for _, n := range c.nodes {
 		nodes = append(nodes, n)
 	}
-	slices.SortFunc(nodes, func(a, b *simNode) int { return byID(a.cfg.Self, b.cfg.Self) })
+	slices.SortFunc(nodes, func(a, b *simNode) int { return strings.Compare(a.id(), b.id()) }) // tests change the rest of cfg.Self
 	return nodes
 }
 
