@@ -55,7 +55,7 @@ func OpenStores(dir string) (Stores, io.Closer, error) {
 	if err := check(dir, db); err != nil {
 		return Stores{}, nil, errors.Join(fmt.Errorf("open the meta group's store in %s: %w", dir, err), db.Close())
 	}
-	return Stores{Log: checkedLog{db}, Stable: checkedStable{db}, Snapshots: taken}, db, nil
+	return Stores{Log: checkedLog{db}, Stable: atomicVotes{checkedStable{db}}, Snapshots: taken}, db, nil
 }
 
 // check detects corruption in the data that the group needs to start: the hard state, and the log after the
@@ -78,7 +78,7 @@ func check(dir string, db *database) error {
 // verifyVotes reads the hard state and the bootstrap state, and returns the last index of the log.
 func verifyVotes(db *database) (last uint64, err error) {
 	err = readable(func() (err error) {
-		for _, key := range []string{bootstrapStateKey, "CurrentTerm", "LastVoteTerm", "LastVoteCand"} {
+		for _, key := range []string{bootstrapStateKey, "CurrentTerm", keyVoteTerm, keyVoteCandidate} {
 			if _, err := (checkedStable{db}).Get([]byte(key)); err != nil && !errors.Is(err, stable.ErrNotFound) {
 				return err
 			}

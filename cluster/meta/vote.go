@@ -1,0 +1,91 @@
+package meta
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/log/stable"
+)
+
+// The keys under which hashicorp/raft stores a vote, in the order in which it sets them.
+const (
+	keyVoteTerm      = "LastVoteTerm"
+	keyVoteCandidate = "LastVoteCand"
+)
+
+// A vote record is voteMarker, the term (8 bytes, big-endian) and the candidate.
+const (
+	voteMarker      = 0 // no node name starts with this byte
+	voteHeaderBytes = 1 + 8
+)
+
+// atomicVotes makes a vote atomic on a store that writes one key per transaction.
+//
+// Raft sets the vote's term and then its candidate. A crash in between would leave a vote for the previous
+// candidate in the new term, which Raft grants again without comparing logs. So the value of keyVoteCandidate is
+// a record of the whole vote, and both keys are read from that record.
+//
+// Releases up to level 3 read the two keys directly, so keyVoteTerm is still written. After a downgrade they take
+// the record for an unknown candidate, and grant no vote in that term. Their next vote overwrites the record with
+// a bare candidate, which belongs to the term in keyVoteTerm. A record under a new key would go stale instead.
+//
+// Raft reads and writes votes on one goroutine.
+type atomicVotes struct{ raft.StableStore }
+
+func (s atomicVotes) SetUint64(key []byte, value uint64) error {
+	if string(key) == keyVoteTerm {
+		err := s.convertBareCandidate()
+		if err != nil {
+			return err
+		}
+	}
+	return s.StableStore.SetUint64(key, value)
+}
+
+// convertBareCandidate rewrites an earlier release's vote as a record, before its term is overwritten.
+func (s atomicVotes) convertBareCandidate() error {
+	value, err := s.StableStore.Get([]byte(keyVoteCandidate))
+	switch {
+	case errors.Is(err, stable.ErrNotFound), isVoteRecord(value):
+		return nil
+	case err != nil:
+		return err
+	}
+	return s.Set([]byte(keyVoteCandidate), value)
+}
+
+func (s atomicVotes) Set(key, value []byte) error {
+	if string(key) == keyVoteCandidate {
+		term, err := s.StableStore.GetUint64([]byte(keyVoteTerm))
+		if err != nil && !errors.Is(err, stable.ErrNotFound) {
+			return err
+		}
+		value = append(binary.BigEndian.AppendUint64([]byte{voteMarker}, term), value...)
+	}
+	return s.StableStore.Set(key, value)
+}
+
+func (s atomicVotes) GetUint64(key []byte) (uint64, error) {
+	if string(key) == keyVoteTerm {
+		value, err := s.StableStore.Get([]byte(keyVoteCandidate))
+		if err != nil {
+			return 0, err // a term without a candidate is no vote
+		}
+		if isVoteRecord(value) {
+			return binary.BigEndian.Uint64(value[1:]), nil
+		}
+	}
+	return s.StableStore.GetUint64(key)
+}
+
+func (s atomicVotes) Get(key []byte) ([]byte, error) {
+	value, err := s.StableStore.Get(key)
+	if string(key) == keyVoteCandidate && isVoteRecord(value) {
+		return value[voteHeaderBytes:], err
+	}
+	return value, err
+}
+
+func isVoteRecord(value []byte) bool { return len(value) >= voteHeaderBytes && value[0] == voteMarker }
