@@ -2,14 +2,17 @@ package peer
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 const (
@@ -74,8 +77,14 @@ func aboutPeer(text string) bool {
 	return false
 }
 
+// nothingToSnapshot recognizes a harmless result that Raft logs as a failed snapshot.
+func nothingToSnapshot(arg any) bool {
+	err, ok := arg.(error)
+	return ok && errors.Is(err, raft.ErrNothingNewToSnapshot)
+}
+
 func (l *raftLogger) Log(at hclog.Level, text string, args ...any) {
-	if at == hclog.Error && aboutPeer(text) {
+	if at == hclog.Error && (aboutPeer(text) || slices.ContainsFunc(args, nothingToSnapshot)) {
 		at = hclog.Info
 	}
 	slogLevel := level(at)
