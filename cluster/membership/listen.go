@@ -18,7 +18,7 @@ import (
 // that a stop does not wait for a peer that is silent.
 type socketTransport struct {
 	*memberlist.NetTransport
-	dial    func(addr string, timeout time.Duration) (net.Conn, error)
+	dial    dialFunc
 	streams chan net.Conn // of those that called here
 	end     func()        // of their admission
 }
@@ -69,9 +69,14 @@ func (m *Membership) listen(ctx context.Context, g *memberlist.Config, logger *l
 		return fmt.Errorf("listen for gossip on %s: %w", m.cfg.BindAddr, err)
 	}
 	ended := make(chan struct{})
-	t := &socketTransport{NetTransport: sockets, dial: dialer(ctx), streams: make(chan net.Conn), end: sync.OnceFunc(func() { close(ended) })}
+	t := &socketTransport{NetTransport: sockets, dial: m.dialer(ctx), streams: make(chan net.Conn), end: sync.OnceFunc(func() { close(ended) })}
 	go admit(sockets.StreamCh(), t.streams, ended)
 	g.Transport = t
+	if len(m.cfg.Key) == 0 {
+		checked := newPlaintextTransport(t, m.log)
+		go checked.forward(ended)
+		g.Transport = checked
+	}
 	g.BindAddr, g.BindPort = host.String(), sockets.GetAutoBindPort()
 	if g.AdvertiseAddr, g.AdvertisePort, err = m.advertise(ctx, host, g.BindPort); err != nil {
 		t.Shutdown()
@@ -80,9 +85,11 @@ func (m *Membership) listen(ctx context.Context, g *memberlist.Config, logger *l
 	return nil
 }
 
+type dialFunc func(addr string, timeout time.Duration) (net.Conn, error)
+
 // dialer returns a dial whose connections end with ctx.
-func dialer(ctx context.Context) func(string, time.Duration) (net.Conn, error) {
-	return func(addr string, timeout time.Duration) (net.Conn, error) {
+func (m *Membership) dialer(ctx context.Context) dialFunc {
+	dial := func(addr string, timeout time.Duration) (net.Conn, error) {
 		d := net.Dialer{Timeout: timeout}
 		conn, err := d.DialContext(ctx, "tcp", addr)
 		if err != nil {
@@ -90,6 +97,10 @@ func dialer(ctx context.Context) func(string, time.Duration) (net.Conn, error) {
 		}
 		return &boundConn{Conn: conn, release: context.AfterFunc(ctx, func() { conn.Close() })}, nil
 	}
+	if len(m.cfg.Key) == 0 {
+		return checkResponses(dial)
+	}
+	return dial
 }
 
 // boundConn lets go of the context when it is closed.

@@ -75,7 +75,7 @@ func (m *Membership) probe(ctx context.Context, addr string) ([]Member, error) {
 	}
 	var seen memberCollector
 	g := m.cfg.gossip()
-	g.Name, g.Merge, g.Transport, g.Logger = "probe", &seen, dialOnly(dialer(ctx)), log.New(io.Discard, "", 0)
+	g.Name, g.Merge, g.Transport, g.Logger = "probe", &seen, dialOnly(m.dialer(ctx)), log.New(io.Discard, "", 0)
 	g.ProbeInterval, g.GossipInterval, g.PushPullInterval = 0, 0, 0
 	list, err := memberlist.Create(g)
 	if err != nil {
