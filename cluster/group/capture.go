@@ -175,6 +175,9 @@ func (c *Capture) stopObserving() {
 // Payload reads a log entry that holds captured messages. The result is valid until the next call.
 func (c *Capture) Payload(index uint64) ([]byte, error) {
 	payload, err := c.hold.Payload(index)
+	if c.group.repairer.await(index, err) {
+		payload, err = c.hold.Payload(index)
+	}
 	select {
 	case <-c.group.closed: // its log may have been replaced since, and the index may name another entry
 		return nil, errReplicaStopped

@@ -10,8 +10,9 @@
 //   - Propose calls each callback once, in the order of the proposals, after the batch was applied on this node.
 //   - Equal logs produce equal states on every replica.
 //   - The body of an unsettled message stays readable, no matter how far the Raft log was truncated.
-//   - A corrupt replica does not vote and serves nothing. The group's leader removes it, its data is deleted, and
-//     it resynchronizes like a new replica (resync.go).
+//   - A corrupt record is never served, and is repaired from another replica (repair.go).
+//   - A replica with wider corruption does not vote and serves nothing. The group's leader removes it, its data is
+//     deleted, and it resynchronizes like a new replica (resync.go).
 //
 // # Snapshots
 //

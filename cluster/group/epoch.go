@@ -153,8 +153,9 @@ func (h *Host) authorizeWipe(ctx context.Context, id uint64, stable raft.StableS
 		return false, h.requestRemoval(ctx, id)
 	case epoch.Empty:
 		return false, nil
-	case corrupt:
-		return false, errSourceCorrupt
+	case corrupt || h.Damaged()[id] != nil:
+		err := h.salvage(id, stable)
+		return err == nil, err
 	}
 	return true, nil
 }

@@ -178,7 +178,7 @@ func (f *fsm) settleBodiless(ctx context.Context) ([]queue.Command, error) {
 		switch _, _, err := f.entries.Payload(index); {
 		case errors.Is(err, raft.ErrLogNotFound):
 			lost[index] = nil
-		case err != nil:
+		case err != nil && !errors.Is(err, log.ErrCorruptRecord):
 			return nil, err
 		}
 	}
@@ -200,6 +200,9 @@ func (f *fsm) settleBodiless(ctx context.Context) ([]queue.Command, error) {
 				return nil, ctx.Err()
 			}
 			batch, _, err := f.entries.Payload(e.index)
+			if errors.Is(err, log.ErrCorruptRecord) {
+				continue // the repairer handles it
+			}
 			if err != nil {
 				return nil, err
 			}

@@ -39,6 +39,7 @@ type Group struct {
 	fsm              *fsm
 	growth           *growth
 	holds            holds
+	repairer         *repairer // nil if corrupt records are not repaired
 	entries          Entries
 	stable           raft.StableStore
 	transport        Transport
@@ -195,7 +196,7 @@ func (p *proposal) settle() {
 
 // Message reads a message from its log entry.
 func (g *Group) Message(ref queue.Ref) (m queue.Message, fromDisk bool, err error) {
-	batch, fromDisk, err := g.entries.Payload(ref.Index)
+	batch, fromDisk, err := g.payload(ref.Index)
 	if err != nil {
 		return m, false, fmt.Errorf("group %d: %w", g.id, err)
 	}
@@ -205,7 +206,7 @@ func (g *Group) Message(ref queue.Ref) (m queue.Message, fromDisk bool, err erro
 
 // Encoded reads the encoding of a message from its log entry.
 func (g *Group) Encoded(ref queue.Ref) ([]byte, error) {
-	batch, _, err := g.entries.Payload(ref.Index)
+	batch, _, err := g.payload(ref.Index)
 	if err != nil {
 		return nil, fmt.Errorf("group %d: %w", g.id, err)
 	}
@@ -259,6 +260,9 @@ func (g *Group) run(ctx context.Context) {
 	defer parts.Wait()
 	parts.Go(g.deliverResults)
 	parts.Go(func() { g.takeSnapshots(ctx) })
+	if g.repairer != nil {
+		parts.Go(func() { g.repairer.run(ctx) })
+	}
 	for leads := false; ; {
 		if !leads {
 			select {
@@ -315,13 +319,14 @@ func (g *Group) lead(ctx context.Context) {
 	switch err := g.fsm.caughtUp(); {
 	case g.steppedDown():
 		return
-	case errors.Is(err, level.ErrUnknown), log.NoDescriptor(err):
+	case errors.Is(err, level.ErrUnknown), log.NoDescriptor(err), errors.Is(err, errAwaitsCopy):
 		return // it is being closed
 	case err != nil:
 		g.fsm.onCorrupt(err)
 		return
 	}
 	term := g.raft.CurrentTerm()
+	g.host.setSalvaged(g.id, false)
 	g.logger.Info("became queue group leader", "term", term)
 	g.ledSince.Store(time.Now().UnixNano())
 	defer g.ledSince.Store(0)
@@ -329,7 +334,7 @@ func (g *Group) lead(ctx context.Context) {
 	var rebalancing sync.WaitGroup
 	defer rebalancing.Wait()
 	rebalancing.Go(func() { g.rebalance(ctx) })
-	g.host.cfg.Lead(ctx, g, term)
+	g.serve(ctx, term)
 }
 
 // stop transfers leadership if this node has it, takes a final snapshot, and shuts Raft down.
@@ -353,7 +358,7 @@ func (g *Group) stop() error {
 	}
 	// A leader that cannot read its log, and is heard by followers that lack some of it, would lead on, and
 	// never answer for what they lack.
-	if _, err := g.entries.LastIndex(); errors.Is(err, log.ErrCorrupt) {
+	if _, err := g.entries.LastIndex(); errors.Is(err, log.ErrCorrupt) || g.repairer != nil && len(g.repairer.records.CorruptRecords()) > 0 {
 		g.closeTransport()
 	}
 	g.lastSnapshot()

@@ -2,6 +2,7 @@ package group
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -65,6 +66,10 @@ type world struct {
 	replicas []string                           // whom a damaged replica asks
 	forgets  string                             // who has lost its votes with a part of the log
 	wrap     func(id string, e Entries) Entries // nil: a group's log is as it is
+
+	logger  *slog.Logger // nil: nothing is logged
+	repairs bool         // corrupt records are repaired
+	older   []string     // nodes that do not serve copies of entries
 
 	sockets   bool // real ones, and the log in memory without a disk below it
 	addresses sync.Map
@@ -282,7 +287,7 @@ func (w *world) start(id string, initial ...string) *process {
 		w.disks[id] = newDisk(uint64(len(w.disks)))
 	}
 	d := w.disks[id]
-	quiet := slog.New(slog.NewTextHandler(io.Discard, nil))
+	quiet := cmp.Or(w.logger, slog.New(slog.NewTextHandler(io.Discard, nil)))
 	w.epochs++
 	identity := peer.Identity{ServerID: id, Epoch: w.epochs, ClusterID: func() string { return "c" }}
 	server, err := peer.NewServer(peer.ServerConfig{Identity: identity, Logger: quiet})
@@ -292,7 +297,7 @@ func (w *world) start(id string, initial ...string) *process {
 	transports, err := peer.NewTransports(peer.TransportsConfig{Identity: identity, Conns: conns, SnapshotRate: w.rate, Logger: quiet}, server)
 	w.check(err)
 	shared, err := log.Open(d.fs, "log", log.Config{
-		SegmentBytes: w.segments, CacheBytes: w.cache, OpenFiles: w.files, Thin: queue.Thin, Logger: quiet,
+		SegmentBytes: w.segments, CacheBytes: w.cache, OpenFiles: w.files, Thin: queue.Thin, RepairRecords: w.repairs, Logger: quiet,
 		OnCorrupt: func(id uint64, cause error) { p.host.Corrupt(id, cause) },
 	})
 	w.check(err)
@@ -361,6 +366,10 @@ func (w *world) start(id string, initial ...string) *process {
 		Logger: quiet,
 	})
 	w.check(err)
+	if w.repairs && !slices.Contains(w.older, id) {
+		p.host.cfg.Conn = conns.Conn
+		p.host.Register(server)
+	}
 	l, err := w.listen(id)
 	w.check(err)
 
@@ -372,7 +381,9 @@ func (w *world) start(id string, initial ...string) *process {
 			}
 			return nil
 		}, conns.Run, transports.Run)
-	w.check(p.host.Ensure(theGroup, initial))
+	if err := p.host.Ensure(theGroup, initial); !errors.Is(err, errAwaitsCopy) {
+		w.check(err)
+	}
 	hosts, hostsDone := background(func(ctx context.Context) error {
 		err := p.host.Run(ctx)
 		p.ended.Store(&err)

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/grpc"
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/log"
@@ -87,6 +89,9 @@ type Config struct {
 	// Without them, a corrupt replica stays closed.
 	Replicas func(group uint64) []string
 	Expel    func(ctx context.Context, serverID string, group uint64) error
+	// Conn connects to another node, whose Host is registered there. Without it, corrupt records are not repaired,
+	// and a corrupt replica cannot be a recovery source.
+	Conn func(serverID string) (*grpc.ClientConn, error)
 	// Wipe makes all void that is kept of a group: its log and its snapshots, but not
 	// its votes and terms.
 	Wipe func(group uint64) error
@@ -135,6 +140,8 @@ type Host struct {
 	discarding map[uint64]*discardState // replicas that are being discarded
 	gone       map[uint64]bool          // there is nothing of these groups here
 	tooNew     map[uint64]error         // replicas whose data requires a newer version
+	awaitsCopy map[uint64]error         // replicas that could not be opened because of errAwaitsCopy
+	salvaged   map[uint64]bool          // corrupt replicas that were reopened as a recovery source, and have not led since
 	ctx        context.Context          // of Run; nil before
 	running    sync.WaitGroup
 	moving     sync.Mutex // one transfer of leadership at a time
@@ -183,6 +190,7 @@ func NewHost(cfg Config) (*Host, error) {
 		cfg: cfg, logger: cfg.Logger,
 		groups: make(map[uint64]*Group), opening: make(map[uint64]*Group),
 		discarding: make(map[uint64]*discardState), gone: make(map[uint64]bool), tooNew: make(map[uint64]error),
+		awaitsCopy: make(map[uint64]error), salvaged: make(map[uint64]bool),
 		failed: make(chan error, 1),
 	}
 	h.opened.L = &h.mu
@@ -267,7 +275,7 @@ func (h *Host) Group(id uint64) (*Group, bool) {
 func (h *Host) Comes(id uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.groups[id] == nil && h.discarding[id] == nil && h.tooNew[id] == nil
+	return h.groups[id] == nil && h.discarding[id] == nil && h.tooNew[id] == nil && h.awaitsCopy[id] == nil
 }
 
 // Leader returns a group's leader as this node's replica knows it. hosted is false if this node has no replica, or
@@ -307,6 +315,10 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 	h.mu.Unlock()
 	g, err := h.open(id, initial) // reads the disk
 	h.mu.Lock()
+	delete(h.awaitsCopy, id)
+	if errors.Is(err, errAwaitsCopy) {
+		h.awaitsCopy[id] = err
+	}
 	if err == nil && h.discarding[id] != nil { // found corrupt meanwhile; it is opened again when it has left
 		h.mu.Unlock()
 		err := g.stop()
@@ -436,9 +448,16 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	}
 	h.mu.Lock()
 	h.opening[id] = g // who finds it corrupt from now on reports it
+	ctx := cmp.Or(h.ctx, context.Background())
 	h.mu.Unlock()
 	g.growth = newGrowth(h.cfg.SnapshotLimits, g.trail)
 	g.fsm = newFSM(id, entries, g.growth, &h.applied, h.cfg.Applied, func(err error) { go h.reportCorrupt(g, err) }, func(err error) { go h.close(id, err) })
+	g.repairer = newRepairer(g)
+	if g.repairer != nil {
+		if err := g.repairer.prepareReplay(ctx, snapshots, begins); err != nil {
+			return nil, err
+		}
+	}
 	if err := g.prepare(snapshots, initial); err != nil {
 		return nil, err
 	}

@@ -32,6 +32,9 @@ const readPause = 10 * time.Millisecond
 // GetLog reads an entry that Raft has not released.
 func (l *raftLog) GetLog(index uint64, entry *raft.Log) error {
 	err := l.Entries.GetLog(index, entry)
+	if errors.Is(err, log.ErrCorruptRecord) && l.group.repairer != nil {
+		err = l.readRepaired(index, entry, err)
+	}
 	if log.NoDescriptor(err) {
 		return l.retryRead(index, entry, err)
 	}
@@ -46,6 +49,34 @@ func (l *raftLog) GetLog(index uint64, entry *raft.Log) error {
 	l.cut.Do(func() {
 		l.lost.Store(&err)
 		l.group.cutOff(err)
+	})
+	*entry = raft.Log{Index: index, Type: raft.LogNoop}
+	return nil
+}
+
+// readRepaired reads an entry whose record was found corrupt. If Raft cannot do without the entry and the repair
+// takes too long, the replica is reopened, which waits for the repair and keeps the replica's data.
+func (l *raftLog) readRepaired(index uint64, entry *raft.Log, err error) error {
+	g, r := l.group, l.raft.Load()
+	applied := func() bool { return r != nil && index <= r.AppliedIndex() }
+	if e, ok := g.repairer.reconstruction(index); ok && !applied() {
+		*entry = e
+		return nil
+	}
+	if r == nil {
+		return err
+	}
+	if !g.isCutOff.Load() && g.repairer.await(index, err) {
+		err = l.Entries.GetLog(index, entry)
+	}
+	if !errors.Is(err, log.ErrCorruptRecord) || applied() {
+		return err
+	}
+	l.cut.Do(func() {
+		g.isCutOff.Store(true)
+		g.closeTransport()
+		g.fsm.stop(errAwaitsCopy)
+		go g.host.reopen(g, errAwaitsCopy.Error())
 	})
 	*entry = raft.Log{Index: index, Type: raft.LogNoop}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -174,6 +175,7 @@ func (h *Host) beginDiscard(id uint64, only *Group, l *discardState) error {
 		return nil
 	}
 	h.discarding[id] = l
+	delete(h.awaitsCopy, id)
 	h.mu.Unlock()
 	switch {
 	case errors.Is(l.cause, errStaleEpoch):
@@ -330,7 +332,7 @@ func (h *Host) requestRemoval(ctx context.Context, id uint64) error {
 func (h *Host) Damaged() map[uint64]error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	list := make(map[uint64]error)
+	list := maps.Clone(h.awaitsCopy)
 	for id, l := range h.discarding {
 		if l.cause != nil && !errors.Is(l.cause, errStaleEpoch) {
 			list[id] = l.cause

@@ -56,6 +56,9 @@ func (b *snapshotPayload) Send(serverID string, have, through uint64, to func(in
 
 func (b *snapshotPayload) send(e liveEntry, to func(index, term uint64, payload []byte) error) error {
 	term, payload, err := b.group.entries.Body(e.index)
+	if b.group.repairer.await(e.index, err) {
+		term, payload, err = b.group.entries.Body(e.index)
+	}
 	if errors.Is(err, raft.ErrLogNotFound) {
 		if b.group.fsm.needs(e.index) {
 			return err

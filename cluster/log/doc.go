@@ -185,6 +185,17 @@
 // intact. Corruption in live data marks its group corrupt, as any other read would, provided that the group can
 // do without this replica (Config.Spare). Otherwise, and for dead data, the corruption is only logged.
 //
+// # Repair
+//
+// With Config.RepairRecords, the rules above mark a group corrupt only if none of these applies:
+//
+//   - A head with one wrong byte is corrected from its checksum.
+//   - A footer is computed again from the records.
+//   - Any other entry that fails verification becomes a CorruptRecord. Only reads of that entry fail, until the
+//     caller overwrites it with a copy from another replica. Open does this for bodies with a wrong checksum.
+//
+// The list of corrupt records is not stored, because every read verifies its record.
+//
 // # Snapshot payloads
 //
 // A group's snapshot comes with a payload: the bodies of its live messages. The log ingests them, which means

@@ -40,7 +40,7 @@ func (l *Log) find() ([]found, error) {
 	}
 	var all []found
 	for i, c := range current {
-		f, err := load(l.fs, l.dir, c.number, c.generation)
+		f, err := l.loadRepaired(c)
 		if errors.Is(err, ErrCorrupt) && i == len(current)-1 && l.blank(f.seg) {
 			l.files.retire(f.seg)
 			if err := l.fs.Remove(f.seg.name); err != nil {
@@ -56,6 +56,20 @@ func (l *Log) find() ([]found, error) {
 		all = append(all, f)
 	}
 	return all, nil
+}
+
+// loadRepaired is load, after a repair of the structure of a segment that has no usable footer.
+func (l *Log) loadRepaired(s *segment) (found, error) {
+	f, err := load(l.fs, l.dir, s.number, s.generation)
+	if err != nil || f.scan == nil || !l.cfg.RepairRecords {
+		return f, err
+	}
+	changed := l.repairStructure(f.seg, true)
+	l.files.closeIdle()
+	if !changed {
+		return f, nil
+	}
+	return load(l.fs, l.dir, s.number, s.generation)
 }
 
 // blank tells whether nothing was ever written behind a segment's header: it was made for what would come next.

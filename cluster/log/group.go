@@ -36,6 +36,9 @@ type Group struct {
 	live     Live   // nil until SetLive
 	holds    []*Hold
 
+	corruptRecords  []*CorruptRecord // guarded by mu
+	corruptionFound chan struct{}    // one token: corruptRecords has grown
+
 	appended atomic.Uint64 // bytes of entries since Open
 
 	ingesting ingestBuffer

@@ -94,6 +94,9 @@ func (h *Hold) fetch(p location) (e raft.Log, fromDisk bool, err error) {
 	l.activity.reads.Begin()
 	e, err = h.read(p)
 	l.activity.reads.End()
+	if err != nil {
+		h.at = location{} // the offsets may come from a footer that has been repaired since
+	}
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) && !errors.Is(err, errGone) {
 		err = fmt.Errorf("group %d entry %d: %w", p.group.id, p.index, err)
 	}

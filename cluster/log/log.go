@@ -38,6 +38,10 @@ type Config struct {
 	// corruption found by the scrubber or the compactor does not mark the group corrupt. Nil means that every group
 	// can.
 	Spare func(group uint64) bool
+
+	// RepairRecords confines corruption to single records where possible. Reading such a record fails with
+	// ErrCorruptRecord, and the caller must handle Group.CorruptRecords. Without it, the whole group is corrupt.
+	RepairRecords bool
 }
 
 func (c Config) withDefaults() Config {
@@ -116,6 +120,8 @@ type Log struct {
 
 	activity activity
 
+	repairing sync.Mutex // held while corruption is examined or overwritten; taken before all other locks
+
 	recent *cache // what was stored
 	ahead  *cache // what was read from disk
 
@@ -173,7 +179,7 @@ func Open(fs FS, dir string, cfg Config) (*Log, error) {
 		return nil, errors.Join(fmt.Errorf("recover log: %w", err), l.Close())
 	}
 	corrupt := len(l.Corrupt())
-	l.stats.corruptions.Store(uint64(corrupt))
+	l.stats.corruptions.Add(uint64(corrupt))
 	attrs := []any{"directory", dir, "segments", len(l.segments), "groups", len(l.Groups()), "duration", time.Since(began)}
 	if corrupt > 0 { // a search of the log for "corrupt" must not match a clean start
 		attrs = append(attrs, "corrupt_groups", corrupt)
@@ -211,7 +217,7 @@ func (l *Log) Group(id uint64) *Group {
 func (l *Log) groupLocked(id uint64) *Group {
 	g := l.groups[id]
 	if g == nil {
-		g = &Group{log: l, id: id, possibleLoss: l.unattributed}
+		g = &Group{log: l, id: id, possibleLoss: l.unattributed, corruptionFound: make(chan struct{}, 1)}
 		l.groups[id] = g
 	}
 	return g

@@ -21,7 +21,8 @@ const (
 )
 
 var (
-	errShort = errors.New("record extends past the read buffer")
+	errShort        = errors.New("record extends past the read buffer")
+	errBodyChecksum = errors.New("checksum mismatch")
 	// errCompacted means that compaction has removed an entry.
 	errCompacted = fmt.Errorf("entry was removed by compaction: %w", raft.ErrLogNotFound)
 	errPair      = fmt.Errorf("checksum mismatch in segment footer: %w", ErrCorrupt)
@@ -205,16 +206,19 @@ func (s *segment) entryInto(buf []byte, f File, b []byte, offset int64, p locati
 		p.group.log.activity.reads.End()
 	}
 	if checksum(body) != h.bodyCRC {
-		return raft.Log{}, fmt.Errorf("checksum mismatch in segment %d at offset %d: %w", s.number, offset, ErrCorrupt)
+		return raft.Log{}, fmt.Errorf("%w in segment %d at offset %d: %w", errBodyChecksum, s.number, offset, ErrCorrupt)
 	}
 	return h.entry(body), nil
 }
 
-// reportCorruption marks the group of p corrupt if err is corruption, and returns err. If the entry at p was
+// reportCorruption marks the group of p corrupt if err is corruption that cannot be isolated. If the entry at p was
 // voided or moved since the lookup, the group is intact, and errGone tells the caller to look it up again.
 func (l *Log) reportCorruption(p location, err error) error {
 	if !errors.Is(err, ErrCorrupt) {
 		return err
+	}
+	if isolated := l.isolate(p, err); isolated != nil {
+		return isolated
 	}
 	if p.seg != nil {
 		p.seg.faulty.Store(true)
@@ -238,6 +242,9 @@ func (l *Log) reportCorruption(p location, err error) error {
 func (l *Log) reportBackgroundCorruption(p location, err error) error {
 	if !errors.Is(err, ErrCorrupt) || p.group.check() != nil || l.cfg.Spare(p.group.id) {
 		return l.reportCorruption(p, err)
+	}
+	if isolated := l.isolate(p, err); isolated != nil {
+		return isolated
 	}
 	l.cfg.Logger.Error("corrupt log entry detected; keeping the replica in service because its group currently needs it for a majority",
 		"group", p.group.id, "index", p.index, "error", err)

@@ -52,12 +52,14 @@ func (l *Log) recover() error {
 		g.checkComplete()
 		g.tail = g.bounds
 	}
+	l.isolateScanned(all)
 	l.sealRepaired(all)
 	return nil
 }
 
 // sealRepaired queues a corrupt segment for sealing if all groups with corrupt entries in it were dropped since.
-// The corrupt entries are then void, and the rest of the segment can be trusted.
+// The corrupt entries are then void, and the rest of the segment can be trusted. Isolated corrupt records do not
+// prevent sealing, because every read finds them again.
 func (l *Log) sealRepaired(all []found) {
 	for _, f := range all {
 		if f.scan == nil || f.seg == l.start.tail || f.seg.lost || !f.scan.corrupt() || len(f.scan.unread) > 0 {
@@ -255,7 +257,7 @@ func (l *Log) replay(f found) {
 			l.markAllCorrupt(fmt.Errorf("invalid data in segment %d at offset %d (%d bytes): %w", f.seg.number, it.at, it.size, ErrCorrupt))
 		case it.kind == kindEntry, it.kind == kindIngested:
 			g := l.groupLocked(it.group)
-			if it.state == badBody {
+			if it.state == badBody && !l.isolates(it) {
 				g.markCorrupt(fmt.Errorf("checksum mismatch for entry %d in segment %d at offset %d: %w", it.index, f.seg.number, it.at, ErrCorrupt))
 			}
 			if it.kind == kindIngested {

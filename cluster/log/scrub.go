@@ -86,6 +86,11 @@ func (s *scrubber) check(ctx context.Context, seg *segment) {
 	}
 	seg.faulty.Store(true)
 	s.l.cfg.Logger.Warn("scrub found a corrupt log segment", "segment", seg.number, "file", seg.name)
+	if s.l.cfg.RepairRecords {
+		s.l.repairing.Lock()
+		s.l.repairStructure(seg, true)
+		s.l.repairing.Unlock()
+	}
 	seg.mu.RLock()
 	groups := slices.Sorted(maps.Keys(seg.index))
 	seg.mu.RUnlock()
@@ -117,7 +122,7 @@ func (s *scrubber) isIntact(ctx context.Context, f File, seg *segment) bool {
 	return true
 }
 
-// examine reads the entries that a group needs from a corrupt segment, and passes the first failure to
+// examine reads the entries that a group needs from a corrupt segment, and passes the failures to
 // reportBackgroundCorruption.
 func (s *scrubber) examine(f File, seg *segment, g *Group) {
 	if g.check() != nil {
@@ -132,8 +137,10 @@ func (s *scrubber) examine(f File, seg *segment, g *Group) {
 	for i := range needed {
 		p := location{group: g, index: needed[i].index, seg: seg, ingested: needed[i].ingested}
 		if _, err := read.try(f, p, needed[i].offset); err != nil {
-			s.l.reportBackgroundCorruption(p, err)
-			return
+			err = s.l.reportBackgroundCorruption(p, err)
+			if !errors.Is(err, ErrCorruptRecord) && !errors.Is(err, errGone) {
+				return
+			}
 		}
 	}
 }

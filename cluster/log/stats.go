@@ -23,7 +23,7 @@ type Stats struct {
 	Reused      uint64        // files of removed segments that became others
 	Judging     time.Duration // how long the last liveness computation took
 	Scrubbed    uint64        // bytes read by the scrubber
-	Damages     uint64        // groups found corrupt, by Open or since
+	Damages     uint64        // records and groups found corrupt, by Open or since
 	Full        bool          // no space for the next segment; the log takes entries until this one is full
 }
 

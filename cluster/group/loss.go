@@ -1,0 +1,124 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/log"
+)
+
+// loss asks the leader to remove the messages of an entry that is corrupt on every replica.
+type loss struct {
+	index uint64
+	done  chan error
+}
+
+func (r *repairer) requestLoss(ctx context.Context, record *log.CorruptRecord) error {
+	l := loss{record.Index(), make(chan error, 1)}
+	select {
+	case r.losses <- l:
+		return <-l.done // the next attempt finds that the record is no longer needed
+	case <-time.After(repairRetry): // this node does not serve the group now
+		return errNoCopy
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// serve runs Config.Lead until ctx ends. It interrupts Lead to remove lost messages, because an engine expects to be
+// the only source of removals.
+func (g *Group) serve(ctx context.Context, term uint64) {
+	var losses <-chan loss
+	if g.repairer != nil {
+		losses = g.repairer.losses
+	}
+	for ctx.Err() == nil {
+		serving, stop := context.WithCancel(ctx)
+		stopped := make(chan struct{})
+		go func() {
+			defer close(stopped)
+			g.host.cfg.Lead(serving, g, term)
+		}()
+		select {
+		case <-stopped:
+			stop()
+			return
+		case l := <-losses:
+			g.host.cfg.Resign(ctx, g.id) // so that undelivered messages are not flagged as redelivered
+			stop()
+			<-stopped
+			l.done <- g.lose(ctx, l.index)
+		}
+	}
+}
+
+// lose removes the messages of an entry from all queues, and logs which they were.
+func (g *Group) lose(ctx context.Context, index uint64) error {
+	for g.barrier(ctx) != nil { // the stopped engine's proposals must be applied before the next engine starts
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(barrierPause):
+		}
+	}
+	var commands []queue.Command
+	var reports [][]any
+	g.Locked(func(s *queue.State) {
+		commands = s.SettlingCorrupt(map[uint64][]uint32{index: nil})
+		for _, c := range commands {
+			reports = append(reports, describeLoss(s, c)...)
+		}
+	})
+	if len(commands) == 0 {
+		return nil
+	}
+	// This comes first, because the removal may commit even if this node does not learn of it.
+	for _, attrs := range reports {
+		g.logger.Error("messages lost: their log entry is corrupt on every replica", append(attrs, "index", index)...)
+	}
+	return g.callRaft(func() raft.Future {
+		return g.raft.ApplyLog(raft.Log{Data: queue.EncodeCommands(commands...)}, proposeTimeout)
+	})
+}
+
+// describeLoss returns log attributes for each queue that loses messages through a command.
+func describeLoss(s *queue.State, command queue.Command) (reports [][]any) {
+	report := func(id queue.ID, state string, attrs ...any) {
+		if q := s.Queue(id); q != nil {
+			reports = append(reports, append([]any{"vhost", q.Settings().VHost, "queue", q.Settings().Name, "state", state}, attrs...))
+		}
+	}
+	switch c := queue.WithoutReason(command).(type) {
+	case queue.Settle:
+		report(c.Queue, "queued", describeRanges(c.Ranges)...)
+	case queue.CancelScheduled:
+		report(c.Queue, "scheduled", describeRanges(c.Ranges)...)
+	case queue.DeadLettered:
+		report(c.Queue, "pending dead letter", describeRanges(c.Ranges)...)
+	case queue.Tx:
+		for _, section := range s.PreparedPart(c.ID).Sections {
+			for _, id := range section.Queues {
+				report(id, "prepared transaction", "count", section.Count)
+			}
+		}
+	}
+	return reports
+}
+
+func describeRanges(ranges []queue.Range) []any {
+	var count uint64
+	numbers := make([]string, len(ranges))
+	for i, r := range ranges {
+		count += r.Last - r.First + 1
+		numbers[i] = fmt.Sprint(r.First)
+		if r.Last > r.First {
+			numbers[i] += fmt.Sprint("-", r.Last)
+		}
+	}
+	return []any{"count", count, "sequence_numbers", strings.Join(numbers, ",")}
+}

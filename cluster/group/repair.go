@@ -1,0 +1,281 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/log"
+)
+
+const (
+	repairRetry = time.Second     // between attempts to repair a record
+	repairWait  = 3 * time.Second // how long a reader waits for the first attempt
+)
+
+// recordLog is the part of log.Group that lists corrupt records.
+type recordLog interface {
+	CorruptRecords() []*log.CorruptRecord
+	CorruptionFound() <-chan struct{}
+}
+
+// repairer handles the corrupt records of one replica. It takes the first of these steps that is possible:
+//
+//  1. It restores the record from an identical copy on another node.
+//  2. If the entry is applied, it takes a snapshot, so that only the entry's live messages are still needed. If there
+//     are any, it replaces the record with a copy that another node has compacted differently.
+//  3. If a copy may exist but cannot be used, it resynchronizes the replica, provided that the group can spare it.
+//  4. If every other replica has responded that it has no copy, the leader removes the entry's messages (loss.go).
+//
+// Otherwise it tries again later.
+type repairer struct {
+	group   *Group
+	records recordLog
+	losses  chan loss // to the goroutine that leads
+
+	mu            sync.Mutex
+	failed        map[*log.CorruptRecord]string // why the last attempt failed; readers do not wait for these
+	reconstructed map[uint64]raft.Log           // by index, until they are applied; see repair_start.go
+}
+
+// newRepairer returns nil if the host or the log is not set up for repairs.
+func newRepairer(g *Group) *repairer {
+	records, ok := g.entries.(recordLog)
+	if !ok || g.host.cfg.Conn == nil {
+		return nil
+	}
+	return &repairer{
+		group: g, records: records, losses: make(chan loss),
+		failed: make(map[*log.CorruptRecord]string), reconstructed: make(map[uint64]raft.Log),
+	}
+}
+
+func (r *repairer) run(ctx context.Context) {
+	for {
+		var retry <-chan time.Time
+		records := r.records.CorruptRecords()
+		r.mu.Lock()
+		maps.DeleteFunc(r.failed, func(record *log.CorruptRecord, _ string) bool { return !slices.Contains(records, record) })
+		maps.DeleteFunc(r.reconstructed, func(index uint64, _ raft.Log) bool { return index <= r.group.raft.AppliedIndex() })
+		r.mu.Unlock()
+		for _, record := range records {
+			retry = time.After(repairRetry)
+			err := r.repair(ctx, record)
+			if ctx.Err() != nil {
+				return
+			}
+			if err != nil {
+				r.fail(record, err)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-retry:
+		case <-r.records.CorruptionFound():
+		}
+	}
+}
+
+// fail releases the readers that wait for a record, and logs the cause if it has changed.
+func (r *repairer) fail(record *log.CorruptRecord, cause error) {
+	r.mu.Lock()
+	changed := r.failed[record] != cause.Error()
+	r.failed[record] = cause.Error()
+	r.mu.Unlock()
+	if changed {
+		r.group.logger.Warn("cannot repair corrupt log entry", "index", record.Index(), "error", cause)
+	}
+}
+
+// await waits for a repair if err reports a corrupt record. It returns true if the read should be repeated.
+func (r *repairer) await(index uint64, err error) bool {
+	if err == nil || r == nil || !errors.Is(err, log.ErrCorruptRecord) {
+		return false
+	}
+	for began := time.Now(); time.Since(began) < repairWait; time.Sleep(readPause) {
+		record := r.find(index)
+		r.mu.Lock()
+		_, failed := r.failed[record]
+		r.mu.Unlock()
+		if record == nil || failed {
+			return !failed
+		}
+	}
+	return false
+}
+
+func (r *repairer) find(index uint64) *log.CorruptRecord {
+	for _, record := range r.records.CorruptRecords() {
+		if record.Index() == index {
+			return record
+		}
+	}
+	return nil
+}
+
+var (
+	errNoCopy     = errors.New("no replica has an intact copy")
+	errNotApplied = errors.New("no identical copy is available, and the entry is not applied yet")
+	errCopyAhead  = errors.New("the other replicas have removed messages that this replica still holds")
+)
+
+func (r *repairer) repair(ctx context.Context, record *log.CorruptRecord) error {
+	g, index := r.group, record.Index()
+	status := g.Status()
+	found := r.restore(ctx, record, slices.Concat(status.Replicas, status.Learners))
+	if found.restored {
+		return nil
+	}
+	if _, ok := r.reconstruction(index); ok {
+		return errNotApplied
+	}
+	if index > g.raft.AppliedIndex() {
+		return r.resynchronize(found, errNotApplied)
+	}
+	if err := r.release(index); err != nil {
+		return err
+	}
+	live := g.fsm.liveIn(&window{next: index, last: index})
+	if len(live) == 0 {
+		g.logger.Info("corrupt log entry is no longer needed", "index", index)
+		record.Forget()
+		return nil
+	}
+	switch {
+	case len(found.different) > 0:
+		return r.replace(record, live[0].ordinals, found)
+	case found.unusable != nil:
+		return r.resynchronize(found, found.unusable)
+	case len(found.unreachable) > 0:
+		return found.waiting()
+	}
+	r.fail(record, errNoCopy)
+	if g.raft.State() != raft.Leader { // the request for a copy has made the leader check its own
+		return nil
+	}
+	return r.requestLoss(ctx, record)
+}
+
+// search is the result of asking the other replicas for an entry.
+type search struct {
+	restored    bool
+	different   []entryCopy // the same entry, compacted differently
+	unusable    error       // a copy may exist, but cannot repair the record
+	unreachable []string
+	responded   []string
+	corrupt     int  // nodes whose copy is corrupt too
+	leader      bool // one of the nodes leads the group
+}
+
+func (s search) waiting() error {
+	slices.Sort(s.unreachable)
+	return fmt.Errorf("waiting for unreachable nodes %v, which may have an intact copy; start them or remove them from the cluster", s.unreachable)
+}
+
+// restore asks members and the group's assigned nodes for an entry, and stops at the first identical copy.
+func (r *repairer) restore(ctx context.Context, record *log.CorruptRecord, members []string) (s search) {
+	h, id := r.group.host, r.group.id
+	nodes := slices.Compact(slices.Sorted(slices.Values(slices.Concat(members, h.cfg.Replicas(id)))))
+	nodes = slices.DeleteFunc(nodes, func(node string) bool { return node == h.cfg.Self })
+	for c := range h.copies(ctx, nodes, id, record.Index()) {
+		if c.err != nil && !c.tooOld() {
+			s.unreachable = append(s.unreachable, c.node)
+			continue
+		}
+		s.responded, s.leader = append(s.responded, c.node), s.leader || c.leader
+		switch {
+		case c.tooOld():
+			s.unusable = errors.New("another replica runs a version that cannot send single entries")
+		case c.corrupt:
+			s.corrupt++
+		case c.term == 0:
+		case c.term != record.Term():
+			s.unusable = errors.New("the record is unreadable, or belongs to another term than its copies")
+		default:
+			err := record.Restore(c.payload)
+			if err == nil {
+				r.logRepaired(record, c)
+				return search{restored: true}
+			}
+			if errors.Is(err, log.ErrCopyDiffers) {
+				s.different = append(s.different, c)
+			} else {
+				s.unusable = err
+			}
+		}
+	}
+	return s
+}
+
+func (r *repairer) logRepaired(record *log.CorruptRecord, from entryCopy) {
+	r.group.logger.Warn("corrupt log entry repaired from another replica", "index", record.Index(), "source", from.node)
+}
+
+// release makes Raft independent of an applied entry. A follower that lacks the entry gets a snapshot instead.
+func (r *repairer) release(index uint64) error {
+	g := r.group
+	first, err := g.entries.FirstIndex()
+	if err != nil || first == 0 || first > index {
+		return err
+	}
+	covered := func() bool {
+		snapshot, err := strconv.ParseUint(g.raft.Stats()["last_snapshot_index"], 10, 64)
+		return err == nil && snapshot >= index
+	}
+	if !covered() {
+		err = g.snapshot()
+	}
+	if !covered() {
+		return errors.Join(errors.New("no snapshot covers the entry yet"), err)
+	}
+	return g.entries.DeleteRange(first, index)
+}
+
+// replace stores a copy that has the live messages. Compacted to those, it always fits into the record.
+func (r *repairer) replace(record *log.CorruptRecord, live []uint32, found search) error {
+	for _, c := range found.different {
+		missing, err := queue.Thinned(c.payload, live)
+		if len(missing) > 0 {
+			continue
+		}
+		if err == nil {
+			err = record.Replace(c.payload) // a backup in progress may need more than the live messages
+		}
+		if errors.Is(err, log.ErrCopyDiffers) {
+			err = record.Replace(queue.Thin(c.payload, live))
+		}
+		if err != nil {
+			return r.resynchronize(found, err)
+		}
+		r.logRepaired(record, c)
+		return nil
+	}
+	return errCopyAhead
+}
+
+// resynchronize discards the whole replica, if the nodes that responded can do without it. It returns cause.
+func (r *repairer) resynchronize(found search, cause error) error {
+	g := r.group
+	if !log.NoDescriptor(cause) && g.host.Spares(g.id, func(node string) bool { return slices.Contains(found.responded, node) }) {
+		g.fsm.onCorrupt(fmt.Errorf("%w: %w", log.ErrCorruptRecord, cause))
+	}
+	return cause
+}
+
+// payload reads an entry's data, and waits briefly if it has to be repaired first.
+func (g *Group) payload(index uint64) (payload []byte, fromDisk bool, err error) {
+	payload, fromDisk, err = g.entries.Payload(index)
+	if g.repairer.await(index, err) {
+		return g.entries.Payload(index)
+	}
+	return payload, fromDisk, err
+}

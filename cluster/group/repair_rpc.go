@@ -1,0 +1,124 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"io"
+	"iter"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/warrenmq/warren/cluster/log"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+const (
+	copyChunkBytes = 256 << 10
+	copyTimeout    = 5 * time.Second // for each chunk
+)
+
+// Register serves this node's log entries to the nodes that repair theirs.
+func (h *Host) Register(r grpc.ServiceRegistrar) { pb.RegisterRepairServer(r, repairServer{host: h}) }
+
+type repairServer struct {
+	pb.UnimplementedRepairServer
+	host *Host
+}
+
+func (s repairServer) Entry(request *pb.RepairEntryRequest, stream pb.Repair_EntryServer) error {
+	entries, err := s.host.cfg.Entries(request.Group)
+	if err != nil {
+		return err
+	}
+	var e raft.Log
+	if entries.GetLog(request.Index, &e) != nil { // Raft's entry comes first, because it is never compacted
+		e.Term, e.Data, err = entries.Body(request.Index)
+	}
+	corrupt := errors.Is(err, log.ErrCorrupt)
+	if err != nil && !corrupt && !errors.Is(err, raft.ErrLogNotFound) {
+		return err
+	}
+	leader, _ := s.host.Leader(request.Group)
+	if err := stream.Send(&pb.RepairEntryChunk{Term: e.Term, Corrupt: corrupt, Leader: leader == s.host.cfg.Self}); err != nil {
+		return err
+	}
+	for data := range slices.Chunk(e.Data, copyChunkBytes) {
+		if err := stream.Send(&pb.RepairEntryChunk{Data: data}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// entryCopy is another node's response to a request for an entry.
+type entryCopy struct {
+	node    string
+	term    uint64 // 0 if it has no intact copy
+	payload []byte
+	corrupt bool
+	leader  bool
+	err     error // the node may have a copy
+}
+
+// tooOld reports whether the node runs a release that cannot send single entries.
+func (c entryCopy) tooOld() bool { return status.Code(c.err) == codes.Unimplemented }
+
+// copies requests an entry from all nodes at once, so that one that hangs does not delay a repair.
+func (h *Host) copies(ctx context.Context, nodes []string, group, index uint64) iter.Seq[entryCopy] {
+	return func(yield func(entryCopy) bool) {
+		var requests sync.WaitGroup
+		defer requests.Wait()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		responses := make(chan entryCopy, len(nodes))
+		for _, node := range nodes {
+			requests.Go(func() {
+				c, err := h.fetchCopy(ctx, node, &pb.RepairEntryRequest{Group: group, Index: index})
+				c.node, c.err = node, err
+				responses <- c
+			})
+		}
+		for range nodes {
+			if !yield(<-responses) {
+				return
+			}
+		}
+	}
+}
+
+func (h *Host) fetchCopy(ctx context.Context, node string, request *pb.RepairEntryRequest) (entryCopy, error) {
+	conn, err := h.cfg.Conn(node)
+	if err != nil {
+		return entryCopy{}, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	timeout := time.AfterFunc(copyTimeout, cancel)
+	defer timeout.Stop()
+	stream, err := pb.NewRepairClient(conn).Entry(ctx, request)
+	if err != nil {
+		return entryCopy{}, err
+	}
+	chunk, err := stream.Recv()
+	if err != nil {
+		return entryCopy{}, err
+	}
+	c := entryCopy{term: chunk.Term, corrupt: chunk.Corrupt, leader: chunk.Leader}
+	for len(c.payload) <= log.MaxEntryBytes {
+		timeout.Reset(copyTimeout)
+		chunk, err := stream.Recv()
+		if err == io.EOF {
+			return c, nil
+		} else if err != nil {
+			return entryCopy{}, err
+		}
+		c.payload = append(c.payload, chunk.Data...)
+	}
+	return entryCopy{}, errors.New("the copy exceeds the maximum size of a log entry")
+}

@@ -1,0 +1,99 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/log"
+)
+
+// errAwaitsCopy means that a replica stays closed, with its data, until another node can send it an entry.
+var errAwaitsCopy = errors.New("a corrupt log entry must be repaired first")
+
+// prepareReplay repairs the entries that Raft reads when it starts, from the newest snapshot on. forced means that
+// this replica is the source of a forced recovery, which ends the log before an entry that cannot be repaired.
+func (r *repairer) prepareReplay(ctx context.Context, snapshots raft.SnapshotStore, forced bool) error {
+	g := r.group
+	snapshot, first, last, err := replayRange(g.entries, snapshots)
+	if err != nil {
+		return wrapCorruption(err)
+	}
+	for index := first; index <= last; index++ {
+		err := g.entries.GetLog(index, new(raft.Log))
+		if err == nil {
+			continue
+		}
+		record := r.find(index)
+		switch {
+		case record == nil:
+		case index == snapshot.Index && (record.Term() == snapshot.Term || forced):
+			err = g.entries.DeleteRange(0, index)
+		default:
+			err = r.prepareEntry(ctx, record, forced)
+			if forced && errors.Is(err, log.ErrCorrupt) {
+				g.logger.Error("forced recovery erases the log from a corrupt entry on", "first_index", index, "last_index", last)
+				return g.entries.DeleteRange(index, last)
+			}
+		}
+		if err != nil {
+			return wrapCorruption(fmt.Errorf("entry %d: %w", index, err))
+		}
+	}
+	return nil
+}
+
+// replayRange returns the newest snapshot, which is zero if there is none, and the entries from its index on.
+func replayRange(entries Entries, snapshots raft.SnapshotStore) (snapshot raft.SnapshotMeta, first, last uint64, err error) {
+	taken, errList := snapshots.List()
+	if len(taken) > 0 {
+		snapshot = *taken[0]
+	}
+	first, errFirst := entries.FirstIndex()
+	last, errLast := entries.LastIndex()
+	return snapshot, max(first, snapshot.Index, 1), last, errors.Join(errList, errFirst, errLast)
+}
+
+// prepareEntry makes a corrupt entry available to Raft. Skipping it is not possible, because later entries refer to
+// messages by their sequence numbers. If all copies are corrupt, a reconstruction is applied. The record itself stays
+// corrupt, so its messages are never served, and are removed once the group has a leader.
+func (r *repairer) prepareEntry(ctx context.Context, record *log.CorruptRecord, forced bool) error {
+	found := r.restore(ctx, record, nil)
+	switch {
+	case found.restored:
+		return nil
+	case forced:
+	case len(found.unreachable) > 0 && !found.leader:
+		return fmt.Errorf("%w: %w", errAwaitsCopy, found.waiting())
+	case len(found.unreachable) > 0 || found.corrupt < len(found.responded):
+		return log.ErrCorruptRecord // the replica is resynchronized
+	}
+	entry, err := reconstruct(record)
+	if err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.reconstructed[entry.Index] = entry
+	return nil
+}
+
+func reconstruct(record *log.CorruptRecord) (raft.Log, error) {
+	entry, err := record.Reconstruct()
+	if err == nil && entry.Type == raft.LogCommand && queue.Verify(entry.Data) != nil {
+		return raft.Log{}, log.ErrCorruptRecord
+	}
+	return entry, err
+}
+
+// reconstruction returns the entry that stands in for a corrupt one until it is applied.
+func (r *repairer) reconstruction(index uint64) (raft.Log, bool) {
+	record := r.find(index)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	entry, ok := r.reconstructed[index]
+	return entry, ok && record != nil && record.Term() == entry.Term
+}

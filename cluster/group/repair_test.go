@@ -1,0 +1,259 @@
+package group
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/log"
+)
+
+func markedBody(n uint64) []byte {
+	return fmt.Appendf(binary.BigEndian.AppendUint64(nil, n), "marked body %100d", n)
+}
+
+// repairWorld starts replicas with the messages 1 to 10, two in each entry.
+func repairWorld(t *testing.T, w *world, ids ...string) (ps []*process, l *process) {
+	w.repairs, w.replicas = true, ids
+	for _, id := range ids {
+		ps = append(ps, w.start(id, ids...))
+	}
+	l = awaitLeading(t, ps)
+	mustPropose(t, l, queue.EncodeCommands(queue.Level{Level: level.Fourth}))
+	mustPropose(t, l, configure)
+	for n := uint64(1); n <= 5; n++ {
+		var b queue.Builder
+		for _, m := range []uint64{2*n - 1, 2 * n} {
+			b.Add([]queue.ID{theQueue}, &queue.Message{Body: markedBody(m), TTL: queue.NoTTL})
+		}
+		mustPropose(t, l, b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, n))
+	}
+	awaitEqual(t, ps)
+	time.Sleep(time.Second)
+	return ps, l
+}
+
+// corruptMessage inverts bits in one byte of a stored message.
+func corruptMessage(t *testing.T, p *process, n uint64, bits byte) {
+	t.Helper()
+	const name = "log/0000000000000001.seg"
+	fs := p.w.disks[p.id].fs
+	b, err := fs.Peek(name)
+	at := bytes.Index(b, markedBody(n))
+	if err != nil || at < 0 {
+		t.Fatalf("message %d is not on %s: %v", n, p.id, err)
+	}
+	p.w.check(fs.Poke(name, []byte{b[at+7] ^ bits}, int64(at+7)))
+	p.log.EmptyCaches()
+}
+
+func readSeq(p *process, seq uint64) error {
+	var it queue.Item
+	p.group.Locked(func(s *queue.State) { it, _ = s.Queue(theQueue).Lookup(seq) })
+	_, _, err := p.group.Message(it.Ref)
+	return err
+}
+
+// wantAllBut checks the messages of all replicas, and that none was discarded.
+func wantAllBut(t *testing.T, ps []*process, gone ...uint64) {
+	t.Helper()
+	time.Sleep(20 * time.Second)
+	want := slices.DeleteFunc([]uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}, func(n uint64) bool { return slices.Contains(gone, n) })
+	for _, p := range ps {
+		if p.group = p.reopened(); p.group == nil || p.host.rebuilt.Load() > 0 {
+			t.Fatalf("%s was closed: %v", p.id, p.host.Damaged())
+		}
+		if got := bodies(t, p); !slices.Equal(got, want) {
+			t.Fatalf("%s has %v, want %v", p.id, got, want)
+		}
+	}
+	awaitEqual(t, ps)
+	awaitLeading(t, ps)
+}
+
+// crash kills a process and leaves no snapshot, so that its next start replays the log.
+func crash(p *process) {
+	p.w.disks[p.id].snapshots.mu.Lock()
+	p.w.disks[p.id].snapshots.broken = errors.New("power cut")
+	p.w.disks[p.id].snapshots.mu.Unlock()
+	p.kill()
+	p.w.disks[p.id].snapshots = &shelf{}
+}
+
+func restartAll(t *testing.T, w *world) (ps []*process) {
+	for _, id := range w.replicas {
+		ps = append(ps, w.start(id, w.replicas...))
+	}
+	for _, p := range ps {
+		await(t, "an open replica", time.Minute, func() bool { return p.host.Ensure(theGroup, nil) == nil })
+	}
+	return ps
+}
+
+func TestEachReplicaRepairsADifferentRecord(t *testing.T) {
+	for name, stop := range map[string]func(*process){"running": nil, "stopped": (*process).stop, "crashed": crash} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				w := newWorld(t)
+				ps, _ := repairWorld(t, w, three...)
+				for i, p := range ps {
+					if stop != nil {
+						stop(p)
+					}
+					corruptMessage(t, p, uint64(4*i+1), 0xff)
+				}
+				if stop != nil {
+					ps = restartAll(t, w)
+				}
+				wantAllBut(t, ps)
+			})
+		})
+	}
+}
+
+// compactedCopies serves entries as if compaction had kept only their second message.
+type compactedCopies struct{ *reclaiming }
+
+func (c compactedCopies) Body(index uint64) (uint64, []byte, error) {
+	term, payload, err := c.reclaiming.Body(index)
+	return term, queue.Thin(payload, []uint32{1}), err
+}
+
+func TestRepairFromACopyThatWasCompactedDifferently(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.wrap = func(_ string, e Entries) Entries { return compactedCopies{e.(*reclaiming)} }
+		ps, l := repairWorld(t, w, three...)
+		mustPropose(t, l, settle(3, 3))
+		awaitEqual(t, ps)
+		for _, p := range without(ps, l) {
+			w.check(p.group.repairer.release(p.group.fsm.position()))
+		}
+		corruptMessage(t, l, 4, 1)
+		wantAllBut(t, ps, 3)
+		l.kill()
+		wantAllBut(t, append(without(ps, l), w.start(l.id, three...)), 3)
+	})
+}
+
+func TestAnUnreachableReplicaMayHaveTheLastCopy(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		ps, l := repairWorld(t, w, three...)
+		away := without(ps, l)[0]
+		away.stop()
+		ps = without(ps, away)
+		for _, p := range ps {
+			corruptMessage(t, p, 3, 1)
+		}
+		if err := readSeq(l, 3); !errors.Is(err, log.ErrCorruptRecord) {
+			t.Fatalf("read: %v", err)
+		}
+		time.Sleep(time.Minute)
+		wantAllBut(t, append(ps, w.start(away.id, three...)))
+	})
+}
+
+func TestOnlyTheMessagesOfARecordWithoutACopyAreLost(t *testing.T) {
+	for _, ids := range [][]string{three[:1], three} {
+		for name, stop := range map[string]func(*process){"running": nil, "stopped": (*process).stop, "crashed": crash} {
+			for _, n := range []uint64{3, 9} {
+				if name == "crashed" && n == 9 {
+					n = 7 // after a power cut, corruption of the last write looks like a torn write
+				}
+				t.Run(fmt.Sprint(len(ids), name, n), func(t *testing.T) {
+					bubble(t, func(t *testing.T) { loseOneRecord(t, ids, stop, n) })
+				})
+			}
+		}
+	}
+}
+
+func loseOneRecord(t *testing.T, ids []string, stop func(*process), n uint64) {
+	var logged bytes.Buffer
+	w := newWorld(t)
+	w.logger = slog.New(slog.NewTextHandler(&logged, nil))
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(&logged)
+		}
+	})
+	ps, l := repairWorld(t, w, ids...)
+	for _, p := range ps {
+		if stop != nil {
+			stop(p)
+		}
+		corruptMessage(t, p, n, 4)
+	}
+	if stop != nil {
+		ps = restartAll(t, w)
+	} else if readSeq(l, n) == nil {
+		t.Fatal("a corrupt message was read")
+	}
+	wantAllBut(t, ps, n, n+1)
+	for _, p := range ps {
+		p.kill()
+	}
+	ps = restartAll(t, w)
+	wantAllBut(t, ps, n, n+1)
+	for _, p := range ps {
+		p.group.Locked(func(s *queue.State) {
+			if ledger := s.Queue(theQueue).Ledger(); ledger.Count(queue.DiscardedCorrupt) != 2 || !ledger.Balanced() {
+				t.Errorf("ledger of %s: %+v", p.id, ledger)
+			}
+		})
+		p.stop()
+	}
+	if want := fmt.Sprintf("queue=q state=queued count=2 sequence_numbers=%d-%d", n, n+1); !strings.Contains(logged.String(), want) {
+		t.Errorf("the log lacks %q", want)
+	}
+}
+
+func TestAReplicaAmongOlderNodesIsResynchronized(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.older = three[1:]
+		ps, _ := repairWorld(t, w, three...)
+		corruptMessage(t, ps[0], 3, 1)
+		if readSeq(ps[0], 3) == nil {
+			t.Fatal("a corrupt message was read")
+		}
+		await(t, "an empty replica", time.Minute, func() bool { return ps[0].host.rebuilt.CompareAndSwap(1, 0) })
+		reconcile(t, ps, three...)
+		wantAllBut(t, ps)
+	})
+}
+
+func TestForcedRecoveryKeepsWhatAClosedReplicaCanRead(t *testing.T) {
+	for i, ids := range [][]string{three[:1], three, three} {
+		bubble(t, func(t *testing.T) {
+			w := newWorld(t)
+			ps, _ := repairWorld(t, w, ids...)
+			for _, p := range ps {
+				crash(p)
+			}
+			corruptMessage(t, ps[0], 7, 0xff)
+			p := w.start(ids[0], ids...)
+			if i == 2 { // marked for deletion
+				w.check(p.host.Rebuild(theGroup, errFlipped))
+			}
+			c, err := p.host.ClosedReplica(t.Context(), p.id, theGroup)
+			if err != nil || c.ReadableIndex == 0 || c.LastIndex != c.ReadableIndex+2 || p.host.Comes(theGroup) {
+				t.Fatalf("closed replica: %+v, %v", c, err)
+			}
+			w.live(Life{Number: 1, Heir: p.id}, p)
+			w.check(p.host.Ensure(theGroup, nil))
+			awaitLeading(t, []*process{p})
+			p.host.rebuilt.Store(0)
+			wantAllBut(t, []*process{p}, 7, 8, 9, 10)
+		})
+	}
+}

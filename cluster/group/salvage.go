@@ -1,0 +1,122 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/cluster/peer"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+// A replica that is closed as corrupt must not vote, but most of its data may be readable. A forced recovery starts
+// a new epoch, in which earlier votes do not matter, so it can use the snapshot and the entries up to the first one
+// that cannot be applied.
+
+// ClosedReplica asks a node, which may be this one, what is readable of its corrupt replica of a group.
+func (h *Host) ClosedReplica(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error) {
+	if serverID == h.cfg.Self {
+		return h.inspectClosed(group)
+	}
+	if h.cfg.Conn == nil {
+		return peer.ClosedReplica{}, errors.New("group: Config.Conn is not set")
+	}
+	conn, err := h.cfg.Conn(serverID)
+	if err != nil {
+		return peer.ClosedReplica{}, err
+	}
+	r, err := pb.NewRepairClient(conn).Closed(ctx, &pb.RepairClosedRequest{Group: group})
+	return peer.ClosedReplica{Corrupt: r.GetCorrupt(), ReadableIndex: r.GetReadableIndex(), ReadableTerm: r.GetReadableTerm(), LastIndex: r.GetLastIndex()}, err
+}
+
+func (s repairServer) Closed(_ context.Context, request *pb.RepairClosedRequest) (*pb.RepairClosedReply, error) {
+	c, err := s.host.inspectClosed(request.Group)
+	return &pb.RepairClosedReply{Corrupt: c.Corrupt, ReadableIndex: c.ReadableIndex, ReadableTerm: c.ReadableTerm, LastIndex: c.LastIndex}, err
+}
+
+func (h *Host) inspectClosed(id uint64) (peer.ClosedReplica, error) {
+	if h.Damaged()[id] == nil {
+		return peer.ClosedReplica{}, nil
+	}
+	h.mu.Lock()
+	failedBefore := h.salvaged[id]
+	h.mu.Unlock()
+	c, err := h.readablePart(id)
+	if failedBefore || errors.Is(err, log.ErrCorrupt) || errors.Is(err, errSnapshot) {
+		return peer.ClosedReplica{Corrupt: true}, nil
+	}
+	return c, err
+}
+
+func (h *Host) readablePart(id uint64) (c peer.ClosedReplica, err error) {
+	entries, errEntries := h.cfg.Entries(id)
+	snapshots, errSnapshots := h.cfg.Snapshots(id)
+	if err := errors.Join(errEntries, errSnapshots); err != nil {
+		return c, err
+	}
+	snapshot, first, last, err := replayRange(entries, snapshots)
+	if err != nil {
+		return c, err
+	}
+	if first > snapshot.Index+1 {
+		return c, log.ErrCorrupt
+	}
+	if snapshot.Index > 0 {
+		_, content, err := snapshots.Open(snapshot.ID)
+		if err != nil {
+			return c, err
+		}
+		defer content.Close()
+		if _, _, _, err := readSnapshot(content); err != nil {
+			return c, err
+		}
+	}
+	c = peer.ClosedReplica{Corrupt: true, ReadableIndex: snapshot.Index, ReadableTerm: snapshot.Term, LastIndex: max(last, snapshot.Index)}
+	for c.ReadableIndex < last {
+		e, err := readOrReconstruct(entries, c.ReadableIndex+1)
+		if errors.Is(err, log.ErrCorruptRecord) {
+			break
+		} else if err != nil {
+			return c, err
+		}
+		c.ReadableIndex, c.ReadableTerm = e.Index, e.Term
+	}
+	return c, nil
+}
+
+func readOrReconstruct(entries Entries, index uint64) (e raft.Log, err error) {
+	err = entries.GetLog(index, &e)
+	if l, ok := entries.(recordLog); ok && errors.Is(err, log.ErrCorruptRecord) {
+		records := l.CorruptRecords()
+		if i := slices.IndexFunc(records, func(r *log.CorruptRecord) bool { return r.Index() == index }); i >= 0 {
+			return reconstruct(records[i])
+		}
+	}
+	return e, err
+}
+
+// salvage allows a corrupt replica to be opened as the recovery source. It gets one attempt, so that a replica that
+// fails again is not chosen by every later recovery.
+func (h *Host) salvage(id uint64, stable raft.StableStore) error {
+	c, err := h.inspectClosed(id)
+	if err != nil {
+		return err
+	}
+	if c.ReadableIndex == 0 || h.cfg.Conn == nil {
+		return errSourceCorrupt
+	}
+	if err := stable.SetUint64(keyDiscardStep, 0); err != nil {
+		return err
+	}
+	h.setSalvaged(id, true)
+	return nil
+}
+
+func (h *Host) setSalvaged(id uint64, salvaged bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.salvaged[id] = salvaged
+}

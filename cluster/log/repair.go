@@ -1,0 +1,257 @@
+package log
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"slices"
+
+	"github.com/hashicorp/raft"
+)
+
+// corruptRecordsMax bounds a group's list of corrupt records. Further ones are listed when they are read again.
+const corruptRecordsMax = 1024
+
+var (
+	// ErrCorruptRecord means that one entry is corrupt, and the rest of its group is usable. See Config.RepairRecords.
+	ErrCorruptRecord = fmt.Errorf("%w in one record", ErrCorrupt)
+	// ErrCopyDiffers means that a payload cannot take the place of a corrupt record.
+	ErrCopyDiffers = errors.New("the copy does not match the corrupt record")
+)
+
+// CorruptRecord is a stored entry that failed verification. Repairs overwrite it in place, so they need neither free
+// space nor a new file format.
+type CorruptRecord struct {
+	at     location
+	offset int64
+	head   head // zero if the head is corrupt or the disk cannot read the record; it cannot be overwritten then
+}
+
+// Index returns the index of the entry.
+func (r *CorruptRecord) Index() uint64 { return r.at.index }
+
+// Term returns the term of the entry, or 0 if the record is beyond repair.
+func (r *CorruptRecord) Term() uint64 { return r.head.term }
+
+// CorruptRecords lists the group's corrupt records that were found and are still part of its log.
+func (g *Group) CorruptRecords() []*CorruptRecord {
+	g.mu.RLock()
+	records := slices.Clone(g.corruptRecords)
+	g.mu.RUnlock()
+	var current []*CorruptRecord
+	for _, r := range records {
+		if r.obsolete() {
+			r.Forget()
+		} else {
+			current = append(current, r)
+		}
+	}
+	return current
+}
+
+// CorruptionFound returns a channel that receives a value after a record was added to CorruptRecords.
+func (g *Group) CorruptionFound() <-chan struct{} { return g.corruptionFound }
+
+// obsolete reports whether the entry was voided, replaced or compacted away.
+func (r *CorruptRecord) obsolete() bool {
+	if !r.at.current() {
+		return true
+	}
+	files := r.at.group.log.files
+	f, err := files.acquire(r.at.seg)
+	if err != nil {
+		return errors.Is(err, errGone)
+	}
+	defer files.release(r.at.seg)
+	places, _, err := r.at.seg.places(f, r.at, 1)
+	return errors.Is(err, raft.ErrLogNotFound) || err == nil && int64(places[0].offset) != r.offset
+}
+
+// current reports whether the group still uses the location.
+func (p *location) current() bool {
+	p.group.mu.RLock()
+	defer p.group.mu.RUnlock()
+	return p.group.hasLocked(p)
+}
+
+// Forget removes the record from CorruptRecords, because it is no longer needed.
+func (r *CorruptRecord) Forget() {
+	g := r.at.group
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.corruptRecords = slices.DeleteFunc(g.corruptRecords, func(other *CorruptRecord) bool { return other == r })
+	g.log.wakeCompactor()
+}
+
+// Restore durably writes the record's original body back. It returns ErrCopyDiffers for any other body.
+func (r *CorruptRecord) Restore(body []byte) error {
+	if r.head.kind == 0 || len(body) != int(r.head.bodyBytes) || checksum(body) != r.head.bodyCRC {
+		return ErrCopyDiffers
+	}
+	return r.overwrite(patch{r.offset + headBytes, body})
+}
+
+// Replace durably stores a copy of the entry that was compacted differently. The copy must have all live messages.
+// Replace returns ErrCopyDiffers if it is larger than the record, or if Raft has not released the entry. The
+// extensions, which only Raft reads, pad the record to its former size.
+func (r *CorruptRecord) Replace(payload []byte) error {
+	h := r.head
+	if h.kind == 0 || len(payload) > int(h.bodyBytes) || !r.at.ingested && r.at.index > r.at.group.view().released {
+		return ErrCopyDiffers
+	}
+	encoded, body := make([]byte, headBytes), make([]byte, h.bodyBytes)
+	h.extBytes = h.bodyBytes - uint32(len(payload))
+	copy(body[h.extBytes:], payload)
+	h.bodyCRC = checksum(body)
+	h.put(encoded)
+	stamp(encoded, r.at.seg.seed, int64(h.synced))
+	return r.overwrite(patch{r.offset + headBytes, body}, patch{r.offset, encoded})
+}
+
+func (r *CorruptRecord) overwrite(patches ...patch) error {
+	l := r.at.group.log
+	l.repairing.Lock()
+	defer l.repairing.Unlock()
+	if _, err := l.files.acquire(r.at.seg); err != nil {
+		return err
+	}
+	defer l.files.release(r.at.seg)
+	if err := l.overwrite(r.at.seg, patches...); err != nil {
+		return err
+	}
+	r.Forget()
+	return nil
+}
+
+// Reconstruct returns the entry with the one bit inverted that explains its checksum, or ErrCorruptRecord if there is
+// no such bit. Wider corruption of 1 MiB has such an explanation once in 512 times. The result is therefore not
+// stored, and its message bodies must not be served.
+func (r *CorruptRecord) Reconstruct() (raft.Log, error) {
+	files := r.at.group.log.files
+	f, err := files.acquire(r.at.seg)
+	if err != nil {
+		return raft.Log{}, err
+	}
+	defer files.release(r.at.seg)
+	body := make([]byte, r.head.bodyBytes)
+	if err := readWritten(f, body, r.offset+headBytes); err != nil {
+		return raft.Log{}, err
+	}
+	// A CRC is linear: the effect of a flipped bit depends only on its distance from the end.
+	difference, effect := checksum(body)^r.head.bodyCRC, uint32(1)
+	for bit := int64(len(body))*8 - 1; bit >= 0; bit-- {
+		effect = effect>>1 ^ effect&1*crc32.Castagnoli
+		if effect == difference {
+			body[bit/8] ^= 1 << (bit % 8)
+			return r.head.entry(body), nil
+		}
+	}
+	return raft.Log{}, ErrCorruptRecord
+}
+
+// isolate tries to confine the corruption that a read of p has found. It returns ErrCorruptRecord if one record is
+// affected, errGone if the read should be repeated, and nil if the whole group has to be marked corrupt.
+func (l *Log) isolate(p location, cause error) error {
+	if !l.cfg.RepairRecords || p.seg == nil || !errors.Is(cause, ErrCorrupt) || p.group.check() != nil {
+		return nil
+	}
+	l.repairing.Lock()
+	defer l.repairing.Unlock()
+	f, err := l.files.acquire(p.seg)
+	if err != nil {
+		return err
+	}
+	defer l.files.release(p.seg)
+	r, err := diagnose(f, p)
+	if err != nil || r != nil && r.head.kind == 0 && !r.listed() {
+		p.seg.mu.RLock()
+		sealed := p.seg.sealed
+		p.seg.mu.RUnlock()
+		if l.repairStructure(p.seg, sealed) {
+			return errGone
+		}
+	}
+	switch {
+	case err != nil:
+		return nil
+	case r == nil || !p.current():
+		return errGone
+	}
+	r.list(cause)
+	return fmt.Errorf("segment %d at offset %d: %w", p.seg.number, r.offset, ErrCorruptRecord)
+}
+
+// diagnose reads p again, and returns its record if that is corrupt. An error means that the footer is unusable.
+func diagnose(f File, p location) (*CorruptRecord, error) {
+	if p.index == 0 {
+		_, _, err := p.seg.catalog(f, p.group.id)
+		return nil, err
+	}
+	places, limit, err := p.seg.places(f, p, aheadEntries)
+	if errors.Is(err, raft.ErrLogNotFound) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	r := &CorruptRecord{at: p, offset: int64(places[0].offset)}
+	b := make([]byte, headBytes)
+	if checkOffset(places[0].offset, limit) != nil || readFull(f, b, r.offset) != nil {
+		return r, nil
+	}
+	if _, err = p.seg.entry(f, b, r.offset, p, limit); err == nil {
+		return nil, nil
+	}
+	if errors.Is(err, errBodyChecksum) {
+		r.head, _ = parseHead(b, p.seg.seed)
+	}
+	return r, nil
+}
+
+func (r *CorruptRecord) listed() bool {
+	g := r.at.group
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	return slices.ContainsFunc(g.corruptRecords, func(other *CorruptRecord) bool {
+		return other.at.seg == r.at.seg && other.offset == r.offset && other.at.index == r.at.index
+	})
+}
+
+// list adds the record to CorruptRecords. The caller holds Log.repairing.
+func (r *CorruptRecord) list(cause error) {
+	if r.listed() {
+		return
+	}
+	g := r.at.group
+	r.at.seg.faulty.Store(true)
+	g.mu.Lock()
+	if len(g.corruptRecords) < corruptRecordsMax {
+		g.corruptRecords = append(g.corruptRecords, r)
+	}
+	g.mu.Unlock()
+	g.log.stats.corruptions.Add(1)
+	g.log.cfg.Logger.Error("corrupt log entry detected", "group", g.id, "index", r.at.index, "error", cause)
+	select {
+	case g.corruptionFound <- struct{}{}:
+	default:
+	}
+}
+
+// isolateScanned lists the corrupt bodies that Open has found in unsealed segments.
+func (l *Log) isolateScanned(all []found) {
+	for _, f := range all {
+		if f.scan == nil {
+			continue
+		}
+		for _, it := range f.scan.items {
+			if l.isolates(it) {
+				p := location{group: l.groups[it.group], index: it.index, seg: f.seg, ingested: it.kind == kindIngested}
+				_ = l.isolate(p, fmt.Errorf("%w in segment %d: %w", errBodyChecksum, f.seg.number, ErrCorrupt)) // every read verifies it again
+			}
+		}
+	}
+}
+
+// isolates reports whether a scanned item is a corrupt record that leaves its group usable.
+func (l *Log) isolates(it item) bool {
+	return l.cfg.RepairRecords && it.state == badBody && !it.unread && (it.kind == kindEntry || it.kind == kindIngested)
+}
