@@ -35,7 +35,9 @@ func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay t
 		r.once("dead-letter exchange does not exist; dead-lettered messages "+fate(s), "vhost", s.VHost, "queue", s.Name, "exchange", m.Exchange)
 		return m, nil, nil, 0, nil
 	}
-	return m, r.withoutCycles(l, routed.Queues), routed.Delayed, routed.Delay, nil
+	now = r.withoutCycles(l, routed.Queues)
+	j.cycles = len(now) < len(routed.Queues)
+	return m, now, routed.Delayed, routed.Delay, nil
 }
 
 // readable refuses a message that a node of an older release could not decode, and would drop when it dies again.

@@ -89,6 +89,15 @@ type job struct {
 	settings queue.Settings
 	dead     leader.Dead
 	done     func(error)
+	cycles   bool // routing left out a target that would form a cycle
+}
+
+// drop ends a dead letter that has no target left. It counts as dropped unless an earlier attempt reached a queue.
+func (j *job) drop(outcome queue.Counter) {
+	if len(j.dead.Safe) == 0 && j.dead.Dropped != nil {
+		j.dead.Dropped(outcome)
+	}
+	j.done(nil)
 }
 
 // New makes a Router; Run ends what it starts.
@@ -163,7 +172,7 @@ func wanted(s *queue.Settings) bool { return s.DeadLetters || s.Delays != "" }
 // send publishes a dead letter to the targets that do not have it yet.
 func (r *Router) send(j *job) {
 	if j.dead.To == nil && !wanted(&j.settings) { // else the default exchange would take it
-		j.done(nil)
+		j.drop(queue.DeadLetterNoTarget)
 		return
 	}
 	if err := r.ready(j.ctx); err != nil {
@@ -184,7 +193,7 @@ func (r *Router) send(j *job) {
 	}
 	if err != nil {
 		r.logger.Error("cannot add death headers; dead-lettered message dropped", "vhost", j.settings.VHost, "queue", j.settings.Name, "error", err)
-		j.done(nil)
+		j.drop(queue.DeadLetterCorrupt)
 		return
 	}
 	if len(now)+len(later) == 0 && j.settings.DeadLettersWait && len(j.dead.Safe) == 0 {
@@ -194,7 +203,11 @@ func (r *Router) send(j *job) {
 	now, later = j.missing(now), j.missing(later)
 	m.Moves, m.Passed, m.Hops = j.dead.Moves, true, min(m.Hops+1, queue.MaxHops)
 	if len(now)+len(later) == 0 {
-		j.done(nil)
+		reason := queue.DeadLetterNoTarget
+		if j.cycles {
+			reason = queue.DeadLetterCycle
+		}
+		j.drop(reason)
 		return
 	}
 	// Each target by itself: of several in one publish nobody says which refused.

@@ -237,9 +237,6 @@ func (e *Engine) drainDeleted(q *queueRuntime) {
 		e.scheduleBy(q, q.drainDeadline)
 		return
 	}
-	if late {
-		e.logger.Warn("queue deleted with undelivered dead-lettered messages, which are dropped", "vhost", q.settings.VHost, "queue", q.settings.Name, "messages", q.deadLetters.pending)
-	}
 	q.drainDeadline = time.Now().Add(drainTimeout) // asked for once in a while
 	e.control.submit(queue.Forget{Queue: q.id}, nil)
 }

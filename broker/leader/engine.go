@@ -214,8 +214,8 @@ func (e *Engine) Run(ctx context.Context) error {
 			e.clock.fire()
 		case <-e.settings.verified:
 			e.settings.verified = nil
-			for _, q := range e.queues {
-				e.schedule(q)
+			for id := range e.queues {
+				e.touched(id)
 			}
 		case <-e.inbox.ready:
 		}

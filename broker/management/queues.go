@@ -73,6 +73,8 @@ type queueStats struct {
 	Duplicates       uint64 `json:"messages_deduplicated"`
 	DeduplicationIDs uint64 `json:"deduplication_ids"`
 
+	Ledger *ledgerJSON `json:"ledger,omitempty"`
+
 	*messageGroupsJSON
 
 	from       *observe.Queue
@@ -84,6 +86,8 @@ type queueDetails struct {
 	ConsumerDetails []Consumer `json:"consumer_details"`
 	SingleActive    *string    `json:"single_active_consumer_tag"`
 	Exclusive       *string    `json:"exclusive_consumer_tag"`
+
+	MissingDeadLetterExchange string `json:"missing_dead_letter_exchange,omitempty"`
 
 	// OpenFiles are the queue's own on each node, of which there are none: all share its log.
 	OpenFiles  map[string]int `json:"open_files,omitempty"`
@@ -249,6 +253,7 @@ func (s *Server) getQueue(w http.ResponseWriter, r *http.Request, p params) {
 	for _, node := range j.Online {
 		details.OpenFiles[node] = 0
 	}
+	s.cfg.Definitions.View(func(t *topology.Topology) { details.MissingDeadLetterExchange = missingDeadLetterExchange(t, &q) })
 	list[0].queueDetails = &details
 	s.addOwners(r.Context(), list, []topology.Queue{q})
 	replyOne(w, r, list[0])

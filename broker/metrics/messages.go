@@ -100,10 +100,10 @@ func (f *Families) sizes(protocol string, s *stats.Protocol) {
 }
 
 var deadLetterHelp = map[stats.Death]string{
-	stats.MaxLen:        "Messages dead-lettered because their queue exceeded its length limit.",
-	stats.Expired:       "Messages dead-lettered because their TTL expired.",
-	stats.Rejected:      "Messages dead-lettered because a consumer rejected them.",
-	stats.DeliveryLimit: "Messages dead-lettered because they exceeded the delivery limit.",
+	stats.MaxLen:        "Messages dead-lettered or discarded because their queue exceeded its length limit.",
+	stats.Expired:       "Messages dead-lettered or discarded because their TTL expired.",
+	stats.Rejected:      "Messages dead-lettered or discarded because a consumer rejected them.",
+	stats.DeliveryLimit: "Messages dead-lettered or discarded because they exceeded the delivery limit.",
 	stats.Arrived:       "Dead-lettered messages that their target queues have confirmed.",
 }
 
@@ -114,6 +114,10 @@ func (f *Families) deadLetters(s *stats.Node) {
 		for _, d := range []stats.Death{stats.MaxLen, stats.Expired, stats.Rejected, stats.DeliveryLimit, stats.Arrived} {
 			f.Counter("rabbitmq_global_messages_dead_lettered_"+d.String()+"_total", deadLetterHelp[d],
 				s.DeadLetters(t, stats.AtLeastOnce, d), "queue_type", queueTypeLabel(t), "dead_letter_strategy", stats.AtLeastOnce.String())
+			if d != stats.Arrived {
+				f.Counter("rabbitmq_global_messages_dead_lettered_"+d.String()+"_total", deadLetterHelp[d],
+					s.DeadLetters(t, stats.Disabled, d), "queue_type", queueTypeLabel(t), "dead_letter_strategy", stats.Disabled.String())
+			}
 		}
 	}
 	// RabbitMQ counts the QoS 0 messages that it drops for a slow MQTT subscriber in the same family.

@@ -47,6 +47,8 @@ type Queue struct {
 	Unread         uint64      // of a stream: what the consumer that is behind most has not got
 	Published      uint64      // messages that ever came into it
 	Events         stats.Tally // since it is led here
+
+	Ledger *queue.Ledger // nil if it is unknown
 }
 
 // family is one of RabbitMQ's groups of metrics, by whose names /metrics/detailed is asked.
@@ -225,6 +227,7 @@ func (s *scrape) queueSizes() {
 	addColumn(s, s.heads, func(line []byte, h *head) []byte { return queueLabels(line, h.of) }, "rabbitmq_queue_head_message_timestamp", "Timestamp property of the first message in the queue, if the property is set.",
 		func(h *head) float64 { return float64(h.stamp) })
 	s.messageGroups()
+	s.ledgers()
 	s.perQueue("warren_queue_paused", "1 if deliveries from the queue are paused, otherwise 0.", func(q *Queue) float64 { return flag(q.Paused) })
 	s.perQueue("warren_queue_messages_deduplicated_total", "Duplicate messages that the queue has confirmed and dropped.", func(q *Queue) float64 { return float64(q.Duplicates) })
 	s.perQueue("warren_queue_deduplication_ids", "Message IDs in the queue's deduplication windows.", func(q *Queue) float64 { return float64(q.WindowIDs) })

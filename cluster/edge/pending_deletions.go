@@ -3,6 +3,7 @@ package edge
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/confirm"
@@ -24,6 +25,8 @@ type pendingDeletions struct {
 	mu     sync.Mutex
 	queues map[queue.ID][]*deferredConfirms
 	count  int // of receipts
+
+	unstored atomic.Uint64 // messages whose queue was deleted after they were routed
 }
 
 // deferredConfirms are the receipts of messages that wait for the deletion of the same queues.
@@ -59,6 +62,7 @@ func (d *pendingDeletions) gone(id queue.ID) {
 		if b.left == 0 {
 			continue // refused for another queue's sake
 		}
+		d.unstored.Add(uint64(len(b.receipts)))
 		if b.left--; b.left == 0 {
 			d.count -= len(b.receipts)
 			over = append(over, b)
@@ -101,6 +105,9 @@ func (d *pendingDeletions) list() (ids []queue.ID) {
 	return ids
 }
 
+// PublishedToDeletedQueues counts the messages that were not stored because their queue was deleted after routing.
+func (e *Edge) PublishedToDeletedQueues() uint64 { return e.deletions.unstored.Load() }
+
 // checkDeletions completes the deferred confirms of queues that are now deleted or whose deletion has timed out.
 func (e *Edge) checkDeletions() {
 	for _, id := range e.deletions.list() {
@@ -127,7 +134,11 @@ func (e *Edge) awaitDeletion(f *flight, sealed []queue.ID, refused []int) {
 		b := &deferredConfirms{}
 		for ordinal := s.First; ordinal < s.First+s.Count; ordinal++ {
 			arrival := f.arrived(ordinal)
-			if _, refused := slices.BinarySearch(refused, arrival); refused || f.receipts[arrival].Confirms == nil {
+			if _, refused := slices.BinarySearch(refused, arrival); refused {
+				continue
+			}
+			if f.receipts[arrival].Confirms == nil {
+				e.deletions.unstored.Add(uint64(len(to)))
 				continue
 			}
 			b.receipts = append(b.receipts, f.receipts[arrival])

@@ -30,6 +30,7 @@ func (e *Edge) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r c
 	if len(to) == 1 {
 		t, ok := e.target(to[0])
 		if !ok {
+			e.deletions.unstored.Add(1)
 			r.Tell(nil) // deleted since it was routed: as RabbitMQ, confirmed
 			return nil
 		}
@@ -49,6 +50,8 @@ func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, m *queue.Mes
 			if i = slices.Index(targets, t); i < 0 {
 				i, targets = len(targets), append(targets, t)
 			}
+		} else {
+			e.deletions.unstored.Add(1)
 		}
 		targetOf = append(targetOf, i)
 	}

@@ -104,6 +104,7 @@ func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r co
 	if s.over {
 		s.mu.Unlock()
 		s.budget.release(size)
+		s.e.deletions.unstored.Add(1)
 		r.Tell(nil) // as abandon answers
 		return nil
 	}
@@ -396,6 +397,7 @@ func (s *session) abandon() {
 	}
 	for _, f := range nowhere {
 		s.budget.release(f.bytes)
+		s.e.deletions.unstored.Add(uint64(len(f.receipts)))
 		complete(f.receipts, nil, nil)
 	}
 }

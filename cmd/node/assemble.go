@@ -27,6 +27,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/cmd/node/internal/removals"
 	"github.com/warrenmq/warren/internal/clustertime"
 )
 
@@ -226,9 +227,10 @@ func (n *Node) assembleQueues() (err error) {
 		Routes: n.routes, Publisher: deadLetterPublisher{n.edge}, Ready: n.meta.Ready(), Current: n.current, Level: n.meta.Level,
 		Name: n.queueName, Logger: ofQueues,
 	})
+	n.removals = removals.New(&n.stats, ofQueues)
 	n.leading = &cluster.Leading{
 		Self: n.self, Meta: n.meta, Edge: n.edge, Engines: n.engines, Liveness: n.liveness, Clock: n.clock,
-		Unused: n.definitions.Unused, Expired: n.definitions.Expired, DeadLetter: n.countDeadLetters(n.deadLetters.DeadLetter),
+		Unused: n.definitions.Unused, Expired: n.definitions.Expired, DeadLetter: n.deadLetters.DeadLetter, Ledger: n.removals.Observe,
 		CountReturns: n.cfg.CountReturns, VHosts: &n.stats.VHosts, Filters: &n.stats.Filters, Releases: &n.stats.Releases, Logger: ofQueues,
 		DroppedAnnotations: &n.stats.DroppedAnnotations,
 	}

@@ -1,10 +1,6 @@
 package node
 
 import (
-	"context"
-
-	"github.com/warrenmq/warren/broker/leader"
-	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -19,41 +15,4 @@ func (n *Node) forgetCounters(changes []topology.Change) {
 			n.stats.Exchanges.Forget(stats.ExchangeName{VHost: c.Exchange.VHost, Name: c.Exchange.Name})
 		}
 	}
-}
-
-// deadLetterHandler is leader.Config.DeadLetter.
-type deadLetterHandler = func(ctx context.Context, s queue.Settings, d leader.Dead, done func(error))
-
-// countDeadLetters wraps next to count dead-lettered messages and their arrivals. Delayed messages that are forwarded, and
-// messages that an operator moves, are not counted.
-func (n *Node) countDeadLetters(next deadLetterHandler) deadLetterHandler {
-	return func(ctx context.Context, s queue.Settings, d leader.Dead, done func(error)) {
-		if s.Delays != "" || d.To != nil {
-			next(ctx, s, d, done)
-			return
-		}
-		from := stats.Classic
-		if s.Quorum {
-			from = stats.Quorum
-		}
-		next(ctx, s, d, func(err error) {
-			if err == nil {
-				n.stats.AddDeadLetters(from, stats.AtLeastOnce, deathOf(d.Reason), 1)
-				n.stats.AddDeadLetters(from, stats.AtLeastOnce, stats.Arrived, 1)
-			}
-			done(err)
-		})
-	}
-}
-
-func deathOf(r queue.Reason) stats.Death {
-	switch r {
-	case queue.Expired:
-		return stats.Expired
-	case queue.Rejected:
-		return stats.Rejected
-	case queue.DeliveryLimited:
-		return stats.DeliveryLimit
-	}
-	return stats.MaxLen
 }

@@ -42,6 +42,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cluster/usage"
 	"github.com/warrenmq/warren/cmd/datadir"
+	"github.com/warrenmq/warren/cmd/node/internal/removals"
 	"github.com/warrenmq/warren/cmd/plugins/runner"
 	"github.com/warrenmq/warren/cmd/process"
 	"github.com/warrenmq/warren/internal/clustertime"
@@ -76,6 +77,7 @@ type Node struct {
 	spiller     *transient.Spiller
 	routes      *routing.Table
 	deadLetters *deadletter.Router
+	removals    *removals.Recorder
 	checker     *auth.Checker
 	apiChecker  *auth.Checker // for the HTTP API
 	attempts    auth.Attempts
@@ -357,6 +359,7 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 	}
 	n.members.UpdateClusterID()
 	p.start("spilling of transient messages", n.spiller.Run)
+	p.start("discard warnings", n.removals.Run)
 	p.start("dead-lettering", n.deadLetters.Run)
 	p.start("queue groups", n.host.Run)
 	p.start("edge", n.edge.Run)

@@ -122,6 +122,18 @@ groups:
         annotations:
           summary: "Published messages match no queue"
           description: The messages are dropped, or returned if they are mandatory. Look for a missing binding or a misspelled routing key.
+      - alert: WarrenMessagesDiscarded
+        expr: sum by (job, reason) (increase(warren_messages_discarded_total{reason=~"delivery_limit|corrupt"}[15m]) or increase(warren_messages_not_stored_total{reason="unroutable_after_delay"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages were discarded, with the reason {{ $labels.reason }}"
+          description: The log names the queues. A dead-letter exchange keeps messages that exceed the delivery limit.
+      - alert: WarrenDeadLettersDropped
+        expr: sum by (job, reason) (increase(warren_dead_letters_dropped_total{reason!~"operator|forced_recovery"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Dead-lettered messages reached no queue, with the reason {{ $labels.reason }}"
+          description: The log names the queues. Look for a missing dead-letter exchange or binding, or for a cycle.
       - alert: WarrenQueuesGrow
         expr: sum by (job) (rabbitmq_queue_messages_ready) > 100000 and deriv(sum by (job) (rabbitmq_queue_messages_ready)[30m:1m]) > 0
         for: 30m

@@ -1099,7 +1099,7 @@ await test("figures_are_told_as_they_are", async () => {
   for (const alarm of ["memory alarm", "disk alarm"]) await see(alarm, reader.locator(".card", { hasText: "n2" }));
   await reader.goto(`${url}/#/queues/%2F/orders.eu`);
   await says(reader, {
-    Ready: "1,234 +12.3/s", Unacked: "7 −2.5/s", Delayed: "56 steady", "Dead-lettered": "3 +150/s", "Oldest message": "3 h 25 min", Consumers: "2 capacity 40%", Size: "25.0 kB", "Commit latency": "2.5 ms",
+    Ready: "1,234 +12.3/s", Unacked: "7 −2.5/s", Delayed: "56 steady", "Dead letters pending": "3 +150/s", "Oldest message": "3 h 25 min", Consumers: "2 capacity 40%", Size: "25.0 kB", "Commit latency": "2.5 ms",
     Never: "80", Once: "15", "2 to 3 times": "4", "16 times or more": "1",
   });
   await reader.goto(`${url}/#/queues/%2F/orders.eu?tab=replicas`);

@@ -14,6 +14,7 @@ import { bind, unbind } from "../parts/binding.js";
 import { ask, destroy } from "../parts/dialog.js";
 import { Age, Arguments, Badge, Facts, Figure, Meter, Node, Section, Trouble } from "../parts/small.js";
 import { deduplicationFacts } from "../parts/deduplication.js";
+import { Ledger } from "../parts/ledger.js";
 import { Paged, Table, usePage } from "../parts/table.js";
 import { Messages } from "../parts/messages.js";
 import { publish } from "../parts/publish.js";
@@ -27,7 +28,7 @@ const tabs = { "": "Overview", messages: "Messages", scheduled: "Scheduled", set
 const lines = { ready: "messages_ready", unacked: "messages_unacknowledged", letters: "messages_dlx", delayed: "messages_delayed", in: "publish", out: "deliver_get", ack: "ack", again: "redeliver" };
 
 // All but the consumers, who may be thousands.
-const columns = "name,vhost,type,durable,auto_delete,exclusive,arguments,effective_policy_definition,deduplication,deduplication_ids,messages_deduplicated,node,members,online,state,policy,operator_policy,idle_since,consumers,message_bytes,message_stats," +
+const columns = "name,vhost,type,durable,auto_delete,exclusive,arguments,effective_policy_definition,deduplication,deduplication_ids,messages_deduplicated,ledger,missing_dead_letter_exchange,node,members,online,state,policy,operator_policy,idle_since,consumers,message_bytes,message_stats," +
   "oldest_ready_at,oldest_unacknowledged_at,consumer_capacity,commit_latency,message_returns,publishers,messages_by_priority,next_delayed_at,messages_scheduled,group_key,group_keys_owned,messages_waiting_for_key," + ["messages", "messages_ready", "messages_unacknowledged", "messages_dlx", "messages_delayed"].map((c) => `${c},${c}_details`);
 
 export function OneQueue({ name: [vhost, name] }) {
@@ -61,7 +62,7 @@ function Overview({ q, vhost, name, past, at }) {
     <${Figure} name="Unacked" value=${q.messages_unacknowledged} href=${messages("unacknowledged")} move=${q.messages_unacknowledged_details?.rate} />
     ${delayed && html`<${Figure} name="Delayed" value=${q.messages_delayed} move=${q.messages_delayed_details.rate} />`}
     ${q.messages_scheduled > 0 && html`<${Figure} name="Scheduled" value=${q.messages_scheduled} href=${link(["queues", vhost, name], { tab: "scheduled" })} />`}
-    <${Figure} name="Dead-lettered" title="Dead-lettered messages that this queue holds until their target queues confirm them" value=${q.messages_dlx} href=${messages("dead_lettered")} move=${q.messages_dlx_details?.rate} is=${q.messages_dlx > 0 ? "warn" : ""} />
+    <${Figure} name="Dead letters pending" title="Dead-lettered messages that this queue holds until their target queues confirm them" value=${q.messages_dlx} href=${messages("dead_lettered")} move=${q.messages_dlx_details?.rate} is=${q.messages_dlx > 0 ? "warn" : ""} />
     <${Figure} name="Oldest message" value=${html`<${Age} of=${oldestAt(q)} />`} />
     <${Figure} name="Consumers" value=${q.consumers} note=${q.consumers > 0 && `capacity ${percent(q.consumer_capacity)}`} is=${q.consumers || !q.messages_ready ? "" : "warn"} />
     <${Figure} name="Size" value=${bytes(q.message_bytes)} />
@@ -69,10 +70,11 @@ function Overview({ q, vhost, name, past, at }) {
   <${TimeRange} retention="basic" />
   <div class="charts">
     <${Chart} key=${delayed} title="Queued messages" past=${past} now=${at} format=${compact}
-      lines=${[["ready", "Ready", "--orange"], ["unacked", "Unacked", "--blue"], ...(delayed ? [["delayed", "Delayed", "--violet"]] : []), ["letters", "Dead-lettered", "--red"]]} />
+      lines=${[["ready", "Ready", "--orange"], ["unacked", "Unacked", "--blue"], ...(delayed ? [["delayed", "Delayed", "--violet"]] : []), ["letters", "Dead letters pending", "--red"]]} />
     <${Chart} title="Message rates" past=${past} now=${at} format=${rate} lines=${[["in", "Publish", "--blue"], ["out", "Deliver / get", "--orange"], ["ack", "Ack", "--violet"], ["again", "Redelivered", "--red"]]} />
   </div>
   <${Section} title="Consumers"><${Paged} list=${consumers} by="tag or connection" caption="Consumers" columns=${consumerColumns.slice(1)} empty="This queue has no consumers." /><//>
+  <${Ledger} of=${q.ledger} missingExchange=${q.missing_dead_letter_exchange} />
   <${Section} title="Details">
     <${Facts} of=${[
       ["Type", queueType(q)], ["Virtual host", q.vhost], ["Leader", html`<${Node} name=${q.node} />`],

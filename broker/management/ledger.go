@@ -1,0 +1,55 @@
+package management
+
+import (
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// ledgerJSON is a queue's ledger. Its maps omit the reasons that have not occurred.
+type ledgerJSON struct {
+	Stored       uint64            `json:"stored"`
+	Held         uint64            `json:"held"`
+	Removed      uint64            `json:"removed"`
+	Acknowledged uint64            `json:"acknowledged"`
+	Moved        uint64            `json:"moved"`
+	Discarded    map[string]uint64 `json:"discarded"`
+	DeadLettered map[string]uint64 `json:"dead_lettered"`
+	DeadLetters  map[string]uint64 `json:"dead_letters"` // what became of DeadLettered
+	Duplicates   uint64            `json:"duplicates"`
+}
+
+// showLedger returns nil if the ledger is unknown.
+func showLedger(l *queue.Ledger) *ledgerJSON {
+	if l == nil {
+		return nil
+	}
+	byReason := func(class queue.CounterClass) map[string]uint64 {
+		counts := make(map[string]uint64)
+		for c := range class.Counters {
+			if n := l.Count(c); n > 0 {
+				counts[c.Reason()] = n
+			}
+		}
+		return counts
+	}
+	j := &ledgerJSON{
+		Stored: l.Count(queue.CountStored), Held: l.Held, Removed: l.Removed(),
+		Acknowledged: l.Count(queue.CountAcknowledged), Moved: l.Count(queue.CountMoved), Duplicates: l.Count(queue.CountDuplicate),
+		Discarded:    byReason(queue.ClassDiscarded),
+		DeadLettered: byReason(queue.ClassDeadLettered),
+		DeadLetters:  byReason(queue.ClassDeadLetterOutcome),
+	}
+	if l.Pending > 0 {
+		j.DeadLetters["pending"] = l.Pending
+	}
+	return j
+}
+
+// missingDeadLetterExchange returns the name of a queue's dead-letter exchange if it does not exist, and otherwise "".
+func missingDeadLetterExchange(t *topology.Topology, q *topology.Queue) string {
+	name := t.Settings(q).DeadLetterExchange
+	if t.Exchange(q.VHost, name) != nil {
+		return ""
+	}
+	return name
+}

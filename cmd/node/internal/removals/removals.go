@@ -1,0 +1,99 @@
+// Package removals turns the ledger entries of the queues that a node leads into the node's metrics and warnings.
+//
+// A queue's own ledger is replicated state and ends with the queue. These totals start at zero with each process, as
+// Prometheus expects, and include deleted queues.
+package removals
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/broker/metrics"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// Recorder counts the removals on one node. It is safe for concurrent use.
+type Recorder struct {
+	stats             *stats.Node
+	counts            [math.MaxUint8 + 1]atomic.Uint64 // by queue.Counter
+	delayedUnroutable atomic.Uint64
+	warnings          *warnings
+}
+
+// New returns a Recorder that also updates RabbitMQ's dead-letter counters in s.
+func New(s *stats.Node, logger *slog.Logger) *Recorder {
+	return &Recorder{stats: s, warnings: newWarnings(logger)}
+}
+
+// Run logs warnings until ctx ends.
+func (r *Recorder) Run(ctx context.Context) error {
+	r.warnings.run(ctx)
+	return nil
+}
+
+// Observe is a queue.LedgerObserver.
+func (r *Recorder) Observe(s *queue.Settings, c queue.Counter, n uint64) {
+	delayed := s.Delays != ""
+	switch {
+	case n == 0:
+		return
+	case s.Ageless: // a history exchange keeps only copies
+		return
+	case delayed && (c == queue.DeadLetteredExpired || c == queue.DeadLetterConfirmed): // the normal end of a delay
+		return
+	case delayed && c == queue.DeadLetterNoTarget:
+		r.delayedUnroutable.Add(n)
+	default:
+		r.counts[c].Add(n)
+		r.countAsRabbitMQ(s, c, n)
+	}
+	r.warnings.add(s, c, n)
+}
+
+func (r *Recorder) countAsRabbitMQ(s *queue.Settings, c queue.Counter, n uint64) {
+	var death stats.Death
+	switch c {
+	case queue.DiscardedMaxLen, queue.DeadLetteredMaxLen:
+		death = stats.MaxLen
+	case queue.DiscardedExpired, queue.DeadLetteredExpired:
+		death = stats.Expired
+	case queue.DiscardedRejected, queue.DeadLetteredRejected:
+		death = stats.Rejected
+	case queue.DiscardedDeliveryLimit, queue.DeadLetteredDeliveryLimit:
+		death = stats.DeliveryLimit
+	case queue.DeadLetterConfirmed:
+		death = stats.Arrived
+	default:
+		return
+	}
+	queueType, strategy := stats.Classic, stats.AtLeastOnce
+	if s.Quorum {
+		queueType = stats.Quorum
+	}
+	if c.Class() == queue.ClassDiscarded {
+		strategy = stats.Disabled
+	}
+	r.stats.AddDeadLetters(queueType, strategy, death, int(n))
+}
+
+// Collect adds the node's totals. toDeletedQueues is how many of its publishes found their queue deleted.
+func (r *Recorder) Collect(f *metrics.Families, toDeletedQueues uint64) {
+	for c := range queue.ClassDiscarded.Counters {
+		f.Counter("warren_messages_discarded_total", "Messages removed from queues without being acknowledged, moved or dead-lettered, by reason.",
+			r.counts[c].Load(), "reason", c.Reason())
+	}
+	for c := range queue.ClassDeadLetterOutcome.Counters {
+		if c != queue.DeadLetterConfirmed {
+			f.Counter("warren_dead_letters_dropped_total", "Dead-lettered messages that were dropped before their target queues confirmed them, by reason.",
+				r.counts[c].Load(), "reason", c.Reason())
+		}
+	}
+	const name, help = "warren_messages_not_stored_total", "Messages that were accepted but not stored in a destination queue, by reason."
+	f.Counter(name, help, r.stats.Total()[stats.Drop], "reason", "unroutable")
+	f.Counter(name, help, r.delayedUnroutable.Load(), "reason", "unroutable_after_delay")
+	f.Counter(name, help, r.counts[queue.CountDuplicate].Load(), "reason", "duplicate")
+	f.Counter(name, help, toDeletedQueues, "reason", "queue_deleted")
+}
