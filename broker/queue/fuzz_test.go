@@ -91,6 +91,7 @@ func fuzzSettings(id ID) Settings {
 // FuzzDecode: to refuse is right; what is read must encode to the same bytes, and must be
 // fit to apply.
 func FuzzDecode(f *testing.F) {
+	f.Add(ledgerSeed())
 	for _, b := range deduplicatingBatches() {
 		f.Add(b)
 	}
@@ -182,6 +183,7 @@ func FuzzReadMessage(f *testing.F) {
 
 // FuzzRestore: what is accepted has one encoding and is a sound state.
 func FuzzRestore(f *testing.F) {
+	f.Add(ledgerState(f).AppendSnapshot(nil))
 	f.Add(NewState().AppendSnapshot(nil))
 	f.Add(seedState(f).AppendSnapshot(nil))
 	f.Add(extendedState(f).AppendSnapshot(nil))

@@ -123,3 +123,32 @@ func TestOlderSettingsNeverOverwriteNewerOnes(t *testing.T) {
 		}
 	}
 }
+
+// ledgerSeed is a batch with each command that the ledger adds, for the fuzz targets.
+func ledgerSeed() []byte {
+	one := []Range{{1, 1}}
+	return EncodeCommands(Revise{1, 7, Settings{Name: "q"}}, Settle{Queue: 1, Kind: Skip, Ranges: one},
+		DropScheduled{1, DiscardedPurged, one}, DropDeadLetters{1, DeadLetterCycle, one})
+}
+
+func ledgerState(t testing.TB) *State {
+	g := newGroup(t)
+	g.publish([]ID{1}, "a", "b")
+	g.entry(ledgerSeed())
+	return g.state
+}
+
+// BenchmarkLedger stores and acknowledges single messages, which is the worst case: the ledger counts once per batch.
+func BenchmarkLedger(b *testing.B) {
+	for name, at := range map[string]uint64{"off": level.Third, "on": level.Fourth} {
+		b.Run(name, func(b *testing.B) {
+			s := NewState()
+			s.Apply(Entry{Commands: []Command{Level{at}, Configure{1, Settings{Name: "q"}}}})
+			p := Publish{Session: Session{1, 1}, Sections: []Section{{Queues: one, Count: 1, Bytes: 100}}}
+			for b.Loop() {
+				p.Seq++
+				s.Apply(Entry{Index: p.Seq, Commands: []Command{p, Settle{Queue: 1, Kind: Ack, Ranges: []Range{{p.Seq, p.Seq}}, Bytes: 100}}})
+			}
+		})
+	}
+}
