@@ -40,10 +40,23 @@ type Consumer struct {
 // Consume starts a consumer. It generates a tag if m has none, and ignores m.NoWait.
 func (ch *Channel) Consume(ctx context.Context, m wire.BasicConsume) (*Consumer, error) {
 	ch.mu.Lock()
-	if m.NoWait = false; m.ConsumerTag == "" {
+	if m.ConsumerTag == "" {
 		ch.lastTag++
 		m.ConsumerTag = "warren-" + strconv.Itoa(ch.lastTag)
 	}
+	ch.mu.Unlock()
+	return ch.consume(ctx, m)
+}
+
+// ConsumeWithServerTag is like Consume, but the server generates the tag.
+func (ch *Channel) ConsumeWithServerTag(ctx context.Context, m wire.BasicConsume) (*Consumer, error) {
+	m.ConsumerTag = ""
+	return ch.consume(ctx, m)
+}
+
+func (ch *Channel) consume(ctx context.Context, m wire.BasicConsume) (*Consumer, error) {
+	ch.mu.Lock()
+	m.NoWait = false
 	m.ConsumerTag = m.ConsumerTag[:min(len(m.ConsumerTag), shortStringMax)] // as the encoder would
 	if ch.consumers[m.ConsumerTag] != nil {
 		ch.mu.Unlock()
@@ -58,6 +71,17 @@ func (ch *Channel) Consume(ctx context.Context, m wire.BasicConsume) (*Consumer,
 	}
 	return k, nil
 }
+
+// adoptTag gives a consumer the tag that the server has generated, before its first delivery is read.
+func (ch *Channel) adoptTag(tag string) {
+	if k := ch.consumers[""]; k != nil && ch.consumers[tag] == nil {
+		delete(ch.consumers, "")
+		k.tag, ch.consumers[tag] = tag, k
+	}
+}
+
+// Tag returns the consumer tag.
+func (k *Consumer) Tag() string { return k.tag }
 
 // Cancel asks the server to stop, and does not wait. The inbox yields the deliveries that are on their way, and then ErrCanceled.
 func (k *Consumer) Cancel() error {

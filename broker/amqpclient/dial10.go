@@ -137,6 +137,12 @@ func (l *link) handshake(u URI, name string, attach *wire10.Attach) (*wire10.Att
 	if open.MaxFrameSize < wire10.MinMaxFrameSize {
 		return nil, protocolError("the server's max-frame-size %d is below the minimum of %d", open.MaxFrameSize, wire10.MinMaxFrameSize)
 	}
+	product, _ := open.Properties.Get("product")
+	information, _ := open.Properties.Get("information")
+	l.hasStreams = hasStreams(product, information)
+	if !l.hasStreams && attach.Role == wire10.Receiver {
+		attach.Source.Filter = nil // a stream offset, for which another broker may refuse the link
+	}
 	l.frameMax = int(min(frameMax, open.MaxFrameSize))
 	if open.IdleTimeout > 0 {
 		l.running.Go(func() { l.sendHeartbeats(time.Duration(max(open.IdleTimeout/2, 100)) * time.Millisecond) })

@@ -33,6 +33,7 @@ type link struct {
 	messageSizeMax int // of incoming messages
 	readTimeout    time.Duration
 	remoteHandle   uint32
+	hasStreams     bool
 
 	// Used only by the reader.
 	frames  *wire10.Reader

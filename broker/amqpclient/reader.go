@@ -215,6 +215,9 @@ func (ch *Channel) handleMethod(m wire.Method, content Message) error {
 		if ch.reply == nil {
 			return protocolError("unexpected %s", m.Name())
 		}
+		if started, ok := m.(*wire.BasicConsumeOk); ok {
+			ch.adoptTag(started.ConsumerTag)
+		}
 		ch.reply <- reply{m, content}
 		ch.reply = nil
 	}

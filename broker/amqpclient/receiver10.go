@@ -21,8 +21,9 @@ type Transfer struct {
 // Receiver receives from an AMQP 1.0 address on a connection of its own. Its methods are safe for concurrent use.
 type Receiver struct {
 	*link
-	prefetch uint32
-	noAck    bool
+	prefetch   uint32
+	noAck      bool
+	properties wire10.Map // of the server's attach
 
 	// Guarded by mu.
 	partial   *Transfer // the delivery whose frames are arriving
@@ -35,10 +36,23 @@ type Receiver struct {
 // DialReceiver attaches to an address, and keeps at most prefetch deliveries unsettled. With noAck, the server
 // settles deliveries as it sends them. The caller must call Close.
 func DialReceiver(ctx context.Context, u URI, cfg Config, address string, prefetch int, noAck bool) (*Receiver, error) {
+	return DialReceiverAt(ctx, u, cfg, address, nil, prefetch, noAck)
+}
+
+// DialReceiverAt is like DialReceiver, and starts a stream at an int64 offset or at a string such as "first" or "90s".
+// start may be nil. It is sent only to a server that HasStreams.
+func DialReceiverAt(ctx context.Context, u URI, cfg Config, address string, start any, prefetch int, noAck bool) (*Receiver, error) {
 	attach := &wire10.Attach{Role: wire10.Receiver, Target: &wire10.Target{}, Source: &wire10.Source{
 		Address: wire10.Some(address), Durable: terminusDurable, DefaultOutcome: wire10.Released{},
 		Outcomes: []wire10.Symbol{wire10.OutcomeAccepted, wire10.OutcomeReleased},
 	}}
+	if offset, ok := start.(int64); ok {
+		start = uint64(offset)
+	}
+	if start != nil {
+		const name = wire10.Symbol("rabbitmq:stream-offset-spec")
+		attach.Source.Filter = wire10.Map{{Key: name, Value: wire10.Described{Descriptor: name, Value: start}}}
+	}
 	if noAck {
 		attach.SenderSettleMode = wire10.SenderSettled
 	}
@@ -50,13 +64,20 @@ func DialReceiver(ctx context.Context, u URI, cfg Config, address string, prefet
 		l.abort(ErrClosed)
 		return nil, errors.New("the server only sends settled messages from this address, which a failure would lose; set ack-mode to no-ack to allow that")
 	}
-	r := &Receiver{link: l, prefetch: uint32(prefetch), noAck: noAck, unsettled: make(map[uint32]bool)}
+	r := &Receiver{link: l, prefetch: uint32(prefetch), noAck: noAck, properties: reply.Properties, unsettled: make(map[uint32]bool)}
 	l.mu.Lock()
 	l.deliveryCount = reply.InitialDeliveryCount.Value
 	r.grantLocked()
 	l.mu.Unlock()
 	l.startReader(r.handle)
 	return r, nil
+}
+
+// Property returns a string from the properties of the server's attach, or "".
+func (r *Receiver) Property(key string) string {
+	value, _ := r.properties.Get(key)
+	text, _ := value.(string)
+	return text
 }
 
 func (r *Receiver) grantLocked() {

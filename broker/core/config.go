@@ -43,6 +43,8 @@ type Config struct {
 	Changed func(*Info, topology.Change)
 	// Replicas returns the names of the nodes that hold a queue, with "" for an unknown leader. nil: only this node.
 	Replicas func(*topology.Queue) (leader string, replicas []string)
+	// ClusterID is part of a stream's identity in Subscriber.Origin. nil: origins are not reported.
+	ClusterID func() string
 
 	Node string // this node's name in error texts and in the header x-routed-by: "warren"
 

@@ -92,6 +92,8 @@ type Subscriber struct {
 	// Browse says that it reads a queue without consuming. Its acknowledgements only return credit, and a message
 	// that it gives back as leader.Unseen does not come again.
 	Browse bool
+	// Origin tells a shovel where the consumer starts. It ends a generated tag, and is empty for ordinary clients.
+	Origin string
 
 	session      *Session
 	start        leader.Start
@@ -146,8 +148,11 @@ func (s *Session) NewSubscriber(ctx context.Context, name string, o ConsumeOptio
 	if k.Exclusive && k.SingleActive {
 		return nil, aboutQueue(q.VHost, q.Name, leader.ErrExclusive)
 	}
+	if err := k.resolveOrigin(ctx); err != nil {
+		return nil, err
+	}
 	if k.Tag == "" {
-		k.Tag = "amq.ctag-" + RandomName()
+		k.Tag = "amq.ctag-" + RandomName() + k.Origin
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -17,6 +17,7 @@ type Subscription struct {
 	Queue, ConsumerTag string
 	Arguments          wire.Table
 	Exclusive          bool
+	ServerTag          *string // if set, the server generates the consumer tag, which is stored here
 }
 
 // FromQueue consumes on a new channel of conn. The destination must use another connection, because
@@ -31,11 +32,18 @@ func FromQueue(conn *amqpclient.Conn, s Subscription) OpenSource {
 		if err := ch.Do(ctx, &wire.BasicQos{PrefetchCount: uint16(prefetch)}); err != nil {
 			return nil, err
 		}
-		consumer, err := ch.Consume(ctx, wire.BasicConsume{
+		consume := ch.Consume
+		if s.ServerTag != nil {
+			consume = ch.ConsumeWithServerTag
+		}
+		consumer, err := consume(ctx, wire.BasicConsume{
 			Queue: s.Queue, ConsumerTag: s.ConsumerTag, Arguments: s.Arguments, Exclusive: s.Exclusive, NoAck: noAck,
 		})
 		if err != nil {
 			return nil, err
+		}
+		if s.ServerTag != nil {
+			*s.ServerTag = consumer.Tag()
 		}
 		return &amqpSource{ch: ch, consumer: consumer, noAck: noAck}, nil
 	}

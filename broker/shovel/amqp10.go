@@ -37,12 +37,6 @@ func warnOfIgnoredKeys10(f *fields) {
 	}
 }
 
-func (a *attempt) connectReceiver(ctx context.Context, prefetch int, noAck bool) (*amqpclient.Receiver, error) {
-	return dial(ctx, a, &a.source, &a.sourceURI, func(ctx context.Context, u amqpclient.URI, cfg amqpclient.Config) (*amqpclient.Receiver, error) {
-		return amqpclient.DialReceiver(ctx, u, cfg, *a.source.address, prefetch, noAck)
-	})
-}
-
 func (a *attempt) connectSender(ctx context.Context) (*amqpclient.Sender, error) {
 	return dial(ctx, a, &a.destination, &a.destinationURI, func(ctx context.Context, u amqpclient.URI, cfg amqpclient.Config) (*amqpclient.Sender, error) {
 		return amqpclient.DialSender(ctx, u, cfg, *a.destination.address)

@@ -32,6 +32,8 @@ type Definition struct {
 	// Warnings name the keys that have no effect in this combination, and report a shovel that loops.
 	Warnings []string
 
+	revision uint64 // of the parameter
+
 	source, destination end
 	consumerArguments   wire.Table
 	prefetch            int
@@ -192,8 +194,11 @@ func (d *Definition) parseDestination(f *fields) {
 
 // sticky reports whether the shovel can miss messages when it moves to another node.
 func (d *Definition) sticky() bool {
-	temporaryQueue := d.source.exchange != nil || d.source.address != nil && forward.IsExchangeAddress(*d.source.address)
-	return temporaryQueue || d.ackMode != forward.OnConfirm
+	return d.hasTemporaryQueue() || d.ackMode != forward.OnConfirm
+}
+
+func (d *Definition) hasTemporaryQueue() bool {
+	return d.source.exchange != nil || d.source.address != nil && forward.IsExchangeAddress(*d.source.address)
 }
 
 func isTrue(b *bool) bool { return b != nil && *b }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"sync"
 	"time"
 
@@ -24,46 +23,52 @@ const (
 	staleConsumerTimeout = 3 * time.Minute
 )
 
-// progress implements src-delete-after. Its checkpoint is the number of messages that remain, in decimal.
+// progress saves a shovel's checkpoints, and implements src-delete-after.
 //
 // The checkpoint lags behind the acknowledgements, so a failure makes a shovel move too many messages rather than
 // too few. A queue-length shovel must not leave its messages behind, so it counts only the acknowledgements that
 // the source cannot lose anymore. It also finishes when the queue is empty, because the count may then be out of reach.
 type progress struct {
 	*attempt
-	conn  *amqpclient.Conn
-	queue string
+	cursor *cursor
+	conn   *amqpclient.Conn
+	queue  string
 
-	remaining int64 // at the start of the attempt
-	saved     int64 // -1 if there is no checkpoint
+	remaining int64 // at the start of the attempt; never, or queueLength until that is measured
 
 	emptySince time.Time // zero unless the queue was empty at the last check
 	emptyAcked int64     // the acknowledgements at emptySince
 }
 
-func newProgress(a *attempt, conn *amqpclient.Conn, queue *wire.QueueDeclareOk) (*progress, error) {
-	p := &progress{attempt: a, conn: conn, queue: queue.Queue, remaining: a.deleteAfter, saved: -1}
-	if checkpoint := a.handle.Checkpoint(); len(checkpoint) > 0 {
-		n, err := strconv.ParseUint(string(checkpoint), 10, 63)
-		if err != nil {
-			return nil, fmt.Errorf("invalid progress checkpoint; delete the shovel and create it again: %w", err)
-		}
-		p.remaining, p.saved = int64(n), int64(n)
-	} else if a.deleteAfter == queueLength {
+// loadProgress reads the checkpoint. At a shovel's first start it saves the time, so that the shovel misses nothing
+// of a stream while either end is unreachable.
+func loadProgress(ctx context.Context, a *attempt) (*progress, error) {
+	saved, err := a.loadCheckpoint(a.handle.Checkpoint())
+	if err != nil {
+		return nil, err
+	}
+	p := &progress{attempt: a, cursor: newCursor(a.Definition, saved.Position, a.handle.Logger()), remaining: *cmp.Or(saved.Remaining, &a.deleteAfter)}
+	return p, p.save(ctx, 0)
+}
+
+// measure takes the length of an AMQP 0-9-1 source, unless an earlier attempt has.
+func (p *progress) measure(conn *amqpclient.Conn, queue *wire.QueueDeclareOk) {
+	p.conn, p.queue = conn, queue.Queue
+	if p.remaining == queueLength {
 		p.remaining = int64(queue.MessageCount)
 	}
-	return p, nil
 }
 
 // run forwards the remaining messages, and returns worker.ErrFinished if there are none left.
-func (p *progress) run(ctx context.Context, from forward.OpenSource, to forward.OpenDestination, cfg forward.Config) error {
+func (p *progress) run(ctx context.Context, from subscribe, to forward.OpenDestination, cfg forward.Config) error {
 	if p.remaining == 0 {
 		return worker.ErrFinished
 	}
-	cfg.Limit = p.remaining
+	cfg.Limit, p.cursor.subscribe = max(p.remaining, 0), from
 	if p.deleteAfter == queueLength {
 		cfg.Finished = p.queueIsEmpty
 	}
+	opened := false
 	var saver sync.WaitGroup
 	saving, stopSaving := context.WithCancel(ctx)
 	defer stopSaving()
@@ -72,8 +77,17 @@ func (p *progress) run(ctx context.Context, from forward.OpenSource, to forward.
 		if err := p.save(saving, 0); err != nil {
 			return nil, err
 		}
-		saver.Go(func() { p.savePeriodically(saving, int64(prefetch)) })
-		return from(ctx, prefetch, noAck)
+		source, err := p.cursor.open(ctx, prefetch, noAck)
+		if err != nil {
+			return nil, err
+		}
+		// A failure is retried, because closing the source would requeue its deliveries.
+		p.warnIfUnsaved(saving, p.save(saving, 0))
+		opened = true
+		if p.deleteAfter != never || p.cursor.tracks() {
+			saver.Go(func() { p.savePeriodically(saving, int64(prefetch)) })
+		}
+		return source, nil
 	}, to, cfg)
 	stopSaving()
 	saver.Wait()
@@ -81,7 +95,7 @@ func (p *progress) run(ctx context.Context, from forward.OpenSource, to forward.
 	if stats.Complete && err == nil {
 		return worker.ErrFinished
 	}
-	if stats.Acked == 0 || err != nil && p.deleteAfter == queueLength || errors.Is(context.Cause(ctx), worker.ErrFenced) {
+	if !opened || err != nil && p.deleteAfter == queueLength && !p.cursor.isStream || errors.Is(context.Cause(ctx), worker.ErrFenced) {
 		return err
 	}
 	timeout := saveTimeout
@@ -94,15 +108,14 @@ func (p *progress) run(ctx context.Context, from forward.OpenSource, to forward.
 }
 
 func (p *progress) save(ctx context.Context, acked int64) error {
-	remaining := max(0, p.remaining-acked)
-	if remaining == p.saved {
-		return nil
+	at := p.cursor.safe()
+	if p.remaining < 0 {
+		return p.saveCheckpoint(ctx, nil, at.position)
 	}
-	if err := p.handle.Save(ctx, strconv.AppendInt(nil, remaining, 10)); err != nil {
-		return err
+	if p.cursor.isStream {
+		acked = at.passed // the next attempt counts the later messages again
 	}
-	p.saved = remaining
-	return nil
+	return p.saveCheckpoint(ctx, new(max(0, p.remaining-acked)), at.position)
 }
 
 func (p *progress) savePeriodically(ctx context.Context, prefetch int64) {
@@ -120,9 +133,13 @@ func (p *progress) savePeriodically(ctx context.Context, prefetch int64) {
 		if p.deleteAfter != queueLength {
 			acked = p.acked()
 		}
-		if err := p.save(ctx, acked); err != nil && ctx.Err() == nil && !errors.Is(err, worker.ErrFenced) {
-			p.handle.Logger().Warn("shovel progress not saved; retrying", "error", err)
-		}
+		p.warnIfUnsaved(ctx, p.save(ctx, acked))
+	}
+}
+
+func (p *progress) warnIfUnsaved(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil && !errors.Is(err, worker.ErrFenced) {
+		p.handle.Logger().Warn("shovel progress not saved; retrying", "error", err)
 	}
 }
 

@@ -24,7 +24,8 @@ const disconnectTimeout = 200 * time.Millisecond
 type Provider struct {
 	Client      amqpclient.Config
 	ClusterName func() string
-	Predeclared bool // the default of src-predeclared and dest-predeclared
+	Predeclared bool          // the default of src-predeclared and dest-predeclared
+	Level       func() uint64 // of the cluster; nil: the highest
 }
 
 // Specs lists all shovels, including malformed ones.
@@ -39,6 +40,11 @@ func (p *Provider) Specs(t *topology.Topology) (specs []worker.Spec) {
 		} else {
 			spec.Definition, spec.ReconnectDelay = d, d.reconnectDelay
 			spec.Sticky = d.sticky()
+			link, _ := t.Link(x.VHost, x.Component, x.Name)
+			d.revision = link.Revision
+			if d.usesJSON(t.Level()) {
+				spec.KeepCheckpointPrefix = checkpointPrefix
+			}
 			d.source.describe(spec.Info)
 			d.destination.describe(spec.Info)
 		}
@@ -55,7 +61,7 @@ type attempt struct {
 	handle   *worker.Handle
 
 	clusterName     string
-	progress        *progress // nil unless the shovel deletes itself
+	progress        *progress
 	warnedOfHeaders bool
 
 	// Only the forwarding goroutine writes these, so it reads them without the lock.
@@ -67,8 +73,12 @@ type attempt struct {
 // Run connects a shovel and forwards messages until ctx ends, the source fails or the shovel has finished.
 func (p *Provider) Run(ctx context.Context, spec worker.Spec, h *worker.Handle) error {
 	a := &attempt{Definition: spec.Definition.(*Definition), provider: p, key: spec.Key, handle: h, clusterName: p.ClusterName()}
+	var err error
+	if a.progress, err = loadProgress(ctx, a); err != nil {
+		return err
+	}
 	if a.source.protocol == amqp10 {
-		return a.forward(ctx, forward.FromReceiver(a.connectReceiver), nil, &wire.QueueDeclareOk{})
+		return a.forward(ctx, a.subscribe10)
 	}
 	conn, err := dial(ctx, a, &a.source, &a.sourceURI, amqpclient.Dial)
 	if err != nil {
@@ -83,11 +93,12 @@ func (p *Provider) Run(ctx context.Context, spec worker.Spec, h *worker.Handle) 
 	if err != nil {
 		return fmt.Errorf("source: %w", err)
 	}
-	return a.forward(ctx, forward.FromQueue(conn, forward.Subscription{Queue: queue.Queue, Arguments: a.consumerArguments}), conn, queue)
+	a.progress.measure(conn, queue)
+	return a.forward(ctx, a.subscribe091(conn, queue.Queue))
 }
 
-// forward moves the messages. conn and queue are needed only to measure the length of an AMQP 0-9-1 source.
-func (a *attempt) forward(ctx context.Context, from forward.OpenSource, conn *amqpclient.Conn, queue *wire.QueueDeclareOk) (err error) {
+// forward moves the messages.
+func (a *attempt) forward(ctx context.Context, from subscribe) error {
 	to := forward.ToDialed(a.connectDestination, a.destination.queue != nil)
 	if a.destination.protocol == amqp10 {
 		to = forward.ToSender(a.connectSender, *a.destination.address)
@@ -97,17 +108,8 @@ func (a *attempt) forward(ctx context.Context, from forward.OpenSource, conn *am
 		ReconnectDelay: a.reconnectDelay, UrgentCauses: []error{worker.ErrFenced, worker.ErrShutdown},
 		Rewrite: a.rewrite, Report: a.report,
 	}
-	if a.deleteAfter != never {
-		if a.progress, err = newProgress(a, conn, queue); err != nil {
-			return err
-		}
-	}
 	a.handle.Observe(a.observe)
-	if a.progress != nil {
-		return a.progress.run(ctx, from, to, cfg)
-	}
-	_, err = forward.Run(ctx, from, to, cfg)
-	return err
+	return a.progress.run(ctx, from, to, cfg)
 }
 
 // dial tries the end's URIs in random order, and records the one that it connects to.
@@ -191,7 +193,7 @@ func (a *attempt) observe() worker.Stats {
 	if a.destinationURI != "" {
 		stats.Details["dest_uri"] = a.destinationURI
 	}
-	if a.progress != nil {
+	if a.deleteAfter != never {
 		remaining := max(0, a.progress.remaining-s.Acked)
 		stats.Details["remaining"], stats.Details["remaining_unacked"] = remaining, max(0, remaining-int64(s.Pending))
 	}

@@ -67,7 +67,10 @@ func (c *catalog) current() (map[Key]*defined, []workerstate.Wanted) {
 		c.workers, c.wanted = c.list(), nil
 		for _, key := range slices.SortedFunc(maps.Keys(c.workers), Key.Compare) {
 			d := c.workers[key]
-			c.wanted = append(c.wanted, workerstate.Wanted{Key: key, Revision: d.Revision, KeepCheckpoint: d.KeepCheckpoint, Sticky: d.Sticky, Runnable: d.runnable()})
+			c.wanted = append(c.wanted, workerstate.Wanted{
+				Key: key, Revision: d.Revision, KeepCheckpoint: d.KeepCheckpoint, KeepCheckpointPrefix: d.KeepCheckpointPrefix,
+				Sticky: d.Sticky, Runnable: d.runnable(),
+			})
 		}
 	}
 	return c.workers, c.wanted

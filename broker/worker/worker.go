@@ -76,6 +76,8 @@ type Spec struct {
 	ReconnectDelay time.Duration
 	// KeepCheckpoint keeps the checkpoint when the parameter changes.
 	KeepCheckpoint bool
+	// KeepCheckpointPrefix, unless it is empty, does the same only for a checkpoint that begins with it.
+	KeepCheckpointPrefix string
 	// Sticky is for a worker that can miss messages when it stops. It is not moved merely to balance the nodes.
 	Sticky bool
 	// Leftovers names what remains on another broker if the worker is deleted and does not call Handle.CleanedUp,

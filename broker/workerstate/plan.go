@@ -1,6 +1,9 @@
 package workerstate
 
-import "slices"
+import (
+	"bytes"
+	"slices"
+)
 
 // Wanted is a worker that the definitions call for.
 type Wanted struct {
@@ -9,6 +12,12 @@ type Wanted struct {
 	KeepCheckpoint bool
 	Sticky         bool // not moved merely to balance the nodes
 	Runnable       bool // neither paused nor malformed, so its owner keeps renewing its lease
+
+	KeepCheckpointPrefix string // unless empty: like KeepCheckpoint, for a checkpoint that begins with it
+}
+
+func (w *Wanted) keeps(checkpoint []byte) bool {
+	return w.KeepCheckpoint || w.KeepCheckpointPrefix != "" && bytes.HasPrefix(checkpoint, []byte(w.KeepCheckpointPrefix))
 }
 
 // Cluster is the meta group leader's view of the processes.
@@ -41,7 +50,7 @@ func (s *State) Plan(wanted []Wanted, c Cluster) (batch []Command) {
 		to := loads[w.Key.Kind].place(r.Owner.Process, w.Sticky, &c)
 		if !known || r.Removed || to != r.Owner.Process || w.Revision > r.Revision {
 			batch = append(batch, Command{Action: Assign, Key: w.Key, Assignment: Assignment{to, r.Owner.Generation},
-				Revision: w.Revision, KeepCheckpoint: w.KeepCheckpoint})
+				Revision: w.Revision, KeepCheckpoint: w.keeps(r.Checkpoint)})
 		}
 	}
 	assigned := len(batch)

@@ -62,6 +62,7 @@ func (n *Node) startCore(p *parts) (*core.Broker, error) {
 	cfg.Alarms, cfg.Stats, cfg.Changed, cfg.Logger = n.alarms, &n.stats, n.management.ClientChanged, n.logger
 	cfg.Quotas = n.quotas
 	cfg.Replicas = operatorsQueues{node: n, leaders: &leaderCache{node: n}}.replicas
+	cfg.ClusterID = n.clusterID
 	n.observeClients(&cfg)
 	if err := n.trace(p, &cfg); err != nil {
 		return nil, err

@@ -7,7 +7,7 @@ import (
 
 func (n *Node) shovelProvider() *shovel.Provider {
 	return &shovel.Provider{
-		Client: n.linkDialing(), Predeclared: n.cfg.PredeclaredShovels,
+		Client: n.linkDialing(), Predeclared: n.cfg.PredeclaredShovels, Level: n.meta.Level,
 		ClusterName: func() (name string) {
 			n.meta.View(func(t *topology.Topology) { name = t.ClusterName(n.cfg.ClusterName) })
 			return name

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/format10"
+	"github.com/warrenmq/warren/broker/internal/origin"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
@@ -55,6 +56,9 @@ func openConsumer(ctx context.Context, l *link) (sender, error) {
 	}
 	if l.reply.Source = p.answer; !presettled {
 		l.reply.SenderSettleMode = wire10.SenderUnsettled
+	}
+	if k.core.Origin != "" {
+		l.reply.Properties = append(l.reply.Properties, wire10.Entry{Key: wire10.Symbol(origin.Property), Value: k.core.Origin})
 	}
 	l.reply.OfferedCapabilities = append(l.reply.OfferedCapabilities, filterCapabilities...)
 	return k, nil

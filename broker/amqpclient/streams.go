@@ -1,0 +1,24 @@
+package amqpclient
+
+import "strings"
+
+// hasStreams recognizes RabbitMQ and Warren by their server properties. Both let an operator change the product name.
+func hasStreams(product, information any) bool {
+	name, _ := product.(string)
+	about, _ := information.(string)
+	return strings.Contains(name, "RabbitMQ") || strings.Contains(about, "rabbitmq.com") || strings.HasPrefix(about, "Warren")
+}
+
+// HasStreams reports whether the server is known to understand RabbitMQ's stream offsets.
+func (c *Conn) HasStreams() bool {
+	return hasStreams(c.properties["product"], c.properties["information"])
+}
+
+// HasStreams reports whether the server is known to understand RabbitMQ's stream offsets.
+func (r *Receiver) HasStreams() bool { return r.hasStreams }
+
+// IsNotAStream reports whether the server has refused a stream offset because of the queue's type. Only the text tells
+// that refusal from others.
+func IsNotAStream(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "stream-offset") && strings.Contains(err.Error(), " of queue type ")
+}

@@ -1,0 +1,53 @@
+package core
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/origin"
+	"github.com/warrenmq/warren/broker/leader"
+)
+
+// resolveOrigin sets Origin for a mover. It replaces a stream consumer's relative start with the offset that it reports.
+func (k *Subscriber) resolveOrigin(ctx context.Context) error {
+	c := k.session.c
+	if !c.mover || c.cfg.ClusterID == nil {
+		return nil
+	}
+	var o origin.Origin
+	if k.Queue.Stream() {
+		seq, err := k.firstSeq(ctx)
+		if err != nil {
+			return aboutQueue(k.Queue.VHost, k.Queue.Name, err)
+		}
+		k.start = leader.Start{From: leader.FromSeq, Seq: seq}
+		o = origin.Origin{Stream: fmt.Sprintf("%s.%d", c.cfg.ClusterID(), k.Queue.ID), Offset: int64(seq - 1)}
+	}
+	k.Origin = o.String()
+	return nil
+}
+
+// firstSeq finds out where a stream consumer starts, with a subscription that has no credit.
+func (k *Subscriber) firstSeq(ctx context.Context) (uint64, error) {
+	if k.start.From == leader.FromSeq {
+		return k.start.Seq, nil
+	}
+	c := k.session.c
+	ctx, cancel := c.CallContext(ctx)
+	defer cancel()
+	sub, err := c.cfg.Queues.Subscribe(ctx, k.Queue.ID, leader.Consumer{Since: time.Now(), Start: k.start}, noDeliveries{})
+	if err != nil {
+		return 0, err
+	}
+	defer sub.Release(leader.Requeue)
+	if reader, ok := sub.(interface{ NextSeq() uint64 }); ok && reader.NextSeq() > 0 {
+		return reader.NextSeq(), nil
+	}
+	return 0, leader.ErrUnavailable
+}
+
+type noDeliveries struct{}
+
+func (noDeliveries) Deliver([]leader.Delivery) {}
+func (noDeliveries) Cancelled(error)           {}

@@ -1,0 +1,36 @@
+// Package origin encodes where a consumer starts. Warren reports that to shovels, because AMQP has no way to learn the
+// identity of a stream, or the offset that "next" stands for before a message arrives.
+//
+// Over AMQP 0-9-1 the report ends a server-generated consumer tag. Over AMQP 1.0 it is a link property.
+package origin
+
+import (
+	"strconv"
+	"strings"
+)
+
+// Property is the key in the properties of the server's attach.
+const Property = "warren:origin"
+
+const marker = "~origin:"
+
+// Origin is the start of a consumer. It is zero if the queue is not a stream.
+type Origin struct {
+	Stream string // differs between clusters, and changes when the stream is deleted and declared again
+	Offset int64
+}
+
+// String returns the encoded form.
+func (o Origin) String() string { return marker + strconv.FormatInt(o.Offset, 10) + ":" + o.Stream }
+
+// Parse decodes the report at the end of text. ok is false if there is none.
+func Parse(text string) (o Origin, ok bool) {
+	const maxStreamBytes = 100
+	_, report, _ := strings.Cut(text, marker)
+	number, stream, ok := strings.Cut(report, ":")
+	offset, err := strconv.ParseUint(number, 10, 63)
+	if !ok || err != nil || len(stream) > maxStreamBytes {
+		return Origin{}, false
+	}
+	return Origin{stream, int64(offset)}, true
+}

@@ -1,0 +1,72 @@
+package shovel
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/warrenmq/warren/broker/level"
+)
+
+// checkpointPrefix begins a checkpoint in JSON, which is kept when the parameter changes. The older form is the
+// remaining count in decimal.
+const checkpointPrefix = "{"
+
+// checkpoint is the replicated progress of a shovel.
+type checkpoint struct {
+	Remaining   *int64   `json:"remaining,omitempty"`    // of src-delete-after; nil until it is known
+	Revision    uint64   `json:"revision,omitempty"`     // of the parameter that Remaining belongs to
+	QueueLength bool     `json:"queue_length,omitempty"` // Remaining began as the source's length
+	Position    position `json:"position,omitzero"`
+}
+
+// usesJSON reports whether no node can misread a JSON checkpoint. Older releases read it only for src-delete-after.
+func (d *Definition) usesJSON(clusterLevel uint64) bool {
+	return d.deleteAfter == never || clusterLevel >= level.Fourth
+}
+
+// loadCheckpoint returns the parts of a stored checkpoint that still apply to the definition.
+func (d *Definition) loadCheckpoint(stored []byte) (c checkpoint, err error) {
+	if bytes.HasPrefix(stored, []byte(checkpointPrefix)) {
+		err = json.Unmarshal(stored, &c)
+	} else if len(stored) > 0 {
+		c.Revision, c.Remaining = d.revision, new(int64)
+		*c.Remaining, err = strconv.ParseInt(string(stored), 10, 64)
+	}
+	if err == nil && (c.Remaining != nil && *c.Remaining < 0 || c.Position.Next < 0) {
+		err = errors.New("negative count or offset")
+	}
+	if err != nil {
+		return checkpoint{}, fmt.Errorf("invalid progress checkpoint; delete the shovel and create it again: %w", err)
+	}
+	if c.Position.Source != d.sourceFingerprint() {
+		c.Position = position{}
+	}
+	// A stream does not get shorter, so measuring it again would count the messages that are already forwarded.
+	continuesStream := c.QueueLength && d.deleteAfter == queueLength && c.Position.State == atOffset
+	if c.Revision != d.revision && !continuesStream {
+		c.Remaining = nil
+	}
+	return c, nil
+}
+
+// saveCheckpoint replicates the progress if it has changed. Calls must not overlap.
+func (a *attempt) saveCheckpoint(ctx context.Context, remaining *int64, at position) (err error) {
+	c := checkpoint{Position: at}
+	if remaining != nil {
+		c.Remaining, c.Revision, c.QueueLength = remaining, a.revision, a.deleteAfter == queueLength
+	}
+	var encoded []byte
+	if c != (checkpoint{}) && (a.provider.Level == nil || a.usesJSON(a.provider.Level())) {
+		encoded, err = json.Marshal(c)
+	} else if remaining != nil {
+		encoded = strconv.AppendInt(nil, *remaining, 10)
+	}
+	if err != nil || bytes.Equal(encoded, a.handle.Checkpoint()) {
+		return err
+	}
+	return a.handle.Save(ctx, encoded)
+}

@@ -1,0 +1,196 @@
+package shovel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/internal/origin"
+)
+
+// rereadTimeout is how long a stream may take to deliver the last forwarded message again. A shorter stream stays silent.
+const rereadTimeout = 30 * time.Second
+
+var errStreamReplaced = errors.New("the stream is not the one that the shovel read before; it will be read from its beginning")
+
+// subscription is an open source, with what its broker has revealed about the queue.
+type subscription struct {
+	forward.Source
+	origin   origin.Origin
+	reported bool // origin is valid
+	isStream bool // for certain: an ordinary queue can also hold messages that have an offset header
+}
+
+// subscribe opens the source. Unless start is nil, it replaces the configured x-stream-offset.
+type subscribe func(ctx context.Context, start any, prefetch int, noAck bool) (subscription, error)
+
+// cursor follows the position of one attempt in a stream, which does not remember acknowledgements. It wraps the
+// source, and never moves past an unacknowledged message.
+type cursor struct {
+	subscribe  subscribe
+	configured any // the start that an atTime position is relative to; nil in the first attempt
+	logger     *slog.Logger
+
+	// Set by open.
+	subscription
+	noAck   bool
+	checked bool // the first delivery fits the position; used only by Receive
+
+	mu      sync.Mutex
+	head    mark             // behind the last delivery
+	unacked []markedDelivery // oldest first; bounded by the prefetch count
+}
+
+// mark is a position, with the number of the attempt's deliveries before it.
+type mark struct {
+	position
+	passed int64
+}
+
+type markedDelivery struct {
+	tag    uint64
+	before mark
+}
+
+// newCursor continues at a saved position, or at the configured start if that is zero.
+func newCursor(d *Definition, saved position, logger *slog.Logger) *cursor {
+	c := &cursor{head: mark{position: saved}, logger: logger}
+	if saved.Source != "" {
+		c.configured = d.configuredStart()
+	} else if !d.hasTemporaryQueue() {
+		c.head.position = position{Source: d.sourceFingerprint(), State: atTime, Since: time.Now().Unix()}
+	}
+	return c
+}
+
+// safe returns the mark at which the next attempt misses nothing.
+func (c *cursor) safe() mark {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.unacked) > 0 {
+		return c.unacked[0].before
+	}
+	return c.head
+}
+
+// tracks reports whether the open source may be a stream.
+func (c *cursor) tracks() bool { return c.safe().Source != "" && (c.isStream || !c.reported) }
+
+// open is a forward.OpenSource. No other method may run concurrently.
+func (c *cursor) open(ctx context.Context, prefetch int, noAck bool) (_ forward.Source, err error) {
+	at := &c.head.position
+	start := at.start(c.configured, time.Now())
+	c.noAck = noAck
+	c.subscription, err = c.subscribe(ctx, start, prefetch, noAck)
+	switch {
+	case start != nil && amqpclient.IsNotAStream(err):
+		*at = position{Source: at.Source, State: inQueue}
+		return c.open(ctx, prefetch, noAck)
+	case err != nil || at.Source == "":
+		return c.Source, err
+	case !c.tracks():
+		*at = position{Source: at.Source, State: inQueue}
+		return c.Source, nil
+	case !c.reported && at.Stream != "":
+		at.Stream = "" // a node of an older release, so the digest must identify the stream
+	case c.reported && (at.State == inQueue || at.Stream != "" && at.Stream != c.origin.Stream):
+		c.logger.Warn("shovel's source was replaced by a new stream; reading it from its beginning")
+		*at = at.rewound()
+	case c.reported && !at.rereads():
+		*at = position{Source: at.Source, State: atOffset, Stream: c.origin.Stream, Next: c.origin.Offset, Digest: at.Digest}
+		return c, nil
+	default:
+		return c, nil
+	}
+	if err := c.Close(ctx); err != nil {
+		return nil, fmt.Errorf("restart the stream consumer: %w", err)
+	}
+	return c.open(ctx, prefetch, noAck)
+}
+
+func (c *cursor) Receive(ctx context.Context) ([]forward.Message, error) {
+	receive := c.Source.Receive
+	if !c.checked {
+		c.checked, receive = true, c.receiveFirst
+	}
+	messages, err := receive(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := range messages {
+		if !c.noAck {
+			c.unacked = append(c.unacked, markedDelivery{messages[i].Tag, c.head})
+		}
+		c.head.passed++
+		if offset, digest, ok := locate(&messages[i]); ok {
+			c.head.position = position{Source: c.head.Source, State: atOffset, Stream: c.origin.Stream, Next: offset + 1, Digest: digest}
+		} else if !c.isStream {
+			c.head.position = position{Source: c.head.Source, State: inQueue}
+		}
+	}
+	return messages, err
+}
+
+// receiveFirst checks that the stream continues where the previous attempt ended.
+func (c *cursor) receiveFirst(ctx context.Context) ([]forward.Message, error) {
+	at, waiting := c.safe(), ctx
+	if at.rereads() {
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithTimeout(ctx, rereadTimeout)
+		defer cancel()
+	}
+	messages, err := c.Source.Receive(waiting)
+	if len(messages) == 0 {
+		if waiting.Err() != nil && ctx.Err() == nil {
+			err = c.rewind()
+		}
+		return nil, err
+	}
+	switch offset, digest, ok := locate(&messages[0]); {
+	case !ok || at.Next == 0 || offset == at.Next:
+	case offset > at.Next:
+		c.logger.Warn("shovel continues at a later stream offset than it saved; unless a filter skipped the messages in between, retention has removed them",
+			"saved_offset", at.Next, "offset", offset)
+	case offset != at.Next-1 || digest != at.Digest:
+		return nil, c.rewind()
+	case c.isStream: // otherwise it could be an equal message in an ordinary queue, and is forwarded
+		if err == nil && !c.noAck {
+			err = c.Source.Ack([]uint64{messages[0].Tag})
+		}
+		if messages = messages[1:]; len(messages) == 0 && err == nil {
+			return c.Source.Receive(ctx)
+		}
+	}
+	return messages, err
+}
+
+func (c *cursor) rewind() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.head.position = c.head.rewound()
+	return errStreamReplaced
+}
+
+// Ack advances the position even if the source has failed, because the destination has the messages.
+func (c *cursor) Ack(tags []uint64) error {
+	slices.Sort(tags)
+	acked := func(d markedDelivery) bool {
+		_, found := slices.BinarySearch(tags, d.tag)
+		return found
+	}
+	c.mu.Lock()
+	oldest := 0
+	for oldest < len(c.unacked) && acked(c.unacked[oldest]) {
+		oldest++
+	}
+	if c.unacked = c.unacked[oldest:]; oldest < len(tags) {
+		c.unacked = slices.DeleteFunc(c.unacked, acked)
+	}
+	c.mu.Unlock()
+	return c.Source.Ack(tags)
+}

@@ -1,0 +1,109 @@
+package shovel
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"hash/crc32"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+const (
+	streamOffset = "x-stream-offset"
+	// sinceMargin covers the time that a request takes to reach the source.
+	sinceMargin = 5 * time.Second
+)
+
+// The values of position.State. They are stored.
+const (
+	atTime   = "time"   // the source has not shown yet whether it is a stream
+	atOffset = "offset" // the source is a stream, or its messages look as if it were
+	inQueue  = "queue"  // the source is not a stream
+)
+
+// position is where a shovel continues if its source is a stream. It is zero for a source with a temporary queue.
+type position struct {
+	Source string `json:"source"` // see sourceFingerprint
+	State  string `json:"state"`
+	Since  int64  `json:"since,omitempty"`  // atTime: the shovel's first start, in Unix seconds
+	Next   int64  `json:"next,omitempty"`   // atOffset: all earlier messages are forwarded
+	Stream string `json:"stream,omitempty"` // the stream's identity, if the source reports it
+	Digest uint64 `json:"digest,omitempty"` // of the message before Next; 0: unknown
+}
+
+// rewound returns the position at the beginning of whichever stream has the source's name.
+func (p position) rewound() position { return position{Source: p.Source, State: atOffset} }
+
+// rereads reports whether the stream can be recognized only by reading the last forwarded message again.
+func (p position) rereads() bool { return p.Stream == "" && p.Digest != 0 }
+
+// start returns the value for x-stream-offset, or nil if the configured one applies.
+func (p position) start(configured any, now time.Time) any {
+	switch {
+	case p.rereads():
+		return p.Next - 1
+	case p.State == atOffset:
+		return p.Next
+	case p.State != atTime:
+		return nil
+	}
+	text, _ := configured.(string)
+	age, isAge := policy.Age(text)
+	if !isAge && text != "next" && text != "last" {
+		return nil
+	}
+	// Unlike a timestamp, an interval does not depend on the source's clock agreeing with this one.
+	return fmt.Sprintf("%ds", max(now.Unix()-p.Since, 0)+int64(age/time.Second+sinceMargin/time.Second))
+}
+
+// configuredStart returns where the parameter says to begin in a stream.
+func (d *Definition) configuredStart() any {
+	if start, ok := d.consumerArguments[streamOffset]; ok {
+		return start
+	}
+	return "next"
+}
+
+// sourceFingerprint covers the keys whose change discards the position. Hosts are not among them, because one
+// cluster has many. The stream's identity shows whether another host has the same stream.
+func (d *Definition) sourceFingerprint() string {
+	e := &d.source
+	if d.hasTemporaryQueue() {
+		return ""
+	}
+	name := e.queue
+	if name == nil {
+		name = e.address
+		if queue, err := url.PathUnescape(strings.TrimPrefix(*name, "/queues/")); err == nil {
+			name = &queue
+		}
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %v", e.uris[0].VHost(), *name, d.configuredStart()))
+	return fmt.Sprintf("%x", sum[:12])
+}
+
+// locate returns a delivery's stream offset, and a digest that is the same for each delivery of the message and is never 0.
+func locate(m *forward.Message) (offset int64, digest uint64, ok bool) {
+	content := m.Body
+	if m.AMQP10 {
+		if s, err := wire10.ScanMessage(m.Body); err == nil {
+			value, _ := wire10.SectionValue(s.MessageAnnotations).Lookup(streamOffset)
+			offset, ok = value.Int()
+			content = s.Bare
+		}
+	} else if view, err := wire.ViewProperties(m.Properties); err == nil {
+		value, _ := view.Header(streamOffset)
+		offset, ok = topology.Integer(value)
+	}
+	if !ok || offset+1 <= 0 { // in an ordinary queue, a publisher can set any value
+		return 0, 0, false
+	}
+	return offset, uint64(len(content)+1)<<32 | uint64(crc32.ChecksumIEEE(content)), true
+}

@@ -1,0 +1,51 @@
+package shovel
+
+import (
+	"context"
+	"maps"
+
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/internal/origin"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// newSubscription reads the report of a Warren source. A broker without streams counts as having reported a queue.
+func newSubscription(source forward.Source, report string, hasStreams bool) subscription {
+	o, reported := origin.Parse(report)
+	return subscription{Source: source, origin: o, reported: reported || !hasStreams, isStream: o.Stream != ""}
+}
+
+func (a *attempt) subscribe091(conn *amqpclient.Conn, queue string) subscribe {
+	return func(ctx context.Context, start any, prefetch int, noAck bool) (subscription, error) {
+		arguments := wire.Table{}
+		maps.Copy(arguments, a.consumerArguments)
+		if start != nil && conn.HasStreams() {
+			arguments[streamOffset] = start
+		}
+		var tag string
+		source, err := forward.FromQueue(conn, forward.Subscription{Queue: queue, Arguments: arguments, ServerTag: &tag})(ctx, prefetch, noAck)
+		if err != nil {
+			return subscription{}, err
+		}
+		s := newSubscription(source, tag, conn.HasStreams())
+		if !s.reported {
+			s.isStream = arguments[streamOffset] != nil // any other queue refuses the argument
+		}
+		return s, nil
+	}
+}
+
+func (a *attempt) subscribe10(ctx context.Context, start any, prefetch int, noAck bool) (subscription, error) {
+	var r *amqpclient.Receiver
+	source, err := forward.FromReceiver(func(ctx context.Context, prefetch int, noAck bool) (_ *amqpclient.Receiver, err error) {
+		r, err = dial(ctx, a, &a.source, &a.sourceURI, func(ctx context.Context, u amqpclient.URI, cfg amqpclient.Config) (*amqpclient.Receiver, error) {
+			return amqpclient.DialReceiverAt(ctx, u, cfg, *a.source.address, start, prefetch, noAck)
+		})
+		return r, err
+	})(ctx, prefetch, noAck)
+	if err != nil {
+		return subscription{}, err
+	}
+	return newSubscription(source, r.Property(origin.Property), r.HasStreams()), nil
+}

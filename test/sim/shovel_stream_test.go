@@ -1,0 +1,102 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// set replaces the whole parameter.
+func (c shovelScript) set(keys string) {
+	c.change(c.up(), "PUT", "/api/parameters/shovel/%2F/s", `{"value":{"reconnect-delay":1,`+keys+`}}`)
+}
+
+// appendToStream publishes the numbers from first to last to src, which it declares as a stream.
+func (c shovelScript) appendToStream(first, last int) {
+	p := c.Connect("publisher", c.up())
+	defer p.Abort()
+	p.Must(&wire.ConfirmSelect{}, &wire.QueueDeclare{Queue: "src", Durable: true, Arguments: wire.Table{"x-queue-type": "stream"}})
+	p.PublishTo("src", numbers(first, last)...)
+	p.AwaitConfirms(20 * time.Second)
+}
+
+func (c shovelScript) whilePaused(do func()) {
+	c.t.Helper()
+	c.change(c.up(), "PUT", "/api/shovels/vhost/%2F/s/pause", "")
+	c.awaitState("paused", "")
+	time.Sleep(100 * time.Millisecond)
+	do()
+	c.change(c.up(), "PUT", "/api/shovels/vhost/%2F/s/resume", "")
+	c.awaitState("running", "")
+}
+
+func TestAShovelKeepsItsOffsetInAStream(t *testing.T) {
+	for name, source := range map[string]string{"amqp091": `"src-queue":"src"`, "amqp10": `"src-protocol":"amqp10","src-address":"/queues/src"`} {
+		t.Run(name, func(t *testing.T) {
+			directed(t, func(t *testing.T, cluster *Cluster) {
+				c, keys := shovelScript{cluster, t}, source+`,"src-uri":"amqp://","dest-uri":"amqp://","dest-queue":"dst"`
+				c.appendToStream(1, 3)
+				c.set(keys)
+				c.awaitState("running", "")
+				c.whilePaused(func() { c.appendToStream(4, 6) }) // before its first message
+				c.wantQueue("dst", numbers(4, 6))
+				c.whilePaused(func() {
+					c.appendToStream(7, 9)
+					c.set(keys + `,"src-prefetch-count":2`)
+				})
+				c.wantQueue("dst", numbers(7, 9))
+
+				for _, length := range []int{12, 2} {
+					c.whilePaused(func() {
+						c.change(c.up(), "DELETE", "/api/queues/%2F/src", "")
+						c.appendToStream(1, length)
+					})
+					c.wantQueue("dst", numbers(1, length))
+				}
+
+				time.Sleep(time.Second) // for the periodic checkpoint
+				before := c.awaitState("running", "")
+				c.Machines[c.owner(before)].Kill()
+				c.appendToStream(3, 5)
+				c.await(c.up(), "a move", func(s shovelStatus) bool { return s.Node != before.Node && s.Forwarded >= 3 })
+				c.wantQueue("dst", numbers(3, 5))
+
+				c.whilePaused(func() {
+					c.change(c.up(), "DELETE", "/api/queues/%2F/src", "")
+					c.fill(1, 3, 0)
+				})
+				c.wantQueue("dst", numbers(1, 3))
+			})
+		})
+	}
+}
+
+func TestAShovelFromAStreamWaitsForItsDestinationAndCountsExactly(t *testing.T) {
+	directed(t, func(t *testing.T, cluster *Cluster) {
+		c := shovelScript{cluster, t}
+		c.appendToStream(1, 1)
+		time.Sleep(7 * time.Second)
+		c.define(`"dest-predeclared":true`)
+		c.awaitState("terminated", "NOT_FOUND")
+		c.appendToStream(2, 60)
+		c.change(c.up(), "PUT", "/api/queues/%2F/dst", `{"durable":true}`)
+		c.awaitState("running", "")
+		c.wantQueue("dst", numbers(2, 60))
+
+		const replay = `"src-consumer-args":{"x-stream-offset":"first"}`
+		for range 2 { // a deleted shovel leaves no offset behind
+			c.change(c.up(), "DELETE", "/api/parameters/shovel/%2F/s", "")
+			c.define(replay)
+			c.awaitState("running", "")
+			c.wantQueue("dst", numbers(1, 60))
+		}
+
+		const counted = `"src-consumer-args":{"x-stream-offset":0},"src-delete-after":"queue-length"`
+		c.define(counted + `,"max-message-rate":5`)
+		time.Sleep(time.Second)
+		c.whilePaused(func() { c.define(counted + `,"max-message-rate":20`) })
+		c.awaitState("", "")
+		c.wantQueue("dst", numbers(1, 60))
+	})
+}
