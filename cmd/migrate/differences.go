@@ -98,7 +98,7 @@ func (m *Migration) describeQueue(j *job, existing listedQueue) {
 	}
 	q, s := j.listed, &j.atTarget
 	add(Differs, q.Consumers > 0 && !j.isStream(), "has consumers at the source; they compete with the migration, and their unacknowledged messages are not moved")
-	add(NotMoved, s.Deduplication.Enabled(), errDeduplicates.Error())
+	add(NotMoved, s.Deduplication.Enabled() && m.targetDropsDuplicates(), errDeduplicates.Error())
 	if q.Messages == 0 {
 		return
 	}

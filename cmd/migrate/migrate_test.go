@@ -12,6 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/cmd/control"
 )
 
@@ -35,7 +36,7 @@ func TestMigration(t *testing.T) {
 		"clients":       messagesThatClientsHoldAreNamed,
 		"stream":        aStreamIsCopiedAndResumedByOffset,
 		"mismatch":      droppedMessagesAreAMismatch,
-		"deduplication": aQueueThatDeduplicatesInWarrenIsNotMoved,
+		"deduplication": aQueueThatDeduplicatesInWarrenIsMovedFromLevel4,
 		"new queue":     aQueueDeclaredDuringTheRunIsReported,
 		"leftover user": anyRunDeletesTheUserOfAKilledRun,
 		"wrong address": aWrongAddressOrStateFileIsRefused,
@@ -260,7 +261,7 @@ func droppedMessagesAreAMismatch(t *testing.T, s *scene) {
 	}
 }
 
-func aQueueThatDeduplicatesInWarrenIsNotMoved(t *testing.T, s *scene) {
+func aQueueThatDeduplicatesInWarrenIsMovedFromLevel4(t *testing.T, s *scene) {
 	vhost, queues := s.target.vhost, []string{"argument", "late policy"}
 	s.target.put(`{}`, "vhosts", vhost)
 	s.target.put(`{"durable":true,"arguments":{"x-message-deduplication":true}}`, "queues", vhost, "argument")
@@ -269,6 +270,10 @@ func aQueueThatDeduplicatesInWarrenIsNotMoved(t *testing.T, s *scene) {
 		s.source.publish("", queue, amqp.Publishing{MessageId: "same", Body: []byte("0")}, amqp.Publishing{MessageId: "same", Body: []byte("1")})
 	}
 	m := s.prepare()
+	m.target.level = level.Third
+	for _, j := range m.jobs {
+		m.describeQueue(j, listedQueue{})
+	}
 	wantFinding(t, &m.Plan, NotMoved, "argument", "deduplicates in Warren")
 	s.target.put(`{"pattern":"late","apply-to":"queues","definition":{"message-deduplication":true}}`, "policies", vhost, "on")
 	result, err := m.Run(t.Context())
@@ -277,9 +282,8 @@ func aQueueThatDeduplicatesInWarrenIsNotMoved(t *testing.T, s *scene) {
 		wantQueue(t, result, queue, Incomplete, 0, 2, "deduplicates in Warren")
 	}
 
-	s.target.put(`{"pattern":".*","apply-to":"queues","definition":{"message-deduplication":false}}`, "operator-policies", vhost, "off")
 	if plan := fmt.Sprint(s.prepare().Plan.Findings); strings.Contains(plan, "deduplicates in Warren") {
-		t.Errorf("with deduplication off, the findings are %s", plan)
+		t.Errorf("at the current level, the findings are %s", plan)
 	}
 	s.migrate(true)
 	for _, queue := range queues {

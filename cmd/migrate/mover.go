@@ -13,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/cmd/control"
@@ -276,9 +277,15 @@ func (v *mover) room(ctx context.Context, j *job) (messages int64, err error) {
 	return messages, nil
 }
 
+// targetDropsDuplicates reports whether the target may have a node that treats a migration like any other publisher.
+func (m *Migration) targetDropsDuplicates() bool { return m.target.level < level.Fourth }
+
 // checkDeduplication refuses a queue that deduplicates, because it confirms the messages that it drops.
 // It queries Warren instead of using the plan, since a policy may have changed in the meantime.
 func (v *mover) checkDeduplication(ctx context.Context, j *job) error {
+	if !v.targetDropsDuplicates() {
+		return nil
+	}
 	var q struct{ Deduplication struct{ State string } }
 	if err := v.target.get(ctx, control.Path("queues", j.vhost, j.name), &q); err != nil {
 		return err
