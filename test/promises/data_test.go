@@ -17,6 +17,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/test/cluster"
 )
 
@@ -28,9 +29,9 @@ func TestReleasedDataDirectoryOpens(t *testing.T) {
 		for _, ending := range []string{"clean stop", "kill -9"} {
 			t.Run(ending, func(t *testing.T) {
 				ctx := within(t, 3*time.Minute)
-				w := newCluster(t, released, cluster.Options{Size: 1, Args: []string{"--groups-per-node", "2"}})
+				w := newCluster(t, released, cluster.Options{Size: 1, Protocols: true, Args: []string{"--groups-per-node", "2"}})
 				n := w.Nodes[0]
-				writeDirectory(ctx, t, w)
+				writeDirectory(ctx, t, w, released)
 				if ending == "clean stop" {
 					check(t, w.Stop(ctx))
 				}
@@ -39,29 +40,37 @@ func TestReleasedDataDirectoryOpens(t *testing.T) {
 				if out, err := exec.Command("cp", "-a", n.Dir, saved).CombinedOutput(); err != nil {
 					t.Fatalf("copy the data directory: %v: %s", err, out)
 				}
-				want := readDirectory(ctx, t, w)
+				want := readDirectory(ctx, t, w, released)
 
 				check(t, os.RemoveAll(n.Dir))
 				check(t, os.Rename(saved, n.Dir))
 				n.Become(current.binary)
-				got := readDirectory(ctx, t, w)
-				for _, key := range slices.Sorted(maps.Keys(want)) {
-					if !contains(got[key], want[key]) {
-						t.Errorf("%s differs:\ncurrent  %s\nreleased %s", key, encode(t, got[key]), encode(t, want[key]))
-					}
-				}
+				got := readDirectory(ctx, t, w, released)
+				compareContents(t, want, got)
 			})
 		}
 	})
 }
 
+func compareContents(t *testing.T, want, got map[string]any) {
+	t.Helper()
+	for _, key := range slices.Sorted(maps.Keys(want)) {
+		if !contains(got[key], want[key]) {
+			t.Errorf("%s differs:\ncurrent  %s\nreleased %s", key, encode(t, got[key]), encode(t, want[key]))
+		}
+	}
+}
+
 const inSnapshot, inLog fixture = "snapshot", "log"
 
 // writeDirectory leaves the node running.
-func writeDirectory(ctx context.Context, t *testing.T, w *cluster.Warren) {
+func writeDirectory(ctx context.Context, t *testing.T, w *cluster.Warren, released build) {
 	n := w.Nodes[0]
 	check(t, w.Serve(ctx))
 	inSnapshot.write(t, n)
+	if released.level >= level.Third {
+		inSnapshot.features(t, n).write(released)
+	}
 	// The meta group takes a snapshot after 4 MiB of log, a queue group when it stops.
 	for i := range 18 {
 		call(t, n, "PUT", "/global-parameters/padding", fmt.Sprintf(`{"value":"%d%s"}`, i, strings.Repeat("x", 256<<10)))
@@ -72,6 +81,9 @@ func writeDirectory(ctx context.Context, t *testing.T, w *cluster.Warren) {
 	check(t, hasSnapshot(filepath.Join(n.Dir, "groups")))
 
 	check(t, w.Serve(ctx))
+	if released.level >= level.Third {
+		inLog.features(t, n).write(released)
+	}
 	c := inLog.write(t, n)
 	c.publish("", inSnapshot.name("quorum"), message(5))
 	c.publish("", inSnapshot.name("stream"), message(5))
@@ -93,26 +105,38 @@ func hasSnapshot(dir string) error {
 }
 
 // readDirectory starts the node, reads and verifies its contents, and kills it.
-func readDirectory(ctx context.Context, t *testing.T, w *cluster.Warren) map[string]any {
+func readDirectory(ctx context.Context, t *testing.T, w *cluster.Warren, released build) map[string]any {
 	n := w.Nodes[0]
 	check(t, w.Serve(ctx))
-	found := make(map[string]any)
-	for _, path := range []string{"/vhost-limits", "/user-limits", "/operator-policies", "/cluster-name"} {
-		found[path] = call(t, n, "GET", path, "")
-	}
-	for kind, list := range call(t, n, "GET", "/definitions", "").(map[string]any) {
-		if _, isList := list.([]any); isList { // the rest is version numbers
-			found[kind] = list
-		}
-	}
+	found := readDefinitions(t, n)
 	for _, f := range []fixture{inSnapshot, inLog} {
 		f.verifyLogin(t, n)
 		f.readMessages(t, n, found)
+		if released.level >= level.Third {
+			f.features(t, n).verify()
+		}
 	}
 	if d := connect(t, n).get(inLog.name("due")); string(d.Body) != "soon" {
 		t.Errorf("the delayed message that became due is %q, want soon", d.Body)
 	}
 	check(t, w.Kill())
+	return found
+}
+
+func readDefinitions(t *testing.T, n *cluster.Node) map[string]any {
+	found := make(map[string]any)
+	for _, path := range []string{"/vhost-limits", "/user-limits", "/operator-policies", "/cluster-name"} {
+		found[path] = call(t, n, "GET", path, "")
+		for _, limit := range list(found[path]) {
+			delete(object(limit), "usage") // it is sampled
+		}
+	}
+	for kind, value := range call(t, n, "GET", "/definitions", "").(map[string]any) {
+		if objects, isList := value.([]any); isList { // the rest is version numbers
+			// A federation link replaces its upstream objects whenever it starts.
+			found[kind] = slices.DeleteFunc(objects, func(o any) bool { return strings.Contains(encode(t, o), `"federation: `) })
+		}
+	}
 	return found
 }
 

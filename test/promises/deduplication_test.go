@@ -10,12 +10,13 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/test/cluster"
 )
 
 // The first release stores the deduplication arguments and ignores them.
 func TestReleasedQueuesKeepDuplicatesUntilAnOptIn(t *testing.T) {
-	eachRelease(t, func(t *testing.T, released, current build) {
+	someReleases(t, func(r release) bool { return r.level < level.Third }, func(t *testing.T, released, current build) {
 		const optIn = `{"pattern": "^old$", "definition": {"x-message-deduplication": true}}`
 		ctx := within(t, 2*time.Minute)
 		w := newCluster(t, released, cluster.Options{Size: 1, Args: []string{"--groups-per-node", "1"}})

@@ -1,11 +1,12 @@
 // Package promises tests the current build against every release. For each release it checks that:
 //
 //   - a data directory written by the release opens with all its contents (data_test.go),
+//   - a backup taken by the release is restored (backup_test.go),
 //   - a cluster upgrades from it one node at a time under load (upgrade_test.go),
 //   - its commands, flags, settings, environment variables, HTTP routes, JSON fields, metrics and
 //     Helm values still exist (commands_test.go, settings_test.go, api_test.go,
 //     metrics_test.go, helm_test.go),
-//   - the exported Go API of the stable packages is still compatible (goapi_test.go).
+//   - its exported Go API is still compatible (goapi_test.go).
 //
 // Releases are listed in releases_test.go. Each is built from the git history and cached in
 // bin/releases. The tests ask the released binary for its names and never compare help texts.

@@ -1,28 +1,37 @@
 package promises
 
 import (
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
-// stablePackages are the packages whose exported API other modules may rely on.
-var stablePackages = []string{"broker/wire", "broker/routing", "broker/topology", "broker/policy", "broker/pattern", "cmd/node", "proto"}
+// levelChange matches the two constants whose purpose is to change with every new level.
+var levelChange = regexp.MustCompile(`(?m)^- \./broker/level\.(Known|Trial): value changed from \d+ to \d+\n?`)
 
 func TestReleasedGoAPIIsCompatible(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		apidiff := runIn(t, filepath.Join(current.source, "tools"), "go", "tool", "-n", "apidiff")
-		for _, pkg := range stablePackages {
+		for _, dir := range released.goAPI {
 			// The go test cache does not see files that a child process reads. Listing the
-			// directory makes a change to any of its files invalidate a cached result.
-			_, err := os.ReadDir(filepath.Join(current.source, pkg))
-			check(t, err)
+			// directories makes a change to any of their files invalidate a cached result.
+			check(t, filepath.WalkDir(filepath.Join(current.source, dir), func(_ string, _ fs.DirEntry, err error) error { return err }))
+			// With -m, apidiff loads all packages below a directory at once, and ignores the internal ones.
 			export := filepath.Join(t.TempDir(), "export")
-			runIn(t, released.source, apidiff, "-w", export, "./"+pkg)
-			if report := runIn(t, current.source, apidiff, "-incompatible", export, "./"+pkg); report != "" {
-				t.Errorf("%s has incompatible changes:\n%s", pkg, report)
+			runIn(t, released.source, apidiff, "-m", "-w", export, "./"+dir)
+			report := runIn(t, current.source, apidiff, "-m", "-incompatible", export, "./"+dir)
+			if dir == "broker" && released.level < level.Known && !levelChange.MatchString(report) {
+				t.Errorf("apidiff missed the change of level.Known, so it may not have compared the packages")
+			}
+			report = levelChange.ReplaceAllString(report, "")
+			if report != "" {
+				t.Errorf("%s has incompatible changes:\n%s", dir, report)
 			}
 		}
 	})

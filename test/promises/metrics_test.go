@@ -42,7 +42,8 @@ func (s sample) metrics(t *testing.T, families []string) names {
 	return found
 }
 
-var metricLiteral = regexp.MustCompile(`\.(?:Gauge|Counter|Histogram)\("(\w+)"`)
+// metricLiteral matches a name where a metric is emitted, and in the table of deprecated names.
+var metricLiteral = regexp.MustCompile(`(?:\.(?:Gauge|Counter|Histogram)\(|"warren_\w+": +)"(\w+)"`)
 
 // A healthy single node does not export every metric: some need followers, snapshots or faults.
 // So every metric name in the release's sources must also occur in the current binary.

@@ -8,31 +8,51 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// releases lists every released commit by its full hash. Add one line per release.
-var releases = []string{
-	"820c1b98065a99f3cd4d798db662f620a23b6ca8",
+type release struct {
+	commit string   // the full hash
+	level  uint64   // the highest cluster level that it supports
+	goAPI  []string // the directories whose importable packages must stay compatible
+}
+
+// releases lists every release.
+var releases = []release{
+	{"820c1b98065a99f3cd4d798db662f620a23b6ca8", level.First,
+		[]string{"broker/wire", "broker/routing", "broker/topology", "broker/policy", "broker/pattern", "cmd/node", "proto"}},
+	{"f61c8fe560c6b71a9892f04caceac60994d79f75", level.Third, []string{"broker", "cluster", "cmd", "proto"}},
 }
 
 // build is one version of Warren.
 type build struct {
+	release // zero for the current build
+
 	binary string // the warren executable, which also runs the warrenctl commands
 	source string // the root of its source tree
 }
 
 // eachRelease runs test once per release, as a subtest named after the commit.
 func eachRelease(t *testing.T, test func(t *testing.T, released, current build)) {
+	someReleases(t, func(release) bool { return true }, test)
+}
+
+// someReleases is eachRelease for a test that does not apply to every release.
+func someReleases(t *testing.T, applies func(release) bool, test func(t *testing.T, released, current build)) {
 	t.Parallel()
 	root, err := cluster.Root()
 	check(t, err)
 	binary, err := cluster.Binary()
 	check(t, err)
-	for _, commit := range releases {
-		t.Run(commit[:7], func(t *testing.T) {
-			released, err := buildRelease(root, commit)
+	for _, r := range releases {
+		if !applies(r) {
+			continue
+		}
+		t.Run(r.commit[:7], func(t *testing.T) {
+			released, err := buildRelease(root, r.commit)
 			check(t, err)
+			released.release = r
 			test(t, released, build{binary: binary, source: root})
 		})
 	}
@@ -47,7 +67,6 @@ func buildRelease(root, commit string) (build, error) {
 	defer building.Unlock()
 	cache := filepath.Join(root, "bin", "releases")
 	dir := filepath.Join(cache, commit)
-	// The underscore keeps the go command from treating the sources as packages of this module.
 	b := build{binary: filepath.Join(dir, "warren"), source: filepath.Join(dir, "_source")}
 	if _, err := os.Stat(b.binary); err == nil {
 		return b, nil
@@ -65,10 +84,7 @@ func buildRelease(root, commit string) (build, error) {
 		return build{}, err
 	}
 	defer os.RemoveAll(work)
-	script := `mkdir _source && git -C "$0" archive "$1" | tar -x -C _source && cd _source &&
-		CGO_ENABLED=0 go build -trimpath -buildvcs=false -o ../warren ./cmd/warren`
-	cmd := exec.Command("bash", "-o", "pipefail", "-c", script, root, commit)
-	cmd.Dir = work
+	cmd := exec.Command(filepath.Join(root, "test", "build-release"), commit, work)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return build{}, fmt.Errorf("build release %s: %w\n%s", commit[:7], err, out)
 	}

@@ -33,6 +33,8 @@ func TestReleasedSettingsAndVariablesAreRead(t *testing.T) {
 		}
 		// These select the files to read, and their errors would hide all other names.
 		variables = slices.DeleteFunc(variables, func(v string) bool { return strings.Contains(v, "_CONFIG") && !strings.Contains(v, "DECODER") })
+		// The reference names this one as an example of the variables that are ignored.
+		variables = slices.DeleteFunc(variables, func(v string) bool { return v == "RABBITMQ_SERVICE_HOST" })
 
 		keys, variables = slices.Compact(slices.Sorted(slices.Values(keys))), slices.Compact(slices.Sorted(slices.Values(variables)))
 
@@ -40,7 +42,7 @@ func TestReleasedSettingsAndVariablesAreRead(t *testing.T) {
 		want.require(t, "heartbeat", "listeners.tcp", "listeners.tcp.1", "WARREN_SEEDS", "WARREN_SECRET_FILE", "RABBITMQ_DEFAULT_USER")
 		for _, name := range slices.Concat(keys, variables) {
 			if !want[name] && !strings.HasSuffix(name, "_FILE") { // only secrets have a _FILE variable
-				t.Errorf("the release shows no effect of %s; add a value that it accepts to valueFor", name)
+				t.Errorf("the release shows no effect of %s; add a value that it accepts to probeValues", name)
 			}
 		}
 		check(t, want.missing(got))
@@ -52,22 +54,25 @@ func (b build) readSettings(t *testing.T, keys, variables []string) names {
 	file, valueFile := filepath.Join(dir, "probe.conf"), filepath.Join(dir, "value")
 	check(t, os.WriteFile(valueFile, []byte(probeValue), 0o600))
 	read := make(names)
-	probe(read, keys, func(keys []string) (sources []string, out output) {
-		var lines strings.Builder
-		for i, key := range keys {
-			fmt.Fprintf(&lines, "%s = %s\n", key, valueFor(key))
-			sources = append(sources, fmt.Sprintf("probe.conf:%d", i+1))
-		}
-		check(t, os.WriteFile(file, []byte(lines.String()), 0o600))
-		return sources, b.run(t, "warren", nil, "config", "show", "--config", file, "--lenient-config")
-	})
+	for _, value := range probeValues {
+		unread := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return read[key] })
+		probe(read, unread, func(keys []string) (sources []string, out output) {
+			var lines strings.Builder
+			for i, key := range keys {
+				fmt.Fprintf(&lines, "%s = %s\n", key, valueFor(key, value))
+				sources = append(sources, fmt.Sprintf("probe.conf:%d", i+1))
+			}
+			check(t, os.WriteFile(file, []byte(lines.String()), 0o600))
+			return sources, b.run(t, "warren", nil, "config", "show", "--config", file, "--lenient-config")
+		})
+	}
 	probe(read, variables, func(variables []string) ([]string, output) {
 		var env []string
 		for _, v := range variables {
 			if strings.HasSuffix(v, "_FILE") {
 				env = append(env, v+"="+valueFile)
 			} else {
-				env = append(env, v+"="+valueFor(v))
+				env = append(env, v+"="+valueFor(v, probeValue))
 			}
 		}
 		return variables, b.run(t, "warren", env, "config", "show", "--config", "none")
@@ -86,8 +91,11 @@ func (b build) readSettings(t *testing.T, keys, variables []string) names {
 // probeValue is long enough for a cluster secret. It does not matter that most settings reject it.
 const probeValue = "probe-probe-probe-probe-probe-probe"
 
-// valueFor returns probeValue, except for the settings that would ignore it with a warning.
-func valueFor(name string) string {
+// probeValues are tried in turn, because `config show` omits the invalid settings of a plugin that is off.
+var probeValues = []string{probeValue, "true", "5", "20000", "amqp_1_0", "quorum", "distinguished_name", "dns", "verify_peer", "binary"}
+
+// valueFor returns value, except for the settings that would ignore it with a warning.
+func valueFor(name, value string) string {
 	switch {
 	case strings.HasSuffix(name, ".versions.1"):
 		return "tlsv1.2"
@@ -96,7 +104,7 @@ func valueFor(name string) string {
 	case name == "RABBITMQ_LOG":
 		return "debug"
 	}
-	return probeValue
+	return value
 }
 
 var sourceName = regexp.MustCompile(`probe\.conf:\d+|` + variableName.String())

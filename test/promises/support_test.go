@@ -113,6 +113,15 @@ func (b build) run(t *testing.T, program string, env []string, args ...string) o
 	return output{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
 }
 
+// ctl runs a warrenctl command that must succeed.
+func (b build) ctl(t *testing.T, n *cluster.Node, args ...string) {
+	t.Helper()
+	out := b.run(t, "warrenctl", []string{"WARREN_DATA=" + n.Dir}, args...)
+	if out.code != 0 {
+		t.Fatalf("warrenctl %q: exit code %d\n%s%s", args, out.code, out.stdout, out.stderr)
+	}
+}
+
 // newCluster prepares nodes that run b. It does not start them.
 func newCluster(t *testing.T, b build, o cluster.Options) *cluster.Warren {
 	w, err := cluster.New(o)
@@ -169,7 +178,13 @@ type client struct {
 
 func connect(t *testing.T, n *cluster.Node) client {
 	t.Helper()
-	conn, err := amqp.Dial("amqp://guest:guest@" + n.AMQP)
+	return connectAs(t, n, "guest", "")
+}
+
+// connectAs logs in with the password "guest".
+func connectAs(t *testing.T, n *cluster.Node, user, vhost string) client {
+	t.Helper()
+	conn, err := amqp.Dial("amqp://" + user + ":guest@" + n.AMQP + "/" + vhost)
 	check(t, err)
 	t.Cleanup(func() { conn.Close() })
 	ch, err := conn.Channel()
@@ -202,6 +217,19 @@ func (c client) get(queue string) (d amqp.Delivery) {
 		}
 		return nil
 	})
+	return d
+}
+
+// consumeOne starts a consumer with a prefetch count of 1, and returns its first message unacknowledged.
+func (c client) consumeOne(queue string, args amqp.Table) amqp.Delivery {
+	c.t.Helper()
+	check(c.t, c.Qos(1, 0, false))
+	deliveries, err := c.ConsumeWithContext(within(c.t, patience), queue, "", false, false, false, false, args)
+	check(c.t, err)
+	d, ok := <-deliveries
+	if !ok {
+		c.t.Fatalf("queue %q delivered no message", queue)
+	}
 	return d
 }
 

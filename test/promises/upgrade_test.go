@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/test/cluster"
 	"github.com/warrenmq/warren/test/proof/traffic"
 )
@@ -18,14 +19,19 @@ import (
 func TestRollingUpgradeFromRelease(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		ctx := within(t, 4*time.Minute)
-		u := &upgrade{Warren: newCluster(t, released, cluster.Options{Args: []string{"--groups-per-node", "1"}}), t: t}
+		u := &upgrade{Warren: newCluster(t, released, cluster.Options{Protocols: true, Args: []string{"--groups-per-node", "1"}}), t: t}
 		check(t, u.Serve(ctx))
+		stored := fixture("upgrade").features(t, u.Nodes[0])
+		if released.level >= level.Third {
+			stored.write(released)
+		}
 		stopPublishing := u.startLoad(ctx)
 		u.changeDefinitions()
 		for _, step := range []struct {
 			node int
 			to   build
 		}{{0, current}, {1, current}, {0, released}, {2, current}, {0, current}} {
+			u.awaitLevel(ctx, released.level)
 			n := u.Nodes[step.node]
 			t.Logf("restarting %s as %s", n.Name, step.to.binary)
 			check(t, n.Stop(ctx))
@@ -37,6 +43,8 @@ func TestRollingUpgradeFromRelease(t *testing.T) {
 			u.changeDefinitions()
 			u.awaitConfirms(ctx)
 		}
+		u.awaitLevel(ctx, level.Known)
+		u.awaitConfirms(ctx)
 		stopPublishing()
 		for _, l := range u.ledgers {
 			check(t, l.AllDelivered(ctx))
@@ -47,6 +55,9 @@ func TestRollingUpgradeFromRelease(t *testing.T) {
 			if got, want := bodies(c.drain(queue)), "n1 n2 n3"; got != want {
 				t.Errorf("queue %s has messages %q, want %q", queue, got, want)
 			}
+		}
+		if released.level >= level.Third {
+			stored.verify()
 		}
 		eventually(t, func() error { return u.replicasAgree(ctx) })
 	})
@@ -82,6 +93,18 @@ func (u *upgrade) reportEarlyExit(ctx context.Context, err error) {
 	if ctx.Err() == nil {
 		u.t.Errorf("a client stopped early: %v", err)
 	}
+}
+
+func (u *upgrade) awaitLevel(ctx context.Context, want uint64) {
+	u.t.Helper()
+	check(u.t, u.Await(ctx, func(all []cluster.Status) string {
+		for _, s := range all {
+			if s.Level != want {
+				return fmt.Sprintf("%s is at level %d, want %d", s.Name, s.Level, want)
+			}
+		}
+		return ""
+	}))
 }
 
 func (u *upgrade) awaitConfirms(ctx context.Context) {

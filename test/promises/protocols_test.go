@@ -1,0 +1,142 @@
+package promises
+
+import (
+	"fmt"
+	"net"
+	"time"
+
+	amqp10 "github.com/Azure/go-amqp"
+
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/test/mqttclient"
+)
+
+// This file has the AMQP 1.0 and MQTT parts of features.
+
+func (f features) amqp10Session() (*amqp10.Conn, *amqp10.Session) {
+	ctx := within(f.t, patience)
+	conn, err := amqp10.Dial(ctx, "amqp://guest:guest@"+f.node.AMQP, &amqp10.ConnOptions{HostName: "vhost:" + f.vhost})
+	check(f.t, err)
+	session, err := conn.NewSession(ctx, nil)
+	check(f.t, err)
+	return conn, session
+}
+
+func (f features) receiveAMQP10(session *amqp10.Session) (*amqp10.Receiver, *amqp10.Message) {
+	ctx := within(f.t, patience)
+	receiver, err := session.NewReceiver(ctx, "/queues/amqp10", &amqp10.ReceiverOptions{Credit: -1})
+	check(f.t, err)
+	check(f.t, receiver.IssueCredit(1))
+	m, err := receiver.Receive(ctx, nil)
+	check(f.t, err)
+	return receiver, m
+}
+
+// writeAMQP10 stores a message that AMQP 0-9-1 cannot express, and modifies it.
+func (f features) writeAMQP10() {
+	ctx := within(f.t, patience)
+	conn, session := f.amqp10Session()
+	defer conn.Close()
+	sender, err := session.NewSender(ctx, "/queues/amqp10", nil)
+	check(f.t, err)
+	check(f.t, sender.Send(ctx, &amqp10.Message{Value: uint64(7), Footer: amqp10.Annotations{"x-footer": "kept"}}, nil))
+	receiver, m := f.receiveAMQP10(session)
+	check(f.t, receiver.ModifyMessage(ctx, m, &amqp10.ModifyMessageOptions{DeliveryFailed: true, Annotations: amqp10.Annotations{"x-reason": "retry"}}))
+	receiver, m = f.receiveAMQP10(session) // waits until the outcome is applied
+	check(f.t, receiver.ReleaseMessage(ctx, m))
+}
+
+func (f features) verifyAMQP10() {
+	conn, session := f.amqp10Session()
+	defer conn.Close()
+	_, m := f.receiveAMQP10(session)
+	f.expect("AMQP 1.0 value", m.Value, uint64(7))
+	f.expect("AMQP 1.0 footer", m.Footer["x-footer"], "kept")
+	f.expect("annotation of the modified outcome", m.Annotations["x-reason"], "retry")
+}
+
+func (f features) mqtt(p packet.Connect, want string) *mqttclient.Client {
+	f.t.Helper()
+	conn, err := net.Dial("tcp", f.node.MQTT)
+	check(f.t, err)
+	f.t.Cleanup(func() { conn.Close() })
+	check(f.t, conn.SetDeadline(time.Now().Add(patience)))
+	c := mqttclient.New(conn, packet.V5)
+	p.HasUser, p.HasPassword, p.User, p.Password = true, true, f.vhost+":guest", "guest"
+	got, err := c.Connect(p)
+	check(f.t, err)
+	f.expect("MQTT client "+p.ClientID, got.String(), want)
+	return c
+}
+
+// roundTrip sends a packet and checks the response.
+func (f features) roundTrip(c *mqttclient.Client, p mqttclient.Encodable, want string) {
+	f.t.Helper()
+	check(f.t, c.Send(p))
+	got, err := c.Next()
+	check(f.t, err)
+	f.expect("MQTT response", got.String(), want)
+}
+
+func (f features) expectPublish(c *mqttclient.Client, want string) mqttclient.Packet {
+	f.t.Helper()
+	got, err := c.Next()
+	check(f.t, err)
+	f.expect("MQTT message", fmt.Sprintf("%s=%s", got.Topic, got.Payload), want)
+	return got
+}
+
+// subscribeOffline leaves a persistent session that subscribes to the topics below its name.
+func (f features) subscribeOffline(name string) {
+	c := f.mqtt(mqttclient.Persistent(name), "CONNACK")
+	f.roundTrip(c, mqttclient.Subscribe(name+"/#", 1), "SUBACK #1 0x01")
+	c.Close()
+}
+
+// writeMQTTSession leaves an offline session with one queued message, which is also retained.
+func (f features) writeMQTTSession(name string) {
+	f.subscribeOffline(name)
+	p := mqttclient.Publish(1, name+"/old", "stored", 1)
+	p.Retain, p.Properties = true, packet.Properties{}.AppendString(packet.ContentType, "text/plain").AppendUser("a", "1").AppendUser("a", "2")
+	c := f.mqtt(mqttclient.Clean("writer"), "CONNACK")
+	f.roundTrip(c, p, "PUBACK #1")
+	c.Close()
+}
+
+// writeMQTT also leaves a delayed will and an unfinished QoS 2 exchange.
+func (f features) writeMQTT() {
+	f.writeMQTTSession("offline")
+	f.subscribeOffline("observer")
+	c := f.mqtt(mqttclient.Persistent("publisher"), "CONNACK")
+	f.roundTrip(c, mqttclient.Publish(9, "observer/once", "9", 2), "PUBREC #9")
+	c.Close()
+	lost := mqttclient.Persistent("lost")
+	lost.Will = &packet.Will{Topic: "observer/will", QoS: 1, Payload: []byte("gone"), Properties: packet.Properties{}.AppendNumber(packet.WillDelay, 3600)}
+	f.mqtt(lost, "CONNACK").Close()
+}
+
+// verifyMQTTPublisher checks that a resent QoS 2 message is not stored again, and that the will is still pending.
+func (f features) verifyMQTTPublisher() {
+	c := f.mqtt(mqttclient.Persistent("publisher"), "CONNACK present")
+	again := mqttclient.Publish(9, "observer/once", "9", 2)
+	again.Dup = true
+	f.roundTrip(c, again, "PUBREC #9")
+	f.roundTrip(c, mqttclient.Ack(packet.PUBREL, 9), "PUBCOMP #9")
+	f.api("DELETE /warren/mqtt/sessions/@/lost")
+	observer := f.mqtt(mqttclient.Persistent("observer"), "CONNACK present")
+	f.expectPublish(observer, "observer/once=9")
+	f.expectPublish(observer, "observer/will=gone")
+}
+
+func (f features) verifyMQTT() {
+	for _, name := range []string{"restored", "offline"} {
+		session := f.mqtt(mqttclient.Persistent(name), "CONNACK present")
+		contentType, _ := f.expectPublish(session, name+"/old=stored").Properties.Find(packet.ContentType)
+		f.expect("MQTT content type", string(contentType.Value), "text/plain")
+		c := f.mqtt(mqttclient.Clean("reader-"+name), "CONNACK")
+		f.roundTrip(c, mqttclient.Publish(1, name+"/new", "routed", 1), "PUBACK #1")
+		f.expectPublish(session, name+"/new=routed")
+		f.roundTrip(c, mqttclient.Subscribe(name+"/old", 0), "SUBACK #1 0x00")
+		f.expectPublish(c, name+"/old=stored")
+	}
+}
