@@ -123,8 +123,8 @@ type TxReason uint8
 const (
 	TxTimedOut      TxReason = iota + 1 // the coordinator or a participant stopped waiting
 	TxQueueFull                         // a queue has no room for the messages
-	TxQueueDeleting                     // a queue that would get messages is sealed
-	TxQueueDeleted                      // the queue of a settled message no longer exists
+	TxQueueDeleting                     // a queue that would get messages is sealed, or unknown to its group
+	TxQueueDeleted                      // the queue of a settled or published message no longer exists
 	TxRedelivered                       // a settled message was requeued or removed since its delivery
 	TxLocked                            // another transaction is settling the same message
 	TxTooLarge                          // a part does not fit into a log entry

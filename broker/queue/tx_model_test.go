@@ -115,6 +115,9 @@ func (m *txModel) refusal(p *modelPart, sections []Section, at time.Time) TxRefu
 	}
 	for _, s := range sections {
 		for _, id := range s.Queues {
+			if q := m.queues[id]; m.level >= level.Fourth && (q == nil || q.settings == Settings{}) {
+				return TxRefusal{TxQueueDeleting, id}
+			}
 			q := m.queue(id)
 			messages, bytes := q.waiting(at)
 			reserved, reservedBytes := m.reserved(id)

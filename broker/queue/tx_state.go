@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"sort"
+
+	"github.com/warrenmq/warren/broker/level"
 )
 
 // transactions is what a State knows about transactions. Its zero value is empty.
@@ -217,13 +219,18 @@ func (q *Queue) delivered(r Range, returned uint32) bool {
 	return true
 }
 
-// checkRoom requires that each queue accepts the sum of its messages. Like a publish, it creates missing queues.
+// checkRoom requires that each queue accepts the sum of its messages. Below level 4 it creates missing queues, like a
+// publish. From level 4 it refuses a queue without settings, which may have been deleted since the coordinator looked.
+// The coordinator retries until the queue is either configured or gone from its definitions.
 func (s *State) checkRoom(m moment, sections []Section) TxRefusal {
 	sums := make(map[ID]waiting)
 	for _, section := range sections {
 		for _, id := range section.Queues {
 			sum := waiting{sums[id].messages + uint64(section.Count), sums[id].bytes + section.Bytes}
 			sums[id] = sum
+			if q := s.queues[id]; m.level >= level.Fourth && (q == nil || q.unconfigured()) {
+				return TxRefusal{TxQueueDeleting, id}
+			}
 			switch q, _ := s.made(id); {
 			case q.sealed:
 				return TxRefusal{TxQueueDeleting, id}

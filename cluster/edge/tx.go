@@ -70,7 +70,7 @@ func (e *Edge) commitWithRetries(ctx context.Context, messages []queue.Routed, h
 		}
 		abort, ok := errors.AsType[*leader.TxAbortedError](err)
 		switch {
-		case !ok:
+		case !ok, abort.Reason == queue.TxQueueDeleted && publishesTo(messages, abort.Queue):
 			return err
 		case abort.Reason == queue.TxQueueDeleted && (len(messages) == 0 || heldUntilDeleted(ctx, held, abort.Queue)):
 			// Settling a deleted queue's messages has no effect. With publishes it is refused if another consumer

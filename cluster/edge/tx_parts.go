@@ -93,6 +93,10 @@ func (s *subscription) awaitDeletion(ctx context.Context) bool {
 	}
 }
 
+func publishesTo(messages []queue.Routed, id queue.ID) bool {
+	return slices.ContainsFunc(messages, func(m queue.Routed) bool { return slices.Contains(m.Queues, id) })
+}
+
 // txPart is the part of a transaction for one target.
 type txPart struct {
 	target      Target
@@ -121,8 +125,8 @@ func (e *Edge) locate(id queue.ID) (Target, bool) {
 	return t, ok && !e.homeGone(t)
 }
 
-// split divides a transaction into parts, with the primary's first. As for any publish, a queue that was deleted
-// since the message was routed gets nothing.
+// split divides a transaction into parts, with the primary's first. It fails if a queue was deleted since a message
+// was routed to it, because the commit would remove the transaction's input and store no output.
 func (e *Edge) split(messages []queue.Routed, held []heldDelivery) ([]*txPart, error) {
 	var parts txParts
 	for _, h := range held {
@@ -140,10 +144,12 @@ func (e *Edge) split(messages []queue.Routed, held []heldDelivery) ([]*txPart, e
 	for i := range messages {
 		m := &messages[i]
 		for _, id := range m.Queues {
-			if t, ok := e.locate(id); ok {
-				p := parts.of(t)
-				queues[p] = append(queues[p], id)
+			t, ok := e.locate(id)
+			if !ok {
+				return nil, aborted(queue.TxQueueDeleted, id)
 			}
+			p := parts.of(t)
+			queues[p] = append(queues[p], id)
 		}
 		for p, to := range queues {
 			if p.controlSize+p.builder.Bytes()+messageBytes(&m.Message)+8*len(to) > leader.MaxTxBytes {

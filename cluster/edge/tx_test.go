@@ -94,7 +94,7 @@ func newTxRig(t *testing.T) *txRig {
 func (r *txRig) newEdge(epoch uint64) *Edge {
 	return New(Config{
 		Self: leader.EdgeID{Node: "self", Epoch: epoch}, Session: queue.Session{Incarnation: 7, Epoch: epoch}, Local: r,
-		Locate: func(id queue.ID) (Target, bool) { return Target{Group: uint64(id / 10)}, true },
+		Locate: func(id queue.ID) (Target, bool) { return Target{Group: uint64(id / 10)}, id != txDeleted },
 	})
 }
 
@@ -428,6 +428,34 @@ func TestRequeuesInATransactionCountTowardTheDeliveryLimit(t *testing.T) {
 			}
 		}
 		r.want(txLeft, "a", "a", "a", "b")
+	})
+}
+
+// txDeleted is a queue that is no longer in the definitions.
+const txDeleted queue.ID = 29
+
+func TestACommitToADeletedQueueKeepsItsInput(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTxRig(t)
+		r.fill(txInput, "a")
+		tx, _ := r.take(r.edge(), leader.Ack, txLeft, txDeleted)
+		wantAbort(t, r.edge().Commit(r.ctx, tx), queue.TxQueueDeleted)
+
+		// The group has removed the queue, and the coordinator's definitions still have it.
+		if err := r.peers.Revise(r.ctx, queue.Revise{Queue: txRight, Revision: 1, Settings: queue.Settings{Name: "level 4"}}); err != nil {
+			t.Fatal(err)
+		}
+		if err := r.peers.ForgetQueue(r.ctx, txRight, Target{Group: uint64(txRight / 10)}); err != nil {
+			t.Fatal(err)
+		}
+		tx.Messages = []queue.Routed{routed("a", txLeft, txRight)}
+		wantAbort(t, r.edge().Commit(r.ctx, tx), queue.TxQueueDeleting)
+
+		tx.Messages = []queue.Routed{routed("again", txLeft)}
+		if err := r.edge().Commit(r.ctx, tx); err != nil {
+			t.Fatal(err)
+		}
+		r.want(txLeft, "again")
 	})
 }
 
