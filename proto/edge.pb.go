@@ -917,7 +917,8 @@ type Settle struct {
 	Number        uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
 	Answer        uint32                 `protobuf:"varint,4,opt,name=answer,proto3" json:"answer,omitempty"` // broker/leader's Answer
 	Spans         []*Span                `protobuf:"bytes,5,rep,name=spans,proto3" json:"spans,omitempty"`
-	Modification  *Modification          `protobuf:"bytes,6,opt,name=modification,proto3" json:"modification,omitempty"` // from level 3
+	Modification  *Modification          `protobuf:"bytes,6,opt,name=modification,proto3" json:"modification,omitempty"`                         // from level 3
+	RefinedAnswer uint32                 `protobuf:"varint,7,opt,name=refined_answer,json=refinedAnswer,proto3" json:"refined_answer,omitempty"` // replaces answer if it is not 0; releases before level 4 ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -992,6 +993,13 @@ func (x *Settle) GetModification() *Modification {
 		return x.Modification
 	}
 	return nil
+}
+
+func (x *Settle) GetRefinedAnswer() uint32 {
+	if x != nil {
+		return x.RefinedAnswer
+	}
+	return 0
 }
 
 // broker/leader's Modification.
@@ -2998,14 +3006,15 @@ const file_edge_proto_rawDesc = "" +
 	"\x03Get\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x15\n" +
-	"\x06no_ack\x18\x03 \x01(\bR\x05noAck\"\xc4\x01\n" +
+	"\x06no_ack\x18\x03 \x01(\bR\x05noAck\"\xeb\x01\n" +
 	"\x06Settle\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\x04R\x05queue\x12\x16\n" +
 	"\x06number\x18\x03 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06answer\x18\x04 \x01(\rR\x06answer\x12%\n" +
 	"\x05spans\x18\x05 \x03(\v2\x0f.warren.v1.SpanR\x05spans\x12;\n" +
-	"\fmodification\x18\x06 \x01(\v2\x17.warren.v1.ModificationR\fmodification\"O\n" +
+	"\fmodification\x18\x06 \x01(\v2\x17.warren.v1.ModificationR\fmodification\x12%\n" +
+	"\x0erefined_answer\x18\a \x01(\rR\rrefinedAnswer\"O\n" +
 	"\fModification\x12 \n" +
 	"\vannotations\x18\x01 \x01(\fR\vannotations\x12\x1d\n" +
 	"\n" +

@@ -181,7 +181,7 @@ func (k *Consumer) Cancel(ctx context.Context) {
 }
 
 // Close ends the consumer without waiting, and settles its unacknowledged messages with the given outcome: usually
-// leader.Requeue, or leader.Fail if the client may have crashed on a message. It returns the released subscription
+// leader.Interrupt, or leader.Fail if the client may have crashed on a message. It returns the released subscription
 // for Client.AwaitReleased and Client.AwaitClosed. Further calls do nothing.
 func (k *Consumer) Close(outcome leader.Answer) Subscription {
 	if k.released {
@@ -195,6 +195,9 @@ func (k *Consumer) Close(outcome leader.Answer) Subscription {
 	k.started, k.cancelErr = true, ErrSessionStopped
 	k.events.Unlock()
 	k.mu.Lock()
+	if k.unacked.Len() == 0 && outcome == leader.Fail {
+		outcome = leader.Interrupt // the client has received none of the messages that are still on their way
+	}
 	k.unacked, k.annotations = unacked.List[Consumer]{}, nil
 	if k.timer != nil {
 		k.timer.Stop()

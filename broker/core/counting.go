@@ -103,3 +103,6 @@ func (c *Client) flushCounts() {
 	c.tallied = c.tallied[:0]
 	c.markDirty()
 }
+
+// CountUnsent counts a message that was dropped outside any queue. Any goroutine may call it.
+func (c *Client) CountUnsent(why stats.UnsentReason) { c.cfg.Stats.Unsent[why].Add(1) }

@@ -53,6 +53,9 @@ func TestDrainContinuesPastDiscardedMessages(t *testing.T) {
 			if ready, _, _ := f.backend.Counts(f.ctx, k.Queue.ID); unused != 1 || ready != 0 {
 				f.Errorf("%d credits were unused with %d messages left", unused, ready)
 			}
+			if n := f.backend.Skipped("/", k.Queue.Name); n != 3 {
+				f.Errorf("%d messages were counted as skipped, want 3", n)
+			}
 		})
 	}
 }

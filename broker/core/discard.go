@@ -6,14 +6,20 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// discardUnselected acknowledges the deliveries that the consumer's filter does not select, returns their credit, and
+// discardUnselected skips the deliveries that the consumer's filter does not select, returns their credit, and
 // returns the others. See ConsumeOptions.DiscardUnselected. The caller holds k.events.
+//
+// The queue waits for outcomes even if the consumer has NoAck, so that it can count the skipped messages. The selected
+// messages of such a consumer are acknowledged here.
 func (k *Consumer) discardUnselected(ds []leader.Delivery) (selected []leader.Delivery) {
-	var discarded []queue.Range
+	var discarded, acknowledged []queue.Range
 	var bytes int64
 	for i := range ds {
 		if ok, _ := k.localFilter.Match(&ds[i].Message); ok {
 			selected = append(selected, ds[i])
+			if k.NoAck {
+				acknowledged = unacked.AppendSeq(acknowledged, ds[i].Seq)
+			}
 			continue
 		}
 		discarded = unacked.AppendSeq(discarded, ds[i].Seq)
@@ -23,14 +29,16 @@ func (k *Consumer) discardUnselected(ds []leader.Delivery) (selected []leader.De
 	counters := &k.session.c.cfg.Stats.Filters.Queues
 	counters.Evaluated.Add(uint64(len(ds)))
 	counters.Skipped.Add(uint64(skipped))
-	switch {
-	case skipped == 0:
-	case k.NoAck && k.ExplicitCredit:
-		k.sub.Credit(skipped, bytes)
-	case k.NoAck:
+	if len(acknowledged) > 0 {
+		k.sub.Settle(leader.Ack, unacked.Normalize(acknowledged))
+	}
+	if skipped == 0 {
+		return selected
+	}
+	k.sub.Settle(leader.Skip, unacked.Normalize(discarded))
+	if k.NoAck && !k.ExplicitCredit { // its message credit is unlimited
 		k.sub.Credit(0, bytes)
-	default:
-		k.sub.Settle(leader.Ack, unacked.Normalize(discarded))
+	} else {
 		k.sub.Credit(skipped, bytes)
 	}
 	return selected

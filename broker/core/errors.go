@@ -36,6 +36,8 @@ type Error struct {
 	Cause error  // for the log only
 	// TxAborted says that a commit certainly had no effect. After any other error from a commit, it may have had.
 	TxAborted bool
+
+	commitFailed bool // with any outcome
 }
 
 func (e *Error) Error() string {

@@ -69,7 +69,7 @@ type ConsumeOptions struct {
 	Arguments map[string]any // such as x-priority and x-filter; must not be changed
 	Filters   filter.Set     // of an AMQP 1.0 consumer, which has no x-filter
 	// DiscardUnselected says that the queue exists only for this subscription, so no other consumer would take the
-	// messages that x-filter does not select. Session.Consume then receives all messages and acknowledges those itself.
+	// messages that x-filter does not select. Session.Consume then receives all messages and skips those itself.
 	DiscardUnselected bool
 	// ExplicitCredit makes Session.Consume ignore Prefetch. The consumer starts without message credit, and gets it
 	// only from Consumer.AddCredit. It needs level 3.
@@ -167,7 +167,7 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
 	sub, err := c.cfg.Queues.Subscribe(ctx, k.Queue.ID, leader.Consumer{
-		Tag: k.Tag, NoAck: k.NoAck, Exclusive: k.Exclusive && k.Type != stats.Stream, Priority: k.Priority,
+		Tag: k.Tag, NoAck: k.NoAck && k.localFilter == nil, Exclusive: k.Exclusive && k.Type != stats.Stream, Priority: k.Priority,
 		Messages: messages, Bytes: bytes, Since: time.Now(), Start: k.start,
 		Filter: k.filter, StreamFilter: k.streamFilter, Browse: k.Browse,
 	}, sink)
@@ -244,6 +244,13 @@ func (k *Subscriber) CountDeliveries(delivered, redelivered int) {
 func (k *Subscriber) currentQueue() (q *topology.Queue) {
 	k.session.c.cfg.Definitions.View(func(t *topology.Topology) { q = t.QueueByID(k.Queue.ID) })
 	return q
+}
+
+// HasGroups reports whether the queue has message groups now. If so, the broker must not requeue some of the
+// consumer's deliveries and let it acknowledge later ones. Any goroutine may call it.
+func (k *Subscriber) HasGroups() bool {
+	q := k.currentQueue()
+	return q != nil && k.session.c.settings(q).GroupKey != ""
 }
 
 // DeleteQueueIfUnused deletes the auto-delete queue of a cancelled consumer, if it has no other consumer. That

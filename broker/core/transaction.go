@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
 )
 
 // Transaction buffers routed messages and settlements until a commit. From cluster level 3, a commit is atomic. Below
@@ -86,11 +87,26 @@ func (tx *Transaction) Commit(ctx context.Context, hooks CommitHooks) error {
 		s.committed = false
 		return nil
 	}
+	if s.c.anyTargetDeleted(messages) {
+		return txAborted(s.c.explainAbort(queue.TxRefusal{Reason: queue.TxQueueDeleted}), nil)
+	}
 	if err := s.publishAll(ctx, messages, hooks); err != nil {
 		return err
 	}
 	s.settleCommitted(hooks)
 	return s.awaitSettled(ctx, settlements)
+}
+
+// anyTargetDeleted reports whether a queue was deleted after one of the messages was routed to it.
+func (c *Client) anyTargetDeleted(messages []Publication) (found bool) {
+	c.cfg.Definitions.View(func(t *topology.Topology) {
+		deleted := func(id queue.ID) bool { return t.QueueByID(id) == nil }
+		for i := range messages {
+			to := &messages[i].Route
+			found = found || slices.ContainsFunc(to.Queues, deleted) || slices.ContainsFunc(to.Delayed, deleted)
+		}
+	})
+	return found
 }
 
 func (s *Session) settleCommitted(hooks CommitHooks) {
@@ -156,7 +172,7 @@ func (s *Session) publishAll(ctx context.Context, messages []Publication, hooks 
 
 // partialCommit is the error for a commit that failed after a part of it may have taken effect.
 func partialCommit(cause error) error {
-	return &Error{Kind: PreconditionFailed, Text: "partial tx completion", Cause: fmt.Errorf("commit: %w", cause)}
+	return &Error{Kind: PreconditionFailed, Text: "partial tx completion", Cause: fmt.Errorf("commit: %w", cause), commitFailed: true}
 }
 
 // commitOutcomes collects the outcomes of a transaction's messages.

@@ -146,7 +146,7 @@ func (s *Session) awaitEarlierPublishes(ctx context.Context) error {
 }
 
 func txAborted(why string, cause error) error {
-	return &Error{Kind: PreconditionFailed, Text: "transaction aborted, nothing was committed: " + why, Cause: cause, TxAborted: true}
+	return &Error{Kind: PreconditionFailed, Text: "transaction aborted, nothing was committed: " + why, Cause: cause, TxAborted: true, commitFailed: true}
 }
 
 // commitError translates a result of Committer.Commit for the client.
@@ -158,9 +158,9 @@ func (c *Client) commitError(err error) error {
 	case aborted:
 		return txAborted(c.explainAbort(abort.TxRefusal), err)
 	case errors.Is(err, leader.ErrTxUnfinished):
-		return &Error{Kind: PreconditionFailed, Cause: err, Text: leader.ErrTxUnfinished.Error() + ": a queue has no leader; do not repeat the transaction"}
+		return &Error{Kind: PreconditionFailed, Cause: err, commitFailed: true, Text: leader.ErrTxUnfinished.Error() + ": a queue has no leader; do not repeat the transaction"}
 	}
-	return &Error{Kind: PreconditionFailed, Cause: err, Text: leader.ErrTxUnknown.Error() + ": a queue's leader did not respond; either all of it or none of it is committed"}
+	return &Error{Kind: PreconditionFailed, Cause: err, commitFailed: true, Text: leader.ErrTxUnknown.Error() + ": a queue's leader did not respond; either all of it or none of it is committed"}
 }
 
 func (c *Client) explainAbort(f queue.TxRefusal) string {
@@ -176,7 +176,7 @@ func (c *Client) explainAbort(f queue.TxRefusal) string {
 	case queue.TxQueueDeleting:
 		return name + " is being deleted"
 	case queue.TxQueueDeleted:
-		return "it acknowledges a message from a queue that was deleted"
+		return "it publishes to or acknowledges a message from a queue that was deleted"
 	case queue.TxRedelivered:
 		return "a message from " + name + " was requeued or redelivered before the commit"
 	case queue.TxLocked:

@@ -65,13 +65,14 @@ func (c *Client) explain(err error) error {
 	return &Closed{e.Code, e.ReplyText()}
 }
 
-// Close requeues the unacknowledged messages, and waits until that is committed.
+// Close requeues the unacknowledged messages, and waits until that is committed. They were only inspected, so that
+// does not count toward their delivery limit.
 func (c *Client) Close() {
 	defer c.cancel(nil)
 	defer c.client.Close()
 	var released []core.Subscription
 	for _, f := range c.unacked {
-		f.Subscription.Release(leader.Fail)
+		f.Subscription.Release(leader.Interrupt)
 		released = append(released, f.Subscription)
 	}
 	c.session.Close()

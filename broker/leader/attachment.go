@@ -277,7 +277,7 @@ func (e *Engine) release(s *sub) {
 // requeueUnacked requeues the unacknowledged messages of s.
 func (e *Engine) requeueUnacked(s *sub) {
 	for _, seq := range s.q.unackedBy(s) {
-		e.settleDelivery(s.q, s, seq, Requeue)
+		e.settleDelivery(s.q, s, seq, Interrupt)
 	}
 }
 

@@ -72,6 +72,8 @@ func (s *settling) command() queue.Command {
 		return queue.Settle{Queue: s.queue, Kind: queue.Move, Ranges: s.ranges, Bytes: bytes}
 	case requeued, failed:
 		return queue.Requeue{Queue: s.queue, Failed: s.fate == failed, Ranges: s.ranges}
+	case interrupted:
+		return queue.Interrupt{Queue: s.queue, Ranges: s.ranges}
 	case deadLettered:
 		return queue.DropDeadLetters{Queue: s.queue, As: s.outcome, Ranges: s.ranges}
 	default:

@@ -81,7 +81,7 @@ func TestReturnsMayCountAsFailures(t *testing.T) {
 		o.take()
 		request(t, at, settle(1, 1, leader.Requeue, 1, 1))
 		want(t, "once", o.take(), "settled 1", "1:1*")
-		request(t, at, leader.Release{Sub: 1})
+		request(t, at, settleAgain(1, 2, leader.Requeue, 1, 1))
 		want(t, "twice is too often", r.letters.take(), "q1:1 delivery_limit")
 	})
 }

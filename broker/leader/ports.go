@@ -103,9 +103,9 @@ type Answer uint8
 const (
 	Ack     Answer = iota + 1 // basic.ack
 	Reject                    // basic.reject or basic.nack without requeue
-	Requeue                   // basic.nack with requeue, basic.recover, or the consumer is gone: returned
+	Requeue                   // basic.nack with requeue, or basic.recover: returned
 	Fail                      // basic.reject with requeue: returned, and counted against the delivery limit
-	Unseen                    // never reached a client: back to its place, not counted as a return; the last
+	Unseen                    // never reached a client: back to its place, not counted as a return
 )
 
 // fate is what becomes of a message in the log.
@@ -116,6 +116,7 @@ const (
 	rejected
 	requeued
 	failed
+	interrupted
 	expired
 	dropped
 	skipped      // by a front end
@@ -135,13 +136,17 @@ func (a Answer) fate() (f fate, ok bool) {
 		return requeued, true
 	case Fail:
 		return failed, true
+	case Skip:
+		return skipped, true
+	case Interrupt:
+		return interrupted, true
 	default:
 		return 0, false
 	}
 }
 
 // returns tells whether the message is ready again.
-func (f fate) returns() bool { return f == requeued || f == failed }
+func (f fate) returns() bool { return f == requeued || f == failed || f == interrupted }
 
 // Log is where a group's batches go and its messages are read from: a Raft
 // group, or the memory of one node.

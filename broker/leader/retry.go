@@ -57,7 +57,7 @@ func (q *queueRuntime) postpones(f fate) bool {
 	case queue.RetryFailed:
 		return f == failed
 	case queue.RetryReturned:
-		return f == requeued
+		return f == requeued || f == interrupted
 	}
 	return false
 }

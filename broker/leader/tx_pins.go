@@ -124,7 +124,7 @@ func (e *Engine) pinPrepared(prepared *queue.PreparedPart) {
 			e.claim(q.needPins().orphans, []Span{{First: r.First, Last: r.Last, Returned: t.Returned}})
 		}
 		for seq := range seqsOf(t) {
-			q.pins.pending[seq] = Requeue
+			q.pins.pending[seq] = Interrupt
 		}
 	}
 	e.txs.parts[prepared.ID] = p

@@ -30,6 +30,7 @@ import (
 //	modify    17, queue u64, see modify.go
 //	revise    18, queue u64, revision u64, settings
 //	drop dead letters 19, queue u64, counter u8, ranges
+//	interrupt 20, queue u64, ranges
 //
 // Ranges are a count u32 and for each range gap u16, extent u16: First less the Last before
 // it, and Last less First. What does not fit stands behind a gap of 0xffff as First u64, Last u64.
@@ -53,6 +54,7 @@ const (
 	tagModify
 	tagRevise
 	tagDropDeadLetters
+	tagInterrupt
 
 	commandBytes = 1 + 8 // the least
 	rangeBytes   = 4
@@ -89,6 +91,8 @@ func appendCommand(dst []byte, c Command) []byte {
 		return binary.LittleEndian.AppendUint64(dst, c.Bytes)
 	case Configure:
 		return c.Settings.append(appendTag(dst, tagConfigure, c.Queue))
+	case Interrupt:
+		return appendRanges(appendTag(dst, tagInterrupt, c.Queue), c.Ranges)
 	case Revise:
 		return c.Settings.append(binary.LittleEndian.AppendUint64(appendTag(dst, tagRevise, c.Queue), c.Revision))
 	case DropDeadLetters:
@@ -242,6 +246,8 @@ func (r *reader) command() (Command, error) {
 		c = Requeue{Queue: q, Failed: r.flag(asFailed), Ranges: r.ranges()}
 	case tagConfigure:
 		c = Configure{Queue: q, Settings: r.settings()}
+	case tagInterrupt:
+		c = Interrupt{Queue: q, Ranges: r.ranges()}
 	case tagRevise:
 		c = Revise{Queue: q, Revision: r.u64(), Settings: r.settings()}
 	case tagDropDeadLetters:

@@ -18,7 +18,7 @@ type extra struct {
 
 // details are what fewer runs have.
 type details struct {
-	failed     column[uint32] // how often a message was returned as failed
+	failed     column[uint32] // failed or interrupted deliveries; see Queue.failures
 	ttls       column[uint64] // nanoseconds + 1; 0: none
 	priorities column[uint16] // as the messages name them: see Message.named
 	sizes      column[uint32] // of the bodies, where the run's bytes do not say enough

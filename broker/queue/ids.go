@@ -160,7 +160,7 @@ type Item struct {
 	Seq       uint64
 	Ref       Ref
 	Returned  uint32    // how often it was requeued
-	Failed    uint32    // how often a delivery of it failed: in a queue that is not Quorum, each return counts
+	Failed    uint32    // how often a delivery of it failed: in a queue that is not Quorum, each Requeue counts
 	At        time.Time // when its entry was appended, by the clock of that time's leader
 	Priority  uint8     // at most the queue's MaxPriority; its DefaultPriority when the message names none
 	Delivered bool      // it came from a backup, and may have been delivered before that was made

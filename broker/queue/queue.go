@@ -133,12 +133,14 @@ func (q *Queue) item(it *Item, c *chunk, i int, seq uint64) {
 	}
 }
 
-// failures are a message's failed deliveries.
+// failures returns a message's failed deliveries. The column details.failed counts the exceptions to the queue's rule:
+// the failed requeues in a quorum queue, and the interrupted ones in any other.
 func (q *Queue) failures(x *extra, o uint32) uint32 {
 	if q.settings.Quorum {
 		return x.detail().failed.get(o)
 	}
-	return x.returned.get(o)
+	returned := x.returned.get(o)
+	return returned - min(returned, x.detail().failed.get(o))
 }
 
 // deadline is when a message ends that was published at that time with this ttl, in the

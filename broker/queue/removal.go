@@ -80,7 +80,7 @@ func (c Settle) Level() uint64 {
 	return level.First
 }
 
-// WithoutReason returns the command that removes the same messages as c in a group that keeps no ledgers yet.
+// WithoutReason returns the command that removes or requeues the same messages as c in a group that keeps no ledgers yet.
 func WithoutReason(c Command) Command {
 	switch c := c.(type) {
 	case Settle:
@@ -88,6 +88,8 @@ func WithoutReason(c Command) Command {
 			c.Kind = Ack
 			return c
 		}
+	case Interrupt:
+		return Requeue{Queue: c.Queue, Ranges: c.Ranges}
 	case DropScheduled:
 		return CancelScheduled{Queue: c.Queue, Ranges: c.Ranges}
 	case DropDeadLetters:

@@ -162,11 +162,11 @@ func (q *Queue) loadQueued(m moment, span *RestoreSpan, l *load, i, j uint32) {
 		size := uint32(c.runs[run].last()-x.base) + 1
 		from, to := uint32(first-x.base), uint32(last-x.base)+1
 		x.returned = x.returned.fill(size, from, to, span.Returned)
-		if q.settings.Quorum && span.Failed > 0 {
+		if n := q.restoredExceptions(m, span); n > 0 {
 			if x.details == nil {
 				x.details = &details{}
 			}
-			x.details.failed = x.details.failed.fill(size, from, to, span.Failed)
+			x.details.failed = x.details.failed.fill(size, from, to, n)
 		}
 	})
 }
@@ -185,8 +185,8 @@ func (q *Queue) loadDeadLetters(m moment, span *RestoreSpan, l *load, i, j uint3
 		size := l.sizes.get(i)
 		x := &extra{death: &death{reason: span.Reason, refused: true, at: span.Died}, returned: newColumn([]uint32{span.Returned})}
 		var d details
-		if q.settings.Quorum {
-			d.failed = newColumn([]uint32{span.Failed})
+		if n := q.restoredExceptions(m, span); q.settings.Quorum || n > 0 {
+			d.failed = newColumn([]uint32{n})
 		}
 		if q.settings.MaxLengthBytes.Set {
 			d.sizes = newColumn([]uint32{size})

@@ -112,6 +112,8 @@ func (s *State) apply(m moment, c Command) Answer {
 		return s.on(c.Queue, func(q *Queue) uint64 { return s.settle(m, q, c) })
 	case Requeue:
 		return s.on(c.Queue, func(q *Queue) uint64 { return s.requeue(m, q, c) })
+	case Interrupt:
+		return s.interrupt(c)
 	case Modify:
 		return s.modify(c)
 	case DeadLettered:

@@ -39,6 +39,7 @@ type Node struct {
 	VHosts    VHosts
 	Filters   Filters
 	Releases  Releases
+	Unsent    Unsent
 
 	DroppedAnnotations atomic.Uint64 // modified outcomes whose annotations a queue had no space for
 }

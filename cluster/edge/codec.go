@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"math"
@@ -226,6 +227,14 @@ func fromSpans(rs []*pb.Span) []leader.Span {
 	return list
 }
 
+// refinedAnswer returns 0 for an answer that every release supports.
+func refinedAnswer(a leader.Answer) uint32 {
+	if a == a.Basic() {
+		return 0
+	}
+	return uint32(a)
+}
+
 func toModification(m *leader.Modification) *pb.Modification {
 	if m == nil {
 		return nil
@@ -301,7 +310,8 @@ func toRequest(r leader.Request) *pb.ConsumeRequest {
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Get{Get: &pb.Get{Sub: r.Sub, Queue: uint64(r.Queue), NoAck: r.NoAck}}}
 	case leader.Settle:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Settle{Settle: &pb.Settle{
-			Sub: r.Sub, Queue: uint64(r.Queue), Number: r.Number, Answer: uint32(r.Answer), Spans: toSpans(r.Spans), Modification: toModification(r.Modification)}}}
+			Sub: r.Sub, Queue: uint64(r.Queue), Number: r.Number, Answer: uint32(r.Answer.Basic()), RefinedAnswer: refinedAnswer(r.Answer),
+			Spans: toSpans(r.Spans), Modification: toModification(r.Modification)}}}
 	case leader.Drain:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Drain{Drain: &pb.Drain{Sub: r.Sub, KeepCredit: r.KeepCredit}}}
 	case leader.Credit:
@@ -329,7 +339,7 @@ func fromRequest(r *pb.ConsumeRequest) (leader.Request, bool) {
 		return leader.Get{Sub: r.Get.Sub, Queue: queue.ID(r.Get.Queue), NoAck: r.Get.NoAck}, true
 	case *pb.ConsumeRequest_Settle:
 		return leader.Settle{Sub: r.Settle.Sub, Queue: queue.ID(r.Settle.Queue), Number: r.Settle.Number,
-			Answer: leader.Answer(r.Settle.Answer), Spans: fromSpans(r.Settle.Spans), Modification: fromModification(r.Settle.Modification)}, true
+			Answer: leader.Answer(cmp.Or(r.Settle.RefinedAnswer, r.Settle.Answer)), Spans: fromSpans(r.Settle.Spans), Modification: fromModification(r.Settle.Modification)}, true
 	case *pb.ConsumeRequest_Drain:
 		return leader.Drain{Sub: r.Drain.Sub, KeepCredit: r.Drain.KeepCredit}, true
 	case *pb.ConsumeRequest_Credit:

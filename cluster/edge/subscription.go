@@ -34,11 +34,11 @@ type subscription struct {
 	next      uint64            // if it reads: the message that comes next, or 0 if that is not known yet
 	active    bool              // gets messages: false while another is the single active consumer
 	queued    bool
-	requested bool                             // Subscribe or Get was sent over the current link
-	outcomes  [leader.Unseen + 1][]leader.Span // not sent yet
-	credit    leader.Credit                    // not sent yet
-	cancel    bool                             // not sent yet
-	last      uint64                           // number of its last settlement
+	requested bool                                // Subscribe or Get was sent over the current link
+	outcomes  [leader.Interrupt + 1][]leader.Span // not sent yet
+	credit    leader.Credit                       // not sent yet
+	cancel    bool                                // not sent yet
+	last      uint64                              // number of its last settlement
 
 	modified      []leader.Settle // outcomes with a modification; not numbered or sent yet
 	drains        []drainRequest  // without a response
@@ -81,7 +81,7 @@ func (e *Edge) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, si
 		}
 		return &Subscription{s}, nil
 	case <-ctx.Done():
-		(&Subscription{s}).Release(leader.Requeue)
+		(&Subscription{s}).Release(leader.Interrupt)
 		return nil, errors.Join(leader.ErrUnavailable, ctx.Err())
 	}
 }
@@ -97,11 +97,11 @@ func (e *Edge) Get(ctx context.Context, id queue.ID, noAck bool) (got leader.Got
 	select {
 	case got = <-s.got:
 	case <-ctx.Done():
-		held.Release(leader.Requeue)
+		held.Release(leader.Interrupt)
 		return got, nil, errors.Join(leader.ErrUnavailable, ctx.Err())
 	}
 	if got.Err != nil || !got.OK || noAck {
-		held.Release(leader.Requeue)
+		held.Release(leader.Interrupt)
 		held = nil
 	}
 	return got, held, got.Err
@@ -264,7 +264,7 @@ func (s *subscription) recordOutcomes(kind leader.Answer, ranges []queue.Range) 
 		s.state = releasing // what basic.get took is answered
 		s.a.releasing++
 	}
-	s.a.returns = s.a.returns || kind != leader.Ack
+	s.a.returns = s.a.returns || kind.Basic() != leader.Ack
 	// The last acknowledgement of a canceled consumer may free a message group for the consumer that replaces it.
 	last := s.state == holding && len(s.unacked) == 0
 	s.a.queue(s, last || s.a.returns && s.a.rests)
@@ -294,15 +294,14 @@ func (s *subscription) flush(requests []leader.Request) []leader.Request {
 	}
 	requests = s.numberModified(requests)
 	for kind, spans := range s.outcomes {
-		if len(spans) == 0 {
-			continue
+		if len(spans) > 0 && leader.Answer(kind) != leader.Unseen {
+			requests = append(requests, s.newSettle(leader.Answer(kind)))
 		}
-		if leader.Answer(kind) == leader.Unseen { // which are ready again at once, and not for s
-			requests = s.flushCancel(requests)
-		}
-		requests = append(requests, s.newSettle(leader.Answer(kind)))
 	}
 	requests = s.flushCancel(requests)
+	if len(s.outcomes[leader.Unseen]) > 0 { // they are ready again at once, so they follow the cancellation
+		requests = append(requests, s.newSettle(leader.Unseen))
+	}
 	if c := s.credit; c.Messages != 0 || c.Bytes != 0 {
 		c.Sub = s.id
 		requests = append(requests, c)

@@ -10,14 +10,14 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// With the 4.2 rule, every way of returning a message counts toward the delivery limit, and the
-// count survives a leader change. The default rule counts only basic.reject and closed channels.
+// With the 4.2 rule, every requeue by the client counts toward the delivery limit, and the count survives a leader
+// change. The loss of a node does not count. The default rule counts only basic.reject and closed channels.
 func TestEveryReturnCountsWithThe42Rule(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		setup := c.Connect("setup", c.Machines[1])
 		for _, name := range []string{"old", "new"} {
 			setup.Must(&wire.QueueDeclare{Queue: name + ".dead", Durable: true}, &wire.QueueDeclare{Queue: name, Durable: true, Arguments: wire.Table{
-				"x-queue-type": "quorum", "x-delivery-limit": int32(6), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": name + ".dead"}})
+				"x-queue-type": "quorum", "x-delivery-limit": int32(5), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": name + ".dead"}})
 		}
 		rec := httptest.NewRecorder()
 		c.Machines[0].Node().API().ServeHTTP(rec, httptest.NewRequest(http.MethodPut, "/api/operator-policies/%2F/p",
@@ -69,7 +69,7 @@ func TestEveryReturnCountsWithThe42Rule(t *testing.T) {
 		c.Machines[1].Kill() // the leader's node; the consumer keeps its messages
 		time.Sleep(10 * time.Second)
 		send(s, nack)
-		send(hold(c.Machines[0], true), nack) // the seventh return
+		send(hold(c.Machines[0], true), nack) // the sixth that counts
 
 		for name, want := range map[string]string{"old": "", "old.dead": "m", "new": "m*", "new.dead": ""} {
 			s := c.Connect("reader", c.Machines[0])

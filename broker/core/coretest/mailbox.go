@@ -19,6 +19,8 @@ type mailbox struct {
 	ready []leader.Delivery // by number
 	subs  []*sub
 	used  bool // had a consumer
+
+	skipped int
 }
 
 // sub is a consumer, or the holder of what one basic.get took.
@@ -199,6 +201,25 @@ func (b *Broker) FlagRedelivered(vhost, name string) {
 	}
 }
 
+// Skipped returns the number of a queue's messages that were settled with leader.Skip.
+func (b *Broker) Skipped(vhost, name string) int {
+	id := b.Queue(vhost, name).ID
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.queues[id].skipped
+}
+
+// Failures returns the sum of the failed deliveries of a queue's ready messages.
+func (b *Broker) Failures(vhost, name string) (n uint32) {
+	id := b.Queue(vhost, name).ID
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, d := range b.queues[id].ready {
+		n += d.Failed
+	}
+	return n
+}
+
 // Held counts what consumers hold of a queue.
 func (b *Broker) Held(vhost, name string) (n int) {
 	b.mu.Lock()
@@ -243,12 +264,15 @@ func (s *sub) settle(seq uint64, answer leader.Answer) {
 		return
 	}
 	delete(s.held, seq)
-	if answer == leader.Ack || answer == leader.Reject {
+	if answer == leader.Skip {
+		s.q.skipped++
+	}
+	if answer.Basic() == leader.Ack || answer == leader.Reject {
 		return
 	}
-	if answer == leader.Requeue || answer == leader.Fail {
+	if answer != leader.Unseen {
 		d.Returned++
-		if answer == leader.Fail || s.q.def.Type() != "quorum" {
+		if answer == leader.Fail || answer == leader.Requeue && s.q.def.Type() != "quorum" {
 			d.Failed++
 		}
 		d.Redelivered = true

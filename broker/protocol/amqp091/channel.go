@@ -18,6 +18,7 @@ type channel struct {
 
 	// Used only by the reader.
 	closing    bool // channel.close was sent, and frames are discarded until close-ok
+	blameless  bool // the error that closes the channel is no failure of the application
 	content    content
 	lastQueue  string // declared last; an empty queue name refers to it
 	confirmTag uint64 // of the last publish in confirm mode
@@ -136,9 +137,9 @@ func (ch *channel) basicMethod(ctx context.Context, m wire.Method) error {
 	case *wire.BasicGet:
 		return ch.get(ctx, m)
 	case *wire.BasicReject: // a requeue counts against the delivery limit
-		return ch.settle(m.DeliveryTag, false, rejectUnless(m.Requeue, leader.Fail))
+		return ch.settle(m.DeliveryTag, false, ch.rejectUnless(m.Requeue, leader.Fail))
 	case *wire.BasicNack: // a requeue does not
-		return ch.settle(m.DeliveryTag, m.Multiple, rejectUnless(m.Requeue, leader.Requeue))
+		return ch.settle(m.DeliveryTag, m.Multiple, ch.rejectUnless(m.Requeue, leader.Requeue))
 	case *wire.BasicRecover:
 		ch.send(&wire.BasicRecoverOk{}) // before the redeliveries, as in RabbitMQ
 		ch.recover()
@@ -181,8 +182,8 @@ func (ch *channel) shutDown() (released []core.Subscription) {
 	ch.subscriptions, ch.cancelled, ch.consumers, ch.unacked, ch.outcomes = nil, nil, nil, unacked.List[subscription]{}, outcomes{}
 	ch.out.mu.Unlock()
 	outcome := leader.Fail // a message may have crashed the client
-	if ch.c.brokerEnds.Load() && !ch.c.lost.Load() {
-		outcome = leader.Requeue
+	if ch.blameless || ch.c.brokerEnds.Load() && !ch.c.lost.Load() || ch.c.client.IsMover() {
+		outcome = leader.Interrupt
 	}
 	for s := range subscriptions {
 		if s.consumer != nil {

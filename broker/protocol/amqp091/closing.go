@@ -38,6 +38,7 @@ func (ch *channel) close(ctx context.Context) {
 func (ch *channel) fail(ctx context.Context, e *wire.Error) {
 	_, m := e.Close(ch.id)
 	ch.closing = true
+	ch.blameless = ch.blameless || core.Kind(e.Code).Blameless()
 	bounded, cancel := ch.c.client.CallContext(ctx)
 	defer cancel()
 	released := ch.release(bounded)

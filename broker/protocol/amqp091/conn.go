@@ -131,6 +131,9 @@ func (c *conn) sendClose(e *wire.Error, timeout time.Duration) {
 	if !c.closing.CompareAndSwap(0, time.Now().Add(timeout).UnixNano()) {
 		return
 	}
+	if core.Kind(e.Code).Blameless() {
+		c.brokerEnds.Store(true)
+	}
 	_, m := e.Close(0)
 	c.out.end(wire.AppendMethodFrame(nil, 0, m))
 }

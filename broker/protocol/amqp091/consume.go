@@ -236,6 +236,6 @@ func (ch *channel) releaseIfDone(s *subscription) {
 	}
 	ch.out.mu.Unlock()
 	if done {
-		s.sub.Release(leader.Requeue)
+		s.sub.Release(leader.Interrupt)
 	}
 }

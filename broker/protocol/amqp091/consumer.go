@@ -29,6 +29,7 @@ type consumer struct {
 	started   bool              // consume-ok is sent
 	returning int               // goroutines that are giving unseen messages back
 	refusing  bool              // gives everything back until no credit is left, to keep the order
+	grouped   bool              // its queue has message groups, so a paused channel gives nothing back that could be overtaken
 	cancelled bool              // by the broker
 	timedOut  bool              // cancelled because it did not acknowledge in time
 }
@@ -50,7 +51,7 @@ func (k *consumer) Deliver(ds []leader.Delivery) {
 		case k.ended || k.refusing || k.full() && len(k.waiting) == 0 && k.flowing():
 			k.refusing = true
 			fallthrough
-		case k.ch.paused && k.started && k.pool != nil && len(k.waiting) == 0:
+		case k.ch.paused && k.started && k.pool != nil && !k.grouped && len(k.waiting) == 0:
 			unseen = unacked.AppendSeq(unseen, ds[i].Seq)
 			bytes += ds[i].Cost()
 			k.granted--

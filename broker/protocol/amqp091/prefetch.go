@@ -15,6 +15,12 @@ func (ch *channel) flow(active bool) {
 	}
 	var surpluses []surplus
 	o := ch.out
+	for _, k := range ch.listConsumers() {
+		grouped := k.HasGroups()
+		o.mu.Lock()
+		k.grouped = grouped
+		o.mu.Unlock()
+	}
 	o.mu.Lock()
 	ch.paused = !active
 	if active {

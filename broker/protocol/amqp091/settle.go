@@ -44,11 +44,14 @@ func (s *subscription) track(seq uint64, now int64) {
 	}
 }
 
-func rejectUnless(requeue bool, outcome leader.Answer) leader.Answer {
-	if requeue {
-		return outcome
+func (ch *channel) rejectUnless(requeue bool, outcome leader.Answer) leader.Answer {
+	switch {
+	case !requeue:
+		return leader.Reject
+	case ch.c.client.IsMover():
+		return leader.Interrupt
 	}
-	return leader.Reject
+	return outcome
 }
 
 // settle acknowledges, rejects or requeues one delivery, or all up to tag.

@@ -59,6 +59,7 @@ func (c *conn) expire(ctx context.Context) {
 			continue
 		}
 		if err := ch.expire(ctx, now); err != nil {
+			ch.blameless = true
 			c.fail(ctx, ch.id, err)
 		}
 	}
@@ -72,10 +73,13 @@ func (ch *channel) expire(ctx context.Context, now int64) error {
 	for _, k := range slow { // first, or the requeued messages would come back to them
 		ch.session.Logger().Warn("consumer cancelled: delivery acknowledgement timed out", "consumer", k.Tag, "timeout", k.timeout)
 		ch.stop(ctx, k, true)
+		if k.HasGroups() {
+			overdue = append(overdue, ch.takeRemaining(k)...)
+		}
 	}
 	ch.out.mu.Lock()
 	for _, d := range overdue {
-		ch.gather(d, leader.Requeue)
+		ch.gather(d, leader.Interrupt)
 	}
 	ch.out.mu.Unlock()
 	ch.c.Flush()
@@ -83,6 +87,29 @@ func (ch *channel) expire(ctx context.Context, now int64) error {
 		ch.grant()
 	}
 	return nil
+}
+
+// takeRemaining times out the other deliveries of a stopped consumer, which may follow an overdue one in its message
+// group. They include those that an open transaction settles, so its commit fails.
+func (ch *channel) takeRemaining(k *consumer) (taken []delivery) {
+	ch.out.mu.Lock()
+	defer ch.out.mu.Unlock()
+	take := func(d *delivery) {
+		if d.Owner == &k.subscription {
+			taken = append(taken, *d)
+			d.Owner = &ch.timedOut
+			ch.timedOutCount++
+		}
+	}
+	for d := range ch.unacked.All() {
+		take(d)
+	}
+	if ch.tx != nil {
+		for i := range ch.tx.settlements {
+			take(&ch.tx.settlements[i].delivery)
+		}
+	}
+	return taken
 }
 
 // takeOverdue returns the overdue deliveries and their consumers. It fails if a delivery has no consumer that

@@ -78,6 +78,7 @@ func (ch *channel) commit(ctx context.Context, settlements []txSettlement) error
 		},
 	})
 	if err != nil {
+		ch.blameless = true
 		ch.restore(settlements)
 	}
 	return cmp.Or(premature, err)

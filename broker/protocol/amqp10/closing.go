@@ -27,6 +27,12 @@ type ending struct {
 	err       error // nil if byClient
 }
 
+// byBroker reports whether the broker ends the link through no fault of the application.
+func (why ending) byBroker() bool {
+	f, failed := errors.AsType[*failure](why.err)
+	return why.blameless || failed && f.refusal
+}
+
 // bound limits the waits of an ending.
 func (c *conn) bound(ctx context.Context, why ending) (context.Context, context.CancelFunc) {
 	switch {
@@ -51,7 +57,7 @@ func (s *session) stop(ctx context.Context, why ending) {
 		l.stop(ctx, why)
 	}
 	if why.blameless || why.byClient {
-		s.core.CloseConsumers(leader.Requeue)
+		s.core.CloseConsumers(leader.Interrupt)
 	}
 	s.core.Close()
 }

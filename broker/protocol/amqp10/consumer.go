@@ -22,8 +22,11 @@ type consumer struct {
 	l    *link
 	core *core.Consumer
 	plan sourcePlan
+	jms  bool // the link is a JMS client's
 	// replies is the session of a direct reply-to link, or nil. A core session has only one reply address.
 	replies *core.Session
+
+	progress progress
 
 	// Guarded by the session's mutex.
 	creditState
@@ -36,7 +39,7 @@ type consumer struct {
 // openConsumer subscribes to the queue that a link's source resolves to.
 func openConsumer(ctx context.Context, l *link) (sender, error) {
 	presettled := l.attach.SenderSettleMode == wire10.SenderSettled
-	k := &consumer{l: l, plan: sourcePlan{link: l, answer: l.reply.Source, options: core.ConsumeOptions{
+	k := &consumer{l: l, jms: isJMSAttach(l.attach), plan: sourcePlan{link: l, answer: l.reply.Source, options: core.ConsumeOptions{
 		Tag: l.name, Arguments: make(map[string]any), ExplicitCredit: true, Presettled: presettled, AMQP10: true,
 	}}}
 	p := &k.plan
@@ -118,9 +121,9 @@ const maxSentBatch = 256
 func (k *consumer) encode(dst []byte, o *outgoing, now time.Time) (head []byte, rest [3][]byte, err error) {
 	d := &o.delivery
 	redelivered, failed := d.MayBeDuplicate(now), d.Failed
-	// After a failover, a message may have been delivered without having been requeued. A client whose default outcome
-	// counts lost deliveries must see one, because Qpid JMS derives JMSRedelivered from the delivery count alone.
-	if redelivered && d.Returned == 0 && !k.core.Browse && k.answerFor(nil) == leader.Fail {
+	// Qpid JMS derives JMSRedelivered from the delivery count alone, so a JMS client must see a count even if no delivery
+	// has failed. After a failover, so must any client whose default outcome counts lost deliveries.
+	if redelivered && !k.core.Browse && (k.jms || d.Returned == 0 && k.answerFor(nil) == leader.Fail) {
 		failed = max(failed, 1)
 	}
 	about := format10.Delivery{Redelivered: redelivered, Failed: failed, Stream: k.core.Type == stats.Stream, Offset: d.Seq - 1}
@@ -131,7 +134,7 @@ func (k *consumer) encode(dst []byte, o *outgoing, now time.Time) (head []byte, 
 	// The size is checked here, so that a message that is too large does not count as sent.
 	size := len(head) - len(dst) + len(rest[0]) + len(rest[1])
 	if limit := k.l.attach.MaxMessageSize; limit > 0 && uint64(size) > limit && k.failure == nil {
-		k.failure = sessionErrorf(wire10.MessageSizeExceeded, "message size (%d bytes) > maximum message size (%d bytes)", size, limit)
+		k.failure = asRefusal(sessionErrorf(wire10.MessageSizeExceeded, "message size (%d bytes) > maximum message size (%d bytes)", size, limit))
 	}
 	if k.failure != nil {
 		return dst, [3][]byte{}, k.failure

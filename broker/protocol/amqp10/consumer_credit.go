@@ -202,16 +202,22 @@ func (k *consumer) flushEarlyRepliesLocked() {
 		if k.l.credit > 0 {
 			k.sendLocked(&k.held[i])
 		} else {
-			k.held[i].Discard()
+			k.dropReply(&k.held[i])
 		}
 	}
 	k.held = nil
 }
 
+// dropReply drops a direct reply for which the link has no credit.
+func (k *consumer) dropReply(d *core.Delivery) {
+	k.l.s.c.client.CountUnsent(stats.UnsentNoCredit)
+	d.Discard()
+}
+
 // holdLocked keeps a delivery for which the link has no credit.
 func (k *consumer) holdLocked(d *core.Delivery) {
 	if k.replies != nil && (k.flowed || len(k.held) == maxEarlyReplies || len(d.Message.Body) > maxEarlyReplyBytes) {
-		d.Discard()
+		k.dropReply(d)
 		return
 	}
 	k.held = append(k.held, *d)

@@ -11,6 +11,7 @@ import (
 )
 
 func (k *consumer) settle(_ context.Context, tags []uint64, state wire10.DeliveryState) error {
+	k.progress.settled()
 	if transactional, ok := state.(wire10.TransactionalState); ok {
 		return k.settleInTransaction(tags, transactional)
 	}
@@ -47,10 +48,13 @@ func (k *consumer) answerFor(state wire10.DeliveryState) leader.Answer {
 // answerAtEnd returns how unsettled messages are requeued when the link ends. They are requeued even if the default
 // outcome would remove them, because nothing shows that the client has received them.
 func (k *consumer) answerAtEnd(why ending) leader.Answer {
-	if !why.blameless && (why.scope != linkScope && !why.byClient || k.answerFor(nil) == leader.Fail) {
+	switch {
+	case why.byBroker(), k.l.s.c.client.IsMover():
+	case why.byClient && k.jms: // it has settled the messages that the application saw, and the others were only prefetched
+	case why.scope != linkScope && !why.byClient, k.answerFor(nil) == leader.Fail:
 		return leader.Fail // a message may have crashed the client
 	}
-	return leader.Requeue
+	return leader.Interrupt
 }
 
 // applyOutcome settles deliveries. After an error, the link's end requeues those that are not settled.
@@ -63,6 +67,9 @@ func (k *consumer) applyOutcome(tags []uint64, state wire10.DeliveryState) (err 
 		}
 	}
 	answer := k.answerFor(state)
+	if answer == leader.Requeue && len(annotations) == 0 && (k.jms || k.l.s.c.client.IsMover()) {
+		answer = leader.Interrupt // these clients release messages that they have only prefetched
+	}
 	// A classic queue counts a plain requeue as a failed delivery.
 	modify := len(annotations) > 0 || answer == leader.Requeue && k.core.Type == stats.Classic
 	for _, tag := range tags {
@@ -100,15 +107,4 @@ func modifiedAnnotations(m wire10.Map) (annotations queue.Annotations, notBefore
 		annotations = annotations.Append([]byte(key), encoded)
 	}
 	return annotations, max(notBefore, 0), nil
-}
-
-// timedOut releases the deliveries that the client has not settled, when one has reached the consumer timeout. If
-// the overdue delivery is not among them, because it is still unsent or in an open transaction, the link is detached.
-func (k *consumer) timedOut() bool {
-	if k.l.isTransactedJMS() {
-		return false
-	}
-	tags := k.l.settleSent(wire10.Released{})
-	k.core.SettleNow(leader.Requeue, tags...)
-	return len(tags) > 0
 }

@@ -407,7 +407,7 @@ func TestConsumerTimeoutReleasesDeliveriesAndKeepsTheLink(t *testing.T) {
 		c, _ := r.attachConsumer(func(a *wire10.Attach) {
 			a.Properties = wire10.Map{{Key: wire10.Symbol("rabbitmq:consumer-timeout"), Value: uint32(5000)}}
 		})
-		for _, first := range []uint32{0, 2} {
+		for _, first := range []uint32{0, 3} {
 			began := time.Now()
 			c.Credit(0, first, 2)
 			c.ExpectBodies("a b")
@@ -417,8 +417,12 @@ func TestConsumerTimeoutReleasesDeliveriesAndKeepsTheLink(t *testing.T) {
 			}
 			c.Settle(first, first+1, wire10.Accepted{}) // too late
 			r.expectQueue(2, 0)
+			c.Credit(0, first+2, 1)
+			c.ExpectBodies("a")
+			c.Settle(first+2, first+2, wire10.Released{}) // in time, so the next timeout is the first in a row
+			r.expectQueue(2, 0)
 		}
-		f := c.LinkFlow(0, 4, 2)
+		f := c.LinkFlow(0, 6, 2)
 		f.IncomingWindow = 0
 		c.Send(0, f)
 		expectCondition(t, amqp10test.Expect[*wire10.Detach](c).Error, wire10.PreconditionFailed)

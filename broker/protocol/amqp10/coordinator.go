@@ -27,10 +27,14 @@ func openCoordinator(_ context.Context, l *link) (receiver, error) {
 }
 
 // close rolls back the link's open transactions.
-func (co coordinator) close(context.Context, ending) {
+func (co coordinator) close(_ context.Context, why ending) {
 	co.l.s.dropRequests(co)
 	for _, tx := range co.l.s.transactions {
-		if tx.coordinator == co {
+		switch {
+		case tx.coordinator != co:
+		case why.byBroker():
+			tx.abort()
+		default:
 			tx.rollback()
 		}
 	}
@@ -81,7 +85,7 @@ func (r coordinatorRequest) respond(ctx context.Context, outcome wire10.Delivery
 	if refusal, ok := errors.AsType[*wire10.Error](err); ok && r.mayReject() {
 		outcome = wire10.Rejected{Error: r.l.s.c.fit(refusal)}
 	} else if err != nil {
-		r.l.fail(context.WithoutCancel(ctx), err) // ctx may be that of another link's detach
+		r.l.fail(context.WithoutCancel(ctx), asRefusal(err)) // ctx may be that of another link's detach
 		return
 	}
 	r.l.finish(r.deliveryID, false, outcome)

@@ -25,6 +25,7 @@ type failure struct {
 	reason    *wire10.Error
 	cause     error // for the log only; may be nil
 	blameless bool  // the broker ends the connection through no fault of the client
+	refusal   bool  // it results from the broker's state; see core.Blameless
 }
 
 func (f *failure) Error() string {
@@ -70,7 +71,7 @@ func classify(err error) *failure {
 		return &failure{reason: e}
 	}
 	e := core.Classify(err)
-	f := &failure{cause: e.Cause, reason: &wire10.Error{
+	f := &failure{cause: e.Cause, refusal: core.Blameless(err), reason: &wire10.Error{
 		Condition:   cmp.Or(conditions[e.Kind], wire10.InternalError),
 		Description: cmp.Or(e.Text, "internal error; see the broker's log"),
 	}}
@@ -83,6 +84,13 @@ func classify(err error) *failure {
 		f.scope = sessionScope
 	}
 	return f
+}
+
+// asRefusal marks an error as no failure of the application.
+func asRefusal(err error) *failure {
+	f := *classify(err)
+	f.refusal = true
+	return &f
 }
 
 // atLeast widens the scope of an error.

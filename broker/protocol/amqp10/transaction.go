@@ -124,24 +124,10 @@ func (k *consumer) settleInTransaction(tags []uint64, state wire10.Transactional
 	return nil
 }
 
-// isTransactedJMS reports whether the link is a JMS client's, in a session with a coordinator. The server must not
-// settle such a link's deliveries: Qpid JMS would still process them, and leave them out of its transaction. Any
-// goroutine may call it.
-func (l *link) isTransactedJMS() bool {
-	l.s.mu.Lock()
-	defer l.s.mu.Unlock()
-	for _, other := range l.s.links {
-		if _, ok := other.receiver.(coordinator); ok {
-			return isJMSAttach(l.attach)
-		}
-	}
-	return false
-}
-
 // prepareCommit adds the settlements to the work. If the transaction cannot commit, it rolls back and fails.
 func (tx *transaction) prepareCommit() error {
 	if reason := tx.obstacle(); reason != "" {
-		tx.rollback()
+		tx.abort()
 		return wire10.Errorf(wire10.TransactionRollback, "transaction aborted, nothing was committed: %s", reason)
 	}
 	var outcomes []core.TagOutcome
@@ -170,11 +156,11 @@ func (tx *transaction) finishCommit(commit *core.BackgroundCommit) error {
 		tx.forget()
 		return nil
 	case core.Classify(err).TxAborted:
-		tx.rollback()
+		tx.abort()
 		return wire10.Errorf(wire10.TransactionRollback, "%s", core.Classify(err).Text)
 	}
-	tx.rollback() // the queues ignore the requeue of a message that the commit has removed
-	return linkErrorf(wire10.InternalError, "%s", classify(err).reason.Description)
+	tx.abort() // the queues ignore the requeue of a message that the commit has removed
+	return asRefusal(linkErrorf(wire10.InternalError, "%s", classify(err).reason.Description))
 }
 
 // obstacle says why the transaction cannot commit, or returns "".
@@ -191,6 +177,25 @@ func (tx *transaction) obstacle() string {
 		}
 	}
 	return ""
+}
+
+// abort is a rollback that the client has not asked for, so its requeues are not failed deliveries. A consumer of
+// message groups is detached, so that its later messages are requeued too.
+func (tx *transaction) abort() {
+	for _, t := range tx.settlements {
+		switch k := t.consumer; {
+		case k.l.detached:
+		case k.core.HasGroups():
+			k.l.failLater(asRefusal(linkErrorf(wire10.TransactionRollback,
+				"a transaction failed, and the link's messages were requeued to keep their groups in order; attach again")))
+		default:
+			for _, tag := range t.tags {
+				k.core.Settle(tag, leader.Interrupt)
+			}
+		}
+	}
+	tx.settlements = nil
+	tx.rollback()
 }
 
 // rollback ends the transaction without effect. The client has settled its deliveries, so they go back to their queues.

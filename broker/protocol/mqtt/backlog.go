@@ -41,6 +41,7 @@ func (b *outbox) offer(m *convert.Message, now time.Time) bool {
 	}
 	it := publishItem(m, g)
 	if !c.out.fits(&it) {
+		c.client.CountUnsent(stats.UnsentTooLarge)
 		return false
 	}
 	if limit := c.server.cfg.MailboxSoftLimit; l.bytes > maxBacklogBytes || limit > 0 && l.messages >= limit && b.running && now.Sub(l.progressed) > busyAfter {
@@ -99,7 +100,11 @@ func (l *backlog) sendRetained(b *outbox) bool {
 		}
 		m := l.retained.pop().message()
 		it := publishItem(&m, directGrant(&m))
-		if _, stale := l.superseded[m.Topic]; stale || expired(m.ExpiresAt) || !b.conn.out.fits(&it) {
+		if _, stale := l.superseded[m.Topic]; stale || expired(m.ExpiresAt) {
+			continue
+		}
+		if !b.conn.out.fits(&it) {
+			b.conn.client.CountUnsent(stats.UnsentTooLarge)
 			continue
 		}
 		if it.qos > 0 {

@@ -48,14 +48,14 @@ func (c *conn) close(cause error, connected bool) {
 	c.in.release()
 	if !connected {
 		c.session.dropWill = true
-		c.cleanUp()
+		c.cleanUp(cause)
 		c.refuse(cause)
 		return
 	}
 	c.logClose(cause)
 	c.awaitPublishes() // their acknowledgements precede DISCONNECT, and the messages precede the will
 	written := c.out.Close(c.farewell(cause)...)
-	c.cleanUp()
+	c.cleanUp(cause)
 	if !errors.Is(cause, errSocket) {
 		c.nc.MarkGraceful()
 	}
@@ -87,12 +87,12 @@ func (c *conn) farewell(cause error) []item {
 
 // cleanUp returns the unacknowledged messages and gives up the session. The client ID stays registered until then,
 // so the next connection with that ID waits for it.
-func (c *conn) cleanUp() {
+func (c *conn) cleanUp(cause error) {
 	ctx, cancel := c.client.CallContext(context.Background())
 	defer cancel()
 	c.tasks.Wait()
 	c.leaveFeed()
-	if err := errors.Join(c.box.release(ctx), c.closeSession(ctx)); err != nil {
+	if err := errors.Join(c.box.release(ctx, requeueAfter(cause)), c.closeSession(ctx)); err != nil {
 		c.client.Logger().Warn("MQTT session cleanup is not confirmed yet; the node keeps retrying it", "client_id", c.key.ClientID, "error", err)
 	}
 	c.client.Close()

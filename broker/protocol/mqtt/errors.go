@@ -75,6 +75,18 @@ func reasonOf(err error) packet.Reason {
 	return reason
 }
 
+// requeueAfter returns how the messages in flight are requeued when a connection ends for this reason.
+func requeueAfter(cause error) leader.Answer {
+	switch reasonOf(cause) {
+	case packet.KeepAliveTimeout, packet.MalformedPacket, packet.ProtocolError:
+		return leader.Requeue
+	}
+	if errors.Is(cause, errDisconnected) || errors.Is(cause, errSocket) {
+		return leader.Requeue
+	}
+	return leader.Interrupt
+}
+
 func denied(err error) bool { return reasonOf(err) == packet.NotAuthorized }
 
 // reasonString returns the property for a text, unless that would make the packet too large for the client.

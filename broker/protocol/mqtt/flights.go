@@ -52,10 +52,10 @@ const (
 
 // outcomeAtClose says what becomes of the message if the connection ends now. A shared QoS 2 message that is in flight
 // belongs to a clean session, and must not go to another member once it was sent (MQTT 5.0, 4.8.2).
-func (f *flight) outcomeAtClose() leader.Answer {
+func (f *flight) outcomeAtClose(requeue leader.Answer) leader.Answer {
 	switch {
 	case f.from.share == nil || f.qos == 1:
-		return leader.Requeue
+		return requeue
 	case f.step == published:
 		return leader.Reject
 	}

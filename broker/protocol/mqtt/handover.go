@@ -61,7 +61,7 @@ func (s *source) startHandover() {
 	}
 	var transfers []*transfer
 	for s.pending.len() > 0 && len(transfers) < maxSeqRanges {
-		t := &transfer{delivery: *s.pending.at(0), outcome: leader.Requeue}
+		t := &transfer{delivery: *s.pending.at(0), outcome: leader.Interrupt}
 		t.message = s.decoder.Decode(&t.delivery.Message)
 		g := s.sharedGrant(&t.delivery, &t.message)
 		if !s.needsClaim(&t.delivery, &t.message, g) {
@@ -183,6 +183,7 @@ func (s *Server) memberOptions(member mqttstate.Key, share *subscription) *subsc
 // finishHandover settles the messages, and puts those that are sent directly back at the front.
 func (s *source) finishHandover(transfers []*transfer) {
 	b := s.box
+	grouped := s.subscriber.HasGroups()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var pending fifo[leader.Delivery]
@@ -192,8 +193,10 @@ func (s *source) finishHandover(transfers []*transfer) {
 			pending.push(t.delivery)
 		} else if t.outcome == leader.Ack {
 			s.discard(&t.delivery, leader.Ack)
+		} else if grouped && t.outcome == leader.Interrupt && !t.delivery.Lease.Expired(time.Now()) {
+			pending.push(t.delivery) // to try again, because the other pending messages would overtake a requeued one
 		} else {
-			s.discard(&t.delivery, leader.Requeue)
+			s.discard(&t.delivery, leader.Interrupt)
 		}
 	}
 	for s.pending.len() > 0 {

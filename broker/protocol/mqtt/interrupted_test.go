@@ -48,6 +48,20 @@ func TestOfflineQoS0MessagesSurviveALeaderChange(t *testing.T) {
 	})
 }
 
+func TestATakeoverIsNoFailedDeliveryAndUnmatchedMessagesAreSkipped(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		c, name := r.subscriber(v5, mc.Persistent("c"), "a/b", 1), mqttstate.QueueName("c")
+		r.publish(mc.Publish(1, "a.b", "matches only the binding", 1))
+		r.publish(mc.Publish(1, "a/b", "x", 1))
+		c.next()
+		r.open(v5, mc.Persistent("c"), "CONNACK present", "PUBLISH #2 a/b=x q1 dup").send(&packet.Control{Type: packet.DISCONNECT})
+		synctest.Wait()
+		if failed, skipped := r.Failures("/", name), r.Skipped("/", name); failed != 1 || skipped != 1 {
+			t.Errorf("%d failed and %d skipped, want 1 for the DISCONNECT and 1", failed, skipped)
+		}
+	})
+}
+
 func TestTakeoverWhileJoiningLeavesNoSharedQueue(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.OnApply = func(ctx context.Context, c topology.Command) (err error) {

@@ -121,11 +121,11 @@ func (b *outbox) close() {
 }
 
 // release returns the unacknowledged messages to their queues. It follows close, and the end of the connection's tasks.
-func (b *outbox) release(ctx context.Context) (err error) {
+func (b *outbox) release(ctx context.Context, requeue leader.Answer) (err error) {
 	b.mu.Lock()
 	for _, f := range b.flights {
 		if f.from != nil && f.held {
-			f.from.settle(f.seq, f.outcomeAtClose())
+			f.from.settle(f.seq, f.outcomeAtClose(requeue))
 		}
 	}
 	var released []core.Subscription

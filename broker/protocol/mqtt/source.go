@@ -208,7 +208,7 @@ func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, note
 	it.from, it.cost, it.dup = s, d.Cost(), dup
 	switch {
 	case !g.matched:
-		s.discard(d, leader.Ack)
+		s.discard(d, leader.Skip)
 	case !dup && expired(m.ExpiresAt), !b.conn.out.fits(&it):
 		s.discard(d, leader.Reject)
 	case g.qos == 0:
@@ -231,7 +231,7 @@ func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, note
 
 // discard settles a message that is not sent, and returns its credit.
 func (s *source) discard(d *leader.Delivery, outcome leader.Answer) {
-	if outcome != leader.Requeue {
+	if outcome != leader.Interrupt {
 		s.finished.add(d.Seq)
 	}
 	s.settle(d.Seq, outcome)

@@ -76,7 +76,7 @@ func (c *conn) close(reason error) <-chan struct{} {
 	e, _ := reason.(*protocolError)
 	c.encoder.closing.Store(true)
 	if e != nil && e.blameless {
-		c.session.CloseConsumers(leader.Requeue)
+		c.session.CloseConsumers(leader.Interrupt)
 	}
 	c.session.Close()
 	if e != nil || reason == io.EOF { // after EOF, the client may still be reading

@@ -48,7 +48,7 @@ func toProtocolError(err error) *protocolError {
 	}
 	e := core.Classify(err)
 	name := wire.Name(uint16(e.Kind))
-	p := &protocolError{message: strings.ToLower(name), detail: name, cause: e.Cause, blameless: e.Kind == core.Forced}
+	p := &protocolError{message: strings.ToLower(name), detail: name, cause: e.Cause, blameless: core.Blameless(err)}
 	if e.Text != "" {
 		p.detail += " - " + e.Text
 	}

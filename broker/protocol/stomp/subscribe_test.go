@@ -55,6 +55,9 @@ func TestConsumerTimeoutAppliesAfterUnsubscribe(t *testing.T) {
 			t.Fatalf("%d messages were requeued, want 1", n)
 		}
 		a.expectLast("ERROR|message:precondition_failed|subscription:1||timed out")
+		if n := r.Failures("/", "q"); n != 0 {
+			t.Errorf("the timeout counted as %d failed deliveries", n)
+		}
 	})
 }
 

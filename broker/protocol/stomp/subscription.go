@@ -51,7 +51,7 @@ func (s *subscription) closeIfDone() {
 		return
 	}
 	s.closed = true
-	s.consumer.Close(leader.Requeue)
+	s.consumer.Close(leader.Interrupt)
 	c.subscriptionCount--
 	list := slices.DeleteFunc(c.subscriptions[s.name], func(other *subscription) bool { return other == s })
 	if c.subscriptions[s.name] = list; len(list) == 0 {

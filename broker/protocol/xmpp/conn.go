@@ -203,7 +203,7 @@ func (c *conn) close(ctx context.Context, reason error, inputs <-chan input) {
 	c.encoder.closed.Store(true)
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
-	if err := c.session.Shutdown(ctx, leader.Requeue); err != nil {
+	if err := c.session.Shutdown(ctx, leader.Interrupt); err != nil {
 		c.publishes.abandon(err)
 	}
 	c.client.Close()

@@ -19,12 +19,13 @@ const prefetch = 32
 // feed is the consumer of a subscriber's queue. It implements core.Sink. A stopped feed writes nothing more, and
 // is closed after the next ping, which acknowledges what it has written.
 type feed struct {
-	c         *conn
-	owner     *subscriber
-	consumer  *core.Consumer
-	to        atomic.Pointer[stanza.JID] // nil once the feed is stopped
-	cancelled atomic.Bool                // by the broker
-	bounced   map[uint64]bool            // delivery tags; used only by the goroutine of serve
+	c          *conn
+	owner      *subscriber
+	consumer   *core.Consumer
+	to         atomic.Pointer[stanza.JID] // nil once the feed is stopped
+	cancelled  atomic.Bool                // by the broker
+	bounced    map[uint64]bool            // delivery tags; used only by the goroutine of serve
+	outOfOrder bool                       // a message of a queue with groups has bounced, so later ones must be requeued too
 }
 
 func (f *feed) Deliver(ds []core.Delivery) {

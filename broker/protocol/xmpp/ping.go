@@ -52,8 +52,13 @@ func (c *conn) handleEcho(ctx context.Context, env *envelope) {
 	}
 	p.id = ""
 	for _, d := range c.encoder.takeBeforePing() {
-		if !d.feed.bounced[d.tag] {
-			d.feed.consumer.Settle(d.tag, d.outcome)
+		switch f := d.feed; {
+		case f.bounced[d.tag]:
+			f.outOfOrder = f.consumer.HasGroups()
+		case f.outOfOrder:
+			f.consumer.Settle(d.tag, leader.Interrupt)
+		default:
+			f.consumer.Settle(d.tag, d.outcome)
 		}
 	}
 	closing := p.closing

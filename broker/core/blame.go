@@ -1,0 +1,31 @@
+package core
+
+import (
+	"errors"
+
+	"github.com/warrenmq/warren/broker/leader"
+)
+
+// When a channel, link or connection ends, its unacknowledged messages are requeued. That counts toward their
+// delivery limit (leader.Fail) if the client went away or sent an invalid request, because a message may have caused
+// that. It does not count (leader.Interrupt) if the broker refused a valid request or ended the deliveries itself.
+
+// Blameless reports whether errors of this kind result from the broker's state rather than from an invalid request.
+func (k Kind) Blameless() bool {
+	switch k {
+	case Forced, AccessRefused, NotFound, ResourceLocked, ResourceError, NotAllowed, Internal:
+		return true
+	}
+	return false
+}
+
+// Blameless reports whether an error of this package or of its dependencies says nothing about the client's
+// unacknowledged messages.
+func Blameless(err error) bool {
+	e := Classify(err)
+	return e.Kind.Blameless() || e.commitFailed || errors.Is(err, ErrAckTimeout) || errors.Is(err, leader.ErrFilterWithGroups)
+}
+
+// IsMover reports whether the client is a shovel, a federation link or a migration. It does not process messages, so
+// its end is never a failed delivery.
+func (c *Client) IsMover() bool { return c.mover }

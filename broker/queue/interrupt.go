@@ -1,0 +1,40 @@
+package queue
+
+import "github.com/warrenmq/warren/broker/level"
+
+// Interrupt requeues messages whose deliveries ended through no fault of the application. Unlike Requeue, it is not a
+// failed delivery in any queue, and never removes a message. The answer's Count is the number of requeued messages.
+type Interrupt struct {
+	Queue  ID
+	Ranges []Range
+}
+
+func (Interrupt) command() {}
+
+// Level returns the lowest level that supports the command.
+func (Interrupt) Level() uint64 { return level.Fourth }
+
+func (s *State) interrupt(c Interrupt) Answer {
+	s.level = max(s.level, c.Level())
+	return s.on(c.Queue, func(q *Queue) (n uint64) {
+		exception := !q.settings.Quorum // see Queue.failures
+		for _, r := range q.tx.unlocked(c.Ranges) {
+			q.runsIn(r, func(c *chunk, i int, first, last uint64) { n += c.requeue(i, first, last, exception) })
+		}
+		if n > 0 {
+			s.touch(q)
+		}
+		return n
+	})
+}
+
+// restoredExceptions returns the value of details.failed for restored messages; see Queue.failures.
+func (q *Queue) restoredExceptions(m moment, span *RestoreSpan) uint32 {
+	switch {
+	case q.settings.Quorum:
+		return span.Failed
+	case m.level >= level.Fourth:
+		return span.Returned - min(span.Returned, span.Failed)
+	}
+	return 0
+}

@@ -1,0 +1,18 @@
+package edge
+
+import (
+	"testing"
+
+	"github.com/warrenmq/warren/broker/leader"
+)
+
+// An older leader ignores an answer that it does not know, so the message would stay unacknowledged.
+func TestOlderLeadersGetAnswersThatTheyKnow(t *testing.T) {
+	for sent, older := range map[leader.Answer]leader.Answer{leader.Skip: leader.Ack, leader.Interrupt: leader.Requeue, leader.Fail: leader.Fail} {
+		encoded := toRequest(leader.Settle{Answer: sent})
+		decoded, _ := fromRequest(encoded)
+		if leader.Answer(encoded.GetSettle().Answer) != older || decoded.(leader.Settle).Answer != sent {
+			t.Errorf("answer %d is encoded as %v, and decoded as %+v", sent, encoded, decoded)
+		}
+	}
+}
