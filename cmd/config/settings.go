@@ -232,7 +232,7 @@ func (s *Settings) cluster() []Setting {
 			Meaning: "Default of src-predeclared and dest-predeclared: shovels wait for missing queues instead of declaring them. Use the same value on all nodes."},
 		{Flag: "delivery-count-semantics", Default: "4.3", Value: oneOf(&c.CountReturns, choice[bool]{"4.3", false}, choice[bool]{"4.2", true}),
 			Meaning: "Which requeues count toward the delivery limit of a quorum queue. With 4.3, basic.reject and closed channels count. " +
-				"With 4.2, every requeue counts, including basic.nack, as in RabbitMQ 3.x to 4.2. The policy key delivery-count-semantics overrides this setting. " +
+				"With 4.2, every requeue by a client counts, including basic.nack, as in RabbitMQ 3.x to 4.2. The policy key delivery-count-semantics overrides this setting. " +
 				"Use the same value on all nodes."},
 	}
 }

@@ -28,7 +28,7 @@ func Differences() []Difference {
 		{"Q8", "Dead-lettered messages can be lost, unless x-dead-letter-strategy and x-overflow are set to prevent it",
 			"Keeps a dead-lettered message until all target queues have it. A drop-head queue refuses new messages once the pending dead-lettered messages exceed its length limit. For this check, a limit below 10,000 messages or 64 MiB is raised to that value"},
 		{"Q9", "Before 4.3, every requeue counts toward the delivery limit. Since 4.3, basic.nack does not count",
-			"Supports both rules, selected by --delivery-count-semantics. Quorum queues use the 4.3 rule by default"},
+			"Supports both rules, selected by --delivery-count-semantics. Quorum queues use the 4.3 rule by default. A requeue that the broker causes never counts"},
 		{"Q10", "4.1 and later refuse a frame_max below 8192",
 			"Accepts a frame_max of 4096 or more"},
 		{"A8", "Closes the socket when a frame before connection.tune is larger than 8192 bytes",
