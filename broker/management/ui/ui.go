@@ -19,6 +19,7 @@ import (
 	"path"
 	"regexp"
 	"strings"
+	"sync"
 )
 
 //go:embed static
@@ -42,8 +43,13 @@ type Handler struct {
 // importMap is the one script within the page: browsers take no import map from a file.
 var importMap = regexp.MustCompile(`(?s)<script type="importmap">(.*?)</script>`)
 
-// New makes a Handler. It fails only for a page that is not in order.
-func New() (*Handler, error) {
+// New returns the Handler. It fails only if the embedded files are invalid.
+func New() (*Handler, error) { return shared() }
+
+// shared compresses the files once, however many nodes a process starts. A Handler is immutable.
+var shared = sync.OnceValues(load)
+
+func load() (*Handler, error) {
 	h := &Handler{files: make(map[string]file)}
 	contents := sha256.New()
 	err := fs.WalkDir(static, "static", func(name string, d fs.DirEntry, err error) error {
