@@ -42,9 +42,10 @@ test: ## run the fast suites, as CI does, and install their dependencies
 test-full: ## run the fast and slow suites, or a selection: make test-full SUITES="compose kubernetes"
 	@./test/all $(SUITES)
 
-chaos: build ## run a 30-minute fault campaign on real processes; uses sudo when not run as root
+chaos: ## run a 30-minute fault campaign on real processes; uses sudo when not run as root
 	@./test/deps
-	WARREN_BIN="$${WARREN_BIN:-$(BIN)/warren}" $(GO) run -exec $(CURDIR)/test/as-root ./test/chaos/cmd -duration 30m $(CHAOS_FLAGS)
+	$(GO) build -trimpath -tags clockfault -ldflags '$(LDFLAGS)' -o '$(BIN)/warren-clockfault' ./cmd/warren
+	WARREN_BIN="$${WARREN_BIN:-$(BIN)/warren-clockfault}" $(GO) run -exec $(CURDIR)/test/as-root ./test/chaos/cmd -duration 30m $(CHAOS_FLAGS)
 
 test-compose: deps ## test the Compose file on a Docker engine, killing and partitioning nodes
 	$(GO) test ./test/compose -count=1 -v -engine
@@ -79,7 +80,7 @@ fuzz: ## run each fuzz target for $(FUZZTIME)
 	@./test/fuzz $(FUZZTIME)
 
 sim: ## simulate more fault schedules: make sim SCHEDULES=5000
-	$(GO) test ./test/sim -count=1 -timeout 0 -schedules=$(SCHEDULES) -campaigns=$$(($(SCHEDULES) / 2)) -protocol-campaigns=$$(($(SCHEDULES) / 4)) -feature-campaigns=$$(($(SCHEDULES) / 4)) -elastics=$$(($(SCHEDULES) / 10))
+	$(GO) test ./test/sim -count=1 -timeout 0 -schedules=$(SCHEDULES) -campaigns=$$(($(SCHEDULES) / 2)) -protocol-campaigns=$$(($(SCHEDULES) / 4)) -feature-campaigns=$$(($(SCHEDULES) / 4)) -seam-campaigns=$(SCHEDULES) -elastics=$$(($(SCHEDULES) / 10))
 
 model: ## check random command sequences against the queue model: make model CHECKS=1000000
 	$(GO) test ./broker/queue -count=1 -timeout 0 -run 'TestReplicasAgree' -rapid.checks=$(CHECKS)

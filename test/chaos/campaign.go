@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,7 +38,7 @@ type campaign struct {
 	bed     *testbed.Testbed
 	clients *workload.Clients
 	// mayExit is set by node number while a disk fault allows the process to stop itself.
-	mayExit [testbed.Size + 1]atomic.Bool
+	mayExit [maxNodes + 1]atomic.Bool
 }
 
 func runCampaign(ctx context.Context, cfg childConfig) (err error) {
@@ -50,7 +49,7 @@ func runCampaign(ctx context.Context, cfg childConfig) (err error) {
 	c := &campaign{rec: history.NewRecorder(file)}
 	defer func() { err = errors.Join(err, c.rec.Flush(), file.Close()) }()
 	c.rec.Record(history.Event{Type: history.Start, Detail: cfg.Replay, Name: time.Now().UTC().Format(time.RFC3339Nano)})
-	if c.bed, err = testbed.New(testbed.Config{Binary: cfg.Warren, Scratch: cfg.Scratch, Logs: cfg.Out, Flags: listenFlags(cfg.Workloads), OnExit: c.recordExit}); err != nil {
+	if c.bed, err = testbed.New(testbed.Config{Nodes: cfg.Nodes, Binary: cfg.Warren, Scratch: cfg.Scratch, Logs: cfg.Out, Flags: nodeFlags(cfg.Config), OnExit: c.recordExit}); err != nil {
 		return err
 	}
 	var hosts []string
@@ -64,12 +63,15 @@ func runCampaign(ctx context.Context, cfg childConfig) (err error) {
 	return err
 }
 
-// listenFlags turns on only the protocols in use, because the first release has no other flags.
-func listenFlags(workloads []string) (flags []string) {
-	if slices.Contains(workloads, workload.STOMP) {
+// nodeFlags turns on only the protocols in use, because the first release has no other flags.
+func nodeFlags(cfg Config) (flags []string) {
+	if cfg.Nodes == maxNodes { // about as many groups as three nodes have by default
+		flags = append(flags, "--groups-per-node", "2")
+	}
+	if cfg.uses(workload.STOMP) || cfg.uses(workload.Seams) {
 		flags = append(flags, "--stomp-listen", ":"+workload.STOMPPort)
 	}
-	if slices.Contains(workloads, workload.MQTT) {
+	if cfg.uses(workload.MQTT) || cfg.uses(workload.Seams) {
 		flags = append(flags, "--mqtt-listen", ":"+workload.MQTTPort)
 	}
 	return flags
@@ -93,7 +95,9 @@ func (c *campaign) run(ctx context.Context, cfg Config) error {
 	defer stopClients()
 	running.Go(func() { c.clients.Run(clientCtx) })
 
-	err := c.injectFaults(ctx, cfg)
+	seams := &seamRounds{clients: c.clients, enabled: cfg.uses(workload.Seams)}
+	err := c.injectFaults(ctx, cfg, seams)
+	c.abortOn(seams.finish(ctx))
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -111,7 +115,7 @@ func (c *campaign) recordExit(e testbed.Exit) {
 	c.rec.Record(history.Event{Type: history.Exit, Node: e.Node, Detail: e.Detail, Explained: !e.Panicked && c.mayExit[e.Node].Load()})
 }
 
-func (c *campaign) injectFaults(ctx context.Context, cfg Config) error {
+func (c *campaign) injectFaults(ctx context.Context, cfg Config, seams *seamRounds) error {
 	kinds, err := selectFaults(cfg.Faults)
 	if err != nil {
 		return err
@@ -120,8 +124,11 @@ func (c *campaign) injectFaults(ctx context.Context, cfg Config) error {
 		return err
 	}
 	end := c.rec.Now() + cfg.Duration
-	for planned := range plan(cfg.Seed, kinds) {
+	for planned := range plan(cfg.Seed, cfg.Nodes, kinds) {
 		if err := sleep(ctx, quietPeriod); err != nil || c.rec.Now() >= end {
+			return err
+		}
+		if err := seams.advance(ctx); err != nil {
 			return err
 		}
 		began := c.rec.Now()

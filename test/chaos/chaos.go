@@ -1,4 +1,4 @@
-// Package chaos runs a black-box fault campaign against three real Warren processes.
+// Package chaos runs a black-box fault campaign against three or five real Warren processes.
 //
 // The seed fixes the sequence of faults with their victims and durations. It does not fix the
 // timing of the nodes, so a replay repeats the faults but not every race. Package testbed
@@ -8,6 +8,7 @@ package chaos
 
 import (
 	"context"
+	"debug/buildinfo"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
@@ -28,6 +30,7 @@ import (
 )
 
 const (
+	maxNodes    = 5
 	historyFile = "history.jsonl"
 	// childVariable carries the childConfig to the process that runs the campaign.
 	childVariable = "CHAOS_CAMPAIGN"
@@ -37,6 +40,7 @@ const (
 type Config struct {
 	Duration  time.Duration // no fault begins after this time
 	Seed      uint64
+	Nodes     int      // 3 or 5; 0 means 5 if the seed is divisible by 4, and otherwise 3
 	Warren    string   // the program under test; empty means $WARREN_BIN, or a build of this tree
 	Faults    []string // the kinds of faults; empty means all
 	Workloads []string // the workloads that run; empty means all
@@ -50,8 +54,10 @@ type childConfig struct {
 	Replay, Scratch string
 }
 
+func (c Config) uses(workload string) bool { return slices.Contains(c.Workloads, workload) }
+
 func (c Config) replay() string {
-	command := fmt.Sprintf("go run ./test/chaos/cmd -duration %s -seed %d", c.Duration, c.Seed)
+	command := fmt.Sprintf("go run ./test/chaos/cmd -duration %s -seed %d -nodes %d", c.Duration, c.Seed, c.Nodes)
 	if len(c.Faults) > 0 {
 		command += " -faults " + strings.Join(c.Faults, ",")
 	}
@@ -72,6 +78,14 @@ func Run(ctx context.Context, cfg Config, progress io.Writer) (*history.Report, 
 	if _, err := selectFaults(cfg.Faults); err != nil {
 		return nil, err
 	}
+	switch {
+	case cfg.Nodes == 0 && cfg.Seed%4 == 0:
+		cfg.Nodes = maxNodes
+	case cfg.Nodes == 0:
+		cfg.Nodes = 3
+	case cfg.Nodes != 3 && cfg.Nodes != maxNodes:
+		return nil, fmt.Errorf("a campaign runs on 3 or %d nodes, not %d", maxNodes, cfg.Nodes)
+	}
 	for _, p := range cfg.Workloads {
 		if !slices.Contains(workload.Names(), p) {
 			return nil, fmt.Errorf("unknown workload %q; choose from %s", p, strings.Join(workload.Names(), ", "))
@@ -80,7 +94,7 @@ func Run(ctx context.Context, cfg Config, progress io.Writer) (*history.Report, 
 	if err := testbed.Supported(); err != nil {
 		return nil, err
 	}
-	child, err := prepare(cfg)
+	child, err := prepare(cfg, progress)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +112,7 @@ func Run(ctx context.Context, cfg Config, progress io.Writer) (*history.Report, 
 }
 
 // prepare finds the program under test and creates the directories.
-func prepare(cfg Config) (child childConfig, err error) {
+func prepare(cfg Config, progress io.Writer) (child childConfig, err error) {
 	if cfg.Warren == "" {
 		cfg.Warren = os.Getenv("WARREN_BIN")
 	}
@@ -107,12 +121,20 @@ func prepare(cfg Config) (child childConfig, err error) {
 		child.Workloads = workload.Names()
 	}
 	if cfg.Warren == "" {
-		if child.Warren, err = cluster.Binary(); err != nil {
+		if child.Warren, err = cluster.ClockFaultBinary(); err != nil {
 			return child, err
 		}
 	}
 	if child.Warren, err = exec.LookPath(child.Warren); err != nil {
 		return child, err
+	}
+	switch {
+	case hasClockFault(child.Warren):
+	case slices.Contains(cfg.Faults, clockStepName):
+		return child, fmt.Errorf("the fault %s needs a program that was built with -tags clockfault, and %s was not", clockStepName, child.Warren)
+	case len(cfg.Faults) == 0:
+		fmt.Fprintf(progress, "skipping the fault %s: %s was not built with -tags clockfault\n", clockStepName, child.Warren)
+		child.Faults = slices.DeleteFunc(FaultNames(), func(name string) bool { return name == clockStepName })
 	}
 	if cfg.Out == "" {
 		child.Out, err = os.MkdirTemp("", "warren-chaos-")
@@ -126,6 +148,14 @@ func prepare(cfg Config) (child childConfig, err error) {
 	}
 	child.Scratch, err = os.MkdirTemp("", "warren-chaos-")
 	return child, err
+}
+
+// hasClockFault reports whether a program is a Go binary whose clock the testbed can set.
+func hasClockFault(program string) bool {
+	info, err := buildinfo.ReadFile(program)
+	return err == nil && slices.ContainsFunc(info.Settings, func(s debug.BuildSetting) bool {
+		return s.Key == "-tags" && strings.Contains(s.Value, "clockfault")
+	})
 }
 
 func runChild(ctx context.Context, child childConfig, progress io.Writer) error {

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -77,7 +78,7 @@ func firstDeck(seed uint64) (faults []plannedFault) {
 	for _, k := range faultKinds() {
 		size += k.weight
 	}
-	for p := range plan(seed, faultKinds()) {
+	for p := range plan(seed, 3, faultKinds()) {
 		if faults = append(faults, p); len(faults) == size {
 			break
 		}
@@ -106,7 +107,7 @@ func TestOneDeckHasEveryFault(t *testing.T) {
 
 func TestAPlanDestroysNoSecondReplicaWhileALogMayBeCorrupt(t *testing.T) {
 	corrupt, count := 0, 0
-	for p := range plan(7, faultKinds()) {
+	for p := range plan(7, 3, faultKinds()) {
 		if count++; count > 1000 {
 			break
 		}
@@ -114,7 +115,7 @@ func TestAPlanDestroysNoSecondReplicaWhileALogMayBeCorrupt(t *testing.T) {
 			t.Fatalf("fault %d names a node twice: %+v", count, p)
 		}
 		wipes := p.kind.name == "wipe" || p.kind.name == "wipe-then-stop"
-		if !wipes && p.kind.name != "bit-flip" && p.kind.name != "bit-flip-metadata" {
+		if !wipes && !strings.HasPrefix(p.kind.name, "bit-flip") {
 			continue
 		}
 		if corrupt != 0 && p.a != corrupt {
@@ -122,7 +123,7 @@ func TestAPlanDestroysNoSecondReplicaWhileALogMayBeCorrupt(t *testing.T) {
 		}
 		if wipes {
 			corrupt = 0
-		} else if p.kind.name == "bit-flip" {
+		} else if p.kind.name != "bit-flip-metadata" {
 			corrupt = p.a
 		}
 	}

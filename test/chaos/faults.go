@@ -13,14 +13,14 @@ type faultKind struct {
 	name              string
 	weight            int           // copies in the deck
 	shortest, longest time.Duration // bounds of plannedFault.hold
-	// victims is how many of the nodes a, b and c may lose their transient queues.
+	// victims is how many nodes, beginning with a and b, may lose their transient queues.
 	victims int
 	target  history.Gaps
 	script  func(*injection)
 }
 
 func faultKinds() []faultKind {
-	const s = time.Second
+	const s, all = time.Second, maxNodes
 	var (
 		killed = history.Gaps{Confirm: 0.3}
 		frozen = history.Gaps{Confirm: 2}
@@ -29,33 +29,36 @@ func faultKinds() []faultKind {
 	)
 	return []faultKind{
 		{"kill", 8, s / 2, 2 * s, 1, killed, killOne},
-		{"kill-two", 1, s / 2, 2 * s, 3, none, killTwo},
-		{"kill-all", 1, 0, s, 3, none, killAll},
+		{"kill-two", 1, s / 2, 2 * s, all, none, killTwo},
+		{"kill-all", 1, 0, s, all, none, killAll},
 		{"pause", 3, s, 5 * s, 1, silent, pauseOne},
 		{"pause-14s", 1, 14 * s, 14 * s, 1, silent, pauseOne},
 		{"pause-35s", 1, 35 * s, 35 * s, 1, silent, pauseOne},
 		{"partition-drop", 2, 3 * s, 7 * s, 1, silent, partition(false)},
 		{"partition-reject", 2, 2 * s, 6 * s, 1, silent, partition(true)},
 		{"partition-14s", 1, 14 * s, 14 * s, 1, silent, partition(false)},
-		{"one-way-drop", 1, 3 * s, 7 * s, 3, silent, oneWay(false)},
-		{"one-way-reject", 1, 3 * s, 7 * s, 3, silent, oneWay(true)},
+		{"one-way-drop", 1, 3 * s, 7 * s, all, silent, oneWay(false)},
+		{"one-way-reject", 1, 3 * s, 7 * s, all, silent, oneWay(true)},
 		{"bridge-drop", 1, 5 * s, 12 * s, 2, none, bridge(false)},
 		{"bridge-reject", 1, 5 * s, 12 * s, 2, none, bridge(true)},
 		{"brief-reject", 3, 3 * s / 10, 8 * s / 10, 0, none, bridge(true)},
 		{"flapping", 1, s / 2, 3 * s / 2, 1, none, flapping},
 		{"power-loss", 3, 2 * s, 5 * s, 1, silent, powerLoss},
-		{"power-loss-all", 2, 0, s, 3, none, powerLossAll},
+		{"power-loss-all", 2, 0, s, all, none, powerLossAll},
 		{"disk-freeze", 2, 2 * s, 8 * s, 1, frozen, diskFreeze},
 		{"disk-failure", 2, s, 3 * s, 1, silent, diskFailure},
 		{"disk-full", 1, 4 * s, 8 * s, 1, none, diskFull},
 		{"bit-flip", 2, 0, s, 1, killed, bitFlip("log/*.seg")},
 		{"bit-flip-metadata", 1, 0, s, 1, killed, bitFlip("meta/*.db")},
+		{"bit-flip-old", 2, s, 2 * s, 1, none, bitFlipOld},
+		{clockStepName, 3, 3 * s, 6 * s, 0, none, clockStep},
+		{"metadata-lag", 2, 6 * s, 9 * s, all, none, metadataLag},
 		{"wipe", 1, 0, 2 * s, 1, killed, wipe},
 		{"wipe-then-stop", 1, 3 * s, 3 * s, 2, none, wipeThenStop},
-		{"rolling-restart", 1, 0, s / 2, 3, none, rollingRestart},
-		{"partition-and-kill", 1, s, 3 * s, 3, none, partitionAndKill},
-		{"pause-and-power-loss", 1, s, 3 * s, 3, none, pauseAndPowerLoss},
-		{"freeze-and-kill", 1, s, 2 * s, 3, none, freezeAndKill},
+		{"rolling-restart", 1, 0, s / 2, all, none, rollingRestart},
+		{"partition-and-kill", 1, s, 3 * s, all, none, partitionAndKill},
+		{"pause-and-power-loss", 1, s, 3 * s, all, none, pauseAndPowerLoss},
+		{"freeze-and-kill", 1, s, 2 * s, all, none, freezeAndKill},
 	}
 }
 
@@ -73,7 +76,7 @@ func killOne(f *injection) {
 
 func killTwo(f *injection) { killNodes(f, f.a, f.b) }
 
-func killAll(f *injection) { killNodes(f, f.a, f.b, f.c) }
+func killAll(f *injection) { killNodes(f, f.order...) }
 
 func pauseOne(f *injection) {
 	f.outage(f.a)
@@ -94,7 +97,7 @@ func holdFirewall(f *injection, blocks []testbed.Block) {
 func partition(reject bool) func(*injection) {
 	return func(f *injection) {
 		f.outage(f.a)
-		holdFirewall(f, cut(reject, f.a, f.b, f.c))
+		holdFirewall(f, cut(reject, f.a, f.others()...))
 	}
 }
 
@@ -103,7 +106,7 @@ func oneWay(reject bool) func(*injection) {
 	return func(f *injection) {
 		outbound, requestsOnly := f.rng.IntN(2) == 0, f.rng.IntN(2) == 0
 		var blocks []testbed.Block
-		for _, other := range []int{f.b, f.c} {
+		for _, other := range f.others() {
 			block := testbed.Block{From: other, To: f.a, Reject: reject, RequestsOnly: requestsOnly}
 			if outbound {
 				block.From, block.To = f.a, other
@@ -126,12 +129,12 @@ func bridge(reject bool) func(*injection) {
 func flapping(f *injection) {
 	f.outage(f.a)
 	for range 2 {
-		f.firewall(cut(f.rng.IntN(2) == 0, f.a, f.b, f.c)...)
+		f.firewall(cut(f.rng.IntN(2) == 0, f.a, f.others()...)...)
 		f.wait(f.hold)
 		f.firewall()
 		f.wait(f.hold)
 	}
-	holdFirewall(f, cut(false, f.a, f.b, f.c))
+	holdFirewall(f, cut(false, f.a, f.others()...))
 }
 
 func cutPower(f *injection, nodes ...int) {
@@ -147,7 +150,7 @@ func powerLoss(f *injection) {
 	cutPower(f, f.a)
 }
 
-func powerLossAll(f *injection) { cutPower(f, f.a, f.b, f.c) }
+func powerLossAll(f *injection) { cutPower(f, f.order...) }
 
 func diskFreeze(f *injection) {
 	f.allowExit(f.a)
@@ -191,6 +194,43 @@ func bitFlip(pattern string) func(*injection) {
 	}
 }
 
+// bitFlipOld corrupts the oldest segment of a running node. The pause keeps compaction from removing the file meanwhile.
+func bitFlipOld(f *injection) {
+	var segment string
+	f.outage(f.a)
+	f.pause(f.a)
+	f.disks(func(d *testbed.Disk) (err error) {
+		segment, err = d.OldestSegment()
+		return err
+	}, f.a)
+	f.flipBit(f.a, segment)
+	f.resume(f.a)
+	f.wait(f.hold)
+	f.heal()
+}
+
+const clockStepName = "clock-step"
+
+// clockStep sets a's wall clock forward or back. The final wait lets the others measure it again before the next step.
+func clockStep(f *injection) {
+	offset := []time.Duration{time.Minute, 2 * time.Hour, 48 * time.Hour}[f.rng.IntN(3)]
+	f.outage()
+	f.setClock(f.a, offset*time.Duration(1-2*f.rng.IntN(2)))
+	f.wait(f.hold)
+	f.heal()
+	f.setClock(f.a, 0)
+	f.wait(5 * time.Second)
+}
+
+// metadataLag lets a miss changes of the definitions, and then reach only b. Among five nodes, a and b are a majority
+// of some queue groups but not of the meta group, so a can lead them and cannot catch up. Among three, the lag is brief.
+func metadataLag(f *injection) {
+	f.firewall(cut(true, f.a, f.others()...)...)
+	f.wait(f.hold)
+	rest := f.order[2:]
+	holdFirewall(f, append(cut(false, f.a, rest...), cut(false, f.b, rest...)...))
+}
+
 func wipe(f *injection) {
 	f.outage(f.a)
 	f.wipe(f.a)
@@ -214,7 +254,7 @@ func wipeThenStop(f *injection) {
 }
 
 func rollingRestart(f *injection) {
-	for _, id := range []int{f.a, f.b, f.c} {
+	for _, id := range f.order {
 		f.outage(id)
 		f.stop(id)
 		f.wait(f.hold)
@@ -226,7 +266,7 @@ func rollingRestart(f *injection) {
 
 // partitionAndKill lets a fall behind, and then makes the cluster depend on it.
 func partitionAndKill(f *injection) {
-	f.firewall(cut(f.rng.IntN(2) == 0, f.a, f.b, f.c)...)
+	f.firewall(cut(f.rng.IntN(2) == 0, f.a, f.others()...)...)
 	f.wait(f.hold)
 	f.kill(f.b)
 	f.firewall()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/test/chaos/history"
@@ -29,14 +30,14 @@ func (c *campaign) inject(ctx context.Context, p plannedFault) (err error) {
 			err = step(ctx)
 		}
 	}
-	c.rec.Record(history.Event{Type: history.Fault, Name: p.kind.name, Nodes: []int{p.a, p.b, p.c}[:p.kind.victims], Detail: p.String()})
+	c.rec.Record(history.Event{Type: history.Fault, Name: p.kind.name, Nodes: p.victims(), Detail: p.String()})
 	p.kind.script(f)
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
 	c.abortOn(c.bed.SetFirewall())
 	for _, n := range c.bed.Nodes {
-		c.abortOn(errors.Join(n.Disk.Thaw(), n.Resume(), n.Start()))
+		c.abortOn(errors.Join(n.SetClock(0), n.Disk.Thaw(), n.Resume(), n.Start()))
 	}
 	return err
 }
@@ -105,7 +106,8 @@ func (f *injection) powerOff(nodes ...int) {
 	var blocks []testbed.Block
 	for _, id := range nodes {
 		f.pause(id)
-		blocks = append(blocks, cut(false, id, id%testbed.Size+1, (id+1)%testbed.Size+1)...)
+		peers := slices.DeleteFunc(slices.Clone(f.order), func(other int) bool { return other == id })
+		blocks = append(blocks, cut(false, id, peers...)...)
 	}
 	f.firewall(blocks...)
 	f.disks((*testbed.Disk).Fail, nodes...)
@@ -125,6 +127,11 @@ func (f *injection) flipBit(id int, pattern string) {
 		f.rec.Record(history.Event{Type: history.Note, Node: id, Detail: "flipped " + where})
 		return err
 	})
+}
+
+func (f *injection) setClock(id int, offset time.Duration) {
+	f.record(history.Event{Type: history.Note, Node: id, Detail: "clock offset " + offset.String()})
+	f.each(func(n *testbed.Node) error { return n.SetClock(offset) }, id)
 }
 
 // awaitReady waits for the readiness probe and nothing else, as Kubernetes does.

@@ -7,18 +7,23 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/warrenmq/warren/test/chaos/testbed"
 )
 
 // plannedFault is one fault with all its random choices.
 type plannedFault struct {
 	kind faultKind
-	// a, b and c are the nodes in random order. Node a is the victim.
+	// a, b and c are three nodes in random order. Node a is the victim.
 	a, b, c int
+	order   []int // all nodes, beginning with a, b and c
 	hold    time.Duration
 	seed    uint64 // for any further choices
 }
+
+// others returns all nodes except a.
+func (p plannedFault) others() []int { return p.order[1:] }
+
+// victims returns the nodes that may lose their transient queues.
+func (p plannedFault) victims() []int { return p.order[:min(p.kind.victims, len(p.order))] }
 
 func (p plannedFault) String() string {
 	return fmt.Sprintf("%s (a=n%d b=n%d, %.1fs)", p.kind.name, p.a, p.b, p.hold.Seconds())
@@ -26,7 +31,7 @@ func (p plannedFault) String() string {
 
 // plan yields an endless sequence of faults that depends only on its arguments. It deals from
 // a shuffled deck, so every kind occurs before the deck is used again.
-func plan(seed uint64, kinds []faultKind) iter.Seq[plannedFault] {
+func plan(seed uint64, nodes int, kinds []faultKind) iter.Seq[plannedFault] {
 	return func(yield func(plannedFault) bool) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		var corrupt corruptNode
@@ -37,10 +42,13 @@ func plan(seed uint64, kinds []faultKind) iter.Seq[plannedFault] {
 		for {
 			rng.Shuffle(len(deck), func(i, j int) { deck[i], deck[j] = deck[j], deck[i] })
 			for _, k := range deck {
-				order := rng.Perm(testbed.Size)
+				order := rng.Perm(nodes)
 				corrupt.aim(k, order)
+				for i := range order {
+					order[i]++
+				}
 				hold := k.shortest + time.Duration(rng.Float64()*float64(k.longest-k.shortest))
-				if !yield(plannedFault{kind: k, a: order[0] + 1, b: order[1] + 1, c: order[2] + 1, hold: hold, seed: rng.Uint64()}) {
+				if !yield(plannedFault{kind: k, a: order[0], b: order[1], c: order[2], order: order, hold: hold, seed: rng.Uint64()}) {
 					return
 				}
 			}
@@ -65,7 +73,7 @@ func (n *corruptNode) aim(k faultKind, order []int) {
 	switch {
 	case wipes:
 		*n = 0
-	case k.name == "bit-flip":
+	case k.name == "bit-flip", k.name == "bit-flip-old":
 		*n = corruptNode(order[0] + 1)
 	}
 }

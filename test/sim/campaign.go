@@ -100,9 +100,15 @@ func Campaign(tb testing.TB, seed uint64, kind string, workloads []string, trace
 	if err != nil {
 		tb.Fatal(err)
 	}
+	c.runCampaign(seed, episodes, trace)
+}
+
+// runCampaign runs the episodes and reports the result to the test.
+func (c *Cluster) runCampaign(seed uint64, episodes []episode, trace bool) {
+	tb := c.tb
 	summary := c.campaign(seed, episodes)
 	failures := c.Failed()
-	if len(failures) > 0 || trace {
+	if len(failures) > 0 || trace || testing.Verbose() {
 		tb.Logf("seed %d: %s, episodes %v", seed, summary, episodes)
 	}
 	if len(failures) > 0 {
@@ -143,9 +149,11 @@ func (c *Cluster) campaign(seed uint64, episodes []episode) string {
 	var running sync.WaitGroup
 	running.Go(func() { k.clients.Run(ctx) })
 	healthy := k.recover()
+	audit := k.startSeams(ctx)
 	for _, e := range episodes {
 		healthy = healthy && k.inject(e) && k.recover()
 	}
+	audit()
 	k.drain(ctx)
 	stop()
 	running.Wait()
@@ -159,6 +167,9 @@ func (c *Cluster) campaign(seed uint64, episodes []episode) string {
 		c.failure("%.4f %s: %s", v.At.Seconds(), v.Kind, v.Detail)
 	}
 	summary := fmt.Sprintf("%d events in %v", len(events), k.rec.Now())
+	if seams := history.MeasureSeams(events); seams.Rounds > 0 {
+		summary += fmt.Sprintf(" on %d nodes, %s", len(c.Machines), seams)
+	}
 	if len(c.Failed()) == 0 {
 		return summary
 	}

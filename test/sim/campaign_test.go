@@ -15,6 +15,7 @@ var (
 	campaigns         = flag.Int("campaigns", defaultCampaigns, "how many campaigns with the AMQP workloads of test/chaos to run")
 	protocolCampaigns = flag.Int("protocol-campaigns", defaultProtocolCampaigns, "how many campaigns with the AMQP 1.0, STOMP and MQTT workloads to run")
 	featureCampaigns  = flag.Int("feature-campaigns", defaultFeatureCampaigns, "how many campaigns with the feature workloads to run")
+	seamCampaigns     = flag.Int("seam-campaigns", 6, "how many campaigns with the seam workload to run")
 	onlyFeatures      = flag.String("features", strings.Join(workload.Features(), ","), "the comma-separated workloads of TestFeatureCampaigns")
 	onlyFault         = flag.String("fault", "", "begin every episode of a campaign with this kind of fault")
 )
@@ -35,16 +36,25 @@ func TestFeatureCampaigns(t *testing.T) {
 	runCampaigns(t, *featureCampaigns, names...)
 }
 
+func TestSeamCampaigns(t *testing.T) {
+	runSeeds(t, *seamCampaigns, func(t *testing.T, seed uint64, trace bool) { SeamCampaign(t, seed, *onlyFault, trace) })
+}
+
 func runCampaigns(t *testing.T, count int, workloads ...string) {
+	runSeeds(t, count, func(t *testing.T, seed uint64, trace bool) { Campaign(t, seed, *onlyFault, workloads, trace) })
+}
+
+// runSeeds runs a campaign for each seed that the flags select, each in its own bubble.
+func runSeeds(t *testing.T, count int, campaign func(t *testing.T, seed uint64, trace bool)) {
 	if *seed != 0 {
-		synctest.Test(t, func(t *testing.T) { Campaign(t, *seed, *onlyFault, workloads, true) })
+		synctest.Test(t, func(t *testing.T) { campaign(t, *seed, true) })
 		return
 	}
 	for i := range count {
 		n := *from + uint64(i)
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) { Campaign(t, n, *onlyFault, workloads, false) })
+			synctest.Test(t, func(t *testing.T) { campaign(t, n, false) })
 		})
 	}
 }

@@ -54,6 +54,8 @@ type Cluster struct {
 	replicateTransient bool          // the nodes are told so
 	spillFails         bool          // no file can be created for transient messages
 	stallTimeout       time.Duration // of the nodes; 0: their default
+	groupsPerNode      int           // that awaitShared expects
+	pollPeriod         time.Duration // of Await
 	clusterLimits      topology.Limits
 
 	configure func(*node.Config) // if set, it changes the configuration of each node
@@ -77,7 +79,7 @@ var (
 func NewCluster(tb testing.TB, seed uint64, machines int) *Cluster {
 	c := &Cluster{
 		tb: tb, network: memconn.New(), gossip: memnet.New(seed), log: &record{began: time.Now()}, cuts: make(map[[2]int]int),
-		silenced: make(map[[2]int]int), limits: wholeLogs,
+		silenced: make(map[[2]int]int), limits: wholeLogs, groupsPerNode: 4, pollPeriod: 50 * time.Millisecond,
 	}
 	c.logger = slog.New(&nodeHandler{record: c.log, name: "sim"})
 	c.gossip.SetDelay(linkLatency, linkLatency)
@@ -213,7 +215,7 @@ func (c *Cluster) Failed() []string {
 
 // Await waits in virtual time until holds; within is what it may take.
 func (c *Cluster) Await(within time.Duration, what string, holds func() bool) bool {
-	for deadline := time.Now().Add(within); !holds(); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(within); !holds(); time.Sleep(c.pollPeriod) {
 		if time.Now().After(deadline) {
 			c.failure("after %v not yet: %s", within, what)
 			return false

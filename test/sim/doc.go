@@ -1,8 +1,8 @@
 // Package sim runs whole nodes in virtual time, injects faults, and checks the guarantees that must
 // always hold.
 //
-// A Cluster is three machines in one testing/synctest bubble: real nodes of cmd/node over a network,
-// gossip and disks in memory. Directed tests inject faults by hand. Three kinds of runs draw them
+// A Cluster is a few machines in one testing/synctest bubble: real nodes of cmd/node over a network,
+// gossip and disks in memory. Directed tests inject faults by hand. Four kinds of runs draw them
 // from a seed:
 //
 //   - Schedule runs publishers, consumers and definition changes under overlapping faults. It then
@@ -11,6 +11,8 @@
 //     and rolling restarts. The cluster must recover after each episode of faults. TestCampaigns uses
 //     the AMQP 0-9-1 clients, TestProtocolCampaigns the AMQP 1.0, STOMP and MQTT clients, and TestFeatureCampaigns the
 //     workloads for deduplication, transactions and the other features.
+//   - SeamCampaign is a campaign with the seam workload, which combines features and protocols in a
+//     random topology and changes it during the faults. It adds the faults in seam_faults.go.
 //   - Elastic adds, replaces and removes nodes under load.
 //
 // The faults are listed in faults.go. They include killed and paused processes, power loss, partitions

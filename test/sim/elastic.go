@@ -167,7 +167,7 @@ func (c *Cluster) awaitShared() bool {
 			running = append(running, &s)
 		}
 		for _, s := range running {
-			if why = unshared(s, running); why != "" {
+			if why = unshared(s, running, c.groupsPerNode); why != "" {
 				why = s.Name + " sees " + why
 				return false
 			}
@@ -180,7 +180,7 @@ func (c *Cluster) awaitShared() bool {
 	return ok
 }
 
-func unshared(s *control.Status, running []*control.Status) string {
+func unshared(s *control.Status, running []*control.Status, groupsPerNode int) string {
 	ids := make(map[string]bool)
 	for _, other := range running {
 		ids[other.ID] = true
@@ -188,7 +188,7 @@ func unshared(s *control.Status, running []*control.Status) string {
 	if len(s.Nodes) != len(ids) || len(s.Meta.Voters) != len(ids) || len(s.Meta.NonVoters) > 0 {
 		return fmt.Sprintf("nodes %v, voters %v, non-voters %v", s.Nodes, s.Meta.Voters, s.Meta.NonVoters)
 	}
-	if len(s.Groups) < 4*len(ids) {
+	if len(s.Groups) < groupsPerNode*len(ids) {
 		return fmt.Sprintf("%d groups", len(s.Groups))
 	}
 	load := make(map[string]int)

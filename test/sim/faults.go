@@ -18,7 +18,7 @@ type Fault struct {
 
 func (f Fault) String() string {
 	s := fmt.Sprintf("%6.2fs %-12s n%d for %.2fs", f.At.Seconds(), f.Kind, f.On+1, f.For.Seconds())
-	if f.With > 0 {
+	if f.With != 0 {
 		s += fmt.Sprintf(" by %v", f.With)
 	}
 	return s
@@ -149,6 +149,15 @@ func (w *Workload) Suffer(f Fault) {
 		w.delayRPCs(f)
 	case "overtake":
 		w.overtake(f)
+	case "clockstep":
+		m.SetClock(f.With)
+		time.Sleep(f.For)
+		m.SetClock(0)
+		time.Sleep(clockSettleTime)
+	case "oldflip":
+		m.flipSealed(f)
+	case "metalag":
+		c.returnWithOldMetadata(f)
 	case "pause":
 		resume := c.Pause(f.On)
 		time.Sleep(f.For)

@@ -21,7 +21,8 @@ type rpcClass int
 const (
 	heartbeats rpcClass = iota
 	appends
-	otherCalls // votes, snapshots, metadata requests, and forwarded publishes and settlements
+	metaAppends // of the meta group; a delay of appends also applies to them
+	otherCalls  // votes, snapshots, metadata requests, and forwarded publishes and settlements
 	rpcClasses
 )
 
@@ -37,8 +38,9 @@ func classOf(method string) rpcClass {
 
 // rpcDelays holds the extra latency of requests, by class and direction.
 type rpcDelays struct {
-	mu sync.Mutex
-	by map[rpcRoute]time.Duration
+	mu       sync.Mutex
+	by       map[rpcRoute]time.Duration
+	lagUntil map[string]time.Time // by host: when it gets the meta group's appends again
 }
 
 type rpcRoute struct {
@@ -49,7 +51,22 @@ type rpcRoute struct {
 func (d *rpcDelays) of(r rpcRoute) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.by[r]
+	if r.class != metaAppends {
+		return d.by[r]
+	}
+	r.class = appends
+	return max(d.by[r], time.Until(d.lagUntil[r.to]))
+}
+
+// lagMetadata withholds the meta group's entries from a machine for a while. Heartbeats and queue groups are not affected.
+func (c *Cluster) lagMetadata(m *Machine, d time.Duration) {
+	c.logger.Info("-- metadata lags", "node", m.Name, "for", d)
+	c.delays.mu.Lock()
+	defer c.delays.mu.Unlock()
+	if c.delays.lagUntil == nil {
+		c.delays.lagUntil = make(map[string]time.Time)
+	}
+	c.delays.lagUntil[m.host] = time.Now().Add(d)
 }
 
 // delayClass delays one class of requests on the links. Overlapping delays add up.
@@ -126,6 +143,9 @@ func newRPCConn(nc net.Conn, delays *rpcDelays) net.Conn {
 	c.headers = hpack.NewDecoder(4096, func(h hpack.HeaderField) {
 		if class := classOf(h.Value); h.Name == ":path" && class != otherCalls {
 			c.classes[c.opening] = class
+		}
+		if h.Name == "warren-group" && h.Value == "0" && c.classes[c.opening] == appends {
+			c.classes[c.opening] = metaAppends
 		}
 	})
 	return c

@@ -125,6 +125,14 @@ type Event struct {
 	Open      bool   `json:"open,omitempty"`      // Confirm, Deliver: a QoS 2 exchange goes on until Complete
 	Present   bool   `json:"present,omitempty"`   // Resume: Session Present
 
+	// The fields of the seam workload.
+	Round    int           `json:"round,omitempty"`
+	Target   string        `json:"target,omitempty"`
+	Action   Action        `json:"action,omitempty"`
+	TTL      time.Duration `json:"ttl,omitempty"`
+	Settings *Settings     `json:"settings,omitempty"`
+	Counts   *Counts       `json:"counts,omitempty"`
+
 	Rules     *Rules     `json:"rules,omitempty"`
 	Operation *Operation `json:"operation,omitempty"`
 	Replicas  []Replica  `json:"replicas,omitempty"`

@@ -25,7 +25,7 @@ const (
 	OK       Outcome = "ok"
 	NotFound Outcome = "not-found"
 	Conflict Outcome = "conflict" // the object exists with other arguments
-	Refused  Outcome = "refused"  // a transaction took no effect
+	Refused  Outcome = "refused"  // a transaction or request took no effect
 	Unknown  Outcome = "unknown"
 )
 

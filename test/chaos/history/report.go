@@ -21,13 +21,14 @@ type Report struct {
 	Delivered  int          `json:"delivered"`
 	Flagged    int          `json:"redelivered"`
 	Operations int          `json:"metadata_operations"`
+	Seams      SeamStats    `json:"seams"`
 	Kinds      []FaultStats `json:"fault_kinds"`
 	Violations []Violation  `json:"violations"`
 }
 
 // Judge checks and measures a history.
 func Judge(events []Event) *Report {
-	r := &Report{Kinds: measureFaults(events), Violations: Check(events)}
+	r := &Report{Seams: MeasureSeams(events), Kinds: measureFaults(events), Violations: Check(events)}
 	r.Passed = len(r.Violations) == 0
 	counts := map[Type]int{}
 	for _, e := range events {
@@ -49,6 +50,9 @@ func (r *Report) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d faults in %.0f s; %d messages published, %d confirmed, %d deliveries (%d flagged redelivered); %d metadata operations\n\n",
 		r.Faults, r.Seconds, r.Published, r.Confirmed, r.Delivered, r.Flagged, r.Operations)
+	if r.Seams.Rounds > 0 {
+		fmt.Fprintf(&b, "Seam workload: %s\n\n", r.Seams)
+	}
 	b.WriteString("Longest gaps in seconds. Targets are in parentheses and do not affect the result.\n")
 	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "FAULT\tCOUNT\tEXITS\tCONFIRM\tDELIVERY\tCONFIRM AFTER HEALING\tDELIVERY AFTER HEALING")

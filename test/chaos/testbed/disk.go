@@ -147,6 +147,15 @@ func (d *Disk) Fill() error {
 // Free releases the space that Fill took.
 func (d *Disk) Free() error { return os.Remove(d.filler()) }
 
+// OldestSegment returns the name of the oldest log segment, relative to the data directory.
+func (d *Disk) OldestSegment() (string, error) {
+	names, err := fs.Glob(os.DirFS(d.DataDir()), "log/*.seg")
+	if len(names) == 0 {
+		return "", errors.Join(fmt.Errorf("%s has no log segment", d.DataDir()), err)
+	}
+	return names[0], nil
+}
+
 // FlipBit inverts one bit in a random non-zero byte of the files that match a pattern in the
 // data directory, and returns the location. Zeros are skipped because most are preallocated space.
 func (d *Disk) FlipBit(rng *rand.Rand, pattern string) (string, error) {

@@ -55,7 +55,7 @@ func (n *Node) get(ctx context.Context, port, path string) error {
 }
 
 // Healthy returns nil if the cluster can take another fault: all nodes are ready and see each
-// other, every group has a leader and a replica on each node, and no node is critical for a quorum.
+// other, every group has a leader and all its replicas, and no node is critical for a quorum.
 func (t *Testbed) Healthy(ctx context.Context) error {
 	var views []cluster.Status
 	var ids []string
@@ -90,7 +90,7 @@ func (t *Testbed) Balanced(ctx context.Context) error {
 			return err
 		}
 		for _, g := range s.Groups {
-			if g.Leader != g.Preferred {
+			if g.Leader != g.Preferred && slices.Contains(g.Replicas, s.ID) {
 				return fmt.Errorf("%s reports that group %d is led by %q instead of %s", s.Name, g.ID, g.Leader, g.Preferred)
 			}
 		}
@@ -113,11 +113,12 @@ func fullyReplicated(s cluster.Status, ids []string) error {
 		return fmt.Errorf("the live nodes are %v", alive)
 	case s.Meta.Leader == "" || !complete(s.Meta.Voters):
 		return fmt.Errorf("the meta group has leader %q and voters %v", s.Meta.Leader, s.Meta.Voters)
-	case len(s.Groups) < Size:
+	case len(s.Groups) < len(ids):
 		return fmt.Errorf("there are %d queue groups", len(s.Groups))
 	}
 	for _, g := range s.Groups {
-		if g.Leader == "" || !complete(g.Replicas) {
+		placed := len(g.Replicas) == replicas && !slices.ContainsFunc(g.Replicas, func(id string) bool { return !slices.Contains(ids, id) })
+		if !placed || g.Leader == "" && slices.Contains(g.Replicas, s.ID) {
 			return fmt.Errorf("group %d has leader %q and replicas %v", g.ID, g.Leader, g.Replicas)
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/warrenmq/warren/test/cluster"
 )
 
 // stopLimit is twice the time in which Warren promises to exit after SIGTERM.
@@ -24,6 +26,8 @@ type Node struct {
 
 	binary, netns, log string
 	flags              []string
+	clusterSize        int
+	clocks             cluster.ClockOffsets
 	onExit             func(Exit)
 	process            *process
 }
@@ -55,13 +59,14 @@ func (n *Node) Start() error {
 		return errors.Join(err, log.Close())
 	}
 	var seeds []string
-	for id := 1; id <= Size; id++ {
+	for id := 1; id <= n.clusterSize; id++ {
 		seeds = append(seeds, nodeIP(id)+":"+gossipPort)
 	}
 	cmd := exec.Command("nsenter", "--net="+n.netns, n.binary, "server", "--config", "none", "--name", nodeName(n.ID),
-		"--data", n.Disk.DataDir(), "--advertise", nodeIP(n.ID), "--seeds", strings.Join(seeds, ","), "--expect", fmt.Sprint(Size),
+		"--data", n.Disk.DataDir(), "--advertise", nodeIP(n.ID), "--seeds", strings.Join(seeds, ","), "--expect", fmt.Sprint(n.clusterSize),
 		"--secret", "secret of the chaos testbed", "--loopback-users", "none")
 	cmd.Args = append(cmd.Args, n.flags...)
+	cmd.Env = append(os.Environ(), n.clocks.Env())
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
@@ -115,6 +120,9 @@ func (n *Node) signal(s syscall.Signal) error {
 	}
 	return nil
 }
+
+// SetClock steps the node's wall clock to the real time plus offset. It needs a build with the tag clockfault.
+func (n *Node) SetClock(offset time.Duration) error { return n.clocks.Set(nodeName(n.ID), offset) }
 
 // Pause suspends the process.
 func (n *Node) Pause() error { return n.signal(syscall.SIGSTOP) }

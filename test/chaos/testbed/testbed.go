@@ -1,4 +1,4 @@
-// Package testbed runs three Warren processes, each with its own network namespace and its
+// Package testbed runs a cluster of Warren processes, each with its own network namespace and its
 // own loop-mounted ext4 file system, and provides the primitives that faults are made of.
 //
 // It must be used from a process that was started with Isolate. The bridge, the firewall
@@ -8,6 +8,7 @@ package testbed
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -18,10 +19,12 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/warrenmq/warren/test/cluster"
 )
 
-// Size is the number of nodes.
-const Size = 3
+// replicas is the number of replicas of a queue group, and the default number of nodes.
+const replicas = 3
 
 // ErrUnsupported means that this machine cannot run a testbed.
 var ErrUnsupported = errors.New("the chaos testbed cannot run here")
@@ -57,6 +60,7 @@ func Supported() error {
 
 // Config describes a testbed.
 type Config struct {
+	Nodes   int      // 0 means 3
 	Binary  string   // the warren program
 	Scratch string   // an empty directory, on which a tmpfs is mounted
 	Logs    string   // the directory for the nodes' logs
@@ -88,10 +92,14 @@ func New(cfg Config) (*Testbed, error) {
 		return nil, err
 	}
 	t := &Testbed{}
-	for id := 1; id <= Size; id++ {
+	size, clocks := cmp.Or(cfg.Nodes, replicas), filepath.Join(cfg.Scratch, "clocks")
+	if err := os.Mkdir(clocks, 0o700); err != nil {
+		return nil, err
+	}
+	for id := 1; id <= size; id++ {
 		base := filepath.Join(cfg.Scratch, nodeName(id))
 		n := &Node{
-			ID: id, Disk: &Disk{image: base + ".img", dir: base}, netns: base + ".net",
+			ID: id, Disk: &Disk{image: base + ".img", dir: base}, netns: base + ".net", clusterSize: size, clocks: cluster.ClockOffsets(clocks),
 			binary: binary, flags: cfg.Flags, log: filepath.Join(cfg.Logs, nodeName(id)+".log"), onExit: cfg.OnExit,
 		}
 		t.Nodes = append(t.Nodes, n)

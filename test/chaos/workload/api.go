@@ -2,6 +2,8 @@ package workload
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -11,34 +13,75 @@ import (
 	"github.com/warrenmq/warren/test/chaos/history"
 )
 
+var (
+	errNotSent  = errors.New("cannot connect")
+	errNotFound = errors.New("404 Not Found")
+)
+
 // callAPI sends a request to the HTTP API of a node. The error is nil only if the outcome is OK.
 func (c *Clients) callAPI(ctx context.Context, node int, method, path, body string) (history.Outcome, error) {
+	_, err := c.roundTrip(ctx, node, method, path, body)
+	switch {
+	case err == nil:
+		return history.OK, nil
+	case errors.Is(err, errNotFound):
+		return history.NotFound, err
+	}
+	return history.Unknown, err
+}
+
+// callJSON sends a request with an optional body, and decodes the response into result unless that is nil.
+func (c *Clients) callJSON(ctx context.Context, node int, method, path string, body, result any) (err error) {
+	var encoded []byte
+	if body != nil {
+		if encoded, err = json.Marshal(body); err != nil {
+			return err
+		}
+	}
+	response, err := c.roundTrip(ctx, node, method, path, string(encoded))
+	if err != nil || result == nil {
+		return err
+	}
+	return json.Unmarshal(response, result)
+}
+
+// deleteResource deletes a resource of the HTTP API if it exists.
+func (c *Clients) deleteResource(ctx context.Context, node int, path string) error {
+	_, err := c.roundTrip(ctx, node, http.MethodDelete, path, "")
+	if errors.Is(err, errNotFound) {
+		return nil
+	}
+	return err
+}
+
+// roundTrip returns the body of a successful response.
+func (c *Clients) roundTrip(ctx context.Context, node int, method, path, body string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestLimit)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+net.JoinHostPort(c.hosts[node-1], HTTPPort)+path, strings.NewReader(body))
 	if err != nil {
-		return history.Unknown, err
+		return nil, err
 	}
 	req.SetBasicAuth("guest", "guest")
 	req.Header.Set("Content-Type", "application/json")
 	// Without keep-alives, the transport never repeats a request.
-	transport := http.Transport{DisableKeepAlives: true, DialContext: func(context.Context, string, string) (net.Conn, error) {
+	transport := http.Transport{DisableKeepAlives: true, DisableCompression: true, DialContext: func(context.Context, string, string) (net.Conn, error) {
 		return c.dialSocket(ctx, node, HTTPPort)
 	}}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return history.Unknown, err
+		return nil, err
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode/100 == 2 {
-		return history.OK, nil
+		return io.ReadAll(resp.Body)
 	}
 	reason, _ := io.ReadAll(io.LimitReader(resp.Body, 300)) // the status is enough if the body is unreadable
-	err = fmt.Errorf("%s %s on n%d: %s: %s", method, path, node, resp.Status, reason)
+	status := errors.New(resp.Status)
 	if resp.StatusCode == http.StatusNotFound {
-		return history.NotFound, err
+		status = errNotFound
 	}
-	return history.Unknown, err
+	return nil, fmt.Errorf("%s %s on n%d: %w: %s", method, path, node, status, reason)
 }
 
 // recordCall sends a request through the event's node, and records the event with the outcome.

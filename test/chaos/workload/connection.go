@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"time"
 
@@ -44,7 +45,7 @@ func (c *Clients) dialSocket(ctx context.Context, node int, port string) (net.Co
 	defer cancel()
 	conn, err := c.Dial(dialing, "tcp", net.JoinHostPort(c.hosts[node-1], port))
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w: %w", errNotSent, err)
 	}
 	if err := conn.SetDeadline(time.Now().Add(requestLimit)); err != nil {
 		conn.Close()

@@ -27,8 +27,11 @@ const (
 	MQTT   = "mqtt"
 )
 
+// Seams is the workload that combines features and protocols. See SeamRound.
+const Seams = "seams"
+
 // Names lists all workloads.
-func Names() []string { return append([]string{AMQP, AMQP10, STOMP, MQTT}, Features()...) }
+func Names() []string { return append([]string{AMQP, AMQP10, STOMP, MQTT, Seams}, Features()...) }
 
 // The ports that the nodes must listen on.
 const (

@@ -1,0 +1,139 @@
+package history
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+)
+
+// checkSeams checks each audited round of the seam workload by itself.
+func checkSeams(events []Event) (found []Violation) {
+	rounds := map[int][]Event{}
+	for _, e := range events {
+		if e.Round > 0 {
+			rounds[e.Round] = append(rounds[e.Round], e)
+		}
+	}
+	healthy := healthyPeriods(events)
+	for number, events := range rounds {
+		if !slices.ContainsFunc(events, func(e Event) bool { return e.Type == SeamAudit }) {
+			found = append(found, violation(Incomplete, events[len(events)-1], "round %d of the seam workload was not audited", number))
+			continue
+		}
+		found = append(found, newRound(events, healthy).check()...)
+	}
+	return found
+}
+
+func (r *round) check() (found []Violation) {
+	allowed := &paths{forwarded: map[string]bool{}, discards: map[exit]bool{}, deadLetters: map[exit]bool{}}
+	missing := discardMatching{round: r, assigned: map[exit][]*paths{}}
+	for _, seq := range slices.Sorted(maps.Keys(r.messages)) {
+		events := r.messages[seq]
+		first := slices.IndexFunc(events, func(e Event) bool { return e.Type == SeamPublish })
+		if first < 0 {
+			found = append(found, violation(Unexpected, events[0], "never published: %s", describe(events)))
+			continue
+		}
+		sent := events[first]
+		p := r.follow(seq, sent.Queue, sent.Since)
+		maps.Copy(allowed.forwarded, p.forwarded)
+		maps.Copy(allowed.discards, p.discards)
+		maps.Copy(allowed.deadLetters, p.deadLetters)
+		if i := slices.IndexFunc(events, p.forbids); i >= 0 {
+			found = append(found, violation(Unexpected, events[i], "no setting or request could take this message to %s: %s", events[i].Queue, describe(events)))
+			continue
+		}
+		queue, owed := lastHolder(events)
+		if !owed {
+			continue
+		}
+		switch p = r.follow(seq, queue, p.arrivals[queue]); {
+		case len(p.discards) == 0:
+			found = append(found, violation(Lost, sent, "%s; nothing allowed a discard from %v", describe(events), slices.Sorted(maps.Keys(p.arrivals))))
+		case !missing.assign(p, map[exit]bool{}):
+			found = append(found, violation(Lost, sent, "%s; the ledgers count too few discards for %v", describe(events), slices.Collect(maps.Keys(p.discards))))
+		}
+	}
+	for _, q := range r.queues {
+		for _, audit := range q.events[SeamAudit] {
+			found = append(found, q.checkAudit(audit, allowed)...)
+		}
+	}
+	return found
+}
+
+// forbids reports whether an event shows the message in a queue that it could not have reached by then.
+func (p *paths) forbids(e Event) bool {
+	earliest, ok := p.arrivals[e.Queue]
+	return !ok || e.At < earliest
+}
+
+// lastHolder returns the last queue that is known to have held a message which no consumer has accepted.
+func lastHolder(events []Event) (queue string, owed bool) {
+	for _, e := range events {
+		switch {
+		case e.Action == Accept:
+			return "", false
+		case e.Type == SeamDeliver, e.Outcome == OK && queue == "":
+			queue = e.Queue
+		}
+	}
+	return queue, queue != ""
+}
+
+func describe(events []Event) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "message %d of round %d", events[0].Seq, events[0].Round)
+	for _, e := range events {
+		if e.Type == SeamPublish {
+			fmt.Fprintf(&b, ", sent to %s at %s (%s, n%d, %s)", e.Queue, seconds(e.Since), e.Name, e.Node, e.Outcome)
+		} else {
+			fmt.Fprintf(&b, ", %s from %s at %s", e.Action, e.Queue, seconds(e.At))
+		}
+	}
+	return b.String()
+}
+
+// discardMatching pairs each missing message with its own discard in a ledger, for a reason that was allowed for
+// that message. A purge of 3 messages thus explains 3 missing messages, and not all that were published before it.
+type discardMatching struct {
+	round    *round
+	assigned map[exit][]*paths
+}
+
+// assign finds a discard for a message. It reassigns other messages if necessary (an augmenting path).
+func (m discardMatching) assign(p *paths, tried map[exit]bool) bool {
+	for x := range p.discards {
+		if tried[x] {
+			continue
+		}
+		tried[x] = true
+		if len(m.assigned[x]) < m.capacity(x) {
+			m.assigned[x] = append(m.assigned[x], p)
+			return true
+		}
+		for i, other := range m.assigned[x] {
+			if m.assign(other, tried) {
+				m.assigned[x][i] = p
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (m discardMatching) capacity(x exit) int {
+	switch c := m.round.queues[x.queue].counts(); {
+	case c == nil:
+		return math.MaxInt
+	case x.reason == noTarget:
+		return c.DeadLetters[noTarget]
+	case x.reason == sentWithQoS0:
+		return c.Acknowledged + c.Discarded["skipped"]
+	default:
+		return c.Discarded[x.reason]
+	}
+}

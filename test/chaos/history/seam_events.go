@@ -1,0 +1,65 @@
+package history
+
+import "time"
+
+// Events of the seam workload. Each belongs to a Round, which has its own queues and numbers its messages with Seq.
+// A request began at Since, and is recorded when its Outcome is known or the client has given up.
+const (
+	// SeamConfigure gives Queue new Settings, by a declaration or by setting or removing its policy.
+	SeamConfigure Type = "seam-configure"
+	// SeamPublish is one send of message Seq to Queue. TTL is the message's own.
+	SeamPublish Type = "seam-publish"
+	// SeamDeliver is message Seq from Queue. It is recorded before the consumer takes the Action.
+	SeamDeliver Type = "seam-deliver"
+	// SeamDisconnect ends the connection of a consumer of Queue, which may have had messages that it never saw.
+	SeamDisconnect Type = "seam-disconnect"
+	// SeamPurge removes Count messages from Queue.
+	SeamPurge Type = "seam-purge"
+	// SeamRemove deletes Count copies of message Seq from Queue.
+	SeamRemove Type = "seam-remove"
+	// SeamMove moves Count messages from Queue to Target.
+	SeamMove Type = "seam-move"
+	// SeamShovel starts a shovel from Queue to Target.
+	SeamShovel Type = "seam-shovel"
+	// SeamRecreate deletes Queue, and declares and binds it again.
+	SeamRecreate Type = "seam-recreate"
+	// SeamAudit holds the broker's Counts for Queue, after the round was drained on a healthy cluster.
+	SeamAudit Type = "seam-audit"
+)
+
+// Action is what a consumer does with a delivery.
+type Action string
+
+// The actions. Only Accept ends the broker's responsibility for a message.
+const (
+	Accept  Action = "accept"
+	Reject  Action = "reject"
+	Requeue Action = "requeue"
+	Forward Action = "forward" // acknowledge it and publish it to Target, in one transaction
+)
+
+// Settings are the effective settings of a queue. A zero field is not set.
+type Settings struct {
+	TTL           time.Duration `json:"ttl,omitempty"`
+	MaxLength     int           `json:"max_length,omitempty"`
+	Overflow      string        `json:"overflow,omitempty"` // empty for drop-head
+	DeliveryLimit int           `json:"delivery_limit,omitempty"`
+	DeadLetterTo  string        `json:"dead_letter_to,omitempty"`
+	Deduplicate   bool          `json:"deduplicate,omitempty"`
+	Grouped       bool          `json:"grouped,omitempty"`
+	Stream        bool          `json:"stream,omitempty"`
+	AtMostOnce    bool          `json:"at_most_once,omitempty"` // an MQTT session that subscribes with QoS 0
+}
+
+// Counts is the ledger of a queue in the HTTP API.
+type Counts struct {
+	Stored       int            `json:"stored"`
+	Held         int            `json:"held"`
+	Removed      int            `json:"removed"`
+	Acknowledged int            `json:"acknowledged"`
+	Moved        int            `json:"moved"`
+	Duplicates   int            `json:"duplicates"`
+	Discarded    map[string]int `json:"discarded"`
+	DeadLettered map[string]int `json:"dead_lettered"`
+	DeadLetters  map[string]int `json:"dead_letters"`
+}

@@ -1,0 +1,145 @@
+package history
+
+import "time"
+
+// The reasons for which a message can leave a queue. All but the last two are named as in the broker's ledger.
+const (
+	expired       = "expired"
+	overLength    = "maxlen"
+	rejected      = "rejected"
+	deliveryLimit = "delivery_limit"
+	purged        = "purged"
+	operator      = "operator"
+	noTarget      = "no_target"
+	queueDeleted  = "queue_deleted"
+	sentWithQoS0  = "qos0"
+)
+
+// exit is a way out of a queue.
+type exit struct{ queue, reason string }
+
+// paths holds everything that the settings and the clients' requests allowed to happen to one message.
+type paths struct {
+	round       *round
+	events      []Event                  // of the message
+	arrivals    map[string]time.Duration // the earliest time at which it can be in each queue
+	forwarded   map[string]bool          // the queues that it can reach from another queue
+	discards    map[exit]bool
+	deadLetters map[exit]bool
+}
+
+// follow returns the paths of a message that is in a queue from the given time at the earliest.
+func (r *round) follow(seq int, queue string, at time.Duration) *paths {
+	p := &paths{round: r, events: r.messages[seq], arrivals: map[string]time.Duration{}, forwarded: map[string]bool{},
+		discards: map[exit]bool{}, deadLetters: map[exit]bool{}}
+	p.arrive(queue, at)
+	return p
+}
+
+func (p *paths) forward(target string, at time.Duration) {
+	p.forwarded[target] = true
+	p.arrive(target, at)
+}
+
+func (p *paths) arrive(queue string, at time.Duration) {
+	if earliest, ok := p.arrivals[queue]; ok && earliest <= at {
+		return
+	}
+	p.arrivals[queue] = at
+	p.followRequests(queue, at)
+	for _, v := range p.round.queues[queue].versions {
+		if at <= v.to {
+			p.followSettings(queue, at, v)
+		}
+	}
+}
+
+func (p *paths) followRequests(queue string, at time.Duration) {
+	r, q := p.round, p.round.queues[queue]
+	for request, reason := range map[Type]string{SeamPurge: purged, SeamRemove: operator, SeamRecreate: queueDeleted} {
+		for _, e := range q.events[request] {
+			if at <= r.finished(e) && (request != SeamRemove || e.Seq == p.events[0].Seq) {
+				p.discards[exit{queue, reason}] = true
+			}
+		}
+	}
+	for _, e := range q.events[SeamMove] {
+		if at <= r.finished(e) {
+			p.forward(e.Target, max(at, e.Since))
+		}
+	}
+	for _, e := range q.events[SeamShovel] {
+		p.forward(e.Target, max(at, e.Since))
+	}
+	for _, e := range p.actions(queue, Forward) {
+		p.forward(e.Target, e.At)
+	}
+}
+
+func (p *paths) followSettings(queue string, at time.Duration, v version) {
+	leave := func(reason string, earliest time.Duration) {
+		switch {
+		case earliest > v.to:
+		case v.DeadLetterTo == "":
+			p.discards[exit{queue, reason}] = true
+		default:
+			p.deadLetters[exit{queue, reason}] = true
+			p.followDeadLetter(queue, max(earliest, v.from))
+		}
+	}
+	for _, ttl := range []time.Duration{v.TTL, p.ownTTL()} {
+		if ttl > 0 {
+			leave(expired, at+max(ttl-clockTolerance, 0))
+		}
+	}
+	if v.dropsHead() || v.Overflow == "reject-publish-dlx" && v.DeadLetterTo != "" {
+		leave(overLength, at)
+	}
+	for _, e := range p.actions(queue, Reject) {
+		leave(rejected, e.At)
+	}
+	disconnects := 0
+	for _, e := range p.round.queues[queue].events[SeamDisconnect] {
+		if at <= p.round.applied(e.At) {
+			disconnects++
+		}
+	}
+	if v.DeliveryLimit > 0 && len(p.actions(queue, Requeue))+disconnects > v.DeliveryLimit {
+		leave(deliveryLimit, at)
+	}
+	if v.AtMostOnce && disconnects > 0 {
+		p.discards[exit{queue, sentWithQoS0}] = true
+	}
+}
+
+// followDeadLetter considers later settings too, because a dead letter is routed when it is sent, which can be much later.
+func (p *paths) followDeadLetter(queue string, died time.Duration) {
+	for _, v := range p.round.queues[queue].versions {
+		switch {
+		case died > v.to:
+		case v.DeadLetterTo == "":
+			p.discards[exit{queue, noTarget}] = true
+		default:
+			p.forward(v.DeadLetterTo, max(died, v.from))
+		}
+	}
+}
+
+// clockTolerance is how early a message may expire, because the nodes' clocks differ.
+const clockTolerance = time.Second
+
+func (p *paths) ownTTL() (ttl time.Duration) {
+	for _, e := range p.events {
+		ttl = max(ttl, e.TTL)
+	}
+	return ttl
+}
+
+func (p *paths) actions(queue string, action Action) (deliveries []Event) {
+	for _, e := range p.events {
+		if e.Queue == queue && e.Action == action {
+			deliveries = append(deliveries, e)
+		}
+	}
+	return deliveries
+}

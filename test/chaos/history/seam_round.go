@@ -1,0 +1,113 @@
+package history
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// policyWait is how long a policy change waits for its queues. An earlier response means that it is in effect.
+	policyWait = 3 * time.Second
+	// applyTime is how long a healthy cluster may take to apply a policy or to notice a closed connection.
+	applyTime = 2 * time.Second
+	// retryTime replaces applyTime after a fault, because a leader retries a failed change only every 5 s.
+	retryTime = 8 * time.Second
+)
+
+// round is the history of one topology of the seam workload.
+type round struct {
+	healthy  periods
+	end      time.Duration
+	queues   map[string]*seamQueue
+	messages map[int][]Event // publishes and deliveries, by Seq
+}
+
+type seamQueue struct {
+	events   map[Type][]Event
+	versions []version
+}
+
+// version holds settings and the period in which the queue may have used them. Versions overlap.
+type version struct {
+	Settings
+	period
+}
+
+func newRound(events []Event, healthy periods) *round {
+	r := &round{healthy: healthy, queues: map[string]*seamQueue{}, messages: map[int][]Event{}}
+	for _, e := range events {
+		r.end = max(r.end, e.At)
+		if e.Queue == "" || e.Outcome == Refused {
+			continue
+		}
+		if r.queues[e.Queue] == nil {
+			r.queues[e.Queue] = &seamQueue{events: map[Type][]Event{}}
+		}
+		q := r.queues[e.Queue]
+		q.events[e.Type] = append(q.events[e.Type], e)
+		if e.Type == SeamPublish || e.Type == SeamDeliver {
+			r.messages[e.Seq] = append(r.messages[e.Seq], e)
+		}
+	}
+	for _, q := range r.queues {
+		for _, e := range q.events[SeamConfigure] {
+			q.versions = append(q.versions, version{*e.Settings, period{e.Since, r.replaced(q, e)}})
+		}
+	}
+	return r
+}
+
+// finished returns the last time at which a request can take effect.
+func (r *round) finished(request Event) time.Duration {
+	if request.Outcome == OK {
+		return request.At
+	}
+	return r.end
+}
+
+// applied returns the time by which a queue's leader has acted on a change.
+func (r *round) applied(change time.Duration) time.Duration {
+	if r.healthy.cover(change, change+applyTime) {
+		return min(change+applyTime, r.end)
+	}
+	return r.nextHealthy(r.nextHealthy(change) + retryTime)
+}
+
+func (r *round) nextHealthy(t time.Duration) time.Duration {
+	for _, p := range r.healthy {
+		if t <= p.to {
+			return min(max(t, p.from), r.end)
+		}
+	}
+	return r.end
+}
+
+// replaced returns the time after which a queue must not use the settings of an event.
+func (r *round) replaced(q *seamQueue, old Event) time.Duration {
+	end := r.end
+	var seen []Settings // a request that repeats settings may change nothing, and then it waits for nothing
+	for _, e := range q.events[SeamConfigure] {
+		if e.Since < r.finished(old) || e.At == old.At {
+			continue
+		}
+		switch {
+		case e.Outcome != OK:
+		case e.At-e.Since < policyWait && !slices.Contains(seen, *e.Settings):
+			end = min(end, e.At)
+		default:
+			end = min(end, r.applied(e.At))
+		}
+		seen = append(seen, *e.Settings)
+	}
+	return end
+}
+
+func (s Settings) dropsHead() bool { return s.MaxLength > 0 && s.Overflow == "" }
+
+// counts returns the queue's ledger if it covers the whole round. Deleting a queue resets its ledger.
+func (q *seamQueue) counts() *Counts {
+	if len(q.events[SeamRecreate]) > 0 || len(q.events[SeamAudit]) == 0 {
+		return nil
+	}
+	return q.events[SeamAudit][0].Counts
+}

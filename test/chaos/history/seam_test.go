@@ -1,0 +1,231 @@
+package history
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// seamScript builds a history of the seam workload, with one event per second. It starts on a healthy cluster,
+// with the queues "a" and "b".
+type seamScript struct {
+	events []Event
+	now    time.Duration
+	round  int
+}
+
+func (s *seamScript) add(e Event) *Event {
+	s.now += time.Second
+	e.At, e.Since, e.Round, e.Outcome = s.now, s.now-time.Millisecond, s.round, OK
+	s.events = append(s.events, e)
+	return &s.events[len(s.events)-1]
+}
+
+func (s *seamScript) nextRound(a Settings) {
+	s.round++
+	s.configure(a)
+	s.configure(Settings{}).Queue = "b"
+}
+
+func (s *seamScript) configure(settings Settings) *Event {
+	return s.add(Event{Type: SeamConfigure, Queue: "a", Settings: &settings})
+}
+
+// liftSlowly removes all settings with a request that gives up waiting for the queue.
+func (s *seamScript) liftSlowly() {
+	s.now += policyWait
+	s.configure(Settings{}).Since -= policyWait
+}
+
+func (s *seamScript) publish(seq int) *Event {
+	return s.add(Event{Type: SeamPublish, Queue: "a", Seq: seq})
+}
+
+func (s *seamScript) deliver(queue string, action Action) *Event {
+	return s.add(Event{Type: SeamDeliver, Queue: queue, Seq: 1, Action: action})
+}
+
+func (s *seamScript) request(kind Type, count int) *Event {
+	return s.add(Event{Type: kind, Queue: "a", Target: "b", Count: count})
+}
+
+// audit records a ledger with totals that add up.
+func (s *seamScript) audit(queue string, c Counts) *Counts {
+	c.Removed = c.Acknowledged + c.Moved + sum(c.Discarded) + sum(c.DeadLettered)
+	c.Stored = c.Held + c.Removed
+	c.DeadLetters = map[string]int{"confirmed": sum(c.DeadLettered)}
+	return s.add(Event{Type: SeamAudit, Queue: queue, Counts: &c}).Counts
+}
+
+func (s *seamScript) discarded(reason string, n int) {
+	s.audit("a", Counts{Discarded: map[string]int{reason: n}})
+}
+
+func TestSeamChecks(t *testing.T) {
+	var none Settings
+	limited, both := Settings{MaxLength: 1}, []Kind{Lost, WrongLedger}
+	dropOne := func(s *seamScript) {
+		s.publish(1)
+		s.discarded(overLength, 1)
+	}
+	tests := []struct {
+		name     string
+		settings Settings
+		want     []Kind
+		script   func(*seamScript)
+	}{
+		{"an accepted message", none, nil, func(s *seamScript) {
+			s.publish(1)
+			s.deliver("a", Accept)
+			s.audit("a", Counts{Acknowledged: 1})
+		}},
+		{"an unconfirmed message may be missing", none, nil, func(s *seamScript) {
+			s.publish(1).Outcome = Unknown
+			s.audit("a", Counts{})
+		}},
+		{"a requeued message is owed even if it was not confirmed", none, both, func(s *seamScript) {
+			s.publish(1).Outcome = Unknown
+			s.deliver("a", Requeue)
+			s.audit("a", Counts{Acknowledged: 1})
+		}},
+		{"a length limit may drop", limited, nil, dropOne},
+		{"reject-publish may not drop", Settings{MaxLength: 1, Overflow: "reject-publish"}, both, dropOne},
+		{"a queue with a dead-letter target may not discard", Settings{MaxLength: 1, DeadLetterTo: "b"}, both, dropOne},
+		{"a removed limit may not drop, even during a fault", limited, both, func(s *seamScript) {
+			s.add(Event{Type: Fault})
+			s.configure(none)
+			dropOne(s)
+		}},
+		{"a removal with an unknown outcome may have failed", limited, nil, func(s *seamScript) {
+			s.configure(none).Outcome = Unknown
+			dropOne(s)
+		}},
+		{"a limit with an unknown outcome may overtake its removal", none, nil, func(s *seamScript) {
+			s.configure(limited).Outcome = Unknown
+			s.configure(none)
+			dropOne(s)
+		}},
+		{"a request that was not sent has no effect", none, both, func(s *seamScript) {
+			s.configure(limited).Outcome = Refused
+			dropOne(s)
+		}},
+		{"a slow removal may wait for the end of the fault", limited, nil, func(s *seamScript) {
+			s.add(Event{Type: Fault})
+			s.liftSlowly()
+			s.now += time.Minute
+			dropOne(s)
+		}},
+		{"a slow removal is in effect after the recovery", limited, both, func(s *seamScript) {
+			s.add(Event{Type: Fault})
+			s.liftSlowly()
+			s.add(Event{Type: Recovered})
+			s.now += retryTime
+			dropOne(s)
+		}},
+		{"an earlier round excuses nothing", limited, both, func(s *seamScript) {
+			dropOne(s)
+			s.nextRound(none)
+			dropOne(s)
+		}},
+		{"a TTL that has passed", none, nil, func(s *seamScript) {
+			s.publish(1).TTL = time.Second
+			s.discarded(expired, 1)
+		}},
+		{"a TTL that has not passed", Settings{TTL: time.Hour}, both, func(s *seamScript) {
+			s.publish(1)
+			s.discarded(expired, 1)
+		}},
+		{"a purge explains only as many messages as it removed", none, []Kind{Lost}, func(s *seamScript) {
+			s.publish(1)
+			s.publish(2)
+			s.request(SeamShovel, 0)
+			s.request(SeamPurge, 1)
+			s.audit("a", Counts{Acknowledged: 1, Discarded: map[string]int{purged: 1}})
+		}},
+		{"each message gets the discard that only it can use", limited, nil, func(s *seamScript) {
+			for seq := range 20 {
+				if seq == 10 {
+					s.request(SeamPurge, 10)
+				}
+				s.publish(seq)
+			}
+			s.audit("a", Counts{Discarded: map[string]int{purged: 10, overLength: 10}})
+		}},
+		{"deleting one message does not explain another", none, both, func(s *seamScript) {
+			s.publish(1)
+			s.request(SeamRemove, 1).Seq = 2
+			s.discarded(operator, 1)
+		}},
+		{"deleting a queue explains only earlier messages", none, []Kind{Lost}, func(s *seamScript) {
+			s.publish(1)
+			s.request(SeamRecreate, 0)
+			s.publish(2)
+			s.audit("a", Counts{})
+		}},
+		{"a shoveled message is not a duplicate", none, both, func(s *seamScript) {
+			s.publish(1)
+			s.request(SeamShovel, 0)
+			s.audit("b", Counts{Duplicates: 1})
+		}},
+		{"a moved message", none, nil, func(s *seamScript) {
+			s.publish(1)
+			s.request(SeamMove, 1)
+			s.deliver("b", Accept)
+			s.audit("a", Counts{Moved: 1})
+		}},
+		{"a dead letter without a cause", Settings{DeadLetterTo: "b"}, []Kind{Unexpected}, func(s *seamScript) {
+			s.publish(1)
+			s.deliver("b", Accept)
+			s.audit("b", Counts{Acknowledged: 1})
+			s.request(SeamShovel, 0) // too late to explain the delivery
+		}},
+		{"a dead letter that is dropped as a cycle", Settings{DeadLetterTo: "b"}, both, func(s *seamScript) {
+			s.publish(1)
+			s.deliver("a", Reject)
+			s.audit("a", Counts{DeadLettered: map[string]int{rejected: 1}}).DeadLetters = map[string]int{"cycle": 1}
+		}},
+		{"a dead letter whose exchange is no longer set", Settings{DeadLetterTo: "b"}, nil, func(s *seamScript) {
+			s.publish(1)
+			s.deliver("a", Reject)
+			s.configure(none)
+			s.audit("a", Counts{DeadLettered: map[string]int{rejected: 1}}).DeadLetters = map[string]int{noTarget: 1}
+		}},
+		{"failures above the delivery limit", Settings{DeliveryLimit: 1}, nil, func(s *seamScript) {
+			s.publish(1)
+			s.deliver("a", Requeue)
+			s.request(SeamDisconnect, 0)
+			s.discarded(deliveryLimit, 1)
+		}},
+		{"failures within the delivery limit", Settings{DeliveryLimit: 1}, both, func(s *seamScript) {
+			s.publish(1)
+			s.deliver("a", Requeue)
+			s.discarded(deliveryLimit, 1)
+		}},
+		{"QoS 0 may lose a message with its connection, but not while offline", Settings{AtMostOnce: true}, []Kind{Lost}, func(s *seamScript) {
+			s.publish(1)
+			s.request(SeamDisconnect, 0)
+			s.now += applyTime
+			s.publish(2)
+			s.audit("a", Counts{Acknowledged: 2})
+		}},
+		{"a queue that cannot be drained", none, []Kind{Stuck}, func(s *seamScript) {
+			s.publish(1).Outcome = Unknown
+			s.audit("a", Counts{Held: 1})
+		}},
+		{"a ledger that does not add up", none, []Kind{WrongLedger}, func(s *seamScript) { s.audit("a", Counts{}).Removed++ }},
+		{"a missing ledger", none, []Kind{WrongLedger}, func(s *seamScript) { s.request(SeamAudit, 0) }},
+		{"a round without an audit", none, []Kind{Incomplete}, func(*seamScript) {}},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			var s seamScript
+			s.add(Event{Type: Recovered})
+			s.nextRound(test.settings)
+			test.script(&s)
+			found := checkSeams(s.events)
+			if !slices.EqualFunc(found, test.want, func(v Violation, want Kind) bool { return v.Kind == want }) {
+				t.Errorf("found %v, want %v", found, test.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,52 @@
+package chaos
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/test/chaos/workload"
+)
+
+const (
+	// roundLength is the time after which a round of the seam workload gets no further fault.
+	roundLength = time.Minute
+	// roundWarmUp lets the queues of a new round fill before its first fault.
+	roundWarmUp = 3 * time.Second
+)
+
+// seamRounds runs one round of the seam workload after another.
+type seamRounds struct {
+	clients *workload.Clients
+	enabled bool
+
+	current *workload.SeamRound
+	number  int
+	began   time.Time
+}
+
+// advance starts the next round if it is due. The cluster must be healthy.
+func (s *seamRounds) advance(ctx context.Context) (err error) {
+	if !s.enabled || time.Since(s.began) < roundLength {
+		return nil
+	}
+	if err := s.finish(ctx); err != nil {
+		return err
+	}
+	s.number++
+	s.current, err = s.clients.StartSeamRound(ctx, s.number)
+	if err != nil {
+		return err
+	}
+	s.began = time.Now()
+	return sleep(ctx, roundWarmUp)
+}
+
+// finish audits the current round, if there is one.
+func (s *seamRounds) finish(ctx context.Context) error {
+	round := s.current
+	if round == nil {
+		return nil
+	}
+	s.current = nil
+	return round.Audit(ctx)
+}

@@ -1,0 +1,95 @@
+package sim
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var withKnownBugs = flag.Bool("known-bugs", false, "run seam campaigns on builds that have a fix switched off")
+
+// patch replaces every occurrence of a text in a file, which is named from the repository root.
+type patch struct{ file, old, new string }
+
+// knownBugs are message losses that were fixed. The patches switch a fix off.
+var knownBugs = []struct {
+	name, fault string
+	violation   string // a regular expression
+	patches     []patch
+}{
+	{"a returning leader applies a removed limit", "metalag", `lost: .* sent to seam1-backlog.*nothing allowed a discard`, []patch{
+		{"broker/queue/revision.go", "if c.Revision < q.revision {", "if false {"},
+		{"cluster/settings.go", "r.meta.Current(ctx)", "ctx.Err()"},
+	}},
+	{"a queue drops shoveled messages as duplicates", "kill", `(?s)lost: [^\n]* sent to seam1-work.*wrong-ledger: [^\n]* as duplicates`, []patch{
+		{"broker/core/client.go", "c.mover = c.Info.isMover()", "c.mover = false"},
+	}},
+	{"a failover empties an offline QoS 0 session", "killall", `lost: .* sent to mqtt-subscription-seam1-session0`, []patch{
+		{"broker/protocol/mqtt/source.go", "dup = dup && g.qos > 0", "g.matched = g.matched && !(dup && g.qos == 0)"},
+	}},
+}
+
+// TestSeamCampaignsCatchKnownBugs shows that the campaigns can fail. Without -known-bugs, it only checks that the
+// patches still apply.
+func TestSeamCampaignsCatchKnownBugs(t *testing.T) {
+	for _, bug := range knownBugs {
+		t.Run(bug.name, func(t *testing.T) {
+			overlay := writeOverlay(t, bug.patches)
+			if !*withKnownBugs {
+				return
+			}
+			binary := filepath.Join(t.TempDir(), "sim.test")
+			out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary).CombinedOutput()
+			if err != nil {
+				t.Fatalf("build with the fix switched off: %v\n%s", err, out)
+			}
+			const seeds, wanted = 100, 3
+			var caught []int
+			for seed := 1; seed <= seeds && len(caught) < wanted; seed++ {
+				cmd := exec.CommandContext(t.Context(), binary, "-test.run=^TestSeamCampaigns$", "-seam-campaigns=1", fmt.Sprint("-from=", seed), "-fault="+bug.fault)
+				cmd.Env = append(os.Environ(), "TMPDIR="+t.TempDir())
+				out, err := cmd.CombinedOutput()
+				if err != nil && regexp.MustCompile(bug.violation).Match(out) {
+					caught = append(caught, seed)
+				}
+			}
+			t.Logf("caught by the seeds %v", caught)
+			if len(caught) < wanted {
+				t.Errorf("%d of %d campaigns reported %q, want %d", len(caught), seeds, bug.violation, wanted)
+			}
+		})
+	}
+}
+
+// writeOverlay writes patched copies of the files, and returns the argument for the go command's -overlay.
+func writeOverlay(t *testing.T, patches []patch) string {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	replace := map[string]string{}
+	for _, p := range patches {
+		original, err := filepath.Abs(filepath.Join("../..", p.file))
+		check(err)
+		source, err := os.ReadFile(original)
+		check(err)
+		if !strings.Contains(string(source), p.old) {
+			t.Fatalf("%s no longer contains %q; update the patch that switches this fix off", p.file, p.old)
+		}
+		replace[original] = filepath.Join(t.TempDir(), filepath.Base(p.file))
+		check(os.WriteFile(replace[original], []byte(strings.ReplaceAll(string(source), p.old, p.new)), 0o644))
+	}
+	overlay := filepath.Join(t.TempDir(), "overlay.json")
+	encoded, err := json.Marshal(map[string]any{"Replace": replace})
+	check(err)
+	check(os.WriteFile(overlay, encoded, 0o644))
+	return overlay
+}

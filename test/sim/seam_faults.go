@@ -1,0 +1,98 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"path"
+	"slices"
+	"time"
+)
+
+// seamKinds are the faults that only seam campaigns draw.
+var seamKinds = []string{"clockstep", "oldflip", "metalag"}
+
+// clockSettleTime separates two clock steps, so that the wrong clocks are a minority in every node's measurements.
+const clockSettleTime = 4 * time.Second
+
+// seamEpisodes is small, because many short campaigns cover more topologies than a few long ones.
+const seamEpisodes = 2
+
+// drawSeamEpisodes returns the usual episodes, with one in three replaced by one of seamKinds.
+// If kind is not empty, each begins with that fault.
+func drawSeamEpisodes(rng *rand.Rand, machines int, kind string) (episodes []episode, err error) {
+	for range seamEpisodes {
+		first := kind
+		if first == "" && rng.IntN(3) == 0 {
+			first = seamKinds[rng.IntN(len(seamKinds))]
+		}
+		if slices.Contains(seamKinds, first) {
+			episodes = append(episodes, drawSeamEpisode(rng, machines, first))
+			continue
+		}
+		usual, err := drawEpisodes(rng, machines, first)
+		if err != nil {
+			return nil, err
+		}
+		episodes = append(episodes, usual[0])
+	}
+	return episodes, nil
+}
+
+func drawSeamEpisode(rng *rand.Rand, machines int, kind string) episode {
+	upTo := func(d time.Duration) time.Duration { return time.Duration(rng.Int64N(int64(d))) }
+	f := Fault{Kind: kind, On: rng.IntN(machines), For: time.Second + upTo(3*time.Second)}
+	switch kind {
+	case "metalag":
+		f.For, f.With = f.For+4*time.Second, 4*time.Second+upTo(3*time.Second)
+	case "clockstep":
+		f.With = []time.Duration{time.Minute, 2 * time.Hour, 48 * time.Hour}[rng.IntN(3)] * time.Duration(1-2*rng.IntN(2))
+		if rng.IntN(2) == 0 { // a node restarts while a clock is wrong
+			return episode{f, {Kind: "kill", On: rng.IntN(machines), At: upTo(f.For / 2), For: upTo(f.For / 2)}}
+		}
+	}
+	return episode{f}
+}
+
+// returnWithOldMetadata isolates a node. It then rejoins its queue groups, and may lead them, while its definitions
+// stay outdated for the fault's With.
+func (c *Cluster) returnWithOldMetadata(f Fault) {
+	c.lagMetadata(c.Machines[f.On], f.For+f.With)
+	heal := c.Isolate(f.On)
+	time.Sleep(f.For)
+	heal()
+	time.Sleep(f.With)
+}
+
+// flipSealed flips a bit in a segment that is no longer written, and restarts the node so that its caches are empty.
+func (m *Machine) flipSealed(f Fault) {
+	const logs = "/data/log"
+	time.Sleep(f.For)
+	m.Kill()
+	defer m.Start()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	rng, files := rand.New(rand.NewPCG(uint64(f.For), 0)), m.disk.files
+	names, err := files.ReadDir(logs)
+	if err != nil {
+		m.c.failure("%s: %v", m.Name, err)
+		return
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return path.Ext(name) != ".seg" })
+	if len(names) < 2 {
+		m.c.logger.Info("-- no old segment to corrupt", "node", m.Name)
+		return
+	}
+	slices.Sort(names)
+	name := path.Join(logs, names[rng.IntN(len(names)-1)])
+	content, err := files.Peek(name)
+	if err == nil {
+		at := rng.IntN(len(content))
+		for at > 0 && content[at] == 0 { // most zeros are padding
+			at = rng.IntN(len(content))
+		}
+		m.c.logger.Info("-- a bit flips in an old segment", "node", m.Name, "file", name, "at", at)
+		err = files.Poke(name, []byte{content[at] ^ 1<<rng.IntN(8)}, int64(at))
+	}
+	if err != nil {
+		m.c.failure("%s: %v", m.Name, err)
+	}
+}

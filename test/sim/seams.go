@@ -1,0 +1,65 @@
+package sim
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/cmd/node"
+	"github.com/warrenmq/warren/test/chaos/workload"
+)
+
+const (
+	// seamSegmentBytes is so small that the few messages of a seam campaign fill several segments.
+	seamSegmentBytes = 64 << 10
+	// seamWarmUp lets the queues fill before the first fault.
+	seamWarmUp = 1600 * time.Millisecond
+)
+
+// SeamCampaign runs one round of the seam workload under the episodes of a seed. Every eighth seed has five nodes.
+// It is called in a bubble. If kind is not empty, every episode begins with that kind of fault.
+func SeamCampaign(tb testing.TB, seed uint64, kind string, trace bool) {
+	machines := 3
+	if seed%8 == 0 {
+		machines = 5
+	}
+	c := NewCluster(tb, seed, machines)
+	defer c.Close()
+	rng := rand.New(rand.NewPCG(seed, 3))
+	c.protocols, c.serveHTTP, c.stallTimeout = []string{workload.Seams}, true, scheduleStallTimeout
+	c.groupsPerNode = 1 // so that queues share groups, and idle groups cost no time
+	c.pollPeriod = 500 * time.Millisecond
+	c.configure = func(cfg *node.Config) {
+		host := cfg.Listen[:len(cfg.Listen)-len(amqpPort)]
+		cfg.Protocols.STOMP.Listen, cfg.Protocols.MQTT.Listen = host+":"+workload.STOMPPort, host+mqttPort
+		cfg.GroupsPerNode, cfg.World.Segments = c.groupsPerNode, seamSegmentBytes
+	}
+	if rng.IntN(2) == 0 {
+		c.limits = shortLogs
+	}
+	episodes, err := drawSeamEpisodes(rng, machines, kind)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	c.runCampaign(seed, episodes, trace)
+}
+
+// startSeams starts a round of the seam workload if the campaign has that workload.
+func (k *campaign) startSeams(ctx context.Context) (audit func()) {
+	if !slices.Contains(k.c.protocols, workload.Seams) {
+		return func() {}
+	}
+	round, err := k.clients.StartSeamRound(ctx, 1)
+	if err != nil {
+		k.c.failure("%v", err)
+		return func() {}
+	}
+	time.Sleep(seamWarmUp)
+	return func() {
+		if err := round.Audit(ctx); err != nil {
+			k.c.failure("%v", err)
+		}
+	}
+}
