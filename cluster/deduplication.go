@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
@@ -31,7 +30,7 @@ func (r *reconciler) trimWindows(ctx context.Context) error {
 }
 
 func (r *reconciler) expiredWindows() (trims []queue.Command) {
-	now, ids := time.Now(), uint64(0)
+	now, ids := r.clock.Now(), uint64(0)
 	r.log.Locked(func(s *queue.State) {
 		s.Each(func(q *queue.Queue) {
 			if ids < trimAtOnce && q.NeedsTrim(now) {

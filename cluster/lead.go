@@ -11,7 +11,6 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/cluster/edge"
-	"github.com/warrenmq/warren/internal/clustertime"
 )
 
 // Leading is what a node needs to lead groups.
@@ -38,7 +37,7 @@ type Leading struct {
 
 	inFlight leader.Underway
 
-	Clock *clustertime.Clock // nil: the system clock
+	Clock leader.TimeSource // nil: the system clock
 }
 
 // Lead serves a group in term until ctx ends. The log must be applied up to the
@@ -101,6 +100,7 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 	}
 	engine := leader.New(cfg)
 	rec := newReconciler(group, l.Self, l.Meta, log, engine, l.Logger)
+	rec.clock = l.Clock
 	l.Engines.add(group, term, engine, rec)
 	defer l.Engines.remove(group, engine)
 	ctx, cancel := context.WithCancel(ctx)

@@ -50,6 +50,8 @@ type reconciler struct {
 	mu    sync.Mutex
 	noted map[queue.ID]struct{} // deleted or changed since the last pass
 	all   bool                  // everything may differ
+
+	clock leader.TimeSource
 }
 
 func newReconciler(group uint64, self leader.EdgeID, m Meta, log leader.Log, engine *leader.Engine, logger *slog.Logger) *reconciler {

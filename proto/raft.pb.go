@@ -207,6 +207,8 @@ type RaftBeatAnswers struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Answers       []*RaftBeatAnswer      `protobuf:"bytes,2,rep,name=answers,proto3" json:"answers,omitempty"`
+	WallTime      int64                  `protobuf:"fixed64,3,opt,name=wall_time,json=wallTime,proto3" json:"wall_time,omitempty"`          // the responder's wall clock in Unix nanoseconds; 0 from an older release
+	ClusterTime   int64                  `protobuf:"fixed64,4,opt,name=cluster_time,json=clusterTime,proto3" json:"cluster_time,omitempty"` // its cluster time; 0 until it has synchronized
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -253,6 +255,20 @@ func (x *RaftBeatAnswers) GetAnswers() []*RaftBeatAnswer {
 		return x.Answers
 	}
 	return nil
+}
+
+func (x *RaftBeatAnswers) GetWallTime() int64 {
+	if x != nil {
+		return x.WallTime
+	}
+	return 0
+}
+
+func (x *RaftBeatAnswers) GetClusterTime() int64 {
+	if x != nil {
+		return x.ClusterTime
+	}
+	return 0
 }
 
 type RaftEntry struct {
@@ -1370,10 +1386,12 @@ const file_raft_proto_rawDesc = "" +
 	"\x05known\x18\x01 \x01(\bR\x05known\x12\x18\n" +
 	"\asuccess\x18\x02 \x01(\bR\asuccess\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x19\n" +
-	"\blast_log\x18\x04 \x01(\x04R\alastLog\"^\n" +
+	"\blast_log\x18\x04 \x01(\x04R\alastLog\"\x9e\x01\n" +
 	"\x0fRaftBeatAnswers\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x123\n" +
-	"\aanswers\x18\x02 \x03(\v2\x19.warren.v1.RaftBeatAnswerR\aanswers\"\x9e\x01\n" +
+	"\aanswers\x18\x02 \x03(\v2\x19.warren.v1.RaftBeatAnswerR\aanswers\x12\x1b\n" +
+	"\twall_time\x18\x03 \x01(\x10R\bwallTime\x12!\n" +
+	"\fcluster_time\x18\x04 \x01(\x10R\vclusterTime\"\x9e\x01\n" +
 	"\tRaftEntry\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x12\n" +

@@ -9,7 +9,6 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
-	"github.com/warrenmq/warren/internal/clustertime"
 )
 
 // markAhead is how many sequence numbers a Mark reserves (design §5).
@@ -76,7 +75,7 @@ type Config struct {
 	Grace  time.Duration
 	Logger *slog.Logger
 
-	Clock *clustertime.Clock // nil: the system clock
+	Clock TimeSource // nil: the system clock
 }
 
 // Dead is a message that died in a queue. Its slices are immutable and may be kept.

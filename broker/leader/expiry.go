@@ -28,6 +28,7 @@ type expiryState struct {
 	scanned uint64 // numbers <= scanned have been checked for a per-message TTL
 	own     minHeap[ttlEntry]
 	aged    uint64 // numbers <= aged have reached the queue's TTL, or were gone
+	future  futureEntries
 }
 
 // hasTTL reports whether messages of q can expire. A queue that was created by a publish and is not configured yet
@@ -42,6 +43,9 @@ func (l *expiryState) restart() { l.scanned, l.aged, l.own = 0, 0, nil }
 // over tells whether a message's time is over; when somebody waits it is not before
 // it had its chance.
 func (l *expiryState) over(seq uint64, deadline, now int64, wanted bool) bool {
+	if seq <= l.aged { // whatever its entry time says
+		deadline = min(deadline, now)
+	}
 	if wanted && seq >= l.fresh {
 		deadline += int64(expiryGrace)
 	}
@@ -174,7 +178,7 @@ func (q *queueRuntime) dueByAge(sq *queue.Queue, now int64, due []queue.Item) (_
 		if !ok || it.Seq >= q.next {
 			return due, 0, false
 		}
-		deadline := it.At.Add(ttl).UnixNano()
+		deadline := l.future.enqueuedAt(&it, q.next, time.Unix(0, now)).Add(ttl).UnixNano()
 		switch {
 		case !l.over(it.Seq, deadline, now, q.stalled):
 			return due, q.wait(it.Seq, deadline), false

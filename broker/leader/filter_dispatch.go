@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/queue"
@@ -43,7 +42,7 @@ func (e *Engine) openView(s, old *sub) error {
 		s.view = old.view
 		return nil
 	}
-	f, err := filter.Load(s.consumer.Filter, nil, time.Now)
+	f, err := filter.Load(s.consumer.Filter, nil, e.cfg.Clock.Now)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
-	"github.com/warrenmq/warren/internal/clustertime"
 )
 
 // queueRuntime is the leader's in-memory state of one queue: its consumers, unacknowledged messages and requeued
@@ -75,7 +74,7 @@ type queueRuntime struct {
 	statsDirty    bool            // the queue is in lengths.touched
 	drainDeadline time.Time       // when the deleted queue is removed at the latest; zero if it is not deleted
 
-	clock *clustertime.Clock // Config.Clock
+	clock TimeSource // Config.Clock
 }
 
 // unackedMessage is a delivered message that is not settled yet: its subscription, priority and body size.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/internal/clustertime"
 )
 
 const (
@@ -117,7 +116,7 @@ func (e *Engine) released(b *releaseBatch, answers []queue.Answer, err error) {
 // releaseBatch is one log entry that releases messages of several queues.
 type releaseBatch struct {
 	log       Log
-	clock     *clustertime.Clock
+	clock     TimeSource
 	readUntil time.Time
 
 	messages queue.Builder

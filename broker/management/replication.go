@@ -25,6 +25,13 @@ type Sight struct {
 	MetadataLost bool `json:"metadata_lost"` // its replica of the meta group is being rebuilt and does not vote
 
 	Transactions *TransactionStats `json:"transactions,omitempty"` // nil from an older node
+	Clock        *ClockSkew        `json:"clock,omitempty"`        // nil if the node knows no other node's clock
+}
+
+// ClockSkew is a node's measurement of the wall clocks, in milliseconds.
+type ClockSkew struct {
+	Offset int64 `json:"offset"` // of its own clock from the cluster time; positive: ahead
+	Skew   int64 `json:"skew"`   // the largest difference between two of the clocks that it knows
 }
 
 // TransactionStats counts the atomic transactions of a node since it started.
@@ -154,6 +161,7 @@ type clusterNodeJSON struct {
 	SyncTime float64 `json:"fsync_p99"` // ms
 
 	Transactions *TransactionStats `json:"transactions,omitempty"`
+	Clock        *ClockSkew        `json:"clock,omitempty"`
 }
 
 func (s *Server) getCluster(w http.ResponseWriter, r *http.Request, _ params) {
@@ -167,7 +175,7 @@ func (s *Server) getCluster(w http.ResponseWriter, r *http.Request, _ params) {
 				leads++
 			}
 		}
-		all.Nodes = append(all.Nodes, clusterNodeJSON{n.Node, n.Zone, leads, len(n.Groups), n.SyncTime, n.Transactions})
+		all.Nodes = append(all.Nodes, clusterNodeJSON{n.Node, n.Zone, leads, len(n.Groups), n.SyncTime, n.Transactions, n.Clock})
 		all.Sight[n.Node], all.RoundTrips[n.Node] = make(map[string]bool), make(map[string]float64)
 		maps.Copy(all.RoundTrips[n.Node], n.RoundTrips)
 		for _, other := range s.cfg.Nodes.Names() {

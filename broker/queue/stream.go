@@ -24,7 +24,10 @@ func (q *Queue) Head(bytes uint64) (h Head, ok bool) {
 		c := q.at(n)
 		for i := range c.runs {
 			r := &c.runs[i]
-			h = Head{Last: r.last(), Bytes: h.Bytes + uint64(r.bytes), Newest: time.Unix(0, r.at)}
+			h.Last, h.Bytes = r.last(), h.Bytes+uint64(r.bytes)
+			if at := time.Unix(0, r.at); at.After(h.Newest) { // entry times need not ascend
+				h.Newest = at
+			}
 			if runs++; h.Bytes >= bytes || runs == headRuns {
 				return h, h.Last < last
 			}

@@ -26,6 +26,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -46,6 +47,8 @@ const entryBytes = 128
 
 // Log is a group's log in memory. It implements leader.Log.
 type Log struct {
+	Clock leader.TimeSource // for entry times; set it before the first proposal
+
 	onApply func(touched []queue.ID)
 	limit   uint64 // bytes kept, beyond which publishes wait
 	reader  queue.MessageReader
@@ -202,7 +205,7 @@ func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Answer, []q
 	defer l.mu.Unlock()
 	l.index++
 	returned := l.returned(commands)
-	answers, touched := l.state.Apply(queue.Entry{Index: l.index, AppendedAt: time.Now(), Commands: commands})
+	answers, touched := l.state.Apply(queue.Entry{Index: l.index, AppendedAt: l.Clock.Now(), Commands: commands})
 	carried := queue.CarriedMessages(commands)
 	l.live += carried
 	l.settled += carried // they replace messages of an earlier entry, or they may not have been stored

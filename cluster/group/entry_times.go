@@ -1,9 +1,12 @@
 package group
 
 import (
+	"errors"
+	"time"
+
 	"github.com/hashicorp/raft"
 
-	"github.com/warrenmq/warren/internal/clustertime"
+	"github.com/warrenmq/warren/broker/leader"
 )
 
 // entryTimes replaces the system time, which hashicorp/raft puts on a leader's new entries, with the cluster time.
@@ -15,7 +18,7 @@ type entryTimes struct {
 
 // stamp leaves the entries of other leaders unchanged. It goes by the term, because a shutdown changes Raft's state
 // while the main loop may still be storing proposals.
-func (t *entryTimes) stamp(r *raft.Raft, clock *clustertime.Clock, entries []*raft.Log) {
+func (t *entryTimes) stamp(r *raft.Raft, clock leader.TimeSource, entries []*raft.Log) {
 	term := r.CurrentTerm()
 	if r.State() == raft.Leader {
 		t.ledTerm = term
@@ -27,4 +30,24 @@ func (t *entryTimes) stamp(r *raft.Raft, clock *clustertime.Clock, entries []*ra
 	for _, e := range entries {
 		e.AppendedAt = now
 	}
+}
+
+// commandSearch is how many entries LastCommandTime reads at most.
+const commandSearch = 64
+
+// LastCommandTime returns the time of the last command in a group's log, or the zero time. Raft's own entries do not
+// count, because a new leader may append one before it knows the cluster time.
+func LastCommandTime(store raft.LogStore) (time.Time, error) {
+	last, err := store.LastIndex()
+	for back := uint64(0); err == nil && back < min(last, commandSearch); back++ {
+		var e raft.Log
+		err = store.GetLog(last-back, &e)
+		if err == nil && e.Type == raft.LogCommand {
+			return e.AppendedAt, nil
+		}
+	}
+	if errors.Is(err, raft.ErrLogNotFound) { // compacted
+		err = nil
+	}
+	return time.Time{}, err
 }

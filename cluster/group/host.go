@@ -14,10 +14,10 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/peer"
-	"github.com/warrenmq/warren/internal/clustertime"
 )
 
 // Entries is a group's part of the shared log; what its methods mean stands there.
@@ -106,7 +106,7 @@ type Config struct {
 	HeartbeatTimeout time.Duration // default 1 s; a silent leader is replaced within twice that and an election
 	Logger           *slog.Logger  // default slog.Default()
 
-	Clock *clustertime.Clock // nil: the system clock
+	Clock leader.TimeSource // nil: the system clock
 }
 
 // Validate reports what is missing.

@@ -12,12 +12,12 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/events"
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/log/stall"
 	"github.com/warrenmq/warren/cluster/peer"
-	"github.com/warrenmq/warren/internal/clustertime"
 )
 
 // ErrUnavailable says that a command was not seen to be applied in time. It may
@@ -102,7 +102,10 @@ type Config struct {
 
 	Logger *slog.Logger // default slog.Default()
 
-	Clock *clustertime.Clock // nil: the system clock
+	Clock leader.TimeSource // nil: the system clock
+
+	// ClockReady is closed once Clock can be trusted. No MQTT state expires before that. Nil means at once.
+	ClockReady <-chan struct{}
 }
 
 // Validate reports what is missing or wrong.

@@ -54,6 +54,13 @@ func (s *state) applyMQTT(origin *session, c *pb.MetaCommand, eff *effects) (r t
 // mqttSessions disconnects the MQTT sessions of processes that are gone, by the same rule as transients, and
 // handles the deadlines that have passed. Without such work it only looks at one entry per process and one deadline.
 func (t *leaderState) mqttSessions(ctx context.Context, v view) error {
+	if ready := t.m.cfg.ClockReady; ready != nil {
+		select {
+		case <-ready:
+		default:
+			return nil
+		}
+	}
 	var gone []mqttstate.Process
 	t.m.fsm.view(func(s *state) {
 		for _, p := range s.mqtt.Processes() {

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
+	"github.com/warrenmq/warren/cluster/internal/clustertime"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -40,7 +41,9 @@ type ConnsConfig struct {
 	// Responds, if set, reports whether a peer answers over another channel, such as gossip. A peer that
 	// does is not reported dead. It should return within 700 ms, or it delays that report.
 	Responds func(ctx context.Context, serverID string) bool
-	Logger   *slog.Logger // default slog.Default()
+	// Clock, if set, is reported in responses to heartbeats, and receives the readings of the peers.
+	Clock  *clustertime.Clock
+	Logger *slog.Logger // default slog.Default()
 }
 
 // Validate reports what is missing.
@@ -169,6 +172,9 @@ func (cs *Conns) conn(serverID string) (*conn, error) {
 	c := &conn{conns: cs, id: serverID}
 	c.link = newLink()
 	c.link.alarms = cs.alarms
+	if clock := cs.cfg.Clock; clock != nil && serverID != cs.cfg.Identity.ServerID {
+		c.link.observeClock = func(r clustertime.Reading, sent time.Time) { clock.Observe(serverID, r, sent) }
+	}
 	cc, err := grpc.NewClient(grpcTarget, cs.options(c)...)
 	if err != nil {
 		return nil, fmt.Errorf("connection to %s: %w", serverID, err)

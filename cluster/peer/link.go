@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/warrenmq/warren/cluster/internal/clustertime"
 	"github.com/warrenmq/warren/cluster/tick"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -35,6 +36,8 @@ var (
 type link struct {
 	wake    chan struct{} // the first beat waits
 	trouble chan struct{} // signals the router that the link is down or slow
+
+	observeClock func(r clustertime.Reading, sent time.Time) // may be nil
 
 	mu       sync.Mutex
 	isOpen   bool
@@ -229,6 +232,9 @@ func (l *link) run(ctx context.Context, cancel context.CancelFunc, stream linkSt
 func (l *link) send(ctx context.Context, stream linkStream, ended <-chan struct{}, breakConn func()) error {
 	ping := time.NewTimer(pingInterval)
 	defer ping.Stop()
+	if l.observeClock != nil {
+		ping.Reset(0) // a starting node waits for the clocks of its peers
+	}
 	departure := time.NewTimer(beatInterval)
 	departure.Stop()
 	defer departure.Stop()
@@ -312,6 +318,9 @@ func (l *link) receive(stream linkStream) error {
 		batch, err := l.answered(answers)
 		if err != nil {
 			return err
+		}
+		if l.observeClock != nil {
+			l.observeClock(clustertime.Reading{Wall: answers.WallTime, Cluster: answers.ClusterTime}, batch.sent)
 		}
 		for i, b := range batch.beats {
 			b.done(answers.Answers[i], nil)

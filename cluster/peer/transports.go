@@ -175,6 +175,10 @@ func (ts *Transports) Link(stream pb.Raft_LinkServer) error {
 		for i, b := range msg.Beats {
 			answers.Answers[i] = ts.beat(caller.ServerID, b)
 		}
+		if clock := ts.cfg.Conns.cfg.Clock; clock != nil {
+			r := clock.Read()
+			answers.WallTime, answers.ClusterTime = r.Wall, r.Cluster
+		}
 		if err := stream.Send(answers); err != nil {
 			return err
 		}

@@ -19,6 +19,7 @@ type clusterStatus struct {
 	control *control.Status // nil: who asks is no administrator
 
 	tolerance *failureTolerance // nil: not known
+	clocks    nodeClocks
 }
 
 func clusterCommand() *command {
@@ -41,7 +42,7 @@ func clusterCommand() *command {
 			if s.control, err = c.ownStatus(); err != nil {
 				return err
 			}
-			if s.tolerance, err = c.failureTolerance(); err != nil {
+			if s.tolerance, s.clocks, err = c.clusterHealth(); err != nil {
 				return err
 			}
 			s.reconcileLiveness()
@@ -102,16 +103,17 @@ func (s *clusterStatus) text() string {
 	} {
 		fmt.Fprintf(&b, "%s\n\n%s\n\n", section.head, orNone(section.lines))
 	}
+	health := s.tolerance.text() + s.clocks.text()
 	if s.control != nil {
-		writeReplication(&b, s.control, s.tolerance)
+		writeReplication(&b, s.control, health)
 	} else {
-		b.WriteString(s.tolerance.text())
+		b.WriteString(health)
 	}
 	return strings.TrimSuffix(b.String(), "\n")
 }
 
 // writeReplication shows the meta group, the members and the queue groups.
-func writeReplication(b *strings.Builder, s *control.Status, tolerance *failureTolerance) {
+func writeReplication(b *strings.Builder, s *control.Status, health string) {
 	names := make(map[string]string)
 	for _, n := range s.Nodes {
 		names[n.ID] = n.Name
@@ -123,7 +125,7 @@ func writeReplication(b *strings.Builder, s *control.Status, tolerance *failureT
 		return cmp.Or(id, "(none)")
 	}
 	w := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "Replication\n\nCluster ID: %s\nCluster level: %d\nMeta group leader: %s\n\n%sNODE\tAMQP\tALIVE\tLEVEL\tZONE\tID\n", s.ClusterID, s.Level, name(s.Meta.Leader), tolerance.text())
+	fmt.Fprintf(w, "Replication\n\nCluster ID: %s\nCluster level: %d\nMeta group leader: %s\n\n%sNODE\tAMQP\tALIVE\tLEVEL\tZONE\tID\n", s.ClusterID, s.Level, name(s.Meta.Leader), health)
 	for _, n := range s.Nodes {
 		fmt.Fprintf(w, "%s\t%s\t%v\t%d\t%s\t%s\n", n.Name, n.AMQP, n.Alive, n.Level, n.Zone, n.ID)
 	}
@@ -159,11 +161,12 @@ func (s *clusterStatus) document() any {
 		Maintenance  map[string]string           `json:"maintenance_status"`
 		Flags        []row                       `json:"feature_flags"`
 		Tolerance    *failureTolerance           `json:"failure_tolerance,omitempty"`
+		Clocks       nodeClocks                  `json:"clocks,omitempty"`
 		KnownLevel   uint64                      `json:"known_level,omitempty"` // the standard name of Status.Known
 	}{
 		Status: s.control, ClusterName: s.ClusterName, ClusterTags: s.ClusterTags, DiskNodes: []string{}, RAMNodes: []string{}, RunningNodes: []string{}, Alarms: alarms(s.nodes),
 		Versions: map[string]map[string]any{}, Cores: map[string]int{}, Partitions: map[string]any{}, Listeners: map[string][]map[string]any{}, Maintenance: map[string]string{},
-		Flags: append([]row{}, s.flags...), Tolerance: s.tolerance,
+		Flags: append([]row{}, s.flags...), Tolerance: s.tolerance, Clocks: s.clocks,
 	}
 	if s.control != nil {
 		all.KnownLevel = s.control.Known

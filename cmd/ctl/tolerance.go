@@ -17,16 +17,26 @@ type failureTolerance struct {
 	UnavailableGroups []uint64 `json:"unavailable_groups"`
 }
 
-// failureTolerance returns nil if the node is too old to report it or the user may not monitor.
-func (c *call) failureTolerance() (*failureTolerance, error) {
+// clusterHealth returns nil results if the node is too old to report them or the user may not monitor.
+func (c *call) clusterHealth() (*failureTolerance, nodeClocks, error) {
 	var cluster struct {
 		Tolerance *failureTolerance `json:"failure_tolerance"`
+		Nodes     []struct {
+			Name  string     `json:"name"`
+			Clock *nodeClock `json:"clock"`
+		} `json:"nodes"`
 	}
 	err := c.node.Get(c.ctx, control.Path("warren", "cluster"), &cluster)
 	if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusUnauthorized || isMissing(err) {
-		return nil, nil
+		return nil, nil, nil
 	}
-	return cluster.Tolerance, err
+	clocks := make(nodeClocks)
+	for _, n := range cluster.Nodes {
+		if n.Clock != nil {
+			clocks[n.Name] = *n.Clock
+		}
+	}
+	return cluster.Tolerance, clocks, err
 }
 
 // text is a paragraph of cluster_status; it is empty if t is nil.

@@ -28,7 +28,6 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/node/internal/removals"
-	"github.com/warrenmq/warren/internal/clustertime"
 )
 
 // metaGroup is the meta group's number among the Raft groups.
@@ -41,7 +40,7 @@ const lease = 700 * time.Millisecond
 // assemble makes the parts; nothing runs yet.
 func (n *Node) assemble(peerAddr string) error {
 	n.peerAddr = peerAddr
-	n.clock = clustertime.New(n.cfg.World.WallClock)
+	n.clock = cluster.NewClock(n.cfg.World.WallClock, n.logger)
 	n.assembleOutboxes()
 	if err := n.assemblePeers(peerAddr); err != nil {
 		return err
@@ -115,7 +114,7 @@ func (n *Node) assemblePeers(peerAddr string) (err error) {
 	}
 	identity := peer.Identity{ServerID: n.self.Node, Epoch: n.self.Epoch, Process: rand.Uint64(), ClusterID: n.clusterID}
 	server := peer.ServerConfig{Identity: identity, Open: openCall, Logger: n.logger}
-	conns := peer.ConnsConfig{Identity: identity, Resolver: n.members, Dial: w.Dial, Responds: n.members.Responds, Logger: n.logger}
+	conns := peer.ConnsConfig{Identity: identity, Resolver: n.members, Dial: w.Dial, Responds: n.members.Responds, Clock: n.clock.Clock, Logger: n.logger}
 	if n.keys != nil {
 		serverTLS, clientTLS, err := n.keys.NodeTLS(n.self.Node)
 		if err != nil {
@@ -161,7 +160,9 @@ func (n *Node) assembleMeta(peerAddr string) (err error) {
 		Members:   n.metaMembers,
 		Replica:   n.transports.Replica,
 		Limits:    n.cfg.ClusterLimits,
-		Clock:     n.clock,
+
+		ClockReady: n.clock.Ready(),
+		Clock:      n.clock.Now,
 
 		MQTTLimits: n.cfg.Protocols.MQTTLimits, Events: n.eventPublisher(),
 
@@ -229,7 +230,7 @@ func (n *Node) assembleQueues() (err error) {
 	})
 	n.removals = removals.New(&n.stats, ofQueues)
 	n.leading = &cluster.Leading{
-		Self: n.self, Meta: n.meta, Edge: n.edge, Engines: n.engines, Liveness: n.liveness, Clock: n.clock,
+		Self: n.self, Meta: n.meta, Edge: n.edge, Engines: n.engines, Liveness: n.liveness, Clock: n.clock.Now,
 		Unused: n.definitions.Unused, Expired: n.definitions.Expired, DeadLetter: n.deadLetters.DeadLetter, Ledger: n.removals.Observe,
 		CountReturns: n.cfg.CountReturns, VHosts: &n.stats.VHosts, Filters: &n.stats.Filters, Releases: &n.stats.Releases, Logger: ofQueues,
 		DroppedAnnotations: &n.stats.DroppedAnnotations,
@@ -258,7 +259,7 @@ func (n *Node) assembleQueues() (err error) {
 		Forgot:         n.stores.MayHaveLost,
 		Preferred:      n.wanted,
 		Yields:         n.cannotLead,
-		Clock:          n.clock,
+		Clock:          n.clock.Now,
 		SnapshotLimits: n.cfg.World.SnapshotLimits,
 		Logger:         n.logger,
 	})
@@ -311,7 +312,7 @@ func (n *Node) corrupt(id uint64, cause error) {
 // lead serves a group that this node leads, once it knows that nobody has begun the group again without its replica.
 func (n *Node) lead(ctx context.Context, g *group.Group, term uint64) {
 	select {
-	case <-n.meta.Ready():
+	case <-n.clock.Ready(): // follows the meta group's Ready
 	case <-ctx.Done():
 		return
 	}

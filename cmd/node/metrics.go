@@ -49,6 +49,7 @@ func (n *Node) startMetrics(p *parts) error {
 		Replication: func(f *metrics.Families) {
 			replication.Add(f)
 			n.disk.addMetrics(f)
+			n.clock.AddMetrics(f)
 			n.addTransientMetrics(f)
 			n.addTransactionMetrics(f)
 			n.addMQTTStateMetrics(f)

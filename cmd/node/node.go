@@ -45,7 +45,6 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/removals"
 	"github.com/warrenmq/warren/cmd/plugins/runner"
 	"github.com/warrenmq/warren/cmd/process"
-	"github.com/warrenmq/warren/internal/clustertime"
 )
 
 // Node is one node's parts.
@@ -57,7 +56,7 @@ type Node struct {
 
 	keys       *security.Keys // nil without a secret
 	folder     Identity
-	clock      *clustertime.Clock
+	clock      *cluster.Clock
 	discovery  discoveryPlan
 	log        *log.Log
 	stores     datadir.Stores
@@ -384,6 +383,12 @@ func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 		p.start("management", n.serveManagement)
 	}
 	if err := p.waitFor(ctx, n.meta.Ready()); err != nil || ctx.Err() != nil {
+		return err
+	}
+	p.start("cluster time", func(ctx context.Context) error {
+		return n.clock.Run(ctx, func() int { return len(n.meta.Nodes()) }, n.log)
+	})
+	if err := p.waitFor(ctx, n.clock.Ready()); err != nil || ctx.Err() != nil {
 		return err
 	}
 	if f, ok := n.folder.(*Folder); ok {

@@ -13,6 +13,9 @@ func (l local) Sight() management.Sight {
 	n := l.n
 	s := management.Sight{Node: n.cfg.Name, Zone: n.cfg.Zone, Sees: []string{}, RoundTrips: make(map[string]float64), SyncTime: milliseconds(n.log.Stats().CommitP99)}
 	s.Transactions = n.transactionStats()
+	if skew, known := n.clock.Skew(); known {
+		s.Clock = &management.ClockSkew{Offset: skew.Offset.Milliseconds(), Skew: skew.Spread.Milliseconds()}
+	}
 	s.MetadataLost = n.meta.Status().Lost
 	for _, m := range n.members.Members() {
 		if m.Alive {

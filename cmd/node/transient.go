@@ -25,6 +25,7 @@ func (n *Node) assembleTransient() error {
 		return fmt.Errorf("prepare the directory for transient messages: %w", err)
 	}
 	n.transient = transient.NewLog(n.transientBytes(), func(touched []queue.ID) { n.engines.Applied(cluster.TransientGroup, touched) })
+	n.transient.Clock = n.clock.Now
 	n.spiller = transient.NewSpiller(n.transient, transient.SpillConfig{Disk: dir, CheckSpace: n.alarms.CheckDisk, Logger: n.logger.With("category", "queue")})
 	return nil
 }

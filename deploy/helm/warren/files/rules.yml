@@ -86,6 +86,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is predicted to run out of disk space within a day"
           description: Look for queues without consumers, limit queue length with a policy, or use a larger disk.
+      - alert: WarrenClockSkew
+        expr: warren_clock_skew_seconds > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} measures more than 1 s of clock skew between nodes"
+          description: Find the node with the largest offset in warrenctl cluster_status, and fix its time synchronization.
       - alert: WarrenTransientSpillStalled
         expr: warren_transient_spill_stalled == 1
         for: 5m

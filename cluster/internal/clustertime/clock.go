@@ -1,0 +1,191 @@
+// Package clustertime estimates the cluster time: the time on which a majority of the nodes' wall clocks agree.
+//
+// The estimate advances with the monotonic clock, so a step of the node's own wall clock does not move it. It is
+// corrected whenever a peer reports its wall clock. The package does no I/O.
+package clustertime
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// sampleLifetime is how long a peer's reading counts. Connected peers report at least once per second.
+	sampleLifetime = 4 * time.Second
+	// tolerance is the difference up to which two clocks agree.
+	tolerance = 100 * time.Millisecond
+)
+
+// Reading is what a node reports to its peers, in Unix nanoseconds.
+type Reading struct {
+	Wall    int64 // 0 from a release that does not report its clock
+	Cluster int64 // 0 until the node has synchronized
+}
+
+// Clock is one node's estimate. It represents every clock by its base: the Unix time in nanoseconds that the clock
+// would have shown at origin. The base of a clock is constant unless the clock drifts or steps.
+type Clock struct {
+	wall   func() time.Time
+	origin time.Time
+	ready  chan struct{}
+
+	base      atomic.Int64 // of the cluster time; written under mu
+	estimated atomic.Bool  // false: the cluster time is this node's wall clock; written under mu
+
+	mu           sync.Mutex
+	members      int // 0: not known yet
+	samples      map[string]sample
+	synchronized bool
+}
+
+// sample is a reading that was taken at some moment between from and to, which are durations since Clock.origin.
+type sample struct {
+	Reading
+	from, to time.Duration
+}
+
+// baseOf returns the base of the clock that showed t. Of the possible values it picks the one closest to near, so that
+// a delay or a pause never looks like skew.
+func (s sample) baseOf(t, near int64) int64 { return min(max(near, t-int64(s.to)), t-int64(s.from)) }
+
+// New returns a clock that shows wall until it has synchronized.
+func New(wall func() time.Time) *Clock {
+	return &Clock{wall: wall, origin: time.Now(), ready: make(chan struct{}), samples: make(map[string]sample)}
+}
+
+// Now returns the cluster time, without a monotonic reading. It takes no lock.
+func (c *Clock) Now() time.Time {
+	if !c.estimated.Load() {
+		return c.wall().Round(0)
+	}
+	return time.Unix(0, c.base.Load()+int64(time.Since(c.origin)))
+}
+
+// Ready is closed when decisions may rely on Now.
+func (c *Clock) Ready() <-chan struct{} { return c.ready }
+
+// Read returns this node's report to a peer.
+func (c *Clock) Read() Reading {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r := Reading{Wall: c.wall().UnixNano()}
+	if c.synchronized {
+		r.Cluster = c.Now().UnixNano()
+	}
+	return r
+}
+
+// Observe records a peer's response to a request that was sent at the given time.
+func (c *Clock) Observe(peer string, r Reading, sent time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := sample{r, sent.Sub(c.origin), time.Since(c.origin)}
+	c.samples[peer] = s
+	if !c.synchronized && r.Cluster != 0 && s.to-s.from < sampleLifetime {
+		c.synchronize(s.baseOf(r.Cluster, c.survey().own))
+	}
+	c.adjust()
+}
+
+// SetMembers sets the number of nodes in the cluster, including this one and those that are down.
+func (c *Clock) SetMembers(n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.members = n
+	c.adjust()
+}
+
+// Decide makes the clock ready although no peer knows the cluster time and no majority agrees. It picks the earliest
+// clock that is not before lastStored, the newest time in this node's data: a clock before that is provably wrong, and of
+// the others the earliest expires the least. Without readings from a majority, the node keeps its own wall clock and
+// synchronizes later.
+func (c *Clock) Decide(lastStored time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if v := c.survey(); !c.synchronized && v.olderPeers == 0 && len(v.bases) >= v.majority {
+		plausible := func(base int64) bool { return !time.Unix(0, base).Add(time.Since(c.origin)).Before(lastStored) }
+		c.synchronize(v.bases[max(slices.IndexFunc(v.bases, plausible), 0)])
+		c.adjust()
+	}
+	c.setReady()
+}
+
+func (c *Clock) synchronize(base int64) {
+	c.base.Store(base)
+	c.estimated.Store(true)
+	c.synchronized = true
+}
+
+func (c *Clock) setReady() {
+	select {
+	case <-c.ready:
+	default:
+		close(c.ready)
+	}
+}
+
+// adjust corrects the estimate. The caller holds mu.
+func (c *Clock) adjust() {
+	v := c.survey()
+	if c.members == 0 {
+		return
+	}
+	if base, ok := v.agreed(); ok && !c.synchronized {
+		c.synchronize(base)
+	}
+	if c.synchronized {
+		c.base.Store(v.follow(c.base.Load()))
+		c.estimated.Store(v.majority > 1)
+	}
+	if c.synchronized || v.olderPeers > 0 && len(v.bases)+v.olderPeers >= v.majority {
+		c.setReady()
+	}
+}
+
+// survey drops stale samples and reads the wall clock. The caller holds mu.
+func (c *Clock) survey() survey {
+	own := sample{from: time.Since(c.origin)}
+	own.Wall = c.wall().UnixNano()
+	own.to = time.Since(c.origin)
+	maps.DeleteFunc(c.samples, func(_ string, s sample) bool { return own.to-s.to > sampleLifetime })
+
+	v := survey{own: own.baseOf(own.Wall, c.base.Load()), majority: max(c.members, 1+len(c.samples))/2 + 1}
+	if !c.estimated.Load() {
+		c.base.Store(v.own)
+	}
+	v.bases = append(make([]int64, 0, 1+len(c.samples)), v.own)
+	for _, s := range c.samples {
+		if s.Wall == 0 {
+			v.olderPeers++
+		} else {
+			v.bases = append(v.bases, s.baseOf(s.Wall, c.base.Load()))
+		}
+	}
+	slices.Sort(v.bases)
+	return v
+}
+
+// Skew is a measurement of the wall clocks. It understates differences by up to the round-trip time.
+type Skew struct {
+	Offset time.Duration            // of this node's wall clock from the cluster time; positive: ahead
+	Peers  map[string]time.Duration // the same for the peers that report their clocks
+	Spread time.Duration            // between the earliest and the latest of these clocks
+}
+
+// Skew returns false if there is no peer's clock to compare with.
+func (c *Clock) Skew() (Skew, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	v := c.survey()
+	base := c.base.Load()
+	skew := Skew{Offset: time.Duration(v.own - base), Spread: time.Duration(v.bases[len(v.bases)-1] - v.bases[0]), Peers: make(map[string]time.Duration)}
+	for peer, s := range c.samples {
+		if s.Wall != 0 {
+			skew.Peers[peer] = time.Duration(s.baseOf(s.Wall, base) - base)
+		}
+	}
+	return skew, len(skew.Peers) > 0
+}

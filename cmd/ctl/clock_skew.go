@@ -1,0 +1,32 @@
+package ctl
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// nodeClock is the member "clock" of a node in /api/warren/cluster, in milliseconds.
+type nodeClock struct {
+	Offset int64 `json:"offset"`
+	Skew   int64 `json:"skew"`
+}
+
+// nodeClocks holds the clocks of the nodes that report one, by node name.
+type nodeClocks map[string]nodeClock
+
+// text is a paragraph of cluster_status. It is empty if no node reports its clock.
+func (clocks nodeClocks) text() string {
+	if len(clocks) == 0 {
+		return ""
+	}
+	var skew int64
+	var offsets []string
+	for _, name := range slices.Sorted(maps.Keys(clocks)) {
+		skew = max(skew, clocks[name].Skew)
+		offsets = append(offsets, fmt.Sprintf("%s %v", name, time.Duration(clocks[name].Offset)*time.Millisecond))
+	}
+	return fmt.Sprintf("Clock skew between nodes: %v (offsets from the cluster time: %s)\n\n", time.Duration(skew)*time.Millisecond, strings.Join(offsets, ", "))
+}
