@@ -6,8 +6,8 @@ import (
 )
 
 // CaughtUp reports whether this node is a caught-up voter in every queue group that it should
-// hold. It skips groups that cannot elect a leader, because a cluster that has lost some of its
-// nodes must be able to start without them.
+// hold. It is false while any group has no leader, because the next node of a rolling restart or
+// replacement may have that group's last copy.
 func (s *Server) CaughtUp(ctx context.Context) bool {
 	sights, h, self := s.clusterViews(ctx), s.cfg.Health(), s.cfg.Nodes.Self()
 	if len(sights) < h.Online {
@@ -19,10 +19,10 @@ func (s *Server) CaughtUp(ctx context.Context) bool {
 	})
 }
 
-// awaits reports whether the node has a replica of the group that can catch up and has not yet.
+// awaits reports whether the group is down, or the node has a replica of it that has not caught up.
 func (g *groupJSON) awaits(node string) bool {
 	if g.Leader == "" {
-		return g.lists(node) && g.electable()
+		return true
 	}
 	return slices.ContainsFunc(g.Replicas, func(r groupReplicaJSON) bool { return r.Node == node && !r.follows() })
 }
@@ -30,7 +30,7 @@ func (g *groupJSON) awaits(node string) bool {
 // awaitsNewReplica reports whether the group is short of replicas and a node that has none should
 // wait for the repair. A replica that only moves for balance leaves the group its full size.
 func (g *groupJSON) awaitsNewReplica(node string, plan GroupPlan, h Health) bool {
-	if g.lists(node) || g.Leader == "" && !g.electable() {
+	if g.lists(node) {
 		return false
 	}
 	if slices.Contains(plan.Target, node) {
@@ -46,5 +46,3 @@ func (g *groupJSON) awaitsNewReplica(node string, plan GroupPlan, h Health) bool
 func (g *groupJSON) lists(node string) bool {
 	return slices.ContainsFunc(g.Replicas, func(r groupReplicaJSON) bool { return r.Node == node })
 }
-
-func (g *groupJSON) electable() bool { return len(g.electors()) > len(g.Replicas)/2 }

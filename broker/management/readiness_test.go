@@ -40,7 +40,7 @@ func TestWhatReadinessWaitsFor(t *testing.T) {
 		{"it is new, and another node gets the replica", GroupPlan{Replicas: others, Target: elsewhere}, ledByN1(voting("n3")), Health{Members: 5, FirstStart: true}, true},
 		{"it has restarted, and another node gets the replica", GroupPlan{Replicas: others, Target: elsewhere}, ledByN1(voting("n3")), five, false},
 		{"a replica moves to it for balance", GroupPlan{Replicas: elsewhere, Target: all}, ledByN1(voting("n3"), voting("n4")), Health{Members: 5, FirstStart: true}, false},
-		{"the group cannot elect a leader", GroupPlan{Replicas: others, Target: all}, []Sight{{Node: "n3", Groups: []GroupMember{{Group: 7}}}}, five, false},
+		{"the group cannot elect a leader", GroupPlan{Replicas: others, Target: all}, []Sight{{Node: "n3", Groups: []GroupMember{{Group: 7}}}}, five, true},
 	} {
 		tc.plan.ID, tc.plan.Size = 7, 3
 		g := groupOf(tc.plan, tc.sights)
