@@ -71,6 +71,9 @@ type Config struct {
 	// Replica queries a node for the status of its replica of a queue group. If it is nil, no group can be
 	// recovered by force.
 	Replica func(ctx context.Context, serverID string, group uint64) (peer.Replica, error)
+	// ClosedReplica queries a node for what is readable of a corrupt replica. If it is nil, such a replica is never
+	// a recovery source.
+	ClosedReplica func(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error)
 
 	// Definitions, Users and Permissions are created with the cluster. If Users is nil, the user guest is created
 	// with full permissions in the virtual host "/".

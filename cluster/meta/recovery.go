@@ -28,11 +28,17 @@ var ErrNotLost = errors.New("the queue group still has a majority of its replica
 // replicaStatusTimeout bounds the status query to one replica.
 const replicaStatusTimeout = 2 * time.Second
 
+// closedReplicaTimeout bounds the inspection of corrupt replicas, which reads their snapshots and recent entries.
+const closedReplicaTimeout = 20 * time.Second
+
 // Remains is the recovery plan for a group that has lost the majority of its replicas.
 type Remains struct {
 	Group   uint64
 	Missing []string // nodes with a replica that are down or cannot open it
 	Heir    string   // the recovery source: the responding node with the longest log, or "" if none has data
+	Corrupt []string // those of Missing whose replica is closed because it is corrupt
+	// UnreadableEntries counts the entries that are erased from the end of the log of a corrupt recovery source.
+	UnreadableEntries uint64
 
 	epoch uint64
 }
@@ -89,6 +95,7 @@ func (m *Meta) forceRecovery(ctx context.Context, r Remains) error {
 func (m *Meta) planRecovery(ctx context.Context, g GroupInfo) (Remains, error) {
 	r := Remains{Group: g.ID, epoch: g.Life}
 	var most peer.Replica
+	var closed []string
 	for id, e := range m.replicaStatuses(ctx, g) {
 		gone := errors.Is(e.err, ErrNotRunning) || status.Code(e.err) == codes.NotFound
 		switch {
@@ -96,6 +103,9 @@ func (m *Meta) planRecovery(ctx context.Context, g GroupInfo) (Remains, error) {
 			return r, fmt.Errorf("node %s is running but did not report the state of its replica of queue group %d: %w", id, g.ID, e.err)
 		case gone && slices.Contains(g.Replicas, id):
 			r.Missing = append(r.Missing, id)
+			if !errors.Is(e.err, ErrNotRunning) {
+				closed = append(closed, id)
+			}
 		case e.State == "leader":
 			return r, ErrNotLost
 		case longer(e.Replica, most):
@@ -104,6 +114,29 @@ func (m *Meta) planRecovery(ctx context.Context, g GroupInfo) (Remains, error) {
 	}
 	if len(r.Missing) < (len(g.Replicas)+1)/2 {
 		return r, ErrNotLost
+	}
+	return m.considerClosed(ctx, r, most, closed)
+}
+
+// considerClosed adds the corrupt replicas on the given nodes to a plan. One of them becomes the recovery source if
+// the readable part of its log is longer than most.
+func (m *Meta) considerClosed(ctx context.Context, r Remains, most peer.Replica, nodes []string) (Remains, error) {
+	if m.cfg.ClosedReplica == nil {
+		return r, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, closedReplicaTimeout)
+	defer cancel()
+	for _, id := range nodes {
+		c, err := m.cfg.ClosedReplica(ctx, id, r.Group)
+		if err != nil && status.Code(err) != codes.Unimplemented { // an earlier release cannot recover from a corrupt replica
+			return r, fmt.Errorf("node %s did not report what is readable of its replica of queue group %d: %w", id, r.Group, err)
+		}
+		if c.Corrupt {
+			r.Corrupt = append(r.Corrupt, id)
+		}
+		if readable := (peer.Replica{LastTerm: c.ReadableTerm, Last: c.ReadableIndex}); longer(readable, most) {
+			most, r.Heir, r.UnreadableEntries = readable, id, c.LastIndex-c.ReadableIndex
+		}
 	}
 	return r, nil
 }

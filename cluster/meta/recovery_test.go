@@ -105,3 +105,24 @@ func TestAGroupBeginsAgainOnce(t *testing.T) {
 		t.Errorf("a group that is not there: %v", err)
 	}
 }
+
+func TestAClosedReplicaWithReadableDataIsARecoverySource(t *testing.T) {
+	m := &Meta{cfg: Config{ClosedReplica: func(_ context.Context, id string, _ uint64) (peer.ClosedReplica, error) {
+		switch id {
+		case "older":
+			return peer.ClosedReplica{}, status.Error(codes.Unimplemented, "")
+		case "silent":
+			return peer.ClosedReplica{}, context.DeadlineExceeded
+		}
+		return peer.ClosedReplica{Corrupt: true, ReadableTerm: 2, ReadableIndex: 8, LastIndex: 10}, nil
+	}}}
+	for last, want := range map[uint64]Remains{7: {Heir: "closed", UnreadableEntries: 2}, 8: {Heir: "open"}} {
+		r, err := m.considerClosed(t.Context(), Remains{Heir: "open"}, peer.Replica{LastTerm: 2, Last: last}, []string{"older", "closed"})
+		if err != nil || r.Heir != want.Heir || r.UnreadableEntries != want.UnreadableEntries || !slices.Equal(r.Corrupt, []string{"closed"}) {
+			t.Errorf("open replica with %d entries: %+v, %v", last, r, err)
+		}
+	}
+	if _, err := m.considerClosed(t.Context(), Remains{}, peer.Replica{}, []string{"silent"}); err == nil {
+		t.Error("a node that did not respond was taken to have nothing")
+	}
+}

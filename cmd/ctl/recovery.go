@@ -1,9 +1,11 @@
 package ctl
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -17,6 +19,35 @@ type recoveryPlan struct {
 	Queues  int
 	Missing []string
 	Source  string `json:"heir"` // the recovery source, under the name that every version sends
+
+	Corrupt           []string
+	UnreadableEntries uint64   `json:"unreadable_entries"`
+	EmptiedQueues     []string `json:"emptied_queues"`
+}
+
+// erases describes the data that a forced recovery destroys.
+func (p recoveryPlan) erases() string {
+	text := fmt.Sprintf("forced recovery of queue group %d erases ", p.Group)
+	others := slices.DeleteFunc(slices.Clone(p.Missing), func(node string) bool { return node == p.Source && slices.Contains(p.Corrupt, node) })
+	var parts []string
+	switch {
+	case p.Source == "":
+		all := fmt.Sprintf("ALL messages of its %d queues, because no usable replica is running", p.Queues)
+		if len(p.EmptiedQueues) > 0 {
+			all += " (including " + strings.Join(p.EmptiedQueues, ", ") + ")"
+		}
+		parts = append(parts, all)
+	case len(others) > 0:
+		parts = append(parts, "the messages that are stored only on "+strings.Join(others, ", "))
+	}
+	if p.UnreadableEntries > 0 {
+		parts = append(parts, fmt.Sprintf("the publishes and acknowledgements in the last %d log entries on %s", p.UnreadableEntries, p.Source))
+	}
+	text += cmp.Or(strings.Join(parts, ", and "), "only the messages that cannot be read") + "."
+	if len(p.Corrupt) > 0 {
+		text += " The corrupt data on " + strings.Join(p.Corrupt, ", ") + " may contain intact messages. To keep it, copy the data directory before you use --force."
+	}
+	return text
 }
 
 func recoveryCommands() []*command {
@@ -68,6 +99,7 @@ func (c *call) recoverQueues(force bool) error {
 	}
 	rows := make([]row, len(lost))
 	for i, g := range lost {
+		c.warn(g.erases())
 		if force {
 			if err := c.node.Post(c.ctx, path+"/"+fmt.Sprint(g.Group), nil, &g); err != nil {
 				return err

@@ -164,6 +164,9 @@ func (n *Node) assembleMeta(peerAddr string) (err error) {
 		ClockReady: n.clock.Ready(),
 		Clock:      n.clock.Now,
 
+		ClosedReplica: func(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error) {
+			return n.host.ClosedReplica(ctx, serverID, group) // the host is created later
+		},
 		MQTTLimits: n.cfg.Protocols.MQTTLimits, Events: n.eventPublisher(),
 
 		GroupsPerNode: n.cfg.GroupsPerNode, Replicas: n.cfg.Replicas,
@@ -253,6 +256,7 @@ func (n *Node) assembleQueues() (err error) {
 		Applied:   n.engines.Applied,
 		Replicas:  n.replicas,
 		Expel:     n.transports.Expel,
+		Conn:      n.conns.Conn,
 		Wipe: func(id uint64) error {
 			return errors.Join(n.log.DropGroup(id), n.cfg.World.DropSnapshots(n.path("groups"), id))
 		},
@@ -263,7 +267,11 @@ func (n *Node) assembleQueues() (err error) {
 		SnapshotLimits: n.cfg.World.SnapshotLimits,
 		Logger:         n.logger,
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	n.host.Register(n.server)
+	return nil
 }
 
 func (n *Node) assembleEdge() error {

@@ -78,7 +78,7 @@ var (
 	errDrained     = errors.New("the node is in maintenance mode")
 	errStopping    = errors.New("the node is stopping")
 	errMetaWithout = errors.New("the meta group has no known leader")
-	errBehind      = errors.New("some replicas on this node have not caught up or are not voters yet")
+	errBehind      = errors.New("some replicas on this node have not caught up or are not voters yet, or a queue group has no leader")
 )
 
 func (n *Node) hasStarted() error {

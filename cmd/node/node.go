@@ -296,6 +296,7 @@ func (n *Node) openDisk() (err error) {
 	w := n.cfg.World
 	if n.log, err = log.Open(w.FS, n.path("log"), log.Config{
 		SegmentBytes: w.Segments, CacheBytes: n.cfg.CacheBytes, StallTimeout: n.cfg.StallTimeout, ScrubBytes: n.cfg.ScrubRate, Thin: queue.Thin, Logger: n.logger, OnCorrupt: n.corrupt, Spare: n.spares,
+		RepairRecords: true,
 	}); err != nil {
 		return err
 	}

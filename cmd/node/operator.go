@@ -282,5 +282,9 @@ func recoveryPlan(r meta.Remains) management.Remains {
 	for i, id := range r.Missing {
 		missing[i] = security.NodeName(id)
 	}
-	return management.Remains{Group: r.Group, Missing: missing, Heir: security.NodeName(r.Heir)}
+	plan := management.Remains{Group: r.Group, Missing: missing, Heir: security.NodeName(r.Heir), UnreadableEntries: r.UnreadableEntries}
+	for _, id := range r.Corrupt {
+		plan.Corrupt = append(plan.Corrupt, security.NodeName(id))
+	}
+	return plan
 }

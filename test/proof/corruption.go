@@ -74,7 +74,7 @@ func corruption(ctx context.Context, r *run) error {
 }
 
 // rotten flips one bit in a segment of a node's log: nothing wrong is delivered, nothing is
-// missing, and the replica is made anew, with the messages that still wait.
+// missing, and the record is repaired without discarding the replica.
 func rotten(ctx context.Context, r *run, d rot) error {
 	var o cluster.Options
 	if d.segment == openSegment {
@@ -95,17 +95,21 @@ func rotten(ctx context.Context, r *run, d rot) error {
 		if err := meet(ctx, w, n, p, d); err != nil {
 			return err
 		}
-		said, err := reported(ctx, n, mark, "replica is corrupt", damagesFamily)
+		said, err := reported(ctx, n, mark, "repaired", damagesFamily)
 		if err != nil {
 			return err
 		}
 		r.printf("%s: a bit of %s on %s: %d messages delivered as they were published, %d of them flagged", d, where, n.Name, p.expected, p.flagged)
 		r.printf("    %s: %s", n.Name, said)
-		if _, err := reported(ctx, n, mark, saysRebuilt, rebuiltFamily); err != nil {
+		rebuilt, err := figure(ctx, n, rebuiltFamily)
+		if err != nil {
 			return err
 		}
+		if rebuilt > 0 {
+			return fmt.Errorf("%s discarded a replica because of one bit", n.Name)
+		}
 		if err := limited(ctx, rebuiltLimit, w.AwaitWhole); err != nil {
-			return fmt.Errorf("the replica was not made anew: %w", err)
+			return fmt.Errorf("the cluster did not recover: %w", err)
 		}
 		r.printf("    the cluster is whole again %.1f s after the damage was done (limit %.0f s)", time.Since(begin).Seconds(), rebuiltLimit.Seconds())
 		return mended(ctx, r, w, n, p)

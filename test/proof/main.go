@@ -45,7 +45,7 @@ func proofs() []proof {
 		{"churn", "100 GiB through a queue behind one message that is never acknowledged: disk (-n: GiB)", 2 * time.Hour, churn},
 		{"returning", "a node is away for hundreds of MiB: it returns by a snapshot with its bodies, and serves them", 10 * time.Minute, returning},
 		{"slowfollower", "a follower is stopped for five minutes under load: the throughput stays, and it catches up (-n: minutes)", 20 * time.Minute, slowFollower},
-		{"corruption", "a flipped bit in an old, a middle and the open segment of a leader and of a follower, a leader's disk that hangs: nothing wrong is delivered, others take over, the replica is made anew", 20 * time.Minute, corruption},
+		{"corruption", "a flipped bit in an old, a middle and the open segment of a leader and of a follower, a leader's disk that hangs: nothing wrong is delivered, others take over, the record is repaired", 20 * time.Minute, corruption},
 		{"diskfull", "a node's disk runs short, then full, then all run short: leaders move, nothing is lost, publishers wait, all recovers", 10 * time.Minute, diskfull},
 		{"declare", "1,000,000 queues declared and deleted: memory, disk and open files stay (-n: hundreds of thousands)", 2 * time.Hour, churnDefinitions},
 		{"garbage", "random bytes, mutated frames and wrong fields against a live node", 5 * time.Minute, garbage},

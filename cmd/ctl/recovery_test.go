@@ -1,0 +1,19 @@
+package ctl
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestRecoverQueuesSaysWhatItErases(t *testing.T) {
+	for plan, want := range map[string]string{
+		`"missing":["n2","n3"],"heir":"n1"`:                                    "erases the messages that are stored only on n2, n3.",
+		`"missing":["n1"],"emptied_queues":["q"]`:                              "erases ALL messages of its 2 queues, because no usable replica is running (including q).",
+		`"missing":["n1"],"corrupt":["n1"],"heir":"n1","unreadable_entries":3`: "erases the publishes and acknowledgements in the last 3 log entries on n1. The corrupt data on n1",
+	} {
+		answers := map[string]string{"GET /api/warren/recovery": `[{"group":7,"queues":2,` + plan + `}]`}
+		if r := run(t, (&fake{answers: answers}).serve(t), "recover_queues"); r.code != 0 || !strings.Contains(r.err, want) {
+			t.Errorf("%s: exit code %d, %q, want %q", plan, r.code, r.err, want)
+		}
+	}
+}
