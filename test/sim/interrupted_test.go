@@ -39,6 +39,9 @@ func TestRequeuesByTheBrokerNeverReachTheDeliveryLimit(t *testing.T) {
 			if got := s.Deliveries(len(queues), 5*time.Second); strings.Count(got, "m*") != len(queues) {
 				t.Fatalf("after %s, the consumer has %q, want a redelivery from each queue", after, got)
 			}
+			for name := range queues {
+				s.Must(&wire.BasicCancel{ConsumerTag: name}) // a Script fails if the broker cancels it
+			}
 		}
 		for name := range queues {
 			call(http.MethodPost, "queues/%2F/"+name+"/get", `{"ackmode":"ack_requeue_true","count":1,"encoding":"auto"}`)
