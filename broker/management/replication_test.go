@@ -63,9 +63,9 @@ func TestWhoIsNeeded(t *testing.T) {
 		{"one has no vote yet", three, []Sight{leading(well("n2"), Follower{Node: "n3", Last: 5000}), n2, n3}, "n1 n2", "n3"},
 		{"one is being rebuilt", three, []Sight{leading(well("n2"), well("n3")), n2, member("n3", GroupMember{Damaged: true})}, "n1 n2", "n3"},
 		{"nobody leads yet", three, []Sight{n2, n3}, "n1 n2 n3", "n1 n2 n3"},
-		{"nobody can lead", three, []Sight{n3}, "n1 n2 n3", ""},
+		{"nobody can lead", three, []Sight{n3}, "n1 n2 n3", "n1 n2 n3"},
 		{"it has one replica", three[:1], []Sight{leading()}, "", ""},
-		{"there are none here", []string{"n4"}, []Sight{n2}, "", ""},
+		{"there are none here", []string{"n4"}, []Sight{n2}, "", "n1 n2 n3"},
 	} {
 		g := groupOf(GroupPlan{ID: 7, Replicas: tc.replicas}, tc.sights)
 		var needed, awaited []string
@@ -92,8 +92,8 @@ func TestANodeHasCaughtUp(t *testing.T) {
 		t.Error("a node that has not answered may lead what this one has replicas of")
 	}
 	w.health.Online = 1 // the others are lost, and nobody can lead
-	if !w.server.CaughtUp(t.Context()) {
-		t.Error("a node waits for a leader that there cannot be")
+	if w.server.CaughtUp(t.Context()) {
+		t.Error("a node is ready while a group is down")
 	}
 }
 

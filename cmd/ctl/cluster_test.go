@@ -37,7 +37,7 @@ func TestClusterStatusNamesWhatIsMissing(t *testing.T) {
 	writeReplication(&b, &control.Status{
 		ID: "1", Nodes: []control.Member{{ID: "1", Name: "here"}, {ID: "2", Name: "there"}},
 		Groups: []control.Group{{ID: 7, Preferred: "1", Replicas: []string{"1"}, Applied: 9}, {ID: 8, Leader: "2", Preferred: "2", Replicas: []string{"2"}}},
-	}, nil)
+	}, "")
 	text := strings.Join(strings.Fields(b.String()), " ")
 	for _, want := range []string{"Meta group leader: (none)", "7 (none) here here 9", "8 there there there -"} {
 		if !strings.Contains(text, want) {
