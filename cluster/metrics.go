@@ -59,7 +59,7 @@ func (c *Figures) addLog(f *metrics.Families) {
 	f.Counter("warren_log_written_bytes_total", "Bytes written to the Raft log, excluding compaction.", s.Bytes)
 	f.Counter("warren_log_compaction_written_bytes_total", "Bytes written by Raft log compaction.", s.Rewritten)
 	f.Counter("warren_log_compacted_segments_total", "Raft log segments that compaction has deleted or rewritten.", s.Reclaimed)
-	f.Counter("warren_log_corruptions_total", "Corruptions detected in the Raft log on disk, counted once per affected group.", s.Damages)
+	f.Counter("warren_log_corruptions_total", "Corruptions detected in the Raft log on disk, counted once per affected record or group.", s.Damages)
 	f.Gauge("warren_log_segments", "Segment files in the Raft log.", float64(u.Segments))
 	f.Gauge("warren_log_bytes", "Size of the Raft log on disk.", float64(u.Bytes))
 	f.Gauge("warren_log_live_bytes", "Latest estimate of the Raft log data that is still needed and cannot be compacted away.", float64(u.LiveBytes))

@@ -44,7 +44,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} read corrupt data from its disk"
-          description: The affected replicas are resynchronized from other nodes. Replace the disk.
+          description: The data is repaired from other nodes if they have it. Replace the disk.
       - alert: WarrenFollowerBehind
         expr: max by (instance, group, follower) (warren_raft_follower_lag_entries) > 10000
         for: 10m
