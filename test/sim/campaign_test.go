@@ -15,7 +15,7 @@ var (
 	campaigns         = flag.Int("campaigns", defaultCampaigns, "how many campaigns with the AMQP workloads of test/chaos to run")
 	protocolCampaigns = flag.Int("protocol-campaigns", defaultProtocolCampaigns, "how many campaigns with the AMQP 1.0, STOMP and MQTT workloads to run")
 	featureCampaigns  = flag.Int("feature-campaigns", defaultFeatureCampaigns, "how many campaigns with the feature workloads to run")
-	seamCampaigns     = flag.Int("seam-campaigns", 6, "how many campaigns with the seam workload to run")
+	seamCampaigns     = flag.Int("seam-campaigns", 8, "how many campaigns with the seam workload to run")
 	onlyFeatures      = flag.String("features", strings.Join(workload.Features(), ","), "the comma-separated workloads of TestFeatureCampaigns")
 	onlyFault         = flag.String("fault", "", "begin every episode of a campaign with this kind of fault")
 )
