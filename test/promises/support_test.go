@@ -124,6 +124,9 @@ func (b build) ctl(t *testing.T, n *cluster.Node, args ...string) {
 
 // newCluster prepares nodes that run b. It does not start them.
 func newCluster(t *testing.T, b build, o cluster.Options) *cluster.Warren {
+	if o.Size == 1 {
+		o.Args = append(slices.Clip(o.Args), "--seeds", "") // with seeds, a new node first looks for others for 5 s
+	}
 	w, err := cluster.New(o)
 	check(t, err)
 	t.Cleanup(func() {
