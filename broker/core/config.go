@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/routing"
@@ -25,6 +26,8 @@ type Config struct {
 	Queues        Queues
 	Authenticator Authenticator
 	Routes        *routing.Table // the caller keeps it in step with Definitions
+
+	Clock leader.TimeSource // nil: the system clock
 
 	Committer Committer      // nil: transactions are not atomic
 	Lease     Lease          // nil: Definitions are always current

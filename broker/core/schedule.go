@@ -1,8 +1,6 @@
 package core
 
 import (
-	"time"
-
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/topology"
@@ -19,7 +17,7 @@ func (s *Session) setDueTime(p *Publication) error {
 		s.c.b.ignoredDueTimes.Log(s.Logger(), "x-deliver-at header ignored; the message is delivered immediately", "reason", err)
 		return nil
 	}
-	due, err := message.DueTime(name, value, time.Now())
+	due, err := message.DueTime(name, value, s.c.cfg.Clock.Now())
 	if err == nil {
 		p.Message.Extensions = p.Message.Extensions.WithoutDue().WithDue(due, p.View.MessageID())
 	}

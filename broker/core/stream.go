@@ -49,7 +49,7 @@ func (k *Subscriber) streamStart() (leader.Start, error) {
 	case string:
 		text = v
 		if age, ok := policy.Age(v); ok {
-			return startAt(time.Now().Add(-age)), nil
+			return startAt(k.session.c.cfg.Clock.Now().Add(-age)), nil
 		}
 	case []byte:
 		text = string(v)

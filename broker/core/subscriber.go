@@ -168,7 +168,7 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 	defer cancel()
 	sub, err := c.cfg.Queues.Subscribe(ctx, k.Queue.ID, leader.Consumer{
 		Tag: k.Tag, NoAck: k.NoAck && k.localFilter == nil, Exclusive: k.Exclusive && k.Type != stats.Stream, Priority: k.Priority,
-		Messages: messages, Bytes: bytes, Since: time.Now(), Start: k.start,
+		Messages: messages, Bytes: bytes, Since: c.cfg.Clock.Now(), Start: k.start,
 		Filter: k.filter, StreamFilter: k.streamFilter, Browse: k.Browse,
 	}, sink)
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -344,7 +343,7 @@ func (e *Engine) comeBack(q *queueRuntime, ranges []queue.Range) {
 		}
 		return
 	}
-	now := time.Now().UnixNano()
+	now := e.cfg.Clock.Now().UnixNano()
 	for _, it := range e.live(q, ranges) {
 		if !it.Deadline.IsZero() && q.expiry.over(it.Seq, it.Deadline.UnixNano(), now, false) {
 			e.kill(q, expired, it)

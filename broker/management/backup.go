@@ -144,7 +144,7 @@ type startedBackup struct {
 // startBackup captures the queues, and only then exports the definitions. A queue that is deleted during the capture
 // is thus absent from both, rather than defined and empty.
 func (s *Server) startBackup(ctx context.Context, scope backupScope) (*startedBackup, error) {
-	b := &startedBackup{header: backup.Header{Created: time.Now(), WarrenVersion: s.cfg.Version, VHost: scope.vhost, Queue: scope.queue}}
+	b := &startedBackup{header: backup.Header{Created: s.cfg.Core.Clock.Now(), WarrenVersion: s.cfg.Version, VHost: scope.vhost, Queue: scope.queue}}
 	rand.Read(b.header.ID[:]) // never fails
 	list := func(t *topology.Topology) { b.backupContents, b.header.Level = scope.contents(t), t.Level() }
 	err := s.awaitDefinitions(ctx)
@@ -204,7 +204,7 @@ func (s *Server) writeRecords(w *backup.Writer, b *startedBackup, scope backupSc
 	}
 	if store := s.cfg.MQTT.Store; store != nil {
 		for _, vhost := range b.vhosts {
-			if err := writeMQTTState(w, store, vhost, scope.queue); err != nil {
+			if err := writeMQTTState(w, store, vhost, scope.queue, s.cfg.Core.Clock.Now()); err != nil {
 				return err
 			}
 		}
@@ -214,7 +214,7 @@ func (s *Server) writeRecords(w *backup.Writer, b *startedBackup, scope backupSc
 
 // writeMQTTState writes the persistent sessions and the retained messages of a virtual host. If onlyQueue is set, it
 // writes only the session that owns that queue.
-func writeMQTTState(w *backup.Writer, store mqttstate.Store, vhost, onlyQueue string) error {
+func writeMQTTState(w *backup.Writer, store mqttstate.Store, vhost, onlyQueue string, now time.Time) error {
 	for from, more := (mqttstate.Key{VHost: vhost}), true; more; {
 		var sessions []*backup.Session
 		store.Read(func(state *mqttstate.State) {
@@ -242,7 +242,7 @@ func writeMQTTState(w *backup.Writer, store mqttstate.Store, vhost, onlyQueue st
 	if onlyQueue != "" {
 		return nil
 	}
-	for r := range mqttstate.MatchRetained(store, vhost, "", time.Now()) {
+	for r := range mqttstate.MatchRetained(store, vhost, "", now) {
 		if err := w.Write(&backup.Retained{VHost: vhost, Retained: *r}); err != nil {
 			return err
 		}

@@ -112,7 +112,7 @@ func (s *Server) listRetained(w http.ResponseWriter, r *http.Request, p params) 
 	c, exchange := callerOf(r.Context()), s.mqttExchange(p)
 	unrestricted := c.operator || c.id.AnyTopic(exchange)
 	list := []retainedJSON{}
-	for m := range mqttstate.MatchRetained(s.cfg.MQTT.Store, p["vhost"], filter, time.Now()) {
+	for m := range mqttstate.MatchRetained(s.cfg.MQTT.Store, p["vhost"], filter, s.cfg.Core.Clock.Now()) {
 		if err := r.Context().Err(); err != nil { // a check may be a request to an authorization server
 			failed(w, err)
 			return
@@ -128,7 +128,7 @@ func (s *Server) getRetained(w http.ResponseWriter, r *http.Request, p params) {
 	if !s.mayUseTopic(w, r, p, auth.Read) {
 		return
 	}
-	for m := range mqttstate.MatchRetained(s.cfg.MQTT.Store, p["vhost"], p["topic"], time.Now()) {
+	for m := range mqttstate.MatchRetained(s.cfg.MQTT.Store, p["vhost"], p["topic"], s.cfg.Core.Clock.Now()) {
 		replyOne(w, r, showRetained(p["vhost"], m, len(m.Payload)))
 		return
 	}

@@ -135,7 +135,7 @@ func (s *Server) changeScheduled(w http.ResponseWriter, r *http.Request, p param
 	}
 	event := "messages.cancel"
 	if !c.Cancel {
-		if c.Due, ok = dueInBody(w, r); !ok {
+		if c.Due, ok = dueInBody(w, r, s.cfg.Core.Clock.Now()); !ok {
 			return
 		}
 		event, attrs = "messages.reschedule", append(attrs, "deliver_at", c.Due)
@@ -155,12 +155,12 @@ func (s *Server) changeScheduled(w http.ResponseWriter, r *http.Request, p param
 }
 
 // dueInBody reads the new due time. If there is none, it responds to the request.
-func dueInBody(w http.ResponseWriter, r *http.Request) (due int64, ok bool) {
+func dueInBody(w http.ResponseWriter, r *http.Request, now time.Time) (due int64, ok bool) {
 	f, ok := body(w, r, "deliver_at")
 	if !ok {
 		return 0, false
 	}
-	due, err := message.DueTime("deliver_at", f["deliver_at"], time.Now())
+	due, err := message.DueTime("deliver_at", f["deliver_at"], now)
 	if err != nil {
 		failed(w, err)
 	}

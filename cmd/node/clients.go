@@ -60,7 +60,7 @@ func (n *Node) startCore(p *parts) (*core.Broker, error) {
 	cfg.Definitions, cfg.Cleanup, cfg.Lease = n.definitions, n.definitions, n.meta.Lease()
 	cfg.Authenticator, cfg.Admission, cfg.ChannelsElsewhere = leasedLogins{n.checker, n}, admission{n.roster, n.meta}, n.roster.ChannelsElsewhere
 	cfg.Alarms, cfg.Stats, cfg.Changed, cfg.Logger = n.alarms, &n.stats, n.management.ClientChanged, n.logger
-	cfg.Quotas = n.quotas
+	cfg.Quotas, cfg.Clock = n.quotas, n.clock.Now
 	cfg.Replicas = operatorsQueues{node: n, leaders: &leaderCache{node: n}}.replicas
 	cfg.ClusterID = n.clusterID
 	n.observeClients(&cfg)

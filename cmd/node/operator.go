@@ -49,6 +49,7 @@ func (n *Node) assembleOperators() (err error) {
 		Restore: n.restoreService(), Firehose: n.outboxes.firehose,
 		DefaultQueueType: n.cfg.First.QueueType, ReviseQueues: n.cfg.ReviseQueues, ClusterTags: n.cfg.Management.ClusterTags, NodeTags: n.cfg.Management.NodeTags,
 		Core: core.Config{
+			Clock:  n.clock.Now,
 			Queues: queues{n.edge, n.definitions}, Cleanup: n.definitions, Lease: n.meta.Lease(), Stats: &n.stats, Quotas: n.quotas, RelaxedRedeclare: n.cfg.RelaxedRedeclare,
 		},
 		MaxBodyBytes: n.cfg.Management.MaxBodyBytes, SessionTimeout: n.cfg.Management.SessionTimeout,

@@ -75,13 +75,9 @@ var mayImport = map[string][]string{
 	},
 	"cmd/datadir": {"cluster/log", "cluster/group", "cluster/meta"},
 	"cmd/process": {},
-	"internal":    {},
 	"cmd":         {"cmd", "cluster", "broker"},
 	"test":        {"test", "cmd", "cluster", "broker"},
 }
-
-// clusterTime may be imported by every package that is not pure.
-const clusterTime = "internal/clustertime"
 
 // alsoInTests widens the rule for _test.go files: an engine is tested over a real log.
 var alsoInTests = []string{"broker/transient", "broker/policy", "broker/quota", "broker/wire", "broker/wire10", "cluster/peer/memconn", "cluster/membership/memnet", "cluster/log", "proto", "test"}
@@ -130,7 +126,6 @@ func checkFile(t *testing.T, rel, path string) {
 		t.Errorf("%s: %v", rel, err)
 		return
 	}
-	allowed = slices.Concat(allowed, []string{clusterTime})
 	if strings.HasSuffix(rel, "_test.go") {
 		allowed = slices.Concat(allowed, alsoInTests, []string{pkg})
 	}
@@ -167,7 +162,7 @@ func under(pkg, parent string) bool {
 // Pure packages hold no clock, no socket, no file and no goroutine's tools.
 func TestPurePackages(t *testing.T) {
 	pure := []string{"broker/backup", "broker/filter", "broker/format10", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
-	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall", module + clusterTime}
+	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall"}
 	for _, pkg := range pure {
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))
 		if err != nil {

@@ -39,7 +39,7 @@ func (b *outbox) offer(m *convert.Message, now time.Time) bool {
 	if !g.matched || g.queued || b.closed {
 		return false
 	}
-	it := publishItem(m, g)
+	it := publishItem(m, g, b.conn.server.node.Clock)
 	if !c.out.fits(&it) {
 		c.client.CountUnsent(stats.UnsentTooLarge)
 		return false
@@ -99,8 +99,8 @@ func (l *backlog) sendRetained(b *outbox) bool {
 			return false
 		}
 		m := l.retained.pop().message()
-		it := publishItem(&m, directGrant(&m))
-		if _, stale := l.superseded[m.Topic]; stale || expired(m.ExpiresAt) {
+		it := publishItem(&m, directGrant(&m), b.conn.server.node.Clock)
+		if _, stale := l.superseded[m.Topic]; stale || b.expired(m.ExpiresAt) {
 			continue
 		}
 		if !b.conn.out.fits(&it) {

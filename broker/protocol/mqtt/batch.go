@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"sync"
-	"time"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/mqttstate"
@@ -90,7 +89,7 @@ func (c *conn) storeRetained(ctx context.Context, messages []staged) error {
 		if pending++; outcomes == nil {
 			outcomes = make(chan outcome, len(messages))
 		}
-		retain, done := mqttstate.Retain{VHost: c.key.VHost, Message: m.State(time.Now())}, outcomes
+		retain, done := mqttstate.Retain{VHost: c.key.VHost, Message: m.State(c.server.node.Clock.Now())}, outcomes
 		retain.Message.Payload, retain.Message.Properties = bytes.Clone(m.Payload), bytes.Clone(m.Properties)
 		if c.session.durable {
 			retain.Generation = c.session.generation

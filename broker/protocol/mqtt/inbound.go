@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
@@ -14,6 +15,7 @@ import (
 
 // publisher holds what a connection reuses from one PUBLISH packet to the next.
 type publisher struct {
+	clock       leader.TimeSource
 	encoder     convert.Encoder
 	publication core.Publication
 	stamp       queue.Stamp
@@ -35,7 +37,7 @@ func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) erro
 		return err
 	}
 	if c.publisher == nil {
-		c.publisher = &publisher{encoder: convert.Encoder{Converter: c.server.converter}}
+		c.publisher = &publisher{clock: c.server.node.Clock, encoder: convert.Encoder{Converter: c.server.converter}}
 	}
 	in := incoming{Message: convert.Message{QoS: p.QoS, Retain: p.Retain, Payload: p.Payload, ClientID: c.key.ClientID}}
 	err := c.publisher.read(&p, &in, c.server.cfg.TopicAliasMaximum)
@@ -74,7 +76,7 @@ func (pub *publisher) read(p *packet.Publish, in *incoming, maxAlias int) error 
 		case packet.SubscriptionIdentifier:
 			return packet.Errorf(packet.ProtocolError, "a client must not publish with a Subscription Identifier")
 		case packet.MessageExpiry:
-			in.at = time.Now()
+			in.at = pub.clock.Now()
 			in.ExpiresAt = in.at.Add(time.Duration(property.Number) * time.Second)
 		case packet.TopicAlias:
 			if err := pub.applyAlias(uint16(property.Number), in, maxAlias); err != nil {

@@ -155,7 +155,7 @@ func (b *outbox) counts() (unacknowledged, subscriptions int, dropped uint64) {
 
 // expired reports whether a message that has not been sent before is past its expiry. The margin lets a message with
 // an interval of 0 reach the subscribers that are connected, and allows for the clocks of different nodes.
-func expired(at time.Time) bool {
+func (b *outbox) expired(at time.Time) bool {
 	const margin = 500 * time.Millisecond
-	return !at.IsZero() && time.Since(at) > margin
+	return !at.IsZero() && b.conn.server.node.Clock.Now().Sub(at) > margin
 }

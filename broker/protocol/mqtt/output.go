@@ -3,8 +3,8 @@ package mqtt
 import (
 	"fmt"
 	"strings"
-	"time"
 
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/protocol/socket"
@@ -33,13 +33,13 @@ type item struct {
 // itemBytes is about the memory of an item.
 const itemBytes = 160
 
-func publishItem(m *convert.Message, g grant) item {
+func publishItem(m *convert.Message, g grant, clock leader.TimeSource) item {
 	it := item{
 		kind: packet.PUBLISH, qos: g.qos, retain: g.retain, ids: g.ids, topic: m.Topic, properties: m.Properties, payload: m.Payload,
 		cost: int64(itemBytes + len(m.Topic) + len(m.Properties) + len(m.Payload)),
 	}
 	if !m.ExpiresAt.IsZero() {
-		it.expires, it.expiry = true, m.Remaining(time.Now())
+		it.expires, it.expiry = true, m.Remaining(clock.Now())
 	}
 	return it
 }

@@ -33,7 +33,7 @@ type registration struct {
 func (s *Server) takeOver(ctx context.Context, c *conn, generated bool) error {
 	r := &s.clients
 	const tieBreak = 1<<10 - 1
-	rank := uint64(time.Now().UnixNano())&^tieBreak | rand.Uint64N(tieBreak)
+	rank := uint64(s.node.Clock.Now().UnixNano())&^tieBreak | rand.Uint64N(tieBreak)
 	c.registration = registration{conn: c, rank: rank, done: make(chan struct{})}
 	r.mu.Lock()
 	old := r.conns[c.key]

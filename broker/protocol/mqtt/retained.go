@@ -3,7 +3,6 @@ package mqtt
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/mqttstate"
@@ -37,7 +36,7 @@ func (c *conn) appendRetained(ctx context.Context, list []retainedMessage, s *su
 		return list, err
 	}
 	limit := maxPendingRetained - c.box.pendingRetained()
-	for r := range mqttstate.MatchRetained(store, c.key.VHost, s.filter, time.Now()) {
+	for r := range mqttstate.MatchRetained(store, c.key.VHost, s.filter, c.server.node.Clock.Now()) {
 		if len(list) >= limit {
 			return list, packet.Errorf(packet.QuotaExceeded, "more than %d retained messages wait for this client; subscribe to fewer topics", maxPendingRetained)
 		}
@@ -92,7 +91,7 @@ func (c *conn) newCopier(n int) *copier {
 }
 
 func (p *copier) send(ctx context.Context, m *convert.Message, stamp *queue.Stamp) error {
-	stored, err := p.encoder.Encode(m, time.Now())
+	stored, err := p.encoder.Encode(m, p.server.node.Clock.Now())
 	if err != nil {
 		return err
 	}

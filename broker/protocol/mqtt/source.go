@@ -202,14 +202,14 @@ func (s *source) sendNext() bool {
 // send sends a message, or discards it if it must not be sent. dup and noted describe earlier connections.
 func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, noted bool) {
 	b := s.box
-	it := publishItem(m, g)
+	it := publishItem(m, g, b.conn.server.node.Clock)
 	// A new leader also flags messages that were never sent, so a flagged QoS 0 message is sent as a new one.
 	dup = dup && g.qos > 0
 	it.from, it.cost, it.dup = s, d.Cost(), dup
 	switch {
 	case !g.matched:
 		s.discard(d, leader.Skip)
-	case !dup && expired(m.ExpiresAt), !b.conn.out.fits(&it):
+	case !dup && b.expired(m.ExpiresAt), !b.conn.out.fits(&it):
 		s.discard(d, leader.Reject)
 	case g.qos == 0:
 		b.conn.core.TraceDelivery(s.subscriber.Queue.Name, &d.Message, d.Redelivered)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/confirm"
@@ -50,7 +49,7 @@ func (p Publisher) publish(ctx context.Context, session *core.Session, w Will) e
 	if err := p.checkPermissions(w); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnpublishable, err)
 	}
-	m, err := p.Converter.Will(&w.Will.Message, w.Will.Retain, time.Now())
+	m, err := p.Converter.Will(&w.Will.Message, w.Will.Retain, p.Broker.Config().Clock.Now())
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnpublishable, err)
 	}
