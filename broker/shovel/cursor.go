@@ -33,6 +33,8 @@ type subscribe func(ctx context.Context, start any, prefetch int, noAck bool) (s
 // cursor follows the position of one attempt in a stream, which does not remember acknowledgements. It wraps the
 // source, and never moves past an unacknowledged message.
 type cursor struct {
+	now func() time.Time // the cluster time, because another node may continue from the position
+
 	subscribe  subscribe
 	configured any // the start that an atTime position is relative to; nil in the first attempt
 	logger     *slog.Logger
@@ -59,12 +61,12 @@ type markedDelivery struct {
 }
 
 // newCursor continues at a saved position, or at the configured start if that is zero.
-func newCursor(d *Definition, saved position, logger *slog.Logger) *cursor {
-	c := &cursor{head: mark{position: saved}, logger: logger}
+func newCursor(d *Definition, saved position, now func() time.Time, logger *slog.Logger) *cursor {
+	c := &cursor{head: mark{position: saved}, now: now, logger: logger}
 	if saved.Source != "" {
 		c.configured = d.configuredStart()
 	} else if !d.hasTemporaryQueue() {
-		c.head.position = position{Source: d.sourceFingerprint(), State: atTime, Since: time.Now().Unix()}
+		c.head.position = position{Source: d.sourceFingerprint(), State: atTime, Since: now().Unix()}
 	}
 	return c
 }
@@ -85,7 +87,7 @@ func (c *cursor) tracks() bool { return c.safe().Source != "" && (c.isStream || 
 // open is a forward.OpenSource. No other method may run concurrently.
 func (c *cursor) open(ctx context.Context, prefetch int, noAck bool) (_ forward.Source, err error) {
 	at := &c.head.position
-	start := at.start(c.configured, time.Now())
+	start := at.start(c.configured, c.now())
 	c.noAck = noAck
 	c.subscription, err = c.subscribe(ctx, start, prefetch, noAck)
 	switch {

@@ -26,6 +26,15 @@ type Provider struct {
 	ClusterName func() string
 	Predeclared bool          // the default of src-predeclared and dest-predeclared
 	Level       func() uint64 // of the cluster; nil: the highest
+
+	Clock func() time.Time // the cluster time; nil: the system clock
+}
+
+func (p *Provider) now() time.Time {
+	if p.Clock == nil {
+		return time.Now()
+	}
+	return p.Clock()
 }
 
 // Specs lists all shovels, including malformed ones.
