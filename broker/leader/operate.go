@@ -89,6 +89,9 @@ type operation struct {
 // goOn starts on the next messages, up to the in-flight limits. It finishes the operation when all messages are
 // handled and the result is committed.
 func (o *operation) goOn() {
+	if len(o.left) > 0 {
+		o.e.noteLeaving() // a message that a consumer has just settled is still in the state
+	}
 	for len(o.left) > 0 && o.inFlight < movesAhead && o.bytes < maxDeadLetterBytesInFlight {
 		number := o.left[0]
 		o.left = o.left[1:]

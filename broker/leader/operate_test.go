@@ -278,3 +278,26 @@ func TestSingleMessagesAreMoved(t *testing.T) {
 		})
 	}
 }
+
+func TestAnOperatorCannotTakeAMessageWhoseAcknowledgementIsInFlight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &slowLog{}
+		r := newRig(t, leader.Config{Log: log})
+		r.publish("1", "2")
+		at, o := r.attach("a")
+		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		o.take()
+		// With two batches in flight, the acknowledgement is not even proposed.
+		log.hold(true)
+		for range 2 {
+			go func() { _ = r.engine.Unseal(t.Context(), q1) }()
+			synctest.Wait()
+		}
+		request(t, at, settle(1, 1, leader.Ack, 1, 1))
+		time.AfterFunc(time.Millisecond, func() { log.hold(false) })
+		got, err := r.engine.Operate(t.Context(), q1, leader.Operation{Numbers: []uint64{1, 2}})
+		if err != nil || got != (leader.Operated{Done: 1}) {
+			t.Errorf("Operate = %+v, %v; want only message 2 done", got, err)
+		}
+	})
+}
