@@ -39,6 +39,11 @@ func SeamCampaign(tb testing.TB, seed uint64, kind string, trace bool) {
 	if rng.IntN(2) == 0 {
 		c.limits = shortLogs
 	}
+	if rng.IntN(2) == 0 { // slow commits make requests overlap
+		for _, m := range c.Machines {
+			m.SlowDisk(time.Duration(5+rng.IntN(30)) * time.Millisecond)
+		}
+	}
 	episodes, err := drawSeamEpisodes(rng, machines, kind)
 	if err != nil {
 		tb.Fatal(err)

@@ -3,6 +3,7 @@ package history
 import (
 	"fmt"
 	"slices"
+	"time"
 )
 
 // checkAudit compares a queue's ledger with the history. allowed is the union of the paths of all messages.
@@ -19,7 +20,7 @@ func (q *seamQueue) checkAudit(audit Event, allowed *paths) (found []Violation) 
 		problems = append(problems, "does not add up")
 	}
 	if q.counts() != nil {
-		for _, b := range q.bounds(c, allowed.forwarded[audit.Queue]) {
+		for _, b := range q.bounds(c, allowed.forwarded[audit.Queue], allowed.round.healthy) {
 			if b.got < b.least {
 				problems = append(problems, fmt.Sprintf("counts %d as %s, but the history requires at least %d", b.got, b.name, b.least))
 			} else if b.got > b.most && !b.open {
@@ -69,7 +70,7 @@ type bound struct {
 }
 
 // bounds returns the ranges of a queue's counts. forwarded says whether it can get messages from other queues.
-func (q *seamQueue) bounds(c *Counts, forwarded bool) []bound {
+func (q *seamQueue) bounds(c *Counts, forwarded bool, healthy periods) []bound {
 	sends := q.events[SeamPublish]
 	sent, stored, actions := map[int]bool{}, map[int]bool{}, map[Action]int{}
 	for _, e := range sends {
@@ -88,19 +89,23 @@ func (q *seamQueue) bounds(c *Counts, forwarded bool) []bound {
 		{"duplicates", c.Duplicates, 0, len(sends) - len(sent), false},
 		{"acknowledged", c.Acknowledged, 0, actions[Accept] + actions[Forward], unseenAcks},
 		{rejected, c.Discarded[rejected] + c.DeadLettered[rejected], 0, actions[Reject], false},
-		q.reported(SeamPurge, purged, c.Discarded[purged]),
-		q.reported(SeamRemove, operator, c.Discarded[operator]),
-		q.reported(SeamMove, "moved", c.Moved),
+		q.reported(SeamPurge, purged, c.Discarded[purged], healthy),
+		q.reported(SeamRemove, operator, c.Discarded[operator], healthy),
+		q.reported(SeamMove, "moved", c.Moved, healthy),
 	}
 }
 
-// reported bounds a count by the numbers in the responses to one type of request.
-func (q *seamQueue) reported(request Type, name string, got int) bound {
+// attemptTime is how long a node waits for a queue's leader before it repeats a request.
+const attemptTime = 1500 * time.Millisecond
+
+// reported bounds a count by the numbers in the responses to one type of request. If a node has repeated a request,
+// its response counts only the last attempt.
+func (q *seamQueue) reported(request Type, name string, got int, healthy periods) bound {
 	b := bound{name: name, got: got}
 	for _, e := range q.events[request] {
 		b.least += e.Count
 		b.most += e.Count
-		b.open = b.open || e.Outcome != OK
+		b.open = b.open || e.Outcome != OK || e.At-e.Since >= attemptTime || !healthy.cover(e.Since, e.At)
 	}
 	return b
 }

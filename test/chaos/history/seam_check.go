@@ -28,7 +28,7 @@ func checkSeams(events []Event) (found []Violation) {
 }
 
 func (r *round) check() (found []Violation) {
-	allowed := &paths{forwarded: map[string]bool{}, discards: map[exit]bool{}, deadLetters: map[exit]bool{}}
+	allowed := &paths{round: r, forwarded: map[string]bool{}, discards: map[exit]bool{}, deadLetters: map[exit]bool{}}
 	missing := discardMatching{round: r, assigned: map[exit][]*paths{}}
 	for _, seq := range slices.Sorted(maps.Keys(r.messages)) {
 		events := r.messages[seq]

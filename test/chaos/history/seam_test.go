@@ -173,6 +173,17 @@ func TestSeamChecks(t *testing.T) {
 			s.deliver("b", Accept)
 			s.audit("a", Counts{Moved: 1})
 		}},
+		{"a purge that reports too few messages", none, []Kind{WrongLedger}, func(s *seamScript) {
+			s.publish(1)
+			s.request(SeamPurge, 0)
+			s.discarded(purged, 1)
+		}},
+		{"a purge may have been repeated during a fault", none, nil, func(s *seamScript) {
+			s.publish(1)
+			s.add(Event{Type: Fault})
+			s.request(SeamPurge, 0)
+			s.discarded(purged, 1)
+		}},
 		{"a dead letter without a cause", Settings{DeadLetterTo: "b"}, []Kind{Unexpected}, func(s *seamScript) {
 			s.publish(1)
 			s.deliver("b", Accept)
