@@ -76,7 +76,7 @@ type deadLetterAttempt struct {
 // sendDeadLetters sends as many pending dead-lettered messages as the in-flight limits allow.
 func (e *Engine) sendDeadLetters(q *queueRuntime) {
 	l := &q.deadLetters
-	if e.deadLetter == nil || l.pending == 0 {
+	if e.deadLetter == nil || l.pending == 0 || e.settings.pending() {
 		return
 	}
 	e.sendAgain(q)

@@ -52,7 +52,7 @@ func (e *Engine) details(sq *queue.Queue) Details {
 	if ok { // the scan did not reach the end, so the counts are incomplete
 		d.Priorities = nil
 	}
-	if q != nil && len(q.retries.until) > 0 {
+	if q != nil && len(q.retries.until) > 0 && len(q.retries.due) > 0 {
 		d.NextRetry, d.LastRetry = time.Unix(0, q.retries.due[0].at), time.Unix(0, q.retries.last)
 	}
 	return d

@@ -213,8 +213,11 @@ func (e *Engine) Run(ctx context.Context) error {
 			e.clock.fire()
 		case <-e.settings.verified:
 			e.settings.verified = nil
-			for id := range e.queues {
+			for id, q := range e.queues {
 				e.touched(id)
+				if e.queues[id] == q {
+					e.comeBack(q, q.resumeExpiry())
+				}
 			}
 		case <-e.inbox.ready:
 		}

@@ -29,6 +29,8 @@ type expiryState struct {
 	own     minHeap[ttlEntry]
 	aged    uint64 // numbers <= aged have reached the queue's TTL, or were gone
 	future  futureEntries
+
+	suspended bool // until the settings are verified
 }
 
 // hasTTL reports whether messages of q can expire. A queue that was created by a publish and is not configured yet
@@ -40,9 +42,13 @@ func (q *queueRuntime) hasTTL() bool {
 // restart rescans all messages, because the queue's TTL has changed or has just become known.
 func (l *expiryState) restart() { l.scanned, l.aged, l.own = 0, 0, nil }
 
-// over tells whether a message's time is over; when somebody waits it is not before
-// it had its chance.
+// over reports whether a message expires now.
 func (l *expiryState) over(seq uint64, deadline, now int64, wanted bool) bool {
+	return !l.suspended && l.overdue(seq, deadline, now, wanted)
+}
+
+// overdue reports whether a message has passed its deadline. A new message that a consumer wants gets expiryGrace.
+func (l *expiryState) overdue(seq uint64, deadline, now int64, wanted bool) bool {
 	if seq <= l.aged { // whatever its entry time says
 		deadline = min(deadline, now)
 	}
@@ -71,7 +77,7 @@ func (e *Engine) expire(q *queueRuntime) {
 		return
 	}
 	now := e.cfg.Clock.Now().UnixNano()
-	for more := true; more; {
+	for more := !q.expiry.suspended; more; {
 		if q.leaving > expireAhead {
 			return // it goes on when they are committed
 		}

@@ -102,6 +102,7 @@ func (e *Engine) newRuntime(sq *queue.Queue) *queueRuntime {
 	q.settled = sq.NextSeq() - 1 - sq.Messages()
 	q.groups = newGrouping(e.cfg.Log, q)
 	q.note(sq)
+	q.expiry.suspended = e.settings.pending()
 	q.expiry.fresh = q.next // no consumer was waiting for the existing messages
 	return q
 }

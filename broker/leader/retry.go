@@ -70,8 +70,11 @@ func (e *Engine) postpone(q *queueRuntime, ranges []queue.Range) {
 	}
 }
 
-// postponed lets a message wait that an earlier leader took back, unless it has done so.
+// postponed lets a message wait that an earlier leader took back, unless it has done so. See also holdOverdue.
 func (q *queueRuntime) postponed(it *queue.Item) bool {
+	if q.expiry.suspended && q.holdOverdue(it) {
+		return true
+	}
 	if m := it.Modification; m != nil && m.NotBefore > q.since.UnixMilli() { // so no earlier leader has requeued it again
 		waits := m.NotBefore > q.clock.Now().UnixMilli()
 		if waits {

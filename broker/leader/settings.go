@@ -1,7 +1,10 @@
 package leader
 
 import (
+	"cmp"
 	"context"
+	"math"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -17,7 +20,8 @@ func (e *Engine) Revise(ctx context.Context, c queue.Revise) error {
 const settingsPatience = 5 * time.Second
 
 // settingsCheck keeps a new leader from discarding messages under a policy that was removed while the group had no
-// leader. Until Config.SettingsVerified is closed, no length limit, retention or queue expiry is applied.
+// leader. Until Config.SettingsVerified is closed, no TTL, length limit, retention or queue expiry removes a message,
+// and no dead letter is sent.
 type settingsCheck struct {
 	verified <-chan struct{} // nil once it is closed
 	deadline time.Time       // the end of settingsPatience
@@ -25,7 +29,36 @@ type settingsCheck struct {
 
 func (c *settingsCheck) pending() bool { return c.verified != nil }
 
-// withholds reports whether a queue must not be served yet. Its messages can neither expire nor be delivered late.
+// withholds reports whether a queue must not be served yet. That keeps its order if its TTL was removed.
 func (c *settingsCheck) withholds(s *queue.Settings) bool {
 	return c.pending() && s.MessageTTL.Set && time.Now().Before(c.deadline)
+}
+
+// untilVerified is the time in retries.until of a message that waits for the settings to be verified.
+const untilVerified = math.MaxInt64
+
+// holdOverdue sets a message aside if it has passed a TTL that is not verified yet, and reports whether it did.
+// Such a message may neither be delivered nor expire.
+func (q *queueRuntime) holdOverdue(it *queue.Item) bool {
+	if it.Deadline.IsZero() || !q.hasTTL() || !q.expiry.overdue(it.Seq, it.Deadline.UnixNano(), q.clock.Now().UnixNano(), true) {
+		return false
+	}
+	if q.retries.until == nil {
+		q.retries.until = make(map[uint64]int64)
+	}
+	q.retries.until[it.Seq] = untilVerified
+	return true
+}
+
+// resumeExpiry ends the suspension of expiry, and returns the messages that holdOverdue has set aside, oldest first.
+func (q *queueRuntime) resumeExpiry() (held []queue.Range) {
+	q.expiry.suspended = false
+	for seq, until := range q.retries.until {
+		if until == untilVerified {
+			delete(q.retries.until, seq)
+			held = append(held, queue.Range{First: seq, Last: seq})
+		}
+	}
+	slices.SortFunc(held, func(a, b queue.Range) int { return cmp.Compare(a.First, b.First) })
+	return held
 }

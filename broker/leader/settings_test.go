@@ -51,3 +51,55 @@ func TestIfEmptyWaitsForDeadLettersAndThenRefuses(t *testing.T) {
 		}
 	})
 }
+
+func TestOverdueMessagesWaitForVerifiedSettings(t *testing.T) {
+	for name, base := range map[string]queue.Settings{"plain": {}, "priorities": {MaxPriority: 3}, "groups": {GroupKey: "header:key"}} {
+		for _, removed := range []bool{true, false} {
+			synctest.Test(t, func(t *testing.T) {
+				verified, old := make(chan struct{}), base
+				old.MessageTTL = limit(1000)
+				r := newRig(t, leader.Config{SettingsVerified: verified})
+				r.configure(old)
+				r.publish("1")
+				time.Sleep(time.Minute)
+				r.publish("2")
+				at, o := r.attach("a")
+				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(10)})
+				want(t, name+", within the TTL", o.take(), "1:subscribed <nil>", "1:2")
+				time.Sleep(time.Minute)
+				request(t, at, settle(1, 1, leader.Requeue, 2, 2))
+				want(t, name+", requeued after the TTL", o.take(), "settled 1")
+				kept := 0
+				if removed {
+					r.configure(base)
+					kept = 2
+				}
+				close(verified)
+				if got := o.take(); len(got) != kept || r.messages() != uint64(kept) {
+					t.Errorf("%s, TTL removed %t: delivered %q of %d messages, want %d", name, removed, got, r.messages(), kept)
+				}
+			})
+		}
+	}
+}
+
+func TestANewLeaderUsesTheCurrentDeadLetterExchange(t *testing.T) {
+	for name, old := range map[string]queue.Settings{
+		"added":   {},
+		"changed": {DeadLetters: true, DeadLetterExchange: "old", MaxLength: limit(0), Overflow: queue.RejectPublishDLX},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			verified := make(chan struct{})
+			r := newRig(t, leader.Config{SettingsVerified: verified})
+			r.configure(old)
+			r.send(mortal("1", time.Second), mortal("2", time.Second))
+			time.Sleep(time.Minute)
+			want(t, name+", before the verification", r.letters.take())
+			r.configure(queue.Settings{DeadLetters: true, DeadLetterExchange: "new"})
+			close(verified)
+			if got := r.letters.take(); len(got) != 2 {
+				t.Errorf("%s: dead-lettered %q, want 2 messages", name, got)
+			}
+		})
+	}
+}
