@@ -24,6 +24,8 @@ type Receipt struct {
 	MayFail bool
 	// Admitted says that the publisher has already waited for capacity, so the publish must not block.
 	Admitted bool
+	// MustStore makes the publish fail if its queue no longer exists. Otherwise it is confirmed, as in RabbitMQ.
+	MustStore bool
 }
 
 // Hearer hears of publishes by their tags: with nil when they are committed and applied in every group, with an error

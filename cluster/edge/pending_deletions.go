@@ -36,6 +36,16 @@ type deferredConfirms struct {
 	left     int // queues that are not deleted yet; 0 once the receipts are completed
 }
 
+// completeUnstored completes a publish whose queue was deleted after routing.
+func (d *pendingDeletions) completeUnstored(r confirm.Receipt) {
+	if r.MustStore {
+		r.Tell(ErrRefused)
+		return
+	}
+	d.unstored.Add(1)
+	r.Tell(nil)
+}
+
 // put makes b wait for the deletion of queues. It returns false if too many messages are already waiting.
 func (d *pendingDeletions) put(b *deferredConfirms, queues []queue.ID) bool {
 	d.mu.Lock()
@@ -141,7 +151,11 @@ func (e *Edge) awaitDeletion(f *flight, sealed []queue.ID, refused []int) {
 				e.deletions.unstored.Add(uint64(len(to)))
 				continue
 			}
-			b.receipts = append(b.receipts, f.receipts[arrival])
+			if r := f.receipts[arrival]; r.MustStore {
+				r.Tell(ErrRefused)
+			} else {
+				b.receipts = append(b.receipts, r)
+			}
 			f.receipts[arrival].Confirms = nil
 		}
 		e.deferConfirms(b, to)

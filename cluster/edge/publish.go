@@ -28,10 +28,12 @@ func (e *Edge) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r c
 		return err
 	}
 	if len(to) == 1 {
+		// The source of a moved or dead-lettered message removes it after the confirm, and routes it again after a
+		// refusal. With several queues, that would repeat it in the other ones.
+		r.MustStore = r.MustStore || m.Passed || m.DuplicateCheck == queue.NeverDuplicate()
 		t, ok := e.target(to[0])
 		if !ok {
-			e.deletions.unstored.Add(1)
-			r.Tell(nil) // deleted since it was routed: as RabbitMQ, confirmed
+			e.deletions.completeUnstored(r)
 			return nil
 		}
 		return e.publish(ctx, t, to, m, r)

@@ -104,8 +104,7 @@ func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r co
 	if s.over {
 		s.mu.Unlock()
 		s.budget.release(size)
-		s.e.deletions.unstored.Add(1)
-		r.Tell(nil) // as abandon answers
+		s.e.deletions.completeUnstored(r)
 		return nil
 	}
 	if len(s.receipts) == 0 {
@@ -382,8 +381,7 @@ func arrivals(b *queue.Builder, n int) []int {
 }
 
 // abandon completes the publishes to a transient queue whose node is gone. Batches in flight may have reached the
-// node, so they fail as lost. The others were published to queues that no longer exist. They are confirmed, as
-// RabbitMQ confirms unroutable messages.
+// node, so they fail as lost. The others were published to queues that no longer exist.
 func (s *session) abandon() {
 	s.mu.Lock()
 	s.over = true
@@ -397,7 +395,8 @@ func (s *session) abandon() {
 	}
 	for _, f := range nowhere {
 		s.budget.release(f.bytes)
-		s.e.deletions.unstored.Add(uint64(len(f.receipts)))
-		complete(f.receipts, nil, nil)
+		for _, r := range f.receipts {
+			s.e.deletions.completeUnstored(r)
+		}
 	}
 }
