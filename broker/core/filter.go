@@ -2,7 +2,6 @@ package core
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/leader"
@@ -69,7 +68,7 @@ func (k *Subscriber) applyFilterSet() error {
 	if err := k.requireFilters(FilterArgument); err != nil {
 		return err
 	}
-	compiled, err := filter.Load(text, nil, time.Now)
+	compiled, err := filter.Load(text, nil, k.session.c.cfg.Clock.Now)
 	if err != nil {
 		return errorf(PreconditionFailed, "%v", err)
 	}
