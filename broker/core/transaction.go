@@ -21,6 +21,7 @@ type Transaction struct {
 	s           *Session
 	messages    []Publication
 	settlements []Settlement
+	optional    optionalTargets
 	bytes       uint64 // reserved
 }
 
@@ -52,13 +53,14 @@ func (tx *Transaction) Add(p *Publication) error {
 	}
 	kept.Route.Queues, kept.Route.Delayed = slices.Clone(to.Queues), slices.Clone(to.Delayed)
 	tx.messages = append(tx.messages, kept)
+	tx.s.c.cfg.Definitions.View(func(t *topology.Topology) { tx.optional.add(t, p) })
 	return nil
 }
 
 // Rollback discards the buffered messages and settlements.
 func (tx *Transaction) Rollback() {
 	tx.s.c.Unreserve(tx.bytes)
-	tx.messages, tx.settlements, tx.bytes = nil, nil, 0
+	*tx = Transaction{s: tx.s}
 }
 
 // CommitHooks let a front end take part in a commit. Each may be nil.
@@ -75,11 +77,11 @@ type CommitHooks struct {
 
 // Commit returns when the transaction's messages and settlements are applied. The transaction is empty afterward.
 func (tx *Transaction) Commit(ctx context.Context, hooks CommitHooks) error {
-	s, messages, settlements := tx.s, tx.messages, tx.settlements
+	s, messages, settlements, optional := tx.s, tx.messages, tx.settlements, tx.optional
 	defer s.c.Unreserve(tx.bytes) // the messages stay in memory until the commit ends
 	*tx = Transaction{s: s}
 	if s.c.commitsAtomically() {
-		if err := s.commitAtomically(ctx, messages, settlements, hooks); err != nil {
+		if err := s.commitAtomically(ctx, messages, settlements, optional, hooks); err != nil {
 			return err
 		}
 		s.committed = true
@@ -87,7 +89,7 @@ func (tx *Transaction) Commit(ctx context.Context, hooks CommitHooks) error {
 		s.committed = false
 		return nil
 	}
-	if s.c.anyTargetDeleted(messages) {
+	if optional.anyOtherDeleted(s.c, messages) {
 		return txAborted(s.c.explainAbort(queue.TxRefusal{Reason: queue.TxQueueDeleted}), nil)
 	}
 	if err := s.publishAll(ctx, messages, hooks); err != nil {
@@ -95,18 +97,6 @@ func (tx *Transaction) Commit(ctx context.Context, hooks CommitHooks) error {
 	}
 	s.settleCommitted(hooks)
 	return s.awaitSettled(ctx, settlements)
-}
-
-// anyTargetDeleted reports whether a queue was deleted after one of the messages was routed to it.
-func (c *Client) anyTargetDeleted(messages []Publication) (found bool) {
-	c.cfg.Definitions.View(func(t *topology.Topology) {
-		deleted := func(id queue.ID) bool { return t.QueueByID(id) == nil }
-		for i := range messages {
-			to := &messages[i].Route
-			found = found || slices.ContainsFunc(to.Queues, deleted) || slices.ContainsFunc(to.Delayed, deleted)
-		}
-	})
-	return found
 }
 
 func (s *Session) settleCommitted(hooks CommitHooks) {

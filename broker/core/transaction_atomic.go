@@ -74,7 +74,7 @@ func (c *Client) commitsAtomically() (yes bool) {
 }
 
 // commitAtomically commits all of the messages and settlements, or none.
-func (s *Session) commitAtomically(ctx context.Context, messages []Publication, settlements []Settlement, hooks CommitHooks) error {
+func (s *Session) commitAtomically(ctx context.Context, messages []Publication, settlements []Settlement, optional optionalTargets, hooks CommitHooks) error {
 	c := s.c
 	c.Flush() // earlier settlements are not part of the transaction
 	if slices.ContainsFunc(settlements, func(t Settlement) bool { return t.Subscription == nil }) {
@@ -96,7 +96,7 @@ func (s *Session) commitAtomically(ctx context.Context, messages []Publication, 
 	done := make(chan error, 1)
 	go func() {
 		// The commit continues if the client disconnects. Otherwise its prepared parts would wait for a timeout.
-		done <- c.cfg.Committer.Commit(context.WithoutCancel(ctx), routed, settlements)
+		done <- optional.commit(context.WithoutCancel(ctx), c, routed, settlements)
 		c.Wake()
 	}()
 	if len(routed) > 0 && hooks.Waiting != nil {

@@ -20,7 +20,7 @@ type BackgroundCommit struct {
 // StartCommit begins an atomic commit and empties the transaction. It calls notify on another goroutine when the result
 // is known. The front end must call Finish once, and until then the session must not publish or start another commit.
 func (tx *Transaction) StartCommit(ctx context.Context, notify func()) *BackgroundCommit {
-	s, c, messages, settlements := tx.s, tx.s.c, tx.messages, tx.settlements
+	s, c, messages, settlements, optional := tx.s, tx.s.c, tx.messages, tx.settlements, tx.optional
 	// The commit continues if the client disconnects. Otherwise its prepared parts would wait for a timeout.
 	ctx = context.WithoutCancel(ctx)
 	waiting, cancel := context.WithCancel(ctx)
@@ -50,7 +50,7 @@ func (tx *Transaction) StartCommit(ctx context.Context, notify func()) *Backgrou
 		c.flow.commit.Mark(new(time.Now()))
 		defer c.flow.commit.End()
 		if b.err = c.awaitOutcomes(waiting, earlier); b.err == nil {
-			b.err = c.commitError(c.cfg.Committer.Commit(ctx, routed, settlements))
+			b.err = c.commitError(optional.commit(ctx, c, routed, settlements))
 		}
 	}()
 	return b

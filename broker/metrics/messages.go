@@ -49,7 +49,7 @@ func (f *Families) messages(s *stats.Node) {
 	f.releases(&s.Releases)
 	f.Counter("warren_modified_annotations_dropped_total", "AMQP 1.0 modified outcomes whose annotations were dropped because their queue had reached its limit.", s.DroppedAnnotations.Load())
 	for why := range s.Unsent {
-		f.Counter("warren_messages_unsent_total", "MQTT QoS 0 messages, retained messages and direct replies that were dropped because their client could not take them.",
+		f.Counter("warren_messages_unsent_total", "Messages that were dropped outside a queue because their client could not take them.",
 			s.Unsent[why].Load(), "reason", stats.UnsentReason(why).String())
 	}
 	f.filtered("queue", &s.Filters.Queues)

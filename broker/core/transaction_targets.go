@@ -1,0 +1,76 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// optionalTargets is true for the queues that a transaction can commit without.
+//
+// A commit aborts if one of its output queues was deleted. Exclusive and auto-delete queues are the exception: they end
+// with their subscribers, and a publisher must not fail whenever a subscriber leaves. Such a queue is still required if
+// a mandatory message goes to no other kind of queue.
+type optionalTargets map[queue.ID]bool
+
+// add records the targets of a routed message.
+func (o *optionalTargets) add(t *topology.Topology, p *Publication) {
+	lasting := func(id queue.ID) bool {
+		q := t.QueueByID(id)
+		return q == nil || !q.Exclusive && !q.AutoDelete
+	}
+	required := p.Mandatory && !slices.ContainsFunc(p.Route.Queues, lasting)
+	for _, id := range p.Route.Queues {
+		if _, known := (*o)[id]; known && !required || lasting(id) {
+			continue
+		}
+		if *o == nil {
+			*o = make(optionalTargets)
+		}
+		(*o)[id] = !required
+	}
+}
+
+// commit commits atomically, and leaves out the optional queues that turn out to be deleted. Any goroutine may call it.
+func (o optionalTargets) commit(ctx context.Context, c *Client, messages []queue.Routed, settlements []Settlement) error {
+	var dropped uint64
+	for {
+		err := c.cfg.Committer.Commit(ctx, messages, settlements)
+		if err == nil && dropped > 0 {
+			c.cfg.Stats.Unsent[stats.UnsentSubscriberGone].Add(dropped)
+		}
+		abort, ok := errors.AsType[*leader.TxAbortedError](err)
+		if !ok || abort.Reason != queue.TxQueueDeleted || !o[abort.Queue] {
+			return err
+		}
+		delete(o, abort.Queue)
+		var remaining []queue.Routed
+		for _, m := range messages {
+			if i := slices.Index(m.Queues, abort.Queue); i >= 0 {
+				m.Queues = slices.Concat(m.Queues[:i], m.Queues[i+1:])
+				dropped++
+			}
+			if len(m.Queues) > 0 {
+				remaining = append(remaining, m)
+			}
+		}
+		messages = remaining
+	}
+}
+
+// anyOtherDeleted reports whether a required queue was deleted after one of the messages was routed to it.
+func (o optionalTargets) anyOtherDeleted(c *Client, messages []Publication) (found bool) {
+	c.cfg.Definitions.View(func(t *topology.Topology) {
+		deleted := func(id queue.ID) bool { return !o[id] && t.QueueByID(id) == nil }
+		for i := range messages {
+			to := &messages[i].Route
+			found = found || slices.ContainsFunc(to.Queues, deleted) || slices.ContainsFunc(to.Delayed, deleted)
+		}
+	})
+	return found
+}
