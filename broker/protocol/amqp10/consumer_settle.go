@@ -5,8 +5,10 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
@@ -67,8 +69,8 @@ func (k *consumer) applyOutcome(tags []uint64, state wire10.DeliveryState) (err 
 		}
 	}
 	answer := k.answerFor(state)
-	if answer == leader.Requeue && len(annotations) == 0 && (k.jms || k.l.s.c.client.IsMover()) {
-		answer = leader.Interrupt // these clients release messages that they have only prefetched
+	if answer == leader.Requeue && len(annotations) == 0 && k.releasesPrefetch() {
+		answer = leader.Interrupt
 	}
 	// A classic queue counts a plain requeue as a failed delivery.
 	modify := len(annotations) > 0 || answer == leader.Requeue && k.core.Type == stats.Classic
@@ -80,6 +82,21 @@ func (k *consumer) applyOutcome(tags []uint64, state wire10.DeliveryState) (err 
 		}
 	}
 	return nil
+}
+
+// releasesPrefetch reports whether the messages that the client releases now have not reached an application. Qpid JMS
+// stops a link before it returns its prefetch. On a link with credit, it releases a message whose listener has thrown.
+//
+// The result is false below level 4, where a classic queue would count leader.Interrupt as a failed delivery.
+func (k *consumer) releasesPrefetch() (yes bool) {
+	s := k.l.s
+	s.mu.Lock()
+	stopped := k.l.credit == 0 || k.draining
+	s.mu.Unlock()
+	if k.jms && stopped || s.c.client.IsMover() {
+		s.c.limits.Definitions.View(func(t *topology.Topology) { yes = t.Level() >= level.Fourth })
+	}
+	return yes
 }
 
 // redeliveryTimeKey is the annotation of a modified outcome that delays the next delivery.
