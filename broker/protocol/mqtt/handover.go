@@ -29,6 +29,7 @@ const refusedPause = time.Second
 type handoverState struct {
 	running   bool
 	unclaimed seqSet // redelivered messages that no other session has claimed, and that are sent directly
+	retried   seqSet // messages that are pending again after a failed handover, and may have a claim
 	// progress counts the messages that the session's queue has sent. In a shared source, it is the count at the last handover.
 	progress int
 }
@@ -194,6 +195,8 @@ func (s *source) finishHandover(transfers []*transfer) {
 		} else if t.outcome == leader.Ack {
 			s.discard(&t.delivery, leader.Ack)
 		} else if grouped && t.outcome == leader.Interrupt && !t.delivery.Lease.Expired(time.Now()) {
+			t.delivery.Redelivered = true
+			s.handover.retried.add(t.delivery.Seq)
 			pending.push(t.delivery) // to try again, because the other pending messages would overtake a requeued one
 		} else {
 			s.discard(&t.delivery, leader.Interrupt)
@@ -205,6 +208,18 @@ func (s *source) finishHandover(transfers []*transfer) {
 	s.pending, s.handover.running = pending, false
 	s.flushSettlements()
 	b.pump()
+}
+
+// returnPending gives back the messages that were not sent. One that may have a claim is flagged as redelivered, so
+// that the next member looks for the claim.
+func (s *source) returnPending() {
+	for s.pending.len() > 0 {
+		seq, outcome := s.pending.pop().Seq, leader.Unseen
+		if s.handover.retried.has(seq) {
+			outcome = leader.Interrupt
+		}
+		s.settle(seq, outcome)
+	}
 }
 
 // removeClaims removes the claims of messages that have left the shared queue. If the lease has expired, the queue

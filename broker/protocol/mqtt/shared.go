@@ -93,8 +93,8 @@ func (c *conn) leaveShare(ctx context.Context, s *subscription) error {
 	}
 	b.mu.Lock()
 	from.leaving = true
-	for sub != nil && from.pending.len() > 0 {
-		from.settle(from.pending.pop().Seq, leader.Unseen)
+	if sub != nil {
+		from.returnPending()
 	}
 	b.subs.remove(s)
 	b.countSubscriber()

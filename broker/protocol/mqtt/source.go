@@ -293,6 +293,9 @@ func (s *source) finishLeaving() bool {
 // release ends the consumer. The messages that it has not settled have never reached the client.
 func (s *source) release() {
 	if s.released = true; s.sub != nil {
+		if len(s.handover.retried) > 0 {
+			s.returnPending()
+		}
 		s.flushSettlements()
 		s.sub.Release(leader.Unseen)
 		s.subscriber.Unlist()

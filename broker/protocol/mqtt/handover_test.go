@@ -1,0 +1,55 @@
+package mqtt
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	mc "github.com/warrenmq/warren/test/mqttclient"
+)
+
+// refusedHandover returns a member of a shared subscription with message groups. Its queue has refused message 1.
+func (r *rig) refusedHandover() *client {
+	r.apply(topology.SetPolicy{VHost: "/", Policy: policy.Policy{Name: "p", Pattern: "share", Definition: map[string]any{"group-key": "routing-key"}}})
+	refusal := make(chan error, 1)
+	refusal <- confirm.ErrRefused
+	close(refusal)
+	r.OnPublish = func(_ context.Context, m *queue.Message) error {
+		if m.Exchange != "" && m.Stamp == nil {
+			return nil
+		}
+		return <-refusal
+	}
+	c := r.subscriber(v5, mc.Persistent("c"), "$share/g/t", 2)
+	r.publish(mc.Publish(1, "t", "1", 2))
+	c.expectOnly()
+	return c
+}
+
+func TestARefusedHandoverKeepsAMessageGroupInOrder(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		c := r.refusedHandover()
+		r.publish(mc.Publish(1, "t", "2", 2))
+		time.Sleep(refusedPause)
+		c.expectOnly("PUBLISH #1 t=1 q2", "PUBLISH #2 t=2 q2")
+	})
+}
+
+// Only the flag makes another member look for the claim.
+func TestAClaimedMessageGoesBackAsRedelivered(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.refusedHandover().drop()
+		time.Sleep(2 * refusedPause)
+		synctest.Wait()
+		d, _, _, ok, err := r.Get(t.Context(), r.Queue("/", mqttstate.ShareQueueName("g", "t")).ID, true)
+		if !ok || !d.Redelivered {
+			t.Errorf("requeued: %v, redelivered: %v, error: %v", ok, d.Redelivered, err)
+		}
+	})
+}
