@@ -1,13 +1,16 @@
 package amqp091_test
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/core/coretest"
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/protocol/amqp091/amqptest"
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -24,6 +27,68 @@ func TestATimeoutRequeuesTheRestOfAMessageGroup(t *testing.T) {
 		c.Send(1, &wire.BasicAck{DeliveryTag: last, Multiple: true})
 		c.Consume(1, &wire.BasicConsume{Queue: "q"})
 		expectDeliveries(t, c, 1, 0, 3, true)
+	})
+}
+
+// delayedDeliveries keeps the deliveries of one consumer on their way until the test passes them on.
+type delayedDeliveries struct {
+	core.Queues
+	core.Deliveries
+	inFlight chan leader.Delivery
+}
+
+func (q *delayedDeliveries) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
+	q.Deliveries = sink
+	return q.Queues.Subscribe(ctx, id, c, q)
+}
+
+func (q *delayedDeliveries) Deliver(ds []leader.Delivery) {
+	for _, d := range ds {
+		q.inFlight <- d
+	}
+}
+
+func TestAPausedChannelKeepsAMessageGroupInOrder(t *testing.T) {
+	slow := &delayedDeliveries{}
+	bubble(t, func(t *testing.T, _ *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
+		c.Declare(1, &wire.QueueDeclare{Queue: "q", Arguments: wire.Table{"x-group-key": "routing-key"}})
+		c.Consume(1, &wire.BasicConsume{Queue: "q"})
+		fill(c, 1, "q", 0, 2)
+		for _, active := range []bool{false, true} {
+			synctest.Wait()
+			c.Send(1, &wire.ChannelFlow{Active: active})
+			amqptest.Expect[*wire.ChannelFlowOk](c, 1)
+			slow.Deliveries.Deliver([]leader.Delivery{<-slow.inFlight})
+		}
+		expectDeliveries(t, c, 1, 0, 2, false)
+	}, func(cfg *amqptest.Config) {
+		slow.Queues, slow.inFlight = cfg.Queues, make(chan leader.Delivery, 8)
+		cfg.Queues = slow
+	})
+}
+
+func TestAShovelsRequeuesAreNoFailedDeliveries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, ln := coretest.New(t), newPipeListener()
+		_, stop := amqptest.Run(t, ln, amqptest.NewConfig(b))
+		defer stop()
+		c, login := amqptest.NewClient(t, ln.dial()), amqptest.DefaultStartOk()
+		login.ClientProperties = wire.Table{"product": "Warren", "connection_name": "Shovel s"}
+		c.Login(login)
+		c.OpenVHost("/")
+		c.Channel(1)
+		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
+		b.Put("/", "q", "m")
+		for _, requeue := range []wire.Method{&wire.BasicReject{DeliveryTag: 1, Requeue: true}, &wire.BasicNack{DeliveryTag: 2, Requeue: true}, &wire.ChannelClose{}} {
+			c.Send(1, &wire.BasicGet{Queue: "q"})
+			amqptest.Expect[*wire.BasicGetOk](c, 1)
+			c.Message()
+			c.Send(1, requeue)
+			synctest.Wait()
+			if held, failed := b.Held("/", "q"), b.Failures("/", "q"); held != 0 || failed != 0 {
+				t.Fatalf("after %s: %d unacknowledged and %d failed, want none", requeue.Name(), held, failed)
+			}
+		}
 	})
 }
 

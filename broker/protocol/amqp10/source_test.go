@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/protocol/amqp10/amqp10test"
+	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 )
@@ -165,6 +166,7 @@ func TestDynamicNodesAreDeletedWithTheirLinks(t *testing.T) {
 
 func TestDirectRepliesWithoutCreditAreDropped(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
+		r.coreCfg.Stats = new(stats.Node)
 		volatile := &wire10.Source{Dynamic: true, ExpiryPolicy: wire10.ExpiryLinkDetach, Capabilities: []wire10.Symbol{"rabbitmq:volatile-queue"}}
 		c, reply := r.attachConsumer(presettledLink, func(a *wire10.Attach) { a.Source = volatile })
 		address := reply.Source.Address.Value
@@ -188,6 +190,9 @@ func TestDirectRepliesWithoutCreditAreDropped(t *testing.T) {
 		c.Credit(0, 1, 5)
 		respond("sent")
 		c.ExpectBodies("sent")
+		if n := r.coreCfg.Stats.Unsent[stats.UnsentNoCredit].Load(); n != 2 {
+			t.Errorf("%d replies were counted as unsent, want 2", n)
+		}
 		c.Drain(0, 2, 4)
 		c.ExpectDrained(6, 0)
 		c.Send(0, &wire10.End{})

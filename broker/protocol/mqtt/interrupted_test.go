@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
@@ -58,6 +60,21 @@ func TestATakeoverIsNoFailedDeliveryAndUnmatchedMessagesAreSkipped(t *testing.T)
 		synctest.Wait()
 		if failed, skipped := r.Failures("/", name), r.Skipped("/", name); failed != 1 || skipped != 1 {
 			t.Errorf("%d failed and %d skipped, want 1 for the DISCONNECT and 1", failed, skipped)
+		}
+	})
+}
+
+func TestOversizedMessagesOutsideAQueueAreCounted(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.coreCfg.Stats = new(stats.Node)
+		p, large := mc.Clean("c"), strings.Repeat("x", 200)
+		p.Properties = p.Properties.AppendNumber(packet.MaximumPacketSize, 100)
+		r.publish(retained(mc.Publish(1, "a", large, 1)))
+		c := r.subscriber(v5, p, "a", 0)
+		r.publish(mc.Publish(1, "a", large, 1))
+		c.expectOnly()
+		if n := r.coreCfg.Stats.Unsent[stats.UnsentTooLarge].Load(); n != 2 {
+			t.Errorf("%d messages were counted as unsent, want 2", n)
 		}
 	})
 }

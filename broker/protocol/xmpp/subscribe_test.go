@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
 )
 
 func TestLifeOfASubscription(t *testing.T) {
@@ -145,6 +147,20 @@ func TestBouncedDeliveryStaysQueued(t *testing.T) {
 		s.expect("<presence from=", "type='probe'")
 		s.presence("", alice+"/pc", "amq.fanout@gw")
 		s.expect("<body>1<")
+	})
+}
+
+func TestABounceRequeuesTheRestOfAMessageGroup(t *testing.T) {
+	run(t, func(r *rig) {
+		grouped := policy.Policy{Name: "p", Pattern: ".", Definition: map[string]any{"group-key": "routing-key"}}
+		must(r.Apply(r.t.Context(), topology.SetPolicy{VHost: "/", Policy: grouped}))
+		s := r.online()
+		s.holdPings()
+		r.put(alice, "1", "2", "3")
+		id := regexp.MustCompile(`id='[^']*'`).FindString(s.expect("<body>1<", "<body>2<", "<body>3<")[1])
+		s.send(`<message type='error' %s from='%s/pc' to='amq.fanout@gw/k'/>`, id, alice)
+		s.releasePings()
+		r.expectQueue(alice, 2, 0)
 	})
 }
 
