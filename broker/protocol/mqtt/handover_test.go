@@ -28,7 +28,7 @@ func (r *rig) refusedHandover() *client {
 	}
 	c := r.subscriber(v5, mc.Persistent("c"), "$share/g/t", 2)
 	r.publish(mc.Publish(1, "t", "1", 2))
-	c.expectOnly()
+	synctest.Wait()
 	return c
 }
 
