@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
@@ -11,10 +12,16 @@ import (
 )
 
 // coldLog has on disk the messages that say so.
-type coldLog struct{ leader.Log }
+type coldLog struct {
+	leader.Log
+	repairedAt time.Time // they are corrupt until then
+}
 
 func (l *coldLog) Message(ref queue.Ref) (queue.Message, bool, error) {
 	m, _, err := l.Log.Message(ref)
+	if string(m.Body) == "cold" && time.Now().Before(l.repairedAt) {
+		return queue.Message{}, false, leader.ErrAwaitsRepair
+	}
 	return m, string(m.Body) == "cold", err
 }
 

@@ -203,11 +203,9 @@ func (e *Engine) handTo(q *queueRuntime, s *sub) (Delivery, bool) {
 	q.handed = max(q.handed, it.Seq)
 	m, fromDisk, err := e.readMessage(&it)
 	if err != nil {
-		// A body that cannot be read is never skipped: it stays in its place, and
-		// another replica may have it.
-		e.logger.Error("cannot read a message from the log", "queue", q.id, "seq", it.Seq, "error", err)
 		q.putBack(it.Seq, it.Priority)
-		e.fail(err)
+		e.found.unreadable = true
+		e.deliveryUnreadable(q, it.Seq, err)
 		return Delivery{}, false
 	}
 	if fromDisk {
@@ -236,13 +234,15 @@ type search struct {
 	it   queue.Item
 	ok   bool
 	over []queue.Item // whose time is over
+
+	unreadable bool // the message was found, but could not be read
 }
 
 // nextFor finds the next message and takes it, if its number is reserved. Those
 // whose time was over before anybody waited for them end here.
 func (e *Engine) nextFor(q *queueRuntime) (queue.Item, bool) {
 	f := &e.found
-	f.q, f.ok, f.over = q, false, f.over[:0]
+	f.q, f.ok, f.over, f.unreadable = q, false, f.over[:0], false
 	e.cfg.Log.Locked(e.find)
 	for i := range f.over {
 		e.kill(q, expired, f.over[i])
@@ -348,6 +348,9 @@ func (e *Engine) serveGets(q *queueRuntime) bool {
 		d, ok := hand(q, g.s)
 		if !ok && q.groups != nil && q.groups.budget.spent() {
 			return false // the next pass continues the search
+		}
+		if !ok && q.groups == nil && e.found.unreadable {
+			return false // the queue is not empty
 		}
 		if !ok && q.marking && e.readyCount(q) > 0 {
 			return false // there is one, and it may be delivered as soon as the Mark is committed

@@ -108,9 +108,8 @@ func (e *Engine) read(q *queueRuntime, s *sub) (work int) {
 		}
 		d, ok, err := e.readItem(q, it)
 		if err != nil {
-			e.logger.Error("cannot read a message from the log", "queue", q.id, "seq", it.Seq, "error", err)
-			e.fail(err) // it is never skipped: another replica may have it
-			return work
+			e.deliveryUnreadable(q, it.Seq, err)
+			break
 		}
 		if s.next = it.Seq + 1; !ok {
 			continue
