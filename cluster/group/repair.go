@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/log"
 )
@@ -33,6 +34,7 @@ type recordLog interface {
 //  2. If the entry is applied, it takes a snapshot, so that only the entry's live messages are still needed. If there
 //     are any, it replaces the record with a copy that another node has compacted differently.
 //  3. If a copy may exist but cannot be used, it resynchronizes the replica, provided that the group can spare it.
+//     Until then, the replica avoids leadership.
 //  4. If every other replica has responded that it has no copy, the leader removes the entry's messages (loss.go).
 //
 // Otherwise it tries again later.
@@ -40,6 +42,8 @@ type repairer struct {
 	group   *Group
 	records recordLog
 	losses  chan loss // to the goroutine that leads
+
+	ineligible bool // the replica refuses leadership transfers; guarded by Host.mu
 
 	mu            sync.Mutex
 	failed        map[*log.CorruptRecord]string // why the last attempt failed; readers do not wait for these
@@ -66,6 +70,7 @@ func (r *repairer) run(ctx context.Context) {
 		maps.DeleteFunc(r.failed, func(record *log.CorruptRecord, _ string) bool { return !slices.Contains(records, record) })
 		maps.DeleteFunc(r.reconstructed, func(index uint64, _ raft.Log) bool { return index <= r.group.raft.AppliedIndex() })
 		r.mu.Unlock()
+		awaitsResync := false
 		for _, record := range records {
 			retry = time.After(repairRetry)
 			err := r.repair(ctx, record)
@@ -75,13 +80,33 @@ func (r *repairer) run(ctx context.Context) {
 			if err != nil {
 				r.fail(record, err)
 			}
+			awaitsResync = awaitsResync || errors.Is(err, errAwaitsResync)
 		}
+		r.avoidLeadership(ctx, awaitsResync)
 		select {
 		case <-ctx.Done():
 			return
 		case <-retry:
 		case <-r.records.CorruptionFound():
 		}
+	}
+}
+
+// avoidLeadership leaves the group to another voter, which can serve the entry and send it to new replicas.
+func (r *repairer) avoidLeadership(ctx context.Context, avoid bool) {
+	g := r.group
+	g.host.mu.Lock()
+	if r.ineligible != avoid {
+		r.ineligible = avoid
+		g.transport.Yield(avoid || g.host.ineligible)
+	}
+	g.host.mu.Unlock()
+	if !avoid || g.raft.State() != raft.Leader {
+		return
+	}
+	err := g.transferToAnyVoter(ctx)
+	if err != nil {
+		g.logger.Debug("leadership transfer failed", "error", err)
 	}
 }
 
@@ -126,6 +151,8 @@ var (
 	errNoCopy     = errors.New("no replica has an intact copy")
 	errNotApplied = errors.New("no identical copy is available, and the entry is not applied yet")
 	errCopyAhead  = errors.New("the other replicas have removed messages that this replica still holds")
+
+	errAwaitsResync = errors.New("the replica will be resynchronized when its group has a spare voter")
 )
 
 func (r *repairer) repair(ctx context.Context, record *log.CorruptRecord) error {
@@ -262,12 +289,18 @@ func (r *repairer) replace(record *log.CorruptRecord, live []uint32, found searc
 	return errCopyAhead
 }
 
-// resynchronize discards the whole replica, if the nodes that responded can do without it. It returns cause.
+// resynchronize discards the whole replica, if the nodes that responded can do without it. Its error wraps cause.
 func (r *repairer) resynchronize(found search, cause error) error {
-	g := r.group
-	if !log.NoDescriptor(cause) && g.host.Spares(g.id, func(node string) bool { return slices.Contains(found.responded, node) }) {
-		g.fsm.onCorrupt(fmt.Errorf("%w: %w", log.ErrCorruptRecord, cause))
+	if log.NoDescriptor(cause) {
+		return cause
 	}
+	g := r.group
+	responded := func(node string) bool { return slices.Contains(found.responded, node) }
+	// One of two voters cannot elect itself, and only a leader can remove the closed replica.
+	if len(g.Status().Replicas) <= 2 || !g.host.Spares(g.id, responded) {
+		return fmt.Errorf("%w; %w", cause, errAwaitsResync)
+	}
+	g.fsm.onCorrupt(fmt.Errorf("%w: %w", log.ErrCorruptRecord, cause))
 	return cause
 }
 
@@ -275,7 +308,10 @@ func (r *repairer) resynchronize(found search, cause error) error {
 func (g *Group) payload(index uint64) (payload []byte, fromDisk bool, err error) {
 	payload, fromDisk, err = g.entries.Payload(index)
 	if g.repairer.await(index, err) {
-		return g.entries.Payload(index)
+		payload, fromDisk, err = g.entries.Payload(index)
+	}
+	if g.repairer != nil && errors.Is(err, log.ErrCorruptRecord) {
+		err = fmt.Errorf("%w: %w", leader.ErrAwaitsRepair, err)
 	}
 	return payload, fromDisk, err
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/log"
@@ -154,7 +155,7 @@ func TestAnUnreachableReplicaMayHaveTheLastCopy(t *testing.T) {
 		for _, p := range ps {
 			corruptMessage(t, p, 3, 1)
 		}
-		if err := readSeq(l, 3); !errors.Is(err, log.ErrCorruptRecord) {
+		if err := readSeq(l, 3); !errors.Is(err, log.ErrCorruptRecord) || !errors.Is(err, leader.ErrAwaitsRepair) {
 			t.Fatalf("read: %v", err)
 		}
 		time.Sleep(time.Minute)
