@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/metrics"
+	"github.com/warrenmq/warren/cluster/log/snapshots"
 	"github.com/warrenmq/warren/cluster/log/stall"
 )
 
@@ -107,6 +108,9 @@ func (n *Node) openSnapshots(group uint64) (raft.SnapshotStore, error) {
 	store, err := n.cfg.World.Snapshots(n.path("groups"), group)
 	if err != nil {
 		return nil, err
+	}
+	if files, ok := store.(*snapshots.Store); ok {
+		files.EnableRepair(n.logger.With("group", group))
 	}
 	return n.disk.snapshots.Snapshots(store), nil
 }

@@ -32,7 +32,8 @@ const (
 // Store is a raft.SnapshotStore.
 type Store struct {
 	*raft.FileSnapshotStore
-	dir string
+	dir      string
+	repairer *repairer // nil until EnableRepair
 }
 
 // Open opens the snapshots below dir, without those that were never finished.
@@ -88,7 +89,7 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 // meta reads what a snapshot says of itself.
 func (s *Store) meta(id string) (*raft.SnapshotMeta, error) {
 	meta := &raft.SnapshotMeta{}
-	b, err := os.ReadFile(filepath.Join(s.dir, id, metaName))
+	b, err := s.readMeta(id)
 	if err == nil {
 		err = json.Unmarshal(b, meta)
 	}
@@ -104,6 +105,12 @@ func (s *Store) meta(id string) (*raft.SnapshotMeta, error) {
 // Open returns a snapshot whose checksum is right; log.ErrCorrupt says that it is corrupt.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, content, err := s.FileSnapshotStore.Open(id)
+	if err != nil && s.repairer != nil {
+		err = s.repairer.repair(filepath.Join(s.dir, id))
+		if err == nil {
+			meta, content, err = s.FileSnapshotStore.Open(id)
+		}
+	}
 	if err != nil {
 		return nil, nil, classifyError(id, err)
 	}

@@ -2,11 +2,10 @@ package snapshots
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc64"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -76,16 +75,11 @@ func verify(dir string) error {
 	if err := json.Unmarshal(b, &meta); err != nil {
 		return err
 	}
-	state, err := os.Open(filepath.Join(dir, stateName))
+	sum, _, err := stateChecksum(dir)
 	if err != nil {
 		return err
 	}
-	defer state.Close()
-	sum := crc64.New(crc64.MakeTable(crc64.ECMA))
-	if _, err := io.Copy(sum, state); err != nil {
-		return err
-	}
-	if !bytes.Equal(sum.Sum(nil), meta.CRC) {
+	if !bytes.Equal(binary.BigEndian.AppendUint64(nil, sum), meta.CRC) {
 		return errors.New("checksum mismatch")
 	}
 	return nil
