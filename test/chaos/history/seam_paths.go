@@ -77,16 +77,7 @@ func (p *paths) followRequests(queue string, at time.Duration) {
 }
 
 func (p *paths) followSettings(queue string, at time.Duration, v version) {
-	leave := func(reason string, earliest time.Duration) {
-		switch {
-		case earliest > v.to:
-		case v.DeadLetterTo == "":
-			p.discards[exit{queue, reason}] = true
-		default:
-			p.deadLetters[exit{queue, reason}] = true
-			p.followDeadLetter(queue, max(earliest, v.from))
-		}
-	}
+	leave := func(reason string, earliest time.Duration) { p.leave(exit{queue, reason}, max(earliest, v.from), v) }
 	for _, ttl := range []time.Duration{v.TTL, p.ownTTL()} {
 		if ttl > 0 {
 			leave(expired, at+max(ttl-clockTolerance, 0))
@@ -109,6 +100,21 @@ func (p *paths) followSettings(queue string, at time.Duration, v version) {
 	}
 	if v.AtMostOnce && disconnects > 0 {
 		p.discards[exit{queue, sentWithQoS0}] = true
+	}
+}
+
+// leave follows a removal that a version allows. The next version may be in effect by the time the removal is
+// committed, and then decides whether the message is dead-lettered.
+func (p *paths) leave(x exit, earliest time.Duration, allowedBy version) {
+	for _, v := range p.round.queues[x.queue].versions {
+		switch {
+		case earliest > allowedBy.to || v.from > allowedBy.to || v.to < allowedBy.to:
+		case v.DeadLetterTo == "":
+			p.discards[x] = true
+		default:
+			p.deadLetters[x] = true
+			p.followDeadLetter(x.queue, max(earliest, v.from))
+		}
 	}
 }
 

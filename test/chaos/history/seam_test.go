@@ -201,6 +201,12 @@ func TestSeamChecks(t *testing.T) {
 			s.configure(none)
 			s.audit("a", Counts{DeadLettered: map[string]int{rejected: 1}}).DeadLetters = map[string]int{noTarget: 1}
 		}},
+		{"an expiry that is committed under the next settings", Settings{TTL: time.Second}, nil, func(s *seamScript) {
+			s.publish(1)
+			s.configure(Settings{DeadLetterTo: "b"})
+			s.deliver("b", Accept)
+			s.audit("a", Counts{DeadLettered: map[string]int{expired: 1}})
+		}},
 		{"failures above the delivery limit", Settings{DeliveryLimit: 1}, nil, func(s *seamScript) {
 			s.publish(1)
 			s.deliver("a", Requeue)
