@@ -58,6 +58,7 @@ type deadLetterState struct {
 	blocked     blockedTargets              // the targets that have a retry queue, which other messages skip
 	moving      map[uint64]struct{}         // messages that an operator is moving or dropping
 	warned      time.Time                   // when a failure was last logged
+	former      *queue.Settings             // from before the dead-letter exchange was removed; nil if it never was
 }
 
 // deadLetterAttempt is one dead-lettered message with its retry state.
@@ -188,7 +189,12 @@ func (e *Engine) sendDeadLetter(q *queueRuntime, m *deadLetterAttempt, retrying 
 	dead := Dead{Reason: m.Reason, Died: m.Died, Message: message, Safe: m.safe, Avoid: q.deadLetters.avoid(m, retrying)}
 	m.outcome = queue.DeadLetterConfirmed
 	dead.Dropped = func(outcome queue.Counter) { m.outcome = outcome }
-	e.deadLetter(q.settings, dead, func(err error) {
+	settings := &q.settings
+	firstAttempt := m.tries == 0 && retrying == retryTarget{}
+	if former := q.deadLetters.former; former != nil && !settings.DeadLetters && firstAttempt {
+		settings = former // removing the exchange drops only the messages that their targets have refused
+	}
+	e.deadLetter(*settings, dead, func(err error) {
 		e.inbox.post(func() { e.handleDeadLetterResult(q, m, size, retrying, err) })
 	})
 	return true

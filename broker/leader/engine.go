@@ -287,6 +287,9 @@ func (e *Engine) serve(q *queueRuntime) {
 		e.finishDrains(q)
 		return
 	}
+	if q.expiry.revising > 0 {
+		return
+	}
 	if e.settings.withholds(&q.settings) {
 		e.scheduleBy(q, e.settings.deadline)
 		return
@@ -380,6 +383,9 @@ func (e *Engine) refresh(q *queueRuntime) bool {
 func (e *Engine) configured(q *queueRuntime, before queue.Settings) {
 	if before.MessageTTL != q.settings.MessageTTL || before.Name != q.settings.Name {
 		q.expiry.restart()
+	}
+	if before.DeadLetters && !q.settings.DeadLetters {
+		q.deadLetters.former = new(before)
 	}
 	if before.Expires != q.settings.Expires {
 		q.used = time.Now()

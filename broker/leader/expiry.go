@@ -31,6 +31,7 @@ type expiryState struct {
 	future  futureEntries
 
 	suspended bool // until the settings are verified
+	revising  int  // changes in flight that remove the dead-letter exchange: see Engine.Revise
 }
 
 // hasTTL reports whether messages of q can expire. A queue that was created by a publish and is not configured yet
@@ -44,7 +45,7 @@ func (l *expiryState) restart() { l.scanned, l.aged, l.own = 0, 0, nil }
 
 // over reports whether a message expires now.
 func (l *expiryState) over(seq uint64, deadline, now int64, wanted bool) bool {
-	return !l.suspended && l.overdue(seq, deadline, now, wanted)
+	return !l.suspended && l.revising == 0 && l.overdue(seq, deadline, now, wanted)
 }
 
 // overdue reports whether a message has passed its deadline. A new message that a consumer wants gets expiryGrace.

@@ -120,17 +120,10 @@ func (e *Engine) countNow(id queue.ID, done func(reply)) {
 	done(reply{counts: c})
 }
 
-// submit appends command to the log and waits until it is applied.
-func (e *Engine) submit(ctx context.Context, command queue.Command) error {
-	return e.call(ctx, func(done func(reply)) {
-		e.control.submit(command, func(a queue.Answer) { done(reply{answer: a}) })
-	}).err
-}
-
 // Configure creates the queue in this group, or changes its settings. It is
 // applied when Configure returns.
 func (e *Engine) Configure(ctx context.Context, id queue.ID, settings queue.Settings) error {
-	return e.submit(ctx, queue.Configure{Queue: id, Settings: settings})
+	return e.Revise(ctx, queue.Revise{Queue: id, Settings: settings})
 }
 
 // Forget drops the queue and all its messages. If the queue has pending dead-lettered messages, its consumers are

@@ -59,6 +59,8 @@ type letterbox struct {
 	holds bool                           // it does not answer yet
 	got   []string
 	waits []func(error)
+
+	exchange string // of the last dead letter
 }
 
 func (b *letterbox) put(_ context.Context, s queue.Settings, d leader.Dead, done func(error)) {
@@ -68,6 +70,7 @@ func (b *letterbox) put(_ context.Context, s queue.Settings, d leader.Dead, done
 		b.later(d, done)
 		return
 	}
+	b.exchange = s.DeadLetterExchange
 	b.got = append(b.got, fmt.Sprintf("%s:%s %s", s.Name, d.Message.Body, d.Reason))
 	if b.holds {
 		b.waits = append(b.waits, done)
@@ -202,6 +205,8 @@ func ranked(body string, priority uint8) queue.Message {
 func (r *rig) start(cfg leader.Config) {
 	switch log := cfg.Log.(type) {
 	case *slowLog:
+		log.Log = r.log
+	case *heldLog:
 		log.Log = r.log
 	case *coldLog:
 		log.Log = r.log

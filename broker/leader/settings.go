@@ -12,7 +12,23 @@ import (
 
 // Revise is Configure for settings with a revision. When it returns, the queue has those settings or newer ones.
 func (e *Engine) Revise(ctx context.Context, c queue.Revise) error {
-	return e.submit(ctx, c.Command())
+	return e.call(ctx, func(done func(reply)) {
+		// A removal that is decided now would follow this command in the log. The old settings would cause it, and the new
+		// ones would discard the message instead of dead-lettering it. So the queue waits for the commit.
+		q := e.queues[c.Queue]
+		waits := q != nil && q.settings.DeadLetters && !c.Settings.DeadLetters
+		if waits {
+			q.expiry.revising++
+		}
+		e.control.submit(c.Command(), func(a queue.Answer) {
+			if waits {
+				q.expiry.revising--
+				q.expiry.restart()
+				e.touched(q.id)
+			}
+			done(reply{answer: a})
+		})
+	}).err
 }
 
 // settingsPatience is how long a new leader withholds the deliveries of a queue with a TTL while it cannot verify its

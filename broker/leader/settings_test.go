@@ -2,12 +2,14 @@ package leader_test
 
 import (
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/transient"
 )
 
 func TestANewLeaderDiscardsNothingUntilItsSettingsAreVerified(t *testing.T) {
@@ -99,6 +101,68 @@ func TestANewLeaderUsesTheCurrentDeadLetterExchange(t *testing.T) {
 			close(verified)
 			if got := r.letters.take(); len(got) != 2 {
 				t.Errorf("%s: dead-lettered %q, want 2 messages", name, got)
+			}
+		})
+	}
+}
+
+// heldLog keeps proposals from being applied, and then applies them together.
+type heldLog struct {
+	*transient.Log
+	holding  atomic.Bool
+	commands []queue.Command
+	answer   []func([]queue.Answer, error)
+}
+
+func (l *heldLog) Propose(batch []byte, done func([]queue.Answer, error)) {
+	commands, err := queue.Decode(batch)
+	if err != nil || !l.holding.Load() {
+		l.Log.Propose(batch, done)
+		return
+	}
+	first := len(l.commands)
+	l.commands = append(l.commands, commands...)
+	l.answer = append(l.answer, func(all []queue.Answer, err error) { done(all[first:first+len(commands)], err) })
+}
+
+func (l *heldLog) release() {
+	synctest.Wait()
+	l.holding.Store(false)
+	l.Log.Propose(queue.EncodeCommands(l.commands...), func(all []queue.Answer, err error) {
+		for _, answer := range l.answer {
+			answer(all, err)
+		}
+	})
+}
+
+// Neither the old settings nor the new ones allow a message to be discarded.
+func TestRemovingATTLWithItsDeadLetterExchangeDiscardsNothing(t *testing.T) {
+	for name, expiresFirst := range map[string]bool{"expiry before the change": true, "expiry during the change": false} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, leader.Config{})
+			r.end()
+			log := new(heldLog)
+			r.start(leader.Config{Log: log})
+			r.configure(queue.Settings{MessageTTL: limit(1000), DeadLetters: true, DeadLetterExchange: "dlx"})
+			r.publish("a")
+			synctest.Wait()
+			log.holding.Store(true)
+			if expiresFirst {
+				time.Sleep(2 * time.Second)
+			}
+			changed := make(chan error, 1)
+			go func() { changed <- r.engine.Configure(t.Context(), q1, queue.Settings{VHost: "/", Name: "q1"}) }()
+			time.Sleep(2 * time.Second)
+			log.release()
+			if err := <-changed; err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			if sent := r.letters.take(); len(sent)+int(r.messages()) != 1 {
+				t.Errorf("%s: dead-lettered %q and kept %d", name, sent, r.messages())
+			}
+			if expiresFirst && r.letters.exchange != "dlx" {
+				t.Errorf("%s: dead-lettered to the exchange %q", name, r.letters.exchange)
 			}
 		})
 	}

@@ -109,6 +109,7 @@ func (p *paths) leave(x exit, earliest time.Duration, allowedBy version) {
 	for _, v := range p.round.queues[x.queue].versions {
 		switch {
 		case earliest > allowedBy.to || v.from > allowedBy.to || v.to < allowedBy.to:
+		case v.DeadLetterTo == "" && allowedBy.DeadLetterTo != "" && x.reason == expired: // expiry waits for such a change
 		case v.DeadLetterTo == "":
 			p.discards[x] = true
 		default:
