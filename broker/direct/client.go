@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -91,6 +92,9 @@ func (c *Client) Get(queue string, noAck bool) (m Message, ok bool, err error) {
 		return m, false, nil
 	}
 	d := f.Delivery
+	if f.Type == stats.Quorum && d.Returned > d.Failed { // as in RabbitMQ 4.2, the count includes earlier inspections
+		d.Message.Properties = message.WithDeliveryCounts(d.Message.Properties, d.Returned, d.Returned)
+	}
 	m = Message{
 		Exchange: d.Message.Exchange, RoutingKey: d.Message.RoutingKey, Properties: d.Message.Properties, Body: d.Message.Body,
 		Redelivered: d.Redelivered, Remaining: uint32(min(f.Remaining, 1<<32-1)),
