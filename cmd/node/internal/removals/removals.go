@@ -15,6 +15,9 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
+// unroutableAfterDelay is the reason of a message that leaves a delayed exchange and matches no queue.
+const unroutableAfterDelay = "unroutable_after_delay"
+
 // Recorder counts the removals on one node. It is safe for concurrent use.
 type Recorder struct {
 	stats             *stats.Node
@@ -93,7 +96,7 @@ func (r *Recorder) Collect(f *metrics.Families, toDeletedQueues uint64) {
 	}
 	const name, help = "warren_messages_not_stored_total", "Messages that were accepted but not stored in a destination queue, by reason."
 	f.Counter(name, help, r.stats.Total()[stats.Drop], "reason", "unroutable")
-	f.Counter(name, help, r.delayedUnroutable.Load(), "reason", "unroutable_after_delay")
+	f.Counter(name, help, r.delayedUnroutable.Load(), "reason", unroutableAfterDelay)
 	f.Counter(name, help, r.counts[queue.CountDuplicate].Load(), "reason", "duplicate")
 	f.Counter(name, help, toDeletedQueues, "reason", "queue_deleted")
 }

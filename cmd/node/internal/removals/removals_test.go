@@ -86,3 +86,10 @@ func TestManyQueuesShareAWarning(t *testing.T) {
 		t.Errorf("logged %d lines: %q", len(lines), lines)
 	}
 }
+
+func TestADelayedMessageIsLoggedWithTheReasonOfItsMetric(t *testing.T) {
+	lines := logged(t, func(r *Recorder) { r.Observe(&queue.Settings{Name: "q", Delays: "x"}, queue.DeadLetterNoTarget, 1) })
+	if !strings.Contains(lines[0], "reason=unroutable_after_delay") {
+		t.Errorf("logged %q", lines)
+	}
+}

@@ -66,6 +66,9 @@ func (w *warnings) add(s *queue.Settings, c queue.Counter, n uint64) {
 	if key.text == "" {
 		return
 	}
+	if s.Delays != "" && c == queue.DeadLetterNoTarget {
+		key.reason = unroutableAfterDelay
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if _, tracked := w.subjects[key]; !tracked && len(w.subjects) >= maxSubjects {
