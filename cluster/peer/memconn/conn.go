@@ -143,8 +143,16 @@ func (c *Conn) Write(b []byte) (int, error) {
 // told says whether the end of the other side has arrived here: writes fail from
 // the instant on at which reads do, not before.
 func (c *Conn) told() bool {
-	k := len(c.in.segments)
-	return k > 0 && c.in.segments[k-1].end != nil && !time.Now().Before(c.in.segments[k-1].due) && c.network.passes(c.in, &c.in.segments[k-1])
+	for i := range c.in.segments { // an earlier segment is due later if the latency has fallen
+		s := &c.in.segments[i]
+		if time.Now().Before(s.due) || !c.network.passes(c.in, s) {
+			return false
+		}
+		if s.end != nil {
+			return true
+		}
+	}
+	return false
 }
 
 func (c *Conn) push(s segment) {
