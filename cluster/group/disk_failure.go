@@ -15,9 +15,14 @@ func (h *Host) fail(group uint64, err error) {
 	if !errors.Is(err, syscall.EIO) && !errors.Is(err, syscall.EROFS) { // as a file system becomes that has failed
 		return
 	}
+	h.stopForDisk(fmt.Errorf("group %d: write snapshot: %w", group, err))
+}
+
+// stopForDisk ends Run with err.
+func (h *Host) stopForDisk(err error) {
 	h.failing.Store(true)
 	select {
-	case h.failed <- fmt.Errorf("group %d: write snapshot: %w", group, err):
+	case h.failed <- err:
 	default: // it ends already
 	}
 }

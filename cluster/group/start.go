@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/cluster/internal/termguard"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/peer"
 )
@@ -36,9 +37,14 @@ func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore) (err erro
 		}
 	}()
 	store := &raftLog{Entries: g.entries, group: g}
-	if g.raft, err = raft.NewRaft(conf, g.fsm, store, g.stable, taken, g.transport); err != nil {
+	stable := &termguard.Store{StableStore: g.stable, Failed: func(err error) {
+		g.isCutOff.Store(true)
+		g.host.stopForDisk(fmt.Errorf("group %d: store the Raft term: %w", g.id, err))
+	}}
+	if g.raft, err = raft.NewRaft(conf, g.fsm, store, stable, taken, g.transport); err != nil {
 		return err
 	}
+	stable.Arm()
 	store.raft.Store(g.raft)
 	if lost := store.lost.Load(); lost != nil {
 		return errors.Join(fmt.Errorf("%w: %w", errCorruptReplica, *lost), g.raft.Shutdown().Error())

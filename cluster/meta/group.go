@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/termguard"
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cluster/tick"
 )
@@ -53,7 +54,9 @@ func (m *Meta) openRaft() (*raft.Raft, error) {
 			return nil, fmt.Errorf("force recovery as a single-node cluster: %w", err)
 		}
 	}
-	r, err := raft.NewRaft(conf, replacing{m.fsm, st}, st.Log, st.Stable, st.Snapshots, m.cfg.Transport)
+	stable := &termguard.Store{StableStore: st.Stable, Failed: m.stalls.fail}
+	r, err := raft.NewRaft(conf, replacing{m.fsm, st}, st.Log, stable, st.Snapshots, m.cfg.Transport)
+	stable.Arm()
 	if err != nil {
 		select {
 		case err = <-m.refused: // Raft says only that it has no snapshot

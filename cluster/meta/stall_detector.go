@@ -51,12 +51,17 @@ func (g *stallDetector) do(write func() error) error {
 	delete(g.ticks, id)
 	g.mu.Unlock()
 	if err != nil {
-		select {
-		case g.failed <- fmt.Errorf("disk I/O for the meta group failed: %w", err):
-		default:
-		}
+		g.fail(err)
 	}
 	return err
+}
+
+// fail ends run. Only the first error is kept.
+func (g *stallDetector) fail(err error) {
+	select {
+	case g.failed <- fmt.Errorf("disk I/O for the meta group failed: %w", err):
+	default:
+	}
 }
 
 // run returns an error when the disk has failed.
