@@ -164,3 +164,23 @@ func TestWritesFailNoSoonerThanReads(t *testing.T) {
 		}
 	})
 }
+
+func TestWritesDoNotFailWhileReadsStillWaitForData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := New()
+		near, far := connect(t, n)
+		n.Latency("b", "a", time.Second)
+		if _, err := far.Write([]byte("x")); err != nil {
+			t.Fatal(err)
+		}
+		n.Latency("b", "a", 0)
+		far.Close()
+		if _, err := near.Write([]byte("y")); err != nil {
+			t.Errorf("Write before the data has arrived: %v", err)
+		}
+		readN(t, near, 1)
+		if _, err := near.Write([]byte("y")); !errors.Is(err, syscall.EPIPE) {
+			t.Errorf("Write after the end has arrived: %v, want EPIPE", err)
+		}
+	})
+}
