@@ -92,7 +92,7 @@ func (p *plan) removed(c cluster) map[restore.Name]bool {
 // isSkippedExchange reports whether d is an exchange that an import does not declare.
 func (d definition) isSkippedExchange() bool {
 	name := d.text("name")
-	return d.list == "exchanges" && (name == "" || strings.HasPrefix(name, "amq.") || d.text("type") == topology.FederationUpstream)
+	return d.list == "exchanges" && (name == "" || strings.HasPrefix(name, "amq."))
 }
 
 // checkQueueLimits follows the import. A virtual host without a limit gets the backup's limit only after its queues,

@@ -215,6 +215,10 @@ func (i *importer) entries(category string) []entry {
 			i.fail(e, "the entry must be a JSON object")
 			continue
 		}
+		if err := UnescapeNames(e.Object); err != nil {
+			i.fail(e, err.Error())
+			continue
+		}
 		i.warnOfUnknownFields(e)
 		id := [4]string{i.vhostOf(e), e.String("name") + e.String("user"), e.String("component"), e.String("exchange")}
 		if at, twice := seen[id]; twice && id[1] != "" {

@@ -38,7 +38,7 @@ func (e entry) durable() bool {
 }
 
 // takeArguments removes the arguments from an entry and returns them. Unlike a PUT, it accepts
-// null values, because that is how Warren exports a void field.
+// null values, because that is how Warren exports a void field. Typed arguments replace the plain ones.
 func (e entry) takeArguments() (topology.Arguments, error) {
 	v := asObject(e.Object["arguments"])
 	arguments, ok := v.(map[string]any)
@@ -46,7 +46,17 @@ func (e entry) takeArguments() (topology.Arguments, error) {
 		return nil, spec.Invalid("arguments should be an object, actually was " + policy.Term(v))
 	}
 	delete(e.Object, "arguments")
-	return arguments, nil
+	switch typed := e.Object["typed_arguments"].(type) {
+	case nil:
+		return arguments, nil
+	case map[string]any:
+		table, err := decodeTyped(typed)
+		if err != nil {
+			return nil, spec.Invalid("typed_arguments: " + err.Error())
+		}
+		return table.(map[string]any), nil
+	}
+	return nil, spec.Invalid("typed_arguments must be an object")
 }
 
 // declaration returns what queue and exchange entries have in common.
@@ -77,7 +87,8 @@ func (i *importer) exchange(ctx context.Context, e entry) error {
 	x, reason := spec.Exchange(vhost, name, e.Object)
 	x.Durable, x.Arguments = e.durable(), arguments
 	var old *topology.Exchange
-	i.cfg.Topology.View(func(t *topology.Topology) { old = t.Exchange(vhost, x.Name) })
+	var at uint64
+	i.cfg.Topology.View(func(t *topology.Topology) { old, at = t.Exchange(vhost, x.Name), t.Level() })
 	switch {
 	case reserved(name):
 		if old == nil && name != topology.LogExchange && name != topology.EventExchange {
@@ -89,9 +100,9 @@ func (i *importer) exchange(ctx context.Context, e entry) error {
 	case old != nil:
 		i.warnOfDifference(e, topology.CheckExchangeEquivalent(old, &x))
 		return nil
-	case x.Type == topology.FederationUpstream:
-		return skipped("it belongs to a federation link, which declares it again when it connects")
-	case !slices.Contains(topology.ExchangeTypes(), x.Type):
+	case x.Type == topology.FederationUpstream && at < level.Third:
+		return skipped("it belongs to a federation link, and needs cluster level 3; the link's queue receives no messages until the link connects")
+	case x.Type != topology.FederationUpstream && !slices.Contains(topology.ExchangeTypes(), x.Type):
 		return fmt.Errorf("%w; the supported types are %s", topology.CheckDeclared(&x), strings.Join(topology.ExchangeTypes(), ", "))
 	}
 	return i.declare(ctx, topology.DeclareExchange{Exchange: x})
@@ -244,7 +255,8 @@ func (i *importer) missingExchange(vhost, name string) error {
 	case i.hasFailed(objectID{"exchanges", vhost, name}):
 		return spec.Invalid(fmt.Sprintf("exchange %q was not imported", name))
 	case strings.HasPrefix(name, federationLinkPrefix):
-		return skipped("it belongs to a federation link, which declares it again when it connects")
+		return skipped("the internal exchange of its federation link is missing, so the link's queue receives no messages until the link connects; " +
+			"an export from the HTTP API (GET /api/definitions) includes that exchange")
 	case reserved(name):
 		return spec.Invalid(missing + ": names that start with amq. are reserved; use another name")
 	}
