@@ -220,7 +220,7 @@ func TestMisplacedBlocksAreRefused(t *testing.T) {
 // framed puts valid checksums around any data.
 func framed(data []byte) []byte {
 	var file bytes.Buffer
-	b := newBlockWriter(&file)
+	b := newBlockWriter(&file, Version)
 	b.write(data)
 	b.flush()
 	return file.Bytes()
@@ -278,7 +278,7 @@ func TestVerifyRefuses(t *testing.T) {
 		`not a Warren backup at byte 0: it starts with "{}"`: []byte("{}"),
 		"decompress it with gunzip":                          []byte("\x1f\x8b\x08"),
 		"decompress it with unzstd":                          []byte("\x28\xb5\x2f\xfd"),
-		"it has version 2":                                   appendChecksum(le.AppendUint32([]byte(magic), 2)),
+		"it has version 3":                                   appendChecksum(le.AppendUint32([]byte(magic), 3)),
 		"exactly one header":                                 framed(unchecked(empty)),
 		"unknown record type 99":                             framed(append(unchecked(h), 99, 0, 0, 0, 0)),
 		"after the trailer":                                  framed(append(unchecked(h, &Totals{}), 0)),

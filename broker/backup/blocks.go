@@ -39,9 +39,9 @@ type blockWriter struct {
 	err    error
 }
 
-func newBlockWriter(w io.Writer) *blockWriter {
+func newBlockWriter(w io.Writer, version uint32) *blockWriter {
 	b := &blockWriter{w: w, block: make([]byte, blockHeaderBytes, blockHeaderBytes+blockBytes)}
-	b.emit(appendChecksum(le.AppendUint32([]byte(magic), Version)))
+	b.emit(appendChecksum(le.AppendUint32([]byte(magic), version)))
 	return b
 }
 
@@ -81,6 +81,8 @@ type blockReader struct {
 	block  []byte
 	data   []byte // the unread part of block
 	joined []byte // holds a value that spans blocks
+
+	version uint32
 }
 
 // formatHint says what to do with a file that is often mistaken for a backup.
@@ -108,8 +110,9 @@ func newBlockReader(r io.Reader) (*blockReader, error) {
 	case !checksumMatches(p[:]):
 		return nil, errorAt(ErrCorrupt, 0, "checksum mismatch in the preamble")
 	}
-	if v := le.Uint32(p[len(magic):]); v != Version {
-		return nil, errorAt(ErrVersion, int64(len(magic)), "it has version %d, but this release reads version %d; use a newer release", v, Version)
+	b.version = le.Uint32(p[len(magic):])
+	if b.version < Version || b.version > Version2 {
+		return nil, errorAt(ErrVersion, int64(len(magic)), "it has version %d, but this release reads versions %d to %d; use a newer release", b.version, Version, Version2)
 	}
 	return b, nil
 }

@@ -17,6 +17,7 @@ const maxListItems = 1 << 20
 type coder struct {
 	buf      []byte // the output so far, or the remaining input
 	rest     []byte // when encoding, the last field, which is not copied to buf
+	version  uint32
 	decoding bool
 	invalid  bool
 }

@@ -34,6 +34,9 @@ func NewReader(r io.Reader) (*Reader, error) {
 // Header returns the header of the backup.
 func (r *Reader) Header() Header { return r.header }
 
+// Version returns the format version of the backup.
+func (r *Reader) Version() uint32 { return r.blocks.version }
+
 // Offset returns the number of bytes that were read from the input.
 func (r *Reader) Offset() int64 { return r.blocks.offset }
 
@@ -93,7 +96,7 @@ func (r *Reader) decode() (Record, error) {
 	if t == typeHeader || t == typeRetained { // they keep slices of data
 		data = bytes.Clone(data)
 	}
-	r.coder = coder{buf: data, decoding: true}
+	r.coder = coder{buf: data, version: r.Version(), decoding: true}
 	if record.code(&r.coder); r.coder.invalid || len(r.coder.buf) > 0 {
 		return nil, errorAt(ErrCorrupt, r.start, "a record of type %d has an invalid field", t)
 	}

@@ -11,12 +11,26 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Version is the format version that Writer writes, and the newest that Reader reads.
-const Version = 1
+// The format versions. Reader reads all of them.
+const (
+	// Version is the first format, which NewWriter writes.
+	Version = 1
+	// Version2 adds deduplication state, unfinished MQTT exchanges and the checkpoints of links.
+	Version2 = 2
+)
+
+// VersionFor returns the newest format that every release in a cluster at the given level can restore.
+func VersionFor(clusterLevel uint64) uint32 {
+	if clusterLevel < level.Fourth {
+		return Version
+	}
+	return Version2
+}
 
 // ContentType is the media type of a backup in the HTTP API.
 const ContentType = "application/vnd.warren.backup"

@@ -7,6 +7,7 @@ import (
 
 // Summary lists the contents of a valid backup.
 type Summary struct {
+	Version uint32 // of the format
 	Header  Header
 	Totals  Totals
 	Bytes   int64 // size of the file
@@ -39,7 +40,7 @@ func (r *Reader) Verify() (*Summary, error) {
 		vhost, name string
 		hidden      bool
 	}
-	s, seen := &Summary{Header: r.header}, make(map[name]bool)
+	s, seen := &Summary{Version: r.Version(), Header: r.header}, make(map[name]bool)
 	for {
 		record, err := r.Next()
 		if err == io.EOF {

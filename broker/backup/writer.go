@@ -22,9 +22,15 @@ type Writer struct {
 	err      error // the first error; a backup that lost a record must not get a trailer
 }
 
-// NewWriter starts a backup. It buffers its output.
-func NewWriter(w io.Writer, h Header) (*Writer, error) {
-	bw := &Writer{blocks: newBlockWriter(w)}
+// NewWriter starts a backup in the first format. It buffers its output.
+func NewWriter(w io.Writer, h Header) (*Writer, error) { return NewWriterVersion(w, h, Version) }
+
+// NewWriterVersion is like NewWriter for any format. The Writer refuses records that the format cannot hold.
+func NewWriterVersion(w io.Writer, h Header, version uint32) (*Writer, error) {
+	if version < Version || version > Version2 {
+		return nil, fmt.Errorf("%w: version %d", ErrVersion, version)
+	}
+	bw := &Writer{blocks: newBlockWriter(w, version), coder: coder{version: version}}
 	if err := bw.Write(&h); err != nil {
 		return nil, err
 	}
@@ -44,7 +50,7 @@ func (w *Writer) Write(r Record) error {
 
 func (w *Writer) encode(r Record) error {
 	c := &w.coder
-	*c = coder{buf: append(c.buf[:0], byte(r.recordType()), 0, 0, 0, 0)}
+	*c = coder{buf: append(c.buf[:0], byte(r.recordType()), 0, 0, 0, 0), version: c.version}
 	r.code(c)
 	length, rest := len(c.buf)-recordHeaderBytes+len(c.rest), c.rest
 	switch c.rest = nil; {

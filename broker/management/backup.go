@@ -185,7 +185,7 @@ func (s *Server) awaitDefinitions(ctx context.Context) error {
 
 // writeBackup ends the file with the reason if it cannot complete it.
 func (s *Server) writeBackup(out backupResponse, b *startedBackup, scope backupScope) (backup.Totals, error) {
-	w, err := backup.NewWriter(out, b.header)
+	w, err := backup.NewWriterVersion(out, b.header, backup.VersionFor(b.header.Level))
 	if err != nil {
 		return backup.Totals{}, err
 	}

@@ -121,7 +121,7 @@ func (r *run) copyRecords(from io.Reader, to io.Writer, choose filter) error {
 		return errors.New("the file has changed since it was verified")
 	}
 	header.Definitions = nil
-	writer, err := backup.NewWriter(to, header)
+	writer, err := backup.NewWriterVersion(to, header, reader.Version())
 	if err != nil {
 		return err
 	}
