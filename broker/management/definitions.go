@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/management/definitions"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -35,6 +36,10 @@ type definitionsJSON struct {
 	Queues           []queueDefinition      `json:"queues"`
 	Exchanges        []exchangeDefinition   `json:"exchanges"`
 	Bindings         []bindingDefinition    `json:"bindings"`
+
+	// Only an exact export shows these.
+	exclusiveQueues   []queueDefinition
+	exclusiveBindings []bindingDefinition
 }
 
 type vhostDefinition struct {
@@ -64,6 +69,8 @@ type queueDefinition struct {
 	Durable    bool           `json:"durable"`
 	AutoDelete bool           `json:"auto_delete"`
 	Arguments  map[string]any `json:"arguments"`
+
+	stored *topology.Queue
 }
 
 type exchangeDefinition struct {
@@ -74,6 +81,8 @@ type exchangeDefinition struct {
 	AutoDelete bool           `json:"auto_delete"`
 	Internal   bool           `json:"internal"`
 	Arguments  map[string]any `json:"arguments"`
+
+	stored *topology.Exchange
 }
 
 type bindingDefinition struct {
@@ -83,6 +92,9 @@ type bindingDefinition struct {
 	DestinationType string         `json:"destination_type"`
 	RoutingKey      string         `json:"routing_key"`
 	Arguments       map[string]any `json:"arguments"`
+
+	stored     *topology.Binding
+	orderGroup string
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
@@ -95,11 +107,17 @@ func (s *Server) exportDefinitions(w http.ResponseWriter, r *http.Request, p par
 		badRequest(w, "vhost_not_found")
 		return
 	}
+	values, exact := r.URL.Query()["exact"]
+	if exact && !slices.Equal(values, []string{"true"}) {
+		badRequest(w, `the only supported value of exact is "true"`)
+		return
+	}
 	if name := r.URL.Query().Get("download"); name != "" {
 		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
 	}
+	var d definitionsJSON
 	if one {
-		d := s.emptyDefinitions()
+		d = s.emptyDefinitions()
 		d.Format, d.VHost, d.Explanation = "single_virtual_host", vhost, fmt.Sprintf("Definitions of virtual host '%s'", vhost)
 		s.cfg.Definitions.View(func(t *topology.Topology) {
 			if v := t.VHost(vhost); v != nil { // it may have gone since
@@ -107,10 +125,14 @@ func (s *Server) exportDefinitions(w http.ResponseWriter, r *http.Request, p par
 				d.add(t, vhost, "")
 			}
 		})
-		reply(w, http.StatusOK, d)
+	} else {
+		d = s.clusterDefinitions(r.Context(), func(*topology.Topology) {})
+	}
+	if exact {
+		reply(w, http.StatusOK, d.exact())
 		return
 	}
-	reply(w, http.StatusOK, s.clusterDefinitions(r.Context(), func(*topology.Topology) {}))
+	reply(w, http.StatusOK, d)
 }
 
 func (s *Server) emptyDefinitions() definitionsJSON {
@@ -184,20 +206,25 @@ func (d *definitionsJSON) add(t *topology.Topology, vhost, exportedName string) 
 		d.Policies = append(d.Policies, showPolicy(exportedName, x))
 	}
 	for _, q := range t.Queues(vhost) {
-		if !q.Exclusive && !topology.IsReplyQueue(q.Name) {
-			d.Queues = append(d.Queues, queueDefinition{q.Name, exportedName, q.Type(), q.Durable, q.AutoDelete, message.JSONTable(q.Arguments)})
+		list := &d.Queues
+		if q.Exclusive {
+			list = &d.exclusiveQueues
+		}
+		if !topology.IsReplyQueue(q.Name) {
+			*list = append(*list, queueDefinition{q.Name, exportedName, q.Type(), q.Durable, q.AutoDelete, message.JSONTable(q.Arguments), q})
 		}
 	}
 	for _, x := range t.Exchanges(vhost) {
 		if x.Name != "" && !strings.HasPrefix(x.Name, "amq.") {
-			d.Exchanges = append(d.Exchanges, exchangeDefinition{x.Name, exportedName, x.Type, x.Durable, x.AutoDelete, x.Internal, message.JSONTable(x.Arguments)})
+			d.Exchanges = append(d.Exchanges, exchangeDefinition{x.Name, exportedName, x.Type, x.Durable, x.AutoDelete, x.Internal, message.JSONTable(x.Arguments), x})
 		}
 	}
 	for _, b := range t.Bindings(vhost) {
+		list := &d.Bindings
 		if !b.ToExchange && t.Queue(vhost, b.Destination).Exclusive { // it has its two ends
-			continue
+			list = &d.exclusiveBindings
 		}
 		j := showBinding(b)
-		d.Bindings = append(d.Bindings, bindingDefinition{j.Source, exportedName, j.Destination, j.DestinationType, j.RoutingKey, j.Arguments})
+		*list = append(*list, bindingDefinition{j.Source, exportedName, j.Destination, j.DestinationType, j.RoutingKey, j.Arguments, b, definitions.OrderGroup(t, b)})
 	}
 }

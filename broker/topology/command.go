@@ -53,6 +53,7 @@ type DeclareExchange struct {
 	Exchange Exchange
 	Group    uint64
 	Max      uint64 // exchanges of the cluster; see Limits
+	Legacy   bool   // see Exchange.HasLegacyArguments; must not be proposed below level 4
 }
 
 // DeleteExchange removes an exchange; a missing one is fine.
@@ -67,6 +68,7 @@ type DeclareQueue struct {
 	Queue       Queue
 	ServerNamed bool
 	Max         uint64 // queues of the cluster; see Limits
+	Legacy      bool   // see Queue.HasLegacyArguments; must not be proposed below level 4
 }
 
 // ReviseQueue gives a queue the arguments of another declaration, as Revise says.

@@ -93,7 +93,7 @@ func checkDeduplication(args Arguments, byType bool, r resource, at uint64) erro
 }
 
 // checkDeduplicatingExchange checks the level and the arguments that a new exchange needs for deduplication.
-func (t *Topology) checkDeduplicatingExchange(x *Exchange) error {
+func (t *Topology) checkDeduplicatingExchange(x *Exchange, at uint64) error {
 	byType := x.RoutingType() == Deduplicating
 	if byType {
 		if err := t.RequireLevel(level.Third, "exchange type '"+Deduplicating+"'"); err != nil {
@@ -103,7 +103,7 @@ func (t *Topology) checkDeduplicatingExchange(x *Exchange) error {
 			return invalidArgument(policy.MessageDeduplication, exchangeNamed(x.VHost, x.Name), "must not be false for an exchange of this type")
 		}
 	}
-	return checkDeduplication(x.Arguments, byType, exchangeNamed(x.VHost, x.Name), t.level)
+	return checkDeduplication(x.Arguments, byType, exchangeNamed(x.VHost, x.Name), at)
 }
 
 // checkDeduplicationEquivalent refuses a redeclaration that asks for other deduplication than the queue has, because

@@ -36,6 +36,7 @@ const (
 	kindPauseQueue
 	kindSetPausedParameter
 	kindPauseLink
+	kindOrderBindings
 )
 
 // EncodeCommand is the form of a command in the meta group's log: a version byte, a
@@ -90,6 +91,7 @@ func EncodeCommand(c Command) []byte {
 		w.exchange(&c.Exchange)
 		w.uint(c.Group)
 		w.uint(c.Max)
+		w.trailingFlag(c.Legacy)
 	case DeleteExchange:
 		w.byte(kindDeleteExchange)
 		w.string(c.VHost)
@@ -101,6 +103,7 @@ func EncodeCommand(c Command) []byte {
 		w.queue(&c.Queue)
 		w.bool(c.ServerNamed)
 		w.uint(c.Max)
+		w.trailingFlag(c.Legacy)
 	case ReviseQueue:
 		w.byte(kindReviseQueue)
 		w.string(c.Queue.VHost)
@@ -131,6 +134,9 @@ func EncodeCommand(c Command) []byte {
 		w.string(c.Binding.VHost)
 		w.binding(&c.Binding)
 		w.string(c.Connection)
+	case OrderBindings:
+		w.byte(kindOrderBindings)
+		w.orderBindings(c)
 	case Unbind:
 		w.byte(kindUnbind)
 		w.string(c.Binding.VHost)
@@ -180,11 +186,11 @@ func (r *reader) command() Command {
 	case kindDeleteVHost:
 		return DeleteVHost{Name: r.string()}
 	case kindDeclareExchange:
-		return DeclareExchange{Exchange: r.exchange(r.string()), Group: r.uint(math.MaxUint64), Max: r.uint(math.MaxUint64)}
+		return DeclareExchange{Exchange: r.exchange(r.string()), Group: r.uint(math.MaxUint64), Max: r.uint(math.MaxUint64), Legacy: r.trailingFlag()}
 	case kindDeleteExchange:
 		return DeleteExchange{VHost: r.string(), Name: r.string(), IfUnused: r.bool()}
 	case kindDeclareQueue:
-		return DeclareQueue{Queue: r.queue(r.string()), ServerNamed: r.bool(), Max: r.uint(math.MaxUint64)}
+		return DeclareQueue{Queue: r.queue(r.string()), ServerNamed: r.bool(), Max: r.uint(math.MaxUint64), Legacy: r.trailingFlag()}
 	case kindReviseQueue:
 		return ReviseQueue{r.queue(r.string())}
 	case kindPauseQueue:
@@ -197,6 +203,8 @@ func (r *reader) command() Command {
 		return DropTransient{Home: r.string(), BeforeEpoch: r.uint(math.MaxUint64)}
 	case kindBind:
 		return Bind{Binding: r.binding(r.string()), Connection: r.string()}
+	case kindOrderBindings:
+		return r.orderBindings()
 	case kindUnbind:
 		return Unbind{Binding: r.binding(r.string()), Connection: r.string()}
 	default:

@@ -42,7 +42,8 @@ func (t *Topology) declareExchange(c DeclareExchange) (Result, error) {
 			return Result{}, err
 		}
 	}
-	if err := t.checkDeduplicatingExchange(&x); err != nil {
+	at := t.declarationLevel(c.Legacy && x.RoutingType() != Deduplicating)
+	if err := t.checkDeduplicatingExchange(&x, at); err != nil {
 		return Result{}, err
 	}
 	if err := t.checkFederationExchange(&x); err != nil {
@@ -52,7 +53,7 @@ func (t *Topology) declareExchange(c DeclareExchange) (Result, error) {
 	x.Serial = t.serial
 	changes := t.addHidden(v, &x, c.Group, nil)
 	x.alternate, x.hasAlternate = v.policies.alternate(&x)
-	x.sinceLevel3 = t.level >= level.Third
+	x.sinceLevel3 = at >= level.Third
 	x.deduplication = v.exchangeDeduplication(&x)
 	v.exchanges[x.Name] = &x
 	changes = append(changes, Change{Kind: ExchangeAdded, VHost: x.VHost, Exchange: &x})

@@ -18,7 +18,7 @@ func (t *Topology) declareQueue(c DeclareQueue) (Result, error) {
 		q.Owner = ""
 	}
 	q.Delays, q.Keeps = "", "" // these are made with their exchanges alone
-	q.Paused, q.sinceLevel3 = false, t.level >= level.Third
+	q.Paused, q.sinceLevel3 = false, t.declarationLevel(c.Legacy) >= level.Third
 	t.Complete(&q)
 	if old := v.queues[q.Name]; old != nil {
 		if err := checkQueueEquivalent(old, &q, t.level); err != nil {
@@ -26,7 +26,7 @@ func (t *Topology) declareQueue(c DeclareQueue) (Result, error) {
 		}
 		return Result{Queue: old}, nil
 	}
-	if err := checkNewQueue(&q, c.ServerNamed, t.level); err != nil {
+	if err := checkNewQueue(&q, c.ServerNamed, t.declarationLevel(c.Legacy)); err != nil {
 		return Result{}, err
 	}
 	if err := t.checkQueueLimits(v, c); err != nil {

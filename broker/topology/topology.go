@@ -161,6 +161,8 @@ func (t *Topology) Apply(c Command) (Result, error) {
 		return t.dropVolatile(c)
 	case Bind:
 		return t.bind(c)
+	case OrderBindings:
+		return t.orderBindings(c)
 	case Unbind:
 		return t.unbind(c)
 	default:

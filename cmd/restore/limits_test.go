@@ -64,7 +64,7 @@ func TestClusterLimitsCountOnlyWhatTheRestoreDeclares(t *testing.T) {
 		{name: "its predeclared exchanges count", backup: x + `, "vhosts": [{"name": "v"}]`, used: 13, refused: true},
 		{name: "they are never refused themselves", backup: `"vhosts": [{"name": "v"}]`, used: 20},
 		{name: "an existing exchange is not declared", cluster: x, backup: x, used: 21},
-		{name: "a federation exchange is skipped", backup: `"exchanges": [{"vhost": "v", "name": "f", "type": "x-federation-upstream"}]`, used: 20},
+		{name: "a federation exchange counts", backup: `"exchanges": [{"vhost": "v", "name": "f", "type": "x-federation-upstream"}]`, used: 20, refused: true},
 		{name: "an auto-delete exchange returns", cluster: autoDelete, backup: autoDelete, used: 20},
 		{name: "an auto-delete exchange could not return", cluster: autoDelete, backup: autoDelete, used: 21, refused: true},
 	} {

@@ -4,8 +4,24 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
 )
+
+// legacy reports whether a queue or exchange is to be declared by the rules from before level 3.
+func (i *importer) legacy(e entry) (bool, error) {
+	legacy, reason := e.Bool("legacy_arguments")
+	if !legacy {
+		return false, spec.Invalid(reason)
+	}
+	var at uint64
+	i.cfg.Topology.View(func(t *topology.Topology) { at = t.Level() })
+	if at == level.Third {
+		i.warn(e, "legacy_arguments needs cluster level 4, so any x-message-deduplication argument takes effect")
+	}
+	return at >= level.Fourth, nil
+}
 
 // warnOfDeduplication reports what the deduplication argument of an imported queue does. The file may come from a
 // broker in which that argument had another effect, or none.

@@ -159,9 +159,9 @@ var entryFields = map[string]string{
 	"global_parameters": "name value",
 	"parameters":        "name vhost component value paused",
 	"policies":          "name vhost pattern apply-to definition priority",
-	"exchanges":         "name vhost type durable auto_delete internal arguments typed_arguments",
-	"queues":            "name vhost type durable auto_delete arguments typed_arguments",
-	"bindings":          "source vhost destination destination_type routing_key arguments properties_key typed_arguments",
+	"exchanges":         "name vhost type durable auto_delete internal arguments typed_arguments legacy_arguments",
+	"queues":            "name vhost type durable auto_delete arguments typed_arguments legacy_arguments paused declared_by",
+	"bindings":          "source vhost destination destination_type routing_key arguments properties_key typed_arguments reorder",
 }
 
 // warnOfUnknownFields reports the fields of an entry that are ignored, which usually means that they are misspelled.

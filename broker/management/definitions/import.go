@@ -68,7 +68,8 @@ type importer struct {
 	links  []entry           // shovels and federation upstreams, which are set after the bindings
 	inline []auth.Permission // permissions found inside user entries
 
-	policies []importedPolicy // checked after the upstreams are imported
+	policies []importedPolicy                // checked after the upstreams are imported
+	rings    map[objectID][]topology.Binding // the bindings to reorder, by exchange
 }
 
 // objectID identifies something that later entries depend on.
@@ -92,11 +93,12 @@ type importStep struct {
 // Import merges a definitions file into the cluster, or into one virtual host. It is safe to repeat.
 //
 // Users, virtual hosts, permissions, policies and parameters are overwritten unless cfg.KeepExisting is
-// set. Existing queues, exchanges and bindings are never changed. An entry that cannot be imported is
+// set. Existing queues, exchanges and bindings are never changed, except for the order of bindings with the field
+// "reorder". An entry that cannot be imported is
 // added to the report, and the import continues and finally returns an *ImportError. A file that cannot
 // be parsed yields a spec.InvalidError. Any other error is the cluster's, and has stopped the import.
 func Import(ctx context.Context, cfg Config, file []byte) (ImportReport, error) {
-	i := &importer{cfg: cfg, failed: make(map[objectID]bool), report: ImportReport{Entries: make(map[string]int)}}
+	i := &importer{cfg: cfg, failed: make(map[objectID]bool), rings: make(map[objectID][]topology.Binding), report: ImportReport{Entries: make(map[string]int)}}
 	err := i.importFile(ctx, file)
 	return i.report, err
 }
@@ -121,6 +123,7 @@ func (i *importer) importFile(ctx context.Context, text []byte) (err error) {
 		{i.queues, maxConcurrency, i.queue},
 		{func() []entry { return i.limits }, 1, i.setParameter},
 		{list("bindings"), maxConcurrency, i.binding},
+		{i.ringEntries, maxConcurrency, i.reorder},
 		{func() []entry { return i.links }, 1, i.setParameter},
 		{list("topic_permissions"), maxConcurrency, i.topicPermission},
 		{i.permissionEntries, maxConcurrency, i.permission},
@@ -142,15 +145,18 @@ func (i *importer) run(ctx context.Context, step importStep) error {
 	defer cancel(nil)
 	var adding sync.WaitGroup
 	free := make(chan struct{}, step.concurrency)
-	for _, e := range step.entries() {
+	for _, sequence := range i.sequences(step.entries()) {
 		free <- struct{}{}
 		if ctx.Err() != nil {
 			break
 		}
 		adding.Go(func() {
 			defer func() { <-free }()
-			if err := i.record(e, step.add(ctx, e)); err != nil {
-				cancel(fmt.Errorf("import stopped at %s (it is safe to repeat the import): %w", i.title(e), err))
+			for _, e := range sequence {
+				if err := i.record(e, step.add(ctx, e)); err != nil {
+					cancel(fmt.Errorf("import stopped at %s (it is safe to repeat the import): %w", i.title(e), err))
+					return
+				}
 			}
 		})
 	}

@@ -105,7 +105,11 @@ func (i *importer) exchange(ctx context.Context, e entry) error {
 	case x.Type != topology.FederationUpstream && !slices.Contains(topology.ExchangeTypes(), x.Type):
 		return fmt.Errorf("%w; the supported types are %s", topology.CheckDeclared(&x), strings.Join(topology.ExchangeTypes(), ", "))
 	}
-	return i.declare(ctx, topology.DeclareExchange{Exchange: x})
+	legacy, err := i.legacy(e)
+	if err != nil {
+		return err
+	}
+	return i.declare(ctx, topology.DeclareExchange{Exchange: x, Legacy: legacy})
 }
 
 // queues returns the queue entries, after finding the vhosts whose limit they would exceed.
@@ -179,7 +183,7 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 	case i.full[vhost] != "":
 		return spec.Invalid(i.full[vhost])
 	}
-	if err := i.declare(ctx, topology.DeclareQueue{Queue: q, ServerNamed: reserved(name)}); err != nil {
+	if err := i.declareQueue(ctx, e, q); err != nil {
 		return err
 	}
 	if exported != nil && exported != q.Type() {
@@ -187,6 +191,30 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 	}
 	i.warnOfDeduplication(e, vhost, name, true)
 	return nil
+}
+
+// declareQueue creates a queue with the state that an exact export records.
+func (i *importer) declareQueue(ctx context.Context, e entry, q topology.Queue) error {
+	legacy, err := i.legacy(e)
+	if err != nil {
+		return err
+	}
+	paused, reason := e.Bool("paused")
+	if reason != "" {
+		return spec.Invalid(reason)
+	}
+	if user := e.Object["declared_by"]; user != nil {
+		name, ok := user.(string)
+		if !ok {
+			return spec.Invalid(e.NotString("declared_by"))
+		}
+		q.User = name
+	}
+	err = i.declare(ctx, topology.DeclareQueue{Queue: q, ServerNamed: reserved(q.Name), Legacy: legacy})
+	if err == nil && paused {
+		_, err = i.cfg.Topology.Apply(ctx, topology.PauseQueue{VHost: q.VHost, Name: q.Name, Paused: true})
+	}
+	return err
 }
 
 func (i *importer) binding(ctx context.Context, e entry) error {
@@ -210,6 +238,9 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 		return spec.Invalid(reason)
 	}
 	b.Arguments = arguments
+	if err := i.noteOrder(e, b); err != nil {
+		return err
+	}
 	var bound, hasSource, hasDestination bool
 	i.cfg.Topology.View(func(t *topology.Topology) {
 		bound, hasSource = t.Bound(&b), t.Exchange(vhost, b.Source) != nil

@@ -1,0 +1,45 @@
+package topology
+
+import (
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/policy"
+)
+
+// HasLegacyArguments reports whether the queue was declared below level 3 with an argument that has a meaning only from
+// that level. Declaring it again would turn deduplication on, or refuse the argument, unless DeclareQueue.Legacy is set.
+func (q *Queue) HasLegacyArguments() bool {
+	_, deduplicates := q.Arguments[policy.MessageDeduplication]
+	_, groups := q.Arguments[policy.GroupKeyArgument]
+	return !q.sinceLevel3 && (deduplicates || groups)
+}
+
+// HasLegacyArguments is like the method of Queue.
+func (x *Exchange) HasLegacyArguments() bool {
+	_, deduplicates := x.Arguments[policy.MessageDeduplication]
+	return !x.sinceLevel3 && deduplicates
+}
+
+// declarationLevel returns the level whose rules apply to the arguments of a new queue or exchange.
+func (t *Topology) declarationLevel(legacy bool) uint64 {
+	if legacy && t.level >= level.Fourth {
+		return level.Second
+	}
+	return t.level
+}
+
+// trailingFlag ends a command with a flag. It writes nothing for false, so older nodes can decode that command.
+func (w *writer) trailingFlag(set bool) {
+	if set {
+		w.bool(true)
+	}
+}
+
+func (r *reader) trailingFlag() bool {
+	if len(r.buf) == 0 {
+		return false
+	}
+	if !r.bool() {
+		r.fail("trailing flag is not set")
+	}
+	return true
+}

@@ -1,0 +1,88 @@
+package topology
+
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
+)
+
+// OrderBindings puts existing bindings of one consistent-hash exchange into the given order, which decides the keys
+// that each gets. Other bindings keep their positions. It is one step, so no message is unroutable meanwhile.
+// Repeating it changes nothing.
+type OrderBindings struct {
+	VHost    string
+	Bindings []Binding
+}
+
+func (OrderBindings) command() {}
+
+// RequireOrdering refuses OrderBindings below the level that introduces it. The proposer must call it, because an older
+// node cannot decode the command.
+func (t *Topology) RequireOrdering() error {
+	return t.RequireLevel(level.Fourth, "reordering the bindings of a consistent-hash exchange")
+}
+
+// Ordered reports whether the bindings of c exist and already have that order.
+func (t *Topology) Ordered(c OrderBindings) bool {
+	_, serials, err := t.findOrdered(c)
+	return err == nil && slices.IsSorted(serials)
+}
+
+// findOrdered returns the stored bindings that c names, and their serial numbers.
+func (t *Topology) findOrdered(c OrderBindings) (stored []*Binding, serials []uint64, err error) {
+	v, err := t.vhost(c.VHost)
+	if err != nil {
+		return nil, nil, err
+	}
+	seen := make(map[*Binding]bool)
+	for _, b := range c.Bindings {
+		old := v.from[b.Source][b.Identity()]
+		switch {
+		case old == nil:
+			return nil, nil, refuse(ErrNotFound, "no binding from exchange '%s' to %v", b.Source, b.destination())
+		case seen[old] || b.Source != c.Bindings[0].Source || v.exchanges[b.Source].RoutingType() != ConsistentHash:
+			return nil, nil, refuse(ErrPreconditionFailed, "only distinct bindings of one consistent-hash exchange can be reordered")
+		}
+		seen[old], stored, serials = true, append(stored, old), append(serials, old.Serial)
+	}
+	return stored, serials, nil
+}
+
+func (t *Topology) orderBindings(c OrderBindings) (Result, error) {
+	if err := t.RequireOrdering(); err != nil {
+		return Result{}, err
+	}
+	stored, serials, err := t.findOrdered(c)
+	if err != nil {
+		return Result{}, err
+	}
+	slices.Sort(serials)
+	v := t.vhosts[c.VHost]
+	var removed, added []Change // all removals come first, because routing finds a binding by its serial number
+	for i, old := range stored {
+		if old.Serial == serials[i] {
+			continue
+		}
+		now := *old // readers may keep the old value
+		now.Serial = serials[i]
+		v.link(now.Identity(), &now)
+		removed, added = append(removed, v.bindingChange(BindingRemoved, old)), append(added, v.bindingChange(BindingAdded, &now))
+	}
+	return Result{Changes: append(removed, added...)}, nil
+}
+
+func (w *writer) orderBindings(c OrderBindings) {
+	w.string(c.VHost)
+	w.uint(uint64(len(c.Bindings)))
+	for i := range c.Bindings {
+		w.binding(&c.Bindings[i])
+	}
+}
+
+func (r *reader) orderBindings() OrderBindings {
+	c := OrderBindings{VHost: r.string()}
+	for n := r.count(); n > 0 && r.err == nil; n-- {
+		c.Bindings = append(c.Bindings, r.binding(c.VHost))
+	}
+	return c
+}
