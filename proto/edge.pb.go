@@ -2683,6 +2683,7 @@ type RestoreStatus struct {
 	Complete      bool                   `protobuf:"varint,3,opt,name=complete,proto3" json:"complete,omitempty"`
 	Stored        uint64                 `protobuf:"varint,4,opt,name=stored,proto3" json:"stored,omitempty"`
 	NextSeq       uint64                 `protobuf:"varint,5,opt,name=next_seq,json=nextSeq,proto3" json:"next_seq,omitempty"`
+	Numbered      bool                   `protobuf:"varint,6,opt,name=numbered,proto3" json:"numbered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2750,6 +2751,13 @@ func (x *RestoreStatus) GetNextSeq() uint64 {
 		return x.NextSeq
 	}
 	return 0
+}
+
+func (x *RestoreStatus) GetNumbered() bool {
+	if x != nil {
+		return x.Numbered
+	}
+	return false
 }
 
 type AnnounceRequest struct {
@@ -3151,13 +3159,14 @@ const file_edge_proto_rawDesc = "" +
 	"\vlast_number\x18\x1e \x01(\x04R\n" +
 	"lastNumber\x12\x16\n" +
 	"\x06demand\x18< \x01(\bR\x06demand\x12?\n" +
-	"\x0erestore_status\x182 \x01(\v2\x18.warren.v1.RestoreStatusR\rrestoreStatus\"\x8e\x01\n" +
+	"\x0erestore_status\x182 \x01(\v2\x18.warren.v1.RestoreStatusR\rrestoreStatus\"\xaa\x01\n" +
 	"\rRestoreStatus\x12\x16\n" +
 	"\x06backup\x18\x01 \x01(\x04R\x06backup\x12\x16\n" +
 	"\x06loaded\x18\x02 \x01(\x04R\x06loaded\x12\x1a\n" +
 	"\bcomplete\x18\x03 \x01(\bR\bcomplete\x12\x16\n" +
 	"\x06stored\x18\x04 \x01(\x04R\x06stored\x12\x19\n" +
-	"\bnext_seq\x18\x05 \x01(\x04R\anextSeq\";\n" +
+	"\bnext_seq\x18\x05 \x01(\x04R\anextSeq\x12\x1a\n" +
+	"\bnumbered\x18\x06 \x01(\bR\bnumbered\";\n" +
 	"\x0fAnnounceRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\"+\n" +

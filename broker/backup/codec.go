@@ -34,7 +34,7 @@ func (c *coder) require(ok bool) {
 	}
 }
 
-func number[T ~uint8 | ~uint32 | ~uint64](c *coder, v *T) {
+func number[T ~uint8 | ~uint16 | ~uint32 | ~uint64](c *coder, v *T) {
 	if !c.decoding {
 		c.buf = binary.AppendUvarint(c.buf, uint64(*v))
 		return
@@ -97,6 +97,16 @@ func (c *coder) bytes(v *[]byte) {
 	}
 }
 
+// fixed codes bytes that must have the length of v.
+func (c *coder) fixed(v []byte) {
+	coded := v
+	c.bytes(&coded)
+	if c.decoding {
+		c.require(len(coded) == len(v))
+		copy(v, coded)
+	}
+}
+
 func (c *coder) text(v *string) {
 	if !c.decoding {
 		c.buf = append(binary.AppendUvarint(c.buf, uint64(len(*v))), *v...)
@@ -130,11 +140,7 @@ func list[T any](c *coder, v *[]T, item func(*coder, *T)) {
 }
 
 func (h *Header) code(c *coder) {
-	id := h.ID[:]
-	if c.bytes(&id); c.decoding {
-		c.require(len(id) == len(h.ID))
-		copy(h.ID[:], id)
-	}
+	c.fixed(h.ID[:])
 	c.time(&h.Created)
 	c.text(&h.Cluster)
 	c.text(&h.WarrenVersion)
@@ -156,8 +162,9 @@ func (q *Queue) code(c *coder) {
 	number(c, &q.Queued)
 	number(c, &q.Scheduled)
 	number(c, &q.DeadLettered)
+	c.countSince2(&q.DeduplicationRecords)
 	c.require(KindQueue <= q.Kind && q.Kind <= KindHistory && 1 <= q.NextSeq && q.NextSeq <= math.MaxInt64)
-	c.require(max(q.Queued, q.Scheduled, q.DeadLettered) < 1<<62) // their sum must not overflow
+	c.require(max(q.Queued, q.Scheduled, q.DeadLettered, q.DeduplicationRecords) < 1<<62) // their sum must not overflow
 }
 
 func (m *Message) code(c *coder) {
@@ -221,6 +228,7 @@ func (s *Session) code(c *coder) {
 		number(c, &share.Options)
 		number(c, &share.ID)
 	})
+	s.codeExchanges(c)
 }
 
 func (o *Omitted) code(c *coder) {
@@ -233,6 +241,7 @@ func (t *Totals) code(c *coder) {
 	for _, n := range []*uint64{&t.Queues, &t.Messages, &t.BodyBytes, &t.Retained, &t.Sessions, &t.Omitted} {
 		number(c, n)
 	}
+	c.countSince2(&t.Checkpoints)
 }
 
 func (f *failure) code(c *coder) { c.text(&f.reason) }

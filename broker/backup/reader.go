@@ -93,7 +93,7 @@ func (r *Reader) decode() (Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t == typeHeader || t == typeRetained { // they keep slices of data
+	if t == typeHeader || t == typeRetained || t == typeWindow || t == typeCheckpoint { // they keep slices of data
 		data = bytes.Clone(data)
 	}
 	r.coder = coder{buf: data, version: r.Version(), decoding: true}
@@ -117,6 +117,12 @@ func (r *Reader) newRecord(t recordType) Record {
 		return new(Session)
 	case typeOmitted:
 		return new(Omitted)
+	case typeWindow:
+		return new(Window)
+	case typeStamps:
+		return new(Stamps)
+	case typeCheckpoint:
+		return new(Checkpoint)
 	case typeTrailer:
 		return new(Totals)
 	case typeFailure:

@@ -50,7 +50,7 @@ type Header struct {
 	Definitions []byte
 }
 
-// Record is a *Queue, *Message, *Retained, *Session or *Omitted.
+// Record is a *Queue, *Message, *Retained, *Session, *Omitted, *Window, *Stamps or *Checkpoint.
 type Record interface {
 	recordType() recordType
 	code(*coder)
@@ -89,6 +89,8 @@ type Queue struct {
 	NextSeq uint64
 	// The exact numbers of messages that follow, by State.
 	Queued, Scheduled, DeadLettered uint64
+	// DeduplicationRecords is the number of Window and Stamps records that follow the messages. It needs Version2.
+	DeduplicationRecords uint64
 }
 
 // Messages returns the number of messages in the section.
@@ -150,6 +152,8 @@ type Session struct {
 	Disconnected    time.Time // zero if the client was connected
 	HasQueue        bool
 	Shares          []mqttstate.Share
+	// Exchanges is optional and needs Version2. Its deliveries are in the session's queue, and have no queue ID.
+	Exchanges *mqttstate.Exchanges
 }
 
 // Omitted names a queue whose messages are not in the backup.
@@ -162,6 +166,7 @@ type Omitted struct {
 type Totals struct {
 	Queues, Messages, BodyBytes uint64
 	Retained, Sessions, Omitted uint64
+	Checkpoints                 uint64
 }
 
 // failure ends a backup that could not be completed.
@@ -178,6 +183,9 @@ const (
 	typeOmitted
 	typeTrailer
 	typeFailure
+	typeWindow
+	typeStamps
+	typeCheckpoint
 )
 
 func (*Header) recordType() recordType   { return typeHeader }

@@ -13,6 +13,7 @@ type sequence struct {
 	queue   Queue  // the current section
 	seen    uint64 // of its messages
 	lastSeq uint64
+	awaited uint64 // deduplication records that the section still lacks
 }
 
 func (s *sequence) add(r Record) error {
@@ -26,9 +27,19 @@ func (s *sequence) add(r Record) error {
 	if s.seen < s.queue.Messages() {
 		return fmt.Errorf("%v has only %d of its %d messages", &s.queue, s.seen, s.queue.Messages())
 	}
+	if t := r.recordType(); t == typeWindow || t == typeStamps {
+		if s.awaited == 0 {
+			return errors.New("a deduplication record is outside a queue's section")
+		}
+		s.awaited--
+	} else if s.awaited > 0 {
+		return fmt.Errorf("%v lacks %d of its deduplication records", &s.queue, s.awaited)
+	}
 	switch r := r.(type) {
+	case *Checkpoint:
+		s.totals.Checkpoints++
 	case *Queue:
-		s.queue, s.seen, s.lastSeq = *r, 0, 0
+		s.queue, s.seen, s.lastSeq, s.awaited = *r, 0, 0, r.DeduplicationRecords
 		s.totals.Queues++
 	case *Retained:
 		s.totals.Retained++

@@ -13,6 +13,8 @@ type Summary struct {
 	Bytes   int64 // size of the file
 	Queues  []QueueSummary
 	Omitted []Omitted
+
+	Checkpoints []Checkpoint
 }
 
 // QueueSummary describes the section of one queue.
@@ -59,6 +61,8 @@ func (r *Reader) Verify() (*Summary, error) {
 			s.Queues = append(s.Queues, QueueSummary{Queue: *record})
 		case *Message:
 			s.Queues[len(s.Queues)-1].BodyBytes += uint64(len(record.Body))
+		case *Checkpoint:
+			s.Checkpoints = append(s.Checkpoints, *record)
 		case *Omitted:
 			s.Omitted = append(s.Omitted, *record)
 		}

@@ -146,6 +146,7 @@ type Engine struct {
 	find       func(*queue.State)                      // found.in
 	deadLetter func(queue.Settings, Dead, func(error)) // calls Config.DeadLetter; nil if that is nil
 	releaser   releaser
+	restores   restoreHolds
 	helpers    sync.WaitGroup // the goroutines that Run waits for
 	lengths    lengths
 	writes     writes
@@ -174,6 +175,7 @@ func New(cfg Config) *Engine {
 		before:     make(map[queue.ID]uint64),
 	}
 	e.find = e.found.in
+	e.restores = restoreHolds{clock: &e.clock, logger: e.logger, wake: e.touched}
 	if cfg.VHosts != nil {
 		cfg.Log.Locked(e.writes.begin) // not in Run: Publish does not wait for that
 	}
@@ -334,6 +336,8 @@ func (e *Engine) touched(id queue.ID) {
 				if e.watchSchedule(sq); busy(sq) {
 					q = e.newRuntime(sq)
 				}
+			} else {
+				e.restores.forget(id)
 			}
 		})
 		if q != nil {
@@ -342,6 +346,7 @@ func (e *Engine) touched(id queue.ID) {
 		return
 	}
 	if !e.refresh(q) {
+		e.restores.forget(id)
 		e.forget(q)
 		return
 	}

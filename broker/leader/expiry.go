@@ -32,6 +32,8 @@ type expiryState struct {
 
 	suspended bool // until the settings are verified
 	revising  int  // changes in flight that remove the dead-letter exchange: see Engine.Revise
+
+	partlyLoaded uint64 // see restoreHolds
 }
 
 // hasTTL reports whether messages of q can expire. A queue that was created by a publish and is not configured yet
@@ -78,7 +80,7 @@ func (e *Engine) expire(q *queueRuntime) {
 		return
 	}
 	now := e.cfg.Clock.Now().UnixNano()
-	for more := !q.expiry.suspended; more; {
+	for more := !q.expiry.suspended && !e.restores.holdsExpiry(q); more; {
 		if q.leaving > expireAhead {
 			return // it goes on when they are committed
 		}
@@ -101,12 +103,14 @@ func (e *Engine) due(q *queueRuntime, now int64) (due []queue.Item, more bool) {
 		if sq == nil {
 			return
 		}
-		scanning := q.scan(sq)
+		more = q.scan(sq)
+		if more { // a message that is not scanned yet may have the earliest deadline
+			return
+		}
 		due, more = q.dueByOwn(sq, now, due)
 		if !more {
 			due, next, more = q.dueByAge(sq, now, due)
 		}
-		more = more || scanning
 	})
 	if more {
 		return due, true

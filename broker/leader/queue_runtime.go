@@ -115,7 +115,7 @@ func (q *queueRuntime) note(sq *queue.Queue) {
 		q.rank(sq)
 	}
 	q.mark = max(q.mark, sq.Mark())
-	q.expiry.timed = sq.Timed()
+	q.expiry.timed, q.expiry.partlyLoaded = sq.Timed(), partlyLoaded(sq)
 	q.deadLetters.pending = sq.PendingDeadLetters()
 }
 

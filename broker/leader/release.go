@@ -34,7 +34,8 @@ type dueTimer struct {
 
 // watchSchedule sets the timer for a queue's next due time. The caller holds the state's lock.
 func (e *Engine) watchSchedule(sq *queue.Queue) {
-	if sq.LastScheduled() == 0 {
+	held := e.restores.watch(sq)
+	if held || sq.LastScheduled() == 0 {
 		return
 	}
 	r, id := &e.releaser, sq.ID()
@@ -76,8 +77,9 @@ func (e *Engine) releaseDue() {
 	}
 	r.busy = true
 	due := r.due // the engine only appends to it meanwhile
+	stalled := e.restores.stalled
 	e.helpers.Go(func() {
-		b := releaseBatch{log: e.cfg.Log, clock: e.cfg.Clock, readUntil: time.Now().Add(releaseReadTime)}
+		b := releaseBatch{log: e.cfg.Log, clock: e.cfg.Clock, stalled: stalled, readUntil: time.Now().Add(releaseReadTime)}
 		done := func(answers []queue.Answer, err error) { e.inbox.post(func() { e.released(&b, answers, err) }) }
 		if err := b.fill(due); err != nil || len(b.commands) == 0 {
 			done(nil, err)
@@ -117,6 +119,7 @@ func (e *Engine) released(b *releaseBatch, answers []queue.Answer, err error) {
 type releaseBatch struct {
 	log       Log
 	clock     TimeSource
+	stalled   stalledRestores
 	readUntil time.Time
 
 	messages queue.Builder
@@ -141,7 +144,7 @@ func (b *releaseBatch) add(id queue.ID) error {
 	var items []queue.ScheduledItem
 	keepDue := false
 	b.log.Locked(func(s *queue.State) {
-		if sq := s.Queue(id); sq != nil {
+		if sq := s.Queue(id); sq != nil && !b.stalled.holds(id, partlyLoaded(sq)) {
 			items = sq.EarliestScheduled(queue.ScheduleKey{}, dueBy(sq, b.clock.Now()), releaseMessages-b.messages.Len())
 			keepDue = sq.Settings().Delays != ""
 		}

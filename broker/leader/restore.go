@@ -12,6 +12,7 @@ type RestoreStatus struct {
 	Backup   uint64 // of the queue's latest restore; 0 if there was none
 	Loaded   uint64 // messages of that backup
 	Complete bool
+	Numbered bool // it preserves sequence numbers; a leader below level 4 may not report this
 
 	Stored  uint64 // messages, including scheduled ones and pending dead letters
 	NextSeq uint64
@@ -25,7 +26,7 @@ func (e *Engine) RestoreStatus(ctx context.Context, id queue.ID) (RestoreStatus,
 		e.cfg.Log.Locked(func(s *queue.State) {
 			if q := s.Queue(id); q != nil {
 				p, stored := q.RestoreProgress(), q.Messages()+q.Scheduled()+q.PendingDeadLetters()
-				status <- RestoreStatus{Backup: p.Backup, Loaded: p.Messages, Complete: p.Complete, Stored: stored, NextSeq: q.NextSeq()}
+				status <- RestoreStatus{Backup: p.Backup, Loaded: p.Messages, Complete: p.Complete, Numbered: p.Numbered, Stored: stored, NextSeq: q.NextSeq()}
 				err = nil
 			}
 		})

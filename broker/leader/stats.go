@@ -38,6 +38,8 @@ type Figures struct {
 	Duplicates       uint64 // dropped by deduplication, since the queue was created
 	DeduplicationIDs uint64 // in its windows
 
+	RestoreIncomplete bool `json:",omitempty"` // a restore has begun and is not complete
+
 	// When the oldest message that waits, and the oldest that is held, were published; zero
 	// when there is none.
 	OldestReady, OldestUnacked time.Time
@@ -185,6 +187,7 @@ func (e *Engine) statsOf(sq *queue.Queue) Figures {
 		Spilled: e.spilled(sq), Scheduled: sq.Scheduled(),
 	}
 	f.Duplicates, f.DeduplicationIDs = sq.Duplicates(), sq.DeduplicationIDs()
+	f.RestoreIncomplete = sq.RestoreProgress().Backup != 0 && !sq.RestoreProgress().Complete
 	f.GroupKey = sq.Settings().GroupKey
 	q := e.queues[f.Queue]
 	if q == nil {
@@ -271,7 +274,7 @@ func (q *queueRuntime) oldestUnacked(sq *queue.Queue, scanLimit int) (it queue.I
 // idle says whether there is nothing to tell of a queue.
 func (f *Figures) idle() bool {
 	return f.Published == 0 && f.DeduplicationIDs == 0 && f.Consumers == 0 && f.DeadLetters == 0 && f.Scheduled == 0 &&
-		(f.Ledger == nil || f.Ledger.Counts == nil)
+		!f.RestoreIncomplete && (f.Ledger == nil || f.Ledger.Counts == nil)
 }
 
 func ledgerOf(s *queue.State, sq *queue.Queue) *queue.Ledger {

@@ -20,6 +20,7 @@ const (
 	kindWillsPublished
 	kindRestoreRetained
 	kindRestoreSession
+	kindRestoreExchanges // a RestoreSession with Exchanges
 )
 
 // AppendHeader appends the beginning of a batch. Encoded commands follow it directly.
@@ -53,7 +54,7 @@ func DecodeBatch(buf []byte) (*Batch, error) {
 }
 
 func kindOf(command Command) uint8 {
-	switch command.(type) {
+	switch command := command.(type) {
 	case Open:
 		return kindOpen
 	case Update:
@@ -79,6 +80,9 @@ func kindOf(command Command) uint8 {
 	case RestoreRetained:
 		return kindRestoreRetained
 	case RestoreSession:
+		if command.Exchanges != nil {
+			return kindRestoreExchanges
+		}
 		return kindRestoreSession
 	}
 	panic(fmt.Sprintf("mqttstate: cannot encode a command of type %T", command))
@@ -152,9 +156,12 @@ func (c *coder) command(kind uint8, in Command) Command {
 		v, _ := in.(RestoreRetained)
 		c.restoreRetained(&v)
 		return v
-	case kindRestoreSession:
+	case kindRestoreSession, kindRestoreExchanges:
 		v, _ := in.(RestoreSession)
 		c.restoreSession(&v)
+		if kind == kindRestoreExchanges {
+			required(c, &v.Exchanges, (*coder).exchanges)
+		}
 		return v
 	}
 	c.fail()

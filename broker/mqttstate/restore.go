@@ -23,13 +23,15 @@ type RestoreSession struct {
 	HasQueue     bool
 	Shares       []Share
 	Overwrite    bool // replace an existing session and evict its client, instead of keeping it
+
+	Exchanges *Exchanges // optional; needs cluster level 4
 }
 
 // Restores reports whether the batch has a RestoreRetained or a RestoreSession.
 func (b *Batch) Restores() bool {
 	return slices.ContainsFunc(b.Commands, func(c Command) bool {
 		kind := kindOf(c)
-		return kind == kindRestoreRetained || kind == kindRestoreSession
+		return kind == kindRestoreRetained || kind == kindRestoreSession || kind == kindRestoreExchanges
 	})
 }
 
@@ -64,9 +66,12 @@ func (r RestoreSession) apply(c *change) (Result, error) {
 	if len(r.Shares) > MaxShares {
 		return Result{}, fmt.Errorf("%w: client %q has %d shared subscriptions, and %d are allowed", ErrLimit, r.ClientID, len(r.Shares), MaxShares)
 	}
+	if err := r.Exchanges.Validate(); err != nil {
+		return Result{}, err
+	}
 	s := c.find(r.Key)
 	if s != nil && !r.Overwrite {
-		return Result{Kept: s.User != r.User || s.Expiry != r.Expiry || !slices.Equal(s.Shares, join.editShares(nil))}, nil
+		return Result{Kept: s.User != r.User || s.Expiry != r.Expiry || !slices.Equal(s.Shares, join.editShares(nil)) || r.Exchanges.unknownTo(s)}, nil
 	}
 	if err := c.checkSessionLimits(s, nil); err != nil {
 		return Result{}, err
@@ -83,6 +88,7 @@ func (r RestoreSession) apply(c *change) (Result, error) {
 			Key: r.Key, Generation: c.nextSerial(), Producer: c.newProducer(), NextNumber: 1, Shares: s.Shares,
 			User: r.User, Expiry: r.Expiry, Disconnected: r.Disconnected, HasQueue: r.HasQueue,
 		}
+		r.Exchanges.addTo(s)
 		if s.Disconnected.IsZero() {
 			s.Disconnected = c.Now
 		}

@@ -54,7 +54,8 @@ func TestReplicasAgreeOnRestores(t *testing.T) {
 		batch, key, overwrite := randomBatch(rng, a, step), Key{pick(rng, "/", "v"), pick(rng, "a", "b")}, rng.IntN(2) == 0
 		batch.Commands = append(batch.Commands, pick[Command](rng,
 			RestoreRetained{key.VHost, Retained{Message{Topic: key.ClientID, Payload: []byte("r"), Expiry: 3}, batch.Now}, overwrite},
-			RestoreSession{key, "user", pick(rng, 5, NeverExpires), pick(rng, time.Time{}, batch.Now), true, []Share{{Name: "g", Filter: "f"}}, overwrite}))
+			RestoreSession{key, "user", pick(rng, 5, NeverExpires), pick(rng, time.Time{}, batch.Now), true, []Share{{Name: "g", Filter: "f"}}, overwrite,
+				pick(rng, nil, (&Session{NextNumber: 3, Inbound: []Inbound{{1, 2}}, Released: []Delivery{{4, 5}}}).Exchanges())}))
 		decoded, err := DecodeBatch(encodeBatch(batch))
 		if err != nil || !decoded.Restores() {
 			t.Fatalf("step %d: %+v, %v", step, decoded, err)

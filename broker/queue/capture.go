@@ -22,6 +22,8 @@ type Capture struct {
 	schedule     *schedule
 	completed    []DeadLetter
 	modified     modifications
+
+	deduplication capturedDeduplication
 }
 
 // encodedChunk holds runs in the encoding of a snapshot.
@@ -37,6 +39,7 @@ func (q *Queue) Capture(completed []DeadLetter) *Capture {
 		QueuedCount: q.messages, ScheduledCount: q.Scheduled(), DeadLetterCount: q.dead.messages + uint64(len(completed)),
 		settings: q.settings, queued: q.list.encodeChunks(false), dead: q.dead.encodeChunks(true), completed: completed,
 		restored: q.RestoreProgress(), modified: modifications{bySeq: maps.Clone(q.modified.bySeq)},
+		deduplication: q.captureDeduplication(),
 	}
 	slices.SortFunc(completed, func(a, b DeadLetter) int { return cmp.Compare(a.Number, b.Number) })
 	if q.schedule != nil {

@@ -31,6 +31,7 @@ import (
 //	revise    18, queue u64, revision u64, settings
 //	drop dead letters 19, queue u64, counter u8, ranges
 //	interrupt 20, queue u64, ranges
+//	restore deduplication 21, queue u64, see restore_deduplication.go
 //
 // Ranges are a count u32 and for each range gap u16, extent u16: First less the Last before
 // it, and Last less First. What does not fit stands behind a gap of 0xffff as First u64, Last u64.
@@ -55,6 +56,7 @@ const (
 	tagRevise
 	tagDropDeadLetters
 	tagInterrupt
+	tagRestoreDeduplication
 
 	commandBytes = 1 + 8 // the least
 	rangeBytes   = 4
@@ -120,6 +122,8 @@ func appendCommand(dst []byte, c Command) []byte {
 		return c.append(dst)
 	case Restore:
 		return c.append(appendTag(dst, tagRestore, c.Queue))
+	case RestoreDeduplication:
+		return c.append(appendTag(dst, tagRestoreDeduplication, c.Queue))
 	case Modify:
 		return c.append(appendTag(dst, tagModify, c.Queue))
 	case Renew:
@@ -279,6 +283,8 @@ func (r *reader) command() (Command, error) {
 		c = r.tx(uint64(q))
 	case tagRestore:
 		c = r.restoreCommand(q)
+	case tagRestoreDeduplication:
+		c = r.restoreDeduplication(q)
 	case tagModify:
 		c = r.modify(q)
 	case tagRenew:

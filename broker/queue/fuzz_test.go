@@ -32,6 +32,7 @@ func seedBatches() [][]byte {
 		EncodeCommands(Modify{Queue: 1, Seq: 1, Annotations: annotations("x-a", "b"), NotBefore: 2, Uncounted: true}),
 		extendedBatch(),
 		restoreSeed(),
+		EncodeCommands(deduplicationSeed(4, 1, 2)),
 	}
 }
 

@@ -54,7 +54,7 @@ func (c Restore) carried() Carried        { return c.messages }
 // RestoreProgress is how much of a backup a queue has loaded. It is zero for a queue that was never restored.
 type RestoreProgress struct {
 	Backup   uint64
-	Messages uint64
+	Messages uint64 // includes one for each RestoreDeduplication
 	Complete bool
 	Numbered bool // sequence numbers are preserved: see Restore.Next
 

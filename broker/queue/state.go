@@ -141,6 +141,8 @@ func (s *State) apply(m moment, c Command) Answer {
 		return s.transact(m, c)
 	case Restore:
 		return s.restoreBackup(m, c)
+	case RestoreDeduplication:
+		return s.restoreDeduplication(m, c)
 	case Renew:
 		return s.enterEpoch(c)
 	case Mark:

@@ -26,14 +26,14 @@ func (e *Edge) RestoreStatus(ctx context.Context, id queue.ID) (leader.RestoreSt
 	r, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_RestoreStatus{RestoreStatus: true}})
 	s := r.GetRestoreStatus()
 	return leader.RestoreStatus{
-		Backup: s.GetBackup(), Loaded: s.GetLoaded(), Complete: s.GetComplete(), Stored: s.GetStored(), NextSeq: s.GetNextSeq(),
+		Backup: s.GetBackup(), Loaded: s.GetLoaded(), Complete: s.GetComplete(), Numbered: s.GetNumbered(), Stored: s.GetStored(), NextSeq: s.GetNextSeq(),
 	}, err
 }
 
 func restoreStatus(ctx context.Context, engine *leader.Engine, id queue.ID) (*pb.CallReply, error) {
 	s, err := engine.RestoreStatus(ctx, id)
 	return &pb.CallReply{RestoreStatus: &pb.RestoreStatus{
-		Backup: s.Backup, Loaded: s.Loaded, Complete: s.Complete, Stored: s.Stored, NextSeq: s.NextSeq,
+		Backup: s.Backup, Loaded: s.Loaded, Complete: s.Complete, Numbered: s.Numbered, Stored: s.Stored, NextSeq: s.NextSeq,
 	}}, err
 }
 

@@ -1,0 +1,97 @@
+package backup
+
+import (
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/workerstate"
+)
+
+// MaxRecordIDs bounds the entries of a Window and the list of a Stamps record.
+const MaxRecordIDs = 4096
+
+// Window is a part of a deduplication window of the preceding Queue. The newest part comes first. It needs Version2.
+type Window struct {
+	ExchangeSerial uint64 // in the source cluster; 0 for the queue's own window
+	Exchange       string // empty for the queue's own window, or if the exchange no longer deduplicated
+	Header         string // that the IDs were read from; empty for the default
+	Entries        []byte // as in queue.WindowPart
+}
+
+// Stamps lists inbound MQTT QoS 2 messages that the preceding Queue has stored. It needs Version2.
+type Stamps struct{ Stored []queue.StoredStamp }
+
+// Checkpoint is the progress of a shovel or a federation link. It needs Version2.
+type Checkpoint struct {
+	workerstate.Key
+	// StreamVHost and Stream name the stream that a shovel reads, if it is in the same cluster.
+	StreamVHost, Stream string
+	Data                []byte
+}
+
+func (*Window) recordType() recordType     { return typeWindow }
+func (*Stamps) recordType() recordType     { return typeStamps }
+func (*Checkpoint) recordType() recordType { return typeCheckpoint }
+
+func (w *Window) code(c *coder) {
+	number(c, &w.ExchangeSerial)
+	c.text(&w.Exchange)
+	c.text(&w.Header)
+	c.remainder(&w.Entries)
+	c.require(c.version >= Version2 && len(w.Entries)%queue.WindowEntryBytes == 0 && len(w.Entries) <= MaxRecordIDs*queue.WindowEntryBytes)
+}
+
+func (s *Stamps) code(c *coder) {
+	list(c, &s.Stored, func(c *coder, stamp *queue.StoredStamp) {
+		c.fixed(stamp.Producer[:])
+		number(c, &stamp.Number)
+	})
+	c.require(c.version >= Version2 && len(s.Stored) <= MaxRecordIDs)
+}
+
+func (p *Checkpoint) code(c *coder) {
+	c.text((*string)(&p.Kind))
+	c.text(&p.VHost)
+	c.text(&p.Name)
+	c.text(&p.StreamVHost)
+	c.text(&p.Stream)
+	c.remainder(&p.Data)
+	c.require(c.version >= Version2 && len(p.Data) <= workerstate.MaxCheckpointBytes)
+	c.require(p.Kind == workerstate.Shovel || p.Kind == workerstate.Federation)
+}
+
+// countSince2 codes a count that the first format does not have.
+func (c *coder) countSince2(n *uint64) {
+	if c.version >= Version2 {
+		number(c, n)
+	} else {
+		c.require(*n == 0)
+	}
+}
+
+func (s *Session) codeExchanges(c *coder) {
+	present := s.Exchanges != nil
+	if c.version < Version2 {
+		c.require(!present)
+		return
+	}
+	c.flag(&present)
+	if !present {
+		return
+	}
+	if c.decoding {
+		s.Exchanges = new(mqttstate.Exchanges)
+	}
+	x := s.Exchanges
+	c.fixed(x.Producer[:])
+	number(c, &x.NextNumber)
+	list(c, &x.Inbound, func(c *coder, in *mqttstate.Inbound) {
+		number(c, &in.PacketID)
+		number(c, &in.Number)
+	})
+	list(c, &x.Released, func(c *coder, d *mqttstate.Delivery) { number(c, &d.Seq) })
+	list(c, &x.Pinned, func(c *coder, p *mqttstate.Pinned) {
+		number(c, &p.Seq)
+		number(c, &p.QoS)
+	})
+	c.require(x.Validate() == nil)
+}

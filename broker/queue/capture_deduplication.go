@@ -1,0 +1,66 @@
+package queue
+
+import (
+	"iter"
+	"slices"
+)
+
+// WindowEntryBytes is the size of one ID in WindowPart.Entries.
+const WindowEntryBytes = entryBytes
+
+// WindowPart holds consecutive IDs of a deduplication window.
+type WindowPart struct {
+	Exchange uint64 // the serial number of the window's exchange, or 0 for the queue's own window
+	Settings Deduplication
+	Entries  []byte // oldest first; immutable
+}
+
+// StoredStamp identifies a stamped message that a queue has stored.
+type StoredStamp struct {
+	Producer ProducerID
+	Number   uint64
+}
+
+// capturedDeduplication is a queue's deduplication state at the same instant as its captured messages.
+type capturedDeduplication struct {
+	windows []WindowPart
+	stamps  []StoredStamp
+}
+
+// captureDeduplication shares the entries of the windows with the queue.
+func (q *Queue) captureDeduplication() (c capturedDeduplication) {
+	if q.windows != nil && !q.unconfigured() { // see ownWindow
+		for _, w := range q.windows.list {
+			c.windows = slices.AppendSeq(c.windows, w.newestFirst())
+		}
+	}
+	if q.producers != nil {
+		c.stamps = make([]StoredStamp, 0, q.producers.numbers)
+		for e := q.producers.order.Front(); e != nil; e = e.Next() {
+			p := e.Value.(*producer)
+			for _, n := range p.numbers {
+				c.stamps = append(c.stamps, StoredStamp{p.id, n})
+			}
+		}
+	}
+	return c
+}
+
+func (w *window) newestFirst() iter.Seq[WindowPart] {
+	return func(yield func(WindowPart) bool) {
+		for i, block := range slices.Backward(w.blocks) {
+			if i == 0 {
+				block = block[int(w.first-w.base)*entryBytes:]
+			}
+			if !yield(WindowPart{w.exchange, w.settings, block}) {
+				return
+			}
+		}
+	}
+}
+
+// Windows returns the parts of all deduplication windows. The newest part of a window comes first.
+func (c *Capture) Windows() []WindowPart { return c.deduplication.windows }
+
+// Stamps returns the stamps of the stored messages that their producers may send again.
+func (c *Capture) Stamps() []StoredStamp { return c.deduplication.stamps }

@@ -1,0 +1,156 @@
+package queue
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
+)
+
+// RestoreDeduplication loads a part of a queue's deduplication state from a backup. It continues a Restore, counts as
+// one message in its progress, and has the same answers. It follows the messages, so an interrupted restore never
+// drops a retry of a message that the queue lacks.
+type RestoreDeduplication struct {
+	Queue        ID
+	Backup, From uint64
+	Window       WindowPart // may be zero; its IDs become the oldest of their window
+	Stamps       []StoredStamp
+}
+
+func (RestoreDeduplication) command() {}
+
+// Level returns the lowest level that supports the command.
+func (RestoreDeduplication) Level() uint64 { return level.Fourth }
+
+// SealDeduplication returns a batch with deduplication state. The builder must not have unsealed messages.
+func (b *RestoreBuilder) SealDeduplication(window WindowPart, stamps []StoredStamp) []byte {
+	c := RestoreDeduplication{Queue: b.command.Queue, Backup: b.command.Backup, From: b.command.From, Window: window, Stamps: stamps}
+	b.command.From++
+	return EncodeCommands(c)
+}
+
+func (s *State) restoreDeduplication(m moment, c RestoreDeduplication) Answer {
+	s.level = max(s.level, c.Level())
+	q := s.queues[c.Queue]
+	if q == nil || q.sealed {
+		return Answer{Status: NoQueue}
+	}
+	p := q.RestoreProgress()
+	switch {
+	case p.Backup == c.Backup && c.From < p.Messages:
+		return Answer{Status: Repeated}
+	case p.Backup != c.Backup || c.From > p.Messages || p.Complete:
+		return Answer{Status: Gap}
+	}
+	return s.on(c.Queue, func(q *Queue) uint64 {
+		p.Messages++
+		q.restored = &p
+		q.loadWindow(m, &c.Window)
+		q.loadStamps(m, c.Stamps)
+		s.touch(q)
+		return 0
+	})
+}
+
+// loadWindow adds the newest IDs of a part that fit. They never displace the IDs of messages that were published
+// during the restore.
+func (q *Queue) loadWindow(m moment, part *WindowPart) {
+	if len(part.Entries) == 0 {
+		return
+	}
+	w := q.windows.find(part.Exchange)
+	if w == nil {
+		w = &window{exchange: part.Exchange, settings: part.Settings}
+	} else if w.settings.Header != part.Settings.Header { // a policy has changed it, which empties a window
+		return
+	}
+	have := int(w.len())
+	inGroup := max(MaxDeduplicationIDs-int(m.totals.DeduplicationIDs+q.DeduplicationIDs()), guaranteedIDs-have)
+	n := min(len(part.Entries)/entryBytes, int(w.settings.Size)-have, inGroup)
+	if n <= 0 {
+		return
+	}
+	if q.windows == nil {
+		q.windows = new(windows)
+	}
+	if i, ok := q.windows.search(w.exchange); !ok {
+		q.windows.list = slices.Insert(q.windows.list, i, w)
+	}
+	w.prepend(part.Entries[len(part.Entries)-n*entryBytes:])
+	q.windows.ids += uint64(n)
+}
+
+// prepend inserts entries before the oldest one. It replaces the first block, which a snapshot may share.
+func (w *window) prepend(entries []byte) {
+	var oldest []byte
+	var later [][]byte
+	if len(w.blocks) > 0 {
+		oldest, later = w.blocks[0][int(w.first-w.base)*entryBytes:], w.blocks[1:]
+	}
+	padding := 0
+	if len(later) > 0 { // only the last block may be short
+		padding = (blockBytes - (len(entries)+len(oldest))%blockBytes) % blockBytes
+	}
+	var front [][]byte
+	for block := range slices.Chunk(slices.Concat(make([]byte, padding), entries, oldest), blockBytes) {
+		front = append(front, slices.Clone(block)) // so that each block can be freed on its own
+	}
+	w.blocks = slices.Replace(w.blocks, 0, len(w.blocks)-len(later), front...)
+	if w.newest == nil {
+		w.newest = make(map[digest]uint32)
+	}
+	for at := len(entries) - entryBytes; at >= 0; at -= entryBytes {
+		w.first--
+		if _, newer := w.newest[digest(entries[at:])]; !newer {
+			w.newest[digest(entries[at:])] = w.first
+		}
+	}
+	w.base = w.first - uint32(padding/entryBytes)
+}
+
+func (q *Queue) loadStamps(m moment, stamps []StoredStamp) {
+	for _, stored := range stamps {
+		if q.producers == nil {
+			q.producers = newProducers()
+		}
+		stamp := Stamp{Producer: stored.Producer, Number: stored.Number}
+		known := q.producers.observe(&stamp, m.at)
+		if !known {
+			q.producers.record(&stamp)
+		}
+	}
+}
+
+// append encodes what follows the queue in a control batch:
+//
+//	backup u64, from u64, entries u32, [exchange u64, settings, the entries], stamps u32, each: producer, number u64
+func (c RestoreDeduplication) append(dst []byte) []byte {
+	le, w := binary.LittleEndian, &c.Window
+	dst = le.AppendUint32(le.AppendUint64(le.AppendUint64(dst, c.Backup), c.From), uint32(len(w.Entries)/entryBytes))
+	if len(w.Entries) > 0 {
+		dst = append(w.Settings.append(le.AppendUint64(dst, w.Exchange)), w.Entries...)
+	}
+	dst = le.AppendUint32(dst, uint32(len(c.Stamps)))
+	for _, s := range c.Stamps {
+		dst = le.AppendUint64(append(dst, s.Producer[:]...), s.Number)
+	}
+	return dst
+}
+
+func (r *reader) restoreDeduplication(q ID) RestoreDeduplication {
+	const producerBytes = uint64(len(ProducerID{}))
+	c := RestoreDeduplication{Queue: q, Backup: r.u64(), From: r.u64()}
+	entries := uint64(r.u32())
+	if entries > 0 {
+		c.Window = WindowPart{r.u64(), r.deduplication(), slices.Clone(r.take(entries * uint64(entryBytes)))}
+	}
+	c.Stamps = make([]StoredStamp, r.count32(int(producerBytes)+8))
+	for i := range c.Stamps {
+		copy(c.Stamps[i].Producer[:], r.take(producerBytes))
+		c.Stamps[i].Number = r.u64()
+	}
+	if c.Backup == 0 {
+		r.fail()
+	}
+	return c
+}
