@@ -1,0 +1,94 @@
+package move
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/cmd/migrate"
+	"github.com/warrenmq/warren/test/roundtrip"
+)
+
+// announcements decides which differences between two observations a migration's report names.
+// The report must name both the object and the kind of change, because nearly every queue has some finding.
+type announcements struct {
+	report    migrationReport
+	vhost     string
+	got, want roundtrip.Observation
+}
+
+func (a announcements) object(kind, name string) string {
+	return fmt.Sprintf("%s %q in vhost %q", kind, name, a.vhost)
+}
+
+func (a announcements) says(object, words string) bool {
+	return slices.ContainsFunc(a.report.Plan.Findings, func(f migrate.Finding) bool {
+		return strings.Contains(f.Text, words) && slices.Contains(f.Objects, object)
+	})
+}
+
+// normalize moves values back that the report says are in another field, so that they are still compared.
+// It also hides the times of death, because the reference was built at another time.
+func (a announcements) normalize() {
+	moved := map[string]string{"Headers.x-migrated-exchange": "Exchange", "Annotations.x-migrated-exchange": "Annotations.x-exchange"}
+	for subject := range a.want {
+		for _, r := range slices.Concat(a.got[subject], a.want[subject]) {
+			for field, value := range r.Fields {
+				switch {
+				case moved[field] != "" && a.says(a.object("queue", subject.Name), "x-migrated-exchange"):
+					r.Fields[moved[field]] = value
+					delete(r.Fields, field)
+				case strings.Contains(field, "death") && strings.HasSuffix(field, "time"):
+					r.Fields[field] = "a time"
+				}
+			}
+		}
+	}
+}
+
+func (a announcements) cover(d roundtrip.Difference) bool {
+	got, want := a.got[d.Subject], a.want[d.Subject]
+	switch d.Aspect {
+	case roundtrip.Messages:
+		return a.coverMessages(d, got, want)
+	case roundtrip.Routing:
+		return len(got) == len(want) && a.says(a.object("exchange", d.Name), "keys to other queues")
+	case roundtrip.Retained:
+		return d.Field == roundtrip.Contents && a.says("mqtt listener", "retained MQTT")
+	case roundtrip.Session:
+		return d.Field == roundtrip.Contents && len(got) == 1 && a.says(a.object("queue", "mqtt-subscription-"+d.Name+"qos0"), "QoS 0 messages")
+	}
+	return false
+}
+
+func (a announcements) coverMessages(d roundtrip.Difference, got, want []roundtrip.Record) bool {
+	queue := a.object("queue", d.Name)
+	switch d.Field {
+	case roundtrip.Contents:
+		return slices.ContainsFunc(a.report.Comparison.Queues, func(q migrate.QueueResult) bool {
+			return q.Name == d.Name && q.Status == migrate.Incomplete && strings.Contains(q.Note, "length limit") &&
+				int(q.Remaining) == len(want)-len(got) && keepsOrderPerPriority(got, want)
+		})
+	case roundtrip.Order:
+		return a.says(queue, "strictly by priority") && keepsOrderPerPriority(got, want)
+	case "Headers.x-stream-offset", "Headers.x-migrated-offset":
+		return a.says(queue, "offsets")
+	case "Header.DeliveryCount", "Headers.x-delivery-count":
+		return d.Got == "" && a.says(queue, "delivery count")
+	}
+	return false
+}
+
+// keepsOrderPerPriority reports whether got has the first messages of want, in the same order within each priority.
+func keepsOrderPerPriority(got, want []roundtrip.Record) bool {
+	byPriority := func(records []roundtrip.Record) map[string][]string {
+		ids := map[string][]string{}
+		for _, r := range records {
+			priority := r.Fields["Priority"] + r.Fields["Header.Priority"]
+			ids[priority] = append(ids[priority], r.ID)
+		}
+		return ids
+	}
+	return len(got) <= len(want) && reflect.DeepEqual(byPriority(got), byPriority(want[:len(got)]))
+}

@@ -1,0 +1,172 @@
+package roundtrip
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	amqp10 "github.com/Azure/go-amqp"
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// endMarker is the body of a message that is published to find the end of a stream or an MQTT subscription.
+const endMarker = "end"
+
+// observer reads one broker.
+type observer struct {
+	*client
+	built *Built
+	seen  Observation
+}
+
+// Observe consumes all messages from the broker of Build or from a copy of it, and then publishes the probes.
+// It waits for the scheduled messages that are due soon. A broker can be observed only once.
+func (b *Built) Observe(t testing.TB, broker Broker) Observation {
+	o := observer{&client{Broker: broker, t: t}, b, Observation{}}
+	defer o.close()
+	o.connect()
+	if b.features == AllFeatures {
+		o.awaitReleases()
+	}
+	o.readPolicies()
+	for _, q := range slices.Backward(b.queues) { // a mirror is read before its stream gets an end marker
+		o.readBacklog(q)
+	}
+	for _, q := range b.queues {
+		o.probeQueue(q)
+	}
+	for _, e := range b.exchanges {
+		for _, q := range e.queues {
+			o.seen[Subject{Messages, q}] = o.records(q, o.drain(q))
+		}
+		o.publish(b.began, e.probes...)
+		for _, q := range e.queues {
+			o.noteArrivals(Subject{Routing, e.name}, q, o.drain(q))
+		}
+	}
+	for _, s := range b.sessions {
+		s.observe(o.client, b.received[s.id], o.seen)
+	}
+	return o.seen
+}
+
+// awaitReleases resumes the shovel, waits for the messages that are due soon, and lists those that stay scheduled.
+func (o observer) awaitReleases() {
+	for _, q := range o.built.queues {
+		if q.MirrorOf != "" {
+			o.request("PUT", "shovels/vhost/"+o.VHost+"/"+q.Name+"/resume", nil, nil)
+		}
+	}
+	time.Sleep(max(time.Until(o.built.began.Add(lastDue)), 0) + shovelTime)
+	for _, q := range o.built.queues {
+		var scheduled struct{ Messages []object }
+		o.request("GET", "queues/"+o.VHost+"/"+q.Name+"/scheduled", nil, &scheduled)
+		for _, m := range scheduled.Messages {
+			delete(m, "number") // only a stream keeps the numbers of its messages
+			o.seen.add(Subject{Scheduled, q.Name}, newRecord(fmt.Sprint(m["message_id"]), m))
+		}
+	}
+}
+
+func (o observer) readPolicies() {
+	var policies []object
+	o.request("GET", "policies/"+o.VHost, nil, &policies)
+	for _, p := range policies {
+		delete(p, "vhost")
+		o.seen.add(Subject{Policy, fmt.Sprint(p["name"])}, newRecord("policy", p))
+	}
+}
+
+func (o observer) readBacklog(q queue) {
+	subject := Subject{Messages, q.Name}
+	switch {
+	case q.Stream:
+		o.publish(o.built.began, q.probes...) // a stream is read once, with its probes
+		o.seen[subject] = o.records(q.Name, o.readStream(q.Name))
+	case q.readOver10:
+		o.seen[subject] = o.drain10(q.Name)
+	default:
+		o.seen[subject] = o.records(q.Name, o.drain(q.Name))
+	}
+}
+
+// probeQueue shows the effect of an empty queue's bindings, limits, deduplication window and dead-letter target.
+func (o observer) probeQueue(q queue) {
+	if q.Stream || q.MirrorOf != "" {
+		return
+	}
+	o.publish(o.built.began, q.probes...)
+	subject, path := Subject{Probes, q.Name}, o.built.deadLetterPath(q)
+	if !q.expiresAtOnce() {
+		d, ok, err := o.ch.Get(q.Name, false)
+		o.check(err)
+		if ok {
+			o.noteArrivals(subject, q.Name, []amqp.Delivery{d})
+			o.check(d.Reject(false))
+		}
+	}
+	o.awaitDeadLetters(path)
+	for _, reached := range path {
+		o.noteArrivals(subject, reached.Name, o.drain(reached.Name))
+	}
+}
+
+func (o observer) noteArrivals(subject Subject, queue string, deliveries []amqp.Delivery) {
+	for _, d := range deliveries {
+		o.seen.add(subject, Record{ID: fmt.Sprintf("%s:%.40s", queue, d.Body)})
+	}
+}
+
+func (o observer) records(queue string, deliveries []amqp.Delivery) (records []Record) {
+	for _, d := range deliveries {
+		d.Acknowledger, d.ConsumerTag, d.DeliveryTag, d.MessageCount = nil, "", 0, 0
+		d.Redelivered = d.Redelivered && o.built.requeued[queue+" "+d.MessageId] // a broker may also flag other messages
+		records = append(records, newRecord(cmp.Or(d.MessageId, string(d.Body)), d))
+	}
+	return records
+}
+
+func (o observer) drain(queue string) (deliveries []amqp.Delivery) {
+	for {
+		d, ok, err := o.ch.Get(queue, true)
+		o.check(err)
+		if !ok {
+			return deliveries
+		}
+		deliveries = append(deliveries, d)
+	}
+}
+
+func (o observer) drain10(queue string) (records []Record) {
+	ctx, count := o.t.Context(), o.ready(queue)
+	receiver, err := o.session.NewReceiver(ctx, "/queues/"+queue, &amqp10.ReceiverOptions{Credit: -1})
+	o.check(err)
+	for range count {
+		o.check(receiver.IssueCredit(1))
+		m, err := receiver.Receive(ctx, nil)
+		o.check(err)
+		o.check(receiver.AcceptMessage(ctx, m))
+		id := fmt.Sprint(m.Properties.MessageID)
+		m.DeliveryTag, m.Header.FirstAcquirer = nil, m.Header.FirstAcquirer && o.built.requeued[queue+" "+id]
+		records = append(records, newRecord(id, m))
+	}
+	o.check(receiver.Close(ctx))
+	return records
+}
+
+func (o observer) readStream(stream string) (deliveries []amqp.Delivery) {
+	o.publish(o.built.began, message{key: stream, Publishing: amqp.Publishing{Body: []byte(endMarker)}})
+	o.check(o.ch.Qos(1000, 0, false))
+	all, err := o.ch.Consume(stream, stream, false, false, false, false, amqp.Table{"x-stream-offset": "first"})
+	o.check(err)
+	for d := range all {
+		if string(d.Body) == endMarker {
+			break
+		}
+		deliveries = append(deliveries, d)
+	}
+	o.check(o.ch.Cancel(stream, false))
+	return deliveries
+}

@@ -1,0 +1,192 @@
+// Package roundtrip checks that a copy of a broker behaves like the original.
+//
+// Draw derives a State from a seed, Build creates it on a broker, and Observe consumes all messages and publishes
+// probes. Compare lists the differences between two observations. The package uses only client protocols and the
+// HTTP API, so it works with RabbitMQ and Warren, in real and in virtual time.
+//
+// It has no model of a broker: the original is the reference. A state therefore avoids races whose outcome
+// could differ between two correct brokers.
+package roundtrip
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/chaos/workload"
+)
+
+// Features selects what a state may use.
+type Features int
+
+const (
+	// RabbitMQFeatures are those of RabbitMQ 4.2 with the plugins of RabbitMQPlugins.
+	RabbitMQFeatures Features = iota
+	// AllFeatures adds scheduling, deduplication, message groups, MQTT QoS 2, a stream shovel and unacknowledged messages.
+	AllFeatures
+)
+
+// RabbitMQPlugins returns the plugins that RabbitMQFeatures need.
+func RabbitMQPlugins() []string {
+	return []string{"rabbitmq_consistent_hash_exchange", "rabbitmq_sharding", "rabbitmq_federation", "rabbitmq_mqtt"}
+}
+
+// instantTTL replaces the short TTLs of the seam workload, so that no message expires while a broker is copied.
+const instantTTL = time.Millisecond
+
+// State is the random contents of one virtual host. It does not change after it is drawn.
+type State struct {
+	features  Features
+	queues    []queue
+	exchanges []exchange
+	sessions  []session
+}
+
+type queue struct {
+	workload.SeamQueue
+	readOver10      bool // its backlog is consumed over AMQP 1.0
+	backlog, probes []message
+	// Build fetches this many messages, and acknowledges or rejects them, or requeues one this many times.
+	acked, rejected, requeues int
+	unacked                   bool // a consumer holds its first message
+}
+
+// generator draws the parts of a state.
+type generator struct {
+	*rand.Rand
+	*State
+	messages int // drawn so far
+}
+
+func pick[T any](g *generator, from ...T) T { return from[g.IntN(len(from))] }
+
+func (g *generator) oneIn(n int) bool { return g.IntN(n) == 0 }
+
+// Draw returns the state of a seed: a topology of the seam workload, more exchanges, and messages.
+func Draw(seed uint64, features Features) *State {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 4)), State: &State{features: features}}
+	for _, q := range workload.DrawSeamQueues(g.Rand) {
+		if q.Kind == workload.MQTT {
+			g.addSession(q)
+		} else {
+			g.addQueue(q)
+		}
+	}
+	g.addExchanges()
+	if g.oneIn(6) {
+		g.addLargeQueue()
+	}
+	return g.State
+}
+
+func (g *generator) addQueue(drawn workload.SeamQueue) {
+	q := queue{SeamQueue: drawn, readOver10: g.oneIn(3)}
+	if g.features == RabbitMQFeatures {
+		q.Deduplicate, q.Grouped, q.MirrorOf = false, false, ""
+	}
+	if q.TTL > 0 && q.TTL < time.Minute {
+		q.TTL, q.MaxLength, q.Overflow = instantTTL, 0, "" // a length limit would race with the expiry
+	}
+	if q.MirrorOf == "" {
+		g.drawBacklog(&q)
+		g.drawProbes(&q)
+	}
+	if q.MirrorOf == "" && !q.Stream && !q.expiresAtOnce() {
+		q.acked, q.rejected = g.IntN(2), g.IntN(3)
+		if g.features == AllFeatures {
+			// Disconnect raises the delivery count in the original only. A classic queue hides that count from AMQP 0-9-1.
+			q.requeues, q.unacked = g.IntN(3), q.Kind == "classic" && !q.readOver10 && q.MaxLength == 0 && g.oneIn(2)
+		}
+	}
+	g.queues = append(g.queues, q)
+}
+
+// addLargeQueue adds a queue that is copied in several batches. Its later messages are due first.
+func (g *generator) addLargeQueue() {
+	q := queue{SeamQueue: workload.SeamQueue{Name: "large", Kind: "classic"}}
+	for i := range 12 {
+		m := g.message("amq.topic", q.Name)
+		m.Body = append(make([]byte, 260<<10), m.Body...)
+		if g.features == AllFeatures {
+			m.due = lastDue - time.Duration(i)*time.Millisecond
+		}
+		q.backlog = append(q.backlog, m)
+	}
+	g.queues = append(g.queues, q)
+}
+
+func (g *generator) drawBacklog(q *queue) {
+	mixed, count := g.oneIn(2), g.IntN(12)
+	if g.hasInexactLimit(*q) {
+		count = min(count, q.MaxLength+1)
+	}
+	for range count {
+		m := g.message("amq.topic", q.Name)
+		m.over10 = mixed && g.oneIn(2)
+		if _, decimal := m.Headers["value"].(amqp.Decimal); decimal && g.features == RabbitMQFeatures {
+			delete(m.Headers, "value") // RabbitMQ cannot convert it for a stream or an AMQP 1.0 consumer
+		}
+		if q.Priorities && !slices.ContainsFunc(g.deadLetterPath(*q), queue.expiresAtOnce) { // the order of expiry would depend on timing
+			m.Priority = uint8(1 + g.IntN(5))
+		}
+		if g.features == AllFeatures && g.oneIn(3) {
+			m.due = 24 * time.Hour
+			if q.MaxLength == 0 && !q.expiresAtOnce() { // so that a release causes no dead letter
+				m.due = pick(g, m.due, firstDue, firstDue+100*time.Millisecond, lastDue, lastDue)
+			}
+		}
+		q.backlog = append(q.backlog, m)
+	}
+}
+
+// drawProbes draws enough probes to exceed the length limit, and some that repeat the IDs of the backlog.
+func (g *generator) drawProbes(q *queue) {
+	add := func(id string) {
+		m := g.probe("amq.topic", q.Name)
+		m.MessageId = id
+		q.probes = append(q.probes, m)
+	}
+	add("")
+	if slices.ContainsFunc(g.deadLetterPath(*q), g.hasInexactLimit) {
+		return
+	}
+	for range q.MaxLength {
+		add("")
+	}
+	for range min(3, len(q.backlog)) {
+		add(pick(g, q.backlog...).MessageId)
+	}
+	g.Shuffle(len(q.probes), func(i, j int) { q.probes[i], q.probes[j] = q.probes[j], q.probes[i] })
+}
+
+// hasInexactLimit reports whether RabbitMQ lets a queue exceed its limit: by one message, or by more, depending on timing.
+func (s *State) hasInexactLimit(q queue) bool {
+	return s.features == RabbitMQFeatures && q.Kind == "quorum" && q.Overflow != ""
+}
+
+func (q queue) expiresAtOnce() bool { return q.TTL == instantTTL }
+
+// deadLetterPath returns a queue and all queues that its dead letters can reach.
+func (s *State) deadLetterPath(q queue) []queue {
+	path := []queue{q}
+	for _, earlier := range slices.Backward(s.queues) {
+		if earlier.Name == path[len(path)-1].DeadLetterTo {
+			path = append(path, earlier)
+		}
+	}
+	return path
+}
+
+// String lists the queues and bindings, for the log of a failed test.
+func (s *State) String() (text string) {
+	for _, q := range s.queues {
+		text += fmt.Sprintf("queue %s: %s %v, by policy: %t\n", q.Name, q.Kind, q.Definition(""), q.ByPolicy)
+	}
+	for _, e := range s.exchanges {
+		text += fmt.Sprintf("exchange %s: %s %v, bindings %v\n", e.name, e.kind, e.arguments, e.bindings)
+	}
+	return text
+}
