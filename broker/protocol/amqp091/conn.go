@@ -140,6 +140,7 @@ func (c *conn) sendClose(e *wire.Error, timeout time.Duration) {
 
 // fail closes a channel because of err, or the connection for a hard error.
 func (c *conn) fail(ctx context.Context, channel uint16, err error) {
+	c.confirmBeforeError(ctx)
 	e := exception(err)
 	if ch := c.channels[channel]; ch != nil && !wire.Hard(e.Code) {
 		ch.session.Logger().Info("channel error", "user", c.client.Info.User, "error", e)

@@ -1,0 +1,43 @@
+package amqp091
+
+import (
+	"context"
+	"time"
+)
+
+// moverConfirmTimeout bounds how long an error waits for the confirms that precede it. It outlasts a leader election.
+const moverConfirmTimeout = 30 * time.Second
+
+// confirmBeforeError sends the outstanding confirms of a shovel, federation link or migration before an error closes
+// its channel or connection. Otherwise one refused message would make it publish the stored messages before it again.
+func (c *conn) confirmBeforeError(ctx context.Context) {
+	if !c.client.IsMover() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, moverConfirmTimeout)
+	defer cancel()
+	c.client.Flush()
+	for _, ch := range c.channels {
+		if ch.mode.confirms && !ch.closing && ch.session.AwaitEffects(ctx) != nil {
+			return // the client treats the rest as unconfirmed
+		}
+	}
+	c.out.awaitConfirmsTaken(ctx)
+}
+
+// awaitConfirmsTaken waits until the writer has taken the queued confirms, so that later frames follow them.
+func (o *outbox) awaitConfirmsTaken(ctx context.Context) {
+	for ctx.Err() == nil {
+		o.mu.Lock()
+		queued := len(o.confirming) > 0
+		o.full = queued
+		o.mu.Unlock()
+		if !queued {
+			return
+		}
+		select {
+		case <-o.room:
+		case <-ctx.Done():
+		}
+	}
+}
