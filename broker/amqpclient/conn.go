@@ -28,6 +28,8 @@ type Conn struct {
 	heartbeat      time.Duration
 	messageSizeMax int
 
+	uncheckedProperties bool
+
 	// Used only by the reader.
 	frames *wire.Reader
 
@@ -44,6 +46,7 @@ type Conn struct {
 	channels       map[uint16]*Channel // including those that wait for channel.close-ok
 	lastChannel    uint16
 	blocked        bool
+	blockedReason  string
 	blockedChanged chan struct{}
 }
 
@@ -73,9 +76,17 @@ func (c *Conn) Blocked() (blocked bool, changed <-chan struct{}) {
 	return c.blocked, c.blockedChanged
 }
 
-func (c *Conn) setBlocked(blocked bool) {
+// BlockedReason returns the server's reason for blocking publishing, or "".
+func (c *Conn) BlockedReason() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.blockedReason
+}
+
+func (c *Conn) setBlocked(blocked bool, reason string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.blockedReason = reason
 	if c.blocked != blocked {
 		close(c.blockedChanged)
 		c.blocked, c.blockedChanged = blocked, make(chan struct{})

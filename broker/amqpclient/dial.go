@@ -49,7 +49,9 @@ type Config struct {
 	Name           string      // shown in the server's list of connections
 	TrustUserID    bool        // a local connection may publish with any user-id
 	MessageSizeMax int         // the largest body that the server may send; 0: wire.BodySizeMax
-	TLS            *tls.Config // defaults for amqps, which the URI's parameters override
+	// UncheckedProperties delivers a 0-9-1 message whose properties cannot be decoded, instead of failing the connection.
+	UncheckedProperties bool
+	TLS                 *tls.Config // defaults for amqps, which the URI's parameters override
 }
 
 const (
@@ -86,6 +88,7 @@ func dial(ctx context.Context, u URI, cfg Config) (*Conn, error) {
 		return nil, err
 	}
 	c := newConn(socket, stream, cmp.Or(cfg.MessageSizeMax, wire.BodySizeMax))
+	c.uncheckedProperties = cfg.UncheckedProperties
 	stop := context.AfterFunc(ctx, func() { socket.Close() })
 	err = c.handshake(u, cfg.Name)
 	if !stop() {

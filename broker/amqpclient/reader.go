@@ -90,10 +90,10 @@ func (c *Conn) handle(f wire.Frame) error {
 	}
 	switch m := m.(type) {
 	case *wire.ConnectionBlocked:
-		c.setBlocked(true)
+		c.setBlocked(true, m.Reason)
 		return nil
 	case *wire.ConnectionUnblocked:
-		c.setBlocked(false)
+		c.setBlocked(false, "")
 		return nil
 	case *wire.ConnectionClose:
 		reason := &Error{Code: m.ReplyCode, Text: m.ReplyText, Connection: true}
@@ -128,11 +128,11 @@ type incoming struct {
 const bodyReserveMax = 1 << 20
 
 // add adds a header or body frame, and reports whether the message is complete.
-func (in *incoming) add(f wire.Frame, sizeMax int) (complete bool, err error) {
+func (in *incoming) add(f wire.Frame, sizeMax int, uncheckedProperties bool) (complete bool, err error) {
 	switch {
 	case in.method != nil && !in.hasHeader && f.Type == wire.FrameHeader:
 		var h wire.ContentHeader
-		if err := h.Parse(f.Payload); err != nil {
+		if err := h.Parse(f.Payload); err != nil && (!uncheckedProperties || h.Properties == nil) {
 			return false, protocolError("%w", err)
 		}
 		if h.BodySize > uint64(sizeMax) {
@@ -156,7 +156,7 @@ func (in *incoming) add(f wire.Frame, sizeMax int) (complete bool, err error) {
 // handle handles a frame of the channel, on the reader.
 func (ch *Channel) handle(f wire.Frame) error {
 	if f.Type != wire.FrameMethod {
-		complete, err := ch.in.add(f, ch.conn.messageSizeMax)
+		complete, err := ch.in.add(f, ch.conn.messageSizeMax, ch.conn.uncheckedProperties)
 		if !complete {
 			return err
 		}

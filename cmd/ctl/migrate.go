@@ -59,6 +59,7 @@ func (o *migrateOptions) flags(f *pflag.FlagSet) {
 	f.BoolVar(&o.SkipDefinitions, "messages-only", false, "move messages to the queues that Warren has, and import no definitions")
 	f.StringVar(&o.StateFile, "state", "warren-migrate.state", "file that records the progress, so that the migration can be resumed")
 	f.IntVar(&o.Parallel, "parallel", 4, "number of queues to move at the same time")
+	f.BoolVar(&o.AcceptMissing, "accept-missing", false, "report undelivered stream offsets and messages that are missing in Warren, but do not fail because of them")
 	f.BoolVar(&o.IgnoreDeliveryLimit, "ignore-delivery-limit", false, "move a queue even if an interruption could exceed its delivery limit at the source")
 }
 
@@ -77,7 +78,7 @@ func (o *migrateOptions) configure(c *call) (err error) {
 	case o.Parallel < 1 || o.Parallel > maxParallel:
 		return misuse(fmt.Sprintf("--parallel must be between 1 and %d.", maxParallel))
 	}
-	for _, name := range []string{"parallel", "ignore-delivery-limit", "from-amqp", "to-amqp"} {
+	for _, name := range []string{"parallel", "accept-missing", "ignore-delivery-limit", "from-amqp", "to-amqp"} {
 		if o.SkipMessages && c.changed(name) {
 			return misuse("--" + name + " applies only to moving messages, so it cannot be used with --definitions-only.")
 		}

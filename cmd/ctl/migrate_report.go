@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -39,6 +40,9 @@ func planText(p *migrate.Plan) string {
 	if p.SourceAMQP != "" {
 		fmt.Fprintf(&b, "Messages: about %d in %d queues, from %s to %s\n", p.Messages, p.Queues, p.SourceAMQP, p.TargetAMQP)
 	}
+	if p.Uncounted > 0 {
+		fmt.Fprintf(&b, "The source does not report the length of %d of these queues.\n", p.Uncounted)
+	}
 	for _, section := range []struct {
 		kind  migrate.Kind
 		title string
@@ -70,7 +74,7 @@ func progressText(p migrate.Progress, terminal bool) string {
 		text = fmt.Sprintf("moved %d of %d messages", p.Moved, p.Total)
 	}
 	if p.Blocked {
-		text += " (waiting for a resource alarm in Warren to clear)"
+		text += " (blocked by Warren: " + printable(cmp.Or(p.BlockedReason, "a resource alarm or a full quota")) + ")"
 	}
 	if terminal {
 		return "\r" + text + "\x1b[K"
@@ -82,11 +86,12 @@ func progressText(p migrate.Progress, terminal bool) string {
 func comparisonText(r *migrate.Result, definitionsOnly bool) string {
 	var rows []row
 	var notes strings.Builder
+	uncounted := false
 	for _, note := range r.NotImported {
 		fmt.Fprintf(&notes, " * not imported: %s\n", note)
 	}
 	for _, q := range r.Queues {
-		if q.Moved == 0 && q.Status == migrate.Complete {
+		if q.Moved == 0 && q.Status == migrate.Complete && q.Note == "" {
 			continue
 		}
 		number := func(n int64) string { return strconv.FormatInt(n, 10) }
@@ -94,12 +99,21 @@ func comparisonText(r *migrate.Result, definitionsOnly bool) string {
 			"vhost": q.VHost, "queue": q.Name, "moved": number(q.Moved), "duplicates": number(q.Duplicates),
 			"at source": number(q.Remaining), "in Warren": number(q.InWarren), "status": string(q.Status),
 		})
+		if q.Uncounted {
+			rows[len(rows)-1]["at source"], uncounted = "unknown", true
+		}
 		if q.Note != "" {
 			fmt.Fprintf(&notes, " * queue %q in vhost %q: %s\n", q.Name, q.VHost, q.Note)
 		}
 	}
 	for _, d := range r.Delayed {
-		fmt.Fprintf(&notes, " * exchange %q in vhost %q: %d delayed messages are not due yet\n", d.Exchange, d.VHost, d.Messages)
+		if d.Messages > 0 {
+			fmt.Fprintf(&notes, " * exchange %q in vhost %q: %d delayed messages are not due yet\n", d.Exchange, d.VHost, d.Messages)
+		}
+		if d.Note != "" {
+			uncounted = true
+			fmt.Fprintf(&notes, " * exchange %q in vhost %q: %s\n", d.Exchange, d.VHost, d.Note)
+		}
 	}
 	text := notes.String()
 	if definitionsOnly {
@@ -108,5 +122,9 @@ func comparisonText(r *migrate.Result, definitionsOnly bool) string {
 	if len(rows) > 0 {
 		text = prettyRows([]string{"vhost", "queue", "moved", "duplicates", "at source", "in Warren", "status"}, rows) + text
 	}
-	return text + fmt.Sprintf("Queues compared: %d. Messages moved: %d. Duplicates: %d. Left at the source: %d.", len(r.Queues), r.Moved, r.Duplicates, r.Remaining)
+	left := strconv.FormatInt(r.Remaining, 10)
+	if uncounted {
+		left = "unknown (" + left + " counted)"
+	}
+	return text + fmt.Sprintf("Queues compared: %d. Messages moved: %d. Duplicates: %d. Left at the source: %s.", len(r.Queues), r.Moved, r.Duplicates, left)
 }

@@ -32,11 +32,12 @@ type broker struct {
 }
 
 type overview struct {
-	Product     string     `json:"product_name"`
-	Version     string     `json:"rabbitmq_version"`
-	ClusterName string     `json:"cluster_name"`
-	Node        string     `json:"node"`
-	Listeners   []listener `json:"listeners"`
+	Product      string     `json:"product_name"`
+	Version      string     `json:"rabbitmq_version"`
+	ClusterName  string     `json:"cluster_name"`
+	Node         string     `json:"node"`
+	Listeners    []listener `json:"listeners"`
+	NoStatistics bool       `json:"disable_stats"`
 }
 
 type listener struct {
@@ -51,7 +52,7 @@ type queueName struct{ vhost, name string }
 
 func (q queueName) String() string { return fmt.Sprintf("queue %q in vhost %q", q.name, q.vhost) }
 
-// listedQueue is a queue in the HTTP API. RabbitMQ's counts there can be several seconds old.
+// listedQueue is a queue in the HTTP API. RabbitMQ's counts there can be old or absent, so only totals can show that it is empty.
 type listedQueue struct {
 	VHost      string `json:"vhost"`
 	Name       string `json:"name"`
@@ -59,12 +60,14 @@ type listedQueue struct {
 	Exclusive  bool   `json:"exclusive"`
 	AutoDelete bool   `json:"auto_delete"`
 	Messages   int64  `json:"messages"`
-	Unacked    int64  `json:"messages_unacknowledged"`
+	Bytes      int64  `json:"message_bytes"`
 	ReadyBytes int64  `json:"message_bytes_ready"`
 	Consumers  int64  `json:"consumers"`
+
+	totals totals // set by sourceQueues
 }
 
-const queueColumns = "?columns=vhost,name,type,exclusive,auto_delete,messages,messages_unacknowledged,message_bytes_ready,consumers"
+const queueColumns = "?columns=vhost,name,type,exclusive,auto_delete,messages,message_bytes,message_bytes_ready,consumers"
 
 func inspect(ctx context.Context, e Endpoint, title, flag string) (*broker, error) {
 	b := &broker{Endpoint: e, title: title, flag: flag}
@@ -80,7 +83,10 @@ func inspect(ctx context.Context, e Endpoint, title, flag string) (*broker, erro
 	}
 	if !b.isWarren() {
 		b.id = cmp.Or(b.definitions.find("global_parameters", "", "internal_cluster_id").String("value"), b.overview.ClusterName)
-		return b, nil
+		if b.overview.NoStatistics {
+			err = b.findListeners(ctx)
+		}
+		return b, err
 	}
 	var status control.Status // an earlier import may have given Warren the internal_cluster_id of the source
 	err = b.get(ctx, control.Path("warren", "status"), &status)
@@ -167,7 +173,7 @@ func (b *broker) listenerURI() (string, error) {
 	}
 	for _, protocol := range protocols {
 		for _, l := range b.overview.Listeners {
-			if l.Protocol != protocol || l.Node != b.overview.Node {
+			if l.Protocol != protocol || l.Node != b.overview.Node || l.Port == 0 {
 				continue
 			}
 			host := api.Hostname()
@@ -178,6 +184,9 @@ func (b *broker) listenerURI() (string, error) {
 			return scheme + net.JoinHostPort(host, strconv.Itoa(l.Port)), nil
 		}
 	}
+	if b.overview.NoStatistics {
+		return "", fmt.Errorf("%s does not report its AMQP port, because its statistics are off; set its AMQP address with %s", b.title, b.flag)
+	}
 	return "", fmt.Errorf("%s reports no listener for %s; set its AMQP address with %s", b.title, protocols[0], b.flag)
 }
 
@@ -185,7 +194,7 @@ func (b *broker) listenerURI() (string, error) {
 func (b *broker) dial(ctx context.Context, vhost string) (*amqpclient.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	conn, err := amqpclient.Dial(ctx, b.uri.WithVHost(vhost), amqpclient.Config{Name: "warrenctl migrate", TLS: b.TLS})
+	conn, err := amqpclient.Dial(ctx, b.uri.WithVHost(vhost), amqpclient.Config{Name: "warrenctl migrate", TLS: b.TLS, UncheckedProperties: true})
 	if _, refused := errors.AsType[*amqpclient.Error](err); refused {
 		return nil, fmt.Errorf("%s refused the AMQP login: %w", b.title, err)
 	} else if err != nil {

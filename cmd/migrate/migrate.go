@@ -48,6 +48,8 @@ type Config struct {
 	Parallel        int // queues that are moved at the same time; at least 1
 	// IgnoreDeliveryLimit moves a queue even if one more interruption would exceed its delivery limit at the source.
 	IgnoreDeliveryLimit bool
+	// AcceptMissing reports undelivered stream offsets and messages that are missing in Warren without failing.
+	AcceptMissing bool
 }
 
 // Migration is a prepared migration.
@@ -59,12 +61,11 @@ type Migration struct {
 	header         header
 	file           []byte // the definitions to import
 	jobs           []*job
-	delayed        []DelayedMessages
 	maxMessageSize uint64 // of Warren
 
 	state        *state
 	moved, total atomic.Int64
-	blocked      atomic.Bool
+	blocked      sync.Map // *job to the reason why Warren blocks its messages
 }
 
 // Prepare reads both brokers and the state file, and fills in the Plan. It changes nothing.
@@ -96,14 +97,19 @@ func Prepare(ctx context.Context, cfg Config) (*Migration, error) {
 
 // Progress describes the current run.
 type Progress struct {
-	Moved, Total int64 // Total is 0 until the queues are counted
-	Blocked      bool  // Warren has a resource alarm
+	Moved, Total  int64  // Total is 0 until the queues are counted
+	Blocked       bool   // Warren has a resource alarm or a full quota
+	BlockedReason string // as Warren reports it
 }
 
 // Progress is safe to call during Run.
 func (m *Migration) Progress() Progress {
 	moved := m.moved.Load()
-	return Progress{moved, max(m.total.Load(), moved), m.blocked.Load()}
+	p := Progress{Moved: moved, Total: max(m.total.Load(), moved)}
+	for _, reason := range m.blocked.Range {
+		p.Blocked, p.BlockedReason = true, reason.(string)
+	}
+	return p
 }
 
 // Run carries out the migration. Canceling ctx stops it without causing duplicates.
@@ -126,6 +132,9 @@ func (m *Migration) Run(ctx context.Context) (result *Result, err error) {
 	for _, j := range m.jobs {
 		if j.record, err = m.state.load(j.queueName); err != nil {
 			return nil, err
+		}
+		if !m.isSampled(j) && j.Pass == nil { // otherwise the plan may include messages that were already moved
+			j.expected = expectation{messages: j.Moved + j.listed.totals.all(), shared: j.listed.totals.Unacked.n > 0}
 		}
 	}
 	if err := m.createUser(ctx); err != nil {

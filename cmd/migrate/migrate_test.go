@@ -37,6 +37,10 @@ func TestMigration(t *testing.T) {
 		"stream":        aStreamIsCopiedAndResumedByOffset,
 		"mismatch":      droppedMessagesAreAMismatch,
 		"deduplication": aQueueThatDeduplicatesInWarrenIsMovedFromLevel4,
+		"refusal":       aRefusedMessageCausesNoDuplicates,
+		"delay queue":   aDelayQueueCompletes,
+		"reconcile":     thePlanIsReconciledWithTheResult,
+		"quota":         aStorageQuotaIsNamed,
 		"new queue":     aQueueDeclaredDuringTheRunIsReported,
 		"leftover user": anyRunDeletesTheUserOfAKilledRun,
 		"wrong address": aWrongAddressOrStateFileIsRefused,
@@ -257,7 +261,10 @@ func droppedMessagesAreAMismatch(t *testing.T, s *scene) {
 	s.target.put(`{"durable":true,"arguments":{"x-message-ttl":0}}`, "queues", s.target.vhost, "q")
 	s.source.fill("q", durable, 0, 2)
 	for range 2 { // a repetition does not hide it
-		wantQueue(t, s.migrate(false), "q", Mismatch, 2, 0, "2 ready messages fewer")
+		wantQueue(t, s.migrate(false), "q", Mismatch, 2, 0, "expired: 2")
+	}
+	for _, s.cfg.AcceptMissing = range []bool{true, false} {
+		s.migrate(true)
 	}
 }
 

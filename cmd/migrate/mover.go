@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/forward"
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/cmd/control"
@@ -44,13 +45,17 @@ type job struct {
 	record
 	listed             listedQueue
 	atSource, atTarget queue.Settings
+	expected           expectation
+	acceptMissing      bool
 
 	problem        string // why its messages cannot be moved
 	counted        bool   // source and target are up to date
 	source, target count
-	deleted        bool   // the source no longer has the queue
-	lastOffset     int64  // of a stream, when it was counted
-	freeBytes      *int64 // below the length limit in Warren; nil until the first pass
+	deleted        bool    // the source no longer has the queue
+	lastOffset     int64   // of a stream, when it was counted
+	streamLength   int64   // according to the source's latest sample
+	targetLedger   *ledger // when it was counted, if record.Ledger is set
+	freeBytes      *int64  // below the length limit in Warren; nil until the first pass
 }
 
 // count is the number of ready messages, or of a stream's messages that are not copied yet.
@@ -137,15 +142,19 @@ func (v *mover) count(ctx context.Context, j *job) (err error) {
 		return fmt.Errorf("cannot count it at the source: %w", err)
 	}
 	if j.isStream() {
-		if j.lastOffset, err = lastOffset(ctx, v.from, j.name, j.source.messages > 0); err != nil {
-			return fmt.Errorf("cannot find the end of the stream: %w", err)
+		if err := v.countStream(ctx, j); err != nil {
+			return err
 		}
-		stored := cmp.Or(j.source.messages, math.MaxInt64) // fewer than the offsets suggest, if retention has removed some
-		j.source.messages = min(max(j.lastOffset+1-j.NextOffset, 0), stored)
 	}
 	if j.target, err = countQueue(ctx, v.to, j.name); err != nil {
 		return fmt.Errorf("cannot count it in Warren: %w", err)
 	}
+	if j.Ledger != nil {
+		if j.targetLedger, err = v.target.ledger(ctx, j.queueName); err != nil {
+			return err
+		}
+	}
+	j.expected.shared = j.expected.shared || j.source.consumers > 0
 	j.counted, j.Consumed = true, j.Consumed && j.Unchecked || j.target.consumers > 0
 	return nil
 }
@@ -175,6 +184,9 @@ func (v *mover) survey(ctx context.Context, j *job) error {
 			return err
 		}
 	}
+	if e := &j.expected; !e.surveyed {
+		e.messages, e.surveyed = max(e.messages, j.Moved+j.source.messages), true
+	}
 	return v.deleteExchange(ctx, j)
 }
 
@@ -185,6 +197,8 @@ func (j *job) closeInterruptedPass() {
 	switch {
 	case j.isStream():
 		taken = 0 // the pass is repeated
+	case j.hasLedgers() && (j.Pass.SourceConsumers > 0 || j.drainsItself()):
+		taken = min(taken, j.surplus()) // the rest were consumed or have expired
 	case j.Pass.SourceConsumers > 0:
 		taken = min(taken, j.target.messages-j.Pass.Target) // the other consumers took the rest
 	}
@@ -305,8 +319,37 @@ func (v *mover) admit(j *job, m *forward.Message) error {
 	case size > *j.freeBytes:
 		return errFull
 	}
+	if err := v.checkProperties(m); err != nil {
+		return refusedMessage(err)
+	}
 	*j.freeBytes -= size
 	return nil
+}
+
+// checkProperties rejects properties that cannot be decoded. Warren decides on the rest, and confirms the earlier
+// messages before it refuses one. Older releases do not, so their usual refusals are anticipated here.
+func (v *mover) checkProperties(m *forward.Message) error {
+	view, err := message.Parse(m.Properties)
+	if err != nil || v.target.level >= level.Fourth {
+		return err
+	}
+	if name, value, ok := view.RequestedDueTime(); ok {
+		_, err = message.DueTime(name, value, time.Now())
+	}
+	return cmp.Or(err, view.CheckDeliveryMode())
+}
+
+func refusedMessage(cause error) error {
+	return fmt.Errorf("its next message is refused by Warren (%w); remove the cause or the message, and migrate again", cause)
+}
+
+// refusalIn returns the error with which Warren refused a publish, or nil if a pass failed for another reason.
+func refusalIn(err error, source *gate) error {
+	e, closed := errors.AsType[*amqpclient.Error](err)
+	if !closed || e.Code == wire.ConnectionForced || source.failed.Load() {
+		return nil
+	}
+	return refusedMessage(e)
 }
 
 // runPass forwards messages once. The state file shows the pass as open until its outcome is certain.
@@ -318,8 +361,8 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 	if err != nil {
 		return err
 	}
-	if !j.Unchecked {
-		j.Before, j.Unchecked = j.target.messages-j.Moved-j.Duplicates, true
+	if err := v.setBaseline(ctx, j); err != nil {
+		return err
 	}
 	j.Pass = &pass{Source: j.source.messages, SourceConsumers: j.source.consumers, Target: j.target.messages}
 	if err := v.state.save(j); err != nil {
@@ -328,15 +371,30 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 
 	passCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	source := &gate{admit: func(m *forward.Message) error { return v.admit(j, m) }, stop: stop}
-	rewriter := rewriter{queue: j.name, exchange: v.exchange(j), stream: j.isStream(), offset: j.NextOffset - 1}
+	defer v.blocked.Delete(j)
+	rewriter := rewriter{queue: j.name, exchange: v.exchange(j), stream: j.isStream()}
+	source := &gate{stop: stop}
+	if j.isStream() {
+		source.stream = &streamProgress{progress: j.record, confirmed: make(map[uint64]bool)}
+	}
+	source.admit = func(m *forward.Message) error {
+		if err := v.admit(j, m); err != nil {
+			return err
+		}
+		if err := rewriter.rewrite(m); err != nil {
+			return refusedMessage(err)
+		}
+		if j.isStream() {
+			source.stream.send(m.Tag, rewriter.offset)
+		}
+		return nil
+	}
 	var reported forward.Stats
 	var refusal error
 	var progressed atomic.Pointer[time.Time]
 	progressed.Store(new(time.Now()))
 	stats, err := forward.Run(passCtx, source.before(v.open(j)), forward.ToConnection(v.to), forward.Config{
 		Prefetch: window, Limit: limit, KeepUnroutable: true, StopTimeout: stopTimeout,
-		Rewrite: rewriter.rewrite,
 		Finished: func(ctx context.Context) (bool, error) { // messages have expired, or other consumers took them
 			if j.isStream() {
 				return time.Since(*progressed.Load()) > stopTimeout, nil
@@ -346,7 +404,11 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 		},
 		Report: func(s forward.Stats) {
 			v.moved.Add(s.Forwarded - reported.Forwarded)
-			v.blocked.Store(s.State == forward.Blocked)
+			if s.State == forward.Blocked {
+				v.blocked.Store(j, v.to.BlockedReason())
+			} else {
+				v.blocked.Delete(j)
+			}
 			if s.Forwarded > reported.Forwarded || s.State == forward.Blocked {
 				progressed.Store(new(time.Now()))
 			}
@@ -355,7 +417,7 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 			case s.State == forward.Retrying && time.Since(*progressed.Load()) > refusalTimeout:
 				refusal = fmt.Errorf("Warren does not accept its messages: %s", s.Reason) //lint:ignore ST1005 Warren is a name
 				stop()
-			case s.Pending == 0 && j.isStream() && rewriter.offset >= j.lastOffset, !j.isStream() && s.Forwarded >= j.source.messages:
+			case j.isStream() && source.stream.progress.NextOffset > j.lastOffset, !j.isStream() && s.Forwarded >= j.source.messages:
 				stop() // unlike Limit, a stop requeues nothing
 			}
 		},
@@ -364,21 +426,31 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 		j.Pass = nil
 		return cmp.Or(v.state.save(j), err)
 	}
-	if err != nil || j.isStream() && stats.Pending > 0 {
-		return cmp.Or(err, refusal, ctx.Err())
+	refused := refusalIn(err, source)
+	if err != nil && refused == nil {
+		return err
 	}
+	j.closePass(stats, source)
+	return cmp.Or(v.state.save(j), refused, refusal, source.refusal)
+}
 
-	j.Pass, j.Moved, j.target.messages = nil, j.Moved+stats.Acked, j.target.messages+stats.Forwarded
-	j.Interrupted = j.Interrupted || stats.Retries > 0 || stats.Pending > 0 // a nacked message may have been stored
+// closePass records a pass whose acknowledgements have all reached the source.
+func (j *job) closePass(stats forward.Stats, source *gate) {
+	if j.isStream() {
+		p := source.stream.progress
+		j.Moved, j.NextOffset, j.Skipped = p.Moved, p.NextOffset, p.Skipped
+	} else {
+		j.Moved += stats.Acked
+	}
+	j.Pass, j.target.messages = nil, j.target.messages+stats.Forwarded
+	j.Interrupted = j.Interrupted || stats.Retries > 0 || stats.Pending > 0 // an unconfirmed message may have been stored
 	switch {
 	case j.isStream():
-		j.NextOffset = rewriter.offset + 1
 	case stats.Acked < source.received:
 		j.Requeues++
 	case stats.Acked >= min(window, j.source.messages):
 		j.Requeues = 0
 	}
-	return cmp.Or(v.state.save(j), source.refusal, refusal)
 }
 
 func (v *mover) open(j *job) forward.OpenSource {

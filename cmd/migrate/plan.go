@@ -27,7 +27,8 @@ type Plan struct {
 	Resumed     bool           `json:"resumed"`     // an earlier run has imported the definitions
 	Definitions map[string]int `json:"definitions"` // entries to import, by section
 	Queues      int            `json:"queues"`
-	Messages    int64          `json:"messages"` // according to the source's statistics
+	Messages    int64          `json:"messages"`            // according to the source's statistics
+	Uncounted   int            `json:"uncounted,omitempty"` // queues whose length the source does not report
 	Findings    []Finding      `json:"findings"`
 
 	findingAt map[[2]string]int
@@ -109,12 +110,12 @@ func (m *Migration) plan(ctx context.Context) (err error) {
 	if err := m.planQueues(ctx, before, after); err != nil {
 		return err
 	}
-	return m.planDelayedMessages(ctx, selected)
+	return m.planDelayedMessages(ctx)
 }
 
 // planQueues makes a job for each selected queue. The topologies are the source's, and Warren's after the import.
 func (m *Migration) planQueues(ctx context.Context, before, after *topology.Topology) error {
-	queues, err := m.source.queues(ctx)
+	queues, err := m.sourceQueues(ctx)
 	if err != nil {
 		return err
 	}
@@ -132,15 +133,12 @@ func (m *Migration) planQueues(ctx context.Context, before, after *topology.Topo
 	slices.SortFunc(queues, func(a, b listedQueue) int { return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Name, b.Name)) })
 	accessTo := make(map[string]func(queue string) string)
 	for _, q := range queues {
-		if !m.selects(q) {
-			continue
-		}
 		if accessTo[q.VHost] == nil {
 			if accessTo[q.VHost], err = m.checkAccess(ctx, q.VHost); err != nil {
 				return err
 			}
 		}
-		j := &job{queueName: queueName{q.VHost, q.Name}, listed: q}
+		j := &job{queueName: queueName{q.VHost, q.Name}, listed: q, acceptMissing: m.cfg.AcceptMissing}
 		if declared := before.Queue(q.VHost, q.Name); declared != nil {
 			j.atSource = before.Settings(declared)
 		}
@@ -161,12 +159,21 @@ func (m *Migration) planQueues(ctx context.Context, before, after *topology.Topo
 		}
 		m.Plan.Queues++
 		m.Plan.Messages += q.Messages
+		if !q.totals.known() && (!j.isStream() || m.source.overview.NoStatistics) {
+			m.Plan.Uncounted++
+		}
+		if q.totals.withheld() > 0 {
+			m.Plan.add(NotMoved, j.String(), withheldProblem)
+		}
+		if q.totals.Unacked.n > 0 {
+			m.Plan.add(NotMoved, j.String(), unackedProblem)
+		}
 		m.describeQueue(j, inTarget[j.queueName])
 	}
 	if m.cfg.Queues != nil && len(m.jobs) == 0 {
 		return fmt.Errorf("no queue at the source matches --queues %q", m.cfg.Queues)
 	}
-	return nil
+	return m.planQuotas(ctx, after, existing)
 }
 
 // selects reports whether the migration covers a queue's messages.
@@ -218,30 +225,4 @@ func (m *Migration) readMaxMessageSize(ctx context.Context) (uint64, error) {
 		return alarm.ParseBytes(string(found[1]))
 	}
 	return wire.BodySizeMax, nil
-}
-
-// planDelayedMessages names the exchanges that hold messages which no AMQP client can reach.
-func (m *Migration) planDelayedMessages(ctx context.Context, selected file) error {
-	for _, x := range selected.entries("exchanges") {
-		if x.String("type") != topology.Delayed {
-			continue
-		}
-		d := DelayedMessages{VHost: x.String("vhost"), Exchange: x.String("name")}
-		if err := m.countDelayed(ctx, &d); err != nil {
-			return err
-		}
-		m.delayed = append(m.delayed, d)
-		m.Plan.add(NotMoved, fmt.Sprintf("exchange %q in vhost %q (%d now)", d.Exchange, d.VHost, d.Messages),
-			"delayed messages cannot be read before they are due; keep the source running until they have reached their queues, and migrate again")
-	}
-	return nil
-}
-
-func (m *Migration) countDelayed(ctx context.Context, d *DelayedMessages) error {
-	var exchange struct {
-		Delayed int64 `json:"messages_delayed"`
-	}
-	err := m.source.get(ctx, control.Path("exchanges", d.VHost, d.Exchange), &exchange)
-	d.Messages = exchange.Delayed
-	return err
 }

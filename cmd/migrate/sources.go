@@ -30,12 +30,15 @@ const ackBatch = window / 16
 // all later ones are requeued when the source closes. Read its fields only after the pass.
 type gate struct {
 	forward.Source
-	admit func(*forward.Message) error
-	stop  func()
+	admit  func(*forward.Message) error
+	stop   func()
+	stream *streamProgress // nil for a queue
 
 	received int64
 	refusal  error
 	acks     []uint64 // not sent yet
+	closing  atomic.Bool
+	failed   atomic.Bool // the source has failed, and may have missed acknowledgements
 }
 
 func (g *gate) before(open forward.OpenSource) forward.OpenSource {
@@ -47,6 +50,9 @@ func (g *gate) before(open forward.OpenSource) forward.OpenSource {
 
 func (g *gate) Receive(ctx context.Context) ([]forward.Message, error) {
 	messages, err := g.Source.Receive(ctx)
+	if err != nil && !errors.Is(err, io.EOF) && !g.closing.Load() {
+		g.failed.Store(true)
+	}
 	g.received += int64(len(messages))
 	if g.refusal != nil {
 		return nil, err
@@ -61,7 +67,11 @@ func (g *gate) Receive(ctx context.Context) ([]forward.Message, error) {
 }
 
 func (g *gate) Ack(tags []uint64) error {
-	if g.acks = append(g.acks, tags...); len(g.acks) < ackBatch {
+	if g.stream != nil {
+		g.stream.confirm(tags)
+	}
+	g.acks = append(g.acks, tags...)
+	if _, batches := g.Source.(interface{ batchesAcks() }); !batches && len(g.acks) < ackBatch {
 		return nil
 	}
 	return g.flush()
@@ -73,7 +83,14 @@ func (g *gate) flush() error {
 	return g.Source.Ack(tags)
 }
 
-func (g *gate) Close(ctx context.Context) error { return cmp.Or(g.flush(), g.Source.Close(ctx)) }
+func (g *gate) Close(ctx context.Context) error {
+	g.closing.Store(true)
+	err := cmp.Or(g.flush(), g.Source.Close(ctx))
+	if err != nil {
+		g.failed.Store(true)
+	}
+	return err
+}
 
 // getter reads a queue with basic.get. An auto-delete queue must not be consumed: when the consumer
 // leaves, even by a crash, the source deletes the queue with the messages that it still has.
@@ -161,7 +178,7 @@ func lastOffset(ctx context.Context, conn *amqpclient.Conn, stream string, hasMe
 		err = source.Cancel()
 	case ctx.Err() != nil || first.Err() == nil:
 	case hasMessages:
-		return 0, errors.New("the source reports messages but delivers none")
+		return 0, errSilentStream
 	default:
 		return -1, nil
 	}

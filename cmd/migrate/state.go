@@ -36,6 +36,12 @@ type record struct {
 	NextOffset int64 // of a stream: all earlier messages are copied
 	Requeues   int64 // passes that may have returned messages to the source
 
+	// Earlier releases do not write these.
+	Ledger       *ledger // like Before, but Warren's ledger; nil if it had none
+	Skipped      int64   // offsets of a stream between the copied messages
+	AcceptedGaps int64   // undelivered offsets that the operator has accepted
+	CopiedLength *int64  // of a stream at the source, when it was last complete
+
 	Unchecked   bool  // messages were moved since the counts last matched
 	Interrupted bool  // one of those passes did not end cleanly
 	Consumed    bool  // since then, the queue has had consumers in Warren

@@ -49,13 +49,25 @@ func RabbitMQWith(t testing.TB, o cluster.RabbitMQOptions) *Broker {
 	t.Helper()
 	root, err := cluster.Root()
 	check(t, err)
-	o.Size, o.Prefix = max(o.Size, 1), filepath.Join(root, "bin", "rabbitmq")
+	o.Prefix = filepath.Join(root, "bin", "rabbitmq")
+	return startRabbitMQ(t, o, "make rabbitmq")
+}
+
+// DebianRabbitMQ is RabbitMQWith for the distribution's package, which is RabbitMQ 3.10 in Debian 12.
+func DebianRabbitMQ(t testing.TB, o cluster.RabbitMQOptions) *Broker {
+	t.Helper()
+	return startRabbitMQ(t, o, "test/deps rabbitmq")
+}
+
+func startRabbitMQ(t testing.TB, o cluster.RabbitMQOptions, installer string) *Broker {
+	t.Helper()
+	o.Size = max(o.Size, 1)
 	o.Plugins = append(slices.Clone(o.Plugins), "rabbitmq_management")
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	set, err := cluster.RunRabbitMQWith(ctx, o)
 	if errors.Is(err, cluster.ErrNotInstalled) {
-		t.Skip("RabbitMQ is not installed in bin/rabbitmq; run make rabbitmq")
+		t.Skipf("%v; run %s", err, installer)
 	}
 	check(t, err)
 	return newBroker(t, set, nil)

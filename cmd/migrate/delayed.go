@@ -1,0 +1,100 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+// DelayedMessages counts the messages that wait in a delayed message exchange of the source.
+type DelayedMessages struct {
+	VHost    string `json:"vhost"`
+	Exchange string `json:"exchange"`
+	Messages int64  `json:"messages"`
+	Note     string `json:"note,omitempty"` // why there may be more
+}
+
+// countDelayed returns an entry for each delayed message exchange that the source has now.
+func (m *Migration) countDelayed(ctx context.Context) (list []DelayedMessages, err error) {
+	var exchanges []struct{ VHost, Name, Type string }
+	if err := m.source.get(ctx, control.Path("exchanges")+"?columns=vhost,name,type&disable_stats=true", &exchanges); err != nil {
+		return nil, err
+	}
+	for _, x := range exchanges {
+		if x.Type != topology.Delayed || m.cfg.VHost != "" && x.VHost != m.cfg.VHost {
+			continue
+		}
+		var details struct {
+			Delayed statistic `json:"messages_delayed"`
+		}
+		if err := m.source.get(ctx, control.Path("exchanges", x.VHost, x.Name), &details); err != nil {
+			return nil, err
+		}
+		d := DelayedMessages{VHost: x.VHost, Exchange: x.Name, Messages: details.Delayed.n}
+		if !details.Delayed.known {
+			d.Note = "the source does not report its delayed messages; delete the exchange there when all are due, and migrate again"
+		}
+		list = append(list, d)
+	}
+	return list, nil
+}
+
+// planDelayedMessages names the exchanges that hold messages which no AMQP client can reach.
+func (m *Migration) planDelayedMessages(ctx context.Context) error {
+	list, err := m.countDelayed(ctx)
+	for _, d := range list {
+		object := fmt.Sprintf("exchange %q in vhost %q", d.Exchange, d.VHost)
+		if d.Note == "" {
+			object += fmt.Sprintf(" (%d now)", d.Messages)
+		}
+		m.Plan.add(NotMoved, object, "delayed messages cannot be read before they are due; keep the source running until they have reached their queues, and migrate again")
+	}
+	return err
+}
+
+// compareDelayed adds the exchanges that are not known to be empty to the result.
+func (m *Migration) compareDelayed(ctx context.Context, result *Result) error {
+	list, err := m.countDelayed(ctx)
+	if err != nil {
+		return err
+	}
+	for _, d := range list {
+		if d.Note == "" && !m.source.isWarren() {
+			if d.Note, err = m.checkOtherNodes(ctx, d); err != nil {
+				return err
+			}
+		}
+		if d.Messages > 0 || d.Note != "" {
+			result.Delayed = append(result.Delayed, d)
+			result.Remaining += d.Messages
+		}
+	}
+	return nil
+}
+
+// checkOtherNodes returns a note unless earlier runs found the exchange empty on all other nodes.
+// Each RabbitMQ node stores and counts only the delayed messages that were published through it.
+func (m *Migration) checkOtherNodes(ctx context.Context, d DelayedMessages) (note string, err error) {
+	var nodes []struct{ Name string }
+	if err := m.source.get(ctx, control.Path("nodes")+"?columns=name", &nodes); err != nil {
+		return "", err
+	}
+	key, empty := fmt.Appendf(nil, "exchange %q %q", d.VHost, d.Exchange), make(map[string]bool)
+	if err := m.state.get(key, &empty); err != nil {
+		return "", err
+	}
+	empty[m.source.overview.Node] = d.Messages == 0
+	var others []string
+	for _, n := range nodes {
+		if !empty[n.Name] && n.Name != m.source.overview.Node {
+			others = append(others, n.Name)
+		}
+	}
+	if others != nil {
+		note = "each node counts only its own delayed messages; migrate again with --from set to each of " + strings.Join(others, ", ")
+	}
+	return note, m.state.put(key, empty)
+}

@@ -1,0 +1,95 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+// ledger is the part of a queue's ledger in Warren that shows what arrived and what was dropped.
+// Unlike the queue's length, it does not depend on consumers or dead-lettering.
+type ledger struct {
+	Stored      int64            `json:"stored"`
+	Discarded   map[string]int64 `json:"discarded"`
+	DeadLetters map[string]int64 `json:"dead_letters"`
+}
+
+// ledger returns nil if the cluster keeps no ledgers yet.
+func (b *broker) ledger(ctx context.Context, name queueName) (*ledger, error) {
+	if b.level < level.Fourth {
+		return nil, nil
+	}
+	var q struct {
+		Messages statistic
+		Ledger   *ledger
+	}
+	switch err := b.get(ctx, control.Path("queues", name.vhost, name.name)+"?columns=messages,ledger", &q); {
+	case err != nil:
+		return nil, err
+	case !q.Messages.known:
+		return nil, errors.New("it has no leader in Warren; migrate again when the cluster is healthy")
+	case q.Ledger == nil && q.Messages.n == 0: // it has never had a message
+		return &ledger{}, nil
+	}
+	return q.Ledger, nil
+}
+
+// setBaseline records Warren's counts before the first pass since the counts last matched.
+func (v *mover) setBaseline(ctx context.Context, j *job) (err error) {
+	if j.Unchecked {
+		return nil
+	}
+	if j.Ledger, err = v.target.ledger(ctx, j.queueName); err != nil {
+		return err
+	}
+	if j.Ledger != nil {
+		j.Ledger.Stored -= j.Moved + j.Duplicates
+	}
+	j.Before, j.Unchecked = j.target.messages-j.Moved-j.Duplicates, true
+	return nil
+}
+
+func (j *job) hasLedgers() bool { return j.Ledger != nil && j.targetLedger != nil }
+
+// surplus is the number of messages that arrived in Warren beyond those that were moved. It is negative if some are missing.
+func (j *job) surplus() int64 {
+	if j.hasLedgers() {
+		return j.targetLedger.Stored - j.Ledger.Stored - j.Moved - j.Duplicates
+	}
+	return j.target.messages - j.Before - j.Moved - j.Duplicates
+}
+
+// dropped lists what Warren has dropped from the queue since the baseline, by reason.
+// lost excludes the messages that consumers rejected, and those that would have expired at the source too.
+func (j *job) dropped() (reasons string, lost int64) {
+	if !j.hasLedgers() {
+		return "", 0
+	}
+	var list []string
+	add := func(now, before map[string]int64) {
+		for _, reason := range slices.Sorted(maps.Keys(now)) {
+			n := now[reason] - before[reason]
+			if n <= 0 || reason == "pending" || reason == "confirmed" {
+				continue
+			}
+			list = append(list, fmt.Sprintf("%s: %d", reason, n))
+			if intended := reason == "rejected" || reason == "expired" && j.expiresAsAtSource(); !intended {
+				lost += n
+			}
+		}
+	}
+	add(j.targetLedger.Discarded, j.Ledger.Discarded)
+	add(j.targetLedger.DeadLetters, j.Ledger.DeadLetters)
+	return strings.Join(list, ", "), lost
+}
+
+func (j *job) expiresAsAtSource() bool {
+	source, target := j.atSource.MessageTTL, j.atTarget.MessageTTL
+	return !j.atSource.DeadLetters && (!target.Set || source.Set && source.N <= target.N)
+}

@@ -1,0 +1,39 @@
+package migrate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+// findListeners fills in the listeners that RabbitMQ's overview lacks if statistics are off. A health check for
+// a missing listener returns the node's protocols or ports, but not which belong together. So only a standard port is recognized.
+func (b *broker) findListeners(ctx context.Context) error {
+	var active struct {
+		Protocols []string
+		Ports     []int
+	}
+	for _, path := range []string{control.Path("health", "checks", "protocol-listener", "none"), control.Path("health", "checks", "port-listener", "0")} {
+		_, err := b.API.Read(ctx, path)
+		if refusal, refused := errors.AsType[*control.Refusal](err); refused && refusal.Code == http.StatusServiceUnavailable && json.Valid(refusal.Body) {
+			err = json.Unmarshal(refusal.Body, &active)
+		} else if refused {
+			return nil // an old version or a proxy; the operator is asked for the address
+		}
+		if err != nil {
+			return b.readError(err)
+		}
+	}
+	for _, protocol := range active.Protocols {
+		l := listener{Node: b.overview.Node, Protocol: protocol}
+		if port := map[string]int{"amqp": 5672, "amqp/ssl": 5671}[protocol]; slices.Contains(active.Ports, port) {
+			l.Port = port
+		}
+		b.overview.Listeners = append(b.overview.Listeners, l)
+	}
+	return nil
+}

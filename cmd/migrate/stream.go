@@ -1,0 +1,84 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+var errSilentStream = errors.New("the source does not deliver its newest messages, which may be compressed; " +
+	"publish an uncompressed message to it and migrate again")
+
+// countStream replaces the stream's length in j.source with the number of messages that are not copied yet.
+func (v *mover) countStream(ctx context.Context, j *job) (err error) {
+	if j.problem == errSilentStream.Error() {
+		return errSilentStream // without another wait
+	}
+	j.streamLength = j.source.messages
+	j.lastOffset, err = lastOffset(ctx, v.from, j.name, j.streamLength > 0)
+	switch noReplica := amqpclient.HasCode(err, wire.PreconditionFailed); {
+	case noReplica && j.CopiedLength != nil && *j.CopiedLength == j.streamLength: // copied through another node, and unchanged since
+		j.lastOffset = j.NextOffset - 1
+	case noReplica:
+		return fmt.Errorf("this node of the source cannot read it; migrate again with --from set to a node that has a replica: %w", err)
+	case errors.Is(err, errSilentStream):
+		return errSilentStream
+	case err != nil:
+		return fmt.Errorf("cannot find the end of the stream: %w", err)
+	case j.lastOffset+1 < j.NextOffset:
+		return errors.New("it ends before the offset that was already copied, so it may have been declared again; copy it with --queues and a new --state file")
+	}
+	stored := cmp.Or(j.streamLength, math.MaxInt64) // fewer than the offsets suggest, if retention has removed some
+	j.source.messages = min(j.lastOffset+1-j.NextOffset, stored)
+	return nil
+}
+
+// streamProgress follows the offsets of one pass. It advances only over messages that Warren has confirmed without a gap.
+type streamProgress struct {
+	progress  record
+	confirmed map[uint64]bool // tags behind an unconfirmed one
+
+	mu       sync.Mutex // send runs on the receiving goroutine
+	inFlight []streamDelivery
+}
+
+type streamDelivery struct {
+	tag    uint64
+	offset int64
+}
+
+func (s *streamProgress) send(tag uint64, offset int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.inFlight = append(s.inFlight, streamDelivery{tag, offset})
+}
+
+func (s *streamProgress) confirm(tags []uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, tag := range tags {
+		s.confirmed[tag] = true
+	}
+	for ; len(s.inFlight) > 0 && s.confirmed[s.inFlight[0].tag]; s.inFlight = s.inFlight[1:] {
+		delete(s.confirmed, s.inFlight[0].tag)
+		s.progress.advance(s.inFlight[0].offset)
+	}
+}
+
+// advance records that the message at an offset of a stream was copied. Offsets must ascend.
+func (r *record) advance(offset int64) {
+	if r.NextOffset > 0 { // retention may have removed the start
+		r.Skipped += offset - r.NextOffset
+	}
+	r.NextOffset = offset + 1
+	r.Moved++
+}
+
+// gaps counts the offsets of a stream that the source did not deliver. Only its length reveals those at either end.
+func (j *job) gaps() int64 { return max(j.Skipped, j.streamLength-j.Moved-j.source.messages) }

@@ -1,0 +1,150 @@
+package migrate
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+const (
+	// sampleInterval is a little more than the interval at which RabbitMQ samples the length of quorum queues and streams.
+	sampleInterval = 6 * time.Second
+	// sampleTimeout is how long a sample may contradict the count over AMQP before the queue is reported as incomplete.
+	sampleTimeout = 15 * time.Second
+)
+
+// statistic is a number that the HTTP API may omit, or replace with null or an empty string.
+type statistic struct {
+	n     int64
+	known bool
+}
+
+func (s *statistic) UnmarshalJSON(text []byte) error {
+	var n *int64
+	if *s = (statistic{}); json.Unmarshal(text, &n) == nil && n != nil && *n >= 0 {
+		*s = statistic{*n, true}
+	}
+	return nil
+}
+
+// totals counts all messages of a queue, including those that AMQP does not report.
+type totals struct {
+	VHost, Name, State string
+
+	Messages    statistic `json:"messages"` // in RabbitMQ, this includes pending dead letters
+	Ready       statistic `json:"messages_ready"`
+	Unacked     statistic `json:"messages_unacknowledged"`
+	Scheduled   statistic `json:"messages_scheduled"` // only from Warren
+	DeadLetters statistic `json:"messages_dlx"`       // only from Warren
+}
+
+const totalsColumns = "?columns=vhost,name,state,messages,messages_ready,messages_unacknowledged,messages_scheduled,messages_dlx"
+
+func (t totals) known() bool {
+	return t.Messages.known && !slices.Contains([]string{"down", "crashed", "stopped", "minority"}, t.State)
+}
+
+func (t totals) all() int64 {
+	return max(t.Messages.n, t.Ready.n+t.Unacked.n+t.Scheduled.n+t.DeadLetters.n)
+}
+
+// withheld counts the messages that no consumer can get: pending dead letters, and those that are not due.
+func (t totals) withheld() int64 { return t.all() - t.Ready.n - t.Unacked.n }
+
+// totalsQuery bypasses RabbitMQ's statistics database, which lags and can be turned off.
+// A classic queue then reports its current counts, and a quorum queue its latest sample.
+func (b *broker) totalsQuery() string {
+	if b.isWarren() {
+		return totalsColumns
+	}
+	return totalsColumns + "&disable_stats=true&enable_queue_totals=true"
+}
+
+// sourceQueues lists the selected queues with their totals. Streams have no totals.
+//
+// RabbitMQ's list of totals silently omits slow queues, and fails if a node stops. It therefore does not decide
+// which queues exist, and the queues that it lacks are queried one by one.
+func (m *Migration) sourceQueues(ctx context.Context) ([]listedQueue, error) {
+	queues, err := m.source.queues(ctx)
+	if err != nil {
+		return nil, err
+	}
+	queues = slices.DeleteFunc(queues, func(q listedQueue) bool { return !m.selects(q) })
+	var list []totals
+	if err := m.source.get(ctx, control.Path("queues")+m.source.totalsQuery(), &list); err != nil && !hasStatus(err, http.StatusInternalServerError) {
+		return nil, err
+	}
+	byName := make(map[queueName]totals, len(list))
+	for _, t := range list {
+		byName[queueName{t.VHost, t.Name}] = t
+	}
+	for i := range queues {
+		q := &queues[i]
+		if q.Type == "stream" {
+			continue
+		}
+		if q.totals = byName[queueName{q.VHost, q.Name}]; q.totals.Name == "" {
+			err := m.source.get(ctx, control.Path("queues", q.VHost, q.Name)+m.source.totalsQuery(), &q.totals)
+			if err != nil && !hasStatus(err, http.StatusNotFound) && !hasStatus(err, http.StatusInternalServerError) {
+				return nil, err
+			}
+		}
+		if q.totals.known() {
+			q.Messages = q.totals.all()
+		}
+	}
+	return queues, nil
+}
+
+// isSampled reports whether the source's length of a queue can be up to sampleInterval old.
+func (m *Migration) isSampled(j *job) bool {
+	return !m.source.isWarren() && (j.isStream() || j.listed.Type == "quorum")
+}
+
+// awaitTotals updates the jobs' totals after the last move, and waits while a sample may be older than that.
+func (m *Migration) awaitTotals(ctx context.Context) error {
+	for began := time.Now(); ; {
+		waited := time.Since(began)
+		queues, err := m.sourceQueues(ctx)
+		if err != nil {
+			return err
+		}
+		m.updateJobs(queues)
+		if !slices.ContainsFunc(m.jobs, func(j *job) bool { return j.counted && m.isSampled(j) && j.needsNewerSample(waited) }) {
+			return nil
+		}
+		if err := wait(ctx, 4*pollInterval); err != nil {
+			return err
+		}
+	}
+}
+
+func (j *job) needsNewerSample(waited time.Duration) bool {
+	t := j.listed.totals
+	contradicts := !j.isStream() && j.source.consumers == 0 && (!t.known() || t.all() > j.source.messages)
+	return waited < sampleInterval || contradicts && waited < sampleTimeout
+}
+
+// updateJobs applies a new list of the source's queues. It adds a job for each new queue, so that the comparison reports it.
+func (m *Migration) updateJobs(queues []listedQueue) {
+	unseen := make(map[queueName]*job, len(m.jobs))
+	for _, j := range m.jobs {
+		unseen[j.queueName] = j
+	}
+	for _, q := range queues {
+		name := queueName{q.VHost, q.Name}
+		if j := unseen[name]; j != nil {
+			j.listed, j.deleted = q, false
+		} else {
+			m.jobs = append(m.jobs, &job{queueName: name, listed: q, problem: "it was declared after this run started; migrate again"})
+		}
+		delete(unseen, name)
+	}
+	for _, j := range unseen {
+		j.deleted, j.counted = true, false
+	}
+}

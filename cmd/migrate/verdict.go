@@ -1,0 +1,146 @@
+package migrate
+
+import (
+	"cmp"
+	"fmt"
+)
+
+const (
+	unackedProblem  = "clients of the source hold unacknowledged messages; stop them and migrate again"
+	withheldProblem = "the source holds pending dead letters or delayed messages, which no client can read; " +
+		"bind a queue that accepts them to its dead-letter exchange, or wait until they are due, and migrate again"
+	acceptRemedy = "; if that is expected, migrate again with --accept-missing"
+)
+
+// expectation is what a run found at the source before it moved anything. The result must account for it.
+type expectation struct {
+	messages int64 // including those that earlier runs moved
+	shared   bool  // other clients have consumed from the queue during this run
+	surveyed bool
+}
+
+// compare derives a queue's status from its latest counts. It also reports whether Warren's count is accounted for.
+func (j *job) compare() (q QueueResult, matches bool) {
+	q = QueueResult{VHost: j.vhost, Name: j.name, Status: Complete, Moved: j.Moved, Duplicates: j.Duplicates}
+	switch t := j.listed.totals; {
+	case j.deleted:
+		if gone := j.expected.messages - j.Moved; gone > 0 || j.Unchecked {
+			q.Missing = max(gone, 0)
+			q.add(Incomplete, fmt.Sprintf("it was deleted at the source during this run, and %d of its messages were not moved", q.Missing))
+		}
+		return q, false
+	case !j.counted:
+		q.Remaining, q.Uncounted = j.listed.Messages, !t.known()
+		// Such a queue is harmless only if it is known to be empty, and its client declares a new one.
+		if q.Uncounted || q.Remaining > 0 || j.Unchecked || !j.listed.Exclusive && !j.isServerNamed() {
+			q.add(Incomplete, j.problem)
+		}
+		return q, false
+	}
+	q.InWarren = j.target.messages
+	j.checkSource(&q)
+	if j.isStream() {
+		j.checkGaps(&q)
+	} else if !q.Uncounted {
+		j.reconcile(&q)
+	}
+	matches = !j.Unchecked || j.checkTarget(&q)
+	return q, matches
+}
+
+// add appends a note. The worst status wins.
+func (q *QueueResult) add(status Status, note string) {
+	if q.Status == Complete || status == Mismatch {
+		q.Status = status
+	}
+	if q.Note != "" && note != "" {
+		q.Note += "; "
+	}
+	q.Note += note
+}
+
+// checkSource requires both AMQP and the HTTP API to show that the source has nothing left.
+func (j *job) checkSource(q *QueueResult) {
+	t := j.listed.totals
+	q.Remaining = max(t.all(), j.source.messages+t.Unacked.n)
+	q.Uncounted = !j.isStream() && !t.known()
+	var reason string
+	switch {
+	case j.source.messages > 0:
+		reason = "messages are still arriving at the source; move its publishers to Warren and migrate again"
+	case j.isStream():
+	case q.Uncounted:
+		reason = "the source does not report its total number of messages; check that its node is running, and migrate again"
+	case t.Unacked.n > 0:
+		reason = unackedProblem
+	case t.withheld() > 0:
+		reason = withheldProblem
+	case j.source.consumers > 0:
+		reason = "it still has consumers at the source; stop them, including shovels and federation links, and migrate again"
+	case q.Remaining > 0:
+		reason = "the source's HTTP API still reports messages that it does not deliver; migrate again"
+	}
+	if reason == "" {
+		q.add(Complete, j.problem)
+	} else {
+		q.add(Incomplete, cmp.Or(j.problem, reason))
+	}
+}
+
+// reconcile accounts for the messages that the run found at the source, and that were neither moved nor left there.
+func (j *job) reconcile(q *QueueResult) {
+	switch gone := j.expected.messages - j.Moved - q.Remaining; {
+	case gone <= 0:
+	case j.expected.shared || j.drainsItself():
+		q.add(Complete, fmt.Sprintf("%d messages were consumed, expired or dead-lettered at the source during this run", gone))
+	default:
+		q.Missing += gone
+		q.add(Mismatch, fmt.Sprintf("%d messages left the source during this run without being moved; they may have expired or been purged", gone))
+	}
+}
+
+func (j *job) drainsItself() bool { return j.atSource.DeadLetters || j.atSource.MessageTTL.Set }
+
+func (j *job) checkGaps(q *QueueResult) {
+	gaps := j.gaps()
+	q.Missing += gaps
+	note := fmt.Sprintf("the source did not deliver %d of its offsets", gaps)
+	if gaps > j.AcceptedGaps && !j.acceptMissing {
+		q.Remaining += gaps
+		q.add(Incomplete, note+", which are compressed messages that only a stream client can read, stored consumer offsets, or messages that retention removed"+acceptRemedy)
+	} else if gaps > 0 {
+		q.add(Complete, note)
+	}
+}
+
+// checkTarget reports whether Warren accounts for the moved messages.
+func (j *job) checkTarget(q *QueueResult) (matches bool) {
+	reasons, lost := j.dropped()
+	if reasons != "" {
+		q.add(Complete, "Warren has dropped messages from it ("+reasons+")")
+	}
+	switch extra := j.surplus(); {
+	case extra == 0:
+	case extra > 0 && j.Interrupted:
+		q.Duplicates += extra
+		q.add(Complete, "an interruption caused duplicates; the count includes any other messages that reached the queue in Warren")
+	case extra > 0:
+		q.add(Complete, fmt.Sprintf("%d other messages were published or dead-lettered to it in Warren", extra))
+	case j.hasLedgers():
+		lost -= extra
+		q.add(Complete, fmt.Sprintf("Warren has stored %d messages fewer than left the source; the queue may have been deleted in Warren, "+
+			"or the source may have lost messages during an interruption", -extra))
+	case (j.Consumed || j.atTarget.DeadLetters) && !j.atTarget.Stream:
+		q.add(Complete, "it has consumers or a dead-letter exchange in Warren, so its count cannot be compared; Warren confirmed every moved message")
+	default:
+		lost -= extra
+		q.add(Complete, fmt.Sprintf("Warren has %d ready messages fewer than expected; check for consumers, TTLs, deduplication, scheduling and retention, "+
+			"and for non-persistent messages lost in a restart of the source", -extra))
+	}
+	q.Missing += lost
+	if lost == 0 || j.acceptMissing {
+		return true
+	}
+	q.Status, q.Note = Mismatch, q.Note+acceptRemedy
+	return false
+}
