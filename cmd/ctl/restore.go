@@ -22,7 +22,7 @@ func restoreCommand() *command {
 	var opts restore.Options
 	var tempDir string
 	return &command{
-		use: `restore <file_path | "-"> [--vhost <vhost> [--queue <queue>]] [--overwrite] [--temp-dir <directory>]`, minArgs: 1, maxArgs: 1,
+		use: `restore <file_path | "-"> [--vhost <vhost> [--queue <queue>]] [--overwrite] [--keep-definitions] [--accept-loss] [--temp-dir <directory>]`, minArgs: 1, maxArgs: 1,
 		section: definitions, tools: inCtl, defaultTimeout: year,
 		short: "Restores definitions and messages from a backup (- for standard input)",
 		long: "Restores everything in the backup, or only the virtual host given with --vhost, or only one of its queues. " +
@@ -32,6 +32,8 @@ func restoreCommand() *command {
 		flags: func(f *pflag.FlagSet) {
 			f.StringVar(&opts.Queue, "queue", "", "restore only this queue, with its bindings and the definitions that it needs")
 			f.BoolVar(&opts.Overwrite, "overwrite", false, "replace conflicting definitions, and delete the current messages of the restored queues")
+			f.BoolVar(&opts.KeepDefinitions, "keep-definitions", false, "leave out the definitions that differ from existing ones or would change existing queues")
+			f.BoolVar(&opts.AcceptLoss, "accept-loss", false, "restore even if a stricter limit or a missing dead-letter route in the cluster drops restored messages")
 			f.StringVar(&tempDir, "temp-dir", "", "directory for a temporary copy of a backup that is read from a pipe (default: the system's temporary directory)")
 		},
 		run: func(c *call, args []string) error {
@@ -139,8 +141,18 @@ func restoreRefusal(err error) error {
 		const message = "The restore would overwrite existing objects, so nothing was changed."
 		return &failure{
 			code: exitSoftware,
-			text: message + bullets(conflict.Conflicts) + "\nPass --overwrite to replace them. That deletes the current messages of all restored queues.",
+			text: message + bullets(conflict.Conflicts) +
+				"\nPass --keep-definitions to restore without the conflicting definitions, or use --queue to select a queue that has no messages." +
+				"\nPass --overwrite to replace the selected objects. That deletes the current messages of all restored queues.",
 			json: map[string]any{"result": "error", "message": message, "conflicts": conflict.Conflicts},
+		}
+	}
+	if loss, ok := errors.AsType[*restore.LossError](err); ok {
+		const message = "The cluster would drop restored messages, so nothing was changed."
+		return &failure{
+			code: exitSoftware,
+			text: message + bullets(loss.Losses) + "\nRelax the policy, or restore or declare the dead-letter route first. Pass --accept-loss to restore anyway.",
+			json: map[string]any{"result": "error", "message": message, "conflicts": loss.Losses},
 		}
 	}
 	code := exitData

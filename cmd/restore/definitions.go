@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/management/definitions"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/restore"
 )
@@ -36,23 +37,23 @@ var lists = []struct {
 	{"bindings", "binding", []string{"source", "destination_type", "destination", "routing_key", "arguments", "vhost"}},
 }
 
-func parseDefinitions(text []byte) ([]definition, error) {
-	var file map[string]json.RawMessage
-	if err := json.Unmarshal(text, &file); err != nil {
-		return nil, err
-	}
+// parseLists reads the lists whose keys have a prefix.
+func parseLists(file map[string]json.RawMessage, prefix string) ([]definition, error) {
 	var all []definition
 	for _, list := range lists {
-		if file[list.name] == nil {
+		if file[prefix+list.name] == nil {
 			continue
 		}
 		var entries []map[string]any
-		decoder := json.NewDecoder(bytes.NewReader(file[list.name]))
+		decoder := json.NewDecoder(bytes.NewReader(file[prefix+list.name]))
 		decoder.UseNumber() // large integers must not be rounded
 		if err := decoder.Decode(&entries); err != nil {
 			return nil, fmt.Errorf("%s: %w", list.name, err)
 		}
 		for _, fields := range entries {
+			if err := definitions.UnescapeNames(fields); err != nil {
+				return nil, fmt.Errorf("%s: %w", list.name, err)
+			}
 			all = append(all, definition{list.name, fields})
 		}
 	}
@@ -62,7 +63,7 @@ func parseDefinitions(text []byte) ([]definition, error) {
 func encodeDefinitions(all []definition) ([]byte, error) {
 	file := make(map[string][]map[string]any)
 	for _, d := range all {
-		file[d.list] = append(file[d.list], d.fields)
+		file[d.list] = append(file[d.list], definitions.EscapeNames(d.fields))
 	}
 	return json.Marshal(file)
 }
@@ -70,6 +71,18 @@ func encodeDefinitions(all []definition) ([]byte, error) {
 func (d definition) text(field string) string {
 	s, _ := d.fields[field].(string)
 	return s
+}
+
+// with returns a copy of d in which a field has another value.
+func (d definition) with(field string, value any) definition {
+	fields := make(map[string]any, len(d.fields)+1)
+	maps.Copy(fields, d.fields)
+	fields[field] = value
+	return definition{d.list, fields}
+}
+
+func (d definition) isParameter(component string) bool {
+	return d.list == "parameters" && d.text("component") == component
 }
 
 // String identifies the object. It has none of the fields that may hold a secret.
@@ -84,10 +97,15 @@ func (d definition) String() string {
 			if field == "vhost" {
 				b.WriteString(" in virtual host")
 			}
+			if field == "arguments" && d.isTypedBinding() {
+				b.WriteString(" typed")
+				field = "typed_arguments"
+			}
 			if s, ok := d.fields[field].(string); ok {
 				fmt.Fprintf(&b, " %q", s)
 			} else {
-				fmt.Fprintf(&b, " %#v", d.fields[field])
+				text, _ := json.Marshal(d.fields[field]) // it was decoded from JSON
+				fmt.Fprintf(&b, " %s", text)
 			}
 		}
 	}
@@ -96,12 +114,16 @@ func (d definition) String() string {
 
 // equal compares two definitions of one object. It ignores whether a shovel or upstream is paused, the limits of
 // a virtual host, which are also a parameter, and a queue's x-queue-type, which an import may add and "type" repeats.
+// It also ignores the fields of an exact export, because a client that declares the same queue again may differ in them.
 func (d definition) equal(other definition) bool {
 	a, b := maps.Clone(d.fields), maps.Clone(other.fields)
-	ignored := map[string]string{"parameters": "paused", "vhosts": "limits"}[d.list]
-	delete(a, ignored)
-	delete(b, ignored)
 	for _, fields := range []map[string]any{a, b} {
+		for _, key := range []string{"paused", "typed_arguments", "legacy_arguments", "declared_by"} {
+			delete(fields, key)
+		}
+		if d.list == "vhosts" {
+			delete(fields, "limits")
+		}
 		if arguments, ok := fields["arguments"].(map[string]any); ok && d.list == "queues" && fields["type"] != nil {
 			arguments = maps.Clone(arguments)
 			delete(arguments, "x-queue-type")
@@ -155,11 +177,34 @@ func (s scope) has(n restore.Name) bool {
 	return s.vhost == "" || n.VHost == s.vhost && (s.queue == "" || n.Name == s.queue && !n.Exchange)
 }
 
+// withAutoDeleted adds the auto-delete exchanges that may disappear when the given queues and exchanges are deleted.
+func withAutoDeleted(deleted map[restore.Name]bool, all []definition) map[restore.Name]bool {
+	autoDelete, sources := make(map[restore.Name]bool), make(map[restore.Name][]restore.Name)
+	for _, d := range all {
+		if name, named := d.name(); named {
+			autoDelete[name] = d.fields["auto_delete"] == true
+		} else if source, destination := d.ends(); d.list == "bindings" {
+			sources[destination] = append(sources[destination], source)
+		}
+	}
+	gone := maps.Clone(deleted)
+	for next := slices.Collect(maps.Keys(deleted)); len(next) > 0; next = next[1:] {
+		for _, source := range sources[next[0]] {
+			if autoDelete[source] && !gone[source] {
+				gone[source], next = true, append(next, source)
+			}
+		}
+	}
+	return gone
+}
+
 // choose returns the definitions in the scope, and those outside it that they need.
 func (s scope) choose(all []definition) (inside, needed []definition) {
+	// A queue brings the bindings that were deleted with it, such as those to the internal exchange of a federation link.
+	bound := withAutoDeleted(map[restore.Name]bool{{VHost: s.vhost, Name: s.queue}: true}, all)
 	users, sources := make(map[string]bool), make(map[restore.Name]bool)
 	for _, d := range all {
-		if source, destination := d.ends(); d.list == "bindings" && s.has(destination) {
+		if source, destination := d.ends(); d.list == "bindings" && bound[destination] {
 			sources[source] = true
 		} else if d.list == "permissions" && d.vhost() == s.vhost {
 			users[d.text("user")] = true
@@ -177,7 +222,7 @@ func (s scope) choose(all []definition) (inside, needed []definition) {
 				needed = append(needed, d)
 			}
 		case d.vhost() != s.vhost:
-		case named && s.has(name), d.list == "bindings" && s.has(destination):
+		case named && s.has(name), d.list == "bindings" && bound[destination]:
 			inside = append(inside, d)
 		case d.list == "vhosts", named && sources[name], d.mayApplyTo(s.queue):
 			needed = append(needed, d)

@@ -72,21 +72,11 @@ func (p *plan) checkClusterLimits(c cluster) error {
 // removed returns the queues and exchanges that the plan deletes, with the auto-delete exchanges that may disappear
 // with their bindings. The plan declares those again.
 func (p *plan) removed(c cluster) map[restore.Name]bool {
-	removed, sources := make(map[restore.Name]bool), make(map[restore.Name]bool)
+	deleted := make(map[restore.Name]bool)
 	for _, q := range p.deletions {
-		removed[q.Name] = true
+		deleted[q.Name] = true
 	}
-	for _, d := range c.definitions {
-		if source, destination := d.ends(); d.list == "bindings" && removed[destination] {
-			sources[source] = true
-		}
-	}
-	for _, d := range c.definitions {
-		if name, named := d.name(); named && sources[name] && d.fields["auto_delete"] == true {
-			removed[name] = true
-		}
-	}
-	return removed
+	return withAutoDeleted(deleted, c.definitions)
 }
 
 // isSkippedExchange reports whether d is an exchange that an import does not declare.

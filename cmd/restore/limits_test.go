@@ -35,7 +35,7 @@ func TestLimitsAreCheckedBeforeAnyChange(t *testing.T) {
 		if c.deleteA {
 			p.deletions = []restore.Queue{{Name: restore.Name{VHost: "v", Name: "a"}}}
 		}
-		err := p.checkLimits(cluster{definitions: parse(c.limit, c.queues), maxImportBytes: c.maxImportBytes})
+		err := p.checkLimits(cluster{export: export{definitions: parse(c.limit, c.queues)}, maxImportBytes: c.maxImportBytes})
 		if errors.Is(err, ErrLimit) != c.refused {
 			t.Errorf("%s: %v", c.name, err)
 		}
@@ -69,7 +69,7 @@ func TestClusterLimitsCountOnlyWhatTheRestoreDeclares(t *testing.T) {
 		{name: "an auto-delete exchange could not return", cluster: autoDelete, backup: autoDelete, used: 21, refused: true},
 	} {
 		p := plan{definitions: parse(c.backup), deletions: []restore.Queue{{Name: restore.Name{VHost: "v", Name: "q"}}}}
-		err := p.checkLimits(cluster{definitions: parse(c.cluster), limits: map[string]restore.Limit{"exchanges": {Max: 20, Used: c.used}}})
+		err := p.checkLimits(cluster{export: export{definitions: parse(c.cluster)}, limits: map[string]restore.Limit{"exchanges": {Max: 20, Used: c.used}}})
 		if errors.Is(err, ErrLimit) != c.refused {
 			t.Errorf("%s: %v", c.name, err)
 		}

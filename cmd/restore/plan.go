@@ -11,6 +11,7 @@ import (
 type plan struct {
 	conflicts []string
 	warnings  []string
+	risks     []*risk
 
 	deletions   []restore.Queue // queues and exchanges
 	definitions []definition
@@ -22,7 +23,7 @@ type plan struct {
 
 // cluster is the state of the target.
 type cluster struct {
-	definitions               []definition
+	export
 	queues                    map[restore.Name]restore.Status // of the queues that are restored
 	defaultUser, defaultVHost string
 	maxImportBytes            int64
@@ -32,18 +33,28 @@ type cluster struct {
 type planner struct {
 	plan
 	opts     Options
+	backup   export
 	cluster  cluster
 	existing map[string]definition
 	used     map[string]bool // virtual hosts that have contents
 	resuming bool
 	deleted  map[restore.Name]bool
+	selected map[restore.Name]bool // the queues and exchanges in the scope
+	targets  map[restore.Name]bool // the selected queues, except those that an earlier run has filled
 }
 
-func makePlan(opts Options, inside, needed []definition, queues []restore.Queue, c cluster) plan {
-	p := planner{opts: opts, cluster: c, existing: make(map[string]definition), used: make(map[string]bool), deleted: make(map[restore.Name]bool)}
+func makePlan(opts Options, saved export, queues []restore.Queue, c cluster) plan {
+	p := planner{opts: opts, backup: saved, cluster: c, existing: make(map[string]definition), used: make(map[string]bool), deleted: make(map[restore.Name]bool)}
 	for _, d := range c.definitions {
 		if p.existing[d.String()] = d; d.isContent() {
 			p.used[d.vhost()] = true
+		}
+	}
+	inside, needed := scope{opts.VHost, opts.Queue}.choose(saved.definitions)
+	p.selected, p.targets = make(map[restore.Name]bool), make(map[restore.Name]bool)
+	for _, d := range inside {
+		if name, named := d.name(); named {
+			p.selected[name], p.targets[name] = true, !name.Exchange && (opts.Overwrite || c.queues[name].Loaded == 0)
 		}
 	}
 	for _, q := range queues {
@@ -56,6 +67,10 @@ func makePlan(opts Options, inside, needed []definition, queues []restore.Queue,
 		p.addNeeded(d)
 	}
 	p.keepBindings()
+	p.checkEffects()
+	p.planRings()
+	p.warnOfUntypedBindings()
+	p.risks = findRisks(&p.plan, saved, c.export)
 	return p.plan
 }
 
@@ -88,8 +103,14 @@ func (p *planner) addInside(d definition) {
 	differs := exists && !d.equal(old)
 	isLogin := d.list == "users" && d.text("name") == p.opts.User
 	name, named := d.name()
+	if d.list == "vhosts" && p.opts.KeepDefinitions && len(old.limits()) > 0 {
+		d = d.with("limits", nil) // they would replace the parameter
+	}
 	switch {
 	case !differs:
+	case p.opts.KeepDefinitions && !(named && p.deleted[name]):
+		p.warnings = append(p.warnings, fmt.Sprintf("not restored: %v has a different definition", d))
+		return
 	case p.opts.Overwrite && named: // an import never changes a queue or an exchange
 		p.delete(name)
 	case !p.opts.Overwrite && !p.isUnusedDefault(d) && !(isLogin && p.resuming && p.opts.User == p.cluster.defaultUser):
@@ -124,9 +145,6 @@ func (p *planner) addNeeded(d definition) {
 	switch {
 	case !exists:
 		p.definitions = append(p.definitions, d)
-		if p.used[d.vhost()] && d.mayApplyTo(p.opts.Queue) {
-			p.warnings = append(p.warnings, fmt.Sprintf("%v is created, and also applies to any other queue that it matches", d))
-		}
 	case !d.equal(old) && !p.isUnusedDefault(d):
 		p.warnings = append(p.warnings, fmt.Sprintf("%v differs from the backup, and is kept because it is outside the restored part", d))
 	}
@@ -135,12 +153,13 @@ func (p *planner) addNeeded(d definition) {
 // keepBindings re-creates the cluster's own bindings of the deleted objects, and the auto-delete exchanges that
 // disappear with those bindings.
 func (p *planner) keepBindings() {
-	planned, sources := make(map[string]bool), make(map[restore.Name]bool)
-	for _, d := range slices.Concat(p.definitions, p.bindings) {
-		planned[d.String()] = true
+	if len(p.deletions) == 0 {
+		return
 	}
+	planned, removed := identities(slices.Concat(p.definitions, p.bindings)), p.removed(p.cluster)
+	sources := make(map[restore.Name]bool)
 	for _, d := range p.cluster.definitions {
-		if source, destination := d.ends(); d.list == "bindings" && (p.deleted[source] || p.deleted[destination]) {
+		if source, destination := d.ends(); d.list == "bindings" && (p.deleted[source] || removed[destination]) {
 			if sources[source] = true; !planned[d.String()] {
 				p.bindings = append(p.bindings, d)
 			}

@@ -72,8 +72,7 @@ func TestPlan(t *testing.T) {
 			if target.definitions, err = parseDefinitions([]byte(c.cluster)); err != nil {
 				t.Fatal(err)
 			}
-			inside, needed := scope{c.opts.VHost, c.opts.Queue}.choose(all)
-			p := makePlan(c.opts, inside, needed, []restore.Queue{{Name: name}}, target)
+			p := makePlan(c.opts, export{definitions: all}, []restore.Queue{{Name: name}}, target)
 			if got := strings.Join(p.conflicts, ", "); got != c.conflict {
 				t.Fatalf("conflicts: %s\nwant %s", got, c.conflict)
 			} else if got != "" {

@@ -40,6 +40,11 @@ type Options struct {
 	DryRun       bool   // stop after the check for conflicts
 	User         string // whom the requests log in as; "" on the control socket
 
+	// KeepDefinitions leaves out the definitions that differ from existing ones or would change existing queues.
+	KeepDefinitions bool
+	// AcceptLoss turns a LossError into warnings.
+	AcceptLoss bool
+
 	Warn func(text string)
 	// Progress reports how many bytes of the file a phase has read. Calls do not overlap.
 	Progress func(phase string, offset int64)
@@ -65,7 +70,7 @@ type Incomplete struct {
 	Messages uint64 `json:"messages"` // in the backup
 }
 
-// ConflictError lists the objects that a restore would overwrite.
+// ConflictError lists the objects that a restore would overwrite or change.
 type ConflictError struct{ Conflicts []string }
 
 func (e *ConflictError) Error() string { return strings.Join(e.Conflicts, "; ") }
@@ -105,6 +110,9 @@ func Run(ctx context.Context, node Node, file io.ReadSeeker, opts Options) (*Res
 	if len(p.conflicts) > 0 {
 		return nil, &ConflictError{p.conflicts}
 	}
+	if err := r.checkLosses(ctx, &p); err != nil {
+		return nil, err
+	}
 	for _, text := range p.warnings {
 		r.Warn(text)
 	}
@@ -125,11 +133,11 @@ func Run(ctx context.Context, node Node, file io.ReadSeeker, opts Options) (*Res
 
 func (r *run) plan(ctx context.Context) (plan, error) {
 	header := &r.summary.Header
-	all, err := parseDefinitions(header.Definitions)
+	saved, err := parseExport(header.Definitions)
 	if err != nil {
 		return plan{}, &backup.Error{Cause: backup.ErrCorrupt, Detail: "invalid definitions: " + err.Error()}
 	}
-	if err := r.chooseScope(all); err != nil {
+	if err := r.chooseScope(saved.definitions); err != nil {
 		return plan{}, err
 	}
 	for _, q := range r.summary.Queues {
@@ -142,17 +150,19 @@ func (r *run) plan(ctx context.Context) (plan, error) {
 		return plan{}, err
 	}
 	c := cluster{queues: r.status, defaultUser: report.DefaultUser, defaultVHost: report.DefaultVHost, maxImportBytes: report.MaxImportBytes, limits: report.Limits}
-	text, err := r.node.Exchange(ctx, http.MethodGet, control.Path("definitions"), nil, nil)
+	text, err := r.node.Exchange(ctx, http.MethodGet, control.Path("definitions")+"?exact=true", nil, nil)
 	if err != nil {
 		return plan{}, err
 	}
-	if c.definitions, err = parseDefinitions(text); err != nil {
+	if c.export, err = parseExport(text); err != nil {
 		return plan{}, fmt.Errorf("invalid definitions from the node: %w", err)
 	}
-	inside, needed := r.scope.choose(all)
+	if err := saved.adapt(c.export, r.queues); err != nil {
+		return plan{}, err
+	}
 	opts := r.Options
-	opts.Queue = r.scope.queue
-	p := makePlan(opts, inside, needed, r.queues, c)
+	opts.VHost, opts.Queue = r.scope.vhost, r.scope.queue
+	p := makePlan(opts, saved, r.queues, c)
 	if n := r.omitted(); n > 0 {
 		p.warnings = append(p.warnings, fmt.Sprintf("the backup has no messages for %d queue(s) that were not replicated; backup --verify lists them", n))
 	}
@@ -297,10 +307,10 @@ func (r *run) importDefinitions(ctx context.Context, list []definition) error {
 	if invalid := json.Unmarshal(response, &report); invalid != nil || err != nil && report.FailedCount == 0 {
 		return fmt.Errorf("import the definitions: %w", cmp.Or(err, invalid))
 	}
-	for _, note := range slices.Concat(report.Warnings, report.Skipped) {
+	for _, note := range report.Warnings {
 		r.Warn(note.String())
 	}
-	for _, note := range report.Failed {
+	for _, note := range slices.Concat(report.Failed, report.Skipped) {
 		r.result.Failures = append(r.result.Failures, note.String())
 	}
 	if unlisted := report.FailedCount - len(report.Failed); unlisted > 0 {

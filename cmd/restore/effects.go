@@ -1,0 +1,201 @@
+package restore
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/restore"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// effectCheck finds the definitions of a plan that would change existing queues without replacing them by name.
+type effectCheck struct {
+	*planner
+	before    *model
+	survivors []restore.Name // existing queues, and exchanges with bindings, that the plan does not delete
+}
+
+func (p *planner) checkEffects() {
+	c := effectCheck{planner: p, before: newModel(p.cluster.definitions, p.cluster.exclusive)}
+	seen := make(map[restore.Name]bool)
+	for _, d := range slices.Concat(p.cluster.definitions, p.cluster.exclusive) {
+		name, _ := d.name()
+		if d.list == "bindings" {
+			name, _ = d.ends()
+		} else if d.list != "queues" {
+			continue
+		}
+		if !seen[name] && !p.deleted[name] {
+			seen[name], c.survivors = true, append(c.survivors, name)
+		}
+	}
+	if len(c.survivors) == 0 {
+		return
+	}
+	for again := true; again; { // without one policy, another one of the backup may apply
+		again = c.checkPolicies()
+	}
+	c.checkParameters()
+	c.checkExchangeBindings()
+	c.checkPauses()
+	c.warnOfAddedBindings()
+}
+
+// permits reports a change to an existing queue as the options require, and returns whether it stays in the plan.
+// --overwrite covers only changes that come from the selected part of the backup.
+func (p *planner) permits(change string, selected bool) bool {
+	switch {
+	case p.opts.KeepDefinitions:
+		p.warnings = append(p.warnings, "not restored: "+change)
+		return false
+	case p.opts.Overwrite && selected:
+		p.warnings = append(p.warnings, "allowed by --overwrite: "+change)
+	default:
+		p.conflicts = append(p.conflicts, change)
+	}
+	return true
+}
+
+func (p *planner) changes(d definition) bool {
+	old, exists := p.existing[d.String()]
+	return !exists || !d.equal(old)
+}
+
+// checkPolicies reports whether it has removed a policy from the plan.
+func (c effectCheck) checkPolicies() bool {
+	after := newModel(c.cluster.definitions, c.cluster.exclusive, c.definitions)
+	changed := make(map[string]bool)
+	for _, d := range after.origins {
+		if c.changes(d) {
+			changed[d.String()] = true
+		}
+	}
+	if len(changed) == 0 {
+		return false
+	}
+	examples, affected := make(map[string]string), make(map[string]int)
+	for _, name := range c.survivors {
+		difference := describeDifference(c.before.effects(name), after.effects(name))
+		if difference == "" {
+			continue
+		}
+		_, user, operator := after.inputs(name)
+		for _, cause := range []*policy.Policy{user, operator} {
+			if id := after.origins[cause].String(); changed[id] {
+				examples[id] = fmt.Sprintf("%v (%s)", name, difference)
+				affected[id]++
+			}
+		}
+	}
+	planned := len(c.definitions)
+	c.definitions = slices.DeleteFunc(c.definitions, func(d definition) bool {
+		id := d.String()
+		change := fmt.Sprintf("%s would change the existing %s", id, examples[id])
+		if affected[id] > 1 {
+			change += fmt.Sprintf(" and %d more", affected[id]-1)
+		}
+		onlyOwn := affected[id] == 1 && strings.HasPrefix(examples[id], restore.Name{VHost: d.vhost(), Name: c.opts.Queue}.String())
+		return affected[id] > 0 && !c.permits(change, c.opts.Queue == "" || onlyOwn)
+	})
+	return len(c.definitions) < planned
+}
+
+func describeDifference(before, after map[string]string) string {
+	var parts []string
+	for key, value := range after {
+		if old, had := before[key]; !had || old != value {
+			parts = append(parts, fmt.Sprintf("sets %s to %s", key, value))
+		}
+	}
+	for key := range before {
+		if _, has := after[key]; !has {
+			parts = append(parts, "removes "+key)
+		}
+	}
+	slices.Sort(parts)
+	return strings.Join(parts, ", ")
+}
+
+// checkParameters checks new parameters. Shovels and upstreams need no check, because they are created as paused.
+func (c effectCheck) checkParameters() {
+	unlimited := make(map[string]bool)
+	c.definitions = slices.DeleteFunc(c.definitions, func(d definition) bool {
+		verb, affects := c.parameterEffect(d)
+		if affects == nil || c.existing[d.String()].list != "" {
+			return false
+		}
+		at := slices.IndexFunc(c.survivors, affects)
+		if at < 0 || c.permits(fmt.Sprintf("%v would %s the existing %v", d, verb, c.survivors[at]), true) {
+			return false
+		}
+		unlimited[d.vhost()] = unlimited[d.vhost()] || d.isParameter(spec.VHostLimitsComponent)
+		return true
+	})
+	for i, d := range c.definitions {
+		if d.list == "vhosts" && unlimited[d.vhost()] { // it repeats the parameter
+			c.definitions[i] = d.with("limits", nil)
+		}
+	}
+}
+
+// parameterEffect says what a parameter does, and to which queues and exchanges. affects is nil if there are none.
+func (c effectCheck) parameterEffect(d definition) (verb string, affects func(restore.Name) bool) {
+	switch {
+	case d.isParameter(spec.VHostLimitsComponent):
+		return "limit the clients of", func(n restore.Name) bool { return n.VHost == d.vhost() && !n.Exchange && !c.targets[n] }
+	case d.isParameter("federation-upstream-set"):
+		return "federate", func(n restore.Name) bool {
+			return n.VHost == d.vhost() && c.before.effects(n)["federation-upstream-set"] == d.text("name")
+		}
+	case d.list == "global_parameters" && d.text("name") == "cluster_name":
+		return "rename the upstream queues of", func(n restore.Name) bool {
+			keys := slices.Collect(maps.Keys(c.before.effects(n)))
+			return n.Exchange && slices.ContainsFunc(keys, func(key string) bool { return strings.HasPrefix(key, topology.UpstreamComponent) })
+		}
+	}
+	return "", nil
+}
+
+// checkExchangeBindings finds new bindings that lead to an existing queue that is not being restored.
+func (c effectCheck) checkExchangeBindings() {
+	c.bindings = slices.DeleteFunc(c.bindings, func(d definition) bool {
+		_, destination := d.ends()
+		if !destination.Exchange || !c.changes(d) {
+			return false
+		}
+		others := slices.DeleteFunc(c.before.reach(destination, nil), func(n restore.Name) bool { return c.selected[n] })
+		return len(others) > 0 && !c.permits(fmt.Sprintf("%v would route more messages to the existing %v", d, others[0]), c.opts.Queue == "")
+	})
+}
+
+// warnOfAddedBindings names the selected queues that exist and get bindings. That cannot be a conflict, because an
+// interrupted restore leaves its queues without bindings.
+func (c effectCheck) warnOfAddedBindings() {
+	added := make(map[restore.Name]int)
+	for _, d := range without(c.bindings, c.cluster.definitions) {
+		_, destination := d.ends()
+		added[destination]++
+	}
+	for _, n := range c.survivors {
+		if added[n] > 0 && !n.Exchange && !c.resuming {
+			c.warnings = append(c.warnings, fmt.Sprintf("the existing %v lacks %d binding(s) of the backup, which are restored with it", n, added[n]))
+		}
+	}
+}
+
+func (c effectCheck) checkPauses() {
+	for i, q := range c.queues {
+		old, exists := c.before.objects[q.Name]
+		switch {
+		case !q.Paused || !exists || c.deleted[q.Name] || old.fields["paused"] == true:
+		case c.cluster.queues[q.Name].State == restore.Partial: // an earlier run has already decided
+			c.queues[i].Paused = false
+		default:
+			c.queues[i].Paused = c.permits(fmt.Sprintf("the backup would pause the existing %v", q.Name), true)
+		}
+	}
+}

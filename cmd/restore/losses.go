@@ -1,0 +1,203 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/restore"
+)
+
+// lossHorizon is how soon a message must expire to count as lost. It covers the restore and the start of consumers.
+const lossHorizon = time.Hour
+
+// LossError lists the queues that would lose restored messages because the cluster differs from the backup.
+type LossError struct{ Losses []string }
+
+func (e *LossError) Error() string { return strings.Join(e.Losses, "; ") }
+
+// risk is a queue that has stricter limits or fewer dead-letter routes after the restore than in the backup.
+type risk struct {
+	name       restore.Name
+	saved, now queue.Settings
+	noRoute    string // describes a missing dead-letter route
+
+	// These describe its messages in the backup.
+	messages, bytes, deadLetters int64
+	oldest                       time.Duration // age at the horizon
+	expiring                     bool          // a message's own TTL ends before the horizon
+}
+
+// findRisks compares the settings of the queues of a plan.
+func findRisks(p *plan, saved, live export) (risks []*risk) {
+	before, after := newModel(saved.definitions), newModel(live.definitions, p.definitions, p.bindings)
+	gaps := make(map[deadLetterRoutes]string) // many queues share one dead-letter exchange
+	for _, q := range p.queues {
+		if q.Exchange {
+			continue
+		}
+		r := &risk{name: q.Name, saved: before.settings(q.Name), now: after.settings(q.Name)}
+		routes := deadLetterRoutes{routeOf(q.VHost, r.saved), routeOf(q.VHost, r.now)}
+		if _, known := gaps[routes]; !known {
+			gaps[routes] = routes.gap(before, after)
+		}
+		r.noRoute = gaps[routes]
+		if r.noRoute != "" || q.Messages > 0 && dropLimits(r.saved) != dropLimits(r.now) {
+			risks = append(risks, r)
+		}
+	}
+	return risks
+}
+
+// deadLetterRoute is zero for a queue without a dead-letter exchange.
+type deadLetterRoute struct {
+	exchange restore.Name
+	key      string
+	hasKey   bool
+}
+
+func routeOf(vhost string, s queue.Settings) deadLetterRoute {
+	if !s.DeadLetters {
+		return deadLetterRoute{}
+	}
+	return deadLetterRoute{restore.Name{VHost: vhost, Name: s.DeadLetterExchange, Exchange: true}, s.DeadLetterKey, s.HasDeadLetterKey}
+}
+
+func (r deadLetterRoute) targets(m *model) []restore.Name {
+	if r.hasKey {
+		return m.reach(r.exchange, &r.key)
+	}
+	return m.reach(r.exchange, nil)
+}
+
+type deadLetterRoutes struct{ saved, now deadLetterRoute }
+
+// gap names a queue that dead letters no longer reach. A route that was changed and leads to a queue has no gap.
+func (r deadLetterRoutes) gap(before, after *model) string {
+	reached := make(map[restore.Name]bool)
+	for _, n := range r.now.targets(after) {
+		reached[n] = true
+	}
+	missing := slices.DeleteFunc(r.saved.targets(before), func(n restore.Name) bool { return reached[n] })
+	if len(missing) == 0 || r.saved != r.now && len(reached) > 0 {
+		return ""
+	}
+	return fmt.Sprintf("no dead-letter route through exchange %q to queue %q", r.saved.exchange.Name, missing[0].Name)
+}
+
+// The limits that remove messages.
+const (
+	limitLength = iota
+	limitBytes
+	limitTTL
+	limitAge
+	limitExpires
+	limitKinds
+)
+
+func dropLimits(s queue.Settings) [limitKinds]queue.Limit {
+	limits := [limitKinds]queue.Limit{limitTTL: s.MessageTTL, limitAge: s.MaxAge, limitExpires: s.Expires}
+	if s.Stream || s.Overflow == queue.DropHead {
+		limits[limitLength], limits[limitBytes] = s.MaxLength, s.MaxLengthBytes
+	}
+	return limits
+}
+
+// measure reads the messages of the queues at risk from a backup.
+func measure(risks []*risk, file io.Reader, now time.Time) error {
+	reader, err := backup.NewReader(file)
+	if err != nil {
+		return err
+	}
+	byName := make(map[restore.Name]*risk)
+	for _, r := range risks {
+		byName[r.name] = r
+	}
+	for current := (*risk)(nil); current != nil || len(byName) > 0; {
+		record, err := reader.Next()
+		if err == io.EOF {
+			break
+		} else if err != nil {
+			return err
+		}
+		switch record := record.(type) {
+		case *backup.Queue:
+			current = byName[restore.NameOf(record)]
+			delete(byName, restore.NameOf(record))
+		case *backup.Message:
+			if current != nil {
+				current.add(record, now)
+			}
+		}
+	}
+	return nil
+}
+
+func (r *risk) add(m *backup.Message, now time.Time) {
+	age := now.Add(lossHorizon).Sub(m.Enqueued)
+	switch m.State {
+	case backup.DeadLettered:
+		r.deadLetters++
+		return
+	case backup.Scheduled: // limits apply from its release
+		age = min(now.Add(lossHorizon).Sub(time.UnixMilli(m.Due)), lossHorizon)
+		if age < 0 {
+			return
+		}
+	}
+	r.messages++
+	r.bytes += int64(len(m.Body))
+	r.oldest, r.expiring = max(r.oldest, age), r.expiring || m.TTL >= 0 && m.TTL < age
+}
+
+// loss describes how the queue would lose messages, or returns "".
+func (r *risk) loss() string {
+	names := [limitKinds]string{"max-length", "max-length-bytes", "message-ttl", "max-age (in milliseconds)", "expires"}
+	amounts := [limitKinds]int64{r.messages, r.bytes, r.oldest.Milliseconds(), r.oldest.Milliseconds(), lossHorizon.Milliseconds()}
+	saved, deadLetters := dropLimits(r.saved), r.deadLetters > 0 || r.expiring
+	for kind, limit := range dropLimits(r.now) {
+		if !limit.Set || amounts[kind] <= limit.N {
+			continue
+		}
+		if !saved[kind].Set || limit.N < saved[kind].N {
+			return fmt.Sprintf("%v would remove restored messages, because its %s of %d in this cluster is stricter than in the backup", r.name, names[kind], limit.N)
+		}
+		deadLetters = deadLetters || kind != limitExpires
+	}
+	if deadLetters && r.noRoute != "" && !r.now.DeadLettersWait {
+		return fmt.Sprintf("%v would drop expired or dead-lettered messages, because it has %s", r.name, r.noRoute)
+	}
+	return ""
+}
+
+// checkLosses returns a *LossError, or adds warnings to the plan. It reads the file only if a queue is at risk.
+func (r *run) checkLosses(ctx context.Context, p *plan) error {
+	if len(p.risks) == 0 {
+		return nil
+	}
+	if _, err := r.file.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	if err := measure(p.risks, &progressReader{ctx: ctx, file: r.file, phase: "checking", report: r.Progress}, time.Now()); err != nil {
+		return cmp.Or(ctx.Err(), err)
+	}
+	var losses []string
+	for _, q := range p.risks {
+		if loss := q.loss(); loss != "" {
+			losses = append(losses, loss)
+		} else if q.noRoute != "" {
+			p.warnings = append(p.warnings, fmt.Sprintf("%v has %s; restore or declare that route before consumers reject messages", q.name, q.noRoute))
+		}
+	}
+	if len(losses) > 0 && !r.AcceptLoss {
+		return &LossError{losses}
+	}
+	p.warnings = append(p.warnings, losses...)
+	return nil
+}
