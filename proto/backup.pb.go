@@ -24,16 +24,198 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type BackupStep_Kind int32
+
+const (
+	BackupStep_INSPECT         BackupStep_Kind = 0
+	BackupStep_PAUSE_DECISIONS BackupStep_Kind = 1
+	BackupStep_PAUSE_PROPOSALS BackupStep_Kind = 2
+	BackupStep_CUT             BackupStep_Kind = 3 // ends the pauses, and fails if the group has changed since the previous step
+)
+
+// Enum value maps for BackupStep_Kind.
+var (
+	BackupStep_Kind_name = map[int32]string{
+		0: "INSPECT",
+		1: "PAUSE_DECISIONS",
+		2: "PAUSE_PROPOSALS",
+		3: "CUT",
+	}
+	BackupStep_Kind_value = map[string]int32{
+		"INSPECT":         0,
+		"PAUSE_DECISIONS": 1,
+		"PAUSE_PROPOSALS": 2,
+		"CUT":             3,
+	}
+)
+
+func (x BackupStep_Kind) Enum() *BackupStep_Kind {
+	p := new(BackupStep_Kind)
+	*p = x
+	return p
+}
+
+func (x BackupStep_Kind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (BackupStep_Kind) Descriptor() protoreflect.EnumDescriptor {
+	return file_backup_proto_enumTypes[0].Descriptor()
+}
+
+func (BackupStep_Kind) Type() protoreflect.EnumType {
+	return &file_backup_proto_enumTypes[0]
+}
+
+func (x BackupStep_Kind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use BackupStep_Kind.Descriptor instead.
+func (BackupStep_Kind) EnumDescriptor() ([]byte, []int) {
+	return file_backup_proto_rawDescGZIP(), []int{0, 0}
+}
+
+// BackupStep is a step of a consistent cut. The replica passes it on to its leader with a ReadIndex call.
+type BackupStep struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          BackupStep_Kind        `protobuf:"varint,1,opt,name=kind,proto3,enum=warren.v1.BackupStep_Kind" json:"kind,omitempty"`
+	Backup        uint64                 `protobuf:"varint,2,opt,name=backup,proto3" json:"backup,omitempty"`                              // identifies the pauses
+	LimitMillis   uint32                 `protobuf:"varint,3,opt,name=limit_millis,json=limitMillis,proto3" json:"limit_millis,omitempty"` // after which a pause expires
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupStep) Reset() {
+	*x = BackupStep{}
+	mi := &file_backup_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupStep) ProtoMessage() {}
+
+func (x *BackupStep) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupStep.ProtoReflect.Descriptor instead.
+func (*BackupStep) Descriptor() ([]byte, []int) {
+	return file_backup_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *BackupStep) GetKind() BackupStep_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return BackupStep_INSPECT
+}
+
+func (x *BackupStep) GetBackup() uint64 {
+	if x != nil {
+		return x.Backup
+	}
+	return 0
+}
+
+func (x *BackupStep) GetLimitMillis() uint32 {
+	if x != nil {
+		return x.LimitMillis
+	}
+	return 0
+}
+
+type BackupTransaction struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Incarnation   uint64                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Number        uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	Primary       uint64                 `protobuf:"varint,4,opt,name=primary,proto3" json:"primary,omitempty"` // the group that decides a prepared part
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupTransaction) Reset() {
+	*x = BackupTransaction{}
+	mi := &file_backup_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupTransaction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupTransaction) ProtoMessage() {}
+
+func (x *BackupTransaction) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupTransaction.ProtoReflect.Descriptor instead.
+func (*BackupTransaction) Descriptor() ([]byte, []int) {
+	return file_backup_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *BackupTransaction) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
+func (x *BackupTransaction) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *BackupTransaction) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *BackupTransaction) GetPrimary() uint64 {
+	if x != nil {
+		return x.Primary
+	}
+	return 0
+}
+
 type BackupReadIndexRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	Step          *BackupStep            `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackupReadIndexRequest) Reset() {
 	*x = BackupReadIndexRequest{}
-	mi := &file_backup_proto_msgTypes[0]
+	mi := &file_backup_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -45,7 +227,7 @@ func (x *BackupReadIndexRequest) String() string {
 func (*BackupReadIndexRequest) ProtoMessage() {}
 
 func (x *BackupReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[0]
+	mi := &file_backup_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -58,7 +240,7 @@ func (x *BackupReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*BackupReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{0}
+	return file_backup_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *BackupReadIndexRequest) GetGroup() uint64 {
@@ -68,16 +250,24 @@ func (x *BackupReadIndexRequest) GetGroup() uint64 {
 	return 0
 }
 
+func (x *BackupReadIndexRequest) GetStep() *BackupStep {
+	if x != nil {
+		return x.Step
+	}
+	return nil
+}
+
 type BackupReadIndexReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	SupportsSteps bool                   `protobuf:"varint,2,opt,name=supports_steps,json=supportsSteps,proto3" json:"supports_steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackupReadIndexReply) Reset() {
 	*x = BackupReadIndexReply{}
-	mi := &file_backup_proto_msgTypes[1]
+	mi := &file_backup_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -89,7 +279,7 @@ func (x *BackupReadIndexReply) String() string {
 func (*BackupReadIndexReply) ProtoMessage() {}
 
 func (x *BackupReadIndexReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[1]
+	mi := &file_backup_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -102,7 +292,7 @@ func (x *BackupReadIndexReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupReadIndexReply.ProtoReflect.Descriptor instead.
 func (*BackupReadIndexReply) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{1}
+	return file_backup_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *BackupReadIndexReply) GetIndex() uint64 {
@@ -112,17 +302,26 @@ func (x *BackupReadIndexReply) GetIndex() uint64 {
 	return 0
 }
 
+func (x *BackupReadIndexReply) GetSupportsSteps() bool {
+	if x != nil {
+		return x.SupportsSteps
+	}
+	return false
+}
+
 type BackupCaptureRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`          // start
-	Queues        []uint64               `protobuf:"varint,2,rep,packed,name=queues,proto3" json:"queues,omitempty"` // start and read
+	Queues        []uint64               `protobuf:"varint,2,rep,packed,name=queues,proto3" json:"queues,omitempty"` // start, CUT and read
+	Step          *BackupStep            `protobuf:"bytes,3,opt,name=step,proto3" json:"step,omitempty"`
+	Format        uint32                 `protobuf:"varint,15,opt,name=format,proto3" json:"format,omitempty"` // read: the newest backup format that the caller reads; 0 means 1
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackupCaptureRequest) Reset() {
 	*x = BackupCaptureRequest{}
-	mi := &file_backup_proto_msgTypes[2]
+	mi := &file_backup_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -134,7 +333,7 @@ func (x *BackupCaptureRequest) String() string {
 func (*BackupCaptureRequest) ProtoMessage() {}
 
 func (x *BackupCaptureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[2]
+	mi := &file_backup_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -147,7 +346,7 @@ func (x *BackupCaptureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupCaptureRequest.ProtoReflect.Descriptor instead.
 func (*BackupCaptureRequest) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{2}
+	return file_backup_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *BackupCaptureRequest) GetGroup() uint64 {
@@ -164,18 +363,37 @@ func (x *BackupCaptureRequest) GetQueues() []uint64 {
 	return nil
 }
 
+func (x *BackupCaptureRequest) GetStep() *BackupStep {
+	if x != nil {
+		return x.Step
+	}
+	return nil
+}
+
+func (x *BackupCaptureRequest) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
 type BackupCaptureReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Messages      uint64                 `protobuf:"varint,1,opt,name=messages,proto3" json:"messages,omitempty"` // cut
-	Bytes         uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`       // cut
-	Data          []byte                 `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`          // read
+	Messages      uint64                 `protobuf:"varint,1,opt,name=messages,proto3" json:"messages,omitempty"`                                // cut
+	Bytes         uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`                                      // cut
+	Data          []byte                 `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`                                         // read
+	SupportsSteps bool                   `protobuf:"varint,4,opt,name=supports_steps,json=supportsSteps,proto3" json:"supports_steps,omitempty"` // start: of the replica; steps: of its leader
+	// The steps before CUT describe the group.
+	Prepared      []*BackupTransaction `protobuf:"bytes,5,rep,name=prepared,proto3" json:"prepared,omitempty"`
+	Decided       []*BackupTransaction `protobuf:"bytes,6,rep,name=decided,proto3" json:"decided,omitempty"`
+	DeadLettering []uint64             `protobuf:"varint,7,rep,packed,name=dead_lettering,json=deadLettering,proto3" json:"dead_lettering,omitempty"` // the queues with pending dead letters
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackupCaptureReply) Reset() {
 	*x = BackupCaptureReply{}
-	mi := &file_backup_proto_msgTypes[3]
+	mi := &file_backup_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -187,7 +405,7 @@ func (x *BackupCaptureReply) String() string {
 func (*BackupCaptureReply) ProtoMessage() {}
 
 func (x *BackupCaptureReply) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[3]
+	mi := &file_backup_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -200,7 +418,7 @@ func (x *BackupCaptureReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupCaptureReply.ProtoReflect.Descriptor instead.
 func (*BackupCaptureReply) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{3}
+	return file_backup_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *BackupCaptureReply) GetMessages() uint64 {
@@ -224,22 +442,73 @@ func (x *BackupCaptureReply) GetData() []byte {
 	return nil
 }
 
+func (x *BackupCaptureReply) GetSupportsSteps() bool {
+	if x != nil {
+		return x.SupportsSteps
+	}
+	return false
+}
+
+func (x *BackupCaptureReply) GetPrepared() []*BackupTransaction {
+	if x != nil {
+		return x.Prepared
+	}
+	return nil
+}
+
+func (x *BackupCaptureReply) GetDecided() []*BackupTransaction {
+	if x != nil {
+		return x.Decided
+	}
+	return nil
+}
+
+func (x *BackupCaptureReply) GetDeadLettering() []uint64 {
+	if x != nil {
+		return x.DeadLettering
+	}
+	return nil
+}
+
 var File_backup_proto protoreflect.FileDescriptor
 
 const file_backup_proto_rawDesc = "" +
 	"\n" +
-	"\fbackup.proto\x12\twarren.v1\".\n" +
+	"\fbackup.proto\x12\twarren.v1\"\xbf\x01\n" +
+	"\n" +
+	"BackupStep\x12.\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x1a.warren.v1.BackupStep.KindR\x04kind\x12\x16\n" +
+	"\x06backup\x18\x02 \x01(\x04R\x06backup\x12!\n" +
+	"\flimit_millis\x18\x03 \x01(\rR\vlimitMillis\"F\n" +
+	"\x04Kind\x12\v\n" +
+	"\aINSPECT\x10\x00\x12\x13\n" +
+	"\x0fPAUSE_DECISIONS\x10\x01\x12\x13\n" +
+	"\x0fPAUSE_PROPOSALS\x10\x02\x12\a\n" +
+	"\x03CUT\x10\x03\"}\n" +
+	"\x11BackupTransaction\x12 \n" +
+	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\x04R\x06number\x12\x18\n" +
+	"\aprimary\x18\x04 \x01(\x04R\aprimary\"Y\n" +
 	"\x16BackupReadIndexRequest\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\x04R\x05group\",\n" +
+	"\x05group\x18\x01 \x01(\x04R\x05group\x12)\n" +
+	"\x04step\x18\x02 \x01(\v2\x15.warren.v1.BackupStepR\x04step\"S\n" +
 	"\x14BackupReadIndexReply\x12\x14\n" +
-	"\x05index\x18\x01 \x01(\x04R\x05index\"D\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12%\n" +
+	"\x0esupports_steps\x18\x02 \x01(\bR\rsupportsSteps\"\x87\x01\n" +
 	"\x14BackupCaptureRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x16\n" +
-	"\x06queues\x18\x02 \x03(\x04R\x06queues\"Z\n" +
+	"\x06queues\x18\x02 \x03(\x04R\x06queues\x12)\n" +
+	"\x04step\x18\x03 \x01(\v2\x15.warren.v1.BackupStepR\x04step\x12\x16\n" +
+	"\x06format\x18\x0f \x01(\rR\x06format\"\x9a\x02\n" +
 	"\x12BackupCaptureReply\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data2\xa8\x01\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\x12%\n" +
+	"\x0esupports_steps\x18\x04 \x01(\bR\rsupportsSteps\x128\n" +
+	"\bprepared\x18\x05 \x03(\v2\x1c.warren.v1.BackupTransactionR\bprepared\x126\n" +
+	"\adecided\x18\x06 \x03(\v2\x1c.warren.v1.BackupTransactionR\adecided\x12%\n" +
+	"\x0edead_lettering\x18\a \x03(\x04R\rdeadLettering2\xa8\x01\n" +
 	"\x06Backup\x12O\n" +
 	"\tReadIndex\x12!.warren.v1.BackupReadIndexRequest\x1a\x1f.warren.v1.BackupReadIndexReply\x12M\n" +
 	"\aCapture\x12\x1f.warren.v1.BackupCaptureRequest\x1a\x1d.warren.v1.BackupCaptureReply(\x010\x01B%Z#github.com/warrenmq/warren/proto;pbb\x06proto3"
@@ -256,23 +525,32 @@ func file_backup_proto_rawDescGZIP() []byte {
 	return file_backup_proto_rawDescData
 }
 
-var file_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_backup_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_backup_proto_goTypes = []any{
-	(*BackupReadIndexRequest)(nil), // 0: warren.v1.BackupReadIndexRequest
-	(*BackupReadIndexReply)(nil),   // 1: warren.v1.BackupReadIndexReply
-	(*BackupCaptureRequest)(nil),   // 2: warren.v1.BackupCaptureRequest
-	(*BackupCaptureReply)(nil),     // 3: warren.v1.BackupCaptureReply
+	(BackupStep_Kind)(0),           // 0: warren.v1.BackupStep.Kind
+	(*BackupStep)(nil),             // 1: warren.v1.BackupStep
+	(*BackupTransaction)(nil),      // 2: warren.v1.BackupTransaction
+	(*BackupReadIndexRequest)(nil), // 3: warren.v1.BackupReadIndexRequest
+	(*BackupReadIndexReply)(nil),   // 4: warren.v1.BackupReadIndexReply
+	(*BackupCaptureRequest)(nil),   // 5: warren.v1.BackupCaptureRequest
+	(*BackupCaptureReply)(nil),     // 6: warren.v1.BackupCaptureReply
 }
 var file_backup_proto_depIdxs = []int32{
-	0, // 0: warren.v1.Backup.ReadIndex:input_type -> warren.v1.BackupReadIndexRequest
-	2, // 1: warren.v1.Backup.Capture:input_type -> warren.v1.BackupCaptureRequest
-	1, // 2: warren.v1.Backup.ReadIndex:output_type -> warren.v1.BackupReadIndexReply
-	3, // 3: warren.v1.Backup.Capture:output_type -> warren.v1.BackupCaptureReply
-	2, // [2:4] is the sub-list for method output_type
-	0, // [0:2] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	0, // 0: warren.v1.BackupStep.kind:type_name -> warren.v1.BackupStep.Kind
+	1, // 1: warren.v1.BackupReadIndexRequest.step:type_name -> warren.v1.BackupStep
+	1, // 2: warren.v1.BackupCaptureRequest.step:type_name -> warren.v1.BackupStep
+	2, // 3: warren.v1.BackupCaptureReply.prepared:type_name -> warren.v1.BackupTransaction
+	2, // 4: warren.v1.BackupCaptureReply.decided:type_name -> warren.v1.BackupTransaction
+	3, // 5: warren.v1.Backup.ReadIndex:input_type -> warren.v1.BackupReadIndexRequest
+	5, // 6: warren.v1.Backup.Capture:input_type -> warren.v1.BackupCaptureRequest
+	4, // 7: warren.v1.Backup.ReadIndex:output_type -> warren.v1.BackupReadIndexReply
+	6, // 8: warren.v1.Backup.Capture:output_type -> warren.v1.BackupCaptureReply
+	7, // [7:9] is the sub-list for method output_type
+	5, // [5:7] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_backup_proto_init() }
@@ -285,13 +563,14 @@ func file_backup_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_backup_proto_rawDesc), len(file_backup_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   4,
+			NumEnums:      1,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_backup_proto_goTypes,
 		DependencyIndexes: file_backup_proto_depIdxs,
+		EnumInfos:         file_backup_proto_enumTypes,
 		MessageInfos:      file_backup_proto_msgTypes,
 	}.Build()
 	File_backup_proto = out.File

@@ -34,6 +34,7 @@ type BackupClient interface {
 	ReadIndex(ctx context.Context, in *BackupReadIndexRequest, opts ...grpc.CallOption) (*BackupReadIndexReply, error)
 	// Capture takes three requests: start, cut and read. The first two get one reply each. The third gets the parts of
 	// a backup file with one unnamed section per queue. The replica holds the messages until the stream ends.
+	// For a consistent cut, the second request is replaced by several with a step, the last of which is CUT.
 	Capture(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[BackupCaptureRequest, BackupCaptureReply], error)
 }
 
@@ -76,6 +77,7 @@ type BackupServer interface {
 	ReadIndex(context.Context, *BackupReadIndexRequest) (*BackupReadIndexReply, error)
 	// Capture takes three requests: start, cut and read. The first two get one reply each. The third gets the parts of
 	// a backup file with one unnamed section per queue. The replica holds the messages until the stream ends.
+	// For a consistent cut, the second request is replaced by several with a step, the last of which is CUT.
 	Capture(grpc.BidiStreamingServer[BackupCaptureRequest, BackupCaptureReply]) error
 	mustEmbedUnimplementedBackupServer()
 }

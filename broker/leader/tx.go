@@ -24,6 +24,12 @@ type boundedLog interface {
 	HasRoom(bytes int) bool
 }
 
+// pausingLog is a Log in which a backup can delay the decisions of transactions.
+type pausingLog interface {
+	// AwaitDecisionPause returns when transactions with several parts may be committed.
+	AwaitDecisionPause(ctx context.Context) error
+}
+
 var errNoRoom = fmt.Errorf("%w: the memory for transient queues is full", ErrUnavailable)
 
 // transactions is an engine's state of the transactions in its log.
@@ -46,6 +52,11 @@ type txPart struct {
 // Transact applies a step of a transaction, and returns the transaction's state in this log. After an error, the
 // step may or may not be applied, and it can be repeated.
 func (e *Engine) Transact(ctx context.Context, r TxRequest) (queue.TxResult, error) {
+	if log, ok := e.cfg.Log.(pausingLog); ok && r.Command.Step == queue.TxCommit && len(r.Command.Peers) > 0 {
+		if err := log.AwaitDecisionPause(ctx); err != nil {
+			return queue.TxResult{}, err
+		}
+	}
 	reply := e.call(ctx, func(done func(reply)) {
 		if len(r.Command.Settlements) > 0 { // which edge holds a message is known only after the takeover
 			e.takenOver(func() { e.transact(r, done) })

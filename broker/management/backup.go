@@ -26,6 +26,13 @@ const (
 // until ctx ends.
 type CaptureFunc func(ctx context.Context, queues []*topology.Queue) (Capture, error)
 
+// CutFunc is like CaptureFunc, but captures all queues at one instant, which lies within its last call of view.
+// expected are the queues as known before the call.
+type CutFunc func(ctx context.Context, expected []*topology.Queue, view ViewFunc) (Capture, error)
+
+// ViewFunc reads the current definitions, and returns the queues to capture. Clients wait while it runs.
+type ViewFunc func(ctx context.Context) ([]*topology.Queue, error)
+
 // Capture is a point-in-time copy of queues.
 type Capture interface {
 	// Size returns the number of messages and the approximate size of their bodies.
@@ -141,8 +148,7 @@ type startedBackup struct {
 	capture Capture
 }
 
-// startBackup captures the queues, and only then exports the definitions. A queue that is deleted during the capture
-// is thus absent from both, rather than defined and empty.
+// startBackup captures the queues and the definitions.
 func (s *Server) startBackup(ctx context.Context, scope backupScope) (*startedBackup, error) {
 	b := &startedBackup{header: backup.Header{Created: s.cfg.Core.Clock.Now(), WarrenVersion: s.cfg.Version, VHost: scope.vhost, Queue: scope.queue}}
 	rand.Read(b.header.ID[:]) // never fails
@@ -155,14 +161,20 @@ func (s *Server) startBackup(ctx context.Context, scope backupScope) (*startedBa
 	if err := scope.check(b.backupContents); err != nil {
 		return nil, err
 	}
-	if b.capture, err = s.cfg.Capture(ctx, b.queues); err != nil {
+	var d definitionsJSON
+	view := func(ctx context.Context) ([]*topology.Queue, error) {
+		if err := s.awaitDefinitions(ctx); err != nil {
+			return nil, err
+		}
+		d = s.clusterDefinitions(ctx, list)
+		return b.queues, nil
+	}
+	b.capture, err = scope.cutFunc(&s.cfg)(ctx, b.queues, view)
+	if err != nil {
 		return nil, err
 	}
-	if err = s.awaitDefinitions(ctx); err == nil {
-		d := s.clusterDefinitions(ctx, list)
-		b.header.Cluster = d.ClusterName
-		b.header.Definitions, err = json.Marshal(d)
-	}
+	b.header.Cluster = d.ClusterName
+	b.header.Definitions, err = json.Marshal(d)
 	if err == nil {
 		err = scope.check(b.backupContents)
 	}
@@ -172,6 +184,22 @@ func (s *Server) startBackup(ctx context.Context, scope backupScope) (*startedBa
 	}
 	b.header.EstimatedMessages, b.header.EstimatedBytes = b.capture.Size()
 	return b, nil
+}
+
+// cutFunc returns how to capture a scope. A single queue needs no pause. The definitions then follow the capture, so
+// that a queue that is deleted meanwhile is absent, rather than defined and empty.
+func (scope backupScope) cutFunc(cfg *Config) CutFunc {
+	return func(ctx context.Context, queues []*topology.Queue, view ViewFunc) (Capture, error) {
+		c, err := cfg.Capture(ctx, queues)
+		if err != nil {
+			return nil, err
+		}
+		if _, err := view(ctx); err != nil {
+			c.Close()
+			return nil, err
+		}
+		return c, nil
+	}
 }
 
 func (s *Server) awaitDefinitions(ctx context.Context) error {

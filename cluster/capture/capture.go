@@ -1,15 +1,20 @@
 // Package capture reads the messages of replicated queues for a backup, while the cluster keeps running.
 //
 // One node coordinates a backup. For each queue group it uses its own replica if it can, and otherwise a replica on
-// another node. A capture has three steps, and each finishes in all groups before the next begins:
+// another node. Service.Cut has these steps. Each includes a read barrier, and ends in all groups before the next begins:
 //
-//  1. Start. The replica catches up with its leader, waits for its prepared transactions, holds its log against
-//     compaction, and begins to record the dead letters that leave its queues.
-//  2. Cut. The replica catches up again and copies the index of each queue.
-//  3. Read. The groups stream their messages, one group at a time, and release their holds.
+//  1. Start. The replica waits for its prepared transactions, and holds its log against compaction.
+//  2. Pause decisions. Leaders delay the commit of transactions with several parts. The coordinator inspects the
+//     groups until no decided transaction has a prepared part.
+//  3. Pause proposals. Leaders delay all entries. Each replica marks its state, and the coordinator checks the
+//     transactions again and reads the definitions.
+//  4. Cut. The replica copies the index of each queue, and verifies that nothing was committed between its mark and
+//     a new barrier. The leader resumes after that barrier.
 //
-// The first two steps are separate so that no dead letter is missed. If it reached its target after that group's cut,
-// then it left its source after that group's start, so the source has recorded it.
+// Each copy is therefore its group's committed state for the whole time between steps 3 and 4. The pauses only make
+// that likely. If one expires, or a leader changes or ignores it, a check fails and the coordinator starts again.
+//
+// Service.Capture pauses nothing, and copies each queue at its own instant. Older coordinators use only that protocol.
 //
 // After the cut, a capture needs neither a leader nor a majority. If its replica stops, it fails.
 package capture
@@ -49,6 +54,9 @@ type Config struct {
 	Conn      func(serverID string) (*grpc.ClientConn, error)
 	NodeName  func(serverID string) string
 	DiskAlarm func() bool // of this node
+	// Groups lists all queue groups, and Defined reports whether a queue is in the definitions. Only Cut uses them.
+	Groups  func() []uint64
+	Defined func(queue.ID) bool
 }
 
 // Service coordinates this node's backups, and serves its replicas to the backups of other nodes.
@@ -66,6 +74,8 @@ func (s *Service) Register(r grpc.ServiceRegistrar) { pb.RegisterBackupServer(r,
 // source is a started capture of one group, on this node or another.
 type source interface {
 	cut() (messages, bytes uint64, err error)
+	// step performs a step of a consistent cut. The last one replaces cut.
+	step(*pb.BackupCaptureRequest) (*pb.BackupCaptureReply, error)
 	// read emits one unnamed section for each queue, in order.
 	read(queues []queue.ID, emit func(backup.Record) error) error
 	close()
@@ -73,8 +83,9 @@ type source interface {
 
 // Capture is a point-in-time copy of queues. The caller must close it.
 type Capture struct {
-	service *Service
-	cancel  context.CancelFunc
+	service    *Service
+	cancel     context.CancelFunc
+	needsSteps bool // replicas on older nodes cannot serve it
 
 	mu              sync.Mutex // guards the fields below until Service.Capture returns
 	sources         map[uint64]source
@@ -82,16 +93,13 @@ type Capture struct {
 	messages, bytes uint64
 }
 
-// Capture captures replicated queues. The result has everything that was confirmed before the call, and is usable
-// until ctx ends. Errors wrap leader.ErrUnavailable.
+// Capture captures replicated queues, each at its own instant. The result has everything that was confirmed before
+// the call, and is usable until ctx ends. Errors wrap leader.ErrUnavailable.
 func (s *Service) Capture(ctx context.Context, queues []*topology.Queue) (*Capture, error) {
-	select {
-	case s.slots <- struct{}{}:
-	default:
-		return nil, unavailable{fmt.Errorf("this node is already writing %d backups; wait for one to finish or use another node", maxBackups)}
+	if err := s.takeSlot(); err != nil {
+		return nil, err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	c := &Capture{service: s, cancel: cancel, sources: make(map[uint64]source), nodes: make(map[uint64]string)}
+	ctx, c := s.newCapture(ctx)
 	groups := byGroup(queues)
 	err := inEach(groups, func(id uint64) error { return c.start(ctx, id, idsOf(groups[id])) })
 	if err == nil {
@@ -102,6 +110,20 @@ func (s *Service) Capture(ctx context.Context, queues []*topology.Queue) (*Captu
 		return nil, unavailable{err}
 	}
 	return c, nil
+}
+
+func (s *Service) takeSlot() error {
+	select {
+	case s.slots <- struct{}{}:
+		return nil
+	default:
+		return unavailable{fmt.Errorf("this node is already writing %d backups; wait for one to finish or use another node", maxBackups)}
+	}
+}
+
+func (s *Service) newCapture(ctx context.Context) (context.Context, *Capture) {
+	ctx, cancel := context.WithCancel(ctx)
+	return ctx, &Capture{service: s, cancel: cancel, sources: make(map[uint64]source), nodes: make(map[uint64]string)}
 }
 
 // unavailable makes an error match leader.ErrUnavailable without changing its text.
@@ -135,6 +157,9 @@ func inEach(groups map[uint64][]*topology.Queue, step func(group uint64) error) 
 	}
 	steps.Wait()
 	for i, err := range errs {
+		if err != nil && len(groups[ids[i]]) == 0 {
+			return fmt.Errorf("cannot capture queue group %d: %w", ids[i], err)
+		}
 		if err != nil {
 			return fmt.Errorf("cannot capture queue group %d, which holds %v: %w", ids[i], label(groups[ids[i]][0], backup.Queue{}), err)
 		}
@@ -152,7 +177,7 @@ func (c *Capture) start(ctx context.Context, id uint64, queues []queue.ID) error
 		if node == s.cfg.Self {
 			src, err = s.startLocal(ctx, id, queues)
 		} else {
-			src, err = s.startRemote(ctx, node, id, queues)
+			src, err = s.startRemote(ctx, node, id, queues, c.needsSteps)
 		}
 		if err == nil {
 			c.mu.Lock()
@@ -161,12 +186,12 @@ func (c *Capture) start(ctx context.Context, id uint64, queues []queue.ID) error
 			return nil
 		}
 		errs = append(errs, fmt.Errorf("node %s: %w", s.cfg.NodeName(node), err))
-		if errors.Is(err, errNoLeader) { // another replica would not find one either
+		if errors.Is(err, errNoLeader) || errors.Is(err, errLeaderHasNoBackups) { // it would be the same for another replica
 			break
 		}
 	}
 	if len(errs) == 0 {
-		return errors.New("none of its replicas is on a running node")
+		return errNoRunningReplica
 	}
 	return errors.Join(errs...)
 }
@@ -253,9 +278,13 @@ func label(q *topology.Queue, section backup.Queue) *backup.Queue {
 
 // Close releases all holds. It must be called exactly once.
 func (c *Capture) Close() {
+	c.release()
+	<-c.service.slots
+}
+
+func (c *Capture) release() {
 	c.cancel()
 	for _, src := range c.sources {
 		src.close()
 	}
-	<-c.service.slots
 }

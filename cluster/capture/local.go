@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/group"
+	pb "github.com/warrenmq/warren/proto"
 )
 
 const (
@@ -23,6 +25,11 @@ var (
 	errNoLeader  = errors.New("the group has no reachable leader; a majority of its replicas must be running")
 	errTimeout   = fmt.Errorf("timed out after %v", stepTimeout)
 	errDiskAlarm = errors.New("a disk alarm was raised, and the backup was keeping disk space from being freed; add disk space, or back up when the backlog is smaller")
+
+	errNoRunningReplica   = errors.New("none of its replicas is on a running node")
+	errNoBackups          = errors.New("its version of Warren does not support backups; finish the upgrade first")
+	errLeaderHasNoBackups = errors.New("the group's leader is too old")
+	errNoSteps            = errors.New("its version of Warren does not support consistent backups; finish the upgrade first")
 )
 
 // localSource is a capture of a replica on this node.
@@ -35,6 +42,8 @@ type localSource struct {
 	cancel context.CancelCauseFunc
 	ended  chan struct{}
 
+	pausedFor atomic.Uint64 // the backup for which the leader may be paused, or 0
+
 	copies map[queue.ID]*queue.Capture
 	cutAt  time.Time
 }
@@ -46,7 +55,7 @@ func (s *Service) startLocal(ctx context.Context, id uint64, queues []queue.ID) 
 	}
 	step, cancel := context.WithTimeoutCause(ctx, stepTimeout, errTimeout)
 	defer cancel()
-	if err := s.catchUp(step, g); err != nil {
+	if _, err := s.catchUp(step, g, nil); err != nil {
 		return nil, err
 	}
 	if err := g.AwaitTransactions(step); err != nil {
@@ -59,33 +68,37 @@ func (s *Service) startLocal(ctx context.Context, id uint64, queues []queue.ID) 
 }
 
 // catchUp is a read barrier. It returns when the replica has applied everything that was committed before the call.
-func (s *Service) catchUp(ctx context.Context, g *group.Group) error {
+// The leader also performs its part of step, which may be nil.
+func (s *Service) catchUp(ctx context.Context, g *group.Group, step *pb.BackupStep) (*pb.BackupReadIndexReply, error) {
 	for {
-		index, err := s.readIndex(ctx, g)
+		reply, err := s.readIndex(ctx, g, step)
 		if err == nil {
-			if err := g.AwaitApplied(ctx, index); err != nil {
-				return fmt.Errorf("wait for the replica to catch up: %w", err)
+			if err := g.AwaitApplied(ctx, reply.Index); err != nil {
+				return nil, fmt.Errorf("wait for the replica to catch up: %w", err)
 			}
-			return nil
+			return reply, nil
+		}
+		if errors.Is(err, errNoBackups) {
+			return nil, fmt.Errorf("%w: %w", errLeaderHasNoBackups, err)
 		}
 		select {
 		case <-time.After(retryPause):
 		case <-ctx.Done():
-			return fmt.Errorf("%w (%w)", errNoLeader, err)
+			return nil, fmt.Errorf("%w (%w)", errNoLeader, err)
 		}
 	}
 }
 
-func (s *Service) readIndex(ctx context.Context, g *group.Group) (uint64, error) {
+func (s *Service) readIndex(ctx context.Context, g *group.Group, step *pb.BackupStep) (*pb.BackupReadIndexReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, readIndexTimeout)
 	defer cancel()
 	switch leader := g.Leader(); leader {
 	case "":
-		return 0, errors.New("no leader is elected")
+		return nil, errors.New("no leader is elected")
 	case s.cfg.Self:
-		return g.ReadIndex(ctx, false)
+		return leaderBarrier(ctx, g, step, false)
 	default:
-		return s.remoteReadIndex(ctx, leader, g.ID())
+		return s.remoteReadIndex(ctx, leader, g.ID(), step)
 	}
 }
 
@@ -94,6 +107,7 @@ func (s *Service) readIndex(ctx context.Context, g *group.Group) (uint64, error)
 // want a backup then.
 func (src *localSource) holdUntilEnd(alarmed bool) {
 	defer close(src.ended)
+	defer src.resume()
 	defer src.capture.Release()
 	poll := time.NewTicker(alarmPoll)
 	defer poll.Stop()
@@ -118,18 +132,24 @@ func (src *localSource) close() {
 func (src *localSource) cut() (messages, bytes uint64, err error) {
 	step, cancel := context.WithTimeoutCause(src.ctx, stepTimeout, errTimeout)
 	defer cancel()
-	if err = src.service.catchUp(step, src.group); err == nil {
+	_, err = src.service.catchUp(step, src.group, nil)
+	if err == nil {
 		src.copies, err = src.capture.Cut()
 		src.cutAt = time.Now()
 	}
 	if src.ctx.Err() != nil { // dead letters are no longer recorded
 		return 0, 0, context.Cause(src.ctx)
 	}
+	messages, bytes = src.size()
+	return messages, bytes, err
+}
+
+func (src *localSource) size() (messages, bytes uint64) {
 	for _, c := range src.copies {
 		messages += c.QueuedCount + c.ScheduledCount + c.DeadLetterCount
 		bytes += c.Bytes
 	}
-	return messages, bytes, err
+	return messages, bytes
 }
 
 func (src *localSource) read(queues []queue.ID, emit func(backup.Record) error) error {

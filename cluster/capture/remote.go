@@ -26,29 +26,33 @@ type remoteSource struct {
 	data   []byte // received and not yet read
 }
 
-func (s *Service) remoteReadIndex(ctx context.Context, node string, group uint64) (uint64, error) {
+func (s *Service) remoteReadIndex(ctx context.Context, node string, group uint64, step *pb.BackupStep) (*pb.BackupReadIndexReply, error) {
 	conn, err := s.cfg.Conn(node)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	reply, err := pb.NewBackupClient(conn).ReadIndex(ctx, &pb.BackupReadIndexRequest{Group: group})
+	reply, err := pb.NewBackupClient(conn).ReadIndex(ctx, &pb.BackupReadIndexRequest{Group: group, Step: step})
 	if err != nil {
-		return 0, fmt.Errorf("node %s: %w", s.cfg.NodeName(node), fromStatus(err))
+		return nil, fmt.Errorf("node %s: %w", s.cfg.NodeName(node), fromStatus(err))
 	}
-	return reply.Index, nil
+	return reply, nil
 }
 
-func (s *Service) startRemote(ctx context.Context, node string, group uint64, queues []queue.ID) (source, error) {
+func (s *Service) startRemote(ctx context.Context, node string, group uint64, queues []queue.ID, needsSteps bool) (source, error) {
 	conn, err := s.cfg.Conn(node)
 	if err != nil {
 		return nil, err
 	}
 	src := new(remoteSource)
+	var reply *pb.BackupCaptureReply
 	ctx, src.cancel = context.WithCancel(ctx)
 	if src.stream, err = pb.NewBackupClient(conn).Capture(ctx); err != nil {
 		err = fromStatus(err)
 	} else {
-		_, err = src.call(&pb.BackupCaptureRequest{Group: group, Queues: convert[uint64](queues)})
+		reply, err = src.call(&pb.BackupCaptureRequest{Group: group, Queues: convert[uint64](queues)})
+	}
+	if err == nil && needsSteps && !reply.SupportsSteps {
+		err = errNoSteps
 	}
 	if err != nil {
 		src.close()
@@ -71,7 +75,7 @@ func fromStatus(err error) error {
 	case err == nil || !ok:
 		return err
 	case s.Code() == codes.Unimplemented:
-		return errors.New("its version of Warren does not support backups; finish the upgrade first")
+		return errNoBackups
 	case s.Code() == codes.Aborted:
 		return errNoLeader
 	case s.Code() == codes.Unavailable:
@@ -98,6 +102,10 @@ func (src *remoteSource) call(request *pb.BackupCaptureRequest) (*pb.BackupCaptu
 }
 
 func (src *remoteSource) close() { src.cancel() }
+
+func (src *remoteSource) step(request *pb.BackupCaptureRequest) (*pb.BackupCaptureReply, error) {
+	return src.call(request)
+}
 
 func (src *remoteSource) cut() (messages, bytes uint64, err error) {
 	reply, err := src.call(&pb.BackupCaptureRequest{})
@@ -150,8 +158,7 @@ func (s server) ReadIndex(ctx context.Context, request *pb.BackupReadIndexReques
 	if !ok {
 		return nil, errNoReplica
 	}
-	index, err := g.ReadIndex(ctx, true)
-	return &pb.BackupReadIndexReply{Index: index}, err
+	return leaderBarrier(ctx, g, request.Step, true)
 }
 
 func (s server) Capture(stream pb.Backup_CaptureServer) error {
@@ -172,14 +179,8 @@ func (s server) capture(stream pb.Backup_CaptureServer) error {
 		return err
 	}
 	defer src.close()
-	if _, err := replyAndReceive(stream, &pb.BackupCaptureReply{}); err != nil {
-		return err
-	}
-	messages, bytes, err := src.cut()
+	request, err = serveCut(stream, src)
 	if err != nil {
-		return err
-	}
-	if request, err = replyAndReceive(stream, &pb.BackupCaptureReply{Messages: messages, Bytes: bytes}); err != nil {
 		return err
 	}
 	w, err := backup.NewWriter(replyWriter{stream}, backup.Header{})
@@ -190,6 +191,28 @@ func (s server) capture(stream pb.Backup_CaptureServer) error {
 		return err
 	}
 	return w.Close()
+}
+
+// serveCut serves the requests between the start and the read, and returns the read request.
+func serveCut(stream pb.Backup_CaptureServer, src source) (*pb.BackupCaptureRequest, error) {
+	reply := &pb.BackupCaptureReply{SupportsSteps: true}
+	for cut := false; !cut; {
+		request, err := replyAndReceive(stream, reply)
+		if err != nil {
+			return nil, err
+		}
+		if request.Step == nil {
+			reply, cut = new(pb.BackupCaptureReply), true
+			reply.Messages, reply.Bytes, err = src.cut()
+		} else {
+			cut = request.Step.Kind == pb.BackupStep_CUT
+			reply, err = src.step(request)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return replyAndReceive(stream, reply)
 }
 
 func replyAndReceive(stream pb.Backup_CaptureServer, reply *pb.BackupCaptureReply) (*pb.BackupCaptureRequest, error) {

@@ -23,7 +23,11 @@ const (
 	maxRecordedDeadLetters = 256 << 10
 )
 
-var errReplicaStopped = errors.New("the replica has stopped")
+var (
+	errReplicaStopped = errors.New("the replica has stopped")
+	errReplaced       = errors.New("the replica fell behind and installed a snapshot")
+	errChanged        = errors.New("the group did not stay paused, because its leader changed or the cluster was too slow")
+)
 
 // ReadIndex returns an index that covers every entry that was committed before the call. It fails unless this replica
 // leads the group. A follower may not know yet that the index is committed; forFollower makes the leader tell it now.
@@ -88,16 +92,18 @@ func (g *Group) await(ctx context.Context, condition func() bool) error {
 // Capture copies queues of a replica for a backup, and keeps their messages readable until Release. It changes no
 // replicated state.
 //
-// Between its start and its cut, it records the dead letters that leave these queues. Their target may be in a group
-// that is cut a moment earlier, so they would otherwise be in neither queue's copy.
+// A consistent cut starts it without queues, and calls Mark, Copy and UnchangedThrough. Otherwise it records the dead
+// letters that leave its queues between its start and Cut. Their target may be in a group that is cut a moment
+// earlier, so they would otherwise be in neither queue's copy.
 type Capture struct {
 	group *Group
 	hold  *log.Hold
 
 	// The remaining fields are guarded by the state's lock.
-	state    *queue.State                    // a restored snapshot replaces it, and skips entries
-	waiting  map[queue.ID][]queue.DeadLetter // the queues that are not cut yet
-	recorded int
+	state     *queue.State                    // a restored snapshot replaces it, and skips entries
+	waiting   map[queue.ID][]queue.DeadLetter // the queues that are not cut yet
+	recorded  int
+	changedAt uint64 // the first entry that was applied after Mark, or 0
 }
 
 // StartCapture begins to capture the given queues.
@@ -114,7 +120,10 @@ func (g *Group) StartCapture(queues []queue.ID) *Capture {
 }
 
 // observe is called under the state's lock, before an entry's commands are applied.
-func (c *Capture) observe(commands []queue.Command) {
+func (c *Capture) observe(index uint64, commands []queue.Command) {
+	if c.changedAt == 0 {
+		c.changedAt = index
+	}
 	for _, command := range commands {
 		done, ok := queue.WithoutReason(command).(queue.DeadLettered)
 		if !ok || c.recorded > maxRecordedDeadLetters {
@@ -137,6 +146,35 @@ func (c *Capture) Cut() (copies map[queue.ID]*queue.Capture, err error) {
 	f := c.group.fsm
 	var ids []queue.ID
 	f.locked(func(*queue.State) { ids = slices.Collect(maps.Keys(c.waiting)) })
+	return c.Copy(ids)
+}
+
+// Mark shows the state to inspect, and makes it the one that UnchangedThrough refers to.
+func (c *Capture) Mark(inspect func(*queue.State)) {
+	c.group.Locked(func(s *queue.State) {
+		c.changedAt = 0
+		inspect(s)
+	})
+}
+
+// UnchangedThrough fails unless the marked state is also the state at index, which the replica must have applied.
+// It may be called once, and not after Release.
+func (c *Capture) UnchangedThrough(index uint64) (err error) {
+	defer c.stopObserving()
+	c.group.Locked(func(s *queue.State) {
+		switch {
+		case s != c.state:
+			err = errReplaced
+		case c.changedAt != 0 && c.changedAt <= index:
+			err = errChanged
+		}
+	})
+	return err
+}
+
+// Copy is like Cut, for the given queues.
+func (c *Capture) Copy(ids []queue.ID) (copies map[queue.ID]*queue.Capture, err error) {
+	f := c.group.fsm
 	copies = make(map[queue.ID]*queue.Capture, len(ids))
 	for part := range slices.Chunk(ids, queuesPerLock) {
 		if f.locked(func(*queue.State) { err = c.cutLocked(part, copies) }); err != nil {
@@ -152,7 +190,7 @@ func (c *Capture) cutLocked(ids []queue.ID, copies map[queue.ID]*queue.Capture) 
 	case f.halted != nil:
 		return f.halted
 	case f.state != c.state:
-		return errors.New("the replica fell behind and installed a snapshot")
+		return errReplaced
 	case c.recorded > maxRecordedDeadLetters:
 		return fmt.Errorf("more than %d messages were dead-lettered while the backup was starting", maxRecordedDeadLetters)
 	}

@@ -83,7 +83,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			continue
 		}
 		for _, c := range f.captures {
-			c.observe(commands)
+			c.observe(l.Index, commands)
 		}
 		list, changed := f.state.Apply(queue.Entry{Index: l.Index, Term: l.Term, AppendedAt: l.AppendedAt, Commands: commands})
 		answers[i] = list

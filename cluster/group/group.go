@@ -70,6 +70,7 @@ type Group struct {
 	proposals chan *proposal // pointers: every replica has room for all, which becomes resident as it leads
 	calls     sync.WaitGroup // what Raft still owes an answer
 	closed    chan struct{}
+	pauses    Pauses
 }
 
 type proposal struct {
@@ -106,6 +107,7 @@ func (g *Group) Propose(batch []byte, done func([]queue.Answer, error)) {
 func (g *Group) enqueue(p *proposal, batch []byte) bool {
 	g.proposing.Lock()
 	defer g.proposing.Unlock()
+	g.pauses.endIfFullLocked()
 	switch {
 	case g.ended, g.steppedDown():
 		return false
@@ -115,7 +117,7 @@ func (g *Group) enqueue(p *proposal, batch []byte) bool {
 	default:
 		g.calls.Add(1)
 		p.at = time.Now()
-		p.future = g.submit(batch)
+		p.future = g.pauses.submitLocked(p, batch)
 	}
 	g.proposals <- p
 	return true

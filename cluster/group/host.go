@@ -446,6 +446,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		closed:           make(chan struct{}),
 		transferRequests: make(chan string, 1),
 	}
+	g.pauses.group = g
 	h.mu.Lock()
 	h.opening[id] = g // who finds it corrupt from now on reports it
 	ctx := cmp.Or(h.ctx, context.Background())

@@ -97,8 +97,10 @@ func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 			if to == g.host.cfg.Self || g.host.cfg.Yields(to) || !g.transfers.mayTry(term, to) || well && !g.follows(to) {
 				continue
 			}
+			allowPauses := g.pauses.suspend() // the engine must commit its last acknowledgements
 			stay := g.host.cfg.Resign(ctx, g.id)
 			err := g.transferTo(to)
+			allowPauses()
 			if err != nil {
 				stay()
 			}

@@ -1,0 +1,262 @@
+package capture
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/group"
+	pb "github.com/warrenmq/warren/proto"
+)
+
+const (
+	// shortPause limits the pauses of the first shortAttempts attempts. Later ones use group.MaxPause.
+	shortPause    = time.Second
+	shortAttempts = 3
+	// maxAttempts does not count the attempts that end with errDeletedQueue.
+	maxAttempts = 6
+	// retryPeriod is how long new attempts are started. It covers the 30 s for which dead letters outlive their queue.
+	retryPeriod = 45 * time.Second
+	maxBackoff  = 2 * time.Second
+)
+
+var (
+	errSplit        = errors.New("a committed transaction was not yet applied in all of its queue groups")
+	errDeletedQueue = errors.New("a deleted queue still has dead letters for other queues")
+	errMoreGroups   = errors.New("a new queue or a transaction involved another queue group")
+	errOlderLeader  = errors.New("a queue group's leader runs an older version of Warren, which cannot pause for a backup; finish the upgrade, or stop the clients")
+)
+
+// Cut captures replicated queues as they all were at one instant during the call. No transaction is partly applied
+// at that instant. The result is usable until ctx ends. Errors wrap leader.ErrUnavailable.
+//
+// expected are the queues as known before the call. view must read the current definitions, and return the queues to
+// capture. Clients wait while it runs. It may be called several times, and its last call contains the instant.
+func (s *Service) Cut(ctx context.Context, expected []*topology.Queue, view func(context.Context) ([]*topology.Queue, error)) (*Capture, error) {
+	if err := s.takeSlot(); err != nil {
+		return nil, err
+	}
+	k := &cutter{service: s, view: view, needed: byGroup(expected), leaderless: make(map[uint64]bool)}
+	c, err := k.run(ctx)
+	if err != nil {
+		<-s.slots
+		return nil, unavailable{err}
+	}
+	return c, nil
+}
+
+// cutter repeats attempts at a consistent cut. All groups take part, because any of them may have dead letters of a
+// deleted queue. The exception is a group that has no leader and is not needed.
+type cutter struct {
+	service    *Service
+	view       func(context.Context) ([]*topology.Queue, error)
+	needed     map[uint64][]*topology.Queue // the groups that hold selected queues or decide transactions
+	leaderless map[uint64]bool
+}
+
+func (k *cutter) run(ctx context.Context) (*Capture, error) {
+	began, failures := time.Now(), 0
+	for backoff := retryPause; ; backoff = min(2*backoff, maxBackoff) {
+		a := &attempt{cutter: k, id: rand.Uint64() | 1, limit: shortPause}
+		if failures >= shortAttempts {
+			a.limit = group.MaxPause
+		}
+		err := a.run(ctx)
+		if err == nil {
+			return a.capture, nil
+		}
+		a.capture.release()
+		if !errors.Is(err, errDeletedQueue) {
+			failures++
+		}
+		switch {
+		case a.final:
+			return nil, err
+		case a.olderLeader && failures >= shortAttempts:
+			return nil, fmt.Errorf("%w (%w)", errOlderLeader, err)
+		case failures == maxAttempts || time.Since(began) > retryPeriod:
+			return nil, fmt.Errorf("cannot capture all queues at one instant; run the backup again. The last attempt failed: %w", err)
+		}
+		select {
+		case <-time.After(backoff):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// attempt is one pass through the steps in the package's documentation.
+type attempt struct {
+	*cutter
+	id      uint64 // names its pauses; not 0
+	limit   time.Duration
+	capture *Capture
+	groups  map[uint64][]*topology.Queue // that take part
+
+	mu          sync.Mutex // guards the fields below, and leaderless, while a step runs
+	final       bool       // another attempt would fail too
+	olderLeader bool
+}
+
+// replies holds each group's reply to a step.
+type replies map[uint64]*pb.BackupCaptureReply
+
+func (a *attempt) run(ctx context.Context) error {
+	ctx, a.capture = a.service.newCapture(ctx)
+	a.capture.needsSteps = true
+	if err := a.start(ctx); err != nil {
+		return err
+	}
+	timeout := time.AfterFunc(stepTimeout, a.capture.cancel) // the pauses have expired by then
+	err := a.finishTransactions()
+	if err == nil {
+		err = a.cut(ctx)
+	}
+	if !timeout.Stop() {
+		return errors.Join(errTimeout, err)
+	}
+	return err
+}
+
+func (a *attempt) start(ctx context.Context) error {
+	a.groups = make(map[uint64][]*topology.Queue)
+	for _, id := range a.service.cfg.Groups() {
+		if !a.leaderless[id] {
+			a.groups[id] = nil
+		}
+	}
+	maps.Copy(a.groups, a.needed)
+	err := inEach(a.groups, func(id uint64) error {
+		err := a.capture.start(ctx, id, nil)
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		_, needed := a.needed[id]
+		down := errors.Is(err, errNoLeader) || errors.Is(err, errNoRunningReplica)
+		if down && !needed {
+			a.leaderless[id] = true
+			return nil
+		}
+		a.final = a.final || down || errors.Is(err, errLeaderHasNoBackups)
+		return err
+	})
+	maps.DeleteFunc(a.groups, func(id uint64, _ []*topology.Queue) bool { return a.capture.sources[id] == nil })
+	return err
+}
+
+// finishTransactions pauses decisions, and waits until the transactions that are decided are applied everywhere.
+func (a *attempt) finishTransactions() error {
+	deadline := time.Now().Add(a.limit)
+	states, err := a.step(pb.BackupStep_PAUSE_DECISIONS, nil)
+	if err != nil {
+		return err
+	}
+	if len(states.decided()) == 0 {
+		return a.check(states)
+	}
+	for { // the first replies can lack a part that was prepared and decided before the last group paused
+		states, err = a.step(pb.BackupStep_INSPECT, nil)
+		if err == nil {
+			err = a.check(states)
+		}
+		if !errors.Is(err, errSplit) || time.Now().After(deadline) {
+			return err
+		}
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// cut pauses all groups, reads the definitions and copies the queues.
+func (a *attempt) cut(ctx context.Context) error {
+	states, err := a.step(pb.BackupStep_PAUSE_PROPOSALS, nil)
+	if err != nil {
+		return err
+	}
+	queues, err := a.view(ctx)
+	if err != nil {
+		a.final = ctx.Err() == nil
+		return err
+	}
+	selected := byGroup(queues)
+	maps.Copy(a.needed, selected)
+	if err := a.check(states); err != nil {
+		return err
+	}
+	sizes, err := a.step(pb.BackupStep_CUT, selected)
+	if err != nil {
+		return err
+	}
+	c := a.capture
+	for id, size := range sizes {
+		c.messages += size.Messages
+		c.bytes += size.Bytes
+		if len(selected[id]) == 0 {
+			c.sources[id].close()
+			delete(c.sources, id)
+		}
+	}
+	return nil
+}
+
+// step performs a step in all groups.
+func (a *attempt) step(kind pb.BackupStep_Kind, queues map[uint64][]*topology.Queue) (replies, error) {
+	all := make(replies, len(a.groups))
+	step := &pb.BackupStep{Kind: kind, Backup: a.id, LimitMillis: uint32(a.limit.Milliseconds())}
+	err := inEach(a.groups, func(id uint64) error {
+		reply, err := a.capture.sources[id].step(&pb.BackupCaptureRequest{Step: step, Queues: convert[uint64](idsOf(queues[id]))})
+		if err != nil {
+			return fmt.Errorf("node %s: %w", a.capture.nodes[id], err)
+		}
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		all[id], a.olderLeader = reply, a.olderLeader || !reply.SupportsSteps
+		return nil
+	})
+	return all, err
+}
+
+// check returns why the groups cannot be backed up in these states. A primary keeps its decision until all parts are
+// applied, so a transaction is partly applied exactly if it is both decided and prepared.
+func (a *attempt) check(states replies) error {
+	decided, split := states.decided(), false
+	for _, state := range states {
+		if slices.ContainsFunc(state.DeadLettering, func(id uint64) bool { return !a.service.cfg.Defined(queue.ID(id)) }) {
+			return errDeletedQueue
+		}
+		for _, part := range state.Prepared {
+			split = split || decided[txID(part)]
+			if states[part.Primary] == nil {
+				a.needed[part.Primary] = nil
+			}
+		}
+	}
+	for id := range a.needed {
+		if states[id] == nil {
+			return errMoreGroups
+		}
+	}
+	if split {
+		return errSplit
+	}
+	return nil
+}
+
+func (all replies) decided() map[queue.TxID]bool {
+	decided := make(map[queue.TxID]bool)
+	for _, reply := range all {
+		for _, tx := range reply.Decided {
+			decided[txID(tx)] = true
+		}
+	}
+	return decided
+}
+
+func txID(tx *pb.BackupTransaction) queue.TxID {
+	return queue.TxID{Coordinator: queue.Session{Incarnation: tx.Incarnation, Epoch: tx.Epoch}, Number: tx.Number}
+}

@@ -1,0 +1,162 @@
+package group
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// MaxPause is the longest time for which a backup can delay a group's decisions or proposals.
+const MaxPause = 3 * time.Second
+
+// Pauses lets backups delay the work of a group's leader. A pause is not replicated and can end early, so a backup
+// must verify that it lasted (Capture.UnchangedThrough). To clients it looks like one slow disk write.
+type Pauses struct {
+	group *Group
+
+	// The remaining fields are guarded by group.proposing.
+	decisions, proposals pause
+	delayed              []delayedProposal // fewer than maxProposals
+	suspended            int               // running leadership transfers
+}
+
+// pause is shared by concurrent backups. The first one sets its end, so they cannot keep a group paused together.
+type pause struct {
+	backups map[uint64]struct{}
+	ended   chan struct{} // nil if there is no pause
+	expiry  *time.Timer
+}
+
+type delayedProposal struct {
+	*proposal
+	pending *pendingFuture
+	batch   []byte
+	term    uint64
+}
+
+// Pauses returns the pauses of this replica.
+func (g *Group) Pauses() *Pauses { return &g.pauses }
+
+// AwaitDecisionPause returns when transactions with several parts may be committed. The engine calls it.
+func (g *Group) AwaitDecisionPause(ctx context.Context) error {
+	g.proposing.Lock()
+	ended := g.pauses.decisions.ended
+	g.proposing.Unlock()
+	if ended == nil {
+		return nil
+	}
+	select {
+	case <-ended:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// PauseDecisions delays the commit of transactions with several parts until Resume, for at most limit.
+func (ps *Pauses) PauseDecisions(backup uint64, limit time.Duration) {
+	ps.begin(&ps.decisions, backup, limit)
+}
+
+// PauseProposals delays all proposals until Resume, for at most limit. Barriers still pass.
+func (ps *Pauses) PauseProposals(backup uint64, limit time.Duration) {
+	ps.begin(&ps.proposals, backup, limit)
+}
+
+func (ps *Pauses) begin(p *pause, backup uint64, limit time.Duration) {
+	g := ps.group
+	g.proposing.Lock()
+	defer g.proposing.Unlock()
+	if g.stopping || ps.suspended > 0 || g.raft.State() != raft.Leader {
+		return
+	}
+	if p.ended == nil {
+		ended := make(chan struct{})
+		p.backups, p.ended = make(map[uint64]struct{}), ended
+		p.expiry = time.AfterFunc(min(limit, MaxPause), func() {
+			g.proposing.Lock()
+			defer g.proposing.Unlock()
+			if p.ended == ended {
+				ps.endLocked(p)
+			}
+		})
+	}
+	p.backups[backup] = struct{}{}
+}
+
+// Resume ends the pauses of a backup, unless another backup shares them.
+func (ps *Pauses) Resume(backup uint64) {
+	ps.group.proposing.Lock()
+	defer ps.group.proposing.Unlock()
+	for _, p := range []*pause{&ps.proposals, &ps.decisions} {
+		delete(p.backups, backup)
+		if len(p.backups) == 0 {
+			ps.endLocked(p)
+		}
+	}
+}
+
+// suspend ends all pauses, and prevents new ones until allow is called.
+func (ps *Pauses) suspend() (allow func()) {
+	ps.group.proposing.Lock()
+	defer ps.group.proposing.Unlock()
+	ps.suspended++
+	ps.endLocked(&ps.proposals)
+	ps.endLocked(&ps.decisions)
+	return func() {
+		ps.group.proposing.Lock()
+		defer ps.group.proposing.Unlock()
+		ps.suspended--
+	}
+}
+
+func (ps *Pauses) endLocked(p *pause) {
+	if p.ended == nil {
+		return
+	}
+	p.expiry.Stop()
+	close(p.ended)
+	*p = pause{}
+	if p == &ps.proposals {
+		ps.submitDelayedLocked()
+	}
+}
+
+func (ps *Pauses) submitDelayedLocked() {
+	g := ps.group
+	for _, d := range ps.delayed {
+		d.at = time.Now() // the pause is no part of the log's latency
+		if d.term == g.raft.CurrentTerm() && !g.steppedDown() {
+			d.pending.ApplyFuture = g.submit(d.batch)
+		} else { // it may depend on a state that another leader has changed since
+			d.pending.ApplyFuture = refusedFuture{}
+		}
+		close(d.pending.submitted)
+	}
+	ps.delayed = nil
+}
+
+// submitLocked passes a proposal to Raft, now or at the end of the pause.
+func (ps *Pauses) submitLocked(p *proposal, batch []byte) raft.ApplyFuture {
+	if ps.proposals.ended == nil {
+		return ps.group.submit(batch)
+	}
+	pending := &pendingFuture{submitted: make(chan struct{})}
+	ps.delayed = append(ps.delayed, delayedProposal{p, pending, batch, ps.group.raft.CurrentTerm()})
+	return pending
+}
+
+// endIfFullLocked ends the pause if the next proposal would block, because it would keep the lock that ends a pause.
+func (ps *Pauses) endIfFullLocked() {
+	if len(ps.group.proposals) == cap(ps.group.proposals) {
+		ps.endLocked(&ps.proposals)
+	}
+}
+
+// refusedFuture is the future of a proposal that was never passed to Raft.
+type refusedFuture struct{}
+
+func (refusedFuture) Error() error  { return raft.ErrNotLeader }
+func (refusedFuture) Index() uint64 { return 0 }
+func (refusedFuture) Response() any { return nil }
