@@ -75,6 +75,7 @@ func migrateHiddenMessages(t *testing.T, m *migration) {
 	for i := range 3000 {
 		manyHeaders[fmt.Sprint(i)] = true
 	}
+	m.rabbit.Declare(m.vhost, "empty stream", amqp.Table{"x-queue-type": "stream"})
 	declareWithTen(t, ch, "stream", amqp.Table{"x-queue-type": "stream"})
 	declareWithTen(t, ch, "undecodable", nil, amqp.Publishing{Headers: manyHeaders})
 	declareWithTen(t, ch, "exclusive", nil)
