@@ -19,7 +19,11 @@ func (ch *channel) publish(ctx context.Context, body []byte) error {
 	p.Message = queue.Message{Exchange: in.publish.Exchange, RoutingKey: in.publish.RoutingKey, Properties: in.header.Properties, Body: body}
 	p.View = message.View{PropertyView: in.header.View, Encoded: in.header.Properties}
 	p.Mandatory, p.Reliable = in.publish.Mandatory, ch.mode.confirms || ch.tx != nil
-	err := ch.session.Route(ctx, p)
+	published, err := ch.openEnvelope(p)
+	if err != nil {
+		return err
+	}
+	err = ch.session.Route(ctx, p)
 	switch {
 	case err == nil:
 	case errors.Is(err, core.ErrSessionStopped):
@@ -36,7 +40,7 @@ func (ch *channel) publish(ctx context.Context, body []byte) error {
 		return err
 	}
 	if p.Returned() {
-		ch.sendReturn(&p.Message)
+		ch.sendReturn(published)
 	}
 	return ch.session.Publish(ctx, p, ch.nextConfirmTag())
 }

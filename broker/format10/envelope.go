@@ -1,0 +1,39 @@
+package format10
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// EnvelopeHeader marks a 0-9-1 message whose body is an encoded AMQP 1.0 message. A migration uses envelopes to
+// publish the messages of both protocols on one channel, which keeps their order and their routing keys.
+const EnvelopeHeader = "x-warren-amqp10-envelope"
+
+// OpenEnvelope turns an envelope into the message that it contains. The envelope's properties become the stored
+// Properties. The broker checks the user ID there, so the message must not name another user.
+func OpenEnvelope(m *queue.Message) error {
+	var content queue.Message
+	if err := new(Incoming).Read(m.Body, &content); err != nil {
+		return err
+	}
+	pieces, err := wire.SplitProperties(m.Properties)
+	if err != nil {
+		return err
+	}
+	var outer, inner basic
+	outer.parse(m.Properties)
+	inner.parse(content.Properties)
+	if !bytes.Equal(outer.get(wire.HasUserID), inner.get(wire.HasUserID)) {
+		return fmt.Errorf("%w: the user-id differs from the envelope's", ErrInvalidField)
+	}
+	pieces.DropHeader(EnvelopeHeader)
+	properties, err := pieces.Join(nil)
+	if err != nil {
+		return err
+	}
+	m.Properties, m.Body, m.Extensions = properties, content.Body, content.Extensions
+	return nil
+}
