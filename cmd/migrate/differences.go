@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cmd/control"
@@ -21,14 +24,14 @@ func (b *broker) olderThan(major, minor int) bool {
 // describeDefinitions reports differences that the import does not warn of, because they depend on the source.
 func (m *Migration) describeDefinitions(imported file, after *topology.Topology) {
 	for _, e := range imported.entries("parameters") {
-		if component := e.String("component"); component == "shovel" || component == "federation-upstream" {
-			m.Plan.add(Differs, fmt.Sprintf("%s %q in vhost %q", component, e.String("name"), e.String("vhost")),
-				"is imported paused; stop it at the source, then run resume_"+strings.ReplaceAll(component, "-", "_"))
-		}
+		m.describeLink(e)
 	}
 	for _, e := range imported.entries("exchanges") {
-		if e.String("type") == "x-recent-history" {
-			m.Plan.add(Differs, fmt.Sprintf("exchange %q in vhost %q", e.String("name"), e.String("vhost")), "starts with an empty history")
+		if text := exchangeDifferences[e.String("type")]; text != "" {
+			m.Plan.add(Differs, objectName("exchange", e), text)
+		}
+		if spec.ObjectOf(e["arguments"])["x-super-stream"] == true {
+			m.Plan.add(Differs, objectName("exchange", e), "is a super stream, which becomes an ordinary exchange with streams; its clients must use AMQP")
 		}
 	}
 	for _, e := range imported.entries("queues") {
@@ -39,6 +42,16 @@ func (m *Migration) describeDefinitions(imported file, after *topology.Topology)
 		s, object := after.Settings(q), queueName{q.VHost, q.Name}.String()
 		if q.Durable && q.Type() == "classic" && !m.source.isWarren() {
 			m.Plan.add(Differs, object, "is replicated in Warren, and stores non-persistent messages on disk too; plan disk space for 3 copies")
+		}
+		if s.Deduplication.Enabled() {
+			m.Plan.add(Differs, object, forgetsIDs)
+		}
+		if strings.HasPrefix(q.Name, "federation: ") {
+			m.Plan.add(Differs, object, "collects messages for a federation downstream, and does so in Warren too; point the downstream at Warren "+
+				"only after this queue's messages are moved, because a RabbitMQ link deletes its old queue when it stops")
+		}
+		if s.Quorum && m.source.olderThan(4, 3) {
+			m.Plan.add(Differs, object, "delivers strictly by priority in Warren, which also reorders moved messages that have different priorities")
 		}
 		if !s.Quorum || !s.DeliveryLimit.Set {
 			continue
@@ -53,9 +66,100 @@ func (m *Migration) describeDefinitions(imported file, after *topology.Topology)
 	}
 }
 
-const defaultDeliveryLimit = 20
+const (
+	defaultDeliveryLimit = 20
 
-// describeClients reports the protocols that Warren does not serve, and those whose messages change when they are moved.
+	forgetsIDs = "does not know the deduplication IDs that the source has seen, so it can accept one more copy of such a message"
+)
+
+// exchangeDifferences has the exchange types with state that the source does not reveal.
+var exchangeDifferences = map[string]string{
+	"x-recent-history":        "starts with an empty history",
+	"x-message-deduplication": forgetsIDs,
+}
+
+func objectName(kind string, e spec.Object) string {
+	return fmt.Sprintf("%s %q in vhost %q", kind, e.String("name"), e.String("vhost"))
+}
+
+// describeLink says how to switch a shovel or a federation upstream over without a gap. A link that reads from an
+// exchange has a queue of its own, and misses all messages that are published before it first runs.
+func (m *Migration) describeLink(e spec.Object) {
+	const overlap = "wait until it runs in Warren and has caught up at the source, remove it at the source, and migrate again; " +
+		"messages from an exchange arrive twice while both run, but are lost if you stop the source's link first"
+	component, value := e.String("component"), spec.ObjectOf(e["value"])
+	add := func(text string) { m.Plan.add(Differs, objectName(component, e), text) }
+	switch {
+	case component == "federation-upstream":
+		add("is imported paused; first run resume_federation_upstream, then " + overlap)
+	case component != "shovel":
+	case value["src-exchange"] != nil || forward.IsExchangeAddress(value.String("src-address")):
+		add("is imported paused; first run resume_shovel, then " + overlap)
+	default:
+		add("is imported paused; stop it at the source, then run resume_shovel; if it reads a stream, set its x-stream-offset first, because its position is not migrated")
+	}
+}
+
+// describeRouting reports objects that route differently in Warren, whether or not this run imports them.
+func (m *Migration) describeRouting(selected file) {
+	for _, e := range selected.entries("exchanges") {
+		kind := e.String("type")
+		if kind == "x-consistent-hash" && m.source.level < level.Fourth || kind == "x-modulus-hash" && !m.source.isWarren() {
+			m.Plan.add(Differs, objectName("exchange", e), "assigns most keys to other queues in Warren, while moved messages stay in their queues; "+
+				"if the order per key matters, let consumers empty its queues before publishers start in Warren")
+		}
+	}
+	for _, e := range selected.entries("queues") {
+		if name := e.String("name"); strings.HasPrefix(name, "mqtt-subscription-") && !m.source.isWarren() {
+			m.Plan.add(Differs, objectName("queue", e), "is an MQTT session; its filters that contain a dot or * stop matching until the client subscribes again, "+
+				"although Warren reports the session as present")
+			if strings.HasSuffix(name, "qos0") {
+				m.Plan.add(Differs, objectName("queue", e), "holds an MQTT session's QoS 0 messages, which Warren deletes when the client first connects; "+
+					"if they matter, let the client receive them from the source")
+			}
+		}
+	}
+}
+
+// pluginDifferences has the plugins whose settings or state are not part of the definitions.
+var pluginDifferences = map[string]string{
+	"rabbitmq_auth_backend_http":   externalLogins,
+	"rabbitmq_auth_backend_ldap":   externalLogins,
+	"rabbitmq_auth_backend_oauth2": externalLogins,
+	"rabbitmq_auth_mechanism_ssl":  externalLogins,
+	"rabbitmq_event_exchange":      "must also be enabled in Warren, or its consumers get no events",
+	"rabbitmq_message_timestamp":   "has no effect in Warren; configure the timestamp interceptor instead",
+	"rabbitmq_sharding":            "Warren does not shard queues; consume from each imported shard by its own name",
+	"rabbitmq_shovel":              "static shovels in advanced.config are not migrated; define them as dynamic shovels",
+	"rabbitmq_tracing":             "traces are not migrated, and Warren writes no trace files",
+}
+
+const externalLogins = "its settings are not migrated; configure the same logins in Warren before you move the clients"
+
+func (m *Migration) describePlugins(ctx context.Context) error {
+	if m.source.isWarren() {
+		return nil
+	}
+	var nodes []struct{ Applications []struct{ Name string } }
+	if err := m.source.get(ctx, control.Path("nodes")+"?columns=applications", &nodes); err != nil {
+		return err
+	}
+	seen := make(map[string]bool)
+	for _, node := range nodes {
+		for _, plugin := range node.Applications {
+			if text := pluginDifferences[plugin.Name]; text != "" && !seen[plugin.Name] {
+				m.Plan.add(Differs, "plugin "+plugin.Name, text)
+			}
+			seen[plugin.Name] = true
+		}
+	}
+	if len(seen) == 0 { // its statistics are off
+		m.Plan.add(Differs, "the source", "does not list its plugins; check for external logins, static shovels and retained MQTT messages, which are not migrated")
+	}
+	return nil
+}
+
+// describeClients reports the protocols that Warren does not serve, and the plugins that need attention.
 func (m *Migration) describeClients(ctx context.Context) error {
 	seen := make(map[string]bool)
 	for _, l := range m.source.overview.Listeners {
@@ -74,19 +178,10 @@ func (m *Migration) describeClients(ctx context.Context) error {
 		}
 		if isMQTT {
 			m.Plan.add(Differs, object, "retained MQTT messages are not migrated; publish them again")
+			m.Plan.add(Differs, object, "moved MQTT 5 messages lose their payload format indicator, and the order and repeated names of their user properties")
 		}
 	}
-	var connections []struct{ Name, VHost, Protocol string }
-	if err := m.source.get(ctx, control.Path("connections")+"?columns=name,vhost,protocol", &connections); err != nil {
-		return err
-	}
-	for _, c := range connections {
-		if strings.Contains(c.Protocol, "AMQP 1") && (m.cfg.VHost == "" || c.VHost == m.cfg.VHost) {
-			m.Plan.add(Differs, fmt.Sprintf("connection %q", c.Name), "uses AMQP 1.0; messages are moved over AMQP 0-9-1, so the source converts "+
-				"AMQP 1.0 messages and drops fields such as subject and to; let consumers drain the queues whose messages must stay unchanged")
-		}
-	}
-	return nil
+	return m.describePlugins(ctx)
 }
 
 // describeQueue reports what moving a queue's messages will do. existing is the queue in Warren before the import.
@@ -99,6 +194,16 @@ func (m *Migration) describeQueue(j *job, existing listedQueue) {
 	q, s := j.listed, &j.atTarget
 	add(Differs, q.Consumers > 0 && !j.isStream(), "has consumers at the source; they compete with the migration, and their unacknowledged messages are not moved")
 	add(NotMoved, s.Deduplication.Enabled() && m.targetDropsDuplicates(), errDeduplicates.Error())
+	// The source's counts can be seconds old, so changes to messages are also reported for a queue that seems empty.
+	add(Differs, m.conversion(j) != "", m.conversion(j))
+	add(Differs, m.readsTwice(j) && m.sourceDeliveryLimit(j) >= 0, "its messages are requeued once at the source, to keep AMQP 1.0 messages intact; "+
+		"a message within one requeue of the delivery limit is read only over AMQP 1.0, which omits table and array headers; "+
+		"if consumers have requeued messages that often, raise the limit first, or pass --no-amqp10")
+	add(Differs, !j.isStream(), "moved messages lose their redelivered flag, delivery count and BCC keys, their expiration starts over, "+
+		"and the name of their exchange moves to the header "+exchangeHeader)
+	add(Differs, j.isStream(), "is a stream, so its messages are copied and stay at the source; offsets and arrival times start over, and stored consumer offsets are not migrated")
+	add(Differs, s.MessageTTL.Set, "has a message TTL, which starts over for each moved message")
+	add(Differs, s.Expires.Set, "expires when it is unused, together with the moved messages; connect its consumers to Warren in time")
 	if q.Messages == 0 {
 		return
 	}
@@ -106,11 +211,8 @@ func (m *Migration) describeQueue(j *job, existing listedQueue) {
 	add(NotMoved, !j.isStream() && m.risksDeliveryLimit(j), deliveryLimitProblem)
 	add(NotMoved, !s.Stream && (exceeds(s.MaxLength, q.Messages+existing.Messages) || exceeds(s.MaxLengthBytes, q.ReadyBytes+existing.ReadyBytes)),
 		"its messages exceed its length limit in Warren; those that do not fit stay at the source")
-	add(Differs, j.isStream(), "is a stream, so its messages are copied and stay at the source; offsets and arrival times start over, and stored consumer offsets are not migrated")
 	add(Differs, j.isStream() && existing.Messages > 0 && !m.Plan.Resumed, "is not empty in Warren; messages that were copied with another state file are copied again")
 	add(Differs, !j.isStream() && existing.Messages > 0, "already has messages in Warren; moved messages are queued behind them")
-	add(Differs, s.MessageTTL.Set, "has a message TTL, which starts over for each moved message")
-	add(Differs, s.Expires.Set, "expires when it is unused, together with the moved messages; connect its consumers to Warren in time")
 }
 
 func exceeds(limit queue.Limit, n int64) bool { return limit.Set && n > limit.N }

@@ -1,0 +1,108 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/management/definitions"
+	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/cmd/migrate/internal/fieldtypes"
+)
+
+// nameArguments hold a name, so "undefined" is a text there and not a void value.
+var nameArguments = []string{"alternate-exchange", "hash-header", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-queue-type"}
+
+// recoverTypes adds the types of arguments to the entries of RabbitMQ's export, and reports those that it has to guess.
+func (m *Migration) recoverTypes(ctx context.Context, f file) error {
+	if m.source.isWarren() {
+		return nil // its export has them
+	}
+	for _, kind := range []string{"exchange", "queue"} {
+		for _, e := range f.entries(kind + "s") {
+			setArguments(e, m.guessArguments(e, objectName(kind, e)))
+		}
+	}
+	bindings := slices.DeleteFunc(f.entries("bindings"), func(e spec.Object) bool { return len(spec.ObjectOf(e["arguments"])) == 0 })
+	if len(bindings) == 0 {
+		return nil
+	}
+	listed, err := m.listAtSource(ctx, "bindings")
+	if err != nil {
+		return err
+	}
+	keys := make(map[string][]string) // bindings that differ only in their types look the same
+	for _, e := range listed {
+		keys[bindingText(e)] = append(keys[bindingText(e)], e.String("properties_key"))
+	}
+	for _, e := range bindings {
+		key, text := "", bindingText(e)
+		if left := keys[text]; len(left) > 0 {
+			key, keys[text] = left[0], left[1:]
+		}
+		object := fmt.Sprintf("binding from %q to %q in vhost %q", e.String("source"), e.String("destination"), e.String("vhost"))
+		table, ok := fieldtypes.Recover(spec.ObjectOf(e["arguments"]), key)
+		if !ok {
+			table = m.guessArguments(e, object)
+		}
+		if slices.ContainsFunc(slices.Collect(maps.Values(table)), isTimestamp) && !m.source.olderThan(3, 13) {
+			m.Plan.add(Differs, object, "has a timestamp argument; a headers exchange matches it with an equal timestamp in Warren, but not in RabbitMQ")
+		}
+		setArguments(e, table)
+	}
+	return nil
+}
+
+func isTimestamp(value any) bool {
+	_, ok := value.(time.Time)
+	return ok
+}
+
+func bindingText(e spec.Object) string {
+	return fmt.Sprintf("%#v", []any{e["vhost"], e["source"], e["destination_type"], e["destination"], e["routing_key"], e["arguments"]})
+}
+
+func (m *Migration) guessArguments(e spec.Object, object string) wire.Table {
+	given, table := spec.ObjectOf(e["arguments"]), wire.Table{}
+	for _, name := range slices.Sorted(maps.Keys(given)) {
+		value, certain := fieldtypes.Guess(given[name])
+		_, isInteger := value.(int64)
+		switch {
+		case certain, isInteger && strings.HasPrefix(name, "x-"): // a limit or a duration
+		case value == nil && slices.Contains(nameArguments, name):
+			value = given[name]
+		default:
+			m.Plan.add(Differs, fmt.Sprintf("argument %q of %s", name, object), `has an ambiguous type in RabbitMQ's export; "undefined" is imported as a void value, `+
+				"and a number as an integer or a double; if it is a text, a timestamp or a decimal, have the application declare the object again")
+		}
+		table[name] = value
+	}
+	return table
+}
+
+func setArguments(e spec.Object, table wire.Table) {
+	if typed := definitions.TypedArguments(table); typed != nil {
+		e["typed_arguments"] = typed
+	} else if len(table) > 0 {
+		e["arguments"] = table
+	}
+}
+
+// listAtSource reads a list of the selected virtual hosts, and keeps numbers as they are written.
+func (m *Migration) listAtSource(ctx context.Context, kind string) ([]spec.Object, error) {
+	path := control.Path(kind)
+	if m.cfg.VHost != "" {
+		path = control.Path(kind, m.cfg.VHost)
+	}
+	text, err := m.source.API.Read(ctx, path)
+	if err != nil {
+		return nil, m.source.readError(err)
+	}
+	list, err := spec.ParseJSON(text)
+	return file{kind: list}.entries(kind), m.source.readError(err)
+}

@@ -1,0 +1,170 @@
+package dualread
+
+import (
+	"bytes"
+	"encoding/binary"
+	"hash/crc32"
+	"iter"
+	"reflect"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/format10"
+	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/broker/wire10"
+)
+
+// Annotations and headers that the source adds to a delivery.
+const (
+	deliveryCount = "x-delivery-count"
+	acquiredCount = "x-acquired-count"
+	streamOffset  = "x-stream-offset"
+	sentTime      = "x-opt-rabbitmq-sent-time"
+)
+
+// encodedBodyType is the 0-9-1 type of a message whose body consists of AMQP 1.0 sections.
+const encodedBodyType = "amqp-1.0"
+
+// delivery is a message that was read over either protocol. If AMQP10 is set, Body holds only the body sections
+// and the footer.
+type delivery struct {
+	forward.Message
+	fingerprint uint32 // the same in both protocols, unless the message is native; 0 if unknown
+	requeues    int64
+	unverified  bool // it is forwarded although the other protocol might show more of it
+
+	only091 bool // set over AMQP 0-9-1
+
+	// These are set over AMQP 1.0.
+	origin origin
+	head   []byte // the sections before the body, without the annotations of this delivery
+	offset int64  // in a stream
+}
+
+func fingerprint(routingKey string, body []byte) uint32 {
+	return crc32.Update(crc32.ChecksumIEEE([]byte(routingKey)), crc32.IEEETable, body) | 1
+}
+
+func entries(m wire10.Raw) iter.Seq2[wire10.Raw, wire10.Raw] {
+	return func(yield func(key, value wire10.Raw) bool) {
+		for it := m.Map(); ; {
+			if key, value, ok := it.Next(); !ok || !yield(key, value) {
+				return
+			}
+		}
+	}
+}
+
+// parse10 treats an invalid encoding as convertible, because RabbitMQ puts the bytes of 0-9-1 strings into
+// AMQP 1.0 strings without checking them.
+func parse10(tag uint64, payload []byte) delivery {
+	d := delivery{Message: forward.Message{Tag: tag, AMQP10: true, Body: payload}, offset: -1}
+	s, err := wire10.ScanMessage(payload)
+	if err != nil {
+		return d
+	}
+	head, mark := wire10.BeginMap(wire10.AppendDescriptor(bytes.Clone(s.Header), wire10.CodeMessageAnnotations))
+	kept := 0
+	for key, value := range entries(wire10.SectionValue(s.MessageAnnotations)) {
+		text, _ := value.Bytes()
+		number, _ := value.Int()
+		switch name, _ := key.Text(); string(name) {
+		case "x-exchange":
+			d.Exchange = string(text)
+		case "x-routing-key":
+			d.RoutingKey = string(text)
+		case deliveryCount, acquiredCount:
+			d.requeues = max(d.requeues, number)
+		case streamOffset:
+			d.offset = number
+		default:
+			head, kept = append(append(head, key...), value...), kept+1
+		}
+	}
+	d.head = append(append(wire10.EndMap(head, mark, kept), s.Properties...), s.ApplicationProperties...)
+	d.Body = payload[len(payload)-len(s.Body)-len(s.Footer):]
+	content, _ := wire10.SectionValue(s.Body).Bytes()
+	d.origin, d.fingerprint = originOf(&s), fingerprint(d.RoutingKey, content)
+	if h, _ := wire10.ParseHeader(s.Header); h.FirstAcquirer {
+		d.requeues = 0 // the publisher has set the annotation
+	}
+	return d
+}
+
+// parse091 removes the traces of a preview. counted means that the queue adds a delivery count.
+func parse091(m forward.Message, counted bool) delivery {
+	d := delivery{Message: m, fingerprint: fingerprint(m.RoutingKey, m.Body)}
+	d.Redelivered = m.Redelivered && counted // otherwise an x-delivery-count header is the publisher's
+	p, err := wire.ParseProperties(m.Properties)
+	if d.only091 = err != nil || only091(&p, m.Body); err != nil || !d.Redelivered {
+		return d
+	}
+	for _, name := range []string{deliveryCount, acquiredCount} {
+		n, _ := topology.Integer(p.Headers[name])
+		d.requeues = max(d.requeues, n)
+		delete(p.Headers, name)
+	}
+	if len(p.Headers) == 0 { // the table was added for the count
+		p.Headers, p.Present = nil, p.Present&^wire.HasHeaders
+		if encoded, err := p.Append(nil); err == nil {
+			d.Properties = encoded
+		}
+	}
+	return d
+}
+
+// wrap makes m the envelope of an encoded AMQP 1.0 message. offset is negative unless it comes from a stream.
+func wrap(m *forward.Message, encoded []byte, offset int64) error {
+	var stored queue.Message
+	if err := new(format10.Incoming).Read(encoded, &stored); err != nil {
+		return err
+	}
+	p, err := wire.SplitProperties(stored.Properties)
+	if err != nil {
+		return err
+	}
+	if offset >= 0 {
+		p.SetHeader(streamOffset, binary.BigEndian.AppendUint64([]byte{'l'}, uint64(offset)))
+	}
+	p.SetHeader(format10.EnvelopeHeader, []byte{'t', 1})
+	m.Properties, err = p.Join(nil)
+	m.Body, m.AMQP10 = encoded, false
+	return err
+}
+
+func withData(head, content []byte) []byte {
+	return wire10.AppendBinary(wire10.AppendDescriptor(slices.Clip(head), wire10.CodeData), content)
+}
+
+// resolveDoubt wraps a message that was read over AMQP 0-9-1, if converting its AMQP 1.0 head gives the same
+// properties. Consumers of both protocols then get what the source would have delivered.
+func resolveDoubt(m *forward.Message, head []byte, offset int64) error {
+	var stored queue.Message
+	if new(format10.Incoming).Read(withData(head, nil), &stored) != nil {
+		return nil // Warren can store it only as a 0-9-1 message
+	}
+	var forms [2]wire.Properties
+	for i, encoded := range [][]byte{m.Properties, format10.Properties091(&stored)} {
+		p, err := wire.ParseProperties(encoded)
+		if err != nil {
+			return nil // no conversion produces that
+		}
+		for _, name := range []string{deliveryCount, acquiredCount, streamOffset, sentTime} {
+			delete(p.Headers, name)
+		}
+		if len(p.Headers) == 0 {
+			p.Headers = nil
+		}
+		p.Present = 0
+		if offset >= 0 { // a stream adds delivery mode 1
+			p.DeliveryMode = max(p.DeliveryMode, 1)
+		}
+		forms[i] = p
+	}
+	if !reflect.DeepEqual(forms[0], forms[1]) {
+		return nil
+	}
+	return wrap(m, withData(head, m.Body), offset)
+}

@@ -1,0 +1,172 @@
+package dualread
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/forward"
+)
+
+const (
+	pollInterval = 100 * time.Millisecond
+	// maxPlanBytes ends a preview that has grown beyond one batch. Each entry counts entryBytes and its head.
+	maxPlanBytes, entryBytes = 64 << 20, 64
+	// maxFruitless is the number of previews in a row after which no message could be taken.
+	maxFruitless = 5
+)
+
+type protocol uint8
+
+const (
+	undecided protocol = iota // the message was seen only over AMQP 0-9-1
+	amqp091
+	amqp10
+)
+
+// entry is a message that was previewed and requeued.
+type entry struct {
+	via         protocol
+	fingerprint uint32
+	head        []byte // of a doubtful message
+}
+
+// entryFor plans for a message that was read over AMQP 1.0.
+func entryFor(d *delivery) entry {
+	e := entry{via: amqp091, fingerprint: d.fingerprint}
+	switch d.origin {
+	case native:
+		e.via = amqp10
+	case doubtful:
+		e.head = d.head
+	}
+	return e
+}
+
+// planner decides which messages to read over which protocol.
+type planner struct {
+	q     *Queue
+	batch int
+	plan  []entry // the front of the queue
+}
+
+// run returns io.EOF after Cancel.
+func (p *planner) run(ctx context.Context) error {
+	for fruitless := 0; fruitless < maxFruitless; {
+		before := p.q.forwarded
+		var err error
+		if p.plan, err = p.preview(ctx, 0, true); errors.Is(err, errSessionFailed) {
+			err = p.previewAround(ctx)
+		}
+		empty := len(p.plan) == 0 && p.q.forwarded == before
+		p.q.idle.Store(empty)
+		for err == nil && len(p.plan) > 0 {
+			err = p.takeRun(ctx)
+		}
+		switch {
+		case err != nil:
+			return err
+		case empty:
+			time.Sleep(pollInterval)
+		case p.q.forwarded == before:
+			fruitless++
+		default:
+			fruitless = 0
+		}
+	}
+	return errors.New("its messages keep changing between two reads; stop its clients and migrate again, or pass --no-amqp10")
+}
+
+// mustTake reports whether a requeue, followed by an interruption, would make the source drop a message.
+func (p *planner) mustTake(d *delivery) bool {
+	limit := p.q.cfg.DeliveryLimit
+	d.unverified = limit >= 0 && d.requeues+2 > limit
+	return d.unverified
+}
+
+// preview reads n messages over AMQP 1.0, or a batch if n is 0. It returns those that it has requeued.
+// If they are the next in order (first), it forwards the leading native messages right away.
+func (p *planner) preview(ctx context.Context, n int, first bool) (plan []entry, err error) {
+	seen, planBytes, redelivered := 0, 0, p.q.cfg.Rotates
+	credit := func() int {
+		switch {
+		case n > 0:
+			return n - seen
+		case redelivered && (seen < p.batch || len(plan) > 0 && planBytes < maxPlanBytes):
+			// Requeuing only some of the requeued messages would reorder them, so all are read. They are read one
+			// by one, because a failing session takes the deliveries with it that it has not sent yet.
+			return 1
+		}
+		return p.batch - seen
+	}
+	err = p.q.visit(ctx, p.attach10(ctx, credit), func(d *delivery) (bool, error) {
+		seen, redelivered = seen+1, redelivered && d.requeues > 0
+		if first && len(plan) == 0 && d.origin == native || p.mustTake(d) {
+			return true, nil
+		}
+		e := entryFor(d)
+		plan, planBytes = append(plan, e), planBytes+entryBytes+len(e.head)
+		return false, nil
+	})
+	return plan, err
+}
+
+// runLength returns how many of the next messages need the same protocol, up to one batch.
+func (p *planner) runLength() (n int) {
+	for n < min(len(p.plan), p.batch) && p.plan[n].via == p.plan[0].via {
+		n++
+	}
+	return n
+}
+
+// takeRun forwards the next messages that need the same protocol. It discards the plan if the queue has changed.
+func (p *planner) takeRun(ctx context.Context) error {
+	n := p.runLength()
+	if p.plan[0].via == undecided {
+		run, err := p.preview(ctx, n, true)
+		if errors.Is(err, errSessionFailed) {
+			return p.previewSingly(ctx, n)
+		}
+		p.plan = append(run, p.plan[n:]...)
+		return err
+	}
+	seen, done, changed := 0, 0, false
+	attach := p.attach091(ctx, n)
+	if p.plan[0].via == amqp10 {
+		attach = p.attach10(ctx, func() int { return n - seen })
+	}
+	err := p.q.visit(ctx, attach, func(d *delivery) (bool, error) {
+		seen++
+		skipped := slices.IndexFunc(p.plan[done:n], func(e entry) bool { return e.fingerprint == d.fingerprint || e.fingerprint == 0 })
+		if changed = changed || skipped < 0 || d.AMQP10 && d.origin != native; changed {
+			return p.mustTake(d), nil
+		}
+		done += skipped + 1 // the skipped messages have expired
+		if head := p.plan[done-1].head; head != nil {
+			return true, resolveDoubt(&d.Message, head, -1)
+		}
+		return true, nil
+	})
+	if p.plan = p.plan[done:]; changed || done == 0 {
+		p.plan = nil
+	}
+	return err
+}
+
+func (p *planner) attach10(ctx context.Context, credit func() int) func(int) (consumer, error) {
+	return func(int) (consumer, error) {
+		r, err := p.q.cfg.dial10(ctx, nil, 0)
+		return consumer10{r, credit}, err
+	}
+}
+
+func (p *planner) attach091(ctx context.Context, n int) func(ready int) (consumer, error) {
+	return func(ready int) (consumer, error) {
+		if ready > 0 { // RabbitMQ also reports 0 if the queue is slow to respond
+			n = min(n, ready)
+		}
+		source, err := forward.FromQueue(p.q.cfg.Conn, forward.Subscription{Queue: p.q.cfg.Queue})(ctx, n, false)
+		return &consumer091{source, n, p.q.cfg.Counted}, err
+	}
+}

@@ -1,0 +1,224 @@
+package dualread
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/forward"
+)
+
+// maxHeldBytes bounds the messages that are held back until their consumer has read all of its share.
+const maxHeldBytes = 16 << 20
+
+// Queue is a forward.Source for a classic or quorum queue. It attaches the next consumer only when all messages of
+// the last one are acknowledged, so the caller must not delay acknowledgements.
+type Queue struct {
+	cfg      Config
+	out      chan []forward.Message // closed when reading has ended with err
+	err      error
+	canceled chan struct{}
+	cancel   func()
+	abort    context.CancelFunc
+	idle     atomic.Bool
+
+	// These belong to the reading goroutine until it has closed out.
+	current    consumer
+	sent       int // messages of current
+	forwarded  int
+	unverified int64
+
+	mu    sync.Mutex
+	acks  []uint64 // for current
+	acked chan struct{}
+}
+
+// NewQueue returns a source that can be opened once.
+func NewQueue(cfg Config) *Queue {
+	q := &Queue{cfg: cfg, out: make(chan []forward.Message), canceled: make(chan struct{}), acked: make(chan struct{}, 1)}
+	q.cancel = sync.OnceFunc(func() { close(q.canceled) })
+	return q
+}
+
+// Open is a forward.OpenSource. It starts a goroutine, which Close ends.
+func (q *Queue) Open(ctx context.Context, prefetch int, _ bool) (forward.Source, error) {
+	ctx, q.abort = context.WithCancel(ctx)
+	go func() {
+		defer close(q.out)
+		q.err = (&planner{q: q, batch: prefetch}).run(ctx)
+	}()
+	return q, nil
+}
+
+// Idle reports whether the last attempt found no message. The queue's own count is also 0 during a preview.
+func (q *Queue) Idle() bool { return q.idle.Load() }
+
+// Unverified returns the number of messages that were too close to the delivery limit to be read twice, and
+// may therefore have been converted. Call it after Close.
+func (q *Queue) Unverified() int64 { return q.unverified }
+
+// Receive implements forward.Source.
+func (q *Queue) Receive(ctx context.Context) ([]forward.Message, error) {
+	select {
+	case messages, open := <-q.out:
+		if !open {
+			return nil, q.err
+		}
+		return messages, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// Ack implements forward.Source.
+func (q *Queue) Ack(tags []uint64) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.acks = append(q.acks, tags...)
+	select {
+	case q.acked <- struct{}{}:
+	default:
+	}
+	return nil
+}
+
+// Cancel implements forward.Source. The current consumer still reads its share.
+func (q *Queue) Cancel() error {
+	q.cancel()
+	return nil
+}
+
+// Close implements forward.Source.
+func (q *Queue) Close(ctx context.Context) error {
+	q.abort()
+	for range q.out {
+	}
+	return q.detach(ctx)
+}
+
+// visit reads a consumer's share, and forwards the messages that take accepts. It returns when the source has
+// requeued the others, or with io.EOF after Cancel.
+func (q *Queue) visit(ctx context.Context, attach func(ready int) (consumer, error), take func(*delivery) (bool, error)) error {
+	select {
+	case <-q.canceled:
+		return io.EOF
+	default:
+	}
+	ready, err := q.cfg.countReady(ctx)
+	if err != nil {
+		return err
+	}
+	c, err := attach(ready)
+	if errors.Is(err, errSessionFailed) {
+		return cmp.Or(q.awaitReady(ctx, ready), err)
+	} else if err != nil {
+		return err
+	}
+	q.current, q.sent = c, 0
+
+	// A session that fails cannot acknowledge anything, so forwarding its messages early would duplicate them.
+	var held []delivery
+	heldBytes, requeued := 0, false
+	readErr := c.read(ctx, func(d delivery) error {
+		taken, err := take(&d)
+		if err != nil || !taken {
+			requeued = true
+			return err
+		}
+		held, heldBytes = append(held, d), heldBytes+len(d.head)+len(d.Properties)+len(d.Body)
+		if heldBytes > maxHeldBytes {
+			err, held, heldBytes = q.send(ctx, held), nil, 0
+		}
+		return err
+	})
+	if readErr != nil {
+		if !errors.Is(readErr, errSessionFailed) || q.sent > 0 {
+			return fmt.Errorf("cannot read its next messages: %v", readErr) // %v, so that the planner does not continue
+		}
+		// The source has dropped the messages that were at the delivery limit, so these are their only copies.
+		held = slices.DeleteFunc(held, func(d delivery) bool { return q.cfg.DeliveryLimit < 0 || d.requeues < q.cfg.DeliveryLimit })
+		_ = c.Close(ctx) // repeats readErr
+		q.current, requeued = nil, true
+	}
+	if err := q.send(ctx, held); err != nil {
+		return err
+	}
+	if err := q.awaitAcks(ctx); err != nil {
+		return err
+	}
+	if err := q.detach(ctx); err != nil || !requeued {
+		return err
+	}
+	return cmp.Or(q.awaitReady(ctx, ready-q.sent), readErr)
+}
+
+func (q *Queue) send(ctx context.Context, deliveries []delivery) error {
+	if len(deliveries) == 0 {
+		return nil
+	}
+	messages := make([]forward.Message, len(deliveries))
+	for i, d := range deliveries {
+		if d.unverified {
+			q.unverified++
+		}
+		if d.AMQP10 {
+			if err := wrap(&d.Message, slices.Concat(d.head, d.Body), -1); err != nil {
+				return fmt.Errorf("it has an AMQP 1.0 message that Warren cannot store: %w; consume that message, or pass --no-amqp10", err)
+			}
+		}
+		messages[i] = d.Message
+	}
+	select {
+	case q.out <- messages:
+		q.sent, q.forwarded = q.sent+len(messages), q.forwarded+len(messages)
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (q *Queue) awaitAcks(ctx context.Context) error {
+	for {
+		q.mu.Lock()
+		done := len(q.acks) == q.sent
+		q.mu.Unlock()
+		if done {
+			return nil
+		}
+		select {
+		case <-q.acked:
+		case <-q.canceled:
+			return io.EOF // Close sends the acknowledgements
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// detach sends the acknowledgements all at once, and closes the current consumer.
+func (q *Queue) detach(ctx context.Context) error {
+	q.mu.Lock()
+	c, tags := q.current, q.acks
+	q.current, q.acks = nil, nil
+	q.mu.Unlock()
+	if c == nil {
+		return nil
+	}
+	return cmp.Or(c.Ack(tags), c.Close(ctx))
+}
+
+// awaitReady waits for a requeue, which the source performs after it has confirmed the end of a consumer.
+func (q *Queue) awaitReady(ctx context.Context, want int) error {
+	for deadline, delay := time.Now().Add(patience), time.Millisecond; ; delay *= 2 {
+		if ready, err := q.cfg.countReady(ctx); err != nil || ready >= want || time.Now().After(deadline) {
+			return err
+		}
+		time.Sleep(min(delay, pollInterval))
+	}
+}

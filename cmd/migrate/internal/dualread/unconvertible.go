@@ -1,0 +1,82 @@
+package dualread
+
+import (
+	"context"
+	"errors"
+	"fmt"
+)
+
+// minLimitForRetries is the lowest delivery limit that leaves room for several failed sessions.
+const minLimitForRetries = 10
+
+// previewAround makes a plan for a batch in which a message has ended the AMQP 1.0 session.
+func (p *planner) previewAround(ctx context.Context) error {
+	ready, err := p.q.cfg.countReady(ctx)
+	if err != nil {
+		return err
+	}
+	size := min(max(ready, 1), p.batch)
+	if p.plan, err = p.preview091(ctx, size, true); errors.Is(err, errSessionFailed) {
+		return p.previewSingly(ctx, size)
+	} else if err != nil || !p.q.cfg.Rotates {
+		return err
+	}
+	// The batch is in its order again only after each of its messages has been requeued once more.
+	var decided []entry
+	for err == nil && len(p.plan) > 0 {
+		preview, n := p.preview, p.runLength()
+		if p.plan[0].via == amqp091 {
+			preview = p.preview091
+		}
+		var run []entry
+		run, err = preview(ctx, n, len(decided) == 0)
+		decided, p.plan = append(decided, run...), p.plan[n:]
+	}
+	p.plan = decided
+	return err
+}
+
+// preview091 is the counterpart of preview. It finds the messages that AMQP 1.0 cannot deliver.
+func (p *planner) preview091(ctx context.Context, n int, first bool) (plan []entry, err error) {
+	attach := func(int) (consumer, error) {
+		source, err := p.q.cfg.dial091(ctx, nil, n)
+		return &consumer091{source, n, p.q.cfg.Counted}, mark091(err)
+	}
+	err = p.q.visit(ctx, attach, func(d *delivery) (bool, error) {
+		if first && len(plan) == 0 && d.only091 || p.mustTake(d) {
+			return true, nil
+		}
+		e := entry{fingerprint: d.fingerprint}
+		if d.only091 {
+			e.via = amqp091
+		}
+		plan = append(plan, e)
+		return false, nil
+	})
+	return plan, err
+}
+
+// previewSingly makes a plan for n messages that neither protocol can read together. It reads one at a time over
+// AMQP 1.0, so a failure shows which message needs AMQP 0-9-1.
+func (p *planner) previewSingly(ctx context.Context, n int) error {
+	if limit := p.q.cfg.DeliveryLimit; limit >= 0 && limit < minLimitForRetries {
+		return fmt.Errorf("it has messages that the source cannot convert between protocols; raise its delivery limit there to %d, and migrate again", minLimitForRetries)
+	}
+	for p.plan = nil; n > 0; n-- {
+		err := p.q.visit(ctx, p.attach10(ctx, func() int { return min(n, 1) }), func(d *delivery) (bool, error) {
+			n--
+			if p.mustTake(d) {
+				return true, nil
+			}
+			p.plan = append(p.plan, entryFor(d))
+			return false, nil
+		})
+		if !errors.Is(err, errSessionFailed) {
+			return err
+		}
+		if p.plan = append(p.plan, entry{via: amqp091}); !p.q.cfg.Rotates {
+			break // the next read would start at the front again
+		}
+	}
+	return nil
+}

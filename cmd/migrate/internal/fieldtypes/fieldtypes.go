@@ -1,0 +1,190 @@
+// Package fieldtypes recovers the types of arguments from the JSON of RabbitMQ's HTTP API.
+//
+// That JSON is ambiguous. A void value is the text "undefined", a timestamp is an integer, and the decimal 1.50 is
+// 2.15, which stands for the scale 2 and the digits 150. However, the properties_key of a binding ends with a hash of
+// its typed arguments, so the right reading can be found by trying each one.
+package fieldtypes
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// maxSteps bounds the search for one table, and keeps the chance that a wrong reading has the same hash below 1 in 20,000.
+const maxSteps = 200_000
+
+// Recover returns the arguments of a binding with their types. They must come from spec.ParseJSON.
+// It returns false if it finds no reading that has the hash in propertiesKey.
+func Recover(arguments map[string]any, propertiesKey string) (wire.Table, bool) {
+	_, encoded, _ := strings.Cut(propertiesKey, "~")
+	sum, err := base64.RawURLEncoding.DecodeString(encoded)
+	if err != nil || len(sum) != 4 {
+		return nil, false
+	}
+	typed, matches := wire.Table{}, func(h hash) bool { return uint32(h) == binary.BigEndian.Uint32(sum) }
+	return typed, new(search).table(0, arguments, slices.Sorted(maps.Keys(arguments)), true, typed, matches)
+}
+
+// Guess returns the most likely reading of a value. certain is false if another one is plausible and not equal to it.
+func Guess(value any) (typed any, certain bool) {
+	certain = true
+	guess := func(v any) any {
+		typed, ok := Guess(v)
+		certain = certain && ok
+		return typed
+	}
+	switch v := value.(type) {
+	case map[string]any:
+		table := make(wire.Table, len(v))
+		for name, item := range v {
+			table[name] = guess(item)
+		}
+		return table, certain
+	case []any:
+		array := make([]any, len(v))
+		for i, item := range v {
+			array[i] = guess(item)
+		}
+		return array, certain
+	}
+	all := readings(value)
+	if len(all) == 0 {
+		return value, false
+	}
+	n, _ := all[0].value.(int64)
+	isDecimal := func(r reading) bool { return r.kind == "decimal" }
+	return all[0].value, value != "undefined" && !slices.ContainsFunc(all, isDecimal) && (n < 1e9 || n > 4e9) // a time from 2001 to 2096
+}
+
+// search tries readings depth-first. Each method stores a reading and passes the hash on to next, until that returns true.
+type search struct{ steps int }
+
+// table tries every order of the names unless sorted is set, because RabbitMQ sorts only the outermost table.
+func (s *search) table(h hash, from map[string]any, names []string, sorted bool, into wire.Table, next func(hash) bool) bool {
+	if len(names) == 0 {
+		return next(h.endList())
+	}
+	for i, name := range names {
+		others := slices.Concat(names[:i], names[i+1:])
+		found := s.value(h.tuple(3).binary(name), from[name], func(h hash, typed any) bool {
+			into[name] = typed
+			return s.table(h, from, others, sorted, into, next)
+		})
+		if found || sorted || s.steps > maxSteps {
+			return found
+		}
+	}
+	return false
+}
+
+func (s *search) array(h hash, from, into []any, next func(hash) bool) bool {
+	if len(from) == 0 {
+		return next(h.endList())
+	}
+	return s.value(h.tuple(2), from[0], func(h hash, typed any) bool {
+		into[0] = typed
+		return s.array(h, from[1:], into[1:], next)
+	})
+}
+
+func (s *search) value(h hash, value any, next func(hash, any) bool) bool {
+	s.steps++
+	switch v := value.(type) {
+	case map[string]any:
+		typed := wire.Table{}
+		return s.table(h.atom("table"), v, slices.Sorted(maps.Keys(v)), false, typed, func(h hash) bool { return next(h, typed) })
+	case []any:
+		typed := make([]any, len(v))
+		return s.array(h.atom("array"), v, typed, func(h hash) bool { return next(h, typed) })
+	}
+	return slices.ContainsFunc(readings(value), func(r reading) bool {
+		s.steps++
+		return s.steps <= maxSteps && next(r.add(h.atom(r.kind)), r.value)
+	})
+}
+
+// reading is a typed value that a JSON value can stand for.
+type reading struct {
+	kind  string // RabbitMQ's name of the type
+	value any
+	add   func(hash) hash
+}
+
+// readings returns the most likely reading of a scalar first.
+func readings(value any) []reading {
+	switch v := value.(type) {
+	case nil:
+		return []reading{{"void", nil, func(h hash) hash { return h.atom("undefined") }}}
+	case bool:
+		return []reading{{"bool", v, func(h hash) hash { return h.atom(strconv.FormatBool(v)) }}}
+	case string:
+		if v == "undefined" {
+			return append(readings(nil), textReadings(v)...)
+		}
+		encoded, marked := strings.CutPrefix(v, "Not UTF-8, base64 is: ")
+		if !marked {
+			return textReadings(v)
+		}
+		if decoded, err := base64.StdEncoding.DecodeString(encoded); err == nil {
+			return append(textReadings(string(decoded)), textReadings(v)...)
+		}
+		return textReadings(v)
+	case int64:
+		return integerReadings(v)
+	case float64:
+		return floatReadings(v)
+	}
+	return nil
+}
+
+func textReadings(s string) []reading {
+	add := func(h hash) hash { return h.binary(s) }
+	return []reading{{"longstr", s, add}, {"binary", []byte(s), add}}
+}
+
+func integerReadings(n int64) (all []reading) {
+	try := func(kind string, value any, least, most int64) {
+		if least <= n && n <= most {
+			all = append(all, reading{kind, value, func(h hash) hash { return h.integer(n) }})
+		}
+	}
+	try("long", n, math.MinInt64, math.MaxInt64)
+	try("signedint", int32(n), math.MinInt32, math.MaxInt32)
+	try("byte", int8(n), math.MinInt8, math.MaxInt8)
+	try("short", int16(n), math.MinInt16, math.MaxInt16)
+	try("timestamp", time.Unix(n, 0).UTC(), 0, math.MaxInt64)
+	try("unsignedbyte", uint8(n), 0, math.MaxUint8)
+	try("unsignedshort", uint16(n), 0, math.MaxUint16)
+	try("unsignedint", uint32(n), 0, math.MaxUint32)
+	return all
+}
+
+func floatReadings(f float64) []reading {
+	add := func(h hash) hash { return h.float(f) }
+	all := []reading{{"double", f, add}}
+	if float64(float32(f)) == f {
+		all = append(all, reading{"float", float32(f), add})
+	}
+	whole, fraction, _ := strings.Cut(strconv.FormatFloat(f, 'f', -1, 64), ".")
+	scale, scaleErr := strconv.ParseUint(whole, 10, 8)
+	first, digitsErr := strconv.ParseUint("0"+fraction, 10, 32)
+	if scaleErr != nil || digitsErr != nil || strings.HasPrefix(fraction, "0") {
+		return all
+	}
+	for digits := first; digits <= math.MaxUint32; digits *= 10 { // the JSON has lost any trailing zeros
+		all = append(all, reading{"decimal", wire.Decimal{Scale: uint8(scale), Value: int32(digits)},
+			func(h hash) hash { return h.tuple(2).integer(int64(scale)).integer(int64(digits)) }})
+		if digits == 0 {
+			break
+		}
+	}
+	return all
+}

@@ -1,0 +1,103 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cmd/migrate/internal/dualread"
+)
+
+// sourceDeliveryLimit returns the limit that the migration's requeues count toward, or a negative number.
+func (m *Migration) sourceDeliveryLimit(j *job) int64 {
+	if j.listed.Type != "quorum" || !j.atSource.DeliveryLimit.Set || m.source.isWarren() && m.source.level >= level.Fourth {
+		return -1
+	}
+	return j.atSource.DeliveryLimit.N
+}
+
+// conversion says why a queue's AMQP 1.0 messages cannot be kept intact, or returns "".
+func (m *Migration) conversion(j *job) string {
+	var reason string
+	switch limit := m.sourceDeliveryLimit(j); {
+	case m.cfg.NoAMQP10:
+		reason = "--no-amqp10 is set"
+	case m.target.level < level.Fourth:
+		reason = "Warren is below cluster level 4"
+	case m.source.olderThan(4, 0), j.isStream():
+		return ""
+	case j.listed.AutoDelete:
+		reason = "an AMQP 1.0 consumer would make the source delete an auto-delete queue"
+	case limit >= 0 && j.Requeues+2 > limit:
+		reason = "its delivery limit at the source is too low to read messages twice"
+	case j.atSource.Retry != queue.RetryAtOnce && !m.source.olderThan(4, 3):
+		reason = "the source delays requeued messages"
+	default:
+		return ""
+	}
+	return "is read only over AMQP 0-9-1, because " + reason + "; any AMQP 1.0 messages in it lose fields such as subject and to"
+}
+
+// readsTwice reports whether a queue is read over both protocols.
+func (m *Migration) readsTwice(j *job) bool {
+	return m.conversion(j) == "" && !m.source.olderThan(4, 0) && (!m.source.isWarren() || m.source.level >= level.Third)
+}
+
+// reader is the source of one pass.
+type reader struct {
+	open  forward.OpenSource
+	queue *dualread.Queue // nil unless it previews messages
+}
+
+// newReader extends plain, which reads over AMQP 0-9-1, so that AMQP 1.0 messages stay intact.
+// The caller must save the job before it opens the reader.
+func (v *mover) newReader(j *job, plain forward.OpenSource) reader {
+	if conversion := v.conversion(j); conversion != "" {
+		j.Conversion = "it " + conversion
+		return reader{open: plain}
+	}
+	if !v.readsTwice(j) {
+		return reader{open: dualread.Legacy(plain)}
+	}
+	cfg := v.dualConfig(j)
+	if j.isStream() {
+		return reader{open: dualread.Stream(cfg, j.NextOffset)}
+	}
+	if cfg.DeliveryLimit >= 0 {
+		j.Requeues++
+	}
+	q := dualread.NewQueue(cfg)
+	return reader{q.Open, q}
+}
+
+// busy reports whether the reader may hold messages that it has not delivered.
+func (r reader) busy() bool { return r.queue != nil && !r.queue.Idle() }
+
+// finish records what the closed reader could not verify.
+func (r reader) finish(j *job) {
+	if r.queue != nil && r.queue.Unverified() > 0 {
+		j.Unverified += r.queue.Unverified()
+		j.Conversion = fmt.Sprintf("%d messages were too close to the delivery limit to be read twice; "+
+			"they may have been converted between AMQP 0-9-1 and AMQP 1.0, or moved ahead of others", j.Unverified)
+	}
+}
+
+func (v *mover) dualConfig(j *job) dualread.Config {
+	quorum := j.listed.Type == "quorum"
+	return dualread.Config{
+		Conn: v.from, URI: v.source.uri.WithVHost(j.vhost), Client: amqpclient.Config{Name: "warrenctl migrate", TLS: v.source.TLS}, Queue: j.name,
+		RabbitMQ: !v.source.isWarren(), Counted: quorum || v.source.isWarren(), Rotates: quorum && !v.source.isWarren(), DeliveryLimit: v.sourceDeliveryLimit(j),
+	}
+}
+
+// lastOffset10 finds the end of a stream after RabbitMQ has closed the connection over a message that it cannot convert.
+func (v *mover) lastOffset10(ctx context.Context, j *job) (int64, error) {
+	v.disconnect()
+	if err := v.connect(ctx, j.vhost); err != nil {
+		return 0, err
+	}
+	return dualread.LastOffset(ctx, v.dualConfig(j))
+}
