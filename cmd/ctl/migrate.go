@@ -60,6 +60,7 @@ func (o *migrateOptions) flags(f *pflag.FlagSet) {
 	f.StringVar(&o.StateFile, "state", "warren-migrate.state", "file that records the progress, so that the migration can be resumed")
 	f.IntVar(&o.Parallel, "parallel", 4, "number of queues to move at the same time")
 	f.BoolVar(&o.AcceptMissing, "accept-missing", false, "report undelivered stream offsets and messages that are missing in Warren, but do not fail because of them")
+	f.BoolVar(&o.NoAMQP10, "no-amqp10", false, "read messages only over AMQP 0-9-1, which is faster but converts any AMQP 1.0 messages")
 	f.BoolVar(&o.IgnoreDeliveryLimit, "ignore-delivery-limit", false, "move a queue even if an interruption could exceed its delivery limit at the source")
 }
 
@@ -78,7 +79,7 @@ func (o *migrateOptions) configure(c *call) (err error) {
 	case o.Parallel < 1 || o.Parallel > maxParallel:
 		return misuse(fmt.Sprintf("--parallel must be between 1 and %d.", maxParallel))
 	}
-	for _, name := range []string{"parallel", "accept-missing", "ignore-delivery-limit", "from-amqp", "to-amqp"} {
+	for _, name := range []string{"parallel", "accept-missing", "ignore-delivery-limit", "no-amqp10", "from-amqp", "to-amqp"} {
 		if o.SkipMessages && c.changed(name) {
 			return misuse("--" + name + " applies only to moving messages, so it cannot be used with --definitions-only.")
 		}

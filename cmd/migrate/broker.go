@@ -74,7 +74,11 @@ func inspect(ctx context.Context, e Endpoint, title, flag string) (*broker, erro
 	if err := b.get(ctx, control.Path("overview"), &b.overview); err != nil {
 		return nil, err
 	}
-	text, err := e.API.Read(ctx, control.Path("definitions"))
+	path := control.Path("definitions")
+	if b.isWarren() {
+		path += "?exact=true"
+	}
+	text, err := e.API.Read(ctx, path)
 	if err != nil {
 		return nil, b.readError(err)
 	}

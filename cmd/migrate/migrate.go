@@ -48,6 +48,8 @@ type Config struct {
 	Parallel        int // queues that are moved at the same time; at least 1
 	// IgnoreDeliveryLimit moves a queue even if one more interruption would exceed its delivery limit at the source.
 	IgnoreDeliveryLimit bool
+	// NoAMQP10 reads each message once, over AMQP 0-9-1. That is faster, but the source converts AMQP 1.0 messages.
+	NoAMQP10 bool
 	// AcceptMissing reports undelivered stream offsets and messages that are missing in Warren without failing.
 	AcceptMissing bool
 }

@@ -364,6 +364,7 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 	if err := v.setBaseline(ctx, j); err != nil {
 		return err
 	}
+	reader := v.newReader(j, v.open(j))
 	j.Pass = &pass{Source: j.source.messages, SourceConsumers: j.source.consumers, Target: j.target.messages}
 	if err := v.state.save(j); err != nil {
 		return err
@@ -393,14 +394,14 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 	var refusal error
 	var progressed atomic.Pointer[time.Time]
 	progressed.Store(new(time.Now()))
-	stats, err := forward.Run(passCtx, source.before(v.open(j)), forward.ToConnection(v.to), forward.Config{
+	stats, err := forward.Run(passCtx, source.before(reader.open), forward.ToConnection(v.to), forward.Config{
 		Prefetch: window, Limit: limit, KeepUnroutable: true, StopTimeout: stopTimeout,
 		Finished: func(ctx context.Context) (bool, error) { // messages have expired, or other consumers took them
 			if j.isStream() {
 				return time.Since(*progressed.Load()) > stopTimeout, nil
 			}
 			now, err := countQueue(ctx, v.from, j.name)
-			return now.messages == 0, err
+			return now.messages == 0 && !reader.busy(), err
 		},
 		Report: func(s forward.Stats) {
 			v.moved.Add(s.Forwarded - reported.Forwarded)
@@ -422,6 +423,7 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 			}
 		},
 	})
+	reader.finish(j)
 	if source.Source == nil { // nothing was delivered
 		j.Pass = nil
 		return cmp.Or(v.state.save(j), err)

@@ -86,6 +86,9 @@ func (m *Migration) plan(ctx context.Context) (err error) {
 	}
 	selected, imported := m.selectDefinitions(), file{}
 	if !m.cfg.SkipDefinitions {
+		if err := m.recoverTypes(ctx, selected); err != nil {
+			return err
+		}
 		imported = m.protectTarget(selected)
 	}
 	if m.file, err = json.Marshal(imported); err != nil {
@@ -100,6 +103,7 @@ func (m *Migration) plan(ctx context.Context) (err error) {
 	m.Plan.addNotes(Differs, "skipped: ", report.Skipped, report.SkippedCount)
 	m.Plan.addNotes(Differs, "", report.Warnings, report.WarningCount)
 	m.describeDefinitions(imported, after)
+	m.describeRouting(selected)
 	if err := m.describeClients(ctx); err != nil || m.cfg.SkipMessages {
 		return err
 	}

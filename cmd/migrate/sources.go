@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/forward"
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/cmd/migrate/internal/dualread"
 )
 
 const (
@@ -71,7 +72,7 @@ func (g *gate) Ack(tags []uint64) error {
 		g.stream.confirm(tags)
 	}
 	g.acks = append(g.acks, tags...)
-	if _, batches := g.Source.(interface{ batchesAcks() }); !batches && len(g.acks) < ackBatch {
+	if _, batches := g.Source.(*dualread.Queue); !batches && len(g.acks) < ackBatch {
 		return nil
 	}
 	return g.flush()

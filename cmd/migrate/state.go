@@ -36,6 +36,9 @@ type record struct {
 	NextOffset int64 // of a stream: all earlier messages are copied
 	Requeues   int64 // passes that may have returned messages to the source
 
+	Conversion string `json:",omitempty"` // why moved messages may have been converted between protocols
+	Unverified int64  `json:",omitempty"` // messages that could not be read twice
+
 	// Earlier releases do not write these.
 	Ledger       *ledger // like Before, but Warren's ledger; nil if it had none
 	Skipped      int64   // offsets of a stream between the copied messages

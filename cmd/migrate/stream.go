@@ -22,6 +22,9 @@ func (v *mover) countStream(ctx context.Context, j *job) (err error) {
 	}
 	j.streamLength = j.source.messages
 	j.lastOffset, err = lastOffset(ctx, v.from, j.name, j.streamLength > 0)
+	if amqpclient.HasCode(err, wire.InternalError) && v.readsTwice(j) {
+		j.lastOffset, err = v.lastOffset10(ctx, j)
+	}
 	switch noReplica := amqpclient.HasCode(err, wire.PreconditionFailed); {
 	case noReplica && j.CopiedLength != nil && *j.CopiedLength == j.streamLength: // copied through another node, and unchanged since
 		j.lastOffset = j.NextOffset - 1

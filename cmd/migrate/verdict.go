@@ -39,6 +39,7 @@ func (j *job) compare() (q QueueResult, matches bool) {
 	}
 	q.InWarren = j.target.messages
 	j.checkSource(&q)
+	q.add(Complete, j.Conversion)
 	if j.isStream() {
 		j.checkGaps(&q)
 	} else if !q.Uncounted {
