@@ -130,8 +130,11 @@ func (d *Definitions) Apply(ctx context.Context, c topology.Command) (topology.R
 		return d.bind(ctx, c)
 	default:
 		r, err := d.apply(ctx, c)
-		d.configureChanged(ctx, r.Changes)
-		return r, err
+		if err != nil && len(r.Changes) == 0 {
+			return r, err
+		}
+		pushErr := d.pushSettings(ctx, d.affectedQueues(c, r.Changes))
+		return r, cmp.Or(err, pushErr)
 	}
 }
 

@@ -4,14 +4,11 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/cluster/edge"
 )
 
 // A queue's settings reach its group in two ways. The node that changes a definition sends them before it responds,
@@ -42,48 +39,6 @@ func currentSettings(m Meta, id queue.ID) (c queue.Revise, defined bool) {
 		}
 	})
 	return c, defined
-}
-
-// policyTimeout bounds how long a change of policies waits for queue groups. It is longer than an election.
-const policyTimeout = 3 * time.Second
-
-// configureChanged sends the settings that a change of policies has altered. A group that is down does not fail the
-// change, because its next leader verifies its settings before it discards anything.
-func (d *Definitions) configureChanged(ctx context.Context, changes []topology.Change) {
-	changed := make(map[edge.Target][]queue.ID) // by target, so that one that is down delays no other
-	for _, c := range changes {
-		if c.Kind == topology.QueueChanged {
-			target := targetOf(c.Queue)
-			changed[target] = append(changed[target], c.Queue.ID)
-		}
-	}
-	var sending sync.WaitGroup
-	for target, queues := range changed {
-		sending.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, policyTimeout)
-			defer cancel()
-			err := forEach(slices.Values(queues), func(id queue.ID) error { return d.sendRevised(ctx, id) })
-			if err != nil {
-				d.logger.Warn("policy change is stored but not yet in effect in a queue group; its leader will apply it",
-					"group", target.Group, "queues", len(queues), "error", err)
-			}
-		})
-	}
-	sending.Wait()
-}
-
-func (d *Definitions) sendRevised(ctx context.Context, id queue.ID) error {
-	c, defined := currentSettings(d.cfg.Meta, id)
-	if !defined || c.Revision == 0 { // without a revision, a late request could overwrite newer settings
-		return nil
-	}
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	if err := d.cfg.Edge.Revise(ctx, c); !errors.Is(err, leader.ErrNoQueue) {
-		return err
-	}
-	return nil
 }
 
 // configureCurrent configures queues after a read barrier. Revisions alone are not enough: a group may never have

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/audit"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/management/spec"
@@ -74,11 +76,13 @@ func (s *Server) audit(r *http.Request, what string, attrs ...any) {
 
 // finish responds to a change that ended with err, and audits it if it succeeded.
 func (s *Server) finish(w http.ResponseWriter, r *http.Request, err error, created bool, what string, attrs ...any) {
+	if err == nil || errors.Is(err, leader.ErrSettingsPending) {
+		s.audit(r, what, attrs...)
+	}
 	if err != nil {
 		failed(w, err)
 		return
 	}
-	s.audit(r, what, attrs...)
 	done(w, created)
 }
 

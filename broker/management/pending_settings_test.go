@@ -1,0 +1,27 @@
+package management
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/leader"
+)
+
+func TestAPolicyThatIsNotInEffectYetIsReportedAndAudited(t *testing.T) {
+	w := newWorld(t)
+	w.unready = leader.ErrSettingsPending
+	for _, c := range []struct{ method, event string }{{http.MethodPut, "policy.set"}, {http.MethodDelete, "policy.cleared"}} {
+		got := httptest.NewRecorder()
+		w.server.Operator().ServeHTTP(got, httptest.NewRequest(c.method, "/api/policies/%2F/p", strings.NewReader(`{"pattern":"","definition":{"max-length":1}}`)))
+		if got.Code != http.StatusServiceUnavailable || !strings.Contains(w.log.String(), c.event) {
+			t.Errorf("%s: %d %s, logged %s", c.method, got.Code, got.Body, w.log.String())
+		}
+	}
+	// An import continues, because a starting node imports definitions while queue groups may be down.
+	got := w.warnings(`POST /api/definitions {"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"max-length":1}}]}`)
+	if !strings.Contains(got, "not in effect") {
+		t.Errorf("the import warns %q", got)
+	}
+}

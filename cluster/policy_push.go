@@ -1,0 +1,97 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/edge"
+)
+
+// policyTimeout bounds how long a change of policies waits for one queue. It is longer than an election.
+const policyTimeout = 3 * time.Second
+
+// affectedQueues returns the queues that must confirm a command. A policy that is set to its current value may be
+// the retry of a request that failed, so all queues that it applies to must confirm it.
+func (d *Definitions) affectedQueues(c topology.Command, changes []topology.Change) (queues []*topology.Queue) {
+	for _, change := range changes {
+		if change.Kind == topology.QueueChanged {
+			queues = append(queues, change.Queue)
+		}
+	}
+	set, ok := c.(topology.SetPolicy)
+	if !ok || len(changes) > 0 {
+		return queues
+	}
+	d.View(func(t *topology.Topology) {
+		for _, q := range t.Queues(set.VHost) {
+			effective, operator := t.QueuePolicies(q)
+			if set.Operator {
+				effective = operator
+			}
+			if effective != nil && effective.Name == set.Policy.Name {
+				queues = append(queues, q)
+			}
+		}
+	})
+	return queues
+}
+
+// pushSettings sends the current settings of queues to their leaders. It returns leader.ErrSettingsPending unless
+// all confirm them: a group that seems to be down may have a leader behind a partition, which still discards
+// messages under the old settings.
+func (d *Definitions) pushSettings(ctx context.Context, queues []*topology.Queue) error {
+	byTarget := make(map[edge.Target][]queue.ID) // so that a target that is down delays no other
+	for _, q := range queues {
+		byTarget[targetOf(q)] = append(byTarget[targetOf(q)], q.ID)
+	}
+	var sending sync.WaitGroup
+	var confirmed sync.Map
+	for target, ids := range byTarget {
+		sending.Go(func() {
+			ctx, giveUp := context.WithCancel(ctx)
+			defer giveUp()
+			err := forEach(slices.Values(ids), func(id queue.ID) error {
+				if err := d.sendRevised(ctx, id); err != nil {
+					giveUp()
+					return err
+				}
+				confirmed.Store(id, true)
+				return nil
+			})
+			if err != nil {
+				d.logger.Warn("policy change is stored but not yet in effect in a queue group; its leader will apply it",
+					"group", target.Group, "queues", len(ids), "error", err)
+			}
+		})
+	}
+	sending.Wait()
+	pending := slices.DeleteFunc(slices.Clone(queues), func(q *topology.Queue) bool { _, ok := confirmed.Load(q.ID); return ok })
+	if len(pending) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: %d of %d queues, including %q, did not confirm it, and may use their old limits and TTLs until their leaders are reachable again",
+		leader.ErrSettingsPending, len(pending), len(queues), pending[0].Name)
+}
+
+func (d *Definitions) sendRevised(ctx context.Context, id queue.ID) error {
+	c, defined := currentSettings(d.cfg.Meta, id)
+	if !defined || c.Revision == 0 { // without a revision, a late request could overwrite newer settings
+		return nil
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	ctx, cancel := context.WithTimeout(ctx, policyTimeout)
+	defer cancel()
+	if err := d.cfg.Edge.Revise(ctx, c); !errors.Is(err, leader.ErrNoQueue) {
+		return err
+	}
+	return nil
+}
