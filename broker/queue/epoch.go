@@ -34,15 +34,15 @@ func (q *Queue) Published() uint64 { return withoutEpoch(q.next) - 1 }
 // Settling lists the commands that finish with what is left of some messages: of lost entries, by their
 // indexes, with these ordinals, ascending; nil are all.
 func (s *State) Settling(lost map[uint64][]uint32) (cs []Command) {
-	return s.removing(lost, lostInRecovery, DeadLetterInRecovery)
+	return s.removing(lost, lostInRecovery, DeadLetterInRecovery, txAbortInRecovery)
 }
 
 // SettlingCorrupt is like Settling, for messages of which no intact copy exists.
 func (s *State) SettlingCorrupt(lost map[uint64][]uint32) []Command {
-	return s.removing(lost, Corrupt, DeadLetterCorrupt)
+	return s.removing(lost, Corrupt, DeadLetterCorrupt, txAbortCorrupt)
 }
 
-func (s *State) removing(lost map[uint64][]uint32, kind SettleKind, outcome Counter) (cs []Command) {
+func (s *State) removing(lost map[uint64][]uint32, kind SettleKind, outcome Counter, abort TxStep) (cs []Command) {
 	of := func(l *list) (ranges []Range) {
 		for n := range l.chunks {
 			c := l.at(n)
@@ -65,7 +65,7 @@ func (s *State) removing(lost map[uint64][]uint32, kind SettleKind, outcome Coun
 		}
 		return ranges
 	}
-	cs = s.txs.abortLost(lost)
+	cs = s.txs.abortLost(lost, abort)
 	for _, id := range slices.Sorted(maps.Keys(s.queues)) {
 		q := s.queues[id]
 		if live := of(&q.list); len(live) > 0 {

@@ -88,6 +88,11 @@ func WithoutReason(c Command) Command {
 			c.Kind = Ack
 			return c
 		}
+	case Tx:
+		if c.Step.aborts() {
+			c.Step = TxAbort
+			return c
+		}
 	case Interrupt:
 		return Requeue{Queue: c.Queue, Ranges: c.Ranges}
 	case DropScheduled:

@@ -44,6 +44,9 @@ const (
 	TxAbort
 	// TxForget only applies Tx.Floor and Tx.Finished.
 	TxForget
+	// These are TxAbort for a part whose messages are lost. They count the messages in the ledger.
+	txAbortCorrupt
+	txAbortInRecovery
 )
 
 // Tx is the command for one step of a transaction. Its result is in Answer.Tx. Answer.Count is by how many
@@ -65,8 +68,13 @@ type Tx struct {
 
 func (Tx) command() {}
 
-// Level returns the lowest level that supports transactions.
-func (Tx) Level() uint64 { return level.Third }
+// Level returns the lowest level that supports the step.
+func (c Tx) Level() uint64 {
+	if c.Step > TxForget {
+		return level.Fourth
+	}
+	return level.Third
+}
 
 func (c Tx) carry(m Carried) Command { c.Messages = m; return c }
 func (c Tx) carried() Carried        { return c.Messages }

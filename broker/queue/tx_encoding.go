@@ -52,7 +52,7 @@ func (r *reader) tx(number uint64) Tx {
 		c.Finished = append(c.Finished, r.u64())
 	}
 	c.Peers, c.Settlements = r.txTargets(), r.txSettlements()
-	if c.Step < TxCommit || c.Step > TxForget || c.Step == TxPrepare && len(c.Peers) != 1 || (c.Step == TxAbort) != (c.Refusal.Reason != 0) {
+	if c.Step < TxCommit || c.Step > txAbortInRecovery || c.Step == TxPrepare && len(c.Peers) != 1 || c.Step.aborts() != (c.Refusal.Reason != 0) {
 		r.fail()
 	}
 	return c

@@ -47,7 +47,8 @@ func (s *State) transact(m moment, c Tx) Answer {
 	switch prepared := result.Status == TxPrepared; {
 	case c.Step == TxFinish && prepared:
 		result = s.finishPart(m, c)
-	case c.Step == TxAbort && (prepared || result.Status == 0):
+	case c.Step.aborts() && (prepared || result.Status == 0):
+		s.countLostPart(m, c)
 		s.releasePart(c.ID)
 		result = t.record(c.ID, TxResult{Status: TxAborted, Refusal: c.Refusal})
 	case result.Status != 0:
@@ -424,10 +425,10 @@ func (t *transactions) oldest() (index uint64, ok bool) {
 }
 
 // abortLost returns commands that drop the prepared parts with messages in lost entries; see State.Settling.
-func (t *transactions) abortLost(lost map[uint64][]uint32) (cs []Command) {
+func (t *transactions) abortLost(lost map[uint64][]uint32, step TxStep) (cs []Command) {
 	for _, id := range slices.SortedFunc(maps.Keys(t.prepared), TxID.compare) {
 		if _, found := lost[t.prepared[id].Index]; found {
-			cs = append(cs, Tx{Step: TxAbort, ID: id, Refusal: TxRefusal{Reason: TxTimedOut}})
+			cs = append(cs, Tx{Step: step, ID: id, Refusal: TxRefusal{Reason: TxTimedOut}})
 		}
 	}
 	return cs

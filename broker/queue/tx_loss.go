@@ -1,0 +1,38 @@
+package queue
+
+// lossCounter returns the reason under which a step discards the messages of a prepared part.
+func (s TxStep) lossCounter() (as Counter, ok bool) {
+	switch s {
+	case txAbortCorrupt:
+		return DiscardedCorrupt, true
+	case txAbortInRecovery:
+		return DiscardedInRecovery, true
+	default:
+		return 0, false
+	}
+}
+
+// aborts reports whether the step is TxAbort or one of its variants.
+func (s TxStep) aborts() bool {
+	_, loses := s.lossCounter()
+	return loses || s == TxAbort
+}
+
+// countLostPart counts the messages of a lost part as stored and discarded, because its primary may have committed.
+// It does nothing for an ordinary abort.
+func (s *State) countLostPart(m moment, c Tx) {
+	as, loses := c.Step.lossCounter()
+	p := s.txs.prepared[c.ID]
+	if !loses || p == nil {
+		return
+	}
+	for _, section := range p.Sections {
+		for _, id := range section.Queues {
+			s.on(id, func(q *Queue) uint64 {
+				q.account(m, CountStored, uint64(section.Count))
+				q.account(m, as, uint64(section.Count))
+				return 0
+			})
+		}
+	}
+}
