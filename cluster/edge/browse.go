@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -41,7 +42,14 @@ func (e *Edge) Operate(ctx context.Context, id queue.ID, o leader.Operation) (le
 	if d := o.To; d != nil {
 		call.To = &pb.Destination{Queue: d.Queue, Exchange: d.Exchange, Key: d.Key, HasKey: d.HasKey, Back: d.Back}
 	}
-	r, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Operate{Operate: call}})
+	r, interrupted, err := e.callCounting(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Operate{Operate: call}})
+	if interrupted && err == nil {
+		selected := uint64(len(slices.Compact(slices.Sorted(slices.Values(o.Numbers)))))
+		if known := r.GetReady() + r.GetFailed(); known < selected {
+			err = fmt.Errorf("%w: the request was interrupted: %d of %d messages are done, and the outcome of %d is unknown; browse the queue to see which remain",
+				leader.ErrUnavailable, r.GetReady(), selected, selected-known)
+		}
+	}
 	return leader.Operated{Done: r.GetReady(), Held: r.GetHeld(), Failed: r.GetFailed(), Cause: r.GetCause()}, err
 }
 

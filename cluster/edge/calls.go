@@ -37,9 +37,13 @@ func fromCounts(r *pb.CallReply) leader.Counts {
 	}
 }
 
-// Purge drops a queue's ready messages.
+// Purge drops a queue's ready messages. The count omits those of an attempt whose response was lost. That is no
+// error, because the queue is purged, and an error would close an AMQP client's connection.
 func (e *Edge) Purge(ctx context.Context, id queue.ID) (uint64, error) {
-	r, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Purge{Purge: true}})
+	r, interrupted, err := e.callCounting(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Purge{Purge: true}})
+	if interrupted && err == nil {
+		e.logger.Info("purge was interrupted and repeated; its count may be too low, but the queue's ledger is exact", "queue", id, "messages", r.GetReady())
+	}
 	return r.GetReady(), err
 }
 
@@ -83,26 +87,40 @@ func (e *Edge) call(ctx context.Context, id queue.ID, r *pb.CallRequest) (*pb.Ca
 }
 
 func (e *Edge) callTarget(ctx context.Context, t Target, id queue.ID, r *pb.CallRequest) (*pb.CallReply, error) {
+	reply, _, err := e.retryCall(ctx, t, id, r)
+	return reply, err
+}
+
+func (e *Edge) retryCall(ctx context.Context, t Target, id queue.ID, r *pb.CallRequest) (_ *pb.CallReply, interrupted bool, _ error) {
 	r.Group, r.Queue = t.Group, uint64(id)
-	var last error
 	for tries := 0; ; tries++ {
 		reply, err := e.try(ctx, t, r)
 		switch {
 		case err == nil && reply.Outcome.GetCode() == 0:
-			return reply, nil
+			return reply, interrupted, nil
 		case err == nil:
 			err = fromOutcome(reply.Outcome)
 			if !errors.Is(err, leader.ErrUnavailable) && !errors.Is(err, leader.ErrNotLeading) {
-				return nil, err
+				return nil, interrupted, err
 			}
 		case errors.Is(err, errHomeGone):
-			return nil, leader.ErrNoQueue
+			return nil, interrupted, leader.ErrNoQueue
 		}
-		last = err
+		interrupted = interrupted || !errors.Is(err, errNotSent) && !errors.Is(err, leader.ErrNotLeading)
 		if !pause(ctx, tries) {
-			return nil, fmt.Errorf("queue %d: %w: %w", id, leader.ErrUnavailable, last)
+			return nil, interrupted, fmt.Errorf("queue %d: %w: %w", id, leader.ErrUnavailable, err)
 		}
 	}
+}
+
+// callCounting is call for a request that counts the messages that it removes. interrupted reports that an earlier
+// attempt may have removed some, which the response does not count.
+func (e *Edge) callCounting(ctx context.Context, id queue.ID, r *pb.CallRequest) (_ *pb.CallReply, interrupted bool, _ error) {
+	t, ok := e.target(id)
+	if !ok {
+		return nil, false, leader.ErrNoQueue
+	}
+	return e.retryCall(ctx, t, id, r)
 }
 
 // tryTimeout bounds one attempt: a leader that died silently answers nothing.
@@ -119,7 +137,7 @@ func (e *Edge) try(ctx context.Context, t Target, r *pb.CallRequest) (*pb.CallRe
 	defer cancel()
 	node, err := e.leaderOf(ctx, t)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w: %w", errNotSent, err)
 	}
 	if node == e.cfg.Self.Node {
 		engine, _, ok := e.cfg.Local.Engine(t.Group)

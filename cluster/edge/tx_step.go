@@ -14,7 +14,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// errNotSent marks the failure of a step that no leader has received.
+// errNotSent marks the failure of a request that no leader has received.
 var errNotSent = errors.New("no leader was reachable")
 
 func (t Target) tx() queue.TxTarget {

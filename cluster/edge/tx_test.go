@@ -53,6 +53,8 @@ type txRig struct {
 	steps  int
 	client *Edge
 	crash  context.CancelFunc // of client
+
+	settleFault txFault // for the next Settle command
 }
 
 type txGroup struct {
@@ -162,6 +164,9 @@ func (g *txGroup) Propose(batch []byte, done func([]queue.Answer, error)) {
 		if _, ok := commands[0].(queue.Tx); ok && r.fault != nil {
 			fault = r.fault(r.steps)
 			r.steps++
+		}
+		if _, ok := commands[0].(queue.Settle); ok {
+			fault, r.settleFault = r.settleFault, noFault
 		}
 		r.mu.Unlock()
 	}
