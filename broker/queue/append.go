@@ -14,7 +14,8 @@ type moment struct {
 
 	accounting *accounting // nil: nothing is counted
 
-	admitted bool // the messages already have their room, so no limit refuses them
+	admitted     bool // the messages already have their room, so no limit refuses them
+	refusesMoved bool // see State.refusesMoved
 }
 
 // outcome lists the messages of a batch that its queues did not store.
@@ -27,7 +28,7 @@ type outcome struct {
 func (q *Queue) publish(m moment, l *load, out *outcome) {
 	s := l.section
 	q.expireDeduplication(m)
-	if q.deduplicates(m, s) || !m.admitted && !q.fit(q.waiting(m), 0, 0, uint64(s.Count), s.Bytes) {
+	if m.refusesMoved || q.deduplicates(m, s) || !m.admitted && !q.fit(q.waiting(m), 0, 0, uint64(s.Count), s.Bytes) {
 		q.publishEach(m, l, out)
 		return
 	}
@@ -158,6 +159,9 @@ func (l Limit) reached(have, floor uint64) bool {
 
 // fits is fit for one message of a section.
 func (q *Queue) fits(m moment, l *load, i uint32, taken, takenBytes uint64) bool {
+	if m.refusesMoved && l.isMoved(i) {
+		return false
+	}
 	w := q.waiting(m).beyond(&q.settings, l.passed.get(i))
 	return m.admitted || q.fit(w, taken, takenBytes, 1, uint64(l.sizes.get(i)))
 }

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -61,6 +62,51 @@ func TestAMovedMessageThatNoQueueStoresIsRefused(t *testing.T) {
 				must(e.Publish(r.ctx, []queue.ID{txLocal}, &c.message, receipt))
 				expect("the queue's node has failed", c.want)
 			})
+		})
+	}
+}
+
+func TestAMovedMessageNeedsOneOfItsQueues(t *testing.T) {
+	// The edge has not learned yet that the first two are deleted. It learns of the third while the message is in flight.
+	const forgotten, forgottenToo, justDeleted, sealed, sealedToo = 21, 31, 32, txRight, txLocal
+	for name, c := range map[string]struct {
+		to   []queue.ID
+		want error
+	}{
+		"sealed in two groups":            {[]queue.ID{sealed, sealedToo}, ErrRefused},
+		"deleted and sealed":              {[]queue.ID{txDeleted, sealed}, ErrRefused},
+		"forgotten":                       {[]queue.ID{forgotten}, ErrRefused},
+		"forgotten in two groups":         {[]queue.ID{forgotten, forgottenToo}, ErrRefused},
+		"forgotten and sealed":            {[]queue.ID{sealed, forgottenToo}, ErrRefused},
+		"just deleted and sealed":         {[]queue.ID{justDeleted, sealedToo}, ErrRefused},
+		"sealed, stored in its group":     {[]queue.ID{txInput, sealedToo}, nil},
+		"sealed, stored in another":       {[]queue.ID{txLeft, sealed}, nil},
+		"forgotten, stored in its group":  {[]queue.ID{txLeft, forgotten}, nil},
+		"just deleted, stored in another": {[]queue.ID{txLeft, justDeleted}, nil},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r, result := newTxRig(t), make(publishResult, 1)
+			e := r.edge()
+			e.target(justDeleted)
+			locate := e.cfg.Locate
+			e.cfg.Locate = func(id queue.ID) (Target, bool) {
+				target, defined := locate(id)
+				return target, defined && id != justDeleted
+			}
+			for _, g := range r.groups[1:] {
+				g.Log.Propose(queue.EncodeCommands(queue.Level{Level: level.Fourth}, queue.Seal{Queue: sealed}, queue.Seal{Queue: sealedToo}), func([]queue.Answer, error) {})
+			}
+			for check, want := range map[*queue.DuplicateCheck]error{nil: nil, queue.NeverDuplicate(): c.want} {
+				if err := e.Publish(r.ctx, c.to, &queue.Message{DuplicateCheck: check}, confirm.Receipt{Confirms: result}); err != nil {
+					t.Fatal(err)
+				}
+				synctest.Wait()
+				e.deletions.gone(sealed)
+				e.deletions.gone(sealedToo)
+				if err := <-result; !errors.Is(err, want) {
+					t.Errorf("%s, moved %t: %v, want %v", name, check != nil, err, want)
+				}
+			}
 		})
 	}
 }

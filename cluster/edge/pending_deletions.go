@@ -42,7 +42,11 @@ func (d *pendingDeletions) completeUnstored(r confirm.Receipt) {
 		r.Tell(ErrRefused)
 		return
 	}
-	d.unstored.Add(1)
+	queues := 1
+	if part, ok := r.Confirms.(*movedPart); ok {
+		queues = len(part.queues)
+	}
+	d.countUnstored(r, queues)
 	r.Tell(nil)
 }
 
@@ -72,7 +76,9 @@ func (d *pendingDeletions) gone(id queue.ID) {
 		if b.left == 0 {
 			continue // refused for another queue's sake
 		}
-		d.unstored.Add(uint64(len(b.receipts)))
+		for _, r := range b.receipts {
+			d.countUnstored(r, 1)
+		}
 		if b.left--; b.left == 0 {
 			d.count -= len(b.receipts)
 			over = append(over, b)

@@ -27,10 +27,9 @@ func (e *Edge) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r c
 	if err := m.Validate(); err != nil {
 		return err
 	}
+	// The source of a moved or dead-lettered message removes it after the confirm, and routes it again after a refusal.
+	r.MustStore = r.MustStore || m.Passed || m.DuplicateCheck == queue.NeverDuplicate()
 	if len(to) == 1 {
-		// The source of a moved or dead-lettered message removes it after the confirm, and routes it again after a
-		// refusal. With several queues, that would repeat it in the other ones.
-		r.MustStore = r.MustStore || m.Passed || m.DuplicateCheck == queue.NeverDuplicate()
 		t, ok := e.target(to[0])
 		if !ok {
 			e.deletions.completeUnstored(r)
@@ -44,6 +43,12 @@ func (e *Edge) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r c
 // publishToSeveral publishes m once to each target of the queues. Its lists stay on the stack for a typical fanout.
 // It searches the targets linearly, because a cluster has only a few of them per node.
 func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
+	var moved *movedMessage
+	if r.MustStore && r.Confirms != nil && len(to) > 0 {
+		moved = &movedMessage{receipt: r, deletions: &e.deletions, queues: uint64(len(to))}
+		r.Confirms = moved
+	}
+	r.MustStore = false // no single queue has to store it
 	targets := make([]Target, 0, 16)
 	targetOf := make([]int, 0, 64) // for each queue, an index into targets, or -1 if the queue was deleted
 	for _, id := range to {
@@ -53,7 +58,7 @@ func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, m *queue.Mes
 				i, targets = len(targets), append(targets, t)
 			}
 		} else {
-			e.deletions.unstored.Add(1)
+			e.deletions.countUnstored(r, 1)
 		}
 		targetOf = append(targetOf, i)
 	}
@@ -71,7 +76,11 @@ func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, m *queue.Mes
 				queues = append(queues, id)
 			}
 		}
-		if perr := e.publish(ctx, t, queues, m, r); perr != nil {
+		part := r
+		if moved != nil {
+			part.Confirms = &movedPart{r.Confirms, moved, append([]queue.ID(nil), queues...)}
+		}
+		if perr := e.publish(ctx, t, queues, m, part); perr != nil {
 			err = errors.Join(err, perr)
 		}
 	}

@@ -321,6 +321,7 @@ func (s *session) handleResponse(link *publishLink, a queue.Answer, seq uint64, 
 	if len(a.Sealed) > 0 {
 		s.e.awaitDeletion(f, a.Sealed, refused)
 	}
+	s.e.completeDeletedParts(f, refused)
 	complete(f.receipts, refused, nil)
 }
 

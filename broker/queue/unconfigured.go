@@ -1,0 +1,33 @@
+package queue
+
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
+)
+
+// A group cannot tell a queue that it has forgotten from one that is about to be configured. It stores an ordinary
+// publish to either. A moved or dead-lettered message is the only copy, so from level 4 it is refused instead, and
+// its source routes it again.
+
+// refusesMoved reports whether q refuses the moved messages of a section. It accepts them if another of the
+// section's queues is known to exist, because a refusal would cause a duplicate there.
+func (s *State) refusesMoved(q *Queue, section *Section) bool {
+	if q.settings.Name != "" || s.level < level.Fourth {
+		return false
+	}
+	return !slices.ContainsFunc(section.Queues, func(id ID) bool {
+		other := s.queues[id]
+		return other != nil && !other.unfinished()
+	})
+}
+
+// isMoved reports whether message i of the section comes from another queue.
+func (l *load) isMoved(i uint32) bool {
+	p, err := openPublish(l.batch)
+	if err != nil { // no leader proposes such a batch, see Verify
+		return false
+	}
+	m, err := p.message(l.section.First + i)
+	return err == nil && m.flags&(hasPassed|hasHops) != 0
+}

@@ -1,0 +1,62 @@
+package edge
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// movedMessage collects the outcome of a moved or dead-lettered message that is routed to several queues. Its source
+// removes it after a confirm, so it is refused if all of those queues were deleted. If only some were, it is
+// confirmed, because sending it again would duplicate it in the others.
+type movedMessage struct {
+	receipt   confirm.Receipt
+	deletions *pendingDeletions
+	queues    uint64
+	deleted   atomic.Uint64 // how many of the queues stored nothing because they were deleted
+}
+
+// Confirmed receives the combined outcome of all parts.
+func (m *movedMessage) Confirmed(_ []uint64, err error) {
+	switch deleted := m.deleted.Load(); {
+	case err != nil:
+	case deleted == m.queues:
+		err = ErrRefused
+	default:
+		m.deletions.unstored.Add(deleted)
+	}
+	m.receipt.Tell(err)
+}
+
+// movedPart is the publish of a movedMessage to one target.
+type movedPart struct {
+	confirm.Hearer
+	message *movedMessage
+	queues  []queue.ID
+}
+
+// countUnstored records that n deleted queues did not store a message. It must precede the completion of r.
+func (d *pendingDeletions) countUnstored(r confirm.Receipt, n int) {
+	switch h := r.Confirms.(type) {
+	case *movedPart:
+		h.message.deleted.Add(uint64(n))
+	case *movedMessage:
+		h.deleted.Add(uint64(n))
+	default:
+		d.unstored.Add(uint64(n))
+	}
+}
+
+// completeDeletedParts completes the refused parts of moved messages whose queues no longer exist, and removes their
+// receipts from the batch. Such a refusal must not fail a message that another target has stored.
+func (e *Edge) completeDeletedParts(f *flight, refused []int) {
+	defined := func(id queue.ID) bool { _, ok := e.cfg.Locate(id); return ok }
+	for _, i := range refused {
+		if part, ok := f.receipts[i].Confirms.(*movedPart); ok && !slices.ContainsFunc(part.queues, defined) {
+			e.deletions.completeUnstored(f.receipts[i])
+			f.receipts[i].Confirms = nil
+		}
+	}
+}
