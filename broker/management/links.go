@@ -2,9 +2,11 @@ package management
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
 )
@@ -101,6 +103,11 @@ func (s *Server) pauseLink(component string, paused bool, event string) handler 
 		result, ok := s.apply(w, r, topology.PauseLink{VHost: p["vhost"], Component: component, Name: p["name"], Paused: paused})
 		if len(result.Changes) > 0 {
 			s.audit(r, event, "vhost", p["vhost"], "name", p["name"])
+		}
+		if ok && paused && component == topology.ShovelComponent {
+			var x topology.Parameter
+			s.cfg.Definitions.View(func(t *topology.Topology) { x, _ = t.Parameter(p["vhost"], component, p["name"]) })
+			s.warnCaller(w, fmt.Sprintf("shovel %q in vhost %q", x.Name, x.VHost), spec.ShovelPauseWarnings(x))
 		}
 		if ok {
 			done(w, false)

@@ -18,3 +18,11 @@ func shovelWarnings(x topology.Parameter) []string {
 	}
 	return nil
 }
+
+// ShovelPauseWarnings returns the warnings for pausing a shovel.
+func ShovelPauseWarnings(x topology.Parameter) []string {
+	if d, err := shovel.Parse(x.Name, x.Value); err == nil && d.HasTemporarySource() {
+		return []string{"a paused shovel misses the messages of its source exchange; to keep them, bind a durable queue and use it as the source"}
+	}
+	return nil
+}
