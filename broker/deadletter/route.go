@@ -32,12 +32,24 @@ func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay t
 	m = &l.Message
 	routed := r.cfg.Routes.Route(s.VHost, m.Exchange, m.RoutingKey, l.Keys, new(message.Of(m)))
 	if routed.Exchange == nil {
-		r.once("dead-letter exchange does not exist; dead-lettered messages "+fate(s), "vhost", s.VHost, "queue", s.Name, "exchange", m.Exchange)
+		if !r.ledgerWarns(s) {
+			r.once("dead-letter exchange does not exist; dead-lettered messages "+fate(s), "vhost", s.VHost, "queue", s.Name, "exchange", m.Exchange)
+		}
 		return m, nil, nil, 0, nil
 	}
-	now = r.withoutCycles(l, routed.Queues)
-	j.cycles = len(now) < len(routed.Queues)
+	now, cycles := r.withoutCycles(l, routed.Queues)
+	j.cycles = len(cycles) > 0
+	if j.cycles && (len(now)+len(routed.Delayed) > 0 || !r.ledgerWarns(s)) {
+		for _, name := range cycles {
+			r.once("dead-letter cycle detected; messages are not routed back to this queue", "queue", name)
+		}
+	}
 	return m, now, routed.Delayed, routed.Delay, nil
+}
+
+// ledgerWarns reports whether a dead letter without a target is dropped and counted, which logs a warning of its own.
+func (r *Router) ledgerWarns(s *queue.Settings) bool {
+	return !s.DeadLettersWait && (r.cfg.Level == nil || r.cfg.Level() >= level.Fourth)
 }
 
 // readable refuses a message that a node of an older release could not decode, and would drop when it dies again.
@@ -57,17 +69,16 @@ func fate(s *queue.Settings) string {
 	return "are dropped"
 }
 
-// withoutCycles leaves out the queues that the message would come back to by itself.
-func (r *Router) withoutCycles(l *Letter, to []queue.ID) []queue.ID {
-	var kept []queue.ID
+// withoutCycles leaves out the queues that the message would come back to by itself, and returns their names.
+func (r *Router) withoutCycles(l *Letter, to []queue.ID) (kept []queue.ID, cycles []string) {
 	for _, id := range to {
 		if name, ok := r.cfg.Name(id); ok && l.Cycles(name) {
-			r.once("dead-letter cycle detected; messages are not routed back to this queue", "queue", name)
+			cycles = append(cycles, name)
 			continue
 		}
 		kept = append(kept, id)
 	}
-	return kept
+	return kept, cycles
 }
 
 // routeDelayed takes a message on from the hidden queue of an x-delayed-message
