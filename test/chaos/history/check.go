@@ -68,7 +68,7 @@ func Check(events []Event) []Violation {
 		checkExactlyOnce(events, final), checkSessionOrder(events, final), checkSessions(events), checkRetained(events, final),
 		checkStoredOnce(events), checkTransactions(events, final), checkKeyOrder(events, final), checkKeyOwners(events, final),
 		checkSchedules(events, final), checkBrowsers(events, final), checkPauses(events, final), checkRates(events, final), checkCapacities(events, final),
-		checkSeams(events), checkTransientQueues(events), checkMetadata(events), checkDigests(events), checkCampaign(events),
+		checkSeams(events), checkSeamCoverage(events), checkTransientQueues(events), checkMetadata(events), checkDigests(events), checkCampaign(events),
 	)
 	slices.SortFunc(found, func(a, b Violation) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Detail, b.Detail)) })
 	return found

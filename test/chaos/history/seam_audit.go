@@ -98,14 +98,15 @@ func (q *seamQueue) bounds(c *Counts, forwarded bool, healthy periods) []bound {
 // attemptTime is how long a node waits for a queue's leader before it repeats a request.
 const attemptTime = 1500 * time.Millisecond
 
-// reported bounds a count by the numbers in the responses to one type of request. If a node has repeated a request,
+// reported bounds a count by the numbers in the responses to one type of request. If a node has repeated a purge,
 // its response counts only the last attempt.
 func (q *seamQueue) reported(request Type, name string, got int, healthy periods) bound {
 	b := bound{name: name, got: got}
 	for _, e := range q.events[request] {
 		b.least += e.Count
 		b.most += e.Count
-		b.open = b.open || e.Outcome != OK || e.At-e.Since >= attemptTime || !healthy.cover(e.Since, e.At)
+		repeated := e.At-e.Since >= attemptTime || !healthy.cover(e.Since, e.At)
+		b.open = b.open || e.Outcome != OK || request == SeamPurge && repeated
 	}
 	return b
 }

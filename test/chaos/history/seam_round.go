@@ -6,8 +6,6 @@ import (
 )
 
 const (
-	// policyWait is how long a policy change waits for its queues. An earlier response means that it is in effect.
-	policyWait = 3 * time.Second
 	// applyTime is how long a healthy cluster may take to apply a policy or to notice a closed connection.
 	applyTime = 2 * time.Second
 	// retryTime replaces applyTime after a fault, because a leader retries a failed change only every 5 s.
@@ -92,7 +90,7 @@ func (r *round) replaced(q *seamQueue, old Event) time.Duration {
 		}
 		switch {
 		case e.Outcome != OK:
-		case e.At-e.Since < policyWait && !slices.Contains(seen, *e.Settings):
+		case !slices.Contains(seen, *e.Settings):
 			end = min(end, e.At)
 		default:
 			end = min(end, r.applied(e.At))

@@ -31,10 +31,10 @@ func (s *seamScript) configure(settings Settings) *Event {
 	return s.add(Event{Type: SeamConfigure, Queue: "a", Settings: &settings})
 }
 
-// liftSlowly removes all settings with a request that gives up waiting for the queue.
-func (s *seamScript) liftSlowly() {
-	s.now += policyWait
-	s.configure(Settings{}).Since -= policyWait
+// liftTwice removes all settings with a request that fails, and then with one that changes nothing.
+func (s *seamScript) liftTwice() {
+	s.configure(Settings{}).Outcome = Unknown
+	s.configure(Settings{})
 }
 
 func (s *seamScript) publish(seq int) *Event {
@@ -109,17 +109,23 @@ func TestSeamChecks(t *testing.T) {
 			s.configure(limited).Outcome = Refused
 			dropOne(s)
 		}},
-		{"a slow removal may wait for the end of the fault", limited, nil, func(s *seamScript) {
+		{"a repeated removal may wait for the end of the fault", limited, nil, func(s *seamScript) {
 			s.add(Event{Type: Fault})
-			s.liftSlowly()
+			s.liftTwice()
 			s.now += time.Minute
 			dropOne(s)
 		}},
-		{"a slow removal is in effect after the recovery", limited, both, func(s *seamScript) {
+		{"a repeated removal is in effect after the recovery", limited, both, func(s *seamScript) {
 			s.add(Event{Type: Fault})
-			s.liftSlowly()
+			s.liftTwice()
 			s.add(Event{Type: Recovered})
 			s.now += retryTime
+			dropOne(s)
+		}},
+		{"a successful removal is in effect, however long it took", limited, both, func(s *seamScript) {
+			s.add(Event{Type: Fault})
+			s.now += time.Minute
+			s.configure(none).Since -= time.Minute
 			dropOne(s)
 		}},
 		{"an earlier round excuses nothing", limited, both, func(s *seamScript) {
@@ -244,5 +250,23 @@ func TestSeamChecks(t *testing.T) {
 				t.Errorf("found %v, want %v", found, test.want)
 			}
 		})
+	}
+}
+
+func TestASeamHistoryNeedsEvidence(t *testing.T) {
+	var s seamScript
+	s.nextRound(Settings{})
+	configured := len(s.events)
+	s.publish(1)
+	s.deliver("a", Accept)
+	s.audit("a", Counts{Acknowledged: 1})
+	s.audit("b", Counts{})
+	if found := checkSeamCoverage(s.events); len(found) > 0 {
+		t.Errorf("a complete history has %v", found)
+	}
+	for i := configured; i < len(s.events); i++ {
+		if found := checkSeamCoverage(slices.Delete(slices.Clone(s.events), i, i+1)); len(found) != 1 {
+			t.Errorf("without %+v: found %v, want one violation", s.events[i], found)
+		}
 	}
 }
