@@ -104,6 +104,7 @@ type Config struct {
 	Local       Local
 	MQTT        MQTT             // optional
 	Capture     CaptureFunc      // for backups; optional
+	Cut         CutFunc          // replaces Capture for backups of several queues; optional
 	Restore     *restore.Service // optional
 	Firehose    Firehose         // optional
 	// Workers returns the supervisor of shovels and federation links, or nil while the node starts. It is optional.

@@ -41,11 +41,12 @@ func (n *Node) assembleOperators() (err error) {
 	if err != nil {
 		return err
 	}
+	capture, cut := n.assembleCapture()
 	n.management, err = management.New(management.Config{
 		Definitions: newVHosts{n.definitions, n}, Access: n.meta, Queues: operatorsQueues{queues{n.edge, n.definitions}, n, &leaderCache{node: n}},
 		Clients: n.roster, Nodes: operatorsNodes{n}, Replicas: operatorsReplicas{n.meta, n}, Dialer: apiDialer{n}, Messages: n.edge, Health: n.health, Authenticator: leasedLogins{n.apiChecker, n},
 		Penalty: httpserver.Penalize, Login: login, Restrictions: n.cfg.Management.Restrictions, Attempts: &n.attempts, Passwords: n.cfg.Auth.Passwords, Settings: managementSettings(n.cfg.Settings),
-		Observer: n.recorder, Local: local{n}, Balancer: balancer{n}, MQTT: n.mqttManagement(), Capture: n.assembleCapture(), Workers: n.workers.Load,
+		Observer: n.recorder, Local: local{n}, Balancer: balancer{n}, MQTT: n.mqttManagement(), Capture: capture, Cut: cut, Workers: n.workers.Load,
 		Restore: n.restoreService(), Firehose: n.outboxes.firehose,
 		DefaultQueueType: n.cfg.First.QueueType, ReviseQueues: n.cfg.ReviseQueues, ClusterTags: n.cfg.Management.ClusterTags, NodeTags: n.cfg.Management.NodeTags,
 		Core: core.Config{
