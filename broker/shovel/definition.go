@@ -160,6 +160,12 @@ func (d *Definition) parseSource(f *fields) {
 
 	key := f.either("src-", "delete-after")
 	value, given := f.take(key)
+	if n, ok := value.(float64); ok && n == math.Trunc(n) && math.Abs(n) < math.MaxInt64 {
+		value = int64(n) // some JSON encoders write 5 as 5.0
+	} else if ok {
+		f.wrongType(key, "an integer", n)
+		value = "never"
+	}
 	switch n, isCount := value.(int64); {
 	case !given || value == "never":
 		d.deleteAfter = never

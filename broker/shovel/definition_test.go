@@ -78,6 +78,17 @@ func TestOldKeysApplyAndIneffectiveKeysAreNamed(t *testing.T) {
 	}
 }
 
+func TestDeleteAfterTakesWholeNumbersInAnyNotation(t *testing.T) {
+	if d, err := parse(keys{"src-delete-after": 5.0}); err != nil || d.deleteAfter != 5 {
+		t.Errorf("5.0: %+v, %v", d, err)
+	}
+	for _, n := range []float64{5.5, -1, 1e30} {
+		if _, err := parse(keys{"src-delete-after": n}); err == nil {
+			t.Errorf("%v was accepted", n)
+		}
+	}
+}
+
 func TestRewriteChangesOnlyWhatTheKeysName(t *testing.T) {
 	// Headers out of order and with a duplicate, which decoding and encoding would not preserve.
 	const headers = "\x00\x00\x00\x0c\x01zt\x01\x01at\x00\x01zt\x00"
