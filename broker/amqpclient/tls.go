@@ -133,5 +133,6 @@ func readPEMFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, pemFileBytesMax))
+	text, err := io.ReadAll(io.LimitReader(f, pemFileBytesMax))
+	return tlsfiles.DecodeText(text), err
 }

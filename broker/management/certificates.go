@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"math"
 	"net/http"
-	"os"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
 // units are what the time of a check for certificates is counted in.
@@ -81,7 +82,7 @@ func endsBefore(file string, until time.Time) []string {
 }
 
 func readCertificates(file string) (certs []*x509.Certificate, err error) {
-	rest, err := os.ReadFile(file)
+	rest, err := tlsfiles.ReadText(file)
 	if err != nil {
 		return nil, err
 	}

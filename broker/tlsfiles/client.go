@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"os"
 )
 
 // Client is what the node needs where it is a client itself: whom it trusts, and how it
@@ -20,7 +19,7 @@ type Client struct {
 func (c Client) Config() (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: c.Unverified}
 	if c.CA != "" {
-		authorities, err := os.ReadFile(c.CA)
+		authorities, err := ReadText(c.CA)
 		if err != nil {
 			return nil, fmt.Errorf("TLS: read CA file: %w", err)
 		}

@@ -17,16 +17,15 @@ import (
 	"errors"
 	"fmt"
 	"hash"
-	"os"
 )
 
 // pair reads certificate and key, which may be encrypted.
 func (f *Files) pair() (tls.Certificate, error) {
-	cert, err := os.ReadFile(f.Cert)
+	cert, err := ReadText(f.Cert)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	key, err := os.ReadFile(f.Key)
+	key, err := ReadText(f.Key)
 	if err != nil {
 		return tls.Certificate{}, err
 	}

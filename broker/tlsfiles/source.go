@@ -81,7 +81,7 @@ func (s *source) load() error {
 		Certificates: []tls.Certificate{pair},
 	}
 	if f.ClientCerts != NoClientCerts {
-		authorities, err := os.ReadFile(f.CA)
+		authorities, err := ReadText(f.CA)
 		if err != nil {
 			return fmt.Errorf("TLS: read CA file: %w", err)
 		}

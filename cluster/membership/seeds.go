@@ -2,6 +2,7 @@ package membership
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
 const (
@@ -112,8 +115,12 @@ func readSeedFile(path string) ([]string, error) {
 		return nil, fmt.Errorf("seed file: %w", err)
 	}
 	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, maxSeedFileBytes))
+	if err != nil {
+		return nil, fmt.Errorf("seed file %s: %w", path, err)
+	}
 	var seeds []string
-	lines := bufio.NewScanner(io.LimitReader(f, maxSeedFileBytes))
+	lines := bufio.NewScanner(bytes.NewReader(tlsfiles.DecodeText(text)))
 	for lines.Scan() {
 		line, _, _ := strings.Cut(lines.Text(), "#")
 		if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, seedFilePrefix) {

@@ -9,6 +9,8 @@ import (
 	"os"
 	"sync/atomic"
 	"time"
+
+	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
 // Files names an operator's own certificate for this node, in PEM. The
@@ -91,11 +93,11 @@ func (f Files) load() (*credentials, error) {
 	if err != nil {
 		return nil, err
 	}
-	cert, err := tls.LoadX509KeyPair(f.Cert, f.Key)
+	cert, err := tlsfiles.LoadKeyPair(f.Cert, f.Key)
 	if err != nil {
 		return nil, fmt.Errorf("read node certificate %s with key %s: %w", f.Cert, f.Key, err)
 	}
-	pem, err := os.ReadFile(f.CA)
+	pem, err := tlsfiles.ReadText(f.CA)
 	if err != nil {
 		return nil, fmt.Errorf("read CA certificate: %w", err)
 	}

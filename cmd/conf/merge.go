@@ -32,7 +32,7 @@ func Merge(files []string, from Sources) ([]Setting, error) {
 	for i := range m.settings {
 		s := &m.settings[i]
 		m.used = 0
-		value, err := m.expand(s.Value, s.File, 0)
+		value, err := m.expand(*s, 0)
 		if err != nil {
 			m.errs = append(m.errs, &Error{s.File, s.Line, fmt.Errorf("%s: %w", s.Key, err)})
 		}
@@ -108,10 +108,11 @@ func beside(file, name string) string {
 }
 
 // expand puts in what $(...) stands for.
-func (m *merger) expand(value, file string, depth int) (string, error) {
+func (m *merger) expand(s Setting, depth int) (string, error) {
+	value, file := s.Value, s.File
 	if name, ok := strings.CutPrefix(value, "$(<"); ok && strings.HasSuffix(name, ")") {
 		text, err := m.from.Read(beside(file, strings.TrimSpace(strings.TrimSuffix(name, ")"))))
-		return strings.TrimSuffix(strings.TrimSuffix(string(text), "\n"), "\r"), err
+		return strings.TrimSuffix(strings.TrimSuffix(ValueInFile(s.Key, text), "\n"), "\r"), err
 	}
 	if m.used++; depth > maxDepth || m.used > maxUsed {
 		return "", errors.New("$(...) references form a cycle or are nested too deeply")
@@ -140,7 +141,7 @@ func (m *merger) expand(value, file string, depth int) (string, error) {
 // lookup: a key that is set wins over the environment, as in RabbitMQ.
 func (m *merger) lookup(name string, depth int) (string, error) {
 	if i, ok := m.at[name]; ok {
-		return m.expand(m.settings[i].Value, m.settings[i].File, depth+1)
+		return m.expand(m.settings[i], depth+1)
 	}
 	if value, ok := m.from.Environment(name); ok {
 		return value, nil

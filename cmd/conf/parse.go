@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
 // Setting is a line of a file.
@@ -53,12 +55,21 @@ const (
 	blank     = " \t\u00a0" // text copied from a web page has no-break spaces
 )
 
+// ValueInFile decodes a file that holds the value of a key. The cluster secret is used byte for byte:
+// it may be binary, and nodes of all releases must derive the same keys from the same file.
+func ValueInFile(key string, file []byte) string {
+	if key == "secret" {
+		return string(file)
+	}
+	return string(tlsfiles.DecodeText(file))
+}
+
 // Parse reads a file. It returns the settings that are right and, joined, an *Error for
 // each line that is not.
 func Parse(file string, text []byte) ([]Setting, error) {
 	var settings []Setting
 	var errs []error
-	rest := strings.TrimPrefix(string(text), "\ufeff")
+	rest := string(tlsfiles.DecodeText(text))
 	rest = strings.ReplaceAll(strings.ReplaceAll(rest, "\r\n", "\n"), "\r", "\n")
 	for line := 1; rest != ""; {
 		var current string

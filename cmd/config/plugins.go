@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/conf"
 	"github.com/warrenmq/warren/cmd/plugins"
 )
@@ -98,7 +99,7 @@ func (s *Settings) fromRabbitMQsPlugins(from conf.Sources) error {
 	for _, file := range files {
 		switch text, err := from.Read(file); {
 		case err == nil:
-			return row.set(strings.Join(plugins.Parse(string(text)), ","), file, enabledPlugins)
+			return row.set(strings.Join(plugins.Parse(string(tlsfiles.DecodeText(text))), ","), file, enabledPlugins)
 		case named != "" || !errors.Is(err, fs.ErrNotExist):
 			s.warn("cannot read the list of enabled plugins, so it turns no protocol on: %v", err)
 			return nil

@@ -163,7 +163,7 @@ func (p *tokenProvider) readKeys(folder string, from conf.Sources) error {
 		text, err := from.Read(file)
 		var key any
 		if err == nil {
-			key, err = oauth2.ParseKey(text)
+			key, err = oauth2.ParseKey(tlsfiles.DecodeText(text))
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%ssigning_keys.%s: %s: %w", folder, id, file, err))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/control"
 )
 
@@ -78,7 +79,7 @@ func (c *call) wait(pid int, file []string) error {
 	if len(file) == 1 {
 		c.banner("Waiting for pid file '%s' to appear", file[0])
 		err := c.until(func() (bool, error) {
-			b, err := os.ReadFile(file[0])
+			b, err := tlsfiles.ReadText(file[0])
 			if errors.Is(err, os.ErrNotExist) || err == nil && len(b) == 0 {
 				return false, nil
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/control"
 )
 
@@ -146,7 +147,7 @@ func (t *target) remote(address string) (*control.Client, error) {
 func (t *target) userPassword() (string, error) {
 	password := t.password
 	if password == "" && t.passwordFile != "" {
-		b, err := os.ReadFile(t.passwordFile)
+		b, err := tlsfiles.ReadText(t.passwordFile)
 		if err != nil {
 			return "", fmt.Errorf("cannot read --password-file: %w", err)
 		}
@@ -158,7 +159,7 @@ func (t *target) userPassword() (string, error) {
 func (t *target) tls() (*tls.Config, error) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: t.insecure}
 	if t.ca != "" {
-		b, err := os.ReadFile(t.ca)
+		b, err := tlsfiles.ReadText(t.ca)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read --cacert: %w", err)
 		}
@@ -171,7 +172,7 @@ func (t *target) tls() (*tls.Config, error) {
 		return nil, errors.New("--cert and --key must be used together")
 	}
 	if t.cert != "" {
-		pair, err := tls.LoadX509KeyPair(t.cert, t.key)
+		pair, err := tlsfiles.LoadKeyPair(t.cert, t.key)
 		if err != nil {
 			return nil, fmt.Errorf("cannot load the client certificate from --cert and --key: %w", err)
 		}

@@ -121,7 +121,10 @@ func (c *call) firstLine(what string) (string, error) {
 			b.WriteByte(one[0])
 			continue
 		}
-		text := strings.TrimSuffix(b.String(), "\r")
+		text := strings.TrimPrefix(strings.TrimSuffix(b.String(), "\r"), "\ufeff")
+		if strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") {
+			return "", &failure{code: exitData, text: "Standard input is encoded as UTF-16. Save the file as UTF-8."}
+		}
 		if n == 1 || text != "" {
 			return text, nil
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/cmd/bench"
 )
 
@@ -122,7 +123,7 @@ func splitURLs(lists []string) (urls []string) {
 func (o *benchOptions) loadTLS() (*tls.Config, error) {
 	config := new(tls.Config)
 	if o.caFile != "" {
-		pem, err := os.ReadFile(o.caFile)
+		pem, err := tlsfiles.ReadText(o.caFile)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read --cacert: %w", err)
 		}
@@ -134,7 +135,7 @@ func (o *benchOptions) loadTLS() (*tls.Config, error) {
 		return nil, errors.New("a client certificate needs both --cert and --key")
 	}
 	if o.certFile != "" {
-		certificate, err := tls.LoadX509KeyPair(o.certFile, o.keyFile)
+		certificate, err := tlsfiles.LoadKeyPair(o.certFile, o.keyFile)
 		if err != nil {
 			return nil, fmt.Errorf("cannot load --cert %s with --key %s: %w", o.certFile, o.keyFile, err)
 		}
