@@ -157,10 +157,11 @@ func (s *Server) browseMessages(w http.ResponseWriter, r *http.Request, p params
 	after, wrong1 := queryNumber(query, "after", 0, 1<<63)
 	limit, wrong2 := queryNumber(query, "limit", browseLimit, browseLimitMax)
 	payload, wrong3 := queryNumber(query, "truncate", browsePayload, browseBytesMax)
+	filter, wrong4 := filterInQuery(query)
 	state, encoding := query.Get("state"), query.Get("encoding")
 	switch {
-	case wrong1+wrong2+wrong3 != "":
-		badRequest(w, cmp.Or(wrong1, wrong2, wrong3))
+	case wrong1+wrong2+wrong3+wrong4 != "":
+		badRequest(w, cmp.Or(wrong1, wrong2, wrong3, wrong4))
 		return
 	case state != "" && state != stateUnacked && state != stateDead:
 		badRequest(w, "state must be unacknowledged or dead_lettered, or be omitted")
@@ -172,7 +173,7 @@ func (s *Server) browseMessages(w http.ResponseWriter, r *http.Request, p params
 		return
 	}
 	look := leader.Browse{After: after, Limit: int(limit), Bytes: int(payload), Letters: state == stateDead, Held: state == stateUnacked}
-	sight, err := s.cfg.Messages.Browse(r.Context(), q.ID, look, filterOf(query.Get))
+	sight, err := s.cfg.Messages.Browse(r.Context(), q.ID, look, filter)
 	if err != nil {
 		failed(w, err)
 		return
@@ -213,7 +214,8 @@ func (s *Server) operateMessages(what string) handler {
 			return
 		}
 		o, reason := operationOf(f)
-		if reason == "" {
+		search, invalid := searchOf(f)
+		if reason = cmp.Or(reason, invalid); reason == "" {
 			switch what {
 			case "move":
 				o.To, reason = destinationOf(f)
@@ -231,7 +233,7 @@ func (s *Server) operateMessages(what string) handler {
 		var more uint64
 		if o.Numbers == nil {
 			var err error
-			if o.Numbers, more, err = s.find(r.Context(), q.ID, f, o.Letters); err != nil {
+			if o.Numbers, more, err = s.find(r.Context(), q.ID, search, o.Letters); err != nil {
 				failed(w, err)
 				return
 			}
@@ -306,7 +308,7 @@ func operationOf(f spec.Object) (o leader.Operation, reason string) {
 	}
 	list, given := f["numbers"].([]any)
 	_, filtered := f["filter"].(map[string]any)
-	if given == filtered {
+	if given == filtered || f["numbers"] != nil && f["filter"] != nil {
 		return o, "select the messages with either numbers or filter, but not both"
 	}
 	if len(list) > leader.MaxOperated {
@@ -330,30 +332,51 @@ func operationOf(f spec.Object) (o leader.Operation, reason string) {
 func destinationOf(f spec.Object) (*leader.Destination, string) {
 	object, _ := f["to"].(map[string]any)
 	to := spec.Object(object)
+	for name := range to {
+		if name != "queue" && name != "exchange" && name != "routing_key" {
+			return nil, fmt.Sprintf(`unknown field %q in "to"; use queue, or exchange and routing_key`, spec.Truncate(name))
+		}
+	}
 	queue, ok1 := to.OptionalString("queue")
 	exchange, ok2 := to.OptionalString("exchange")
 	key, ok3 := to.OptionalString("routing_key")
-	_, toExchange := to["exchange"]
+	toExchange := to["exchange"] != nil
 	if !ok1 || !ok2 || !ok3 || (queue == "") == !toExchange {
 		return nil, `the field "to" must be an object with either "queue" or "exchange"`
 	}
 	return &leader.Destination{Queue: queue, Exchange: exchange, Key: key, HasKey: to["routing_key"] != nil}, ""
 }
 
-// find finds the numbers of the messages that a request's filter means, up to its limit,
-// and from where on it has not looked.
-func (s *Server) find(ctx context.Context, id queue.ID, f spec.Object, deadLettered bool) (numbers []uint64, more uint64, err error) {
-	filter := spec.Object(f["filter"].(map[string]any))
-	limit, given := f.Int("limit")
-	if !given || limit > leader.MaxOperated {
+// messageSearch selects up to limit messages that match a filter, after a message number.
+type messageSearch struct {
+	filter string
+	after  uint64
+	limit  int
+}
+
+func searchOf(f spec.Object) (search messageSearch, reason string) {
+	limit, limited := f.Int("limit")
+	after, resumed := f.Int("after")
+	switch {
+	case f["limit"] != nil && (!limited || limit < 1):
+		return search, "limit must be a positive integer without a decimal point"
+	case f["after"] != nil && (!resumed || after < 0):
+		return search, "after must be 0 or a positive integer without a decimal point"
+	case f["numbers"] != nil && (limited || resumed):
+		return search, "limit and after apply only to a filter, not to numbers"
+	case !limited || limit > leader.MaxOperated:
 		limit = leader.MaxOperated
 	}
-	after, _ := f.Int("after")
-	words := filterOf(func(word string) string { v, _ := filter.OptionalString(word); return v })
-	numbers, more = []uint64{}, uint64(max(after, 0))
+	filter, reason := encodeFilter(spec.ObjectOf(f["filter"]))
+	return messageSearch{filter, uint64(after), int(limit)}, reason
+}
+
+// find returns the numbers of the selected messages, and the number after which to continue, or 0 at the end.
+func (s *Server) find(ctx context.Context, id queue.ID, search messageSearch, deadLettered bool) (numbers []uint64, more uint64, err error) {
+	numbers, more = []uint64{}, search.after
 	for end := time.Now().Add(operateTime); ; {
-		look := leader.Browse{After: more, Limit: int(limit) - len(numbers), Letters: deadLettered}
-		sight, err := s.cfg.Messages.Browse(ctx, id, look, words)
+		look := leader.Browse{After: more, Limit: search.limit - len(numbers), Letters: deadLettered}
+		sight, err := s.cfg.Messages.Browse(ctx, id, look, search.filter)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -363,7 +386,7 @@ func (s *Server) find(ctx context.Context, id queue.ID, f spec.Object, deadLette
 			}
 		}
 		more = sight.Next
-		if more == 0 || len(numbers) >= int(limit) || time.Now().After(end) {
+		if more == 0 || len(numbers) >= search.limit || time.Now().After(end) {
 			return numbers, more, nil
 		}
 	}

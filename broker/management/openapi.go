@@ -13,7 +13,7 @@ import (
 // from usages and from the types of the answers, so that no route can be missing.
 func (s *Server) openAPI(w http.ResponseWriter, _ *http.Request, _ params) {
 	paths, named := make(map[string]object), make(schemas)
-	of := usageByRoute()
+	of := routeUsages
 	for _, r := range s.served {
 		if paths[r.pattern] == nil {
 			paths[r.pattern] = make(object)
@@ -187,6 +187,13 @@ var queryParameters = map[string]parameter{
 
 	"topic_filter": {"string", "Returns only the topics that match this MQTT topic filter."},
 
+	"vhost":        {"string", "Backs up only the messages of this virtual host."},
+	"queue":        {"string", "Backs up only the messages of this queue. Requires vhost."},
+	"overwrite":    {"boolean", "Replaces existing MQTT state."},
+	"links":        {"string", "The value paused stores new and changed shovels and federation upstreams as paused."},
+	"server_named": {"string", "The value true imports server-named queues instead of ignoring them."},
+	"node":         {"string", "Applies the change only to this node."},
+
 	"if-empty":  {"boolean", "Deletes the queue only if it has no messages."},
 	"if-unused": {"boolean", "Deletes a queue only if it has no consumers, and an exchange only if it is not the source of any binding."},
 	"force":     {"boolean", "Removes a node even if it seems to be running or messages would be lost. Has no effect when deleting a queue."},
@@ -201,7 +208,7 @@ var queryParameters = map[string]parameter{
 	"truncate":    {"integer", "Maximum number of bytes to return of each payload. The default is 4096."},
 	"state":       {"string", "unacknowledged returns only delivered messages that are not yet acknowledged. dead_lettered returns the dead-lettered messages that their target queues have not accepted yet."},
 	"encoding":    {"string", "Payload encoding: auto or base64."},
-	"routing_key": {"string", "Returns only messages with this routing key."},
+	"routing_key": {"string", "Returns only messages with this routing key, which may be empty."},
 	"header":      {"string", "Returns only messages that have this header. Use name=value to match its value too."},
 	"text":        {"string", "Returns only messages whose payload contains this text, or audit events that contain it."},
 }

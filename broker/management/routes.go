@@ -20,7 +20,9 @@ func (s *Server) handleUnless(closed, method, pattern string, need accessLevel, 
 	if strings.Contains(pattern, "{node}") {
 		h = s.ofNode(h)
 	}
-	s.router.handle(method, pattern, s.restricted(closed, need, s.allowed(need, s.caughtUp(method, pattern, need, h))))
+	rules := inputRules{route{method, pattern, need}, routeUsages[method+" "+pattern]}
+	h = rules.guard(&s.router, s.caughtUp(method, pattern, need, h))
+	s.router.handle(method, pattern, s.restricted(closed, need, s.allowed(need, h)))
 }
 
 // routes are all that is served. What each is for, reference.txt says.

@@ -16,13 +16,18 @@ type usage struct {
 	form   string // media type of the body, when it is not JSON
 	later  bool   // it is done after the answer
 
+	selects bool // the body says what the route acts on, so inputRules checks it
 }
+
+// routeUsages has the usages by "METHOD pattern".
+var routeUsages = usageByRoute()
 
 // Parameters that go together.
 const (
-	listing  = "columns sort sort_reverse page page_size name use_regex "
-	sampling = "lengths_age lengths_incr msg_rates_age msg_rates_incr data_rates_age data_rates_incr node_stats_age node_stats_incr "
-	browsing = "after limit truncate state encoding routing_key header text"
+	listing   = "columns sort sort_reverse page page_size name use_regex "
+	sampling  = "lengths_age lengths_incr msg_rates_age msg_rates_incr data_rates_age data_rates_incr node_stats_age node_stats_incr "
+	browsing  = "after limit truncate state encoding routing_key header text"
+	importing = "links server_named"
 )
 
 // Bodies that several routes take.
@@ -52,20 +57,23 @@ var usages = []usage{
 	{routes: "GET /api/warren/nodes/{node}/log", query: "after lines", answer: logJSON{}},
 	{routes: "DELETE /api/warren/nodes/{node}", query: "force"},
 	{routes: "PUT /api/warren/nodes/{node}/log/level /api/warren/nodes/{node}/limits/memory /api/warren/nodes/{node}/limits/disk", body: "value:string!"},
+	{routes: "PUT /api/warren/vhosts/{vhost}/tracing", query: "node"},
+	{routes: "DELETE /api/warren/vhosts/{vhost}/tracing", query: "node"},
 	{routes: "GET /api/warren/message-sizes", query: listing, answer: []class{}},
 	{routes: "GET /api/warren/status", answer: map[string]any{}},
 	{routes: "POST /api/warren/authenticate", body: "username:string! password:string!"},
 	{routes: "GET /api/config/effective", answer: "", media: "text/plain"},
 	{routes: "GET /api/warren/cluster", answer: clusterJSON{}},
 	{routes: "GET /api/warren/groups", query: listing, answer: []groupJSON{}},
-	{routes: "PUT /api/warren/groups/{group}/leader", body: "node:string!"},
-	{routes: "POST /api/warren/rebalance", body: "type:string vhost_pattern:string queue_pattern:string", answer: rebalanceJSON{}},
+	{routes: "PUT /api/warren/groups/{group}/leader", selects: true, body: "node:string!"},
+	{routes: "POST /api/warren/rebalance", selects: true, body: "type:string vhost_pattern:string queue_pattern:string", answer: rebalanceJSON{}},
 	{routes: "GET /api/warren/recovery", query: listing, answer: []Remains{}},
 	{routes: "POST /api/warren/recovery/{group}", answer: Remains{}},
 	{routes: "GET /api/warren/audit", query: listing + "text", answer: []auditLine{}},
 	{routes: "GET /api/warren/stuck", answer: stuckJSON{}},
-	{routes: "GET " + backupPath, answer: "", media: backup.ContentType},
-	{routes: "POST /api/warren/restore/check /api/warren/restore/delete /api/warren/restore/begin " + restoreMessagesPath, answer: restore.Report{}},
+	{routes: "GET " + backupPath, query: "vhost queue", answer: "", media: backup.ContentType},
+	{routes: "POST /api/warren/restore/check /api/warren/restore/delete /api/warren/restore/begin", selects: true, answer: restore.Report{}},
+	{routes: "POST " + restoreMessagesPath, query: "overwrite", answer: restore.Report{}},
 	{routes: "GET " + eventsPath, query: "watch interval", answer: "", media: "text/event-stream"},
 	{routes: "GET /api/warren/openapi.json", answer: map[string]any{}},
 
@@ -76,30 +84,30 @@ var usages = []usage{
 	{routes: "GET /api/queues/{vhost}/{queue}", query: "columns " + sampling, answer: queueJSON{}},
 	{routes: "PUT /api/queues/{vhost}/{queue}", body: "durable:boolean auto_delete:boolean arguments:object"},
 	{routes: "DELETE /api/queues/{vhost}/{queue}", query: "if-empty if-unused force"},
-	{routes: "POST /api/queues/{vhost}/{queue}/get", body: "ackmode:string! count:integer! encoding:string! truncate:integer", answer: []gotten{}},
+	{routes: "POST /api/queues/{vhost}/{queue}/get", selects: true, body: "ackmode:string! count:integer! encoding:string! truncate:integer", answer: []gotten{}},
 	{routes: "POST /api/queues/{vhost}/{queue}/actions", body: "action:string!"},
 	{routes: "GET /api/warren/queues/{vhost}/{queue}/explain", answer: explainJSON{}},
 	{routes: "GET /api/queues/quorum/{vhost}/{queue}/status", answer: []replicaJSON{}},
-	{routes: "POST /api/queues/quorum/{vhost}/{queue}/replicas/add", body: "node:string!"},
-	{routes: "DELETE /api/queues/quorum/{vhost}/{queue}/replicas/delete", body: "node:string!", later: true},
-	{routes: "PUT /api/queues/quorum/{vhost}/{queue}/leader", body: "node:string!"},
+	{routes: "POST /api/queues/quorum/{vhost}/{queue}/replicas/add", selects: true, body: "node:string!"},
+	{routes: "DELETE /api/queues/quorum/{vhost}/{queue}/replicas/delete", selects: true, body: "node:string!", later: true},
+	{routes: "PUT /api/queues/quorum/{vhost}/{queue}/leader", selects: true, body: "node:string!"},
 	{routes: "DELETE /api/queues/quorum/replicas/on/{node}/shrink", later: true},
-	{routes: "POST /api/warren/replicas/grow", body: "count:integer! vhost_pattern:string! queue_pattern:string! strategy:string!"},
-	{routes: "POST /api/queues/quorum/replicas/on/{node}/grow", body: "vhost_pattern:string! queue_pattern:string! strategy:string!"},
+	{routes: "POST /api/warren/replicas/grow", selects: true, body: "count:integer! vhost_pattern:string! queue_pattern:string! strategy:string!"},
+	{routes: "POST /api/queues/quorum/replicas/on/{node}/grow", selects: true, body: "vhost_pattern:string! queue_pattern:string! strategy:string!"},
 
 	{routes: "GET /api/warren/queues/{vhost}/{queue}/messages /api/warren/exchanges/{vhost}/{exchange}/messages", query: browsing, answer: browsedJSON{}},
 	{
 		routes: "POST /api/warren/queues/{vhost}/{queue}/messages/delete /api/warren/exchanges/{vhost}/{exchange}/messages/delete " +
 			"/api/warren/queues/{vhost}/{queue}/messages/requeue /api/warren/exchanges/{vhost}/{exchange}/messages/requeue",
-		body: operateBody, answer: operatedJSON{},
+		selects: true, body: operateBody, answer: operatedJSON{},
 	},
 	{
-		routes: "POST /api/warren/queues/{vhost}/{queue}/messages/move /api/warren/exchanges/{vhost}/{exchange}/messages/move",
-		body:   operateBody + " to:object", answer: operatedJSON{},
+		routes:  "POST /api/warren/queues/{vhost}/{queue}/messages/move /api/warren/exchanges/{vhost}/{exchange}/messages/move",
+		selects: true, body: operateBody + " to:object", answer: operatedJSON{},
 	},
 
 	{routes: "GET /api/queues/{vhost}/{queue}/scheduled /api/exchanges/{vhost}/{exchange}/scheduled", query: "after limit truncate encoding", answer: scheduledPage{}},
-	{routes: "PUT " + scheduledPaths, body: "deliver_at:integer!", answer: map[string]uint64{}},
+	{routes: "PUT " + scheduledPaths, selects: true, body: "deliver_at:integer!", answer: map[string]uint64{}},
 	{routes: "DELETE " + scheduledPaths, answer: map[string]uint64{}},
 
 	{routes: "GET /api/exchanges /api/exchanges/{vhost}", query: listing + "disable_stats " + sampling, answer: []exchangeJSON{}},
@@ -158,7 +166,7 @@ var usages = []usage{
 	{routes: "GET /api/auth/hash_password/{password}", answer: map[string]string{}},
 	{routes: "GET /api/auth/attempts/{node} /api/auth/attempts/{node}/source", answer: []attemptsJSON{}},
 	{routes: "GET /api/users /api/users/without-permissions", query: listing, answer: []userJSON{}},
-	{routes: "POST /api/users/bulk-delete", body: "users:array!"},
+	{routes: "POST /api/users/bulk-delete", selects: true, body: "users:array!"},
 	{routes: "GET /api/users/{user}", answer: userJSON{}},
 	{routes: "PUT /api/users/{user}", body: "password:string password_hash:string hashing_algorithm:string tags:array|string! limits:object permissions:object"},
 	{
@@ -187,10 +195,10 @@ var usages = []usage{
 	{routes: "GET /api/global-parameters/{name}", answer: globalJSON{}},
 
 	{routes: "GET /api/definitions /api/definitions/{vhost} /api/all-configuration", query: "download", answer: definitionsJSON{}},
-	{routes: "POST /api/definitions/{vhost}", body: definitionsBody},
+	{routes: "POST /api/definitions/{vhost}", query: importing, body: definitionsBody},
 	{
-		routes: "POST /api/definitions /api/all-configuration",
-		body:   "users:array vhosts:array permissions:array topic_permissions:array global_parameters:array " + definitionsBody,
+		routes: "POST /api/definitions /api/all-configuration", query: importing,
+		body: "users:array vhosts:array permissions:array topic_permissions:array global_parameters:array " + definitionsBody,
 	},
 
 	{

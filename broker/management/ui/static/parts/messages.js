@@ -25,8 +25,10 @@ export function Messages({ q, vhost, name, reload }) {
   const [by, setBy] = useState(Object.keys(filters).find((word) => asked[word]) || "text");
   const [chosen, choose] = useState(new Set());
   const where = path("warren", delayed ? "exchanges" : "queues", vhost, name, "messages");
-  const words = Object.fromEntries(Object.keys(filters).filter((word) => asked[word]).map((word) => [word, asked[word]]));
+  const words = Object.fromEntries(Object.keys(filters).filter((word) => word in asked).map((word) => [word, asked[word]]));
   const filtered = Object.keys(words).length > 0;
+  // An edited address can have an empty filter. It must not turn "all matching messages" into all messages.
+  const emptyFilter = Object.values(words).includes("");
   const state = states[asked.state] && asked.state;
   const letters = state === "dead_lettered";
   const held = state === "unacknowledged"; // which nobody can deal with but their consumers
@@ -42,7 +44,8 @@ export function Messages({ q, vhost, name, reload }) {
   const sought = all ? words : {};
   const meant = [
     ...inVHost(vhost), ...(delayed ? option("--delayed") : []), ...(letters ? option("--dead-lettered") : []), ...given("--numbers", numbers.join(",")),
-    ...given("--text", sought.text), ...given("--routing-key", sought.routing_key), ...given("--header", sought.header), name
+    ...(sought.text !== undefined ? option("--text", sought.text) : []), ...(sought.header !== undefined ? option("--header", sought.header) : []),
+    ...(sought.routing_key !== undefined ? option("--routing-key", sought.routing_key) : []), name
   ];
   const operate = async (action, say, more = {}) => {
     // Those that come back to the queue are not taken again: there were only so many. While nobody leads it their number is not
@@ -81,7 +84,7 @@ export function Messages({ q, vhost, name, reload }) {
     destroy({ title: `Delete ${what}`, name: all ? `${what} in ${name}` : what, what: many + "Deleted messages are not dead-lettered.", command: ctl("delete_messages", ...meant), action: (_, say) => operate("delete", say) });
   const look = (from, through = []) => (adjust({ from }), turn(through));
   const begin = (changes) => (adjust({ from: "", ...changes }), turn([]), choose(new Set()));
-  const none = (!data?.messages.length && all) || held;
+  const none = (!data?.messages.length && all) || held || (all && (emptyFilter || Boolean(error)));
   const some = all ? " all" : "";
   return html`<${Section} title=${delayed ? "Delayed messages" : "Messages"}>
     <p>Browsing does not consume messages or mark them as redelivered. ${held ? "Unacked messages can only be settled by their consumers." : `If you select no messages, the buttons apply to all ${filtered ? "matching messages" : "messages"}, including those on other pages.`}</p>
@@ -100,6 +103,7 @@ export function Messages({ q, vhost, name, reload }) {
       <button type="button" disabled=${!data?.next} onClick=${() => look(data.next + 1, [...passed, asked.from])}>Next</button>
     </div>
     <${Trouble} error=${error} />
+    ${emptyFilter && html`<p role="alert">The page address has an empty filter, which is not applied. Enter a filter value or select single messages.</p>`}
     ${(data?.messages || []).map((m) => html`<${Message} key=${m.number} m=${m} delayed=${delayed} ticked=${chosen.has(m.number)} tick=${() => tick(m.number)} />`)}
     ${data && !data.messages.length && html`<${Empty}>${data.next ? "No matches in this part of the queue. Select Next to continue the search." : `No messages${after ? " at or after this position" : ""}.`}<//>`}
     <${Command}>${ctl("list_messages", ...(held ? option("--unacknowledged") : []), ...meant)}<//>

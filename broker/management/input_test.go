@@ -1,0 +1,86 @@
+package management
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestEveryRouteRefusesAmbiguousInput(t *testing.T) {
+	w := newWorld(t)
+	variable := regexp.MustCompile(`\{\w+\}`)
+	for _, r := range w.server.served {
+		x, request := routeUsages[r.method+" "+r.pattern], r.method+" "+variable.ReplaceAllString(r.pattern, "x")
+		refused := func(suffix, reason string) { w.steps([]step{{request + suffix, 400, reason}}) }
+		refused("?name=a&name=b", "more than once")
+		refused("?name=100%", "malformed")
+		if r.method != get && r.need != loggingIn {
+			refused("?dry_run=true", "unknown query parameter")
+		}
+		for name := range strings.FieldsSeq(x.query) {
+			if name != "columns" && name != "watch" {
+				refused("?"+name+"=1&"+name+"=0", "more than once")
+			}
+			if r.method != get {
+				refused("?"+name+"=", name)
+			}
+		}
+		if r.method == del || x.selects && x.body != "" {
+			refused(` {"dry_run":true}`, "unknown field")
+			for field := range strings.FieldsSeq(x.body) {
+				name, kind, _ := strings.Cut(field, ":")
+				refused(fmt.Sprintf(` {%q:1,%[1]q:2}`, name), "more than once")
+				if strings.HasSuffix(kind, "!") || r.tag() == "warren" {
+					refused(fmt.Sprintf(` {%q:null}`, name), "empty or null")
+				}
+			}
+		}
+		if r.method == del {
+			for _, name := range variable.FindAllString(r.pattern, -1) {
+				path := variable.ReplaceAllString(strings.Replace(r.pattern, name, "", 1), "x")
+				if other, _ := w.server.router.find(path); other != nil && other.methods[del] != nil {
+					w.steps([]step{{"DELETE " + path, 400, "segment of the path is empty"}})
+				}
+			}
+		}
+	}
+}
+
+func TestNoSelectionIsWidened(t *testing.T) {
+	w := newWorld(t)
+	w.keep(5)
+	const path = "/api/warren/queues/%2F/q/messages"
+	for _, body := range []string{
+		`{"filter":{"text":""}}`, `{"filter":{"header":""}}`, `{"filter":{"header":"=x"}}`, `{"filter":{"header":["a","b"]}}`,
+		`{"filter":{"routing_key":null}}`, `{"filter":{"routing_key":7}}`, `{"filter":{"routing-key":"k"}}`, `{"filter":{"text":"a","text":"b"}}`,
+		`{"filter":{},"text":"a"}`, `{"filter":{},"numbers":3}`, `{"filter":{},"limit":0}`, `{"filter":{},"limit":2.0}`,
+		`{"filter":{},"after":"x"}`, `{"filter":{},"to":{"queue":"p"}}`, `{"numbers":[2,3],"limit":1}`,
+	} {
+		if code, text := w.do("POST " + path + "/delete " + body); code != 400 || w.operated != nil {
+			t.Fatalf("%s: %d %s, %v", body, code, text, w.operated)
+		}
+	}
+	w.steps([]step{
+		{"POST " + path + `/delete {"filter":{"routing_key":""}}`, 200, `"done":0`},
+		{"POST " + path + `/move {"filter":{},"to":{"exchange":"x","routingkey":"k"}}`, 400, "unknown field"},
+		{"GET " + path + "?routing_key=", 200, `"messages":[]`},
+		{"GET " + path + "?text=", 400, "must not be empty"},
+		{"GET " + path + "?routing-key=k", 400, "unknown query parameter"},
+		{"DELETE /api/queues/%2F/q?if-empty=yes", 400, "true or false"},
+		{"DELETE /api/queues/%2F/q?if-empty=True", 400, "not empty"},
+		{`POST /api/warren/rebalance {"queue_pattern":""}`, 400, "must not be empty"},
+	})
+}
+
+func TestHabitsOfExistingClientsAreAccepted(t *testing.T) {
+	w := newWorld(t)
+	w.keep(5)
+	w.steps([]step{
+		{"GET /api/queues/?page=1&page=1&name=&use_regex=false&pagination=true", 200, `"name":"q"`},
+		{"GET /api/queues?columns=name&columns=vhost", 200, `[{"name":"q","vhost":"/"}]`},
+		{"GET /api/warren/queues/%2F/q/messages?state=", 200, `"number":1`},
+		{`POST /api/warren/queues/%2F/q/messages/delete {"filter":{},"state":"","after":0,"limit":5}`, 200, `"done":4`},
+		{`DELETE /api/queues/%2F/q/contents/ {"vhost":"/","name":"q","mode":"purge"}`, 204, ""},
+	})
+}
