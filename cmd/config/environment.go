@@ -36,7 +36,7 @@ func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err
 		settings = append(settings, conf.Setting{Key: key, Value: value, File: variable})
 	}
 	for _, v := range rabbitmqVariables {
-		value, name, one := variable(v.name, from)
+		value, name, one := variable(v.name, v.key, from)
 		if err = errors.Join(err, one); value == "" {
 			continue
 		}
@@ -83,7 +83,7 @@ func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err
 }
 
 // variable reads one of the environment, or the file that it names, and says which it was.
-func variable(name string, from conf.Sources) (value, found string, err error) {
+func variable(name, key string, from conf.Sources) (value, found string, err error) {
 	value, ok := from.Environment(name)
 	file, _ := from.Environment(name + "_FILE")
 	switch {
@@ -98,5 +98,5 @@ func variable(name string, from conf.Sources) (value, found string, err error) {
 	if err != nil {
 		return "", name, fmt.Errorf("%s: %w", name, err)
 	}
-	return strings.TrimSpace(string(text)), name, nil
+	return strings.TrimSpace(conf.ValueInFile(key, text)), name, nil
 }

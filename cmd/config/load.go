@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/conf"
+	"github.com/warrenmq/warren/cmd/internal/cmdline"
 )
 
 // Load reads files, environment and flags, and completes what they say. All that is wrong
@@ -20,6 +21,9 @@ func (s *Settings) Load(from conf.Sources) error {
 	given := make(map[string]string) // saved, because reading files and variables overwrites the values
 	if s.flags != nil {
 		s.flags.Visit(func(f *pflag.Flag) { given[f.Name] = f.Value.String() })
+		for _, name := range cmdline.Overridden(s.flags) {
+			s.warn("--%s was given more than once, and only the last value applies; separate the items of a list with commas", name)
+		}
 	}
 	lines, err := s.readFiles(from)
 	decoder, rest := s.rows()
@@ -133,7 +137,7 @@ func (t table) fromVariables(from conf.Sources) error {
 func (s *Setting) fromVariable(name string, from conf.Sources) (err error) {
 	text, ok := from.Environment(name)
 	if s.mayBeInFile() && text == "" {
-		text, name, err = variable(name, from)
+		text, name, err = variable(name, s.Key(), from)
 		ok = err == nil && name != ""
 	}
 	if !ok {
@@ -168,5 +172,5 @@ func (s *Setting) fromFlag(flag string, given map[string]string, from conf.Sourc
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	return s.set(strings.TrimSpace(string(text)), name, name)
+	return s.set(strings.TrimSpace(conf.ValueInFile(s.Key(), text)), name, name)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cmd/conf"
 	"github.com/warrenmq/warren/cmd/encrypted"
+	"github.com/warrenmq/warren/cmd/internal/cmdline"
 	"github.com/warrenmq/warren/cmd/logs"
 	"github.com/warrenmq/warren/cmd/node"
 )
@@ -141,6 +142,7 @@ func (s *Settings) Flags(f *pflag.FlagSet) {
 			}
 		}
 	}
+	cmdline.Watch(f)
 }
 
 func fileMeaning(flag string) string { return "Read the value of --" + flag + " from a file." }

@@ -43,7 +43,11 @@ func connectionCommands() []*command {
 			short: "Closes all of a user's connections",
 			run: func(c *call, args []string) error {
 				c.banner("Closing connections of user %s, reason: %s...", args[0], args[1])
-				return c.succeeded(c.node.Delete(c.ctx, control.Path("connections", "username", args[0]), args[1]))
+				err := c.node.Delete(c.ctx, control.Path("connections", "username", args[0]), args[1])
+				if err == nil && c.dryRun {
+					return c.previewUserDisconnect(args[0])
+				}
+				return c.succeeded(err)
 			},
 		},
 	}
@@ -60,7 +64,12 @@ func (c *call) closeAll(explanation string, o closing) error {
 	path := control.Path("vhosts", c.vhost, "connections")
 	self := ""
 	switch {
+	case o.limit < 0:
+		return misuse("--limit must not be negative")
 	case o.global:
+		if c.changed("vhost") || o.limit > 0 {
+			c.warn("--vhost and --limit are ignored with --global, as in RabbitMQ")
+		}
 		var err error
 		if self, err = c.targetNodeName(); err != nil {
 			return err
@@ -85,9 +94,15 @@ func (c *call) closeAll(explanation string, o closing) error {
 			return err
 		}
 		closed++
+		if c.dryRun {
+			continue
+		}
 		if err := c.pause(time.Duration(o.delay) * time.Millisecond); err != nil {
 			return err
 		}
+	}
+	if c.dryRun {
+		return c.wouldClose(closed)
 	}
 	return c.printValue(fmt.Sprintf("Closed %d connections", closed))
 }

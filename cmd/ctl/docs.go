@@ -26,6 +26,26 @@ To reach a remote node through its HTTP API, use ´--url´.
 ´warrenctl completion bash´ (or ´zsh´, ´fish´ or ´powershell´) prints a shell completion script. The script completes commands and the
 names of queues, virtual hosts, users and nodes.
 
+## Repeated and empty values
+
+A command refuses input that could make it act on something that you did not mean. It does so before it contacts a node.
+
+| Input | Result |
+|---|---|
+| An option repeated with different values, such as ´-p a --vhost b´ | Refused. Repeating the same value is allowed, and the lists of ´--numbers´ are combined |
+| An empty name, pattern, filter, ´--url´, ´--node´ or ´--data´ | Refused |
+| ´--routing-key ''´ | Selects the empty routing key |
+| An empty pattern in ´set_policy´ or ´set_operator_policy´ | Matches every name, as in RabbitMQ, with a warning |
+| A long option in place of a value, such as ´--text --dry-run´ | Refused. Write ´--text=--dry-run´ if that is the value |
+| ´--vhost´ with ´close_all_user_connections´, ´set_permissions_globally´, ´shrink´ or ´recover_queues´ | Refused, because these commands apply to all virtual hosts |
+
+## Dry runs
+
+With ´--dry-run´, a command prints the requests that would change something to standard error, and does not send them. This works with nodes of every version.
+Commands that delete, purge, move or reschedule messages, delete a queue or virtual host, or close many connections also count what they
+would affect, as in ´Would delete 3 messages´. In JSON output, the count is the field ´selected´, which is null if it is unknown.
+A dry run does not check that the node would permit the change.
+
 ## Exit codes
 
 | Code | Meaning |

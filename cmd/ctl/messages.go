@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 
@@ -18,14 +19,22 @@ type selection struct {
 	key, header, text             string
 	dead, unacknowledged, delayed bool
 	numbers                       []uint
+
+	// emptyKey selects the empty routing key. The tool applies this condition itself, because
+	// earlier releases of the node read an empty key as "any key".
+	emptyKey        bool
+	withoutPayloads bool
 }
 
+// pageMessages is the most messages that a node lists in one response.
+const pageMessages = 500
+
 // selectionHelp is part of the help of every command that changes selected messages.
-const selectionHelp = "Use the options to select messages. Without a selection, the command applies to all ready messages. It always skips unacknowledged messages."
+const selectionHelp = "Use the options to select messages; a message must match all of them. --dry-run counts the selected messages. Without a selection, the command applies to all ready messages. It always skips unacknowledged messages."
 
 func (s *selection) flags(f *pflag.FlagSet) {
 	f.UintSliceVar(&s.numbers, "numbers", nil, "select messages by the numbers that list_messages shows, such as 7,9")
-	f.StringVar(&s.key, "routing-key", "", "select messages with this routing key")
+	f.StringVar(&s.key, "routing-key", "", "select messages with this routing key, which may be empty")
 	f.StringVar(&s.header, "header", "", "select messages with this header, given as name or name=value")
 	f.StringVar(&s.text, "text", "", "select messages whose payload contains this text")
 	f.BoolVar(&s.dead, "dead-lettered", false, "select dead-lettered messages that have not yet reached their target queues")
@@ -52,10 +61,18 @@ func (s *selection) state() string {
 	return ""
 }
 
-// check refuses what contradicts itself.
-func (s *selection) check() error {
-	if len(s.numbers) > 0 && len(s.words()) > 0 {
+// resolve completes the selection from the command line, and refuses contradictions.
+func (s *selection) resolve(c *call) error {
+	s.emptyKey = c.changed("routing-key") && s.key == ""
+	switch {
+	case len(s.numbers) > 0 && (len(s.words()) > 0 || s.emptyKey):
 		return misuse("--numbers cannot be combined with --routing-key, --header or --text")
+	case s.dead && s.unacknowledged:
+		return misuse("--dead-lettered cannot be combined with --unacknowledged")
+	case strings.HasPrefix(s.header, "="):
+		return misuse("--header must have a name, as in name or name=value")
+	case !utf8.ValidString(s.key) || !utf8.ValidString(s.header) || !utf8.ValidString(s.text):
+		return badArgument("the selection is not valid UTF-8; check the encoding of your terminal or script")
 	}
 	return nil
 }
@@ -98,7 +115,14 @@ func (c *call) page(queue string, s *selection, after uint64, limit int) (page b
 	for name, value := range s.words() {
 		query.Set(name, value)
 	}
-	return page, orMissing(c.node.Get(c.ctx, c.messagesPath(queue, s)+"?"+query.Encode(), &page), noObject())
+	if s.withoutPayloads {
+		query.Set("truncate", "0")
+	}
+	err = c.node.Get(c.ctx, c.messagesPath(queue, s)+"?"+query.Encode(), &page)
+	if s.emptyKey {
+		page.Messages = slices.DeleteFunc(page.Messages, func(m row) bool { return m["routing_key"] != "" })
+	}
+	return page, orMissing(err, noObject())
 }
 
 // browse goes through a queue's messages until see has seen enough.
@@ -116,7 +140,7 @@ func (c *call) browse(queue string, s selection, limit int, see func(row) (more 
 		return nil
 	}
 	for after := uint64(0); ; {
-		page, err := c.page(queue, &s, after, min(limit, 500))
+		page, err := c.page(queue, &s, after, min(limit, pageMessages))
 		if err != nil {
 			return err
 		}
@@ -184,7 +208,7 @@ func listMessages() *command {
 			f.IntVar(&limit, "limit", limit, "maximum number of messages to list")
 		},
 		run: func(c *call, args []string) error {
-			if err := s.check(); err != nil {
+			if err := s.resolve(c); err != nil {
 				return err
 			}
 			shown := columns("number state routing_key payload_bytes payload")
@@ -221,25 +245,24 @@ type operated struct {
 // operate deals with what is selected, piece by piece. It ends after as many messages as there were
 // at first: those that come back to the queue are not taken again and again.
 func (c *call) operate(what, pastTense, queue string, s selection, to map[string]any) error {
-	if err := s.check(); err != nil {
+	if err := s.resolve(c); err != nil {
 		return err
 	}
 	total, err := c.messagesIn(queue, &s)
 	if err != nil {
 		return err
 	}
+	if c.dryRun {
+		return c.previewOperation(what, queue, s, total)
+	}
 	var sum operated
 	var seen atomic.Int64
 	ended := c.showProgress(what, func() (int, error) { return int(seen.Load()), nil }, total)
 	defer ended()
 	for after := uint64(0); ; {
-		body := s.body(after, max(1, total-int(seen.Load())))
-		if to != nil {
-			body["to"] = to
-		}
-		var one operated
-		if err := c.node.Post(c.ctx, c.messagesPath(queue, &s, what), body, &one); err != nil {
-			return orMissing(err, noObject())
+		one, err := c.operateOnce(what, queue, s, to, after, max(1, total-int(seen.Load())))
+		if err != nil {
+			return err
 		}
 		sum.Done, sum.Held, sum.Failed = sum.Done+one.Done, sum.Held+one.Held, sum.Failed+one.Failed
 		seen.Store(int64(sum.Done + sum.Held))
@@ -256,6 +279,31 @@ func (c *call) operate(what, pastTense, queue string, s selection, to map[string
 		text += fmt.Sprintf("; skipped %d unacknowledged", sum.Held)
 	}
 	return c.printResult(text, map[string]any{"result": "ok", "done": sum.Done, "unacknowledged": sum.Held, "held": sum.Held}) // held is deprecated
+}
+
+// operateOnce acts on up to limit selected messages after a message number.
+func (c *call) operateOnce(what, queue string, s selection, to map[string]any, after uint64, limit int) (one operated, err error) {
+	var page browsed
+	if s.emptyKey {
+		s.withoutPayloads = true
+		page, err = c.page(queue, &s, after, min(limit, pageMessages))
+		if err != nil || len(page.Messages) == 0 {
+			return operated{Next: page.Next}, err
+		}
+		for _, m := range page.Messages {
+			number, _ := m["number"].(float64) // the node refuses 0
+			s.numbers = append(s.numbers, uint(number))
+		}
+	}
+	body := s.body(after, limit)
+	if to != nil {
+		body["to"] = to
+	}
+	err = c.node.Post(c.ctx, c.messagesPath(queue, &s, what), body, &one)
+	if s.emptyKey {
+		one.Next = page.Next
+	}
+	return one, orMissing(err, noObject())
 }
 
 func messageCount(n uint64) string {
@@ -340,7 +388,7 @@ func (c *call) confirm(yes bool, question string, args ...any) error {
 		return nil
 	}
 	if !isTerminal(c.In) {
-		return &failure{code: exitUsage, text: "This operation cannot be undone. Pass --yes to confirm, or --dry-run to preview the request."}
+		return &failure{code: exitUsage, text: "This operation cannot be undone. Pass --yes to confirm, or --dry-run to see what it would do."}
 	}
 	fmt.Fprint(c.Err, printable(fmt.Sprintf(question+" [y/N] ", args...)))
 	answer, err := c.firstLine("An answer")

@@ -26,7 +26,7 @@ func (o *options) flags(f *pflag.FlagSet) {
 	f.BoolVarP(&o.silent, "silent", "s", false, "suppress informational messages and table headers")
 	f.BoolVar(&o.noHeaders, "no-table-headers", false, "suppress table headers")
 	f.Float64VarP(&o.timeout, "timeout", "t", 60, "seconds to wait for the command to finish")
-	f.BoolVar(&o.dryRun, "dry-run", false, "print the requests that would change something, without sending them")
+	f.BoolVar(&o.dryRun, "dry-run", false, "show what the command would do, and change nothing on the node")
 	f.BoolP("longnames", "l", false, "")
 	f.Bool("print-stacktrace", false, "")
 	for _, ignored := range ignored() {

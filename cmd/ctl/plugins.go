@@ -38,6 +38,9 @@ func pluginCommands() []*command {
 		f.BoolVar(&all, "all", false, "apply to all plugins")
 	}
 	named := func(args []string) error {
+		if len(args) > 0 && all {
+			return badArgument("Bad argument: Cannot set both --all and a list of plugins")
+		}
 		if len(args) == 0 && !all {
 			return misuse("not enough arguments.")
 		}

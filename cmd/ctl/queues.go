@@ -29,6 +29,9 @@ func queueCommands() []*command {
 			run: func(c *call, args []string) error {
 				c.banner("Purging queue '%s' in vhost '%s' ...", args[0], c.vhost)
 				err := c.node.Delete(c.ctx, control.Path("queues", c.vhost, args[0], "contents"), "")
+				if err == nil && c.dryRun {
+					return c.previewPurge(args[0])
+				}
 				if isMissing(err) {
 					return noObject()
 				}
@@ -104,6 +107,9 @@ func (c *call) deleteQueue(name string, ifEmpty, ifUnused, force bool) error {
 	}
 	if err != nil {
 		return err
+	}
+	if c.dryRun {
+		return c.previewQueueDeletion(name, ifEmpty, ifUnused)
 	}
 	return c.message(fmt.Sprintf("Queue was successfully deleted with %d ready messages", queue.Messages))
 }

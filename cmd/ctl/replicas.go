@@ -216,6 +216,9 @@ func (c *call) moved(err error, node string, m matching) error {
 	rows := make([]row, len(found))
 	for i, q := range found {
 		rows[i] = row{"vhost": q.VHost, "name": q.Name, "size": len(q.Members), "result": "ok"}
+		if c.dryRun {
+			rows[i]["result"] = "unchanged (dry run)"
+		}
 	}
 	return c.rows(columns("vhost name size result"), rows)
 }

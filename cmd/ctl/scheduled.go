@@ -80,7 +80,8 @@ func listScheduled() *command {
 				return misuse("--limit must be a positive integer")
 			}
 			c.banner("Listing scheduled messages in %s '%s' in vhost '%s' ...", t.kind(), args[0], c.vhost)
-			rows, more, err := c.scheduledRows(&t, args[0], limit)
+			var rows []row
+			more, err := c.eachScheduled(&t, args[0], limit, func(m row) { rows = append(rows, m) })
 			if err != nil {
 				return err
 			}
@@ -92,25 +93,26 @@ func listScheduled() *command {
 	}
 }
 
-// scheduledRows returns up to limit messages, and reports whether more follow.
-func (c *call) scheduledRows(t *scheduleTarget, name string, limit int) (rows []row, more bool, err error) {
+// eachScheduled visits up to limit messages, and reports whether more follow.
+func (c *call) eachScheduled(t *scheduleTarget, name string, limit int, visit func(row)) (more bool, err error) {
 	after := new("")
-	for after != nil && len(rows) < limit {
+	for after != nil && limit > 0 {
 		var page struct {
 			Messages []row
 			Next     *string
 		}
-		query := url.Values{"after": {*after}, "limit": {strconv.Itoa(min(limit-len(rows), 500))}}
+		query := url.Values{"after": {*after}, "limit": {strconv.Itoa(min(limit, pageMessages))}}
 		if err := c.node.Get(c.ctx, t.path(c.vhost, name)+"?"+query.Encode(), &page); err != nil {
-			return nil, false, orMissing(err, t.notFound(c.vhost, name))
+			return false, orMissing(err, t.notFound(c.vhost, name))
 		}
 		for _, m := range page.Messages {
 			ms, _ := m["deliver_at"].(float64)
 			m["due"] = time.UnixMilli(int64(ms)).UTC().Format("2006-01-02T15:04:05.000Z")
+			visit(m)
 		}
-		rows, after = append(rows, page.Messages...), page.Next
+		limit, after = limit-len(page.Messages), page.Next
 	}
-	return rows, after != nil, nil
+	return after != nil, nil
 }
 
 func cancelScheduled() *command {
@@ -121,7 +123,7 @@ func cancelScheduled() *command {
 		long:  "Select the messages with either --message-id or --number. A canceled message is neither delivered nor dead-lettered.",
 		flags: t.flags,
 		run: func(c *call, args []string) error {
-			return c.changeScheduled(&t, args[0], http.MethodDelete, nil, "Canceling", "Canceled")
+			return c.changeScheduled(&t, args[0], http.MethodDelete, nil, "cancel", "Canceling", "Canceled")
 		},
 	}
 }
@@ -145,7 +147,7 @@ func reschedule() *command {
 			if due > 0 && due < minDueMillis {
 				return misuse("--at " + at + " is before 1974; give the time in milliseconds, not seconds, or use --at now")
 			}
-			return c.changeScheduled(&t, args[0], http.MethodPut, map[string]int64{"deliver_at": due}, "Rescheduling", "Rescheduled")
+			return c.changeScheduled(&t, args[0], http.MethodPut, map[string]int64{"deliver_at": due}, "reschedule", "Rescheduling", "Rescheduled")
 		},
 	}
 }
@@ -171,8 +173,8 @@ func parseDueTime(text string, now time.Time) (due int64, ok bool) {
 	return due, err == nil
 }
 
-func (c *call) changeScheduled(t *scheduleTarget, name, method string, body any, doing, done string) error {
-	if (t.messageID == "") == (t.number == 0) {
+func (c *call) changeScheduled(t *scheduleTarget, name, method string, body any, verb, doing, done string) error {
+	if (t.messageID == "") == (t.number == 0) || c.changed("number") && t.number == 0 {
 		return misuse("select the messages with either --message-id or --number")
 	}
 	path := t.path(c.vhost, name, t.messageID)
@@ -188,8 +190,11 @@ func (c *call) changeScheduled(t *scheduleTarget, name, method string, body any,
 		}
 		return &failure{code: exitData, text: refusal.Reason}
 	}
-	if err != nil || c.dryRun {
+	if err != nil {
 		return err
+	}
+	if c.dryRun {
+		return c.previewScheduleChange(t, name, verb)
 	}
 	return c.printResult(done+" "+messageCount(changed.Count), map[string]any{"result": "ok", "count": changed.Count})
 }

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/warrenmq/warren/cmd/internal/cmdline"
 )
 
 // Tool is one run of the command line.
@@ -20,12 +23,13 @@ type Tool struct {
 	Out, Err io.Writer
 
 	options
-	rawArgs []string
+	rawArgs   []string // without passwords, for error messages
+	typedArgs []string
 }
 
 // Run carries out one command and returns the process's exit code.
 func (t *Tool) Run(ctx context.Context, args []string) int {
-	t.rawArgs = hidePasswords(args)
+	t.rawArgs, t.typedArgs = hidePasswords(args), args
 	root := t.root()
 	root.SetArgs(t.ordered(root.PersistentFlags(), args))
 	err := root.ExecuteContext(ctx)
@@ -56,6 +60,7 @@ func (t *Tool) root() *cobra.Command {
 	root.SetOut(t.Out)
 	root.SetErr(t.Err)
 	t.options.flags(root.PersistentFlags())
+	cmdline.Watch(root.PersistentFlags())
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 
 		return t.misused(cmd, "Invalid options for this command:\n"+strings.TrimPrefix(err.Error(), "unknown flag: ")+" : ")
@@ -93,6 +98,7 @@ func (t *Tool) cobra(c *command) *cobra.Command {
 	}
 	if c.flags != nil {
 		c.flags(cmd.Flags())
+		cmdline.Watch(cmd.Flags())
 	}
 	cmd.FParseErrWhitelist.UnknownFlags = c.section.hasStubs() // a stub accepts any flag of the RabbitMQ command
 	cmd.ValidArgsFunction = t.completer(c)
@@ -106,8 +112,8 @@ func (t *Tool) execute(cmd *cobra.Command, c *command, args []string) error {
 	ctx, cancel := context.WithTimeout(cmd.Context(), time.Duration(t.timeout*float64(time.Second)))
 	defer cancel()
 	run := &call{Tool: t, command: c, ctx: ctx, changed: cmd.Flags().Changed}
-	var err error
-	if !c.offline {
+	err := cmp.Or(run.checkCommandLine(cmd.Flags(), args), c.checkUTF8(cmd.LocalNonPersistentFlags(), args))
+	if err == nil && !c.offline {
 		if run.node, err = t.find(); err != nil {
 			return err
 		}
@@ -116,7 +122,7 @@ func (t *Tool) execute(cmd *cobra.Command, c *command, args []string) error {
 			run.node.Dry = func(method, path string) { fmt.Fprintf(t.Err, "Dry run: would send %s %s\n", method, path) }
 		}
 	}
-	if err = c.checkUTF8(cmd.LocalNonPersistentFlags(), args); err == nil {
+	if err == nil {
 		err = c.run(run, args)
 	}
 	if bad, ok := errors.AsType[badArgument](err); ok {

@@ -95,6 +95,9 @@ func vhostCommands() []*command {
 			run: func(c *call, args []string) error {
 				c.banner("Deleting vhost %q ...", args[0])
 				err := c.node.Delete(c.ctx, control.Path("vhosts", args[0]), "")
+				if err == nil && c.dryRun {
+					return c.previewVHostDeletion(args[0])
+				}
 				if isMissing(err) {
 					return noVHost(args[0])
 				}

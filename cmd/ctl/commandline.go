@@ -1,0 +1,95 @@
+package ctl
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/warrenmq/warren/cmd/internal/cmdline"
+)
+
+// flagsThatMayBeEmpty returns the flags whose empty value is meaningful, or cannot change what the command acts on.
+func (c *command) flagsThatMayBeEmpty() []string {
+	names := append([]string{
+		"routing-key", "exchange", "description", "tags", "default-queue-type", "type", "formatter", "temp-dir",
+		"username", "password", "password-file", "cacert", "cert", "key",
+		"from-password-file", "from-cacert", "from-cert", "from-key",
+	}, ignored()...)
+	if c.name() == "backup" {
+		names = append(names, "queue") // every node refuses it, with the released exit code 69
+	}
+	return names
+}
+
+// mayBeEmpty reports whether the argument at index i may be an empty string.
+func (c *command) mayBeEmpty(i int) bool {
+	switch c.name() {
+	case "add_user", "delete_queue", "encrypt_conf_value", "decrypt_conf_value", "hash_password":
+		return true // these check their arguments themselves, with RabbitMQ's messages
+	case "publish", "close_all_connections", "list_policies_that_match", "autocomplete":
+		return true // routing key, payload, explanation, default exchange, prefix
+	case "authenticate_user", "change_password", "close_connection", "close_all_user_connections", "set_user_tags", "set_vhost_tags",
+		"set_permissions", "set_permissions_globally", "set_topic_permissions":
+		return i > 0 // an empty permission pattern grants nothing
+	case "set_policy", "set_operator_policy":
+		return i == 1 // RabbitMQ scripts commonly pass "" to match every name
+	}
+	return c.selectsColumns() && i >= c.minArgs
+}
+
+// checkCommandLine refuses input that could make a command act on something other than what was meant.
+// It runs before every command, and before a node is contacted.
+func (c *call) checkCommandLine(flags *pflag.FlagSet, args []string) error {
+	if c.section.hasStubs() {
+		return nil
+	}
+	if err := cmdline.Check(flags, c.flagsThatMayBeEmpty()...); err != nil {
+		return misuse(err.Error())
+	}
+	if err := checkMissingValues(flags, c.typedArgs); err != nil {
+		return err
+	}
+	for i, arg := range args {
+		if arg == "" && !c.mayBeEmpty(i) {
+			return badArgument(fmt.Sprintf("argument %d must not be empty", i+1))
+		}
+	}
+	if strings.HasSuffix(c.command.name(), "_policy") && slices.Contains(args, "") {
+		c.warn("an empty policy pattern matches every name; write '.*' if that is intended")
+	}
+	return c.checkVHostApplies()
+}
+
+// checkMissingValues finds a flag that took the next flag as its value. That happens to
+// `--password $UNSET --dry-run`, which would not be a dry run.
+func checkMissingValues(flags *pflag.FlagSet, typed []string) (err error) {
+	flags.Visit(func(f *pflag.Flag) {
+		value := f.Value.String()
+		option, isLong := strings.CutPrefix(value, "--")
+		name, _, _ := strings.Cut(option, "=")
+		if isLong && flags.Lookup(name) != nil && !slices.Contains(typed, "--"+f.Name+"="+value) {
+			err = misuse(fmt.Sprintf("--%s needs a value, but is followed by --%s; if that is the value, join the two with =", f.Name, name))
+		}
+	})
+	return err
+}
+
+// checkVHostApplies handles --vhost on bulk commands that it does not limit. Wrappers pass it to every
+// command, so it is refused only where the command would remove or grant something in other virtual hosts.
+func (c *call) checkVHostApplies() error {
+	if !c.changed("vhost") {
+		return nil
+	}
+	text := "--vhost does not limit " + c.command.name() + ", which applies to all virtual hosts"
+	switch c.command.name() {
+	case "close_all_user_connections", "set_permissions_globally", "shrink", "recover_queues":
+		return misuse(text + "; omit the option")
+	case "grow", "grow_to_count", "rebalance":
+		c.warn(text + " unless you pass --vhost-pattern")
+	case "export_definitions", "import_definitions":
+		c.warn(text + " unless you pass --only-vhost")
+	}
+	return nil
+}

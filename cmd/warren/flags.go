@@ -1,0 +1,31 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/warrenmq/warren/cmd/internal/cmdline"
+)
+
+// checkCommandLines makes cmd and its subcommands refuse empty arguments, and repeated or empty flags.
+func checkCommandLines(cmd *cobra.Command) {
+	for _, sub := range cmd.Commands() {
+		checkCommandLines(sub)
+	}
+	cmdline.Watch(cmd.Flags())
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		if i := slices.Index(args, ""); i >= 0 {
+			return fmt.Errorf("argument %d must not be empty", i+1)
+		}
+		if takesSettings(cmd) {
+			return nil
+		}
+		return cmdline.Check(cmd.Flags(), "cacert", "cert", "key")
+	}
+}
+
+// takesSettings reports whether the flags of cmd are a node's settings. Start scripts override those
+// by appending flags, and an upgraded node must still start, so package config only warns.
+func takesSettings(cmd *cobra.Command) bool { return cmd.Flags().Lookup("config") != nil }
