@@ -56,6 +56,8 @@ func Elsewhere() map[string][]string {
 		"K13": {"test/compat TestRightsAreAsTheMatrixHasThem"},
 		"K14": {"broker/protocol/amqp091 TestK14ConsumersEndWithTheirPermission", "cmd/ctl TestARevokedPermissionEndsConsumersOnEveryNode"},
 		"K16": {"broker/management TestRabbitMQsDefinitionsComeOutAsTheyWentIn", "test/compat TestRabbitMQTakesWhatWarrenExports", "cmd/config TestDefinitionsComeFromFilesFoldersAndAddresses", "cmd/warren TestDefinitionsAreImportedOnce"},
+		"E39": {"test/sim TestPausedQueuesOfEveryTypeDeliverNothing", "test/sim TestAPauseSurvivesFailoverAndRestart"},
+		"K18": {"test/sim TestQuotasDelayMQTTPublishers"},
 		"K17": {"broker/management TestParameters", "broker/management TestTheClusterHasAName"},
 		"L2":  {"cluster/edge TestPublishBlocksAtTheBound", "broker/protocol/amqp091 TestUnreadAnswersAreBounded"},
 		"L4":  {"cluster/edge TestPublishBlocksAtTheBound", "cluster/log TestCacheStaysInItsBudget"},
