@@ -95,3 +95,20 @@ func (s *Session) codeExchanges(c *coder) {
 	})
 	c.require(x.Validate() == nil)
 }
+
+// WriteSupported is like Write for the records of a queue's section, but leaves out the deduplication state if the
+// format cannot hold it.
+func (w *Writer) WriteSupported(r Record) error {
+	if w.coder.version >= Version2 {
+		return w.Write(r)
+	}
+	switch r := r.(type) {
+	case *Window, *Stamps:
+		return w.err
+	case *Queue:
+		section := *r
+		section.DeduplicationRecords = 0
+		return w.Write(&section)
+	}
+	return w.Write(r)
+}

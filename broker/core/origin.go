@@ -2,7 +2,6 @@ package core
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/origin"
@@ -22,7 +21,7 @@ func (k *Subscriber) resolveOrigin(ctx context.Context) error {
 			return aboutQueue(k.Queue.VHost, k.Queue.Name, err)
 		}
 		k.start = leader.Start{From: leader.FromSeq, Seq: seq}
-		o = origin.Origin{Stream: fmt.Sprintf("%s.%d", c.cfg.ClusterID(), k.Queue.ID), Offset: int64(seq - 1)}
+		o = origin.Origin{Stream: origin.StreamIdentity(c.cfg.ClusterID(), uint64(k.Queue.ID)), Offset: int64(seq - 1)}
 	}
 	k.Origin = o.String()
 	return nil

@@ -145,7 +145,8 @@ func (s *Server) getBackup(w http.ResponseWriter, r *http.Request, _ params) {
 type startedBackup struct {
 	header backup.Header
 	backupContents
-	capture Capture
+	capture  Capture
+	progress backupProgress
 }
 
 // startBackup captures the queues and the definitions.
@@ -162,6 +163,7 @@ func (s *Server) startBackup(ctx context.Context, scope backupScope) (*startedBa
 		return nil, err
 	}
 	var d definitionsJSON
+	b.progress = readBackupProgress(&s.cfg, b, scope) // never after the capture
 	view := func(ctx context.Context) ([]*topology.Queue, error) {
 		if err := s.awaitDefinitions(ctx); err != nil {
 			return nil, err
@@ -174,7 +176,7 @@ func (s *Server) startBackup(ctx context.Context, scope backupScope) (*startedBa
 		return nil, err
 	}
 	b.header.Cluster = d.ClusterName
-	b.header.Definitions, err = json.Marshal(d)
+	b.header.Definitions, err = json.Marshal(d.exact())
 	if err == nil {
 		err = scope.check(b.backupContents)
 	}
@@ -213,7 +215,7 @@ func (s *Server) awaitDefinitions(ctx context.Context) error {
 
 // writeBackup ends the file with the reason if it cannot complete it.
 func (s *Server) writeBackup(out backupResponse, b *startedBackup, scope backupScope) (backup.Totals, error) {
-	w, err := backup.NewWriterVersion(out, b.header, backup.VersionFor(b.header.Level))
+	w, err := backup.NewWriterVersion(out, b.header, b.progress.format)
 	if err != nil {
 		return backup.Totals{}, err
 	}
@@ -230,19 +232,25 @@ func (s *Server) writeRecords(w *backup.Writer, b *startedBackup, scope backupSc
 			return err
 		}
 	}
+	for _, c := range b.progress.checkpoints {
+		if err := w.Write(c); err != nil {
+			return err
+		}
+	}
+	b.progress.matchQueues(b.queues)
 	if store := s.cfg.MQTT.Store; store != nil {
 		for _, vhost := range b.vhosts {
-			if err := writeMQTTState(w, store, vhost, scope.queue, s.cfg.Core.Clock.Now()); err != nil {
+			if err := writeMQTTState(w, store, &b.progress, vhost, scope.queue, s.cfg.Core.Clock.Now()); err != nil {
 				return err
 			}
 		}
 	}
-	return b.capture.Read(b.queues, w.Write)
+	return b.capture.Read(b.queues, func(r backup.Record) error { return w.WriteSupported(b.progress.complete(r)) })
 }
 
 // writeMQTTState writes the persistent sessions and the retained messages of a virtual host. If onlyQueue is set, it
 // writes only the session that owns that queue.
-func writeMQTTState(w *backup.Writer, store mqttstate.Store, vhost, onlyQueue string, now time.Time) error {
+func writeMQTTState(w *backup.Writer, store mqttstate.Store, progress *backupProgress, vhost, onlyQueue string, now time.Time) error {
 	for from, more := (mqttstate.Key{VHost: vhost}), true; more; {
 		var sessions []*backup.Session
 		store.Read(func(state *mqttstate.State) {
@@ -254,7 +262,7 @@ func writeMQTTState(w *backup.Writer, store mqttstate.Store, vhost, onlyQueue st
 				}
 				sessions = append(sessions, &backup.Session{
 					VHost: vhost, ClientID: s.ClientID, User: s.User, Expiry: s.Expiry, Disconnected: s.Disconnected,
-					HasQueue: s.HasQueue, Shares: slices.Clone(s.Shares),
+					HasQueue: s.HasQueue, Shares: slices.Clone(s.Shares), Exchanges: progress.sessions[s.Producer].exchanges,
 				})
 			}
 		})

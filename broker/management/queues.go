@@ -73,6 +73,8 @@ type queueStats struct {
 	Duplicates       uint64 `json:"messages_deduplicated"`
 	DeduplicationIDs uint64 `json:"deduplication_ids"`
 
+	RestoreIncomplete bool `json:"restore_incomplete,omitempty"`
+
 	Ledger *ledgerJSON `json:"ledger,omitempty"`
 
 	*messageGroupsJSON

@@ -6,6 +6,7 @@
 package restore
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -38,13 +39,22 @@ type Queue struct {
 	Messages uint64 `json:"messages,omitempty"`
 	NextSeq  uint64 `json:"next_seq,omitempty"` // only of a stream
 	Paused   bool   `json:"paused,omitempty"`
+
+	// Only a node that reports a Format accepts these.
+	SessionNextSeq       uint64 `json:"session_next_seq,omitempty"` // only of an MQTT session's queue
+	DeduplicationRecords uint64 `json:"deduplication_records,omitempty"`
 }
+
+// Records returns the number of records that follow the queue's own in the backup.
+func (q Queue) Records() uint64 { return q.Messages + q.DeduplicationRecords }
 
 // QueueOf describes a section of a backup.
 func QueueOf(q *backup.Queue) Queue {
-	described := Queue{Name: NameOf(q), Messages: q.Messages(), Paused: q.Paused}
+	described := Queue{Name: NameOf(q), Messages: q.Messages(), Paused: q.Paused, DeduplicationRecords: q.DeduplicationRecords}
 	if q.Kind == backup.KindStream {
 		described.NextSeq = q.NextSeq
+	} else if q.Kind == backup.KindQueue && isSessionQueue(q.Name) {
+		described.SessionNextSeq = q.NextSeq
 	}
 	return described
 }
@@ -93,10 +103,13 @@ type Report struct {
 	// Limits, in the response to a check, has the cluster-wide limits that this node is configured with. The keys
 	// are "vhosts", "exchanges" and "queues".
 	Limits map[string]Limit `json:"limits,omitempty"`
+	// Format, in the response to a check, is the newest backup format that the node reads. 0 means 1.
+	Format uint32 `json:"format,omitempty"`
 
-	// Load also counts MQTT retained messages and sessions.
-	Retained Counts `json:"retained,omitzero"`
-	Sessions Counts `json:"sessions,omitzero"`
+	// Load also counts MQTT retained messages, MQTT sessions and the checkpoints of links.
+	Retained    Counts `json:"retained,omitzero"`
+	Sessions    Counts `json:"sessions,omitzero"`
+	Checkpoints Counts `json:"checkpoints,omitzero"`
 }
 
 // Limit is the highest number of objects of one kind, and how many the cluster has.
@@ -105,10 +118,15 @@ type Limit struct {
 	Used uint64 `json:"used"`
 }
 
-// Counts are the outcomes for one type of MQTT record.
+// Counts are the outcomes for one type of record.
 type Counts struct {
 	Restored uint64 `json:"restored"`
 	Kept     uint64 `json:"kept"` // the cluster has a different one, which was not overwritten
 	Failed   uint64 `json:"failed"`
 	Reason   string `json:"reason,omitempty"` // of the first failure
+}
+
+func (c *Counts) fail(err error) {
+	c.Failed++
+	c.Reason = cmp.Or(c.Reason, err.Error())
 }

@@ -4,10 +4,14 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -18,8 +22,9 @@ const (
 	patience = time.Minute
 )
 
-// Load loads the messages, retained messages and sessions of a backup. Its queues must exist. It skips the messages
-// that a queue has already loaded from this backup. With overwrite, it replaces existing MQTT state.
+// Load loads the queues, MQTT state and checkpoints of a backup. Its queues must exist. It skips the messages
+// that a queue has already loaded from this backup. With overwrite, it replaces existing MQTT state and
+// shovel progress.
 //
 // The report is valid even with an error, and then ends with the queue that was being loaded.
 func (s *Service) Load(ctx context.Context, file io.Reader, overwrite bool) (report Report, err error) {
@@ -29,11 +34,18 @@ func (s *Service) Load(ctx context.Context, file io.Reader, overwrite bool) (rep
 		return report, err
 	}
 	header := r.Header()
+	if r.Version() >= backup.Version2 {
+		header.Level = max(header.Level, level.Fourth)
+	}
 	if err := s.requireLevel(header.Level); err != nil {
 		return report, err
 	}
-	mqtt := mqttLoader{store: s.MQTT, overwrite: overwrite}
-	defer func() { report.Retained, report.Sessions = mqtt.finish() }()
+	mqtt := mqttLoader{service: s, backup: IDOf(&header), overwrite: overwrite}
+	links := checkpointLoader{service: s, backup: IDOf(&header), overwrite: overwrite}
+	defer func() {
+		report.Retained, report.Sessions = mqtt.finish()
+		report.Checkpoints = links.counts
+	}()
 	for {
 		record, err := r.Next()
 		switch record := record.(type) {
@@ -44,11 +56,13 @@ func (s *Service) Load(ctx context.Context, file io.Reader, overwrite bool) (rep
 		case *backup.Retained:
 			mqtt.addRetained(record)
 		case *backup.Session:
-			mqtt.addSession(record)
-		} // a message here belongs to a queue that is complete or has failed
+			err = mqtt.addSession(ctx, record)
+		case *backup.Checkpoint:
+			err = links.add(ctx, record)
+		} // a message or a deduplication record here belongs to a queue that is complete or has failed
 		switch {
 		case err == io.EOF:
-			return report, nil
+			return report, links.flush(ctx)
 		case err != nil:
 			return report, err
 		case ctx.Err() != nil:
@@ -63,17 +77,23 @@ func (s *Service) loadQueue(ctx context.Context, id uint64, section *backup.Queu
 	if err != nil {
 		return Status{}, err
 	}
-	asking, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	status, err := s.status(asking, q.ID, id, want)
+	have, err := s.progress(ctx, q.ID)
+	status, first := statusOf(have, id, want), queue.Restore{Queue: q.ID, Backup: id, Next: s.nextSeq(want, have, id)}
+	if have.Backup == id {
+		first.From = have.Loaded
+	}
 	switch {
 	case err != nil || status.State == Complete:
 		return status, err
-	case status.Loaded > want.Messages:
+	case first.From > want.Records():
 		return status, leader.ErrRestoreGap
 	}
-	b := batcher{reader: r, skip: status.Loaded, left: want.Messages}
-	if b.builder, err = queue.NewRestoreBuilder(queue.Restore{Queue: q.ID, Backup: id, From: status.Loaded, Next: want.NextSeq}); err != nil {
+	b := batcher{reader: r, skip: first.From, left: want.Messages, records: want.DeduplicationRecords}
+	b.windows = windowMapper{definitions: s.Definitions, queue: &q}
+	if want.SessionNextSeq != 0 {
+		b.session = q.ID
+	}
+	if b.builder, err = queue.NewRestoreBuilder(first); err != nil {
 		return status, err
 	}
 	err = s.Groups.Restore(ctx, q.ID, func() ([]byte, error) {
@@ -88,7 +108,12 @@ func (s *Service) loadQueue(ctx context.Context, id uint64, section *backup.Queu
 	if err != nil {
 		return status, err
 	}
-	return Status{State: Complete, Loaded: want.Messages, Reason: limitWarning(s.settings(&q), section.Queued, b.queuedBytes)}, nil
+	warnings := []string{limitWarning(s.settings(&q), section.Queued, b.queuedBytes), b.windows.warning()}
+	if b.session != 0 && first.Next == 0 && want.Messages > 0 {
+		warnings = append(warnings, renumberedWarning)
+	}
+	warnings = slices.DeleteFunc(warnings, func(text string) bool { return text == "" })
+	return Status{State: Complete, Loaded: want.Messages, Reason: strings.Join(warnings, "; ")}, nil
 }
 
 // awaitAlarms waits while a publish to the queue would be blocked.
@@ -132,18 +157,24 @@ func limitWarning(s queue.Settings, messages, bytes uint64) string {
 	return excess + ", so it rejects publishes until it is shorter"
 }
 
-// batcher reads the messages of one section into batches.
+// batcher reads the records of one section into batches.
 type batcher struct {
 	reader  *backup.Reader
 	builder *queue.RestoreBuilder
-	skip    uint64 // messages that the queue already has
+	skip    uint64 // records that the queue already has
 	left    uint64 // unread messages
+	records uint64 // unread deduplication records
 	done    bool
+	windows windowMapper
+	session queue.ID // the queue, if it belongs to an MQTT session
 
 	queuedBytes uint64 // of the bodies that were read in the state Queued
 }
 
 func (b *batcher) next() ([]byte, error) {
+	if b.left == 0 {
+		return b.nextDeduplication()
+	}
 	for ; b.left > 0 && b.builder.Bytes() < batchBytes; b.left-- {
 		record, err := b.reader.Next()
 		m, ok := record.(*backup.Message)
@@ -153,14 +184,41 @@ func (b *batcher) next() ([]byte, error) {
 		if m.State == backup.Queued {
 			b.queuedBytes += uint64(len(m.Body))
 		}
+		if b.session != 0 && !m.Died { // a dead letter was addressed to another session
+			m.Extensions = convert.Readdress(m.Extensions, b.session)
+		}
 		if b.skip > 0 {
 			b.skip--
 		} else if err := b.builder.Add(&m.Message, historyOf(m)); err != nil {
 			return nil, err
 		}
 	}
-	b.done = b.left == 0
+	b.done = b.left == 0 && b.records == 0
 	return b.builder.Seal(b.done), nil
+}
+
+// nextDeduplication returns a batch for the next deduplication record, or the one that completes the restore.
+func (b *batcher) nextDeduplication() ([]byte, error) {
+	for b.records > 0 {
+		b.records--
+		var window queue.WindowPart
+		var stamps []queue.StoredStamp
+		record, err := b.reader.Next()
+		switch record := record.(type) {
+		case *backup.Window:
+			window = b.windows.partOf(record)
+		case *backup.Stamps:
+			stamps = record.Stored
+		default:
+			return nil, fmt.Errorf("read the queue's deduplication state: %w", err)
+		}
+		if b.skip == 0 {
+			return b.builder.SealDeduplication(window, stamps), nil
+		}
+		b.skip--
+	}
+	b.done = true
+	return b.builder.Seal(true), nil
 }
 
 func historyOf(m *backup.Message) queue.RestoreSpan {

@@ -1,7 +1,8 @@
 package restore
 
 import (
-	"cmp"
+	"context"
+	"fmt"
 	"sync"
 
 	"github.com/warrenmq/warren/broker/backup"
@@ -12,11 +13,14 @@ import (
 const (
 	mqttRecords = 1024
 	mqttBytes   = 4 << 20
+
+	exchangeBytes = 24 // of one unfinished exchange
 )
 
 // mqttLoader submits MQTT records in groups, so that they share commits.
 type mqttLoader struct {
-	store     mqttstate.Store
+	service   *Service
+	backup    uint64
 	overwrite bool
 
 	records, bytes int // in flight
@@ -30,15 +34,37 @@ func (l *mqttLoader) addRetained(r *backup.Retained) {
 	l.submit(mqttstate.RestoreRetained{VHost: r.VHost, Retained: r.Retained, Overwrite: l.overwrite}, r.Size(), &l.retained)
 }
 
-func (l *mqttLoader) addSession(s *backup.Session) {
+func (l *mqttLoader) addSession(ctx context.Context, s *backup.Session) error {
 	size := len(s.ClientID) + len(s.User)
 	for _, share := range s.Shares {
 		size += len(share.Name) + len(share.Filter)
 	}
+	if x := s.Exchanges; x != nil {
+		size += exchangeBytes * (len(x.Inbound) + len(x.Released) + len(x.Pinned))
+		if err := l.attachOutbound(ctx, s); err != nil {
+			return fmt.Errorf("MQTT session %q in virtual host %q: %w", s.ClientID, s.VHost, err)
+		}
+	}
 	l.submit(mqttstate.RestoreSession{
 		Key: mqttstate.Key{VHost: s.VHost, ClientID: s.ClientID}, User: s.User, Expiry: s.Expiry, Disconnected: s.Disconnected,
-		HasQueue: s.HasQueue, Shares: s.Shares, Overwrite: l.overwrite,
+		HasQueue: s.HasQueue, Shares: s.Shares, Exchanges: s.Exchanges, Overwrite: l.overwrite,
 	}, size, &l.sessions)
+	return nil
+}
+
+// attachOutbound assigns a session's outbound exchanges to its queue. If that has other sequence numbers than in the
+// backup, they would name other messages, so they are dropped and their messages are sent again.
+func (l *mqttLoader) attachOutbound(ctx context.Context, s *backup.Session) error {
+	x := s.Exchanges
+	if len(x.Released)+len(x.Pinned) == 0 {
+		return nil
+	}
+	id, err := l.service.numberedQueue(ctx, Name{VHost: s.VHost, Name: mqttstate.QueueName(s.ClientID)}, l.backup)
+	if id == 0 {
+		x.Released, x.Pinned = nil, nil
+	}
+	x.MoveOutbound(0, id)
+	return err
 }
 
 func (l *mqttLoader) submit(c mqttstate.Command, size int, counts *Counts) {
@@ -48,14 +74,13 @@ func (l *mqttLoader) submit(c mqttstate.Command, size int, counts *Counts) {
 	}
 	l.records, l.bytes = l.records+1, l.bytes+size
 	l.pending.Add(1)
-	l.store.Submit(c, func(result mqttstate.Result, err error) {
+	l.service.MQTT.Submit(c, func(result mqttstate.Result, err error) {
 		defer l.pending.Done()
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		switch {
 		case err != nil:
-			counts.Failed++
-			counts.Reason = cmp.Or(counts.Reason, err.Error())
+			counts.fail(err)
 		case result.Kept:
 			counts.Kept++
 		default:

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"sync"
 
+	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
@@ -37,6 +38,7 @@ type Service struct {
 	Groups      Groups
 	Alarms      core.Alarms
 	MQTT        mqttstate.Store
+	Links       *Links
 
 	DefaultUser, DefaultVHost string
 	Limits                    topology.Limits // that this node applies to declarations
@@ -51,11 +53,12 @@ func (s *Service) Check(ctx context.Context, r Request) (Report, error) {
 		case err != nil:
 			return Status{State: Missing}, nil
 		default:
-			return s.status(ctx, q.ID, r.Backup, want)
+			have, err := s.progress(ctx, q.ID)
+			return statusOf(have, r.Backup, want), err
 		}
 	})
 	report.DefaultUser, report.DefaultVHost = s.DefaultUser, s.DefaultVHost
-	report.Limits = s.limits()
+	report.Limits, report.Format = s.limits(), backup.Version2
 	return report, err
 }
 
@@ -105,21 +108,31 @@ func (s *Service) Begin(ctx context.Context, r Request) (Report, error) {
 				return Status{}, err
 			}
 		}
-		b, err := queue.NewRestoreBuilder(queue.Restore{Queue: q.ID, Backup: r.Backup, Next: want.NextSeq})
-		if err != nil {
-			return Status{}, err
+		first := queue.Restore{Queue: q.ID, Backup: r.Backup, Next: cmp.Or(want.NextSeq, want.SessionNextSeq), Last: want.Records() == 0}
+		err = s.begin(ctx, first)
+		if errors.Is(err, leader.ErrRestoreRefused) && want.SessionNextSeq != 0 { // see numbers.go
+			first.Next = want.NextSeq
+			err = s.begin(ctx, first)
 		}
-		status, sent := Status{State: Partial}, false
-		if want.Messages == 0 {
-			status.State = Complete
+		if first.Last {
+			return Status{State: Complete}, err
 		}
-		return status, s.Groups.Restore(ctx, q.ID, func() ([]byte, error) {
-			if sent {
-				return nil, io.EOF
-			}
-			sent = true
-			return b.Seal(want.Messages == 0), nil
-		})
+		return Status{State: Partial}, err
+	})
+}
+
+func (s *Service) begin(ctx context.Context, first queue.Restore) error {
+	b, err := queue.NewRestoreBuilder(first)
+	if err != nil {
+		return err
+	}
+	sent := false
+	return s.Groups.Restore(ctx, first.Queue, func() ([]byte, error) {
+		if sent {
+			return nil, io.EOF
+		}
+		sent = true
+		return b.Seal(first.Last), nil
 	})
 }
 
@@ -208,23 +221,19 @@ func (s *Service) settings(q *topology.Queue) (settings queue.Settings) {
 	return settings
 }
 
-func (s *Service) status(ctx context.Context, id queue.ID, backup uint64, want Queue) (Status, error) {
-	have, err := s.Groups.RestoreStatus(ctx, id)
+func statusOf(have leader.RestoreStatus, backup uint64, want Queue) Status {
+	loaded := min(have.Loaded, want.Messages) // the rest are deduplication records
 	switch {
-	case errors.Is(err, leader.ErrNoQueue): // its group has not created it yet
-		return Status{State: Empty}, nil
-	case err != nil:
-		return Status{}, err
 	case have.Backup == backup && have.Complete:
-		return Status{State: Complete, Loaded: have.Loaded}, nil
+		return Status{State: Complete, Loaded: loaded}
 	case have.Backup == backup:
-		return Status{State: Partial, Loaded: have.Loaded}, nil
+		return Status{State: Partial, Loaded: loaded}
 	case have.Backup != 0 && !have.Complete:
-		return Status{State: Occupied, Reason: "has an unfinished restore of another backup"}, nil
+		return Status{State: Occupied, Reason: "has an unfinished restore of another backup"}
 	case have.Stored > 0:
-		return Status{State: Occupied, Reason: fmt.Sprintf("has %d message(s)", have.Stored)}, nil
+		return Status{State: Occupied, Reason: fmt.Sprintf("has %d message(s)", have.Stored)}
 	case want.NextSeq != 0 && have.NextSeq > 1:
-		return Status{State: Occupied, Reason: "has already used offsets"}, nil
+		return Status{State: Occupied, Reason: "has already used offsets"}
 	}
-	return Status{State: Empty}, nil
+	return Status{State: Empty}
 }

@@ -113,7 +113,7 @@ func (src *remoteSource) cut() (messages, bytes uint64, err error) {
 }
 
 func (src *remoteSource) read(queues []queue.ID, emit func(backup.Record) error) error {
-	reply, err := src.call(&pb.BackupCaptureRequest{Queues: convert[uint64](queues)})
+	reply, err := src.call(&pb.BackupCaptureRequest{Queues: convert[uint64](queues), Format: backup.Version2})
 	if err != nil {
 		return err
 	}
@@ -183,11 +183,11 @@ func (s server) capture(stream pb.Backup_CaptureServer) error {
 	if err != nil {
 		return err
 	}
-	w, err := backup.NewWriter(replyWriter{stream}, backup.Header{})
+	w, err := backup.NewWriterVersion(replyWriter{stream}, backup.Header{}, min(max(request.Format, backup.Version), backup.Version2))
 	if err != nil {
 		return err
 	}
-	if err := src.read(convert[queue.ID](request.Queues), w.Write); err != nil {
+	if err := src.read(convert[queue.ID](request.Queues), w.WriteSupported); err != nil {
 		return err
 	}
 	return w.Close()

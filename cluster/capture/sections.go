@@ -129,8 +129,9 @@ func (r *entryReader) prefetch(queues []*queue.Capture) error {
 }
 
 func (r *entryReader) writeSection(q *queue.Capture, at time.Time, emit func(backup.Record) error) error {
+	deduplication := deduplicationRecords(q)
 	err := emit(&backup.Queue{
-		Kind: backup.KindQueue, Captured: at, NextSeq: q.NextSeq,
+		Kind: backup.KindQueue, Captured: at, NextSeq: q.NextSeq, DeduplicationRecords: uint64(len(deduplication)),
 		Queued: q.QueuedCount, Scheduled: q.ScheduledCount, DeadLettered: q.DeadLetterCount,
 	})
 	if err != nil {
@@ -142,6 +143,11 @@ func (r *entryReader) writeSection(q *queue.Capture, at time.Time, emit func(bac
 		}
 		ref.modification.ApplyTo(&m.Message)
 		if err := emit(m); err != nil {
+			return err
+		}
+	}
+	for _, record := range deduplication {
+		if err := emit(record); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/cmd/restore"
 )
 
 const (
@@ -122,6 +123,9 @@ func (c *call) downloadBackup(request string, w io.Writer) (*backup.Summary, err
 		return nil, c.ctx.Err()
 	case err != nil:
 		return nil, &failure{code: exitUnavailable, text: "The backup is incomplete and must not be used: " + err.Error()}
+	}
+	if s.Version < backup.Version2 {
+		c.warn(restore.Format1Warning)
 	}
 	for _, o := range s.Omitted[:min(len(s.Omitted), omittedWarnings)] {
 		c.warn(fmt.Sprintf("left out queue %q in virtual host %q: it is %s", o.Name, o.VHost, o.Reason))
@@ -238,6 +242,6 @@ func backupJSON(s *backup.Summary) map[string]any {
 		"result": "ok", "id": fmt.Sprintf("%x", h.ID), "cluster": h.Cluster, "created": h.Created.UTC().Format(time.RFC3339),
 		"warren_version": h.WarrenVersion, "vhost": h.VHost, "queue": h.Queue, "bytes": s.Bytes,
 		"messages": t.Messages, "retained_messages": t.Retained, "mqtt_sessions": t.Sessions,
-		"queues": backupRows(s), "omitted": omitted,
+		"queues": backupRows(s), "omitted": omitted, "format": s.Version, "link_checkpoints": t.Checkpoints,
 	}
 }

@@ -5,6 +5,7 @@ import "github.com/warrenmq/warren/broker/restore"
 func (n *Node) restoreService() *restore.Service {
 	return &restore.Service{
 		Definitions: n.definitions, Queues: queues{n.edge, n.definitions}, Groups: n.edge, Alarms: n.alarms, MQTT: n.meta.MQTT(),
+		Links:       &restore.Links{Definitions: n.definitions, Workers: n.meta.Workers(), ClusterID: n.clusterID},
 		DefaultUser: n.cfg.First.User, DefaultVHost: n.cfg.First.VHost, Limits: n.cfg.ClusterLimits,
 	}
 }

@@ -60,8 +60,9 @@ type Result struct {
 	BodyBytes   uint64         `json:"body_bytes"`
 	Retained    restore.Counts `json:"mqtt_retained"`
 	Sessions    restore.Counts `json:"mqtt_sessions"`
+	Checkpoints restore.Counts `json:"link_checkpoints,omitzero"`
 	Incomplete  []Incomplete   `json:"incomplete"`
-	Failures    []string       `json:"failures"` // of definitions and MQTT records
+	Failures    []string       `json:"failures"` // of definitions, MQTT records and checkpoints
 }
 
 // Incomplete is a queue that lacks messages of the backup.
@@ -145,6 +146,9 @@ func (r *run) plan(ctx context.Context) (plan, error) {
 			r.queues = append(r.queues, restore.QueueOf(&q.Queue))
 		}
 	}
+	if err := r.checkFormat(ctx); err != nil {
+		return plan{}, err
+	}
 	report, err := r.step(ctx, "check", r.queues)
 	if err != nil {
 		return plan{}, err
@@ -195,6 +199,9 @@ func (r *run) omitted() (n int) {
 }
 
 func (r *run) apply(ctx context.Context, p *plan) error {
+	if err := r.pauseShovels(ctx); err != nil {
+		return err
+	}
 	if len(p.deletions) > 0 {
 		report, err := r.step(ctx, "delete", p.deletions)
 		if err != nil {
@@ -215,6 +222,10 @@ func (r *run) apply(ctx context.Context, p *plan) error {
 	}
 	// Restored messages may expire at once, so their dead-letter routes must exist first.
 	if err := r.importDefinitions(ctx, p.bindings); err != nil {
+		return err
+	}
+	// Before the long step, so that a restore that is resumed without --overwrite has already replaced them.
+	if err := r.loadCheckpoints(ctx); err != nil {
 		return err
 	}
 	if err := r.loadQueues(ctx); err != nil {

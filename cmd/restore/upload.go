@@ -23,7 +23,7 @@ func (r *run) loadQueues(ctx context.Context) error {
 	for _, q := range r.queues {
 		if r.status[q.Name].State == restore.Partial {
 			wanted[q.Name] = true
-			records += 1 + q.Messages
+			records += 1 + q.Records()
 		}
 	}
 	if records == 0 {
@@ -34,7 +34,7 @@ func (r *run) loadQueues(ctx context.Context) error {
 		switch record := record.(type) {
 		case *backup.Queue:
 			sending = wanted[restore.NameOf(record)]
-		case *backup.Message:
+		case *backup.Message, *backup.Window, *backup.Stamps:
 		default:
 			return false, false
 		}

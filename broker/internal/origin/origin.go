@@ -20,6 +20,21 @@ type Origin struct {
 	Offset int64
 }
 
+// StreamIdentity returns Origin.Stream for a queue of a cluster.
+func StreamIdentity(cluster string, queue uint64) string {
+	return cluster + "." + strconv.FormatUint(queue, 10)
+}
+
+// QueueOf reverses StreamIdentity. It returns 0 for a stream of another cluster.
+func QueueOf(identity, cluster string) uint64 {
+	number, ok := strings.CutPrefix(identity, cluster+".")
+	queue, err := strconv.ParseUint(number, 10, 64)
+	if !ok || err != nil {
+		return 0
+	}
+	return queue
+}
+
 // String returns the encoded form.
 func (o Origin) String() string { return marker + strconv.FormatInt(o.Offset, 10) + ":" + o.Stream }
 

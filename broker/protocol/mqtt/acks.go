@@ -73,12 +73,16 @@ func (a *acks) setExchange(id uint16, e exchange) {
 }
 
 // expect reserves the place of the acknowledgement for a PUBLISH packet.
-func (a *acks) expect(qos uint8, id uint16) (r receipt, err error) {
+func (a *acks) expect(qos uint8, id uint16, dup bool) (r receipt, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	ack := pendingAck{kind: packet.PUBACK, id: id}
 	if qos == 2 {
 		e, known := a.unreleased[id]
+		// The client may have finished a restored exchange after the backup, and now use its packet ID for a new message.
+		if !dup && !e.current && mqttstate.IsRestored(e.number) {
+			known = false
+		}
 		if !known {
 			e.number = a.nextNumber
 			a.nextNumber++

@@ -151,6 +151,9 @@ func (c *conn) publishStaged(ctx context.Context, messages []staged) error {
 		if m.QoS == 2 && c.session.durable {
 			stamp = &c.publisher.stamp
 			*stamp = queue.Stamp{Producer: c.session.producer, Number: m.number, Floor: min(floor, m.number)}
+			if mqttstate.IsRestored(m.number) {
+				*stamp = queue.Stamp{Producer: mqttstate.RestoredStamp(c.session.producer, m.number).Producer, Number: m.number}
+			}
 		}
 		if m.refused {
 			continue

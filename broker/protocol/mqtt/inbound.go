@@ -50,7 +50,7 @@ func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) erro
 		}
 	}
 	if p.QoS > 0 {
-		if in.receipt, err = c.acks.expect(p.QoS, p.ID); err != nil || in.forwarded {
+		if in.receipt, err = c.acks.expect(p.QoS, p.ID, p.Dup); err != nil || in.forwarded {
 			return err
 		}
 	}

@@ -1,0 +1,29 @@
+package convert
+
+import (
+	"encoding/binary"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Readdress returns the extensions of a message for a session's queue that has a new ID. They change only if the
+// message has Direct set. e must be valid, and is not modified.
+func Readdress(e queue.Extensions, to queue.ID) (changed queue.Extensions) {
+	var m Message
+	original, _ := e.Get(queue.ExtensionMQTT)
+	topic, clientID, ok := parseOriginal(original, &m)
+	if !ok || m.Direct.Queue == 0 {
+		return e
+	}
+	m.Topic, m.ClientID, m.Direct.Queue = string(topic), string(clientID), to
+	for len(e) > 0 {
+		length, n := binary.Uvarint(e[1:])
+		tag, value := queue.ExtensionTag(e[0]), e[1+n:][:length]
+		e = e[1+n+len(value):]
+		if tag == queue.ExtensionMQTT {
+			value = appendOriginal(nil, &m)
+		}
+		changed = changed.Append(tag, value)
+	}
+	return changed
+}

@@ -1,0 +1,60 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Clients remember the sequence numbers of two kinds of queues: as offsets in a stream, and as packet IDs in the queue
+// of an MQTT session. A session's queue that has already had messages continues with its own numbers, because its
+// client knows those.
+
+const renumberedWarning = "it has had other messages, so the restored ones have new MQTT packet IDs, and those that were in flight are delivered again; " +
+	"to keep the IDs, delete the queue and restore it with --overwrite"
+
+// isSessionQueue reports whether a name is a result of mqttstate.QueueName.
+func isSessionQueue(name string) bool {
+	return strings.HasPrefix(name, "mqtt-subscription-") && strings.HasSuffix(name, "qos1")
+}
+
+// nextSeq returns queue.Restore.Next for a queue that is to be loaded.
+func (s *Service) nextSeq(want Queue, have leader.RestoreStatus, backup uint64) uint64 {
+	if want.SessionNextSeq == 0 {
+		return want.NextSeq
+	}
+	unused := have.NextSeq <= 1 && have.Stored == 0
+	// An older leader does not report Numbered. Asking for numbers that are taken does no harm once a restore has begun.
+	if unused || have.Backup == backup && (have.Numbered || s.requireLevel(level.Fourth) != nil) {
+		return want.SessionNextSeq
+	}
+	return 0
+}
+
+// numberedQueue returns the ID of a queue that has the sequence numbers of a backup, or else 0. It needs level 4.
+func (s *Service) numberedQueue(ctx context.Context, name Name, backup uint64) (queue.ID, error) {
+	q, ok := s.find(name)
+	if !ok || q.Group == 0 {
+		return 0, nil
+	}
+	have, err := s.progress(ctx, q.ID)
+	if err != nil || have.Backup != backup || !have.Numbered {
+		return 0, err
+	}
+	return q.ID, nil
+}
+
+// progress is zero for a queue that its group has not created yet.
+func (s *Service) progress(ctx context.Context, id queue.ID) (leader.RestoreStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	have, err := s.Groups.RestoreStatus(ctx, id)
+	if errors.Is(err, leader.ErrNoQueue) {
+		return leader.RestoreStatus{}, nil
+	}
+	return have, err
+}

@@ -1,0 +1,19 @@
+package capture
+
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// deduplicationRecords returns the records that follow a queue's messages. They share their data with the capture.
+func deduplicationRecords(q *queue.Capture) (records []backup.Record) {
+	for _, w := range q.Windows() {
+		records = append(records, &backup.Window{ExchangeSerial: w.Exchange, Header: w.Settings.Header, Entries: w.Entries})
+	}
+	for stamps := range slices.Chunk(q.Stamps(), backup.MaxRecordIDs) {
+		records = append(records, &backup.Stamps{Stored: stamps})
+	}
+	return records
+}
