@@ -191,6 +191,9 @@ func (s *Server) startBackup(ctx context.Context, scope backupScope) (*startedBa
 // cutFunc returns how to capture a scope. A single queue needs no pause. The definitions then follow the capture, so
 // that a queue that is deleted meanwhile is absent, rather than defined and empty.
 func (scope backupScope) cutFunc(cfg *Config) CutFunc {
+	if scope.queue == "" && cfg.Cut != nil {
+		return cfg.Cut
+	}
 	return func(ctx context.Context, queues []*topology.Queue, view ViewFunc) (Capture, error) {
 		c, err := cfg.Capture(ctx, queues)
 		if err != nil {
