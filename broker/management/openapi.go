@@ -197,6 +197,7 @@ var queryParameters = map[string]parameter{
 	"if-empty":  {"boolean", "Deletes the queue only if it has no messages."},
 	"if-unused": {"boolean", "Deletes a queue only if it has no consumers, and an exchange only if it is not the source of any binding."},
 	"force":     {"boolean", "Removes a node even if it seems to be running or messages would be lost. Has no effect when deleting a queue."},
+	"exact":     {"boolean", "If true, the export also has the argument types and other state that only Warren imports."},
 	"download":  {"string", "File name under which a browser saves the response."},
 	"watch":     {"array", "Path of this API to watch. Repeat the parameter for up to 16 paths."},
 	"interval":  {"integer", "Interval between checks for changes, in seconds. The default is 1."},

@@ -194,7 +194,7 @@ var usages = []usage{
 	{routes: "GET /api/global-parameters", query: listing, answer: []globalJSON{}},
 	{routes: "GET /api/global-parameters/{name}", answer: globalJSON{}},
 
-	{routes: "GET /api/definitions /api/definitions/{vhost} /api/all-configuration", query: "download", answer: definitionsJSON{}},
+	{routes: "GET /api/definitions /api/definitions/{vhost} /api/all-configuration", query: "download exact", answer: definitionsJSON{}},
 	{routes: "POST /api/definitions/{vhost}", query: importing, body: definitionsBody},
 	{
 		routes: "POST /api/definitions /api/all-configuration", query: importing,
