@@ -141,7 +141,7 @@ func (m *Migration) describePlugins(ctx context.Context) error {
 		return nil
 	}
 	var nodes []struct{ Applications []struct{ Name string } }
-	if err := m.source.get(ctx, control.Path("nodes")+"?columns=applications", &nodes); err != nil {
+	if err := m.source.get(ctx, control.Path("nodes")+"?columns=name,applications", &nodes); err != nil { // RabbitMQ encodes an object without columns as []
 		return err
 	}
 	seen := make(map[string]bool)
