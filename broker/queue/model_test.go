@@ -124,6 +124,7 @@ func (m *model) publish(index uint64, at time.Time, s Session, seq uint64, sent 
 			m.level = max(m.level, level.Third)
 		}
 		taken := true
+		exists := func(id ID) bool { return !m.queue(id).sealed && m.queue(id).settings != Settings{} }
 		for _, id := range sm.to {
 			if m.queue(id).sealed {
 				sealed = append(sealed, id)
@@ -132,6 +133,10 @@ func (m *model) publish(index uint64, at time.Time, s Session, seq uint64, sent 
 			sm.windows = m.windowsFor(id, sm, levelBefore)
 			if m.queue(id).duplicate(sm.stamp, at) || m.queue(id).hasID(sm.windows, sm.id, at) {
 				duplicates++
+				continue
+			}
+			if sm.passed && m.level >= level.Fourth && !slices.ContainsFunc(sm.to, exists) {
+				taken = false
 				continue
 			}
 			taken = m.queue(id).take(sm, Ref{index, ordinals[i]}, at) && taken
