@@ -3,6 +3,7 @@ package management
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -239,6 +240,9 @@ func (s *Server) operateMessages(what string) handler {
 			}
 		}
 		done, err := s.cfg.Messages.Operate(r.Context(), q.ID, o)
+		if errors.Is(err, leader.ErrUnavailable) { // it may have removed messages
+			s.audit(r, "messages."+what, "vhost", q.VHost, "queue", q.Name, "messages", done.Done, "outcome", "unknown")
+		}
 		if err != nil {
 			failed(w, err)
 			return
