@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/edge"
@@ -43,7 +44,7 @@ func (d *Definitions) affectedQueues(c topology.Command, changes []topology.Chan
 	return queues
 }
 
-// pushSettings sends the current settings of queues to their leaders. It returns leader.ErrSettingsPending unless
+// pushSettings sends the current settings of queues to their leaders. It returns policy.ErrPending unless
 // all confirm them: a group that seems to be down may have a leader behind a partition, which still discards
 // messages under the old settings.
 func (d *Definitions) pushSettings(ctx context.Context, queues []*topology.Queue) error {
@@ -76,8 +77,8 @@ func (d *Definitions) pushSettings(ctx context.Context, queues []*topology.Queue
 	if len(pending) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %d of %d queues, including %q, did not confirm it, and may use their old limits and TTLs until their leaders are reachable again",
-		leader.ErrSettingsPending, len(pending), len(queues), pending[0].Name)
+	return fmt.Errorf("%w: %w: %d of %d queues, including %q, did not confirm it, and may use their old limits and TTLs until their leaders are reachable again",
+		leader.ErrUnavailable, policy.ErrPending, len(pending), len(queues), pending[0].Name)
 }
 
 func (d *Definitions) sendRevised(ctx context.Context, id queue.ID) error {

@@ -48,7 +48,7 @@ func TestAPolicyChangeSucceedsOnlyWhenItIsInEffect(t *testing.T) {
 			limit        int64
 		}{
 			{"set", "a", limit(1), nil, 1},
-			{"raised during a partition", "", limit(9), leader.ErrUnavailable, 1},
+			{"raised during a partition", "", limit(9), policy.ErrPending, 1},
 			{"repeated during the partition", "", limit(9), leader.ErrUnavailable, 1},
 			{"repeated after the partition", "a", limit(9), nil, 9},
 			{"cleared during a partition", "", topology.ClearPolicy{VHost: "/", Name: "p"}, leader.ErrUnavailable, 9},

@@ -3,17 +3,12 @@ package leader
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
 )
-
-// ErrSettingsPending means that a change of policies is stored, but the leaders of some queues have not confirmed it.
-// It wraps ErrUnavailable.
-var ErrSettingsPending = fmt.Errorf("%w: the change is stored but not in effect everywhere yet", ErrUnavailable)
 
 // Revise is Configure for settings with a revision. When it returns, the queue has those settings or newer ones.
 func (e *Engine) Revise(ctx context.Context, c queue.Revise) error {

@@ -15,10 +15,10 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
-	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/audit"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/tail"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -76,7 +76,7 @@ func (s *Server) audit(r *http.Request, what string, attrs ...any) {
 
 // finish responds to a change that ended with err, and audits it if it succeeded.
 func (s *Server) finish(w http.ResponseWriter, r *http.Request, err error, created bool, what string, attrs ...any) {
-	if err == nil || errors.Is(err, leader.ErrSettingsPending) {
+	if err == nil || errors.Is(err, policy.ErrPending) {
 		s.audit(r, what, attrs...)
 	}
 	if err != nil {

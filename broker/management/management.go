@@ -17,8 +17,8 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
-	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/audit"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/worker"
@@ -215,7 +215,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // have changed then, too, as a queue is defined that is not ready yet.
 func (s *Server) apply(w http.ResponseWriter, r *http.Request, c topology.Command) (topology.Result, bool) {
 	result, err := s.cfg.Definitions.Apply(r.Context(), c)
-	if errors.Is(err, leader.ErrSettingsPending) { // the change is stored, but the caller audits only a success
+	if errors.Is(err, policy.ErrPending) { // the change is stored, but the caller audits only a success
 		what, attrs := audit.Command(c)
 		s.audit(r, what, attrs...)
 	}

@@ -1,17 +1,19 @@
 package management
 
 import (
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/policy"
 )
 
 func TestAPolicyThatIsNotInEffectYetIsReportedAndAudited(t *testing.T) {
 	w := newWorld(t)
-	w.unready = leader.ErrSettingsPending
+	w.unready = errors.Join(leader.ErrUnavailable, policy.ErrPending)
 	for _, c := range []struct{ method, event string }{{http.MethodPut, "policy.set"}, {http.MethodDelete, "policy.cleared"}} {
 		got := httptest.NewRecorder()
 		w.server.Operator().ServeHTTP(got, httptest.NewRequest(c.method, "/api/policies/%2F/p", strings.NewReader(`{"pattern":"","definition":{"max-length":1}}`)))

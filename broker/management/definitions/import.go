@@ -13,9 +13,9 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/audit"
 	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -176,7 +176,7 @@ func (i *importer) record(e entry, err error) error {
 	_, invalid := errors.AsType[spec.InvalidError](err)
 	_, refused := errors.AsType[*topology.Error](err)
 	switch {
-	case errors.Is(err, leader.ErrSettingsPending): // a queue group that is down must not keep a node from starting
+	case errors.Is(err, policy.ErrPending): // a queue group that is down must not keep a node from starting
 		i.warn(e, err.Error())
 		fallthrough
 	case err == nil:
