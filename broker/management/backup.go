@@ -163,12 +163,18 @@ func (s *Server) startBackup(ctx context.Context, scope backupScope) (*startedBa
 		return nil, err
 	}
 	var d definitionsJSON
-	b.progress = readBackupProgress(&s.cfg, b, scope) // never after the capture
+	paused := scope.pauses(&s.cfg)
+	if !paused { // view then follows the capture, which is too late
+		b.progress = readBackupProgress(&s.cfg, b, scope)
+	}
 	view := func(ctx context.Context) ([]*topology.Queue, error) {
 		if err := s.awaitDefinitions(ctx); err != nil {
 			return nil, err
 		}
 		d = s.clusterDefinitions(ctx, list)
+		if paused {
+			b.progress = readBackupProgress(&s.cfg, b, scope)
+		}
 		return b.queues, nil
 	}
 	b.capture, err = scope.cutFunc(&s.cfg)(ctx, b.queues, view)
@@ -188,10 +194,12 @@ func (s *Server) startBackup(ctx context.Context, scope backupScope) (*startedBa
 	return b, nil
 }
 
+func (scope backupScope) pauses(cfg *Config) bool { return scope.queue == "" && cfg.Cut != nil }
+
 // cutFunc returns how to capture a scope. A single queue needs no pause. The definitions then follow the capture, so
 // that a queue that is deleted meanwhile is absent, rather than defined and empty.
 func (scope backupScope) cutFunc(cfg *Config) CutFunc {
-	if scope.queue == "" && cfg.Cut != nil {
+	if scope.pauses(cfg) {
 		return cfg.Cut
 	}
 	return func(ctx context.Context, queues []*topology.Queue, view ViewFunc) (Capture, error) {

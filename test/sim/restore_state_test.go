@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/cmd/restore"
@@ -33,7 +34,7 @@ func acrossRestores(t *testing.T, before func(*testing.T, *Cluster), after func(
 		})
 		inCluster(t, 3, func(c *Cluster) {
 			load(c)
-			file = takeBackup(c.Machines[1], "", nil).Body.Bytes()
+			file = takeBackup(spareWithoutReplicas(c), "", nil).Body.Bytes()
 		})
 		inCluster(t, 1, func(c *Cluster) {
 			load(c)
@@ -158,6 +159,20 @@ func TestARestoredShovelContinuesAtItsOffsetAndCount(t *testing.T) {
 		c.appendToStream(9, 12)
 		c.awaitState("", "")
 		c.wantQueue("dst", numbers(4, 9))
+	})
+}
+
+func TestARestoreKeepsTheCheckpointOfAFederationLink(t *testing.T) {
+	acrossRestores(t, func(t *testing.T, c *Cluster) {
+		m := c.Machines[0]
+		c.change(m, "PUT", "/api/parameters/federation-upstream/%2F/up", `{"value":{"uri":"amqp://","exchange":"amq.direct"}}`)
+		c.change(m, "PUT", "/api/policies/%2F/p", `{"pattern":"^amq.fanout$","apply-to":"exchanges","definition":{"federation-upstream":"up"}}`)
+		time.Sleep(5 * time.Second)
+	}, func(t *testing.T, c *Cluster, _ []byte) {
+		s, err := backup.Verify(takeBackup(c.Machines[0], "", nil).Body)
+		if err != nil || len(s.Checkpoints) != 1 {
+			t.Fatalf("the restored cluster's backup: %+v, %v", s, err)
+		}
 	})
 }
 
