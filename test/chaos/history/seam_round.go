@@ -2,7 +2,10 @@ package history
 
 import (
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/warrenmq/warren/broker/policy"
 )
 
 const (
@@ -57,11 +60,14 @@ func newRound(events []Event, healthy periods) *round {
 
 // finished returns the last time at which a request can take effect.
 func (r *round) finished(request Event) time.Duration {
-	if request.Outcome == OK {
+	if request.Outcome == OK || isPendingPolicy(request) {
 		return request.At
 	}
 	return r.end
 }
+
+// isPendingPolicy reports whether a policy change was stored, and failed only because a queue did not confirm it.
+func isPendingPolicy(e Event) bool { return strings.Contains(e.Detail, policy.ErrPending.Error()) }
 
 // applied returns the time by which a queue's leader has acted on a change.
 func (r *round) applied(change time.Duration) time.Duration {
@@ -89,6 +95,8 @@ func (r *round) replaced(q *seamQueue, old Event) time.Duration {
 			continue
 		}
 		switch {
+		case isPendingPolicy(e):
+			end = min(end, r.applied(e.At))
 		case e.Outcome != OK:
 		case !slices.Contains(seen, *e.Settings):
 			end = min(end, e.At)

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/broker/policy"
 )
 
 // seamScript builds a history of the seam workload, with one event per second. It starts on a healthy cluster,
@@ -31,10 +33,10 @@ func (s *seamScript) configure(settings Settings) *Event {
 	return s.add(Event{Type: SeamConfigure, Queue: "a", Settings: &settings})
 }
 
-// liftTwice removes all settings with a request that fails, and then with one that changes nothing.
-func (s *seamScript) liftTwice() {
-	s.configure(Settings{}).Outcome = Unknown
-	s.configure(Settings{})
+// liftSlowly removes all settings with a request that gives up waiting for the queue.
+func (s *seamScript) liftSlowly() {
+	e := s.configure(Settings{})
+	e.Outcome, e.Detail = Unknown, policy.ErrPending.Error()
 }
 
 func (s *seamScript) publish(seq int) *Event {
@@ -109,15 +111,15 @@ func TestSeamChecks(t *testing.T) {
 			s.configure(limited).Outcome = Refused
 			dropOne(s)
 		}},
-		{"a repeated removal may wait for the end of the fault", limited, nil, func(s *seamScript) {
+		{"a slow removal may wait for the end of the fault", limited, nil, func(s *seamScript) {
 			s.add(Event{Type: Fault})
-			s.liftTwice()
+			s.liftSlowly()
 			s.now += time.Minute
 			dropOne(s)
 		}},
-		{"a repeated removal is in effect after the recovery", limited, both, func(s *seamScript) {
+		{"a slow removal is in effect after the recovery", limited, both, func(s *seamScript) {
 			s.add(Event{Type: Fault})
-			s.liftTwice()
+			s.liftSlowly()
 			s.add(Event{Type: Recovered})
 			s.now += retryTime
 			dropOne(s)
