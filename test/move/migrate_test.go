@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -43,7 +44,10 @@ type migrationReport struct {
 }
 
 func (m *migration) command(flags ...string) *exec.Cmd {
-	return m.warren.Command(append([]string{"migrate", "--from", m.rabbit.URL(), "-p", m.vhost, "--state", m.state, "--formatter", "json"}, flags...)...)
+	if !slices.Contains(flags, "--from") {
+		flags = append([]string{"--from", m.rabbit.URL()}, flags...)
+	}
+	return m.warren.Command(append([]string{"migrate", "-p", m.vhost, "--state", m.state, "--formatter", "json"}, flags...)...)
 }
 
 // finish runs the migration to its end.
