@@ -11,7 +11,6 @@ import (
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
-	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -91,7 +90,7 @@ func (s *Service) loadQueue(ctx context.Context, id uint64, section *backup.Queu
 	b := batcher{reader: r, skip: first.From, left: want.Messages, records: want.DeduplicationRecords}
 	b.windows = windowMapper{definitions: s.Definitions, queue: &q}
 	if want.SessionNextSeq != 0 {
-		b.session = q.ID
+		b.session, b.converter = q.ID, s.Converter
 	}
 	if b.builder, err = queue.NewRestoreBuilder(first); err != nil {
 		return status, err
@@ -159,14 +158,15 @@ func limitWarning(s queue.Settings, messages, bytes uint64) string {
 
 // batcher reads the records of one section into batches.
 type batcher struct {
-	reader  *backup.Reader
-	builder *queue.RestoreBuilder
-	skip    uint64 // records that the queue already has
-	left    uint64 // unread messages
-	records uint64 // unread deduplication records
-	done    bool
-	windows windowMapper
-	session queue.ID // the queue, if it belongs to an MQTT session
+	reader    *backup.Reader
+	builder   *queue.RestoreBuilder
+	skip      uint64 // records that the queue already has
+	left      uint64 // unread messages
+	records   uint64 // unread deduplication records
+	done      bool
+	windows   windowMapper
+	session   queue.ID  // the queue, if it belongs to an MQTT session
+	converter Converter // set with session
 
 	queuedBytes uint64 // of the bodies that were read in the state Queued
 }
@@ -184,8 +184,8 @@ func (b *batcher) next() ([]byte, error) {
 		if m.State == backup.Queued {
 			b.queuedBytes += uint64(len(m.Body))
 		}
-		if b.session != 0 && !m.Died { // a dead letter was addressed to another session
-			m.Extensions = convert.Readdress(m.Extensions, b.session)
+		if b.converter != nil && !m.Died { // a dead letter was addressed to another session
+			m.Extensions = b.converter.Readdress(m.Extensions, b.session)
 		}
 		if b.skip > 0 {
 			b.skip--

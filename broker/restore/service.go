@@ -31,6 +31,12 @@ type Groups interface {
 	Restore(ctx context.Context, id queue.ID, next func() ([]byte, error)) error
 }
 
+// Converter knows the stored form of MQTT messages.
+type Converter interface {
+	// Readdress returns the extensions of a message for a session's queue that has a new ID.
+	Readdress(e queue.Extensions, to queue.ID) queue.Extensions
+}
+
 // Service is a node's part of a restore. All its fields are required.
 type Service struct {
 	Definitions core.Definitions
@@ -39,6 +45,7 @@ type Service struct {
 	Alarms      core.Alarms
 	MQTT        mqttstate.Store
 	Links       *Links
+	Converter   Converter
 
 	DefaultUser, DefaultVHost string
 	Limits                    topology.Limits // that this node applies to declarations

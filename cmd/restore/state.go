@@ -13,13 +13,16 @@ import (
 )
 
 // Format1Warning says what a backup in the first format lacks.
-const Format1Warning = "the backup is from a cluster below level 4, so it has no deduplication windows, unfinished MQTT QoS 2 exchanges or shovel progress"
+const Format1Warning = "the backup has format 1, which clusters below level 4 write; it has no deduplication windows, unfinished MQTT QoS 2 exchanges or shovel progress"
 
 // checkFormat finds out whether the node can restore the backup, before a request has fields that it may not know.
 func (r *run) checkFormat(ctx context.Context) error {
 	report, err := r.step(ctx, "check", nil)
 	if err != nil {
 		return err
+	}
+	if r.summary.Version > max(report.Format, backup.Version) {
+		return fmt.Errorf("the backup has format %d, which the node cannot read; upgrade Warren", r.summary.Version)
 	}
 	if r.summary.Version < backup.Version2 {
 		r.Warn(Format1Warning)

@@ -8,7 +8,7 @@ import (
 
 // Readdress returns the extensions of a message for a session's queue that has a new ID. They change only if the
 // message has Direct set. e must be valid, and is not modified.
-func Readdress(e queue.Extensions, to queue.ID) (changed queue.Extensions) {
+func (Converter) Readdress(e queue.Extensions, to queue.ID) (changed queue.Extensions) {
 	var m Message
 	original, _ := e.Get(queue.ExtensionMQTT)
 	topic, clientID, ok := parseOriginal(original, &m)
