@@ -97,7 +97,7 @@ func TestEveryEntryOfARealExportIsImportedOrReported(t *testing.T) {
 			t.Errorf("an incomplete import returns %d", code)
 		}
 		wantNotes(t, "failed", unexpected(report.Failed, unsupported...))
-		wantNotes(t, "skipped", unexpected(report.Skipped, "federation link"))
+		wantNotes(t, "skipped", report.Skipped)
 		_, exported := w.do("GET /api/definitions")
 		sameDefinitions(t, withoutReported(t, file, report), []byte(exported), map[string][]string{"vhosts": {"limits"}, "queues": {"type"}})
 	}
@@ -113,6 +113,8 @@ func TestEveryEntryOfARealExportIsImportedOrReported(t *testing.T) {
 	wantNotes(t, "failed", unexpected(report.Failed, unsupported...), "export with the HTTP API", "export with the HTTP API")
 	wantNotes(t, "skipped", unexpected(report.Skipped, "federation link"), `queue "exclusive"`, `queue "mqtt-subscription-cleanqos0"`)
 	ctl.steps([]step{{`PUT /api/exchanges/%2F/hidden {"type":"fanout","durable":true,"internal":true}`, 201, ""}})
+	ctl.post("/api/definitions/upstream", `{"exchanges":[{"name":"federation: federated -> varied:plugins:federated A","type":"x-federation-upstream","auto_delete":true,"internal":true,
+		"arguments":{"x-downstream-name":"varied","x-downstream-vhost":"plugins","x-internal-purpose":"federation","x-max-hops":2}}]}`)
 	ctl.post("/api/definitions", string(file))
 	for _, world := range []*world{w, ctl} { // rabbitmqctl omits the first, and exports {} as []
 		for _, name := range []string{"internal_cluster_id", "empty-map"} {
