@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/management/definitions"
 	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/cmd/migrate/internal/fieldtypes"
@@ -53,6 +54,9 @@ func (m *Migration) recoverTypes(ctx context.Context, f file) error {
 		if slices.ContainsFunc(slices.Collect(maps.Values(table)), isTimestamp) && !m.source.olderThan(3, 13) {
 			m.Plan.add(Differs, object, "has a timestamp argument; a headers exchange matches it with an equal timestamp in Warren, but not in RabbitMQ")
 		}
+		if slices.ContainsFunc(slices.Collect(maps.Values(table)), isNumber) && m.source.olderThan(3, 13) {
+			m.Plan.add(Differs, object, "has a numeric argument; a headers exchange in Warren, as in RabbitMQ 4, does not match the integer 2 with the float 2.0")
+		}
 		setArguments(e, table)
 	}
 	return nil
@@ -60,6 +64,15 @@ func (m *Migration) recoverTypes(ctx context.Context, f file) error {
 
 func isTimestamp(value any) bool {
 	_, ok := value.(time.Time)
+	return ok
+}
+
+func isNumber(value any) bool {
+	switch value.(type) {
+	case float32, float64:
+		return true
+	}
+	_, ok := topology.Integer(value)
 	return ok
 }
 

@@ -90,6 +90,7 @@ func (v *mover) dualConfig(j *job) dualread.Config {
 	return dualread.Config{
 		Conn: v.from, URI: v.source.uri.WithVHost(j.vhost), Client: amqpclient.Config{Name: "warrenctl migrate", TLS: v.source.TLS}, Queue: j.name,
 		RabbitMQ: !v.source.isWarren(), Counted: quorum || v.source.isWarren(), Rotates: quorum && !v.source.isWarren(), DeliveryLimit: v.sourceDeliveryLimit(j),
+		Resumed: j.Requeues > 0,
 	}
 }
 

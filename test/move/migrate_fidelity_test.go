@@ -27,6 +27,27 @@ func TestMigrateChangesNothing(t *testing.T) {
 	}
 }
 
+func TestMigrateChangesNothingFromRabbitMQ3(t *testing.T) {
+	rabbit := DebianRabbitMQ(t, cluster.RabbitMQOptions{Plugins: []string{"rabbitmq_amqp1_0", "rabbitmq_consistent_hash_exchange"}})
+	m := &migration{t, rabbit, Warren(t, cluster.Options{Size: 1}), "/", filepath.Join(t.TempDir(), "state")}
+	migrateTypedBindings(m)
+	if findings := fmt.Sprint(m.finish(0, "--dry-run").Plan.Findings); !strings.Contains(findings, "the integer 2 with the float 2.0") {
+		t.Errorf("got %s, want the numeric bindings to be named", findings)
+	}
+	rabbit.Declare(m.vhost, "orders", nil)
+	sender, err := m.session10(rabbit).NewSender(t.Context(), "/amq/queue/orders", &amqp10.SenderOptions{SettlementMode: amqp10.SenderSettleModeUnsettled.Ptr()})
+	check(t, err)
+	messages := []any{
+		&amqp10.Message{Data: [][]byte{{1}}, Properties: &amqp10.MessageProperties{Subject: new("s"), To: new("there")}},
+		&amqp10.Message{Value: "text", ApplicationProperties: map[string]any{"id": amqp10.UUID{1}}, Footer: amqp10.Annotations{"x-sum": int32(1)}},
+	}
+	for _, message := range messages {
+		check(t, sender.Send(t.Context(), message.(*amqp10.Message), nil))
+	}
+	m.finish(0, "--queues", "orders")
+	m.wantMixed("orders", messages)
+}
+
 // mixedMessages returns values of the types amqp.Publishing and *amqp10.Message.
 func mixedMessages() []any {
 	data := [][]byte{[]byte("same")}
@@ -169,7 +190,7 @@ func migrateRequeued(m *migration) {
 }
 
 func migrateTypedBindings(m *migration) {
-	values := []any{nil, "undefined", 2.0, int32(2), amqp.Decimal{Scale: 2, Value: 150}, 2.15, []byte{0xff}, "\xfe", []any{nil, 1.0}}
+	values := []any{nil, "undefined", 2.0, int32(3), amqp.Decimal{Scale: 2, Value: 150}, 2.15, []byte{0xff}, "\xfe", []any{nil, 1.0}}
 	ch := m.rabbit.Channel(m.vhost)
 	check(m.t, ch.ExchangeDeclare("by-account", "x-consistent-hash", true, false, false, false, amqp.Table{"rate": 2.15}))
 	for i, value := range values {
@@ -177,8 +198,8 @@ func migrateTypedBindings(m *migration) {
 		check(m.t, ch.QueueBind(fmt.Sprint(i), "", "amq.headers", false, amqp.Table{"v": value}))
 	}
 	findings := fmt.Sprint(m.finish(0, "--dry-run").Plan.Findings)
-	if !strings.Contains(findings, "assigns most keys to other queues") || !strings.Contains(findings, `argument "rate"`) || strings.Contains(findings, "binding from") {
-		m.t.Errorf("got %s, want the hash exchange and its argument to be named, and no binding", findings)
+	if !strings.Contains(findings, "assigns most keys to other queues") || !strings.Contains(findings, `argument "rate"`) || strings.Contains(findings, "of binding from") {
+		m.t.Errorf("got %s, want the hash exchange and its argument to be named, and no ambiguous binding", findings)
 	}
 	m.finish(0, "--definitions-only")
 	var counts [2][]int

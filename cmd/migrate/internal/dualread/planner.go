@@ -23,18 +23,20 @@ const (
 	undecided protocol = iota // the message was seen only over AMQP 0-9-1
 	amqp091
 	amqp10
+	postponed // the message is requeued once more, to reach those behind it
 )
 
 // entry is a message that was previewed and requeued.
 type entry struct {
 	via         protocol
 	fingerprint uint32
+	requeues    int64  // before the preview
 	head        []byte // of a doubtful message
 }
 
 // entryFor plans for a message that was read over AMQP 1.0.
 func entryFor(d *delivery) entry {
-	e := entry{via: amqp091, fingerprint: d.fingerprint}
+	e := entry{via: amqp091, fingerprint: d.fingerprint, requeues: d.requeues}
 	switch d.origin {
 	case native:
 		e.via = amqp10
@@ -58,6 +60,8 @@ func (p *planner) run(ctx context.Context) error {
 		var err error
 		if p.plan, err = p.preview(ctx, 0, true); errors.Is(err, errSessionFailed) {
 			err = p.previewAround(ctx)
+		} else if p.q.cfg.Rotates && p.q.cfg.Resumed {
+			p.plan = undoRotation(p.plan)
 		}
 		empty := len(p.plan) == 0 && p.q.forwarded == before
 		p.q.idle.Store(empty)
@@ -76,6 +80,23 @@ func (p *planner) run(ctx context.Context) error {
 		}
 	}
 	return errors.New("its messages keep changing between two reads; stop its clients and migrate again, or pass --no-amqp10")
+}
+
+// undoRotation restores the order after an interruption. The messages that were being read then have moved behind
+// the other requeued ones, and their higher count gives them away.
+func undoRotation(plan []entry) []entry {
+	postpone := func(n int) []entry { return slices.Repeat([]entry{{via: postponed}}, n) }
+	for start := 1; start < len(plan); start++ {
+		if plan[start].requeues <= plan[start-1].requeues {
+			continue
+		}
+		end := start
+		for end < len(plan) && plan[end].requeues > 0 {
+			end++
+		}
+		return slices.Concat(postpone(start), plan[start:end], postpone(len(plan)-end), plan[:start], plan[end:])
+	}
+	return plan
 }
 
 // mustTake reports whether a requeue, followed by an interruption, would make the source drop a message.
@@ -123,6 +144,11 @@ func (p *planner) runLength() (n int) {
 // takeRun forwards the next messages that need the same protocol. It discards the plan if the queue has changed.
 func (p *planner) takeRun(ctx context.Context) error {
 	n := p.runLength()
+	if p.plan[0].via == postponed {
+		_, err := p.preview(ctx, n, false)
+		p.plan = p.plan[n:]
+		return err
+	}
 	if p.plan[0].via == undecided {
 		run, err := p.preview(ctx, n, true)
 		if errors.Is(err, errSessionFailed) {
