@@ -198,6 +198,7 @@ func (m *Migration) describeQueue(j *job, existing listedQueue) {
 	add(Differs, m.conversion(j) != "", m.conversion(j))
 	add(Differs, m.readsTwice(j) && m.sourceDeliveryLimit(j) >= 0, "its messages are requeued once at the source, to keep AMQP 1.0 messages intact; "+
 		"a message within one requeue of the delivery limit is read only over AMQP 1.0, which omits table and array headers; "+
+		"the source drops or dead-letters a message at the limit that it cannot convert, such as one with a decimal header; "+
 		"if consumers have requeued messages that often, raise the limit first, or pass --no-amqp10")
 	add(Differs, !j.isStream(), "moved messages lose their redelivered flag, delivery count and BCC keys, and their expiration starts over")
 	add(Differs, true, "the name of a message's exchange moves to the header "+exchangeHeader+
