@@ -202,7 +202,7 @@ func (m *Migration) describeQueue(j *job, existing listedQueue) {
 		"if consumers have requeued messages that often, raise the limit first, or pass --no-amqp10")
 	add(Differs, !j.isStream(), "moved messages lose their redelivered flag, delivery count and BCC keys, and their expiration starts over")
 	add(Differs, true, "the name of a message's exchange moves to the header "+exchangeHeader+
-		", and AMQP 1.0 consumers may find its dead-letter history in x-death instead of x-opt-deaths")
+		", and AMQP 1.0 consumers may find its dead-letter history in x-death instead of x-opt-deaths, and the former TTL of a dead letter only there")
 	add(Differs, j.isStream(), "is a stream, so its messages are copied and stay at the source; offsets and arrival times start over, and stored consumer offsets are not migrated")
 	add(Differs, s.MessageTTL.Set, "has a message TTL, which starts over for each moved message")
 	add(Differs, s.Expires.Set, "expires when it is unused, together with the moved messages; connect its consumers to Warren in time")

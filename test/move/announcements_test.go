@@ -43,8 +43,32 @@ func (a announcements) normalize() {
 					r.Fields[field] = "a time"
 				}
 			}
+			if a.says(a.object("queue", subject.Name), "x-opt-deaths") {
+				convertDeaths(r)
+			}
 		}
 	}
+}
+
+// convertDeaths gives an x-opt-deaths annotation the names and types of x-death.
+func convertDeaths(r roundtrip.Record) {
+	names := strings.NewReplacer("x-opt-deaths", "x-death", "first-time", "time", "last-time", "time", ".ttl", ".original-expiration")
+	types := strings.NewReplacer("uint64(", "int64(", "uint32(", "string(")
+	for field, value := range r.Fields {
+		if strings.HasPrefix(field, "Annotations.x-opt-deaths.") {
+			r.Fields[names.Replace(field)] = types.Replace(value)
+			delete(r.Fields, field)
+		}
+	}
+}
+
+// withoutTimestamps removes the probes that an announced timestamp binding may match: the timestamp, and the equal integer.
+func (a announcements) withoutTimestamps(exchange string, arrivals []roundtrip.Record) []roundtrip.Record {
+	return slices.DeleteFunc(append([]roundtrip.Record{}, arrivals...), func(r roundtrip.Record) bool {
+		queue, value, _ := strings.Cut(r.ID, ":")
+		return (strings.HasPrefix(value, "time.Time(") || value == "int64(1700000000)") &&
+			a.says(a.object(fmt.Sprintf("binding from %q to", exchange), queue), "timestamp argument")
+	})
 }
 
 func (a announcements) cover(d roundtrip.Difference) bool {
@@ -53,7 +77,8 @@ func (a announcements) cover(d roundtrip.Difference) bool {
 	case roundtrip.Messages:
 		return a.coverMessages(d, got, want)
 	case roundtrip.Routing:
-		return len(got) == len(want) && a.says(a.object("exchange", d.Name), "keys to other queues")
+		return len(got) == len(want) && a.says(a.object("exchange", d.Name), "keys to other queues") ||
+			reflect.DeepEqual(a.withoutTimestamps(d.Name, got), a.withoutTimestamps(d.Name, want))
 	case roundtrip.Retained:
 		return d.Field == roundtrip.Contents && a.says("mqtt listener", "retained MQTT")
 	case roundtrip.Session:
@@ -74,6 +99,13 @@ func (a announcements) coverMessages(d roundtrip.Difference, got, want []roundtr
 		return a.says(queue, "strictly by priority") && keepsOrderPerPriority(got, want)
 	case "Headers.x-stream-offset", "Headers.x-migrated-offset":
 		return a.says(queue, "offsets")
+	case "DeliveryMode": // AMQP 1.0 does not distinguish a transient message from one without a delivery mode
+		return d.Got == "" && d.Want == "uint8(1)" && slices.ContainsFunc(a.report.Comparison.Queues, func(q migrate.QueueResult) bool {
+			return q.Name == d.Name && strings.Contains(q.Note, "may have been converted")
+		})
+	case "Header.TTL":
+		isDeadLetter := func(r roundtrip.Record) bool { return r.ID == d.ID && r.Fields["Annotations.x-death.0.queue"] != "" }
+		return d.Got == "" && slices.ContainsFunc(got, isDeadLetter) && a.says(queue, "former TTL")
 	case "Header.DeliveryCount", "Headers.x-delivery-count":
 		return d.Got == "" && a.says(queue, "delivery count")
 	}
