@@ -68,7 +68,7 @@ func command() *cobra.Command {
 		DisableSuggestions: true, // an error is one line
 	}
 	root.AddCommand(serverCommand(), devCommand(), logCommand(), configCommand(), balanceCommand(), benchCommand())
-	checkCommandLines(root)
 	addHelpTopics(root)
+	checkCommandLines(root)
 	return root
 }
