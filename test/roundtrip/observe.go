@@ -9,6 +9,8 @@ import (
 
 	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/chaos/history"
 )
 
 // endMarker is the body of a message that is published to find the end of a stream or an MQTT subscription.
@@ -81,15 +83,38 @@ func (o observer) readPolicies() {
 
 func (o observer) readBacklog(q queue) {
 	subject := Subject{Messages, q.Name}
-	switch {
-	case q.Stream:
+	if q.Stream {
 		o.publish(o.built.began, q.probes...) // a stream is read once, with its probes
 		o.seen[subject] = o.records(q.Name, o.readStream(q.Name))
-	case q.readOver10:
-		o.seen[subject] = o.drain10(q.Name)
-	default:
-		o.seen[subject] = o.records(q.Name, o.drain(q.Name))
+		return
 	}
+	held := o.ready(q.Name)
+	o.drainWithPending(q, func() {
+		if q.readOver10 {
+			o.seen[subject] = append(o.seen[subject], o.drain10(q.Name)...)
+		} else {
+			o.seen[subject] = append(o.seen[subject], o.records(q.Name, o.drain(q.Name))...)
+		}
+	})
+	late := o.seen[subject][min(held, len(o.seen[subject])):] // their order depends on the retry timers of their sources
+	slices.SortStableFunc(late, func(a, b Record) int { return cmp.Compare(a.ID, b.ID) })
+}
+
+// drainWithPending calls drain until the queue has also received the dead letters that it refused while it was full.
+func (o observer) drainWithPending(q queue, drain func()) {
+	hasPending := func(source queue) bool {
+		var state struct{ Ledger history.Counts }
+		if source.DeadLetterTo == q.Name {
+			o.request("GET", "queues/"+o.VHost+"/"+source.Name, nil, &state)
+		}
+		return state.Ledger.DeadLetters["pending"] > 0
+	}
+	staysFull := len(o.seen[Subject{Scheduled, q.Name}]) >= q.MaxLength // scheduled messages count toward the limit
+	for o.built.features == AllFeatures && q.Overflow != "" && !staysFull && slices.ContainsFunc(o.built.queues, hasPending) {
+		drain()
+		time.Sleep(time.Second)
+	}
+	drain()
 }
 
 // probeQueue shows the effect of an empty queue's bindings, limits, deduplication window and dead-letter target.
@@ -109,7 +134,7 @@ func (o observer) probeQueue(q queue) {
 	}
 	o.awaitDeadLetters(path)
 	for _, reached := range path {
-		o.noteArrivals(subject, reached.Name, o.drain(reached.Name))
+		o.drainWithPending(reached, func() { o.noteArrivals(subject, reached.Name, o.drain(reached.Name)) })
 	}
 }
 
