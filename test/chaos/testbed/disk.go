@@ -144,8 +144,17 @@ func (d *Disk) Fill() error {
 	return f.Close()
 }
 
-// Free releases the space that Fill took.
-func (d *Disk) Free() error { return os.Remove(d.filler()) }
+// Free releases the space that Fill took. It syncs the removal, which a power loss would otherwise undo.
+func (d *Disk) Free() error {
+	if err := os.Remove(d.filler()); err != nil {
+		return err
+	}
+	dir, err := os.Open(d.dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
 
 // OldestSegment returns the name of the oldest log segment, relative to the data directory.
 func (d *Disk) OldestSegment() (string, error) {

@@ -153,3 +153,14 @@ func TestFirewallDropsAndRejects(t *testing.T) {
 		}
 	})
 }
+
+func TestFreedSpaceStaysFreeAfterAPowerLoss(t *testing.T) {
+	isolated(t, func(bed *Testbed) {
+		d := bed.Nodes[0].Disk
+		must(t, errors.Join(d.Fill(), d.Freeze(), d.Thaw())) // freezing syncs the filler
+		must(t, errors.Join(d.Free(), d.Fail(), d.Remount()))
+		if _, err := os.Stat(d.filler()); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("the filler is back after the power loss; stat returned %v", err)
+		}
+	})
+}
