@@ -199,7 +199,7 @@ type search struct {
 	unusable    error       // a copy may exist, but cannot repair the record
 	unreachable []string
 	responded   []string
-	corrupt     int  // nodes whose copy is corrupt too
+	corrupt     int  // nodes whose copy is corrupt too, or whose log ends before the entry
 	leader      bool // one of the nodes leads the group
 }
 

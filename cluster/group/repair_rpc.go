@@ -45,6 +45,14 @@ func (s repairServer) Entry(request *pb.RepairEntryRequest, stream pb.Repair_Ent
 		return err
 	}
 	leader, _ := s.host.Leader(request.Group)
+	if errors.Is(err, raft.ErrLogNotFound) && leader == "" {
+		// A log that ends before the entry is no better a source than a corrupt copy. An empty log may follow a snapshot.
+		last, err := entries.LastIndex()
+		if err != nil {
+			return err
+		}
+		corrupt = last > 0 && last < request.Index
+	}
 	if err := stream.Send(&pb.RepairEntryChunk{Term: e.Term, Corrupt: corrupt, Leader: leader == s.host.cfg.Self}); err != nil {
 		return err
 	}

@@ -59,7 +59,8 @@ func replayRange(entries Entries, snapshots raft.SnapshotStore) (snapshot raft.S
 
 // prepareEntry makes a corrupt entry available to Raft. Skipping it is not possible, because later entries refer to
 // messages by their sequence numbers. If all copies are corrupt, a reconstruction is applied. The record itself stays
-// corrupt, so its messages are never served, and are removed once the group has a leader.
+// corrupt, so its messages are never served, and are removed once the group has a leader. The exception is a follower
+// that lacks the entry: Raft may send it the reconstruction, and the other replicas then repair from that copy.
 func (r *repairer) prepareEntry(ctx context.Context, record *log.CorruptRecord, forced bool) error {
 	found := r.restore(ctx, record, nil)
 	switch {

@@ -36,6 +36,7 @@ func repairWorld(t *testing.T, w *world, ids ...string) (ps []*process, l *proce
 			b.Add([]queue.ID{theQueue}, &queue.Message{Body: markedBody(m), TTL: queue.NoTTL})
 		}
 		mustPropose(t, l, b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, n))
+		awaitEqual(t, ps) // one write per entry on every replica, because a corrupt last write is cut off as torn
 	}
 	awaitEqual(t, ps)
 	time.Sleep(time.Second)
@@ -216,6 +217,37 @@ func loseOneRecord(t *testing.T, ids []string, stop func(*process), n uint64) {
 	if want := fmt.Sprintf("queue=q state=queued count=2 sequence_numbers=%d-%d", n, n+1); !strings.Contains(logged.String(), want) {
 		t.Errorf("the log lacks %q", want)
 	}
+}
+
+func TestAReplicaWithAShorterLogIsNoSourceForResynchronization(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		ps, l := repairWorld(t, w, three...)
+		behind := without(ps, l)[0]
+		crash(behind)
+		for n := uint64(11); n <= 13; n++ {
+			var b queue.Builder
+			b.Add([]queue.ID{theQueue}, &queue.Message{Body: markedBody(n), TTL: queue.NoTTL})
+			mustPropose(t, l, b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, n-5))
+			time.Sleep(time.Second)
+		}
+		for _, p := range without(ps, behind) {
+			crash(p)
+			corruptMessage(t, p, 11, 4)
+		}
+		ps = restartAll(t, w)
+		time.Sleep(20 * time.Second)
+		for _, p := range ps {
+			if p.group = p.reopened(); p.group == nil || p.host.rebuilt.Load() > 0 {
+				t.Fatalf("%s was closed: %v", p.id, p.host.Damaged())
+			}
+			others := slices.DeleteFunc(bodies(t, p), func(n uint64) bool { return n == 11 })
+			if want := []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 13}; !slices.Equal(others, want) {
+				t.Fatalf("%s has %v, want %v", p.id, others, want)
+			}
+		}
+		awaitEqual(t, ps)
+	})
 }
 
 func TestAReplicaAmongOlderNodesIsResynchronized(t *testing.T) {
