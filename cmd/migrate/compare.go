@@ -64,6 +64,9 @@ func (m *Migration) compare(ctx context.Context, result *Result) error {
 	}
 	for _, j := range m.jobs {
 		q, matches := j.compare()
+		if err := m.reportRescued(j, &q); err != nil {
+			return err
+		}
 		before := j.record
 		if matches {
 			j.Duplicates, j.Unchecked, j.Interrupted, j.Ledger = q.Duplicates, false, false, nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/management/definitions"
@@ -69,6 +70,9 @@ func (m *Migration) selectDefinitions() file {
 	f := maps.Clone(m.source.definitions)
 	vhost := m.cfg.VHost
 	f.keep("global_parameters", func(e spec.Object) bool { return vhost == "" && !slices.Contains(identityParameters, e.String("name")) })
+	f.keep("parameters", func(e spec.Object) bool {
+		return e.String("component") != "operator_policy" || !strings.HasPrefix(e.String("name"), temporaryPrefix)
+	})
 	if vhost == "" {
 		return f
 	}

@@ -196,10 +196,12 @@ func (m *Migration) describeQueue(j *job, existing listedQueue) {
 	add(NotMoved, s.Deduplication.Enabled() && m.targetDropsDuplicates(), errDeduplicates.Error())
 	// The source's counts can be seconds old, so changes to messages are also reported for a queue that seems empty.
 	add(Differs, m.conversion(j) != "", m.conversion(j))
-	add(Differs, m.readsTwice(j) && m.sourceDeliveryLimit(j) >= 0, "its messages are requeued once at the source, to keep AMQP 1.0 messages intact; "+
-		"a message within one requeue of the delivery limit is read only over AMQP 1.0, which omits table and array headers; "+
-		"the source drops or dead-letters a message at the limit that it cannot convert, such as one with a decimal header; "+
-		"if consumers have requeued messages that often, raise the limit first, or pass --no-amqp10")
+	add(Differs, m.readsTwice(j) && q.Type == "quorum" && !m.source.isWarren(), "its requeued messages can change their order after repeated interruptions, "+
+		"or if the source cannot convert one of them to AMQP 1.0, such as one with a decimal header; --no-amqp10 avoids that")
+	add(Differs, j.raise != nil, "gets an operator policy "+temporaryPrefix+"* at the source until it is empty, which raises its delivery limit so that no requeue drops a message")
+	add(Differs, m.sourceDeliveryLimit(j) >= 0 && (!m.source.olderThan(4, 0) || j.atSource.DeliveryLimit.N != defaultDeliveryLimit),
+		"has a delivery limit that this command cannot raise; a message at that limit is saved beside the state file until Warren confirms it, "+
+			"but the source drops or dead-letters it if the connection ends before it is saved; if a policy sets the limit, change it to -1 first")
 	add(Differs, !j.isStream(), "moved messages lose their redelivered flag, delivery count and BCC keys, and their expiration starts over")
 	add(Differs, true, "the name of a message's exchange moves to the header "+exchangeHeader+
 		", and AMQP 1.0 consumers may find its dead-letter history in x-death instead of x-opt-deaths, and the former TTL of a dead letter only there")

@@ -3,7 +3,6 @@ package migrate
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"math"
@@ -47,6 +46,7 @@ type job struct {
 	atSource, atTarget queue.Settings
 	expected           expectation
 	acceptMissing      bool
+	raise              *policy // raises its delivery limit at the source, if that is possible
 
 	problem        string // why its messages cannot be moved
 	counted        bool   // source and target are up to date
@@ -68,7 +68,7 @@ func (j *job) isServerNamed() bool { return strings.HasPrefix(j.name, "amq.") }
 // risksDeliveryLimit reports whether one more requeue could make the source drop or dead-letter a message.
 func (m *Migration) risksDeliveryLimit(j *job) bool {
 	limit := j.atSource.DeliveryLimit
-	return limit.Set && limit.N >= 0 && j.Requeues >= limit.N && !m.cfg.IgnoreDeliveryLimit
+	return j.raise == nil && limit.Set && limit.N >= 0 && j.Requeues >= limit.N && !m.cfg.IgnoreDeliveryLimit
 }
 
 // mover works on one queue at a time, with a connection to each broker.
@@ -187,7 +187,7 @@ func (v *mover) survey(ctx context.Context, j *job) error {
 	if e := &j.expected; !e.surveyed {
 		e.messages, e.surveyed = max(e.messages, j.Moved+j.source.messages), true
 	}
-	return v.deleteExchange(ctx, j)
+	return cmp.Or(v.deleteExchange(ctx, j), v.restoreLimit(ctx, j))
 }
 
 // closeInterruptedPass counts the messages that have left the source as moved. The comparison then shows
@@ -208,10 +208,7 @@ func (j *job) closeInterruptedPass() {
 }
 
 // exchange names the fanout exchange through which a queue's messages keep their routing keys.
-func (v *mover) exchange(j *job) string {
-	sum := sha256.Sum256([]byte(j.name))
-	return fmt.Sprintf("%s.%x", v.temporaryName(), sum[:12])
-}
+func (v *mover) exchange(j *job) string { return v.temporaryNameFor(j.queueName) }
 
 func (v *mover) declareExchange(ctx context.Context, j *job) error {
 	j.Exchange = true
@@ -255,6 +252,9 @@ func (v *mover) move(ctx context.Context, j *job) (err error) {
 	}
 	defer func() { err = cmp.Or(err, v.deleteExchange(ctx, j)) }()
 	if err := v.declareExchange(ctx, j); err != nil {
+		return err
+	}
+	if err := v.raiseLimit(ctx, j); err != nil {
 		return err
 	}
 	for {
@@ -364,7 +364,7 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 	if err := v.setBaseline(ctx, j); err != nil {
 		return err
 	}
-	reader := v.newReader(j, v.open(j))
+	reader := v.newReader(j, v.withRescue(j, v.open(j)))
 	j.Pass = &pass{Source: j.source.messages, SourceConsumers: j.source.consumers, Target: j.target.messages}
 	if err := v.state.save(j); err != nil {
 		return err
@@ -423,7 +423,6 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 			}
 		},
 	})
-	reader.finish(j)
 	if source.Source == nil { // nothing was delivered
 		j.Pass = nil
 		return cmp.Or(v.state.save(j), err)

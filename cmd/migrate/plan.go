@@ -135,6 +135,10 @@ func (m *Migration) planQueues(ctx context.Context, before, after *topology.Topo
 		return err
 	}
 	slices.SortFunc(queues, func(a, b listedQueue) int { return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Name, b.Name)) })
+	raises, err := m.planLimits(ctx)
+	if err != nil {
+		return err
+	}
 	accessTo := make(map[string]func(queue string) string)
 	for _, q := range queues {
 		if accessTo[q.VHost] == nil {
@@ -143,6 +147,9 @@ func (m *Migration) planQueues(ctx context.Context, before, after *topology.Topo
 			}
 		}
 		j := &job{queueName: queueName{q.VHost, q.Name}, listed: q, acceptMissing: m.cfg.AcceptMissing}
+		if q.Type == "quorum" {
+			j.raise = raises[j.queueName]
+		}
 		if declared := before.Queue(q.VHost, q.Name); declared != nil {
 			j.atSource = before.Settings(declared)
 		}

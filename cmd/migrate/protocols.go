@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/forward"
@@ -13,7 +12,7 @@ import (
 
 // sourceDeliveryLimit returns the limit that the migration's requeues count toward, or a negative number.
 func (m *Migration) sourceDeliveryLimit(j *job) int64 {
-	if j.listed.Type != "quorum" || !j.atSource.DeliveryLimit.Set || m.source.isWarren() && m.source.level >= level.Fourth {
+	if j.listed.Type != "quorum" || j.raise != nil || !j.atSource.DeliveryLimit.Set || m.source.isWarren() && m.source.level >= level.Fourth {
 		return -1
 	}
 	return j.atSource.DeliveryLimit.N
@@ -22,7 +21,7 @@ func (m *Migration) sourceDeliveryLimit(j *job) int64 {
 // conversion says why a queue's AMQP 1.0 messages cannot be kept intact, or returns "".
 func (m *Migration) conversion(j *job) string {
 	var reason string
-	switch limit := m.sourceDeliveryLimit(j); {
+	switch {
 	case m.cfg.NoAMQP10:
 		reason = "--no-amqp10 is set"
 	case m.target.level < level.Fourth:
@@ -31,8 +30,8 @@ func (m *Migration) conversion(j *job) string {
 		return ""
 	case j.listed.AutoDelete:
 		reason = "an AMQP 1.0 consumer would make the source delete an auto-delete queue"
-	case limit >= 0 && j.Requeues+2 > limit:
-		reason = "its delivery limit at the source is too low to read messages twice"
+	case m.sourceDeliveryLimit(j) >= 0:
+		reason = "a second read could exceed the delivery limit that is set at the source"
 	case j.atSource.Retry != queue.RetryAtOnce && !m.source.olderThan(4, 3):
 		reason = "the source delays requeued messages"
 	default:
@@ -66,7 +65,7 @@ func (v *mover) newReader(j *job, plain forward.OpenSource) reader {
 	if j.isStream() {
 		return reader{open: dualread.Stream(cfg, j.NextOffset)}
 	}
-	if cfg.DeliveryLimit >= 0 {
+	if cfg.Rotates {
 		j.Requeues++
 	}
 	q := dualread.NewQueue(cfg)
@@ -76,20 +75,11 @@ func (v *mover) newReader(j *job, plain forward.OpenSource) reader {
 // busy reports whether the reader may hold messages that it has not delivered.
 func (r reader) busy() bool { return r.queue != nil && !r.queue.Idle() }
 
-// finish records what the closed reader could not verify.
-func (r reader) finish(j *job) {
-	if r.queue != nil && r.queue.Unverified() > 0 {
-		j.Unverified += r.queue.Unverified()
-		j.Conversion = fmt.Sprintf("%d messages were too close to the delivery limit to be read twice; "+
-			"they may have been converted between AMQP 0-9-1 and AMQP 1.0, or moved ahead of others", j.Unverified)
-	}
-}
-
 func (v *mover) dualConfig(j *job) dualread.Config {
 	quorum := j.listed.Type == "quorum"
 	return dualread.Config{
 		Conn: v.from, URI: v.source.uri.WithVHost(j.vhost), Client: amqpclient.Config{Name: "warrenctl migrate", TLS: v.source.TLS}, Queue: j.name,
-		RabbitMQ: !v.source.isWarren(), Counted: quorum || v.source.isWarren(), Rotates: quorum && !v.source.isWarren(), DeliveryLimit: v.sourceDeliveryLimit(j),
+		RabbitMQ: !v.source.isWarren(), Counted: quorum || v.source.isWarren(), Rotates: quorum && !v.source.isWarren(),
 		Resumed: j.Requeues > 0,
 	}
 }

@@ -3,6 +3,7 @@ package migrate
 import (
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,8 +13,16 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
+const temporaryPrefix = "warren-migrate-"
+
 // temporaryName is the name of the temporary user, and the prefix of the temporary exchanges.
-func (m *Migration) temporaryName() string { return "warren-migrate-" + m.header.ID }
+func (m *Migration) temporaryName() string { return temporaryPrefix + m.header.ID }
+
+// temporaryNameFor names a queue's temporary exchange in Warren, and its temporary operator policy at the source.
+func (m *Migration) temporaryNameFor(q queueName) string {
+	sum := sha256.Sum256([]byte(q.name))
+	return fmt.Sprintf("%s.%x", m.temporaryName(), sum[:12])
+}
 
 // createUser adds the Warren user that publishes the messages, unless the operator named one.
 // A user of its own survives the import, needs no password from the operator, and has the impersonator tag,

@@ -99,10 +99,6 @@ func (a announcements) coverMessages(d roundtrip.Difference, got, want []roundtr
 		return a.says(queue, "strictly by priority") && keepsOrderPerPriority(got, want)
 	case "Headers.x-stream-offset", "Headers.x-migrated-offset":
 		return a.says(queue, "offsets")
-	case "DeliveryMode": // AMQP 1.0 does not distinguish a transient message from one without a delivery mode
-		return d.Got == "" && d.Want == "uint8(1)" && slices.ContainsFunc(a.report.Comparison.Queues, func(q migrate.QueueResult) bool {
-			return q.Name == d.Name && strings.Contains(q.Note, "may have been converted")
-		})
 	case "Header.TTL":
 		isDeadLetter := func(r roundtrip.Record) bool { return r.ID == d.ID && r.Fields["Annotations.x-death.0.queue"] != "" }
 		return d.Got == "" && slices.ContainsFunc(got, isDeadLetter) && a.says(queue, "former TTL")

@@ -162,7 +162,10 @@ func migrateRequeued(m *migration) {
 		long = append(long, amqp.Publishing{Body: fmt.Append(nil, i)})
 	}
 	m.publishMixed("long", amqp.Table{"x-queue-type": "quorum"}, long)
-	m.publishMixed("poison", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 2}, long[:3])
+	poison := []any{amqp.Publishing{Body: []byte("d"), Headers: amqp.Table{"price": amqp.Decimal{Scale: 2, Value: 150}}}, mixedMessages()[1], long[0]}
+	// The decimal is the last requeued message, because later ones would overtake it, as the plan says.
+	mixed := append([]any{poison[1], mixedMessages()[0], poison[0]}, mixedMessages()...)
+	m.publishMixed("poison", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 2}, poison)
 	requeue := func(queue string, n, total int) {
 		ch := m.rabbit.Channel(m.vhost)
 		check(m.t, ch.Qos(n, 0, false))
@@ -180,13 +183,37 @@ func migrateRequeued(m *migration) {
 		})
 	}
 	requeue("long", 1050, len(long))
-	requeue("poison", 1, 3)
-	requeue("poison", 1, 3)
-	if queues := m.finish(0).Comparison.Queues; !strings.Contains(queues[1].Note, "too close to the delivery limit") {
-		m.t.Errorf("got %+v, want a note about the delivery limit", queues)
+	requeue("poison", 2, 3)
+	requeue("poison", 2, 3)
+	m.rabbit.Do("PUT", "operator-policies/"+m.vhost+"/cap", `{"pattern":"^default$","apply-to":"queues","definition":{"max-length":5000000}}`)
+	m.publishMixed("default", amqp.Table{"x-queue-type": "quorum"}, mixed)
+	for range 20 {
+		requeue("default", 3, len(mixed))
+	}
+	findings := fmt.Sprint(m.finish(0).Plan.Findings)
+	if !strings.Contains(findings, "can change their order") || !strings.Contains(findings, "gets an operator policy") {
+		m.t.Errorf("got %s, want the order and the policy to be named", findings)
+	}
+	m.wantMixed("default", mixed)
+	var policies []any
+	check(m.t, m.rabbit.Request("GET", "operator-policies/"+m.vhost, "", &policies))
+	if len(policies) != 1 {
+		m.t.Errorf("got %v, want no temporary policy", policies)
 	}
 	m.wantMixed("long", long)
-	m.wantMixed("poison", long[:3])
+	m.wantMixed("poison", poison)
+
+	// Warren refuses the first message. Both are at the limit, so the source drops them.
+	refused := []any{amqp.Publishing{Body: make([]byte, 100)}, long[0]}
+	m.publishMixed("refused", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 1}, refused)
+	m.warren.Do("PUT", "policies/"+m.vhost+"/small", `{"pattern":"^refused$","definition":{"max-length-bytes":10}}`)
+	requeue("refused", 2, 2)
+	cmd := m.command("--queues", "refused")
+	out, err := cmd.Output()
+	files, _ := filepath.Glob(m.state + ".rescued-*/*") // the pattern is valid
+	if err == nil || len(files) != 2 || !strings.Contains(string(out), "are saved in") {
+		m.t.Errorf("got %v, the files %v and %s, want a failure and 2 saved messages", err, files, out)
+	}
 }
 
 func migrateTypedBindings(m *migration) {

@@ -25,11 +25,10 @@ type Config struct {
 	Client amqpclient.Config
 	Queue  string
 
-	RabbitMQ      bool  // false for Warren
-	Counted       bool  // the queue adds a delivery count to requeued messages
-	Rotates       bool  // it puts a requeued message behind those that were requeued earlier
-	Resumed       bool  // an earlier pass may have requeued only a part of its preview
-	DeliveryLimit int64 // negative if requeues do not count toward one
+	RabbitMQ bool // false for Warren
+	Counted  bool // the queue adds a delivery count to requeued messages
+	Rotates  bool // it puts a requeued message behind those that were requeued earlier
+	Resumed  bool // an earlier pass may have requeued only a part of its preview
 }
 
 func (c *Config) dial10(ctx context.Context, offset any, prefetch int) (*amqpclient.Receiver, error) {

@@ -33,7 +33,6 @@ type delivery struct {
 	forward.Message
 	fingerprint uint32 // the same in both protocols, unless the message is native; 0 if unknown
 	requeues    int64
-	unverified  bool // it is forwarded although the other protocol might show more of it
 
 	only091 bool // set over AMQP 0-9-1
 

@@ -99,13 +99,6 @@ func undoRotation(plan []entry) []entry {
 	return plan
 }
 
-// mustTake reports whether a requeue, followed by an interruption, would make the source drop a message.
-func (p *planner) mustTake(d *delivery) bool {
-	limit := p.q.cfg.DeliveryLimit
-	d.unverified = limit >= 0 && d.requeues+2 > limit
-	return d.unverified
-}
-
 // preview reads n messages over AMQP 1.0, or a batch if n is 0. It returns those that it has requeued.
 // If they are the next in order (first), it forwards the leading native messages right away.
 func (p *planner) preview(ctx context.Context, n int, first bool) (plan []entry, err error) {
@@ -123,7 +116,7 @@ func (p *planner) preview(ctx context.Context, n int, first bool) (plan []entry,
 	}
 	err = p.q.visit(ctx, p.attach10(ctx, credit), func(d *delivery) (bool, error) {
 		seen, redelivered = seen+1, redelivered && d.requeues > 0
-		if first && len(plan) == 0 && d.origin == native || p.mustTake(d) {
+		if first && len(plan) == 0 && d.origin == native {
 			return true, nil
 		}
 		e := entryFor(d)
@@ -166,7 +159,7 @@ func (p *planner) takeRun(ctx context.Context) error {
 		seen++
 		skipped := slices.IndexFunc(p.plan[done:n], func(e entry) bool { return e.fingerprint == d.fingerprint || e.fingerprint == 0 })
 		if changed = changed || skipped < 0 || d.AMQP10 && d.origin != native; changed {
-			return p.mustTake(d), nil
+			return false, nil
 		}
 		done += skipped + 1 // the skipped messages have expired
 		if head := p.plan[done-1].head; head != nil {

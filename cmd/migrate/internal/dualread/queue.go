@@ -19,6 +19,7 @@ const maxHeldBytes = 16 << 20
 
 // Queue is a forward.Source for a classic or quorum queue. It attaches the next consumer only when all messages of
 // the last one are acknowledged, so the caller must not delay acknowledgements.
+// It requeues messages, so the queue must not have a delivery limit that they can reach.
 type Queue struct {
 	cfg      Config
 	out      chan []forward.Message // closed when reading has ended with err
@@ -29,10 +30,9 @@ type Queue struct {
 	idle     atomic.Bool
 
 	// These belong to the reading goroutine until it has closed out.
-	current    consumer
-	sent       int // messages of current
-	forwarded  int
-	unverified int64
+	current   consumer
+	sent      int // messages of current
+	forwarded int
 
 	mu    sync.Mutex
 	acks  []uint64 // for current
@@ -58,10 +58,6 @@ func (q *Queue) Open(ctx context.Context, prefetch int, _ bool) (forward.Source,
 
 // Idle reports whether the last attempt found no message. The queue's own count is also 0 during a preview.
 func (q *Queue) Idle() bool { return q.idle.Load() }
-
-// Unverified returns the number of messages that were too close to the delivery limit to be read twice, and
-// may therefore have been converted. Call it after Close.
-func (q *Queue) Unverified() int64 { return q.unverified }
 
 // Receive implements forward.Source.
 func (q *Queue) Receive(ctx context.Context) ([]forward.Message, error) {
@@ -141,10 +137,8 @@ func (q *Queue) visit(ctx context.Context, attach func(ready int) (consumer, err
 		if !errors.Is(readErr, errSessionFailed) || q.sent > 0 {
 			return fmt.Errorf("cannot read its next messages: %v", readErr) // %v, so that the planner does not continue
 		}
-		// The source has dropped the messages that were at the delivery limit, so these are their only copies.
-		held = slices.DeleteFunc(held, func(d delivery) bool { return q.cfg.DeliveryLimit < 0 || d.requeues < q.cfg.DeliveryLimit })
 		_ = c.Close(ctx) // repeats readErr
-		q.current, requeued = nil, true
+		q.current, held, requeued = nil, nil, true
 	}
 	if err := q.send(ctx, held); err != nil {
 		return err
@@ -164,9 +158,6 @@ func (q *Queue) send(ctx context.Context, deliveries []delivery) error {
 	}
 	messages := make([]forward.Message, len(deliveries))
 	for i, d := range deliveries {
-		if d.unverified {
-			q.unverified++
-		}
 		if d.AMQP10 {
 			if err := wrap(&d.Message, slices.Concat(d.head, d.Body), -1); err != nil {
 				return fmt.Errorf("it has an AMQP 1.0 message that Warren cannot store: %w; consume that message, or pass --no-amqp10", err)

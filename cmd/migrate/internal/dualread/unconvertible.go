@@ -3,11 +3,7 @@ package dualread
 import (
 	"context"
 	"errors"
-	"fmt"
 )
-
-// minLimitForRetries is the lowest delivery limit that leaves room for several failed sessions.
-const minLimitForRetries = 10
 
 // previewAround makes a plan for a batch in which a message has ended the AMQP 1.0 session.
 func (p *planner) previewAround(ctx context.Context) error {
@@ -43,7 +39,7 @@ func (p *planner) preview091(ctx context.Context, n int, first bool) (plan []ent
 		return &consumer091{source, n, p.q.cfg.Counted}, mark091(err)
 	}
 	err = p.q.visit(ctx, attach, func(d *delivery) (bool, error) {
-		if first && len(plan) == 0 && d.only091 || p.mustTake(d) {
+		if first && len(plan) == 0 && d.only091 {
 			return true, nil
 		}
 		e := entry{fingerprint: d.fingerprint}
@@ -59,15 +55,9 @@ func (p *planner) preview091(ctx context.Context, n int, first bool) (plan []ent
 // previewSingly makes a plan for n messages that neither protocol can read together. It reads one at a time over
 // AMQP 1.0, so a failure shows which message needs AMQP 0-9-1.
 func (p *planner) previewSingly(ctx context.Context, n int) error {
-	if limit := p.q.cfg.DeliveryLimit; limit >= 0 && limit < minLimitForRetries {
-		return fmt.Errorf("it has messages that the source cannot convert between protocols; raise its delivery limit there to %d, and migrate again", minLimitForRetries)
-	}
 	for p.plan = nil; n > 0; n-- {
 		err := p.q.visit(ctx, p.attach10(ctx, func() int { return min(n, 1) }), func(d *delivery) (bool, error) {
 			n--
-			if p.mustTake(d) {
-				return true, nil
-			}
 			p.plan = append(p.plan, entryFor(d))
 			return false, nil
 		})

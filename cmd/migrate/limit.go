@@ -1,0 +1,113 @@
+package migrate
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/pattern"
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+// raisedLimit replaces RabbitMQ's default delivery limit while a queue is moved.
+const raisedLimit = 1_000_000_000
+
+type policy struct {
+	VHost      string         `json:"vhost"`
+	Name       string         `json:"name"`
+	Pattern    string         `json:"pattern"`
+	ApplyTo    string         `json:"apply-to"`
+	Priority   int64          `json:"priority"`
+	Definition map[string]any `json:"definition"`
+}
+
+// effectivePolicy returns the policy of a quorum queue, which is empty if it has none. It ignores temporary policies.
+func effectivePolicy(policies []policy, q queueName) (best policy, certain bool) {
+	certain = true
+	for _, p := range policies {
+		if p.VHost != q.vhost || strings.HasPrefix(p.Name, temporaryPrefix) || !slices.Contains([]string{"all", "queues", "quorum_queues"}, p.ApplyTo) {
+			continue
+		}
+		switch names, err := pattern.Compile(p.Pattern); {
+		case err != nil:
+			return policy{}, false
+		case !names.Match(q.name):
+		case best.Name == "" || p.Priority > best.Priority:
+			best, certain = p, true
+		case p.Priority == best.Priority:
+			certain = false
+		}
+	}
+	return best, certain
+}
+
+// planLimits returns the operator policies that raise the source's default delivery limits.
+// An explicit limit cannot be raised this way, because RabbitMQ applies the lowest one.
+func (m *Migration) planLimits(ctx context.Context) (map[queueName]*policy, error) {
+	raises := make(map[queueName]*policy)
+	if m.source.isWarren() || m.source.olderThan(4, 0) {
+		return raises, nil
+	}
+	var policies, operatorPolicies []policy
+	if err := m.source.get(ctx, control.Path("policies"), &policies); err != nil {
+		return nil, err
+	}
+	if err := m.source.get(ctx, control.Path("operator-policies"), &operatorPolicies); err != nil {
+		return nil, err
+	}
+	for _, e := range m.source.definitions.entries("queues") {
+		q := queueName{e.String("vhost"), e.String("name")}
+		user, userCertain := effectivePolicy(policies, q)
+		operator, operatorCertain := effectivePolicy(operatorPolicies, q)
+		if !userCertain || !operatorCertain || spec.ObjectOf(e["arguments"])["x-delivery-limit"] != nil ||
+			user.Definition["delivery-limit"] != nil || operator.Definition["delivery-limit"] != nil {
+			continue
+		}
+		definition := map[string]any{"delivery-limit": raisedLimit}
+		maps.Copy(definition, operator.Definition) // only one operator policy applies to a queue
+		raises[q] = &policy{q.vhost, m.temporaryNameFor(q), "^" + regexp.QuoteMeta(q.name) + "$", "quorum_queues", operator.Priority + 1, definition}
+	}
+	return raises, nil
+}
+
+// raiseLimit makes sure that no requeue by the migration drops a message.
+func (m *Migration) raiseLimit(ctx context.Context, j *job) error {
+	if j.raise == nil {
+		return nil
+	}
+	j.Raised = true
+	if err := m.state.save(j); err != nil {
+		return err
+	}
+	body, err := json.Marshal(j.raise)
+	if err != nil {
+		return err
+	}
+	header := http.Header{"Content-Type": {"application/json"}} // RabbitMQ requires it
+	_, err = m.source.API.Exchange(ctx, http.MethodPut, control.Path("operator-policies", j.vhost, j.raise.Name), header, bytes.NewReader(body))
+	if err != nil {
+		return fmt.Errorf("cannot raise its delivery limit at the source with an operator policy: %w; set delivery-limit to -1 in its policy there, and migrate again", err)
+	}
+	return nil
+}
+
+// restoreLimit removes the policy once the queue is empty. Until then, its messages may have counts above the old limit.
+func (m *Migration) restoreLimit(ctx context.Context, j *job) error {
+	if !j.Raised || j.source.messages > 0 {
+		return nil
+	}
+	name := m.temporaryNameFor(j.queueName)
+	err := m.source.API.Delete(ctx, control.Path("operator-policies", j.vhost, name), "")
+	if err != nil && !hasStatus(err, http.StatusNotFound) {
+		return fmt.Errorf("cannot delete the temporary operator policy %s at the source: %w", name, err)
+	}
+	j.Raised = false
+	return m.state.save(j)
+}
