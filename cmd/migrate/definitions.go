@@ -70,6 +70,7 @@ func (m *Migration) selectDefinitions() file {
 	f := maps.Clone(m.source.definitions)
 	vhost := m.cfg.VHost
 	f.keep("global_parameters", func(e spec.Object) bool { return vhost == "" && !slices.Contains(identityParameters, e.String("name")) })
+	f.keep("policies", func(e spec.Object) bool { return !strings.HasPrefix(e.String("name"), temporaryPrefix) })
 	f.keep("parameters", func(e spec.Object) bool {
 		return e.String("component") != "operator_policy" || !strings.HasPrefix(e.String("name"), temporaryPrefix)
 	})

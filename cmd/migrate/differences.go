@@ -41,7 +41,7 @@ func (m *Migration) describeDefinitions(imported file, after *topology.Topology)
 		}
 		s, object := after.Settings(q), queueName{q.VHost, q.Name}.String()
 		if q.Durable && q.Type() == "classic" && !m.source.isWarren() {
-			m.Plan.add(Differs, object, "is replicated in Warren, and stores non-persistent messages on disk too; plan disk space for 3 copies")
+			m.Plan.add(Differs, object, "is replicated in Warren, and stores non-persistent messages on disk too; plan disk space for one copy per replica")
 		}
 		if s.Deduplication.Enabled() {
 			m.Plan.add(Differs, object, forgetsIDs)
@@ -198,7 +198,7 @@ func (m *Migration) describeQueue(j *job, existing listedQueue) {
 	add(Differs, m.conversion(j) != "", m.conversion(j))
 	add(Differs, m.readsTwice(j) && q.Type == "quorum" && !m.source.isWarren(), "its requeued messages can change their order after repeated interruptions, "+
 		"or if the source cannot convert one of them to AMQP 1.0, such as one with a decimal header; --no-amqp10 avoids that")
-	add(Differs, j.raise != nil, "gets an operator policy "+temporaryPrefix+"* at the source until it is empty, which raises its delivery limit so that no requeue drops a message")
+	add(Differs, j.raise != nil, "gets an operator policy or a policy "+temporaryPrefix+"* at the source until it is empty, which raises its delivery limit so that no requeue drops a message")
 	add(Differs, m.sourceDeliveryLimit(j) >= 0 && (!m.source.olderThan(4, 0) || j.atSource.DeliveryLimit.N != defaultDeliveryLimit),
 		"has a delivery limit that this command cannot raise; a message at that limit is saved beside the state file until Warren confirms it, "+
 			"but the source drops or dead-letters it if the connection ends before it is saved; if a policy sets the limit, change it to -1 first")

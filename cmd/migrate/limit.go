@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// raisedLimit replaces RabbitMQ's default delivery limit while a queue is moved.
+// raisedLimit replaces the source's delivery limit while a queue is moved.
 const raisedLimit = 1_000_000_000
 
 type policy struct {
@@ -26,6 +26,8 @@ type policy struct {
 	ApplyTo    string         `json:"apply-to"`
 	Priority   int64          `json:"priority"`
 	Definition map[string]any `json:"definition"`
+
+	route string // of a temporary policy in the HTTP API
 }
 
 // effectivePolicy returns the policy of a quorum queue, which is empty if it has none. It ignores temporary policies.
@@ -48,8 +50,8 @@ func effectivePolicy(policies []policy, q queueName) (best policy, certain bool)
 	return best, certain
 }
 
-// planLimits returns the operator policies that raise the source's default delivery limits.
-// An explicit limit cannot be raised this way, because RabbitMQ applies the lowest one.
+// planLimits returns the policies that raise the source's delivery limits.
+// A limit in an argument or an operator policy stays, because RabbitMQ applies the lowest one.
 func (m *Migration) planLimits(ctx context.Context) (map[queueName]*policy, error) {
 	raises := make(map[queueName]*policy)
 	if m.source.isWarren() || m.source.olderThan(4, 0) {
@@ -67,12 +69,20 @@ func (m *Migration) planLimits(ctx context.Context) (map[queueName]*policy, erro
 		user, userCertain := effectivePolicy(policies, q)
 		operator, operatorCertain := effectivePolicy(operatorPolicies, q)
 		if !userCertain || !operatorCertain || spec.ObjectOf(e["arguments"])["x-delivery-limit"] != nil ||
-			user.Definition["delivery-limit"] != nil || operator.Definition["delivery-limit"] != nil {
+			operator.Definition["delivery-limit"] != nil {
 			continue
 		}
-		definition := map[string]any{"delivery-limit": raisedLimit}
-		maps.Copy(definition, operator.Definition) // only one operator policy applies to a queue
-		raises[q] = &policy{q.vhost, m.temporaryNameFor(q), "^" + regexp.QuoteMeta(q.name) + "$", "quorum_queues", operator.Priority + 1, definition}
+		replaced, route := operator, "operator-policies"
+		if user.Definition["delivery-limit"] != nil {
+			replaced, route = user, "policies"
+		}
+		if fmt.Sprint(replaced.Definition["delivery-limit"]) == "-1" {
+			continue
+		}
+		definition := make(map[string]any)
+		maps.Copy(definition, replaced.Definition) // only one policy of each kind applies to a queue
+		definition["delivery-limit"] = raisedLimit
+		raises[q] = &policy{q.vhost, m.temporaryNameFor(q), "^" + regexp.QuoteMeta(q.name) + "$", "quorum_queues", replaced.Priority + 1, definition, route}
 	}
 	return raises, nil
 }
@@ -91,9 +101,9 @@ func (m *Migration) raiseLimit(ctx context.Context, j *job) error {
 		return err
 	}
 	header := http.Header{"Content-Type": {"application/json"}} // RabbitMQ requires it
-	_, err = m.source.API.Exchange(ctx, http.MethodPut, control.Path("operator-policies", j.vhost, j.raise.Name), header, bytes.NewReader(body))
+	_, err = m.source.API.Exchange(ctx, http.MethodPut, control.Path(j.raise.route, j.vhost, j.raise.Name), header, bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("cannot raise its delivery limit at the source with an operator policy: %w; set delivery-limit to -1 in its policy there, and migrate again", err)
+		return fmt.Errorf("cannot raise its delivery limit at the source with a policy: %w; set delivery-limit to -1 in its policy there, and migrate again", err)
 	}
 	return nil
 }
@@ -104,9 +114,11 @@ func (m *Migration) restoreLimit(ctx context.Context, j *job) error {
 		return nil
 	}
 	name := m.temporaryNameFor(j.queueName)
-	err := m.source.API.Delete(ctx, control.Path("operator-policies", j.vhost, name), "")
-	if err != nil && !hasStatus(err, http.StatusNotFound) {
-		return fmt.Errorf("cannot delete the temporary operator policy %s at the source: %w", name, err)
+	for _, route := range []string{"operator-policies", "policies"} {
+		err := m.source.API.Delete(ctx, control.Path(route, j.vhost, name), "")
+		if err != nil && !hasStatus(err, http.StatusNotFound) {
+			return fmt.Errorf("cannot delete the temporary policy %s at the source: %w", name, err)
+		}
 	}
 	j.Raised = false
 	return m.state.save(j)

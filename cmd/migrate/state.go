@@ -37,7 +37,7 @@ type record struct {
 	Requeues   int64 // passes that may have returned messages to the source
 
 	Conversion string `json:",omitempty"` // why moved messages may have been converted between protocols
-	Raised     bool   `json:",omitempty"` // the temporary operator policy may exist at the source
+	Raised     bool   `json:",omitempty"` // the temporary policy may exist at the source
 
 	// Earlier releases do not write these.
 	Ledger       *ledger // like Before, but Warren's ledger; nil if it had none

@@ -18,7 +18,7 @@ const temporaryPrefix = "warren-migrate-"
 // temporaryName is the name of the temporary user, and the prefix of the temporary exchanges.
 func (m *Migration) temporaryName() string { return temporaryPrefix + m.header.ID }
 
-// temporaryNameFor names a queue's temporary exchange in Warren, and its temporary operator policy at the source.
+// temporaryNameFor names a queue's temporary exchange in Warren, and its temporary policy at the source.
 func (m *Migration) temporaryNameFor(q queueName) string {
 	sum := sha256.Sum256([]byte(q.name))
 	return fmt.Sprintf("%s.%x", m.temporaryName(), sum[:12])

@@ -90,6 +90,9 @@ func (a announcements) cover(d roundtrip.Difference) bool {
 func (a announcements) coverMessages(d roundtrip.Difference, got, want []roundtrip.Record) bool {
 	queue := a.object("queue", d.Name)
 	switch d.Field {
+	case "ApplicationProperties.unsigned", "Annotations.x-basic-type", "Data.0", "Data.1", "Footer.x-opt-checksum",
+		"Properties.CorrelationID", "Properties.CreationTime", "Properties.Subject", "Properties.To":
+		return a.says(queue, "a second read could exceed the delivery limit")
 	case roundtrip.Contents:
 		return slices.ContainsFunc(a.report.Comparison.Queues, func(q migrate.QueueResult) bool {
 			return q.Name == d.Name && q.Status == migrate.Incomplete && strings.Contains(q.Note, "length limit") &&
