@@ -35,6 +35,9 @@ type Files struct {
 	Versions Versions
 	Ciphers  []uint16     // of TLS 1.2; nil: Go's choice
 	Logger   *slog.Logger // slog.Default()
+
+	// NoSessionTickets turns off TLS session resumption.
+	NoSessionTickets bool
 }
 
 // Validate says what does not fit together.

@@ -78,7 +78,7 @@ func (s *source) load() error {
 	}
 	config := &tls.Config{
 		MinVersion: max(f.Versions.Oldest, tls.VersionTLS12), MaxVersion: f.Versions.Newest, CipherSuites: f.Ciphers,
-		Certificates: []tls.Certificate{pair},
+		Certificates: []tls.Certificate{pair}, SessionTicketsDisabled: f.NoSessionTickets,
 	}
 	if f.ClientCerts != NoClientCerts {
 		authorities, err := ReadText(f.CA)

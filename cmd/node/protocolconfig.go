@@ -138,7 +138,9 @@ func (c *Config) protocolPorts() (ports []protocolPort) {
 			Sockets: listener.SocketOptions(t.Sockets), Proxy: listener.ProxyProtocol{On: t.Proxy, Sources: c.Auth.Proxy.Sources},
 		}
 		secure := plain
-		secure.Protocol, secure.Title, secure.Addresses, secure.TLS = t.flag+"/ssl", t.title+" TLS", t.TLSListen, &c.TLS
+		secure.Protocol, secure.Title, secure.Addresses, secure.TLS = t.flag+"/ssl", t.title+" TLS", t.TLSListen, new(c.TLS)
+		// stomp.py reads and writes one TLS socket from two threads, and can lose its CONNECT frame while a ticket arrives.
+		secure.TLS.NoSessionTickets = t.flag == "stomp"
 		if t.web != nil {
 			plain.Protocol, secure.Protocol = "http/"+t.flag, "https/"+t.flag
 			secure.TLS, secure.Sockets.Backlog = new(filesOver(t.web.TLS, c.TLS)), t.web.TLSBacklog

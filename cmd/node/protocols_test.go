@@ -50,8 +50,11 @@ func (r route) connect(t *testing.T) (net.Conn, error) {
 	if err = c.SetDeadline(time.Now().Add(time.Minute)); err == nil && r.proxy {
 		_, err = fmt.Fprintf(c, "PROXY TCP4 127.0.0.2 127.0.0.1 %d %d\r\n", c.LocalAddr().(*net.TCPAddr).Port, c.RemoteAddr().(*net.TCPAddr).Port)
 	}
+	tickets := tls.NewLRUClientSessionCache(1)
 	if r.tls != nil {
-		c = tls.Client(c, r.tls)
+		config := r.tls.Clone()
+		config.ClientSessionCache = tickets
+		c = tls.Client(c, config)
 	}
 	if err == nil && r.path != "" {
 		c, err = upgrade(c, "ws://"+r.address+r.path, greeting.subprotocol)
@@ -65,6 +68,12 @@ func (r route) connect(t *testing.T) (net.Conn, error) {
 	}
 	if err == nil && string(got) != greeting.want {
 		t.Errorf("%+v responds with %q, want %q", r, got, greeting.want)
+	}
+	if err == nil && r.tls != nil {
+		_, received := tickets.Get(r.tls.ServerName)
+		if want := r.protocol != "stomp" || r.path != ""; received != want {
+			t.Errorf("%+v sent a session ticket: %t, want %t", r, received, want)
+		}
 	}
 	return c, err
 }
