@@ -177,9 +177,9 @@ func TestCommandsAskWhatTheyShould(t *testing.T) {
 // All that there is to say of 100,000 queues takes two gigabytes here.
 func TestListsAskForTheirColumnsAlone(t *testing.T) {
 	for args, want := range map[string]string{
-		"list_queues name oldest_message_age": "name,state,leader,name,oldest_ready_at,oldest_unacknowledged_at",
-		"list_queues messages_paged_out":      "name,state,leader,messages,messages_ram",
-		"list_unresponsive_queues":            "state,messages,name",
+		"list_queues name oldest_message_age": "vhost,name,state,leader,name,oldest_ready_at,oldest_unacknowledged_at",
+		"list_queues messages_paged_out":      "vhost,name,state,leader,messages,messages_ram",
+		"list_unresponsive_queues":            "vhost,state,messages,name",
 		"list_connections pid user":           "name,node,pid,user",
 		"list_channels connection":            "name,node,connection_details,connection",
 	} {

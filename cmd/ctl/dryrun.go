@@ -35,6 +35,7 @@ func reportedMessages(n *uint64) string {
 }
 
 type queueCounts struct {
+	VHost     string
 	Messages  *uint64
 	Ready     *uint64 `json:"messages_ready"`
 	Consumers int
@@ -63,9 +64,10 @@ func (c *call) previewQueueDeletion(name string, ifEmpty, ifUnused bool) error {
 
 func (c *call) previewVHostDeletion(name string) error {
 	var found []queueCounts
-	if err := c.node.Get(c.ctx, control.Path("queues", name)+"?columns=messages", &found); err != nil {
+	if err := c.node.Get(c.ctx, control.Path("queues", name)+"?columns=vhost,messages", &found); err != nil {
 		return orMissing(err, noVHost(name))
 	}
+	found = slices.DeleteFunc(found, func(q queueCounts) bool { return inOtherVHost(q.VHost, name) })
 	total := new(uint64)
 	for _, q := range found {
 		if q.Messages == nil {

@@ -18,8 +18,10 @@ func liveCommands() []*command {
 	return []*command{
 		listQueues(),
 		listing{
-			path: inVHost("queues"), defaults: columns("name"), banner: bannerFunc("Listing unresponsive queues for vhost %s ...", itsVHost), query: columnsQuery("state messages", nil),
-			keep: func(_ *call, r row) bool { return r["state"] == "down" || r["messages"] == nil },
+			path: inVHost("queues"), defaults: columns("name"), banner: bannerFunc("Listing unresponsive queues for vhost %s ...", itsVHost), query: columnsQuery("vhost state messages", nil),
+			keep: func(c *call, r row) bool {
+				return !inOtherVHost(r["vhost"], c.vhost) && (r["state"] == "down" || r["messages"] == nil)
+			},
 		}.lists(command{
 			use:   "list_unresponsive_queues [--local] [--queue-timeout <seconds>] [<column> ...] [--no-table-headers]",
 			short: "Lists the queues that are down or do not respond", section: queues, tools: inBoth, columns: columns("name durable auto_delete arguments"),
@@ -74,18 +76,27 @@ func columnsQuery(always string, madeOf map[string]string) func(asked []string) 
 	}
 }
 
+// inOtherVHost reports whether a listed queue is outside the requested virtual host. That happens for one named
+// "detailed", because /api/queues/detailed lists the queues of all virtual hosts.
+func inOtherVHost(listed any, requested string) bool {
+	return requested == "detailed" && listed != requested
+}
+
 func listQueues() *command {
 	var online, offline, local bool
 	exclusive := make(map[any]row) // consumers that let no other have messages of a queue, by its name
 	l := listing{
 		path: inVHost("queues"), defaults: columns("name messages"),
-		query: columnsQuery("name state leader", map[string]string{
+		query: columnsQuery("vhost name state leader", map[string]string{
 			"owner_pid": "owner_pid_details,node", "oldest_message_age": "oldest_ready_at,oldest_unacknowledged_at", "messages_paged_out": "messages,messages_ram",
 		}),
 		banner: func(c *call, _ []string) {
 			c.banner("Timeout: %.1f seconds ...\nListing queues for vhost %s ...", c.timeout, c.vhost)
 		},
 		keep: func(c *call, r row) bool {
+			if inOtherVHost(r["vhost"], c.vhost) {
+				return false
+			}
 			name, down := "", r["state"] == "down"
 			if local {
 				name, _ = c.nodeName() // asked for, and known, before
