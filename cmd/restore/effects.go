@@ -42,7 +42,7 @@ func (p *planner) checkEffects() {
 	c.checkParameters()
 	c.checkExchangeBindings()
 	c.checkPauses()
-	c.warnOfAddedBindings()
+	c.checkQueueBindings()
 }
 
 // permits reports a change to an existing queue as the options require, and returns whether it stays in the plan.
@@ -172,19 +172,25 @@ func (c effectCheck) checkExchangeBindings() {
 	})
 }
 
-// warnOfAddedBindings names the selected queues that exist and get bindings. That cannot be a conflict, because an
-// interrupted restore leaves its queues without bindings.
-func (c effectCheck) warnOfAddedBindings() {
-	added := make(map[restore.Name]int)
-	for _, d := range without(c.bindings, c.cluster.definitions) {
-		_, destination := d.ends()
-		added[destination]++
+// checkQueueBindings finds new bindings of existing queues. A resumed restore needs no check, because its first run
+// may have created the queues without their bindings.
+func (c effectCheck) checkQueueBindings() {
+	if c.resuming {
+		return
 	}
-	for _, n := range c.survivors {
-		if added[n] > 0 && !n.Exchange && !c.resuming {
-			c.warnings = append(c.warnings, fmt.Sprintf("the existing %v lacks %d binding(s) of the backup, which are restored with it", n, added[n]))
+	c.bindings = slices.DeleteFunc(c.bindings, func(d definition) bool {
+		source, destination := d.ends()
+		_, exists := c.before.objects[destination]
+		if destination.Exchange || !exists || c.deleted[destination] || !c.changes(d) {
+			return false
 		}
-	}
+		_, sourceExists := c.before.objects[source]
+		if c.selected[source] && !sourceExists && !c.opts.KeepDefinitions {
+			c.warnings = append(c.warnings, fmt.Sprintf("the restored %v is bound to the existing %v again", source, destination))
+			return false
+		}
+		return !c.permits(fmt.Sprintf("%v would be added to the existing %v", d, destination), true)
+	})
 }
 
 func (c effectCheck) checkPauses() {

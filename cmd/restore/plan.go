@@ -18,7 +18,8 @@ type plan struct {
 	bindings    []definition // imported once the queues have begun, so that no routed message takes a stream's offset
 	login       []definition // the user of the requests, imported last because its password may change
 	queues      []restore.Queue
-	complete    int // queues that an earlier run has restored
+	passes      [][]restore.Queue // the same queues, in the order in which they are loaded
+	complete    int               // queues that an earlier run has restored
 }
 
 // cluster is the state of the target.
@@ -71,6 +72,7 @@ func makePlan(opts Options, saved export, queues []restore.Queue, c cluster) pla
 	p.planRings()
 	p.warnOfUntypedBindings()
 	p.risks = findRisks(&p.plan, saved, c.export)
+	p.passes = loadPasses(newModel(c.definitions, p.definitions, p.bindings), p.queues)
 	return p.plan
 }
 

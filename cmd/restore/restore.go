@@ -228,7 +228,7 @@ func (r *run) apply(ctx context.Context, p *plan) error {
 	if err := r.loadCheckpoints(ctx); err != nil {
 		return err
 	}
-	if err := r.loadQueues(ctx); err != nil {
+	if err := r.loadQueues(ctx, p.passes); err != nil {
 		return err
 	}
 	if err := r.warnOfDeletedQueues(ctx); err != nil {

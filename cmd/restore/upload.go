@@ -18,9 +18,18 @@ import (
 const keepAliveInterval = 10 * time.Second
 
 // loadQueues sends the queues that have begun and are not complete.
-func (r *run) loadQueues(ctx context.Context) error {
+func (r *run) loadQueues(ctx context.Context, passes [][]restore.Queue) error {
+	for _, queues := range passes {
+		if err := r.loadPass(ctx, queues); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *run) loadPass(ctx context.Context, queues []restore.Queue) error {
 	wanted, records := make(map[restore.Name]bool), uint64(0)
-	for _, q := range r.queues {
+	for _, q := range queues {
 		if r.status[q.Name].State == restore.Partial {
 			wanted[q.Name] = true
 			records += 1 + q.Records()

@@ -1,0 +1,66 @@
+package restore
+
+import "github.com/warrenmq/warren/broker/restore"
+
+// maxPasses bounds how often the file is read. It covers the 28 levels of common delay topologies.
+const maxPasses = 32
+
+// loadOrder assigns queues to passes over the file. A restored queue may pass on dead letters or delayed messages at
+// once, so its targets are loaded in an earlier pass. Otherwise those messages would overtake the targets' backlogs.
+type loadOrder struct {
+	model  *model
+	filled map[restore.Name]bool   // the queues that have records to load
+	pass   map[restore.Name]int    // 0 while it is computed, which ends a cycle
+	after  map[deadLetterRoute]int // the first pass after all targets of a route; many queues share one route
+}
+
+// loadPasses returns the queues of each pass.
+func loadPasses(m *model, queues []restore.Queue) (passes [][]restore.Queue) {
+	o := loadOrder{m, make(map[restore.Name]bool), make(map[restore.Name]int), make(map[deadLetterRoute]int)}
+	for _, q := range queues {
+		o.filled[q.Name] = q.Records() > 0
+	}
+	// The first queue visited in a cycle is loaded last. That should be one whose messages leave without a consumer.
+	for _, q := range queues {
+		if q.Exchange || m.settings(q.Name).MessageTTL.Set {
+			o.passOf(q.Name)
+		}
+	}
+	for _, q := range queues {
+		pass := min(o.passOf(q.Name), maxPasses-1)
+		for len(passes) <= pass {
+			passes = append(passes, nil)
+		}
+		passes[pass] = append(passes[pass], q)
+	}
+	return passes
+}
+
+func (o loadOrder) passOf(n restore.Name) int {
+	if pass, visited := o.pass[n]; visited {
+		return pass
+	}
+	o.pass[n] = 0
+	if n.Exchange {
+		o.pass[n] = o.passAfter(deadLetterRoute{exchange: n})
+	} else {
+		o.pass[n] = o.passAfter(routeOf(n.VHost, o.model.settings(n)))
+	}
+	return o.pass[n]
+}
+
+func (o loadOrder) passAfter(route deadLetterRoute) int {
+	pass, visited := o.after[route]
+	if visited {
+		return pass
+	}
+	o.after[route] = 0
+	for _, target := range route.targets(o.model) {
+		pass = max(pass, o.passOf(target))
+		if o.filled[target] {
+			pass = max(pass, o.passOf(target)+1)
+		}
+	}
+	o.after[route] = pass
+	return pass
+}
