@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/wire"
@@ -18,6 +19,11 @@ type Subscription struct {
 	Arguments          wire.Table
 	Exclusive          bool
 	ServerTag          *string // if set, the server generates the consumer tag, which is stored here
+
+	// AwaitAcks makes Close wait until the queue has the acknowledgements of a canceled consumer. It needs the
+	// permission for a passive declare. RabbitMQ relays acknowledgements to a classic queue on another node
+	// asynchronously, so the end of the channel can overtake them and requeue their messages.
+	AwaitAcks bool
 }
 
 // FromQueue consumes on a new channel of conn. The destination must use another connection, because
@@ -45,14 +51,16 @@ func FromQueue(conn *amqpclient.Conn, s Subscription) OpenSource {
 		if s.ServerTag != nil {
 			*s.ServerTag = consumer.Tag()
 		}
-		return &amqpSource{ch: ch, consumer: consumer, noAck: noAck}, nil
+		return &amqpSource{ch: ch, consumer: consumer, noAck: noAck, subscription: s}, nil
 	}
 }
 
 type amqpSource struct {
-	ch       *amqpclient.Channel
-	consumer *amqpclient.Consumer
-	noAck    bool
+	ch           *amqpclient.Channel
+	consumer     *amqpclient.Consumer
+	noAck        bool
+	subscription Subscription
+	canceled     atomic.Bool // and all deliveries are read
 
 	mu      sync.Mutex
 	unacked []uint64 // ascending
@@ -62,6 +70,7 @@ func (s *amqpSource) Receive(ctx context.Context) ([]Message, error) {
 	deliveries, err := s.consumer.Receive(ctx, nil)
 	if errors.Is(err, amqpclient.ErrCanceled) {
 		err = io.EOF
+		s.canceled.Store(true)
 	}
 	messages := make([]Message, len(deliveries))
 	s.mu.Lock()
@@ -104,8 +113,21 @@ func (s *amqpSource) remove(tags []uint64) (oldest int) {
 	return oldest
 }
 
-func (s *amqpSource) Cancel() error                   { return s.consumer.Cancel() }
-func (s *amqpSource) Close(ctx context.Context) error { return s.ch.Close(ctx) }
+func (s *amqpSource) Cancel() error { return s.consumer.Cancel() }
+
+func (s *amqpSource) Close(ctx context.Context) error {
+	if s.subscription.AwaitAcks && s.canceled.Load() {
+		// The declare takes the same path to the queue as the acknowledgements. A call that fails closes its channel.
+		err := s.ch.Do(ctx, &wire.QueueDeclare{Queue: s.subscription.Queue, Passive: true})
+		if amqpclient.HasCode(err, wire.NotFound) {
+			return nil // an auto-delete queue ends with its consumer
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return s.ch.Close(ctx)
+}
 
 // ToConnection publishes on a new channel of conn, and leaves conn open.
 func ToConnection(conn *amqpclient.Conn) OpenDestination {

@@ -461,5 +461,5 @@ func (v *mover) open(j *job) forward.OpenSource {
 	case j.listed.AutoDelete:
 		return fromGets(v.from, j.name)
 	}
-	return forward.FromQueue(v.from, forward.Subscription{Queue: j.name})
+	return forward.FromQueue(v.from, forward.Subscription{Queue: j.name, AwaitAcks: true})
 }

@@ -46,7 +46,7 @@ func (c *Config) dial091(ctx context.Context, arguments wire.Table, prefetch int
 	if err != nil {
 		return nil, err
 	}
-	source, err := forward.FromQueue(conn, forward.Subscription{Queue: c.Queue, Arguments: arguments})(ctx, prefetch, false)
+	source, err := forward.FromQueue(conn, forward.Subscription{Queue: c.Queue, Arguments: arguments, AwaitAcks: true})(ctx, prefetch, false)
 	if err != nil {
 		conn.Abort()
 		return nil, err

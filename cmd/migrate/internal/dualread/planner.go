@@ -185,7 +185,7 @@ func (p *planner) attach091(ctx context.Context, n int) func(ready int) (consume
 		if ready > 0 { // RabbitMQ also reports 0 if the queue is slow to respond
 			n = min(n, ready)
 		}
-		source, err := forward.FromQueue(p.q.cfg.Conn, forward.Subscription{Queue: p.q.cfg.Queue})(ctx, n, false)
+		source, err := forward.FromQueue(p.q.cfg.Conn, forward.Subscription{Queue: p.q.cfg.Queue, AwaitAcks: true})(ctx, n, false)
 		return &consumer091{source, n, p.q.cfg.Counted}, err
 	}
 }
