@@ -126,7 +126,10 @@ func TestABackupHoldsEveryKindOfMessageAndChangesNothing(t *testing.T) {
 			"omitted transient": "not replicated", "omitted private": "exclusive",
 			"retained state": "on", "session device": "guest", "queue mqtt-subscription-deviceqos1": "next 1:",
 		}
-		for i, m := range append(slices.Clone(c.Machines), spareWithoutReplicas(c)) {
+		for i, m := range append(slices.Clone(c.Machines), nil) {
+			if m == nil { // it joins last, because a cut waits for the first election of the groups that it adds
+				m = spareWithoutReplicas(c)
+			}
 			s.PublishTo("events", fmt.Sprint(i)) // only its leader knows that it is committed
 			s.AwaitConfirms(time.Second)
 			want["stream events"] = fmt.Sprintf("next %d: %s", i+2, strings.Join(numbers(0, i), " "))
@@ -168,7 +171,8 @@ func TestABackupOutlastsCompactionAndItsLeaderButNotItsReplica(t *testing.T) {
 
 		c.Machines[1].Start()
 		c.AwaitReady(time.Minute)
-		broken := takeBackup(spareWithoutReplicas(c), "", func() {
+		// A backup of all queues would wait for the new groups, and the spare could get a replica meanwhile.
+		broken := takeBackup(spareWithoutReplicas(c), "?vhost=%2F&queue=q", func() {
 			for _, m := range c.Machines {
 				m.Kill()
 			}
