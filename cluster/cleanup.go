@@ -95,7 +95,7 @@ func (d *Definitions) awaitCleanup(ctx context.Context, kind, name string, pendi
 // removable reports whether a failure elsewhere can remove the queue: it lives in the memory of
 // another process, or it is deleted with its last consumer.
 func (d *Definitions) removable(q *topology.Queue) bool {
-	return q.AutoDelete || q.Group == TransientGroup && !here(q, d.cfg.Self)
+	return q.AutoDelete || (q.Group == TransientGroup && !here(q, d.cfg.Self))
 }
 
 // removalPending asks the queue's leader whether the queue is about to be removed.
@@ -138,7 +138,8 @@ func (s *bindingSearch) from(d *Definitions, t *topology.Topology, x *topology.E
 	defer func() { s.visited = s.visited[:len(s.visited)-1] }()
 	bound := false
 	for b := range t.EachBindingFrom(x.VHost, x.Name) {
-		if s.scanned++; s.kept || s.scanned > maxScannedBindings {
+		s.scanned++
+		if s.kept || s.scanned > maxScannedBindings {
 			return
 		}
 		bound = true

@@ -16,7 +16,8 @@ const trimAtOnce = 8 * queue.TrimLimit
 // windows of exchanges that no longer deduplicate. It costs nothing in a group without windows.
 func (r *reconciler) trimWindows(ctx context.Context) error {
 	var ids uint64
-	if r.log.Locked(func(s *queue.State) { ids = s.Totals().DeduplicationIDs }); ids == 0 {
+	r.log.Locked(func(s *queue.State) { ids = s.Totals().DeduplicationIDs })
+	if ids == 0 {
 		return nil
 	}
 	obsolete, err := r.obsoleteWindows(ctx)

@@ -234,7 +234,7 @@ func (d *Definitions) declareExchange(ctx context.Context, c topology.DeclareExc
 // place decides where a queue lives: durable ones in a replicated group, the
 // emptiest that is led here; all others in this node's memory, unless they are to have replicas.
 func (d *Definitions) place(ctx context.Context, q *topology.Queue) error {
-	if q.Exclusive || !q.Durable && !d.cfg.ReplicateTransient {
+	if q.Exclusive || (!q.Durable && !d.cfg.ReplicateTransient) {
 		q.Home, q.HomeEpoch = d.cfg.Self.Node, d.cfg.Self.Epoch
 		return nil
 	}
@@ -278,7 +278,7 @@ func (d *Definitions) placeReplicated(ctx context.Context, locator string, size 
 			}
 			own = own || g.Preferred == d.cfg.Self.Node
 		}
-		if size != d.cfg.GroupSize && len(led) == 0 && (len(all) == 0 || !anywhere && !own) {
+		if size != d.cfg.GroupSize && len(led) == 0 && (len(all) == 0 || (!anywhere && !own)) {
 			if err := d.cfg.EnsureGroup(ctx, size); err != nil {
 				return 0, fmt.Errorf("cannot create a queue group with %d replicas: %w: %w", size, leader.ErrUnavailable, err)
 			}
@@ -317,7 +317,7 @@ func (d *Definitions) emptiest(groups []uint64) (best uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, g := range groups {
-		if best == 0 || d.queues[g] < d.queues[best] || d.queues[g] == d.queues[best] && g < best {
+		if best == 0 || d.queues[g] < d.queues[best] || (d.queues[g] == d.queues[best] && g < best) {
 			best = g
 		}
 	}

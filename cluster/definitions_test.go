@@ -33,7 +33,7 @@ func TestQueuesGoToGroupsThatAreLed(t *testing.T) {
 				{ID: 1, Size: 3, Replicas: []string{"a", "b", "c"}}, {ID: 2, Size: 3, Replicas: []string{"a", "b", "c"}},
 				{ID: 3, Size: 3, Replicas: []string{"b", "c", "d"}}, {ID: 4, Size: 3, Replicas: []string{"b", "e", "f"}},
 			}},
-			Edge: edge.New(edge.Config{}), GroupSize: 3, Alive: func(id string) bool { return id <= "b" || id == "c" && c.Load() },
+			Edge: edge.New(edge.Config{}), GroupSize: 3, Alive: func(id string) bool { return id <= "b" || (id == "c" && c.Load()) },
 			Engines: &Engines{LeaderOf: func(group uint64) (string, bool) { id, hosted := leaders[group]; return id, hosted }},
 		})
 		place := func() (uint64, error) {

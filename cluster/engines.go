@@ -129,7 +129,7 @@ func (e *Engines) Totals() (sum leader.Totals) {
 		sum.Scheduled += t.Scheduled
 		sum.Bytes += t.Bytes
 		sum.DeadLetters += t.DeadLetters
-		if sum.Oldest.IsZero() || !t.Oldest.IsZero() && t.Oldest.Before(sum.Oldest) {
+		if sum.Oldest.IsZero() || (!t.Oldest.IsZero() && t.Oldest.Before(sum.Oldest)) {
 			sum.Oldest = t.Oldest
 		}
 	}

@@ -103,7 +103,7 @@ func (d *Definitions) readHistory(ctx context.Context, history queue.ID) ([]queu
 	for {
 		counts, err := d.Counts(ctx, history)
 		held := counts.Unacked > 0 || counts.Consumers > 0
-		if err != nil || counts.Ready == 0 && !held {
+		if err != nil || (counts.Ready == 0 && !held) {
 			return nil, err
 		}
 		if !held {
@@ -155,7 +155,8 @@ func (r *historyReader) Deliver(ds []leader.Delivery) {
 		}
 		r.kept = append(r.kept, one.Message)
 		r.ranges = append(r.ranges, queue.Range{First: one.Seq, Last: one.Seq})
-		if r.left--; r.left == 0 {
+		r.left--
+		if r.left == 0 {
 			close(r.done)
 		}
 	}

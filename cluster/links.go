@@ -8,7 +8,8 @@ import (
 
 // applyToLink applies a command that pauses or resumes a shovel or federation upstream.
 func (d *Definitions) applyToLink(ctx context.Context, c topology.Command) (r topology.Result, err error) {
-	if d.cfg.Meta.View(func(t *topology.Topology) { err = t.RequireLinks() }); err != nil {
+	d.cfg.Meta.View(func(t *topology.Topology) { err = t.RequireLinks() })
+	if err != nil {
 		return r, err
 	}
 	return d.apply(ctx, c)

@@ -89,7 +89,7 @@ func (l *Liveness) Exited(e leader.EdgeID) bool {
 	l.mu.Lock()
 	epoch, left := l.left[e.Node]
 	l.mu.Unlock()
-	return left && e.Epoch <= epoch || l.Ended(e) ||
+	return (left && e.Epoch <= epoch) || l.Ended(e) ||
 		slices.ContainsFunc(l.Peers(), func(p Peer) bool { return p.ID.Node == e.Node && p.ID.Epoch > e.Epoch })
 }
 
@@ -98,7 +98,7 @@ func (l *Liveness) Exited(e leader.EdgeID) bool {
 func (l *Liveness) Holders() []leader.EdgeID {
 	newest := make(map[string]Peer)
 	for _, p := range slices.Concat(l.Registered(), l.Peers()) {
-		if known, ok := newest[p.ID.Node]; !ok || p.ID.Epoch > known.ID.Epoch || p.ID == known.ID && p.Alive {
+		if known, ok := newest[p.ID.Node]; !ok || p.ID.Epoch > known.ID.Epoch || (p.ID == known.ID && p.Alive) {
 			newest[p.ID.Node] = p
 		}
 	}

@@ -58,7 +58,8 @@ func TestNetworkIsUnstableAfterALinkCameUp(t *testing.T) {
 		if l.Stable() {
 			t.Error("stable right after a link came up")
 		}
-		if time.Sleep(recoveryTime); !l.Stable() {
+		time.Sleep(recoveryTime)
+		if !l.Stable() {
 			t.Errorf("not stable after %v", recoveryTime)
 		}
 	})

@@ -10,7 +10,8 @@ import (
 // pauseQueue pauses or resumes a queue, and returns when the queue's leader has applied the change. It waits for the
 // leader even if the definition does not change, because the request may be the retry of one that timed out.
 func (d *Definitions) pauseQueue(ctx context.Context, c topology.PauseQueue) (r topology.Result, err error) {
-	if d.View(func(t *topology.Topology) { err = t.RequirePausing() }); err != nil {
+	d.View(func(t *topology.Topology) { err = t.RequirePausing() })
+	if err != nil {
 		return r, err
 	}
 	if r, err = d.apply(ctx, c); err != nil {

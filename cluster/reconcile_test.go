@@ -134,7 +134,8 @@ func TestAQueueThatWasSeenSealedLeavesNothingBehind(t *testing.T) {
 	log := transient.NewLog(1<<20, func([]queue.ID) {})
 	r := newReconciler(7, leader.EdgeID{Node: "a@1", Epoch: 1}, definedHere{topology.New()}, log, nil, slog.New(slog.DiscardHandler))
 	r.sealed[1] = time.Now()
-	if r.differences(time.Now()); len(r.sealed) > 0 {
+	r.differences(time.Now())
+	if len(r.sealed) > 0 {
 		t.Errorf("queues that are gone are remembered as sealed: %v", r.sealed)
 	}
 }

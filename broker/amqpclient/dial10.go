@@ -157,7 +157,7 @@ func (l *link) handshake(u URI, name string, attach *wire10.Attach) (*wire10.Att
 	if err != nil {
 		return nil, err
 	}
-	if attach.Role == wire10.Sender && reply.Target == nil || attach.Role == wire10.Receiver && reply.Source == nil {
+	if (attach.Role == wire10.Sender && reply.Target == nil) || (attach.Role == wire10.Receiver && reply.Source == nil) {
 		detach, err := roundTrip[*wire10.Detach](l, nil)
 		if err != nil {
 			return nil, err

@@ -118,7 +118,8 @@ func (s *Sender) handle(p wire10.Performative, _ []byte) error {
 	case *wire10.Disposition:
 		s.disposition(p)
 	case *wire10.Attach:
-		if s.probeAttached = p.Target != nil; s.probeAttached && !s.detaching {
+		s.probeAttached = p.Target != nil
+		if s.probeAttached && !s.detaching {
 			s.sendLocked(&wire10.Detach{Handle: probeHandle, Closed: true})
 		}
 	case *wire10.Detach:
@@ -159,7 +160,7 @@ func (s *Sender) flow(f *wire10.Flow) {
 }
 
 func (s *Sender) disposition(d *wire10.Disposition) {
-	if _, partial := d.State.(wire10.Received); d.Role != wire10.Receiver || !d.Settled && (partial || d.State == nil) {
+	if _, partial := d.State.(wire10.Received); d.Role != wire10.Receiver || (!d.Settled && (partial || d.State == nil)) {
 		return
 	}
 	settle := func(id uint32) {

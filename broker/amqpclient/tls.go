@@ -40,7 +40,8 @@ func (o *tlsOptions) setParameter(key, value string) error {
 	case "server_name_indication":
 		o.serverName = value
 	case "verify":
-		if o.verify = value; value != "verify_peer" && value != "verify_none" {
+		o.verify = value
+		if value != "verify_peer" && value != "verify_none" {
 			return errors.New("verify must be verify_peer or verify_none")
 		}
 	case "fail_if_no_peer_cert": // a handshake with a server that has no certificate always fails

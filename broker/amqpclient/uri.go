@@ -58,13 +58,13 @@ func parseURI(s string, amqp10 bool) (u URI, err error) {
 		return u, fmt.Errorf("it is longer than %d bytes", uriBytesMax)
 	}
 	scheme, rest, ok := strings.Cut(s, "://")
-	if scheme = strings.ToLower(scheme); !ok || scheme != "amqp" && scheme != "amqps" {
+	if scheme = strings.ToLower(scheme); !ok || (scheme != "amqp" && scheme != "amqps") {
 		return u, errors.New("it must start with amqp:// or amqps://")
 	}
 	// An @ after the authority means that the password was cut at a / or ?, and would be taken for a virtual host.
 	end := strings.IndexAny(rest, "/?")
 	parsed, err := url.Parse(s)
-	if err != nil || strings.Contains(s, "#") || end >= 0 && strings.Contains(rest[end:], "@") {
+	if err != nil || strings.Contains(s, "#") || (end >= 0 && strings.Contains(rest[end:], "@")) {
 		return u, errors.New("the format is amqp://USER:PASSWORD@HOST:PORT/VHOST; percent-encode special characters such as @ / ? # and %")
 	}
 	u = URI{

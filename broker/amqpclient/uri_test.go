@@ -28,7 +28,7 @@ func TestParseURI(t *testing.T) {
 		{"amqps://[::1]/v?certfile=c&password=hunter2", "amqps://[::1]/v", "v", "", "[::1]:5671"},
 	} {
 		u := mustParse(t, c.uri)
-		if u.String() != c.shown || u.VHost() != c.vhost || u.User() != c.user || u.Local() != (c.address == "") || !u.Local() && u.address() != c.address {
+		if u.String() != c.shown || u.VHost() != c.vhost || u.User() != c.user || u.Local() != (c.address == "") || (!u.Local() && u.address() != c.address) {
 			t.Errorf("%s: got %v, vhost %q, user %q, address %q", c.uri, u, u.VHost(), u.User(), u.address())
 		}
 		var shown strings.Builder

@@ -48,7 +48,7 @@ func (a *Attempts) Count(protocol string, peer net.Addr, user string, ok bool) {
 	// It becomes a Prometheus label, so names that would be shown alike are counted together.
 	user = strings.ToValidUTF8(user[:min(len(user), userNameMax)], "\uFFFD")
 	source := Source{protocol, (Credentials{Peer: peer}).Address(), strings.Clone(user)}
-	if !a.Sources || source.Address == "" && user == "" {
+	if !a.Sources || (source.Address == "" && user == "") {
 		return
 	}
 	if len(a.sources) >= sourcesMax {

@@ -253,7 +253,7 @@ func TestPasswordRules(t *testing.T) {
 		{PasswordRule{By: PasswordPattern, Pattern: digit}, "a1b", ""},
 		{PasswordRule{By: PasswordPattern, Pattern: digit}, "ab", "provided password does not match the validator regular expression"},
 	} {
-		if err := tt.rule.Check(tt.password); err == nil && tt.want != "" || err != nil && err.Error() != tt.want {
+		if err := tt.rule.Check(tt.password); (err == nil && tt.want != "") || (err != nil && err.Error() != tt.want) {
 			t.Errorf("%q: %v, want %q", tt.password, err, tt.want)
 		}
 	}

@@ -53,7 +53,7 @@ func TestB12CachedLogins(t *testing.T) {
 			claim := Credentials{User: "anna", Password: "geheim"}
 			for _, wait := range []time.Duration{0, defaultCacheTime - 1, 1} {
 				time.Sleep(wait)
-				if account, err := cache.Authenticate(t.Context(), claim); !errors.Is(err, tt.err) || err == nil && account.User != "anna" {
+				if account, err := cache.Authenticate(t.Context(), claim); !errors.Is(err, tt.err) || (err == nil && account.User != "anna") {
 					t.Errorf("%s: %+v, %v", tt.name, account, err)
 				}
 			}
@@ -161,7 +161,8 @@ func TestB12NothingIsKeptBeyondItsEnd(t *testing.T) {
 		b := &counted{granted: true}
 		r := Remember(ending{b, time.Now().Add(time.Second)}, time.Minute, true)
 		for _, want := range []int{1, 1, 2} {
-			if r.MayEnter("/"); b.asked != want {
+			r.MayEnter("/")
+			if b.asked != want {
 				t.Errorf("asked %d times, want %d", b.asked, want)
 			}
 			time.Sleep(time.Second / 2)

@@ -12,7 +12,7 @@ import (
 // IsLoopbackHost reports whether a host name or IP address is this machine's loopback interface.
 func IsLoopbackHost(host string) bool {
 	ip, err := netip.ParseAddr(host)
-	return err == nil && ip.Unmap().IsLoopback() || strings.EqualFold(strings.TrimSuffix(host, "."), "localhost")
+	return (err == nil && ip.Unmap().IsLoopback()) || strings.EqualFold(strings.TrimSuffix(host, "."), "localhost")
 }
 
 // IsCleartext reports whether requests to u cross the network without TLS.

@@ -11,7 +11,7 @@ import (
 func QuoteExpression(value string) string {
 	var b strings.Builder
 	for _, c := range []byte(value) {
-		if c >= utf8.RuneSelf || c == '_' || '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' {
+		if c >= utf8.RuneSelf || c == '_' || ('0' <= c && c <= '9') || ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') {
 			b.WriteByte(c)
 		} else {
 			fmt.Fprintf(&b, `\x%02X`, c)

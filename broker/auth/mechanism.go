@@ -27,7 +27,7 @@ func CheckMechanism(name string) error {
 // Offer lists the mechanisms for a client that is connected as a says.
 func (c *Checker) Offer(a Attempt) (names []string) {
 	for _, name := range c.cfg.Mechanisms {
-		if name == External && a.TLS == nil || name == Anonymous && c.cfg.AnonymousUser == "" {
+		if (name == External && a.TLS == nil) || (name == Anonymous && c.cfg.AnonymousUser == "") {
 			continue
 		}
 		names = append(names, name)

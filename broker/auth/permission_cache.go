@@ -56,7 +56,7 @@ func (r *cachedPermissions) check(q checkKey, ask func() (bool, error)) (bool, e
 	}
 	granted, err := ask()
 	_, refused := errors.AsType[*Refusal](err)
-	if failed := err != nil && !refused; failed || !granted && !r.refusals {
+	if failed := err != nil && !refused; failed || (!granted && !r.refusals) {
 		return granted, err
 	}
 	r.results.Keep(q, checkResult{granted, err}, r.time, r.Expires())

@@ -72,7 +72,8 @@ func encode(t testing.TB, h Header, records []Record, split bool) []byte {
 	w, err := NewWriter(&file, h)
 	must(t, err)
 	for _, r := range records {
-		if must(t, w.Write(r)); split {
+		must(t, w.Write(r))
+		if split {
 			must(t, w.Flush())
 		}
 	}

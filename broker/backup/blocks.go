@@ -55,7 +55,8 @@ func (b *blockWriter) emit(p []byte) {
 func (b *blockWriter) write(p []byte) {
 	for len(p) > 0 && b.err == nil {
 		n := min(len(p), cap(b.block)-len(b.block))
-		if b.block, p = append(b.block, p[:n]...), p[n:]; len(b.block) == cap(b.block) {
+		b.block, p = append(b.block, p[:n]...), p[n:]
+		if len(b.block) == cap(b.block) {
 			b.flush()
 		}
 	}
@@ -120,7 +121,8 @@ func newBlockReader(r io.Reader) (*blockReader, error) {
 // fill reads all of p. where completes the sentence "the data ends".
 func (b *blockReader) fill(p []byte, where string) error {
 	n, err := io.ReadFull(b.r, p)
-	switch b.offset += int64(n); {
+	b.offset += int64(n)
+	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
@@ -150,7 +152,8 @@ func (b *blockReader) nextBlock() error {
 	if err := b.fill(b.block, "inside a block"); err != nil {
 		return err
 	}
-	if b.sum = crc32.Update(b.sum, castagnoli, b.block); b.sum != sum {
+	b.sum = crc32.Update(b.sum, castagnoli, b.block)
+	if b.sum != sum {
 		return errorAt(ErrCorrupt, at, "checksum mismatch in a block of %d bytes", length)
 	}
 	b.data = b.block

@@ -23,7 +23,8 @@ type coder struct {
 }
 
 func (c *coder) fail() {
-	if c.invalid = true; c.decoding {
+	c.invalid = true
+	if c.decoding {
 		c.buf = nil
 	}
 }
@@ -40,7 +41,7 @@ func number[T ~uint8 | ~uint16 | ~uint32 | ~uint64](c *coder, v *T) {
 		return
 	}
 	u, n := binary.Uvarint(c.buf)
-	if n <= 0 || n > 1 && c.buf[n-1] == 0 || uint64(T(u)) != u {
+	if n <= 0 || (n > 1 && c.buf[n-1] == 0) || uint64(T(u)) != u {
 		c.fail()
 		*v = 0
 		return
@@ -50,7 +51,8 @@ func number[T ~uint8 | ~uint16 | ~uint32 | ~uint64](c *coder, v *T) {
 
 func signed[T ~int64](c *coder, v *T) {
 	u := uint64(*v<<1) ^ uint64(*v>>63)
-	if number(c, &u); c.decoding {
+	number(c, &u)
+	if c.decoding {
 		*v = T(u>>1) ^ -T(u&1)
 	}
 }
@@ -60,7 +62,8 @@ func (c *coder) flag(v *bool) {
 	if *v {
 		u = 1
 	}
-	if number(c, &u); c.decoding {
+	number(c, &u)
+	if c.decoding {
 		c.require(u <= 1)
 		*v = u == 1
 	}
@@ -71,8 +74,10 @@ func (c *coder) time(v *time.Time) {
 	if !v.IsZero() {
 		nanos = v.UnixNano()
 	}
-	if signed(c, &nanos); c.decoding {
-		if *v = (time.Time{}); nanos != 0 {
+	signed(c, &nanos)
+	if c.decoding {
+		*v = (time.Time{})
+		if nanos != 0 {
 			*v = time.Unix(0, nanos)
 		}
 	}
@@ -81,7 +86,8 @@ func (c *coder) time(v *time.Time) {
 // take returns the next length-prefixed value of the input, or nil if it is empty.
 func (c *coder) take() (v []byte) {
 	var n uint64
-	if number(c, &n); n > uint64(len(c.buf)) {
+	number(c, &n)
+	if n > uint64(len(c.buf)) {
 		c.fail()
 	} else if n > 0 {
 		v, c.buf = c.buf[:n:n], c.buf[n:]
@@ -130,7 +136,8 @@ func list[T any](c *coder, v *[]T, item func(*coder, *T)) {
 	c.require(n <= maxListItems)
 	if c.decoding {
 		c.require(n <= uint64(len(c.buf)))
-		if *v = nil; n > 0 && !c.invalid {
+		*v = nil
+		if n > 0 && !c.invalid {
 			*v = make([]T, n)
 		}
 	}
@@ -171,7 +178,8 @@ func (m *Message) code(c *coder) {
 	if c.decoding {
 		*m = Message{Message: queue.Message{Exchange: m.Exchange, RoutingKey: m.RoutingKey}}
 	}
-	switch number(c, &m.State); m.State {
+	number(c, &m.State)
+	switch m.State {
 	case Queued:
 		number(c, &m.Seq)
 	case Scheduled:

@@ -97,7 +97,8 @@ func (r *Reader) decode() (Record, error) {
 		data = bytes.Clone(data)
 	}
 	r.coder = coder{buf: data, version: r.Version(), decoding: true}
-	if record.code(&r.coder); r.coder.invalid || len(r.coder.buf) > 0 {
+	record.code(&r.coder)
+	if r.coder.invalid || len(r.coder.buf) > 0 {
 		return nil, errorAt(ErrCorrupt, r.start, "a record of type %d has an invalid field", t)
 	}
 	return record, nil

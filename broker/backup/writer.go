@@ -53,7 +53,8 @@ func (w *Writer) encode(r Record) error {
 	*c = coder{buf: append(c.buf[:0], byte(r.recordType()), 0, 0, 0, 0), version: c.version}
 	r.code(c)
 	length, rest := len(c.buf)-recordHeaderBytes+len(c.rest), c.rest
-	switch c.rest = nil; {
+	c.rest = nil
+	switch {
 	case c.invalid:
 		return fmt.Errorf("a record of type %d has an invalid field", r.recordType())
 	case length > MaxRecordBytes:

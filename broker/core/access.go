@@ -41,7 +41,7 @@ func CheckBinding(id *auth.Identity, view func(func(*topology.Topology)), b *top
 	if err := id.CheckAccess(auth.Write, auth.Resource{VHost: b.VHost, Name: b.Destination, Exchange: b.ToExchange}); err != nil {
 		return err
 	}
-	if b.Source == "" || b.ToExchange && b.Destination == "" {
+	if b.Source == "" || (b.ToExchange && b.Destination == "") {
 		return nil // the definitions reject the default exchange with their own text
 	}
 	source := auth.Resource{VHost: b.VHost, Name: b.Source, Exchange: true}

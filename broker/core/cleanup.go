@@ -47,7 +47,8 @@ func (c *Client) stillLeased(ctx context.Context, attempt time.Time) bool {
 // awaitDeletion pauses a declare of a queue that is being deleted, so that the retry creates a new queue. That
 // happens when the only client of an auto-delete queue reconnects. It reports whether to retry.
 func (c *Client) awaitDeletion(ctx context.Context) bool {
-	if Sleep(ctx, deletionPause); ctx.Err() == nil {
+	Sleep(ctx, deletionPause)
+	if ctx.Err() == nil {
 		c.readBarrier(ctx) // if this fails, the lease is enough
 	}
 	return ctx.Err() == nil

@@ -136,7 +136,8 @@ func (c *Client) Identity() *auth.Identity { return c.identity }
 // Open checks the connection limits and the user's access to a virtual host. It may be called once.
 func (c *Client) Open(ctx context.Context, vhost string) error {
 	c.Info.VHost = vhost
-	if c.counted = !c.Info.Internal; c.counted && c.b.open.Add(1) > int64(c.cfg.MaxConnections) {
+	c.counted = !c.Info.Internal
+	if c.counted && c.b.open.Add(1) > int64(c.cfg.MaxConnections) {
 		return errorf(NotAllowed, "connection refused: node connection limit (%d) is reached", c.cfg.MaxConnections)
 	}
 	if c.cfg.Admission != nil {

@@ -131,7 +131,8 @@ func (k *Consumer) deliver(ds []leader.Delivery) {
 	out, intercepted := k.scratch[:0], k.Intercepted()
 	for i := range ds {
 		out = append(out, Delivery{Delivery: ds[i], Consumer: k, Tag: tag + uint64(i) + 1, cost: ds[i].Cost()})
-		if k.Annotate(&out[i].Delivery); intercepted {
+		k.Annotate(&out[i].Delivery)
+		if intercepted {
 			k.Intercept(&out[i].Delivery)
 		}
 	}
@@ -142,7 +143,8 @@ func (k *Consumer) deliver(ds []leader.Delivery) {
 		k.track(out)
 	}
 	k.sink.Deliver(out)
-	if clear(out); cap(out) <= maxScratch {
+	clear(out)
+	if cap(out) <= maxScratch {
 		k.scratch = out
 	}
 }
@@ -151,7 +153,7 @@ func (k *Consumer) deliver(ds []leader.Delivery) {
 func (k *Consumer) abort(reason error) {
 	k.events.Lock()
 	defer k.events.Unlock()
-	if active := k.end(); k.cancelErr != nil || !active && !errors.Is(reason, ErrAckTimeout) {
+	if active := k.end(); k.cancelErr != nil || (!active && !errors.Is(reason, ErrAckTimeout)) {
 		return
 	}
 	if k.cancelErr = reason; k.started {

@@ -29,7 +29,8 @@ func (k *Consumer) Drain(done func(unused int, ready uint64)) {
 				k.credit -= unused
 			}
 			k.mu.Unlock()
-			if k.refill(); again {
+			k.refill()
+			if again {
 				k.Drain(done)
 			} else {
 				done(unused, ev.Ready)

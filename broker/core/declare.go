@@ -154,7 +154,7 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 	c.cfg.Stats.AddChurn(stats.QueueDeclared, 1)
 	for retried := false; ; retried = true {
 		existing, wanted, err := c.compareQueue(ctx, q)
-		if err != nil || existing != nil && wanted == existing {
+		if err != nil || (existing != nil && wanted == existing) {
 			return existing, false, err
 		}
 		if err := c.checkDeadLetterAccess(wanted); err != nil {
@@ -167,7 +167,7 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 		c.ownsQueues = c.ownsQueues || q.Exclusive // first, because a failed command may still take effect
 		result, err := c.apply(ctx, command)
 		// Another client may have created or deleted the queue in the meantime.
-		raced := errors.Is(err, topology.ErrNotFound) && existing != nil || errors.Is(err, topology.ErrPreconditionFailed) && existing == nil
+		raced := (errors.Is(err, topology.ErrNotFound) && existing != nil) || (errors.Is(err, topology.ErrPreconditionFailed) && existing == nil)
 		if !raced || !c.cfg.ReviseQueues || retried {
 			return result.Queue, result.Created, aboutQueue(q.VHost, q.Name, err)
 		}
@@ -182,7 +182,8 @@ func (c *Client) compareQueue(ctx context.Context, q *topology.Queue) (existing,
 		check = topology.CheckRelaxed
 	}
 	err = c.lookup(ctx, func(t *topology.Topology) (err error) {
-		if existing, wanted = t.Queue(q.VHost, q.Name), q; existing == nil {
+		existing, wanted = t.Queue(q.VHost, q.Name), q
+		if existing == nil {
 			return nil
 		}
 		t.Complete(q)

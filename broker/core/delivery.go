@@ -18,7 +18,7 @@ type Delivery struct {
 // MayBeDuplicate reports whether the message must be flagged as redelivered. That includes a delivery whose lease
 // has expired, because another consumer may have received it. The front end calls it right before the write.
 func (d *Delivery) MayBeDuplicate(now time.Time) bool {
-	return d.Redelivered || d.Lease != nil && d.Lease.Expired(now)
+	return d.Redelivered || (d.Lease != nil && d.Lease.Expired(now))
 }
 
 // Discard returns the byte credit of a delivery that is not sent to the client. It does not settle the message.

@@ -14,7 +14,8 @@ func (s *Session) DeclareExchange(ctx context.Context, x topology.Exchange) (cre
 	if err := c.RequireLease(ctx); err != nil {
 		return false, err
 	}
-	if x.VHost = s.vhost(); !c.redeclares(x.Name, true) {
+	x.VHost = s.vhost()
+	if !c.redeclares(x.Name, true) {
 		x.Name = topology.CleanName(x.Name)
 	}
 	if err := topology.CheckDeclared(&x); err != nil {

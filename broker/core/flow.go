@@ -115,7 +115,8 @@ func (m *flowMonitor) run(ctx context.Context) {
 			}
 		}
 		began := time.Now()
-		if Sleep(ctx, flowAfter); ctx.Err() != nil {
+		Sleep(ctx, flowAfter)
+		if ctx.Err() != nil {
 			for c, s := range m.states {
 				s.change(c, stats.NotWaiting)
 			}

@@ -17,7 +17,8 @@ func (s *Session) InspectQueue(ctx context.Context, name string) (QueueInfo, err
 		return info, err
 	}
 	if err := c.lookup(ctx, func(t *topology.Topology) (err error) {
-		if info.Queue = t.Queue(s.vhost(), name); info.Queue == nil {
+		info.Queue = t.Queue(s.vhost(), name)
+		if info.Queue == nil {
 			_, err = t.FindQueue(s.vhost(), name, c.Info.ID)
 		}
 		return err

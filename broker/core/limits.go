@@ -52,7 +52,8 @@ func (c *Client) removeChannel() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.total--
-	if n.byUser[c.Info.User]--; n.byUser[c.Info.User] == 0 {
+	n.byUser[c.Info.User]--
+	if n.byUser[c.Info.User] == 0 {
 		delete(n.byUser, c.Info.User)
 	}
 }

@@ -16,7 +16,8 @@ func (s *Session) Publish(ctx context.Context, p *Publication, tag uint64) error
 	s.tracePublish(p)
 	r := s.receipt(tag)
 	if w := p.Waiter; w != nil {
-		if r.Admitted = true; w.failed != nil {
+		r.Admitted = true
+		if w.failed != nil {
 			s.fail(r, w.failed)
 			return nil
 		}

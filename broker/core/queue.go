@@ -101,7 +101,8 @@ func (s *Session) Get(ctx context.Context, name string, noAck bool) (f Fetched, 
 	if q.Stream() {
 		return f, false, errorf(NotImplemented, "basic.get not supported by stream queues queue '%s' in vhost '%s'", q.Name, q.VHost)
 	}
-	if f.Source = c.source(q); f.Type == stats.Quorum && f.SingleActive {
+	f.Source = c.source(q)
+	if f.Type == stats.Quorum && f.SingleActive {
 		return f, false, aboutQueue(q.VHost, q.Name, leader.ErrSingleActive)
 	}
 	ctx, cancel := c.CallContext(ctx)

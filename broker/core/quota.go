@@ -94,10 +94,11 @@ func (c *Client) waitForQuotas(ctx context.Context, p *Publication, queues int, 
 	defer f.throttled.End()
 	defer f.full.Store(nil)
 	for ; w.Cause != nil; w = c.quotas.Admit(len(p.Message.Body), queues) {
-		if p.FailOnAlarm || p.FailOnQuota && w.Cause.Full {
+		if p.FailOnAlarm || (p.FailOnQuota && w.Cause.Full) {
 			return quotaError(w.Cause)
 		}
-		if f.last.Store(w.Cause); w.Cause.Full && f.full.Swap(w.Cause) == nil {
+		f.last.Store(w.Cause)
+		if w.Cause.Full && f.full.Swap(w.Cause) == nil {
 			f.throttled.End()
 			c.b.quotaBlocks.Log(c.Logger(), "publisher blocked", "user", c.Info.User, "reason", w.Cause.Reason)
 			c.conn.Blocked(w.Cause.Reason)

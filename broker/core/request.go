@@ -52,7 +52,7 @@ func (c *Client) existingName(name string) string {
 func (c *Client) redeclares(name string, exchange bool) (exists bool) {
 	if c.request != nil {
 		c.cfg.Definitions.View(func(t *topology.Topology) {
-			exists = exchange && t.Exchange(c.Info.VHost, name) != nil || !exchange && t.Queue(c.Info.VHost, name) != nil
+			exists = (exchange && t.Exchange(c.Info.VHost, name) != nil) || (!exchange && t.Queue(c.Info.VHost, name) != nil)
 		})
 	}
 	return exists

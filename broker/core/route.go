@@ -79,7 +79,8 @@ func (s *Session) route(ctx context.Context, p *Publication) error {
 	if err := s.checkWritable(m.Exchange, received); err != nil {
 		return err
 	}
-	if s.findQueues(p, p.AliasKeys); p.Route.Exchange == nil && c.readBarrier(ctx) {
+	s.findQueues(p, p.AliasKeys)
+	if p.Route.Exchange == nil && c.readBarrier(ctx) {
 		s.findQueues(p, p.AliasKeys)
 	}
 	x := p.Route.Exchange
@@ -95,7 +96,8 @@ func (s *Session) route(ctx context.Context, p *Publication) error {
 			return err
 		}
 		if len(keys) > 0 {
-			if s.findQueues(p, append(keys, p.AliasKeys...)); p.Route.Exchange == nil {
+			s.findQueues(p, append(keys, p.AliasKeys...))
+			if p.Route.Exchange == nil {
 				return topology.ExchangeNotFound(s.vhost(), m.Exchange)
 			}
 		}

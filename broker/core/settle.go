@@ -135,7 +135,7 @@ func (k *Consumer) refill() {
 	k.mu.Lock()
 	want := k.Credit(k.unacked.Len())
 	more := want - k.granted
-	if k.ended || more <= 0 || want == OpenCredit && more < OpenCredit/2 {
+	if k.ended || more <= 0 || (want == OpenCredit && more < OpenCredit/2) {
 		more = 0
 	}
 	k.granted += more
@@ -168,7 +168,8 @@ func (k *Consumer) checkTimeout() {
 	k.mu.Unlock()
 	if overdue && k.requeueOverdue != nil {
 		requeued := false
-		if k.notify(func() { requeued = k.requeueOverdue() }); requeued {
+		k.notify(func() { requeued = k.requeueOverdue() })
+		if requeued {
 			k.session.Logger().Warn("deliveries requeued: acknowledgement timed out", "consumer", k.Tag, "timeout", k.Timeout.Milliseconds())
 			k.checkTimeout()
 			return

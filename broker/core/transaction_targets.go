@@ -22,11 +22,11 @@ type optionalTargets map[queue.ID]bool
 func (o *optionalTargets) add(t *topology.Topology, p *Publication) {
 	lasting := func(id queue.ID) bool {
 		q := t.QueueByID(id)
-		return q == nil || !q.Exclusive && !q.AutoDelete
+		return q == nil || (!q.Exclusive && !q.AutoDelete)
 	}
 	required := p.Mandatory && !slices.ContainsFunc(p.Route.Queues, lasting)
 	for _, id := range p.Route.Queues {
-		if _, known := (*o)[id]; known && !required || lasting(id) {
+		if _, known := (*o)[id]; (known && !required) || lasting(id) {
 			continue
 		}
 		if *o == nil {

@@ -243,7 +243,8 @@ func (w *Waiter) checkQuotas(queues int, p *Publication) bool {
 // awaitTurn waits until a Waiter should ask for its quotas again. Any goroutine may call it.
 func (c *Client) awaitTurn(ctx context.Context, turn quota.Wait) error {
 	f, began := &c.flow.quota, time.Now()
-	if f.last.Store(turn.Cause); !turn.Cause.Full {
+	f.last.Store(turn.Cause)
+	if !turn.Cause.Full {
 		f.throttled.Begin(&began)
 		defer f.throttled.End()
 	} else if f.full.CompareAndSwap(nil, turn.Cause) {

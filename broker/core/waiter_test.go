@@ -106,14 +106,16 @@ func TestAWaiterIsWokenInsteadOfBlocking(t *testing.T) {
 				closed.route(core.ErrWouldWait)
 				closed.waiter.Close()
 				time.Sleep(time.Second)
-				if state := f.broker.Connections("")[0].State; len(l.woken) != 0 || l.waiter.Alarm() != (cause == "alarm") || state == "running" && (cause == "alarm" || cause == "quota") {
+				if state := f.broker.Connections("")[0].State; len(l.woken) != 0 || l.waiter.Alarm() != (cause == "alarm") || (state == "running" && (cause == "alarm" || cause == "quota")) {
 					f.Errorf("woken %d times, alarm %v, state %s", len(l.woken), l.waiter.Alarm(), state)
 				}
-				if close(o); cause == "quota" {
+				close(o)
+				if cause == "quota" {
 					quotas.Set(guest, map[string]int64{topology.MaxStoredBytes: 100})
 				}
 				<-l.woken
-				if l.route(nil); len(closed.woken) != 0 {
+				l.route(nil)
+				if len(closed.woken) != 0 {
 					f.Error("a closed waiter was woken")
 				}
 			})

@@ -98,7 +98,8 @@ func record(headers []wire.Entry, s *queue.Settings, reason queue.Reason, died t
 	deaths = append([]Death{this}, earlier...)
 	size := 0
 	for i, d := range deaths {
-		if size += len(d.entry); i == maxDeaths || i > 0 && size > maxDeathBytes {
+		size += len(d.entry)
+		if i == maxDeaths || (i > 0 && size > maxDeathBytes) {
 			return deaths[:i], previous
 		}
 	}

@@ -39,7 +39,7 @@ func TestOnlyDeathsSinceTheLastMoveFormACycle(t *testing.T) {
 				t.Errorf("level %d, move %d: cycle to wait %v, to first %v", at, move, l.Cycles("wait"), l.Cycles("first"))
 			}
 		}
-		if at == level.Fourth && len(l.Deaths) != 3 || at < level.Fourth && len(l.Message.Extensions) > 0 {
+		if (at == level.Fourth && len(l.Deaths) != 3) || (at < level.Fourth && len(l.Message.Extensions) > 0) {
 			t.Errorf("level %d: %d deaths, extensions %x", at, len(l.Deaths), l.Message.Extensions)
 		}
 	}

@@ -111,7 +111,7 @@ var firstArrival = queue.NewDuplicateCheck()
 // duplicateCheck returns the check for a message that leaves a delayed exchange. It is nil if the message was
 // dead-lettered or moved to that exchange, because then it is not a publisher's duplicate.
 func (r *Router) duplicateCheck(m *queue.Message, routed *routing.Result) *queue.DuplicateCheck {
-	if m.Died || m.Hops > 0 || r.cfg.Level != nil && r.cfg.Level() < level.Third {
+	if m.Died || m.Hops > 0 || (r.cfg.Level != nil && r.cfg.Level() < level.Third) {
 		return nil
 	}
 	return cmp.Or(routed.DuplicateCheck, firstArrival)

@@ -280,7 +280,8 @@ func TestALetterForAFullTargetGoesBack(t *testing.T) {
 			t.Errorf("%s: asked %d times, done heard %v", name, len(p.at), heard)
 			continue
 		}
-		if slices.Sort(full.Safe); !slices.Equal(full.Safe, c.have) || len(p.queues()) != len(c.have)-len(c.safe) {
+		slices.Sort(full.Safe)
+		if !slices.Equal(full.Safe, c.have) || len(p.queues()) != len(c.have)-len(c.safe) {
 			t.Errorf("%s: went to %v, %v are said to have it", name, p.queues(), full.Safe)
 		}
 	}
@@ -348,7 +349,7 @@ func TestAMovedMessageGoesWhereItIsTold(t *testing.T) {
 			t.Errorf("%s: went to %v by %q, done heard %v", name, p.queues(), c.route.keys, heard)
 		}
 		for _, got := range p.got {
-			if string(got.m.Properties) != string(c.m.Properties) || c.to.Exchange == "" && got.m.Exchange != c.m.Exchange {
+			if string(got.m.Properties) != string(c.m.Properties) || (c.to.Exchange == "" && got.m.Exchange != c.m.Exchange) {
 				t.Errorf("%s: %+v", name, got.m)
 			}
 		}

@@ -35,7 +35,8 @@ func (r *Recorder) limits(owner string, f Fields, limits map[string]int64) {
 	for name, value := range limits {
 		f[name] = value
 	}
-	if f["name"] = "limits"; len(limits) == 0 {
+	f["name"] = "limits"
+	if len(limits) == 0 {
 		r.add(owner+".limits.cleared", f)
 	} else {
 		r.add(owner+".limits.set", f)

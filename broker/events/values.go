@@ -66,7 +66,7 @@ func redact(key string, v any) any {
 		}
 		return list
 	case string:
-		if uriKey.MatchString(key) || strings.Contains(v, "://") && strings.ContainsAny(v, "@?") {
+		if uriKey.MatchString(key) || (strings.Contains(v, "://") && strings.ContainsAny(v, "@?")) {
 			return redactURI(v)
 		}
 	}

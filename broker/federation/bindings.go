@@ -54,17 +54,20 @@ func (c *bindingCopier) update(current []*topology.Binding) (changes bindingChan
 	slices.SortFunc(added, bySerial)
 	for _, b := range added {
 		copied := c.copyOf(b)
-		if c.local[b] = copied; copied == nil {
+		c.local[b] = copied
+		if copied == nil {
 			continue
 		}
-		if copied.users++; copied.users == 1 {
+		copied.users++
+		if copied.users == 1 {
 			c.copies[copied.identity] = copied
 			changes.add = append(changes.add, copied)
 		}
 	}
 	for _, b := range slices.SortedFunc(maps.Keys(gone), bySerial) {
 		if copied := gone[b]; copied != nil {
-			if copied.users--; copied.users == 0 {
+			copied.users--
+			if copied.users == 0 {
 				delete(c.copies, copied.identity)
 				changes.remove = append(changes.remove, copied)
 			}
@@ -143,7 +146,8 @@ func (w *bindingWatchers) watch(x exchangeName) (changed <-chan struct{}, stop f
 	return c, func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if w.exchanges[x] = slices.DeleteFunc(w.exchanges[x], func(other chan struct{}) bool { return other == c }); len(w.exchanges[x]) == 0 {
+		w.exchanges[x] = slices.DeleteFunc(w.exchanges[x], func(other chan struct{}) bool { return other == c })
+		if len(w.exchanges[x]) == 0 {
 			delete(w.exchanges, x)
 		}
 	}

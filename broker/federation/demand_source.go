@@ -61,7 +61,8 @@ func openDemandSource(ctx context.Context, conn *amqpclient.Conn, request wire.B
 // follow starts and cancels consumers until following ends. It returns io.EOF after an orderly end.
 func (s *demandSource) follow(ctx, following context.Context, await awaitDemand) error {
 	for {
-		if await(following, true); following.Err() != nil {
+		await(following, true)
+		if following.Err() != nil {
 			return io.EOF
 		}
 		consumer, err := s.ch.Consume(ctx, s.request)

@@ -132,7 +132,7 @@ func TestACopiedBindingCountsItsHops(t *testing.T) {
 	} {
 		copied := c.copyOf(&topology.Binding{Arguments: topology.Arguments{boundFrom: test.path, "price": topology.Decimal{Value: 1}}})
 		want := wire.Table{boundFrom: append([]any{hop("down", test.hops)}, test.path...), "price": wire.Decimal{Value: 1}}
-		if (copied == nil) != (test.hops == 0) || copied != nil && !reflect.DeepEqual(copied.arguments, want) {
+		if (copied == nil) != (test.hops == 0) || (copied != nil && !reflect.DeepEqual(copied.arguments, want)) {
 			t.Errorf("a binding from %v is copied as %+v, want %d hops", test.path, copied, test.hops)
 		}
 	}
@@ -145,7 +145,8 @@ func TestAnInterruptedSetupNeverUnbindsTheQueue(t *testing.T) {
 			withExchangeLink(t, func(t *testing.T, f *exchangeFixture) {
 				f.change(bind("a"), bind("b"))
 				f.start()
-				if f.stop(worker.ErrRestarted); !keepCheckpoint {
+				f.stop(worker.ErrRestarted)
+				if !keepCheckpoint {
 					f.checkpoint = nil
 				}
 				for _, limit := range []int{failAt, failAt, -1} {

@@ -132,12 +132,14 @@ func TestPoliciesChooseUpstreams(t *testing.T) {
 		`{"federation-upstream-set":"s"}`: a + "; " + a + " exchange other", `{"federation-upstream-pattern":"^[b-z]"}`: b,
 		`{"federation-upstream-set":"malformed"}`: a + " (failed); " + b + " (failed)", `{"federation-upstream":7}`: a + " (failed); " + b + " (failed)",
 	} {
-		if d.policy("^x$", definition); d.links() != want {
+		d.policy("^x$", definition)
+		if d.links() != want {
 			t.Errorf("%s chooses %q, want %q", definition, d.links(), want)
 		}
 	}
 	d.policy("^x$", `{"federation-upstream":"a"}`)
-	if d.set(UpstreamComponent, "a", `{"uri":"http://a"}`); d.links() != a+" (failed)" {
+	d.set(UpstreamComponent, "a", `{"uri":"http://a"}`)
+	if d.links() != a+" (failed)" {
 		t.Errorf("a malformed upstream has the links %q", d.links())
 	}
 }

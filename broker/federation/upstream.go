@@ -66,7 +66,7 @@ func ParseUpstream(name string, value any) (Upstream, error) {
 	if !ok {
 		return u, fmt.Errorf("%s should be an object", name)
 	}
-	if list, isList := keys["uri"].([]any); keys["uri"] == nil || keys["uri"] == "" || isList && len(list) == 0 {
+	if list, isList := keys["uri"].([]any); keys["uri"] == nil || keys["uri"] == "" || (isList && len(list) == 0) {
 		return u, fmt.Errorf("Key \"uri\" not found in %s", name) //lint:ignore ST1005 RabbitMQ's text
 	}
 	var err error

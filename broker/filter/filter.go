@@ -149,7 +149,8 @@ func (f *Filter) locate(properties []byte) (work int) {
 		if left&flag != 0 {
 			f.property[slot(flag)] = value
 		}
-		if left &^= flag; left == 0 {
+		left &^= flag
+		if left == 0 {
 			break
 		}
 	}
@@ -158,7 +159,8 @@ func (f *Filter) locate(properties []byte) (work int) {
 		work += len(key) + len(value)
 		if i, ok := f.headers[string(key)]; ok && f.encoded[i] == nil { // the first of duplicate keys counts
 			f.encoded[i] = value
-			if missing--; missing == 0 {
+			missing--
+			if missing == 0 {
 				break
 			}
 		}

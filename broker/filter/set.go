@@ -174,7 +174,8 @@ func (c *compiledSet) addFields(encoded []byte, section sql.Section) error {
 		}
 		name := sql.Name{Section: section, Field: string(text)}
 		if section == sql.Properties {
-			if name.Field = strings.ReplaceAll(name.Field, "-", "_"); !slices.Contains(sql.PropertyNames, name.Field) {
+			name.Field = strings.ReplaceAll(name.Field, "-", "_")
+			if !slices.Contains(sql.PropertyNames, name.Field) {
 				return fmt.Errorf("%.40q is not a message property", text)
 			}
 		}

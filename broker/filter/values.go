@@ -126,7 +126,7 @@ func setHeader(f *selector.Fields, i int, encoded []byte) {
 // stringHeader returns the contents of an encoded string or byte array.
 func stringHeader(encoded []byte) (string, bool) {
 	const typeAndLength = 5
-	if len(encoded) == 0 || encoded[0] != 'S' && encoded[0] != 'x' {
+	if len(encoded) == 0 || (encoded[0] != 'S' && encoded[0] != 'x') {
 		return "", false
 	}
 	return borrow(encoded[typeAndLength:]), true

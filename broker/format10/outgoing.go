@@ -116,7 +116,7 @@ func appendAnnotations(dst []byte, m *queue.Message, p *basic, published wire10.
 			break
 		}
 		// Dead-lettering with a routing key removes the header CC, so the stored x-cc never counts.
-		if name, isText := key.Text(); !isText || !seen.has(name) && string(name) != annotationCC {
+		if name, isText := key.Text(); !isText || (!seen.has(name) && string(name) != annotationCC) {
 			dst, pairs = append(append(dst, key...), value...), pairs+1
 		}
 	}
@@ -222,7 +222,7 @@ func appendID10(dst, id []byte) []byte {
 func appendEscaped(dst, name []byte) []byte {
 	const digits = "0123456789ABCDEF"
 	for _, c := range name {
-		if 'a' <= c|0x20 && c|0x20 <= 'z' || '0' <= c && c <= '9' || c == '-' || c == '.' || c == '_' || c == '~' {
+		if ('a' <= c|0x20 && c|0x20 <= 'z') || ('0' <= c && c <= '9') || c == '-' || c == '.' || c == '_' || c == '~' {
 			dst = append(dst, c)
 		} else {
 			dst = append(dst, '%', digits[c>>4], digits[c&15])

@@ -96,7 +96,8 @@ func (s *stored) properties091(own []byte, modified wire10.Raw, maxBytes int) []
 			t.convert(name, value)
 		}
 	}
-	if p.set(wire.HasHeaders, t.encoded); len(t.seen) == 0 {
+	p.set(wire.HasHeaders, t.encoded)
+	if len(t.seen) == 0 {
 		p.present &^= wire.HasHeaders
 	}
 	return p.encode()

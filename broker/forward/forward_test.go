@@ -95,7 +95,7 @@ func (w fakeSource) Ack(tags []uint64) (err error) {
 			return
 		}
 		for _, tag := range tags {
-			if w.acked[tag] || !w.earlyAcksAllowed && (w.silent || !slices.Contains(w.stored, int(tag))) {
+			if w.acked[tag] || (!w.earlyAcksAllowed && (w.silent || !slices.Contains(w.stored, int(tag)))) {
 				w.t.Errorf("message %d was acknowledged twice or before its confirm", tag)
 			}
 			w.acked[tag] = true

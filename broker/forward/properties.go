@@ -40,7 +40,8 @@ func SetProperty(raw []byte, flag wire.PropertyFlags, value []byte) []byte {
 			start = end
 		}
 	}
-	if flags |= flag; value == nil {
+	flags |= flag
+	if value == nil {
 		flags &^= flag
 	}
 	return slices.Concat(binary.BigEndian.AppendUint16(nil, uint16(flags)), raw[2:start], value, raw[end:])

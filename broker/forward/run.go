@@ -128,7 +128,7 @@ func (f *forwarder) loop(ctx, work context.Context, wg *sync.WaitGroup) error {
 			deliveries = nil
 		}
 		// A stop does not wait for held messages, because the destination may never accept them.
-		if left := f.window.len(); deliveries == nil && (left == 0 || stopping && left == len(f.window.held)) {
+		if left := f.window.len(); deliveries == nil && (left == 0 || (stopping && left == len(f.window.held))) {
 			f.stats.Complete = left == 0 && f.sourceErr == nil && (f.finished || f.limitReached())
 			return nil
 		}

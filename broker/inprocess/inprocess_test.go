@@ -86,7 +86,7 @@ func TestIdentities(t *testing.T) {
 		} {
 			cfg.TrustUserID = c.trusted
 			err := publish(t.Context(), c.uri, cfg, c.queue, c.userID)
-			if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 				t.Errorf("%+v: got %v", c, err)
 			}
 		}
@@ -116,7 +116,8 @@ func TestOperatorsCanListAndCloseTheConnection(t *testing.T) {
 			t.Fatalf("got %+v", list)
 		}
 		broker.Close(name, "test")
-		if <-conn.Done(); !amqpclient.HasCode(conn.Err(), wire.ConnectionForced) {
+		<-conn.Done()
+		if !amqpclient.HasCode(conn.Err(), wire.ConnectionForced) {
 			t.Errorf("got %v", conn.Err())
 		}
 	})

@@ -182,7 +182,7 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 	case r.Consumer.Browse:
 		return e.addBrowser(at, r.Sub, q, r.Consumer)
 	case r.Consumer.Exclusive && q.settings.SingleActive,
-		q.exclusive() || r.Consumer.Exclusive && q.consumers() > 0:
+		q.exclusive() || (r.Consumer.Exclusive && q.consumers() > 0):
 		return nil, ErrExclusive
 	case r.Consumer.Filter != "" && q.groups != nil:
 		return nil, ErrFilterWithGroups
@@ -203,7 +203,8 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 	q.had = true
 	e.schedule(q)
 	if q.settings.SingleActive {
-		if s.standby = !e.serving || q.sole != nil; !s.standby {
+		s.standby = !e.serving || q.sole != nil
+		if !s.standby {
 			q.sole = s
 		}
 	}
@@ -342,7 +343,7 @@ func (e *Engine) settleDelivery(q *queueRuntime, s *sub, seq uint64, a Answer) {
 
 // countsReturns reports whether every return counts as a failed delivery in q.
 func (e *Engine) countsReturns(q *queueRuntime) bool {
-	return q.settings.Counting == queue.CountReturns || q.settings.Counting == queue.CountByDefault && e.cfg.CountReturns
+	return q.settings.Counting == queue.CountReturns || (q.settings.Counting == queue.CountByDefault && e.cfg.CountReturns)
 }
 
 // unseen makes a message ready again that never reached a client.

@@ -173,7 +173,8 @@ func lowest(unacked map[uint64]unackedMessage, after uint64) []uint64 {
 		if seq <= after || seq >= below {
 			continue
 		}
-		if list = append(list, seq); len(list) == unackedSortLimit { // the lower half is enough
+		list = append(list, seq)
+		if len(list) == unackedSortLimit { // the lower half is enough
 			slices.Sort(list)
 			list = list[:unackedSortLimit/2]
 			below = list[len(list)-1]

@@ -45,7 +45,8 @@ func (e *Engine) resumeBrowser(at *attachment, q *queueRuntime, r Resume, old *s
 // dropBrowser removes an active browser.
 func (q *queueRuntime) dropBrowser(s *sub) {
 	b := q.browsers
-	if b.subs = slices.DeleteFunc(b.subs, func(o *sub) bool { return o == s }); len(b.subs) == 0 {
+	b.subs = slices.DeleteFunc(b.subs, func(o *sub) bool { return o == s })
+	if len(b.subs) == 0 {
 		q.browsers = nil
 	}
 }

@@ -77,7 +77,8 @@ func TestTimerThatIsAlwaysDueDoesNotBlockTheEngine(t *testing.T) {
 			}
 		}
 		clock.at(&a, time.Now())
-		if clock.fire(); calls != 1 {
+		clock.fire()
+		if calls != 1 {
 			t.Errorf("one ring ran the timer %d times, want 1", calls)
 		}
 	})

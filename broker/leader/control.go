@@ -251,7 +251,7 @@ func (e *Engine) sendDeferred(events []deferred) {
 		if !d.at.attached {
 			continue
 		}
-		if d.s == nil || d.s.consumer.NoAck || !withheld && e.cfg.Log.Leased() {
+		if d.s == nil || d.s.consumer.NoAck || (!withheld && e.cfg.Log.Leased()) {
 			d.at.out.Send(d.event)
 			continue
 		}

@@ -214,7 +214,8 @@ func (e *Engine) handleDeadLetterResult(q *queueRuntime, m *deadLetterAttempt, s
 		l.retryQueues[from].recordResult(from, err)
 	}
 	l.await(m, silent)
-	if m.aside = waits; waits {
+	m.aside = waits
+	if waits {
 		return
 	}
 	l.blocked.release(m.skipped)

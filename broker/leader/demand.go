@@ -53,7 +53,7 @@ func (e *Engine) hasDemand(q *queueRuntime) bool {
 
 // reportDemand runs after q was served. While only a Mark delays deliveries, the ready messages are no backlog.
 func (e *Engine) reportDemand(q *queueRuntime) {
-	if len(e.demandWatches[q.id]) == 0 || q.stalled && q.marking {
+	if len(e.demandWatches[q.id]) == 0 || (q.stalled && q.marking) {
 		return
 	}
 	demand := e.hasDemand(q)

@@ -185,7 +185,7 @@ func (e *Engine) withhold(s *sub, list []Delivery) {
 // were dropped or expired, which a failover could otherwise bring back after later ones of their key. A delivery
 // never overtakes one that is waiting.
 func (s *sub) afterCommit() bool {
-	return s.consumer.NoAck || s.q.reportsUnacked() || s.deferred > 0 || s.q.groups != nil && s.q.groups.dropping > 0
+	return s.consumer.NoAck || s.q.reportsUnacked() || s.deferred > 0 || (s.q.groups != nil && s.q.groups.dropping > 0)
 }
 
 // handTo delivers the next ready message to s. The message becomes unacknowledged, or is settled if s is a no-ack
@@ -221,7 +221,7 @@ func (e *Engine) handTo(q *queueRuntime, s *sub) (Delivery, bool) {
 		Seq: it.Seq,
 		// One that was lost on its way has the flag too when others have got later ones
 		// since: first deliveries are in the order of the queue.
-		Redelivered: it.Returned > 0 || it.Delivered || it.Seq <= q.seenBefore || it.Seq < q.behind && it.Seq > q.overtaken,
+		Redelivered: it.Returned > 0 || it.Delivered || it.Seq <= q.seenBefore || (it.Seq < q.behind && it.Seq > q.overtaken),
 		Returned:    it.Returned,
 		Failed:      it.Failed,
 		Message:     m,

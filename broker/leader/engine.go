@@ -231,7 +231,8 @@ func (e *Engine) Run(ctx context.Context) error {
 			e.touched(id)
 		}
 		for _, f := range posted {
-			if f(); e.err != nil {
+			f()
+			if e.err != nil {
 				return e.err // what is in the log is not known any more, and nobody is told of it
 			}
 		}
@@ -333,7 +334,8 @@ func (e *Engine) touched(id queue.ID) {
 	if q == nil {
 		e.cfg.Log.Locked(func(s *queue.State) {
 			if sq := s.Queue(id); sq != nil {
-				if e.watchSchedule(sq); busy(sq) {
+				e.watchSchedule(sq)
+				if busy(sq) {
 					q = e.newRuntime(sq)
 				}
 			} else {

@@ -31,7 +31,8 @@ func (e *Engine) watch(at *attachment) {
 		if e.edges[at.edge] != at {
 			return
 		}
-		if w.missed++; w.missed > missedPingsMax {
+		w.missed++
+		if w.missed > missedPingsMax {
 			e.evict(at)
 			return
 		}

@@ -91,7 +91,7 @@ func (v *filteredView) add(k key) {
 func (e *Engine) checkViews(q *queueRuntime) {
 	for _, s := range q.subs {
 		v := s.view
-		if v != nil && (v.ranked != q.prioritized() || v.count > spareEntries && v.count-spareEntries > 2*e.readyCount(q)) {
+		if v != nil && (v.ranked != q.prioritized() || (v.count > spareEntries && v.count-spareEntries > 2*e.readyCount(q))) {
 			*v = filteredView{filter: v.filter, probe: v.probe, ranked: q.prioritized()}
 		}
 	}

@@ -119,7 +119,7 @@ func (g *grouping) firstKey(takers []*sub) (k *keyState, to, idlest *sub) {
 			k, to = o.ready[0], s
 		}
 		if p := idlest.consumer.Priority; s.consumer.Priority > p ||
-			s.consumer.Priority == p && (o.keys < best.keys || o.keys == best.keys && o.served < best.served) {
+			(s.consumer.Priority == p && (o.keys < best.keys || (o.keys == best.keys && o.served < best.served))) {
 			idlest = s
 		}
 	}
@@ -159,7 +159,7 @@ func (e *Engine) scanNext(q *queueRuntime, takers []*sub, idlest *sub, d *Delive
 		return nil
 	}
 	taken := q.taken(it.Seq) || q.postponed(&it)
-	skip := taken && (q.ending(it.Seq) || q.isUnacked(it.Seq) && g.held[it.Seq] != nil) || !taken && e.expireIfDue(q, &it)
+	skip := (taken && (q.ending(it.Seq) || (q.isUnacked(it.Seq) && g.held[it.Seq] != nil))) || (!taken && e.expireIfDue(q, &it))
 	g.cursor = it.Seq
 	if skip || !e.load(q, &it, &d.Message) {
 		g.budget.skip(0)

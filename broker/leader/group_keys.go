@@ -116,7 +116,8 @@ func (t *keyTable) release(seq uint64) {
 	if k := t.held[seq]; k != nil {
 		delete(t.held, seq)
 		t.held = lean(t.held, &t.heldPeak)
-		if k.held--; k.held == 0 {
+		k.held--
+		if k.held == 0 {
 			k.disown()
 			t.countBusy(k, -1)
 			t.place(k)

@@ -44,7 +44,8 @@ func newGrouping(log Log, q *queueRuntime) *grouping {
 
 // regroup turns groups on or off, or changes their key, while consumers may hold messages.
 func (e *Engine) regroup(q *queueRuntime) {
-	if q.groups = newGrouping(e.cfg.Log, q); q.groups == nil {
+	q.groups = newGrouping(e.cfg.Log, q)
+	if q.groups == nil {
 		return
 	}
 	e.noteLeaving()

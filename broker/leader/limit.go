@@ -53,8 +53,8 @@ func (q *queueRuntime) limited() bool {
 func (q *queueRuntime) overflows(sq *queue.Queue, fewer uint64) bool {
 	s := &q.settings
 	ready := less(q.ready(sq), fewer)
-	return ready > 0 && (s.MaxLength.Set && ready+uint64(len(q.retries.until)) > uint64(max(s.MaxLength.N, 0)) ||
-		s.MaxLengthBytes.Set && q.readyBytes(sq) > uint64(max(s.MaxLengthBytes.N, 0)))
+	return ready > 0 && ((s.MaxLength.Set && ready+uint64(len(q.retries.until)) > uint64(max(s.MaxLength.N, 0))) ||
+		(s.MaxLengthBytes.Set && q.readyBytes(sq) > uint64(max(s.MaxLengthBytes.N, 0))))
 }
 
 // unackedReport is the last total of unacknowledged messages that was reported to the log. Only queues that reject

@@ -16,7 +16,7 @@ type Modification struct {
 // modify adds a modification to the control batch that also gets the outcome of the delivery. Both are therefore
 // applied together, and a repeated settlement has no effect, because its Span no longer names a delivery.
 func (e *Engine) modify(q *queueRuntime, seq uint64, a Answer, m *Modification) {
-	if a != Requeue && a != Fail && a != Reject || q.pins.has(seq) {
+	if (a != Requeue && a != Fail && a != Reject) || q.pins.has(seq) {
 		return
 	}
 	c := queue.Modify{Queue: q.id, Seq: seq, Annotations: m.Annotations, Uncounted: a == Requeue && !e.countsReturns(q)}

@@ -47,7 +47,8 @@ func TestAnnotationsBeyondTheQueuesLimitAreCounted(t *testing.T) {
 		o.take()
 		m := &leader.Modification{Annotations: make([]byte, queue.MaxAnnotationBytes)}
 		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Requeue, Spans: seqs(1, fit+2), Modification: m})
-		if synctest.Wait(); dropped.Load() != 2 || r.counts().Ready != fit+2 {
+		synctest.Wait()
+		if dropped.Load() != 2 || r.counts().Ready != fit+2 {
 			t.Errorf("%d annotations were dropped, and the queue has %+v", dropped.Load(), r.counts())
 		}
 	})

@@ -54,7 +54,7 @@ func (e *Engine) Operate(ctx context.Context, id queue.ID, o Operation) (Operate
 				done(reply{err: ErrNoQueue})
 			case q.stream:
 				done(reply{err: ErrStream})
-			case len(o.Numbers) > MaxOperated || o.To != nil && e.deadLetter == nil:
+			case len(o.Numbers) > MaxOperated || (o.To != nil && e.deadLetter == nil):
 				done(reply{err: ErrUnavailable})
 			default:
 				e.upToDate(q)
@@ -200,7 +200,8 @@ func (o *operation) send(q *queueRuntime, d Dead, it *queue.Item, begin func(byt
 }
 
 func (o *operation) fail(err error) {
-	if o.result.Failed++; o.result.Failed == 1 {
+	o.result.Failed++
+	if o.result.Failed == 1 {
 		o.result.Cause = err.Error()
 	}
 }

@@ -83,10 +83,10 @@ func TestFiguresTellTheAgeOfTheOldest(t *testing.T) {
 						t.Fatal(err)
 					}
 					c := these[0]
-					if r := c.OldestReady.Sub(began); r != ready && !c.OldestReady.IsZero() || c.OldestReady.IsZero() != (ready < 0) {
+					if r := c.OldestReady.Sub(began); (r != ready && !c.OldestReady.IsZero()) || c.OldestReady.IsZero() != (ready < 0) {
 						t.Errorf("%s: the oldest ready message came after %v, want %v", what, r, ready)
 					}
-					if u := c.OldestUnacked.Sub(began); u != unacked && !c.OldestUnacked.IsZero() || c.OldestUnacked.IsZero() != (unacked < 0) {
+					if u := c.OldestUnacked.Sub(began); (u != unacked && !c.OldestUnacked.IsZero()) || c.OldestUnacked.IsZero() != (unacked < 0) {
 						t.Errorf("%s: the oldest unacknowledged message came after %v, want %v", what, u, unacked)
 					}
 				}

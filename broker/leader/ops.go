@@ -94,8 +94,8 @@ func (e *Engine) count(id queue.ID, use bool, done func(reply)) {
 		}
 	}
 	e.upToDate(q)
-	if use && q.returning > 0 || // who has closed a channel finds again what it held
-		q.limited() && q.leaving > 0 { // only then is it known how much there is room for
+	if (use && q.returning > 0) || // who has closed a channel finds again what it held
+		(q.limited() && q.leaving > 0) { // only then is it known how much there is room for
 		e.control.then = append(e.control.then, func() { e.countNow(id, done) })
 		return
 	}
@@ -144,7 +144,7 @@ func (e *Engine) Forget(ctx context.Context, id queue.ID) error {
 func (e *Engine) beginDrain(id queue.ID) bool {
 	q := e.queues[id]
 	switch {
-	case q == nil || q.deadLetters.pending == 0 && (q.leaving == 0 || !q.settings.DeadLetters):
+	case q == nil || (q.deadLetters.pending == 0 && (q.leaving == 0 || !q.settings.DeadLetters)):
 		return false
 	case q.drainDeadline.IsZero():
 		q.drainDeadline = time.Now().Add(drainTimeout)
@@ -248,7 +248,7 @@ func (e *Engine) seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool, 
 	e.control.submit(queue.Seal{Queue: id, IfEmpty: ifEmpty, Held: q.unackedRanges()}, func(a queue.Answer) {
 		q.sealing = false
 		q.deletingUntil = time.Now().Add(deletionTimeout)
-		if ctx.Err() != nil || ifEmpty && a.Count > 0 { // nobody deletes it now
+		if ctx.Err() != nil || (ifEmpty && a.Count > 0) { // nobody deletes it now
 			q.deletingUntil = time.Time{}
 		}
 		done(reply{answer: a})

@@ -135,7 +135,7 @@ func againstAModel(t *testing.T, quorum bool) {
 			case n < 8:
 				best := -1
 				for i, m := range ready {
-					if best < 0 || m.priority > ready[best].priority || m.priority == ready[best].priority && m.seq < ready[best].seq {
+					if best < 0 || m.priority > ready[best].priority || (m.priority == ready[best].priority && m.seq < ready[best].seq) {
 						best = i
 					}
 				}

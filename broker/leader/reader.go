@@ -111,12 +111,14 @@ func (e *Engine) read(q *queueRuntime, s *sub) (work int) {
 			e.deliveryUnreadable(q, it.Seq, err)
 			break
 		}
-		if s.next = it.Seq + 1; !ok {
+		s.next = it.Seq + 1
+		if !ok {
 			continue
 		}
 		if r := s.reader; r != nil && r.filter != nil {
 			selected, steps := r.filter.Match(&d.Message)
-			if evaluated++; !selected {
+			evaluated++
+			if !selected {
 				skipped++
 				work += s.skip(it, steps+len(d.Message.Body)/skippedBytesPerStep)
 				continue

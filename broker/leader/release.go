@@ -109,7 +109,8 @@ func (e *Engine) released(b *releaseBatch, answers []queue.Answer, err error) {
 			}
 		}
 	})
-	if r.busy = !b.full && len(answers) > 0; r.busy {
+	r.busy = !b.full && len(answers) > 0
+	if r.busy {
 		r.pause.do = func() { r.busy = false }
 		e.clock.at(&r.pause, time.Now().Add(releasePause))
 	}
@@ -164,7 +165,8 @@ func (b *releaseBatch) add(id queue.ID) error {
 		}
 		b.messages.Add([]queue.ID{id}, &m)
 		copies.Numbers, dues = append(copies.Numbers, it.Number), append(dues, it.Due)
-		if b.full = b.messages.Len() >= releaseMessages || b.messages.Bytes() >= releaseBytes || time.Now().After(b.readUntil); b.full {
+		b.full = b.messages.Len() >= releaseMessages || b.messages.Bytes() >= releaseBytes || time.Now().After(b.readUntil)
+		if b.full {
 			break
 		}
 	}

@@ -31,13 +31,14 @@ func (e *Engine) LowerMarks(ctx context.Context) error {
 func (e *Engine) lowerMarks(include func(*queueRuntime) bool, done func(reply)) {
 	open := 1
 	one := func() {
-		if open--; open == 0 {
+		open--
+		if open == 0 {
 			done(reply{})
 		}
 	}
 	for id, q := range e.queues {
 		to := e.finalMark(q)
-		if e.cfg.Term == 0 || !include(q) || q.mark == to && !q.marking {
+		if e.cfg.Term == 0 || !include(q) || (q.mark == to && !q.marking) {
 			continue
 		}
 		open++

@@ -11,7 +11,7 @@ import (
 // that nothing is delivered, dropped or elected by half of it.
 func (at *attachment) gathers(r Request) bool {
 	_, begins := r.(Resume)
-	if _, ends := r.(Resumed); ends || !begins && at.resuming == nil {
+	if _, ends := r.(Resumed); ends || (!begins && at.resuming == nil) {
 		return false
 	}
 	at.resuming = append(at.resuming, r)

@@ -83,7 +83,7 @@ func (q *queueRuntime) postponed(it *queue.Item) bool {
 		return waits
 	}
 	if it.Returned == 0 || q.settings.Retry == queue.RetryAtOnce ||
-		q.settings.Retry == queue.RetryFailed && it.Failed == 0 || q.settings.Retry == queue.RetryReturned && it.Failed == it.Returned {
+		(q.settings.Retry == queue.RetryFailed && it.Failed == 0) || (q.settings.Retry == queue.RetryReturned && it.Failed == it.Returned) {
 		return false
 	}
 	until := q.since.Add(q.settings.RetryAfter(it.Failed))

@@ -106,7 +106,7 @@ func (e *Engine) park(q *queueRuntime, m *deadLetterAttempt, safe []queue.ID, to
 	rq := q.deadLetters.retryQueueFor(to)
 	rq.add(m.Number, safe)
 	first := rq.first() == m.Number && !slices.Contains(m.skipped, to)
-	if now := time.Now(); rq.allowed == 0 || !rq.due.After(now) && first {
+	if now := time.Now(); rq.allowed == 0 || (!rq.due.After(now) && first) {
 		rq.allowed = 1
 		rq.due = now.Add(deadLetterBackoff(rq.tries))
 		rq.tries++
@@ -143,7 +143,8 @@ func (l *deadLetterState) await(m *deadLetterAttempt, silent *Silent) {
 	}
 	for _, to := range was {
 		rq := l.retryQueues[to]
-		if rq.silent--; rq.silent == 0 {
+		rq.silent--
+		if rq.silent == 0 {
 			rq.allowed, rq.due = max(rq.allowed, 1), time.Time{}
 		}
 	}

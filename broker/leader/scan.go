@@ -46,7 +46,8 @@ func (l *scanLag) beginPass() {
 // scan that never catches up must not suspend the limit.
 func (e *Engine) continueScan(q *queueRuntime) {
 	l, now := &q.scanLag, time.Now().UnixNano()
-	if l.continues = true; l.since == 0 {
+	l.continues = true
+	if l.since == 0 {
 		l.since = now
 	}
 	q.stalled = q.stalled || now-l.since < int64(expiryGrace)

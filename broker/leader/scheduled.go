@@ -129,7 +129,7 @@ func (e *Engine) ListScheduled(ctx context.Context, id queue.ID, query ScheduleQ
 	}
 	size, end := 0, time.Now().Add(browseTime)
 	for _, it := range items {
-		if n := len(page.Messages); n == limit || size >= browseBytes || n > 0 && time.Now().After(end) {
+		if n := len(page.Messages); n == limit || size >= browseBytes || (n > 0 && time.Now().After(end)) {
 			page.More = true
 			break
 		}
@@ -145,7 +145,7 @@ func (e *Engine) ListScheduled(ctx context.Context, id queue.ID, query ScheduleQ
 			page.Messages, size = append(page.Messages, b), size+m.PayloadSize()
 		}
 	}
-	page.More = page.More || len(items) > limit && len(page.Messages) > 0
+	page.More = page.More || (len(items) > limit && len(page.Messages) > 0)
 	return page, nil
 }
 
@@ -232,7 +232,8 @@ func (s *scheduleSearch) run(messageID string, r queue.Range) (rest queue.Range,
 				return r, err
 			}
 			if ok && (messageID == "" || new(message.Of(&m)).MessageID() == messageID) {
-				if s.numbers = append(s.numbers, it.Number); s.keepCopies {
+				s.numbers = append(s.numbers, it.Number)
+				if s.keepCopies {
 					s.copies, s.bytes = append(s.copies, detached(m)), s.bytes+m.PayloadSize()
 				}
 			}

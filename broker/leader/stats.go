@@ -53,7 +53,7 @@ type Figures struct {
 
 // Oldest is when the oldest of all was published.
 func (f *Figures) Oldest() time.Time {
-	if f.OldestReady.IsZero() || !f.OldestUnacked.IsZero() && f.OldestUnacked.Before(f.OldestReady) {
+	if f.OldestReady.IsZero() || (!f.OldestUnacked.IsZero() && f.OldestUnacked.Before(f.OldestReady)) {
 		return f.OldestUnacked
 	}
 	return f.OldestReady
@@ -367,7 +367,7 @@ func (e *Engine) settling(ids []queue.ID) (cutting bool) {
 	for _, id := range ids {
 		if q := e.queues[id]; q != nil {
 			e.upToDate(q)
-			cutting = cutting || q.limited() && q.leaving > 0
+			cutting = cutting || (q.limited() && q.leaving > 0)
 		}
 	}
 	return cutting

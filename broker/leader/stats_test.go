@@ -173,7 +173,7 @@ func TestTheOldestMessageOfAllQueues(t *testing.T) {
 		time.Sleep(time.Second)
 		r.publish("b", "c")
 		check("a later one in another queue", began)
-		if all, err := r.engine.All(t.Context()); err != nil || len(all) != 2 || !all[0].Oldest().Equal(began) && !all[1].Oldest().Equal(began) {
+		if all, err := r.engine.All(t.Context()); err != nil || len(all) != 2 || (!all[0].Oldest().Equal(began) && !all[1].Oldest().Equal(began)) {
 			t.Errorf("all: %+v, %v", all, err)
 		}
 		purge(q2)

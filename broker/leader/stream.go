@@ -18,7 +18,7 @@ type head struct {
 // be, or when all of it is as old. What is behind it is never less than an entry.
 func (e *Engine) retain(q *queueRuntime) {
 	s := &q.settings
-	if q.head.trimming || !s.MaxLengthBytes.Set && !s.MaxAge.Set {
+	if q.head.trimming || (!s.MaxLengthBytes.Set && !s.MaxAge.Set) {
 		return
 	}
 	segment := int64(defaultSegment)

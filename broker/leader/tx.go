@@ -129,7 +129,8 @@ func (e *Engine) txBatch(r TxRequest) ([]byte, error) {
 	if log, ok := e.cfg.Log.(boundedLog); ok && len(r.Messages) > 0 && !log.HasRoom(len(r.Messages)) {
 		return nil, errNoRoom
 	}
-	if c.Refusal = e.checkHeld(r); c.Refusal.Reason != 0 {
+	c.Refusal = e.checkHeld(r)
+	if c.Refusal.Reason != 0 {
 		c.Step, c.Peers, c.Settlements = queue.TxAbort, nil, nil
 		return queue.EncodeCommands(c), nil
 	}

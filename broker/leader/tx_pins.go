@@ -117,7 +117,8 @@ func (e *Engine) pinPrepared(prepared *queue.PreparedPart) {
 	for i := range p.settlements {
 		t := &p.settlements[i]
 		q := e.runtimeOf(t.Queue)
-		if p.queues = append(p.queues, q); q == nil {
+		p.queues = append(p.queues, q)
+		if q == nil {
 			continue
 		}
 		for _, r := range t.Ranges {
@@ -171,7 +172,8 @@ func (e *Engine) settleApplied(q *queueRuntime, t *queue.TxSettlement) {
 
 	answers := make([]queue.Answer, len(applied))
 	for i, s := range applied {
-		if answers[i].Count = uint64(s.count); s.fate.returns() { // some may have reached the delivery limit
+		answers[i].Count = uint64(s.count)
+		if s.fate.returns() { // some may have reached the delivery limit
 			answers[i].Count = uint64(len(e.live(q, s.ranges)))
 		}
 	}

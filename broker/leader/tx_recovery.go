@@ -86,7 +86,8 @@ func (e *Engine) checkTransactions() {
 		if !known {
 			since = now
 		}
-		if decided[id] = since; now.Sub(since) >= finishAfter {
+		decided[id] = since
+		if now.Sub(since) >= finishAfter {
 			e.recoverTx(id, func(ctx context.Context) (queue.Tx, error) { return e.finish(ctx, id, participants) })
 		}
 	}

@@ -147,7 +147,8 @@ func (s *slot) release() {
 	l.mu.Lock()
 	if s.counted {
 		s.counted = false
-		if l.pending[s.address]--; l.pending[s.address] == 0 {
+		l.pending[s.address]--
+		if l.pending[s.address] == 0 {
 			delete(l.pending, s.address)
 		}
 	}

@@ -20,7 +20,7 @@ func TestWrongProtocol(t *testing.T) {
 		{"", "MQTT", ""},
 	} {
 		err := WrongProtocol([]byte(c.first), c.served)
-		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%q on the %s port: got %v, want %q", c.first, c.served, err, c.want)
 		}
 	}

@@ -23,7 +23,7 @@ const (
 // A shared port is stricter than a dedicated one, because its operator did not open it for web pages.
 func checkOrigin(allowList []string, origin, host string, sharedPort bool) originAccess {
 	listed := slices.ContainsFunc(allowList, func(pattern string) bool { return matchOrigin(pattern, origin) })
-	if origin == "" || listed || !sharedPort && len(allowList) == 0 {
+	if origin == "" || listed || (!sharedPort && len(allowList) == 0) {
 		return originAllowed
 	}
 	page, err := url.Parse(origin)
@@ -59,7 +59,7 @@ func validateOrigin(pattern string) error {
 	}
 	base, anyPort := strings.CutSuffix(pattern, ":*")
 	u, err := url.Parse(base)
-	if err != nil || u.Host == "" || !strings.EqualFold(base, u.Scheme+"://"+u.Host) || strings.Contains(base, "*") || anyPort && u.Port() != "" {
+	if err != nil || u.Host == "" || !strings.EqualFold(base, u.Scheme+"://"+u.Host) || strings.Contains(base, "*") || (anyPort && u.Port() != "") {
 		return fmt.Errorf("invalid origin %q: use scheme://host, scheme://host:port, scheme://host:* or *, without a path", pattern)
 	}
 	if suffix := map[string]string{"http": ":80", "https": ":443"}[u.Scheme]; suffix != "" && strings.HasSuffix(base, suffix) {

@@ -115,7 +115,7 @@ func parseProxyLine(line string) (h proxyHeader, err error) {
 	if fields[1] == "UNKNOWN" {
 		return h, nil
 	}
-	if len(fields) != 6 || fields[1] != "TCP4" && fields[1] != "TCP6" {
+	if len(fields) != 6 || (fields[1] != "TCP4" && fields[1] != "TCP6") {
 		return h, fmt.Errorf("invalid header %q", line)
 	}
 	var addrs [2]net.Addr

@@ -43,7 +43,7 @@ func TestB23ProxyHeaders(t *testing.T) {
 		case h.client != nil:
 			got = h.client.String()
 		}
-		if err != nil || got != tt.client || tt.server != "" && h.server.String() != tt.server {
+		if err != nil || got != tt.client || (tt.server != "" && h.server.String() != tt.server) {
 			t.Errorf("%s: %+v, %v", tt.name, h, err)
 		}
 		if rest, _ := io.ReadAll(in); string(rest) != "AMQP" {

@@ -97,7 +97,8 @@ func (c *wsConn) readRaw(p []byte) (int, error) {
 		return 0, err
 	}
 	n, err := c.Conn.Read(p)
-	if c.idle += time.Since(start); n > 0 {
+	c.idle += time.Since(start)
+	if n > 0 {
 		c.idle = 0
 	}
 	return n, err
@@ -106,7 +107,7 @@ func (c *wsConn) readRaw(p []byte) (int, error) {
 // applyReadDeadline sets the earlier of the two read deadlines. The caller holds mu.
 func (c *wsConn) applyReadDeadline() error {
 	deadline := c.readDeadline
-	if deadline.IsZero() || !c.idleDeadline.IsZero() && c.idleDeadline.Before(deadline) {
+	if deadline.IsZero() || (!c.idleDeadline.IsZero() && c.idleDeadline.Before(deadline)) {
 		deadline = c.idleDeadline
 	}
 	return c.Conn.SetReadDeadline(deadline)

@@ -111,7 +111,8 @@ func (d *wsDecoder) readHeader(b []byte) (rest []byte, end *wsClose) {
 
 // readControl collects the payload of a control frame, and acts on the complete frame.
 func (d *wsDecoder) readControl(chunk []byte) *wsClose {
-	if d.control = append(d.control, chunk...); d.inPayload {
+	d.control = append(d.control, chunk...)
+	if d.inPayload {
 		return nil
 	}
 	payload := d.control

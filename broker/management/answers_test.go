@@ -133,7 +133,7 @@ func TestAnswersKeepTheirShape(t *testing.T) {
 		a.Code, body = w.do("GET " + a.Path)
 		a.Body = shortened(t, body)
 		now[r.pattern] = a
-		if a.Code != http.StatusOK && !slices.Contains(refusing, "GET "+r.pattern) || a.Body == nil {
+		if (a.Code != http.StatusOK && !slices.Contains(refusing, "GET "+r.pattern)) || a.Body == nil {
 			t.Errorf("%s: %d %s: the route has no example that it answers", a.Path, a.Code, body)
 			continue
 		}

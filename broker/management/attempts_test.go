@@ -51,7 +51,8 @@ func TestOnlyAFailedLoginHasAPenalty(t *testing.T) {
 		want          int
 	}{{"", "GET /api/whoami", 0}, {"m", "GET /api/whoami", 0}, {"m", "GET /api/users", 0}, {"nobody", "GET /api/whoami", 1}} {
 		penalties = 0
-		if w.as(c.user, c.request); penalties != c.want {
+		w.as(c.user, c.request)
+		if penalties != c.want {
 			t.Errorf("%q, %s: %d penalties, want %d", c.user, c.request, penalties, c.want)
 		}
 	}
@@ -67,7 +68,8 @@ func TestOnlyTheWishForItLetsCountingBeginAnew(t *testing.T) {
 	if n := len(w.server.cfg.Attempts.Protocols()); n != 1 {
 		t.Errorf("%d protocols are counted, want 1", n)
 	}
-	if w.server.ownAttempts(nodequery.ResetAttempts); len(w.server.cfg.Attempts.Protocols()) != 0 {
+	w.server.ownAttempts(nodequery.ResetAttempts)
+	if len(w.server.cfg.Attempts.Protocols()) != 0 {
 		t.Error("the attempts are still there")
 	}
 }

@@ -54,7 +54,8 @@ func (l *auditLog) add(line auditLine) {
 	text, _ := json.Marshal(&line) // nothing in it can fail
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.lines.Add(text); l.lines.Len() > auditKept {
+	l.lines.Add(text)
+	if l.lines.Len() > auditKept {
 		l.lines.Forget()
 	}
 }

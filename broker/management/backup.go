@@ -95,7 +95,7 @@ func (scope backupScope) check(c backupContents) error {
 func backupScopeOf(r *http.Request) (scope backupScope, reason string) {
 	query := r.URL.Query()
 	for key, values := range query {
-		if key != "vhost" && key != "queue" || len(values) != 1 || values[0] == "" {
+		if (key != "vhost" && key != "queue") || len(values) != 1 || values[0] == "" {
 			return scope, fmt.Sprintf("invalid query parameter %q; a backup takes at most one vhost and one queue, which must not be empty", key)
 		}
 	}
@@ -124,7 +124,8 @@ func (s *Server) getBackup(w http.ResponseWriter, r *http.Request, _ params) {
 	out := backupResponse{w, http.NewResponseController(w)}
 	out.setDeadline(time.Time{})
 	b, err := s.startBackup(r.Context(), scope)
-	if out.setDeadline(time.Now().Add(backupStall)); err != nil {
+	out.setDeadline(time.Now().Add(backupStall))
+	if err != nil {
 		failed(w, err)
 		return
 	}
@@ -278,7 +279,7 @@ func writeMQTTState(w *backup.Writer, store mqttstate.Store, progress *backupPro
 			}
 		})
 		for _, s := range sessions {
-			if s.Expiry == 0 || onlyQueue != "" && onlyQueue != mqttstate.QueueName(s.ClientID) {
+			if s.Expiry == 0 || (onlyQueue != "" && onlyQueue != mqttstate.QueueName(s.ClientID)) {
 				continue
 			}
 			if err := w.Write(s); err != nil {

@@ -312,7 +312,7 @@ func operationOf(f spec.Object) (o leader.Operation, reason string) {
 	}
 	list, given := f["numbers"].([]any)
 	_, filtered := f["filter"].(map[string]any)
-	if given == filtered || f["numbers"] != nil && f["filter"] != nil {
+	if given == filtered || (f["numbers"] != nil && f["filter"] != nil) {
 		return o, "select the messages with either numbers or filter, but not both"
 	}
 	if len(list) > leader.MaxOperated {

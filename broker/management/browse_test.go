@@ -32,7 +32,7 @@ func (w *world) keep(n uint64) {
 		}
 		for i := b.After + 1; i <= n; i++ {
 			m := queue.Message{RoutingKey: fmt.Sprint("k", i%2), Properties: []byte{0, 0}, Body: fmt.Append(nil, "body ", i)}
-			if !match(&m) || b.Held && i != 1 {
+			if !match(&m) || (b.Held && i != 1) {
 				continue
 			}
 			if len(s.Messages) == b.Limit {

@@ -94,7 +94,7 @@ func (c *Caller) sees(user string) bool { return c.monitors() || c.is(user) }
 
 // visits says whether what is in a vhost is shown to the caller.
 func (c *Caller) visits(vhost string) bool {
-	return c.administers() || c.id != nil && c.id.VHostAccess(vhost) == nil
+	return c.administers() || (c.id != nil && c.id.VHostAccess(vhost) == nil)
 }
 
 // learnsOf says whether the caller is told that a vhost exists.

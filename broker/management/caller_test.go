@@ -70,8 +70,8 @@ func TestNobodyIsRefusedBeforeTheUsersAreKnown(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("m", "management")
 	for user, want := range map[string]int{"": 401, "guest": 503, "m": 200} {
-		if got := w.as(user, "GET /api/whoami"); got.Code != want || got.Code == 503 && got.Body.String() !=
-			`{"error":"service_unavailable","reason":"this node is starting and has not loaded all users yet; try again shortly"}` {
+		if got := w.as(user, "GET /api/whoami"); got.Code != want || (got.Code == 503 && got.Body.String() !=
+			`{"error":"service_unavailable","reason":"this node is starting and has not loaded all users yet; try again shortly"}`) {
 			t.Errorf("%q: %d %s, want %d", user, got.Code, got.Body, want)
 		}
 	}
@@ -191,7 +191,7 @@ func TestListsShowWhatTheCallerMaySee(t *testing.T) {
 		{"mon", "GET /api/vhost-limits?columns=vhost", 200, `[{"vhost":"other"},{"vhost":"v"}]`},
 	} {
 		got := w.as(c.user, c.request)
-		if got.Code != c.code || !strings.Contains(got.Body.String(), c.want) || got.Code == http.StatusNoContent && got.Body.Len() > 0 {
+		if got.Code != c.code || !strings.Contains(got.Body.String(), c.want) || (got.Code == http.StatusNoContent && got.Body.Len() > 0) {
 			t.Errorf("%s: %s is %d %s, want %d %s", c.user, c.request, got.Code, got.Body, c.code, c.want)
 		}
 	}

@@ -90,7 +90,7 @@ func (s *Server) listChannels(w http.ResponseWriter, r *http.Request, p params) 
 	vhost, one := p["vhost"]
 	caller := callerOf(r.Context())
 	replyList(w, r, slices.DeleteFunc(s.channels(r.Context(), "", asked), func(c Channel) bool {
-		return !caller.sees(c.User) || one && c.VHost != vhost
+		return !caller.sees(c.User) || (one && c.VHost != vhost)
 	}))
 }
 

@@ -60,7 +60,7 @@ func TestStrictClientsFindTheirFields(t *testing.T) {
 		for field := range strings.FieldsSeq(c.fields) {
 			name, kind, _ := strings.Cut(field, ":")
 			value, there := object[name]
-			if got := typeName(value); !there || kind != "*" && got != kinds[kind] {
+			if got := typeName(value); !there || (kind != "*" && got != kinds[kind]) {
 				t.Errorf("%s: %s is %s, want %s", c.path, name, got, kinds[kind])
 			}
 		}

@@ -57,7 +57,8 @@ type ledLog struct {
 
 func (l ledLog) Message(ref queue.Ref) (queue.Message, bool, error) {
 	l.disk.reads.Add(1)
-	if time.Sleep(time.Duration(l.disk.takes.Load())); l.disk.broken.Load() {
+	time.Sleep(time.Duration(l.disk.takes.Load()))
+	if l.disk.broken.Load() {
 		return queue.Message{}, true, errors.New("the disk is broken")
 	}
 	return l.Log.Message(ref)
@@ -193,7 +194,8 @@ func (w *ledWorld) fill(count int) (queues []*topology.Queue) {
 	w.do(`PUT /api/policies/%2F/p {"pattern":"7$","definition":{"max-length":1000000}}`)
 	for i := range count {
 		q := w.declare(topology.Queue{VHost: "/", Name: fmt.Sprintf("Queue-%06d", i*7919%count), Group: uint64(1 + i%ledGroups)})
-		if w.consume(q, 0); i%2 == 0 {
+		w.consume(q, 0)
+		if i%2 == 0 {
 			w.publish(q, 1+i%7)
 		}
 		queues = append(queues, q)

@@ -106,7 +106,7 @@ func (s *Server) deprecatedFeatures(onlyUsed bool) handler {
 			for _, d := range deprecated {
 				is := !onlyUsed
 				for _, vhost := range t.VHosts() {
-					is = is || d.used != nil && d.used(t, vhost)
+					is = is || (d.used != nil && d.used(t, vhost))
 				}
 				if is {
 					list = append(list, d.deprecatedJSON)

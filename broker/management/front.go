@@ -83,7 +83,7 @@ func (s *Server) Handler(f Front) http.Handler {
 // which it does for no page with what it remembers of a login when all origins are allowed.
 func asksFirst(r *http.Request) bool {
 	kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
-	return r.Method != http.MethodPost || err == nil && kind == "application/json"
+	return r.Method != http.MethodPost || (err == nil && kind == "application/json")
 }
 
 // under is the request without the prefix of its path.

@@ -64,7 +64,7 @@ func withoutReported(t *testing.T, file []byte, report definitions.ImportReport)
 				if arguments := spec.ObjectOf(e["arguments"]); category == "queues" && e != nil && arguments["x-queue-type"] == nil {
 					arguments["x-queue-type"] = "classic" // plugins declare queues without it, and an import adds it, as in RabbitMQ
 				}
-				return e == nil || e.String("component") == spec.VHostLimitsComponent && len(spec.ObjectOf(e["value"])) == 0 // cleared limits are no limits
+				return e == nil || (e.String("component") == spec.VHostLimitsComponent && len(spec.ObjectOf(e["value"])) == 0) // cleared limits are no limits
 			})
 		}
 	}

@@ -77,7 +77,7 @@ func (x inputRules) readQuery(raw string) (query url.Values, reason string) {
 // readParameter returns a value in its standard spelling. Lists accept unknown and empty parameters, which
 // RabbitMQ's tools send. The list of messages is an exception, because it previews what a filter would delete.
 func (x inputRules) readParameter(name, value string) (standard, reason string) {
-	if x.method == get && x.query != browsing || x.need == loggingIn || slices.Contains(harmlessParameters, name) {
+	if (x.method == get && x.query != browsing) || x.need == loggingIn || slices.Contains(harmlessParameters, name) {
 		return value, ""
 	}
 	known := slices.DeleteFunc(strings.Fields(x.query), func(name string) bool { return strings.HasPrefix(name, "X-") }) // headers

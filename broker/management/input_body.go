@@ -52,7 +52,7 @@ func (x inputRules) checkFields(f spec.Object) (reason string) {
 	strict := strings.HasPrefix(x.pattern, "/api/warren/") || strings.Contains(x.pattern, "/scheduled/") // not RabbitMQ's routes
 	for _, name := range slices.Sorted(maps.Keys(f)) {
 		kind, known := kinds[name]
-		empty := f[name] == nil || f[name] == "" && name != "state" // warrenctl sends an empty state for ready messages
+		empty := f[name] == nil || (f[name] == "" && name != "state") // warrenctl sends an empty state for ready messages
 		switch {
 		case !known && (strict || slices.Contains(narrowingFields, name)):
 			return fmt.Sprintf("unknown field %q; this route takes %s", spec.Truncate(name), cmp.Or(strings.Join(slices.Sorted(maps.Keys(kinds)), ", "), "none"))

@@ -26,7 +26,7 @@ func TestEveryRouteRefusesAmbiguousInput(t *testing.T) {
 				refused("?"+name+"=", name)
 			}
 		}
-		if r.method == del || x.selects && x.body != "" {
+		if r.method == del || (x.selects && x.body != "") {
 			refused(` {"dry_run":true}`, "unknown field")
 			for field := range strings.FieldsSeq(x.body) {
 				name, kind, _ := strings.Cut(field, ":")

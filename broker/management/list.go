@@ -169,7 +169,8 @@ func replyOne[T any](w http.ResponseWriter, r *http.Request, one T) {
 func projected[T any](list []T, columns string) []any {
 	items := make([]any, len(list))
 	for i := range list {
-		if items[i] = &list[i]; columns != "" {
+		items[i] = &list[i]
+		if columns != "" {
 			items[i] = project(reflect.ValueOf(&list[i]), strings.Split(columns, ","))
 		}
 	}

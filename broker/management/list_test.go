@@ -61,7 +61,8 @@ func TestColumnsAreMembersOfTheWhole(t *testing.T) {
 				want, got = append(want, fmt.Sprint(v)), append(got, fmt.Sprint(p))
 			}
 			slices.Sort(want)
-			if slices.Sort(got); !slices.Equal(got, want) && !strings.Contains(column, "uptime") {
+			slices.Sort(got)
+			if !slices.Equal(got, want) && !strings.Contains(column, "uptime") {
 				t.Errorf("%s: %s is %v, in the whole %v", path, column, got, want)
 			}
 		}

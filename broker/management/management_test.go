@@ -269,7 +269,7 @@ type step struct {
 func (w *world) steps(list []step) {
 	w.t.Helper()
 	for _, s := range list {
-		if code, body := w.do(s.request); code != s.code || !strings.Contains(body, s.want) || s.want == "" && body != "" {
+		if code, body := w.do(s.request); code != s.code || !strings.Contains(body, s.want) || (s.want == "" && body != "") {
 			w.t.Errorf("%s\nis   %d %s\nwant %d %s", s.request, code, body, s.code, s.want)
 		}
 	}
@@ -536,7 +536,8 @@ func TestConnectionsAreDescribedListedAndClosed(t *testing.T) {
 		{"GET /api/vhosts/%2F/connections?columns=user", 200, `[{"user":"v"}]`},
 	})
 	w.clients, w.described = append(w.clients, Connection{Name: "other"}), 0
-	if w.steps([]step{{"DELETE /api/connections/other", 204, ""}}); w.described != 1 {
+	w.steps([]step{{"DELETE /api/connections/other", 204, ""}})
+	if w.described != 1 {
 		t.Errorf("%d connections were described to close one", w.described)
 	}
 	w.closed = w.closed[:1]

@@ -72,7 +72,7 @@ func memberAt(v reflect.Value, path string) any {
 		}
 		v = bare(v)
 	}
-	if !v.IsValid() || (v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.IsNil() {
+	if !v.IsValid() || ((v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.IsNil()) {
 		return nil
 	}
 	return v.Interface()
@@ -88,7 +88,7 @@ func memberNamed(v reflect.Value, name string) reflect.Value {
 		return reflect.Value{}
 	}
 	found, err := v.FieldByIndexErr(m.index) // an error: what embeds it is nil
-	if err != nil || m.omitEmpty && found.IsZero() {
+	if err != nil || (m.omitEmpty && found.IsZero()) {
 		return reflect.Value{}
 	}
 	return found

@@ -144,7 +144,8 @@ func showRetained(vhost string, m *mqttstate.Retained, payloadBytes int) retaine
 	if len(payload) > payloadBytes {
 		payload = wholeCharacters(payload[:payloadBytes])
 	}
-	if j.Payload, j.Encoding = string(payload), "string"; !utf8.Valid(payload) {
+	j.Payload, j.Encoding = string(payload), "string"
+	if !utf8.Valid(payload) {
 		j.Payload, j.Encoding = base64.StdEncoding.EncodeToString(payload), "base64"
 	}
 	return j
@@ -227,7 +228,8 @@ func (s *Server) deleteMQTTSession(w http.ResponseWriter, r *http.Request, p par
 	}
 	// Remove would also delete a queue that has no session, and the response would be 404.
 	var exists bool
-	if s.cfg.MQTT.Store.Read(func(state *mqttstate.State) { exists = state.Has(key) }); !exists {
+	s.cfg.MQTT.Store.Read(func(state *mqttstate.State) { exists = state.Has(key) })
+	if !exists {
 		missing(w)
 		return
 	}

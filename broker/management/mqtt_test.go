@@ -84,7 +84,7 @@ func TestMQTTRoutesCheckPermissions(t *testing.T) {
 		r, recorder := httptest.NewRequest(method, path, nil), httptest.NewRecorder()
 		r.SetBasicAuth("u", "p")
 		w.server.ServeHTTP(recorder, r)
-		if got := strings.TrimSpace(recorder.Body.String()); recorder.Code != code || json.Valid([]byte(body)) && got != body {
+		if got := strings.TrimSpace(recorder.Body.String()); recorder.Code != code || (json.Valid([]byte(body)) && got != body) {
 			t.Errorf("%s %s: %d %s, want %d %s", method, path, recorder.Code, got, code, body)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 func IsCalled(node, name string) bool {
 	nodeUser, nodeHost, nodeAt := cutName(node)
 	user, host, at := cutName(name)
-	return node == name || (nodeUser == user || !nodeAt || !at) && SameHost(nodeHost, host)
+	return node == name || ((nodeUser == user || !nodeAt || !at) && SameHost(nodeHost, host))
 }
 
 // cutName parts rabbit@host; a name without an @ is a host's.

@@ -149,7 +149,8 @@ func TestTheDocumentIsOpenAPIAndHasEveryRoute(t *testing.T) {
 		if got := slices.DeleteFunc(slices.Clone(parameters), func(p string) bool { return !strings.HasPrefix(p, "path ") }); !slices.Equal(got, variables) {
 			t.Errorf("%s %s has the variables %v", r.method, r.pattern, got)
 		}
-		if slices.Sort(parameters); len(slices.Compact(parameters)) != len(o["parameters"].([]any)) {
+		slices.Sort(parameters)
+		if len(slices.Compact(parameters)) != len(o["parameters"].([]any)) {
 			t.Errorf("%s %s has a parameter twice: %v", r.method, r.pattern, parameters)
 		}
 		if answers := of[r.method+" "+r.pattern].answer; r.method == http.MethodGet && answers == nil {

@@ -30,7 +30,7 @@ func (s *Server) listQueues(w http.ResponseWriter, r *http.Request, p params) {
 		return
 	}
 	ctx, sort, shown := r.Context(), query.Get("sort"), listOptionsOf(r, asked)
-	if _, isStatistic := nodequery.LookupColumn(sort, &asked); !isStatistic || shown.figures && sort != nodequery.HeadColumn {
+	if _, isStatistic := nodequery.LookupColumn(sort, &asked); !isStatistic || (shown.figures && sort != nodequery.HeadColumn) {
 		replyList(w, r, s.describeQueues(ctx, s.queueNames(ctx, p), shown))
 		return
 	}
@@ -102,7 +102,7 @@ type listOptions struct {
 // queues when all is, but not again and again for who watches it.
 func readsHeads(r *http.Request, queues int) bool {
 	columns := r.URL.Query().Get("columns")
-	return columns == "" && queues <= maxPageSize && !callerOf(r.Context()).watching || slices.Contains(strings.Split(columns, ","), nodequery.HeadColumn)
+	return (columns == "" && queues <= maxPageSize && !callerOf(r.Context()).watching) || slices.Contains(strings.Split(columns, ","), nodequery.HeadColumn)
 }
 
 func listOptionsOf(r *http.Request, asked stats.Ranges) listOptions {

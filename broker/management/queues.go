@@ -169,7 +169,8 @@ func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJS
 	user, operator := t.QueuePolicies(q)
 	j.Policy, j.OperatorPolicy = policyName(user), policyName(operator)
 	if wanted("effective_policy_definition") {
-		if j.EffectivePolicy = policy.Effective(user, operator); j.EffectivePolicy == nil {
+		j.EffectivePolicy = policy.Effective(user, operator)
+		if j.EffectivePolicy == nil {
 			j.EffectivePolicy = map[string]any{}
 		}
 	}

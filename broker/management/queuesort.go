@@ -93,7 +93,8 @@ func (s *Server) sortedQueueNames(ctx context.Context, column string, vhosts []s
 	if !cached {
 		snap.expires = time.Now().Add(snapshotTTL)
 	}
-	switch snap.index = index; {
+	snap.index = index
+	switch {
 	case err != nil:
 	case isStatistic:
 		snap.sorted = sortByStatistic(within(index, vhosts), column, snap.column)

@@ -135,7 +135,8 @@ func TestManyAveragesMoveOn(t *testing.T) {
 				synctest.Wait()
 				var got struct{ Items []listed }
 				_, body := w.do(path + "&page=1&page_size=500")
-				if w.must(json.Unmarshal([]byte(body), &got)); !slices.Equal(got.Items, w.list(path)[:500]) {
+				w.must(json.Unmarshal([]byte(body), &got))
+				if !slices.Equal(got.Items, w.list(path)[:500]) {
 					t.Fatalf("by %s, after %d s: the page is not the beginning of the list", column, second+1)
 				}
 			}

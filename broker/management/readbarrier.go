@@ -39,7 +39,7 @@ func (s *Server) caughtUp(method, pattern string, need accessLevel, h handler) h
 	}
 	return func(w http.ResponseWriter, r *http.Request, p params) {
 		c := callerOf(r.Context())
-		if c.watching || c.operator && !exports { // a stream looks again anyway; an operator's rights do not change
+		if c.watching || (c.operator && !exports) { // a stream looks again anyway; an operator's rights do not change
 			h(w, r, p)
 			return
 		}

@@ -217,7 +217,7 @@ func (s *Server) rebalanceReport(groups []groupJSON, loads map[uint64]GroupLoad,
 		now[g.Leader] += load.Selected
 		report.LargestGroup = max(report.LargestGroup, load.Selected)
 		target := targets[g.ID]
-		if target != "" && target != g.Leader || target == "" && load.Selected > 0 {
+		if (target != "" && target != g.Leader) || (target == "" && load.Selected > 0) {
 			report.Pending = append(report.Pending, pendingMoveJSON{g.ID, load.Selected, g.Leader, target, whyPending(&g, target)})
 		}
 	}

@@ -45,7 +45,7 @@ func TestPathsAreRoutedAsTheyWereSent(t *testing.T) {
 		if allow := w.Header().Get("Allow"); allow != "" {
 			got = allow
 		}
-		if w.Code != c.code || c.want != "" && got != c.want {
+		if w.Code != c.code || (c.want != "" && got != c.want) {
 			t.Errorf("%s: %s %s is %d %s, want %d %s", c.name, c.method, c.path, w.Code, got, c.code, c.want)
 		}
 	}

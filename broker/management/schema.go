@@ -63,7 +63,8 @@ func (s schemas) named(t reflect.Type) object {
 		if m.renamed != "" {
 			property["deprecated"], property["description"] = true, "Deprecated: use "+m.renamed+"."
 		}
-		if properties[key] = property; !m.optional {
+		properties[key] = property
+		if !m.optional {
 			required = append(required, key)
 		}
 	}

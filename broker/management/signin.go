@@ -121,7 +121,7 @@ func (l *Login) back(r *http.Request, page string, secret bool) (string, error) 
 		return "", errElsewhere
 	}
 	ip := net.ParseIP(u.Hostname())
-	switch here := u.Hostname() == "localhost" || ip != nil && ip.IsLoopback(); { // the browser's own machine
+	switch here := u.Hostname() == "localhost" || (ip != nil && ip.IsLoopback()); { // the browser's own machine
 	case u.Scheme != "https" && !(here && u.Scheme == "http"): // others on the way could read the code
 		return "", errElsewhere
 	case secret && !here && (l.Certified == nil || !l.Certified(u.Hostname())):

@@ -73,7 +73,7 @@ func TestACodeComesBackToThisPageAlone(t *testing.T) {
 		}
 		sent := ask(http.MethodGet, "/login?"+url.Values{"resource": {"warren"}, "page_url": {c.page}, "state": {"s"}}.Encode(), nil)
 		to, err := url.Parse(sent.Header().Get("Location"))
-		if err != nil || to.Query().Get("redirect_uri") != want || (want == "") != (sent.Code == http.StatusBadRequest) || want != "" && to.Host != "idp" {
+		if err != nil || to.Query().Get("redirect_uri") != want || (want == "") != (sent.Code == http.StatusBadRequest) || (want != "" && to.Host != "idp") {
 			t.Errorf("%s: a browser is sent to %v: %d %s", c.name, to, sent.Code, sent.Body)
 		}
 		got := ask(http.MethodPost, "/api/login", url.Values{"resource": {"warren"}, "page_url": {c.page}, "code": {"c"}, "code_verifier": {"v"}})

@@ -22,7 +22,7 @@ var errNoFirehose = errors.New("this server has no firehose")
 func (s *Server) switchTracing(on bool) handler {
 	return func(w http.ResponseWriter, r *http.Request, p params) {
 		node := r.URL.Query().Get("node")
-		if !s.hasVHost(p["vhost"]) || node != "" && !slices.Contains(s.cfg.Nodes.Names(), node) {
+		if !s.hasVHost(p["vhost"]) || (node != "" && !slices.Contains(s.cfg.Nodes.Names(), node)) {
 			missing(w)
 			return
 		}
@@ -66,7 +66,7 @@ func (s *Server) setTracing(w http.ResponseWriter, r *http.Request, vhost, node 
 
 // applyTracing serves a request of the kind nodequery.Tracing, and reports whether it is for this node.
 func (s *Server) applyTracing(req *nodequery.Request) bool {
-	if s.cfg.Firehose == nil || len(req.VHosts) != 1 || req.Name != "" && req.Name != s.cfg.Nodes.Self() {
+	if s.cfg.Firehose == nil || len(req.VHosts) != 1 || (req.Name != "" && req.Name != s.cfg.Nodes.Self()) {
 		return false
 	}
 	s.cfg.Firehose.SetTracing(req.VHosts[0], req.Value == "true")

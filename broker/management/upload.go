@@ -89,7 +89,8 @@ type importProblem struct {
 func addImportWarnings(w http.ResponseWriter, r *definitions.ImportReport) {
 	size := 0
 	for n, note := range slices.Concat(r.Skipped, r.Warnings) {
-		if size += len(strconv.QuoteToASCII(note.String())); size > maxWarningBytes {
+		size += len(strconv.QuoteToASCII(note.String()))
+		if size > maxWarningBytes {
 			addWarning(w, fmt.Sprintf("%d more warning(s) are in the node's log", r.SkippedCount+r.WarningCount-n))
 			return
 		}

@@ -76,7 +76,8 @@ func TestStoredNamesAreNotRevealedWithoutAccess(t *testing.T) {
 	w.addUser("u", "management")
 	r, answer := httptest.NewRequest("GET", "/api/queues/%2F/a%EF%BF%BD", nil), httptest.NewRecorder()
 	r.SetBasicAuth("u", "u")
-	if w.server.ServeHTTP(answer, r); answer.Code != 401 {
+	w.server.ServeHTTP(answer, r)
+	if answer.Code != 401 {
 		t.Errorf("%d %s", answer.Code, answer.Body)
 	}
 }

@@ -146,7 +146,7 @@ func (s *Server) putVHost(w http.ResponseWriter, r *http.Request, p params) {
 	if !ok {
 		return
 	}
-	if on, _ := f.Bool("tracing"); on || known && f["tracing"] != nil {
+	if on, _ := f.Bool("tracing"); on || (known && f["tracing"] != nil) {
 		if err := s.setTracing(w, r, v.Name, "", on); err != nil { // the virtual host is stored, so the request has not failed
 			addWarning(w, err.Error())
 		}

@@ -23,7 +23,7 @@ const (
 	Overwrite
 )
 
-func (m Mode) sets(present bool) bool { return m == Overwrite || m == Keep && !present }
+func (m Mode) sets(present bool) bool { return m == Overwrite || (m == Keep && !present) }
 
 // Interceptors add the time and the node to messages. With the zero value, all are off.
 type Interceptors struct {

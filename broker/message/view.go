@@ -43,7 +43,8 @@ type View struct {
 // Headers and Property also read the sections of an AMQP 1.0 message and the annotations of modified outcomes.
 func Of(m *queue.Message) View {
 	v, _ := Parse(m.Properties) // the view of invalid properties is empty
-	if v.amqp10 = format10.Is(m); v.amqp10 || len(m.Extensions.Annotations()) > 0 {
+	v.amqp10 = format10.Is(m)
+	if v.amqp10 || len(m.Extensions.Annotations()) > 0 {
 		v.extensions = m.Extensions
 	}
 	return v

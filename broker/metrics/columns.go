@@ -94,7 +94,7 @@ func escaped(name string) string { return escapes.Replace(strings.ToValidUTF8(na
 // answer writes all that the scrape says; names, if there are any, are the only families that are wanted.
 func (s *scrape) answer(w http.ResponseWriter, r *http.Request) {
 	names := r.URL.Query()["name[]"]
-	columns := slices.DeleteFunc(s.columns, func(c column) bool { return len(names) > 0 && !slices.Contains(names, c.name) || c.count() == 0 })
+	columns := slices.DeleteFunc(s.columns, func(c column) bool { return (len(names) > 0 && !slices.Contains(names, c.name)) || c.count() == 0 })
 	if len(columns) > 0 {
 		w = &columned{ResponseWriter: w, columns: columns}
 	}

@@ -114,7 +114,7 @@ func (s *Server) scrape(ctx context.Context) *scrape {
 		return &n
 	})
 	c.queues = sync.OnceValue(func() []Queue {
-		queues := slices.DeleteFunc(s.cfg.Queues(ctx), func(q Queue) bool { return !c.wants(q.VHost) || c.names != nil && !c.names.Match(q.Name) })
+		queues := slices.DeleteFunc(s.cfg.Queues(ctx), func(q Queue) bool { return !c.wants(q.VHost) || (c.names != nil && !c.names.Match(q.Name)) })
 		repairLabels(queueNames(queues))
 		for i := range queues {
 			queues[i].VHost, queues[i].Name = escaped(queues[i].VHost), escaped(queues[i].Name)

@@ -185,7 +185,8 @@ func (c *coder) update(v *Update) {
 
 func (c *coder) version() {
 	v := uint8(formatVersion)
-	if number(c, &v); v != formatVersion {
+	number(c, &v)
+	if v != formatVersion {
 		c.fail()
 	}
 }

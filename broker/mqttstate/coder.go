@@ -44,7 +44,8 @@ func number[T ~uint8 | ~uint16 | ~uint32 | ~uint64 | ~int64](c *coder, v *T) {
 // length codes the length of a string or list. A decoded length is at most the number of remaining bytes.
 func (c *coder) length(n int) int {
 	v := uint64(n)
-	if number(c, &v); c.failed || c.decoding && v > uint64(len(c.buf)) {
+	number(c, &v)
+	if c.failed || (c.decoding && v > uint64(len(c.buf))) {
 		c.fail()
 		return 0
 	}
@@ -57,7 +58,8 @@ func (c *coder) present(is bool) bool {
 	if is {
 		v = 1
 	}
-	if number(c, &v); v > 1 {
+	number(c, &v)
+	if v > 1 {
 		c.fail()
 	}
 	return v == 1
@@ -95,7 +97,8 @@ func (c *coder) time(v *time.Time) {
 		return
 	}
 	ms := v.UnixMilli()
-	if number(c, &ms); c.decoding {
+	number(c, &ms)
+	if c.decoding {
 		*v = time.UnixMilli(ms)
 	}
 }

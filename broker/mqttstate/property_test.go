@@ -170,7 +170,8 @@ func seedCorpus(f *testing.F, snapshots bool) {
 	rng, s := rand.New(rand.NewPCG(1, 0)), New()
 	for step := range 100 {
 		b := randomBatch(rng, s, step)
-		if s.Apply(b, anyVHost); !snapshots {
+		s.Apply(b, anyVHost)
+		if !snapshots {
 			f.Add(encodeBatch(b))
 		} else if step%10 == 0 {
 			f.Add(s.Snapshot())

@@ -77,7 +77,8 @@ func (s *State) removeRetained(vhost, topic string) (found bool) {
 	if r == nil {
 		return false
 	}
-	if s.retained[vhost].Delete(topic); s.retained[vhost].Len() == 0 {
+	s.retained[vhost].Delete(topic)
+	if s.retained[vhost].Len() == 0 {
 		delete(s.retained, vhost)
 	}
 	s.retainedCount--

@@ -211,7 +211,8 @@ func (s *State) unindex(session *Session) {
 		s.timers.Delete(t)
 	}
 	p := session.Owner.Process
-	if delete(s.owned[p], session); len(s.owned[p]) == 0 {
+	delete(s.owned[p], session)
+	if len(s.owned[p]) == 0 {
 		delete(s.owned, p)
 	}
 }

@@ -57,7 +57,8 @@ func (s *State) join(vhost string, sub Share) {
 
 func (c *change) leave(vhost string, sub Share) {
 	key := shareKey{vhost, sub.Name, sub.Filter}
-	if c.shares[key].members--; c.shares[key].members == 0 {
+	c.shares[key].members--
+	if c.shares[key].members == 0 {
 		delete(c.shares, key)
 		c.deleteQueue(vhost, ShareQueueName(sub.Name, sub.Filter))
 	}

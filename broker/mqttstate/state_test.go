@@ -191,13 +191,16 @@ func TestSessionsExpireWithTheirQueuesAndShares(t *testing.T) {
 	}
 	m.wait(100) // connected sessions do not expire
 	m.do(Abandon{m.header.Process})
-	if m.wait(9); m.Members("/", "g", "a/#") != 2 || m.Due(m.header.Now) {
+	m.wait(9)
+	if m.Members("/", "g", "a/#") != 2 || m.Due(m.header.Now) {
 		t.Fatalf("before the expiry: %+v", m.Stats())
 	}
-	if m.wait(1); m.Has(alice) || !m.deleted(QueueName("alice")) || m.deleted(ShareQueueName("g", "a/#")) {
+	m.wait(1)
+	if m.Has(alice) || !m.deleted(QueueName("alice")) || m.deleted(ShareQueueName("g", "a/#")) {
 		t.Fatalf("after the first expiry: %+v", m.effects)
 	}
-	if m.wait(1); m.Stats() != (Stats{}) || !m.deleted(ShareQueueName("g", "a/#")) {
+	m.wait(1)
+	if m.Stats() != (Stats{}) || !m.deleted(ShareQueueName("g", "a/#")) {
 		t.Fatalf("after the last expiry: %+v, %+v", m.Stats(), m.effects)
 	}
 }
@@ -297,14 +300,16 @@ func TestRetainedMessagesMatchInPiecesAndExpire(t *testing.T) {
 	if n := count(m.header.Now.Add(10 * time.Second)); n != 3*matchPiece/2 {
 		t.Errorf("%d messages after half of them have expired", n)
 	}
-	if m.wait(10); m.Stats().RetainedMessages != 3*matchPiece/2+1 {
+	m.wait(10)
+	if m.Stats().RetainedMessages != 3*matchPiece/2+1 {
 		t.Errorf("after Expire: %+v", m.Stats())
 	}
 }
 
 func TestRecoveryNeverReusesNumbers(t *testing.T) {
 	m := newMachine(t)
-	if m.Recover(); m.Snapshot() != nil {
+	m.Recover()
+	if m.Snapshot() != nil {
 		t.Fatal("recovery made an unused state non-empty")
 	}
 	before := m.open(Open{Key: alice, Expiry: 60})

@@ -23,7 +23,7 @@ func (t timer) less(other timer) bool {
 }
 
 func sessionTimer(s *Session) (timer, bool) {
-	if s.Connected() || s.Will == nil && s.Expiry == NeverExpires {
+	if s.Connected() || (s.Will == nil && s.Expiry == NeverExpires) {
 		return timer{}, false
 	}
 	seconds := s.Expiry

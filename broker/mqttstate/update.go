@@ -48,7 +48,8 @@ func (u Update) validateShares() error {
 
 // checkLimits applies u to a copy of the session. Inbound needs no check, because packet IDs have 16 bits.
 func (u Update) checkLimits(s *Session) error {
-	if u.editInFlight(s); max(len(s.Released), len(s.Pinned)) > MaxInFlight {
+	u.editInFlight(s)
+	if max(len(s.Released), len(s.Pinned)) > MaxInFlight {
 		return fmt.Errorf("%w: client %q has more than %d unacknowledged messages", ErrLimit, u.ClientID, MaxInFlight)
 	}
 	if len(u.editShares(s.Shares)) > MaxShares {

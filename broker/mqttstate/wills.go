@@ -56,7 +56,8 @@ func (s *State) removeWill(id uint64) {
 		return
 	}
 	s.willBytes -= int64(w.Will.Size())
-	if s.pendingWills[w.Key]--; s.pendingWills[w.Key] == 0 {
+	s.pendingWills[w.Key]--
+	if s.pendingWills[w.Key] == 0 {
 		delete(s.pendingWills, w.Key)
 	}
 }

@@ -47,7 +47,8 @@ func (e ClientEvents) ConnectionOpened(i *core.Info) {
 		"ssl_protocol": c.SSLProtocol, "ssl_key_exchange": c.SSLKeyExchange, "ssl_cipher": c.SSLCipher, "ssl_hash": c.SSLHash,
 		"peer_cert_subject": c.PeerCertSubject, "peer_cert_issuer": c.PeerCertIssuer, "peer_cert_validity": c.PeerCertValidity,
 	} {
-		if f[name] = ""; value != nil {
+		f[name] = ""
+		if value != nil {
 			f[name] = *value
 		}
 	}

@@ -42,7 +42,8 @@ func NewFirehose(node string, maxPropertyBytes int) *Firehose {
 func (f *Firehose) SetTracing(vhost string, on bool) {
 	f.state.Lock()
 	defer f.state.Unlock()
-	if delete(f.traced, vhost); on {
+	delete(f.traced, vhost)
+	if on {
 		f.traced[vhost] = true
 	}
 	f.update()

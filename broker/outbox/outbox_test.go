@@ -78,7 +78,8 @@ func TestNothingIsWantedWithoutASwitchAndABinding(t *testing.T) {
 		{changed(topology.BindingAdded, "/"), true},
 		{changed(topology.Reset, ""), false},
 	} {
-		if step.do(); e.Wanted() != step.want || f.Wants("/") != step.want || f.Wants("other") {
+		step.do()
+		if e.Wanted() != step.want || f.Wants("/") != step.want || f.Wants("other") {
 			t.Errorf("step %d: events %v, traces %v, want %v", i, e.Wanted(), f.Wants("/"), step.want)
 		}
 	}

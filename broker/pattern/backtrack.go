@@ -36,7 +36,8 @@ func (t *tree) searchBounded(name string) (matched, finished bool) {
 }
 
 func (m *backtracker) match(n *node, at int, next func(end int) bool) bool {
-	if m.steps++; m.steps > MaxSteps {
+	m.steps++
+	if m.steps > MaxSteps {
 		return false
 	}
 	switch n.op {
@@ -87,7 +88,8 @@ func (m *backtracker) repeatByte(n *node, at int, next func(int) bool) bool {
 		if n.lazy {
 			count = n.least + i
 		}
-		if m.steps++; m.steps > MaxSteps {
+		m.steps++
+		if m.steps > MaxSteps {
 			return false
 		}
 		if next(at + count) {

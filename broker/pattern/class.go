@@ -18,7 +18,8 @@ func (p *parser) class() (*node, error) {
 	p.skipQuoteMarks()
 	negated := !p.quoting && p.take("^")
 	for first := true; ; first = false {
-		if p.skipQuoteMarks(); !first && !p.quoting && p.take("]") {
+		p.skipQuoteMarks()
+		if !first && !p.quoting && p.take("]") {
 			return oneOf(setMember(set, negated).set), nil
 		}
 		item, err := p.classItem()
@@ -47,10 +48,12 @@ func (p *parser) classItem() (byteSet, error) {
 		return first.set, err
 	}
 	alone := p.span(first.char, first.char)
-	if p.skipQuoteMarks(); p.quoting || !p.take("-") {
+	p.skipQuoteMarks()
+	if p.quoting || !p.take("-") {
 		return alone, nil
 	}
-	if p.skipQuoteMarks(); !p.quoting && p.sees("]") {
+	p.skipQuoteMarks()
+	if !p.quoting && p.sees("]") {
 		return alone.or(spans('-', '-')), nil
 	}
 	last, err := p.member()

@@ -68,7 +68,7 @@ func (p *parser) numberedReference() (*node, error) {
 	switch {
 	case braced && !relative && !found:
 		return p.namedReference("}")
-	case !found || braced && !p.take("}"):
+	case !found || (braced && !p.take("}")):
 		return nil, p.fault(`\g is not followed by a number or a braced name or number`)
 	case relative && n > 0:
 		n = p.groups + 1 - n

@@ -42,7 +42,8 @@ func parse(expression string) (*tree, error) {
 	}
 	for _, r := range p.pending {
 		groups := p.names[r.name]
-		if p.at = r.at; len(groups) > 1 {
+		p.at = r.at
+		if len(groups) > 1 {
 			return nil, p.unsupported("a reference to a name that several groups have")
 		} else if len(groups) == 1 {
 			r.node.group = groups[0]
@@ -110,7 +111,8 @@ func (p *parser) skipIgnored() error {
 		case p.quoting:
 			return nil
 		case p.take("(?#"):
-			if p.takeRun(spans(')', ')').not(), len(p.s)); !p.take(")") {
+			p.takeRun(spans(')', ')').not(), len(p.s))
+			if !p.take(")") {
 				return p.fault("missing ) after (?# comment")
 			}
 		case p.extended && space.has(p.s[p.at]):
@@ -126,7 +128,8 @@ func (p *parser) skipIgnored() error {
 
 // alternatives parses up to the end of a group. With resetGroups, as in (?|a|b), all alternatives use the same group numbers.
 func (p *parser) alternatives(resetGroups bool) (*node, error) {
-	if p.depth++; p.depth > maxDepth {
+	p.depth++
+	if p.depth > maxDepth {
 		return nil, p.fault("parentheses are too deeply nested")
 	}
 	defer func() { p.depth-- }()
@@ -141,7 +144,8 @@ func (p *parser) alternatives(resetGroups bool) (*node, error) {
 		}
 		either.sub, last = append(either.sub, n), max(last, p.groups)
 	}
-	if p.groups = last; len(either.sub) == 1 {
+	p.groups = last
+	if len(either.sub) == 1 {
 		return either.sub[0], nil
 	}
 	return either, nil
@@ -153,7 +157,7 @@ func (p *parser) sequence() (*node, error) {
 		if err := p.skipIgnored(); err != nil {
 			return nil, err
 		}
-		if !p.more() || !p.quoting && (p.sees("|") || p.sees(")")) {
+		if !p.more() || (!p.quoting && (p.sees("|") || p.sees(")"))) {
 			return all, nil
 		}
 		n, err := p.atom()

@@ -66,7 +66,7 @@ func (a anchor) holds(s string, at int) bool {
 	case lastLineEnd:
 		return at == len(s) || s[at:] == "\n"
 	case lineStart:
-		return at == 0 || at < len(s) && s[at-1] == '\n'
+		return at == 0 || (at < len(s) && s[at-1] == '\n')
 	case lineEnd:
 		return at == len(s) || s[at] == '\n'
 	default:

@@ -76,7 +76,7 @@ func checkDefinition(definition map[string]any, operator bool) string {
 	var unknown []string
 	for _, name := range slices.Sorted(maps.Keys(definition)) {
 		k, ok := keys[name]
-		if !ok || operator && !k.operator {
+		if !ok || (operator && !k.operator) {
 			unknown = append(unknown, fmt.Sprintf("{%s,%s}", BinaryTerm(name), Term(definition[name])))
 			continue
 		}

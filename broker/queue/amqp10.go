@@ -83,7 +83,8 @@ type value10 struct {
 func (r *reader) value10() (v value10) {
 	for pending := 1; pending > 0 && !r.bad; pending-- {
 		var size uint64
-		switch v.code = r.u8(); v.code >> 4 {
+		v.code = r.u8()
+		switch v.code >> 4 {
 		case 0: // a descriptor and a value follow
 			pending += 2
 		case 4:

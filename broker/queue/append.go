@@ -28,7 +28,7 @@ type outcome struct {
 func (q *Queue) publish(m moment, l *load, out *outcome) {
 	s := l.section
 	q.expireDeduplication(m)
-	if m.refusesMoved || q.deduplicates(m, s) || !m.admitted && !q.fit(q.waiting(m), 0, 0, uint64(s.Count), s.Bytes) {
+	if m.refusesMoved || q.deduplicates(m, s) || (!m.admitted && !q.fit(q.waiting(m), 0, 0, uint64(s.Count), s.Bytes)) {
 		q.publishEach(m, l, out)
 		return
 	}
@@ -67,7 +67,7 @@ func (q *Queue) extra(l *load, i, j uint32) *extra {
 	timed := l.section.Timed
 	ranked := l.section.Ranked && (q.settings.MaxPriority > 0 || q.unconfigured())
 	sized := q.settings.MaxLengthBytes.Set
-	if q.settings.Stream || !timed && !ranked && !sized {
+	if q.settings.Stream || (!timed && !ranked && !sized) {
 		return nil
 	}
 	d := &details{}
@@ -200,7 +200,7 @@ func (q *Queue) publishEach(m moment, l *load, out *outcome) {
 func (q *Queue) refuse(m moment, l *load, i uint32) (safe bool) {
 	s, w, size := &q.settings, q.waiting(m), l.sizes.get(i)
 	if s.Overflow != RejectPublishDLX || !s.DeadLetters ||
-		w.messages > 0 && (s.MaxLength.exceeded(w.messages, 0, 1) || s.MaxLengthBytes.exceeded(w.bytes, 0, uint64(size))) {
+		(w.messages > 0 && (s.MaxLength.exceeded(w.messages, 0, 1) || s.MaxLengthBytes.exceeded(w.bytes, 0, uint64(size)))) {
 		return false
 	}
 	q.deadLetterRefused(m, l.section.First+i, size, l.readOwners().get(i))

@@ -158,7 +158,7 @@ func (r *reader) u64() uint64 {
 // uvarint refuses a value that could be written shorter: one value, one encoding.
 func (r *reader) uvarint() uint64 {
 	v, n := binary.Uvarint(r.b)
-	if n <= 0 || n > 1 && r.b[n-1] == 0 {
+	if n <= 0 || (n > 1 && r.b[n-1] == 0) {
 		r.fail()
 		return 0
 	}

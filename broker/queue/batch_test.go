@@ -243,7 +243,7 @@ func TestCommandsComeBackAsTheyWere(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := rapid.SliceOfN(command, 0, 5).Draw(t, "commands")
 		got, err := Decode(EncodeCommands(want...))
-		if err != nil || len(got) != len(want) || len(want) > 0 && !reflect.DeepEqual(got, want) {
+		if err != nil || len(got) != len(want) || (len(want) > 0 && !reflect.DeepEqual(got, want)) {
 			t.Fatalf("Decode(EncodeCommands(%+v)) = %+v, %v", want, got, err)
 		}
 	})

@@ -20,7 +20,8 @@ func Thin(batch []byte, keep []uint32) []byte {
 		count = int(ordinal) + 1
 		bytes += m.end - p.offset(ordinal)
 	}
-	if bytes += 4 * count; bytes >= len(batch) {
+	bytes += 4 * count
+	if bytes >= len(batch) {
 		return batch
 	}
 	compacted := append(make([]byte, 0, bytes), p.batch[:publishHead]...)

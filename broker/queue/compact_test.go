@@ -30,7 +30,7 @@ func checkThin(t rapid.TB, batch []byte, count int, keep []uint32) {
 			if !errors.Is(err, ErrMalformed) {
 				t.Fatalf("message %d of %v: %+v, %v", ordinal, keep, got, err)
 			}
-		case (err == nil) != (wantErr == nil) || err == nil && !equalMessages(&got, &want):
+		case (err == nil) != (wantErr == nil) || (err == nil && !equalMessages(&got, &want)):
 			t.Fatalf("message %d of %v: %+v, %v; was %+v, %v", ordinal, keep, got, err, want, wantErr)
 		}
 	}

@@ -293,7 +293,7 @@ func (r *reader) command() (Command, error) {
 	default:
 		return nil, fmt.Errorf("%w: command %d", ErrMalformed, tag)
 	}
-	if s, ok := c.(Settle); r.bad || q == 0 || ok && (s.Kind < Ack || s.Kind > lostInRecovery) {
+	if s, ok := c.(Settle); r.bad || q == 0 || (ok && (s.Kind < Ack || s.Kind > lostInRecovery)) {
 		return nil, fmt.Errorf("%w: %T", ErrMalformed, c)
 	}
 	return c, nil

@@ -445,10 +445,12 @@ func TestPriorityOfMessagesWithoutOne(t *testing.T) {
 	}
 	zero, none := Message{HasPriority: true}, Message{}
 	q := g.state.Queue(1)
-	if publish(zero, zero); q.Ranked() {
+	publish(zero, zero)
+	if q.Ranked() {
 		t.Error("ranked where all messages name priority 0")
 	}
-	if publish(none); !q.Ranked() {
+	publish(none)
+	if !q.Ranked() {
 		t.Error("not ranked where some name priority 0 and some none")
 	}
 	publish(Message{Priority: 4})

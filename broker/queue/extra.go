@@ -33,7 +33,7 @@ type death struct {
 	shift   uint64 // sequence numbers less numbers of the dead letters
 }
 
-func (d *death) like(e *death) bool { return d == e || d != nil && e != nil && *d == *e }
+func (d *death) like(e *death) bool { return d == e || (d != nil && e != nil && *d == *e) }
 
 var none details
 

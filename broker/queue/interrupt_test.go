@@ -29,7 +29,7 @@ func TestOnlyFailuresCountAmongRandomInterruptions(t *testing.T) {
 					failed[seq]++
 				}
 				it, live := g.state.Queue(1).Lookup(seq)
-				if live != (failed[seq] <= limit) || live && (it.Returned != returned[seq] || it.Failed != failed[seq]) {
+				if live != (failed[seq] <= limit) || (live && (it.Returned != returned[seq] || it.Failed != failed[seq])) {
 					t.Fatalf("quorum %t, step %d: got %+v, want %d requeues and %d failures", quorum, step, it, returned[seq], failed[seq])
 				}
 			}

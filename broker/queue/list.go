@@ -55,7 +55,7 @@ func (l *list) behind(p position) position {
 // isAt says whether p is where seek(seq) ends.
 func (l *list) isAt(p position, seq uint64) bool {
 	if p.chunk >= len(l.chunks) || p.run >= l.chunks[p.chunk].size() ||
-		l.chunks[p.chunk].last() < seq || p.chunk > 0 && l.chunks[p.chunk-1].last() >= seq {
+		l.chunks[p.chunk].last() < seq || (p.chunk > 0 && l.chunks[p.chunk-1].last() >= seq) {
 		return false
 	}
 	runs := l.at(p.chunk).runs

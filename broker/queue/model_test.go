@@ -177,7 +177,7 @@ func (q *modelQueue) overflows(sm sentMessage, letters, letterBytes int64) bool 
 	bytes := int64(q.bytes()+q.scheduled.bytes()) + letterBytes
 	bytes -= min(int64(q.held.Bytes), bytes)
 	s := &q.settings
-	return s.MaxLength.Set && int64(ready)+letters+1 > s.MaxLength.N || s.MaxLengthBytes.Set && bytes+int64(sm.size) > s.MaxLengthBytes.N
+	return (s.MaxLength.Set && int64(ready)+letters+1 > s.MaxLength.N) || (s.MaxLengthBytes.Set && bytes+int64(sm.size) > s.MaxLengthBytes.N)
 }
 
 // take says whether the publisher is told that its message was taken.
@@ -193,7 +193,7 @@ func (q *modelQueue) take(sm sentMessage, ref Ref, at time.Time) bool {
 	}
 	if q.settings.Overflow != DropHead && q.overflows(sm, counted, countedBytes) {
 		s := &q.settings
-		full := letters > 0 && (s.MaxLength.Set && letters+1 > s.MaxLength.N || s.MaxLengthBytes.Set && letterBytes+int64(sm.size) > s.MaxLengthBytes.N)
+		full := letters > 0 && ((s.MaxLength.Set && letters+1 > s.MaxLength.N) || (s.MaxLengthBytes.Set && letterBytes+int64(sm.size) > s.MaxLengthBytes.N))
 		if s.Overflow != RejectPublishDLX || !s.DeadLetters || full {
 			return false
 		}
@@ -275,7 +275,7 @@ func (q *modelQueue) bury(seq uint64, msg modelMessage, why Reason, at time.Time
 
 func (q *modelQueue) kill(seqs []uint64, why Reason, at time.Time) uint64 {
 	for _, seq := range seqs {
-		if q.settings.DeadLetters || why == Expired && q.settings.Delays != "" {
+		if q.settings.DeadLetters || (why == Expired && q.settings.Delays != "") {
 			q.bury(seq, q.live[seq], why, at)
 		}
 	}
@@ -436,7 +436,7 @@ func (m *model) check(t rapid.TB, s *State) {
 	}
 	m.checkOwners(t, s)
 	m.checkCaptures(t, s)
-	if got, ok := s.OldestLive(); ok != any || ok && got != oldest {
+	if got, ok := s.OldestLive(); ok != any || (ok && got != oldest) {
 		t.Fatalf("OldestLive() = %d, %v; want %d, %v", got, ok, oldest, any)
 	}
 }
@@ -467,7 +467,7 @@ func (want *modelQueue) check(t rapid.TB, q *Queue) {
 	if got, ok := q.After(seq); ok {
 		t.Fatalf("queue %d: After(%d) = %+v, want none", id, seq, got)
 	}
-	if timed && !q.Timed() || len(want.live) == 0 && q.Timed() {
+	if (timed && !q.Timed()) || (len(want.live) == 0 && q.Timed()) {
 		t.Fatalf("queue %d of %d messages: Timed() = %v, want %v", id, len(want.live), q.Timed(), timed)
 	}
 	if len(priorities) > 1 && !q.Ranked() {
@@ -476,7 +476,7 @@ func (want *modelQueue) check(t rapid.TB, q *Queue) {
 	for _, life := range want.lives {
 		for n := life.first - 1; n <= life.next; n++ {
 			msg, live := want.live[n]
-			if got, ok := q.Lookup(n); ok != live || ok && got.Ref != msg.ref {
+			if got, ok := q.Lookup(n); ok != live || (ok && got.Ref != msg.ref) {
 				t.Fatalf("queue %d: Lookup(%d) = %+v, %v; want %+v, %v", id, n, got, ok, msg, live)
 			}
 		}
@@ -550,7 +550,7 @@ func (l *list) checkShape(t rapid.TB) {
 	last, live, of := uint64(0), uint64(0), kinds{}
 	for n := range l.chunks {
 		c := l.at(n)
-		if len(c.runs) == 0 || len(c.runs) > chunkRuns || c.extras != nil && len(c.extras) != len(c.runs) {
+		if len(c.runs) == 0 || len(c.runs) > chunkRuns || (c.extras != nil && len(c.extras) != len(c.runs)) {
 			t.Fatalf("chunk of %d runs, %d extras", len(c.runs), len(c.extras))
 		}
 		for i, r := range c.runs {

@@ -77,7 +77,8 @@ func (ms *modifications) set(seq uint64, d *Modification) {
 func (ms *modifications) remove(seq uint64) {
 	if d := ms.bySeq[seq]; d != nil {
 		ms.bytes -= len(d.Annotations)
-		if delete(ms.bySeq, seq); len(ms.bySeq) == 0 {
+		delete(ms.bySeq, seq)
+		if len(ms.bySeq) == 0 {
 			ms.bySeq = nil
 		}
 	}
@@ -137,7 +138,8 @@ func (s *State) modify(c Modify) Answer {
 				d.Annotations = c.Annotations
 			}
 		}
-		if d.NotBefore = c.NotBefore; c.Uncounted && !q.settings.Quorum {
+		d.NotBefore = c.NotBefore
+		if c.Uncounted && !q.settings.Quorum {
 			d.Uncounted++
 		}
 		if len(d.Annotations) == 0 && d.NotBefore == 0 && d.Uncounted == 0 {

@@ -65,7 +65,7 @@ func (want *modelQueue) checkModifications(t rapid.TB, q *Queue) {
 	for _, letter := range want.dead {
 		add(letter.Modification)
 	}
-	if got := q.modified; len(got.bySeq) != n || got.bytes != size || n == 0 && got.bySeq != nil {
+	if got := q.modified; len(got.bySeq) != n || got.bytes != size || (n == 0 && got.bySeq != nil) {
 		t.Fatalf("queue %d keeps %d modifications of %d bytes, want %d of %d", q.ID(), len(got.bySeq), got.bytes, n, size)
 	}
 }
@@ -113,7 +113,8 @@ func TestAnnotationsAreBounded(t *testing.T) {
 	if it, _ := s.Queue(1).Lookup(last.Seq); applied != 0 || it.Modification.Annotations != nil || it.Modification.NotBefore != 5 || s.Level() != level.Third {
 		t.Errorf("beyond the limit: count %d, time %d, level %d", applied, it.Modification.NotBefore, s.Level())
 	}
-	if apply(Settle{Queue: 1, Kind: Ack, Ranges: []Range{{1, 1}}}); apply(last) != 1 {
+	apply(Settle{Queue: 1, Kind: Ack, Ranges: []Range{{1, 1}}})
+	if apply(last) != 1 {
 		t.Error("an acknowledgement did not free its annotations")
 	}
 }

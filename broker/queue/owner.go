@@ -98,7 +98,8 @@ func (o *ownedBytes) add(x *extra, bytes uint32) {
 
 func (o *ownedBytes) remove(x *extra, bytes uint32) {
 	if owner := Owner(x.detail().owner); owner != 0 && bytes > 0 {
-		if (*o)[owner] -= uint64(bytes); (*o)[owner] == 0 {
+		(*o)[owner] -= uint64(bytes)
+		if (*o)[owner] == 0 {
 			delete(*o, owner)
 		}
 		if len(*o) == 0 {
@@ -126,7 +127,8 @@ func (s *schedule) forgetOwners(r Range) {
 	if s == nil || s.owners == nil {
 		return
 	}
-	if s.owners.settle(r, new(removed)); s.owners.messages == 0 {
+	s.owners.settle(r, new(removed))
+	if s.owners.messages == 0 {
 		s.owners = nil
 	}
 }

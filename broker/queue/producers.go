@@ -146,10 +146,11 @@ func (r *reader) producers() (*producers, error) {
 		copy(p.id[:], r.take(uint64(len(p.id))))
 		p.used, p.floor = used+r.varint(), r.uvarint()
 		p.numbers = r.stampNumbers(p.floor)
-		if r.bad || t.byID[p.id] != nil || i > 0 && p.used < used {
+		if r.bad || t.byID[p.id] != nil || (i > 0 && p.used < used) {
 			return nil, malformed("producer")
 		}
-		if t.add(p); t.overLimit() {
+		t.add(p)
+		if t.overLimit() {
 			return nil, malformed("too many producers or stamps")
 		}
 		used = p.used
@@ -169,7 +170,7 @@ func (r *reader) stampNumbers(floor uint64) []uint64 {
 	numbers, previous := make([]uint64, count), floor
 	for i := range numbers {
 		numbers[i] = previous + r.uvarint()
-		if numbers[i] < previous || i > 0 && numbers[i] == previous {
+		if numbers[i] < previous || (i > 0 && numbers[i] == previous) {
 			r.fail()
 		}
 		previous = numbers[i]

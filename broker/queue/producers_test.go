@@ -111,7 +111,8 @@ func TestAnIdleProducerIsForgotten(t *testing.T) {
 		s.expect(true, stampOf(1, 1, 0))
 	}
 	s.now = s.now.Add(ProducerIdleLimit)
-	if s.publish(one, nil); s.state.Queue(1).producers != nil {
+	s.publish(one, nil)
+	if s.state.Queue(1).producers != nil {
 		t.Error("an unstamped publish leaves the idle producer")
 	}
 	s.expect(false, stampOf(1, 1, 0))

@@ -78,7 +78,7 @@ func (p *publishBatch) command() (Publish, error) {
 		flags := r.u8()
 		s.setFlags(flags)
 		first += uint64(s.Count)
-		if r.bad || s.Count == 0 || first > uint64(p.count()) || s.Bytes > uint64(len(p.batch)) || flags&^sectionFlags != 0 || (s.Stamped || s.Scheduled || s.Checked) && !s.Extended {
+		if r.bad || s.Count == 0 || first > uint64(p.count()) || s.Bytes > uint64(len(p.batch)) || flags&^sectionFlags != 0 || ((s.Stamped || s.Scheduled || s.Checked) && !s.Extended) {
 			return Publish{}, malformed("section")
 		}
 	}

@@ -86,7 +86,7 @@ func (c *Restore) count() (n uint64, ok bool) {
 		n += uint64(c.Spans[i].Count)
 	}
 	sections := c.messages.Sections
-	return n, n == 0 || len(sections) == 1 && uint64(sections[0].Count) == n
+	return n, n == 0 || (len(sections) == 1 && uint64(sections[0].Count) == n)
 }
 
 func (s *State) restoreBackup(m moment, c Restore) Answer {
@@ -104,7 +104,7 @@ func (s *State) restoreBackup(m moment, c Restore) Answer {
 	}
 	n, ok := c.count()
 	switch {
-	case ok && c.From <= p.Messages && n <= p.Messages-c.From && (p.Complete || n > 0 && !c.Last || c.From+n < p.Messages):
+	case ok && c.From <= p.Messages && n <= p.Messages-c.From && (p.Complete || (n > 0 && !c.Last) || c.From+n < p.Messages):
 		return Answer{Status: Repeated}
 	case !ok || c.From != p.Messages || p.Complete:
 		return Answer{Status: Gap}

@@ -28,7 +28,7 @@ func (b *RestoreBuilder) Add(m *Message, history RestoreSpan) error {
 	if b.command.Next == 0 || history.Due != 0 || history.Reason != 0 {
 		history.Seq = 0
 	}
-	if !history.valid() || history.Seq != 0 && history.Seq >= b.command.Next || m.PayloadSize() > MaxBatchBytes/2 {
+	if !history.valid() || (history.Seq != 0 && history.Seq >= b.command.Next) || m.PayloadSize() > MaxBatchBytes/2 {
 		return fmt.Errorf("%w: restored message of %d bytes with the history %+v", ErrMalformed, m.PayloadSize(), history)
 	}
 	b.messages.Add(b.to, m)

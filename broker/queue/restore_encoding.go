@@ -62,7 +62,8 @@ func (p *RestoreProgress) append(dst []byte) []byte {
 
 func (r *reader) restoreProgress() *RestoreProgress {
 	p := &RestoreProgress{Backup: r.u64(), Messages: r.uvarint(), Complete: r.boolean(), Numbered: r.boolean()}
-	if p.delivered = r.uvarint(); p.Backup == 0 {
+	p.delivered = r.uvarint()
+	if p.Backup == 0 {
 		r.fail()
 	}
 	return p

@@ -57,7 +57,7 @@ func (k ScheduleKey) Compare(o ScheduleKey) int {
 }
 
 func (k ScheduleKey) before(o ScheduleKey) bool {
-	return k.Due < o.Due || k.Due == o.Due && k.Number < o.Number
+	return k.Due < o.Due || (k.Due == o.Due && k.Number < o.Number)
 }
 
 func (p *schedulePage) last() *scheduledRecord { return &p.records[len(p.records)-1] }
@@ -145,7 +145,8 @@ func (s *schedule) repack(from, to int) {
 		s.pages[kept] = p
 		kept++
 	}
-	if s.pages = slices.Delete(s.pages, kept, to); len(s.pages) == 0 {
+	s.pages = slices.Delete(s.pages, kept, to)
+	if len(s.pages) == 0 {
 		s.pages = nil
 	}
 	s.earliestKnown = false

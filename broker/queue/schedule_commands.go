@@ -182,7 +182,8 @@ func (c Copies) replace(q *Queue, m moment, l *load, remove func(number uint64, 
 	l.read()
 	found := make([]bool, len(c.Numbers)) // all originals go first, so that no number can name a copy
 	for i, number := range c.Numbers {
-		if found[i] = remove(number, l.sizes.get(uint32(i))); found[i] {
+		found[i] = remove(number, l.sizes.get(uint32(i)))
+		if found[i] {
 			n++
 		}
 	}

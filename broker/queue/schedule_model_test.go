@@ -109,7 +109,7 @@ func (want *modelSchedule) check(t rapid.TB, s *State, q *Queue) {
 	if q.Scheduled() != uint64(len(all)) || q.ScheduledBytes() != want.bytes() || q.LastScheduled() != want.last {
 		t.Fatalf("queue %d: %d scheduled messages of %d bytes, last %d; want %+v", q.ID(), q.Scheduled(), q.ScheduledBytes(), q.LastScheduled(), want)
 	}
-	if due, ok := q.NextDue(); ok != (len(all) > 0) || ok && due != all[0].Due {
+	if due, ok := q.NextDue(); ok != (len(all) > 0) || (ok && due != all[0].Due) {
 		t.Fatalf("queue %d: NextDue() = %d, %v with %+v", q.ID(), due, ok, all)
 	}
 	after := ScheduleKey{}

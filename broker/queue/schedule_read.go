@@ -110,7 +110,8 @@ func (e *Earliest) Add(it ScheduledItem) {
 	if !e.wants(it.ScheduleKey) {
 		return
 	}
-	if e.items = append(e.items, it); len(e.items) >= 2*e.limit {
+	e.items = append(e.items, it)
+	if len(e.items) >= 2*e.limit {
 		e.bound = e.List()[e.limit-1].ScheduleKey
 	}
 }
@@ -168,8 +169,10 @@ func (s *stretch) scheduledRecord() *scheduledRecord {
 
 // nextScheduled is stretch.next for scheduled messages.
 func (s *stretch) nextScheduled(last uint64) bool {
-	if s.at.run++; s.at.run == len(s.schedule.pages[s.at.chunk].records) {
-		if s.at = (position{chunk: s.at.chunk + 1}); s.at.chunk == len(s.schedule.pages) {
+	s.at.run++
+	if s.at.run == len(s.schedule.pages[s.at.chunk].records) {
+		s.at = (position{chunk: s.at.chunk + 1})
+		if s.at.chunk == len(s.schedule.pages) {
 			return false
 		}
 	}
@@ -185,7 +188,7 @@ func (s *schedule) inEntries(entries map[uint64][]uint32) (numbers []Range) {
 	for _, p := range s.pages {
 		for _, r := range p.records {
 			ordinals, found := entries[r.index]
-			if _, named := slices.BinarySearch(ordinals, r.ordinal); named || found && ordinals == nil {
+			if _, named := slices.BinarySearch(ordinals, r.ordinal); named || (found && ordinals == nil) {
 				numbers = append(numbers, Range{r.number, r.number})
 			}
 		}

@@ -160,7 +160,7 @@ func (s *Settings) RetryAfter(failed uint32) time.Duration {
 
 // deadLetters says whether messages that die of this reason live on as pending dead letters.
 func (s *Settings) deadLetters(why Reason) bool {
-	return s.DeadLetters || why == Expired && s.Delays != ""
+	return s.DeadLetters || (why == Expired && s.Delays != "")
 }
 
 // Settings are encoded as vhost and name, each length u32 and bytes, then fields u32, the
@@ -320,7 +320,8 @@ func (s *Settings) field(tag byte, v *reader) {
 	case fieldMaxLengthBytes:
 		s.MaxLengthBytes = v.limit()
 	case fieldOverflow:
-		if s.Overflow = Overflow(v.nonzero()); s.Overflow > RejectPublishDLX {
+		s.Overflow = Overflow(v.nonzero())
+		if s.Overflow > RejectPublishDLX {
 			v.fail()
 		}
 	case fieldDeadLetters:
@@ -350,7 +351,8 @@ func (s *Settings) field(tag byte, v *reader) {
 	case fieldDeadLettersWait:
 		s.DeadLettersWait = true
 	case fieldRetry:
-		if s.Retry = Retry(v.nonzero()); s.Retry > RetryReturned {
+		s.Retry = Retry(v.nonzero())
+		if s.Retry > RetryReturned {
 			v.fail()
 		}
 	case fieldRetryMin:
@@ -368,7 +370,8 @@ func (s *Settings) field(tag byte, v *reader) {
 	case fieldDeduplication:
 		s.Deduplication = v.deduplication()
 	case fieldCounting:
-		if s.Counting = Counting(v.nonzero()); s.Counting > CountReturns {
+		s.Counting = Counting(v.nonzero())
+		if s.Counting > CountReturns {
 			v.fail()
 		}
 	}

@@ -371,7 +371,7 @@ func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 	if ledger {
 		flags &^= hasLedger
 	}
-	if flags > isSealed|hasProducers || flags&hasProducers != 0 && stateLevel < level.Second {
+	if flags > isSealed|hasProducers || (flags&hasProducers != 0 && stateLevel < level.Second) {
 		return malformed("flags of a queue")
 	}
 	q.sealed = flags&isSealed != 0
@@ -404,7 +404,7 @@ func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 	if err != nil {
 		return err
 	}
-	if r.bad || q.next < end || q.died < deadEnd-1 || q.next > highest || q.died > highest || q.messages == 0 && q.bytes > 0 || q.dead.messages == 0 && q.deadBytes > 0 {
+	if r.bad || q.next < end || q.died < deadEnd-1 || q.next > highest || q.died > highest || (q.messages == 0 && q.bytes > 0) || (q.dead.messages == 0 && q.deadBytes > 0) {
 		return malformed("queue of a snapshot")
 	}
 	return nil
@@ -447,7 +447,8 @@ func (r *reader) run(before *run, dead bool) (run, *extra, error) {
 	}
 	x, d := &extra{base: v.first}, details{}
 	if dead {
-		if x.death = r.death(&v); r.bad {
+		x.death = r.death(&v)
+		if r.bad {
 			return run{}, nil, malformed("dead letters of a run")
 		}
 	}
@@ -460,7 +461,8 @@ func (r *reader) run(before *run, dead bool) (run, *extra, error) {
 	d.priorities = readColumn[uint16](r, flags&hasPriorities, &v, x)
 	d.sizes = readColumn[uint32](r, flags&hasSizes, &v, x)
 	if flags&hasOwner != 0 {
-		if d.owner = r.u64(); d.owner == 0 {
+		d.owner = r.u64()
+		if d.owner == 0 {
 			r.fail()
 		}
 	}
@@ -525,12 +527,12 @@ func readColumn[T number](r *reader, flag byte, v *run, x *extra) column[T] {
 	for i := range c {
 		value := r.uvarint()
 		settled := x.settledAt(uint32(i))
-		if value > uint64(^T(0)) || settled && value > 0 {
+		if value > uint64(^T(0)) || (settled && value > 0) {
 			r.fail()
 			return nil
 		}
 		c[i] = T(value)
-		differs = differs || !settled && c[i] != c[0]
+		differs = differs || (!settled && c[i] != c[0])
 	}
 	if !differs {
 		r.fail()
@@ -566,7 +568,7 @@ func (r *reader) refusals(p *progress) error {
 		}
 		for range r.countUvarint(1) {
 			id := ID(r.uvarint())
-			if n := len(f.sealed); id == 0 || n > 0 && id <= f.sealed[n-1] {
+			if n := len(f.sealed); id == 0 || (n > 0 && id <= f.sealed[n-1]) {
 				return malformed("order of sealed queues")
 			}
 			f.sealed = append(f.sealed, id)

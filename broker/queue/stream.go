@@ -28,7 +28,8 @@ func (q *Queue) Head(bytes uint64) (h Head, ok bool) {
 			if at := time.Unix(0, r.at); at.After(h.Newest) { // entry times need not ascend
 				h.Newest = at
 			}
-			if runs++; h.Bytes >= bytes || runs == headRuns {
+			runs++
+			if h.Bytes >= bytes || runs == headRuns {
 				return h, h.Last < last
 			}
 		}

@@ -62,7 +62,7 @@ func TestTheHeadOfAStream(t *testing.T) {
 		{0, 2, 8, true}, {8, 2, 8, true}, {9, 3, 12, true}, {12, 3, 12, true},
 		{13, 0, 0, false}, {16, 0, 0, false}, {1 << 60, 0, 0, false}, // the last segment is not complete
 	} {
-		if h, ok := q.Head(c.bytes); ok != c.ok || ok && (h.Last != c.last || h.Bytes != c.size) {
+		if h, ok := q.Head(c.bytes); ok != c.ok || (ok && (h.Last != c.last || h.Bytes != c.size)) {
 			t.Errorf("the head of %d bytes: %+v, %v, want the first %d", c.bytes, h, ok, c.last)
 		}
 	}

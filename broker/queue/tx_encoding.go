@@ -52,7 +52,7 @@ func (r *reader) tx(number uint64) Tx {
 		c.Finished = append(c.Finished, r.u64())
 	}
 	c.Peers, c.Settlements = r.txTargets(), r.txSettlements()
-	if c.Step < TxCommit || c.Step > txAbortInRecovery || c.Step == TxPrepare && len(c.Peers) != 1 || c.Step.aborts() != (c.Refusal.Reason != 0) {
+	if c.Step < TxCommit || c.Step > txAbortInRecovery || (c.Step == TxPrepare && len(c.Peers) != 1) || c.Step.aborts() != (c.Refusal.Reason != 0) {
 		r.fail()
 	}
 	return c
@@ -64,7 +64,7 @@ func (f TxRefusal) append(dst []byte) []byte {
 
 func (r *reader) txRefusal() TxRefusal {
 	f := TxRefusal{TxReason(r.u8()), ID(r.u64())}
-	if f.Reason >= TxReasons || f.Reason == 0 && f.Queue != 0 {
+	if f.Reason >= TxReasons || (f.Reason == 0 && f.Queue != 0) {
 		r.fail()
 	}
 	return f
@@ -194,7 +194,7 @@ func (r *reader) coordinator() *coordinator {
 		if record.result.Refusal.Reason != 0 {
 			record.result.Status = TxAborted
 		}
-		if record.number < c.floor || i > 0 && record.number <= c.records[i-1].number {
+		if record.number < c.floor || (i > 0 && record.number <= c.records[i-1].number) {
 			r.fail()
 			break
 		}
@@ -217,7 +217,8 @@ func (r *reader) preparedPart(id TxID) *PreparedPart {
 			s.Queues = append(s.Queues, ID(r.u64()))
 		}
 		s.Count, s.Bytes = r.u32(), r.u64()
-		if first += uint64(s.Count); len(s.Queues) == 0 || s.Count == 0 || first > math.MaxUint32 {
+		first += uint64(s.Count)
+		if len(s.Queues) == 0 || s.Count == 0 || first > math.MaxUint32 {
 			r.fail()
 			return nil
 		}

@@ -131,8 +131,8 @@ func (m *txModel) refusal(p *modelPart, sections []Section, at time.Time) TxRefu
 			messages, bytes = messages+reserved, bytes+reservedBytes
 			ready := max(int64(len(q.live))+messages-int64(q.held.Messages), 0)
 			readyBytes := max(int64(q.bytes())+bytes-int64(q.held.Bytes), 0)
-			full := q.settings.MaxLength.Set && ready+count > q.settings.MaxLength.N ||
-				q.settings.MaxLengthBytes.Set && readyBytes+int64(sum.size) > q.settings.MaxLengthBytes.N
+			full := (q.settings.MaxLength.Set && ready+count > q.settings.MaxLength.N) ||
+				(q.settings.MaxLengthBytes.Set && readyBytes+int64(sum.size) > q.settings.MaxLengthBytes.N)
 			if q.sealed {
 				return TxRefusal{TxQueueDeleting, id}
 			} else if full && q.settings.Overflow != DropHead {
@@ -184,7 +184,7 @@ func (m *txModel) step(c Tx, p *modelPart, at time.Time) TxResult {
 		return TxResult{Status: TxPrepared}
 	case m.decisions[c.ID]:
 		return TxResult{Status: TxCommitted}
-	case from.Epoch < m.epochs[from.Incarnation] || c.ID.Number < m.floors[from] || !known && (c.Step == TxFinish || c.Step == TxForget):
+	case from.Epoch < m.epochs[from.Incarnation] || c.ID.Number < m.floors[from] || (!known && (c.Step == TxFinish || c.Step == TxForget)):
 		return TxResult{Status: TxForgotten}
 	case known:
 	case c.Step == TxAbort:
@@ -302,7 +302,7 @@ func (m *txModel) check(t *rapid.T, s *State) {
 	if oldest, _ := s.OldestLive(); !maps.Equal(got, want) || oldest != first {
 		t.Fatalf("live messages from entry %d: %v, want %v", oldest, got, want)
 	}
-	if s.PreparedCount() != len(m.prepared) || len(s.txs.decisions) != len(m.decisions) || len(m.prepared) == 0 && len(s.txs.holds) > 0 {
+	if s.PreparedCount() != len(m.prepared) || len(s.txs.decisions) != len(m.decisions) || (len(m.prepared) == 0 && len(s.txs.holds) > 0) {
 		t.Fatalf("transactions are %+v, want %d prepared parts and %d decisions", s.txs, len(m.prepared), len(m.decisions))
 	}
 }
@@ -352,7 +352,8 @@ func TestReplicasAgreeOnTransactions(t *testing.T) {
 			}
 			for frozen.Encode(1 << 20) {
 			}
-			if frozen.End(); !bytes.Equal(bytes.Join(slices.Collect(frozen.Parts), nil), before) {
+			frozen.End()
+			if !bytes.Equal(bytes.Join(slices.Collect(frozen.Parts), nil), before) {
 				rt.Fatalf("entry %d changed a snapshot that began before it", s.index)
 			}
 			if s.index%5 == 0 {

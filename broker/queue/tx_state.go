@@ -76,7 +76,8 @@ func (t *transactions) advance(c Tx) {
 	if known.epoch == from.Epoch && c.Floor > known.floor {
 		known.floor = c.Floor
 		kept, _ := known.search(c.Floor)
-		if known.records = known.records[kept:]; len(known.records) == 0 {
+		known.records = known.records[kept:]
+		if len(known.records) == 0 {
 			known.records = nil
 		}
 	}

@@ -128,7 +128,8 @@ func (w *window) removeOldest() {
 	if d := digest(w.entry(w.first)); w.newest[d] == w.first {
 		delete(w.newest, d)
 	}
-	if w.first++; w.first-w.base == blockEntries {
+	w.first++
+	if w.first-w.base == blockEntries {
 		w.blocks[0] = nil
 		w.blocks, w.base = w.blocks[1:], w.first
 	}

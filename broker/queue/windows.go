@@ -60,7 +60,7 @@ func (ws *windows) add(exchange uint64, settings Deduplication, id messageID, no
 		ws.list = slices.Insert(ws.list, i, &window{exchange: exchange, settings: settings})
 	}
 	w := ws.list[i]
-	if w.len() >= settings.Size || w.len() >= guaranteedIDs && others+ws.ids >= MaxDeduplicationIDs {
+	if w.len() >= settings.Size || (w.len() >= guaranteedIDs && others+ws.ids >= MaxDeduplicationIDs) {
 		w.removeOldest()
 		ws.ids--
 	}
@@ -71,7 +71,8 @@ func (ws *windows) add(exchange uint64, settings Deduplication, id messageID, no
 // trim removes expired IDs, and returns their number. It stops after the window in which it reaches TrimLimit.
 func (ws *windows) trim(now int64) (removed uint64) {
 	for _, w := range ws.list {
-		if removed += w.trim(now); removed >= TrimLimit {
+		removed += w.trim(now)
+		if removed >= TrimLimit {
 			break
 		}
 	}
@@ -166,7 +167,7 @@ func (ws *windows) restore(r *reader) error {
 	ws.dropped = r.uvarint()
 	for i := range r.countUvarint(uint64(entryBytes)) {
 		w := r.window()
-		if r.bad || i > 0 && w.exchange <= ws.list[i-1].exchange {
+		if r.bad || (i > 0 && w.exchange <= ws.list[i-1].exchange) {
 			return malformed("deduplication window")
 		}
 		ws.list, ws.ids = append(ws.list, w), ws.ids+uint64(w.len())

@@ -60,10 +60,10 @@ func (s *script) identify(m *Message, identified bool) (sent sentID) {
 
 // windowsFor lists the windows that record a message in a queue.
 func (m *model) windowsFor(id ID, sm sentMessage, levelBefore uint64) (exchanges []uint64) {
-	if sm.id == "" || sm.passed && sm.exchange == 0 {
+	if sm.id == "" || (sm.passed && sm.exchange == 0) {
 		return nil
 	}
-	if s := m.queue(id).settings; s.Deduplication.Enabled() || s == (Settings{}) && levelBefore >= level.Third {
+	if s := m.queue(id).settings; s.Deduplication.Enabled() || (s == (Settings{}) && levelBefore >= level.Third) {
 		exchanges = append(exchanges, 0)
 	}
 	if sm.exchange != 0 && (id == 1 || id == 3) {

@@ -123,7 +123,8 @@ func TestNewSettingsApplyToRecordedIDs(t *testing.T) {
 	other.Settings.Deduplication.Header = "key"
 	p.apply(other)
 	p.expect("a a", "a")
-	if p.apply(Configure{1, Settings{Name: "q"}}); p.state.Totals().DeduplicationIDs != 0 {
+	p.apply(Configure{1, Settings{Name: "q"}})
+	if p.state.Totals().DeduplicationIDs != 0 {
 		t.Error("IDs remain after deduplication was turned off")
 	}
 	p.expect("a a", "a a")
@@ -162,11 +163,13 @@ func TestIDsThatArriveBeforeConfigureAreRemembered(t *testing.T) {
 
 	p = newIDPublisher(t, Level{level.Third})
 	p.expect("a", "a")
-	if p.apply(Configure{1, Settings{Name: "q"}}); p.state.Queue(1).windows != nil {
+	p.apply(Configure{1, Settings{Name: "q"}})
+	if p.state.Queue(1).windows != nil {
 		t.Error("an ordinary queue keeps deduplication state")
 	}
 	p = newIDPublisher(t, Level{level.Second})
-	if p.expect("a", "a"); p.state.Queue(1).windows != nil || p.state.Level() != level.Second {
+	p.expect("a", "a")
+	if p.state.Queue(1).windows != nil || p.state.Level() != level.Second {
 		t.Error("a queue has recorded an ID below level 3")
 	}
 }
@@ -210,7 +213,8 @@ func TestADuplicateCheckIsCopiedButNeverRead(t *testing.T) {
 		t.Errorf("AddFrom has changed the batch: %v", err)
 	}
 	m.DuplicateCheck = &DuplicateCheck{encoded: []byte{7}}
-	if b.Add(one, &m); Verify(b.Seal(Session{1, 1}, 1)) == nil {
+	b.Add(one, &m)
+	if Verify(b.Seal(Session{1, 1}, 1)) == nil {
 		t.Error("Verify accepts a truncated check")
 	}
 }
@@ -235,7 +239,8 @@ func TestWindowsStopGrowingAtTheLimitOfTheGroup(t *testing.T) {
 	p := newIDPublisher(t, windowOf(time.Minute, 1000))
 	for _, c := range []struct{ others, want uint64 }{{MaxDeduplicationIDs, guaranteedIDs}, {MaxDeduplicationIDs - 300, 300}} {
 		p.state.totals.DeduplicationIDs = c.others + p.state.Queue(1).DeduplicationIDs()
-		if p.send(numbered(0, 500)...); p.state.Queue(1).DeduplicationIDs() != c.want {
+		p.send(numbered(0, 500)...)
+		if p.state.Queue(1).DeduplicationIDs() != c.want {
 			t.Errorf("the window has %d IDs, want %d", p.state.Queue(1).DeduplicationIDs(), c.want)
 		}
 	}

@@ -187,7 +187,8 @@ func (a *account) update(now time.Time, stored uint64, others []Demand) {
 		b := &a.buckets[k]
 		b.fill(now)
 		before := b.share
-		if b.share = fairShare(float64(a.limits[k]), b.demand, demands); b.share > before {
+		b.share = fairShare(float64(a.limits[k]), b.demand, demands)
+		if b.share > before {
 			a.wakeFirst()
 		}
 	}

@@ -160,7 +160,8 @@ func TestALargeMessagePassesAndIsPaidFor(t *testing.T) {
 		expect := func(after time.Duration, sent int64) {
 			c.t.Helper()
 			time.Sleep(after)
-			if synctest.Wait(); k.sent.Load() != sent {
+			synctest.Wait()
+			if k.sent.Load() != sent {
 				c.t.Errorf("%d messages passed, want %d", k.sent.Load(), sent)
 			}
 		}

@@ -29,7 +29,7 @@ func (s *Service) nextSeq(want Queue, have leader.RestoreStatus, backup uint64) 
 	}
 	unused := have.NextSeq <= 1 && have.Stored == 0
 	// An older leader does not report Numbered. Asking for numbers that are taken does no harm once a restore has begun.
-	if unused || have.Backup == backup && (have.Numbered || s.requireLevel(level.Fourth) != nil) {
+	if unused || (have.Backup == backup && (have.Numbered || s.requireLevel(level.Fourth) != nil)) {
 		return want.SessionNextSeq
 	}
 	return 0

@@ -67,7 +67,8 @@ func (c *Cache) Route(exchange, key string, also []string, m Message) Result {
 		c.queues -= len(old.queues)
 		delete(c.routes, at)
 	case keep:
-		if c.missed++; c.missed%admitEvery == 0 {
+		c.missed++
+		if c.missed%admitEvery == 0 {
 			c.admit(at, &route{x, out.Exchange, generation, slices.Clone(c.fresh), out.DuplicateCheck})
 		}
 	}

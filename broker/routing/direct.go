@@ -19,7 +19,8 @@ func (d direct) remove(b *topology.Binding, to target) {
 	if t == nil {
 		return
 	}
-	if t.remove(to); t.empty() {
+	t.remove(to)
+	if t.empty() {
 		delete(d, b.RoutingKey)
 	}
 }

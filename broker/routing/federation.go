@@ -19,7 +19,7 @@ func newFederationUpstream(def *topology.Exchange) *federationUpstream {
 
 func (f *federationUpstream) match(w *walk) {
 	hops, federated := w.readHeaders()[topology.ReceivedFrom].([]any)
-	if federated && (int64(len(hops)) >= f.maxHops || f.named && topology.Visited(hops, f.cluster, f.vhost)) {
+	if federated && (int64(len(hops)) >= f.maxHops || (f.named && topology.Visited(hops, f.cluster, f.vhost))) {
 		return
 	}
 	f.fanout.match(w)

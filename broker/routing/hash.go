@@ -194,7 +194,8 @@ func (m *modulus) remove(b *topology.Binding, _ target) {
 	if !ok {
 		return
 	}
-	if m.places[i].count--; m.places[i].count == 0 {
+	m.places[i].count--
+	if m.places[i].count == 0 {
 		m.places = slices.Delete(m.places, i, i+1)
 	}
 }

@@ -80,7 +80,7 @@ func argumentFilter(b *topology.Binding) filter {
 	}
 	var conditions []condition
 	for name, value := range b.Arguments {
-		if name == topology.HeadersMatch || !withX && strings.HasPrefix(name, "x-") {
+		if name == topology.HeadersMatch || (!withX && strings.HasPrefix(name, "x-")) {
 			continue
 		}
 		conditions = append(conditions, condition{name, value})

@@ -27,8 +27,8 @@ func matches(pattern, key string) bool {
 		case len(p) == 0:
 			return len(k) == 0
 		case p[0] == "#":
-			return match(p[1:], k) || len(k) > 0 && match(p, k[1:])
-		case len(k) == 0 || p[0] != "*" && p[0] != k[0]:
+			return match(p[1:], k) || (len(k) > 0 && match(p, k[1:]))
+		case len(k) == 0 || (p[0] != "*" && p[0] != k[0]):
 			return false
 		}
 		return match(p[1:], k[1:])
@@ -92,7 +92,7 @@ func modelHeaders(args, headers topology.Arguments) bool {
 	match, _ := args["x-match"].(string)
 	met, asked := 0, 0
 	for k, v := range args {
-		if k == "x-match" || strings.HasPrefix(k, "x-") && !strings.HasSuffix(match, "-with-x") {
+		if k == "x-match" || (strings.HasPrefix(k, "x-") && !strings.HasSuffix(match, "-with-x")) {
 			continue
 		}
 		asked++

@@ -199,7 +199,8 @@ func (s *topicScratch) begin(slots int) {
 		s.marks = make([]uint32, slots+slots/2)
 		s.stamp = 0
 	}
-	if s.stamp++; s.stamp == 0 { // once in 2^32 searches the marks are old enough to lie
+	s.stamp++
+	if s.stamp == 0 { // once in 2^32 searches the marks are old enough to lie
 		clear(s.marks)
 		s.stamp = 1
 	}

@@ -116,7 +116,7 @@ func newWildcards(elements []rune, characters bool) *wildcards {
 		}
 		bit++
 		for row := range int(rows) {
-			if c == anyOne && (characters || row != p.row('\n')) || c != anyOne && row == p.row(c) {
+			if (c == anyOne && (characters || row != p.row('\n'))) || (c != anyOne && row == p.row(c)) {
 				p.rows[row*words+bit/64] |= 1 << (bit % 64)
 			}
 		}

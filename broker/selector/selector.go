@@ -66,7 +66,7 @@ func logical(left, right Expr, s scope, decisive, neutral value) value {
 	if l == decisive {
 		return l
 	}
-	if r := right.eval(s); r == decisive || r == neutral && l == neutral {
+	if r := right.eval(s); r == decisive || (r == neutral && l == neutral) {
 		return r
 	}
 	return null

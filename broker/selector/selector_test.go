@@ -63,7 +63,7 @@ func TestIntegerArithmeticNeverWraps(t *testing.T) {
 		x, y := big.NewInt(a), big.NewInt(b)
 		for op, want := range map[Operator]*big.Int{Add: new(big.Int).Add(x, y), Subtract: new(big.Int).Sub(x, y), Multiply: new(big.Int).Mul(x, y)} {
 			got := calculate(op, integer(a), integer(b))
-			if want.IsInt64() && got != integer(want.Int64()) || !want.IsInt64() && (got.kind != kindFloat || (got.float > 0) != (want.Sign() > 0)) {
+			if (want.IsInt64() && got != integer(want.Int64())) || (!want.IsInt64() && (got.kind != kindFloat || (got.float > 0) != (want.Sign() > 0))) {
 				t.Fatalf("%d %c %d = %+v, want %v", a, op, b, got, want)
 			}
 		}

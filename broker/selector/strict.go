@@ -22,7 +22,7 @@ func compareStrictly(s scope, op Comparison, l, r value) value {
 		return null
 	case l.isNumber() && r.isNumber():
 		return boolean(op&(Less<<(compare(l, r)+1)) != 0)
-	case l.kind != r.kind || l.kind == kindOpaque || op != Equal && op != NotEqual:
+	case l.kind != r.kind || l.kind == kindOpaque || (op != Equal && op != NotEqual):
 		return isFalse
 	}
 	s.spend(min(len(l.text), len(r.text)) / bytesPerStep)

@@ -147,7 +147,7 @@ func calculateInteger(op Operator, a, b int64) (n int64, ok bool) {
 	case Subtract:
 		return a - b, (a-b < a) == (b > 0)
 	case Multiply:
-		return a * b, a == 0 || a*b/a == b && (a != -1 || b != math.MinInt64)
+		return a * b, a == 0 || (a*b/a == b && (a != -1 || b != math.MinInt64))
 	}
 	return 0, false
 }

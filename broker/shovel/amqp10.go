@@ -95,7 +95,8 @@ func appendAnnotations(dst, section []byte, added wire10.Map) []byte {
 			merged = append(merged, wire10.Entry{Key: key, Value: value})
 		}
 	}
-	if merged = append(merged, added...); len(merged) == 0 {
+	merged = append(merged, added...)
+	if len(merged) == 0 {
 		return dst
 	}
 	return wire10.AppendValue(wire10.AppendDescriptor(dst, wire10.CodeMessageAnnotations), merged)

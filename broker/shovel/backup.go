@@ -16,7 +16,7 @@ func MoveCheckpoint(p topology.Parameter, stored []byte, from, to uint64, stream
 	}
 	d.revision = from
 	c, err := d.loadCheckpoint(stored)
-	if err != nil || c.Remaining == nil && c.Position == (position{}) {
+	if err != nil || (c.Remaining == nil && c.Position == (position{})) {
 		return nil, err
 	}
 	c.Revision = 0

@@ -36,7 +36,7 @@ func (d *Definition) loadCheckpoint(stored []byte) (c checkpoint, err error) {
 		c.Revision, c.Remaining = d.revision, new(int64)
 		*c.Remaining, err = strconv.ParseInt(string(stored), 10, 64)
 	}
-	if err == nil && (c.Remaining != nil && *c.Remaining < 0 || c.Position.Next < 0) {
+	if err == nil && ((c.Remaining != nil && *c.Remaining < 0) || c.Position.Next < 0) {
 		err = errors.New("negative count or offset")
 	}
 	if err != nil {

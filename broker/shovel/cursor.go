@@ -101,7 +101,7 @@ func (c *cursor) open(ctx context.Context, prefetch int, noAck bool) (_ forward.
 		return c.Source, nil
 	case !c.reported && at.Stream != "":
 		at.Stream = "" // a node of an older release, so the digest must identify the stream
-	case c.reported && (at.State == inQueue || at.Stream != "" && at.Stream != c.origin.Stream):
+	case c.reported && (at.State == inQueue || (at.Stream != "" && at.Stream != c.origin.Stream)):
 		c.logger.Warn("shovel's source was replaced by a new stream; reading it from its beginning")
 		*at = at.rewound()
 	case c.reported && !at.rereads():
@@ -190,7 +190,8 @@ func (c *cursor) Ack(tags []uint64) error {
 	for oldest < len(c.unacked) && acked(c.unacked[oldest]) {
 		oldest++
 	}
-	if c.unacked = c.unacked[oldest:]; oldest < len(tags) {
+	c.unacked = c.unacked[oldest:]
+	if oldest < len(tags) {
 		c.unacked = slices.DeleteFunc(c.unacked, acked)
 	}
 	c.mu.Unlock()

@@ -134,7 +134,7 @@ func FuzzLoadCheckpoint(f *testing.F) {
 	f.Add(seed)
 	f.Add([]byte("-1"))
 	f.Fuzz(func(t *testing.T, stored []byte) {
-		if c, _ := d.loadCheckpoint(stored); c.Remaining != nil && *c.Remaining < 0 || c.Position.Next < 0 {
+		if c, _ := d.loadCheckpoint(stored); (c.Remaining != nil && *c.Remaining < 0) || c.Position.Next < 0 {
 			t.Errorf("loaded %+v", c)
 		}
 	})

@@ -153,7 +153,8 @@ func (d *Definition) parseSource(f *fields) {
 		d.consumerArguments = f.table("src-consumer-args")
 	}
 	if n, ok := f.integer(f.either("src-", "prefetch-count"), math.MaxUint16); ok {
-		if d.prefetch = int(n); n == 0 {
+		d.prefetch = int(n)
+		if n == 0 {
 			d.prefetch = math.MaxUint16 // RabbitMQ's 0 means no limit
 		}
 	}
@@ -204,7 +205,7 @@ func (d *Definition) sticky() bool {
 }
 
 func (d *Definition) hasTemporaryQueue() bool {
-	return d.source.exchange != nil || d.source.address != nil && forward.IsExchangeAddress(*d.source.address)
+	return d.source.exchange != nil || (d.source.address != nil && forward.IsExchangeAddress(*d.source.address))
 }
 
 func isTrue(b *bool) bool { return b != nil && *b }

@@ -95,7 +95,7 @@ func (p *progress) run(ctx context.Context, from subscribe, to forward.OpenDesti
 	if stats.Complete && err == nil {
 		return worker.ErrFinished
 	}
-	if !opened || err != nil && p.deleteAfter == queueLength && !p.cursor.isStream || errors.Is(context.Cause(ctx), worker.ErrFenced) {
+	if !opened || (err != nil && p.deleteAfter == queueLength && !p.cursor.isStream) || errors.Is(context.Cause(ctx), worker.ErrFenced) {
 		return err
 	}
 	timeout := saveTimeout

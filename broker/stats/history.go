@@ -58,7 +58,7 @@ func (h *History) Add(second int64, row []uint64, keep Retention) bool {
 	for _, c := range h.changed {
 		h.values = append(h.values, row[c])
 	}
-	if n := len(h.times); n >= minRows && n == cap(h.times) || n > keep.Rows()*3/2 {
+	if n := len(h.times); (n >= minRows && n == cap(h.times)) || n > keep.Rows()*3/2 {
 		h.thin(second, keep)
 	}
 	return true

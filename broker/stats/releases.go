@@ -17,7 +17,8 @@ func (r *Releases) Count(dues []int64, now int64) {
 	}
 	var late, lateness uint64
 	for _, due := range dues {
-		if lateness += uint64(max(now-due, 0)); now-due > 1000 {
+		lateness += uint64(max(now-due, 0))
+		if now-due > 1000 {
 			late++
 		}
 	}

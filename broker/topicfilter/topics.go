@@ -73,7 +73,8 @@ func (t *Topics[V]) Match(filter, from string, limit int, visit func(V)) (next s
 		start := from
 		from = pastEnd
 		for topic, v := range t.From(start) {
-			if limit--; limit < 0 {
+			limit--
+			if limit < 0 {
 				return topic
 			}
 			if filter == "" || Match(filter, topic) {

@@ -16,7 +16,7 @@ import (
 func (t *Topology) Deduplication(q *Queue) queue.Deduplication {
 	user, operator := t.QueuePolicies(q)
 	on, source := policy.DeduplicationSwitch(q.Arguments, user, operator)
-	if !on || !q.sinceLevel3 && source == policy.Argument {
+	if !on || (!q.sinceLevel3 && source == policy.Argument) {
 		return queue.Deduplication{}
 	}
 	return policy.DeduplicationWindow(q.Arguments, user, operator)
@@ -83,7 +83,7 @@ func (t *Topology) DeduplicatingExchanges() map[uint64]bool {
 // declaration does not ask for deduplication, because earlier levels accept any value.
 func checkDeduplication(args Arguments, byType bool, r resource, at uint64) error {
 	_, named := args[policy.MessageDeduplication]
-	if on, source := policy.DeduplicationSwitch(args, nil, nil); at < level.Third || !byType && (!named || source != "" && !on) {
+	if on, source := policy.DeduplicationSwitch(args, nil, nil); at < level.Third || (!byType && (!named || (source != "" && !on))) {
 		return nil
 	}
 	if name, reason := policy.CheckDeduplication(args); name != "" {

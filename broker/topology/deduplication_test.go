@@ -41,7 +41,8 @@ func TestDeduplicationArgumentsAndPolicies(t *testing.T) {
 		{setPolicy("p", "", policy.All, map[string]any{"x-message-deduplication": true}), "plain", defaultWindow},
 		{ReviseQueue{durable("default", Arguments{"x-cache-size": int32(5)}).Queue}, "default", queue.Deduplication{TTL: defaultWindow.TTL, Size: 5}},
 	} {
-		if must(t, top, step.command); windowOf(top, step.queue) != step.want {
+		must(t, top, step.command)
+		if windowOf(top, step.queue) != step.want {
 			t.Errorf("step %d: %+v, want %+v", i, windowOf(top, step.queue), step.want)
 		}
 	}

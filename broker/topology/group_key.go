@@ -34,7 +34,7 @@ func checkGroupKeyEquivalent(old, declared *Queue) error {
 // revisableGroupKey lists x-group-key if a redeclaration may change it. An invalid value never replaces the stored
 // one, and is then refused as a difference.
 func revisableGroupKey(declared *Queue, at uint64) []string {
-	if v := declared.Arguments[policy.GroupKeyArgument]; at < level.Third || v != nil && checkGroupKey(declared, at) != nil {
+	if v := declared.Arguments[policy.GroupKeyArgument]; at < level.Third || (v != nil && checkGroupKey(declared, at) != nil) {
 		return nil
 	}
 	return []string{policy.GroupKeyArgument}

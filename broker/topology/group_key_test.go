@@ -32,7 +32,7 @@ func TestGroupKeyDeclarations(t *testing.T) {
 		{ReviseQueue{durable("q", groupedBy("correlation-id")).Queue}, false, "correlation-id"},
 		{ReviseQueue{durable("q", groupedBy(nil)).Queue}, false, ""},
 	} {
-		if _, err := top.Apply(step.command); (err != nil) != step.refused || err != nil && !errors.Is(err, ErrPreconditionFailed) {
+		if _, err := top.Apply(step.command); (err != nil) != step.refused || (err != nil && !errors.Is(err, ErrPreconditionFailed)) {
 			t.Fatalf("step %d: %v", i, err)
 		}
 		if q := top.Queue(DefaultVHost, "q"); q != nil && top.Settings(q).GroupKey != step.want {
@@ -55,7 +55,7 @@ func TestAStoredGroupKeyTakesEffectAtLevel3(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s at level %d: %v", d.Queue.Name, top.Level(), err)
 			}
-			if got := top.Settings(r.Queue).GroupKey; d.Queue.Name == "valid" && got != valid || d.Queue.Name != "valid" && got != "" {
+			if got := top.Settings(r.Queue).GroupKey; (d.Queue.Name == "valid" && got != valid) || (d.Queue.Name != "valid" && got != "") {
 				t.Errorf("%s at level %d has the key %q", d.Queue.Name, top.Level(), got)
 			}
 		}

@@ -52,7 +52,7 @@ func TestRedeclareComparesTheArgumentsOfTheQueueType(t *testing.T) {
 					return // this type cannot have the argument
 				}
 				r, err := top.Apply(durable("q", again))
-				if (err != nil) != wantRefused || err == nil && !sameJSON(r.Queue.Arguments, first) {
+				if (err != nil) != wantRefused || (err == nil && !sameJSON(r.Queue.Arguments, first)) {
 					t.Errorf("%v, then %v: %v, want refused: %v", first, again, err, wantRefused)
 				}
 			}

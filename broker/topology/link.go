@@ -161,7 +161,8 @@ func (t *Topology) restoreLinks(r *reader) {
 	if len(r.buf) == 0 {
 		return
 	}
-	if t.linkRevision = r.uint(math.MaxUint64); t.linkRevision == 0 {
+	t.linkRevision = r.uint(math.MaxUint64)
+	if t.linkRevision == 0 {
 		r.fail("links without a revision")
 	}
 	for _, p := range t.Parameters() {

@@ -179,7 +179,8 @@ func TestDefaultQueueTypeOfFlags(t *testing.T) {
 		{"exclusive", Queue{VHost: "/", Durable: true, Exclusive: true}, nil},
 		{"auto-delete", Queue{VHost: "/", Durable: true, AutoDelete: true}, nil},
 	} {
-		if top.Complete(&c.q); c.q.Arguments["x-queue-type"] != c.want {
+		top.Complete(&c.q)
+		if c.q.Arguments["x-queue-type"] != c.want {
 			t.Errorf("%s: x-queue-type is %v, want %v", c.what, c.q.Arguments["x-queue-type"], c.want)
 		}
 	}

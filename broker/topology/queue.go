@@ -94,7 +94,7 @@ func CheckQueueEquivalent(old, declared *Queue) error {
 
 func checkQueueEquivalent(old, declared *Queue, at uint64) error {
 	r := queueNamed(old.VHost, old.Name)
-	if old.Exclusive != declared.Exclusive || old.Exclusive && old.Owner != declared.Owner {
+	if old.Exclusive != declared.Exclusive || (old.Exclusive && old.Owner != declared.Owner) {
 		return locked(r)
 	}
 	if durable := declared.Durable && !declared.Exclusive; durable != old.Durable {
@@ -154,7 +154,7 @@ func (t *Topology) deleteQueue(c DeleteQueue) (Result, error) {
 		return Result{}, err
 	}
 	q := v.queues[c.Name]
-	if q == nil || c.ID != 0 && c.ID != q.ID {
+	if q == nil || (c.ID != 0 && c.ID != q.ID) {
 		return Result{}, nil
 	}
 	if c.Connection != "" {

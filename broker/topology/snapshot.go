@@ -127,7 +127,7 @@ func (t *Topology) restoreQueues(v *vhost, r *reader) {
 		t.keep(v, &q)
 	}
 	for _, x := range v.exchanges {
-		if q := t.hiddenQueue(x); x.KeepsMessages() != (q != nil) || x.DelayQueue|x.HistoryQueue != 0 && (q == nil || q.Keeps+q.Delays != x.Name) {
+		if q := t.hiddenQueue(x); x.KeepsMessages() != (q != nil) || (x.DelayQueue|x.HistoryQueue != 0 && (q == nil || q.Keeps+q.Delays != x.Name)) {
 			r.fail("exchange without its hidden queue")
 		}
 	}

@@ -16,5 +16,5 @@ func NewEventExchange(vhost string) Exchange {
 // declaredByNodes reports whether an exchange is exempt from CheckNewExchange, which has already refused the
 // declarations of clients.
 func (t *Topology) declaredByNodes(name string) bool {
-	return name == LogExchange || name == EventExchange && t.level >= level.Third
+	return name == LogExchange || (name == EventExchange && t.level >= level.Third)
 }

@@ -80,7 +80,7 @@ type Result struct {
 // its bindings with it. Its Kind is 0 if nothing changed.
 func (r *Result) Main() Change {
 	for _, c := range r.Changes {
-		if r.Queue == nil && r.Exchange == nil || c.Binding == nil && c.Queue == r.Queue && c.Exchange == r.Exchange {
+		if (r.Queue == nil && r.Exchange == nil) || (c.Binding == nil && c.Queue == r.Queue && c.Exchange == r.Exchange) {
 			return c
 		}
 	}

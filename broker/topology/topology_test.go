@@ -115,7 +115,7 @@ func TestArgumentsThatTheTypeDoesNotKnowMayComeLater(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := top.Apply(durable(c.name, c.later))
-		if (err != nil) != (c.refusedArgument != "") || err != nil && !strings.Contains(err.Error(), "inequivalent arg '"+c.refusedArgument+"'") {
+		if (err != nil) != (c.refusedArgument != "") || (err != nil && !strings.Contains(err.Error(), "inequivalent arg '"+c.refusedArgument+"'")) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}

@@ -64,7 +64,7 @@ type Tracer struct {
 // ParseEndpoint tells the address of an endpoint, and whether it speaks TLS.
 func ParseEndpoint(endpoint string) (address string, secure bool, err error) {
 	u, err := url.Parse(endpoint)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.Path != "" && u.Path != "/" {
+	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") || (u.Path != "" && u.Path != "/") {
 		return "", false, fmt.Errorf("invalid OTLP endpoint %q: use http://host:4317 or https://host:4317", endpoint)
 	}
 	if u.Port() == "" {
@@ -112,7 +112,8 @@ func (t *Tracer) Run(ctx context.Context) error {
 	for {
 		select {
 		case s := <-t.spans:
-			if batch = append(batch, s); len(batch) < batchMax {
+			batch = append(batch, s)
+			if len(batch) < batchMax {
 				continue
 			}
 		case <-tick.C:

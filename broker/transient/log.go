@@ -326,8 +326,8 @@ func (l *Log) Latency() time.Duration { return 0 }
 // tidy sweeps when that is worth while: for less where so much more finds no room. The
 // caller holds mu.
 func (l *Log) tidy(more uint64) {
-	much := l.kept >= sweepBytes && (l.moved >= sweepBytes && l.moved >= l.kept/2 || l.settled > l.live/2)
-	if much || l.kept+more > l.limit && l.settled > 0 && (l.settled > l.live/8 || !time.Now().Before(l.rested)) {
+	much := l.kept >= sweepBytes && ((l.moved >= sweepBytes && l.moved >= l.kept/2) || l.settled > l.live/2)
+	if much || (l.kept+more > l.limit && l.settled > 0 && (l.settled > l.live/8 || !time.Now().Before(l.rested))) {
 		l.sweep()
 	}
 }

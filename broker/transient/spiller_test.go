@@ -49,7 +49,8 @@ func (f memFile) Close() error { return nil }
 
 func (f memFile) Write(p []byte) (n int, err error) {
 	var hang chan struct{}
-	if f.d.set(func() { hang = f.d.hang }); hang != nil {
+	f.d.set(func() { hang = f.d.hang })
+	if hang != nil {
 		<-hang
 	}
 	f.d.set(func() {

@@ -59,7 +59,7 @@ func TestPropertiesInEveryCombination(t *testing.T) {
 		v, err := ViewProperties(raw)
 		if err != nil || v.Present != want.Present || v.DeliveryMode != want.DeliveryMode || v.Priority != want.Priority ||
 			string(v.ReplyTo) != want.ReplyTo || string(v.Expiration) != want.Expiration || string(v.UserID) != want.UserID ||
-			v.Present&HasTimestamp != 0 && v.Timestamp != want.Timestamp.Unix() {
+			(v.Present&HasTimestamp != 0 && v.Timestamp != want.Timestamp.Unix()) {
 			t.Fatalf("%+v is viewed as %+v, %v", want, v, err)
 		}
 		if headers, err := v.HeaderTable(); err != nil || !reflect.DeepEqual(headers, want.Headers) {

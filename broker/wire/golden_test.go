@@ -139,7 +139,7 @@ func TestGoldenValues(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if ok := auth.(*ConnectionStartOk); ok.Mechanism != "PLAIN" && ok.Mechanism != "AMQPLAIN" || !bytes.Contains(ok.Response, []byte("guest")) {
+	if ok := auth.(*ConnectionStartOk); (ok.Mechanism != "PLAIN" && ok.Mechanism != "AMQPLAIN") || !bytes.Contains(ok.Response, []byte("guest")) {
 		t.Errorf("py-amqp's start-ok is %+v", ok)
 	}
 }

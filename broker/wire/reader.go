@@ -139,7 +139,8 @@ func (r *Reader) fill(n int) error {
 		case got > 0:
 			empty = 0
 		default:
-			if empty++; empty == emptyReadsMax {
+			empty++
+			if empty == emptyReadsMax {
 				return io.ErrNoProgress
 			}
 		}

@@ -63,7 +63,8 @@ func (s *scan) entries(b []byte, depth, limit int) (n int, err error) {
 	}
 	slot := s.begin()
 	for len(b) > 0 {
-		if n++; n > limit {
+		n++
+		if n > limit {
 			return 0, errTableEntries
 		}
 		key := 1 + int(b[0])
@@ -88,7 +89,8 @@ func (s *scan) array(b []byte, depth int) error {
 	slot := s.begin()
 	n := 0
 	for len(b) > 0 {
-		if n++; n > ArrayEntriesMax {
+		n++
+		if n > ArrayEntriesMax {
 			return errArrayEntries
 		}
 		size, err := s.value(b, depth)

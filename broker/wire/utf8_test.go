@@ -17,7 +17,8 @@ func TestOnlyRoutingKeysOfMessagesMayBeAnyBytes(t *testing.T) {
 		&ExchangeDeclare{Exchange: bad}: false, &BasicConsume{ConsumerTag: bad}: false,
 	} {
 		d := decoder{b: m.append(nil)}
-		if m.decode(&d); (d.err == nil) != accepted {
+		m.decode(&d)
+		if (d.err == nil) != accepted {
 			t.Errorf("%#v: %v", m, d.err)
 		}
 	}

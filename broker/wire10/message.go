@@ -41,7 +41,7 @@ func ScanMessage(b []byte) (Sections, error) {
 			return Sections{}, err
 		}
 		repeated := code == previous && (code == CodeData || code == CodeSequence)
-		if !repeated && (code <= previous || s.Body != nil && code != CodeFooter) {
+		if !repeated && (code <= previous || (s.Body != nil && code != CodeFooter)) {
 			return Sections{}, Errorf(DecodeError, "message section %s must not follow %s", Name(code), Name(previous))
 		}
 		previous, end = code, start+len(section)

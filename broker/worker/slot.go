@@ -169,7 +169,8 @@ func (sl *slot) finish(ctx context.Context, r *run) {
 			return
 		}
 		sl.set(Failed, "finished, but its parameter could not be deleted: "+err.Error())
-		if sleep(ctx, finishRetry); ctx.Err() != nil {
+		sleep(ctx, finishRetry)
+		if ctx.Err() != nil {
 			return
 		}
 	}
@@ -209,7 +210,8 @@ func (sl *slot) setLocked(state State, reason string) {
 	if !changed && reason == sl.reason {
 		return
 	}
-	if sl.state, sl.reason = state, reason; changed {
+	sl.state, sl.reason = state, reason
+	if changed {
 		sl.since = time.Now()
 	}
 	switch {

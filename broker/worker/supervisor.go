@@ -107,7 +107,7 @@ func (s *Supervisor) awaitChange(ctx context.Context, active bool) {
 		}
 		select {
 		case <-check:
-			if !owned && s.cfg.Store.Current() || owned && !s.verify() {
+			if (!owned && s.cfg.Store.Current()) || (owned && !s.verify()) {
 				return
 			}
 		case <-s.wake:
@@ -138,7 +138,7 @@ func (s *Supervisor) reconcile() (active bool) {
 	workers, _ := s.catalog.current()
 	for key, r := range records {
 		d := workers[key]
-		active = active || r.Owner.Process == s.cfg.Self && d != nil && d.runnable()
+		active = active || (r.Owner.Process == s.cfg.Self && d != nil && d.runnable())
 	}
 	owned := active && s.verify()
 	if active {
@@ -212,7 +212,7 @@ func (s *Supervisor) stopCause(slot *slot, r *workerstate.Record, d *defined, ow
 }
 
 func sameDefinition(a, b *defined) bool {
-	return a == b || a.Parameter == b.Parameter && a.ReconnectDelay == b.ReconnectDelay && reflect.DeepEqual(a.Definition, b.Definition)
+	return a == b || (a.Parameter == b.Parameter && a.ReconnectDelay == b.ReconnectDelay && reflect.DeepEqual(a.Definition, b.Definition))
 }
 
 // start runs a worker that is assigned to this process, or records why it does not. The caller holds mu.
@@ -244,7 +244,7 @@ func (s *Supervisor) start(r *workerstate.Record, d *defined, owned bool) {
 func (s *Supervisor) release(r *workerstate.Record) {
 	for _, a := range r.Stopping {
 		slot := s.slots[r.Key]
-		if a.Process != s.cfg.Self || s.releasing[a] || slot != nil && !slot.idle() {
+		if a.Process != s.cfg.Self || s.releasing[a] || (slot != nil && !slot.idle()) {
 			continue
 		}
 		s.releasing[a] = true

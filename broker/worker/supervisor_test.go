@@ -72,7 +72,8 @@ func TestTheNextRunStartsFromTheLastCheckpoint(t *testing.T) {
 		f.assignTo(self)
 		f.wait(time.Second)
 		f.expect("fenced: true", ErrChanged.Error(), "start", "from ")
-		if f.stop(); f.checkpoint() != "+" {
+		f.stop()
+		if f.checkpoint() != "+" {
 			t.Errorf("the checkpoint after shutdown is %q", f.checkpoint())
 		}
 	})
@@ -206,7 +207,8 @@ func TestNothingRunsOrIsPolledWithoutARunnableWorker(t *testing.T) {
 		f.View(func(t *topology.Topology) { t.SetLevel(level.Second) })
 		f.define(set("s", "first"))
 		f.assignTo(self)
-		if f.wait(time.Hour); f.calls.Load() > 0 || f.state.Len() > 0 {
+		f.wait(time.Hour)
+		if f.calls.Load() > 0 || f.state.Len() > 0 {
 			t.Fatalf("below level 3, there were %d calls and %d records", f.calls.Load(), f.state.Len())
 		}
 
@@ -214,7 +216,8 @@ func TestNothingRunsOrIsPolledWithoutARunnableWorker(t *testing.T) {
 		f.View(func(t *topology.Topology) { changes = t.SetLevel(level.Third) })
 		f.changed(changes)
 		f.assignTo(self)
-		if f.wait(time.Hour); f.calls.Load() != 1 {
+		f.wait(time.Hour)
+		if f.calls.Load() != 1 {
 			t.Errorf("a paused worker caused %d calls, want 1 of Specs", f.calls.Load())
 		}
 		f.expectStatus(Paused, PauseReason(Shovel, topology.PausedByUpgrade))
@@ -260,7 +263,8 @@ func TestAWorkerThatIsDeletedWithoutCleanupIsReported(t *testing.T) {
 				if state == Failed {
 					return errors.New("refused")
 				}
-				if <-ctx.Done(); errors.Is(context.Cause(ctx), ErrDeleted) {
+				<-ctx.Done()
+				if errors.Is(context.Cause(ctx), ErrDeleted) {
 					h.CleanedUp()
 				}
 				return nil

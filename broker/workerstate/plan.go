@@ -17,7 +17,7 @@ type Wanted struct {
 }
 
 func (w *Wanted) keeps(checkpoint []byte) bool {
-	return w.KeepCheckpoint || w.KeepCheckpointPrefix != "" && bytes.HasPrefix(checkpoint, []byte(w.KeepCheckpointPrefix))
+	return w.KeepCheckpoint || (w.KeepCheckpointPrefix != "" && bytes.HasPrefix(checkpoint, []byte(w.KeepCheckpointPrefix)))
 }
 
 // Cluster is the meta group leader's view of the processes.

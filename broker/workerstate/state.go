@@ -162,7 +162,8 @@ func (s *State) Apply(definitions *topology.Topology, batch []Command) Result {
 		default:
 			ok = s.update(&r, c)
 		}
-		if result.Accepted[i] = ok; !ok {
+		result.Accepted[i] = ok
+		if !ok {
 			continue
 		}
 		result.Reassigned = result.Reassigned || c.Action != Save
@@ -180,7 +181,7 @@ func (s *State) assign(r *Record, c *Command) bool {
 		return false
 	}
 	s.replaceOwner(r, c.Process)
-	if r.Removed || c.Revision != r.Revision && !c.KeepCheckpoint {
+	if r.Removed || (c.Revision != r.Revision && !c.KeepCheckpoint) {
 		r.Checkpoint, r.savedGeneration, r.savedSequence = nil, r.Owner.Generation, 0
 	}
 	r.Key, r.Revision, r.Removed = c.Key, c.Revision, false

@@ -247,7 +247,8 @@ func (c *Capture) readGroup(id uint64, queues []*topology.Queue, emit func(backu
 	sections := 0
 	err := src.read(idsOf(queues), func(r backup.Record) error {
 		if section, ok := r.(*backup.Queue); ok {
-			if sections++; sections <= len(queues) {
+			sections++
+			if sections <= len(queues) {
 				r = label(queues[sections-1], *section)
 			}
 		}

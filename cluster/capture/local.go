@@ -155,7 +155,8 @@ func (src *localSource) size() (messages, bytes uint64) {
 func (src *localSource) read(queues []queue.ID, emit func(backup.Record) error) error {
 	copies := make([]*queue.Capture, len(queues))
 	for i, id := range queues {
-		if copies[i] = src.copies[id]; copies[i] == nil { // it has had neither settings nor messages yet
+		copies[i] = src.copies[id]
+		if copies[i] == nil { // it has had neither settings nor messages yet
 			copies[i] = &queue.Capture{NextSeq: 1}
 		}
 	}

@@ -43,7 +43,8 @@ func writeSections(queues []*queue.Capture, at time.Time, payload func(index uin
 func smallQueues(queues []*queue.Capture) int {
 	size := uint64(0)
 	for i, q := range queues {
-		if size += q.Bytes + messageOverhead*(q.QueuedCount+q.ScheduledCount+q.DeadLetterCount); size > prefetchBytes {
+		size += q.Bytes + messageOverhead*(q.QueuedCount+q.ScheduledCount+q.DeadLetterCount)
+		if size > prefetchBytes {
 			return max(i, 1)
 		}
 	}
@@ -98,7 +99,8 @@ type entryReader struct {
 // prefetch reads the messages of several queues in the order of the log. It stops early if they are larger than
 // estimated; the others are then read when they are needed.
 func (r *entryReader) prefetch(queues []*queue.Capture) error {
-	if r.prefetched, r.index = nil, 0; len(queues) < 2 {
+	r.prefetched, r.index = nil, 0
+	if len(queues) < 2 {
 		return nil
 	}
 	var refs []queue.Ref

@@ -109,7 +109,8 @@ func (a *attachment) run(ctx context.Context) {
 			return
 		}
 		if err != nil {
-			if tries++; !pause(ctx, tries) {
+			tries++
+			if !pause(ctx, tries) {
 				return
 			}
 			continue
@@ -248,7 +249,7 @@ func appendSpan(spans []leader.Span, seq uint64, returned uint32) []leader.Span 
 func (a *attachment) flush() []leader.Request {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.work) == 0 || (len(a.unsettled) > 0 || a.rests) && !a.urgent {
+	if len(a.work) == 0 || ((len(a.unsettled) > 0 || a.rests) && !a.urgent) {
 		return nil
 	}
 	var requests []leader.Request
@@ -368,7 +369,7 @@ func (a *attachment) queue(s *subscription, urgent bool) {
 		a.work = append(a.work, s)
 	}
 	a.urgent = a.urgent || urgent
-	if a.urgent || len(a.unsettled) == 0 && !a.rests {
+	if a.urgent || (len(a.unsettled) == 0 && !a.rests) {
 		a.signal()
 	}
 }

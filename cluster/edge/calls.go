@@ -106,7 +106,7 @@ func (e *Edge) retryCall(ctx context.Context, t Target, id queue.ID, r *pb.CallR
 		case errors.Is(err, errHomeGone):
 			return nil, interrupted, leader.ErrNoQueue
 		}
-		interrupted = interrupted || !errors.Is(err, errNotSent) && !errors.Is(err, leader.ErrNotLeading)
+		interrupted = interrupted || (!errors.Is(err, errNotSent) && !errors.Is(err, leader.ErrNotLeading))
 		if !pause(ctx, tries) {
 			return nil, interrupted, fmt.Errorf("queue %d: %w: %w", id, leader.ErrUnavailable, err)
 		}

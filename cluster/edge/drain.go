@@ -49,7 +49,8 @@ func (s *subscription) drained(ev leader.Drained) func() {
 	}
 	done := s.drains[0].done
 	s.messages -= ev.Unused
-	if s.drains, s.drainSent = slices.Delete(s.drains, 0, 1), false; len(s.drains) > 0 {
+	s.drains, s.drainSent = slices.Delete(s.drains, 0, 1), false
+	if len(s.drains) > 0 {
 		s.a.queue(s, true)
 	}
 	return func() { done(ev) }
@@ -58,7 +59,8 @@ func (s *subscription) drained(ev leader.Drained) func() {
 // activated takes an Active event, and returns the call to make without a.mu, or nil. The caller holds a.mu.
 func (s *subscription) activated(active bool) func() {
 	before, changed := s.active, s.activeChanged
-	if s.active = active; before == active || changed == nil || s.state != consuming {
+	s.active = active
+	if before == active || changed == nil || s.state != consuming {
 		return nil
 	}
 	return func() { changed(active) }

@@ -107,7 +107,8 @@ func TestAwaitCapacity(t *testing.T) {
 		}
 		r.lead()
 		err := r.edge.AwaitCapacity(t.Context(), to, 1000, false)
-		if synctest.Wait(); err != nil || r.edge.sessionOf(rigQueue).budget.taken() != 0 {
+		synctest.Wait()
+		if err != nil || r.edge.sessionOf(rigQueue).budget.taken() != 0 {
 			t.Errorf("with a leader: %v, and %d bytes are taken", err, r.edge.sessionOf(rigQueue).budget.taken())
 		}
 	})

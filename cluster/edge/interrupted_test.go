@@ -22,7 +22,7 @@ func TestAnInterruptedOperationReportsNoWrongCount(t *testing.T) {
 			r.settleFault = fault
 			r.mu.Unlock()
 			got, err := r.edge().Operate(r.ctx, txLeft, leader.Operation{Numbers: []uint64{1, 1}})
-			if !errors.Is(err, want) || err == nil && got.Done != 1 {
+			if !errors.Is(err, want) || (err == nil && got.Done != 1) {
 				t.Errorf("fault %d: %+v, %v, want the error %v", fault, got, err, want)
 			}
 		})

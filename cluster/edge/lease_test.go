@@ -92,10 +92,12 @@ func TestLatePongDoesNotRenewTheLease(t *testing.T) {
 		a.renewLease(link)
 		time.Sleep(14 * time.Second)
 		a.renewLease(link)
-		if link.pong(leader.Pong{Leased: true}); !link.lease.Expired(time.Now()) {
+		link.pong(leader.Pong{Leased: true})
+		if !link.lease.Expired(time.Now()) {
 			t.Error("the response to a ping of 14 s ago renewed the lease")
 		}
-		if link.pong(leader.Pong{Leased: true}); link.lease.Expired(time.Now()) {
+		link.pong(leader.Pong{Leased: true})
+		if link.lease.Expired(time.Now()) {
 			t.Error("the response to the latest ping did not renew the lease")
 		}
 	})

@@ -79,7 +79,8 @@ func (d *pendingDeletions) gone(id queue.ID) {
 		for _, r := range b.receipts {
 			d.countUnstored(r, 1)
 		}
-		if b.left--; b.left == 0 {
+		b.left--
+		if b.left == 0 {
 			d.count -= len(b.receipts)
 			over = append(over, b)
 		}

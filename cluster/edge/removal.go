@@ -29,7 +29,7 @@ func (e *Edge) removal(ctx context.Context, engine *leader.Engine, r *pb.CallReq
 	removal, err := engine.Removal(ctx, queue.ID(r.Queue))
 	reply := &pb.CallReply{RemovalPending: removal.Pending}
 	if r.AutoDelete {
-		reply.Abandoned = removal.Abandoned || removal.Consumer.Node != "" && !e.responds(ctx, removal.Consumer)
+		reply.Abandoned = removal.Abandoned || (removal.Consumer.Node != "" && !e.responds(ctx, removal.Consumer))
 	}
 	return reply, err
 }

@@ -82,7 +82,8 @@ var errLinkBroken = errors.New("lost the connection to the queue's leader")
 func (r *restorer) attempt(ctx context.Context, t Target) (retry bool, err error) {
 	responses := make(chan queue.Answer, restoreFlights) // a link responds at most once to each batch, in order
 	link, err := r.e.connect(ctx, t, func(link *publishLink, a queue.Answer, seq uint64, err error) {
-		if a.Seq = seq; err != nil {
+		a.Seq = seq
+		if err != nil {
 			a.Status = 0
 		}
 		select {

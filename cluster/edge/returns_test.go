@@ -67,7 +67,8 @@ func returnAtRandom(t *testing.T, seed int64) {
 	for time.Sleep(time.Second); log.apply() || log.answer(); {
 		time.Sleep(time.Second)
 	}
-	if c.take(); len(c.held) != messages {
+	c.take()
+	if len(c.held) != messages {
 		t.Fatalf("seed %d: consumers hold %d of %d messages in the end", seed, len(c.held), messages)
 	}
 }

@@ -52,8 +52,9 @@ func (e *Edge) ChangeScheduled(ctx context.Context, id queue.ID, c leader.Schedu
 		case errors.Is(err, errHomeGone), errors.Is(err, leader.ErrNoQueue):
 			return count, leader.ErrNoQueue
 		}
-		interrupted = interrupted || sent && !errors.Is(err, leader.ErrNotLeading)
-		if tries++; !pause(ctx, tries) {
+		interrupted = interrupted || (sent && !errors.Is(err, leader.ErrNotLeading))
+		tries++
+		if !pause(ctx, tries) {
 			return count, fmt.Errorf("queue %d: %w: %w", id, leader.ErrUnavailable, err)
 		}
 	}

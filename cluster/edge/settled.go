@@ -32,7 +32,7 @@ func (h *Subscription) Settled(ctx context.Context) error {
 
 // settled reports whether all outcomes of s are committed. The caller holds a.mu.
 func (s *subscription) settled() bool {
-	return s.state == released || !s.hasUnsentOutcomes() && s.committed()
+	return s.state == released || (!s.hasUnsentOutcomes() && s.committed())
 }
 
 // hasUnsentOutcomes reports whether s has outcomes, other than Unseen, that were not sent to the leader yet. The

@@ -157,7 +157,7 @@ func (h *Subscription) Credit(messages int, bytes int64) {
 	if s.state != consuming && s.state != subscribing {
 		return
 	}
-	low := messages < 0 || bytes < 0 || s.consumer.Messages >= 0 && s.messages*2 <= s.consumer.Messages || s.bytes*2 <= s.consumer.Bytes
+	low := messages < 0 || bytes < 0 || (s.consumer.Messages >= 0 && s.messages*2 <= s.consumer.Messages) || s.bytes*2 <= s.consumer.Bytes
 	if s.consumer.Messages == 0 {
 		s.peakCredit = max(s.peakCredit, s.messages+messages)
 		low = low || s.messages*2 <= s.peakCredit
@@ -267,7 +267,7 @@ func (s *subscription) recordOutcomes(kind leader.Answer, ranges []queue.Range) 
 	s.a.returns = s.a.returns || kind.Basic() != leader.Ack
 	// The last acknowledgement of a canceled consumer may free a message group for the consumer that replaces it.
 	last := s.state == holding && len(s.unacked) == 0
-	s.a.queue(s, last || s.a.returns && s.a.rests)
+	s.a.queue(s, last || (s.a.returns && s.a.rests))
 }
 
 // recordOutcome records the outcome of one message, if s holds it. The caller holds a.mu.

@@ -60,7 +60,8 @@ func (c *coordinator) end(number uint64, parts []*txPart) {
 	for _, p := range parts {
 		open := c.open[p.target]
 		i, _ := slices.BinarySearch(open, number)
-		if c.open[p.target] = slices.Delete(open, i, i+1); len(open) == 1 {
+		c.open[p.target] = slices.Delete(open, i, i+1)
+		if len(open) == 1 {
 			delete(c.open, p.target)
 		}
 	}

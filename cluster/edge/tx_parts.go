@@ -136,7 +136,8 @@ func (e *Edge) split(messages []queue.Routed, held []heldDelivery) ([]*txPart, e
 		}
 		p := parts.of(t)
 		p.settlements = append(p.settlements, h.TxSettlement)
-		if p.controlSize += 32 * (1 + len(h.Ranges)); p.controlSize > leader.MaxTxBytes {
+		p.controlSize += 32 * (1 + len(h.Ranges))
+		if p.controlSize > leader.MaxTxBytes {
 			return nil, aborted(queue.TxTooLarge, 0)
 		}
 	}

@@ -53,7 +53,7 @@ func (e *Edge) stepAt(ctx context.Context, t Target, node string, r leader.TxReq
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer repeat(ctx, followEvery, func() {
-		if now, err := e.leaderOf(ctx, t); errors.Is(err, errHomeGone) || err == nil && now != node {
+		if now, err := e.leaderOf(ctx, t); errors.Is(err, errHomeGone) || (err == nil && now != node) {
 			cancel()
 		}
 	})()

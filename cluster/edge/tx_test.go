@@ -267,7 +267,7 @@ func (r *txRig) transfer(bodies []string, to ...queue.ID) {
 		err := e.Commit(e.ctx, tx)
 		_, aborted := errors.AsType[*leader.TxAbortedError](err)
 		for _, id := range to {
-			if has := slices.Contains(r.contents(id), string(tx.Messages[0].Message.Body)); err == nil && !has || aborted && has {
+			if has := slices.Contains(r.contents(id), string(tx.Messages[0].Message.Body)); (err == nil && !has) || (aborted && has) {
 				r.t.Fatalf("the commit returned %v, and queue %d has %v", err, id, r.contents(id))
 			}
 		}

@@ -177,7 +177,8 @@ func (c *Capture) Copy(ids []queue.ID) (copies map[queue.ID]*queue.Capture, err 
 	f := c.group.fsm
 	copies = make(map[queue.ID]*queue.Capture, len(ids))
 	for part := range slices.Chunk(ids, queuesPerLock) {
-		if f.locked(func(*queue.State) { err = c.cutLocked(part, copies) }); err != nil {
+		f.locked(func(*queue.State) { err = c.cutLocked(part, copies) })
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -24,7 +24,8 @@ func TestElectionsOfTheLastHour(t *testing.T) {
 		{100 * time.Hour, 14, 0},
 	} {
 		now = now.Add(step.after)
-		if e.recordLeader(step.term, now); e.lastHour(now) != step.want {
+		e.recordLeader(step.term, now)
+		if e.lastHour(now) != step.want {
 			t.Errorf("%v after the last, in term %d: %d elections, want %d", step.after, step.term, e.lastHour(now), step.want)
 		}
 	}

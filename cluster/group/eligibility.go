@@ -19,7 +19,7 @@ func (h *Host) Yield(yes bool) {
 	defer h.mu.Unlock()
 	h.ineligible = yes
 	for _, g := range h.groups {
-		g.transport.Yield(yes || g.repairer != nil && g.repairer.ineligible)
+		g.transport.Yield(yes || (g.repairer != nil && g.repairer.ineligible))
 	}
 }
 

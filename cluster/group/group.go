@@ -360,7 +360,7 @@ func (g *Group) stop() error {
 	}
 	// A leader that cannot read its log, and is heard by followers that lack some of it, would lead on, and
 	// never answer for what they lack.
-	if _, err := g.entries.LastIndex(); errors.Is(err, log.ErrCorrupt) || g.repairer != nil && len(g.repairer.records.CorruptRecords()) > 0 {
+	if _, err := g.entries.LastIndex(); errors.Is(err, log.ErrCorrupt) || (g.repairer != nil && len(g.repairer.records.CorruptRecords()) > 0) {
 		g.closeTransport()
 	}
 	g.lastSnapshot()

@@ -79,7 +79,7 @@ func TestBatchThatNobodyCouldApplyNeverEntersTheLog(t *testing.T) {
 		ps := w.startThree()
 		l := awaitLeading(t, ps)
 		for _, batch := range [][]byte{nil, {1}, {99, 1, 2, 3}, numbered(1)[:20]} {
-			if r := propose(t, l, batch); !notLeading(r.err) || !errors.Is(r.err, queue.ErrMalformed) && !errors.Is(r.err, queue.ErrVersion) {
+			if r := propose(t, l, batch); !notLeading(r.err) || (!errors.Is(r.err, queue.ErrMalformed) && !errors.Is(r.err, queue.ErrVersion)) {
 				t.Errorf("propose(% x) = %v", batch, r.err)
 			}
 		}

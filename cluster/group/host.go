@@ -300,7 +300,7 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 	if l := h.discarding[id]; l != nil {
 		l.reopen = true
 	}
-	if h.groups[id] != nil || h.isOpening(id) || h.discarding[id] != nil || h.ctx != nil && h.ctx.Err() != nil {
+	if h.groups[id] != nil || h.isOpening(id) || h.discarding[id] != nil || (h.ctx != nil && h.ctx.Err() != nil) {
 		defer h.mu.Unlock()
 		return nil
 	}
@@ -392,7 +392,7 @@ func (h *Host) startGroup(g *Group) {
 func (h *Host) Retire(id uint64) error {
 	h.mu.Lock()
 	g := h.groups[id]
-	if g == nil || h.ctx != nil && h.ctx.Err() != nil { // Run stops all that are left when it ends
+	if g == nil || (h.ctx != nil && h.ctx.Err() != nil) { // Run stops all that are left when it ends
 		h.mu.Unlock()
 		return nil
 	}
@@ -490,7 +490,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 // attributed marks every group, but a group without a term had no entries to lose. Without this, no new group
 // could start once such corruption has occurred on a majority of nodes.
 func (h *Host) clearUnusedGroup(id uint64, entries Entries, stable raft.StableStore) error {
-	if _, err := entries.LastIndex(); !errors.Is(err, log.ErrCorrupt) || h.cfg.Forgot != nil && h.cfg.Forgot(id) {
+	if _, err := entries.LastIndex(); !errors.Is(err, log.ErrCorrupt) || (h.cfg.Forgot != nil && h.cfg.Forgot(id)) {
 		return nil // whoever needs it finds what else is wrong
 	}
 	if term, err := storedNumber(stable, keyTerm); err != nil || term > 0 {

@@ -208,7 +208,7 @@ func (g *Group) hasMajorityWithout(id string, s *Status) bool {
 	answered := 0
 	for _, other := range s.Replicas {
 		_, at := g.transport.LastIndex(other)
-		if other == g.host.cfg.Self || other != id && at.After(g.pendingRemoval.since) && g.responsive(other) {
+		if other == g.host.cfg.Self || (other != id && at.After(g.pendingRemoval.since) && g.responsive(other)) {
 			answered++
 		}
 	}

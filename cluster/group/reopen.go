@@ -6,7 +6,7 @@ func (h *Host) reopen(g *Group, why string) {
 	for h.opening[g.id] == g { // it came before it was among the groups
 		h.opened.Wait()
 	}
-	if h.groups[g.id] != g || h.ctx != nil && h.ctx.Err() != nil {
+	if h.groups[g.id] != g || (h.ctx != nil && h.ctx.Err() != nil) {
 		h.mu.Unlock()
 		return // somebody else closes it
 	}

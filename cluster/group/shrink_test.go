@@ -43,7 +43,7 @@ func crashWhileShrinking(t *testing.T, step string, both bool) {
 	reached, resume := make(chan struct{}), make(chan struct{})
 	w.wrap = func(_ string, e Entries) Entries {
 		return configurationHook{e, func(stored bool) {
-			if (stored && step == "removal stored" || !stored && step == "removal not stored") && armed.CompareAndSwap(true, false) {
+			if ((stored && step == "removal stored") || (!stored && step == "removal not stored")) && armed.CompareAndSwap(true, false) {
 				close(reached)
 				<-resume
 			}

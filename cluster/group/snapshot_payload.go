@@ -110,7 +110,8 @@ func (s *payloadSink) Adopt(index, term uint64, payload []byte) error {
 		return err
 	}
 	s.last = index
-	if s.pending += len(payload); s.pending < ingestSyncBytes {
+	s.pending += len(payload)
+	if s.pending < ingestSyncBytes {
 		return nil
 	}
 	return s.sync()

@@ -148,7 +148,8 @@ func (h *holds) lowest(natural uint64, progress func(string) (uint64, time.Time)
 	for id, s := range h.byServer {
 		if !s.since.IsZero() {
 			index, at := progress(id)
-			if s.index = max(s.index, index); s.index >= natural || time.Since(at) > holdTime && time.Since(s.since) > holdTime {
+			s.index = max(s.index, index)
+			if s.index >= natural || (time.Since(at) > holdTime && time.Since(s.since) > holdTime) {
 				delete(h.byServer, id)
 				continue
 			}

@@ -46,7 +46,8 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 func firstAppend(entries []*raft.Log) []*raft.Log {
 	size := 0
 	for i, e := range entries {
-		if size += len(e.Data); i > 0 && size > log.MaxEntryBytes {
+		size += len(e.Data)
+		if i > 0 && size > log.MaxEntryBytes {
 			return entries[:i]
 		}
 	}

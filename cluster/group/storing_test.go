@@ -206,7 +206,8 @@ func TestLargeProposalsAreStoredInSeveralAppends(t *testing.T) {
 		if err := l.StoreLogs(entries); !errors.Is(err, log.ErrNoSpace) {
 			t.Errorf("StoreLogs: %v", err)
 		}
-		if awaitOpen(t, p); p.group == g {
+		awaitOpen(t, p)
+		if p.group == g {
 			t.Error("the replica was not reopened")
 		}
 	})

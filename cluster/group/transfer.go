@@ -43,7 +43,7 @@ func (t *transfers) mayTry(term uint64, to string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	until, failed := t.failed[to]
-	return t.term != term || !failed || !until.IsZero() && time.Now().After(until)
+	return t.term != term || !failed || (!until.IsZero() && time.Now().After(until))
 }
 
 // refused tells whether a follower has refused a moment ago.
@@ -94,7 +94,7 @@ func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 	term := g.raft.CurrentTerm()
 	for _, well := range []bool{true, false} { // rather one that follows
 		for _, to := range candidates {
-			if to == g.host.cfg.Self || g.host.cfg.Yields(to) || !g.transfers.mayTry(term, to) || well && !g.follows(to) {
+			if to == g.host.cfg.Self || g.host.cfg.Yields(to) || !g.transfers.mayTry(term, to) || (well && !g.follows(to)) {
 				continue
 			}
 			allowPauses := g.pauses.suspend() // the engine must commit its last acknowledgements

@@ -165,7 +165,8 @@ func (c *cache) evictLocked() {
 	}
 	c.used -= s.cost
 	*s = slot{}
-	if c.head++; c.head-c.first == blockSlots {
+	c.head++
+	if c.head-c.first == blockSlots {
 		c.blocks[0] = nil
 		c.blocks, c.first = c.blocks[1:], c.head
 	}

@@ -85,7 +85,8 @@ func TestEntriesAgeOutOfACacheInUse(t *testing.T) {
 			t.Fatalf("round %d: %d bytes are held; of the round before: %t, of this: %t", round, c.bytes(), older, newer)
 		}
 	}
-	if c.age(); c.bytes() != 0 || c.blocks != nil {
+	c.age()
+	if c.bytes() != 0 || c.blocks != nil {
 		t.Errorf("at rest %d bytes are held, in %d blocks", c.bytes(), len(c.blocks))
 	}
 }

@@ -122,7 +122,8 @@ type pace struct {
 }
 
 func (p *pace) add(bytes int64) {
-	if p.bytes += bytes; p.rate > 0 && p.bytes >= 1<<20 {
+	p.bytes += bytes
+	if p.rate > 0 && p.bytes >= 1<<20 {
 		sleep(p.ctx, time.Duration(float64(p.bytes)/float64(p.rate)*float64(time.Second)))
 		p.bytes = 0
 	}
@@ -207,7 +208,7 @@ func (r *compactor) computeLiveness() []candidate {
 		} else {
 			c.entries, c.ordinals = s.liveness.last.entries, s.liveness.last.ordinals
 		}
-		c.pinned = c.pinned || !s.sealed && !s.left || s.lost && c.used || i == len(segments)-1 || time.Since(s.corruptAt) < corruptHoldTime
+		c.pinned = c.pinned || (!s.sealed && !s.left) || (s.lost && c.used) || i == len(segments)-1 || time.Since(s.corruptAt) < corruptHoldTime
 		c.size, c.need = s.size, s.size
 		if s.liveness.known {
 			c.need = min(s.liveness.need, s.size)
@@ -251,7 +252,8 @@ func (r *compactor) measureAll(ctx context.Context, candidates []candidate) ([]c
 		if j := c.liveness; j.known && !j.live.fewer(c.count) { // liveness is written by this goroutine alone
 			continue
 		}
-		if measured++; measured > measuresMax {
+		measured++
+		if measured > measuresMax {
 			r.l.wakeCompactor()
 			break
 		}
@@ -299,7 +301,7 @@ func (r *compactor) choose(all []candidate) (from, to int) {
 		patience = 0
 	}
 	dead := func(c *candidate) bool {
-		if c.pinned || c.rewritten || c.size-c.need < least || float64(c.need) > limit*float64(c.size) || r.diskFull && c.need > 0 {
+		if c.pinned || c.rewritten || c.size-c.need < least || float64(c.need) > limit*float64(c.size) || (r.diskFull && c.need > 0) {
 			return false
 		}
 		shrinking := c.need > 0 && time.Since(c.liveness.fell) < patience // fell is written by this goroutine alone

@@ -143,7 +143,7 @@ func TestDamageToRewrittenSegmentsIsFound(t *testing.T) {
 		disk := memfs.New(1)
 		l, live, es := filled(t, disk, small, 400)
 		for _, e := range es {
-			if e.Index%7 > 0 || e.Index > 150 && e.Index < 250 {
+			if e.Index%7 > 0 || (e.Index > 150 && e.Index < 250) {
 				live.set(e.Index)
 			}
 		}

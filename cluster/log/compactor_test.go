@@ -113,7 +113,7 @@ func (s *liveSet) settle(rng *rand.Rand) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for index, ordinals := range s.live {
-		if rng.IntN(40) > 0 || index%50 == 7 && rng.IntN(20) > 0 { // some are stuck
+		if rng.IntN(40) > 0 || (index%50 == 7 && rng.IntN(20) > 0) { // some are stuck
 			continue
 		}
 		at := rng.IntN(len(ordinals))

@@ -75,7 +75,7 @@ func (w *written) check(t *testing.T, disk *memfs.FS, what string, at int64) int
 		var e raft.Log
 		for _, x := range want {
 			err := g.GetLog(x.Index, &e)
-			if err == nil && !same(&e, x) || err != nil && !errors.Is(err, log.ErrCorrupt) {
+			if (err == nil && !same(&e, x)) || (err != nil && !errors.Is(err, log.ErrCorrupt)) {
 				t.Fatalf("%s at %d: group %d entry %d: %v, %s", what, at, group, x.Index, err, brief(&e))
 			}
 		}

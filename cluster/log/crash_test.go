@@ -137,7 +137,7 @@ func (m *model) matches(l *log.Log) error {
 		return err
 	}
 	visible := m.visible()
-	if len(visible) == 0 && (first != 0 || last != 0) || len(visible) > 0 && (first != m.first || last != m.last()) {
+	if (len(visible) == 0 && (first != 0 || last != 0)) || (len(visible) > 0 && (first != m.first || last != m.last())) {
 		return fmt.Errorf("group %d has %d to %d, want %d to %d", m.id, first, last, m.first, m.last())
 	}
 	for _, e := range m.acked {

@@ -44,7 +44,7 @@ func TestHangingDiskEndsTheLog(t *testing.T) {
 		}
 		disk.Release()
 		synctest.Wait()
-		if last, err := l.Group(1).LastIndex(); last != 6 && last != 5 || err != nil {
+		if last, err := l.Group(1).LastIndex(); (last != 6 && last != 5) || err != nil {
 			t.Errorf("last %d, %v", last, err)
 		}
 		l.Close()

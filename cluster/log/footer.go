@@ -163,7 +163,7 @@ func parseDirectory(b []byte, from, to int64) (index, error) {
 				g.events = append(g.events, e)
 			}
 		}
-		if r.bad || i > 0 && id <= before {
+		if r.bad || (i > 0 && id <= before) {
 			return nil, errDirectory
 		}
 		before = id
@@ -197,7 +197,7 @@ func (r *directoryReader) event(from, to int64) (event, error) {
 	if e.kind == kindEntry {
 		more = count - 1
 	}
-	if r.bad || count == 0 && e.kind != kindSpan || e.first == 0 || more >= math.MaxUint64-e.first || count > 0 && count-1 > more ||
+	if r.bad || (count == 0 && e.kind != kindSpan) || e.first == 0 || more >= math.MaxUint64-e.first || (count > 0 && count-1 > more) ||
 		section < uint64(from) || section > uint64(to) || count > (uint64(to)-section)/size {
 		return event{}, errDirectory
 	}

@@ -191,9 +191,9 @@ func (g *Group) hasLocked(p *location) bool {
 		return true
 	}
 	here := func(x extent) bool {
-		return x.seg == p.seg && (p.index == 0 || x.first <= p.index && p.index <= x.last)
+		return x.seg == p.seg && (p.index == 0 || (x.first <= p.index && p.index <= x.last))
 	}
-	return !p.ingested && slices.ContainsFunc(g.extents, here) || (p.ingested || p.index == 0) && slices.ContainsFunc(g.ingested, here)
+	return (!p.ingested && slices.ContainsFunc(g.extents, here)) || ((p.ingested || p.index == 0) && slices.ContainsFunc(g.ingested, here))
 }
 
 func (g *Group) locate(index uint64, released bool) (location, error) {
@@ -202,7 +202,7 @@ func (g *Group) locate(index uint64, released bool) (location, error) {
 	if g.corrupt != nil {
 		return location{}, g.corrupt
 	}
-	if index > g.last || index <= g.released && !released {
+	if index > g.last || (index <= g.released && !released) {
 		return location{}, raft.ErrLogNotFound
 	}
 	i := sort.Search(len(g.extents), func(i int) bool { return g.extents[i].last >= index })
@@ -271,7 +271,8 @@ func (g *Group) cutLocked(index uint64) {
 		n--
 	}
 	clear(g.extents[n:])
-	if g.extents = g.extents[:n]; n > 0 && g.extents[n-1].last >= index {
+	g.extents = g.extents[:n]
+	if n > 0 && g.extents[n-1].last >= index {
 		g.extents[n-1].last = index - 1
 	}
 	g.log.recent.remove(g.id, false, index, last)

@@ -90,7 +90,8 @@ func (g *Group) locateIngested(index uint64, n int) (location, bool, error) {
 		if index < x.first || index > x.last {
 			continue
 		}
-		if n--; n < 0 {
+		n--
+		if n < 0 {
 			return location{group: g, index: index, seg: x.seg, last: x.last, changed: g.changed, ingested: true}, true, nil
 		}
 	}
@@ -137,7 +138,8 @@ func (g *Group) Adopt(index, term uint64, payload []byte) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.logs = append(a.logs, &raft.Log{Index: index, Term: term, Data: payload})
-	if a.bytes += headBytes + int64(len(payload)); a.bytes >= ingestBatchBytes || len(a.logs) >= ingestBatchEntries {
+	a.bytes += headBytes + int64(len(payload))
+	if a.bytes >= ingestBatchBytes || len(a.logs) >= ingestBatchEntries {
 		return g.storeIngestedLocked()
 	}
 	return nil

@@ -24,7 +24,7 @@ func TestPassesCountInTurn(t *testing.T) {
 		}
 	}
 	for i, s := range segments {
-		if seen[s] == 0 || seen[s] > 2 && i != 5 && i != 7 {
+		if seen[s] == 0 || (seen[s] > 2 && i != 5 && i != 7) {
 			t.Errorf("segment %d was counted %d times", i, seen[s])
 		}
 	}

@@ -62,7 +62,7 @@ func (r *replica) replay(part string, k kind, first, last uint64) error {
 		return nil
 	}
 	for i := range r.from {
-		if k == kindDrop || k == kindTruncate && i >= first {
+		if k == kindDrop || (k == kindTruncate && i >= first) {
 			delete(r.from, i)
 		}
 	}

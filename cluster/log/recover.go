@@ -287,7 +287,7 @@ func (l *Log) replay(f found) {
 
 // replay applies an event. A run that does not follow the last entry means that some are lost.
 func (g *Group) replay(seg *segment, k kind, first, last uint64) {
-	if g.possibleLoss != nil && !g.used() && !(k == kindDrop || first == 1 && (k == kindEntry || k == kindSpan || k == kindTruncate)) {
+	if g.possibleLoss != nil && !g.used() && !(k == kindDrop || (first == 1 && (k == kindEntry || k == kindSpan || k == kindTruncate))) {
 		g.markCorrupt(g.possibleLoss) // its beginning may have been there
 	}
 	if k == kindDrop {

@@ -64,7 +64,7 @@ func (r *CorruptRecord) obsolete() bool {
 	}
 	defer files.release(r.at.seg)
 	places, _, err := r.at.seg.places(f, r.at, 1)
-	return errors.Is(err, raft.ErrLogNotFound) || err == nil && int64(places[0].offset) != r.offset
+	return errors.Is(err, raft.ErrLogNotFound) || (err == nil && int64(places[0].offset) != r.offset)
 }
 
 // current reports whether the group still uses the location.
@@ -96,7 +96,7 @@ func (r *CorruptRecord) Restore(body []byte) error {
 // extensions, which only Raft reads, pad the record to its former size.
 func (r *CorruptRecord) Replace(payload []byte) error {
 	h := r.head
-	if h.kind == 0 || len(payload) > int(h.bodyBytes) || !r.at.ingested && r.at.index > r.at.group.view().released {
+	if h.kind == 0 || len(payload) > int(h.bodyBytes) || (!r.at.ingested && r.at.index > r.at.group.view().released) {
 		return ErrCopyDiffers
 	}
 	encoded, body := make([]byte, headBytes), make([]byte, h.bodyBytes)
@@ -163,7 +163,7 @@ func (l *Log) isolate(p location, cause error) error {
 	}
 	defer l.files.release(p.seg)
 	r, err := diagnose(f, p)
-	if err != nil || r != nil && r.head.kind == 0 && !r.listed() {
+	if err != nil || (r != nil && r.head.kind == 0 && !r.listed()) {
 		p.seg.mu.RLock()
 		sealed := p.seg.sealed
 		p.seg.mu.RUnlock()

@@ -80,7 +80,7 @@ var padding [blockBytes]byte
 func (r *request) encode(kind requestKind, logs []*raft.Log) error {
 	r.kind, r.logs = kind, logs
 	for i, e := range logs {
-		if e.Index == 0 || kind == requestAppend && e.Index != logs[0].Index+uint64(i) {
+		if e.Index == 0 || (kind == requestAppend && e.Index != logs[0].Index+uint64(i)) {
 			return fmt.Errorf("unexpected entry %d in a batch that starts at entry %d: %w", e.Index, logs[0].Index, ErrOrder)
 		}
 		if len(e.Data) > maxBodyBytes || len(e.Extensions) > maxBodyBytes-len(e.Data) {
@@ -91,7 +91,8 @@ func (r *request) encode(kind requestKind, logs []*raft.Log) error {
 			h.kind = kindIngested
 		}
 		f := frame{head: len(r.buf), bytes: h.size()}
-		if r.bytes += f.bytes; r.bytes > maxRequestBytes {
+		r.bytes += f.bytes
+		if r.bytes > maxRequestBytes {
 			return fmt.Errorf("entries up to index %d exceed the limit of %d bytes per append", e.Index, maxRequestBytes)
 		}
 		var b [headBytes]byte

@@ -157,7 +157,7 @@ func (s *scanner) next(pos int64) (at int64, stray bool, err error) {
 		if _, ok := parseHead(b, s.seed); !ok {
 			continue
 		}
-		if _, headOK, bodyOK, err := s.record(pos); err != nil || headOK && bodyOK {
+		if _, headOK, bodyOK, err := s.record(pos); err != nil || (headOK && bodyOK) {
 			return pos, stray, err
 		}
 		stray = true

@@ -52,7 +52,7 @@ func TestDamageIsFoundBeforeItIsNeeded(t *testing.T) {
 				l.Group(2).SetLive(live)
 				flip(t, w.disk, w.segments[0], at, 0)
 				time.Sleep(5 * time.Minute)
-				if len(found) != tc.found || tc.found > 0 && <-found != 2 {
+				if len(found) != tc.found || (tc.found > 0 && <-found != 2) {
 					t.Errorf("%d groups were found damaged, want %d", len(found), tc.found)
 				}
 				if s := l.Stats(); (s.Scrubbed > 0) != (tc.rate > 0) || s.Damages != uint64(tc.found) {

@@ -101,7 +101,7 @@ func segmentNumber(name string) (number uint64, generation uint32, ok bool) {
 		return 0, 0, false
 	}
 	digits, again, rewritten := strings.Cut(digits, "-")
-	if len(digits) != 16 || rewritten && len(again) != 8 {
+	if len(digits) != 16 || (rewritten && len(again) != 8) {
 		return 0, 0, false
 	}
 	number, err := strconv.ParseUint(digits, 16, 64)

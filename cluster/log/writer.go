@@ -120,7 +120,7 @@ func (w *writer) stage(ctx context.Context, r *request) error {
 	g := r.group
 	k, index, err := r.plan()
 	stores := r.kind == requestAppend || r.kind == requestIngest
-	if err != nil || !stores && k == 0 {
+	if err != nil || (!stores && k == 0) {
 		r.done <- err
 		return nil
 	}

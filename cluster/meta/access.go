@@ -165,7 +165,8 @@ func (m *Meta) SetUserLimits(ctx context.Context, user string, limits map[string
 		}
 	}
 	var err error
-	if m.View(func(t *topology.Topology) { err = t.RequireQuotas(limits) }); err != nil {
+	m.View(func(t *topology.Topology) { err = t.RequireQuotas(limits) })
+	if err != nil {
 		return err // an older node would store the quota without enforcing it
 	}
 	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetUserLimits{

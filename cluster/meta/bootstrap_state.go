@@ -59,7 +59,7 @@ func openBootstrapState(stable raft.StableStore, epoch, known uint64) (*bootstra
 // readBootstrapState returns the stored state, or nil if there is none.
 func readBootstrapState(store raft.StableStore) (*pb.MetaLedger, error) {
 	b, err := store.Get([]byte(bootstrapStateKey))
-	if err != nil && err.Error() == stable.ErrNotFound.Error() || err == nil && len(b) == 0 {
+	if (err != nil && err.Error() == stable.ErrNotFound.Error()) || (err == nil && len(b) == 0) {
 		return nil, nil
 	}
 	kept := &pb.MetaLedger{}
@@ -160,7 +160,7 @@ func (l *bootstrapState) release(s *pb.MetaStatusResponse) error {
 	if s.GetServerId() != to {
 		return l.store(&pb.MetaLedger{})
 	}
-	over := before(held, s.GetAttempt()) || !before(s.GetAttempt(), held) && !s.GetCandidate()
+	over := before(held, s.GetAttempt()) || (!before(s.GetAttempt(), held) && !s.GetCandidate())
 	if !over {
 		return nil
 	}

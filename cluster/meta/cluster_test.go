@@ -390,7 +390,7 @@ func (c *simCluster) connect() {
 
 func (n *simNode) members() (list []Member) {
 	for _, other := range n.c.list() {
-		alive := other == n || n.c.unaware.Load() || n.c.reaches(n, other) && n.c.reaches(other, n)
+		alive := other == n || n.c.unaware.Load() || (n.c.reaches(n, other) && n.c.reaches(other, n))
 		other.mu.Lock()
 		seen := other.seen
 		other.mu.Unlock()

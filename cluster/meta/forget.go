@@ -104,7 +104,7 @@ func (m *Meta) Forget(ctx context.Context, name string, force bool) error {
 			continue
 		}
 		found = true
-		if n.ID == m.cfg.Self.ID || alive[n.ID] && !force {
+		if n.ID == m.cfg.Self.ID || (alive[n.ID] && !force) {
 			return fmt.Errorf("%s: %w", name, ErrAlive)
 		}
 		if groups := needed(m.Groups(), n.ID, alive); len(groups) > 0 && !force {

@@ -47,7 +47,8 @@ func (a *appender) gather(first appendRequest, expected forecast) (reqs []append
 			return reqs
 		}
 		origin := next.batch.GetOrigin()
-		if batches[origin]++; batches[origin] >= maxSending || commands >= expected.commands {
+		batches[origin]++
+		if batches[origin] >= maxSending || commands >= expected.commands {
 			expected = forecast{} // an origin at its limit sends nothing more until this entry is committed
 		}
 		var ok bool

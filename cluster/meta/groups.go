@@ -230,7 +230,7 @@ func (t *leaderState) surplus(v view, have map[string]int, to string) (best Grou
 			continue
 		}
 		more := from - have[best.Preferred]
-		if !ok || more > 0 || more == 0 && slices.Contains(g.Target, to) && !slices.Contains(best.Target, to) {
+		if !ok || more > 0 || (more == 0 && slices.Contains(g.Target, to) && !slices.Contains(best.Target, to)) {
 			best, ok = g, true
 		}
 	}

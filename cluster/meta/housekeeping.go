@@ -69,7 +69,8 @@ func (t *leaderState) housekeep(ctx context.Context) error {
 	v := t.inspect(ctx)
 	if v.clusterID == "" {
 		// The level is raised first, so that the first definitions and clients get the newest rules.
-		if v.expect = t.m.cfg.Expect; t.awaitsNodes(v) {
+		v.expect = t.m.cfg.Expect
+		if t.awaitsNodes(v) {
 			return nil
 		}
 		if err := t.raise(ctx, v); err != nil {
@@ -153,7 +154,7 @@ func (t *leaderState) forget(ctx context.Context, v view) error {
 	for _, n := range v.nodes {
 		after, lost := t.m.cfg.ForgetAfter, superseded(v.nodes, n.ID)
 		late := after > 0 && t.deadFor(n.ID, after) && len(needed(v.groups, n.ID, v.alive)) == 0
-		if v.alive[n.ID] || !lost && !late {
+		if v.alive[n.ID] || (!lost && !late) {
 			continue
 		}
 		t.m.log.Warn("removing a node that was replaced or has been down for too long", "node", n.ID, "replaced", lost)

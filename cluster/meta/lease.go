@@ -88,7 +88,7 @@ func (l *Lease) await(ctx context.Context, t time.Time, unlessOffline bool) erro
 		l.mu.Lock()
 		changed, offline := l.changed, l.unreachable >= offlineAfter
 		l.mu.Unlock()
-		if l.Covers(t) || unlessOffline && offline {
+		if l.Covers(t) || (unlessOffline && offline) {
 			return nil
 		}
 		select {
@@ -122,7 +122,8 @@ func (l *Lease) leaderFailed(took time.Duration) {
 	if l.unreachable >= offlineAfter {
 		return
 	}
-	if l.unreachable += min(took, offlineAfter/3); l.unreachable >= offlineAfter {
+	l.unreachable += min(took, offlineAfter/3)
+	if l.unreachable >= offlineAfter {
 		l.signal()
 		l.resume() // only a renewal would notice that the node is online again
 	}

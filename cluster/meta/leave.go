@@ -51,7 +51,8 @@ func (m *Meta) Leave(ctx context.Context) error {
 			}
 			break
 		}
-		if pause(ctx, pollInterval); ctx.Err() != nil {
+		pause(ctx, pollInterval)
+		if ctx.Err() != nil {
 			return fmt.Errorf("%d queue groups still have a replica on this node: %w", held, ctx.Err())
 		}
 	}
@@ -144,7 +145,8 @@ func (m *Meta) demoteSelf(ctx context.Context) (*pb.MetaJoinResponse, error) {
 		if err == nil && resp.GetVoteless() {
 			return resp, nil
 		}
-		if pause(ctx, pollInterval); ctx.Err() != nil {
+		pause(ctx, pollInterval)
+		if ctx.Err() != nil {
 			return nil, fmt.Errorf("this node is still a voter of the meta group: %w", errors.Join(err, ctx.Err()))
 		}
 	}

@@ -85,7 +85,8 @@ func crashWhileLeaving(t *testing.T, c *simCluster, point int, both bool) {
 	}
 	log.step.Store(&step)
 	leaver.running().Leave(ctx) // its result is lost with the process
-	if <-ctx.Done(); ctx.Err() != context.Canceled {
+	<-ctx.Done()
+	if ctx.Err() != context.Canceled {
 		t.Fatal("the step was never reached")
 	}
 	leaver.stop()

@@ -43,7 +43,8 @@ func (s *state) raise(to uint64) (r topology.Result, err error) {
 			return r, fmt.Errorf("cluster level %d: %w: node %s supports only level %d", to, errLevel, n.ID, n.Level)
 		}
 	}
-	if s.unsupported = level.Check("the meta group log", to, s.known); s.unsupported == nil && to > s.level {
+	s.unsupported = level.Check("the meta group log", to, s.known)
+	if s.unsupported == nil && to > s.level {
 		s.level = to
 		r.Changes = s.topology.SetLevel(to)
 	}
@@ -85,7 +86,7 @@ func (t *leaderState) raise(ctx context.Context, v view) error {
 
 // awaitsNodes reports whether expected nodes may still register.
 func (t *leaderState) awaitsNodes(v view) bool {
-	return len(v.nodes) == 0 || len(v.nodes) < v.expect && time.Since(t.since) < firstWait
+	return len(v.nodes) == 0 || (len(v.nodes) < v.expect && time.Since(t.since) < firstWait)
 }
 
 // Level is the cluster's level, as this node has applied it.

@@ -109,7 +109,7 @@ func (t *leaderState) spare(ctx context.Context, v view, voters, others []string
 	applied := t.m.fsm.progress.now()
 	for _, id := range v.nextVoters(voters, others) {
 		// A drained node may be leaving, and as the second voter it would take the majority with it.
-		if !v.alive[id] || len(voters) == 1 && v.node(id).Drained {
+		if !v.alive[id] || (len(voters) == 1 && v.node(id).Drained) {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(ctx, t.m.cfg.VisibleTimeout)

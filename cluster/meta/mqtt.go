@@ -81,7 +81,8 @@ func (t *leaderState) mqttSessions(ctx context.Context, v view) error {
 	}
 	for range expireRounds {
 		var due bool
-		if t.m.mqtt.Read(func(s *mqttstate.State) { due = s.Due(t.m.cfg.Clock.Now()) }); !due {
+		t.m.mqtt.Read(func(s *mqttstate.State) { due = s.Due(t.m.cfg.Clock.Now()) })
+		if !due {
 			break
 		}
 		if _, err := t.m.mqtt.Apply(ctx, mqttstate.Expire{}); err != nil {

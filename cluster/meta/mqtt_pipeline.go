@@ -149,7 +149,8 @@ func (p *mqttPipeline) take() []mqttRequest {
 	}
 	taken := slices.Clone(p.queue[:n])
 	clear(p.queue[:n])
-	if p.queue, p.bytes = p.queue[n:], p.bytes-size; len(p.queue) == 0 {
+	p.queue, p.bytes = p.queue[n:], p.bytes-size
+	if len(p.queue) == 0 {
 		p.queue = nil
 	}
 	return taken
@@ -195,7 +196,8 @@ func (p *mqttPipeline) requeue(sent []mqttRequest) (failed []mqttRequest) {
 			queue = append(queue, r)
 			continue
 		}
-		if failed = append(failed, r); r.abort != nil {
+		failed = append(failed, r)
+		if r.abort != nil {
 			queue = append(queue, newMQTTRequest(*r.abort, nil))
 		}
 	}

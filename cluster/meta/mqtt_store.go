@@ -79,7 +79,8 @@ func (s *MQTTStore) Await(ctx context.Context, condition func(*mqttstate.State) 
 	for {
 		var met bool
 		applied := s.m.fsm.progress.now()
-		if s.Read(func(state *mqttstate.State) { met = condition(state) }); met {
+		s.Read(func(state *mqttstate.State) { met = condition(state) })
+		if met {
 			return nil
 		}
 		if s.m.fsm.progress.await(ctx, applied+1) <= applied {

@@ -172,11 +172,13 @@ func TestMQTTSessionsOfAFailedNodeDisconnectAndExpire(t *testing.T) {
 
 				fail(c, owner)
 				eventually(t, 20*time.Second, "the session is disconnected", func() bool { return other.mqttStats().Connected == 0 })
-				if time.Sleep(4 * time.Second); other.mqttStats().PendingWills != 0 {
+				time.Sleep(4 * time.Second)
+				if other.mqttStats().PendingWills != 0 {
 					t.Error("the will was released before its delay")
 				}
 				eventually(t, 3*time.Second, "the will is released", func() bool { return other.mqttStats().PendingWills == 1 })
-				if time.Sleep(12 * time.Second); !other.has(queues[0]) || !other.has(queues[1]) {
+				time.Sleep(12 * time.Second)
+				if !other.has(queues[0]) || !other.has(queues[1]) {
 					t.Error("a queue was deleted before the session expired")
 				}
 				eventually(t, 5*time.Second, "the session expires", func() bool { return other.mqttStats().Sessions == 0 })

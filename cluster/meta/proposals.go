@@ -162,7 +162,8 @@ func (p *proposals) take() ([]*proposal, *pb.MetaBatch) {
 	for len(p.unsent) > 0 && len(props) < maxBatchLength {
 		next := p.unsent[0]
 		if p.waiting[next.command.GetNumber()] == next {
-			if size += next.bytes; len(props) > 0 && size > maxBatchBytes {
+			size += next.bytes
+			if len(props) > 0 && size > maxBatchBytes {
 				break
 			}
 			props = append(props, next)

@@ -33,7 +33,7 @@ func (r replacing) Restore(from io.ReadCloser) error {
 // an older snapshot is of that one: Raft has fallen back on it, and needs the log.
 func dropReplaced(st Stores, applied uint64) error {
 	taken, err := st.Snapshots.List()
-	if err != nil || len(taken) == 0 || len(taken) > 1 && applied <= taken[1].Index {
+	if err != nil || len(taken) == 0 || (len(taken) > 1 && applied <= taken[1].Index) {
 		return err
 	}
 	newest := taken[0]

@@ -24,7 +24,7 @@ func (m *Meta) AwaitsVote() bool {
 			return true
 		}
 	}
-	return s.Lost || intact < m.cfg.MaxVoters && !slices.Contains(s.Voters, m.cfg.Self.ID)
+	return s.Lost || (intact < m.cfg.MaxVoters && !slices.Contains(s.Voters, m.cfg.Self.ID))
 }
 
 // replacing reports whether a server has been superseded and is not forgotten yet.

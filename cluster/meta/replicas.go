@@ -137,7 +137,7 @@ func (m *Meta) exchange(ctx context.Context, g GroupInfo, to string) error {
 	var given GroupInfo
 	for _, other := range m.Groups() {
 		if other.ID != g.ID && other.Preferred == to && other.Size == g.Size && slices.Contains(other.Target, g.Preferred) &&
-			(given.ID == 0 || given.Chosen && !other.Chosen) {
+			(given.ID == 0 || (given.Chosen && !other.Chosen)) {
 			given = other
 		}
 	}

@@ -296,7 +296,7 @@ func (s *state) setTarget(c *pb.MetaSetTarget) error {
 	}
 	g.Target = c.GetTarget()
 	if slices.Contains(g.Target, c.GetPreferred()) {
-		g.Chosen = c.GetChosen() || g.Chosen && c.GetPreferred() == g.Preferred
+		g.Chosen = c.GetChosen() || (g.Chosen && c.GetPreferred() == g.Preferred)
 		g.Preferred = c.GetPreferred()
 	}
 	s.groups[g.ID] = g

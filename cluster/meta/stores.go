@@ -123,7 +123,7 @@ func Verify(dir string, renewed bool) (entries, intact int, err error) {
 // (Released).
 func verifyResyncStarted(stable raft.StableStore, renewed bool) error {
 	kept, err := readBootstrapState(stable)
-	if err == nil && (kept.GetLost() || renewed && kept == nil) {
+	if err == nil && (kept.GetLost() || (renewed && kept == nil)) {
 		err = errors.New("the meta group's store was reset and has not started to resynchronize from the other nodes")
 	}
 	return err

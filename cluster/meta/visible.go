@@ -102,7 +102,8 @@ func (m *Meta) awaitForgottenLeases(ctx context.Context) error {
 	if !time.Now().Before(expiry) {
 		return nil
 	}
-	if pause(ctx, time.Until(expiry)); ctx.Err() != nil {
+	pause(ctx, time.Until(expiry))
+	if ctx.Err() != nil {
 		return fmt.Errorf("%w: a removed node may still hold a metadata lease (%w)", ErrUnavailable, ctx.Err())
 	}
 	return nil
@@ -112,7 +113,7 @@ func (m *Meta) awaitForgottenLeases(ctx context.Context) error {
 func (m *Meta) otherProcesses() (others []process, running map[string]bool) {
 	running = make(map[string]bool)
 	for _, mem := range m.cfg.Members() {
-		running[mem.ID] = running[mem.ID] || mem.Alive && !mem.Ended
+		running[mem.ID] = running[mem.ID] || (mem.Alive && !mem.Ended)
 	}
 	m.fsm.view(func(s *state) {
 		for id, n := range s.nodes {

@@ -140,13 +140,15 @@ func TestWorkersLeaveALiveNodeThatDoesNotRenewItsLease(t *testing.T) {
 		manageWorkers(nodes)
 		eventually(t, time.Minute, "the follower has a worker", func() bool { return c.workersOf(silent) == 1 })
 		eventually(t, workerLeaseWait+workerFenceWait+5*time.Second, "its worker has moved", func() bool { return c.workersOf(silent) == 0 })
-		if time.Sleep(workerBalanceAfter + 5*time.Second); c.workersOf(silent) > 0 {
+		time.Sleep(workerBalanceAfter + 5*time.Second)
+		if c.workersOf(silent) > 0 {
 			t.Fatal("balancing gave a worker to the node without a lease")
 		}
 
 		defer useLease(t, silent)()
 		eventually(t, time.Minute, "the follower has a worker again", func() bool { return c.workersOf(silent) == 1 })
-		if time.Sleep(workerLeaseWait + workerFenceWait + 5*time.Second); c.workersOf(silent) != 1 {
+		time.Sleep(workerLeaseWait + workerFenceWait + 5*time.Second)
+		if c.workersOf(silent) != 1 {
 			t.Error("a node that renews its lease lost its worker")
 		}
 	})

@@ -74,7 +74,8 @@ func (t *Transport) SendEarly(entries []*raft.Log) {
 func maySendEarly(entries []*raft.Log) bool {
 	size := 0
 	for _, e := range entries {
-		if size += headBytes + len(e.Data) + len(e.Extensions); e.Type != raft.LogCommand || size > earlySendBytes {
+		size += headBytes + len(e.Data) + len(e.Extensions)
+		if e.Type != raft.LogCommand || size > earlySendBytes {
 			return false
 		}
 	}

@@ -25,7 +25,7 @@ const (
 type position struct{ term, index uint64 }
 
 func (p position) before(other position) bool {
-	return p.term < other.term || p.term == other.term && p.index < other.index
+	return p.term < other.term || (p.term == other.term && p.index < other.index)
 }
 
 func positionOf(r *raft.Raft) position {
@@ -73,7 +73,7 @@ func (t *Transport) failOver(ctx context.Context, leader string) {
 		pause(ctx, time.Duration(rank)*electionStagger)
 	}
 	_, current := r.LeaderWithID()
-	if ctx.Err() != nil || r.State() != raft.Follower || current != "" && string(current) != leader {
+	if ctx.Err() != nil || r.State() != raft.Follower || (current != "" && string(current) != leader) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.all.cfg.CallTimeout)
@@ -105,7 +105,7 @@ func (t *Transport) rank(ctx context.Context, own position, survivors []string) 
 				return // it will not stand for election either, or votes for this node
 			}
 			theirs := position{term: a.LastLogTerm, index: a.LastLogIndex}
-			ahead[i] = own.before(theirs) || own == theirs && i < self
+			ahead[i] = own.before(theirs) || (own == theirs && i < self)
 		})
 	}
 	asking.Wait()

@@ -74,7 +74,7 @@ func FuzzPayloadDecoding(f *testing.F) {
 		for _, want := range []proto.Message{new(pb.PublishRequest), new(pb.ConsumeEvent)} {
 			got := want.ProtoReflect().New().Interface()
 			wantErr, err := proto.Unmarshal(wire, want), Codec().Unmarshal(received(wire), got)
-			if (err == nil) != (wantErr == nil) || err == nil && !proto.Equal(got, want) {
+			if (err == nil) != (wantErr == nil) || (err == nil && !proto.Equal(got, want)) {
 				t.Errorf("%T: the codec and the generated code disagree; errors %v and %v", want, err, wantErr)
 			}
 		}

@@ -158,7 +158,7 @@ func (c *conn) survey(ctx context.Context, relays []string, progress func(survey
 			s[o.relayID] = o.err
 			progress(s)
 			if best, ok := s.best(current); ok {
-				if best == direct || s[direct] != nil && (best == current || s[current] != nil) {
+				if best == direct || (s[direct] != nil && (best == current || s[current] != nil)) {
 					return s
 				}
 				if enough == nil {

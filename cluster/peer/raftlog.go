@@ -88,7 +88,7 @@ func (l *raftLogger) Log(at hclog.Level, text string, args ...any) {
 		at = hclog.Info
 	}
 	slogLevel := level(at)
-	if !l.to.Enabled(context.Background(), slogLevel) || at >= hclog.Error && l.seen.repeats(text) {
+	if !l.to.Enabled(context.Background(), slogLevel) || (at >= hclog.Error && l.seen.repeats(text)) {
 		return
 	}
 	for i := 1; i < len(args); i += 2 {

@@ -57,7 +57,7 @@ func (t *Transport) Leader() string {
 	_, id := r.LeaderWithID()
 	term, latest := r.CurrentTerm(), t.stepDown.latest.Load()
 	switch {
-	case latest != nil && (latest.term > term || latest.term == term && id == "" && t.stepDown.stalled.Load()):
+	case latest != nil && (latest.term > term || (latest.term == term && id == "" && t.stepDown.stalled.Load())):
 		return latest.id
 	case t.stepDown.term.Load() == term:
 		return ""
@@ -69,7 +69,7 @@ func (t *Transport) Leader() string {
 func (t *Transport) noteLeader(id string, term uint64) {
 	for {
 		latest := t.stepDown.latest.Load()
-		if latest != nil && latest.term >= term || t.stepDown.latest.CompareAndSwap(latest, &termLeader{term, id}) {
+		if (latest != nil && latest.term >= term) || t.stepDown.latest.CompareAndSwap(latest, &termLeader{term, id}) {
 			return
 		}
 	}

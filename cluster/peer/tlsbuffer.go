@@ -68,7 +68,8 @@ func (c *recordConn) Read(p []byte) (int, error) {
 		c.unread, c.readErr, c.more = (*c.ahead)[:n], err, n >= tlsRecordBytes
 	}
 	n := copy(p, c.unread)
-	if c.unread = c.unread[n:]; len(c.unread) > 0 {
+	c.unread = c.unread[n:]
+	if len(c.unread) > 0 {
 		return n, nil
 	}
 	buffers.Put(c.ahead)

@@ -54,7 +54,7 @@ func Balance(nodes []Node, groups []Group) (best Move, ok bool) {
 				if from.Zone != to.Zone {
 					this.zones = inZone[from.Zone] - inZone[to.Zone] - 1
 				}
-				if this.zones < 0 || this.zones == 0 && this.load < 2 {
+				if this.zones < 0 || (this.zones == 0 && this.load < 2) {
 					continue
 				}
 				m := Move{g.ID, id, to.ID}

@@ -175,7 +175,8 @@ type branching struct {
 
 // assign tries every node for the group at a position of order. remaining counts the queues from there on.
 func (b *branching) assign(position, remaining int) {
-	if b.steps--; b.steps < 0 || lowerBound(b.load, remaining) >= b.best {
+	b.steps--
+	if b.steps < 0 || lowerBound(b.load, remaining) >= b.best {
 		return
 	}
 	if position == len(b.order) {

@@ -69,7 +69,7 @@ func TestSpreadIsOptimalAndStable(t *testing.T) {
 		before, slots := loadsOf(nodes, groups, leadersOf(groups))
 		permitted := func(leaders []string) (sum int, ok bool) {
 			for i, g := range groups {
-				if g.Mobility == Fixed && leaders[i] != g.Leader || g.Mobility == AmongReplicas && !slices.Contains(g.Replicas, leaders[i]) {
+				if (g.Mobility == Fixed && leaders[i] != g.Leader) || (g.Mobility == AmongReplicas && !slices.Contains(g.Replicas, leaders[i])) {
 					return 0, false
 				}
 			}

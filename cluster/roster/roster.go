@@ -116,7 +116,8 @@ func (r *Roster) count(vhost, user string, n int) {
 }
 
 func add(counts map[string]int, name string, n int) {
-	if counts[name] += n; counts[name] == 0 {
+	counts[name] += n
+	if counts[name] == 0 {
 		delete(counts, name)
 	}
 }

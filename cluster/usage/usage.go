@@ -84,7 +84,8 @@ func (e *Exchange) measure() map[uint64]map[quota.Tenant]uint64 {
 	}
 	groups := make(map[uint64]map[quota.Tenant]uint64)
 	for group, engine := range e.cfg.Engines() {
-		if groups[group] = nil; len(tenants) == 0 {
+		groups[group] = nil
+		if len(tenants) == 0 {
 			continue // the empty entry still replaces the group's last one
 		}
 		used, stored := engine.Usage(), make(map[quota.Tenant]uint64)

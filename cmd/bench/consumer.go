@@ -77,7 +77,7 @@ func (k *consumer) receive(deliver []byte) error {
 	if err != nil {
 		return err
 	}
-	if !cfg.AutoAck && k.closing.Load() || cfg.Publishers == 0 && cfg.Count > 0 && s.claimed.Add(1) > cfg.Count {
+	if (!cfg.AutoAck && k.closing.Load()) || (cfg.Publishers == 0 && cfg.Count > 0 && s.claimed.Add(1) > cfg.Count) {
 		return nil // stays unacknowledged, so the broker requeues it
 	}
 	k.consumed++
@@ -90,7 +90,8 @@ func (k *consumer) receive(deliver []byte) error {
 	}
 	if !cfg.AutoAck {
 		k.lastTag = tag
-		if k.unacked++; k.unacked == cfg.AckEvery {
+		k.unacked++
+		if k.unacked == cfg.AckEvery {
 			k.appendAck()
 		}
 	}

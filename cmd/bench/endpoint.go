@@ -47,7 +47,8 @@ func parseEndpoint(raw string) (endpoint, error) {
 		e.user = u.User.Username()
 		e.password, _ = u.User.Password()
 	}
-	if e.vhost = cmp.Or(strings.TrimPrefix(u.Path, "/"), "/"); len(e.vhost) > shortStringMax {
+	e.vhost = cmp.Or(strings.TrimPrefix(u.Path, "/"), "/")
+	if len(e.vhost) > shortStringMax {
 		return endpoint{}, fmt.Errorf("virtual host name of %d bytes; use at most %d", len(e.vhost), shortStringMax)
 	}
 	return e, nil

@@ -70,10 +70,10 @@ func (f *fixture) after(d time.Duration, do func()) { time.AfterFunc(d, do) }
 // wantOutcome checks the status, and that the error contains the given text or is nil if that is empty.
 func (f *fixture) wantOutcome(status, text string) {
 	f.Helper()
-	if (f.err == nil) != (text == "") || f.err != nil && !strings.Contains(f.err.Error(), text) {
+	if (f.err == nil) != (text == "") || (f.err != nil && !strings.Contains(f.err.Error(), text)) {
 		f.Fatalf("got error %v, want %q\n%s", f.err, text, &f.log)
 	}
-	if (f.result == nil) != (status == "") || f.result != nil && f.result.Status != status {
+	if (f.result == nil) != (status == "") || (f.result != nil && f.result.Status != status) {
 		f.Fatalf("got result %+v, want status %q", f.result, status)
 	}
 }

@@ -80,7 +80,8 @@ func (d *distribution) quantile(q float64) time.Duration {
 	n := d.count()
 	rank := min(max(int64(math.Ceil(q*float64(n))), 1), n)
 	for bucket, c := range d {
-		if rank -= c; rank <= 0 {
+		rank -= c
+		if rank <= 0 {
 			_, highest := bucketRange(bucket)
 			return highest
 		}

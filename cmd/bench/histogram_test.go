@@ -50,7 +50,8 @@ func TestSeriesEqualsItsSamples(t *testing.T) {
 		}
 	}
 	var h histogram
-	if h.addSeries(0, 100, countMax); h.snapshot().count() != countMax {
+	h.addSeries(0, 100, countMax)
+	if h.snapshot().count() != countMax {
 		t.Errorf("a long series has %d samples, want %d", h.snapshot().count(), int64(countMax))
 	}
 }

@@ -113,7 +113,8 @@ func TestMessagesDoNotAllocate(t *testing.T) {
 		next(p.handle)
 		next(k.handle)
 	})
-	if k.flush(); allocations != 0 || r.stats.confirmed.total.Load() != 101 || r.stats.recognized.Load() != 101 {
+	k.flush()
+	if allocations != 0 || r.stats.confirmed.total.Load() != 101 || r.stats.recognized.Load() != 101 {
 		t.Errorf("%v allocations per message, %d confirmed, %d consumed", allocations, r.stats.confirmed.total.Load(), r.stats.recognized.Load())
 	}
 }

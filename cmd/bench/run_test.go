@@ -176,7 +176,8 @@ func TestSmallMessagesHaveNoEndToEndLatency(t *testing.T) {
 			f.execute()
 			f.wantOutcome("completed", "")
 			f.wantMessages(Messages{Sent: 5, Confirmed: 5, Consumed: 5})
-			if f.wantWarning("at least 12 bytes"); f.result.EndToEndLatency != nil {
+			f.wantWarning("at least 12 bytes")
+			if f.result.EndToEndLatency != nil {
 				f.Errorf("got %+v", f.result.EndToEndLatency)
 			}
 		})

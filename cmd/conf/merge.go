@@ -114,7 +114,8 @@ func (m *merger) expand(s Setting, depth int) (string, error) {
 		text, err := m.from.Read(beside(file, strings.TrimSpace(strings.TrimSuffix(name, ")"))))
 		return strings.TrimSuffix(strings.TrimSuffix(ValueInFile(s.Key, text), "\n"), "\r"), err
 	}
-	if m.used++; depth > maxDepth || m.used > maxUsed {
+	m.used++
+	if depth > maxDepth || m.used > maxUsed {
 		return "", errors.New("$(...) references form a cycle or are nested too deeply")
 	}
 	var out strings.Builder

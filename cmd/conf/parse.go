@@ -135,7 +135,7 @@ func parseLine(line string) (s Setting, ok bool, err error) {
 // included is the pattern of an include line.
 func included(line string) (pattern string, found bool) {
 	rest, ok := strings.CutPrefix(line, "include")
-	if !ok || rest != "" && rest[0] != ' ' && rest[0] != '\t' || strings.HasPrefix(strings.TrimLeft(rest, " \t"), "=") {
+	if !ok || (rest != "" && rest[0] != ' ' && rest[0] != '\t') || strings.HasPrefix(strings.TrimLeft(rest, " \t"), "=") {
 		return "", false
 	}
 	rest, _, _ = strings.Cut(rest, "#")
@@ -213,7 +213,7 @@ func shorten(s string) string {
 func Format(key, value string) string {
 	plain := value != "" && !strings.Contains(value, "#") && strings.Trim(value, blank) == value && value[0] != '\''
 	switch {
-	case strings.Contains(value, "\n") || !plain && strings.Contains(value, "'"):
+	case strings.Contains(value, "\n") || (!plain && strings.Contains(value, "'")):
 		return key + " = " + multiline + value + multiline
 	case !plain:
 		return key + " = '" + value + "'"

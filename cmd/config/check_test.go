@@ -55,7 +55,7 @@ func TestANodeStartsWithAllThatCheckAccepts(t *testing.T) {
 				if name == "" {
 					values, name = c.lines, strings.ReplaceAll(row.Key(), "$", "1")
 				}
-				if _, fixed := isolated[name]; fixed || row.Flag != "" && row.Value.Set(value) != nil {
+				if _, fixed := isolated[name]; fixed || (row.Flag != "" && row.Value.Set(value) != nil) {
 					continue
 				}
 				values[name] = value

@@ -13,7 +13,7 @@ func TestAuthenticationWithoutTLSOffLoopbackIsWarnedOf(t *testing.T) {
 	} {
 		for address, want := range map[string]int{"http://u:hunter2@idp.test/x": 1, "https://idp.test": 0, "http://localhost:8080": 0, "http://[::1]/": 0} {
 			s, err := with(key + " = " + address).load()
-			if err != nil || len(s.Warnings) != want || want == 1 && (!strings.Contains(s.Warnings[0], key+" uses plain HTTP") || strings.Contains(s.Warnings[0], "hunter2")) {
+			if err != nil || len(s.Warnings) != want || (want == 1 && (!strings.Contains(s.Warnings[0], key+" uses plain HTTP") || strings.Contains(s.Warnings[0], "hunter2"))) {
 				t.Errorf("%s = %s: %q, %v", key, address, s.Warnings, err)
 			}
 		}

@@ -115,7 +115,7 @@ func localDefinitions(where string, from conf.Sources) (files []node.Definitions
 func inDirectory(where, name string) bool {
 	where, dir := filepath.Clean(where), filepath.Dir(name)
 	matches, err := filepath.Match(where, dir)
-	return where == dir || err == nil && matches
+	return where == dir || (err == nil && matches)
 }
 
 func isURL(where string) bool {

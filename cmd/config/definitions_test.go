@@ -44,7 +44,7 @@ func TestDefinitionsComeFromFilesFoldersAndAddresses(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := s.Node.Definitions(t.Context())
-		if (err != nil) != (c.want == nil) || err == nil && !reflect.DeepEqual(got, c.want) {
+		if (err != nil) != (c.want == nil) || (err == nil && !reflect.DeepEqual(got, c.want)) {
 			t.Errorf("%s: %q, %v", c.line, got, err)
 		}
 	}

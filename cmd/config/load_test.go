@@ -48,7 +48,7 @@ func (m machine) sources() conf.Sources {
 		Glob: func(pattern string) (found []string, err error) {
 			before, after, star := strings.Cut(pattern, "*")
 			for name := range m.files {
-				if name == pattern || star && strings.HasPrefix(name, before) && strings.HasSuffix(name, after) {
+				if name == pattern || (star && strings.HasPrefix(name, before) && strings.HasSuffix(name, after)) {
 					found = append(found, name)
 				}
 			}
@@ -537,7 +537,7 @@ func TestFilesOfRabbitMQsThatAreNotReadAreNamed(t *testing.T) {
 func TestNoTwoSettingsShareAName(t *testing.T) {
 	seen := make(map[string]bool)
 	for _, row := range New().table {
-		if row.Meaning == "" || row.Flag != "" && seen[row.Flag] || seen[row.Key()] && row.Key() != row.Flag {
+		if row.Meaning == "" || (row.Flag != "" && seen[row.Flag]) || (seen[row.Key()] && row.Key() != row.Flag) {
 			t.Errorf("%s, %s: %q", row.Flag, row.Key(), row.Meaning)
 		}
 		seen[row.Flag], seen[row.Key()] = true, true

@@ -37,7 +37,7 @@ func TestSuspiciousValuesAreWarningsNotErrors(t *testing.T) {
 		if err == nil {
 			err = s.Check()
 		}
-		if got := strings.Join(s.Warnings, "\n"); err != nil || !strings.Contains(got, want) || want == "" && got != "" {
+		if got := strings.Join(s.Warnings, "\n"); err != nil || !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("%s: error %v, warnings %q; want %q", line, err, got, want)
 		}
 	}

@@ -88,7 +88,7 @@ func TestEveryProtocolKeyIsReadOrReported(t *testing.T) {
 		key := strings.ReplaceAll(pattern, "$", "1")
 		s, err := with(key + " = nonsense").load()
 		read := slices.ContainsFunc(s.table, func(row *Setting) bool { return row.setAs == key })
-		if err != nil || !read && len(s.Warnings) == 0 && s.Node.Protocols.Invalid[pluginOf(key)] == nil {
+		if err != nil || (!read && len(s.Warnings) == 0 && s.Node.Protocols.Invalid[pluginOf(key)] == nil) {
 			t.Errorf("%s is ignored or stops the node: %v", key, err)
 		}
 	}

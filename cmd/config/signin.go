@@ -59,7 +59,7 @@ func onlyOfLogin(p *loginOption) []Setting {
 }
 
 func webAddress(s string) (string, error) {
-	if u, err := url.Parse(s); s != "" && (err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "") {
+	if u, err := url.Parse(s); s != "" && (err != nil || (u.Scheme != "https" && u.Scheme != "http") || u.Host == "") {
 		return "", fmt.Errorf("%q is not a valid URL; use the form https://rabbit.example.com/", s)
 	}
 	return s, nil

@@ -164,7 +164,7 @@ func find(name string, from conf.Sources, suffixes ...string) ([]string, error) 
 	for _, base := range []string{conf.Literal(name), name} {
 		for _, suffix := range suffixes {
 			found, err := from.Glob(base + suffix)
-			if len(found) > 0 || err != nil && !errors.Is(err, filepath.ErrBadPattern) {
+			if len(found) > 0 || (err != nil && !errors.Is(err, filepath.ErrBadPattern)) {
 				return found, err
 			}
 		}

@@ -64,7 +64,7 @@ var (
 // isServiceLink recognizes the variables that Kubernetes adds to a pod for each Service in its
 // namespace. They are not settings.
 func isServiceLink(name, value string) bool {
-	return serviceLinkName.MatchString(name) || strings.HasSuffix(name, "_PORT") && serviceLinkURL.MatchString(value)
+	return serviceLinkName.MatchString(name) || (strings.HasSuffix(name, "_PORT") && serviceLinkURL.MatchString(value))
 }
 
 // replacements has advice for unused variables, by the prefixes of their names after RABBITMQ_. Most are

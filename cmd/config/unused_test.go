@@ -38,7 +38,8 @@ func TestEveryRabbitMQVariableIsUsedOrNamed(t *testing.T) {
 	for _, w := range s.Warnings {
 		named = append(named, strings.Fields(w)[0])
 	}
-	if slices.Sort(named); !slices.Equal(named, unused) {
+	slices.Sort(named)
+	if !slices.Equal(named, unused) {
 		t.Errorf("warnings name %v, want %v", named, unused)
 	}
 	if all := strings.Join(s.Warnings, "\n"); strings.Contains(all, secret) || !strings.Contains(all, "set WARREN_SEEDS") {

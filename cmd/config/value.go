@@ -156,7 +156,8 @@ func parseTime(s string) (sum time.Duration, err error) {
 		if err != nil {
 			return 0, err
 		}
-		if sum += time.Duration(n) * unit.is; rest == "" {
+		sum += time.Duration(n) * unit.is
+		if rest == "" {
 			return sum, nil
 		}
 		s = rest

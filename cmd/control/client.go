@@ -61,7 +61,7 @@ func NewRemote(address string, secure *tls.Config) (*Client, error) {
 	if err != nil {
 		return nil, errors.New("the node URL is malformed; expected http://host:15672 or https://host:15671") // more would repeat the password
 	}
-	if u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+	if (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
 		return nil, fmt.Errorf("invalid node URL %s; expected http://host:15672 or https://host:15671", u.Redacted())
 	}
 	user := u.User

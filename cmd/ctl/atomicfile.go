@@ -52,7 +52,8 @@ func checkReplaceable(path string, replace bool) error {
 }
 
 func (f *atomicFile) Write(p []byte) (int, error) {
-	if f.unsynced += len(p); f.unsynced >= syncEvery {
+	f.unsynced += len(p)
+	if f.unsynced >= syncEvery {
 		if err := <-f.synced; err != nil {
 			f.synced <- err
 			return 0, err

@@ -31,7 +31,7 @@ func TestAtomicFileNeverReplacesAFileThatAppearsMeanwhile(t *testing.T) {
 	if text, _ := os.ReadFile(path); err != nil || len(entries) != 1 || string(text) != "first" {
 		t.Fatalf("the directory has %v, and the file %q: %v", entries, text, err)
 	}
-	if info, err := entries[0].Info(); err != nil || info.Mode() != 0o600 && runtime.GOOS != "windows" {
+	if info, err := entries[0].Info(); err != nil || (info.Mode() != 0o600 && runtime.GOOS != "windows") {
 		t.Errorf("the file is %v: %v", info, err)
 	}
 }

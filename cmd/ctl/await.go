@@ -80,7 +80,7 @@ func (c *call) wait(pid int, file []string) error {
 		c.banner("Waiting for pid file '%s' to appear", file[0])
 		err := c.until(func() (bool, error) {
 			b, err := tlsfiles.ReadText(file[0])
-			if errors.Is(err, os.ErrNotExist) || err == nil && len(b) == 0 {
+			if errors.Is(err, os.ErrNotExist) || (err == nil && len(b) == 0) {
 				return false, nil
 			}
 			if err != nil {

@@ -87,7 +87,7 @@ func (c *call) closeAll(explanation string, o closing) error {
 	}
 	closed := 0
 	for _, f := range found {
-		if o.global && f.Node != self || !o.global && o.limit > 0 && closed == o.limit {
+		if (o.global && f.Node != self) || (!o.global && o.limit > 0 && closed == o.limit) {
 			continue
 		}
 		if err := c.node.Delete(c.ctx, control.Path("connections", f.Name), explanation); err != nil && !isMissing(err) {

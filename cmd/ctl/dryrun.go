@@ -106,7 +106,7 @@ func (c *call) previewOperation(what, queue string, s selection, total int) erro
 func (c *call) previewScheduleChange(t *scheduleTarget, name, what string) error {
 	var selected uint64
 	_, err := c.eachScheduled(t, name, math.MaxInt, func(m row) {
-		if t.number == 0 && m["message_id"] == t.messageID || m["number"] == float64(t.number) {
+		if (t.number == 0 && m["message_id"] == t.messageID) || m["number"] == float64(t.number) {
 			selected++
 		}
 	})

@@ -86,7 +86,8 @@ func (c *call) valueAndPassphrase(args []string, key *encrypted.Key) (value encr
 		}
 		args = append(args, line)
 	}
-	if key.Passphrase = args[1]; key.Passphrase == "" { // to a node that is none
+	key.Passphrase = args[1]
+	if key.Passphrase == "" { // to a node that is none
 		return value, badArgument("Bad argument: the passphrase is empty")
 	}
 	if value, err = encrypted.ParseTerm(args[0]); err != nil {

@@ -82,7 +82,7 @@ func (c *call) reinitialize(path string, order control.Renewal) error {
 	return c.succeeded(c.until(func() (bool, error) {
 		now, err := c.node.Status(c.ctx)
 		switch {
-		case err != nil || !now.Ready || now.ID == before.ID && now.Epoch == before.Epoch:
+		case err != nil || !now.Ready || (now.ID == before.ID && now.Epoch == before.Epoch):
 			return false, c.ctx.Err()
 		case now.ID == before.ID:
 			return false, &failure{code: exitUnavailable, text: "Nothing was changed, because definitions were added to the node or another node joined it while the command was running."}

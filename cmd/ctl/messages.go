@@ -172,7 +172,8 @@ func peekCommand() *command {
 			c.banner("Peeking at quorum queue %s at position %d on node %s ...", args[0], position, name)
 			var found row
 			err = c.browse(args[0], selection{}, position, func(m row) bool {
-				if position--; position == 0 {
+				position--
+				if position == 0 {
 					found = m
 				}
 				return position > 0

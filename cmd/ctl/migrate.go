@@ -70,7 +70,7 @@ func (o *migrateOptions) configure(c *call) (err error) {
 	o.from.env = func(name string) string { return c.env(strings.Replace(name, "WARREN_", "WARREN_FROM_", 1)) }
 	from, err := url.Parse(o.from.url)
 	switch {
-	case err != nil || from.Scheme != "http" && from.Scheme != "https" || from.Host == "" || from.User.Username() == "" || strings.Contains(from.Path+from.RawQuery+from.Fragment, "@"):
+	case err != nil || (from.Scheme != "http" && from.Scheme != "https") || from.Host == "" || from.User.Username() == "" || strings.Contains(from.Path+from.RawQuery+from.Fragment, "@"):
 		return misuse("--from must be the address of the source's HTTP API with a user, such as http://admin@rabbit:15672. Percent-encode special characters in a password.")
 	case o.SkipDefinitions && o.SkipMessages:
 		return misuse("--definitions-only and --messages-only cannot be used together.")

@@ -83,7 +83,7 @@ func listAt(source string, begin int) (list []string) {
 		case strings.IndexByte(")]}", c) >= 0:
 			depth--
 		}
-		if depth < 0 || depth == 0 && quote == 0 && source[i] == ',' {
+		if depth < 0 || (depth == 0 && quote == 0 && source[i] == ',') {
 			list = append(list, strings.TrimSpace(source[begin:i]))
 			begin = i + 1
 		}
@@ -138,7 +138,7 @@ func (c *command) refuses(words []string) string {
 			arguments++
 		}
 	}
-	if arguments < c.minArgs && !many || c.maxArgs >= 0 && (arguments > c.maxArgs || many) {
+	if (arguments < c.minArgs && !many) || (c.maxArgs >= 0 && (arguments > c.maxArgs || many)) {
 		return "wrong number of arguments"
 	}
 	return ""

@@ -269,7 +269,7 @@ func listPlugins() *command {
 				return err
 			}
 			found := slices.DeleteFunc(describePlugins(status), func(p listedPlugin) bool {
-				return !matches.MatchString(p.Name) || implicit && p.enabled == "not_enabled" || explicit && !implicit && p.enabled != "enabled"
+				return !matches.MatchString(p.Name) || (implicit && p.enabled == "not_enabled") || (explicit && !implicit && p.enabled != "enabled")
 			})
 			if len(found) == 0 && !explicit {
 				c.warnOfUnsupported(matches.MatchString)

@@ -51,7 +51,8 @@ func (s *pluginState) status() (status plugins.Status, err error) {
 		return status, err
 	case !s.offline:
 		err = s.node.Get(s.ctx, "/plugins", &status)
-		if s.running = err == nil; s.running || !s.mayUseFiles(err) {
+		s.running = err == nil
+		if s.running || !s.mayUseFiles(err) {
 			return status, err
 		}
 	}
@@ -63,7 +64,7 @@ func (s *pluginState) status() (status plugins.Status, err error) {
 // earlier release answers 404.
 func (s *pluginState) mayUseFiles(err error) bool {
 	refusal, refused := errors.AsType[*control.Refusal](err)
-	absent := errors.Is(err, control.ErrUnreachable) && s.ctx.Err() == nil || refused && refusal.Code == http.StatusNotFound
+	absent := (errors.Is(err, control.ErrUnreachable) && s.ctx.Err() == nil) || (refused && refusal.Code == http.StatusNotFound)
 	return absent && !(s.online && s.strict)
 }
 

@@ -92,7 +92,7 @@ func matchingPolicies() *command {
 				expression, _ := r["pattern"].(string)
 				to, _ := r["apply-to"].(string)
 				p, err := pattern.Compile(expression)
-				return err != nil || !p.Match(args[0]) || to != "all" && (to == "exchanges") != (kind == "exchange")
+				return err != nil || !p.Match(args[0]) || (to != "all" && (to == "exchanges") != (kind == "exchange"))
 			})
 			slices.SortStableFunc(found, func(a, b row) int {
 				first, _ := a["priority"].(float64)

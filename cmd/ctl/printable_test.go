@@ -68,8 +68,8 @@ func TestArgumentsAreSentAsTheyWereTyped(t *testing.T) {
 	} {
 		f := &fake{}
 		got := run(t, f.serve(t), c.args...)
-		if c.want == "" && (len(f.asked) > 0 || !strings.Contains(got.err, "UTF-8")) ||
-			c.want != "" && !slices.ContainsFunc(f.asked, func(line string) bool { return strings.HasPrefix(line, c.want) }) {
+		if (c.want == "" && (len(f.asked) > 0 || !strings.Contains(got.err, "UTF-8"))) ||
+			(c.want != "" && !slices.ContainsFunc(f.asked, func(line string) bool { return strings.HasPrefix(line, c.want) })) {
 			t.Errorf("%q sends %q and says %q", c.args, f.asked, got.err)
 		}
 	}

@@ -67,7 +67,7 @@ func (p protocolListing) command() *command {
 		keep: func(_ *call, r row) bool {
 			full, _ := r["protocol"].(string)
 			space := strings.LastIndexByte(full, ' ')
-			if space < 0 || !slices.Contains(p.protocols, full[:space]) || p.version != "" && p.version != full[space+1:] {
+			if space < 0 || !slices.Contains(p.protocols, full[:space]) || (p.version != "" && p.version != full[space+1:]) {
 				return false
 			}
 			details, _ := r["protocol_details"].(map[string]any)

@@ -40,7 +40,7 @@ func restoreCommand() *command {
 			if c.changed("vhost") || c.changed("queue") {
 				opts.VHost = c.vhost
 			}
-			if c.changed("vhost") && c.vhost == "" || c.changed("queue") && opts.Queue == "" {
+			if (c.changed("vhost") && c.vhost == "") || (c.changed("queue") && opts.Queue == "") {
 				return misuse("--vhost and --queue must not be empty")
 			}
 			return c.restore(args[0], tempDir, opts)
@@ -108,7 +108,8 @@ func (c *call) openForRestore(path, tempDir string) (file *os.File, closeFile fu
 	}
 	unlinked := os.Remove(spool.Name()) == nil // so that no copy outlives a killed process; Windows refuses this
 	closeFile = func() {
-		if spool.Close(); !unlinked {
+		spool.Close()
+		if !unlinked {
 			if err := os.Remove(spool.Name()); err != nil {
 				c.warn("cannot remove the temporary copy of the backup: " + err.Error())
 			}

@@ -174,7 +174,7 @@ func parseDueTime(text string, now time.Time) (due int64, ok bool) {
 }
 
 func (c *call) changeScheduled(t *scheduleTarget, name, method string, body any, verb, doing, done string) error {
-	if (t.messageID == "") == (t.number == 0) || c.changed("number") && t.number == 0 {
+	if (t.messageID == "") == (t.number == 0) || (c.changed("number") && t.number == 0) {
 		return misuse("select the messages with either --message-id or --number")
 	}
 	path := t.path(c.vhost, name, t.messageID)

@@ -115,7 +115,7 @@ func isNamed(dir, name string) bool {
 		return false
 	}
 	host, err := control.HostName()
-	return management.IsCalled(node.Name, name) || err == nil && node.Name == name+"@"+host // hare is hare@ this machine
+	return management.IsCalled(node.Name, name) || (err == nil && node.Name == name+"@"+host) // hare is hare@ this machine
 }
 
 func (t *target) remote(address string) (*control.Client, error) {

@@ -27,7 +27,7 @@ func (c *call) clusterHealth() (*failureTolerance, nodeClocks, error) {
 		} `json:"nodes"`
 	}
 	err := c.node.Get(c.ctx, control.Path("warren", "cluster"), &cluster)
-	if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusUnauthorized || isMissing(err) {
+	if r, refused := errors.AsType[*control.Refusal](err); (refused && r.Code == http.StatusUnauthorized) || isMissing(err) {
 		return nil, nil, nil
 	}
 	clocks := make(nodeClocks)

@@ -31,7 +31,7 @@ func (s *Stores) openHardState() (err error) {
 	if errors.Is(err, log.ErrCorrupt) {
 		alone, e := group.Alone(s.ServerID, s.Meta.Log, s.Meta.Snapshots)
 		complete, e2 := meta.Released(s.Meta) // otherwise the membership is unknown
-		if e = errors.Join(e, e2); e != nil || (alone || !complete) && s.Log.Damaged() != nil {
+		if e = errors.Join(e, e2); e != nil || ((alone || !complete) && s.Log.Damaged() != nil) {
 			return errors.Join(err, e)
 		}
 		s.Logger.Error("Raft state of the queue groups (groups.db) is corrupt; resynchronizing this node's replicas from other nodes. Groups with no other replica keep their local data", "error", err)

@@ -52,7 +52,7 @@ func UpdateSeeds(saved []Seed, others map[string]string) (seeds []Seed) {
 	for _, s := range saved {
 		address, member := others[s.Node]
 		_, err := netip.ParseAddrPort(s.Address)
-		if named := err != nil; member && (named || address == "") || s.Node == "" && len(others) > 0 {
+		if named := err != nil; (member && (named || address == "")) || (s.Node == "" && len(others) > 0) {
 			seeds = append(seeds, s)
 		}
 	}

@@ -36,7 +36,7 @@ func ParseTerm(s string) (Term, error) {
 		return Term{Text: s}, nil
 	}
 	var err error
-	if t.Text, err = strconv.Unquote(s); err != nil || !closed || t.form == characters && !utf8.ValidString(t.Text) {
+	if t.Text, err = strconv.Unquote(s); err != nil || !closed || (t.form == characters && !utf8.ValidString(t.Text)) {
 		return Term{}, errors.New(`the value starts with a quote but is not a valid string; use "text" or <<"text">>`)
 	}
 	return t, nil

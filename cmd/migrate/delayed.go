@@ -24,7 +24,7 @@ func (m *Migration) countDelayed(ctx context.Context) (list []DelayedMessages, e
 		return nil, err
 	}
 	for _, x := range exchanges {
-		if x.Type != topology.Delayed || m.cfg.VHost != "" && x.VHost != m.cfg.VHost {
+		if x.Type != topology.Delayed || (m.cfg.VHost != "" && x.VHost != m.cfg.VHost) {
 			continue
 		}
 		var details struct {

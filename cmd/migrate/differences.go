@@ -104,7 +104,7 @@ func (m *Migration) describeLink(e spec.Object) {
 func (m *Migration) describeRouting(selected file) {
 	for _, e := range selected.entries("exchanges") {
 		kind := e.String("type")
-		if kind == "x-consistent-hash" && m.source.level < level.Fourth || kind == "x-modulus-hash" && !m.source.isWarren() {
+		if (kind == "x-consistent-hash" && m.source.level < level.Fourth) || (kind == "x-modulus-hash" && !m.source.isWarren()) {
 			m.Plan.add(Differs, objectName("exchange", e), "assigns most keys to other queues in Warren, while moved messages stay in their queues; "+
 				"if the order per key matters, let consumers empty its queues before publishers start in Warren")
 		}

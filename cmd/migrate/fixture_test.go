@@ -231,7 +231,8 @@ func (s *scene) interrupt(bytes int64, crash bool) error {
 				if _, err := io.CopyN(server, client, bytes); err != nil {
 					return
 				}
-				if reached.Store(true); crash {
+				reached.Store(true)
+				if crash {
 					client.Close()
 					return
 				}

@@ -24,7 +24,7 @@ var errNoLeader = errors.New("it has no leader at the source, or is still recove
 // awaitLeader waits until the source can count a queue correctly. RabbitMQ reports a quorum queue or stream
 // without a leader as empty. While a quorum queue recovers, it reports old counts, and can deliver messages out of order.
 func (v *mover) awaitLeader(ctx context.Context, j *job) error {
-	if j.listed.Type != "quorum" && !j.isStream() || v.source.isWarren() {
+	if (j.listed.Type != "quorum" && !j.isStream()) || v.source.isWarren() {
 		return nil
 	}
 	check := leaderCheck{source: v.source, queue: j.queueName, stream: j.isStream()}

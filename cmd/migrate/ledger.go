@@ -79,7 +79,7 @@ func (j *job) dropped() (reasons string, lost int64) {
 				continue
 			}
 			list = append(list, fmt.Sprintf("%s: %d", reason, n))
-			if intended := reason == "rejected" || reason == "expired" && j.expiresAsAtSource(); !intended {
+			if intended := reason == "rejected" || (reason == "expired" && j.expiresAsAtSource()); !intended {
 				lost += n
 			}
 		}
@@ -91,5 +91,5 @@ func (j *job) dropped() (reasons string, lost int64) {
 
 func (j *job) expiresAsAtSource() bool {
 	source, target := j.atSource.MessageTTL, j.atTarget.MessageTTL
-	return !j.atSource.DeadLetters && (!target.Set || source.Set && source.N <= target.N)
+	return !j.atSource.DeadLetters && (!target.Set || (source.Set && source.N <= target.N))
 }

@@ -155,7 +155,7 @@ func (v *mover) count(ctx context.Context, j *job) (err error) {
 		}
 	}
 	j.expected.shared = j.expected.shared || j.source.consumers > 0
-	j.counted, j.Consumed = true, j.Consumed && j.Unchecked || j.target.consumers > 0
+	j.counted, j.Consumed = true, (j.Consumed && j.Unchecked) || j.target.consumers > 0
 	return nil
 }
 

@@ -16,7 +16,7 @@ type backlog struct {
 
 func (b backlog) with(j *job) backlog {
 	q := j.listed
-	return backlog{b.bytes + q.ReadyBytes, b.partial || j.isStream() || q.Messages > 0 && q.ReadyBytes == 0}
+	return backlog{b.bytes + q.ReadyBytes, b.partial || j.isStream() || (q.Messages > 0 && q.ReadyBytes == 0)}
 }
 
 // planQuotas names the storage quotas in Warren that can block the migration. existing are Warren's queues.

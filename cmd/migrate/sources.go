@@ -59,7 +59,8 @@ func (g *gate) Receive(ctx context.Context) ([]forward.Message, error) {
 		return nil, err
 	}
 	for i := range messages {
-		if g.refusal = g.admit(&messages[i]); g.refusal != nil {
+		g.refusal = g.admit(&messages[i])
+		if g.refusal != nil {
 			g.stop()
 			return messages[:i], err
 		}

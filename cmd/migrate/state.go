@@ -72,7 +72,7 @@ func open(path string, readOnly bool) (*state, error) {
 // readHeader returns the header of the migration between two clusters, or a new one if the file has none.
 func readHeader(path, source, target string) (h header, err error) {
 	h = header{Version: stateVersion, ID: strings.ToLower(rand.Text()[:8]), Source: source, Target: target}
-	if info, err := os.Stat(path); errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0 {
+	if info, err := os.Stat(path); errors.Is(err, os.ErrNotExist) || (err == nil && info.Size() == 0) {
 		return h, nil
 	}
 	s, err := open(path, true)

@@ -25,7 +25,8 @@ type statistic struct {
 
 func (s *statistic) UnmarshalJSON(text []byte) error {
 	var n *int64
-	if *s = (statistic{}); json.Unmarshal(text, &n) == nil && n != nil && *n >= 0 {
+	*s = (statistic{})
+	if json.Unmarshal(text, &n) == nil && n != nil && *n >= 0 {
 		*s = statistic{*n, true}
 	}
 	return nil
@@ -87,7 +88,8 @@ func (m *Migration) sourceQueues(ctx context.Context) ([]listedQueue, error) {
 		if q.Type == "stream" {
 			continue
 		}
-		if q.totals = byName[queueName{q.VHost, q.Name}]; q.totals.Name == "" {
+		q.totals = byName[queueName{q.VHost, q.Name}]
+		if q.totals.Name == "" {
 			err := m.source.get(ctx, control.Path("queues", q.VHost, q.Name)+m.source.totalsQuery(), &q.totals)
 			if err != nil && !hasStatus(err, http.StatusNotFound) && !hasStatus(err, http.StatusInternalServerError) {
 				return nil, err
@@ -126,7 +128,7 @@ func (m *Migration) awaitTotals(ctx context.Context) error {
 func (j *job) needsNewerSample(waited time.Duration) bool {
 	t := j.listed.totals
 	contradicts := !j.isStream() && j.source.consumers == 0 && (!t.known() || t.all() > j.source.messages)
-	return waited < sampleInterval || contradicts && waited < sampleTimeout
+	return waited < sampleInterval || (contradicts && waited < sampleTimeout)
 }
 
 // updateJobs applies a new list of the source's queues. It adds a job for each new queue, so that the comparison reports it.

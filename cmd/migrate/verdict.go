@@ -32,7 +32,7 @@ func (j *job) compare() (q QueueResult, matches bool) {
 	case !j.counted:
 		q.Remaining, q.Uncounted = j.listed.Messages, !t.known()
 		// Such a queue is harmless only if it is known to be empty, and its client declares a new one.
-		if q.Uncounted || q.Remaining > 0 || j.Unchecked || !j.listed.Exclusive && !j.isServerNamed() {
+		if q.Uncounted || q.Remaining > 0 || j.Unchecked || (!j.listed.Exclusive && !j.isServerNamed()) {
 			q.add(Incomplete, j.problem)
 		}
 		return q, false

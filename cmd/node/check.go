@@ -139,7 +139,7 @@ func (c *Config) checkListeners() error {
 func (c *Config) addListeners(all []boundAddress, listeners ...listenerSetting) ([]boundAddress, error) {
 	var errs []error
 	for _, l := range listeners {
-		if l.addresses == "" || l.flag == "listen" && l.addresses == Nowhere {
+		if l.addresses == "" || (l.flag == "listen" && l.addresses == Nowhere) {
 			continue
 		}
 		for address := range strings.SplitSeq(l.addresses, ",") {
@@ -181,7 +181,7 @@ func localAddress(address string) (*net.TCPAddr, error) {
 func isWildcard(a *net.TCPAddr) bool { return a.IP == nil || a.IP.IsUnspecified() }
 
 func overlap(a, b *net.TCPAddr) bool {
-	return a.Port != 0 && a.Port == b.Port && (isWildcard(a) || isWildcard(b) || a.IP.Equal(b.IP) && a.Zone == b.Zone)
+	return a.Port != 0 && a.Port == b.Port && (isWildcard(a) || isWildcard(b) || (a.IP.Equal(b.IP) && a.Zone == b.Zone))
 }
 
 // checkPeering checks the secret, the node's certificate and the gossip settings.

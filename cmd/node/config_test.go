@@ -23,7 +23,7 @@ func TestValidate(t *testing.T) {
 		"no data folder":            {Config{Name: "n", Expect: 1}, "data directory"},
 	} {
 		err := c.cfg.Validate()
-		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
 	}

@@ -115,7 +115,8 @@ func (n *Node) pluginsChanged(running []string) {
 		if err == nil {
 			return
 		}
-		if core.Sleep(ctx, eventExchangePoll); ctx.Err() != nil {
+		core.Sleep(ctx, eventExchangePoll)
+		if ctx.Err() != nil {
 			n.logger.Warn("cannot declare the event exchange yet; it will be declared when that is possible", "vhost", n.eventVHost(), "error", err)
 			n.outboxes.checkExchange()
 			return
@@ -152,7 +153,8 @@ func (n *Node) canDeclareEventExchange() error {
 
 func (n *Node) declareEventExchange(ctx context.Context) (err error) {
 	x, missing := topology.NewEventExchange(n.eventVHost()), false
-	if n.meta.View(func(t *topology.Topology) { missing = t.Exchange(x.VHost, x.Name) == nil }); missing {
+	n.meta.View(func(t *topology.Topology) { missing = t.Exchange(x.VHost, x.Name) == nil })
+	if missing {
 		_, err = n.definitions.Apply(ctx, topology.DeclareExchange{Exchange: x})
 	}
 	return err

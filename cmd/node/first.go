@@ -111,7 +111,8 @@ func (n *Node) importDefinitions(ctx context.Context) error {
 		h.Write(f.Text)
 	}
 	digest := hex.EncodeToString(h.Sum(nil))
-	if n.leaveImport(ctx); n.meta.Imported() == digest {
+	n.leaveImport(ctx)
+	if n.meta.Imported() == digest {
 		n.logger.Info("definitions import skipped; the cluster has already imported these definitions", "files", len(files))
 		return nil
 	}

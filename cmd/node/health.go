@@ -15,7 +15,8 @@ func (n *Node) health() management.Health {
 		Members: len(operatorsNodes{n}.Names()), Target: n.cfg.Expect, FirstStart: n.self.Epoch <= 1,
 	}
 	for _, id := range n.meta.Status().Voters {
-		if h.MetadataVoters++; !n.meta.Replaced(id) {
+		h.MetadataVoters++
+		if !n.meta.Replaced(id) {
 			h.MetadataNodes = append(h.MetadataNodes, security.NodeName(id))
 		}
 	}

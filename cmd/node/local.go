@@ -91,7 +91,7 @@ func (l local) Consumers(vhost string) (list []management.Consumer) {
 	n.meta.View(func(t *topology.Topology) {
 		for _, i := range open {
 			q := t.QueueByID(i.Queue)
-			if q == nil || topology.IsReplyQueue(q.Name) || vhost != "" && vhost != q.VHost {
+			if q == nil || topology.IsReplyQueue(q.Name) || (vhost != "" && vhost != q.VHost) {
 				continue
 			}
 			settings := t.Settings(q)

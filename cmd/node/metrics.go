@@ -136,7 +136,8 @@ func (n *Node) nodeMetrics() metrics.Node {
 	}
 	alive := make(map[string]bool)
 	for _, m := range n.members.Members() {
-		if alive[m.Name] = m.Alive || alive[m.Name]; m.Alive && m.ID != n.self.Node {
+		alive[m.Name] = m.Alive || alive[m.Name]
+		if m.Alive && m.ID != n.self.Node {
 			f.Peers = append(f.Peers, m.Name)
 		}
 	}

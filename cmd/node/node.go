@@ -269,7 +269,8 @@ func (n *Node) open() (peers net.Listener, err error) {
 // secure derives the keys, or keeps the cluster's ports on loopback.
 func (n *Node) secure() (err error) {
 	own := n.cfg.PeerFiles
-	if own.Logger = n.logger; n.cfg.Secret != "" {
+	own.Logger = n.logger
+	if n.cfg.Secret != "" {
 		n.keys, err = security.New(n.cfg.Secret)
 		if err == nil && own.Cert+own.Key+own.CA != "" {
 			n.keys, err = n.keys.WithFiles(own)

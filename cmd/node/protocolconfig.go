@@ -167,7 +167,8 @@ func (c *Config) markClashes(ports []protocolPort) {
 	for i := range ports {
 		port := &ports[i]
 		more, err := c.addListeners(taken, listenerSetting{port.flag, port.Addresses})
-		if port.Invalid = err; port.Wanted(c.Protocols.Plugins, nil) {
+		port.Invalid = err
+		if port.Wanted(c.Protocols.Plugins, nil) {
 			taken = more
 		}
 	}

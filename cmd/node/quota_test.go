@@ -22,7 +22,8 @@ func TestMetricsOfQuotasAndPausedQueues(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if response.Body.Close(); response.StatusCode >= http.StatusMultipleChoices {
+		response.Body.Close()
+		if response.StatusCode >= http.StatusMultipleChoices {
 			t.Fatalf("%s %s: %s", method, path, response.Status)
 		}
 	}

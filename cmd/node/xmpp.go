@@ -30,7 +30,8 @@ func (x *XMPP) tlsConfig() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cfg.ServerName = x.ServerName; cfg.ServerName == "" {
+	cfg.ServerName = x.ServerName
+	if cfg.ServerName == "" {
 		cfg.ServerName, _, err = net.SplitHostPort(x.Server)
 	}
 	return cfg, err
@@ -102,7 +103,7 @@ func (c xmppCluster) Standing() xmpp.Standing {
 		if precedes {
 			s.Rank++
 		}
-		s.PeerConnected, s.Outranked = s.PeerConnected || connected, s.Outranked || connected && precedes
+		s.PeerConnected, s.Outranked = s.PeerConnected || connected, s.Outranked || (connected && precedes)
 	}
 	return s
 }

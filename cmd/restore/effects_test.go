@@ -68,7 +68,7 @@ func TestConflictsAreFoundByEffect(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got := strings.Join(planFor(t, onlyQ+c.saved, c.live, Options{}).conflicts, "\n")
-			if !strings.Contains(got, c.conflict) || c.conflict == "" && got != "" {
+			if !strings.Contains(got, c.conflict) || (c.conflict == "" && got != "") {
 				t.Fatalf("conflicts: %q, want %q", got, c.conflict)
 			}
 			p := planFor(t, onlyQ+c.saved, c.live, Options{KeepDefinitions: true})
@@ -110,7 +110,7 @@ func TestLossesAreFoundBeforeTheRestore(t *testing.T) {
 			}
 			got += r.loss()
 		}
-		if !strings.Contains(got, c.loss) || c.loss == "" && got != "" {
+		if !strings.Contains(got, c.loss) || (c.loss == "" && got != "") {
 			t.Errorf("%s into %s: %q, want %q", c.saved, c.live, got, c.loss)
 		}
 	}

@@ -38,7 +38,7 @@ func (p *plan) checkLimits(c cluster) error {
 func (p *plan) checkClusterLimits(c cluster) error {
 	removed, existing := p.removed(c), make(map[string]bool)
 	for _, d := range c.definitions {
-		if name, named := d.name(); d.list == "vhosts" || named && !removed[name] {
+		if name, named := d.name(); d.list == "vhosts" || (named && !removed[name]) {
 			existing[d.String()] = true
 		}
 	}

@@ -48,7 +48,7 @@ func findRisks(p *plan, saved, live export) (risks []*risk) {
 			gaps[routes] = routes.gap(before, after)
 		}
 		r.noRoute = gaps[routes]
-		if r.noRoute != "" || q.Messages > 0 && dropLimits(r.saved) != dropLimits(r.now) {
+		if r.noRoute != "" || (q.Messages > 0 && dropLimits(r.saved) != dropLimits(r.now)) {
 			risks = append(risks, r)
 		}
 	}
@@ -85,7 +85,7 @@ func (r deadLetterRoutes) gap(before, after *model) string {
 		reached[n] = true
 	}
 	missing := slices.DeleteFunc(r.saved.targets(before), func(n restore.Name) bool { return reached[n] })
-	if len(missing) == 0 || r.saved != r.now && len(reached) > 0 {
+	if len(missing) == 0 || (r.saved != r.now && len(reached) > 0) {
 		return ""
 	}
 	return fmt.Sprintf("no dead-letter route through exchange %q to queue %q", r.saved.exchange.Name, missing[0].Name)
@@ -153,7 +153,7 @@ func (r *risk) add(m *backup.Message, now time.Time) {
 	}
 	r.messages++
 	r.bytes += int64(len(m.Body))
-	r.oldest, r.expiring = max(r.oldest, age), r.expiring || m.TTL >= 0 && m.TTL < age
+	r.oldest, r.expiring = max(r.oldest, age), r.expiring || (m.TTL >= 0 && m.TTL < age)
 }
 
 // loss describes how the queue would lose messages, or returns "".

@@ -108,7 +108,7 @@ func (m *model) effects(n restore.Name) map[string]string {
 	byArgument, _ := policy.DeduplicationSwitch(arguments, nil, nil)
 	byType := m.routingType(n) == topology.Deduplicating
 	dormant := source == policy.Argument && m.objects[n].fields["legacy_arguments"] == true
-	if (on || byType && source == "") && !dormant && (!n.Exchange || byArgument || byType) {
+	if (on || (byType && source == "")) && !dormant && (!n.Exchange || byArgument || byType) {
 		effects["deduplication"] = fmt.Sprintf("%+v", policy.DeduplicationWindow(arguments, user, operator))
 	}
 	if !n.Exchange {
@@ -172,5 +172,5 @@ func mayMatch(exchangeType, bindingKey, key string) bool {
 	if wildcard := strings.IndexAny(bindingKey, "*#"); exchangeType == topology.Topic && wildcard >= 0 {
 		return strings.HasPrefix(key+".", bindingKey[:wildcard])
 	}
-	return bindingKey == key || exchangeType != topology.Direct && exchangeType != topology.Topic
+	return bindingKey == key || (exchangeType != topology.Direct && exchangeType != topology.Topic)
 }

@@ -47,7 +47,8 @@ type planner struct {
 func makePlan(opts Options, saved export, queues []restore.Queue, c cluster) plan {
 	p := planner{opts: opts, backup: saved, cluster: c, existing: make(map[string]definition), used: make(map[string]bool), deleted: make(map[restore.Name]bool)}
 	for _, d := range c.definitions {
-		if p.existing[d.String()] = d; d.isContent() {
+		p.existing[d.String()] = d
+		if d.isContent() {
 			p.used[d.vhost()] = true
 		}
 	}
@@ -162,7 +163,8 @@ func (p *planner) keepBindings() {
 	sources := make(map[restore.Name]bool)
 	for _, d := range p.cluster.definitions {
 		if source, destination := d.ends(); d.list == "bindings" && (p.deleted[source] || removed[destination]) {
-			if sources[source] = true; !planned[d.String()] {
+			sources[source] = true
+			if !planned[d.String()] {
 				p.bindings = append(p.bindings, d)
 			}
 		}

@@ -82,7 +82,7 @@ func TestPlan(t *testing.T) {
 			if want := fmt.Sprintf("%q", []any{c.definitions, c.bindings, c.login, fmt.Sprint(c.deletions, c.queues)}); got != want {
 				t.Errorf("plan: %s\nwant %s", got, want)
 			}
-			if warnings := strings.Join(p.warnings, "\n"); !strings.HasPrefix(warnings, c.warning) || c.warning == "" && warnings != "" {
+			if warnings := strings.Join(p.warnings, "\n"); !strings.HasPrefix(warnings, c.warning) || (c.warning == "" && warnings != "") {
 				t.Errorf("warnings: %s\nwant %s", warnings, c.warning)
 			}
 		})

@@ -126,7 +126,8 @@ func Run(ctx context.Context, node Node, file io.ReadSeeker, opts Options) (*Res
 	} else if err = r.apply(ctx, &p); err != nil {
 		r.refreshStatus(ctx)
 	}
-	if r.count(); err == nil && len(r.result.Incomplete)+len(r.result.Failures) > 0 {
+	r.count()
+	if err == nil && len(r.result.Incomplete)+len(r.result.Failures) > 0 {
 		err = ErrIncomplete
 	}
 	return &r.result, err
@@ -181,7 +182,7 @@ func (r *run) chooseScope(all []definition) error {
 	isVHost := func(d definition) bool { return d.list == "vhosts" && d.vhost() == name.VHost }
 	isQueue := func(d definition) bool { n, named := d.name(); return named && n == name }
 	switch {
-	case name.VHost != "" && (!slices.ContainsFunc(all, isVHost) || made.vhost != "" && made.vhost != name.VHost):
+	case name.VHost != "" && (!slices.ContainsFunc(all, isVHost) || (made.vhost != "" && made.vhost != name.VHost)):
 		return fmt.Errorf("virtual host %q is %w", name.VHost, ErrNotInBackup)
 	case name.Name != "" && (!slices.ContainsFunc(all, isQueue) || !made.has(name)):
 		return fmt.Errorf("%v is %w", name, ErrNotInBackup)
@@ -315,7 +316,7 @@ func (r *run) importDefinitions(ctx context.Context, list []definition) error {
 		response = refusal.Body
 	}
 	var report definitions.ImportReport
-	if invalid := json.Unmarshal(response, &report); invalid != nil || err != nil && report.FailedCount == 0 {
+	if invalid := json.Unmarshal(response, &report); invalid != nil || (err != nil && report.FailedCount == 0) {
 		return fmt.Errorf("import the definitions: %w", cmp.Or(err, invalid))
 	}
 	for _, note := range report.Warnings {

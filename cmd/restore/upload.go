@@ -166,7 +166,8 @@ func (p *progressReader) Read(b []byte) (int, error) {
 		return 0, err
 	}
 	n, err := p.file.Read(b)
-	if p.offset += int64(n); p.phase != "" {
+	p.offset += int64(n)
+	if p.phase != "" {
 		p.report(p.phase, p.offset)
 	}
 	return n, err

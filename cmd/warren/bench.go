@@ -127,7 +127,8 @@ func (o *benchOptions) loadTLS() (*tls.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("cannot read --cacert: %w", err)
 		}
-		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(pem) {
+		config.RootCAs = x509.NewCertPool()
+		if !config.RootCAs.AppendCertsFromPEM(pem) {
 			return nil, fmt.Errorf("--cacert %s contains no certificate; use a PEM file", o.caFile)
 		}
 	}

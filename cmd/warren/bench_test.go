@@ -63,7 +63,7 @@ func TestBenchHelpHasEveryFlagAndItsDefault(t *testing.T) {
 		}
 		entry := regexp.MustCompile(`(?m)^ +(--cert, )?` + name + `[ ,].*(\n {20}.*)?`).FindString(help)
 		if hasDefault := !slices.Contains([]string{"", "0", "false"}, f.DefValue) && f.DefValue[0] != '['; entry == "" ||
-			hasDefault && !strings.Contains(entry, "(default: "+f.DefValue) {
+			(hasDefault && !strings.Contains(entry, "(default: "+f.DefValue)) {
 			t.Errorf("%s with the default %q is described as %q", name, f.DefValue, entry)
 		}
 	})

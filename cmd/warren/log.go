@@ -93,7 +93,8 @@ func verifyRest(out io.Writer, folder string) error {
 	taken := 0
 	for _, g := range groups {
 		whole, damaged := snapshots.Verify(filepath.Join(folder, "groups", g.Name()))
-		if taken += whole; damaged != nil {
+		taken += whole
+		if damaged != nil {
 			err = errors.Join(err, fmt.Errorf("group %s: %w", g.Name(), damaged))
 		}
 	}

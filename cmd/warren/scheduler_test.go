@@ -30,7 +30,8 @@ func TestParallelismFollowsTheLoad(t *testing.T) {
 
 func TestDiskReadsUseAllCPUs(t *testing.T) {
 	p := parallelism{calm: calmIntervals}
-	if p.observe(0.1, true); p.single() {
+	p.observe(0.1, true)
+	if p.single() {
 		t.Error("a node that reads from disk stays on one CPU")
 	}
 }

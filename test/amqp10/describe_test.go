@@ -68,4 +68,4 @@ func describe(value any) string {
 	return "{" + strings.Join(parts, " ") + "}"
 }
 
-func isEmpty(v reflect.Value) bool { return v.IsZero() || v.Kind() == reflect.Map && v.Len() == 0 }
+func isEmpty(v reflect.Value) bool { return v.IsZero() || (v.Kind() == reflect.Map && v.Len() == 0) }

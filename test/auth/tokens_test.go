@@ -139,7 +139,8 @@ func TestABrowserLogsInWithACode(t *testing.T) {
 		return answer.StatusCode
 	}
 	var how struct{ Providers []struct{ Resource string } }
-	if ask(http.MethodGet, "login.json", nil, "", &how); len(how.Providers) != 1 || how.Providers[0].Resource != idp.Audience {
+	ask(http.MethodGet, "login.json", nil, "", &how)
+	if len(how.Providers) != 1 || how.Providers[0].Resource != idp.Audience {
 		t.Errorf("%+v", how)
 	}
 	const secret = "a secret of the browser's"

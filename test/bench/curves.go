@@ -75,7 +75,7 @@ func RunCurves(ctx context.Context, progress io.Writer, report *Report, names []
 
 // onCurve reports whether a broker is measured on a curve. To save time, NATS is left out of the two slowest.
 func onCurve(b Broker, curve string) bool {
-	return b.ID != IDNATS && b.ID != IDNATSSync || curve != curveQueues && curve != curveBacklog
+	return (b.ID != IDNATS && b.ID != IDNATSSync) || (curve != curveQueues && curve != curveBacklog)
 }
 
 // mostConnections returns how many idle connections to open: maxConnections, or as many as the open file limit allows.

@@ -45,7 +45,7 @@ func dialMQTT(addr, clientID string, qos uint8) (*mqttClient, error) {
 
 // expect checks the type of a packet, and its reason code if it has one.
 func expect(p mqttclient.Packet, t packet.Type, reason packet.Reason) error {
-	if p.Type != t || len(p.Reasons) > 0 && p.Reasons[0] != reason {
+	if p.Type != t || (len(p.Reasons) > 0 && p.Reasons[0] != reason) {
 		return fmt.Errorf("got %q, want %v with reason code %v", p, t, reason)
 	}
 	return nil

@@ -65,7 +65,8 @@ func measureScheduling(ctx context.Context, s *session, w Workload, r *Result) e
 		}
 		var delivered atomic.Int64 // separate from the load's count, which is the divisor of the CPU time
 		err = consumer.Consume(ctx, t, 0, func(err error) {
-			if delivered.Add(1); err != nil {
+			delivered.Add(1)
+			if err != nil {
 				l.fail(err)
 			}
 		})

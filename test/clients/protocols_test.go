@@ -66,7 +66,8 @@ func startProtocols(ctx context.Context, t *testing.T, protocol string) protocol
 		check(err)
 		resp, err := http.DefaultClient.Do(req)
 		check(err)
-		if resp.Body.Close(); resp.StatusCode != http.StatusCreated {
+		resp.Body.Close()
+		if resp.StatusCode != http.StatusCreated {
 			t.Fatalf("PUT %s: %s", path, resp.Status)
 		}
 	}

@@ -59,7 +59,7 @@ func TestNodeRunsWithoutProc(t *testing.T) {
 	}
 	for _, args := range [][]string{{"declare_queue", "q"}, {"publish", "q", "hello"}, {"-s", "list_messages", "q", "payload"}} {
 		out, err := exec.CommandContext(ctx, binary, append([]string{"ctl", "--data", data}, args...)...).CombinedOutput()
-		if err != nil || args[0] == "-s" && string(out) != "hello\n" {
+		if err != nil || (args[0] == "-s" && string(out) != "hello\n") {
 			t.Errorf("%v: %v\n%s", args, err, out)
 		}
 	}

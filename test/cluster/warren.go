@@ -261,7 +261,7 @@ func (w *Warren) QueueLeader(ctx context.Context, queue string) (*Node, error) {
 		leader = nil
 		for _, s := range all {
 			n := w.byID(all, queueLeader(s, queue))
-			if n == nil || leader != nil && n != leader {
+			if n == nil || (leader != nil && n != leader) {
 				return fmt.Sprintf("leader of queue %q is not agreed", queue)
 			}
 			leader = n

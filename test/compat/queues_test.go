@@ -52,7 +52,8 @@ func TestQueuesInUseAreDescribedAsRabbitMQDoes(t *testing.T) {
 		keep(t, recordedQueues, described(t, b.Addrs[0], b.HTTP))
 	}
 	recorded := make(map[string]object)
-	if recall(t, recordedQueues, &recorded); len(recorded) != len(queuesInUse) {
+	recall(t, recordedQueues, &recorded)
+	if len(recorded) != len(queuesInUse) {
 		t.Fatalf("%d queues are recorded", len(recorded))
 	}
 	n := live.Start(t, node.Config{}, "n1")[0]

@@ -58,7 +58,7 @@ func TestEverySelectorFindsSeries(t *testing.T) {
 		}
 		for _, q := range queries {
 			n, err := real.count(ctx, q.Expr)
-			if quiet := strings.HasSuffix(file, ".yml"); err != nil || n == 0 && !quiet { // no alert is to find anything
+			if quiet := strings.HasSuffix(file, ".yml"); err != nil || (n == 0 && !quiet) { // no alert is to find anything
 				t.Errorf("%s: %s: Prometheus finds %d series, %v: %s", file, q.Where, n, err, q.Expr)
 			}
 			selectors, err := q.Selectors()
@@ -66,7 +66,7 @@ func TestEverySelectorFindsSeries(t *testing.T) {
 				t.Errorf("%s: %s: %d selectors, %v", file, q.Expr, len(selectors), err)
 			}
 			for _, s := range selectors {
-				if at := found(s, nodes); at == 0 || at < len(nodes) && !onLeadersAlone(s.Name) {
+				if at := found(s, nodes); at == 0 || (at < len(nodes) && !onLeadersAlone(s.Name)) {
 					t.Errorf("%s: %s: %s has series on %d of %d nodes", file, q.Where, s, at, len(nodes))
 				}
 			}

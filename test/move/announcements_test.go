@@ -77,7 +77,7 @@ func (a announcements) cover(d roundtrip.Difference) bool {
 	case roundtrip.Messages:
 		return a.coverMessages(d, got, want)
 	case roundtrip.Routing:
-		return len(got) == len(want) && a.says(a.object("exchange", d.Name), "keys to other queues") ||
+		return (len(got) == len(want) && a.says(a.object("exchange", d.Name), "keys to other queues")) ||
 			reflect.DeepEqual(a.withoutTimestamps(d.Name, got), a.withoutTimestamps(d.Name, want))
 	case roundtrip.Retained:
 		return d.Field == roundtrip.Contents && a.says("mqtt listener", "retained MQTT")

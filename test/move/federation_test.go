@@ -50,7 +50,8 @@ func federateExchange(up, down *Broker, vhost string) (link map[string]any) {
 	down.Do("PUT", "policies/"+vhost+"/p", `{"pattern":"^down$","definition":{"federation-upstream":"u"}}`)
 	Eventually(down.t, func() error {
 		var links []map[string]any
-		if down.Get("federation-links/"+vhost, &links); len(links) != 1 || links[0]["status"] != "running" {
+		down.Get("federation-links/"+vhost, &links)
+		if len(links) != 1 || links[0]["status"] != "running" {
 			return fmt.Errorf("the links are %v", links)
 		}
 		link = links[0]
@@ -99,7 +100,8 @@ func describeExchangeLink(up, down *Broker, downName, upName string) string {
 	Eventually(t, func() error {
 		var queues, links []any
 		up.Get("queues/"+vhost, &queues)
-		if down.Get("federation-links/"+vhost, &links); len(queues)+len(links) > 0 {
+		down.Get("federation-links/"+vhost, &links)
+		if len(queues)+len(links) > 0 {
 			return fmt.Errorf("after the policy is deleted, the links %v and the upstream queues %v remain", links, queues)
 		}
 		return nil
@@ -122,7 +124,8 @@ func federateThroughKills(up, down *Broker, vhost string) {
 	for _, b := range []*Broker{up, down} {
 		for i := range b.Nodes {
 			progress()
-			if b.Crash(i); len(b.Nodes) > 1 {
+			b.Crash(i)
+			if len(b.Nodes) > 1 {
 				progress()
 			}
 			b.Restart()

@@ -17,14 +17,16 @@ func TestRabbitMQImportsAnExportWithPausedLinks(t *testing.T) {
 		{"vhost":"/","component":"shovel","name":"s","value":{"src-uri":"amqp://","src-queue":"in","dest-uri":"amqp://","dest-queue":"out"}},
 		{"vhost":"/","component":"federation-upstream","name":"u","value":{"uri":"amqp:///other"}}]}`)
 	var export json.RawMessage
-	if w.Get("definitions", &export); strings.Count(string(export), `"paused":true`) != 2 {
+	w.Get("definitions", &export)
+	if strings.Count(string(export), `"paused":true`) != 2 {
 		t.Fatalf("the export does not mark both links as paused: %s", export)
 	}
 	r.Do("POST", "definitions", string(export))
 	r.Get("parameters/federation-upstream/%2F/u", new(any))
 	Eventually(t, func() error {
 		var shovels []struct{ Name, State string }
-		if r.Get("shovels", &shovels); len(shovels) != 1 || shovels[0].State != "running" {
+		r.Get("shovels", &shovels)
+		if len(shovels) != 1 || shovels[0].State != "running" {
 			return fmt.Errorf("RabbitMQ's shovels are %+v", shovels)
 		}
 		return nil

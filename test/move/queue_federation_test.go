@@ -46,7 +46,8 @@ func federateQueue(up, down *Broker, vhost string) (link map[string]any) {
 	down.Do("PUT", "policies/"+vhost+"/p", `{"pattern":"^q$","apply-to":"queues","definition":{"federation-upstream":"u"}}`)
 	Eventually(down.t, func() error {
 		var links []map[string]any
-		if down.Get("federation-links/"+vhost, &links); len(links) != 1 || links[0]["status"] != "running" {
+		down.Get("federation-links/"+vhost, &links)
+		if len(links) != 1 || links[0]["status"] != "running" {
 			return fmt.Errorf("the links are %v", links)
 		}
 		link = links[0]
@@ -71,7 +72,8 @@ func describeQueueLink(up, down *Broker, vhost string) string {
 			Prefetch  int    `json:"prefetch_count"`
 			Arguments map[string]any
 		}
-		if up.Get("consumers/"+vhost, &consumers); len(consumers) != 1 {
+		up.Get("consumers/"+vhost, &consumers)
+		if len(consumers) != 1 {
 			return fmt.Errorf("the upstream's consumers are %v", consumers)
 		}
 		var queue struct{ Durable, Arguments any }
@@ -146,7 +148,8 @@ func federateQueueThroughKills(up, down *Broker, vhost string) {
 	for _, b := range []*Broker{up, down} {
 		for i := range b.Nodes {
 			l.AwaitReceived(*queueFederationMessages)
-			if b.Crash(i); len(b.Nodes) > 1 {
+			b.Crash(i)
+			if len(b.Nodes) > 1 {
 				l.AwaitReceived(*queueFederationMessages)
 			}
 			b.Restart()

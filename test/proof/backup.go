@@ -100,7 +100,8 @@ func (b *backupProof) target(ctx context.Context, w *cluster.Warren) error {
 	if err != nil {
 		return fmt.Errorf("a backup of the restored cluster: %w", err)
 	}
-	if delete(got, "load.restore"); !maps.Equal(got, want) {
+	delete(got, "load.restore")
+	if !maps.Equal(got, want) {
 		return fmt.Errorf("the restored queues are %v, want %v", got, want)
 	}
 	for _, q := range backedUpQueues {
@@ -281,7 +282,7 @@ func (b *backupProof) digest(file io.Reader) (map[string]queueDigest, error) {
 			hash.Reset()
 		case *backup.Message:
 			count, number := digests[section.Name].messages, binary.BigEndian.Uint64(m.Body)
-			if count > 0 && number != next || !slices.Equal(m.Body[8:], m.Body[:len(m.Body)-8]) {
+			if (count > 0 && number != next) || !slices.Equal(m.Body[8:], m.Body[:len(m.Body)-8]) {
 				return nil, fmt.Errorf("message %d of %s is out of order or corrupt", number, section.Name)
 			}
 			fields := *m

@@ -110,7 +110,7 @@ func weighCrowd(ctx context.Context, r *run, n *cluster.Node, d dialer, what str
 	if failed := again.failed.Load(); failed > int64(size/stormFailures) {
 		return fmt.Errorf("%s: %d clients were not let in at once", what, failed)
 	}
-	if each > limit || grown > limit && !r.short || storm > stormLimit {
+	if each > limit || (grown > limit && !r.short) || storm > stormLimit {
 		return fmt.Errorf("%s: %d bytes a connection in use and %d resident, all back in %v", what, each, grown, storm)
 	}
 	return nil

@@ -77,7 +77,7 @@ func (b *blockable) await(ctx context.Context, active bool, limit time.Duration)
 		}
 		select {
 		case t := <-b.told:
-			if t.Active != active || active && t.Reason != reasonDiskFull {
+			if t.Active != active || (active && t.Reason != reasonDiskFull) {
 				return fmt.Errorf("told blocked %v, %q", t.Active, t.Reason)
 			}
 			return nil

@@ -151,7 +151,7 @@ func (c *client) awaitDeadLetters(path []queue) {
 		counts, expiring := make([]int, len(path)), false
 		for i, q := range path {
 			counts[i] = c.ready(q.Name)
-			expiring = expiring || q.expiresAtOnce() && counts[i] > 0
+			expiring = expiring || (q.expiresAtOnce() && counts[i] > 0)
 		}
 		if !expiring && slices.Equal(counts, previous) {
 			return

@@ -134,7 +134,8 @@ func TestABackupHoldsEveryKindOfMessageAndChangesNothing(t *testing.T) {
 			s.AwaitConfirms(time.Second)
 			want["stream events"] = fmt.Sprintf("next %d: %s", i+2, strings.Join(numbers(0, i), " "))
 			began := time.Now()
-			if wantBackup(t, takeBackup(m, "", nil), want); i < 3 && time.Since(began) > time.Second { // a new node causes leadership transfers
+			wantBackup(t, takeBackup(m, "", nil), want)
+			if i < 3 && time.Since(began) > time.Second { // a new node causes leadership transfers
 				t.Errorf("the backup through %s took %v", m.Name, time.Since(began))
 			}
 		}
@@ -228,7 +229,7 @@ func TestBackupsOverHTTPEndWhenTheyStallOrFillTheDisk(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if r.StatusCode != status || status == http.StatusOK && r.Uncompressed {
+			if r.StatusCode != status || (status == http.StatusOK && r.Uncompressed) {
 				t.Errorf("GET %s: status %d, compressed %v", path, r.StatusCode, r.Uncompressed)
 			}
 			return r.Body
@@ -236,7 +237,8 @@ func TestBackupsOverHTTPEndWhenTheyStallOrFillTheDisk(t *testing.T) {
 		wantAudit := func(text string) {
 			t.Helper()
 			var lines []struct{ What string }
-			if s.api(m, "GET", "/api/warren/audit?text="+url.QueryEscape(text), "", &lines); len(lines) != 1 {
+			s.api(m, "GET", "/api/warren/audit?text="+url.QueryEscape(text), "", &lines)
+			if len(lines) != 1 {
 				t.Errorf("audit lines with %q: %v", text, lines)
 			}
 		}
@@ -260,7 +262,8 @@ func TestBackupsOverHTTPEndWhenTheyStallOrFillTheDisk(t *testing.T) {
 		lines := bufio.NewScanner(events)
 		for lines.Scan() && !strings.HasPrefix(lines.Text(), "data:") {
 		}
-		if events.Close(); !strings.Contains(lines.Text(), "cannot watch a backup") {
+		events.Close()
+		if !strings.Contains(lines.Text(), "cannot watch a backup") {
 			t.Errorf("watching a backup: %.200s", lines.Text())
 		}
 

@@ -47,7 +47,8 @@ func publishRound(publishers []*Script, queue string, sent *[]string) (took time
 func expectEachOnce(t *testing.T, consumer *Script, sent []string) {
 	t.Helper()
 	got := strings.Fields(strings.ReplaceAll(consumer.Deliveries(len(sent), 5*time.Second), "*", ""))
-	if slices.Sort(got); !slices.Equal(got, sent) {
+	slices.Sort(got)
+	if !slices.Equal(got, sent) {
 		t.Errorf("delivered %v, want %v", got, sent)
 	}
 }

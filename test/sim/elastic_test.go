@@ -44,7 +44,7 @@ func TestQueuesChooseTheirGroupsSize(t *testing.T) {
 				args["x-quorum-initial-group-size"] = q.size
 			}
 			s.Must(&wire.QueueDeclare{Queue: q.name, Durable: true, Arguments: args})
-			if g := group(q.name); len(g.Target) != q.replicas || g.Leader == "" && q.replicas == 3 {
+			if g := group(q.name); len(g.Target) != q.replicas || (g.Leader == "" && q.replicas == 3) {
 				t.Errorf("%s has the group %+v", q.name, g)
 			}
 			s.Must(&wire.ConfirmSelect{})

@@ -111,7 +111,8 @@ func TestTheFirehoseCoversAllNodesAndProtocols(t *testing.T) {
 		expect("publish. " + first.Name)
 		for m, want := range map[*Machine]bool{first: true, second: false} {
 			var vhost struct{ Tracing bool }
-			if publisher.api(m, "GET", "/api/vhosts/%2F", "", &vhost); vhost.Tracing != want {
+			publisher.api(m, "GET", "/api/vhosts/%2F", "", &vhost)
+			if vhost.Tracing != want {
 				t.Errorf("%s reports tracing as %v", m.Name, vhost.Tracing)
 			}
 		}

@@ -104,7 +104,8 @@ func TestAnExchangeLinkLosesNothingThroughFailuresAndPauses(t *testing.T) {
 		c.change(operator, "PUT", upstream+"/resume", "")
 		c.awaitFederation(operator, "error", "cannot connect to amqp://"+source.host)
 		var down []federationLink
-		if publisher.api(operator, "GET", "/api/federation-links/%2F/state/down", "", &down); len(down) != 1 || down[0].ID != link.ID {
+		publisher.api(operator, "GET", "/api/federation-links/%2F/state/down", "", &down)
+		if len(down) != 1 || down[0].ID != link.ID {
 			t.Errorf("the links that are down are %+v", down)
 		}
 		source.Start()
@@ -168,7 +169,8 @@ func TestMessagesCrossEachFederatedClusterOnceWithinTheHopLimit(t *testing.T) {
 						t.Errorf("site %d has the messages %q, want %q", i, got, test.want[i])
 					}
 					var bindings []any // its own, and one from each site within the hop limit
-					if s.api(m, "GET", "/api/exchanges/%2F/amq.topic/bindings/source", "", &bindings); len(bindings) != min(test.sites, test.maxHops+1) {
+					s.api(m, "GET", "/api/exchanges/%2F/amq.topic/bindings/source", "", &bindings)
+					if len(bindings) != min(test.sites, test.maxHops+1) {
 						t.Errorf("site %d has the bindings %v", i, bindings)
 					}
 					var messages json.RawMessage

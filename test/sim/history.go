@@ -227,7 +227,7 @@ func (h *History) ack(queue string, m *message, by *Client) {
 // broken for a while after it, and neither was its connection. The caller holds mu.
 func (h *History) settled(k *messageCopy) bool {
 	deadline := k.ackedAt.Add(settleTime)
-	if time.Now().Before(deadline) || k.ackedAt.Before(h.calm) || h.broken > 0 && h.unrest.Before(deadline) {
+	if time.Now().Before(deadline) || k.ackedAt.Before(h.calm) || (h.broken > 0 && h.unrest.Before(deadline)) {
 		return false
 	}
 	select {

@@ -143,7 +143,7 @@ func (s *store) DeleteRange(first, last uint64) error {
 			delete(k.entries, i)
 		}
 		switch {
-		case k.last == 0 || first <= k.first && last >= k.last:
+		case k.last == 0 || (first <= k.first && last >= k.last):
 			k.first, k.last = 0, 0
 		case first <= k.first:
 			k.first = last + 1

@@ -74,7 +74,8 @@ func TestMessageGroupsSurviveFailoverAndRestart(t *testing.T) {
 			Owned   int    `json:"group_keys_owned"`
 			Waiting int    `json:"messages_waiting_for_key"`
 		}
-		if setup.api(c.Machines[1], http.MethodGet, "/api/queues/%2F/q", "", &stats); stats.Key != "header:key" || stats.Owned != 2 || stats.Waiting != 2 {
+		setup.api(c.Machines[1], http.MethodGet, "/api/queues/%2F/q", "", &stats)
+		if stats.Key != "header:key" || stats.Owned != 2 || stats.Waiting != 2 {
 			t.Errorf("the API reports %+v", stats)
 		}
 

@@ -113,7 +113,8 @@ func (d *mqttDevice) connection(ctx context.Context, filter string, ready chan s
 			onThisConnection[string(p.Payload)] = true
 		}
 		var step func(*Machine, mc.Packet) bool
-		if d.locked(func() { step = d.step }); step != nil && step(machine, p) {
+		d.locked(func() { step = d.step })
+		if step != nil && step(machine, p) {
 			return
 		}
 		d.locked(func() { d.handle(p) })

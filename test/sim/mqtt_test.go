@@ -63,7 +63,8 @@ func (f *mqttFlow) verify(when string) {
 		f.t.Fatalf("%s: of %d messages, the subscriber has %v", when, f.published, plain)
 	}
 	slices.Sort(shared)
-	if slices.Sort(want); !slices.Equal(shared, want) {
+	slices.Sort(want)
+	if !slices.Equal(shared, want) {
 		f.t.Fatalf("%s: of %d messages, the members have %v", when, f.published, shared)
 	}
 }

@@ -54,11 +54,13 @@ func TestPausedQueuesOfEveryTypeDeliverNothing(t *testing.T) {
 				State   string
 				Unacked int `json:"messages_unacknowledged"`
 			}
-			if p.api(operator, "GET", path, "", &q); q.State != "paused" || q.Unacked != 0 {
+			p.api(operator, "GET", path, "", &q)
+			if q.State != "paused" || q.Unacked != 0 {
 				t.Errorf("paused queue %s is %+v", name, q)
 			}
 			var stuck struct{ Paused, Undelivered []struct{ Name string } }
-			if p.api(operator, "GET", "/api/warren/stuck", "", &stuck); len(stuck.Paused) != 1 || stuck.Paused[0].Name != name {
+			p.api(operator, "GET", "/api/warren/stuck", "", &stuck)
+			if len(stuck.Paused) != 1 || stuck.Paused[0].Name != name {
 				t.Errorf("with %s paused, the stuck queues are %+v", name, stuck)
 			}
 			if name != "stream" {

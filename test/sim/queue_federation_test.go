@@ -95,7 +95,8 @@ func TestQueuesThatFederateWithEachOtherMoveMessagesOnlyToIdleConsumers(t *testi
 			t.Errorf("in the other direction, the deliveries are %v", got)
 		}
 		var links []struct{ Forwarded int }
-		if here.api(c.Machines[0], "GET", "/api/federation-links", "", &links); links[0].Forwarded != 200 {
+		here.api(c.Machines[0], "GET", "/api/federation-links", "", &links)
+		if links[0].Forwarded != 200 {
 			t.Errorf("the link has moved %d messages, want 200", links[0].Forwarded)
 		}
 	})
@@ -116,7 +117,8 @@ func TestAQueueLinkLosesNothingWhenNodesFail(t *testing.T) {
 		consumer.Must(&wire.BasicQos{PrefetchCount: 3}, &wire.BasicConsume{Queue: "q", ConsumerTag: "c"})
 		for i, m := range []*Machine{c.Machines[2], c.Machines[owner], up.Machines[0]} {
 			consumer.ackUntil(60*i+10, time.Minute)
-			if m.Kill(); m.c == c {
+			m.Kill()
+			if m.c == c {
 				consumer.ackUntil(60*i+40, time.Minute)
 			}
 			m.Start()

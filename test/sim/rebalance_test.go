@@ -59,7 +59,8 @@ func mustLead(t *testing.T, c *Cluster, prefix string, want ...int) {
 			got = append(got, count)
 		}
 	}
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		t.Fatalf("the nodes lead %v queues, want %v", got, want)
 	}
 }

@@ -142,7 +142,8 @@ func TestEveryKindOfDeclareRenewsExpiry(t *testing.T) {
 				body := strings.NewReader(`{"durable":true,"arguments":{"x-queue-type":"quorum","x-expires":2000}}`)
 				request, response := httptest.NewRequest(http.MethodPut, "/api/queues/%2F/"+name, body), httptest.NewRecorder()
 				request.Header.Set("Content-Type", "application/json")
-				if c.Machines[2].Node().API().ServeHTTP(response, request); response.Code >= 300 {
+				c.Machines[2].Node().API().ServeHTTP(response, request)
+				if response.Code >= 300 {
 					t.Fatalf("PUT %s: %d %s", name, response.Code, response.Body)
 				}
 			},

@@ -52,7 +52,8 @@ func (n restoreNode) Exchange(ctx context.Context, method, path string, header h
 	if header != nil {
 		request.Header = header
 	}
-	if n.m.Node().API().ServeHTTP(response, request); response.Code >= 300 {
+	n.m.Node().API().ServeHTTP(response, request)
+	if response.Code >= 300 {
 		return nil, &control.Refusal{Code: response.Code, Reason: response.Body.String(), Body: response.Body.Bytes()}
 	}
 	return response.Body.Bytes(), nil

@@ -112,7 +112,7 @@ func (s *Script) Deliveries(n int, within time.Duration) string {
 			list = append(list, s.bodies[i]+star)
 		}
 		s.mu.Unlock()
-		if len(list) >= n && time.Since(began) > 0 || time.Since(began) > within {
+		if (len(list) >= n && time.Since(began) > 0) || time.Since(began) > within {
 			return strings.Join(list, " ")
 		}
 		time.Sleep(10 * time.Millisecond)

@@ -138,7 +138,8 @@ func TestTransfersWithNodesKilledDuringTheCommit(t *testing.T) {
 					k := c.Connect("reader", c.Machines[1])
 					k.Must(&wire.BasicConsume{Queue: name, ConsumerTag: "c"})
 					got := strings.Fields(strings.ReplaceAll(k.Deliveries(len(bodies)+1, time.Second), "*", ""))
-					if slices.Sort(got); !slices.Equal(got, bodies) {
+					slices.Sort(got)
+					if !slices.Equal(got, bodies) {
 						t.Errorf("queue %s has %v, want %v", name, got, bodies)
 					}
 				}

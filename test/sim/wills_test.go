@@ -81,7 +81,8 @@ func TestWillIsStoredOnceWhenTheMetaLeaderFails(t *testing.T) {
 		survivor.Node().MQTTState().Submit(mqttstate.Close{Key: session.Key, Generation: session.Generation}, nil)
 		time.Sleep(3 * time.Second)
 		leader.Kill()
-		if time.Sleep(4 * time.Second); mqttStats(survivor).PendingWills != 1 {
+		time.Sleep(4 * time.Second)
+		if mqttStats(survivor).PendingWills != 1 {
 			t.Fatal("the will was removed before all queues had it")
 		}
 		subscriber.Must(&wire.QueuePurge{Queue: "full"}, &wire.BasicConsume{Queue: "full", ConsumerTag: "full"})

@@ -98,7 +98,8 @@ func (f *fixture) closeAtEnd(s *cluster.Set) {
 func (f *fixture) await(what string, done func() bool) {
 	f.Helper()
 	for !done() {
-		if time.Sleep(50 * time.Millisecond); f.ctx.Err() != nil {
+		time.Sleep(50 * time.Millisecond)
+		if f.ctx.Err() != nil {
 			f.Fatalf("timed out waiting until %s", what)
 		}
 	}

@@ -265,7 +265,8 @@ func (b *Backend) reach(ctx context.Context, as Login) (*goldap.Conn, error) {
 			})
 			return conn, nil
 		}
-		if errs = append(errs, fmt.Errorf("%s: %w", server, err)); errors.Is(err, errRefused) {
+		errs = append(errs, fmt.Errorf("%s: %w", server, err))
+		if errors.Is(err, errRefused) {
 			break // the others would refuse it, too
 		}
 	}

@@ -227,7 +227,7 @@ func toAll(t any, decisive bool) (check, error) {
 
 // graver is the first error, unless only the other says that the directory has no answer.
 func graver(a, b error) error {
-	if a == nil || b != nil && errors.Is(a, errNoEntry) {
+	if a == nil || (b != nil && errors.Is(a, errNoEntry)) {
 		return b
 	}
 	return a

@@ -32,8 +32,8 @@ func (d *tree) Search(r *goldap.SearchRequest) (*goldap.SearchResult, error) {
 	for _, dn := range slices.Sorted(maps.Keys(d.entries)) {
 		has := value == "*" || slices.ContainsFunc(d.entries[dn][attribute], func(v string) bool { return goldap.EscapeFilter(v) == value })
 		above, below := strings.CutSuffix(dn, ","+r.BaseDN)
-		below = below && (r.Scope == goldap.ScopeWholeSubtree || r.Scope == goldap.ScopeSingleLevel && !strings.Contains(above, ","))
-		if has && (dn == r.BaseDN && r.Scope != goldap.ScopeSingleLevel || below) {
+		below = below && (r.Scope == goldap.ScopeWholeSubtree || (r.Scope == goldap.ScopeSingleLevel && !strings.Contains(above, ",")))
+		if has && ((dn == r.BaseDN && r.Scope != goldap.ScopeSingleLevel) || below) {
 			found.Entries = append(found.Entries, goldap.NewEntry(dn, d.entries[dn]))
 		}
 	}
@@ -105,7 +105,7 @@ func TestB12QueriesAnswerAsRabbitMQs(t *testing.T) {
 		} else if err != nil {
 			said = "error"
 		}
-		if said != tt.want || err != nil && got {
+		if said != tt.want || (err != nil && got) {
 			t.Errorf("%s: %v, %v; want %s", tt.query, got, err, tt.want)
 		}
 	}

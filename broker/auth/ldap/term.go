@@ -57,7 +57,8 @@ func parseTerm(s string) (any, error) {
 	}
 	r.space()
 	r.rest = strings.TrimPrefix(r.rest, ".")
-	if r.space(); r.rest != "" {
+	r.space()
+	if r.rest != "" {
 		return nil, fmt.Errorf("unexpected %.20q after the Erlang term", r.rest)
 	}
 	return t, nil
@@ -119,12 +120,13 @@ func (r *reader) term() (any, error) {
 }
 
 func isOfAtom(c byte) bool {
-	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '_' || c == '@'
+	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '@'
 }
 
 // items reads terms with commas between them, up to what closes them.
 func (r *reader) items(closing string) (items []any, err error) {
-	if r.depth++; r.depth > depthMax {
+	r.depth++
+	if r.depth > depthMax {
 		return nil, fmt.Errorf("the Erlang term is nested more than %d levels deep", depthMax)
 	}
 	defer func() { r.depth-- }()

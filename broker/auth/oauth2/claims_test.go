@@ -68,7 +68,7 @@ func TestAnotherIssuerIsLoggedOrRefused(t *testing.T) {
 			if _, err := p.logIn(t, lenient, claims); err != nil {
 				t.Errorf("iss %v: %v", c.issuer, err)
 			}
-			if _, err := p.logIn(t, strict, claims); (err == nil) != c.matches || err != nil && !errors.Is(err, jwt.ErrTokenInvalidIssuer) {
+			if _, err := p.logIn(t, strict, claims); (err == nil) != c.matches || (err != nil && !errors.Is(err, jwt.ErrTokenInvalidIssuer)) {
 				t.Errorf("iss %v with VerifyIssuer: %v", c.issuer, err)
 			}
 			if got := strings.Count(log.String(), "level=WARN"); got != c.warnings {

@@ -75,7 +75,7 @@ func (s *signer) key(ctx context.Context, t *jwt.Token) (any, error) {
 
 // find looks for a key, at the provider if need be.
 func (k *keys) find(ctx context.Context, id string) (any, error) {
-	if key, given := k.given[id]; given || k.metadata == "" && k.url == "" {
+	if key, given := k.given[id]; given || (k.metadata == "" && k.url == "") {
 		return key, missing(key, id)
 	}
 	if key, fetched := k.look(id); key != nil && time.Since(fetched) < keysAge {
@@ -90,7 +90,7 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 		return nil, ctx.Err()
 	}
 	key, fetched := k.look(id) // another may have fetched it meanwhile
-	if key != nil && time.Since(fetched) < keysAge || !k.mayFetch() {
+	if (key != nil && time.Since(fetched) < keysAge) || !k.mayFetch() {
 		return key, missing(key, id)
 	}
 	// Whoever asks may go away, and others need the keys as well: it is fetched to the end.

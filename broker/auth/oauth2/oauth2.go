@@ -254,11 +254,13 @@ func (b *Backend) read(ctx context.Context, text string) (*token, error) {
 	}
 	scopes := s.scopes(claims)
 	for _, alias := range scopes {
-		if scopes = append(scopes, s.Aliases[alias]...); len(scopes) > scopesMax {
+		scopes = append(scopes, s.Aliases[alias]...)
+		if len(scopes) > scopesMax {
 			break
 		}
 	}
-	if scopes = append(scopes, s.details(claims)...); len(scopes) > scopesMax {
+	scopes = append(scopes, s.details(claims)...)
+	if len(scopes) > scopesMax {
 		return nil, fmt.Errorf("the token has %d scopes; the maximum is %d", len(scopes), scopesMax)
 	}
 	for _, text := range scopes {

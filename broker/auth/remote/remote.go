@@ -45,7 +45,7 @@ const (
 func (c Config) Validate() error {
 	for what, address := range map[string]string{"users": c.User, "virtual hosts": c.VHost, "resources": c.Resource, "topics": c.Topic} {
 		u, err := url.Parse(address)
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+		if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
 			return fmt.Errorf("HTTP auth backend: URL %q for %s is invalid; use a URL such as http://service/auth", address, what)
 		}
 	}

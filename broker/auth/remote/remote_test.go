@@ -147,7 +147,7 @@ func TestB12RefusalsOfRights(t *testing.T) {
 			t.Fatal(err)
 		}
 		ok, err := account.Rights.MayEnter("/")
-		if told, is := errors.AsType[*auth.Refusal](err); ok || is != disclose || is && told.Text != "it is full" {
+		if told, is := errors.AsType[*auth.Refusal](err); ok || is != disclose || (is && told.Text != "it is full") {
 			t.Errorf("disclosed: %t: %v, %v", disclose, ok, err)
 		}
 		for range 2 { // what failed is not remembered

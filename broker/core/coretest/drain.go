@@ -18,7 +18,7 @@ func (h handle) Drain(keepCredit bool, done func(leader.Drained)) {
 // finishDrains responds to the drains of the consumers that can get nothing more.
 func (q *mailbox) finishDrains() {
 	for _, s := range q.subs {
-		if !s.active || s.messages > 0 && len(q.ready) > 0 {
+		if !s.active || (s.messages > 0 && len(q.ready) > 0) {
 			continue
 		}
 		for _, d := range s.drains {

@@ -272,7 +272,7 @@ func (s *sub) settle(seq uint64, answer leader.Answer) {
 	}
 	if answer != leader.Unseen {
 		d.Returned++
-		if answer == leader.Fail || answer == leader.Requeue && s.q.def.Type() != "quorum" {
+		if answer == leader.Fail || (answer == leader.Requeue && s.q.def.Type() != "quorum") {
 			d.Failed++
 		}
 		d.Redelivered = true

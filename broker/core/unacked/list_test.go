@@ -26,7 +26,7 @@ func TestListFollowsModel(t *testing.T) {
 			}
 			i := slices.Index(model, want)
 			d, ok := u.Take(want)
-			if ok != (i >= 0) || ok && (d.Tag != want || d.Seq != want*10) {
+			if ok != (i >= 0) || (ok && (d.Tag != want || d.Seq != want*10)) {
 				t.Fatalf("step %d: take(%d) = %v %v, want %v", step, want, d, ok, i >= 0)
 			}
 			if ok {

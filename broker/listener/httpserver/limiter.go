@@ -95,7 +95,8 @@ func (c *conn) addBusy(requests int) {
 	l := c.limiter
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c.busy += requests; c.busy == 0 {
+	c.busy += requests
+	if c.busy == 0 {
 		l.clock++
 		c.idleSince = l.clock
 		l.changed.Broadcast()
@@ -185,7 +186,7 @@ func (l *limiter) evictionCandidate() (best *conn) {
 		}
 	}
 	for c := range l.conns {
-		if c.busy == 0 && (best == nil || idle[c.from] > idle[best.from] || idle[c.from] == idle[best.from] && c.idleSince < best.idleSince) {
+		if c.busy == 0 && (best == nil || idle[c.from] > idle[best.from] || (idle[c.from] == idle[best.from] && c.idleSince < best.idleSince)) {
 			best = c
 		}
 	}

@@ -14,7 +14,7 @@ func escape(s string) string {
 	var b strings.Builder
 	for s != "" {
 		r, size := utf8.DecodeRuneInString(s)
-		if r == '%' || r == utf8.RuneError && size == 1 {
+		if r == '%' || (r == utf8.RuneError && size == 1) {
 			fmt.Fprintf(&b, "%%%02X", s[0])
 		} else {
 			b.WriteString(s[:size])

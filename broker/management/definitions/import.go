@@ -134,7 +134,8 @@ func (i *importer) importFile(ctx context.Context, text []byte) (err error) {
 		}
 	}
 	i.warnOfMissingUpstreams()
-	if i.report.sort(); i.report.FailedCount > 0 {
+	i.report.sort()
+	if i.report.FailedCount > 0 {
 		return &ImportError{i.report}
 	}
 	return nil

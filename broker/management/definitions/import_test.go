@@ -51,7 +51,7 @@ func config(s *store, vhost string) Config {
 func importInto(t *testing.T, vhost, file string) ImportReport {
 	t.Helper()
 	report, err := Import(t.Context(), config(&store{top: topology.New()}, vhost), []byte(file))
-	if _, incomplete := errors.AsType[*ImportError](err); incomplete != (report.FailedCount > 0) || !incomplete && err != nil {
+	if _, incomplete := errors.AsType[*ImportError](err); incomplete != (report.FailedCount > 0) || (!incomplete && err != nil) {
 		t.Fatalf("%d entries failed, and the error is %v", report.FailedCount, err)
 	}
 	return report

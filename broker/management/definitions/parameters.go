@@ -46,7 +46,7 @@ func (i *importer) vhost(ctx context.Context, e entry) error {
 		return err
 	}
 	limits := asLimits(e.Object["limits"]) // exports repeat them among the parameters
-	if object, ok := limits.(map[string]any); limits == nil || limits == "undefined" || ok && len(object) == 0 {
+	if object, ok := limits.(map[string]any); limits == nil || limits == "undefined" || (ok && len(object) == 0) {
 		return nil
 	}
 	p := entry{spec.Object{"vhost": v.Name, "component": spec.VHostLimitsComponent, "name": "limits", "value": limits}, "parameters", -1}
@@ -180,7 +180,8 @@ func (i *importer) setParameter(ctx context.Context, e entry) error {
 	case spec.OperatorPolicyComponent:
 		x.Value, exists = asPolicy(x.Value), i.hasPolicy(vhost, true, x.Name)
 	case spec.VHostLimitsComponent:
-		if x.Value = asLimits(x.Value); x.Value == nil {
+		x.Value = asLimits(x.Value)
+		if x.Value == nil {
 			x.Value = map[string]any{}
 		}
 		i.cfg.Topology.View(func(t *topology.Topology) { exists = len(t.Limits(vhost)) > 0 })

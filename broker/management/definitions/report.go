@@ -120,7 +120,8 @@ func (i *importer) warn(e entry, reasons ...string) {
 func (i *importer) note(list *[]ImportNote, count *int, level slog.Level, message string, e entry, reason string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if *count++; *count > maxImportNotes {
+	*count++
+	if *count > maxImportNotes {
 		return
 	}
 	n := ImportNote{spec.Truncate(e.category), e.index, oneLine(i.title(e)), oneLine(reason)}

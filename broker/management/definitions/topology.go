@@ -244,7 +244,7 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 	var bound, hasSource, hasDestination bool
 	i.cfg.Topology.View(func(t *topology.Topology) {
 		bound, hasSource = t.Bound(&b), t.Exchange(vhost, b.Source) != nil
-		hasDestination = b.ToExchange && t.Exchange(vhost, b.Destination) != nil || !b.ToExchange && t.Queue(vhost, b.Destination) != nil
+		hasDestination = (b.ToExchange && t.Exchange(vhost, b.Destination) != nil) || (!b.ToExchange && t.Queue(vhost, b.Destination) != nil)
 	})
 	switch {
 	case bound:
@@ -272,7 +272,8 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 
 // declareEventExchange creates the source of a binding. A node imports its definitions before it starts its plugins.
 func (i *importer) declareEventExchange(ctx context.Context, e entry, vhost string) (err error) {
-	if i.cfg.Topology.View(func(t *topology.Topology) { err = t.RequireLevel(level.Third, "the event exchange") }); err != nil {
+	i.cfg.Topology.View(func(t *topology.Topology) { err = t.RequireLevel(level.Third, "the event exchange") })
+	if err != nil {
 		return err
 	}
 	i.warn(e, "it receives events only from nodes that enable the plugin rabbitmq_event_exchange for this virtual host")

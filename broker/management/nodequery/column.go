@@ -40,7 +40,8 @@ func (c Client) Column(ctx context.Context, name string, vhosts []string, ranges
 		if name != HeadColumn { // older nodes also set Again for averages, with another meaning
 			return result, nil
 		}
-		if result.resume = cursors(responses); !result.Partial() {
+		result.resume = cursors(responses)
+		if !result.Partial() {
 			return result, nil
 		}
 	}

@@ -103,7 +103,8 @@ func (s *Store) Await(ctx context.Context, condition func(*mqttstate.State) bool
 	for {
 		var met bool
 		var changed chan struct{}
-		if s.Read(func(state *mqttstate.State) { met, changed = condition(state), s.cluster.changed }); met {
+		s.Read(func(state *mqttstate.State) { met, changed = condition(state), s.cluster.changed })
+		if met {
 			return nil
 		}
 		select {

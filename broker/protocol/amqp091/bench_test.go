@@ -111,7 +111,7 @@ func (f *fountain) run(sink core.Deliveries) {
 	seq := uint64(0)
 	for f.left > 0 {
 		f.mu.Lock()
-		for f.bytes <= 0 || f.counted && f.messages <= 0 {
+		for f.bytes <= 0 || (f.counted && f.messages <= 0) {
 			f.change.Wait()
 		}
 		n := min(deliverAtOnce, f.left, int(f.bytes/cost)+1)

@@ -182,7 +182,7 @@ func (ch *channel) shutDown() (released []core.Subscription) {
 	ch.subscriptions, ch.cancelled, ch.consumers, ch.unacked, ch.outcomes = nil, nil, nil, unacked.List[subscription]{}, outcomes{}
 	ch.out.mu.Unlock()
 	outcome := leader.Fail // a message may have crashed the client
-	if ch.blameless || ch.c.brokerEnds.Load() && !ch.c.lost.Load() || ch.c.client.IsMover() {
+	if ch.blameless || (ch.c.brokerEnds.Load() && !ch.c.lost.Load()) || ch.c.client.IsMover() {
 		outcome = leader.Interrupt
 	}
 	for s := range subscriptions {

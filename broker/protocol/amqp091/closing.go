@@ -28,7 +28,8 @@ func (ch *channel) close(ctx context.Context) {
 	}
 	c.closeOks.start(ch.id, int(c.client.Info.ChannelMax), func() {
 		defer cancel()
-		if c.client.AwaitClosed(bounded, released, ch.session); ctx.Err() == nil {
+		c.client.AwaitClosed(bounded, released, ch.session)
+		if ctx.Err() == nil {
 			ch.send(&wire.ChannelCloseOk{})
 		}
 	})
@@ -44,7 +45,8 @@ func (ch *channel) fail(ctx context.Context, e *wire.Error) {
 	released := ch.release(bounded)
 	bounded, cancel = context.WithTimeout(bounded, core.CatchUpTimeout)
 	defer cancel()
-	if ch.c.client.AwaitClosed(bounded, released, ch.session); ctx.Err() == nil {
+	ch.c.client.AwaitClosed(bounded, released, ch.session)
+	if ctx.Err() == nil {
 		ch.send(m)
 	}
 }

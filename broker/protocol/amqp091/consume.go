@@ -69,7 +69,8 @@ func (ch *channel) addConsumer(k *consumer) (messages int, bytes int64) {
 	ch.out.mu.Lock()
 	defer ch.out.mu.Unlock()
 	ch.consumers[k.Tag] = k
-	if k.stopped = k.mustStop(); !k.stopped {
+	k.stopped = k.mustStop()
+	if !k.stopped {
 		bytes = k.Window
 	}
 	if k.NoAck {

@@ -48,7 +48,7 @@ func (k *consumer) Deliver(ds []leader.Delivery) {
 	for i := range ds {
 		switch {
 		case k.ended && (k.NoAck || k.sub == nil): // the subscription is about to end
-		case k.ended || k.refusing || k.full() && len(k.waiting) == 0 && k.flowing():
+		case k.ended || k.refusing || (k.full() && len(k.waiting) == 0 && k.flowing()):
 			k.refusing = true
 			fallthrough
 		case k.ch.paused && k.started && k.pool != nil && !k.grouped && len(k.waiting) == 0:
@@ -144,13 +144,13 @@ func (k *consumer) topUp() grant {
 	if k.pool != nil && k.ch.shared.limit > 0 && len(k.pool.members) > 1 {
 		return k.pool.topUp()
 	}
-	if k.sub == nil || k.returning > 0 || k.refusing && k.granted > 0 {
+	if k.sub == nil || k.returning > 0 || (k.refusing && k.granted > 0) {
 		return grant{}
 	}
 	k.refusing = false
 	want := k.target()
 	more := want - k.granted
-	if more <= 0 || want == core.OpenCredit && more < core.OpenCredit/2 {
+	if more <= 0 || (want == core.OpenCredit && more < core.OpenCredit/2) {
 		return grant{}
 	}
 	k.granted += more

@@ -138,7 +138,8 @@ func TestLingeringSocketsAreLimitedAndDoNotDelayShutdown(t *testing.T) {
 		lingering := 0
 		for range 100 {
 			c := ln.dialSocket(t)
-			if speakHTTP(c, l); readsMore(c, 1) {
+			speakHTTP(c, l)
+			if readsMore(c, 1) {
 				lingering++
 			}
 		}
@@ -146,7 +147,8 @@ func TestLingeringSocketsAreLimitedAndDoNotDelayShutdown(t *testing.T) {
 			t.Errorf("%d unauthenticated sockets linger, want 64", lingering)
 		}
 		c := ln.dialSocket(t)
-		if closeNormally(c, l); !readsMore(c, 1) {
+		closeNormally(c, l)
+		if !readsMore(c, 1) {
 			t.Error("unauthenticated clients use up the slots of authenticated ones")
 		}
 		expectDuration(t, 200*time.Millisecond, stop)

@@ -42,7 +42,7 @@ func (ch *channel) flow(active bool) {
 // mustStop reports whether the consumer is to have no byte credit. As in RabbitMQ, the deliveries of a
 // no-ack consumer do not count against the global prefetch, but they stop while it is used up. Those
 // already in flight are still sent, because their queue no longer has them. The outbox is locked.
-func (k *consumer) mustStop() bool { return k.ch.paused || k.gated && k.ch.shared.usedUp() }
+func (k *consumer) mustStop() bool { return k.ch.paused || (k.gated && k.ch.shared.usedUp()) }
 
 // windowChange returns the byte credit that a consumer gains or loses because mustStop has changed. The caller
 // passes it on. The outbox is locked.
@@ -50,7 +50,8 @@ func (k *consumer) windowChange() int64 {
 	if k.sub == nil || k.stopped == k.mustStop() {
 		return 0
 	}
-	if k.stopped = !k.stopped; k.stopped {
+	k.stopped = !k.stopped
+	if k.stopped {
 		return -k.Window
 	}
 	return k.Window

@@ -25,7 +25,7 @@ func (s source) Read(p []byte) (int, error) {
 	if err := c.nc.SetReadDeadline(c.readDeadline()); err != nil {
 		return 0, err
 	}
-	if c.closing.Load() != 0 && !c.ended || c.client.Woken() {
+	if (c.closing.Load() != 0 && !c.ended) || c.client.Woken() {
 		return 0, os.ErrDeadlineExceeded // SetReadDeadline may have overwritten an Interrupt
 	}
 	n, err := c.nc.Read(p)

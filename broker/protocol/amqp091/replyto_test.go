@@ -132,7 +132,7 @@ func TestG13DeliveryCount(t *testing.T) {
 	for count := range int64(3) {
 		d := amqptest.Expect[*wire.BasicDeliver](c, 1)
 		p, _ := c.Message()
-		if got, ok := p.Headers["x-delivery-count"]; ok != (count > 0) || ok && got != count || p.Headers["own"] != "kept" {
+		if got, ok := p.Headers["x-delivery-count"]; ok != (count > 0) || (ok && got != count) || p.Headers["own"] != "kept" {
 			t.Errorf("headers of delivery %d: %v", count, p.Headers)
 		}
 		c.Send(1, &wire.BasicReject{DeliveryTag: d.DeliveryTag, Requeue: true})

@@ -21,7 +21,8 @@ type freshDelivery struct {
 
 // putGetOk is put for the basic.get-ok frame of d.
 func (o *outbox) putGetOk(d *leader.Delivery, frame []byte) {
-	if o.put(frame); !o.ended {
+	o.put(frame)
+	if !o.ended {
 		o.items[len(o.items)-1].delivery = leader.Delivery{Redelivered: d.Redelivered, Lease: d.Lease}
 	}
 }

@@ -130,7 +130,7 @@ func (ch *channel) takeOverdue(now int64) (overdue []delivery, slow []*consumer,
 			next = min(next, due)
 			continue
 		}
-		if k == nil || !ch.c.cancelNotify || k.ended && !k.timedOut || ch.timedOutCount >= core.MaxUnacked {
+		if k == nil || !ch.c.cancelNotify || (k.ended && !k.timedOut) || ch.timedOutCount >= core.MaxUnacked {
 			return nil, nil, protocolError(wire.PreconditionFailed, "delivery acknowledgement on channel %d timed out. Timeout value used: %d ms. "+
 				"This timeout value can be configured, see consumers doc guide to learn more", ch.id, timeout)
 		}

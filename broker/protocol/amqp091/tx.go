@@ -52,7 +52,8 @@ func (ch *channel) restore(settlements []txSettlement) {
 	deliveries, now := make([]delivery, len(settlements)), ch.c.clock()
 	for i, s := range settlements {
 		d := s.delivery
-		if deliveries[i] = d; d.Owner.timeout > 0 {
+		deliveries[i] = d
+		if d.Owner.timeout > 0 {
 			ch.c.setAckTimer(now, d.At+d.Owner.timeout)
 		}
 	}

@@ -131,7 +131,8 @@ func (w *writer) encodeDelivery(p *item) error {
 	if p.delivery.Redelivered {
 		k.redelivered++
 	}
-	if k.Annotate(&p.delivery); k.intercepted {
+	k.Annotate(&p.delivery)
+	if k.intercepted {
 		k.Intercept(&p.delivery)
 	}
 	w.noteFresh(&p.delivery, deliverFlagOffset+len(k.Tag))

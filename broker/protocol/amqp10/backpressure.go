@@ -56,7 +56,8 @@ func (b *nodeBacklog) exceeds(limit uint64) (relief <-chan struct{}, exceeded bo
 func (p *publisher) hold(d *incoming) {
 	kept := *d
 	kept.payload, kept.tag = bytes.Clone(d.payload), bytes.Clone(d.tag)
-	if p.held = append(p.held, kept); len(p.held) == 1 {
+	p.held = append(p.held, kept)
+	if len(p.held) == 1 {
 		p.link.setPaused(true)
 	}
 	p.link.s.countHeld(d.state, 1)
@@ -74,7 +75,8 @@ func (p *publisher) dropFirst() {
 		p.presettled--
 	}
 	p.held[0] = incoming{}
-	if p.held = p.held[1:]; len(p.held) == 0 {
+	p.held = p.held[1:]
+	if len(p.held) == 0 {
 		p.held = nil
 		p.link.setPaused(false)
 	}
@@ -100,7 +102,8 @@ func (p *publisher) resume(ctx context.Context) error {
 		if errors.Is(err, core.ErrWouldWait) {
 			return nil
 		}
-		if p.dropFirst(); err != nil {
+		p.dropFirst()
+		if err != nil {
 			return err
 		}
 	}
@@ -164,7 +167,7 @@ func (s *session) renewWindowLocked() {
 func (c *conn) awaitBacklog(ctx context.Context) {
 	for c.resumeLinks(ctx); c.backlog.bytes > 0; {
 		relief, exceeded := c.server.held.exceeds(c.limits.AssemblyTotal)
-		if !exceeded && uint64(c.backlog.bytes) <= c.limits.AssemblyBytes || !c.awaitWake(ctx, relief) {
+		if (!exceeded && uint64(c.backlog.bytes) <= c.limits.AssemblyBytes) || !c.awaitWake(ctx, relief) {
 			return
 		}
 	}

@@ -84,7 +84,8 @@ func TestAStalledLinkKeepsItsOrderWhileOtherLinksContinue(t *testing.T) {
 				c.Credit(0, 0, 2)
 				c.ExpectBodies("a b")
 				c.Settle(0, 1, wire10.Accepted{})
-				if r.expectQueue(0, 0); r.ready("slow") != 0 {
+				r.expectQueue(0, 0)
+				if r.ready("slow") != 0 {
 					t.Fatal("the link was not stalled")
 				}
 				free()
@@ -187,7 +188,8 @@ func TestClosingWaitsWhileARateQuotaAdmitsMessages(t *testing.T) {
 		for i := range 20 {
 			publishPresettled(c, uint32(i%2), amqp10test.Data(strconv.Itoa(i)))
 		}
-		if c.Close(); r.ready("q") != 20 {
+		c.Close()
+		if r.ready("q") != 20 {
 			t.Errorf("%d messages", r.ready("q"))
 		}
 	})

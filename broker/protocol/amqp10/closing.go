@@ -30,7 +30,7 @@ type ending struct {
 // byBroker reports whether the broker ends the link through no fault of the application.
 func (why ending) byBroker() bool {
 	f, failed := errors.AsType[*failure](why.err)
-	return why.blameless || failed && f.refusal
+	return why.blameless || (failed && f.refusal)
 }
 
 // bound limits the waits of an ending.
@@ -130,7 +130,8 @@ func (c *conn) close(ctx context.Context, err error) <-chan struct{} {
 		c.client.Logger().Info("connection lost", "user", c.client.Info.User, "error", err)
 		return c.writer.Close()
 	case failed:
-		if last.Error = c.fit(f.reason); !f.blameless {
+		last.Error = c.fit(f.reason)
+		if !f.blameless {
 			c.client.Logger().Warn("connection error", "user", c.client.Info.User, "error", f)
 		}
 	}

@@ -36,7 +36,8 @@ func (q *commitQueue) delays(p *publisher, d *incoming) bool {
 // countHeld is called with 1 when a link begins to hold a delivery, and with -1 when it stops.
 func (s *session) countHeld(state wire10.DeliveryState, change int) {
 	if tx := s.transactions.of(state); tx != nil {
-		if tx.held += change; tx.discharged && !tx.awaitsHeld() {
+		tx.held += change
+		if tx.discharged && !tx.awaitsHeld() {
 			s.c.post(s.serveRequests)
 		}
 	}

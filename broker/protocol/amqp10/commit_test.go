@@ -233,7 +233,8 @@ func TestCommitOutlivesItsConnection(t *testing.T) {
 		j, _ := r.startCommit(t)
 		synctest.Wait()
 		j.Conn.Close()
-		if synctest.Wait(); r.broker.Open() != 0 {
+		synctest.Wait()
+		if r.broker.Open() != 0 {
 			t.Error("the connection is still open")
 		}
 		if results <- nil; r.ready("out") != 1 {
@@ -265,7 +266,8 @@ func TestSlowCommitDelaysOnlyTheFirstDetach(t *testing.T) {
 		j, _ := r.startCommit(t)
 		began := time.Now()
 		j.Leave(1, true)
-		if j.Leave(2, true); time.Since(began) != 5*time.Second {
+		j.Leave(2, true)
+		if time.Since(began) != 5*time.Second {
 			t.Errorf("waited %v", time.Since(began))
 		}
 	})

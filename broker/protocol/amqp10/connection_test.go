@@ -33,7 +33,8 @@ func TestARefusedLoginOrVirtualHostIsDelayed(t *testing.T) {
 		c, began = amqp10test.New(t, r.dial()), time.Now()
 		c.Login("guest", "guest")
 		c.Send(0, &wire10.Open{Hostname: "vhost:other"})
-		if c.ExpectEOF(); time.Since(began) < 3*time.Second {
+		c.ExpectEOF()
+		if time.Since(began) < 3*time.Second {
 			t.Errorf("closed after %v", time.Since(began))
 		}
 	})

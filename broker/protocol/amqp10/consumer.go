@@ -57,7 +57,8 @@ func openConsumer(ctx context.Context, l *link) (sender, error) {
 	if k.core.Type == stats.Stream && p.answer.DistributionMode != "" {
 		p.answer.DistributionMode = wire10.DistributionCopy
 	}
-	if l.reply.Source = p.answer; !presettled {
+	l.reply.Source = p.answer
+	if !presettled {
 		l.reply.SenderSettleMode = wire10.SenderUnsettled
 	}
 	if k.core.Origin != "" {
@@ -123,7 +124,7 @@ func (k *consumer) encode(dst []byte, o *outgoing, now time.Time) (head []byte, 
 	redelivered, failed := d.MayBeDuplicate(now), d.Failed
 	// Qpid JMS derives JMSRedelivered from the delivery count alone, so a JMS client must see a count even if no delivery
 	// has failed. After a failover, so must any client whose default outcome counts lost deliveries.
-	if redelivered && !k.core.Browse && (k.jms || d.Returned == 0 && k.answerFor(nil) == leader.Fail) {
+	if redelivered && !k.core.Browse && (k.jms || (d.Returned == 0 && k.answerFor(nil) == leader.Fail)) {
 		failed = max(failed, 1)
 	}
 	about := format10.Delivery{Redelivered: redelivered, Failed: failed, Stream: k.core.Type == stats.Stream, Offset: d.Seq - 1}
@@ -143,7 +144,8 @@ func (k *consumer) encode(dst []byte, o *outgoing, now time.Time) (head []byte, 
 }
 
 func (k *consumer) encoded() {
-	if k.sent++; k.sent == len(k.queued) || k.sent == maxSentBatch {
+	k.sent++
+	if k.sent == len(k.queued) || k.sent == maxSentBatch {
 		k.flushSentLocked()
 	}
 }

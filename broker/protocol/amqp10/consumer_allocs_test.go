@@ -68,7 +68,8 @@ func TestAllocationsOfDeliveryAndDisposition(t *testing.T) {
 						}
 						q.sink.Deliver(list)
 					}
-					if synctest.Wait(); mode == wire10.SenderUnsettled {
+					synctest.Wait()
+					if mode == wire10.SenderUnsettled {
 						c.Write(frames)
 						synctest.Wait()
 					}

@@ -91,7 +91,7 @@ func (q *sendQueue) recall(l *link, n int) (recalled []core.Delivery) {
 		if items[i].link != l {
 			continue
 		}
-		if items[i].flow != nil || i == q.first && q.started {
+		if items[i].flow != nil || (i == q.first && q.started) {
 			break
 		}
 		from, recalled = i, append(recalled, items[i].delivery)
@@ -120,7 +120,7 @@ func (k *consumer) advanceLocked() {
 	case k.drainWanted:
 		k.drainWanted, k.draining = false, true
 		k.core.Drain(k.drained)
-	case !k.counting && (k.echoWanted || len(k.held) > 0 && !k.readsOnly()):
+	case !k.counting && (k.echoWanted || (len(k.held) > 0 && !k.readsOnly())):
 		k.counting, k.recount = true, false
 		k.core.CountReady(k.counted)
 	}
@@ -131,7 +131,7 @@ const maxGranted = 1 << 30
 
 // grantLocked corrects the leader's credit. During a drain it adds none, because the drain would take it back.
 func (k *consumer) grantLocked() {
-	if change := int(min(k.l.credit, maxGranted)) - k.granted; change < 0 || change > 0 && !k.draining {
+	if change := int(min(k.l.credit, maxGranted)) - k.granted; change < 0 || (change > 0 && !k.draining) {
 		k.granted += change
 		k.recount = k.recount || change < 0
 		k.core.AddCredit(change)

@@ -73,7 +73,7 @@ func (k *consumer) applyOutcome(tags []uint64, state wire10.DeliveryState) (err 
 		answer = leader.Interrupt
 	}
 	// A classic queue counts a plain requeue as a failed delivery.
-	modify := len(annotations) > 0 || answer == leader.Requeue && k.core.Type == stats.Classic
+	modify := len(annotations) > 0 || (answer == leader.Requeue && k.core.Type == stats.Classic)
 	for _, tag := range tags {
 		if !modify {
 			k.core.Settle(tag, answer)
@@ -93,7 +93,7 @@ func (k *consumer) releasesPrefetch() (yes bool) {
 	s.mu.Lock()
 	stopped := k.l.credit == 0 || k.draining
 	s.mu.Unlock()
-	if k.jms && stopped || s.c.client.IsMover() {
+	if (k.jms && stopped) || s.c.client.IsMover() {
 		s.c.limits.Definitions.View(func(t *topology.Topology) { yes = t.Level() >= level.Fourth })
 	}
 	return yes

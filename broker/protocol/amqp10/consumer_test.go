@@ -312,7 +312,8 @@ func TestConsumerOutcomes(t *testing.T) {
 				c, _ := r.attachConsumer(func(a *wire10.Attach) { a.Source.DefaultOutcome = test.byDefault })
 				c.Credit(0, 0, 2)
 				c.ExpectBodies("a")
-				if c.Settle(0, 0, test.state); test.removed {
+				c.Settle(0, 0, test.state)
+				if test.removed {
 					r.expectQueue(0, 0)
 				} else if h := c.ExpectBodies("a").Header; h.FirstAcquirer || h.DeliveryCount != test.count {
 					t.Errorf("redelivered with header %+v, want delivery-count %d", h, test.count)

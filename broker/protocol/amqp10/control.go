@@ -47,7 +47,8 @@ func (s *session) appendControlLocked(dst []byte) []byte {
 	s.encodeOutcomesLocked()
 	c := &s.control
 	dst = append(dst, c.encoded...)
-	if c.encoded, c.counted = c.encoded[:0], 0; cap(c.encoded) > maxKeptControlBytes {
+	c.encoded, c.counted = c.encoded[:0], 0
+	if cap(c.encoded) > maxKeptControlBytes {
 		c.encoded = nil
 	}
 	return dst

@@ -65,7 +65,8 @@ func (p *publisher) unwatchQueue() {
 	w := &p.link.s.c.server.watchers
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if delete(w.byQueue[p.queueID], p); len(w.byQueue[p.queueID]) == 0 {
+	delete(w.byQueue[p.queueID], p)
+	if len(w.byQueue[p.queueID]) == 0 {
 		delete(w.byQueue, p.queueID)
 	}
 }

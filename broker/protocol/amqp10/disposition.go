@@ -54,7 +54,8 @@ func (s *session) disposition(ctx context.Context, d *wire10.Disposition) error 
 	if !d.Settled {
 		s.answerDisposition(state)
 	}
-	if clear(s.settling.links); cap(s.settling.links) > maxKeptSettlements {
+	clear(s.settling.links)
+	if cap(s.settling.links) > maxKeptSettlements {
 		s.settling = settleScratch{}
 	}
 	return nil

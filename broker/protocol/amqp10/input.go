@@ -74,7 +74,8 @@ func (in *input) fill(ctx context.Context) error {
 		read = in.socket.ReadMore
 	}
 	n, err := read(ctx, in.buf[in.end:])
-	if in.end += n; in.end <= size/4 {
+	in.end += n
+	if in.end <= size/4 {
 		in.quiet++
 	} else {
 		in.quiet = 0

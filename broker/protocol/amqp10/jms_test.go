@@ -31,7 +31,8 @@ func (r *rig) wantQueueCount(want int) {
 	r.t.Helper()
 	synctest.Wait()
 	got := 0
-	if r.View(func(t *topology.Topology) { got = t.QueueCount() }); got != want {
+	r.View(func(t *topology.Topology) { got = t.QueueCount() })
+	if got != want {
 		r.t.Fatalf("%d queues, want %d", got, want)
 	}
 }

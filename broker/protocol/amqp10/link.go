@@ -272,7 +272,8 @@ func (l *link) markDetached() {
 	s := l.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if l.detached = true; l.sender != nil {
+	l.detached = true
+	if l.sender != nil {
 		s.queue.remove(l)
 		l.takeUnsettledLocked()
 		s.scheduleLocked() // other links may have waited behind it

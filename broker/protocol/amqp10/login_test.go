@@ -58,7 +58,8 @@ func TestSASLMechanisms(t *testing.T) {
 				}
 				result := amqp10test.Expect[*wire10.SASLOutcome](c).Result
 				if test.want == "" {
-					if c.ExpectEOF(); result != wire10.SASLAuth {
+					c.ExpectEOF()
+					if result != wire10.SASLAuth {
 						t.Errorf("outcome %d", result)
 					}
 					return
@@ -96,7 +97,8 @@ func TestAnExpiredTokenClosesEvenABlockedConnection(t *testing.T) {
 		for range 5 { // the server stops reading
 			publishPresettled(c, 1, amqp10test.Data(string(make([]byte, 900))))
 		}
-		if expectCondition(t, amqp10test.Expect[*wire10.Close](c).Error, wire10.UnauthorizedAccess); time.Since(began) != 10*time.Second {
+		expectCondition(t, amqp10test.Expect[*wire10.Close](c).Error, wire10.UnauthorizedAccess)
+		if time.Since(began) != 10*time.Second {
 			t.Errorf("closed after %v", time.Since(began))
 		}
 		c.ExpectEOF()

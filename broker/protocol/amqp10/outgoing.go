@@ -82,7 +82,8 @@ func (q *sendQueue) recycle() {
 	if q.first < len(*q.items) {
 		return
 	}
-	if *q.items = (*q.items)[:0]; cap(*q.items) <= maxPooledItems {
+	*q.items = (*q.items)[:0]
+	if cap(*q.items) <= maxPooledItems {
 		queueArrays.Put(q.items)
 	}
 	q.items, q.first = nil, 0
@@ -227,7 +228,8 @@ func (s *session) appendTransferLocked(dst []byte, t *wire10.Transfer) []byte {
 	dst, mark := wire10.BeginFrame(dst, wire10.FrameAMQP, s.channel)
 	body := len(dst)
 	dst = t.Append(dst)
-	if t.More = len(dst)-start+q.unwritten() > int(s.c.frameMax); t.More {
+	t.More = len(dst)-start+q.unwritten() > int(s.c.frameMax)
+	if t.More {
 		dst = t.Append(dst[:body])
 	}
 	for i, part := range q.parts {

@@ -61,7 +61,8 @@ func (e *encoder) Written([]output) {
 	}
 	written.Flush()
 	clear(b.deliveries)
-	if b.deliveries, e.batch = b.deliveries[:0], nil; cap(b.head) <= turnBytes {
+	b.deliveries, e.batch = b.deliveries[:0], nil
+	if cap(b.head) <= turnBytes {
 		batches.Put(b)
 	}
 }

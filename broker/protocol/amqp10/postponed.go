@@ -75,7 +75,7 @@ func (p *postponed) due(now time.Time, timeout time.Duration, woken bool) bool {
 		p.held, p.deadline = held, now.Add(timeout)
 		p.timer.Reset(timeout)
 	}
-	return held == 0 || !woken && !now.Before(p.deadline)
+	return held == 0 || (!woken && !now.Before(p.deadline))
 }
 
 // finishPostponed handles the postponed frames that are due, in the order of their arrival. A session's end is never

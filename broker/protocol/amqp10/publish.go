@@ -149,7 +149,8 @@ func (p *publisher) prepare(ctx context.Context, d *incoming, scratch *publishSc
 		}
 		to = &p.lastParsed
 	}
-	switch m.Exchange = to.exchange; {
+	m.Exchange = to.exchange
+	switch {
 	case !to.hasKey:
 		m.RoutingKey = scratch.names.String(in.Subject)
 	case to.kind == addressQueue:

@@ -64,7 +64,8 @@ func TestEveryTargetAddressReachesItsQueue(t *testing.T) {
 				t.Fatalf("%d messages after %q", n, target)
 			}
 		}
-		if c.AttachSender(20, "new"); r.Queue("/", "new") == nil {
+		c.AttachSender(20, "new")
+		if r.Queue("/", "new") == nil {
 			t.Error("a plain name has not declared its queue")
 		}
 	})
@@ -258,7 +259,8 @@ func TestHeldBytesCloseTheSessionWindow(t *testing.T) {
 			for range 400 {
 				publishPresettled(c, 0, amqp10test.Data("x"))
 			}
-			if c.ExpectNothing(); violate {
+			c.ExpectNothing()
+			if violate {
 				c.Publish(1, amqp10test.Data("x"))
 				if e := amqp10test.Expect[*wire10.End](c).Error; e.Condition != wire10.WindowViolation {
 					t.Error(e)
@@ -283,7 +285,8 @@ func TestTooManyHeldBytesStopTheReader(t *testing.T) {
 		id := c.Publish(1, amqp10test.Data("x"))
 		c.ExpectNothing()
 		clear()
-		if expectOutcome[wire10.Accepted](t, c, id); r.ready("slow") != 5 {
+		expectOutcome[wire10.Accepted](t, c, id)
+		if r.ready("slow") != 5 {
 			t.Errorf("%d messages", r.ready("slow"))
 		}
 	})
@@ -301,7 +304,8 @@ func TestClosingPublishesHeldPresettledMessagesAndReleasesOthers(t *testing.T) {
 		publishPresettled(c, 0, amqp10test.Data("x"))
 		time.AfterFunc(time.Second, clear)
 		c.Close()
-		if synctest.Wait(); r.ready("slow") != 1 {
+		synctest.Wait()
+		if r.ready("slow") != 1 {
 			t.Errorf("%d messages", r.ready("slow"))
 		}
 	})

@@ -50,7 +50,7 @@ func (c *conn) narrowRecipients(pub *core.Publication) {
 	}
 	route.Queues = slices.DeleteFunc(slices.Clone(route.Queues), func(id queue.ID) bool { // the router may share its slice
 		t := subscriptions[id]
-		return temporary && t.topic != m.RoutingKey || c.isOrigin(t.noLocal) || c.selectors.refuses(t.filters, m)
+		return (temporary && t.topic != m.RoutingKey) || c.isOrigin(t.noLocal) || c.selectors.refuses(t.filters, m)
 	})
 }
 
@@ -105,7 +105,7 @@ func (c *selectorCache) now() time.Time {
 
 func (c *selectorCache) add(text string) *filter.Filter {
 	size := len(text) + selectorOverhead
-	if c.filters == nil || c.size+size > maxSelectorCache && time.Since(c.cleared) > selectorCacheAge {
+	if c.filters == nil || (c.size+size > maxSelectorCache && time.Since(c.cleared) > selectorCacheAge) {
 		*c = selectorCache{filters: make(map[string]*filter.Filter), cleared: time.Now()}
 	}
 	if c.size+size > maxSelectorCache {

@@ -143,7 +143,8 @@ func resolveAddress(ctx context.Context, p *sourcePlan) (bool, error) {
 	case from.kind == addressQueue && from.queue == topology.ReplyTo:
 		return false, linkErrorf(wire10.InvalidField, "for direct reply-to, attach to a dynamic source with capability '%s'", capabilityVolatileQueue)
 	case from.kind == addressQueue && from.queue != "":
-		if p.queue = from.queue; from.declare {
+		p.queue = from.queue
+		if from.declare {
 			err = s.declareV1Queue(ctx, from.queue, queueDurability(source.Durable, source.Capabilities))
 		}
 		return true, err

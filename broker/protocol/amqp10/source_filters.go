@@ -69,7 +69,7 @@ func findFilter(entry wire10.Entry) (*sourceFilter, any) {
 	}
 	for i := range sourceFilters {
 		switch f := &sourceFilters[i]; {
-		case isDescribed && (name == string(f.name) || code != 0 && code == f.code):
+		case isDescribed && (name == string(f.name) || (code != 0 && code == f.code)):
 			return f, described.Value
 		case f.byKey && name == string(f.name):
 			return f, entry.Value

@@ -212,7 +212,8 @@ func (sub *subscription) configure(p *sourcePlan) {
 	if slices.Contains(p.link.attach.DesiredCapabilities, capabilitySharedSubscriptions) {
 		p.link.reply.OfferedCapabilities = []wire10.Symbol{capabilitySharedSubscriptions}
 	}
-	if p.answer.ExpiryPolicy = wire10.ExpiryLinkDetach; sub.durable {
+	p.answer.ExpiryPolicy = wire10.ExpiryLinkDetach
+	if sub.durable {
 		p.answer.ExpiryPolicy = wire10.ExpiryNever
 	}
 }

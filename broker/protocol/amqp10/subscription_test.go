@@ -177,7 +177,8 @@ func TestOfflineSubscriptionStoresOnlyWhatItSelects(t *testing.T) {
 		r.Put("/", name, "other-protocol")
 		wantCondition(t, j.Consume(2, "sub", durableSource("t", "JMSType LIKE 'eu%'")), "")
 		j.Take(2, nil, "eu1 eu2")
-		if j.Leave(2, false); r.ready(name) != 0 {
+		j.Leave(2, false)
+		if r.ready(name) != 0 {
 			t.Error("an unselected message was kept")
 		}
 	})

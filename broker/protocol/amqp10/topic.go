@@ -75,7 +75,8 @@ func (c *conn) topicAddress(text string) (a address, err error) {
 	if strings.HasPrefix(text, "/") {
 		a, err = c.parseAddress(text)
 	}
-	if a.topic = true; err == nil && (text == "" || a.kind != addressExchange || !a.fits()) {
+	a.topic = true
+	if err == nil && (text == "" || a.kind != addressExchange || !a.fits()) {
 		err = linkErrorf(wire10.InvalidField, "'%.255s' is not a topic; use a name of 1 to %d bytes", text, maxNameBytes)
 	}
 	return a, err
@@ -110,7 +111,7 @@ type temporaryTopic struct{ *publisher }
 // openTopicTarget opens a link that publishes to a topic, or creates a temporary one.
 func openTopicTarget(ctx context.Context, l *link) (receiver, error) {
 	c, target := l.s.c, l.attach.Target
-	if target == nil || !isTopic(target.Capabilities) || !target.Dynamic && !target.Address.Set {
+	if target == nil || !isTopic(target.Capabilities) || (!target.Dynamic && !target.Address.Set) {
 		return nil, nil
 	}
 	name := target.Address.Value

@@ -169,7 +169,8 @@ func FuzzConnection(f *testing.F) {
 					t.Fatal(p.Error)
 				}
 			}
-			if synctest.Wait(); r.broker.Open() != 0 {
+			synctest.Wait()
+			if r.broker.Open() != 0 {
 				t.Error("the connection is still counted")
 			}
 		})

@@ -92,7 +92,8 @@ func (a *acks) expect(qos uint8, id uint16, dup bool) (r receipt, err error) {
 		a.setExchange(id, exchange{number: e.number, current: true})
 	}
 	if !r.forwarded {
-		if a.inFlight++; a.inFlight > receiveMaximum && a.conn.version == packet.V5 {
+		a.inFlight++
+		if a.inFlight > receiveMaximum && a.conn.version == packet.V5 {
 			return r, packet.Errorf(packet.ReceiveMaximumExceeded, "more than %d QoS 1 and 2 messages are in flight", receiveMaximum)
 		}
 	}
@@ -113,7 +114,8 @@ func (a *acks) release(id uint16) error {
 
 func (a *acks) forget(id uint16) bool {
 	e, known := a.unreleased[id]
-	if delete(a.unreleased, id); e.current {
+	delete(a.unreleased, id)
+	if e.current {
 		a.inFlight--
 	}
 	return known
@@ -176,7 +178,7 @@ func (a *acks) Confirmed(tags []uint64, err error) {
 // outcome is unknown. The client then resends the message.
 func (a *acks) fail(tag uint64, err error) {
 	c, reason := a.conn, reasonOf(err)
-	if c.version != packet.V5 || reason != packet.QuotaExceeded && reason != packet.NotAuthorized {
+	if c.version != packet.V5 || (reason != packet.QuotaExceeded && reason != packet.NotAuthorized) {
 		c.stop(fmt.Errorf("publish failed: %w", err))
 		return
 	}
@@ -202,7 +204,8 @@ func (a *acks) refuse(tag uint64, reason packet.Reason) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	ack := a.at(tag)
-	if ack.ready, ack.reason = true, reason; ack.kind == packet.PUBREC {
+	ack.ready, ack.reason = true, reason
+	if ack.kind == packet.PUBREC {
 		a.forget(ack.id)
 	}
 	a.sendReady()
@@ -211,7 +214,8 @@ func (a *acks) refuse(tag uint64, reason packet.Reason) {
 func (a *acks) sendReady() {
 	for a.pending.len() > 0 && a.pending.at(0).ready {
 		ack := a.pending.pop()
-		if a.sent++; ack.kind == packet.PUBACK {
+		a.sent++
+		if ack.kind == packet.PUBACK {
 			a.inFlight--
 		}
 		a.conn.out.sendAck(ack.kind, ack.id, ack.reason)

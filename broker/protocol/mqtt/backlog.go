@@ -44,7 +44,7 @@ func (b *outbox) offer(m *convert.Message, now time.Time) bool {
 		c.client.CountUnsent(stats.UnsentTooLarge)
 		return false
 	}
-	if limit := c.server.cfg.MailboxSoftLimit; l.bytes > maxBacklogBytes || limit > 0 && l.messages >= limit && b.running && now.Sub(l.progressed) > busyAfter {
+	if limit := c.server.cfg.MailboxSoftLimit; l.bytes > maxBacklogBytes || (limit > 0 && l.messages >= limit && b.running && now.Sub(l.progressed) > busyAfter) {
 		c.server.node.Stats.AddDeadLetters(stats.MQTTQoS0, stats.Disabled, stats.MaxLen, 1)
 		if l.dropped == 0 {
 			c.server.dropLog.Log(c.client.Logger(), "dropping QoS 0 messages for an MQTT client that reads too slowly", "client_id", c.key.ClientID)
@@ -52,7 +52,8 @@ func (b *outbox) offer(m *convert.Message, now time.Time) bool {
 		l.dropped++
 		return false
 	}
-	if l.count(&it, now); !b.running {
+	l.count(&it, now)
+	if !b.running {
 		l.held = append(l.held, it)
 		return true
 	}
@@ -95,7 +96,7 @@ func (l *backlog) resume(b *outbox, retained []retainedMessage) {
 // sendRetained sends retained messages as far as there is room, and reports whether none is left.
 func (l *backlog) sendRetained(b *outbox) bool {
 	for l.retained.len() > 0 {
-		if l.bytes > retainedBacklogBytes || l.retained.at(0).qos > 0 && !b.hasRoom() {
+		if l.bytes > retainedBacklogBytes || (l.retained.at(0).qos > 0 && !b.hasRoom()) {
 			return false
 		}
 		m := l.retained.pop().message()
@@ -128,7 +129,8 @@ func (b *outbox) written(messages int, bytes int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	l := &b.backlog
-	if l.messages, l.bytes = l.messages-messages, l.bytes-bytes; l.messages > 0 {
+	l.messages, l.bytes = l.messages-messages, l.bytes-bytes
+	if l.messages > 0 {
 		l.progressed = time.Now()
 	}
 	if l.retained.len() > 0 {

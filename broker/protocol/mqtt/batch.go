@@ -86,7 +86,8 @@ func (c *conn) storeRetained(ctx context.Context, messages []staged) error {
 		if !m.Retain || m.resent {
 			continue
 		}
-		if pending++; outcomes == nil {
+		pending++
+		if outcomes == nil {
 			outcomes = make(chan outcome, len(messages))
 		}
 		retain, done := mqttstate.Retain{VHost: c.key.VHost, Message: m.State(c.server.node.Clock.Now())}, outcomes
@@ -108,7 +109,8 @@ func (c *conn) storeRetained(ctx context.Context, messages []staged) error {
 				return o.err
 			}
 			// A QoS 0 message still reaches the current subscribers, since its publisher cannot be told.
-			if c.deny("retained message", o.err); o.m.QoS > 0 {
+			c.deny("retained message", o.err)
+			if o.m.QoS > 0 {
 				o.m.refused = true
 				c.acks.Confirmed([]uint64{o.m.tag}, o.err)
 			}

@@ -65,7 +65,8 @@ func (c *conn) close(cause error, connected bool) {
 }
 
 func (c *conn) awaitPublishes() {
-	if c.core.Stop(); c.core.HasEffectsPending() {
+	c.core.Stop()
+	if c.core.HasEffectsPending() {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
 		c.client.AwaitClosed(ctx, nil, c.core) // which logs a timeout
@@ -111,7 +112,7 @@ func (c *conn) refuse(cause error) {
 		reason = packet.ServerUnavailable
 	}
 	invalid := reason == packet.MalformedPacket || reason == packet.ProtocolError || reason == packet.TopicNameInvalid
-	if !spoke || invalid && c.version != packet.V5 { // MQTT 3 has no return code for an invalid packet
+	if !spoke || (invalid && c.version != packet.V5) { // MQTT 3 has no return code for an invalid packet
 		return
 	}
 	connack := packet.Connack{Reason: reason.In(packet.CONNACK), Properties: reasonString(text, c.out.maxPacketSize)}

@@ -57,7 +57,8 @@ func TestOverlappingSubscriptionsGetOneCopy(t *testing.T) {
 			for p := range c.expect(want).Properties.All() {
 				ids = append(ids, p.Number)
 			}
-			if slices.Sort(ids); !slices.Equal(ids, wantIDs) {
+			slices.Sort(ids)
+			if !slices.Equal(ids, wantIDs) {
 				t.Errorf("%s has the identifiers %v, want %v", want, ids, wantIDs)
 			}
 			c.expectOnly()
@@ -267,7 +268,8 @@ func TestSlowSubscriberLosesQoS0MessagesAndDelaysNobody(t *testing.T) {
 			fast.next()
 			time.Sleep(busyAfter)
 		}
-		if synctest.Wait(); r.server.node.Stats.DeadLetters(stats.MQTTQoS0, stats.Disabled, stats.MaxLen) == 0 {
+		synctest.Wait()
+		if r.server.node.Stats.DeadLetters(stats.MQTTQoS0, stats.Disabled, stats.MaxLen) == 0 {
 			t.Error("nothing was dropped")
 		}
 	})

@@ -80,7 +80,8 @@ func (f *feed) open() {
 
 // close deletes the feed's queue. If that fails, the queue is deleted when the node restarts.
 func (f *feed) close() {
-	if <-f.opened; f.queue == nil {
+	<-f.opened
+	if f.queue == nil {
 		return
 	}
 	if f.err == nil {
@@ -122,10 +123,12 @@ func (e *feedEntry) remove() {
 	entries, last := *list, len(*list)-1
 	entries[e.index] = entries[last]
 	entries[e.index].index, entries[last] = e.index, nil
-	if *list = entries[:last]; last == 0 {
+	*list = entries[:last]
+	if last == 0 {
 		f.filters.Delete(e.filter)
 	}
-	if f.conns[e.conn]--; f.conns[e.conn] == 0 {
+	f.conns[e.conn]--
+	if f.conns[e.conn] == 0 {
 		delete(f.conns, e.conn)
 	}
 }

@@ -89,7 +89,8 @@ func (s *feedBindings) add(b *feedBinding) {
 func (s *feedBindings) remove(b *feedBinding) {
 	delete(s.byKey, b.RoutingKey)
 	for _, wider := range widerKeys(b.RoutingKey) {
-		if s.covered[wider.key]--; s.covered[wider.key] == 0 {
+		s.covered[wider.key]--
+		if s.covered[wider.key] == 0 {
 			delete(s.covered, wider.key)
 		}
 	}

@@ -69,7 +69,8 @@ func (fs *feeds) acquire(vhost, key string) (*feed, *feedBinding) {
 		f.bindings.add(b)
 		fs.tasks.Go(func() { fs.establish(f, b) })
 	}
-	if b.users++; b.linger != nil {
+	b.users++
+	if b.linger != nil {
 		b.linger.Stop()
 		b.linger = nil
 	}
@@ -91,7 +92,8 @@ func (fs *feeds) establish(f *feed, b *feedBinding) {
 	}
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	if b.established = b.err == nil; !b.established {
+	b.established = b.err == nil
+	if !b.established {
 		fs.drop(f, b)
 	}
 }
@@ -100,7 +102,8 @@ func (fs *feeds) establish(f *feed, b *feedBinding) {
 func (fs *feeds) release(f *feed, b *feedBinding) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	if b.users--; b.users > 0 || !f.bindings.has(b) || fs.byVHost[f.vhost] != f {
+	b.users--
+	if b.users > 0 || !f.bindings.has(b) || fs.byVHost[f.vhost] != f {
 		return
 	}
 	var timer *time.Timer
@@ -119,7 +122,8 @@ func (fs *feeds) drop(f *feed, b *feedBinding) {
 	if fs.byVHost[f.vhost] != f || !f.bindings.has(b) {
 		return
 	}
-	if f.bindings.remove(b); f.bindings.len() == 0 {
+	f.bindings.remove(b)
+	if f.bindings.len() == 0 {
 		delete(fs.byVHost, f.vhost)
 		fs.tasks.Go(f.close)
 		return

@@ -27,8 +27,10 @@ func (f *fifo[T]) pop() T {
 	var zero T
 	v := f.items[f.head]
 	f.items[f.head] = zero
-	if f.head++; f.head == len(f.items) {
-		if f.items, f.head = f.items[:0], 0; cap(f.items) > maxIdleItems {
+	f.head++
+	if f.head == len(f.items) {
+		f.items, f.head = f.items[:0], 0
+		if cap(f.items) > maxIdleItems {
 			f.items = nil
 		}
 	}

@@ -66,7 +66,8 @@ func (b *outbox) addFlight(id uint16, f flight) {
 	if b.flights == nil {
 		b.flights = make(map[uint16]flight)
 	}
-	if b.flights[id] = f; f.from != nil {
+	b.flights[id] = f
+	if f.from != nil {
 		f.from.inFlight++
 	}
 }

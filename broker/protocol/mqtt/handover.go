@@ -47,7 +47,7 @@ type transfer struct {
 func (s *source) keeps(g grant) bool { return g.qos == 2 && s.box.conn.session.durable }
 
 func (s *source) needsClaim(d *leader.Delivery, m *convert.Message, g grant) bool {
-	return g.matched && m.QoS == 2 && (s.keeps(g) || d.Redelivered && !s.handover.unclaimed.has(d.Seq))
+	return g.matched && m.QoS == 2 && (s.keeps(g) || (d.Redelivered && !s.handover.unclaimed.has(d.Seq)))
 }
 
 // startHandover starts a handover of the leading pending messages. It waits while the session's own queue has a backlog, so a
@@ -55,7 +55,7 @@ func (s *source) needsClaim(d *leader.Delivery, m *convert.Message, g grant) boo
 func (s *source) startHandover() {
 	c := s.box.conn
 	if q := s.box.queue; q != nil && c.session.durable {
-		if q.sub == nil || q.pending.len() > 0 && q.handover.progress-s.handover.progress < 2*c.settings.window {
+		if q.sub == nil || (q.pending.len() > 0 && q.handover.progress-s.handover.progress < 2*c.settings.window) {
 			return
 		}
 		s.handover.progress = q.handover.progress
@@ -80,7 +80,8 @@ func (s *source) startHandover() {
 			core.Sleep(ctx, refusedPause)
 			err = nil
 		}
-		if s.finishHandover(transfers); err == nil {
+		s.finishHandover(transfers)
+		if err == nil {
 			err = s.removeClaims(ctx, share, transfers)
 		}
 		if err != nil {
@@ -105,7 +106,8 @@ func (s *source) handOver(ctx context.Context, share *subscription, transfers []
 			s.unclaim(share, t)
 			t.outcome = 0
 		case !s.address(t, share, own):
-			if s.unclaim(share, t); own {
+			s.unclaim(share, t)
+			if own {
 				t.outcome = 0
 			}
 		default:

@@ -54,7 +54,7 @@ func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) erro
 			return err
 		}
 	}
-	if p.Retain || p.QoS == 2 && c.session.durable || c.batch.hasMessages() {
+	if p.Retain || (p.QoS == 2 && c.session.durable) || c.batch.hasMessages() {
 		return c.stage(ctx, &in)
 	}
 	return c.publish(ctx, &in, nil)
@@ -95,7 +95,8 @@ func (pub *publisher) applyAlias(alias uint16, in *incoming, limit int) error {
 	case int(alias) > limit:
 		return packet.Errorf(packet.TopicAliasInvalid, "Topic Alias %d exceeds the Topic Alias Maximum of %d", alias, limit)
 	case in.Topic == "":
-		if in.Topic = pub.aliases[alias]; in.Topic == "" {
+		in.Topic = pub.aliases[alias]
+		if in.Topic == "" {
 			return packet.Errorf(packet.ProtocolError, "Topic Alias %d was not defined on this connection", alias)
 		}
 	case pub.aliases == nil:
@@ -113,7 +114,8 @@ func (pub *publisher) release() {
 	}
 	pub.encoder.Release()
 	pub.publication = core.Publication{}
-	if pub.properties = pub.properties[:0]; cap(pub.properties) > largeBuffer/8 {
+	pub.properties = pub.properties[:0]
+	if cap(pub.properties) > largeBuffer/8 {
 		pub.properties = nil
 	}
 }
@@ -141,7 +143,8 @@ func (c *conn) publish(ctx context.Context, in *incoming, stamp *queue.Stamp) er
 		return c.reject(in, err)
 	}
 	p := &c.publisher.publication
-	if p.Message.Stamp = stamp; in.QoS > 0 && p.Route.Unroutable() {
+	p.Message.Stamp = stamp
+	if in.QoS > 0 && p.Route.Unroutable() {
 		c.acks.markUnroutable(in.tag)
 	}
 	return c.core.Publish(ctx, p, in.tag)

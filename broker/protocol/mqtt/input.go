@@ -61,7 +61,8 @@ func (in *input) fill(ctx context.Context) error {
 	if in.large != nil && len(in.data) == 0 && in.Deadline.IsZero() {
 		in.Deadline = time.Now().Add(shrinkAfter)
 		err := in.read(ctx)
-		if in.Deadline = (time.Time{}); !errors.Is(err, socket.ErrIdle) {
+		in.Deadline = (time.Time{})
+		if !errors.Is(err, socket.ErrIdle) {
 			return err
 		}
 		in.release()

@@ -124,7 +124,8 @@ func TestClosingAConnectionEndsItsSearchOfRetainedMessages(t *testing.T) {
 		r.cluster.Store = store
 		filters := slices.Repeat([]packet.Filter{{Filter: "+/none"}}, 50)
 		r.connect(v5, mc.Clean("c")).send(&packet.Subscribe{Type: packet.SUBSCRIBE, ID: 1, Filters: filters})
-		if r.stop(); store.lookups.Load() >= int64(len(filters)) {
+		r.stop()
+		if store.lookups.Load() >= int64(len(filters)) {
 			t.Error("all filters were looked up")
 		}
 	})

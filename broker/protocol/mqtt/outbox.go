@@ -58,7 +58,8 @@ func (b *outbox) resume(retained []retainedMessage) {
 func (b *outbox) put(s *subscription) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.subs.put(s); s.source != nil {
+	b.subs.put(s)
+	if s.source != nil {
 		s.source.share = s
 	}
 	b.countSubscriber()
@@ -78,7 +79,8 @@ func (b *outbox) countSubscriber() {
 		return
 	}
 	subscribers := &b.conn.server.node.Stats.ForProtocol(b.conn.client.Info.ProtocolLabel).Subscribers
-	if b.counted = subscribed; subscribed {
+	b.counted = subscribed
+	if subscribed {
 		subscribers.Add(1)
 	} else {
 		subscribers.Add(-1)
@@ -101,7 +103,8 @@ func (b *outbox) pump() {
 	}
 	if b.running && b.backlog.sendRetained(b) {
 		for idle := 0; idle < len(b.sources) && b.hasRoom(); idle++ {
-			if b.turn = (b.turn + 1) % len(b.sources); b.sources[b.turn].sendNext() {
+			b.turn = (b.turn + 1) % len(b.sources)
+			if b.sources[b.turn].sendNext() {
 				idle = -1
 			}
 		}
@@ -130,7 +133,8 @@ func (b *outbox) release(ctx context.Context, requeue leader.Answer) (err error)
 	}
 	var released []core.Subscription
 	for _, s := range b.sources {
-		if s.release(); s.sub != nil {
+		s.release()
+		if s.sub != nil {
 			released = append(released, s.sub)
 		}
 	}

@@ -93,7 +93,8 @@ func (o *output) Encode(out *socket.Output, it *item) {
 		p := packet.Publish{Dup: it.dup, QoS: it.qos, Retain: it.retain, Topic: o.topic, ID: it.id, Payload: it.payload}
 		if v == packet.V5 {
 			p.Properties = it.appendProperties(o.properties[:0])
-			if o.addAlias(&p, it.topic); cap(p.Properties) <= smallBuffer {
+			o.addAlias(&p, it.topic)
+			if cap(p.Properties) <= smallBuffer {
 				o.properties = p.Properties
 			}
 		}

@@ -163,7 +163,8 @@ func (r *rig) publish(packets ...*packet.Publish) {
 	r.t.Helper()
 	c := r.connect(v5, mc.Clean(""))
 	for _, p := range packets {
-		if c.send(p); p.QoS > 0 && c.next().Reasons[0].Failed() {
+		c.send(p)
+		if p.QoS > 0 && c.next().Reasons[0].Failed() {
 			r.t.Fatalf("publish to %s failed", p.Topic)
 		}
 		if p.QoS == 2 {

@@ -77,7 +77,8 @@ func (c *conn) openSession(ctx context.Context, w *packet.Will) (present bool, e
 		return false, nil
 	}
 	present = resumed || imported != nil || c.durableQueue(mqttstate.QueueName(c.key.ClientID)) != nil
-	if c.session.durable = present || c.settings.expiry > 0; !present {
+	c.session.durable = present || c.settings.expiry > 0
+	if !present {
 		return false, nil
 	}
 	return true, c.resume(ctx, record, imported)
@@ -114,7 +115,7 @@ func (c *conn) queueIsLost() bool {
 // shortens reports whether the connection ends a stored session, or lowers its expiry. record may be nil.
 func (c *conn) shortens(record *mqttstate.Session) bool {
 	s := &c.settings
-	return c.session.cleanStart || s.expiry == 0 || record != nil && s.expiry < min(record.Expiry, c.server.cfg.MaxSessionExpiry)
+	return c.session.cleanStart || s.expiry == 0 || (record != nil && s.expiry < min(record.Expiry, c.server.cfg.MaxSessionExpiry))
 }
 
 // storedQueues lists the queues that the end of the session can delete. record may be nil.
@@ -135,7 +136,7 @@ func (c *conn) storedQueues(record *mqttstate.Session) (names []string) {
 // claimRecord opens the session's record. It returns nil for a session that needs none.
 func (c *conn) claimRecord(ctx context.Context, stored bool, will *mqttstate.Will) (record *mqttstate.Session, resumed bool, err error) {
 	s := &c.settings
-	if s.expiry > 0 || will != nil || stored && !c.session.cleanStart {
+	if s.expiry > 0 || will != nil || (stored && !c.session.cleanStart) {
 		result, err := c.openRecord(ctx, mqttstate.Open{CleanStart: c.session.cleanStart, Expiry: s.expiry, Will: will})
 		return result.Session, result.Resumed, err
 	}
@@ -259,7 +260,7 @@ func (c *conn) closeSession(ctx context.Context) error {
 	if s.generation == 0 {
 		return nil
 	}
-	drop := s.dropWill || c.settings.willTopic != "" && !c.mayPublishWill()
+	drop := s.dropWill || (c.settings.willTopic != "" && !c.mayPublishWill())
 	done := make(chan error, 1)
 	c.server.cluster.Store.Submit(mqttstate.Close{Key: c.key, Generation: s.generation, DropWill: drop, Expiry: s.finalExpiry},
 		func(_ mqttstate.Result, err error) { done <- err })

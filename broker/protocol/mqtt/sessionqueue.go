@@ -55,7 +55,8 @@ func (c *conn) openQueue(ctx context.Context, name string, record *mqttstate.Ses
 	}
 	b, q := &c.box, &sessionQueue{source: s, resuming: record != nil}
 	b.mu.Lock()
-	if b.queue = q; record != nil {
+	b.queue = q
+	if record != nil {
 		q.restore(record)
 	}
 	b.mu.Unlock()
@@ -161,7 +162,7 @@ func (q *sessionQueue) grant(d *leader.Delivery, m *convert.Message, dup bool) g
 	if !g.matched && d.Message.Exchange != c.server.cfg.Exchange { // addressed to the queue, or through an operator's binding
 		return grant{matched: true, qos: min(m.QoS, 1)}
 	}
-	g.matched = g.queued || g.matched && d.Message.Exchange == "" // otherwise the feed delivers it
+	g.matched = g.queued || (g.matched && d.Message.Exchange == "") // otherwise the feed delivers it
 	return g
 }
 
@@ -217,7 +218,8 @@ func (q *sessionQueue) scheduleSweep() {
 		}
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		if q.sweeping = false; q.needsSweep() {
+		q.sweeping = false
+		if q.needsSweep() {
 			q.scheduleSweep()
 		}
 		b.pump()

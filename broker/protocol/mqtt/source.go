@@ -66,7 +66,8 @@ func (b *outbox) add(ctx context.Context, s *source, wait bool) {
 	attached := wait && s.tryAttach(ctx) == nil
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.sources = append(b.sources, s); !attached {
+	b.sources = append(b.sources, s)
+	if !attached {
 		b.conn.spawn(s.attach)
 	}
 }
@@ -94,10 +95,12 @@ func (s *source) tryAttach(ctx context.Context) error {
 	s.box.mu.Lock()
 	defer s.box.mu.Unlock()
 	early := s.pending
-	if s.pending = (fifo[leader.Delivery]{}); err != nil {
+	s.pending = (fifo[leader.Delivery]{})
+	if err != nil {
 		return err
 	}
-	if s.sub = sub; s.released {
+	s.sub = sub
+	if s.released {
 		s.release()
 		return nil
 	}
@@ -150,7 +153,8 @@ func (s *source) receive(ds []leader.Delivery) {
 // absorb handles a message that is in flight or finished, and reports whether d is one. It is never sent again.
 func (s *source) absorb(d *leader.Delivery) bool {
 	if s.finished.has(d.Seq) {
-		if s.discard(d, leader.Ack); s.share == nil {
+		s.discard(d, leader.Ack)
+		if s.share == nil {
 			s.box.queue.completed(d.Seq, d.Lease, true)
 		}
 		return true
@@ -159,7 +163,8 @@ func (s *source) absorb(d *leader.Delivery) bool {
 	if !ok {
 		return false
 	}
-	if s.bytes += d.Cost(); f.held { // otherwise the flight now holds the delivery's credit
+	s.bytes += d.Cost()
+	if f.held { // otherwise the flight now holds the delivery's credit
 		s.credit++
 	}
 	f.held, f.lease = true, d.Lease
@@ -216,11 +221,13 @@ func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, note
 		b.conn.out.Send(it, 0)
 		s.finished.add(d.Seq)
 		s.settle(d.Seq, leader.Ack)
-		if s.credit++; !s.widened && s.share == nil {
+		s.credit++
+		if !s.widened && s.share == nil {
 			s.widened, s.credit = true, s.credit+qos0Credit
 		}
 	default:
-		if it.id = queueID(d.Seq); s.share != nil {
+		it.id = queueID(d.Seq)
+		if s.share != nil {
 			it.id = b.localID()
 		}
 		b.addFlight(it.id, flight{from: s, seq: d.Seq, lease: d.Lease, qos: g.qos, held: true, noted: noted})
@@ -276,7 +283,8 @@ func (s *source) flush() {
 func (s *source) written(bytes int64) {
 	s.box.mu.Lock()
 	defer s.box.mu.Unlock()
-	if s.bytes += bytes; !s.box.closed && !s.released {
+	s.bytes += bytes
+	if !s.box.closed && !s.released {
 		s.flush()
 	}
 }
@@ -292,7 +300,8 @@ func (s *source) finishLeaving() bool {
 
 // release ends the consumer. The messages that it has not settled have never reached the client.
 func (s *source) release() {
-	if s.released = true; s.sub != nil {
+	s.released = true
+	if s.sub != nil {
 		if len(s.handover.retried) > 0 {
 			s.returnPending()
 		}

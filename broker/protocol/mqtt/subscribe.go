@@ -29,7 +29,8 @@ func (c *conn) handleSubscribe(ctx context.Context, p *packet.Subscribe) error {
 		if err == nil {
 			retained, err = c.subscribe(ctx, s, retained)
 		}
-		if reply.Reasons[i] = packet.Reason(s.options.QoS()); err != nil {
+		reply.Reasons[i] = packet.Reason(s.options.QoS())
+		if err != nil {
 			reply.Reasons[i], fatal = reasonOf(err).In(packet.SUBACK), c.subscriptionError(err)
 		}
 	}
@@ -70,7 +71,7 @@ func (c *conn) parseFilters(p *packet.Subscribe) ([]*subscription, error) {
 
 // subscriptionError returns the error of one filter if it closes the connection.
 func (c *conn) subscriptionError(err error) error {
-	if reasonOf(err) == packet.TopicFilterInvalid || denied(err) && !c.server.cfg.DisconnectOnUnauthorized {
+	if reasonOf(err) == packet.TopicFilterInvalid || (denied(err) && !c.server.cfg.DisconnectOnUnauthorized) {
 		c.deny("subscription", err)
 		return nil
 	}
@@ -94,7 +95,7 @@ func (c *conn) subscribe(ctx context.Context, s *subscription, retained []retain
 			return retained, err
 		}
 	}
-	if s.share != "" || s.options.Has(packet.NoRetained) || s.options.Has(packet.RetainedIfNew) && old != nil {
+	if s.share != "" || s.options.Has(packet.NoRetained) || (s.options.Has(packet.RetainedIfNew) && old != nil) {
 		return retained, nil
 	}
 	return c.appendRetained(ctx, retained, s)
@@ -119,7 +120,8 @@ func (c *conn) replace(ctx context.Context, old, s *subscription) (err error) {
 	if err != nil {
 		return err
 	}
-	if c.box.put(s); old == nil {
+	c.box.put(s)
+	if old == nil {
 		return nil
 	}
 	old.entry.remove()
@@ -203,7 +205,8 @@ func (c *conn) handleUnsubscribe(ctx context.Context, p *packet.Subscribe) error
 	if c.version != packet.V5 && slices.ContainsFunc(reply.Reasons, packet.Reason.Failed) {
 		return cmp.Or(fatal, errors.New("UNSUBSCRIBE was denied, which MQTT 3 cannot report"))
 	}
-	if c.out.sendEncoded(reply.Append(nil, c.version)); fatal == nil {
+	c.out.sendEncoded(reply.Append(nil, c.version))
+	if fatal == nil {
 		c.box.resume(nil)
 	}
 	return fatal

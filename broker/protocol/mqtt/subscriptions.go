@@ -63,7 +63,7 @@ func (g *grant) add(s *subscription, m *convert.Message, own bool) {
 	}
 	g.matched, g.queued = true, g.queued || s.queued
 	g.qos = max(g.qos, min(s.options.QoS(), m.QoS))
-	g.retain = g.retain || m.Retain && s.options.Has(packet.RetainAsPublished)
+	g.retain = g.retain || (m.Retain && s.options.Has(packet.RetainAsPublished))
 	g.ids.add(s.id)
 }
 

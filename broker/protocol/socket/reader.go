@@ -62,7 +62,8 @@ func (r *Reader) ReadMore(ctx context.Context, p []byte) (int, error) {
 	began := time.Now()
 	n, err := r.read(ctx, p, timeout)
 	r.waited += time.Since(began)
-	if r.received += n; r.received >= PacketProgress {
+	r.received += n
+	if r.received >= PacketProgress {
 		r.BeginPacket()
 	}
 	if err == ErrIdle {

@@ -84,7 +84,8 @@ func TestWriterKeepsTheOrderOfSmallAndLargeItems(t *testing.T) {
 		if _, err := io.ReadFull(peer, got); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("the bytes differ, error %v", err)
 		}
-		if <-done; c.written != 6 {
+		<-done
+		if c.written != 6 {
 			t.Errorf("%d items were reported as written", c.written)
 		}
 	})

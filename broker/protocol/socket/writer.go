@@ -163,7 +163,8 @@ func (w *Writer[T]) take(written int) (queue *[]T, bytes int) {
 	w.pending -= written
 	w.wakeReader()
 	queue, bytes, w.queue, w.queued = w.queue, w.queued, nil, 0
-	if w.running = queue != nil; !w.running && w.done != nil {
+	w.running = queue != nil
+	if !w.running && w.done != nil {
 		close(w.done)
 	}
 	return queue, bytes
@@ -176,7 +177,8 @@ func (w *Writer[T]) write(out *Output, items []T) error {
 		if len(out.B) < flushBytes && i < len(items)-1 && out.err == nil {
 			continue
 		}
-		if out.Flush(); out.err != nil {
+		out.Flush()
+		if out.err != nil {
 			return out.err
 		}
 		w.encoder.Written(items[first : i+1])

@@ -60,7 +60,8 @@ func (c *conn) parseAcknowledgement(f *frame.Frame) (a acknowledgement, err erro
 		if err != nil {
 			return a, err
 		}
-		if a.outcome = leader.Reject; requeue {
+		a.outcome = leader.Reject
+		if requeue {
 			a.outcome = leader.Requeue
 		}
 	}
@@ -84,7 +85,8 @@ func (c *conn) parseAcknowledgement(f *frame.Frame) (a acknowledgement, err erro
 		return a, errorf("Invalid header", "Message with id %.2000q was delivered on another connection, and cannot be acknowledged on this one.\n", id)
 	}
 	for _, a.s = range candidates {
-		if a.tag = tag; a.outstanding() {
+		a.tag = tag
+		if a.outstanding() {
 			return a, nil
 		}
 	}

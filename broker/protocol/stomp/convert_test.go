@@ -107,7 +107,7 @@ func FuzzMessageHeaders(f *testing.F) {
 			return
 		}
 		for line := range bytes.Lines(headers) {
-			if name, _, ok := bytes.Cut(line, []byte(":")); !ok || bytes.ContainsAny(line, "\x00\r") || isServerHeader(name) && string(name) != "user-id" {
+			if name, _, ok := bytes.Cut(line, []byte(":")); !ok || bytes.ContainsAny(line, "\x00\r") || (isServerHeader(name) && string(name) != "user-id") {
 				t.Fatalf("% x became the line %q", properties, line)
 			}
 		}

@@ -58,7 +58,7 @@ func parseDestination(text, topicExchange string) (destination, error) {
 	}
 	for _, p := range destinationPrefixes {
 		rest := strings.TrimPrefix(text, strings.TrimSuffix(p.prefix, "/"))
-		if !strings.HasPrefix(text, p.prefix) || rest != "" && rest[0] != '/' {
+		if !strings.HasPrefix(text, p.prefix) || (rest != "" && rest[0] != '/') {
 			continue
 		}
 		d := destination{kind: p.kind, key: strings.TrimPrefix(rest, "/")}
@@ -67,7 +67,7 @@ func parseDestination(text, topicExchange string) (destination, error) {
 			d.exchange, d.key, _ = strings.Cut(d.key, "/")
 			valid = d.exchange != ""
 		}
-		if !valid || d.kind != kindReplyQueue && strings.Contains(d.key, "/") {
+		if !valid || (d.kind != kindReplyQueue && strings.Contains(d.key, "/")) {
 			return destination{}, errorf("Invalid destination", "'%s' is not a valid %s destination\n", rest, d.kind)
 		}
 		d, err := d.decoded()

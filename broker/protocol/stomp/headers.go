@@ -66,7 +66,7 @@ func parseQueueSpec(f *frame.Frame, kind destinationKind) (o core.QueueSpec, err
 	if o.Durable, err = boolHeader(f, "durable", o.Durable); err != nil {
 		return o, err
 	}
-	if o.Exclusive, err = boolHeader(f, "exclusive", kind == kindExchange || kind == kindQueue && !o.Durable); err != nil {
+	if o.Exclusive, err = boolHeader(f, "exclusive", kind == kindExchange || (kind == kindQueue && !o.Durable)); err != nil {
 		return o, err
 	}
 	if o.AutoDelete, err = boolHeader(f, "auto-delete", kind != kindQueue || !o.Durable); err != nil {

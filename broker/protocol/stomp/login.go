@@ -168,7 +168,8 @@ func (c *conn) openError(vhost string, err error) error {
 		return err
 	}
 	e := errorf("Bad CONNECT", "Virtual host '%.255s' access denied", vhost)
-	if e.cause = err; c.client.Identity().VHostAccess(vhost) == nil {
+	e.cause = err
+	if c.client.Identity().VHostAccess(vhost) == nil {
 		e.detail, e.cause = core.Classify(err).Text, nil
 	}
 	return e

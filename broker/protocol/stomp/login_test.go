@@ -67,7 +67,8 @@ func TestLogin(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			run(t, func(t *testing.T, r *rig) {
-				if r.users(); c.setup != nil {
+				r.users()
+				if c.setup != nil {
 					c.setup(r)
 				}
 				a := r.dial()

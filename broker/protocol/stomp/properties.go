@@ -131,7 +131,8 @@ func appendPropertyHeaders(dst []byte, v frame.Version, properties []byte) ([]by
 			value, rest = strconv.AppendUint(scratch[:0], uint64(view.Timestamp), 10), rest[8:]
 		default:
 			end := 1 + int(rest[0])
-			if value, rest = rest[1:end], rest[end:]; p.flag == wire.HasReplyTo {
+			value, rest = rest[1:end], rest[end:]
+			if p.flag == wire.HasReplyTo {
 				value = appendReplyTo(scratch[:0], value)
 			}
 		}

@@ -152,7 +152,8 @@ func TestCommitSettlesOnlyAfterItsMessagesAreCommitted(t *testing.T) {
 			if n := r.Held("/", "in"); n != 1 {
 				t.Fatalf("%d messages are unacknowledged during the commit, want 1", n)
 			}
-			if r.ReleaseConfirms(outcome, 1); outcome != nil {
+			r.ReleaseConfirms(outcome, 1)
+			if outcome != nil {
 				a.expectLast("ERROR|receipt-id:commit||partial tx completion")
 				if n := r.ready("in"); n != 1 {
 					t.Errorf("%d messages were requeued, want 1", n)

@@ -54,7 +54,8 @@ func (s *subscription) closeIfDone() {
 	s.consumer.Close(leader.Interrupt)
 	c.subscriptionCount--
 	list := slices.DeleteFunc(c.subscriptions[s.name], func(other *subscription) bool { return other == s })
-	if c.subscriptions[s.name] = list; len(list) == 0 {
+	c.subscriptions[s.name] = list
+	if len(list) == 0 {
 		delete(c.subscriptions, s.name)
 	}
 }

@@ -39,7 +39,7 @@ func ParseAllowList(text string) (list AllowList, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if entry != "*" && (j.Local == "" || j.Resource != "" || strings.Contains(j.Domain, "*") || j.Local != "*" && strings.Contains(j.Local, "*")) {
+		if entry != "*" && (j.Local == "" || j.Resource != "" || strings.Contains(j.Domain, "*") || (j.Local != "*" && strings.Contains(j.Local, "*"))) {
 			return nil, fmt.Errorf("invalid entry %q; use user@domain, *@domain or *", entry)
 		}
 		list = append(list, j.String())
@@ -48,7 +48,7 @@ func ParseAllowList(text string) (list AllowList, err error) {
 }
 
 func (l AllowList) allows(j stanza.JID) bool {
-	return slices.Contains(l, "*") || j.Local != "" && (slices.Contains(l, j.Bare().String()) || slices.Contains(l, "*@"+j.Domain))
+	return slices.Contains(l, "*") || (j.Local != "" && (slices.Contains(l, j.Bare().String()) || slices.Contains(l, "*@"+j.Domain)))
 }
 
 // ParseDomain checks and normalizes Config.Domain.

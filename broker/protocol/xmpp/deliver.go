@@ -31,7 +31,8 @@ type feed struct {
 func (f *feed) Deliver(ds []core.Delivery) {
 	for _, d := range ds {
 		o := output{feed: f, delivery: d, bodyBytes: len(d.Message.Body)}
-		if o.delivery.Message.Properties = nil; o.bodyBytes > f.c.cfg.MaxStanzaSize {
+		o.delivery.Message.Properties = nil
+		if o.bodyBytes > f.c.cfg.MaxStanzaSize {
 			o.delivery.Message.Body = nil // it will not be sent, so it must not wait in memory
 		}
 		f.c.writer.Send(o, 0)
@@ -85,7 +86,8 @@ func (e *encoder) Encode(out *socket.Output, o *output) {
 
 func (e *encoder) encodeDelivery(out *socket.Output, o *output) {
 	c, d, to := e.c, &o.delivery, o.feed.to.Load()
-	if o.skipped = to == nil || e.closed.Load() || o.feed.cancelled.Load(); o.skipped {
+	o.skipped = to == nil || e.closed.Load() || o.feed.cancelled.Load()
+	if o.skipped {
 		return
 	}
 	from := c.address(d.Message.Exchange, d.Message.RoutingKey)
@@ -99,7 +101,8 @@ func (e *encoder) encodeDelivery(out *socket.Output, o *output) {
 		m.Add(stanza.New(nsWarren, "redelivered"))
 	}
 	start, outcome := len(out.B), leader.Ack
-	if out.B = m.Append(out.B); max(len(out.B)-start, o.bodyBytes) > c.cfg.MaxStanzaSize {
+	out.B = m.Append(out.B)
+	if max(len(out.B)-start, o.bodyBytes) > c.cfg.MaxStanzaSize {
 		// The server would close the stream, again after every redelivery.
 		c.client.Logger().Warn("message rejected: its stanza is larger than xmpp.max_stanza_size", "queue", d.Consumer.Queue.Name, "bytes", o.bodyBytes, "limit", c.cfg.MaxStanzaSize)
 		notice := fmt.Sprintf("A message of %d bytes was not delivered, because stanzas are limited to %d bytes.", o.bodyBytes, c.cfg.MaxStanzaSize)

@@ -53,13 +53,15 @@ func New(cfg Config, host Host) *Gateway {
 func (g *Gateway) Run(ctx context.Context) error {
 	var warnedAt time.Time
 	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
-		if g.awaitTurn(ctx); ctx.Err() != nil {
+		g.awaitTurn(ctx)
+		if ctx.Err() != nil {
 			return nil
 		}
 		c, err := g.connect(ctx)
 		if err == nil {
 			began := time.Now()
-			if g.serve(ctx, c); time.Since(began) > maxBackoff {
+			g.serve(ctx, c)
+			if time.Since(began) > maxBackoff {
 				backoff = minBackoff
 			}
 			warnedAt = time.Time{}

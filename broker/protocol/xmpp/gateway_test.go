@@ -26,11 +26,13 @@ func TestGatewayReconnects(t *testing.T) {
 			func(s *stream) { r.broker.Close(r.broker.Connections("")[0].Name, "closed by an operator") },
 		} {
 			s := r.connect()
-			if time.Sleep(10 * pingTimeout); !r.announced.Load() || len(r.broker.Connections("")) != 1 {
+			time.Sleep(10 * pingTimeout)
+			if !r.announced.Load() || len(r.broker.Connections("")) != 1 {
 				r.t.Fatal("an idle gateway is not connected")
 			}
 			end(s)
-			if s.awaitClose(); r.announced.Load() || r.broker.Open() != 0 {
+			s.awaitClose()
+			if r.announced.Load() || r.broker.Open() != 0 {
 				r.t.Fatal("the gateway still counts as connected")
 			}
 		}
@@ -48,7 +50,8 @@ func TestFailureToConnectIsExplained(t *testing.T) {
 		run(t, func(r *rig) {
 			change(r)
 			r.start()
-			if time.Sleep(time.Minute); !r.logged(want) || r.announced.Load() {
+			time.Sleep(time.Minute)
+			if !r.logged(want) || r.announced.Load() {
 				r.t.Errorf("the log lacks %q", want)
 			}
 		})
@@ -64,10 +67,11 @@ func TestServerCertificateIsVerified(t *testing.T) {
 				ca = tlstest.NewCA(r.t)
 			}
 			r.host.TLS = func() (*tls.Config, error) { return &tls.Config{RootCAs: ca.Roots(), ServerName: "localhost"}, nil }
-			if r.start(); trusted {
+			r.start()
+			if trusted {
 				r.connect()
 			}
-			if r.logged("failed to verify certificate") == trusted || trusted && r.broker.Connections("")[0].TLS == nil {
+			if r.logged("failed to verify certificate") == trusted || (trusted && r.broker.Connections("")[0].TLS == nil) {
 				r.t.Errorf("trusted: %t, connections: %+v", trusted, r.broker.Connections(""))
 			}
 		})
@@ -82,12 +86,14 @@ func TestElection(t *testing.T) {
 			r.standing.Store(&excluded)
 			time.Sleep(time.Minute)
 			r.standing.Store(&Standing{Eligible: true, Majority: true, Rank: 2})
-			if time.Sleep(rankDelay); len(r.streams) > 0 {
+			time.Sleep(rankDelay)
+			if len(r.streams) > 0 {
 				r.t.Fatalf("the gateway connected out of turn after %+v", excluded)
 			}
 			s := r.connect()
 			r.standing.Store(&Standing{Eligible: true, Majority: true, PeerConnected: true}) // the other node yields
-			if time.Sleep(time.Minute); !r.announced.Load() {
+			time.Sleep(time.Minute)
+			if !r.announced.Load() {
 				r.t.Fatal("the gateway yielded to a node of higher rank")
 			}
 			r.standing.Store(&excluded)

@@ -19,7 +19,7 @@ func (c *conn) handleIQ(ctx context.Context, env *envelope, e *stanza.Element) e
 	if err := c.checkSender(env.from); err != nil && !c.cfg.Commanders.allows(env.from) {
 		return err
 	}
-	if env.kind != "get" || len(e.Children) != 1 || e.Children[0].Name != "query" || e.Children[0].Space != nsDiscoInfo && e.Children[0].Space != nsDiscoItems {
+	if env.kind != "get" || len(e.Children) != 1 || e.Children[0].Name != "query" || (e.Children[0].Space != nsDiscoInfo && e.Children[0].Space != nsDiscoItems) {
 		return errorf("cancel", "feature-not-implemented", "the gateway answers only service discovery queries")
 	}
 	query := e.Children[0]
@@ -64,7 +64,8 @@ func (c *conn) addItems(result *stanza.Element) {
 	size := 0
 	for _, x := range c.visibleExchanges() {
 		item := stanza.New("", "item", "jid", c.address(x.Name, "").String(), "name", x.Name)
-		if size += len(item.Append(nil)); size > c.listBudget() {
+		size += len(item.Append(nil))
+		if size > c.listBudget() {
 			return
 		}
 		result.Add(item)

@@ -33,7 +33,7 @@ func (p *pings) idle() bool { return p.id == "" && !p.wanted }
 
 func (c *conn) pingIfNeeded() {
 	p := &c.pings
-	if p.id != "" || !p.wanted && len(p.stopped) == 0 && !c.encoder.needsPing() && (len(c.unprobed) == 0 || c.closing) {
+	if p.id != "" || (!p.wanted && len(p.stopped) == 0 && !c.encoder.needsPing() && (len(c.unprobed) == 0 || c.closing)) {
 		return
 	}
 	c.probeSome()
@@ -77,6 +77,6 @@ func (c *conn) keepAlive(backlog bool) error {
 	if p.id != "" && !backlog && min(silence, time.Since(p.sentAt)) > pingTimeout {
 		return fmt.Errorf("the XMPP server did not return a ping within %v", pingTimeout)
 	}
-	p.wanted = p.wanted || p.id == "" && silence >= keepaliveInterval
+	p.wanted = p.wanted || (p.id == "" && silence >= keepaliveInterval)
 	return nil
 }

@@ -217,10 +217,12 @@ func (c *conn) retrySubscribers(ctx context.Context) {
 		if s.retryAt.IsZero() || now.Before(s.retryAt) {
 			continue
 		}
-		if s.retryAt = (time.Time{}); len(s.resources) == 0 {
+		s.retryAt = (time.Time{})
+		if len(s.resources) == 0 {
 			c.unprobed = append(c.unprobed, s.jid)
 		}
-		if c.updateFeed(ctx, s); time.Since(now) > tickInterval {
+		c.updateFeed(ctx, s)
+		if time.Since(now) > tickInterval {
 			return // a queue without a leader must not keep the stream from being read
 		}
 	}

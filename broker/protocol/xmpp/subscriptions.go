@@ -38,7 +38,8 @@ func (c *conn) subscriberOf(q *topology.Queue) (user stanza.JID, ok bool) {
 
 // subscriptionQueue returns the user's queue, or nil.
 func (c *conn) subscriptionQueue(user stanza.JID) (q *topology.Queue) {
-	if c.view(func(t *topology.Topology) { q = t.Queue(c.cfg.VHost, user.String()) }); !c.isSubscription(q) {
+	c.view(func(t *topology.Topology) { q = t.Queue(c.cfg.VHost, user.String()) })
+	if !c.isSubscription(q) {
 		return nil
 	}
 	return q
@@ -97,7 +98,8 @@ func (c *conn) checkSubscription(ctx context.Context, user stanza.JID, exchange,
 		return err
 	}
 	var q *topology.Queue
-	if c.view(func(t *topology.Topology) { q = t.Queue(c.cfg.VHost, name) }); q == nil {
+	c.view(func(t *topology.Topology) { q = t.Queue(c.cfg.VHost, name) })
+	if q == nil {
 		return c.client.CheckQueueAccess(auth.Configure, name)
 	}
 	if !c.isSubscription(q) {

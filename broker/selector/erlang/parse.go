@@ -29,7 +29,8 @@ func Parse(text string) (selector.Expr, error) {
 	}
 	p := parser{scanner: scanner{text: text}}
 	e := p.expr()
-	if p.accept("."); p.peek() != end {
+	p.accept(".")
+	if p.peek() != end {
 		p.fail("unexpected text after the expression")
 	}
 	if p.err != nil {
@@ -48,7 +49,8 @@ func (p *parser) expr() selector.Expr {
 	if !p.accept("{") {
 		return p.literal()
 	}
-	if p.depth++; p.depth > MaxDepth {
+	p.depth++
+	if p.depth > MaxDepth {
 		p.fail("expressions are nested more than %d deep", MaxDepth)
 	}
 	e := p.operation(p.atom())
@@ -156,7 +158,8 @@ func (p *parser) pattern() selector.Pattern {
 	} else {
 		text, escape = p.binary(), p.escape()
 	}
-	if p.patternBytes += len(text); p.patternBytes > MaxPatternBytes {
+	p.patternBytes += len(text)
+	if p.patternBytes > MaxPatternBytes {
 		p.fail("the patterns have more than %d bytes in total", MaxPatternBytes)
 	}
 	if p.err != nil {
@@ -176,7 +179,8 @@ func (p *parser) pattern() selector.Pattern {
 }
 
 func (p *parser) escape() string {
-	if p.expect(","); p.peek() != '<' {
+	p.expect(",")
+	if p.peek() != '<' {
 		p.expectAtom("no_escape")
 		return ""
 	}
@@ -191,9 +195,9 @@ func (p *parser) literal() selector.Literal {
 	switch c := p.peek(); {
 	case c == '<':
 		return selector.Literal{Value: p.binary()}
-	case c == '-' || c == '+' || '0' <= c && c <= '9':
+	case c == '-' || c == '+' || ('0' <= c && c <= '9'):
 		return selector.Literal{Value: p.number()}
-	case c == '\'' || 'a' <= c && c <= 'z':
+	case c == '\'' || ('a' <= c && c <= 'z'):
 		if name := p.atom(); name == "true" || name == "false" {
 			return selector.Literal{Value: name == "true"}
 		}

@@ -94,7 +94,8 @@ func (s *scanner) number() (n any) {
 
 // binary reads <<"text">> or <<>>.
 func (s *scanner) binary() (text string) {
-	if s.expect("<<"); s.peek() != '>' {
+	s.expect("<<")
+	if s.peek() != '>' {
 		text = s.quoted(`"`)
 	}
 	s.expect(">>")

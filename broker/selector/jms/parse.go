@@ -64,7 +64,8 @@ func Parse(text string) (Selector, error) {
 		}
 	}
 	var e selector.Expr = selector.Literal{Value: true}
-	if p.take(); p.next.kind != tokenEnd {
+	p.take()
+	if p.next.kind != tokenEnd {
 		all := p.or()
 		if p.next.kind != tokenEnd {
 			p.expected("an operator")
@@ -115,7 +116,8 @@ func (p *parser) as(want staticType, o operand) selector.Expr {
 
 // nested parses one level deeper.
 func (p *parser) nested(at int, parse func() operand) operand {
-	if p.depth++; p.depth > MaxDepth {
+	p.depth++
+	if p.depth > MaxDepth {
 		p.fail(at, "expressions are nested more than %d deep", MaxDepth)
 	}
 	o := parse()
@@ -236,10 +238,12 @@ func (p *parser) pattern() selector.Pattern {
 			p.fail(t.at, "ESCAPE needs exactly one character")
 		}
 	}
-	if p.patterns++; p.patterns > MaxPatterns {
+	p.patterns++
+	if p.patterns > MaxPatterns {
 		p.fail(text.at, "the selector has more than %d LIKE patterns", MaxPatterns)
 	}
-	if p.patternBytes += len(text.text); p.patternBytes > MaxPatternBytes {
+	p.patternBytes += len(text.text)
+	if p.patternBytes > MaxPatternBytes {
 		p.fail(text.at, "the LIKE patterns have more than %d bytes in total", MaxPatternBytes)
 	}
 	if p.err != nil {

@@ -92,7 +92,8 @@ func (s *scanner) take() token {
 	case c == '"':
 		s.quoted(at, tokenQuotedName)
 	case digits != "":
-		if emit(tokenNumber, digits, len(digits)); leadingName(rest[len(digits):]) != "" {
+		emit(tokenNumber, digits, len(digits))
+		if leadingName(rest[len(digits):]) != "" {
 			s.fail(at, "invalid number")
 		}
 	case startsName(c):
@@ -135,7 +136,8 @@ func (s *scanner) quoted(at int, kind tokenKind) {
 			s.fail(at, "missing closing %s", quote)
 			return
 		}
-		if end += n + 1; !strings.HasPrefix(s.text[end:], quote) {
+		end += n + 1
+		if !strings.HasPrefix(s.text[end:], quote) {
 			s.next, s.end = token{kind, strings.ReplaceAll(s.text[at+1:end-1], quote+quote, quote), at}, end
 			return
 		}

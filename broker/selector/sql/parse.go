@@ -100,7 +100,8 @@ func (p *parser) take() token {
 	taken := p.next
 	next, problem := scan(p.text, taken.end)
 	p.next = next
-	if p.tokens++; p.tokens > MaxTokens && next.at < len(p.text) {
+	p.tokens++
+	if p.tokens > MaxTokens && next.at < len(p.text) {
 		problem = fmt.Sprintf("the expression has more than %d tokens", MaxTokens)
 	}
 	if problem != "" {

@@ -140,7 +140,7 @@ func (c *Clock) adjust() {
 		c.base.Store(v.follow(c.base.Load()))
 		c.estimated.Store(v.majority > 1)
 	}
-	if c.synchronized || v.olderPeers > 0 && len(v.bases)+v.olderPeers >= v.majority {
+	if c.synchronized || (v.olderPeers > 0 && len(v.bases)+v.olderPeers >= v.majority) {
 		c.setReady()
 	}
 }

@@ -33,7 +33,7 @@ func (s *Store) readMeta(id string) ([]byte, error) {
 	}
 	m, ok := parseMeta(b, id)
 	state, err := os.Stat(filepath.Join(dir, stateName))
-	if err != nil || ok && m.Size == state.Size() {
+	if err != nil || (ok && m.Size == state.Size()) {
 		return b, nil // Open reports a missing state
 	}
 	err = s.repairer.repair(dir)

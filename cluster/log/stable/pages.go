@@ -50,7 +50,8 @@ func checkPages(file io.ReaderAt, size uint64) error {
 	if err != nil {
 		return err
 	}
-	if t.pageSize = uint64(binary.NativeEndian.Uint32(meta[pageSizeFrom:])); t.pageSize < pageHeaderBytes {
+	t.pageSize = uint64(binary.NativeEndian.Uint32(meta[pageSizeFrom:]))
+	if t.pageSize < pageHeaderBytes {
 		return fmt.Errorf("invalid page size %d: %w", t.pageSize, log.ErrCorrupt)
 	}
 	second, err := t.read(t.pageSize+metaOffset, metaBytes)
@@ -121,7 +122,7 @@ func (t *pageTree) checkElements(id uint64, page, from, to []byte, depth int) er
 		}
 		var err error
 		switch {
-		case bytes.Compare(e.key, from) < 0 || next != nil && bytes.Compare(e.key, next) >= 0:
+		case bytes.Compare(e.key, from) < 0 || (next != nil && bytes.Compare(e.key, next) >= 0):
 			err = fmt.Errorf("keys out of order in page %d: %w", id, log.ErrCorrupt)
 		case e.branch:
 			err = t.checkPage(e.child, e.key, next, depth+1)
@@ -151,7 +152,7 @@ func parseElements(page []byte) ([]element, bool) {
 		return nil, false
 	}
 	flags, count := binary.NativeEndian.Uint16(page[8:]), int(binary.NativeEndian.Uint16(page[10:]))
-	if flags != leafPage && (flags != branchPage || count == 0) || pageHeaderBytes+count*elementBytes > len(page) {
+	if (flags != leafPage && (flags != branchPage || count == 0)) || pageHeaderBytes+count*elementBytes > len(page) {
 		return nil, false
 	}
 	elements := make([]element, count)

@@ -227,7 +227,7 @@ func (n *Network) roundTrip(ctx context.Context, from, to string) error {
 	for {
 		n.mu.Lock()
 		there, back := n.path(from, to), n.path(to, from)
-		if !n.paused[from] && (there.refused > 0 || n.open(from, to) && n.open(to, from)) {
+		if !n.paused[from] && (there.refused > 0 || (n.open(from, to) && n.open(to, from))) {
 			delay := there.latency + back.latency
 			n.mu.Unlock()
 			return pause(ctx, delay)

@@ -20,7 +20,7 @@ func (w *watched) Set(text string) error {
 	if err := w.Value.Set(text); err != nil {
 		return err
 	}
-	w.overridden = w.overridden || w.given && w.String() != before
+	w.overridden = w.overridden || (w.given && w.String() != before)
 	w.given = true
 	return nil
 }

@@ -45,7 +45,7 @@ const (
 // Wanted reports whether the port is opened, given the plugins that enabled_plugins and commands name.
 func (p *Port) Wanted(byConfiguration, byCommand []string) bool {
 	names := func(list []string) bool { return slices.Contains(plugins.WithDependencies(list), p.Plugin) }
-	return p.When == Always || names(byConfiguration) || p.When == IfNamed && names(byCommand)
+	return p.When == Always || names(byConfiguration) || (p.When == IfNamed && names(byCommand))
 }
 
 type openPort struct {

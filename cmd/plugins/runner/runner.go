@@ -222,7 +222,8 @@ func (r *Runner) preparePlugin(p plugins.Plugin, choices plugins.Choices, next s
 		ports[port] = open
 	}
 	maps.Copy(next.ports, ports)
-	if next.plugins[p.Name] = r.state.plugins[p.Name]; next.plugins[p.Name] == nil {
+	next.plugins[p.Name] = r.state.plugins[p.Name]
+	if next.plugins[p.Name] == nil {
 		next.plugins[p.Name] = newScope()
 	}
 	return nil

@@ -194,7 +194,9 @@ func selectBrokers(o options) ([]string, error) {
 	selected := slices.Contains(ids, bench.IDBefore)
 	switch {
 	case o.brokers == "":
-		return slices.DeleteFunc(ids, func(id string) bool { return id == bench.IDBefore && o.before == "" || id == bench.IDNATS && o.curves }), nil
+		return slices.DeleteFunc(ids, func(id string) bool {
+			return (id == bench.IDBefore && o.before == "") || (id == bench.IDNATS && o.curves)
+		}), nil
 	case o.before == "" && selected:
 		return nil, errors.New("-brokers includes before; name that build with -before")
 	case o.before != "" && !selected:

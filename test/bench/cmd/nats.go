@@ -192,7 +192,7 @@ func (c *natsClient) Declare(ctx context.Context, t bench.Topology, queue int) e
 func (c *natsClient) takeLeadership(ctx context.Context, stepDown string, group func(context.Context) (*jetstream.ClusterInfo, error)) error {
 	return retry(ctx, attemptLimit/4, func(ctx context.Context) error {
 		info, err := group(ctx)
-		if err != nil || info != nil && info.Leader == c.node {
+		if err != nil || (info != nil && info.Leader == c.node) {
 			return err
 		}
 		reply, err := c.conn.RequestWithContext(ctx, "$JS.API."+stepDown, fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, c.node))

@@ -97,7 +97,7 @@ func checkOrder(events []Event, l *Ledger) (found []Violation) {
 			firstSubscription[e.Queue] = e.Subscription
 		}
 		f := flow{e.Subscription, e.Client}
-		neverRequeued := !e.Redelivered || rules.Deferred && !seen[e.copy()] && firstSubscription[e.Queue] == e.Subscription
+		neverRequeued := !e.Redelivered || (rules.Deferred && !seen[e.copy()] && firstSubscription[e.Queue] == e.Subscription)
 		if m.confirmed && neverRequeued && e.Seq < highest[f] {
 			found = append(found, violation(Reordered, e, "%s delivered %s after #%d", e.Queue, e.message(), highest[f]))
 		}
@@ -120,7 +120,7 @@ func checkStreams(events []Event, l *Ledger) (found []Violation) {
 		if e.Type != Deliver || stream == "" {
 			continue
 		}
-		if e.Offset < next[e.Queue] || e.Offset > next[e.Queue] && !l.rules[e.Queue].Filtered {
+		if e.Offset < next[e.Queue] || (e.Offset > next[e.Queue] && !l.rules[e.Queue].Filtered) {
 			found = append(found, violation(StreamOffset, e, "%s got offset %d instead of %d", e.Queue, e.Offset, next[e.Queue]))
 		}
 		next[e.Queue] = e.Offset + 1

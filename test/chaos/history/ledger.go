@@ -183,7 +183,7 @@ func (l *Ledger) Overdue(checkpoint Event) []Violation {
 	}
 	for c := range l.owed {
 		m := l.messages[c.messageID]
-		if m.sent < checkpoint.Since && !l.lostQueues[c.queue] && (checkpoint.Final || !l.rules[c.queue].Deferred && m.due < checkpoint.Since) {
+		if m.sent < checkpoint.Since && !l.lostQueues[c.queue] && (checkpoint.Final || (!l.rules[c.queue].Deferred && m.due < checkpoint.Since)) {
 			add(c, "%s, sent through n%d at %s and confirmed, was not delivered from %s", c.messageID, m.node, seconds(m.sent), c.queue)
 		}
 	}

@@ -56,7 +56,7 @@ func TestCheckMQTT(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			found := Check(with(tt.events, Event{At: at(100), Type: End}))
-			if tt.want == "" && len(found) > 0 || tt.want != "" && (len(found) != 1 || found[0].Kind != tt.want) {
+			if (tt.want == "" && len(found) > 0) || (tt.want != "" && (len(found) != 1 || found[0].Kind != tt.want)) {
 				t.Errorf("got %v, want %q", found, tt.want)
 			}
 		})

@@ -12,7 +12,7 @@ func (q *seamQueue) checkAudit(audit Event, allowed *paths) (found []Violation) 
 	if c == nil {
 		return []Violation{violation(WrongLedger, audit, "%s has no ledger: %s", audit.Queue, audit.Detail)}
 	}
-	if c.Held > 0 && !q.versions[0].Stream || c.DeadLetters["pending"] > 0 {
+	if (c.Held > 0 && !q.versions[0].Stream) || c.DeadLetters["pending"] > 0 {
 		found = append(found, violation(Stuck, audit, "%s still holds messages after the drain: %+v", audit.Queue, *c))
 	}
 	problems := q.forbiddenReasons(audit, allowed)
@@ -52,12 +52,12 @@ func (q *seamQueue) forbiddenReasons(audit Event, allowed *paths) (problems []st
 		}
 	}
 	check("discarded", audit.Counts.Discarded, func(reason string) bool {
-		return allowed.discards[exit{audit.Queue, reason}] || reason == "skipped" && q.versions[0].AtMostOnce
+		return allowed.discards[exit{audit.Queue, reason}] || (reason == "skipped" && q.versions[0].AtMostOnce)
 	})
 	check("dead_lettered", audit.Counts.DeadLettered, func(reason string) bool { return allowed.deadLetters[exit{audit.Queue, reason}] })
 	targetDeleted := slices.ContainsFunc(q.versions, func(v version) bool { return allowed.discards[exit{v.DeadLetterTo, queueDeleted}] })
 	check("dead_letters", audit.Counts.DeadLetters, func(result string) bool {
-		return result == "confirmed" || result == "pending" || result == noTarget && (targetDeleted || allowed.discards[exit{audit.Queue, noTarget}])
+		return result == "confirmed" || result == "pending" || (result == noTarget && (targetDeleted || allowed.discards[exit{audit.Queue, noTarget}]))
 	})
 	return problems
 }
@@ -106,7 +106,7 @@ func (q *seamQueue) reported(request Type, name string, got int, healthy periods
 		b.least += e.Count
 		b.most += e.Count
 		repeated := e.At-e.Since >= attemptTime || !healthy.cover(e.Since, e.At)
-		b.open = b.open || e.Outcome != OK || request == SeamPurge && repeated
+		b.open = b.open || e.Outcome != OK || (request == SeamPurge && repeated)
 	}
 	return b
 }

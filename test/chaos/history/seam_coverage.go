@@ -12,7 +12,7 @@ func checkSeamCoverage(events []Event) (found []Violation) {
 	covered := map[roundQueue]bool{}
 	var confirmed, delivered bool
 	for _, e := range events {
-		confirmed = confirmed || e.Type == SeamPublish && e.Outcome == OK
+		confirmed = confirmed || (e.Type == SeamPublish && e.Outcome == OK)
 		delivered = delivered || e.Type == SeamDeliver
 		if e.Type == SeamAudit {
 			covered[roundQueue{e.Round, e.Queue}] = true

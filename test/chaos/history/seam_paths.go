@@ -83,7 +83,7 @@ func (p *paths) followSettings(queue string, at time.Duration, v version) {
 			leave(expired, at+max(ttl-clockTolerance, 0))
 		}
 	}
-	if v.dropsHead() || v.Overflow == "reject-publish-dlx" && v.DeadLetterTo != "" {
+	if v.dropsHead() || (v.Overflow == "reject-publish-dlx" && v.DeadLetterTo != "") {
 		leave(overLength, at)
 	}
 	for _, e := range p.actions(queue, Reject) {

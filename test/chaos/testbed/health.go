@@ -118,7 +118,7 @@ func fullyReplicated(s cluster.Status, ids []string) error {
 	}
 	for _, g := range s.Groups {
 		placed := len(g.Replicas) == replicas && !slices.ContainsFunc(g.Replicas, func(id string) bool { return !slices.Contains(ids, id) })
-		if !placed || g.Leader == "" && slices.Contains(g.Replicas, s.ID) {
+		if !placed || (g.Leader == "" && slices.Contains(g.Replicas, s.ID)) {
 			return fmt.Errorf("group %d has leader %q and replicas %v", g.ID, g.Leader, g.Replicas)
 		}
 	}

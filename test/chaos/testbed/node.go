@@ -79,7 +79,7 @@ func (n *Node) Start() error {
 		defer log.Close()
 		status := cmd.Wait()
 		line, panicked := causeOfExit(io.NewSectionReader(log, logStart, 1<<40))
-		if requested := p.killed.Load() || p.stopping.Load() && status == nil; panicked || !requested {
+		if requested := p.killed.Load() || (p.stopping.Load() && status == nil); panicked || !requested {
 			n.onExit(Exit{Node: n.ID, Panicked: panicked, Detail: fmt.Sprintf("%s: %s", cmd.ProcessState, line)})
 		}
 	}()

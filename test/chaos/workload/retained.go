@@ -29,7 +29,8 @@ func (c *Clients) readRetained(ctx context.Context, r mqttRole, node int) {
 		for err = conn.Send(mqttclient.Subscribe(r.topic, qos)); err == nil && !p.Retain; {
 			p, err = conn.Next()
 		}
-		if conn.Close(); err == nil {
+		conn.Close()
+		if err == nil {
 			c.recordMessage(e, p.Payload)
 		}
 	}

@@ -59,7 +59,7 @@ func (w *txWorker) run(ctx context.Context) {
 		inbox, drop := sub.recordOnArrival(s)
 		defer drop()
 		for d := range inbox {
-			if w.rng.IntN(5) == 0 && w.transact(s, d.Delivery, d.event, true) != nil || w.transact(s, d.Delivery, d.event, false) != nil {
+			if (w.rng.IntN(5) == 0 && w.transact(s, d.Delivery, d.event, true) != nil) || w.transact(s, d.Delivery, d.event, false) != nil {
 				sleep(ctx, retryDelay)
 				return
 			}

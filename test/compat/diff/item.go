@@ -129,7 +129,7 @@ func (p *parts) add(f wire.Frame) (Item, bool) {
 	}
 	it := p.open[f.Channel]
 	switch {
-	case it == nil || len(f.Payload) < 14 && f.Type == wire.FrameHeader:
+	case it == nil || (len(f.Payload) < 14 && f.Type == wire.FrameHeader):
 		return Item{fault: fmt.Errorf("frame of type %d out of turn", f.Type), end: true}, true
 	case f.Type == wire.FrameHeader:
 		p.size[f.Channel] = binary.BigEndian.Uint64(f.Payload[4:])

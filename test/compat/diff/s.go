@@ -232,7 +232,8 @@ func (s *S) deleteNames() {
 	ch := s.aside()
 	for _, n := range s.names {
 		for _, m := range []wire.Method{&wire.QueueDelete{Queue: n}, &wire.ExchangeDelete{Exchange: n}} {
-			if ch.Do(m); ch.closed {
+			ch.Do(m)
+			if ch.closed {
 				ch = s.sideChannel()
 			}
 		}

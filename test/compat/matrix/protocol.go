@@ -75,7 +75,7 @@ func writeProtocol(out io.Writer) error {
 			for _, m := range c.Methods {
 				name := c.Name + "." + m.Name
 				note, ok := methodNotes[name]
-				if !slices.Contains(m.Takers, side{taker}) || strings.HasSuffix(name, "-ok") && !ok || taker == "client" && told[name] {
+				if !slices.Contains(m.Takers, side{taker}) || (strings.HasSuffix(name, "-ok") && !ok) || (taker == "client" && told[name]) {
 					continue
 				}
 				if !ok {

@@ -158,7 +158,8 @@ func replay(t *testing.T, reference string, nodes []*cluster.Node, secure *secur
 		for _, version := range sc.versions {
 			next := transcript.Scenario{Name: sc.name + " in " + version, Exclusive: sc.exclusive, Run: func(base *transcript.Script) {
 				s := &script{Script: base, version: version, secure: secure, peers: map[string]*peer{}, sessions: map[string]*packetIDs{}}
-				if s.play(sc.steps); sc.run != nil {
+				s.play(sc.steps)
+				if sc.run != nil {
 					sc.run(s)
 				}
 			}}

@@ -52,7 +52,8 @@ func (s *script) peerStep(words []string) {
 		if !o.has("all") {
 			r.Properties = nil
 		}
-		if p.note(r); r.Reasons[0] != packet.Success {
+		p.note(r)
+		if r.Reasons[0] != packet.Success {
 			p.end()
 		}
 	}
@@ -213,7 +214,8 @@ func (p *peer) response() (mqttclient.Packet, bool) {
 func (p *peer) noteResponse() mqttclient.Packet {
 	r, ok := p.response()
 	if ok {
-		if p.note(r); r.Type == packet.DISCONNECT {
+		p.note(r)
+		if r.Type == packet.DISCONNECT {
 			p.end()
 		}
 	}
@@ -242,7 +244,8 @@ func (p *peer) receive(hold bool) (r mqttclient.Packet) {
 	} else if r, _ = p.next(); p.closed {
 		return r
 	}
-	if p.note(r); !hold {
+	p.note(r)
+	if !hold {
 		p.complete(r)
 	}
 	return r

@@ -238,7 +238,7 @@ func (op *operation) upgrade(line string) string {
 		return line
 	}
 	return may + ": " + op.upgraded(answer, func(r right) bool {
-		return strings.Contains(may, r.String()) || op.any && strings.Contains(may, " "+r.on)
+		return strings.Contains(may, r.String()) || (op.any && strings.Contains(may, " "+r.on))
 	})
 }
 

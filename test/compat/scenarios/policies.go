@@ -183,7 +183,7 @@ func toldPolicies() []Scenario {
 func told(s *S, queue string) {
 	r := s.HTTP("GET", "/api/queues/%2F/"+queue, nil)
 	effective := r.Field("effective_policy_definition")
-	if m, ok := effective.(map[string]any); effective == nil || ok && len(m) == 0 {
+	if m, ok := effective.(map[string]any); effective == nil || (ok && len(m) == 0) {
 		effective = "none"
 	} else if list, ok := effective.([]any); ok && len(list) == 0 {
 		effective = "none" // as RabbitMQ writes an object without fields

@@ -80,7 +80,7 @@ func TestDifferencesAreNamed(t *testing.T) {
 	}
 	for _, d := range Differences() {
 		_, elsewhere := Elsewhere()[d.Row]
-		if rows[d.Row].ID == "" || named[d.Row] || !shown[d.Row] && !elsewhere {
+		if rows[d.Row].ID == "" || named[d.Row] || (!shown[d.Row] && !elsewhere) {
 			t.Errorf("difference %s is of no row, named twice, or nothing shows it", d.Row)
 		}
 		named[d.Row] = true

@@ -40,7 +40,7 @@ func brokers(t *testing.T) *diff.Runner {
 	var errs [2]error
 	var both sync.WaitGroup
 	start := func(name string, do func()) {
-		if only() == name || only() == "" && (name == "warren" || *record) {
+		if only() == name || (only() == "" && (name == "warren" || *record)) {
 			both.Go(do)
 		}
 	}

@@ -98,7 +98,7 @@ func (a access) upgrade(line string) string {
 	for _, op := range operations() {
 		if op.what == what {
 			return tried + ": " + op.upgraded(answer, func(r right) bool {
-				return slices.Contains(a, r.access) || op.any && len(a) > 0 || r.on == "k" // no topic is forbidden
+				return slices.Contains(a, r.access) || (op.any && len(a) > 0) || r.on == "k" // no topic is forbidden
 			})
 		}
 	}

@@ -161,7 +161,8 @@ func (p *peer) read(n int) (f stompclient.Frame) {
 			f, err = p.client.Read()
 			p.s.Check(err)
 		}
-		if p.note(f); f.Command == "MESSAGE" {
+		p.note(f)
+		if f.Command == "MESSAGE" {
 			p.received = append(p.received, f)
 		}
 	}

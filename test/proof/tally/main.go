@@ -218,7 +218,7 @@ func reason(output []string) string {
 func (c *counts) endPackage(out io.Writer, e event, failed, passed map[string]int, output map[key][]string) {
 	unfinished := false // a crash after a failed test must not go unreported
 	for k := range output {
-		unfinished = unfinished || k.pkg == e.Package && k.test != ""
+		unfinished = unfinished || (k.pkg == e.Package && k.test != "")
 	}
 	if e.Action == "fail" && (failed[e.Package] == 0 || unfinished) {
 		c.Failed++

@@ -67,7 +67,7 @@ func TestLedgerNamesBrokenPromises(t *testing.T) {
 				s(l)
 			}
 			err := l.Settled()
-			if tt.want == "" && err != nil || tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)) {
+			if (tt.want == "" && err != nil) || (tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want))) {
 				t.Errorf("Settled: %v, want %q", err, tt.want)
 			}
 		})

@@ -94,7 +94,8 @@ func (j *JMS) Consume(handle uint32, name string, source *wire10.Source, desired
 		a.SenderSettleMode = wire10.SenderSettled // a browser
 	}
 	j.Send(0, a)
-	if j.counts[handle] = 0; skipFlows[*wire10.Attach](j).Source == nil {
+	j.counts[handle] = 0
+	if skipFlows[*wire10.Attach](j).Source == nil {
 		return j.Detached()
 	}
 	return ""

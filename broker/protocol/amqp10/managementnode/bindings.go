@@ -34,7 +34,7 @@ func (r *request) bind(ctx context.Context, _ string) (int, any, error) {
 }
 
 func checkBinding(b *topology.Binding) error {
-	if b.Source == "" || b.ToExchange && b.Destination == "" {
+	if b.Source == "" || (b.ToExchange && b.Destination == "") {
 		return refuse(statusForbidden, "operation not permitted on the default exchange")
 	}
 	return cmp.Or(checkName(b.Source), checkName(b.Destination), checkShortString("the binding key", b.RoutingKey))

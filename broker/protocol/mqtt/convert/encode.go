@@ -39,7 +39,8 @@ func (e *Encoder) Encode(m *Message, now time.Time) (*queue.Message, error) {
 	s := &e.stored
 	key, blind := s.RoutingKey, s.Blind
 	if m.Topic != e.topic {
-		if key, blind = e.RoutingKey(m.Topic), nil; max(len(key), len(m.Topic)) > topicfilter.MaxLength {
+		key, blind = e.RoutingKey(m.Topic), nil
+		if max(len(key), len(m.Topic)) > topicfilter.MaxLength {
 			return nil, packet.Errorf(packet.TopicNameInvalid, "topic %.64q is too long; the limit for a topic and its routing key is %d bytes", m.Topic, topicfilter.MaxLength)
 		}
 		if strings.Contains(m.Topic, ".") {

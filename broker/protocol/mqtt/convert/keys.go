@@ -57,7 +57,7 @@ func (c Converter) unescapeSparkplug(topic string) string {
 
 // replaceInNamespace replaces the separator of the version in a Sparkplug namespace, such as the dot of "spBv1.0/".
 func (c Converter) replaceInNamespace(topic, separator, replacement string) string {
-	if !c.Sparkplug || !strings.HasPrefix(topic, "spAv") && !strings.HasPrefix(topic, "spBv") {
+	if !c.Sparkplug || (!strings.HasPrefix(topic, "spAv") && !strings.HasPrefix(topic, "spBv")) {
 		return topic
 	}
 	version, _, _ := strings.Cut(topic[len("spBv"):], "/")

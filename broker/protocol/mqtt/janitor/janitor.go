@@ -121,7 +121,8 @@ func (j *Janitor) publishFrom(ctx context.Context, from uint64) {
 func (j *Janitor) read(from uint64) (piece []Will) {
 	j.cfg.Store.Read(func(s *mqttstate.State) {
 		for w := range s.PendingWills(from) {
-			if piece = append(piece, Will{w, s.WillStamp(w)}); len(piece) == pieceSize {
+			piece = append(piece, Will{w, s.WillStamp(w)})
+			if len(piece) == pieceSize {
 				return
 			}
 		}

@@ -103,7 +103,8 @@ func TestWillsOfInternalUsersAreCheckedAgain(t *testing.T) {
 			will := &mqttstate.Will{Message: mqttstate.Message{Topic: topic}, InternalUser: internal}
 			got := outcomes{errPending}
 			p.Publish(t.Context(), "/", []Will{{PendingWill: &mqttstate.PendingWill{Key: mqttstate.Key{VHost: "/", ClientID: "c"}, ID: 1, User: user, Will: will}}}, got)
-			if synctest.Wait(); !errors.Is(got[0], want) {
+			synctest.Wait()
+			if !errors.Is(got[0], want) {
 				t.Errorf("user %s, topic %s: got %v, want %v", user, topic, got[0], want)
 			}
 		}

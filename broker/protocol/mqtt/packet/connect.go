@@ -49,7 +49,7 @@ func (c *Connect) Parse(body []byte) error {
 	*c = Connect{}
 	d := decoder{of: CONNECT, b: body}
 	name, level := string(d.binary()), Version(d.uint8())
-	if d.err != nil || name != protocolName(V31) && name != protocolName(V5) {
+	if d.err != nil || (name != protocolName(V31) && name != protocolName(V5)) {
 		return malformed("invalid CONNECT: the protocol name is %.16q; it must be MQTT or MQIsdp", name)
 	}
 	if level == V31|bridgeBit || level == V311|bridgeBit {
@@ -93,7 +93,8 @@ func (d *decoder) connectFlags(v Version) uint8 {
 func (d *decoder) will(v Version, flags uint8) *Will {
 	w := &Will{QoS: flags & connectWillQoS >> 3, Retain: flags&connectWillRetain != 0}
 	w.Properties = d.properties(v, will)
-	if w.Topic = string(d.topic("will topic")); w.Topic == "" {
+	w.Topic = string(d.topic("will topic"))
+	if w.Topic == "" {
 		d.fail(TopicNameInvalid, "the will topic is empty")
 	}
 	w.Payload = d.binary()

@@ -124,7 +124,7 @@ func ParseHeader(v Version, b []byte) (h Header, ok bool, err error) {
 }
 
 func (h Header) check(v Version) error {
-	if h.Type == will || h.Type == AUTH && v != V5 {
+	if h.Type == will || (h.Type == AUTH && v != V5) {
 		return malformed("packet type %d is reserved", h.Type)
 	}
 	if h.Type == PUBLISH {

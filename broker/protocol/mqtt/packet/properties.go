@@ -233,7 +233,7 @@ func (d *decoder) properties(v Version, t Type) Properties {
 // checkProperty checks the value and the position of p. seen has a bit for each earlier property.
 func (d *decoder) checkProperty(p Property, seen uint64) {
 	row := &propertyTable[p.ID]
-	repeatable := p.ID == UserProperty || p.ID == SubscriptionIdentifier && d.of == PUBLISH
+	repeatable := p.ID == UserProperty || (p.ID == SubscriptionIdentifier && d.of == PUBLISH)
 	switch {
 	case d.err != nil:
 	case row.in&(1<<d.of) == 0:

@@ -97,7 +97,7 @@ func (d *decoder) outcome(v Version) (r Reason, p Properties) {
 
 func outcomeSize(v Version, r Reason, p Properties) int {
 	switch {
-	case v != V5 || r == Success && len(p) == 0:
+	case v != V5 || (r == Success && len(p) == 0):
 		return 0
 	case len(p) == 0:
 		return 1

@@ -49,7 +49,8 @@ func (s *Subscribe) Parse(v Version, t Type, body []byte) error {
 		if t == SUBSCRIBE {
 			f.Options = d.options(v)
 		}
-		if s.Filters = append(s.Filters, f); len(s.Filters) > MaxFilters {
+		s.Filters = append(s.Filters, f)
+		if len(s.Filters) > MaxFilters {
 			d.fail(QuotaExceeded, "there are more than %d topic filters; split them into several packets", MaxFilters)
 		}
 	}

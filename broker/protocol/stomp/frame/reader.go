@@ -206,7 +206,8 @@ func (r *Reader) parseLine(line span) error {
 		r.phase = inBody
 		return r.parseContentLength()
 	}
-	if r.lines++; r.lines > MaxHeaders {
+	r.lines++
+	if r.lines > MaxHeaders {
 		return tooLarge("the frame exceeds the limit of %d headers", MaxHeaders)
 	}
 	colon := bytes.IndexByte(r.bytes(line), ':')
@@ -248,7 +249,8 @@ func (r *Reader) unescape(s *span) bool {
 	for i := n; i < len(b); i, n = i+1, n+1 {
 		c := b[i]
 		if c == '\\' {
-			if i++; i == len(b) {
+			i++
+			if i == len(b) {
 				return false
 			}
 			switch b[i] {

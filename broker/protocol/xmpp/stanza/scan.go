@@ -38,7 +38,8 @@ func (r *Reader) next() (byte, error) {
 	if err == io.EOF {
 		err = io.ErrUnexpectedEOF
 	}
-	if r.size++; r.size <= r.maxSize {
+	r.size++
+	if r.size <= r.maxSize {
 		r.buf = append(r.buf, b)
 	}
 	return b, err

@@ -143,7 +143,7 @@ func checkTextSurvives(t *testing.T, text string) {
 	}
 	want := New(NSComponent, "message", "id", text).Add(NewText(NSComponent, "body", text))
 	got, err := open(t, string(want.Append(nil))).Next()
-	if err != nil || len(got.Children) != 1 || len(got.Attrs) > 1 || IsText(text) && !reflect.DeepEqual(got, want) {
+	if err != nil || len(got.Children) != 1 || len(got.Attrs) > 1 || (IsText(text) && !reflect.DeepEqual(got, want)) {
 		t.Fatalf("%q came back as %+v, %v", text, got, err)
 	}
 }

@@ -97,7 +97,8 @@ func parse091(m forward.Message, counted bool) delivery {
 	d := delivery{Message: m, fingerprint: fingerprint(m.RoutingKey, m.Body)}
 	d.Redelivered = m.Redelivered && counted // otherwise an x-delivery-count header is the publisher's
 	p, err := wire.ParseProperties(m.Properties)
-	if d.only091 = err != nil || only091(&p, m.Body); err != nil || !d.Redelivered {
+	d.only091 = err != nil || only091(&p, m.Body)
+	if err != nil || !d.Redelivered {
 		return d
 	}
 	for _, name := range []string{deliveryCount, acquiredCount} {

@@ -39,7 +39,8 @@ func TestLegacyHeadersBecomeSections(t *testing.T) {
 
 	invalid := encode(t, wire.Properties{Headers: wire.Table{legacyPrefix + "properties": "text"}})
 	m = forward.Message{Properties: invalid}
-	if reassemble(&m); !bytes.Equal(m.Properties, invalid) {
+	reassemble(&m)
+	if !bytes.Equal(m.Properties, invalid) {
 		t.Errorf("got %q, want an invalid section to stay a header", m.Properties)
 	}
 }

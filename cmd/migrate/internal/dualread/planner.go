@@ -107,7 +107,7 @@ func (p *planner) preview(ctx context.Context, n int, first bool) (plan []entry,
 		switch {
 		case n > 0:
 			return n - seen
-		case redelivered && (seen < p.batch || len(plan) > 0 && planBytes < maxPlanBytes):
+		case redelivered && (seen < p.batch || (len(plan) > 0 && planBytes < maxPlanBytes)):
 			// Requeuing only some of the requeued messages would reorder them, so all are read. They are read one
 			// by one, because a failing session takes the deliveries with it that it has not sent yet.
 			return 1
@@ -158,7 +158,7 @@ func (p *planner) takeRun(ctx context.Context) error {
 	err := p.q.visit(ctx, attach, func(d *delivery) (bool, error) {
 		seen++
 		skipped := slices.IndexFunc(p.plan[done:n], func(e entry) bool { return e.fingerprint == d.fingerprint || e.fingerprint == 0 })
-		if changed = changed || skipped < 0 || d.AMQP10 && d.origin != native; changed {
+		if changed = changed || skipped < 0 || (d.AMQP10 && d.origin != native); changed {
 			return false, nil
 		}
 		done += skipped + 1 // the skipped messages have expired
@@ -167,7 +167,8 @@ func (p *planner) takeRun(ctx context.Context) error {
 		}
 		return true, nil
 	})
-	if p.plan = p.plan[done:]; changed || done == 0 {
+	p.plan = p.plan[done:]
+	if changed || done == 0 {
 		p.plan = nil
 	}
 	return err

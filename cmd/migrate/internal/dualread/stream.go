@@ -64,13 +64,15 @@ func (s *streamSource) complete(ctx context.Context, d *delivery) error {
 		m, err := s.read091(ctx, d.offset)
 		if err == nil {
 			m.Tag = d.Tag
-			if d.Message = m; d.origin == doubtful {
+			d.Message = m
+			if d.origin == doubtful {
 				return resolveDoubt(&d.Message, d.head, d.offset)
 			}
 			return nil
 		}
 		// RabbitMQ cannot convert some later message. Its streams store the AMQP 1.0 form, so that form is complete.
-		if s.only10 = s.cfg.RabbitMQ && amqpclient.HasCode(err, wire.InternalError); !s.only10 {
+		s.only10 = s.cfg.RabbitMQ && amqpclient.HasCode(err, wire.InternalError)
+		if !s.only10 {
 			return err
 		}
 	}
@@ -120,7 +122,8 @@ func (s *streamSource) Close(ctx context.Context) error {
 	err := s.Source.Close(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.only10 = true; s.second != nil {
+	s.only10 = true
+	if s.second != nil {
 		_ = s.second.Close(ctx) // a stream keeps its messages, so nothing depends on these acknowledgements
 	}
 	return err

@@ -64,7 +64,8 @@ func (p *planner) previewSingly(ctx context.Context, n int) error {
 		if !errors.Is(err, errSessionFailed) {
 			return err
 		}
-		if p.plan = append(p.plan, entry{via: amqp091}); !p.q.cfg.Rotates {
+		p.plan = append(p.plan, entry{via: amqp091})
+		if !p.q.cfg.Rotates {
 			break // the next read would start at the front again
 		}
 	}
