@@ -1,4 +1,4 @@
-# `make run` starts a local three-node cluster. `make test` runs the tests (see docs/testing.md).
+# `make run` starts a local three-node cluster. `make test` runs the tests (see docs/internals/testing.md).
 GO      ?= go
 BIN     := $(CURDIR)/bin
 TOOLS   := $(BIN)/tools
@@ -50,7 +50,7 @@ chaos: ## run a 30-minute fault campaign on real processes; uses sudo when not r
 test-compose: deps ## test the Compose file on a Docker engine, killing and partitioning nodes
 	$(GO) test ./test/compose -count=1 -v -engine
 
-test-kubernetes: deps kubernetes ## run the Kubernetes commands of docs/deploying.md on a real cluster; needs root
+test-kubernetes: deps kubernetes ## run the Kubernetes commands of docs/operate/deploying.md on a real cluster; needs root
 	$(GO) test ./test/kubernetes -count=1 -v -cluster
 
 kubernetes: $(BIN)/kubernetes/.made ## install the Kubernetes programs that test-kubernetes needs
@@ -109,17 +109,17 @@ compat-latest: deps $(BIN)/rabbitmq/.made ## compare all scenarios with the newe
 $(BIN)/rabbitmq/.made: test/compat/latest/rabbitmq.yaml
 	$(from-conda-forge)
 
-compat-docs: ## generate docs/compatibility.md and docs/protocol.md
+compat-docs: ## generate docs/internals/compatibility.md and docs/protocols/amqp091.md
 	@$(GO) run ./test/compat/matrix docs
 
 pictures: build deps ## retake the screenshots of the management UI in docs/images
 	$(GO) test ./test/page -count=1 -timeout 15m -pictures $(CURDIR)/docs/images
 
-cli-docs: ## generate docs/cli.md
-	@$(GO) run ./cmd/warrenctl help --markdown >docs/cli.md
+cli-docs: ## generate docs/reference/cli.md
+	@$(GO) run ./cmd/warrenctl help --markdown >docs/reference/cli.md
 
-config-docs: ## generate docs/configuration.md
-	@$(GO) run ./cmd/warren config reference >docs/configuration.md
+config-docs: ## generate docs/reference/configuration.md
+	@$(GO) run ./cmd/warren config reference >docs/reference/configuration.md
 
 bench: build ## compare Warren with RabbitMQ and NATS, installing both; BENCH_FLAGS takes -curves, -publish and more (see -help)
 	@./test/bench/run $(BENCH_FLAGS)

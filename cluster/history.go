@@ -22,7 +22,7 @@ const (
 )
 
 // bind adds a binding. If the source is an x-recent-history exchange, its stored messages are replayed through
-// a new binding before the client gets a response (row D22 in docs/compatibility.md).
+// a new binding before the client gets a response (row D22 in docs/internals/compatibility.md).
 //
 // The history is a hidden, replicated queue with a length limit, and the exchange routes to it like to any
 // other queue. So every confirmed message is in the history, whichever node it came through, and the history

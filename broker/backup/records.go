@@ -1,4 +1,4 @@
-// Package backup reads, writes and verifies backup files. docs/backup-format.md specifies the format.
+// Package backup reads, writes and verifies backup files. docs/reference/backup-format.md specifies the format.
 //
 // A file is a header, a sequence of records and a trailer, split into checksummed blocks. The Reader returns no data
 // of a block before it has verified that block. Only the end of the file proves that a backup is complete.

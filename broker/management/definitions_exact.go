@@ -11,7 +11,7 @@ import (
 )
 
 // exactDefinitions is a definitions file with the state that RabbitMQ's format cannot express. Its lists replace the
-// embedded ones. docs/definitions.md describes the additional fields.
+// embedded ones. docs/operate/definitions.md describes the additional fields.
 type exactDefinitions struct {
 	definitionsJSON
 	// Exact marks the format. Its lists are never imported, but a restore must know what it affects.

@@ -6,7 +6,7 @@ import (
 	"reflect"
 )
 
-// Released names keep working beside their replacements. docs/deprecated-names.md lists them.
+// Released names keep working beside their replacements. docs/reference/deprecated-names.md lists them.
 //
 // A renamed field keeps its released name in its json tag, so that it can still be decoded from the
 // response of an older node. Its current name goes in a renamed tag:

@@ -10,7 +10,7 @@ import (
 
 // Every renamed field of a response type is encoded under both names, and is documented.
 func TestRenamedFieldsHaveBothNames(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/deprecated-names.md")
+	doc, err := os.ReadFile("../../docs/reference/deprecated-names.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // reference says what each route is for, a line each: METHOD PATH: words. Lines that begin
-// with # are headings. The OpenAPI document and docs/http-api.md have it from here.
+// with # are headings. The OpenAPI document and docs/reference/http-api.md have it from here.
 //
 //go:embed reference.txt
 var reference string

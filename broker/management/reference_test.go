@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-var writeDocs = flag.Bool("docs", false, "write docs/http-api.md")
+var writeDocs = flag.Bool("docs", false, "write docs/reference/http-api.md")
 
 func TestTheReferenceHasAllRoutesAndNoOthers(t *testing.T) {
 	s := newWorld(t).server
@@ -25,7 +25,7 @@ func TestTheReferenceHasAllRoutesAndNoOthers(t *testing.T) {
 	for _, r := range slices.Sorted(maps.Keys(left)) {
 		t.Errorf("reference.txt has %q, which is not served", r)
 	}
-	const file = "../../docs/http-api.md"
+	const file = "../../docs/reference/http-api.md"
 	current, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -42,7 +42,7 @@ func TestTheReferenceHasAllRoutesAndNoOthers(t *testing.T) {
 	}
 }
 
-// routeTables returns the generated part of docs/http-api.md.
+// routeTables returns the generated part of docs/reference/http-api.md.
 func routeTables(s *Server) string {
 	needs := make(map[string]accessLevel)
 	for _, r := range s.served {
@@ -60,7 +60,7 @@ func routeTables(s *Server) string {
 	return b.String()
 }
 
-// generatedMark ends the part of docs/http-api.md that is written by hand.
+// generatedMark ends the part of docs/reference/http-api.md that is written by hand.
 const generatedMark = "<!-- The rest is generated from broker/management/reference.txt: go test ./broker/management -run Reference -docs -->\n"
 
 // requiredTag returns the user tag that a route requires.

@@ -3,7 +3,7 @@ package metrics
 import dto "github.com/prometheus/client_model/go"
 
 // deprecatedNames maps the current name of each renamed metric to its released name.
-// docs/deprecated-names.md lists them.
+// docs/reference/deprecated-names.md lists them.
 var deprecatedNames = map[string]string{
 	"warren_cluster_level":                      "warren_level",
 	"warren_log_compacted_segments_total":       "warren_log_reclaimed_segments_total",

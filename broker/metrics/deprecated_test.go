@@ -7,7 +7,7 @@ import (
 )
 
 func TestRenamedMetricsKeepTheirReleasedNames(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/deprecated-names.md")
+	doc, err := os.ReadFile("../../docs/reference/deprecated-names.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -68,7 +68,7 @@ func TestReports(t *testing.T) {
 }
 
 func TestEveryJSONFieldIsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../docs/load-testing.md")
+	page, err := os.ReadFile("../../docs/operate/load-testing.md")
 	if err != nil {
 		t.Fatal(err)
 	}

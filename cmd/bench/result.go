@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Result is the outcome of a run. Its JSON form is documented in docs/load-testing.md. Fields may be
+// Result is the outcome of a run. Its JSON form is documented in docs/operate/load-testing.md. Fields may be
 // added, but existing ones keep their names and units.
 type Result struct {
 	Status   string   `json:"status"` // completed, interrupted or failed

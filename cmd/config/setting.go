@@ -1,6 +1,6 @@
 // Package config loads a node's settings. One table defines each setting: its key in warren.conf
 // and rabbitmq.conf, its flag, its environment variable, its default and its description. The
-// help topics and docs/configuration.md are generated from that table.
+// help topics and docs/reference/configuration.md are generated from that table.
 //
 // The order of precedence is: flags, WARREN_* variables, RABBITMQ_* variables, files (a later
 // file overrides an earlier one), defaults. An invalid value is an error that names its source.

@@ -10,7 +10,7 @@ import (
 )
 
 func TestTheReferenceIsWhatIsCommitted(t *testing.T) {
-	committed, err := os.ReadFile("../../docs/configuration.md")
+	committed, err := os.ReadFile("../../docs/reference/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,7 +19,7 @@ func TestTheReferenceIsWhatIsCommitted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if now.String() != string(committed) {
-		t.Error("docs/configuration.md is not that of the table: make config-docs")
+		t.Error("docs/reference/configuration.md is not that of the table: make config-docs")
 	}
 }
 

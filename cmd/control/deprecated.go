@@ -3,7 +3,7 @@ package control
 import "encoding/json"
 
 // MarshalJSON adds the current names of renamed fields beside the released ones, which are still
-// needed to decode the status of an older node. docs/deprecated-names.md lists them.
+// needed to decode the status of an older node. docs/reference/deprecated-names.md lists them.
 func (g Group) MarshalJSON() ([]byte, error) {
 	type plain Group
 	return json.Marshal(struct {

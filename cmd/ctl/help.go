@@ -144,7 +144,7 @@ func (t *Tool) helpCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&list, "list-commands", false, "list every command with its description, including unsupported commands")
-	cmd.Flags().BoolVar(&markdown, "markdown", false, "print the full reference as Markdown (docs/cli.md)")
+	cmd.Flags().BoolVar(&markdown, "markdown", false, "print the full reference as Markdown (docs/reference/cli.md)")
 	cmd.Flags().Lookup("markdown").Hidden = true
 	cmd.ValidArgsFunction = func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {

@@ -23,7 +23,7 @@ func TestProtonExample(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	page, err := os.ReadFile("../../docs/amqp10.md")
+	page, err := os.ReadFile("../../docs/protocols/amqp10.md")
 	check(err)
 	blocks := docs.Blocks(string(page))
 	i := slices.IndexFunc(blocks, func(b docs.Block) bool { return b.Language == "python" })

@@ -44,7 +44,7 @@ func titleOf(workload string) string {
 	return workload
 }
 
-// The assumptions of the estimate for larger clusters, per node. docs/benchmarks.md explains them.
+// The assumptions of the estimate for larger clusters, per node. docs/start/benchmarks.md explains them.
 const (
 	assumedCores     = 4      // busy
 	assumedDisk      = 500e6  // bytes per second

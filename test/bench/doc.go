@@ -1,4 +1,4 @@
-// Package bench compares Warren with other brokers on one machine. docs/benchmarks.md describes the method.
+// Package bench compares Warren with other brokers on one machine. docs/start/benchmarks.md describes the method.
 //
 // RunTable measures the workloads on each broker in turn, and RunCurves measures how latency and cost grow with the load.
 // Workloads, ProtocolWorkloads and FeatureWorkloads define the three tables, and the Publish functions render saved results

@@ -50,7 +50,7 @@ func readFile(t *testing.T, path ...string) string {
 func TestPublishFillsTheRealPageFromSavedResults(t *testing.T) {
 	docs := t.TempDir()
 	check(t, os.Mkdir(filepath.Join(docs, "images"), 0o755))
-	check(t, os.WriteFile(filepath.Join(docs, "benchmarks.md"), []byte(readFile(t, "../../docs/benchmarks.md")), 0o644))
+	check(t, os.WriteFile(filepath.Join(docs, "benchmarks.md"), []byte(readFile(t, "../../docs/start/benchmarks.md")), 0o644))
 	reload := func(r *Report) *Report {
 		path, err := r.Save(docs)
 		check(t, err)
@@ -104,7 +104,7 @@ func TestPublishRefusesAPartialRun(t *testing.T) {
 }
 
 func TestPublishProtocolsChangesOnlyItsSection(t *testing.T) {
-	docs, before := t.TempDir(), readFile(t, "../../docs/benchmarks.md")
+	docs, before := t.TempDir(), readFile(t, "../../docs/start/benchmarks.md")
 	check(t, os.WriteFile(filepath.Join(docs, "benchmarks.md"), []byte(before), 0o644))
 	r := &Report{Mode: ModeProtocols, Brokers: brokers(IDRabbitMQ, IDWarren), Rounds: 1}
 	for _, w := range ProtocolWorkloads(0) {
@@ -139,7 +139,7 @@ func TestPublishProtocolsChangesOnlyItsSection(t *testing.T) {
 
 func TestPublishFeaturesComparesEachSampleWithItsBaseline(t *testing.T) {
 	docs := t.TempDir()
-	check(t, os.WriteFile(filepath.Join(docs, "benchmarks.md"), []byte(readFile(t, "../../docs/benchmarks.md")), 0o644))
+	check(t, os.WriteFile(filepath.Join(docs, "benchmarks.md"), []byte(readFile(t, "../../docs/start/benchmarks.md")), 0o644))
 	r := &Report{Mode: ModeFeatures, Brokers: brokers(IDWarren), Rounds: 1, Duration: fullScheduleDuration}
 	for _, w := range FeatureWorkloads(0) {
 		sample := Result{Broker: IDWarren, Workload: w.Name, PerSec: 900, CPU: 25, P99: 5 * time.Millisecond, RSSGrowth: 101e6, RSSGrowthAtRest: 50e6, MaxLateness: time.Second}

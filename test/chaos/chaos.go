@@ -3,7 +3,7 @@
 // The seed fixes the sequence of faults with their victims and durations. It does not fix the
 // timing of the nodes, so a replay repeats the faults but not every race. Package testbed
 // provides the nodes, package workload the clients, and package history the verdict.
-// See docs/chaos.md.
+// See docs/internals/chaos.md.
 package chaos
 
 import (

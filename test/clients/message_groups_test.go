@@ -2,4 +2,4 @@ package clients
 
 import "testing"
 
-func TestMessageGroupsExample(t *testing.T) { runPikaExample(t, "docs/message-groups.md") }
+func TestMessageGroupsExample(t *testing.T) { runPikaExample(t, "docs/use/message-groups.md") }

@@ -12,11 +12,11 @@ import (
 	"github.com/warrenmq/warren/test/docs"
 )
 
-// TestMQTTExample runs the example in docs/mqtt.md, with each command on another node.
+// TestMQTTExample runs the example in docs/protocols/mqtt.md, with each command on another node.
 func TestMQTTExample(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), startLimit+featuresLimit)
 	defer cancel()
-	page, err := os.ReadFile("../../docs/mqtt.md")
+	page, err := os.ReadFile("../../docs/protocols/mqtt.md")
 	if err != nil {
 		t.Fatal(err)
 	}

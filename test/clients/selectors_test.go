@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/test/docs"
 )
 
-func TestSelectorsExample(t *testing.T) { runPikaExample(t, "docs/selectors.md") }
+func TestSelectorsExample(t *testing.T) { runPikaExample(t, "docs/use/selectors.md") }
 
 // runPikaExample runs the pika program in the first block of a page, and compares its output with the second block.
 func runPikaExample(t *testing.T, file string) {

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/test/script"
 )
 
-// TestStompPy runs stomp.py against three nodes: the cases of stomp_py.py, and the example in docs/stomp.md.
+// TestStompPy runs stomp.py against three nodes: the cases of stomp_py.py, and the example in docs/protocols/stomp.md.
 func TestStompPy(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), startLimit+featuresLimit)
 	defer cancel()
@@ -36,12 +36,12 @@ func TestStompPy(t *testing.T) {
 	}})
 	tell(t, cases, err)
 
-	page, err := os.ReadFile("../../docs/stomp.md")
+	page, err := os.ReadFile("../../docs/protocols/stomp.md")
 	check(err)
 	_, port, err := net.SplitHostPort(nodes[1])
 	check(err)
 	example := strings.ReplaceAll(docs.Blocks(string(page))[0].Text, "61613", port)
 	if out, err := exec.CommandContext(ctx, python, "-c", example).CombinedOutput(); err != nil || !strings.Contains(string(out), "an order\n") {
-		t.Errorf("the example in docs/stomp.md: %v\n%s", err, out)
+		t.Errorf("the example in docs/protocols/stomp.md: %v\n%s", err, out)
 	}
 }

@@ -2,4 +2,4 @@ package clients
 
 import "testing"
 
-func TestTransactionsExample(t *testing.T) { runPikaExample(t, "docs/transactions.md") }
+func TestTransactionsExample(t *testing.T) { runPikaExample(t, "docs/use/transactions.md") }

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// What docs/deploying.md does first: `make image`, and one node of it, whose messages are there when another container has its volume.
+// What docs/operate/deploying.md does first: `make image`, and one node of it, whose messages are there when another container has its volume.
 func TestANodeRunsFromTheImage(t *testing.T) {
 	engine(t)
 	root, err := cluster.Root()

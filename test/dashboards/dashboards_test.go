@@ -76,7 +76,7 @@ func TestEverySelectorFindsSeries(t *testing.T) {
 
 // TestEveryAlertIsExplained: whoever is woken by one reads in it what to do, and finds it in the documents.
 func TestEveryAlertIsExplained(t *testing.T) {
-	const document = "../../docs/monitoring.md"
+	const document = "../../docs/operate/monitoring.md"
 	text, err := os.ReadFile(document)
 	if err != nil {
 		t.Fatal(err)

@@ -30,7 +30,7 @@ var (
 
 // What a document shows is run here, or by what it names.
 func TestNothingThatIsShownIsLeftOut(t *testing.T) {
-	files, err := filepath.Glob(root + "/docs/*.md")
+	files, err := filepath.Glob(root + "/docs/*/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func TestNothingThatIsShownIsLeftOut(t *testing.T) {
 // What sentences say of make is in the Makefile: the targets, and the variables that are set.
 func TestSentencesNameWhatCanBeMade(t *testing.T) {
 	var files []string
-	for _, pattern := range []string{"/*.md", "/docs/*.md"} {
+	for _, pattern := range []string{"/*.md", "/docs/*/*.md"} {
 		found, err := filepath.Glob(root + pattern)
 		if err != nil || len(found) == 0 {
 			t.Fatalf("%s: %d documents, %v", pattern, len(found), err)

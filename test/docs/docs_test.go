@@ -15,13 +15,13 @@ import (
 const limit = 3 * time.Minute
 
 // started is the document that begins with `make run`.
-const started = "../../docs/getting-started.md"
+const started = "../../docs/start/getting-started.md"
 
 // names are what the one program answers to.
 var names = []string{"warren", "warrenctl", "rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-queues", "rabbitmq-upgrade"}
 
 func TestCommandsOfTheDocuments(t *testing.T) {
-	files, err := filepath.Glob("../../docs/*.md")
+	files, err := filepath.Glob("../../docs/*/*.md")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("%d documents, %v", len(files), err)
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	migrating = "../../docs/migrating.md"
+	migrating = "../../docs/start/migrating.md"
 	moveLimit = 8 * time.Minute // half a minute, where nothing else runs
 	enough    = 200             // messages, to see that clients work
 )

@@ -23,7 +23,7 @@ func TestCommandsOfTheDocument(t *testing.T) {
 	cluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
-	blocks := shown(t, "deploying.md")
+	blocks := shown(t, "operate/deploying.md")
 	if len(blocks) != 7 {
 		t.Fatalf("the document has %d blocks for this test, want 7", len(blocks))
 	}

@@ -1,4 +1,4 @@
-// Package kubernetes runs what docs/deploying.md tells users of Kubernetes to do, on a real one.
+// Package kubernetes runs what docs/operate/deploying.md tells users of Kubernetes to do, on a real one.
 //
 // The script cluster starts it, three machines and all, in namespaces of its own, and the tests in them.
 package kubernetes

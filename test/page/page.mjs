@@ -1490,7 +1490,7 @@ const posing = pictures ? ["queues/%2F/mail", "queues/%2F/mail.failed?tab=messag
 
 // Only the screenshots that the documentation uses are saved, unless ALL_PICTURES is set.
 const docs = new URL("../../docs/", import.meta.url);
-const manual = ["../README.md", ...readdirSync(docs).filter((name) => name.endsWith(".md"))].map((name) => readFileSync(new URL(name, docs), "utf8")).join("\n");
+const manual = ["../README.md", ...readdirSync(docs, { recursive: true }).filter((name) => name.endsWith(".md"))].map((name) => readFileSync(new URL(name, docs), "utf8")).join("\n");
 
 /** Looks whether all can read and use what is shown, and takes a picture of it if there are to be any. */
 async function inspect(reader, name, theme) {

@@ -15,13 +15,13 @@ import (
 	"github.com/warrenmq/warren/test/script"
 )
 
-// The example in docs/websocket.md works in a browser, from a page on another port of localhost.
+// The example in docs/protocols/websocket.md works in a browser, from a page on another port of localhost.
 func TestWebSocketExample(t *testing.T) {
 	root, err := cluster.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
-	document, err := os.ReadFile(filepath.Join(root, "docs", "websocket.md"))
+	document, err := os.ReadFile(filepath.Join(root, "docs", "protocols", "websocket.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -39,7 +39,7 @@ type fixture struct {
 	prosody    *cluster.Set
 	binary     string
 	clientPort string
-	examples   map[string]string // the code blocks of docs/xmpp.md, by language
+	examples   map[string]string // the code blocks of docs/protocols/xmpp.md, by language
 }
 
 func (f *fixture) check(err error) {
@@ -49,7 +49,7 @@ func (f *fixture) check(err error) {
 	}
 }
 
-// start runs Prosody and Warren with the configuration that docs/xmpp.md shows.
+// start runs Prosody and Warren with the configuration that docs/protocols/xmpp.md shows.
 func start(t *testing.T) *fixture {
 	binary, err := cluster.Binary() // the build does not count toward the timeout
 	if err != nil {
@@ -62,7 +62,7 @@ func start(t *testing.T) *fixture {
 	f.check(err)
 	_, f.clientPort, _ = net.SplitHostPort(addresses[0])
 	_, componentPort, _ := net.SplitHostPort(addresses[1])
-	page, err := os.ReadFile("../../docs/xmpp.md")
+	page, err := os.ReadFile("../../docs/protocols/xmpp.md")
 	f.check(err)
 	for _, b := range docs.Blocks(string(page)) {
 		f.examples[b.Language] = strings.NewReplacer("5222", f.clientPort, "localhost:5347", addresses[1]).Replace(b.Text)

@@ -1,4 +1,4 @@
-# Number of nodes. New nodes take over a share of the queues automatically. Before you lower it, read docs/deploying.md.
+# Number of nodes. New nodes take over a share of the queues automatically. Before you lower it, read docs/operate/deploying.md.
 replicas: 3
 
 # Set these first. The project publishes no image: build one with `make image IMAGE=...` and push it to your registry.
@@ -36,7 +36,7 @@ protocols:
   webAmqp: {enabled: false} # AMQP 0-9-1 over WebSocket at /ws/amqp on the management port
   webSocketOrigins: [] # origins of the web pages that may connect, such as https://app.example.org
 
-# Extra lines for warren.conf, in rabbitmq.conf syntax. See docs/configuration.md.
+# Extra lines for warren.conf, in rabbitmq.conf syntax. See docs/reference/configuration.md.
 config: ""
 # Extra environment variables for the container.
 env: []

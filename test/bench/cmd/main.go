@@ -1,5 +1,5 @@
 // Command cmd is make bench. It compares Warren with RabbitMQ and NATS JetStream, saves the samples, and publishes
-// saved results in docs/benchmarks.md. It runs in the root of the repository; test/bench/run builds and starts it.
+// saved results in docs/start/benchmarks.md. It runs in the root of the repository; test/bench/run builds and starts it.
 package main
 
 import (
@@ -45,7 +45,7 @@ func main() {
 	flag.BoolVar(&o.protocols, "protocols", false, "measure AMQP 1.0, MQTT and STOMP; with -publish, write only their results")
 	flag.BoolVar(&o.features, "features", false, "measure Warren's deduplication, message groups, selectors, transactions, quotas and scheduling; with -publish, write only their results")
 	flag.DurationVar(&o.stepLimit, "step-limit", 20*time.Second, "with -curves, the time that a broker has to grow from one point to the next")
-	flag.BoolVar(&o.publish, "publish", false, "write the newest saved table and curves, or the files given as arguments, into docs/benchmarks.md")
+	flag.BoolVar(&o.publish, "publish", false, "write the newest saved table and curves, or the files given as arguments, into docs/start/benchmarks.md")
 	flag.Parse()
 	if (o.protocols || o.features) && !isSet("rounds") {
 		o.rounds = 2

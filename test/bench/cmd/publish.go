@@ -15,10 +15,10 @@ func publish(dir string, files []string) error {
 	if err != nil {
 		return err
 	}
-	if err := bench.Publish("docs", reports[bench.ModeTable], reports[bench.ModeCurves]); err != nil {
+	if err := bench.Publish("docs/start", reports[bench.ModeTable], reports[bench.ModeCurves]); err != nil {
 		return err
 	}
-	fmt.Println("Updated docs/benchmarks.md and its plots in docs/images.")
+	fmt.Println("Updated docs/start/benchmarks.md and its plots in docs/start/images.")
 	return nil
 }
 
@@ -28,10 +28,10 @@ func publishSection(dir string, files []string, mode string, write func(docs str
 	if err != nil {
 		return err
 	}
-	if err := write("docs", reports[mode]); err != nil {
+	if err := write("docs/start", reports[mode]); err != nil {
 		return err
 	}
-	fmt.Printf("Updated the results of -%s in docs/benchmarks.md.\n", mode)
+	fmt.Printf("Updated the results of -%s in docs/start/benchmarks.md.\n", mode)
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -13,10 +14,13 @@ import (
 func TestDocumentsAreThoseOfTheTable(t *testing.T) {
 	t.Chdir("../../..")
 	folder := t.TempDir()
+	if err := errors.Join(os.Mkdir(folder+"/internals", 0o755), os.Mkdir(folder+"/protocols", 0o755)); err != nil {
+		t.Fatal(err)
+	}
 	if err := documents(folder); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"compatibility.md", "protocol.md"} {
+	for _, name := range []string{"internals/compatibility.md", "protocols/amqp091.md"} {
 		want, err := os.ReadFile(filepath.Join(folder, name))
 		if err != nil {
 			t.Fatal(err)

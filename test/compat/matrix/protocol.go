@@ -135,7 +135,7 @@ func linked(text string) (string, error) {
 			if anchors[id] == "" {
 				unknown = fmt.Errorf("compatibility.md has no row %s", id)
 			}
-			links[i] = fmt.Sprintf("[%s](compatibility.md#%s)", id, anchors[id])
+			links[i] = fmt.Sprintf("[%s](../internals/compatibility.md#%s)", id, anchors[id])
 		}
 		return "(" + strings.Join(links, ", ") + ")"
 	})

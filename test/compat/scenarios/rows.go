@@ -10,7 +10,7 @@ const (
 	Beyond Need = "beyond" // not offered by other brokers, or a distant goal
 )
 
-// Row is one row of docs/compatibility.md: one feature with its exact semantics.
+// Row is one row of docs/internals/compatibility.md: one feature with its exact semantics.
 type Row struct {
 	ID    string
 	Need  Need

@@ -1,4 +1,4 @@
-# Prometheus alerting rules for a Warren cluster. Add this file to rule_files. docs/monitoring.md explains each alert.
+# Prometheus alerting rules for a Warren cluster. Add this file to rule_files. docs/operate/monitoring.md explains each alert.
 # critical: messages are not being accepted or delivered, or the next failure could lose messages.
 # warning: can wait until working hours.
 groups:

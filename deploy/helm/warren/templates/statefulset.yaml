@@ -8,7 +8,7 @@
 {{- end }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- if gt (int .spec.replicas) (int (add 1 $.Values.replicas)) }}
-{{- fail (printf "cannot lower replicas from %v to %v, because queues could lose their majority; remove one node at a time, as described in docs/deploying.md" .spec.replicas $.Values.replicas) }}
+{{- fail (printf "cannot lower replicas from %v to %v, because queues could lose their majority; remove one node at a time, as described in docs/operate/deploying.md" .spec.replicas $.Values.replicas) }}
 {{- end }}
 {{- end }}
 apiVersion: apps/v1
