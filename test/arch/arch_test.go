@@ -1,4 +1,4 @@
-// Package arch guards the direction of the imports: the tree is the architecture.
+// Package arch checks the direction of imports between packages.
 package arch
 
 import (
@@ -14,8 +14,8 @@ import (
 
 const module = "github.com/warrenmq/warren/"
 
-// mayImport: the longest prefix of a package's path says which of ours it may
-// import. An entry allows a package and everything below it.
+// mayImport lists the packages of this module that a package may import. The longest matching prefix applies,
+// so X/internal/... follows the rule of X. An entry allows a package and everything below it.
 var mayImport = map[string][]string{
 	"proto":           {},
 	"broker/wire":     {},
@@ -145,11 +145,13 @@ func checkFile(t *testing.T, rel, path string) {
 	}
 }
 
-// rule finds the longest prefix that has one.
+// rule returns the allowed imports of pkg: the entry of its longest prefix in mayImport, that prefix's internal
+// packages, and the wait package of its top-level folder.
 func rule(pkg string) (allowed []string, ok bool) {
 	for p := pkg; p != "."; p = filepath.Dir(p) {
 		if allowed, ok = mayImport[p]; ok {
-			return allowed, true
+			top, _, _ := strings.Cut(p, "/")
+			return slices.Concat(allowed, []string{p + "/internal", top + "/internal/wait"}), true
 		}
 	}
 	return nil, false
@@ -159,7 +161,7 @@ func under(pkg, parent string) bool {
 	return pkg == parent || strings.HasPrefix(pkg, parent+"/")
 }
 
-// Pure packages hold no clock, no socket, no file and no goroutine's tools.
+// Pure packages use no sockets, files, contexts, logging or randomness.
 func TestPurePackages(t *testing.T) {
 	pure := []string{"broker/backup", "broker/filter", "broker/format10", "broker/selector", "broker/selector/jms", "broker/selector/sql", "broker/wire", "broker/wire10", "broker/queue", "broker/topology", "broker/routing", "broker/policy", "broker/pattern", "broker/topicfilter", "broker/workerstate", "broker/protocol/stomp/frame", "broker/protocol/xmpp/stanza", "cluster/placement", "cmd/conf"}
 	forbidden := []string{"net", "os", "context", "log/slog", "math/rand", "syscall"}
