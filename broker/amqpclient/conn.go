@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -127,7 +128,7 @@ func (c *Conn) addChannel() (*Channel, error) {
 }
 
 // StartFlush starts to write the buffered frames, and does not wait.
-func (c *Conn) StartFlush() { signal(c.out.wake) }
+func (c *Conn) StartFlush() { wait.Signal(c.out.wake) }
 
 // Flush returns when the frames that were buffered before the call are written to the socket.
 func (c *Conn) Flush(ctx context.Context) error {
@@ -165,7 +166,7 @@ var errCloseConfirmed = fmt.Errorf("connection %w", ErrClosed)
 // has read all frames. Deliveries that arrive in the meantime are dropped.
 func (c *Conn) Close() error {
 	c.closing.Store(true)
-	signal(c.readerWake)
+	wait.Signal(c.readerWake)
 	c.out.end(&wire.ConnectionClose{ReplyCode: wire.ReplySuccess, ReplyText: "OK"})
 	timeout := time.AfterFunc(closeTimeout, func() { c.fail(fmt.Errorf("no reply to connection.close within %v", closeTimeout)) })
 	defer timeout.Stop()
@@ -202,12 +203,4 @@ func (c *Conn) end(err error) {
 		ch.end(err)
 	}
 	close(c.done)
-}
-
-// signal leaves a token in a channel of capacity 1.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -3,6 +3,8 @@ package amqpclient
 import (
 	"context"
 	"sync"
+
+	"github.com/warrenmq/warren/broker/internal/wait"
 )
 
 // Inbox holds the deliveries or confirms that have arrived. One goroutine reads it, a batch at a time.
@@ -26,7 +28,7 @@ func (b *Inbox[T]) Poll(buf []T) ([]T, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.err != nil {
-		signal(b.ready)
+		wait.Signal(b.ready)
 	}
 	if len(b.items) == 0 {
 		return buf, b.err
@@ -56,7 +58,7 @@ func (b *Inbox[T]) put(item T, bytes int) {
 	b.items = append(b.items, item)
 	b.bytes += int64(bytes)
 	b.conn.backlog.Add(int64(bytes))
-	signal(b.ready)
+	wait.Signal(b.ready)
 }
 
 // end takes the remaining items out of the backlog, because the reader must not wait for an inbox that may be abandoned.
@@ -65,7 +67,7 @@ func (b *Inbox[T]) end(err error) {
 	defer b.mu.Unlock()
 	b.err = err
 	b.releaseBacklog()
-	signal(b.ready)
+	wait.Signal(b.ready)
 }
 
 func (b *Inbox[T]) discard() {
@@ -83,5 +85,5 @@ func (b *Inbox[T]) clear() {
 func (b *Inbox[T]) releaseBacklog() {
 	b.conn.backlog.Add(-b.bytes)
 	b.bytes = 0
-	signal(b.conn.readerWake)
+	wait.Signal(b.conn.readerWake)
 }

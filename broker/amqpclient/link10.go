@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
@@ -93,14 +94,14 @@ func (l *link) waitLocked(ctx context.Context, ready func() bool) error {
 
 func (l *link) sendLocked(p wire10.Performative, payload ...[]byte) {
 	l.out = wire10.AppendFrame(l.out, 0, p, payload...)
-	signal(l.wake)
+	wait.Signal(l.wake)
 }
 
 func (l *link) sendBytes(b []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.out = append(l.out, b...)
-	signal(l.wake)
+	wait.Signal(l.wake)
 }
 
 func (l *link) sendFlowLocked(drain bool) {

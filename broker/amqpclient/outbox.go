@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -67,7 +68,7 @@ func (o *outbox) message(channel uint16, frameMax uint32, m *Message, mandatory 
 
 func (o *outbox) flushIfLarge() {
 	if len(o.buf) >= flushBytes {
-		signal(o.wake)
+		wait.Signal(o.wake)
 	}
 }
 
@@ -77,7 +78,7 @@ func (o *outbox) end(m wire.Method) {
 	defer o.mu.Unlock()
 	if !o.ended {
 		o.ended, o.buf = true, wire.AppendMethodFrame(o.buf, 0, m)
-		signal(o.wake)
+		wait.Signal(o.wake)
 	}
 }
 

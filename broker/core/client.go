@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/stats"
 )
 
@@ -187,7 +188,7 @@ func (c *Client) Disconnect(reason *Error) {
 // Wake makes the client's goroutine call Attend, even while it waits for an alarm. Any goroutine may call it.
 func (c *Client) Wake() {
 	c.woken.Store(true)
-	signal(c.wake)
+	wait.Signal(c.wake)
 	c.conn.Interrupt()
 }
 

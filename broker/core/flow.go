@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/stats"
 )
 
@@ -77,7 +78,7 @@ func (c *Client) watchFlow() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.active = append(m.active, c)
-	signal(m.wake)
+	wait.Signal(m.wake)
 }
 
 // flowMonitor samples the connections that have published recently or are still waiting. It finds

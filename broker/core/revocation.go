@@ -3,6 +3,8 @@ package core
 import (
 	"context"
 	"sync"
+
+	"github.com/warrenmq/warren/broker/internal/wait"
 )
 
 // revocations are the users whose permissions have changed. A consumer's permission is checked only when it
@@ -27,7 +29,7 @@ func (b *Broker) Revise(user string) {
 	}
 	r.users[user] = true
 	r.mu.Unlock()
-	signal(r.wake)
+	wait.Signal(r.wake)
 }
 
 func (b *Broker) announceRevocations(ctx context.Context) {

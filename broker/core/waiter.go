@@ -32,21 +32,21 @@ type Waiter struct {
 	quota quota.Publisher // never has a place in line; see checkQuotas
 
 	// The waits for the current message. A finished one is not repeated, so that the message cannot starve.
-	lease, capacity, admission *wait
-	latest                     *wait
+	lease, capacity, admission *pendingWait
+	latest                     *pendingWait
 	alarm                      bool      // latest is for a resource alarm
 	leaseTimedOut              time.Time // see backlogTime
 	failed                     error     // why the message that was routed last must fail
 }
 
-// wait is one goroutine that waits for a Waiter.
-type wait struct {
+// pendingWait is one goroutine that waits for a Waiter.
+type pendingWait struct {
 	cancel context.CancelFunc
 	done   chan struct{}
 	err    error // set before done is closed
 }
 
-func (w *wait) running() bool {
+func (w *pendingWait) running() bool {
 	if w == nil {
 		return false
 	}
@@ -98,10 +98,10 @@ func (w *Waiter) route(ctx context.Context, p *Publication) error {
 }
 
 // start calls await on a new goroutine, and then wakes the front end.
-func (w *Waiter) start(await func(context.Context) error) *wait {
+func (w *Waiter) start(await func(context.Context) error) *pendingWait {
 	w.s.c.Flush() // acknowledgements free space
 	ctx, cancel := context.WithCancel(context.Background())
-	t := &wait{cancel: cancel, done: make(chan struct{})}
+	t := &pendingWait{cancel: cancel, done: make(chan struct{})}
 	w.latest, w.alarm = t, false
 	go func() {
 		defer cancel()

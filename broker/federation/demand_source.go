@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -125,13 +126,13 @@ func (s *demandSource) accept(deliveries []amqpclient.Delivery) []forward.Messag
 	if !s.request.NoAck {
 		s.outstanding.Add(int64(len(messages)))
 	}
-	notify(s.delivered)
+	wait.Signal(s.delivered)
 	return messages
 }
 
 func (s *demandSource) release(n int) {
 	if n > 0 && s.outstanding.Add(int64(-n)) == 0 {
-		notify(s.idle)
+		wait.Signal(s.idle)
 	}
 }
 
@@ -156,12 +157,4 @@ func (s *demandSource) Close(ctx context.Context) error {
 	err := s.ch.Close(ctx)
 	<-s.stopped
 	return err
-}
-
-// notify leaves a token in a channel of capacity 1.
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/broker/internal/wait"
 )
 
 const (
@@ -55,7 +57,7 @@ func Run(ctx context.Context, from OpenSource, to OpenDestination, cfg Config) (
 		defer cancel()
 		select {
 		case <-ctx.Done():
-			sleep(work, f.timeout(ctx, cmp.Or(cfg.StopTimeout, defaultStopTimeout), urgentStopTimeout))
+			wait.Sleep(work, f.timeout(ctx, cmp.Or(cfg.StopTimeout, defaultStopTimeout), urgentStopTimeout))
 		case <-work.Done():
 		}
 	})
@@ -357,7 +359,7 @@ func (f *forwarder) reconnect(ctx context.Context, failure error) error {
 			return f.destinationErr
 		}
 		f.report()
-		if !sleep(ctx, f.reconnectDelay.next()) {
+		if !wait.Sleep(ctx, f.reconnectDelay.next()) {
 			return f.destinationErr
 		}
 		var destination Destination
@@ -413,15 +415,5 @@ func (f *forwarder) report() {
 	if f.cfg.Report != nil && (!f.started || *s != f.reported) {
 		f.started, f.reported = true, *s
 		f.cfg.Report(*s)
-	}
-}
-
-// sleep waits for d, and returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

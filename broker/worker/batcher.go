@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/workerstate"
 )
 
@@ -32,7 +33,7 @@ func (b *batcher) submit(c workerstate.Command, done func(error)) {
 	c.Sequence = b.sequence
 	b.waiting = append(b.waiting, submission{c, done})
 	b.mu.Unlock()
-	signal(b.wake)
+	wait.Signal(b.wake)
 }
 
 // apply submits a command and waits for its result.
@@ -86,12 +87,5 @@ func (b *batcher) send(ctx context.Context, next []submission) {
 		} else {
 			s.done(err)
 		}
-	}
-}
-
-func signal(wake chan<- struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
 	}
 }

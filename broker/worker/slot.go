@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/workerstate"
 )
@@ -79,7 +80,7 @@ func (sl *slot) start() {
 		sl.supervise(ctx, r)
 		sl.logger.Info("shovel or federation link stopped", "reason", context.Cause(ctx))
 		r.ended.Store(true)
-		signal(sl.s.wake)
+		wait.Signal(sl.s.wake)
 	})
 }
 
@@ -102,7 +103,7 @@ func (sl *slot) supervise(ctx context.Context, r *run) {
 		if ranFor >= stableAfter {
 			delay = r.ReconnectDelay
 		}
-		sleep(ctx, delay+rand.N(delay/4+1)) // links that failed together do not reconnect together
+		wait.Sleep(ctx, delay+rand.N(delay/4+1)) // links that failed together do not reconnect together
 	}
 	<-ctx.Done()
 }
@@ -169,7 +170,7 @@ func (sl *slot) finish(ctx context.Context, r *run) {
 			return
 		}
 		sl.set(Failed, "finished, but its parameter could not be deleted: "+err.Error())
-		sleep(ctx, finishRetry)
+		wait.Sleep(ctx, finishRetry)
 		if ctx.Err() != nil {
 			return
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/events"
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/workerstate"
 )
@@ -65,10 +66,10 @@ func New(cfg Config) *Supervisor {
 	}
 	cfg.Definitions.Watch(func(changes []topology.Change) {
 		if s.catalog.changed(changes) {
-			signal(s.wake)
+			wait.Signal(s.wake)
 		}
 	})
-	cfg.Store.Watch(func() { signal(s.wake) })
+	cfg.Store.Watch(func() { wait.Signal(s.wake) })
 	return s
 }
 
@@ -88,7 +89,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		began := time.Now()
 		active := s.reconcile()
-		sleep(ctx, min(reconcileShare*time.Since(began), leaseCheck))
+		wait.Sleep(ctx, min(reconcileShare*time.Since(began), leaseCheck))
 		s.awaitChange(ctx, active)
 	}
 	s.shutDown()
@@ -253,7 +254,7 @@ func (s *Supervisor) release(r *workerstate.Record) {
 			delete(s.releasing, a)
 			s.mu.Unlock()
 			if err != nil && !errors.Is(err, ErrFenced) {
-				time.AfterFunc(leaseCheck, func() { signal(s.wake) }) // reconcile sends it again
+				time.AfterFunc(leaseCheck, func() { wait.Signal(s.wake) }) // reconcile sends it again
 			}
 		})
 	}
@@ -286,7 +287,7 @@ func (s *Supervisor) AwaitEmpty(ctx context.Context) {
 		if left == 0 {
 			return
 		}
-		sleep(ctx, leaseRetry)
+		wait.Sleep(ctx, leaseRetry)
 	}
 }
 
@@ -308,12 +309,4 @@ func (s *Supervisor) Restart(ctx context.Context, key Key) error {
 	// The command is refused only if the worker has no assignment yet, and then it is about to start anyway.
 	_, err := s.cfg.Store.Apply(ctx, []workerstate.Command{{Action: workerstate.Restart, Key: key}})
 	return err
-}
-
-// sleep waits for d or the end of ctx.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

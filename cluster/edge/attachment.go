@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 // attachment is the consuming side of one target: this node's subscriptions to its queues, their unacknowledged
@@ -66,12 +67,7 @@ func newAttachment(e *Edge, t Target) *attachment {
 	}
 }
 
-func (a *attachment) signal() {
-	select {
-	case a.wake <- struct{}{}:
-	default:
-	}
-}
+func (a *attachment) signal() { wait.Signal(a.wake) }
 
 // busy tells whether a leader is needed. The caller holds mu.
 func (a *attachment) busy() bool { return len(a.subs) > 0 || len(a.unsettled) > 0 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/tick"
 )
 
@@ -280,11 +281,5 @@ func (e *Edge) leaderOf(ctx context.Context, t Target) (string, error) {
 
 // pause waits a moment before another try; false when ctx has ended.
 func pause(ctx context.Context, tries int) bool {
-	d := min(10*time.Millisecond<<min(tries, 5), 200*time.Millisecond)
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
+	return wait.Sleep(ctx, min(10*time.Millisecond<<min(tries, 5), 200*time.Millisecond))
 }

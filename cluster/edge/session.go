@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 const (
@@ -124,12 +125,7 @@ func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r co
 	return nil
 }
 
-func (s *session) signal() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *session) signal() { wait.Signal(s.wake) }
 
 // seal closes the open batch. The caller holds mu.
 func (s *session) seal() {

@@ -7,6 +7,7 @@ import (
 	"path"
 	"time"
 
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/log/internal/watchdog"
 )
 
@@ -70,7 +71,7 @@ func (r *compactor) run(ctx context.Context) error {
 		case <-again:
 			again = nil
 		}
-		if !sleep(ctx, compactDelay) {
+		if !wait.Sleep(ctx, compactDelay) {
 			return nil
 		}
 		select {
@@ -94,23 +95,9 @@ func (r *compactor) run(ctx context.Context) error {
 		case again == nil && len(r.l.used) > 0:
 			again = time.After(compactRecheck)
 		}
-		if !sleep(ctx, min(compactMaxPause, livenessTime*livenessShare)-time.Since(began)) {
+		if !wait.Sleep(ctx, min(compactMaxPause, livenessTime*livenessShare)-time.Since(began)) {
 			return nil
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 
@@ -124,7 +111,7 @@ type pace struct {
 func (p *pace) add(bytes int64) {
 	p.bytes += bytes
 	if p.rate > 0 && p.bytes >= 1<<20 {
-		sleep(p.ctx, time.Duration(float64(p.bytes)/float64(p.rate)*float64(time.Second)))
+		wait.Sleep(p.ctx, time.Duration(float64(p.bytes)/float64(p.rate)*float64(time.Second)))
 		p.bytes = 0
 	}
 }

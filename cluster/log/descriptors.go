@@ -5,6 +5,8 @@ import (
 	"errors"
 	"syscall"
 	"time"
+
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 const (
@@ -28,7 +30,7 @@ func (l *Log) retryOpen(ctx context.Context, do func() error) error {
 		}
 		l.warnNoDescriptor(err)
 		l.files.closeIdle()
-		if !sleep(ctx, descriptorRetry) {
+		if !wait.Sleep(ctx, descriptorRetry) {
 			return ErrStopped
 		}
 	}

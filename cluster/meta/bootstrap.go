@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -45,7 +46,7 @@ func (m *Meta) bind(ctx context.Context) error {
 		}
 		if !done {
 			// The random pause keeps two candidates from colliding repeatedly.
-			pause(ctx, pollInterval+mathrand.N(pollInterval))
+			wait.Sleep(ctx, pollInterval+mathrand.N(pollInterval))
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -22,7 +23,7 @@ func (c *simCluster) obey(t *testing.T) {
 	go func() {
 		defer close(done)
 		for index := uint64(1); ctx.Err() == nil; index++ {
-			pause(ctx, 100*time.Millisecond)
+			wait.Sleep(ctx, 100*time.Millisecond)
 			l := c.leader()
 			if l == nil {
 				continue

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -40,7 +41,7 @@ func (m *Meta) register(ctx context.Context) error {
 // users and definitions.
 func (m *Meta) watchRemoval(ctx context.Context) error {
 	for ctx.Err() == nil {
-		pause(ctx, waitReport)
+		wait.Sleep(ctx, waitReport)
 		if m.Leader() != "" {
 			continue
 		}
@@ -77,7 +78,7 @@ func (m *Meta) retryJoin(ctx context.Context, done func() bool) error {
 			m.log.Warn("this node has not joined the cluster yet; still trying", "error", err)
 			reported = time.Now()
 		}
-		pause(ctx, pollInterval)
+		wait.Sleep(ctx, pollInterval)
 	}
 	return nil
 }

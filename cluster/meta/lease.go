@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 // All nodes of a cluster must agree on leaseTerm and leaseBound, so they are not settings.
@@ -165,6 +167,6 @@ func (l *Lease) run(ctx context.Context, barrier func(context.Context) error, lo
 		case err == nil && failed:
 			log.Info("metadata lease renewed")
 		}
-		pause(ctx, time.Duration(l.until.Load())-leaseTerm+leaseRenewal-time.Since(l.origin))
+		wait.Sleep(ctx, time.Duration(l.until.Load())-leaseTerm+leaseRenewal-time.Since(l.origin))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -44,7 +45,7 @@ func useLease(t *testing.T, n *simNode) (stop func()) {
 	user.Go(func() {
 		for ctx.Err() == nil {
 			lease.Await(ctx, time.Now())
-			pause(ctx, 50*time.Millisecond)
+			wait.Sleep(ctx, 50*time.Millisecond)
 		}
 	})
 	return func() { cancel(); user.Wait() }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/placement"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -35,7 +36,7 @@ func (m *Meta) Leave(ctx context.Context) error {
 		}
 		held, err := m.moveReplicasAway(ctx)
 		if errors.Is(err, ErrStays) && time.Since(well) < leaveRetryTime {
-			pause(ctx, pollInterval)
+			wait.Sleep(ctx, pollInterval)
 			continue
 		}
 		if err != nil {
@@ -51,7 +52,7 @@ func (m *Meta) Leave(ctx context.Context) error {
 			}
 			break
 		}
-		pause(ctx, pollInterval)
+		wait.Sleep(ctx, pollInterval)
 		if ctx.Err() != nil {
 			return fmt.Errorf("%d queue groups still have a replica on this node: %w", held, ctx.Err())
 		}
@@ -145,7 +146,7 @@ func (m *Meta) demoteSelf(ctx context.Context) (*pb.MetaJoinResponse, error) {
 		if err == nil && resp.GetVoteless() {
 			return resp, nil
 		}
-		pause(ctx, pollInterval)
+		wait.Sleep(ctx, pollInterval)
 		if ctx.Err() != nil {
 			return nil, fmt.Errorf("this node is still a voter of the meta group: %w", errors.Join(err, ctx.Err()))
 		}

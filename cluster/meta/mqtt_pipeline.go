@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -170,7 +171,7 @@ func (p *mqttPipeline) send(ctx context.Context, requests []mqttRequest) {
 	out := p.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Mqtt{Mqtt: batch}})
 	if out.err != nil {
 		failAll(p.requeue(requests), mqttUnavailable(out.err))
-		pause(ctx, retryPause)
+		wait.Sleep(ctx, retryPause)
 		return
 	}
 	waiting := appliedMQTT{index: out.index}

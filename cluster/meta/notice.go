@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 const (
@@ -105,7 +107,7 @@ func (n *notifier) send(ctx context.Context, wake <-chan struct{}, trans raft.Tr
 			if n.notify(trans, to) {
 				break
 			}
-			pause(ctx, noticePause<<attempt)
+			wait.Sleep(ctx, noticePause<<attempt)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -146,7 +147,7 @@ func (p *proposals) run(ctx context.Context, send func(context.Context, *pb.Meta
 		sends.Go(func() {
 			defer func() { <-slots }()
 			if err := send(ctx, batch); err != nil {
-				pause(ctx, retryPause)
+				wait.Sleep(ctx, retryPause)
 				p.again(props)
 			}
 		})
@@ -193,19 +194,4 @@ func (p *proposals) again(props []*proposal) {
 	p.signal()
 }
 
-func (p *proposals) signal() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
-}
-
-// pause waits, at most until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
-}
+func (p *proposals) signal() { wait.Signal(p.wake) }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -69,7 +70,7 @@ func (b *barriers) run(ctx context.Context, pass func(context.Context) error) {
 		}
 		next.err = pass(ctx)
 		close(next.done)
-		pause(ctx, barrierEvery)
+		wait.Sleep(ctx, barrierEvery)
 	}
 }
 
@@ -96,7 +97,7 @@ func (m *Meta) catchUp(ctx context.Context) error {
 		holder, sent := m.leaseHolder(), time.Now()
 		var index uint64
 		if index, err = m.requestReadIndex(ctx, holder); err != nil {
-			pause(ctx, retryPause)
+			wait.Sleep(ctx, retryPause)
 			m.lease.leaderFailed(time.Since(sent))
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -32,7 +33,7 @@ const leaderlessWait = 5 * time.Second
 // StandAlone makes this node continue as a single-node cluster from its next start. Data that only the other
 // nodes store is lost.
 func (m *Meta) StandAlone(ctx context.Context) error {
-	for began := time.Now(); time.Since(began) < leaderlessWait; pause(ctx, pollInterval) {
+	for began := time.Now(); time.Since(began) < leaderlessWait; wait.Sleep(ctx, pollInterval) {
 		voters, living := m.Status().Voters, m.living()
 		seen := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return !living[id] })
 		if m.Leader() != "" || len(seen) > len(voters)/2 {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -102,7 +103,7 @@ func (m *Meta) awaitForgottenLeases(ctx context.Context) error {
 	if !time.Now().Before(expiry) {
 		return nil
 	}
-	pause(ctx, time.Until(expiry))
+	wait.Sleep(ctx, time.Until(expiry))
 	if ctx.Err() != nil {
 		return fmt.Errorf("%w: a removed node may still hold a metadata lease (%w)", ErrUnavailable, ctx.Err())
 	}
@@ -216,7 +217,7 @@ func (v *visibility) send(ctx context.Context, q appliedQuery) {
 	defer cancel()
 	applied, err := awaitApplied(ctx, v.conns, q.id, q.index)
 	if err != nil {
-		pause(ctx, retryPause)
+		wait.Sleep(ctx, retryPause)
 	}
 	q.remote.complete(q, applied, err)
 }

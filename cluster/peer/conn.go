@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/security"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -158,7 +159,7 @@ func (c *conn) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.Clien
 func (c *conn) hold(ctx context.Context) {
 	for ctx.Err() == nil {
 		if c.conns.cfg.Identity.ClusterID() == "" {
-			pause(ctx, formationPause)
+			wait.Sleep(ctx, formationPause)
 			continue
 		}
 		stood, err := c.linkOnce(ctx)
@@ -168,9 +169,9 @@ func (c *conn) hold(ctx context.Context) {
 		switch {
 		case Refused(err):
 			c.conns.noteRefusal(c.id, err)
-			pause(ctx, refusedPause)
+			wait.Sleep(ctx, refusedPause)
 		case stood < retryPause: // else the next dial tells at once whether the process is gone
-			pause(ctx, retryPause)
+			wait.Sleep(ctx, retryPause)
 		}
 	}
 }
@@ -237,14 +238,5 @@ func (c *conn) linkUp(ctx context.Context, epoch uint64) {
 	if c.relayID() == direct {
 		ctx, c.unwatch = context.WithCancel(ctx)
 		c.conns.loops.Go(func() { c.watchProcess(ctx) })
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
 	}
 }

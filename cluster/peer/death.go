@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/connectivity"
+
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 // A refused connection does not prove that a process has died: firewalls and restarting proxies refuse
@@ -59,7 +61,7 @@ func (c *conn) watchProcess(ctx context.Context) {
 			}
 			c.reporting.Unlock()
 		}
-		pause(ctx, sentinelPause)
+		wait.Sleep(ctx, sentinelPause)
 	}
 }
 
@@ -79,7 +81,7 @@ func (c *conn) confirmDeath(ctx context.Context) bool {
 	if responds := c.conns.cfg.Responds; responds != nil && responds(ctx, c.id) {
 		return false
 	}
-	pause(ctx, deathWait-time.Since(began))
+	wait.Sleep(ctx, deathWait-time.Since(began))
 	if ctx.Err() != nil || c.link.isUp() {
 		return false
 	}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -70,7 +71,7 @@ func (t *Transport) failOver(ctx context.Context, leader string) {
 	}
 	rank := t.rank(ctx, positionOf(r), slices.DeleteFunc(voters, func(v string) bool { return v == leader }))
 	if rank > 0 {
-		pause(ctx, time.Duration(rank)*electionStagger)
+		wait.Sleep(ctx, time.Duration(rank)*electionStagger)
 	}
 	_, current := r.LeaderWithID()
 	if ctx.Err() != nil || r.State() != raft.Follower || (current != "" && string(current) != leader) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 // throttle bounds the bytes a second of all snapshots that this node sends, so that
@@ -22,11 +24,11 @@ func (t *throttle) take(ctx context.Context, n int) error {
 	if t.next.Before(now) {
 		t.next = now
 	}
-	wait := t.next.Sub(now)
+	delay := t.next.Sub(now)
 	t.next = t.next.Add(time.Duration(int64(n) * int64(time.Second) / t.perSecond))
 	t.mu.Unlock()
-	if wait > 0 {
-		pause(ctx, wait)
+	if delay > 0 {
+		wait.Sleep(ctx, delay)
 	}
 	return ctx.Err()
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 // When a node's disk stalls, Raft's main loop blocks in a write while its heartbeats continue. It can
@@ -82,7 +84,7 @@ func (t *Transport) checkLeading(term uint64) error {
 		return nil
 	}
 	for r := t.raft.Load(); r.State() == raft.Leader && r.CurrentTerm() == term && t.ctx.Err() == nil; {
-		pause(t.ctx, absentCheck)
+		wait.Sleep(t.ctx, absentCheck)
 	}
 	return errSteppedDown
 }
@@ -93,7 +95,7 @@ func (t *Transport) checkLeading(term uint64) error {
 func (ts *Transports) StepDown(ctx context.Context, stalled func(serverID string) bool) {
 	var elections sync.WaitGroup
 	defer elections.Wait()
-	for ; ctx.Err() == nil; pause(ctx, stepDownInterval) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, stepDownInterval) {
 		for _, t := range ts.list() {
 			t.stepDown.stalled.Store(true)
 			if term, successors := t.successors(stalled); successors != nil {
@@ -166,7 +168,7 @@ func (t *Transport) requestElection(term uint64, successors []string) {
 			}
 			t.all.cfg.Logger.Debug("leadership transfer failed", "group", t.group, "to", r.id, "error", err)
 		}
-		pause(t.ctx, electionStagger)
+		wait.Sleep(t.ctx, electionStagger)
 		if latest := t.stepDown.latest.Load(); latest != nil && latest.term > term {
 			return
 		}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -199,8 +200,8 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 	if err := t.checkRecoveryEpoch(r.Term); err != nil {
 		return nil, err
 	}
-	if wait := ts.cfg.Lease - time.Since(ts.started); wait > 0 {
-		pause(ctx, wait)
+	if delay := ts.cfg.Lease - time.Since(ts.started); delay > 0 {
+		wait.Sleep(ctx, delay)
 	}
 	caller, _ := CallerOf(ctx)
 	from := header(caller.ServerID)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 	"github.com/warrenmq/warren/cluster/security"
 )
@@ -48,7 +49,7 @@ func TestLeaderThatIsBackAtOnceIsSucceededAtOnce(t *testing.T) {
 				members := cluster(t, network, func(_ *Identity, _ *ServerConfig, c *ConnsConfig, _ *TransportsConfig) {
 					dial := c.Dial
 					c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-						pause(ctx, 50*time.Millisecond)
+						wait.Sleep(ctx, 50*time.Millisecond)
 						return dial(ctx, addr)
 					}
 				})

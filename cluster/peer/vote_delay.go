@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 // voteDelay keeps a follower from helping to elect a new leader while the current leader may still
@@ -35,7 +37,7 @@ func (v *voteDelay) wait(ctx context.Context) error {
 	left := time.Until(v.until)
 	v.mu.Unlock()
 	if left > 0 {
-		pause(ctx, left)
+		wait.Sleep(ctx, left)
 	}
 	return ctx.Err()
 }

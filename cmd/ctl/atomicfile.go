@@ -5,7 +5,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
+
+	"github.com/warrenmq/warren/cmd/internal/atomicfile"
 )
 
 // syncEvery keeps the amount of unsynced data small. One large sync at the end could stall a node on the same disk.
@@ -79,14 +80,7 @@ func (f *atomicFile) commit() error {
 		}
 	}
 	f.discard()
-	if runtime.GOOS == "windows" { // it cannot sync a directory
-		return nil
-	}
-	dir, err := os.Open(filepath.Dir(f.path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return atomicfile.SyncDir(filepath.Dir(f.path))
 }
 
 // discard removes the temporary name. It does not affect a committed file.

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/cmd/internal/wait"
 )
 
 func connectionCommands() []*command {
@@ -109,15 +110,8 @@ func (c *call) closeAll(explanation string, o closing) error {
 
 // pause waits, unless the command's time ends first.
 func (c *call) pause(d time.Duration) error {
-	if d <= 0 {
+	if !wait.Sleep(c.ctx, d) {
 		return c.ctx.Err()
 	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-c.ctx.Done():
-		return c.ctx.Err()
-	}
+	return nil
 }

@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"slices"
 	"syscall"
+
+	"github.com/warrenmq/warren/cmd/internal/atomicfile"
 )
 
 // format is the version of the data directory's layout:
@@ -151,24 +153,11 @@ func (d *Dir) Close() error { return d.lock.Close() }
 
 // replaceFile replaces a file atomically and durably.
 func replaceFile(path string, content []byte) error {
-	tmp := path + ".new"
-	w, err := os.OpenFile(tmp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o640)
+	w, err := os.OpenFile(path+".new", os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o640)
 	if err != nil {
 		return err
 	}
-	_, err = w.Write(content)
-	err = errors.Join(err, w.Sync(), w.Close())
-	if err != nil {
-		return err
-	}
-	if err := os.Rename(tmp, path); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return atomicfile.Replace(w, path, content)
 }
 
 // notWritable explains a write error. It returns nil for nil.

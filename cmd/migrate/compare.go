@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/management/definitions"
+	"github.com/warrenmq/warren/cmd/internal/wait"
 )
 
 const pollInterval = 250 * time.Millisecond
@@ -87,11 +88,9 @@ func (m *Migration) compare(ctx context.Context, result *Result) error {
 	return nil
 }
 
-func wait(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
+func pause(ctx context.Context, d time.Duration) error {
+	if !wait.Sleep(ctx, d) {
 		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
 	}
+	return nil
 }

@@ -41,7 +41,7 @@ func (v *mover) awaitLeader(ctx context.Context, j *job) error {
 			v.leaderTimedOut = true
 			return cmp.Or(err, errNoLeader)
 		}
-		if err := wait(ctx, pollInterval); err != nil {
+		if err := pause(ctx, pollInterval); err != nil {
 			return err
 		}
 	}

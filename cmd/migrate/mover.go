@@ -175,7 +175,7 @@ func (v *mover) survey(ctx context.Context, j *job) error {
 	if p := j.Pass; p != nil {
 		// The source requeues the messages in flight when it notices that their consumer is gone.
 		for deadline := time.Now().Add(stopTimeout); !j.isStream() && j.source.consumers > p.SourceConsumers && time.Now().Before(deadline); {
-			if err := cmp.Or(wait(ctx, pollInterval), v.count(ctx, j)); err != nil {
+			if err := cmp.Or(pause(ctx, pollInterval), v.count(ctx, j)); err != nil {
 				return err
 			}
 		}

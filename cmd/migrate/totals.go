@@ -119,7 +119,7 @@ func (m *Migration) awaitTotals(ctx context.Context) error {
 		if !slices.ContainsFunc(m.jobs, func(j *job) bool { return j.counted && m.isSampled(j) && j.needsNewerSample(waited) }) {
 			return nil
 		}
-		if err := wait(ctx, 4*pollInterval); err != nil {
+		if err := pause(ctx, 4*pollInterval); err != nil {
 			return err
 		}
 	}

@@ -5,9 +5,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
+
+	"github.com/warrenmq/warren/cmd/internal/atomicfile"
 )
 
 // The files in the data directory that hold Choices, in the format of RabbitMQ's enabled_plugins.
@@ -104,23 +105,8 @@ func write(file string, names []string) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteString("[" + strings.Join(names, ",") + "].\n")
-	if err = errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), file)
+	if err := f.Chmod(0o644); err != nil {
+		return errors.Join(err, f.Close(), os.Remove(f.Name()))
 	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return syncDir(filepath.Dir(file))
-}
-
-func syncDir(name string) error {
-	if runtime.GOOS == "windows" { // it cannot sync a directory
-		return nil
-	}
-	dir, err := os.Open(name)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return atomicfile.Replace(f, file, []byte("["+strings.Join(names, ",")+"].\n"))
 }

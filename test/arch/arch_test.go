@@ -73,7 +73,7 @@ var mayImport = map[string][]string{
 	"cluster": {
 		"cluster", "proto", "broker/topology", "broker/queue", "broker/policy", "broker/auth", "broker/confirm", "broker/events", "broker/filter", "broker/leader", "broker/level", "broker/stats", "broker/metrics", "broker/backup", "broker/mqttstate", "broker/quota", "broker/workerstate",
 	},
-	"cmd/datadir": {"cluster/log", "cluster/group", "cluster/meta"},
+	"cmd/datadir": {"cmd/internal/atomicfile", "cluster/log", "cluster/group", "cluster/meta"},
 	"cmd/process": {},
 	"cmd":         {"cmd", "cluster", "broker"},
 	"test":        {"test", "cmd", "cluster", "broker"},

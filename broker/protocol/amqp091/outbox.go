@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/leader"
 )
 
@@ -58,7 +59,7 @@ func (o *outbox) abandon() {
 	o.ended = true
 	o.items, o.confirming, o.responseBytes = nil, nil, 0
 	o.mu.Unlock()
-	notify(o.room)
+	wait.Signal(o.room)
 }
 
 // put is send for a caller that holds the mutex.
@@ -79,7 +80,7 @@ func (o *outbox) needsWake() bool {
 
 func (o *outbox) wakeWriter(wake bool) {
 	if wake {
-		notify(o.wake)
+		wait.Signal(o.wake)
 	}
 }
 
@@ -88,13 +89,6 @@ func (o *outbox) unlockAndWake() {
 	wake := o.needsWake()
 	o.mu.Unlock()
 	o.wakeWriter(wake)
-}
-
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // awaitRoom blocks the reader while the client does not read its responses.
@@ -156,7 +150,7 @@ func (o *outbox) take(b *batch, written int) (some bool) {
 	o.idle = !some && !o.ended
 	o.mu.Unlock()
 	if room {
-		notify(o.room)
+		wait.Signal(o.room)
 	}
 	return some
 }

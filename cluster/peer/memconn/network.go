@@ -21,6 +21,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 // Network is a set of hosts that can reach each other. Its methods may be
@@ -230,7 +232,10 @@ func (n *Network) roundTrip(ctx context.Context, from, to string) error {
 		if !n.paused[from] && (there.refused > 0 || (n.open(from, to) && n.open(to, from))) {
 			delay := there.latency + back.latency
 			n.mu.Unlock()
-			return pause(ctx, delay)
+			if !wait.Sleep(ctx, delay) {
+				return ctx.Err()
+			}
+			return nil
 		}
 		if there.healed == nil {
 			there.healed = make(chan struct{})
@@ -242,20 +247,6 @@ func (n *Network) roundTrip(ctx context.Context, from, to string) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return ctx.Err()
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 
