@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker/selector"
+	"github.com/warrenmq/warren/broker/selector/internal/syntax"
 )
 
 // The limits of one filter. The number of tokens also bounds the nesting.
@@ -59,211 +60,72 @@ func Parse(text string) (Filter, error) {
 	if n := utf8.RuneCountInString(text); n > MaxCharacters {
 		return Filter{}, fmt.Errorf("the expression has %d characters, but the limit is %d", n, MaxCharacters)
 	}
-	p := parser{text: text}
-	p.take()
-	e := p.or()
-	if p.next.at < len(text) {
-		p.expected("an operator")
-	}
-	if p.err != nil {
-		return Filter{}, p.err
+	p := &parser{}
+	p.Parser = syntax.Parser{Text: text, Dialect: p, MaxDepth: MaxTokens, Negatable: "IN or LIKE", Quotes: "quotes"}
+	p.Take()
+	e := p.All()
+	if p.Err != nil {
+		return Filter{}, p.Err
 	}
 	return Filter{Expr: e, Names: p.names}, nil
 }
 
-// parser holds the next token. After the first error, that token is always the end.
+// parser is the syntax.Dialect of SQL filters.
 type parser struct {
-	text   string
-	next   token
+	syntax.Parser
 	tokens int
 	names  []Name
-	err    error
 }
 
-func (p *parser) fail(at int, reason string) {
-	if p.err == nil {
-		p.err = fmt.Errorf("at position %d: %s", utf8.RuneCountInString(p.text[:at])+1, reason)
-	}
-	p.next = token{at: len(p.text), end: len(p.text)}
+func (p *parser) Compare(op selector.Comparison, left, right syntax.Operand) selector.Expr {
+	return selector.SQLCompare{Op: op, Left: left.Expr, Right: right.Expr}
 }
 
-func (p *parser) expected(what string) {
-	found := "the end"
-	if p.next.at < len(p.text) {
-		found = p.text[p.next.at:p.next.end]
-	}
-	p.fail(p.next.at, fmt.Sprintf("expected %s, found %.20s", what, found))
-}
-
-// take returns the next token and scans the one after it.
-func (p *parser) take() token {
-	taken := p.next
-	next, problem := scan(p.text, taken.end)
-	p.next = next
-	p.tokens++
-	if p.tokens > MaxTokens && next.at < len(p.text) {
-		problem = fmt.Sprintf("the expression has more than %d tokens", MaxTokens)
-	}
-	if problem != "" {
-		p.fail(next.at, problem)
-	}
-	return taken
-}
-
-func (p *parser) accept(symbol string) bool {
-	if p.next.symbol != symbol {
-		return false
-	}
-	p.take()
-	return true
-}
-
-func (p *parser) expect(symbol string) {
-	if !p.accept(symbol) {
-		p.expected(symbol)
-	}
-}
-
-func (p *parser) or() selector.Expr {
-	e := p.and()
-	for p.accept("OR") {
-		e = selector.Or{Left: e, Right: p.and()}
+func (p *parser) In(o syntax.Operand) selector.Expr {
+	e := selector.SQLIn{Operand: o.Expr}
+	for more := true; more; more = p.Accept(",") {
+		e.List = append(e.List, p.Sum().Expr)
 	}
 	return e
 }
 
-func (p *parser) and() selector.Expr {
-	e := p.not()
-	for p.accept("AND") {
-		e = selector.And{Left: e, Right: p.not()}
+// AdmitPattern accepts every pattern, because MaxTokens and MaxCharacters already limit them.
+func (p *parser) AdmitPattern(string, int) {}
+
+func (p *parser) Arithmetic(op string, left, right selector.Expr) selector.Expr {
+	switch op {
+	case "/":
+		return selector.SQLDivide{Left: left, Right: right}
+	case "%":
+		return selector.Remainder{Left: left, Right: right}
 	}
-	return e
+	return selector.Arithmetic{Op: selector.Operator(op[0]), Left: left, Right: right}
 }
 
-func (p *parser) not() selector.Expr {
-	if p.accept("NOT") {
-		return selector.Not{Operand: p.not()}
-	}
-	return p.predicate()
-}
-
-var comparisons = map[string]selector.Comparison{
-	"=": selector.Equal, "<>": selector.NotEqual, "!=": selector.NotEqual,
-	"<": selector.Less, "<=": selector.LessOrEqual,
-	">": selector.Greater, ">=": selector.GreaterOrEqual,
-}
-
-// predicate parses a sum and the comparison, IN, LIKE or IS NULL that may follow it.
-func (p *parser) predicate() selector.Expr {
-	e := p.sum()
-	if op, ok := comparisons[p.next.symbol]; ok {
-		p.take()
-		return selector.SQLCompare{Op: op, Left: e, Right: p.sum()}
-	}
-	negated := p.accept("NOT")
-	switch {
-	case p.accept("IN"):
-		in := selector.SQLIn{Operand: e}
-		p.expect("(")
-		for more := true; more; more = p.accept(",") {
-			in.List = append(in.List, p.sum())
-		}
-		p.expect(")")
-		e = in
-	case p.accept("LIKE"):
-		e = selector.Like{Operand: e, Pattern: p.pattern()}
-	case negated:
-		p.expected("IN or LIKE")
-	case p.accept("IS"):
-		negated = p.accept("NOT")
-		p.expect("NULL")
-		e = selector.IsNull{Operand: e}
-	}
-	if negated {
-		return selector.Not{Operand: e}
-	}
-	return e
-}
-
-func (p *parser) quoted() (text string, at int) {
-	if !p.next.quoted {
-		p.expected("a string in quotes")
-	}
-	t := p.take()
-	text, _ = t.value.(string)
-	return text, t.at
-}
-
-func (p *parser) pattern() selector.Pattern {
-	text, at := p.quoted()
-	escape := selector.NoEscape
-	if p.accept("ESCAPE") {
-		character, at := p.quoted()
-		if escape, _ = utf8.DecodeRuneInString(character); utf8.RuneCountInString(character) != 1 {
-			p.fail(at, "ESCAPE needs exactly one character")
-		}
-	}
-	compiled, err := selector.CompileCharacterLike(text, escape)
-	if err != nil {
-		p.fail(at, err.Error())
-	}
-	return compiled
-}
-
-func (p *parser) sum() selector.Expr {
-	e := p.product()
-	for p.next.symbol == "+" || p.next.symbol == "-" {
-		op := selector.Operator(p.take().symbol[0])
-		e = selector.Arithmetic{Op: op, Left: e, Right: p.product()}
-	}
-	return e
-}
-
-func (p *parser) product() selector.Expr {
-	for e := p.signed(); ; {
-		switch {
-		case p.accept("*"):
-			e = selector.Arithmetic{Op: selector.Multiply, Left: e, Right: p.signed()}
-		case p.accept("/"):
-			e = selector.SQLDivide{Left: e, Right: p.signed()}
-		case p.accept("%"):
-			e = selector.Remainder{Left: e, Right: p.signed()}
-		default:
-			return e
-		}
-	}
-}
-
-func (p *parser) signed() selector.Expr {
-	if p.next.symbol != "+" && p.next.symbol != "-" {
+func (p *parser) Signed() syntax.Operand {
+	if !p.AtSign() {
 		return p.primary()
 	}
-	op := selector.Operator(p.take().symbol[0])
-	return selector.Arithmetic{Op: op, Left: selector.Literal{Value: int64(0)}, Right: p.primary()}
+	sign := p.Take()
+	return p.Apply(sign, syntax.Literal(int64(0), syntax.Number, sign.At), p.primary())
 }
 
-func (p *parser) primary() selector.Expr {
-	switch {
-	case p.next.value != nil:
-		return selector.Literal{Value: p.take().value}
-	case p.next.name != nil:
-		return p.field(*p.take().name)
-	case p.accept("UTC"):
-		p.expect("(")
-		p.expect(")")
-		return p.field(Name{Section: Clock})
-	case p.accept("("):
-		e := p.or()
-		p.expect(")")
-		return e
+func (p *parser) primary() syntax.Operand {
+	switch v := p.Next.Value.(type) {
+	case bool, int64, float64, string:
+		return syntax.Literal(v, syntax.Unknown, p.Take().At)
+	case []byte:
+		return syntax.Literal(string(v), syntax.Unknown, p.Take().At)
+	case Name:
+		at := p.Take().At
+		if v.Section == Clock {
+			p.Expect("(")
+			p.Expect(")")
+		}
+		if !slices.Contains(p.names, v) {
+			p.names = append(p.names, v)
+		}
+		return syntax.Operand{Expr: selector.Field{Index: slices.Index(p.names, v)}, At: at}
 	}
-	p.expected("a name or a value")
-	return nil
-}
-
-func (p *parser) field(name Name) selector.Expr {
-	if !slices.Contains(p.names, name) {
-		p.names = append(p.names, name)
-	}
-	return selector.Field{Index: slices.Index(p.names, name)}
+	return p.Enclosed()
 }
