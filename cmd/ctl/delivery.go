@@ -1,124 +1,146 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
-	"strconv"
+	"net/url"
+	"strings"
 	"time"
 
-	amqp "github.com/rabbitmq/amqp091-go"
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/wire"
 )
 
 // checkQueueTTL is when the test queue expires if check_delivery fails to delete it.
 const checkQueueTTL = 10 * time.Minute
 
-// deliveryCommand is the one that comes to the broker as applications do.
+// deliveryCommand returns check_delivery, which connects over AMQP as an application does.
 func deliveryCommand() *command {
 	return &command{
 		use: "check_delivery <amqp address>", minArgs: 1, maxArgs: 1, section: healthChecks, tools: 0, defaultTimeout: 30, offline: true,
 		short: "Checks end-to-end delivery by publishing and consuming a test message over AMQP",
 		long: "The address is an AMQP URI, such as amqp://host:5672, amqps://host:5671 or amqp://user:password@host/vhost. " +
-			"The command declares a temporary quorum queue, publishes a message with publisher confirms, consumes and acknowledges the message, and deletes the queue.",
+			"The command declares a temporary quorum queue, publishes a message with publisher confirms, " +
+			"consumes and acknowledges the message, and deletes the queue.",
 		run: func(c *call, args []string) error { return c.checkDelivery(args[0]) },
 	}
 }
 
 func (c *call) checkDelivery(address string) error {
-	uri, err := amqp.ParseURI(address)
+	uri, at, err := c.deliveryURI(address)
 	if err != nil {
 		return misuse(err.Error())
 	}
-	at := net.JoinHostPort(uri.Host, strconv.Itoa(uri.Port))
 	if c.dryRun {
 		_, err := fmt.Fprintf(c.Err, "Dry run: would publish and consume a test message at %s\n", at)
 		return err
 	}
 	c.banner("Publishing and consuming a test message at %s ...", at)
-	took, err := c.sendAndGet(address)
-	refusal, refused := errors.AsType[*amqp.Error](err)
+	took, err := c.roundTrip(uri)
+	refusal, refused := errors.AsType[*amqpclient.Error](err)
 	switch {
 	case err == nil:
 		ms := took.Milliseconds()
 		return c.passed(fmt.Sprintf("Test message delivered through %s in %d ms", at, ms), map[string]any{"address": at, "milliseconds": ms})
-	case c.ctx.Err() != nil: // which closed the connection
+	case c.ctx.Err() != nil:
 		return c.ctx.Err()
-	case refused && refusal.Code == amqp.AccessRefused:
-		return &failure{code: exitNoPerm, text: refusal.Reason}
+	case refused && (refusal.Code == wire.AccessRefused || refusal.Code == wire.NotAllowed):
+		return &failure{code: exitNoPerm, text: refusal.Text}
 	}
 	return c.failed(fmt.Sprintf("Delivery check failed at %s: %v", at, err), map[string]any{"address": at})
 }
 
-// dial connects as the user of the options, if there is one, else of the address. The connection ends with the command's time.
-func (c *call) dial(address string) (*amqp.Connection, error) {
+// deliveryURI parses the address, and also returns its host and port. Unlike in a shovel's URI, a missing host means
+// localhost, the virtual host may contain slashes, and another client's query parameters cause only a warning.
+func (c *call) deliveryURI(address string) (uri amqpclient.URI, hostPort string, err error) {
+	u, err := url.Parse(address)
+	if err != nil {
+		return uri, "", errors.New("invalid AMQP URI; percent-encode special characters in the user and the password")
+	}
+	port := "5672"
+	if u.Scheme == "amqps" {
+		port = "5671"
+	}
+	hostPort = net.JoinHostPort(cmp.Or(u.Hostname(), "localhost"), cmp.Or(u.Port(), port))
+	query := u.Query()
+	for key := range query {
+		if key != "heartbeat" && key != "connection_timeout" && key != "channel_max" && key != "auth_mechanism" {
+			fmt.Fprintf(c.Err, "Warning: ignoring the URI parameter %q; for TLS, use --cacert and the related flags\n", key)
+			query.Del(key)
+		}
+	}
+	uri, err = amqpclient.ParseURI((&url.URL{Scheme: u.Scheme, User: u.User, Host: hostPort, RawQuery: query.Encode()}).String())
+	return uri.WithVHost(strings.TrimPrefix(u.Path, "/")), hostPort, err
+}
+
+// dial connects to the broker. The flags override the URI's user and virtual host.
+func (c *call) dial(uri amqpclient.URI) (*amqpclient.Conn, error) {
 	secure, err := c.tls()
 	if err != nil {
 		return nil, err
 	}
-	cfg := amqp.Config{TLSClientConfig: secure, Dial: func(network, address string) (net.Conn, error) {
-		conn, err := new(net.Dialer).DialContext(c.ctx, network, address)
-		if err == nil {
-			context.AfterFunc(c.ctx, func() { conn.Close() })
-		}
-		return conn, err
-	}}
 	if c.changed("vhost") {
-		cfg.Vhost = c.vhost
+		uri = uri.WithVHost(c.vhost)
 	}
 	if c.username != "" {
 		password, err := c.userPassword()
 		if err != nil {
 			return nil, err
 		}
-		cfg.SASL = []amqp.Authentication{&amqp.PlainAuth{Username: c.username, Password: password}}
+		uri = uri.WithCredentials(c.username, password)
 	}
-	return amqp.DialConfig(address, cfg)
+	return amqpclient.Dial(c.ctx, uri, amqpclient.Config{Name: "warrenctl check_delivery", TLS: secure})
 }
 
-// sendAndGet says how long a message was under way, from the publisher to the consumer.
-func (c *call) sendAndGet(address string) (time.Duration, error) {
-	conn, err := c.dial(address)
+// roundTrip returns the time from publishing a message to its delivery.
+func (c *call) roundTrip(uri amqpclient.URI) (time.Duration, error) {
+	conn, err := c.dial(uri)
 	if err != nil {
 		return 0, err
 	}
 	defer conn.Close()
-	ch, err := conn.Channel()
+	defer context.AfterFunc(c.ctx, conn.Abort)()
+	ch, err := conn.Channel(c.ctx)
 	if err != nil {
-		return 0, fmt.Errorf("open a channel: %w", err)
+		return 0, err
 	}
 	text := rand.Text()
 	queue := "warren-check-" + text
-	args := amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum, amqp.QueueTTLArg: checkQueueTTL.Milliseconds()}
-	if _, err := ch.QueueDeclare(queue, true, false, false, false, args); err != nil {
-		return 0, fmt.Errorf("declare a queue: %w", err)
+	args := wire.Table{"x-queue-type": "quorum", "x-expires": checkQueueTTL.Milliseconds()}
+	if err := ch.Do(c.ctx, &wire.QueueDeclare{Queue: queue, Durable: true, Arguments: args}); err != nil {
+		return 0, err
 	}
-	deliveries, err := ch.Consume(queue, "", false, false, false, false, nil)
-	if err == nil {
-		err = ch.Confirm(false)
-	}
+	consumer, err := ch.Consume(c.ctx, wire.BasicConsume{Queue: queue})
 	if err != nil {
-		return 0, fmt.Errorf("consume: %w", err)
+		return 0, err
+	}
+	confirms, err := ch.EnableConfirms(c.ctx)
+	if err != nil {
+		return 0, err
+	}
+	persistent, err := wire.Properties{DeliveryMode: 2}.Append(nil)
+	if err != nil {
+		return 0, err
 	}
 	begin := time.Now()
-	confirm, err := ch.PublishWithDeferredConfirm("", queue, true, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: []byte(text)})
-	if err != nil {
+	if _, err := ch.Publish(c.ctx, amqpclient.Message{RoutingKey: queue, Properties: persistent, Body: []byte(text)}, true); err != nil {
 		return 0, fmt.Errorf("publish: %w", err)
 	}
-	if confirmed, err := confirm.WaitContext(c.ctx); err != nil || !confirmed {
+	conn.StartFlush()
+	if got, err := confirms.Receive(c.ctx, nil); err != nil || !got[0].Ack || got[0].Returned {
 		return 0, errors.Join(errors.New("the message was not confirmed"), err)
 	}
-	delivery, came := <-deliveries
+	got, err := consumer.Receive(c.ctx, nil)
 	took := time.Since(begin)
-	if !came || string(delivery.Body) != text {
-		return 0, fmt.Errorf("the consumer did not receive the test message (received %q)", delivery.Body)
+	if err != nil || string(got[0].Body) != text {
+		return 0, errors.Join(errors.New("the consumer did not receive the test message"), err)
 	}
-	if err := delivery.Ack(false); err != nil {
+	if err := ch.Ack(got[0].Tag, false); err != nil {
 		return 0, fmt.Errorf("acknowledge: %w", err)
 	}
-	if _, err := ch.QueueDelete(queue, false, false, false); err != nil {
-		return 0, fmt.Errorf("delete the queue: %w", err)
-	}
-	return took, nil
+	return took, ch.Do(c.ctx, &wire.QueueDelete{Queue: queue})
 }
