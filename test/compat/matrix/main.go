@@ -48,7 +48,7 @@ This page lists RabbitMQ's features, whether Warren supports them, and how they 
 If you are planning a migration, start with [Migrating](../start/migrating.md).
 
 Most features are tested by scenarios. A scenario is a short sequence of AMQP operations that runs against RabbitMQ 3.10 and against
-a three-node Warren cluster. The responses must match, method by method. The exceptions are the [differences](#differences) below,
+a three-node Warren cluster. The responses must match, method by method. The exceptions are the [differences](../reference/differences.md),
 and behavior that changed in RabbitMQ 4.x. A scenario for such a change cites a [source](#sources). ` + "`make test`" + ` runs all scenarios.
 
 | Column | Meaning |
@@ -132,7 +132,6 @@ func write(out io.Writer) {
 	byRow, cited := coverages()
 	fmt.Fprint(out, head)
 	summary(out, byRow)
-	differences(out)
 	for _, s := range scenarios.Sections() {
 		fmt.Fprintf(out, "\n## %s. %s\n\n", s.Letter, s.Title)
 		fmt.Fprint(out, "| Row | Feature | Status | Scenarios | Other tests | Sources |\n| --- | --- | --- | --- | --- | --- |\n")
@@ -144,15 +143,6 @@ func write(out io.Writer) {
 	fmt.Fprint(out, "\n## Sources\n\nThe .erl files are part of RabbitMQ's source code. The version or commit is given in parentheses.\n\n")
 	for i, source := range cited {
 		fmt.Fprintf(out, "%d. %s\n", i+1, source)
-	}
-}
-
-// differences writes the table of deliberate differences.
-func differences(out io.Writer) {
-	fmt.Fprint(out, "\n## Differences\n\nWarren deliberately differs from RabbitMQ 4.x in these AMQP behaviors. Numbers such as 541 are AMQP reply codes.\n\n",
-		"| Row | RabbitMQ | Warren |\n| --- | --- | --- |\n")
-	for _, d := range slices.Concat(scenarios.Differences(), scenarios.Kept()) {
-		fmt.Fprintf(out, "| %s | %s | %s |\n", d.Row, cell(d.RabbitMQ), cell(d.Warren))
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/warrenmq/warren/test/compat/scenarios"
@@ -28,6 +30,18 @@ func TestDocumentsAreThoseOfTheTable(t *testing.T) {
 		got, err := os.ReadFile(filepath.Join("docs", name))
 		if err != nil || string(got) != string(want) {
 			t.Errorf("docs/%s is out of date (%v); run make compat-docs", name, err)
+		}
+	}
+}
+
+func TestEveryDeliberateDifferenceIsDocumented(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/reference/differences.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, d := range slices.Concat(scenarios.Differences(), scenarios.Kept()) {
+		if !regexp.MustCompile(`\b` + d.Row + `[,)]`).Match(page) {
+			t.Errorf("docs/reference/differences.md lacks row %s\nRabbitMQ: %s\nWarren: %s", d.Row, d.RabbitMQ, d.Warren)
 		}
 	}
 }

@@ -228,7 +228,7 @@ func Sections() []Section {
 			{"J13", Must, "Disabling the delivery limit"},
 			{"J14", Beyond, "Delayed retry"},
 			{"J15", Must, "Queue expiry does not dead-letter messages"},
-			{"J16", Beyond, "Message deferral"},
+			{"J16", Beyond, "Deferring a delivery with x-opt-deferral-token"},
 		}},
 		{"K", "Policies, limits, users", false, []Row{
 			{"K1", Must, "Policies"},
@@ -269,7 +269,7 @@ func Sections() []Section {
 			{"N1", Should, "Streams over AMQP 0-9-1"},
 			{"N2", Should, "Server-side offset tracking"},
 			{"N3", Should, "Stream filtering"},
-			{"N4", Beyond, "Producer deduplication"},
+			{"N4", Beyond, "Deduplication by publishing ID (for message IDs, see D24)"},
 			{"N5", Should, "Stream replication"},
 			{"N6", Beyond, "Tiered storage"},
 		}},
