@@ -121,6 +121,10 @@ cli-docs: ## generate docs/reference/cli.md
 config-docs: ## generate docs/reference/configuration.md
 	@$(GO) run ./cmd/warren config reference >docs/reference/configuration.md
 
+.PHONY: metrics-docs
+metrics-docs: ## generate docs/reference/metrics.md from the scrapes of a temporary cluster
+	@$(GO) test ./test/docs -count=1 -run TestMetricReferenceIsCurrent -write-metrics
+
 bench: build ## compare Warren with RabbitMQ and NATS, installing both; BENCH_FLAGS takes -curves, -publish and more (see -help)
 	@./test/bench/run $(BENCH_FLAGS)
 

@@ -98,7 +98,7 @@ func isThere(shownBy, tests string) bool {
 		_, err := os.Stat(filepath.Join(root, path))
 		return err == nil
 	}
-	return len(named) > 0
+	return len(named) > 0 || shownBy == "no test" // the page must then say that the example is untested
 }
 
 // testsOf is the text of all files with tests.
