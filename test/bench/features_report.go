@@ -13,37 +13,37 @@ var (
 	maxLateness  = figure{"Maximum lateness, ms", func(r Result) float64 { return millis(r.MaxLateness) }, false}
 )
 
-// featureRows are the lines of the feature table. If a workload has a baseline, the target applies to the ratio.
+// featureRows are the lines of the feature table.
 var featureRows = []row{
-	{"dedup", "Deduplication", cpuPerMessage, 0, 1.3},
-	{"groups", "Message groups", cpuPerMessage, 0, 1.3},
-	{"selectors", "Selectors", cpuPerMessage, 0, 0},
-	{"tx", "Transactions within a group", commitRate, 0, 0},
-	{"tx", "Transactions within a group", cpuPerCommit, 0, 0},
-	{"txacross", "Transactions across groups", commitRate, 0, 0},
-	{"txacross", "Transactions across groups", cpuPerCommit, 0, 0},
-	{"ratequota", "Flood under a rate quota", confirmP99, 0, 1.2},
-	{"bytequota", "Flood at a stored-bytes quota", confirmP99, 0, 1.2},
-	{"scheduled", "Scheduled messages", memoryGrowth, 0, 100},
-	{"scheduled", "Scheduled messages", memoryAtRest, 0, 100},
-	{"scheduled", "Scheduled messages", maxLateness, 0, 1000},
+	{"dedup", "Deduplication", cpuPerMessage},
+	{"groups", "Message groups", cpuPerMessage},
+	{"selectors", "Selectors", cpuPerMessage},
+	{"tx", "Transactions within a group", commitRate},
+	{"tx", "Transactions within a group", cpuPerCommit},
+	{"txacross", "Transactions across groups", commitRate},
+	{"txacross", "Transactions across groups", cpuPerCommit},
+	{"ratequota", "Flood under a rate quota", confirmP99},
+	{"bytequota", "Flood at a stored-bytes quota", confirmP99},
+	{"scheduled", "Scheduled messages", memoryGrowth},
+	{"scheduled", "Scheduled messages", memoryAtRest},
+	{"scheduled", "Scheduled messages", maxLateness},
 }
 
 // FeatureTable renders the results of FeatureWorkloads as Markdown.
 func (r *Report) FeatureTable() string {
-	lines := [][]string{{"Workload", "Figure", "Baseline", "Result", "Ratio", "Target"}}
+	lines := [][]string{{"Workload", "Figure", "Baseline", "Result", "Ratio"}}
 	for _, row := range featureRows {
 		samples, value := r.samples(IDWarren, row.workload), row.figure.value
 		if len(samples) == 0 {
 			continue
 		}
 		result := summarize(samples, value)
-		baseline, ratio, compared := "", "", result
+		var baseline, ratio string
 		if slices.ContainsFunc(samples, func(s Result) bool { return s.Baseline != nil }) {
-			compared = summarize(samples, func(s Result) float64 { return value(s) / value(*s.Baseline) })
-			baseline, ratio = summarize(samples, func(s Result) float64 { return value(*s.Baseline) }).String(), compared.String()
+			ratio = summarize(samples, func(s Result) float64 { return value(s) / value(*s.Baseline) }).String()
+			baseline = summarize(samples, func(s Result) float64 { return value(*s.Baseline) }).String()
 		}
-		lines = append(lines, []string{row.title, row.figure.title, baseline, result.String(), ratio, row.verdict(compared, summary{})})
+		lines = append(lines, []string{row.title, row.figure.title, baseline, result.String(), ratio})
 	}
 	return markdownTable(lines, 2)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -12,6 +13,7 @@ func Publish(docs string, table, curves *Report) error {
 	if err := checkComplete(table, curves); err != nil {
 		return err
 	}
+	table, curves = table.withoutBefore(), curves.withoutBefore()
 	sections := map[string]string{
 		"setup":    table.setup() + table.sampling(),
 		"table":    table.Table(),
@@ -33,7 +35,15 @@ func PublishProtocols(docs string, r *Report) error {
 	if err := r.checkSamples(ProtocolWorkloads(0)); err != nil {
 		return err
 	}
+	r = r.withoutBefore()
 	return write(docs, map[string]string{"protocols": r.setup() + r.sampling() + "\n" + r.Table()}, map[string]string{})
+}
+
+// withoutBefore returns a copy that omits the build given with -before, because the manual shows only the current build.
+func (r *Report) withoutBefore() *Report {
+	current := *r
+	current.Brokers = slices.DeleteFunc(slices.Clone(r.Brokers), func(b Broker) bool { return b.ID == IDBefore })
+	return &current
 }
 
 // write fills the named sections of benchmarks.md, and writes the other files beside it.

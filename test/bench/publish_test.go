@@ -80,9 +80,10 @@ func TestPublishFillsTheRealPageFromSavedResults(t *testing.T) {
 			t.Errorf("the %s plot has an invalid coordinate or does not mark the stop:\n%s", curve, svg)
 		}
 	}
+	table.Brokers = brokers(IDRabbitMQ, IDBefore, IDWarren)
 	check(t, Publish(docs, table, curves))
 	if readFile(t, docs, "benchmarks.md") != page {
-		t.Error("publishing the same results again changed the page")
+		t.Error("publishing the same results with an earlier build beside them changed the page")
 	}
 }
 
@@ -119,9 +120,9 @@ func TestPublishProtocolsChangesOnlyItsSection(t *testing.T) {
 	check(t, PublishProtocols(docs, r))
 	after := readFile(t, docs, "benchmarks.md")
 	for _, want := range []string{
-		"| MQTT QoS 1 | CPU µs per message | 25.0 | 10.0 | 2.5x | 2x, met |",
-		"| MQTT QoS 2 | CPU µs per message | not run | 10.0 | | |",
-		"| KB per connection | 24.0 | 16.0 | 1.5x | ≤ 15, missed |",
+		"| MQTT QoS 1 | CPU µs per message | 25.0 | 10.0 | 2.5x |",
+		"| MQTT QoS 2 | CPU µs per message | not run | 10.0 | |",
+		"| KB per connection | 24.0 | 16.0 | 1.5x |",
 	} {
 		if !strings.Contains(strings.Join(strings.Fields(after), " "), want) {
 			t.Errorf("the page lacks %q", want)
@@ -159,12 +160,12 @@ func TestPublishFeaturesComparesEachSampleWithItsBaseline(t *testing.T) {
 	check(t, PublishFeatures(docs, r))
 	page := strings.Join(strings.Fields(readFile(t, docs, "benchmarks.md")), " ")
 	for _, want := range []string{
-		"| Deduplication | CPU µs per message | 20.0 | 25.0 | 1.25 | ≤ 1.3, met |",
-		"| Flood under a rate quota | Confirm p99, ms | 4.00 | 5.00 | 1.25 | ≤ 1.2, missed |",
-		"| Transactions across groups | Commits/s | | 900 | | |",
-		"| Memory growth while filling, MB | | 101 | | ≤ 100, missed |",
-		"| Memory growth at rest, MB | | 50.0 | | ≤ 100, met |",
-		"| Maximum lateness, ms | | 1,000 | | ≤ 1,000, met |",
+		"| Deduplication | CPU µs per message | 20.0 | 25.0 | 1.25 |",
+		"| Flood under a rate quota | Confirm p99, ms | 4.00 | 5.00 | 1.25 |",
+		"| Transactions across groups | Commits/s | | 900 | |",
+		"| Memory growth while filling, MB | | 101 | |",
+		"| Memory growth at rest, MB | | 50.0 | |",
+		"| Maximum lateness, ms | | 1,000 | |",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)

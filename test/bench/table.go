@@ -34,57 +34,55 @@ var (
 	connectRate         = figure{"Connections/s", func(r Result) float64 { return r.PerSec }, true}
 )
 
-// row is a line of the comparison table. It has at most one of the two targets.
+// row is a line of the comparison table.
 type row struct {
-	workload    string
-	title       string
-	figure      figure
-	ratioTarget float64 // Warren's advantage over RabbitMQ
-	valueTarget float64 // Warren's own value
+	workload string
+	title    string
+	figure   figure
 }
 
 var rows = []row{
-	{"sync1", "1 publisher that waits for each confirm", confirmRate, 2, 0},
-	{"sync64", "64 publishers that wait for each confirm", confirmRate, 4, 0},
-	{"rate500", "500 messages/s", cpuPerMessage, 4, 0},
-	{"rate2000", "2,000 messages/s", cpuPerMessage, 3, 0},
-	{"rate2000", "2,000 messages/s", confirmP50, 3, 0},
-	{"rate2000", "2,000 messages/s", confirmP99, 0, 0},
-	{"64k", "Saturated, 64 KiB", cpuPerMessage, 2, 0},
-	{"64k", "Saturated, 64 KiB", throughput, 0, 0},
-	{"1k", "Saturated, 1 KiB", cpuPerMessage, 10, 0},
-	{"1k", "Saturated, 1 KiB", throughput, 0, 0},
-	{"apart", "Saturated, clients on the followers", cpuPerMessage, 9, 0},
-	{"12b", "Saturated, 12 B", cpuPerMessage, 15, 0},
-	{"fanout", "Fanout to 10 queues", cpuPerDelivery, 25, 0},
-	{"topic", "Topic exchange, 1,000 bindings", cpuPerMessage, 20, 0},
-	{"transient", "Transient queue, 12 B", cpuPerMessage, 6, 0},
-	{"4queues", "4 saturated queues", confirmRate, 0, 0},
-	{"4queues", "4 saturated queues", deliveryRate, 0, 0},
-	{"4queues", "4 saturated queues", deliveredShare, 0, 95},
-	{"declare", "Declaring queues", declareRate, 0, 1500},
-	{"idle", "Idle", idleCPU, 0, 1.5},
-	{"idle", "Idle", memory, 0, 0},
+	{"sync1", "1 publisher that waits for each confirm", confirmRate},
+	{"sync64", "64 publishers that wait for each confirm", confirmRate},
+	{"rate500", "500 messages/s", cpuPerMessage},
+	{"rate2000", "2,000 messages/s", cpuPerMessage},
+	{"rate2000", "2,000 messages/s", confirmP50},
+	{"rate2000", "2,000 messages/s", confirmP99},
+	{"64k", "Saturated, 64 KiB", cpuPerMessage},
+	{"64k", "Saturated, 64 KiB", throughput},
+	{"1k", "Saturated, 1 KiB", cpuPerMessage},
+	{"1k", "Saturated, 1 KiB", throughput},
+	{"apart", "Saturated, clients on the followers", cpuPerMessage},
+	{"12b", "Saturated, 12 B", cpuPerMessage},
+	{"fanout", "Fanout to 10 queues", cpuPerDelivery},
+	{"topic", "Topic exchange, 1,000 bindings", cpuPerMessage},
+	{"transient", "Transient queue, 12 B", cpuPerMessage},
+	{"4queues", "4 saturated queues", confirmRate},
+	{"4queues", "4 saturated queues", deliveryRate},
+	{"4queues", "4 saturated queues", deliveredShare},
+	{"declare", "Declaring queues", declareRate},
+	{"idle", "Idle", idleCPU},
+	{"idle", "Idle", memory},
 
-	{"amqp10", "AMQP 1.0", cpuPerMessage, 5, 0},
-	{"amqp10", "AMQP 1.0", throughput, 0, 0},
-	{"amqp091", "AMQP 0-9-1, same load", cpuPerMessage, 0, 0},
-	{"amqp091", "AMQP 0-9-1, same load", throughput, 0, 0},
-	{"mqtt0", "MQTT QoS 0", cpuPerMessage, 2, 0},
-	{"mqtt0", "MQTT QoS 0", throughput, 0, 0},
-	{"mqtt0apart", "MQTT QoS 0 between two nodes", cpuPerMessage, 2, 0},
-	{"mqtt0apart", "MQTT QoS 0 between two nodes", throughput, 0, 0},
-	{"mqtt1", "MQTT QoS 1", cpuPerMessage, 2, 0},
-	{"mqtt1", "MQTT QoS 1", throughput, 0, 0},
-	{"mqtt2", "MQTT QoS 2", cpuPerMessage, 0, 0},
-	{"mqtt2", "MQTT QoS 2", throughput, 0, 0},
-	{"stomp", "STOMP", cpuPerMessage, 2, 0},
-	{"stomp", "STOMP", throughput, 0, 0},
-	{"mqttidle", "Idle MQTT clients", connectionMemory, 0, 15},
-	{"mqttidle", "Idle MQTT clients", newConnectionMemory, 0, 0},
-	{"mqttidle", "Idle MQTT clients", connectionCount, 0, 0},
-	{"mqttidle", "Idle MQTT clients", connectTime, 0, 0},
-	{"mqttidle", "Idle MQTT clients", connectRate, 0, 0},
+	{"amqp10", "AMQP 1.0", cpuPerMessage},
+	{"amqp10", "AMQP 1.0", throughput},
+	{"amqp091", "AMQP 0-9-1, same load", cpuPerMessage},
+	{"amqp091", "AMQP 0-9-1, same load", throughput},
+	{"mqtt0", "MQTT QoS 0", cpuPerMessage},
+	{"mqtt0", "MQTT QoS 0", throughput},
+	{"mqtt0apart", "MQTT QoS 0 between two nodes", cpuPerMessage},
+	{"mqtt0apart", "MQTT QoS 0 between two nodes", throughput},
+	{"mqtt1", "MQTT QoS 1", cpuPerMessage},
+	{"mqtt1", "MQTT QoS 1", throughput},
+	{"mqtt2", "MQTT QoS 2", cpuPerMessage},
+	{"mqtt2", "MQTT QoS 2", throughput},
+	{"stomp", "STOMP", cpuPerMessage},
+	{"stomp", "STOMP", throughput},
+	{"mqttidle", "Idle MQTT clients", connectionMemory},
+	{"mqttidle", "Idle MQTT clients", newConnectionMemory},
+	{"mqttidle", "Idle MQTT clients", connectionCount},
+	{"mqttidle", "Idle MQTT clients", connectTime},
+	{"mqttidle", "Idle MQTT clients", connectRate},
 }
 
 // advantage returns how many times better a is than b.
@@ -111,7 +109,7 @@ func (r *Report) has(broker string) bool {
 	return slices.ContainsFunc(r.Brokers, func(b Broker) bool { return b.ID == broker })
 }
 
-// Table renders the medians, their spread, the ratios against RabbitMQ and the targets as Markdown.
+// Table renders the medians, their spread and the ratios against RabbitMQ as Markdown.
 func (r *Report) Table() string {
 	header := []string{"Workload", "Figure"}
 	var compared []string
@@ -123,7 +121,7 @@ func (r *Report) Table() string {
 			header, compared = append(header, b.Title+" vs. RabbitMQ"), append(compared, b.ID)
 		}
 	}
-	lines := [][]string{append(header, "Target")}
+	lines := [][]string{header}
 	for _, row := range rows {
 		if slices.ContainsFunc(r.Samples, func(s Result) bool { return s.Workload == row.workload }) {
 			lines = append(lines, r.cells(row, compared))
@@ -134,16 +132,11 @@ func (r *Report) Table() string {
 
 // amqp10Cost compares Warren's CPU time per message in its two AMQP versions, if the run measured both.
 func (r *Report) amqp10Cost() string {
-	const target = 1.3
 	ratio, ok := cpuPerMessage.ratio(r.summary(IDWarren, "amqp091", cpuPerMessage), r.summary(IDWarren, "amqp10", cpuPerMessage))
 	if !ok {
 		return ""
 	}
-	verdict := "missed"
-	if ratio <= target {
-		verdict = "met"
-	}
-	return fmt.Sprintf("\nOn Warren, AMQP 1.0 takes %.2f times the CPU per message of AMQP 0-9-1 (target: at most %g, %s).\n", math.Ceil(ratio*100-1e-9)/100, target, verdict)
+	return fmt.Sprintf("\nOn Warren, AMQP 1.0 takes %.2f times the CPU per message of AMQP 0-9-1.\n", math.Ceil(ratio*100-1e-9)/100)
 }
 
 func (r *Report) cells(row row, compared []string) []string {
@@ -159,37 +152,11 @@ func (r *Report) cells(row row, compared []string) []string {
 	for _, id := range compared {
 		cell := ""
 		if ratio, ok := row.figure.ratio(of(id), of(IDRabbitMQ)); ok {
-			cell = fmt.Sprintf("%.1fx", math.Floor(ratio*10+1e-9)/10) // rounding up could show a missed target as reached
+			cell = fmt.Sprintf("%.1fx", math.Floor(ratio*10+1e-9)/10) // rounding up would overstate Warren's advantage
 		}
 		cells = append(cells, cell)
 	}
-	return append(cells, row.verdict(of(IDWarren), of(IDRabbitMQ)))
-}
-
-// verdict states the row's target, and whether Warren met it if the samples can tell.
-func (row row) verdict(warren, rabbitMQ summary) string {
-	var text string
-	var met, known bool
-	switch {
-	case row.ratioTarget > 0:
-		var ratio float64
-		ratio, known = row.figure.ratio(warren, rabbitMQ)
-		text, met = fmt.Sprintf("%gx", row.ratioTarget), ratio >= row.ratioTarget
-	case row.valueTarget > 0:
-		text = "≤ "
-		if row.figure.moreIsBetter {
-			text = "≥ "
-		}
-		text += tickLabel(row.valueTarget)
-		known, met = warren.valid > 0, row.figure.advantage(warren.median, row.valueTarget) >= 1
-	}
-	switch {
-	case !known:
-		return text
-	case met:
-		return text + ", met"
-	}
-	return text + ", missed"
+	return cells
 }
 
 // markdownTable renders a header and rows with padded cells, so that the table is also readable in a terminal.

@@ -41,7 +41,7 @@ func TestNumber(t *testing.T) {
 	}
 }
 
-func TestTableShowsRatiosTargetsAndWinningPeers(t *testing.T) {
+func TestTableShowsRatiosAndWinningPeers(t *testing.T) {
 	r := Report{Brokers: brokers(IDRabbitMQ, IDNATS, IDBefore, IDWarren), Samples: []Result{
 		{Broker: IDRabbitMQ, Workload: "sync1", PerSec: 500},
 		{Broker: IDNATS, Workload: "sync1", PerSec: 2000},
@@ -53,11 +53,11 @@ func TestTableShowsRatiosTargetsAndWinningPeers(t *testing.T) {
 		{Broker: IDWarren, Workload: "idle", IdlePercent: 1.2, NodeRSS: []int64{20e6, 30e6}},
 	}}
 	want := []string{
-		"| Workload | Figure | rabbitmq | nats | before | warren | before vs. RabbitMQ | warren vs. RabbitMQ | Target |",
-		"| 1 publisher that waits for each confirm | Confirms/s | 500 | **2,000** | 400 | 990 | 0.8x | 1.9x | 2x, missed |",
-		"| Saturated, 12 B | CPU µs per message | 150 | failed | not run | 10.0 | | 15.0x | 15x, met |",
-		"| Idle | CPU, % of a core | not run | not run | not run | 1.20 | | | ≤ 1.5, met |",
-		"| Idle | Resident memory, MB | not run | not run | not run | 50.0 | | | |",
+		"| Workload | Figure | rabbitmq | nats | before | warren | before vs. RabbitMQ | warren vs. RabbitMQ |",
+		"| 1 publisher that waits for each confirm | Confirms/s | 500 | **2,000** | 400 | 990 | 0.8x | 1.9x |",
+		"| Saturated, 12 B | CPU µs per message | 150 | failed | not run | 10.0 | | 15.0x |",
+		"| Idle | CPU, % of a core | not run | not run | not run | 1.20 | | |",
+		"| Idle | Resident memory, MB | not run | not run | not run | 50.0 | | |",
 	}
 	var got []string
 	for line := range strings.Lines(r.Table()) {
