@@ -20,8 +20,9 @@ export PATH := $(TOOLS):$(PATH)
 
 all: build
 
-build: ## build the static binaries bin/warren and bin/warrenctl
+build: ## build the static binaries bin/warren and bin/warrenctl, and link RabbitMQ's tool names to warrenctl
 	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o '$(BIN)/' ./cmd/warren ./cmd/warrenctl
+	@for tool in ctl -diagnostics -plugins -queues -streams -upgrade; do ln -sf warrenctl '$(BIN)'/rabbitmq$$tool || exit; done
 
 rootfs: ## lay out the container image's files in bin/rootfs
 	CGO_ENABLED=0 GOOS=linux $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o '$(BIN)/linux/warren' ./cmd/warren

@@ -11,12 +11,13 @@ import (
 
 const (
 	root     = "../.."
+	index    = root + "/docs/README.md"
 	commands = `(warren|warrenctl|rabbitmq\S*|make|docker|kubectl|helm|curl|apt) `
 )
 
 var (
 	fenced = regexp.MustCompile("(?ms)^```.*?^```$")
-	// hidden is what Blocks does not see: an indented fence, or an indented line that looks like a command.
+	// hidden matches code that Blocks misses: an indented fence, or an indented line that looks like a command.
 	hidden  = regexp.MustCompile("(?m)^[ \t]+(```|" + commands + ").*")
 	command = regexp.MustCompile("(?m)^(\\$ )?" + commands)
 
@@ -24,57 +25,44 @@ var (
 	demo   = regexp.MustCompile(`^proof (\w+)`)
 	folder = regexp.MustCompile(`^(test|cmd|\.ci)/[\w/]+`)
 
-	// made is what a sentence gives to make, as `make proof P=failover`, after which `P=restart` will do.
+	// made matches make arguments in prose, such as `make proof P=failover` or just `P=restart`.
 	made = regexp.MustCompile("`(?:make ([^`]+)|(P=\\w+))`")
 )
 
-// What a document shows is run here, or by what it names.
-func TestNothingThatIsShownIsLeftOut(t *testing.T) {
-	files, err := filepath.Glob(root + "/docs/*/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+// Each code block is run by this package, or names the test that runs it.
+func TestEveryCodeBlockIsTested(t *testing.T) {
 	tests := testsOf(t)
-	for _, file := range append(files, root+"/README.md") {
+	for _, file := range append(pages(t), root+"/README.md") {
 		text, name := read(t, file), filepath.Base(file)
-		if name != "cli.md" { // whose lines say how each command is called; the tests of cmd/ctl call them
+		if name != "cli.md" { // its indented lines are usage synopses, which cmd/ctl tests
 			for _, line := range hidden.FindAllString(fenced.ReplaceAllString(text, ""), -1) {
-				t.Errorf("%s: nobody runs %q", name, line)
+				t.Errorf("%s: no test runs %q", name, line)
 			}
 		}
 		for _, b := range Blocks(text) {
 			switch {
 			case b.ShownBy != "":
-				if !isThere(b.ShownBy, tests) {
+				if !exists(b.ShownBy, tests) {
 					t.Errorf("%s: there is no %q that shows\n%s", name, b.ShownBy, b.Text)
 				}
 			case b.Language == "sh", b.Language == "python" && name == "README.md":
-			case b.Language != "" || command.MatchString(b.Text): // without a language it is what a program says
-				t.Errorf("%s: nobody runs this, in %q:\n%s", name, b.Language, b.Text)
+			case b.Language != "" || command.MatchString(b.Text): // a block without a language is program output
+				t.Errorf("%s: no test runs this, in %q:\n%s", name, b.Language, b.Text)
 			}
 		}
 	}
 }
 
-// What sentences say of make is in the Makefile: the targets, and the variables that are set.
-func TestSentencesNameWhatCanBeMade(t *testing.T) {
-	var files []string
-	for _, pattern := range []string{"/*.md", "/docs/*/*.md"} {
-		found, err := filepath.Glob(root + pattern)
-		if err != nil || len(found) == 0 {
-			t.Fatalf("%s: %d documents, %v", pattern, len(found), err)
-		}
-		files = append(files, found...)
-	}
+func TestNamedMakeTargetsAndVariablesExist(t *testing.T) {
 	makefile := read(t, root+"/Makefile")
-	for _, file := range files {
+	for _, file := range documents(t) {
 		for _, m := range made.FindAllStringSubmatch(read(t, file), -1) {
 			for _, word := range strings.Fields(m[1] + m[2]) {
 				variable, value, set := strings.Cut(word, "=")
 				switch {
 				case !set && !strings.Contains(makefile, "\n"+word+":"),
 					set && !strings.Contains(makefile, "$("+variable+")"),
-					variable == "P" && !isThere("proof "+value, ""):
+					variable == "P" && !exists("proof "+value, ""):
 					t.Errorf("%s: %s, and there is no %s", filepath.Base(file), m[0], word)
 				}
 			}
@@ -82,8 +70,8 @@ func TestSentencesNameWhatCanBeMade(t *testing.T) {
 	}
 }
 
-// isThere tells whether all that a comment names exists: a test, a proof, or a folder.
-func isThere(shownBy, tests string) bool {
+// exists reports whether the tests, proof or directory in a "shown by" comment exist.
+func exists(shownBy, tests string) bool {
 	named := test.FindAllString(shownBy, -1)
 	for _, name := range named {
 		if !strings.Contains(tests, "\nfunc "+name+"(") {
@@ -101,7 +89,7 @@ func isThere(shownBy, tests string) bool {
 	return len(named) > 0 || shownBy == "no test" // the page must then say that the example is untested
 }
 
-// testsOf is the text of all files with tests.
+// testsOf concatenates all Go test files under test/.
 func testsOf(t *testing.T) string {
 	t.Helper()
 	var text strings.Builder

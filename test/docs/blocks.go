@@ -1,23 +1,21 @@
-// Package docs runs the commands that the documents show, so that none of them is
-// older than the program.
+// Package docs checks the manual's links and runs its commands.
 //
-// A document's shell blocks run one after the other in one shell, against a cluster of
-// three nodes; those of the README and of the first ten minutes against the one that `make run`
-// starts. A block that something else runs says so in a comment above it:
+// A page's shell blocks run in order in one shell, against a three-node cluster. The README and Getting started
+// use the cluster of `make run`. A block that another test runs names that test in a comment above it:
 //
 //	<!-- shown by: proof elastic -->
 package docs
 
 import "strings"
 
-// Block is what a document shows between fences.
+// Block is a fenced code block.
 type Block struct {
 	Language string
 	Text     string
-	ShownBy  string // "" where this package runs it
+	ShownBy  string // empty if this package runs the block
 }
 
-// Blocks are those of a document in Markdown.
+// Blocks returns the code blocks of a Markdown document.
 func Blocks(document string) []Block {
 	var blocks []Block
 	inside, shownBy := false, ""

@@ -2,6 +2,7 @@ package docs
 
 import (
 	"context"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,18 +18,11 @@ const limit = 3 * time.Minute
 // started is the document that begins with `make run`.
 const started = "../../docs/start/getting-started.md"
 
-// names are what the one program answers to.
-var names = []string{"warren", "warrenctl", "rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-queues", "rabbitmq-upgrade"}
-
-func TestCommandsOfTheDocuments(t *testing.T) {
-	files, err := filepath.Glob("../../docs/*/*.md")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("%d documents, %v", len(files), err)
-	}
+func TestShellBlocksRun(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	var w *cluster.Warren
-	for _, file := range files {
+	for _, file := range pages(t) {
 		commands := shell(read(t, file))
 		if commands == "" || file == started {
 			continue
@@ -41,6 +35,28 @@ func TestCommandsOfTheDocuments(t *testing.T) {
 			run(ctx, t, t.TempDir(), programs(t, t.TempDir()), commands, "WARREN_DATA="+w.Nodes[0].Dir, "WARREN_BENCH_URL=amqp://"+w.Nodes[0].AMQP)
 		})
 	}
+}
+
+// pages returns the paths of the manual's pages, without the index.
+func pages(t *testing.T) []string {
+	t.Helper()
+	var files []string
+	err := filepath.WalkDir(root+"/docs", func(path string, _ fs.DirEntry, err error) error {
+		if strings.HasSuffix(path, ".md") && path != index {
+			files = append(files, path)
+		}
+		return err
+	})
+	if err != nil || len(files) == 0 {
+		t.Fatalf("found %d pages: %v", len(files), err)
+	}
+	return files
+}
+
+// documents returns the manual's pages, its index and the documents in the repository's root.
+func documents(t *testing.T) []string {
+	t.Helper()
+	return append(pages(t), index, root+"/README.md", root+"/ARCHITECTURE.md", root+"/CONTRIBUTING.md", root+"/CHANGELOG.md")
 }
 
 func read(t *testing.T, file string) string {
@@ -66,36 +82,40 @@ func start(ctx context.Context, t *testing.T) *cluster.Warren {
 	return w
 }
 
-// programs puts the program into a folder under all its names.
-func programs(t *testing.T, bin string) string {
+// programs runs `make build` in dir, with the prebuilt binary in place of the compiler, and returns the bin directory.
+func programs(t *testing.T, dir string) string {
 	t.Helper()
 	binary, err := cluster.Binary()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range names {
-		if err := os.Symlink(binary, filepath.Join(bin, name)); err != nil {
-			t.Fatal(err)
-		}
+	makefile, err := filepath.Abs(root + "/Makefile")
+	if err != nil {
+		t.Fatal(err)
 	}
+	bin := filepath.Join(dir, "bin")
+	const build = `mkdir bin; ln -s "$BINARY" bin/warren; ln -s "$BINARY" bin/warrenctl; make -f "$MAKEFILE" build GO=true`
+	run(t.Context(), t, dir, bin, build, "BINARY="+binary, "MAKEFILE="+makefile)
 	return bin
 }
 
-// run gives the commands to one shell that ends with the first that fails.
-func run(ctx context.Context, t *testing.T, folder, bin, commands string, env ...string) {
+// run executes the commands in one shell, which stops at the first failure, and returns their output.
+func run(ctx context.Context, t *testing.T, folder, bin, commands string, env ...string) string {
 	t.Helper()
 	sh := exec.CommandContext(ctx, "bash", "-euxo", "pipefail", "-c", commands)
 	sh.Dir = folder
 	sh.Env = append(append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH")), env...)
-	if out, err := sh.CombinedOutput(); err != nil {
+	out, err := sh.CombinedOutput()
+	if err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
+	return string(out)
 }
 
-// shell is what a document's blocks of shell commands say.
+// shell returns the commands of a document's shell blocks.
 func shell(document string) string { return blocks(document, "sh") }
 
-// blocks is what a document's blocks in a language say, without those that are shown elsewhere.
+// blocks concatenates a document's blocks in one language, except those that another test runs.
 func blocks(document, language string) string {
 	var text strings.Builder
 	for _, b := range Blocks(document) {
@@ -106,7 +126,7 @@ func blocks(document, language string) string {
 	return text.String()
 }
 
-func TestBlocksOfADocument(t *testing.T) {
+func TestBlocksAreSelectedByLanguage(t *testing.T) {
 	const document = "text\n```sh\none\ntwo\n```\n<!-- shown by: x -->\n```sh\nthree\n```\n```json\n{}\n```\n```sh\nfour\n```\n"
 	for language, want := range map[string]string{"sh": "one\ntwo\nfour\n", "json": "{}\n", "python": ""} {
 		if got := blocks(document, language); got != want {

@@ -16,8 +16,8 @@ import (
 
 const (
 	migrating = "../../docs/start/migrating.md"
-	moveLimit = 8 * time.Minute // half a minute, where nothing else runs
-	enough    = 200             // messages, to see that clients work
+	moveLimit = 8 * time.Minute // the test takes 30 s on an idle machine
+	enough    = 200             // number of messages that shows a client is working
 )
 
 var move = flag.Bool("move", false, "move clients from RabbitMQ, too, which takes half a minute")
@@ -71,11 +71,11 @@ func TestMoveFromRabbitMQ(t *testing.T) {
 	publish := func(ctx context.Context, ledger *traffic.Ledger, queue string) {
 		declare(t, there, queue)
 		p := traffic.NewPublisher(traffic.Publisher{Ledger: ledger, Addrs: []string{there, here}, Queue: queue, Rate: enough, Window: 100, Size: 128})
-		clients.Go(func() { _ = p.Run(ctx) }) // it ends with its context alone
+		clients.Go(func() { _ = p.Run(ctx) }) // returns only when its context ends
 	}
 	consume := func(ledger *traffic.Ledger, queue string, addrs ...string) *traffic.Consumer {
 		c := traffic.NewConsumer(traffic.Consumer{Ledger: ledger, Addrs: addrs, Queue: queue, Prefetch: 20})
-		clients.Go(func() { _ = c.Run(working) }) // likewise
+		clients.Go(func() { _ = c.Run(working) }) // returns only when its context ends
 		return c
 	}
 	must := func(err error) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -23,9 +22,9 @@ import (
 var usual = []int{1883, 1884, 1885, 5672, 5673, 5674, 7946, 7947, 7948, 7956, 7957, 7958, 15672, 15673, 15674, 15692, 15693, 15694}
 
 // TestReadme does what a newcomer does: `make run` in a fresh folder, the README's program and
-// commands, those of the first ten minutes, and Ctrl-C.
+// commands, those of Getting started, and Ctrl-C.
 func TestReadme(t *testing.T) {
-	if _, err := cluster.Binary(); err != nil { // its build does not count against the time
+	if _, err := cluster.Binary(); err != nil { // build before the time limit starts
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
@@ -35,11 +34,7 @@ func TestReadme(t *testing.T) {
 		t.Fatal(err)
 	}
 	folder := t.TempDir()
-	bin := filepath.Join(folder, "bin")
-	if err := os.Mkdir(bin, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	programs(t, bin)
+	bin := programs(t, folder)
 	begin := time.Now()
 	stop := makeRun(ctx, t, folder, offset)
 	t.Logf("make run serves after %.1f s", time.Since(begin).Seconds())
@@ -50,13 +45,22 @@ func TestReadme(t *testing.T) {
 		t.Errorf("the program says %q, %v", out, err)
 	}
 	run(ctx, t, folder, bin, moved(shell(readme), offset))
-	run(ctx, t, folder, bin, moved(shell(read(t, started)), offset))
+	checkFailover(t, run(ctx, t, folder, bin, moved(shell(read(t, started)), offset)))
 	interrupted := time.Now()
 	stop()
 	t.Logf("it ends %.1f s after Ctrl-C", time.Since(interrupted).Seconds())
 }
 
-// moved is a program for the ports that `make run` has with an offset.
+// checkFailover checks the output of Getting started: the killed node led the queue, and another leader has all its messages.
+func checkFailover(t *testing.T, output string) {
+	t.Helper()
+	failover := regexp.MustCompile(`(?s)\norders\s+node1\s.*cat data/node1/lock.*kill -9.*\norders\s+node[23]\s.*\none order\nafter the crash\n`)
+	if !failover.MatchString(output) {
+		t.Errorf("Getting started shows no failover of the queue orders from node1:\n%s", output)
+	}
+}
+
+// moved adds offset to the port numbers in a program.
 func moved(program string, offset int) string {
 	return regexp.MustCompile(`(port=|127\.0\.0\.1:)\d+`).ReplaceAllStringFunc(program, func(s string) string {
 		at := strings.LastIndexAny(s, "=:") + 1
@@ -66,7 +70,7 @@ func moved(program string, offset int) string {
 }
 
 // makeRun runs `make run`, without the compiler, in a folder that has the programs already, and
-// returns when it says that clients are served. The result is Ctrl-C.
+// returns when the cluster is ready. Calling stop simulates Ctrl-C.
 func makeRun(ctx context.Context, t *testing.T, folder string, offset int) (stop func()) {
 	t.Helper()
 	root, err := cluster.Root()
@@ -75,7 +79,7 @@ func makeRun(ctx context.Context, t *testing.T, folder string, offset int) (stop
 	}
 	cmd := exec.CommandContext(ctx, "make", "-f", filepath.Join(root, "Makefile"), "run", "GO=true", fmt.Sprintf("OFFSET=%d", offset))
 	cmd.Dir = folder
-	// A group of its own, as a terminal has it; and no cluster outlives the test.
+	// Use a separate process group, as a terminal does. Pdeathsig stops the cluster if the test dies.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }
 	var wrong strings.Builder
@@ -109,7 +113,7 @@ func makeRun(ctx context.Context, t *testing.T, folder string, offset int) (stop
 		if err := cmd.Cancel(); err != nil {
 			t.Fatal(err)
 		}
-		after, err := io.ReadAll(said) // to the end of the last process
+		after, err := io.ReadAll(said) // returns when the last process has exited
 		_ = cmd.Wait()                 // make says that it was interrupted
 		if err != nil || !strings.Contains(string(after), "stopping\n") || strings.Contains(string(after), "killing it") {
 			t.Errorf("after Ctrl-C: %s%s, %v", after, wrong.String(), err)
