@@ -16,13 +16,13 @@ import (
 	"github.com/warrenmq/warren/cmd/process"
 )
 
-// standAloneTimeout bounds how long a node looks for the others before it goes on without them.
+// standAloneTimeout limits how long a node searches for its peers before it continues without them.
 const standAloneTimeout = 30 * time.Second
 
 // adminBodyMax limits the request body of an admin command.
 const adminBodyMax = 4 << 10
 
-// StandAlone has this node go on without the others, as meta.StandAlone says, and ends it.
+// StandAlone makes this node continue without the other nodes (see meta.StandAlone), and then stops it.
 func (n *Node) StandAlone(ctx context.Context) error {
 	err := n.meta.StandAlone(ctx)
 	if err == nil {
@@ -70,7 +70,7 @@ func (n *Node) adminCommands(mux *http.ServeMux) {
 func (n *Node) resetHandler(do func(context.Context, control.Renewal) (needless string, err error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var order control.Renewal
-		body, err := io.ReadAll(io.LimitReader(r.Body, adminBodyMax)) // to its end, or a caller that goes is not noticed
+		body, err := io.ReadAll(io.LimitReader(r.Body, adminBodyMax)) // net/http notices a disconnect only after the body is read
 		if err = errors.Join(err, json.Unmarshal(body, &order)); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
@@ -81,7 +81,7 @@ func (n *Node) resetHandler(do func(context.Context, control.Renewal) (needless 
 		}
 		needless, err := do(r.Context(), order)
 		if err == nil && needless == "" {
-			n.end(w) // and takes no further order
+			n.end(w) // keeps the lock, so later commands are refused
 			return
 		}
 		n.resetMu.Unlock()
@@ -93,7 +93,7 @@ func (n *Node) resetHandler(do func(context.Context, control.Renewal) (needless 
 	}
 }
 
-// end ends the node, which has said before that it does.
+// end sends the response and then stops the node.
 func (n *Node) end(w http.ResponseWriter) {
 	w.WriteHeader(http.StatusNoContent)
 	if err := http.NewResponseController(w).Flush(); err != nil {
@@ -102,7 +102,7 @@ func (n *Node) end(w http.ResponseWriter) {
 	n.halt()
 }
 
-// Obey carries out what an operator tells this node to do.
+// Obey runs an admin command.
 func (l local) Obey(o management.Order, value string) error {
 	n := l.n
 	switch o {
@@ -133,7 +133,7 @@ func (l local) Obey(o management.Order, value string) error {
 	return fmt.Errorf("this node does not support the admin command %s", o)
 }
 
-// setLimit sets one of memory or disk.
+// setLimit parses and sets a memory or disk limit.
 func setLimit(text string, parse func(string) (alarm.Limit, error), set func(alarm.Limit)) error {
 	l, err := parse(text)
 	if err == nil {
@@ -142,7 +142,7 @@ func setLimit(text string, parse func(string) (alarm.Limit, error), set func(ala
 	return err
 }
 
-// Status is what the control socket tells, too.
+// Status returns the same status as the control socket.
 func (l local) Status() any { return l.n.outline() }
 
 // respond writes the result of an admin command.

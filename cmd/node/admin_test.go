@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Whoever tells a node to end hears that it does: it might try another one else.
+// Without the response, the caller might send its stop command to another node.
 func TestANodeAnswersBeforeItEnds(t *testing.T) {
 	answer, said := httptest.NewRecorder(), false
 	n := &Node{logger: slog.New(slog.DiscardHandler), halt: func() { said = answer.Flushed && answer.Code == http.StatusNoContent }}

@@ -8,8 +8,7 @@ import (
 	"github.com/warrenmq/warren/cluster/membership"
 )
 
-// assembleAlarms makes what watches over this node's memory and disk. The other
-// nodes hear of it with the heartbeats of the links to them.
+// assembleAlarms creates the memory and disk monitor. Its alarms reach the other nodes with the connection heartbeats.
 func (n *Node) assembleAlarms() (err error) {
 	if m, ok := n.resources().(*alarm.Machine); ok {
 		if err := m.CheckProc(); err != nil {
@@ -69,12 +68,12 @@ func (n *Node) onPeerAlarms(serverID string, alarms uint32) {
 	n.alarms.Heard(serverID, alarm.Kind(alarms))
 }
 
-// linkTo holds a link to every member, so that each hears of the others' alarms.
+// linkTo connects to every member that joins, so that all nodes receive each other's alarms.
 func (n *Node) linkTo(e membership.Event) {
 	if e.Kind != membership.Joined {
 		return
 	}
-	for _, id := range n.meta.Forgotten() { // who comes is often one of them, with another disk
+	for _, id := range n.meta.Forgotten() { // a new member is often a forgotten node with a new disk
 		n.conns.Forget(id)
 	}
 	if _, err := n.conns.Conn(e.Member.ID); err != nil {
@@ -82,7 +81,7 @@ func (n *Node) linkTo(e membership.Event) {
 	}
 }
 
-// storedAt finds who leads a queue, as far as this node knows, and who stores its messages.
+// storedAt returns the presumed leader of a queue and the nodes that store its messages.
 func (n *Node) storedAt(id queue.ID) (leader string, replicas []string, ok bool) {
 	var group uint64
 	n.meta.View(func(t *topology.Topology) {
@@ -97,9 +96,8 @@ func (n *Node) storedAt(id queue.ID) (leader string, replicas []string, ok bool)
 	return n.leaderOf(group), g.Replicas, true
 }
 
-// leaderOf is who leads a group as far as this node knows. Where it has no
-// replica it takes the leader for the one that is preferred, as it is but for a while,
-// unless that is known to lead nothing.
+// leaderOf returns the presumed leader of a group. Without a local replica it assumes the preferred leader, which is
+// almost always right, unless that node is known to be ineligible.
 func (n *Node) leaderOf(group uint64) string {
 	if id, hosted := n.leaderHere(group); hosted {
 		return id
@@ -107,7 +105,7 @@ func (n *Node) leaderOf(group uint64) string {
 	return n.wanted(group)
 }
 
-// resources measure what the node may use, unless it is told how much memory that is.
+// resources returns the source of memory and disk measurements. Config.MemoryTotal overrides the measured total.
 func (n *Node) resources() alarm.Resources {
 	r := n.cfg.World.Resources(n.cfg.DataDir, n.path("log"), n.path(spillDirectory))
 	if m, ok := r.(*alarm.Machine); ok {

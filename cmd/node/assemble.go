@@ -33,11 +33,11 @@ import (
 // metaGroup is the meta group's number among the Raft groups.
 const metaGroup = 0
 
-// lease is how long a leader may act on an answer of its followers, who wait at
-// least Raft's heartbeat timeout of 1 s before they elect another.
+// lease is how long a leader may rely on a response from its followers. They wait at least Raft's heartbeat timeout of
+// 1 s before they elect another leader.
 const lease = 700 * time.Millisecond
 
-// assemble makes the parts; nothing runs yet.
+// assemble creates the components without starting them.
 func (n *Node) assemble(peerAddr string) error {
 	n.peerAddr = peerAddr
 	n.clock = cluster.NewClock(n.cfg.World.WallClock, n.logger)
@@ -143,7 +143,7 @@ func (n *Node) assemblePeers(peerAddr string) (err error) {
 	return n.assembleAlarms()
 }
 
-// openCall names the calls between nodes that belong to no cluster yet.
+// openCall reports whether a node that has no cluster yet may call a gRPC method.
 func openCall(method string) bool { return strings.HasPrefix(method, "/warren.v1.Bootstrap/") }
 
 func (n *Node) assembleMeta(peerAddr string) (err error) {
@@ -298,7 +298,7 @@ func (n *Node) assembleEdge() error {
 	return nil
 }
 
-// groupTransport says how far a follower's log reaches in group's terms.
+// groupTransport adapts a peer.Transport to group.Transport.
 type groupTransport struct{ *peer.Transport }
 
 func (t groupTransport) LastIndex(id string) (uint64, time.Time) {
@@ -311,13 +311,13 @@ func caller(ctx context.Context) (leader.EdgeID, bool) {
 	return leader.EdgeID{Node: c.ServerID, Epoch: c.Epoch}, ok
 }
 
-// corrupt hears that a group's log cannot be read any more. Its replica here
-// stops: it serves nothing and does not vote; the other replicas rebuild it.
+// corrupt stops a replica whose log is unreadable. It neither serves nor votes until the other replicas have rebuilt
+// it.
 func (n *Node) corrupt(id uint64, cause error) {
 	n.host.Corrupt(id, cause)
 }
 
-// lead serves a group that this node leads, once it knows that nobody has begun the group again without its replica.
+// lead serves a group that this node leads, once it knows that no forced recovery has made its replica stale.
 func (n *Node) lead(ctx context.Context, g *group.Group, term uint64) {
 	select {
 	case <-n.clock.Ready(): // follows the meta group's Ready
@@ -343,7 +343,7 @@ func (n *Node) queuesIn(id uint64) (queues []queue.ID) {
 	return queues
 }
 
-// spares tells whether the other replicas of a group are well enough to rebuild the one here.
+// spares reports whether the other replicas of a group are healthy enough to rebuild the local one.
 func (n *Node) spares(id uint64) bool {
 	return n.host.Spares(id, n.alive)
 }
@@ -367,9 +367,9 @@ func (n *Node) replicas(id uint64) []string {
 	return g.Replicas
 }
 
-// leaderHere is who leads a group as this node's replica knows it, if it has one. One that
-// was removed from the group, or is not in it yet, hears of no leader: others have to be
-// asked.
+// leaderHere returns a group's leader as the local replica knows it. If hosted is false, the caller must query other
+// nodes. That includes a replica that was removed from the group or has not joined it yet, because no leader contacts
+// it.
 func (n *Node) leaderHere(id uint64) (serverID string, hosted bool) {
 	g, _ := n.meta.Group(id)
 	if !g.Hosts(n.self.Node) {
@@ -379,8 +379,8 @@ func (n *Node) leaderHere(id uint64) (serverID string, hosted bool) {
 	return serverID, hosted && (serverID != "" || slices.Contains(g.Replicas, n.self.Node))
 }
 
-// homeAlive: a process with transient queues counts as running while it is not known
-// to have ended, and while they are defined.
+// homeAlive reports whether a process with transient queues counts as running. It does until it is known to have exited
+// and its queues are no longer defined.
 func (n *Node) homeAlive(home leader.EdgeID) (alive bool) {
 	if !n.liveness.Gone(home) {
 		return true

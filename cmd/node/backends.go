@@ -17,35 +17,34 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
-// Backend knows clients.
+// Backend is a kind of authentication and authorization backend.
 type Backend uint8
 
 const (
 	Internal Backend = iota // the cluster's users
-	OAuth2                  // whoever has a token of an identity provider
-	HTTP                    // whom a service knows that is asked over HTTP
-	LDAP                    // whom a directory knows
-	Cached                  // what Cache says, kept for a while
+	OAuth2                  // tokens from an identity provider
+	HTTP                    // an HTTP service
+	LDAP                    // an LDAP directory
+	Cached                  // a cache in front of the backends in Auth.Cache
 )
 
-// Step is one place in the chain of backends: who says who a client is, and who says what it
-// may do.
+// Step is one entry in the chain of backends. One backend authenticates the client, and one authorizes it.
 type Step struct{ Authenticates, Authorizes Backend }
 
-// Cache is what the backend Cached keeps.
+// Cache configures the Cached backend.
 type Cache struct {
 	Of       Step
-	Time     time.Duration // 0: 15 s
+	Time     time.Duration // default: 15 s
 	Refusals bool
 }
 
-// Service is how a node reaches one over HTTP.
+// Service configures the connections to an HTTP service.
 type Service struct {
 	TLS     tlsfiles.Client
-	Connect time.Duration // until it is connected; 0: as long as an answer may take
+	Connect time.Duration // connect timeout; 0: only the request timeout applies
 }
 
-// connectionsMax bounds the connections to a service: what is more waits for its turn.
+// connectionsMax limits the connections to a service. Further requests wait.
 const connectionsMax = 64
 
 func (s *Service) client(logger *slog.Logger) (*http.Client, error) {
@@ -60,12 +59,12 @@ func (s *Service) client(logger *slog.Logger) (*http.Client, error) {
 	}, logger.With("category", "user"))}, nil
 }
 
-// providerClient reaches an identity provider.
+// providerClient returns an HTTP client for an identity provider.
 func (a *Auth) providerClient(name string, logger *slog.Logger) (*http.Client, error) {
 	return (&Service{TLS: a.ProviderTLS[name]}).client(logger)
 }
 
-// Validate says what a backend lacks that is asked.
+// Validate checks the password rules and the settings of the backends in use.
 func (a *Auth) Validate() error {
 	asked := make(map[Backend]bool)
 	for _, step := range slices.Concat(a.Backends, a.APIBackends) {
@@ -92,15 +91,15 @@ func (a *Auth) Validate() error {
 	return a.Passwords.Validate()
 }
 
-// backends makes each backend once, whatever the places where it is named.
+// backends creates each backend once, even if several steps name it.
 type backends struct {
 	auth   *Auth
 	logger *slog.Logger
 	made   map[Backend]auth.Backend
-	caches map[Backend]auth.Backend // by what they keep
+	caches map[Backend]auth.Backend // by cached backend
 }
 
-// steps makes the chains for clients of AMQP, and for those of the HTTP API.
+// steps creates the backend chains for messaging clients and for the HTTP API.
 func (a *Auth) steps(logger *slog.Logger) (clients, api []auth.Step, err error) {
 	b := &backends{a, logger, map[Backend]auth.Backend{Internal: nil}, make(map[Backend]auth.Backend)}
 	if clients, err = b.chain(a.Backends); err != nil || a.APIBackends == nil {
@@ -129,8 +128,8 @@ func (b *backends) chain(of []Step) (steps []auth.Step, err error) {
 	return steps, nil
 }
 
-// get is a backend; cached is what it keeps if it is a cache. The cluster's users are nil, and never cached: to ask
-// them costs less, and a change of them counts at once.
+// get returns a backend. If that is a cache, cached names the backend behind it. The internal backend is nil and is
+// never cached, because a direct lookup is cheaper and user changes must apply at once.
 func (b *backends) get(which, cached Backend) (auth.Backend, error) {
 	if which == Cached && cached == Internal {
 		which = Internal

@@ -28,30 +28,30 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// Config is what a node is told. Zero values of all but Name and DataDir are
-// replaced by the defaults named with them.
+// Config holds a node's settings. Name and DataDir are required. For the other fields, the zero value selects the
+// default.
 type Config struct {
 	Name    string
 	DataDir string
-	PIDFile string // has the process's number while the node runs; "": none
+	PIDFile string // holds the process ID while the node runs; "": none
 	Version string
 
-	Management     Management     // none without an address
-	Listen         string         // AMQP clients: ":5672"; several with commas between, or Nowhere
-	TLSListen      string         // AMQP clients with TLS: "" for none, or as Listen
+	Management     Management     // disabled without an address
+	Listen         string         // comma-separated AMQP addresses, or Nowhere; default: ":5672"
+	TLSListen      string         // comma-separated addresses for AMQP over TLS; "": none
 	TLS            tlsfiles.Files // for TLSListen
-	Gossip         string         // "127.0.0.1:7946"
-	Peer           string         // gRPC between nodes: "127.0.0.1:7947"
-	Advertise      string         // host that other nodes reach this one at: found from Gossip
-	Seeds          []string       // host:port of gossip, DNS names, or file:/path
-	Expect         int            // nodes that form the cluster together; 0: only ever join one
-	Secret         string         // of the cluster; "": loopback only
-	PeerFiles      security.Files // this node's own certificate for the others; empty: one is made from Secret
+	Gossip         string         // default: "127.0.0.1:7946"
+	Peer           string         // gRPC address for other nodes; default: "127.0.0.1:7947"
+	Advertise      string         // host by which other nodes reach this one; default: derived from Gossip
+	Seeds          []string       // gossip addresses (host:port), DNS names, or file:/path
+	Expect         int            // number of nodes that form the cluster; 0: only join an existing one
+	Secret         string         // cluster secret; without one, cluster ports must be on loopback
+	PeerFiles      security.Files // certificate for cluster connections; default: derived from Secret
 	Zone           string
 	LoopbackUsers  []string // nil: guest; empty: none
-	Product        string   // what connection.start says: "RabbitMQ"
-	ProductVersion string   // likewise: "4.2.0"
-	ClusterName    string   // likewise: "warren"
+	Product        string   // sent in connection.start; default: "RabbitMQ"
+	ProductVersion string   // sent in connection.start; default: "4.2.0"
+	ClusterName    string   // sent in connection.start; default: "warren"
 
 	Protocols Protocols // STOMP, MQTT and WebSocket
 	XMPP      XMPP
@@ -59,8 +59,8 @@ type Config struct {
 	Auth      Auth
 	First     First
 	NewVHosts NewVHosts
-	// Definitions reads those that are imported before clients are served, once a cluster
-	// and again when they have changed. Nil: there are none.
+	// Definitions reads the files to import before clients are served. They are imported once per cluster, and again
+	// when they change. It may be nil.
 	Definitions func(ctx context.Context) ([]Definitions, error)
 
 	// What clients may have; zero values are the defaults of broker/core and broker/protocol/amqp091.
@@ -81,47 +81,45 @@ type Config struct {
 
 	// Events configures the event exchange and the message interceptors.
 	Events Events
-	// RelaxedRedeclare lets clients declare a classic queue that is a quorum queue by now.
+	// RelaxedRedeclare lets clients redeclare an existing quorum queue as a classic queue.
 	RelaxedRedeclare bool
-	// ReviseQueues lets a declaration change a queue that is there, where that can be.
+	// ReviseQueues lets a declaration update an existing queue where possible.
 	ReviseQueues bool
 	// PredeclaredShovels makes shovels wait for missing queues instead of declaring them, unless their definition says otherwise.
 	PredeclaredShovels bool
 
-	Sockets Sockets // of AMQP clients
+	Sockets Sockets // socket options for AMQP clients
 
-	// Before clients are logged in, likewise.
+	// Limits that apply before login.
 	HandshakeTimeout time.Duration
 	TLSTimeout       time.Duration
 	InitialFrameMax  uint32
 
-	// LeaderLocator says where queues are led whose arguments and policies do not:
-	// "client-local", or "balanced".
+	// LeaderLocator is the default queue leader locator: "client-local" or "balanced".
 	LeaderLocator string
 
-	// ReplicateTransient gives replicas to queues that are neither durable nor exclusive, too, if
-	// they are declared through this node: they outlive it, and restarts of the cluster.
+	// ReplicateTransient also replicates the non-durable, non-exclusive queues that are declared through this node.
+	// They then survive the loss of the node and cluster restarts.
 	ReplicateTransient bool
 
-	// ClusterLimits bound the virtual hosts, queues and exchanges of the cluster; the
-	// same on all nodes.
+	// ClusterLimits limits the number of virtual hosts, queues and exchanges. It must be the same on all nodes.
 	ClusterLimits topology.Limits
 
-	// CountReturns lets every return count against delivery limits, as RabbitMQ did
-	// before 4.3; the same on all nodes.
+	// CountReturns counts every requeue against the delivery limit, as RabbitMQ did before 4.3. It must be the same on
+	// all nodes.
 	CountReturns bool
 
-	// Queue groups: cluster/meta's defaults. They count on the node that leads the meta
-	// group, so they should be the same on all.
-	GroupsPerNode int           // that a node brings
-	Replicas      int           // of a group
-	RebuildAfter  time.Duration // of a node that is down, whose replicas are then made elsewhere; negative: never
-	ForgetAfter   time.Duration // of a node that is down, which is then forgotten; 0: never
-	MetaVoters    int           // nodes that vote on the cluster's definitions
+	// Queue group settings, with the defaults of cluster/meta. The meta leader's values apply, so they should be the
+	// same on all nodes.
+	GroupsPerNode int           // groups that each node adds
+	Replicas      int           // replicas per group
+	RebuildAfter  time.Duration // downtime after which a node's replicas are rebuilt elsewhere; negative: never
+	ForgetAfter   time.Duration // downtime after which a node is removed from the cluster; 0: never
+	MetaVoters    int           // maximum number of voters in the meta group
 
-	// Memory and disk: cluster/alarm's defaults. MemoryLimit hears the watermark in
-	// bytes; it may be nil.
-	MemoryTotal   uint64 // what the node may use; 0: found
+	// Memory and disk limits, with the defaults of cluster/alarm. MemoryLimit, if set, is called with the watermark in
+	// bytes.
+	MemoryTotal   uint64 // memory available to the node; 0: detect
 	Watermark     alarm.Limit
 	DiskFreeLimit alarm.Limit
 	MemoryLimit   func(bytes uint64)
@@ -129,56 +127,55 @@ type Config struct {
 	// StallTimeout is how long the disk may stall before the node exits: 60 s. Leadership moves away after 1 s.
 	StallTimeout time.Duration
 
-	// CacheBytes of the log are in memory: 48 MiB.
+	// CacheBytes is the size of the log's memory cache. Default: 48 MiB.
 	CacheBytes int64
 
-	// UnconfirmedBytes bounds what this node has under way to the leader of one queue group: 16 MiB.
-	// At the bound publishers wait.
+	// UnconfirmedBytes limits the bytes in flight from this node to the leader of one queue group. Publishers wait at
+	// the limit. Default: 16 MiB.
 	UnconfirmedBytes int
 
-	// UnfinishedBytes bounds what one connection has sent of messages and transactions that are not complete:
-	// a part of what the node may use. A client that sends more loses its connection.
+	// UnfinishedBytes limits the partial messages and open transactions of one connection. A client that exceeds it is
+	// disconnected. The default depends on the node's memory.
 	UnfinishedBytes uint64
-	// UnfinishedTotal is the same for all connections: a quarter of what the node may use.
+	// UnfinishedTotal is the same limit for all connections together. Default: a quarter of the node's memory.
 	UnfinishedTotal uint64
 
-	// DeliveryWindow is how many bytes may be on their way to a consumer, until they are written to its socket: 1 MiB.
-	// DeliveryBudget is that of all consumers of a connection, as far as each gets a little: 16 MiB.
+	// DeliveryWindow limits the bytes delivered to a consumer but not yet written to its socket. Default: 1 MiB.
+	// DeliveryBudget is the limit for all consumers of a connection, though each gets a minimum. Default: 16 MiB.
 	DeliveryWindow, DeliveryBudget int64
 
-	// PublishTimeout is how long a message may wait for somebody to lead its queue until its publisher has a
-	// basic.nack, if it hears of that: 30 s. Negative: for ever.
+	// PublishTimeout is how long a message may wait for its queue to have a leader before a publisher that uses
+	// confirms gets a basic.nack. Default: 30 s. Negative: no limit.
 	PublishTimeout time.Duration
 
 	// TransientBytes limits the memory for the messages of this node's transient queues. From half of
 	// it on, the oldest are spilled to disk. Default: an eighth of the node's memory, at most 64 MiB.
 	TransientBytes uint64
 
-	// SnapshotRate bounds the bytes a second of snapshots that this node sends to others,
-	// all together: 128 MiB.
+	// SnapshotRate limits the total rate at which this node sends snapshots. Default: 128 MiB per second.
 	SnapshotRate int64
 
-	// ScrubRate bounds the bytes a second of the log that are read to find damage before it
-	// matters: 4 MiB; negative: none.
+	// ScrubRate limits the rate at which the log is read to detect corruption early. Default: 4 MiB per second. A
+	// negative value disables scrubbing.
 	ScrubRate int64
 
-	// Prometheus and probes over HTTP, and over HTTPS with MetricsFiles, or without a certificate
-	// there with that of TLS; "": nobody listens.
+	// The HTTP and HTTPS addresses for Prometheus and probes; "" disables a listener. HTTPS uses the certificate in
+	// MetricsFiles, or else the one in TLS.
 	Metrics, MetricsTLS string
 	MetricsFiles        tlsfiles.Files
-	MetricsPath         string // "/metrics"
-	MetricsPerObject    bool   // there, too
-	MetricsForUsers     bool   // only those who may monitor see them
-	// Traces is the endpoint of a collector that spans of messages go to: "" for none.
+	MetricsPath         string // default: "/metrics"
+	MetricsPerObject    bool   // MetricsPath also serves per-object metrics
+	MetricsForUsers     bool   // metrics require a user with monitoring access
+	// Traces is the endpoint of an OpenTelemetry collector for message spans; "" disables tracing.
 	Traces string
 
-	StopTimeout time.Duration // for all of an orderly stop: 18 s
+	StopTimeout time.Duration // limits the whole graceful shutdown; default: 18 s
 
 	Logger *slog.Logger
-	Log    Log // what Logger writes to; nil: operators cannot get at it
-	// ConfigFiles are those that the settings come from.
+	Log    Log // the output of Logger; nil: operators cannot read or control it
+	// ConfigFiles lists the configuration files that were read.
 	ConfigFiles []string
-	// Settings are what the node was told and by whom, for operators; there are no secrets in them.
+	// Settings lists the settings and their sources, for operators. It contains no secrets.
 	Settings []control.Setting
 	// Origins lets Check and Validate name a setting the way the operator wrote it. It is indexed by flag
 	// name. A setting without an entry is named by its flag.
@@ -187,22 +184,22 @@ type Config struct {
 	World World
 }
 
-// Auth says how clients log in. Zero values are broker/auth's defaults.
+// Auth configures how clients log in. Zero values select the defaults of broker/auth.
 type Auth struct {
 	Mechanisms    []string
-	Backends      []Step // nil: Internal alone
+	Backends      []Step // default: only Internal
 	APIBackends   []Step // for the HTTP API; nil: Backends
 	Cache         Cache
 	OAuth2        oauth2.Config
-	ProviderTLS   map[string]tlsfiles.Client // how its providers are reached, by their names
+	ProviderTLS   map[string]tlsfiles.Client // TLS settings by OAuth 2 provider name
 	HTTP          remote.Config
 	HTTPService   Service
 	LDAP          ldap.Config
-	LDAPTLS       tlsfiles.Client // how its servers are reached, where that is with TLS
+	LDAPTLS       tlsfiles.Client // TLS settings for LDAP servers
 	AnonymousUser string
 	CertLogin     auth.CertLogin
-	Passwords     auth.PasswordRule // of new ones
-	TrackSources  bool              // counts attempts to log in by where they come from, too
+	Passwords     auth.PasswordRule // applies to new passwords
+	TrackSources  bool              // also count login attempts by source address
 
 	// Limits before login. Zero values are the defaults of broker/listener.
 	MaxHandshakes           int
@@ -210,36 +207,36 @@ type Auth struct {
 	Proxy                   connection.ProxyProtocol
 }
 
-// Nowhere is the address of a node that AMQP clients only reach with TLS.
+// Nowhere, as a listen address, disables the plain TCP listener.
 const Nowhere = "none"
 
-// World is all that a node touches outside its process; a simulation brings its
-// own. Zero values are the real ones.
+// World holds a node's access to everything outside its process, so that a simulation can replace it. Zero values
+// select the real implementations.
 type World struct {
 	// Identity opens the data directory.
 	Identity func(dir, name string) (Identity, error)
 	FS       log.FS
-	Segments int64 // bytes of a segment of the shared log; 0: its default
+	Segments int64 // segment size of the shared log, in bytes; 0: the log's default
 	Listen   func(addr string) (net.Listener, error)
 	Dial     func(ctx context.Context, addr string) (net.Conn, error)
-	Gossip   memberlist.Transport // nil: sockets
-	// MetaStores, Stable and Snapshots hold what Raft keeps beside the shared log.
+	Gossip   memberlist.Transport // nil: real sockets
+	// MetaStores, Stable and Snapshots open the Raft stores other than the shared log.
 	MetaStores func(dir string) (meta.Stores, io.Closer, error)
 	Stable     func(path string, stall time.Duration) (Stable, error)
 	Snapshots  func(dir string, group uint64) (raft.SnapshotStore, error)
-	// DropSnapshots makes void what Snapshots keeps of a group.
+	// DropSnapshots deletes the snapshots of a group.
 	DropSnapshots  func(dir string, group uint64) error
-	SnapshotLimits group.SnapshotLimits // zero: its defaults
-	// Resources measure memory, and the disks of the folders that the node writes to.
+	SnapshotLimits group.SnapshotLimits // zero: the defaults of cluster/group
+	// Resources measures memory, and disk space in the directories that the node writes to.
 	Resources func(folders ...string) alarm.Resources
 	// WallClock reads the machine's wall clock.
 	WallClock func() time.Time
-	// Ready hears that the node serves.
+	// Ready is called when the node starts serving clients.
 	Ready func(*Node)
-	// NoControl leaves out the control socket.
+	// NoControl disables the control socket.
 	NoControl bool
 
-	JoinTimeout time.Duration // after join_cluster; 0: a minute
+	JoinTimeout time.Duration // limits the search for the cluster after join_cluster; default: 1 minute
 }
 
 // Identity is a held data directory's say on who the node is.
@@ -249,7 +246,7 @@ type Identity interface {
 	Close() error
 }
 
-// Stable holds votes and terms of the queue groups.
+// Stable stores the Raft hard state (terms and votes) of the queue groups.
 type Stable interface {
 	Group(id uint64) raft.StableStore
 	Close() error
@@ -285,11 +282,11 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// nodeNames are names of hosts, also after something@ as RabbitMQ has them: a node's name
-// appears in addresses, certificates and log lines.
+// nodeNames matches a host name with an optional prefix, as in rabbit@host. The characters are restricted because node
+// names appear in addresses, certificates and log lines.
 var nodeNames = regexp.MustCompile(`^([A-Za-z0-9._-]+@)?[A-Za-z0-9._-]+$`)
 
-// Validate reports what is missing or cannot work.
+// Validate reports a missing or invalid setting.
 func (c Config) Validate() error {
 	switch {
 	case c.Name == "":

@@ -5,7 +5,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// forgetCounters drops what was counted at exchanges and vhosts that are gone.
+// forgetCounters drops the counters of deleted exchanges and virtual hosts.
 func (n *Node) forgetCounters(changes []topology.Change) {
 	for _, c := range changes {
 		switch c.Kind {

@@ -22,7 +22,7 @@ type deadLetterConfirm struct{ done func(error) }
 
 func (c *deadLetterConfirm) Confirmed(_ []uint64, err error) { c.done(err) }
 
-// queueName names a queue for the detection of cycles.
+// queueName returns the name of a queue.
 func (n *Node) queueName(id queue.ID) (name string, ok bool) {
 	n.meta.View(func(t *topology.Topology) {
 		if q := t.QueueByID(id); q != nil {

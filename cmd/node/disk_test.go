@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// A message is one write for each of its durable queues: not for each replica, nor for a queue in memory.
+// A message counts as one disk write per durable queue, regardless of replicas. Transient queues do not count.
 func TestEveryNodeTellsTheClustersDiskWrites(t *testing.T) {
 	check := func(err error) {
 		t.Helper()

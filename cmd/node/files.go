@@ -1,10 +1,10 @@
 package node
 
-// spareFiles are kept for what is no AMQP client: the log, the other nodes, snapshots, HTTP.
+// spareFiles is the number of file descriptors reserved for the log, cluster connections, snapshots and HTTP.
 const spareFiles = 4096
 
-// withinFiles lets no more clients in than there are files for, of which this process may have most
-// open, 0 when that is not known. Without one for its next segment the log ends, and the node with it.
+// withinFiles lowers the connection limits to fit the open file limit, which is 0 if unknown. If the log could not open
+// its next segment, the node would stop.
 func (c Config) withinFiles(most uint64) Config {
 	if most == 0 {
 		return c

@@ -10,7 +10,7 @@ func TestClientsLeaveFilesForTheLog(t *testing.T) {
 		files                   uint64
 		connections, handshakes int
 	}{
-		{0, 50_000, 1000}, // not known
+		{0, 50_000, 1000}, // the limit is unknown
 		{1 << 63, 50_000, 1000},
 		{300_000, 50_000, 1000},
 		{20_000, 14_904, 1000},

@@ -14,20 +14,19 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// First is the user and the virtual host that a cluster begins with. The node that forms
-// the cluster makes them, and nobody later.
+// First describes the default user and virtual host. They are created only once, by the node that forms the cluster.
 type First struct {
-	User, Password         string   // "guest"
+	User, Password         string   // default: "guest"
 	Tags                   []string // nil: administrator
-	VHost                  string   // "/"
-	QueueType              string   // of queues there that are declared without one
-	Configure, Write, Read string   // ".*"
+	VHost                  string   // default: "/"
+	QueueType              string   // default queue type
+	Configure, Write, Read string   // default: ".*"
 	// KeepEmpty makes an empty Password, Configure, Write or Read grant nothing instead of selecting the default.
 	KeepEmpty bool
 }
 
-// first fills in what the cluster begins with. Where definitions are imported it begins
-// without users and virtual hosts, as in RabbitMQ.
+// first sets the initial users and definitions of a new cluster. As in RabbitMQ, a cluster that imports definitions
+// starts without users and virtual hosts.
 func (n *Node) first(c *meta.Config) error {
 	f := n.cfg.First
 	if n.cfg.Definitions != nil {
@@ -81,22 +80,22 @@ func (f First) withDefaults() First {
 	return f
 }
 
-// Definitions is a file as RabbitMQ exports them.
+// Definitions is a definitions file in RabbitMQ's export format.
 type Definitions struct {
-	Name string // for people
+	Name string // used in logs and errors
 	Text []byte
 }
 
 const (
-	// importWait is how long a node of a new cluster leaves the definitions to the one that
-	// leads the meta group, as they all start with the same.
+	// importWait is how long a node of a new cluster waits for the meta leader to import the definitions. All nodes
+	// start with the same files.
 	importWait = 15 * time.Second
-	// importLook is how often it looks whether they are there.
+	// importLook is the polling interval during that wait.
 	importLook = 100 * time.Millisecond
 )
 
-// importDefinitions imports what the node was told to, unless the cluster has it already.
-// An error stops the node; importFiles says which failures are errors.
+// importDefinitions imports the configured files, unless the cluster has already imported them. An error stops the
+// node; importFiles decides which failures are errors.
 func (n *Node) importDefinitions(ctx context.Context) error {
 	if n.cfg.Definitions == nil {
 		return nil
@@ -122,7 +121,7 @@ func (n *Node) importDefinitions(ctx context.Context) error {
 	if err := n.ensureVHost(ctx, files); err != nil {
 		return err
 	}
-	again := n.meta.Imported() != "" // an import that broke off is done as a whole
+	again := n.meta.Imported() != "" // an interrupted first import is repeated in full
 	err = importFiles(n.logger, files, func(f Definitions) error { return n.management.ImportFrom(ctx, f.Name, f.Text, again) })
 	if err != nil {
 		return err

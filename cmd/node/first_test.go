@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// heard keeps the messages of all nodes' logs.
+// heard records the log messages of all nodes.
 type heard struct {
 	slog.Handler
 	mu    sync.Mutex
@@ -60,7 +60,7 @@ func TestTheFirstVirtualHostIsThatOfTheDefinitions(t *testing.T) {
 	}
 }
 
-// Nodes that start at once with the same definitions import them once, and all have them.
+// Nodes that start together with the same definitions import them once, and every node sees them.
 func TestNodesThatStartAtOnceImportDefinitionsOnce(t *testing.T) {
 	const file = `{"users":[{"name":"u","password_hash":"","tags":"administrator"}],"vhosts":[{"name":"/"}],"queues":[{"vhost":"/","name":"q","durable":true,"arguments":{}}]}`
 	log := &heard{Handler: slog.NewTextHandler(io.Discard, nil)}

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// health is what this node knows of its own state, for checks that must not wait for others.
+// health returns the node's local state, for health checks that must not wait for other nodes.
 func (n *Node) health() management.Health {
 	h := management.Health{
 		InService: n.inService(), MetadataReady: n.ready.Load(), MetadataAtEdge: n.metadataAtEdge(),
@@ -31,12 +31,12 @@ func (n *Node) health() management.Health {
 	return h
 }
 
-// inService tells whether clients are let in.
+// inService reports whether the node accepts clients.
 func (n *Node) inService() bool {
 	return n.ready.Load() && !n.ineligible.is(maintenance) && !n.ineligible.is(shuttingDown)
 }
 
-// metadataAtEdge tells whether the meta group would lose its majority without this node.
+// metadataAtEdge reports whether the meta group would lose its majority without this node.
 func (n *Node) metadataAtEdge() bool {
 	voters := n.meta.Status().Voters
 	alive := 0

@@ -19,7 +19,7 @@ type ineligibility struct {
 	reasons reason
 }
 
-// set adds a reason or takes it away, and passes on whether one is left, in order.
+// set adds or removes a reason, and reports to yield whether any remains. The lock keeps those calls in order.
 func (r *ineligibility) set(one reason, holds bool, yield func(bool)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -2,7 +2,6 @@ package node
 
 import "testing"
 
-// The end of one reason to take no leadership does not end another.
 func TestReasonsToYieldDoNotUndoEachOther(t *testing.T) {
 	var r ineligibility
 	var yields bool
@@ -14,9 +13,9 @@ func TestReasonsToYieldDoNotUndoEachOther(t *testing.T) {
 		{diskAlarm, false, false},
 		{diskAlarm, true, true},
 		{maintenance, true, true},
-		{maintenance, false, true}, // revived while the disk is short
+		{maintenance, false, true}, // revived during a disk alarm
 		{maintenance, true, true},
-		{diskAlarm, false, true}, // room while it is drained
+		{diskAlarm, false, true}, // the alarm clears while the node is drained
 		{maintenance, false, false},
 		{shuttingDown, true, true},
 		{diskAlarm, false, true},

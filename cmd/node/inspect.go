@@ -2,5 +2,5 @@ package node
 
 import "github.com/warrenmq/warren/cluster/group"
 
-// Replicas are the queue groups that have a replica here: test/sim compares them.
+// Replicas returns this node's queue group replicas. test/sim compares them across nodes.
 func (n *Node) Replicas() []*group.Group { return n.host.Groups() }

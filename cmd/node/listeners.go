@@ -55,12 +55,12 @@ func (n *Node) listeners() (list []management.Listener) {
 
 // socketOptions returns a listener's options under RabbitMQ's names, without those that are left to the kernel.
 func socketOptions(protocol string, port int, s listener.SocketOptions) any {
-	options := map[string]any{"nodelay": true, "keepalive": true} // package net sets both on what it accepts
+	options := map[string]any{"nodelay": true, "keepalive": true} // package net sets both on accepted sockets
 	switch {
 	case protocol == "clustering":
 		return []any{}
 	case strings.HasPrefix(protocol, "http"):
-		options = map[string]any{"port": port, "cowboy_opts": map[string]bool{"sendfile": false}} // what is served is in memory
+		options = map[string]any{"port": port, "cowboy_opts": map[string]bool{"sendfile": false}} // files are served from memory
 	}
 	for name, value := range map[string]int{"backlog": s.Backlog, "sndbuf": s.SendBuffer, "recbuf": s.ReceiveBuffer} {
 		if value > 0 {
@@ -70,7 +70,7 @@ func socketOptions(protocol string, port int, s listener.SocketOptions) any {
 	return options
 }
 
-// contexts are the listeners that speak HTTP, and what they are for.
+// contexts describes the management and Prometheus listeners as RabbitMQ's web contexts.
 func (n *Node) contexts() (list []management.Context) {
 	for _, l := range n.listeners() {
 		c := management.Context{Node: l.Node, IP: l.IPAddress, Port: strconv.Itoa(l.Port), TLS: []any{}, Options: "[{sendfile,false}]"}

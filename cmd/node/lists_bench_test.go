@@ -13,8 +13,8 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// BenchmarkNodeOf100000Queues is what a whole node takes for what is asked of it again and again:
-// a page of the list of its queues, each tenth of which has a message, and a scrape.
+// BenchmarkNodeOf100000Queues measures two frequent requests: one page of the queue list, and a metrics scrape. Every
+// tenth queue holds a message.
 func BenchmarkNodeOf100000Queues(b *testing.B) {
 	n := live.Start(b, node.Config{Metrics: "127.0.0.1:0"}, "n1")[0]
 	type object map[string]any

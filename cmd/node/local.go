@@ -18,16 +18,15 @@ import (
 	"github.com/warrenmq/warren/cmd/process"
 )
 
-// Answer answers what another node's HTTP API asks of this one: roster.Local.
+// Answer responds to a management query from another node. It implements roster.Local.
 func (n *Node) Answer(ctx context.Context, question []byte) []byte {
 	return n.management.Answer(ctx, question)
 }
 
-// local is management.Local: this node's clients, of which there are none before it serves
-// any, and the node itself.
+// local implements management.Local.
 type local struct{ n *Node }
 
-// Connections describes the open ones with that name, or all ("").
+// Connections describes the open connections with a name, or all of them for "".
 func (l local) Connections(name string, second int64, r *stats.Ranges) (list []management.Connection) {
 	n := l.n
 	for _, i := range n.openConnections(name) {
@@ -48,7 +47,7 @@ func (l local) Owners(ids []string) (list []management.Owner) {
 	return list
 }
 
-// Channels describes those of a connection, or of all ("").
+// Channels describes the channels of a connection, or all channels for "".
 func (l local) Channels(connection string, second int64, r *stats.Ranges) (list []management.Channel) {
 	n := l.n
 	clients := n.broker.Load()
@@ -79,8 +78,8 @@ func (l local) Publishers(to queue.ID) int {
 	return 0
 }
 
-// Consumers describes those of a vhost, or of all (""), but for those of direct replies, which
-// are no queue's to an operator.
+// Consumers describes the consumers of a virtual host, or all consumers for "". It omits direct reply-to consumers,
+// whose queues are hidden from operators.
 func (l local) Consumers(vhost string) (list []management.Consumer) {
 	n := l.n
 	clients := n.broker.Load()
@@ -109,7 +108,7 @@ func (n *Node) openClients() int {
 	return 0
 }
 
-// Node is the node's word on itself, and its figures by observe.NodeSchema.
+// Node describes this node, and returns its statistics in the order of observe.NodeSchema.
 func (l local) Node() (management.Node, []uint64) {
 	n := l.n
 	s := n.alarms.Status()
@@ -128,7 +127,7 @@ func (l local) Node() (management.Node, []uint64) {
 	}, row
 }
 
-// Memory says what the process's memory is for.
+// Memory returns a breakdown of the process's memory use.
 func (l local) Memory() management.Memory {
 	m := management.Memory{
 		Node: l.n.cfg.Name, Total: l.n.alarms.Status().MemoryUsed,
@@ -144,7 +143,7 @@ func (l local) Memory() management.Memory {
 
 const runnable = "/sched/goroutines/runnable:goroutines"
 
-// read is one of the runtime's figures, 0 for one that this runtime does not have.
+// read returns a Go runtime metric, or 0 if the runtime does not have it.
 func read(name string) uint64 {
 	s := []metrics.Sample{{Name: name}}
 	metrics.Read(s)
@@ -154,7 +153,7 @@ func read(name string) uint64 {
 	return s[0].Value.Uint64()
 }
 
-// machineRow is how the process stands, by observe.NodeSchema.
+// machineRow returns the process's statistics in the order of observe.NodeSchema.
 func machineRow(s alarm.Status, clients int) []uint64 {
 	files, _ := process.OpenFiles()
 	var switches, busy uint64

@@ -12,26 +12,26 @@ import (
 	"github.com/warrenmq/warren/cmd/logs"
 )
 
-// Log is where a node's lines go, as operators see it. It is logs.Logs.
+// Log lets operators read and control a node's log. logs.Logs implements it.
 type Log interface {
-	// SetLevel changes how much is logged; it refuses what is no level.
+	// SetLevel changes the log level. It rejects an unknown name.
 	SetLevel(name string) error
-	// Reopen begins the log's file, if there is one, anew, for who has moved it away.
+	// Reopen reopens the log file, if any, after external rotation.
 	Reopen() error
-	// Recent returns the newest lines, at most so many, of those after the first ones, and how many
-	// there ever were.
+	// Recent returns the newest lines, skipping the first `after` lines ever written and returning no more than `most`.
+	// It also returns the total number of lines written.
 	Recent(after uint64, most int) (lines []string, ever uint64)
-	// Places are files, "<stdout>", "<syslog>" and "<exchange>".
+	// Places lists the log's destinations: file names, "<stdout>", "<syslog>" and "<exchange>".
 	Places() []string
-	// Published are lines to publish to topology.LogExchange; nil: there are none.
+	// Published returns the lines for topology.LogExchange, or nil if that output is disabled.
 	Published() <-chan logs.Line
 }
 
-// logExchangeLook is how often a node looks whether the exchange of the log is there.
+// logExchangeLook is how often a node checks that the log exchange exists.
 const logExchangeLook = 5 * time.Second
 
-// publishLog publishes the log until ctx ends, as RabbitMQ does: to a topic exchange of the first virtual host,
-// with a line's level as its routing key. A line that finds no queue, or no room on the way to it, is gone.
+// publishLog publishes log lines until ctx ends. As in RabbitMQ, they go to a topic exchange in the default virtual
+// host, with the level as the routing key. A line is dropped if it is unroutable or would have to wait.
 func (n *Node) publishLog(ctx context.Context) error {
 	vhost := n.cfg.First.vhost().Name
 	look := time.NewTicker(logExchangeLook)
@@ -49,7 +49,8 @@ func (n *Node) publishLog(ctx context.Context) error {
 	}
 }
 
-// makeLogExchange declares it where it is missing. Its virtual host may come late, and go and come again.
+// makeLogExchange declares the exchange if it is missing. Its virtual host may be created late, or be deleted and
+// re-created.
 func (n *Node) makeLogExchange(ctx context.Context, vhost string) {
 	missing := false
 	n.meta.View(func(t *topology.Topology) {
@@ -63,7 +64,7 @@ func (n *Node) makeLogExchange(ctx context.Context, vhost string) {
 	}
 }
 
-// atOnce has ended: who publishes with it does not wait for room.
+// atOnce is a canceled context, so a publish that uses it never waits for buffer space.
 var atOnce = func() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -78,11 +79,11 @@ func (n *Node) publishLine(vhost string, line *logs.Line) {
 		p.ContentType = "application/json"
 	}
 	properties, err := p.Append(nil)
-	if err != nil { // a name that is too long for a header
+	if err != nil { // the node name is too long for a header
 		return
 	}
 	m := queue.Message{Exchange: topology.LogExchange, RoutingKey: line.Level, Properties: properties, Body: line.Text, TTL: queue.NoTTL}
-	_ = n.edge.Publish(atOnce, deadletter.Queues(n.routes, vhost, m.Exchange, &m), &m, confirm.Receipt{MayFail: true}) // a line about it would be the next that has no room
+	_ = n.edge.Publish(atOnce, deadletter.Queues(n.routes, vhost, m.Exchange, &m), &m, confirm.Receipt{MayFail: true})
 }
 
 func (n *Node) logPlaces() []string {

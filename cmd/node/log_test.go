@@ -29,7 +29,7 @@ func TestD26TheLogIsPublished(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var ch *amqp.Channel
-	for { // until the node has declared the exchange, which follows its start
+	for { // the node declares the exchange shortly after startup
 		if ch, err = conn.Channel(); err != nil {
 			t.Fatal(err)
 		}
@@ -73,7 +73,7 @@ func TestNodesAloneMakeTheExchangeOfTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusUnauthorized { // as for each reserved name
+	if answer.StatusCode != http.StatusUnauthorized { // as for any reserved name
 		t.Errorf("the API answers %s", answer.Status)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// anonymous is a client that does not say who it is.
+// anonymous is the SASL mechanism ANONYMOUS.
 type anonymous struct{}
 
 func (anonymous) Mechanism() string { return "ANONYMOUS" }
@@ -55,7 +55,7 @@ func TestB9ClientsLogInWithoutAPasswordOnlyWhereThatIsAllowed(t *testing.T) {
 			if err == nil {
 				var ch *amqp.Channel
 				if ch, err = conn.Channel(); err == nil {
-					_, err = ch.QueueDeclare("q", true, false, false, false, nil) // with the rights of the user
+					_, err = ch.QueueDeclare("q", true, false, false, false, nil) // uses the anonymous user's permissions
 				}
 				conn.Close()
 			}

@@ -12,18 +12,16 @@ import (
 )
 
 const (
-	// maintenanceText is what clients of a node that is drained are told, in RabbitMQ's words.
+	// maintenanceText is the close reason for the clients of a drained node. It matches RabbitMQ's.
 	maintenanceText = core.MaintenanceReason
-	// maintenanceEvery is how often a drained node looks whether it leads or serves anything.
+	// maintenanceEvery is how often a drained node checks for remaining clients and leadership.
 	maintenanceEvery = time.Second
-	// transferTimeout bounds how long a node that stops, or is drained, waits for others to
-	// take over what it leads.
+	// transferTimeout limits how long a stopping or drained node waits for leadership transfers.
 	transferTimeout = 5 * time.Second
 )
 
-// Drain puts the node into maintenance: it lets its clients go and no others in, leads
-// nothing, and nothing new is placed on it, until it is revived or starts anew. What it
-// stores it goes on storing.
+// Drain puts the node into maintenance mode until it is revived or restarted. The node closes its client connections,
+// accepts no new ones, leads no group and receives no new replicas. It keeps the replicas that it has.
 func (n *Node) Drain(ctx context.Context) error {
 	n.logger.Warn("this node is being put into maintenance (drain) mode")
 	if err := n.meta.Maintain(ctx, true); err != nil {
@@ -37,7 +35,7 @@ func (n *Node) Drain(ctx context.Context) error {
 	return err
 }
 
-// Maintain drains the node or revives it: roster.Local.
+// Maintain drains or revives the node. It implements roster.Local.
 func (n *Node) Maintain(ctx context.Context, drained bool) error {
 	if drained {
 		return n.Drain(ctx)
@@ -49,7 +47,7 @@ func (n *Node) Maintain(ctx context.Context, drained bool) error {
 func (n *Node) Revive(ctx context.Context) error {
 	n.logger.Info("this node is being revived from maintenance (drain) mode")
 	n.setIneligible(maintenance, false)
-	if n.unimported.Load() { // before clients come, and when queues can be placed here
+	if n.unimported.Load() { // import after queues can be placed here, but before clients connect
 		if err := n.meta.Maintain(ctx, false); err != nil {
 			return err
 		}
@@ -77,7 +75,7 @@ func (n *Node) suspendListeners() error {
 	return err
 }
 
-// withdraw closes the clients' connections and gives all leaderships away.
+// withdraw closes all client connections and transfers all leadership.
 func (n *Node) withdraw(ctx context.Context) {
 	closed := 0
 	for _, c := range n.openConnections("") {
@@ -129,9 +127,8 @@ func (l untransferred) report(logger *slog.Logger, level slog.Level) {
 	}
 }
 
-// maintain keeps a drained node drained, and one that is short of disk from leading: a
-// connection may have been on its way, an election may have been won, others may have
-// room now.
+// maintain keeps a drained node drained, and keeps a node with a disk alarm from leading. It must repeat, because a
+// handshake may complete late, the node may win an election, or another node's disk alarm may clear.
 func (n *Node) maintain(ctx context.Context) error {
 	for {
 		select {
@@ -148,16 +145,15 @@ func (n *Node) maintain(ctx context.Context) error {
 	}
 }
 
-// moveOff gives to others what is led here while this node is short of disk. The meta
-// group may stay: what it writes is little.
+// moveOff transfers the leadership of queue groups during a disk alarm. The meta group may stay, because it writes
+// little.
 func (n *Node) moveOff(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	n.host.HandOver(ctx) // what is left is tried again, and its publishers wait
+	n.host.HandOver(ctx) // failed transfers are retried, and publishers wait meanwhile
 }
 
-// wanted is the node that should lead a group: nobody in particular while the one that is
-// preferred leads nothing.
+// wanted returns the preferred leader of a group, or "" while that node is ineligible.
 func (n *Node) wanted(group uint64) string {
 	g, _ := n.meta.Group(group)
 	if _, known := n.meta.Node(g.Preferred); !known || n.cannotLead(g.Preferred) {
@@ -172,7 +168,7 @@ func (n *Node) cannotLead(serverID string) bool {
 	return node.Drained || n.alarms.Short(serverID)&alarm.Disk != 0 || n.disk.peerHas(serverID, flagDiskStalled|flagDiskRecovering)
 }
 
-// Forget removes another node from the cluster, as meta.Forget says.
+// Forget removes another node from the cluster; see meta.Forget.
 func (n *Node) Forget(ctx context.Context, name string, force bool) error {
 	return n.meta.Forget(ctx, name, force)
 }

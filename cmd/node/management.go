@@ -13,27 +13,27 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
-// Management is the HTTP API for operators and their tools.
+// Management configures the HTTP API and the management UI.
 type Management struct {
 	Listen    string         // "": none
 	TLSListen string         // "": none
-	TLS       tlsfiles.Files // for TLSListen: without a certificate those of AMQP clients
+	TLS       tlsfiles.Files // for TLSListen; defaults to the AMQP listener's certificate
 	Front     management.Front
-	// ClusterTags, until the global parameter of that name says others, and NodeTags are for people.
+	// ClusterTags and NodeTags are informational. The global parameter cluster_tags overrides ClusterTags.
 	ClusterTags, NodeTags map[string]string
-	MaxBodyBytes          int64         // of a request: 20 MB
-	SessionTimeout        time.Duration // of logins to the page: 0: none
-	// SignIn are the identity providers where people log in to the page; nil: with their passwords alone.
+	MaxBodyBytes          int64         // limits a request body; default: 20 MB
+	SessionTimeout        time.Duration // limits a management UI login; 0: no limit
+	// SignIn lists the identity providers for the management UI. If it is nil, users log in with passwords.
 	SignIn    []oauth2.SignInConfig
-	Passwords bool // with SignIn: with their passwords, too
+	Passwords bool // allow password logins in addition to SignIn
 	management.Restrictions
-	URL string // of the page, for who comes back from there; "": what browsers say
-	// GlobalSamples are kept of the node and its virtual hosts, BasicSamples of single queues,
-	// clients and exchanges; nil: broker/observe's defaults.
+	URL string // the UI's URL, for redirects from a provider; default: taken from the request
+	// GlobalSamples is the sample retention for the node and its virtual hosts. BasicSamples is the retention for
+	// queues, clients and exchanges. Nil selects the defaults of broker/observe.
 	GlobalSamples, BasicSamples stats.Retention
 }
 
-// What its clients may cost before they are known, and after.
+// Resource limits for clients of the HTTP API.
 const (
 	managementConns       = 1000
 	managementHeaderBytes = 64 << 10
@@ -55,7 +55,7 @@ func (n *Node) openManagement() (err error) {
 	return err
 }
 
-// serveManagement answers operators until ctx ends.
+// serveManagement serves the HTTP API and the management UI until ctx ends.
 func (n *Node) serveManagement(ctx context.Context) error {
 	front := n.cfg.Management.Front
 	page, err := ui.New()
@@ -68,7 +68,7 @@ func (n *Node) serveManagement(ctx context.Context) error {
 		MaxHeaderBytes:    managementHeaderBytes,
 		ReadHeaderTimeout: managementHeaderTime, ReadTimeout: managementReadTime,
 		WriteTimeout: managementWriteTime, IdleTimeout: managementIdleTime,
-		ErrorLog: slog.NewLogLogger(n.logger.Handler(), slog.LevelDebug), // of clients that do not speak HTTP
+		ErrorLog: slog.NewLogLogger(n.logger.Handler(), slog.LevelDebug), // errors from clients that do not speak HTTP
 	}
 	return n.managed.Serve(ctx, server, managementConns, managementStopTime)
 }

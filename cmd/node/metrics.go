@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/cmd/process"
 )
 
-// metricsConns bounds who is let in at the same time.
+// metricsConns limits concurrent connections to the metrics port.
 const metricsConns = 100
 
 // openMetrics listens for Prometheus and for probes.
@@ -24,7 +24,7 @@ func (n *Node) openMetrics() (err error) {
 	return err
 }
 
-// startMetrics answers before the node serves clients: that is what probes ask about.
+// startMetrics serves metrics and probes. It runs first, because probes must work during startup.
 func (n *Node) startMetrics(p *parts) error {
 	replication := cluster.Figures{
 		Self: n.self.Node, Log: n.log, Host: n.host, Meta: n.meta, Edge: n.edge,
@@ -108,8 +108,8 @@ func (n *Node) Readiness() error {
 	return nil
 }
 
-// hasCaughtUp tells whether the node's replicas had caught up at some time since it started: who
-// restarts one node after the other waits for that. What lags later under load keeps no client away.
+// hasCaughtUp reports whether the node's replicas have caught up at least once since it started. A rolling restart
+// waits for that. Later lag under load does not make the node unready.
 func (n *Node) hasCaughtUp() bool {
 	if n.caughtUp.Load() {
 		return true
@@ -163,7 +163,7 @@ func (n *Node) nodeMetrics() metrics.Node {
 	return f
 }
 
-// queuesLed are the queues that are led here, without those that no client can name.
+// queuesLed returns the metrics of the queues that this node leads, except hidden and reply queues.
 func (n *Node) queuesLed(ctx context.Context) (list []metrics.Queue) {
 	figures := n.engines.Figures(ctx)
 	capacities := make(map[queue.ID]float64)
@@ -189,7 +189,7 @@ func (n *Node) queuesLed(ctx context.Context) (list []metrics.Queue) {
 				one.Memory += resident
 				one.Spilled, one.SpilledBytes = f.Spilled, f.Bytes-resident
 			}
-			if !q.Stream() { // which keeps what was read
+			if !q.Stream() { // a stream keeps messages that were already read
 				one.Oldest = f.Oldest()
 			}
 			list = append(list, one)

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// What Prometheus is told of single clients is what they did.
+// The metrics of connections and channels match the client's activity.
 func TestMetricsOfSingleClients(t *testing.T) {
 	n := live.Start(t, node.Config{Metrics: "127.0.0.1:0"}, "n1")[0]
 	c, err := amqp.Dial("amqp://guest:guest@" + n.AMQP)
@@ -38,7 +38,7 @@ func TestMetricsOfSingleClients(t *testing.T) {
 	if _, err := confirmed.WaitContext(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ch.QueueDeclarePassive("q", true, false, false, false, nil); err != nil { // what came before it is counted
+	if _, err := ch.QueueDeclarePassive("q", true, false, false, false, nil); err != nil { // a round trip, so earlier frames are counted
 		t.Fatal(err)
 	}
 	name := c.LocalAddr().String() + " -> " + n.AMQP
@@ -98,7 +98,7 @@ func TestMetricsOfAStreamsConsumers(t *testing.T) {
 	}
 }
 
-// got is what a node answers a scrape with.
+// got scrapes a metrics path and returns the response body.
 func got(t *testing.T, n live.Node, path string) string {
 	t.Helper()
 	r, err := http.Get("http://" + listeners(t, n)["http/prometheus"] + path)

@@ -47,12 +47,12 @@ import (
 	"github.com/warrenmq/warren/cmd/process"
 )
 
-// Node is one node's parts.
+// Node is a running node. It connects the components and implements no feature itself.
 type Node struct {
 	cfg    Config
 	logger *slog.Logger
 	self   leader.EdgeID
-	halt   context.CancelFunc // ends Run as its context's end does
+	halt   context.CancelFunc // starts a graceful shutdown
 
 	keys       *security.Keys // nil without a secret
 	folder     Identity
@@ -114,12 +114,11 @@ type Node struct {
 	resetMu      sync.Mutex                   // held while a reset or join command is checked; taken only with TryLock
 	pendingReset atomic.Pointer[pendingReset] // nil until one is accepted
 	afterReset   bool                         // this start follows a reset or join
-	stopped      atomic.Bool                  // by an order: it does not start again
+	stopped      atomic.Bool                  // a stop command was received, so the node does not restart
 	unimported   atomic.Bool                  // see stayInMaintenance
 }
 
-// Run runs a node until ctx ends or a part of it fails. A node that is reset, or told to join
-// a cluster, is started again.
+// Run runs a node until ctx ends or a component fails. It restarts the node after a reset or join command.
 //
 // If the node does not stop within Config.StopTimeout, Run returns an error and the process should exit. The data
 // directory stays open and locked until then, or until the remaining components have stopped.
@@ -138,7 +137,7 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 }
 
-// run is one start of a node, and its end.
+// run starts the node once and stops it.
 func (n *Node) run(ctx context.Context) error {
 	ctx, n.halt = context.WithCancel(ctx)
 	defer n.halt()
@@ -156,8 +155,8 @@ func (n *Node) run(ctx context.Context) error {
 		}
 	}
 	if err != nil {
-		// Something that the node cannot be without has failed, the disk perhaps:
-		// nothing is waited for, and what was not confirmed stays unconfirmed.
+		// An essential component has failed, possibly the disk, so do not wait for the others. Unconfirmed messages
+		// stay unconfirmed.
 		go func() {
 			if p.stopAll(n.cfg.StopTimeout) != nil {
 				p.finishStopping()
@@ -173,10 +172,10 @@ func (n *Node) run(ctx context.Context) error {
 		}
 		n.setIneligible(shuttingDown, true)
 		n.announceAlarms(n.alarms.Short(n.self.Node))
-		left = n.transferLeadership(context.WithoutCancel(ctx)) // the others go on at once, and need not find out
+		left = n.transferLeadership(context.WithoutCancel(ctx)) // spares the peers an election timeout
 	}
 	err = p.stopAll(n.cfg.StopTimeout - time.Since(stopping))
-	left.report(n.logger, n.transferFailureLevel()) // by now the others have said whether they end, too
+	left.report(n.logger, n.transferFailureLevel()) // by now, peers that are also stopping have announced it
 	if err != nil {
 		return n.abandonStop(p, err)
 	}
@@ -208,8 +207,8 @@ func (n *Node) abandonStop(p *parts, timeout error) error {
 	return err
 }
 
-// open takes hold of everything that can fail for an operator's reasons, and
-// makes the parts. It returns the listener for other nodes.
+// open acquires the data directory, ports and other resources that can be misconfigured, and creates the components. It
+// returns the listener for other nodes.
 func (n *Node) open() (peers net.Listener, err error) {
 	if err := n.secure(); err != nil {
 		return nil, err
@@ -222,7 +221,7 @@ func (n *Node) open() (peers net.Listener, err error) {
 	if err := n.planDiscovery(); err != nil {
 		return nil, err
 	}
-	if n.cfg.PIDFile != "" { // not before the folder is held: it may be another's, who runs
+	if n.cfg.PIDFile != "" { // only after locking the directory, or the file could belong to a running node
 		if f, err := process.WritePID(n.cfg.PIDFile); err != nil {
 			n.logger.Warn("cannot write the PID file", "error", err)
 		} else {
@@ -250,7 +249,7 @@ func (n *Node) open() (peers net.Listener, err error) {
 		return nil, fmt.Errorf("cluster: %w", err)
 	}
 	n.closers = append(n.closers, peers)
-	if w.Gossip == nil { // gossip listens by itself later: better to know now
+	if w.Gossip == nil { // gossip binds its port later, so detect a conflict now
 		probe, err := w.Listen(n.cfg.Gossip)
 		if err != nil {
 			return nil, fmt.Errorf("gossip: %w", err)
@@ -266,7 +265,7 @@ func (n *Node) open() (peers net.Listener, err error) {
 	return peers, n.assemble(peers.Addr().String())
 }
 
-// secure derives the keys, or keeps the cluster's ports on loopback.
+// secure derives the cluster's keys from the secret. Without a secret, it requires the cluster ports to be on loopback.
 func (n *Node) secure() (err error) {
 	own := n.cfg.PeerFiles
 	own.Logger = n.logger
@@ -292,7 +291,7 @@ func (n *Node) path(elem ...string) string {
 	return filepath.Join(append([]string{n.cfg.DataDir}, elem...)...)
 }
 
-// openDisk opens the shared log, the meta group's stores, votes and terms.
+// openDisk opens the shared log, the meta group's stores and the Raft hard state.
 func (n *Node) openDisk() (err error) {
 	w := n.cfg.World
 	if n.log, err = log.Open(w.FS, n.path("log"), log.Config{
@@ -329,22 +328,22 @@ func (n *Node) close() error {
 		}
 	}
 	if n.clients != nil {
-		n.clients.Close() // the listener has closed it already, if it ever ran
+		n.clients.Close() // already closed if it was ever served
 	}
 	if n.clientsTLS != nil {
-		n.clientsTLS.Close() // likewise
+		n.clientsTLS.Close()
 	}
 	return errors.Join(errs...)
 }
 
-// start runs the parts in order; it returns when clients are served.
+// start starts the components in order, and returns when clients are served.
 func (n *Node) start(ctx context.Context, p *parts, peers net.Listener) error {
 	if err := n.startMetrics(p); err != nil {
 		return err
 	}
 	p.startStore("log", n.log.Run)
 	if watched, ok := n.stores.HardState.(interface{ Run(context.Context) error }); ok {
-		p.start("votes and terms", watched.Run) // a hanging disk ends the node here, too
+		p.start("votes and terms", watched.Run) // a stall of this store also stops the node
 	}
 	p.start("disk stall monitor", n.watchDisk)
 	p.start("membership", n.members.Run)

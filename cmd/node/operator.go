@@ -24,7 +24,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// assembleOperators makes what counts, lists and closes clients, and the HTTP API.
+// assembleOperators creates the client roster, the statistics recorder and the HTTP API.
 func (n *Node) assembleOperators() (err error) {
 	n.roster, err = roster.New(roster.Config{
 		Conns: n.conns, Others: n.others, Limits: limits{n.meta}, Local: n, Yield: n.yieldClientID, Logger: n.logger,
@@ -59,7 +59,7 @@ func (n *Node) assembleOperators() (err error) {
 	return err
 }
 
-// login is how people log in to the page.
+// login returns the login methods of the management UI.
 func (n *Node) login() (l management.Login, err error) {
 	m, auth := &n.cfg.Management, &n.cfg.Auth
 	l = management.Login{Passwords: m.Passwords, Page: m.URL, Certified: n.managed.HasCertificateFor}
@@ -85,7 +85,7 @@ func managementSettings(list []control.Setting) (settings []management.Setting) 
 	return settings
 }
 
-// others are the other living nodes.
+// others returns the ServerIDs of the other running nodes.
 func (n *Node) others() (ids []string) {
 	for _, e := range n.liveness.Edges() {
 		if e != n.self {
@@ -95,7 +95,7 @@ func (n *Node) others() (ids []string) {
 	return ids
 }
 
-// limits is roster.Limits over the meta group.
+// limits implements roster.Limits with the meta group.
 type limits struct{ meta *meta.Meta }
 
 func (l limits) VHostConnections(vhost string) (limit int64, set bool) {
@@ -123,7 +123,7 @@ func (a admission) MaxChannels(user string) (limit int, limited bool) {
 	return int(most), set && most >= 0
 }
 
-// openConnections are those with that name, or all ("").
+// openConnections returns the open connections with a name, or all of them for "".
 func (n *Node) openConnections(name string) []core.Info {
 	if l := n.broker.Load(); l != nil {
 		return l.Connections(name)
@@ -131,7 +131,7 @@ func (n *Node) openConnections(name string) []core.Info {
 	return nil
 }
 
-// Close closes one of them by its name.
+// Close closes the client connection with a name, and reports whether it existed.
 func (n *Node) Close(name, reason string) bool {
 	l := n.broker.Load()
 	return l != nil && l.Close(name, reason)
@@ -147,14 +147,14 @@ func (n *Node) Channels(user string) (channels int) {
 	return channels
 }
 
-// operatorsQueues is management.Queues.
+// operatorsQueues implements management.Queues.
 type operatorsQueues struct {
 	queues
 	node    *Node
 	leaders *leaderCache
 }
 
-// Place says where a queue is, in names of nodes.
+// Place returns the node names of a queue's leader and replicas.
 func (q operatorsQueues) Place(d *topology.Queue) (p management.Place) {
 	if d.Group == 0 {
 		return management.Place{Leader: security.NodeName(d.Home)}
@@ -190,16 +190,16 @@ func (d apiDialer) Open(ctx context.Context, id *auth.Identity, from, vhost stri
 	return direct.New(broker).Open(ctx, id, from, vhost)
 }
 
-// operatorsNodes is management.Nodes.
+// operatorsNodes implements management.Nodes.
 type operatorsNodes struct{ *Node }
 
 // Self is this node's name.
 func (n operatorsNodes) Self() string { return n.cfg.Name }
 
-// ClusterID is that of the meta group.
+// ClusterID returns the ID of the cluster.
 func (n operatorsNodes) ClusterID() string { return n.clusterID() }
 
-// Names are those of all nodes; one that came back with an empty disk counts once.
+// Names returns the sorted names of all nodes. A node that returned with an empty disk appears once.
 func (n operatorsNodes) Names() (names []string) {
 	for _, m := range n.meta.Nodes() {
 		names = append(names, m.Name)
@@ -208,7 +208,7 @@ func (n operatorsNodes) Names() (names []string) {
 	return slices.Compact(names)
 }
 
-// Maintain asks the node itself, which must run.
+// Maintain drains or revives a node, which must be running.
 func (n operatorsNodes) Maintain(ctx context.Context, name string, drained bool) error {
 	if name == n.cfg.Name {
 		return n.Node.Maintain(ctx, drained)
@@ -221,7 +221,7 @@ func (n operatorsNodes) Maintain(ctx context.Context, name string, drained bool)
 	return n.roster.MaintainNode(ctx, others[i], drained)
 }
 
-// ForgetNode removes one that is down.
+// ForgetNode removes a node that is down.
 func (n operatorsNodes) ForgetNode(ctx context.Context, name string, force bool) error {
 	err := n.Forget(ctx, name, force)
 	switch {
@@ -233,16 +233,16 @@ func (n operatorsNodes) ForgetNode(ctx context.Context, name string, force bool)
 	return err
 }
 
-// operatorsReplicas is management.Replicas.
+// operatorsReplicas implements management.Replicas.
 type operatorsReplicas struct {
 	*meta.Meta
 	node *Node
 }
 
-// replicaTimeout is how long a replica may take to answer until it counts as not running.
+// replicaTimeout is how long a replica may take to respond before it counts as down.
 const replicaTimeout = time.Second
 
-// Replicas asks all replicas of a group at the same time.
+// Replicas queries all replicas of a group concurrently.
 func (r operatorsReplicas) Replicas(ctx context.Context, group uint64) []management.Replica {
 	ctx, cancel := context.WithTimeout(ctx, replicaTimeout)
 	defer cancel()
@@ -264,7 +264,7 @@ func (r operatorsReplicas) Replicas(ctx context.Context, group uint64) []managem
 	return list
 }
 
-// Lost lists what is left of groups that have lost their majority, in names of nodes.
+// Lost returns a recovery plan for each group that has lost its majority.
 func (r operatorsReplicas) Lost(ctx context.Context) (list []management.Remains, err error) {
 	lost, err := r.Meta.Lost(ctx)
 	for _, one := range lost {
@@ -273,7 +273,7 @@ func (r operatorsReplicas) Lost(ctx context.Context) (list []management.Remains,
 	return list, err
 }
 
-// Recover begins such a group again.
+// Recover forces the recovery of a group that has lost its majority.
 func (r operatorsReplicas) Recover(ctx context.Context, group uint64) (management.Remains, error) {
 	left, err := r.Renew(ctx, group)
 	return recoveryPlan(left), err

@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// parts are what a node runs, in the order of their start. They stop in
-// reverse: clients are told first, the disk goes last.
+// parts lists a node's running components in start order. They stop in reverse order: client connections first, storage
+// last.
 type parts struct {
 	logger  *slog.Logger
 	running []*part
-	failed  chan error // of the first that ended by itself
+	failed  chan error // receives the first failure
 	broken  atomic.Pointer[error]
 }
 
@@ -31,7 +31,7 @@ func newParts(logger *slog.Logger) *parts {
 	return &parts{logger: logger, failed: make(chan error, 1)}
 }
 
-// start lets run live until stopAll. Its end before that ends the node.
+// start runs a component until stopAll. If it returns earlier, the node stops.
 func (p *parts) start(name string, run func(context.Context) error) {
 	ctx, stop := context.WithCancel(context.Background())
 	one := &part{name: name, stop: stop, done: make(chan struct{})}
@@ -62,8 +62,8 @@ func (p *parts) startStore(name string, run func(context.Context) error) {
 	p.running[len(p.running)-1].store = true
 }
 
-// failure is why the node cannot go on: a part has ended by itself, the log because its disk
-// does not answer, perhaps. The process should end then; whoever watches it may have to see to that.
+// failure returns the error of the first component that failed, or nil. The process should then exit, but with a
+// stalled disk its supervisor may have to kill it.
 func (p *parts) failure() error {
 	if err := p.broken.Load(); err != nil {
 		return *err
@@ -101,7 +101,7 @@ func (p *parts) finishStopping() {
 	}
 }
 
-// waitFor waits for an event of the start; it fails when ctx ends or a part fails.
+// waitFor waits for a startup event or for ctx to end. It returns an error if a component fails first.
 func (p *parts) waitFor(ctx context.Context, event <-chan struct{}) error {
 	select {
 	case <-event:

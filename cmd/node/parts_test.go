@@ -11,8 +11,7 @@ import (
 	"time"
 )
 
-// A node whose log, votes or definitions are gone would vote with what is left. It does not start before
-// they are back.
+// A node without its log, hard state or meta store would vote with incomplete state, so it refuses to start.
 func TestADataFolderThatLacksAPartIsRefused(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	led, complaint := 0, ""
@@ -20,7 +19,7 @@ func TestADataFolderThatLacksAPartIsRefused(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		complaint = ""
-		log := writer(func(line string) { // a node that waits for others to mend it has nobody here
+		log := writer(func(line string) { // a single node would wait forever to resynchronize
 			if strings.Contains(line, "resynchronizing from the other nodes") {
 				complaint = line
 				stop()
@@ -75,7 +74,7 @@ func TestADataFolderThatLacksAPartIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	flip("groups.db", 40, 41) // nobody else votes with this node
+	flip("groups.db", 40, 41) // safe to recover from, because this node is the only voter
 	for range 2 {
 		if err := run(); err != nil || led == 0 {
 			t.Errorf("with damaged votes it leads %d groups: %v", led, err)
@@ -89,7 +88,7 @@ func TestADataFolderThatLacksAPartIsRefused(t *testing.T) {
 	if err := run(); err != nil || complaint != "" || led == 0 {
 		t.Errorf("when the disk reads them again, it leads %d groups: %v; %s", led, err, complaint)
 	}
-	renewed := filepath.Join(dir, "meta.renewed") // as others have filled it
+	renewed := filepath.Join(dir, "meta.renewed") // as if resynchronized from other nodes
 	if err := os.CopyFS(renewed, os.DirFS(filepath.Join(dir, "meta"))); err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +115,7 @@ func TestADataFolderThatLacksAPartIsRefused(t *testing.T) {
 	}
 }
 
-// writer takes a log's lines.
+// writer passes each log line to a function.
 type writer func(line string)
 
 func (w writer) Write(line []byte) (int, error) {

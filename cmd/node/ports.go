@@ -21,7 +21,7 @@ type queues struct {
 
 func (q queues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
 	s, err := q.edge.Subscribe(ctx, id, c, sink)
-	for tries := 0; errors.Is(err, leader.ErrDying) && tries < 100; tries++ { // longer than the leader says so
+	for tries := 0; errors.Is(err, leader.ErrDying) && tries < 100; tries++ { // outlasts the leader's pending deletion state
 		select {
 		case <-ctx.Done():
 			return nil, err
@@ -30,7 +30,7 @@ func (q queues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, s
 		}
 	}
 	if errors.Is(err, leader.ErrNoQueue) {
-		if _, cerr := q.definitions.Counts(ctx, id); cerr != nil { // makes it, if it is defined
+		if _, cerr := q.definitions.Counts(ctx, id); cerr != nil { // creates the queue in its group if it is defined
 			return nil, cerr
 		}
 		s, err = q.edge.Subscribe(ctx, id, c, sink)

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// Sight is what this node knows of the cluster by itself.
+// Sight returns this node's own view of connectivity and replication.
 func (l local) Sight() management.Sight {
 	n := l.n
 	s := management.Sight{Node: n.cfg.Name, Zone: n.cfg.Zone, Sees: []string{}, RoundTrips: make(map[string]float64), SyncTime: milliseconds(n.log.Stats().CommitP99)}
@@ -45,17 +45,17 @@ func (l local) Sight() management.Sight {
 		}
 		s.Groups = append(s.Groups, m)
 	}
-	for id := range damaged { // its replica is closed, and not among the others
+	for id := range damaged { // a corrupt replica is closed, so the loop above omits it
 		s.Groups = append(s.Groups, management.GroupMember{Group: id, Damaged: true, Followers: []management.Follower{}})
 	}
 	return s
 }
 
-// silence is how long followers at rest may say nothing.
+// silence is how long an idle follower may go without responding.
 const silence = 3 * time.Second
 
-// silentSince is when a follower was heard of last, or could have been, if that is a while ago. Else it is 0: what is said of
-// a cluster at rest does not change all the time, which whoever watches it would have to be told.
+// silentSince returns the time of a silent follower's last response, or of the election if it never responded. It
+// returns 0 for a responsive follower, so that an idle cluster causes no updates for watchers.
 func silentSince(heard, ledSince time.Time) int64 {
 	if heard.IsZero() {
 		heard = ledSince
@@ -68,7 +68,7 @@ func silentSince(heard, ledSince time.Time) int64 {
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// sinceEpoch is a time in ms since 1970; 0 for none.
+// sinceEpoch returns t in Unix milliseconds, or 0 for the zero time.
 func sinceEpoch(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
@@ -76,10 +76,10 @@ func sinceEpoch(t time.Time) int64 {
 	return t.UnixMilli()
 }
 
-// Rebalance gives what this node leads to the nodes that shall lead it.
+// Rebalance transfers the groups that this node leads to their preferred leaders.
 func (l local) Rebalance() { l.n.host.Rebalance() }
 
-// Groups are the queue groups, by the names of their nodes.
+// Groups returns the placement of the queue groups, with node names.
 func (n operatorsNodes) Groups() (list []management.GroupPlan) {
 	for _, g := range n.meta.Groups() {
 		plan := management.GroupPlan{ID: g.ID, Preferred: security.NodeName(g.Preferred), Chosen: g.Chosen, Size: max(g.Size, len(g.Target))}

@@ -13,9 +13,9 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// A client whose connection breaks declares its auto-delete queue again, through another node, while the old queue is on
-// its way out: it gets a queue that stays. Only when the leader hears of the old consumer's end between declare and
-// consume the queue goes after all, as at RabbitMQ, and the client is told so and tries again.
+// A client loses its connection and redeclares its auto-delete queue through another node while the old queue is being
+// deleted. The new queue must survive. As in RabbitMQ, it is deleted only if the leader notices the old consumer's loss
+// between declare and consume. The client then gets an error and retries.
 func TestWhoConnectsAgainGetsAQueueThatStays(t *testing.T) {
 	nodes := live.Start(t, node.Config{}, "a", "b", "c")
 	for _, durable := range []bool{true, false} {
@@ -38,14 +38,14 @@ func TestWhoConnectsAgainGetsAQueueThatStays(t *testing.T) {
 			}
 			if last != nil {
 				last.Close()
-				time.Sleep(time.Duration(i%12) * 300 * time.Microsecond) // the deletion is at another point each time
+				time.Sleep(time.Duration(i%12) * 300 * time.Microsecond) // hit a different stage of the deletion each time
 			}
 			last = socket
 			if _, err := ch.QueueDeclare(name, durable, true, false, false, nil); err != nil {
 				t.Fatalf("%s, client %d: %v", name, i, err)
 			}
 			cancelled := ch.NotifyCancel(make(chan string, 1))
-			deliveries, err := ch.Consume(name, "", false, false, false, false, nil) // what the dead consumer still gets comes back
+			deliveries, err := ch.Consume(name, "", false, false, false, false, nil) // deliveries to the dead consumer are requeued
 			if refused, ok := errors.AsType[*amqp.Error](err); ok && refused.Code == amqp.NotFound {
 				gone++
 				continue

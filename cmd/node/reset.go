@@ -25,10 +25,10 @@ var (
 	errBusy     = errors.New("the node is starting, being reset, or joining a cluster")
 )
 
-// reachTimeout bounds the look at the port of a node whose cluster is to be joined.
+// reachTimeout limits the test connection to a peer port before a join.
 const reachTimeout = 3 * time.Second
 
-// joinTimeout is how long a node that was told to join a cluster looks for it. Nobody can give it orders meanwhile.
+// joinTimeout is how long a node searches for the cluster after a join command. It accepts no admin commands meanwhile.
 const joinTimeout = time.Minute
 
 // pendingReset is a reset or join command that has been accepted.
@@ -38,10 +38,10 @@ type pendingReset struct {
 	ifEmpty bool // the directory is not marked yet, because data can still be created until the node has stopped
 }
 
-// reset makes the node a new one, or says why there is nothing to do. A member leaves its cluster first; force
-// deletes what a node has that is alone, or that cannot leave.
+// reset schedules a reset, or returns why none is needed. A cluster member leaves its cluster first. With force, it
+// also deletes the data of a single node, or of a member that cannot leave.
 func (n *Node) reset(ctx context.Context, force bool) (needless string, err error) {
-	cutOff := force && n.meta.Leader() == "" && len(n.meta.Status().Voters) != 1 // it cannot be drained
+	cutOff := force && n.meta.Leader() == "" && len(n.meta.Status().Voters) != 1 // a node without a majority cannot be drained
 	switch seeded := len(n.cfg.Seeds) > 0; {
 	case !cutOff && !n.ineligible.is(maintenance):
 		return "", errServes
@@ -71,7 +71,7 @@ func (n *Node) reset(ctx context.Context, force bool) (needless string, err erro
 	}
 }
 
-// join makes a node that is alone and empty a member of the cluster of another, or says why there is nothing to do.
+// join schedules an empty single node to join the cluster of another node, or returns why that is not needed.
 func (n *Node) join(ctx context.Context, other string) (needless string, err error) {
 	if !n.ineligible.is(maintenance) {
 		return "", errServes
@@ -99,7 +99,7 @@ func (n *Node) join(ctx context.Context, other string) (needless string, err err
 	return "", n.scheduleReset(datadir.Plan{Cluster: sight.ClusterID, Through: datadir.Seed{Address: sight.Seed, Node: sight.Name}}, true)
 }
 
-// fitsInto says what would keep this node out of a cluster that gossip has reached.
+// fitsInto checks that this node can join a cluster that gossip has reached.
 func (n *Node) fitsInto(ctx context.Context, sight membership.Sight) (err error) {
 	if sight.ClusterID == "" {
 		return errors.New("that node does not belong to a cluster yet")
@@ -125,8 +125,8 @@ func (n *Node) reach(ctx context.Context, addr string) error {
 	return conn.Close()
 }
 
-// awaitCluster returns when the node belongs to a cluster, or is to end. One that does not find the cluster
-// which it was told to join, and has nothing, begins anew on its own.
+// awaitCluster returns when the node belongs to a cluster or must stop. An empty node that cannot find the cluster of a
+// join command restarts as a single-node cluster.
 func (n *Node) awaitCluster(ctx context.Context, p *parts) error {
 	if !n.discovery.joining {
 		return p.waitFor(ctx, n.meta.Formed())
@@ -144,7 +144,8 @@ func (n *Node) awaitCluster(ctx context.Context, p *parts) error {
 	return n.scheduleReset(datadir.Plan{Alone: true}, true)
 }
 
-// alone tells whether the cluster has no other node. Raft knows that also where nothing is applied for want of a majority.
+// alone reports whether the cluster has no other node. It also checks the Raft configuration, because the log is not
+// applied without a majority.
 func (n *Node) alone() bool {
 	s := n.meta.Status()
 	return len(n.meta.Nodes()) <= 1 && len(s.Voters)+len(s.NonVoters) <= 1
@@ -198,7 +199,7 @@ func (n *Node) finishReset(r *pendingReset) error {
 	switch {
 	case !r.ifEmpty:
 		return nil
-	case n.userData() != "" || !n.alone(), !n.ready.Load() && n.clusterID() != "": // the latter has found its cluster at last
+	case n.userData() != "" || !n.alone(), !n.ready.Load() && n.clusterID() != "": // the second case: a join succeeded after its timeout
 		n.logger.Warn("reset or join canceled and data kept, because definitions or cluster membership changed while the node was stopping")
 		return nil
 	}

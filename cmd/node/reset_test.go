@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// Until it has a cluster no command reaches a node.
+// A node without a cluster accepts no admin commands, so it must give up by itself.
 func TestANodeThatDoesNotFindTheClusterToJoinIsOnItsOwnAgain(t *testing.T) {
 	var at [4]string
 	for i := range at {

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// E2: with on_mismatch=update a declaration changes a queue that has messages, at once and for all nodes.
+// With on_mismatch=update, a declaration updates a non-empty queue on all nodes at once (compatibility row E2).
 func TestE2ADeclarationChangesALiveQueue(t *testing.T) {
 	nodes := live.Start(t, node.Config{ReviseQueues: true}, "a", "b", "c")
 	var channels []*amqp.Channel

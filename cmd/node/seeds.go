@@ -16,11 +16,11 @@ import (
 type discoveryPlan struct {
 	seeds   []string
 	expect  int
-	seeded  bool           // it looks around before it forms a cluster of one
-	joining bool           // by join_cluster
-	kept    []datadir.Seed // in the folder at the start
-	// cluster is what the node says in gossip until it belongs to one, so that the members of any other, who
-	// may remember its address, do not draw it in.
+	seeded  bool           // search for a cluster before forming a single-node one
+	joining bool           // a join_cluster command is in progress
+	kept    []datadir.Seed // the seeds found in the data directory at startup
+	// cluster is the ID that the node gossips until it belongs to a cluster. It keeps other clusters that remember the
+	// node's address from adding the node.
 	cluster string
 }
 
@@ -45,10 +45,10 @@ func (n *Node) planDiscovery() (err error) {
 	return nil
 }
 
-// gossipedCluster is the cluster that this node belongs to, or is going to.
+// gossipedCluster returns the ID of the cluster that this node belongs to or is joining.
 func (n *Node) gossipedCluster() string { return cmp.Or(n.clusterID(), n.discovery.cluster) }
 
-// followSeeds keeps the file up to date, so that the nodes find each other whichever of them start.
+// followSeeds keeps the seeds file up to date, so that any subset of the nodes can find each other after a restart.
 func (n *Node) followSeeds(ctx context.Context, f *Folder) error {
 	changed := make(chan struct{}, 1)
 	wake := func() {

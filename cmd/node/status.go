@@ -20,7 +20,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// outline is Status without the queues: it costs the same however many there are.
+// outline returns the status without queues, so its cost does not depend on their number.
 func (n *Node) outline() control.Status {
 	m := n.meta.Status()
 	s := control.Status{
@@ -74,7 +74,7 @@ func reachable(listener string, others ...string) string {
 	return listener
 }
 
-// Status reports what this node knows, and where each queue is led.
+// Status returns this node's view of the cluster, including the leader of each queue.
 func (n *Node) Status() control.Status {
 	s := n.outline()
 	leaders := make(map[uint64]string)
@@ -123,7 +123,7 @@ func (n *Node) openControl() (func(context.Context) error, error) {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		}
 	})
-	// Digests of the groups' states, to compare replicas by: it takes time.
+	// Checksums of the groups' states, for comparing replicas. Computing them is slow.
 	mux.HandleFunc("GET /digests", func(w http.ResponseWriter, _ *http.Request) {
 		digests := []group.Digest{}
 		for _, g := range n.host.Groups() {
@@ -150,11 +150,11 @@ func (n *Node) openControl() (func(context.Context) error, error) {
 	}, nil
 }
 
-// API is the HTTP API for whoever may do everything.
+// API returns the HTTP API with full permissions and no authentication.
 func (n *Node) API() http.Handler { return n.management.Operator() }
 
-// control answers what is under /api as RabbitMQ's management does, the rest by
-// mux, which would not leave an escaped slash as it is.
+// control sends requests under /api to the HTTP API and all others to mux. The API bypasses mux, which would not
+// preserve escaped slashes.
 func (n *Node) control(mux http.Handler) http.Handler {
 	management := n.API()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

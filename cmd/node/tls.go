@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
-// filesOver are those of a listener for HTTP: its own, or where it has no certificate those of
-// AMQP clients. What it wants of its clients' certificates counts either way.
+// filesOver returns the TLS settings of an HTTP listener. Without its own certificate, it inherits those of the AMQP
+// listener. Its own requirements for client certificates always apply.
 func filesOver(own, amqp tlsfiles.Files) tlsfiles.Files {
 	if own.Cert != "" {
 		return own

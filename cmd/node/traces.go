@@ -10,7 +10,7 @@ func badEndpoint(endpoint string) error {
 	return err
 }
 
-// trace puts tracing around what clients use, or nothing if nobody wants traces.
+// trace wraps the core's dependencies with tracing, if a collector is configured.
 func (n *Node) trace(p *parts, clients *core.Config) error {
 	if n.cfg.Traces == "" {
 		return nil

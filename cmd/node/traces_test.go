@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// A node that is told of a collector sends it spans of a message, within the trace that the message is in.
+// A node with a collector exports spans that belong to the message's trace.
 func TestANodesSpansJoinTheTraceOfTheMessage(t *testing.T) {
 	endpoint, spans := tracetest.Collect(t)
 	n := live.Start(t, node.Config{Traces: endpoint}, "n1")[0]

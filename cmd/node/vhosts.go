@@ -13,11 +13,11 @@ import (
 	"github.com/warrenmq/warren/cluster"
 )
 
-// NewVHosts is what virtual hosts are given when they are made, where their names fit.
+// NewVHosts holds the defaults for new virtual hosts, selected by name patterns.
 type NewVHosts struct {
-	Limits   []VHostLimits // the first that fits
-	Policies []VHostPolicy // all that fit
-	Users    []VHostUser   // likewise
+	Limits   []VHostLimits // the first match applies
+	Policies []VHostPolicy // all matches apply
+	Users    []VHostUser   // all matches apply
 }
 
 // VHostLimits are the limits of virtual hosts; see topology.SetVHostLimits.
@@ -32,21 +32,21 @@ type VHostPolicy struct {
 	Policy policy.Policy
 }
 
-// VHostUser may do something there. The user is made if there is none of the name.
+// VHostUser grants a user permissions in new virtual hosts. The user is created if it does not exist.
 type VHostUser struct {
 	VHosts     *pattern.Pattern
-	Permission auth.Permission // but for its VHost
-	Password   string          // "": it has none
+	Permission auth.Permission // its VHost field is ignored
+	Password   string          // "": no password
 	Tags       []string
 }
 
-// newVHosts is management.Definitions that furnishes virtual hosts.
+// newVHosts implements management.Definitions, and applies the defaults to new virtual hosts.
 type newVHosts struct {
 	*cluster.Definitions
 	node *Node
 }
 
-// Apply carries out a change; a new virtual host has all that it is to be given on return.
+// Apply applies a command. When it returns, a new virtual host has its default limits, policies and users.
 func (n newVHosts) Apply(ctx context.Context, c topology.Command) (topology.Result, error) {
 	declare, ok := c.(topology.DeclareVHost)
 	if !ok {
@@ -86,7 +86,7 @@ func (n newVHosts) applyDefaults(ctx context.Context, vhost string) error {
 	return errors.Join(errs...)
 }
 
-// admit lets a user do something in a virtual host, and notes what that has made.
+// admit grants a user's permissions, creates the user if necessary, and records both in made.
 func (n *Node) admit(ctx context.Context, u VHostUser, made *management.Made) error {
 	if _, there := n.meta.User(u.Permission.User); !there {
 		user := newUser(u.Permission.User, u.Password, n.cfg.Auth.Passwords.Hashing, u.Tags)
@@ -102,7 +102,7 @@ func (n *Node) admit(ctx context.Context, u VHostUser, made *management.Made) er
 	return nil
 }
 
-// commands are the limits and policies of a virtual host.
+// commands returns the commands that set the default limits and policies of a virtual host.
 func (g NewVHosts) commands(vhost string) (list []topology.Command) {
 	for _, l := range g.Limits {
 		if fits(l.VHosts, vhost) {

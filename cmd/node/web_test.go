@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// listeners are a node's addresses by what is spoken there, as it tells them itself.
+// listeners returns a node's addresses by protocol, from /api/overview.
 func listeners(t testing.TB, n live.Node) map[string]string {
 	t.Helper()
 	r, err := http.Get("http://guest:guest@" + n.HTTP + "/api/overview")
@@ -93,7 +93,7 @@ func TestHTTPSWantsClientsCertificatesAndTakesNewOnesOfItsOwn(t *testing.T) {
 	}, "n1")[0]
 	at := listeners(t, n)
 
-	// ask says whose certificate a client is shown that is let in.
+	// ask sends a request and returns the name in the server's certificate.
 	ask := func(url string, certs ...tls.Certificate) (string, error) {
 		client := http.Client{Transport: &http.Transport{
 			DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: ca.Roots(), ServerName: "localhost", Certificates: certs},
@@ -126,14 +126,14 @@ func TestHTTPSWantsClientsCertificatesAndTakesNewOnesOfItsOwn(t *testing.T) {
 	}
 }
 
-// Kubernetes' probes have to come through, whoever else is there.
+// Kubernetes probes must succeed even when idle clients hold all connections.
 func TestWhoAsksForNothingKeepsNobodyOut(t *testing.T) {
 	n := live.Start(t, node.Config{Metrics: "127.0.0.1:0"}, "n1")[0]
 	at := listeners(t, n)
 	for _, c := range []struct {
 		protocol, path string
 		clients        int
-		promise        bool // to send something, which is not kept
+		promise        bool // the client announces a body and never sends it
 	}{
 		{"http/prometheus", "/healthz/live", 100, false}, {"http", "/api/health/checks/is-in-service", 1000, false},
 		{"http/prometheus", "/healthz/live", 100, true}, {"http", "/api/health/checks/is-in-service", 1000, true},

@@ -21,7 +21,7 @@ import (
 	"github.com/warrenmq/warren/cmd/datadir"
 )
 
-// withDefaults fills in the real world.
+// withDefaults fills in the real implementations.
 func (w World) withDefaults() World {
 	if w.Identity == nil {
 		w.Identity = func(dir, name string) (Identity, error) { return OpenFolder(dir, name) }
@@ -67,7 +67,7 @@ func snapshotsOf(dir string, group uint64) string {
 	return filepath.Join(dir, strconv.FormatUint(group, 10))
 }
 
-// listenTCP listens, with an error in an operator's words.
+// listenTCP is net.Listen with error messages for operators.
 func listenTCP(addr string) (net.Listener, error) {
 	ln, err := net.Listen("tcp", addr)
 	switch {

@@ -52,7 +52,7 @@ func runBalancers(ctx context.Context, nodes, ports []string) error {
 			return fmt.Errorf("cannot listen on port %s: %w", here, err)
 		}
 		running.Go(func() {
-			defer cancel() // one that fails ends all
+			defer cancel() // one failure stops all balancers
 			errs[i] = b.Run(ctx, ln)
 		})
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/config"
 )
 
-// configCommand explains settings without a running node.
+// configCommand checks and prints settings without a running node.
 func configCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "config", Short: "Validate or print the configuration"}
 	cmd.AddCommand(configCheck(), configShow(), &cobra.Command{

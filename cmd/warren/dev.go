@@ -28,13 +28,13 @@ const (
 	devPeer   = 7956
 	// devManagement is the first node's port for the HTTP API.
 	devManagement = 15672
-	// devMetrics is its port for Prometheus.
+	// devMetrics is the first node's Prometheus port.
 	devMetrics = 15692
 	// devMaxOffset leaves room for nine nodes.
 	devMaxOffset = 1<<16 - devMetrics - 9
-	// devStopTimeout is what a node has to stop before it is killed.
+	// devStopTimeout is how long a node may take to stop before it is killed.
 	devStopTimeout = 25 * time.Second
-	// restartPause is what a node that ended rests before it is started again.
+	// restartPause is the delay before a node that exited is restarted.
 	restartPause = 2 * time.Second
 )
 
@@ -42,7 +42,7 @@ const (
 type dev struct {
 	nodes  int
 	data   string
-	offset int // of all ports
+	offset int // added to every port
 	out    io.Writer
 	procs  []*devNode // by index
 	ended  chan *devNode
@@ -86,7 +86,7 @@ The nodes read no configuration file. Use WARREN_* variables, which apply to eve
 	return cmd
 }
 
-// run starts the nodes, waits until they serve, follows them until ctx ends, and stops them.
+// run starts the nodes, waits until they are ready, supervises them until ctx ends, and stops them.
 func (d *dev) run(ctx context.Context) error {
 	if d.nodes < 1 || d.nodes > 9 {
 		return fmt.Errorf("--nodes is %d; use 1 to 9", d.nodes)
@@ -98,7 +98,7 @@ func (d *dev) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer lock.Close() // once its nodes have ended
+	defer lock.Close() // runs after the nodes have exited
 	d.ended = make(chan *devNode, d.nodes)
 	defer d.stop()
 	for i := range d.nodes {
@@ -115,11 +115,10 @@ func (d *dev) run(ctx context.Context) error {
 	return d.follow(ctx)
 }
 
-// follow keeps the cluster running: a node that ends, or is killed to see what
-// happens, is started again.
+// follow restarts any node that exits, for example because the user killed it to try a failover.
 func (d *dev) follow(ctx context.Context) error {
 	d.following.Store(true)
-	ended := make(map[*devNode]time.Time) // of those that do not serve again yet
+	ended := make(map[*devNode]time.Time) // exit times of the nodes that are not ready again yet
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -191,7 +190,7 @@ type logTee struct {
 	name string
 	file io.WriteCloser
 	rest []byte
-	last string // line
+	last string // the most recent line
 }
 
 func (f *logTee) Write(b []byte) (int, error) {
@@ -209,7 +208,7 @@ func (f *logTee) Write(b []byte) (int, error) {
 	return f.file.Write(b)
 }
 
-// address is where a node listens whose port is usually this one.
+// address returns the loopback address for a default port plus the offset.
 func (d *dev) address(port int) string { return "127.0.0.1:" + strconv.Itoa(port+d.offset) }
 
 func (d *dev) start(i int) error {
@@ -237,7 +236,7 @@ func (d *dev) start(i int) error {
 		"--seeds", strings.Join(seeds, ","), "--expect", strconv.Itoa(d.nodes))
 	n.cmd.Args = append(n.cmd.Args, d.protocolFlags(n)...)
 	n.cmd.Stdout, n.cmd.Stderr = n.output, n.output
-	n.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C comes to this process, which stops them in order
+	n.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C reaches only this process, which stops the nodes
 	if err := n.cmd.Start(); err != nil {
 		return errors.Join(err, logs.Close())
 	}
@@ -282,28 +281,28 @@ func (d *dev) waitReady(ctx context.Context) error {
 	}
 }
 
-// serves tells whether the node serves clients, and knows that others do.
+// serves reports whether the node is ready for clients.
 func (n *devNode) serves(ctx context.Context) bool {
 	c := control.NewClient(n.dir)
-	if self, err := c.Self(ctx); err != nil || self.PID != n.cmd.Process.Pid { // somebody else may have its folder
+	if self, err := c.Self(ctx); err != nil || self.PID != n.cmd.Process.Pid { // another process may own the data directory
 		return false
 	}
 	s, err := c.Status(ctx)
 	return err == nil && s.Ready && s.Led()
 }
 
-// failure says in a line why a node ended.
+// failure returns a one-line reason for a node's exit.
 func (d *dev) failure(n *devNode) error {
 	if why, ok := strings.CutPrefix(n.output.last, "warren: "); ok {
 		return fmt.Errorf("%s exited: %s (log: %s)", n.name, why, n.log)
 	}
-	if n.err == nil { // it was told to
+	if n.err == nil { // the node was stopped by a command
 		return fmt.Errorf("%s exited (log: %s)", n.name, n.log)
 	}
 	return fmt.Errorf("%s exited: %w (log: %s)", n.name, n.err, n.log)
 }
 
-// table prints where the cluster is.
+// table prints the nodes' addresses and roles.
 func (d *dev) table(ctx context.Context) error {
 	w := tabwriter.NewWriter(d.out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "\nNODE\tAMQP\tMANAGEMENT\tMETRICS\tROLE\tLEADS\tLOG")
@@ -327,7 +326,7 @@ func (d *dev) stop() {
 	for _, n := range d.procs {
 		stopping.Go(func() {
 			if err := n.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-				return // it has ended
+				return // the process has already exited
 			}
 			select {
 			case <-n.done:

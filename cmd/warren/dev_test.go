@@ -15,7 +15,7 @@ type closer struct{ io.Writer }
 
 func (closer) Close() error { return nil }
 
-// Two clusters in one folder would each restart their nodes for ever.
+// Two clusters in one data directory would restart their nodes forever.
 func TestAFolderHasOneCluster(t *testing.T) {
 	data := t.TempDir()
 	first, err := lockDataDir(data, "127.0.0.1:15772")
@@ -38,7 +38,7 @@ func TestAFolderHasOneCluster(t *testing.T) {
 	third.Close()
 }
 
-// Why a node ended is in what it wrote itself, not in what an earlier start left in its log.
+// The exit reason comes from the process's own output, not from an earlier run's lines in the log file.
 func TestWhyANodeEnded(t *testing.T) {
 	d := dev{out: io.Discard}
 	for wrote, want := range map[string]string{

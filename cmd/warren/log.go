@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// logCommand explains a node's log without a running node.
+// logCommand inspects the message log of a stopped node.
 func logCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "log", Short: "Inspect or verify the message log of a stopped node"}
 	inspect := &cobra.Command{
@@ -76,7 +76,7 @@ func verifyRest(out io.Writer, folder string) error {
 	} else {
 		err = fmt.Errorf("groups.db: %w", err)
 	}
-	// What the other nodes have filled takes the place of what was damaged at the next start.
+	// A resynchronized meta store replaces the corrupt one at the next start, so check it first.
 	entries, whole, damaged := meta.Verify(filepath.Join(folder, "meta.renewed"), true)
 	if damaged != nil {
 		entries, whole, damaged = meta.Verify(filepath.Join(folder, "meta"), false)

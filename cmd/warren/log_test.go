@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// writeLog makes a data folder whose log has entries of one group, which has a snapshot and has voted.
+// writeLog creates a data directory with the log entries, a snapshot and the hard state of one group.
 func writeLog(t *testing.T) (folder string) {
 	t.Helper()
 	folder = t.TempDir()
@@ -41,7 +41,7 @@ func writeLog(t *testing.T) (folder string) {
 	return folder
 }
 
-// writeRest writes what stands beside the log.
+// writeRest writes the stores other than the log.
 func writeRest(t *testing.T, folder string) error {
 	votes, err := stable.Open(filepath.Join(folder, "groups.db"), 0)
 	if err != nil {
@@ -65,7 +65,7 @@ func writeRest(t *testing.T, folder string) error {
 	return errors.Join(err, s.Close())
 }
 
-// writeDefinitions makes a store of the meta group with an entry, and what more is to be in it.
+// writeDefinitions creates a meta store with one entry, and calls more to add to it.
 func writeDefinitions(folder string, more func(meta.Stores) error) error {
 	stores, db, err := meta.OpenStores(folder)
 	if err != nil {
@@ -123,7 +123,7 @@ func TestVerifyFindsDamageBesideTheLog(t *testing.T) {
 	}
 }
 
-// Damaged definitions stay beside those that the other nodes fill, which count when they have begun to.
+// A corrupt meta store is kept beside its replacement. The replacement counts once resynchronization has begun.
 func TestVerifyFindsDefinitionsThatNobodyHasRenewed(t *testing.T) {
 	folder := writeLog(t)
 	if err := os.WriteFile(filepath.Join(folder, "meta", "meta.db"), make([]byte, 64<<10), 0o600); err != nil {

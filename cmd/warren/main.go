@@ -30,7 +30,7 @@ func main() {
 		os.Exit(tool.Run(ctx, args))
 	}
 	if err := command().ExecuteContext(ctx); err != nil {
-		fmt.Fprintln(os.Stderr, "warren:", strings.ReplaceAll(err.Error(), "\n", "; ")) // one line, also of joined errors
+		fmt.Fprintln(os.Stderr, "warren:", strings.ReplaceAll(err.Error(), "\n", "; ")) // joined errors also print as one line
 		if errors.Is(err, bench.ErrInterrupted) {
 			os.Exit(130) // as a shell reports SIGINT
 		}
@@ -38,9 +38,8 @@ func main() {
 	}
 }
 
-// asTool tells whether the binary was called as warrenctl is: by a name of RabbitMQ's
-// tools, as `warren ctl`, or with a command that a running node is asked by, as in
-// `warren drain`.
+// asTool reports whether the binary should act as warrenctl. It does when it is invoked by the name of a RabbitMQ tool,
+// as `warren ctl`, or with a warrenctl command, as in `warren drain`.
 func asTool(args []string) (program string, rest []string, ok bool) {
 	name := filepath.Base(args[0])
 	switch {

@@ -17,8 +17,8 @@ func setGCLimit(watermark uint64) {
 	}
 }
 
-// garbageFloor is kept even under a watermark that is set lower, as operators do
-// to try the alarm: a process that only collects would do nothing else.
+// garbageFloor is the lowest Go memory limit. Operators set tiny watermarks to test the alarm, and the process would
+// then spend all its time collecting garbage.
 const garbageFloor = 64 << 20
 
 // minHeadroom covers the resident pages of the executable, which count toward the watermark but not toward Go's
@@ -32,17 +32,17 @@ func garbageLimit(watermark uint64) int64 {
 }
 
 const (
-	spareEvery = 10 * time.Second // looks at the heap
-	spareLeast = 16 << 20         // bytes that are worth a collection
-	spareShare = 8                // as is this part of a larger heap
-	calmShare  = 4                // what is allocated between two looks is less than this part of the spare memory: it is not needed soon
+	spareEvery = 10 * time.Second // interval between heap checks
+	spareLeast = 16 << 20         // minimum spare bytes that justify a collection
+	spareShare = 8                // spare memory must also be at least 1/8 of the live heap
+	calmShare  = 4                // at most 1/4 of the spare memory may have been allocated since the last check
 )
 
-// heap is what Go says of its memory, in bytes.
+// heap holds the Go runtime's memory statistics, in bytes.
 type heap struct {
 	live      uint64 // in use at the last collection
-	spare     uint64 // garbage, and what is free and not given back
-	allocated uint64 // since the start
+	spare     uint64 // garbage, and free memory not yet returned to the operating system
+	allocated uint64 // total since the process started
 }
 
 // releaseIdleMemory returns memory left over from a busy period to the system, until ctx ends. Otherwise Go keeps as much
@@ -64,7 +64,7 @@ func releaseIdleMemory(ctx context.Context) {
 	}
 }
 
-// worth tells whether the spare memory is much, and not needed soon by who allocates so many bytes between two looks.
+// worth reports whether spare memory should be released, given the bytes allocated since the last check.
 func (h heap) worth(allocated uint64) bool {
 	return h.spare >= max(spareLeast, h.live/spareShare) && allocated <= h.spare/calmShare
 }

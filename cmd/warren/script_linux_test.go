@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// TestMain lets this binary be warren, for the scripts.
+// TestMain lets the scripts run the test binary as warren.
 func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"warren": main})
 }
@@ -31,7 +31,7 @@ func TestScripts(t *testing.T) {
 	}})
 }
 
-// Each command that warren has besides the tool's is run by a script.
+// Every warren command, except those of warrenctl, must appear in a script.
 func TestEveryCommandIsInAScript(t *testing.T) {
 	files, err := filepath.Glob("testdata/script/*.txt")
 	if err != nil {

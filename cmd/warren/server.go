@@ -20,7 +20,7 @@ func serverCommand() *cobra.Command {
 	settings := config.New()
 	cmd := &cobra.Command{
 		Use:     "server",
-		Aliases: []string{"rabbitmq-server"}, // what RabbitMQ's image is told to run
+		Aliases: []string{"rabbitmq-server"}, // the command of RabbitMQ's container image
 		Short:   "Run a node",
 		Args:    cobra.NoArgs,
 	}
@@ -57,8 +57,7 @@ func serverCommand() *cobra.Command {
 	return cmd
 }
 
-// reopenOnHangup begins the log's file anew with each SIGHUP, which a tool that moves logs
-// away sends, until the returned function is called.
+// reopenOnHangup reopens the log file on every SIGHUP, which log rotation tools send, until stop is called.
 func reopenOnHangup(log *logs.Logs) (stop func()) {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)

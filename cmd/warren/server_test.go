@@ -34,7 +34,7 @@ func TestSpareMemoryIsGivenBackWhenItIsNotNeeded(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
 		live, spare uint64 // MB
-		allocated   uint64 // MB between two looks
+		allocated   uint64 // MB since the last check
 		want        bool
 	}{
 		{"after a busy time", 60, 50, 1, true},
@@ -49,7 +49,7 @@ func TestSpareMemoryIsGivenBackWhenItIsNotNeeded(t *testing.T) {
 	}
 }
 
-// console hears when a text is written.
+// console signals when a given text is written to it.
 type console struct {
 	text  string
 	heard chan struct{}
@@ -75,7 +75,7 @@ func (c *console) String() string {
 	return c.all.String()
 }
 
-// usersConf is what somebody brings along who ran RabbitMQ with Docker.
+// usersConf is a typical rabbitmq.conf from a Docker deployment.
 const usersConf = `
 ## Networking
 listeners.tcp.default = 127.0.0.1:0
@@ -145,7 +145,7 @@ func TestANodeRunsWithAUsersRabbitMQConf(t *testing.T) {
 	}
 }
 
-// A tool that moves logs away has the node begin a new one with a command, where it cannot send a signal.
+// A log rotation tool that cannot send a signal uses a command to reopen the log.
 func TestALogThatWasMovedAwayIsBegunAnew(t *testing.T) {
 	dir := t.TempDir()
 	file, data := filepath.Join(dir, "n.log"), filepath.Join(dir, "data")
@@ -217,7 +217,7 @@ func TestANackCountsAsADeliveryWithTheSemanticsOf42(t *testing.T) {
 	}
 }
 
-// serve runs a node until stop is called or the test ends, and returns when it serves.
+// serve starts a node and returns when it is ready. The node runs until stop is called or the test ends.
 func serve(t *testing.T, flags ...string) (out *console, ctx context.Context, stop func()) {
 	t.Helper()
 	out = &console{text: "Server startup complete", heard: make(chan struct{})}
@@ -284,7 +284,7 @@ func TestDefinitionsAreImportedOnce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := ch.QueueDelete("q", false, false, false); err != nil { // it does not come back with a restart
+		if _, err := ch.QueueDelete("q", false, false, false); err != nil { // a restart must not import the queue again
 			t.Error(err)
 		}
 		c.Close()
@@ -296,7 +296,7 @@ func TestDefinitionsAreImportedOnce(t *testing.T) {
 	}
 }
 
-// useAs declares what the first user may, and what it may not.
+// useAs checks that declarations follow the default user's permissions.
 func useAs(t *testing.T, url string) {
 	t.Helper()
 	c, err := amqp.Dial(url)
